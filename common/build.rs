@@ -1,12 +1,12 @@
-//! Generates the messages and services of `proto/`, without a protobuf compiler on the machine.
+//! Generates the messages and services in `proto/` without requiring an installed protobuf compiler.
 
 use std::error::Error;
 
-const FILES: [&str; 2] = ["proto/vt/v1/storage.proto", "proto/vt/v1/raft.proto"];
+const PROTO_FILES: [&str; 2] = ["proto/vt/v1/storage.proto", "proto/vt/v1/raft.proto"];
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed=proto");
-    let descriptors = protox::compile(FILES, ["proto"])?;
+    let descriptors = protox::compile(PROTO_FILES, ["proto"])?;
     tonic_prost_build::configure().bytes(".").compile_fds(descriptors)?;
     Ok(())
 }

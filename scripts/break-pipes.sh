@@ -13,7 +13,7 @@ mend # after a run that was killed
 trap mend EXIT
 sed -i '/^pub(super) fn build(/a\
     struct Broken; // break-pipes.sh\
-    impl Transform for Broken { fn apply(&mut self, _: &mut Rows) {} } // break-pipes.sh\
+    impl BlockTransform for Broken { fn apply(&mut self, _: &mut RowBlock) {} } // break-pipes.sh\
     if std::env::var("BROKEN_PIPE").is_ok_and(|name| name == node.name()) { return Ok(block(Broken)); } // break-pipes.sh' "$table"
 grep -q BROKEN_PIPE "$table" || { echo "$table has no function build() any more" >&2; exit 1; }
 tests=$(cargo test --workspace --locked --test answers --no-run --message-format=json-render-diagnostics |

@@ -1,13 +1,13 @@
-//! Generates the messages and the service of `proto/`, without a protobuf compiler on the machine. The same types are written as
-//! the JSON that protobuf defines for them.
+//! Generates the messages and services in `proto/` without requiring `protoc`. The generated types also serialize to
+//! protobuf's canonical JSON mapping.
 
 use std::error::Error;
 
-/// Messages of filters, which also come as JSON.
-const OF_FILTERS: [&str; 6] = ["Call", "Attribute", "Field", "Nested", "Scalar", "List"];
+/// Filter expression messages, which are also accepted as JSON.
+const FILTER_MESSAGES: [&str; 6] = ["Call", "Attribute", "Field", "Nested", "Scalar", "List"];
 
-/// Numbers of 64 bits are texts in JSON.
-const LONG: [&str; 8] = [
+/// 64-bit integer fields, which are encoded as strings in JSON.
+const INT64_FIELDS: [&str; 8] = [
     "startTimeUnixNano",
     "durationNanos",
     "inspectedBytes",
@@ -18,8 +18,8 @@ const LONG: [&str; 8] = [
     "timestamp_ms",
 ];
 
-/// Messages of which JSON has only the fields that say something.
-const SPARSE: [&str; 9] = [
+/// Messages whose JSON omits all fields that have their default value.
+const OMIT_DEFAULTS_MESSAGES: [&str; 9] = [
     "TraceSearchMetadata",
     "ServiceStats",
     "SpanSet",
@@ -31,8 +31,9 @@ const SPARSE: [&str; 9] = [
     "Exemplar",
 ];
 
-/// Such fields of other messages. Tag responses keep `inspectedBytes`, which is 0 when the names come from headers or a cache.
-const SPARSE_FIELDS: [&str; 11] = [
+/// Fields of other messages that are omitted when they have their default value. Tag responses keep `inspectedBytes`,
+/// which is 0 when the names come from headers or a cache.
+const OMIT_DEFAULTS_FIELDS: [&str; 11] = [
     "MetadataMetrics.totalJobs",
     "MetadataMetrics.completedJobs",
     "MetadataMetrics.totalBlocks",
@@ -46,11 +47,11 @@ const SPARSE_FIELDS: [&str; 11] = [
     "InstantSeries.value",
 ];
 
-/// Fields and variants with other forms in JSON.
-const FORMS: [(&str, &str); 12] = [
+/// Extra serde attributes for fields and variants that need a custom JSON representation.
+const SERDE_OVERRIDES: [(&str, &str); 12] = [
     ("traceID", "rename = \"traceID\""),
     ("spanID", "rename = \"spanID\""),
-    // Grafana refuses JSON with fields that came after May 2025. In protobuf it passes over them.
+    // Grafana rejects JSON with fields that were added after May 2025. In protobuf it ignores them.
     ("SearchMetrics.additionalMetrics", "skip_serializing"),
     ("MetadataMetrics.additionalMetrics", "skip_serializing"),
     ("QueryRangeResponse.status", "serialize_with = \"json::status\""),
@@ -68,7 +69,7 @@ const FORMS: [(&str, &str); 12] = [
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed=proto");
-    // Has the web interface's files embedded anew when one comes or goes: the compiler sees changes only of those it knows.
+    // Re-embed the web UI when a file is added or removed. The compiler only tracks files that it already includes.
     println!("cargo:rerun-if-changed=ui");
     let descriptors = protox::compile(["proto/tempo.proto"], ["proto"])?;
     let mut messages = tonic_prost_build::configure()
@@ -77,15 +78,15 @@ fn main() -> Result<(), Box<dyn Error>> {
         .message_attribute(".", "#[serde(rename_all = \"camelCase\")]")
         .message_attribute(".tempopb.AnyValue", "#[serde(transparent)]")
         .enum_attribute(".tempopb.AnyValue.value", "#[serde(rename_all = \"camelCase\")]");
-    for field in LONG {
+    for field in INT64_FIELDS {
         messages = messages.field_attribute(field, "#[serde(serialize_with = \"json::text\")]");
     }
-    for path in SPARSE.iter().chain(&SPARSE_FIELDS) {
-        let leave_out = "#[serde(skip_serializing_if = \"json::is_default\")]";
-        messages = messages.field_attribute(format!(".tempopb.{path}"), leave_out);
+    for path in OMIT_DEFAULTS_MESSAGES.iter().chain(&OMIT_DEFAULTS_FIELDS) {
+        let skip_default = "#[serde(skip_serializing_if = \"json::is_default\")]";
+        messages = messages.field_attribute(format!(".tempopb.{path}"), skip_default);
     }
-    for (field, form) in FORMS {
-        messages = messages.field_attribute(field, format!("#[serde({form})]"));
+    for (field, attribute) in SERDE_OVERRIDES {
+        messages = messages.field_attribute(field, format!("#[serde({attribute})]"));
     }
     messages.compile_fds(descriptors)?;
     let jaeger = ["expression", "storage", "api_v2", "api_v3"].map(|name| format!("proto/jaeger_{name}.proto"));
@@ -96,7 +97,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .type_attribute(".jaeger.expression", "#[derive(serde::Deserialize)]")
         .message_attribute(expression, "#[serde(transparent)]")
         .enum_attribute(format!("{expression}.term"), "#[serde(rename_all = \"lowercase\")]");
-    for message in OF_FILTERS {
+    for message in FILTER_MESSAGES {
         let path = format!(".jaeger.expression.v1.{message}");
         messages = messages.message_attribute(path, "#[serde(default, deny_unknown_fields)]");
     }

@@ -1,8 +1,8 @@
-//! The proleptic Gregorian calendar: dates to days since 1970-01-01 and back.
+//! Conversion between dates of the proleptic Gregorian calendar and days since 1970-01-01.
 
-/// A day of the calendar.
+/// A calendar date: year, month and day.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Date {
+pub struct CalendarDate {
     pub year: i64,
     /// 1 to 12.
     pub month: i64,
@@ -10,14 +10,15 @@ pub struct Date {
     pub day: i64,
 }
 
-impl Date {
-    /// `None` when there is no such day.
+impl CalendarDate {
+    /// Returns `None` if the date does not exist.
     pub fn new(year: i64, month: i64, day: i64) -> Option<Self> {
-        let real = (1..=12).contains(&month) && (1..=month_length(year, month)).contains(&day);
-        real.then_some(Self { year, month, day })
+        let is_valid = (1..=12).contains(&month) && (1..=month_length(year, month)).contains(&day);
+        is_valid.then_some(Self { year, month, day })
     }
 
-    /// Days since 1970-01-01. Years are counted from March, so that the leap day is the last of its year.
+    /// Returns the number of days since 1970-01-01. Internally years start in March, so that the leap day is the last
+    /// day of its year.
     pub fn days(self) -> i64 {
         let year = self.year - i64::from(self.month <= 2);
         let (era, year_of_era) = (year.div_euclid(400), year.rem_euclid(400));
@@ -27,7 +28,7 @@ impl Date {
         era * 146_097 + day_of_era - 719_468
     }
 
-    /// The inverse of [`Date::days`].
+    /// The inverse of [`CalendarDate::days`].
     pub fn from_days(days: i64) -> Self {
         let days = days + 719_468;
         let (era, day_of_era) = (days.div_euclid(146_097), days.rem_euclid(146_097));
@@ -81,10 +82,10 @@ mod tests {
     #[test]
     fn days_and_dates_are_inverse() {
         for days in (-200_000..200_000).step_by(7) {
-            assert_eq!(Date::from_days(days).days(), days);
+            assert_eq!(CalendarDate::from_days(days).days(), days);
         }
         assert_eq!(
-            Date {
+            CalendarDate {
                 year: 1970,
                 month: 1,
                 day: 1
@@ -93,7 +94,7 @@ mod tests {
             0
         );
         assert_eq!(
-            Date {
+            CalendarDate {
                 year: 2024,
                 month: 2,
                 day: 29
@@ -104,9 +105,9 @@ mod tests {
     }
 
     #[test]
-    fn only_real_days_are_accepted() {
-        assert!(Date::new(2024, 2, 29).is_some());
-        assert!(Date::new(2023, 2, 29).is_none() && Date::new(2100, 2, 29).is_none());
-        assert!(Date::new(2023, 13, 1).is_none() && Date::new(2023, 1, 0).is_none());
+    fn only_valid_dates_are_accepted() {
+        assert!(CalendarDate::new(2024, 2, 29).is_some());
+        assert!(CalendarDate::new(2023, 2, 29).is_none() && CalendarDate::new(2100, 2, 29).is_none());
+        assert!(CalendarDate::new(2023, 13, 1).is_none() && CalendarDate::new(2023, 1, 0).is_none());
     }
 }

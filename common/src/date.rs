@@ -1,21 +1,21 @@
-//! Days as people write them.
+//! Parsing and formatting of day numbers as ISO 8601 dates.
 
 use crate::calendar;
 use std::fmt;
 use std::str::FromStr;
 
-/// A day since 1970-01-01, UTC, written as `2026-12-20`.
+/// A UTC day, stored as days since 1970-01-01 and formatted like `2026-12-20`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Date(pub u32);
 
 impl fmt::Display for Date {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let date = calendar::Date::from_days(self.0.into());
+        let date = calendar::CalendarDate::from_days(self.0.into());
         write!(f, "{:04}-{:02}-{:02}", date.year, date.month, date.day)
     }
 }
 
-/// A text that is no day.
+/// The string is not a valid date.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("expected a date in 1970 or later, such as 2026-12-20, got {0:?}")]
 pub struct DateError(String);
@@ -26,11 +26,11 @@ impl FromStr for Date {
     fn from_str(text: &str) -> Result<Self, DateError> {
         let parts: Option<Vec<i64>> = text.split('-').map(|part| part.parse().ok()).collect();
         let date = match parts.as_deref() {
-            Some(&[year @ 0..=9999, month, day]) => calendar::Date::new(year, month, day),
+            Some(&[year @ 0..=9999, month, day]) => calendar::CalendarDate::new(year, month, day),
             _ => None,
         };
         let date = date.and_then(|date| u32::try_from(date.days()).ok()).map(Self);
-        // Other ways to write it are mistakes more often than not.
+        // Accept only the canonical form: other spellings are usually mistakes.
         let date = date.filter(|date| date.to_string() == text);
         date.ok_or_else(|| DateError(text.to_owned()))
     }
@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dates_read_back() {
+    fn dates_round_trip() {
         for (day, text) in [
             (0, "1970-01-01"),
             (11_016, "2000-02-29"),
@@ -54,7 +54,7 @@ mod tests {
         for day in (0..80_000).step_by(7) {
             assert_eq!(Date(day).to_string().parse(), Ok(Date(day)));
         }
-        for wrong in [
+        for invalid in [
             "",
             "2026-02-30",
             "2025-02-29",
@@ -63,7 +63,7 @@ mod tests {
             "1969-12-31",
             "2026-12-20T00",
         ] {
-            assert!(wrong.parse::<Date>().is_err(), "{wrong}");
+            assert!(invalid.parse::<Date>().is_err(), "{invalid}");
         }
     }
 }

@@ -1,10 +1,11 @@
-//! How hard the tests of all crates try.
+//! Scales the tests of all crates between the normal and the long test run.
 
-/// The one for `make test`, the other for `make test-long`: rounds, sizes and the like.
-pub fn effort<T>(usual: T, long: T) -> T {
+/// Returns `normal` under `make test` and `long` under `make test-long`. Used for iteration counts, sizes and similar
+/// parameters.
+pub fn effort<T>(normal: T, long: T) -> T {
     if std::env::var_os("TEST_LONG").is_some() {
         long
     } else {
-        usual
+        normal
     }
 }

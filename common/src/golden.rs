@@ -1,30 +1,31 @@
-//! What releases have stored and sent, a line each in the files of a crate's folder `golden`: the program of today must go on
-//! writing the same, and reading it.
+//! Golden tests for the formats that earlier releases store and send. Each sample is one line of a file in the crate's
+//! `golden` directory. The current code must still write the same bytes, and must be able to read them.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write as _;
 use std::path::PathBuf;
 
-/// Set it to have lines added for what has none yet.
-const ADD: &str = "VT_GOLDEN";
+/// Set this environment variable to add lines for samples that do not have one yet.
+const ADD_MISSING_ENV_VAR: &str = "VT_GOLDEN";
 
 fn path(file: &str) -> PathBuf {
-    // Cargo says it to tests, too: they may have been built elsewhere.
+    // Prefer the value that Cargo sets at run time, because the tests may have been built in another directory.
     let root = std::env::var("CARGO_MANIFEST_DIR").unwrap_or_else(|_| env!("CARGO_MANIFEST_DIR").into());
     PathBuf::from(root).join("golden").join(file)
 }
 
-/// The line of this name, which is `written` where there is none and lines are added.
+/// Returns the sample called `name`. If it is missing and adding is enabled, appends the output of `written` and
+/// returns that.
 #[track_caller]
-pub(crate) fn text(file: &str, name: &str, written: impl FnOnce() -> String) -> String {
+pub(crate) fn load_sample(file: &str, name: &str, written: impl FnOnce() -> String) -> String {
     let lines = fs::read_to_string(path(file)).unwrap_or_default();
     let mut lines = lines.lines().filter_map(|line| line.split_once('\t'));
     if let Some((_, text)) = lines.find(|(known, _)| *known == name) {
         return text.to_owned();
     }
     assert!(
-        std::env::var_os(ADD).is_some(),
-        "golden/{file} has no line for {name}: {ADD}=1 adds it"
+        std::env::var_os(ADD_MISSING_ENV_VAR).is_some(),
+        "golden/{file} has no line for {name}: {ADD_MISSING_ENV_VAR}=1 adds it"
     );
     let written = written();
     let mut file = OpenOptions::new().create(true).append(true).open(path(file)).unwrap();
@@ -32,10 +33,10 @@ pub(crate) fn text(file: &str, name: &str, written: impl FnOnce() -> String) -> 
     written
 }
 
-/// Asserts that `written`, which has no line breaks, is the line of this name.
+/// Asserts that `written`, which must not contain line breaks, equals the sample called `name`.
 #[track_caller]
-pub(crate) fn same_text(file: &str, name: &str, written: &str) {
-    let released = text(file, name, || written.to_owned());
+pub(crate) fn assert_text_matches(file: &str, name: &str, written: &str) {
+    let released = load_sample(file, name, || written.to_owned());
     assert!(
         released == written,
         "{name} is written in another form than golden/{file} has.\n\
@@ -47,12 +48,12 @@ pub(crate) fn same_text(file: &str, name: &str, written: &str) {
     );
 }
 
-/// As [`same_text`], for bytes.
+/// Like [`assert_text_matches`], for bytes.
 #[track_caller]
-pub(crate) fn same(file: &str, name: &str, written: &[u8]) {
-    same_text(file, name, &digits(written));
+pub(crate) fn assert_bytes_match(file: &str, name: &str, written: &[u8]) {
+    assert_text_matches(file, name, &to_hex(written));
 }
 
-fn digits(bytes: &[u8]) -> String {
+fn to_hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -1,14 +1,14 @@
-//! Identifiers of traces, spans, tenants and requests, as types of their own.
+//! Newtypes for the identifiers of traces, spans, tenants and requests.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 
-/// A 16-byte trace id (W3C Trace Context). All zeros is invalid and refused at insert.
+/// A 16-byte trace id (W3C Trace Context). The all-zero id is invalid and is rejected at ingestion.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct TraceId(pub [u8; 16]);
 
-/// An 8-byte span id (W3C Trace Context). All zeros is invalid and refused at insert.
+/// An 8-byte span id (W3C Trace Context). The all-zero id is invalid and is rejected at ingestion.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct SpanId(pub [u8; 8]);
 
@@ -16,40 +16,41 @@ pub struct SpanId(pub [u8; 8]);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct TenantId(pub u64);
 
-/// Identifies one client request, so that a retry is accepted once: a 128-bit hash of tenant and body.
+/// Identifies a client request, so that a retried request is stored only once. It is a 128-bit hash of the tenant and
+/// the body.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct RequestId(pub u128);
 
-/// A placement epoch: rows of one block were all written under one epoch. A single node stays at epoch 0.
+/// A placement epoch. All rows of a block were written in the same epoch. A standalone node stays at epoch 0.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug, Serialize, Deserialize)]
 pub struct Epoch(pub u32);
 
 impl Epoch {
-    /// Stored rows with this bit are of the thinned edition of their day. Blocks, merges and the search for repeats
-    /// thus keep editions apart; and what goes by the placement takes both along.
-    const THINNED: u32 = 1 << 31;
+    /// Stored rows with this bit belong to the downsampled variant of their partition. Blocks, merges and deduplication
+    /// therefore keep the variants separate, while operations based on the placement handle both together.
+    const DOWNSAMPLED_BIT: u32 = 1 << 31;
 
-    /// That of the thinned edition of what was written under this one.
+    /// Returns the epoch that stores the downsampled variant of rows written in this epoch.
     #[must_use]
-    pub fn thinned(self) -> Self {
-        Self(self.0 | Self::THINNED)
+    pub fn downsampled(self) -> Self {
+        Self(self.0 | Self::DOWNSAMPLED_BIT)
     }
 
-    pub fn is_thinned(self) -> bool {
-        self.0 & Self::THINNED != 0
+    pub fn is_downsampled(self) -> bool {
+        self.0 & Self::DOWNSAMPLED_BIT != 0
     }
 
-    /// The epoch that stored rows were written under, of whichever edition they are.
+    /// Returns the placement epoch that the rows were written in, regardless of their partition variant.
     #[must_use]
-    pub fn placed(self) -> Self {
-        Self(self.0 & !Self::THINNED)
+    pub fn placement_epoch(self) -> Self {
+        Self(self.0 & !Self::DOWNSAMPLED_BIT)
     }
 }
 
-/// Why a text is not an id.
+/// The reason why a string is not a valid id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum IdError {
-    /// Neither hexadecimal digits nor the right number of them.
+    /// The string is not hexadecimal, or has the wrong number of digits.
     #[error("expected 1 to {max} hexadecimal digits, got {got:?}")]
     NotHex { max: usize, got: String },
     /// Not `AccountID[:ProjectID]`.
@@ -89,8 +90,8 @@ impl TenantId {
 }
 
 impl RequestId {
-    /// The id of a client's request: a hash of its tenant and its body.
-    pub fn of(tenant: TenantId, body: &[u8]) -> Self {
+    /// Computes the id of a client request by hashing its tenant and body.
+    pub fn from_body(tenant: TenantId, body: &[u8]) -> Self {
         Self(xxhash_rust::xxh3::xxh3_128_with_seed(body, tenant.0))
     }
 }
@@ -192,14 +193,14 @@ mod tests {
     }
 
     #[test]
-    fn bad_ids_are_refused() {
+    fn invalid_ids_are_rejected() {
         for bad in ["", "x", "é", &"0".repeat(33), "12 "] {
             assert!(bad.parse::<TraceId>().is_err(), "{bad:?}");
         }
     }
 
     #[test]
-    fn tenants_read_as_they_print() {
+    fn tenant_ids_round_trip() {
         let tenant: TenantId = "7:9".parse().unwrap();
         assert_eq!((tenant.account(), tenant.project()), (7, 9));
         assert_eq!(tenant.to_string(), "7:9");

@@ -1,6 +1,6 @@
-//! What all roles share: the domain (span, trace id, tenant, time range, attribute value), the query plan, the
-//! contracts between roles ([`contract::SpanSink`], [`contract::SpanSource`]), the OTLP wire reader, configuration
-//! and telemetry. It knows no role, no storage engine, no consensus library and no query language.
+//! Code shared by all roles: domain types (span, trace id, tenant, time range, attribute value), the query plan, the
+//! contracts between roles ([`contract::SpanSink`], [`contract::SpanSource`]), the OTLP wire reader, configuration and
+//! telemetry. It does not depend on any role, storage engine, Raft library or query language.
 
 pub mod access;
 pub mod audit;

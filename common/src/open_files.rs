@@ -1,20 +1,20 @@
-//! How many files and connections the process may have open. What takes them (connections, a store's files) keeps to a
-//! share of that, so that one cannot starve the other.
+//! The limit on open files and connections. Each consumer (connections, a store's files) stays within a share of it, so
+//! that one cannot starve the other.
 
 use rustix::process::{Resource, getrlimit, setrlimit};
 
-/// Lets the process open as many files as it may. Service managers begin programs with a limit of 1,024 that these may
-/// raise themselves; some hundred clients would reach it. To be called before anything asks for [`limit`].
+/// Raises the soft limit on open files to the hard limit. Service managers start processes with a soft limit of 1,024,
+/// which a few hundred clients would reach. Call this before the first call to [`limit`].
 pub fn raise_limit() {
     let mut limits = getrlimit(Resource::Nofile);
     limits.current = limits.maximum;
-    // Where the system refuses, it stays at what it was: connections are bounded by that then.
+    // If the system rejects the change, the old limit remains and bounds the number of connections.
     if let Err(error) = setrlimit(Resource::Nofile, limits) {
         tracing::warn!(%error, limit = limit(), "cannot raise the limit on open files");
     }
 }
 
-/// How many files and connections the process may have open.
+/// Maximum number of files and connections that the process may have open.
 pub fn limit() -> u64 {
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }

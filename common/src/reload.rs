@@ -1,5 +1,5 @@
-//! Values made from files, and made again when the files change: certificates, access rules. It knows nothing of what is
-//! in them.
+//! Values that are loaded from files and reloaded when the files change, such as certificates and access rules. This
+//! module does not interpret the file contents.
 
 use arc_swap::{ArcSwap, Guard};
 use ring::digest::{Context, Digest, SHA256};
@@ -8,116 +8,119 @@ use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-/// How often the files are read.
-const PERIOD: Duration = Duration::from_secs(1);
+/// How often the files are checked for changes.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The newest value that could be made. Clones share it; the files are watched until the last one is dropped.
-pub struct Reloaded<T>(Arc<ArcSwap<T>>);
+/// The latest value that was loaded successfully. Clones share it, and the files are watched until the last clone is
+/// dropped.
+pub struct HotReloaded<T>(Arc<ArcSwap<T>>);
 
-impl<T> Clone for Reloaded<T> {
+impl<T> Clone for HotReloaded<T> {
     fn clone(&self) -> Self {
         Self(self.0.clone())
     }
 }
 
-/// A value that depends on no file.
-impl<T> From<T> for Reloaded<T> {
+/// Wraps a constant value that does not depend on any file.
+impl<T> From<T> for HotReloaded<T> {
     fn from(value: T) -> Self {
         Self(Arc::new(ArcSwap::from_pointee(value)))
     }
 }
 
-/// Without the value, which may be secret.
-impl<T> fmt::Debug for Reloaded<T> {
+/// Omits the value, which may be secret.
+impl<T> fmt::Debug for HotReloaded<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Reloaded").finish_non_exhaustive()
+        f.debug_struct("HotReloaded").finish_non_exhaustive()
     }
 }
 
-impl<T: Send + Sync + 'static> Reloaded<T> {
-    /// Calls `make`, which reads the files, now and whenever their contents have changed. A change that it refuses is
-    /// logged and counted, and the value before it stays. `what` is the value's name in logs and metrics. To be called
-    /// within a runtime.
+impl<T: Send + Sync + 'static> HotReloaded<T> {
+    /// Calls `load`, which reads the files, now and whenever their contents change. If a reload fails, the error is
+    /// logged and counted, and the previous value is kept. `name` identifies the value in logs and metrics. Must be
+    /// called within a Tokio runtime.
     ///
     /// # Errors
-    /// Those of the first `make`.
+    /// Returns the error of the first call to `load`.
     pub fn watch<E: Display>(
-        what: &'static str,
+        name: &'static str,
         files: Vec<PathBuf>,
-        make: impl Fn() -> Result<T, E> + Send + Sync + 'static,
+        load: impl Fn() -> Result<T, E> + Send + Sync + 'static,
     ) -> Result<Self, E> {
-        let seen = fingerprint(&files);
-        let value = Arc::new(ArcSwap::from_pointee(make()?));
-        let watched = Watched {
-            what,
+        let last_fingerprint = fingerprint(&files);
+        let value = Arc::new(ArcSwap::from_pointee(load()?));
+        let watcher = FileReloadTask {
+            name,
             files,
-            make: Box::new(move || make().map_err(|error| error.to_string())),
+            load: Box::new(move || load().map_err(|error| error.to_string())),
             value: Arc::downgrade(&value),
         };
-        tokio::spawn(watched.keep(seen));
+        tokio::spawn(watcher.run(last_fingerprint));
         Ok(Self(value))
     }
 
-    /// The value as it is now.
+    /// Returns the current value.
     pub fn load(&self) -> Guard<Arc<T>> {
         self.0.load()
     }
 
-    /// The same, to be held for long.
+    /// Returns the current value as an `Arc`, which may be held for a long time.
     pub fn load_full(&self) -> Arc<T> {
         self.0.load_full()
     }
 }
 
-struct Watched<T> {
-    what: &'static str,
+struct FileReloadTask<T> {
+    name: &'static str,
     files: Vec<PathBuf>,
-    make: Box<dyn Fn() -> Result<T, String> + Send + Sync>,
+    load: Box<dyn Fn() -> Result<T, String> + Send + Sync>,
     value: Weak<ArcSwap<T>>,
 }
 
-impl<T: Send + Sync + 'static> Watched<T> {
-    async fn keep(self, mut seen: Fingerprint) {
-        let watched = Arc::new(self);
+impl<T: Send + Sync + 'static> FileReloadTask<T> {
+    async fn run(self, mut last_fingerprint: FileFingerprints) {
+        let watcher = Arc::new(self);
         loop {
-            tokio::time::sleep(PERIOD).await;
-            if watched.value.strong_count() == 0 {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            if watcher.value.strong_count() == 0 {
                 return;
             }
-            let again = watched.clone();
-            // Files may lie on a slow disk.
-            match tokio::task::spawn_blocking(move || again.look(seen)).await {
-                Ok(now) => seen = now,
+            let task = watcher.clone();
+            // The files may be on a slow disk.
+            match tokio::task::spawn_blocking(move || task.reload_if_changed(last_fingerprint)).await {
+                Ok(current) => last_fingerprint = current,
                 Err(_) => return,
             }
         }
     }
 
-    fn look(&self, seen: Fingerprint) -> Fingerprint {
-        let now = fingerprint(&self.files);
-        if same(&now, &seen) {
-            return now;
+    fn reload_if_changed(&self, last_fingerprint: FileFingerprints) -> FileFingerprints {
+        let current = fingerprint(&self.files);
+        if fingerprints_equal(&current, &last_fingerprint) {
+            return current;
         }
-        let Some(value) = self.value.upgrade() else { return now };
-        match (self.make)() {
-            Ok(made) => {
-                value.store(Arc::new(made));
-                metrics::counter!("vt_file_reloads_total", "what" => self.what).increment(1);
-                tracing::info!("reloaded the {}", self.what);
+        let Some(value) = self.value.upgrade() else {
+            return current;
+        };
+        match (self.load)() {
+            Ok(loaded) => {
+                value.store(Arc::new(loaded));
+                metrics::counter!("vt_file_reloads_total", "what" => self.name).increment(1);
+                tracing::info!("reloaded the {}", self.name);
             }
             Err(error) => {
-                metrics::counter!("vt_file_reload_errors_total", "what" => self.what).increment(1);
-                tracing::error!("cannot reload the {}, keeping the previous version: {error}", self.what);
+                metrics::counter!("vt_file_reload_errors_total", "what" => self.name).increment(1);
+                tracing::error!("cannot reload the {}, keeping the previous version: {error}", self.name);
             }
         }
-        now
+        current
     }
 }
 
-/// Digests of the files' contents; `None` for those that cannot be read. Contents may be secret and are not kept.
-type Fingerprint = Vec<Option<Digest>>;
+/// Digests of the files' contents, with `None` for unreadable files. The contents may be secret and are not kept.
+type FileFingerprints = Vec<Option<Digest>>;
 
-fn fingerprint(files: &[PathBuf]) -> Fingerprint {
+fn fingerprint(files: &[PathBuf]) -> FileFingerprints {
     let digest = |file: &PathBuf| {
         let bytes = std::fs::read(file).ok()?;
         let mut context = Context::new(&SHA256);
@@ -127,7 +130,7 @@ fn fingerprint(files: &[PathBuf]) -> Fingerprint {
     files.iter().map(digest).collect()
 }
 
-fn same(one: &Fingerprint, other: &Fingerprint) -> bool {
+fn fingerprints_equal(one: &FileFingerprints, other: &FileFingerprints) -> bool {
     let bytes = |digest: &Option<Digest>| digest.map(|digest| digest.as_ref().to_vec());
     one.iter().map(bytes).eq(other.iter().map(bytes))
 }
@@ -137,14 +140,14 @@ mod tests {
     use super::*;
     use std::fs;
 
-    async fn until(mut holds: impl FnMut() -> bool) {
-        while !holds() {
+    async fn wait_until(mut condition: impl FnMut() -> bool) {
+        while !condition() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
 
     #[tokio::test]
-    async fn a_changed_file_is_read_again_and_a_bad_one_is_not_taken() {
+    async fn changed_file_is_reloaded_and_invalid_file_is_ignored() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("number");
         fs::write(&path, "1").unwrap();
@@ -152,21 +155,21 @@ mod tests {
             let path = path.clone();
             move || fs::read_to_string(&path).unwrap_or_default().parse::<u32>()
         };
-        let live = Reloaded::watch("number", vec![path.clone()], read).unwrap();
+        let live = HotReloaded::watch("number", vec![path.clone()], read).unwrap();
         assert_eq!(**live.load(), 1);
         fs::write(&path, "2").unwrap();
-        until(|| **live.load() == 2).await;
+        wait_until(|| **live.load() == 2).await;
         fs::write(&path, "x").unwrap();
-        tokio::time::sleep(2 * PERIOD).await;
+        tokio::time::sleep(2 * POLL_INTERVAL).await;
         assert_eq!(**live.load(), 2);
         fs::remove_file(&path).unwrap();
         fs::write(&path, "3").unwrap();
-        until(|| **live.load() == 3).await;
+        wait_until(|| **live.load() == 3).await;
     }
 
     #[tokio::test]
-    async fn what_cannot_be_made_at_first_is_an_error() {
-        let made = Reloaded::<u8>::watch("nothing", Vec::new(), || Err("no"));
-        assert_eq!(made.err(), Some("no"));
+    async fn failed_initial_load_is_an_error() {
+        let result = HotReloaded::<u8>::watch("nothing", Vec::new(), || Err("no"));
+        assert_eq!(result.err(), Some("no"));
     }
 }

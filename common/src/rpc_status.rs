@@ -1,5 +1,6 @@
-//! `google.rpc.Status`: how OTLP/HTTP says errors, and gRPC the details of errors. And the answer that says an error in the
-//! form which the sender of a request reads: exporters of OpenTelemetry show its text to people, if they find it.
+//! `google.rpc.Status`, the error body of OTLP/HTTP and the error details of gRPC. Also builds error responses in the
+//! format that the sender of a request expects, because OpenTelemetry exporters show the message to users only if they
+//! can parse it.
 
 use axum::body::Body;
 use axum::http::header::{CONTENT_TYPE, HeaderMap, HeaderValue, RETRY_AFTER};
@@ -10,7 +11,7 @@ use serde_json::json;
 use std::time::Duration;
 use tonic::{Code, Status};
 
-const RETRY_INFO: &str = "type.googleapis.com/google.rpc.RetryInfo";
+const RETRY_INFO_TYPE_URL: &str = "type.googleapis.com/google.rpc.RetryInfo";
 
 /// `google.rpc.Status`
 #[derive(Clone, PartialEq, Message)]
@@ -20,12 +21,12 @@ pub struct RpcStatus {
     #[prost(string, tag = "2")]
     pub message: String,
     #[prost(message, repeated, tag = "3")]
-    pub details: Vec<Detail>,
+    pub details: Vec<RpcStatusDetail>,
 }
 
 /// `google.protobuf.Any`
 #[derive(Clone, PartialEq, Message)]
-pub struct Detail {
+pub struct RpcStatusDetail {
     #[prost(string, tag = "1")]
     pub type_url: String,
     #[prost(bytes = "vec", tag = "2")]
@@ -57,36 +58,36 @@ impl From<Duration> for RetryDelay {
     }
 }
 
-/// Why a request is refused, in both protocols.
+/// The rejection of a request, with its status for both HTTP and gRPC.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refused {
+pub struct RequestRejection {
     pub http: StatusCode,
     pub grpc: Code,
     pub message: String,
-    /// How long the client shall wait before it tries again, if it shall and should know
+    /// How long the client should wait before retrying, if it should retry and be given a delay.
     pub retry_after: Option<Duration>,
 }
 
-/// How the body of a request is written. That of its answer is, too.
+/// The format of a request body, which is also used for the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Spoken {
+pub enum BodyFormat {
     Grpc,
     Protobuf,
     Json,
-    /// Anything else: people and their tools
+    /// Any other content type, typically from people and their tools.
     Text,
 }
 
-/// The media type that the `Content-Type` names, in small letters and without parameters; empty if it names none.
+/// Returns the media type of the `Content-Type` header, in lower case and without parameters. Empty if there is none.
 pub fn media_type(headers: &HeaderMap) -> String {
     let value = headers.get(CONTENT_TYPE).map(HeaderValue::as_bytes).unwrap_or_default();
     let essence = value.split(|byte| *byte == b';').next().unwrap_or_default();
     String::from_utf8_lossy(essence.trim_ascii()).to_ascii_lowercase()
 }
 
-impl Spoken {
-    /// By the `Content-Type`; its parameters do not matter.
-    pub fn of(headers: &HeaderMap) -> Self {
+impl BodyFormat {
+    /// Determines the format from the `Content-Type` header, ignoring its parameters.
+    pub fn from_headers(headers: &HeaderMap) -> Self {
         match media_type(headers).as_str() {
             grpc if grpc.starts_with("application/grpc") => Self::Grpc,
             "application/x-protobuf" | "application/protobuf" => Self::Protobuf,
@@ -96,8 +97,8 @@ impl Spoken {
     }
 }
 
-impl Refused {
-    /// For good.
+impl RequestRejection {
+    /// Creates a rejection without a retry delay.
     pub fn new(http: StatusCode, grpc: Code, message: impl Into<String>) -> Self {
         Self {
             http,
@@ -107,15 +108,15 @@ impl Refused {
         }
     }
 
-    /// Whether clients of OTLP/HTTP drop the request. They try again after the other statuses.
-    pub fn is_for_good(&self) -> bool {
+    /// True if OTLP/HTTP clients drop the request after this status. They retry after the other statuses.
+    pub fn is_permanent(&self) -> bool {
         !matches!(self.http.as_u16(), 429 | 502..=504)
     }
 
-    /// With a `RetryInfo` where clients are told when to try again.
+    /// Returns the status message, with a `RetryInfo` if there is a retry delay.
     pub fn status(&self) -> RpcStatus {
-        let details = self.retry_after.map(|delay| Detail {
-            type_url: RETRY_INFO.to_owned(),
+        let details = self.retry_after.map(|delay| RpcStatusDetail {
+            type_url: RETRY_INFO_TYPE_URL.to_owned(),
             value: RetryInfo {
                 retry_delay: Some(delay.into()),
             }
@@ -128,35 +129,35 @@ impl Refused {
         }
     }
 
-    /// The status of a call, with details where clients are told when to try again.
+    /// Returns the gRPC status, with details if there is a retry delay.
     pub fn grpc_status(&self) -> Status {
         let details = self.retry_after.map(|_| self.status().encode_to_vec());
         Status::with_details(self.grpc, self.message.clone(), details.unwrap_or_default().into())
     }
 
-    /// The status in protobuf's JSON form.
+    /// Returns the status in the protobuf JSON mapping.
     fn json(&self) -> String {
         let mut status = json!({ "code": self.grpc as i32, "message": self.message });
         if let Some(delay) = self.retry_after {
             let delay = format!("{}s", delay.as_secs_f64());
-            status["details"] = json!([{ "@type": RETRY_INFO, "retryDelay": delay }]);
+            status["details"] = json!([{ "@type": RETRY_INFO_TYPE_URL, "retryDelay": delay }]);
         }
         status.to_string()
     }
 
-    /// The answer in the form that its reader understands. Among its extensions is this, for the log.
-    pub fn answer(&self, spoken: Spoken) -> Response<Body> {
-        let mut answer = self.written(spoken);
-        answer.extensions_mut().insert(self.clone());
-        answer
+    /// Builds the response in the given format. The rejection is attached as a response extension, for logging.
+    pub fn to_response(&self, format: BodyFormat) -> Response<Body> {
+        let mut response = self.build_response(format);
+        response.extensions_mut().insert(self.clone());
+        response
     }
 
-    fn written(&self, spoken: Spoken) -> Response<Body> {
-        let (content_type, body) = match spoken {
-            Spoken::Grpc => return self.grpc_status().into_http(),
-            Spoken::Protobuf => ("application/x-protobuf", self.status().encode_to_vec()),
-            Spoken::Json => ("application/json", self.json().into_bytes()),
-            Spoken::Text => ("text/plain; charset=utf-8", format!("{}\n", self.message).into_bytes()),
+    fn build_response(&self, format: BodyFormat) -> Response<Body> {
+        let (content_type, body) = match format {
+            BodyFormat::Grpc => return self.grpc_status().into_http(),
+            BodyFormat::Protobuf => ("application/x-protobuf", self.status().encode_to_vec()),
+            BodyFormat::Json => ("application/json", self.json().into_bytes()),
+            BodyFormat::Text => ("text/plain; charset=utf-8", format!("{}\n", self.message).into_bytes()),
         };
         let mut response = Response::new(Body::from(body));
         *response.status_mut() = self.http;
@@ -167,39 +168,39 @@ impl Refused {
             let seconds = u64::try_from(seconds).unwrap_or(u64::MAX);
             headers.insert(RETRY_AFTER, HeaderValue::from(seconds));
         }
-        if spoken != Spoken::Text
-            && let Some(reason) = self.reason()
+        if format != BodyFormat::Text
+            && let Some(reason) = self.reason_phrase()
         {
             response.extensions_mut().insert(reason);
         }
         response
     }
 
-    /// The message in the first line of an answer of HTTP/1, in place of words like "Not Found". Python's exporter shows
+    /// Returns the message as an HTTP/1 reason phrase, which replaces words like "Not Found". The Python exporter shows
     /// nothing else to its user.
-    fn reason(&self) -> Option<ReasonPhrase> {
-        let shown = self.message.chars().take(MAX_REASON);
-        let plain = shown.map(|c| if c == ' ' || c.is_ascii_graphic() { c } else { '?' });
+    fn reason_phrase(&self) -> Option<ReasonPhrase> {
+        let truncated = self.message.chars().take(MAX_REASON_PHRASE_CHARS);
+        let plain = truncated.map(|c| if c == ' ' || c.is_ascii_graphic() { c } else { '?' });
         ReasonPhrase::try_from(plain.collect::<String>().into_bytes()).ok()
     }
 }
 
-/// Characters of a message in the first line of an answer.
-const MAX_REASON: usize = 300;
+/// Maximum number of characters of a message in the reason phrase.
+const MAX_REASON_PHRASE_CHARS: usize = 300;
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn overloaded() -> Refused {
-        Refused {
+    fn overloaded() -> RequestRejection {
+        RequestRejection {
             retry_after: Some(Duration::from_millis(1500)),
-            ..Refused::new(StatusCode::TOO_MANY_REQUESTS, Code::ResourceExhausted, "full")
+            ..RequestRejection::new(StatusCode::TOO_MANY_REQUESTS, Code::ResourceExhausted, "full")
         }
     }
 
     #[test]
-    fn both_forms_say_the_same() {
+    fn protobuf_and_json_statuses_match() {
         let status = overloaded().status();
         let info = RetryInfo::decode(status.details[0].value.as_slice()).unwrap();
         assert_eq!(status.code, 8);
@@ -215,52 +216,52 @@ mod tests {
             json,
             json!({
                 "code": 8, "message": "full",
-                "details": [{ "@type": RETRY_INFO, "retryDelay": "1.5s" }],
+                "details": [{ "@type": RETRY_INFO_TYPE_URL, "retryDelay": "1.5s" }],
             })
         );
     }
 
     #[test]
-    fn what_is_refused_for_good_has_no_retry_info() {
-        let refused = Refused::new(StatusCode::BAD_REQUEST, Code::InvalidArgument, "no");
+    fn permanent_rejection_has_no_retry_info() {
+        let rejection = RequestRejection::new(StatusCode::BAD_REQUEST, Code::InvalidArgument, "no");
         assert_eq!(
-            refused.status(),
+            rejection.status(),
             RpcStatus {
                 code: 3,
                 message: "no".into(),
                 details: vec![]
             }
         );
-        assert_eq!(refused.json(), r#"{"code":3,"message":"no"}"#);
+        assert_eq!(rejection.json(), r#"{"code":3,"message":"no"}"#);
     }
 
     #[test]
-    fn each_reader_gets_its_own_form() {
-        for (content_type, shown, answered) in [
+    fn response_format_follows_the_request_content_type() {
+        for (content_type, expected_reason, response_type) in [
             ("application/x-protobuf", Some("full"), "application/x-protobuf"),
             ("Application/JSON; charset=utf-8", Some("full"), "application/json"),
             ("application/grpc+proto", None, "application/grpc"),
             ("", None, "text/plain; charset=utf-8"),
         ] {
             let headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static(content_type))]);
-            let answer = overloaded().answer(Spoken::of(&headers));
-            let reason = answer.extensions().get::<ReasonPhrase>();
+            let response = overloaded().to_response(BodyFormat::from_headers(&headers));
+            let reason = response.extensions().get::<ReasonPhrase>();
             assert_eq!(
                 reason.map(ReasonPhrase::as_bytes),
-                shown.map(str::as_bytes),
+                expected_reason.map(str::as_bytes),
                 "{content_type}"
             );
-            assert_eq!(answer.headers()[CONTENT_TYPE], answered);
+            assert_eq!(response.headers()[CONTENT_TYPE], response_type);
         }
     }
 
     #[test]
-    fn a_reason_is_one_line_of_plain_characters() {
-        let refused = Refused::new(StatusCode::NOT_FOUND, Code::Unimplemented, "ä\r\nx: y".repeat(200));
-        let answer = refused.answer(Spoken::Json);
-        let reason = answer.extensions().get::<ReasonPhrase>().unwrap().as_bytes();
+    fn reason_phrase_is_one_line_of_printable_ascii() {
+        let rejection = RequestRejection::new(StatusCode::NOT_FOUND, Code::Unimplemented, "ä\r\nx: y".repeat(200));
+        let response = rejection.to_response(BodyFormat::Json);
+        let reason = response.extensions().get::<ReasonPhrase>().unwrap().as_bytes();
         assert!(
-            reason.starts_with(b"???x: y") && reason.len() == MAX_REASON,
+            reason.starts_with(b"???x: y") && reason.len() == MAX_REASON_PHRASE_CHARS,
             "{reason:?}"
         );
     }

@@ -7,14 +7,14 @@ use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::sync::Arc;
 
-pub mod carried;
-pub mod repeats;
+pub mod dedup;
+pub mod detached_events;
 pub mod weight;
 
 /// Attribute key of a resource that names its service.
 pub const SERVICE_NAME: &str = "service.name";
 
-/// `Span.SpanKind`: an open enumeration, so that an unknown number is kept.
+/// `Span.SpanKind`. An open enumeration, so unknown values are preserved.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug, Serialize, Deserialize)]
 pub struct SpanKind(pub i32);
 
@@ -38,7 +38,7 @@ impl SpanKind {
         }
     }
 
-    /// The kind of a lower-case name; `unspecified` and the empty text are [`Self::UNSPECIFIED`].
+    /// Parses a lowercase name. `unspecified` and the empty string give [`Self::UNSPECIFIED`].
     pub fn from_name(name: &str) -> Option<Self> {
         Some(match name {
             "" | "unspecified" => Self::UNSPECIFIED,
@@ -62,7 +62,7 @@ impl StatusCode {
     pub const ERROR: Self = Self(2);
 }
 
-/// What emitted the spans: a service instance.
+/// The entity that emitted the spans, typically a service instance.
 #[derive(Clone, Debug, PartialEq, Default)]
 pub struct Resource {
     pub attributes: Vec<Attribute>,
@@ -72,7 +72,7 @@ pub struct Resource {
 }
 
 impl Resource {
-    /// The text form of `service.name`, by which searches find it; empty where there is none.
+    /// Returns the string form of `service.name`, which searches match against. Empty if the attribute is missing.
     pub fn service_name(&self) -> Cow<'_, str> {
         match find_path(&self.attributes, SERVICE_NAME) {
             None => Cow::Borrowed(""),
@@ -82,9 +82,9 @@ impl Resource {
     }
 }
 
-/// The instrumentation library that made the spans.
+/// The instrumentation library that created the spans.
 #[derive(Clone, Debug, PartialEq, Default)]
-pub struct Scope {
+pub struct InstrumentationScope {
     pub name: Arc<str>,
     pub version: Arc<str>,
     pub attributes: Vec<Attribute>,
@@ -95,16 +95,17 @@ pub struct Scope {
 
 /// A timestamped event of a span.
 #[derive(Clone, Debug, PartialEq, Default)]
-pub struct Event {
+pub struct SpanEvent {
     pub time: UnixNanos,
     pub name: Arc<str>,
     pub attributes: Vec<Attribute>,
     pub dropped_attributes_count: u32,
 }
 
-/// A pointer to another span. Its ids may be empty or of a wrong length in the wild: absent then.
+/// A reference to another span. Ids that are empty or have the wrong length, which occurs in practice, are treated as
+/// absent.
 #[derive(Clone, Debug, PartialEq, Default)]
-pub struct Link {
+pub struct SpanLink {
     pub trace_id: TraceId,
     pub span_id: SpanId,
     pub trace_state: Arc<str>,
@@ -113,7 +114,7 @@ pub struct Link {
     pub flags: u32,
 }
 
-/// One span with the resource and scope it came under.
+/// One span, with its resource and instrumentation scope.
 #[derive(Clone, Debug, PartialEq, Default)]
 pub struct Span {
     pub trace_id: TraceId,
@@ -128,22 +129,23 @@ pub struct Span {
     pub end: UnixNanos,
     pub attributes: Vec<Attribute>,
     pub dropped_attributes_count: u32,
-    pub events: Vec<Event>,
+    pub events: Vec<SpanEvent>,
     pub dropped_events_count: u32,
-    pub links: Vec<Link>,
+    pub links: Vec<SpanLink>,
     pub dropped_links_count: u32,
     pub status_code: StatusCode,
     pub status_message: Arc<str>,
     pub resource: Arc<Resource>,
-    pub scope: Arc<Scope>,
+    pub scope: Arc<InstrumentationScope>,
 }
 
-/// End minus start in nanoseconds; 0 where the end is not set, lies before the start, or more than 292 years after it.
+/// Returns end minus start in nanoseconds. Returns 0 if the end is unset, is before the start, or is more than 292
+/// years after it.
 pub fn duration_nanos(start: u64, end: u64) -> u64 {
     end.wrapping_sub(start).cast_signed().max(0).cast_unsigned()
 }
 
-/// Records that agree in this are the same span; [`repeats`] has the whole rule.
+/// Records with the same identity are the same span. See [`dedup`] for the complete rule.
 pub type SpanIdentity<'a> = (TraceId, SpanId, SpanKind, UnixNanos, &'a str);
 
 impl Span {
@@ -156,13 +158,13 @@ impl Span {
         (self.trace_id, self.span_id, self.kind, self.start, &self.name)
     }
 
-    /// The service that emitted it; empty where the resource does not say.
+    /// Returns the name of the service that emitted the span. Empty if the resource has none.
     pub fn service_name(&self) -> Cow<'_, str> {
         self.resource.service_name()
     }
 }
 
-/// The spans of one trace, ordered by start time, each once.
+/// The spans of one trace, deduplicated and ordered by start time.
 #[derive(Clone, Debug, PartialEq, Default)]
 pub struct Trace {
     pub trace_id: TraceId,
@@ -170,13 +172,13 @@ pub struct Trace {
 }
 
 impl Trace {
-    /// Orders spans by (start, span id), and joins the records of one span.
+    /// Sorts spans by (start, span id), and merges duplicate records of the same span.
     pub fn new(trace_id: TraceId, mut spans: Vec<Span>) -> Self {
         let order =
             |a: &Span, b: &Span| (a.start, a.span_id, a.kind, &a.name).cmp(&(b.start, b.span_id, b.kind, &b.name));
         spans.sort_by(order);
-        if repeats::may_repeat(&spans) {
-            spans = repeats::each_once(spans);
+        if dedup::may_have_duplicates(&spans) {
+            spans = dedup::deduplicate(spans);
             spans.sort_by(order);
         }
         Self { trace_id, spans }

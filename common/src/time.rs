@@ -1,9 +1,9 @@
-//! Points in time and ranges of them, in nanoseconds since the Unix epoch.
+//! Timestamps and time ranges, in nanoseconds since the Unix epoch.
 
 use serde::{Deserialize, Serialize};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Nanoseconds since the Unix epoch, as OTLP carries them.
+/// Nanoseconds since the Unix epoch, as used by OTLP.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug, Serialize, Deserialize)]
 pub struct UnixNanos(pub u64);
 
@@ -13,7 +13,7 @@ pub const NANOS_PER_DAY: u64 = 86_400 * 1_000_000_000;
 impl UnixNanos {
     pub const MAX: Self = Self(u64::MAX);
 
-    /// The wall clock now; 0 before 1970.
+    /// The current wall clock time, or 0 if it is before 1970.
     pub fn now() -> Self {
         SystemTime::now().into()
     }
@@ -45,14 +45,14 @@ impl UnixNanos {
 }
 
 impl From<SystemTime> for UnixNanos {
-    /// 0 before 1970.
+    /// Times before 1970 become 0.
     fn from(time: SystemTime) -> Self {
         let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
         Self(u64::try_from(since.as_nanos()).unwrap_or(u64::MAX))
     }
 }
 
-/// A range of span start times; both ends are included.
+/// An inclusive range of span start times.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct TimeRange {
     pub start: UnixNanos,
@@ -60,7 +60,7 @@ pub struct TimeRange {
 }
 
 impl TimeRange {
-    /// All of time.
+    /// The unbounded range.
     pub const ALL: Self = Self {
         start: UnixNanos(0),
         end: UnixNanos::MAX,
@@ -70,11 +70,11 @@ impl TimeRange {
         Self { start, end }
     }
 
-    pub fn contains(&self, at: UnixNanos) -> bool {
-        self.start <= at && at <= self.end
+    pub fn contains(&self, time: UnixNanos) -> bool {
+        self.start <= time && time <= self.end
     }
 
-    /// Whether any instant from `first` to `last`, both included, lies in the range.
+    /// True if the inclusive range from `first` to `last` overlaps this range.
     pub fn overlaps(&self, first: UnixNanos, last: UnixNanos) -> bool {
         self.start <= last && first <= self.end
     }

@@ -1,42 +1,45 @@
-//! Which day it is when old spans are deleted. Clocks are wrong at times: a machine starts with a clock that is set right a
-//! minute later, somebody sets a date by hand, a time server fails. What is deleted does not come back, so whoever deletes
-//! remembers the day and believes no jump at once. Days count from 1970-01-01, UTC. It reads no clock.
+//! Determines the current day for retention. Clocks are sometimes wrong: a machine boots with a clock that is corrected
+//! a minute later, someone sets the date manually, or a time server fails. Deletion is irreversible, so the caller
+//! remembers the day, and a clock jump is not trusted immediately. Days are counted from 1970-01-01 UTC. This module
+//! does not read any clock itself.
 
 use crate::time::{NANOS_PER_DAY, UnixNanos};
 use std::time::Duration;
 
-/// A clock that jumps forwards has to stay where it is for so long. Days are deleted then, also where one wrong time server has
-/// set the clocks of all machines, those of the senders among them: so whoever the alert calls has time to set them right.
-pub const SETTLED: Duration = Duration::from_secs(3_600);
-/// The same for one that jumps back. That deletes nothing, and until then spans of today may be refused as too old.
-const SETTLED_BACK: Duration = Duration::from_secs(5 * 60);
+/// How long a clock must stay at its new day after a forward jump before partitions are deleted. They are deleted even
+/// if one faulty time server has set the clocks of all machines, including the senders, so this gives the alerted
+/// operator time to fix them.
+pub const FORWARD_JUMP_DELAY: Duration = Duration::from_secs(3_600);
+/// The delay for a backward jump. Such a jump deletes nothing, and until it is accepted, current spans may be rejected
+/// as too old.
+const BACKWARD_JUMP_DELAY: Duration = Duration::from_secs(5 * 60);
 
-/// A clock, and what is stored beside it.
+/// A clock reading, with evidence from the stored spans.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Clock {
-    /// Today, as it says
+pub struct ClockEvidence {
+    /// The current day according to the clock.
     pub day: u32,
-    /// There are spans that started on that day: the clocks of those who sent them say so, too
+    /// True if some spans started on that day, which means that the senders' clocks agree.
     pub is_confirmed: bool,
-    /// There are no spans at all, which a wrong day could delete
+    /// True if no spans are stored, so a wrong day could not delete anything.
     pub is_harmless: bool,
 }
 
-/// Follows a clock from day to day.
+/// Advances the current day with the clock, and delays clock jumps.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct DayWatch {
-    /// The day that the clock has jumped to, and when that was seen first
+pub struct DayTracker {
+    /// The day that the clock has jumped to, and the uptime at which the jump was first seen.
     jump: Option<(u32, Duration)>,
 }
 
-impl DayWatch {
-    /// The day that follows `today`, if the clock is to be believed. `uptime` only goes forwards.
+impl DayTracker {
+    /// Returns the day that replaces `today`, if the clock is trusted. `uptime` must be monotonic.
     ///
-    /// The next day is taken as it comes. A jump forwards deletes days at once: it takes spans of that day, and some time.
-    /// A jump back deletes nothing, and takes the time only.
-    pub fn follow(&mut self, today: u32, clock: Clock, uptime: Duration) -> Option<u32> {
+    /// The next day is accepted immediately. A forward jump would delete partitions at once, so it requires both spans
+    /// from that day and a delay. A backward jump deletes nothing and requires only a delay.
+    pub fn advance(&mut self, today: u32, clock: ClockEvidence, uptime: Duration) -> Option<u32> {
         let day = clock.day;
-        // Clocks that differ a little say two days around midnight: then the later one stays.
+        // Slightly skewed clocks report different days around midnight. Keep the later day in that case.
         let is_near = day.abs_diff(today) <= 1;
         if is_near || clock.is_harmless {
             self.jump = None;
@@ -47,9 +50,13 @@ impl DayWatch {
             self.jump = None;
             return None;
         }
-        let settled = if day > today { SETTLED } else { SETTLED_BACK };
+        let delay = if day > today {
+            FORWARD_JUMP_DELAY
+        } else {
+            BACKWARD_JUMP_DELAY
+        };
         match self.jump.filter(|(to, _)| day.abs_diff(*to) <= 1) {
-            Some((_, since)) if uptime.saturating_sub(since) >= settled => {
+            Some((_, since)) if uptime.saturating_sub(since) >= delay => {
                 self.jump = None;
                 Some(day)
             }
@@ -62,17 +69,17 @@ impl DayWatch {
     }
 }
 
-/// Between which two times it is now. Both are the clock's, unless it is more than a day away from the day that is known:
-/// then one of the two is wrong, and it cannot be told which.
+/// Bounds on the current time. Both equal the clock, unless it is more than a day away from the remembered day. In that
+/// case one of the two is wrong, and there is no way to know which.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Now {
+pub struct CurrentTimeBounds {
     pub earliest: UnixNanos,
     pub latest: UnixNanos,
 }
 
-impl Now {
-    /// By a clock, and by the day that is known, if any is.
-    pub fn of(clock: UnixNanos, today: Option<u32>) -> Self {
+impl CurrentTimeBounds {
+    /// Computes the bounds from the clock and the remembered day, if there is one.
+    pub fn new(clock: UnixNanos, today: Option<u32>) -> Self {
         let (mut earliest, mut latest) = (clock, clock);
         if let Some(today) = today.filter(|today| today.abs_diff(clock.day()) > 1) {
             let midnight = u64::from(today).saturating_mul(NANOS_PER_DAY);
@@ -89,84 +96,97 @@ mod tests {
 
     const TODAY: u32 = 20_000;
 
-    fn clock(day: u32) -> Clock {
-        Clock {
+    fn clock(day: u32) -> ClockEvidence {
+        ClockEvidence {
             day,
             is_confirmed: false,
             is_harmless: false,
         }
     }
 
-    fn confirmed(day: u32) -> Clock {
-        Clock {
+    fn confirmed(day: u32) -> ClockEvidence {
+        ClockEvidence {
             is_confirmed: true,
             ..clock(day)
         }
     }
 
     #[test]
-    fn an_idle_system_goes_on_day_after_day() {
-        let mut watch = DayWatch::default();
-        assert_eq!(watch.follow(TODAY, clock(TODAY), Duration::ZERO), None);
-        assert_eq!(watch.follow(TODAY, clock(TODAY + 1), Duration::ZERO), Some(TODAY + 1));
-        let late = watch.follow(TODAY + 1, clock(TODAY), SETTLED * 2);
+    fn idle_system_advances_day_by_day() {
+        let mut tracker = DayTracker::default();
+        assert_eq!(tracker.advance(TODAY, clock(TODAY), Duration::ZERO), None);
+        assert_eq!(
+            tracker.advance(TODAY, clock(TODAY + 1), Duration::ZERO),
+            Some(TODAY + 1)
+        );
+        let late = tracker.advance(TODAY + 1, clock(TODAY), FORWARD_JUMP_DELAY * 2);
         assert_eq!(late, None, "clocks differ around midnight");
     }
 
     #[test]
-    fn a_jump_takes_spans_and_time() {
-        let mut watch = DayWatch::default();
+    fn forward_jump_requires_spans_and_a_delay() {
+        let mut tracker = DayTracker::default();
         let later = TODAY + 14;
-        for uptime in [Duration::ZERO, SETTLED * 3] {
-            assert_eq!(watch.follow(TODAY, clock(later), uptime), None, "nobody else says so");
+        for uptime in [Duration::ZERO, FORWARD_JUMP_DELAY * 3] {
+            assert_eq!(
+                tracker.advance(TODAY, clock(later), uptime),
+                None,
+                "nobody else says so"
+            );
         }
-        assert_eq!(watch.follow(TODAY, confirmed(later), SETTLED * 3), None);
-        assert_eq!(watch.follow(TODAY, confirmed(later), SETTLED * 4), Some(later));
-        // One that is set right in time changes nothing.
-        assert_eq!(watch.follow(TODAY, confirmed(later), SETTLED * 5), None);
-        assert_eq!(watch.follow(TODAY, clock(TODAY), SETTLED * 5), None);
-        assert_eq!(watch.follow(TODAY, confirmed(later), SETTLED * 6), None);
+        assert_eq!(tracker.advance(TODAY, confirmed(later), FORWARD_JUMP_DELAY * 3), None);
+        assert_eq!(
+            tracker.advance(TODAY, confirmed(later), FORWARD_JUMP_DELAY * 4),
+            Some(later)
+        );
+        // A clock that is corrected in time changes nothing.
+        assert_eq!(tracker.advance(TODAY, confirmed(later), FORWARD_JUMP_DELAY * 5), None);
+        assert_eq!(tracker.advance(TODAY, clock(TODAY), FORWARD_JUMP_DELAY * 5), None);
+        assert_eq!(tracker.advance(TODAY, confirmed(later), FORWARD_JUMP_DELAY * 6), None);
     }
 
     #[test]
-    fn a_jump_back_takes_time_only() {
-        let mut watch = DayWatch::default();
-        assert_eq!(watch.follow(TODAY, clock(TODAY - 9), Duration::ZERO), None);
-        assert_eq!(watch.follow(TODAY, clock(TODAY - 9), SETTLED), Some(TODAY - 9));
+    fn backward_jump_requires_only_a_delay() {
+        let mut tracker = DayTracker::default();
+        assert_eq!(tracker.advance(TODAY, clock(TODAY - 9), Duration::ZERO), None);
+        assert_eq!(
+            tracker.advance(TODAY, clock(TODAY - 9), FORWARD_JUMP_DELAY),
+            Some(TODAY - 9)
+        );
     }
 
     #[test]
-    fn a_jump_deletes_nothing_before_the_alert_has_called_somebody() {
-        // `for` of VtClockJumped in deploy/alerts/rules.yaml.
+    fn jump_deletes_nothing_before_the_alert_fires() {
+        // The `for` duration of VtClockJumped in deploy/alerts/rules.yaml.
         let alert = Duration::from_secs(15 * 60);
-        let mut watch = DayWatch::default();
+        let mut tracker = DayTracker::default();
         for uptime in [Duration::ZERO, alert, alert * 3] {
-            assert_eq!(watch.follow(TODAY, confirmed(TODAY + 14), uptime), None);
+            assert_eq!(tracker.advance(TODAY, confirmed(TODAY + 14), uptime), None);
         }
     }
 
     #[test]
-    fn nothing_speaks_against_a_clock_where_nothing_is_stored() {
-        let mut watch = DayWatch::default();
+    fn clock_is_trusted_when_nothing_is_stored() {
+        let mut tracker = DayTracker::default();
         for day in [TODAY - 900, TODAY + 900] {
-            let empty = Clock {
+            let empty = ClockEvidence {
                 is_harmless: true,
                 ..clock(day)
             };
-            assert_eq!(watch.follow(TODAY, empty, Duration::ZERO), Some(day));
+            assert_eq!(tracker.advance(TODAY, empty, Duration::ZERO), Some(day));
         }
     }
 
     #[test]
-    fn where_clock_and_day_disagree_it_may_be_either() {
+    fn bounds_cover_both_when_clock_and_day_disagree() {
         let at = |day: u32| UnixNanos(u64::from(day) * NANOS_PER_DAY + 5);
         for today in [None, Some(TODAY - 1), Some(TODAY), Some(TODAY + 1)] {
-            let now = Now::of(at(TODAY), today);
+            let now = CurrentTimeBounds::new(at(TODAY), today);
             assert_eq!((now.earliest, now.latest), (at(TODAY), at(TODAY)));
         }
-        let ahead = Now::of(at(TODAY + 30), Some(TODAY));
+        let ahead = CurrentTimeBounds::new(at(TODAY + 30), Some(TODAY));
         assert_eq!((ahead.earliest.day(), ahead.latest), (TODAY, at(TODAY + 30)));
-        let behind = Now::of(at(TODAY - 30), Some(TODAY));
+        let behind = CurrentTimeBounds::new(at(TODAY - 30), Some(TODAY));
         assert_eq!((behind.earliest, behind.latest.day()), (at(TODAY - 30), TODAY));
     }
 }

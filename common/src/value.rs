@@ -1,12 +1,12 @@
-//! Attribute values with the types OTLP gives them (`opentelemetry.proto.common.v1.AnyValue`).
+//! Attribute values with their OTLP types (`opentelemetry.proto.common.v1.AnyValue`).
 
-use crate::span::weight::STANDS_FOR;
+use crate::span::weight::WEIGHT_KEY;
 use crate::wire::depth;
 use serde::{Deserialize, Serialize};
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-/// A value of an attribute. Types survive storage: what came in as an int goes out as an int.
+/// An attribute value. Storage preserves its type: a value ingested as an int is returned as an int.
 #[derive(Clone, Debug, PartialEq, Default, Serialize, Deserialize)]
 pub enum AttrValue {
     /// An `AnyValue` without a value.
@@ -23,7 +23,7 @@ pub enum AttrValue {
     Map(Vec<Attribute>),
 }
 
-/// A key with its value.
+/// A key-value pair.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Attribute {
     pub key: Arc<str>,
@@ -38,19 +38,19 @@ impl Attribute {
         }
     }
 
-    /// About how much memory it takes, without its key, which others share.
+    /// Approximate memory use in bytes, excluding the key, which is shared.
     pub fn memory_bytes(&self) -> usize {
         16 + self.value.memory_bytes()
     }
 }
 
-/// The value of `key` among `attributes`; the first wins where a key repeats.
+/// Returns the value of `key` in `attributes`. If the key repeats, the first one wins.
 pub fn find<'a>(attributes: &'a [Attribute], key: &str) -> Option<&'a AttrValue> {
     attributes.iter().find(|a| &*a.key == key).map(|a| &a.value)
 }
 
-/// The value of `key` among `attributes` where there is one, else what is inside of a map: `a.b` is the attribute of that
-/// name, or what the map `a` has for `b`. Of several maps that of the longest key counts.
+/// Returns the value of `key` in `attributes`, and otherwise looks inside maps: `a.b` is either the attribute with that
+/// name or the entry `b` of the map `a`. If several maps match, the one with the longest key wins.
 pub fn find_path<'a>(attributes: &'a [Attribute], key: &str) -> Option<&'a AttrValue> {
     find(attributes, key).or_else(|| {
         map_keys(key).find_map(|(map, inner)| match find(attributes, map)? {
@@ -60,12 +60,12 @@ pub fn find_path<'a>(attributes: &'a [Attribute], key: &str) -> Option<&'a AttrV
     })
 }
 
-/// The ways to read a key with dots as that of a map and one inside of it, the longest key of a map first. A span's weight is
-/// never inside of a map, where a client could put it.
+/// Returns all splits of a dotted key into a map key and a key within that map, longest map key first. A span's weight
+/// is never looked up in a map, because a client could put one there.
 pub fn map_keys(key: &str) -> impl Iterator<Item = (&str, &str)> {
-    let key = if key == STANDS_FOR { "" } else { key };
+    let key = if key == WEIGHT_KEY { "" } else { key };
     key.rmatch_indices('.')
-        .filter_map(|(at, _)| Some((key.get(..at)?, key.get(at + 1..)?)))
+        .filter_map(|(dot, _)| Some((key.get(..dot)?, key.get(dot + 1..)?)))
 }
 
 impl AttrValue {
@@ -76,32 +76,35 @@ impl AttrValue {
         }
     }
 
-    /// Equality for stored values: like `==`, but a NaN equals itself bit for bit.
-    pub fn same(&self, other: &Self) -> bool {
+    /// Equality for stored values: like `==`, but doubles are compared bitwise, so a NaN equals itself.
+    pub fn bitwise_eq(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Double(a), Self::Double(b)) => a.to_bits() == b.to_bits(),
-            (Self::Array(a), Self::Array(b)) => a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a.same(b)),
+            (Self::Array(a), Self::Array(b)) => a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a.bitwise_eq(b)),
             (Self::Map(a), Self::Map(b)) => {
-                a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a.key == b.key && a.value.same(&b.value))
+                a.len() == b.len()
+                    && a.iter()
+                        .zip(b)
+                        .all(|(a, b)| a.key == b.key && a.value.bitwise_eq(&b.value))
             }
             _ => self == other,
         }
     }
 
-    /// About how much memory it takes.
+    /// Approximate memory use in bytes.
     pub fn memory_bytes(&self) -> usize {
-        let inside = match self {
+        let heap_bytes = match self {
             Self::Str(text) => 16 + text.len(),
             Self::Bytes(bytes) => 16 + bytes.len(),
             Self::Array(values) => values.iter().map(Self::memory_bytes).sum(),
             Self::Map(entries) => entries.iter().map(Attribute::memory_bytes).sum(),
             Self::Bool(_) | Self::Int(_) | Self::Double(_) | Self::Empty => 0,
         };
-        size_of::<Self>() + inside
+        size_of::<Self>() + heap_bytes
     }
 
-    /// The value as a person would type it: text as it is, numbers in decimal, bytes in base64, arrays and maps as
-    /// JSON. Search by text compares with this form.
+    /// Formats the value as a user would type it: strings unchanged, numbers in decimal, bytes in base64, and arrays
+    /// and maps as JSON. Text search compares against this form.
     pub fn to_text(&self) -> String {
         let mut out = String::new();
         self.write_text(&mut out);
@@ -118,12 +121,13 @@ impl AttrValue {
                 let _ = write!(out, "{i}");
             }
             Self::Double(d) => write_double(*d, out),
-            Self::Bytes(b) => out.push_str(&base64_of(b)),
+            Self::Bytes(b) => out.push_str(&encode_base64(b)),
             Self::Array(_) | Self::Map(_) => self.write_json(out),
         }
     }
 
-    /// Appends the value as JSON, maps in their order: as [`Self::to_json`], doubles as [`write_js_double`] has them.
+    /// Appends the value as JSON, like [`Self::to_json`], but keeps the order of maps and formats doubles with
+    /// [`write_js_double`].
     fn write_json(&self, out: &mut String) {
         match self {
             Self::Double(d) if d.is_finite() => write_js_double(*d, out),
@@ -137,8 +141,8 @@ impl AttrValue {
         }
     }
 
-    /// The value as JSON: bytes as base64 text, a double that JSON cannot say (NaN, ±Inf) as text, a whole one as a
-    /// whole number.
+    /// Converts the value to JSON. Bytes become a base64 string, non-finite doubles (NaN, ±Inf) become strings, and
+    /// integral doubles become integers.
     pub fn to_json(&self) -> serde_json::Value {
         use serde_json::Value as Json;
         match self {
@@ -146,7 +150,7 @@ impl AttrValue {
             Self::Str(s) => Json::String(s.to_string()),
             Self::Bool(b) => Json::Bool(*b),
             Self::Int(i) => Json::from(*i),
-            Self::Double(d) if d.fract() == 0.0 && d.abs() < EXACT => Json::from(*d as i64),
+            Self::Double(d) if d.fract() == 0.0 && d.abs() < MAX_EXACT_INTEGER => Json::from(*d as i64),
             Self::Double(d) => match serde_json::Number::from_f64(*d) {
                 Some(n) => Json::Number(n),
                 None => {
@@ -155,7 +159,7 @@ impl AttrValue {
                     Json::String(text)
                 }
             },
-            Self::Bytes(b) => Json::String(base64_of(b)),
+            Self::Bytes(b) => Json::String(encode_base64(b)),
             Self::Array(values) => Json::Array(values.iter().map(Self::to_json).collect()),
             Self::Map(entries) => {
                 Json::Object(entries.iter().map(|a| (a.key.to_string(), a.value.to_json())).collect())
@@ -164,10 +168,10 @@ impl AttrValue {
     }
 }
 
-/// Doubles below it are exact for whole numbers.
-const EXACT: f64 = (1u64 << 53) as f64;
+/// Doubles represent all integers below this exactly.
+const MAX_EXACT_INTEGER: f64 = (1u64 << 53) as f64;
 
-/// Appends a list in JSON.
+/// Appends a JSON array or object.
 fn write_list<T>((open, close): (char, char), items: &[T], out: &mut String, mut write: impl FnMut(&T, &mut String)) {
     out.push(open);
     for (i, item) in items.iter().enumerate() {
@@ -179,7 +183,8 @@ fn write_list<T>((open, close): (char, char), items: &[T], out: &mut String, mut
     out.push(close);
 }
 
-/// Appends a double in the shortest decimal form, with an exponent where JavaScript writes one: `72.5`, `1e+21`, `1e-7`.
+/// Appends a double in the shortest decimal form, with an exponent where JavaScript writes one: `72.5`, `1e+21`,
+/// `1e-7`.
 pub fn write_js_double(d: f64, out: &mut String) {
     let size = d.abs();
     if size == 0.0 || !size.is_finite() || (1e-6..1e21).contains(&size) {
@@ -194,7 +199,7 @@ pub fn write_js_double(d: f64, out: &mut String) {
     }
 }
 
-/// Shortest decimal form that reads back the same: `72.5`, `3`, `NaN`, `+Inf`, `-Inf`.
+/// Appends the shortest decimal form that round-trips: `72.5`, `3`, `NaN`, `+Inf`, `-Inf`.
 pub fn write_double(d: f64, out: &mut String) {
     if d.is_nan() {
         out.push_str("NaN");
@@ -205,7 +210,7 @@ pub fn write_double(d: f64, out: &mut String) {
     }
 }
 
-fn base64_of(bytes: &[u8]) -> String {
+fn encode_base64(bytes: &[u8]) -> String {
     use base64::Engine as _;
     base64::engine::general_purpose::STANDARD.encode(bytes)
 }
@@ -249,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_with_dots_are_found_inside_of_maps() {
+    fn dotted_keys_are_found_inside_maps() {
         let attributes = [
             Attribute::new("a.b", 1i64),
             Attribute::new("a", map(vec![Attribute::new("b", 2i64), Attribute::new("c.d", 3i64)])),

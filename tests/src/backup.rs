@@ -1,23 +1,23 @@
-//! What a backup program does with the folders of nodes.
+//! Copies node directories, as a backup tool would.
 
 use crate::cluster::Cluster;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// All of a folder, as it is now, into another one. No file of the copy is a link to one of the original.
+/// Recursively copies the current contents of `from` into `to`. The copy shares no hard links with the original.
 ///
 /// # Panics
-/// If something cannot be copied.
-pub fn copy(from: &Path, to: &Path) {
-    let copied = Command::new("cp").arg("-a").arg(from.join(".")).arg(to).status();
-    assert!(copied.expect("run cp").success(), "cp from {from:?}");
+/// If the copy fails.
+pub fn copy_dir(from: &Path, to: &Path) {
+    let status = Command::new("cp").arg("-a").arg(from.join(".")).arg(to).status();
+    assert!(status.expect("run cp").success(), "cp from {from:?}");
 }
 
-/// Copies a snapshot of each storage node into `folder`. The result is what `Layout::restore_from` takes.
+/// Copies the snapshot `name` of each storage node into `folder`. Returns the paths for `ClusterLayout::restore_from`.
 pub fn copy_snapshots(cluster: &Cluster, name: &str, folder: &Path) -> Vec<PathBuf> {
-    let copies = cluster.storage.iter().enumerate().map(|(at, node)| {
-        let path = folder.join(at.to_string());
-        copy(&node.data_dir().join("snapshots").join(name), &path);
+    let copies = cluster.storage.iter().enumerate().map(|(index, node)| {
+        let path = folder.join(index.to_string());
+        copy_dir(&node.data_dir().join("snapshots").join(name), &path);
         path
     });
     copies.collect()

@@ -1,45 +1,45 @@
-//! Certificates for tests: authorities, and what they sign, in files.
+//! Test certificate authorities, and the certificate files that they issue.
 
-use crate::cluster::own_host;
+use crate::cluster::unique_loopback_ip;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose, date_time_ymd};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// How many authorities there are: each has a name of its own.
-static MADE: AtomicU32 = AtomicU32::new(0);
+/// Number of authorities created so far, used to give each a unique name.
+static AUTHORITY_COUNT: AtomicU32 = AtomicU32::new(0);
 
-/// An authority that tests make up.
-pub struct Authority {
+/// A self-signed certificate authority for tests.
+pub struct TestAuthority {
     issuer: Issuer<'static, KeyPair>,
     pem: String,
 }
 
-/// The files of a certificate and its key.
+/// Paths of a certificate and its private key.
 #[derive(Clone, Debug)]
-pub struct Files {
+pub struct CertificateFiles {
     pub certificate: PathBuf,
     pub key: PathBuf,
 }
 
-/// Until when a certificate is good.
+/// Whether an issued certificate is valid or has already expired.
 #[derive(Clone, Copy, Debug)]
-pub enum Term {
-    Good,
+pub enum CertificateValidity {
+    Valid,
     Expired,
 }
 
-impl Default for Authority {
+impl Default for TestAuthority {
     fn default() -> Self {
         Self::new()
     }
 }
 
-impl Authority {
+impl TestAuthority {
     pub fn new() -> Self {
         let mut params = CertificateParams::new(Vec::new()).expect("parameters");
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let number = MADE.fetch_add(1, Ordering::Relaxed);
+        let number = AUTHORITY_COUNT.fetch_add(1, Ordering::Relaxed);
         let name = format!("authority {number}");
         params.distinguished_name.push(DnType::CommonName, name);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
@@ -49,34 +49,39 @@ impl Authority {
         Self { issuer, pem }
     }
 
-    /// Its own certificate.
+    /// Returns the CA certificate in PEM format.
     pub fn pem(&self) -> &str {
         &self.pem
     }
 
-    /// Writes its own certificate to a file of `dir`.
+    /// Writes the CA certificate to a file in `dir`.
     pub fn write(&self, dir: &Path, name: &str) -> PathBuf {
         let path = dir.join(name);
         fs::write(&path, &self.pem).expect("write a certificate");
         path
     }
 
-    /// Writes a certificate for the loopback interface and its key to files of `dir`, over those that are there.
-    pub fn issue(&self, dir: &Path, name: &str, term: Term) -> Files {
-        self.issue_for(&["localhost", "127.0.0.1", &own_host().to_string()], dir, name, term)
+    /// Issues a certificate for the loopback interface and writes it and its key to `dir`, overwriting existing files.
+    pub fn issue(&self, dir: &Path, name: &str, validity: CertificateValidity) -> CertificateFiles {
+        self.issue_for(
+            &["localhost", "127.0.0.1", &unique_loopback_ip().to_string()],
+            dir,
+            name,
+            validity,
+        )
     }
 
-    /// The same for these host names and addresses.
-    pub fn issue_for(&self, hosts: &[&str], dir: &Path, name: &str, term: Term) -> Files {
+    /// Like `issue`, but for the given host names and addresses.
+    pub fn issue_for(&self, hosts: &[&str], dir: &Path, name: &str, validity: CertificateValidity) -> CertificateFiles {
         let hosts: Vec<String> = hosts.iter().map(ToString::to_string).collect();
         let mut params = CertificateParams::new(hosts).expect("parameters");
-        if let Term::Expired = term {
+        if let CertificateValidity::Expired = validity {
             params.not_before = date_time_ymd(2020, 1, 1);
             params.not_after = date_time_ymd(2020, 2, 1);
         }
         let key = KeyPair::generate().expect("a key");
         let certificate = params.signed_by(&key, &self.issuer).expect("a certificate");
-        let files = Files {
+        let files = CertificateFiles {
             certificate: dir.join(format!("{name}.crt")),
             key: dir.join(format!("{name}.key")),
         };

@@ -1,9 +1,9 @@
-//! A cluster of real processes for tests: storage, insert and select nodes on the loopback interface, each on an address
-//! that it keeps over restarts.
+//! A test cluster of real processes: storage, insert and select nodes on the loopback interface. Each node keeps its
+//! address across restarts.
 
 use crate::load::MAX_TRACES;
-use crate::netns::Network;
-use crate::process::{Options, PATIENCE, Program, Server};
+use crate::netns::IsolatedNetwork;
+use crate::process::{Server, ServerBinary, ServerOptions, TEST_TIMEOUT};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -13,59 +13,59 @@ use std::sync::{Condvar, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// That of [`Layout::with_secret`].
+/// The cluster secret used by [`ClusterLayout::with_secret`].
 pub const SECRET: &str = "the secret of this cluster, long enough";
 
-/// The clusters that run and have a [`Turn`].
-static RUNNING: Mutex<usize> = Mutex::new(0);
-static ENDED: Condvar = Condvar::new();
+/// Number of running clusters that hold a [`ClusterPermit`].
+static RUNNING_CLUSTERS: Mutex<usize> = Mutex::new(0);
+static PERMIT_RELEASED: Condvar = Condvar::new();
 
-/// Held by a test while its cluster runs.
+/// A permit that a test holds while its cluster runs.
 #[derive(Debug)]
 #[must_use]
-pub struct Turn(());
+pub struct ClusterPermit(());
 
-/// Waits for the turn of a test: clusters that shared too few cores would time each other out. Where each test is a
-/// process, `.config/nextest.toml` sees to that.
-pub fn turn() -> Turn {
-    let most = thread::available_parallelism().map_or(1, usize::from);
-    let running = RUNNING.lock().unwrap_or_else(PoisonError::into_inner);
-    let free = ENDED.wait_while(running, |running| *running >= most);
-    *free.unwrap_or_else(PoisonError::into_inner) += 1;
-    Turn(())
+/// Blocks until this test may start a cluster. Clusters that share too few cores cause each other to time out. When
+/// each test runs in its own process, `.config/nextest.toml` enforces the limit instead.
+pub fn acquire_cluster_permit() -> ClusterPermit {
+    let max_clusters = thread::available_parallelism().map_or(1, usize::from);
+    let running = RUNNING_CLUSTERS.lock().unwrap_or_else(PoisonError::into_inner);
+    let guard = PERMIT_RELEASED.wait_while(running, |running| *running >= max_clusters);
+    *guard.unwrap_or_else(PoisonError::into_inner) += 1;
+    ClusterPermit(())
 }
 
-impl Drop for Turn {
+impl Drop for ClusterPermit {
     fn drop(&mut self) {
-        *RUNNING.lock().unwrap_or_else(PoisonError::into_inner) -= 1;
-        ENDED.notify_one();
+        *RUNNING_CLUSTERS.lock().unwrap_or_else(PoisonError::into_inner) -= 1;
+        PERMIT_RELEASED.notify_one();
     }
 }
 
-/// How a cluster is made.
+/// Configuration of a test cluster.
 #[derive(Clone, Debug)]
-pub struct Layout {
+pub struct ClusterLayout {
     pub storage: usize,
     pub insert: usize,
     pub select: usize,
     pub replication_factor: u8,
-    /// More flags for the storage nodes
+    /// Extra flags for the storage nodes.
     pub storage_flags: Vec<String>,
-    /// More flags for the insert nodes
+    /// Extra flags for the insert nodes.
     pub insert_flags: Vec<String>,
-    /// More flags for the select nodes
+    /// Extra flags for the select nodes.
     pub select_flags: Vec<String>,
-    /// The data of the first storage nodes, where they have some
-    pub data: Vec<PathBuf>,
-    /// The snapshots that the storage nodes begin with, one for each
+    /// Existing data directories for the first storage nodes, if any.
+    pub data_dirs: Vec<PathBuf>,
+    /// Snapshots to restore from, one per storage node.
     pub restore_from: Vec<PathBuf>,
-    /// The folder of the programs, if they are not those of today
-    pub programs: Option<PathBuf>,
-    /// The certificate in PEM of the authority to trust, where all nodes speak TLS
-    pub authority: Option<String>,
+    /// Directory of the binaries, if not those of the current build.
+    pub binary_dir: Option<PathBuf>,
+    /// PEM certificate of the CA to trust, if the nodes use TLS.
+    pub ca_pem: Option<String>,
 }
 
-impl Default for Layout {
+impl Default for ClusterLayout {
     fn default() -> Self {
         Self {
             storage: 3,
@@ -74,11 +74,11 @@ impl Default for Layout {
             replication_factor: 2,
             storage_flags: Vec::new(),
             insert_flags: Vec::new(),
-            authority: None,
+            ca_pem: None,
             select_flags: vec![format!("--search.maxTraces={MAX_TRACES}")],
-            data: Vec::new(),
+            data_dirs: Vec::new(),
             restore_from: Vec::new(),
-            programs: None,
+            binary_dir: None,
         }
     }
 }
@@ -91,22 +91,22 @@ pub struct Cluster {
     pub select: Vec<Server>,
 }
 
-impl Layout {
+impl ClusterLayout {
     pub fn replication_factor(mut self, factor: u8) -> Self {
         self.replication_factor = factor;
         self
     }
 
-    /// Insert and select nodes, as many of each.
-    pub fn front_nodes(mut self, nodes: usize) -> Self {
+    /// Sets the number of insert nodes and of select nodes to `nodes` each.
+    pub fn stateless_nodes(mut self, nodes: usize) -> Self {
         (self.insert, self.select) = (nodes, nodes);
         self
     }
 
-    /// All nodes prove to each other that they know [`SECRET`], which is written into `folder`.
+    /// Makes all nodes authenticate each other with [`SECRET`], which is written to a file in `folder`.
     ///
     /// # Panics
-    /// If it cannot be written.
+    /// If the file cannot be written.
     pub fn with_secret(mut self, folder: &Path) -> Self {
         let file = folder.join("secret");
         std::fs::write(&file, SECRET).expect("a file for the secret");
@@ -116,85 +116,86 @@ impl Layout {
         self
     }
 
-    /// Starts the cluster on the loopback interface and waits until it is formed and all nodes serve.
+    /// Starts the cluster on the loopback interface and waits until it has formed and all nodes are serving.
     ///
     /// # Panics
-    /// With the log of a node that does not come up.
+    /// If a node fails to start. The message includes its log.
     pub fn start(self) -> Cluster {
-        self.start_at(&mut Place::on_loopback)
+        self.start_at(&mut NodeLocation::on_loopback)
     }
 
-    /// As [`Self::start`], on hosts of `network`: those of the storage nodes, then of the insert, then of the select nodes.
+    /// Like [`Self::start`], but on hosts of `network`. `hosts` lists those of the storage nodes, then the insert
+    /// nodes, then the select nodes.
     ///
     /// # Panics
-    /// With the log of a node that does not come up.
-    pub fn start_on(self, network: &Network, hosts: &[u8]) -> Cluster {
-        let mut places = hosts.iter().zip(FIRST_PORT..);
+    /// If a node fails to start. The message includes its log.
+    pub fn start_on(self, network: &IsolatedNetwork, hosts: &[u8]) -> Cluster {
+        let mut endpoints = hosts.iter().zip(FIRST_PORT..);
         self.start_at(&mut move || {
-            let (host, port) = places.next().expect("a host for each node");
-            Place {
+            let (host, port) = endpoints.next().expect("a host for each node");
+            NodeLocation {
                 addr: (network.addr(*host), port).into(),
-                prefix: network.prefix(*host).into(),
+                prefix: network.command_prefix(*host).into(),
             }
         })
     }
 
-    fn start_at(self, next: &mut dyn FnMut() -> Place) -> Cluster {
-        let mut take = |count: usize| -> Vec<Place> { (0..count).map(|_| next()).collect() };
-        let (storage, insert, select) = (take(self.storage), take(self.insert), take(self.select));
-        let peers: Vec<String> = storage.iter().map(|place| place.addr.to_string()).collect();
+    fn start_at(self, next_location: &mut dyn FnMut() -> NodeLocation) -> Cluster {
+        let mut allocate = |count: usize| -> Vec<NodeLocation> { (0..count).map(|_| next_location()).collect() };
+        let (storage, insert, select) = (allocate(self.storage), allocate(self.insert), allocate(self.select));
+        let peers: Vec<String> = storage.iter().map(|location| location.addr.to_string()).collect();
         let peers = peers.join(",");
-        let storage = start_all(storage.iter().enumerate().map(|(at, place)| {
-            let options = self.storage_node(place, &peers);
-            let snapshot = self.restore_from.get(at).map(|path| path.display());
+        let storage = start_all(storage.iter().enumerate().map(|(index, location)| {
+            let options = self.storage_options(location, &peers);
+            let snapshot = self.restore_from.get(index).map(|path| path.display());
             let restore = snapshot.map(|path| format!("--storage.restoreFrom={path}"));
-            let options = restore.into_iter().fold(options, Options::flag);
-            match self.data.get(at) {
+            let options = restore.into_iter().fold(options, ServerOptions::flag);
+            match self.data_dirs.get(index) {
                 Some(data) => options.data_dir(data),
                 None => options,
             }
         }));
         let insert = insert
             .iter()
-            .map(|place| front_node(Program::Insert, place, &peers, &self.insert_flags));
+            .map(|location| stateless_node_options(ServerBinary::Insert, location, &peers, &self.insert_flags));
         let select = select
             .iter()
-            .map(|place| front_node(Program::Select, place, &peers, &self.select_flags));
-        let mut front = start_all(insert.chain(select).map(|options| self.as_all(options)));
-        let select = front.split_off(self.insert);
+            .map(|location| stateless_node_options(ServerBinary::Select, location, &peers, &self.select_flags));
+        let mut stateless = start_all(insert.chain(select).map(|options| self.with_common_options(options)));
+        let select = stateless.split_off(self.insert);
         let cluster = Cluster {
             storage,
-            insert: front,
+            insert: stateless,
             select,
         };
         cluster.wait_in_sync();
         cluster
     }
 
-    fn storage_node(&self, place: &Place, peers: &str) -> Options {
-        let options = place
-            .options(Program::Storage)
+    fn storage_options(&self, location: &NodeLocation, peers: &str) -> ServerOptions {
+        let options = location
+            .options(ServerBinary::Storage)
             .flag(format!("--cluster.peers={peers}"))
-            .flag(format!("--cluster.advertiseAddr={}", place.addr))
+            .flag(format!("--cluster.advertiseAddr={}", location.addr))
             .flag(format!("--replicationFactor={}", self.replication_factor));
-        self.as_all(self.storage_flags.iter().fold(options, Options::flag))
+        self.with_common_options(self.storage_flags.iter().fold(options, ServerOptions::flag))
     }
 
-    /// With what all nodes have in common.
-    fn as_all(&self, options: Options) -> Options {
-        let options = match &self.authority {
-            Some(authority) => options.trusting(authority),
+    /// Applies the options that are common to all nodes.
+    fn with_common_options(&self, options: ServerOptions) -> ServerOptions {
+        let options = match &self.ca_pem {
+            Some(authority) => options.trust_ca(authority),
             None => options,
         };
-        match &self.programs {
-            Some(folder) => options.from_folder(folder),
+        match &self.binary_dir {
+            Some(folder) => options.binary_dir(folder),
             None => options,
         }
     }
 }
 
-/// Starts servers at the same time, and waits until all of them listen.
-fn start_all(servers: impl Iterator<Item = Options>) -> Vec<Server> {
+/// Starts the servers concurrently and waits until all of them are listening.
+fn start_all(servers: impl Iterator<Item = ServerOptions>) -> Vec<Server> {
     thread::scope(|scope| {
         let starting: Vec<_> = servers.map(|options| scope.spawn(move || options.start())).collect();
         let started = starting.into_iter().map(|server| server.join().expect("a server"));
@@ -202,79 +203,88 @@ fn start_all(servers: impl Iterator<Item = Options>) -> Vec<Server> {
     })
 }
 
-/// The port of the first node, where nodes have hosts of their own.
+/// Port of the first node when each node has its own host.
 const FIRST_PORT: u16 = 10_491;
 
-/// Where a node runs.
-struct Place {
+/// The address of a node, and the command prefix that runs it on its host.
+struct NodeLocation {
     addr: SocketAddr,
     prefix: Vec<String>,
 }
 
-/// An address of the loopback interface that this process has for itself. Its nodes listen there: at an address that all
-/// use, others could take a node's port while it is away.
-pub fn own_host() -> Ipv4Addr {
+/// Returns a loopback address that is unique to this process. Its nodes listen there: on a shared address, another
+/// process could take a node's port while the node is down.
+pub fn unique_loopback_ip() -> Ipv4Addr {
     let [_, high, middle, low] = std::process::id().to_be_bytes();
     Ipv4Addr::new(127, 128 | high, middle, low)
 }
 
-impl Place {
-    /// Each time at another port.
+impl NodeLocation {
+    /// Allocates a new port on each call.
     fn on_loopback() -> Self {
-        static NEXT: AtomicU16 = AtomicU16::new(20_000);
-        let port = NEXT.fetch_add(1, Ordering::Relaxed);
+        static NEXT_PORT: AtomicU16 = AtomicU16::new(20_000);
+        let port = NEXT_PORT.fetch_add(1, Ordering::Relaxed);
         Self {
-            addr: (own_host(), port).into(),
+            addr: (unique_loopback_ip(), port).into(),
             prefix: Vec::new(),
         }
     }
 
-    fn options(&self, program: Program) -> Options {
-        Options::of(program).addr(self.addr).prefix(self.prefix.clone())
+    fn options(&self, binary: ServerBinary) -> ServerOptions {
+        ServerOptions::for_binary(binary)
+            .addr(self.addr)
+            .prefix(self.prefix.clone())
     }
 }
 
-fn front_node(program: Program, place: &Place, peers: &str, flags: &[String]) -> Options {
-    let options = place.options(program).flag(format!("--storageNode={peers}"));
-    flags.iter().fold(options, Options::flag)
+fn stateless_node_options(
+    binary: ServerBinary,
+    location: &NodeLocation,
+    peers: &str,
+    flags: &[String],
+) -> ServerOptions {
+    let options = location.options(binary).flag(format!("--storageNode={peers}"));
+    flags.iter().fold(options, ServerOptions::flag)
 }
 
 impl Cluster {
-    /// Starts another select node, on any free port.
+    /// Starts an additional select node on any free port.
     ///
     /// # Panics
-    /// With its log, when it does not come up.
-    pub fn another_select(&self, flags: &[String]) -> Server {
+    /// If it fails to start. The message includes its log.
+    pub fn start_extra_select(&self, flags: &[String]) -> Server {
         let peers: Vec<String> = self.storage.iter().map(|node| node.http_addr().to_string()).collect();
-        let options = Options::of(Program::Select).flag(format!("--storageNode={}", peers.join(",")));
-        flags.iter().fold(options, Options::flag).start()
+        let options =
+            ServerOptions::for_binary(ServerBinary::Select).flag(format!("--storageNode={}", peers.join(",")));
+        flags.iter().fold(options, ServerOptions::flag).start()
     }
 
-    /// Starts another storage node, which joins the cluster, with the flags of the others.
+    /// Starts an additional storage node with the same flags as the others. It joins the cluster.
     ///
     /// # Panics
-    /// With its log, when it does not come up.
-    pub fn join(&mut self, layout: &Layout) {
+    /// If it fails to start. The message includes its log.
+    pub fn join(&mut self, layout: &ClusterLayout) {
         let peers: Vec<String> = self.storage.iter().map(|node| node.http_addr().to_string()).collect();
-        let place = Place::on_loopback();
-        self.storage.push(layout.storage_node(&place, &peers.join(",")).start());
+        let location = NodeLocation::on_loopback();
+        self.storage
+            .push(layout.storage_options(&location, &peers.join(",")).start());
     }
 
-    /// Has the first storage node carry out an order, and its answer.
+    /// Sends an admin request to the first storage node and returns the response.
     ///
     /// # Panics
-    /// When it is refused.
-    pub fn order(&self, path: &str, body: &Value) -> Value {
-        let (status, answer) = self.storage[0].order(path, "application/json", body.to_string().as_bytes());
-        assert_eq!(status, 200, "{path}: {answer}");
-        serde_json::from_str(&answer).expect("an answer in JSON")
+    /// If the request is rejected.
+    pub fn admin_request(&self, path: &str, body: &Value) -> Value {
+        let (status, response) = self.storage[0].admin_request(path, "application/json", body.to_string().as_bytes());
+        assert_eq!(status, 200, "{path}: {response}");
+        serde_json::from_str(&response).expect("an answer in JSON")
     }
 
-    /// Waits until all spans lie where their slots' owners are, and nowhere else.
+    /// Waits until rebalancing is complete: all spans are on the owners of their slots and on no other node.
     ///
     /// # Panics
-    /// When they do not within [`PATIENCE`].
-    pub fn wait_until_moved(&self) {
+    /// If that takes longer than [`TEST_TIMEOUT`].
+    pub fn wait_until_rebalanced(&self) {
         self.wait("all is moved", || {
             let transfers = self.status("/cluster/transfers");
             let left = transfers["slots_left"].as_u64();
@@ -297,8 +307,8 @@ impl Cluster {
         });
     }
 
-    /// The spans that each storage node holds.
-    pub fn spans(&self) -> Vec<u64> {
+    /// Returns the number of spans on each storage node.
+    pub fn span_counts(&self) -> Vec<u64> {
         let count = |node: &Server| {
             let (_, slots) = digest(node);
             let slots = slots.as_object().expect("slots");
@@ -315,14 +325,14 @@ impl Cluster {
         self.insert.iter().map(|node| node.url("")).collect()
     }
 
-    /// What the first storage node that answers says at `path`.
+    /// Returns the JSON response for `path` from the first storage node that responds with status 200.
     ///
     /// # Panics
-    /// When none answers.
+    /// If no node does.
     pub fn status(&self, path: &str) -> Value {
-        let answers = self.storage.iter().filter_map(|node| node.try_get(path));
-        let mut answers = answers.filter(|(status, _)| *status == 200);
-        let (_, body) = answers
+        let responses = self.storage.iter().filter_map(|node| node.try_get(path));
+        let mut responses = responses.filter(|(status, _)| *status == 200);
+        let (_, body) = responses
             .next()
             .unwrap_or_else(|| panic!("no storage node answers {path}"));
         serde_json::from_str(&body).unwrap_or_else(|error| panic!("{path}: {error}: {body}"))
@@ -331,7 +341,7 @@ impl Cluster {
     /// Waits until all members are live and in sync.
     ///
     /// # Panics
-    /// When they are not within [`PATIENCE`].
+    /// If that takes longer than [`TEST_TIMEOUT`].
     pub fn wait_in_sync(&self) {
         self.wait("all nodes are in sync", || {
             let members = self.status("/cluster/members");
@@ -346,7 +356,7 @@ impl Cluster {
     /// Waits until the replicas of each slot hold the same spans.
     ///
     /// # Panics
-    /// When they do not within [`PATIENCE`].
+    /// If that takes longer than [`TEST_TIMEOUT`].
     pub fn wait_for_equal_digests(&self) {
         self.wait("replicas hold the same", || {
             let digests: BTreeMap<String, Value> = self.storage.iter().map(digest).collect();
@@ -354,40 +364,41 @@ impl Cluster {
             let slots = placement["slots"].as_array().expect("slots");
             slots.iter().all(|slot| {
                 let replicas = slot["replicas"].as_array().expect("replicas").iter();
-                // The node that was asked may not know yet who has taken the place of another one.
+                // The queried node may not know yet that one node has replaced another.
                 let held = |id: &Value| Some(&digests.get(id.as_str()?)?[slot["slot"].to_string()]);
                 let held: Option<Vec<&Value>> = replicas.map(held).collect();
-                held.is_some_and(|held| held.iter().all(|one| *one == held[0]))
+                held.is_some_and(|held| held.iter().all(|slot_digest| *slot_digest == held[0]))
             })
         });
     }
 
-    /// Waits for a condition.
+    /// Polls until `condition` returns true.
     ///
     /// # Panics
-    /// With what the cluster says of its members, when it does not hold within [`PATIENCE`].
-    pub fn wait(&self, what: &str, mut holds: impl FnMut() -> bool) {
-        let deadline = Instant::now() + PATIENCE;
-        while !holds() {
+    /// If that takes longer than [`TEST_TIMEOUT`]. The message includes the status of the members.
+    pub fn wait(&self, description: &str, mut condition: impl FnMut() -> bool) {
+        let deadline = Instant::now() + TEST_TIMEOUT;
+        while !condition() {
             let status = || self.status("/cluster/members");
-            assert!(Instant::now() < deadline, "not so in time: {what}: {}", status());
+            assert!(Instant::now() < deadline, "not so in time: {description}: {}", status());
             thread::sleep(Duration::from_millis(50));
         }
     }
 
-    /// The place of the storage node that leads. For a moment there may be none: see [`Self::wait_for_leader`].
+    /// Returns the index of the storage node that is the Raft leader. There may briefly be none: see
+    /// [`Self::wait_for_leader`].
     pub fn leader(&self) -> Option<usize> {
-        // Its metric is behind.
-        let leads = |view: &str| view.contains(r#""is_leader":true"#);
+        // The leader metric lags behind, so query the Raft status instead.
+        let is_leader = |view: &str| view.contains(r#""is_leader":true"#);
         self.storage
             .iter()
-            .position(|node| node.try_get("/cluster/raft").is_some_and(|(_, view)| leads(&view)))
+            .position(|node| node.try_get("/cluster/raft").is_some_and(|(_, view)| is_leader(&view)))
     }
 
-    /// Waits until a storage node leads, and gives its place.
+    /// Waits until a storage node is the leader and returns its index.
     ///
     /// # Panics
-    /// When none does within [`PATIENCE`].
+    /// If that takes longer than [`TEST_TIMEOUT`].
     pub fn wait_for_leader(&self) -> usize {
         let mut leader = None;
         self.wait("a node leads", || {
@@ -398,11 +409,11 @@ impl Cluster {
     }
 }
 
-/// A node's id with the digest of what it holds, by slot.
+/// Returns a node's id and the per-slot digests of its spans.
 fn digest(node: &Server) -> (String, Value) {
-    let mut answer = node.get_json("/internal/digest");
+    let mut response = node.get_json("/internal/digest");
     (
-        answer["node"].as_str().expect("an id").to_owned(),
-        answer["slots"].take(),
+        response["node"].as_str().expect("an id").to_owned(),
+        response["slots"].take(),
     )
 }

@@ -1,6 +1,6 @@
-//! The commands of the manuals in `docs`, run as they stand: what an operator copies must work.
+//! Runs the shell commands in `docs` verbatim, so that the commands an operator copies are known to work.
 
-use crate::process::{PATIENCE, Server, binary_named};
+use crate::process::{Server, TEST_TIMEOUT, binary_path};
 use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -9,18 +9,18 @@ use std::thread;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
-/// A page of the manuals.
+/// A page of the manual.
 #[derive(Debug)]
-pub struct Document {
+pub struct ManualPage {
     name: String,
     text: String,
 }
 
-impl Document {
+impl ManualPage {
     /// Reads `docs/NAME`.
     ///
     /// # Panics
-    /// When there is no such page.
+    /// If the page does not exist.
     pub fn open(name: &str) -> Self {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs").join(name);
         let text = fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
@@ -30,21 +30,21 @@ impl Document {
         }
     }
 
-    /// The blocks of shell commands below a heading, up to the next one.
+    /// Returns the shell code blocks between `heading` and the next heading.
     ///
     /// # Panics
-    /// When there are none: the heading may have another name now.
+    /// If there are none, which may mean that the heading was renamed.
     pub fn commands(&self, heading: &str) -> Vec<String> {
         let lines = self.text.lines().skip_while(|line| title(line) != Some(heading));
         let mut blocks: Vec<String> = Vec::new();
-        let mut within = false;
+        let mut in_block = false;
         for line in lines.skip(1) {
-            match (within, line.trim()) {
+            match (in_block, line.trim()) {
                 (false, "```sh") => {
                     blocks.push(String::new());
-                    within = true;
+                    in_block = true;
                 }
-                (true, "```") => within = false,
+                (true, "```") => in_block = false,
                 (false, _) if title(line).is_some() => break,
                 (true, _) => {
                     if let Some(block) = blocks.last_mut() {
@@ -60,7 +60,7 @@ impl Document {
     }
 }
 
-/// The text of a heading.
+/// Returns the text of a Markdown heading, or `None` for any other line.
 fn title(line: &str) -> Option<&str> {
     let text = line.trim_start_matches('#');
     (text.len() < line.len())
@@ -68,27 +68,29 @@ fn title(line: &str) -> Option<&str> {
         .and_then(|text| text.strip_prefix(' '))
 }
 
-/// The shell of an operator who has read that `NODE` is the address of a storage node that runs.
-pub struct Operator {
+/// An operator's shell, in which `NODE` is the address of a running storage node, as the manual assumes.
+pub struct OperatorShell {
     node: SocketAddr,
     home: TempDir,
 }
 
-impl Operator {
+impl OperatorShell {
+    /// Creates a shell with a temporary working directory.
+    ///
     /// # Panics
-    /// When no directory can be made.
-    pub fn at(node: SocketAddr) -> Self {
+    /// If the directory cannot be created.
+    pub fn for_node(node: SocketAddr) -> Self {
         let home = tempfile::tempdir().expect("a directory");
         Self { node, home }
     }
 
     fn command(&self, commands: &str) -> Command {
-        let vtctl = binary_named("vtctl");
+        let vtctl = binary_path("vtctl");
         let path = std::env::var_os("PATH").unwrap_or_default();
-        let own = [self.home.path(), vtctl.parent().expect("a directory")].map(Path::to_owned);
-        let path = std::env::join_paths(own.into_iter().chain(std::env::split_paths(&path)));
+        let extra_dirs = [self.home.path(), vtctl.parent().expect("a directory")].map(Path::to_owned);
+        let path = std::env::join_paths(extra_dirs.into_iter().chain(std::env::split_paths(&path)));
         let mut shell = Command::new("bash");
-        // The programs take such variables for flags.
+        // The binaries would read these variables as flags.
         for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("VT_")) {
             shell.env_remove(name);
         }
@@ -100,21 +102,22 @@ impl Operator {
         shell
     }
 
-    /// Runs commands to their end.
+    /// Runs the commands to completion and returns their stdout.
     ///
     /// # Panics
-    /// With all that they printed, when they fail.
+    /// If they fail. The message includes all their output.
     pub fn run(&self, commands: &str) -> String {
-        let done = self.command(commands).output().expect("bash");
-        printed(commands, &done)
+        let output = self.command(commands).output().expect("bash");
+        checked_stdout(commands, &output)
     }
 
-    /// As [`Self::run`], on the host of `server`: `systemctl restart` ends its process and starts it again.
+    /// Like [`Self::run`], but as if on the host of `server`: `systemctl restart` stops its process and starts it
+    /// again.
     ///
     /// # Panics
-    /// As [`Self::run`], and when the commands do not restart it.
-    pub fn run_on_host_of(&self, server: &mut Server, commands: &str) -> String {
-        let (asked, done) = (self.home.path().join("asked"), self.home.path().join("done"));
+    /// If the commands fail or do not restart the server.
+    pub fn run_on_server_host(&self, server: &mut Server, commands: &str) -> String {
+        let (restart_requested, restart_done) = (self.home.path().join("asked"), self.home.path().join("done"));
         let systemctl = self.home.path().join("systemctl");
         let script = "#!/bin/sh\n[ \"$1\" = restart ] || exit 1\ntouch asked\nuntil [ -e done ]; do sleep 0.05; done\n";
         fs::write(&systemctl, script).expect("a script");
@@ -125,22 +128,22 @@ impl Operator {
                 let mut running = running;
                 running.output().expect("bash")
             });
-            let deadline = Instant::now() + PATIENCE;
-            while !asked.exists() && !commands.is_finished() && Instant::now() < deadline {
+            let deadline = Instant::now() + TEST_TIMEOUT;
+            while !restart_requested.exists() && !commands.is_finished() && Instant::now() < deadline {
                 thread::sleep(Duration::from_millis(20));
             }
-            let restarts = asked.exists();
+            let restarts = restart_requested.exists();
             if restarts {
                 assert!(server.stop().success(), "{}", server.log());
                 server.start_again();
             }
-            fs::write(&done, "").expect("a file");
+            fs::write(&restart_done, "").expect("a file");
             let output = commands.join().expect("the commands");
-            for file in [&asked, &done, &systemctl] {
+            for file in [&restart_requested, &restart_done, &systemctl] {
                 let _ = fs::remove_file(file);
             }
             assert!(restarts, "nothing was restarted: {output:?}");
-            printed("systemctl", &output)
+            checked_stdout("systemctl", &output)
         })
     }
 }
@@ -150,12 +153,12 @@ fn make_executable(path: &Path) {
     fs::set_permissions(path, fs::Permissions::from_mode(0o755)).expect("permissions");
 }
 
-fn printed(commands: &str, done: &Output) -> String {
+fn checked_stdout(commands: &str, output: &Output) -> String {
     let (out, err) = (
-        String::from_utf8_lossy(&done.stdout),
-        String::from_utf8_lossy(&done.stderr),
+        String::from_utf8_lossy(&output.stdout),
+        String::from_utf8_lossy(&output.stderr),
     );
-    assert!(done.status.success(), "{commands}\n{}\n{out}{err}", done.status);
+    assert!(output.status.success(), "{commands}\n{}\n{out}{err}", output.status);
     out.into_owned()
 }
 
@@ -164,10 +167,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn commands_are_those_below_their_heading() {
+    fn commands_are_extracted_by_heading() {
         let text =
             "# A\n```sh\none\n```\n## B\ntext\n```sh\ntwo # x\nthree\n```\n```yaml\nno\n```\n```sh\nfour\n```\n## C\n";
-        let document = Document {
+        let document = ManualPage {
             name: "x".into(),
             text: text.into(),
         };

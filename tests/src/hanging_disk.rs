@@ -1,35 +1,35 @@
-//! A disk that hangs when it is told to: whoever writes to it waits, and no signal ends that. It is a file system in a file, which
-//! is frozen. Needs root, loop devices, `mkfs.ext4` (Debian package e2fsprogs) and `fsfreeze` (util-linux).
+//! A disk that hangs on demand: writers block, and no signal interrupts them. It is a loop-mounted file system that
+//! gets frozen. Requires root, loop devices, `mkfs.ext4` (Debian package e2fsprogs) and `fsfreeze` (util-linux).
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tempfile::TempDir;
 
-const SIZE: u64 = 600 << 20;
+const IMAGE_BYTES: u64 = 600 << 20;
 
-/// It is unmounted when it is dropped.
+/// A mounted file system that can be frozen. It is unmounted on drop.
 #[derive(Debug)]
 pub struct HangingDisk {
     dir: TempDir,
 }
 
-/// The disk hangs until this is dropped. To be dropped before processes that write to the disk are waited for.
+/// Keeps the disk frozen until dropped. Drop it before waiting for processes that write to the disk.
 #[derive(Debug)]
 #[must_use]
-pub struct Hang(PathBuf);
+pub struct FreezeGuard(PathBuf);
 
 impl HangingDisk {
-    /// `None`, with a line that says so, where nothing can be mounted.
+    /// Returns `None` and reports the test as skipped if the file system cannot be mounted.
     ///
     /// # Panics
-    /// When there is no room for its file.
+    /// If there is not enough free space for the image file.
     pub fn new() -> Option<Self> {
         let dir = tempfile::tempdir().expect("temporary directory");
         let disk = Self { dir };
         let image = disk.dir.path().join("image");
         File::create(&image)
-            .and_then(|file| file.set_len(SIZE))
+            .and_then(|file| file.set_len(IMAGE_BYTES))
             .expect("a file");
         std::fs::create_dir(disk.path()).expect("a directory");
         let (image, path) = (image.display().to_string(), disk.path().display().to_string());
@@ -45,12 +45,12 @@ impl HangingDisk {
         self.dir.path().join("disk")
     }
 
-    /// Has it hang from now on.
+    /// Freezes the disk.
     ///
     /// # Panics
-    /// When that fails.
-    pub fn hang(&self) -> Hang {
-        let hang = Hang(self.path());
+    /// If `fsfreeze` fails.
+    pub fn hang(&self) -> FreezeGuard {
+        let hang = FreezeGuard(self.path());
         assert!(freeze("--freeze", &hang.0), "fsfreeze");
         hang
     }
@@ -62,22 +62,22 @@ impl HangingDisk {
 
 impl Drop for HangingDisk {
     fn drop(&mut self) {
-        // Whoever still has files on it keeps it until they are closed.
+        // Lazy unmount: the file system stays until all open files on it are closed.
         run("umount", &["-l", &self.path().display().to_string()]);
     }
 }
 
-impl Drop for Hang {
+impl Drop for FreezeGuard {
     fn drop(&mut self) {
         freeze("--unfreeze", &self.0);
     }
 }
 
-fn freeze(how: &str, path: &Path) -> bool {
-    run("fsfreeze", &[how, &path.display().to_string()])
+fn freeze(flag: &str, path: &Path) -> bool {
+    run("fsfreeze", &[flag, &path.display().to_string()])
 }
 
-fn run(program: &str, arguments: &[&str]) -> bool {
-    let output = Command::new(program).args(arguments).output();
+fn run(binary: &str, arguments: &[&str]) -> bool {
+    let output = Command::new(binary).args(arguments).output();
     output.is_ok_and(|output| output.status.success())
 }

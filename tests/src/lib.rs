@@ -1,5 +1,5 @@
-//! What the tests of whole programs share: processes and clusters of them, load that is counted, and suites that several
-//! implementations must pass.
+//! Shared support for integration tests: server processes and clusters, a verifiable write load, and test suites that
+//! several implementations must pass.
 
 pub mod backup;
 pub mod certificates;

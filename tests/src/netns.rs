@@ -1,5 +1,5 @@
-//! A network of its own for tests that cut it: hosts in network namespaces, each on a cable to a bridge in another one.
-//! Needs root and `ip` (Debian package iproute2).
+//! An isolated network for network partition tests. Each host is a network namespace, connected by a veth pair to a
+//! bridge in another namespace. Requires root and `ip` (Debian package iproute2).
 
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use std::fs::File;
@@ -8,22 +8,22 @@ use std::os::fd::AsFd;
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// A bridge and the hosts on it. All is removed when it is dropped.
+/// A bridge and its hosts. All namespaces are removed on drop.
 #[derive(Debug)]
-pub struct Network {
+pub struct IsolatedNetwork {
     name: String,
     hosts: u8,
 }
 
-impl Network {
-    /// `None`, with a line that says so, where namespaces cannot be made. From now on this thread, and those that it
-    /// starts, are on the bridge and reach the hosts.
+impl IsolatedNetwork {
+    /// Creates the network and moves the current thread into the bridge's namespace, so that it and the threads it
+    /// spawns can reach the hosts. Returns `None` and reports the test as skipped if namespaces cannot be created.
     ///
     /// # Panics
-    /// When a namespace can be made and its links cannot.
+    /// If a namespace can be created but its links cannot.
     pub fn new(hosts: u8) -> Option<Self> {
-        static NUMBER: AtomicU32 = AtomicU32::new(0);
-        let number = NUMBER.fetch_add(1, Ordering::Relaxed);
+        static NEXT_ID: AtomicU32 = AtomicU32::new(0);
+        let number = NEXT_ID.fetch_add(1, Ordering::Relaxed);
         let network = Self {
             name: format!("vt{}x{number}", std::process::id()),
             hosts,
@@ -33,22 +33,22 @@ impl Network {
             common::skip::skip_test("needs root and iproute2 for network namespaces");
             return None;
         }
-        let must = |args: &[&str]| assert!(ip(args), "ip {}", args.join(" "));
-        must(&["-n", &hub, "link", "set", "lo", "up"]);
-        must(&["-n", &hub, "link", "add", "bridge", "type", "bridge"]);
-        must(&["-n", &hub, "addr", "add", "10.77.0.254/24", "dev", "bridge"]);
-        must(&["-n", &hub, "link", "set", "bridge", "up"]);
+        let run_ip = |args: &[&str]| assert!(ip(args), "ip {}", args.join(" "));
+        run_ip(&["-n", &hub, "link", "set", "lo", "up"]);
+        run_ip(&["-n", &hub, "link", "add", "bridge", "type", "bridge"]);
+        run_ip(&["-n", &hub, "addr", "add", "10.77.0.254/24", "dev", "bridge"]);
+        run_ip(&["-n", &hub, "link", "set", "bridge", "up"]);
         for host in 0..hosts {
-            let (space, cable) = (network.host(host), cable(host));
+            let (namespace, veth) = (network.host(host), veth_name(host));
             let addr = format!("{}/24", network.addr(host));
-            must(&["netns", "add", &space]);
-            must(&["-n", &space, "link", "set", "lo", "up"]);
-            must(&[
-                "link", "add", &cable, "netns", &hub, "type", "veth", "peer", "name", "eth0", "netns", &space,
+            run_ip(&["netns", "add", &namespace]);
+            run_ip(&["-n", &namespace, "link", "set", "lo", "up"]);
+            run_ip(&[
+                "link", "add", &veth, "netns", &hub, "type", "veth", "peer", "name", "eth0", "netns", &namespace,
             ]);
-            must(&["-n", &space, "addr", "add", &addr, "dev", "eth0"]);
-            must(&["-n", &space, "link", "set", "eth0", "up"]);
-            must(&["-n", &hub, "link", "set", &cable, "master", "bridge", "up"]);
+            run_ip(&["-n", &namespace, "addr", "add", &addr, "dev", "eth0"]);
+            run_ip(&["-n", &namespace, "link", "set", "eth0", "up"]);
+            run_ip(&["-n", &hub, "link", "set", &veth, "master", "bridge", "up"]);
         }
         enter(&hub);
         Some(network)
@@ -59,65 +59,65 @@ impl Network {
         Ipv4Addr::new(10, 77, 0, host + 1).into()
     }
 
-    /// What starts a program on a host.
-    pub fn prefix(&self, host: u8) -> [String; 4] {
+    /// Returns the command prefix that runs a process on a host.
+    pub fn command_prefix(&self, host: u8) -> [String; 4] {
         ["ip", "netns", "exec", &self.host(host)].map(str::to_owned)
     }
 
-    /// Runs `act` on a host.
-    pub fn on<T: Send>(&self, host: u8, act: impl FnOnce() -> T + Send) -> T {
-        let space = self.host(host);
+    /// Runs `action` in the namespace of a host.
+    pub fn run_on<T: Send>(&self, host: u8, action: impl FnOnce() -> T + Send) -> T {
+        let namespace = self.host(host);
         std::thread::scope(|scope| {
-            let there = scope.spawn(move || {
-                enter(&space);
-                act()
+            let handle = scope.spawn(move || {
+                enter(&namespace);
+                action()
             });
-            there.join().expect("what runs on the host")
+            handle.join().expect("what runs on the host")
         })
     }
 
-    /// Unplugs a host.
+    /// Disconnects a host from the bridge.
     ///
     /// # Panics
-    /// When that fails.
-    pub fn cut(&self, host: u8) {
-        assert!(ip(&["-n", &self.hub(), "link", "set", &cable(host), "down"]));
+    /// If `ip` fails.
+    pub fn disconnect(&self, host: u8) {
+        assert!(ip(&["-n", &self.hub(), "link", "set", &veth_name(host), "down"]));
     }
 
-    /// Plugs it in again.
+    /// Reconnects a host to the bridge.
     ///
     /// # Panics
-    /// When that fails.
-    pub fn mend(&self, host: u8) {
-        assert!(ip(&["-n", &self.hub(), "link", "set", &cable(host), "up"]));
+    /// If `ip` fails.
+    pub fn reconnect(&self, host: u8) {
+        assert!(ip(&["-n", &self.hub(), "link", "set", &veth_name(host), "up"]));
     }
 
-    /// Loses all that one host sends to another, while both reach the rest.
+    /// Drops all packets from one host to another. Both can still reach all other hosts.
     ///
     /// # Panics
-    /// When that fails.
-    pub fn cut_between(&self, from: u8, to: u8) {
-        // Nobody has this address.
-        let (to, nobody) = (self.addr(to).to_string(), "02:00:00:00:00:01");
-        let lost = [
+    /// If `ip` fails.
+    pub fn block_traffic(&self, from: u8, to: u8) {
+        // No interface has this MAC address.
+        let (to, unused_mac) = (self.addr(to).to_string(), "02:00:00:00:00:01");
+        let args = [
             "neigh",
             "replace",
             &to,
             "lladdr",
-            nobody,
+            unused_mac,
             "dev",
             "eth0",
             "nud",
             "permanent",
         ];
-        assert!(ip(&[&["-n", &self.host(from)], &lost[..]].concat()));
+        assert!(ip(&[&["-n", &self.host(from)], &args[..]].concat()));
     }
 
-    /// Ends [`Self::cut_between`].
+    /// Reverts [`Self::block_traffic`].
     ///
     /// # Panics
-    /// When that fails.
-    pub fn mend_between(&self, from: u8, to: u8) {
+    /// If `ip` fails.
+    pub fn unblock_traffic(&self, from: u8, to: u8) {
         let to = self.addr(to).to_string();
         assert!(ip(&["-n", &self.host(from), "neigh", "del", &to, "dev", "eth0"]));
     }
@@ -131,7 +131,7 @@ impl Network {
     }
 }
 
-impl Drop for Network {
+impl Drop for IsolatedNetwork {
     fn drop(&mut self) {
         for host in 0..self.hosts {
             ip(&["netns", "del", &self.host(host)]);
@@ -140,7 +140,7 @@ impl Drop for Network {
     }
 }
 
-fn cable(host: u8) -> String {
+fn veth_name(host: u8) -> String {
     format!("cable{host}")
 }
 
@@ -150,8 +150,8 @@ fn ip(args: &[&str]) -> bool {
 }
 
 /// Moves this thread into a namespace.
-fn enter(space: &str) {
-    let file = File::open(format!("/run/netns/{space}")).expect("a namespace");
+fn enter(namespace: &str) {
+    let file = File::open(format!("/run/netns/{namespace}")).expect("a namespace");
     move_into_link_name_space(file.as_fd(), Some(LinkNameSpaceType::Network)).expect("enter a namespace");
 }
 
@@ -162,28 +162,28 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn a_cut_host_is_not_reached_until_it_is_mended() {
+    fn disconnected_host_is_unreachable_until_reconnected() {
         std::thread::spawn(|| {
-            let Some(network) = Network::new(2) else { return };
-            let listener = network.on(0, || TcpListener::bind((network.addr(0), 0)).expect("listen"));
+            let Some(network) = IsolatedNetwork::new(2) else { return };
+            let listener = network.run_on(0, || TcpListener::bind((network.addr(0), 0)).expect("listen"));
             let addr = listener.local_addr().expect("address");
-            let reached = || TcpStream::connect_timeout(&addr, Duration::from_millis(500)).is_ok();
+            let is_reachable = || TcpStream::connect_timeout(&addr, Duration::from_millis(500)).is_ok();
             let wait = || {
                 let deadline = std::time::Instant::now() + Duration::from_secs(30);
-                while !reached() {
+                while !is_reachable() {
                     assert!(std::time::Instant::now() < deadline, "not reached");
                 }
             };
             wait();
-            network.on(1, wait);
-            network.cut(0);
-            assert!(!reached() && !network.on(1, reached));
-            network.mend(0);
+            network.run_on(1, wait);
+            network.disconnect(0);
+            assert!(!is_reachable() && !network.run_on(1, is_reachable));
+            network.reconnect(0);
             wait();
-            network.cut_between(1, 0);
-            assert!(reached() && !network.on(1, reached));
-            network.mend_between(1, 0);
-            network.on(1, wait);
+            network.block_traffic(1, 0);
+            assert!(is_reachable() && !network.run_on(1, is_reachable));
+            network.unblock_traffic(1, 0);
+            network.run_on(1, wait);
         })
         .join()
         .expect("the test");

@@ -1,10 +1,10 @@
-//! A real process for tests, `vtsingle` or a node of a cluster: on free ports of the loopback interface, in a directory
-//! of its own, with its log kept. It knows the programs' flags and nothing of their insides.
+//! Runs `vtsingle` or a cluster node as a real process for tests: on free loopback ports, with its own data directory
+//! and its log captured. It depends only on the binaries' flags, not on their internals.
 
 mod client;
 mod log;
 
-use self::log::Log;
+use self::log::CapturedLog;
 pub use client::Client;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -16,12 +16,12 @@ use std::sync::Mutex;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// How long anything may take before a test fails: generous, for loaded machines.
-pub const PATIENCE: Duration = Duration::from_secs(180);
+/// Maximum time that a test waits for anything. It is generous to allow for loaded machines.
+pub const TEST_TIMEOUT: Duration = Duration::from_secs(180);
 
-/// A program under test.
+/// A server binary under test.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Default, Debug)]
-pub enum Program {
+pub enum ServerBinary {
     #[default]
     Single,
     Insert,
@@ -29,7 +29,7 @@ pub enum Program {
     Select,
 }
 
-impl Program {
+impl ServerBinary {
     fn name(self) -> &'static str {
         match self {
             Self::Single => "vtsingle",
@@ -39,41 +39,41 @@ impl Program {
         }
     }
 
-    /// Whether it keeps data on disk.
-    fn stores(self) -> bool {
+    /// True if the binary stores data on disk.
+    fn has_storage(self) -> bool {
         matches!(self, Self::Single | Self::Storage)
     }
 }
 
-/// How to start a server.
+/// Options for starting a server.
 #[derive(Clone, Debug, Default)]
-pub struct Options {
-    program: Program,
-    /// Where the program is, if it is not that of today
-    folder: Option<PathBuf>,
-    /// Where it shall listen, if not on any free port
+pub struct ServerOptions {
+    binary: ServerBinary,
+    /// Directory of the binary, if not that of the current build.
+    binary_dir: Option<PathBuf>,
+    /// Listen address. `None` uses any free port.
     addr: Option<SocketAddr>,
-    /// What the program is started by, such as `ip netns exec NAME`
+    /// Wrapper command that launches the binary, such as `ip netns exec NAME`.
     prefix: Vec<OsString>,
     flags: Vec<OsString>,
     env: Vec<(OsString, OsString)>,
     data_dir: Option<PathBuf>,
-    /// The certificate in PEM of the authority to trust, where the server speaks TLS
-    authority: Option<String>,
+    /// PEM certificate of the CA to trust, if the server uses TLS.
+    ca_pem: Option<String>,
 }
 
-impl Options {
-    /// Starts `program` instead of `vtsingle`.
-    pub fn of(program: Program) -> Self {
+impl ServerOptions {
+    /// Returns options that start `binary` instead of `vtsingle`.
+    pub fn for_binary(binary: ServerBinary) -> Self {
         Self {
-            program,
+            binary,
             ..Self::default()
         }
     }
 
-    /// Takes the program from a folder, such as that of an earlier release.
-    pub fn from_folder(mut self, folder: impl Into<PathBuf>) -> Self {
-        self.folder = Some(folder.into());
+    /// Uses the binary in `folder`, such as that of an earlier release.
+    pub fn binary_dir(mut self, folder: impl Into<PathBuf>) -> Self {
+        self.binary_dir = Some(folder.into());
         self
     }
 
@@ -83,7 +83,7 @@ impl Options {
         self
     }
 
-    /// Starts the program by another one, such as `ip netns exec NAME`.
+    /// Launches the binary through a wrapper command, such as `ip netns exec NAME`.
     pub fn prefix<T: Into<OsString>>(mut self, words: impl IntoIterator<Item = T>) -> Self {
         self.prefix = words.into_iter().map(Into::into).collect();
         self
@@ -101,32 +101,32 @@ impl Options {
         self
     }
 
-    /// Keeps the data in `dir` instead of a directory that goes away with the server.
+    /// Stores data in `dir` instead of a temporary directory that is removed with the server.
     pub fn data_dir(mut self, dir: impl Into<PathBuf>) -> Self {
         self.data_dir = Some(dir.into());
         self
     }
 
-    /// Speaks TLS with the server, and trusts this authority's certificate in PEM.
-    pub fn trusting(mut self, authority: &str) -> Self {
-        self.authority = Some(authority.to_owned());
+    /// Connects to the server over TLS, trusting this PEM CA certificate.
+    pub fn trust_ca(mut self, ca_pem: &str) -> Self {
+        self.ca_pem = Some(ca_pem.to_owned());
         self
     }
 
-    /// Starts the server and waits until it listens.
+    /// Starts the server and waits until it is listening.
     ///
     /// # Panics
-    /// With the server's log, when it does not come up.
+    /// If it fails to start. The message includes its log.
     pub fn start(self) -> Server {
         Server::start(self)
     }
 
-    /// Runs the program to its end without waiting for it to listen: for starts that must fail.
+    /// Runs the process to completion without waiting for it to listen. Use it to test startup failures.
     ///
     /// # Panics
-    /// When it does not end within [`PATIENCE`].
-    pub fn run(self) -> Finished {
-        let (data_dir, _own_dir) = self.directory();
+    /// If the process does not exit within [`TEST_TIMEOUT`].
+    pub fn run(self) -> ProcessOutput {
+        let (data_dir, _temp_dir) = self.directory();
         let mut command = self.command(&data_dir);
         let mut child = command
             .stdout(Stdio::piped())
@@ -141,10 +141,10 @@ impl Options {
         }
         let [stdout, stderr] = [stdout, stderr].map(|reader| reader.join().expect("a reader"));
         let status = status.unwrap_or_else(|| panic!("the program goes on running:\n{stderr}"));
-        Finished { status, stdout, stderr }
+        ProcessOutput { status, stdout, stderr }
     }
 
-    /// The data directory, and its owner where it goes away with the server.
+    /// Returns the data directory, and its guard if it is temporary.
     fn directory(&self) -> (PathBuf, Option<tempfile::TempDir>) {
         match &self.data_dir {
             Some(dir) => (dir.clone(), None),
@@ -156,17 +156,17 @@ impl Options {
     }
 
     fn command(&self, data_dir: &Path) -> Command {
-        let binary = match &self.folder {
-            Some(folder) => folder.join(self.program.name()),
-            None => binary_named(self.program.name()),
+        let path = match &self.binary_dir {
+            Some(folder) => folder.join(self.binary.name()),
+            None => binary_path(self.binary.name()),
         };
         let mut command = match self.prefix.split_first() {
             Some((first, rest)) => {
                 let mut command = Command::new(first);
-                command.args(rest).arg(binary);
+                command.args(rest).arg(path);
                 command
             }
-            None => Command::new(binary),
+            None => Command::new(path),
         };
         let addr = self.addr.unwrap_or_else(|| SocketAddr::from(([127, 0, 0, 1], 0)));
         command
@@ -174,10 +174,10 @@ impl Options {
             .envs(std::env::vars_os().filter(|(name, _)| !name.to_string_lossy().to_uppercase().starts_with("VT_")))
             .envs(self.env.iter().cloned())
             .arg(format!("--httpListenAddr={addr}"))
-            .args((self.program == Program::Single).then_some("--otlpGRPCListenAddr=127.0.0.1:0"))
+            .args((self.binary == ServerBinary::Single).then_some("--otlpGRPCListenAddr=127.0.0.1:0"))
             .args(
-                self.program
-                    .stores()
+                self.binary
+                    .has_storage()
                     .then(|| format!("--storageDataPath={}", data_dir.display())),
             )
             .args(&self.flags)
@@ -186,22 +186,22 @@ impl Options {
     }
 }
 
-/// A run that has ended.
+/// Exit status and output of a finished process.
 #[derive(Debug)]
-pub struct Finished {
+pub struct ProcessOutput {
     pub status: ExitStatus,
     pub stdout: String,
     pub stderr: String,
 }
 
-/// A running server. It is killed when dropped, and its own data directory is removed.
+/// A running server. On drop, it is killed and its temporary data directory is removed.
 #[derive(Debug)]
 pub struct Server {
     child: Child,
-    options: Options,
+    options: ServerOptions,
     data_dir: PathBuf,
-    own_dir: Option<tempfile::TempDir>,
-    log: Log,
+    temp_dir: Option<tempfile::TempDir>,
+    log: CapturedLog,
     client: Client,
     grpc: Option<SocketAddr>,
 }
@@ -209,83 +209,84 @@ pub struct Server {
 impl Server {
     /// Starts with default flags.
     pub fn new() -> Self {
-        Options::default().start()
+        ServerOptions::default().start()
     }
 
-    fn start(options: Options) -> Self {
-        let (data_dir, own_dir) = options.directory();
+    fn start(options: ServerOptions) -> Self {
+        let (data_dir, temp_dir) = options.directory();
         let (child, log) = spawn(&options, &data_dir);
         let unset = SocketAddr::from(([0; 4], 0));
         let mut server = Self {
             child,
             options,
             data_dir,
-            own_dir,
+            temp_dir,
             log,
             client: Client::new(unset, None),
             grpc: None,
         };
-        server.wait_until_it_listens();
+        server.wait_until_listening();
         server
     }
 
-    /// The address of the OTLP/gRPC receiver.
+    /// Returns the address of the OTLP/gRPC receiver.
     ///
     /// # Panics
-    /// When it is switched off.
+    /// If the receiver is disabled.
     pub fn grpc_addr(&self) -> SocketAddr {
         self.grpc.expect("the gRPC receiver is switched on")
     }
 
-    /// The address of another receiver, by its name in the log.
+    /// Returns the address of another receiver, identified by its listener name in the log.
     ///
     /// # Panics
-    /// When it is switched off.
+    /// If the receiver is disabled.
     pub fn listener(&self, name: &str) -> SocketAddr {
         let line = self.wait_for_log(&format!("listener=\"{name}\""));
-        listening(&line, name).expect("an address")
+        parse_listen_addr(&line, name).expect("an address")
     }
 
     pub fn data_dir(&self) -> &Path {
         &self.data_dir
     }
 
-    /// Status and body of an order by the node's operator: a POST with the token that the node keeps for him.
-    pub fn order(&self, path: &str, content_type: &str, body: &[u8]) -> (u16, String) {
-        let give = || match self.operator() {
+    /// Sends an admin request, which is a POST with the node's admin token. Returns the status and body of the
+    /// response.
+    pub fn admin_request(&self, path: &str, content_type: &str, body: &[u8]) -> (u16, String) {
+        let send = || match self.admin_authorization() {
             Some(header) => self
                 .with_headers(&[("Authorization", &header)])
                 .post(path, content_type, body),
-            // One of an earlier release has none, and asks for none.
+            // Earlier releases neither have nor require an admin token.
             None => self.post(path, content_type, body),
         };
-        match give() {
-            // The members have just come to a token of all.
-            (401, _) => give(),
-            answer => answer,
+        match send() {
+            // The members have just agreed on a shared token, so read it again.
+            (401, _) => send(),
+            response => response,
         }
     }
 
-    /// The header `Authorization` of the node's operator.
-    pub fn operator(&self) -> Option<String> {
+    /// Returns the `Authorization` header value with the node's admin token.
+    pub fn admin_authorization(&self) -> Option<String> {
         let token = std::fs::read_to_string(self.data_dir.join("operator.token")).ok()?;
         Some(format!("Bearer {}", token.trim_end()))
     }
 
-    /// The process's id.
+    /// Returns the process id.
     pub fn pid(&self) -> u32 {
         self.child.id()
     }
 
-    /// All that the server has logged since it was (re)started.
+    /// Returns the server's log since its last start.
     pub fn log(&self) -> String {
         self.log.text()
     }
 
-    /// Waits until a line of the log contains `text`, and returns that line.
+    /// Waits until a log line contains `text`, and returns that line.
     ///
     /// # Panics
-    /// With the log, when it does not within [`PATIENCE`].
+    /// If there is no such line within [`TEST_TIMEOUT`]. The message includes the log.
     pub fn wait_for_log(&self, text: &str) -> String {
         match self.log.wait_for(text) {
             Ok(line) => line,
@@ -302,54 +303,54 @@ impl Server {
         assert!(status.success(), "kill -TERM {}", self.pid());
     }
 
-    /// Waits for the end of a process that was told to end.
+    /// Waits for the process to exit after it was asked to.
     ///
     /// # Panics
-    /// With the log, when it does not end within [`PATIENCE`].
+    /// If it does not exit within [`TEST_TIMEOUT`]. The message includes the log.
     pub fn wait(&mut self) -> ExitStatus {
         wait(&mut self.child).unwrap_or_else(|| panic!("the server does not end:\n{}", self.log()))
     }
 
-    /// Whether the process has ended as far as it can: the kernel may keep what is left of it until a disk answers, and nobody can
-    /// [wait](Self::wait) for it before that.
+    /// True if the process has exited, even if it cannot be reaped yet. The kernel may keep it until a hung disk
+    /// responds, and [wait](Self::wait) blocks until then.
     pub fn has_exited(&self) -> bool {
         let status = std::fs::read_to_string(format!("/proc/{}/stat", self.pid())).unwrap_or_default();
-        // The name before the state may have blanks and brackets in it.
+        // The command name before the state may contain spaces and parentheses.
         let state = status.rsplit(')').next().unwrap_or_default().trim_start();
         state.is_empty() || state.starts_with('Z') || state.starts_with('X')
     }
 
-    /// Ends the process as an operator does: SIGTERM, then the wait for its end.
+    /// Shuts the process down gracefully: sends SIGTERM and waits for it to exit.
     pub fn stop(&mut self) -> ExitStatus {
         self.terminate();
         self.wait()
     }
 
-    /// Ends the process as a crash does: SIGKILL.
+    /// Simulates a crash with SIGKILL.
     pub fn kill(&mut self) {
         self.child.kill().expect("kill the server");
         self.child.wait().expect("wait for the server");
     }
 
-    /// Starts again on the same data; the process must have ended. Ports change.
+    /// Starts the server again on the same data. The process must have exited. Ports may change.
     pub fn start_again(&mut self) {
         assert!(
             self.child.try_wait().expect("wait for the server").is_some(),
             "the server still runs"
         );
         (self.child, self.log) = spawn(&self.options, &self.data_dir);
-        self.wait_until_it_listens();
+        self.wait_until_listening();
     }
 
-    /// Starts again on the same data and kills the process so long after that, be it ready by then or not.
+    /// Starts the server again on the same data and kills it after the given time, whether or not it is ready.
     pub fn start_and_kill(&mut self, after: std::time::Duration) {
         (self.child, self.log) = spawn(&self.options, &self.data_dir);
         std::thread::sleep(after);
         self.kill();
     }
 
-    /// Loses the data; the process must have ended.
-    pub fn lose_disk(&mut self) {
+    /// Deletes the contents of the data directory. The process must have exited.
+    pub fn wipe_disk(&mut self) {
         for entry in std::fs::read_dir(&self.data_dir).expect("the data directory") {
             let path = entry.expect("an entry").path();
             let removed = match path.is_dir() {
@@ -360,45 +361,47 @@ impl Server {
         }
     }
 
-    /// Starts again on the same data with the program of today, where that of an earlier release ran.
+    /// Starts the current build on the data of an earlier release.
     pub fn start_upgraded(&mut self) {
-        self.options.folder = None;
+        self.options.binary_dir = None;
         self.start_again();
     }
 
-    /// Starts again on the same data with other flags.
-    pub fn start_again_with(&mut self, options: Options) {
+    /// Starts the server again on the same data with different options.
+    pub fn start_again_with(&mut self, options: ServerOptions) {
         self.options = options;
         self.start_again();
     }
 
-    /// Starts again with one more flag, on what is in the data directory.
+    /// Starts the server again on the same data with an additional flag.
     pub fn start_again_with_flag(&mut self, flag: impl Into<OsString>) {
         self.options = std::mem::take(&mut self.options).flag(flag);
         self.start_again();
     }
 
-    /// The same with several.
+    /// Starts the server again on the same data with several additional flags.
     pub fn start_again_with_flags(&mut self, flags: &[String]) {
-        self.options = flags.iter().fold(std::mem::take(&mut self.options), Options::flag);
+        self.options = flags
+            .iter()
+            .fold(std::mem::take(&mut self.options), ServerOptions::flag);
         self.start_again();
     }
 
-    /// Starts again without the flags that begin so.
+    /// Starts the server again without the flags that start with `name`.
     pub fn start_again_without_flag(&mut self, name: &str) {
         (self.options.flags).retain(|flag| !flag.to_string_lossy().starts_with(name));
         self.start_again();
     }
 
-    fn wait_until_it_listens(&mut self) {
+    fn wait_until_listening(&mut self) {
         match self.log.wait_for("ready to serve") {
             Ok(_) => {}
             Err(log) => panic!("the server does not come up:\n{log}"),
         }
         let log = self.log();
-        let addr = |listener| log.lines().find_map(|line| listening(line, listener));
+        let addr = |listener| log.lines().find_map(|line| parse_listen_addr(line, listener));
         let http = addr("http").unwrap_or_else(|| panic!("the server does not say where it listens:\n{log}"));
-        self.client = Client::new(http, self.options.authority.as_deref());
+        self.client = Client::new(http, self.options.ca_pem.as_deref());
         self.grpc = addr("otlp-grpc");
     }
 }
@@ -419,39 +422,39 @@ impl Default for Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // It may have ended already.
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
         if std::thread::panicking() {
             eprintln!(
                 "log of a server, data in {:?}:\n{}",
-                self.own_dir.as_ref().map(|dir| dir.path()),
+                self.temp_dir.as_ref().map(|dir| dir.path()),
                 self.log()
             );
         }
     }
 }
 
-/// The address in a log line that says where `listener` listens, in either log format.
-pub fn listening(line: &str, listener: &str) -> Option<SocketAddr> {
-    let said = line.contains("listening")
+/// Parses the address from a log line that reports where `listener` is listening. Supports both log formats.
+pub fn parse_listen_addr(line: &str, listener: &str) -> Option<SocketAddr> {
+    let is_match = line.contains("listening")
         && (line.contains(&format!("listener=\"{listener}\""))
             || line.contains(&format!("\"listener\":\"{listener}\"")));
-    let (_, behind) = line
+    let (_, rest) = line
         .split_once("addr=")
         .or_else(|| line.split_once("\"addr\":\""))
-        .filter(|_| said)?;
-    behind.split([' ', '"']).next()?.parse().ok()
+        .filter(|_| is_match)?;
+    rest.split([' ', '"']).next()?.parse().ok()
 }
 
-fn spawn(options: &Options, data_dir: &Path) -> (Child, Log) {
+fn spawn(options: &ServerOptions, data_dir: &Path) -> (Child, CapturedLog) {
     let mut child = options
         .command(data_dir)
         .stdout(Stdio::null())
         .stderr(Stdio::piped())
         .spawn()
-        .unwrap_or_else(|error| panic!("cannot start {}: {error}", options.program.name()));
-    let log = Log::default();
+        .unwrap_or_else(|error| panic!("cannot start {}: {error}", options.binary.name()));
+    let log = CapturedLog::default();
     let stderr = BufReader::new(child.stderr.take().expect("piped"));
     std::thread::spawn({
         let log = log.clone();
@@ -465,9 +468,9 @@ fn spawn(options: &Options, data_dir: &Path) -> (Child, Log) {
     (child, log)
 }
 
-/// The status of a process that ends within [`PATIENCE`].
+/// Returns the exit status, or `None` if the process does not exit within [`TEST_TIMEOUT`].
 fn wait(child: &mut Child) -> Option<ExitStatus> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TEST_TIMEOUT;
     loop {
         let status = child.try_wait().expect("wait for the server");
         if status.is_some() || Instant::now() >= deadline {
@@ -477,7 +480,7 @@ fn wait(child: &mut Child) -> Option<ExitStatus> {
     }
 }
 
-/// Reads all of a pipe beside the process that writes it.
+/// Reads a pipe to its end on a background thread.
 fn drain(pipe: Option<impl Read + Send + 'static>) -> JoinHandle<String> {
     let mut pipe = pipe.expect("piped");
     std::thread::spawn(move || {
@@ -487,8 +490,9 @@ fn drain(pipe: Option<impl Read + Send + 'static>) -> JoinHandle<String> {
     })
 }
 
-/// The program under test: in `VT_BIN_DIR` where that is set, else built for the profile of this test.
-pub fn binary_named(name: &'static str) -> PathBuf {
+/// Returns the path of a binary under test. It is in `VT_BIN_DIR` if that is set, and is otherwise built with the
+/// profile of this test.
+pub fn binary_path(name: &'static str) -> PathBuf {
     static BUILT: Mutex<BTreeMap<&'static str, PathBuf>> = Mutex::new(BTreeMap::new());
     match std::env::var_os("VT_BIN_DIR") {
         Some(dir) => PathBuf::from(dir).join(name),
@@ -501,7 +505,7 @@ pub fn binary_named(name: &'static str) -> PathBuf {
     }
 }
 
-/// Builds into the folder that this test came out of: `target/PROFILE/deps/this-test`.
+/// Builds a binary into the target directory of the running test, whose path is `target/PROFILE/deps/this-test`.
 fn build(name: &str) -> PathBuf {
     let test = std::env::current_exe().expect("path of this test");
     let profile_dir = test.ancestors().nth(2).expect("a target directory");

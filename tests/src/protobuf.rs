@@ -1,12 +1,12 @@
-//! Protobuf out of JSON, by the numbers of fields alone: the messages that vt itself has would share its mistakes.
+//! Encodes protobuf from JSON using only field numbers. Using vt's own message types would hide mistakes in them.
 
 use prost::encoding::encode_varint;
 use serde_json::Value;
 
-/// A message whose keys are the numbers of its fields. Texts that begin with `0x` are bytes.
+/// Encodes a JSON object whose keys are field numbers. Strings that start with `0x` are encoded as bytes.
 ///
 /// # Panics
-/// When it is no such message.
+/// If the JSON does not have this form.
 pub fn encode(message: &Value) -> Vec<u8> {
     let mut out = Vec::new();
     for (number, value) in message.as_object().unwrap() {

@@ -1,25 +1,25 @@
-//! The programs of an earlier release, for tests that run them beside those of today.
+//! Binaries of earlier releases, for tests that run them alongside the current build.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// The folder of the programs that a commit has, which are built if need be. `None`, with a line that says so, where they cannot
-/// be had.
+/// Returns the directory with the binaries of a commit, building them if necessary. Returns `None` and reports the test
+/// as skipped if they cannot be built.
 ///
 /// # Panics
-/// When the script that builds them cannot be run.
-pub fn programs(commit: &str) -> Option<PathBuf> {
+/// If the build script cannot be run.
+pub fn binary_dir(commit: &str) -> Option<PathBuf> {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/earlier-programs.sh");
-    let built = Command::new(script)
+    let output = Command::new(script)
         .arg(commit)
         .stdin(Stdio::null())
         .stderr(Stdio::inherit())
         .output()
         .expect("run scripts/earlier-programs.sh");
-    if !built.status.success() {
+    if !output.status.success() {
         common::skip::skip_test(&format!("needs the programs of commit {commit}, which cannot be built"));
         return None;
     }
-    let folder = String::from_utf8(built.stdout).expect("a path in UTF-8");
+    let folder = String::from_utf8(output.stdout).expect("a path in UTF-8");
     Some(folder.trim_end().into())
 }

@@ -1,9 +1,10 @@
-//! Small OTLP/JSON requests for tests that care about a server and not about what is in a span.
+//! Small OTLP/JSON requests for tests in which the span contents do not matter.
 
 use serde_json::{Value, json};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// A request with one trace of `spans` spans, children of the first, of the service `service`, that start now.
+/// Returns a request with one trace of `spans` spans from `service`. They start now, and the first is the parent of the
+/// others.
 pub fn trace(trace_id: &str, service: &str, spans: u64) -> Value {
     let now = SystemTime::now()
         .duration_since(UNIX_EPOCH)

@@ -1,7 +1,7 @@
-//! A real S3 server for a test: SeaweedFS, on free ports of the loopback interface, with one bucket and made-up credentials.
-//! It honours `If-Match` and `If-None-Match` on writes.
+//! A real S3 server for tests: SeaweedFS on free loopback ports, with one bucket and dummy credentials. It honors
+//! `If-Match` and `If-None-Match` on writes.
 
-use crate::process::PATIENCE;
+use crate::process::TEST_TIMEOUT;
 use serde_json::json;
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write as _};
@@ -14,16 +14,16 @@ use tempfile::TempDir;
 const BUCKET: &str = "traces";
 const ACCESS_KEY: &str = "test-access-key";
 const SECRET_KEY: &str = "test-secret-key";
-/// The servers within the process. Each has a port for HTTP and one for gRPC.
+/// The servers inside the SeaweedFS process. Each has an HTTP port and a gRPC port.
 const COMPONENTS: [&str; 4] = ["s3", "master", "volume", "filer"];
 /// Another process may take a free port before SeaweedFS binds it.
 const START_ATTEMPTS: usize = 3;
 
-/// The server is killed when this is dropped.
+/// A running SeaweedFS server. It is killed on drop.
 #[derive(Debug)]
 pub struct SeaweedFs {
     child: Child,
-    /// HTTP and gRPC, in the order of [`COMPONENTS`]
+    /// HTTP and gRPC ports, in the order of [`COMPONENTS`].
     ports: [[u16; 2]; 4],
     directory: TempDir,
 }
@@ -31,18 +31,19 @@ pub struct SeaweedFs {
 /// The response to a [`SeaweedFs::request`].
 #[derive(Debug)]
 pub struct S3Response {
-    /// 0 if there was no response
+    /// The HTTP status, or 0 if there was no response.
     pub status: u16,
-    /// With its quotes; empty if there is none
+    /// The ETag including its quotes, or empty if there is none.
     pub etag: String,
     pub body: Vec<u8>,
 }
 
 impl SeaweedFs {
-    /// Starts `weed` and waits until it stores objects. `None` if it is not installed: the test is then reported as skipped.
+    /// Starts `weed` and waits until it accepts writes. Returns `None` and reports the test as skipped if it is not
+    /// installed.
     ///
     /// # Panics
-    /// With its log, when it does not come up.
+    /// If it fails to start. The message includes its log.
     pub fn start() -> Option<Self> {
         let mut log = String::new();
         for _ in 0..START_ATTEMPTS {
@@ -61,7 +62,7 @@ impl SeaweedFs {
         write_credentials(root);
         let ports = free_ports();
         let mut weed = Command::new("weed");
-        // It reads settings from variables, and from files in its working and home directories.
+        // It reads settings from environment variables, and from files in its working and home directories.
         weed.env_clear().env("HOME", root).current_dir(root);
         weed.envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
         weed.args(["-logtostderr", "server", "-dir=.", "-master.peers=none"]);
@@ -93,11 +94,11 @@ impl SeaweedFs {
         }
     }
 
-    /// False if the process has ended.
+    /// Waits until an object can be written. Returns false if the process has exited.
     fn wait_until_writable(&mut self) -> bool {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TEST_TIMEOUT;
         while self.child.try_wait().expect("the state of weed").is_none() {
-            // Until it has bound its ports, they may be another process's.
+            // Until it has bound its ports, they may belong to another process.
             if self.log().contains("Start Seaweed S3 API Server") {
                 self.request("PUT", "", &[], b"");
                 if self.request("PUT", "ready", &[], b"ready").status == 200 {
@@ -115,22 +116,22 @@ impl SeaweedFs {
         fs::read_to_string(self.directory.path().join("log")).unwrap_or_default()
     }
 
-    /// For `--bucket.url`.
+    /// Returns the value for `--bucket.url`.
     pub fn url(prefix: &str) -> String {
         format!("s3://{BUCKET}/{prefix}")
     }
 
-    /// For `--bucket.endpoint`.
+    /// Returns the value for `--bucket.endpoint`.
     pub fn endpoint(&self) -> String {
         format!("http://127.0.0.1:{}", self.ports[0][0])
     }
 
-    /// For `--bucket.secretsDir`.
+    /// Returns the value for `--bucket.secretsDir`.
     pub fn secrets_dir(&self) -> PathBuf {
         self.directory.path().join("secrets")
     }
 
-    /// The flags with which a store uses this prefix of the bucket.
+    /// Returns the flags that make a store use this prefix of the bucket.
     pub fn flags(&self, prefix: &str) -> Vec<String> {
         vec![
             format!("--bucket.url={}", Self::url(prefix)),
@@ -139,15 +140,14 @@ impl SeaweedFs {
         ]
     }
 
-    /// Sends a signed request for a key of the bucket, with headers such as `If-None-Match: *`. It uses curl, so that what a test sees
-    /// does not depend on the client under test.
+    /// Sends a signed request for a key of the bucket, with headers such as `If-None-Match: *`. It uses curl, so that
+    /// what a test sees does not depend on the client under test.
     ///
-    /// # Panics
-    /// When curl cannot be run.
+    /// # Panics When curl cannot be run.
     pub fn request(&self, method: &str, key: &str, headers: &[&str], body: &[u8]) -> S3Response {
         let mut curl = Command::new("curl");
         curl.args(["--disable", "--silent", "--noproxy", "*", "--request", method]);
-        curl.args(["--max-time", &PATIENCE.as_secs().to_string()]);
+        curl.args(["--max-time", &TEST_TIMEOUT.as_secs().to_string()]);
         curl.args(["--aws-sigv4", "aws:amz:us-east-1:s3"]);
         curl.args(["--user", &format!("{ACCESS_KEY}:{SECRET_KEY}")]);
         curl.args(["--write-out", "%{stderr}%{http_code} %header{etag}"]);
@@ -171,10 +171,10 @@ impl SeaweedFs {
         }
     }
 
-    /// The keys of all objects.
+    /// Returns the keys of all objects.
     ///
     /// # Panics
-    /// When they cannot be listed in one response.
+    /// If they do not fit into one listing response.
     pub fn keys(&self) -> Vec<String> {
         let response = self.request("GET", "?list-type=2", &[], b"");
         let listing = String::from_utf8_lossy(&response.body);
@@ -210,10 +210,10 @@ impl SeaweedFs {
 
 impl Drop for SeaweedFs {
     fn drop(&mut self) {
-        // It may have ended already.
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
-        // No flag moves these sockets into its directory.
+        // SeaweedFS has no flag to create these sockets in its own directory.
         for (component, [_, grpc]) in COMPONENTS.iter().zip(self.ports) {
             let _ = fs::remove_file(format!("/tmp/seaweedfs-{component}-grpc-{grpc}.sock"));
         }
@@ -223,7 +223,7 @@ impl Drop for SeaweedFs {
     }
 }
 
-/// As the server reads them, and as `--bucket.secretsDir` does.
+/// Writes the credentials both in the server's format and in that of `--bucket.secretsDir`.
 fn write_credentials(root: &Path) {
     let identities = json!({"identities": [{
         "name": "test",

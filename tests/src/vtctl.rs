@@ -1,15 +1,16 @@
-//! The operators' program, run to its end.
+//! Runs `vtctl` to completion.
 
-use crate::process::{Finished, binary_named};
+use crate::process::{ProcessOutput, binary_path};
 use serde_json::Value;
 use std::process::{Command, Stdio};
 
-/// Runs `vtctl` with these arguments, and these variables besides those that are no flags.
+/// Runs `vtctl` with these arguments and environment variables. It inherits all other variables except `VT_*`, which
+/// would act as flags.
 ///
 /// # Panics
-/// When it cannot be run.
-pub fn vtctl(arguments: &[&str], variables: &[(&str, &str)]) -> Finished {
-    let output = Command::new(binary_named("vtctl"))
+/// If it cannot be run.
+pub fn vtctl(arguments: &[&str], variables: &[(&str, &str)]) -> ProcessOutput {
+    let output = Command::new(binary_path("vtctl"))
         .env_clear()
         .envs(std::env::vars_os().filter(|(name, _)| !name.to_string_lossy().to_uppercase().starts_with("VT_")))
         .envs(variables.iter().copied())
@@ -18,20 +19,20 @@ pub fn vtctl(arguments: &[&str], variables: &[(&str, &str)]) -> Finished {
         .output()
         .expect("run vtctl");
     let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
-    Finished {
+    ProcessOutput {
         status: output.status,
         stdout: text(output.stdout),
         stderr: text(output.stderr),
     }
 }
 
-/// What `vtctl --json` prints when it succeeds.
+/// Runs `vtctl --json` and parses its output.
 ///
 /// # Panics
-/// When it fails.
+/// If the command fails.
 pub fn vtctl_json(arguments: &[&str]) -> Value {
     let arguments: Vec<&str> = arguments.iter().copied().chain(["--json"]).collect();
-    let done = vtctl(&arguments, &[]);
-    assert!(done.status.success(), "{done:?}");
-    serde_json::from_str(&done.stdout).unwrap_or_else(|error| panic!("{error}: {done:?}"))
+    let output = vtctl(&arguments, &[]);
+    assert!(output.status.success(), "{output:?}");
+    serde_json::from_str(&output.stdout).unwrap_or_else(|error| panic!("{error}: {output:?}"))
 }

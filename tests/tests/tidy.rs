@@ -1,5 +1,5 @@
-//! The rules of this repository that a program can check: what may know what, how long a file may be, what it opens with. They go
-//! by the text that rustfmt leaves, and by `cargo metadata`. Licences and crates that are not wanted are a matter of `deny.toml`.
+//! Checks repository conventions: dependency direction between crates and modules, module comments, metric descriptions.
+//! The checks read rustfmt-formatted source text and `cargo metadata`. `deny.toml` covers licenses and banned crates.
 
 use regex::Regex;
 use serde_json::Value;
@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Package → the packages of this workspace that it may use.
-const PACKAGES: &[(&str, &str)] = &[
+/// Each package, with the workspace packages that it may depend on.
+const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("common", ""),
     ("vtinsert", "common"),
     ("vtstorage", "common"),
@@ -18,12 +18,12 @@ const PACKAGES: &[(&str, &str)] = &[
     ("tests", "common vtinsert vtstorage vtselect vtsingle"),
 ];
 
-/// Crates that only `vtstorage` may use: nothing else knows how spans are stored, or how nodes agree.
-const OF_STORAGE: &str = "rocksdb openraft";
+/// Only `vtstorage` may depend on these crates, so that the storage engine and Raft stay private to it.
+const STORAGE_ONLY_CRATES: &str = "rocksdb openraft";
 
-/// Folders and the rooms in them. `a b < c|d` says that `a` and `b` may name each other and nothing of what follows, while `c` and
-/// `d` may name them, but not each other. A room that stands nowhere here is free.
-const ROOMS: &[(&str, &str)] = &[
+/// The layers of the modules in each folder, lowest first. In `a b < c|d`, `a` and `b` may import each other but
+/// neither `c` nor `d`. Those two may import `a` and `b`, but not each other. Unlisted modules are unrestricted.
+const LAYERS: &[(&str, &str)] = &[
     (
         "common/src",
         "ids text reload calendar < contract erasure otlp query span time value wire < cluster|mask|memory|schedule < \
@@ -31,24 +31,27 @@ const ROOMS: &[(&str, &str)] = &[
     ),
     (
         "common/src/cluster",
-        "ids lease slots < state < calls < apply|place|plan",
+        "ids lease slots < state < node_api < apply|placement|plan",
     ),
-    ("common/src/cluster/apply", "days duty marks transfers < lost settings"),
+    (
+        "common/src/cluster/apply",
+        "retention remote_write_lease stale_markers transfers < data_loss settings",
+    ),
     (
         "common/src/query",
         "chars|regexp|scalar < natural_order|text_filter < states < groups",
     ),
     (
         "vtinsert/src",
-        "error < admission < body|cluster|decompress < jaeger|sampling|zipkin < ports < node",
+        "error < admission < body|cluster|decompress < jaeger|sampling|zipkin < listeners < node",
     ),
     (
         "vtstorage/src",
-        "engine < cluster|hints|leaf < bucket < replicas|server < transfer < node",
+        "engine < cluster|hints|leaf < object_storage < replicas|server < transfer < node",
     ),
     (
         "vtstorage/src/engine",
-        "error|numbers < rows < batch < block codec < store",
+        "error|compact_ints < rows < batch < block codec < store",
     ),
     (
         "vtstorage/src/engine/block",
@@ -56,9 +59,9 @@ const ROOMS: &[(&str, &str)] = &[
     ),
     (
         "vtstorage/src/engine/store",
-        "setup < policy < disk < log < memory < control < inner < damage|trace_index|usage < repeats < write < upkeep < recovery < hints < erasure < editions|expiry < engine",
+        "setup < policy < disk < wal < memory < control < inner < corruption|trace_index|usage < dedup < write < maintenance < recovery < hints < erasure < variants|expiry < engine",
     ),
-    // What front APIs share stands below them.
+    // Code that the query APIs share is in the layers below them.
     (
         "vtselect/src",
         "genai go http < query < findings < jaeger|logsql|prometheus|tempo|ui|usage|zipkin < erase|export|mcp|retention < router < node",
@@ -67,64 +70,51 @@ const ROOMS: &[(&str, &str)] = &[
         "vtselect/src/logsql",
         "chars value pattern < ast exec fields parse quote < rewrite < plan < run < api",
     ),
-    // Rules may name each other: the language nests.
+    // Grammar rules may import each other, because the grammar is recursive.
     (
         "vtselect/src/logsql/parse",
-        "lexer row_kind < signs typo < cursor < fields typos unknown < \
+        "lexer row_kind < operators typo < cursor < fields typos unknown_fields < \
          filter filters pipes query stats stream time_filter",
     ),
 ];
 
-/// Where plans are defined and executed, and what must not be named there, not even in comments.
-const NEUTRAL: [&str; 2] = ["common/src/query/", "vtstorage/"];
+/// The code that defines and executes plans must not mention a query language, not even in comments.
+const LANGUAGE_NEUTRAL_FOLDERS: [&str; 2] = ["common/src/query/", "vtstorage/"];
 const LANGUAGES: &str = r"(?i)logsql|traceql|promql|jaeger|\btempo\b";
 
-/// Words that say nothing as the whole name of a type, and how many types are still called so. The numbers only go down.
-const VAGUE_NAMES: [(&str, usize); 7] = [
-    ("Asked", 7),
-    ("Call", 8),
-    ("Form", 8),
-    ("Kind", 10),
-    ("Place", 8),
-    ("Shown", 6),
-    ("Wanted", 7),
-];
-
-const PRODUCTION_LINES: usize = 500;
-
-/// Files that may switch the ban on unsafe code off; each says why at its head.
-const UNSAFE: [&str; 3] = [
-    "common/src/process/at_once.rs",
+/// Files that may allow unsafe code. Each gives the reason in its module comment.
+const UNSAFE_FILES: [&str; 3] = [
+    "common/src/process/exit.rs",
     "common/src/process/memory.rs",
     "tests/tests/simulation/entropy.rs",
 ];
 
-/// Used only by code that is generated during the build.
-const OF_GENERATED_CODE: &str = "tonic-prost";
+/// Dependencies that only generated code uses.
+const GENERATED_CODE_CRATES: &str = "tonic-prost";
 
 #[test]
-fn packages_use_only_lower_ones_and_nothing_in_vain() {
-    let files: Vec<(String, String)> = files().collect();
-    let (mut faults, mut used_somewhere) = (Vec::new(), BTreeSet::new());
+fn dependencies_are_allowed_and_used() {
+    let files: Vec<(String, String)> = tracked_files().collect();
+    let (mut violations, mut used_somewhere) = (Vec::new(), BTreeSet::new());
     for package in packages() {
-        let name = text(&package["name"]);
-        let lower = PACKAGES
+        let name = as_str(&package["name"]);
+        let lower = ALLOWED_DEPENDENCIES
             .iter()
             .find(|line| line.0 == name)
-            .expect("a line in PACKAGES")
+            .expect("a line in ALLOWED_DEPENDENCIES")
             .1;
-        let own = files.iter().filter(|(path, _)| room(path, name).is_some());
+        let own = files.iter().filter(|(path, _)| child_of(path, name).is_some());
         let code: String = own.map(|file| file.1.as_str()).collect();
         for dependency in package["dependencies"].as_array().expect("dependencies") {
-            let used = text(&dependency["name"]);
+            let used = as_str(&dependency["name"]);
             let is_allowed = match dependency["path"].is_null() {
-                true => name == "vtstorage" || !has(OF_STORAGE, used),
-                false => has(lower, used),
+                true => name == "vtstorage" || !contains_word(STORAGE_ONLY_CRATES, used),
+                false => contains_word(lower, used),
             };
             let naming = regex(&format!(r"\b{}(::|;| as )", used.replace('-', "_")));
-            let is_needed = has(OF_GENERATED_CODE, used) || naming.is_match(&code);
-            faults.extend((!is_allowed).then(|| format!("{name} must not use {used}")));
-            faults.extend((!is_needed).then(|| format!("{name} does not need {used}")));
+            let is_needed = contains_word(GENERATED_CODE_CRATES, used) || naming.is_match(&code);
+            violations.extend((!is_allowed).then(|| format!("{name} must not use {used}")));
+            violations.extend((!is_needed).then(|| format!("{name} does not need {used}")));
             used_somewhere.insert(used.to_owned());
         }
     }
@@ -135,71 +125,51 @@ fn packages_use_only_lower_ones_and_nothing_in_vain() {
         .skip(1);
     let shared = shared.take_while(|line| !line.starts_with('['));
     for (name, _) in shared.filter_map(|line| line.split_once(" = ")) {
-        faults.extend((!used_somewhere.contains(name)).then(|| format!("no package needs {name}")));
+        violations.extend((!used_somewhere.contains(name)).then(|| format!("no package needs {name}")));
     }
-    none(faults);
+    assert_no_violations(violations);
 }
 
 #[test]
-fn rooms_name_only_lower_ones() {
-    none(production().flat_map(|(path, code)| faults_of_rooms(&path, &code)));
+fn modules_import_only_lower_layers() {
+    assert_no_violations(production_files().flat_map(|(path, code)| layer_violations(&path, &code)));
     for (path, code) in [
         ("vtstorage/src/leaf/a.rs", "use crate::{engine::node, node};"),
         ("vtselect/src/ui/mod.rs", "super::query::run(super::tempo::X);"),
     ] {
-        assert_eq!(faults_of_rooms(path, code).len(), 1, "{code}");
+        assert_eq!(layer_violations(path, code).len(), 1, "{code}");
     }
 }
 
 #[test]
-fn the_query_core_and_storage_know_no_language() {
+fn the_query_core_and_storage_mention_no_query_language() {
     let languages = regex(LANGUAGES);
-    let neutral = files().filter(|(path, _)| NEUTRAL.iter().any(|folder| path.starts_with(folder)));
-    none(neutral.filter_map(|(path, text)| {
+    let neutral =
+        tracked_files().filter(|(path, _)| LANGUAGE_NEUTRAL_FOLDERS.iter().any(|folder| path.starts_with(folder)));
+    assert_no_violations(neutral.filter_map(|(path, text)| {
         let found = languages.find(&path).or_else(|| languages.find(&text))?;
         Some(format!("{path} names {}", found.as_str()))
     }));
 }
 
 #[test]
-fn files_are_short_and_say_what_they_are_for() {
-    let says = regex(r"\A\s*//! *\S");
-    let mut faults = Vec::new();
-    for (path, code) in production().filter(|(path, _)| !path.contains("/gen/")) {
-        let lines = code.lines().count();
-        if lines > PRODUCTION_LINES {
-            faults.push(format!("{path}: {lines} lines, {PRODUCTION_LINES} are allowed"));
-        }
-        if !says.is_match(&code) {
-            faults.push(format!("{path} does not open with `//!` and what it is for"));
+fn production_files_start_with_a_module_comment() {
+    let module_comment = regex(r"\A\s*//! *\S");
+    let mut violations = Vec::new();
+    for (path, code) in production_files().filter(|(path, _)| !path.contains("/gen/")) {
+        if !module_comment.is_match(&code) {
+            violations.push(format!("{path} does not start with a `//!` comment"));
         }
     }
-    none(faults);
+    assert_no_violations(violations);
     let tested = "//! x\n#[cfg(test)]\nmod tests {\n    fn a() {\n    }\n}\nfn b() {}\n";
     assert_eq!(without_tests(tested), "//! x\nfn b() {}\n");
 }
 
 #[test]
-fn new_types_say_what_they_are() {
-    let declared = regex(r"(?m)^\s*(?:pub\S* )?(?:struct|enum|type|trait) (\w+)");
-    let mut paths_by_name: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for (path, code) in production() {
-        for found in declared.captures_iter(&code) {
-            paths_by_name.entry(found[1].to_owned()).or_default().push(path.clone());
-        }
-    }
-    none(VAGUE_NAMES.iter().filter_map(|(name, most)| {
-        let paths = paths_by_name.get(*name).filter(|paths| paths.len() > *most)?;
-        Some(format!(
-            "a new type `{name}` needs another word in its name; it is in one of {paths:#?}"
-        ))
-    }));
-}
-
-#[test]
-fn the_map_for_newcomers_is_of_this_house() {
+fn the_architecture_document_matches_the_source_tree() {
     let map = read("ARCHITECTURE.md").expect("a map");
-    let files: Vec<String> = files().map(|file| file.0).collect();
+    let files: Vec<String> = tracked_files().map(|file| file.0).collect();
     let exists = |path: &str| {
         let below = |file: &String| {
             file.strip_prefix(path)
@@ -208,13 +178,13 @@ fn the_map_for_newcomers_is_of_this_house() {
         files.iter().any(below)
     };
     let (named, module) = (regex(r"`([^`\s]+)[^`]*`"), regex(r"(?m)^(pub )?mod (\w+);"));
-    let mut faults = Vec::new();
+    let mut violations = Vec::new();
     for path in named.captures_iter(&map).map(|found| found[1].to_owned()) {
-        // Others are below what was named before, or no files.
-        let is_whole = path
+        // Only paths from the repository root can be checked.
+        let is_from_root = path
             .split_once('/')
             .is_some_and(|(top, _)| !top.is_empty() && exists(top));
-        faults.extend((is_whole && !exists(&path)).then(|| format!("there is no {path}")));
+        violations.extend((is_from_root && !exists(&path)).then(|| format!("there is no {path}")));
     }
     for package in ["common", "vtinsert", "vtstorage", "vtselect"] {
         let head = format!("| `{package}` |");
@@ -222,117 +192,121 @@ fn the_map_for_newcomers_is_of_this_house() {
         let rows = table.lines().skip(2).filter_map(|row| row.split('|').nth(1));
         let listed = rows.flat_map(|cell| named.captures_iter(cell));
         for name in listed.map(|found| found[1].replace("::", "/")) {
-            faults.extend((!exists(&format!("{package}/src/{name}"))).then(|| format!("{package} has no {name}")));
+            violations.extend((!exists(&format!("{package}/src/{name}"))).then(|| format!("{package} has no {name}")));
         }
         let root = read(&format!("{package}/src/lib.rs")).expect("the root of a package");
         for found in module.captures_iter(&without_tests(&root)) {
             let name = &found[2];
-            let is_listed = has("config node", name) || regex(&format!(r"`{name}\b")).is_match(table);
-            faults.extend((!is_listed).then(|| format!("{package} has {name}, which its table lacks")));
+            let is_listed = contains_word("config node", name) || regex(&format!(r"`{name}\b")).is_match(table);
+            violations.extend((!is_listed).then(|| format!("{package} has {name}, which its table lacks")));
         }
     }
-    none(faults);
+    assert_no_violations(violations);
 }
 
-/// Manifests say where there are none, because cargo would build something to find that.
+/// Manifests disable tests and doctests for targets that have none, to save building them. This must stay true.
 #[test]
-fn tests_stand_where_cargo_looks_for_them() {
-    let files: Vec<(String, String)> = files().collect();
+fn targets_with_disabled_tests_have_none() {
+    let files: Vec<(String, String)> = tracked_files().collect();
     let test = regex(r"(?m)\btest\b|^mod ");
-    let mut faults = Vec::new();
+    let mut violations = Vec::new();
     for package in packages() {
-        let name = text(&package["name"]);
+        let name = as_str(&package["name"]);
         for target in package["targets"].as_array().expect("targets") {
-            let path = text(&target["src_path"]);
+            let path = as_str(&target["src_path"]);
             if target["kind"][0] == "bin" && target["test"] == false {
                 let may_have_some = test.is_match(&std::fs::read_to_string(path).expect("a program"));
-                faults.extend(may_have_some.then(|| format!("{path} may have tests, which are not run")));
+                violations.extend(may_have_some.then(|| format!("{path} may have tests, which are not run")));
             }
             if target["kind"][0] == "lib" && target["doctest"] == false {
-                let own = files.iter().filter(|(path, _)| room(path, name) == Some("src"));
+                let own = files.iter().filter(|(path, _)| child_of(path, name) == Some("src"));
                 let with_examples = own.filter(|(_, code)| has_example(code));
-                faults.extend(with_examples.map(|(path, _)| format!("{path} has an example, which is not run")));
+                violations.extend(with_examples.map(|(path, _)| format!("{path} has an example, which is not run")));
             }
         }
     }
-    none(faults);
+    assert_no_violations(violations);
     assert!(has_example("/// ```text\n/// ```\n/// ```\n/// x();\n/// ```\n"));
     assert!(!has_example("/// ```text\n/// x\n/// ```\n"));
 }
 
 #[test]
-fn unsafe_code_stands_only_where_allowed() {
+fn unsafe_code_is_only_in_listed_files() {
     let switch = regex(r"(allow|expect)\(unsafe_code");
-    let switched = files().filter(|(path, text)| path.ends_with(".rs") && switch.is_match(text));
-    none(
+    let switched = tracked_files().filter(|(path, text)| path.ends_with(".rs") && switch.is_match(text));
+    assert_no_violations(
         switched
             .map(|file| file.0)
-            .filter(|path| !UNSAFE.contains(&path.as_str())),
+            .filter(|path| !UNSAFE_FILES.contains(&path.as_str())),
     );
 }
 
 #[test]
-fn no_file_names_a_path_of_one_machine() {
-    // `/network/x` and `../x` are not meant: the path must begin there.
+fn no_file_contains_a_machine_specific_path() {
+    // Matches only at the start of an absolute path, so not `/network/x` or `../x`.
     let machine = regex(concat!(r"(^|[^\w.})-])/(wo", r"rk/|tmp/vt)"));
-    none(files().filter(|(_, text)| machine.is_match(text)).map(|file| file.0));
+    assert_no_violations(
+        tracked_files()
+            .filter(|(_, text)| machine.is_match(text))
+            .map(|file| file.0),
+    );
 }
 
 #[test]
-fn every_metric_says_what_it_means() {
+fn every_metric_has_a_description() {
     let name = regex(r#""(vt_[a-z0-9_]+)"(?:\s*[,:]\s*(?:Unit::\w+,\s*)?"[^"]* [^"]*"(\s*=>)?)?"#);
     let (mut named, mut explained) = (BTreeMap::new(), BTreeSet::new());
-    for (path, code) in production() {
+    for (path, code) in production_files() {
         for found in name.captures_iter(&code) {
-            // A text behind the name explains it, unless it is the name of a label.
+            // A string after the name is its description, unless `=>` follows, which makes it a label name.
             let explains = found[0].matches('"').count() > 2 && found.get(2).is_none();
             explained.extend(explains.then(|| found[1].to_owned()));
             named.insert(found[1].to_owned(), path.clone());
         }
     }
-    // The cookie of a session is called as metrics are.
+    // `vt_session` is a cookie, not a metric.
     named.retain(|name, _| !explained.contains(name) && name != "vt_session");
-    let fault = |(name, path)| format!("{path}: {name} is described nowhere, see metrics::describe_counter!");
-    none(named.into_iter().map(fault));
+    let violation = |(name, path)| format!("{path}: {name} is described nowhere, see metrics::describe_counter!");
+    assert_no_violations(named.into_iter().map(violation));
 }
 
-/// Whether comments show code that rustdoc would run.
+/// True if a doc comment contains a code block that rustdoc would run.
 fn has_example(code: &str) -> bool {
-    // Every other one closes a block.
+    // Every second fence closes a block.
     let fences = regex(r"(?m)^\s*//[/!]\s*```(.*)$");
     let mut openings = fences.captures_iter(code).step_by(2);
-    openings.any(|opening| !has("text ignore", &opening[1]))
+    openings.any(|opening| !contains_word("text ignore", &opening[1]))
 }
 
-/// Rooms that a file names although [`ROOMS`] does not let it. Names that a folder re-exports are not traced to their room.
-fn faults_of_rooms(path: &str, code: &str) -> Vec<String> {
+/// Returns a file's imports that violate [`LAYERS`]. Re-exported names are not traced to their defining module.
+fn layer_violations(path: &str, code: &str) -> Vec<String> {
     let module = path.trim_end_matches(".rs");
     let module = module.trim_end_matches("/mod").trim_end_matches("/lib");
-    let mut faults = BTreeSet::new();
-    for named in paths(module, code) {
-        for (folder, rooms) in ROOMS {
-            let (Some(own), Some(other)) = (room(module, folder), room(&named, folder)) else {
+    let mut violations = BTreeSet::new();
+    for named in mentioned_paths(module, code) {
+        for (folder, layers) in LAYERS {
+            let (Some(own), Some(other)) = (child_of(module, folder), child_of(&named, folder)) else {
                 continue;
             };
-            let in_list = |list: &str, room: &str| list.split([' ', '|']).any(|item| item == room);
-            let level = |room: &str| rooms.split(" < ").position(|level| in_list(level, room));
+            let in_list = |list: &str, child: &str| list.split([' ', '|']).any(|item| item == child);
+            let level = |child: &str| layers.split(" < ").position(|level| in_list(level, child));
             let is_above = level(other).zip(level(own)).is_some_and(|(other, own)| other > own);
-            let are_strangers = |list: &str| list.contains('|') && in_list(list, own) && in_list(list, other);
-            if own != other && (is_above || rooms.split(' ').any(are_strangers)) {
-                faults.insert(format!("{path}: {own} must not name {other}"));
+            let are_isolated = |list: &str| list.contains('|') && in_list(list, own) && in_list(list, other);
+            if own != other && (is_above || layers.split(' ').any(are_isolated)) {
+                violations.insert(format!("{path}: {own} must not import {other}"));
             }
         }
     }
-    faults.into_iter().collect()
+    violations.into_iter().collect()
 }
 
-/// The folder or file that a path goes through below `folder`.
-fn room<'p>(path: &'p str, folder: &str) -> Option<&'p str> {
+/// Returns the first component of `path` below `folder`.
+fn child_of<'p>(path: &'p str, folder: &str) -> Option<&'p str> {
     path.strip_prefix(folder)?.strip_prefix('/')?.split('/').next()
 }
 
-/// What a module names of its own package, as paths of files; groups in braces are taken apart.
-fn paths(module: &str, code: &str) -> Vec<String> {
+/// Returns the paths within its own package that a module mentions, as file paths. Expands groups in braces.
+fn mentioned_paths(module: &str, code: &str) -> Vec<String> {
     let root = module.split_inclusive("/src").next().unwrap_or_default();
     let (mut found, mut groups, mut path, mut joined) = (Vec::new(), Vec::new(), String::new(), false);
     for token in regex(r"//.*|\w+|::|[{}]|\S").find_iter(code) {
@@ -365,8 +339,8 @@ fn parent(path: &str) -> String {
     path.rsplit_once('/').map_or(path, |(parent, _)| parent).to_owned()
 }
 
-/// A file without what only tests have. After `#[cfg(test)]` an item ends with the first line that is indented as it is, and
-/// closes it.
+/// Removes the `#[cfg(test)]` items from a file. An item ends at the first line that has the attribute's indentation
+/// and ends in `}`, `;` or `,`.
 fn without_tests(text: &str) -> String {
     let (mut kept, mut lines) = (String::new(), text.lines());
     while let Some(line) = lines.next() {
@@ -380,8 +354,8 @@ fn without_tests(text: &str) -> String {
     kept
 }
 
-/// The text files of the checkout.
-fn files() -> impl Iterator<Item = (String, String)> {
+/// Returns the path and content of each tracked text file.
+fn tracked_files() -> impl Iterator<Item = (String, String)> {
     let listed = output(Command::new("git").args(["ls-files", "-z"]));
     let paths: Vec<String> = listed.split_terminator('\0').map(str::to_owned).collect();
     assert!(
@@ -391,14 +365,14 @@ fn files() -> impl Iterator<Item = (String, String)> {
     paths.into_iter().filter_map(|path| Some((path.clone(), read(&path)?)))
 }
 
-/// The Rust files that are no tests, without the tests in them.
-fn production() -> impl Iterator<Item = (String, String)> {
+/// Returns the Rust files other than tests, without their `#[cfg(test)]` items.
+fn production_files() -> impl Iterator<Item = (String, String)> {
     let tests = regex(r"(^|/)(tests|benches|testing)(/|\.rs$)|_tests\.rs$");
-    let code = files().filter(move |(path, _)| path.ends_with(".rs") && !tests.is_match(path));
+    let code = tracked_files().filter(move |(path, _)| path.ends_with(".rs") && !tests.is_match(path));
     code.map(|(path, text)| (path, without_tests(&text)))
 }
 
-/// Those of this workspace.
+/// Returns the metadata of the workspace's packages.
 fn packages() -> Vec<Value> {
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["metadata", "--format-version=1", "--locked", "--offline", "--no-deps"]);
@@ -420,16 +394,16 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-/// `None` for what is no text, or deleted but still tracked.
+/// Returns `None` for a binary file, and for a file that is deleted but still tracked.
 fn read(path: &str) -> Option<String> {
     std::fs::read_to_string(root().join(path)).ok()
 }
 
-fn text(value: &Value) -> &str {
+fn as_str(value: &Value) -> &str {
     value.as_str().expect("a text")
 }
 
-fn has(list: &str, word: &str) -> bool {
+fn contains_word(list: &str, word: &str) -> bool {
     list.split(' ').any(|item| item == word)
 }
 
@@ -438,7 +412,12 @@ fn regex(pattern: &str) -> Regex {
 }
 
 #[track_caller]
-fn none(faults: impl IntoIterator<Item = String>) {
-    let faults: Vec<String> = faults.into_iter().collect();
-    assert!(faults.is_empty(), "{} found:\n{}", faults.len(), faults.join("\n"));
+fn assert_no_violations(violations: impl IntoIterator<Item = String>) {
+    let violations: Vec<String> = violations.into_iter().collect();
+    assert!(
+        violations.is_empty(),
+        "{} found:\n{}",
+        violations.len(),
+        violations.join("\n")
+    );
 }

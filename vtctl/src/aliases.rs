@@ -1,9 +1,9 @@
-//! Former names of commands. They keep working, and neither the help nor the completions show them.
+//! Former names of commands. They still work, but are hidden from the help and from shell completions.
 
 use std::ffi::OsString;
 
-/// The first words of a command line in an earlier release, and what they are now.
-const RENAMED: &[(&str, &str)] = &[
+/// Pairs of the leading words of a command in an earlier release and their current form.
+const RENAMED_COMMANDS: &[(&str, &str)] = &[
     ("erase again", "erase reapply"),
     ("join", "cancel-drain"),
     ("repair accept-loss", "discard-lost-spans"),
@@ -13,10 +13,10 @@ const RENAMED: &[(&str, &str)] = &[
     ("settings bin=empty", "discard-trash"),
 ];
 
-/// Replaces a former name in the words of a command line, which are its arguments without the flags.
+/// Replaces a former command name in `words`, the positional arguments of the command line.
 pub(crate) fn replace_former_name(words: &mut Vec<OsString>) {
     let start = usize::from(words.first().is_some_and(|word| word == "help"));
-    for (former, current) in RENAMED {
+    for (former, current) in RENAMED_COMMANDS {
         let range = start..start + former.split(' ').count();
         if words
             .get(range.clone())
@@ -31,13 +31,13 @@ pub(crate) fn replace_former_name(words: &mut Vec<OsString>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::commands::tests::typed;
+    use crate::commands::tests::parse_line;
 
     #[test]
-    fn former_names_mean_the_same_and_are_hidden() {
-        let parsed = |line: String| format!("{:?}", typed(&line));
-        let help = |line: String| typed(&line).unwrap_err().to_string();
-        for (former, current) in RENAMED {
+    fn former_names_are_equivalent_and_hidden() {
+        let parsed = |line: String| format!("{:?}", parse_line(&line));
+        let help = |line: String| parse_line(&line).unwrap_err().to_string();
+        for (former, current) in RENAMED_COMMANDS {
             assert_eq!(
                 parsed(format!("--addr a:1 {former} --yes")),
                 parsed(format!("--addr a:1 {current} --yes"))

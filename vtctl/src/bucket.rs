@@ -1,14 +1,14 @@
-//! `vtctl bucket`: recovery of tiered storage. The node does the work, and describes its effect.
+//! `vtctl bucket`: recovery of tiered storage. The node does the work and describes its effect.
 
-use super::ask::{self, AskError};
-use super::connection::Caller;
+use super::connection::NodeHttpClient;
+use super::requests::{self, NodeRequestError};
 use clap::Subcommand;
 use serde_json::json;
 use std::io::{self, Write as _};
 use std::time::Duration;
 
-/// A takeover waits up to ten minutes for this store's lease, and as long for its predecessor's.
-const PATIENCE: Duration = Duration::from_secs(25 * 60);
+/// A takeover waits up to ten minutes for this store's lease, and equally long for its predecessor's.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(25 * 60);
 
 #[derive(Subcommand, Clone, PartialEq, Eq, Debug)]
 pub(crate) enum BucketAction {
@@ -43,13 +43,13 @@ pub(crate) enum BucketAction {
     },
 }
 
-/// The node's response; of a dry run unless the action is confirmed.
+/// Sends the action and returns the node's response. It is a dry run unless `is_confirmed` is true.
 pub(crate) async fn send(
-    caller: &Caller,
+    client: &NodeHttpClient,
     addrs: &[String],
     action: &BucketAction,
     is_confirmed: bool,
-) -> Result<String, AskError> {
+) -> Result<String, NodeRequestError> {
     let (path, mut body) = match action {
         BucketAction::TakeOver => ("/cluster/bucket/take-over", json!({})),
         BucketAction::Repair => ("/cluster/bucket/repair", json!({})),
@@ -58,8 +58,8 @@ pub(crate) async fn send(
     };
     body["dry_run"] = json!(!is_confirmed);
     if is_confirmed && *action == BucketAction::TakeOver {
-        // The takeover goes on whether anybody reads this or not.
+        // A failed write to stderr must not stop the takeover.
         let _ = writeln!(io::stderr(), "Waiting until the other store's lease has expired.");
     }
-    ask::tell_patiently(caller, addrs, (path, &body.to_string()), !is_confirmed, PATIENCE).await
+    requests::post_with_timeout(client, addrs, (path, &body.to_string()), !is_confirmed, REQUEST_TIMEOUT).await
 }

@@ -1,12 +1,13 @@
-//! The commands as they are typed, each with the text of its `--help`. What they come to is a matter of `order`.
+//! Command-line definitions, with the `--help` text of each command. The `dispatch` module translates commands to
+//! requests.
 
 use super::bucket::BucketAction;
 use super::connection::ConnectionConfig;
+use super::downsampling::DownsamplingArguments;
 use super::erase::EraseArguments;
 use super::export::ExportArguments;
 use super::mask::MaskAction;
 use super::output_help;
-use super::retention::RetentionArguments;
 use super::tenant::TenantRef;
 use super::usage::UsageArguments;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
@@ -15,8 +16,8 @@ use common::date::Date;
 use serde_json::{Value, json};
 use std::ffi::OsString;
 
-/// Ends the help of each command, which so has room for the command alone.
-const SHARED_FLAGS: &str =
+/// Footer of each command's help, so that the help itself need not list the shared flags.
+const SHARED_FLAGS_NOTE: &str =
     "See `vtctl --help` for the flags of all commands: --addr, --yes, --json, TLS and credentials.";
 
 /// Inspect and administer a vt cluster or a vtsingle.
@@ -25,9 +26,9 @@ const SHARED_FLAGS: &str =
 /// except --yes, can also be set as environment variables: VT_<flag>.
 #[derive(Parser, Debug)]
 #[command(name = "vtctl", version, about)]
-pub(crate) struct Arguments {
+pub(crate) struct CliArguments {
     #[command(subcommand)]
-    pub(crate) command: Command,
+    pub(crate) command: CliCommand,
     /// Apply the change. Without this flag, a command that is hard to undo only shows what would happen
     #[arg(long)]
     pub(crate) yes: bool,
@@ -46,7 +47,7 @@ pub(crate) struct Arguments {
 }
 
 #[derive(Subcommand, Debug)]
-pub(crate) enum Command {
+pub(crate) enum CliCommand {
     /// Show the health of the cluster and of the responding storage node
     ///
     /// Check in_sync, reasons, warnings and note first. A slot is one of the 1,024 shards into which traces are divided.
@@ -79,7 +80,7 @@ pub(crate) enum Command {
         /// and, to confirm a pending change listed under `waiting`:
         ///   max_disk_usage_percent=PERCENT
         ///   max_disk_space_usage_bytes=SIZE
-        #[arg(value_name = "NAME=VALUE", value_parser = setting, verbatim_doc_comment)]
+        #[arg(value_name = "NAME=VALUE", value_parser = parse_setting, verbatim_doc_comment)]
         change: Option<Value>,
     },
     /// Show or change per-tenant retention and quotas
@@ -98,7 +99,7 @@ pub(crate) enum Command {
         ///   retention=PERIOD  keep today and this many earlier days, such as 90d; `default` for the default retention
         ///   max_bytes=SIZE    disk space that one replica of its spans may use, such as 50GiB; `none` for no quota
         ///   at_limit=ACTION   at the quota: `refuse` (reject new spans; the default) or `drop_oldest_day`
-        #[arg(value_name = "NAME=VALUE", value_parser = tenant_setting, verbatim_doc_comment)]
+        #[arg(value_name = "NAME=VALUE", value_parser = parse_tenant_setting, verbatim_doc_comment)]
         changes: Vec<(String, String)>,
     },
     /// Show the progress of rebalancing and repair, or pause or resume them
@@ -262,7 +263,7 @@ pub(crate) enum Command {
     ///   vtctl downsampling set keep.toml --yes
     ///   vtctl downsampling undo all
     #[command(verbatim_doc_comment, after_long_help = output_help::DOWNSAMPLING)]
-    Downsampling(RetentionArguments),
+    Downsampling(DownsamplingArguments),
     /// Test a rules file for --mask.config before you enable it
     Mask {
         #[command(subcommand)]
@@ -276,7 +277,7 @@ pub(crate) enum Command {
     #[command(verbatim_doc_comment)]
     Get {
         /// URL path, such as /metrics
-        #[arg(value_parser = path)]
+        #[arg(value_parser = parse_url_path)]
         path: String,
     },
     /// POST the standard input as JSON to the node at --addr and print the response
@@ -285,7 +286,7 @@ pub(crate) enum Command {
     #[command(verbatim_doc_comment)]
     Post {
         /// URL path, such as /v1/traces
-        #[arg(value_parser = path)]
+        #[arg(value_parser = parse_url_path)]
         path: String,
     },
     /// Print a shell completion script
@@ -320,7 +321,7 @@ pub(crate) enum SnapshotAction {
     #[command(after_long_help = output_help::SNAPSHOT_CREATE)]
     Create {
         /// Letters, digits, '-' and '_'. Default: at-SECONDS, with the current Unix time
-        #[arg(value_parser = snapshot_name)]
+        #[arg(value_parser = parse_snapshot_name)]
         name: Option<String>,
     },
     /// List the snapshots of all storage nodes
@@ -329,12 +330,12 @@ pub(crate) enum SnapshotAction {
     /// Delete a snapshot on all storage nodes. Needs --yes
     Delete {
         /// Name of the snapshot, as in `vtctl snapshot list`
-        #[arg(value_parser = snapshot_name)]
+        #[arg(value_parser = parse_snapshot_name)]
         name: String,
     },
 }
 
-impl Command {
+impl CliCommand {
     /// The tenant that the command line names, if any.
     pub(crate) fn tenant(&self) -> Option<&TenantRef> {
         match self {
@@ -348,38 +349,44 @@ impl Command {
     }
 }
 
-impl Arguments {
-    /// Reads a command line, which begins with the program's name. `variables` are the names of those in the environment.
+impl CliArguments {
+    /// Parses a command line that starts with the binary's name. `variables` are the names of the environment
+    /// variables.
     ///
     /// # Errors
-    /// With the text for the user, which may be the help that was asked for.
-    pub(crate) fn read(line: impl Iterator<Item = OsString>, variables: &[OsString]) -> Result<Self, clap::Error> {
-        let command = super::flags::by_environment(Self::command(), variables);
-        let line = super::flags::with_two_dashes(&command, line);
-        let line = super::flags::before_words(&command, line);
-        let command = command.mut_subcommands(naming_shared_flags);
+    /// The error holds the message for the user, which may be the requested help.
+    pub(crate) fn parse_command_line(
+        line: impl Iterator<Item = OsString>,
+        variables: &[OsString],
+    ) -> Result<Self, clap::Error> {
+        let command = super::flags::bind_environment(Self::command(), variables);
+        let line = super::flags::normalize_dashes(&command, line);
+        let line = super::flags::reorder_arguments(&command, line);
+        let command = command.mut_subcommands(add_shared_flags_note);
         Self::from_arg_matches(&command.try_get_matches_from(line)?)
     }
 }
 
-fn naming_shared_flags(mut command: clap::Command) -> clap::Command {
+fn add_shared_flags_note(mut command: clap::Command) -> clap::Command {
     if let Some(output) = command.get_after_long_help().map(ToString::to_string) {
-        command = command.after_long_help(format!("{output}\n\n{SHARED_FLAGS}"));
+        command = command.after_long_help(format!("{output}\n\n{SHARED_FLAGS_NOTE}"));
     }
-    command.after_help(SHARED_FLAGS).mut_subcommands(naming_shared_flags)
+    command
+        .after_help(SHARED_FLAGS_NOTE)
+        .mut_subcommands(add_shared_flags_note)
 }
 
-/// The script for a shell. It offers the flags behind each command.
+/// Generates the completion script for a shell. It also completes the shared flags after each command.
 pub(crate) fn completions(shell: Shell) -> Vec<u8> {
-    let mut command = Arguments::command().mut_args(|flag| flag.global(true));
-    // Not to the output itself: clap_complete panics where that is closed.
+    let mut command = CliArguments::command().mut_args(|flag| flag.global(true));
+    // Written to a buffer, because clap_complete panics if stdout is closed.
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut command, "vtctl", &mut script);
     script
 }
 
-/// `NAME=VALUE` as the body of an order. Periods, days and sizes are read by the node.
-fn setting(text: &str) -> Result<Value, String> {
+/// Parses `NAME=VALUE` into the body of an admin request. Periods, days and sizes are parsed by the node.
+fn parse_setting(text: &str) -> Result<Value, String> {
     match text.split_once('=') {
         Some((name @ ("replication_factor" | "max_disk_usage_percent"), number)) => match number.parse::<u8>() {
             Ok(number) => Ok(json!({ name: number })),
@@ -396,8 +403,8 @@ fn setting(text: &str) -> Result<Value, String> {
     }
 }
 
-/// `NAME=VALUE` of a tenant. The node reads the value.
-fn tenant_setting(text: &str) -> Result<(String, String), &'static str> {
+/// Parses a tenant's `NAME=VALUE`. The value is parsed by the node.
+fn parse_tenant_setting(text: &str) -> Result<(String, String), &'static str> {
     match text.split_once('=') {
         Some((name @ ("retention" | "max_bytes" | "at_limit"), value)) => Ok((name.to_owned(), value.to_owned())),
         _ => Err(
@@ -406,17 +413,17 @@ fn tenant_setting(text: &str) -> Result<(String, String), &'static str> {
     }
 }
 
-fn path(text: &str) -> Result<String, &'static str> {
+fn parse_url_path(text: &str) -> Result<String, &'static str> {
     match text.starts_with('/') {
         true => Ok(text.to_owned()),
         false => Err("expected a path that begins with '/', such as /metrics"),
     }
 }
 
-/// As nodes take it, and as it may stand in a path.
-fn snapshot_name(text: &str) -> Result<String, &'static str> {
-    let fits = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
-    match !text.is_empty() && text.bytes().all(fits) {
+/// Accepts the snapshot names that nodes accept. They need no escaping in a URL.
+fn parse_snapshot_name(text: &str) -> Result<String, &'static str> {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
+    match !text.is_empty() && text.bytes().all(is_allowed) {
         true => Ok(text.to_owned()),
         false => Err("a snapshot name must consist of letters, digits, '-' and '_'"),
     }
@@ -427,51 +434,51 @@ pub(crate) mod tests {
     use super::*;
     use clap::error::ErrorKind;
 
-    /// What follows `vtctl`, with a space between arguments.
-    pub(crate) fn typed(line: &str) -> Result<Arguments, clap::Error> {
-        Arguments::read(["vtctl"].into_iter().chain(line.split(' ')).map(OsString::from), &[])
+    /// Parses the space-separated arguments that follow `vtctl`.
+    pub(crate) fn parse_line(line: &str) -> Result<CliArguments, clap::Error> {
+        CliArguments::parse_command_line(["vtctl"].into_iter().chain(line.split(' ')).map(OsString::from), &[])
     }
 
     #[test]
-    fn the_arguments_are_sound() {
-        Arguments::command().debug_assert();
+    fn clap_definitions_are_valid() {
+        CliArguments::command().debug_assert();
     }
 
-    /// Servers ignore variables that are exported for this program, if `common` knows them.
+    /// Servers ignore environment variables that are meant for vtctl only if `common` lists its flags.
     #[test]
-    fn the_servers_know_which_flags_are_those_of_vtctl() {
-        let command = Arguments::command();
+    fn common_lists_all_vtctl_flags() {
+        let command = CliArguments::command();
         let flags: std::collections::BTreeSet<&str> = command.get_arguments().filter_map(clap::Arg::get_long).collect();
-        assert_eq!(flags, common::config::FLAGS_OF_VTCTL.iter().copied().collect());
+        assert_eq!(flags, common::config::VTCTL_FLAGS.iter().copied().collect());
     }
 
     #[test]
-    fn flags_stand_anywhere() {
-        let read = |line| format!("{:?}", typed(line).unwrap());
-        let usual = read("snapshot delete x --yes --addr a:1,b:1 --username list --passwordFile f");
+    fn shared_flags_can_appear_anywhere() {
+        let read = |line| format!("{:?}", parse_line(line).unwrap());
+        let expected = read("snapshot delete x --yes --addr a:1,b:1 --username list --passwordFile f");
         for line in [
             "--yes --addr=a:1,b:1 --username=list --passwordFile=f snapshot delete x",
             "-addr a:1 -username list snapshot –yes delete -passwordFile f x --addr b:1",
             "--yes --addr a:1,b:1 --username list --passwordFile f -- snapshot delete x",
         ] {
-            assert_eq!(read(line), usual, "{line}");
+            assert_eq!(read(line), expected, "{line}");
         }
         assert!(read("-- snapshot create -x").contains(r#"Create { name: Some("-x") }"#));
     }
 
     #[test]
-    fn flags_of_one_command_stand_anywhere_too() {
-        let read = |line| format!("{:?}", typed(line).unwrap());
-        let usual = read("erase attribute key --logsql -x --count 3 --tenant 1:0 --yes");
+    fn subcommand_flags_can_appear_anywhere() {
+        let read = |line| format!("{:?}", parse_line(line).unwrap());
+        let expected = read("erase attribute key --logsql -x --count 3 --tenant 1:0 --yes");
         assert_eq!(
             read("--tenant=1:0 --count 3 erase --yes -logsql -x attribute key"),
-            usual
+            expected
         );
     }
 
     #[test]
-    fn a_mistake_is_named_and_the_exit_status_is_2() {
-        for (line, named) in [
+    fn usage_errors_name_the_mistake_and_exit_with_2() {
+        for (line, expected) in [
             ("stats", "status"),
             ("status x", "'x'"),
             ("status --adr x", "--addr"),
@@ -503,32 +510,35 @@ pub(crate) mod tests {
             ("snapshot create a&b", "letters, digits"),
             ("snapshot create ", "letters, digits"),
         ] {
-            let error = typed(line).unwrap_err();
-            assert!(error.to_string().contains(named), "{line}: {error}");
+            let error = parse_line(line).unwrap_err();
+            assert!(error.to_string().contains(expected), "{line}: {error}");
             assert_eq!(error.exit_code(), 2, "{line}");
         }
     }
 
     #[test]
-    fn the_help_of_a_command_is_about_it_alone() {
+    fn help_of_a_command_covers_only_that_command() {
         for line in [
             "repair --help",
             "help repair",
             "--help repair",
             "repair a:1 -help --yes",
         ] {
-            let help = typed(line).unwrap_err();
+            let help = parse_line(line).unwrap_err();
             assert_eq!(help.kind(), ErrorKind::DisplayHelp, "{line}");
             let help = help.to_string();
             assert!(help.contains("discard-lost-spans") && help.contains("--yes"), "{help}");
             assert!(!help.contains("snapshot") && !help.contains("--tlsCAFile"), "{help}");
         }
-        assert_eq!(typed("status --version").unwrap_err().kind(), ErrorKind::DisplayVersion);
+        assert_eq!(
+            parse_line("status --version").unwrap_err().kind(),
+            ErrorKind::DisplayVersion
+        );
     }
 
     #[test]
     fn output_fields_are_explained_by_their_command_only() {
-        let help = |line: &str| typed(line).unwrap_err().to_string();
+        let help = |line: &str| parse_line(line).unwrap_err().to_string();
         let members = help("members --help");
         assert!(
             members.contains("incarnation") && members.contains("--addr"),
@@ -540,7 +550,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn every_command_that_takes_a_tenant_takes_its_name() {
+    fn all_tenant_arguments_accept_a_name() {
         let shop = TenantRef::Name("shop".to_owned());
         for line in [
             "tenants shop retention=3d",
@@ -549,7 +559,7 @@ pub(crate) mod tests {
             "usage --tenant shop",
             "mask try mask.toml tenant=shop",
         ] {
-            assert_eq!(typed(line).unwrap().command.tenant(), Some(&shop), "{line}");
+            assert_eq!(parse_line(line).unwrap().command.tenant(), Some(&shop), "{line}");
         }
     }
 
@@ -557,11 +567,11 @@ pub(crate) mod tests {
     fn bash_completes_commands_and_flags() {
         let script = String::from_utf8(completions(Shell::Bash)).unwrap();
         for (words, completed) in [("transfers pau", "pause"), ("drain --ye", "--yes")] {
-            let asking = format!(
+            let completion_call = format!(
                 "{script}\nCOMP_WORDS=(vtctl {words}) COMP_CWORD=2; _vtctl vtctl ${{COMP_WORDS[2]}} ${{COMP_WORDS[1]}}"
             );
             let file = tempfile::NamedTempFile::new().unwrap();
-            std::fs::write(&file, format!("{asking}\necho \"${{COMPREPLY[@]}}\"")).unwrap();
+            std::fs::write(&file, format!("{completion_call}\necho \"${{COMPREPLY[@]}}\"")).unwrap();
             let output = std::process::Command::new("bash").arg(file.path()).output().unwrap();
             assert_eq!(String::from_utf8_lossy(&output.stdout).trim(), completed, "{output:?}");
         }

@@ -1,13 +1,16 @@
-//! How nodes are spoken with: over TLS or not, and as which user. It knows nothing of what is said.
+//! HTTP transport to nodes: TLS and authentication. It is independent of the content of requests.
 //!
-//! Nodes without users want orders signed with the operator's token, and say where it is on their host. Only a file that is such a token
-//! is read, and it is not sent itself: so it does no harm where a stranger answers in place of the node.
+//! A node without configured users requires admin requests to be signed with the admin token, and returns the token's
+//! path on its host. The file is used only if it holds such a token, and the token itself is never sent. So a server
+//! that impersonates the node gains nothing.
 
 use super::tenant::TenantRef;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
-use common::access::{NoOperatorToken, OPERATOR_CHALLENGE, OPERATOR_FILE, OPERATOR_HANDSHAKE, OperatorToken};
+use common::access::{
+    ADMIN_CHALLENGE_HEADER, ADMIN_HANDSHAKE_HEADER, ADMIN_TOKEN_FILE_HEADER, AdminToken, AdminTokenError,
+};
 use common::rpc::{SecretConfig, SecretError};
 use common::tls::{CallerTlsConfig, ClientTls, TlsError};
 use http_body_util::{BodyExt, Full, Limited};
@@ -27,10 +30,10 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// No answer is so long.
-const LONGEST_ANSWER: usize = 256 << 20;
+/// Maximum size of a response body. No real response is this large.
+const MAX_RESPONSE_BYTES: usize = 256 << 20;
 
-/// What nodes demand, and what is demanded of them.
+/// Flags for the credentials that nodes require, and for verifying the nodes with TLS.
 #[derive(Args, Debug, Default)]
 pub(crate) struct ConnectionConfig {
     #[command(flatten)]
@@ -50,7 +53,7 @@ pub(crate) struct ConnectionConfig {
     pub(crate) cluster_secret_file: Option<PathBuf>,
 }
 
-/// Why nodes cannot be spoken with.
+/// Error in the connection settings or in an address.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ConnectionError {
     #[error(transparent)]
@@ -60,52 +63,52 @@ pub(crate) enum ConnectionError {
     #[error("cannot read {path:?}: {error}")]
     Unreadable { path: PathBuf, error: io::Error },
     #[error("{0:?} does not contain a valid password or token")]
-    NoSecret(PathBuf),
+    InvalidSecret(PathBuf),
     #[error("invalid address {0:?}: expected host:port or a URL")]
-    NoAddress(String),
+    InvalidAddress(String),
     #[error("{0}: the address begins with http://, but a flag enables TLS")]
-    PlainAddress(String),
+    PlaintextAddress(String),
 }
 
-/// An answer of a node.
-pub(crate) struct Answered {
+/// A node's HTTP response.
+pub(crate) struct HttpReply {
     pub(crate) status: u16,
     pub(crate) body: Bytes,
-    /// What this side knows of the reason for a refusal
+    /// Client-side explanation of a rejection.
     pub(crate) hint: Option<String>,
 }
 
-/// What a node that refuses an order wants.
-struct Wanted {
-    /// Where the operator's token is on its host
+/// The challenge with which a node rejects an unsigned admin request.
+struct AdminChallenge {
+    /// Path of the admin token on the node's host.
     file: PathBuf,
-    /// What is to be in the signature
+    /// Value that the signature must include.
     challenge: String,
 }
 
-/// A request, but for the node that it goes to.
-struct Asked<'a> {
+/// An HTTP request, without its target node.
+struct OutgoingRequest<'a> {
     method: Method,
     body: &'a str,
     authorization: Option<HeaderValue>,
-    /// The request is signed and sent again if the node answers with a challenge
+    /// True if the request will be signed and resent when the node responds with a challenge.
     is_handshake: bool,
     tenant: Option<TenantRef>,
 }
 
-/// Any failure of a connection; its chain of sources is its text.
-type Failure = Box<dyn Error + Send + Sync>;
+/// Any connection error. Its message is built from its chain of sources.
+type BoxedTransportError = Box<dyn Error + Send + Sync>;
 
-/// Why there is no answer.
-pub(crate) struct NoAnswer {
-    pub(crate) error: Failure,
-    /// The node may have got the request
+/// A request that got no response.
+pub(crate) struct NoResponseError {
+    pub(crate) error: BoxedTransportError,
+    /// True if the node may have received the request.
     pub(crate) was_sent: bool,
 }
 
-/// A node, as it is called.
+/// The parsed URL of a request to a node.
 #[derive(Debug)]
-struct Target {
+struct TargetUrl {
     is_tls: bool,
     host: String,
     port: u16,
@@ -115,90 +118,93 @@ struct Target {
     path: String,
 }
 
-/// Calls nodes.
-pub(crate) struct Caller {
+/// HTTP client for requests to nodes.
+pub(crate) struct NodeHttpClient {
     tls: Option<ClientTls>,
-    /// Of addresses that say none
+    /// Whether to use TLS for addresses without a scheme.
     is_tls: bool,
     authorization: Option<HeaderValue>,
-    /// The password ends with a space, which nobody sees in a file
-    has_space_behind: bool,
-    /// Operators' tokens that are known so far
-    tokens: Mutex<Vec<OperatorToken>>,
+    /// True if the password ends with whitespace, which is easy to overlook in a file.
+    password_has_trailing_space: bool,
+    /// Admin tokens found so far.
+    tokens: Mutex<Vec<AdminToken>>,
     tenant: Mutex<Option<TenantRef>>,
 }
 
 impl ConnectionConfig {
-    /// Reads the files. `addrs` are those given, which may ask for TLS, too. To be called within a runtime.
+    /// Reads the credential and TLS files and creates the client. An `https://` address in `addrs` also enables TLS.
+    /// Must be called within a Tokio runtime.
     ///
     /// # Errors
-    /// When a file is missing or bad.
-    pub(crate) fn caller(&self, addrs: &[String]) -> Result<Caller, ConnectionError> {
-        let is_tls = self.tls.is_wanted();
+    /// Fails if a file is missing or invalid.
+    pub(crate) fn build_client(&self, addrs: &[String]) -> Result<NodeHttpClient, ConnectionError> {
+        let is_tls = self.tls.is_enabled();
         let needs_tls = is_tls || addrs.iter().any(|addr| addr.starts_with("https://"));
         let secret = SecretConfig {
             cluster_secret_file: self.cluster_secret_file.clone(),
         };
-        let password = self.password_file.as_deref().map(secret_in).transpose()?;
-        Ok(Caller {
+        let password = self.password_file.as_deref().map(read_secret).transpose()?;
+        Ok(NodeHttpClient {
             tls: needs_tls.then(|| self.tls.client()).transpose()?,
             is_tls,
             authorization: self.authorization()?,
-            has_space_behind: password.is_some_and(|password| password.ends_with(char::is_whitespace)),
-            tokens: Mutex::new(OperatorToken::of_cluster(&secret.credentials()?.cluster_secrets())),
+            password_has_trailing_space: password.is_some_and(|password| password.ends_with(char::is_whitespace)),
+            tokens: Mutex::new(AdminToken::from_cluster_secrets(
+                &secret.credentials()?.cluster_secrets(),
+            )),
             tenant: Mutex::default(),
         })
     }
 
     fn authorization(&self) -> Result<Option<HeaderValue>, ConnectionError> {
         let (path, value) = match (&self.bearer_token_file, &self.username, &self.password_file) {
-            (Some(path), ..) => (path, format!("Bearer {}", secret_in(path)?)),
+            (Some(path), ..) => (path, format!("Bearer {}", read_secret(path)?)),
             (None, Some(name), Some(path)) => {
-                let pair = format!("{name}:{}", secret_in(path)?);
+                let pair = format!("{name}:{}", read_secret(path)?);
                 (path, format!("Basic {}", STANDARD.encode(pair)))
             }
             _ => return Ok(None),
         };
-        let mut value = HeaderValue::try_from(value).map_err(|_| ConnectionError::NoSecret(path.clone()))?;
+        let mut value = HeaderValue::try_from(value).map_err(|_| ConnectionError::InvalidSecret(path.clone()))?;
         value.set_sensitive(true);
         Ok(Some(value))
     }
 }
 
-/// What a file holds, without the end of its line.
-fn secret_in(path: &Path) -> Result<String, ConnectionError> {
+/// Returns the content of a file without trailing line breaks.
+fn read_secret(path: &Path) -> Result<String, ConnectionError> {
     let text = common::text::read(path).map_err(|error| ConnectionError::Unreadable {
         path: path.to_owned(),
         error,
     })?;
     let text = text.trim_end_matches(['\r', '\n']);
     match text.is_empty() {
-        true => Err(ConnectionError::NoSecret(path.to_owned())),
+        true => Err(ConnectionError::InvalidSecret(path.to_owned())),
         false => Ok(text.to_owned()),
     }
 }
 
-impl Target {
-    fn of(addr: &str, path: &str, is_tls: bool) -> Result<Self, ConnectionError> {
+impl TargetUrl {
+    fn parse(addr: &str, path: &str, is_tls: bool) -> Result<Self, ConnectionError> {
         let base = addr.trim_end_matches('/');
         let url = match (base.contains("://"), is_tls) {
             (true, _) => format!("{base}{path}"),
             (false, true) => format!("https://{base}{path}"),
             (false, false) => format!("http://{base}{path}"),
         };
-        let no_address = || ConnectionError::NoAddress(addr.to_owned());
-        let uri: Uri = url.parse().map_err(|_| no_address())?;
-        let authority = uri.authority().ok_or_else(no_address)?;
-        let (says_tls, usual) = match uri.scheme_str() {
+        let invalid_address = || ConnectionError::InvalidAddress(addr.to_owned());
+        let uri: Uri = url.parse().map_err(|_| invalid_address())?;
+        let authority = uri.authority().ok_or_else(invalid_address)?;
+        let (is_https, default_port) = match uri.scheme_str() {
             Some("https") => (true, 443),
-            Some("http") if is_tls => return Err(ConnectionError::PlainAddress(addr.to_owned())),
+            Some("http") if is_tls => return Err(ConnectionError::PlaintextAddress(addr.to_owned())),
             Some("http") => (false, 80),
-            _ => return Err(no_address()),
+            _ => return Err(invalid_address()),
         };
         Ok(Self {
-            is_tls: says_tls,
+            is_tls: is_https,
             host: authority.host().trim_matches(['[', ']']).to_owned(),
-            port: authority.port_u16().unwrap_or(usual),
+            port: authority.port_u16().unwrap_or(default_port),
             authority: authority.to_string(),
             path: uri.path_and_query().map_or_else(String::new, ToString::to_string),
             url,
@@ -206,141 +212,150 @@ impl Target {
     }
 }
 
-impl Caller {
+impl NodeHttpClient {
     /// Sets the tenant of all further requests.
     pub(crate) fn set_tenant(&self, tenant: Option<TenantRef>) {
         *self.tenant.lock().unwrap_or_else(PoisonError::into_inner) = tenant;
     }
 
-    /// Where to call a member whose `host:port` another node has told: over TLS if that was. All nodes of a cluster speak it, or none.
-    pub(crate) fn addr_of_member(&self, addr: &str) -> String {
+    /// Returns the address to call for a `host:port` that another node reported. It uses TLS if this client does,
+    /// because either all nodes of a cluster use TLS or none.
+    pub(crate) fn member_addr(&self, addr: &str) -> String {
         match self.tls {
             Some(_) if !addr.contains("://") => format!("https://{addr}"),
             _ => addr.to_owned(),
         }
     }
 
-    /// Sends `body` to a node, and gives its answer, whatever the status, if it comes within `patience`.
+    /// Sends `body` to a node and returns its response, whatever the status.
     ///
     /// # Errors
-    /// When there is none, with the reason.
+    /// Fails if the connection fails or no response arrives within `time_limit`.
     pub(crate) async fn call(
         &self,
         addr: &str,
         method: Method,
         path: &str,
         body: &str,
-        patience: Duration,
-    ) -> Result<Answered, NoAnswer> {
+        time_limit: Duration,
+    ) -> Result<HttpReply, NoResponseError> {
         let was_sent = AtomicBool::new(false);
         let exchange = async {
-            let target = Target::of(addr, path, self.is_tls)?;
-            self.converse(&target, method, body, &was_sent).await
+            let target = TargetUrl::parse(addr, path, self.is_tls)?;
+            self.send_authenticated(&target, method, body, &was_sent).await
         };
-        let answered = timeout(patience, exchange).await;
-        let silent = |_| Err(format!("no response within {} seconds", patience.as_secs()).into());
-        answered.unwrap_or_else(silent).map_err(|error| NoAnswer {
+        let result = timeout(time_limit, exchange).await;
+        let timed_out = |_| Err(format!("no response within {} seconds", time_limit.as_secs()).into());
+        result.unwrap_or_else(timed_out).map_err(|error| NoResponseError {
             error,
             was_sent: was_sent.load(Ordering::Relaxed),
         })
     }
 
-    /// Whether an order may be signed, if a node wants that.
+    /// True if an admin token is available to sign requests.
     pub(crate) fn has_token(&self) -> bool {
         !self.tokens.lock().unwrap_or_else(PoisonError::into_inner).is_empty()
     }
 
-    /// Sends the request, and again with a signature if the node wants one: it has not carried the order out then.
-    async fn converse(
+    /// Sends the request. If the node responds with a challenge, it has not applied the request, which is then signed
+    /// and sent again.
+    async fn send_authenticated(
         &self,
-        target: &Target,
+        target: &TargetUrl,
         method: Method,
         body: &str,
         was_sent: &AtomicBool,
-    ) -> Result<Answered, Failure> {
+    ) -> Result<HttpReply, BoxedTransportError> {
         let tenant = self.tenant.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let asked = |authorization| Asked {
+        let build_request = |authorization| OutgoingRequest {
             method: method.clone(),
             body,
             authorization,
             is_handshake: false,
             tenant: tenant.clone(),
         };
-        let first = Asked {
+        let first = OutgoingRequest {
             is_handshake: self.authorization.is_none(),
-            ..asked(self.authorization.clone())
+            ..build_request(self.authorization.clone())
         };
-        let (mut refused, wanted) = self.exchange(target, first, was_sent).await?;
-        let Some(Wanted { file, challenge }) = wanted else {
-            if refused.status == 401 && self.has_space_behind {
-                refused.hint = Some("the password in the file ends with a space".to_owned());
+        let (mut first_response, admin_challenge) = self.exchange(target, first, was_sent).await?;
+        let Some(AdminChallenge { file, challenge }) = admin_challenge else {
+            if first_response.status == 401 && self.password_has_trailing_space {
+                first_response.hint = Some("the password in the file ends with a space".to_owned());
             }
-            return Ok(refused);
+            return Ok(first_response);
         };
-        // What was refused was not carried out.
+        // A rejected request was not applied.
         was_sent.store(false, Ordering::Relaxed);
-        let found = OperatorToken::in_file(&file);
+        let found = AdminToken::from_file(&file);
         let known = self.tokens.lock().unwrap_or_else(PoisonError::into_inner).clone();
         if found.is_err() && known.is_empty() && self.authorization.is_none() {
-            // There is no token to sign with. The node does not record a handshake, but it must record this refusal.
-            let (answered, wanted) = self.exchange(target, asked(None), was_sent).await?;
-            if wanted.is_none() {
-                return Ok(answered);
+            // There is no token to sign with. The node does not audit a handshake, so resend the request to have the
+            // rejection logged.
+            let (response, admin_challenge) = self.exchange(target, build_request(None), was_sent).await?;
+            if admin_challenge.is_none() {
+                return Ok(response);
             }
         }
         for token in found.as_ref().ok().into_iter().chain(&known) {
             let signed = token.authorization(&challenge, &method, &target.path, body.as_bytes());
-            let (answered, wanted) = self.exchange(target, asked(Some(signed.try_into()?)), was_sent).await?;
-            if wanted.is_none() {
-                // Members keep theirs in other places at times, and have the same.
+            let (response, admin_challenge) = self
+                .exchange(target, build_request(Some(signed.try_into()?)), was_sent)
+                .await?;
+            if admin_challenge.is_none() {
+                // Other members have the same token but may store it at another path, so remember it.
                 self.tokens
                     .lock()
                     .unwrap_or_else(PoisonError::into_inner)
                     .push(token.clone());
-                return Ok(answered);
+                return Ok(response);
             }
         }
-        refused.hint = Some(match found {
+        first_response.hint = Some(match found {
             Ok(_) => format!("{} on this host is the admin token of another node", file.display()),
-            Err(error) => no_token(&file, &error),
+            Err(error) => missing_token_hint(&file, &error),
         });
-        Ok(refused)
+        Ok(first_response)
     }
 
-    /// The answer, and what the node wants if it refuses an order for want of the operator's token. `was_sent` is set as soon as the
-    /// node may get the request.
+    /// Sends one request. Returns the response, and the challenge if the node requires the admin token. `was_sent` is
+    /// set as soon as the node may receive the request.
     async fn exchange(
         &self,
-        target: &Target,
-        asked: Asked<'_>,
+        target: &TargetUrl,
+        outgoing: OutgoingRequest<'_>,
         was_sent: &AtomicBool,
-    ) -> Result<(Answered, Option<Wanted>), Failure> {
+    ) -> Result<(HttpReply, Option<AdminChallenge>), BoxedTransportError> {
         if !target.is_tls {
             let stream = TcpStream::connect((target.host.as_str(), target.port)).await?;
             was_sent.store(true, Ordering::Relaxed);
-            return read(by_http1(stream, request(target, asked, &target.path)?).await?).await;
+            return read_response(send_http1(stream, to_http_request(target, outgoing, &target.path)?).await?).await;
         }
         let tls = self.tls.as_ref().ok_or("TLS is not set up")?;
         let stream = tls.connect(&target.host, target.port).await?;
         was_sent.store(true, Ordering::Relaxed);
         let response = match stream.get_ref().1.alpn_protocol() {
-            Some(b"h2") => by_http2(stream, request(target, asked, &target.url)?).await?,
-            _ => by_http1(stream, request(target, asked, &target.path)?).await?,
+            Some(b"h2") => send_http2(stream, to_http_request(target, outgoing, &target.url)?).await?,
+            _ => send_http1(stream, to_http_request(target, outgoing, &target.path)?).await?,
         };
-        read(response).await
+        read_response(response).await
     }
 }
 
-fn request(target: &Target, asked: Asked<'_>, uri: &str) -> Result<Request<Full<Bytes>>, Failure> {
-    let body = Full::new(Bytes::copy_from_slice(asked.body.as_bytes()));
-    let mut request = Request::builder().method(asked.method).uri(uri).body(body)?;
+fn to_http_request(
+    target: &TargetUrl,
+    outgoing: OutgoingRequest<'_>,
+    uri: &str,
+) -> Result<Request<Full<Bytes>>, BoxedTransportError> {
+    let body = Full::new(Bytes::copy_from_slice(outgoing.body.as_bytes()));
+    let mut request = Request::builder().method(outgoing.method).uri(uri).body(body)?;
     let is_absolute = request.uri().authority().is_some();
     let headers = request.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     if !is_absolute {
         headers.insert(HOST, HeaderValue::try_from(&target.authority)?);
     }
-    match &asked.tenant {
+    match &outgoing.tenant {
         Some(TenantRef::Id(id)) => {
             headers.insert("accountid", id.account().into());
             headers.insert("projectid", id.project().into());
@@ -350,40 +365,40 @@ fn request(target: &Target, asked: Asked<'_>, uri: &str) -> Result<Request<Full<
         }
         None => {}
     }
-    if asked.is_handshake {
-        headers.insert(OPERATOR_HANDSHAKE, HeaderValue::from_static("1"));
+    if outgoing.is_handshake {
+        headers.insert(ADMIN_HANDSHAKE_HEADER, HeaderValue::from_static("1"));
     }
-    if let Some(authorization) = asked.authorization {
+    if let Some(authorization) = outgoing.authorization {
         headers.insert(AUTHORIZATION, authorization);
     }
     Ok(request)
 }
 
-/// Why there is no token, and what to do.
-fn no_token(file: &Path, error: &NoOperatorToken) -> String {
+/// Explains why the admin token cannot be read, and what to do about it.
+fn missing_token_hint(file: &Path, error: &AdminTokenError) -> String {
     let file = file.display();
     match error {
-        NoOperatorToken::Unreadable(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+        AdminTokenError::Unreadable(error) if error.kind() == io::ErrorKind::PermissionDenied => {
             format!("this user has no permission to read {file}: run vtctl with sudo")
         }
-        NoOperatorToken::Unreadable(error) if error.kind() == io::ErrorKind::NotFound => {
+        AdminTokenError::Unreadable(error) if error.kind() == io::ErrorKind::NotFound => {
             format!("{file} is not on this host: run vtctl on the node's host, or pass --cluster.secretFile")
         }
         error => format!("{file}: {error}"),
     }
 }
 
-async fn by_http1<S>(stream: S, request: Request<Full<Bytes>>) -> Result<Response<Incoming>, Failure>
+async fn send_http1<S>(stream: S, request: Request<Full<Bytes>>) -> Result<Response<Incoming>, BoxedTransportError>
 where
     S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin + Send + 'static,
 {
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-    // Its errors are those of the request, too.
+    // Connection errors are also reported by the request.
     tokio::spawn(connection);
     Ok(sender.send_request(request).await?)
 }
 
-async fn by_http2<S>(stream: S, request: Request<Full<Bytes>>) -> Result<Response<Incoming>, Failure>
+async fn send_http2<S>(stream: S, request: Request<Full<Bytes>>) -> Result<Response<Incoming>, BoxedTransportError>
 where
     S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin + Send + 'static,
 {
@@ -392,20 +407,22 @@ where
     Ok(sender.send_request(request).await?)
 }
 
-async fn read(response: Response<Incoming>) -> Result<(Answered, Option<Wanted>), Failure> {
+async fn read_response(
+    response: Response<Incoming>,
+) -> Result<(HttpReply, Option<AdminChallenge>), BoxedTransportError> {
     let status = response.status().as_u16();
     let header = |name| response.headers().get(name);
-    let wanted = header(OPERATOR_FILE)
-        .zip(header(OPERATOR_CHALLENGE))
+    let admin_challenge = header(ADMIN_TOKEN_FILE_HEADER)
+        .zip(header(ADMIN_CHALLENGE_HEADER))
         .and_then(|(file, challenge)| {
-            Some(Wanted {
+            Some(AdminChallenge {
                 file: OsStr::from_bytes(file.as_bytes()).into(),
                 challenge: challenge.to_str().ok()?.to_owned(),
             })
         });
-    let body = Limited::new(response.into_body(), LONGEST_ANSWER).collect().await?;
+    let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES).collect().await?;
     let (body, hint) = (body.to_bytes(), None);
-    Ok((Answered { status, body, hint }, wanted))
+    Ok((HttpReply { status, body, hint }, admin_challenge))
 }
 
 #[cfg(test)]
@@ -414,32 +431,35 @@ mod tests {
     use std::fs;
 
     fn target(addr: &str, is_tls: bool) -> Result<(bool, String, u16, String), ConnectionError> {
-        let target = Target::of(addr, "/a?b=c", is_tls)?;
+        let target = TargetUrl::parse(addr, "/a?b=c", is_tls)?;
         Ok((target.is_tls, target.host, target.port, target.path))
     }
 
     #[test]
-    fn addresses_say_how_nodes_are_called() {
-        let at = |is_tls, host: &str, port, path: &str| Some((is_tls, host.to_owned(), port, path.to_owned()));
-        assert_eq!(target("n1:7", false).ok(), at(false, "n1", 7, "/a?b=c"));
-        assert_eq!(target("n1:7", true).ok(), at(true, "n1", 7, "/a?b=c"));
-        assert_eq!(target("https://n1/x/", false).ok(), at(true, "n1", 443, "/x/a?b=c"));
-        assert_eq!(target("[::1]:7", true).ok(), at(true, "::1", 7, "/a?b=c"));
+    fn addresses_are_parsed_into_scheme_host_port_and_path() {
+        let expected = |is_tls, host: &str, port, path: &str| Some((is_tls, host.to_owned(), port, path.to_owned()));
+        assert_eq!(target("n1:7", false).ok(), expected(false, "n1", 7, "/a?b=c"));
+        assert_eq!(target("n1:7", true).ok(), expected(true, "n1", 7, "/a?b=c"));
+        assert_eq!(
+            target("https://n1/x/", false).ok(),
+            expected(true, "n1", 443, "/x/a?b=c")
+        );
+        assert_eq!(target("[::1]:7", true).ok(), expected(true, "::1", 7, "/a?b=c"));
         assert!(matches!(
             target("http://n1:7", true),
-            Err(ConnectionError::PlainAddress(_))
+            Err(ConnectionError::PlaintextAddress(_))
         ));
         for addr in ["", "n 1:7", "ftp://n1:7"] {
             assert!(
-                matches!(target(addr, false), Err(ConnectionError::NoAddress(_))),
+                matches!(target(addr, false), Err(ConnectionError::InvalidAddress(_))),
                 "{addr}"
             );
         }
     }
 
     #[test]
-    fn members_are_called_over_tls_where_an_address_asks_for_it() {
-        let careless = CallerTlsConfig {
+    fn members_are_called_over_tls_if_the_client_uses_it() {
+        let insecure = CallerTlsConfig {
             tls_insecure_skip_verify: true,
             ..CallerTlsConfig::default()
         };
@@ -447,17 +467,17 @@ mod tests {
             .enable_all()
             .build()
             .unwrap();
-        let tls = runtime.block_on(async { careless.client() }).unwrap();
+        let tls = runtime.block_on(async { insecure.client() }).unwrap();
         let addr = |tls| {
-            let caller = Caller {
+            let client = NodeHttpClient {
                 tls,
                 is_tls: false,
                 authorization: None,
-                has_space_behind: false,
+                password_has_trailing_space: false,
                 tokens: Mutex::default(),
                 tenant: Mutex::default(),
             };
-            caller.addr_of_member("n2:7")
+            client.member_addr("n2:7")
         };
         assert_eq!(
             (addr(Some(tls)), addr(None)),
@@ -466,7 +486,7 @@ mod tests {
     }
 
     #[test]
-    fn secrets_are_read_from_files_and_not_shown() {
+    fn secrets_are_read_from_files_and_redacted() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("secret");
         fs::write(&path, "open sesame\n").unwrap();
@@ -484,10 +504,10 @@ mod tests {
         assert_eq!(header(&by_token), "Bearer open sesame");
         assert!(!format!("{:?}", header(&by_token)).contains("sesame"));
         fs::write(&path, "\n").unwrap();
-        let refused = by_token.authorization();
-        assert!(matches!(refused, Err(ConnectionError::NoSecret(_))));
+        let rejected = by_token.authorization();
+        assert!(matches!(rejected, Err(ConnectionError::InvalidSecret(_))));
         fs::remove_file(&path).unwrap();
-        let refused = by_token.authorization().unwrap_err().to_string();
-        assert!(refused.contains("secret"), "{refused}");
+        let rejected = by_token.authorization().unwrap_err().to_string();
+        assert!(rejected.contains("secret"), "{rejected}");
     }
 }

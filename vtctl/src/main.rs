@@ -1,48 +1,48 @@
-//! The operators' program: asks a storage node what the cluster agrees on, or to change it, and prints the answer. It
-//! knows the form of no answer but those about snapshots: whatever JSON a node gives becomes tables.
+//! The admin CLI: reads or changes the cluster state through a node's HTTP API, and prints the response. Commands
+//! without their own response types print whatever JSON the node returns as tables.
 
 mod aliases;
-mod answer;
-mod ask;
 mod bucket;
 mod commands;
 mod connection;
+mod dispatch;
+mod downsampling;
 mod erase;
 mod export;
+mod fields;
 mod flags;
 mod mask;
-mod order;
+mod ordered_json;
 mod output_help;
-mod retention;
+mod requests;
 mod routing;
 mod snapshots;
 mod table;
 mod tenant;
 mod usage;
-mod words;
 
-use answer::Answer;
-use ask::AskError;
-use commands::Arguments;
+use commands::CliArguments;
 use common::ids::TenantId;
-use connection::{Caller, ConnectionError};
+use connection::{ConnectionError, NodeHttpClient};
+use dispatch::{AdminPost, CliRequest, ConfirmationPrompt};
 use mask::MaskAction;
-use order::{Order, Request, Warning};
+use ordered_json::OrderedJson;
+use requests::NodeRequestError;
 use routing::NodeApi;
-use snapshots::{SnapshotError, SnapshotOrder};
+use snapshots::{SnapshotCommandError, SnapshotOperation};
 use std::ffi::OsString;
 use std::io::{self, Write};
 use std::process::ExitCode;
 use std::time::{SystemTime, UNIX_EPOCH};
 use tenant::{TenantLookupError, TenantRef};
 
-/// Why there is nothing to show, or something went wrong.
+/// Error that makes a command fail.
 #[derive(Debug, thiserror::Error)]
-enum Failed {
+enum CliError {
     #[error(transparent)]
     Connection(#[from] ConnectionError),
     #[error(transparent)]
-    Ask(#[from] ask::AskError),
+    Request(#[from] requests::NodeRequestError),
     #[error(transparent)]
     Routing(#[from] routing::RoutingError),
     #[error("cannot look up the tenant {name:?}: {error}. You can also give the tenant's id, such as 5:0")]
@@ -51,228 +51,251 @@ enum Failed {
         error: Box<TenantLookupError>,
     },
     #[error(transparent)]
-    Snapshots(#[from] SnapshotError),
+    Snapshots(#[from] SnapshotCommandError),
     #[error(transparent)]
-    Mask(#[from] mask::TrialError),
+    Mask(#[from] mask::MaskTrialError),
     #[error(transparent)]
-    Erase(#[from] erase::EraseError),
+    Erase(#[from] erase::EraseCommandError),
     #[error(transparent)]
-    Export(#[from] export::ExportError),
+    Export(#[from] export::ExportCommandError),
     #[error(transparent)]
-    Usage(#[from] usage::UsageError),
+    Usage(#[from] usage::UsageCommandError),
     #[error(transparent)]
-    Retention(#[from] retention::RetentionError),
+    Retention(#[from] downsampling::DownsamplingCommandError),
     #[error("{0}\nNothing was changed. Run again with --yes to apply it.")]
-    NotSure(String),
-    /// Said after what was done is shown
+    NotConfirmed(String),
+    /// The command failed on some nodes. Reported after the results have been printed.
     #[error("{0}")]
-    InPart(String),
+    PartialFailure(String),
     #[error("the response is not valid JSON: {0}")]
-    NotJson(#[from] serde_json::Error),
+    InvalidJson(#[from] serde_json::Error),
     #[error("I/O error: {0}")]
     Io(#[from] io::Error),
 }
 
 fn main() -> ExitCode {
     let variables: Vec<OsString> = std::env::vars_os().map(|(name, _)| name).collect();
-    // Wrong arguments end the process with status 2.
-    let arguments = Arguments::read(std::env::args_os(), &variables).unwrap_or_else(|error| error.exit());
+    // Invalid arguments exit the process with status 2.
+    let arguments =
+        CliArguments::parse_command_line(std::env::args_os(), &variables).unwrap_or_else(|error| error.exit());
     match run(&arguments, &mut io::stdout().lock()) {
         Ok(()) => ExitCode::SUCCESS,
-        // Whoever reads the output has seen enough.
-        Err(Failed::Io(error)) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
-        Err(failed) => {
-            let _ = writeln!(io::stderr(), "vtctl: {failed}");
+        // The reader has closed the pipe, as `head` does. This is not a failure.
+        Err(CliError::Io(error)) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
+        Err(error) => {
+            let _ = writeln!(io::stderr(), "vtctl: {error}");
             ExitCode::FAILURE
         }
     }
 }
 
-fn run(arguments: &Arguments, out: &mut impl Write) -> Result<(), Failed> {
+fn run(arguments: &CliArguments, out: &mut impl Write) -> Result<(), CliError> {
     common::process::check_stack_size().map_err(io::Error::other)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
-        let caller = arguments.connection.caller(&arguments.addr)?;
-        show(&caller, arguments, out).await
+        let client = arguments.connection.build_client(&arguments.addr)?;
+        run_command(&client, arguments, out).await
     })
 }
 
 /// The id of the tenant that the command names, if any.
-async fn resolve_tenant(caller: &Caller, arguments: &Arguments) -> Result<Option<TenantId>, Failed> {
+async fn resolve_tenant(client: &NodeHttpClient, arguments: &CliArguments) -> Result<Option<TenantId>, CliError> {
     let name = match arguments.command.tenant() {
         None => return Ok(None),
         Some(TenantRef::Id(id)) => return Ok(Some(*id)),
         Some(TenantRef::Name(name)) => name,
     };
-    let found = tenant::look_up(caller, &arguments.addr, name).await;
-    let id = found.map_err(|error| Failed::TenantName {
+    let found = tenant::resolve_name(client, &arguments.addr, name).await;
+    let id = found.map_err(|error| CliError::TenantName {
         name: name.clone(),
         error: Box::new(error),
     })?;
-    // The command goes on whether anybody reads this or not.
+    // A failed write to stderr must not stop the command.
     let _ = writeln!(io::stderr(), "Tenant {name:?} is {id}.");
     Ok(Some(id))
 }
 
-/// The nodes to send a request to.
-async fn resolve_addrs(caller: &Caller, given: &[String], api: Option<NodeApi>) -> Result<Vec<String>, Failed> {
+/// Returns the addresses of the nodes to send a request to.
+async fn resolve_addrs(
+    client: &NodeHttpClient,
+    given: &[String],
+    api: Option<NodeApi>,
+) -> Result<Vec<String>, CliError> {
     let Some(api) = api else {
         return Ok(given.to_vec());
     };
-    let route = routing::locate(caller, given, api).await?;
+    let route = routing::locate(client, given, api).await?;
     if let Some(addr) = &route.discovered {
         let _ = writeln!(io::stderr(), "Using {addr}, which serves this command.");
     }
     Ok(route.addrs)
 }
 
-async fn show(caller: &Caller, arguments: &Arguments, out: &mut impl Write) -> Result<(), Failed> {
-    let tenant = resolve_tenant(caller, arguments).await?;
-    let request = order::request(&arguments.command, tenant, &by_the_time());
-    let addrs = &resolve_addrs(caller, &arguments.addr, request.api()).await?;
+async fn run_command(client: &NodeHttpClient, arguments: &CliArguments, out: &mut impl Write) -> Result<(), CliError> {
+    let tenant = resolve_tenant(client, arguments).await?;
+    let request = dispatch::to_request(&arguments.command, tenant, &default_snapshot_name());
+    let addrs = &resolve_addrs(client, &arguments.addr, request.api()).await?;
     if request.api() == Some(NodeApi::Select) {
-        caller.set_tenant(tenant.map(TenantRef::Id));
+        client.set_tenant(tenant.map(TenantRef::Id));
     }
     let body = match request {
-        Request::Completions(shell) => return Ok(out.write_all(&commands::completions(shell))?),
-        Request::Question(path) => ask::ask(caller, addrs, path).await?,
-        Request::Get(path) => {
-            let text = ask::ask(caller, addrs, &path).await?;
+        CliRequest::Completions(shell) => return Ok(out.write_all(&commands::completions(shell))?),
+        CliRequest::GetJson(path) => requests::get(client, addrs, path).await?,
+        CliRequest::Get(path) => {
+            let text = requests::get(client, addrs, &path).await?;
             return Ok(writeln!(out, "{}", text.trim_end())?);
         }
-        Request::Erase(asked) => {
-            let erasing = erase::Erasing {
-                caller,
+        CliRequest::Erase(command_args) => {
+            let command = erase::EraseCommand {
+                client,
                 addrs,
                 yes: arguments.yes,
                 json: arguments.json,
                 out,
             };
-            return Ok(erasing.run(&asked).await?);
+            return Ok(command.run(&command_args).await?);
         }
-        Request::Retention(asked) => {
-            let retaining = retention::Retaining {
-                caller,
+        CliRequest::Downsampling(command_args) => {
+            let command = downsampling::DownsamplingCommand {
+                client,
                 addrs,
                 yes: arguments.yes,
                 json: arguments.json,
                 out,
             };
-            return Ok(retaining.run(&asked).await?);
+            return Ok(command.run(&command_args).await?);
         }
-        Request::Bucket(action) => {
-            let body = bucket::send(caller, addrs, &action, arguments.yes).await?;
-            let effect = serde_json::from_str::<Effect>(&body)?.effect;
+        CliRequest::Bucket(action) => {
+            let body = bucket::send(client, addrs, &action, arguments.yes).await?;
+            let effect = serde_json::from_str::<EffectResponse>(&body)?.effect;
             if !arguments.yes {
-                return Err(Failed::NotSure(effect));
+                return Err(CliError::NotConfirmed(effect));
             }
             if !arguments.json {
                 return Ok(writeln!(out, "{effect}")?);
             }
             body
         }
-        Request::Export(wanted) => serde_json::to_string(&export::run(caller, addrs, &wanted, tenant).await?)?,
-        Request::Usage(asked) => {
-            let body = usage::ask(caller, addrs, &asked).await?;
+        CliRequest::Export(command_args) => {
+            serde_json::to_string(&export::run(client, addrs, &command_args, tenant).await?)?
+        }
+        CliRequest::Usage(command_args) => {
+            let body = usage::fetch(client, addrs, &command_args).await?;
             if !arguments.json {
-                let report: usage::Report = serde_json::from_str(&body)?;
+                let report: usage::UsageReply = serde_json::from_str(&body)?;
                 return Ok(write!(out, "{}", report.render())?);
             }
             body
         }
-        Request::Mask(MaskAction::Try { rules, choices }) => {
-            serde_json::to_string(&mask::try_on_spans(caller, addrs, &rules, &choices).await?)?
+        CliRequest::Mask(MaskAction::Try { rules, choices }) => {
+            serde_json::to_string(&mask::try_on_spans(client, addrs, &rules, &choices).await?)?
         }
-        Request::Mask(MaskAction::Text {
+        CliRequest::Mask(MaskAction::Text {
             rules,
             attribute,
             key_file,
         }) => {
             let input = io::read_to_string(io::stdin())?;
-            let text = mask::text(&rules, &attribute, key_file.as_deref(), &input)?;
+            let text = mask::mask_text(&rules, &attribute, key_file.as_deref(), &input)?;
             return Ok(writeln!(out, "{text}")?);
         }
-        Request::Post(path) => {
-            let text = ask::tell(caller, addrs, &path, &io::read_to_string(io::stdin())?).await?;
+        CliRequest::Post(path) => {
+            let text = requests::post(client, addrs, &path, &io::read_to_string(io::stdin())?).await?;
             return Ok(writeln!(out, "{}", text.trim_end())?);
         }
-        Request::Order(Order {
+        CliRequest::Admin(AdminPost {
             path,
-            warning: Some(warning),
+            confirmation: Some(warning),
             ..
-        }) if !arguments.yes => return Err(Failed::NotSure(effect(caller, addrs, path, warning).await?)),
-        Request::Snapshots {
+        }) if !arguments.yes => {
+            return Err(CliError::NotConfirmed(
+                preview_effect(client, addrs, path, warning).await?,
+            ));
+        }
+        CliRequest::Snapshots {
             warning: Some(warning), ..
-        } if !arguments.yes => return Err(Failed::NotSure(warning)),
-        Request::Order(Order { path, body, .. }) => ask::tell(caller, addrs, path, &body).await?,
-        Request::Snapshots { order, .. } => return show_snapshots(caller, addrs, &order, arguments.json, out).await,
+        } if !arguments.yes => return Err(CliError::NotConfirmed(warning)),
+        CliRequest::Admin(AdminPost { path, body, .. }) => requests::post(client, addrs, path, &body).await?,
+        CliRequest::Snapshots { action: order, .. } => {
+            return show_snapshots(client, addrs, &order, arguments.json, out).await;
+        }
     };
     print(&body, arguments.json, out)
 }
 
 /// A node's response to an admin request.
 #[derive(serde::Deserialize)]
-struct Effect {
+struct EffectResponse {
     effect: String,
 }
 
-/// What an order would do.
-async fn effect(caller: &Caller, addrs: &[String], path: &str, warning: Warning) -> Result<String, Failed> {
-    let told = ask::ask_effect(caller, addrs, path, &warning.question).await;
-    match (told, warning.in_general) {
-        // Of an earlier release. It carries out nothing that it does not understand.
-        (Err(AskError::Refused { status: 400, text, .. }), Some(in_general)) if text.contains("dry_run") => {
-            Ok(in_general)
-        }
-        (told, _) => Ok(serde_json::from_str::<Effect>(&told?)?.effect),
+/// Returns a description of what an admin request would do, from a dry run.
+async fn preview_effect(
+    client: &NodeHttpClient,
+    addrs: &[String],
+    path: &str,
+    confirmation: ConfirmationPrompt,
+) -> Result<String, CliError> {
+    let response = requests::post_dry_run(client, addrs, path, &confirmation.dry_run_body).await;
+    match (response, confirmation.fallback_text) {
+        // The node runs an earlier release. It rejects unknown fields, so it has not applied the request.
+        (
+            Err(NodeRequestError::Rejected {
+                status: 400,
+                message: text,
+                ..
+            }),
+            Some(fallback_text),
+        ) if text.contains("dry_run") => Ok(fallback_text),
+        (response, _) => Ok(serde_json::from_str::<EffectResponse>(&response?)?.effect),
     }
 }
 
 async fn show_snapshots(
-    caller: &Caller,
+    client: &NodeHttpClient,
     addrs: &[String],
-    order: &SnapshotOrder,
+    action: &SnapshotOperation,
     json: bool,
     out: &mut impl Write,
-) -> Result<(), Failed> {
-    let outcome = snapshots::carry_out(caller, addrs, order).await?;
+) -> Result<(), CliError> {
+    let outcome = snapshots::execute(client, addrs, action).await?;
     let printed = print(&serde_json::to_string(&outcome)?, json, out);
-    match outcome.fault(order) {
-        // Said also where nobody reads the output to its end, which is no failure by itself.
-        Some(fault) => Err(Failed::InPart(fault)),
+    match outcome.failure(action) {
+        // Takes precedence over a broken pipe, which is not a failure by itself.
+        Some(failure) => Err(CliError::PartialFailure(failure)),
         None => printed,
     }
 }
 
-fn print(body: &str, as_it_is: bool, out: &mut impl Write) -> Result<(), Failed> {
-    if as_it_is {
+fn print(body: &str, as_json: bool, out: &mut impl Write) -> Result<(), CliError> {
+    if as_json {
         writeln!(out, "{}", body.trim_end())?;
     } else {
-        let answer: Answer = serde_json::from_str(body)?;
-        write!(out, "{}", table::render(&answer))?;
+        let response: OrderedJson = serde_json::from_str(body)?;
+        write!(out, "{}", table::render(&response))?;
     }
     Ok(())
 }
 
-/// A name for what is made now.
-fn by_the_time() -> String {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    format!("at-{}", since.as_secs())
+/// Returns the default snapshot name, which is based on the current time.
+fn default_snapshot_name() -> String {
+    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    format!("at-{}", since_epoch.as_secs())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use commands::tests::typed;
+    use commands::tests::parse_line;
     use std::io::{BufRead, BufReader};
     use std::net::TcpListener;
 
-    /// Answers the routing probe, and then one request with `status` and `body`; returns its address and, when joined, the
-    /// request's first line.
-    fn node(status: u16, body: &'static str) -> (String, std::thread::JoinHandle<String>) {
+    /// Starts a mock node that responds to the routing probe, and then to one request with `status` and `body`. Returns
+    /// its address and a thread that yields the request line.
+    fn mock_node(status: u16, body: &'static str) -> (String, std::thread::JoinHandle<String>) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let addr = listener.local_addr().unwrap().to_string();
-        let answering = std::thread::spawn(move || {
+        let server = std::thread::spawn(move || {
             loop {
                 let (mut stream, _) = listener.accept().unwrap();
                 let lines: Vec<String> = BufReader::new(&stream)
@@ -289,22 +312,22 @@ mod tests {
                 return lines[0].clone();
             }
         });
-        (addr, answering)
+        (addr, server)
     }
 
-    /// An address where nobody listens.
-    fn nobody() -> String {
+    /// Returns an address on which nothing listens.
+    fn unreachable_addr() -> String {
         "127.0.0.1:1".to_owned()
     }
 
-    fn asking(addr: &[String], line: &str) -> Arguments {
-        typed(&format!("{line} --addr {}", addr.join(","))).unwrap()
+    fn args_for(addr: &[String], line: &str) -> CliArguments {
+        parse_line(&format!("{line} --addr {}", addr.join(","))).unwrap()
     }
 
-    fn members(addr: &[String], json: bool) -> Result<String, Failed> {
-        let arguments = Arguments {
+    fn members(addr: &[String], json: bool) -> Result<String, CliError> {
+        let arguments = CliArguments {
             json,
-            ..asking(addr, "members")
+            ..args_for(addr, "members")
         };
         let mut out = Vec::new();
         run(&arguments, &mut out)?;
@@ -312,38 +335,35 @@ mod tests {
     }
 
     #[test]
-    fn the_first_node_that_answers_is_shown() {
-        let (addr, asked) = node(200, r#"{"members":[{"id":"a1","in_sync":true}]}"#);
-        let shown = members(&[nobody(), addr], false).unwrap();
-        assert_eq!(shown, "members\n  in_sync  id\n  true     a1\n");
-        assert_eq!(asked.join().unwrap(), "GET /cluster/members HTTP/1.1");
+    fn prints_the_response_of_the_first_reachable_node() {
+        let (addr, request_line) = mock_node(200, r#"{"members":[{"id":"a1","in_sync":true}]}"#);
+        let output = members(&[unreachable_addr(), addr], false).unwrap();
+        assert_eq!(output, "members\n  in_sync  id\n  true     a1\n");
+        assert_eq!(request_line.join().unwrap(), "GET /cluster/members HTTP/1.1");
     }
 
     #[test]
-    fn what_is_dangerous_is_done_with_yes_only() {
-        let (addr, asked) = node(200, r#"{"effect":"n1:1 will be emptied."}"#);
-        let mut arguments = asking(&[addr], "drain n1:1");
-        let refused = run(&arguments, &mut Vec::new()).unwrap_err().to_string();
-        assert!(
-            refused.contains("--yes") && refused.starts_with("n1:1 will"),
-            "{refused}"
-        );
-        assert_eq!(asked.join().unwrap(), "POST /cluster/drain HTTP/1.1");
-        let (addr, asked) = node(200, r#"{"version":7}"#);
+    fn dangerous_commands_require_yes() {
+        let (addr, request_line) = mock_node(200, r#"{"effect":"n1:1 will be emptied."}"#);
+        let mut arguments = args_for(&[addr], "drain n1:1");
+        let error = run(&arguments, &mut Vec::new()).unwrap_err().to_string();
+        assert!(error.contains("--yes") && error.starts_with("n1:1 will"), "{error}");
+        assert_eq!(request_line.join().unwrap(), "POST /cluster/drain HTTP/1.1");
+        let (addr, request_line) = mock_node(200, r#"{"version":7}"#);
         (arguments.yes, arguments.addr) = (true, vec![addr]);
         let mut out = Vec::new();
         run(&arguments, &mut out).unwrap();
         assert_eq!(String::from_utf8(out).unwrap(), "version  7\n");
-        assert_eq!(asked.join().unwrap(), "POST /cluster/drain HTTP/1.1");
+        assert_eq!(request_line.join().unwrap(), "POST /cluster/drain HTTP/1.1");
     }
 
     #[test]
-    fn a_trial_run_says_what_the_node_refuses() {
-        let refused = |status, answer: &'static str| {
-            let arguments = asking(&[node(status, answer).0], "remove 127.0.0.1:9");
+    fn dry_run_reports_a_rejection_by_the_node() {
+        let error_for = |status, body: &'static str| {
+            let arguments = args_for(&[mock_node(status, body).0], "remove 127.0.0.1:9");
             run(&arguments, &mut Vec::new()).unwrap_err().to_string()
         };
-        let unknown = refused(
+        let unknown = error_for(
             404,
             r#"{"error":"127.0.0.1:9 is neither the id nor the address of a member"}"#,
         );
@@ -351,56 +371,60 @@ mod tests {
             unknown.contains("neither the id") && !unknown.contains("--yes"),
             "{unknown}"
         );
-        // An earlier release cannot tell: then it is said in general.
-        let in_general = refused(400, "unknown field `dry_run`, expected `node`");
+        // An earlier release has no dry run, so the generic description is printed.
+        let fallback_text = error_for(400, "unknown field `dry_run`, expected `node`");
         assert!(
-            in_general.starts_with("Node 127.0.0.1:9 will be removed"),
-            "{in_general}"
+            fallback_text.starts_with("Node 127.0.0.1:9 will be removed"),
+            "{fallback_text}"
         );
     }
 
     #[test]
-    fn an_order_that_may_have_been_carried_out_is_not_given_to_another_node() {
+    fn possibly_applied_request_is_not_retried_on_another_node() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let mute = listener.local_addr().unwrap().to_string();
+        let unresponsive = listener.local_addr().unwrap().to_string();
         std::thread::spawn(move || listener.incoming().for_each(drop));
-        let arguments = asking(
-            &[nobody(), mute.clone(), node(200, r#"{"version":7}"#).0],
+        let arguments = args_for(
+            &[
+                unreachable_addr(),
+                unresponsive.clone(),
+                mock_node(200, r#"{"version":7}"#).0,
+            ],
             "cancel-drain n1:1 --yes",
         );
-        let failed = run(&arguments, &mut Vec::new()).unwrap_err().to_string();
+        let error = run(&arguments, &mut Vec::new()).unwrap_err().to_string();
         assert!(
-            failed.starts_with(&mute) && failed.contains("may or may not"),
-            "{failed}"
+            error.starts_with(&unresponsive) && error.contains("may or may not"),
+            "{error}"
         );
     }
 
     #[test]
-    fn what_an_order_would_do_is_asked_of_the_next_node_if_one_is_silent() {
+    fn dry_run_fails_over_to_the_next_node() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let mute = listener.local_addr().unwrap().to_string();
+        let unresponsive = listener.local_addr().unwrap().to_string();
         std::thread::spawn(move || listener.incoming().for_each(drop));
-        let arguments = asking(
-            &[mute, node(200, r#"{"effect":"Spans will be deleted."}"#).0],
+        let arguments = args_for(
+            &[unresponsive, mock_node(200, r#"{"effect":"Spans will be deleted."}"#).0],
             "settings retention=3d",
         );
-        let refused = run(&arguments, &mut Vec::new()).unwrap_err().to_string();
-        assert!(refused.starts_with("Spans will be deleted.\n"), "{refused}");
+        let error = run(&arguments, &mut Vec::new()).unwrap_err().to_string();
+        assert!(error.starts_with("Spans will be deleted.\n"), "{error}");
     }
 
     #[test]
-    fn the_node_says_what_a_shorter_retention_deletes() {
-        let (addr, asked) = node(200, r#"{"effect":"Spans will be deleted."}"#);
-        let arguments = asking(&[addr], "settings retention=3d");
-        let refused = run(&arguments, &mut Vec::new()).unwrap_err().to_string();
-        assert!(refused.starts_with("Spans will be deleted.\n"), "{refused}");
-        assert_eq!(asked.join().unwrap(), "POST /cluster/settings HTTP/1.1");
+    fn dry_run_shows_what_a_shorter_retention_deletes() {
+        let (addr, request_line) = mock_node(200, r#"{"effect":"Spans will be deleted."}"#);
+        let arguments = args_for(&[addr], "settings retention=3d");
+        let error = run(&arguments, &mut Vec::new()).unwrap_err().to_string();
+        assert!(error.starts_with("Spans will be deleted.\n"), "{error}");
+        assert_eq!(request_line.join().unwrap(), "POST /cluster/settings HTTP/1.1");
     }
 
-    /// The output of a program whose reader has gone, as `head` goes when it has seen enough.
-    struct WithoutReader;
+    /// An output whose reader has closed the pipe, as `head` does.
+    struct ClosedPipe;
 
-    impl Write for WithoutReader {
+    impl Write for ClosedPipe {
         fn write(&mut self, _: &[u8]) -> io::Result<usize> {
             Err(io::ErrorKind::BrokenPipe.into())
         }
@@ -411,46 +435,43 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_that_was_not_made_is_a_failure_also_without_a_reader() {
-        let members: &'static str = format!(r#"{{"members":[{{"id":"a1","addr":"{}"}}]}}"#, nobody()).leak();
-        let arguments = asking(&[node(200, members).0], "snapshot create monday");
-        let failed = run(&arguments, &mut WithoutReader).unwrap_err().to_string();
-        assert_eq!(failed, "snapshot monday was not created on 1 of 1 storage nodes");
+    fn failed_snapshot_is_an_error_even_on_a_closed_pipe() {
+        let members: &'static str = format!(r#"{{"members":[{{"id":"a1","addr":"{}"}}]}}"#, unreachable_addr()).leak();
+        let arguments = args_for(&[mock_node(200, members).0], "snapshot create monday");
+        let error = run(&arguments, &mut ClosedPipe).unwrap_err().to_string();
+        assert_eq!(error, "snapshot monday was not created on 1 of 1 storage nodes");
     }
 
     #[test]
-    fn an_answer_without_content_is_a_good_one() {
-        let arguments = asking(&[node(204, "").0], "get /ping");
+    fn empty_response_is_a_success() {
+        let arguments = args_for(&[mock_node(204, "").0], "get /ping");
         run(&arguments, &mut Vec::new()).unwrap();
     }
 
     #[test]
-    fn json_is_passed_on() {
-        let (addr, _) = node(200, "{\"members\": []}\n");
+    fn json_flag_prints_the_response_unchanged() {
+        let (addr, _) = mock_node(200, "{\"members\": []}\n");
         assert_eq!(members(&[addr], true).unwrap(), "{\"members\": []}\n");
     }
 
     #[test]
-    fn failures_name_the_node_and_what_it_said() {
-        let (addr, _) = node(503, "no cluster yet\n");
-        let failed = members(std::slice::from_ref(&addr), false).unwrap_err().to_string();
-        assert_eq!(failed, format!("{addr}: status 503: no cluster yet"));
-        let (addr, _) = node(503, r#"{"error":"no cluster yet"}"#);
-        let failed = members(std::slice::from_ref(&addr), false).unwrap_err().to_string();
-        assert_eq!(failed, format!("{addr}: status 503: no cluster yet"));
-        let (addr, _) = node(404, "unsupported path: /cluster/members");
-        let failed = members(&[addr], false).unwrap_err().to_string();
-        assert!(failed.contains("not available on a vtsingle"), "{failed}");
-        let (addr, _) = node(400, "unknown field `dry_run`, expected `replication_factor`");
-        let failed = members(&[addr], false).unwrap_err().to_string();
-        assert!(
-            failed.contains("earlier release") && failed.contains("--yes"),
-            "{failed}"
-        );
-        let (addr, _) = node(200, "<html>");
-        assert!(matches!(members(&[addr], false), Err(Failed::NotJson(_))));
-        let addr = nobody();
-        let failed = members(std::slice::from_ref(&addr), false).unwrap_err().to_string();
-        assert!(failed.starts_with(&format!("{addr}: ")), "{failed}");
+    fn errors_include_the_node_address_and_its_message() {
+        let (addr, _) = mock_node(503, "no cluster yet\n");
+        let error = members(std::slice::from_ref(&addr), false).unwrap_err().to_string();
+        assert_eq!(error, format!("{addr}: status 503: no cluster yet"));
+        let (addr, _) = mock_node(503, r#"{"error":"no cluster yet"}"#);
+        let error = members(std::slice::from_ref(&addr), false).unwrap_err().to_string();
+        assert_eq!(error, format!("{addr}: status 503: no cluster yet"));
+        let (addr, _) = mock_node(404, "unsupported path: /cluster/members");
+        let error = members(&[addr], false).unwrap_err().to_string();
+        assert!(error.contains("not available on a vtsingle"), "{error}");
+        let (addr, _) = mock_node(400, "unknown field `dry_run`, expected `replication_factor`");
+        let error = members(&[addr], false).unwrap_err().to_string();
+        assert!(error.contains("earlier release") && error.contains("--yes"), "{error}");
+        let (addr, _) = mock_node(200, "<html>");
+        assert!(matches!(members(&[addr], false), Err(CliError::InvalidJson(_))));
+        let addr = unreachable_addr();
+        let error = members(std::slice::from_ref(&addr), false).unwrap_err().to_string();
+        assert!(error.starts_with(&format!("{addr}: ")), "{error}");
     }
 }

@@ -1,12 +1,13 @@
-//! `vtctl mask`: shows what a file of rules would do, to stored spans or to a text. The rules run here; no node learns of them.
+//! `vtctl mask`: shows what a rules file would do to stored spans or to a string. The rules run locally and are never
+//! sent to a node.
 
-use super::ask::{self, AskError, escaped};
-use super::connection::Caller;
+use super::connection::NodeHttpClient;
 use super::output_help;
+use super::requests::{self, NodeRequestError, percent_encode};
 use super::tenant::TenantRef;
 use clap::Subcommand;
 use common::config::Period;
-use common::mask::{Change, HashKey, MaskError, Rules};
+use common::mask::{MaskChange, MaskError, MaskHashKey, MaskRules};
 use common::otlp::{decode, encode, json};
 use common::query::scalar::format_rfc3339;
 use common::span::Span;
@@ -17,12 +18,12 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-const API: &str = "/select/jaeger/api/v3";
-/// Spans in one answer.
-const PAGE: usize = 1_000;
-/// Characters of an example before the first change, and in all.
-const BEFORE_CHANGE: usize = 20;
-const EXAMPLE: usize = 70;
+const API_PATH: &str = "/select/jaeger/api/v3";
+/// Number of spans per response.
+const PAGE_SIZE: usize = 1_000;
+/// Number of characters of an example before the first change, and in total.
+const EXAMPLE_CONTEXT_CHARS: usize = 20;
+const EXAMPLE_MAX_CHARS: usize = 70;
 
 #[derive(Subcommand, Clone, PartialEq, Eq, Debug)]
 pub(crate) enum MaskAction {
@@ -43,8 +44,8 @@ pub(crate) enum MaskAction {
         ///   tenant=TENANT  tenant id such as 1:0, or tenant name
         ///   show=found     show the examples as they are stored, unmasked
         ///   key=FILE       hash key, as for --mask.hashKeyFile. Default: a random key
-        #[arg(value_name = "NAME=VALUE", value_parser = choice, verbatim_doc_comment)]
-        choices: Vec<Choice>,
+        #[arg(value_name = "NAME=VALUE", value_parser = parse_option, verbatim_doc_comment)]
+        choices: Vec<MaskTrialOption>,
     },
     /// Apply the rules to the standard input and print the result. Contacts no node
     ///
@@ -68,16 +69,16 @@ impl MaskAction {
         let Self::Try { choices, .. } = self else {
             return None;
         };
-        choices.iter().find_map(|choice| match choice {
-            Choice::Tenant(tenant) => Some(tenant),
+        choices.iter().find_map(|option| match option {
+            MaskTrialOption::Tenant(tenant) => Some(tenant),
             _ => None,
         })
     }
 }
 
-/// An argument of `try`.
+/// A `NAME=VALUE` argument of `vtctl mask try`.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Choice {
+pub(crate) enum MaskTrialOption {
     Last(Duration),
     Spans(usize),
     Service(String),
@@ -86,77 +87,82 @@ pub(crate) enum Choice {
     Key(PathBuf),
 }
 
-fn choice(text: &str) -> Result<Choice, String> {
+fn parse_option(text: &str) -> Result<MaskTrialOption, String> {
     match text.split_once('=') {
         Some(("last", period)) => match period.parse::<Period>().map(Duration::from) {
             Ok(Duration::ZERO) => Err("last must be a period greater than 0, such as 7d".to_owned()),
-            read => read.map(Choice::Last).map_err(|error| error.to_string()),
+            parsed => parsed.map(MaskTrialOption::Last).map_err(|error| error.to_string()),
         },
         Some(("spans", number)) => match number.parse::<usize>() {
-            Ok(number @ 1..) => Ok(Choice::Spans(number)),
+            Ok(number @ 1..) => Ok(MaskTrialOption::Spans(number)),
             _ => Err("spans must be a whole number greater than 0".to_owned()),
         },
-        Some(("service", name)) if !name.is_empty() => Ok(Choice::Service(name.to_owned())),
+        Some(("service", name)) if !name.is_empty() => Ok(MaskTrialOption::Service(name.to_owned())),
         Some(("tenant", id)) => id
             .parse::<TenantRef>()
-            .map(Choice::Tenant)
+            .map(MaskTrialOption::Tenant)
             .map_err(|error| error.to_string()),
-        Some(("show", "found")) => Ok(Choice::ShowFound),
-        Some(("key", file)) => Ok(Choice::Key(file.into())),
+        Some(("show", "found")) => Ok(MaskTrialOption::ShowFound),
+        Some(("key", file)) => Ok(MaskTrialOption::Key(file.into())),
         _ => Err("expected last=PERIOD, spans=N, service=NAME, tenant=TENANT, show=found or key=FILE".to_owned()),
     }
 }
 
-/// Why the rules were not tried.
+/// Error of `vtctl mask`.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum TrialError {
+pub(crate) enum MaskTrialError {
     #[error(transparent)]
     Rules(#[from] MaskError),
     #[error("{0}. This command reads spans from a vtselect or vtsingle, and needs the \"select\" permission")]
-    Ask(#[from] AskError),
+    Request(#[from] NodeRequestError),
     #[error("cannot read the spans in the response: {0}")]
-    Answer(String),
+    InvalidResponse(String),
     #[error("no span was found in the last {0}, so nothing was tried. Check last=, service= and tenant=")]
     NoSpans(humantime::FormattedDuration),
     #[error("the rules drop this attribute")]
     Dropped,
 }
 
-/// What the rules make of a line, or of a file.
-pub(crate) fn text(rules: &Path, attribute: &str, key: Option<&Path>, input: &str) -> Result<String, TrialError> {
-    let rules = Rules::read(rules, key.map(HashKey::read).transpose()?)?;
+/// Applies the rules to `input`, a line or a whole file, as the value of `attribute`.
+pub(crate) fn mask_text(
+    rules: &Path,
+    attribute: &str,
+    key: Option<&Path>,
+    input: &str,
+) -> Result<String, MaskTrialError> {
+    let rules = MaskRules::read(rules, key.map(MaskHashKey::read).transpose()?)?;
     let text = input.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
-    rules.attribute(attribute, text).ok_or(TrialError::Dropped)
+    rules.mask_attribute(attribute, text).ok_or(MaskTrialError::Dropped)
 }
 
-/// Which spans are read, and how they are shown.
-struct Trial<'a> {
+/// Settings of a trial: which spans to read and how to show the examples.
+struct MaskTrial<'a> {
     last: Duration,
     spans: usize,
     services: Vec<String>,
-    shows_found: bool,
+    shows_unmasked: bool,
     key: Option<&'a Path>,
 }
 
-/// What a trial has found.
+/// Result of a trial.
 #[derive(Serialize, Default)]
-pub(crate) struct Outcome {
+pub(crate) struct MaskTrialReport {
     services_read: usize,
     spans_read: u64,
     spans_changed: u64,
-    rules: Vec<OfRule>,
-    places: Vec<OfAttribute>,
+    rules: Vec<RuleMatches>,
+    places: Vec<AttributeMatches>,
 }
 
 #[derive(Serialize)]
-struct OfRule {
+struct RuleMatches {
     rule: String,
     action: &'static str,
     found: u64,
 }
 
 #[derive(Serialize)]
-struct OfAttribute {
+struct AttributeMatches {
     rule: String,
     attribute: String,
     found: u64,
@@ -164,133 +170,139 @@ struct OfAttribute {
     example: String,
 }
 
-/// Applies the rules to the newest spans of each service: the newest of all would be those of the busiest.
+/// Applies the rules to the newest spans of each service. The newest spans overall would all come from the busiest
+/// service.
 pub(crate) async fn try_on_spans(
-    caller: &Caller,
+    client: &NodeHttpClient,
     addrs: &[String],
     rules: &Path,
-    choices: &[Choice],
-) -> Result<Outcome, TrialError> {
-    let mut trial = Trial::of(choices);
-    let key = trial.key.map(HashKey::read).transpose()?;
-    let rules = Rules::read(rules, key.or_else(HashKey::random))?;
+    options: &[MaskTrialOption],
+) -> Result<MaskTrialReport, MaskTrialError> {
+    let mut trial = MaskTrial::from_options(options);
+    let key = trial.key.map(MaskHashKey::read).transpose()?;
+    let rules = MaskRules::read(rules, key.or_else(MaskHashKey::random))?;
     if trial.services.is_empty() {
-        trial.services = services(caller, addrs).await?;
+        trial.services = fetch_services(client, addrs).await?;
     }
-    let (mut outcome, mut places) = (Outcome::default(), BTreeMap::new());
+    let (mut outcome, mut matches) = (MaskTrialReport::default(), BTreeMap::new());
     for service in &trial.services {
-        let (mut left, mut token, search) = (trial.spans, String::new(), trial.search(service));
-        while left > 0 {
-            let size = left.min(PAGE);
+        let (mut remaining, mut token, search) = (trial.spans, String::new(), trial.search_path(service));
+        while remaining > 0 {
+            let size = remaining.min(PAGE_SIZE);
             let path = format!("{search}&query.pagination.pageSize={size}&query.pagination.pageToken={token}");
-            let (spans, next) = page(&ask::ask(caller, addrs, &path).await?).map_err(TrialError::Answer)?;
+            let (spans, next) =
+                parse_page(&requests::get(client, addrs, &path).await?).map_err(MaskTrialError::InvalidResponse)?;
             outcome.services_read += usize::from(token.is_empty() && !spans.is_empty());
             for span in &spans {
                 let changes = rules.changes(&encode::protobuf([span]));
                 outcome.spans_read += 1;
                 outcome.spans_changed += u64::from(!changes.is_empty());
-                trial.note(&rules, span, &changes, &mut places);
+                trial.record_changes(&rules, span, &changes, &mut matches);
             }
-            (left, token) = next.map_or((0, String::new()), |next| (left - size, escaped(&next)));
+            (remaining, token) = next.map_or((0, String::new()), |next| (remaining - size, percent_encode(&next)));
         }
     }
     if outcome.spans_read == 0 {
-        return Err(TrialError::NoSpans(humantime::format_duration(trial.last)));
+        return Err(MaskTrialError::NoSpans(humantime::format_duration(trial.last)));
     }
-    Ok(outcome.with(&rules, places.into_values().collect()))
+    Ok(outcome.with_matches(&rules, matches.into_values().collect()))
 }
 
-impl Outcome {
-    fn with(self, rules: &Rules, places: Vec<OfAttribute>) -> Self {
-        let of_rules = rules.list().iter().map(|rule| OfRule {
+impl MaskTrialReport {
+    fn with_matches(self, rules: &MaskRules, places: Vec<AttributeMatches>) -> Self {
+        let by_rule = rules.list().iter().map(|rule| RuleMatches {
             rule: rule.name.clone(),
             action: rule.action.name(),
             found: places.iter().filter(|it| it.rule == rule.name).map(|it| it.found).sum(),
         });
         Self {
-            rules: of_rules.collect(),
+            rules: by_rule.collect(),
             places,
             ..self
         }
     }
 }
 
-impl<'a> Trial<'a> {
-    fn of(choices: &'a [Choice]) -> Self {
+impl<'a> MaskTrial<'a> {
+    fn from_options(options: &'a [MaskTrialOption]) -> Self {
         let mut trial = Self {
             last: Duration::from_hours(24),
             spans: 1_000,
             services: Vec::new(),
-            shows_found: false,
+            shows_unmasked: false,
             key: None,
         };
-        for choice in choices {
-            match choice {
-                Choice::Last(period) => trial.last = *period,
-                Choice::Spans(spans) => trial.spans = *spans,
-                Choice::Service(name) => trial.services.push(name.clone()),
-                // The caller has it already.
-                Choice::Tenant(_) => {}
-                Choice::ShowFound => trial.shows_found = true,
-                Choice::Key(file) => trial.key = Some(file),
+        for option in options {
+            match option {
+                MaskTrialOption::Last(period) => trial.last = *period,
+                MaskTrialOption::Spans(spans) => trial.spans = *spans,
+                MaskTrialOption::Service(name) => trial.services.push(name.clone()),
+                // Already set on the HTTP client.
+                MaskTrialOption::Tenant(_) => {}
+                MaskTrialOption::ShowFound => trial.shows_unmasked = true,
+                MaskTrialOption::Key(file) => trial.key = Some(file),
             }
         }
         trial
     }
 
-    /// Up to an hour from now: clocks differ.
-    fn search(&self, service: &str) -> String {
+    /// Returns the search URL for a service. The range ends an hour from now, to allow for clock skew.
+    fn search_path(&self, service: &str) -> String {
         let now = UnixNanos::now();
         let [first, last] = [
             now.saturating_sub(self.last),
             now.saturating_add(Duration::from_hours(1)),
         ]
         .map(|time| format_rfc3339(time.0.cast_signed()));
-        let service = escaped(service);
-        format!("{API}/spans?query.serviceName={service}&query.startTimeMin={first}&query.startTimeMax={last}")
+        let service = percent_encode(service);
+        format!("{API_PATH}/spans?query.serviceName={service}&query.startTimeMin={first}&query.startTimeMax={last}")
     }
 
-    fn note(
+    fn record_changes(
         &self,
-        rules: &Rules,
+        rules: &MaskRules,
         span: &Span,
-        changes: &[Change],
-        places: &mut BTreeMap<(usize, String), OfAttribute>,
+        changes: &[MaskChange],
+        matches: &mut BTreeMap<(usize, String), AttributeMatches>,
     ) {
         for change in changes {
-            for (place, found) in change.rules.iter() {
-                let first = || OfAttribute {
+            for (rule_index, found) in change.rules.iter() {
+                let first = || AttributeMatches {
                     rule: rules
                         .list()
-                        .get(place)
+                        .get(rule_index)
                         .map(|rule| rule.name.clone())
                         .unwrap_or_default(),
                     attribute: printable(change.name.chars()),
                     found: 0,
                     trace_id: span.trace_id.to_string(),
-                    example: example(change, self.shows_found),
+                    example: example(change, self.shows_unmasked),
                 };
-                places.entry((place, change.name.clone())).or_insert_with(first).found += found;
+                matches
+                    .entry((rule_index, change.name.clone()))
+                    .or_insert_with(first)
+                    .found += found;
             }
         }
     }
 }
 
-async fn services(caller: &Caller, addrs: &[String]) -> Result<Vec<String>, TrialError> {
+async fn fetch_services(client: &NodeHttpClient, addrs: &[String]) -> Result<Vec<String>, MaskTrialError> {
     #[derive(Deserialize)]
-    struct Listed {
+    struct ServiceNamesReply {
         #[serde(default)]
         services: Vec<String>,
     }
-    let answer = ask::ask(caller, addrs, &format!("{API}/services")).await?;
-    let listed: Listed = serde_json::from_str(&answer).map_err(|error| TrialError::Answer(error.to_string()))?;
+    let response = requests::get(client, addrs, &format!("{API_PATH}/services")).await?;
+    let listed: ServiceNamesReply =
+        serde_json::from_str(&response).map_err(|error| MaskTrialError::InvalidResponse(error.to_string()))?;
     Ok(listed.services)
 }
 
-/// The spans of an answer, and the token of the next one.
-fn page(answer: &str) -> Result<(Vec<Span>, Option<String>), String> {
+/// Parses a response into its spans and the token of the next page.
+fn parse_page(response: &str) -> Result<(Vec<Span>, Option<String>), String> {
     #[derive(Deserialize)]
-    struct Envelope {
+    struct SpanPageEnvelope {
         result: SpanPage,
     }
     #[derive(Deserialize)]
@@ -299,32 +311,32 @@ fn page(answer: &str) -> Result<(Vec<Span>, Option<String>), String> {
         #[serde(rename = "nextPageToken")]
         next: Option<String>,
     }
-    let Envelope { result } = serde_json::from_str(answer).map_err(|error| error.to_string())?;
+    let SpanPageEnvelope { result } = serde_json::from_str(response).map_err(|error| error.to_string())?;
     let converted = json::to_protobuf(result.spans.get().as_bytes()).map_err(|error| error.to_string())?;
     let spans = decode::spans(&converted.otlp).map_err(|error| error.to_string())?;
     Ok((spans, result.next))
 }
 
-/// The part of a text around its first change.
-fn example(change: &Change, as_found: bool) -> String {
-    let shown = match &change.after {
-        _ if as_found && !change.before.is_empty() => &change.before,
+/// Returns an excerpt of a value around its first change.
+fn example(change: &MaskChange, unmasked: bool) -> String {
+    let value = match &change.after {
+        _ if unmasked && !change.before.is_empty() => &change.before,
         Some(after) => after,
         None => return "(dropped)".to_owned(),
     };
     let after = change.after.as_deref().unwrap_or_default();
-    let same = change.before.chars().zip(after.chars()).take_while(|(a, b)| a == b);
-    let skipped = same.count().saturating_sub(BEFORE_CHANGE);
+    let common_prefix = change.before.chars().zip(after.chars()).take_while(|(a, b)| a == b);
+    let skipped = common_prefix.count().saturating_sub(EXAMPLE_CONTEXT_CHARS);
     let dots = |is_cut: bool| if is_cut { "…" } else { "" };
-    let part = printable(shown.chars().skip(skipped).take(EXAMPLE));
+    let part = printable(value.chars().skip(skipped).take(EXAMPLE_MAX_CHARS));
     format!(
         "{}{part}{}",
         dots(skipped > 0),
-        dots(shown.chars().count() > skipped + EXAMPLE)
+        dots(value.chars().count() > skipped + EXAMPLE_MAX_CHARS)
     )
 }
 
-/// Without what a terminal takes for a command, or for the end of a row.
+/// Replaces control characters, which a terminal would interpret as commands or line breaks.
 fn printable(text: impl Iterator<Item = char>) -> String {
     text.map(|it| if it.is_control() { ' ' } else { it }).collect()
 }

@@ -1,4 +1,4 @@
-//! The output of each command, as its `--help` explains it. A value of `-` in the output means that there is none.
+//! Descriptions of each command's output, for its `--help`. In the output, `-` stands for an absent value.
 
 pub(crate) const STATUS: &str = "\
 Output:

@@ -1,15 +1,16 @@
 //! Finds nodes that serve a command, starting from whichever component `--addr` names.
 //!
-//! A node that lacks the command's API lists other nodes in `/flags`: insert and select nodes in `--storageNode`, and storage
-//! nodes in `--selectNode`. Any node that is not known to be the wrong component gets the command, and reports its own errors.
+//! A node that lacks the command's API lists other nodes in `/flags`: insert and select nodes in `--storageNode`, and
+//! storage nodes in `--selectNode`. Any node that is not known to be the wrong component gets the command, and reports
+//! its own errors.
 
-use super::ask::{self, AskError};
-use super::connection::Caller;
+use super::connection::NodeHttpClient;
+use super::requests::{self, NodeRequestError};
 use hyper::{Method, Uri};
 use std::net::IpAddr;
 use std::time::Duration;
 
-/// Probes are served from memory.
+/// Nodes serve probes from memory.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The part of the HTTP API that a command uses. A vtsingle serves all of them.
@@ -22,8 +23,8 @@ pub(crate) enum NodeApi {
 }
 
 impl NodeApi {
-    /// A cheap path of the API that needs no more permissions than its commands do. It is probed before `/flags`, because a
-    /// reverse proxy may send the two paths to different components.
+    /// A cheap path of the API that needs no more permissions than its commands do. It is probed before `/flags`,
+    /// because a reverse proxy may send the two paths to different components.
     fn probe_path(self) -> &'static str {
         match self {
             Self::Storage => "/cluster/settings",
@@ -56,13 +57,13 @@ impl NodeApi {
 /// Where to send a command.
 #[derive(Debug)]
 pub(crate) struct NodeRoute {
-    /// To be tried in this order
+    /// Addresses to try, in order.
     pub(crate) addrs: Vec<String>,
-    /// The node that responded, if `--addr` does not name it
+    /// The node that responded, if it was discovered and not named by `--addr`.
     pub(crate) discovered: Option<String>,
 }
 
-/// `--addr` names other components, and they lead to no node that serves the command.
+/// `--addr` names only other components, and none of them leads to a node that serves the command.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "this command needs a {}, and none was found through {}{}. {}",
@@ -74,31 +75,31 @@ pub(crate) struct NodeRoute {
 pub(crate) struct RoutingError {
     api: NodeApi,
     others: Vec<String>,
-    failures: Vec<AskError>,
+    failures: Vec<NodeRequestError>,
 }
 
-fn describe_failures(failures: &[AskError]) -> String {
+fn describe_failures(failures: &[NodeRequestError]) -> String {
     let failures: Vec<String> = failures.iter().map(|error| format!(" ({error})")).collect();
     failures.concat()
 }
 
 enum ProbeResult {
-    /// It serves the API, or may do so
+    /// The node serves the API, or may do so.
     Usable,
-    /// With the addresses of the nodes that it names
+    /// The node is another component. Holds the addresses of the nodes in its flags.
     OtherComponent(Vec<String>),
-    NoResponse(AskError),
+    NoResponse(NodeRequestError),
 }
 
-/// Probes the `given` addresses, and then those that they name, until one is usable.
-pub(crate) async fn locate(caller: &Caller, given: &[String], api: NodeApi) -> Result<NodeRoute, RoutingError> {
+/// Probes the `given` addresses, and then the addresses in their flags, until a usable node is found.
+pub(crate) async fn locate(client: &NodeHttpClient, given: &[String], api: NodeApi) -> Result<NodeRoute, RoutingError> {
     let mut addrs = given.to_vec();
     let mut others: Vec<String> = Vec::new();
     let mut failures = Vec::new();
     let mut index = 0;
     while let Some(addr) = addrs.get(index).cloned() {
         index += 1;
-        match probe(caller, &addr, api).await {
+        match probe(client, &addr, api).await {
             ProbeResult::Usable => {
                 addrs.retain(|candidate| !others.contains(candidate));
                 let discovered = (!given.contains(&addr)).then_some(addr);
@@ -125,23 +126,24 @@ pub(crate) async fn locate(caller: &Caller, given: &[String], api: NodeApi) -> R
     Err(RoutingError { api, others, failures })
 }
 
-async fn probe(caller: &Caller, addr: &str, api: NodeApi) -> ProbeResult {
-    match ask::of(caller, addr, Method::GET, api.probe_path(), "", PROBE_TIMEOUT).await {
-        Err(AskError::Refused { status: 404, .. }) => {}
-        Ok(_) | Err(AskError::Refused { .. }) => return ProbeResult::Usable,
+async fn probe(client: &NodeHttpClient, addr: &str, api: NodeApi) -> ProbeResult {
+    match requests::send(client, addr, Method::GET, api.probe_path(), "", PROBE_TIMEOUT).await {
+        Err(NodeRequestError::Rejected { status: 404, .. }) => {}
+        Ok(_) | Err(NodeRequestError::Rejected { .. }) => return ProbeResult::Usable,
         Err(error) => return ProbeResult::NoResponse(error),
     }
-    match ask::of(caller, addr, Method::GET, "/flags", "", PROBE_TIMEOUT).await {
+    match requests::send(client, addr, Method::GET, "/flags", "", PROBE_TIMEOUT).await {
         Ok(flags) if is_other_component(&flags, api) => {
             // Once TLS is in use, credentials are never sent without it.
-            let named = named_nodes(&flags).map(|node| caller.addr_of_member(&resolve_loopback(node, addr)));
+            let named = named_nodes(&flags).map(|node| client.member_addr(&resolve_loopback(node, addr)));
             ProbeResult::OtherComponent(named.collect())
         }
         _ => ProbeResult::Usable,
     }
 }
 
-/// False for the right component of an earlier release, which may lack the probed path.
+/// True if the flags show a vt component that does not serve `api`. False for the right component of an earlier
+/// release, which may lack the probed path.
 fn is_other_component(flags: &str, api: NodeApi) -> bool {
     let stores = flag_value(flags, "storageDataPath").is_some();
     let selects = flag_value(flags, "search.maxTraces").is_some();
@@ -161,7 +163,7 @@ fn flag_value<'a>(flags: &'a str, name: &str) -> Option<&'a str> {
     rest.split('"').next()
 }
 
-/// The other nodes in a node's flags, as `host:port`.
+/// Returns the other nodes that a node's flags list, as `host:port`.
 fn named_nodes(flags: &str) -> impl Iterator<Item = &str> {
     let list = flag_value(flags, "storageNode").or_else(|| flag_value(flags, "selectNode"));
     let addrs = list.unwrap_or_default().split(',');
@@ -170,9 +172,10 @@ fn named_nodes(flags: &str) -> impl Iterator<Item = &str> {
         .filter(|addr| !addr.is_empty())
 }
 
-/// A loopback address in the flags of the node at `source` means that node's host. On this host it could be another cluster.
+/// Resolves a loopback address in the flags of the node at `source` to that node's host. On the local host, the same
+/// port could belong to another cluster.
 fn resolve_loopback(addr: &str, source: &str) -> String {
-    match (addr.rsplit_once(':'), host_of(source)) {
+    match (addr.rsplit_once(':'), parse_host(source)) {
         (Some((host, port)), Some(source_host)) if is_loopback(host) && !is_loopback(&source_host) => {
             format!("{source_host}:{port}")
         }
@@ -180,7 +183,7 @@ fn resolve_loopback(addr: &str, source: &str) -> String {
     }
 }
 
-fn host_of(addr: &str) -> Option<String> {
+fn parse_host(addr: &str) -> Option<String> {
     let without_scheme = addr.split_once("://").map_or(addr, |(_, rest)| rest);
     let authority: Uri = without_scheme.split('/').next()?.parse().ok()?;
     authority.host().map(str::to_owned)

@@ -1,7 +1,7 @@
-//! Snapshots of all members of a cluster: made, listed and deleted on each of them at a time.
+//! Creates, lists and deletes snapshots on all members of a cluster concurrently.
 
-use super::ask::{self, AskError};
-use super::connection::Caller;
+use super::connection::NodeHttpClient;
+use super::requests::{self, NodeRequestError};
 use futures::future::join_all;
 use hyper::Method;
 use serde::{Deserialize, Serialize};
@@ -10,15 +10,15 @@ use std::fs::File;
 use std::io::{self, Read as _};
 use std::time::{Duration, UNIX_EPOCH};
 
-/// How long a member may take: it syncs its disk.
-const PATIENCE: Duration = Duration::from_secs(120);
+/// Timeout of a request to one member, which has to sync its disk.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// How often snapshots are made before it is given up, where the cluster changes each time.
-const ATTEMPTS: usize = 5;
+/// Maximum number of attempts if the cluster state changes while the snapshots are being created.
+const MAX_ATTEMPTS: usize = 5;
 
-/// What to do.
+/// An operation on the snapshots of all members.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum SnapshotOrder {
+pub(crate) enum SnapshotOperation {
     Create(String),
     List,
     Delete(String),
@@ -50,35 +50,35 @@ impl SnapshotCall<'_> {
 
     fn timeout(self) -> Duration {
         match self {
-            // The other members deliver no hints while they wait.
-            Self::Prepare { .. } => ask::PATIENCE,
-            _ => PATIENCE,
+            // Keep this short: the other members deliver no hints while they wait.
+            Self::Prepare { .. } => requests::DEFAULT_TIMEOUT,
+            _ => SNAPSHOT_TIMEOUT,
         }
     }
 }
 
-/// What came of it, to be shown.
+/// Result of an operation, for the command's output.
 #[derive(Serialize, Debug)]
 #[serde(untagged)]
-pub(crate) enum Outcome {
-    Done(Done),
-    Listed(Listed),
+pub(crate) enum SnapshotOutput {
+    Done(SnapshotReport),
+    Listed(ClusterSnapshotList),
 }
 
-/// What each member did.
+/// Result of creating or deleting a snapshot, per member.
 #[derive(Serialize, Debug)]
-pub(crate) struct Done {
+pub(crate) struct SnapshotReport {
     snapshot: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     backup_id: Option<String>,
-    members: Vec<MemberDone>,
-    /// Addresses of members that stayed at an old version during all attempts
+    members: Vec<MemberSnapshotResult>,
+    /// Addresses of the members that stayed at an old state version during all attempts.
     #[serde(skip)]
     lagging: Vec<String>,
 }
 
 #[derive(Serialize, Debug)]
-struct MemberDone {
+struct MemberSnapshotResult {
     id: String,
     addr: String,
     done: bool,
@@ -88,144 +88,150 @@ struct MemberDone {
     error: Option<String>,
 }
 
-/// What is there.
+/// The snapshots of all members.
 #[derive(Serialize, Debug)]
-pub(crate) struct Listed {
-    snapshots: Vec<Listing>,
-    /// Members that gave no list
-    unknown: Vec<Unknown>,
+pub(crate) struct ClusterSnapshotList {
+    snapshots: Vec<ClusterSnapshotEntry>,
+    /// Members that returned no list.
+    unknown: Vec<UnlistedMember>,
 }
 
-/// A name, and what members have under it.
+/// All snapshots with one name, across the members.
 #[derive(Serialize, PartialEq, Debug)]
-struct Listing {
+struct ClusterSnapshotEntry {
     name: String,
     made: String,
-    /// The members that have it
+    /// Number of members that have the snapshot.
     members: usize,
-    /// Addresses of the others
+    /// Addresses of the members that lack it.
     missing: Vec<String>,
     versions: BTreeSet<u64>,
     backup_ids: BTreeSet<String>,
-    /// Each member has it, of one version and one backup: the cluster can be restored from it
+    /// True if all members have it, with the same state version and backup id, so that the cluster can be restored from
+    /// it.
     complete: bool,
 }
 
 #[derive(Serialize, PartialEq, Debug)]
-struct Unknown {
+struct UnlistedMember {
     id: String,
     addr: String,
     error: String,
 }
 
 #[derive(Deserialize)]
-struct Members {
-    members: Vec<Member>,
+struct MemberListReply {
+    members: Vec<MemberAddress>,
 }
 
 #[derive(Deserialize, Clone)]
-struct Member {
+struct MemberAddress {
     id: String,
     addr: String,
 }
 
 #[derive(Deserialize)]
-struct Made {
-    snapshot: Record,
+struct SnapshotCreatedReply {
+    snapshot: MemberSnapshotInfo,
 }
 
 #[derive(Deserialize)]
-struct Records {
-    snapshots: Vec<Record>,
+struct SnapshotListReply {
+    snapshots: Vec<MemberSnapshotInfo>,
 }
 
 #[derive(Deserialize, Clone)]
-struct Record {
+struct MemberSnapshotInfo {
     name: String,
     made_unix_ms: u64,
     version: Option<u64>,
     backup_id: Option<String>,
 }
 
-/// Why nothing was begun.
+/// Error that prevents a snapshot operation from starting.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum SnapshotError {
+pub(crate) enum SnapshotCommandError {
     #[error(transparent)]
-    Ask(#[from] AskError),
+    Request(#[from] NodeRequestError),
     #[error("unexpected response from the storage node: {0}")]
-    Strange(#[from] serde_json::Error),
+    InvalidResponse(#[from] serde_json::Error),
     #[error("cannot generate a random backup id: {0}")]
     Random(io::Error),
 }
 
-/// Asks the first node of `addrs` that answers for the members, and has each of them carry out the order.
+/// Gets the members from the first node of `addrs` that responds, and runs the operation on each of them.
 ///
 /// # Errors
-/// When the members are not known. What single members cannot do is in the outcome.
-pub(crate) async fn carry_out(
-    caller: &Caller,
+/// Fails if the members cannot be determined. Failures of individual members are reported in the output.
+pub(crate) async fn execute(
+    client: &NodeHttpClient,
     addrs: &[String],
-    order: &SnapshotOrder,
-) -> Result<Outcome, SnapshotError> {
-    let members = match ask::ask(caller, addrs, "/cluster/members").await {
-        Ok(members) => serde_json::from_str::<Members>(&members)?.members,
-        // A vtsingle is all there is.
-        Err(AskError::Refused { status: 404, addr, .. }) => vec![Member {
+    operation: &SnapshotOperation,
+) -> Result<SnapshotOutput, SnapshotCommandError> {
+    let members = match requests::get(client, addrs, "/cluster/members").await {
+        Ok(members) => serde_json::from_str::<MemberListReply>(&members)?.members,
+        // A vtsingle has no member list, and is the only node.
+        Err(NodeRequestError::Rejected { status: 404, addr, .. }) => vec![MemberAddress {
             id: "vtsingle".to_owned(),
             addr,
         }],
         Err(error) => return Err(error.into()),
     };
-    let tell = async |members: &[Member], call: SnapshotCall<'_>| tell_all(caller, members, call).await;
-    Ok(match order {
-        SnapshotOrder::Create(name) => Outcome::Done(create(name, &members, tell).await?),
-        SnapshotOrder::Delete(name) => Outcome::Done(done(name, tell(&members, SnapshotCall::Delete { name }).await)),
-        SnapshotOrder::List => Outcome::Listed(listed(tell(&members, SnapshotCall::List).await)),
+    let send = async |members: &[MemberAddress], call: SnapshotCall<'_>| send_to_all(client, members, call).await;
+    Ok(match operation {
+        SnapshotOperation::Create(name) => SnapshotOutput::Done(create(name, &members, send).await?),
+        SnapshotOperation::Delete(name) => {
+            SnapshotOutput::Done(build_report(name, send(&members, SnapshotCall::Delete { name }).await))
+        }
+        SnapshotOperation::List => SnapshotOutput::Listed(build_list(send(&members, SnapshotCall::List).await)),
     })
 }
 
-/// A command that takes effect between the snapshots of two members is no reason for a nightly backup to fail: they are made again.
+/// Creates the snapshots. If a cluster command is applied between the snapshots of two members, they are deleted and
+/// created again, so that a nightly backup does not fail.
 async fn create(
     name: &str,
-    members: &[Member],
-    tell: impl AsyncFn(&[Member], SnapshotCall<'_>) -> Answers,
-) -> Result<Done, SnapshotError> {
-    let mut made = attempt(name, members, &tell).await?;
-    let first_versions: Vec<Option<u64>> = made.members.iter().map(|member| member.version).collect();
-    for _ in 1..ATTEMPTS {
-        // A member refuses a name that it has. So if none has refused, what is deleted here was made a moment ago.
-        if made.failed() > 0 || made.is_of_one_version() {
+    members: &[MemberAddress],
+    send: impl AsyncFn(&[MemberAddress], SnapshotCall<'_>) -> MemberResponses,
+) -> Result<SnapshotReport, SnapshotCommandError> {
+    let mut report = create_once(name, members, &send).await?;
+    let first_versions: Vec<Option<u64>> = report.members.iter().map(|member| member.version).collect();
+    for _ in 1..MAX_ATTEMPTS {
+        // A member rejects a name that already exists. So if none has failed, only the snapshots just created are
+        // deleted here.
+        if report.failed_count() > 0 || report.has_single_version() {
             break;
         }
-        tell(members, SnapshotCall::Delete { name }).await;
-        made = attempt(name, members, &tell).await?;
+        send(members, SnapshotCall::Delete { name }).await;
+        report = create_once(name, members, &send).await?;
     }
-    let newest = made.members.iter().filter_map(|member| member.version).max();
-    let with_first = made.members.iter().zip(first_versions);
+    let newest = report.members.iter().filter_map(|member| member.version).max();
+    let with_first = report.members.iter().zip(first_versions);
     let lagging = with_first.filter(|(member, first)| member.version == *first && member.version < newest);
-    made.lagging = lagging.map(|(member, _)| member.addr.clone()).collect();
-    Ok(made)
+    report.lagging = lagging.map(|(member, _)| member.addr.clone()).collect();
+    Ok(report)
 }
 
-/// Prepares all members before any of them makes its snapshot, so that no hint is missing from all snapshots.
-async fn attempt(
+/// Prepares all members before any of them creates its snapshot, so that no hint is missing from all snapshots.
+async fn create_once(
     name: &str,
-    members: &[Member],
-    tell: &impl AsyncFn(&[Member], SnapshotCall<'_>) -> Answers,
-) -> Result<Done, SnapshotError> {
-    let id = random_backup_id().map_err(SnapshotError::Random)?;
-    let prepared = tell(members, SnapshotCall::Prepare { name, backup_id: &id }).await;
-    if prepared.iter().any(|(_, answer)| cannot_prepare(answer)) {
+    members: &[MemberAddress],
+    send: &impl AsyncFn(&[MemberAddress], SnapshotCall<'_>) -> MemberResponses,
+) -> Result<SnapshotReport, SnapshotCommandError> {
+    let id = random_backup_id().map_err(SnapshotCommandError::Random)?;
+    let prepared = send(members, SnapshotCall::Prepare { name, backup_id: &id }).await;
+    if prepared.iter().any(|(_, response)| cannot_prepare(response)) {
         // A restore would reject a backup in which only some snapshots have the id.
-        return Ok(done(
+        return Ok(build_report(
             name,
-            tell(members, SnapshotCall::Create { name, backup_id: None }).await,
+            send(members, SnapshotCall::Create { name, backup_id: None }).await,
         ));
     }
-    let (ready, mut answers): (Answers, Answers) = prepared.into_iter().partition(|(_, answer)| answer.is_ok());
-    let ready: Vec<Member> = ready.into_iter().map(|(member, _)| member).collect();
-    answers.extend(
-        tell(
+    let (ready, mut responses): (MemberResponses, MemberResponses) =
+        prepared.into_iter().partition(|(_, response)| response.is_ok());
+    let ready: Vec<MemberAddress> = ready.into_iter().map(|(member, _)| member).collect();
+    responses.extend(
+        send(
             &ready,
             SnapshotCall::Create {
                 name,
@@ -234,18 +240,19 @@ async fn attempt(
         )
         .await,
     );
-    answers.sort_by_key(|(answering, _)| members.iter().position(|member| member.id == answering.id));
-    Ok(Done {
+    responses.sort_by_key(|(responder, _)| members.iter().position(|member| member.id == responder.id));
+    Ok(SnapshotReport {
         backup_id: Some(id),
-        ..done(name, answers)
+        ..build_report(name, responses)
     })
 }
 
-/// True if the member runs an earlier release, which lacks the route. Its gRPC server may answer unknown paths with an empty 200.
-fn cannot_prepare(answer: &Result<String, AskError>) -> bool {
-    match answer {
+/// True if the member runs an earlier release, which lacks the route. Its gRPC server may respond to unknown paths with
+/// an empty 200.
+fn cannot_prepare(response: &Result<String, NodeRequestError>) -> bool {
+    match response {
         Ok(body) => body.is_empty(),
-        Err(error) => matches!(error, AskError::Refused { status: 404, .. }),
+        Err(error) => matches!(error, NodeRequestError::Rejected { status: 404, .. }),
     }
 }
 
@@ -255,37 +262,38 @@ fn random_backup_id() -> io::Result<String> {
     Ok(format!("{:016x}", u64::from_be_bytes(bytes)))
 }
 
-async fn tell_all(caller: &Caller, members: &[Member], call: SnapshotCall<'_>) -> Answers {
+async fn send_to_all(client: &NodeHttpClient, members: &[MemberAddress], call: SnapshotCall<'_>) -> MemberResponses {
     let path = call.path();
-    let tell = |member: &Member| {
-        let (path, addr) = (&path, caller.addr_of_member(&member.addr));
-        async move { ask::of(caller, &addr, Method::POST, path, "", call.timeout()).await }
+    let send = |member: &MemberAddress| {
+        let (path, addr) = (&path, client.member_addr(&member.addr));
+        async move { requests::send(client, &addr, Method::POST, path, "", call.timeout()).await }
     };
-    let told = join_all(members.iter().map(tell)).await;
-    let mut answers: Answers = members.iter().cloned().zip(told).collect();
-    for (member, answer) in &mut answers {
-        // Its token lies in another place than on this host. That of a member here is the same, and known by now.
-        if caller.has_token() && matches!(answer, Err(AskError::Refused { status: 401, .. })) {
-            *answer = tell(member).await;
+    let results = join_all(members.iter().map(send)).await;
+    let mut responses: MemberResponses = members.iter().cloned().zip(results).collect();
+    for (member, response) in &mut responses {
+        // This member stores the admin token at a path that does not exist on this host. A local member has the same
+        // token, which is known by now.
+        if client.has_token() && matches!(response, Err(NodeRequestError::Rejected { status: 401, .. })) {
+            *response = send(member).await;
         }
     }
-    answers
+    responses
 }
 
-type Answers = Vec<(Member, Result<String, AskError>)>;
+type MemberResponses = Vec<(MemberAddress, Result<String, NodeRequestError>)>;
 
-fn done(name: &str, answers: Answers) -> Done {
-    let member = |(member, answer): (Member, Result<String, AskError>)| {
-        let (version, error) = match answer {
+fn build_report(name: &str, responses: MemberResponses) -> SnapshotReport {
+    let member = |(member, response): (MemberAddress, Result<String, NodeRequestError>)| {
+        let (version, error) = match response {
             Ok(body) => (
                 serde_json::from_str(&body)
                     .ok()
-                    .and_then(|made: Made| made.snapshot.version),
+                    .and_then(|reply: SnapshotCreatedReply| reply.snapshot.version),
                 None,
             ),
             Err(error) => (None, Some(error.to_string())),
         };
-        MemberDone {
+        MemberSnapshotResult {
             id: member.id,
             addr: member.addr,
             done: error.is_none(),
@@ -293,96 +301,103 @@ fn done(name: &str, answers: Answers) -> Done {
             error,
         }
     };
-    Done {
+    SnapshotReport {
         snapshot: name.to_owned(),
         backup_id: None,
-        members: answers.into_iter().map(member).collect(),
+        members: responses.into_iter().map(member).collect(),
         lagging: Vec::new(),
     }
 }
 
-fn listed(answers: Answers) -> Listed {
+fn build_list(responses: MemberResponses) -> ClusterSnapshotList {
     let mut unknown = Vec::new();
-    let mut known: Vec<String> = Vec::new();
-    let mut by_name: BTreeMap<String, Vec<(String, Record)>> = BTreeMap::new();
-    for (member, answer) in answers {
-        let records = answer
+    let mut responding: Vec<String> = Vec::new();
+    let mut by_name: BTreeMap<String, Vec<(String, MemberSnapshotInfo)>> = BTreeMap::new();
+    for (member, response) in responses {
+        let records = response
             .map_err(|error| error.to_string())
-            .and_then(|body| serde_json::from_str::<Records>(&body).map_err(|error| error.to_string()));
+            .and_then(|body| serde_json::from_str::<SnapshotListReply>(&body).map_err(|error| error.to_string()));
         match records {
-            Ok(Records { snapshots }) => {
-                known.push(member.addr.clone());
+            Ok(SnapshotListReply { snapshots }) => {
+                responding.push(member.addr.clone());
                 for record in snapshots {
-                    let held = by_name.entry(record.name.clone()).or_default();
-                    held.push((member.addr.clone(), record));
+                    let holders = by_name.entry(record.name.clone()).or_default();
+                    holders.push((member.addr.clone(), record));
                 }
             }
-            Err(error) => unknown.push(Unknown {
+            Err(error) => unknown.push(UnlistedMember {
                 id: member.id,
                 addr: member.addr,
                 error,
             }),
         }
     }
-    let all_known = unknown.is_empty();
-    let listing = |(name, held): (String, Vec<(String, Record)>)| listing(name, &held, &known, all_known);
-    Listed {
-        snapshots: by_name.into_iter().map(listing).collect(),
+    let all_responded = unknown.is_empty();
+    let to_entry = |(name, holders): (String, Vec<(String, MemberSnapshotInfo)>)| {
+        build_entry(name, &holders, &responding, all_responded)
+    };
+    ClusterSnapshotList {
+        snapshots: by_name.into_iter().map(to_entry).collect(),
         unknown,
     }
 }
 
-fn listing(name: String, held: &[(String, Record)], known: &[String], all_known: bool) -> Listing {
-    let has = |addr: &&String| held.iter().any(|(holder, _)| holder == *addr);
-    let missing: Vec<String> = known.iter().filter(|addr| !has(addr)).cloned().collect();
-    let versions: BTreeSet<u64> = held.iter().filter_map(|(_, record)| record.version).collect();
-    let backup_ids: BTreeSet<Option<&String>> = held.iter().map(|(_, record)| record.backup_id.as_ref()).collect();
-    let first = held.iter().map(|(_, record)| record.made_unix_ms).min().unwrap_or(0);
-    Listing {
+fn build_entry(
+    name: String,
+    holders: &[(String, MemberSnapshotInfo)],
+    responding: &[String],
+    all_responded: bool,
+) -> ClusterSnapshotEntry {
+    let has = |addr: &&String| holders.iter().any(|(holder, _)| holder == *addr);
+    let missing: Vec<String> = responding.iter().filter(|addr| !has(addr)).cloned().collect();
+    let versions: BTreeSet<u64> = holders.iter().filter_map(|(_, record)| record.version).collect();
+    let backup_ids: BTreeSet<Option<&String>> = holders.iter().map(|(_, record)| record.backup_id.as_ref()).collect();
+    let first = holders.iter().map(|(_, record)| record.made_unix_ms).min().unwrap_or(0);
+    ClusterSnapshotEntry {
         name,
         made: humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(first)).to_string(),
-        members: held.len(),
-        complete: all_known && missing.is_empty() && versions.len() <= 1 && backup_ids.len() <= 1,
+        members: holders.len(),
+        complete: all_responded && missing.is_empty() && versions.len() <= 1 && backup_ids.len() <= 1,
         backup_ids: backup_ids.into_iter().flatten().cloned().collect(),
         missing,
         versions,
     }
 }
 
-impl Outcome {
-    /// What was not as it should be, if anything.
-    pub(crate) fn fault(&self, order: &SnapshotOrder) -> Option<String> {
-        match (self, order) {
+impl SnapshotOutput {
+    /// Returns an error message if the operation did not fully succeed.
+    pub(crate) fn failure(&self, operation: &SnapshotOperation) -> Option<String> {
+        match (self, operation) {
             (Self::Listed(listed), _) if listed.unknown.is_empty() => None,
             (Self::Listed(listed), _) => Some(format!(
                 "{} storage nodes did not return their list of snapshots",
                 listed.unknown.len()
             )),
-            (Self::Done(done), SnapshotOrder::Create(_)) => done.fault("created").or_else(|| done.mismatch()),
-            (Self::Done(done), _) => done.fault("deleted"),
+            (Self::Done(done), SnapshotOperation::Create(_)) => done.failure("created").or_else(|| done.mismatch()),
+            (Self::Done(done), _) => done.failure("deleted"),
         }
     }
 }
 
-impl Done {
-    fn failed(&self) -> usize {
+impl SnapshotReport {
+    fn failed_count(&self) -> usize {
         self.members.iter().filter(|member| !member.done).count()
     }
 
-    fn is_of_one_version(&self) -> bool {
+    fn has_single_version(&self) -> bool {
         self.members.windows(2).all(|pair| pair[0].version == pair[1].version)
     }
 
-    /// Why the snapshots cannot be restored together, if they cannot.
+    /// Returns the reason why the snapshots cannot be restored together, if any.
     fn mismatch(&self) -> Option<String> {
-        if self.is_of_one_version() {
+        if self.has_single_version() {
             return None;
         }
         let cause = if self.lagging.is_empty() {
-            format!("the cluster state changed during each of {ATTEMPTS} attempts")
+            format!("the cluster state changed during each of {MAX_ATTEMPTS} attempts")
         } else {
             format!(
-                "{} did not receive the latest cluster state during {ATTEMPTS} attempts (check the connection to the other \
+                "{} did not receive the latest cluster state during {MAX_ATTEMPTS} attempts (check the connection to the other \
                  storage nodes)",
                 self.lagging.join(", ")
             )
@@ -393,8 +408,8 @@ impl Done {
         ))
     }
 
-    fn fault(&self, verb: &str) -> Option<String> {
-        let (all, failed) = (self.members.len(), self.failed());
+    fn failure(&self, verb: &str) -> Option<String> {
+        let (all, failed) = (self.members.len(), self.failed_count());
         (failed > 0).then(|| {
             format!(
                 "snapshot {} was not {verb} on {failed} of {all} storage nodes",
@@ -409,68 +424,72 @@ mod tests {
     use super::*;
     use std::cell::RefCell;
 
-    fn member(id: &str) -> Member {
-        Member {
+    fn member(id: &str) -> MemberAddress {
+        MemberAddress {
             id: id.to_owned(),
             addr: format!("{id}:1"),
         }
     }
 
-    fn away(addr: &str) -> Result<String, AskError> {
-        Err(AskError::Unreachable {
+    fn unreachable(addr: &str) -> Result<String, NodeRequestError> {
+        Err(NodeRequestError::Unreachable {
             addr: addr.to_owned(),
             error: "refused".to_owned(),
         })
     }
 
-    fn made(version: u64) -> Result<String, AskError> {
+    fn created(version: u64) -> Result<String, NodeRequestError> {
         Ok(format!(
             r#"{{"snapshot":{{"format":1,"name":"monday","made_unix_ms":0,"cluster":"c","node":"n","version":{version}}}}}"#
         ))
     }
 
-    fn fault(answers: Answers) -> Option<String> {
-        let order = SnapshotOrder::Create("monday".to_owned());
-        Outcome::Done(done("monday", answers)).fault(&order)
+    fn failure(responses: MemberResponses) -> Option<String> {
+        let operation = SnapshotOperation::Create("monday".to_owned());
+        SnapshotOutput::Done(build_report("monday", responses)).failure(&operation)
     }
 
     #[test]
-    fn a_snapshot_is_good_when_all_members_made_it_of_one_version() {
-        assert_eq!(fault(vec![(member("a"), made(7)), (member("b"), made(7))]), None);
-        let changed = fault(vec![(member("a"), made(7)), (member("b"), made(8))]).unwrap();
+    fn snapshot_succeeds_if_all_members_create_it_at_one_version() {
+        assert_eq!(
+            failure(vec![(member("a"), created(7)), (member("b"), created(7))]),
+            None
+        );
+        let changed = failure(vec![(member("a"), created(7)), (member("b"), created(8))]).unwrap();
         assert!(changed.contains("cannot be restored together"), "{changed}");
-        let lacking = fault(vec![(member("a"), made(7)), (member("b"), away("b:1"))]).unwrap();
-        assert_eq!(lacking, "snapshot monday was not created on 1 of 2 storage nodes");
+        let incomplete = failure(vec![(member("a"), created(7)), (member("b"), unreachable("b:1"))]).unwrap();
+        assert_eq!(incomplete, "snapshot monday was not created on 1 of 2 storage nodes");
     }
 
-    type Answer = Result<String, AskError>;
+    type MockResponse = Result<String, NodeRequestError>;
 
-    fn prepared() -> Answer {
+    fn prepared() -> MockResponse {
         Ok(r#"{"prepared":"monday"}"#.to_owned())
     }
 
-    /// Makes a snapshot of two members. The first is always at version 7; the second answers `prepare` as given, and `create`
-    /// with `creates`, one by one. Also returns all requests, each after the id of its member.
-    fn create_with(prepare: fn() -> Answer, creates: Vec<Answer>) -> (Done, Vec<String>) {
+    /// Creates a snapshot on two members. The first is always at version 7. The second responds to `prepare` as given,
+    /// and to `create` with the elements of `creates` in order. Also returns all requests, each prefixed with its
+    /// member's id.
+    fn create_with(prepare: fn() -> MockResponse, creates: Vec<MockResponse>) -> (SnapshotReport, Vec<String>) {
         let creates = RefCell::new(creates.into_iter());
         let requests = RefCell::new(Vec::new());
-        let tell = async |members: &[Member], call: SnapshotCall<'_>| -> Answers {
-            let answer = |member: &Member| {
+        let send = async |members: &[MemberAddress], call: SnapshotCall<'_>| -> MemberResponses {
+            let response = |member: &MemberAddress| {
                 let path = call.path().replace("/internal/snapshot/", "");
                 requests.borrow_mut().push(format!("{} {path}", member.id));
-                let answer = match (call, member.id.as_str()) {
+                let response = match (call, member.id.as_str()) {
                     (SnapshotCall::Prepare { .. }, "b") => prepare(),
                     (SnapshotCall::Prepare { .. }, _) => prepared(),
                     (SnapshotCall::Create { .. }, "b") => {
                         creates.borrow_mut().next().expect("no more attempts than answers")
                     }
-                    _ => made(7),
+                    _ => created(7),
                 };
-                (member.clone(), answer)
+                (member.clone(), response)
             };
-            members.iter().map(answer).collect()
+            members.iter().map(response).collect()
         };
-        let done = futures::executor::block_on(create("monday", &[member("a"), member("b")], tell));
+        let done = futures::executor::block_on(create("monday", &[member("a"), member("b")], send));
         (done.unwrap(), requests.into_inner())
     }
 
@@ -483,56 +502,56 @@ mod tests {
 
     #[test]
     fn all_members_are_prepared_before_the_first_snapshot() {
-        let (done, requests) = create_with(prepared, vec![made(7)]);
+        let (done, requests) = create_with(prepared, vec![created(7)]);
         let id = done.backup_id.unwrap();
         let expected = ["a prepare", "b prepare", "a create", "b create"];
         assert_eq!(
             requests,
             expected.map(|call| format!("{call}?name=monday&backup_id={id}"))
         );
-        assert_ne!(create_with(prepared, vec![made(7)]).0.backup_id, Some(id));
+        assert_ne!(create_with(prepared, vec![created(7)]).0.backup_id, Some(id));
     }
 
     #[test]
     fn no_snapshot_gets_a_backup_id_while_a_member_runs_an_earlier_release() {
-        let not_found: fn() -> Answer = || {
-            Err(AskError::Refused {
+        let not_found: fn() -> MockResponse = || {
+            Err(NodeRequestError::Rejected {
                 addr: "b:1".to_owned(),
                 status: 404,
-                text: String::new(),
+                message: String::new(),
             })
         };
         for earlier_release in [not_found, || Ok(String::new())] {
-            let (done, requests) = create_with(earlier_release, vec![made(7)]);
+            let (done, requests) = create_with(earlier_release, vec![created(7)]);
             assert_eq!(requests[2..], ["a create?name=monday", "b create?name=monday"]);
-            assert_eq!((done.failed(), done.backup_id), (0, None));
+            assert_eq!((done.failed_count(), done.backup_id), (0, None));
         }
     }
 
     #[test]
     fn a_member_that_was_not_prepared_fails_the_backup() {
-        let (done, _) = create_with(|| away("b:1"), Vec::new());
+        let (done, _) = create_with(|| unreachable("b:1"), Vec::new());
         assert_eq!(
-            done.fault("created").unwrap(),
+            done.failure("created").unwrap(),
             "snapshot monday was not created on 1 of 2 storage nodes"
         );
     }
 
     #[test]
-    fn snapshots_that_do_not_fit_together_are_made_again() {
-        let (done, requests) = create_with(prepared, vec![made(6), made(8), made(7)]);
-        assert!(done.is_of_one_version() && deletions(&requests) == 2, "{requests:?}");
-        let (done, requests) = create_with(prepared, (1..).take(ATTEMPTS).map(made).collect());
-        assert_eq!(deletions(&requests), ATTEMPTS - 1);
+    fn snapshots_with_different_versions_are_recreated() {
+        let (done, requests) = create_with(prepared, vec![created(6), created(8), created(7)]);
+        assert!(done.has_single_version() && deletions(&requests) == 2, "{requests:?}");
+        let (done, requests) = create_with(prepared, (1..).take(MAX_ATTEMPTS).map(created).collect());
+        assert_eq!(deletions(&requests), MAX_ATTEMPTS - 1);
         assert!(done.mismatch().unwrap().starts_with("the cluster state changed"));
-        // The member may have refused because it has an earlier snapshot of that name.
-        let (done, requests) = create_with(prepared, vec![away("b:1")]);
-        assert_eq!((done.failed(), deletions(&requests)), (1, 0));
+        // The member may have failed because it has an earlier snapshot with that name.
+        let (done, requests) = create_with(prepared, vec![unreachable("b:1")]);
+        assert_eq!((done.failed_count(), deletions(&requests)), (1, 0));
     }
 
     #[test]
     fn a_member_that_is_cut_off_from_its_peers_is_named() {
-        let (done, _) = create_with(prepared, (0..ATTEMPTS).map(|_| made(6)).collect());
+        let (done, _) = create_with(prepared, (0..MAX_ATTEMPTS).map(|_| created(6)).collect());
         let message = done.mismatch().unwrap();
         assert!(
             message.starts_with("b:1 did not receive the latest cluster state"),
@@ -547,7 +566,7 @@ mod tests {
                 let record = serde_json::json!({ "name": "x", "made_unix_ms": 0, "version": 1, "backup_id": id });
                 Ok(serde_json::json!({ "snapshots": [record] }).to_string())
             };
-            listed(vec![(member("a"), list(ids[0])), (member("b"), list(ids[1]))]).snapshots[0].complete
+            build_list(vec![(member("a"), list(ids[0])), (member("b"), list(ids[1]))]).snapshots[0].complete
         };
         assert!(is_complete([Some("1"), Some("1")]));
         assert!(!is_complete([Some("1"), Some("2")]));
@@ -555,26 +574,26 @@ mod tests {
     }
 
     #[test]
-    fn lists_say_which_snapshots_can_be_restored() {
+    fn list_shows_which_snapshots_can_be_restored() {
         let record =
             |name: &str, version: u64| format!(r#"{{"name":"{name}","made_unix_ms":1000,"version":{version}}}"#);
         let list = |records: &[String]| Ok(format!(r#"{{"snapshots":[{}]}}"#, records.join(",")));
-        let answers = || {
+        let responses = || {
             vec![
                 (member("a"), list(&[record("x", 1), record("y", 1), record("z", 1)])),
                 (member("b"), list(&[record("x", 1), record("y", 2)])),
             ]
         };
-        let all = listed(answers());
+        let all = build_list(responses());
         let complete: Vec<_> = all.snapshots.iter().map(|l| (l.name.as_str(), l.complete)).collect();
         assert_eq!(complete, [("x", true), ("y", false), ("z", false)]);
         assert_eq!(all.snapshots[2].missing, ["b:1"]);
         assert_eq!(all.snapshots[0].made, "1970-01-01T00:00:01Z");
-        let mut answers = answers();
-        answers.push((member("c"), away("c:1")));
-        let some = listed(answers);
+        let mut responses = responses();
+        responses.push((member("c"), unreachable("c:1")));
+        let some = build_list(responses);
         assert!(some.snapshots.iter().all(|listing| !listing.complete));
         assert_eq!(some.unknown.len(), 1);
-        assert!(Outcome::Listed(some).fault(&SnapshotOrder::List).is_some());
+        assert!(SnapshotOutput::Listed(some).failure(&SnapshotOperation::List).is_some());
     }
 }

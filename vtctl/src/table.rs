@@ -1,39 +1,39 @@
-//! Turns an answer into text for people: fields become lines, lists of records become tables, in an order that does not
-//! depend on what is in them. Pure.
+//! Renders a JSON response as human-readable text: fields become lines, and lists of records become tables. The order
+//! of fields does not depend on their values. Does no I/O.
 
-use super::answer::Answer;
-use super::words::{rank, shown};
+use super::fields::{format_value, rank};
+use super::ordered_json::OrderedJson;
 use common::query::natural_order::compare_natural;
 use std::fmt::Write;
 
-/// Consecutive records that differ in this field only become one row with a range.
-const NUMBERED: &str = "slot";
+/// Consecutive records that differ only in this field are merged into one row with a range.
+const RANGE_FIELD: &str = "slot";
 
-/// Lists of sentences: each has a line of its own.
-const SENTENCES: [&str; 2] = ["reasons", "warnings"];
+/// Fields that hold lists of sentences. Each sentence is printed on its own line.
+const SENTENCE_FIELDS: [&str; 2] = ["reasons", "warnings"];
 
-/// Records of nodes are listed by this field.
-const ADDRESS: &str = "addr";
+/// Records of nodes are sorted by this field.
+const ADDRESS_FIELD: &str = "addr";
 
-/// What is shown where a record lacks a field.
-const NOTHING: &str = "-";
+/// Placeholder for a field that a record lacks.
+const MISSING_VALUE: &str = "-";
 
-/// Renders a whole answer, each line ended.
-pub(crate) fn render(answer: &Answer) -> String {
+/// Renders a whole response. Every line ends with a newline.
+pub(crate) fn render(response: &OrderedJson) -> String {
     let mut out = String::new();
-    match answer {
-        Answer::Fields(fields) => render_fields(&mut out, fields),
-        Answer::List(records) => render_table(&mut out, records, ""),
-        Answer::Text(text) => line(&mut out, text),
+    match response {
+        OrderedJson::Object(fields) => render_fields(&mut out, fields),
+        OrderedJson::List(records) => render_table(&mut out, records, ""),
+        OrderedJson::Scalar(text) => push_line(&mut out, text),
     }
     out
 }
 
-/// First the plain fields, then each list of records under its name.
-fn render_fields(out: &mut String, fields: &[(String, Answer)]) {
+/// Renders the scalar fields first, then each list of records as a table under its name.
+fn render_fields(out: &mut String, fields: &[(String, OrderedJson)]) {
     let (tables, plain): (Vec<_>, Vec<_>) = fields.iter().partition(|(_, value)| is_table(value));
     let mut flat = Vec::new();
-    for (name, value) in by_address(&plain) {
+    for (name, value) in prefer_addresses(&plain) {
         flatten(name, value, &mut flat);
     }
     flat.sort_by_key(|(name, _)| {
@@ -41,7 +41,7 @@ fn render_fields(out: &mut String, fields: &[(String, Answer)]) {
         (parts.next(), parts.next_back())
     });
     let rows = flat.into_iter().flat_map(|(name, text)| {
-        let text = shown(&name, &text);
+        let text = format_value(&name, &text);
         let names = std::iter::once(name).chain(std::iter::repeat(" ".to_owned()));
         let lines: Vec<String> = text.split('\n').map(str::to_owned).collect();
         names.zip(lines).map(|(name, line)| vec![name, line])
@@ -51,49 +51,49 @@ fn render_fields(out: &mut String, fields: &[(String, Answer)]) {
         if !out.is_empty() {
             out.push('\n');
         }
-        line(out, name);
-        if let Answer::List(records) = table {
+        push_line(out, name);
+        if let OrderedJson::List(records) = table {
             render_table(out, records, "  ");
         }
     }
 }
 
-/// The fields as people read them: nodes by their addresses, where the answer has these beside the ids (`leader_addr` beside
-/// `leader`, and `out_of_sync_addrs` beside `out_of_sync`).
-fn by_address<'f>(fields: &[&'f (String, Answer)]) -> Vec<(&'f str, &'f Answer)> {
-    let value_of = |name: String| fields.iter().find(|field| field.0 == name).map(|field| &field.1);
-    let addresses = |name: &str| value_of(format!("{name}_addr")).or_else(|| value_of(format!("{name}_addrs")));
-    let id_of = |name: &str| {
+/// Replaces node ids with addresses where the response has both (`leader_addr` for `leader`, and `out_of_sync_addrs`
+/// for `out_of_sync`).
+fn prefer_addresses<'f>(fields: &[&'f (String, OrderedJson)]) -> Vec<(&'f str, &'f OrderedJson)> {
+    let find_value = |name: String| fields.iter().find(|field| field.0 == name).map(|field| &field.1);
+    let addresses = |name: &str| find_value(format!("{name}_addr")).or_else(|| find_value(format!("{name}_addrs")));
+    let id_field_name = |name: &str| {
         name.strip_suffix("_addr")
             .or(name.strip_suffix("_addrs"))
             .map(str::to_owned)
     };
-    let is_beside = |name: &str| id_of(name).is_some_and(|id| value_of(id).is_some());
-    let shown = fields.iter().filter(|field| !is_beside(&field.0));
-    shown
+    let is_address_of_id = |name: &str| id_field_name(name).is_some_and(|id| find_value(id).is_some());
+    let visible = fields.iter().filter(|field| !is_address_of_id(&field.0));
+    visible
         .map(|field| (field.0.as_str(), addresses(&field.0).unwrap_or(&field.1)))
         .collect()
 }
 
-fn is_table(value: &Answer) -> bool {
-    let is_record = |value: &Answer| matches!(value, Answer::Fields(_));
-    matches!(value, Answer::List(list) if !list.is_empty() && list.iter().all(is_record))
+fn is_table(value: &OrderedJson) -> bool {
+    let is_record = |value: &OrderedJson| matches!(value, OrderedJson::Object(_));
+    matches!(value, OrderedJson::List(list) if !list.is_empty() && list.iter().all(is_record))
 }
 
-fn render_table(out: &mut String, records: &[Answer], indent: &str) {
+fn render_table(out: &mut String, records: &[OrderedJson], indent: &str) {
     let records: Vec<Vec<(String, String)>> = records.iter().map(cells).collect();
     let columns = columns(&records);
-    let numbered = columns.iter().position(|column| column == NUMBERED);
+    let range_column = columns.iter().position(|column| column == RANGE_FIELD);
     let cell = |record: &[(String, String)], column: &String| {
         let found = record.iter().find(|(name, _)| name == column);
-        found.map_or_else(|| NOTHING.to_owned(), |(_, text)| text.clone())
+        found.map_or_else(|| MISSING_VALUE.to_owned(), |(_, text)| text.clone())
     };
     let mut rows: Vec<Vec<String>> = Vec::new();
-    for record in in_order(&records, numbered.is_some()) {
+    for record in sort_records(&records, range_column.is_some()) {
         let row: Vec<String> = columns.iter().map(|column| cell(record, column)).collect();
-        match (rows.last_mut(), numbered) {
-            (Some(last), Some(at)) if extends(last, &row, at) => {
-                if let (Some(range), Some(number)) = (last.get_mut(at), row.get(at)) {
+        match (rows.last_mut(), range_column) {
+            (Some(last), Some(column_index)) if extends_range(last, &row, column_index) => {
+                if let (Some(range), Some(number)) = (last.get_mut(column_index), row.get(column_index)) {
                     let first = range.split('-').next().unwrap_or_default();
                     *range = format!("{first}-{number}");
                 }
@@ -102,39 +102,41 @@ fn render_table(out: &mut String, records: &[Answer], indent: &str) {
         }
     }
     if rows.is_empty() {
-        return line(out, &format!("{indent}none"));
+        return push_line(out, &format!("{indent}none"));
     }
     rows.insert(0, columns);
     render_rows(out, &rows, indent);
 }
 
-/// Nodes by their addresses, the second before the tenth; others as they came.
-fn in_order(records: &[Vec<(String, String)>], are_numbered: bool) -> Vec<&Vec<(String, String)>> {
+/// Sorts records of nodes by address in natural order (2 before 10). Other records keep their order.
+fn sort_records(records: &[Vec<(String, String)>], has_range_column: bool) -> Vec<&Vec<(String, String)>> {
     let mut records: Vec<_> = records.iter().collect();
     let addr = |record: &[(String, String)]| {
         record
             .iter()
-            .find(|(name, _)| name == ADDRESS)
+            .find(|(name, _)| name == ADDRESS_FIELD)
             .map(|(_, addr)| addr.clone())
     };
-    if !are_numbered {
+    if !has_range_column {
         records.sort_by(|a, b| compare_natural(&addr(a).unwrap_or_default(), &addr(b).unwrap_or_default()));
     }
     records
 }
 
-/// A cell for each field, whatever is in it: a column does not come and go with what a record has.
-fn cells(record: &Answer) -> Vec<(String, String)> {
+/// Returns exactly one cell per field, even for nested values, so that the set of columns does not depend on the
+/// values.
+fn cells(record: &OrderedJson) -> Vec<(String, String)> {
     match record {
-        Answer::Fields(fields) => {
-            let cell = |(name, value): &(String, Answer)| (name.clone(), shown(name, &plain(value)));
+        OrderedJson::Object(fields) => {
+            let cell =
+                |(name, value): &(String, OrderedJson)| (name.clone(), format_value(name, &to_inline_string(value)));
             fields.iter().map(cell).collect()
         }
-        other => vec![(String::new(), plain(other))],
+        other => vec![(String::new(), to_inline_string(other))],
     }
 }
 
-/// The names of all fields.
+/// Returns the names of all fields, in display order.
 fn columns(records: &[Vec<(String, String)>]) -> Vec<String> {
     let mut columns: Vec<String> = Vec::new();
     for (name, _) in records.iter().flatten() {
@@ -146,30 +148,34 @@ fn columns(records: &[Vec<(String, String)>]) -> Vec<String> {
     columns
 }
 
-/// Whether `row` is the next number after the range in `last` and equal otherwise.
-fn extends(last: &[String], row: &[String], at: usize) -> bool {
-    let end = |row: &[String]| -> Option<u64> { row.get(at)?.rsplit('-').next()?.parse().ok() };
-    let mut others = last.iter().zip(row).enumerate().filter(|(column, _)| *column != at);
-    end(last).is_some_and(|end| end.checked_add(1) == number(row, at)) && others.all(|(_, (a, b))| a == b)
+/// True if `row` has the next number after the range in `last`, and is otherwise equal to it.
+fn extends_range(last: &[String], row: &[String], column_index: usize) -> bool {
+    let end = |row: &[String]| -> Option<u64> { row.get(column_index)?.rsplit('-').next()?.parse().ok() };
+    let mut others = last
+        .iter()
+        .zip(row)
+        .enumerate()
+        .filter(|(column, _)| *column != column_index);
+    end(last).is_some_and(|end| end.checked_add(1) == number(row, column_index)) && others.all(|(_, (a, b))| a == b)
 }
 
-fn number(row: &[String], at: usize) -> Option<u64> {
-    row.get(at)?.parse().ok()
+fn number(row: &[String], column_index: usize) -> Option<u64> {
+    row.get(column_index)?.parse().ok()
 }
 
-/// Fields within fields get names with dots; lists of texts become one text.
-fn flatten(name: &str, value: &Answer, flat: &mut Vec<(String, String)>) {
+/// Flattens nested fields into dotted names, and joins lists into one string.
+fn flatten(name: &str, value: &OrderedJson, flat: &mut Vec<(String, String)>) {
     match value {
-        Answer::Text(text) => flat.push((name.to_owned(), text.clone())),
-        Answer::List(list) if list.is_empty() => flat.push((name.to_owned(), "none".to_owned())),
-        Answer::List(list) => {
-            let between = if SENTENCES.contains(&name) { "\n" } else { ", " };
+        OrderedJson::Scalar(text) => flat.push((name.to_owned(), text.clone())),
+        OrderedJson::List(list) if list.is_empty() => flat.push((name.to_owned(), "none".to_owned())),
+        OrderedJson::List(list) => {
+            let separator = if SENTENCE_FIELDS.contains(&name) { "\n" } else { ", " };
             flat.push((
                 name.to_owned(),
-                list.iter().map(plain).collect::<Vec<_>>().join(between),
+                list.iter().map(to_inline_string).collect::<Vec<_>>().join(separator),
             ));
         }
-        Answer::Fields(fields) => {
+        OrderedJson::Object(fields) => {
             for (field, value) in fields {
                 let name = if name.is_empty() {
                     field.clone()
@@ -182,9 +188,9 @@ fn flatten(name: &str, value: &Answer, flat: &mut Vec<(String, String)>) {
     }
 }
 
-fn plain(value: &Answer) -> String {
+fn to_inline_string(value: &OrderedJson) -> String {
     match value {
-        Answer::Text(text) => text.clone(),
+        OrderedJson::Scalar(text) => text.clone(),
         other => {
             let mut flat = Vec::new();
             flatten("", other, &mut flat);
@@ -197,7 +203,7 @@ fn plain(value: &Answer) -> String {
     }
 }
 
-/// Columns as wide as their widest cell, two blanks between them.
+/// Pads each column to its widest cell, with two spaces between columns.
 pub(crate) fn render_rows(out: &mut String, rows: &[Vec<String>], indent: &str) {
     let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
     let width = |column: usize| {
@@ -209,17 +215,17 @@ pub(crate) fn render_rows(out: &mut String, rows: &[Vec<String>], indent: &str) 
     for row in rows {
         let mut text = indent.to_owned();
         for (cell, width) in row.iter().zip(&widths) {
-            let cell = if cell.is_empty() { NOTHING } else { cell };
+            let cell = if cell.is_empty() { MISSING_VALUE } else { cell };
             let pad = width.saturating_sub(cell.chars().count()) + 2;
             text.push_str(cell);
             text.extend(std::iter::repeat_n(' ', pad));
         }
-        line(out, text.trim_end());
+        push_line(out, text.trim_end());
     }
 }
 
-fn line(out: &mut String, text: &str) {
-    // Writing to a text cannot fail.
+fn push_line(out: &mut String, text: &str) {
+    // Writing to a `String` cannot fail.
     let _ = writeln!(out, "{text}");
 }
 
@@ -227,7 +233,7 @@ fn line(out: &mut String, text: &str) {
 mod tests {
     use super::*;
 
-    fn shown(json: &str) -> String {
+    fn rendered(json: &str) -> String {
         render(&serde_json::from_str(json).unwrap())
     }
 
@@ -235,7 +241,7 @@ mod tests {
     fn fields_come_first_in_their_order_then_tables() {
         let json = r#"{"epoch":7,"nodes":[{"id":"b","mark":null,"tags":["x","y"]},{"id":"longer","lag":2.5}],
             "cluster":"c1","raft":{"term":3,"leader":true},"in_sync":null,"left":[]}"#;
-        let wanted = "\
+        let expected = "\
 in_sync      unknown
 left         none
 epoch        7
@@ -248,7 +254,7 @@ nodes
   -     b       x, y  -
   -     longer  -     2.5
 ";
-        assert_eq!(shown(json), wanted);
+        assert_eq!(rendered(json), expected);
     }
 
     #[test]
@@ -256,43 +262,43 @@ nodes
         let json = r#"{"slots":[{"slot":0,"replicas":["a","b"]},{"slot":1,"replicas":["a","b"]},
             {"slot":2,"replicas":["a","b"]},{"slot":3,"replicas":["c"]},{"slot":5,"replicas":["c"]}]}"#;
         assert_eq!(
-            shown(json),
+            rendered(json),
             "slots\n  slot  replicas\n  0-2   a, b\n  3     c\n  5     c\n"
         );
     }
 
     #[test]
-    fn people_read_addresses_and_sentences() {
+    fn addresses_replace_ids_and_sentences_get_their_own_lines() {
         let json = r#"{"leader":"9f","leader_addr":"s2:1","out_of_sync":["7a"],"out_of_sync_addrs":["s3:1"],
             "reasons":["s3:1 does not answer","4 copies of slots are to be made"],"warnings":[]}"#;
-        let wanted = "\
+        let expected = "\
 leader       s2:1
 reasons      s3:1 does not answer
              4 copies of slots are to be made
 warnings     none
 out_of_sync  s3:1
 ";
-        assert_eq!(shown(json), wanted);
-        // Of a release that has the ids only.
-        assert_eq!(shown(r#"{"leader":"9f"}"#), "leader  9f\n");
-        assert_eq!(shown(r#"{"leader":null,"leader_addr":null}"#), "leader  unknown\n");
+        assert_eq!(rendered(json), expected);
+        // An earlier release returns only ids.
+        assert_eq!(rendered(r#"{"leader":"9f"}"#), "leader  9f\n");
+        assert_eq!(rendered(r#"{"leader":null,"leader_addr":null}"#), "leader  unknown\n");
     }
 
     #[test]
     fn nodes_are_listed_by_their_addresses() {
         let json = r#"{"members":[{"id":"a","addr":"s10:1"},{"id":"b","addr":"s9:1"},{"id":"c","addr":"s1:1"}]}"#;
         assert_eq!(
-            shown(json),
+            rendered(json),
             "members\n  addr   id\n  s1:1   c\n  s9:1   b\n  s10:1  a\n"
         );
     }
 
     #[test]
-    fn columns_stay_where_they_are_when_a_node_is_marked() {
+    fn columns_do_not_change_when_a_node_is_marked_stale() {
         let table = |mark: &str| {
             let json =
                 r#"[{"addr":"x:1","id":"a","in_sync":false,"live":true,"mark":MARK,"state":"active","zone":""}]"#;
-            shown(&json.replace("MARK", mark))
+            rendered(&json.replace("MARK", mark))
         };
         let columns = |table: String| {
             let first = table
@@ -301,16 +307,16 @@ out_of_sync  s3:1
                 .map(|line| line.split_whitespace().map(str::to_owned));
             first.into_iter().flatten().collect::<Vec<_>>()
         };
-        let wanted = ["addr", "state", "live", "in_sync", "mark", "zone", "id"];
-        assert_eq!(columns(table("null")), wanted);
+        let expected = ["addr", "state", "live", "in_sync", "mark", "zone", "id"];
+        assert_eq!(columns(table("null")), expected);
         let marked = table(r#"{"closing":true,"generation":2}"#);
         assert!(marked.contains("closing=true generation=2"), "{marked}");
-        assert_eq!(columns(marked), wanted);
+        assert_eq!(columns(marked), expected);
     }
 
     #[test]
-    fn new_columns_of_members_stand_behind_those_that_scripts_count() {
-        let table = shown(r#"[{"addr":"x:1","crowded":false,"full":false,"id":"a","voter":true,"zone":"z"}]"#);
+    fn new_member_columns_come_last_so_that_scripts_keep_working() {
+        let table = rendered(r#"[{"addr":"x:1","crowded":false,"full":false,"id":"a","voter":true,"zone":"z"}]"#);
         let columns = table.lines().next().unwrap().split_whitespace();
         assert!(
             columns.eq(["addr", "full", "voter", "zone", "id", "crowded"]),
@@ -319,11 +325,11 @@ out_of_sync  s3:1
     }
 
     #[test]
-    fn anything_is_shown_somehow() {
-        assert_eq!(shown("[]"), "none\n");
-        assert_eq!(shown("3"), "3\n");
-        assert_eq!(shown("{}"), "");
-        assert_eq!(shown(r#"{"a":[]}"#), "a  none\n");
-        assert_eq!(shown(r#"{"a":[[1,2],{"b":1}]}"#), "a  1, 2, b=1\n");
+    fn any_json_value_can_be_rendered() {
+        assert_eq!(rendered("[]"), "none\n");
+        assert_eq!(rendered("3"), "3\n");
+        assert_eq!(rendered("{}"), "");
+        assert_eq!(rendered(r#"{"a":[]}"#), "a  none\n");
+        assert_eq!(rendered(r#"{"a":[[1,2],{"b":1}]}"#), "a  1, 2, b=1\n");
     }
 }

@@ -1,13 +1,13 @@
 //! Tenants on the command line: by id, or by a name from the `--tenant.config` of select nodes.
 
-use super::ask::{self, AskError};
-use super::connection::Caller;
+use super::connection::NodeHttpClient;
+use super::requests::{self, NodeRequestError};
 use super::routing::{self, NodeApi, RoutingError};
 use common::ids::TenantId;
 use serde::Deserialize;
 use std::str::FromStr;
 
-/// A tenant as the user gave it.
+/// A tenant as given on the command line.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum TenantRef {
     Id(TenantId),
@@ -25,7 +25,7 @@ impl FromStr for TenantRef {
         if let Ok(id) = text.parse::<TenantId>() {
             return Ok(Self::Id(id));
         }
-        // Without a letter it is a mistyped id. With `=` it is a setting, and `|` separates several tenants.
+        // A value without a letter is a mistyped id. A value with `=` is a setting, and `|` separates several tenants.
         let is_reserved = |c: char| matches!(c, '=' | '|') || c.is_control();
         if text.contains(char::is_alphabetic) && !text.contains(is_reserved) {
             Ok(Self::Name(text.to_owned()))
@@ -35,13 +35,13 @@ impl FromStr for TenantRef {
     }
 }
 
-/// Why a name has no id.
+/// Error in resolving a tenant name to its id.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum TenantLookupError {
     #[error(transparent)]
     Routing(#[from] RoutingError),
     #[error(transparent)]
-    Ask(#[from] AskError),
+    Request(#[from] NodeRequestError),
     #[error("unexpected response: {0}")]
     Response(#[from] serde_json::Error),
     #[error("the node has no tenant names (--tenant.config), or its release does not report them")]
@@ -52,7 +52,7 @@ pub(crate) enum TenantLookupError {
 #[derive(Deserialize, Default)]
 #[serde(default)]
 struct AboutResponse {
-    /// The tenant of this request
+    /// The tenant of this request.
     tenant: String,
     tenants: Vec<KnownTenant>,
 }
@@ -64,19 +64,25 @@ struct KnownTenant {
 }
 
 impl AboutResponse {
-    /// A node without `--tenant.config` ignores the name and uses the default tenant, which then has no name itself.
+    /// Returns the id of the request's tenant if it has a name. A node without `--tenant.config` ignores the requested
+    /// name and uses the default tenant, which then has no name.
     fn named_tenant(&self) -> Option<TenantId> {
         let known = self.tenants.iter().find(|known| known.id == self.tenant)?;
         known.name.as_ref().and_then(|_| known.id.parse().ok())
     }
 }
 
-/// Asks a select node for the id of a named tenant. Commands send only ids, so an ignored name never selects the wrong tenant.
-pub(crate) async fn look_up(caller: &Caller, addrs: &[String], name: &str) -> Result<TenantId, TenantLookupError> {
-    let route = routing::locate(caller, addrs, NodeApi::Select).await?;
-    caller.set_tenant(Some(TenantRef::Name(name.to_owned())));
-    let response = ask::ask(caller, &route.addrs, "/select/ui/about").await;
-    caller.set_tenant(None);
+/// Resolves a tenant name to its id through a select node. Commands send only ids, so a node that ignores the name
+/// never selects the wrong tenant.
+pub(crate) async fn resolve_name(
+    client: &NodeHttpClient,
+    addrs: &[String],
+    name: &str,
+) -> Result<TenantId, TenantLookupError> {
+    let route = routing::locate(client, addrs, NodeApi::Select).await?;
+    client.set_tenant(Some(TenantRef::Name(name.to_owned())));
+    let response = requests::get(client, &route.addrs, "/select/ui/about").await;
+    client.set_tenant(None);
     let about: AboutResponse = serde_json::from_str(&response?)?;
     about.named_tenant().ok_or(TenantLookupError::NoNames)
 }

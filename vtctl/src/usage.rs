@@ -1,7 +1,7 @@
-//! `vtctl usage`: asks a vtselect or a vtsingle who fills the disks, and prints it as tables.
+//! `vtctl usage`: gets the storage usage from a vtselect or a vtsingle, and prints it as tables.
 
-use super::ask::{self, AskError, escaped};
-use super::connection::Caller;
+use super::connection::NodeHttpClient;
+use super::requests::{self, NodeRequestError, percent_encode};
 use super::table::render_rows;
 use super::tenant::TenantRef;
 use clap::Args;
@@ -10,8 +10,8 @@ use hyper::Method;
 use serde::Deserialize;
 use std::time::Duration;
 
-/// By an attribute of spans, the first question reads blocks.
-const PATIENCE: Duration = Duration::from_secs(600);
+/// The first query that groups by a span attribute has to read blocks.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
 
 #[derive(Args, Clone, PartialEq, Eq, Debug)]
 pub(crate) struct UsageArguments {
@@ -38,26 +38,32 @@ pub(crate) struct UsageArguments {
     limit: String,
 }
 
-/// Why there is nothing to show.
+/// Error of `vtctl usage`.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum UsageError {
+pub(crate) enum UsageCommandError {
     #[error(transparent)]
-    Ask(#[from] AskError),
+    Request(#[from] NodeRequestError),
     #[error("{0}. This command needs a running vtselect or vtsingle of a release that reports usage")]
-    WrongNode(AskError),
+    WrongNode(NodeRequestError),
 }
 
-/// The answer of the first node that gives one.
-pub(crate) async fn ask(caller: &Caller, addrs: &[String], arguments: &UsageArguments) -> Result<String, UsageError> {
-    let (path, mut failed) = (arguments.path(), AskError::NoAddress);
+/// Returns the response of the first reachable node.
+pub(crate) async fn fetch(
+    client: &NodeHttpClient,
+    addrs: &[String],
+    arguments: &UsageArguments,
+) -> Result<String, UsageCommandError> {
+    let (path, mut last_error) = (arguments.path(), NodeRequestError::NoAddress);
     for addr in addrs {
-        match ask::of(caller, addr, Method::GET, &path, "", PATIENCE).await {
-            Err(error @ AskError::Unreachable { .. }) => failed = error,
-            Err(error @ AskError::Refused { status: 404, .. }) => return Err(UsageError::WrongNode(error)),
-            answer => return Ok(answer?),
+        match requests::send(client, addr, Method::GET, &path, "", REQUEST_TIMEOUT).await {
+            Err(error @ NodeRequestError::Unreachable { .. }) => last_error = error,
+            Err(error @ NodeRequestError::Rejected { status: 404, .. }) => {
+                return Err(UsageCommandError::WrongNode(error));
+            }
+            result => return Ok(result?),
         }
     }
-    Err(UsageError::WrongNode(failed))
+    Err(UsageCommandError::WrongNode(last_error))
 }
 
 impl UsageArguments {
@@ -71,43 +77,45 @@ impl UsageArguments {
             .into_iter()
             .chain(given)
             .chain(conditions);
-        let pairs: Vec<String> = all.map(|(name, value)| format!("{name}={}", escaped(value))).collect();
+        let pairs: Vec<String> = all
+            .map(|(name, value)| format!("{name}={}", percent_encode(value)))
+            .collect();
         format!("/select/usage?{}", pairs.join("&"))
     }
 }
 
 #[derive(Deserialize)]
-pub(crate) struct Report {
+pub(crate) struct UsageReply {
     by: String,
     times: Vec<u64>,
-    price: Option<Price>,
-    total: Figures,
-    rows: Vec<Figures>,
-    others: Option<Figures>,
-    disk: Option<Disk>,
+    price: Option<PriceCurrency>,
+    total: UsageTableRow,
+    rows: Vec<UsageTableRow>,
+    others: Option<UsageTableRow>,
+    disk: Option<DiskBreakdown>,
     partial: bool,
 }
 
 #[derive(Deserialize)]
-struct Price {
+struct PriceCurrency {
     currency: String,
 }
 
 #[derive(Deserialize)]
-struct Disk {
+struct DiskBreakdown {
     #[serde(flatten)]
-    total: Figures,
-    parts: Vec<Figures>,
+    total: UsageTableRow,
+    parts: Vec<UsageTableRow>,
 }
 
 /// A row of any table.
 #[derive(Deserialize)]
-struct Figures {
+struct UsageTableRow {
     #[serde(alias = "part")]
     value: Option<String>,
     level: Option<String>,
     name: Option<String>,
-    /// How many it stands for
+    /// Number of rows that this row sums up.
     rows: Option<u64>,
     bytes: u64,
     monthly_cost: Option<f64>,
@@ -122,7 +130,7 @@ struct StepBytes {
     bytes: Vec<u64>,
 }
 
-impl Figures {
+impl UsageTableRow {
     fn label(&self) -> String {
         let label = match (self.value.as_deref(), self.rows) {
             (None, None) => "total".to_owned(),
@@ -134,23 +142,23 @@ impl Figures {
                 _ => value.to_owned(),
             },
         };
-        // Whoever sends spans chooses these texts: a terminal must not obey them.
+        // These strings come from span senders. Replace control characters, which a terminal would interpret.
         label.chars().map(|c| if c.is_control() { '�' } else { c }).collect()
     }
 
     fn cells(&self, total: &Self) -> Vec<String> {
         let share = format!("{:.1}%", 100.0 * self.bytes as f64 / total.bytes.max(1) as f64);
-        let mut cells = vec![self.label(), size(self.bytes), share];
+        let mut cells = vec![self.label(), format_size(self.bytes), share];
         cells.extend(self.spans.map(|spans| spans.to_string()));
         cells.extend(self.query_cpu_seconds.map(|seconds| format!("{seconds:.3}s")));
-        cells.extend(self.monthly_cost.map(money));
+        cells.extend(self.monthly_cost.map(format_money));
         cells
     }
 }
 
-impl Report {
+impl UsageReply {
     pub(crate) fn render(&self) -> String {
-        let rows: Vec<&Figures> = self.rows.iter().chain(&self.others).collect();
+        let rows: Vec<&UsageTableRow> = self.rows.iter().chain(&self.others).collect();
         let mut tables = vec![self.table(&self.by, &rows, &self.total)];
         if !self.times.is_empty() {
             tables.push(self.over_time(&rows));
@@ -169,39 +177,39 @@ impl Report {
         tables.join("\n")
     }
 
-    fn table(&self, name: &str, rows: &[&Figures], total: &Figures) -> String {
-        let mut head = vec![name.to_owned(), "bytes".to_owned(), "share".to_owned()];
-        head.extend(total.spans.map(|_| "spans".to_owned()));
-        head.extend(total.query_cpu_seconds.map(|_| "query_cpu".to_owned()));
-        head.extend(self.price.as_ref().map(|price| format!("{}/month", price.currency)));
+    fn table(&self, name: &str, rows: &[&UsageTableRow], total: &UsageTableRow) -> String {
+        let mut header = vec![name.to_owned(), "bytes".to_owned(), "share".to_owned()];
+        header.extend(total.spans.map(|_| "spans".to_owned()));
+        header.extend(total.query_cpu_seconds.map(|_| "query_cpu".to_owned()));
+        header.extend(self.price.as_ref().map(|price| format!("{}/month", price.currency)));
         let rows = rows.iter().copied().chain([total]).map(|row| row.cells(total));
-        text_of(&std::iter::once(head).chain(rows).collect::<Vec<_>>())
+        format_table(&std::iter::once(header).chain(rows).collect::<Vec<_>>())
     }
 
-    /// A line for each step and row that has bytes.
-    fn over_time(&self, rows: &[&Figures]) -> String {
+    /// Renders one line for each time step and row that has bytes.
+    fn over_time(&self, rows: &[&UsageTableRow]) -> String {
         let mut lines = vec![vec!["from".to_owned(), self.by.clone(), "bytes".to_owned()]];
         for (step, seconds) in self.times.iter().enumerate() {
             let day = Date(u32::try_from(seconds / 86_400).unwrap_or(u32::MAX));
             let time = format!("{day}T{:02}:00Z", seconds % 86_400 / 3_600);
             for row in rows {
                 if let Some(bytes @ 1..) = row.steps.as_ref().and_then(|steps| steps.bytes.get(step).copied()) {
-                    lines.push(vec![time.clone(), row.label(), size(bytes)]);
+                    lines.push(vec![time.clone(), row.label(), format_size(bytes)]);
                 }
             }
         }
-        text_of(&lines)
+        format_table(&lines)
     }
 }
 
-pub(crate) fn text_of(rows: &[Vec<String>]) -> String {
+pub(crate) fn format_table(rows: &[Vec<String>]) -> String {
     let mut out = String::new();
     render_rows(&mut out, rows, "");
     out
 }
 
-/// In the units of prices: a GB has 10⁹ bytes.
-pub(crate) fn size(bytes: u64) -> String {
+/// Formats a size in the decimal units that prices use: a GB is 10⁹ bytes.
+pub(crate) fn format_size(bytes: u64) -> String {
     let units = [("TB", 1e12), ("GB", 1e9), ("MB", 1e6), ("kB", 1e3)];
     match units.into_iter().find(|(_, unit)| bytes as f64 >= *unit) {
         Some((name, unit)) => format!("{:.1}{name}", bytes as f64 / unit),
@@ -209,7 +217,7 @@ pub(crate) fn size(bytes: u64) -> String {
     }
 }
 
-pub(crate) fn money(amount: f64) -> String {
+pub(crate) fn format_money(amount: f64) -> String {
     match amount > 0.0 && amount < 0.005 {
         true => "<0.01".to_owned(),
         false => format!("{amount:.2}"),
@@ -221,8 +229,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rows_the_rest_and_the_total_make_a_table() {
-        let answer = r#"{"by":"key","times":[86400],"price":{"currency":"EUR"},"disk":null,"partial":false,
+    fn table_has_rows_remainder_and_total() {
+        let response = r#"{"by":"key","times":[86400],"price":{"currency":"EUR"},"disk":null,"partial":false,
             "total":{"bytes":4000000000,"monthly_cost":0.4},
             "rows":[{"value":"a\u001b[2J","level":"event","bytes":3000000000,"monthly_cost":0.3,"steps":{"bytes":[1500]}}],
             "others":{"rows":2,"bytes":1000000000,"monthly_cost":0.001}}"#;
@@ -235,6 +243,6 @@ total              4.0GB  100.0%  0.40
 from               key                bytes
 1970-01-02T00:00Z  a�[2J (of events)  1.5kB
 ";
-        assert_eq!(serde_json::from_str::<Report>(answer).unwrap().render(), expected);
+        assert_eq!(serde_json::from_str::<UsageReply>(response).unwrap().render(), expected);
     }
 }

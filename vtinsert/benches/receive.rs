@@ -1,6 +1,6 @@
-//! Time per span of what a receiver does with a request's bytes, beside prost for comparison. Run with
-//! `cargo bench -p vtinsert`, or `cargo bench -p vtinsert -- FILE` for requests from a file, each preceded by its length
-//! as 32-bit little-endian number.
+//! Measures the time per span of each processing step in a receiver, with prost decoding for comparison. Run with
+//! `cargo bench -p vtinsert`, or with `cargo bench -p vtinsert -- FILE` to read requests from a file in which each
+//! request is preceded by its length as a 32-bit little-endian integer.
 #![allow(
     clippy::unwrap_used,
     clippy::print_stdout,
@@ -8,7 +8,7 @@
 )]
 
 use bytes::Bytes;
-use common::cluster::{ClusterId, ClusterState, NodeId, Placement, Settings};
+use common::cluster::{ClusterId, ClusterSettings, ClusterState, NodeId, Placement};
 use common::ids::{RequestId, TenantId};
 use common::otlp::json;
 use common::time::TimeRange;
@@ -20,9 +20,9 @@ use prost::Message;
 use std::collections::HashMap;
 use std::hint::black_box;
 use std::time::{Duration, Instant};
-use vtinsert::cluster::cut::cut;
-use vtinsert::cluster::route::Route;
-use vtinsert::otlp::validate::{SpanLimits, Validator};
+use vtinsert::cluster::routing::RoutingTable;
+use vtinsert::cluster::split::split_by_slot;
+use vtinsert::otlp::validate::{RequestValidator, SpanLimits};
 
 const LIMITS: SpanLimits = SpanLimits {
     max_attributes: 10_000,
@@ -33,16 +33,16 @@ const LIMITS: SpanLimits = SpanLimits {
 fn main() {
     // Cargo adds `--bench` to the arguments.
     let file = std::env::args().skip(1).find(|arg| !arg.starts_with("--"));
-    let requests = file.map_or_else(|| vec![generated()], |path| read(&path));
-    let validator = Validator::new(LIMITS, TimeRange::ALL);
+    let requests = file.map_or_else(|| vec![generate_request()], |path| read_requests(&path));
+    let validator = RequestValidator::new(LIMITS, TimeRange::ALL);
     let spans: u64 = requests
         .iter()
         .map(|body| validator.validate(body.clone()).unwrap().spans)
         .sum();
     let bytes: usize = requests.iter().map(Bytes::len).sum();
     println!("{spans} spans of {} bytes", bytes as u64 / spans);
-    // The best of some runs of each request: other work on the machine disturbs few of them.
-    let best = |run: &dyn Fn(&Bytes), body: &Bytes| {
+    // Use the fastest of several runs per request, to filter out noise from other work on the machine.
+    let fastest_run = |run: &dyn Fn(&Bytes), body: &Bytes| {
         let times = (0..15).map(|_| {
             let started = Instant::now();
             run(body);
@@ -50,20 +50,20 @@ fn main() {
         });
         times.min().unwrap_or_default()
     };
-    let report = |what: &str, run: &dyn Fn(&Bytes)| {
-        let total: Duration = requests.iter().map(|body| best(run, body)).sum();
-        println!("{what}: {:.0} ns per span", total.as_nanos() as f64 / spans as f64);
+    let report = |label: &str, run: &dyn Fn(&Bytes)| {
+        let total: Duration = requests.iter().map(|body| fastest_run(run, body)).sum();
+        println!("{label}: {:.0} ns per span", total.as_nanos() as f64 / spans as f64);
     };
     report("validate", &|body| {
         drop(black_box(validator.validate(body.clone()).unwrap()))
     });
     report("request id", &|body| {
-        black_box(RequestId::of(TenantId::default(), body));
+        black_box(RequestId::from_body(TenantId::default(), body));
     });
     for (nodes, factor) in [(3, 1), (3, 2), (12, 2)] {
-        let route = Route::of_placement(&cluster(nodes, factor)).unwrap();
+        let route = RoutingTable::from_placement(&cluster(nodes, factor)).unwrap();
         report(&format!("cut for {nodes} nodes, {factor} copies"), &|body| {
-            drop(black_box(cut(body, &route).unwrap()))
+            drop(black_box(split_by_slot(body, &route).unwrap()))
         });
     }
     report("prost", &|body| {
@@ -81,18 +81,18 @@ fn main() {
     });
 }
 
-/// A cluster whose slots lie on nodes by chance.
+/// Builds a cluster whose slots are assigned to nodes pseudo-randomly.
 fn cluster(nodes: u64, factor: u64) -> ClusterState {
     let owners = |slot: u64| {
         let first = slot.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40;
         let next = first / nodes % (nodes - 1);
-        let others = (0..factor - 1).map(move |copy| first + 1 + (next + copy) % (nodes - 1));
+        let others = (0..factor - 1).map(move |replica| first + 1 + (next + replica) % (nodes - 1));
         std::iter::once(first)
             .chain(others)
             .map(|id| NodeId(id % nodes))
             .collect()
     };
-    let settings = Settings {
+    let settings = ClusterSettings {
         replication_factor: factor as u8,
         slots: 1024,
         retention_seconds: 7 * 86_400,
@@ -103,7 +103,7 @@ fn cluster(nodes: u64, factor: u64) -> ClusterState {
     }
 }
 
-fn read(path: &str) -> Vec<Bytes> {
+fn read_requests(path: &str) -> Vec<Bytes> {
     let mut file = Bytes::from(std::fs::read(path).unwrap());
     let mut requests = Vec::new();
     while file.len() >= 4 {
@@ -113,8 +113,8 @@ fn read(path: &str) -> Vec<Bytes> {
     requests
 }
 
-/// One request of a thousand spans of about 500 bytes.
-fn generated() -> Bytes {
+/// Generates one request with a thousand spans of about 500 bytes each.
+fn generate_request() -> Bytes {
     let spans = (1..=1000u64).map(|id| Span {
         trace_id: u128::from(id).to_be_bytes().to_vec(),
         span_id: id.to_be_bytes().to_vec(),

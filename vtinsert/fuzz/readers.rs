@@ -1,5 +1,5 @@
-//! What must hold for any bytes that the OTLP readers are given. Shared by the fuzz targets and by the test that runs
-//! their corpora.
+//! Invariants of the OTLP parsers that must hold for arbitrary input. Shared by the fuzz targets and by the test that
+//! runs their corpora.
 
 use bytes::Bytes;
 use common::otlp::decode;
@@ -7,24 +7,28 @@ use common::otlp::json;
 use common::time::TimeRange;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use prost::Message;
-use vtinsert::otlp::validate::{SpanLimits, Validated, Validator};
+use vtinsert::otlp::validate::{RequestValidator, SpanLimits, ValidatedRequest};
 
-/// As deep as prost reads maps; see the module `validate` for where it and the walker differ on purpose.
+/// The depth limit is low enough for prost to decode nested maps. The `validate` module lists the intentional
+/// differences between prost and the validator.
 const LIMITS: SpanLimits = SpanLimits {
     max_attributes: 100,
     max_value_depth: 24,
     max_key_length: 100,
 };
 
-/// Bytes as OTLP protobuf: what validation lets through is valid, stays as it is when validated again, and is read by
-/// the decoder and by prost with as many spans as were counted.
+/// Checks arbitrary bytes as OTLP protobuf. Output of the validator must be valid, must not change when validated
+/// again, and must yield the counted number of spans with both our decoder and prost.
 pub(crate) fn protobuf(data: &[u8]) {
-    let validator = Validator::new(LIMITS, TimeRange::ALL);
-    let Ok(Validated { otlp, spans, .. }) = validator.validate(Bytes::copy_from_slice(data)) else {
+    let validator = RequestValidator::new(LIMITS, TimeRange::ALL);
+    let Ok(ValidatedRequest { otlp, spans, .. }) = validator.validate(Bytes::copy_from_slice(data)) else {
         return;
     };
-    let again = validator.validate(otlp.clone()).expect("a validated message is valid");
-    assert_eq!((again.spans, again.rejections.total(), &again.otlp), (spans, 0, &otlp));
+    let revalidated = validator.validate(otlp.clone()).expect("a validated message is valid");
+    assert_eq!(
+        (revalidated.spans, revalidated.rejections.total(), &revalidated.otlp),
+        (spans, 0, &otlp)
+    );
     let decoded = decode::spans(&otlp).expect("a validated message is readable");
     assert_eq!(decoded.len() as u64, spans);
     match ExportTraceServiceRequest::decode(&otlp[..]) {
@@ -39,7 +43,7 @@ pub(crate) fn protobuf(data: &[u8]) {
     }
 }
 
-/// Bytes as OTLP/JSON: what is converted is protobuf, not much larger than its text.
+/// Checks arbitrary bytes as OTLP/JSON. The converted output must be valid protobuf and not much larger than the input.
 pub(crate) fn json(data: &[u8]) {
     let Ok(converted) = json::to_protobuf(data) else { return };
     let message = converted.otlp;
@@ -50,7 +54,7 @@ pub(crate) fn json(data: &[u8]) {
         data.len()
     );
     protobuf(&message);
-    Validator::new(LIMITS, TimeRange::ALL)
+    RequestValidator::new(LIMITS, TimeRange::ALL)
         .validate(message.into())
         .expect("converted JSON has good frames");
 }

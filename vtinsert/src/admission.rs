@@ -1,5 +1,5 @@
-//! How much is taken in at a time: bytes of requests in memory, and requests at work. Both wait a bounded time and
-//! then refuse, so that overload becomes an answer and not a growing queue.
+//! Admission control: limits the number of concurrent requests and the memory they use. A request waits a bounded time
+//! for either resource and is then rejected, so overload produces errors instead of a growing queue.
 
 use crate::error::InsertError;
 use common::contract::WriteError;
@@ -8,144 +8,156 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Memory is counted in these steps; every request takes at least one.
-const STEP: usize = 64 << 10;
+/// Number of bytes per memory permit. Every request holds at least one permit.
+const BYTES_PER_PERMIT: usize = 64 << 10;
 
-/// When an overloaded client shall come again.
+/// Retry delay sent to a client that is rejected because of overload.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// The gate that all receivers share.
+/// Concurrency and memory limits shared by all receivers.
 #[derive(Clone)]
-pub(crate) struct Admission {
-    slots: Arc<Semaphore>,
+pub(crate) struct AdmissionController {
+    concurrency: Arc<Semaphore>,
     memory: Arc<Semaphore>,
-    /// All steps of memory, free or not
-    all_memory: usize,
+    /// Total number of memory permits, free or in use.
+    total_memory_permits: usize,
     max_wait: Duration,
-    gauges: Arc<Gauges>,
+    gauges: Arc<AdmissionMetrics>,
 }
 
-struct Gauges {
+struct AdmissionMetrics {
     requests: Gauge,
     bytes: Gauge,
     limit_reached: Counter,
     limit_timeout: Counter,
 }
 
-/// The right to be at work; given back on drop.
-pub(crate) struct Slot {
+/// Permit to process one request. Released on drop.
+pub(crate) struct InsertPermit {
     _permit: OwnedSemaphorePermit,
-    gauges: Arc<Gauges>,
+    gauges: Arc<AdmissionMetrics>,
 }
 
-/// Memory that one request may use; given back on drop.
-pub(crate) struct Reservation {
-    admission: Admission,
+/// Memory reserved for one request. Released on drop.
+pub(crate) struct RequestMemory {
+    admission: AdmissionController,
     permit: Option<OwnedSemaphorePermit>,
 }
 
-impl Admission {
-    /// At most `requests` at work and `bytes` in memory.
-    pub(crate) fn new(requests: usize, bytes: usize, max_wait: Duration) -> Self {
-        let gauges = Gauges {
+impl AdmissionController {
+    /// Allows at most `max_requests` concurrent requests, using at most `max_bytes` of memory in total.
+    pub(crate) fn new(max_requests: usize, max_bytes: usize, max_wait: Duration) -> Self {
+        let gauges = AdmissionMetrics {
             requests: metrics::gauge!("vt_concurrent_insert_current"),
             bytes: metrics::gauge!("vt_insert_bytes_in_flight"),
             limit_reached: metrics::counter!("vt_concurrent_insert_limit_reached_total"),
             limit_timeout: metrics::counter!("vt_concurrent_insert_limit_timeout_total"),
         };
-        metrics::gauge!("vt_concurrent_insert_capacity").set(requests as f64);
-        let all_memory = steps(bytes).clamp(1, Semaphore::MAX_PERMITS);
+        metrics::gauge!("vt_concurrent_insert_capacity").set(max_requests as f64);
+        let total_memory_permits = permits_for(max_bytes).clamp(1, Semaphore::MAX_PERMITS);
         Self {
-            slots: Arc::new(Semaphore::new(requests.clamp(1, Semaphore::MAX_PERMITS))),
-            memory: Arc::new(Semaphore::new(all_memory)),
-            all_memory,
+            concurrency: Arc::new(Semaphore::new(max_requests.clamp(1, Semaphore::MAX_PERMITS))),
+            memory: Arc::new(Semaphore::new(total_memory_permits)),
+            total_memory_permits,
             max_wait,
             gauges: Arc::new(gauges),
         }
     }
 
-    /// Waits for a slot.
-    pub(crate) async fn slot(&self) -> Result<Slot, InsertError> {
+    /// Waits for a concurrency permit.
+    pub(crate) async fn acquire_permit(&self) -> Result<InsertPermit, InsertError> {
         let permit = self
-            .wait(&self.slots, 1, "too many concurrent requests (--maxConcurrentInserts)")
+            .acquire(
+                &self.concurrency,
+                1,
+                "too many concurrent requests (--maxConcurrentInserts)",
+            )
             .await?;
         self.gauges.requests.increment(1);
-        Ok(Slot {
+        Ok(InsertPermit {
             _permit: permit,
             gauges: self.gauges.clone(),
         })
     }
 
-    /// An empty reservation.
-    pub(crate) fn reservation(&self) -> Reservation {
-        Reservation {
+    /// Returns an empty memory reservation.
+    pub(crate) fn new_reservation(&self) -> RequestMemory {
+        RequestMemory {
             admission: self.clone(),
             permit: None,
         }
     }
 
-    async fn wait(&self, of: &Arc<Semaphore>, permits: u32, what: &str) -> Result<OwnedSemaphorePermit, InsertError> {
-        if let Ok(permit) = of.clone().try_acquire_many_owned(permits) {
+    async fn acquire(
+        &self,
+        semaphore: &Arc<Semaphore>,
+        permits: u32,
+        reason: &str,
+    ) -> Result<OwnedSemaphorePermit, InsertError> {
+        if let Ok(permit) = semaphore.clone().try_acquire_many_owned(permits) {
             return Ok(permit);
         }
         self.gauges.limit_reached.increment(1);
-        match tokio::time::timeout(self.max_wait, of.clone().acquire_many_owned(permits)).await {
+        match tokio::time::timeout(self.max_wait, semaphore.clone().acquire_many_owned(permits)).await {
             Ok(Ok(permit)) => Ok(permit),
-            _ => Err(self.refuse(what)),
+            _ => Err(self.reject(reason)),
         }
     }
 
-    fn refuse(&self, what: &str) -> InsertError {
+    fn reject(&self, reason: &str) -> InsertError {
         self.gauges.limit_timeout.increment(1);
         InsertError::Write(WriteError::Overloaded {
-            reason: what.to_owned(),
+            reason: reason.to_owned(),
             retry_after: RETRY_AFTER,
         })
     }
 }
 
-const TOO_MANY_BYTES: &str = "in-flight requests use too much memory (--insert.maxInflightBytes)";
+const MEMORY_LIMIT_MESSAGE: &str = "in-flight requests use too much memory (--insert.maxInflightBytes)";
 
-impl Reservation {
-    /// Raises the reservation to `bytes`, waiting for others to finish where it must.
+impl RequestMemory {
+    /// Grows the reservation to `bytes`, waiting for other requests to release memory if necessary.
     pub(crate) async fn grow_to(&mut self, bytes: usize) -> Result<(), InsertError> {
-        if let Some(more) = self.missing(bytes) {
+        if let Some(needed) = self.missing_permits(bytes) {
             let permit = self
                 .admission
-                .wait(&self.admission.memory, more, TOO_MANY_BYTES)
+                .acquire(&self.admission.memory, needed, MEMORY_LIMIT_MESSAGE)
                 .await?;
-            self.add(permit, more);
+            self.add(permit, needed);
         }
         Ok(())
     }
 
-    /// Raises the reservation by `bytes` or refuses at once: for threads that must not wait.
+    /// Grows the reservation by `bytes` or fails immediately. For use on threads that must not wait.
     pub(crate) fn try_add(&mut self, bytes: usize) -> Result<(), InsertError> {
-        let held = self.permit.as_ref().map_or(0, OwnedSemaphorePermit::num_permits) * STEP;
-        if let Some(more) = self.missing(held.saturating_add(bytes)) {
-            match self.admission.memory.clone().try_acquire_many_owned(more) {
-                Ok(permit) => self.add(permit, more),
-                Err(_) => return Err(self.admission.refuse(TOO_MANY_BYTES)),
+        let held = self.permit.as_ref().map_or(0, OwnedSemaphorePermit::num_permits) * BYTES_PER_PERMIT;
+        if let Some(needed) = self.missing_permits(held.saturating_add(bytes)) {
+            match self.admission.memory.clone().try_acquire_many_owned(needed) {
+                Ok(permit) => self.add(permit, needed),
+                Err(_) => return Err(self.admission.reject(MEMORY_LIMIT_MESSAGE)),
             }
         }
         Ok(())
     }
 
-    /// Whether [`Self::try_add`] could succeed if no other request had any memory.
-    pub(crate) fn may_add(&self, bytes: usize) -> bool {
+    /// True if [`Self::try_add`] could succeed when no other request holds any memory.
+    pub(crate) fn could_ever_add(&self, bytes: usize) -> bool {
         let held = self.permit.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
-        held.saturating_add(steps(bytes)) <= self.admission.all_memory
+        held.saturating_add(permits_for(bytes)) <= self.admission.total_memory_permits
     }
 
-    /// Steps to take for a reservation of `bytes`.
-    fn missing(&self, bytes: usize) -> Option<u32> {
+    /// Returns the number of additional permits needed to grow the reservation to `bytes`, if any.
+    fn missing_permits(&self, bytes: usize) -> Option<u32> {
         let held = self.permit.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
-        let more = steps(bytes).saturating_sub(held);
-        (more > 0).then(|| u32::try_from(more).unwrap_or(u32::MAX))
+        let needed = permits_for(bytes).saturating_sub(held);
+        (needed > 0).then(|| u32::try_from(needed).unwrap_or(u32::MAX))
     }
 
-    fn add(&mut self, permit: OwnedSemaphorePermit, steps: u32) {
-        self.admission.gauges.bytes.increment(f64::from(steps) * STEP as f64);
+    fn add(&mut self, permit: OwnedSemaphorePermit, permits: u32) {
+        self.admission
+            .gauges
+            .bytes
+            .increment(f64::from(permits) * BYTES_PER_PERMIT as f64);
         match &mut self.permit {
             Some(held) => held.merge(permit),
             None => self.permit = Some(permit),
@@ -153,23 +165,23 @@ impl Reservation {
     }
 }
 
-fn steps(bytes: usize) -> usize {
-    bytes.div_ceil(STEP)
+fn permits_for(bytes: usize) -> usize {
+    bytes.div_ceil(BYTES_PER_PERMIT)
 }
 
-impl Drop for Slot {
+impl Drop for InsertPermit {
     fn drop(&mut self) {
         self.gauges.requests.decrement(1);
     }
 }
 
-impl Drop for Reservation {
+impl Drop for RequestMemory {
     fn drop(&mut self) {
         if let Some(permit) = &self.permit {
             self.admission
                 .gauges
                 .bytes
-                .decrement((permit.num_permits() * STEP) as f64);
+                .decrement((permit.num_permits() * BYTES_PER_PERMIT) as f64);
         }
     }
 }
@@ -183,38 +195,38 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_slot_is_free_again_when_dropped() {
-        let admission = Admission::new(1, STEP, Duration::from_millis(1));
-        let slot = admission.slot().await.unwrap();
-        assert!(is_overload(admission.slot().await));
-        drop(slot);
-        assert!(admission.slot().await.is_ok());
+    async fn permit_is_released_on_drop() {
+        let admission = AdmissionController::new(1, BYTES_PER_PERMIT, Duration::from_millis(1));
+        let permit = admission.acquire_permit().await.unwrap();
+        assert!(is_overload(admission.acquire_permit().await));
+        drop(permit);
+        assert!(admission.acquire_permit().await.is_ok());
     }
 
     #[tokio::test]
-    async fn a_waiting_request_gets_the_slot_that_another_leaves() {
-        let admission = Admission::new(1, STEP, Duration::from_secs(60));
-        let slot = admission.slot().await.unwrap();
+    async fn waiting_request_gets_the_released_permit() {
+        let admission = AdmissionController::new(1, BYTES_PER_PERMIT, Duration::from_secs(60));
+        let permit = admission.acquire_permit().await.unwrap();
         let waiting = tokio::spawn({
             let admission = admission.clone();
-            async move { admission.slot().await.is_ok() }
+            async move { admission.acquire_permit().await.is_ok() }
         });
         tokio::task::yield_now().await;
-        drop(slot);
+        drop(permit);
         assert!(waiting.await.unwrap());
     }
 
     #[tokio::test]
-    async fn memory_is_counted_in_steps_and_given_back() {
-        let admission = Admission::new(1, 4 * STEP, Duration::from_millis(1));
-        let mut first = admission.reservation();
-        first.grow_to(2 * STEP + 1).await.unwrap();
-        first.grow_to(3 * STEP).await.unwrap();
-        let mut second = admission.reservation();
+    async fn memory_is_reserved_in_whole_permits_and_released() {
+        let admission = AdmissionController::new(1, 4 * BYTES_PER_PERMIT, Duration::from_millis(1));
+        let mut first = admission.new_reservation();
+        first.grow_to(2 * BYTES_PER_PERMIT + 1).await.unwrap();
+        first.grow_to(3 * BYTES_PER_PERMIT).await.unwrap();
+        let mut second = admission.new_reservation();
         second.grow_to(1).await.unwrap();
-        assert!(is_overload(second.grow_to(STEP + 1).await));
+        assert!(is_overload(second.grow_to(BYTES_PER_PERMIT + 1).await));
         assert!(is_overload(second.try_add(1)));
         drop(first);
-        second.try_add(3 * STEP).unwrap();
+        second.try_add(3 * BYTES_PER_PERMIT).unwrap();
     }
 }

@@ -1,6 +1,6 @@
-//! Reads a request's body into memory: within the size limit, the memory budget and the time allowed.
+//! Reads a request body into memory, enforcing the size limit, the memory budget and the read timeout.
 
-use crate::admission::Reservation;
+use crate::admission::RequestMemory;
 use crate::error::InsertError;
 use bytes::{Bytes, BytesMut};
 use common::config::{ByteSize, Period};
@@ -9,80 +9,81 @@ use hyper::body::Body;
 use std::fmt::Display;
 use std::pin::Pin;
 
-/// The limits of one body.
+/// Size and time limits for reading one request body.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct BodyLimits {
-    pub size: ByteSize,
-    pub time: Period,
+pub(crate) struct InsertBodyLimits {
+    pub max_size: ByteSize,
+    pub timeout: Period,
 }
 
-/// The whole body, in memory of its own: what a connection was read into is larger, and a stored body would hold it.
+/// Reads the whole body into a separate allocation. The connection's read buffer is larger, and a body that referenced
+/// it would keep it alive.
 ///
 /// # Errors
-/// Larger than allowed, slower than allowed, cut short by the client, or no memory for it.
+/// Fails if the body is too large, arrives too slowly, is truncated by the client, or exceeds the memory budget.
 pub(crate) async fn read<B>(
     body: Pin<&mut B>,
-    limits: BodyLimits,
-    memory: &mut Reservation,
+    limits: InsertBodyLimits,
+    memory: &mut RequestMemory,
 ) -> Result<Bytes, InsertError>
 where
     B: Body<Data = Bytes>,
     B::Error: Display,
 {
-    let limit = limits.size.as_usize();
-    if body.size_hint().lower() > limits.size.bytes() {
+    let limit = limits.max_size.as_usize();
+    if body.size_hint().lower() > limits.max_size.bytes() {
         return Err(too_large(limits));
     }
-    match tokio::time::timeout(limits.time.as_limit(), read_all(body, limit, memory)).await {
+    match tokio::time::timeout(limits.timeout.as_limit(), read_all(body, limit, memory)).await {
         Ok(Ok(Some(bytes))) => Ok(bytes),
         Ok(Ok(None)) => Err(too_large(limits)),
         Ok(Err(error)) => Err(error),
-        Err(_) => Err(InsertError::Slow(limits.time)),
+        Err(_) => Err(InsertError::ReadTimeout(limits.timeout)),
     }
 }
 
-fn too_large(limits: BodyLimits) -> InsertError {
+fn too_large(limits: InsertBodyLimits) -> InsertError {
     InsertError::TooLarge {
         what: "body",
-        limit: limits.size,
+        limit: limits.max_size,
     }
 }
 
-/// `None` for a body of more than `limit` bytes.
+/// Returns `None` if the body is larger than `limit` bytes.
 async fn read_all<B>(
     mut body: Pin<&mut B>,
     limit: usize,
-    memory: &mut Reservation,
+    memory: &mut RequestMemory,
 ) -> Result<Option<Bytes>, InsertError>
 where
     B: Body<Data = Bytes>,
     B::Error: Display,
 {
-    let declared = usize::try_from(body.size_hint().lower()).unwrap_or(limit).min(limit);
-    let mut first = Bytes::new();
-    let mut whole = BytesMut::new();
+    let declared_len = usize::try_from(body.size_hint().lower()).unwrap_or(limit).min(limit);
+    let mut first_frame = Bytes::new();
+    let mut buffer = BytesMut::new();
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|error| InsertError::BadRequest(format!("cannot read the request body: {error}")))?;
         let Ok(data) = frame.into_data() else { continue };
-        let len = first.len() + whole.len() + data.len();
+        let len = first_frame.len() + buffer.len() + data.len();
         if len > limit {
             return Ok(None);
         }
         memory.grow_to(len).await?;
-        if first.is_empty() && whole.is_empty() {
-            first = data;
+        if first_frame.is_empty() && buffer.is_empty() {
+            first_frame = data;
             continue;
         }
-        if whole.is_empty() {
-            whole.reserve(declared.max(len));
-            whole.extend_from_slice(&first);
-            first = Bytes::new();
+        if buffer.is_empty() {
+            buffer.reserve(declared_len.max(len));
+            buffer.extend_from_slice(&first_frame);
+            first_frame = Bytes::new();
         }
-        whole.extend_from_slice(&data);
+        buffer.extend_from_slice(&data);
     }
-    Ok(Some(if whole.is_empty() {
-        Bytes::copy_from_slice(&first)
+    Ok(Some(if buffer.is_empty() {
+        Bytes::copy_from_slice(&first_frame)
     } else {
-        whole.freeze()
+        buffer.freeze()
     }))
 }

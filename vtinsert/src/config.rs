@@ -1,126 +1,128 @@
-//! The flags of the receivers.
+//! Command-line flags of the receivers.
 
 use common::config::{ByteSize, Period};
-use common::http::{BodyLimits, ConnectionLimits, CrossOrigin, Site};
+use common::http::{ConnectionLimits, CorsPolicy, OriginPattern, RequestBodyLimits};
 use common::time::TimeRange;
-use common::today::Now;
+use common::today::CurrentTimeBounds;
 use std::time::Duration;
 
-/// Flags of the receivers, under VictoriaTraces' names where it has them.
+/// Receiver flags. They use the same names as VictoriaTraces where it has an equivalent.
 #[derive(clap::Args, Clone, Debug)]
 #[command(next_help_heading = "Insert")]
 pub struct InsertConfig {
     /// Maximum size of an OTLP request, both as received and after decompression
-    #[arg(long = "opentelemetry.traces.maxRequestSize", default_value_t = MAX_REQUEST_SIZE, value_name = "SIZE")]
+    #[arg(long = "opentelemetry.traces.maxRequestSize", default_value_t = DEFAULT_MAX_REQUEST_SIZE, value_name = "SIZE")]
     pub insert_max_request_size: ByteSize,
     /// Maximum number of insert requests that are processed concurrently. Further requests are queued
-    #[arg(long = "maxConcurrentInserts", default_value_t = MAX_CONCURRENT, value_name = "N")]
+    #[arg(long = "maxConcurrentInserts", default_value_t = DEFAULT_MAX_CONCURRENT, value_name = "N")]
     pub insert_max_concurrent: u32,
     /// How long an insert request may wait in the queue or for free memory. After that, it is rejected with status 429
-    #[arg(long = "insert.maxQueueDuration", default_value_t = MAX_QUEUE_DURATION, value_name = "PERIOD")]
+    #[arg(long = "insert.maxQueueDuration", default_value_t = DEFAULT_MAX_QUEUE_DURATION, value_name = "PERIOD")]
     pub insert_max_queue_duration: Period,
     /// Memory limit for the bodies of all insert requests in progress, compressed and decompressed. One request of the
     /// maximum size always fits
-    #[arg(long = "insert.maxInflightBytes", default_value_t = MAX_INFLIGHT_BYTES, value_name = "SIZE")]
+    #[arg(long = "insert.maxInflightBytes", default_value_t = DEFAULT_MAX_INFLIGHT_BYTES, value_name = "SIZE")]
     pub insert_max_inflight_bytes: ByteSize,
     /// How long a client may take to send the body of an insert request. 0: no limit
-    #[arg(long = "insert.readTimeout", default_value_t = READ_TIMEOUT, value_name = "PERIOD")]
+    #[arg(long = "insert.readTimeout", default_value_t = DEFAULT_READ_TIMEOUT, value_name = "PERIOD")]
     pub insert_read_timeout: Period,
     /// Maximum number of attributes of a span, and of each of its events and links, its scope and its resource. Spans
     /// with more are rejected
-    #[arg(long = "insert.maxAttributesPerSpan", default_value_t = MAX_ATTRIBUTES, value_name = "N")]
+    #[arg(long = "insert.maxAttributesPerSpan", default_value_t = DEFAULT_MAX_ATTRIBUTES, value_name = "N")]
     pub insert_max_attributes: u32,
     /// Maximum depth of nested arrays and maps in an attribute's value. Spans with deeper values are rejected
     #[arg(
         long = "insert.maxValueDepth",
-        default_value_t = MAX_VALUE_DEPTH,
+        default_value_t = DEFAULT_MAX_VALUE_DEPTH,
         value_parser = clap::value_parser!(u8).range(0..=64),
         value_name = "N"
     )]
     pub insert_max_value_depth: u8,
     /// Maximum length of an attribute's key in bytes. Spans with longer keys are rejected
-    #[arg(long = "insert.maxKeyLength", default_value_t = MAX_KEY_LENGTH, value_name = "SIZE")]
+    #[arg(long = "insert.maxKeyLength", default_value_t = DEFAULT_MAX_KEY_LENGTH, value_name = "SIZE")]
     pub insert_max_key_length: ByteSize,
     /// Origins (CORS) whose web pages may send spans from browsers, such as https://shop.example. * matches any part of
     /// a name; * alone allows all origins. In vtsingle without --auth.config, these origins may also read spans.
     /// Default: none
     #[arg(long = "http.corsOrigins", value_delimiter = ',', value_name = "SITES")]
-    pub http_cors_origins: Vec<Site>,
+    pub http_cors_origins: Vec<OriginPattern>,
 }
 
-/// What browsers may send to: OTLP, also from exporters whose URL has no path, and Zipkin's spans.
-const SENT_TO: &[&str] = &["/v1", "/insert", "/", "/api/v1/spans", "/api/v2/spans"];
+/// Paths that browsers may send cross-origin requests to: OTLP (including exporters whose URL has no path) and Zipkin.
+const CORS_PATHS: &[&str] = &["/v1", "/insert", "/", "/api/v1/spans", "/api/v2/spans"];
 
-const MAX_REQUEST_SIZE: ByteSize = ByteSize::mib(64);
-const MAX_CONCURRENT: u32 = 64;
-const MAX_QUEUE_DURATION: Period = Period::from_secs(10);
-const MAX_INFLIGHT_BYTES: ByteSize = ByteSize::mib(256);
-const READ_TIMEOUT: Period = Period::from_secs(60);
-const MAX_ATTRIBUTES: u32 = 10_000;
-const MAX_VALUE_DEPTH: u8 = 32;
-const MAX_KEY_LENGTH: ByteSize = ByteSize::kib(4);
+const DEFAULT_MAX_REQUEST_SIZE: ByteSize = ByteSize::mib(64);
+const DEFAULT_MAX_CONCURRENT: u32 = 64;
+const DEFAULT_MAX_QUEUE_DURATION: Period = Period::from_secs(10);
+const DEFAULT_MAX_INFLIGHT_BYTES: ByteSize = ByteSize::mib(256);
+const DEFAULT_READ_TIMEOUT: Period = Period::from_secs(60);
+const DEFAULT_MAX_ATTRIBUTES: u32 = 10_000;
+const DEFAULT_MAX_VALUE_DEPTH: u8 = 32;
+const DEFAULT_MAX_KEY_LENGTH: ByteSize = ByteSize::kib(4);
 
 impl Default for InsertConfig {
-    /// What the flags are when none is given.
+    /// Returns the default values of the flags.
     fn default() -> Self {
         Self {
-            insert_max_request_size: MAX_REQUEST_SIZE,
-            insert_max_concurrent: MAX_CONCURRENT,
-            insert_max_queue_duration: MAX_QUEUE_DURATION,
-            insert_max_inflight_bytes: MAX_INFLIGHT_BYTES,
-            insert_read_timeout: READ_TIMEOUT,
-            insert_max_attributes: MAX_ATTRIBUTES,
-            insert_max_value_depth: MAX_VALUE_DEPTH,
-            insert_max_key_length: MAX_KEY_LENGTH,
+            insert_max_request_size: DEFAULT_MAX_REQUEST_SIZE,
+            insert_max_concurrent: DEFAULT_MAX_CONCURRENT,
+            insert_max_queue_duration: DEFAULT_MAX_QUEUE_DURATION,
+            insert_max_inflight_bytes: DEFAULT_MAX_INFLIGHT_BYTES,
+            insert_read_timeout: DEFAULT_READ_TIMEOUT,
+            insert_max_attributes: DEFAULT_MAX_ATTRIBUTES,
+            insert_max_value_depth: DEFAULT_MAX_VALUE_DEPTH,
+            insert_max_key_length: DEFAULT_MAX_KEY_LENGTH,
             http_cors_origins: Vec::new(),
         }
     }
 }
 
 impl InsertConfig {
-    /// What pages of other sites may do with the receivers' paths.
-    pub fn cross_origin(&self) -> CrossOrigin {
-        CrossOrigin::sites(SENT_TO, &self.http_cors_origins)
+    /// Returns the CORS policy for the receivers' paths.
+    pub fn cors_policy(&self) -> CorsPolicy {
+        CorsPolicy::allow_senders(CORS_PATHS, &self.http_cors_origins)
     }
 
-    /// What connections need for the largest requests, and for the slowest. What clients send before it is read is no part of
-    /// [`Self::memory`], and may be half of it for each of two busy listeners.
-    pub fn widen(&self, limits: &mut ConnectionLimits) {
-        limits.body = limits.body.or(BodyLimits {
-            // Receivers answer slow clients and too large requests themselves, and name the flag: they have to see what goes
-            // beyond their own limits.
-            time: self
+    /// Raises the connection limits to allow the largest and slowest insert requests. Data that clients have sent but
+    /// that is not yet read does not count against [`Self::memory_budget`]. It is limited to half that budget, for each
+    /// of two busy listeners.
+    pub fn raise_connection_limits(&self, limits: &mut ConnectionLimits) {
+        limits.body = limits.body.max(RequestBodyLimits {
+            // The receivers reject slow clients and oversized requests themselves, with an error that names the flag.
+            // The connection limits must therefore be higher than theirs.
+            timeout: self
                 .insert_read_timeout
                 .as_limit()
                 .saturating_add(Duration::from_secs(1)),
-            bytes: self.insert_max_request_size.bytes().saturating_mul(2),
+            max_bytes: self.insert_max_request_size.bytes().saturating_mul(2),
         });
         limits.unread_bytes = self.insert_max_inflight_bytes.bytes() / 2;
     }
 
-    /// Memory for all requests: room for at least one of the largest, compressed, plain JSON and protobuf at once.
-    pub fn memory(&self) -> usize {
-        let one = self
+    /// Returns the memory budget for all requests in bytes. It always fits one request of the maximum size in its
+    /// compressed, JSON and protobuf forms at the same time.
+    pub fn memory_budget(&self) -> usize {
+        let largest_request = self
             .insert_max_request_size
             .as_usize()
             .saturating_mul(4)
             .saturating_add(1 << 20);
-        self.insert_max_inflight_bytes.as_usize().max(one)
+        self.insert_max_inflight_bytes.as_usize().max(largest_request)
     }
 }
 
-/// How far from now spans may start.
+/// How far in the past and in the future a span's start time may be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TimeWindow {
-    /// The retention
+pub struct RetentionWindow {
+    /// The retention period.
     pub past: Duration,
-    /// The future retention
+    /// The future retention period.
     pub future: Duration,
 }
 
-impl TimeWindow {
-    /// The window around now.
-    pub fn around(&self, now: Now) -> TimeRange {
+impl RetentionWindow {
+    /// Returns the range of accepted start times at `now`.
+    pub fn around(&self, now: CurrentTimeBounds) -> TimeRange {
         TimeRange::new(
             now.earliest.saturating_sub(self.past),
             now.latest.saturating_add(self.future),
@@ -140,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn defaults_of_the_flags_and_of_the_type_agree() {
+    fn flag_defaults_match_default_impl() {
         assert_eq!(
             format!("{:?}", parse(&[]).unwrap()),
             format!("{:?}", InsertConfig::default())
@@ -148,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn values_deeper_than_can_be_read_cannot_be_allowed() {
+    fn max_value_depth_cannot_exceed_the_decoder_limit() {
         assert_eq!(
             usize::from(parse(&["--insert.maxValueDepth=64"]).unwrap().insert_max_value_depth),
             64
@@ -159,11 +161,11 @@ mod tests {
 
     #[test]
     fn the_window_includes_both_ends() {
-        let window = TimeWindow {
+        let window = RetentionWindow {
             past: Duration::from_secs(7),
             future: Duration::from_secs(2),
         };
-        let range = window.around(Now::of(UnixNanos::from_secs(100), None));
+        let range = window.around(CurrentTimeBounds::new(UnixNanos::from_secs(100), None));
         assert_eq!(
             range,
             TimeRange::new(UnixNanos::from_secs(93), UnixNanos::from_secs(102))

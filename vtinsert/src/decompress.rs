@@ -1,14 +1,14 @@
-//! Compressed bodies into plain ones, never beyond the size limit and never beyond the memory reserved.
+//! Decompresses request bodies without exceeding the size limit or the memory reservation.
 
-use crate::admission::Reservation;
+use crate::admission::RequestMemory;
 use crate::error::InsertError;
 use bytes::Bytes;
 use common::config::ByteSize;
 use std::io::{self, Read};
 
-/// `Content-Encoding` and `grpc-encoding` values that are understood.
+/// Supported values of `Content-Encoding` and `grpc-encoding`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Encoding {
+pub(crate) enum ContentEncoding {
     Identity,
     Gzip,
     Zstd,
@@ -17,18 +17,18 @@ pub(crate) enum Encoding {
     Lz4,
 }
 
-/// What to send in `Accept-Encoding` and `grpc-accept-encoding`.
-pub(crate) const ACCEPTED: &str = "gzip,zstd,snappy,deflate,identity,lz4,zlib";
+/// Value of the `Accept-Encoding` and `grpc-accept-encoding` headers.
+pub(crate) const ACCEPTED_ENCODINGS: &str = "gzip,zstd,snappy,deflate,identity,lz4,zlib";
 
 /// The first chunk of the framed snappy format.
-const SNAPPY_STREAM: &[u8] = b"\xff\x06\x00\x00sNaPpY";
+const SNAPPY_STREAM_MAGIC: &[u8] = b"\xff\x06\x00\x00sNaPpY";
 
-/// What a body that does not tell its size is first given.
-const FIRST_STEP: usize = 256 << 10;
+/// Initial buffer size for a body that does not declare its decompressed size.
+const INITIAL_BUFFER_BYTES: usize = 256 << 10;
 
-impl Encoding {
-    /// The encoding of a header's value; an absent or empty one is [`Self::Identity`]. The OpenTelemetry Collector sends the
-    /// names that its configuration has for them.
+impl ContentEncoding {
+    /// Parses a header value. An absent or empty value means [`Self::Identity`]. Also accepts the names from the
+    /// OpenTelemetry Collector's configuration, which it sends verbatim.
     pub(crate) fn from_header(value: Option<&[u8]>) -> Result<Self, InsertError> {
         let name = value.unwrap_or_default().trim_ascii().to_ascii_lowercase();
         match name.as_slice() {
@@ -39,7 +39,7 @@ impl Encoding {
             b"deflate" | b"zlib" => Ok(Self::Deflate),
             b"lz4" => Ok(Self::Lz4),
             other => Err(InsertError::Unsupported(format!(
-                "unsupported content encoding {:?}: expected one of {ACCEPTED}",
+                "unsupported content encoding {:?}: expected one of {ACCEPTED_ENCODINGS}",
                 String::from_utf8_lossy(other.get(..40).unwrap_or(other))
             ))),
         }
@@ -56,80 +56,90 @@ impl Encoding {
         }
     }
 
-    /// The encoding that a body's first bytes show, which count for more than what its sender says: some compress and do not
-    /// say so, and some proxies unpack a body and leave the header. No OTLP message begins with the marks of an encoding.
-    fn of(self, body: &[u8]) -> Self {
+    /// Detects the actual encoding from the body's magic bytes, which take precedence over the header. Some clients
+    /// compress without declaring it, and some proxies decompress a body but keep the header. No OTLP message starts
+    /// with the magic bytes of an encoding.
+    fn detect(self, body: &[u8]) -> Self {
         match (self, body) {
             (Self::Identity, [0x1f, 0x8b, ..]) => Self::Gzip,
             (Self::Identity, [0x28, 0xb5, 0x2f, 0xfd, ..]) => Self::Zstd,
             (Self::Identity, [0x04, 0x22, 0x4d, 0x18, ..]) => Self::Lz4,
-            (Self::Identity, _) if body.starts_with(SNAPPY_STREAM) => Self::Snappy,
+            (Self::Identity, _) if body.starts_with(SNAPPY_STREAM_MAGIC) => Self::Snappy,
             (Self::Identity, _) if is_zlib(body) => Self::Deflate,
-            // Protobuf, or JSON
+            // Uncompressed protobuf or JSON.
             (Self::Gzip | Self::Zstd | Self::Lz4, [b'\n' | b'{', ..]) => Self::Identity,
-            // Zipkin's list in JSON. Frames of zstd and lz4 that hold nothing may begin with a bracket, too, and then a star.
+            // A Zipkin JSON array. Skippable zstd and lz4 frames may also start with a bracket, but it is followed by
+            // an asterisk.
             (Self::Gzip | Self::Zstd | Self::Lz4, [b'[', next, ..]) if *next != b'*' => Self::Identity,
             _ => self,
         }
     }
 
-    /// Whether `body` need not be decompressed.
-    pub(crate) fn is_plain(self, body: &[u8]) -> bool {
-        self.of(body) == Self::Identity
+    /// True if `body` needs no decompression.
+    pub(crate) fn is_uncompressed(self, body: &[u8]) -> bool {
+        self.detect(body) == Self::Identity
     }
 
-    /// The plain form of `body`, at most `limit` bytes. Memory for it is taken from `memory` as it grows.
+    /// Decompresses `body` to at most `limit` bytes, growing the `memory` reservation along with the output.
     ///
     /// # Errors
-    /// The data is corrupt or cut short, larger than `limit`, or there is no memory for it now.
-    pub(crate) fn decompress(self, body: Bytes, limit: usize, memory: &mut Reservation) -> Result<Bytes, InsertError> {
-        let encoding = self.of(&body);
-        let mut target = Target {
+    /// Fails if the data is corrupt or truncated, exceeds `limit`, or does not fit in the memory currently available.
+    pub(crate) fn decompress(
+        self,
+        body: Bytes,
+        limit: usize,
+        memory: &mut RequestMemory,
+    ) -> Result<Bytes, InsertError> {
+        let encoding = self.detect(&body);
+        let mut decompressor = BoundedDecompressor {
             encoding,
             limit,
             memory,
         };
         match encoding {
             Self::Identity => Ok(body),
-            Self::Gzip => target.read(flate2::bufread::MultiGzDecoder::new(&*body), gzip_size(&body)),
+            Self::Gzip => decompressor.read(flate2::bufread::MultiGzDecoder::new(&*body), gzip_size(&body)),
             Self::Zstd => {
                 let size = zstd::zstd_safe::get_frame_content_size(&body).ok().flatten();
                 let decoder =
-                    zstd::stream::read::Decoder::with_buffer(&*body).map_err(|error| target.corrupt(error))?;
-                target.read(decoder, size)
+                    zstd::stream::read::Decoder::with_buffer(&*body).map_err(|error| decompressor.corrupt(error))?;
+                decompressor.read(decoder, size)
             }
-            Self::Snappy if body.starts_with(SNAPPY_STREAM) => target.read(snap::read::FrameDecoder::new(&*body), None),
-            Self::Snappy => target.snappy_block(&body),
-            Self::Deflate if is_zlib(&body) => target.read(flate2::bufread::ZlibDecoder::new(&*body), None),
-            Self::Deflate => target.read(flate2::bufread::DeflateDecoder::new(&*body), None),
-            Self::Lz4 if !has_lz4_end(&body) => Err(target.corrupt(io::ErrorKind::UnexpectedEof)),
-            Self::Lz4 => target.read(lz4_flex::frame::FrameDecoder::new(&*body), None),
+            Self::Snappy if body.starts_with(SNAPPY_STREAM_MAGIC) => {
+                decompressor.read(snap::read::FrameDecoder::new(&*body), None)
+            }
+            Self::Snappy => decompressor.read_snappy_block(&body),
+            Self::Deflate if is_zlib(&body) => decompressor.read(flate2::bufread::ZlibDecoder::new(&*body), None),
+            Self::Deflate => decompressor.read(flate2::bufread::DeflateDecoder::new(&*body), None),
+            Self::Lz4 if !has_lz4_end_mark(&body) => Err(decompressor.corrupt(io::ErrorKind::UnexpectedEof)),
+            Self::Lz4 => decompressor.read(lz4_flex::frame::FrameDecoder::new(&*body), None),
         }
     }
 }
 
-/// Where plain bytes go to.
-struct Target<'m> {
-    encoding: Encoding,
+/// Collects decompressed output within a size limit and a memory reservation.
+struct BoundedDecompressor<'m> {
+    encoding: ContentEncoding,
     limit: usize,
-    memory: &'m mut Reservation,
+    memory: &'m mut RequestMemory,
 }
 
-impl Target<'_> {
-    /// Reads to the end or to the limit; `expected` is the size that the data claims, to save reallocations.
-    fn read(&mut self, mut from: impl Read, expected: Option<u64>) -> Result<Bytes, InsertError> {
-        let most = self.limit.saturating_add(1);
+impl BoundedDecompressor<'_> {
+    /// Reads to the end or to the limit. `expected` is the size that the data declares, used to avoid reallocations.
+    fn read(&mut self, mut reader: impl Read, expected: Option<u64>) -> Result<Bytes, InsertError> {
+        let max_capacity = self.limit.saturating_add(1);
         let expected = expected
             .and_then(|size| usize::try_from(size).ok())
             .map(|size| size.saturating_add(1));
-        let mut capacity = expected.unwrap_or(FIRST_STEP).min(most);
+        let mut capacity = expected.unwrap_or(INITIAL_BUFFER_BYTES).min(max_capacity);
         let mut out = Vec::new();
         loop {
-            let room = capacity.saturating_sub(out.len());
-            self.memory.try_add(room)?;
-            out.reserve_exact(room);
-            from.by_ref()
-                .take(room as u64)
+            let spare = capacity.saturating_sub(out.len());
+            self.memory.try_add(spare)?;
+            out.reserve_exact(spare);
+            reader
+                .by_ref()
+                .take(spare as u64)
                 .read_to_end(&mut out)
                 .map_err(|error| self.corrupt(error))?;
             if out.len() > self.limit {
@@ -138,20 +148,20 @@ impl Target<'_> {
             if out.len() < capacity {
                 return Ok(Bytes::from(out));
             }
-            capacity = capacity.saturating_mul(2).max(FIRST_STEP).min(most);
+            capacity = capacity.saturating_mul(2).max(INITIAL_BUFFER_BYTES).min(max_capacity);
         }
     }
 
-    fn snappy_block(&mut self, body: &[u8]) -> Result<Bytes, InsertError> {
+    fn read_snappy_block(&mut self, body: &[u8]) -> Result<Bytes, InsertError> {
         let size = snap::raw::decompress_len(body).map_err(|error| self.corrupt(error))?;
         if size > self.limit {
             return Err(self.too_large());
         }
         self.memory.try_add(size)?;
-        let plain = snap::raw::Decoder::new()
+        let uncompressed = snap::raw::Decoder::new()
             .decompress_vec(body)
             .map_err(|error| self.corrupt(error))?;
-        Ok(Bytes::from(plain))
+        Ok(Bytes::from(uncompressed))
     }
 
     fn corrupt(&self, error: impl Into<io::Error>) -> InsertError {
@@ -170,15 +180,16 @@ impl Target<'_> {
     }
 }
 
-/// The plain size that the end of a gzip stream claims, within what deflate can reach.
+/// Returns the decompressed size declared in the gzip trailer, if deflate's maximum compression ratio allows it.
 fn gzip_size(body: &[u8]) -> Option<u64> {
     let size = u32::from_le_bytes(*body.last_chunk::<4>()?);
-    let most = (body.len() as u64).saturating_mul(1032);
-    Some(u64::from(size)).filter(|size| *size <= most)
+    let max_size = (body.len() as u64).saturating_mul(1032);
+    Some(u64::from(size)).filter(|size| *size <= max_size)
 }
 
-/// Whether a frame of lz4 ends with its mark, four zeros before the checksum, if it has one. The decoder takes any end for one.
-fn has_lz4_end(body: &[u8]) -> bool {
+/// True if an lz4 frame has its end mark: four zero bytes before the optional checksum. The decoder itself treats any
+/// end of input as the end of the frame.
+fn has_lz4_end_mark(body: &[u8]) -> bool {
     const HAS_CHECKSUM: u8 = 1 << 2;
     let end = match body.get(4) {
         Some(flags) if flags & HAS_CHECKSUM != 0 => body.len().checked_sub(4).and_then(|end| body.get(..end)),
@@ -187,7 +198,7 @@ fn has_lz4_end(body: &[u8]) -> bool {
     end.is_some_and(|body| body.ends_with(&[0; 4]))
 }
 
-/// Whether these bytes begin with a zlib header (RFC 1950); some clients send bare deflate data (RFC 1951).
+/// True if the bytes start with a zlib header (RFC 1950). Some clients send raw deflate data (RFC 1951) instead.
 fn is_zlib(body: &[u8]) -> bool {
     match body {
         [first, second, ..] => first & 0x0f == 8 && u16::from_be_bytes([*first, *second]).is_multiple_of(31),
@@ -198,61 +209,76 @@ fn is_zlib(body: &[u8]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::admission::Admission;
+    use crate::admission::AdmissionController;
     use std::io::Write;
     use std::time::Duration;
 
-    fn memory(bytes: usize) -> Reservation {
-        Admission::new(1, bytes, Duration::ZERO).reservation()
+    fn memory(bytes: usize) -> RequestMemory {
+        AdmissionController::new(1, bytes, Duration::ZERO).new_reservation()
     }
 
-    fn plain(len: usize) -> Vec<u8> {
+    fn sample_data(len: usize) -> Vec<u8> {
         (0..len).map(|i| (i % 251) as u8).collect()
     }
 
-    fn compressed(plain: &[u8]) -> Vec<(Encoding, &'static str, Vec<u8>)> {
+    fn compressed(uncompressed: &[u8]) -> Vec<(ContentEncoding, &'static str, Vec<u8>)> {
         let level = flate2::Compression::fast();
         let mut gzip = flate2::write::GzEncoder::new(Vec::new(), level);
-        gzip.write_all(plain).unwrap();
+        gzip.write_all(uncompressed).unwrap();
         let mut zlib = flate2::write::ZlibEncoder::new(Vec::new(), level);
-        zlib.write_all(plain).unwrap();
+        zlib.write_all(uncompressed).unwrap();
         let mut deflate = flate2::write::DeflateEncoder::new(Vec::new(), level);
-        deflate.write_all(plain).unwrap();
+        deflate.write_all(uncompressed).unwrap();
         let mut snappy = snap::write::FrameEncoder::new(Vec::new());
-        snappy.write_all(plain).unwrap();
+        snappy.write_all(uncompressed).unwrap();
         let mut lz4 = lz4_flex::frame::FrameEncoder::new(Vec::new());
-        lz4.write_all(plain).unwrap();
+        lz4.write_all(uncompressed).unwrap();
         let mut zstd_stream = zstd::stream::write::Encoder::new(Vec::new(), 1).unwrap();
-        zstd_stream.write_all(plain).unwrap();
+        zstd_stream.write_all(uncompressed).unwrap();
         vec![
-            (Encoding::Gzip, "gzip", gzip.finish().unwrap()),
-            (Encoding::Deflate, "zlib", zlib.finish().unwrap()),
-            (Encoding::Deflate, "raw deflate", deflate.finish().unwrap()),
-            (Encoding::Snappy, "framed snappy", snappy.into_inner().unwrap()),
+            (ContentEncoding::Gzip, "gzip", gzip.finish().unwrap()),
+            (ContentEncoding::Deflate, "zlib", zlib.finish().unwrap()),
+            (ContentEncoding::Deflate, "raw deflate", deflate.finish().unwrap()),
+            (ContentEncoding::Snappy, "framed snappy", snappy.into_inner().unwrap()),
             (
-                Encoding::Snappy,
+                ContentEncoding::Snappy,
                 "snappy block",
-                snap::raw::Encoder::new().compress_vec(plain).unwrap(),
+                snap::raw::Encoder::new().compress_vec(uncompressed).unwrap(),
             ),
-            (Encoding::Lz4, "lz4", lz4.finish().unwrap()),
+            (ContentEncoding::Lz4, "lz4", lz4.finish().unwrap()),
             (
-                Encoding::Zstd,
+                ContentEncoding::Zstd,
                 "zstd with size",
-                zstd::bulk::compress(plain, 1).unwrap(),
+                zstd::bulk::compress(uncompressed, 1).unwrap(),
             ),
-            (Encoding::Zstd, "zstd without size", zstd_stream.finish().unwrap()),
+            (
+                ContentEncoding::Zstd,
+                "zstd without size",
+                zstd_stream.finish().unwrap(),
+            ),
         ]
     }
 
     #[test]
-    fn every_encoding_reads_back() {
-        for len in [0, 1, 1000, FIRST_STEP - 1, FIRST_STEP, FIRST_STEP + 1, 3 * FIRST_STEP] {
-            let plain = plain(len);
-            // Without data there is no framed snappy stream, and nothing to tell it from a broken block.
-            for (encoding, name, body) in compressed(&plain).into_iter().filter(|(_, _, body)| !body.is_empty()) {
-                let back = encoding.decompress(body.into(), len, &mut memory(64 << 20));
+    fn every_encoding_round_trips() {
+        for len in [
+            0,
+            1,
+            1000,
+            INITIAL_BUFFER_BYTES - 1,
+            INITIAL_BUFFER_BYTES,
+            INITIAL_BUFFER_BYTES + 1,
+            3 * INITIAL_BUFFER_BYTES,
+        ] {
+            let uncompressed = sample_data(len);
+            // Empty input produces no framed snappy stream, which is indistinguishable from a corrupt block.
+            for (encoding, name, body) in compressed(&uncompressed)
+                .into_iter()
+                .filter(|(_, _, body)| !body.is_empty())
+            {
+                let decoded = encoding.decompress(body.into(), len, &mut memory(64 << 20));
                 assert!(
-                    back.unwrap_or_else(|e| panic!("{name} {len}: {e}")) == plain,
+                    decoded.unwrap_or_else(|e| panic!("{name} {len}: {e}")) == uncompressed,
                     "{name} {len}"
                 );
             }
@@ -260,36 +286,36 @@ mod tests {
     }
 
     #[test]
-    fn what_a_body_is_counts_for_more_than_what_its_sender_says() {
-        let plain = b"\n\x02ab".repeat(50);
-        for (encoding, name, body) in compressed(&plain) {
-            let back = |said: Encoding, body: &[u8]| {
+    fn magic_bytes_override_the_declared_encoding() {
+        let uncompressed = b"\n\x02ab".repeat(50);
+        for (encoding, name, body) in compressed(&uncompressed) {
+            let decode = |declared: ContentEncoding, body: &[u8]| {
                 let body = Bytes::copy_from_slice(body);
-                said.decompress(body, 1 << 20, &mut memory(1 << 20)).unwrap()
+                declared.decompress(body, 1 << 20, &mut memory(1 << 20)).unwrap()
             };
-            let has_mark = !matches!(name, "raw deflate" | "snappy block");
-            if has_mark {
-                assert!(!Encoding::Identity.is_plain(&body), "{name}");
-                assert_eq!(back(Encoding::Identity, &body), plain, "{name}");
+            let has_magic = !matches!(name, "raw deflate" | "snappy block");
+            if has_magic {
+                assert!(!ContentEncoding::Identity.is_uncompressed(&body), "{name}");
+                assert_eq!(decode(ContentEncoding::Identity, &body), uncompressed, "{name}");
             }
-            if has_mark && !matches!(encoding, Encoding::Snappy | Encoding::Deflate) {
-                assert_eq!(back(encoding, &plain), plain, "{name}");
+            if has_magic && !matches!(encoding, ContentEncoding::Snappy | ContentEncoding::Deflate) {
+                assert_eq!(decode(encoding, &uncompressed), uncompressed, "{name}");
             }
         }
     }
 
     #[test]
-    fn a_list_of_spans_may_be_unpacked_on_its_way() {
+    fn json_array_decompressed_by_a_proxy_is_detected() {
         for body in ["[{}]", "[\n {}\n]", "[]"] {
-            assert!(Encoding::Gzip.is_plain(body.as_bytes()), "{body}");
+            assert!(ContentEncoding::Gzip.is_uncompressed(body.as_bytes()), "{body}");
         }
-        assert!(!Encoding::Zstd.is_plain(b"\x5b\x2a\x4d\x18\0\0\0\0"));
+        assert!(!ContentEncoding::Zstd.is_uncompressed(b"\x5b\x2a\x4d\x18\0\0\0\0"));
     }
 
     #[test]
-    fn what_exceeds_the_limit_is_refused_with_little_memory() {
-        let plain = vec![0; 8 << 20];
-        for (encoding, name, body) in compressed(&plain) {
+    fn oversized_body_is_rejected_using_little_memory() {
+        let uncompressed = vec![0; 8 << 20];
+        for (encoding, name, body) in compressed(&uncompressed) {
             let mut memory = memory(2 << 20);
             let result = encoding.decompress(body.into(), 1 << 20, &mut memory);
             assert!(
@@ -300,9 +326,9 @@ mod tests {
     }
 
     #[test]
-    fn what_exceeds_the_memory_is_refused_for_now() {
-        let plain = vec![0; 8 << 20];
-        for (encoding, name, body) in compressed(&plain) {
+    fn body_exceeding_the_memory_budget_is_rejected_as_retryable() {
+        let uncompressed = vec![0; 8 << 20];
+        for (encoding, name, body) in compressed(&uncompressed) {
             let result = encoding.decompress(body.into(), 64 << 20, &mut memory(2 << 20));
             assert!(matches!(result, Err(InsertError::Write(_))), "{name}: {result:?}");
         }
@@ -310,20 +336,20 @@ mod tests {
 
     #[test]
     fn truncated_and_corrupt_bodies_are_bad_requests() {
-        let plain = plain(100_000);
-        for (encoding, name, body) in compressed(&plain) {
-            for cut in [1, 5, body.len() / 2, body.len() - 1] {
-                let cut_short = Bytes::copy_from_slice(&body[..cut]);
-                let result = encoding.decompress(cut_short, 1 << 20, &mut memory(64 << 20));
-                assert!(matches!(result, Err(InsertError::BadRequest(_))), "{name} {cut}");
+        let uncompressed = sample_data(100_000);
+        for (encoding, name, body) in compressed(&uncompressed) {
+            for len in [1, 5, body.len() / 2, body.len() - 1] {
+                let truncated = Bytes::copy_from_slice(&body[..len]);
+                let result = encoding.decompress(truncated, 1 << 20, &mut memory(64 << 20));
+                assert!(matches!(result, Err(InsertError::BadRequest(_))), "{name} {len}");
             }
         }
         for encoding in [
-            Encoding::Gzip,
-            Encoding::Zstd,
-            Encoding::Snappy,
-            Encoding::Deflate,
-            Encoding::Lz4,
+            ContentEncoding::Gzip,
+            ContentEncoding::Zstd,
+            ContentEncoding::Snappy,
+            ContentEncoding::Deflate,
+            ContentEncoding::Lz4,
         ] {
             let result = encoding.decompress(Bytes::from_static(&[0xff; 40]), 1 << 20, &mut memory(64 << 20));
             assert!(
@@ -334,19 +360,22 @@ mod tests {
     }
 
     #[test]
-    fn headers_name_encodings_in_any_case() {
-        assert_eq!(Encoding::from_header(None).unwrap(), Encoding::Identity);
-        assert_eq!(Encoding::from_header(Some(b" GZip ")).unwrap(), Encoding::Gzip);
+    fn encoding_header_is_case_insensitive() {
+        assert_eq!(ContentEncoding::from_header(None).unwrap(), ContentEncoding::Identity);
+        assert_eq!(
+            ContentEncoding::from_header(Some(b" GZip ")).unwrap(),
+            ContentEncoding::Gzip
+        );
         for (name, encoding) in [
-            ("x-gzip", Encoding::Gzip),
-            ("x-snappy-framed", Encoding::Snappy),
-            ("zlib", Encoding::Deflate),
-            ("lz4", Encoding::Lz4),
+            ("x-gzip", ContentEncoding::Gzip),
+            ("x-snappy-framed", ContentEncoding::Snappy),
+            ("zlib", ContentEncoding::Deflate),
+            ("lz4", ContentEncoding::Lz4),
         ] {
-            assert_eq!(Encoding::from_header(Some(name.as_bytes())).unwrap(), encoding);
+            assert_eq!(ContentEncoding::from_header(Some(name.as_bytes())).unwrap(), encoding);
         }
         assert!(matches!(
-            Encoding::from_header(Some(b"br")),
+            ContentEncoding::from_header(Some(b"br")),
             Err(InsertError::Unsupported(_))
         ));
     }

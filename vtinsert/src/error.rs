@@ -1,46 +1,46 @@
-//! Why a request is not taken, and the one place where that becomes an HTTP and a gRPC status.
+//! Errors of insert requests, and their only mapping to HTTP and gRPC status codes.
 
 use axum::http::StatusCode;
 use common::config::{ByteSize, Period};
 use common::contract::WriteError;
-use common::rpc_status::Refused;
+use common::rpc_status::RequestRejection;
 use common::tenancy::{LimitReached, TenantError};
 use std::time::Duration;
 use tonic::Code;
 
-/// Why nothing of a request was stored.
+/// The reason why a request was rejected as a whole.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum InsertError {
-    /// The request cannot be understood; it will never be.
+    /// The request is malformed. Retrying will not help.
     #[error("{0}")]
     BadRequest(String),
-    /// A content type or encoding that is not known.
+    /// The content type or encoding is not supported.
     #[error("{0}")]
     Unsupported(String),
-    /// Over the limit of a request's size, as received or decompressed.
+    /// The request exceeds the size limit, either as received or after decompression.
     #[error("the {what} is larger than {limit} (--opentelemetry.traces.maxRequestSize)")]
     TooLarge { what: &'static str, limit: ByteSize },
     /// The body did not arrive in time.
     #[error("the request body was not received within {0} (--insert.readTimeout)")]
-    Slow(Period),
-    /// The tenant stores as much as it may.
+    ReadTimeout(Period),
+    /// The tenant has reached its storage quota.
     #[error(
         "this tenant has reached its quota (max_bytes={0}): spans are rejected until old ones expire or the quota is raised"
     )]
     OverQuota(ByteSize),
-    /// Logs, and no `gen_ai.*` event among them. SDKs send them unasked, so this is no loss that anybody is told of.
+    /// A logs request without any `gen_ai.*` event. SDKs send logs by default, so this is not reported as data loss.
     #[error(
         "vt stores traces only: set OTEL_LOGS_EXPORTER=none, or send logs elsewhere. The only log records that it \
          accepts are gen_ai.* events"
     )]
-    OtherLogs,
-    /// The request is good and was not written.
+    UnsupportedLogs,
+    /// The request is valid but could not be written.
     #[error(transparent)]
     Write(#[from] WriteError),
 }
 
-/// The delay asked for where the storage does not name one.
-const RETRY_AFTER: Duration = Duration::from_secs(1);
+/// Retry delay used when the storage error does not specify one.
+const DEFAULT_RETRY_AFTER: Duration = Duration::from_secs(1);
 
 impl From<LimitReached> for InsertError {
     fn from(reached: LimitReached) -> Self {
@@ -58,38 +58,42 @@ impl From<TenantError> for InsertError {
 }
 
 impl InsertError {
-    /// Whether it is counted as an error, and logged.
-    pub(crate) fn is_loss(&self) -> bool {
-        !matches!(self, Self::OtherLogs)
+    /// True if the error is counted in the error metrics and logged.
+    pub(crate) fn is_reportable(&self) -> bool {
+        !matches!(self, Self::UnsupportedLogs)
     }
 
-    /// How clients are told in both protocols. By the specification of OTLP they try again after 429, 502, 503, 504,
-    /// RESOURCE_EXHAUSTED with a delay, UNAVAILABLE and DEADLINE_EXCEEDED, and drop the data after the others.
-    pub fn refused(&self) -> Refused {
+    /// Returns the HTTP and gRPC response for this error. The OTLP specification has clients retry after 429, 502, 503,
+    /// 504, RESOURCE_EXHAUSTED with a delay, UNAVAILABLE and DEADLINE_EXCEEDED, and drop the data after any other
+    /// status.
+    pub fn to_rejection(&self) -> RequestRejection {
         let (http, grpc, retry_after) = match self {
             Self::BadRequest(_) | Self::Write(WriteError::Invalid(_)) => {
                 (StatusCode::BAD_REQUEST, Code::InvalidArgument, None)
             }
-            Self::OtherLogs => (StatusCode::NOT_FOUND, Code::Unimplemented, None),
+            Self::UnsupportedLogs => (StatusCode::NOT_FOUND, Code::Unimplemented, None),
             Self::Unsupported(_) => (StatusCode::UNSUPPORTED_MEDIA_TYPE, Code::Unimplemented, None),
-            // The specification demands RESOURCE_EXHAUSTED. But the SDKs of Python and Java send the same request again and
-            // again after that, also without a delay, and it will never be smaller.
+            // The specification requires RESOURCE_EXHAUSTED, but the Python and Java SDKs then resend the same request
+            // repeatedly, even if no delay is given, and it will never fit.
             Self::TooLarge { .. } => (StatusCode::PAYLOAD_TOO_LARGE, Code::InvalidArgument, None),
-            // Not 408, after which clients drop the data.
-            Self::Slow(_) => (StatusCode::GATEWAY_TIMEOUT, Code::DeadlineExceeded, None),
-            // It lasts for hours. After 429 or RESOURCE_EXHAUSTED senders would try again for minutes while their queues fill up, and
-            // half of the SDKs do not show a partial success. 403 would have people look at their credentials.
+            // Not 408, which makes clients drop the data.
+            Self::ReadTimeout(_) => (StatusCode::GATEWAY_TIMEOUT, Code::DeadlineExceeded, None),
+            // This condition lasts for hours. After 429 or RESOURCE_EXHAUSTED, clients would retry for minutes while
+            // their queues fill up, and half of the SDKs do not report a partial success. A 403 would make users
+            // suspect their credentials.
             Self::OverQuota(_) => (StatusCode::PAYMENT_REQUIRED, Code::FailedPrecondition, None),
             Self::Write(WriteError::Overloaded { retry_after, .. } | WriteError::ReadOnly { retry_after, .. }) => (
                 StatusCode::TOO_MANY_REQUESTS,
                 Code::ResourceExhausted,
                 Some(*retry_after),
             ),
-            Self::Write(WriteError::Unavailable(_) | WriteError::Storage(_) | WriteError::StaleEpoch(_)) => {
-                (StatusCode::SERVICE_UNAVAILABLE, Code::Unavailable, Some(RETRY_AFTER))
-            }
+            Self::Write(WriteError::Unavailable(_) | WriteError::Storage(_) | WriteError::StaleEpoch(_)) => (
+                StatusCode::SERVICE_UNAVAILABLE,
+                Code::Unavailable,
+                Some(DEFAULT_RETRY_AFTER),
+            ),
         };
-        Refused {
+        RequestRejection {
             http,
             grpc,
             message: self.to_string(),
@@ -129,15 +133,20 @@ mod tests {
                 WriteError::Unavailable(reason()),
                 503,
                 Code::Unavailable,
-                Some(RETRY_AFTER),
+                Some(DEFAULT_RETRY_AFTER),
             ),
-            (WriteError::Storage(reason()), 503, Code::Unavailable, Some(RETRY_AFTER)),
+            (
+                WriteError::Storage(reason()),
+                503,
+                Code::Unavailable,
+                Some(DEFAULT_RETRY_AFTER),
+            ),
             (WriteError::Invalid(reason()), 400, Code::InvalidArgument, None),
         ];
         for (error, http, grpc, retry_after) in cases {
-            let refused = InsertError::from(error.clone()).refused();
+            let rejection = InsertError::from(error.clone()).to_rejection();
             assert_eq!(
-                (refused.http.as_u16(), refused.grpc, refused.retry_after),
+                (rejection.http.as_u16(), rejection.grpc, rejection.retry_after),
                 (http, grpc, retry_after),
                 "{error}"
             );

@@ -1,41 +1,46 @@
-//! Tells the log of requests that were not stored: one line for many, since they mostly fail for the same reason.
+//! Rate-limited logging of requests that could not be stored. One line covers many requests, since they usually fail
+//! for the same reason.
 
 use crate::error::InsertError;
 use parking_lot::Mutex;
 use std::time::{Duration, Instant};
 
-/// Between two lines.
-const PAUSE: Duration = Duration::from_secs(5);
+/// Minimum interval between two log lines.
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Logs write failures, at most one line per `LOG_INTERVAL`.
+#[derive(Debug, Default)]
+pub(crate) struct WriteFailureLog(Mutex<FailureLogState>);
 
 #[derive(Debug, Default)]
-pub(crate) struct FailureLog(Mutex<LastLine>);
-
-#[derive(Debug, Default)]
-struct LastLine {
-    /// When the last line was written
-    told: Option<Instant>,
-    /// How many requests have failed since
-    untold: u64,
+struct FailureLogState {
+    /// Time at which the last line was logged.
+    last_logged: Option<Instant>,
+    /// Number of failures since then that were not logged.
+    suppressed: u64,
 }
 
-impl FailureLog {
-    /// The client was asked to send a request again.
-    pub(crate) fn not_stored(&self, path: &str, error: &InsertError) {
+impl WriteFailureLog {
+    /// Logs a request that was not stored and that the client was asked to retry.
+    pub(crate) fn log_failure(&self, path: &str, error: &InsertError) {
         if let Some(others) = self.0.lock().count(Instant::now()) {
             tracing::warn!(path, %error, others, "request not stored");
         }
     }
 }
 
-impl LastLine {
-    /// Counts a failure. If it is time for a line: how many there were since the last one.
+impl FailureLogState {
+    /// Counts a failure. If a log line is due, returns the number of failures suppressed since the last one.
     fn count(&mut self, now: Instant) -> Option<u64> {
-        if self.told.is_some_and(|told| now.duration_since(told) < PAUSE) {
-            self.untold += 1;
+        if self
+            .last_logged
+            .is_some_and(|last_logged| now.duration_since(last_logged) < LOG_INTERVAL)
+        {
+            self.suppressed += 1;
             return None;
         }
-        self.told = Some(now);
-        Some(std::mem::take(&mut self.untold))
+        self.last_logged = Some(now);
+        Some(std::mem::take(&mut self.suppressed))
     }
 }
 
@@ -45,10 +50,10 @@ mod tests {
 
     #[test]
     fn many_failures_share_a_line() {
-        let (mut known, now) = (LastLine::default(), Instant::now());
-        assert_eq!(known.count(now), Some(0));
-        assert_eq!([known.count(now), known.count(now + PAUSE / 2)], [None, None]);
-        assert_eq!(known.count(now + PAUSE), Some(2));
-        assert_eq!(known.count(now + PAUSE * 2), Some(0));
+        let (mut state, now) = (FailureLogState::default(), Instant::now());
+        assert_eq!(state.count(now), Some(0));
+        assert_eq!([state.count(now), state.count(now + LOG_INTERVAL / 2)], [None, None]);
+        assert_eq!(state.count(now + LOG_INTERVAL), Some(2));
+        assert_eq!(state.count(now + LOG_INTERVAL * 2), Some(0));
     }
 }

@@ -1,23 +1,24 @@
-//! Calls of gRPC that bring spans: each protocol has one, which differs in its name and in the form of its messages.
+//! Generic gRPC service for receiving spans. Each protocol has one RPC, and they differ only in name and message
+//! format.
 //!
-//! The frames of gRPC (github.com/grpc/grpc, "gRPC over HTTP2") are read here and not by tonic: a unary call is five
-//! bytes and a message, the message stays the bytes it came in, decompression happens off the async threads within
-//! the memory budget, and bad data is INVALID_ARGUMENT where tonic answers INTERNAL.
+//! gRPC framing (github.com/grpc/grpc, "gRPC over HTTP2") is parsed here instead of by tonic. A unary call is just a
+//! five-byte prefix and a message. Parsing it here keeps the message as raw bytes, runs decompression off the async
+//! threads and within the memory budget, and returns INVALID_ARGUMENT for bad data where tonic returns INTERNAL.
 
-use crate::body::{self, BodyLimits};
-use crate::decompress::{ACCEPTED, Encoding};
-use crate::delivery::{Delivery, Format};
+use crate::body::{self, InsertBodyLimits};
+use crate::decompress::{ACCEPTED_ENCODINGS, ContentEncoding};
 use crate::error::InsertError;
 use crate::metrics::{PathMetrics, ProtocolMetrics};
-use crate::receiver::Receiver;
-use crate::report::Report;
+use crate::prepare::{PayloadFormat, ReceivedRequest};
+use crate::receiver::SpanReceiver;
+use crate::report::IngestReport;
 use axum::http::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use axum::http::{Method, Request, Response, StatusCode, request};
 use bytes::Bytes;
 use common::config::ByteSize;
-use common::http::Peer;
-use common::rpc_status::{Refused, Spoken, media_type};
-use common::tenancy::tenant_of;
+use common::http::PeerAddr;
+use common::rpc_status::{BodyFormat, RequestRejection, media_type};
+use common::tenancy::tenant_from_headers;
 use futures::future::BoxFuture;
 use futures::stream;
 use http_body_util::StreamBody;
@@ -33,65 +34,66 @@ use tonic::body::Body;
 use tonic::server::NamedService;
 use tonic::{Code, Status};
 
-const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
+const GRPC_CONTENT_TYPE: HeaderValue = HeaderValue::from_static("application/grpc");
 const GRPC_ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
 const GRPC_ACCEPT_ENCODING: HeaderName = HeaderName::from_static("grpc-accept-encoding");
 const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
 
-/// Flag and length before each message
-const PREFIX: usize = 5;
+/// Size of the compression flag and length that precede each message.
+const FRAME_PREFIX_BYTES: usize = 5;
 
-/// A call that brings spans.
-pub(crate) trait SpanCall: Send + Sync + 'static {
-    /// The service that has it, and no other
+/// Describes a unary RPC that receives spans.
+pub(crate) trait IngestRpc: Send + Sync + 'static {
+    /// Name of the gRPC service, which has no other method.
     const SERVICE: &'static str;
     /// `/package.Service/Method`
     const PATH: &'static str;
-    /// The label `type` of rows
-    const KIND: &'static str;
-    /// What somebody is told who sends something else than a call
-    const EXPECTED: &'static str;
+    /// Value of the `type` label of the row metrics.
+    const TYPE_LABEL: &'static str;
+    /// Error message for requests that are not gRPC calls.
+    const NOT_GRPC_MESSAGE: &'static str;
 
-    /// What a request says its spans in.
-    fn format() -> Format;
+    /// Returns the format of the request message.
+    fn format() -> PayloadFormat;
 
-    /// The message of the answer, or an error where there is none that says what was lost.
-    fn answer(report: Report) -> Result<Vec<u8>, InsertError>;
+    /// Encodes the response message. Returns an error if spans were lost and the protocol's response cannot report
+    /// that.
+    fn encode_response(report: IngestReport) -> Result<Vec<u8>, InsertError>;
 }
 
-/// The service of a call, for a tonic `Server` or `Routes`. Cheap to clone.
-pub(crate) struct SpanService<C>(Arc<Inner>, PhantomData<C>);
+/// The gRPC service for one RPC, for use with a tonic `Server` or `Routes`. Cheap to clone.
+pub(crate) struct IngestGrpcService<C>(Arc<IngestGrpcHandler>, PhantomData<C>);
 
-impl<C> Clone for SpanService<C> {
+impl<C> Clone for IngestGrpcService<C> {
     fn clone(&self) -> Self {
         Self(self.0.clone(), PhantomData)
     }
 }
 
-struct Inner {
-    receiver: Arc<Receiver>,
-    path: PathMetrics,
-    counts: ProtocolMetrics,
+struct IngestGrpcHandler {
+    receiver: Arc<SpanReceiver>,
+    path_metrics: PathMetrics,
+    protocol_metrics: ProtocolMetrics,
 }
 
-impl<C: SpanCall> SpanService<C> {
-    pub(crate) fn new(receiver: Arc<Receiver>) -> Self {
-        let inner = Inner {
+impl<C: IngestRpc> IngestGrpcService<C> {
+    pub(crate) fn new(receiver: Arc<SpanReceiver>) -> Self {
+        let inner = IngestGrpcHandler {
             receiver,
-            path: PathMetrics::new(C::PATH),
-            counts: ProtocolMetrics::new(C::PATH, C::KIND, "protobuf"),
+            path_metrics: PathMetrics::new(C::PATH),
+            protocol_metrics: ProtocolMetrics::new(C::PATH, C::TYPE_LABEL, "protobuf"),
         };
         Self(Arc::new(inner), PhantomData)
     }
 }
 
-impl<C: SpanCall> NamedService for SpanService<C> {
+impl<C: IngestRpc> NamedService for IngestGrpcService<C> {
     const NAME: &'static str = C::SERVICE;
 }
 
-impl<B, C> tower::Service<Request<B>> for SpanService<C>
+impl<B, C> tower::Service<Request<B>> for IngestGrpcService<C>
 where
-    C: SpanCall,
+    C: IngestRpc,
     B: hyper::body::Body<Data = Bytes> + Send + 'static,
     B::Error: Display + Send,
 {
@@ -105,91 +107,106 @@ where
 
     fn call(&mut self, request: Request<B>) -> Self::Future {
         let inner = self.0.clone();
-        Box::pin(async move { Ok(inner.answer::<C, B>(request).await) })
+        Box::pin(async move { Ok(inner.handle::<C, B>(request).await) })
     }
 }
 
-impl Inner {
-    async fn answer<C, B>(&self, request: Request<B>) -> Response<Body>
+impl IngestGrpcHandler {
+    async fn handle<C, B>(&self, request: Request<B>) -> Response<Body>
     where
-        C: SpanCall,
+        C: IngestRpc,
         B: hyper::body::Body<Data = Bytes>,
         B::Error: Display,
     {
-        let spoken = Spoken::of(request.headers());
+        let body_format = BodyFormat::from_headers(request.headers());
         if !is_grpc(request.headers()) || request.method() != Method::POST {
-            let refused = Refused::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, Code::Unimplemented, C::EXPECTED);
-            return refused.answer(spoken).map(Body::new);
+            let rejection = RequestRejection::new(
+                StatusCode::UNSUPPORTED_MEDIA_TYPE,
+                Code::Unimplemented,
+                C::NOT_GRPC_MESSAGE,
+            );
+            return rejection.to_response(body_format).map(Body::new);
         }
         if request.uri().path() != C::PATH {
             return Status::unimplemented(format!("unknown method: only {} is supported", C::PATH)).into_http();
         }
         let started = Instant::now();
-        self.counts.request();
+        self.protocol_metrics.record_request();
         let (head, body) = request.into_parts();
-        let outcome = self.take(&head, body, C::format()).await.and_then(C::answer);
-        self.path
-            .answered(started.elapsed(), outcome.as_ref().is_err_and(InsertError::is_loss));
+        let outcome = self.ingest(&head, body, C::format()).await.and_then(C::encode_response);
+        self.path_metrics.record_response(
+            started.elapsed(),
+            outcome.as_ref().is_err_and(InsertError::is_reportable),
+        );
         match outcome {
-            Ok(message) => success(&message),
+            Ok(message) => success_response(&message),
             Err(error) => {
-                self.receiver.log(&head.extensions, C::PATH, &error);
-                failure(&error)
+                self.receiver.log_error(&head.extensions, C::PATH, &error);
+                error_response(&error)
             }
         }
     }
 
-    async fn take<B>(&self, head: &request::Parts, body: B, format: Format) -> Result<Report, InsertError>
+    async fn ingest<B>(
+        &self,
+        head: &request::Parts,
+        body: B,
+        format: PayloadFormat,
+    ) -> Result<IngestReport, InsertError>
     where
         B: hyper::body::Body<Data = Bytes>,
         B::Error: Display,
     {
-        let tenant = tenant_of(&head.headers)?;
-        let encoding = Encoding::from_header(head.headers.get(GRPC_ENCODING).map(HeaderValue::as_bytes))?;
+        let tenant = tenant_from_headers(&head.headers)?;
+        let encoding = ContentEncoding::from_header(head.headers.get(GRPC_ENCODING).map(HeaderValue::as_bytes))?;
         let limits = self.receiver.body_limits();
-        let frame_limits = BodyLimits {
-            size: ByteSize::new(limits.size.bytes().saturating_add(PREFIX as u64)),
+        let frame_limits = InsertBodyLimits {
+            max_size: ByteSize::new(limits.max_size.bytes().saturating_add(FRAME_PREFIX_BYTES as u64)),
             ..limits
         };
-        let mut memory = self.receiver.reservation();
+        let mut memory = self.receiver.new_reservation();
         let frame = body::read(pin!(body), frame_limits, &mut memory)
             .await
             .map_err(|error| match error {
                 InsertError::TooLarge { what, .. } => InsertError::TooLarge {
                     what,
-                    limit: limits.size,
+                    limit: limits.max_size,
                 },
                 error => error,
             })?;
-        let (is_compressed, body) = message(frame)?;
-        let encoding = if is_compressed { encoding } else { Encoding::Identity };
-        let delivery = Delivery {
+        let (is_compressed, body) = parse_frame(frame)?;
+        let encoding = if is_compressed {
+            encoding
+        } else {
+            ContentEncoding::Identity
+        };
+        let received = ReceivedRequest {
             tenant,
-            sender: Peer::of(&head.extensions),
+            sender: PeerAddr::from_extensions(&head.extensions),
             format,
             encoding,
             body,
             memory,
         };
-        self.receiver.deliver(delivery, &self.counts).await
+        self.receiver.ingest(received, &self.protocol_metrics).await
     }
 }
 
-/// `application/grpc`, with or without `+proto` and parameters.
+/// True for `application/grpc`, with or without `+proto` and parameters.
 fn is_grpc(headers: &HeaderMap) -> bool {
     matches!(&*media_type(headers), "application/grpc" | "application/grpc+proto")
 }
 
-/// The single message of a unary call, and whether it is compressed.
-fn message(mut frame: Bytes) -> Result<(bool, Bytes), InsertError> {
-    let bad = |what: String| InsertError::BadRequest(format!("invalid gRPC frame: {what}"));
-    let (flag, len) = match frame.first_chunk::<PREFIX>() {
+/// Parses the single frame of a unary call. Returns whether the message is compressed, and the message.
+fn parse_frame(mut frame: Bytes) -> Result<(bool, Bytes), InsertError> {
+    let invalid = |detail: String| InsertError::BadRequest(format!("invalid gRPC frame: {detail}"));
+    let (flag, len) = match frame.first_chunk::<FRAME_PREFIX_BYTES>() {
         Some([flag, len @ ..]) => (*flag, u32::from_be_bytes(*len)),
-        None => return Err(bad(format!("{} bytes instead of a message", frame.len()))),
+        None => return Err(invalid(format!("{} bytes instead of a message", frame.len()))),
     };
-    let body = frame.split_off(PREFIX);
+    let body = frame.split_off(FRAME_PREFIX_BYTES);
     if body.len() as u64 != u64::from(len) {
-        return Err(bad(format!(
+        return Err(invalid(format!(
             "{} bytes instead of one message of {len} bytes",
             body.len()
         )));
@@ -197,12 +214,12 @@ fn message(mut frame: Bytes) -> Result<(bool, Bytes), InsertError> {
     match flag {
         0 => Ok((false, body)),
         1 => Ok((true, body)),
-        _ => Err(bad(format!("unknown compression flag {flag}"))),
+        _ => Err(invalid(format!("unknown compression flag {flag}"))),
     }
 }
 
-fn success(message: &[u8]) -> Response<Body> {
-    let mut frame = Vec::with_capacity(PREFIX + message.len());
+fn success_response(message: &[u8]) -> Response<Body> {
+    let mut frame = Vec::with_capacity(FRAME_PREFIX_BYTES + message.len());
     frame.push(0);
     frame.extend_from_slice(&u32::try_from(message.len()).unwrap_or_default().to_be_bytes());
     frame.extend_from_slice(message);
@@ -210,17 +227,17 @@ fn success(message: &[u8]) -> Response<Body> {
     let frames = [Frame::data(Bytes::from(frame)), Frame::trailers(trailers)];
     let body = StreamBody::new(stream::iter(frames.map(Ok::<_, Infallible>)));
     let mut response = Response::new(Body::new(body));
-    response.headers_mut().insert(CONTENT_TYPE, GRPC);
+    response.headers_mut().insert(CONTENT_TYPE, GRPC_CONTENT_TYPE);
     response
 }
 
-fn failure(error: &InsertError) -> Response<Body> {
-    let refused = error.refused();
-    let mut response = refused.answer(Spoken::Grpc).map(Body::new);
-    if refused.grpc == Code::Unimplemented {
+fn error_response(error: &InsertError) -> Response<Body> {
+    let rejection = error.to_rejection();
+    let mut response = rejection.to_response(BodyFormat::Grpc).map(Body::new);
+    if rejection.grpc == Code::Unimplemented {
         response
             .headers_mut()
-            .insert(GRPC_ACCEPT_ENCODING, HeaderValue::from_static(ACCEPTED));
+            .insert(GRPC_ACCEPT_ENCODING, HeaderValue::from_static(ACCEPTED_ENCODINGS));
     }
     response
 }
@@ -230,14 +247,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_message_is_taken_as_it_is() {
-        let (is_compressed, body) = message(Bytes::from_static(b"\x01\0\0\0\x03abc")).unwrap();
+    fn single_frame_is_parsed() {
+        let (is_compressed, body) = parse_frame(Bytes::from_static(b"\x01\0\0\0\x03abc")).unwrap();
         assert_eq!((is_compressed, &*body), (true, &b"abc"[..]));
-        assert_eq!(message(Bytes::from_static(&[0; 5])).unwrap(), (false, Bytes::new()));
+        assert_eq!(parse_frame(Bytes::from_static(&[0; 5])).unwrap(), (false, Bytes::new()));
     }
 
     #[test]
-    fn anything_else_is_a_bad_request() {
+    fn malformed_frames_are_bad_requests() {
         for frame in [
             &b""[..],
             b"\0\0\0\0",
@@ -247,7 +264,10 @@ mod tests {
             b"\0\xff\xff\xff\xff",
         ] {
             assert!(
-                matches!(message(Bytes::copy_from_slice(frame)), Err(InsertError::BadRequest(_))),
+                matches!(
+                    parse_frame(Bytes::copy_from_slice(frame)),
+                    Err(InsertError::BadRequest(_))
+                ),
                 "{frame:?}"
             );
         }

@@ -1,28 +1,28 @@
-//! Receivers of spans: OTLP over HTTP and gRPC, and the protocols of Jaeger and Zipkin. They turn whatever a client sends into
-//! OTLP protobuf bytes, judge every span once ([`validate`](otlp::validate)) and hand the batch to a
-//! [`common::contract::SpanSink`]. They know neither how spans are stored nor how they are queried.
+//! Span receivers for OTLP over HTTP and gRPC, and for the Jaeger and Zipkin protocols. They convert each request to
+//! OTLP protobuf bytes, validate every span once ([`validate`](otlp::validate)) and pass the batch to a
+//! [`common::contract::SpanSink`]. They are independent of how spans are stored and queried.
 //!
-//! A composition root builds one [`Receiver`] and mounts [`Receiver::http_router`] and [`Receiver::grpc_service`]. That of
-//! the program `vtinsert`, whose sink is a cluster, is [`node`].
+//! A binary builds one [`SpanReceiver`] and serves its routes (`SpanReceiver::routes`). The [`node`] module does this
+//! for the `vtinsert` binary, whose sink writes to a cluster.
 
 mod admission;
-mod answer;
 mod body;
 pub mod cluster;
 mod config;
 mod decompress;
-mod delivery;
 mod error;
 mod failure_log;
 mod grpc;
-mod intake;
+mod http_endpoint;
+mod ingest_policy;
 mod jaeger;
+mod listeners;
 mod loss_log;
 mod masking;
 mod metrics;
 pub mod node;
 pub mod otlp;
-mod ports;
+mod prepare;
 mod receiver;
 mod report;
 mod sampling;
@@ -30,10 +30,10 @@ mod thrift;
 mod translate;
 mod zipkin;
 
-pub use config::{InsertConfig, TimeWindow};
+pub use config::{InsertConfig, RetentionWindow};
 pub use error::InsertError;
-pub use intake::Intake;
-pub use masking::{MaskConfig, Masks};
-pub use otlp::REQUIRED_RIGHTS;
-pub use ports::OtherProtocolsConfig;
-pub use receiver::Receiver;
+pub use ingest_policy::IngestPolicy;
+pub use listeners::OtherProtocolsConfig;
+pub use masking::{MaskConfig, SpanMasker};
+pub use otlp::REQUIRED_PERMISSIONS;
+pub use receiver::SpanReceiver;

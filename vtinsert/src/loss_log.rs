@@ -1,51 +1,51 @@
-//! Tells operators of spans that are lost because they cannot be taken. Half of the SDKs do not show what they are answered,
-//! so that the log is the only place where somebody may notice.
+//! Logs rejected spans for operators. Half of the SDKs do not report the response they get, so the log may be the only
+//! place where the loss is visible.
 
 use crate::error::InsertError;
-use crate::report::Report;
-use common::http::ShownPeer;
-use common::telemetry::Seldom;
+use crate::report::IngestReport;
+use common::http::DisplayPeer;
+use common::telemetry::LogThrottle;
 use std::fmt::Display;
 use std::mem::discriminant;
 use std::net::SocketAddr;
 
-/// The log of lost spans. It names each sender once a minute for each reason.
+/// Rate-limited log of lost spans. Logs each sender at most once a minute per reason.
 #[derive(Default)]
-pub(crate) struct LossLog(Seldom);
+pub(crate) struct SpanLossLog(LogThrottle);
 
-impl LossLog {
-    /// Spans of a request were rejected, or stored without something.
-    pub(crate) fn incomplete(&self, sender: Option<SocketAddr>, report: &Report) {
+impl SpanLossLog {
+    /// Logs a request whose spans were partly rejected or stored with data omitted.
+    pub(crate) fn log_partial_success(&self, sender: Option<SocketAddr>, report: &IngestReport) {
         let service = &report.service;
         let reasons: Vec<_> = report.rejections.iter().map(|(_, reason, _)| reason.label()).collect();
-        if self.0.is_due((sender.map(|sender| sender.ip()), service, reasons)) {
-            let (sender, rejected) = (ShownPeer(sender), report.rejections.total());
+        if self.0.should_log((sender.map(|sender| sender.ip()), service, reasons)) {
+            let (sender, rejected) = (DisplayPeer(sender), report.rejections.total());
             tracing::warn!(%sender, service, rejected, reason = %report, "spans were rejected or stored with changes");
         }
     }
 
-    /// A whole request was refused for good: its sender will not try again.
-    pub(crate) fn refused(&self, sender: Option<SocketAddr>, path: &str, error: &InsertError) {
+    /// Logs a request that was rejected permanently, so the sender will not retry.
+    pub(crate) fn log_rejected(&self, sender: Option<SocketAddr>, path: &str, error: &InsertError) {
         if self
             .0
-            .is_due((sender.map(|sender| sender.ip()), path, discriminant(error)))
+            .should_log((sender.map(|sender| sender.ip()), path, discriminant(error)))
         {
-            tracing::warn!(sender = %ShownPeer(sender), path, reason = %error, "request rejected, its spans are lost");
+            tracing::warn!(sender = %DisplayPeer(sender), path, reason = %error, "request rejected, its spans are lost");
         }
     }
 
-    /// The same for a request to a path where nothing is taken.
-    pub(crate) fn misdirected(&self, sender: Option<SocketAddr>, path: &str, reason: &dyn Display) {
-        // Who tries many paths is named once.
-        if self.0.is_due((sender.map(|sender| sender.ip()), "path")) {
-            tracing::warn!(sender = %ShownPeer(sender), path, %reason, "request rejected, its spans are lost");
+    /// Logs a request sent to a path that does not accept spans.
+    pub(crate) fn log_wrong_path(&self, sender: Option<SocketAddr>, path: &str, reason: &dyn Display) {
+        // The path is not part of the key, so a sender that tries many paths is logged once.
+        if self.0.should_log((sender.map(|sender| sender.ip()), "path")) {
+            tracing::warn!(sender = %DisplayPeer(sender), path, %reason, "request rejected, its spans are lost");
         }
     }
 
-    /// A request has to come again. Some senders do not do that.
-    pub(crate) fn postponed(&self, sender: Option<SocketAddr>, path: &str, error: &InsertError) {
-        if self.0.is_due((sender.map(|sender| sender.ip()), path, "again")) {
-            tracing::warn!(sender = %ShownPeer(sender), path, reason = %error, "request rejected temporarily, the client must retry");
+    /// Logs a request that was rejected with a retryable error. Some senders do not retry.
+    pub(crate) fn log_retryable(&self, sender: Option<SocketAddr>, path: &str, error: &InsertError) {
+        if self.0.should_log((sender.map(|sender| sender.ip()), path, "again")) {
+            tracing::warn!(sender = %DisplayPeer(sender), path, reason = %error, "request rejected temporarily, the client must retry");
         }
     }
 }

@@ -1,6 +1,6 @@
-//! The program `vtinsert`: flags, logs and metrics, then [`vtinsert::node::run`].
+//! The `vtinsert` binary: parses flags, sets up logging and metrics, then calls [`vtinsert::node::run`].
 
-use common::process::Connections;
+use common::process::WorkerThreads;
 use std::process::ExitCode;
 use vtinsert::node::{InsertNodeConfig, command, run};
 
@@ -10,7 +10,7 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 fn main() -> ExitCode {
     common::process::main(
         "vtinsert",
-        Connections::OnAllCores,
+        WorkerThreads::AllCores,
         command(),
         |config: &InsertNodeConfig| &config.logger,
         run,

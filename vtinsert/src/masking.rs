@@ -1,17 +1,17 @@
-//! Masking as the receivers use it: its flags, the rules as their file has them now, and what they count. What a rule does is a matter
-//! of [`common::mask`].
+//! Integrates masking into the receivers: flags, the currently loaded rules, and their metrics. The rules themselves
+//! are implemented in [`common::mask`].
 
 use crate::error::InsertError;
-use crate::report::Report;
+use crate::report::IngestReport;
 use clap::Args;
-use common::mask::{HashKey, MaskError, Rules, Tally};
-use common::reload::Reloaded;
+use common::mask::{MaskError, MaskHashKey, MaskMatchCounts, MaskRules};
+use common::reload::HotReloaded;
 use common::span::SERVICE_NAME;
 use metrics::{Counter, counter, describe_counter};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Flags of masking.
+/// Command-line flags for masking.
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = "Masking")]
 pub struct MaskConfig {
@@ -27,11 +27,12 @@ pub struct MaskConfig {
 }
 
 impl MaskConfig {
-    /// Reads the files, if they are given. A change that cannot be read leaves the rules as they are. To be called within a runtime.
+    /// Loads the configured files, if any, and watches them. If a changed file cannot be loaded, the current rules stay
+    /// in effect. Must be called within a Tokio runtime.
     ///
     /// # Errors
-    /// When a file cannot be read, or something in it is wrong.
-    pub fn masks(&self) -> io::Result<Option<Reloaded<Masks>>> {
+    /// Fails if a file cannot be read or is invalid.
+    pub fn load_masker(&self) -> io::Result<Option<HotReloaded<SpanMasker>>> {
         let (file, key) = match (self.mask_config.clone(), self.mask_hash_key_file.clone()) {
             (Some(file), key) => (file, key),
             (None, None) => return Ok(None),
@@ -46,24 +47,26 @@ impl MaskConfig {
             "Values and substrings in stored spans that a rule of --mask.config has masked, hashed or dropped"
         );
         let files = [file.clone()].into_iter().chain(key.clone()).collect();
-        let masks = Reloaded::watch("masks", files, move || Masks::read(&file, key.as_deref()));
-        masks.map(Some).map_err(io::Error::other)
+        let masker = HotReloaded::watch("masks", files, move || SpanMasker::load(&file, key.as_deref()));
+        masker.map(Some).map_err(io::Error::other)
     }
 }
 
-/// The rules of one version of the file.
-pub struct Masks {
-    rules: Rules,
-    /// One for each rule
+/// The masking rules from one version of the file, with their metrics.
+pub struct SpanMasker {
+    rules: MaskRules,
+    /// One counter per rule.
     counters: Vec<Counter>,
 }
 
-/// What stands before and behind a value that a parser's message cites. Those in double quotes may have escapes.
-const CITATIONS: [(&str, char); 4] = [("integer `", '`'), ("point `", '`'), ("variant `", '`'), ("\"", '"')];
+/// Opening and closing delimiters of values quoted in parser error messages. Values in double quotes may contain
+/// escapes.
+const QUOTED_VALUE_DELIMITERS: [(&str, char); 4] =
+    [("integer `", '`'), ("point `", '`'), ("variant `", '`'), ("\"", '"')];
 
-impl Masks {
-    fn read(file: &Path, key: Option<&Path>) -> Result<Self, MaskError> {
-        let rules = Rules::read(file, key.map(HashKey::read).transpose()?)?;
+impl SpanMasker {
+    fn load(file: &Path, key: Option<&Path>) -> Result<Self, MaskError> {
+        let rules = MaskRules::read(file, key.map(MaskHashKey::read).transpose()?)?;
         let names: Vec<&str> = rules.list().iter().map(|rule| rule.name.as_str()).collect();
         tracing::info!(rules = names.join(", "), "masking spans");
         let counters = rules.list().iter().map(|rule| {
@@ -77,55 +80,59 @@ impl Masks {
         })
     }
 
-    pub(crate) fn rules(&self) -> &Rules {
+    pub(crate) fn rules(&self) -> &MaskRules {
         &self.rules
     }
 
-    /// Counts what was found in a request that is stored.
-    pub(crate) fn count(&self, tally: &Tally) {
-        for (rule, times) in tally.iter() {
+    /// Adds the matches in a stored request to the metrics.
+    pub(crate) fn record_matches(&self, matches: &MaskMatchCounts) {
+        for (rule, count) in matches.iter() {
             if let Some(counter) = self.counters.get(rule) {
-                counter.increment(times);
+                counter.increment(count);
             }
         }
     }
 
-    /// Makes a report fit for the log and for the sender, who may log it.
-    pub(crate) fn clean_report(&self, report: &mut Report) {
-        report.left_out.rewrite(|message| self.cleaned(message));
-        report.service = self.rules.attribute(SERVICE_NAME, &report.service).unwrap_or_default();
+    /// Removes sensitive values from a report, since it is logged and returned to the sender, which may also log it.
+    pub(crate) fn redact_report(&self, report: &mut IngestReport) {
+        report.skipped_fields.rewrite(|message| self.redact_message(message));
+        report.service = self
+            .rules
+            .mask_attribute(SERVICE_NAME, &report.service)
+            .unwrap_or_default();
     }
 
-    /// The same of an error.
-    pub(crate) fn clean_error(&self, error: InsertError) -> InsertError {
+    /// Removes sensitive values from an error message.
+    pub(crate) fn redact_error(&self, error: InsertError) -> InsertError {
         match error {
-            InsertError::BadRequest(message) => InsertError::BadRequest(self.cleaned(&message)),
+            InsertError::BadRequest(message) => InsertError::BadRequest(self.redact_message(&message)),
             other => other,
         }
     }
 
-    /// The rules alone would not do: a cited value may be cut in the middle of a secret, and its attribute is not known.
-    fn cleaned(&self, message: &str) -> String {
-        self.rules.message(&without_values(message))
+    /// Removes quoted values, then applies the rules. The rules alone are not enough: a quoted value may be truncated
+    /// in the middle of a secret, and its attribute key is unknown.
+    fn redact_message(&self, message: &str) -> String {
+        self.rules.mask_text(&strip_quoted_values(message))
     }
 }
 
-/// A parser's message without the values that it cites. The names of unknown fields stay.
-fn without_values(message: &str) -> String {
+/// Removes the quoted values from a parser error message. Names of unknown fields are kept.
+fn strip_quoted_values(message: &str) -> String {
     let (mut out, mut rest) = (String::new(), message);
     while let Some(next) = rest.chars().next() {
-        let cited = CITATIONS.iter().find_map(|(open, close)| {
+        let quoted = QUOTED_VALUE_DELIMITERS.iter().find_map(|(open, close)| {
             let value = rest.strip_prefix(open)?;
-            let (value, behind) = value.split_at(end_of(value, *close)?);
-            Some((*open, value, behind.split_at(1)))
+            let (value, tail) = value.split_at(find_unescaped(value, *close)?);
+            Some((*open, value, tail.split_at(1)))
         });
-        if let Some((open, value, (close, behind))) = cited {
-            let shown = if out.ends_with("unknown field ") { value } else { "…" };
-            out.extend([open, shown, close]);
-            rest = behind;
+        if let Some((open, value, (close, tail))) = quoted {
+            let replacement = if out.ends_with("unknown field ") { value } else { "…" };
+            out.extend([open, replacement, close]);
+            rest = tail;
         } else if out.ends_with("number ") && (next.is_ascii_digit() || next == '-') {
             out.push('…');
-            rest = rest.trim_start_matches(|it: char| it.is_ascii_digit() || "+-.eE".contains(it));
+            rest = rest.trim_start_matches(|c: char| c.is_ascii_digit() || "+-.eE".contains(c));
         } else {
             out.push(next);
             rest = rest.split_at(next.len_utf8()).1;
@@ -134,12 +141,12 @@ fn without_values(message: &str) -> String {
     out
 }
 
-/// Where `close` stands that no backslash escapes.
-fn end_of(text: &str, close: char) -> Option<usize> {
+/// Returns the position of the first `close` that is not escaped by a backslash.
+fn find_unescaped(text: &str, close: char) -> Option<usize> {
     let mut is_escaped = false;
-    text.find(|it: char| {
-        let is_end = it == close && !is_escaped;
-        is_escaped = it == '\\' && !is_escaped;
+    text.find(|c: char| {
+        let is_end = c == close && !is_escaped;
+        is_escaped = c == '\\' && !is_escaped;
         is_end
     })
 }
@@ -149,8 +156,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_keep_their_places_and_lose_their_values() {
-        for (message, cleaned) in [
+    fn redaction_keeps_locations_and_removes_values() {
+        for (message, redacted) in [
             (
                 r#"spans[0].kind: expected a kind, got "a \"b\" \\"…"#,
                 r#"spans[0].kind: expected a kind, got "…"…"#,
@@ -164,7 +171,7 @@ mod tests {
             (r#"unknown field "nam"; got "x""#, r#"unknown field "nam"; got "…""#),
             ("(replace them by \")", "(replace them by \")"),
         ] {
-            assert_eq!(without_values(message), cleaned);
+            assert_eq!(strip_quoted_values(message), redacted);
         }
     }
 }

@@ -1,42 +1,43 @@
-//! What the receivers count, under VictoriaTraces' names where it has them. Handles are made once: the recorder must
-//! be installed before the receivers are built.
+//! Receiver metrics, named as in VictoriaTraces where it has an equivalent. The handles are created once, so the
+//! recorder must be installed before the receivers are built.
 
-use crate::otlp::validate::{Reason, Rejections};
+use crate::otlp::validate::{SpanRejectReason, SpanRejections};
 use metrics::{Counter, Histogram, Unit, counter, describe_counter, describe_gauge, histogram};
 use std::time::Duration;
 
-/// Counts of one protocol.
+/// Metrics for one ingestion protocol.
 pub(crate) struct ProtocolMetrics {
     requests: Counter,
     rows: Counter,
     bytes: Counter,
 }
 
-/// Counts of one path, whatever the protocol.
+/// Metrics for one path, across all protocols.
 pub(crate) struct PathMetrics {
     errors: Counter,
     duration: Histogram,
 }
 
-/// Rejected spans by reason.
-pub(crate) struct DropMetrics(Vec<(Reason, Counter)>);
+/// Counters of rejected spans, by reason.
+pub(crate) struct DroppedSpanMetrics(Vec<(SpanRejectReason, Counter)>);
 
 impl ProtocolMetrics {
-    /// `kind` is the label `type` of rows and bytes; `format` that of requests.
-    pub(crate) fn new(path: &'static str, kind: &'static str, format: &'static str) -> Self {
+    /// `type_label` is the `type` label of the row and byte counters, and `format` is the `format` label of the request
+    /// counter.
+    pub(crate) fn new(path: &'static str, type_label: &'static str, format: &'static str) -> Self {
         Self {
             requests: counter!("vt_http_requests_total", "path" => path, "format" => format),
-            rows: counter!("vt_rows_ingested_total", "type" => kind),
-            bytes: counter!("vt_bytes_ingested_total", "type" => kind),
+            rows: counter!("vt_rows_ingested_total", "type" => type_label),
+            bytes: counter!("vt_bytes_ingested_total", "type" => type_label),
         }
     }
 
-    pub(crate) fn request(&self) {
+    pub(crate) fn record_request(&self) {
         self.requests.increment(1);
     }
 
-    /// `bytes` are those of the request after decompression.
-    pub(crate) fn ingested(&self, spans: u64, bytes: u64) {
+    /// `bytes` is the size of the request after decompression.
+    pub(crate) fn record_ingested(&self, spans: u64, bytes: u64) {
         self.rows.increment(spans);
         self.bytes.increment(bytes);
     }
@@ -50,34 +51,35 @@ impl PathMetrics {
         }
     }
 
-    pub(crate) fn answered(&self, took: Duration, is_error: bool) {
-        self.duration.record(took.as_secs_f64());
+    pub(crate) fn record_response(&self, elapsed: Duration, is_error: bool) {
+        self.duration.record(elapsed.as_secs_f64());
         self.errors.increment(u64::from(is_error));
     }
 }
 
-impl DropMetrics {
+impl DroppedSpanMetrics {
     pub(crate) fn new() -> Self {
-        let counter = |reason: Reason| (reason, counter!("vt_rows_dropped_total", "reason" => reason.label()));
-        Self(Reason::all().map(counter).collect())
+        let counter =
+            |reason: SpanRejectReason| (reason, counter!("vt_rows_dropped_total", "reason" => reason.label()));
+        Self(SpanRejectReason::all().map(counter).collect())
     }
 
-    pub(crate) fn add(&self, rejections: &Rejections) {
+    pub(crate) fn add(&self, rejections: &SpanRejections) {
         for (_, reason, spans) in rejections.iter() {
-            if let Some((_, counter)) = self.0.iter().find(|(of, _)| *of == reason) {
+            if let Some((_, counter)) = self.0.iter().find(|(counted_reason, _)| *counted_reason == reason) {
                 counter.increment(spans);
             }
         }
     }
 }
 
-/// Counts the events of a request of logs.
-pub(crate) fn count_events(taken: u64, rejected: u64) {
-    counter!("vt_genai_events_taken_total").increment(taken);
+/// Counts the accepted and rejected events of a logs request.
+pub(crate) fn record_genai_events(accepted: u64, rejected: u64) {
+    counter!("vt_genai_events_taken_total").increment(accepted);
     counter!("vt_genai_events_rejected_total").increment(rejected);
 }
 
-/// Says what the metrics mean.
+/// Registers the descriptions of the metrics.
 pub(crate) fn describe() {
     describe_counter!(
         "vt_genai_events_taken_total",
@@ -87,7 +89,7 @@ pub(crate) fn describe() {
         "vt_genai_events_rejected_total",
         "gen_ai.* events rejected because they refer to no span or exceed a limit"
     );
-    count_events(0, 0);
+    record_genai_events(0, 0);
     describe_counter!("vt_rows_ingested_total", "spans stored and acknowledged");
     describe_counter!(
         "vt_bytes_ingested_total",
@@ -118,8 +120,9 @@ pub(crate) fn describe() {
     );
 }
 
-/// Counts a request that was refused for its tenant's quota of stored bytes. Only tenants that an operator has named have one.
-pub(crate) fn over_quota(tenant: common::ids::TenantId) {
+/// Counts a request rejected because of its tenant's storage quota. Only tenants configured by an operator have a
+/// quota.
+pub(crate) fn record_over_quota(tenant: common::ids::TenantId) {
     const NAME: &str = "vt_tenant_limit_reached_total";
     metrics::describe_counter!(NAME, "requests rejected because a tenant reached one of its limits");
     metrics::counter!(NAME, "tenant" => tenant.to_string(), "limit" => "stored bytes").increment(1);

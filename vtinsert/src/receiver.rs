@@ -1,267 +1,284 @@
-//! The way of every request, whatever protocol it came by: wait for a place, make a message of good spans, hand it to the
-//! sink, tell of the others.
+//! The ingest path shared by all protocols: acquire a concurrency permit, build a message of the valid spans, write it
+//! to the sink, and report the rejected spans.
 
-use crate::admission::{Admission, Reservation};
-use crate::body::{self, BodyLimits};
-use crate::config::{InsertConfig, TimeWindow};
-use crate::decompress::Encoding;
-use crate::delivery::{Delivery, Format, Prepared};
+use crate::admission::{AdmissionController, RequestMemory};
+use crate::body::{self, InsertBodyLimits};
+use crate::config::{InsertConfig, RetentionWindow};
+use crate::decompress::ContentEncoding;
 use crate::error::InsertError;
-use crate::failure_log::FailureLog;
-use crate::intake::Intake;
-use crate::loss_log::LossLog;
-use crate::masking::Masks;
-use crate::metrics::{self, DropMetrics, ProtocolMetrics};
+use crate::failure_log::WriteFailureLog;
+use crate::ingest_policy::IngestPolicy;
+use crate::loss_log::SpanLossLog;
+use crate::masking::SpanMasker;
+use crate::metrics::{self, DroppedSpanMetrics, ProtocolMetrics};
 use crate::otlp;
-use crate::otlp::validate::{Reason, SpanLimits, Validator};
-use crate::report::Report;
+use crate::otlp::validate::{RequestValidator, SpanLimits, SpanRejectReason};
+use crate::prepare::{PayloadFormat, PreparedRequest, ReceivedRequest};
+use crate::report::IngestReport;
 use axum::Router;
 use axum::body::Body;
 use axum::http::header::{CONTENT_ENCODING, HeaderValue};
 use axum::http::{Extensions, StatusCode, request};
 use common::contract::{BatchWrite, SpanSink, WriteError};
-use common::http::{GrpcServices, Lifecycle, Peer};
+use common::http::{GrpcServices, PeerAddr, ServerLifecycle};
 use common::ids::TenantId;
-use common::reload::Reloaded;
-use common::rpc_status::Refused;
-use common::telemetry::Seldom;
-use common::tenancy::{Quotas, tenant_of};
+use common::reload::HotReloaded;
+use common::rpc_status::RequestRejection;
+use common::telemetry::LogThrottle;
+use common::tenancy::{TenantLimiter, tenant_from_headers};
 use common::time::UnixNanos;
-use common::today::Now;
+use common::today::CurrentTimeBounds;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 
-/// Takes requests of all protocols and hands their spans to one sink.
-pub struct Receiver {
+/// Accepts requests of all protocols and writes their spans to one sink.
+pub struct SpanReceiver {
     sink: Arc<dyn SpanSink>,
-    window: Box<dyn Fn(TenantId) -> Intake + Send + Sync>,
-    /// Senders that were told lately that their oldest days make room
-    warned: Seldom,
+    policy_for_tenant: Box<dyn Fn(TenantId) -> IngestPolicy + Send + Sync>,
+    /// Throttles the warning that a tenant's oldest partitions are being evicted, per tenant and sender.
+    quota_warnings: LogThrottle,
     limits: SpanLimits,
-    body_limits: BodyLimits,
-    admission: Admission,
-    quotas: Option<Arc<Quotas>>,
-    masks: Option<Reloaded<Masks>>,
-    drops: DropMetrics,
-    losses: LossLog,
-    failures: FailureLog,
-    observer: OnceLock<Observer>,
+    body_limits: InsertBodyLimits,
+    admission: AdmissionController,
+    quotas: Option<Arc<TenantLimiter>>,
+    masker: Option<HotReloaded<SpanMasker>>,
+    drop_metrics: DroppedSpanMetrics,
+    loss_log: SpanLossLog,
+    failure_log: WriteFailureLog,
+    observer: OnceLock<StoredRequestObserver>,
 }
 
-/// Looks at the OTLP of a stored request of a tenant.
-type Observer = Box<dyn Fn(TenantId, &[u8]) + Send + Sync>;
+/// Callback that receives the tenant and the OTLP bytes of each stored request.
+type StoredRequestObserver = Box<dyn Fn(TenantId, &[u8]) + Send + Sync>;
 
-impl Receiver {
-    /// Spans must start within `window` of the wall clock. Metrics go to the recorder installed at this time.
-    pub fn new(config: InsertConfig, window: TimeWindow, sink: Arc<dyn SpanSink>) -> Arc<Self> {
-        let around = move |_| Intake::new(window, Now::of(UnixNanos::now(), None), 0, None);
-        Self::with_window(config, around, sink, None, None)
+impl SpanReceiver {
+    /// Creates a receiver that accepts spans starting within `window` of the wall clock. Registers its metrics with the
+    /// currently installed recorder.
+    pub fn new(config: InsertConfig, window: RetentionWindow, sink: Arc<dyn SpanSink>) -> Arc<Self> {
+        let policy_for_tenant =
+            move |_| IngestPolicy::new(window, CurrentTimeBounds::new(UnixNanos::now(), None), 0, None);
+        Self::with_policy(config, policy_for_tenant, sink, None, None)
     }
 
-    /// The same with a window that is asked for with each request: which spans of its tenant are taken now. And with limits of
-    /// tenants and rules for masking, if given.
-    pub fn with_window(
+    /// Like `new`, but calls `policy_for_tenant` on each request to determine which spans the tenant may currently
+    /// write. Also applies tenant limits and masking rules, if given.
+    pub fn with_policy(
         config: InsertConfig,
-        window: impl Fn(TenantId) -> Intake + Send + Sync + 'static,
+        policy_for_tenant: impl Fn(TenantId) -> IngestPolicy + Send + Sync + 'static,
         sink: Arc<dyn SpanSink>,
-        quotas: Option<Arc<Quotas>>,
-        masks: Option<Reloaded<Masks>>,
+        quotas: Option<Arc<TenantLimiter>>,
+        masker: Option<HotReloaded<SpanMasker>>,
     ) -> Arc<Self> {
         metrics::describe();
-        let requests = usize::try_from(config.insert_max_concurrent).unwrap_or(usize::MAX);
+        let max_requests = usize::try_from(config.insert_max_concurrent).unwrap_or(usize::MAX);
         Arc::new(Self {
             sink,
-            window: Box::new(window),
-            warned: Seldom::default(),
+            policy_for_tenant: Box::new(policy_for_tenant),
+            quota_warnings: LogThrottle::default(),
             limits: SpanLimits {
                 max_attributes: usize::try_from(config.insert_max_attributes).unwrap_or(usize::MAX),
                 max_value_depth: usize::from(config.insert_max_value_depth),
                 max_key_length: config.insert_max_key_length.as_usize(),
             },
-            body_limits: BodyLimits {
-                size: config.insert_max_request_size,
-                time: config.insert_read_timeout,
+            body_limits: InsertBodyLimits {
+                max_size: config.insert_max_request_size,
+                timeout: config.insert_read_timeout,
             },
-            admission: Admission::new(
-                requests,
-                config.memory(),
+            admission: AdmissionController::new(
+                max_requests,
+                config.memory_budget(),
                 config.insert_max_queue_duration.as_duration(),
             ),
             quotas,
-            masks,
-            drops: DropMetrics::new(),
-            losses: LossLog::default(),
-            failures: FailureLog::default(),
+            masker,
+            drop_metrics: DroppedSpanMetrics::new(),
+            loss_log: SpanLossLog::default(),
+            failure_log: WriteFailureLog::default(),
             observer: OnceLock::new(),
         })
     }
 
-    /// Has `look` see the OTLP of each request that is stored, with its tenant. There is one observer, the first.
-    pub(crate) fn observe(&self, look: impl Fn(TenantId, &[u8]) + Send + Sync + 'static) {
-        self.observer.get_or_init(|| Box::new(look));
+    /// Registers a callback for every stored request. Only the first registered observer is kept.
+    pub(crate) fn set_observer(&self, callback: impl Fn(TenantId, &[u8]) + Send + Sync + 'static) {
+        self.observer.get_or_init(|| Box::new(callback));
     }
 
-    /// OTLP over HTTP and gRPC, for any listener: exporters are often given the port of the other protocol.
-    pub async fn routes(self: &Arc<Self>, lifecycle: &Lifecycle) -> Router {
+    /// Returns the routes for both OTLP/HTTP and OTLP/gRPC. Every listener serves both, because exporters are often
+    /// configured with the port of the other protocol.
+    pub async fn routes(self: &Arc<Self>, lifecycle: &ServerLifecycle) -> Router {
         self.routes_with(GrpcServices::default(), lifecycle).await
     }
 
-    /// The same beside the services of others.
-    pub async fn routes_with(self: &Arc<Self>, others: GrpcServices, lifecycle: &Lifecycle) -> Router {
-        let calls = others.with(otlp::grpc::TraceService::new(self.clone()));
-        let calls = calls.with(otlp::grpc::LogsService::new(self.clone()));
-        otlp::http::router(self).merge(calls.into_router(lifecycle).await)
+    /// Like `routes`, combined with other gRPC services.
+    pub async fn routes_with(self: &Arc<Self>, other_services: GrpcServices, lifecycle: &ServerLifecycle) -> Router {
+        let services = other_services.with(otlp::grpc::OtlpTraceService::new(self.clone()));
+        let services = services.with(otlp::grpc::OtlpLogsService::new(self.clone()));
+        otlp::http::router(self).merge(services.into_router(lifecycle).await)
     }
 
-    pub(crate) fn body_limits(&self) -> BodyLimits {
+    pub(crate) fn body_limits(&self) -> InsertBodyLimits {
         self.body_limits
     }
 
-    pub(crate) fn reservation(&self) -> Reservation {
-        self.admission.reservation()
+    pub(crate) fn new_reservation(&self) -> RequestMemory {
+        self.admission.new_reservation()
     }
 
-    /// Logs why nothing of a request was stored, whose `extensions` tell where it came from.
-    pub(crate) fn log(&self, extensions: &Extensions, path: &str, error: &InsertError) {
-        if !error.is_loss() {
+    /// Logs why a request was rejected as a whole. `extensions` provides the client address.
+    pub(crate) fn log_error(&self, extensions: &Extensions, path: &str, error: &InsertError) {
+        if !error.is_reportable() {
             return;
         }
-        let refused = error.refused();
-        if refused.is_for_good() {
-            self.losses.refused(Peer::of(extensions), path, error);
-        } else if refused.http == StatusCode::SERVICE_UNAVAILABLE {
-            self.failures.not_stored(path, error);
+        let rejection = error.to_rejection();
+        if rejection.is_permanent() {
+            self.loss_log
+                .log_rejected(PeerAddr::from_extensions(extensions), path, error);
+        } else if rejection.http == StatusCode::SERVICE_UNAVAILABLE {
+            self.failure_log.log_failure(path, error);
         } else {
-            self.losses.postponed(Peer::of(extensions), path, error);
+            self.loss_log
+                .log_retryable(PeerAddr::from_extensions(extensions), path, error);
         }
     }
 
-    /// Logs that spans were sent to a path where none are taken.
-    pub(crate) fn log_misdirected(&self, extensions: &Extensions, path: &str, refused: &Refused) {
-        self.losses.misdirected(Peer::of(extensions), path, &refused.message);
+    /// Logs that spans were sent to a path that does not accept them.
+    pub(crate) fn log_wrong_path(&self, extensions: &Extensions, path: &str, rejection: &RequestRejection) {
+        self.loss_log
+            .log_wrong_path(PeerAddr::from_extensions(extensions), path, &rejection.message);
     }
 
-    /// Logs why spans are lost whose `sender` waits for no answer, and will not send them again.
+    /// Logs the loss of spans from a `sender` that gets no response and will not retry.
     pub(crate) fn log_loss(&self, sender: SocketAddr, path: &str, error: &InsertError) {
-        self.losses.refused(Some(sender), path, error);
+        self.loss_log.log_rejected(Some(sender), path, error);
     }
 
-    /// Reads the body of a request over HTTP, and stores its good spans.
-    pub(crate) async fn take(
+    /// Reads the body of an HTTP request and stores its valid spans.
+    pub(crate) async fn ingest_http(
         &self,
-        format: Format,
+        format: PayloadFormat,
         head: &request::Parts,
         body: Pin<&mut Body>,
-        counts: &ProtocolMetrics,
-    ) -> Result<Report, InsertError> {
-        counts.request();
-        let tenant = tenant_of(&head.headers)?;
-        let encoding = Encoding::from_header(head.headers.get(CONTENT_ENCODING).map(HeaderValue::as_bytes))?;
-        let mut memory = self.reservation();
+        protocol_metrics: &ProtocolMetrics,
+    ) -> Result<IngestReport, InsertError> {
+        protocol_metrics.record_request();
+        let tenant = tenant_from_headers(&head.headers)?;
+        let encoding = ContentEncoding::from_header(head.headers.get(CONTENT_ENCODING).map(HeaderValue::as_bytes))?;
+        let mut memory = self.new_reservation();
         let body = body::read(body, self.body_limits, &mut memory).await?;
-        let delivery = Delivery {
+        let received = ReceivedRequest {
             tenant,
-            sender: Peer::of(&head.extensions),
+            sender: PeerAddr::from_extensions(&head.extensions),
             format,
             encoding,
             body,
             memory,
         };
-        self.deliver(delivery, counts).await
+        self.ingest(received, protocol_metrics).await
     }
 
-    /// Stores the good spans of a request; the bad ones are told of in the answer and in the log.
-    pub(crate) async fn deliver(&self, delivery: Delivery, counts: &ProtocolMetrics) -> Result<Report, InsertError> {
-        let (tenant, sender) = (delivery.tenant, delivery.sender);
+    /// Stores the valid spans of a request. Invalid spans are logged and listed in the returned report.
+    pub(crate) async fn ingest(
+        &self,
+        received: ReceivedRequest,
+        protocol_metrics: &ProtocolMetrics,
+    ) -> Result<IngestReport, InsertError> {
+        let (tenant, sender) = (received.tenant, received.sender);
         if let Some(quotas) = &self.quotas {
-            quotas.may_write(tenant)?;
+            quotas.check_write(tenant)?;
         }
-        let _slot = self.admission.slot().await?;
-        let intake = self.intake(tenant)?;
-        let validator = Validator::new(self.limits, intake.starts);
-        let limit = self.body_limits.size;
-        let masks = self.masks.as_ref().map(Reloaded::load_full);
-        let Prepared {
+        let _permit = self.admission.acquire_permit().await?;
+        let policy = self.ingest_policy(tenant)?;
+        let validator = RequestValidator::new(self.limits, policy.start_range);
+        let limit = self.body_limits.max_size;
+        let masker = self.masker.as_ref().map(HotReloaded::load_full);
+        let PreparedRequest {
             otlp,
             spans,
             mut report,
             request_id,
-            masked,
+            mask_counts,
             bytes,
             memory,
-        } = if delivery.is_small() {
-            delivery.prepare(&validator, masks.as_deref(), limit)?
+        } = if received.is_small() {
+            received.prepare(&validator, masker.as_deref(), limit)?
         } else {
-            let masks = masks.clone();
-            tokio::task::spawn_blocking(move || delivery.prepare(&validator, masks.as_deref(), limit))
+            let masker = masker.clone();
+            tokio::task::spawn_blocking(move || received.prepare(&validator, masker.as_deref(), limit))
                 .await
                 .map_err(|error| WriteError::Unavailable(error.to_string()))??
         };
         if let Some(quotas) = &self.quotas {
-            quotas.wrote(tenant, spans, bytes);
+            quotas.record_write(tenant, spans, bytes);
         }
-        let is_of_spans = report.other_logs.is_none();
+        let is_trace_request = report.other_log_records.is_none();
         if spans > 0 {
-            if !is_of_spans {
-                self.sink.ready_for_carriers().await?;
+            if !is_trace_request {
+                self.sink.ready_for_detached_events().await?;
             }
-            let observer = self.observer.get().filter(|_| is_of_spans);
-            let observed = observer.map(|look| (look, otlp.clone()));
+            let observer = self.observer.get().filter(|_| is_trace_request);
+            let observed = observer.map(|callback| (callback, otlp.clone()));
             let batch = BatchWrite {
                 tenant,
                 request_id,
                 otlp,
             };
             self.sink.write(batch).await?;
-            if let Some((look, otlp)) = observed {
-                look(tenant, &otlp);
+            if let Some((callback, otlp)) = observed {
+                callback(tenant, &otlp);
             }
         }
         drop(memory);
-        counts.ingested(if is_of_spans { spans } else { 0 }, bytes);
-        if let Some(masks) = masks {
-            masks.count(&masked);
+        protocol_metrics.record_ingested(if is_trace_request { spans } else { 0 }, bytes);
+        if let Some(masker) = masker {
+            masker.record_matches(&mask_counts);
         }
-        if intake.is_cut_by_closing {
-            report.rejections.rename(Reason::StartTooOld, Reason::DayClosed);
+        if policy.is_limited_by_read_only {
+            report
+                .rejections
+                .reclassify(SpanRejectReason::StartTooOld, SpanRejectReason::ReadOnlyPartition);
         }
-        report.warning = self.warning(&intake, &report, tenant, sender);
-        if !is_of_spans {
-            metrics::count_events(spans, report.rejections.total());
-        } else if !report.is_whole() {
-            self.drops.add(&report.rejections);
+        report.warning = self.retention_warning(&policy, &report, tenant, sender);
+        if !is_trace_request {
+            metrics::record_genai_events(spans, report.rejections.total());
+        } else if !report.is_complete() {
+            self.drop_metrics.add(&report.rejections);
         }
-        // Other logs are no loss.
-        if report.rejections.total() > 0 || !report.left_out.is_empty() {
-            self.losses.incomplete(sender, &report);
+        // Log records other than events do not count as lost data.
+        if report.rejections.total() > 0 || !report.skipped_fields.is_empty() {
+            self.loss_log.log_partial_success(sender, &report);
         }
         Ok(report)
     }
 
-    /// Which spans of a tenant are taken now, unless it has used up its quota.
-    fn intake(&self, tenant: TenantId) -> Result<Intake, InsertError> {
-        let intake = (self.window)(tenant);
-        let Some(quota) = intake.full_quota() else {
-            return Ok(intake);
+    /// Returns the tenant's current ingest policy, or an error if its quota is exhausted.
+    fn ingest_policy(&self, tenant: TenantId) -> Result<IngestPolicy, InsertError> {
+        let policy = (self.policy_for_tenant)(tenant);
+        let Some(quota) = policy.exhausted_quota() else {
+            return Ok(policy);
         };
-        metrics::over_quota(tenant);
+        metrics::record_over_quota(tenant);
         Err(InsertError::OverQuota(quota))
     }
 
-    /// What a sender is told of its tenant's days. Collectors log each warning, so one that costs no span comes once a minute.
-    fn warning(
+    /// Returns a warning about the tenant's retention or quota. Collectors log every warning, so one that involves no
+    /// rejected spans is sent only once a minute.
+    fn retention_warning(
         &self,
-        intake: &Intake,
-        report: &Report,
+        policy: &IngestPolicy,
+        report: &IngestReport,
         tenant: TenantId,
         sender: Option<SocketAddr>,
     ) -> Option<String> {
-        if report.rejections.has(Reason::StartTooOld) || report.rejections.has(Reason::DayClosed) {
-            return intake.of_first_day();
+        if report.rejections.has(SpanRejectReason::StartTooOld)
+            || report.rejections.has(SpanRejectReason::ReadOnlyPartition)
+        {
+            return policy.too_old_warning();
         }
-        let warning = intake.of_dropped_days()?;
-        let is_due = self.warned.is_due((tenant, sender.map(|sender| sender.ip())));
+        let warning = policy.quota_eviction_warning()?;
+        let is_due = self
+            .quota_warnings
+            .should_log((tenant, sender.map(|sender| sender.ip())));
         is_due.then_some(warning)
     }
 }

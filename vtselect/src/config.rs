@@ -1,15 +1,15 @@
-//! The flags of the query side.
+//! Command-line flags of the query layer.
 
 use crate::genai::PricesConfig;
-use crate::prometheus::write::RemoteWriteConfig;
+use crate::prometheus::remote_write::RemoteWriteConfig;
 use crate::query::{AllowPartial, GigabytePrice, PRICE_FLAG};
 use crate::ui::UiConfig;
 use clap::Args;
 use common::config::{ByteSize, ListenAddr, Period};
-use common::http::{CrossOrigin, Site};
+use common::http::{CorsPolicy, OriginPattern};
 use std::time::Duration;
 
-/// How queries are limited and served.
+/// Limits and options for serving queries.
 #[derive(Args, Clone, PartialEq, Debug)]
 pub struct SelectConfig {
     /// Maximum number of traces that one search may request. A search with a larger limit is rejected
@@ -105,7 +105,7 @@ pub struct SelectConfig {
 
     /// No flag: bytes that other parts of the process may take
     #[arg(skip)]
-    pub memory_of_others: u64,
+    pub non_query_memory: u64,
 
     #[command(flatten)]
     pub prices: PricesConfig,
@@ -118,33 +118,34 @@ pub struct SelectConfig {
 }
 
 impl SelectConfig {
-    /// `--search.maxConcurrentRequests`, or by CPUs.
+    /// Returns `--search.maxConcurrentRequests`, or a default based on the number of CPUs if it is 0.
     pub fn concurrent_requests(&self) -> usize {
         match self.search_max_concurrent_requests {
             0 => (32 * std::thread::available_parallelism().map_or(2, usize::from)).max(512),
-            most => most,
+            limit => limit,
         }
     }
 
-    /// What pages of other sites may ask. Where there are users, pages have to bring credentials, and those of all sites may ask; else
-    /// only those of `sites`: any other one could read what its visitors can reach.
-    pub fn cross_origin(&self, has_users: bool, sites: &[Site]) -> CrossOrigin {
-        const ASKED: &[&str] = &["/select", "/jaeger"];
+    /// Returns the CORS policy of the query APIs. If users are configured, requests need credentials, so all origins
+    /// are allowed. Otherwise only the origins in `sites` are allowed, because any other site could read all data that
+    /// its visitors can reach.
+    pub fn cross_origin(&self, has_users: bool, sites: &[OriginPattern]) -> CorsPolicy {
+        const QUERY_PATH_PREFIXES: &[&str] = &["/select", "/jaeger"];
         match (self.http_disable_cors, has_users) {
-            (true, _) => CrossOrigin::default(),
-            (false, true) => CrossOrigin::open(ASKED),
-            (false, false) => CrossOrigin::readers(ASKED, sites),
+            (true, _) => CorsPolicy::default(),
+            (false, true) => CorsPolicy::allow_any_reader(QUERY_PATH_PREFIXES),
+            (false, false) => CorsPolicy::allow_readers(QUERY_PATH_PREFIXES, sites),
         }
     }
 
-    /// `--search.maxQueryDuration`.
+    /// Returns `--search.maxQueryDuration`.
     pub fn max_query_duration(&self) -> Duration {
         self.search_max_query_duration.into()
     }
 }
 
 impl Default for SelectConfig {
-    /// Each flag's default.
+    /// Returns the default value of every flag.
     fn default() -> Self {
         Self {
             search_max_traces: 10_000,
@@ -166,7 +167,7 @@ impl Default for SelectConfig {
             retention_trial_spans: 3_000_000,
             usage_currency: "USD".to_owned(),
             mcp_disable: false,
-            memory_of_others: 0,
+            non_query_memory: 0,
             prices: PricesConfig::default(),
             remote_write: RemoteWriteConfig::default(),
             ui: UiConfig::default(),
@@ -180,7 +181,7 @@ mod tests {
     use clap::FromArgMatches;
 
     #[test]
-    fn the_flags_defaults_are_the_default_values() {
+    fn flag_defaults_match_the_default_impl() {
         let command = SelectConfig::augment_args(clap::Command::new("vtselect").no_binary_name(true));
         let parsed = SelectConfig::from_arg_matches(&command.get_matches_from(Vec::<String>::new())).unwrap();
         assert_eq!(parsed, SelectConfig::default());

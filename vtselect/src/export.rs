@@ -1,9 +1,10 @@
-//! Spans as they are stored, for those who take them elsewhere: `GET /select/export` answers with those of a time range, in one message of OTLP.
+//! Bulk export of stored spans: `GET /select/export` returns the spans of a time range as one OTLP message.
 //!
-//! An answer is whole or an error, and so has to fit into memory. Who wants a day asks for it piece by piece, as `vtctl export` does.
+//! The response is either complete or an error, so it must fit in memory. To export a whole day, request it in smaller
+//! time ranges, as `vtctl export` does.
 
-use crate::http::Params;
-use crate::query::{AnswerKind, Failure, PlainText, QueryRequest, QueryRunner, QuerySession};
+use crate::http::UrlParams;
+use crate::query::{PlainTextFormat, QueryApiError, QueryRequest, QueryRunner, QuerySession, ResultKind};
 use crate::tempo;
 use axum::Router;
 use axum::extract::{Request, State};
@@ -12,95 +13,102 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use axum::routing::get;
 use common::contract::{QueryContext, QueryError};
-use common::otlp::encode::{by_origin, protobuf};
+use common::otlp::encode::{group_by_origin, protobuf};
 use common::query::scalar::parse_rfc3339;
-use common::query::{Answer, Filter, Plan, Projection, RowOrder, RowPart, RowsQuery, Shape};
-use common::running::Caller;
-use common::schedule::give_way;
-use common::tenancy::tenant_of;
+use common::query::{
+    QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanFilter,
+};
+use common::running::QueryCaller;
+use common::schedule::maybe_yield;
+use common::tenancy::tenant_from_headers;
 use common::time::{TimeRange, UnixNanos};
 use futures::TryStreamExt as _;
 use std::sync::Arc;
 
-type ApiError = Failure<PlainText>;
+type ExportApiError = QueryApiError<PlainTextFormat>;
 
 pub(crate) fn router(runner: Arc<QueryRunner>) -> Router {
     Router::new().route("/select/export", get(export)).with_state(runner)
 }
 
-async fn export(State(runner): State<Arc<QueryRunner>>, request: Request) -> Result<impl IntoResponse, ApiError> {
+async fn export(State(runner): State<Arc<QueryRunner>>, request: Request) -> Result<impl IntoResponse, ExportApiError> {
     let (head, _) = request.into_parts();
-    let params = Params::parse(head.uri.query());
-    let tenant = tenant_of(&head.headers).map_err(|error| ApiError::bad_request(error.to_string()))?;
-    let most = params.get("max_bytes").map_or(Ok(usize::MAX), str::parse);
-    let most = most.map_err(|_| ApiError::bad_request("max_bytes must be a number"))?;
-    let range = range_of(&params)?;
-    let asked = QueryRequest {
-        by: Caller::of(&head.extensions),
+    let params = UrlParams::parse(head.uri.query());
+    let tenant = tenant_from_headers(&head.headers).map_err(|error| ExportApiError::bad_request(error.to_string()))?;
+    let max_bytes = params.get("max_bytes").map_or(Ok(usize::MAX), str::parse);
+    let max_bytes = max_bytes.map_err(|_| ExportApiError::bad_request("max_bytes must be a number"))?;
+    let range = parse_time_range(&params)?;
+    let query_request = QueryRequest {
+        caller: QueryCaller::from_extensions(&head.extensions),
         text: format!("export {}", params.get("q").unwrap_or("{}")),
-        kind: AnswerKind::Numbers,
-        // A file that silently lacks spans is worse than none.
-        partial: Some(false),
+        kind: ResultKind::Numbers,
+        // An export that silently lacks spans is worse than no export.
+        allow_partial: Some(false),
     };
-    let session = runner.begin(tenant, None, asked).await?;
+    let session = runner.begin(tenant, None, query_request).await?;
     let filter = match params.get("q") {
-        Some(text) => tempo::span_filter(text)?,
-        None => Filter::All,
+        Some(text) => tempo::compile_span_filter(text)?,
+        None => SpanFilter::All,
     };
-    let plan = Plan {
+    let plan = QueryPlan {
         tenant,
         range,
         filter,
-        shape: Shape::Rows(RowsQuery {
-            projection: Projection::Spans,
+        shape: QueryShape::Rows(RowsQuery {
+            projection: RowProjection::Spans,
             order: RowOrder::Any,
             limit: None,
         }),
     };
-    let message = message_of(&session, plan, most).await?;
-    session.answered();
+    let message = export_message(&session, plan, max_bytes).await?;
+    session.mark_completed();
     Ok(([(CONTENT_TYPE, "application/x-protobuf")], message))
 }
 
-/// From `start` to just before `end`, so that one piece's end is the next one's start.
-fn range_of(params: &Params) -> Result<TimeRange, ApiError> {
+/// Parses the half-open range `[start, end)`, so that the end of one request can be the start of the next.
+fn parse_time_range(params: &UrlParams) -> Result<TimeRange, ExportApiError> {
     let time = |name: &str| {
         let nanos = params.get(name).and_then(parse_rfc3339);
         let nanos = nanos.and_then(|nanos| u64::try_from(nanos).ok());
-        nanos.ok_or_else(|| ApiError::bad_request(format!("{name} must be a time such as 2026-12-20T08:00:00Z")))
+        nanos.ok_or_else(|| ExportApiError::bad_request(format!("{name} must be a time such as 2026-12-20T08:00:00Z")))
     };
     match (time("start")?, time("end")?) {
         (start, end) if start < end => Ok(TimeRange::new(UnixNanos(start), UnixNanos(end - 1))),
-        _ => Err(ApiError::bad_request("end must be after start")),
+        _ => Err(ExportApiError::bad_request("end must be after start")),
     }
 }
 
-/// Messages of protobuf that follow each other are one message.
-async fn message_of(session: &QuerySession, plan: Plan, most: usize) -> Result<Vec<u8>, ApiError> {
-    let (mut answers, mut message) = (session.parts(plan).await?, Vec::new());
-    while let Some(answer) = answers.try_next().await? {
-        let Answer::Rows { parts, .. } = answer else {
-            return Err(ApiError::unexpected());
+/// Runs `plan` and encodes its spans as one OTLP message. This relies on concatenated protobuf messages forming one
+/// valid message.
+async fn export_message(session: &QuerySession, plan: QueryPlan, max_bytes: usize) -> Result<Vec<u8>, ExportApiError> {
+    let (mut results, mut message) = (session.stream(plan).await?, Vec::new());
+    while let Some(result) = results.try_next().await? {
+        let QueryResult::Rows { parts, .. } = result else {
+            return Err(ExportApiError::unexpected());
         };
-        message.extend(session.work(move |limits| encoded(&parts, limits)).await?);
-        if message.len() > most {
-            let why = format!("the export exceeds {most} bytes (max_bytes): use a shorter time range");
-            return Err(ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, why));
+        message.extend(
+            session
+                .run_on_pool(move |context| encode_spans(&parts, context))
+                .await?,
+        );
+        if message.len() > max_bytes {
+            let reason = format!("the export exceeds {max_bytes} bytes (max_bytes): use a shorter time range");
+            return Err(ExportApiError::new(StatusCode::UNPROCESSABLE_ENTITY, reason));
         }
     }
     Ok(message)
 }
 
-fn encoded(parts: &[RowPart], limits: &QueryContext) -> Result<Vec<u8>, QueryError> {
+fn encode_spans(parts: &[ResultRowBatch], context: &QueryContext) -> Result<Vec<u8>, QueryError> {
     let mut message = Vec::new();
     for part in parts {
-        give_way()?;
-        let RowPart::Spans(spans) = part else {
+        maybe_yield()?;
+        let ResultRowBatch::Spans(spans) = part else {
             return Err(QueryError::unexpected());
         };
-        let more = protobuf(by_origin(spans));
-        limits.reserve(more.len(), "writing spans for an export")?;
-        message.extend(more);
+        let encoded = protobuf(group_by_origin(spans));
+        context.reserve(encoded.len(), "writing spans for an export")?;
+        message.extend(encoded);
     }
     Ok(message)
 }

@@ -1,6 +1,6 @@
-//! Stateless query side: front APIs, one folder each, translate to query plans and back; [`query`] runs the plans on
-//! a [`common::contract::SpanSource`]. It knows no storage engine and no other role. The program `vtselect`, whose source
-//! is a cluster, is put together in [`node`].
+//! The stateless query layer. Each query API has its own folder and translates requests to query plans and results to
+//! responses. [`query`] runs the plans on a [`common::contract::SpanSource`]. This crate depends on neither the storage
+//! engine nor any other role. The `vtselect` binary, which queries a cluster, is assembled in [`node`].
 
 mod config;
 mod erase;
@@ -23,7 +23,7 @@ mod usage;
 mod zipkin;
 
 pub use config::SelectConfig;
-pub use erase::Erasers;
-pub use query::Keepers;
-pub use router::{QueryApis, REQUIRED_RIGHTS, http_router, query_apis};
-pub use ui::{HOME, Program, Storage, UiConfig};
+pub use erase::ErasureClient;
+pub use query::DownsamplingClient;
+pub use router::{QueryApis, REQUIRED_PERMISSIONS, http_router, query_apis};
+pub use ui::{UI_HOME_PATH, UiConfig, UiProcessInfo, UiStorageBackend};

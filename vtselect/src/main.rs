@@ -1,6 +1,6 @@
-//! The program `vtselect`: flags, logs and metrics, then [`vtselect::node::run`].
+//! The `vtselect` binary: sets up flags, logging and metrics, then calls [`vtselect::node::run`].
 
-use common::process::Connections;
+use common::process::WorkerThreads;
 use std::process::ExitCode;
 use vtselect::node::{SelectNodeConfig, command, run};
 
@@ -10,7 +10,7 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 fn main() -> ExitCode {
     common::process::main(
         "vtselect",
-        Connections::OnHalfOfTheCores,
+        WorkerThreads::HalfOfCores,
         command(),
         |config: &SelectNodeConfig| &config.logger,
         run,

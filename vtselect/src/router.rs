@@ -1,67 +1,87 @@
-//! What the query side serves: HTTP routes with their layers, and gRPC services.
+//! Assembles the HTTP routes, middleware and gRPC services of the query APIs.
 
 use crate::SelectConfig;
-use crate::erase::{self, EraseApi, Erasers};
+use crate::erase::{self, EraseApi, ErasureClient};
 use crate::export;
-use crate::http::{add_partial_reason, count_bodies, mark_estimated, tell_price};
+use crate::http::{add_cost_headers, add_estimated_header, add_partial_reason, track_body_memory};
 use crate::jaeger::{self, JaegerApi};
 use crate::logsql::api::{self as logsql, LogsqlApi};
 use crate::mcp;
 use crate::prometheus::{self, PrometheusApi};
-use crate::query::{Keepers, QueryRunner};
+use crate::query::{DownsamplingClient, QueryRunner};
 use crate::retention::{self, RetentionApi};
 use crate::tempo::{self, StreamingQuerier, TempoApi};
-use crate::ui::{Program, UiApi};
+use crate::ui::{UiApi, UiProcessInfo};
 use crate::usage::UsageApi;
 use crate::zipkin::{self, ZipkinApi};
 use axum::Router;
 use axum::middleware::{from_fn, from_fn_with_state};
-use common::access::{Need, Needs, Right};
+use common::access::{AccessRequirement, Permission, RoutePermissions};
 use common::cluster::ClusterView;
 use common::contract::SpanSource;
 use common::http::{GrpcServices, bind, count_requests};
-use common::process::Service;
+use common::process::ServerProcess;
 use common::running::queries_router;
-use common::schedule::WorkPool;
-use common::tenancy::Quotas;
+use common::schedule::QueryThreadPool;
+use common::tenancy::TenantLimiter;
 use common::tls::ServerTls;
 use std::io;
 use std::sync::Arc;
 use tower_http::compression::{CompressionLayer, CompressionLevel};
 
-/// Base paths of the Jaeger API: VictoriaTraces' and a short one.
-const JAEGER: [&str; 2] = ["/select/jaeger", "/jaeger"];
+/// Base paths of the Jaeger API: the one that VictoriaTraces uses, and a short one.
+const JAEGER_BASE_PATHS: [&str; 2] = ["/select/jaeger", "/jaeger"];
 
-/// What the query APIs' paths need.
-pub const REQUIRED_RIGHTS: &[(&str, Need)] = &[
-    ("/select", Need::Right(Right::Select)),
-    ("/jaeger", Need::Right(Right::Select)),
-    ("/select/ui/status", Need::Right(Right::Admin)),
-    (erase::BASE, Need::Right(Right::Erase)),
-    (retention::BASE, Need::Right(Right::Admin)),
-    ("/ui", Need::Nothing),
-    ("/select/vmui", Need::Nothing),
-    ("/select/ui/session", Need::Nothing),
-    ("/jaeger.api_v2.QueryService", Need::Right(Right::Select)),
-    ("/jaeger.api_v3.QueryService", Need::Right(Right::Select)),
-    ("/jaeger.api_v3.Capabilities", Need::Right(Right::Select)),
-    ("/jaeger.storage.v2.TraceReader", Need::Right(Right::Select)),
-    ("/jaeger.storage.v2.DependencyReader", Need::Right(Right::Select)),
-    ("/jaeger.storage.v2.Capabilities", Need::Right(Right::Select)),
-    ("/select/tempo", Need::SelectTogether),
-    (mcp::PATH_IN_TEMPO, Need::Right(Right::Select)),
-    (mcp::WELL_KNOWN, Need::Nothing),
-    ("/tempopb.StreamingQuerier", Need::SelectTogether),
+/// The permission that each path of the query APIs requires.
+pub const REQUIRED_PERMISSIONS: &[(&str, AccessRequirement)] = &[
+    ("/select", AccessRequirement::Permission(Permission::Select)),
+    ("/jaeger", AccessRequirement::Permission(Permission::Select)),
+    ("/select/ui/status", AccessRequirement::Permission(Permission::Admin)),
+    (erase::BASE, AccessRequirement::Permission(Permission::Erase)),
+    (retention::BASE, AccessRequirement::Permission(Permission::Admin)),
+    ("/ui", AccessRequirement::Public),
+    ("/select/vmui", AccessRequirement::Public),
+    ("/select/ui/session", AccessRequirement::Public),
+    (
+        "/jaeger.api_v2.QueryService",
+        AccessRequirement::Permission(Permission::Select),
+    ),
+    (
+        "/jaeger.api_v3.QueryService",
+        AccessRequirement::Permission(Permission::Select),
+    ),
+    (
+        "/jaeger.api_v3.Capabilities",
+        AccessRequirement::Permission(Permission::Select),
+    ),
+    (
+        "/jaeger.storage.v2.TraceReader",
+        AccessRequirement::Permission(Permission::Select),
+    ),
+    (
+        "/jaeger.storage.v2.DependencyReader",
+        AccessRequirement::Permission(Permission::Select),
+    ),
+    (
+        "/jaeger.storage.v2.Capabilities",
+        AccessRequirement::Permission(Permission::Select),
+    ),
+    ("/select/tempo", AccessRequirement::MultiTenantSelect),
+    (mcp::TEMPO_PATH, AccessRequirement::Permission(Permission::Select)),
+    (mcp::WELL_KNOWN_PATH, AccessRequirement::Public),
+    ("/tempopb.StreamingQuerier", AccessRequirement::MultiTenantSelect),
 ];
 
-/// The same where Jaeger's API has a port of its own.
-const JAEGER_REQUIRED_RIGHTS: &[(&str, Need)] = &[("/api", Need::Right(Right::Select))];
+/// Additional entries for the dedicated Jaeger port.
+const JAEGER_REQUIRED_PERMISSIONS: &[(&str, AccessRequirement)] =
+    &[("/api", AccessRequirement::Permission(Permission::Select))];
 
-/// The query APIs of a listener, which speaks both protocols on one port.
+/// The query APIs of one listener, which serves HTTP and gRPC on the same port.
 pub struct QueryApis {
     pub http: Router,
-    /// What APIs have for gRPC. A service runs its plans by the [`QueryRunner`] that the routes of HTTP have, finds its tenant by
-    /// [`common::tenancy::tenant_of`] in the metadata, and has its path in [`REQUIRED_RIGHTS`]
+    /// The gRPC services of the APIs. Each service must run its plans on the same [`QueryRunner`] as the HTTP routes,
+    /// read its tenant from the metadata with [`common::tenancy::tenant_from_headers`], and have its path in
+    /// [`REQUIRED_PERMISSIONS`].
     pub grpc: GrpcServices,
     runner: Arc<QueryRunner>,
     prometheus: Arc<PrometheusApi>,
@@ -69,117 +89,120 @@ pub struct QueryApis {
 }
 
 impl QueryApis {
-    /// Serves Jaeger's APIs as Jaeger does, on a port of their own if there is one. With `tls`, it speaks nothing else.
+    /// Serves the Jaeger APIs at Jaeger's own paths on a dedicated port, if one is configured. With `tls`, the port
+    /// accepts only TLS.
     ///
     /// # Errors
-    /// When the socket cannot be bound.
-    pub async fn serve_jaeger(&self, service: &mut Service, tls: Option<ServerTls>) -> io::Result<()> {
+    /// Fails if the socket cannot be bound.
+    pub async fn serve_jaeger(&self, service: &mut ServerProcess, tls: Option<ServerTls>) -> io::Result<()> {
         let listener = bind(&self.config.jaeger_listen_addr).await?;
         let api = || JaegerApi::new(&self.config, self.runner.clone());
-        let calls = jaeger::grpc::add_to(GrpcServices::default(), api());
-        // Both answer to whatever path is left, and the HTTP API has to.
-        let calls = calls.into_router(service.lifecycle()).await.reset_fallback();
-        let routes = answering(api().router(), &self.runner).merge(calls);
-        service.serve_beside(
+        let grpc_routes = jaeger::grpc::register_services(GrpcServices::default(), api());
+        // Both routers have a fallback, and the HTTP API's must be the one that is used.
+        let grpc_routes = grpc_routes.into_router(service.lifecycle()).await.reset_fallback();
+        let routes = with_query_layers(api().router(), &self.runner).merge(grpc_routes);
+        service.serve_additional(
             "jaeger-query",
             listener,
             tls,
             routes,
-            Needs::of(JAEGER_REQUIRED_RIGHTS).and(REQUIRED_RIGHTS),
+            RoutePermissions::new(JAEGER_REQUIRED_PERMISSIONS).and(REQUIRED_PERMISSIONS),
         )
     }
 
-    /// Begins to write numbers of spans to another server, if one is configured; in a cluster in turns with other nodes. To be called
-    /// within a runtime.
+    /// Starts sending span metrics by Prometheus remote write, if that is configured. In a cluster, the nodes take
+    /// turns. Must be called within a Tokio runtime.
     ///
     /// # Errors
-    /// When the file that says what is written cannot be read, or something in it or in the flags is wrong.
-    pub fn write_metrics(&self, cluster: Option<Arc<dyn ClusterView>>) -> io::Result<()> {
-        prometheus::write::start(&self.config.remote_write, &self.prometheus, cluster)
+    /// Fails if the remote write configuration file cannot be read, or if it or the flags are invalid.
+    pub fn start_remote_write(&self, cluster: Option<Arc<dyn ClusterView>>) -> io::Result<()> {
+        prometheus::remote_write::start(&self.config.remote_write, &self.prometheus, cluster)
     }
 
-    /// The same with the prices of models, if a file has some. To be called within a runtime.
+    /// Loads the model prices, if a file is configured. Must be called within a Tokio runtime.
     ///
     /// # Errors
-    /// When the file cannot be read, or something in it is wrong.
+    /// Fails if the file cannot be read or is invalid.
     pub fn with_prices(self) -> io::Result<Self> {
-        self.runner.use_prices(self.config.prices.watch()?);
+        self.runner.set_prices(self.config.prices.watch()?);
         Ok(self)
     }
 
-    /// The same with the calls that erase.
-    pub fn with_erasure(self, erasers: Erasers) -> Self {
-        let calls = EraseApi::new(&self.config, self.runner.clone(), erasers).router();
-        let calls = answering(Router::new().nest(erase::BASE, calls), &self.runner);
+    /// Adds the erasure endpoints.
+    pub fn with_erasure(self, erasers: ErasureClient) -> Self {
+        let routes = EraseApi::new(&self.config, self.runner.clone(), erasers).router();
+        let routes = with_query_layers(Router::new().nest(erase::BASE, routes), &self.runner);
         Self {
-            http: self.http.merge(calls),
+            http: self.http.merge(routes),
             ..self
         }
     }
 
-    /// The same with the calls about keep rules.
-    pub fn with_keep_rules(self, keepers: Keepers) -> Self {
-        let keepers = Arc::new(keepers);
-        self.runner.use_keepers(keepers.clone());
-        let calls = RetentionApi::new(&self.config, self.runner.clone(), keepers).router();
-        let calls = answering(Router::new().nest(retention::BASE, calls), &self.runner);
+    /// Adds the endpoints for retention rules.
+    pub fn with_retention_rules(self, downsampling_client: DownsamplingClient) -> Self {
+        let downsampling_client = Arc::new(downsampling_client);
+        self.runner.set_downsampling_client(downsampling_client.clone());
+        let routes = RetentionApi::new(&self.config, self.runner.clone(), downsampling_client).router();
+        let routes = with_query_layers(Router::new().nest(retention::BASE, routes), &self.runner);
         Self {
-            http: self.http.merge(calls),
+            http: self.http.merge(routes),
             ..self
         }
     }
 
-    /// The same with the web interface. To be called within a runtime.
+    /// Adds the web UI. Must be called within a Tokio runtime.
     ///
     /// # Errors
-    /// When the file with its links cannot be read, or something in it is wrong.
-    pub fn with_page(self, program: Program) -> io::Result<Self> {
-        let page = UiApi::new(self.runner.clone(), &self.config, program)?.router();
+    /// Fails if the UI's links file cannot be read or is invalid.
+    pub fn with_web_ui(self, process_info: UiProcessInfo) -> io::Result<Self> {
+        let ui_routes = UiApi::new(self.runner.clone(), &self.config, process_info)?.router();
         Ok(Self {
-            http: self.http.merge(answering(page, &self.runner)),
+            http: self.http.merge(with_query_layers(ui_routes, &self.runner)),
             ..self
         })
     }
 }
 
-/// All query APIs over `source`, within the limits of tenants, if given. What takes long is done on `pool`.
+/// Creates all query APIs over `source`, with per-tenant limits if `quotas` is given. CPU-intensive work runs on
+/// `pool`.
 pub fn query_apis(
     config: &SelectConfig,
     source: Arc<dyn SpanSource>,
-    pool: Arc<WorkPool>,
-    quotas: Option<Arc<Quotas>>,
+    pool: Arc<QueryThreadPool>,
+    quotas: Option<Arc<TenantLimiter>>,
 ) -> QueryApis {
     let runner = Arc::new(QueryRunner::new(config, source, pool).with_quotas(quotas));
     let streaming = StreamingQuerier::server(TempoApi::new(config, runner.clone()));
     let prometheus = Arc::new(PrometheusApi::new(config, runner.clone()));
     QueryApis {
         http: routes(config, runner.clone(), prometheus.clone()),
-        grpc: jaeger::grpc::add_to(GrpcServices::default(), JaegerApi::new(config, runner.clone())).with(streaming),
+        grpc: jaeger::grpc::register_services(GrpcServices::default(), JaegerApi::new(config, runner.clone()))
+            .with(streaming),
         runner,
         prometheus,
         config: config.clone(),
     }
 }
 
-/// The routes of [`query_apis`].
+/// Returns the HTTP routes of [`query_apis`].
 pub fn http_router(
     config: &SelectConfig,
     source: Arc<dyn SpanSource>,
-    pool: Arc<WorkPool>,
-    quotas: Option<Arc<Quotas>>,
+    pool: Arc<QueryThreadPool>,
+    quotas: Option<Arc<TenantLimiter>>,
 ) -> Router {
     query_apis(config, source, pool, quotas).http
 }
 
-/// Beside the APIs is what operators see of queries.
+/// Builds the routes of all query APIs, plus the admin endpoints for running queries.
 fn routes(config: &SelectConfig, runner: Arc<QueryRunner>, prometheus: Arc<PrometheusApi>) -> Router {
-    let operators = queries_router(runner.queries().clone());
+    let admin_routes = queries_router(runner.queries().clone());
     let mut router = Router::new();
-    for base in JAEGER {
+    for base in JAEGER_BASE_PATHS {
         router = router.nest(base, JaegerApi::new(config, runner.clone()).router());
     }
-    router = router.nest(prometheus::BASE, prometheus.router());
-    router = router.nest(tempo::BASE, TempoApi::new(config, runner.clone()).router());
+    router = router.nest(prometheus::BASE_PATH, prometheus.router());
+    router = router.nest(tempo::BASE_PATH, TempoApi::new(config, runner.clone()).router());
     router = router.merge(UsageApi::new(config, runner.clone()).router());
     router = router.nest(zipkin::BASE, ZipkinApi::new(config, runner.clone()).router());
     router = router.merge(export::router(runner.clone()));
@@ -187,16 +210,17 @@ fn routes(config: &SelectConfig, runner: Arc<QueryRunner>, prometheus: Arc<Prome
     if !config.mcp_disable {
         router = router.merge(mcp::router(runner.clone()));
     }
-    answering(router, &runner).merge(operators)
+    with_query_layers(router, &runner).merge(admin_routes)
 }
 
-/// Counts requests and the memory of their bodies, marks estimates, tells prices, and compresses answers where the client asks for it.
-fn answering(router: Router, runner: &QueryRunner) -> Router {
+/// Adds the middleware that counts requests, tracks body memory, sets the headers for estimates, partial results and
+/// cost, and compresses responses if the client accepts that.
+fn with_query_layers(router: Router, runner: &QueryRunner) -> Router {
     router
-        .layer(from_fn(mark_estimated))
+        .layer(from_fn(add_estimated_header))
         .layer(from_fn(add_partial_reason))
-        .layer(from_fn(tell_price))
-        .layer(from_fn_with_state(runner.body_memory().clone(), count_bodies))
+        .layer(from_fn(add_cost_headers))
+        .layer(from_fn_with_state(runner.body_memory().clone(), track_body_memory))
         .layer(from_fn(count_requests))
         .layer(CompressionLayer::new().quality(CompressionLevel::Fastest))
 }
@@ -204,18 +228,18 @@ fn answering(router: Router, runner: &QueryRunner) -> Router {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::query::{AllowPartial, AnswerKind, Failure, PlainText, QueryRequest};
+    use crate::query::{AllowPartial, PlainTextFormat, QueryApiError, QueryRequest, ResultKind};
     use async_trait::async_trait;
     use axum::body::{Body, to_bytes};
     use axum::http::{Method, Request, Response};
-    use common::contract::{AnswerStream, QueryContext, QueryError};
-    use common::http::{App, Lifecycle, PathPrefix};
+    use common::contract::{QueryContext, QueryError, QueryResultStream};
+    use common::http::{HttpApp, PathPrefix, ServerLifecycle};
     use common::ids::TraceId;
     use common::memory::MemoryStore;
-    use common::query::{CatalogueQuery, Plan};
-    use common::running::Caller;
+    use common::query::{CatalogQuery, QueryPlan};
+    use common::running::QueryCaller;
     use common::span::Span;
-    use common::tenancy::tenant_of;
+    use common::tenancy::tenant_from_headers;
     use futures::StreamExt as _;
     use futures::future::BoxFuture;
     use std::convert::Infallible;
@@ -226,7 +250,7 @@ mod tests {
     use tower::ServiceExt;
 
     fn router(config: &SelectConfig, source: Arc<dyn SpanSource>) -> Router {
-        http_router(config, source, Arc::new(WorkPool::new("test", 2).unwrap()), None)
+        http_router(config, source, Arc::new(QueryThreadPool::new("test", 2).unwrap()), None)
     }
 
     async fn send(config: &SelectConfig, request: axum::http::request::Builder) -> Response<Body> {
@@ -239,7 +263,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn answers_are_compressed_only_where_the_client_asks() {
+    async fn responses_are_compressed_only_if_the_client_accepts_it() {
         let path = "/select/jaeger/api/services";
         let config = SelectConfig::default();
         let plain = send(&config, Request::get(path)).await;
@@ -251,23 +275,23 @@ mod tests {
         assert_eq!(header(&zipped, "content-encoding"), Some("gzip"));
     }
 
-    /// As the programs answer: behind what they put before the routes.
-    async fn served(config: &SelectConfig, request: axum::http::request::Builder) -> Response<Body> {
+    /// Sends a request through the outer middleware that the binaries put in front of the routes.
+    async fn send_through_app(config: &SelectConfig, request: axum::http::request::Builder) -> Response<Body> {
         let router = router(config, Arc::new(MemoryStore::new()));
-        let app = App::new(router, PathPrefix::default()).sharing(config.cross_origin(true, &[]));
-        app.answer(request.body(Body::empty()).unwrap()).await.unwrap()
+        let app = HttpApp::new(router, PathPrefix::default()).with_cors(config.cross_origin(true, &[]));
+        app.handle(request.body(Body::empty()).unwrap()).await.unwrap()
     }
 
     #[tokio::test]
-    async fn pages_of_other_sites_may_ask_with_headers_of_their_own_unless_forbidden() {
-        let wanted = "accountid,authorization,content-type";
+    async fn cors_allows_custom_headers_unless_disabled() {
+        let requested_headers = "accountid,authorization,content-type";
         let preflight = |path: &str| {
             Request::builder()
                 .method(Method::OPTIONS)
                 .uri(path)
                 .header("origin", "https://example.com")
                 .header("access-control-request-method", "POST")
-                .header("access-control-request-headers", wanted)
+                .header("access-control-request-headers", requested_headers)
         };
         let forbidden = SelectConfig {
             http_disable_cors: true,
@@ -278,56 +302,59 @@ mod tests {
             "/select/jaeger/api/traces",
             "/select/logsql/query",
         ] {
-            let allowed = served(&SelectConfig::default(), preflight(path)).await;
+            let allowed = send_through_app(&SelectConfig::default(), preflight(path)).await;
             assert_eq!(
                 (
                     allowed.status().as_u16(),
                     header(&allowed, "access-control-allow-origin"),
                     header(&allowed, "access-control-allow-headers"),
                 ),
-                (200, Some("*"), Some(wanted)),
+                (200, Some("*"), Some(requested_headers)),
                 "{path}"
             );
-            // What the browser knows of its user is not for all sites.
+            // Arbitrary origins must not be able to use the browser's credentials.
             assert_eq!(header(&allowed, "access-control-allow-credentials"), None);
-            let refused = served(&forbidden, preflight(path)).await;
-            assert_eq!(header(&refused, "access-control-allow-origin"), None, "{path}");
+            let rejected = send_through_app(&forbidden, preflight(path)).await;
+            assert_eq!(header(&rejected, "access-control-allow-origin"), None, "{path}");
         }
-        let ask = || Request::get("/jaeger/api/services").header("origin", "https://example.com");
+        let request = || Request::get("/jaeger/api/services").header("origin", "https://example.com");
         for (config, allowed) in [(SelectConfig::default(), Some("*")), (forbidden, None)] {
-            let answer = served(&config, ask()).await;
+            let response = send_through_app(&config, request()).await;
             assert_eq!(
-                (answer.status().as_u16(), header(&answer, "access-control-allow-origin")),
+                (
+                    response.status().as_u16(),
+                    header(&response, "access-control-allow-origin")
+                ),
                 (200, allowed)
             );
         }
     }
 
     #[tokio::test]
-    async fn a_tenant_that_is_no_number_is_refused() {
+    async fn non_numeric_tenant_is_rejected() {
         let path = "/select/jaeger/api/services";
-        let refused = send(&SelectConfig::default(), Request::get(path).header("AccountID", "shop")).await;
-        assert_eq!(refused.status().as_u16(), 400);
+        let rejected = send(&SelectConfig::default(), Request::get(path).header("AccountID", "shop")).await;
+        assert_eq!(rejected.status().as_u16(), 400);
     }
 
-    struct Failing(QueryError);
+    struct FailingSource(QueryError);
 
     #[async_trait]
-    impl SpanSource for Failing {
-        async fn query(&self, _: Plan, _: QueryContext) -> Result<AnswerStream, QueryError> {
+    impl SpanSource for FailingSource {
+        async fn query(&self, _: QueryPlan, _: QueryContext) -> Result<QueryResultStream, QueryError> {
             Err(self.0.clone())
         }
     }
 
-    /// A gRPC service as an API adds it: it says how a query went.
+    /// A minimal gRPC service, registered like that of a real API. It returns the status of a query.
     #[derive(Clone)]
-    struct Asking(Arc<QueryRunner>);
+    struct QueryStatusService(Arc<QueryRunner>);
 
-    impl NamedService for Asking {
+    impl NamedService for QueryStatusService {
         const NAME: &'static str = "test.Asking";
     }
 
-    impl tower::Service<Request<tonic::body::Body>> for Asking {
+    impl tower::Service<Request<tonic::body::Body>> for QueryStatusService {
         type Response = Response<tonic::body::Body>;
         type Error = Infallible;
         type Future = BoxFuture<'static, Result<Self::Response, Infallible>>;
@@ -339,48 +366,56 @@ mod tests {
         fn call(&mut self, request: Request<tonic::body::Body>) -> Self::Future {
             let runner = self.0.clone();
             Box::pin(async move {
-                let asked = QueryRequest {
-                    by: Caller::of(request.extensions()),
+                let query_request = QueryRequest {
+                    caller: QueryCaller::from_extensions(request.extensions()),
                     text: "services".into(),
-                    kind: AnswerKind::Traces,
-                    partial: None,
+                    kind: ResultKind::Traces,
+                    allow_partial: None,
                 };
-                let plan = Plan::catalogue(tenant_of(request.headers()).unwrap(), CatalogueQuery::Services);
-                let answer = runner.run(plan, asked).await;
-                let status = answer.map_or_else(|error| Failure::<PlainText>::from(error).into(), |_| Status::ok(""));
+                let plan = QueryPlan::catalog(tenant_from_headers(request.headers()).unwrap(), CatalogQuery::Services);
+                let result = runner.run(plan, query_request).await;
+                let status = result.map_or_else(
+                    |error| QueryApiError::<PlainTextFormat>::from(error).into(),
+                    |_| Status::ok(""),
+                );
                 Ok(status.into_http())
             })
         }
     }
 
-    /// The status that a call of [`Asking`] has, on the port of HTTP and under a prefix that calls do not have.
-    async fn call(source: Arc<dyn SpanSource>) -> String {
+    /// Returns the gRPC status of a call to [`QueryStatusService`] on the HTTP port. The server has a path prefix,
+    /// which does not apply to gRPC calls.
+    async fn grpc_status_for(source: Arc<dyn SpanSource>) -> String {
         let config = SelectConfig::default();
-        let pool = Arc::new(WorkPool::new("test", 2).unwrap());
+        let pool = Arc::new(QueryThreadPool::new("test", 2).unwrap());
         let runner = Arc::new(QueryRunner::new(&config, source.clone(), pool.clone()));
         let apis = query_apis(&config, source, pool, None);
-        let calls = apis.grpc.with(Asking(runner)).into_router(&Lifecycle::new()).await;
-        let app = App::new(apis.http.merge(calls), "/vt".parse().unwrap());
+        let grpc_routes = apis
+            .grpc
+            .with(QueryStatusService(runner))
+            .into_router(&ServerLifecycle::new())
+            .await;
+        let app = HttpApp::new(apis.http.merge(grpc_routes), "/vt".parse().unwrap());
         let http = Request::get("/vt/select/logsql/query").body(Body::empty()).unwrap();
-        assert_eq!(app.clone().answer(http).await.unwrap().status().as_u16(), 400);
+        assert_eq!(app.clone().handle(http).await.unwrap().status().as_u16(), 400);
         let call = Request::post("/test.Asking/Ask").header("content-type", "application/grpc");
-        let answer = app.answer(call.body(Body::empty()).unwrap()).await.unwrap();
-        header(&answer, "grpc-status").unwrap().to_owned()
+        let response = app.handle(call.body(Body::empty()).unwrap()).await.unwrap();
+        header(&response, "grpc-status").unwrap().to_owned()
     }
 
-    /// Its answers never come. It hands out the context of each plan.
-    struct Stuck(tokio::sync::mpsc::Sender<QueryContext>);
+    /// A source that never returns results. It reports the context of each plan.
+    struct NeverRespondingSource(tokio::sync::mpsc::Sender<QueryContext>);
 
     #[async_trait]
-    impl SpanSource for Stuck {
-        async fn query(&self, _: Plan, context: QueryContext) -> Result<AnswerStream, QueryError> {
+    impl SpanSource for NeverRespondingSource {
+        async fn query(&self, _: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
             self.0.send(context).await.unwrap();
             Ok(futures::stream::pending().boxed())
         }
     }
 
     #[tokio::test]
-    async fn in_every_api_a_query_whose_client_gives_up_is_cancelled_and_counted_as_slow() {
+    async fn client_disconnect_cancels_the_query_and_counts_it_as_slow_in_every_api() {
         let config = SelectConfig {
             search_log_slow_query_duration: "1ms".parse().unwrap(),
             ..SelectConfig::default()
@@ -396,32 +431,35 @@ mod tests {
             let recorder = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder();
             let _counting = metrics::set_default_local_recorder(&recorder);
             let (send, mut plans) = tokio::sync::mpsc::channel(16);
-            let router = router(&config, Arc::new(Stuck(send)));
-            let mut answer = Box::pin(router.oneshot(Request::get(path).body(Body::empty()).unwrap()));
+            let router = router(&config, Arc::new(NeverRespondingSource(send)));
+            let mut response = Box::pin(router.oneshot(Request::get(path).body(Body::empty()).unwrap()));
             let plan = tokio::select! {
-                answer = &mut answer => panic!("{path}: {answer:?}"),
+                response = &mut response => panic!("{path}: {response:?}"),
                 plan = plans.recv() => plan.unwrap(),
             };
             while plan.elapsed() <= Duration::from_millis(1) {
                 tokio::task::yield_now().await;
             }
-            drop(answer);
+            drop(response);
             assert!(matches!(plan.check(), Err(QueryError::Cancelled)), "{path}");
-            // LogsQL's sessions end on a thread of the pool, which this recorder does not see.
+            // LogsQL sessions end on a pool thread, which this thread-local recorder does not see.
             let is_counted = recorder.handle().render().contains("\nvt_slow_queries_total 1");
             assert!(is_counted || path.contains("logsql"), "{path}");
         }
     }
 
     #[tokio::test]
-    async fn one_port_speaks_both_protocols() {
-        assert_eq!(call(Arc::new(MemoryStore::new())).await, "0");
+    async fn one_port_serves_http_and_grpc() {
+        assert_eq!(grpc_status_for(Arc::new(MemoryStore::new())).await, "0");
         for (error, code) in [
             (QueryError::Invalid("x".into()), Code::InvalidArgument),
             (QueryError::Overloaded("x".into()), Code::ResourceExhausted),
             (QueryError::Unavailable("x".into()), Code::Unavailable),
         ] {
-            assert_eq!(call(Arc::new(Failing(error))).await, (code as i32).to_string());
+            assert_eq!(
+                grpc_status_for(Arc::new(FailingSource(error))).await,
+                (code as i32).to_string()
+            );
         }
     }
 
@@ -444,7 +482,7 @@ mod tests {
             (QueryError::DeadlineExceeded(Duration::from_secs(1)), 503, None),
         ] {
             let message = error.to_string();
-            let router = router(&SelectConfig::default(), Arc::new(Failing(error)));
+            let router = router(&SelectConfig::default(), Arc::new(FailingSource(error)));
             let request = Request::get("/select/jaeger/api/traces").body(Body::empty()).unwrap();
             let response = router.oneshot(request).await.unwrap();
             assert_eq!(
@@ -457,36 +495,39 @@ mod tests {
         }
     }
 
-    /// Answers with one trace where a partial answer is allowed.
-    struct Short;
+    /// A source that returns one trace as a partial result, or fails if partial results are not allowed.
+    struct DegradedSource;
 
     #[async_trait]
-    impl SpanSource for Short {
-        async fn query(&self, plan: Plan, context: QueryContext) -> Result<AnswerStream, QueryError> {
+    impl SpanSource for DegradedSource {
+        async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
             if !context.is_partial_allowed() {
                 return Err(QueryError::Unavailable("a node is away".into()));
             }
-            context.partial().set_because("the bucket is down");
+            context.partial().set_with_cause("the bucket is down");
             let span = Span {
                 trace_id: TraceId([7; 16]),
                 ..Span::default()
             };
-            let answer = common::memory::answer(&plan, &[span], &context)?;
-            Ok(futures::stream::iter([Ok(answer)]).boxed())
+            let result = common::memory::evaluate_plan(&plan, &[span], &context)?;
+            Ok(futures::stream::iter([Ok(result)]).boxed())
         }
     }
 
-    async fn ask_short(flag: AllowPartial, path: &str) -> (u16, bool, String) {
+    async fn query_degraded_source(flag: AllowPartial, path: &str) -> (u16, bool, String) {
         let config = SelectConfig {
             search_allow_partial_response: flag,
             ..SelectConfig::default()
         };
         let request = Request::get(path).body(Body::empty()).unwrap();
-        let response = router(&config, Arc::new(Short)).oneshot(request).await.unwrap();
-        let marked = header(&response, "x-partial-response") == Some("true");
+        let response = router(&config, Arc::new(DegradedSource))
+            .oneshot(request)
+            .await
+            .unwrap();
+        let is_partial = header(&response, "x-partial-response") == Some("true");
         let status = response.status().as_u16();
         let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();
-        (status, marked, String::from_utf8(body.to_vec()).unwrap())
+        (status, is_partial, String::from_utf8(body.to_vec()).unwrap())
     }
 
     const TRACES: &str = "/select/jaeger/api/traces?traceID=07070707070707070707070707070707";
@@ -494,7 +535,7 @@ mod tests {
     const STATS: &str = "/select/logsql/stats_query?query=*|stats+count()";
 
     #[tokio::test]
-    async fn an_answer_in_part_is_given_where_the_flag_or_the_request_allows_it() {
+    async fn partial_result_is_returned_if_the_flag_or_the_request_allows_it() {
         use AllowPartial::{All, None, Traces};
         for (flag, path, parameter, status) in [
             (Traces, TRACES, "", 200),
@@ -518,9 +559,9 @@ mod tests {
             (All, TRACES, "&allow_partial_response=perhaps", 400),
             (All, ROWS, "&allow_partial_response=perhaps", 400),
         ] {
-            let (got, marked, body) = ask_short(flag, &format!("{path}{parameter}")).await;
+            let (got, is_partial, body) = query_degraded_source(flag, &format!("{path}{parameter}")).await;
             assert_eq!(
-                (got, marked),
+                (got, is_partial),
                 (status, status == 200),
                 "{flag:?} {path}{parameter}: {body}"
             );
@@ -542,14 +583,18 @@ mod tests {
             ("/select/logsql/query?query=name:=x|fields+name&format=csv", 200),
             ("/select/logsql/traces?query=name:=x", 200),
         ] {
-            let (status, _, body) = ask_short(AllowPartial::All, path).await;
+            let (status, _, body) = query_degraded_source(AllowPartial::All, path).await;
             assert!(
                 status == 502 && body.contains("the bucket is down"),
                 "{path}: {status} {body}"
             );
-            let (status, marked, body) =
-                ask_short(AllowPartial::All, &format!("{path}&allow_partial_response=1")).await;
-            assert_eq!((status, marked), (status_if_accepted, status == 200), "{path}: {body}");
+            let (status, is_partial, body) =
+                query_degraded_source(AllowPartial::All, &format!("{path}&allow_partial_response=1")).await;
+            assert_eq!(
+                (status, is_partial),
+                (status_if_accepted, status == 200),
+                "{path}: {body}"
+            );
         }
     }
 
@@ -561,7 +606,7 @@ mod tests {
             "/select/tempo/api/v2/traces/07070707070707070707070707070707",
         ] {
             let request = Request::get(path).body(Body::empty()).unwrap();
-            let response = router(&SelectConfig::default(), Arc::new(Short))
+            let response = router(&SelectConfig::default(), Arc::new(DegradedSource))
                 .oneshot(request)
                 .await
                 .unwrap();
@@ -576,22 +621,22 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn each_api_says_in_its_way_that_an_answer_is_partial() {
+    async fn each_api_reports_partial_results_in_its_own_format() {
         let json = |text: &str| serde_json::from_str::<serde_json::Value>(text).unwrap();
         let by_id = format!("/jaeger/api/traces?traceID={}", TraceId([7; 16]));
-        let (_, _, body) = ask_short(AllowPartial::All, &by_id).await;
+        let (_, _, body) = query_degraded_source(AllowPartial::All, &by_id).await;
         let body = json(&body);
         assert!(
             body["errors"][0]["msg"].as_str().unwrap().contains("incomplete"),
             "{body}"
         );
         assert_eq!(body["data"][0]["warnings"].as_array().unwrap().len(), 1);
-        let (_, _, body) = ask_short(AllowPartial::All, STATS).await;
+        let (_, _, body) = query_degraded_source(AllowPartial::All, STATS).await;
         assert_eq!(json(&body)["isPartial"], true);
-        let (status, _, body) = ask_short(AllowPartial::None, STATS).await;
+        let (status, _, body) = query_degraded_source(AllowPartial::None, STATS).await;
         assert_eq!((status, &json(&body)["status"]), (502, &"error".into()));
-        // Whether an unknown trace exists is not known.
-        let (status, _, _) = ask_short(AllowPartial::All, "/jaeger/api/traces/9").await;
+        // With a partial result, a trace that was not found may still exist.
+        let (status, _, _) = query_degraded_source(AllowPartial::All, "/jaeger/api/traces/9").await;
         assert_eq!(status, 502);
     }
 }

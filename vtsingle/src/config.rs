@@ -1,4 +1,4 @@
-//! The flags of `vtsingle`: those of its parts, and where it listens.
+//! The flags of `vtsingle`: its listen addresses and the flags of its components.
 
 use clap::{Args, Command};
 use common::config::ListenAddr;
@@ -9,7 +9,7 @@ use common::tls::OtlpGrpcTlsConfig;
 use vtinsert::{InsertConfig, MaskConfig, OtherProtocolsConfig};
 use vtselect::SelectConfig;
 use vtstorage::StorageConfig;
-use vtstorage::node::OldDaysConfig;
+use vtstorage::node::TieringConfig;
 use vtstorage::node::snapshots::SnapshotConfig;
 
 /// All flags of the single node.
@@ -45,7 +45,7 @@ pub struct SingleConfig {
     #[command(flatten, next_help_heading = "Storage")]
     pub snapshots: SnapshotConfig,
     #[command(flatten, next_help_heading = "Bucket")]
-    pub old_days: OldDaysConfig,
+    pub tiering: TieringConfig,
     #[command(flatten, next_help_heading = "Queries")]
     pub select: SelectConfig,
     #[command(flatten, next_help_heading = "Tenants")]
@@ -54,7 +54,7 @@ pub struct SingleConfig {
     pub logger: LoggerConfig,
 }
 
-/// The program without its flags.
+/// Returns the clap command with name, version and description, but without flags.
 pub fn command() -> Command {
     Command::new("vtsingle")
         .version(env!("CARGO_PKG_VERSION"))
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_parts_flags_do_not_clash() {
+    fn flags_of_the_components_do_not_clash() {
         SingleConfig::augment_args(command()).debug_assert();
     }
 }

@@ -1,38 +1,38 @@
-//! All roles in one process: opens the engine, passes the same `Arc` to the receivers and to the query APIs, serves
-//! them, and ends in order. Composition only: it has no logic of its own.
+//! All roles in one process: opens the engine, passes the same `Arc` to the receivers and the query APIs, serves them,
+//! and shuts down gracefully. This crate only wires the components together and has no logic of its own.
 
 mod config;
 
 pub use config::{SingleConfig, command};
 
 use axum::Router;
-use common::access::{ClusterSecrets, Needs, Orders};
+use common::access::{AdminRequestGuard, ClusterSecrets, RoutePermissions};
 use common::config::{EffectiveFlags, Period};
-use common::http::{Lifecycle, bind};
+use common::http::{ServerLifecycle, bind};
 use common::ids::TenantId;
-use common::process::{Service, SetupError};
-use common::telemetry::Metrics;
-use common::tenancy::Quotas;
+use common::process::{ServerProcess, SetupError};
+use common::telemetry::MetricsRegistry;
+use common::tenancy::TenantLimiter;
 use common::tls::ServerTls;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
-use vtinsert::{Intake, Receiver, TimeWindow};
-use vtselect::{Erasers, Keepers, Program, QueryApis, Storage};
-use vtstorage::cluster::cluster_of;
+use vtinsert::{IngestPolicy, RetentionWindow, SpanReceiver};
+use vtselect::{DownsamplingClient, ErasureClient, QueryApis, UiProcessInfo, UiStorageBackend};
+use vtstorage::cluster::describe_cluster_at;
 use vtstorage::engine::error::StorageError;
-use vtstorage::node::snapshots::{Kind, Snapshots, restore, snapshot_router};
+use vtstorage::node::snapshots::{RestoreMode, SnapshotManager, restore, snapshot_router};
 use vtstorage::node::{
-    INTERNAL_REQUIRED_RIGHTS, NamedBucket, NodeBucket, NodeEraser, NodeKeeper, SingleSettings, follow_disk,
-    internal_router,
+    ConfiguredBucket, DownsamplingService, ErasureService, INTERNAL_REQUIRED_PERMISSIONS, StandaloneSettingsApi,
+    TieringService, internal_router, track_disk_readiness,
 };
 use vtstorage::{Engine, StorageConfig};
 
-/// Why the process ended otherwise than by a signal.
+/// Reason why the process stopped, other than a signal.
 #[derive(Debug, thiserror::Error)]
-pub enum RunError {
-    /// A socket, a signal handler, or a file of TLS, users or tenants.
+pub enum SingleNodeError {
+    /// Failed to set up a socket or a signal handler, or to read a TLS, users or tenants file.
     #[error(transparent)]
     Setup(#[from] SetupError),
     #[error("storage: {0}")]
@@ -41,52 +41,59 @@ pub enum RunError {
         "--storageDataPath={0} holds the data of a storage node that belongs to {1}: start vtstorage on it, or give \
          vtsingle an empty directory"
     )]
-    Directory(String, String),
+    ClusterDirectory(String, String),
 }
 
-/// Runs until SIGTERM or SIGINT; then requests under way are answered and the engine is closed.
+/// Runs until SIGTERM or SIGINT, then finishes the requests in flight and closes the engine.
 ///
 /// # Errors
-/// When a socket cannot be bound, a file cannot be read, or the engine cannot be opened or closed.
-pub async fn run(mut config: SingleConfig, flags: EffectiveFlags, metrics: Metrics) -> Result<(), RunError> {
-    config.storage = config.storage.noting_given(&flags);
-    config.select.memory_of_others = config.insert.memory() as u64 + config.storage.storage_max_head_bytes.bytes();
-    let masks = config.mask.masks().map_err(SetupError::Io)?;
-    let mut front = Front::prepare(&config, flags, metrics).await?;
+/// Fails if a socket cannot be bound, a file cannot be read, or the engine cannot be opened or closed.
+pub async fn run(
+    mut config: SingleConfig,
+    flags: EffectiveFlags,
+    metrics: MetricsRegistry,
+) -> Result<(), SingleNodeError> {
+    config.storage = config.storage.with_explicit_flags(&flags);
+    config.select.non_query_memory =
+        config.insert.memory_budget() as u64 + config.storage.storage_max_head_bytes.bytes();
+    let masks = config.mask.load_masker().map_err(SetupError::Io)?;
+    let mut frontend = SingleNodeFrontend::prepare(&config, flags, metrics).await?;
     let path = &config.storage.storage_data_path;
-    let bucket = NamedBucket::open(&config.old_days, path).map_err(SetupError::Io)?;
-    refuse_part_of_cluster(path).await?;
+    let bucket = ConfiguredBucket::open(&config.tiering, path).map_err(SetupError::Io)?;
+    reject_cluster_directory(path).await?;
     if let Some(from) = &config.snapshots.storage_restore_from {
-        restore(path, from, Kind::Single).await.map_err(SetupError::Io)?;
+        restore(path, from, RestoreMode::Standalone)
+            .await
+            .map_err(SetupError::Io)?;
     }
     let engine = open_engine(config.storage.clone()).await?;
-    engine.give_up_lost();
-    if !front.service.access().has_users() {
+    engine.accept_wal_loss();
+    if !frontend.service.access().has_users() {
         let optional = config.http.access.operator_token_optional;
-        let orders = Orders::start(path, optional, ClusterSecrets::default());
-        front.service.set_orders(orders.map_err(SetupError::Io)?);
+        let admin_guard = AdminRequestGuard::start(path, optional, ClusterSecrets::default());
+        frontend.service.set_admin_guard(admin_guard.map_err(SetupError::Io)?);
     }
-    let addr = front.http.as_ref().and_then(|listener| listener.local_addr().ok());
-    let settings = SingleSettings::new(engine.clone(), addr);
-    let waiting = tokio::spawn(settings.clone().tell_of_waiting());
+    let addr = frontend.http.as_ref().and_then(|listener| listener.local_addr().ok());
+    let settings = StandaloneSettingsApi::new(engine.clone(), addr);
+    let pending_changes_task = tokio::spawn(settings.clone().report_pending_changes());
     let tenants = settings.tenants();
-    let watching = tokio::spawn(tenants.clone().watch());
-    let snapshots = Arc::new(Snapshots::new(path, engine.clone(), None));
-    let eraser = NodeEraser::alone(engine.clone(), snapshots.clone()).await?;
-    let erasing = tokio::spawn(eraser.clone().follow());
-    let keeper = NodeKeeper::alone(engine.clone());
-    let thinning = tokio::spawn(keeper.clone().follow());
-    let bucket = NodeBucket::alone(bucket, engine.clone(), keeper.clone()).map_err(SetupError::Io)?;
+    let tenants_task = tokio::spawn(tenants.clone().enforce_quotas());
+    let snapshots = Arc::new(SnapshotManager::new(path, engine.clone(), None));
+    let eraser = ErasureService::standalone(engine.clone(), snapshots.clone()).await?;
+    let erasure_task = tokio::spawn(eraser.clone().run());
+    let downsampler = DownsamplingService::standalone(engine.clone());
+    let downsampling_task = tokio::spawn(downsampler.clone().run());
+    let bucket = TieringService::standalone(bucket, engine.clone(), downsampler.clone()).map_err(SetupError::Io)?;
     bucket.fetch_indexes().await;
-    let moving = tokio::spawn(bucket.clone().follow());
-    let operators = internal_router(engine.clone())
+    let tiering_task = tokio::spawn(bucket.clone().run());
+    let admin_routes = internal_router(engine.clone())
         .merge(bucket.router())
         .merge(settings.router())
         .merge(tenants.router())
         .merge(snapshot_router(snapshots));
-    let quotas = front.quotas.clone();
+    let quotas = frontend.quotas.clone();
     let (store, future) = (engine.clone(), config.storage.future_retention.into());
-    let receiver = Receiver::with_window(
+    let receiver = SpanReceiver::with_policy(
         config.insert.clone(),
         move |tenant| intake(&store, future, tenant),
         engine.clone(),
@@ -94,142 +101,163 @@ pub async fn run(mut config: SingleConfig, flags: EffectiveFlags, metrics: Metri
         masks,
     );
     let pool = engine.query_pool().clone();
-    let (store, kept) = (engine.clone(), engine.clone());
-    let storage = Storage::Here {
-        retention: Box::new(move |tenant| retention(&kept, tenant)),
-        figures: Box::new(move || store.figures()),
+    let (store, retention_engine) = (engine.clone(), engine.clone());
+    let storage = UiStorageBackend::Local {
+        retention: Box::new(move |tenant| retention(&retention_engine, tenant)),
+        stats: Box::new(move || store.summary()),
     };
-    let program = Program::of(&front.service, storage);
-    let queries = vtselect::query_apis(&config.select, bucket, pool, front.quotas.clone())
+    let process_info = UiProcessInfo::new(&frontend.service, storage);
+    let queries = vtselect::query_apis(&config.select, bucket, pool, frontend.quotas.clone())
         .with_prices()
         .map_err(SetupError::Io)?
-        .with_erasure(Erasers::Here(eraser))
-        .with_keep_rules(Keepers::here(keeper.clone()))
-        .with_page(program)
+        .with_erasure(ErasureClient::Local(eraser))
+        .with_retention_rules(DownsamplingClient::local(downsampler.clone()))
+        .with_web_ui(process_info)
         .map_err(SetupError::Io)?;
-    queries.write_metrics(None).map_err(SetupError::Io)?;
+    queries.start_remote_write(None).map_err(SetupError::Io)?;
     let tls = config.http.tls.server(None).map_err(SetupError::from)?;
-    let jaeger = queries.serve_jaeger(&mut front.service, tls.clone()).await;
+    let jaeger = queries.serve_jaeger(&mut frontend.service, tls.clone()).await;
     jaeger.map_err(SetupError::Io)?;
-    front.serve(operators, queries, &receiver).await?;
+    frontend.serve(admin_routes, queries, &receiver).await?;
     let others = &config.other_protocols;
-    others.serve(&mut front.service, tls.as_ref(), &receiver, None).await?;
-    let ready = tokio::spawn(follow_disk(engine.clone(), front.service.lifecycle().clone()));
+    others
+        .serve(&mut frontend.service, tls.as_ref(), &receiver, None)
+        .await?;
+    let readiness_task = tokio::spawn(track_disk_readiness(
+        engine.clone(),
+        frontend.service.lifecycle().clone(),
+    ));
     tracing::info!("ready to serve");
 
-    let ended = tokio::select! {
-        () = front.service.signalled() => Ok(()),
-        why = engine.failed() => Err(RunError::Storage(why)),
+    let result = tokio::select! {
+        () = frontend.service.wait_for_signal() => Ok(()),
+        error = engine.wait_for_failure() => Err(SingleNodeError::Storage(error)),
     };
-    engine.end_though_disk_hangs();
-    ready.abort();
-    front.service.end().await;
-    waiting.abort();
-    watching.abort();
-    erasing.abort();
-    thinning.abort();
-    moving.abort();
+    engine.exit_if_disk_hangs();
+    readiness_task.abort();
+    frontend.service.shutdown().await;
+    pending_changes_task.abort();
+    tenants_task.abort();
+    erasure_task.abort();
+    downsampling_task.abort();
+    tiering_task.abort();
     let closed = engine.shutdown().await;
-    // A store that cannot be written cannot be closed either: the first reason is the one to tell.
-    ended?;
+    // A store that cannot be written cannot be closed either, so report the original error first.
+    result?;
     closed?;
     tracing::info!("stopped");
     Ok(())
 }
 
-/// What clients meet: sockets, and what is asked of who comes.
-struct Front {
-    service: Service,
+/// The client-facing side of the process: listeners, authentication and limits.
+struct SingleNodeFrontend {
+    service: ServerProcess,
     http: Option<TcpListener>,
     grpc: Option<TcpListener>,
     grpc_tls: Option<ServerTls>,
-    quotas: Option<Arc<Quotas>>,
+    quotas: Option<Arc<TenantLimiter>>,
 }
 
-impl Front {
-    async fn prepare(config: &SingleConfig, flags: EffectiveFlags, metrics: Metrics) -> Result<Self, SetupError> {
+impl SingleNodeFrontend {
+    async fn prepare(
+        config: &SingleConfig,
+        flags: EffectiveFlags,
+        metrics: MetricsRegistry,
+    ) -> Result<Self, SetupError> {
         let tls = config.http.tls.server(None)?;
-        let mut service = Service::new(
+        let mut service = ServerProcess::new(
             &config.http,
             tls,
             ClusterSecrets::default(),
-            Lifecycle::new(),
+            ServerLifecycle::new(),
             flags,
             metrics,
         )?;
         service.change_limits(|limits| {
-            config.insert.widen(limits);
+            config.insert.raise_connection_limits(limits);
             config.connection_age.apply(limits);
         });
         let tenants = config.tenants.tenants()?;
-        service.set_home(vtselect::HOME);
+        service.set_home(vtselect::UI_HOME_PATH);
         service.set_tenants(tenants.clone());
-        let (has_users, sites) = (service.access().has_users(), &config.insert.http_cors_origins);
-        let readers = config.select.cross_origin(has_users, sites);
-        service.set_cross_origin(config.insert.cross_origin().and(readers));
+        let (has_users, cors_origins) = (service.access().has_users(), &config.insert.http_cors_origins);
+        let query_cors = config.select.cross_origin(has_users, cors_origins);
+        service.set_cors(config.insert.cors_policy().and(query_cors));
         Ok(Self {
             service,
             http: bind(&config.http_listen_addr).await?,
             grpc: bind(&config.otlp_grpc_listen_addr).await?,
             grpc_tls: config.otlp_grpc_tls.server(&config.http.tls)?,
-            quotas: tenants.map(Quotas::new),
+            quotas: tenants.map(TenantLimiter::new),
         })
     }
 
-    /// Serves the receiver's paths, on the first port beside all others.
+    /// Serves all routes on the HTTP port, and the receiver's routes on the OTLP/gRPC port as well.
     async fn serve(
         &mut self,
-        operators: Router,
+        admin_routes: Router,
         queries: QueryApis,
-        receiver: &Arc<Receiver>,
+        receiver: &Arc<SpanReceiver>,
     ) -> Result<(), SetupError> {
         let service = &mut self.service;
-        let insert = Needs::of(vtinsert::REQUIRED_RIGHTS);
-        let needs = insert
+        let insert_permissions = RoutePermissions::new(vtinsert::REQUIRED_PERMISSIONS);
+        let permissions = insert_permissions
             .clone()
-            .and(vtselect::REQUIRED_RIGHTS)
-            .and(INTERNAL_REQUIRED_RIGHTS);
-        let all = receiver.routes_with(queries.grpc, service.lifecycle()).await;
-        service.serve(self.http.take(), operators.merge(queries.http).merge(all), needs)?;
-        let spans = receiver.routes(service.lifecycle()).await;
-        service.serve_beside("otlp-grpc", self.grpc.take(), self.grpc_tls.take(), spans, insert)?;
+            .and(vtselect::REQUIRED_PERMISSIONS)
+            .and(INTERNAL_REQUIRED_PERMISSIONS);
+        let combined_routes = receiver.routes_with(queries.grpc, service.lifecycle()).await;
+        service.serve(
+            self.http.take(),
+            admin_routes.merge(queries.http).merge(combined_routes),
+            permissions,
+        )?;
+        let ingest_routes = receiver.routes(service.lifecycle()).await;
+        service.serve_additional(
+            "otlp-grpc",
+            self.grpc.take(),
+            self.grpc_tls.take(),
+            ingest_routes,
+            insert_permissions,
+        )?;
         Ok(())
     }
 }
 
-/// Of a tenant, or the general one.
+/// Returns the tenant's own retention, or else the default retention.
 fn retention(engine: &Engine, tenant: Option<TenantId>) -> Duration {
-    let own = tenant.and_then(|tenant| engine.listed_tenants().retention_of(tenant));
-    own.map_or_else(
-        || Duration::from_secs(engine.retention().now),
+    let tenant_days = tenant.and_then(|tenant| engine.tenant_overrides().retention_days(tenant));
+    tenant_days.map_or_else(
+        || Duration::from_secs(engine.retention().current),
         |days| Period::from_days(days.into()).into(),
     )
 }
 
-/// Asked for each request: an operator may change retentions and quotas at any time.
-fn intake(engine: &Engine, future: Duration, tenant: TenantId) -> Intake {
-    let (past, listed) = (retention(engine, None), engine.listed_tenants());
-    Intake::new(
-        TimeWindow { past, future },
+/// Returns the ingestion policy of a tenant. Called for each request, because an operator may change retentions and
+/// quotas at any time.
+fn intake(engine: &Engine, future: Duration, tenant: TenantId) -> IngestPolicy {
+    let (past, listed) = (retention(engine, None), engine.tenant_overrides());
+    IngestPolicy::new(
+        RetentionWindow { past, future },
         engine.now(),
-        engine.general_first_day(),
+        engine.default_first_day(),
         listed.get(tenant),
     )
-    .closed_before(engine.keeping().closed_before())
+    .with_read_only_before(engine.downsampling().closed_before())
 }
 
-/// A part of a cluster's spans is no store: what is stored to it here the cluster would delete, and the other way round.
-async fn refuse_part_of_cluster(path: &Path) -> Result<(), RunError> {
-    let searched = path.to_owned();
-    let found = tokio::task::spawn_blocking(move || cluster_of(&searched)).await;
+/// Rejects the data directory of a cluster node, which holds only part of the cluster's spans. The cluster would delete
+/// what vtsingle stores there, and vice versa.
+async fn reject_cluster_directory(path: &Path) -> Result<(), SingleNodeError> {
+    let directory = path.to_owned();
+    let found = tokio::task::spawn_blocking(move || describe_cluster_at(&directory)).await;
     match found.map_err(|error| SetupError::Io(error.into()))? {
         None => Ok(()),
-        Some(cluster) => Err(RunError::Directory(path.display().to_string(), cluster)),
+        Some(cluster) => Err(SingleNodeError::ClusterDirectory(path.display().to_string(), cluster)),
     }
 }
 
-/// Recovery may take a while, and blocks.
-async fn open_engine(config: StorageConfig) -> Result<Arc<Engine>, RunError> {
+/// Opens the engine on a blocking thread, because recovery may take a while.
+async fn open_engine(config: StorageConfig) -> Result<Arc<Engine>, SingleNodeError> {
     let opened = tokio::task::spawn_blocking(|| Engine::open(config))
         .await
         .map_err(|error| SetupError::Io(error.into()))?;

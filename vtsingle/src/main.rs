@@ -1,6 +1,6 @@
-//! The program `vtsingle`: flags, logs and metrics, then [`vtsingle::run`].
+//! The `vtsingle` binary: sets up flags, logging and metrics, then calls [`vtsingle::run`].
 
-use common::process::Connections;
+use common::process::WorkerThreads;
 use std::process::ExitCode;
 use vtsingle::SingleConfig;
 
@@ -10,7 +10,7 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 fn main() -> ExitCode {
     common::process::main(
         "vtsingle",
-        Connections::OnAllCores,
+        WorkerThreads::AllCores,
         vtsingle::command(),
         |config: &SingleConfig| &config.logger,
         vtsingle::run,

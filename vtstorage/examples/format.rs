@@ -1,6 +1,8 @@
-//! What the formats cost: CPU per span of decoding requests, of log records and of blocks, and bytes per span by column.
+//! Measures the cost of the storage formats: CPU time per span for decoding requests, for WAL records and for blocks,
+//! and bytes per span by column.
 //!
-//! `cargo run --release -p vtstorage --example format -- CORPUS [SPANS_PER_BLOCK]`; `vtgen --corpus FILE` writes a corpus.
+//! `cargo run --release -p vtstorage --example format -- CORPUS [SPANS_PER_BLOCK]`; `vtgen --corpus FILE` writes a
+//! corpus.
 
 use bytes::Bytes;
 use common::ids::{Epoch, TenantId};
@@ -9,14 +11,14 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 use vtstorage::engine::batch::{DecodeLimits, OriginCache, SpanBatch, SpanReader};
-use vtstorage::engine::block::header::{ColumnData, ColumnMeta, Field, TableMeta};
-use vtstorage::engine::block::{Block, BlockId, BlockOptions, Caching, ChunkId, ChunkSource, EncodedBlock, encode};
+use vtstorage::engine::block::header::{ColumnData, ColumnField, ColumnMeta, TableMeta};
+use vtstorage::engine::block::{Block, BlockId, BlockOptions, CachePolicy, ChunkId, ChunkSource, EncodedBlock, encode};
 use vtstorage::engine::error::StorageError;
 
-struct Chunks(HashMap<ChunkId, Bytes>);
+struct ExampleChunkSource(HashMap<ChunkId, Bytes>);
 
-impl ChunkSource for Chunks {
-    fn chunk(&self, _: u32, block: BlockId, chunk: ChunkId, _: Caching) -> Result<Bytes, StorageError> {
+impl ChunkSource for ExampleChunkSource {
+    fn chunk(&self, _: u32, block: BlockId, chunk: ChunkId, _: CachePolicy) -> Result<Bytes, StorageError> {
         let missing = || StorageError::MissingChunk {
             block: block.0,
             chunk: chunk.to_string(),
@@ -35,38 +37,38 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     )?);
     let per_block: usize = args.next().map_or(Ok(65_536), |n| n.parse())?;
     let mut requests = Vec::new();
-    let mut at = 0;
-    while let Some(length) = corpus.get(at..at + 4) {
+    let mut offset = 0;
+    while let Some(length) = corpus.get(offset..offset + 4) {
         let length = u32::from_le_bytes(length.try_into()?) as usize;
-        requests.push(corpus.slice(at + 4..at + 4 + length));
-        at += 4 + length;
+        requests.push(corpus.slice(offset + 4..offset + 4 + length));
+        offset += 4 + length;
     }
     let (mut decoding, mut encoding, mut reading) = (Duration::ZERO, Duration::ZERO, Duration::ZERO);
-    let (mut logging, mut replaying, mut logged) = (Duration::ZERO, Duration::ZERO, 0);
+    let (mut wal_writing, mut replaying, mut wal_bytes) = (Duration::ZERO, Duration::ZERO, 0);
     let (mut spans, mut blocks, mut pending, mut rows) = (0, Vec::new(), Vec::new(), 0);
-    let known = OriginCache::default();
-    let mut packer = zstd::bulk::Compressor::new(-3)?;
+    let origin_cache = OriginCache::default();
+    let mut compressor = zstd::bulk::Compressor::new(-3)?;
     let mut flush = |pending: &mut Vec<Arc<SpanBatch>>| -> Result<(), StorageError> {
-        let since = ThreadTime::now();
+        let started = ThreadTime::now();
         let encoded = encode(pending, &BlockOptions::default())?;
-        encoding += since.elapsed();
+        encoding += started.elapsed();
         blocks.extend(encoded);
         pending.clear();
         Ok(())
     };
     for request in &requests {
-        let since = ThreadTime::now();
+        let started = ThreadTime::now();
         let batch = SpanBatch::decode(TenantId(0), Epoch(0), request.clone(), DecodeLimits::default())?;
-        decoding += since.elapsed();
-        let since = ThreadTime::now();
-        let [mut texts, mut rows_of] = [Vec::new(), Vec::new()];
-        batch.write_record(&mut texts, &mut rows_of);
-        let frame = packer.compress(&texts)?;
-        logging += since.elapsed();
-        logged += rows_of.len() + frame.len();
-        let since = ThreadTime::now();
-        std::hint::black_box(SpanBatch::from_record(&known, &texts, &rows_of)?);
-        replaying += since.elapsed();
+        decoding += started.elapsed();
+        let started = ThreadTime::now();
+        let [mut strings, mut row_bytes] = [Vec::new(), Vec::new()];
+        batch.write_record(&mut strings, &mut row_bytes);
+        let frame = compressor.compress(&strings)?;
+        wal_writing += started.elapsed();
+        wal_bytes += row_bytes.len() + frame.len();
+        let started = ThreadTime::now();
+        std::hint::black_box(SpanBatch::from_record(&origin_cache, &strings, &row_bytes)?);
+        replaying += started.elapsed();
         rows += batch.rows.len();
         spans += batch.rows.len();
         pending.push(Arc::new(batch));
@@ -84,13 +86,13 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             id: BlockId(1),
             day: block.day,
             header: Arc::new(block.header),
-            chunks: Arc::new(Chunks(
+            chunks: Arc::new(ExampleChunkSource(
                 block.chunks.into_iter().map(|(id, bytes)| (id, bytes.into())).collect(),
             )),
         };
-        let since = ThreadTime::now();
+        let started = ThreadTime::now();
         for batch in stored.to_batches()? {
-            reading += since.elapsed();
+            reading += started.elapsed();
             std::hint::black_box(SpanReader::new(&batch).span(0)?);
         }
     }
@@ -103,9 +105,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     );
     println!(
         "log records: write {:.3}, read {:.3} microseconds and {:.1} bytes per span",
-        per_span(logging),
+        per_span(wal_writing),
         per_span(replaying),
-        logged as f64 / spans as f64
+        wal_bytes as f64 / spans as f64
     );
     let mut sizes: Vec<(String, u64)> = sizes.into_iter().collect();
     sizes.sort_by_key(|(_, bytes)| std::cmp::Reverse(*bytes));
@@ -165,7 +167,7 @@ fn name_table(table: &TableMeta, level: &str, names: &mut HashMap<u16, String>) 
     names.insert(table.layout.stream, format!("{level} layout"));
     for column in &table.columns {
         let field = match &column.field {
-            Field::Attr(key) => format!("{level} {key}"),
+            ColumnField::Attr(key) => format!("{level} {key}"),
             field => format!("{level} {field:?}"),
         };
         name_column(column, &field, names);

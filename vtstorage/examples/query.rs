@@ -1,5 +1,5 @@
-//! How long queries take in the engine, without a network: loads a corpus if the data directory has no spans yet, then
-//! runs a set of searches, look-ups and aggregates many times and prints their median.
+//! Measures query latency in the engine, without a network. Loads a corpus if the data directory has no spans yet, then
+//! runs a set of searches, lookups and aggregations repeatedly and prints their median latency.
 //!
 //! ```text
 //! cargo run --release -p vtstorage --example query -- CORPUS [--runs N] [--only NAME] [--storageDataPath DIR ...]
@@ -13,13 +13,14 @@ use bytes::Bytes;
 use clap::Parser;
 use common::contract::{BatchWrite, QueryContext, SpanSink, collect};
 use common::ids::{RequestId, TenantId, TraceId};
-use common::query::regexp::Regexp;
-use common::query::scalar::{Bucket, BucketSize};
+use common::query::regexp::FilterRegexp;
+use common::query::scalar::{BucketSize, BucketSpec};
 use common::query::text_filter::TextFilter;
-use common::query::traces::{Choice, Keep, Relation, Stage, SummariesQuery};
+use common::query::traces::{RelationMode, SpanRelation, SpanSelector, SpanSetStage, SummariesQuery};
 use common::query::{
-    AggregateQuery, Answer, CatalogueQuery, Column, EventField, Filter, Function, FunctionKind, GroupKey, LinkField,
-    Order, Plan, Predicate, Projection, RowOrder, RowsQuery, Shape, SpanField, TextMatch,
+    AggregateFunction, AggregateQuery, CatalogQuery, Column, EventField, FunctionKind, GroupKey, LinkField, Predicate,
+    QueryPlan, QueryResult, QueryShape, RowOrder, RowProjection, RowsQuery, SpanField, SpanFilter, TextMatch,
+    TraceOrder,
 };
 use common::span::Span;
 use common::time::{TimeRange, UnixNanos};
@@ -33,7 +34,7 @@ use vtstorage::{Engine, StorageConfig};
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 #[derive(clap::Parser)]
-struct Args {
+struct QueryBenchArgs {
     corpus: PathBuf,
     #[arg(long, default_value_t = 50)]
     runs: usize,
@@ -53,7 +54,7 @@ async fn load(engine: &Engine, corpus: &PathBuf) {
         let otlp = Bytes::from(otlp);
         let batch = BatchWrite {
             tenant: TenantId(0),
-            request_id: RequestId::of(TenantId(0), &otlp),
+            request_id: RequestId::from_body(TenantId(0), &otlp),
             otlp,
         };
         while engine.write(batch.clone()).await.is_err() {
@@ -66,8 +67,8 @@ async fn load(engine: &Engine, corpus: &PathBuf) {
     }
 }
 
-/// An attribute of any level.
-fn tag(key: &str, value: &str) -> Filter {
+/// Matches an attribute at any level.
+fn tag(key: &str, value: &str) -> SpanFilter {
     let columns = [
         Column::span(key),
         Column::scope(key),
@@ -81,20 +82,20 @@ fn tag(key: &str, value: &str) -> Filter {
             index: None,
         },
     ];
-    let equals = |column| Filter::Test(column, Predicate::Text(TextMatch::Equals(value.into())));
-    Filter::any(columns.into_iter().map(equals).collect())
+    let equals = |column| SpanFilter::Test(column, Predicate::Text(TextMatch::Equals(value.into())));
+    SpanFilter::any(columns.into_iter().map(equals).collect())
 }
 
-fn service(name: &str) -> Filter {
-    Filter::text_equals(Column::service(), name)
+fn service(name: &str) -> SpanFilter {
+    SpanFilter::text_equals(Column::service(), name)
 }
 
-fn number(field: SpanField, min: i128, max: i128) -> Filter {
-    Filter::Test(Column::Field(field), Predicate::Int { min, max })
+fn number(field: SpanField, min: i128, max: i128) -> SpanFilter {
+    SpanFilter::Test(Column::Field(field), Predicate::Int { min, max })
 }
 
-fn field(column: Column, text: TextFilter) -> Filter {
-    Filter::Test(column, Predicate::Field(text))
+fn field(column: Column, text: TextFilter) -> SpanFilter {
+    SpanFilter::Test(column, Predicate::Field(text))
 }
 
 fn exact(text: &str) -> TextFilter {
@@ -102,33 +103,33 @@ fn exact(text: &str) -> TextFilter {
 }
 
 fn regexp(text: &str) -> TextFilter {
-    TextFilter::Regexp(Regexp::unanchored(text).expect("pattern"))
+    TextFilter::Regexp(FilterRegexp::unanchored(text).expect("pattern"))
 }
 
-fn function(kind: FunctionKind, columns: Vec<Column>) -> Function {
-    Function {
+fn function(kind: FunctionKind, columns: Vec<Column>) -> AggregateFunction {
+    AggregateFunction {
         kind,
         columns,
         condition: None,
     }
 }
 
-fn count() -> Function {
+fn count() -> AggregateFunction {
     function(FunctionKind::Count, Vec::new())
 }
 
-fn p95() -> Function {
+fn p95() -> AggregateFunction {
     function(
         FunctionKind::Quantile { at: vec![0.95] },
         vec![Column::Field(SpanField::Duration)],
     )
 }
 
-fn of_duration(kind: FunctionKind) -> Function {
+fn duration_function(kind: FunctionKind) -> AggregateFunction {
     function(kind, vec![Column::Field(SpanField::Duration)])
 }
 
-fn users() -> Function {
+fn distinct_users() -> AggregateFunction {
     function(FunctionKind::CountUniq { limit: 0 }, vec![Column::span("enduser.id")])
 }
 
@@ -137,7 +138,7 @@ fn by(column: Column) -> GroupKey {
 }
 
 fn by_minutes(minutes: u32) -> GroupKey {
-    let bucket = Bucket {
+    let bucket = BucketSpec {
         size: BucketSize::Number(60e9 * f64::from(minutes)),
         offset: 0.0,
     };
@@ -147,81 +148,81 @@ fn by_minutes(minutes: u32) -> GroupKey {
     }
 }
 
-struct Sample {
+struct CorpusSample {
     ids: Vec<TraceId>,
     users: Vec<String>,
     range: TimeRange,
 }
 
-/// Some of the newest traces, and the time of all: those of a corpus cover half an hour.
-async fn sample(engine: &Engine) -> Sample {
-    let newest = Plan {
+/// Samples some of the newest traces, and a time range that covers all traces. A corpus spans half an hour.
+async fn sample(engine: &Engine) -> CorpusSample {
+    let newest = QueryPlan {
         tenant: TenantId(0),
         range: TimeRange::new(UnixNanos(0), UnixNanos(u64::MAX)),
         filter: service("gateway"),
-        shape: Shape::Search {
+        shape: QueryShape::Search {
             limit: 500,
-            order: Order::Newest,
+            order: TraceOrder::Newest,
         },
     };
-    let answer = collect(engine, newest, QueryContext::unlimited()).await;
-    let Answer::Traces { found, .. } = answer.expect("answer") else {
+    let result = collect(engine, newest, QueryContext::unlimited()).await;
+    let QueryResult::Traces { found, .. } = result.expect("answer") else {
         panic!("no traces")
     };
     let spans = || found.iter().flat_map(|found| &found.trace.spans);
     let last = spans().map(|span| span.start.0).max().expect("the corpus has spans");
     let user = |span: &Span| Some(find(&span.attributes, "enduser.id")?.as_str()?.to_owned());
-    Sample {
+    CorpusSample {
         ids: found.iter().map(|found| found.trace.trace_id).collect(),
         users: spans().filter_map(user).collect(),
         range: TimeRange::new(UnixNanos(last - 7_200_000_000_000), UnixNanos(last + 60_000_000_000)),
     }
 }
 
-fn plans(run: usize, sample: &Sample) -> Vec<(&'static str, Plan)> {
+fn plans(run: usize, sample: &CorpusSample) -> Vec<(&'static str, QueryPlan)> {
     let shift = run as u64 * 1_000_000_000;
     let range = TimeRange::new(
         UnixNanos(sample.range.start.0 + shift),
         UnixNanos(sample.range.end.0 + shift),
     );
     let tenant = TenantId(0);
-    let search = |limit, order, filter| Plan {
+    let search = |limit, order, filter| QueryPlan {
         tenant,
         range,
         filter,
-        shape: Shape::Search { limit, order },
+        shape: QueryShape::Search { limit, order },
     };
-    let newest = |limit, filter| search(limit, Order::Newest, filter);
-    let aggregate = |filter, by, functions| Plan {
+    let newest = |limit, filter| search(limit, TraceOrder::Newest, filter);
+    let aggregate = |filter, by, functions| QueryPlan {
         tenant,
         range,
         filter,
-        shape: Shape::Aggregate(AggregateQuery { by, functions }),
+        shape: QueryShape::Aggregate(AggregateQuery { by, functions }),
     };
-    let rows = |filter, order, limit| Plan {
+    let rows = |filter, order, limit| QueryPlan {
         tenant,
         range,
         filter,
-        shape: Shape::Rows(RowsQuery {
-            projection: Projection::Spans,
+        shape: QueryShape::Rows(RowsQuery {
+            projection: RowProjection::Spans,
             order,
             limit,
         }),
     };
-    let summaries = |filter, stages| Plan {
+    let summaries = |filter, stages| QueryPlan {
         tenant,
         range,
         filter,
-        shape: Shape::Summaries(SummariesQuery {
+        shape: QueryShape::Summaries(SummariesQuery {
             stages,
-            ..SummariesQuery::new(20, Order::Newest, 3, vec![Column::service().into()])
+            ..SummariesQuery::new(20, TraceOrder::Newest, 3, vec![Column::service().into()])
         }),
     };
-    let below = |above: Filter, below: Filter| {
-        vec![Stage::Choose(Choice::Related {
-            how: Relation::Descendant,
-            keep: Keep::Related,
-            sides: Box::new((Choice::Spans(above), Choice::Spans(below))),
+    let below = |above: SpanFilter, below: SpanFilter| {
+        vec![SpanSetStage::Select(SpanSelector::Related {
+            relation: SpanRelation::Descendant,
+            mode: RelationMode::Related,
+            sides: Box::new((SpanSelector::Spans(above), SpanSelector::Spans(below))),
         })]
     };
     let cart = || service("cart");
@@ -230,21 +231,24 @@ fn plans(run: usize, sample: &Sample) -> Vec<(&'static str, Plan)> {
     let absent = TraceId((run as u128 + 1).to_be_bytes());
     let contains = Predicate::Text(TextMatch::Contains("/api/v1/users/4".into()));
     let pattern = Predicate::Text(TextMatch::Regex("users/[0-9]*77[?]".into()));
-    let operations = CatalogueQuery::Operations {
+    let operations = CatalogQuery::Operations {
         service: "cart".into(),
         kind: None,
     };
     vec![
-        ("trace_by_id", Plan::traces_by_id(tenant, vec![id])),
-        ("trace_by_id absent", Plan::traces_by_id(tenant, vec![absent])),
-        ("services", Plan::catalogue(tenant, CatalogueQuery::Services)),
-        ("operations", Plan::catalogue(tenant, operations)),
+        ("trace_by_id", QueryPlan::traces_by_id(tenant, vec![id])),
+        ("trace_by_id absent", QueryPlan::traces_by_id(tenant, vec![absent])),
+        ("services", QueryPlan::catalog(tenant, CatalogQuery::Services)),
+        ("operations", QueryPlan::catalog(tenant, operations)),
         ("search_service", newest(20, cart())),
         (
             "search_operation",
             newest(
                 20,
-                cart().and(Filter::text_equals(Column::Field(SpanField::Name), "shop.Cart/AddItem")),
+                cart().and(SpanFilter::text_equals(
+                    Column::Field(SpanField::Name),
+                    "shop.Cart/AddItem",
+                )),
             ),
         ),
         (
@@ -271,31 +275,31 @@ fn plans(run: usize, sample: &Sample) -> Vec<(&'static str, Plan)> {
             "slowest 20",
             search(
                 20,
-                Order::Slowest,
+                TraceOrder::Slowest,
                 number(SpanField::Duration, 500_000_000, i128::from(u64::MAX)),
             ),
         ),
         (
             "all spans contain",
-            newest(20, Filter::Test(Column::span("url.full"), contains)),
+            newest(20, SpanFilter::Test(Column::span("url.full"), contains)),
         ),
         (
             "all spans regex",
-            newest(20, Filter::Test(Column::span("url.full"), pattern)),
+            newest(20, SpanFilter::Test(Column::span("url.full"), pattern)),
         ),
         ("summaries", summaries(cart(), vec![])),
         (
             "summaries below",
-            summaries(Filter::All, below(service("gateway"), cart())),
+            summaries(SpanFilter::All, below(service("gateway"), cart())),
         ),
         (
             "summaries below none",
-            summaries(Filter::All, below(tag("enduser.id", "nobody"), Filter::All)),
+            summaries(SpanFilter::All, below(tag("enduser.id", "nobody"), SpanFilter::All)),
         ),
-        ("count", aggregate(Filter::All, vec![], vec![count()])),
+        ("count", aggregate(SpanFilter::All, vec![], vec![count()])),
         (
             "hits per minute",
-            aggregate(Filter::All, vec![by_minutes(1)], vec![count()]),
+            aggregate(SpanFilter::All, vec![by_minutes(1)], vec![count()]),
         ),
         (
             "hits per minute where",
@@ -307,7 +311,7 @@ fn plans(run: usize, sample: &Sample) -> Vec<(&'static str, Plan)> {
         ),
         (
             "p95 by service",
-            aggregate(Filter::All, vec![by(Column::service())], vec![p95(), count()]),
+            aggregate(SpanFilter::All, vec![by(Column::service())], vec![p95(), count()]),
         ),
         (
             "p95 by route",
@@ -329,29 +333,39 @@ fn plans(run: usize, sample: &Sample) -> Vec<(&'static str, Plan)> {
                 vec![count()],
             ),
         ),
-        ("distinct users", aggregate(Filter::All, vec![], vec![users()])),
+        (
+            "distinct users",
+            aggregate(SpanFilter::All, vec![], vec![distinct_users()]),
+        ),
         (
             "distinct users by service",
-            aggregate(Filter::All, vec![by(Column::service())], vec![users()]),
+            aggregate(SpanFilter::All, vec![by(Column::service())], vec![distinct_users()]),
         ),
         (
             "count by name",
-            aggregate(Filter::All, vec![by(Column::Field(SpanField::Name))], vec![count()]),
+            aggregate(SpanFilter::All, vec![by(Column::Field(SpanField::Name))], vec![count()]),
         ),
         (
             "count by trace",
-            aggregate(Filter::All, vec![by(Column::Field(SpanField::TraceId))], vec![count()]),
+            aggregate(
+                SpanFilter::All,
+                vec![by(Column::Field(SpanField::TraceId))],
+                vec![count()],
+            ),
         ),
         (
             "p95 by five minutes",
-            aggregate(Filter::All, vec![by_minutes(5)], vec![p95()]),
+            aggregate(SpanFilter::All, vec![by_minutes(5)], vec![p95()]),
         ),
         (
             "sum and max by name",
             aggregate(
-                Filter::All,
+                SpanFilter::All,
                 vec![by(Column::Field(SpanField::Name))],
-                vec![of_duration(FunctionKind::Sum), of_duration(FunctionKind::Max)],
+                vec![
+                    duration_function(FunctionKind::Sum),
+                    duration_function(FunctionKind::Max),
+                ],
             ),
         ),
         (
@@ -364,9 +378,9 @@ fn plans(run: usize, sample: &Sample) -> Vec<(&'static str, Plan)> {
         ),
         (
             "count within",
-            Plan {
+            QueryPlan {
                 range: TimeRange::new(UnixNanos(sample.range.end.0 - 600_000_000_000 + shift), range.end),
-                ..aggregate(Filter::All, vec![by(Column::service())], vec![count()])
+                ..aggregate(SpanFilter::All, vec![by(Column::service())], vec![count()])
             },
         ),
         (
@@ -386,15 +400,15 @@ fn plans(run: usize, sample: &Sample) -> Vec<(&'static str, Plan)> {
                 Some(20),
             ),
         ),
-        ("newest rows", rows(Filter::All, RowOrder::Newest, Some(100))),
+        ("newest rows", rows(SpanFilter::All, RowOrder::Newest, Some(100))),
         (
             "column rows",
-            Plan {
+            QueryPlan {
                 tenant,
                 range,
-                filter: Filter::All,
-                shape: Shape::Rows(RowsQuery {
-                    projection: Projection::Columns(vec![
+                filter: SpanFilter::All,
+                shape: QueryShape::Rows(RowsQuery {
+                    projection: RowProjection::Columns(vec![
                         Column::service(),
                         Column::Field(SpanField::Name),
                         Column::Field(SpanField::Duration),
@@ -415,11 +429,11 @@ fn plans(run: usize, sample: &Sample) -> Vec<(&'static str, Plan)> {
         ),
         (
             "calls",
-            Plan {
+            QueryPlan {
                 tenant,
                 range,
-                filter: Filter::All,
-                shape: Shape::Calls,
+                filter: SpanFilter::All,
+                shape: QueryShape::Calls,
             },
         ),
     ]
@@ -427,7 +441,7 @@ fn plans(run: usize, sample: &Sample) -> Vec<(&'static str, Plan)> {
 
 #[tokio::main]
 async fn main() {
-    let args = Args::parse();
+    let args = QueryBenchArgs::parse();
     let engine = Engine::open(args.storage).expect("open");
     if engine.view().blocks().next().is_none() {
         load(&engine, &args.corpus).await;
@@ -444,11 +458,11 @@ async fn main() {
         for run in 0..args.runs {
             let plan = plans(run, &sample).swap_remove(number).1;
             let started = Instant::now();
-            let answer = collect(&*engine, plan, QueryContext::unlimited())
+            let result = collect(&*engine, plan, QueryContext::unlimited())
                 .await
                 .expect("answer");
             times.push(started.elapsed().as_secs_f64() * 1e3);
-            last = Some(answer);
+            last = Some(result);
         }
         let cpu = cpu.elapsed().as_secs_f64() * 1e3 / args.runs as f64;
         let first = times[0];
@@ -462,28 +476,28 @@ async fn main() {
     }
 }
 
-fn describe(answer: Answer) -> String {
-    match answer {
-        Answer::Traces { found, stats } => {
+fn describe(result: QueryResult) -> String {
+    match result {
+        QueryResult::Traces { found, stats } => {
             format!(
                 "{} traces, {} spans, {stats:?}",
                 found.len(),
                 found.iter().map(|f| f.trace.spans.len()).sum::<usize>()
             )
         }
-        Answer::Services(names) => format!("{} services", names.len()),
-        Answer::Operations(names) => format!("{} operations", names.len()),
-        Answer::AttributeNames(names) => format!("{} names", names.len()),
-        Answer::Columns { spans, stats } => format!("{} columns, {stats:?}", spans.len()),
-        Answer::Summaries { found, stats } => format!("{} summaries, {stats:?}", found.len()),
-        Answer::Calls { edges, stats } => format!(
+        QueryResult::Services(names) => format!("{} services", names.len()),
+        QueryResult::Operations(names) => format!("{} operations", names.len()),
+        QueryResult::AttributeNames(names) => format!("{} names", names.len()),
+        QueryResult::Columns { spans, stats } => format!("{} columns, {stats:?}", spans.len()),
+        QueryResult::Summaries { found, stats } => format!("{} summaries, {stats:?}", found.len()),
+        QueryResult::Calls { edges, stats } => format!(
             "{} edges, {} calls, {stats:?}",
             edges.len(),
             edges.values().sum::<u64>()
         ),
-        Answer::Rows { parts, stats } => {
+        QueryResult::Rows { parts, stats } => {
             format!("{} rows, {stats:?}", parts.iter().map(|part| part.len()).sum::<usize>())
         }
-        Answer::Groups { groups, stats } => format!("{} groups, {stats:?}", groups.len()),
+        QueryResult::Groups { groups, stats } => format!("{} groups, {stats:?}", groups.len()),
     }
 }

@@ -1,7 +1,6 @@
-//! Storage node: the engine that keeps spans, and the leaf that answers query plans over them. It knows no HTTP query
-//! API and no query language.
+//! The storage node: the engine that stores spans, and the leaf that executes query plans over them. It is independent
+//! of any HTTP query API or query language.
 
-pub mod bucket;
 pub mod cluster;
 pub mod engine;
 #[cfg(test)]
@@ -10,12 +9,13 @@ mod golden;
 pub mod hints;
 pub mod leaf;
 pub mod node;
+pub mod object_storage;
 pub mod replicas;
 mod reserve;
 pub mod server;
 #[cfg(test)]
 mod small_disk;
+mod sync_marker_file;
 pub mod transfer;
-mod witness;
 
 pub use engine::store::{Engine, StorageConfig};

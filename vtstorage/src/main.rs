@@ -1,6 +1,6 @@
-//! The program `vtstorage`: flags, logs and metrics, then [`vtstorage::node::run`].
+//! The `vtstorage` binary: sets up flags, logging and metrics, then calls [`vtstorage::node::run`].
 
-use common::process::Connections;
+use common::process::WorkerThreads;
 use std::process::ExitCode;
 use vtstorage::node::{StorageNodeConfig, command, run};
 
@@ -10,7 +10,7 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 fn main() -> ExitCode {
     common::process::main(
         "vtstorage",
-        Connections::OnHalfOfTheCores,
+        WorkerThreads::HalfOfCores,
         command(),
         |config: &StorageNodeConfig| &config.logger,
         run,

@@ -1,96 +1,101 @@
-//! What a node keeps its spans in, as a contract.
+//! The interface to the store in which a node keeps its replicas of spans.
 
 use crate::engine::error::StorageError;
 use crate::engine::store::Engine;
-use crate::leaf::{Exports, Leaf};
+use crate::leaf::{ExportStream, Leaf};
 use async_trait::async_trait;
 use common::cluster::{
-    ClusterState, DayStocks, Extent, NodeAnswers, Placement, PullPart, ReplicaWrite, Slot, SlotDigest, StoreFigures,
+    ClusterState, Extent, NodeResponseStream, Placement, PullScope, ReplicaWrite, Slot, SlotDigest, StoreStats,
+    UsageByDay,
 };
 use common::contract::{QueryContext, QueryError, WriteError};
 use common::ids::{Epoch, TenantId};
-use common::query::Plan;
+use common::query::QueryPlan;
 use common::time::UnixNanos;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Keeps this node's replicas of spans. [`Engine`] does so on disk; simulations do in memory.
+/// Stores this node's replicas of spans. [`Engine`] stores them on disk, and simulations in memory.
 #[async_trait]
 pub trait ReplicaStore: Send + Sync + 'static {
-    /// Stores spans durably, each slot of a request once for the same owners. `slots` is the cluster's number of slots.
+    /// Stores spans durably. Each slot of a request is stored once for the same set of owners. `slots` is the cluster's
+    /// number of slots.
     ///
     /// # Errors
-    /// As [`common::cluster::StorageNode::write`], but never for the epoch.
+    /// The same as [`common::cluster::StorageNode::write`], except that the epoch is never rejected.
     async fn write(&self, write: ReplicaWrite, slots: u16, placement: &Placement) -> Result<(), WriteError>;
 
-    /// Stores spans that another node has exported, as they are. No client sends what has the write's request ids.
+    /// Stores spans that another node has exported, unchanged. The write's request ids are never used by client
+    /// requests.
     ///
     /// # Errors
-    /// As [`Self::write`].
+    /// The same as [`Self::write`].
     async fn write_copy(&self, write: ReplicaWrite, slots: u16) -> Result<(), WriteError> {
         self.write(write, slots, &Placement::default()).await
     }
 
-    /// Answers about what is in the extent. The end says whether the store could read all of it.
+    /// Runs a query over the spans in the extent. The last item of the stream reports whether the store could read all
+    /// of them.
     ///
     /// # Errors
-    /// Those of the plan, and of the disk.
-    fn query(&self, plan: Plan, extent: Extent, context: QueryContext) -> Result<NodeAnswers, QueryError>;
+    /// Fails on errors of the plan or of the disk.
+    fn query(&self, plan: QueryPlan, extent: Extent, context: QueryContext) -> Result<NodeResponseStream, QueryError>;
 
-    /// A part of the spans in an extent, as writes whose one part has no request id; an error where some of it cannot be
-    /// read.
-    fn export(&self, extent: Extent, part: PullPart) -> Exports;
+    /// Exports some of the spans in an extent, as writes that each have a single part without a request id. Yields an
+    /// error if some of them cannot be read.
+    fn export(&self, extent: Extent, part: PullScope) -> ExportStream;
 
-    /// The digest of each slot in the extent that has spans.
+    /// Returns the digest of each non-empty slot in the extent.
     ///
     /// # Errors
-    /// When some of it cannot be read.
+    /// Fails if some of the data cannot be read.
     async fn digest(&self, extent: Extent) -> Result<BTreeMap<Slot, SlotDigest>, StorageError>;
 
-    /// Drops what is in the extent, durably; queries under way go on as if it were there. The number of spans.
+    /// Durably drops the spans in the extent, and returns their number. Running queries still see them.
     ///
     /// # Errors
-    /// When the disk fails.
+    /// Fails on a disk error.
     async fn discard(&self, extent: Extent) -> Result<u64, StorageError>;
 
-    /// Makes what was written before outlive a power cut.
+    /// Makes all earlier writes survive a power failure.
     ///
     /// # Errors
-    /// When the disk fails.
+    /// Fails on a disk error.
     async fn sync(&self) -> Result<(), StorageError>;
 
-    /// The epochs that anything is stored under.
+    /// Returns the epochs under which any spans are stored.
     fn epochs(&self) -> BTreeSet<Epoch>;
 
-    /// Goes by the placement and the closed and thinned days of a state from now on, unless it knows a later one.
-    fn follow(&self, _state: &ClusterState) {}
+    /// Applies the placement and the read-only and downsampled partitions of a cluster state, unless a later state has
+    /// been applied.
+    fn apply_state(&self, _state: &ClusterState) {}
 
-    /// How full the store is, where that means something.
-    fn figures(&self) -> Option<StoreFigures> {
+    /// Returns the store's usage statistics, if the implementation has any.
+    fn store_stats(&self) -> Option<StoreStats> {
         None
     }
 
-    /// What is stored of these tenants, by day, where that means something.
+    /// Returns the usage of these tenants by day, if the implementation tracks it.
     ///
     /// # Errors
-    /// When some of it cannot be read.
-    async fn stocks_of(&self, _tenants: Vec<TenantId>) -> Result<BTreeMap<TenantId, DayStocks>, StorageError> {
+    /// Fails if some of the data cannot be read.
+    async fn usage_by_tenant(&self, _tenants: Vec<TenantId>) -> Result<BTreeMap<TenantId, UsageByDay>, StorageError> {
         Ok(BTreeMap::new())
     }
 }
 
 #[async_trait]
 impl ReplicaStore for Engine {
-    fn follow(&self, state: &ClusterState) {
-        self.follow_keeping(state.version, &state.keeping);
+    fn apply_state(&self, state: &ClusterState) {
+        self.follow_downsampling(state.version, &state.downsampling);
         self.follow_placement(state);
     }
 
-    fn figures(&self) -> Option<StoreFigures> {
-        Some(Self::figures(self))
+    fn store_stats(&self) -> Option<StoreStats> {
+        Some(Self::summary(self))
     }
 
-    async fn stocks_of(&self, tenants: Vec<TenantId>) -> Result<BTreeMap<TenantId, DayStocks>, StorageError> {
-        Self::stocks_of(self, tenants).await
+    async fn usage_by_tenant(&self, tenants: Vec<TenantId>) -> Result<BTreeMap<TenantId, UsageByDay>, StorageError> {
+        Self::tenant_usage(self, tenants).await
     }
 
     async fn write(&self, write: ReplicaWrite, slots: u16, placement: &Placement) -> Result<(), WriteError> {
@@ -101,15 +106,15 @@ impl ReplicaStore for Engine {
         Self::write_copy(self, write, slots).await
     }
 
-    fn query(&self, plan: Plan, extent: Extent, context: QueryContext) -> Result<NodeAnswers, QueryError> {
+    fn query(&self, plan: QueryPlan, extent: Extent, context: QueryContext) -> Result<NodeResponseStream, QueryError> {
         Leaf(self).query_within(plan, extent, context)
     }
 
-    fn export(&self, extent: Extent, part: PullPart) -> Exports {
+    fn export(&self, extent: Extent, part: PullScope) -> ExportStream {
         match part {
-            PullPart::All => Leaf(self).export_of(extent, None),
-            PullPart::Day(day) => Leaf(self).export_of(extent, Some(day)),
-            PullPart::CameWithin(time) => Leaf(self).export_since(extent, UnixNanos::now().saturating_sub(time)),
+            PullScope::All => Leaf(self).export_day(extent, None),
+            PullScope::Day(day) => Leaf(self).export_day(extent, Some(day)),
+            PullScope::ReceivedWithin(time) => Leaf(self).export_since(extent, UnixNanos::now().saturating_sub(time)),
         }
     }
 
@@ -129,6 +134,6 @@ impl ReplicaStore for Engine {
         let view = self.stored_view();
         let in_heads = view.batches().map(|head| head.batch.epoch);
         let all = in_heads.chain(view.blocks().map(|block| block.epoch()));
-        all.map(Epoch::placed).collect()
+        all.map(Epoch::placement_epoch).collect()
     }
 }

@@ -1,4 +1,4 @@
-//! A small file system of its own for tests that fill it. Mounting one needs root.
+//! A small, dedicated file system for tests that fill the disk. Mounting it requires root.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -6,11 +6,11 @@ use std::path::Path;
 use std::process::Command;
 use tempfile::TempDir;
 
-/// It is unmounted when it is dropped.
+/// A small tmpfs, which is unmounted on drop.
 pub(crate) struct SmallDisk(TempDir);
 
 impl SmallDisk {
-    /// `None`, with a line that says so, where nothing can be mounted.
+    /// Mounts the file system. Returns `None` and reports the test as skipped if mounting fails.
     pub(crate) fn new(mib: u64) -> Option<Self> {
         let dir = tempfile::tempdir().unwrap();
         let size = format!("size={mib}m");
@@ -29,37 +29,45 @@ impl SmallDisk {
         self.0.path()
     }
 
-    /// Leaves no byte free.
+    /// Fills the file system completely.
     pub(crate) fn fill(&self) {
-        let mut file = File::options().create(true).append(true).open(self.filler()).unwrap();
+        let mut file = File::options()
+            .create(true)
+            .append(true)
+            .open(self.filler_path())
+            .unwrap();
         for size in [1 << 20, 4 << 10] {
             let bytes = vec![1; size];
             while file.write_all(&bytes).is_ok() {}
         }
     }
 
-    /// Takes so much space that this part of it is in use.
+    /// Allocates space until this fraction of the file system is in use.
     #[allow(dead_code, reason = "not all tests need it")]
-    pub(crate) fn fill_to(&self, part: f64) {
+    pub(crate) fn fill_to(&self, fraction: f64) {
         let stat = rustix::fs::statvfs(self.path()).unwrap();
         let (size, free) = (stat.f_blocks * stat.f_frsize, stat.f_bavail * stat.f_frsize);
-        let taken = (size as f64 * part) as u64 - (size - free);
-        let file = File::options().create(true).append(true).open(self.filler()).unwrap();
-        rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), 0, taken).unwrap();
+        let to_allocate = (size as f64 * fraction) as u64 - (size - free);
+        let file = File::options()
+            .create(true)
+            .append(true)
+            .open(self.filler_path())
+            .unwrap();
+        rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), 0, to_allocate).unwrap();
     }
 
-    pub(crate) fn make_room(&self) {
-        std::fs::remove_file(self.filler()).unwrap();
+    pub(crate) fn free_space(&self) {
+        std::fs::remove_file(self.filler_path()).unwrap();
     }
 
-    fn filler(&self) -> std::path::PathBuf {
+    fn filler_path(&self) -> std::path::PathBuf {
         self.path().join("filler")
     }
 }
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // Whoever still has files on it keeps it until they are closed.
+        // Lazy unmount: the file system remains until all open files on it are closed.
         let unmounted = Command::new("umount").arg("-l").arg(self.path()).status();
         assert!(unmounted.is_ok_and(|status| status.success()), "umount");
     }

@@ -1,24 +1,26 @@
-//! What the nodes of a cluster know, and strangers do not. Keys that all of them need follow from it, so that nobody has to set them.
+//! The secrets shared by the nodes of a cluster. Keys that all nodes need are derived from them, so that nobody has to
+//! configure those keys.
 
 use std::fmt;
 use std::sync::Arc;
 
-/// The cluster's secrets as they are now, the one to be used first; none where the cluster has none. Cheap to clone.
+/// Gives access to the current cluster secrets, the primary one first. The list is empty if the cluster has no secret.
+/// Cheap to clone.
 #[derive(Clone)]
 pub struct ClusterSecrets(Arc<dyn Fn() -> Vec<Vec<u8>> + Send + Sync>);
 
 impl ClusterSecrets {
-    /// `now` gives them each time that they are needed: they may be replaced while a program runs.
-    pub fn new(now: impl Fn() -> Vec<Vec<u8>> + Send + Sync + 'static) -> Self {
-        Self(Arc::new(now))
+    /// `load` is called on every access, because the secrets may be rotated while the process runs.
+    pub fn new(load: impl Fn() -> Vec<Vec<u8>> + Send + Sync + 'static) -> Self {
+        Self(Arc::new(load))
     }
 
-    pub(super) fn now(&self) -> Vec<Vec<u8>> {
+    pub(super) fn current(&self) -> Vec<Vec<u8>> {
         (self.0)()
     }
 }
 
-/// Of a program that is in no cluster.
+/// No secrets, for a process that is not part of a cluster.
 impl Default for ClusterSecrets {
     fn default() -> Self {
         Self::new(Vec::new)

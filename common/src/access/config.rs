@@ -1,21 +1,21 @@
-//! The flag of access, and what it makes.
+//! The access control flags and the `AccessControl` built from them.
 
 use super::cluster_secrets::ClusterSecrets;
 use super::file;
-use super::gate::Gate;
+use super::gate::AuthGate;
 use super::hosts::HostName;
-use super::needs::Needs;
-use super::providers::Remotes;
-use super::users::Users;
-use crate::reload::Reloaded;
-use crate::tenancy::Tenants;
+use super::permissions::RoutePermissions;
+use super::providers::RemoteProviderRegistry;
+use super::users::UserRegistry;
+use crate::reload::HotReloaded;
+use crate::tenancy::TenantRegistry;
 use clap::Args;
 use ring::rand::{SecureRandom as _, SystemRandom};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Who may do what.
+/// Access control flags.
 #[derive(Args, Clone, Debug, Default)]
 pub struct AccessConfig {
     /// TOML file with users, their permissions and their tenants. Without it, anyone can send and query spans, and
@@ -33,65 +33,77 @@ pub struct AccessConfig {
     pub http_host_names: Vec<HostName>,
 }
 
-/// Why the users are not known.
+/// The reason why the users could not be loaded.
 #[derive(Debug, thiserror::Error)]
 pub enum AccessError {
     #[error("cannot read the users file {path:?}: {error}")]
     Unreadable { path: PathBuf, error: io::Error },
     #[error("invalid users file {path:?}: {reason}")]
-    Bad { path: PathBuf, reason: String },
+    Invalid { path: PathBuf, reason: String },
     #[error("cannot generate the session signing key: the system's random number generator failed")]
     NoRandomness,
 }
 
-/// The users of a program, if it asks who its clients are. Cheap to clone.
+/// The users of a process, if authentication is enabled. Cheap to clone.
 #[derive(Clone, Default)]
-pub struct Access(Option<Reloaded<Users>>);
+pub struct AccessControl(Option<HotReloaded<UserRegistry>>);
 
 impl AccessConfig {
-    /// Reads the file. Sessions of browsers follow from the cluster's `secrets`, if it has some. To be called within a runtime.
+    /// Loads the users file. Browser session keys are derived from the cluster's `secrets`, if there are any. Must be
+    /// called within a Tokio runtime.
     ///
     /// # Errors
-    /// When it cannot be read, or something in it is wrong.
-    pub fn access(&self, secrets: ClusterSecrets) -> Result<Access, AccessError> {
+    /// Fails if the file is unreadable or invalid.
+    pub fn load(&self, secrets: ClusterSecrets) -> Result<AccessControl, AccessError> {
         let Some(path) = self.auth_config.clone() else {
-            return Ok(Access(None));
+            return Ok(AccessControl(None));
         };
         let files = vec![path.clone()];
-        // Sessions outlast a change of the file, but not the process.
-        let mut own_key = [0; 32];
+        // Sessions signed with this key survive a reload of the file, but not a restart.
+        let mut process_key = [0; 32];
         SystemRandom::new()
-            .fill(&mut own_key)
+            .fill(&mut process_key)
             .map_err(|_| AccessError::NoRandomness)?;
-        let remotes = Remotes::default();
-        Reloaded::watch("users", files, move || read(&path, &secrets, &own_key, &remotes))
-            .map(|users| Access(Some(users)))
+        let remotes = RemoteProviderRegistry::default();
+        HotReloaded::watch("users", files, move || {
+            load_users(&path, &secrets, &process_key, &remotes)
+        })
+        .map(|users| AccessControl(Some(users)))
     }
 }
 
-impl Access {
-    /// The gate in front of a listener's paths; `None` if it is open for all and tenants have no names.
-    pub fn gate(&self, needs: Needs, tenants: Option<Reloaded<Tenants>>) -> Option<Gate> {
-        Gate::new(needs, self.0.clone(), tenants)
+impl AccessControl {
+    /// Returns the auth middleware for a listener, or `None` if there are neither users nor tenant names.
+    pub fn gate(
+        &self,
+        permissions: RoutePermissions,
+        tenants: Option<HotReloaded<TenantRegistry>>,
+    ) -> Option<AuthGate> {
+        AuthGate::new(permissions, self.0.clone(), tenants)
     }
 
-    /// Whether clients have to say who they are.
+    /// True if clients must authenticate.
     pub fn has_users(&self) -> bool {
         self.0.is_some()
     }
 
-    /// As the file has them now.
-    pub(super) fn users(&self) -> Option<Arc<Users>> {
-        self.0.as_ref().map(Reloaded::load_full)
+    /// Returns the users from the most recent load of the file.
+    pub(super) fn users(&self) -> Option<Arc<UserRegistry>> {
+        self.0.as_ref().map(HotReloaded::load_full)
     }
 }
 
-fn read(path: &Path, secrets: &ClusterSecrets, own_key: &[u8], remotes: &Remotes) -> Result<Users, AccessError> {
+fn load_users(
+    path: &Path,
+    secrets: &ClusterSecrets,
+    process_key: &[u8],
+    remotes: &RemoteProviderRegistry,
+) -> Result<UserRegistry, AccessError> {
     let text = crate::text::read(path).map_err(|error| AccessError::Unreadable {
         path: path.to_owned(),
         error,
     })?;
-    let users = file::read(&text, secrets, own_key, remotes).map_err(|reason| AccessError::Bad {
+    let users = file::parse(&text, secrets, process_key, remotes).map_err(|reason| AccessError::Invalid {
         path: path.to_owned(),
         reason,
     })?;

@@ -1,69 +1,69 @@
-//! What the headers of a request say of who sends it.
+//! Parses a client's credentials from the request headers.
 
-use crate::rpc_status::Spoken;
+use crate::rpc_status::BodyFormat;
 use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-/// Where Jaeger, asking its storage over gRPC, hands on the token of whoever asks it, without a scheme. Browsers put nothing there by
-/// themselves, so a page of another site would have to know a token.
-const HANDED_ON: &str = "bearer.token";
+/// The header in which Jaeger forwards its caller's token, without a scheme, when it queries its storage over gRPC.
+/// Browsers never set it automatically, so a cross-site page would have to know a token.
+const FORWARDED_TOKEN_HEADER: &str = "bearer.token";
 
-/// What a client shows. It is never printed.
-pub(super) enum Shown {
-    Nothing,
-    /// A user's name and password, and the header as it came
+/// The credentials that a client presents. They are never printed.
+pub(super) enum ClientCredentials {
+    Missing,
+    /// A username and password, and the raw header value.
     Basic {
         name: String,
         password: Vec<u8>,
-        whole: Vec<u8>,
+        raw: Vec<u8>,
     },
     Bearer(Vec<u8>),
-    /// A header that cannot be read
-    Unknown,
+    /// A header that cannot be parsed.
+    Malformed,
 }
 
-/// Reads `authorization`, or else what Jaeger hands on; if there are several, nothing is believed.
-pub(super) fn shown(headers: &HeaderMap) -> Shown {
+/// Parses the `authorization` header, or else the token forwarded by Jaeger. A repeated header counts as malformed.
+pub(super) fn parse_credentials(headers: &HeaderMap) -> ClientCredentials {
     let mut values = headers.get_all(AUTHORIZATION).iter();
     let value = match (values.next(), values.next()) {
-        (None, _) => return handed_on(headers),
+        (None, _) => return parse_forwarded_token(headers),
         (Some(value), None) => value.as_bytes(),
-        _ => return Shown::Unknown,
+        _ => return ClientCredentials::Malformed,
     };
     let Some(space) = value.iter().position(|byte| *byte == b' ') else {
-        return Shown::Unknown;
+        return ClientCredentials::Malformed;
     };
     let (scheme, rest) = value.split_at(space);
     let rest = rest.trim_ascii();
     match scheme.to_ascii_lowercase().as_slice() {
-        b"bearer" if !rest.is_empty() => Shown::Bearer(rest.to_vec()),
-        b"basic" => basic(value, rest).unwrap_or(Shown::Unknown),
-        _ => Shown::Unknown,
+        b"bearer" if !rest.is_empty() => ClientCredentials::Bearer(rest.to_vec()),
+        b"basic" => parse_basic(value, rest).unwrap_or(ClientCredentials::Malformed),
+        _ => ClientCredentials::Malformed,
     }
 }
 
-fn handed_on(headers: &HeaderMap) -> Shown {
-    if Spoken::of(headers) != Spoken::Grpc {
-        return Shown::Nothing;
+fn parse_forwarded_token(headers: &HeaderMap) -> ClientCredentials {
+    if BodyFormat::from_headers(headers) != BodyFormat::Grpc {
+        return ClientCredentials::Missing;
     }
-    let mut tokens = headers.get_all(HANDED_ON).iter();
+    let mut tokens = headers.get_all(FORWARDED_TOKEN_HEADER).iter();
     match (tokens.next(), tokens.next()) {
-        (None, _) => Shown::Nothing,
-        (Some(token), None) if !token.is_empty() => Shown::Bearer(token.as_bytes().to_vec()),
-        _ => Shown::Unknown,
+        (None, _) => ClientCredentials::Missing,
+        (Some(token), None) if !token.is_empty() => ClientCredentials::Bearer(token.as_bytes().to_vec()),
+        _ => ClientCredentials::Malformed,
     }
 }
 
-fn basic(whole: &[u8], encoded: &[u8]) -> Option<Shown> {
+fn parse_basic(raw: &[u8], encoded: &[u8]) -> Option<ClientCredentials> {
     let decoded = STANDARD.decode(encoded).ok()?;
     let colon = decoded.iter().position(|byte| *byte == b':')?;
     let (name, password) = decoded.split_at(colon);
-    Some(Shown::Basic {
+    Some(ClientCredentials::Basic {
         name: String::from_utf8(name.to_vec()).ok()?,
         password: password.get(1..)?.to_vec(),
-        whole: whole.to_vec(),
+        raw: raw.to_vec(),
     })
 }
 
@@ -72,36 +72,39 @@ mod tests {
     use super::*;
     use axum::http::{HeaderName, HeaderValue};
 
-    fn read(value: &'static str) -> Shown {
-        shown(&HeaderMap::from_iter([(
+    fn parse(value: &'static str) -> ClientCredentials {
+        parse_credentials(&HeaderMap::from_iter([(
             AUTHORIZATION,
             HeaderValue::from_static(value),
         )]))
     }
 
     #[test]
-    fn both_schemes_are_read_in_any_case() {
-        assert!(matches!(read("bearer  t0ken"), Shown::Bearer(token) if token == b"t0ken"));
-        let Shown::Basic { name, password, .. } = read("BASIC YTpiOmM=") else {
+    fn schemes_are_case_insensitive() {
+        assert!(matches!(parse("bearer  t0ken"), ClientCredentials::Bearer(token) if token == b"t0ken"));
+        let ClientCredentials::Basic { name, password, .. } = parse("BASIC YTpiOmM=") else {
             panic!("a name and a password")
         };
         assert_eq!((name.as_str(), password.as_slice()), ("a", &b"b:c"[..]));
-        assert!(matches!(shown(&HeaderMap::new()), Shown::Nothing));
+        assert!(matches!(
+            parse_credentials(&HeaderMap::new()),
+            ClientCredentials::Missing
+        ));
     }
 
     #[test]
-    fn what_cannot_be_read_is_not_nothing() {
+    fn malformed_headers_do_not_count_as_missing() {
         for bad in ["Basic", "Basic !", "Basic YQ==", "Bearer ", "Digest x", ""] {
-            assert!(matches!(read(bad), Shown::Unknown), "{bad:?}");
+            assert!(matches!(parse(bad), ClientCredentials::Malformed), "{bad:?}");
         }
         let mut twice = HeaderMap::new();
         twice.append(AUTHORIZATION, HeaderValue::from_static("Bearer a"));
         twice.append(AUTHORIZATION, HeaderValue::from_static("Bearer b"));
-        assert!(matches!(shown(&twice), Shown::Unknown));
+        assert!(matches!(parse_credentials(&twice), ClientCredentials::Malformed));
     }
 
     #[test]
-    fn over_grpc_a_token_may_be_handed_on_by_jaeger() {
+    fn token_forwarded_by_jaeger_is_accepted_over_grpc_only() {
         let read = |headers: &[(&'static str, &'static str)]| {
             let headers = headers.iter().map(|(name, value)| {
                 let name = HeaderName::from_static(name);
@@ -109,21 +112,21 @@ mod tests {
             });
             let mut all = HeaderMap::new();
             headers.for_each(|(name, value)| _ = all.append(name, value));
-            shown(&all)
+            parse_credentials(&all)
         };
-        let (grpc, token) = (("content-type", "application/grpc"), (HANDED_ON, "t0ken"));
-        assert!(matches!(read(&[grpc, token]), Shown::Bearer(token) if token == b"t0ken"));
+        let (grpc, token) = (("content-type", "application/grpc"), (FORWARDED_TOKEN_HEADER, "t0ken"));
+        assert!(matches!(read(&[grpc, token]), ClientCredentials::Bearer(token) if token == b"t0ken"));
         for other in ["application/json", "application/x-protobuf", "text/plain"] {
             assert!(
-                matches!(read(&[("content-type", other), token]), Shown::Nothing),
+                matches!(read(&[("content-type", other), token]), ClientCredentials::Missing),
                 "{other}"
             );
         }
-        // What Jaeger says of itself counts, as before it handed anything on.
-        let own = ("authorization", "Bearer own");
-        assert!(matches!(read(&[grpc, token, own]), Shown::Bearer(token) if token == b"own"));
-        for bad in [&[grpc, token, token][..], &[grpc, (HANDED_ON, "")]] {
-            assert!(matches!(read(bad), Shown::Unknown), "{bad:?}");
+        // Jaeger's own credentials take precedence over a forwarded token.
+        let authorization = ("authorization", "Bearer own");
+        assert!(matches!(read(&[grpc, token, authorization]), ClientCredentials::Bearer(token) if token == b"own"));
+        for bad in [&[grpc, token, token][..], &[grpc, (FORWARDED_TOKEN_HEADER, "")]] {
+            assert!(matches!(read(bad), ClientCredentials::Malformed), "{bad:?}");
         }
     }
 }

@@ -1,21 +1,26 @@
-//! Requests that a web page of another site has an operator's browser send. The page cannot read the answer, but an order is
-//! carried out all the same. Only browsers say where a page is from; programs such as curl do not, and are let through.
+//! Cross-site request forgery (CSRF) protection. A page on another site can make an operator's browser send an admin
+//! request. The page cannot read the response, but the request would still be executed. Only browsers report a page's
+//! origin; clients such as curl do not, and are allowed.
 
-use super::needs::Needs;
+use super::permissions::RoutePermissions;
 use axum::extract::Request;
 use axum::http::header::{HOST, ORIGIN};
 use axum::http::{Method, StatusCode};
 
-/// What browsers say of the page, on connections that they take for safe.
-const SITE: &str = "sec-fetch-site";
+/// The header in which browsers describe the requesting page. They send it only on connections that they consider
+/// secure.
+const SEC_FETCH_SITE: &str = "sec-fetch-site";
 
-/// Refuses an order to what is for operators if a page of another site sends it. Links to what only shows something work.
+/// Rejects a cross-site request to an admin route. Read-only methods are allowed, so that links still work.
 ///
 /// # Errors
-/// The answer to such a request.
-pub(crate) fn refuse_cross_site(needs: &Needs, request: &Request) -> Result<(), (StatusCode, &'static str)> {
-    let shows = matches!(*request.method(), Method::GET | Method::HEAD | Method::OPTIONS);
-    if shows || !needs.at(request.uri().path()).is_for_operators() || !is_cross_site(request) {
+/// Returns the response for a rejected request.
+pub(crate) fn reject_cross_site(
+    permissions: &RoutePermissions,
+    request: &Request,
+) -> Result<(), (StatusCode, &'static str)> {
+    let is_read_only = matches!(*request.method(), Method::GET | Method::HEAD | Method::OPTIONS);
+    if is_read_only || !permissions.for_path(request.uri().path()).is_admin_route() || !is_cross_site(request) {
         return Ok(());
     }
     metrics::counter!("vt_requests_refused_total", "reason" => "cross-site").increment(1);
@@ -30,48 +35,48 @@ pub(crate) fn refuse_cross_site(needs: &Needs, request: &Request) -> Result<(), 
     ))
 }
 
-/// Whether a web page of another site, or of another program on this host, has a browser send the request.
+/// True if a browser sent the request for a page on another site, or for a page served by another process on this host.
 pub fn is_cross_site(request: &Request) -> bool {
     let headers = request.headers();
-    if let Some(site) = headers.get(SITE) {
+    if let Some(site) = headers.get(SEC_FETCH_SITE) {
         return site != "same-origin" && site != "none";
     }
     let Some(origin) = headers.get(ORIGIN) else {
         return false;
     };
     let page = origin.to_str().ok().and_then(|origin| origin.split_once("://"));
-    // HTTP/2 has the host in the address.
-    let own = match request.uri().authority() {
+    // In HTTP/2, the host is part of the URI.
+    let server_host = match request.uri().authority() {
         Some(authority) => Some(authority.as_str()),
         None => headers.get(HOST).and_then(|host| host.to_str().ok()),
     };
-    match (page, own) {
-        (Some((_, page)), Some(own)) => !page.eq_ignore_ascii_case(own),
-        // An origin that is not told, as of a file or a sandbox.
+    match (page, server_host) {
+        (Some((_, page)), Some(server_host)) => !page.eq_ignore_ascii_case(server_host),
+        // An opaque origin, such as that of a local file or a sandboxed frame.
         _ => true,
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::needs::{Need, Right};
+    use super::super::permissions::{AccessRequirement, Permission};
     use super::*;
     use axum::body::Body;
 
-    fn outcome(method: &str, path: &str, headers: &[(&str, &str)]) -> bool {
-        let needs = Needs::of(&[("/insert", Need::Right(Right::Insert))]);
+    fn is_allowed(method: &str, path: &str, headers: &[(&str, &str)]) -> bool {
+        let permissions = RoutePermissions::new(&[("/insert", AccessRequirement::Permission(Permission::Insert))]);
         let request = headers.iter().fold(Request::builder(), |request, (name, value)| {
             request.header(*name, *value)
         });
         let request = request.method(method).uri(path).body(Body::empty()).unwrap();
-        refuse_cross_site(&needs, &request).is_ok()
+        reject_cross_site(&permissions, &request).is_ok()
     }
 
     #[test]
-    fn a_page_of_another_site_gives_no_orders() {
+    fn cross_site_admin_requests_are_rejected() {
         const PAUSE: &str = "/cluster/transfers/pause";
         let host = ("host", "node:10491");
-        for foreign in [
+        for cross_site in [
             &[host, ("origin", "http://elsewhere.example")][..],
             &[host, ("origin", "http://node")],
             &[host, ("origin", "null")],
@@ -79,14 +84,14 @@ mod tests {
             &[host, ("sec-fetch-site", "same-site"), ("origin", "http://node:10491")],
             &[("origin", "http://node:10491")],
         ] {
-            assert!(!outcome("POST", PAUSE, foreign), "{foreign:?}");
-            assert!(outcome("GET", "/cluster/status", foreign), "{foreign:?}");
+            assert!(!is_allowed("POST", PAUSE, cross_site), "{cross_site:?}");
+            assert!(is_allowed("GET", "/cluster/status", cross_site), "{cross_site:?}");
             assert!(
-                outcome("POST", "/insert/opentelemetry/v1/traces", foreign),
-                "{foreign:?}"
+                is_allowed("POST", "/insert/opentelemetry/v1/traces", cross_site),
+                "{cross_site:?}"
             );
         }
-        for own in [
+        for same_site in [
             &[host][..],
             &[],
             &[host, ("origin", "http://NODE:10491")],
@@ -96,9 +101,9 @@ mod tests {
                 ("sec-fetch-site", "same-origin"),
             ],
         ] {
-            assert!(outcome("POST", PAUSE, own), "{own:?}");
+            assert!(is_allowed("POST", PAUSE, same_site), "{same_site:?}");
         }
-        assert!(outcome(
+        assert!(is_allowed(
             "POST",
             "http://node:10491/internal/force_merge",
             &[("origin", "http://node:10491")]

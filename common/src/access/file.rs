@@ -1,131 +1,137 @@
-//! The file of users: its form in TOML, and the checks between that and [`Users`].
+//! The users file: its TOML schema, and its validation and conversion into [`UserRegistry`].
 
 use super::cluster_secrets::ClusterSecrets;
-use super::needs::Right;
-use super::providers::{self, GrantForm, ProviderForm, Remotes};
-use super::sessions::{Keys, Sessions};
-use super::user::{Digest, Grant, Proof, User};
-use super::users::Users;
-use crate::text::look_alikes;
+use super::permissions::Permission;
+use super::providers::{self, GrantEntry, ProviderEntry, RemoteProviderRegistry};
+use super::sessions::{SessionKeys, SessionSigner};
+use super::user::{AuthSource, AuthUser, PermissionGrant, TokenDigest};
+use super::users::UserRegistry;
+use crate::text::parse_error_hint;
 use bcrypt::HashParts;
 use serde::Deserialize;
 use std::collections::HashSet;
 
-/// The dearest password hash that is taken: each step doubles the time of a check.
-const MAX_COST: u32 = 14;
+/// Maximum accepted bcrypt cost. Each increment doubles the time of a password check.
+const MAX_BCRYPT_COST: u32 = 14;
 
-/// Shorter keys could be guessed.
-const SESSION_KEY: usize = 32;
+/// Minimum length of the session key. Shorter keys could be guessed.
+const MIN_SESSION_KEY_LEN: usize = 32;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Form {
+struct UsersFile {
     #[serde(default)]
-    open: Vec<Open>,
+    open: Vec<PublicEndpoint>,
     session_key: Option<String>,
     public_url: Option<String>,
     #[serde(default, rename = "user")]
-    users: Vec<UserForm>,
+    users: Vec<UserEntry>,
     #[serde(default, rename = "provider")]
-    providers: Vec<ProviderForm>,
+    providers: Vec<ProviderEntry>,
     #[serde(default, rename = "grant")]
-    grants: Vec<GrantForm>,
+    grants: Vec<GrantEntry>,
 }
 
-/// What is answered without credentials.
+/// Endpoints that can be served without credentials.
 #[derive(Deserialize, Clone, Copy, PartialEq)]
 #[serde(rename_all = "lowercase")]
-enum Open {
+enum PublicEndpoint {
     Health,
     Metrics,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct UserForm {
+struct UserEntry {
     name: String,
     password_hash: Option<String>,
     token_sha256: Option<String>,
-    rights: Vec<Right>,
+    rights: Vec<Permission>,
     #[serde(default)]
     tenants: Vec<String>,
 }
 
-/// Reads the text of a file. Where it has no key for sessions, it follows from the cluster's secrets, or `own_key` is one. The error
-/// shows no secret. `remotes` has what is known of providers from before a change of the file.
-pub(super) fn read(text: &str, secrets: &ClusterSecrets, own_key: &[u8], remotes: &Remotes) -> Result<Users, String> {
-    let form: Form = toml::from_str(text).map_err(|error| described(text, &error))?;
+/// Parses the contents of a users file. If it has no session key, the key is derived from the cluster secrets, with
+/// `process_key` as the fallback. `remotes` preserves cached provider data across reloads. Errors never contain
+/// secrets.
+pub(super) fn parse(
+    text: &str,
+    secrets: &ClusterSecrets,
+    process_key: &[u8],
+    remotes: &RemoteProviderRegistry,
+) -> Result<UserRegistry, String> {
+    let file: UsersFile = toml::from_str(text).map_err(|error| describe_error(text, &error))?;
     let mut names = HashSet::new();
-    for user in &form.users {
+    for user in &file.users {
         if !names.insert(&user.name) {
             return Err(format!("user {:?} is defined twice", user.name));
         }
     }
-    let keys = match &form.session_key {
-        None => Keys::of_cluster(secrets.clone(), own_key),
-        Some(key) if key.len() >= SESSION_KEY => Keys::one(key.as_bytes()),
+    let keys = match &file.session_key {
+        None => SessionKeys::from_cluster(secrets.clone(), process_key),
+        Some(key) if key.len() >= MIN_SESSION_KEY_LEN => SessionKeys::fixed(key.as_bytes()),
         Some(_) => {
             return Err(format!(
-                "session_key must have at least {SESSION_KEY} characters; generate one with `openssl rand -hex 32`"
+                "session_key must have at least {MIN_SESSION_KEY_LEN} characters; generate one with `openssl rand -hex 32`"
             ));
         }
     };
-    let sessions = Sessions::new(keys);
-    let open = |what| form.open.contains(&what);
-    let (health, metrics) = (open(Open::Health), open(Open::Metrics));
-    let users: Result<Vec<User>, String> = form.users.into_iter().map(user).collect();
+    let sessions = SessionSigner::new(keys);
+    let is_public = |endpoint| file.open.contains(&endpoint);
+    let (health, metrics) = (is_public(PublicEndpoint::Health), is_public(PublicEndpoint::Metrics));
+    let users: Result<Vec<AuthUser>, String> = file.users.into_iter().map(parse_user).collect();
     let users = users?;
-    let providers = providers::read(form.public_url.as_deref(), form.providers, form.grants, remotes)?;
-    // A full disk and some editors leave an empty file, which would lock everybody out.
+    let providers = providers::build_providers(file.public_url.as_deref(), file.providers, file.grants, remotes)?;
+    // A full disk and some editors can leave an empty file, which would lock everyone out.
     if users.is_empty() && providers.is_empty() {
         return Err("the file has no [[user]] and no [[provider]], so nobody would have access".to_owned());
     }
-    Ok(Users::new(users, providers, sessions, health, metrics))
+    Ok(UserRegistry::new(users, providers, sessions, health, metrics))
 }
 
-/// The parser's message with its line. The line's text may be a secret and is not shown.
-fn described(text: &str, error: &toml::de::Error) -> String {
-    let at = error.span().map_or(0, |span| span.start);
-    let line = text.get(..at).unwrap_or_default().matches('\n').count() + 1;
-    format!("line {line}: {}{}", error.message(), look_alikes(text, at))
+/// Returns the parser's message with its line number. The line itself is omitted because it may contain a secret.
+fn describe_error(text: &str, error: &toml::de::Error) -> String {
+    let offset = error.span().map_or(0, |span| span.start);
+    let line = text.get(..offset).unwrap_or_default().matches('\n').count() + 1;
+    format!("line {line}: {}{}", error.message(), parse_error_hint(text, offset))
 }
 
-fn user(form: UserForm) -> Result<User, String> {
-    let name = form.name;
-    let of = |what: &str| format!("user {name:?}: {what}");
+fn parse_user(entry: UserEntry) -> Result<AuthUser, String> {
+    let name = entry.name;
+    let with_context = |message: &str| format!("user {name:?}: {message}");
     if name.is_empty() || name.contains(':') {
-        return Err(of("the name must not be empty or contain a colon"));
+        return Err(with_context("the name must not be empty or contain a colon"));
     }
-    if form.password_hash.is_none() && form.token_sha256.is_none() {
-        return Err(of("password_hash or token_sha256 is required"));
+    if entry.password_hash.is_none() && entry.token_sha256.is_none() {
+        return Err(with_context("password_hash or token_sha256 is required"));
     }
-    let grant = Grant::new(&form.rights, &form.tenants).map_err(|error| of(&error))?;
-    let password = form.password_hash.as_deref().map(password).transpose();
-    let token = form.token_sha256.as_deref().map(token).transpose();
-    let proof = Proof::File {
-        password: password.map_err(|error| of(&error))?,
-        token: token.map_err(|error| of(&error))?,
+    let grant = PermissionGrant::new(&entry.rights, &entry.tenants).map_err(|error| with_context(&error))?;
+    let password = entry.password_hash.as_deref().map(parse_password_hash).transpose();
+    let token = entry.token_sha256.as_deref().map(parse_token_digest).transpose();
+    let auth_source = AuthSource::File {
+        password: password.map_err(|error| with_context(&error))?,
+        token: token.map_err(|error| with_context(&error))?,
     };
-    Ok(User::new(name.into(), vec![grant], proof))
+    Ok(AuthUser::new(name.into(), vec![grant], auth_source))
 }
 
-/// `hash` may be the whole line that `htpasswd` prints, with the user's name before a colon.
-fn password(hash: &str) -> Result<String, String> {
+/// `hash` may be the whole line printed by `htpasswd`, including the username and the colon.
+fn parse_password_hash(hash: &str) -> Result<String, String> {
     let hash = hash.rsplit(':').next().unwrap_or_default().trim();
     let parts: HashParts = hash
         .parse()
         .map_err(|_| "password_hash is not a bcrypt hash; generate one with `htpasswd -nB`".to_owned())?;
-    if parts.get_cost() > MAX_COST {
+    if parts.get_cost() > MAX_BCRYPT_COST {
         return Err(format!(
-            "the cost of password_hash is above {MAX_COST}: each check would take seconds"
+            "the cost of password_hash is above {MAX_BCRYPT_COST}: each check would take seconds"
         ));
     }
     Ok(hash.to_owned())
 }
 
-/// `line` may be the whole one that `sha256sum` prints, with the file's name, or `-`, behind the digits.
-fn token(line: &str) -> Result<Digest, String> {
-    let mut digest = Digest::default();
+/// `line` may be the whole line printed by `sha256sum`, with the file name or `-` after the digits.
+fn parse_token_digest(line: &str) -> Result<TokenDigest, String> {
+    let mut digest = TokenDigest::default();
     hex::decode_to_slice(line.split_whitespace().next().unwrap_or_default(), &mut digest)
         .map_err(|_| "token_sha256 must have 64 hexadecimal digits, as printed by `sha256sum`".to_owned())?;
     Ok(digest)
@@ -137,29 +143,34 @@ mod tests {
 
     const HASH: &str = "$2b$04$EGdrhbKUv8Oc9vGiXX0HQOxSg445d458Muh7DAHskb6QbtCvdxcie";
 
-    fn refused(text: &str) -> String {
-        let read = read(text, &ClusterSecrets::default(), &[0; 32], &Remotes::default());
-        read.err().unwrap_or_else(|| panic!("taken: {text}"))
+    fn parse_error(text: &str) -> String {
+        let result = parse(
+            text,
+            &ClusterSecrets::default(),
+            &[0; 32],
+            &RemoteProviderRegistry::default(),
+        );
+        result.err().unwrap_or_else(|| panic!("taken: {text}"))
     }
 
     #[test]
-    fn a_file_without_users_is_a_mistake() {
+    fn file_without_users_is_rejected() {
         for text in ["", "\n", "open = [\"health\"]"] {
-            assert!(refused(text).contains("no [[user]]"), "{text:?}");
+            assert!(parse_error(text).contains("no [[user]]"), "{text:?}");
         }
     }
 
     #[test]
-    fn hashes_may_be_whole_lines_as_programs_print_them() {
+    fn hashes_may_be_whole_lines_of_tool_output() {
         let (digits, hash) = ("0f".repeat(32), format!("ann:{HASH}"));
-        assert_eq!(token(&format!("{digits}  -")), token(&digits));
-        assert_eq!(token(&digits), Ok([0x0f; 32]));
-        assert_eq!(password(&hash).unwrap(), HASH);
-        assert!(token("").is_err() && token("-").is_err());
+        assert_eq!(parse_token_digest(&format!("{digits}  -")), parse_token_digest(&digits));
+        assert_eq!(parse_token_digest(&digits), Ok([0x0f; 32]));
+        assert_eq!(parse_password_hash(&hash).unwrap(), HASH);
+        assert!(parse_token_digest("").is_err() && parse_token_digest("-").is_err());
     }
 
     #[test]
-    fn mistakes_are_named_without_secrets() {
+    fn errors_name_the_problem_without_leaking_secrets() {
         let user = |rest: &str| format!("[[user]]\nname = \"u\"\n{rest}");
         let good = "rights = [\"insert\"]\ntenants = [\"*\"]\n";
         for (text, expected) in [
@@ -196,16 +207,16 @@ mod tests {
                 "twice",
             ),
         ] {
-            let error = refused(&text);
+            let error = parse_error(&text);
             assert!(error.contains(expected), "{text}: {error}");
             assert!(!error.contains("s3cret"), "{error}");
         }
     }
 
     #[test]
-    fn a_hash_that_takes_too_long_is_refused() {
-        let dear = HASH.replace("$04$", "$20$");
-        let text = format!("[[user]]\nname = \"u\"\nrights = [\"admin\"]\npassword_hash = \"{dear}\"");
-        assert!(refused(&text).contains("above 14"));
+    fn hash_with_excessive_cost_is_rejected() {
+        let expensive = HASH.replace("$04$", "$20$");
+        let text = format!("[[user]]\nname = \"u\"\nrights = [\"admin\"]\npassword_hash = \"{expensive}\"");
+        assert!(parse_error(&text).contains("above 14"));
     }
 }

@@ -1,145 +1,166 @@
-//! The gate: each request passes it before its route is looked up.
+//! The auth middleware, which every request passes before it is routed.
 
 use super::cross_site::is_cross_site;
-use super::needs::{Need, Needs, Right};
-use super::providers::{GROUPS_ARE_CUT, ProviderError};
-use super::refusal::Refusal;
-use super::sessions::{self, Claim};
-use super::user::{User, UserName, Visitor};
-use super::users::{Unknown, Users};
-use crate::audit::Trail;
+use super::permissions::{AccessRequirement, Permission, RoutePermissions};
+use super::providers::{GROUPS_TRUNCATED_MESSAGE, ProviderError};
+use super::rejection::AuthRejection;
+use super::sessions::{self, SessionCookie};
+use super::user::{AuthUser, Principal, UserName};
+use super::users::{AuthFailure, UserRegistry};
+use crate::audit::AuditContext;
 use crate::ids::TenantId;
-use crate::reload::Reloaded;
-use crate::rpc_status::Spoken;
-use crate::tenancy::{self, OtherTenants, TenantError, Tenants};
+use crate::reload::HotReloaded;
+use crate::rpc_status::BodyFormat;
+use crate::tenancy::{self, OtherTenants, TenantError, TenantRegistry};
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderValue};
 use axum::response::Response;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-/// Lets requests of one listener through, or refuses them. Behind it the headers `AccountID` and `ProjectID` name the
-/// tenant that the user may name, and nothing else does.
-pub struct Gate {
-    needs: Needs,
-    /// Without users everybody may do everything
-    users: Option<Reloaded<Users>>,
-    /// Without these tenants have numbers only
-    tenants: Option<Reloaded<Tenants>>,
+/// Admits or rejects the requests of one listener. In an admitted request, only the `AccountID` and `ProjectID` headers
+/// identify the tenant, and the user is authorized for that tenant.
+pub struct AuthGate {
+    permissions: RoutePermissions,
+    /// `None` if authentication is disabled, in which case the gate grants every permission.
+    users: Option<HotReloaded<UserRegistry>>,
+    /// `None` if tenants have only numeric ids.
+    tenants: Option<HotReloaded<TenantRegistry>>,
 }
 
-/// Whose a request is.
-struct Admitted {
-    /// Those that it is about; most have one
+/// The tenants and the user of an admitted request.
+struct AdmittedRequest {
+    /// The tenants that the request targets; usually one.
     tenants: Vec<TenantId>,
-    /// Where users are known
-    user: Option<Arc<User>>,
+    /// `None` if the request did not require authentication.
+    user: Option<Arc<AuthUser>>,
 }
 
-impl Gate {
-    /// `None` where nothing is to be asked or mapped.
+impl AuthGate {
+    /// Returns `None` if there is neither a user to authenticate nor a tenant name to resolve.
     pub(super) fn new(
-        needs: Needs,
-        users: Option<Reloaded<Users>>,
-        tenants: Option<Reloaded<Tenants>>,
+        permissions: RoutePermissions,
+        users: Option<HotReloaded<UserRegistry>>,
+        tenants: Option<HotReloaded<TenantRegistry>>,
     ) -> Option<Self> {
-        (users.is_some() || tenants.is_some()).then_some(Self { needs, users, tenants })
+        (users.is_some() || tenants.is_some()).then_some(Self {
+            permissions,
+            users,
+            tenants,
+        })
     }
 
-    /// Lets `request` through as the user's and for one tenant, or gives the answer to it. `peer` is the other end of its connection.
+    /// Authenticates and authorizes `request`, and records its user and tenant in it. `peer` is the remote address of
+    /// the connection.
     ///
     /// # Errors
-    /// The answer that refuses it.
+    /// Returns the response for a rejected request.
     pub async fn admit(&self, request: &mut Request, peer: Option<IpAddr>) -> Result<(), Box<Response>> {
-        let need = self.needs.at(request.uri().path());
-        // Browsers send cookies with whatever a page has them send, as long as it is of the same site.
-        let session = sessions::claim(request.headers()).filter(|_| !is_cross_site(request));
-        let trail = Trail::of(request.extensions());
-        let admitted = self.decide(need, request.headers(), session, peer, &trail).await;
+        let requirement = self.permissions.for_path(request.uri().path());
+        // Browsers attach cookies to every same-site request, even if a page of a different origin triggers it.
+        let session = sessions::parse_cookie(request.headers()).filter(|_| !is_cross_site(request));
+        let audit = AuditContext::from_extensions(request.extensions());
+        let admitted = self.decide(requirement, request.headers(), session, peer, &audit).await;
         match admitted {
-            Ok(Admitted { tenants, user }) => {
+            Ok(AdmittedRequest { tenants, user }) => {
                 if let Some((first, others)) = tenants.split_first() {
-                    name(request.headers_mut(), *first);
+                    set_tenant_headers(request.headers_mut(), *first);
                     if !others.is_empty() {
                         request.extensions_mut().insert(OtherTenants(others.to_vec()));
                     }
                 }
                 if let Some(user) = user {
                     request.extensions_mut().insert(UserName(user.name.clone()));
-                    request.extensions_mut().insert(Visitor { user, asked: tenants });
+                    request.extensions_mut().insert(Principal {
+                        user,
+                        requested_tenants: tenants,
+                    });
                 }
                 Ok(())
             }
             Err(refusal) => {
                 let reason = match &refusal {
-                    Refusal::Unauthenticated(_) => "unauthenticated",
-                    Refusal::Forbidden(_) => "forbidden",
-                    Refusal::Invalid(_) => "bad tenant",
-                    Refusal::Busy(_) => "busy",
-                    Refusal::NoOperator(_) => "no operator",
+                    AuthRejection::Unauthenticated(_) => "unauthenticated",
+                    AuthRejection::Forbidden(_) => "forbidden",
+                    AuthRejection::Invalid(_) => "bad tenant",
+                    AuthRejection::Busy(_) => "busy",
+                    AuthRejection::MissingAdminToken(_) => "no operator",
                 };
                 metrics::counter!("vt_requests_refused_total", "reason" => reason).increment(1);
                 tracing::debug!(path = request.uri().path(), ?refusal, "request rejected");
-                Err(Box::new(refusal.answer(request.headers())))
+                Err(Box::new(refusal.respond(request.headers())))
             }
         }
     }
 
-    /// Whether a request is let through, and as whose.
+    /// Decides whether to admit a request, and determines its user and tenants.
     async fn decide(
         &self,
-        need: Need,
+        requirement: AccessRequirement,
         headers: &HeaderMap,
-        session: Option<Claim>,
+        session: Option<SessionCookie>,
         peer: Option<IpAddr>,
-        trail: &Trail,
-    ) -> Result<Admitted, Refusal> {
-        let user = match self.users.as_ref().map(Reloaded::load_full) {
-            Some(users) if !is_open(need, &users) => {
-                let found = users.sender(headers, session, peer).await;
-                let streams = need == Need::SelectTogether && Spoken::of(headers) == Spoken::Grpc;
-                Some(found.map_err(|unknown| refusal(unknown, streams && !users.providers.is_empty(), trail))?)
+        audit: &AuditContext,
+    ) -> Result<AdmittedRequest, AuthRejection> {
+        let user = match self.users.as_ref().map(HotReloaded::load_full) {
+            Some(users) if !is_public(requirement, &users) => {
+                let authenticated = users.authenticate(headers, session, peer).await;
+                let is_streaming = requirement == AccessRequirement::MultiTenantSelect
+                    && BodyFormat::from_headers(headers) == BodyFormat::Grpc;
+                Some(
+                    authenticated
+                        .map_err(|error| to_rejection(error, is_streaming && !users.providers.is_empty(), audit))?,
+                )
             }
             _ => None,
         };
         if let Some(user) = &user {
-            trail.user(&user.name);
+            audit.set_user(&user.name);
         }
-        let tenants = self.allowed(need, headers, user.as_deref(), trail)?;
-        Ok(Admitted { tenants, user })
+        let tenants = self.authorize(requirement, headers, user.as_deref(), audit)?;
+        Ok(AdmittedRequest { tenants, user })
     }
 
-    /// The tenants that a request is about, if its user has the right in each of them.
-    fn allowed(
+    /// Returns the tenants that the request targets, provided that the user has the required permission in each of
+    /// them.
+    fn authorize(
         &self,
-        need: Need,
+        requirement: AccessRequirement,
         headers: &HeaderMap,
-        user: Option<&User>,
-        trail: &Trail,
-    ) -> Result<Vec<TenantId>, Refusal> {
-        let right = match need {
-            Need::Right(right) => right,
-            Need::SelectTogether => Right::Select,
-            Need::Upkeep | Need::OrderToAll => Right::Admin,
-            Need::Health | Need::Nothing | Need::Nodes => return Ok(Vec::new()),
+        user: Option<&AuthUser>,
+        audit: &AuditContext,
+    ) -> Result<Vec<TenantId>, AuthRejection> {
+        let permission = match requirement {
+            AccessRequirement::Permission(permission) => permission,
+            AccessRequirement::MultiTenantSelect => Permission::Select,
+            AccessRequirement::Maintenance | AccessRequirement::AdminBroadcast => Permission::Admin,
+            AccessRequirement::Health | AccessRequirement::Public | AccessRequirement::InternalRpc => {
+                return Ok(Vec::new());
+            }
         };
-        if let Some(user) = user.filter(|user| !user.has(right)) {
+        if let Some(user) = user.filter(|user| !user.has_permission(permission)) {
             return Err(forbidden(
                 user,
-                format!("the user has no permission to {}", verb(right)),
+                format!("the user has no permission to {}", verb(permission)),
             ));
         }
-        if !right.is_in_tenants() {
+        if !permission.is_tenant_scoped() {
             return Ok(Vec::new());
         }
-        let own = user.map(|user| user.own_tenant(right)).unwrap_or_default();
-        let tenants = self.tenants(headers, own, need == Need::SelectTogether)?;
+        let default_tenant = user.map(|user| user.default_tenant(permission)).unwrap_or_default();
+        let tenants = self.resolve_tenants(
+            headers,
+            default_tenant,
+            requirement == AccessRequirement::MultiTenantSelect,
+        )?;
         if let Some(user) = user
-            && let Some(foreign) = tenants.iter().find(|tenant| !user.has_in(right, **tenant))
+            && let Some(denied) = tenants
+                .iter()
+                .find(|tenant| !user.has_permission_in(permission, **tenant))
         {
-            trail.detail("tenant", foreign.to_string());
-            let reason = if user.has_in(Right::Select, *foreign) {
-                format!("the user has no permission to {} in this tenant", verb(right))
+            audit.add_detail("tenant", denied.to_string());
+            let reason = if user.has_permission_in(Permission::Select, *denied) {
+                format!("the user has no permission to {} in this tenant", verb(permission))
             } else {
                 "the user has no access to this tenant".to_owned()
             };
@@ -148,84 +169,94 @@ impl Gate {
         Ok(tenants)
     }
 
-    /// The tenants that a request is about: one, unless it may name `several`; `own` if it names none.
-    fn tenants(&self, headers: &HeaderMap, own: TenantId, several: bool) -> Result<Vec<TenantId>, Refusal> {
-        let known = self.tenants.as_ref().map(Reloaded::load_full);
-        let invalid = |error: TenantError| Refusal::Invalid(error.to_string());
-        let together = match &known {
-            Some(known) if several => tenancy::together(headers, known).map_err(invalid)?,
+    /// Returns the tenants that the request targets: exactly one unless `allow_multiple` is set, and `default_tenant`
+    /// if it specifies none.
+    fn resolve_tenants(
+        &self,
+        headers: &HeaderMap,
+        default_tenant: TenantId,
+        allow_multiple: bool,
+    ) -> Result<Vec<TenantId>, AuthRejection> {
+        let known = self.tenants.as_ref().map(HotReloaded::load_full);
+        let invalid = |error: TenantError| AuthRejection::Invalid(error.to_string());
+        let multiple = match &known {
+            Some(known) if allow_multiple => tenancy::parse_multi_tenant(headers, known).map_err(invalid)?,
             _ => None,
         };
-        match together {
+        match multiple {
             Some(tenants) => Ok(tenants),
             None => Ok(vec![
-                tenancy::named(headers, known.as_deref())
+                tenancy::resolve_tenant(headers, known.as_deref())
                     .map_err(invalid)?
-                    .unwrap_or(own),
+                    .unwrap_or(default_tenant),
             ]),
         }
     }
 }
 
-/// Whether anybody may have it.
-fn is_open(need: Need, users: &Users) -> bool {
-    match need {
-        Need::Nothing | Need::Nodes => true,
-        Need::Health => users.health_is_open,
-        Need::Right(Right::Metrics) => users.metrics_are_open,
-        Need::Right(_) | Need::SelectTogether | Need::Upkeep | Need::OrderToAll => false,
+/// True if the requirement is met without credentials.
+fn is_public(requirement: AccessRequirement, users: &UserRegistry) -> bool {
+    match requirement {
+        AccessRequirement::Public | AccessRequirement::InternalRpc => true,
+        AccessRequirement::Health => users.health_is_public,
+        AccessRequirement::Permission(Permission::Metrics) => users.metrics_are_public,
+        AccessRequirement::Permission(_)
+        | AccessRequirement::MultiTenantSelect
+        | AccessRequirement::Maintenance
+        | AccessRequirement::AdminBroadcast => false,
     }
 }
 
-fn verb(right: Right) -> &'static str {
-    match right {
-        Right::Insert => "insert",
-        Right::Select => "select",
-        Right::Metrics => "read metrics",
-        Right::Admin => "administer",
-        Right::Erase => "erase",
+fn verb(permission: Permission) -> &'static str {
+    match permission {
+        Permission::Insert => "insert",
+        Permission::Select => "select",
+        Permission::Metrics => "read metrics",
+        Permission::Admin => "administer",
+        Permission::Erase => "erase",
     }
 }
 
-fn forbidden(user: &User, reason: String) -> Refusal {
-    Refusal::Forbidden(if user.groups_are_cut() {
-        format!("{reason}; {GROUPS_ARE_CUT}")
+fn forbidden(user: &AuthUser, reason: String) -> AuthRejection {
+    AuthRejection::Forbidden(if user.groups_truncated() {
+        format!("{reason}; {GROUPS_TRUNCATED_MESSAGE}")
     } else {
         reason
     })
 }
 
-/// What somebody is told who is not known. With `may_be_grafana`, he may expect that a user's token came along.
-fn refusal(unknown: Unknown, may_be_grafana: bool, trail: &Trail) -> Refusal {
-    match unknown {
-        Unknown::NothingShown if may_be_grafana => Refusal::Unauthenticated(
+/// Converts an authentication failure into a rejection. With `may_be_grafana`, the client may wrongly expect that a
+/// user's token was forwarded.
+fn to_rejection(failure: AuthFailure, may_be_grafana: bool, audit: &AuditContext) -> AuthRejection {
+    match failure {
+        AuthFailure::MissingCredentials if may_be_grafana => AuthRejection::Unauthenticated(
             "credentials are required; Grafana does not forward the user's token when streaming: turn streaming off \
              in the data source, or give the data source its own credentials"
                 .to_owned(),
         ),
-        Unknown::NothingShown => Refusal::Unauthenticated("credentials are required".to_owned()),
-        Unknown::Wrong => Refusal::Unauthenticated("invalid credentials".to_owned()),
-        Unknown::TooMany => Refusal::Busy("too many password checks are in progress".to_owned()),
-        Unknown::Token(error) => {
-            trail.refused(&error.reason());
+        AuthFailure::MissingCredentials => AuthRejection::Unauthenticated("credentials are required".to_owned()),
+        AuthFailure::InvalidCredentials => AuthRejection::Unauthenticated("invalid credentials".to_owned()),
+        AuthFailure::TooManyChecks => AuthRejection::Busy("too many password checks are in progress".to_owned()),
+        AuthFailure::Token(error) => {
+            audit.record_rejection(&error.reason());
             match &error {
-                ProviderError::Refused { .. } => Refusal::Unauthenticated(error.to_string()),
+                ProviderError::Rejected { .. } => AuthRejection::Unauthenticated(error.to_string()),
                 ProviderError::NoGrant { user, .. } => {
-                    trail.user(user);
-                    Refusal::Forbidden(error.to_string())
+                    audit.set_user(user);
+                    AuthRejection::Forbidden(error.to_string())
                 }
-                // Senders drop their spans at 401, and keep them at 503.
-                ProviderError::Away => Refusal::Busy(error.to_string()),
+                // Exporters drop their spans on 401, but retry on 503.
+                ProviderError::Unavailable => AuthRejection::Busy(error.to_string()),
             }
         }
     }
 }
 
-/// Replaces all that names a tenant.
-fn name(headers: &mut HeaderMap, tenant: TenantId) {
-    for header in tenancy::HEADERS {
+/// Replaces all tenant headers with the ids of `tenant`.
+fn set_tenant_headers(headers: &mut HeaderMap, tenant: TenantId) {
+    for header in tenancy::TENANT_HEADERS {
         headers.remove(header);
     }
-    headers.insert(tenancy::ACCOUNT, HeaderValue::from(tenant.account()));
-    headers.insert(tenancy::PROJECT, HeaderValue::from(tenant.project()));
+    headers.insert(tenancy::ACCOUNT_HEADER, HeaderValue::from(tenant.account()));
+    headers.insert(tenancy::PROJECT_HEADER, HeaderValue::from(tenant.project()));
 }

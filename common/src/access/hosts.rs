@@ -1,10 +1,11 @@
-//! By which name a browser reaches a program that asks nobody who he is. A page can have its own host's name lead to this program
-//! (DNS rebinding), and the browser takes both for one site, whose answers the page may read. Only the name tells that.
+//! DNS rebinding protection for servers without authentication. A web page can make its own host name resolve to this
+//! server. The browser then treats both as one site and lets the page read the responses. Only the `Host` header
+//! reveals the attack.
 //!
-//! Programs are not asked for it: it is their user who chooses where they ask. Nor is who comes by TLS, or by a proxy, which
-//! forwards only names that it knows.
+//! Clients other than browsers are not checked, because their user chooses the address. Neither are requests that
+//! arrive over TLS or through a proxy, which forwards only the names that it knows.
 
-use super::needs::{Need, Needs, Right};
+use super::permissions::{AccessRequirement, Permission, RoutePermissions};
 use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::http::header::{ACCEPT_LANGUAGE, CONNECTION, HOST, HeaderMap};
@@ -12,8 +13,8 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::str::FromStr;
 
-/// Ends of names that nobody can register: those of private networks, and of services in Kubernetes.
-const PRIVATE: [&str; 9] = [
+/// Domain suffixes that nobody can register: those of private networks and of Kubernetes services.
+const PRIVATE_SUFFIXES: [&str; 9] = [
     "localhost",
     "local",
     "internal",
@@ -25,11 +26,11 @@ const PRIVATE: [&str; 9] = [
     "home.arpa",
 ];
 
-/// A host's name such as `traces.example.com`, or `*.example.com` for all below.
+/// A host name such as `traces.example.com`, or `*.example.com` for all subdomains.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostName(String);
 
-/// A text that is no name of a host.
+/// The string is not a valid host name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("expected a host name such as traces.example.com or *.example.com, got {0:?}")]
 pub struct HostNameError(String);
@@ -49,61 +50,63 @@ impl FromStr for HostName {
 }
 
 impl HostName {
-    /// Whether it is the name, in small letters.
-    fn is(&self, name: &str) -> bool {
+    /// True if this pattern matches `name`, which must be in lowercase.
+    fn matches(&self, name: &str) -> bool {
         match self.0.strip_prefix("*.") {
-            Some(end) => is_below(name, end),
+            Some(suffix) => is_subdomain(name, suffix),
             None => self.0 == name,
         }
     }
 }
 
-/// The names by which browsers may reach a program.
+/// The host names that browsers may use to reach this server.
 #[derive(Clone, Debug, Default)]
-pub struct Hosts {
-    named: Vec<HostName>,
-    /// Names of this host and its neighbours, as its system has them
-    own: BTreeSet<String>,
-    /// Below these names the system looks for hosts that have no dot: nobody else gives names there
-    searched: Vec<String>,
+pub struct AllowedHosts {
+    configured: Vec<HostName>,
+    /// Names of this host and its neighbors, from `/etc/hosts`.
+    local_names: BTreeSet<String>,
+    /// DNS search domains, in which the system looks up names without a dot. Outsiders cannot create names in them.
+    search_domains: Vec<String>,
 }
 
-impl Hosts {
-    /// Those that an operator has named, and those that this host's system knows. Blocks.
-    pub fn known(named: &[HostName]) -> Self {
-        // Without these files nothing is known.
+impl AllowedHosts {
+    /// Combines the configured names with those known to this host's system. Does blocking I/O.
+    pub fn load(configured: &[HostName]) -> Self {
+        // A missing file contributes no names.
         let read = |path| std::fs::read_to_string(path).unwrap_or_default();
-        Self::of(named, &read("/etc/hosts"), &read("/etc/resolv.conf"))
+        Self::parse(configured, &read("/etc/hosts"), &read("/etc/resolv.conf"))
     }
 
-    fn of(named: &[HostName], hosts: &str, resolv_conf: &str) -> Self {
+    fn parse(configured: &[HostName], hosts: &str, resolv_conf: &str) -> Self {
         let without_comment = |line: &str| line.split('#').next().unwrap_or_default().to_ascii_lowercase();
         let names = |line: &str| -> Vec<String> {
             let line = without_comment(line);
             line.split_whitespace().skip(1).map(str::to_owned).collect()
         };
-        let searches = |line: &&str| line.starts_with("search") || line.starts_with("domain");
-        let searched = resolv_conf.lines().filter(searches).flat_map(names);
+        let is_search_line = |line: &&str| line.starts_with("search") || line.starts_with("domain");
+        let search_domains = resolv_conf.lines().filter(is_search_line).flat_map(names);
         Self {
-            named: named.to_vec(),
-            own: hosts.lines().flat_map(names).collect(),
-            // `com` would be everybody.
-            searched: searched.filter(|name| name.trim_matches('.').contains('.')).collect(),
+            configured: configured.to_vec(),
+            local_names: hosts.lines().flat_map(names).collect(),
+            // A top-level domain such as `com` would allow anyone's name.
+            search_domains: search_domains
+                .filter(|name| name.trim_matches('.').contains('.'))
+                .collect(),
         }
     }
 
-    /// Refuses what a browser asks by a name that may be anybody's.
+    /// Rejects a browser request for a host name that anyone could control.
     ///
     /// # Errors
-    /// The answer to such a request.
-    pub fn check(&self, needs: &Needs, request: &Request) -> Result<(), (StatusCode, String)> {
+    /// Returns the response for a rejected request.
+    pub fn check(&self, permissions: &RoutePermissions, request: &Request) -> Result<(), (StatusCode, String)> {
         let headers = request.headers();
         let host = headers
             .get(HOST)
             .and_then(|host| host.to_str().ok())
             .unwrap_or_default();
-        let name = name_of(host);
-        if !shows_something(needs.at(request.uri().path())) || !is_browser(headers) || self.knows(&name) {
+        let name = parse_host_header(host);
+        if !exposes_data(permissions.for_path(request.uri().path())) || !is_browser(headers) || self.is_allowed(&name) {
             return Ok(());
         }
         metrics::counter!("vt_requests_refused_total", "reason" => "unknown host").increment(1);
@@ -119,23 +122,26 @@ impl Hosts {
         Err((StatusCode::MISDIRECTED_REQUEST, text))
     }
 
-    fn knows(&self, name: &str) -> bool {
+    fn is_allowed(&self, name: &str) -> bool {
         let is_address = name.parse::<IpAddr>().is_ok();
         is_address
             || !name.contains('.')
-            || PRIVATE.iter().any(|end| is_below(name, end))
-            || self.own.contains(name)
-            || self.searched.iter().any(|end| is_below(name, end.trim_matches('.')))
-            || self.named.iter().any(|named| named.is(name))
+            || PRIVATE_SUFFIXES.iter().any(|suffix| is_subdomain(name, suffix))
+            || self.local_names.contains(name)
+            || self
+                .search_domains
+                .iter()
+                .any(|suffix| is_subdomain(name, suffix.trim_matches('.')))
+            || self.configured.iter().any(|configured| configured.matches(name))
     }
 }
 
-fn is_below(name: &str, end: &str) -> bool {
-    name.strip_suffix(end).is_some_and(|rest| rest.ends_with('.'))
+fn is_subdomain(name: &str, suffix: &str) -> bool {
+    name.strip_suffix(suffix).is_some_and(|rest| rest.ends_with('.'))
 }
 
-/// The name or the address in a header `Host`, in small letters and without the port.
-fn name_of(host: &str) -> String {
+/// Returns the name or address in a `Host` header, in lowercase and without the port.
+fn parse_host_header(host: &str) -> String {
     let name = match host.strip_prefix('[') {
         Some(rest) => rest.split(']').next().unwrap_or_default(),
         None => host.split(':').next().unwrap_or_default(),
@@ -143,25 +149,31 @@ fn name_of(host: &str) -> String {
     name.trim_end_matches('.').to_ascii_lowercase()
 }
 
-fn shows_something(need: Need) -> bool {
-    match need {
-        Need::Right(Right::Select | Right::Metrics | Right::Admin | Right::Erase)
-        | Need::SelectTogether
-        | Need::Upkeep
-        | Need::OrderToAll => true,
-        Need::Right(Right::Insert) | Need::Health | Need::Nothing | Need::Nodes => false,
+fn exposes_data(requirement: AccessRequirement) -> bool {
+    match requirement {
+        AccessRequirement::Permission(
+            Permission::Select | Permission::Metrics | Permission::Admin | Permission::Erase,
+        )
+        | AccessRequirement::MultiTenantSelect
+        | AccessRequirement::Maintenance
+        | AccessRequirement::AdminBroadcast => true,
+        AccessRequirement::Permission(Permission::Insert)
+        | AccessRequirement::Health
+        | AccessRequirement::Public
+        | AccessRequirement::InternalRpc => false,
     }
 }
 
-/// Whether a browser is at the other end of the connection, without TLS before it. Browsers always say which languages they want and
-/// that they keep the connection, and scripts can take neither back. Proxies say the latter for themselves, if at all. Where
-/// somebody has a secure connection, his browser has checked the name, and says so by headers that no script can set.
+/// True if the peer is a browser that connects directly and without TLS. Browsers always send `Accept-Language` and
+/// `Connection: keep-alive`, and scripts cannot remove either. Proxies set their own `Connection` header, if any. Over
+/// a secure connection, the browser has already verified the name, and sends `Sec-Fetch-*` headers, which scripts
+/// cannot set.
 fn is_browser(headers: &HeaderMap) -> bool {
-    let keeps = headers
+    let is_keep_alive = headers
         .get(CONNECTION)
         .is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"keep-alive"));
     let is_secure = headers.keys().any(|name| name.as_str().starts_with("sec-fetch-"));
-    keeps && headers.contains_key(ACCEPT_LANGUAGE) && !is_secure
+    is_keep_alive && headers.contains_key(ACCEPT_LANGUAGE) && !is_secure
 }
 
 #[cfg(test)]
@@ -171,23 +183,25 @@ mod tests {
 
     const BROWSER: [(&str, &str); 2] = [("connection", "keep-alive"), ("accept-language", "en")];
 
-    fn is_let_in(host: &str, path: &str, headers: &[(&str, &str)]) -> bool {
-        let named = ["traces.example.com", "*.ops.example.com"].map(|name| name.parse().unwrap());
+    fn is_accepted(host: &str, path: &str, headers: &[(&str, &str)]) -> bool {
+        let configured = ["traces.example.com", "*.ops.example.com"].map(|name| name.parse().unwrap());
         let hosts = "127.0.0.1 localhost\n10.0.0.7\tbox.example.net box # other.example.net\n";
         let resolv_conf = "nameserver 10.0.0.1\nsearch corp.example.org com\n";
-        let needs = Needs::of(&[
-            ("/select", Need::Right(Right::Select)),
-            ("/v1", Need::Right(Right::Insert)),
+        let permissions = RoutePermissions::new(&[
+            ("/select", AccessRequirement::Permission(Permission::Select)),
+            ("/v1", AccessRequirement::Permission(Permission::Insert)),
         ]);
         let request = headers.iter().fold(Request::builder(), |request, (name, value)| {
             request.header(*name, *value)
         });
         let request = request.uri(path).header("host", host).body(Body::empty()).unwrap();
-        Hosts::of(&named, hosts, resolv_conf).check(&needs, &request).is_ok()
+        AllowedHosts::parse(&configured, hosts, resolv_conf)
+            .check(&permissions, &request)
+            .is_ok()
     }
 
     #[test]
-    fn browsers_come_by_names_that_cannot_be_anybodys() {
+    fn browsers_must_use_trusted_host_names() {
         for host in [
             "127.0.0.1:10428",
             "[::1]:10428",
@@ -201,7 +215,7 @@ mod tests {
             "a.ops.example.com",
             "any.corp.example.org:10428",
         ] {
-            assert!(is_let_in(host, "/select/x", &BROWSER), "{host}");
+            assert!(is_accepted(host, "/select/x", &BROWSER), "{host}");
         }
         for host in [
             "evil.example:10428",
@@ -212,15 +226,15 @@ mod tests {
             "ops.example.com",
             "evil.com",
         ] {
-            assert!(!is_let_in(host, "/select/x", &BROWSER), "{host}");
-            assert!(!is_let_in(host, "/flags", &BROWSER), "{host}");
-            assert!(is_let_in(host, "/v1/traces", &BROWSER), "{host}");
+            assert!(!is_accepted(host, "/select/x", &BROWSER), "{host}");
+            assert!(!is_accepted(host, "/flags", &BROWSER), "{host}");
+            assert!(is_accepted(host, "/v1/traces", &BROWSER), "{host}");
         }
     }
 
     #[test]
-    fn programs_and_proxies_come_by_any_name() {
-        // As curl asks, Grafana's proxy, nginx before a browser, Python's requests, and a browser over TLS.
+    fn other_clients_and_proxies_may_use_any_host_name() {
+        // The headers of curl, Grafana's proxy, nginx in front of a browser, Python's requests, and a browser over TLS.
         for headers in [
             &[("user-agent", "curl/8")][..],
             &[
@@ -237,14 +251,14 @@ mod tests {
             &[BROWSER[0], BROWSER[1], ("sec-fetch-site", "same-origin")],
         ] {
             assert!(
-                is_let_in("traces.elsewhere.example", "/select/x", headers),
+                is_accepted("traces.elsewhere.example", "/select/x", headers),
                 "{headers:?}"
             );
         }
     }
 
     #[test]
-    fn names_are_checked_when_they_are_given() {
+    fn invalid_host_names_fail_to_parse() {
         for bad in [
             "",
             "https://traces.example.com",

@@ -1,9 +1,12 @@
-//! Who may do what: users with their rights and tenants out of one file, providers that vouch for others, and the gate in front of
-//! all routes that asks for them. It knows no path: each part of the product says what its paths need ([`Needs`]).
+//! Authentication and authorization: users with their permissions and tenants, loaded from one file; external identity
+//! providers; and the auth middleware in front of all routes. This module knows no routes: each component declares the
+//! permissions that its paths require ([`RoutePermissions`]).
 //!
-//! Without a file everybody may send spans and read, but who gives orders has to show the operator's token ([`Orders`]).
+//! Without a users file, anyone may send and query spans, but admin requests require the admin token
+//! ([`AdminRequestGuard`]).
 
-mod browsers;
+mod admin_guard;
+mod admin_token;
 mod cluster_secrets;
 mod config;
 mod credentials;
@@ -11,25 +14,26 @@ mod cross_site;
 mod file;
 mod gate;
 mod hosts;
-mod needs;
-mod operator;
-mod orders;
+mod login;
 mod passwords;
+mod permissions;
 mod providers;
-mod refusal;
+mod rejection;
 mod sessions;
 mod user;
 mod users;
 
-pub use browsers::{NotSignedIn, SignedOut, WaysIn};
+pub use admin_guard::AdminRequestGuard;
+pub use admin_token::{
+    ADMIN_CHALLENGE_HEADER, ADMIN_HANDSHAKE_HEADER, ADMIN_TOKEN_FILE_HEADER, AdminToken, AdminTokenError,
+};
 pub use cluster_secrets::ClusterSecrets;
-pub use config::{Access, AccessConfig, AccessError};
+pub use config::{AccessConfig, AccessControl, AccessError};
 pub use cross_site::is_cross_site;
-pub(crate) use cross_site::refuse_cross_site;
-pub use gate::Gate;
-pub use hosts::{HostName, HostNameError, Hosts};
-pub use needs::{Need, Needs, Right};
-pub use operator::{NoOperatorToken, OPERATOR_CHALLENGE, OPERATOR_FILE, OPERATOR_HANDSHAKE, OperatorToken};
-pub use orders::Orders;
-pub use providers::{ProviderError, Redirect, SignedIn};
-pub use user::{UserName, Visitor};
+pub(crate) use cross_site::reject_cross_site;
+pub use gate::AuthGate;
+pub use hosts::{AllowedHosts, HostName, HostNameError};
+pub use login::{LoginError, LoginOptions, LogoutOutcome};
+pub use permissions::{AccessRequirement, Permission, RoutePermissions};
+pub use providers::{LoginRedirect, ProviderError, SsoLoginOutcome};
+pub use user::{Principal, UserName};

@@ -1,96 +1,100 @@
-//! Checks of passwords. They are slow on purpose: a few run at a time, on threads that may block, and what came of them
-//! is kept under a digest of what was shown.
+//! Password verification. It is deliberately slow, so only a few checks run at a time, on blocking threads, and the
+//! results are cached under a digest of the presented credentials.
 
-mod turns;
+mod limiter;
 
+use limiter::PasswordCheckLimiter;
 use quick_cache::sync::Cache;
 use ring::digest::{Context, SHA256};
 use ring::rand::{SecureRandom, SystemRandom};
 use std::net::IpAddr;
 use std::time::Duration;
-use turns::Turns;
 
-/// How long a check waits for its turn.
-const PATIENCE: Duration = Duration::from_secs(5);
-/// How many outcomes are kept, of good passwords and of bad ones each.
-const KEPT: usize = 1_000;
-/// What is compared where there is no such user, so that the time does not tell.
-const NOBODY: &str = "$2b$10$EGdrhbKUv8Oc9vGiXX0HQOxSg445d458Muh7DAHskb6QbtCvdxcie";
+/// Maximum time that a check waits for a permit.
+const PERMIT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Capacity of each result cache: one for valid and one for invalid passwords.
+const RESULT_CACHE_CAPACITY: usize = 1_000;
+/// Unknown users are verified against a dummy hash, so that timing does not reveal whether a user exists. This one is
+/// used if no user has a password.
+const DUMMY_HASH: &str = "$2b$10$EGdrhbKUv8Oc9vGiXX0HQOxSg445d458Muh7DAHskb6QbtCvdxcie";
 
-type Key = [u8; 32];
+type CredentialsDigest = [u8; 32];
 
-/// Too many passwords are being checked.
+/// Too many password checks are in progress.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct TooMany;
+pub(super) struct TooManyChecks;
 
-/// Checks passwords of one set of users.
-pub(super) struct Passwords {
-    salt: Key,
-    turns: Turns,
-    good: Cache<Key, ()>,
-    bad: Cache<Key, ()>,
-    nobody: String,
+/// Verifies the passwords of one set of users.
+pub(super) struct PasswordVerifier {
+    salt: CredentialsDigest,
+    limiter: PasswordCheckLimiter,
+    valid: Cache<CredentialsDigest, ()>,
+    invalid: Cache<CredentialsDigest, ()>,
+    dummy_hash: String,
 }
 
-impl Passwords {
-    /// `hashes` are the users'.
+impl PasswordVerifier {
+    /// `hashes` are the users' password hashes.
     pub(super) fn new(hashes: impl Iterator<Item = String>) -> Self {
-        let mut salt = Key::default();
-        // Without randomness the keys are still digests, only not this process's own.
+        let mut salt = CredentialsDigest::default();
+        // If this fails, the cache keys are still digests, just without a per-process salt.
         let _ = SystemRandom::new().fill(&mut salt);
         Self {
             salt,
-            turns: Turns::default(),
-            good: Cache::new(KEPT),
-            bad: Cache::new(KEPT),
-            nobody: hashes.last().unwrap_or_else(|| NOBODY.to_owned()),
+            limiter: PasswordCheckLimiter::default(),
+            valid: Cache::new(RESULT_CACHE_CAPACITY),
+            invalid: Cache::new(RESULT_CACHE_CAPACITY),
+            dummy_hash: hashes.last().unwrap_or_else(|| DUMMY_HASH.to_owned()),
         }
     }
 
-    /// Whether a password has this hash; never, without one. `whole` is all that was shown, by `peer`.
+    /// True if `password` matches `hash`; always false without a hash. `raw` is the complete credentials as presented
+    /// by `peer`.
     pub(super) async fn check(
         &self,
-        whole: &[u8],
+        raw: &[u8],
         password: Vec<u8>,
         hash: Option<&str>,
         peer: Option<IpAddr>,
-    ) -> Result<bool, TooMany> {
-        let key = self.key(whole);
-        if let Some(known) = self.known(&key) {
-            return Ok(known);
+    ) -> Result<bool, TooManyChecks> {
+        let key = self.cache_key(raw);
+        if let Some(cached) = self.cached_result(&key) {
+            return Ok(cached);
         }
-        let turn = tokio::time::timeout(PATIENCE, self.turns.next(peer)).await;
-        let Ok(Some(turn)) = turn else { return Err(TooMany) };
-        // Another request with the same password may have come first.
-        if let Some(known) = self.known(&key) {
-            return Ok(known);
+        let permit = tokio::time::timeout(PERMIT_TIMEOUT, self.limiter.acquire(peer)).await;
+        let Ok(Some(permit)) = permit else {
+            return Err(TooManyChecks);
+        };
+        // Another request may have verified the same password in the meantime.
+        if let Some(cached) = self.cached_result(&key) {
+            return Ok(cached);
         }
-        let (is_somebody, hash) = (hash.is_some(), hash.unwrap_or(&self.nobody).to_owned());
-        // The turn goes along: the work goes on when the client is gone.
+        let (user_exists, hash) = (hash.is_some(), hash.unwrap_or(&self.dummy_hash).to_owned());
+        // The permit moves into the task, because the check continues even if the client disconnects.
         let check = move || {
-            let _turn = turn;
+            let _permit = permit;
             bcrypt::non_truncating_verify(password, &hash).unwrap_or(false)
         };
-        let fits = tokio::task::spawn_blocking(check).await.map_err(|_| TooMany)?;
-        let is_right = fits && is_somebody;
-        let outcomes = if is_right { &self.good } else { &self.bad };
-        outcomes.insert(key, ());
-        Ok(is_right)
+        let matches = tokio::task::spawn_blocking(check).await.map_err(|_| TooManyChecks)?;
+        let is_valid = matches && user_exists;
+        let cache = if is_valid { &self.valid } else { &self.invalid };
+        cache.insert(key, ());
+        Ok(is_valid)
     }
 
-    fn known(&self, key: &Key) -> Option<bool> {
-        match (self.good.get(key), self.bad.get(key)) {
+    fn cached_result(&self, key: &CredentialsDigest) -> Option<bool> {
+        match (self.valid.get(key), self.invalid.get(key)) {
             (Some(()), _) => Some(true),
             (_, Some(())) => Some(false),
             _ => None,
         }
     }
 
-    fn key(&self, whole: &[u8]) -> Key {
+    fn cache_key(&self, raw: &[u8]) -> CredentialsDigest {
         let mut context = Context::new(&SHA256);
         context.update(&self.salt);
-        context.update(whole);
-        let mut key = Key::default();
+        context.update(raw);
+        let mut key = CredentialsDigest::default();
         key.copy_from_slice(context.finish().as_ref());
         key
     }
@@ -101,25 +105,26 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn outcomes_are_kept_by_all_that_was_shown() {
+    async fn results_are_cached_by_the_complete_credentials() {
         let hash = bcrypt::hash("open", 4).unwrap();
-        let passwords = Passwords::new(std::iter::once(hash.clone()));
-        let check = |whole: &'static [u8], password: &str, hash: Option<&'static str>| {
-            passwords.check(whole, password.as_bytes().to_vec(), hash, None)
+        let passwords = PasswordVerifier::new(std::iter::once(hash.clone()));
+        let check = |raw: &'static [u8], password: &str, hash: Option<&'static str>| {
+            passwords.check(raw, password.as_bytes().to_vec(), hash, None)
         };
         let hash: &'static str = hash.leak();
         assert_eq!(check(b"a:open", "open", Some(hash)).await, Ok(true));
         assert_eq!(check(b"a:shut", "shut", Some(hash)).await, Ok(false));
-        // Right by its hash, and nobody's.
+        // The password matches the dummy hash, but the user does not exist.
         assert_eq!(check(b"b:open", "open", None).await, Ok(false));
-        let keys = [&b"a:open"[..], b"a:shut", b"b:open", b"c"].map(|whole| passwords.known(&passwords.key(whole)));
+        let keys =
+            [&b"a:open"[..], b"a:shut", b"b:open", b"c"].map(|raw| passwords.cached_result(&passwords.cache_key(raw)));
         assert_eq!(keys, [Some(true), Some(false), Some(false), None]);
     }
 
     #[tokio::test]
-    async fn a_password_longer_than_bcrypt_reads_is_wrong() {
+    async fn password_beyond_the_bcrypt_length_limit_is_rejected() {
         let hash = bcrypt::hash("x".repeat(72), 4).unwrap();
-        let passwords = Passwords::new(std::iter::once(hash.clone()));
+        let passwords = PasswordVerifier::new(std::iter::once(hash.clone()));
         let long = "x".repeat(73).into_bytes();
         assert_eq!(passwords.check(b"long", long, Some(&hash), None).await, Ok(false));
     }

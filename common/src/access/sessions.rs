@@ -1,9 +1,9 @@
-//! Sessions of people who sign in with a browser: a cookie that says who it is and until when, signed. The server keeps nothing
-//! of it, so any node that has the key knows the user. Whoever is no longer in the file of users, or has another password
-//! there, has no session. For a user of a provider, whom the file does not have, the cookie also has a [`Ticket`].
+//! Browser sessions: a signed cookie with the username and the expiry time. The server stores nothing, so any node with
+//! the key can authenticate the user. A session becomes invalid when its user is removed from the users file or the
+//! password changes. For SSO users, who are not in the file, the cookie also carries a [`SessionTicket`].
 
 use super::cluster_secrets::ClusterSecrets;
-use super::user::User;
+use super::user::AuthUser;
 use axum::http::HeaderMap;
 use axum::http::header::COOKIE;
 use base64::Engine as _;
@@ -11,189 +11,206 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use ring::hmac::{HMAC_SHA256, Key, sign, verify};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-const NAME: &str = "vt_session";
-/// The same over TLS. Browsers take a cookie with such a name from this very host only, and not from another one of its domain.
-const SECURE_NAME: &str = "__Host-vt_session";
-/// How long nobody has to sign in again.
-const LIFE: Duration = Duration::from_secs(7 * 24 * 3600);
-/// Seconds by which the node that began a session may be ahead of this one.
-const SKEW: u64 = 60;
+const COOKIE_NAME: &str = "vt_session";
+/// The cookie name over TLS. Browsers accept a cookie with this prefix only from this exact host, not from other hosts
+/// in its domain.
+const SECURE_COOKIE_NAME: &str = "__Host-vt_session";
+/// Lifetime of a session started with a password.
+const SESSION_TTL: Duration = Duration::from_secs(7 * 24 * 3600);
+/// Number of seconds by which the clock of the node that started a session may be ahead of this node's.
+const MAX_CLOCK_SKEW_SECS: u64 = 60;
 
-/// Makes and reads cookies.
-pub(super) struct Sessions(Keys);
+/// Issues and verifies session cookies.
+pub(super) struct SessionSigner(SessionKeys);
 
-/// What cookies are signed with.
-pub(super) enum Keys {
-    /// One that an operator has given to all nodes, or that only this process has
-    One(Key),
-    /// Those that follow from the cluster's secrets, while there are some, or else one's own. All nodes have the same
-    OfCluster(ClusterSecrets, Key),
+/// The keys that sign session cookies.
+pub(super) enum SessionKeys {
+    /// A single key, either configured on all nodes or private to this process.
+    Fixed(Key),
+    /// Keys derived from the cluster secrets, which are the same on all nodes. The process's own key is the fallback
+    /// while there are no secrets.
+    FromCluster(ClusterSecrets, Key),
 }
 
-impl Keys {
-    pub(super) fn one(secret: &[u8]) -> Self {
-        Self::One(Key::new(HMAC_SHA256, secret))
+impl SessionKeys {
+    pub(super) fn fixed(secret: &[u8]) -> Self {
+        Self::Fixed(Key::new(HMAC_SHA256, secret))
     }
 
-    pub(super) fn of_cluster(secrets: ClusterSecrets, own: &[u8]) -> Self {
-        Self::OfCluster(secrets, Key::new(HMAC_SHA256, own))
+    pub(super) fn from_cluster(secrets: ClusterSecrets, process_key: &[u8]) -> Self {
+        Self::FromCluster(secrets, Key::new(HMAC_SHA256, process_key))
     }
 
-    /// Those that are taken. The first one signs.
+    /// Returns the accepted keys. The first one is used for signing.
     fn all(&self) -> Vec<Key> {
         match self {
-            Self::One(key) => vec![key.clone()],
-            Self::OfCluster(secrets, own) => {
+            Self::Fixed(key) => vec![key.clone()],
+            Self::FromCluster(secrets, process_key) => {
                 let derive = |secret: &Vec<u8>| {
                     let derived = sign(&Key::new(HMAC_SHA256, secret), b"sessions");
                     Key::new(HMAC_SHA256, derived.as_ref())
                 };
-                let common: Vec<Key> = secrets.now().iter().map(derive).collect();
-                if common.is_empty() { vec![own.clone()] } else { common }
+                let shared: Vec<Key> = secrets.current().iter().map(derive).collect();
+                if shared.is_empty() {
+                    vec![process_key.clone()]
+                } else {
+                    shared
+                }
             }
         }
     }
 }
 
-/// What a session says of a user whom the file does not have.
-pub(super) struct Ticket<'t> {
+/// The session data of a user who is not in the users file.
+pub(super) struct SessionTicket<'t> {
     pub(super) name: &'t str,
-    /// Kept in the cookie, where its user can read it
+    /// Stored in the cookie, where the user can read it.
     pub(super) content: &'t [u8],
-    /// Only signed: the session counts as long as they are the same
-    pub(super) terms: &'t str,
+    /// Signed but not stored. The session is valid only while this value is unchanged.
+    pub(super) binding: &'t str,
 }
 
-impl Ticket<'_> {
-    fn signed(&self, until: u64) -> Vec<u8> {
-        let Self { name, content, terms } = self;
-        let head = format!("session 2 {until} {} {} {name}{terms}", name.len(), terms.len());
+impl SessionTicket<'_> {
+    fn signing_input(&self, expires_at: u64) -> Vec<u8> {
+        let Self { name, content, binding } = self;
+        let head = format!(
+            "session 2 {expires_at} {} {} {name}{binding}",
+            name.len(),
+            binding.len()
+        );
         [head.as_bytes(), content].concat()
     }
 }
 
-/// What a cookie says before anybody has looked whether it is true.
+/// The contents of a session cookie, not yet verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Claim {
+pub(super) struct SessionCookie {
     pub(super) name: String,
-    /// Seconds since 1970
-    until: u64,
-    mark: Vec<u8>,
-    /// That of a ticket
+    /// In seconds since the Unix epoch.
+    expires_at: u64,
+    signature: Vec<u8>,
+    /// The content of the ticket, if any.
     content: Vec<u8>,
 }
 
-impl Sessions {
-    pub(super) fn new(keys: Keys) -> Self {
+impl SessionSigner {
+    pub(super) fn new(keys: SessionKeys) -> Self {
         Self(keys)
     }
 
-    /// Those that are taken. The first one signs.
+    /// Returns the accepted keys. The first one is used for signing.
     pub(super) fn keys(&self) -> Vec<Key> {
         self.0.all()
     }
 
-    /// Whether other processes can have the key.
-    pub(super) fn are_shared(&self) -> bool {
-        !matches!(&self.0, Keys::OfCluster(secrets, _) if secrets.now().is_empty())
+    /// True if other processes can have the same key.
+    pub(super) fn has_shared_key(&self) -> bool {
+        !matches!(&self.0, SessionKeys::FromCluster(secrets, _) if secrets.current().is_empty())
     }
 
-    /// The header `set-cookie` that begins a session. With `tls` the browser sends it over nothing else.
-    pub(super) fn begin(&self, user: &User, tls: bool) -> String {
-        let until = now() + LIFE.as_secs();
-        let value = self.value(&user.name, until, &signed(user, until));
-        cookie(cookie_name(tls), &value, LIFE, tls)
+    /// Returns the `set-cookie` header that starts a session. With `tls`, the browser sends the cookie over TLS only.
+    pub(super) fn begin(&self, user: &AuthUser, tls: bool) -> String {
+        let expires_at = now() + SESSION_TTL.as_secs();
+        let value = self.cookie_value(&user.name, expires_at, &signing_input(user, expires_at));
+        format_cookie(cookie_name(tls), &value, SESSION_TTL, tls)
     }
 
-    /// The same for the user of a ticket.
-    pub(super) fn begin_with(&self, ticket: &Ticket<'_>, life: Duration, tls: bool) -> String {
-        let until = now() + life.as_secs();
-        let value = self.value(ticket.name, until, &ticket.signed(until));
-        cookie(
+    /// Like `begin`, for the user of a ticket.
+    pub(super) fn begin_with_ticket(&self, ticket: &SessionTicket<'_>, ttl: Duration, tls: bool) -> String {
+        let expires_at = now() + ttl.as_secs();
+        let value = self.cookie_value(ticket.name, expires_at, &ticket.signing_input(expires_at));
+        format_cookie(
             cookie_name(tls),
             &format!("{value}.{}", BASE64.encode(ticket.content)),
-            life,
+            ttl,
             tls,
         )
     }
 
-    /// Whether a claim is `user`'s own, and holds still.
-    pub(super) fn is_true(&self, claim: &Claim, user: &User) -> bool {
-        claim.until <= now() + LIFE.as_secs() + SKEW && self.holds(claim, &signed(user, claim.until))
+    /// True if the cookie was issued to `user` and has not expired.
+    pub(super) fn is_valid(&self, session: &SessionCookie, user: &AuthUser) -> bool {
+        session.expires_at <= now() + SESSION_TTL.as_secs() + MAX_CLOCK_SKEW_SECS
+            && self.verify_cookie(session, &signing_input(user, session.expires_at))
     }
 
-    /// The content of a claim's ticket, if it was made under these terms, and holds still.
-    pub(super) fn content<'c>(&self, claim: &'c Claim, terms: &str) -> Option<&'c [u8]> {
-        let (name, content) = (claim.name.as_str(), claim.content.as_slice());
-        let signed = Ticket { name, content, terms }.signed(claim.until);
-        self.holds(claim, &signed).then_some(content)
+    /// Returns the content of the cookie's ticket, if it was issued with this binding and has not expired.
+    pub(super) fn ticket_content<'c>(&self, session: &'c SessionCookie, binding: &str) -> Option<&'c [u8]> {
+        let (name, content) = (session.name.as_str(), session.content.as_slice());
+        let signed = SessionTicket { name, content, binding }.signing_input(session.expires_at);
+        self.verify_cookie(session, &signed).then_some(content)
     }
 
-    fn value(&self, name: &str, until: u64, signed: &[u8]) -> String {
-        let mark = self.keys().first().map(|key| BASE64.encode(sign(key, signed)));
-        format!("{}.{until}.{}", BASE64.encode(name), mark.unwrap_or_default())
+    fn cookie_value(&self, name: &str, expires_at: u64, signed: &[u8]) -> String {
+        let signature = self.keys().first().map(|key| BASE64.encode(sign(key, signed)));
+        format!("{}.{expires_at}.{}", BASE64.encode(name), signature.unwrap_or_default())
     }
 
-    fn holds(&self, claim: &Claim, signed: &[u8]) -> bool {
-        now() <= claim.until && self.keys().iter().any(|key| verify(key, signed, &claim.mark).is_ok())
+    fn verify_cookie(&self, session: &SessionCookie, signed: &[u8]) -> bool {
+        now() <= session.expires_at
+            && self
+                .keys()
+                .iter()
+                .any(|key| verify(key, signed, &session.signature).is_ok())
     }
 }
 
 fn cookie_name(tls: bool) -> &'static str {
-    if tls { SECURE_NAME } else { NAME }
+    if tls { SECURE_COOKIE_NAME } else { COOKIE_NAME }
 }
 
-/// The headers `set-cookie` that end a session. Over TLS there may be one of before, too.
-pub(super) fn end(tls: bool) -> Vec<String> {
-    let end = |name| cookie(name, "", Duration::ZERO, tls);
+/// Returns the `set-cookie` headers that end a session. Over TLS, the browser may also have an earlier cookie with the
+/// non-TLS name.
+pub(super) fn logout_cookies(tls: bool) -> Vec<String> {
+    let expire = |name| format_cookie(name, "", Duration::ZERO, tls);
     if tls {
-        vec![end(SECURE_NAME), end(NAME)]
+        vec![expire(SECURE_COOKIE_NAME), expire(COOKIE_NAME)]
     } else {
-        vec![end(NAME)]
+        vec![expire(COOKIE_NAME)]
     }
 }
 
-/// Scripts do not see it, and no page of another site has it sent.
-fn cookie(name: &str, value: &str, life: Duration, tls: bool) -> String {
+/// Formats a cookie that scripts cannot read and that browsers do not send with cross-site requests.
+fn format_cookie(name: &str, value: &str, ttl: Duration, tls: bool) -> String {
     let secure = if tls { "; Secure" } else { "" };
     format!(
         "{name}={value}; Path=/; Max-Age={}; HttpOnly; SameSite=Strict{secure}",
-        life.as_secs()
+        ttl.as_secs()
     )
 }
 
-/// What is signed. The password is in it by its hash, so that another one ends the session.
-fn signed(user: &User, until: u64) -> Vec<u8> {
+/// Returns the bytes to sign. They include the password hash, so that a password change ends the session.
+fn signing_input(user: &AuthUser, expires_at: u64) -> Vec<u8> {
     let password = user.password().unwrap_or_default();
-    format!("session 1 {until} {} {}{password}", user.name.len(), user.name).into_bytes()
+    format!("session 1 {expires_at} {} {}{password}", user.name.len(), user.name).into_bytes()
 }
 
-/// The claim of a request's cookie. One that no other host can have set counts first.
-pub(super) fn claim(headers: &HeaderMap) -> Option<Claim> {
-    let named = |name| cookie_named(headers, name);
-    let mut parts = named(SECURE_NAME).or_else(|| named(NAME))?.split('.');
+/// Parses the session cookie of a request. The `__Host-` cookie takes precedence, because no other host can have set
+/// it.
+pub(super) fn parse_cookie(headers: &HeaderMap) -> Option<SessionCookie> {
+    let named = |name| find_cookie(headers, name);
+    let mut parts = named(SECURE_COOKIE_NAME).or_else(|| named(COOKIE_NAME))?.split('.');
     let name = BASE64.decode(parts.next()?).ok()?;
-    Some(Claim {
+    Some(SessionCookie {
         name: String::from_utf8(name).ok()?,
-        until: parts.next()?.parse().ok()?,
-        mark: BASE64.decode(parts.next()?).ok()?,
+        expires_at: parts.next()?.parse().ok()?,
+        signature: BASE64.decode(parts.next()?).ok()?,
         content: BASE64.decode(parts.next().unwrap_or_default()).ok()?,
     })
 }
 
-/// The value of a request's cookie.
-pub(super) fn cookie_named<'h>(headers: &'h HeaderMap, wanted: &str) -> Option<&'h str> {
+/// Returns the value of a request's cookie.
+pub(super) fn find_cookie<'h>(headers: &'h HeaderMap, expected_name: &str) -> Option<&'h str> {
     let cookies = headers
         .get_all(COOKIE)
         .into_iter()
         .filter_map(|value| value.to_str().ok());
     cookies.flat_map(|all| all.split(';')).find_map(|cookie| {
         let (name, value) = cookie.trim().split_once('=')?;
-        (name == wanted).then_some(value)
+        (name == expected_name).then_some(value)
     })
 }
 
-/// Seconds since 1970.
+/// Returns the current time in seconds since the Unix epoch.
 pub(super) fn now() -> u64 {
     SystemTime::now()
         .duration_since(UNIX_EPOCH)
@@ -203,126 +220,138 @@ pub(super) fn now() -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use super::super::user::Proof;
+    use super::super::user::AuthSource;
     use super::*;
 
-    fn user(name: &str, password: &str) -> User {
-        let proof = Proof::File {
+    fn user(name: &str, password: &str) -> AuthUser {
+        let auth_source = AuthSource::File {
             password: Some(password.to_owned()),
             token: None,
         };
-        User::new(name.into(), Vec::new(), proof)
+        AuthUser::new(name.into(), Vec::new(), auth_source)
     }
 
-    fn with_key(key: &[u8]) -> Sessions {
-        Sessions::new(Keys::one(key))
+    fn with_key(key: &[u8]) -> SessionSigner {
+        SessionSigner::new(SessionKeys::fixed(key))
     }
 
-    /// The claim that a browser makes after it got this header.
-    fn sent_back(set_cookie: &str) -> Option<Claim> {
+    /// Returns the cookie that a browser sends after it receives this header.
+    fn sent_back(set_cookie: &str) -> Option<SessionCookie> {
         let cookie = format!("theme=dark; {}", set_cookie.split(';').next().unwrap());
-        claim(&HeaderMap::from_iter([(COOKIE, cookie.parse().unwrap())]))
+        parse_cookie(&HeaderMap::from_iter([(COOKIE, cookie.parse().unwrap())]))
     }
 
     #[test]
-    fn a_session_is_known_by_all_who_have_the_key() {
-        let (own, ann) = (with_key(b"key"), user("Ann: ü", "hash"));
-        let claim = sent_back(&own.begin(&ann, true)).unwrap();
-        assert_eq!(claim.name, "Ann: ü");
-        assert!(own.is_true(&claim, &ann) && with_key(b"key").is_true(&claim, &ann));
-        assert!(!with_key(b"other").is_true(&claim, &ann));
-        assert!(!own.is_true(&claim, &user("Ann: ü", "another hash")));
-        assert!(!own.is_true(&claim, &user("Bob", "hash")));
+    fn session_is_valid_on_every_node_with_the_key() {
+        let (signer, ann) = (with_key(b"key"), user("Ann: ü", "hash"));
+        let session = sent_back(&signer.begin(&ann, true)).unwrap();
+        assert_eq!(session.name, "Ann: ü");
+        assert!(signer.is_valid(&session, &ann) && with_key(b"key").is_valid(&session, &ann));
+        assert!(!with_key(b"other").is_valid(&session, &ann));
+        assert!(!signer.is_valid(&session, &user("Ann: ü", "another hash")));
+        assert!(!signer.is_valid(&session, &user("Bob", "hash")));
     }
 
     #[test]
-    fn nobody_makes_a_session_last_longer() {
-        let (own, ann) = (with_key(b"key"), user("ann", "hash"));
-        let claim = sent_back(&own.begin(&ann, false)).unwrap();
-        let later = Claim {
-            until: claim.until + 1,
-            ..claim.clone()
+    fn session_expiry_cannot_be_extended() {
+        let (signer, ann) = (with_key(b"key"), user("ann", "hash"));
+        let session = sent_back(&signer.begin(&ann, false)).unwrap();
+        let later = SessionCookie {
+            expires_at: session.expires_at + 1,
+            ..session.clone()
         };
-        assert!(!own.is_true(&later, &ann));
-        let mark = sign(&own.0.all()[0], &signed(&ann, 1_000)).as_ref().to_vec();
-        assert!(!own.is_true(
-            &Claim {
-                until: 1_000,
-                mark,
-                ..claim
+        assert!(!signer.is_valid(&later, &ann));
+        let signature = sign(&signer.0.all()[0], &signing_input(&ann, 1_000)).as_ref().to_vec();
+        assert!(!signer.is_valid(
+            &SessionCookie {
+                expires_at: 1_000,
+                signature,
+                ..session
             },
             &ann
         ));
     }
 
     #[test]
-    fn a_ticket_counts_unchanged_under_its_terms_and_for_its_time() {
-        let own = with_key(b"key");
-        let ticket = Ticket {
+    fn ticket_is_valid_only_unmodified_unexpired_and_with_its_binding() {
+        let signer = with_key(b"key");
+        let ticket = SessionTicket {
             name: "company:ann",
             content: b"sre",
-            terms: "a",
+            binding: "a",
         };
-        let claim = sent_back(&own.begin_with(&ticket, LIFE, false)).unwrap();
-        assert_eq!(own.content(&claim, "a"), Some(&b"sre"[..]));
+        let session = sent_back(&signer.begin_with_ticket(&ticket, SESSION_TTL, false)).unwrap();
+        assert_eq!(signer.ticket_content(&session, "a"), Some(&b"sre"[..]));
         assert_eq!(
-            own.content(&claim, "b").or(with_key(b"other").content(&claim, "a")),
+            signer
+                .ticket_content(&session, "b")
+                .or(with_key(b"other").ticket_content(&session, "a")),
             None
         );
-        let changes: [&dyn Fn(&mut Claim); 4] = [
-            &|claim| claim.name.push('e'),
-            &|claim| claim.content.push(1),
-            &|claim| claim.until += 1,
-            &|claim| (claim.until, claim.mark) = (1_000, sign(&own.keys()[0], &ticket.signed(1_000)).as_ref().to_vec()),
+        let changes: [&dyn Fn(&mut SessionCookie); 4] = [
+            &|session| session.name.push('e'),
+            &|session| session.content.push(1),
+            &|session| session.expires_at += 1,
+            &|session| {
+                (session.expires_at, session.signature) = (
+                    1_000,
+                    sign(&signer.keys()[0], &ticket.signing_input(1_000)).as_ref().to_vec(),
+                )
+            },
         ];
         for change in changes {
-            let mut changed = claim.clone();
+            let mut changed = session.clone();
             change(&mut changed);
-            assert_eq!(own.content(&changed, "a"), None);
+            assert_eq!(signer.ticket_content(&changed, "a"), None);
         }
     }
 
     #[test]
-    fn cookies_are_for_this_site_alone() {
+    fn cookies_are_restricted_to_this_site() {
         let cookie = with_key(b"key").begin(&user("ann", "hash"), true);
         for attribute in ["HttpOnly", "SameSite=Strict", "Secure", "Max-Age=604800", "Path=/;"] {
             assert!(cookie.contains(attribute), "{cookie}");
         }
-        // Browsers refuse one with this name and a domain.
+        // Browsers reject a `__Host-` cookie that has a domain.
         assert!(cookie.starts_with("__Host-") && !cookie.contains("Domain"), "{cookie}");
-        assert!(!end(false)[0].contains("Secure"));
-        assert_eq!(sent_back(&end(false)[0]), None);
+        assert!(!logout_cookies(false)[0].contains("Secure"));
+        assert_eq!(sent_back(&logout_cookies(false)[0]), None);
     }
 
     #[test]
-    fn a_cookie_of_before_counts_until_there_is_a_better_one() {
-        let (own, ann, eve) = (with_key(b"key"), user("ann", "hash"), user("eve", "hash"));
+    fn secure_cookie_takes_precedence_over_plain_cookie() {
+        let (signer, ann, eve) = (with_key(b"key"), user("ann", "hash"), user("eve", "hash"));
         let value = |cookie: String| cookie.split(';').next().unwrap().to_owned();
-        let before = value(own.begin(&eve, false));
-        let named = |cookies: &str| {
-            claim(&HeaderMap::from_iter([(COOKIE, cookies.parse().unwrap())]))
+        let plain = value(signer.begin(&eve, false));
+        let username = |cookies: &str| {
+            parse_cookie(&HeaderMap::from_iter([(COOKIE, cookies.parse().unwrap())]))
                 .unwrap()
                 .name
         };
-        assert_eq!(named(&before), "eve");
-        // Another host of the domain may have set the first one.
-        assert_eq!(named(&format!("{before}; {}", value(own.begin(&ann, true)))), "ann");
-        assert_eq!(end(true).len(), 2);
+        assert_eq!(username(&plain), "eve");
+        // Another host in the domain may have set the first cookie.
+        assert_eq!(
+            username(&format!("{plain}; {}", value(signer.begin(&ann, true)))),
+            "ann"
+        );
+        assert_eq!(logout_cookies(true).len(), 2);
     }
 
     #[test]
-    fn all_nodes_of_a_cluster_know_a_session_while_its_secret_is_replaced() {
+    fn sessions_stay_valid_during_secret_rotation() {
         let ann = user("ann", "hash");
-        let node = |secrets: &'static [&'static str], own: &[u8]| {
+        let node = |secrets: &'static [&'static str], process_key: &[u8]| {
             let secrets =
                 ClusterSecrets::new(move || secrets.iter().map(|secret| secret.as_bytes().to_vec()).collect());
-            Sessions::new(Keys::of_cluster(secrets, own))
+            SessionSigner::new(SessionKeys::from_cluster(secrets, process_key))
         };
-        let claim = |from: &Sessions| sent_back(&from.begin(&ann, false)).unwrap();
+        let cookie_from = |from: &SessionSigner| sent_back(&from.begin(&ann, false)).unwrap();
         let (before, between, after) = (node(&["old"], b"1"), node(&["new", "old"], b"2"), node(&["new"], b"3"));
-        assert!(between.is_true(&claim(&before), &ann) && after.is_true(&claim(&between), &ann));
-        assert!(!after.is_true(&claim(&before), &ann));
-        let (alone, other) = (node(&[], b"1"), node(&[], b"2"));
-        assert!(alone.is_true(&claim(&alone), &ann) && !other.is_true(&claim(&alone), &ann));
+        assert!(between.is_valid(&cookie_from(&before), &ann) && after.is_valid(&cookie_from(&between), &ann));
+        assert!(!after.is_valid(&cookie_from(&before), &ann));
+        let (standalone, other) = (node(&[], b"1"), node(&[], b"2"));
+        assert!(
+            standalone.is_valid(&cookie_from(&standalone), &ann) && !other.is_valid(&cookie_from(&standalone), &ann)
+        );
     }
 }

@@ -1,138 +1,141 @@
-//! A user: rights in tenants, and what shows who it is.
+//! A user: permissions per tenant, and the means of authentication.
 
-use super::needs::Right;
+use super::permissions::Permission;
 use crate::ids::TenantId;
 use crate::tenancy::TenantPattern;
 use ring::digest::{SHA256, digest};
 use std::fmt;
 use std::sync::Arc;
 
-/// The SHA-256 of a token.
-pub(super) type Digest = [u8; 32];
+/// The SHA-256 digest of a token.
+pub(super) type TokenDigest = [u8; 32];
 
-pub(super) fn digest_of(token: &[u8]) -> Digest {
-    let whole = digest(&SHA256, token);
-    whole.as_ref().first_chunk().copied().unwrap_or_default()
+pub(super) fn token_digest(token: &[u8]) -> TokenDigest {
+    let hash = digest(&SHA256, token);
+    hash.as_ref().first_chunk().copied().unwrap_or_default()
 }
 
-/// Somebody of the file, or whom a provider vouches for.
-pub(super) struct User {
+/// A user from the users file, or one authenticated by a provider.
+pub(super) struct AuthUser {
     pub(super) name: Arc<str>,
-    /// They do not add up: a right of one does not hold in the tenants of another
-    grants: Vec<Grant>,
-    /// The tenants of those with the right to select
+    /// Grants do not combine: a permission from one grant does not apply to the tenants of another.
+    grants: Vec<PermissionGrant>,
+    /// The tenants of the grants that include the select permission.
     selectable: Vec<TenantPattern>,
-    proof: Proof,
+    auth_source: AuthSource,
 }
 
-/// What shows who a user is.
-pub(super) enum Proof {
+/// The way in which a user is authenticated.
+pub(super) enum AuthSource {
     File {
-        /// A bcrypt hash
+        /// A bcrypt hash.
         password: Option<String>,
-        token: Option<Digest>,
+        token: Option<TokenDigest>,
     },
     Provider {
         name: Arc<str>,
-        /// It has left out groups, so that grants may be missing
-        groups_are_cut: bool,
+        /// True if the provider omitted groups, so that grants may be missing.
+        groups_truncated: bool,
     },
 }
 
-/// Some rights in some tenants. Those that are about the whole program hold whatever the tenants.
+/// A set of permissions in a set of tenants. Process-wide permissions apply regardless of the tenants.
 #[derive(Clone, Debug)]
-pub(super) struct Grant {
-    rights: Vec<Right>,
+pub(super) struct PermissionGrant {
+    permissions: Vec<Permission>,
     pub(super) tenants: Vec<TenantPattern>,
 }
 
-impl Grant {
-    /// Of what the file says.
-    pub(super) fn new(rights: &[Right], tenants: &[String]) -> Result<Self, String> {
-        if rights.is_empty() {
+impl PermissionGrant {
+    /// Validates the values from the users file.
+    pub(super) fn new(permissions: &[Permission], tenants: &[String]) -> Result<Self, String> {
+        if permissions.is_empty() {
             return Err("rights must list at least one of insert, select, metrics, admin, erase".to_owned());
         }
-        if tenants.is_empty() && rights.iter().any(|right| right.is_in_tenants()) {
+        if tenants.is_empty() && permissions.iter().any(|permission| permission.is_tenant_scoped()) {
             return Err("tenants is required, such as [\"0:0\"], or [\"*\"] for all".to_owned());
         }
         let tenants: Result<Vec<TenantPattern>, _> = tenants.iter().map(|text| text.parse()).collect();
         Ok(Self {
-            rights: rights.to_vec(),
+            permissions: permissions.to_vec(),
             tenants: tenants.map_err(|error| error.to_string())?,
         })
     }
 }
 
-/// The tenants in which `grants` give a right.
-fn tenants_with(grants: &[Grant], right: Right) -> impl Iterator<Item = &TenantPattern> {
-    let giving = grants.iter().filter(move |grant| grant.rights.contains(&right));
-    giving.flat_map(|grant| &grant.tenants)
+/// Returns the tenants in which `grants` give a permission.
+fn tenants_with(grants: &[PermissionGrant], permission: Permission) -> impl Iterator<Item = &TenantPattern> {
+    let matching = grants
+        .iter()
+        .filter(move |grant| grant.permissions.contains(&permission));
+    matching.flat_map(|grant| &grant.tenants)
 }
 
-impl User {
-    pub(super) fn new(name: Arc<str>, grants: Vec<Grant>, proof: Proof) -> Self {
+impl AuthUser {
+    pub(super) fn new(name: Arc<str>, grants: Vec<PermissionGrant>, auth_source: AuthSource) -> Self {
         Self {
             name,
-            selectable: tenants_with(&grants, Right::Select).copied().collect(),
+            selectable: tenants_with(&grants, Permission::Select).copied().collect(),
             grants,
-            proof,
+            auth_source,
         }
     }
 
     pub(super) fn password(&self) -> Option<&str> {
-        match &self.proof {
-            Proof::File { password, .. } => password.as_deref(),
-            Proof::Provider { .. } => None,
+        match &self.auth_source {
+            AuthSource::File { password, .. } => password.as_deref(),
+            AuthSource::Provider { .. } => None,
         }
     }
 
-    pub(super) fn token(&self) -> Option<&Digest> {
-        match &self.proof {
-            Proof::File { token, .. } => token.as_ref(),
-            Proof::Provider { .. } => None,
+    pub(super) fn token(&self) -> Option<&TokenDigest> {
+        match &self.auth_source {
+            AuthSource::File { token, .. } => token.as_ref(),
+            AuthSource::Provider { .. } => None,
         }
     }
 
     pub(super) fn provider(&self) -> Option<&str> {
-        match &self.proof {
-            Proof::File { .. } => None,
-            Proof::Provider { name, .. } => Some(name),
+        match &self.auth_source {
+            AuthSource::File { .. } => None,
+            AuthSource::Provider { name, .. } => Some(name),
         }
     }
 
-    pub(super) fn groups_are_cut(&self) -> bool {
-        matches!(self.proof, Proof::Provider { groups_are_cut, .. } if groups_are_cut)
+    pub(super) fn groups_truncated(&self) -> bool {
+        matches!(self.auth_source, AuthSource::Provider { groups_truncated, .. } if groups_truncated)
     }
 
-    /// A session may outlast all grants that it began with.
+    /// A session may outlive all the grants that it started with.
     pub(super) fn has_grants(&self) -> bool {
         !self.grants.is_empty()
     }
 
-    /// Whether the user has a right anywhere.
-    pub(super) fn has(&self, right: Right) -> bool {
-        self.grants.iter().any(|grant| grant.rights.contains(&right))
+    /// True if the user has the permission in any tenant.
+    pub(super) fn has_permission(&self, permission: Permission) -> bool {
+        self.grants.iter().any(|grant| grant.permissions.contains(&permission))
     }
 
-    pub(super) fn has_in(&self, right: Right, tenant: TenantId) -> bool {
-        if right.is_in_tenants() {
-            tenants_with(&self.grants, right).any(|pattern| pattern.is(tenant))
+    pub(super) fn has_permission_in(&self, permission: Permission, tenant: TenantId) -> bool {
+        if permission.is_tenant_scoped() {
+            tenants_with(&self.grants, permission).any(|pattern| pattern.matches(tenant))
         } else {
-            self.has(right)
+            self.has_permission(permission)
         }
     }
 
-    /// The tenant of requests that name none: the first one in which the user has the right, or 0:0 if that entry is for many.
-    pub(super) fn own_tenant(&self, right: Right) -> TenantId {
-        // Who looks at spans and then erases them, naming no tenant either time, means the same one.
-        let right = match right {
-            Right::Erase if self.has(Right::Select) => Right::Select,
+    /// Returns the tenant for requests that specify none: the first one in which the user has the permission, or 0:0 if
+    /// that entry is a wildcard.
+    pub(super) fn default_tenant(&self, permission: Permission) -> TenantId {
+        // A user who queries spans and then erases them, both times without specifying a tenant, means the same tenant.
+        let permission = match permission {
+            Permission::Erase if self.has_permission(Permission::Select) => Permission::Select,
             other => other,
         };
-        match tenants_with(&self.grants, right).next() {
+        match tenants_with(&self.grants, permission).next() {
             Some(TenantPattern::One(tenant)) => *tenant,
-            // The page names none at first, and must be let in to offer others.
-            Some(TenantPattern::Account(account)) if right == Right::Select && self.provider().is_some() => {
+            // The web UI specifies no tenant at first, and must be admitted so that it can offer the other tenants.
+            Some(TenantPattern::Account(account)) if permission == Permission::Select && self.provider().is_some() => {
                 TenantId::new(*account, 0)
             }
             _ => TenantId::default(),
@@ -140,45 +143,53 @@ impl User {
     }
 }
 
-/// Shows no secret.
-impl fmt::Debug for User {
+/// Omits secrets.
+impl fmt::Debug for AuthUser {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("User").field("name", &self.name).finish_non_exhaustive()
+        f.debug_struct("AuthUser")
+            .field("name", &self.name)
+            .finish_non_exhaustive()
     }
 }
 
-/// Who sent a request, among its extensions behind the gate.
+/// The name of the authenticated user. The auth middleware adds it to the request extensions.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct UserName(pub Arc<str>);
 
-/// What the sender of a request may do, among its extensions behind the gate.
+/// The authenticated user of a request and that user's permissions. The auth middleware adds it to the request
+/// extensions.
 #[derive(Clone, Debug)]
-pub struct Visitor {
-    pub(super) user: Arc<User>,
-    /// Those that the request is about
-    pub(super) asked: Vec<TenantId>,
+pub struct Principal {
+    pub(super) user: Arc<AuthUser>,
+    /// The tenants that the request targets.
+    pub(super) requested_tenants: Vec<TenantId>,
 }
 
-impl Visitor {
+impl Principal {
     pub fn name(&self) -> &str {
         &self.user.name
     }
 
-    /// Whether his provider has left out groups, so that he may lack rights or tenants.
-    pub fn groups_are_cut(&self) -> bool {
-        self.user.groups_are_cut()
+    /// True if the provider omitted groups, so that the user may lack permissions or tenants.
+    pub fn groups_truncated(&self) -> bool {
+        self.user.groups_truncated()
     }
 
-    /// Whether he has a right in all tenants that the request is about; anywhere, if it is about none.
-    pub fn may(&self, right: Right) -> bool {
-        self.user.has(right) && self.asked.iter().all(|tenant| self.may_in(right, *tenant))
+    /// True if the user has the permission in all tenants that the request targets, or in any tenant if it targets
+    /// none.
+    pub fn has_permission(&self, permission: Permission) -> bool {
+        self.user.has_permission(permission)
+            && self
+                .requested_tenants
+                .iter()
+                .all(|tenant| self.has_permission_in(permission, *tenant))
     }
 
-    pub fn may_in(&self, right: Right, tenant: TenantId) -> bool {
-        self.user.has_in(right, tenant)
+    pub fn has_permission_in(&self, permission: Permission, tenant: TenantId) -> bool {
+        self.user.has_permission_in(permission, tenant)
     }
 
-    /// The tenants in which he may select. This says nothing of other rights there.
+    /// Returns the tenants that the user may query. This implies nothing about other permissions in them.
     pub fn tenants(&self) -> &[TenantPattern] {
         &self.user.selectable
     }

@@ -1,50 +1,50 @@
-//! The users, and how one is found by what a client shows.
+//! The configured users, and the authentication of a client's credentials against them.
 
-use super::credentials::{Shown, shown};
-use super::passwords::{Passwords, TooMany};
-use super::providers::{ProviderError, Providers};
-use super::sessions::{Claim, Sessions};
-use super::user::{Digest, User, digest_of};
+use super::credentials::{ClientCredentials, parse_credentials};
+use super::passwords::{PasswordVerifier, TooManyChecks};
+use super::providers::{IdentityProviders, ProviderError};
+use super::sessions::{SessionCookie, SessionSigner};
+use super::user::{AuthUser, TokenDigest, token_digest};
 use axum::http::HeaderMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use subtle::{Choice, ConditionallySelectable as _, ConstantTimeEq as _};
 
-/// All users and providers of a file, and what it opens to everybody.
-pub(super) struct Users {
-    users: Vec<Arc<User>>,
-    passwords: Passwords,
-    pub(super) providers: Providers,
-    pub(super) sessions: Sessions,
-    pub(super) health_is_open: bool,
-    pub(super) metrics_are_open: bool,
+/// All users and providers of a users file, and the endpoints that it makes public.
+pub(super) struct UserRegistry {
+    users: Vec<Arc<AuthUser>>,
+    passwords: PasswordVerifier,
+    pub(super) providers: IdentityProviders,
+    pub(super) sessions: SessionSigner,
+    pub(super) health_is_public: bool,
+    pub(super) metrics_are_public: bool,
 }
 
-/// Why nobody is known by what a client shows.
+/// The reason why a client could not be authenticated.
 #[derive(Debug)]
-pub(super) enum Unknown {
-    NothingShown,
-    Wrong,
-    /// It could not be looked at
-    TooMany,
+pub(super) enum AuthFailure {
+    MissingCredentials,
+    InvalidCredentials,
+    /// The password was not checked, because too many checks are in progress.
+    TooManyChecks,
     Token(ProviderError),
 }
 
-impl Users {
+impl UserRegistry {
     pub(super) fn new(
-        users: Vec<User>,
-        providers: Providers,
-        sessions: Sessions,
-        health_is_open: bool,
-        metrics_are_open: bool,
+        users: Vec<AuthUser>,
+        providers: IdentityProviders,
+        sessions: SessionSigner,
+        health_is_public: bool,
+        metrics_are_public: bool,
     ) -> Self {
         Self {
-            passwords: Passwords::new(users.iter().filter_map(User::password).map(str::to_owned)),
+            passwords: PasswordVerifier::new(users.iter().filter_map(AuthUser::password).map(str::to_owned)),
             users: users.into_iter().map(Arc::new).collect(),
             providers,
             sessions,
-            health_is_open,
-            metrics_are_open,
+            health_is_public,
+            metrics_are_public,
         }
     }
 
@@ -52,89 +52,98 @@ impl Users {
         self.users.len()
     }
 
-    /// Whether anybody signs in with a password.
-    pub(super) fn have_passwords(&self) -> bool {
+    /// True if any user logs in with a password.
+    pub(super) fn has_password_users(&self) -> bool {
         self.users.iter().any(|user| user.password().is_some())
     }
 
-    /// The user of the file with this name.
-    pub(super) fn named(&self, name: &str) -> Option<&Arc<User>> {
+    /// Returns the user with this name from the users file.
+    pub(super) fn by_name(&self, name: &str) -> Option<&Arc<AuthUser>> {
         self.users.iter().find(|user| *user.name == *name)
     }
 
-    /// Whose session this is.
-    pub(super) fn by_session(&self, claim: &Claim) -> Option<Arc<User>> {
-        // No user of the file has a colon in his name.
-        let Some((provider, _)) = claim.name.split_once(':') else {
-            let user = self.named(&claim.name);
-            return user.filter(|user| self.sessions.is_true(claim, user)).cloned();
+    /// Returns the user of a session cookie, if the cookie is valid.
+    pub(super) fn by_session(&self, cookie: &SessionCookie) -> Option<Arc<AuthUser>> {
+        // Names in the users file never contain a colon.
+        let Some((provider, _)) = cookie.name.split_once(':') else {
+            let user = self.by_name(&cookie.name);
+            return user.filter(|user| self.sessions.is_valid(cookie, user)).cloned();
         };
-        let user = self.providers.sign_in(provider).ok()?.user(&self.sessions, claim);
-        user.filter(User::has_grants).map(Arc::new)
+        let user = self.providers.sso_login(provider).ok()?.user(&self.sessions, cookie);
+        user.filter(AuthUser::has_grants).map(Arc::new)
     }
 
-    /// The header `set-cookie` that begins a session of whoever shows this.
-    pub(super) async fn sign_in(&self, shown: Shown, peer: Option<IpAddr>, tls: bool) -> Result<String, Unknown> {
-        let user = self.find(shown, peer).await?;
+    /// Verifies the credentials and returns the `set-cookie` header that starts a session.
+    pub(super) async fn login(
+        &self,
+        credentials: ClientCredentials,
+        peer: Option<IpAddr>,
+        tls: bool,
+    ) -> Result<String, AuthFailure> {
+        let user = self.verify_credentials(credentials, peer).await?;
         Ok(self.sessions.begin(&user, tls))
     }
 
-    /// Who sends these headers, at the other end of a connection.
+    /// Authenticates a request. `peer` is the remote address of the connection.
     ///
-    /// A provider's header counts before `authorization`, and alone: beside it Grafana and proxies send tokens that are not for us, or
-    /// credentials of their own, which may give more than the user has.
-    pub(super) async fn sender(
+    /// A provider's custom header takes precedence over `authorization`, without fallback. Along with it, Grafana and
+    /// proxies send tokens meant for other services, or their own credentials, which may grant more than the user has.
+    pub(super) async fn authenticate(
         &self,
         headers: &HeaderMap,
-        session: Option<Claim>,
+        session: Option<SessionCookie>,
         peer: Option<IpAddr>,
-    ) -> Result<Arc<User>, Unknown> {
-        if let Some(found) = self.providers.by_header(headers).await {
-            return found.map_err(Unknown::Token);
+    ) -> Result<Arc<AuthUser>, AuthFailure> {
+        if let Some(found) = self.providers.authenticate_header(headers).await {
+            return found.map_err(AuthFailure::Token);
         }
-        let shown = shown(headers);
-        if let (Shown::Nothing, Some(session)) = (&shown, session)
+        let credentials = parse_credentials(headers);
+        if let (ClientCredentials::Missing, Some(session)) = (&credentials, session)
             && let Some(user) = self.by_session(&session)
         {
             return Ok(user);
         }
-        self.find(shown, peer).await
+        self.verify_credentials(credentials, peer).await
     }
 
-    async fn find(&self, shown: Shown, peer: Option<IpAddr>) -> Result<Arc<User>, Unknown> {
-        let found = match shown {
-            Shown::Nothing => return Err(Unknown::NothingShown),
-            Shown::Unknown => None,
-            Shown::Bearer(token) => {
-                let digest = digest_of(&token);
-                // The file first: one of its tokens may look like a JWT.
+    async fn verify_credentials(
+        &self,
+        credentials: ClientCredentials,
+        peer: Option<IpAddr>,
+    ) -> Result<Arc<AuthUser>, AuthFailure> {
+        let found = match credentials {
+            ClientCredentials::Missing => return Err(AuthFailure::MissingCredentials),
+            ClientCredentials::Malformed => None,
+            ClientCredentials::Bearer(token) => {
+                let digest = token_digest(&token);
+                // Check the users file first, because one of its tokens may look like a JWT.
                 let listed = self.by_token(&digest);
                 if listed.is_none()
-                    && let Some(found) = self.providers.by_token(&token, digest, None).await
+                    && let Some(found) = self.providers.authenticate_token(&token, digest, None).await
                 {
-                    return found.map_err(Unknown::Token);
+                    return found.map_err(AuthFailure::Token);
                 }
                 listed
             }
-            Shown::Basic { name, password, whole } => {
-                let user = self.named(&name);
+            ClientCredentials::Basic { name, password, raw } => {
+                let user = self.by_name(&name);
                 let hash = user.and_then(|user| user.password());
-                match self.passwords.check(&whole, password, hash, peer).await {
+                match self.passwords.check(&raw, password, hash, peer).await {
                     Ok(true) => user,
                     Ok(false) => None,
-                    Err(TooMany) => return Err(Unknown::TooMany),
+                    Err(TooManyChecks) => return Err(AuthFailure::TooManyChecks),
                 }
             }
         };
-        found.cloned().ok_or(Unknown::Wrong)
+        found.cloned().ok_or(AuthFailure::InvalidCredentials)
     }
 
-    /// Looks at all users, whoever it is.
-    fn by_token(&self, shown: &Digest) -> Option<&Arc<User>> {
+    /// Compares against every user in constant time, so that timing does not reveal which one matched.
+    fn by_token(&self, digest: &TokenDigest) -> Option<&Arc<AuthUser>> {
         let mut found = 0u64;
         for (number, user) in (1u64..).zip(&self.users) {
-            let is_this = user.token().map_or(Choice::from(0), |token| token.ct_eq(shown));
-            found.conditional_assign(&number, is_this);
+            let is_match = user.token().map_or(Choice::from(0), |token| token.ct_eq(digest));
+            found.conditional_assign(&number, is_match);
         }
         let index = usize::try_from(found.checked_sub(1)?).ok()?;
         self.users.get(index)

@@ -1,12 +1,12 @@
 //! The flags of the audit log.
 
-use super::log::Audit;
-use super::output::Output;
-use super::proxies::Network;
+use super::log::AuditLog;
+use super::output::AuditOutput;
+use super::proxies::IpNetwork;
 use std::io;
 use std::path::PathBuf;
 
-/// Where the audit log goes.
+/// Audit log flags.
 #[derive(clap::Args, Clone, Debug, Default)]
 pub struct AuditConfig {
     /// Audit log file. Sign-ins, rejected requests and admin requests that change or delete something are appended as
@@ -17,10 +17,10 @@ pub struct AuditConfig {
     /// Addresses or networks of trusted proxies in front of this server, such as 10.0.0.0/8. For their requests, the
     /// audit log also records the client address from X-Forwarded-For
     #[arg(long = "audit.trustedProxies", value_delimiter = ',', value_name = "NETWORKS")]
-    pub audit_trusted_proxies: Vec<Network>,
+    pub audit_trusted_proxies: Vec<IpNetwork>,
 }
 
-/// Why there is no audit log although one is asked for.
+/// The audit log is enabled but cannot be opened.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot write the audit log {path:?} (--audit.log): {error}")]
 pub struct AuditError {
@@ -29,15 +29,16 @@ pub struct AuditError {
 }
 
 impl AuditConfig {
-    /// Opens the log, if there is to be one.
+    /// Opens the audit log, if it is enabled.
     ///
     /// # Errors
-    /// When its file cannot be opened.
-    pub fn start(&self) -> Result<Option<Audit>, AuditError> {
+    /// Fails if the file cannot be opened.
+    pub fn start(&self) -> Result<Option<AuditLog>, AuditError> {
         let Some(path) = &self.audit_log else {
             return Ok(None);
         };
-        let started = Output::open(path).and_then(|output| Audit::start(output, self.audit_trusted_proxies.clone()));
+        let started =
+            AuditOutput::open(path).and_then(|output| AuditLog::start(output, self.audit_trusted_proxies.clone()));
         started.map(Some).map_err(|error| AuditError {
             path: path.clone(),
             error,

@@ -1,4 +1,4 @@
-//! One line of the log, and its form. What the Elastic Common Schema has no name for stands under `vt`.
+//! An audit log entry and its JSON format. Fields that the Elastic Common Schema does not define are nested under `vt`.
 
 use crate::date::Date;
 use crate::time::{NANOS_PER_DAY, UnixNanos};
@@ -7,46 +7,46 @@ use serde_json::{Map, Value, json};
 use std::net::IpAddr;
 
 const ECS_VERSION: &str = "9.0.0";
-/// Characters of a text that a client can choose.
-const LONGEST: usize = 512;
+/// Maximum length of a client-controlled string, in characters.
+const MAX_FIELD_CHARS: usize = 512;
 
-/// What happened.
+/// The kind of event that an entry records.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub(super) enum Action {
-    SignIn,
-    SignOut,
-    Refused,
-    /// By its name, such as `snapshot-delete`
-    Order(String),
-    /// Work that does no harm, and that anybody may ask for where there are no users
-    Upkeep(String),
-    /// Stands for lines of too many kinds to tell them apart
-    LeftOut,
+pub(super) enum AuditAction {
+    Login,
+    Logout,
+    Rejected,
+    /// An admin request with its name, such as `snapshot-delete`.
+    Admin(String),
+    /// A harmless operation that anyone may request if no users are configured.
+    Maintenance(String),
+    /// Summarizes entries that were suppressed because there were too many distinct groups to track.
+    Suppressed,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(super) enum Outcome {
+pub(super) enum AuditOutcome {
     Success,
     Failure,
     Unknown,
 }
 
-/// What is kept of a request.
+/// The parts of a request that are logged.
 #[derive(Clone, Debug)]
 pub(super) struct RequestHead {
     pub(super) method: String,
     pub(super) path: String,
     pub(super) user_agent: Option<String>,
     pub(super) peer: Option<IpAddr>,
-    /// Whom a trusted proxy names
+    /// The client address reported by a trusted proxy.
     pub(super) client: Option<IpAddr>,
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Entry {
-    pub(super) at: UnixNanos,
-    pub(super) action: Action,
-    pub(super) outcome: Outcome,
+pub(super) struct AuditEntry {
+    pub(super) time: UnixNanos,
+    pub(super) action: AuditAction,
+    pub(super) outcome: AuditOutcome,
     pub(super) reason: Option<String>,
     pub(super) user: Option<String>,
     pub(super) request: Option<RequestHead>,
@@ -54,48 +54,48 @@ pub(super) struct Entry {
     pub(super) details: Map<String, Value>,
 }
 
-/// The process that writes.
-pub(super) struct Origin {
+/// Identifies the process that writes the log.
+pub(super) struct ProcessIdentity {
     host: Option<String>,
-    program: Option<String>,
+    binary: Option<String>,
 }
 
-impl Origin {
-    pub(super) fn of_this_process() -> Self {
+impl ProcessIdentity {
+    pub(super) fn current() -> Self {
         let host = std::fs::read_to_string("/proc/sys/kernel/hostname").ok();
-        let program = std::env::current_exe().ok();
+        let binary = std::env::current_exe().ok();
         Self {
             host: host.map(|name| name.trim().to_owned()),
-            program: program.and_then(|path| Some(path.file_name()?.to_string_lossy().into_owned())),
+            binary: binary.and_then(|path| Some(path.file_name()?.to_string_lossy().into_owned())),
         }
     }
 }
 
-impl Action {
-    /// `event.action`, and the `event.category` and `event.type` that the schema has for it.
-    fn names(&self) -> (&str, &'static str, &'static str) {
+impl AuditAction {
+    /// Returns `event.action`, and the matching `event.category` and `event.type` of the schema.
+    fn ecs_fields(&self) -> (&str, &'static str, &'static str) {
         match self {
-            Self::SignIn => ("sign-in", "authentication", "start"),
-            Self::SignOut => ("sign-out", "authentication", "end"),
-            Self::Refused => ("refused", "api", "denied"),
-            Self::Order(name) | Self::Upkeep(name) => (name, "api", "change"),
-            Self::LeftOut => ("left-out", "api", "info"),
+            Self::Login => ("sign-in", "authentication", "start"),
+            Self::Logout => ("sign-out", "authentication", "end"),
+            Self::Rejected => ("refused", "api", "denied"),
+            Self::Admin(name) | Self::Maintenance(name) => (name, "api", "change"),
+            Self::Suppressed => ("left-out", "api", "info"),
         }
     }
 }
 
-impl Entry {
-    /// With the end of the line.
-    pub(super) fn line(&self, origin: &Origin) -> String {
-        let (action, category, kind) = self.action.names();
+impl AuditEntry {
+    /// Formats the entry as a JSON line, including the newline.
+    pub(super) fn to_json_line(&self, process: &ProcessIdentity) -> String {
+        let (action, category, kind) = self.action.ecs_fields();
         let outcome = match self.outcome {
-            Outcome::Success => "success",
-            Outcome::Failure => "failure",
-            Outcome::Unknown => "unknown",
+            AuditOutcome::Success => "success",
+            AuditOutcome::Failure => "failure",
+            AuditOutcome::Unknown => "unknown",
         };
         let request = self.request.as_ref();
         let mut line = json!({
-            "@timestamp": timestamp(self.at),
+            "@timestamp": timestamp(self.time),
             "ecs": { "version": ECS_VERSION },
             "event": {
                 "kind": "event",
@@ -115,8 +115,8 @@ impl Entry {
             },
             "url": { "path": request.map(|request| &request.path) },
             "user_agent": { "original": request.and_then(|request| request.user_agent.as_ref()) },
-            "host": { "name": origin.host },
-            "process": { "name": origin.program },
+            "host": { "name": process.host },
+            "process": { "name": process.binary },
             "vt": self.details,
         });
         prune(&mut line);
@@ -124,12 +124,12 @@ impl Entry {
     }
 }
 
-/// As much of a text as a line has room for.
-pub(super) fn cut(text: &str) -> String {
-    text.chars().take(LONGEST).collect()
+/// Truncates a string to the maximum field length.
+pub(super) fn truncate_field(text: &str) -> String {
+    text.chars().take(MAX_FIELD_CHARS).collect()
 }
 
-/// Takes out what is not known. Whether anything is left.
+/// Removes nulls and empty objects. Returns true if anything remains.
 fn prune(value: &mut Value) -> bool {
     match value {
         Value::Object(fields) => {
@@ -140,12 +140,12 @@ fn prune(value: &mut Value) -> bool {
     }
 }
 
-fn timestamp(at: UnixNanos) -> String {
-    let millis = at.0 % NANOS_PER_DAY / 1_000_000;
+fn timestamp(time: UnixNanos) -> String {
+    let millis = time.0 % NANOS_PER_DAY / 1_000_000;
     let (hour, minute, second) = (millis / 3_600_000, millis / 60_000 % 60, millis / 1_000 % 60);
     format!(
         "{}T{hour:02}:{minute:02}:{second:02}.{:03}Z",
-        Date(at.day()),
+        Date(time.day()),
         millis % 1_000
     )
 }
@@ -155,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_those_of_rfc_3339() {
+    fn timestamps_use_rfc_3339() {
         assert_eq!(timestamp(UnixNanos(0)), "1970-01-01T00:00:00.000Z");
         assert_eq!(
             timestamp(UnixNanos::from_millis(1_709_251_199_007)),

@@ -1,11 +1,11 @@
-//! The log of a program. A thread of its own writes it, so that a disk that is full or hangs stops no request.
+//! The audit log of a process. A dedicated thread writes it, so that a full or hung disk cannot stall requests.
 
-use super::entry::{Action, Entry, Origin, RequestHead, cut};
-use super::output::Output;
-use super::proxies::{self, Network};
-use super::repeats::{PERIOD, Repeats};
-use super::trail::Trail;
-use crate::telemetry::Seldom;
+use super::context::AuditContext;
+use super::entry::{AuditAction, AuditEntry, ProcessIdentity, RequestHead, truncate_field};
+use super::output::AuditOutput;
+use super::proxies::{self, IpNetwork};
+use super::rate_limit::{AuditRateLimiter, RATE_LIMIT_PERIOD};
+use crate::telemetry::LogThrottle;
 use axum::extract::Request;
 use axum::http::header::USER_AGENT;
 use axum::response::Response;
@@ -17,83 +17,84 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
-/// Lines that wait for the disk. Further ones are lost.
-const QUEUE: usize = 4_096;
-/// How long an answer waits for its line. Whoever has an answer finds the line, also if the process is killed then.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// Maximum number of entries waiting to be written. Further entries are dropped.
+const QUEUE_CAPACITY: usize = 4_096;
+/// Maximum time that a response waits for its entry to be written. The wait ensures that a client with a response finds
+/// the entry in the log, even if the process is killed right afterward.
+const WRITE_WAIT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// An audit log. Cheap to clone.
+/// A handle to the audit log. Cheap to clone.
 #[derive(Clone)]
-pub struct Audit {
-    jobs: SyncSender<(Job, oneshot::Sender<()>)>,
-    repeats: Arc<Mutex<Repeats>>,
-    proxies: Arc<[Network]>,
+pub struct AuditLog {
+    jobs: SyncSender<(AuditJob, oneshot::Sender<()>)>,
+    rate_limiter: Arc<Mutex<AuditRateLimiter>>,
+    proxies: Arc<[IpNetwork]>,
 }
 
-enum Job {
-    Write(Box<Entry>),
+enum AuditJob {
+    Write(Box<AuditEntry>),
     EndPeriod,
 }
 
-/// A request under way. If it is dropped, its client has left.
-pub(crate) struct Watched {
-    audit: Audit,
-    trail: Trail,
+/// An audited request in flight. If it is dropped before the response, the client has disconnected.
+pub(crate) struct AuditedRequest {
+    audit: AuditLog,
+    context: AuditContext,
     request: Option<RequestHead>,
 }
 
-struct Writer {
-    output: Output,
-    origin: Origin,
-    repeats: Arc<Mutex<Repeats>>,
-    failures: Seldom,
+struct AuditWriter {
+    output: AuditOutput,
+    process: ProcessIdentity,
+    rate_limiter: Arc<Mutex<AuditRateLimiter>>,
+    failure_throttle: LogThrottle,
 }
 
-impl Audit {
-    pub(super) fn start(output: Output, proxies: Vec<Network>) -> io::Result<Self> {
-        let (jobs, queue) = sync_channel(QUEUE);
-        let repeats = Arc::<Mutex<Repeats>>::default();
-        let writer = Writer {
+impl AuditLog {
+    pub(super) fn start(output: AuditOutput, proxies: Vec<IpNetwork>) -> io::Result<Self> {
+        let (jobs, queue) = sync_channel(QUEUE_CAPACITY);
+        let rate_limiter = Arc::<Mutex<AuditRateLimiter>>::default();
+        let writer = AuditWriter {
             output,
-            origin: Origin::of_this_process(),
-            repeats: repeats.clone(),
-            failures: Seldom::default(),
+            process: ProcessIdentity::current(),
+            rate_limiter: rate_limiter.clone(),
+            failure_throttle: LogThrottle::default(),
         };
         let thread = std::thread::Builder::new().name("audit".to_owned());
         thread.spawn(move || writer.run(&queue))?;
         Ok(Self {
             jobs,
-            repeats,
+            rate_limiter,
             proxies: proxies.into(),
         })
     }
 
-    /// Gives `request` its [`Trail`]. `peer` is the other end of its connection.
-    pub(crate) fn watch(&self, request: &mut Request, peer: Option<IpAddr>) -> Watched {
-        let (trail, peer) = (Trail::kept(), peer.map(|peer| peer.to_canonical()));
-        request.extensions_mut().insert(trail.clone());
+    /// Attaches an [`AuditContext`] to `request`. `peer` is the remote address of the connection.
+    pub(crate) fn track(&self, request: &mut Request, peer: Option<IpAddr>) -> AuditedRequest {
+        let (context, peer) = (AuditContext::enabled(), peer.map(|peer| peer.to_canonical()));
+        request.extensions_mut().insert(context.clone());
         let user_agent = request.headers().get(USER_AGENT);
         let head = RequestHead {
-            method: cut(request.method().as_str()),
-            path: cut(request.uri().path()),
-            user_agent: user_agent.map(|agent| cut(&String::from_utf8_lossy(agent.as_bytes()))),
+            method: truncate_field(request.method().as_str()),
+            path: truncate_field(request.uri().path()),
+            user_agent: user_agent.map(|agent| truncate_field(&String::from_utf8_lossy(agent.as_bytes()))),
             peer,
-            client: peer.and_then(|peer| proxies::client(&self.proxies, peer, request.headers())),
+            client: peer.and_then(|peer| proxies::client_address(&self.proxies, peer, request.headers())),
         };
-        Watched {
+        AuditedRequest {
             audit: self.clone(),
-            trail,
+            context,
             request: Some(head),
         }
     }
 
-    /// Writes what was only counted so far. For the end of the program.
+    /// Writes the summaries of suppressed entries. Call this at shutdown.
     pub async fn flush(&self) {
-        wait(self.hand_over(Job::EndPeriod)).await;
+        wait(self.enqueue(AuditJob::EndPeriod)).await;
     }
 
-    /// What tells when the job is done, unless there is no room for it.
-    fn hand_over(&self, job: Job) -> Option<oneshot::Receiver<()>> {
+    /// Queues a job and returns a receiver that signals its completion, or `None` if the queue is full.
+    fn enqueue(&self, job: AuditJob) -> Option<oneshot::Receiver<()>> {
         let (done, when_done) = oneshot::channel();
         if self.jobs.try_send((job, done)).is_err() {
             count_lost();
@@ -103,31 +104,31 @@ impl Audit {
     }
 }
 
-impl Watched {
-    /// Writes the request's line, if it has one.
-    pub(crate) async fn answered(mut self, answer: Response) -> Response {
-        let written = self.end(Some(&answer));
+impl AuditedRequest {
+    /// Writes the request's entry, if it has one.
+    pub(crate) async fn finish(mut self, response: Response) -> Response {
+        let written = self.enqueue_entry(Some(&response));
         wait(written).await;
-        answer
+        response
     }
 
-    fn end(&mut self, answer: Option<&Response>) -> Option<oneshot::Receiver<()>> {
-        let entry = self.trail.entry(self.request.take()?, answer)?;
-        let entry = self.audit.repeats.lock().admit(entry)?;
-        self.audit.hand_over(Job::Write(Box::new(entry)))
+    fn enqueue_entry(&mut self, response: Option<&Response>) -> Option<oneshot::Receiver<()>> {
+        let entry = self.context.take_entry(self.request.take()?, response)?;
+        let entry = self.audit.rate_limiter.lock().admit(entry)?;
+        self.audit.enqueue(AuditJob::Write(Box::new(entry)))
     }
 }
 
-impl Drop for Watched {
+impl Drop for AuditedRequest {
     fn drop(&mut self) {
-        drop(self.end(None));
+        drop(self.enqueue_entry(None));
     }
 }
 
 async fn wait(done: Option<oneshot::Receiver<()>>) {
     if let Some(done) = done {
-        // The line stays in the queue if the time is over.
-        let _ = tokio::time::timeout(PATIENCE, done).await;
+        // After a timeout, the entry stays in the queue.
+        let _ = tokio::time::timeout(WRITE_WAIT_TIMEOUT, done).await;
     }
 }
 
@@ -135,41 +136,41 @@ fn count_lost() {
     metrics::counter!("vt_audit_lost_total").increment(1);
 }
 
-impl Writer {
-    fn run(mut self, queue: &Receiver<(Job, oneshot::Sender<()>)>) {
-        let mut began = Instant::now();
+impl AuditWriter {
+    fn run(mut self, queue: &Receiver<(AuditJob, oneshot::Sender<()>)>) {
+        let mut period_start = Instant::now();
         loop {
-            match queue.recv_timeout(PERIOD.saturating_sub(began.elapsed())) {
+            match queue.recv_timeout(RATE_LIMIT_PERIOD.saturating_sub(period_start.elapsed())) {
                 Ok((job, done)) => {
                     match job {
-                        Job::Write(entry) => self.write(&entry),
-                        Job::EndPeriod => self.end_period(),
+                        AuditJob::Write(entry) => self.write(&entry),
+                        AuditJob::EndPeriod => self.end_period(),
                     }
-                    // Nobody may be waiting.
+                    // The receiver may have been dropped.
                     let _ = done.send(());
                 }
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }
-            if began.elapsed() >= PERIOD {
+            if period_start.elapsed() >= RATE_LIMIT_PERIOD {
                 self.end_period();
-                began = Instant::now();
+                period_start = Instant::now();
             }
         }
     }
 
     fn end_period(&mut self) {
-        let repeats = std::mem::take(&mut *self.repeats.lock());
-        for entry in repeats.into_counts() {
+        let rate_limiter = std::mem::take(&mut *self.rate_limiter.lock());
+        for entry in rate_limiter.into_summaries() {
             self.write(&entry);
         }
     }
 
-    fn write(&mut self, entry: &Entry) {
-        let is_order = matches!(entry.action, Action::Order(_));
-        if let Err(error) = self.output.write(&entry.line(&self.origin), is_order) {
+    fn write(&mut self, entry: &AuditEntry) {
+        let is_admin_request = matches!(entry.action, AuditAction::Admin(_));
+        if let Err(error) = self.output.write(&entry.to_json_line(&self.process), is_admin_request) {
             count_lost();
-            if self.failures.is_due(error.kind()) {
+            if self.failure_throttle.should_log(error.kind()) {
                 tracing::error!(%error, "cannot write the audit log: entries are being lost");
             }
         }
@@ -183,18 +184,18 @@ mod tests {
     use serde_json::Value;
 
     #[tokio::test]
-    async fn an_order_whose_client_leaves_is_logged_and_a_question_is_not() {
+    async fn abandoned_admin_request_is_logged_but_a_query_is_not() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("audit");
-        let audit = Audit::start(Output::open(&path).unwrap(), Vec::new()).unwrap();
-        for is_order in [false, true] {
+        let audit = AuditLog::start(AuditOutput::open(&path).unwrap(), Vec::new()).unwrap();
+        for is_admin_request in [false, true] {
             let mut request = Request::post("/cluster/drain?x=1").body(Body::empty()).unwrap();
-            let _watched = audit.watch(&mut request, None);
-            if is_order {
-                Trail::of(request.extensions()).order("cluster-drain".into());
+            let _tracked = audit.track(&mut request, None);
+            if is_admin_request {
+                AuditContext::from_extensions(request.extensions()).record_admin_request("cluster-drain".into());
             }
         }
-        audit.hand_over(Job::EndPeriod).unwrap().await.unwrap();
+        audit.enqueue(AuditJob::EndPeriod).unwrap().await.unwrap();
         let line: Value = serde_json::from_str(&std::fs::read_to_string(path).unwrap()).unwrap();
         assert_eq!(line["event"]["action"], "cluster-drain");
         assert_eq!(line["event"]["outcome"], "unknown");

@@ -1,18 +1,19 @@
-//! The audit log: a line of JSON, with the names of the Elastic Common Schema, for each sign-in, each refusal and each order that
-//! changes or deletes something. It knows no path, no user and no right: whoever handles a request notes what matters on its
-//! [`Trail`].
+//! The audit log: one JSON line, with Elastic Common Schema field names, for each login, each rejected request, and
+//! each admin request that changes or deletes something. This module knows nothing about routes, users or permissions:
+//! request handlers record the relevant facts in the request's [`AuditContext`].
 //!
-//! Of a request it takes the method, the path, the addresses and the user agent. It never sees a query string, a body or credentials.
+//! From the request itself it reads only the method, the path, the addresses and the user agent. It never sees a query
+//! string, a body or credentials.
 
 mod config;
+mod context;
 mod entry;
 mod log;
 mod output;
 mod proxies;
-mod repeats;
-mod trail;
+mod rate_limit;
 
 pub use config::{AuditConfig, AuditError};
-pub use log::Audit;
-pub use proxies::{Network, NetworkError};
-pub use trail::Trail;
+pub use context::AuditContext;
+pub use log::AuditLog;
+pub use proxies::{IpNetwork, IpNetworkError};

@@ -1,26 +1,28 @@
-//! Where lines go: to a file that may be rotated by renaming it, or to the standard output. All of it blocks.
+//! The destination of the audit log: standard output, or a file that can be rotated by renaming it. All operations
+//! block.
 
 use std::fs::{File, Metadata, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
-/// What people call the standard output. In a container its device may belong to another user.
-const STDOUT: [&str; 3] = ["stdout", "-", "/dev/stdout"];
+/// Paths that mean standard output. They are not opened as files, because in a container the device may belong to
+/// another user.
+const STDOUT_PATHS: [&str; 3] = ["stdout", "-", "/dev/stdout"];
 
-pub(super) enum Output {
+pub(super) enum AuditOutput {
     Stdout,
     File {
         path: PathBuf,
         file: File,
-        /// The last write failed, and may have left the beginning of a line
+        /// True if the last write failed and may have left a partial line.
         is_torn: bool,
     },
 }
 
-impl Output {
+impl AuditOutput {
     pub(super) fn open(path: &Path) -> io::Result<Self> {
-        if STDOUT.iter().any(|name| path.as_os_str() == *name) {
+        if STDOUT_PATHS.iter().any(|name| path.as_os_str() == *name) {
             return Ok(Self::Stdout);
         }
         Ok(Self::File {
@@ -30,12 +32,13 @@ impl Output {
         })
     }
 
-    /// Appends `line`, which ends as lines do, in one write: several programs may share a file. With `sync` it outlasts a loss of power.
+    /// Appends `line`, which must end with a newline. Uses a single write, because several processes may share the
+    /// file. With `sync`, the line survives a power loss.
     pub(super) fn write(&mut self, line: &str, sync: bool) -> io::Result<()> {
         let Self::File { path, file, is_torn } = self else {
             return io::stdout().lock().write_all(line.as_bytes());
         };
-        let identity = |of: &Metadata| (of.dev(), of.ino());
+        let identity = |metadata: &Metadata| (metadata.dev(), metadata.ino());
         if path.metadata().ok().as_ref().map(identity) != Some(identity(&file.metadata()?)) {
             *file = append_to(path)?;
             *is_torn = false;
@@ -62,11 +65,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_is_appended_to_and_made_anew_when_it_was_renamed() {
+    fn file_is_appended_to_and_recreated_after_a_rename() {
         let dir = tempfile::tempdir().unwrap();
         let (path, rotated) = (dir.path().join("audit"), dir.path().join("audit.1"));
-        Output::open(&path).unwrap().write("a\n", true).unwrap();
-        let mut output = Output::open(&path).unwrap();
+        AuditOutput::open(&path).unwrap().write("a\n", true).unwrap();
+        let mut output = AuditOutput::open(&path).unwrap();
         output.write("b\n", false).unwrap();
         std::fs::rename(&path, &rotated).unwrap();
         output.write("c\n", false).unwrap();

@@ -1,4 +1,5 @@
-//! Who is behind a proxy. Anybody can send `X-Forwarded-For`, so only what known proxies have appended to it counts.
+//! Determines the client address behind a proxy. Anyone can send `X-Forwarded-For`, so only the entries appended by
+//! trusted proxies count.
 
 use axum::http::HeaderMap;
 use std::net::{IpAddr, SocketAddr};
@@ -6,22 +7,22 @@ use std::str::FromStr;
 
 const FORWARDED_FOR: &str = "x-forwarded-for";
 
-/// An address, or all that begin alike: `10.1.2.3`, `10.0.0.0/8`, `fd00::/8`.
+/// An IP address or a CIDR range: `10.1.2.3`, `10.0.0.0/8`, `fd00::/8`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Network {
+pub struct IpNetwork {
     address: IpAddr,
     prefix: u32,
 }
 
-/// A text that is no network.
+/// The string is not a valid address or CIDR range.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("expected an address or a network, such as 10.1.2.3 or 10.0.0.0/8, got {0:?}")]
-pub struct NetworkError(String);
+pub struct IpNetworkError(String);
 
-impl FromStr for Network {
-    type Err = NetworkError;
+impl FromStr for IpNetwork {
+    type Err = IpNetworkError;
 
-    fn from_str(text: &str) -> Result<Self, NetworkError> {
+    fn from_str(text: &str) -> Result<Self, IpNetworkError> {
         let read = || {
             let mut parts = text.trim().splitn(2, '/');
             let address = parts.next()?.parse().ok()?;
@@ -29,18 +30,22 @@ impl FromStr for Network {
             let prefix = parts.next().map_or(Some(width), |prefix| prefix.parse().ok())?;
             (prefix <= width).then_some(Self { address, prefix })
         };
-        read().ok_or_else(|| NetworkError(text.to_owned()))
+        read().ok_or_else(|| IpNetworkError(text.to_owned()))
     }
 }
 
-impl Network {
+impl IpNetwork {
     fn contains(self, address: IpAddr) -> bool {
-        let ((own, width), (other, other_width)) = (bits(self.address), bits(address));
-        width == other_width && (own ^ other).checked_shr(width - self.prefix).unwrap_or(0) == 0
+        let ((network_bits, width), (address_bits, address_width)) = (bits(self.address), bits(address));
+        width == address_width
+            && (network_bits ^ address_bits)
+                .checked_shr(width - self.prefix)
+                .unwrap_or(0)
+                == 0
     }
 }
 
-/// An address as a number, and how many bits that has.
+/// Returns an address as an integer, and its width in bits.
 fn bits(address: IpAddr) -> (u128, u32) {
     match address {
         IpAddr::V4(address) => (address.to_bits().into(), 32),
@@ -48,8 +53,9 @@ fn bits(address: IpAddr) -> (u128, u32) {
     }
 }
 
-/// The client of a request from `peer`, if that is one of `proxies`: the last address in the header that is no proxy's.
-pub(super) fn client(proxies: &[Network], peer: IpAddr, headers: &HeaderMap) -> Option<IpAddr> {
+/// Returns the client address if `peer` is one of `proxies`: the last address in the header that is not a trusted
+/// proxy.
+pub(super) fn client_address(proxies: &[IpNetwork], peer: IpAddr, headers: &HeaderMap) -> Option<IpAddr> {
     let is_proxy = |address| proxies.iter().any(|network| network.contains(address));
     if !is_proxy(peer) {
         return None;
@@ -57,7 +63,7 @@ pub(super) fn client(proxies: &[Network], peer: IpAddr, headers: &HeaderMap) -> 
     let lines = headers.get_all(FORWARDED_FOR).iter().rev();
     let mut client = None;
     for hop in lines.flat_map(|line| line.as_bytes().rsplit(|byte| *byte == b',')) {
-        let address = address(hop)?;
+        let address = parse_hop(hop)?;
         client = Some(address);
         if !is_proxy(address) {
             break;
@@ -66,8 +72,8 @@ pub(super) fn client(proxies: &[Network], peer: IpAddr, headers: &HeaderMap) -> 
     client
 }
 
-/// Some load balancers add the port.
-fn address(hop: &[u8]) -> Option<IpAddr> {
+/// Parses one entry of the header. Some load balancers add the port.
+fn parse_hop(hop: &[u8]) -> Option<IpAddr> {
     let hop = std::str::from_utf8(hop).ok()?.trim();
     let with_port = || hop.parse::<SocketAddr>().ok().map(|socket| socket.ip());
     Some(hop.parse().ok().or_else(with_port)?.to_canonical())
@@ -78,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn networks_hold_the_addresses_that_begin_alike() {
+    fn networks_contain_addresses_with_their_prefix() {
         for (network, address, expected) in [
             ("10.0.0.0/8", "10.255.0.1", true),
             ("10.0.0.0/8", "11.0.0.0", false),
@@ -89,16 +95,16 @@ mod tests {
             ("::/0", "fd00::1", true),
             ("fd00::/8", "fe00::1", false),
         ] {
-            let found = network.parse::<Network>().unwrap().contains(address.parse().unwrap());
+            let found = network.parse::<IpNetwork>().unwrap().contains(address.parse().unwrap());
             assert_eq!(found, expected, "{network} {address}");
         }
         for bad in ["", "proxy", "10.0.0.0/33", "10.0.0.0/", "10.0.0.0/8/8", "::/129"] {
-            assert!(bad.parse::<Network>().is_err(), "{bad}");
+            assert!(bad.parse::<IpNetwork>().is_err(), "{bad}");
         }
     }
 
     #[test]
-    fn only_what_proxies_have_appended_counts() {
+    fn only_entries_from_trusted_proxies_are_used() {
         let proxies = ["10.0.0.0/8".parse().unwrap()];
         for (peer, lines, expected) in [
             ("10.0.0.1", &["192.0.2.7"][..], Some("192.0.2.7")),
@@ -113,7 +119,7 @@ mod tests {
             for line in lines {
                 headers.append(FORWARDED_FOR, line.parse().unwrap());
             }
-            let found = client(&proxies, peer.parse().unwrap(), &headers);
+            let found = client_address(&proxies, peer.parse().unwrap(), &headers);
             assert_eq!(found, expected.map(|client| client.parse().unwrap()), "{lines:?}");
         }
     }

@@ -1,28 +1,30 @@
-//! Identifiers of the cluster's things, as types of their own.
+//! Newtypes for the identifiers used in a cluster.
 
 use crate::ids::TraceId;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A storage node, for as long as it is a member; drawn at random when its data directory is made.
+/// Identifies a storage node for as long as it is a member. Chosen at random when its data directory is created.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct NodeId(pub u64);
 
-/// A cluster, drawn at random when it is made.
+/// Identifies a cluster. Chosen at random when the cluster is created.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct ClusterId(pub u128);
 
-/// One life of a node's `data/` directory: another one means that what the node held is gone.
+/// Identifies one lifetime of a node's `data/` directory. A new incarnation means that the node's previous data is
+/// gone.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Incarnation(pub u128);
 
-/// A part of the space of trace-id hashes: the unit of placement.
+/// A range of trace id hashes: the unit of placement.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug, Serialize, Deserialize)]
 pub struct Slot(pub u16);
 
 impl Slot {
-    /// The slot of a hash ([`TraceId::hash`]) among `slots`, a power of two from 1 to 32,768: its top bits.
-    pub fn of_hash(hash: u64, slots: u16) -> Self {
+    /// Returns the slot of a hash ([`TraceId::hash`]), taken from its top bits. `slots` is a power of two from 1 to
+    /// 32,768.
+    pub fn for_hash(hash: u64, slots: u16) -> Self {
         let bits = slots.trailing_zeros();
         match bits {
             0 => Self(0),
@@ -30,9 +32,9 @@ impl Slot {
         }
     }
 
-    /// The slot of a trace.
-    pub fn of(trace: TraceId, slots: u16) -> Self {
-        Self::of_hash(trace.hash(), slots)
+    /// Returns the slot of a trace.
+    pub fn for_trace(trace: TraceId, slots: u16) -> Self {
+        Self::for_hash(trace.hash(), slots)
     }
 }
 
@@ -59,9 +61,9 @@ mod tests {
 
     #[test]
     fn the_top_bits_are_the_slot() {
-        assert_eq!(Slot::of_hash(u64::MAX, 1024), Slot(1023));
-        assert_eq!(Slot::of_hash(1 << 54, 1024), Slot(1));
-        assert_eq!(Slot::of_hash((1 << 54) - 1, 1024), Slot(0));
-        assert_eq!(Slot::of_hash(u64::MAX, 1), Slot(0));
+        assert_eq!(Slot::for_hash(u64::MAX, 1024), Slot(1023));
+        assert_eq!(Slot::for_hash(1 << 54, 1024), Slot(1));
+        assert_eq!(Slot::for_hash((1 << 54) - 1, 1024), Slot(0));
+        assert_eq!(Slot::for_hash(u64::MAX, 1), Slot(0));
     }
 }

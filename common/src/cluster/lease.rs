@@ -1,10 +1,12 @@
-//! How long a read lease lasts. Storage nodes grant leases by it, and insert nodes wait for their end: so both have it from here.
+//! The duration of read leases. Defined here because storage nodes use it to grant leases, and insert nodes to wait for
+//! their expiry.
 
 use std::time::Duration;
 
-/// The longest read lease. A node that hears nothing of the leader for this long answers no more reads as one that misses nothing.
-pub const READ_LEASE: Duration = Duration::from_secs(2);
+/// Maximum duration of a read lease. A node that has not heard from the leader for this long no longer serves reads as
+/// an in-sync replica.
+pub const READ_LEASE_DURATION: Duration = Duration::from_secs(2);
 
-/// This long after a node was marked as out of sync it holds no lease any more, by anybody's clock: clocks run at slightly
-/// different speeds.
-pub const READ_LEASE_OVER: Duration = READ_LEASE.saturating_add(Duration::from_millis(200));
+/// Time after which a node that was marked as stale is certain to hold no lease. Includes a margin for clock drift
+/// between nodes.
+pub const READ_LEASE_EXPIRY_WAIT: Duration = READ_LEASE_DURATION.saturating_add(Duration::from_millis(200));

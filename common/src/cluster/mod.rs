@@ -1,19 +1,19 @@
-//! What the nodes of a cluster agree on and say to each other: slots and epochs, the replicated state, and the calls
-//! that a storage node answers. Plain data and contracts: no consensus library, no sockets, no clocks.
+//! The cluster's data model and node API: slots and epochs, the replicated state, and the calls that a storage node
+//! serves. Only plain data and traits: no Raft library, sockets or clocks.
 //!
-//! | Room | What |
+//! | Module | Contents |
 //! |---|---|
-//! | `state` | What all nodes have, and the commands by which alone it changes. Begin here |
-//! | `apply` | What each command does |
-//! | `place` | Which nodes shall own which slots |
-//! | `plan` | Who is read, what is moved, and which copies are missing |
-//! | `calls` | What nodes ask of each other |
+//! | `state` | The replicated state, and the commands that are the only way to change it. Start here |
+//! | `apply` | The effect of each command |
+//! | `placement` | Assignment of slots to nodes |
+//! | `plan` | Read planning, rebalancing, and replication status |
+//! | `node_api` | The calls that nodes make to each other |
 
 mod apply;
-mod calls;
 mod ids;
 mod lease;
-mod place;
+mod node_api;
+mod placement;
 mod plan;
 mod slots;
 mod state;
@@ -21,56 +21,64 @@ mod state;
 mod testing;
 
 pub use apply::apply;
-pub use apply::bucket::BucketFacts;
-pub use apply::keeping::KeepFacts;
+pub use apply::downsampling::DownsamplingContext;
 pub use apply::reopen::ReopenError;
-pub use calls::digest::SlotDigest;
-pub use calls::eraser::{Eraser, ErasureProgress, ErasureReport, ErasureStep};
-pub use calls::figures::{BinFigures, StoreFigures};
-pub use calls::keeper::{DayEditions, EditionSize, KeepReport, Keeper};
-pub use calls::peer::{HintCount, NodeStock, PeerNode, Pull, PullPart, Pulled, Pulls};
-pub use calls::{
-    ClusterView, Extent, ExtentRange, NodeAnswers, NodePart, NodeQuery, Notice, ReplicaWrite, RequestPart, StorageNode,
-};
+pub use apply::tiering::TieringContext;
 pub use ids::{ClusterId, Incarnation, NodeId, Slot};
-pub use lease::{READ_LEASE, READ_LEASE_OVER};
-pub use place::ring::Ring;
-pub use place::{Room, foreign_on_all, must_drop_days, next_crowded, place};
-pub use plan::copies::{Copies, Progress, Report, Reports, copies, to_restore};
-pub use plan::drain::may_drain;
-pub use plan::hint_fate::{HintFate, HintFates};
-pub use plan::moves::{MoveLimits, Moves, Release, plan_moves};
-pub use plan::reads::{ReadPlan, plan_reads, plan_whole_reads};
-pub use plan::refetch::plan_refetch;
+pub use lease::{READ_LEASE_DURATION, READ_LEASE_EXPIRY_WAIT};
+pub use node_api::digest::SlotDigest;
+pub use node_api::downsampling::{DownsamplingAdmin, DownsamplingReport, PartitionVariantSizes, VariantSize};
+pub use node_api::erasure::{ErasureAdmin, ErasureProgress, ErasureReport, ErasureStep};
+pub use node_api::peer::{HintCount, NodeTenantUsage, PeerNode, PullItem, PullItemStream, PullScope, SpanPullRequest};
+pub use node_api::stats::{StoreStats, TrashStats};
+pub use node_api::{
+    ClusterView, Extent, ExtentRange, InsertNodeNotice, NodeQuery, NodeResponsePart, NodeResponseStream, ReplicaWrite,
+    RequestPart, StorageNode,
+};
+pub use placement::ring::NodeRing;
+pub use placement::{
+    DiskCapacity, compute_placement, min_unrelated_permille, must_drop_days, next_disk_pressure_change,
+};
+pub use plan::drain::check_drain;
+pub use plan::hint_action::{HintAction, HintActionFn};
+pub use plan::peer_sync::plan_peer_sync;
+pub use plan::reads::{ReadPlan, plan_reads, plan_whole_trace_reads};
+pub use plan::rebalancing::{RebalanceLimits, RebalancePlan, ReplicaRelease, plan_rebalancing};
 pub use plan::repair::plan_repair;
+pub use plan::replication::{
+    HeartbeatReport, HeartbeatReports, NodeLogPosition, ReplicationStatus, replicas_to_restore, replication_status,
+};
 pub use slots::SlotSet;
-pub use state::bin::{Bin, BinTime, Lot, Stay};
-pub use state::bucket::{
-    BucketChange, BucketDays, BucketHome, BucketJob, BucketReport, BucketTask, Copied, DayOrigin, MovedDay, MovedRun,
-    MovedSize, Moving, ThinnedRuns,
+pub use state::command::ClusterCommand;
+pub use state::downsampling::{
+    AttemptReport, DownsamplingAttempt, DownsamplingChange, DownsamplingRecord, DownsamplingRequest, DownsamplingStage,
+    DownsamplingState, PartitionReopening, ReadOnlyBoundary, SlotTally,
 };
-pub use state::command::Command;
-pub use state::duty::Duty;
-pub use state::erasure::{Erasure, ErasureChange, ErasureId, ErasureOrder, ErasureStage, Erasures};
-pub use state::event::{Applied, Event};
-pub use state::flagged::Flagged;
-pub use state::keep_rules::{KeepRule, KeepRules, RuleTenants};
-pub use state::keeping::{
-    Closing, KeepChange, KeepOrder, Keeping, Made, Making, Reopening, Tally, ThinStage, ThinnedDay,
-};
-pub use state::level::Level;
+pub use state::erasure::{ErasureChange, ErasureId, ErasureRecord, ErasureRegistry, ErasureRequest, ErasureStage};
+pub use state::event::{ClusterEvent, CommandOutcome};
+pub use state::feature_level::FeatureLevel;
+pub use state::flag_setting::FlagSetting;
 pub use state::lifecycle::{EffectiveSetting, LifecycleBlocker, LifecycleFlags, TieringSchedule};
-pub use state::member::{Mark, Member, MemberState, NewMember};
-pub use state::members_key::{AgreedKey, MembersKey};
-pub use state::part::Part;
+pub use state::member::{ClusterMember, MemberState, NewMember, StaleMarker};
+pub use state::members_key::{MembersKey, MembersKeyState};
+pub use state::pending::{DiskLimit, MemberPendingChanges, PendingChange, PendingDiskLimit};
 pub use state::predecessor::{
-    Adoption, MergedPartition, Ownership, PartitionVersion, Predecessor, RecoveryChange, Sampling,
+    FolderOwnership, MergedPartition, PartitionAdoption, PartitionSampling, PartitionVersion, PredecessorFolder,
+    RecoveryChange,
 };
-pub use state::refused::Refused;
-pub use state::settings::{GivenFlags, Settings, SettingsOfFlags, TakenFromFlags};
+pub use state::rejection::CommandRejection;
+pub use state::remote_write_lease::RemoteWriteLease;
+pub use state::retention_rules::{RetentionRule, RetentionRules, RuleTenants};
+pub use state::settings::{ClusterSettings, ExplicitFlags, ResolvedFlags, SettledFlagValues};
+pub use state::split_brain::SplitBrainBranch;
 pub use state::tenants::{
-    AtLimit, DayStock, DayStocks, GeneralDays, ListedTenants, QuotaVerdict, TenantChange, TenantDays, TenantPolicy,
+    DailyUsage, DefaultRetention, QuotaAction, QuotaVerdict, TenantChange, TenantOverrides, TenantPolicy,
+    TenantRetention, UsageByDay,
 };
-pub use state::transfer::{Move, Transfer, Transfers};
-pub use state::waiting::{Asked, AskedLimit, DiskLimit, Waiting};
-pub use state::{ClusterState, Owners, Placement, PlacementEntry};
+pub use state::tiering::{
+    ColdPartition, ColdPartitionSize, ColdRun, DownsampledRuns, PartitionOrigin, TieringChange, TieringFolder,
+    TieringJob, TieringReport, TieringState, TieringTask, UploadAttempt, UploadReport,
+};
+pub use state::transfer::{RebalancingState, SlotTransfer, TransferSpec};
+pub use state::trash::{CountdownTick, TrashBatch, TrashCountdown, TrashState};
+pub use state::{ClusterState, Placement, PlacementEntry, SlotOwners};

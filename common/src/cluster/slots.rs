@@ -3,26 +3,26 @@
 use super::Slot;
 use serde::{Deserialize, Serialize};
 
-/// A set of slots, as a bitmap. Sets of one cluster have one width.
+/// A set of slots, stored as a bitmap. All sets of a cluster refer to the same number of slots.
 #[derive(Clone, PartialEq, Eq, Hash, Default, Debug, Serialize, Deserialize)]
 pub struct SlotSet {
-    /// Bit `s % 64` of word `s / 64`
+    /// Slot `s` is bit `s % 64` of word `s / 64`.
     words: Vec<u64>,
 }
 
 impl SlotSet {
-    /// The empty set.
+    /// Returns the empty set.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// All of `slots` slots.
+    /// Returns the set of all slots in a cluster with `slots` slots.
     pub fn all(slots: u16) -> Self {
         (0..slots).map(Slot).collect()
     }
 
     pub fn insert(&mut self, slot: Slot) {
-        let (word, bit) = place(slot);
+        let (word, bit) = word_and_mask(slot);
         if word >= self.words.len() {
             self.words.resize(word + 1, 0);
         }
@@ -32,7 +32,7 @@ impl SlotSet {
     }
 
     pub fn remove(&mut self, slot: Slot) {
-        let (word, bit) = place(slot);
+        let (word, bit) = word_and_mask(slot);
         if let Some(word) = self.words.get_mut(word) {
             *word &= !bit;
         }
@@ -41,7 +41,7 @@ impl SlotSet {
 
     #[inline]
     pub fn contains(&self, slot: Slot) -> bool {
-        let (word, bit) = place(slot);
+        let (word, bit) = word_and_mask(slot);
         self.words.get(word).is_some_and(|word| word & bit != 0)
     }
 
@@ -49,18 +49,18 @@ impl SlotSet {
         self.words.iter().all(|word| *word == 0)
     }
 
-    /// The number of slots in it.
+    /// Returns the number of slots in the set.
     pub fn len(&self) -> usize {
         self.words.iter().map(|word| word.count_ones() as usize).sum()
     }
 
-    /// Its slots, ascending.
+    /// Iterates over the slots in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = Slot> + '_ {
-        let bits = |(at, word): (usize, &u64)| {
+        let bits = |(index, word): (usize, &u64)| {
             let word = *word;
             (0..64)
                 .filter(move |bit| word >> bit & 1 == 1)
-                .map(move |bit| at * 64 + bit)
+                .map(move |bit| index * 64 + bit)
         };
         self.words
             .iter()
@@ -79,20 +79,20 @@ impl SlotSet {
         }
     }
 
-    /// The slots in both.
+    /// Returns the slots that are in both sets.
     pub fn intersection(&self, other: &Self) -> Self {
         let words = self.words.iter().zip(&other.words).map(|(a, b)| a & b);
         Self::trimmed(words.collect())
     }
 
-    /// Its slots that are not in the other.
+    /// Returns the slots that are in `self` but not in `other`.
     pub fn without(&self, other: &Self) -> Self {
         let others = other.words.iter().copied().chain(std::iter::repeat(0));
         let words = self.words.iter().zip(others).map(|(a, b)| a & !b);
         Self::trimmed(words.collect())
     }
 
-    /// No trailing zeros: equal sets are equal values.
+    /// Drops trailing zero words, so that equal sets compare equal.
     fn trimmed(words: Vec<u64>) -> Self {
         let mut set = Self { words };
         set.trim();
@@ -105,7 +105,7 @@ impl SlotSet {
         }
     }
 
-    /// The bitmap, lowest slots first, little-endian, without trailing zero words: for keys and records.
+    /// Encodes the bitmap for keys and records: lowest slots first, little-endian, without trailing zero words.
     pub fn to_bytes(&self) -> Vec<u8> {
         self.words
             .iter()
@@ -114,7 +114,7 @@ impl SlotSet {
             .into_flattened()
     }
 
-    /// Reads [`Self::to_bytes`]; `None` if it is no bitmap of slots.
+    /// Decodes the output of [`Self::to_bytes`]. Returns `None` if `bytes` is not a valid slot bitmap.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (words, rest) = bytes.as_chunks::<8>();
         (rest.is_empty() && words.len() <= 512)
@@ -122,7 +122,7 @@ impl SlotSet {
     }
 }
 
-fn place(slot: Slot) -> (usize, u64) {
+fn word_and_mask(slot: Slot) -> (usize, u64) {
     (usize::from(slot.0 / 64), 1 << (slot.0 % 64))
 }
 

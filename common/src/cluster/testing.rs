@@ -1,5 +1,5 @@
-//! A cluster in memory, for tests of what is moved where: its nodes hold spans as real ones do, and any step may follow any
-//! other.
+//! An in-memory model of a cluster for testing placement and rebalancing. Its nodes hold spans as real nodes do, and
+//! steps can run in any order.
 
 use super::*;
 use crate::ids::Epoch;
@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) const SLOTS: u16 = 8;
 pub(super) const NODES: u64 = 5;
-pub(super) const LIMITS: MoveLimits = MoveLimits { per_node: 2, slots: 3 };
+pub(super) const LIMITS: RebalanceLimits = RebalanceLimits { per_node: 2, slots: 3 };
 
 pub(super) fn new_member(id: u64, incarnation: u128) -> NewMember {
     NewMember {
@@ -19,25 +19,25 @@ pub(super) fn new_member(id: u64, incarnation: u128) -> NewMember {
     }
 }
 
-/// A span in one slot under one epoch; which of them there are is all that matters.
-pub(super) type Span = (Slot, Epoch, u32);
+/// A span, reduced to its slot, its epoch and a sequence number. Only its presence on a node matters.
+pub(super) type ModelSpan = (Slot, Epoch, u32);
 
-/// A cluster whose nodes hold spans as real ones do: what is written goes to all owners, a transfer copies, and what is
-/// not theirs is dropped.
-pub(super) struct World {
+/// A model of a cluster: writes go to all owners, transfers copy spans, and nodes drop the spans that they are no
+/// longer replicas of.
+pub(super) struct ClusterModel {
     pub(super) state: Option<ClusterState>,
-    pub(super) held: BTreeMap<NodeId, BTreeSet<Span>>,
-    /// What each running transfer has copied so far
-    pub(super) copied: BTreeMap<u64, BTreeSet<Span>>,
-    pub(super) written: BTreeSet<Span>,
-    /// Spans of which every replica was on a disk that was lost
-    pub(super) lost: BTreeSet<Span>,
-    pub(super) next: u32,
+    pub(super) held: BTreeMap<NodeId, BTreeSet<ModelSpan>>,
+    /// The spans that each running transfer has copied so far.
+    pub(super) copied: BTreeMap<u64, BTreeSet<ModelSpan>>,
+    pub(super) written: BTreeSet<ModelSpan>,
+    /// Spans whose replicas were all on lost disks.
+    pub(super) lost: BTreeSet<ModelSpan>,
+    pub(super) last_write: u32,
 }
 
-impl World {
+impl ClusterModel {
     pub(super) fn new(replication_factor: u8, nodes: u64) -> Self {
-        let settings = Settings {
+        let settings = ClusterSettings {
             replication_factor,
             slots: SLOTS,
             retention_seconds: 3600,
@@ -45,7 +45,7 @@ impl World {
         let members: Vec<NewMember> = (1..=nodes).map(|id| new_member(id, 1)).collect();
         let mut state = None;
         let owners = vec![vec![NodeId(1)]; usize::from(SLOTS)];
-        let init = Command::Init {
+        let init = ClusterCommand::Init {
             cluster: ClusterId(7),
             settings,
             members,
@@ -54,23 +54,23 @@ impl World {
             last_day: 100,
         };
         apply(&mut state, &init).unwrap();
-        let mut world = Self {
+        let mut model = Self {
             state,
             held: BTreeMap::new(),
             copied: BTreeMap::new(),
             written: BTreeSet::new(),
             lost: BTreeSet::new(),
-            next: 0,
+            last_write: 0,
         };
-        world.write();
-        world
+        model.write();
+        model
     }
 
     pub(super) fn state(&self) -> &ClusterState {
         self.state.as_ref().unwrap()
     }
 
-    pub(super) fn run(&mut self, command: &Command) -> Result<Vec<Event>, Refused> {
+    pub(super) fn run(&mut self, command: &ClusterCommand) -> Result<Vec<ClusterEvent>, CommandRejection> {
         let before = self.state.clone();
         let applied = apply(&mut self.state, command);
         if applied.is_err() {
@@ -79,12 +79,12 @@ impl World {
         Ok(applied?.events)
     }
 
-    /// A span into each slot, under the present epoch.
+    /// Writes one span to each slot, under the current epoch.
     pub(super) fn write(&mut self) {
         let state = self.state().clone();
-        self.next += 1;
+        self.last_write += 1;
         for slot in (0..SLOTS).map(Slot) {
-            let span = (slot, state.epoch, self.next);
+            let span = (slot, state.epoch, self.last_write);
             self.written.insert(span);
             for owner in state.placement.owners(slot) {
                 self.held.entry(*owner).or_default().insert(span);
@@ -92,44 +92,44 @@ impl World {
         }
     }
 
-    pub(super) fn place(&mut self) {
+    pub(super) fn update_placement(&mut self) {
         let state = self.state();
-        let owners = place(&state.placement.all_owners(), state.members.values(), &state.settings);
+        let owners = compute_placement(&state.placement.all_owners(), state.members.values(), &state.settings);
         let epoch = state.epoch;
         let last_day = 100;
-        let _ = self.run(&Command::Place {
+        let _ = self.run(&ClusterCommand::Place {
             epoch,
             owners,
             last_day,
         });
     }
 
-    /// What the leader does by itself.
-    pub(super) fn lead(&mut self) {
-        self.place();
-        let moves = plan_moves(self.state(), LIMITS, |_| true);
-        self.run(&Command::PlanMoves(moves.begin))
+    /// Performs the leader's periodic work: updates the placement, plans transfers and releases surplus replicas.
+    pub(super) fn leader_tick(&mut self) {
+        self.update_placement();
+        let plan = plan_rebalancing(self.state(), LIMITS, |_| true);
+        self.run(&ClusterCommand::PlanTransfers(plan.begin))
             .map(drop)
-            .unwrap_or_else(|why| assert_eq!(why, Refused::Paused));
-        for Release { slots, epochs, node } in moves.release {
-            let _ = self.run(&Command::Release { slots, epochs, node });
+            .unwrap_or_else(|rejection| assert_eq!(rejection, CommandRejection::Paused));
+        for ReplicaRelease { slots, epochs, node } in plan.release {
+            let _ = self.run(&ClusterCommand::Release { slots, epochs, node });
         }
     }
 
     pub(super) fn seal(&mut self) {
         let epoch = Epoch(self.state().epoch.0 - 1);
-        self.run(&Command::Seal { epoch }).unwrap();
+        self.run(&ClusterCommand::Seal { epoch }).unwrap();
     }
 
-    pub(super) fn nth_transfer(&self, nth: usize) -> Option<Transfer> {
+    pub(super) fn nth_transfer(&self, nth: usize) -> Option<SlotTransfer> {
         let running = &self.state().transfers.running;
         running.values().nth(nth % running.len().max(1)).cloned()
     }
 
-    /// The target of a transfer drops what it has of it, and begins anew.
+    /// The target of a transfer discards what it has copied and starts over.
     pub(super) fn begin(&mut self, nth: usize) {
         let Some(transfer) = self.nth_transfer(nth) else { return };
-        if self.run(&Command::BeginTransfer { id: transfer.id }).is_ok() {
+        if self.run(&ClusterCommand::BeginTransfer { id: transfer.id }).is_ok() {
             self.copied.remove(&transfer.id);
         }
     }
@@ -138,12 +138,12 @@ impl World {
         let Some(transfer) = self.nth_transfer(nth).filter(|transfer| transfer.attempt > 0) else {
             return;
         };
-        let in_extent = |span: &&Span| {
-            transfer.of.slots.contains(span.0)
-                && (transfer.of.epochs.0..=transfer.of.epochs.1).contains(&span.1.placed())
+        let in_extent = |span: &&ModelSpan| {
+            transfer.spec.slots.contains(span.0)
+                && (transfer.spec.epochs.0..=transfer.spec.epochs.1).contains(&span.1.placement_epoch())
         };
-        let held = self.held.get(&transfer.of.from).into_iter().flatten();
-        let copied: BTreeSet<Span> = held.filter(in_extent).copied().collect();
+        let held = self.held.get(&transfer.spec.from).into_iter().flatten();
+        let copied: BTreeSet<ModelSpan> = held.filter(in_extent).copied().collect();
         self.copied.insert(transfer.id, copied);
     }
 
@@ -153,13 +153,13 @@ impl World {
             return;
         };
         let (id, attempt) = (transfer.id, transfer.attempt);
-        if self.run(&Command::CompleteTransfer { id, attempt }).is_ok() {
-            self.held.entry(transfer.of.to).or_default().extend(copied);
+        if self.run(&ClusterCommand::CompleteTransfer { id, attempt }).is_ok() {
+            self.held.entry(transfer.spec.to).or_default().extend(copied);
         }
     }
 
-    /// Nodes drop what the placement does not give them.
-    pub(super) fn collect(&mut self) {
+    /// Nodes drop the spans that the placement does not assign to them.
+    pub(super) fn collect_garbage(&mut self) {
         let placement = &self.state.as_ref().unwrap().placement;
         for (node, held) in &mut self.held {
             held.retain(|(slot, epoch, _)| placement.replicas(*slot, *epoch).contains(node));
@@ -168,14 +168,14 @@ impl World {
 
     pub(super) fn lose_disk(&mut self, id: u64, incarnation: u128) {
         let member = new_member(id, incarnation);
-        let known = self
+        let is_new_incarnation = self
             .state()
             .member(NodeId(id))
-            .is_some_and(|known| known.incarnation != member.incarnation);
-        if !known {
+            .is_some_and(|existing| existing.incarnation != member.incarnation);
+        if !is_new_incarnation {
             return;
         }
-        self.run(&Command::UpdateMember { member, last_day: 1 }).unwrap();
+        self.run(&ClusterCommand::UpdateMember { member, last_day: 1 }).unwrap();
         self.held.remove(&NodeId(id));
         self.copied
             .retain(|id, _| self.state.as_ref().unwrap().transfers.running.contains_key(id));
@@ -187,59 +187,59 @@ impl World {
         self.lost.extend(lost);
     }
 
-    pub(super) fn lift(&mut self, id: u64) {
+    pub(super) fn clear_stale(&mut self, id: u64) {
         let node = NodeId(id);
-        let Some(mark) = self.state().member(node).and_then(|member| member.mark) else {
+        let Some(marker) = self.state().member(node).and_then(|member| member.stale_marker) else {
             return;
         };
-        let generation = mark.generation;
-        self.run(&Command::BeginClose { node, generation }).unwrap();
-        self.run(&Command::Lift { node, generation }).unwrap();
+        let generation = marker.generation;
+        self.run(&ClusterCommand::BeginClearStale { node, generation }).unwrap();
+        self.run(&ClusterCommand::ClearStale { node, generation }).unwrap();
     }
 
-    pub(super) fn step(&mut self, step: &Step) {
+    pub(super) fn step(&mut self, step: &ModelStep) {
         match *step {
-            Step::Write => self.write(),
-            Step::Lead => self.lead(),
-            Step::Seal => self.seal(),
-            Step::Begin(nth) => self.begin(nth),
-            Step::Copy(nth) => self.copy(nth),
-            Step::Complete(nth) => self.complete(nth),
-            Step::Collect => self.collect(),
-            Step::Cancel(nth) => {
+            ModelStep::Write => self.write(),
+            ModelStep::LeaderTick => self.leader_tick(),
+            ModelStep::Seal => self.seal(),
+            ModelStep::Begin(nth) => self.begin(nth),
+            ModelStep::Copy(nth) => self.copy(nth),
+            ModelStep::Complete(nth) => self.complete(nth),
+            ModelStep::CollectGarbage => self.collect_garbage(),
+            ModelStep::Cancel(nth) => {
                 if let Some(transfer) = self.nth_transfer(nth) {
-                    self.run(&Command::CancelTransfer { id: transfer.id }).unwrap();
+                    self.run(&ClusterCommand::CancelTransfer { id: transfer.id }).unwrap();
                 }
             }
-            Step::Join(id) => drop(self.run(&Command::AddMember(new_member(id, 1)))),
-            Step::Drain(id) => drop(self.run(&Command::Drain { node: NodeId(id) })),
-            Step::Rejoin(id) => drop(self.run(&Command::Rejoin { node: NodeId(id) })),
-            Step::Away(id) => drop(self.run(&Command::SetAway { node: NodeId(id) })),
-            Step::Remove(id) => {
-                if self.run(&Command::Remove { node: NodeId(id) }).is_ok() {
+            ModelStep::Join(id) => drop(self.run(&ClusterCommand::AddMember(new_member(id, 1)))),
+            ModelStep::Drain(id) => drop(self.run(&ClusterCommand::Drain { node: NodeId(id) })),
+            ModelStep::Rejoin(id) => drop(self.run(&ClusterCommand::Rejoin { node: NodeId(id) })),
+            ModelStep::SetDown(id) => drop(self.run(&ClusterCommand::SetDown { node: NodeId(id) })),
+            ModelStep::Remove(id) => {
+                if self.run(&ClusterCommand::Remove { node: NodeId(id) }).is_ok() {
                     self.held.remove(&NodeId(id));
                 }
             }
-            Step::Lose(id, incarnation) => self.lose_disk(id, incarnation),
-            Step::Lift(id) => self.lift(id),
-            Step::Factor(factor) => {
-                let settings = Settings {
+            ModelStep::LoseDisk(id, incarnation) => self.lose_disk(id, incarnation),
+            ModelStep::ClearStale(id) => self.clear_stale(id),
+            ModelStep::SetReplicationFactor(factor) => {
+                let settings = ClusterSettings {
                     replication_factor: factor,
                     ..self.state().settings.clone()
                 };
-                self.run(&Command::SetSettings(settings)).unwrap();
+                self.run(&ClusterCommand::SetSettings(settings)).unwrap();
             }
-            Step::Pause(paused) => drop(self.run(&Command::PauseTransfers { paused })),
+            ModelStep::Pause(paused) => drop(self.run(&ClusterCommand::PauseTransfers { paused })),
         }
     }
 
-    /// What all nodes give for the plan that the state leads to, if they answer from what they hold.
+    /// Plans a read of everything, and checks that the nodes return every surviving span exactly once.
     pub(super) fn check_reads(&self) {
         let plan = plan_reads(self.state(), &Extent::all(SLOTS), |_| true);
-        let mut read: Vec<Span> = Vec::new();
+        let mut read: Vec<ModelSpan> = Vec::new();
         for (node, extent) in &plan.nodes {
             assert!(self.state().holds(*node, extent));
-            let in_extent = |span: &&Span| {
+            let in_extent = |span: &&ModelSpan| {
                 let mut ranges = extent.ranges.iter();
                 ranges.any(|range| range.slots.contains(span.0) && (range.epochs.0..=range.epochs.1).contains(&span.1))
             };
@@ -247,29 +247,30 @@ impl World {
         }
         read.sort_unstable();
         assert!(read.windows(2).all(|pair| pair[0] != pair[1]), "a span is read twice");
-        let read: BTreeSet<Span> = read.into_iter().collect();
-        let expected: BTreeSet<Span> = self.written.difference(&self.lost).copied().collect();
+        let read: BTreeSet<ModelSpan> = read.into_iter().collect();
+        let expected: BTreeSet<ModelSpan> = self.written.difference(&self.lost).copied().collect();
         assert_eq!(read, expected);
     }
 
-    /// What is said of copies while all members live.
-    pub(super) fn copies(&self) -> Copies {
+    /// Returns the replication status with all members alive.
+    pub(super) fn replication_status(&self) -> ReplicationStatus {
         let state = self.state();
-        copies(state, &all_live(state))
+        replication_status(state, &all_live(state))
     }
 
-    /// The spans, of those that are not lost, that only one node has: as others know it, and in truth.
-    pub(super) fn with_one_copy(&self) -> Vec<Span> {
-        let has = |node: &NodeId, span: &Span| self.held.get(node).is_some_and(|held| held.contains(span));
-        let copies = |span: &&Span| {
+    /// Returns the surviving spans that have exactly one replica which is both listed in the placement and really holds
+    /// the span.
+    pub(super) fn spans_with_one_replica(&self) -> Vec<ModelSpan> {
+        let has = |node: &NodeId, span: &ModelSpan| self.held.get(node).is_some_and(|held| held.contains(span));
+        let replica_count = |span: &&ModelSpan| {
             let replicas = self.state().placement.replicas(span.0, span.1);
             replicas.iter().filter(|node| has(node, span)).count()
         };
-        let left = self.written.difference(&self.lost);
-        left.filter(|span| copies(span) == 1).copied().collect()
+        let surviving = self.written.difference(&self.lost);
+        surviving.filter(|span| replica_count(span) == 1).copied().collect()
     }
 
-    /// Every replica has all that was written and is not lost.
+    /// Checks that every replica has all spans that were written and not lost.
     pub(super) fn check_replicas(&self) {
         let placement = &self.state().placement;
         for (slot, epoch, number) in self.written.difference(&self.lost) {
@@ -284,82 +285,86 @@ impl World {
     }
 }
 
-pub(super) fn all_live(state: &ClusterState) -> Reports {
-    state.members.keys().map(|node| (*node, Report::default())).collect()
+pub(super) fn all_live(state: &ClusterState) -> HeartbeatReports {
+    state
+        .members
+        .keys()
+        .map(|node| (*node, HeartbeatReport::default()))
+        .collect()
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum Step {
+pub(super) enum ModelStep {
     Write,
-    Lead,
+    LeaderTick,
     Seal,
     Begin(usize),
     Copy(usize),
     Complete(usize),
-    Collect,
+    CollectGarbage,
     Cancel(usize),
     Join(u64),
     Drain(u64),
     Rejoin(u64),
-    Away(u64),
+    SetDown(u64),
     Remove(u64),
-    Lose(u64, u128),
-    Lift(u64),
-    Factor(u8),
+    LoseDisk(u64, u128),
+    ClearStale(u64),
+    SetReplicationFactor(u8),
     Pause(bool),
 }
 
-pub(super) fn any_step() -> impl Strategy<Value = Step> {
+pub(super) fn any_step() -> impl Strategy<Value = ModelStep> {
     let node = || 1u64..=NODES;
     let nth = || 0usize..4;
     prop_oneof![
-        3 => Just(Step::Write),
-        6 => Just(Step::Lead),
-        4 => Just(Step::Seal),
-        8 => nth().prop_map(Step::Begin),
-        8 => nth().prop_map(Step::Copy),
-        8 => nth().prop_map(Step::Complete),
-        2 => Just(Step::Collect),
-        1 => nth().prop_map(Step::Cancel),
-        2 => node().prop_map(Step::Join),
-        1 => node().prop_map(Step::Drain),
-        1 => node().prop_map(Step::Rejoin),
-        1 => node().prop_map(Step::Away),
-        1 => node().prop_map(Step::Remove),
-        1 => (node(), 1u128..4).prop_map(|(id, incarnation)| Step::Lose(id, incarnation)),
-        3 => node().prop_map(Step::Lift),
-        1 => (1u8..4).prop_map(Step::Factor),
-        1 => any::<bool>().prop_map(Step::Pause),
+        3 => Just(ModelStep::Write),
+        6 => Just(ModelStep::LeaderTick),
+        4 => Just(ModelStep::Seal),
+        8 => nth().prop_map(ModelStep::Begin),
+        8 => nth().prop_map(ModelStep::Copy),
+        8 => nth().prop_map(ModelStep::Complete),
+        2 => Just(ModelStep::CollectGarbage),
+        1 => nth().prop_map(ModelStep::Cancel),
+        2 => node().prop_map(ModelStep::Join),
+        1 => node().prop_map(ModelStep::Drain),
+        1 => node().prop_map(ModelStep::Rejoin),
+        1 => node().prop_map(ModelStep::SetDown),
+        1 => node().prop_map(ModelStep::Remove),
+        1 => (node(), 1u128..4).prop_map(|(id, incarnation)| ModelStep::LoseDisk(id, incarnation)),
+        3 => node().prop_map(ModelStep::ClearStale),
+        1 => (1u8..4).prop_map(ModelStep::SetReplicationFactor),
+        1 => any::<bool>().prop_map(ModelStep::Pause),
     ]
 }
 
-/// Lets everything that is to be moved be moved.
-pub(super) fn finish(world: &mut World) {
-    world.step(&Step::Pause(false));
+/// Runs rebalancing to completion.
+pub(super) fn finish_rebalancing(model: &mut ClusterModel) {
+    model.step(&ModelStep::Pause(false));
     for id in 1..=NODES {
-        world.lift(id);
+        model.clear_stale(id);
     }
     for _ in 0..200 {
-        world.lead();
-        world.seal();
-        let copies = world.copies();
-        if copies.left() == 0 {
-            assert!(copies.are_complete() || !copies.lost.is_empty(), "{copies:?}");
+        model.leader_tick();
+        model.seal();
+        let status = model.replication_status();
+        if status.misplaced_count() == 0 {
+            assert!(status.is_fully_replicated() || !status.lost.is_empty(), "{status:?}");
             return;
         }
-        while world.nth_transfer(0).is_some() {
-            world.begin(0);
-            world.copy(0);
-            world.complete(0);
-            world.check_reads();
+        while model.nth_transfer(0).is_some() {
+            model.begin(0);
+            model.copy(0);
+            model.complete(0);
+            model.check_reads();
         }
     }
-    panic!("moves do not end: {:?}", world.state());
+    panic!("moves do not end: {:?}", model.state());
 }
 
-/// Makes a cluster of nodes 1 to `nodes` in which everything lies where it belongs.
-pub(super) fn settled(factor: u8, nodes: u64) -> World {
-    let mut world = World::new(factor, nodes);
-    finish(&mut world);
-    world
+/// Creates a fully rebalanced cluster of the nodes 1 to `nodes`.
+pub(super) fn balanced_cluster(factor: u8, nodes: u64) -> ClusterModel {
+    let mut model = ClusterModel::new(factor, nodes);
+    finish_rebalancing(&mut model);
+    model
 }

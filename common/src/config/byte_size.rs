@@ -1,9 +1,9 @@
-//! A number of bytes as people write it: `64MiB`, `10MB`, `1.5GiB`, `4096`.
+//! A human-readable size in bytes: `64MiB`, `10MB`, `1.5GiB`, `4096`.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// Units by falling size; the first that divides a size is the one it is printed with.
+/// Units in descending order. A size is printed with the first unit that divides it.
 const UNITS: [(&str, u64); 9] = [
     ("TiB", 1 << 40),
     ("TB", 1_000_000_000_000),
@@ -16,13 +16,13 @@ const UNITS: [(&str, u64); 9] = [
     ("B", 1),
 ];
 
-/// A size in bytes. Reads a number (decimals allowed) with an optional unit of `B`, `KB`, `MB`, `GB`, `TB` (powers of
-/// 1000) or `KiB`, `MiB`, `GiB`, `TiB` (powers of 1024), in any case; without a unit it counts bytes.
+/// A size in bytes. Parsed from a number (decimals allowed) with an optional, case-insensitive unit: `B`, `KB`, `MB`,
+/// `GB`, `TB` (powers of 1000) or `KiB`, `MiB`, `GiB`, `TiB` (powers of 1024). A number without a unit means bytes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug, serde::Serialize, serde::Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct ByteSize(u64);
 
-/// A text that is not a size in bytes.
+/// The string is not a valid size in bytes.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("expected a size in bytes such as 64MiB, 10MB or 4096, got {0:?}")]
 pub struct ByteSizeError(String);
@@ -49,7 +49,7 @@ impl ByteSize {
         self.0
     }
 
-    /// The size in bytes as a length in memory, at most `usize::MAX`.
+    /// The size in bytes as a `usize`, saturating at `usize::MAX`.
     pub fn as_usize(self) -> usize {
         usize::try_from(self.0).unwrap_or(usize::MAX)
     }
@@ -85,7 +85,7 @@ fn parse(text: &str) -> Option<u64> {
 }
 
 impl fmt::Display for ByteSize {
-    /// The number with the largest unit that divides it: it reads back as the same size.
+    /// Uses the largest unit that divides the size, so that the output parses back to the same value.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match UNITS
             .iter()
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_a_size_is_refused() {
+    fn invalid_sizes_are_rejected() {
         for text in ["", "MiB", "-1", "1XB", "1.2.3MB", "99999999TiB", "1e30", ".", "12 34"] {
             assert!(text.parse::<ByteSize>().is_err(), "{text:?}");
         }
@@ -150,7 +150,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_size_reads_as_it_prints(bytes: u64) {
+        fn sizes_round_trip_through_display(bytes: u64) {
             let size = ByteSize::new(bytes);
             prop_assert_eq!(size.to_string().parse::<ByteSize>(), Ok(size));
         }

@@ -1,23 +1,27 @@
-//! The command line: flags with one or two dashes, `=value` or a separate value, as Go's `flag` package reads them.
+//! Parses the command line like Go's `flag` package: flags have one or two dashes, and either `=value` or a separate
+//! value.
 
 use super::ConfigError;
-use super::definitions::{Arity, Definitions};
+use super::definitions::{FlagArity, FlagDefinitions};
 use std::ffi::OsString;
 
-/// A dash, and what word processors and web pages make of one or two.
+/// The ASCII dash, and the characters that word processors and web pages substitute for one or two dashes.
 const DASHES: [char; 4] = ['-', '–', '—', '−'];
 
-/// What a command line asks for.
+/// The action that a command line requests.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Asked {
+pub(super) enum CliAction {
     Help,
     Version,
-    /// The flags in their order, with their values.
+    /// The flags and their values, in command-line order.
     Run(Vec<(String, String)>),
 }
 
-/// Reads the arguments after the program's name.
-pub(super) fn parse(definitions: &Definitions, args: impl IntoIterator<Item = OsString>) -> Result<Asked, ConfigError> {
+/// Parses the arguments that follow the binary's name.
+pub(super) fn parse(
+    definitions: &FlagDefinitions,
+    args: impl IntoIterator<Item = OsString>,
+) -> Result<CliAction, ConfigError> {
     let mut args = args.into_iter().map(|arg| {
         arg.into_string()
             .map_err(|arg| ConfigError::NotUtf8(format!("the argument {}", arg.to_string_lossy())))
@@ -38,8 +42,8 @@ pub(super) fn parse(definitions: &Definitions, args: impl IntoIterator<Item = Os
         };
         let Some(definition) = definitions.get(name) else {
             return match name {
-                "h" | "help" => Ok(Asked::Help),
-                "version" | "V" => Ok(Asked::Version),
+                "h" | "help" => Ok(CliAction::Help),
+                "version" | "V" => Ok(CliAction::Version),
                 _ => Err(ConfigError::UnknownFlag {
                     name: name.to_owned(),
                     nearest: definitions.nearest(name),
@@ -48,12 +52,12 @@ pub(super) fn parse(definitions: &Definitions, args: impl IntoIterator<Item = Os
         };
         let value = match (value, definition.arity) {
             (Some(value), _) => value,
-            (None, Arity::Switch) => "true".to_owned(),
+            (None, FlagArity::Switch) => "true".to_owned(),
             (None, _) => args
                 .next()
                 .ok_or_else(|| ConfigError::MissingValue(name.to_owned()))??,
         };
         flags.push((name.to_owned(), value));
     }
-    Ok(Asked::Run(flags))
+    Ok(CliAction::Run(flags))
 }

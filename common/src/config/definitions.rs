@@ -1,41 +1,41 @@
-//! The flags of a binary as the layers see them: names and arities, read off the clap command.
+//! The names and arities of a binary's flags, extracted from the clap command for use by the configuration layers.
 
 use clap::{Arg, ArgAction, Command};
 
-/// How many values a flag takes.
+/// The number of values that a flag takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Arity {
-    /// May stand without a value, which means `true`.
+pub(super) enum FlagArity {
+    /// The value is optional and defaults to `true`.
     Switch,
     One,
     /// May be repeated; values may also be separated by commas.
     List,
 }
 
-/// One flag.
+/// The definition of one flag.
 #[derive(Clone, Debug)]
-pub(super) struct Definition {
+pub(super) struct FlagDefinition {
     pub(super) name: String,
-    /// clap's id.
+    /// The argument id in clap.
     pub(super) id: String,
-    pub(super) arity: Arity,
+    pub(super) arity: FlagArity,
 }
 
 /// All flags of a binary.
 #[derive(Clone, Debug)]
-pub(super) struct Definitions(Vec<Definition>);
+pub(super) struct FlagDefinitions(Vec<FlagDefinition>);
 
-impl Definitions {
-    /// The flags of `command`, which must have gone through [`normalise`].
-    pub(super) fn of(command: &Command) -> Self {
+impl FlagDefinitions {
+    /// Extracts the flags of `command`, which must have been passed through [`normalize`].
+    pub(super) fn from_command(command: &Command) -> Self {
         let definition = |arg: &Arg| {
             let name = arg.get_long()?.to_owned();
             let arity = match arg.get_action() {
-                ArgAction::Append => Arity::List,
-                _ if arg.get_num_args().is_some_and(|n| n.min_values() == 0) => Arity::Switch,
-                _ => Arity::One,
+                ArgAction::Append => FlagArity::List,
+                _ if arg.get_num_args().is_some_and(|n| n.min_values() == 0) => FlagArity::Switch,
+                _ => FlagArity::One,
             };
-            Some(Definition {
+            Some(FlagDefinition {
                 name,
                 id: arg.get_id().to_string(),
                 arity,
@@ -44,27 +44,28 @@ impl Definitions {
         Self(command.get_arguments().filter_map(definition).collect())
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = &Definition> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = &FlagDefinition> {
         self.0.iter()
     }
 
-    pub(super) fn get(&self, name: &str) -> Option<&Definition> {
+    pub(super) fn get(&self, name: &str) -> Option<&FlagDefinition> {
         self.0.iter().find(|definition| definition.name == name)
     }
 
-    /// The flag's name nearest to a mistyped one, if any is near.
+    /// Returns the flag name most similar to a mistyped one, if any is similar enough.
     pub(super) fn nearest(&self, name: &str) -> Option<String> {
         nearest(name, self.0.iter().map(|definition| definition.name.as_str()))
     }
 }
 
-/// Makes boolean flags take an optional `=value`, lists take commas, and words be known in any case, for all flags alike.
-pub(super) fn normalise(command: Command) -> Command {
+/// Makes all boolean flags accept an optional `=value`, all lists accept commas, and all enumerated values
+/// case-insensitive.
+pub(super) fn normalize(command: Command) -> Command {
     command
         .disable_help_flag(true)
         .disable_version_flag(true)
         .mut_args(|arg| match arg.get_action() {
-            ArgAction::SetTrue => switch(arg),
+            ArgAction::SetTrue => into_switch(arg),
             ArgAction::Append => arg.value_delimiter(','),
             _ => arg,
         })
@@ -74,7 +75,7 @@ pub(super) fn normalise(command: Command) -> Command {
         })
 }
 
-fn switch(arg: Arg) -> Arg {
+fn into_switch(arg: Arg) -> Arg {
     let arg = if arg.get_default_values().is_empty() {
         arg.default_value("false")
     } else {
@@ -87,13 +88,13 @@ fn switch(arg: Arg) -> Arg {
         .value_name("BOOL")
 }
 
-/// The most similar of `known`, when similar enough to be meant.
+/// Returns the name in `known` most similar to `name`, if it is similar enough to be the intended one.
 pub(super) fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Option<String> {
-    const SIMILAR: f64 = 0.8;
+    const MIN_SIMILARITY: f64 = 0.8;
     let name = name.to_lowercase();
     known
         .map(|candidate| (strsim::jaro_winkler(&name, &candidate.to_lowercase()), candidate))
-        .filter(|(similarity, _)| *similarity >= SIMILAR)
+        .filter(|(similarity, _)| *similarity >= MIN_SIMILARITY)
         .max_by(|a, b| a.0.total_cmp(&b.0))
         .map(|(_, candidate)| candidate.to_owned())
 }

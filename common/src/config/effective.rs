@@ -1,31 +1,32 @@
-//! The values in force and where each came from, for `/flags` and the start-up log.
+//! The effective flag values and their sources, for `/flags` and the startup log.
 
-use super::listen_addr::CANNOT_LISTEN;
-use super::masked::{MASK, without_secrets};
+use super::listen_addr::BIND_ERROR_PREFIX;
+use super::redact::{REDACTED, redact_secrets};
 use std::fmt::{self, Write};
 use std::path::PathBuf;
 
-/// Where a flag's value came from.
+/// The layer that set a flag's value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Source {
+pub enum FlagSource {
     Default,
     File(PathBuf),
-    /// The variable's name.
+    /// Holds the name of the variable.
     Environment(String),
     CommandLine,
 }
 
-/// One flag as it is in force.
+/// The effective value of one flag.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EffectiveFlag {
-    /// Without dashes.
+    /// The name without leading dashes.
     pub name: String,
-    /// As it was written; values of a list joined by commas; empty when unset; `secret` for a set secret, and for that in a URL.
+    /// The value as written. List values are joined by commas, and an unset flag is empty. Secrets, including those in
+    /// URLs, are replaced by `secret`.
     pub value: String,
-    pub source: Source,
+    pub source: FlagSource,
 }
 
-/// All flags of a binary, by name. Secrets are masked already.
+/// All flags of a binary, sorted by name. Secrets are already redacted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EffectiveFlags {
     flags: Vec<EffectiveFlag>,
@@ -37,8 +38,8 @@ impl EffectiveFlags {
         flags.sort_by(|a, b| a.name.cmp(&b.name));
         for flag in &mut flags {
             flag.value = match is_secret(&flag.name) && !flag.value.is_empty() {
-                true => MASK.to_owned(),
-                false => without_secrets(&flag.value),
+                true => REDACTED.to_owned(),
+                false => redact_secrets(&flag.value),
             };
         }
         Self {
@@ -47,11 +48,11 @@ impl EffectiveFlags {
         }
     }
 
-    pub(super) fn ignoring(self, ignored: Vec<String>) -> Self {
+    pub(super) fn with_ignored(self, ignored: Vec<String>) -> Self {
         Self { ignored, ..self }
     }
 
-    /// Environment variables that set nothing here, as only other programs have such a flag.
+    /// Returns the environment variables that were ignored because only other binaries have the corresponding flag.
     pub fn ignored(&self) -> &[String] {
         &self.ignored
     }
@@ -60,23 +61,26 @@ impl EffectiveFlags {
         self.flags.iter().find(|flag| flag.name == name)
     }
 
-    /// Whether it was set, on the command line, in the file or by the environment, be it to its default.
-    pub fn is_given(&self, name: &str) -> bool {
-        self.get(name).is_some_and(|flag| flag.source != Source::Default)
+    /// True if the flag was set on the command line, in the file or in the environment, even if to its default value.
+    pub fn is_explicitly_set(&self, name: &str) -> bool {
+        self.get(name).is_some_and(|flag| flag.source != FlagSource::Default)
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &EffectiveFlag> {
         self.flags.iter()
     }
 
-    /// An error of the program's start, which names the flag of an address that nobody can listen on.
-    pub fn naming(&self, error: String) -> String {
-        let Some((addr, reason)) = error.strip_prefix(CANNOT_LISTEN).and_then(|rest| rest.split_once(": ")) else {
+    /// If a startup error is about an address that cannot be bound, adds the name of the flag that set the address.
+    pub fn annotate_error(&self, error: String) -> String {
+        let Some((addr, reason)) = error
+            .strip_prefix(BIND_ERROR_PREFIX)
+            .and_then(|rest| rest.split_once(": "))
+        else {
             return error;
         };
-        let is_meant = |flag: &&EffectiveFlag| flag.name.ends_with("istenAddr") && flag.value == addr;
-        match self.iter().find(is_meant) {
-            Some(flag) => format!("{CANNOT_LISTEN}{addr} (--{}): {reason}", flag.name),
+        let sets_address = |flag: &&EffectiveFlag| flag.name.ends_with("istenAddr") && flag.value == addr;
+        match self.iter().find(sets_address) {
+            Some(flag) => format!("{BIND_ERROR_PREFIX}{addr} (--{}): {reason}", flag.name),
             None => error,
         }
     }
@@ -91,7 +95,7 @@ impl EffectiveFlags {
     }
 }
 
-/// Whether a flag's value must not be shown: its name speaks of a secret and not of the file that holds it.
+/// True if a flag's value must be redacted: its name suggests a secret, and not the file that holds one.
 pub(super) fn is_secret(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     !name.ends_with("file")
@@ -100,7 +104,7 @@ pub(super) fn is_secret(name: &str) -> bool {
             .any(|word| name.contains(word))
 }
 
-impl fmt::Display for Source {
+impl fmt::Display for FlagSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Default => f.write_str("default"),
@@ -119,7 +123,7 @@ mod tests {
         EffectiveFlag {
             name: name.to_owned(),
             value: value.to_owned(),
-            source: Source::CommandLine,
+            source: FlagSource::CommandLine,
         }
     }
 
@@ -142,14 +146,14 @@ mod tests {
     }
 
     #[test]
-    fn the_flag_of_a_taken_port_is_named() {
+    fn bind_error_names_the_flag() {
         let flags = EffectiveFlags::new(vec![flag("httpListenAddr", ":1"), flag("otlpGRPCListenAddr", ":4317")]);
         let error = "cannot listen on :4317: Address already in use";
         assert_eq!(
-            flags.naming(error.to_owned()),
+            flags.annotate_error(error.to_owned()),
             "cannot listen on :4317 (--otlpGRPCListenAddr): Address already in use"
         );
-        assert_eq!(flags.naming("no disk: x".to_owned()), "no disk: x");
+        assert_eq!(flags.annotate_error("no disk: x".to_owned()), "no disk: x");
     }
 
     #[test]

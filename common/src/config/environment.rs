@@ -1,43 +1,43 @@
-//! The environment: the variable of a flag is a prefix and the flag's name with every dot as an underscore, in any
-//! case (`--storage.walSync` is `VT_storage_walSync` or `VT_STORAGE_WALSYNC`).
+//! Reads flags from the environment. A flag's variable is a prefix followed by the flag name with dots replaced by
+//! underscores, case-insensitive (`--storage.walSync` is `VT_storage_walSync` or `VT_STORAGE_WALSYNC`).
 
 use super::ConfigError;
-use super::definitions::{Definitions, nearest};
-use super::other_programs::is_known;
+use super::definitions::{FlagDefinitions, nearest};
+use super::other_binaries::is_known;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
-/// The variables' prefix unless `--envflag.prefix` says otherwise.
+/// The prefix of the variables, unless `--envflag.prefix` overrides it.
 pub(super) const DEFAULT_PREFIX: &str = "VT_";
 
-/// The variable that sets the flag `name`.
-pub(super) fn variable(prefix: &str, name: &str) -> String {
+/// Returns the name of the variable that sets the flag `name`.
+pub(super) fn variable_name(prefix: &str, name: &str) -> String {
     format!("{prefix}{}", name.replace('.', "_"))
 }
 
-/// A value set by a variable.
+/// A flag value set by an environment variable.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Set {
+pub(super) struct EnvSetting {
     pub(super) variable: String,
     pub(super) value: String,
 }
 
-/// What the environment says.
+/// The flags found in the environment.
 #[derive(Debug, Default)]
-pub(super) struct Environment {
-    /// By flag name
-    pub(super) flags: BTreeMap<String, Set>,
-    /// Variables for flags that only other programs have
-    pub(super) of_others: Vec<String>,
+pub(super) struct EnvFlags {
+    /// Keyed by flag name.
+    pub(super) flags: BTreeMap<String, EnvSetting>,
+    /// Variables for flags that only other binaries have.
+    pub(super) ignored: Vec<String>,
 }
 
-/// The flags that the environment sets.
+/// Returns the flags that the environment sets.
 pub(super) fn read(
-    definitions: &Definitions,
+    definitions: &FlagDefinitions,
     prefix: &str,
     env: &[(OsString, OsString)],
-) -> Result<Environment, ConfigError> {
-    let mut found = Environment::default();
+) -> Result<EnvFlags, ConfigError> {
+    let mut found = EnvFlags::default();
     for (name, value) in env {
         let name = name.to_string_lossy();
         if !starts_with_ignoring_case(&name, prefix) {
@@ -45,34 +45,34 @@ pub(super) fn read(
         }
         let Some(definition) = definitions
             .iter()
-            .find(|d| variable(prefix, &d.name).eq_ignore_ascii_case(&name))
+            .find(|d| variable_name(prefix, &d.name).eq_ignore_ascii_case(&name))
         else {
-            // Without a prefix the whole environment is the product's: what is no flag is then not a mistake.
+            // With an empty prefix every variable matches, so one that is not a flag is not an error.
             if prefix.is_empty() || is_service_link(&name) {
                 continue;
             }
             if is_known(prefix, &name) {
-                found.of_others.push(name.into_owned());
+                found.ignored.push(name.into_owned());
                 continue;
             }
-            return Err(unknown(definitions, prefix, &name));
+            return Err(unknown_variable_error(definitions, prefix, &name));
         };
         let value = value
             .to_str()
             .ok_or_else(|| ConfigError::NotUtf8(format!("the value of {name}")))?;
-        let set = Set {
+        let setting = EnvSetting {
             variable: name.to_string(),
             value: value.to_owned(),
         };
-        if let Some(other) = found.flags.insert(definition.name.clone(), set) {
+        if let Some(other) = found.flags.insert(definition.name.clone(), setting) {
             return Err(ConfigError::AmbiguousVariable(other.variable, name.into_owned()));
         }
     }
     Ok(found)
 }
 
-fn unknown(definitions: &Definitions, prefix: &str, name: &str) -> ConfigError {
-    let variables: Vec<String> = definitions.iter().map(|d| variable(prefix, &d.name)).collect();
+fn unknown_variable_error(definitions: &FlagDefinitions, prefix: &str, name: &str) -> ConfigError {
+    let variables: Vec<String> = definitions.iter().map(|d| variable_name(prefix, &d.name)).collect();
     ConfigError::UnknownVariable {
         nearest: nearest(name, variables.iter().map(String::as_str)),
         name: name.to_owned(),
@@ -84,8 +84,8 @@ fn starts_with_ignoring_case(text: &str, prefix: &str) -> bool {
         .is_some_and(|start| start.eq_ignore_ascii_case(prefix))
 }
 
-/// Whether Kubernetes set the variable for a Service: it does so in every pod of a namespace, and a Service called
-/// `vt-storage` makes variables that begin with `VT_`.
+/// True if Kubernetes set the variable for a Service. It does so in every pod of the namespace, and a Service named
+/// `vt-storage` produces variables that start with `VT_`.
 fn is_service_link(name: &str) -> bool {
     if name.contains(|c: char| c.is_ascii_lowercase()) {
         return false;
@@ -114,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn service_links_of_kubernetes_are_told_from_mistakes() {
+    fn kubernetes_service_links_are_distinguished_from_typos() {
         for name in [
             "VT_STORAGE_SERVICE_HOST",
             "VT_STORAGE_SERVICE_PORT",

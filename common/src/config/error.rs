@@ -1,26 +1,26 @@
-//! What can be wrong with a configuration; each message names the flag, key or variable at fault.
+//! Configuration errors. Each message names the offending flag, key or variable.
 
-use super::effective::Source;
-use super::elsewhere::instead_of;
+use super::effective::FlagSource;
+use super::unsupported_flags::migration_hint;
 use std::path::PathBuf;
 
-/// Why a configuration cannot be used.
+/// The reason why a configuration is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
     /// A flag on the command line that does not exist.
     #[error("unknown flag --{name}{}", hint("--", .name, .nearest))]
     UnknownFlag { name: String, nearest: Option<String> },
-    /// A key of the configuration file that is no flag's name.
+    /// A key in the configuration file that is not a flag name.
     #[error("unknown key {key:?} in {}{}", .path.display(), hint("", .key, .nearest))]
     UnknownKey {
         key: String,
         path: PathBuf,
         nearest: Option<String>,
     },
-    /// An environment variable with the product's prefix that belongs to no flag.
+    /// An environment variable that has the prefix but matches no flag.
     #[error("unknown environment variable {name}{}", hint("", .name, .nearest))]
     UnknownVariable { name: String, nearest: Option<String> },
-    /// An argument that is no flag.
+    /// An argument that is not a flag.
     #[error("unexpected argument {0:?}: flags begin with one or two dashes")]
     NotAFlag(String),
     /// A flag without its value.
@@ -31,10 +31,10 @@ pub enum ConfigError {
     BadValue {
         name: String,
         value: String,
-        origin: Source,
+        origin: FlagSource,
         reason: String,
     },
-    /// The configuration file cannot be read, or is no TOML of flags.
+    /// The configuration file is unreadable, or is not a valid TOML file of flags.
     #[error("configuration file {}: {reason}", .path.display())]
     File { path: PathBuf, reason: String },
     /// Two environment variables that differ in case only.
@@ -43,14 +43,14 @@ pub enum ConfigError {
     /// An argument or a variable that is not UTF-8.
     #[error("{0} is not valid UTF-8")]
     NotUtf8(String),
-    /// A combination of values that clap refuses, in its words.
+    /// A combination of values that clap rejects, with clap's message.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
 }
 
 fn hint(prefix: &str, name: &str, nearest: &Option<String>) -> String {
-    if let Some(instead) = instead_of(name) {
-        return format!("; {instead}");
+    if let Some(advice) = migration_hint(name) {
+        return format!("; {advice}");
     }
     nearest
         .as_ref()

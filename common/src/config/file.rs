@@ -1,34 +1,34 @@
-//! The configuration file: TOML whose keys are flags' names. A dot in a name may be written as a table
-//! (`[storage]` and `walSync = "always"`) or as a dotted or quoted key (`"storage.walSync" = "always"`).
+//! Reads flags from the configuration file, a TOML file whose keys are flag names. A name with a dot may be written as
+//! a table (`[storage]` and `walSync = "always"`) or as a dotted or quoted key (`"storage.walSync" = "always"`).
 
 use super::ConfigError;
-use super::definitions::{Arity, Definitions};
-use super::masked::without_secrets;
+use super::definitions::{FlagArity, FlagDefinitions};
+use super::redact::redact_secrets;
 use std::collections::BTreeMap;
 use std::path::Path;
 use toml::{Table, Value};
 
-/// The flags that `text`, the content of the file at `path`, sets: values by flag name, several for a list.
+/// Parses `text`, the contents of the file at `path`. Returns the values by flag name; a list flag may have several.
 pub(super) fn read(
-    definitions: &Definitions,
+    definitions: &FlagDefinitions,
     path: &Path,
     text: &str,
 ) -> Result<BTreeMap<String, Vec<String>>, ConfigError> {
-    let refuse = |reason: String| ConfigError::File {
+    let file_error = |reason: String| ConfigError::File {
         path: path.to_owned(),
         reason,
     };
-    // The parser shows the line that it cannot read, which may have a password in a URL.
+    // The parser quotes the offending line, which may contain a URL with a password.
     let table: Table = text
         .parse()
-        .map_err(|error: toml::de::Error| refuse(without_secrets(&crate::text::toml_error(text, &error))))?;
+        .map_err(|error: toml::de::Error| file_error(redact_secrets(&crate::text::toml_error(text, &error))))?;
     let mut leaves = Vec::new();
     flatten("", table, &mut leaves);
     let mut flags = BTreeMap::new();
     for (key, value) in leaves {
         let Some(definition) = definitions.get(&key) else {
-            if let Some((table, name)) = below_a_table(definitions, &key) {
-                return Err(refuse(format!(
+            if let Some((table, name)) = split_misplaced_key(definitions, &key) {
+                return Err(file_error(format!(
                     "unknown key {key}; if you mean {name}, put it above [{table}]"
                 )));
             }
@@ -39,19 +39,20 @@ pub(super) fn read(
             });
         };
         let values = match (value, definition.arity) {
-            (Value::Array(items), Arity::List) => items.into_iter().map(scalar).collect(),
+            (Value::Array(items), FlagArity::List) => items.into_iter().map(scalar).collect(),
             (value, _) => scalar(value).map(|value| vec![value]),
         };
-        let values = values.ok_or_else(|| refuse(format!("{key:?} must be {}", expected(definition.arity))))?;
+        let values = values.ok_or_else(|| file_error(format!("{key:?} must be {}", expected(definition.arity))))?;
         if flags.insert(key.clone(), values).is_some() {
-            return Err(refuse(format!("{key:?} is set twice")));
+            return Err(file_error(format!("{key:?} is set twice")));
         }
     }
     Ok(flags)
 }
 
-/// The table and the flag of a key that would be right without the table: a table goes on until the next one begins.
-fn below_a_table<'a>(definitions: &Definitions, key: &'a str) -> Option<(&'a str, &'a str)> {
+/// Splits a key into a table and a flag name, if the key would be valid outside the table. This mistake is easy to
+/// make, because a TOML table extends until the next one starts.
+fn split_misplaced_key<'a>(definitions: &FlagDefinitions, key: &'a str) -> Option<(&'a str, &'a str)> {
     let mut parts = key
         .match_indices('.')
         .filter_map(|(dot, _)| Some((key.get(..dot)?, key.get(dot + 1..)?)));
@@ -77,15 +78,15 @@ fn scalar(value: Value) -> Option<String> {
         Value::String(text) => Some(text),
         Value::Integer(number) => Some(number.to_string()),
         Value::Float(number) => Some(number.to_string()),
-        Value::Boolean(truth) => Some(truth.to_string()),
+        Value::Boolean(boolean) => Some(boolean.to_string()),
         Value::Datetime(_) | Value::Array(_) | Value::Table(_) => None,
     }
 }
 
-fn expected(arity: Arity) -> &'static str {
+fn expected(arity: FlagArity) -> &'static str {
     match arity {
-        Arity::Switch => "true or false",
-        Arity::One => "a string, a number or a boolean",
-        Arity::List => "a string, a number, or an array of them",
+        FlagArity::Switch => "true or false",
+        FlagArity::One => "a string, a number or a boolean",
+        FlagArity::List => "a string, a number, or an array of them",
     }
 }

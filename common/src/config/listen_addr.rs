@@ -1,14 +1,14 @@
-//! Where to listen: `:10428`, `127.0.0.1:10428`, `[::1]:4317`, or nothing for "do not listen".
+//! A listen address: `:10428`, `127.0.0.1:10428`, `[::1]:4317`, or an empty string to disable the listener.
 
 use std::fmt;
 use std::io;
 use std::str::FromStr;
 
-/// What errors about an address begin with.
-pub(super) const CANNOT_LISTEN: &str = "cannot listen on ";
+/// Prefix of the error message for an address that cannot be bound.
+pub(super) const BIND_ERROR_PREFIX: &str = "cannot listen on ";
 
-/// An address to listen on. `:port` means all interfaces, of IPv6 and IPv4; port 0 lets the system choose; an empty
-/// text means not to listen. Host names are looked up by whoever binds.
+/// An address to listen on. `:port` means all IPv6 and IPv4 interfaces, port 0 lets the system choose, and an empty
+/// string disables the listener. Host names are resolved when the socket is bound.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default, serde::Serialize, serde::Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub enum ListenAddr {
@@ -18,30 +18,30 @@ pub enum ListenAddr {
         port: u16,
     },
     Host {
-        /// A host name or an address, an IPv6 one without its brackets.
+        /// A host name or an IP address. IPv6 addresses have no brackets.
         host: String,
         port: u16,
     },
 }
 
-/// A text that is not an address to listen on.
+/// The string is not a valid listen address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("expected an address such as :10428, 127.0.0.1:10428 or [::1]:10428, got {0:?}")]
 pub struct ListenAddrError(String);
 
 impl ListenAddr {
-    /// What to say when nobody can listen there. [`EffectiveFlags::naming`] adds the flag.
+    /// Returns the error for a failure to bind this address. [`EffectiveFlags::annotate_error`] adds the flag name.
     ///
-    /// [`EffectiveFlags::naming`]: super::EffectiveFlags::naming
-    pub fn cannot_listen(&self, error: &io::Error) -> io::Error {
-        io::Error::new(error.kind(), format!("{CANNOT_LISTEN}{self}: {error}"))
+    /// [`EffectiveFlags::annotate_error`]: super::EffectiveFlags::annotate_error
+    pub fn bind_error(&self, error: &io::Error) -> io::Error {
+        io::Error::new(error.kind(), format!("{BIND_ERROR_PREFIX}{self}: {error}"))
     }
 
-    /// The hosts and ports to try one after the other until one can be bound; none when off.
+    /// Returns the hosts and ports to try in order until one can be bound. Empty if the listener is disabled.
     pub fn candidates(&self) -> Vec<(String, u16)> {
         match self {
             Self::Off => Vec::new(),
-            // On Linux a socket on [::] takes IPv4 too; where IPv6 is switched off only 0.0.0.0 exists.
+            // On Linux, a socket on [::] also accepts IPv4. If IPv6 is disabled, only 0.0.0.0 is available.
             Self::AllInterfaces { port } => vec![("::".to_owned(), *port), ("0.0.0.0".to_owned(), *port)],
             Self::Host { host, port } => vec![(host.clone(), *port)],
         }
@@ -111,14 +111,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_read_as_they_print() {
+    fn addresses_round_trip_through_display() {
         for text in ["", ":10428", "127.0.0.1:0", "[::1]:4317", "localhost:80"] {
             assert_eq!(text.parse::<ListenAddr>().unwrap().to_string(), text);
         }
     }
 
     #[test]
-    fn a_port_alone_means_all_interfaces() {
+    fn bare_port_means_all_interfaces() {
         let addr: ListenAddr = ":4317".parse().unwrap();
         assert_eq!(
             addr.candidates(),
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_an_address_is_refused() {
+    fn invalid_addresses_are_rejected() {
         for text in [
             "4317",
             "host",

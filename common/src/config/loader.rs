@@ -1,10 +1,10 @@
-//! Puts the layers on top of each other and hands the result to clap, which knows the types.
+//! Merges the configuration layers and passes the result to clap, which parses the values into their types.
 
-use super::command_line::{self, Asked};
-use super::definitions::{Arity, Definition, Definitions, normalise};
-use super::environment::{self, DEFAULT_PREFIX, Environment};
-use super::masked::{MASK, without_secrets};
-use super::{ConfigError, EffectiveFlag, EffectiveFlags, Source, file};
+use super::command_line::{self, CliAction};
+use super::definitions::{FlagArity, FlagDefinition, FlagDefinitions, normalize};
+use super::environment::{self, DEFAULT_PREFIX, EnvFlags};
+use super::redact::{REDACTED, redact_secrets};
+use super::{ConfigError, EffectiveFlag, EffectiveFlags, FlagSource, file};
 use clap::error::{ContextKind, ContextValue};
 use clap::{Arg, ArgMatches, Args, Command};
 use std::collections::BTreeMap;
@@ -12,12 +12,12 @@ use std::ffi::OsString;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-/// What came of the configuration.
+/// The result of loading the configuration.
 #[derive(Debug)]
-pub enum Loaded<C> {
+pub enum LoadOutcome<C> {
     /// Run with these values.
     Run(C, EffectiveFlags),
-    /// `--help` or `--version` was asked for: print this to the standard output and stop with status 0.
+    /// `--help` or `--version` was requested: print this to standard output and exit with status 0.
     Print(String),
 }
 
@@ -36,63 +36,64 @@ struct LoaderConfig {
     envflag_prefix: String,
 }
 
-/// The values of one flag and where they come from.
-struct Setting {
+/// The values of one flag and their source.
+struct RawFlagValue {
     values: Vec<String>,
-    source: Source,
+    source: FlagSource,
 }
 
-type Settings = BTreeMap<String, Setting>;
+type RawFlagValues = BTreeMap<String, RawFlagValue>;
 
-/// Loads the flags that `C` declares: defaults ← the TOML file named by `--config` ← `env` ← `args`, whose first item
-/// is the program's name. Nothing else is read but that file.
+/// Loads the flags that `C` declares from, in increasing precedence, the defaults, the TOML file named by `--config`,
+/// `env` and `args`. The first item of `args` is the binary's name. Reads nothing from the system except that file.
 ///
 /// # Errors
-/// An unknown flag, key or variable, a value that its flag does not accept, a file that cannot be read.
+/// Fails on an unknown flag, key or variable, an invalid value, or an unreadable file.
 pub fn load<C: Args>(
     command: Command,
     args: impl IntoIterator<Item = OsString>,
     env: impl IntoIterator<Item = (OsString, OsString)>,
-) -> Result<Loaded<C>, ConfigError> {
-    let command = command_of::<C>(command);
-    let definitions = Definitions::of(&command);
-    let line = match command_line::parse(&definitions, args.into_iter().skip(1))? {
-        Asked::Help => return Ok(Loaded::Print(help(command, &definitions))),
-        Asked::Version => return Ok(Loaded::Print(command.render_version())),
-        Asked::Run(line) => line,
+) -> Result<LoadOutcome<C>, ConfigError> {
+    let command = build_command::<C>(command);
+    let definitions = FlagDefinitions::from_command(&command);
+    let cli_flags = match command_line::parse(&definitions, args.into_iter().skip(1))? {
+        CliAction::Help => return Ok(LoadOutcome::Print(help(command, &definitions))),
+        CliAction::Version => return Ok(LoadOutcome::Print(command.render_version())),
+        CliAction::Run(cli_flags) => cli_flags,
     };
-    let mut settings = Settings::new();
-    let environment = read_environment(&definitions, &line, env)?;
-    let path = last(&line, "config").or_else(|| environment.flags.get("config").map(|setting| setting.value.as_str()));
+    let mut settings = RawFlagValues::new();
+    let environment = read_environment(&definitions, &cli_flags, env)?;
+    let path = last_value(&cli_flags, "config")
+        .or_else(|| environment.flags.get("config").map(|setting| setting.value.as_str()));
     if let Some(path) = path {
         add_file(&mut settings, &definitions, Path::new(path))?;
     }
-    for (name, set) in environment.flags {
-        let source = Source::Environment(set.variable);
+    for (name, env_setting) in environment.flags {
+        let source = FlagSource::Environment(env_setting.variable);
         settings.insert(
             name,
-            Setting {
-                values: vec![set.value],
+            RawFlagValue {
+                values: vec![env_setting.value],
                 source,
             },
         );
     }
-    add_command_line(&mut settings, &definitions, line);
+    add_command_line(&mut settings, &definitions, cli_flags);
     let matches = parse_values(command, &settings)?;
-    let config = C::from_arg_matches(&matches).map_err(|error| ConfigError::Refused(first_line(&error)))?;
-    let flags = effective(&definitions, &matches, &settings);
-    Ok(Loaded::Run(config, flags.ignoring(environment.of_others)))
+    let config = C::from_arg_matches(&matches).map_err(|error| ConfigError::Rejected(first_line(&error)))?;
+    let flags = effective_flags(&definitions, &matches, &settings);
+    Ok(LoadOutcome::Run(config, flags.with_ignored(environment.ignored)))
 }
 
-/// [`load`] from the process's own arguments and environment; prints and ends the process where there is nothing to
-/// run with (status 2 for an error).
+/// Calls [`load`] with the arguments and environment of the process. For help, the version or an error, prints the
+/// message and exits (with status 2 for an error).
 #[allow(clippy::print_stderr)]
 pub fn load_or_exit<C: Args>(command: Command) -> (C, EffectiveFlags) {
     let name = command.get_name().to_owned();
     match load(command, std::env::args_os(), std::env::vars_os()) {
-        Ok(Loaded::Run(config, flags)) => (config, flags),
-        Ok(Loaded::Print(text)) => {
-            // Whoever reads may have seen enough, as `head` has.
+        Ok(LoadOutcome::Run(config, flags)) => (config, flags),
+        Ok(LoadOutcome::Print(text)) => {
+            // The reader may have closed the pipe early, as `head` does.
             let _ = writeln!(std::io::stdout(), "{}", text.trim_end());
             std::process::exit(0)
         }
@@ -103,106 +104,108 @@ pub fn load_or_exit<C: Args>(command: Command) -> (C, EffectiveFlags) {
     }
 }
 
-/// `command` with the flags of `C` and the loader's own, as the layers and the documentation see it.
-pub(super) fn command_of<C: Args>(command: Command) -> Command {
-    // clap takes the structs' own documentation for the program's.
+/// Returns `command` with the flags of `C` and the loader's own, as used by the layers and the documentation.
+pub(super) fn build_command<C: Args>(command: Command) -> Command {
+    // clap would otherwise use the doc comments of the structs as the binary's description.
     let about = command.get_about().cloned().unwrap_or_default();
     let command = LoaderConfig::augment_args(C::augment_args(command));
-    normalise(command.about(about).long_about(None))
+    normalize(command.about(about).long_about(None))
 }
 
 fn read_environment(
-    definitions: &Definitions,
-    line: &[(String, String)],
+    definitions: &FlagDefinitions,
+    cli_flags: &[(String, String)],
     env: impl IntoIterator<Item = (OsString, OsString)>,
-) -> Result<Environment, ConfigError> {
-    if last(line, "envflag.enable") == Some("false") {
-        return Ok(Environment::default());
+) -> Result<EnvFlags, ConfigError> {
+    if last_value(cli_flags, "envflag.enable") == Some("false") {
+        return Ok(EnvFlags::default());
     }
-    let prefix = last(line, "envflag.prefix").unwrap_or(DEFAULT_PREFIX);
+    let prefix = last_value(cli_flags, "envflag.prefix").unwrap_or(DEFAULT_PREFIX);
     let found = environment::read(definitions, prefix, &env.into_iter().collect::<Vec<_>>())?;
     match found.flags.iter().find(|(name, _)| name.starts_with("envflag.")) {
-        Some((name, set)) => Err(ConfigError::BadValue {
+        Some((name, env_setting)) => Err(ConfigError::BadValue {
             name: name.clone(),
-            value: set.value.clone(),
-            origin: Source::Environment(set.variable.clone()),
+            value: env_setting.value.clone(),
+            origin: FlagSource::Environment(env_setting.variable.clone()),
             reason: "it can be set only on the command line".to_owned(),
         }),
         None => Ok(found),
     }
 }
 
-fn add_file(settings: &mut Settings, definitions: &Definitions, path: &Path) -> Result<(), ConfigError> {
-    let refuse = |reason: String| ConfigError::File {
+fn add_file(settings: &mut RawFlagValues, definitions: &FlagDefinitions, path: &Path) -> Result<(), ConfigError> {
+    let file_error = |reason: String| ConfigError::File {
         path: path.to_owned(),
         reason,
     };
-    let text = crate::text::read(path).map_err(|error| refuse(error.to_string()))?;
+    let text = crate::text::read(path).map_err(|error| file_error(error.to_string()))?;
     for (name, values) in file::read(definitions, path, &text)? {
         if name == "config" || name.starts_with("envflag.") {
-            return Err(refuse(format!("{name:?} cannot be set in the file")));
+            return Err(file_error(format!("{name:?} cannot be set in the file")));
         }
         settings.insert(
             name,
-            Setting {
+            RawFlagValue {
                 values,
-                source: Source::File(path.to_owned()),
+                source: FlagSource::File(path.to_owned()),
             },
         );
     }
     Ok(())
 }
 
-/// Flags of the command line replace what lower layers set; a list collects its repetitions, else the last one counts.
-fn add_command_line(settings: &mut Settings, definitions: &Definitions, line: Vec<(String, String)>) {
-    let mut own: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for (name, value) in line {
+/// Command-line flags replace the values from lower layers. A repeated list flag accumulates its values; for other
+/// flags, the last value wins.
+fn add_command_line(settings: &mut RawFlagValues, definitions: &FlagDefinitions, cli_flags: Vec<(String, String)>) {
+    let mut cli_values: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (name, value) in cli_flags {
         let is_list = definitions
             .get(&name)
-            .is_some_and(|definition| definition.arity == Arity::List);
-        let values = own.entry(name).or_default();
+            .is_some_and(|definition| definition.arity == FlagArity::List);
+        let values = cli_values.entry(name).or_default();
         if !is_list {
             values.clear();
         }
         values.push(value);
     }
-    settings.extend(own.into_iter().map(|(name, values)| {
+    settings.extend(cli_values.into_iter().map(|(name, values)| {
         (
             name,
-            Setting {
+            RawFlagValue {
                 values,
-                source: Source::CommandLine,
+                source: FlagSource::CommandLine,
             },
         )
     }));
 }
 
-fn last<'a>(line: &'a [(String, String)], name: &str) -> Option<&'a str> {
-    line.iter()
+fn last_value<'a>(cli_flags: &'a [(String, String)], name: &str) -> Option<&'a str> {
+    cli_flags
+        .iter()
         .rev()
         .find(|(flag, _)| flag == name)
         .map(|(_, value)| value.as_str())
 }
 
-fn parse_values(command: Command, settings: &Settings) -> Result<ArgMatches, ConfigError> {
+fn parse_values(command: Command, settings: &RawFlagValues) -> Result<ArgMatches, ConfigError> {
     let flags = settings
         .iter()
         .flat_map(|(name, setting)| setting.values.iter().map(move |value| format!("--{name}={value}")));
-    let program = command.get_name().to_owned();
-    let args: Vec<String> = std::iter::once(program).chain(flags).collect();
+    let binary = command.get_name().to_owned();
+    let args: Vec<String> = std::iter::once(binary).chain(flags).collect();
     command
         .try_get_matches_from(args)
-        .map_err(|error| refused(&error, settings))
+        .map_err(|error| convert_error(&error, settings))
 }
 
-/// clap's error in terms of the flag, its value and the layer that set it.
-fn refused(error: &clap::Error, settings: &Settings) -> ConfigError {
+/// Converts a clap error into one that names the flag, its value and the layer that set it.
+fn convert_error(error: &clap::Error, settings: &RawFlagValues) -> ConfigError {
     let context = |kind| match error.get(kind) {
         Some(ContextValue::String(text)) => Some(text.as_str()),
         _ => None,
     };
     let (Some(arg), Some(value)) = (context(ContextKind::InvalidArg), context(ContextKind::InvalidValue)) else {
-        return ConfigError::Refused(without_secrets(&first_line(error)));
+        return ConfigError::Rejected(redact_secrets(&first_line(error)));
     };
     // clap writes the flag as `--name <VALUE_NAME>` or `--name[=<BOOL>]`.
     let name = arg
@@ -213,13 +216,13 @@ fn refused(error: &clap::Error, settings: &Settings) -> ConfigError {
         .to_owned();
     let origin = settings
         .get(&name)
-        .map_or(Source::Default, |setting| setting.source.clone());
+        .map_or(FlagSource::Default, |setting| setting.source.clone());
     let (value, reason) = match super::effective::is_secret(&name) {
         true => (
-            MASK.to_owned(),
+            REDACTED.to_owned(),
             "it does not have the format that the flag expects".to_owned(),
         ),
-        false => (without_secrets(value), without_secrets(&reason(error, value))),
+        false => (redact_secrets(value), redact_secrets(&error_reason(error, value))),
     };
     ConfigError::BadValue {
         value,
@@ -229,10 +232,10 @@ fn refused(error: &clap::Error, settings: &Settings) -> ConfigError {
     }
 }
 
-fn reason(error: &clap::Error, value: &str) -> String {
+fn error_reason(error: &clap::Error, value: &str) -> String {
     if let Some(source) = std::error::Error::source(error) {
         return match source.to_string() {
-            text if text.starts_with("invalid digit") => whole_number(value),
+            text if text.starts_with("invalid digit") => expected_integer_message(value),
             text if text.starts_with("invalid float") => "expected a number, such as 0.5".to_owned(),
             text => text,
         };
@@ -243,8 +246,8 @@ fn reason(error: &clap::Error, value: &str) -> String {
     }
 }
 
-/// What is expected in place of `90%` and the like.
-fn whole_number(value: &str) -> String {
+/// Describes the expected format for a value such as `90%` that should be an integer.
+fn expected_integer_message(value: &str) -> String {
     let value = value.trim();
     let digits = value.find(|c: char| !c.is_ascii_digit()).unwrap_or(value.len());
     match value.get(..digits) {
@@ -264,8 +267,8 @@ fn first_line(error: &clap::Error) -> String {
         .to_owned()
 }
 
-fn effective(definitions: &Definitions, matches: &ArgMatches, settings: &Settings) -> EffectiveFlags {
-    let flag = |definition: &Definition| {
+fn effective_flags(definitions: &FlagDefinitions, matches: &ArgMatches, settings: &RawFlagValues) -> EffectiveFlags {
+    let flag = |definition: &FlagDefinition| {
         let raw = matches.get_raw(&definition.id).into_iter().flatten();
         let values: Vec<_> = raw.map(|value| value.to_string_lossy()).collect();
         EffectiveFlag {
@@ -273,32 +276,33 @@ fn effective(definitions: &Definitions, matches: &ArgMatches, settings: &Setting
             value: values.join(","),
             source: settings
                 .get(&definition.name)
-                .map_or(Source::Default, |setting| setting.source.clone()),
+                .map_or(FlagSource::Default, |setting| setting.source.clone()),
         }
     };
     EffectiveFlags::new(definitions.iter().map(flag).collect())
 }
 
-fn help(command: Command, definitions: &Definitions) -> String {
+fn help(command: Command, definitions: &FlagDefinitions) -> String {
     let rule = format!(
         "Flags take one or two dashes, as in --flag=value or --flag value. Each flag can also be set by an \
          environment variable ({DEFAULT_PREFIX} followed by the flag name with dots replaced by underscores, \
          case-insensitive), or under its name in the TOML file given by --config. Precedence, highest first: command \
          line, environment, file, defaults."
     );
-    let command = command.mut_args(|arg| help_of_flag(arg, definitions));
+    let command = command.mut_args(|arg| extend_flag_help(arg, definitions));
     command.after_help(rule).render_help().to_string()
 }
 
-/// Adds the flag's variable to its help, and says VALUE where clap made a name out of the field's.
-fn help_of_flag(arg: Arg, definitions: &Definitions) -> Arg {
+/// Adds the flag's environment variable to its help, and uses VALUE as the placeholder where clap derived one from the
+/// field name.
+fn extend_flag_help(arg: Arg, definitions: &FlagDefinitions) -> Arg {
     let field = arg.get_id().as_str().to_uppercase();
-    let is_named = arg
+    let has_custom_name = arg
         .get_value_names()
         .is_none_or(|names| names.iter().any(|name| name.as_str() != field));
-    let arg = if is_named { arg } else { arg.value_name("VALUE") };
+    let arg = if has_custom_name { arg } else { arg.value_name("VALUE") };
     let definition = arg.get_long().and_then(|name| definitions.get(name));
-    let variable = definition.map(|definition| environment::variable(DEFAULT_PREFIX, &definition.name));
+    let variable = definition.map(|definition| environment::variable_name(DEFAULT_PREFIX, &definition.name));
     match (arg.get_long_help().or(arg.get_help()).cloned(), variable) {
         (Some(text), Some(variable)) => arg.help(format!("{text} [env: {variable}]")),
         _ => arg,

@@ -1,46 +1,51 @@
-//! The flags' documentation as a Markdown table, generated from their definitions.
+//! Generates the flag reference as a Markdown table from the flag definitions.
 
-use super::loader::command_of;
+use super::loader::build_command;
 use clap::{Arg, Args, Command};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-/// One table for several programs. A flag has one row, or one for each default and meaning where programs differ.
+/// A flag table for several binaries. A flag has one row, or one row per default and description if the binaries
+/// differ.
 #[derive(Default, Debug)]
 pub struct FlagTable {
-    programs: usize,
-    /// By the flag's name in lower case, so that it stands where a reader looks for it
-    rows: BTreeMap<String, Vec<Row>>,
+    binary_count: usize,
+    /// Keyed by the lowercase flag name, so that rows are sorted case-insensitively.
+    rows: BTreeMap<String, Vec<FlagTableRow>>,
 }
 
 #[derive(Debug)]
-struct Row {
+struct FlagTableRow {
     name: String,
-    programs: Vec<String>,
+    binaries: Vec<String>,
     default: String,
-    meaning: String,
+    description: String,
 }
 
 impl FlagTable {
-    /// Adds the flags of a program.
+    /// Adds the flags of a binary.
     #[must_use]
     pub fn with<C: Args>(mut self, command: Command) -> Self {
-        let command = command_of::<C>(command);
-        self.programs += 1;
+        let command = build_command::<C>(command);
+        self.binary_count += 1;
         for arg in command.get_arguments().filter(|arg| !arg.is_hide_set()) {
             let Some(name) = arg.get_long() else { continue };
-            let (program, default, meaning) = (command.get_name().to_owned(), default_of(arg), meaning(arg));
+            let (binary, default, description) = (
+                command.get_name().to_owned(),
+                format_default(arg),
+                format_description(arg),
+            );
             let rows = self.rows.entry(name.to_lowercase()).or_default();
             match rows
                 .iter_mut()
-                .find(|row| row.default == default && row.meaning == meaning)
+                .find(|row| row.default == default && row.description == description)
             {
-                Some(row) => row.programs.push(program),
-                None => rows.push(Row {
+                Some(row) => row.binaries.push(binary),
+                None => rows.push(FlagTableRow {
                     name: name.to_owned(),
-                    programs: vec![program],
+                    binaries: vec![binary],
                     default,
-                    meaning,
+                    description,
                 }),
             }
         }
@@ -50,29 +55,29 @@ impl FlagTable {
     pub fn markdown(&self) -> String {
         let mut text = "| Flag | Programs | Default | Meaning |\n|---|---|---|---|\n".to_owned();
         for row in self.rows.values().flatten() {
-            let programs = match row.programs.len() == self.programs {
+            let binaries = match row.binaries.len() == self.binary_count {
                 true => "all".to_owned(),
-                false => row.programs.join(", "),
+                false => row.binaries.join(", "),
             };
             // Writing to a String cannot fail.
             let _ = writeln!(
                 text,
-                "| `--{}` | {programs} | {} | {} |",
-                row.name, row.default, row.meaning
+                "| `--{}` | {binaries} | {} | {} |",
+                row.name, row.default, row.description
             );
         }
         text
     }
 }
 
-/// The names of all flags but those that every program has for its configuration.
+/// Returns the names of all flags except the loader's own, which every binary has.
 pub fn flag_names<C: Args>(command: Command) -> Vec<String> {
     let command = C::augment_args(command);
     let names = command.get_arguments().filter_map(Arg::get_long);
     names.map(str::to_owned).collect()
 }
 
-fn default_of(arg: &Arg) -> String {
+fn format_default(arg: &Arg) -> String {
     let values: Vec<_> = arg
         .get_default_values()
         .iter()
@@ -84,7 +89,7 @@ fn default_of(arg: &Arg) -> String {
     }
 }
 
-fn meaning(arg: &Arg) -> String {
+fn format_description(arg: &Arg) -> String {
     let help = arg
         .get_long_help()
         .or(arg.get_help())

@@ -1,12 +1,13 @@
-//! Configuration of a binary: flags declared with clap, set by defaults ← TOML file ← environment ← command line.
+//! Configuration of a binary. Flags are declared with clap and set from four layers, in increasing precedence:
+//! defaults, a TOML file, the environment, and the command line.
 //!
-//! Each crate declares its own flags as a `#[derive(clap::Args)]` struct whose `long` names are the flags' names; a
-//! binary flattens those structs into one and calls [`load`]. Two rules keep the composition free of clashes: the
-//! structs' names and their fields' names (clap's group and argument ids) are unique over the binary. Plain `bool`
-//! fields become flags that accept `-name`, `-name=true` and `-name=false`; `Vec` fields accept repetition and commas.
+//! Each crate declares its own flags as a `#[derive(clap::Args)]` struct whose `long` names are the flag names. A
+//! binary flattens those structs into one and calls [`load`]. To avoid clashes, both struct names and field names
+//! (clap's group and argument ids) must be unique within the binary. Plain `bool` fields become flags that accept
+//! `-name`, `-name=true` and `-name=false`. `Vec` fields accept repetition and commas.
 //!
 //! ```
-//! use common::config::{ByteSize, Loaded, Period, load};
+//! use common::config::{ByteSize, LoadOutcome, Period, load};
 //!
 //! #[derive(clap::Args)]
 //! struct ExampleConfig {
@@ -19,41 +20,42 @@
 //! }
 //!
 //! let args = ["example".into(), "-retentionPeriod=30d".into()];
-//! let Loaded::Run(config, flags) = load::<ExampleConfig>(clap::Command::new("example"), args, []).unwrap() else {
-//!     panic!("neither --help nor --version was asked for");
+//! let LoadOutcome::Run(config, flags) = load::<ExampleConfig>(clap::Command::new("example"), args, []).unwrap() else {
+//!     panic!("neither --help nor --version was requested");
 //! };
 //! assert_eq!(config.retention_period, Period::from_days(30));
 //! assert_eq!(config.max_request_size.bytes(), 64 << 20);
 //! assert_eq!(flags.get("retentionPeriod").unwrap().value, "30d");
 //! ```
 //!
-//! Only `elsewhere` and `without_effect`, which help with mistakes, know particular flags, besides its own three (`config`,
-//! `envflag.enable`, `envflag.prefix`). It keeps no global state: the loaded values are passed on by the caller.
+//! Apart from the loader's own three flags (`config`, `envflag.enable`, `envflag.prefix`), only `unsupported_flags`,
+//! `ineffective_flags` and `other_binaries`, which help diagnose mistakes, know about specific flags. There is no
+//! global state: the caller passes the loaded values on.
 
 mod byte_size;
 mod command_line;
 mod definitions;
 mod effective;
-mod elsewhere;
 mod environment;
 mod error;
 mod file;
+mod ineffective_flags;
 mod listen_addr;
 mod loader;
 mod markdown;
-mod masked;
-mod other_programs;
+mod other_binaries;
 mod period;
+mod redact;
 #[cfg(test)]
 mod tests;
-mod without_effect;
+mod unsupported_flags;
 
 pub use byte_size::ByteSize;
-pub use effective::{EffectiveFlag, EffectiveFlags, Source};
+pub use effective::{EffectiveFlag, EffectiveFlags, FlagSource};
 pub use error::ConfigError;
 pub use listen_addr::ListenAddr;
-pub use loader::{Loaded, load, load_or_exit};
+pub use loader::{LoadOutcome, load, load_or_exit};
 pub use markdown::{FlagTable, flag_names};
-pub use masked::without_secrets;
-pub use other_programs::{FLAGS_OF_SERVERS, FLAGS_OF_VTCTL};
+pub use other_binaries::{SERVER_FLAGS, VTCTL_FLAGS};
 pub use period::Period;
+pub use redact::redact_secrets;

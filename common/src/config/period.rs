@@ -1,4 +1,4 @@
-//! A length of time as people write it: `7d`, `12h`, `1h30m`, `250ms`.
+//! A human-readable duration: `7d`, `12h`, `1h30m`, `250ms`.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,10 +8,10 @@ const SECOND: u64 = 1_000;
 const MINUTE: u64 = 60 * SECOND;
 const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
-/// A month counts 31 days, as VictoriaMetrics counts it: what shall be kept a month is kept in every month.
+/// A month has 31 days, as in VictoriaMetrics, so that a retention of one month covers every calendar month.
 const MONTH: u64 = 31 * DAY;
 
-/// Longer than anything runs, and short enough for clocks to add it to the present time.
+/// Longer than any process runs, but short enough to add to the current time without overflow.
 const FOREVER: Duration = Duration::from_secs(100 * 365 * 86_400);
 
 /// Units in milliseconds. `m` is a minute, `M` a month of 31 days, `y` a year of 365 days.
@@ -26,9 +26,9 @@ const UNITS: [(&str, u64); 8] = [
     ("y", 365 * DAY),
 ];
 
-/// A length of time in whole milliseconds. Reads numbers (decimals allowed) each followed by one of `ms`, `s`, `m`
-/// (minute), `h`, `d`, `w`, `M` (31 days), `y` (365 days), without spaces. A number without a unit is refused except
-/// for `0`; a flag for which it has a meaning says so by its own parser ([`Period::parse_months`],
+/// A duration in whole milliseconds. Parsed from numbers (decimals allowed), each followed by one of `ms`, `s`, `m`
+/// (minute), `h`, `d`, `w`, `M` (31 days) or `y` (365 days), without spaces. A number without a unit is rejected,
+/// except for `0`. A flag that gives bare numbers a meaning uses its own parser ([`Period::parse_months`],
 /// [`Period::parse_seconds`]).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug, serde::Serialize, serde::Deserialize)]
 #[serde(into = "String", try_from = "String")]
@@ -36,7 +36,7 @@ pub struct Period {
     millis: u64,
 }
 
-/// A text that is not a length of time.
+/// The string is not a valid duration.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("expected a duration such as 7d, 12h, 1h30m or 250ms, got {0:?}")]
 pub struct PeriodError(String);
@@ -64,7 +64,7 @@ impl Period {
         self.millis == 0
     }
 
-    /// The same as a time limit of which 0 means that there is none.
+    /// Converts the period to a time limit, where 0 means unlimited.
     pub const fn as_limit(self) -> Duration {
         match self.millis {
             0 => FOREVER,
@@ -72,12 +72,12 @@ impl Period {
         }
     }
 
-    /// Reads a period in which a number without a unit counts months, as `-retentionPeriod` of VictoriaMetrics does.
+    /// Parses a period in which a number without a unit means months, like `-retentionPeriod` in VictoriaMetrics.
     pub fn parse_months(text: &str) -> Result<Self, PeriodError> {
         parse(text, Some(MONTH))
     }
 
-    /// Reads a period in which a number without a unit counts seconds.
+    /// Parses a period in which a number without a unit means seconds.
     pub fn parse_seconds(text: &str) -> Result<Self, PeriodError> {
         parse(text, Some(SECOND))
     }
@@ -102,7 +102,7 @@ fn parse(text: &str, bare_unit: Option<u64>) -> Result<Period, PeriodError> {
     let millis = match parse_number(trimmed) {
         Some(number) => bare_unit
             .or((number == 0.0).then_some(1))
-            .and_then(|unit| in_millis(number, unit)),
+            .and_then(|unit| to_millis(number, unit)),
         None => parse_units(trimmed),
     };
     millis
@@ -110,7 +110,7 @@ fn parse(text: &str, bare_unit: Option<u64>) -> Result<Period, PeriodError> {
         .ok_or_else(|| PeriodError(text.chars().take(80).collect()))
 }
 
-/// A sequence of at least one number with its unit.
+/// Parses one or more numbers, each with its unit.
 fn parse_units(mut text: &str) -> Option<u64> {
     let mut total = 0u64;
     loop {
@@ -119,7 +119,7 @@ fn parse_units(mut text: &str) -> Option<u64> {
         let unit_end = rest.find(|c: char| !c.is_ascii_alphabetic()).unwrap_or(rest.len());
         let (unit, rest) = rest.split_at(unit_end);
         let (_, factor) = UNITS.iter().find(|(name, _)| *name == unit)?;
-        total = total.checked_add(in_millis(parse_number(number)?, *factor)?)?;
+        total = total.checked_add(to_millis(parse_number(number)?, *factor)?)?;
         if rest.is_empty() {
             return Some(total);
         }
@@ -127,7 +127,8 @@ fn parse_units(mut text: &str) -> Option<u64> {
     }
 }
 
-/// Decimal digits with at most one point; not the exponents, signs and names that `f64` reads too.
+/// Parses decimal digits with at most one point. Rejects the exponents, signs and special values that `f64` would
+/// accept.
 fn parse_number(text: &str) -> Option<f64> {
     text.bytes()
         .all(|b| b.is_ascii_digit() || b == b'.')
@@ -135,14 +136,15 @@ fn parse_number(text: &str) -> Option<f64> {
         .flatten()
 }
 
-fn in_millis(number: f64, unit: u64) -> Option<u64> {
+fn to_millis(number: f64, unit: u64) -> Option<u64> {
     let millis = (number * unit as f64).round();
-    // i64 nanoseconds bound every time in the product; leave the same room here.
+    // All times in the product fit in i64 nanoseconds, so apply the same bound here.
     (millis < (i64::MAX / 1_000_000) as f64).then_some(millis as u64)
 }
 
 impl fmt::Display for Period {
-    /// Falling units from days to milliseconds, such as `7d`, `1h30m`, `0s`: it reads back as the same period.
+    /// Uses descending units from days to milliseconds, such as `7d`, `1h30m` or `0s`. The output parses back to the
+    /// same value.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.millis == 0 {
             return f.write_str("0s");
@@ -201,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bare_number_needs_a_flag_that_gives_it_a_unit() {
+    fn bare_number_requires_a_default_unit() {
         assert!("3".parse::<Period>().is_err());
         assert_eq!(Period::parse_months("3").unwrap(), Period::from_days(93));
         assert_eq!(Period::parse_seconds("3").unwrap(), Period::from_secs(3));
@@ -209,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_a_period_is_refused() {
+    fn invalid_periods_are_rejected() {
         for text in [
             "",
             "d",
@@ -231,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn periods_print_in_falling_units() {
+    fn periods_print_in_descending_units() {
         assert_eq!(Period::from_days(14).to_string(), "14d");
         assert_eq!(Period::from_secs(5_400).to_string(), "1h30m");
         assert_eq!(Period::from_millis(1_250).to_string(), "1s250ms");
@@ -240,7 +242,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_period_reads_as_it_prints(millis in 0u64..100 * 365 * DAY) {
+        fn periods_round_trip_through_display(millis in 0u64..100 * 365 * DAY) {
             let period = Period::from_millis(millis);
             prop_assert_eq!(period.to_string().parse::<Period>(), Ok(period));
         }

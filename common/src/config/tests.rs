@@ -4,7 +4,7 @@ use clap::{Args, Command};
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-/// A part's documentation, which is not the program's.
+/// The doc comment of a flag group, which must not become the binary's description.
 #[derive(Args, Debug)]
 #[command(next_help_heading = "Storage")]
 struct SampleConfig {
@@ -30,7 +30,7 @@ struct SampleConfig {
     max_traces: u32,
 }
 
-fn try_load(args: &[&str], env: &[(&str, &str)]) -> Result<Loaded<SampleConfig>, ConfigError> {
+fn try_load(args: &[&str], env: &[(&str, &str)]) -> Result<LoadOutcome<SampleConfig>, ConfigError> {
     let args = std::iter::once("sample")
         .chain(args.iter().copied())
         .map(OsString::from);
@@ -42,12 +42,12 @@ fn try_load(args: &[&str], env: &[(&str, &str)]) -> Result<Loaded<SampleConfig>,
 
 fn run(args: &[&str], env: &[(&str, &str)]) -> (SampleConfig, EffectiveFlags) {
     match try_load(args, env) {
-        Ok(Loaded::Run(config, flags)) => (config, flags),
+        Ok(LoadOutcome::Run(config, flags)) => (config, flags),
         other => panic!("expected values, got {other:?}"),
     }
 }
 
-fn refuse(args: &[&str], env: &[(&str, &str)]) -> String {
+fn load_error(args: &[&str], env: &[(&str, &str)]) -> String {
     match try_load(args, env) {
         Err(error) => error.to_string(),
         other => panic!("expected an error, got {other:?}"),
@@ -63,13 +63,13 @@ fn file(text: &str) -> (tempfile::TempDir, String) {
 }
 
 #[test]
-fn defaults_hold_when_nothing_is_set() {
+fn defaults_apply_when_nothing_is_set() {
     let (config, flags) = run(&[], &[("PATH", "/bin"), ("vtx", "1")]);
     assert_eq!(config.data_path, PathBuf::from("data"));
     assert_eq!(config.retention_period, Period::from_days(7));
     assert!(!config.insert_disable && config.nodes.is_empty() && config.password.is_none());
     let flag = flags.get("search.maxTraces").unwrap();
-    assert_eq!((flag.value.as_str(), &flag.source), ("1000", &Source::Default));
+    assert_eq!((flag.value.as_str(), &flag.source), ("1000", &FlagSource::Default));
     assert_eq!(flags.get("envflag.prefix").unwrap().value, "VT_");
 }
 
@@ -94,14 +94,14 @@ fn flags_take_one_or_two_dashes_and_either_form_of_value() {
 }
 
 #[test]
-fn dashes_may_have_been_made_longer() {
+fn typographic_dashes_are_accepted() {
     for flag in ["–storageDataPath=/x", "—storageDataPath=/x"] {
         assert_eq!(run(&[flag], &[]).0.data_path, PathBuf::from("/x"));
     }
 }
 
 #[test]
-fn the_last_repetition_counts_and_lists_collect_all() {
+fn last_value_wins_and_lists_accumulate() {
     let (config, flags) = run(
         &[
             "-search.maxTraces=1",
@@ -133,10 +133,13 @@ fn each_layer_overrides_the_one_below() {
     assert_eq!(config.nodes, ["h", "i"]);
     assert_eq!(config.max_traces, 7);
     let source = |name| flags.get(name).unwrap().source.clone();
-    assert!(matches!(source("storage.walSync"), Source::File(_)));
-    assert_eq!(source("storageNode"), Source::Environment("VT_storageNode".to_owned()));
-    assert_eq!(source("search.maxTraces"), Source::CommandLine);
-    assert_eq!(source("storageDataPath"), Source::Default);
+    assert!(matches!(source("storage.walSync"), FlagSource::File(_)));
+    assert_eq!(
+        source("storageNode"),
+        FlagSource::Environment("VT_storageNode".to_owned())
+    );
+    assert_eq!(source("search.maxTraces"), FlagSource::CommandLine);
+    assert_eq!(source("storageDataPath"), FlagSource::Default);
 }
 
 #[test]
@@ -150,33 +153,33 @@ fn the_file_can_be_named_by_a_variable() {
 #[test]
 fn unknown_names_suggest_the_nearest() {
     assert_eq!(
-        refuse(&["-storageDataPaht=/x"], &[]),
+        load_error(&["-storageDataPaht=/x"], &[]),
         "unknown flag --storageDataPaht; did you mean --storageDataPath?"
     );
-    assert_eq!(refuse(&["--qqq"], &[]), "unknown flag --qqq");
+    assert_eq!(load_error(&["--qqq"], &[]), "unknown flag --qqq");
     assert_eq!(
-        refuse(&["-httpAuth.username=ann"], &[]),
+        load_error(&["-httpAuth.username=ann"], &[]),
         "unknown flag --httpAuth.username; configure users with --auth.config"
     );
     assert_eq!(
-        refuse(&[], &[("VT_STORAGE_WALSINK", "off")]),
+        load_error(&[], &[("VT_STORAGE_WALSINK", "off")]),
         "unknown environment variable VT_STORAGE_WALSINK; did you mean VT_storage_walSync?"
     );
     let (_dir, config_flag) = file("[search]\nmaxTrace = 5\n");
-    let message = refuse(&[&config_flag], &[]);
+    let message = load_error(&[&config_flag], &[]);
     assert!(message.starts_with("unknown key \"search.maxTrace\" in "), "{message}");
     assert!(message.ends_with("; did you mean search.maxTraces?"), "{message}");
     let (_dir, config_flag) = file("[search]\nmaxTraces = 5\nstorageDataPath = \"/x\"\n");
-    let message = refuse(&[&config_flag], &[]);
+    let message = load_error(&[&config_flag], &[]);
     let expected = "unknown key search.storageDataPath; if you mean storageDataPath, put it above [search]";
     assert!(message.ends_with(expected), "{message}");
 }
 
 #[test]
-fn words_are_known_in_any_case() {
+fn enumerated_values_are_case_insensitive() {
     let args = ["sample", "-loggerFormat=JSON"].map(OsString::from);
     match load::<LoggerConfig>(Command::new("sample"), args, []) {
-        Ok(Loaded::Run(config, _)) => assert_eq!(config.logger_format, LogFormat::Json),
+        Ok(LoadOutcome::Run(config, _)) => assert_eq!(config.logger_format, LogFormat::Json),
         other => panic!("expected values, got {other:?}"),
     }
 }
@@ -184,22 +187,22 @@ fn words_are_known_in_any_case() {
 #[test]
 fn bad_values_name_the_flag_and_the_layer() {
     assert_eq!(
-        refuse(&["-retentionPeriod=soon"], &[]),
+        load_error(&["-retentionPeriod=soon"], &[]),
         "invalid value \"soon\" for --retentionPeriod, set by command line: expected a duration such as 7d, 12h, 1h30m or 250ms, got \"soon\""
     );
     assert_eq!(
-        refuse(&[], &[("VT_search_maxTraces", "-1")]),
+        load_error(&[], &[("VT_search_maxTraces", "-1")]),
         "invalid value \"-1\" for --search.maxTraces, set by environment variable VT_search_maxTraces: -1 is not in 0..=4294967295"
     );
     assert_eq!(
-        refuse(&["-storage.walSync=never"], &[]),
+        load_error(&["-storage.walSync=never"], &[]),
         "invalid value \"never\" for --storage.walSync, set by command line: expected one of interval, always, off"
     );
     assert_eq!(
-        refuse(&["-search.maxTraces=90%"], &[]),
+        load_error(&["-search.maxTraces=90%"], &[]),
         "invalid value \"90%\" for --search.maxTraces, set by command line: expected an integer without a suffix, such as 90"
     );
-    let message = refuse(&["-insert.disable=maybe"], &[]);
+    let message = load_error(&["-insert.disable=maybe"], &[]);
     assert!(
         message.starts_with("invalid value \"maybe\" for --insert.disable, set by command line: expected one of"),
         "{message}"
@@ -207,29 +210,29 @@ fn bad_values_name_the_flag_and_the_layer() {
 }
 
 #[test]
-fn what_is_no_flag_is_refused() {
+fn malformed_arguments_are_rejected() {
     assert_eq!(
-        refuse(&["data"], &[]),
+        load_error(&["data"], &[]),
         "unexpected argument \"data\": flags begin with one or two dashes"
     );
-    assert!(refuse(&["--"], &[]).starts_with("unexpected argument"));
+    assert!(load_error(&["--"], &[]).starts_with("unexpected argument"));
     assert_eq!(
-        refuse(&["-storageDataPath"], &[]),
+        load_error(&["-storageDataPath"], &[]),
         "the flag --storageDataPath requires a value"
     );
 }
 
 #[test]
-fn a_bad_file_is_named() {
+fn errors_in_the_file_are_reported() {
     let (_dir, config_flag) = file("search.maxTraces = ");
-    assert!(refuse(&[&config_flag], &[]).contains("vt.toml"));
+    assert!(load_error(&[&config_flag], &[]).contains("vt.toml"));
     let (_dir, config_flag) = file("\"search.maxTraces\" = 1\n[search]\nmaxTraces = 2\n");
-    assert!(refuse(&[&config_flag], &[]).ends_with("\"search.maxTraces\" is set twice"));
+    assert!(load_error(&[&config_flag], &[]).ends_with("\"search.maxTraces\" is set twice"));
     let (_dir, config_flag) = file("retentionPeriod = [\"1d\"]");
-    assert!(refuse(&[&config_flag], &[]).ends_with("\"retentionPeriod\" must be a string, a number or a boolean"));
+    assert!(load_error(&[&config_flag], &[]).ends_with("\"retentionPeriod\" must be a string, a number or a boolean"));
     let (_dir, config_flag) = file("config = \"other\"");
-    assert!(refuse(&[&config_flag], &[]).ends_with("\"config\" cannot be set in the file"));
-    assert!(refuse(&["--config=/does/not/exist"], &[]).starts_with("configuration file /does/not/exist: "));
+    assert!(load_error(&[&config_flag], &[]).ends_with("\"config\" cannot be set in the file"));
+    assert!(load_error(&["--config=/does/not/exist"], &[]).starts_with("configuration file /does/not/exist: "));
 }
 
 #[test]
@@ -246,11 +249,11 @@ fn variables_can_be_switched_off_or_renamed_on_the_command_line() {
             .max_traces,
         3
     );
-    assert!(refuse(&[], &[("VT_envflag_prefix", "X_")]).contains("only on the command line"));
+    assert!(load_error(&[], &[("VT_envflag_prefix", "X_")]).contains("only on the command line"));
 }
 
 #[test]
-fn variables_of_kubernetes_services_are_no_mistakes() {
+fn kubernetes_service_variables_are_ignored() {
     run(
         &[],
         &[
@@ -261,8 +264,8 @@ fn variables_of_kubernetes_services_are_no_mistakes() {
 }
 
 #[test]
-fn two_spellings_of_one_variable_are_refused() {
-    let message = refuse(&[], &[("VT_search_maxTraces", "1"), ("VT_SEARCH_MAXTRACES", "2")]);
+fn two_spellings_of_one_variable_are_rejected() {
+    let message = load_error(&[], &[("VT_search_maxTraces", "1"), ("VT_SEARCH_MAXTRACES", "2")]);
     assert_eq!(
         message,
         "the environment variables VT_search_maxTraces and VT_SEARCH_MAXTRACES set the same flag"
@@ -275,14 +278,14 @@ fn secrets_appear_in_no_message() {
     assert_eq!(config.password.as_deref(), Some("hunter2"));
     assert_eq!(flags.get("httpAuth.password").unwrap().value, "secret");
     let (_dir, config_flag) = file("storageNode = http://ann:hunter2@host\n");
-    let message = refuse(&[&config_flag], &[]);
+    let message = load_error(&[&config_flag], &[]);
     assert!(message.contains("http://secret@host"), "{message}");
 }
 
 #[test]
 fn help_lists_flags_with_defaults_and_variables() {
     for flag in ["-help", "--help", "-h"] {
-        let Ok(Loaded::Print(help)) = try_load(&[flag], &[]) else {
+        let Ok(LoadOutcome::Print(help)) = try_load(&[flag], &[]) else {
             panic!("expected help")
         };
         let words = help.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -297,7 +300,7 @@ fn help_lists_flags_with_defaults_and_variables() {
             assert!(words.contains(part), "{part:?} is missing in:\n{help}");
         }
     }
-    let Ok(Loaded::Print(version)) = try_load(&["--version"], &[]) else {
+    let Ok(LoadOutcome::Print(version)) = try_load(&["--version"], &[]) else {
         panic!("expected the version")
     };
     assert_eq!(version.trim(), "sample 1.2.3");
@@ -324,7 +327,7 @@ fn the_documentation_has_a_row_per_flag() {
 }
 
 #[test]
-fn what_is_exported_for_another_program_stops_nobody() {
+fn variables_for_other_binaries_are_ignored() {
     let (_, flags) = run(
         &[],
         &[
@@ -335,5 +338,5 @@ fn what_is_exported_for_another_program_stops_nobody() {
     );
     assert_eq!(flags.ignored(), ["VT_addr", "VT_CLUSTER_PEERS"]);
     assert_eq!(flags.get("search.maxTraces").unwrap().value, "7");
-    assert!(refuse(&[], &[("VT_adr", "s1:10491")]).contains("unknown environment variable VT_adr"));
+    assert!(load_error(&[], &[("VT_adr", "s1:10491")]).contains("unknown environment variable VT_adr"));
 }

@@ -1,59 +1,60 @@
-//! The limits of one query: deadline, cancellation, memory; and whether its answer may be, or is, short.
+//! Per-query state: deadline, cancellation, memory budget, and whether the result may be, or is, partial.
 
-use super::memory::Memory;
-use super::{CostMeter, PartialMark, QueryError, SharedMemory, Usage};
+use super::memory::QueryMemory;
+use super::{CostMeter, PartialResultFlag, QueryError, QueryMemoryPool, QueryUsage};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
+/// The state behind a `QueryContext`.
 #[derive(Debug)]
-struct Limits {
+struct QueryContextInner {
     started: Instant,
     timeout: Duration,
     cancelled: AtomicBool,
-    /// Told when it is cancelled
-    end: Notify,
-    memory: Memory,
+    /// Notified when the query is cancelled.
+    on_cancel: Notify,
+    memory: QueryMemory,
     partial_allowed: AtomicBool,
     for_erasure: AtomicBool,
-    /// 0 where there is none
+    /// Cluster state version that the query started with; 0 if it is not set.
     first_version: AtomicU64,
-    partial: PartialMark,
+    partial: PartialResultFlag,
     estimated: AtomicBool,
-    thinned: ThinnedMark,
+    downsampled: DownsampledFlag,
     counts_rows: AtomicBool,
     names_only: AtomicBool,
-    /// 0 where all groups are needed
+    /// 0 if all groups are needed.
     enough_groups: AtomicU64,
     weights_forbidden: AtomicBool,
-    usage: Usage,
+    usage: QueryUsage,
     cost: CostMeter,
-    /// What this is a part of: it holds the memory, and ends its parts
-    whole: Option<QueryContext>,
+    /// The parent of a child context. It accounts the memory, and cancelling it cancels its children.
+    parent: Option<QueryContext>,
 }
 
-impl Limits {
-    fn new(started: Instant, timeout: Duration, memory: Memory) -> Self {
+impl QueryContextInner {
+    fn new(started: Instant, timeout: Duration, memory: QueryMemory) -> Self {
         Self {
             started,
             timeout,
             cancelled: AtomicBool::new(false),
-            end: Notify::new(),
+            on_cancel: Notify::new(),
             memory,
             partial_allowed: AtomicBool::new(false),
             for_erasure: AtomicBool::new(false),
             first_version: AtomicU64::new(0),
-            partial: PartialMark::default(),
+            partial: PartialResultFlag::default(),
             estimated: AtomicBool::new(false),
-            thinned: ThinnedMark::default(),
+            downsampled: DownsampledFlag::default(),
             counts_rows: AtomicBool::new(false),
             names_only: AtomicBool::new(false),
             enough_groups: AtomicU64::new(0),
             weights_forbidden: AtomicBool::new(false),
-            usage: Usage::default(),
+            usage: QueryUsage::default(),
             cost: CostMeter::default(),
-            whole: None,
+            parent: None,
         }
     }
 
@@ -68,16 +69,16 @@ impl Limits {
     }
 }
 
-/// Says that a query has counted spans of a thinned day, so that its numbers are estimates. Cheap to clone, and it keeps none of the
-/// query's memory.
+/// Records that a query has counted spans of a downsampled partition, so its numbers are estimates. Cheap to clone, and
+/// does not keep the query's memory reserved.
 #[derive(Clone, Debug, Default)]
-pub struct ThinnedMark(Arc<AtomicBool>);
+pub struct DownsampledFlag(Arc<AtomicBool>);
 
-impl ThinnedMark {
-    /// To be called before the numbers are handed over.
-    pub fn set_if(&self, is_thinned: bool) {
-        // Threads call it for each span: they only write once.
-        if is_thinned && !self.is_set() {
+impl DownsampledFlag {
+    /// Sets the flag if the argument is true. Call this before the affected numbers are returned.
+    pub fn set_if(&self, is_downsampled: bool) {
+        // Threads call this for every span, so only write the first time.
+        if is_downsampled && !self.is_set() {
             self.0.store(true, Ordering::Release);
         }
     }
@@ -87,9 +88,9 @@ impl ThinnedMark {
     }
 }
 
-/// Shared by everything that works on one query. Cheap to clone.
+/// The limits and state shared by all work on one query. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct QueryContext(Arc<Limits>, Option<Arc<MemoryScope>>);
+pub struct QueryContext(Arc<QueryContextInner>, Option<Arc<MemoryScope>>);
 
 /// The memory that was reserved through a [scoped](QueryContext::scoped) context and not released yet.
 #[derive(Debug)]
@@ -99,10 +100,10 @@ struct MemoryScope {
 }
 
 impl MemoryScope {
-    fn reserve(&self, bytes: usize, what: &'static str) -> Result<(), QueryError> {
+    fn reserve(&self, bytes: usize, activity: &'static str) -> Result<(), QueryError> {
         // A rejected reservation counts against the query too, so it is recorded first.
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
-        self.outer.reserve(bytes, what)
+        self.outer.reserve(bytes, activity)
     }
 
     fn release(&self, bytes: usize) {
@@ -120,30 +121,35 @@ impl Drop for MemoryScope {
 }
 
 impl QueryContext {
-    /// A query that must finish within `timeout` and hold at most `memory_limit` bytes at a time.
+    /// Creates a context for a query that must finish within `timeout` and hold at most `memory_limit` bytes at a time.
     pub fn new(timeout: Duration, memory_limit: usize) -> Self {
-        let memory = Memory::new(memory_limit, None);
-        Self(Arc::new(Limits::new(Instant::now(), timeout, memory)), None)
+        let memory = QueryMemory::new(memory_limit, None);
+        Self(Arc::new(QueryContextInner::new(Instant::now(), timeout, memory)), None)
     }
 
-    /// The same with memory that is taken from what all queries share, at most `memory_limit` of it and what one query may.
-    pub fn sharing(timeout: Duration, memory_limit: usize, shared: Arc<SharedMemory>) -> Self {
-        let memory = Memory::new(memory_limit.min(shared.per_query()), Some(shared));
-        Self(Arc::new(Limits::new(Instant::now(), timeout, memory)), None)
+    /// Like `new`, but takes memory from the pool shared by all queries. The limit is the smaller of `memory_limit` and
+    /// the pool's per-query limit.
+    pub fn with_memory_pool(timeout: Duration, memory_limit: usize, pool: Arc<QueryMemoryPool>) -> Self {
+        let memory = QueryMemory::new(memory_limit.min(pool.per_query()), Some(pool));
+        Self(Arc::new(QueryContextInner::new(Instant::now(), timeout, memory)), None)
     }
 
-    /// A part of the query, such as one of several plans: it has the deadline and the memory of the whole, ends with it,
-    /// and can be cancelled alone.
-    pub fn part(&self) -> Self {
-        let limits = Limits {
-            whole: Some(self.clone()),
-            ..Limits::new(self.0.started, self.0.timeout, Memory::new(self.0.memory.limit, None))
+    /// Creates a child context, for example for one of several plans. It shares the deadline and memory of its parent,
+    /// is cancelled with it, and can also be cancelled on its own.
+    pub fn child(&self) -> Self {
+        let inner = QueryContextInner {
+            parent: Some(self.clone()),
+            ..QueryContextInner::new(
+                self.0.started,
+                self.0.timeout,
+                QueryMemory::new(self.0.memory.limit, None),
+            )
         };
-        Self(Arc::new(limits), self.1.clone())
+        Self(Arc::new(inner), self.1.clone())
     }
 
-    /// The same query, as a guard for memory: everything that is reserved through the returned context, its clones and its parts is
-    /// released when the last of them is dropped. It never releases more than was reserved through it.
+    /// Returns a context for the same query that acts as a memory guard: everything reserved through it, its clones and
+    /// its children is released when the last of them is dropped. It never releases more than was reserved through it.
     #[must_use]
     pub fn scoped(&self) -> Self {
         let scope = MemoryScope {
@@ -153,15 +159,15 @@ impl QueryContext {
         Self(self.0.clone(), Some(Arc::new(scope)))
     }
 
-    /// For work that no client limits (tests, maintenance).
+    /// Creates a context for work without client limits, such as tests and maintenance.
     pub fn unlimited() -> Self {
         Self::new(Duration::from_secs(24 * 3600), usize::MAX)
     }
 
-    /// An error once the query is cancelled or late: to be asked between blocks.
+    /// Returns an error if the query was cancelled or has passed its deadline. Call this between blocks.
     pub fn check(&self) -> Result<(), QueryError> {
-        if let Some(whole) = &self.0.whole {
-            whole.check()?;
+        if let Some(parent) = &self.0.parent {
+            parent.check()?;
         }
         self.0.check()
     }
@@ -171,7 +177,7 @@ impl QueryContext {
         self.0.timeout.saturating_sub(self.0.started.elapsed())
     }
 
-    /// When the query came.
+    /// The time at which the query arrived.
     pub fn started(&self) -> Instant {
         self.0.started
     }
@@ -180,204 +186,210 @@ impl QueryContext {
         self.0.started.elapsed()
     }
 
-    /// Ends the query. One that is late stays late: whoever ends it for that reason does not make it the client's doing.
+    /// Cancels the query. A query that has already passed its deadline keeps reporting a timeout, so that cancelling it
+    /// for that reason is not attributed to the client.
     pub fn cancel(&self) {
         if self.0.started.elapsed() <= self.0.timeout {
             self.0.cancelled.store(true, Ordering::Relaxed);
         }
-        self.0.end.notify_waiters();
+        self.0.on_cancel.notify_waiters();
     }
 
-    /// Waits until the whole query is cancelled or late, and says which.
+    /// Waits until the root query is cancelled or times out, and returns the corresponding error.
     pub async fn ended(&self) -> QueryError {
-        let whole = self.whole();
-        let mut told = std::pin::pin!(whole.end.notified());
-        // From here on a cancellation wakes it. One that came before is found by the check.
-        told.as_mut().enable();
-        if let Err(error) = whole.check() {
+        let root = self.root();
+        let mut notified = std::pin::pin!(root.on_cancel.notified());
+        // From here on, a cancellation wakes this future. The check below detects an earlier one.
+        notified.as_mut().enable();
+        if let Err(error) = root.check() {
             return error;
         }
-        let left = whole.timeout.saturating_sub(whole.started.elapsed());
-        match tokio::time::timeout(left, told).await {
-            Ok(()) => whole.check().err().unwrap_or(QueryError::Cancelled),
-            Err(_) => QueryError::DeadlineExceeded(whole.timeout),
+        let remaining = root.timeout.saturating_sub(root.started.elapsed());
+        match tokio::time::timeout(remaining, notified).await {
+            Ok(()) => root.check().err().unwrap_or(QueryError::Cancelled),
+            Err(_) => QueryError::DeadlineExceeded(root.timeout),
         }
     }
 
-    /// The most bytes that the query may hold at a time.
+    /// Maximum number of bytes that the query may hold at a time.
     pub fn memory_limit(&self) -> usize {
         self.0.memory.limit
     }
 
-    /// The whole time that the query has.
+    /// The query's total time limit.
     pub fn timeout(&self) -> Duration {
         self.0.timeout
     }
 
-    /// Accounts `bytes` more; `what` names the work for the error. It never waits: where memory is short, the query's threads do
-    /// when they [give way](crate::schedule::give_way) next.
-    pub fn reserve(&self, bytes: usize, what: &'static str) -> Result<(), QueryError> {
+    /// Reserves `bytes` of memory; `activity` names the work in the error message. Never blocks: under memory pressure,
+    /// the query's threads wait the next time they [yield](crate::schedule::maybe_yield).
+    pub fn reserve(&self, bytes: usize, activity: &'static str) -> Result<(), QueryError> {
         match &self.1 {
-            Some(scope) => scope.reserve(bytes, what),
-            None => self.whole().memory.reserve(bytes, what),
+            Some(scope) => scope.reserve(bytes, activity),
+            None => self.root().memory.reserve(bytes, activity),
         }
     }
 
-    /// Gives back what [`Self::reserve`] took.
+    /// Releases memory reserved with [`Self::reserve`].
     pub fn release(&self, bytes: usize) {
         match &self.1 {
             Some(scope) => scope.release(bytes),
-            None => self.whole().memory.release(bytes),
+            None => self.root().memory.release(bytes),
         }
     }
 
-    /// Whether the query has grown while memory is short, so that older ones go first.
+    /// True if the query has grown under memory pressure and has to let older queries go first.
     pub(crate) fn must_wait_for_memory(&self) -> bool {
-        self.whole().memory.must_wait()
+        self.root().memory.must_wait()
     }
 
-    /// Blocks until the query may take more memory. It gives up shortly before its deadline, so that its client learns the cause.
+    /// Blocks until the query may reserve more memory. Gives up shortly before the deadline, so that the client sees
+    /// the real cause instead of a timeout.
     pub(crate) fn wait_for_memory(&self) -> Result<(), QueryError> {
-        let has_patience = || self.check().map(|()| self.remaining() > self.timeout() / 20);
-        self.whole().memory.wait(has_patience)
+        let keep_waiting = || self.check().map(|()| self.remaining() > self.timeout() / 20);
+        self.root().memory.wait(keep_waiting)
     }
 
-    /// Whether further threads would take memory that the query is not going to get.
+    /// True if additional threads would need memory that the query is not going to get.
     pub(crate) fn is_short_of_memory(&self) -> bool {
-        self.whole().memory.is_short()
+        self.root().memory.is_under_pressure()
     }
 
-    /// Says that the query is worked on, so that those that wait for its memory do not pass it over.
-    pub(crate) fn note_work(&self) {
-        self.whole().memory.note_work();
+    /// Records that the query is making progress, so that queries waiting for its memory do not treat it as stalled.
+    pub(crate) fn record_activity(&self) {
+        self.root().memory.record_activity();
     }
 
-    /// The bytes that the whole query holds now.
+    /// Number of bytes that the root query currently holds.
     pub fn memory_used(&self) -> usize {
-        self.whole().memory.used()
+        self.root().memory.used()
     }
 
-    /// What the whole query has taken so far.
-    pub fn usage(&self) -> &Usage {
-        &self.whole().usage
+    /// CPU time and wait times of the root query so far.
+    pub fn usage(&self) -> &QueryUsage {
+        &self.root().usage
     }
 
-    /// What the whole query has asked of a bucket so far.
+    /// Object storage requests of the root query so far, and their cost.
     pub fn cost(&self) -> &CostMeter {
-        &self.whole().cost
+        &self.root().cost
     }
 
-    /// Whether the answer may leave out what cannot be reached; otherwise that is [`QueryError::Unavailable`]. Not
-    /// allowed at first.
+    /// Sets whether the result may omit unreachable data. Otherwise such data causes [`QueryError::Unavailable`]. The
+    /// default is false.
     pub fn allow_partial(&self, allowed: bool) {
-        self.whole().partial_allowed.store(allowed, Ordering::Relaxed);
+        self.root().partial_allowed.store(allowed, Ordering::Relaxed);
     }
 
     pub fn is_partial_allowed(&self) -> bool {
-        self.whole().partial_allowed.load(Ordering::Relaxed)
+        self.root().partial_allowed.load(Ordering::Relaxed)
     }
 
-    /// The query looks for what is to be erased. So it sees days in the bin, too, and its filter is shown to nobody.
+    /// Marks the query as a search for spans to erase. It then also sees partitions in the trash, and its filter is
+    /// never displayed.
     pub fn set_for_erasure(&self) {
-        self.whole().for_erasure.store(true, Ordering::Relaxed);
+        self.root().for_erasure.store(true, Ordering::Relaxed);
     }
 
     pub fn is_for_erasure(&self) -> bool {
-        self.whole().for_erasure.load(Ordering::Relaxed)
+        self.root().for_erasure.load(Ordering::Relaxed)
     }
 
-    /// Notes the version of a cluster's state that the query begins under, unless it has begun before. All nodes that are asked take from
-    /// that one which days they read from the bucket, so that no day is read both there and from a disk.
-    pub fn begin_under(&self, version: u64) {
-        let first = &self.whole().first_version;
+    /// Records the cluster state version that the query starts with, unless one is already set. All queried nodes use
+    /// that version to decide which partitions to read from object storage, so no partition is read both from there and
+    /// from a disk.
+    pub fn init_first_version(&self, version: u64) {
+        let first = &self.root().first_version;
         let _ = first.compare_exchange(0, version, Ordering::Relaxed, Ordering::Relaxed);
     }
 
-    /// See [`Self::begin_under`].
+    /// The version recorded by [`Self::init_first_version`], if any.
     pub fn first_version(&self) -> Option<u64> {
-        Some(self.whole().first_version.load(Ordering::Relaxed)).filter(|version| *version > 0)
+        Some(self.root().first_version.load(Ordering::Relaxed)).filter(|version| *version > 0)
     }
 
-    /// Notes that the answer leaves something out. To be called before the part that follows is handed over.
+    /// Marks the result as partial. Call this before the next part of the result is sent.
     pub fn mark_partial(&self) {
         self.partial().set();
     }
 
-    /// Whether what was handed over so far leaves something out; of the whole answer, once it has ended.
+    /// True if the parts sent so far omit data. Once the result has ended, this applies to the entire result.
     pub fn is_partial(&self) -> bool {
         self.partial().is_set()
     }
 
-    /// Whether the result of the whole query is partial, and why.
-    pub fn partial(&self) -> &PartialMark {
-        &self.whole().partial
+    /// The root query's record of whether its result is partial, and why.
+    pub fn partial(&self) -> &PartialResultFlag {
+        &self.root().partial
     }
 
-    /// Of the whole query.
-    pub fn thinned(&self) -> &ThinnedMark {
-        &self.whole().thinned
+    /// The root query's record of whether it has counted downsampled spans.
+    pub fn downsampled(&self) -> &DownsampledFlag {
+        &self.root().downsampled
     }
 
-    /// Who asks is going to count the rows or groups that it gets, which a store cannot tell by the plan.
+    /// Declares that the caller will count the returned rows or groups, which a store cannot infer from the plan.
     pub fn set_counts_rows(&self) {
-        self.whole().counts_rows.store(true, Ordering::Relaxed);
+        self.root().counts_rows.store(true, Ordering::Relaxed);
     }
 
     pub fn counts_rows(&self) -> bool {
-        self.whole().counts_rows.load(Ordering::Relaxed)
+        self.root().counts_rows.load(Ordering::Relaxed)
     }
 
-    /// The caller uses only the attribute names of [`Shape::Columns`](crate::query::Shape::Columns) results. A store may then return
-    /// any positive counts, omit the index of events and links, and omit all other columns except the trace id, which says that a span
-    /// matched. It is a hint: a store that ignores it, as those of earlier releases do, returns the same names.
+    /// The caller uses only the attribute names of [`QueryShape::Columns`](crate::query::QueryShape::Columns) results.
+    /// A store may then return any positive counts, omit the index of events and links, and omit all other columns
+    /// except the trace id, which shows that a span matched. This is a hint: a store that ignores it, as those of
+    /// earlier releases do, returns the same names.
     pub fn set_names_only(&self) {
-        self.whole().names_only.store(true, Ordering::Relaxed);
+        self.root().names_only.store(true, Ordering::Relaxed);
     }
 
     pub fn is_names_only(&self) -> bool {
-        self.whole().names_only.load(Ordering::Relaxed)
+        self.root().names_only.load(Ordering::Relaxed)
     }
 
-    /// The caller needs only a sample of [`Shape::Aggregate`](crate::query::Shape::Aggregate) results that have more than `groups`
-    /// groups. A store may then read the newest spans first and stop once it has more. Results with fewer groups stay exact. It is a
-    /// hint, and 0 withdraws it.
+    /// The caller needs only a sample of [`QueryShape::Aggregate`](crate::query::QueryShape::Aggregate) results that
+    /// have more than `groups` groups. A store may then read the newest spans first and stop once it has more. Results
+    /// with fewer groups stay exact. This is a hint, and 0 clears it.
     pub fn set_enough_groups(&self, groups: usize) {
-        self.whole().enough_groups.store(groups as u64, Ordering::Relaxed);
+        self.root().enough_groups.store(groups as u64, Ordering::Relaxed);
     }
 
     pub fn enough_groups(&self) -> Option<usize> {
-        let groups = self.whole().enough_groups.load(Ordering::Relaxed);
+        let groups = self.root().enough_groups.load(Ordering::Relaxed);
         usize::try_from(groups).ok().filter(|groups| *groups > 0)
     }
 
-    /// Who asks is of a release that would count a span as one, whatever it stands for.
+    /// Declares that the caller runs a release that ignores span weights and would count every span as one.
     pub fn forbid_weights(&self) {
-        self.whole().weights_forbidden.store(true, Ordering::Relaxed);
+        self.root().weights_forbidden.store(true, Ordering::Relaxed);
     }
 
     pub fn are_weights_forbidden(&self) -> bool {
-        self.whole().weights_forbidden.load(Ordering::Relaxed)
+        self.root().weights_forbidden.load(Ordering::Relaxed)
     }
 
-    /// Notes that some numbers of the answer are estimated from a sample that the query took, to stay within its limits.
+    /// Records that some numbers in the result are estimated from a sample, which the query took to stay within its
+    /// limits.
     pub fn mark_estimated(&self) {
-        self.whole().estimated.store(true, Ordering::Release);
+        self.root().estimated.store(true, Ordering::Release);
     }
 
     pub fn is_estimated(&self) -> bool {
-        self.whole().estimated.load(Ordering::Acquire)
+        self.root().estimated.load(Ordering::Acquire)
     }
 
-    /// What this is a part of in the end.
-    fn whole(&self) -> &Limits {
-        let mut limits = &*self.0;
-        while let Some(whole) = &limits.whole {
-            limits = &whole.0;
+    /// Returns the state of the outermost ancestor, or of this context if it has no parent.
+    fn root(&self) -> &QueryContextInner {
+        let mut inner = &*self.0;
+        while let Some(parent) = &inner.parent {
+            inner = &parent.0;
         }
-        limits
+        inner
     }
 
-    /// A guard that cancels the query when it is dropped: held by the answer's stream.
+    /// Returns a guard that cancels the query when it is dropped. The result stream holds it.
     pub fn cancel_on_drop(&self) -> CancelOnDrop {
         CancelOnDrop(Some(self.clone()))
     }
@@ -388,8 +400,8 @@ impl QueryContext {
 pub struct CancelOnDrop(Option<QueryContext>);
 
 impl CancelOnDrop {
-    /// The query goes on.
-    pub fn never(mut self) {
+    /// Consumes the guard without cancelling the query.
+    pub fn disarm(mut self) {
         self.0 = None;
     }
 }
@@ -407,23 +419,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_part_that_is_short_makes_the_whole_short() {
-        let whole = QueryContext::unlimited();
-        let (first, second) = (whole.part(), whole.part().part());
-        whole.allow_partial(true);
+    fn partial_child_makes_the_root_partial() {
+        let root = QueryContext::unlimited();
+        let (first, second) = (root.child(), root.child().child());
+        root.allow_partial(true);
         assert!(second.is_partial_allowed() && !first.is_partial());
         second.mark_partial();
-        assert!(whole.is_partial() && first.is_partial());
+        assert!(root.is_partial() && first.is_partial());
     }
 
     #[tokio::test]
-    async fn a_late_query_is_late_for_all_who_wait_though_one_of_them_ends_it() {
+    async fn timed_out_query_still_reports_a_timeout_after_cancel() {
         let query = QueryContext::new(Duration::from_millis(1), 0);
         let first = query.ended().await;
         query.cancel();
         let next = query.ended().await;
-        for end in [first, next, query.check().unwrap_err()] {
-            assert!(matches!(end, QueryError::DeadlineExceeded(_)), "{end}");
+        for error in [first, next, query.check().unwrap_err()] {
+            assert!(matches!(error, QueryError::DeadlineExceeded(_)), "{error}");
         }
     }
 
@@ -432,7 +444,7 @@ mod tests {
         let query = QueryContext::new(Duration::from_secs(60), 100);
         query.reserve(10, "outside").unwrap();
         let scope = query.scoped();
-        let nested = scope.part().scoped();
+        let nested = scope.child().scoped();
         scope.reserve(20, "in the scope").unwrap();
         assert!(nested.reserve(90, "too much").is_err());
         assert_eq!(query.memory_used(), 120);
@@ -440,21 +452,21 @@ mod tests {
         assert_eq!(query.memory_used(), 30);
         scope.release(25);
         assert_eq!(query.memory_used(), 10);
-        scope.part().reserve(5, "in a part").unwrap();
+        scope.child().reserve(5, "in a part").unwrap();
         drop(scope);
         assert_eq!(query.memory_used(), 10);
     }
 
     #[test]
-    fn a_part_ends_alone_or_with_the_whole_and_shares_its_memory() {
-        let whole = QueryContext::new(Duration::from_secs(60), 100);
-        let (first, second) = (whole.part(), whole.part());
+    fn child_is_cancelled_separately_or_with_its_parent_and_shares_its_memory() {
+        let parent = QueryContext::new(Duration::from_secs(60), 100);
+        let (first, second) = (parent.child(), parent.child());
         drop(first.cancel_on_drop());
-        assert!(first.check().is_err() && second.check().is_ok() && whole.check().is_ok());
+        assert!(first.check().is_err() && second.check().is_ok() && parent.check().is_ok());
         assert!(first.reserve(60, "a").is_ok() && second.reserve(60, "b").is_err());
-        whole.release(120);
+        parent.release(120);
         assert!(second.reserve(90, "c").is_ok());
-        whole.cancel();
+        parent.cancel();
         assert!(second.check().is_err());
     }
 }

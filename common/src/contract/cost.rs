@@ -1,37 +1,38 @@
-//! What a query has asked of a bucket.
+//! Accounting of a query's object storage requests.
 
 use parking_lot::Mutex;
 use std::sync::Arc;
 
-/// Requests to a bucket, and what they cost in the currency of its flags.
+/// A number of object storage requests and their cost, in the currency of the price flags.
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
-pub struct BucketCost {
+pub struct ObjectStorageCost {
     pub requests: u64,
     pub price: f64,
 }
 
-/// The cost of a query so far, on all nodes that have answered. Cheap to clone, and it keeps none of the query's memory.
+/// The cost of a query so far, summed over all nodes that have responded. Cheap to clone, and does not keep the query's
+/// memory reserved.
 #[derive(Clone, Debug, Default)]
-pub struct CostMeter(Arc<Mutex<BucketCost>>);
+pub struct CostMeter(Arc<Mutex<ObjectStorageCost>>);
 
-impl BucketCost {
-    /// Both together.
+impl ObjectStorageCost {
+    /// Returns the sum of both costs.
     #[must_use]
-    pub fn and(self, more: Self) -> Self {
+    pub fn plus(self, other: Self) -> Self {
         Self {
-            requests: self.requests.saturating_add(more.requests),
-            price: self.price + more.price,
+            requests: self.requests.saturating_add(other.requests),
+            price: self.price + other.price,
         }
     }
 }
 
 impl CostMeter {
-    pub fn add(&self, more: BucketCost) {
+    pub fn add(&self, other: ObjectStorageCost) {
         let mut cost = self.0.lock();
-        *cost = cost.and(more);
+        *cost = cost.plus(other);
     }
 
-    pub fn read(&self) -> BucketCost {
+    pub fn read(&self) -> ObjectStorageCost {
         *self.0.lock()
     }
 }

@@ -1,52 +1,60 @@
-//! The memory that a query holds, and what all queries of a process hold together.
+//! Memory accounting for a single query, and for all queries of a process together.
 
 use super::QueryError;
-use super::memory_queue::{Holder, MemoryQueue, Position};
+use super::memory_queue::{MemoryAccount, MemoryQueue, MemoryQueuePosition};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-/// A bound on what queries hold together. Those that hold little always get more: where memory runs short, large queries
-/// wait for the oldest of them, or are refused, and not whoever comes next.
+/// A limit on the total memory of all queries. Small queries can always reserve more. Under memory pressure, large
+/// queries wait for the oldest of them or are rejected, rather than whichever query happens to reserve next.
 #[derive(Debug)]
-pub struct SharedMemory {
+pub struct QueryMemoryPool {
     limit: usize,
     per_query: usize,
-    /// What each query may hold in any case
-    free: usize,
+    /// Bytes that every query may hold regardless of other queries.
+    guaranteed: usize,
     used: AtomicUsize,
     queue: MemoryQueue,
-    /// Then no further query waits
+    /// While this returns true, queries are rejected instead of waiting.
     is_process_full: fn() -> bool,
-    /// The flag that sets the limit
+    /// Name of the flag that sets the limit.
     flag: &'static str,
 }
 
-/// A query may always hold this part of what the largest may, however much others hold; less where very many may run.
-const SMALL: usize = 16;
+/// A query may always hold the per-query limit divided by this, regardless of other queries. The guarantee is lower if
+/// the concurrency limit is very high.
+const GUARANTEED_SHARE_DIVISOR: usize = 16;
 
-/// A query that holds no more than this part of what all may hold does not wait.
-const NEVER_WAITING: usize = 256;
+/// A query that holds at most the total limit divided by this never waits.
+const NO_WAIT_SHARE_DIVISOR: usize = 256;
 
-impl SharedMemory {
-    /// `limit` bytes for all queries, of which `queries` run at a time, and each may hold `per_query`. `flag` is what operators
-    /// set the limit by.
+impl QueryMemoryPool {
+    /// Creates a pool of `limit` bytes for up to `max_queries` concurrent queries, each of which may hold `per_query`
+    /// bytes. `flag` names the flag that sets the limit.
     ///
-    /// 0: as much as some large queries need, more of them where there are more CPUs. But no more than half of `room`, which is
-    /// what the process has for queries and caches, if that is known, and half of that for one query: a container often has all
-    /// CPUs of its host, and seldom its memory.
-    pub fn new(limit: usize, per_query: usize, queries: usize, flag: &'static str, room: Option<u64>) -> Self {
+    /// A `limit` of 0 selects a default: enough for several large queries, and more of them on machines with more CPUs.
+    /// If `available_bytes` (the process's memory for queries and caches) is known, the default is capped at half of
+    /// it, and one query at half of that. The cap exists because a container often sees all CPUs of its host, but
+    /// rarely gets all of its memory.
+    pub fn new(
+        limit: usize,
+        per_query: usize,
+        max_queries: usize,
+        flag: &'static str,
+        available_bytes: Option<u64>,
+    ) -> Self {
         let (limit, per_query) = match limit {
             0 => {
                 let cpus = std::thread::available_parallelism().map_or(2, usize::from);
-                shares(room, per_query, cpus)
+                default_limits(available_bytes, per_query, cpus)
             }
             limit => (limit, per_query),
         };
         Self {
             limit,
             per_query,
-            // What all queries may hold in any case is no more than the limit.
-            free: (per_query / SMALL).min(limit / queries.max(1)),
+            // The guarantees of all queries together must not exceed the limit.
+            guaranteed: (per_query / GUARANTEED_SHARE_DIVISOR).min(limit / max_queries.max(1)),
             used: AtomicUsize::new(0),
             queue: MemoryQueue::new(),
             is_process_full: || false,
@@ -54,60 +62,62 @@ impl SharedMemory {
         }
     }
 
-    /// The same, where a query that would have to wait is refused while `is_process_full`. It holds more than is counted, such as
-    /// the rows that it was working on, and would keep all of that while it waits.
-    pub fn waiting_unless(self, is_process_full: fn() -> bool) -> Self {
+    /// Rejects a query that would have to wait while `is_process_full` returns true. A query holds more memory than is
+    /// accounted, such as the rows it was processing, and would keep all of it while waiting.
+    pub fn with_process_full_check(self, is_process_full: fn() -> bool) -> Self {
         Self {
             is_process_full,
             ..self
         }
     }
 
-    /// The most that all queries may hold.
+    /// Maximum number of bytes that all queries together may hold.
     pub fn limit(&self) -> usize {
         self.limit
     }
 
-    /// The most that one query may hold.
+    /// Maximum number of bytes that one query may hold.
     pub fn per_query(&self) -> usize {
         self.per_query
     }
 
-    /// The bytes that queries hold now.
+    /// Number of bytes that all queries currently hold.
     pub fn used(&self) -> usize {
         self.used.load(Ordering::Relaxed)
     }
 
-    /// What is kept free for the first query in the queue.
-    fn kept_for_first(&self) -> usize {
+    /// Number of bytes set aside for the first query in the queue.
+    fn reserved_for_first(&self) -> usize {
         self.per_query.min(self.limit / 2)
     }
 
-    /// Whether a query is so small that it waits for nobody.
-    fn is_small(&self, own: usize) -> bool {
-        own <= self.free.max(self.limit / NEVER_WAITING)
+    /// True if a query is so small that it never waits.
+    fn is_small(&self, query_bytes: usize) -> bool {
+        query_bytes <= self.guaranteed.max(self.limit / NO_WAIT_SHARE_DIVISOR)
     }
 
-    /// Whether a query that holds `own` of `all` may grow beside the first one. It leaves twice as much as it has, so the smaller a
-    /// query is, the later it has to wait.
-    fn has_room(&self, own: usize, all: usize) -> bool {
-        let left = (self.limit - self.kept_for_first()).saturating_sub(all);
-        self.is_small(own) || own <= left / 2
+    /// True if a query that holds `query_bytes` of `total_bytes` may grow alongside the first query in the queue. It
+    /// must leave twice its own size free, so smaller queries start waiting later.
+    fn may_grow(&self, query_bytes: usize, total_bytes: usize) -> bool {
+        let remaining = (self.limit - self.reserved_for_first()).saturating_sub(total_bytes);
+        self.is_small(query_bytes) || query_bytes <= remaining / 2
     }
 
-    /// Whether a query that holds `own` may keep it. Memory is counted when it has been taken: so there can be too much although
-    /// queries wait, and some cannot wait.
-    fn allows(&self, holder: &Holder, own: usize, all: usize) -> bool {
-        if all <= self.limit || own <= self.free {
+    /// True if a query may keep the `query_bytes` that it holds. Memory is accounted after it has been allocated, and
+    /// some queries cannot wait, so the total can exceed the limit even though queries wait.
+    fn allows(&self, account: &MemoryAccount, query_bytes: usize, total_bytes: usize) -> bool {
+        if total_bytes <= self.limit || query_bytes <= self.guaranteed {
             return true;
         }
-        match self.queue.position(holder) {
-            Position::First => own <= self.kept_for_first(),
-            Position::Behind { first_holds } => all.saturating_sub(first_holds) <= self.limit,
+        match self.queue.position(account) {
+            MemoryQueuePosition::First => query_bytes <= self.reserved_for_first(),
+            MemoryQueuePosition::Behind {
+                first_query_bytes: first_holds,
+            } => total_bytes.saturating_sub(first_holds) <= self.limit,
         }
     }
 
-    fn refusal(&self) -> QueryError {
+    fn overloaded_error(&self) -> QueryError {
         QueryError::Overloaded(format!(
             "large queries are using all {} bytes of query memory; see {}",
             self.limit, self.flag
@@ -115,137 +125,141 @@ impl SharedMemory {
     }
 }
 
-/// What all queries may hold, and what one of them.
-fn shares(room: Option<u64>, per_query: usize, cpus: usize) -> (usize, usize) {
-    let half = room.map_or(usize::MAX, |room| usize::try_from(room / 2).unwrap_or(usize::MAX));
-    let all = per_query.saturating_mul(cpus.clamp(4, 16)).min(half);
-    (all, per_query.min(all / 2))
+/// Returns the default total limit and per-query limit.
+fn default_limits(available_bytes: Option<u64>, per_query: usize, cpus: usize) -> (usize, usize) {
+    let half = available_bytes.map_or(usize::MAX, |available| {
+        usize::try_from(available / 2).unwrap_or(usize::MAX)
+    });
+    let total_bytes = per_query.saturating_mul(cpus.clamp(4, 16)).min(half);
+    (total_bytes, per_query.min(total_bytes / 2))
 }
 
-/// The memory of one query. What it still holds is given back when this is dropped.
+/// The memory budget of one query. Dropping it releases everything that is still reserved.
 #[derive(Debug)]
-pub(super) struct Memory {
+pub(super) struct QueryMemory {
     pub(super) limit: usize,
-    holder: Arc<Holder>,
-    shared: Option<Arc<SharedMemory>>,
-    /// It has grown while memory was short, and has not been told to go on since
-    has_outgrown: AtomicBool,
+    account: Arc<MemoryAccount>,
+    pool: Option<Arc<QueryMemoryPool>>,
+    /// True if the query has grown under memory pressure and has not been allowed to continue since.
+    grew_under_pressure: AtomicBool,
     is_queued: AtomicBool,
 }
 
-impl Memory {
-    /// Takes it from `shared`, if that is given.
-    pub(super) fn new(limit: usize, shared: Option<Arc<SharedMemory>>) -> Self {
-        let holder = shared.as_ref().map(|shared| shared.queue.holder());
+impl QueryMemory {
+    /// Creates a budget that takes its memory from `pool`, if one is given.
+    pub(super) fn new(limit: usize, pool: Option<Arc<QueryMemoryPool>>) -> Self {
+        let account = pool.as_ref().map(|pool| pool.queue.new_account());
         Self {
             limit,
-            holder: holder.unwrap_or_else(|| Holder::new(0)),
-            shared,
-            has_outgrown: AtomicBool::new(false),
+            account: account.unwrap_or_else(|| MemoryAccount::new(0)),
+            pool,
+            grew_under_pressure: AtomicBool::new(false),
             is_queued: AtomicBool::new(false),
         }
     }
 
     pub(super) fn used(&self) -> usize {
-        self.holder.used.load(Ordering::Relaxed)
+        self.account.used.load(Ordering::Relaxed)
     }
 
-    /// Takes `bytes` more, without waiting. What is refused counts as well, and is to be released.
-    pub(super) fn reserve(&self, bytes: usize, what: &'static str) -> Result<(), QueryError> {
+    /// Reserves `bytes` without waiting. A rejected reservation is accounted too, and must be released.
+    pub(super) fn reserve(&self, bytes: usize, activity: &'static str) -> Result<(), QueryError> {
         let add = |sum: &AtomicUsize| sum.fetch_add(bytes, Ordering::Relaxed).saturating_add(bytes);
-        let own = add(&self.holder.used);
-        let shared = self.shared.as_ref().map(|shared| (shared, add(&shared.used)));
-        if own > self.limit {
+        let query_bytes = add(&self.account.used);
+        let pool = self.pool.as_ref().map(|pool| (pool, add(&pool.used)));
+        if query_bytes > self.limit {
             return Err(QueryError::OverBudget {
                 limit_bytes: self.limit,
-                what: what.into(),
+                what: activity.into(),
             });
         }
-        let Some((shared, all)) = shared else { return Ok(()) };
-        if !shared.has_room(own, all) {
-            self.has_outgrown.store(true, Ordering::Relaxed);
+        let Some((pool, total_bytes)) = pool else { return Ok(()) };
+        if !pool.may_grow(query_bytes, total_bytes) {
+            self.grew_under_pressure.store(true, Ordering::Relaxed);
         }
-        match shared.allows(&self.holder, own, all) {
+        match pool.allows(&self.account, query_bytes, total_bytes) {
             true => Ok(()),
-            false => Err(shared.refusal()),
+            false => Err(pool.overloaded_error()),
         }
     }
 
     pub(super) fn release(&self, bytes: usize) {
-        let less = |used: usize| Some(used.saturating_sub(bytes));
+        let subtract = |used: usize| Some(used.saturating_sub(bytes));
         let before = self
-            .holder
+            .account
             .used
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, less);
-        if let (Some(shared), Ok(before)) = (&self.shared, before) {
-            shared.used.fetch_sub(before.min(bytes), Ordering::Relaxed);
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, subtract);
+        if let (Some(pool), Ok(before)) = (&self.pool, before) {
+            pool.used.fetch_sub(before.min(bytes), Ordering::Relaxed);
         }
     }
 
-    /// Whether the query has to wait before it takes more. It joins the queue if it has grown while memory was short.
+    /// True if the query must wait before it reserves more. A query that has grown under memory pressure joins the
+    /// queue here.
     pub(super) fn must_wait(&self) -> bool {
-        let has_outgrown = self.has_outgrown.load(Ordering::Relaxed);
-        let Some(shared) = self.shared.as_ref().filter(|_| has_outgrown) else {
+        let grew_under_pressure = self.grew_under_pressure.load(Ordering::Relaxed);
+        let Some(pool) = self.pool.as_ref().filter(|_| grew_under_pressure) else {
             return false;
         };
         match self.is_queued.swap(true, Ordering::Relaxed) {
-            true => shared.queue.note_activity(&self.holder),
-            false => shared.queue.join(&self.holder),
+            true => pool.queue.record_activity(&self.account),
+            false => pool.queue.join(&self.account),
         }
-        let must_wait = match shared.queue.position(&self.holder) {
-            Position::First => false,
-            Position::Behind { first_holds } => {
-                !shared.has_room(self.used(), shared.used().saturating_sub(first_holds))
-            }
+        let must_wait = match pool.queue.position(&self.account) {
+            MemoryQueuePosition::First => false,
+            MemoryQueuePosition::Behind {
+                first_query_bytes: first_holds,
+            } => !pool.may_grow(self.used(), pool.used().saturating_sub(first_holds)),
         };
         if !must_wait {
-            self.has_outgrown.store(false, Ordering::Relaxed);
+            self.grew_under_pressure.store(false, Ordering::Relaxed);
         }
         must_wait
     }
 
-    /// Blocks while the query [must wait](Self::must_wait), as long as `has_patience` says so.
-    pub(super) fn wait(&self, has_patience: impl Fn() -> Result<bool, QueryError>) -> Result<(), QueryError> {
-        let Some(shared) = &self.shared else { return Ok(()) };
-        if (shared.is_process_full)() {
-            return Err(shared.refusal());
+    /// Blocks while the query [must wait](Self::must_wait) and `keep_waiting` returns true.
+    pub(super) fn wait(&self, keep_waiting: impl Fn() -> Result<bool, QueryError>) -> Result<(), QueryError> {
+        let Some(pool) = &self.pool else { return Ok(()) };
+        if (pool.is_process_full)() {
+            return Err(pool.overloaded_error());
         }
         while self.must_wait() {
-            if !has_patience()? {
-                return Err(shared.refusal());
+            if !keep_waiting()? {
+                return Err(pool.overloaded_error());
             }
-            shared.queue.pause();
+            pool.queue.pause();
         }
         Ok(())
     }
 
-    /// Whether the query has no room to grow beside the first one in the queue, or will have none once it is no longer small.
-    pub(super) fn is_short(&self) -> bool {
-        self.shared.as_ref().is_some_and(|shared| {
-            let own = self.used().max(shared.limit / NEVER_WAITING).max(shared.free);
-            !shared.has_room(own.saturating_add(1), shared.used())
-                && shared.queue.position(&self.holder) != Position::First
+    /// True if the query cannot grow alongside the first query in the queue, or will be unable to once it is no longer
+    /// small.
+    pub(super) fn is_under_pressure(&self) -> bool {
+        self.pool.as_ref().is_some_and(|pool| {
+            let query_bytes = self.used().max(pool.limit / NO_WAIT_SHARE_DIVISOR).max(pool.guaranteed);
+            !pool.may_grow(query_bytes.saturating_add(1), pool.used())
+                && pool.queue.position(&self.account) != MemoryQueuePosition::First
         })
     }
 
-    /// The query is worked on. It keeps its place in the queue by this, as long as it holds much.
-    pub(super) fn note_work(&self) {
-        if let Some(shared) = &self.shared
+    /// Records that the query is making progress. This keeps its position in the queue, unless it has become small.
+    pub(super) fn record_activity(&self) {
+        if let Some(pool) = &self.pool
             && self.is_queued.load(Ordering::Relaxed)
-            && !shared.is_small(self.used())
+            && !pool.is_small(self.used())
         {
-            shared.queue.note_activity(&self.holder);
+            pool.queue.record_activity(&self.account);
         }
     }
 }
 
-impl Drop for Memory {
+impl Drop for QueryMemory {
     fn drop(&mut self) {
         self.release(usize::MAX);
-        if let Some(shared) = &self.shared
+        if let Some(pool) = &self.pool
             && *self.is_queued.get_mut()
         {
-            shared.queue.leave(&self.holder);
+            pool.queue.leave(&self.account);
         }
     }
 }
@@ -255,93 +269,96 @@ mod tests {
     use super::*;
 
     #[test]
-    fn large_queries_are_refused_where_memory_runs_short_and_small_ones_are_not() {
-        let shared = Arc::new(SharedMemory::new(100, 160, 3, "--memory", None));
-        let query = || Memory::new(90, Some(shared.clone()));
+    fn memory_pressure_rejects_large_queries_but_not_small_ones() {
+        let pool = Arc::new(QueryMemoryPool::new(100, 160, 3, "--memory", None));
+        let query = || QueryMemory::new(90, Some(pool.clone()));
         let (first, second, small) = (query(), query(), query());
         assert!(first.reserve(80, "a").is_ok() && second.reserve(20, "b").is_ok());
-        let refused = second.reserve(5, "b").unwrap_err();
-        assert!(refused.to_string().contains("--memory"), "{refused}");
+        let error = second.reserve(5, "b").unwrap_err();
+        assert!(error.to_string().contains("--memory"), "{error}");
         assert!(small.reserve(10, "c").is_ok());
         assert!(matches!(first.reserve(20, "a"), Err(QueryError::OverBudget { .. })));
         drop(first);
-        assert_eq!(shared.used(), 35);
+        assert_eq!(pool.used(), 35);
         assert!(second.reserve(60, "b").is_ok());
         drop((second, small));
-        assert_eq!(shared.used(), 0);
+        assert_eq!(pool.used(), 0);
     }
 
-    /// Three queries, the oldest first, that may hold 400 of 1,000 bytes each.
-    fn three() -> [Memory; 3] {
-        let shared = Arc::new(SharedMemory::new(1_000, 400, 1_000, "--memory", None));
-        [(); 3].map(|()| Memory::new(400, Some(shared.clone())))
+    /// Three queries, oldest first, that may each hold 400 bytes of a 1,000-byte pool.
+    fn three_queries() -> [QueryMemory; 3] {
+        let pool = Arc::new(QueryMemoryPool::new(1_000, 400, 1_000, "--memory", None));
+        [(); 3].map(|()| QueryMemory::new(400, Some(pool.clone())))
     }
 
-    fn waits_after(query: &Memory, bytes: usize) -> bool {
+    fn waits_after(query: &QueryMemory, bytes: usize) -> bool {
         query.reserve(bytes, "a test").unwrap();
         query.must_wait()
     }
 
     #[test]
-    fn the_oldest_query_goes_on_while_larger_ones_wait_and_smaller_ones_pass() {
-        let [oldest, next, small] = three();
+    fn oldest_and_small_queries_continue_while_large_ones_wait() {
+        let [oldest, next, small] = three_queries();
         assert!(!waits_after(&next, 200), "there is room");
         assert!(!waits_after(&oldest, 300));
         assert!(waits_after(&next, 100));
         assert!(!waits_after(&small, 50));
         assert!(!waits_after(&oldest, 100));
-        assert!(next.is_short() && !oldest.is_short());
-        let refused = next.wait(|| Ok(false)).unwrap_err();
-        assert!(refused.to_string().contains("--memory"), "{refused}");
+        assert!(next.is_under_pressure() && !oldest.is_under_pressure());
+        let error = next.wait(|| Ok(false)).unwrap_err();
+        assert!(error.to_string().contains("--memory"), "{error}");
         drop(oldest);
         assert!(!next.must_wait());
     }
 
     #[test]
-    fn the_oldest_query_gets_its_share_whatever_others_have_taken() {
-        let [oldest, second, third] = three();
+    fn oldest_query_gets_its_share_regardless_of_other_reservations() {
+        let [oldest, second, third] = three_queries();
         assert!(!waits_after(&oldest, 300));
         assert!(waits_after(&second, 400) && waits_after(&third, 400));
         assert!(!waits_after(&oldest, 100));
     }
 
     #[test]
-    fn nobody_waits_in_a_process_that_is_full() {
-        let shared = Arc::new(SharedMemory::new(1_000, 400, 1_000, "--memory", None).waiting_unless(|| true));
-        let [oldest, next] = [(); 2].map(|()| Memory::new(400, Some(shared.clone())));
+    fn queries_are_rejected_instead_of_waiting_when_the_process_is_full() {
+        let pool = Arc::new(QueryMemoryPool::new(1_000, 400, 1_000, "--memory", None).with_process_full_check(|| true));
+        let [oldest, next] = [(); 2].map(|()| QueryMemory::new(400, Some(pool.clone())));
         assert!(!waits_after(&oldest, 300) && waits_after(&next, 300));
         assert!(matches!(next.wait(|| Ok(true)), Err(QueryError::Overloaded(_))));
     }
 
     #[test]
-    fn a_query_that_does_nothing_holds_nobody_up() {
-        let [stalled, next, last] = three();
+    fn stalled_query_does_not_block_others() {
+        let [stalled, next, last] = three_queries();
         assert!(!waits_after(&stalled, 300));
         assert!(waits_after(&next, 300));
-        let until = std::time::Instant::now() + std::time::Duration::from_secs(60);
-        next.wait(|| Ok(std::time::Instant::now() < until)).unwrap();
+        let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
+        next.wait(|| Ok(std::time::Instant::now() < deadline)).unwrap();
         assert!(waits_after(&last, 300), "one takes its place, not all");
     }
 
     #[test]
-    fn what_all_queries_may_hold_in_any_case_is_within_the_limit() {
-        let always = |limit, queries| SharedMemory::new(limit, 160, queries, "", None).free;
-        assert_eq!((always(100, 3), always(100, 50), always(100, 1_000)), (10, 2, 0));
-        assert_eq!(always(100, usize::MAX), 0);
+    fn guaranteed_memory_of_all_queries_fits_within_the_limit() {
+        let guaranteed = |limit, queries| QueryMemoryPool::new(limit, 160, queries, "", None).guaranteed;
+        assert_eq!(
+            (guaranteed(100, 3), guaranteed(100, 50), guaranteed(100, 1_000)),
+            (10, 2, 0)
+        );
+        assert_eq!(guaranteed(100, usize::MAX), 0);
     }
 
     #[test]
-    fn queries_have_half_of_the_room_however_many_cpus_there_are() {
+    fn default_limit_is_at_most_half_of_available_memory() {
         const MIB: usize = 1 << 20;
-        let of = |room: Option<u64>, cpus| {
-            let (all, each) = shares(room.map(|mib| mib << 20), 512 * MIB, cpus);
-            (all / MIB, each / MIB)
+        let limits_mib = |available_mib: Option<u64>, cpus| {
+            let (total_bytes, per_query) = default_limits(available_mib.map(|mib| mib << 20), 512 * MIB, cpus);
+            (total_bytes / MIB, per_query / MIB)
         };
-        assert_eq!(of(None, 1), (2_048, 512));
-        assert_eq!(of(None, 64), (8_192, 512));
-        assert_eq!(of(Some(64 << 10), 8), (4_096, 512));
-        assert_eq!(of(Some(1_024), 2), (512, 256));
-        assert_eq!(of(Some(1_024), 16), (512, 256));
-        assert_eq!(of(Some(0), 16), (0, 0));
+        assert_eq!(limits_mib(None, 1), (2_048, 512));
+        assert_eq!(limits_mib(None, 64), (8_192, 512));
+        assert_eq!(limits_mib(Some(64 << 10), 8), (4_096, 512));
+        assert_eq!(limits_mib(Some(1_024), 2), (512, 256));
+        assert_eq!(limits_mib(Some(1_024), 16), (512, 256));
+        assert_eq!(limits_mib(Some(0), 16), (0, 0));
     }
 }

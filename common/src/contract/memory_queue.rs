@@ -1,8 +1,8 @@
-//! The queries that have grown while memory was short. The oldest of them goes on, and the others wait until there is room: if all
-//! grew together, none would get what it needs.
+//! The queue of queries that have grown under memory pressure. The oldest one continues while the others wait for free
+//! memory: if all of them grew at once, none would get enough.
 //!
-//! One that does nothing for a while holds nobody up. It may wait for a slow client, or for another node where it stands behind one
-//! of those that wait here. So queries never wait for each other in a circle.
+//! A query that is inactive for a while does not block the others. It may be waiting for a slow client, or for another
+//! node on which it is queued behind a query that waits here. Skipping it prevents deadlocks between queries.
 
 use parking_lot::{Condvar, Mutex};
 use std::collections::BTreeMap;
@@ -10,96 +10,98 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-/// Who has neither worked nor waited here for so long is passed over.
-const STALLED: Duration = Duration::from_secs(1);
+/// A query that has neither worked nor waited in this queue for this long is skipped.
+const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How often who waits looks whether there is room. Memory is given back too often to tell of it each time.
-const LOOK: Duration = Duration::from_millis(20);
+/// How often a waiting query checks for free memory. Memory is released too often to send a notification each time.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// What others see of a query.
+/// The part of a query's memory state that other queries can see.
 #[derive(Debug)]
-pub(super) struct Holder {
-    /// Lower for older queries
-    number: u64,
+pub(super) struct MemoryAccount {
+    /// Arrival order: lower for older queries.
+    sequence: u64,
     pub(super) used: AtomicUsize,
-    /// Milliseconds since the queue was made
+    /// Time of the last activity, in milliseconds since the queue was created.
     active_at: AtomicU64,
 }
 
-impl Holder {
-    pub(super) fn new(number: u64) -> Arc<Self> {
+impl MemoryAccount {
+    pub(super) fn new(sequence: u64) -> Arc<Self> {
         Arc::new(Self {
-            number,
+            sequence,
             used: AtomicUsize::new(0),
             active_at: AtomicU64::new(0),
         })
     }
 }
 
-/// Where a query stands.
+/// A query's position in the queue.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Position {
+pub(super) enum MemoryQueuePosition {
     First,
-    Behind { first_holds: usize },
+    Behind { first_query_bytes: usize },
 }
 
+/// Queries under memory pressure, ordered by arrival.
 #[derive(Debug)]
 pub(super) struct MemoryQueue {
-    made: Instant,
-    next_number: AtomicU64,
-    queued: Mutex<BTreeMap<u64, Arc<Holder>>>,
-    left: Condvar,
+    created_at: Instant,
+    next_sequence: AtomicU64,
+    queued: Mutex<BTreeMap<u64, Arc<MemoryAccount>>>,
+    on_leave: Condvar,
 }
 
 impl MemoryQueue {
     pub(super) fn new() -> Self {
         Self {
-            made: Instant::now(),
-            next_number: AtomicU64::new(0),
+            created_at: Instant::now(),
+            next_sequence: AtomicU64::new(0),
             queued: Mutex::default(),
-            left: Condvar::new(),
+            on_leave: Condvar::new(),
         }
     }
 
-    /// For a query that comes now. It is not in the queue yet.
-    pub(super) fn holder(&self) -> Arc<Holder> {
-        Holder::new(self.next_number.fetch_add(1, Ordering::Relaxed))
+    /// Creates the account of a newly arrived query. It is not queued yet.
+    pub(super) fn new_account(&self) -> Arc<MemoryAccount> {
+        MemoryAccount::new(self.next_sequence.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// It stays until it [leaves](Self::leave).
-    pub(super) fn join(&self, holder: &Arc<Holder>) {
-        self.note_activity(holder);
-        self.queued.lock().insert(holder.number, holder.clone());
+    /// Adds a query to the queue, where it stays until it [leaves](Self::leave).
+    pub(super) fn join(&self, account: &Arc<MemoryAccount>) {
+        self.record_activity(account);
+        self.queued.lock().insert(account.sequence, account.clone());
     }
 
-    pub(super) fn leave(&self, holder: &Holder) {
-        self.queued.lock().remove(&holder.number);
-        self.left.notify_all();
+    pub(super) fn leave(&self, account: &MemoryAccount) {
+        self.queued.lock().remove(&account.sequence);
+        self.on_leave.notify_all();
     }
 
-    pub(super) fn note_activity(&self, holder: &Holder) {
-        holder.active_at.store(self.now(), Ordering::Relaxed);
+    pub(super) fn record_activity(&self, account: &MemoryAccount) {
+        account.active_at.store(self.now_millis(), Ordering::Relaxed);
     }
 
-    pub(super) fn position(&self, holder: &Holder) -> Position {
-        let since = self.now().saturating_sub(millis(STALLED));
-        let is_first =
-            |other: &&Arc<Holder>| other.number == holder.number || other.active_at.load(Ordering::Relaxed) >= since;
+    pub(super) fn position(&self, account: &MemoryAccount) -> MemoryQueuePosition {
+        let active_since = self.now_millis().saturating_sub(millis(STALL_TIMEOUT));
+        let is_first = |other: &&Arc<MemoryAccount>| {
+            other.sequence == account.sequence || other.active_at.load(Ordering::Relaxed) >= active_since
+        };
         match self.queued.lock().values().find(is_first) {
-            Some(first) if first.number == holder.number => Position::First,
-            first => Position::Behind {
-                first_holds: first.map_or(0, |first| first.used.load(Ordering::Relaxed)),
+            Some(first) if first.sequence == account.sequence => MemoryQueuePosition::First,
+            first => MemoryQueuePosition::Behind {
+                first_query_bytes: first.map_or(0, |first| first.used.load(Ordering::Relaxed)),
             },
         }
     }
 
-    /// Blocks until it is worth while to look again.
+    /// Blocks until a query leaves the queue or the poll interval elapses.
     pub(super) fn pause(&self) {
-        self.left.wait_for(&mut self.queued.lock(), LOOK);
+        self.on_leave.wait_for(&mut self.queued.lock(), POLL_INTERVAL);
     }
 
-    fn now(&self) -> u64 {
-        millis(self.made.elapsed())
+    fn now_millis(&self) -> u64 {
+        millis(self.created_at.elapsed())
     }
 }
 

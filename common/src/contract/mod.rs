@@ -1,6 +1,6 @@
-//! Where roles meet: writers hand batches to a [`SpanSink`], readers ask a [`SpanSource`]. The storage engine
-//! implements both in one process; a remote client implements them across processes; so does the in-memory
-//! reference implementation that tests compare with.
+//! The interfaces between roles: writers send batches to a [`SpanSink`], and readers query a [`SpanSource`]. The
+//! storage engine implements both in-process, and a remote client implements them across processes. The in-memory
+//! reference implementation that tests compare against also implements them.
 
 mod context;
 mod cost;
@@ -12,11 +12,11 @@ mod sink;
 mod source;
 mod usage;
 
-pub use context::{CancelOnDrop, QueryContext, ThinnedMark};
-pub use cost::{BucketCost, CostMeter};
+pub use context::{CancelOnDrop, DownsampledFlag, QueryContext};
+pub use cost::{CostMeter, ObjectStorageCost};
 pub use error::{QueryError, WriteError};
-pub use memory::SharedMemory;
-pub use partial::PartialMark;
+pub use memory::QueryMemoryPool;
+pub use partial::PartialResultFlag;
 pub use sink::{BatchWrite, SpanSink};
-pub use source::{AnswerStream, SpanSource, collect};
-pub use usage::{Payer, Usage, WaitFor};
+pub use source::{QueryResultStream, SpanSource, collect};
+pub use usage::{CpuChargeTarget, QueryUsage, QueryWaitReason};

@@ -10,25 +10,26 @@ const MAX_CAUSES: usize = 3;
 
 const UNKNOWN_CAUSE: &str = "some of the stored spans cannot be read";
 
-/// Shared by everything that works on one query. Cheap to clone, and it keeps none of the query's memory.
+/// Records whether a query result is partial, and why. Shared by all work on one query. Cheap to clone, and does not
+/// keep the query's memory reserved.
 #[derive(Clone, Debug, Default)]
-pub struct PartialMark(Arc<PartialState>);
+pub struct PartialResultFlag(Arc<PartialResultState>);
 
 #[derive(Debug, Default)]
-struct PartialState {
+struct PartialResultState {
     is_set: AtomicBool,
     is_requested: AtomicBool,
     causes: Mutex<Vec<String>>,
 }
 
-impl PartialMark {
+impl PartialResultFlag {
     /// Marks the result as partial. Call it before the next part of the result is sent.
     pub fn set(&self) {
         self.0.is_set.store(true, Ordering::Release);
     }
 
-    /// As [`Self::set`], with a cause that any client may see.
-    pub fn set_because(&self, cause: &str) {
+    /// Like [`Self::set`], with a cause that is safe to show to any client.
+    pub fn set_with_cause(&self, cause: &str) {
         self.add_cause(cause);
         self.set();
     }
@@ -37,7 +38,8 @@ impl PartialMark {
         self.0.is_set.load(Ordering::Acquire)
     }
 
-    /// Records why some data could not be read, without marking the result: another replica may still provide that data.
+    /// Records why some data could not be read, without marking the result: another replica may still provide that
+    /// data.
     pub fn add_cause(&self, cause: &str) {
         let mut causes = self.0.causes.lock();
         if !cause.is_empty() && causes.len() < MAX_CAUSES && !causes.iter().any(|known| known == cause) {
@@ -68,11 +70,11 @@ impl PartialMark {
     /// Marks this result if `other`, which was merged into it, is partial.
     pub fn include(&self, other: &Self) {
         if let Some(cause) = other.cause() {
-            self.set_because(&cause);
+            self.set_with_cause(&cause);
         }
     }
 
-    /// Records that the request itself asked for a partial result, so its client is known to look for the mark.
+    /// Records that the request explicitly allowed a partial result, so its client is known to check for one.
     pub fn set_requested(&self) {
         self.0.is_requested.store(true, Ordering::Relaxed);
     }
@@ -90,10 +92,11 @@ impl PartialMark {
         }
     }
 
-    /// Call this before returning an empty list, which most clients show as "no traces found" whatever its headers say.
+    /// Call this before returning an empty list, which most clients show as "no traces found" regardless of the
+    /// response headers.
     ///
     /// # Errors
-    /// As [`Self::check_not_found`], unless the request asked for a partial result.
+    /// Same as [`Self::check_not_found`], unless the request explicitly allowed a partial result.
     pub fn check_empty_result(&self) -> Result<(), QueryError> {
         if self.0.is_requested.load(Ordering::Relaxed) {
             return Ok(());
@@ -108,12 +111,12 @@ mod tests {
 
     #[test]
     fn a_cause_is_reported_once_and_only_for_a_partial_result() {
-        let mark = PartialMark::default();
-        mark.add_cause("the bucket is down");
-        assert!(mark.cause().is_none() && mark.check_not_found().is_ok());
+        let flag = PartialResultFlag::default();
+        flag.add_cause("the bucket is down");
+        assert!(flag.cause().is_none() && flag.check_not_found().is_ok());
         for cause in ["the bucket is down", "", "b", "c", "d"] {
-            mark.set_because(cause);
+            flag.set_with_cause(cause);
         }
-        assert_eq!(mark.cause().unwrap(), "the bucket is down; b; c");
+        assert_eq!(flag.cause().unwrap(), "the bucket is down; b; c");
     }
 }

@@ -1,29 +1,30 @@
-//! The contract of writing.
+//! The write interface between roles.
 
 use super::WriteError;
 use crate::ids::{RequestId, TenantId};
 use async_trait::async_trait;
 use bytes::Bytes;
 
-/// One validated client request on its way to storage.
+/// One validated client request to be stored.
 #[derive(Clone, Debug)]
 pub struct BatchWrite {
     pub tenant: TenantId,
-    /// A request id that was accepted within the last hour is acknowledged again and not stored again.
+    /// A request whose id was accepted within the last hour is acknowledged again, but not stored again.
     pub request_id: RequestId,
-    /// An OTLP `ExportTraceServiceRequest` (equally `TracesData`) in protobuf. Every span in it is
-    /// well formed, has valid ids and lies in the time window: whoever writes has validated it.
+    /// An OTLP `ExportTraceServiceRequest` (or the equivalent `TracesData`) in protobuf. The writer has validated it:
+    /// every span is well formed, has valid ids and is within the accepted time window.
     pub otlp: Bytes,
 }
 
-/// Takes spans. After `Ok` they survive the kill of the process and every query sees them.
+/// Accepts spans. Once a write returns `Ok`, its spans survive a process crash and are visible to every query.
 #[async_trait]
 pub trait SpanSink: Send + Sync + 'static {
     /// Writes a whole batch or nothing.
     async fn write(&self, batch: BatchWrite) -> Result<(), WriteError>;
 
-    /// To be asked before [carriers](crate::span::carried) are written: an error while they would be taken for spans.
-    async fn ready_for_carriers(&self) -> Result<(), WriteError> {
+    /// Call this before writing [detached events](crate::span::detached_events). Returns an error while they would be
+    /// mistaken for spans.
+    async fn ready_for_detached_events(&self) -> Result<(), WriteError> {
         Ok(())
     }
 }

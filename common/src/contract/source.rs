@@ -1,28 +1,32 @@
-//! The contract of reading.
+//! The read interface between roles.
 
 use super::{QueryContext, QueryError};
-use crate::query::{Answer, Plan};
+use crate::query::{QueryPlan, QueryResult};
 use async_trait::async_trait;
 use futures::stream::{BoxStream, StreamExt};
 
-/// The parts of an answer as they become ready; dropping it cancels the query. Parts of one answer merge by
-/// [`Answer::merge`], in any order.
-pub type AnswerStream = BoxStream<'static, Result<Answer, QueryError>>;
+/// A stream of the parts of a query result, as they become ready. Dropping it cancels the query. The parts can be
+/// combined in any order with [`QueryResult::merge`].
+pub type QueryResultStream = BoxStream<'static, Result<QueryResult, QueryError>>;
 
-/// Answers query plans over the spans it holds, all that were acknowledged before the call included.
+/// Executes query plans over the spans it holds, including all spans that were acknowledged before the call.
 #[async_trait]
 pub trait SpanSource: Send + Sync + 'static {
-    async fn query(&self, plan: Plan, context: QueryContext) -> Result<AnswerStream, QueryError>;
+    async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError>;
 }
 
-/// Runs `plan` and merges all parts of its answer.
-pub async fn collect(source: &dyn SpanSource, plan: Plan, context: QueryContext) -> Result<Answer, QueryError> {
-    let mut whole = Answer::empty_for(&plan);
+/// Runs `plan` and merges all parts of its result.
+pub async fn collect(
+    source: &dyn SpanSource,
+    plan: QueryPlan,
+    context: QueryContext,
+) -> Result<QueryResult, QueryError> {
+    let mut merged = QueryResult::empty_for(&plan);
     let mut parts = source.query(plan.clone(), context.clone()).await?;
     while let Some(part) = parts.next().await {
-        whole.merge(part?);
-        whole.compact_if_needed(&context);
+        merged.merge(part?);
+        merged.compact_if_needed(&context);
     }
-    whole.finish(&plan);
-    Ok(whole)
+    merged.finish(&plan);
+    Ok(merged)
 }

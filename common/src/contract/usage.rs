@@ -1,54 +1,55 @@
-//! What a query has taken so far.
+//! Accounting of a query's CPU time and wait times.
 
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-/// CPU time and waiting of a query, all of its parts together.
+/// CPU time and wait times of a query, including all of its child contexts.
 #[derive(Debug, Default)]
-pub struct Usage {
+pub struct QueryUsage {
     cpu: AtomicU64,
     is_urgent: AtomicBool,
-    waits: [AtomicU64; WaitFor::ALL.len()],
-    /// Who pays for its CPU time, and how much of that others have paid before
-    payer: Mutex<Option<(Box<dyn Payer>, Duration)>>,
+    waits: [AtomicU64; QueryWaitReason::ALL.len()],
+    /// The account that is charged for the CPU time, and the CPU time already charged to earlier accounts.
+    account: Mutex<Option<(Box<dyn CpuChargeTarget>, Duration)>>,
 }
 
-/// Keeps account of the CPU time of queries.
-pub trait Payer: std::fmt::Debug + Send + Sync {
-    fn pay(&self, cpu: Duration);
+/// An account that the CPU time of queries is charged to.
+pub trait CpuChargeTarget: std::fmt::Debug + Send + Sync {
+    fn charge(&self, cpu: Duration);
 }
 
-/// Only now is all of its time known: also that for what was done with the answers.
-impl Drop for Usage {
+/// Charges the remaining CPU time. The total is only known at this point, because it includes the time spent on
+/// processing the results.
+impl Drop for QueryUsage {
     fn drop(&mut self) {
         let cpu = self.cpu();
-        if let Some((payer, paid)) = self.payer.get_mut() {
-            payer.pay(cpu.saturating_sub(*paid));
+        if let Some((account, charged)) = self.account.get_mut() {
+            account.charge(cpu.saturating_sub(*charged));
         }
     }
 }
 
-/// What a query waits for before or while it is worked on.
+/// The resource that a query waits for, before or during execution.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum WaitFor {
-    /// To be admitted, among as many queries as may run
-    Place,
-    /// A thread, while these work on other queries
+pub enum QueryWaitReason {
+    /// Admission under the limit on concurrent queries.
+    Admission,
+    /// A worker thread, while all of them run other queries.
     Thread,
-    /// The client, which takes the answer slowly
+    /// A client that reads the result slowly.
     Client,
-    /// Memory, while older queries hold it
+    /// Memory held by older queries.
     Memory,
 }
 
-impl WaitFor {
-    pub const ALL: [Self; 4] = [Self::Place, Self::Thread, Self::Client, Self::Memory];
+impl QueryWaitReason {
+    pub const ALL: [Self; 4] = [Self::Admission, Self::Thread, Self::Client, Self::Memory];
 
-    /// The word for it in metrics and answers.
+    /// The name used in metrics and responses.
     pub fn name(self) -> &'static str {
         match self {
-            Self::Place => "place",
+            Self::Admission => "place",
             Self::Thread => "thread",
             Self::Client => "client",
             Self::Memory => "memory",
@@ -56,49 +57,51 @@ impl WaitFor {
     }
 }
 
-/// An urgent query may use so many times the CPU time of others before they go first.
-const URGENT: u32 = 8;
+/// The CPU time of an urgent query is divided by this for scheduling, so it may use this many times more than other
+/// queries before they take precedence.
+const URGENT_CPU_DIVISOR: u32 = 8;
 
-impl Usage {
-    /// CPU time on threads that queries share.
+impl QueryUsage {
+    /// CPU time used on the shared query threads.
     pub fn cpu(&self) -> Duration {
         Duration::from_nanos(self.cpu.load(Ordering::Relaxed))
     }
 
-    /// Somebody waits for the answer, who can do nothing else.
+    /// Raises the query's priority, because a caller is blocked on its result.
     pub fn set_urgent(&self) {
         self.is_urgent.store(true, Ordering::Relaxed);
     }
 
-    /// The CPU time that decides whose turn it is.
-    pub fn counted(&self) -> Duration {
+    /// The CPU time that the scheduler uses to prioritize the query.
+    pub fn scheduling_cpu(&self) -> Duration {
         match self.is_urgent.load(Ordering::Relaxed) {
-            true => self.cpu() / URGENT,
+            true => self.cpu() / URGENT_CPU_DIVISOR,
             false => self.cpu(),
         }
     }
 
-    /// Has `payer` pay for all CPU time from now on, until another one does. The first also pays for what came before.
-    pub fn charge_to(&self, payer: Box<dyn Payer>) {
-        let (mut current, cpu) = (self.payer.lock(), self.cpu());
-        let paid = current.take().map(|(former, paid)| {
-            former.pay(cpu.saturating_sub(paid));
+    /// Charges all further CPU time to `account`, until another account is set. The first account is also charged for
+    /// the time used before this call.
+    pub fn charge_to(&self, account: Box<dyn CpuChargeTarget>) {
+        let (mut current, cpu) = (self.account.lock(), self.cpu());
+        let charged = current.take().map(|(previous, charged)| {
+            previous.charge(cpu.saturating_sub(charged));
             cpu
         });
-        *current = Some((payer, paid.unwrap_or_default()));
+        *current = Some((account, charged.unwrap_or_default()));
     }
 
     pub fn add_cpu(&self, time: Duration) {
         add(&self.cpu, time);
     }
 
-    pub fn waited(&self, what: WaitFor) -> Duration {
-        let waits = self.waits.get(what as usize);
+    pub fn waited(&self, reason: QueryWaitReason) -> Duration {
+        let waits = self.waits.get(reason as usize);
         Duration::from_nanos(waits.map_or(0, |wait| wait.load(Ordering::Relaxed)))
     }
 
-    pub fn add_wait(&self, what: WaitFor, time: Duration) {
-        if let Some(wait) = self.waits.get(what as usize) {
+    pub fn add_wait(&self, reason: QueryWaitReason, time: Duration) {
+        if let Some(wait) = self.waits.get(reason as usize) {
             add(wait, time);
         }
     }

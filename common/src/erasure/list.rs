@@ -1,55 +1,57 @@
-//! The identities that one order names, and their form as text: on disks, between nodes, and in the file that an operator keeps.
+//! The identities that one erasure request covers, and their text format, which is used on disk, between nodes, and in
+//! the file that an operator keeps.
 //!
-//! The first line is a header in JSON. Each further one has a trace id, and behind it a span unless whole traces go.
+//! The first line is a JSON header. Each further line has a trace id, followed by a span unless whole traces are
+//! erased.
 
-use super::{ListedSpan, Target};
+use super::{ErasureTarget, ListedSpan};
 use crate::ids::{TenantId, TraceId};
 use crate::span::Span;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-const FORMAT: u32 = 1;
+const LIST_FORMAT_VERSION: u32 = 1;
 
-/// Traces or spans of one tenant, and what of them goes.
+/// The traces or spans of one tenant to erase, and which part of them is erased.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ErasureList {
     tenant: TenantId,
-    target: Target,
-    /// With a span unless the target is whole traces
+    target: ErasureTarget,
+    /// Each entry includes a span unless the target is whole traces.
     entries: BTreeSet<(TraceId, Option<ListedSpan>)>,
 }
 
-/// What becomes of a span.
+/// The effect of an erasure on a span.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Verdict {
-    Stays,
-    /// It has lost an attribute
-    Changed,
-    Goes,
+pub enum ErasureVerdict {
+    Unchanged,
+    /// An attribute was removed from the span.
+    Redacted,
+    Erased,
 }
 
-/// Why a text is no list.
+/// An error in the text form of an erasure list.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("invalid erasure list: line {line}: {why}")]
-pub struct BadList {
+#[error("invalid erasure list: line {line}: {reason}")]
+pub struct InvalidErasureList {
     line: usize,
-    why: String,
+    reason: String,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Header {
+struct ErasureListHeader {
     format: u32,
     tenant: String,
     #[serde(flatten)]
-    target: Target,
-    /// By it a file is noticed that was cut
+    target: ErasureTarget,
+    /// Number of entries, to detect a truncated file.
     entries: usize,
 }
 
 impl ErasureList {
-    /// An empty one.
-    pub fn new(tenant: TenantId, target: Target) -> Self {
+    /// Creates an empty list.
+    pub fn new(tenant: TenantId, target: ErasureTarget) -> Self {
         Self {
             tenant,
             target,
@@ -61,11 +63,11 @@ impl ErasureList {
         self.tenant
     }
 
-    pub fn target(&self) -> &Target {
+    pub fn target(&self) -> &ErasureTarget {
         &self.target
     }
 
-    /// Its traces if these go whole, and else its spans.
+    /// Returns the number of entries: traces if whole traces are erased, otherwise spans.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
@@ -74,79 +76,79 @@ impl ErasureList {
         self.entries.is_empty()
     }
 
-    /// Names a span, or its trace if traces go whole.
+    /// Adds a span, or its trace if whole traces are erased.
     pub fn add(&mut self, trace: TraceId, span: ListedSpan) {
-        self.entries.insert((trace, self.names_spans().then_some(span)));
+        self.entries.insert((trace, self.lists_spans().then_some(span)));
     }
 
-    /// A list of whole traces.
-    pub fn of_traces(tenant: TenantId, traces: impl IntoIterator<Item = TraceId>) -> Self {
+    /// Creates a list of whole traces.
+    pub fn from_traces(tenant: TenantId, traces: impl IntoIterator<Item = TraceId>) -> Self {
         Self {
             entries: traces.into_iter().map(|trace| (trace, None)).collect(),
-            ..Self::new(tenant, Target::Traces)
+            ..Self::new(tenant, ErasureTarget::Traces)
         }
     }
 
-    fn names_spans(&self) -> bool {
-        self.target != Target::Traces
+    fn lists_spans(&self) -> bool {
+        self.target != ErasureTarget::Traces
     }
 
-    /// The traces that it is about, each once, ascending.
+    /// Returns the distinct trace ids in the list, in ascending order.
     pub fn traces(&self) -> Vec<TraceId> {
         let mut traces: Vec<TraceId> = self.entries.iter().map(|(trace, _)| *trace).collect();
         traces.dedup();
         traces
     }
 
-    /// Judges a span of a tenant, and takes out of it what has to go.
-    pub fn judge(&self, tenant: TenantId, span: &mut Span) -> Verdict {
-        if tenant != self.tenant || !self.names(span) {
-            return Verdict::Stays;
+    /// Applies the list to a tenant's span: removes an erased attribute and returns the verdict.
+    pub fn apply(&self, tenant: TenantId, span: &mut Span) -> ErasureVerdict {
+        if tenant != self.tenant || !self.contains(span) {
+            return ErasureVerdict::Unchanged;
         }
         match &self.target {
-            Target::Traces | Target::Spans => Verdict::Goes,
-            Target::Attribute { level, key } if level.strip(span, key) => Verdict::Changed,
-            Target::Attribute { .. } => Verdict::Stays,
+            ErasureTarget::Traces | ErasureTarget::Spans => ErasureVerdict::Erased,
+            ErasureTarget::Attribute { level, key } if level.strip(span, key) => ErasureVerdict::Redacted,
+            ErasureTarget::Attribute { .. } => ErasureVerdict::Unchanged,
         }
     }
 
-    fn names(&self, span: &Span) -> bool {
+    fn contains(&self, span: &Span) -> bool {
         let trace = span.trace_id;
-        if !self.names_spans() {
+        if !self.lists_spans() {
             return self.entries.contains(&(trace, None));
         }
-        let record = ListedSpan::of(span);
-        // Those with its id lie around the place that it would have.
-        let has_id = |(of, listed): &&(TraceId, Option<ListedSpan>)| {
-            *of == trace && listed.is_some_and(|listed| listed.id == record.id)
+        let record = ListedSpan::from_span(span);
+        // Entries with the same span id are adjacent to the position where this record would be inserted.
+        let has_id = |(entry_trace, listed): &&(TraceId, Option<ListedSpan>)| {
+            *entry_trace == trace && listed.is_some_and(|listed| listed.id == record.id)
         };
         let before = self.entries.range(..(trace, Some(record))).rev().take_while(has_id);
-        let behind = self.entries.range((trace, Some(record))..).take_while(has_id);
-        let mut listed = behind.chain(before).filter_map(|(_, listed)| listed.as_ref());
+        let after = self.entries.range((trace, Some(record))..).take_while(has_id);
+        let mut listed = after.chain(before).filter_map(|(_, listed)| listed.as_ref());
         listed.any(|listed| listed.is_same_span(&record))
     }
 
-    /// The same in lists of at most so many entries.
-    pub fn split(&self, most: usize) -> Vec<Self> {
+    /// Splits the list into lists of at most `max_entries` entries.
+    pub fn split(&self, max_entries: usize) -> Vec<Self> {
         let entries: Vec<_> = self.entries.iter().copied().collect();
         let part = |entries: &[_]| Self {
             entries: entries.iter().copied().collect(),
             ..Self::new(self.tenant, self.target.clone())
         };
-        entries.chunks(most.max(1)).map(part).collect()
+        entries.chunks(max_entries.max(1)).map(part).collect()
     }
 
-    /// Equal lists have equal texts.
+    /// Encodes the list as text. Equal lists produce identical text.
     pub fn to_text(&self) -> String {
-        let header = Header {
-            format: FORMAT,
+        let header = ErasureListHeader {
+            format: LIST_FORMAT_VERSION,
             tenant: self.tenant.to_string(),
             target: self.target.clone(),
             entries: self.len(),
         };
         let mut text = serde_json::to_string(&header).unwrap_or_default();
         for (trace, span) in &self.entries {
-            // Writing to a text does not fail.
+            // Writing to a `String` cannot fail.
             let _ = match span {
                 Some(span) => write!(text, "\n{trace} {span}"),
                 None => write!(text, "\n{trace}"),
@@ -156,46 +158,47 @@ impl ErasureList {
         text
     }
 
-    /// Reads [`Self::to_text`].
+    /// Parses the output of [`Self::to_text`].
     ///
     /// # Errors
-    /// Names the line.
-    pub fn parse(text: &[u8]) -> Result<Self, BadList> {
-        let bad = |line, why: &dyn std::fmt::Display| BadList {
+    /// If the text is not a valid list. The error includes the line number.
+    pub fn parse(text: &[u8]) -> Result<Self, InvalidErasureList> {
+        let invalid = |line, reason: &dyn std::fmt::Display| InvalidErasureList {
             line,
-            why: why.to_string(),
+            reason: reason.to_string(),
         };
-        let mut lines = std::str::from_utf8(text).map_err(|error| bad(1, &error))?.lines();
-        let header: Header = serde_json::from_str(lines.next().unwrap_or_default()).map_err(|error| bad(1, &error))?;
-        if header.format != FORMAT {
-            let why = format!(
-                "the list has format {}, but this release supports format {FORMAT}",
+        let mut lines = std::str::from_utf8(text).map_err(|error| invalid(1, &error))?.lines();
+        let header: ErasureListHeader =
+            serde_json::from_str(lines.next().unwrap_or_default()).map_err(|error| invalid(1, &error))?;
+        if header.format != LIST_FORMAT_VERSION {
+            let reason = format!(
+                "the list has format {}, but this release supports format {LIST_FORMAT_VERSION}",
                 header.format
             );
-            return Err(bad(1, &why));
+            return Err(invalid(1, &reason));
         }
-        let tenant = header.tenant.parse().map_err(|error| bad(1, &error))?;
+        let tenant = header.tenant.parse().map_err(|error| invalid(1, &error))?;
         let mut list = Self::new(tenant, header.target);
         for (line, number) in lines.zip(2..) {
-            let entry = list.entry_of(line);
+            let entry = list.parse_entry(line);
             list.entries
-                .insert(entry.ok_or_else(|| bad(number, &"expected an entry"))?);
+                .insert(entry.ok_or_else(|| invalid(number, &"expected an entry"))?);
         }
         if list.len() != header.entries {
-            let why = format!(
+            let reason = format!(
                 "the header declares {} entries, but the list has {}",
                 header.entries,
                 list.len()
             );
-            return Err(bad(1, &why));
+            return Err(invalid(1, &reason));
         }
         Ok(list)
     }
 
-    fn entry_of(&self, line: &str) -> Option<(TraceId, Option<ListedSpan>)> {
-        // All digits: a line that was cut would name another trace.
+    fn parse_entry(&self, line: &str) -> Option<(TraceId, Option<ListedSpan>)> {
+        // Require all 32 digits, because a truncated line would identify a different trace.
         let (trace, rest) = line.split_at_checked(32)?;
-        let span = match self.names_spans() {
+        let span = match self.lists_spans() {
             true => Some(ListedSpan::parse(rest.strip_prefix(' ')?)?),
             false if rest.is_empty() => None,
             false => return None,
@@ -204,7 +207,7 @@ impl ErasureList {
     }
 }
 
-/// In hexadecimal digits.
+/// Returns the SHA-256 hash of `bytes` in hexadecimal.
 pub fn sha256(bytes: &[u8]) -> String {
     hex::encode(ring::digest::digest(&ring::digest::SHA256, bytes))
 }

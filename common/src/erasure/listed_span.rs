@@ -1,27 +1,28 @@
-//! A span as a list names it: without any text of it.
+//! The identity of a span in an erasure list. It contains none of the span's strings.
 
 use crate::ids::SpanId;
-use crate::span::carried::CARRIER;
-use crate::span::repeats::NO_START;
+use crate::span::dedup::MISSING_START_KEY;
+use crate::span::detached_events::DETACHED_EVENT_KIND;
 use crate::span::{Span, SpanKind};
 use crate::value::find;
 use std::fmt;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// What tells a span from the others of its trace. Its id alone does not: a client's and a server's span may share one.
+/// The fields that distinguish a span from the others in its trace. The span id is not enough, because a client span
+/// and a server span may share one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct ListedSpan {
     pub(super) id: SpanId,
     kind: SpanKind,
-    /// `None` where it came without one
+    /// `None` if the span arrived without a start time.
     start: Option<u64>,
-    /// Some bits of a hash; `None` where it has no name
+    /// 32 bits of a hash of the name; `None` if the span has no name.
     name: Option<u32>,
     is_finished: bool,
 }
 
 impl ListedSpan {
-    /// Of a span that has a start. Times are in nanoseconds.
+    /// Creates the identity of a span that has a start time. Times are in nanoseconds.
     pub fn new(id: SpanId, kind: SpanKind, start: u64, duration: u64, name: &str) -> Self {
         Self {
             id,
@@ -32,37 +33,41 @@ impl ListedSpan {
         }
     }
 
-    pub fn of(span: &Span) -> Self {
-        if span.kind == CARRIER {
-            // Its events may be those of any span with its id.
+    pub fn from_span(span: &Span) -> Self {
+        if span.kind == DETACHED_EVENT_KIND {
+            // A detached event may belong to any span with this id.
             let unknown = Self::new(span.span_id, SpanKind::UNSPECIFIED, 0, 0, "");
             return Self { start: None, ..unknown };
         }
         let listed = Self::new(span.span_id, span.kind, span.start.0, span.duration_nanos(), &span.name);
         Self {
-            start: listed.start.filter(|_| find(&span.attributes, NO_START).is_none()),
+            start: listed
+                .start
+                .filter(|_| find(&span.attributes, MISSING_START_KEY).is_none()),
             ..listed
         }
     }
 
-    /// Whether both are records of one span, by the rule of [`crate::span::repeats`].
+    /// True if both are records of the same span, by the rule in [`crate::span::dedup`].
     pub(super) fn is_same_span(&self, other: &Self) -> bool {
         if self.id != other.id {
             return false;
         }
-        if !self.is_part() && !other.is_part() {
+        if !self.is_partial() && !other.is_partial() {
             return self == other;
         }
         let kinds_fit = self.kind == other.kind || [self.kind, other.kind].contains(&SpanKind::UNSPECIFIED);
         let may_be_renamed = self.is_finished != other.is_finished || self.start.is_some() != other.start.is_some();
-        kinds_fit && agree(self.start, other.start) && (may_be_renamed || agree(self.name, other.name))
+        kinds_fit
+            && are_compatible(self.start, other.start)
+            && (may_be_renamed || are_compatible(self.name, other.name))
     }
 
-    fn is_part(&self) -> bool {
+    fn is_partial(&self) -> bool {
         !self.is_finished || self.start.is_none() || self.name.is_none()
     }
 
-    /// Reads what `Display` writes.
+    /// Parses the output of `Display`.
     pub(super) fn parse(text: &str) -> Option<Self> {
         let words: Vec<&str> = text.split(' ').collect();
         let [id, kind, start, name, is_finished] = words.as_slice() else {
@@ -71,21 +76,21 @@ impl ListedSpan {
         Some(Self {
             id: id.parse().ok()?,
             kind: SpanKind(kind.parse().ok()?),
-            start: known(start).map(str::parse).transpose().ok()?,
-            name: known(name).map(str::parse).transpose().ok()?,
+            start: unless_unknown(start).map(str::parse).transpose().ok()?,
+            name: unless_unknown(name).map(str::parse).transpose().ok()?,
             is_finished: is_finished.parse().ok()?,
         })
     }
 }
 
-/// What one of them does not say contradicts nothing.
-fn agree<T: PartialEq>(one: Option<T>, other: Option<T>) -> bool {
+/// True if the values are equal or either one is unknown.
+fn are_compatible<T: PartialEq>(one: Option<T>, other: Option<T>) -> bool {
     one.zip(other).is_none_or(|(one, other)| one == other)
 }
 
 const UNKNOWN: &str = "-";
 
-fn known(word: &str) -> Option<&str> {
+fn unless_unknown(word: &str) -> Option<&str> {
     (word != UNKNOWN).then_some(word)
 }
 

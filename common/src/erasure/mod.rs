@@ -1,15 +1,16 @@
-//! What an erasure removes. The filter of an order often is the very text that has to go, so it is answered once and never stored:
-//! the order is a list of identities ([`ErasureList`]). [`Doors`] judge spans by all lists in force, those that are stored and those
-//! that come. Pure: every node comes to the same verdict, whatever language the filter was in.
+//! Defines which data an erasure removes. The filter of an erasure request often contains the very string that must be
+//! erased, so it is evaluated once and never stored. The request is instead a list of identities ([`ErasureList`]). A
+//! [`TombstoneSet`] applies all active lists to both stored and incoming spans. Pure: every node reaches the same
+//! verdict, whatever language the filter was written in.
 
-mod doors;
 mod list;
 mod listed_span;
 mod target;
 #[cfg(test)]
 mod tests;
+mod tombstones;
 
-pub use doors::Doors;
-pub use list::{BadList, ErasureList, Verdict, sha256};
+pub use list::{ErasureList, ErasureVerdict, InvalidErasureList, sha256};
 pub use listed_span::ListedSpan;
-pub use target::{Holder, Target};
+pub use target::{AttributeOwner, ErasureTarget};
+pub use tombstones::TombstoneSet;

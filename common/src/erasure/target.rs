@@ -1,43 +1,44 @@
-//! How much of what an order names is erased.
+//! The scope of an erasure: whole traces, single spans, or one attribute.
 
 use crate::span::Span;
 use crate::value::{AttrValue, Attribute, find_path, map_keys};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// What goes.
+/// The part of the listed data that is erased.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase", tag = "what")]
-pub enum Target {
-    /// All spans of the traces, also those that come later
+pub enum ErasureTarget {
+    /// All spans of the traces, including spans that arrive later.
     Traces,
     Spans,
-    /// One attribute of the spans. Keys with dots are also those inside of maps, as in queries
+    /// One attribute of the spans. As in queries, a dotted key also matches entries of nested maps.
     Attribute {
-        level: Holder,
+        level: AttributeOwner,
         key: String,
     },
 }
 
-/// The part of a span that has an attribute.
+/// The part of a span that an attribute belongs to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Holder {
+pub enum AttributeOwner {
     Span,
     Resource,
     Scope,
-    /// Any of its events
+    /// Any of the span's events.
     Event,
-    /// Any of its links
+    /// Any of the span's links.
     Link,
 }
 
-impl Holder {
-    /// Takes an attribute out of a span. Whether it had one.
+impl AttributeOwner {
+    /// Removes an attribute from a span. Returns true if it was present.
     pub(super) fn strip(self, span: &mut Span, key: &str) -> bool {
         match self {
             Self::Span => remove(&mut span.attributes, key),
-            // Other spans share these two: they are copied, and only if they change.
+            // The resource and the scope are shared with other spans, so they are copied on write, and only if they
+            // change.
             Self::Resource => {
                 has(&span.resource.attributes, key) && remove(&mut Arc::make_mut(&mut span.resource).attributes, key)
             }
@@ -55,20 +56,20 @@ fn has(attributes: &[Attribute], key: &str) -> bool {
 }
 
 fn remove_from_all<'a>(lists: impl Iterator<Item = &'a mut Vec<Attribute>>, key: &str) -> bool {
-    lists.fold(false, |had, attributes| remove(attributes, key) | had)
+    lists.fold(false, |removed, attributes| remove(attributes, key) | removed)
 }
 
-/// Removes all that a query could find under the key, and not only the first: the next one would take its place.
+/// Removes every value that a query could find under the key. Removing only the first would expose the next one.
 fn remove(attributes: &mut Vec<Attribute>, key: &str) -> bool {
     let before = attributes.len();
     attributes.retain(|attribute| &*attribute.key != key);
-    let mut had = attributes.len() < before;
+    let mut removed = attributes.len() < before;
     for (map, inner) in map_keys(key) {
         for attribute in attributes.iter_mut().filter(|attribute| &*attribute.key == map) {
             if let AttrValue::Map(entries) = &mut attribute.value {
-                had |= remove(entries, inner);
+                removed |= remove(entries, inner);
             }
         }
     }
-    had
+    removed
 }

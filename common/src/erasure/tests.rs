@@ -1,7 +1,7 @@
 use super::*;
 use crate::ids::{SpanId, TenantId, TraceId};
-use crate::span::repeats::{NO_START, Sameness, repeats};
-use crate::span::{Event, Link, Resource, Scope, Span, SpanKind};
+use crate::span::dedup::{DedupMode, MISSING_START_KEY, find_duplicates};
+use crate::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanKind, SpanLink};
 use crate::time::UnixNanos;
 use crate::value::{AttrValue, Attribute};
 use std::sync::Arc;
@@ -20,13 +20,13 @@ fn span() -> Span {
     }
 }
 
-fn naming(target: Target, span: &Span) -> ErasureList {
+fn list_with(target: ErasureTarget, span: &Span) -> ErasureList {
     let mut list = ErasureList::new(TENANT, target);
-    list.add(span.trace_id, ListedSpan::of(span));
+    list.add(span.trace_id, ListedSpan::from_span(span));
     list
 }
 
-/// Records of one span id that differ in all the ways that matter.
+/// Returns records with the same span id that differ in every relevant way.
 fn records() -> Vec<Span> {
     let mut all = Vec::new();
     for kind in [SpanKind::UNSPECIFIED, SpanKind::SERVER, SpanKind::CLIENT] {
@@ -37,7 +37,7 @@ fn records() -> Vec<Span> {
                     name: name.into(),
                     start: UnixNanos(start),
                     end: UnixNanos(start + duration),
-                    attributes: Vec::from_iter((!has_start).then(|| Attribute::new(NO_START, true))),
+                    attributes: Vec::from_iter((!has_start).then(|| Attribute::new(MISSING_START_KEY, true))),
                     ..span()
                 }));
             }
@@ -47,19 +47,19 @@ fn records() -> Vec<Span> {
 }
 
 #[test]
-fn a_listed_span_goes_with_just_those_records_that_are_the_same_span() {
+fn listed_span_erases_exactly_the_records_of_the_same_span() {
     for listed in records() {
-        let list = naming(Target::Spans, &listed);
+        let list = list_with(ErasureTarget::Spans, &listed);
         for mut record in records() {
-            let is_same = !repeats(&[listed.clone(), record.clone()], Sameness::WithParts).is_empty();
-            let goes = list.judge(TENANT, &mut record) == Verdict::Goes;
-            assert_eq!(goes, is_same, "{listed:?}\n{record:?}");
+            let is_same = !find_duplicates(&[listed.clone(), record.clone()], DedupMode::WithPartialRecords).is_empty();
+            let is_erased = list.apply(TENANT, &mut record) == ErasureVerdict::Erased;
+            assert_eq!(is_erased, is_same, "{listed:?}\n{record:?}");
         }
     }
 }
 
 #[test]
-fn other_tenants_traces_and_spans_stay() {
+fn other_tenants_traces_and_spans_are_unaffected() {
     let other_span = Span {
         span_id: SpanId([3; 8]),
         ..span()
@@ -68,19 +68,25 @@ fn other_tenants_traces_and_spans_stay() {
         trace_id: TraceId([3; 16]),
         ..span()
     };
-    for (target, of_other_span) in [(Target::Traces, Verdict::Goes), (Target::Spans, Verdict::Stays)] {
-        let doors = Doors::of([&Arc::new(naming(target, &span()))]);
-        assert_eq!(doors.judge(TENANT, &mut span()), Verdict::Goes);
-        assert_eq!(doors.judge(TenantId(8), &mut span()), Verdict::Stays);
-        assert_eq!(doors.judge(TENANT, &mut other_trace.clone()), Verdict::Stays);
-        assert_eq!(doors.judge(TENANT, &mut other_span.clone()), of_other_span);
+    for (target, other_span_verdict) in [
+        (ErasureTarget::Traces, ErasureVerdict::Erased),
+        (ErasureTarget::Spans, ErasureVerdict::Unchanged),
+    ] {
+        let tombstones = TombstoneSet::from_lists([&Arc::new(list_with(target, &span()))]);
+        assert_eq!(tombstones.apply(TENANT, &mut span()), ErasureVerdict::Erased);
+        assert_eq!(tombstones.apply(TenantId(8), &mut span()), ErasureVerdict::Unchanged);
+        assert_eq!(
+            tombstones.apply(TENANT, &mut other_trace.clone()),
+            ErasureVerdict::Unchanged
+        );
+        assert_eq!(tombstones.apply(TENANT, &mut other_span.clone()), other_span_verdict);
     }
 }
 
 #[test]
-fn an_attribute_goes_at_its_level_only_also_where_it_repeats_or_lies_in_a_map() {
-    let attributes = |is_there: bool| {
-        let secret = |key| is_there.then(|| Attribute::new(key, "secret"));
+fn attribute_is_erased_only_at_its_level_including_duplicates_and_map_entries() {
+    let attributes = |has_secret: bool| {
+        let secret = |key| has_secret.then(|| Attribute::new(key, "secret"));
         let map = AttrValue::Map(
             [secret("b"), Some(Attribute::new("c", 1))]
                 .into_iter()
@@ -90,50 +96,53 @@ fn an_attribute_goes_at_its_level_only_also_where_it_repeats_or_lies_in_a_map() 
         let all = [secret("a.b"), Some(Attribute::new("a", map)), secret("a.b")];
         all.into_iter().flatten().collect::<Vec<_>>()
     };
-    let without = |level: Option<Holder>| {
-        let of = |holder| attributes(level != Some(holder));
-        let event = Event {
-            attributes: of(Holder::Event),
-            ..Event::default()
+    let without = |level: Option<AttributeOwner>| {
+        let attributes_for = |owner| attributes(level != Some(owner));
+        let event = SpanEvent {
+            attributes: attributes_for(AttributeOwner::Event),
+            ..SpanEvent::default()
         };
         Span {
-            attributes: of(Holder::Span),
+            attributes: attributes_for(AttributeOwner::Span),
             resource: Arc::new(Resource {
-                attributes: of(Holder::Resource),
+                attributes: attributes_for(AttributeOwner::Resource),
                 ..Resource::default()
             }),
-            scope: Arc::new(Scope {
-                attributes: of(Holder::Scope),
-                ..Scope::default()
+            scope: Arc::new(InstrumentationScope {
+                attributes: attributes_for(AttributeOwner::Scope),
+                ..InstrumentationScope::default()
             }),
             events: vec![event; 2],
-            links: vec![Link {
-                attributes: of(Holder::Link),
-                ..Link::default()
+            links: vec![SpanLink {
+                attributes: attributes_for(AttributeOwner::Link),
+                ..SpanLink::default()
             }],
             ..span()
         }
     };
     for level in [
-        Holder::Span,
-        Holder::Resource,
-        Holder::Scope,
-        Holder::Event,
-        Holder::Link,
+        AttributeOwner::Span,
+        AttributeOwner::Resource,
+        AttributeOwner::Scope,
+        AttributeOwner::Event,
+        AttributeOwner::Link,
     ] {
         let key = "a.b".to_owned();
-        let (list, neighbour) = (naming(Target::Attribute { level, key }, &span()), without(None));
-        let mut judged = neighbour.clone();
-        assert_eq!(list.judge(TENANT, &mut judged), Verdict::Changed);
-        assert_eq!((&judged, neighbour), (&without(Some(level)), without(None)));
-        assert_eq!(list.judge(TENANT, &mut judged), Verdict::Stays);
+        let (list, original) = (
+            list_with(ErasureTarget::Attribute { level, key }, &span()),
+            without(None),
+        );
+        let mut redacted = original.clone();
+        assert_eq!(list.apply(TENANT, &mut redacted), ErasureVerdict::Redacted);
+        assert_eq!((&redacted, original), (&without(Some(level)), without(None)));
+        assert_eq!(list.apply(TENANT, &mut redacted), ErasureVerdict::Unchanged);
     }
 }
 
 #[test]
-fn a_list_keeps_its_form_and_one_that_was_cut_is_refused() {
-    let target = Target::Attribute {
-        level: Holder::Event,
+fn list_format_is_stable_and_truncated_lists_are_rejected() {
+    let target = ErasureTarget::Attribute {
+        level: AttributeOwner::Event,
         key: "user".to_owned(),
     };
     let mut list = ErasureList::new(TENANT, target);
@@ -146,8 +155,8 @@ fn a_list_keeps_its_form_and_one_that_was_cut_is_refused() {
     assert_eq!(list.to_text(), text);
     records()
         .iter()
-        .for_each(|of| list.add(of.trace_id, ListedSpan::of(of)));
-    let traces = ErasureList::of_traces(TENANT, [TraceId([1; 16]), TraceId([2; 16])]);
+        .for_each(|record| list.add(record.trace_id, ListedSpan::from_span(record)));
+    let traces = ErasureList::from_traces(TENANT, [TraceId([1; 16]), TraceId([2; 16])]);
     for list in [list, traces] {
         let text = list.to_text();
         assert_eq!(ErasureList::parse(text.as_bytes()).as_ref(), Ok(&list));

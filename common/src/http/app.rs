@@ -1,12 +1,12 @@
-//! All routes of one server as one service.
+//! Combines all routes of a server into one service.
 
-use super::Peer;
-use super::cross_origin::CrossOrigin;
-use super::path::{AskedPath, PathPrefix, Routed, into_folder};
-use super::refusals::Refusals;
-use crate::access::{Gate, Hosts, Needs, refuse_cross_site};
-use crate::audit::{Audit, Trail};
-use crate::rpc_status::{Refused, Spoken};
+use super::PeerAddr;
+use super::cors::CorsPolicy;
+use super::path::{NormalizedUri, OriginalRequestUri, PathPrefix, redirect_into_directory};
+use super::rejections::RejectedRequestLog;
+use crate::access::{AllowedHosts, AuthGate, RoutePermissions, reject_cross_site};
+use crate::audit::{AuditContext, AuditLog};
+use crate::rpc_status::{BodyFormat, RequestRejection};
 use axum::Router;
 use axum::extract::Request;
 use axum::http::{HeaderMap, Method, StatusCode, Uri};
@@ -17,177 +17,184 @@ use std::sync::Arc;
 use tonic::Code;
 use tower::{Layer as _, Service as _, ServiceExt as _, service_fn};
 
-/// A server's routes, with paths brought to their normal form before they are looked up. Cheap to clone.
+/// A server's routes and middleware. Paths are normalized before routing. Cheap to clone.
 #[derive(Clone)]
-pub struct App {
+pub struct HttpApp {
     router: Router,
     prefix: Arc<PathPrefix>,
-    gate: Option<Arc<Gate>>,
-    audit: Option<Audit>,
-    /// Where they are known, operators' paths are closed to web pages of other sites
-    needs: Option<Arc<Needs>>,
-    /// The names by which browsers may come, where that matters
-    hosts: Option<Arc<Hosts>>,
-    cross_origin: Arc<CrossOrigin>,
-    refusals: Arc<Refusals>,
-    /// Where people are sent who name no path
+    gate: Option<Arc<AuthGate>>,
+    audit: Option<AuditLog>,
+    /// If set, cross-site requests to admin routes are rejected.
+    permissions: Option<Arc<RoutePermissions>>,
+    /// The host names that browsers may use, if they are restricted.
+    allowed_hosts: Option<Arc<AllowedHosts>>,
+    cors: Arc<CorsPolicy>,
+    rejection_log: Arc<RejectedRequestLog>,
+    /// The redirect target for the root path.
     home: Option<&'static str>,
 }
 
-impl App {
-    /// Serves `routes` under `prefix`. What is no route is answered as the client reads it, a call of gRPC by status 12:
-    /// load balancers take that for a sign of health.
+impl HttpApp {
+    /// Serves `routes` under `prefix`. An unknown route gets an error in the client's protocol. For gRPC that is status
+    /// 12 (unimplemented), which load balancers treat as healthy.
     pub fn new(routes: Router, prefix: PathPrefix) -> Self {
-        let refusals = Arc::<Refusals>::default();
-        let unknown = {
-            let refusals = refusals.clone();
-            async move |request: Request| not_found(&refusals, &request)
+        let rejection_log = Arc::<RejectedRequestLog>::default();
+        let fallback = {
+            let rejection_log = rejection_log.clone();
+            async move |request: Request| not_found(&rejection_log, &request)
         };
-        let router = routes.fallback(unknown).method_not_allowed_fallback(method_not_allowed);
+        let router = routes
+            .fallback(fallback)
+            .method_not_allowed_fallback(method_not_allowed);
         Self {
             router,
             prefix: Arc::new(prefix),
             gate: None,
             audit: None,
-            needs: None,
-            hosts: None,
-            cross_origin: Arc::default(),
-            refusals,
+            permissions: None,
+            allowed_hosts: None,
+            cors: Arc::default(),
+            rejection_log,
             home: None,
         }
     }
 
-    /// Serves `routes` as they are, with their own fallbacks: for protocols such as gRPC that answer errors in their
-    /// own way.
+    /// Serves `routes` unchanged, with their own fallbacks. For protocols such as gRPC that have their own error
+    /// format.
     pub fn bare(routes: Router) -> Self {
         Self {
             router: routes,
             prefix: Arc::default(),
             gate: None,
             audit: None,
-            needs: None,
-            hosts: None,
-            cross_origin: Arc::default(),
-            refusals: Arc::default(),
+            permissions: None,
+            allowed_hosts: None,
+            cors: Arc::default(),
+            rejection_log: Arc::default(),
             home: None,
         }
     }
 
-    /// The same, which sends people who name no path to `home`, if there is one. Programs may send spans there.
-    pub fn leading_to(self, home: Option<&'static str>) -> Self {
+    /// Redirects GET and HEAD requests for the root path to `home`, if given. Clients can still send spans to the root
+    /// path.
+    pub fn with_home(self, home: Option<&'static str>) -> Self {
         Self { home, ..self }
     }
 
-    /// The same behind `gate`, if there is one.
-    pub fn behind(self, gate: Option<Gate>) -> Self {
+    /// Puts `gate`, if given, in front of the routes.
+    pub fn with_auth(self, gate: Option<AuthGate>) -> Self {
         Self {
             gate: gate.map(Arc::new),
             ..self
         }
     }
 
-    /// The same, which tells `audit` of its requests, if there is such a log.
-    pub fn audited(self, audit: Option<Audit>) -> Self {
+    /// Reports requests to `audit`, if given.
+    pub fn with_audit_log(self, audit: Option<AuditLog>) -> Self {
         Self { audit, ..self }
     }
 
-    /// The same, taking no orders from web pages of other sites where `needs` say that a path is for operators.
-    pub fn closed_to_other_sites(self, needs: Needs) -> Self {
+    /// Rejects cross-site requests that would change something on the paths that `permissions` marks as admin routes.
+    pub fn with_csrf_protection(self, permissions: RoutePermissions) -> Self {
         Self {
-            needs: Some(Arc::new(needs)),
+            permissions: Some(Arc::new(permissions)),
             ..self
         }
     }
 
-    /// The same, showing nothing to browsers that come by other names, if `hosts` are given.
-    pub fn known_as(self, hosts: Option<Arc<Hosts>>) -> Self {
-        Self { hosts, ..self }
+    /// Serves no data to browsers that use a host name outside `allowed_hosts`, if given.
+    pub fn with_allowed_hosts(self, allowed_hosts: Option<Arc<AllowedHosts>>) -> Self {
+        Self { allowed_hosts, ..self }
     }
 
-    /// The same for pages of other sites, where `cross_origin` allows it.
-    pub fn sharing(self, cross_origin: CrossOrigin) -> Self {
+    /// Allows the cross-origin requests that `cors` permits.
+    pub fn with_cors(self, cors: CorsPolicy) -> Self {
         Self {
-            cross_origin: Arc::new(cross_origin),
+            cors: Arc::new(cors),
             ..self
         }
     }
 
-    /// Answers one request.
-    pub async fn answer(self, mut request: Request) -> Result<Response, Infallible> {
-        match self.prefix.route(request.uri()) {
-            Routed::AsIs => {}
-            Routed::To(uri) => {
-                let asked = std::mem::replace(request.uri_mut(), uri);
-                request.extensions_mut().insert(AskedPath(asked));
+    /// Handles one request.
+    pub async fn handle(self, mut request: Request) -> Result<Response, Infallible> {
+        match self.prefix.normalize(request.uri()) {
+            NormalizedUri::Unchanged => {}
+            NormalizedUri::Rewritten(uri) => {
+                let original = std::mem::replace(request.uri_mut(), uri);
+                request.extensions_mut().insert(OriginalRequestUri(original));
             }
-            // Clients of gRPC are given a host and a port, and no path.
-            Routed::Outside if Spoken::of(request.headers()) == Spoken::Grpc => {}
-            Routed::Outside => return Ok(not_found(&self.refusals, &request)),
+            // gRPC clients are configured with a host and a port, and cannot add a path prefix.
+            NormalizedUri::OutsidePrefix if BodyFormat::from_headers(request.headers()) == BodyFormat::Grpc => {}
+            NormalizedUri::OutsidePrefix => return Ok(not_found(&self.rejection_log, &request)),
         }
         if let Some(home) = self.home
             && request.uri().path() == "/"
             && matches!(*request.method(), Method::GET | Method::HEAD)
         {
-            return Ok(into_folder(&request, home));
+            return Ok(redirect_into_directory(&request, home));
         }
-        let cross_origin = self.cross_origin.clone();
-        match cross_origin.at(request.uri().path()) {
-            None => self.watch(request).await,
+        let cors = self.cors.clone();
+        match cors.for_path(request.uri().path()) {
+            None => self.handle_audited(request).await,
             Some(rules) => {
-                let inner = service_fn(|request| self.clone().watch(request));
+                let inner = service_fn(|request| self.clone().handle_audited(request));
                 rules.layer(inner).oneshot(request).await
             }
         }
     }
 
-    /// Answers a request whose path has its normal form, before the eyes of the audit log.
-    async fn watch(self, mut request: Request) -> Result<Response, Infallible> {
-        let peer = Peer::of(request.extensions()).map(|peer| peer.ip());
-        let watched = self
+    /// Handles a request with a normalized path, and tracks it for the audit log.
+    async fn handle_audited(self, mut request: Request) -> Result<Response, Infallible> {
+        let peer = PeerAddr::from_extensions(request.extensions()).map(|peer| peer.ip());
+        let tracked = self
             .audit
             .as_ref()
-            .map(|audit| Box::new(audit.watch(&mut request, peer)));
-        let answer = self.admit(request, peer).await?;
-        Ok(match watched {
-            Some(watched) => Box::pin(watched.answered(answer)).await,
-            None => answer,
+            .map(|audit| Box::new(audit.track(&mut request, peer)));
+        let response = self.authorize_and_route(request, peer).await?;
+        Ok(match tracked {
+            Some(tracked) => Box::pin(tracked.finish(response)).await,
+            None => response,
         })
     }
 
-    /// Answers it if the client may ask. `peer` is the other end of its connection.
-    async fn admit(self, mut request: Request, peer: Option<IpAddr>) -> Result<Response, Infallible> {
-        if let Some(needs) = &self.needs
-            && let Err(refused) = refuse_cross_site(needs, &request)
+    /// Routes the request if it passes access control. `peer` is the remote address of the connection.
+    async fn authorize_and_route(self, mut request: Request, peer: Option<IpAddr>) -> Result<Response, Infallible> {
+        if let Some(permissions) = &self.permissions
+            && let Err(rejection) = reject_cross_site(permissions, &request)
         {
-            Trail::of(request.extensions()).refused("cross-site admin request from a browser");
-            return Ok(refused.into_response());
+            AuditContext::from_extensions(request.extensions())
+                .record_rejection("cross-site admin request from a browser");
+            return Ok(rejection.into_response());
         }
-        if let (Some(needs), Some(hosts)) = (&self.needs, &self.hosts)
-            && let Err(refused) = hosts.check(needs, &request)
+        if let (Some(permissions), Some(allowed_hosts)) = (&self.permissions, &self.allowed_hosts)
+            && let Err(rejection) = allowed_hosts.check(permissions, &request)
         {
-            Trail::of(request.extensions()).refused("browser request for a host name that is not in --http.hostNames");
-            return Ok(refused.into_response());
+            AuditContext::from_extensions(request.extensions())
+                .record_rejection("browser request for a host name that is not in --http.hostNames");
+            return Ok(rejection.into_response());
         }
         if let Some(gate) = &self.gate
-            && let Err(refused) = Box::pin(gate.admit(&mut request, peer)).await
+            && let Err(rejection) = Box::pin(gate.admit(&mut request, peer)).await
         {
-            self.refusals.refused(&request, self.needs.as_deref(), &refused);
-            return Ok(*refused);
+            self.rejection_log
+                .record(&request, self.permissions.as_deref(), &rejection);
+            return Ok(*rejection);
         }
         let mut router = self.router;
         router.call(request).await
     }
 }
 
-fn not_found(refusals: &Refusals, request: &Request) -> Response {
+fn not_found(rejection_log: &RejectedRequestLog, request: &Request) -> Response {
     let message = format!("unsupported path: {}", request.uri().path());
-    let refused = Refused::new(StatusCode::NOT_FOUND, Code::Unimplemented, message);
-    let answer = refused.answer(Spoken::of(request.headers()));
-    refusals.refused(request, None, &answer);
-    answer
+    let rejection = RequestRejection::new(StatusCode::NOT_FOUND, Code::Unimplemented, message);
+    let response = rejection.to_response(BodyFormat::from_headers(request.headers()));
+    rejection_log.record(request, None, &response);
+    response
 }
 
 async fn method_not_allowed(method: Method, uri: Uri, headers: HeaderMap) -> Response {
     let message = format!("method {method} is not allowed for {}", uri.path());
-    Refused::new(StatusCode::METHOD_NOT_ALLOWED, Code::Unimplemented, message).answer(Spoken::of(&headers))
+    RequestRejection::new(StatusCode::METHOD_NOT_ALLOWED, Code::Unimplemented, message)
+        .to_response(BodyFormat::from_headers(&headers))
 }

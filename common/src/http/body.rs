@@ -1,6 +1,6 @@
-//! The body of a request as its handler gets it: within limits that hold for all of them, so that no handler can wait for ever.
+//! Applies time and size limits to every request body, so that no handler can wait forever.
 
-use super::BodyLimits;
+use super::RequestBodyLimits;
 use crate::config::{ByteSize, Period};
 use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
@@ -8,29 +8,29 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use tokio::time::{Sleep, sleep};
 
-/// Why a body has no more frames.
+/// The reason why reading a request body failed.
 #[derive(Debug, thiserror::Error)]
 pub enum BodyError {
     #[error("the request body was not received within {0} (--http.readTimeout)")]
-    Slow(Period),
+    TimedOut(Period),
     #[error("the body is larger than {0}")]
     TooLarge(ByteSize),
     #[error(transparent)]
-    Broken(#[from] hyper::Error),
+    Transport(#[from] hyper::Error),
 }
 
-/// A body and what is left of its limits.
-pub(super) struct Limited {
+/// A request body with time and size limits.
+pub(super) struct LimitedBody {
     pub(super) body: Incoming,
-    limits: BodyLimits,
-    /// What came so far
+    limits: RequestBodyLimits,
+    /// Number of bytes received so far.
     bytes: u64,
-    /// Runs from when the body is first waited for. Most are there with their headers, and need none
+    /// Starts when the body is first awaited. Most bodies arrive with their headers and need no timer.
     timer: Option<Pin<Box<Sleep>>>,
 }
 
-impl Limited {
-    pub(super) fn new(body: Incoming, limits: BodyLimits) -> Self {
+impl LimitedBody {
+    pub(super) fn new(body: Incoming, limits: RequestBodyLimits) -> Self {
         Self {
             body,
             limits,
@@ -39,31 +39,31 @@ impl Limited {
         }
     }
 
-    /// The end of the time for what has not come yet.
-    fn poll_late(&mut self, cx: &mut Context<'_>) -> Poll<BodyError> {
-        let time = self.limits.time;
-        let timer = self.timer.get_or_insert_with(|| Box::pin(sleep(time)));
+    /// Polls the timeout for the rest of the body.
+    fn poll_timeout(&mut self, cx: &mut Context<'_>) -> Poll<BodyError> {
+        let timeout = self.limits.timeout;
+        let timer = self.timer.get_or_insert_with(|| Box::pin(sleep(timeout)));
         ready!(timer.as_mut().poll(cx));
-        let millis = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-        Poll::Ready(BodyError::Slow(Period::from_millis(millis)))
+        let millis = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
+        Poll::Ready(BodyError::TimedOut(Period::from_millis(millis)))
     }
 }
 
-impl Body for Limited {
+impl Body for LimitedBody {
     type Data = Bytes;
     type Error = BodyError;
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
-        let too_large = |limits: BodyLimits| Some(Err(BodyError::TooLarge(ByteSize::new(limits.bytes))));
-        if self.bytes == 0 && self.body.size_hint().lower() > self.limits.bytes {
+        let too_large = |limits: RequestBodyLimits| Some(Err(BodyError::TooLarge(ByteSize::new(limits.max_bytes))));
+        if self.bytes == 0 && self.body.size_hint().lower() > self.limits.max_bytes {
             return Poll::Ready(too_large(self.limits));
         }
         let Poll::Ready(frame) = Pin::new(&mut self.body).poll_frame(cx) else {
-            return self.poll_late(cx).map(|late| Some(Err(late)));
+            return self.poll_timeout(cx).map(|error| Some(Err(error)));
         };
         if let Some(Ok(data)) = frame.as_ref().map(|frame| frame.as_ref().map(Frame::data_ref)) {
             self.bytes += data.map_or(0, |data| data.len() as u64);
-            if self.bytes > self.limits.bytes {
+            if self.bytes > self.limits.max_bytes {
                 return Poll::Ready(too_large(self.limits));
             }
         }

@@ -1,13 +1,13 @@
-//! Flags of the HTTP server that all binaries share. The address to listen on is each binary's own.
+//! HTTP server flags shared by all binaries. Each binary defines its own listen address.
 
-use super::{BodyLimits, ConnectionLimits, PathPrefix};
+use super::{ConnectionLimits, PathPrefix, RequestBodyLimits};
 use crate::access::AccessConfig;
 use crate::audit::AuditConfig;
 use crate::config::Period;
 use crate::open_files;
 use crate::tls::TlsConfig;
 
-/// How HTTP is served and how it ends.
+/// Flags for serving HTTP and for shutdown.
 #[derive(clap::Args, Clone, Debug)]
 #[command(next_help_heading = "HTTP")]
 pub struct HttpConfig {
@@ -57,7 +57,7 @@ pub struct HttpConfig {
     pub audit: AuditConfig,
 }
 
-/// When connections end though they are in use.
+/// Flags that limit the age of active connections.
 #[derive(clap::Args, Clone, Copy, Debug)]
 #[command(next_help_heading = "HTTP")]
 pub struct ConnectionAgeConfig {
@@ -72,31 +72,31 @@ pub struct ConnectionAgeConfig {
     pub http_conn_timeout: Period,
 }
 
-/// The part of all open files that one listener's connections may be. A store needs up to half of all files, and few programs
-/// have more than two listeners that are busy at the same time.
-const SHARE: u64 = 5;
+/// The connections of one listener may use at most the open file limit divided by this. A store needs up to half of the
+/// limit, and few processes have more than two busy listeners at a time.
+const OPEN_FILES_DIVISOR: u64 = 5;
 
-/// As many connections as are asked for, of so many open files.
-fn connections(asked: u32, open_files: u64) -> u32 {
-    asked.min(u32::try_from(open_files / SHARE).unwrap_or(u32::MAX))
+/// Caps the requested number of connections at a listener's share of the open file limit.
+fn connection_limit(requested: u32, open_files: u64) -> u32 {
+    requested.min(u32::try_from(open_files / OPEN_FILES_DIVISOR).unwrap_or(u32::MAX))
 }
 
 impl ConnectionAgeConfig {
-    /// Has connections end by these flags.
+    /// Sets the maximum connection age in `limits`.
     pub fn apply(self, limits: &mut ConnectionLimits) {
-        limits.age = self.http_conn_timeout.as_limit();
+        limits.max_age = self.http_conn_timeout.as_limit();
     }
 }
 
 impl HttpConfig {
-    /// What holds for each connection.
+    /// Returns the limits that apply to each connection.
     pub fn connection_limits(&self) -> ConnectionLimits {
         ConnectionLimits {
             idle_timeout: self.http_idle_conn_timeout.as_limit(),
             drain_timeout: self.http_max_graceful_shutdown.as_duration(),
-            connections: connections(self.http_max_connections, open_files::limit()),
-            body: BodyLimits {
-                time: self.http_read_timeout.as_limit(),
+            max_connections: connection_limit(self.http_max_connections, open_files::limit()),
+            body: RequestBodyLimits {
+                timeout: self.http_read_timeout.as_limit(),
                 ..ConnectionLimits::DEFAULT.body
             },
             ..ConnectionLimits::DEFAULT
@@ -107,23 +107,23 @@ impl HttpConfig {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{Loaded, load};
+    use crate::config::{LoadOutcome, load};
     use std::ffi::OsString;
     use std::time::Duration;
 
     #[test]
     fn connections_may_be_idle_without_a_limit() {
         let args = ["test", "-http.idleConnTimeout=0"].map(OsString::from);
-        let Ok(Loaded::Run(config, _)) = load::<HttpConfig>(clap::Command::new("test"), args, []) else {
+        let Ok(LoadOutcome::Run(config, _)) = load::<HttpConfig>(clap::Command::new("test"), args, []) else {
             panic!("0 is taken")
         };
         assert!(config.connection_limits().idle_timeout > Duration::from_secs(365 * 86_400));
     }
 
     #[test]
-    fn connections_leave_files_for_the_rest() {
-        assert_eq!(connections(10_000, 1_024), 204);
-        assert_eq!(connections(10_000, 524_288), 10_000);
-        assert_eq!(connections(10_000, u64::MAX), 10_000);
+    fn connections_are_capped_by_the_open_file_limit() {
+        assert_eq!(connection_limit(10_000, 1_024), 204);
+        assert_eq!(connection_limit(10_000, 524_288), 10_000);
+        assert_eq!(connection_limit(10_000, u64::MAX), 10_000);
     }
 }

@@ -1,13 +1,13 @@
-//! Metrics of requests by route.
+//! Request metrics by route.
 
 use axum::extract::{MatchedPath, Request};
 use axum::middleware::Next;
 use axum::response::Response;
 use std::time::Instant;
 
-/// A middleware that counts and times requests by route: `vt_http_requests_total`, `vt_http_errors_total`,
-/// `vt_http_request_duration_seconds`, each with label `path`. Paths that are no route count as `*`, so that strangers
-/// cannot make labels. For routes that do not count by themselves.
+/// Middleware that counts and times requests by route: `vt_http_requests_total`, `vt_http_errors_total` and
+/// `vt_http_request_duration_seconds`, each with the label `path`. Unknown paths are counted as `*`, so that clients
+/// cannot create label values. Use it for routes that do not record their own metrics.
 pub async fn count_requests(request: Request, next: Next) -> Response {
     let started = Instant::now();
     let path = request

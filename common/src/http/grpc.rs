@@ -1,7 +1,7 @@
-//! The gRPC services of a listener that serves HTTP, too. Whoever has one adds it; their health is told by the service
-//! `grpc.health.v1.Health`, of which a listener can have only one.
+//! The gRPC services of a listener that also serves HTTP. Components add their services here, because a listener can
+//! have only one `grpc.health.v1.Health` service, which reports the health of all of them.
 
-use super::{Lifecycle, Phase};
+use super::{ServerLifecycle, ServerPhase};
 use axum::Router;
 use axum::http::Request;
 use axum::response::IntoResponse;
@@ -14,8 +14,8 @@ use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 use tower::Service;
 
-/// Services that are still to be put before a listener. Calls pass the same gate as requests of HTTP, which knows them by their
-/// paths: `/package.Service`.
+/// A collection of gRPC services for one listener. Calls pass the same auth middleware as HTTP requests, which
+/// identifies them by their path: `/package.Service`.
 #[derive(Clone, Debug, Default)]
 pub struct GrpcServices {
     routes: Routes,
@@ -23,7 +23,7 @@ pub struct GrpcServices {
 }
 
 impl GrpcServices {
-    /// The same with one more service.
+    /// Adds a service.
     #[must_use]
     pub fn with<S>(mut self, service: S) -> Self
     where
@@ -36,17 +36,18 @@ impl GrpcServices {
         self
     }
 
-    /// Their routes, and those of their health: they serve while the process does.
-    pub async fn into_router(self, lifecycle: &Lifecycle) -> Router {
+    /// Returns the routes of the services and of the health service, which reports them as serving while the process
+    /// is.
+    pub async fn into_router(self, lifecycle: &ServerLifecycle) -> Router {
         let (reporter, health) = tonic_health::server::health_reporter();
         // The empty name stands for the whole server.
         let names: Vec<&'static str> = self.names.iter().copied().chain([""]).collect();
-        report(&reporter, &names, lifecycle.phase()).await;
+        report_health(&reporter, &names, lifecycle.phase()).await;
         let lifecycle = lifecycle.clone();
         tokio::spawn(async move {
-            for phase in [Phase::Serving, Phase::Leaving] {
+            for phase in [ServerPhase::Serving, ServerPhase::Leaving] {
                 lifecycle.reached(phase).await;
-                report(&reporter, &names, lifecycle.phase()).await;
+                report_health(&reporter, &names, lifecycle.phase()).await;
             }
         });
         let health = health.accept_compressed(Gzip).accept_compressed(Zstd);
@@ -54,10 +55,10 @@ impl GrpcServices {
     }
 }
 
-async fn report(reporter: &HealthReporter, names: &[&'static str], phase: Phase) {
+async fn report_health(reporter: &HealthReporter, names: &[&'static str], phase: ServerPhase) {
     let status = match phase {
-        Phase::Serving => ServingStatus::Serving,
-        Phase::Starting | Phase::Leaving | Phase::Draining => ServingStatus::NotServing,
+        ServerPhase::Serving => ServingStatus::Serving,
+        ServerPhase::Starting | ServerPhase::Leaving | ServerPhase::Draining => ServingStatus::NotServing,
     };
     for name in names {
         reporter.set_service_status(name, status).await;
@@ -72,15 +73,15 @@ mod tests {
 
     #[tokio::test]
     async fn services_are_healthy_while_the_process_serves() {
-        let lifecycle = Lifecycle::starting();
+        let lifecycle = ServerLifecycle::starting();
         let router = GrpcServices::default().into_router(&lifecycle).await;
         let mut client = HealthClient::new(router);
         let service = String::new();
         let mut changes = client.watch(HealthCheckRequest { service }).await.unwrap().into_inner();
         for (phase, status) in [
-            (Phase::Starting, ServingStatus::NotServing),
-            (Phase::Serving, ServingStatus::Serving),
-            (Phase::Leaving, ServingStatus::NotServing),
+            (ServerPhase::Starting, ServingStatus::NotServing),
+            (ServerPhase::Serving, ServingStatus::Serving),
+            (ServerPhase::Leaving, ServingStatus::NotServing),
         ] {
             lifecycle.enter(phase);
             let change = changes.message().await.unwrap().unwrap();

@@ -1,66 +1,66 @@
-//! The phases of a server's life, told to everyone who acts on them.
+//! The lifecycle phases of a server, broadcast to all tasks that react to them.
 
 use tokio::sync::watch;
 
-/// A phase; they follow each other in this order.
+/// A lifecycle phase. Phases advance in the order of declaration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Phase {
-    /// Answers requests as well as it can, and is not ready for them yet.
+pub enum ServerPhase {
+    /// Serves requests on a best-effort basis, but is not ready yet.
     Starting,
     Serving,
-    /// Still serving, but asking load balancers to go elsewhere.
+    /// Still serving, but failing health checks so that load balancers stop sending traffic.
     Leaving,
-    /// No new connections; requests under way are finished.
+    /// Accepts no new connections, and finishes the requests in flight.
     Draining,
 }
 
 /// The current phase of one process. Cheap to clone; all clones share it.
 #[derive(Clone, Debug)]
-pub struct Lifecycle {
-    phase: watch::Sender<Phase>,
-    /// Why a process that serves is not ready
-    held_up: watch::Sender<Option<String>>,
+pub struct ServerLifecycle {
+    phase: watch::Sender<ServerPhase>,
+    /// The reason why the process is not ready although it is serving.
+    not_ready_reason: watch::Sender<Option<String>>,
 }
 
-impl Lifecycle {
-    /// Begins in [`Phase::Serving`].
+impl ServerLifecycle {
+    /// Starts in [`ServerPhase::Serving`].
     pub fn new() -> Self {
-        Self::in_phase(Phase::Serving)
+        Self::in_phase(ServerPhase::Serving)
     }
 
-    /// Begins in [`Phase::Starting`].
+    /// Starts in [`ServerPhase::Starting`].
     pub fn starting() -> Self {
-        Self::in_phase(Phase::Starting)
+        Self::in_phase(ServerPhase::Starting)
     }
 
-    fn in_phase(phase: Phase) -> Self {
+    fn in_phase(phase: ServerPhase) -> Self {
         Self {
             phase: watch::Sender::new(phase),
-            held_up: watch::Sender::new(None),
+            not_ready_reason: watch::Sender::new(None),
         }
     }
 
-    pub fn phase(&self) -> Phase {
+    pub fn phase(&self) -> ServerPhase {
         *self.phase.borrow()
     }
 
-    /// From now on the process is not ready for this reason, though it serves: whoever replaces one process after the other
-    /// is to wait. `None` ends that.
-    pub fn hold_up(&self, why: Option<String>) {
-        self.held_up.send_if_modified(|held_up| {
-            let changes = *held_up != why;
-            *held_up = why;
-            changes
+    /// Marks the process as not ready although it is serving, so that a rolling restart waits for it. `None` clears the
+    /// mark.
+    pub fn set_not_ready_reason(&self, reason: Option<String>) {
+        self.not_ready_reason.send_if_modified(|current| {
+            let changed = *current != reason;
+            *current = reason;
+            changed
         });
     }
 
-    /// Why a process that serves is not ready; `None` if it is.
-    pub fn held_up(&self) -> Option<String> {
-        self.held_up.borrow().clone()
+    /// Returns the reason why a serving process is not ready, or `None` if it is ready.
+    pub fn not_ready_reason(&self) -> Option<String> {
+        self.not_ready_reason.borrow().clone()
     }
 
-    /// Goes on to `phase`; never back.
-    pub fn enter(&self, phase: Phase) {
+    /// Advances to `phase`. Never moves backward.
+    pub fn enter(&self, phase: ServerPhase) {
         self.phase.send_if_modified(|current| {
             let later = phase > *current;
             if later {
@@ -70,14 +70,14 @@ impl Lifecycle {
         });
     }
 
-    /// Waits until `phase` has begun.
-    pub async fn reached(&self, phase: Phase) {
-        // An error would mean that the sender is gone, and `self` is one.
+    /// Waits until `phase` or a later phase has started.
+    pub async fn reached(&self, phase: ServerPhase) {
+        // This fails only if all senders are dropped, and `self` holds one.
         let _ = self.phase.subscribe().wait_for(|current| *current >= phase).await;
     }
 }
 
-impl Default for Lifecycle {
+impl Default for ServerLifecycle {
     fn default() -> Self {
         Self::new()
     }
@@ -88,15 +88,15 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn phases_only_go_on() {
-        let lifecycle = Lifecycle::new();
+    async fn phases_only_advance() {
+        let lifecycle = ServerLifecycle::new();
         let waiting = tokio::spawn({
             let lifecycle = lifecycle.clone();
-            async move { lifecycle.reached(Phase::Leaving).await }
+            async move { lifecycle.reached(ServerPhase::Leaving).await }
         });
-        lifecycle.enter(Phase::Draining);
-        lifecycle.enter(Phase::Leaving);
-        assert_eq!(lifecycle.phase(), Phase::Draining);
+        lifecycle.enter(ServerPhase::Draining);
+        lifecycle.enter(ServerPhase::Leaving);
+        assert_eq!(lifecycle.phase(), ServerPhase::Draining);
         waiting.await.unwrap();
     }
 }

@@ -1,55 +1,56 @@
-//! What holds for each connection.
+//! Limits for connections and request bodies.
 
 use std::time::Duration;
 
-/// The limits of connections, and of the requests that come over them.
+/// The limits of connections and of their requests.
 #[derive(Clone, Copy, Debug)]
 pub struct ConnectionLimits {
-    /// How long a connection may be silent before its first request, an HTTP/1 connection between requests, and how
-    /// long the headers of a request may take.
+    /// Maximum idle time before a connection's first request and between HTTP/1 requests. Also the time limit for
+    /// receiving the headers of a request.
     pub idle_timeout: Duration,
-    /// How long requests may take to finish once the process drains; then they are cut off.
+    /// Time that requests have to finish once the process starts draining. They are aborted afterward.
     pub drain_timeout: Duration,
-    /// How many connections a listener holds at a time.
-    pub connections: u32,
-    /// What holds for the body of each request, whatever its handler allows.
-    pub body: BodyLimits,
-    /// After about this time a connection takes no more requests. Its client opens another one, maybe to another server.
-    pub age: Duration,
-    /// What clients may send over all connections of HTTP/2 before anybody reads it.
+    /// Maximum number of open connections per listener.
+    pub max_connections: u32,
+    /// Limits for every request body, regardless of what its handler allows.
+    pub body: RequestBodyLimits,
+    /// Approximate age at which a connection stops accepting requests. The client then reconnects, possibly to another
+    /// server.
+    pub max_age: Duration,
+    /// Budget for data that clients have sent but the server has not read yet, across all HTTP/2 connections.
     pub unread_bytes: u64,
 }
 
-/// The limits of the body of a request.
+/// The limits of a request body.
 #[derive(Clone, Copy, Debug)]
-pub struct BodyLimits {
-    /// How long it may take to come, from when it is waited for.
-    pub time: Duration,
-    pub bytes: u64,
+pub struct RequestBodyLimits {
+    /// Maximum time to receive the body, from when it is first awaited.
+    pub timeout: Duration,
+    pub max_bytes: u64,
 }
 
 impl ConnectionLimits {
-    /// What flags have by default, for connections that do not age.
+    /// The default values of the flags, without a maximum connection age.
     pub const DEFAULT: Self = Self {
         idle_timeout: Duration::from_secs(60),
         drain_timeout: Duration::from_secs(7),
-        connections: 10_000,
-        body: BodyLimits {
-            time: Duration::from_secs(60),
-            bytes: 64 << 20,
+        max_connections: 10_000,
+        body: RequestBodyLimits {
+            timeout: Duration::from_secs(60),
+            max_bytes: 64 << 20,
         },
-        age: Duration::MAX,
+        max_age: Duration::MAX,
         unread_bytes: 128 << 20,
     };
 }
 
-impl BodyLimits {
-    /// The wider of both.
+impl RequestBodyLimits {
+    /// Returns the more permissive value of each limit.
     #[must_use]
-    pub fn or(self, other: Self) -> Self {
+    pub fn max(self, other: Self) -> Self {
         Self {
-            time: self.time.max(other.time),
-            bytes: self.bytes.max(other.bytes),
+            timeout: self.timeout.max(other.timeout),
+            max_bytes: self.max_bytes.max(other.max_bytes),
         }
     }
 }

@@ -4,20 +4,21 @@ use crate::config::ListenAddr;
 use std::io;
 use tokio::net::TcpListener;
 
-/// Binds `addr`; `None` when it is switched off. On all interfaces, IPv4 alone will do where there is no IPv6.
+/// Binds `addr`, or returns `None` if the listener is disabled. For all interfaces, falls back to IPv4 if IPv6 is
+/// unavailable.
 ///
 /// # Errors
-/// When no socket can be bound, naming the address.
+/// Fails if no socket can be bound. The error names the address.
 pub async fn bind(addr: &ListenAddr) -> io::Result<Option<TcpListener>> {
-    let mut failed = None;
+    let mut last_error = None;
     for (host, port) in addr.candidates() {
         match TcpListener::bind((host.as_str(), port)).await {
             Ok(listener) => return Ok(Some(listener)),
-            Err(error) if error.kind() == io::ErrorKind::AddrInUse => return Err(addr.cannot_listen(&error)),
-            Err(error) => failed = Some(addr.cannot_listen(&error)),
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse => return Err(addr.bind_error(&error)),
+            Err(error) => last_error = Some(addr.bind_error(&error)),
         }
     }
-    failed.map_or(Ok(None), Err)
+    last_error.map_or(Ok(None), Err)
 }
 
 #[cfg(test)]
@@ -25,7 +26,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_taken_address_is_named() {
+    async fn bind_error_names_the_address() {
         let first = bind(&"127.0.0.1:0".parse().unwrap()).await.unwrap().unwrap();
         let taken = first.local_addr().unwrap().to_string();
         let error = bind(&taken.parse().unwrap()).await.unwrap_err();
@@ -36,7 +37,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_port_alone_is_open_to_ipv4() {
+    async fn bare_port_accepts_ipv4() {
         let listener = bind(&":0".parse().unwrap()).await.unwrap().unwrap();
         let port = listener.local_addr().unwrap().port();
         tokio::net::TcpStream::connect(("127.0.0.1", port)).await.unwrap();

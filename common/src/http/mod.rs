@@ -1,48 +1,47 @@
-//! What every binary's HTTP server has in common: operational paths, paths' normal form, request metrics, serving with
-//! a graceful end.
+//! The HTTP server code shared by all binaries: operational endpoints, path normalization, request metrics, and
+//! graceful shutdown.
 //!
-//! A binary binds the sockets ([`bind`]), merges the routers of its parts into one [`App`], and starts a server for each
-//! socket ([`Servers`]).
-//! HTTP/1 and HTTP/2 with prior knowledge (so gRPC too) are told apart per connection. It knows no path of any API and
-//! nothing of spans.
+//! A binary binds its sockets ([`bind`]), merges the routers of its components into one [`HttpApp`], and starts a
+//! server for each socket ([`ServerGroup`]). HTTP/1 and HTTP/2 with prior knowledge (and therefore gRPC) are detected
+//! per connection. This module knows nothing about API paths or spans.
 
+mod admin_guard;
 mod app;
-mod audited;
+mod audit_layer;
 mod body;
 mod config;
+mod cors;
 mod count;
-mod cross_origin;
+mod flow_control;
 mod grpc;
 mod lifecycle;
 mod limits;
 mod listen;
 mod operational;
-mod orders;
 mod path;
 mod peer;
-mod refusals;
+mod rejections;
+mod request_target;
 mod serve;
 mod servers;
 mod stream;
-mod targets;
 #[cfg(test)]
 mod tests;
-mod unread;
-mod windows;
+mod unread_body;
 
-pub use app::App;
-pub(crate) use audited::audit_orders;
+pub use admin_guard::guard_admin_requests;
+pub use app::HttpApp;
+pub(crate) use audit_layer::audit_admin_requests;
 pub use body::BodyError;
 pub use config::{ConnectionAgeConfig, HttpConfig};
+pub use cors::{CorsPolicy, OriginPattern, OriginPatternError};
 pub use count::count_requests;
-pub use cross_origin::{CrossOrigin, Site, SiteError};
 pub use grpc::GrpcServices;
-pub use lifecycle::{Lifecycle, Phase};
-pub use limits::{BodyLimits, ConnectionLimits};
+pub use lifecycle::{ServerLifecycle, ServerPhase};
+pub use limits::{ConnectionLimits, RequestBodyLimits};
 pub use listen::bind;
-pub use operational::{OPERATIONAL_REQUIRED_RIGHTS, Operational, health_router, operational_router};
-pub use orders::guard_orders;
-pub use path::{PathPrefix, PathPrefixError, into_folder};
-pub use peer::{Peer, ShownPeer};
-pub use serve::{Listener, serve};
-pub use servers::Servers;
+pub use operational::{OPERATIONAL_REQUIRED_PERMISSIONS, OperationalState, health_router, operational_router};
+pub use path::{PathPrefix, PathPrefixError, redirect_into_directory};
+pub use peer::{DisplayPeer, PeerAddr};
+pub use serve::{HttpListener, serve};
+pub use servers::ServerGroup;

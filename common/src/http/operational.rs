@@ -1,9 +1,9 @@
-//! The paths by which a process is operated: health, metrics, flags.
+//! The operational endpoints of a process: health, metrics and flags.
 
-use super::{Lifecycle, Phase};
-use crate::access::{Need, Right};
+use super::{ServerLifecycle, ServerPhase};
+use crate::access::{AccessRequirement, Permission};
 use crate::config::EffectiveFlags;
-use crate::telemetry::Metrics;
+use crate::telemetry::MetricsRegistry;
 use axum::Router;
 use axum::extract::{RawQuery, State};
 use axum::http::{StatusCode, header};
@@ -12,30 +12,32 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use std::sync::Arc;
 
-/// What the operational paths show.
+/// The state that the operational endpoints report.
 #[derive(Clone)]
-pub struct Operational {
-    pub lifecycle: Lifecycle,
-    pub metrics: Metrics,
+pub struct OperationalState {
+    pub lifecycle: ServerLifecycle,
+    pub metrics: MetricsRegistry,
     pub flags: Arc<EffectiveFlags>,
 }
 
-/// What the operational paths need, and the health that gRPC has.
-pub const OPERATIONAL_REQUIRED_RIGHTS: &[(&str, Need)] = &[
-    ("/health", Need::Health),
-    ("/-/healthy", Need::Health),
-    ("/-/ready", Need::Health),
-    ("/ping", Need::Health),
-    ("/grpc.health.v1.Health", Need::Health),
-    // What AWS's load balancers call by default to see whether gRPC is spoken. There is no such service, which is all they ask.
-    ("/AWS.ALB", Need::Health),
-    ("/metrics", Need::Right(Right::Metrics)),
-    ("/flags", Need::Right(Right::Admin)),
-    ("/robots.txt", Need::Nothing),
+/// The access required by the operational endpoints and the gRPC health service.
+pub const OPERATIONAL_REQUIRED_PERMISSIONS: &[(&str, AccessRequirement)] = &[
+    ("/health", AccessRequirement::Health),
+    ("/-/healthy", AccessRequirement::Health),
+    ("/-/ready", AccessRequirement::Health),
+    ("/ping", AccessRequirement::Health),
+    ("/grpc.health.v1.Health", AccessRequirement::Health),
+    // The default gRPC health check of AWS load balancers. The service does not exist, and that response is all they
+    // expect.
+    ("/AWS.ALB", AccessRequirement::Health),
+    ("/metrics", AccessRequirement::Permission(Permission::Metrics)),
+    ("/flags", AccessRequirement::Permission(Permission::Admin)),
+    ("/robots.txt", AccessRequirement::Public),
 ];
 
-/// `/health`, `/-/healthy`, `/-/ready`, `/ping`: for all listeners, as probes ask whichever they are told.
-pub fn health_router(operational: Operational) -> Router {
+/// Routes for `/health`, `/-/healthy`, `/-/ready` and `/ping`. Every listener serves them, because probes may be
+/// pointed at any port.
+pub fn health_router(operational: OperationalState) -> Router {
     Router::new()
         .route("/health", get(health))
         .route("/-/healthy", get("OK"))
@@ -45,8 +47,8 @@ pub fn health_router(operational: Operational) -> Router {
         .with_state(operational)
 }
 
-/// The same with `/metrics`, `/flags`, `/robots.txt`.
-pub fn operational_router(operational: Operational) -> Router {
+/// The health routes plus `/metrics`, `/flags` and `/robots.txt`.
+pub fn operational_router(operational: OperationalState) -> Router {
     Router::new()
         .route("/metrics", get(metrics))
         .route("/flags", get(flags))
@@ -56,20 +58,23 @@ pub fn operational_router(operational: Operational) -> Router {
         .merge(health_router(operational))
 }
 
-/// 200 while serving; 503 before that, and as soon as the end has begun, though requests are still answered.
-async fn health(State(operational): State<Operational>) -> Response {
+/// Returns 200 while serving. Returns 503 during startup and as soon as shutdown begins, although requests are still
+/// served.
+async fn health(State(operational): State<OperationalState>) -> Response {
     match operational.lifecycle.phase() {
-        Phase::Starting => (StatusCode::SERVICE_UNAVAILABLE, "starting\n").into_response(),
-        Phase::Serving => "OK".into_response(),
-        Phase::Leaving | Phase::Draining => (StatusCode::SERVICE_UNAVAILABLE, "shutting down\n").into_response(),
+        ServerPhase::Starting => (StatusCode::SERVICE_UNAVAILABLE, "starting\n").into_response(),
+        ServerPhase::Serving => "OK".into_response(),
+        ServerPhase::Leaving | ServerPhase::Draining => {
+            (StatusCode::SERVICE_UNAVAILABLE, "shutting down\n").into_response()
+        }
     }
 }
 
-/// As [`health`]; and 503 while something keeps a process that serves from being ready.
-async fn ready(operational: State<Operational>) -> Response {
-    match operational.lifecycle.held_up() {
-        Some(why) if operational.lifecycle.phase() == Phase::Serving => {
-            (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {why}\n")).into_response()
+/// Like [`health`], but also returns 503 while a serving process is marked as not ready.
+async fn ready(operational: State<OperationalState>) -> Response {
+    match operational.lifecycle.not_ready_reason() {
+        Some(reason) if operational.lifecycle.phase() == ServerPhase::Serving => {
+            (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {reason}\n")).into_response()
         }
         _ => health(operational).await,
     }
@@ -83,13 +88,13 @@ async fn ping(RawQuery(query): RawQuery) -> StatusCode {
     }
 }
 
-async fn metrics(State(operational): State<Operational>) -> impl IntoResponse {
+async fn metrics(State(operational): State<OperationalState>) -> impl IntoResponse {
     (
         [(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")],
         operational.metrics.render(),
     )
 }
 
-async fn flags(State(operational): State<Operational>) -> String {
+async fn flags(State(operational): State<OperationalState>) -> String {
     operational.flags.render()
 }

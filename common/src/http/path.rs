@@ -1,4 +1,4 @@
-//! The normal form of requests' paths: one slash where several stand together, the configured prefix taken off.
+//! Normalizes request paths: collapses repeated slashes and strips the configured prefix.
 
 use axum::extract::Request;
 use axum::http::header::LOCATION;
@@ -7,27 +7,27 @@ use axum::response::{IntoResponse as _, Response};
 use std::fmt;
 use std::str::FromStr;
 
-/// What all paths begin with: empty, or `/` and a path without a slash at its end.
+/// The prefix of all paths. Either empty, or a path with a leading slash and no trailing slash.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PathPrefix(String);
 
-/// What a request asked for before its path was brought to its normal form, among its extensions if that changed it.
+/// The URI of a request before normalization. It is stored in the request extensions if normalization changed it.
 #[derive(Clone, Debug)]
-pub(super) struct AskedPath(pub(super) Uri);
+pub(super) struct OriginalRequestUri(pub(super) Uri);
 
-impl AskedPath {
-    /// The path as the client sees it.
-    fn of(request: &Request) -> &str {
-        let asked = request.extensions().get::<Self>();
-        asked.map_or(request.uri(), |asked| &asked.0).path()
+impl OriginalRequestUri {
+    /// Returns the path as the client sent it.
+    fn path(request: &Request) -> &str {
+        let original = request.extensions().get::<Self>();
+        original.map_or(request.uri(), |original| &original.0).path()
     }
 }
 
-/// Sends a browser to `inside` of the folder that it asked for without the slash at its end. The address is relative, as the
-/// server cannot know what a proxy has taken off before it.
-pub fn into_folder(request: &Request, inside: &str) -> Response {
-    let asked = AskedPath::of(request);
-    let folder = match asked.rsplit('/').next() {
+/// Redirects a browser to `target` inside the directory that it requested, possibly without the trailing slash. The
+/// location is relative, because the server cannot know which prefix a proxy has stripped.
+pub fn redirect_into_directory(request: &Request, target: &str) -> Response {
+    let original = OriginalRequestUri::path(request);
+    let folder = match original.rsplit('/').next() {
         None | Some("") => String::new(),
         Some(last) => format!("{last}/"),
     };
@@ -36,11 +36,11 @@ pub fn into_folder(request: &Request, inside: &str) -> Response {
         .query()
         .map(|query| format!("?{query}"))
         .unwrap_or_default();
-    let to = format!("./{folder}{inside}{query}");
-    (StatusCode::TEMPORARY_REDIRECT, [(LOCATION, to)]).into_response()
+    let location = format!("./{folder}{target}{query}");
+    (StatusCode::TEMPORARY_REDIRECT, [(LOCATION, location)]).into_response()
 }
 
-/// A text that is no path prefix.
+/// The string is not a valid path prefix.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("expected a path such as /traces, got {0:?}")]
 pub struct PathPrefixError(String);
@@ -67,36 +67,38 @@ impl fmt::Display for PathPrefix {
     }
 }
 
-/// What a request's URI is to the routers.
+/// The result of normalizing a request URI.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Routed {
-    /// As it came.
-    AsIs,
-    To(Uri),
-    /// It does not begin with the prefix.
-    Outside,
+pub(super) enum NormalizedUri {
+    /// The URI needs no change.
+    Unchanged,
+    Rewritten(Uri),
+    /// The path does not start with the prefix.
+    OutsidePrefix,
 }
 
 impl PathPrefix {
-    pub(super) fn route(&self, uri: &Uri) -> Routed {
+    pub(super) fn normalize(&self, uri: &Uri) -> NormalizedUri {
         let path = uri.path();
         if self.0.is_empty() && !path.contains("//") {
-            return Routed::AsIs;
+            return NormalizedUri::Unchanged;
         }
         let collapsed = collapse_slashes(path);
         let Some(inner) = collapsed.strip_prefix(self.0.as_str()) else {
-            return Routed::Outside;
+            return NormalizedUri::OutsidePrefix;
         };
         if !inner.is_empty() && !inner.starts_with('/') {
-            return Routed::Outside;
+            return NormalizedUri::OutsidePrefix;
         }
         let inner = if inner.is_empty() { "/" } else { inner };
         let target = match uri.query() {
             Some(query) => format!("{inner}?{query}"),
             None => inner.to_owned(),
         };
-        // Any part of a valid path is one; were it not, the request would find no route.
-        target.parse().map_or(Routed::Outside, Routed::To)
+        // Any suffix of a valid path is valid. If parsing failed anyway, the request would match no route.
+        target
+            .parse()
+            .map_or(NormalizedUri::OutsidePrefix, NormalizedUri::Rewritten)
     }
 }
 
@@ -116,10 +118,10 @@ mod tests {
 
     fn route(prefix: &str, uri: &str) -> Option<String> {
         let uri: Uri = uri.parse().unwrap();
-        match prefix.parse::<PathPrefix>().unwrap().route(&uri) {
-            Routed::AsIs => Some(uri.to_string()),
-            Routed::To(uri) => Some(uri.to_string()),
-            Routed::Outside => None,
+        match prefix.parse::<PathPrefix>().unwrap().normalize(&uri) {
+            NormalizedUri::Unchanged => Some(uri.to_string()),
+            NormalizedUri::Rewritten(uri) => Some(uri.to_string()),
+            NormalizedUri::OutsidePrefix => None,
         }
     }
 
@@ -134,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn the_prefix_is_taken_off_whole_segments_only() {
+    fn prefix_is_stripped_at_segment_boundaries_only() {
         assert_eq!(route("/vt", "/vt/health").unwrap(), "/health");
         assert_eq!(route("vt/", "//vt//health?x").unwrap(), "/health?x");
         assert_eq!(route("/vt", "/vt").unwrap(), "/");

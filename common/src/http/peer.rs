@@ -1,24 +1,25 @@
-//! Where a request came from.
+//! The remote address of a request.
 
 use axum::http::Extensions;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 
-/// The other end of a request's connection: the client, or a proxy before this program. Among a request's extensions.
+/// The remote address of a request's connection: the client, or a proxy in front of this server. Stored in the request
+/// extensions.
 #[derive(Clone, Copy, Debug)]
-pub struct Peer(pub SocketAddr);
+pub struct PeerAddr(pub SocketAddr);
 
-impl Peer {
-    /// Out of a request's extensions; `None` where no socket was involved.
-    pub fn of(extensions: &Extensions) -> Option<SocketAddr> {
+impl PeerAddr {
+    /// Returns the address from a request's extensions, or `None` if the request did not arrive over a socket.
+    pub fn from_extensions(extensions: &Extensions) -> Option<SocketAddr> {
         extensions.get::<Self>().map(|peer| peer.0)
     }
 }
 
-/// The address of a peer as logs have it, if it is known.
-pub struct ShownPeer(pub Option<SocketAddr>);
+/// Formats an optional peer address for logs.
+pub struct DisplayPeer(pub Option<SocketAddr>);
 
-impl fmt::Display for ShownPeer {
+impl fmt::Display for DisplayPeer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0.map(|peer| peer.ip()) {
             Some(IpAddr::V6(ip)) => ip.to_canonical().fmt(f),

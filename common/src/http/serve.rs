@@ -1,9 +1,9 @@
 //! Serves a bound socket until the process drains.
 
-use super::stream::{Socket, Stream};
-use super::unread::Unread;
-use super::windows::Windows;
-use super::{App, BodyLimits, ConnectionLimits, Lifecycle, Peer, Phase};
+use super::flow_control::Http2WindowBudget;
+use super::stream::{ClientStream, MaybeTlsStream};
+use super::unread_body::UnreadBody;
+use super::{ConnectionLimits, HttpApp, PeerAddr, RequestBodyLimits, ServerLifecycle, ServerPhase};
 use crate::tls::{ServerTls, VerifiedClient};
 use axum::http::header::CONNECTION;
 use axum::http::{HeaderValue, Request};
@@ -21,75 +21,76 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-/// How often a silent HTTP/2 peer is asked whether it is still there.
+/// Interval between keep-alive pings to an idle HTTP/2 peer.
 const PING_INTERVAL: Duration = Duration::from_secs(30);
-/// Bytes of all headers of a request over HTTP/2. Grafana forwards two tokens of a user, each of which may name 200 groups.
-const HEADERS_OF_HTTP2: u32 = 32 << 10;
-/// The wait after a failed accept, which mostly means that there are no file descriptors left.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// Maximum total size of the headers of an HTTP/2 request, in bytes. Grafana forwards two tokens per user, each of
+/// which may list 200 groups.
+const MAX_HTTP2_HEADER_BYTES: u32 = 32 << 10;
+/// Delay after a failed accept, which usually means that no file descriptors are left.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// A bound socket, and how it is spoken with.
-pub struct Listener {
+/// A bound socket and its TLS settings.
+pub struct HttpListener {
     pub tcp: TcpListener,
-    /// Without it, connections are not encrypted
+    /// `None` for unencrypted connections.
     pub tls: Option<ServerTls>,
 }
 
-impl From<TcpListener> for Listener {
+impl From<TcpListener> for HttpListener {
     fn from(tcp: TcpListener) -> Self {
         Self { tcp, tls: None }
     }
 }
 
-/// Serves `app` on `listener`, HTTP/1 and HTTP/2 alike, until `lifecycle` drains and all requests under way are
-/// answered or `limits.drain_timeout` has passed. `name` is the listener's in metrics and logs.
+/// Serves `app` on `listener` over HTTP/1 and HTTP/2. Returns once `lifecycle` is draining and all requests in flight
+/// have finished or `limits.drain_timeout` has elapsed. `name` identifies the listener in metrics and logs.
 pub async fn serve(
     name: &'static str,
-    listener: impl Into<Listener>,
-    app: App,
-    lifecycle: Lifecycle,
+    listener: impl Into<HttpListener>,
+    app: HttpApp,
+    lifecycle: ServerLifecycle,
     limits: ConnectionLimits,
 ) {
-    let Listener { tcp, tls } = listener.into();
-    let server = Server {
+    let HttpListener { tcp, tls } = listener.into();
+    let server = HttpServer {
         name,
         tls,
         app,
         builder: connection_builder(limits),
         idle_timeout: limits.idle_timeout,
-        body: limits.body,
-        age: limits.age,
-        windows: Windows::new(limits.unread_bytes),
+        body_limits: limits.body,
+        max_age: limits.max_age,
+        windows: Http2WindowBudget::new(limits.unread_bytes),
         lifecycle: lifecycle.clone(),
     };
-    let room = Arc::new(Semaphore::new(
-        usize::try_from(limits.connections).unwrap_or(usize::MAX),
+    let connection_permits = Arc::new(Semaphore::new(
+        usize::try_from(limits.max_connections).unwrap_or(usize::MAX),
     ));
     let mut connections = JoinSet::new();
-    let drain = lifecycle.reached(Phase::Draining);
+    let drain = lifecycle.reached(ServerPhase::Draining);
     tokio::pin!(drain);
     loop {
         tokio::select! {
             () = &mut drain => break,
             accepted = tcp.accept() => match accepted {
-                Ok((stream, peer)) => match room.clone().try_acquire_owned() {
-                    Ok(place) => {
-                        connections.spawn(server.clone().connection(stream, peer, place));
+                Ok((stream, peer)) => match connection_permits.clone().try_acquire_owned() {
+                    Ok(permit) => {
+                        connections.spawn(server.clone().handle_connection(stream, peer, permit));
                     }
-                    // The client sees that at once, and goes elsewhere or comes again.
+                    // The client sees the closed connection immediately, and can retry or try another server.
                     Err(_) => metrics::counter!("vt_tcp_connections_refused_total", "listener" => name).increment(1),
                 },
                 Err(error) => {
                     tracing::warn!(listener = name, %error, "cannot accept a connection");
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                    tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                 }
             },
         }
         while connections.try_join_next().is_some() {}
     }
     drop(tcp);
-    let all_ended = async { while connections.join_next().await.is_some() {} };
-    if tokio::time::timeout(limits.drain_timeout, all_ended).await.is_err() {
+    let all_closed = async { while connections.join_next().await.is_some() {} };
+    if tokio::time::timeout(limits.drain_timeout, all_closed).await.is_err() {
         tracing::warn!(
             listener = name,
             connections = connections.len(),
@@ -108,66 +109,67 @@ fn connection_builder(limits: ConnectionLimits) -> Builder<TokioExecutor> {
     builder
         .http2()
         .timer(TokioTimer::new())
-        .max_header_list_size(HEADERS_OF_HTTP2)
+        .max_header_list_size(MAX_HTTP2_HEADER_BYTES)
         .keep_alive_interval(PING_INTERVAL);
     builder
 }
 
-/// What all connections of a listener share.
+/// The state shared by all connections of a listener.
 #[derive(Clone)]
-struct Server {
+struct HttpServer {
     name: &'static str,
     tls: Option<ServerTls>,
-    app: App,
+    app: HttpApp,
     builder: Builder<TokioExecutor>,
     idle_timeout: Duration,
-    body: BodyLimits,
-    age: Duration,
-    windows: Arc<Windows>,
-    lifecycle: Lifecycle,
+    body_limits: RequestBodyLimits,
+    max_age: Duration,
+    windows: Arc<Http2WindowBudget>,
+    lifecycle: ServerLifecycle,
 }
 
-impl Server {
-    async fn connection(self, stream: TcpStream, peer: SocketAddr, _place: OwnedSemaphorePermit) {
+impl HttpServer {
+    async fn handle_connection(self, stream: TcpStream, peer: SocketAddr, _permit: OwnedSemaphorePermit) {
         let name = self.name;
         let open = metrics::gauge!("vt_tcp_connections", "listener" => name);
         open.increment(1);
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(listener = name, %error, "cannot disable Nagle's algorithm");
         }
-        if let Some(stream) = self.open(stream).await {
-            self.talk(stream, peer).await;
+        if let Some(stream) = self.establish(stream).await {
+            self.serve_requests(stream, peer).await;
         }
         open.decrement(1);
     }
 
-    /// The connection once its client has begun to speak; `None` where it does not in time. One that has not yet does
-    /// not hold up the end.
-    async fn open(&self, stream: TcpStream) -> Option<Stream> {
-        let spoken_to = async {
-            let socket = self.secure(stream).await?;
-            // Without this, clients that connect and say nothing would take all file descriptors in time.
-            let stream = tokio::time::timeout(self.idle_timeout, Stream::spoken_to(socket)).await;
+    /// Returns the connection once the client has sent its first bytes, or `None` if it does not do so in time. A
+    /// connection that is still silent does not delay shutdown.
+    async fn establish(&self, stream: TcpStream) -> Option<ClientStream> {
+        let established = async {
+            let socket = self.handshake(stream).await?;
+            // Without this timeout, clients that connect and send nothing would eventually exhaust the file
+            // descriptors.
+            let stream = tokio::time::timeout(self.idle_timeout, ClientStream::detect_protocol(socket)).await;
             let stream = stream.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into()));
             stream
                 .inspect_err(|error| tracing::debug!(listener = self.name, %error, "closed a connection on which the client sent nothing"))
                 .ok()
         };
         tokio::select! {
-            // Whoever has spoken is answered, also when the end has begun.
+            // A client that has already sent data is served even if shutdown has begun.
             biased;
-            stream = spoken_to => stream,
-            () = self.lifecycle.reached(Phase::Draining) => None,
+            stream = established => stream,
+            () = self.lifecycle.reached(ServerPhase::Draining) => None,
         }
     }
 
-    /// Agrees on keys where the listener speaks TLS.
-    async fn secure(&self, stream: TcpStream) -> Option<Socket> {
+    /// Performs the TLS handshake if the listener uses TLS.
+    async fn handshake(&self, stream: TcpStream) -> Option<MaybeTlsStream> {
         let Some(tls) = &self.tls else {
-            return Some(Socket::Plain(stream));
+            return Some(MaybeTlsStream::Plain(stream));
         };
         match tls.accept(stream).await {
-            Ok(stream) => Some(Socket::Tls(Box::new(stream))),
+            Ok(stream) => Some(MaybeTlsStream::Tls(Box::new(stream))),
             Err(error) => {
                 metrics::counter!("vt_tls_handshake_errors_total", "listener" => self.name).increment(1);
                 tracing::debug!(listener = self.name, %error, "the TLS handshake with a client failed");
@@ -176,64 +178,66 @@ impl Server {
         }
     }
 
-    async fn talk(mut self, stream: Stream, peer: SocketAddr) {
-        let (is_http2, is_verified, requests) = (stream.is_http2(), stream.is_verified(), stream.requests());
-        let window = is_http2.then(|| self.windows.open());
+    async fn serve_requests(mut self, stream: ClientStream, peer: SocketAddr) {
+        let (is_http2, is_verified, requests) = (stream.is_http2(), stream.is_verified(), stream.request_tracker());
+        let window = is_http2.then(|| self.windows.allocate());
         if let Some(window) = &window {
             let mut http2 = self.builder.http2();
             http2.initial_connection_window_size(window.connection);
             http2.initial_stream_window_size(window.stream);
         }
-        let (app, body, age) = (self.app, self.body, with_chance(self.age));
-        let since = Instant::now();
+        let (app, body_limits, max_age) = (self.app, self.body_limits, with_jitter(self.max_age));
+        let opened_at = Instant::now();
         let service = service_fn(move |request: Request<Incoming>| {
-            requests.read(request.body().size_hint().exact());
-            let (mut request, unread) = Unread::of(request, body);
-            request.extensions_mut().insert(Peer(peer));
+            requests.record(request.body().size_hint().exact());
+            let (mut request, unread) = UnreadBody::wrap(request, body_limits);
+            request.extensions_mut().insert(PeerAddr(peer));
             if is_verified {
                 request.extensions_mut().insert(VerifiedClient);
             }
-            let answer = app.clone().answer(request);
+            let response = app.clone().handle(request);
             async move {
-                let mut answer = answer.await;
-                if let Ok(answer) = &mut answer {
-                    unread.discard(answer.status()).await;
-                    if !is_http2 && since.elapsed() >= age {
-                        answer
+                let mut response = response.await;
+                if let Ok(response) = &mut response {
+                    unread.discard(response.status()).await;
+                    if !is_http2 && opened_at.elapsed() >= max_age {
+                        response
                             .headers_mut()
                             .insert(CONNECTION, HeaderValue::from_static("close"));
                     }
                 }
-                answer
+                response
             }
         });
         let connection = self.builder.serve_connection(TokioIo::new(stream), service);
-        let leaving = async {
+        let should_close = async {
             tokio::select! {
-                // An idle connection of HTTP/1 would end without a word, maybe while its client sends the next request.
-                () = tokio::time::sleep(age), if is_http2 => {}
-                () = self.lifecycle.reached(Phase::Draining) => {}
+                // Only for HTTP/2: an idle HTTP/1 connection would close without notice, possibly while the client is
+                // sending its next request.
+                () = tokio::time::sleep(max_age), if is_http2 => {}
+                () = self.lifecycle.reached(ServerPhase::Draining) => {}
             }
         };
         let mut connection = pin!(connection);
-        let ended = tokio::select! {
+        let result = tokio::select! {
             biased;
-            ended = connection.as_mut() => ended,
-            () = leaving => {
+            result = connection.as_mut() => result,
+            () = should_close => {
                 connection.as_mut().graceful_shutdown();
                 connection.await
             }
         };
-        if let Err(error) = ended {
-            // Clients go away in many ways; none is the server's fault.
+        if let Err(error) = result {
+            // Clients disconnect in many ways, none of which is a server error.
             tracing::debug!(listener = self.name, error, "connection ended early");
         }
     }
 }
 
-/// A tenth more or less: clients that came together, as after a restart, shall not all come again together.
-fn with_chance(age: Duration) -> Duration {
-    let chance = RandomState::new().build_hasher().finish() % 1_000;
-    age.checked_mul(900 + u32::try_from(chance / 5).unwrap_or_default())
+/// Adds up to 10% of jitter in either direction, so that clients that connected together, as after a restart, do not
+/// all reconnect together.
+fn with_jitter(age: Duration) -> Duration {
+    let random = RandomState::new().build_hasher().finish() % 1_000;
+    age.checked_mul(900 + u32::try_from(random / 5).unwrap_or_default())
         .map_or(age, |age| age / 1_000)
 }

@@ -1,21 +1,21 @@
 //! All servers of one process.
 
-use super::{App, ConnectionLimits, Lifecycle, Listener, serve};
+use super::{ConnectionLimits, HttpApp, HttpListener, ServerLifecycle, serve};
 use crate::tls::ServerTls;
 use std::io;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
-/// Servers that drain together.
-pub struct Servers {
-    lifecycle: Lifecycle,
+/// A group of servers that drain together.
+pub struct ServerGroup {
+    lifecycle: ServerLifecycle,
     limits: ConnectionLimits,
     tasks: JoinSet<()>,
 }
 
-impl Servers {
-    /// They serve until `lifecycle` drains.
-    pub fn new(lifecycle: Lifecycle, limits: ConnectionLimits) -> Self {
+impl ServerGroup {
+    /// Creates an empty group whose servers run until `lifecycle` drains.
+    pub fn new(lifecycle: ServerLifecycle, limits: ConnectionLimits) -> Self {
         Self {
             lifecycle,
             limits,
@@ -23,39 +23,39 @@ impl Servers {
         }
     }
 
-    /// Servers that start from now on serve within what `change` makes of the limits.
+    /// Applies `change` to the limits of the servers that are started after this call.
     pub fn change_limits(&mut self, change: impl FnOnce(&mut ConnectionLimits)) {
         change(&mut self.limits);
     }
 
-    /// Serves `app` on `listener`, which [`bind`](super::bind) made; nothing happens if that is switched off. `name` is the
-    /// listener's in metrics and logs; with `tls`, nothing but TLS is spoken.
+    /// Serves `app` on `listener`, as returned by [`bind`](super::bind). Does nothing if the listener is disabled.
+    /// `name` identifies the listener in metrics and logs. With `tls`, only TLS connections are accepted.
     ///
     /// # Errors
-    /// When the socket has no address.
+    /// Fails if the socket has no local address.
     pub fn start(
         &mut self,
         name: &'static str,
         listener: Option<TcpListener>,
         tls: Option<ServerTls>,
-        app: App,
+        app: HttpApp,
     ) -> io::Result<()> {
         if let Some(listener) = listener {
             tracing::info!(listener = name, addr = %listener.local_addr()?, tls = tls.is_some(), "listening");
-            let listener = Listener { tcp: listener, tls };
+            let listener = HttpListener { tcp: listener, tls };
             self.tasks
                 .spawn(serve(name, listener, app, self.lifecycle.clone(), self.limits));
         }
         Ok(())
     }
 
-    /// Counts `work` among the servers. It has to end by itself when the lifecycle drains.
-    pub fn start_other(&mut self, work: impl Future<Output = ()> + Send + 'static) {
-        self.tasks.spawn(work);
+    /// Runs `task` as a member of the group. It must finish on its own when the lifecycle drains.
+    pub fn spawn(&mut self, task: impl Future<Output = ()> + Send + 'static) {
+        self.tasks.spawn(task);
     }
 
-    /// Waits until all of them have drained.
-    pub async fn ended(self) {
+    /// Waits until all servers have drained.
+    pub async fn join(self) {
         self.tasks.join_all().await;
     }
 }

@@ -1,6 +1,6 @@
 //! A client's connection, with or without TLS.
 
-use super::targets::{Requests, Targets};
+use super::request_target::{ParsedRequestTracker, RequestTargetEncoder};
 use bytes::{BufMut as _, BytesMut};
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -9,30 +9,30 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
 
-/// What a connection of HTTP/2 begins with.
+/// The first bytes of every HTTP/2 connection.
 const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-pub(super) struct Stream {
-    socket: Socket,
-    /// What the client has sent and the server has not read yet
+pub(super) struct ClientStream {
+    socket: MaybeTlsStream,
+    /// Bytes received from the client that the server has not read yet.
     unread: BytesMut,
-    /// In HTTP/1
-    targets: Option<Targets>,
-    requests: Requests,
+    /// Set for HTTP/1 connections only.
+    encoder: Option<RequestTargetEncoder>,
+    requests: ParsedRequestTracker,
 }
 
-pub(super) enum Socket {
+pub(super) enum MaybeTlsStream {
     Plain(TcpStream),
     Tls(Box<TlsStream<TcpStream>>),
 }
 
-impl Stream {
-    /// Returns when the client has said enough to tell its version of HTTP. From then on the server has a timer of its
-    /// own for each version; while it waits for that, it has none.
+impl ClientStream {
+    /// Waits until the client has sent enough bytes to detect its HTTP version. After that, the HTTP server applies its
+    /// own timeouts for each version; during the detection it has none.
     ///
     /// # Errors
-    /// When the connection breaks, or the client ends it without a word.
-    pub(super) async fn spoken_to(mut socket: Socket) -> io::Result<Self> {
+    /// Fails if the connection breaks or the client closes it before the version is known.
+    pub(super) async fn detect_protocol(mut socket: MaybeTlsStream) -> io::Result<Self> {
         let (mut first, mut seen) = ([0; HTTP2_PREFACE.len()], 0);
         while HTTP2_PREFACE.starts_with(first.get(..seen).unwrap_or_default()) && seen < first.len() {
             match socket.read(first.get_mut(seen..).unwrap_or_default()).await? {
@@ -40,36 +40,36 @@ impl Stream {
                 more => seen += more,
             }
         }
-        let (requests, first) = (Requests::default(), first.get(..seen).unwrap_or_default());
-        let mut targets = (first != HTTP2_PREFACE).then(|| Targets::new(requests.clone()));
+        let (requests, first) = (ParsedRequestTracker::default(), first.get(..seen).unwrap_or_default());
+        let mut encoder = (first != HTTP2_PREFACE).then(|| RequestTargetEncoder::new(requests.clone()));
         let mut unread = BytesMut::new();
-        match &mut targets {
-            Some(targets) => targets.encode(first, &mut unread),
+        match &mut encoder {
+            Some(encoder) => encoder.encode(first, &mut unread),
             None => unread.put_slice(first),
         }
         Ok(Self {
             socket,
             unread,
-            targets,
+            encoder,
             requests,
         })
     }
 
-    /// To be told of each request that is read.
-    pub(super) fn requests(&self) -> Requests {
+    /// Returns the tracker to which the server must report every request that it parses.
+    pub(super) fn request_tracker(&self) -> ParsedRequestTracker {
         self.requests.clone()
     }
 
-    /// Whether the client speaks HTTP/2.
+    /// True if the client uses HTTP/2.
     pub(super) fn is_http2(&self) -> bool {
-        self.targets.is_none()
+        self.encoder.is_none()
     }
 
-    /// Whether the client has shown a certificate; a bad one ends the handshake.
+    /// True if the client presented a certificate. An invalid one would have failed the handshake.
     pub(super) fn is_verified(&self) -> bool {
         match &self.socket {
-            Socket::Plain(_) => false,
-            Socket::Tls(stream) => stream.get_ref().1.peer_certificates().is_some(),
+            MaybeTlsStream::Plain(_) => false,
+            MaybeTlsStream::Tls(stream) => stream.get_ref().1.peer_certificates().is_some(),
         }
     }
 }
@@ -77,11 +77,11 @@ impl Stream {
 macro_rules! with {
     ($socket:expr, $inner:ident => $answer:expr) => {
         match $socket {
-            Socket::Plain(stream) => {
+            MaybeTlsStream::Plain(stream) => {
                 let $inner = Pin::new(stream);
                 $answer
             }
-            Socket::Tls(stream) => {
+            MaybeTlsStream::Tls(stream) => {
                 let $inner = Pin::new(&mut **stream);
                 $answer
             }
@@ -89,34 +89,34 @@ macro_rules! with {
     };
 }
 
-impl AsyncRead for Socket {
+impl AsyncRead for MaybeTlsStream {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         with!(self.get_mut(), stream => stream.poll_read(cx, buf))
     }
 }
 
-impl AsyncRead for Stream {
+impl AsyncRead for ClientStream {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let Self {
             socket,
             unread,
-            targets,
+            encoder,
             ..
         } = self.get_mut();
         if unread.is_empty() {
-            let Some(targets) = targets else {
+            let Some(encoder) = encoder else {
                 return Pin::new(socket).poll_read(cx, buf);
             };
-            let is_request_line = targets.are_next();
+            let is_request_line = encoder.expects_request_line();
             let before = buf.filled().len();
             ready!(Pin::new(socket).poll_read(cx, buf))?;
             let read = buf.filled().get(before..).unwrap_or_default();
-            // Nearly all requests stay where they were read, without a copy.
-            if !(is_request_line && targets.needs_encoding(read)) {
-                targets.pass(read);
+            // Almost all requests need no encoding and stay in the read buffer, without a copy.
+            if !(is_request_line && encoder.needs_encoding(read)) {
+                encoder.advance(read);
                 return Poll::Ready(Ok(()));
             }
-            targets.encode(read, unread);
+            encoder.encode(read, unread);
             buf.set_filled(before);
         }
         let length = unread.len().min(buf.remaining());
@@ -125,7 +125,7 @@ impl AsyncRead for Stream {
     }
 }
 
-impl AsyncWrite for Stream {
+impl AsyncWrite for ClientStream {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         with!(&mut self.get_mut().socket, stream => stream.poll_write(cx, buf))
     }
@@ -140,8 +140,8 @@ impl AsyncWrite for Stream {
 
     fn is_write_vectored(&self) -> bool {
         match &self.socket {
-            Socket::Plain(stream) => stream.is_write_vectored(),
-            Socket::Tls(stream) => stream.is_write_vectored(),
+            MaybeTlsStream::Plain(stream) => stream.is_write_vectored(),
+            MaybeTlsStream::Tls(stream) => stream.is_write_vectored(),
         }
     }
 

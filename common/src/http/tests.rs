@@ -1,8 +1,8 @@
 use super::*;
-use crate::access::{Need, Needs, Right};
-use crate::config::{EffectiveFlags, Loaded, load};
-use crate::rpc_status::{Refused, Spoken};
-use crate::telemetry::Metrics;
+use crate::access::{AccessRequirement, Permission, RoutePermissions};
+use crate::config::{EffectiveFlags, LoadOutcome, load};
+use crate::rpc_status::{BodyFormat, RequestRejection};
+use crate::telemetry::MetricsRegistry;
 use axum::Router;
 use axum::body::Body;
 use axum::http::{Method, Request, StatusCode};
@@ -14,41 +14,41 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
 
-fn app(lifecycle: &Lifecycle, prefix: &str, more: Router) -> App {
-    let Ok(Loaded::Run(_, flags)) = load::<HttpConfig>(clap::Command::new("test"), [], []) else {
+fn app(lifecycle: &ServerLifecycle, prefix: &str, more: Router) -> HttpApp {
+    let Ok(LoadOutcome::Run(_, flags)) = load::<HttpConfig>(clap::Command::new("test"), [], []) else {
         panic!("the defaults are valid")
     };
-    let metrics = Metrics::detached("test", "1.2.3").unwrap();
-    let operational = Operational {
+    let metrics = MetricsRegistry::detached("test", "1.2.3").unwrap();
+    let operational = OperationalState {
         lifecycle: lifecycle.clone(),
         metrics,
         flags: Arc::<EffectiveFlags>::new(flags),
     };
-    App::new(operational_router(operational).merge(more), prefix.parse().unwrap())
+    HttpApp::new(operational_router(operational).merge(more), prefix.parse().unwrap())
 }
 
-async fn ask(app: &App, method: Method, uri: &str) -> (StatusCode, String) {
+async fn send(app: &HttpApp, method: Method, uri: &str) -> (StatusCode, String) {
     let request = Request::builder().method(method).uri(uri).body(Body::empty()).unwrap();
-    let response = app.clone().answer(request).await.unwrap();
+    let response = app.clone().handle(request).await.unwrap();
     let status = response.status();
     let body = axum::body::to_bytes(response.into_body(), 1 << 20).await.unwrap();
     (status, String::from_utf8(body.to_vec()).unwrap())
 }
 
 #[tokio::test]
-async fn operational_paths_answer() {
-    let lifecycle = Lifecycle::new();
+async fn operational_endpoints_respond() {
+    let lifecycle = ServerLifecycle::new();
     let app = app(&lifecycle, "", Router::new());
     assert_eq!(
-        ask(&app, Method::GET, "/health").await,
+        send(&app, Method::GET, "/health").await,
         (StatusCode::OK, "OK".to_owned())
     );
-    assert_eq!(ask(&app, Method::GET, "//-//ready").await.0, StatusCode::OK);
-    assert_eq!(ask(&app, Method::GET, "/ping").await.0, StatusCode::NO_CONTENT);
-    assert_eq!(ask(&app, Method::GET, "/ping?verbose=true").await.0, StatusCode::OK);
-    let (_, flags) = ask(&app, Method::GET, "/flags").await;
+    assert_eq!(send(&app, Method::GET, "//-//ready").await.0, StatusCode::OK);
+    assert_eq!(send(&app, Method::GET, "/ping").await.0, StatusCode::NO_CONTENT);
+    assert_eq!(send(&app, Method::GET, "/ping?verbose=true").await.0, StatusCode::OK);
+    let (_, flags) = send(&app, Method::GET, "/flags").await;
     assert!(flags.contains("-http.shutdownDelay=\"0s\" # default\n"), "{flags}");
-    let (_, metrics) = ask(&app, Method::GET, "/metrics").await;
+    let (_, metrics) = send(&app, Method::GET, "/metrics").await;
     assert!(
         metrics.contains("vt_app_version{app=\"test\",version=\"1.2.3\"} 1\n"),
         "{metrics}"
@@ -56,92 +56,99 @@ async fn operational_paths_answer() {
 }
 
 #[test]
-fn probes_of_load_balancers_need_no_more_than_others() {
-    let needs = Needs::of(OPERATIONAL_REQUIRED_RIGHTS);
+fn load_balancer_probes_count_as_health_checks() {
+    let permissions = RoutePermissions::new(OPERATIONAL_REQUIRED_PERMISSIONS);
     for probe in ["/health", "/grpc.health.v1.Health/Check", "/AWS.ALB/healthcheck"] {
-        assert_eq!(needs.at(probe), Need::Health, "{probe}");
+        assert_eq!(permissions.for_path(probe), AccessRequirement::Health, "{probe}");
     }
 }
 
 #[tokio::test]
-async fn health_ends_before_the_server_does() {
-    let lifecycle = Lifecycle::new();
+async fn health_check_fails_before_the_server_stops() {
+    let lifecycle = ServerLifecycle::new();
     let app = app(&lifecycle, "", Router::new());
-    lifecycle.enter(Phase::Leaving);
+    lifecycle.enter(ServerPhase::Leaving);
     assert_eq!(
-        ask(&app, Method::GET, "/health").await.0,
+        send(&app, Method::GET, "/health").await.0,
         StatusCode::SERVICE_UNAVAILABLE
     );
     assert_eq!(
-        ask(&app, Method::GET, "/-/ready").await.0,
+        send(&app, Method::GET, "/-/ready").await.0,
         StatusCode::SERVICE_UNAVAILABLE
     );
-    assert_eq!(ask(&app, Method::GET, "/-/healthy").await.0, StatusCode::OK);
+    assert_eq!(send(&app, Method::GET, "/-/healthy").await.0, StatusCode::OK);
 }
 
 #[tokio::test]
-async fn a_process_that_is_held_up_is_healthy_and_not_ready() {
-    let lifecycle = Lifecycle::new();
+async fn process_marked_not_ready_is_still_healthy() {
+    let lifecycle = ServerLifecycle::new();
     let app = app(&lifecycle, "", Router::new());
-    lifecycle.hold_up(Some("it misses something".to_owned()));
-    let (status, text) = ask(&app, Method::GET, "/-/ready").await;
+    lifecycle.set_not_ready_reason(Some("it misses something".to_owned()));
+    let (status, text) = send(&app, Method::GET, "/-/ready").await;
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
     assert!(text.contains("it misses something"), "{text}");
-    assert_eq!(ask(&app, Method::GET, "/health").await.0, StatusCode::OK);
-    lifecycle.hold_up(None);
-    assert_eq!(ask(&app, Method::GET, "/-/ready").await.0, StatusCode::OK);
+    assert_eq!(send(&app, Method::GET, "/health").await.0, StatusCode::OK);
+    lifecycle.set_not_ready_reason(None);
+    assert_eq!(send(&app, Method::GET, "/-/ready").await.0, StatusCode::OK);
 }
 
 #[tokio::test]
-async fn what_is_no_route_is_named() {
+async fn errors_name_the_unknown_path_or_method() {
     let app = app(
-        &Lifecycle::new(),
+        &ServerLifecycle::new(),
         "",
         Router::new().route("/post", post(async || "done")),
     );
     assert_eq!(
-        ask(&app, Method::GET, "/no/such?x=1").await,
+        send(&app, Method::GET, "/no/such?x=1").await,
         (StatusCode::NOT_FOUND, "unsupported path: /no/such\n".to_owned())
     );
     assert_eq!(
-        ask(&app, Method::GET, "/post").await,
+        send(&app, Method::GET, "/post").await,
         (
             StatusCode::METHOD_NOT_ALLOWED,
             "method GET is not allowed for /post\n".to_owned()
         )
     );
-    assert_eq!(ask(&app, Method::POST, "/post").await.0, StatusCode::OK);
+    assert_eq!(send(&app, Method::POST, "/post").await.0, StatusCode::OK);
 }
 
 #[tokio::test]
-async fn people_are_led_to_the_page_and_spans_are_taken_all_the_same() {
+async fn root_redirects_to_the_web_ui_and_still_accepts_spans() {
     let routes = Router::new().route("/", post(async || "taken"));
-    let app = App::new(routes, "/vt".parse().unwrap()).leading_to(Some("ui/"));
+    let app = HttpApp::new(routes, "/vt".parse().unwrap()).with_home(Some("ui/"));
     for path in ["/vt", "/vt/"] {
-        assert_eq!(ask(&app, Method::GET, path).await.0, StatusCode::TEMPORARY_REDIRECT);
+        assert_eq!(send(&app, Method::GET, path).await.0, StatusCode::TEMPORARY_REDIRECT);
         assert_eq!(
-            ask(&app, Method::POST, path).await,
+            send(&app, Method::POST, path).await,
             (StatusCode::OK, "taken".to_owned())
         );
     }
 }
 
 #[tokio::test]
-async fn a_prefix_is_asked_for() {
-    let app = app(&Lifecycle::new(), "/vt", Router::new());
-    assert_eq!(ask(&app, Method::GET, "/vt/health").await.0, StatusCode::OK);
-    assert_eq!(ask(&app, Method::GET, "/health").await.1, "unsupported path: /health\n");
+async fn path_prefix_is_required() {
+    let app = app(&ServerLifecycle::new(), "/vt", Router::new());
+    assert_eq!(send(&app, Method::GET, "/vt/health").await.0, StatusCode::OK);
+    assert_eq!(
+        send(&app, Method::GET, "/health").await.1,
+        "unsupported path: /health\n"
+    );
 }
 
 const LIMITS: ConnectionLimits = ConnectionLimits {
-    connections: 1_000,
+    max_connections: 1_000,
     ..ConnectionLimits::DEFAULT
 };
 
-/// Starts serving; the join handle ends when the server has drained.
-async fn start(app: App, lifecycle: &Lifecycle, drain: Duration) -> (SocketAddr, tokio::task::JoinHandle<()>) {
+/// Starts a server. The join handle completes when the server has drained.
+async fn start(
+    app: HttpApp,
+    lifecycle: &ServerLifecycle,
+    drain: Duration,
+) -> (SocketAddr, tokio::task::JoinHandle<()>) {
     let drain_timeout = drain;
-    start_within(
+    start_with_limits(
         app,
         lifecycle,
         ConnectionLimits {
@@ -152,9 +159,9 @@ async fn start(app: App, lifecycle: &Lifecycle, drain: Duration) -> (SocketAddr,
     .await
 }
 
-async fn start_within(
-    app: App,
-    lifecycle: &Lifecycle,
+async fn start_with_limits(
+    app: HttpApp,
+    lifecycle: &ServerLifecycle,
     limits: ConnectionLimits,
 ) -> (SocketAddr, tokio::task::JoinHandle<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -175,97 +182,97 @@ async fn request(addr: SocketAddr, path: &str) -> TcpStream {
 }
 
 #[tokio::test]
-async fn requests_under_way_are_finished() {
-    let (began, finish) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
+async fn requests_in_flight_finish_during_drain() {
+    let (started, finish) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
     let slow = get({
-        let (began, finish) = (began.clone(), finish.clone());
+        let (started, finish) = (started.clone(), finish.clone());
         async move || {
-            began.notify_one();
+            started.notify_one();
             finish.notified().await;
             "finished"
         }
     });
-    let lifecycle = Lifecycle::new();
+    let lifecycle = ServerLifecycle::new();
     let app = app(&lifecycle, "", Router::new().route("/slow", slow));
     let (addr, server) = start(app, &lifecycle, Duration::from_secs(60)).await;
     let idle = TcpStream::connect(addr).await.unwrap();
     let mut stream = request(addr, "/slow").await;
-    began.notified().await;
-    lifecycle.enter(Phase::Draining);
+    started.notified().await;
+    lifecycle.enter(ServerPhase::Draining);
     while TcpStream::connect(addr).await.is_ok() {
         tokio::task::yield_now().await;
     }
     finish.notify_one();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.unwrap();
     assert!(
-        answer.starts_with("HTTP/1.1 200 OK") && answer.ends_with("finished"),
-        "{answer}"
+        response.starts_with("HTTP/1.1 200 OK") && response.ends_with("finished"),
+        "{response}"
     );
     drop(idle);
     server.await.unwrap();
 }
 
 #[tokio::test]
-async fn requests_that_do_not_finish_are_cut_off() {
-    let began = Arc::new(Notify::new());
+async fn requests_are_aborted_after_the_drain_timeout() {
+    let started = Arc::new(Notify::new());
     let stuck = get({
-        let began = began.clone();
+        let started = started.clone();
         async move || {
-            began.notify_one();
+            started.notify_one();
             std::future::pending::<()>().await;
         }
     });
-    let lifecycle = Lifecycle::new();
+    let lifecycle = ServerLifecycle::new();
     let app = app(&lifecycle, "", Router::new().route("/stuck", stuck));
     let (addr, server) = start(app, &lifecycle, Duration::ZERO).await;
     let mut stream = request(addr, "/stuck").await;
-    began.notified().await;
-    lifecycle.enter(Phase::Draining);
+    started.notified().await;
+    lifecycle.enter(ServerPhase::Draining);
     server.await.unwrap();
-    let mut answer = Vec::new();
-    // A reset is as good an end as a close.
-    let _ = stream.read_to_end(&mut answer).await;
-    assert!(answer.is_empty());
+    let mut response = Vec::new();
+    // A connection reset is as acceptable as a clean close.
+    let _ = stream.read_to_end(&mut response).await;
+    assert!(response.is_empty());
 }
 
 #[tokio::test]
-async fn a_connection_outlives_a_request_whose_body_nobody_reads() {
-    let began = Arc::new(Notify::new());
-    let deaf = post({
-        let began = began.clone();
+async fn connection_survives_an_unread_request_body() {
+    let started = Arc::new(Notify::new());
+    let ignore_body = post({
+        let started = started.clone();
         async move || {
-            began.notify_one();
+            started.notify_one();
             "heard"
         }
     });
-    let lifecycle = Lifecycle::new();
-    let app = app(&lifecycle, "", Router::new().route("/deaf", deaf));
+    let lifecycle = ServerLifecycle::new();
+    let app = app(&lifecycle, "", Router::new().route("/deaf", ignore_body));
     let (addr, _server) = start(app, &lifecycle, Duration::ZERO).await;
     let mut stream = TcpStream::connect(addr).await.unwrap();
     let head = b"POST /deaf HTTP/1.1\r\nHost: test\r\nContent-Length: 4\r\n\r\n";
     stream.write_all(head).await.unwrap();
-    began.notified().await;
+    started.notified().await;
     let rest = b"bodyGET /ping HTTP/1.1\r\nHost: test\r\nConnection: close\r\n\r\n";
     stream.write_all(rest).await.unwrap();
-    let mut answers = String::new();
-    stream.read_to_string(&mut answers).await.unwrap();
+    let mut responses = String::new();
+    stream.read_to_string(&mut responses).await.unwrap();
     assert!(
-        answers.contains("heard") && answers.contains("HTTP/1.1 204"),
-        "{answers}"
+        responses.contains("heard") && responses.contains("HTTP/1.1 204"),
+        "{responses}"
     );
 }
 
 #[tokio::test]
-async fn addresses_may_have_quotes_as_they_are() {
+async fn urls_may_contain_unencoded_quotes() {
     let echo = get(async |uri: axum::http::Uri| uri.query().unwrap_or_default().to_owned());
-    let lifecycle = Lifecycle::new();
+    let lifecycle = ServerLifecycle::new();
     let app = app(&lifecycle, "", Router::new().route("/echo", echo));
     let (addr, _server) = start(app, &lifecycle, Duration::ZERO).await;
     let mut stream = request(addr, "/echo?{a=\"b\"}").await;
-    let mut answer = [0; 1_000];
-    let length = stream.read(&mut answer).await.unwrap();
-    let first = String::from_utf8_lossy(&answer[..length]).into_owned();
+    let mut response = [0; 1_000];
+    let length = stream.read(&mut response).await.unwrap();
+    let first = String::from_utf8_lossy(&response[..length]).into_owned();
     assert!(first.ends_with("{a=%22b%22}"), "{first}");
     let again = b"GET /echo?<c> HTTP/1.1\r\nHost: test\r\nConnection: close\r\n\r\n";
     stream.write_all(again).await.unwrap();
@@ -275,25 +282,28 @@ async fn addresses_may_have_quotes_as_they_are() {
 }
 
 #[test]
-fn refusals_are_counted_by_the_path_that_is_known() {
-    let refused = Refused::new(StatusCode::UNAUTHORIZED, tonic::Code::Unauthenticated, "no");
-    let needs = Needs::of(&[("/v1/traces", Need::Right(Right::Insert))]);
+fn rejections_are_counted_by_known_path() {
+    let rejection = RequestRejection::new(StatusCode::UNAUTHORIZED, tonic::Code::Unauthenticated, "no");
+    let permissions = RoutePermissions::new(&[("/v1/traces", AccessRequirement::Permission(Permission::Insert))]);
     let recorder = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder();
-    let refusals = refusals::Refusals::default();
+    let rejection_log = rejections::RejectedRequestLog::default();
     metrics::with_local_recorder(&recorder, || {
         for path in ["/v1/traces", "/v1/traces", "/other"] {
             let request = Request::post(path).body(Body::empty()).unwrap();
-            refusals.refused(&request, Some(&needs), &refused.answer(Spoken::Json));
+            rejection_log.record(&request, Some(&permissions), &rejection.to_response(BodyFormat::Json));
         }
     });
-    let shown = recorder.handle().render();
-    assert!(shown.contains("vt_http_errors_total{path=\"/v1/traces\"} 2"), "{shown}");
-    assert!(shown.contains("vt_http_errors_total{path=\"*\"} 1"), "{shown}");
+    let rendered = recorder.handle().render();
+    assert!(
+        rendered.contains("vt_http_errors_total{path=\"/v1/traces\"} 2"),
+        "{rendered}"
+    );
+    assert!(rendered.contains("vt_http_errors_total{path=\"*\"} 1"), "{rendered}");
 }
 
 #[tokio::test]
-async fn http2_with_prior_knowledge_is_spoken() {
-    let lifecycle = Lifecycle::new();
+async fn http2_with_prior_knowledge_is_supported() {
+    let lifecycle = ServerLifecycle::new();
     let (addr, _server) = start(app(&lifecycle, "", Router::new()), &lifecycle, Duration::ZERO).await;
     let mut stream = TcpStream::connect(addr).await.unwrap();
     stream
@@ -306,24 +316,24 @@ async fn http2_with_prior_knowledge_is_spoken() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn clients_that_say_nothing_are_shown_out() {
-    let lifecycle = Lifecycle::new();
+async fn silent_clients_are_disconnected() {
+    let lifecycle = ServerLifecycle::new();
     let (addr, _server) = start(app(&lifecycle, "", Router::new()), &lifecycle, Duration::ZERO).await;
-    for words in ["", "PRI * HTTP/2.0"] {
+    for sent in ["", "PRI * HTTP/2.0"] {
         let mut stream = TcpStream::connect(addr).await.unwrap();
-        stream.write_all(words.as_bytes()).await.unwrap();
+        stream.write_all(sent.as_bytes()).await.unwrap();
         let end = stream.read_u8();
         let end = tokio::time::timeout(Duration::from_secs(3_600), end).await;
         assert!(
             end.is_ok_and(|byte| byte.is_err()),
-            "{words:?}: the connection stays open"
+            "{sent:?}: the connection stays open"
         );
     }
 }
 
 #[tokio::test]
-async fn a_request_may_come_in_pieces() {
-    let lifecycle = Lifecycle::new();
+async fn request_may_arrive_in_pieces() {
+    let lifecycle = ServerLifecycle::new();
     let (addr, _server) = start(app(&lifecycle, "", Router::new()), &lifecycle, Duration::ZERO).await;
     let mut stream = TcpStream::connect(addr).await.unwrap();
     stream.set_nodelay(true).unwrap();
@@ -331,71 +341,71 @@ async fn a_request_may_come_in_pieces() {
         stream.write_all(piece.as_bytes()).await.unwrap();
         tokio::task::yield_now().await;
     }
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
-    assert!(answer.starts_with("HTTP/1.1 "), "{answer}");
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.unwrap();
+    assert!(response.starts_with("HTTP/1.1 "), "{response}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn bodies_that_do_not_arrive_are_not_waited_for() {
-    let lifecycle = Lifecycle::new();
-    let patient = post(async |body: String| body);
-    let app = app(&lifecycle, "", Router::new().route("/patient", patient));
+async fn incomplete_bodies_time_out() {
+    let lifecycle = ServerLifecycle::new();
+    let echo_body = post(async |body: String| body);
+    let app = app(&lifecycle, "", Router::new().route("/patient", echo_body));
     let (addr, _server) = start(app, &lifecycle, Duration::ZERO).await;
     let mut stream = TcpStream::connect(addr).await.unwrap();
     let head = b"POST /patient HTTP/1.1\r\nHost: test\r\nContent-Length: 4\r\n\r\nbo";
     stream.write_all(head).await.unwrap();
-    let mut answer = String::new();
-    let end = tokio::time::timeout(Duration::from_secs(100), stream.read_to_string(&mut answer)).await;
-    assert!(end.is_ok(), "the connection stays open: {answer}");
-    assert!(answer.starts_with("HTTP/1.1 400 "), "{answer}");
-    assert!(answer.contains("was not received within 1m"), "{answer}");
+    let mut response = String::new();
+    let end = tokio::time::timeout(Duration::from_secs(100), stream.read_to_string(&mut response)).await;
+    assert!(end.is_ok(), "the connection stays open: {response}");
+    assert!(response.starts_with("HTTP/1.1 400 "), "{response}");
+    assert!(response.contains("was not received within 1m"), "{response}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn larger_bodies_than_any_are_refused_before_they_come() {
-    let lifecycle = Lifecycle::new();
-    let greedy = post(async |body: axum::body::Body| {
+async fn oversized_bodies_are_rejected_before_they_are_sent() {
+    let lifecycle = ServerLifecycle::new();
+    let read_unlimited = post(async |body: axum::body::Body| {
         axum::body::to_bytes(body, usize::MAX)
             .await
             .map_err(|error| error.to_string())
     });
-    let app = app(&lifecycle, "", Router::new().route("/greedy", greedy));
+    let app = app(&lifecycle, "", Router::new().route("/greedy", read_unlimited));
     let (addr, _server) = start(app, &lifecycle, Duration::ZERO).await;
     let mut stream = TcpStream::connect(addr).await.unwrap();
     let head = b"POST /greedy HTTP/1.1\r\nHost: test\r\nContent-Length: 67108865\r\nExpect: 100-continue\r\n\r\n";
     stream.write_all(head).await.unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
-    assert!(answer.ends_with("the body is larger than 64MiB"), "{answer}");
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.unwrap();
+    assert!(response.ends_with("the body is larger than 64MiB"), "{response}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn old_connections_take_no_more_requests() {
+async fn connections_close_after_their_maximum_age() {
     const AGE: Duration = Duration::from_secs(10);
-    let lifecycle = Lifecycle::new();
+    let lifecycle = ServerLifecycle::new();
     let limits = ConnectionLimits {
-        age: AGE,
+        max_age: AGE,
         idle_timeout: 10 * AGE,
         ..LIMITS
     };
-    let (addr, _server) = start_within(app(&lifecycle, "", Router::new()), &lifecycle, limits).await;
+    let (addr, _server) = start_with_limits(app(&lifecycle, "", Router::new()), &lifecycle, limits).await;
 
     let mut http1 = request(addr, "/ping").await;
-    let mut answer = [0; 1_024];
-    let len = http1.read(&mut answer).await.unwrap();
-    assert!(!String::from_utf8_lossy(&answer[..len]).contains("connection: close"));
+    let mut response = [0; 1_024];
+    let len = http1.read(&mut response).await.unwrap();
+    assert!(!String::from_utf8_lossy(&response[..len]).contains("connection: close"));
     tokio::time::sleep(2 * AGE).await;
     http1
         .write_all(b"GET /ping HTTP/1.1\r\nHost: test\r\n\r\n")
         .await
         .unwrap();
-    let mut answer = String::new();
-    http1.read_to_string(&mut answer).await.unwrap();
-    assert!(answer.contains("connection: close"), "{answer}");
+    let mut response = String::new();
+    http1.read_to_string(&mut response).await.unwrap();
+    assert!(response.contains("connection: close"), "{response}");
 
     let mut http2 = TcpStream::connect(addr).await.unwrap();
-    let since = tokio::time::Instant::now();
+    let opened_at = tokio::time::Instant::now();
     http2
         .write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0")
         .await
@@ -410,6 +420,6 @@ async fn old_connections_take_no_more_requests() {
             break;
         }
     }
-    let age = since.elapsed();
+    let age = opened_at.elapsed();
     assert!(age >= AGE * 9 / 10 && age <= AGE * 12 / 10, "{age:?}");
 }

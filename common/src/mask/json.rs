@@ -1,23 +1,24 @@
-//! Masks a text that is JSON so that it stays JSON, as the messages of language models have to. Rules see each string without its
-//! escapes, and each number; all else keeps its bytes. SDKs cut long attributes, so JSON without its end counts, too.
+//! Masks a JSON string so that it remains valid JSON, as LLM messages must. Rules see each unescaped string and each
+//! number; all other bytes are unchanged. SDKs truncate long attributes, so truncated JSON is handled too.
 
-use super::clues::Clues;
-use super::rules::{Action, Reach, Rules, Target};
-use super::verdict::{Tally, Verdict};
+use super::outcome::{MaskMatchCounts, MaskOutcome};
+use super::prefilter::PrefilterScan;
+use super::rules::{MaskRuleAction, MaskRules, MaskScope, MaskTarget};
 use serde::de::IgnoredAny;
 use std::borrow::Cow;
 use std::ops::Range;
 
-/// Arrays and objects within each other. What is deeper is taken for a plain text.
-const DEEPEST: usize = 256;
-/// The same of JSON in strings of JSON, as the arguments of a tool's call are.
-const DEEPEST_IN_STRINGS: usize = 8;
+/// Maximum nesting depth of arrays and objects. Deeper JSON is treated as plain text.
+const MAX_JSON_DEPTH: usize = 256;
+/// Maximum depth of JSON embedded in JSON strings, such as the arguments of a tool call.
+const MAX_EMBEDDED_JSON_DEPTH: usize = 8;
 
-/// Bytes by which stand-ins may lengthen a text beyond four times its size. Then it is dropped.
-const MOST_GROWTH: usize = 1 << 20;
+/// Number of bytes by which placeholders may grow a string beyond four times its size. A string that grows more is
+/// dropped.
+const MAX_GROWTH_BYTES: usize = 1 << 20;
 
-/// Whether a text begins as an object, an array or a string.
-pub(super) fn may_be(text: &str) -> bool {
+/// True if `text` starts like a JSON object, array or string.
+pub(super) fn looks_like_json(text: &str) -> bool {
     matches!(text.as_bytes().trim_ascii_start(), [b'{' | b'[' | b'"', ..])
 }
 
@@ -25,149 +26,169 @@ pub(super) fn is_json(text: &str) -> bool {
     serde_json::from_str::<IgnoredAny>(text).is_ok()
 }
 
-/// What becomes of `text`; `None` if it is no JSON.
-pub(super) fn judge(
-    rules: &Rules,
+/// Masks `text` as JSON. Returns `None` if it is not JSON.
+pub(super) fn mask(
+    rules: &MaskRules,
     text: &str,
-    reach: Reach,
+    scope: MaskScope,
     depth: usize,
-    tally: &mut Tally,
-) -> Option<Verdict<String>> {
+    counts: &mut MaskMatchCounts,
+) -> Option<MaskOutcome<String>> {
     let is_readable = || serde_json::from_str::<IgnoredAny>(text).map_or_else(|error| error.is_eof(), |_| true);
-    if depth >= DEEPEST_IN_STRINGS || !may_be(text) || !is_readable() {
+    if depth >= MAX_EMBEDDED_JSON_DEPTH || !looks_like_json(text) || !is_readable() {
         return None;
     }
-    let mut document = Document {
+    let mut masker = JsonMasker {
         rules,
         text,
         depth,
-        clues: rules.clues.search(text.as_bytes()),
-        tally: Tally::default(),
+        candidates: rules.prefilter.search(text.as_bytes()),
+        counts: MaskMatchCounts::default(),
     };
-    let verdict = document.judge(reach)?;
-    tally.add_all(&document.tally);
-    Some(verdict)
+    let outcome = masker.mask(scope)?;
+    counts.add_all(&masker.counts);
+    Some(outcome)
 }
 
-struct Document<'a> {
-    rules: &'a Rules,
+/// The state of masking one JSON document.
+struct JsonMasker<'a> {
+    rules: &'a MaskRules,
     text: &'a str,
     depth: usize,
-    clues: Clues<'a>,
-    tally: Tally,
+    candidates: PrefilterScan<'a>,
+    counts: MaskMatchCounts,
 }
 
-impl Document<'_> {
-    fn judge(&mut self, outermost: Reach) -> Option<Verdict<String>> {
+impl JsonMasker<'_> {
+    fn mask(&mut self, root_scope: MaskScope) -> Option<MaskOutcome<String>> {
         let text = self.text;
-        let (mut out, mut done, mut at) = (String::new(), 0, 0);
-        // What holds in each array or object that is open, and for the next value; where the name of that value stands.
-        let (mut around, mut reach, mut name) = (Vec::new(), outermost, None);
-        while let Some(token) = next_token(text.as_bytes(), at) {
-            at = token.end;
-            let (raw, inside) = (text.get(token.clone())?, around.last().copied().unwrap_or(outermost));
-            let verdict = match raw {
-                "{" | "[" if around.len() >= DEEPEST => return None,
+        let (mut out, mut copied_to, mut offset) = (String::new(), 0, 0);
+        // The rule scope of each open array or object, the scope of the next value, and the range of that value's key.
+        let (mut scope_stack, mut scope, mut name) = (Vec::new(), root_scope, None);
+        while let Some(token) = next_token(text.as_bytes(), offset) {
+            offset = token.end;
+            let (raw, container_scope) = (
+                text.get(token.clone())?,
+                scope_stack.last().copied().unwrap_or(root_scope),
+            );
+            let outcome = match raw {
+                "{" | "[" if scope_stack.len() >= MAX_JSON_DEPTH => return None,
                 "{" | "[" => {
-                    around.push(reach);
+                    scope_stack.push(scope);
                     name = None;
                     continue;
                 }
                 "}" | "]" => {
-                    around.pop();
+                    scope_stack.pop();
                     continue;
                 }
                 "," => {
-                    (reach, name) = (inside, None);
+                    (scope, name) = (container_scope, None);
                     continue;
                 }
                 ":" | "null" => continue,
-                _ if text.get(at..)?.trim_ascii_start().starts_with(':') => {
-                    (reach, name) = (self.rules.under(inside, &content(raw)?), Some(token.clone()));
-                    self.scalar(raw, self.rules.of_name(inside))?
+                _ if text.get(offset..)?.trim_ascii_start().starts_with(':') => {
+                    (scope, name) = (
+                        self.rules.scope_for_key(container_scope, &unescape_token(raw)?),
+                        Some(token.clone()),
+                    );
+                    self.mask_scalar(raw, self.rules.scope_for_key_text(container_scope))?
                 }
-                _ => self.value(&token, name.as_ref(), reach)?,
+                _ => self.mask_value(&token, name.as_ref(), scope)?,
             };
-            match verdict {
-                Verdict::Same => {}
-                Verdict::Dropped => return Some(Verdict::Dropped),
-                Verdict::Changed(_) if out.len() > 4 * text.len() + MOST_GROWTH => return Some(Verdict::Dropped),
-                Verdict::Changed(new) => {
-                    out.extend([text.get(done..token.start)?, &new]);
-                    done = token.end;
+            match outcome {
+                MaskOutcome::Unchanged => {}
+                MaskOutcome::Dropped => return Some(MaskOutcome::Dropped),
+                MaskOutcome::Changed(_) if out.len() > 4 * text.len() + MAX_GROWTH_BYTES => {
+                    return Some(MaskOutcome::Dropped);
+                }
+                MaskOutcome::Changed(new) => {
+                    out.extend([text.get(copied_to..token.start)?, &new]);
+                    copied_to = token.end;
                 }
             }
         }
-        let rest = text.get(done..)?;
-        Some((done > 0).then(|| out + rest).into())
+        let rest = text.get(copied_to..)?;
+        Some((copied_to > 0).then(|| out + rest).into())
     }
 
-    /// A string, a number or a truth value, with the name that it has in an object.
-    fn value(&mut self, token: &Range<usize>, name: Option<&Range<usize>>, reach: Reach) -> Option<Verdict<String>> {
+    /// Masks a string, number or boolean. `name` is the range of its key if it is an object member.
+    fn mask_value(
+        &mut self,
+        token: &Range<usize>,
+        name: Option<&Range<usize>>,
+        scope: MaskScope,
+    ) -> Option<MaskOutcome<String>> {
         let (rules, raw) = (self.rules, self.text.get(token.clone())?);
-        // A pattern such as `"pin":\s*"\d+"` is written for the JSON as it stands. It takes the whole value.
+        // A pattern such as `"pin":\s*"\d+"` is written for the raw JSON. If it matches across key and value, the whole
+        // value is replaced.
         let by_pattern = || {
             let (name, member) = name.and_then(|name| Some((name, self.text.get(name.start..token.end)?)))?;
-            let joins = |found: regex::Match<'_>| found.start() < name.len() && found.end() > member.len() - raw.len();
-            rules.searching(reach).find(|(_, rule)| match &rule.target {
-                Target::Pattern(pattern) => pattern.find(member).is_some_and(joins),
-                Target::Whole | Target::Builtin(_) => false,
+            let spans_key_and_value =
+                |found: regex::Match<'_>| found.start() < name.len() && found.end() > member.len() - raw.len();
+            rules.search_rules(scope).find(|(_, rule)| match &rule.target {
+                MaskTarget::Pattern(pattern) => pattern.find(member).is_some_and(spans_key_and_value),
+                MaskTarget::WholeValue | MaskTarget::Builtin(_) => false,
             })
         };
-        let Some((place, rule)) = rules.taking_whole(reach).or_else(by_pattern) else {
-            return self.scalar(raw, reach);
+        let Some((rule_index, rule)) = rules.whole_value_rule(scope).or_else(by_pattern) else {
+            return self.mask_scalar(raw, scope);
         };
-        if rule.action == Action::Drop && matches!(rule.target, Target::Whole) {
-            self.tally.add(place, 1);
-            return Some(Verdict::Changed("null".to_owned()));
+        if rule.action == MaskRuleAction::Drop && matches!(rule.target, MaskTarget::WholeValue) {
+            self.counts.add(rule_index, 1);
+            return Some(MaskOutcome::Changed("null".to_owned()));
         }
-        let verdict = rules.replace_whole(&content(raw)?, (place, rule), reach, &mut self.tally);
-        Some(verdict.map(|new| written(new, raw)))
+        let outcome = rules.replace_whole(&unescape_token(raw)?, (rule_index, rule), scope, &mut self.counts);
+        Some(outcome.map(|new| encode_replacement(new, raw)))
     }
 
-    fn scalar(&mut self, raw: &str, reach: Reach) -> Option<Verdict<String>> {
-        let reach = self.rules.narrowed(reach, self.clues.are_in(raw.as_bytes()));
-        if !self.rules.may_hold_below(reach) {
-            return Some(Verdict::Same);
-        }
-        let verdict = self
+    fn mask_scalar(&mut self, raw: &str, scope: MaskScope) -> Option<MaskOutcome<String>> {
+        let scope = self
             .rules
-            .judge_anew(&content(raw)?, reach, self.depth + 1, &mut self.tally);
-        Some(verdict.map(|new| written(new, raw)))
+            .apply_prefilter(scope, self.candidates.has_candidate_in(raw.as_bytes()));
+        if !self.rules.may_apply(scope) {
+            return Some(MaskOutcome::Unchanged);
+        }
+        let outcome = self
+            .rules
+            .mask_uncached(&unescape_token(raw)?, scope, self.depth + 1, &mut self.counts);
+        Some(outcome.map(|new| encode_replacement(new, raw)))
     }
 }
 
-/// A sign, a string with its quotes, or a word.
+/// Returns the range of the next token: punctuation, a string including its quotes, or a bare literal.
 fn next_token(bytes: &[u8], from: usize) -> Option<Range<usize>> {
-    let is_sign = |byte: &u8| b"{}[],:".contains(byte);
+    let is_punctuation = |byte: &u8| b"{}[],:".contains(byte);
     let rest = bytes.get(from..)?.trim_ascii_start();
     let length = match rest.first()? {
         b'"' => string_length(rest),
-        first if is_sign(first) => Some(1),
-        _ => rest.iter().position(|byte| is_sign(byte) || byte.is_ascii_whitespace()),
+        first if is_punctuation(first) => Some(1),
+        _ => rest
+            .iter()
+            .position(|byte| is_punctuation(byte) || byte.is_ascii_whitespace()),
     };
     let start = bytes.len() - rest.len();
     Some(start..start + length.unwrap_or(rest.len()))
 }
 
-/// Of the string that `bytes` begin with; `None` if its end is cut off.
+/// Returns the length of the string token at the start of `bytes`, or `None` if it is truncated.
 fn string_length(bytes: &[u8]) -> Option<usize> {
-    let mut at = 1;
+    let mut offset = 1;
     loop {
-        at += memchr::memchr2(b'"', b'\\', bytes.get(at..)?)?;
-        if bytes.get(at) == Some(&b'"') {
-            return Some(at + 1);
+        offset += memchr::memchr2(b'"', b'\\', bytes.get(offset..)?)?;
+        if bytes.get(offset) == Some(&b'"') {
+            return Some(offset + 1);
         }
-        at += 2;
+        offset += 2;
     }
 }
 
-fn is_cut(token: &str) -> bool {
+fn is_truncated(token: &str) -> bool {
     token.starts_with('"') && string_length(token.as_bytes()).is_none()
 }
 
-/// What a token says.
-fn content(token: &str) -> Option<Cow<'_, str>> {
+/// Returns the value of a token, without quotes and escapes.
+fn unescape_token(token: &str) -> Option<Cow<'_, str>> {
     let Some(inner) = token.strip_prefix('"') else {
         return Some(token.into());
     };
@@ -175,23 +196,23 @@ fn content(token: &str) -> Option<Cow<'_, str>> {
         return Some(inner.strip_suffix('"').unwrap_or(inner).into());
     }
     let read = |string: &str| {
-        // Half of a character is no reason to take all of the JSON for a plain text.
-        let mended = || serde_json::from_str(&crate::otlp::json::mended(string.as_bytes())?).ok();
-        serde_json::from_str::<String>(string).ok().or_else(mended)
+        // An unpaired surrogate should not cause the whole document to be treated as plain text.
+        let repaired = || serde_json::from_str(&crate::otlp::json::repair_json(string.as_bytes())?).ok();
+        serde_json::from_str::<String>(string).ok().or_else(repaired)
     };
-    if !is_cut(token) {
+    if !is_truncated(token) {
         return read(token).map(Cow::Owned);
     }
-    // The cut may go through an escape.
+    // The string may be truncated in the middle of an escape sequence.
     let before_escape = token.rsplit_once('\\').map(|(before, _)| before);
-    let mut whole = [Some(token), before_escape].into_iter().flatten();
-    whole.find_map(|start| read(&format!("{start}\""))).map(Cow::Owned)
+    let mut prefixes = [Some(token), before_escape].into_iter().flatten();
+    prefixes.find_map(|start| read(&format!("{start}\""))).map(Cow::Owned)
 }
 
-/// The string that takes the place of `token`.
-fn written(text: String, token: &str) -> String {
+/// Encodes `text` as the JSON string that replaces `token`. The closing quote is omitted if `token` was truncated.
+fn encode_replacement(text: String, token: &str) -> String {
     let mut string = serde_json::Value::String(text).to_string();
-    if is_cut(token) {
+    if is_truncated(token) {
         string.pop();
     }
     string

@@ -1,23 +1,24 @@
-//! Masking: takes secrets and personal data out of spans before they are stored. Pure, and the same request always gives the same
-//! bytes, so that what is sent twice is still stored once. It knows no receiver and no store.
+//! Masking: removes secrets and personal data from spans before they are stored. It is pure and deterministic: the same
+//! request always produces the same bytes, so a request that is sent twice is still stored once. It does not depend on
+//! any receiver or store.
 //!
-//! - `file` reads [`Rules`], and `rules` says which of them hold for an attribute.
-//! - `clues` finds in the bytes of a whole request the few places where a `builtin` rule may find something.
-//! - `request` walks down to these places, and copies only the messages in which something changes.
-//! - `text` judges one text, and `json` one that has to stay JSON.
+//! - `rules_file` parses [`MaskRules`], and `rules` determines which of them apply to an attribute.
+//! - `prefilter` scans the bytes of a whole request for the few positions at which a `builtin` rule may match.
+//! - `request` descends to those positions, and copies only the messages that change.
+//! - `text` masks one string, and `json` masks a string that must remain valid JSON.
 
 mod builtin;
-mod clues;
-mod file;
 mod json;
+mod outcome;
+mod prefilter;
 mod request;
 mod rules;
+mod rules_file;
 #[cfg(test)]
 mod tests;
 mod text;
-mod verdict;
 
-pub use file::{HashKey, MaskError};
-pub use request::{Change, Masked};
-pub use rules::{Action, Rule, Rules};
-pub use verdict::Tally;
+pub use outcome::MaskMatchCounts;
+pub use request::{MaskChange, MaskedRequest};
+pub use rules::{MaskRule, MaskRuleAction, MaskRules};
+pub use rules_file::{MaskError, MaskHashKey};

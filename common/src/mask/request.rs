@@ -1,55 +1,55 @@
-//! Masks the bytes of an OTLP request. With built-in rules alone it enters only the messages that have a clue, and whatever does not
-//! change keeps its bytes.
+//! Masks an encoded OTLP request. If all rules are built-in, only messages that contain a prefilter candidate are
+//! visited. Unchanged parts keep their original bytes.
 
-use super::clues::Clues;
-use super::rules::{Action, Reach, Rules};
-use super::verdict::{Judged, Tally, Verdict};
+use super::outcome::{CountedMaskOutcome, MaskMatchCounts, MaskOutcome};
+use super::prefilter::PrefilterScan;
+use super::rules::{MaskRuleAction, MaskRules, MaskScope};
 use crate::otlp::view::MAX_VALUE_DEPTH;
-use crate::otlp::wire::{Field, Fields, Value};
+use crate::otlp::wire::{ProtobufField, ProtobufReader, ProtobufValue};
 use crate::otlp::write::MessageWriter;
 
 /// One value that the rules change.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Change {
-    /// The key of the attribute, or a name such as `span:name`
+pub struct MaskChange {
+    /// The attribute key, or a field name such as `span:name`.
     pub name: String,
-    /// Empty for an attribute that is dropped for its key
+    /// The original value. Empty for an attribute that is dropped because of its key.
     pub before: String,
-    /// `None` if the attribute is dropped
+    /// The masked value, or `None` if the attribute is dropped.
     pub after: Option<String>,
-    pub rules: Tally,
+    pub rules: MaskMatchCounts,
 }
 
-/// A request as it is to be stored.
+/// A request after masking.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Masked {
-    /// `None` if it is as it came
+pub struct MaskedRequest {
+    /// The masked request, or `None` if it is unchanged.
     pub otlp: Option<Vec<u8>>,
-    pub tally: Tally,
+    pub counts: MaskMatchCounts,
 }
 
-impl Rules {
-    /// Masks an `ExportTraceServiceRequest`, which has to be valid: what cannot be read is left as it is. `None` if stand-ins would
-    /// lengthen it by more than `room` bytes.
-    pub fn request(&self, request: &[u8], room: usize) -> Option<Masked> {
-        let mut walk = Walk::new(self, request, None);
-        walk.room = Some(room);
-        let otlp = walk.message(Message::Request, request);
-        let tally = walk.tally;
-        walk.room.map(|_| Masked { otlp, tally })
+impl MaskRules {
+    /// Masks an `ExportTraceServiceRequest`. The request must be valid: anything that cannot be parsed is left
+    /// unchanged. Returns `None` if placeholders would grow it by more than `max_growth` bytes.
+    pub fn mask_request(&self, request: &[u8], max_growth: usize) -> Option<MaskedRequest> {
+        let mut masker = RequestMasker::new(self, request, None);
+        masker.growth_budget = Some(max_growth);
+        let otlp = masker.mask_message(OtlpMessageType::Request, request);
+        let counts = masker.counts;
+        masker.growth_budget.map(|_| MaskedRequest { otlp, counts })
     }
 
-    /// What [`Self::request`] would change.
-    pub fn changes(&self, request: &[u8]) -> Vec<Change> {
-        let mut walk = Walk::new(self, request, Some(Vec::new()));
-        walk.message(Message::Request, request);
-        walk.changes.unwrap_or_default()
+    /// Returns the changes that [`Self::mask_request`] would make.
+    pub fn changes(&self, request: &[u8]) -> Vec<MaskChange> {
+        let mut masker = RequestMasker::new(self, request, Some(Vec::new()));
+        masker.mask_message(OtlpMessageType::Request, request);
+        masker.changes.unwrap_or_default()
     }
 }
 
-/// The messages of OTLP above attributes.
+/// The OTLP message types above the level of attributes.
 #[derive(Clone, Copy)]
-enum Message {
+enum OtlpMessageType {
     Request,
     ResourceSpans,
     Resource,
@@ -61,42 +61,42 @@ enum Message {
     Status,
 }
 
-/// What a field with a length holds.
-enum Content {
-    Message(Message),
+/// The content of a length-delimited field.
+enum OtlpFieldContent {
+    Message(OtlpMessageType),
     Attribute,
-    /// With its name in rules
+    /// A string, with the name that rules use for the field.
     Text(&'static str),
     Id,
-    /// Nothing that a store reads
+    /// A field that no store reads.
     Unknown,
 }
 
-impl Message {
-    fn content(self, field: u32) -> Content {
+impl OtlpMessageType {
+    fn content(self, field: u32) -> OtlpFieldContent {
         match (self, field) {
-            (Self::Request, 1) => Content::Message(Self::ResourceSpans),
-            (Self::ResourceSpans, 1) => Content::Message(Self::Resource),
-            (Self::ResourceSpans, 2) => Content::Message(Self::ScopeSpans),
-            (Self::ScopeSpans, 1) => Content::Message(Self::Scope),
-            (Self::ScopeSpans, 2) => Content::Message(Self::Span),
-            (Self::Span, 11) => Content::Message(Self::Event),
-            (Self::Span, 13) => Content::Message(Self::Link),
-            (Self::Span, 15) => Content::Message(Self::Status),
+            (Self::Request, 1) => OtlpFieldContent::Message(Self::ResourceSpans),
+            (Self::ResourceSpans, 1) => OtlpFieldContent::Message(Self::Resource),
+            (Self::ResourceSpans, 2) => OtlpFieldContent::Message(Self::ScopeSpans),
+            (Self::ScopeSpans, 1) => OtlpFieldContent::Message(Self::Scope),
+            (Self::ScopeSpans, 2) => OtlpFieldContent::Message(Self::Span),
+            (Self::Span, 11) => OtlpFieldContent::Message(Self::Event),
+            (Self::Span, 13) => OtlpFieldContent::Message(Self::Link),
+            (Self::Span, 15) => OtlpFieldContent::Message(Self::Status),
             (Self::Resource, 1) | (Self::Scope | Self::Event, 3) | (Self::Span, 9) | (Self::Link, 4) => {
-                Content::Attribute
+                OtlpFieldContent::Attribute
             }
-            (Self::ResourceSpans, 3) => Content::Text("resource:schemaUrl"),
-            (Self::ScopeSpans, 3) => Content::Text("instrumentation:schemaUrl"),
-            (Self::Scope, 1) => Content::Text("instrumentation:name"),
-            (Self::Scope, 2) => Content::Text("instrumentation:version"),
-            (Self::Span, 3) => Content::Text("span:traceState"),
-            (Self::Span, 5) => Content::Text("span:name"),
-            (Self::Status, 2) => Content::Text("span:statusMessage"),
-            (Self::Event, 2) => Content::Text("event:name"),
-            (Self::Link, 3) => Content::Text("link:traceState"),
-            (Self::Span, 1 | 2 | 4) | (Self::Link, 1 | 2) => Content::Id,
-            _ => Content::Unknown,
+            (Self::ResourceSpans, 3) => OtlpFieldContent::Text("resource:schemaUrl"),
+            (Self::ScopeSpans, 3) => OtlpFieldContent::Text("instrumentation:schemaUrl"),
+            (Self::Scope, 1) => OtlpFieldContent::Text("instrumentation:name"),
+            (Self::Scope, 2) => OtlpFieldContent::Text("instrumentation:version"),
+            (Self::Span, 3) => OtlpFieldContent::Text("span:traceState"),
+            (Self::Span, 5) => OtlpFieldContent::Text("span:name"),
+            (Self::Status, 2) => OtlpFieldContent::Text("span:statusMessage"),
+            (Self::Event, 2) => OtlpFieldContent::Text("event:name"),
+            (Self::Link, 3) => OtlpFieldContent::Text("link:traceState"),
+            (Self::Span, 1 | 2 | 4) | (Self::Link, 1 | 2) => OtlpFieldContent::Id,
+            _ => OtlpFieldContent::Unknown,
         }
     }
 }
@@ -115,200 +115,225 @@ const BYTES: u32 = 7;
 /// The field of `ArrayValue` and `KeyValueList`
 const ITEM: u32 = 1;
 
-/// Bytes of a resource up to which its verdict is remembered.
-const LARGEST_REMEMBERED: usize = 64 << 10;
+/// Maximum encoded size of a resource whose masking outcome is cached.
+const MAX_CACHED_RESOURCE_BYTES: usize = 64 << 10;
 
-/// What becomes of a field: the number and the bytes of the one that takes its place.
-type Edit = Verdict<(u32, Vec<u8>)>;
+/// The outcome for a field. A change holds the field number and bytes of the replacement.
+type FieldOutcome = MaskOutcome<(u32, Vec<u8>)>;
 
-/// Where a value stands.
+/// The location of a value in a request, and the rules that apply there.
 #[derive(Clone, Copy)]
-struct Position<'a> {
-    /// The keys that lead to it, joined by dots
+struct MaskValueContext<'a> {
+    /// The keys on the path to the value, joined by dots.
     name: &'a str,
-    reach: Reach,
-    /// Arrays and maps around it
+    scope: MaskScope,
+    /// Number of enclosing arrays and maps.
     depth: usize,
 }
 
-struct Walk<'a> {
-    rules: &'a Rules,
-    clues: Clues<'a>,
-    reads_all: bool,
-    /// Bytes by which values may still grow. `None` when they have grown more: nothing is copied then
-    room: Option<usize>,
-    tally: Tally,
-    changes: Option<Vec<Change>>,
+/// The state of one masking pass over a request.
+struct RequestMasker<'a> {
+    rules: &'a MaskRules,
+    candidates: PrefilterScan<'a>,
+    visits_all_fields: bool,
+    /// Number of bytes by which values may still grow. `None` once the budget is exceeded; nothing is copied after
+    /// that.
+    growth_budget: Option<usize>,
+    counts: MaskMatchCounts,
+    changes: Option<Vec<MaskChange>>,
 }
 
-impl<'a> Walk<'a> {
-    fn new(rules: &'a Rules, request: &'a [u8], changes: Option<Vec<Change>>) -> Self {
+impl<'a> RequestMasker<'a> {
+    fn new(rules: &'a MaskRules, request: &'a [u8], changes: Option<Vec<MaskChange>>) -> Self {
         Self {
             rules,
-            clues: rules.clues.search(request),
-            reads_all: !rules.are_all_builtin(),
-            room: Some(usize::MAX),
-            tally: Tally::default(),
+            candidates: rules.prefilter.search(request),
+            visits_all_fields: !rules.are_all_builtin(),
+            growth_budget: Some(usize::MAX),
+            counts: MaskMatchCounts::default(),
             changes,
         }
     }
 
-    fn message(&mut self, message: Message, bytes: &[u8]) -> Option<Vec<u8>> {
+    fn mask_message(&mut self, message: OtlpMessageType, bytes: &[u8]) -> Option<Vec<u8>> {
         rewrite(bytes, |field| match field.value {
-            Value::Bytes(bytes) if self.reads_all || self.clues.are_in(bytes) => {
-                let verdict = self.field(message.content(field.number), bytes);
-                verdict.map(|new| (field.number, new))
+            ProtobufValue::Bytes(bytes) if self.visits_all_fields || self.candidates.has_candidate_in(bytes) => {
+                let outcome = self.mask_field(message.content(field.number), bytes);
+                outcome.map(|new| (field.number, new))
             }
-            _ => Verdict::Same,
+            _ => MaskOutcome::Unchanged,
         })
     }
 
-    fn field(&mut self, content: Content, bytes: &[u8]) -> Verdict<Vec<u8>> {
-        let outermost = |name, reach| Position { name, reach, depth: 0 };
+    fn mask_field(&mut self, content: OtlpFieldContent, bytes: &[u8]) -> MaskOutcome<Vec<u8>> {
+        let top_level = |name, scope| MaskValueContext { name, scope, depth: 0 };
         match content {
-            Content::Message(Message::Resource) if self.changes.is_none() && bytes.len() <= LARGEST_REMEMBERED => {
-                self.resource(bytes)
+            OtlpFieldContent::Message(OtlpMessageType::Resource)
+                if self.changes.is_none() && bytes.len() <= MAX_CACHED_RESOURCE_BYTES =>
+            {
+                self.mask_resource(bytes)
             }
-            Content::Message(message) => self.message(message, bytes).into(),
-            Content::Attribute => self.attribute(bytes, outermost("", self.rules.outermost())),
-            Content::Text(name) => self.text(bytes, outermost(name, self.rules.of_field(name))),
-            Content::Id => Verdict::Same,
-            // It is not stored, but a hint would keep it on a disk.
-            Content::Unknown => match self.text(bytes, outermost("", self.rules.outermost())) {
-                Verdict::Same => Verdict::Same,
-                Verdict::Changed(_) | Verdict::Dropped => Verdict::Dropped,
+            OtlpFieldContent::Message(message) => self.mask_message(message, bytes).into(),
+            OtlpFieldContent::Attribute => self.mask_key_value(bytes, top_level("", self.rules.root_scope())),
+            OtlpFieldContent::Text(name) => self.mask_string(bytes, top_level(name, self.rules.scope_for_field(name))),
+            OtlpFieldContent::Id => MaskOutcome::Unchanged,
+            // An unknown field is not stored, but a hint would still write it to disk.
+            OtlpFieldContent::Unknown => match self.mask_string(bytes, top_level("", self.rules.root_scope())) {
+                MaskOutcome::Unchanged => MaskOutcome::Unchanged,
+                MaskOutcome::Changed(_) | MaskOutcome::Dropped => MaskOutcome::Dropped,
             },
         }
     }
 
-    /// Senders repeat theirs in every request.
-    fn resource(&mut self, bytes: &[u8]) -> Verdict<Vec<u8>> {
+    /// Masks a resource through the cache, because senders repeat their resource in every request.
+    fn mask_resource(&mut self, bytes: &[u8]) -> MaskOutcome<Vec<u8>> {
         let rules = self.rules;
-        let (verdict, tally) = rules.verdicts.of(bytes, None, || {
-            let mut walk = Walk::new(rules, bytes, None);
-            (walk.message(Message::Resource, bytes).into(), walk.tally)
+        let (outcome, counts) = rules.cache.get_or_compute(bytes, None, || {
+            let mut masker = RequestMasker::new(rules, bytes, None);
+            (
+                masker.mask_message(OtlpMessageType::Resource, bytes).into(),
+                masker.counts,
+            )
         });
-        self.tally.add_all(&tally);
-        self.within_room(bytes.len(), verdict)
+        self.counts.add_all(&counts);
+        self.charge_growth(bytes.len(), outcome)
     }
 
-    /// The verdict on a value of so many bytes, while there is room for it.
-    fn within_room(&mut self, before: usize, verdict: Verdict<Vec<u8>>) -> Verdict<Vec<u8>> {
-        if let Verdict::Changed(new) = &verdict {
-            self.room = self
-                .room
-                .and_then(|room| room.checked_sub(new.len().saturating_sub(before)));
+    /// Charges the growth of a value of `original_len` bytes to the budget. Returns `outcome`, or no change once the
+    /// budget is exceeded.
+    fn charge_growth(&mut self, original_len: usize, outcome: MaskOutcome<Vec<u8>>) -> MaskOutcome<Vec<u8>> {
+        if let MaskOutcome::Changed(new) = &outcome {
+            self.growth_budget = self
+                .growth_budget
+                .and_then(|budget| budget.checked_sub(new.len().saturating_sub(original_len)));
         }
-        self.room.map_or(Verdict::Same, |_| verdict)
+        self.growth_budget.map_or(MaskOutcome::Unchanged, |_| outcome)
     }
 
-    /// A `KeyValue`, of a span or of a map at `outer`.
-    fn attribute(&mut self, bytes: &[u8], outer: Position<'_>) -> Verdict<Vec<u8>> {
-        let (rules, key) = (self.rules, key_of(bytes));
-        let mut at = Position {
+    /// Masks a `KeyValue`, either at the top level or in the map at `outer`.
+    fn mask_key_value(&mut self, bytes: &[u8], outer: MaskValueContext<'_>) -> MaskOutcome<Vec<u8>> {
+        let (rules, key) = (self.rules, attribute_key(bytes));
+        let mut context = MaskValueContext {
             name: key,
-            reach: rules.under(outer.reach, key),
+            scope: rules.scope_for_key(outer.scope, key),
             depth: outer.depth,
         };
         let path;
-        if outer.depth > 0 && (rules.name_attributes() || self.changes.is_some()) {
+        if outer.depth > 0 && (rules.has_key_filters() || self.changes.is_some()) {
             path = format!("{}.{key}", outer.name);
-            (at.name, at.reach) = (&path, rules.under(at.reach, &path));
+            (context.name, context.scope) = (&path, rules.scope_for_key(context.scope, &path));
         }
         if rules
-            .taking_whole(at.reach)
-            .is_some_and(|(_, rule)| rule.action == Action::Drop)
+            .whole_value_rule(context.scope)
+            .is_some_and(|(_, rule)| rule.action == MaskRuleAction::Drop)
         {
-            return self.note("", at, rules.judge("", at.reach));
+            return self.record_outcome("", context, rules.mask_cached("", context.scope));
         }
-        let of_key = Position {
-            reach: rules.of_name(outer.reach),
-            ..at
+        let key_context = MaskValueContext {
+            scope: rules.scope_for_key_text(outer.scope),
+            ..context
         };
         rewrite_value(bytes, |field| match (field.number, field.value) {
-            (KEY, Value::Bytes(key)) => self.text(key, of_key).map(|new| (KEY, new)),
-            (VALUE, Value::Bytes(value)) => self.value(value, at).map(|new| (VALUE, new)),
-            _ => Verdict::Same,
+            (KEY, ProtobufValue::Bytes(key)) => self.mask_string(key, key_context).map(|new| (KEY, new)),
+            (VALUE, ProtobufValue::Bytes(value)) => self.mask_any_value(value, context).map(|new| (VALUE, new)),
+            _ => MaskOutcome::Unchanged,
         })
     }
 
-    /// An `AnyValue`.
-    fn value(&mut self, bytes: &[u8], at: Position<'_>) -> Verdict<Vec<u8>> {
-        let is_taken = self.rules.taking_whole(at.reach).is_some();
-        let below = Position {
-            depth: at.depth + 1,
-            ..at
+    /// Masks an `AnyValue`.
+    fn mask_any_value(&mut self, bytes: &[u8], context: MaskValueContext<'_>) -> MaskOutcome<Vec<u8>> {
+        let has_whole_value_rule = self.rules.whole_value_rule(context.scope).is_some();
+        let nested = MaskValueContext {
+            depth: context.depth + 1,
+            ..context
         };
         rewrite_value(bytes, |field| match (field.number, field.value) {
-            (ARRAY | MAP, _) if at.depth > MAX_VALUE_DEPTH => Verdict::Dropped,
-            (ARRAY, Value::Bytes(items)) => self.array(items, below).map(|new| (ARRAY, new)),
-            (MAP, Value::Bytes(items)) => self.map(items, below).map(|new| (MAP, new)),
-            (STRING | BYTES, Value::Bytes(text)) => self.text(text, at).map(|new| (field.number, new)),
-            (BOOL, Value::Varint(bits)) if is_taken => self.number(&(bits != 0).to_string(), at),
-            (DOUBLE, Value::Fixed64(bits)) if is_taken => self.number(&f64::from_bits(bits).to_string(), at),
-            (INT, Value::Varint(bits)) if is_taken => self.number(&bits.cast_signed().to_string(), at),
-            // Patterns are for texts: a duration or a size must not become one because it has nine digits.
-            (INT, Value::Varint(bits)) if at.reach.about.card => {
-                let reach = self.rules.of_number(at.reach);
-                self.number(&bits.cast_signed().to_string(), Position { reach, ..at })
+            (ARRAY | MAP, _) if context.depth > MAX_VALUE_DEPTH => MaskOutcome::Dropped,
+            (ARRAY, ProtobufValue::Bytes(items)) => self.mask_array(items, nested).map(|new| (ARRAY, new)),
+            (MAP, ProtobufValue::Bytes(items)) => self.mask_map(items, nested).map(|new| (MAP, new)),
+            (STRING | BYTES, ProtobufValue::Bytes(text)) => {
+                self.mask_string(text, context).map(|new| (field.number, new))
             }
-            _ => Verdict::Same,
+            (BOOL, ProtobufValue::Varint(bits)) if has_whole_value_rule => {
+                self.mask_number(&(bits != 0).to_string(), context)
+            }
+            (DOUBLE, ProtobufValue::Fixed64(bits)) if has_whole_value_rule => {
+                self.mask_number(&f64::from_bits(bits).to_string(), context)
+            }
+            (INT, ProtobufValue::Varint(bits)) if has_whole_value_rule => {
+                self.mask_number(&bits.cast_signed().to_string(), context)
+            }
+            // Patterns apply only to strings: a duration or size must not become a string just because it has nine
+            // digits.
+            (INT, ProtobufValue::Varint(bits)) if context.scope.hints.card => {
+                let scope = self.rules.scope_for_number(context.scope);
+                self.mask_number(&bits.cast_signed().to_string(), MaskValueContext { scope, ..context })
+            }
+            _ => MaskOutcome::Unchanged,
         })
     }
 
-    fn array(&mut self, items: &[u8], at: Position<'_>) -> Verdict<Vec<u8>> {
+    fn mask_array(&mut self, items: &[u8], context: MaskValueContext<'_>) -> MaskOutcome<Vec<u8>> {
         rewrite_value(items, |field| match (field.number, field.value) {
-            (ITEM, Value::Bytes(item)) => self.value(item, at).map(|new| (ITEM, new)),
-            _ => Verdict::Same,
+            (ITEM, ProtobufValue::Bytes(item)) => self.mask_any_value(item, context).map(|new| (ITEM, new)),
+            _ => MaskOutcome::Unchanged,
         })
     }
 
-    fn map(&mut self, items: &[u8], at: Position<'_>) -> Verdict<Vec<u8>> {
+    fn mask_map(&mut self, items: &[u8], context: MaskValueContext<'_>) -> MaskOutcome<Vec<u8>> {
         let changed = rewrite(items, |field| match (field.number, field.value) {
-            (ITEM, Value::Bytes(item)) => self.attribute(item, at).map(|new| (ITEM, new)),
-            _ => Verdict::Same,
+            (ITEM, ProtobufValue::Bytes(item)) => self.mask_key_value(item, context).map(|new| (ITEM, new)),
+            _ => MaskOutcome::Unchanged,
         });
         changed.into()
     }
 
-    /// `bytes` are a part of the request. If they are no text and something is found in them, what is no character is lost.
-    fn text(&mut self, bytes: &[u8], at: Position<'_>) -> Verdict<Vec<u8>> {
-        let reach = self.rules.narrowed(at.reach, self.clues.are_in(bytes));
-        if !self.rules.may_hold_below(reach) {
-            return Verdict::Same;
+    /// Masks a string. `bytes` must be a subslice of the request. If they are not valid UTF-8 and a rule matches, the
+    /// invalid bytes are lost.
+    fn mask_string(&mut self, bytes: &[u8], context: MaskValueContext<'_>) -> MaskOutcome<Vec<u8>> {
+        let scope = self
+            .rules
+            .apply_prefilter(context.scope, self.candidates.has_candidate_in(bytes));
+        if !self.rules.may_apply(scope) {
+            return MaskOutcome::Unchanged;
         }
         let text = std::str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Into::into);
-        self.note(&text, at, self.rules.judge(&text, reach))
+        self.record_outcome(&text, context, self.rules.mask_cached(&text, scope))
     }
 
-    /// What takes its place is a text.
-    fn number(&mut self, text: &str, at: Position<'_>) -> Edit {
-        let verdict = self.note(text, at, self.rules.judge(text, at.reach));
-        verdict.map(|new| (STRING, new))
+    /// Masks a number or boolean in its string form. The replacement is a string value.
+    fn mask_number(&mut self, text: &str, context: MaskValueContext<'_>) -> FieldOutcome {
+        let outcome = self.record_outcome(text, context, self.rules.mask_cached(text, context.scope));
+        outcome.map(|new| (STRING, new))
     }
 
-    fn note(&mut self, before: &str, at: Position<'_>, (verdict, rules): Judged) -> Verdict<Vec<u8>> {
-        self.tally.add_all(&rules);
+    fn record_outcome(
+        &mut self,
+        before: &str,
+        context: MaskValueContext<'_>,
+        (outcome, rules): CountedMaskOutcome,
+    ) -> MaskOutcome<Vec<u8>> {
+        self.counts.add_all(&rules);
         if let Some(changes) = &mut self.changes {
-            let after = match &verdict {
-                Verdict::Same => return verdict,
-                Verdict::Changed(new) => Some(String::from_utf8_lossy(new).into_owned()),
-                Verdict::Dropped => None,
+            let after = match &outcome {
+                MaskOutcome::Unchanged => return outcome,
+                MaskOutcome::Changed(new) => Some(String::from_utf8_lossy(new).into_owned()),
+                MaskOutcome::Dropped => None,
             };
-            changes.push(Change {
-                name: self.rules.message(at.name),
+            changes.push(MaskChange {
+                name: self.rules.mask_text(context.name),
                 before: before.to_owned(),
                 after,
                 rules,
             });
         }
-        self.within_room(before.len(), verdict)
+        self.charge_growth(before.len(), outcome)
     }
 }
 
-/// The last one counts, as for those who store it.
-fn key_of(key_value: &[u8]) -> &str {
-    let (mut fields, mut key) = (Fields::new(key_value), "");
+/// Returns the key of a `KeyValue`. If the field repeats, the last one wins, as it does in storage.
+fn attribute_key(key_value: &[u8]) -> &str {
+    let (mut fields, mut key) = (ProtobufReader::new(key_value), "");
     while let Ok(Some(field)) = fields.next_field() {
         if field.number == KEY {
             key = field.text().unwrap_or_default();
@@ -317,40 +342,40 @@ fn key_of(key_value: &[u8]) -> &str {
     key
 }
 
-/// A message with its fields as `edit` says, without those that are dropped; `None` if all stay.
-fn rewrite(message: &[u8], mut edit: impl FnMut(Field<'_>) -> Edit) -> Option<Vec<u8>> {
-    let mut fields = Fields::new(message);
-    let (mut out, mut done) = (None, 0);
+/// Applies `edit` to each field of a message and omits the dropped fields. Returns `None` if no field changes.
+fn rewrite(message: &[u8], mut edit: impl FnMut(ProtobufField<'_>) -> FieldOutcome) -> Option<Vec<u8>> {
+    let mut fields = ProtobufReader::new(message);
+    let (mut out, mut copied_to) = (None, 0);
     loop {
         let start = message.len() - fields.remaining().len();
         let Ok(Some(field)) = fields.next_field() else { break };
-        let verdict = edit(field);
-        if matches!(verdict, Verdict::Same) {
+        let outcome = edit(field);
+        if matches!(outcome, MaskOutcome::Unchanged) {
             continue;
         }
         let writer = out.get_or_insert_with(|| MessageWriter::with_capacity(message.len() + message.len() / 16 + 32));
-        writer.raw(message.get(done..start).unwrap_or_default());
-        if let Verdict::Changed((number, bytes)) = verdict {
+        writer.raw(message.get(copied_to..start).unwrap_or_default());
+        if let MaskOutcome::Changed((number, bytes)) = outcome {
             writer.bytes(number, &bytes);
         }
-        done = message.len() - fields.remaining().len();
+        copied_to = message.len() - fields.remaining().len();
     }
     out.map(|mut writer| {
-        writer.raw(message.get(done..).unwrap_or_default());
+        writer.raw(message.get(copied_to..).unwrap_or_default());
         writer.finish()
     })
 }
 
-/// The same of a message that is dropped with any of its fields.
-fn rewrite_value(message: &[u8], mut edit: impl FnMut(Field<'_>) -> Edit) -> Verdict<Vec<u8>> {
+/// Like `rewrite`, but drops the whole message if any of its fields is dropped.
+fn rewrite_value(message: &[u8], mut edit: impl FnMut(ProtobufField<'_>) -> FieldOutcome) -> MaskOutcome<Vec<u8>> {
     let mut is_dropped = false;
     let changed = rewrite(message, |field| {
-        let verdict = edit(field);
-        is_dropped |= matches!(verdict, Verdict::Dropped);
-        verdict
+        let outcome = edit(field);
+        is_dropped |= matches!(outcome, MaskOutcome::Dropped);
+        outcome
     });
     match is_dropped {
-        true => Verdict::Dropped,
+        true => MaskOutcome::Dropped,
         false => changed.into(),
     }
 }

@@ -1,29 +1,29 @@
-//! The rules, and which of them hold for a value by the names that it stands under.
+//! The masking rules, and the selection of those that apply to a value, based on its enclosing keys.
 
-use super::builtin::{About, Builtin};
-use super::clues::ClueFinder;
-use super::file::HashKey;
-use super::verdict::Verdicts;
+use super::builtin::{BuiltinRule, KeyHints};
+use super::outcome::MaskOutcomeCache;
+use super::prefilter::MaskPrefilter;
+use super::rules_file::MaskHashKey;
 use regex::Regex;
 
-/// A set of rules has a bit for each.
-pub(super) const MOST_RULES: usize = u64::BITS as usize;
+/// Maximum number of rules. A set of rules is a bit mask with one bit per rule.
+pub(super) const MAX_MASK_RULES: usize = u64::BITS as usize;
 
-/// What is done with what a rule finds.
+/// The action that a rule takes on a match.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Action {
-    /// `[masked:RULE]` takes its place
+pub enum MaskRuleAction {
+    /// Replace the match with `[masked:RULE]`.
     #[default]
     Mask,
-    /// `[hashed:…]` takes its place, which is the same for the same text
+    /// Replace the match with `[hashed:…]`, which is the same for equal values.
     Hash,
-    /// The attribute is left out
+    /// Drop the attribute.
     Drop,
 }
 
-impl Action {
-    /// As in the file.
+impl MaskRuleAction {
+    /// The name used in the rules file.
     pub fn name(self) -> &'static str {
         match self {
             Self::Mask => "mask",
@@ -33,175 +33,181 @@ impl Action {
     }
 }
 
-/// What a rule looks for in a value.
+/// The part of a value that a rule matches.
 #[derive(Debug)]
-pub(super) enum Target {
-    Whole,
+pub(super) enum MaskTarget {
+    WholeValue,
     Pattern(Regex),
-    Builtin(Builtin),
+    Builtin(BuiltinRule),
 }
 
-/// One rule of the file.
+/// One rule of the rules file.
 #[derive(Debug)]
-pub struct Rule {
+pub struct MaskRule {
     pub name: String,
-    pub action: Action,
-    pub(super) target: Target,
-    /// Where it holds; everywhere if there are none
+    pub action: MaskRuleAction,
+    pub(super) target: MaskTarget,
+    /// Glob patterns of the keys that the rule applies to. If empty, it applies everywhere.
     pub(super) attributes: Vec<String>,
     pub(super) except: Vec<String>,
 }
 
-/// All rules of a file, ready to be applied by many threads.
-pub struct Rules {
-    list: Vec<Rule>,
-    pub(super) key: Option<HashKey>,
-    pub(super) clues: ClueFinder,
-    pub(super) verdicts: Verdicts,
-    builtin: u64,
-    whole: u64,
-    everywhere: u64,
-    /// Those that name attributes, to hold there or not to
-    naming: u64,
+/// The compiled rules of a file. They can be applied by many threads at once.
+pub struct MaskRules {
+    list: Vec<MaskRule>,
+    pub(super) key: Option<MaskHashKey>,
+    pub(super) prefilter: MaskPrefilter,
+    pub(super) cache: MaskOutcomeCache,
+    /// Bit mask of the built-in rules.
+    builtin_rules: u64,
+    /// Bit mask of the rules that replace a whole value.
+    whole_value_rules: u64,
+    /// Bit mask of the rules without an `attributes` list.
+    global_rules: u64,
+    /// Bit mask of the rules that list attributes to include or exclude.
+    key_filtered_rules: u64,
 }
 
-/// The rules that hold for a value.
+/// The set of rules that apply to a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Reach {
-    named: u64,
-    excepted: u64,
-    pub about: About,
-    /// What is no attribute's value cannot be left out, and is masked instead
+pub(super) struct MaskScope {
+    included: u64,
+    excluded: u64,
+    pub hints: KeyHints,
+    /// False for anything other than an attribute value. Such a string cannot be dropped, and is masked instead.
     pub can_drop: bool,
 }
 
-impl Reach {
+impl MaskScope {
     fn active(self) -> u64 {
-        self.named & !self.excepted
+        self.included & !self.excluded
     }
 
     fn without(self, rules: u64) -> Self {
         Self {
-            excepted: self.excepted | rules,
+            excluded: self.excluded | rules,
             ..self
         }
     }
 }
 
-impl Rules {
-    /// Of at most [`MOST_RULES`].
-    pub(super) fn new(list: Vec<Rule>, key: Option<HashKey>) -> Result<Self, regex::Error> {
-        let set = |is_in: fn(&Rule) -> bool| list.iter().rev().fold(0, |set, rule| set << 1 | u64::from(is_in(rule)));
+impl MaskRules {
+    /// `list` must have at most [`MAX_MASK_RULES`] entries.
+    pub(super) fn new(list: Vec<MaskRule>, key: Option<MaskHashKey>) -> Result<Self, regex::Error> {
+        let set =
+            |is_in: fn(&MaskRule) -> bool| list.iter().rev().fold(0, |set, rule| set << 1 | u64::from(is_in(rule)));
         let builtins = list.iter().filter_map(|rule| match rule.target {
-            Target::Builtin(builtin) => Some(builtin),
-            Target::Whole | Target::Pattern(_) => None,
+            MaskTarget::Builtin(builtin) => Some(builtin),
+            MaskTarget::WholeValue | MaskTarget::Pattern(_) => None,
         });
         Ok(Self {
-            clues: ClueFinder::new(&builtins.collect::<Vec<_>>())?,
-            verdicts: Verdicts::default(),
-            builtin: set(|rule| matches!(rule.target, Target::Builtin(_))),
-            whole: set(|rule| matches!(rule.target, Target::Whole)),
-            everywhere: set(|rule| rule.attributes.is_empty()),
-            naming: set(|rule| !(rule.attributes.is_empty() && rule.except.is_empty())),
+            prefilter: MaskPrefilter::new(&builtins.collect::<Vec<_>>())?,
+            cache: MaskOutcomeCache::default(),
+            builtin_rules: set(|rule| matches!(rule.target, MaskTarget::Builtin(_))),
+            whole_value_rules: set(|rule| matches!(rule.target, MaskTarget::WholeValue)),
+            global_rules: set(|rule| rule.attributes.is_empty()),
+            key_filtered_rules: set(|rule| !(rule.attributes.is_empty() && rule.except.is_empty())),
             key,
             list,
         })
     }
 
-    /// In the order in which they count.
-    pub fn list(&self) -> &[Rule] {
+    /// The rules in order of precedence.
+    pub fn list(&self) -> &[MaskRule] {
         &self.list
     }
 
-    /// Whether nothing can be found where there is no clue.
+    /// True if all rules are built-in, so that nothing can match without a prefilter candidate.
     pub(super) fn are_all_builtin(&self) -> bool {
-        self.builtin.count_ones() as usize == self.list.len()
+        self.builtin_rules.count_ones() as usize == self.list.len()
     }
 
-    pub(super) fn name_attributes(&self) -> bool {
-        self.naming != 0
+    pub(super) fn has_key_filters(&self) -> bool {
+        self.key_filtered_rules != 0
     }
 
-    /// What holds under no name.
-    pub(super) fn outermost(&self) -> Reach {
-        Reach {
-            named: self.everywhere,
-            excepted: 0,
-            about: About::default(),
+    /// Returns the scope at the top level, outside of any key.
+    pub(super) fn root_scope(&self) -> MaskScope {
+        MaskScope {
+            included: self.global_rules,
+            excluded: 0,
+            hints: KeyHints::default(),
             can_drop: true,
         }
     }
 
-    /// What holds under `name`, which is that of an attribute, or of a member of a map or of JSON in one.
-    pub(super) fn under(&self, mut reach: Reach, name: &str) -> Reach {
-        for (place, rule) in self.members(self.naming) {
-            let has = |globs: &[String]| globs.iter().any(|glob| fits(glob.as_bytes(), name.as_bytes()));
-            reach.named |= u64::from(has(&rule.attributes)) << place;
-            reach.excepted |= u64::from(has(&rule.except)) << place;
+    /// Returns the scope under `name`, which is an attribute key or the key of a map or JSON member within an
+    /// attribute.
+    pub(super) fn scope_for_key(&self, mut scope: MaskScope, name: &str) -> MaskScope {
+        for (index, rule) in self.rules_in(self.key_filtered_rules) {
+            let has = |globs: &[String]| globs.iter().any(|glob| glob_matches(glob.as_bytes(), name.as_bytes()));
+            scope.included |= u64::from(has(&rule.attributes)) << index;
+            scope.excluded |= u64::from(has(&rule.except)) << index;
         }
-        reach.about = reach.about.and(name);
-        reach
+        scope.hints = scope.hints.with_key(name);
+        scope
     }
 
-    /// What holds for a text that is no attribute, such as `span:name`. A rule for whole values has to spell that out: who drops
-    /// `*name` does not mean the names of all spans.
-    pub(super) fn of_field(&self, field: &str) -> Reach {
-        let mut reach = self.under(self.outermost(), field);
-        for (place, rule) in self.members(self.whole & reach.named) {
-            let is_meant = rule.attributes.iter().any(|name| name.eq_ignore_ascii_case(field));
-            reach.excepted |= u64::from(!is_meant) << place;
+    /// Returns the scope for a string that is not an attribute, such as `span:name`. A whole-value rule must name the
+    /// field exactly: a rule that drops `*name` is not meant for the names of all spans.
+    pub(super) fn scope_for_field(&self, field: &str) -> MaskScope {
+        let mut scope = self.scope_for_key(self.root_scope(), field);
+        for (index, rule) in self.rules_in(self.whole_value_rules & scope.included) {
+            let is_listed_exactly = rule.attributes.iter().any(|name| name.eq_ignore_ascii_case(field));
+            scope.excluded |= u64::from(!is_listed_exactly) << index;
         }
-        reach.can_drop = false;
-        reach
+        scope.can_drop = false;
+        scope
     }
 
-    /// What holds for a name itself. Maps have people's addresses as keys at times, but an operator's pattern is meant for values.
-    pub(super) fn of_name(&self, reach: Reach) -> Reach {
-        Reach {
+    /// Returns the scope for masking a key itself. Only built-in rules apply: maps sometimes use email addresses as
+    /// keys, but custom patterns are meant for values.
+    pub(super) fn scope_for_key_text(&self, scope: MaskScope) -> MaskScope {
+        MaskScope {
             can_drop: false,
-            ..self.of_number(reach)
+            ..self.scope_for_number(scope)
         }
     }
 
-    /// What holds for a number that no rule takes as a whole.
-    pub(super) fn of_number(&self, reach: Reach) -> Reach {
-        reach.without(!self.builtin)
+    /// Returns the scope for a number that no whole-value rule applies to: the built-in rules only.
+    pub(super) fn scope_for_number(&self, scope: MaskScope) -> MaskScope {
+        scope.without(!self.builtin_rules)
     }
 
-    /// Without the built-in rules, unless there is a clue for them.
-    pub(super) fn narrowed(&self, reach: Reach, has_clue: bool) -> Reach {
-        match has_clue {
-            true => reach,
-            false => reach.without(self.builtin),
+    /// Removes the built-in rules from `scope` unless the prefilter found a candidate.
+    pub(super) fn apply_prefilter(&self, scope: MaskScope, has_candidate: bool) -> MaskScope {
+        match has_candidate {
+            true => scope,
+            false => scope.without(self.builtin_rules),
         }
     }
 
-    /// The first rule that takes the value as a whole.
-    pub(super) fn taking_whole(&self, reach: Reach) -> Option<(usize, &Rule)> {
-        self.members(reach.active() & self.whole).next()
+    /// Returns the first rule in scope that replaces the whole value.
+    pub(super) fn whole_value_rule(&self, scope: MaskScope) -> Option<(usize, &MaskRule)> {
+        self.rules_in(scope.active() & self.whole_value_rules).next()
     }
 
-    /// The rules that look for something in the value.
-    pub(super) fn searching(&self, reach: Reach) -> impl Iterator<Item = (usize, &Rule)> {
-        self.members(reach.active() & !self.whole)
+    /// Returns the rules in scope that search within the value.
+    pub(super) fn search_rules(&self, scope: MaskScope) -> impl Iterator<Item = (usize, &MaskRule)> {
+        self.rules_in(scope.active() & !self.whole_value_rules)
     }
 
-    /// Whether a rule holds, or may hold under a name further down.
-    pub(super) fn may_hold_below(&self, reach: Reach) -> bool {
-        (reach.named | self.naming) & !reach.excepted != 0
+    /// True if any rule applies here or may apply under a nested key.
+    pub(super) fn may_apply(&self, scope: MaskScope) -> bool {
+        (scope.included | self.key_filtered_rules) & !scope.excluded != 0
     }
 
-    fn members(&self, mut set: u64) -> impl Iterator<Item = (usize, &Rule)> {
+    fn rules_in(&self, mut set: u64) -> impl Iterator<Item = (usize, &MaskRule)> {
         std::iter::from_fn(move || {
-            let place = set.trailing_zeros() as usize;
+            let index = set.trailing_zeros() as usize;
             set &= set.wrapping_sub(1);
-            Some((place, self.list.get(place)?))
+            Some((index, self.list.get(index)?))
         })
     }
 }
 
-/// Whether a name is as `glob` says, in which `*` stands for any text. Capitals do not matter: headers come in all spellings.
-fn fits(glob: &[u8], name: &[u8]) -> bool {
+/// True if `name` matches `glob`, in which `*` matches any string. Case is ignored, because header names vary in case.
+fn glob_matches(glob: &[u8], name: &[u8]) -> bool {
     let mut parts = glob.split(|byte| *byte == b'*');
     let first = parts.next().unwrap_or_default();
     let Some((start, mut rest)) = name.split_at_checked(first.len()) else {
@@ -215,7 +221,7 @@ fn fits(glob: &[u8], name: &[u8]) -> bool {
     };
     for part in parts.filter(|part| !part.is_empty()) {
         match rest.windows(part.len()).position(|it| it.eq_ignore_ascii_case(part)) {
-            Some(at) => rest = rest.get(at + part.len()..).unwrap_or_default(),
+            Some(offset) => rest = rest.get(offset + part.len()..).unwrap_or_default(),
             None => return false,
         }
     }
@@ -227,8 +233,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_star_stands_for_any_text() {
-        for (glob, fitting, other) in [
+    fn star_matches_any_string() {
+        for (glob, matching, other) in [
             ("a.b", "A.b", "a.bc"),
             ("a.*", "a.", "a"),
             ("*.b", "x.y.B", "x.bb"),
@@ -236,8 +242,8 @@ mod tests {
             ("ab*ba", "abba", "aba"),
             ("a*b*b", "a.b.b", "a.b"),
         ] {
-            assert!(fits(glob.as_bytes(), fitting.as_bytes()), "{glob}");
-            assert!(!fits(glob.as_bytes(), other.as_bytes()), "{glob}");
+            assert!(glob_matches(glob.as_bytes(), matching.as_bytes()), "{glob}");
+            assert!(!glob_matches(glob.as_bytes(), other.as_bytes()), "{glob}");
         }
     }
 }

@@ -1,184 +1,205 @@
-//! What the rules make of one text.
+//! Applies the masking rules to one string.
 
-use super::file::LONGEST_NAME;
 use super::json;
-use super::rules::{Action, Reach, Rule, Rules, Target};
-use super::verdict::{Judged, Tally, Verdict};
+use super::outcome::{CountedMaskOutcome, MaskMatchCounts, MaskOutcome};
+use super::rules::{MaskRule, MaskRuleAction, MaskRules, MaskScope, MaskTarget};
+use super::rules_file::MAX_RULE_NAME_LEN;
 use regex::Regex;
 use std::cmp::Reverse;
 use std::ops::Range;
 
-/// A shorter text is judged in less time than it takes to remember it.
-const REMEMBERED_FROM: usize = 64;
+/// Minimum length of a string whose outcome is cached. Shorter strings are faster to mask than to cache.
+const MIN_CACHED_STRING_LEN: usize = 64;
 
-/// The name of the group in a pattern that alone is replaced.
-const SECRET: &str = "secret";
+/// If a pattern has a capture group with this name, only that group is replaced.
+const SECRET_GROUP: &str = "secret";
 
-const MASKED: &str = "[masked:";
-const HASHED: &str = "[hashed:";
+const MASKED_PREFIX: &str = "[masked:";
+const HASHED_PREFIX: &str = "[hashed:";
 
-/// Something that a rule has found in a text.
-struct Finding<'r> {
+/// One match of a rule in a string.
+struct MaskMatch<'r> {
     range: Range<usize>,
-    place: usize,
-    rule: &'r Rule,
+    rule_index: usize,
+    rule: &'r MaskRule,
 }
 
-impl Rules {
-    /// What is stored of an attribute with this text; `None` if it is dropped.
-    pub fn attribute(&self, key: &str, text: &str) -> Option<String> {
-        match self.judge(text, self.under(self.outermost(), key)).0 {
-            Verdict::Same => Some(text.to_owned()),
-            Verdict::Changed(bytes) => Some(String::from_utf8_lossy(&bytes).into_owned()),
-            Verdict::Dropped => None,
+impl MaskRules {
+    /// Returns the value that would be stored for an attribute, or `None` if the attribute is dropped.
+    pub fn mask_attribute(&self, key: &str, text: &str) -> Option<String> {
+        match self.mask_cached(text, self.scope_for_key(self.root_scope(), key)).0 {
+            MaskOutcome::Unchanged => Some(text.to_owned()),
+            MaskOutcome::Changed(bytes) => Some(String::from_utf8_lossy(&bytes).into_owned()),
+            MaskOutcome::Dropped => None,
         }
     }
 
-    /// A text that is no part of a span, by the rules that hold everywhere.
-    pub fn message(&self, text: &str) -> String {
-        let mut reach = self.outermost();
-        reach.can_drop = false;
-        match self.search(text, reach, &mut Tally::default()) {
-            Verdict::Changed(masked) => masked,
-            Verdict::Same | Verdict::Dropped => text.to_owned(),
+    /// Masks a string that is not part of a span, using the rules that apply everywhere.
+    pub fn mask_text(&self, text: &str) -> String {
+        let mut scope = self.root_scope();
+        scope.can_drop = false;
+        match self.mask_matches(text, scope, &mut MaskMatchCounts::default()) {
+            MaskOutcome::Changed(masked) => masked,
+            MaskOutcome::Unchanged | MaskOutcome::Dropped => text.to_owned(),
         }
     }
 
-    /// As [`Self::judge_anew`], once for a text that is repeated.
-    pub(super) fn judge(&self, text: &str, reach: Reach) -> Judged {
-        let anew = || {
-            let mut tally = Tally::default();
-            let verdict = self.judge_anew(text, reach, 0, &mut tally);
-            (verdict.map(String::into_bytes), tally)
+    /// Like [`Self::mask_uncached`], but caches the outcome for repeated strings.
+    pub(super) fn mask_cached(&self, text: &str, scope: MaskScope) -> CountedMaskOutcome {
+        let compute = || {
+            let mut counts = MaskMatchCounts::default();
+            let outcome = self.mask_uncached(text, scope, 0, &mut counts);
+            (outcome.map(String::into_bytes), counts)
         };
-        match text.len() >= REMEMBERED_FROM && (self.searching(reach).next().is_some() || json::may_be(text)) {
-            true => self.verdicts.of(text.as_bytes(), Some(reach), anew),
-            false => anew(),
+        match text.len() >= MIN_CACHED_STRING_LEN
+            && (self.search_rules(scope).next().is_some() || json::looks_like_json(text))
+        {
+            true => self.cache.get_or_compute(text.as_bytes(), Some(scope), compute),
+            false => compute(),
         }
     }
 
-    /// `depth` counts the texts in JSON that this one is a string of.
-    pub(super) fn judge_anew(&self, text: &str, reach: Reach, depth: usize, tally: &mut Tally) -> Verdict<String> {
-        if let Some((place, rule)) = self.taking_whole(reach) {
-            let verdict = self.replace_whole(text, (place, rule), reach, tally);
-            return verdict.map(|stand_in| match json::may_be(text) && json::is_json(text) {
-                true => format!("\"{stand_in}\""),
-                false => stand_in,
+    /// Masks one string. `depth` is the number of JSON strings that it is embedded in.
+    pub(super) fn mask_uncached(
+        &self,
+        text: &str,
+        scope: MaskScope,
+        depth: usize,
+        counts: &mut MaskMatchCounts,
+    ) -> MaskOutcome<String> {
+        if let Some((rule_index, rule)) = self.whole_value_rule(scope) {
+            let outcome = self.replace_whole(text, (rule_index, rule), scope, counts);
+            return outcome.map(|placeholder| match json::looks_like_json(text) && json::is_json(text) {
+                true => format!("\"{placeholder}\""),
+                false => placeholder,
             });
         }
-        if !self.may_hold_below(reach) {
-            return Verdict::Same;
+        if !self.may_apply(scope) {
+            return MaskOutcome::Unchanged;
         }
-        json::judge(self, text, reach, depth, tally).unwrap_or_else(|| self.search(text, reach, tally))
+        json::mask(self, text, scope, depth, counts).unwrap_or_else(|| self.mask_matches(text, scope, counts))
     }
 
-    /// What becomes of a value that a rule takes as a whole.
+    /// Applies a rule to a value as a whole.
     pub(super) fn replace_whole(
         &self,
         value: &str,
-        (place, rule): (usize, &Rule),
-        reach: Reach,
-        tally: &mut Tally,
-    ) -> Verdict<String> {
-        let is_dropped = rule.action == Action::Drop && reach.can_drop;
+        (rule_index, rule): (usize, &MaskRule),
+        scope: MaskScope,
+        counts: &mut MaskMatchCounts,
+    ) -> MaskOutcome<String> {
+        let is_dropped = rule.action == MaskRuleAction::Drop && scope.can_drop;
         let bare = value.trim_matches('"');
-        if !is_dropped && (value.is_empty() || self.is_stand_in(bare, &(0..bare.len()))) {
-            return Verdict::Same;
+        if !is_dropped && (value.is_empty() || self.is_in_placeholder(bare, &(0..bare.len()))) {
+            return MaskOutcome::Unchanged;
         }
-        tally.add(place, 1);
+        counts.add(rule_index, 1);
         match is_dropped {
-            true => Verdict::Dropped,
-            false => Verdict::Changed(self.stand_in(rule, value)),
+            true => MaskOutcome::Dropped,
+            false => MaskOutcome::Changed(self.placeholder(rule, value)),
         }
     }
 
-    /// Replaces what the rules find in a text, whatever form it has.
-    fn search(&self, text: &str, reach: Reach, tally: &mut Tally) -> Verdict<String> {
-        // Stand-ins are longer than much of what they stand for: a text that consists of findings is replaced as a whole.
-        let most = 16 + text.len() / 8;
-        let mut findings = Vec::new();
-        for (place, rule) in self.searching(reach) {
-            let mut found = |range: Range<usize>| {
-                if !range.is_empty() && !self.is_stand_in(text, &range) {
-                    tally.add(place, 1);
-                    if findings.len() <= most {
-                        findings.push(Finding { range, place, rule });
+    /// Replaces all matches in a string, regardless of its format.
+    fn mask_matches(&self, text: &str, scope: MaskScope, counts: &mut MaskMatchCounts) -> MaskOutcome<String> {
+        // Placeholders are often longer than the text they replace, so a string that consists mostly of matches is
+        // replaced as a whole.
+        let max_matches = 16 + text.len() / 8;
+        let mut matches = Vec::new();
+        for (rule_index, rule) in self.search_rules(scope) {
+            let mut on_match = |range: Range<usize>| {
+                if !range.is_empty() && !self.is_in_placeholder(text, &range) {
+                    counts.add(rule_index, 1);
+                    if matches.len() <= max_matches {
+                        matches.push(MaskMatch {
+                            range,
+                            rule_index,
+                            rule,
+                        });
                     }
                 }
             };
             match &rule.target {
-                Target::Builtin(builtin) => builtin.find(text, reach.about, &mut found),
-                Target::Pattern(pattern) => find(pattern, text, &mut found),
-                Target::Whole => {}
+                MaskTarget::Builtin(builtin) => builtin.find(text, scope.hints, &mut on_match),
+                MaskTarget::Pattern(pattern) => find_pattern(pattern, text, &mut on_match),
+                MaskTarget::WholeValue => {}
             }
-            let has_found = findings.last().is_some_and(|last| last.place == place);
-            if has_found && rule.action == Action::Drop && reach.can_drop {
-                return Verdict::Dropped;
+            let has_match = matches.last().is_some_and(|last| last.rule_index == rule_index);
+            if has_match && rule.action == MaskRuleAction::Drop && scope.can_drop {
+                return MaskOutcome::Dropped;
             }
         }
-        match findings.first() {
-            None => Verdict::Same,
-            Some(first) if findings.len() > most => Verdict::Changed(masked(first.rule)),
-            Some(_) => Verdict::Changed(self.replace(text, findings)),
+        match matches.first() {
+            None => MaskOutcome::Unchanged,
+            Some(first) if matches.len() > max_matches => MaskOutcome::Changed(masked_placeholder(first.rule)),
+            Some(_) => MaskOutcome::Changed(self.replace(text, matches)),
         }
     }
 
-    /// Findings that overlap are replaced together, so that no end of one is left.
-    fn replace(&self, text: &str, mut findings: Vec<Finding<'_>>) -> String {
-        findings.sort_unstable_by_key(|finding| (finding.range.start, Reverse(finding.range.end), finding.place));
-        let (mut out, mut done) = (String::with_capacity(text.len()), 0);
-        for Finding { range, rule, .. } in findings {
-            if let Some(between) = text.get(done..range.start) {
+    /// Replaces the matches with placeholders. Overlapping matches are replaced together, so that no part of either
+    /// remains.
+    fn replace(&self, text: &str, mut matches: Vec<MaskMatch<'_>>) -> String {
+        matches.sort_unstable_by_key(|rule_match| {
+            (
+                rule_match.range.start,
+                Reverse(rule_match.range.end),
+                rule_match.rule_index,
+            )
+        });
+        let (mut out, mut copied_to) = (String::with_capacity(text.len()), 0);
+        for MaskMatch { range, rule, .. } in matches {
+            if let Some(between) = text.get(copied_to..range.start) {
                 out.push_str(between);
-                out.push_str(&self.stand_in(rule, text.get(range.clone()).unwrap_or_default()));
+                out.push_str(&self.placeholder(rule, text.get(range.clone()).unwrap_or_default()));
             }
-            done = done.max(range.end);
+            copied_to = copied_to.max(range.end);
         }
-        out.push_str(text.get(done..).unwrap_or_default());
+        out.push_str(text.get(copied_to..).unwrap_or_default());
         out
     }
 
-    /// What takes the place of `found`. It needs no escapes in JSON or SQL.
-    pub(super) fn stand_in(&self, rule: &Rule, found: &str) -> String {
-        let Some(key) = self.key.as_ref().filter(|_| rule.action == Action::Hash) else {
-            return masked(rule);
+    /// Returns the placeholder that replaces `matched`. It needs no escaping in JSON or SQL.
+    pub(super) fn placeholder(&self, rule: &MaskRule, matched: &str) -> String {
+        let Some(key) = self.key.as_ref().filter(|_| rule.action == MaskRuleAction::Hash) else {
+            return masked_placeholder(rule);
         };
         let hash = match rule.target {
-            Target::Builtin(builtin) => key.hash(builtin.in_one_spelling(found).as_bytes()),
-            Target::Whole | Target::Pattern(_) => key.hash(found.as_bytes()),
+            MaskTarget::Builtin(builtin) => key.hash(builtin.normalize(matched).as_bytes()),
+            MaskTarget::WholeValue | MaskTarget::Pattern(_) => key.hash(matched.as_bytes()),
         };
-        format!("{HASHED}{hash}]")
+        format!("{HASHED_PREFIX}{hash}]")
     }
 
-    /// Whether `range` lies within what these rules have put there: spans that are exported and sent again stay as they are.
-    fn is_stand_in(&self, text: &str, range: &Range<usize>) -> bool {
+    /// True if `range` is within a placeholder written by these rules. This leaves spans unchanged when they are
+    /// exported and sent again.
+    fn is_in_placeholder(&self, text: &str, range: &Range<usize>) -> bool {
         let bytes = text.as_bytes();
-        let nearby = range.start.saturating_sub(MASKED.len() + LONGEST_NAME)..=range.start;
-        let open = nearby.rev().find(|at| bytes.get(*at) == Some(&b'['));
+        let nearby = range.start.saturating_sub(MASKED_PREFIX.len() + MAX_RULE_NAME_LEN)..=range.start;
+        let open = nearby.rev().find(|offset| bytes.get(*offset) == Some(&b'['));
         let Some((open, rest)) = open.and_then(|open| Some((open, text.get(open..)?))) else {
             return false;
         };
         let close = rest
             .bytes()
-            .take(MASKED.len() + LONGEST_NAME + 1)
+            .take(MASKED_PREFIX.len() + MAX_RULE_NAME_LEN + 1)
             .position(|byte| byte == b']');
         let inner = close.filter(|close| range.end <= open + close + 1);
         let inner = inner.and_then(|close| rest.get(..close)).unwrap_or_default();
         let is_hash = |hash: &str| hash.len() == 16 && hash.bytes().all(|byte| byte.is_ascii_hexdigit());
         let is_rule = |name: &str| self.list().iter().any(|rule| rule.name == name);
-        inner.strip_prefix(HASHED).is_some_and(is_hash) || inner.strip_prefix(MASKED).is_some_and(is_rule)
+        inner.strip_prefix(HASHED_PREFIX).is_some_and(is_hash) || inner.strip_prefix(MASKED_PREFIX).is_some_and(is_rule)
     }
 }
 
-fn masked(rule: &Rule) -> String {
-    format!("{MASKED}{}]", rule.name)
+fn masked_placeholder(rule: &MaskRule) -> String {
+    format!("{MASKED_PREFIX}{}]", rule.name)
 }
 
-fn find(pattern: &Regex, text: &str, found: &mut dyn FnMut(Range<usize>)) {
-    if !pattern.capture_names().any(|name| name == Some(SECRET)) {
-        return pattern.find_iter(text).for_each(|all| found(all.range()));
+fn find_pattern(pattern: &Regex, text: &str, on_match: &mut dyn FnMut(Range<usize>)) {
+    if !pattern.capture_names().any(|name| name == Some(SECRET_GROUP)) {
+        return pattern.find_iter(text).for_each(|matched| on_match(matched.range()));
     }
     for groups in pattern.captures_iter(text) {
-        found(groups.name(SECRET).unwrap_or_else(|| groups.get_match()).range());
+        on_match(groups.name(SECRET_GROUP).unwrap_or_else(|| groups.get_match()).range());
     }
 }

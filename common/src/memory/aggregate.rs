@@ -1,29 +1,33 @@
-//! Aggregates by definition: the values and texts of fields, span by span.
+//! Reference implementation of aggregates, which evaluates fields span by span.
 
 use crate::contract::{QueryContext, QueryError};
 use crate::query::eval::{ColumnValue, CompiledFilter, first_value, matches};
 use crate::query::natural_order::OrderKey;
 use crate::query::scalar::parse_number;
-use crate::query::states::{Pick, StateMut, Text};
-use crate::query::{AggregateQuery, Column, Filter, Function, FunctionKind, Groups};
+use crate::query::states::{PickStrategy, SharedStr, StateMut};
+use crate::query::{AggregateFunction, AggregateGroups, AggregateQuery, Column, FunctionKind, SpanFilter};
 use crate::span::Span;
 
-/// The groups of the spans.
-pub(super) fn groups(query: &AggregateQuery, spans: &[&Span], context: &QueryContext) -> Result<Groups, QueryError> {
+/// Groups and aggregates `spans`.
+pub(super) fn groups(
+    query: &AggregateQuery,
+    spans: &[&Span],
+    context: &QueryContext,
+) -> Result<AggregateGroups, QueryError> {
     let conditions = query
         .functions
         .iter()
-        .map(|f| f.condition.as_ref().map(Filter::compile).transpose());
+        .map(|f| f.condition.as_ref().map(SpanFilter::compile).transpose());
     let conditions: Vec<Option<CompiledFilter>> = conditions.collect::<Result<_, _>>()?;
-    let (mut groups, fresh) = (query.empty_groups(), query.new_states());
+    let (mut groups, initial_states) = (query.empty_groups(), query.new_states());
     let mut key = Vec::new();
     for span in spans {
         context.check()?;
         key.clear();
-        query.by.iter().for_each(|part| part.write_of(span, &mut key));
-        let group = groups.place(&key, &fresh);
-        for (number, (function, condition)) in query.functions.iter().zip(&conditions).enumerate() {
-            let state = groups.states_mut(number).and_then(|states| states.get_mut(group));
+        query.by.iter().for_each(|part| part.write_for_span(span, &mut key));
+        let group = groups.get_or_insert(&key, &initial_states);
+        for (index, (function, condition)) in query.functions.iter().zip(&conditions).enumerate() {
+            let state = groups.states_mut(index).and_then(|states| states.get_mut(group));
             if let Some(state) = state
                 && condition.as_ref().is_none_or(|condition| matches(condition, span))
             {
@@ -34,19 +38,19 @@ pub(super) fn groups(query: &AggregateQuery, spans: &[&Span], context: &QueryCon
     Ok(groups)
 }
 
-/// The text of a field, empty where there is no value.
-fn text(column: &Column, span: &Span) -> Text {
-    first_value(column, span).map_or_else(Text::default, |value| Text::from(value.field_text()))
+/// Returns the string form of a field, or an empty string if the span has no value for it.
+fn text(column: &Column, span: &Span) -> SharedStr {
+    first_value(column, span).map_or_else(SharedStr::default, |value| SharedStr::from(value.field_text()))
 }
 
-fn update(function: &Function, state: StateMut<'_>, span: &Span) {
-    let texts: Vec<Text> = function.columns.iter().map(|column| text(column, span)).collect();
-    let any = texts.iter().any(|text| !text.is_empty());
+fn update(function: &AggregateFunction, state: StateMut<'_>, span: &Span) {
+    let texts: Vec<SharedStr> = function.columns.iter().map(|column| text(column, span)).collect();
+    let has_value = texts.iter().any(|text| !text.is_empty());
     match (&function.kind, state) {
-        (FunctionKind::Count, StateMut::Count(count)) => count.add(u64::from(any || texts.is_empty())),
-        (FunctionKind::CountEmpty, StateMut::Count(count)) => count.add(u64::from(!any)),
+        (FunctionKind::Count, StateMut::Count(count)) => count.add(u64::from(has_value || texts.is_empty())),
+        (FunctionKind::CountEmpty, StateMut::Count(count)) => count.add(u64::from(!has_value)),
         (FunctionKind::SumLen, StateMut::Count(count)) => texts.iter().for_each(|text| count.add(text.len() as u64)),
-        (FunctionKind::CountUniq { .. }, StateMut::Uniq(uniq)) if any => match texts.as_slice() {
+        (FunctionKind::CountUniq { .. }, StateMut::Uniq(uniq)) if has_value => match texts.as_slice() {
             [text] => uniq.update_text(text),
             texts => uniq.update_tuple(texts.iter().map(|text| &**text), &mut String::new()),
         },
@@ -57,12 +61,12 @@ fn update(function: &Function, state: StateMut<'_>, span: &Span) {
             texts.iter().for_each(|text| quantile.update_text(text));
         }
         (FunctionKind::PickSpan(pick), StateMut::PickedSpan(picked)) => {
-            let value = texts.first().filter(|_| *pick != Pick::Any);
+            let value = texts.first().filter(|_| *pick != PickStrategy::Any);
             picked.offer(value.map_or(OrderKey::Empty, OrderKey::new), span.clone(), 0);
         }
         (FunctionKind::Sum, StateMut::Sum(sum)) => {
             for (column, text) in function.columns.iter().zip(&texts) {
-                match whole_number(column, span) {
+                match integer_value(column, span) {
                     Some(number) => sum.update_i64(number),
                     None => parse_number(text).into_iter().for_each(|number| sum.update_f64(number)),
                 }
@@ -72,10 +76,11 @@ fn update(function: &Function, state: StateMut<'_>, span: &Span) {
     }
 }
 
-/// A whole number that is shown.
-fn whole_number(column: &Column, span: &Span) -> Option<i64> {
+/// Returns the value of a field if it is an integer. A built-in integer field that is 0 is not displayed, and yields
+/// `None`.
+fn integer_value(column: &Column, span: &Span) -> Option<i64> {
     match first_value(column, span)? {
         ColumnValue::Int(0) => None,
-        value => i64::try_from(value.whole()?).ok(),
+        value => i64::try_from(value.as_int()?).ok(),
     }
 }

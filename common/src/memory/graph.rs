@@ -1,48 +1,54 @@
-//! Calls between services by definition, trace by trace.
+//! Reference implementation of the service graph, which finds the calls between services trace by trace.
 
 use crate::contract::{QueryContext, QueryError};
 use crate::ids::SpanId;
 use crate::query::eval::first_value;
 use crate::query::graph::{
-    ADDRESS, Call, Connection, DATABASE, GraphQuery, Measured, NAMESPACE, Node, PEERS, PORT, Pairing, Parent, SERVER,
-    Side, USER, links_of_messages, separate_sides, waited,
+    CallMatcher, CallMeasurement, CallSide, ConnectionType, DATABASE_KEYS, DB_NAMESPACE_KEY, GraphSpan,
+    PEER_ADDRESS_KEY, PEER_PORT_KEY, PEER_SERVICE_KEYS, PairedCall, ParentRef, SERVER_ADDRESS_KEY, ServiceGraphQuery,
+    UNKNOWN_CALLER, message_links, message_wait_nanos, separate_shared_ids,
 };
-use crate::query::{Column, GroupKey, Groups, KeyValue};
+use crate::query::{AggregateGroups, Column, GroupKey, GroupKeyValue};
 use crate::span::{Span, SpanKind, StatusCode, Trace};
 
-/// Adds the calls of a trace for which `counts` holds, each as often as the weight of the span that stands for it says.
+/// Adds the calls of a trace whose representative span satisfies `is_match`. Each call counts as many times as that
+/// span's weight.
 pub(super) fn add_calls(
-    query: &GraphQuery,
+    query: &ServiceGraphQuery,
     trace: &Trace,
-    counts: &dyn Fn(&Span) -> bool,
-    groups: &mut Groups,
+    is_match: &dyn Fn(&Span) -> bool,
+    groups: &mut AggregateGroups,
     context: &QueryContext,
 ) -> Result<(), QueryError> {
     context.check()?;
-    let mut names = Names(vec![Vec::new()]);
-    let mut nodes: Vec<Node> = trace
+    let mut names = ServiceNameInterner(vec![Vec::new()]);
+    let mut nodes: Vec<GraphSpan> = trace
         .spans
         .iter()
         .map(|span| node(query, span, trace, &mut names))
         .collect();
     let ids: Vec<SpanId> = trace.spans.iter().map(|span| span.span_id).collect();
-    separate_sides(&mut nodes, &ids);
-    Pairing::default().each_call(&nodes, |call| {
-        if let Some(span) = trace.spans.get(call.place() as usize).filter(|span| counts(span)) {
-            context.thinned().set_if(span.weight() > 1);
-            (0..span.weight()).for_each(|_| add(query, &call, trace, &nodes, &names, groups));
+    separate_shared_ids(&mut nodes, &ids);
+    CallMatcher::default().for_each_call(&nodes, |call| {
+        if let Some(span) = trace
+            .spans
+            .get(call.span_index() as usize)
+            .filter(|span| is_match(span))
+        {
+            context.downsampled().set_if(span.weight() > 1);
+            (0..span.weight()).for_each(|_| add_call(query, &call, trace, &nodes, &names, groups));
         }
     });
     Ok(())
 }
 
-/// Parts of keys by number; the first is nothing.
-struct Names(Vec<Vec<u8>>);
+/// Interns encoded service and peer names as numbers. Number 0 means no name.
+struct ServiceNameInterner(Vec<Vec<u8>>);
 
-impl Names {
-    fn number(&mut self, key: Vec<u8>) -> u32 {
-        let known = self.0.iter().position(|known| *known == key);
-        let number = known.unwrap_or_else(|| {
+impl ServiceNameInterner {
+    fn intern(&mut self, key: Vec<u8>) -> u32 {
+        let existing = self.0.iter().position(|existing| *existing == key);
+        let number = existing.unwrap_or_else(|| {
             self.0.push(key);
             self.0.len() - 1
         });
@@ -50,89 +56,101 @@ impl Names {
     }
 }
 
-fn node(query: &GraphQuery, span: &Span, trace: &Trace, names: &mut Names) -> Node {
+fn node(query: &ServiceGraphQuery, span: &Span, trace: &Trace, names: &mut ServiceNameInterner) -> GraphSpan {
     let service = GroupKey {
         column: Column::service(),
         bucket: None,
     };
     let mut key = Vec::new();
-    service.write_of(span, &mut key);
+    service.write_for_span(span, &mut key);
     let (peer, is_database) = peer(span);
-    let may_have_address = query.names_by_address() && span.kind == SpanKind::CLIENT && peer.is_none();
-    let address = named(&Column::span(SERVER), span).filter(|_| may_have_address);
+    let may_have_address = query.includes_address_peers() && span.kind == SpanKind::CLIENT && peer.is_none();
+    let address = non_empty_value(&Column::span(SERVER_ADDRESS_KEY), span).filter(|_| may_have_address);
     let is_by_address = address.is_some();
     let peer = peer.or(address.map(|(key, _)| key));
     let parent = span
         .parent_span_id
         .map(|id| trace.spans.iter().position(|s| s.span_id == id));
-    Node {
+    GraphSpan {
         parent: match parent {
-            None => Parent::None,
-            Some(None) => Parent::Missing,
-            Some(Some(place)) => Parent::At(place as u32),
+            None => ParentRef::None,
+            Some(None) => ParentRef::Missing,
+            Some(Some(index)) => ParentRef::At(index as u32),
         },
         kind: span.kind,
-        service: names.number(key),
-        peer: peer.map_or(0, |peer| names.number(peer)),
+        service: names.intern(key),
+        peer: peer.map_or(0, |peer| names.intern(peer)),
         is_database,
-        is_by_address,
-        links: u16::try_from(links_of_messages(span).count()).unwrap_or(u16::MAX),
+        peer_is_address: is_by_address,
+        links: u16::try_from(message_links(span).count()).unwrap_or(u16::MAX),
     }
 }
 
-/// The value of a column as a part of a key, and as a text, if it names somebody.
-fn named(column: &Column, span: &Span) -> Option<(Vec<u8>, String)> {
+/// Returns the value of a column as an encoded key part and as a string, unless it is missing or empty.
+fn non_empty_value(column: &Column, span: &Span) -> Option<(Vec<u8>, String)> {
     let value = first_value(column, span)?.to_value();
     let mut text = String::new();
-    let value = KeyValue::of(column, &value, &mut text);
+    let value = GroupKeyValue::from_value(column, &value, &mut text);
     let mut key = Vec::new();
     value.write(&mut key);
-    (!matches!(value, KeyValue::Nothing | KeyValue::Text(""))).then_some((key, value.text().into_owned()))
+    (!matches!(value, GroupKeyValue::Missing | GroupKeyValue::Text(""))).then_some((key, value.text().into_owned()))
 }
 
-/// The name of what a span calls, or of what calls it, as a part of a key; and whether that is a database.
+/// Returns the encoded name of the peer that the span calls or is called by, and whether that peer is a database.
 fn peer(span: &Span) -> (Option<Vec<u8>>, bool) {
-    let own = |key: &str| named(&Column::span(key), span);
+    let span_attribute = |key: &str| non_empty_value(&Column::span(key), span);
     let database = |keys: &[&str]| {
         let mut keys = keys.iter();
-        keys.find_map(|key| named(&Column::resource(*key), span).or_else(|| own(key)))
+        keys.find_map(|key| non_empty_value(&Column::resource(*key), span).or_else(|| span_attribute(key)))
     };
     let address = || {
-        let (key, address) = own(ADDRESS)?;
-        let Some((_, port)) = own(PORT) else {
+        let (key, address) = span_attribute(PEER_ADDRESS_KEY)?;
+        let Some((_, port)) = span_attribute(PEER_PORT_KEY) else {
             return Some(key);
         };
         let mut key = Vec::new();
-        KeyValue::Text(&format!("{address}:{port}")).write(&mut key);
+        GroupKeyValue::Text(&format!("{address}:{port}")).write(&mut key);
         Some(key)
     };
     let key = |(key, _): (Vec<u8>, String)| key;
-    let peer = PEERS.into_iter().find_map(own).map(key);
+    let peer = PEER_SERVICE_KEYS.into_iter().find_map(span_attribute).map(key);
     match span.kind {
-        SpanKind::CLIENT | SpanKind::PRODUCER => match database(&DATABASE) {
+        SpanKind::CLIENT | SpanKind::PRODUCER => match database(&DATABASE_KEYS) {
             Some(database) => {
-                let name = peer.or_else(|| own(SERVER).map(key)).or_else(address);
+                let name = peer
+                    .or_else(|| span_attribute(SERVER_ADDRESS_KEY).map(key))
+                    .or_else(address);
                 (name.or(Some(database.0)), true)
             }
             None => (peer, false),
         },
         SpanKind::SERVER | SpanKind::CONSUMER if span.parent_span_id.is_none() => {
-            let others: Vec<&str> = DATABASE.into_iter().filter(|key| *key != NAMESPACE).collect();
+            let others: Vec<&str> = DATABASE_KEYS
+                .into_iter()
+                .filter(|key| *key != DB_NAMESPACE_KEY)
+                .collect();
             (peer.or_else(|| database(&others).map(key)), false)
         }
         _ => (None, false),
     }
 }
 
-fn add(query: &GraphQuery, call: &Call, trace: &Trace, nodes: &[Node], names: &Names, groups: &mut Groups) {
-    let span = |place: Option<u32>| place.and_then(|place| trace.spans.get(place as usize));
-    let node = |place: Option<u32>| place.and_then(|place| nodes.get(place as usize));
+fn add_call(
+    query: &ServiceGraphQuery,
+    call: &PairedCall,
+    trace: &Trace,
+    nodes: &[GraphSpan],
+    names: &ServiceNameInterner,
+    groups: &mut AggregateGroups,
+) {
+    let span = |index: Option<u32>| index.and_then(|index| trace.spans.get(index as usize));
+    let node = |index: Option<u32>| index.and_then(|index| nodes.get(index as usize));
     let (client, server) = (span(call.client), span(call.server));
     let name = |number: u32| names.0.get(number as usize).map_or(&[][..], Vec::as_slice);
     let mut key = Vec::new();
     match (node(call.client), node(call.server)) {
         (Some(client), _) => key.extend_from_slice(name(client.service)),
-        (None, Some(Node { peer: 0, .. })) => KeyValue::Text(USER).write(&mut key),
+        (None, Some(GraphSpan { peer: 0, .. })) => GroupKeyValue::Text(UNKNOWN_CALLER).write(&mut key),
         (None, server) => key.extend_from_slice(name(server.map_or(0, |server| server.peer))),
     }
     match (node(call.server), node(call.client)) {
@@ -141,31 +159,33 @@ fn add(query: &GraphQuery, call: &Call, trace: &Trace, nodes: &[Node], names: &N
     }
     call.connection.key().write(&mut key);
     for by in &query.by {
-        let of = match by.of {
-            Side::Client => client,
-            Side::Server => server,
-            Side::Call => server.or(client),
+        let side_span = match by.side {
+            CallSide::Client => client,
+            CallSide::Server => server,
+            CallSide::Call => server.or(client),
         };
-        match of {
-            Some(span) => by.key.write_of(span, &mut key),
-            None => by.key.write(KeyValue::Nothing, &mut key),
+        match side_span {
+            Some(span) => by.key.write_for_span(span, &mut key),
+            None => by.key.write(GroupKeyValue::Missing, &mut key),
         }
     }
-    let group = groups.place(&key, &query.new_states());
-    query.add_call(groups, group, measured(call, client, server), 1);
+    let group = groups.get_or_insert(&key, &query.new_states());
+    query.add_call(groups, group, measure_call(call, client, server), 1);
 }
 
-fn measured(call: &Call, client: Option<&Span>, server: Option<&Span>) -> Measured {
+fn measure_call(call: &PairedCall, client: Option<&Span>, server: Option<&Span>) -> CallMeasurement {
     let duration = |span: &Span| i64::try_from(span.duration_nanos()).unwrap_or(i64::MAX);
     let server_time = server.or(client).map(duration).unwrap_or_default();
-    let timed = client.filter(|_| call.is_timed);
-    let message = client.zip(server).filter(|_| call.connection == Connection::Messaging);
+    let timed = client.filter(|_| call.has_client_timing);
+    let message = client
+        .zip(server)
+        .filter(|_| call.connection == ConnectionType::Messaging);
     let mut spans = [timed, server].into_iter().flatten();
-    Measured {
+    CallMeasurement {
         failed: spans.any(|span| span.status_code == StatusCode::ERROR),
         client_time: timed.map_or(server_time, duration),
         server_time,
-        wait: message.map(|(sender, consumer)| waited(sender.start, duration(sender), consumer.start)),
-        is_answered: server.is_some(),
+        wait: message.map(|(sender, consumer)| message_wait_nanos(sender.start, duration(sender), consumer.start)),
+        has_server_span: server.is_some(),
     }
 }

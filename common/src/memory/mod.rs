@@ -1,13 +1,14 @@
-//! The in-memory reference implementation of the contracts: it keeps owned spans and evaluates plans by their
-//! definition. Slow on purpose: it is what other stores are compared with, and what front APIs are tested on.
+//! The in-memory reference implementation of the contracts. It holds owned spans and evaluates plans directly from
+//! their definition. It is deliberately simple and slow: other stores are compared against it, and the public APIs are
+//! tested on it.
 
 mod aggregate;
-mod answer;
 mod differences;
+mod evaluate;
 mod graph;
 mod rows;
 mod store;
 mod usage;
 
-pub use answer::answer;
+pub use evaluate::evaluate_plan;
 pub use store::MemoryStore;

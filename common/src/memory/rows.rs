@@ -1,13 +1,13 @@
-//! Rows by definition.
+//! Reference implementation of row queries.
 
 use crate::query::eval::{ColumnValue, first_value};
-use crate::query::{Column, ColumnRows, Projection, RowOrder, RowPart, RowValues, RowsQuery, SpanField};
+use crate::query::{Column, ColumnRows, ResultRowBatch, RowOrder, RowProjection, RowValues, RowsQuery, SpanField};
 use crate::span::Span;
 use crate::value::AttrValue;
 use std::cmp::Ordering;
 
-/// The first rows of the order.
-pub(super) fn rows(query: &RowsQuery, mut spans: Vec<&Span>) -> Vec<RowPart> {
+/// Returns the first rows in the query's sort order, up to its limit.
+pub(super) fn rows(query: &RowsQuery, mut spans: Vec<&Span>) -> Vec<ResultRowBatch> {
     match &query.order {
         RowOrder::Any => {}
         RowOrder::Newest => sort(&mut spans, &Column::Field(SpanField::Start), true),
@@ -18,8 +18,8 @@ pub(super) fn rows(query: &RowsQuery, mut spans: Vec<&Span>) -> Vec<RowPart> {
         return Vec::new();
     }
     vec![match &query.projection {
-        Projection::Spans => RowPart::Spans(spans.into_iter().cloned().collect()),
-        Projection::Columns(columns) => RowPart::Columns(ColumnRows {
+        RowProjection::Spans => ResultRowBatch::Spans(spans.into_iter().cloned().collect()),
+        RowProjection::Columns(columns) => ResultRowBatch::Columns(ColumnRows {
             len: spans.len(),
             columns: columns.iter().map(|column| values(column, &spans)).collect(),
         }),
@@ -39,17 +39,17 @@ fn sort(spans: &mut [&Span], column: &Column, descending: bool) {
     });
 }
 
-/// A number, and the whole number that it is exactly.
-type Number = (f64, i128);
+/// A sort key: the value as a float, and as an exact integer to break ties.
+type NumericSortKey = (f64, i128);
 
-fn number(column: &Column, span: &Span) -> Option<Number> {
-    let whole = |number: i128| (number as f64, number);
+fn number(column: &Column, span: &Span) -> Option<NumericSortKey> {
+    let from_integer = |number: i128| (number as f64, number);
     match first_value(column, span)? {
         ColumnValue::Attr(AttrValue::Double(number)) if !number.is_nan() => Some((*number + 0.0, *number as i128)),
-        value => value.whole().map(whole),
+        value => value.as_int().map(from_integer),
     }
 }
 
-fn compare(a: Number, b: Number) -> Ordering {
+fn compare(a: NumericSortKey, b: NumericSortKey) -> Ordering {
     a.0.total_cmp(&b.0).then(a.1.cmp(&b.1))
 }

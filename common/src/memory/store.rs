@@ -1,36 +1,36 @@
-//! The store: spans of each tenant in the order in which they came, each once.
+//! The in-memory store. It holds each tenant's deduplicated spans in arrival order.
 
-use super::answer::answer;
-use crate::contract::{AnswerStream, BatchWrite, QueryContext, QueryError, SpanSink, SpanSource, WriteError};
+use super::evaluate::evaluate_plan;
+use crate::contract::{BatchWrite, QueryContext, QueryError, QueryResultStream, SpanSink, SpanSource, WriteError};
 use crate::ids::{RequestId, SpanId, TenantId, TraceId};
 use crate::otlp::decode;
-use crate::query::Plan;
+use crate::query::QueryPlan;
 use crate::span::Span;
-use crate::span::repeats::each_once;
+use crate::span::dedup::deduplicate;
 use async_trait::async_trait;
 use futures::stream::{self, StreamExt};
 use parking_lot::RwLock;
 use std::collections::{HashMap, HashSet};
 
-/// Spans in memory, for as long as the value lives. Remembers request ids forever.
+/// Holds spans in memory until it is dropped. Request ids never expire.
 #[derive(Debug, Default)]
 pub struct MemoryStore {
-    tenants: RwLock<HashMap<TenantId, Tenant>>,
+    tenants: RwLock<HashMap<TenantId, MemoryStoreTenant>>,
 }
 
 #[derive(Debug, Default)]
-struct Tenant {
+struct MemoryStoreTenant {
     requests: HashSet<RequestId>,
     ids: HashSet<(TraceId, SpanId)>,
     spans: Vec<Span>,
 }
 
-impl Tenant {
+impl MemoryStoreTenant {
     fn add(&mut self, spans: Vec<Span>) {
         self.ids.extend(spans.iter().map(|span| (span.trace_id, span.span_id)));
         self.spans.extend(spans);
         if self.ids.len() < self.spans.len() {
-            self.spans = each_once(std::mem::take(&mut self.spans));
+            self.spans = deduplicate(std::mem::take(&mut self.spans));
         }
     }
 }
@@ -56,14 +56,14 @@ impl SpanSink for MemoryStore {
 
 #[async_trait]
 impl SpanSource for MemoryStore {
-    async fn query(&self, plan: Plan, context: QueryContext) -> Result<AnswerStream, QueryError> {
+    async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         context.check()?;
         let tenants = self.tenants.read();
         let spans = tenants
             .get(&plan.tenant)
             .map(|tenant| tenant.spans.as_slice())
             .unwrap_or_default();
-        let whole = answer(&plan, spans, &context)?;
-        Ok(stream::once(async move { Ok(whole) }).boxed())
+        let result = evaluate_plan(&plan, spans, &context)?;
+        Ok(stream::once(async move { Ok(result) }).boxed())
     }
 }

@@ -1,28 +1,28 @@
-//! What spans in memory use: they are counted, and take no bytes of any disk.
+//! Reference implementation of storage usage queries. Spans in memory are counted, but use no disk space.
 
-use crate::query::usage::{UsageQuery, Used};
-use crate::query::{GroupKey, Groups};
+use crate::query::usage::{UsageQuery, UsageTotals};
+use crate::query::{AggregateGroups, GroupKey};
 use crate::span::Span;
 
 /// `matching` are the spans that match the plan.
-pub(super) fn groups(query: &UsageQuery, matching: &[&Span]) -> Groups {
+pub(super) fn groups(query: &UsageQuery, matching: &[&Span]) -> AggregateGroups {
     let mut groups = query.empty_groups();
     let query = match query {
         UsageQuery::Spans(query) if !query.by_part => query,
         _ => return groups,
     };
-    let one = Used {
+    let one_span = UsageTotals {
         spans: 1,
-        spans_in_log: 1,
-        ..Used::default()
+        spans_in_wal: 1,
+        ..UsageTotals::default()
     };
     for span in matching {
         let mut key = Vec::new();
         for column in query.by.iter().cloned() {
-            GroupKey { column, bucket: None }.write_of(span, &mut key);
+            GroupKey { column, bucket: None }.write_for_span(span, &mut key);
         }
-        query.time_key(query.passed(span.start.0)).write(&mut key);
-        one.add_to(&mut groups, &key);
+        query.time_key(query.interval_index(span.start.0)).write(&mut key);
+        one_span.add_to(&mut groups, &key);
     }
     groups
 }

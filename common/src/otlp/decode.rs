@@ -1,18 +1,19 @@
-//! OTLP bytes into owned domain spans: for tests, small inputs and stored fragments. The ingestion path reads views.
+//! Decodes OTLP bytes into owned spans, for tests, small inputs and stored fragments. The ingestion path uses views
+//! instead.
 
 use super::view::{
-    AttrView, EventView, GroupView, LinkView, MAX_VALUE_DEPTH, OriginView, SpanLists, SpanView, ValueView,
+    AttrView, EventView, GroupView, LinkView, MAX_VALUE_DEPTH, OriginView, SpanRepeatedFields, SpanView, ValueView,
     resource_spans,
 };
-use super::wire::{Fields, WireError};
+use super::wire::{ProtobufError, ProtobufReader};
 use crate::ids::{SpanId, TraceId};
-use crate::span::{Event, Link, Resource, Scope, Span, SpanKind, StatusCode};
+use crate::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanKind, SpanLink, StatusCode};
 use crate::time::UnixNanos;
 use crate::value::{AttrValue, Attribute};
 use std::sync::Arc;
 
-/// All spans of an `ExportTraceServiceRequest`. Ids of a wrong length read as zeros.
-pub fn spans(request: &[u8]) -> Result<Vec<Span>, WireError> {
+/// Decodes all spans of an `ExportTraceServiceRequest`. Ids of the wrong length become all zeros.
+pub fn spans(request: &[u8]) -> Result<Vec<Span>, ProtobufError> {
     let mut out = Vec::new();
     for group in resource_spans(request) {
         let group = GroupView::read(group?)?;
@@ -28,7 +29,7 @@ pub fn spans(request: &[u8]) -> Result<Vec<Span>, WireError> {
                 view.read_scope(message)?;
             }
             let scope = Arc::new(scope(&view, group.schema_url)?);
-            let mut lists = SpanLists::default();
+            let mut lists = SpanRepeatedFields::default();
             for message in &group.items {
                 let view = SpanView::read(message, &mut lists)?;
                 out.push(span(&view, &lists, &resource, &scope)?);
@@ -38,8 +39,8 @@ pub fn spans(request: &[u8]) -> Result<Vec<Span>, WireError> {
     Ok(out)
 }
 
-/// The resource in the bytes of a `ResourceSpans` message without spans.
-pub fn resource_of(message: &[u8]) -> Result<Resource, WireError> {
+/// Decodes the resource of a `ResourceSpans` message without spans.
+pub fn resource_from_bytes(message: &[u8]) -> Result<Resource, ProtobufError> {
     let group = GroupView::read(message)?;
     let mut view = OriginView::default();
     for message in &group.origin {
@@ -48,8 +49,8 @@ pub fn resource_of(message: &[u8]) -> Result<Resource, WireError> {
     resource(&view, group.schema_url)
 }
 
-/// The scope in the bytes of a `ScopeSpans` message without spans.
-pub fn scope_of(message: &[u8]) -> Result<Scope, WireError> {
+/// Decodes the scope of a `ScopeSpans` message without spans.
+pub fn scope_from_bytes(message: &[u8]) -> Result<InstrumentationScope, ProtobufError> {
     let group = GroupView::read(message)?;
     let mut view = OriginView::default();
     for message in &group.origin {
@@ -58,8 +59,8 @@ pub fn scope_of(message: &[u8]) -> Result<Scope, WireError> {
     scope(&view, group.schema_url)
 }
 
-/// An owned resource.
-pub fn resource(view: &OriginView<'_>, schema_url: &str) -> Result<Resource, WireError> {
+/// Converts a view into an owned resource.
+pub fn resource(view: &OriginView<'_>, schema_url: &str) -> Result<Resource, ProtobufError> {
     Ok(Resource {
         attributes: attributes(&view.attributes)?,
         dropped_attributes_count: view.dropped_attributes_count,
@@ -67,9 +68,9 @@ pub fn resource(view: &OriginView<'_>, schema_url: &str) -> Result<Resource, Wir
     })
 }
 
-/// An owned scope.
-pub fn scope(view: &OriginView<'_>, schema_url: &str) -> Result<Scope, WireError> {
-    Ok(Scope {
+/// Converts a view into an owned scope.
+pub fn scope(view: &OriginView<'_>, schema_url: &str) -> Result<InstrumentationScope, ProtobufError> {
+    Ok(InstrumentationScope {
         name: view.name.into(),
         version: view.version.into(),
         attributes: attributes(&view.attributes)?,
@@ -80,10 +81,10 @@ pub fn scope(view: &OriginView<'_>, schema_url: &str) -> Result<Scope, WireError
 
 fn span(
     view: &SpanView<'_>,
-    lists: &SpanLists<'_>,
+    lists: &SpanRepeatedFields<'_>,
     resource: &Arc<Resource>,
-    scope: &Arc<Scope>,
-) -> Result<Span, WireError> {
+    scope: &Arc<InstrumentationScope>,
+) -> Result<Span, ProtobufError> {
     Ok(Span {
         trace_id: trace_id(view.trace_id),
         span_id: span_id(view.span_id),
@@ -115,10 +116,10 @@ fn span(
     })
 }
 
-fn event(message: &[u8]) -> Result<Event, WireError> {
+fn event(message: &[u8]) -> Result<SpanEvent, ProtobufError> {
     let mut attrs = Vec::new();
     let view = EventView::read(message, &mut attrs)?;
-    Ok(Event {
+    Ok(SpanEvent {
         time: UnixNanos(view.time),
         name: view.name.into(),
         attributes: attributes(&attrs)?,
@@ -126,10 +127,10 @@ fn event(message: &[u8]) -> Result<Event, WireError> {
     })
 }
 
-fn link(message: &[u8]) -> Result<Link, WireError> {
+fn link(message: &[u8]) -> Result<SpanLink, ProtobufError> {
     let mut attrs = Vec::new();
     let view = LinkView::read(message, &mut attrs)?;
-    Ok(Link {
+    Ok(SpanLink {
         trace_id: trace_id(view.trace_id),
         span_id: span_id(view.span_id),
         trace_state: view.trace_state.into(),
@@ -139,17 +140,17 @@ fn link(message: &[u8]) -> Result<Link, WireError> {
     })
 }
 
-/// The id of these bytes; zeros unless there are 16 of them.
+/// Converts bytes into a trace id. Returns the all-zero id unless there are exactly 16 bytes.
 pub fn trace_id(bytes: &[u8]) -> TraceId {
     TraceId(bytes.try_into().unwrap_or_default())
 }
 
-/// The id of these bytes; zeros unless there are 8 of them.
+/// Converts bytes into a span id. Returns the all-zero id unless there are exactly 8 bytes.
 pub fn span_id(bytes: &[u8]) -> SpanId {
     SpanId(bytes.try_into().unwrap_or_default())
 }
 
-fn attributes(views: &[AttrView<'_>]) -> Result<Vec<Attribute>, WireError> {
+fn attributes(views: &[AttrView<'_>]) -> Result<Vec<Attribute>, ProtobufError> {
     views
         .iter()
         .map(|view| {
@@ -161,18 +162,18 @@ fn attributes(views: &[AttrView<'_>]) -> Result<Vec<Attribute>, WireError> {
         .collect()
 }
 
-/// An owned value.
-pub fn value(view: &ValueView<'_>) -> Result<AttrValue, WireError> {
+/// Converts a view into an owned value.
+pub fn value(view: &ValueView<'_>) -> Result<AttrValue, ProtobufError> {
     nested_value(view, MAX_VALUE_DEPTH)
 }
 
-/// The value in the bytes of an `AnyValue`.
-pub fn any_value(message: &[u8]) -> Result<AttrValue, WireError> {
+/// Decodes an `AnyValue` message.
+pub fn any_value(message: &[u8]) -> Result<AttrValue, ProtobufError> {
     value(&ValueView::read(message)?)
 }
 
-fn nested_value(view: &ValueView<'_>, depth: usize) -> Result<AttrValue, WireError> {
-    let below = || depth.checked_sub(1).ok_or(WireError::TooDeep);
+fn nested_value(view: &ValueView<'_>, depth: usize) -> Result<AttrValue, ProtobufError> {
+    let inner_depth = || depth.checked_sub(1).ok_or(ProtobufError::TooDeep);
     Ok(match view {
         ValueView::Empty => AttrValue::Empty,
         ValueView::Str(s) => AttrValue::from(*s),
@@ -180,14 +181,14 @@ fn nested_value(view: &ValueView<'_>, depth: usize) -> Result<AttrValue, WireErr
         ValueView::Int(i) => AttrValue::Int(*i),
         ValueView::Double(d) => AttrValue::Double(*d),
         ValueView::Bytes(b) => AttrValue::Bytes((*b).into()),
-        ValueView::Array(list) => AttrValue::Array(array(list, below()?)?),
-        ValueView::Map(list) => AttrValue::Map(map(list, below()?)?),
+        ValueView::Array(list) => AttrValue::Array(array(list, inner_depth()?)?),
+        ValueView::Map(list) => AttrValue::Map(map(list, inner_depth()?)?),
     })
 }
 
-fn array(list: &[u8], depth: usize) -> Result<Vec<AttrValue>, WireError> {
+fn array(list: &[u8], depth: usize) -> Result<Vec<AttrValue>, ProtobufError> {
     let mut out = Vec::new();
-    let mut fields = Fields::new(list);
+    let mut fields = ProtobufReader::new(list);
     while let Some(field) = fields.next_field()? {
         if field.number == 1 {
             out.push(nested_value(&ValueView::read(field.bytes()?)?, depth)?);
@@ -196,9 +197,9 @@ fn array(list: &[u8], depth: usize) -> Result<Vec<AttrValue>, WireError> {
     Ok(out)
 }
 
-fn map(list: &[u8], depth: usize) -> Result<Vec<Attribute>, WireError> {
+fn map(list: &[u8], depth: usize) -> Result<Vec<Attribute>, ProtobufError> {
     let mut out = Vec::new();
-    let mut fields = Fields::new(list);
+    let mut fields = ProtobufReader::new(list);
     while let Some(field) = fields.next_field()? {
         if field.number == 1 {
             let attr = AttrView::read(field.bytes()?)?;

@@ -1,34 +1,36 @@
-//! The fast path for attributes in the form that nearly all exporters write: a key and a value, each once, in this order, of
-//! less than 128 bytes. What looks otherwise is left to [`super::wire`] and [`super::view`].
+//! The fast path for attributes as nearly all exporters encode them: one key followed by one value, each shorter than
+//! 128 bytes. Other encodings fall back to [`super::wire`] and [`super::view`].
 
-/// The keys of fields 1 and 2 with a length and bytes
-const KEY_1: u8 = 1 << 3 | 2;
-const KEY_2: u8 = 2 << 3 | 2;
-/// The keys of `AnyValue.bool_value`, `int_value` and `double_value`
-const BOOL: u8 = 2 << 3;
-const INT: u8 = 3 << 3;
-const DOUBLE: u8 = 4 << 3 | 1;
+/// Tags of the length-delimited fields 1 and 2.
+const FIELD_1_TAG: u8 = 1 << 3 | 2;
+const FIELD_2_TAG: u8 = 2 << 3 | 2;
+/// Tags of `AnyValue.bool_value`, `int_value` and `double_value`.
+const BOOL_TAG: u8 = 2 << 3;
+const INT_TAG: u8 = 3 << 3;
+const DOUBLE_TAG: u8 = 4 << 3 | 1;
 
-/// A usual value of an attribute.
+/// An attribute value that the fast path can parse.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum UsualValue<'a> {
-    /// A string whose bytes are not checked yet
+pub enum FastPathValue<'a> {
+    /// A string that has not been validated as UTF-8 yet.
     Text(&'a [u8]),
     Bool(bool),
     Int(i64),
     Double(f64),
 }
 
-impl<'a> UsualValue<'a> {
-    /// The value that the bytes of an `AnyValue` hold, if they have a usual form.
+impl<'a> FastPathValue<'a> {
+    /// Parses an `AnyValue`. Returns `None` if the fast path does not handle its encoding.
     #[inline(always)]
-    pub fn of(message: &'a [u8]) -> Option<Self> {
+    pub fn parse(message: &'a [u8]) -> Option<Self> {
         match message {
-            [KEY_1, len @ 0..0x80, text @ ..] if usize::from(*len) == text.len() => Some(Self::Text(text)),
-            [BOOL, value @ 0..0x80] => Some(Self::Bool(*value != 0)),
-            [INT, value @ 0..0x80] => Some(Self::Int(i64::from(*value))),
-            [INT, low @ 0x80..=0xff, high @ 0..0x80] => Some(Self::Int(i64::from(low & 0x7f) | i64::from(*high) << 7)),
-            [DOUBLE, bits @ ..] => bits
+            [FIELD_1_TAG, len @ 0..0x80, text @ ..] if usize::from(*len) == text.len() => Some(Self::Text(text)),
+            [BOOL_TAG, value @ 0..0x80] => Some(Self::Bool(*value != 0)),
+            [INT_TAG, value @ 0..0x80] => Some(Self::Int(i64::from(*value))),
+            [INT_TAG, low @ 0x80..=0xff, high @ 0..0x80] => {
+                Some(Self::Int(i64::from(low & 0x7f) | i64::from(*high) << 7))
+            }
+            [DOUBLE_TAG, bits @ ..] => bits
                 .try_into()
                 .ok()
                 .map(|bits| Self::Double(f64::from_bits(u64::from_le_bytes(bits)))),
@@ -37,25 +39,26 @@ impl<'a> UsualValue<'a> {
     }
 }
 
-/// Key and value of the bytes of a `KeyValue`, if they have the usual form.
+/// Splits a `KeyValue` into its key and value bytes. Returns `None` if the fast path does not handle its encoding.
 #[inline(always)]
 pub fn key_value(message: &[u8]) -> Option<(&[u8], &[u8])> {
-    let [KEY_1, key_len @ 0..0x80, rest @ ..] = message else {
+    let [FIELD_1_TAG, key_len @ 0..0x80, rest @ ..] = message else {
         return None;
     };
-    let (key, [KEY_2, value_len @ 0..0x80, value @ ..]) = rest.split_at_checked(usize::from(*key_len))? else {
+    let (key, [FIELD_2_TAG, value_len @ 0..0x80, value @ ..]) = rest.split_at_checked(usize::from(*key_len))? else {
         return None;
     };
     (usize::from(*value_len) == value.len()).then_some((key, value))
 }
 
-/// Whether bytes are UTF-8. Most texts are short and ASCII, for which the standard check takes its slowest way.
+/// True if `bytes` is valid UTF-8. Most strings are short and ASCII, which is the slowest case for the standard
+/// library's check.
 #[inline]
-pub fn is_text(bytes: &[u8]) -> bool {
+pub fn is_utf8(bytes: &[u8]) -> bool {
     is_ascii(bytes) || std::str::from_utf8(bytes).is_ok()
 }
 
-/// Looks at eight bytes at a time, at the last ones perhaps twice.
+/// Checks eight bytes at a time. The last chunk may overlap the previous one.
 #[inline]
 fn is_ascii(bytes: &[u8]) -> bool {
     const HIGH_BITS: u64 = 0x8080_8080_8080_8080;
@@ -81,16 +84,16 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn agrees(message: &[u8]) {
+    fn assert_matches_full_parser(message: &[u8]) {
         let Some((key, value)) = key_value(message) else { return };
-        let read = match UsualValue::of(value) {
-            Some(UsualValue::Text(text)) => ValueView::Str(match std::str::from_utf8(text) {
+        let read = match FastPathValue::parse(value) {
+            Some(FastPathValue::Text(text)) => ValueView::Str(match std::str::from_utf8(text) {
                 Ok(text) => text,
                 Err(_) => return assert!(AttrView::read(message).is_err()),
             }),
-            Some(UsualValue::Bool(value)) => ValueView::Bool(value),
-            Some(UsualValue::Int(value)) => ValueView::Int(value),
-            Some(UsualValue::Double(value)) => ValueView::Double(value),
+            Some(FastPathValue::Bool(value)) => ValueView::Bool(value),
+            Some(FastPathValue::Int(value)) => ValueView::Int(value),
+            Some(FastPathValue::Double(value)) => ValueView::Double(value),
             None => return,
         };
         let Ok(key) = std::str::from_utf8(key) else {
@@ -105,15 +108,15 @@ mod tests {
     }
 
     #[test]
-    fn usual_forms_are_recognised() {
+    fn common_encodings_are_recognized() {
         assert_eq!(key_value(b"\x0a\x01k\x12\x00"), Some((b"k".as_slice(), [].as_slice())));
         assert_eq!(key_value(b"\x0a\x01k\x12\x01"), None);
-        assert_eq!(UsualValue::of(b"\x0a\x02ab"), Some(UsualValue::Text(b"ab")));
-        assert_eq!(UsualValue::of(b"\x10\x01"), Some(UsualValue::Bool(true)));
-        assert_eq!(UsualValue::of(b"\x18\x85\x01"), Some(UsualValue::Int(133)));
+        assert_eq!(FastPathValue::parse(b"\x0a\x02ab"), Some(FastPathValue::Text(b"ab")));
+        assert_eq!(FastPathValue::parse(b"\x10\x01"), Some(FastPathValue::Bool(true)));
+        assert_eq!(FastPathValue::parse(b"\x18\x85\x01"), Some(FastPathValue::Int(133)));
         assert_eq!(
-            UsualValue::of(b"\x21\0\0\0\0\0\0\xf0\x3f"),
-            Some(UsualValue::Double(1.0))
+            FastPathValue::parse(b"\x21\0\0\0\0\0\0\xf0\x3f"),
+            Some(FastPathValue::Double(1.0))
         );
         for other in [
             b"".as_slice(),
@@ -122,20 +125,20 @@ mod tests {
             b"\x0a\x03ab",
             b"\x2a\x00",
         ] {
-            assert_eq!(UsualValue::of(other), None, "{other:?}");
+            assert_eq!(FastPathValue::parse(other), None, "{other:?}");
         }
-        assert!(is_text("häß".as_bytes()) && is_text(b"") && !is_text(b"\xff"));
+        assert!(is_utf8("häß".as_bytes()) && is_utf8(b"") && !is_utf8(b"\xff"));
     }
 
     proptest! {
         #[test]
         fn texts_are_what_is_utf8(mut bytes in prop::collection::vec(0_u8..0x80, 0..40), at in 0_usize..40, byte: u8) {
-            prop_assert!(is_text(&bytes));
+            prop_assert!(is_utf8(&bytes));
             if let Some(changed) = bytes.get_mut(at) {
                 *changed = byte;
             }
             prop_assert_eq!(is_ascii(&bytes), bytes.is_ascii());
-            prop_assert_eq!(is_text(&bytes), std::str::from_utf8(&bytes).is_ok());
+            prop_assert_eq!(is_utf8(&bytes), std::str::from_utf8(&bytes).is_ok());
         }
 
         #[test]
@@ -146,8 +149,8 @@ mod tests {
         ) {
             for body in [value.clone(), [vec![value.len() as u8], value].concat()] {
                 let value = [vec![tag], body].concat();
-                let message = [vec![KEY_1, key.len() as u8], key.clone(), vec![KEY_2, value.len() as u8], value];
-                agrees(&message.concat());
+                let message = [vec![FIELD_1_TAG, key.len() as u8], key.clone(), vec![FIELD_2_TAG, value.len() as u8], value];
+                assert_matches_full_parser(&message.concat());
             }
         }
     }

@@ -1,18 +1,21 @@
-//! OTLP protobuf bytes (opentelemetry-proto 1.x, `trace/v1/trace.proto`), read without building messages: a field
-//! walker ([`wire`]), short ways for what is usual ([`fast_path`]) and views that borrow from the request ([`view`]);
-//! [`write`](mod@write) is the way back, and [`encode`] that of owned spans.
-//! [`decode`] makes owned spans where speed does not matter, [`json`] the bytes of OTLP/JSON, [`mend_texts`] valid texts of
-//! others. [`SharedResources`] spares decoding what was decoded lately.
+//! Reads and writes OTLP protobuf (opentelemetry-proto 1.x, `trace/v1/trace.proto`) without building message structs.
+//!
+//! - [`wire`] iterates over fields, [`fast_path`] handles the most common encodings, and [`view`] has views that borrow
+//!   from the request.
+//! - [`write`](mod@write) writes the wire format, and [`encode`] encodes owned spans.
+//! - [`decode`] builds owned spans where speed does not matter.
+//! - [`json`] converts OTLP/JSON to protobuf, and [`utf8_repair`] replaces invalid UTF-8 in strings.
+//! - [`ResourceCache`] avoids decoding recently seen resources again.
 
 pub mod decode;
 pub mod encode;
 pub mod fast_path;
 pub mod json;
-pub mod mend_texts;
 mod resources;
 mod schema;
+pub mod utf8_repair;
 pub mod view;
 pub mod wire;
 pub mod write;
 
-pub use resources::SharedResources;
+pub use resources::ResourceCache;

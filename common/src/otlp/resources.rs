@@ -1,49 +1,54 @@
-//! Resources that were decoded lately. Most spans that people look at come from the same few senders: what is decoded for one
-//! answer is shared by the next ones.
+//! A cache of recently decoded resources. Most queried spans come from the same few senders, so a resource decoded for
+//! one result is reused by later ones.
 
-use super::decode::resource_of;
-use super::wire::WireError;
+use super::decode::resource_from_bytes;
+use super::wire::ProtobufError;
 use crate::span::Resource;
 use bytes::Bytes;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 use std::sync::Arc;
 
-/// See the module. To be shared by all who read spans of one store, or of one cluster.
+/// A cache of decoded resources, keyed by their encoded bytes. Share one instance among all readers of a store or
+/// cluster.
 #[derive(Debug)]
-pub struct SharedResources(Cache<Bytes, Arc<Resource>, BySize>);
+pub struct ResourceCache(Cache<Bytes, Arc<Resource>, ResourceWeighter>);
 
-/// Bytes that are remembered at most, as they are weighed.
-const ROOM: u64 = 8 << 20;
-/// The first size of the table.
-const EXPECTED: usize = 1_024;
+/// Capacity of the cache, in estimated bytes.
+const CACHE_CAPACITY_BYTES: u64 = 8 << 20;
+/// Expected number of entries, which sets the initial size of the table.
+const EXPECTED_ENTRIES: usize = 1_024;
 
 #[derive(Clone, Debug)]
-struct BySize;
+struct ResourceWeighter;
 
-impl Weighter<Bytes, Arc<Resource>> for BySize {
-    /// Decoded, a resource takes some times its bytes.
+impl Weighter<Bytes, Arc<Resource>> for ResourceWeighter {
+    /// A decoded resource is several times larger than its encoding.
     fn weight(&self, message: &Bytes, _: &Arc<Resource>) -> u64 {
         4 * message.len() as u64 + 256
     }
 }
 
-impl Default for SharedResources {
+impl Default for ResourceCache {
     fn default() -> Self {
-        Self(Cache::with_weighter(EXPECTED, ROOM, BySize))
+        Self(Cache::with_weighter(
+            EXPECTED_ENTRIES,
+            CACHE_CAPACITY_BYTES,
+            ResourceWeighter,
+        ))
     }
 }
 
-impl SharedResources {
-    /// The resource in the bytes of a `ResourceSpans` message without spans.
+impl ResourceCache {
+    /// Returns the resource of a `ResourceSpans` message without spans, decoding it on a cache miss.
     ///
     /// # Errors
-    /// For bytes that are no such message.
-    pub fn read(&self, message: &[u8]) -> Result<Arc<Resource>, WireError> {
-        if let Some(known) = self.0.get(message) {
-            return Ok(known);
+    /// Fails if the bytes are not such a message.
+    pub fn get_or_decode(&self, message: &[u8]) -> Result<Arc<Resource>, ProtobufError> {
+        if let Some(cached) = self.0.get(message) {
+            return Ok(cached);
         }
-        let resource = Arc::new(resource_of(message)?);
+        let resource = Arc::new(resource_from_bytes(message)?);
         self.0.insert(Bytes::copy_from_slice(message), resource.clone());
         Ok(resource)
     }
@@ -58,7 +63,7 @@ mod tests {
     use prost::Message;
 
     #[test]
-    fn equal_bytes_are_one_resource() {
+    fn equal_bytes_return_the_same_resource() {
         let service = KeyValue {
             key: SERVICE_NAME.to_owned(),
             value: Some(AnyValue {
@@ -68,10 +73,10 @@ mod tests {
         };
         let mut group = ResourceSpans::default();
         group.resource.get_or_insert_default().attributes.push(service);
-        let (message, resources) = (group.encode_to_vec(), SharedResources::default());
-        let first = resources.read(&message).unwrap();
+        let (message, resources) = (group.encode_to_vec(), ResourceCache::default());
+        let first = resources.get_or_decode(&message).unwrap();
         assert_eq!(first.service_name(), "shop");
-        assert!(Arc::ptr_eq(&first, &resources.read(&message.clone()).unwrap()));
-        assert!(resources.read(&message[..message.len() - 1]).is_err());
+        assert!(Arc::ptr_eq(&first, &resources.get_or_decode(&message.clone()).unwrap()));
+        assert!(resources.get_or_decode(&message[..message.len() - 1]).is_err());
     }
 }

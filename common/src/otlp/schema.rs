@@ -1,7 +1,7 @@
-//! The messages of OTLP traces and logs (opentelemetry-proto 1.x) as tables: names and numbers of fields, and how JSON says
-//! their values. Fields of older versions stand beside those that took their place.
+//! Schema tables for OTLP trace and log messages (opentelemetry-proto 1.x): field names, field numbers and the JSON
+//! representation of values. Fields of older versions are listed next to their replacements.
 
-/// Numbers of fields that are written without their name being read.
+/// Numbers of the fields that are written directly, without a lookup by name.
 pub(super) mod number {
     pub(in crate::otlp) const STRING_VALUE: u32 = 1;
     pub(in crate::otlp) const BOOL_VALUE: u32 = 2;
@@ -15,36 +15,36 @@ pub(super) mod number {
     pub(in crate::otlp) const LIBRARY_SPANS: u32 = 1000;
 }
 
-/// A message type.
+/// The schema of a message type.
 #[derive(Debug)]
-pub(super) struct Message {
-    pub fields: &'static [Field],
-    /// At most one field is set, and one that is set counts even with an empty or zero value.
+pub(super) struct MessageSchema {
+    pub fields: &'static [FieldSchema],
+    /// True if at most one field is set, and that field is significant even with an empty or zero value.
     pub is_union: bool,
-    /// A value within a value: its depth is limited. Its first field are its items.
-    pub nests: bool,
-    /// A key and its value
+    /// True for arrays and maps of values, whose nesting depth is limited. The first field holds the items.
+    pub is_container: bool,
+    /// True for a key-value pair.
     pub is_pair: bool,
 }
 
-/// A field of a message.
+/// The schema of a message field.
 #[derive(Debug)]
-pub(super) struct Field {
-    /// Lower camel case
+pub(super) struct FieldSchema {
+    /// The JSON name, in lower camel case.
     pub json: &'static str,
-    /// As in the `.proto` file
+    /// The name in the `.proto` file.
     pub proto: &'static str,
     pub number: u32,
-    pub kind: Kind,
+    pub kind: OtlpFieldType,
 }
 
-/// How a field is written in JSON and in protobuf.
+/// The encoding of a field in JSON and in protobuf.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Kind {
+pub(super) enum OtlpFieldType {
     Text,
-    /// Bytes as hexadecimal digits
+    /// Bytes, written as hexadecimal digits.
     HexId,
-    /// Bytes as base64
+    /// Bytes, written as base64.
     Base64,
     Bool,
     Uint32,
@@ -52,21 +52,24 @@ pub(super) enum Kind {
     Fixed32,
     Fixed64,
     Double,
-    /// The names in the order of their numbers
+    /// An enum, with its names in numeric order.
     Enum(&'static [&'static str]),
-    Message(&'static Message),
-    Messages(&'static Message),
+    Message(&'static MessageSchema),
+    Messages(&'static MessageSchema),
     Texts,
-    /// Its fields are those of the message around it: Go's own JSON writer puts one more level around a value
-    Same(&'static Message),
-    /// Written by some senders, and of no meaning for spans
+    /// A wrapper whose fields belong to the enclosing message. Go's standard JSON encoder adds this extra level around
+    /// a value.
+    Flattened(&'static MessageSchema),
+    /// A field that some senders write but that has no meaning for spans.
     Skipped,
 }
 
-use Kind::{Base64, Bool, Double, Enum, Fixed32, Fixed64, HexId, Int64, Messages, Same, Skipped, Text, Texts, Uint32};
+use OtlpFieldType::{
+    Base64, Bool, Double, Enum, Fixed32, Fixed64, Flattened, HexId, Int64, Messages, Skipped, Text, Texts, Uint32,
+};
 
-const fn field(json: &'static str, proto: &'static str, number: u32, kind: Kind) -> Field {
-    Field {
+const fn field(json: &'static str, proto: &'static str, number: u32, kind: OtlpFieldType) -> FieldSchema {
+    FieldSchema {
         json,
         proto,
         number,
@@ -74,40 +77,45 @@ const fn field(json: &'static str, proto: &'static str, number: u32, kind: Kind)
     }
 }
 
-const fn message(fields: &'static [Field]) -> Message {
-    Message {
+const fn message(fields: &'static [FieldSchema]) -> MessageSchema {
+    MessageSchema {
         fields,
         is_union: false,
-        nests: false,
+        is_container: false,
         is_pair: false,
     }
 }
 
-impl Message {
-    /// The field of a name in JSON. Names may also differ from the right one in case, `_` and `-`: many senders write
+impl MessageSchema {
+    /// Looks up a field by its JSON name. The name may differ in case, `_` and `-`, because many senders write
     /// `trace_id`, `traceID` or `TraceId`.
-    pub(super) fn field(&self, name: &str) -> Option<&'static Field> {
-        let same = |field: &&Field| field.json == name || field.proto == name;
-        let exact = self.fields.iter().find(same);
-        exact.or_else(|| self.fields.iter().find(|field| letters(field.json).eq(letters(name))))
+    pub(super) fn field(&self, name: &str) -> Option<&'static FieldSchema> {
+        let is_exact = |field: &&FieldSchema| field.json == name || field.proto == name;
+        let exact = self.fields.iter().find(is_exact);
+        exact.or_else(|| {
+            self.fields
+                .iter()
+                .find(|field| normalized_name(field.json).eq(normalized_name(name)))
+        })
     }
 
-    /// The kind of the field with a number in protobuf.
-    pub(super) fn kind(&self, number: u32) -> Option<Kind> {
+    /// Returns the type of the field with the given protobuf number.
+    pub(super) fn kind(&self, number: u32) -> Option<OtlpFieldType> {
         let field = self.fields.iter().find(|field| field.number == number);
         field.map(|field| field.kind)
     }
 }
 
-fn letters(name: &str) -> impl Iterator<Item = u8> {
+fn normalized_name(name: &str) -> impl Iterator<Item = u8> {
     let bytes = name.bytes().filter(|byte| !matches!(byte, b'_' | b'-'));
     bytes.map(|byte| byte.to_ascii_lowercase())
 }
 
-pub(super) static REQUEST: Message = message(&[field("resourceSpans", "resource_spans", 1, Messages(&RESOURCE_SPANS))]);
+pub(super) static REQUEST: MessageSchema =
+    message(&[field("resourceSpans", "resource_spans", 1, Messages(&RESOURCE_SPANS))]);
 
-pub(super) static RESOURCE_SPANS: Message = message(&[
-    field("resource", "resource", 1, Kind::Message(&RESOURCE)),
+pub(super) static RESOURCE_SPANS: MessageSchema = message(&[
+    field("resource", "resource", 1, OtlpFieldType::Message(&RESOURCE)),
     field("scopeSpans", "scope_spans", number::SCOPE_SPANS, Messages(&SCOPE_SPANS)),
     field("schemaUrl", "schema_url", 3, Text),
     field(
@@ -119,26 +127,26 @@ pub(super) static RESOURCE_SPANS: Message = message(&[
 ]);
 
 /// `ExportLogsServiceRequest`
-pub(super) static LOGS_REQUEST: Message =
+pub(super) static LOGS_REQUEST: MessageSchema =
     message(&[field("resourceLogs", "resource_logs", 1, Messages(&RESOURCE_LOGS))]);
 
-static RESOURCE_LOGS: Message = message(&[
-    field("resource", "resource", 1, Kind::Message(&RESOURCE)),
+static RESOURCE_LOGS: MessageSchema = message(&[
+    field("resource", "resource", 1, OtlpFieldType::Message(&RESOURCE)),
     field("scopeLogs", "scope_logs", 2, Messages(&SCOPE_LOGS)),
     field("schemaUrl", "schema_url", 3, Text),
 ]);
 
-static SCOPE_LOGS: Message = message(&[
-    field("scope", "scope", 1, Kind::Message(&SCOPE)),
+static SCOPE_LOGS: MessageSchema = message(&[
+    field("scope", "scope", 1, OtlpFieldType::Message(&SCOPE)),
     field("logRecords", "log_records", 2, Messages(&LOG_RECORD)),
     field("schemaUrl", "schema_url", 3, Text),
 ]);
 
-static LOG_RECORD: Message = message(&[
+static LOG_RECORD: MessageSchema = message(&[
     field("timeUnixNano", "time_unix_nano", 1, Fixed64),
     field("severityNumber", "severity_number", 0, Skipped),
     field("severityText", "severity_text", 0, Skipped),
-    field("body", "body", 5, Kind::Message(&ANY_VALUE)),
+    field("body", "body", 5, OtlpFieldType::Message(&ANY_VALUE)),
     field("attributes", "attributes", 6, Messages(&KEY_VALUE)),
     field("droppedAttributesCount", "dropped_attributes_count", 7, Uint32),
     field("flags", "flags", 0, Skipped),
@@ -148,41 +156,41 @@ static LOG_RECORD: Message = message(&[
     field("eventName", "event_name", 12, Text),
 ]);
 
-static RESOURCE: Message = message(&[
+static RESOURCE: MessageSchema = message(&[
     field("attributes", "attributes", 1, Messages(&KEY_VALUE)),
     field("droppedAttributesCount", "dropped_attributes_count", 2, Uint32),
     field("entityRefs", "entity_refs", 3, Messages(&ENTITY_REF)),
-    // JavaScript's SDK repeats here what it says of the resource's spans.
+    // The JavaScript SDK repeats the schema URL of the enclosing `ResourceSpans` here.
     field("schemaUrl", "schema_url", 0, Skipped),
 ]);
 
-static ENTITY_REF: Message = message(&[
+static ENTITY_REF: MessageSchema = message(&[
     field("schemaUrl", "schema_url", 1, Text),
     field("type", "type", 2, Text),
     field("idKeys", "id_keys", 3, Texts),
     field("descriptionKeys", "description_keys", 4, Texts),
 ]);
 
-static SCOPE_SPANS: Message = message(&[
-    field("scope", "scope", 1, Kind::Message(&SCOPE)),
+static SCOPE_SPANS: MessageSchema = message(&[
+    field("scope", "scope", 1, OtlpFieldType::Message(&SCOPE)),
     field("spans", "spans", 2, Messages(&SPAN)),
     field("schemaUrl", "schema_url", 3, Text),
     field(
         "instrumentationLibrary",
         "instrumentation_library",
         1,
-        Kind::Message(&SCOPE),
+        OtlpFieldType::Message(&SCOPE),
     ),
 ]);
 
-static SCOPE: Message = message(&[
+static SCOPE: MessageSchema = message(&[
     field("name", "name", 1, Text),
     field("version", "version", 2, Text),
     field("attributes", "attributes", 3, Messages(&KEY_VALUE)),
     field("droppedAttributesCount", "dropped_attributes_count", 4, Uint32),
 ]);
 
-static SPAN: Message = message(&[
+static SPAN: MessageSchema = message(&[
     field("traceId", "trace_id", 1, HexId),
     field("spanId", "span_id", 2, HexId),
     field("traceState", "trace_state", 3, Text),
@@ -197,7 +205,7 @@ static SPAN: Message = message(&[
     field("droppedEventsCount", "dropped_events_count", 12, Uint32),
     field("links", "links", 13, Messages(&LINK)),
     field("droppedLinksCount", "dropped_links_count", 14, Uint32),
-    field("status", "status", 15, Kind::Message(&STATUS)),
+    field("status", "status", 15, OtlpFieldType::Message(&STATUS)),
     field("flags", "flags", 16, Fixed32),
 ]);
 
@@ -210,14 +218,14 @@ static SPAN_KINDS: [&str; 6] = [
     "SPAN_KIND_CONSUMER",
 ];
 
-static EVENT: Message = message(&[
+static EVENT: MessageSchema = message(&[
     field("timeUnixNano", "time_unix_nano", 1, Fixed64),
     field("name", "name", 2, Text),
     field("attributes", "attributes", 3, Messages(&KEY_VALUE)),
     field("droppedAttributesCount", "dropped_attributes_count", 4, Uint32),
 ]);
 
-pub(super) static LINK: Message = message(&[
+pub(super) static LINK: MessageSchema = message(&[
     field("traceId", "trace_id", 1, HexId),
     field("spanId", "span_id", 2, HexId),
     field("traceState", "trace_state", 3, Text),
@@ -226,7 +234,7 @@ pub(super) static LINK: Message = message(&[
     field("flags", "flags", 6, Fixed32),
 ]);
 
-static STATUS: Message = message(&[
+static STATUS: MessageSchema = message(&[
     field("message", "message", 2, Text),
     field("code", "code", 3, Enum(&STATUS_CODES)),
     field("deprecatedCode", "deprecated_code", 0, Skipped),
@@ -234,19 +242,19 @@ static STATUS: Message = message(&[
 
 static STATUS_CODES: [&str; 3] = ["STATUS_CODE_UNSET", "STATUS_CODE_OK", "STATUS_CODE_ERROR"];
 
-static KEY_VALUE: Message = Message {
+static KEY_VALUE: MessageSchema = MessageSchema {
     is_pair: true,
     ..message(&[
         field("key", "key", number::KEY, Text),
-        field("value", "value", 2, Kind::Message(&ANY_VALUE)),
+        field("value", "value", 2, OtlpFieldType::Message(&ANY_VALUE)),
         field("keyStrindex", "key_strindex", 0, Skipped),
     ])
 };
 
 /// `KeyValue.value`
-pub(super) static VALUE: Field = field("value", "value", 2, Kind::Message(&ANY_VALUE));
+pub(super) static VALUE: FieldSchema = field("value", "value", 2, OtlpFieldType::Message(&ANY_VALUE));
 
-pub(super) static ANY_VALUE: Message = Message {
+pub(super) static ANY_VALUE: MessageSchema = MessageSchema {
     is_union: true,
     ..message(&[
         field("stringValue", "string_value", number::STRING_VALUE, Text),
@@ -257,21 +265,26 @@ pub(super) static ANY_VALUE: Message = Message {
             "arrayValue",
             "array_value",
             number::ARRAY_VALUE,
-            Kind::Message(&ARRAY_VALUE),
+            OtlpFieldType::Message(&ARRAY_VALUE),
         ),
-        field("kvlistValue", "kvlist_value", 6, Kind::Message(&KEY_VALUE_LIST)),
+        field(
+            "kvlistValue",
+            "kvlist_value",
+            6,
+            OtlpFieldType::Message(&KEY_VALUE_LIST),
+        ),
         field("bytesValue", "bytes_value", number::BYTES_VALUE, Base64),
         field("stringValueStrindex", "string_value_strindex", 0, Skipped),
-        field("value", "value", 0, Same(&ANY_VALUE)),
+        field("value", "value", 0, Flattened(&ANY_VALUE)),
     ])
 };
 
-pub(super) static ARRAY_VALUE: Message = Message {
-    nests: true,
+pub(super) static ARRAY_VALUE: MessageSchema = MessageSchema {
+    is_container: true,
     ..message(&[field("values", "values", 1, Messages(&ANY_VALUE))])
 };
 
-static KEY_VALUE_LIST: Message = Message {
-    nests: true,
+static KEY_VALUE_LIST: MessageSchema = MessageSchema {
+    is_container: true,
     ..message(&[field("values", "values", 1, Messages(&KEY_VALUE))])
 };

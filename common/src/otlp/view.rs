@@ -1,13 +1,13 @@
-//! Borrowed views of OTLP messages. Each `read` walks one message once; nested messages stay raw bytes until asked
-//! for. As protobuf has it, the last of a repeated scalar wins and unknown fields are skipped. A repeated `value` of
-//! one attribute is not merged: the last wins as well.
+//! Borrowed views of OTLP messages. Each `read` makes one pass over one message, and nested messages stay raw bytes
+//! until they are needed. As in standard protobuf, the last occurrence of a scalar field wins and unknown fields are
+//! skipped. A repeated `value` within one attribute is not merged: the last one wins there too.
 
-use super::wire::{Field, Fields, WireError};
+use super::wire::{ProtobufError, ProtobufField, ProtobufReader};
 
-/// Levels of arrays and maps within a value that are read at most; deeper messages are refused.
+/// Maximum nesting depth of arrays and maps within a value. Deeper messages are rejected.
 pub const MAX_VALUE_DEPTH: usize = 64;
 
-/// An `AnyValue` whose arrays and maps are not read yet.
+/// An `AnyValue` whose arrays and maps have not been parsed yet.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub enum ValueView<'a> {
     #[default]
@@ -26,8 +26,8 @@ pub enum ValueView<'a> {
 impl<'a> ValueView<'a> {
     /// Reads the bytes of an `AnyValue`.
     #[inline]
-    pub fn read(message: &'a [u8]) -> Result<Self, WireError> {
-        let mut fields = Fields::new(message);
+    pub fn read(message: &'a [u8]) -> Result<Self, ProtobufError> {
+        let mut fields = ProtobufReader::new(message);
         let mut value = Self::Empty;
         while let Some(field) = fields.next_field()? {
             value = match field.number {
@@ -44,19 +44,19 @@ impl<'a> ValueView<'a> {
         Ok(value)
     }
 
-    /// Walks arrays and maps down to their leaves; an error where they are not well formed or deeper than `depth`.
-    pub fn check(&self, depth: usize) -> Result<(), WireError> {
+    /// Validates arrays and maps recursively. Fails if they are malformed or nested deeper than `depth`.
+    pub fn check(&self, depth: usize) -> Result<(), ProtobufError> {
         let (list, is_map) = match self {
             Self::Array(list) => (list, false),
             Self::Map(list) => (list, true),
             _ => return Ok(()),
         };
-        let below = depth.checked_sub(1).ok_or(WireError::TooDeep)?;
-        let mut fields = Fields::new(list);
+        let inner_depth = depth.checked_sub(1).ok_or(ProtobufError::TooDeep)?;
+        let mut fields = ProtobufReader::new(list);
         while let Some(field) = fields.next_field()? {
             match (field.number, is_map) {
-                (1, false) => Self::read(field.bytes()?)?.check(below)?,
-                (1, true) => AttrView::read(field.bytes()?)?.value.check(below)?,
+                (1, false) => Self::read(field.bytes()?)?.check(inner_depth)?,
+                (1, true) => AttrView::read(field.bytes()?)?.value.check(inner_depth)?,
                 _ => {}
             }
         }
@@ -73,8 +73,8 @@ pub struct AttrView<'a> {
 
 impl<'a> AttrView<'a> {
     #[inline]
-    pub fn read(message: &'a [u8]) -> Result<Self, WireError> {
-        let mut fields = Fields::new(message);
+    pub fn read(message: &'a [u8]) -> Result<Self, ProtobufError> {
+        let mut fields = ProtobufReader::new(message);
         let mut attr = Self::default();
         while let Some(field) = fields.next_field()? {
             match field.number {
@@ -87,7 +87,7 @@ impl<'a> AttrView<'a> {
     }
 }
 
-/// The scalar fields of a `Span`. Ids have whatever length they came with.
+/// The scalar fields of a `Span`. The lengths of ids are not validated.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct SpanView<'a> {
     pub trace_id: &'a [u8],
@@ -106,9 +106,9 @@ pub struct SpanView<'a> {
     pub status_message: &'a str,
 }
 
-/// The repeated fields of a `Span`: buffers to be reused from span to span.
+/// The repeated fields of a `Span`. The buffers are reused from span to span.
 #[derive(Debug, Default)]
-pub struct SpanLists<'a> {
+pub struct SpanRepeatedFields<'a> {
     pub attributes: Vec<AttrView<'a>>,
     /// The bytes of each `Span.Event`
     pub events: Vec<&'a [u8]>,
@@ -118,12 +118,12 @@ pub struct SpanLists<'a> {
 
 impl<'a> SpanView<'a> {
     /// Reads a `Span`; `lists` is cleared first.
-    pub fn read(message: &'a [u8], lists: &mut SpanLists<'a>) -> Result<Self, WireError> {
+    pub fn read(message: &'a [u8], lists: &mut SpanRepeatedFields<'a>) -> Result<Self, ProtobufError> {
         lists.attributes.clear();
         lists.events.clear();
         lists.links.clear();
         let mut span = Self::default();
-        let mut fields = Fields::new(message);
+        let mut fields = ProtobufReader::new(message);
         while let Some(field) = fields.next_field()? {
             match field.number {
                 1 => span.trace_id = field.bytes()?,
@@ -148,8 +148,8 @@ impl<'a> SpanView<'a> {
         Ok(span)
     }
 
-    fn read_status(&mut self, message: &'a [u8]) -> Result<(), WireError> {
-        let mut fields = Fields::new(message);
+    fn read_status(&mut self, message: &'a [u8]) -> Result<(), ProtobufError> {
+        let mut fields = ProtobufReader::new(message);
         while let Some(field) = fields.next_field()? {
             match field.number {
                 2 => self.status_message = field.text()?,
@@ -171,10 +171,10 @@ pub struct EventView<'a> {
 
 impl<'a> EventView<'a> {
     /// Reads an event; its attributes replace those in `attributes`.
-    pub fn read(message: &'a [u8], attributes: &mut Vec<AttrView<'a>>) -> Result<Self, WireError> {
+    pub fn read(message: &'a [u8], attributes: &mut Vec<AttrView<'a>>) -> Result<Self, ProtobufError> {
         attributes.clear();
         let mut event = Self::default();
-        let mut fields = Fields::new(message);
+        let mut fields = ProtobufReader::new(message);
         while let Some(field) = fields.next_field()? {
             match field.number {
                 1 => event.time = field.fixed64()?,
@@ -188,7 +188,7 @@ impl<'a> EventView<'a> {
     }
 }
 
-/// A `Span.Link`. Ids have whatever length they came with.
+/// A `Span.Link`. The lengths of ids are not validated.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct LinkView<'a> {
     pub trace_id: &'a [u8],
@@ -200,10 +200,10 @@ pub struct LinkView<'a> {
 
 impl<'a> LinkView<'a> {
     /// Reads a link; its attributes replace those in `attributes`.
-    pub fn read(message: &'a [u8], attributes: &mut Vec<AttrView<'a>>) -> Result<Self, WireError> {
+    pub fn read(message: &'a [u8], attributes: &mut Vec<AttrView<'a>>) -> Result<Self, ProtobufError> {
         attributes.clear();
         let mut link = Self::default();
-        let mut fields = Fields::new(message);
+        let mut fields = ProtobufReader::new(message);
         while let Some(field) = fields.next_field()? {
             match field.number {
                 1 => link.trace_id = field.bytes()?,
@@ -219,7 +219,7 @@ impl<'a> LinkView<'a> {
     }
 }
 
-/// A `Resource`, or an `InstrumentationScope` (which has a name and a version besides).
+/// A `Resource`, or an `InstrumentationScope`, which also has a name and a version.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct OriginView<'a> {
     pub name: &'a str,
@@ -230,8 +230,8 @@ pub struct OriginView<'a> {
 
 impl<'a> OriginView<'a> {
     /// Adds the fields of a `Resource` message.
-    pub fn read_resource(&mut self, message: &'a [u8]) -> Result<(), WireError> {
-        let mut fields = Fields::new(message);
+    pub fn read_resource(&mut self, message: &'a [u8]) -> Result<(), ProtobufError> {
+        let mut fields = ProtobufReader::new(message);
         while let Some(field) = fields.next_field()? {
             match field.number {
                 1 => self.attributes.push(AttrView::read(field.bytes()?)?),
@@ -243,8 +243,8 @@ impl<'a> OriginView<'a> {
     }
 
     /// Adds the fields of an `InstrumentationScope` message.
-    pub fn read_scope(&mut self, message: &'a [u8]) -> Result<(), WireError> {
-        let mut fields = Fields::new(message);
+    pub fn read_scope(&mut self, message: &'a [u8]) -> Result<(), ProtobufError> {
+        let mut fields = ProtobufReader::new(message);
         while let Some(field) = fields.next_field()? {
             match field.number {
                 1 => self.name = field.text()?,
@@ -269,17 +269,17 @@ pub struct GroupView<'a> {
 }
 
 impl<'a> GroupView<'a> {
-    pub fn read(message: &'a [u8]) -> Result<Self, WireError> {
+    pub fn read(message: &'a [u8]) -> Result<Self, ProtobufError> {
         let mut group = Self::default();
-        let mut fields = Fields::new(message);
+        let mut fields = ProtobufReader::new(message);
         while let Some(field) = fields.next_field()? {
-            group.take(&field)?;
+            group.add_field(&field)?;
         }
         Ok(group)
     }
 
     /// Adds one field of the message.
-    pub fn take(&mut self, field: &Field<'a>) -> Result<(), WireError> {
+    pub fn add_field(&mut self, field: &ProtobufField<'a>) -> Result<(), ProtobufError> {
         match field.number {
             1 => self.origin.push(field.bytes()?),
             2 => self.items.push(field.bytes()?),
@@ -290,9 +290,10 @@ impl<'a> GroupView<'a> {
     }
 }
 
-/// The `ResourceSpans` messages of an `ExportTraceServiceRequest` (or `TracesData`). Behind an error there is nothing to be read.
-pub fn resource_spans(request: &[u8]) -> impl Iterator<Item = Result<&[u8], WireError>> {
-    let mut fields = Fields::new(request);
+/// Iterates over the `ResourceSpans` messages of an `ExportTraceServiceRequest` (or `TracesData`). The caller must stop
+/// at the first error.
+pub fn resource_spans(request: &[u8]) -> impl Iterator<Item = Result<&[u8], ProtobufError>> {
+    let mut fields = ProtobufReader::new(request);
     let fields = std::iter::from_fn(move || fields.next_field().transpose());
     let groups = fields.filter(|field| field.as_ref().map_or(true, |field| field.number == 1));
     groups.map(|field| field?.bytes())

@@ -1,5 +1,5 @@
-//! Writes the protobuf wire format into one growing buffer, nested messages in place: nothing is built beforehand.
-//! It knows no schema.
+//! Writes the protobuf wire format into a single growing buffer. Nested messages are written in place, without building
+//! them first. The writer has no schema.
 
 /// Writes one message. Nested messages are opened and closed like brackets.
 #[derive(Debug, Default)]
@@ -7,12 +7,12 @@ pub struct MessageWriter {
     buf: Vec<u8>,
 }
 
-/// An open nested message; to be given back to [`MessageWriter::close`], the innermost first.
+/// A handle for an open nested message. Pass it to [`MessageWriter::close`], innermost message first.
 #[derive(Debug)]
 #[must_use]
-pub struct Open {
-    /// Where the content begins, right behind the single byte kept for its length
-    content: usize,
+pub struct OpenMessage {
+    /// Offset of the content, directly after the single byte reserved for its length.
+    content_start: usize,
 }
 
 impl MessageWriter {
@@ -23,20 +23,20 @@ impl MessageWriter {
     }
 
     /// Begins a nested message.
-    pub fn open(&mut self, field: u32) -> Open {
-        self.key(field, 2);
+    pub fn open(&mut self, field: u32) -> OpenMessage {
+        self.tag(field, 2);
         self.buf.push(0);
-        Open {
-            content: self.buf.len(),
+        OpenMessage {
+            content_start: self.buf.len(),
         }
     }
 
-    /// Ends the message of `open`. A content of 128 bytes and more is moved by the one to four bytes its length takes
-    /// beyond the first.
-    pub fn close(&mut self, open: Open) {
-        let len = self.buf.len().saturating_sub(open.content);
+    /// Ends a nested message. Content of 128 bytes or more is shifted by the one to four additional bytes that its
+    /// length needs.
+    pub fn close(&mut self, open: OpenMessage) {
+        let len = self.buf.len().saturating_sub(open.content_start);
         if len < 0x80
-            && let Some(prefix) = self.buf.get_mut(open.content.saturating_sub(1))
+            && let Some(prefix) = self.buf.get_mut(open.content_start.saturating_sub(1))
         {
             *prefix = (len & 0x7f) as u8;
             return;
@@ -46,18 +46,22 @@ impl MessageWriter {
         if extra > 0 {
             let end = self.buf.len();
             self.buf.resize(end + extra, 0);
-            self.buf.copy_within(open.content..end, open.content + extra);
+            self.buf
+                .copy_within(open.content_start..end, open.content_start + extra);
         }
-        let at = open.content.saturating_sub(1);
-        if let (Some(to), Some(from)) = (self.buf.get_mut(at..at + prefix_len), prefix.get(..prefix_len)) {
+        let prefix_start = open.content_start.saturating_sub(1);
+        if let (Some(to), Some(from)) = (
+            self.buf.get_mut(prefix_start..prefix_start + prefix_len),
+            prefix.get(..prefix_len),
+        ) {
             to.copy_from_slice(from);
         }
     }
 
-    /// Begins a nested message of `len` bytes, which [`Self::raw`] is to add: unlike one that is opened and closed, it is never
-    /// moved.
+    /// Begins a nested message of `len` bytes, which must then be added with [`Self::raw`]. Unlike a message that is
+    /// opened and closed, it is never shifted.
     pub fn begin(&mut self, field: u32, len: usize) {
-        self.key(field, 2);
+        self.tag(field, 2);
         self.raw_varint(len as u64);
     }
 
@@ -67,29 +71,29 @@ impl MessageWriter {
         self.buf.extend_from_slice(value);
     }
 
-    /// `uint32`, `uint64`, `bool`, enumerations; `int64` cast, `int32` sign-extended.
+    /// `uint32`, `uint64`, `bool` and enums; `int64` after a cast, and `int32` after sign extension.
     pub fn varint(&mut self, field: u32, value: u64) {
-        self.key(field, 0);
+        self.tag(field, 0);
         self.raw_varint(value);
     }
 
     /// `fixed64`, or the bits of a `double`.
     pub fn fixed64(&mut self, field: u32, value: u64) {
-        self.key(field, 1);
+        self.tag(field, 1);
         self.buf.extend_from_slice(&value.to_le_bytes());
     }
 
     pub fn fixed32(&mut self, field: u32, value: u32) {
-        self.key(field, 5);
+        self.tag(field, 5);
         self.buf.extend_from_slice(&value.to_le_bytes());
     }
 
-    /// Bytes that are on the wire already: whole fields, keys included.
+    /// Appends already encoded bytes: complete fields, including their tags.
     pub fn raw(&mut self, fields: &[u8]) {
         self.buf.extend_from_slice(fields);
     }
 
-    /// The bytes written so far.
+    /// Number of bytes written so far.
     pub fn len(&self) -> usize {
         self.buf.len()
     }
@@ -98,19 +102,19 @@ impl MessageWriter {
         self.buf.is_empty()
     }
 
-    /// The message; every nested one must be closed.
+    /// Returns the encoded message. All nested messages must be closed.
     pub fn finish(self) -> Vec<u8> {
         self.buf
     }
 
     #[inline]
-    fn key(&mut self, field: u32, wire: u32) {
+    fn tag(&mut self, field: u32, wire: u32) {
         self.raw_varint(u64::from(field) << 3 | u64::from(wire));
     }
 
     #[inline]
     fn raw_varint(&mut self, value: u64) {
-        // Nearly all keys and lengths.
+        // Fast path for nearly all tags and lengths.
         if value < 0x80 {
             return self.buf.push((value & 0x7f) as u8);
         }
@@ -119,7 +123,7 @@ impl MessageWriter {
     }
 }
 
-/// The varint of `value` in the first bytes of an array, and how many they are.
+/// Encodes `value` as a varint. Returns a buffer and the number of bytes used.
 fn varint(mut value: u64) -> ([u8; 10], usize) {
     let mut out = [0u8; 10];
     let mut len = 0;
@@ -138,10 +142,10 @@ fn varint(mut value: u64) -> ([u8; 10], usize) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::otlp::wire::{Field, Fields, Value};
+    use crate::otlp::wire::{ProtobufField, ProtobufReader, ProtobufValue};
 
     #[test]
-    fn every_kind_of_field_reads_back() {
+    fn every_wire_type_round_trips() {
         let mut writer = MessageWriter::default();
         writer.varint(1, u64::MAX);
         writer.fixed64(2, 7);
@@ -149,21 +153,21 @@ mod tests {
         writer.bytes(4, b"abc");
         writer.raw(&[0x08, 0x05]);
         let message = writer.finish();
-        let mut fields = Fields::new(&message);
+        let mut fields = ProtobufReader::new(&message);
         for (number, value) in [
-            (1, Value::Varint(u64::MAX)),
-            (2, Value::Fixed64(7)),
-            (300, Value::Fixed32(8)),
-            (4, Value::Bytes(b"abc")),
-            (1, Value::Varint(5)),
+            (1, ProtobufValue::Varint(u64::MAX)),
+            (2, ProtobufValue::Fixed64(7)),
+            (300, ProtobufValue::Fixed32(8)),
+            (4, ProtobufValue::Bytes(b"abc")),
+            (1, ProtobufValue::Varint(5)),
         ] {
-            assert_eq!(fields.next_field().unwrap(), Some(Field { number, value }));
+            assert_eq!(fields.next_field().unwrap(), Some(ProtobufField { number, value }));
         }
         assert_eq!(fields.next_field().unwrap(), None);
     }
 
     #[test]
-    fn nested_messages_get_the_shortest_length_whatever_their_size() {
+    fn nested_messages_of_any_size_get_a_minimal_length_prefix() {
         for size in [0, 1, 127 - 2, 128, 300, 16_383, 16_384, 3 << 20] {
             let content = vec![b'x'; size];
             let mut writer = MessageWriter::default();
@@ -178,11 +182,11 @@ mod tests {
             let mut middle = MessageWriter::default();
             middle.bytes(2, &parts.finish());
             middle.varint(4, 1);
-            let mut whole = MessageWriter::default();
+            let mut expected = MessageWriter::default();
             let middle = middle.finish();
-            whole.begin(1, middle.len());
-            whole.raw(&middle);
-            assert!(writer.finish() == whole.finish(), "{size}");
+            expected.begin(1, middle.len());
+            expected.raw(&middle);
+            assert!(writer.finish() == expected.finish(), "{size}");
         }
     }
 }

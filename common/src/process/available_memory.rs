@@ -1,43 +1,42 @@
-//! How much memory the process may use: what the machine has, or less where a control group allows less, as containers do.
+//! Determines how much memory the process may use: the machine's memory, or a lower cgroup limit, as in containers.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Bytes that the process may use, unless neither the system nor a control group says it.
+/// Returns the number of bytes that the process may use, or `None` if neither the system nor a cgroup reports it.
 pub fn available_memory() -> Option<u64> {
-    memory_under(Path::new("/"))
+    read_memory_limit(Path::new("/"))
 }
 
-/// What is left of [`available_memory`] beside `taken` bytes that parts of the program may take without asking.
-pub fn memory_beside(taken: u64) -> Option<u64> {
-    available_memory().map(|all| all.saturating_sub(taken))
+/// Returns [`available_memory`] minus `reserved` bytes, which other components of the process may use at any time.
+pub fn available_memory_excluding(reserved: u64) -> Option<u64> {
+    available_memory().map(|total| total.saturating_sub(reserved))
 }
 
-/// Whether the process has taken three quarters of [`available_memory`].
+/// True if the process uses more than three quarters of [`available_memory`].
 pub fn is_memory_nearly_full() -> bool {
-    let taken = bytes_in(Path::new("/proc/self/status"), "RssAnon:");
-    taken
-        .zip(available_memory())
-        .is_some_and(|(taken, all)| taken > all / 4 * 3)
+    let used = read_proc_bytes(Path::new("/proc/self/status"), "RssAnon:");
+    used.zip(available_memory())
+        .is_some_and(|(used, total)| used > total / 4 * 3)
 }
 
-fn memory_under(root: &Path) -> Option<u64> {
-    let machine = bytes_in(&root.join("proc/meminfo"), "MemTotal:");
-    let groups = fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
-    let limits = groups.lines().filter_map(|line| group_limit(root, line));
+fn read_memory_limit(root: &Path) -> Option<u64> {
+    let machine = read_proc_bytes(&root.join("proc/meminfo"), "MemTotal:");
+    let cgroups = fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
+    let limits = cgroups.lines().filter_map(|line| cgroup_limit(root, line));
     limits.chain(machine).min()
 }
 
-/// Reads a line such as `MemTotal: 1024 kB`.
-fn bytes_in(file: &Path, name: &str) -> Option<u64> {
+/// Reads a line such as `MemTotal: 1024 kB`, and returns its value in bytes.
+fn read_proc_bytes(file: &Path, name: &str) -> Option<u64> {
     let text = fs::read_to_string(file).ok()?;
     let size = text.lines().find_map(|line| line.strip_prefix(name))?;
     let kib: u64 = size.trim().strip_suffix("kB")?.trim().parse().ok()?;
     kib.checked_mul(1_024)
 }
 
-/// The limit of a group, named by a line such as `0::/a/b` (version 2) or `4:memory:/a/b` (version 1).
-fn group_limit(root: &Path, line: &str) -> Option<u64> {
+/// Returns the limit of the cgroup named by a line such as `0::/a/b` (cgroup v2) or `4:memory:/a/b` (cgroup v1).
+fn cgroup_limit(root: &Path, line: &str) -> Option<u64> {
     let mut fields = line.splitn(3, ':').skip(1);
     let (controllers, path) = (fields.next()?, fields.next()?);
     let (top, file) = match controllers {
@@ -45,15 +44,15 @@ fn group_limit(root: &Path, line: &str) -> Option<u64> {
         names if names.split(',').any(|name| name == "memory") => ("sys/fs/cgroup/memory", "memory.limit_in_bytes"),
         _ => return None,
     };
-    // Each group is within the limits of those above it. In a container the path may be that of the host, which is not there;
-    // the top is the container's own group then.
+    // A cgroup is also bound by the limits of its ancestors. In a container, the path may be the host's and not exist;
+    // the root is then the container's own cgroup.
     let top = root.join(top);
     let mut groups: Vec<PathBuf> = vec![top.clone()];
     for name in path.split('/').filter(|name| !matches!(*name, "" | "." | "..")) {
-        groups.extend(groups.last().map(|above| above.join(name)));
+        groups.extend(groups.last().map(|parent| parent.join(name)));
     }
     let limit = |group: &PathBuf| fs::read_to_string(group.join(file)).ok()?.trim().parse().ok();
-    // Without a limit it is `max`, or a number beyond any memory.
+    // An unlimited cgroup has the value `max`, or a number larger than any memory.
     groups.iter().filter_map(limit).min()
 }
 
@@ -63,24 +62,24 @@ mod tests {
 
     const GIB: u64 = 1 << 30;
 
-    /// The memory under a system with these files.
-    fn found(files: &[(&str, &str)]) -> Option<u64> {
+    /// Returns the memory limit of a system with these files.
+    fn limit_for(files: &[(&str, &str)]) -> Option<u64> {
         let root = tempfile::tempdir().unwrap();
         for (path, text) in files {
             let path = root.path().join(path);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         }
-        memory_under(root.path())
+        read_memory_limit(root.path())
     }
 
     const MACHINE: (&str, &str) = ("proc/meminfo", "MemTotal:       16777216 kB\nMemFree:        1 kB\n");
 
     #[test]
-    fn the_least_limit_holds() {
-        assert_eq!(found(&[]), None);
-        assert_eq!(found(&[MACHINE]), Some(16 * GIB));
-        let second = ("proc/self/cgroup", "0::/a/b\n");
+    fn lowest_limit_applies() {
+        assert_eq!(limit_for(&[]), None);
+        assert_eq!(limit_for(&[MACHINE]), Some(16 * GIB));
+        let cgroup_v2 = ("proc/self/cgroup", "0::/a/b\n");
         let limit = |path, text| (path, text);
         for (files, expected) in [
             (vec![limit("sys/fs/cgroup/a/b/memory.max", "max\n")], 16 * GIB),
@@ -92,11 +91,11 @@ mod tests {
                 ],
                 2 * GIB,
             ),
-            // In a container, without a namespace of its own.
+            // A container without its own cgroup namespace.
             (vec![limit("sys/fs/cgroup/memory.max", "1073741824\n")], GIB),
         ] {
             assert_eq!(
-                found(&[&[MACHINE, second], files.as_slice()].concat()),
+                limit_for(&[&[MACHINE, cgroup_v2], files.as_slice()].concat()),
                 Some(expected),
                 "{files:?}"
             );
@@ -104,16 +103,16 @@ mod tests {
     }
 
     #[test]
-    fn groups_of_the_first_version_limit_too() {
+    fn cgroup_v1_limits_apply() {
         let groups = ("proc/self/cgroup", "5:devices:/\n4:cpu,memory:/a\n0::/\n");
         let unlimited = ("sys/fs/cgroup/memory/memory.limit_in_bytes", "9223372036854771712\n");
         let limited = ("sys/fs/cgroup/memory/a/memory.limit_in_bytes", "1073741824\n");
-        assert_eq!(found(&[MACHINE, groups, unlimited]), Some(16 * GIB));
-        assert_eq!(found(&[MACHINE, groups, unlimited, limited]), Some(GIB));
+        assert_eq!(limit_for(&[MACHINE, groups, unlimited]), Some(16 * GIB));
+        assert_eq!(limit_for(&[MACHINE, groups, unlimited, limited]), Some(GIB));
     }
 
     #[test]
-    fn this_system_tells() {
+    fn limit_of_this_system_is_plausible() {
         assert!(available_memory().is_none_or(|bytes| bytes > 1 << 20));
     }
 }

@@ -1,4 +1,4 @@
-//! Why a program does not begin to serve.
+//! Errors that prevent a process from starting to serve.
 
 use crate::access::AccessError;
 use crate::audit::AuditError;
@@ -6,10 +6,10 @@ use crate::rpc::SecretError;
 use crate::tenancy::TenancyError;
 use crate::tls::TlsError;
 
-/// What is missing or wrong of what all programs need.
+/// A failure in the setup that all binaries share.
 #[derive(Debug, thiserror::Error)]
 pub enum SetupError {
-    /// A socket or a signal handler.
+    /// Setting up a socket or a signal handler failed.
     #[error(transparent)]
     Io(#[from] std::io::Error),
     #[error(transparent)]

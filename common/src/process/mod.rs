@@ -1,19 +1,19 @@
-//! The life of a program that serves: from its command line over a runtime and its servers to the signal that ends it.
-//! What it serves is its own; this knows no role.
+//! The lifecycle of a server process: command-line parsing, the runtime, the servers, and shutdown on a signal. This
+//! module is independent of the role that the process serves.
 
-mod at_once;
 mod available_memory;
 mod error;
-mod front;
+mod exit;
+mod frontend;
 mod memory;
-mod program;
 mod service;
 mod signal;
+mod startup;
 
-pub use at_once::end_at_once;
-pub use available_memory::{available_memory, is_memory_nearly_full, memory_beside};
+pub use available_memory::{available_memory, available_memory_excluding, is_memory_nearly_full};
 pub use error::SetupError;
-pub use front::FrontNode;
-pub use program::{Connections, ProgramError, check_stack_size, main};
-pub use service::Service;
-pub use signal::{Termination, leave_on_signal};
+pub use exit::exit_immediately;
+pub use frontend::FrontendNode;
+pub use service::ServerProcess;
+pub use signal::{ShutdownSignals, drain_on_signal};
+pub use startup::{ProcessInitError, WorkerThreads, check_stack_size, main};

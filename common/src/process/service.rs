@@ -1,17 +1,17 @@
-//! The part of a program between its start and its end that all programs share: servers with operational paths, and an
-//! orderly end on a signal.
+//! The serving phase shared by all binaries: servers with operational endpoints, and graceful shutdown on a signal.
 
-use super::{SetupError, Termination, leave_on_signal};
-use crate::access::{Access, ClusterSecrets, Hosts, Needs, Orders};
-use crate::audit::Audit;
+use super::{SetupError, ShutdownSignals, drain_on_signal};
+use crate::access::{AccessControl, AdminRequestGuard, AllowedHosts, ClusterSecrets, RoutePermissions};
+use crate::audit::AuditLog;
 use crate::config::EffectiveFlags;
 use crate::http::{
-    App, ConnectionLimits, CrossOrigin, HttpConfig, Lifecycle, OPERATIONAL_REQUIRED_RIGHTS, Operational, PathPrefix,
-    Phase, Servers, audit_orders, guard_orders, health_router, operational_router,
+    ConnectionLimits, CorsPolicy, HttpApp, HttpConfig, OPERATIONAL_REQUIRED_PERMISSIONS, OperationalState, PathPrefix,
+    ServerGroup, ServerLifecycle, ServerPhase, audit_admin_requests, guard_admin_requests, health_router,
+    operational_router,
 };
-use crate::reload::Reloaded;
-use crate::telemetry::Metrics;
-use crate::tenancy::Tenants;
+use crate::reload::HotReloaded;
+use crate::telemetry::MetricsRegistry;
+use crate::tenancy::TenantRegistry;
 use crate::tls::ServerTls;
 use axum::Router;
 use std::io;
@@ -20,54 +20,55 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
-/// A program that serves until it is told to end.
-pub struct Service {
-    termination: Termination,
-    operational: Operational,
+/// A process that serves requests until it receives a shutdown signal.
+pub struct ServerProcess {
+    signals: ShutdownSignals,
+    operational: OperationalState,
     prefix: PathPrefix,
     shutdown_delay: Duration,
     tls: Option<ServerTls>,
-    access: Access,
-    audit: Option<Audit>,
-    /// Where there are no users
-    orders: Option<Arc<Orders>>,
-    hosts: Arc<Hosts>,
-    tenants: Option<Reloaded<Tenants>>,
-    cross_origin: CrossOrigin,
+    access: AccessControl,
+    audit: Option<AuditLog>,
+    /// Set only if no users are configured.
+    admin_guard: Option<Arc<AdminRequestGuard>>,
+    allowed_hosts: Arc<AllowedHosts>,
+    tenants: Option<HotReloaded<TenantRegistry>>,
+    cors: CorsPolicy,
     home: Option<&'static str>,
-    servers: Servers,
-    upkeep: JoinHandle<()>,
+    servers: ServerGroup,
+    metrics_task: JoinHandle<()>,
 }
 
-impl Service {
-    /// Takes over the process's signals; serves nothing yet. With `tls`, the first socket speaks nothing else. `secrets` are those
-    /// of the program's cluster. To be called within a runtime.
+impl ServerProcess {
+    /// Installs the signal handlers, but serves nothing yet. With `tls`, the main listener accepts only TLS. `secrets`
+    /// are the cluster secrets. Must be called within a Tokio runtime.
     ///
     /// # Errors
-    /// When the system refuses a signal handler, the file of users is missing or bad, or the audit log cannot be opened.
+    /// Fails if a signal handler cannot be installed, the users file is missing or invalid, or the audit log cannot be
+    /// opened.
     pub fn new(
         config: &HttpConfig,
         tls: Option<ServerTls>,
         secrets: ClusterSecrets,
-        lifecycle: Lifecycle,
+        lifecycle: ServerLifecycle,
         flags: EffectiveFlags,
-        metrics: Metrics,
+        metrics: MetricsRegistry,
     ) -> Result<Self, SetupError> {
         Ok(Self {
-            termination: Termination::listen()?,
+            signals: ShutdownSignals::listen()?,
             prefix: config.http_path_prefix.clone(),
             shutdown_delay: config.http_shutdown_delay.as_duration(),
             tls,
-            access: config.access.access(secrets)?,
+            access: config.access.load(secrets)?,
             audit: config.audit.start()?,
-            orders: None,
-            hosts: Arc::new(Hosts::known(&config.access.http_host_names)),
+            admin_guard: None,
+            allowed_hosts: Arc::new(AllowedHosts::load(&config.access.http_host_names)),
             tenants: None,
-            cross_origin: CrossOrigin::default(),
+            cors: CorsPolicy::default(),
             home: None,
-            servers: Servers::new(lifecycle.clone(), config.connection_limits()),
-            upkeep: tokio::spawn(metrics.clone().upkeep()),
-            operational: Operational {
+            servers: ServerGroup::new(lifecycle.clone(), config.connection_limits()),
+            metrics_task: tokio::spawn(metrics.clone().run_maintenance()),
+            operational: OperationalState {
                 lifecycle,
                 metrics,
                 flags: Arc::new(flags),
@@ -75,121 +76,130 @@ impl Service {
         })
     }
 
-    /// The phases of the process.
-    pub fn lifecycle(&self) -> &Lifecycle {
+    /// Returns the lifecycle of the process.
+    pub fn lifecycle(&self) -> &ServerLifecycle {
         &self.operational.lifecycle
     }
 
-    /// Lets requests name tenants as in `tenants`, if given.
-    pub fn set_tenants(&mut self, tenants: Option<Reloaded<Tenants>>) {
+    /// Lets requests refer to tenants by the names in `tenants`, if given.
+    pub fn set_tenants(&mut self, tenants: Option<HotReloaded<TenantRegistry>>) {
         self.tenants = tenants;
     }
 
-    /// Takes the orders that `orders` lets through. Until this is called, the program takes none, but from users with the right.
-    pub fn set_orders(&mut self, orders: Arc<Orders>) {
-        self.orders = Some(orders);
+    /// Accepts the admin requests that `admin_guard` admits. Until this is called, admin requests are accepted only
+    /// from users with the required permission.
+    pub fn set_admin_guard(&mut self, admin_guard: Arc<AdminRequestGuard>) {
+        self.admin_guard = Some(admin_guard);
     }
 
-    /// Sends people who name no path on the program's first socket to this one.
+    /// Redirects browsers from the root path of the main listener to `path`.
     pub fn set_home(&mut self, path: &'static str) {
         self.home = Some(path);
     }
 
-    /// Servers that start from now on serve within what `change` makes of the limits that the flags of all programs set.
+    /// Applies `change` to the limits set by the common flags, for the servers that are started after this call.
     pub fn change_limits(&mut self, change: impl FnOnce(&mut ConnectionLimits)) {
         self.servers.change_limits(change);
     }
 
-    /// Who may do what.
-    pub fn access(&self) -> &Access {
+    /// Returns the access control configuration.
+    pub fn access(&self) -> &AccessControl {
         &self.access
     }
 
-    /// What the program has measured.
-    pub fn metrics(&self) -> &Metrics {
+    /// Returns the metrics of the process.
+    pub fn metrics(&self) -> &MetricsRegistry {
         &self.operational.metrics
     }
 
-    /// The names of tenants, where they have some.
-    pub fn tenants(&self) -> Option<&Reloaded<Tenants>> {
+    /// Returns the tenant names, if they are configured.
+    pub fn tenants(&self) -> Option<&HotReloaded<TenantRegistry>> {
         self.tenants.as_ref()
     }
 
-    /// Lets pages of other sites call what `cross_origin` allows.
-    pub fn set_cross_origin(&mut self, cross_origin: CrossOrigin) {
-        self.cross_origin = cross_origin;
+    /// Allows the cross-origin requests that `cors` permits.
+    pub fn set_cors(&mut self, cors: CorsPolicy) {
+        self.cors = cors;
     }
 
-    /// Serves `routes`, whose paths need `needs`, and the operational paths on the program's first socket, if that is
-    /// switched on.
+    /// Serves `routes` and the operational endpoints on the main listener, if it is enabled. `permissions` lists the
+    /// access that the routes require.
     ///
     /// # Errors
-    /// When the socket has no address.
-    pub fn serve(&mut self, listener: Option<TcpListener>, routes: Router, needs: Needs) -> io::Result<()> {
+    /// Fails if the socket has no local address.
+    pub fn serve(
+        &mut self,
+        listener: Option<TcpListener>,
+        routes: Router,
+        permissions: RoutePermissions,
+    ) -> io::Result<()> {
         let routes = operational_router(self.operational.clone()).merge(routes);
         tracing::trace!(socket = "http", ?routes);
-        let app = self.guarded(routes, self.prefix.clone(), needs, self.tls.is_some());
+        let app = self.build_app(routes, self.prefix.clone(), permissions, self.tls.is_some());
         self.servers
-            .start("http", listener, self.tls.clone(), app.leading_to(self.home))
+            .start("http", listener, self.tls.clone(), app.with_home(self.home))
     }
 
-    /// Serves `routes`, whose paths need `needs`, and the paths of health on another socket, if that is switched on.
+    /// Serves `routes` and the health endpoints on an additional listener, if it is enabled. `permissions` lists the
+    /// access that the routes require.
     ///
     /// # Errors
-    /// When the socket has no address.
-    pub fn serve_beside(
+    /// Fails if the socket has no local address.
+    pub fn serve_additional(
         &mut self,
         name: &'static str,
         listener: Option<TcpListener>,
         tls: Option<ServerTls>,
         routes: Router,
-        needs: Needs,
+        permissions: RoutePermissions,
     ) -> io::Result<()> {
         let routes = health_router(self.operational.clone()).merge(routes);
         tracing::trace!(socket = name, ?routes);
-        let app = self.guarded(routes, PathPrefix::default(), needs, tls.is_some());
+        let app = self.build_app(routes, PathPrefix::default(), permissions, tls.is_some());
         self.servers.start(name, listener, tls, app)
     }
 
-    /// Has [`Self::end`] wait for a server that speaks no HTTP. It has to end by itself when the lifecycle drains.
-    pub fn serve_other(&mut self, work: impl Future<Output = ()> + Send + 'static) {
-        self.servers.start_other(work);
+    /// Runs a non-HTTP server and makes [`Self::shutdown`] wait for it. It must finish on its own when the lifecycle
+    /// drains.
+    pub fn spawn_server(&mut self, task: impl Future<Output = ()> + Send + 'static) {
+        self.servers.spawn(task);
     }
 
-    fn guarded(&self, routes: Router, prefix: PathPrefix, needs: Needs, is_tls: bool) -> App {
-        let needs = needs.and(OPERATIONAL_REQUIRED_RIGHTS);
-        let gate = self.access.gate(needs.clone(), self.tenants.clone());
+    fn build_app(&self, routes: Router, prefix: PathPrefix, permissions: RoutePermissions, is_tls: bool) -> HttpApp {
+        let permissions = permissions.and(OPERATIONAL_REQUIRED_PERMISSIONS);
+        let gate = self.access.gate(permissions.clone(), self.tenants.clone());
         let has_users = self.access.has_users();
         let routes = match self.audit {
-            Some(_) => audit_orders(routes, needs.clone()),
+            Some(_) => audit_admin_requests(routes, permissions.clone()),
             None => routes,
         };
         let routes = match has_users {
             true => routes,
-            false => guard_orders(routes, needs.clone(), self.orders.clone()),
+            false => guard_admin_requests(routes, permissions.clone(), self.admin_guard.clone()),
         };
-        // Users show who they are, which no page of another site can; and over TLS browsers check the name.
-        let hosts = (!has_users && !is_tls).then(|| self.hosts.clone());
-        App::new(routes, prefix)
-            .closed_to_other_sites(needs)
-            .known_as(hosts)
-            .behind(gate)
-            .audited(self.audit.clone())
-            .sharing(self.cross_origin.clone())
+        // The host check is unnecessary with users, whose credentials a page on another site cannot present, and with
+        // TLS, where browsers verify the name.
+        let allowed_hosts = (!has_users && !is_tls).then(|| self.allowed_hosts.clone());
+        HttpApp::new(routes, prefix)
+            .with_csrf_protection(permissions)
+            .with_allowed_hosts(allowed_hosts)
+            .with_auth(gate)
+            .with_audit_log(self.audit.clone())
+            .with_cors(self.cors.clone())
     }
 
-    /// Waits for SIGTERM or SIGINT, and then until load balancers have noticed.
-    pub async fn signalled(&mut self) {
-        leave_on_signal(&mut self.termination, &self.operational.lifecycle, self.shutdown_delay).await;
+    /// Waits for SIGTERM or SIGINT, and then for load balancers to notice the shutdown.
+    pub async fn wait_for_signal(&mut self) {
+        drain_on_signal(&mut self.signals, &self.operational.lifecycle, self.shutdown_delay).await;
     }
 
-    /// Takes no more connections, and waits until requests under way are answered.
-    pub async fn end(self) {
-        self.operational.lifecycle.enter(Phase::Draining);
-        self.servers.ended().await;
+    /// Stops accepting connections and waits until the requests in flight have finished.
+    pub async fn shutdown(self) {
+        self.operational.lifecycle.enter(ServerPhase::Draining);
+        self.servers.join().await;
         if let Some(audit) = &self.audit {
             audit.flush().await;
         }
-        self.upkeep.abort();
+        self.metrics_task.abort();
     }
 }

@@ -1,19 +1,22 @@
-//! The signals that end the process.
+//! Handles the signals that shut down the process.
 
-use crate::http::{Lifecycle, Phase};
+use crate::http::{ServerLifecycle, ServerPhase};
 use std::io;
 use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// SIGTERM (service managers, Kubernetes) and SIGINT (Ctrl-C). From the moment it is made neither kills the process.
-pub struct Termination {
+/// Listens for SIGTERM (service managers, Kubernetes) and SIGINT (Ctrl-C). Once it is created, neither signal kills the
+/// process.
+pub struct ShutdownSignals {
     terminate: Signal,
     interrupt: Signal,
 }
 
-impl Termination {
+impl ShutdownSignals {
+    /// Installs the signal handlers.
+    ///
     /// # Errors
-    /// When the system refuses a handler.
+    /// Fails if a handler cannot be installed.
     pub fn listen() -> io::Result<Self> {
         Ok(Self {
             terminate: signal(SignalKind::terminate())?,
@@ -21,7 +24,7 @@ impl Termination {
         })
     }
 
-    /// Waits for the next signal and names it.
+    /// Waits for the next signal and returns its name.
     pub async fn next(&mut self) -> &'static str {
         tokio::select! {
             _ = self.terminate.recv() => "SIGTERM",
@@ -30,15 +33,15 @@ impl Termination {
     }
 }
 
-/// Waits for a signal, then asks load balancers to go elsewhere for `delay` before the servers drain; a second signal
-/// cuts that wait short.
-pub async fn leave_on_signal(termination: &mut Termination, lifecycle: &Lifecycle, delay: Duration) {
-    let signal = termination.next().await;
+/// Waits for a signal, and then fails health checks for `delay` before the servers drain, so that load balancers stop
+/// sending traffic. A second signal ends the delay early.
+pub async fn drain_on_signal(signals: &mut ShutdownSignals, lifecycle: &ServerLifecycle, delay: Duration) {
+    let signal = signals.next().await;
     tracing::info!(signal, ?delay, "shutting down");
-    lifecycle.enter(Phase::Leaving);
+    lifecycle.enter(ServerPhase::Leaving);
     tokio::select! {
         () = tokio::time::sleep(delay) => {}
-        _ = termination.next() => {}
+        _ = signals.next() => {}
     }
-    lifecycle.enter(Phase::Draining);
+    lifecycle.enter(ServerPhase::Draining);
 }

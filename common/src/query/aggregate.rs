@@ -1,12 +1,12 @@
-//! Queries for aggregates: groups of spans, and for each group the states of statistics functions, which merge across
-//! blocks and nodes.
+//! Aggregation queries. They group spans and compute, for each group, the states of aggregate functions. States can be
+//! merged across blocks and nodes.
 
 use super::eval::{ColumnValue, first_value};
-use super::groups::{Groups, KeyValue};
-use super::rows::check_column;
-use super::scalar::{Bucket, BucketSize, sampling_threshold};
-use super::states::{Count, End, Extreme, Pick, PickedSpan, Quantile, State, Sum, Uniq};
-use super::{Column, EventField, Filter, SpanField};
+use super::groups::{AggregateGroups, GroupKeyValue};
+use super::rows::check_single_valued;
+use super::scalar::{BucketSize, BucketSpec, sampling_threshold};
+use super::states::{Count, Extreme, MinOrMax, PickStrategy, PickedSpan, Quantile, State, Sum, Uniq};
+use super::{Column, EventField, SpanField, SpanFilter};
 use crate::contract::QueryError;
 use crate::span::Span;
 use serde::{Deserialize, Serialize};
@@ -15,85 +15,88 @@ use std::borrow::Cow;
 /// Groups matching spans and computes states for each group.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct AggregateQuery {
-    /// No key: one group of all spans, there even if none match.
+    /// The group-by keys. If empty, all spans form one group, which exists even if no span matches.
     pub by: Vec<GroupKey>,
-    pub functions: Vec<Function>,
+    pub functions: Vec<AggregateFunction>,
 }
 
 impl AggregateQuery {
-    /// The groups of no spans.
-    pub fn empty_groups(&self) -> Groups {
-        let fresh = self.new_states();
-        let mut groups = Groups::new(self.by.len(), &fresh);
+    /// Returns the result for an input without spans.
+    pub fn empty_groups(&self) -> AggregateGroups {
+        let initial_states = self.new_states();
+        let mut groups = AggregateGroups::new(self.by.len(), &initial_states);
         if self.by.is_empty() {
-            groups.place(&[], &fresh);
+            groups.get_or_insert(&[], &initial_states);
         }
         groups
     }
 
-    /// Whether each group is of one trace. Its spans count once then, whatever their [weight](crate::span::weight): a trace that is kept
-    /// is whole, and its own numbers are known.
-    pub fn is_by_trace(&self) -> bool {
+    /// True if the query groups by trace id. Each span then counts once, regardless of its
+    /// [weight](crate::span::weight): downsampling keeps complete traces, so per-trace numbers are exact.
+    pub fn groups_by_trace(&self) -> bool {
         let is_trace = |key: &GroupKey| key.column == Column::Field(SpanField::TraceId) && key.bucket.is_none();
         self.by.iter().any(is_trace)
     }
 
-    /// The states of a group without spans.
+    /// Returns the initial states of a group.
     pub fn new_states(&self) -> Vec<State> {
         self.functions.iter().map(|f| f.kind.new_state()).collect()
     }
 
-    /// An error if a column has several values in a row.
+    /// Fails if the query uses a multi-valued column.
     pub(super) fn check(&self) -> Result<(), QueryError> {
         let keys = self.by.iter().map(|key| &key.column);
-        let read = self.functions.iter().flat_map(|f| &f.columns);
-        keys.chain(read).try_for_each(check_column)
+        let inputs = self.functions.iter().flat_map(|f| &f.columns);
+        keys.chain(inputs).try_for_each(check_single_valued)
     }
 }
 
-/// One part of a group's key: the value of a column, which may be put into buckets.
+/// One component of a group key: the value of a column, optionally bucketed.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct GroupKey {
     pub column: Column,
-    /// Applied to the text of a value; calendar buckets of times apply to the time itself
-    pub bucket: Option<Bucket>,
+    /// Applied to the string form of a value. For timestamp columns, it is applied to the timestamp itself.
+    pub bucket: Option<BucketSpec>,
 }
 
 impl GroupKey {
-    /// Appends the part of the key that a value of the column makes ([`KeyValue::write`]).
-    pub fn write(&self, value: KeyValue<'_>, out: &mut Vec<u8>) {
+    /// Appends the key component for one value of the column ([`GroupKeyValue::write`]).
+    pub fn write(&self, value: GroupKeyValue<'_>, out: &mut Vec<u8>) {
         let Some(bucket) = &self.bucket else {
             return value.write(out);
         };
         match bucket.size {
-            BucketSize::Doubling => return doubling(value).write(out),
-            BucketSize::Sampling => return sampling(value).write(out),
+            BucketSize::Doubling => return power_of_two_bucket(value).write(out),
+            BucketSize::Sampling => return sampling_bucket(value).write(out),
             _ => {}
         }
-        if let (KeyValue::Int(time), true) = (value, self.is_time()) {
-            return KeyValue::Int(bucket.truncate_time(time)).write(out);
+        if let (GroupKeyValue::Int(time), true) = (value, self.is_time()) {
+            return GroupKeyValue::Int(bucket.truncate_time(time)).write(out);
         }
         let text = value.text();
         match (bucket.apply(&text), value) {
             (Cow::Borrowed(_), value) => value.write(out),
-            (Cow::Owned(text), KeyValue::Int(_)) => match text.parse() {
-                Ok(int) => KeyValue::Int(int).write(out),
-                Err(_) => KeyValue::Text(&text).write(out),
+            (Cow::Owned(text), GroupKeyValue::Int(_)) => match text.parse() {
+                Ok(int) => GroupKeyValue::Int(int).write(out),
+                Err(_) => GroupKeyValue::Text(&text).write(out),
             },
-            (Cow::Owned(text), _) => KeyValue::Text(&text).write(out),
+            (Cow::Owned(text), _) => GroupKeyValue::Text(&text).write(out),
         }
     }
 
-    /// Appends a span's part of the key.
-    pub fn write_of(&self, span: &Span, out: &mut Vec<u8>) {
+    /// Appends the key component for a span.
+    pub fn write_for_span(&self, span: &Span, out: &mut Vec<u8>) {
         match first_value(&self.column, span) {
-            None => self.write(KeyValue::Nothing, out),
-            Some(ColumnValue::Text(text)) => self.write(KeyValue::of_text(&self.column, &text), out),
-            Some(value) => self.write(KeyValue::of(&self.column, &value.to_value(), &mut String::new()), out),
+            None => self.write(GroupKeyValue::Missing, out),
+            Some(ColumnValue::Text(text)) => self.write(GroupKeyValue::from_text(&self.column, &text), out),
+            Some(value) => self.write(
+                GroupKeyValue::from_value(&self.column, &value.to_value(), &mut String::new()),
+                out,
+            ),
         }
     }
 
-    /// Whether the column holds times, as nanoseconds since the epoch.
+    /// True if the column holds timestamps, in nanoseconds since the Unix epoch.
     pub fn is_time(&self) -> bool {
         matches!(
             self.column,
@@ -106,40 +109,44 @@ impl GroupKey {
     }
 }
 
-/// The end of a number's bucket: the next power of two.
-fn doubling(value: KeyValue<'_>) -> KeyValue<'_> {
+/// Rounds a positive number up to a power of two, which is the upper bound of its bucket.
+fn power_of_two_bucket(value: GroupKeyValue<'_>) -> GroupKeyValue<'_> {
     match value {
-        KeyValue::Int(number) if number > 0 => {
+        GroupKeyValue::Int(number) if number > 0 => {
             let end = number.cast_unsigned().next_power_of_two();
-            KeyValue::Int(i64::try_from(end).unwrap_or(i64::MAX))
+            GroupKeyValue::Int(i64::try_from(end).unwrap_or(i64::MAX))
         }
-        KeyValue::Double(number) if number > 0.0 && number.is_finite() => KeyValue::Double(number.log2().ceil().exp2()),
+        GroupKeyValue::Double(number) if number > 0.0 && number.is_finite() => {
+            GroupKeyValue::Double(number.log2().ceil().exp2())
+        }
         other => other,
     }
 }
 
-/// The threshold of a trace state.
-fn sampling(value: KeyValue<'_>) -> KeyValue<'static> {
+/// Maps a trace state to its sampling threshold.
+fn sampling_bucket(value: GroupKeyValue<'_>) -> GroupKeyValue<'static> {
     let threshold = match value {
-        KeyValue::Text(text) => sampling_threshold(text).filter(|threshold| *threshold > 0),
+        GroupKeyValue::Text(text) => sampling_threshold(text).filter(|threshold| *threshold > 0),
         _ => None,
     };
-    threshold.map_or(KeyValue::Nothing, |threshold| KeyValue::Int(threshold.cast_signed()))
+    threshold.map_or(GroupKeyValue::Missing, |threshold| {
+        GroupKeyValue::Int(threshold.cast_signed())
+    })
 }
 
-/// One statistics function over the spans of a group.
+/// An aggregate function over the spans of a group.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub struct Function {
+pub struct AggregateFunction {
     pub kind: FunctionKind,
-    /// What the function reads; its meaning is the kind's
+    /// The input columns. Their meaning depends on `kind`.
     pub columns: Vec<Column>,
-    /// Only spans that match count
-    pub condition: Option<Filter>,
+    /// If set, only matching spans are aggregated.
+    pub condition: Option<SpanFilter>,
 }
 
-impl Function {
-    /// Lets one state serve another function too, if it can.
-    pub fn serve(&mut self, other: &Self) -> bool {
+impl AggregateFunction {
+    /// Extends this function, if possible, so that its state also computes `other`. Returns true if it does so now.
+    pub fn try_share_state(&mut self, other: &Self) -> bool {
         if let (FunctionKind::Quantile { at }, FunctionKind::Quantile { at: more }) = (&mut self.kind, &other.kind)
             && (&self.columns, &self.condition) == (&other.columns, &other.condition)
         {
@@ -150,41 +157,43 @@ impl Function {
     }
 }
 
-/// The functions that storage nodes compute; each names the kind of its [`State`].
+/// The aggregate functions that storage nodes compute. Each variant's comment ends with the type of its [`State`].
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub enum FunctionKind {
-    /// Spans; with columns, those in which at least one of them has a value. `Count`
+    /// Number of spans. If columns are given, only spans with a value in at least one of them count. `Count`
     Count,
-    /// Spans in which none of the columns has a value. `Count`
+    /// Number of spans without a value in any of the columns. `Count`
     CountEmpty,
-    /// Distinct tuples of the columns' texts, those without any value left out; at most `limit` unless 0. `Uniq`
+    /// Number of distinct tuples of the columns' string values, ignoring tuples without any value. Capped at `limit`
+    /// unless that is 0. `Uniq`
     CountUniq { limit: u64 },
-    /// The numbers in the columns, whatever their form. `Sum`
+    /// Sum of the numbers in the columns, in any representation. `Sum`
     Sum,
-    /// The least text or number; a missing value is the empty text. `Extreme`
+    /// The smallest string or number. A missing value counts as the empty string. `Extreme`
     Min,
-    /// The greatest text or number; a missing value is the empty text. `Extreme`
+    /// The largest string or number. A missing value counts as the empty string. `Extreme`
     Max,
-    /// All values of the columns, missing ones included; the quantiles `at` are asked for. `Quantile`
+    /// Distribution of all values of the columns, including missing ones. `at` lists the requested quantiles.
+    /// `Quantile`
     Quantile { at: Vec<f64> },
-    /// The same, as nodes of earlier releases ask for it: less than all values would do for them. `Quantile`
+    /// The quantile request sent by nodes of earlier releases, which would accept a subset of the values. `Quantile`
     QuantileOfPart { at: Vec<f64>, exact: u64 },
-    /// Bytes of all texts. `Count`
+    /// Total length of all strings in bytes. `Count`
     SumLen,
-    /// A whole span: any, or the one where the column has its least or greatest value. `PickedSpan`
-    PickSpan(Pick),
+    /// One complete span: an arbitrary one, or the one with the minimum or maximum value in the column. `PickedSpan`
+    PickSpan(PickStrategy),
 }
 
 impl FunctionKind {
-    /// The state of a group without spans.
+    /// Returns the initial state of this function.
     pub fn new_state(&self) -> State {
         match self {
             Self::Count | Self::CountEmpty | Self::SumLen => Count::default().into(),
             Self::CountUniq { limit } => Uniq::new(*limit).into(),
             Self::Sum => Sum::default().into(),
             Self::PickSpan(pick) => PickedSpan::new(*pick).into(),
-            Self::Min => Extreme::new(End::Least).into(),
-            Self::Max => Extreme::new(End::Greatest).into(),
+            Self::Min => Extreme::new(MinOrMax::Least).into(),
+            Self::Max => Extreme::new(MinOrMax::Greatest).into(),
             Self::Quantile { .. } | Self::QuantileOfPart { .. } => Quantile::default().into(),
         }
     }

@@ -1,34 +1,34 @@
-//! Classes of characters: what a word is made of and what is printed without an escape.
+//! Character classes: word characters, and printable characters that need no escaping.
 
 use std::sync::LazyLock;
 
 use regex_syntax::hir::{Class, HirKind};
 
 /// Sorted, disjoint ranges of characters.
-type Ranges = Vec<(char, char)>;
+type CharRanges = Vec<(char, char)>;
 
-static WORD: LazyLock<Ranges> = LazyLock::new(|| ranges_of(r"[\p{L}\p{Nd}_]"));
-static PRINTED: LazyLock<Ranges> = LazyLock::new(|| ranges_of(r"[\p{L}\p{M}\p{N}\p{P}\p{S}]"));
+static WORD_CHARS: LazyLock<CharRanges> = LazyLock::new(|| parse_char_class(r"[\p{L}\p{Nd}_]"));
+static PRINTABLE_CHARS: LazyLock<CharRanges> = LazyLock::new(|| parse_char_class(r"[\p{L}\p{M}\p{N}\p{P}\p{S}]"));
 
-/// True for a character of a word: a letter, a decimal digit or `_`. A word boundary is where this changes.
+/// True for a word character: a letter, a decimal digit or `_`. A word boundary is where this property changes.
 pub fn is_word_char(c: char) -> bool {
     if c.is_ascii() {
         c.is_ascii_alphanumeric() || c == '_'
     } else {
-        contains(&WORD, c)
+        contains(&WORD_CHARS, c)
     }
 }
 
-/// True for a character that a quoted string shows as it is.
-pub fn is_printed(c: char) -> bool {
+/// True for a character that needs no escaping in a quoted string.
+pub fn is_printable(c: char) -> bool {
     if c.is_ascii() {
         (' '..='~').contains(&c)
     } else {
-        contains(&PRINTED, c)
+        contains(&PRINTABLE_CHARS, c)
     }
 }
 
-fn contains(ranges: &Ranges, c: char) -> bool {
+fn contains(ranges: &CharRanges, c: char) -> bool {
     let after = ranges.partition_point(|&(first, _)| first <= c);
     after
         .checked_sub(1)
@@ -36,11 +36,11 @@ fn contains(ranges: &Ranges, c: char) -> bool {
         .is_some_and(|&(_, last)| c <= last)
 }
 
-fn ranges_of(class: &str) -> Ranges {
+fn parse_char_class(class: &str) -> CharRanges {
     let hir = regex_syntax::parse(class);
     match hir.as_ref().map(|hir| hir.kind()) {
         Ok(HirKind::Class(Class::Unicode(class))) => class.ranges().iter().map(|r| (r.start(), r.end())).collect(),
-        _ => Ranges::new(),
+        _ => CharRanges::new(),
     }
 }
 
@@ -55,8 +55,8 @@ mod tests {
     }
 
     #[test]
-    fn controls_and_odd_spaces_are_not_printed() {
-        assert!("a ~ЙЦ語½²€\u{301}".chars().all(is_printed));
-        assert!(!"\n\t\u{7f}\u{a0}\u{2028}\u{200b}\u{e000}".chars().any(is_printed));
+    fn control_characters_and_special_spaces_are_not_printable() {
+        assert!("a ~ЙЦ語½²€\u{301}".chars().all(is_printable));
+        assert!(!"\n\t\u{7f}\u{a0}\u{2028}\u{200b}\u{e000}".chars().any(is_printable));
     }
 }

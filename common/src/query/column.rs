@@ -4,7 +4,7 @@ use super::ComputedColumn;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// Where an attribute of a span row lives.
+/// The level at which an attribute is attached to a span.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub enum AttrLevel {
     Resource,
@@ -13,7 +13,7 @@ pub enum AttrLevel {
 }
 
 impl AttrLevel {
-    /// For what looks at all of them. A new one is to be added here, too.
+    /// All levels, for iteration. A new variant must be added here too.
     pub const ALL: [Self; 3] = [Self::Resource, Self::Scope, Self::Span];
 }
 
@@ -65,12 +65,12 @@ pub enum LinkField {
     Attr(Arc<str>),
 }
 
-/// A column of the span table. Of events and links, one at an index, or (`index: None`) any of them: a predicate
-/// then holds where it holds for at least one.
+/// A column of the span table. An event or link column refers to the item at `index`, or to all items if `index` is
+/// `None`. In that case a predicate matches if it matches at least one item.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub enum Column {
     Field(SpanField),
-    /// Keys with dots are also those inside of maps: [`crate::value::find_path`]
+    /// A dotted key also refers to values nested in maps: see [`crate::value::find_path`].
     Attr {
         level: AttrLevel,
         key: Arc<str>,

@@ -1,89 +1,95 @@
-//! What expressions give for one span, wherever its columns are read from.
+//! Evaluates expressions on one span, independent of how its columns are stored.
 
 use super::eval::{ColumnValue, CompiledExpr, any_value, matches};
-use super::expr::Relation;
-use super::{Column, Expr, TraceField};
+use super::expr::SpanRelation;
+use super::{Column, SpanExpr, TraceField};
 use crate::span::Span;
 use crate::value::AttrValue;
 
-/// A span whose columns can be read. Stores give theirs in the form in which they have them.
-pub trait Cells {
-    /// Whether `test` holds for any of the values that the span has in `column`.
-    fn any_cell(&self, column: &Column, test: &mut dyn FnMut(&ColumnValue<'_>) -> bool) -> bool;
+/// Read access to the columns of one span. Stores implement it for their own row representation.
+pub trait ColumnAccess {
+    /// True if `test` accepts any of the span's values in `column`.
+    fn any_value(&self, column: &Column, test: &mut dyn FnMut(&ColumnValue<'_>) -> bool) -> bool;
 
-    /// What `look` says of the span's parent; false where it has none, or where the trace is not known.
-    fn look_at_parent(&self, _look: &mut dyn FnMut(&dyn Cells) -> bool) -> bool {
+    /// Calls `visit` with the span's parent and returns its result. Returns false if there is no parent, or if the
+    /// trace is not available.
+    fn visit_parent(&self, _visit: &mut dyn FnMut(&dyn ColumnAccess) -> bool) -> bool {
         false
     }
 
-    /// Shows `look` the spans to which this one is related like that, until it returns true; of ancestors the nearest first.
-    fn look_at_related(&self, _how: Relation, _look: &mut dyn FnMut(&dyn Cells) -> bool) -> bool {
+    /// Calls `visit` with each span to which this span has the given relation, until it returns true. Ancestors are
+    /// visited nearest first.
+    fn visit_related(&self, _relation: SpanRelation, _visit: &mut dyn FnMut(&dyn ColumnAccess) -> bool) -> bool {
         false
     }
 
-    /// What the trace says of the span, where it is known.
-    fn of_trace(&self, _field: TraceField) -> Option<AttrValue> {
+    /// Returns a trace-level field for this span, if the trace is available.
+    fn trace_field(&self, _field: TraceField) -> Option<AttrValue> {
         None
     }
 }
 
-impl Cells for Span {
-    fn any_cell(&self, column: &Column, test: &mut dyn FnMut(&ColumnValue<'_>) -> bool) -> bool {
+impl ColumnAccess for Span {
+    fn any_value(&self, column: &Column, test: &mut dyn FnMut(&ColumnValue<'_>) -> bool) -> bool {
         any_value(column, self, &mut |value| test(&value))
     }
 }
 
-impl<S: Cells + ?Sized> Cells for &S {
-    fn any_cell(&self, column: &Column, test: &mut dyn FnMut(&ColumnValue<'_>) -> bool) -> bool {
-        (**self).any_cell(column, test)
+impl<S: ColumnAccess + ?Sized> ColumnAccess for &S {
+    fn any_value(&self, column: &Column, test: &mut dyn FnMut(&ColumnValue<'_>) -> bool) -> bool {
+        (**self).any_value(column, test)
     }
 
-    fn look_at_parent(&self, look: &mut dyn FnMut(&dyn Cells) -> bool) -> bool {
-        (**self).look_at_parent(look)
+    fn visit_parent(&self, visit: &mut dyn FnMut(&dyn ColumnAccess) -> bool) -> bool {
+        (**self).visit_parent(visit)
     }
 
-    fn look_at_related(&self, how: Relation, look: &mut dyn FnMut(&dyn Cells) -> bool) -> bool {
-        (**self).look_at_related(how, look)
+    fn visit_related(&self, relation: SpanRelation, visit: &mut dyn FnMut(&dyn ColumnAccess) -> bool) -> bool {
+        (**self).visit_related(relation, visit)
     }
 
-    fn of_trace(&self, field: TraceField) -> Option<AttrValue> {
-        (**self).of_trace(field)
+    fn trace_field(&self, field: TraceField) -> Option<AttrValue> {
+        (**self).trace_field(field)
     }
 }
 
-/// Whether `test` holds for any of the values that `expr` has for the span.
-pub fn any_result(expr: &CompiledExpr, span: &dyn Cells, test: &mut dyn FnMut(&ColumnValue<'_>) -> bool) -> bool {
+/// True if `test` accepts any of the values that `expr` yields for the span.
+pub fn any_expr_value(
+    expr: &CompiledExpr,
+    span: &dyn ColumnAccess,
+    test: &mut dyn FnMut(&ColumnValue<'_>) -> bool,
+) -> bool {
     match expr {
-        Expr::Value(value) => test(&ColumnValue::Attr(value)),
-        Expr::Column(column) => span.any_cell(column, test),
-        Expr::Any(parts) => parts.iter().any(|part| any_result(part, span, test)),
-        Expr::First(parts) => of_first(parts.iter(), span, test).unwrap_or(false),
-        Expr::When(of) => matches(&of.0, span) && any_result(&of.1, span, test),
-        Expr::ByText(of) => {
+        SpanExpr::Value(value) => test(&ColumnValue::Attr(value)),
+        SpanExpr::Column(column) => span.any_value(column, test),
+        SpanExpr::Any(parts) => parts.iter().any(|part| any_expr_value(part, span, test)),
+        SpanExpr::First(parts) => test_first_present(parts.iter(), span, test).unwrap_or(false),
+        SpanExpr::When(args) => matches(&args.0, span) && any_expr_value(&args.1, span, test),
+        SpanExpr::ByText(args) => {
             let mut holds = None;
-            any_result(&of.0, span, &mut |value| {
+            any_expr_value(&args.0, span, &mut |value| {
                 let text = value.to_text();
-                let cases = of.1.iter().filter(|(pattern, _)| fits(pattern, &text));
-                holds = of_first(cases.map(|(_, case)| case), span, test);
+                let cases = args.1.iter().filter(|(pattern, _)| matches_wildcard(pattern, &text));
+                holds = test_first_present(cases.map(|(_, case)| case), span, test);
                 holds.is_some()
             });
             holds.unwrap_or(false)
         }
-        Expr::Arithmetic(how, sides) => any_result(&sides.0, span, &mut |left| {
-            any_result(&sides.1, span, &mut |right| {
-                how.of(left, right).is_some_and(|result| test(&result))
+        SpanExpr::Arithmetic(op, sides) => any_expr_value(&sides.0, span, &mut |left| {
+            any_expr_value(&sides.1, span, &mut |right| {
+                op.apply(left, right).is_some_and(|result| test(&result))
             })
         }),
-        Expr::Holds(filter) => test(&ColumnValue::Computed(matches(filter, span).into())),
-        Expr::Parent(inner) => span.look_at_parent(&mut |parent| any_result(inner, parent, test)),
-        Expr::Trace(field) => span
-            .of_trace(*field)
+        SpanExpr::Holds(filter) => test(&ColumnValue::Computed(matches(filter, span).into())),
+        SpanExpr::Parent(inner) => span.visit_parent(&mut |parent| any_expr_value(inner, parent, test)),
+        SpanExpr::Trace(field) => span
+            .trace_field(*field)
             .is_some_and(|value| test(&ColumnValue::Computed(value))),
-        Expr::Related(how, of) => {
+        SpanExpr::Related(relation, args) => {
             let mut holds = false;
-            span.look_at_related(*how, &mut |other| {
-                let is_first = matches(&of.0, other);
-                holds = is_first && any_result(&of.1, other, test);
+            span.visit_related(*relation, &mut |other| {
+                let is_first = matches(&args.0, other);
+                holds = is_first && any_expr_value(&args.1, other, test);
                 is_first
             });
             holds
@@ -91,15 +97,15 @@ pub fn any_result(expr: &CompiledExpr, span: &dyn Cells, test: &mut dyn FnMut(&C
     }
 }
 
-/// Whether `test` holds for a value of the first expression that has one; `None` where none has.
-fn of_first<'e>(
+/// Applies `test` to the values of the first expression that yields any. Returns `None` if none does.
+fn test_first_present<'e>(
     mut parts: impl Iterator<Item = &'e CompiledExpr>,
-    span: &dyn Cells,
+    span: &dyn ColumnAccess,
     test: &mut dyn FnMut(&ColumnValue<'_>) -> bool,
 ) -> Option<bool> {
     parts.find_map(|part| {
         let mut found = false;
-        let holds = any_result(part, span, &mut |value| {
+        let holds = any_expr_value(part, span, &mut |value| {
             found = true;
             test(value)
         });
@@ -107,31 +113,32 @@ fn of_first<'e>(
     })
 }
 
-/// Whether a whole text matches a pattern in which `*` stands for anything.
-fn fits(pattern: &str, text: &str) -> bool {
-    // Most patterns differ from the text before their first star.
-    let same = pattern
+/// True if the entire string matches a pattern in which `*` matches any substring.
+fn matches_wildcard(pattern: &str, text: &str) -> bool {
+    // Most patterns already differ from the string before their first `*`.
+    let common_prefix = pattern
         .bytes()
         .zip(text.bytes())
         .take_while(|(a, b)| a == b && *a != b'*');
-    let at = same.count();
-    match pattern.as_bytes().get(at) {
-        None => at == text.len(),
+    let prefix_len = common_prefix.count();
+    match pattern.as_bytes().get(prefix_len) {
+        None => prefix_len == text.len(),
         Some(b'*') => {
-            let mut pieces = pattern.get(at + 1..).unwrap_or_default().split('*');
+            let mut pieces = pattern.get(prefix_len + 1..).unwrap_or_default().split('*');
             let end = pieces.next_back().unwrap_or_default();
-            let middle = text.get(at..).and_then(|rest| rest.strip_suffix(end));
-            let left = middle.and_then(|middle| pieces.try_fold(middle, |rest, piece| Some(rest.split_once(piece)?.1)));
-            left.is_some()
+            let middle = text.get(prefix_len..).and_then(|rest| rest.strip_suffix(end));
+            let remainder =
+                middle.and_then(|middle| pieces.try_fold(middle, |rest, piece| Some(rest.split_once(piece)?.1)));
+            remainder.is_some()
         }
         Some(_) => false,
     }
 }
 
-/// The value that `expr` has for the span, or the first of several.
-pub fn first_result(expr: &CompiledExpr, span: &dyn Cells) -> Option<AttrValue> {
+/// Returns the first value that `expr` yields for the span.
+pub fn first_expr_value(expr: &CompiledExpr, span: &dyn ColumnAccess) -> Option<AttrValue> {
     let mut first = None;
-    any_result(expr, span, &mut |value| {
+    any_expr_value(expr, span, &mut |value| {
         first = Some(value.to_value());
         true
     });
@@ -141,15 +148,15 @@ pub fn first_result(expr: &CompiledExpr, span: &dyn Cells) -> Option<AttrValue> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::query::{Arithmetic, Comparison, Filter, Predicate, TextMatch};
-    use crate::span::{Event, Resource};
+    use crate::query::{ArithmeticOp, CompareOp, Predicate, SpanFilter, TextMatch};
+    use crate::span::{Resource, SpanEvent};
     use crate::time::UnixNanos;
     use crate::value::Attribute;
 
     fn span() -> Span {
-        let event = |x: i64| Event {
+        let event = |x: i64| SpanEvent {
             attributes: vec![Attribute::new("x", x)],
-            ..Event::default()
+            ..SpanEvent::default()
         };
         let resource = Resource {
             attributes: vec![Attribute::new("a", "resource"), Attribute::new("b", "resource")],
@@ -170,87 +177,88 @@ mod tests {
         }
     }
 
-    fn first(expr: &Expr) -> Option<AttrValue> {
-        first_result(&expr.compile().unwrap(), &span())
+    fn first(expr: &SpanExpr) -> Option<AttrValue> {
+        first_expr_value(&expr.compile().unwrap(), &span())
     }
 
-    fn holds(filter: &Filter) -> bool {
+    fn holds(filter: &SpanFilter) -> bool {
         matches(&filter.compile().unwrap(), &span())
     }
 
-    fn column(key: &str) -> Expr {
+    fn column(key: &str) -> SpanExpr {
         Column::span(key).into()
     }
 
-    fn duration() -> Expr {
+    fn duration() -> SpanExpr {
         Column::Field(crate::query::SpanField::Duration).into()
     }
 
     #[test]
-    fn columns_are_computed_with_and_compared() {
-        let twice = Expr::Arithmetic(
-            Arithmetic::Multiply,
-            Box::new((column("limit"), Expr::Value(2i64.into()))),
+    fn columns_support_arithmetic_and_comparison() {
+        let twice = SpanExpr::Arithmetic(
+            ArithmeticOp::Multiply,
+            Box::new((column("limit"), SpanExpr::Value(2i64.into()))),
         );
         assert_eq!(first(&twice), Some(400i64.into()));
-        assert!(holds(&Filter::compare(
+        assert!(holds(&SpanFilter::compare(
             duration(),
-            Comparison::Greater,
+            CompareOp::Greater,
             column("limit")
         )));
-        assert!(holds(&Filter::compare(duration(), Comparison::Less, twice)));
-        let mixed = Expr::Arithmetic(Arithmetic::Add, Box::new((column("ratio"), column("a"))));
+        assert!(holds(&SpanFilter::compare(duration(), CompareOp::Less, twice)));
+        let mixed = SpanExpr::Arithmetic(ArithmeticOp::Add, Box::new((column("ratio"), column("a"))));
         assert_eq!(first(&mixed), None);
-        let missing = Filter::compare(column("none"), Comparison::NotEqual, column("limit"));
+        let missing = SpanFilter::compare(column("none"), CompareOp::NotEqual, column("limit"));
         assert!(!holds(&missing) && holds(&!missing));
     }
 
     #[test]
-    fn the_first_level_that_has_an_attribute_counts_or_each() {
-        assert_eq!(first(&Expr::span_or_resource("a")), Some("span".into()));
-        assert_eq!(first(&Expr::span_or_resource("b")), Some("resource".into()));
-        assert_eq!(first(&Expr::span_or_resource("c")), None);
-        let is = |expr: Expr, text: &str| {
-            let compiled = Filter::Compare(Box::new((expr.clone(), Comparison::Equal, Expr::Value(text.into()))));
-            let taken_apart = Filter::compare(expr, Comparison::Equal, Expr::Value(text.into()));
-            assert_eq!(holds(&compiled), holds(&taken_apart), "{taken_apart:?}");
+    fn first_uses_the_first_level_with_the_attribute_and_any_uses_all() {
+        assert_eq!(first(&SpanExpr::span_or_resource("a")), Some("span".into()));
+        assert_eq!(first(&SpanExpr::span_or_resource("b")), Some("resource".into()));
+        assert_eq!(first(&SpanExpr::span_or_resource("c")), None);
+        let is = |expr: SpanExpr, text: &str| {
+            let compiled =
+                SpanFilter::Compare(Box::new((expr.clone(), CompareOp::Equal, SpanExpr::Value(text.into()))));
+            let decomposed = SpanFilter::compare(expr, CompareOp::Equal, SpanExpr::Value(text.into()));
+            assert_eq!(holds(&compiled), holds(&decomposed), "{decomposed:?}");
             holds(&compiled)
         };
-        assert!(is(Expr::span_or_resource("a"), "span") && !is(Expr::span_or_resource("a"), "resource"));
-        let both = || Expr::Any(vec![Column::span("a").into(), Column::resource("a").into()]);
+        assert!(is(SpanExpr::span_or_resource("a"), "span") && !is(SpanExpr::span_or_resource("a"), "resource"));
+        let both = || SpanExpr::Any(vec![Column::span("a").into(), Column::resource("a").into()]);
         assert!(is(both(), "span") && is(both(), "resource") && !is(both(), "scope"));
     }
 
     #[test]
     fn any_event_may_satisfy_a_comparison() {
-        let event = || Expr::from(Column::event("x"));
-        let sum = Expr::Arithmetic(Arithmetic::Add, Box::new((event(), Expr::Value(1i64.into()))));
-        assert!(holds(&Filter::compare(
+        let event = || SpanExpr::from(Column::event("x"));
+        let sum = SpanExpr::Arithmetic(ArithmeticOp::Add, Box::new((event(), SpanExpr::Value(1i64.into()))));
+        assert!(holds(&SpanFilter::compare(
             sum.clone(),
-            Comparison::Equal,
-            Expr::Value(6i64.into())
+            CompareOp::Equal,
+            SpanExpr::Value(6i64.into())
         )));
-        assert!(!holds(&Filter::compare(
+        assert!(!holds(&SpanFilter::compare(
             sum,
-            Comparison::Equal,
-            Expr::Value(5i64.into())
+            CompareOp::Equal,
+            SpanExpr::Value(5i64.into())
         )));
-        let three = Filter::compare(
-            Expr::Arithmetic(Arithmetic::Add, Box::new((event(), event()))),
-            Comparison::Equal,
+        let three = SpanFilter::compare(
+            SpanExpr::Arithmetic(ArithmeticOp::Add, Box::new((event(), event()))),
+            CompareOp::Equal,
             event(),
         );
         assert!(three.check().is_err());
     }
 
     #[test]
-    fn maps_and_lists_of_them_match_as_their_json() {
+    fn maps_and_lists_of_maps_match_as_json() {
         let message = AttrValue::Map(vec![Attribute::new("content", "parcel 4711")]);
         let list = AttrValue::Array(vec!["first".into(), message.clone()]);
         let tested = |value: &AttrValue, part: &str| {
             let text = TextMatch::Contains(part.into());
             [Predicate::Like(text.clone()), Predicate::Unlike(text)]
-                .map(|predicate| predicate.compile().unwrap().holds(&ColumnValue::Attr(value)))
+                .map(|predicate| predicate.compile().unwrap().matches(&ColumnValue::Attr(value)))
         };
         for value in [&message, &list] {
             assert_eq!(tested(value, r#"{"content":"parcel 47"#), [true, false]);
@@ -261,14 +269,14 @@ mod tests {
     }
 
     #[test]
-    fn texts_in_lists_match_as_texts_do() {
+    fn strings_in_lists_match_like_plain_strings() {
         let starts = |start: &str| TextMatch::Prefix(start.into());
-        let tags = |predicate| holds(&Filter::value(Column::span("tags"), predicate));
+        let tags = |predicate| holds(&SpanFilter::value(Column::span("tags"), predicate));
         assert!(tags(Predicate::Like(starts("y"))) && !tags(Predicate::Like(starts("z"))));
         assert!(tags(Predicate::Unlike(starts("z"))) && !tags(Predicate::Unlike(starts("y"))));
-        let limit = |predicate| holds(&Filter::value(Column::span("limit"), predicate));
+        let limit = |predicate| holds(&SpanFilter::value(Column::span("limit"), predicate));
         assert!(!limit(Predicate::Like(starts("2"))) && !limit(Predicate::Unlike(starts("x"))));
-        let negated = Expr::Holds(Box::new(Filter::value(column("none"), Predicate::Exists)));
+        let negated = SpanExpr::Holds(Box::new(SpanFilter::value(column("none"), Predicate::Exists)));
         assert_eq!(first(&negated), Some(false.into()));
     }
 }

@@ -1,9 +1,9 @@
-//! Columns that are not stored, but computed from those that are. Plans filter, group and add up by them as by any other, so a store
-//! need not know what they mean.
+//! Columns that are computed from stored columns. Plans filter, group and aggregate by them like by any other column,
+//! so a store does not need to know what they mean.
 
-use super::compute::{Cells, first_result};
+use super::compute::{ColumnAccess, first_expr_value};
 use super::eval::CompiledExpr;
-use super::{Column, Expr};
+use super::{Column, SpanExpr};
 use crate::contract::QueryError;
 use crate::value::AttrValue;
 use crate::wire::depth;
@@ -13,43 +13,43 @@ use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-/// The first value of an expression, as if it were an attribute. A span that has none of the expression's
-/// [attributes](Self::attributes) has no value: so stores need not look at the rows that it is not about.
+/// A column that exposes the first value of an expression as if it were an attribute. A span with none of the
+/// expression's [attributes](Self::attributes) has no value, so stores can skip such rows.
 ///
-/// Within a plan a name stands for one expression: columns are compared by their names.
+/// Within a plan, a name identifies one expression: computed columns are compared by name.
 #[derive(Clone)]
-pub struct ComputedColumn(Arc<Definition>);
+pub struct ComputedColumn(Arc<ComputedColumnInner>);
 
-struct Definition {
+struct ComputedColumnInner {
     name: Arc<str>,
-    expr: Expr,
+    expr: SpanExpr,
     compiled: Result<CompiledExpr, QueryError>,
     attributes: Vec<Column>,
-    others: Vec<Column>,
+    other_columns: Vec<Column>,
 }
 
 impl ComputedColumn {
-    /// A column of this name. [`Self::check`] says whether the expression can be one.
-    pub fn new(name: impl Into<Arc<str>>, expr: Expr) -> Self {
+    /// Creates a named column. Use [`Self::check`] to validate the expression.
+    pub fn new(name: impl Into<Arc<str>>, expr: SpanExpr) -> Self {
         let name = name.into();
-        let mut read = Vec::new();
-        expr.each_column(&mut |column| read.push(column.clone()));
-        read.sort();
-        read.dedup();
+        let mut inputs = Vec::new();
+        expr.for_each_column(&mut |column| inputs.push(column.clone()));
+        inputs.sort();
+        inputs.dedup();
         let is_attribute = |column: &Column| matches!(column, Column::Attr { .. } | Column::Computed(_));
-        let (attributes, others) = read.into_iter().partition(is_attribute);
+        let (attributes, other_columns) = inputs.into_iter().partition(is_attribute);
         let compiled = match expr.needs_trace() {
             true => Err(QueryError::Invalid(format!(
                 "the column {name} asks for more than its span"
             ))),
             false => expr.compile(),
         };
-        Self(Arc::new(Definition {
+        Self(Arc::new(ComputedColumnInner {
             name,
             expr,
             compiled,
             attributes,
-            others,
+            other_columns,
         }))
     }
 
@@ -63,24 +63,24 @@ impl ComputedColumn {
     }
 
     /// The fields, events and links that it reads.
-    pub fn others(&self) -> &[Column] {
-        &self.0.others
+    pub fn other_columns(&self) -> &[Column] {
+        &self.0.other_columns
     }
 
     /// # Errors
-    /// For a bad regular expression, and where the expression needs the trace.
+    /// Fails for an invalid regular expression, and if the expression needs the whole trace.
     pub fn check(&self) -> Result<(), QueryError> {
         self.0.compiled.as_ref().map(drop).map_err(QueryError::clone)
     }
 
-    /// What a span has in it.
-    pub fn value_of(&self, span: &dyn Cells) -> Option<AttrValue> {
-        let has = |column: &Column| span.any_cell(column, &mut |_| true);
+    /// Evaluates the column for a span.
+    pub fn evaluate(&self, span: &dyn ColumnAccess) -> Option<AttrValue> {
+        let has = |column: &Column| span.any_value(column, &mut |_| true);
         let compiled = self.0.compiled.as_ref().ok()?;
         self.attributes()
             .iter()
             .any(has)
-            .then(|| first_result(compiled, span))?
+            .then(|| first_expr_value(compiled, span))?
     }
 }
 
@@ -124,7 +124,7 @@ impl Serialize for ComputedColumn {
 
 impl<'de> Deserialize<'de> for ComputedColumn {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let (name, expr): (Arc<str>, Expr) = depth::bounded(deserializer)?;
+        let (name, expr): (Arc<str>, SpanExpr) = depth::bounded(deserializer)?;
         Ok(Self::new(name, expr))
     }
 }
@@ -132,11 +132,11 @@ impl<'de> Deserialize<'de> for ComputedColumn {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::query::{Filter, Predicate, SpanField};
+    use crate::query::{Predicate, SpanField, SpanFilter};
     use crate::span::Span;
     use crate::value::Attribute;
 
-    fn value(expr: Expr, attributes: &[(&str, &str)]) -> Option<AttrValue> {
+    fn value(expr: SpanExpr, attributes: &[(&str, &str)]) -> Option<AttrValue> {
         let span = Span {
             name: "call".into(),
             attributes: attributes
@@ -145,14 +145,14 @@ mod tests {
                 .collect(),
             ..Span::default()
         };
-        ComputedColumn::new("c", expr).value_of(&span)
+        ComputedColumn::new("c", expr).evaluate(&span)
     }
 
     #[test]
     fn a_span_without_any_of_its_attributes_has_no_value() {
-        let name = || Expr::from(Column::Field(SpanField::Name));
-        let or_name = || Expr::when(!Filter::Test(Column::span("a"), Predicate::Exists), name());
-        let expr = || Expr::First(vec![or_name(), Column::span("b").into()]);
+        let name = || SpanExpr::from(Column::Field(SpanField::Name));
+        let or_name = || SpanExpr::when(!SpanFilter::Test(Column::span("a"), Predicate::Exists), name());
+        let expr = || SpanExpr::First(vec![or_name(), Column::span("b").into()]);
         assert_eq!(value(expr(), &[("a", "1"), ("b", "2")]), Some("2".into()));
         assert_eq!(value(expr(), &[("b", "2")]), Some("call".into()));
         assert_eq!(value(expr(), &[("a", "1")]), None);
@@ -160,8 +160,8 @@ mod tests {
     }
 
     #[test]
-    fn a_text_is_looked_up_by_patterns() {
-        let case = |pattern: &str, number: i64| (Arc::from(pattern), Expr::Value(number.into()));
+    fn by_text_selects_the_first_matching_pattern() {
+        let case = |pattern: &str, number: i64| (Arc::from(pattern), SpanExpr::Value(number.into()));
         let cases = vec![
             (Arc::from("*"), Column::span("missing").into()),
             case("ab", 1),
@@ -169,17 +169,17 @@ mod tests {
             case("*é*é", 3),
             case("ab*", 4),
         ];
-        let texts = Expr::Any(vec![Column::span("a").into(), Column::span("b").into()]);
-        let of = |a, b| value(Expr::by_text(texts.clone(), cases.clone()), &[("a", a), ("b", b)]);
+        let texts = SpanExpr::Any(vec![Column::span("a").into(), Column::span("b").into()]);
+        let evaluate = |a, b| value(SpanExpr::by_text(texts.clone(), cases.clone()), &[("a", a), ("b", b)]);
         for (text, number) in [("ab", 1i64), ("abba", 2), ("ab-ba", 2), ("aba", 4), ("xéé", 3)] {
-            assert_eq!(of(text, "ab"), Some(number.into()), "{text}");
+            assert_eq!(evaluate(text, "ab"), Some(number.into()), "{text}");
         }
-        assert_eq!((of("xé", "ab"), of("a", "AB")), (Some(1i64.into()), None));
+        assert_eq!((evaluate("xé", "ab"), evaluate("a", "AB")), (Some(1i64.into()), None));
     }
 
     #[test]
-    fn it_cannot_ask_for_the_trace() {
-        let of_parent = Expr::Parent(Box::new(Column::span("a").into()));
-        assert!(ComputedColumn::new("c", of_parent).check().is_err());
+    fn trace_level_expressions_are_rejected() {
+        let parent_attribute = SpanExpr::Parent(Box::new(Column::span("a").into()));
+        assert!(ComputedColumn::new("c", parent_attribute).check().is_err());
     }
 }

@@ -1,35 +1,35 @@
-//! Questions about what sets some spans apart from others: of every field, how many spans of both have each value. Stores count
-//! column by column, and answer with [`Groups`]: [`Counted`] says what they mean.
+//! Queries that compare a selection of spans with the rest: for every field, they count the spans with each value on
+//! both sides. Stores count column by column and return [`AggregateGroups`], which decode to [`DifferenceCount`]s.
 
-use super::groups::{Groups, KeyValue};
-use super::scalar::Bucket;
+use super::groups::{AggregateGroups, GroupKeyValue};
+use super::scalar::BucketSpec;
 use super::states::{Count, State, StateList};
-use super::{AttrLevel, Column, EventField, Filter, GroupKey, LinkField, SpanField};
-use crate::span::weight::STANDS_FOR;
+use super::{AttrLevel, Column, EventField, GroupKey, LinkField, SpanField, SpanFilter};
+use crate::span::weight::WEIGHT_KEY;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Splits the spans that the plan finds into a selection and the rest, and counts both by the values of each field. Of a field of
-/// events or links, the first value that a span has counts.
+/// Splits the spans that match the plan into a selection and the rest, and counts both by the values of each field. For
+/// event and link fields, only a span's first value counts.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct DifferencesQuery {
-    /// Which of the plan's spans are the selection
-    pub selection: Filter,
-    /// Counts are kept apart by when spans start
-    pub time: Option<Bucket>,
+    /// Defines the selection among the plan's spans.
+    pub selection: SpanFilter,
+    /// If set, counts are split into time buckets by span start.
+    pub time: Option<BucketSpec>,
 }
 
-/// Some values of a field, which are told apart: all others are counted together.
+/// The values of a field that are counted individually. All other values are counted together.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub struct FieldValues {
+pub struct TrackedFieldValues {
     pub column: Column,
-    /// As the keys of groups have them ([`KeyValue::write`]). Where none is given, all are told apart
+    /// Encoded as in group keys ([`GroupKeyValue::write`]). If empty, all values are counted individually.
     pub values: Vec<Vec<u8>>,
 }
 
-/// The fields that are looked at, besides attributes: those whose values many spans share.
-const FIELDS: [(Column, &str); 7] = [
+/// The intrinsic fields that are compared in addition to attributes. Their values are shared by many spans.
+const COMPARED_FIELDS: [(Column, &str); 7] = [
     (Column::Field(SpanField::Name), "name"),
     (Column::Field(SpanField::Kind), "kind"),
     (Column::Field(SpanField::StatusCode), "status"),
@@ -44,11 +44,11 @@ const EVENT_NAME: Column = Column::Event {
     index: None,
 };
 
-/// What stands before the keys of attributes of events and links.
-const EVENT: &str = "event.";
-const LINK: &str = "link.";
+/// Prefixes of the field names of event and link attributes.
+const EVENT_PREFIX: &str = "event.";
+const LINK_PREFIX: &str = "link.";
 
-/// What stands before an attribute's key in the name of its field.
+/// Returns the prefix of the field names of attributes at this level.
 fn prefix(level: AttrLevel) -> &'static str {
     match level {
         AttrLevel::Resource => "resource.",
@@ -57,60 +57,61 @@ fn prefix(level: AttrLevel) -> &'static str {
     }
 }
 
-/// Spans that have something in common.
+/// One decoded group of a differences result: the number of spans in a category.
 #[derive(Clone, PartialEq, Debug)]
-pub struct Counted<'g> {
-    pub of: CountedOf<'g>,
-    /// The start of the bucket, if there are any
+pub struct DifferenceCount<'g> {
+    pub category: DifferenceCategory<'g>,
+    /// Start of the time bucket, if the counts are split by time.
     pub time: Option<i64>,
     pub is_selected: bool,
     pub spans: u64,
 }
 
-/// What counted spans have in common.
+/// The set of spans that a count refers to.
 #[derive(Clone, PartialEq, Debug)]
-pub enum CountedOf<'g> {
-    /// Nothing: these are all
+pub enum DifferenceCategory<'g> {
+    /// All spans.
     All,
-    Value(Column, KeyValue<'g>),
-    /// Another value than those that were asked for
+    /// Spans with this value in the field.
+    Value(Column, GroupKeyValue<'g>),
+    /// Spans with a value other than the requested ones.
     Other(Column),
-    /// Nobody knows: the field has too many values
+    /// Not counted, because the field has too many distinct values.
     TooMany(Column),
 }
 
-/// How many spans have a value, and the value as keys have it.
-type Frequent = (u64, Vec<u8>);
+/// A span count and the encoded value that it belongs to.
+type ValueFrequency = (u64, Vec<u8>);
 
-/// What stands for all other values. No value has this form.
-const OTHER: KeyValue<'static> = KeyValue::Shown("");
+/// Placeholder for all other values. No real value has this encoding.
+const OTHER_VALUES: GroupKeyValue<'static> = GroupKeyValue::Formatted("");
 
 impl DifferencesQuery {
-    /// A question about all of time.
-    pub fn new(selection: Filter) -> Self {
+    /// Creates a query without time buckets.
+    pub fn new(selection: SpanFilter) -> Self {
         let time = None;
         Self { selection, time }
     }
 
-    /// Appends what stands for all values that are not told apart.
+    /// Appends the placeholder for values that are not counted individually.
     pub fn write_other(out: &mut Vec<u8>) {
-        OTHER.write(out);
+        OTHER_VALUES.write(out);
     }
 
-    /// Values in a key: the field, its value, the time, and whether the spans are selected.
-    const WIDTH: usize = 4;
+    /// Number of values in a group key: the field, its value, the time bucket, and whether the spans are selected.
+    const KEY_WIDTH: usize = 4;
 
-    /// No groups yet.
-    pub fn empty_groups(&self) -> Groups {
-        Groups::new(Self::WIDTH, &[Self::fresh()])
+    /// Returns an empty result.
+    pub fn empty_groups(&self) -> AggregateGroups {
+        AggregateGroups::new(Self::KEY_WIDTH, &[Self::initial_state()])
     }
 
-    /// The state of a group without spans.
-    pub fn fresh() -> State {
+    /// Returns the initial state of a group.
+    pub fn initial_state() -> State {
         Count::default().into()
     }
 
-    /// What puts spans into buckets of time.
+    /// Returns the group key that assigns spans to time buckets.
     pub fn time_key(&self) -> Option<GroupKey> {
         self.time.map(|bucket| GroupKey {
             column: Column::Field(SpanField::Start),
@@ -118,162 +119,171 @@ impl DifferencesQuery {
         })
     }
 
-    /// The fields that are no attributes.
+    /// Returns the compared fields that are not attributes.
     pub fn fields() -> impl Iterator<Item = Column> {
-        FIELDS.into_iter().map(|(field, _)| field)
+        COMPARED_FIELDS.into_iter().map(|(field, _)| field)
     }
 
-    /// Appends the first part of a key: that of a field, or of all spans. False for columns that are not looked at.
+    /// Appends the first key component: the field name, or the marker for all spans if `column` is `None`. Returns
+    /// false for columns that are not compared.
     pub fn write_field(column: Option<&Column>, out: &mut Vec<u8>) -> bool {
-        match column.map(name_of) {
-            None => KeyValue::Nothing.write(out),
+        match column.map(field_name) {
+            None => GroupKeyValue::Missing.write(out),
             Some(None) => return false,
-            Some(Some(name)) => KeyValue::Text(&name).write(out),
+            Some(Some(name)) => GroupKeyValue::Text(&name).write(out),
         }
         true
     }
 
-    /// Appends what follows the field's part in the key of a field with too many values.
+    /// Appends the remaining key components for a field with too many values.
     pub fn write_too_many(out: &mut Vec<u8>) {
-        (1..Self::WIDTH).for_each(|_| KeyValue::Nothing.write(out));
+        (1..Self::KEY_WIDTH).for_each(|_| GroupKeyValue::Missing.write(out));
     }
 
-    /// What the groups of an answer mean.
-    pub fn counted(groups: &Groups) -> impl Iterator<Item = Counted<'_>> {
+    /// Decodes the groups of a result.
+    pub fn decode_counts(groups: &AggregateGroups) -> impl Iterator<Item = DifferenceCount<'_>> {
         let counts = match groups.states(0) {
             Some(StateList::Count(counts)) => counts.as_slice(),
             _ => &[],
         };
         let (counts, mut last) = (counts.iter().enumerate(), None);
-        counts.filter_map(move |(group, spans)| counted(groups, group, spans.get(), &mut last))
+        counts.filter_map(move |(group, spans)| decode_count(groups, group, spans.get(), &mut last))
     }
 
-    /// Of each field the `most` values that most spans of the selection have, and as many of the rest, by the groups without a time.
-    pub fn most_frequent(groups: &Groups, most: usize) -> Vec<FieldValues> {
-        let mut known: BTreeMap<(Column, bool), Vec<Frequent>> = BTreeMap::new();
-        for counted in Self::counted(groups).filter(|counted| counted.time.is_none()) {
-            if let CountedOf::Value(column, value) = counted.of {
-                let values = known.entry((column, counted.is_selected)).or_default();
-                values.push((counted.spans, value.to_bytes()));
+    /// Returns, for each field, the `limit` most frequent values in the selection and the `limit` most frequent values
+    /// in the rest. Uses only the groups without a time bucket.
+    pub fn most_frequent(groups: &AggregateGroups, limit: usize) -> Vec<TrackedFieldValues> {
+        let mut frequencies: BTreeMap<(Column, bool), Vec<ValueFrequency>> = BTreeMap::new();
+        for count in Self::decode_counts(groups).filter(|count| count.time.is_none()) {
+            if let DifferenceCategory::Value(column, value) = count.category {
+                let values = frequencies.entry((column, count.is_selected)).or_default();
+                values.push((count.spans, value.to_bytes()));
             }
         }
         let mut frequent: BTreeMap<Column, BTreeSet<Vec<u8>>> = BTreeMap::new();
-        for ((column, _), mut values) in known {
+        for ((column, _), mut values) in frequencies {
             values.sort_by(|a, b| b.cmp(a));
-            let first = values.into_iter().take(most).map(|(_, value)| value);
+            let first = values.into_iter().take(limit).map(|(_, value)| value);
             frequent.entry(column).or_default().extend(first);
         }
-        let field = |(column, values): (Column, BTreeSet<Vec<u8>>)| FieldValues {
+        let field = |(column, values): (Column, BTreeSet<Vec<u8>>)| TrackedFieldValues {
             column,
             values: values.into_iter().collect(),
         };
         frequent.into_iter().map(field).collect()
     }
 
-    /// The attributes that are not among the `most` frequent ones, by the groups without a time. An attribute ranks by its share of the
-    /// selection or of the rest, whichever is greater: one that only the few selected spans have may be their explanation.
-    pub fn rare_attributes(groups: &Groups, most: usize) -> BTreeSet<Column> {
-        let mut all = [0u64; 2];
+    /// Returns the attributes that are not among the `limit` most frequent ones, using only the groups without a time
+    /// bucket. An attribute is ranked by its share of the selection or of the rest, whichever is greater: an attribute
+    /// that only a few selected spans have may be what explains them.
+    pub fn rare_attributes(groups: &AggregateGroups, limit: usize) -> BTreeSet<Column> {
+        let mut totals = [0u64; 2];
         let mut by_attribute: BTreeMap<Column, [u64; 2]> = BTreeMap::new();
-        for counted in Self::counted(groups).filter(|counted| counted.time.is_none()) {
-            let [rest, selection] = match counted.of {
-                CountedOf::All => &mut all,
-                CountedOf::Value(column, _) | CountedOf::Other(column) => by_attribute.entry(column).or_default(),
-                CountedOf::TooMany(_) => continue,
+        for count in Self::decode_counts(groups).filter(|count| count.time.is_none()) {
+            let [rest, selection] = match count.category {
+                DifferenceCategory::All => &mut totals,
+                DifferenceCategory::Value(column, _) | DifferenceCategory::Other(column) => {
+                    by_attribute.entry(column).or_default()
+                }
+                DifferenceCategory::TooMany(_) => continue,
             };
-            let side = if counted.is_selected { selection } else { rest };
-            *side += counted.spans;
+            let side = if count.is_selected { selection } else { rest };
+            *side += count.spans;
         }
         for field in Self::fields() {
             by_attribute.remove(&field);
         }
         let greater_share = |spans: &[u64; 2]| {
-            let sides = spans.iter().zip(all);
-            let shares = sides.map(|(spans, all)| *spans as f64 / all.max(1) as f64);
+            let sides = spans.iter().zip(totals);
+            let shares = sides.map(|(spans, total)| *spans as f64 / total.max(1) as f64);
             shares.fold(0.0, f64::max)
         };
         let mut ranked: Vec<(Column, [u64; 2])> = by_attribute.into_iter().collect();
         ranked.sort_by(|(_, a), (_, b)| greater_share(b).total_cmp(&greater_share(a)));
-        ranked.into_iter().skip(most).map(|(column, _)| column).collect()
+        ranked.into_iter().skip(limit).map(|(column, _)| column).collect()
     }
 }
 
-impl FieldValues {
-    /// The values of a field that are told apart, `None` being all of them; nothing if the field is not counted. Without `only`, all
-    /// fields are.
-    pub fn told_apart<'o>(only: Option<&'o [Self]>, column: &Column) -> Option<Option<&'o [Vec<u8>]>> {
+impl TrackedFieldValues {
+    /// Returns the values of `column` that are counted individually: `Some(None)` means all values, and `None` means
+    /// that the field is not counted. If `only` is `None`, all fields are counted.
+    pub fn tracked_values<'o>(only: Option<&'o [Self]>, column: &Column) -> Option<Option<&'o [Vec<u8>]>> {
         let Some(only) = only else { return Some(None) };
         let field = only.iter().find(|field| field.column == *column)?;
         Some((!field.values.is_empty()).then_some(field.values.as_slice()))
     }
 }
 
-/// `last` is the field of the group before, with its name: most groups have the same.
-fn counted<'g>(
-    groups: &'g Groups,
+/// Decodes one group. `last` caches the name and column of the previous group's field, because most groups have the
+/// same one.
+fn decode_count<'g>(
+    groups: &'g AggregateGroups,
     group: usize,
     spans: u64,
     last: &mut Option<(&'g str, Column)>,
-) -> Option<Counted<'g>> {
-    let mut column_of = |name: &'g str| {
+) -> Option<DifferenceCount<'g>> {
+    let mut cached_column = |name: &'g str| {
         if last.as_ref().is_none_or(|(known, _)| *known != name) {
-            *last = Some((name, column_of(name)?));
+            *last = Some((name, parse_field_name(name)?));
         }
         last.as_ref().map(|(_, column)| column.clone())
     };
     let mut key = groups.key(group);
     let (field, value, time, selected) = (key.next()?, key.next()?, key.next()?, key.next()?);
-    let of = match (field, value) {
-        (KeyValue::Text(field), KeyValue::Nothing) => CountedOf::TooMany(column_of(field)?),
-        (KeyValue::Text(field), value) if value == OTHER => CountedOf::Other(column_of(field)?),
-        (KeyValue::Text(field), value) => CountedOf::Value(column_of(field)?, value),
-        _ => CountedOf::All,
+    let category = match (field, value) {
+        (GroupKeyValue::Text(field), GroupKeyValue::Missing) => DifferenceCategory::TooMany(cached_column(field)?),
+        (GroupKeyValue::Text(field), value) if value == OTHER_VALUES => {
+            DifferenceCategory::Other(cached_column(field)?)
+        }
+        (GroupKeyValue::Text(field), value) => DifferenceCategory::Value(cached_column(field)?, value),
+        _ => DifferenceCategory::All,
     };
     let time = match time {
-        KeyValue::Int(time) => Some(time),
+        GroupKeyValue::Int(time) => Some(time),
         _ => None,
     };
-    let is_selected = selected == KeyValue::Bool(true);
-    Some(Counted {
-        of,
+    let is_selected = selected == GroupKeyValue::Bool(true);
+    Some(DifferenceCount {
+        category,
         time,
         is_selected,
         spans,
     })
 }
 
-fn name_of(column: &Column) -> Option<Arc<str>> {
+fn field_name(column: &Column) -> Option<Arc<str>> {
     match column {
-        // On a thinned day it would be the first thing that sets errors apart, and says only that a rule has kept them.
+        // In a downsampled partition the weight would be the top difference of error spans, although it only shows that
+        // a retention rule kept them.
         Column::Attr {
             level: AttrLevel::Span,
             key,
-        } if &**key == STANDS_FOR => None,
+        } if &**key == WEIGHT_KEY => None,
         Column::Attr { level, key } => Some(format!("{}{key}", prefix(*level)).into()),
         Column::Event {
             field: EventField::Attr(key),
             index: None,
-        } => Some(format!("{EVENT}{key}").into()),
+        } => Some(format!("{EVENT_PREFIX}{key}").into()),
         Column::Link {
             field: LinkField::Attr(key),
             index: None,
-        } => Some(format!("{LINK}{key}").into()),
+        } => Some(format!("{LINK_PREFIX}{key}").into()),
         field => {
-            let known = FIELDS.into_iter().find(|(known, _)| known == field);
+            let known = COMPARED_FIELDS.into_iter().find(|(known, _)| known == field);
             known.map(|(_, name)| name.into())
         }
     }
 }
 
-fn column_of(name: &str) -> Option<Column> {
+fn parse_field_name(name: &str) -> Option<Column> {
     let attribute = AttrLevel::ALL.into_iter().find_map(|level| {
         let key = name.strip_prefix(prefix(level))?.into();
         Some(Column::Attr { level, key })
     });
     attribute
-        .or_else(|| name.strip_prefix(EVENT).map(Column::event))
-        .or_else(|| name.strip_prefix(LINK).map(Column::link))
-        .or_else(|| Some(FIELDS.into_iter().find(|(_, known)| *known == name)?.0))
+        .or_else(|| name.strip_prefix(EVENT_PREFIX).map(Column::event))
+        .or_else(|| name.strip_prefix(LINK_PREFIX).map(Column::link))
+        .or_else(|| Some(COMPARED_FIELDS.into_iter().find(|(_, known)| *known == name)?.0))
 }
 
 #[cfg(test)]
@@ -281,7 +291,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_field_has_a_name_of_its_own() {
+    fn field_names_round_trip() {
         let attributes = [
             Column::span("name"),
             Column::resource(""),
@@ -290,8 +300,11 @@ mod tests {
             Column::link("a"),
         ];
         for column in DifferencesQuery::fields().chain(attributes) {
-            assert_eq!(name_of(&column).and_then(|name| column_of(&name)), Some(column));
+            assert_eq!(
+                field_name(&column).and_then(|name| parse_field_name(&name)),
+                Some(column)
+            );
         }
-        assert_eq!(name_of(&Column::Field(SpanField::SpanId)), None);
+        assert_eq!(field_name(&Column::Field(SpanField::SpanId)), None);
     }
 }

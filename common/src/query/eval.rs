@@ -1,37 +1,43 @@
-//! What a filter means, on one owned span. Engines are free in how they evaluate; their answers must be these.
+//! Reference semantics of filters, evaluated on one owned span. Engines may evaluate filters in any way, but must
+//! produce the same results.
 //!
-//! - `And`, `Or`, `Not` combine conditions on the same span; an empty `And` holds, an empty `Or` does not.
-//! - A key that repeats within a level has the value of its first occurrence. A key with an empty value
-//!   ([`AttrValue::Empty`]) is there: [`Predicate::Exists`] holds, its text form is empty.
-//! - A key with dots that is not there has the value inside of a map: [`find_path`].
-//! - Every field has a value, texts also when they are empty, except the parent span id of a root and the ids of a
-//!   link where they are zeros.
-//! - An event or link column without an index has the values of all events or links; a predicate holds where it
-//!   holds for one of them. Two such predicates may hold for different events.
-//! - [`Predicate::Text`] looks at [`AttrValue::to_text`]; of fields, ids are lower-case hexadecimal digits and
+//! - `And`, `Or` and `Not` combine conditions on the same span. An empty `And` is true and an empty `Or` is false.
+//! - If a key is duplicated within a level, its first occurrence counts. A key with an empty value
+//!   ([`AttrValue::Empty`]) is present: [`Predicate::Exists`] matches, and its string form is empty.
+//! - A dotted key that is not present is looked up in nested maps: see [`find_path`].
+//! - Every field has a value, including empty strings. The exceptions are the parent span id of a root span and the ids
+//!   of a link if they are all zeros.
+//! - An event or link column without an index has the values of all events or links, and a predicate matches if it
+//!   matches any of them. Two such predicates may match different events.
+//! - [`Predicate::Text`] tests [`AttrValue::to_text`]. Among fields, ids are lowercase hexadecimal, and
 //!   kind, status code, flags, counts, times and durations are decimal numbers.
-//! - [`Predicate::Is`] compares by [`AttrValue::same`]: texts and ids are `Str`, numeric fields are `Int` (one above
-//!   `i64::MAX` equals no attribute value).
-//! - [`Predicate::Int`] holds for ints and numeric fields, [`Predicate::Number`] for doubles too: an int is then
-//!   converted to the nearest double; a NaN is within no bounds.
-//! - [`Predicate::Compare`] and [`super::Filter::Compare`] are true to types: [`super::Comparison::holds`]. [`Predicate::Like`] and
-//!   [`Predicate::Unlike`] look at texts, at texts in lists, and at the JSON of maps and of lists with maps.
-//! - [`Predicate::Field`] looks at [`super::field_text()`], and at the empty text where there is no value (of any event or
-//!   link: where none has the value).
+//! - [`Predicate::Is`] compares with [`AttrValue::bitwise_eq`]: strings and ids are `Str`, and numeric fields are `Int`
+//!   (a value
+//!   above `i64::MAX` equals no attribute value).
+//! - [`Predicate::Int`] matches ints and numeric fields. [`Predicate::Number`] also matches doubles, and converts an
+//!   int
+//!   to the nearest double. NaN is outside every range.
+//! - [`Predicate::Compare`] and [`super::SpanFilter::Compare`] are type-aware: see [`super::CompareOp::evaluate`].
+//!   [`Predicate::Like`] and [`Predicate::Unlike`] test strings, strings in lists, and the JSON form of maps and of
+//!   lists
+//!   that contain maps.
+//! - [`Predicate::Field`] tests [`super::field_text()`], or the empty string if there is no value (for a column over
+//!   all
+//!   events or links: if none of them has the value).
 
 use super::compare::{is_like, is_unlike};
-use super::compute::{Cells, any_result};
+use super::compute::{ColumnAccess, any_expr_value};
 use super::text_filter::CompiledTextFilter;
 use super::{
-    AttrLevel, Column, Comparison, EventField, Expr, Filter, LinkField, Predicate, SpanField, TextMatcher,
+    AttrLevel, Column, CompareOp, EventField, LinkField, Predicate, SpanExpr, SpanField, SpanFilter, TextMatcher,
     attribute_text,
 };
 use crate::contract::QueryError;
-use crate::span::{Event, Link, Span};
+use crate::span::{Span, SpanEvent, SpanLink};
 use crate::value::{AttrValue, Attribute, find_path};
 use std::borrow::Cow;
 
-/// A [`Filter`] with its texts made ready to be tested on many spans.
+/// A [`SpanFilter`] with its string matchers compiled, for evaluation on many spans.
 #[derive(Clone, Debug)]
 pub enum CompiledFilter {
     All,
@@ -41,13 +47,13 @@ pub enum CompiledFilter {
     Not(Box<CompiledFilter>),
     Test(Column, CompiledPredicate),
     Value(Box<(CompiledExpr, CompiledPredicate)>),
-    Compare(Box<(CompiledExpr, Comparison, CompiledExpr)>),
+    Compare(Box<(CompiledExpr, CompareOp, CompiledExpr)>),
 }
 
-/// An [`Expr`] with the conditions inside of it made ready.
-pub type CompiledExpr = Expr<CompiledFilter>;
+/// A [`SpanExpr`] with its nested filters compiled.
+pub type CompiledExpr = SpanExpr<CompiledFilter>;
 
-/// A [`Predicate`] with its text made ready.
+/// A [`Predicate`] with its string matcher compiled.
 #[derive(Clone, Debug)]
 pub enum CompiledPredicate {
     Exists,
@@ -56,20 +62,20 @@ pub enum CompiledPredicate {
     Number { min: f64, max: f64 },
     Int { min: i128, max: i128 },
     Field(CompiledTextFilter),
-    Compare(Comparison, AttrValue),
+    Compare(CompareOp, AttrValue),
     Like(TextMatcher),
     Unlike(TextMatcher),
 }
 
-impl Filter {
-    /// Fails on a bad regular expression.
+impl SpanFilter {
+    /// Compiles the filter. Fails on an invalid regular expression.
     pub fn compile(&self) -> Result<CompiledFilter, QueryError> {
-        let all = |filters: &[Self]| filters.iter().map(Self::compile).collect::<Result<Vec<_>, _>>();
+        let compile_all = |filters: &[Self]| filters.iter().map(Self::compile).collect::<Result<Vec<_>, _>>();
         Ok(match self {
             Self::All => CompiledFilter::All,
             Self::None => CompiledFilter::None,
-            Self::And(filters) => CompiledFilter::And(all(filters)?),
-            Self::Or(filters) => CompiledFilter::Or(all(filters)?),
+            Self::And(filters) => CompiledFilter::And(compile_all(filters)?),
+            Self::Or(filters) => CompiledFilter::Or(compile_all(filters)?),
             Self::Not(filter) => CompiledFilter::Not(Box::new(filter.compile()?)),
             Self::Test(column, predicate) => CompiledFilter::Test(column.clone(), predicate.compile()?),
             Self::Value(test) => CompiledFilter::Value(Box::new((test.0.compile()?, test.1.compile()?))),
@@ -80,15 +86,15 @@ impl Filter {
     }
 }
 
-impl Expr {
-    /// Fails on a bad regular expression.
+impl SpanExpr {
+    /// Compiles the nested filters. Fails on an invalid regular expression.
     pub fn compile(&self) -> Result<CompiledExpr, QueryError> {
-        self.try_map(&mut Filter::compile)
+        self.try_map(&mut SpanFilter::compile)
     }
 }
 
 impl Predicate {
-    /// Fails on a bad regular expression.
+    /// Compiles the predicate. Fails on an invalid regular expression.
     pub fn compile(&self) -> Result<CompiledPredicate, QueryError> {
         Ok(match self {
             Self::Exists => CompiledPredicate::Exists,
@@ -97,27 +103,27 @@ impl Predicate {
             Self::Number { min, max } => CompiledPredicate::Number { min: *min, max: *max },
             Self::Int { min, max } => CompiledPredicate::Int { min: *min, max: *max },
             Self::Field(text) => CompiledPredicate::Field(text.compile()),
-            Self::Compare(how, value) => CompiledPredicate::Compare(*how, value.clone()),
+            Self::Compare(op, value) => CompiledPredicate::Compare(*op, value.clone()),
             Self::Like(text) => CompiledPredicate::Like(text.compile()?),
             Self::Unlike(text) => CompiledPredicate::Unlike(text.compile()?),
         })
     }
 }
 
-/// Whether the filter holds for the span.
-pub fn matches(filter: &CompiledFilter, span: &dyn Cells) -> bool {
+/// True if the span matches the filter.
+pub fn matches(filter: &CompiledFilter, span: &dyn ColumnAccess) -> bool {
     match filter {
         CompiledFilter::All => true,
         CompiledFilter::None => false,
         CompiledFilter::And(filters) => filters.iter().all(|f| matches(f, span)),
         CompiledFilter::Or(filters) => filters.iter().any(|f| matches(f, span)),
         CompiledFilter::Not(filter) => !matches(filter, span),
-        CompiledFilter::Test(column, predicate) => predicate.holds_for_any(|test| span.any_cell(column, test)),
-        CompiledFilter::Value(test) => test.1.holds_for_any(|holds| any_result(&test.0, span, holds)),
+        CompiledFilter::Test(column, predicate) => predicate.matches_any(|test| span.any_value(column, test)),
+        CompiledFilter::Value(test) => test.1.matches_any(|holds| any_expr_value(&test.0, span, holds)),
         CompiledFilter::Compare(sides) => {
-            let (left, how, right) = &**sides;
-            any_result(left, span, &mut |left| {
-                any_result(right, span, &mut |right| how.holds(left, right))
+            let (left, op, right) = &**sides;
+            any_expr_value(left, span, &mut |left| {
+                any_expr_value(right, span, &mut |right| op.evaluate(left, right))
             })
         }
     }
@@ -130,14 +136,14 @@ pub enum ColumnValue<'a> {
     Text(Cow<'a, str>),
     /// A numeric field
     Int(i128),
-    /// A numeric field that is shown also where it is zero
+    /// A numeric field that is displayed even if it is zero.
     Duration(u64),
-    /// What an expression made, or a store has in another form
+    /// An owned value: the result of an expression, or converted from a store's own representation.
     Computed(AttrValue),
 }
 
 impl ColumnValue<'_> {
-    /// The form that [`Predicate::Text`] looks at.
+    /// Returns the string that [`Predicate::Text`] tests.
     pub fn to_text(&self) -> Cow<'_, str> {
         match self {
             Self::Attr(AttrValue::Str(text)) => Cow::Borrowed(text),
@@ -149,7 +155,7 @@ impl ColumnValue<'_> {
         }
     }
 
-    /// The form that [`Predicate::Field`] looks at: [`super::field_text()`].
+    /// Returns the string that [`Predicate::Field`] tests: see [`super::field_text()`].
     pub fn field_text(&self) -> Cow<'_, str> {
         match self {
             Self::Attr(value) => attribute_text(value),
@@ -159,7 +165,7 @@ impl ColumnValue<'_> {
         }
     }
 
-    /// The value as an attribute would have it; a number that is too large for one is its decimal text.
+    /// Converts to an attribute value. A number that does not fit in an `i64` becomes a decimal string.
     pub fn to_value(&self) -> AttrValue {
         match self {
             Self::Attr(value) => (*value).clone(),
@@ -170,18 +176,18 @@ impl ColumnValue<'_> {
         }
     }
 
-    fn is(&self, wanted: &AttrValue) -> bool {
-        match (self, wanted) {
-            (Self::Attr(value), wanted) => value.same(wanted),
-            (Self::Computed(value), wanted) => value.same(wanted),
-            (Self::Text(text), AttrValue::Str(wanted)) => **text == **wanted,
-            (value, AttrValue::Int(wanted)) => value.whole() == Some(i128::from(*wanted)),
+    fn equals(&self, expected: &AttrValue) -> bool {
+        match (self, expected) {
+            (Self::Attr(value), expected) => value.bitwise_eq(expected),
+            (Self::Computed(value), expected) => value.bitwise_eq(expected),
+            (Self::Text(text), AttrValue::Str(expected)) => **text == **expected,
+            (value, AttrValue::Int(expected)) => value.as_int() == Some(i128::from(*expected)),
             _ => false,
         }
     }
 
-    /// The number, if it is a whole one by its type.
-    pub fn whole(&self) -> Option<i128> {
+    /// Returns the value if it has an integer type.
+    pub fn as_int(&self) -> Option<i128> {
         match self {
             Self::Attr(AttrValue::Int(number)) | Self::Computed(AttrValue::Int(number)) => Some(i128::from(*number)),
             Self::Int(number) => Some(*number),
@@ -190,48 +196,48 @@ impl ColumnValue<'_> {
         }
     }
 
-    fn number(&self) -> Option<f64> {
+    fn as_f64(&self) -> Option<f64> {
         match self {
             Self::Attr(AttrValue::Double(number)) | Self::Computed(AttrValue::Double(number)) => Some(*number),
-            _ => self.whole().map(|number| number as f64),
+            _ => self.as_int().map(|number| number as f64),
         }
     }
 }
 
 impl CompiledPredicate {
-    /// Whether the condition holds for a value that is there.
-    pub fn holds(&self, value: &ColumnValue<'_>) -> bool {
+    /// True if the predicate matches a value that is present.
+    pub fn matches(&self, value: &ColumnValue<'_>) -> bool {
         match self {
             Self::Exists => true,
-            Self::Is(wanted) => value.is(wanted),
+            Self::Is(expected) => value.equals(expected),
             Self::Text(text) => text.matches(&value.to_text()),
-            Self::Number { min, max } => value.number().is_some_and(|n| *min <= n && n <= *max),
-            Self::Int { min, max } => value.whole().is_some_and(|n| *min <= n && n <= *max),
+            Self::Number { min, max } => value.as_f64().is_some_and(|n| *min <= n && n <= *max),
+            Self::Int { min, max } => value.as_int().is_some_and(|n| *min <= n && n <= *max),
             Self::Field(text) => text.matches(&value.field_text()),
-            Self::Compare(how, wanted) => how.holds(value, &ColumnValue::Attr(wanted)),
+            Self::Compare(op, expected) => op.evaluate(value, &ColumnValue::Attr(expected)),
             Self::Like(text) => is_like(value, &|found| text.matches(found)),
             Self::Unlike(text) => is_unlike(value, &|found| text.matches(found)),
         }
     }
 
-    /// Whether it holds for any value of a span or, where the span has none, for a missing one. `each` calls the test that it is given
-    /// with one value after the other, until that returns true.
-    fn holds_for_any(&self, each: impl FnOnce(&mut dyn FnMut(&ColumnValue<'_>) -> bool) -> bool) -> bool {
+    /// True if the predicate matches any value of a span or, if the span has none, a missing value. `any_value` calls
+    /// the given test with each value until the test returns true.
+    fn matches_any(&self, any_value: impl FnOnce(&mut dyn FnMut(&ColumnValue<'_>) -> bool) -> bool) -> bool {
         let mut missing = true;
-        let found = each(&mut |value| {
+        let found = any_value(&mut |value| {
             missing = false;
-            self.holds(value)
+            self.matches(value)
         });
-        found || missing && self.holds_for_none()
+        found || missing && self.matches_missing()
     }
 
-    /// Whether the condition holds where there is no value.
-    pub fn holds_for_none(&self) -> bool {
+    /// True if the predicate matches a missing value.
+    pub fn matches_missing(&self) -> bool {
         matches!(self, Self::Field(text) if text.matches_missing())
     }
 }
 
-/// The value, or the first of several, that `column` has in `span`.
+/// Returns the first value of `column` in `span`.
 pub fn first_value<'s>(column: &Column, span: &'s Span) -> Option<ColumnValue<'s>> {
     let mut first = None;
     any_value(column, span, &mut |value| {
@@ -241,32 +247,32 @@ pub fn first_value<'s>(column: &Column, span: &'s Span) -> Option<ColumnValue<'s
     first
 }
 
-/// Whether `test` holds for any of the values that `column` has in `span`.
+/// True if `test` accepts any value of `column` in `span`.
 pub fn any_value<'s>(column: &Column, span: &'s Span, test: &mut dyn FnMut(ColumnValue<'s>) -> bool) -> bool {
     match column {
         Column::Field(field) => span_field(*field, span).is_some_and(test),
         Column::Attr { level, key } => {
             find_path(attributes(*level, span), key).is_some_and(|v| test(ColumnValue::Attr(v)))
         }
-        Column::Event { field, index } => chosen(&span.events, *index)
+        Column::Event { field, index } => select_items(&span.events, *index)
             .iter()
             .any(|event| event_field(field, event).is_some_and(&mut *test)),
-        Column::Link { field, index } => chosen(&span.links, *index)
+        Column::Link { field, index } => select_items(&span.links, *index)
             .iter()
             .any(|link| link_field(field, link).is_some_and(&mut *test)),
-        Column::Computed(column) => column.value_of(span).map(ColumnValue::Computed).is_some_and(test),
+        Column::Computed(column) => column.evaluate(span).map(ColumnValue::Computed).is_some_and(test),
     }
 }
 
-/// All items, or the one at an index.
-fn chosen<T>(items: &[T], index: Option<u32>) -> &[T] {
+/// Returns all items, or only the one at `index`.
+fn select_items<T>(items: &[T], index: Option<u32>) -> &[T] {
     match index {
         None => items,
         Some(index) => items.get(index as usize).map(std::slice::from_ref).unwrap_or_default(),
     }
 }
 
-/// The attributes of a level, in the order in which they came.
+/// Returns the attributes of a level, in the order in which they were received.
 pub fn attributes(level: AttrLevel, span: &Span) -> &[Attribute] {
     match level {
         AttrLevel::Resource => &span.resource.attributes,
@@ -309,7 +315,7 @@ fn span_field(field: SpanField, span: &Span) -> Option<ColumnValue<'_>> {
     }
 }
 
-fn event_field<'a>(field: &EventField, event: &'a Event) -> Option<ColumnValue<'a>> {
+fn event_field<'a>(field: &EventField, event: &'a SpanEvent) -> Option<ColumnValue<'a>> {
     match field {
         EventField::Name => text(&event.name),
         EventField::Time => int(event.time.0),
@@ -318,7 +324,7 @@ fn event_field<'a>(field: &EventField, event: &'a Event) -> Option<ColumnValue<'
     }
 }
 
-fn link_field<'a>(field: &LinkField, link: &'a Link) -> Option<ColumnValue<'a>> {
+fn link_field<'a>(field: &LinkField, link: &'a SpanLink) -> Option<ColumnValue<'a>> {
     match field {
         LinkField::TraceId => Some(link.trace_id).filter(|id| !id.is_zero()).and_then(id),
         LinkField::SpanId => Some(link.span_id).filter(|id| !id.is_zero()).and_then(id),
@@ -354,20 +360,20 @@ mod tests {
                 },
             ],
             events: vec![
-                Event {
+                SpanEvent {
                     name: "a".into(),
                     attributes: vec![Attribute::new("x", "1")],
-                    ..Event::default()
+                    ..SpanEvent::default()
                 },
-                Event {
+                SpanEvent {
                     name: "b".into(),
                     attributes: vec![Attribute::new("x", "2")],
-                    ..Event::default()
+                    ..SpanEvent::default()
                 },
             ],
-            links: vec![Link {
+            links: vec![SpanLink {
                 span_id: SpanId([0, 0, 0, 0, 0, 0, 0, 0xab]),
-                ..Link::default()
+                ..SpanLink::default()
             }],
             resource: Resource {
                 attributes: vec![Attribute::new("service.name", "shop")],
@@ -379,7 +385,7 @@ mod tests {
     }
 
     fn holds(column: Column, predicate: Predicate) -> bool {
-        matches(&Filter::Test(column, predicate).compile().unwrap(), &span())
+        matches(&SpanFilter::Test(column, predicate).compile().unwrap(), &span())
     }
 
     fn equals(text: &str) -> Predicate {
@@ -387,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn text_finds_every_type_and_the_first_of_a_repeated_key() {
+    fn text_predicate_matches_every_type_and_the_first_duplicate_key() {
         assert!(holds(Column::span("code"), equals("200")));
         assert!(!holds(Column::span("code"), equals("500")));
         assert!(holds(Column::span("load"), equals("0.5")));
@@ -397,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_value_is_there_and_a_missing_key_is_not() {
+    fn an_empty_value_exists_and_a_missing_key_does_not() {
         assert!(holds(Column::span("none"), Predicate::Exists));
         assert!(holds(Column::span("none"), equals("")));
         assert!(!holds(Column::span("missing"), Predicate::Exists));
@@ -405,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn types_count_where_a_predicate_asks_for_them() {
+    fn typed_predicates_respect_value_types() {
         assert!(holds(Column::span("code"), Predicate::Is(AttrValue::Int(200))));
         assert!(!holds(Column::span("code"), Predicate::Is("200".into())));
         assert!(!holds(Column::span("code"), Predicate::Is(AttrValue::Double(200.0))));
@@ -425,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn fields_are_numbers_texts_and_hexadecimal_ids() {
+    fn fields_are_numbers_strings_and_hexadecimal_ids() {
         assert!(holds(Column::Field(SpanField::Kind), equals("2")));
         assert!(holds(
             Column::Field(SpanField::Duration),
@@ -440,17 +446,17 @@ mod tests {
 
     #[test]
     fn events_match_by_any_or_by_index() {
-        let at = |index| Column::Event {
+        let event_column = |index| Column::Event {
             field: EventField::Attr("x".into()),
             index,
         };
-        assert!(holds(at(None), equals("2")));
-        assert!(holds(at(Some(1)), equals("2")));
-        assert!(!holds(at(Some(0)), equals("2")));
-        assert!(!holds(at(Some(2)), Predicate::Exists));
-        let both = Filter::And(vec![
-            Filter::Test(Column::event("x"), equals("1")),
-            Filter::Test(Column::event("x"), equals("2")),
+        assert!(holds(event_column(None), equals("2")));
+        assert!(holds(event_column(Some(1)), equals("2")));
+        assert!(!holds(event_column(Some(0)), equals("2")));
+        assert!(!holds(event_column(Some(2)), Predicate::Exists));
+        let both = SpanFilter::And(vec![
+            SpanFilter::Test(Column::event("x"), equals("1")),
+            SpanFilter::Test(Column::event("x"), equals("2")),
         ]);
         assert!(matches(&both.compile().unwrap(), &span()));
         assert!(!matches(&(!both).compile().unwrap(), &span()));

@@ -1,16 +1,16 @@
-//! Expressions: values that are computed from the columns of a span, and from its place in its trace.
+//! Expressions: values computed from the columns of a span and from its position in its trace.
 
 use super::filter::check_multi_valued;
-use super::{Column, Filter, SpanField};
+use super::{Column, SpanField, SpanFilter};
 use crate::contract::QueryError;
 use crate::value::AttrValue;
 use crate::wire::depth;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// How two values are compared: see [`Comparison::holds`].
+/// A comparison operator: see [`CompareOp::evaluate`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
-pub enum Comparison {
+pub enum CompareOp {
     Equal,
     NotEqual,
     Less,
@@ -19,19 +19,19 @@ pub enum Comparison {
     AtLeast,
 }
 
-/// What a span of the right side is to one of the left side.
+/// A structural relation between spans, read as "the right span is a … of the left span".
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum Relation {
+pub enum SpanRelation {
     Child,
     Parent,
     Descendant,
     Ancestor,
-    /// Another span that names the same parent, stored or not
+    /// A different span with the same parent span id, whether or not that parent is stored.
     Sibling,
 }
 
-impl Relation {
-    /// What a span of the left side is to one of the right side.
+impl SpanRelation {
+    /// Returns the inverse relation: that of the left span to the right span.
     pub fn mirrored(self) -> Self {
         match self {
             Self::Child => Self::Parent,
@@ -43,9 +43,9 @@ impl Relation {
     }
 }
 
-/// What two numbers are made into one by: see [`Arithmetic::of`].
+/// A binary arithmetic operator: see [`ArithmeticOp::apply`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
-pub enum Arithmetic {
+pub enum ArithmeticOp {
     Add,
     Subtract,
     Multiply,
@@ -54,29 +54,29 @@ pub enum Arithmetic {
     Power,
 }
 
-/// What is known of a span once all spans of its trace are: only conditions on whole traces may ask for it.
+/// A property of a span that depends on all spans of its trace. Only allowed in trace-level conditions.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum TraceField {
     /// From the earliest start to the latest end of the trace's spans, in nanoseconds
     Duration,
-    /// Name of the trace's root span; no value where the trace has none
+    /// Name of the trace's root span. No value if the trace has no root.
     RootName,
-    /// Service of the trace's root span; no value where the trace has none
+    /// Service of the trace's root span. No value if the trace has no root.
     RootService,
-    /// How many spans of the trace have the span as their parent
+    /// Number of direct children of the span.
     Children,
-    /// The span's left number in the nested sets of its trace: spans are counted, from 1, before and after all of their
-    /// descendants, so that the two numbers of a span enclose those of its descendants
+    /// The span's left bound in the nested set model of its trace. Spans are numbered from 1, before and after all
+    /// their descendants, so a span's bounds enclose those of its descendants.
     NestedLeft,
-    /// Its right number
+    /// The span's right bound in the nested set model.
     NestedRight,
-    /// The left number of its parent; -1 for spans whose parent is not in the trace
+    /// The left bound of the span's parent, or -1 if the parent is not in the trace.
     NestedParent,
 }
 
 impl TraceField {
-    /// The column of the root span that it is, if it is one.
-    pub fn column_of_root(self) -> Option<Column> {
+    /// Returns the corresponding column of the root span, if this field refers to the root.
+    pub fn root_column(self) -> Option<Column> {
         match self {
             Self::RootName => Some(Column::Field(SpanField::Name)),
             Self::RootService => Some(Column::service()),
@@ -85,61 +85,63 @@ impl TraceField {
     }
 }
 
-/// Something that has a value, several, or none for a span. With several (any event, any link), a condition holds where
-/// it holds for one of them.
+/// An expression that yields zero, one or several values for a span. If it yields several (for all events or links), a
+/// condition matches if it matches any of them.
 ///
-/// `F` is the form of conditions inside of it: as they are sent, or compiled.
+/// `F` is the type of nested filters: either the wire form or the compiled form.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(bound(deserialize = "F: Deserialize<'de>"))]
-pub enum Expr<F = Filter> {
+pub enum SpanExpr<F = SpanFilter> {
     Value(AttrValue),
     Column(Column),
-    /// That of the first which has a value
+    /// The values of the first expression that yields any.
     #[serde(deserialize_with = "depth::bounded")]
-    First(Vec<Expr<F>>),
-    /// All values of each
+    First(Vec<SpanExpr<F>>),
+    /// The values of all expressions.
     #[serde(deserialize_with = "depth::bounded")]
-    Any(Vec<Expr<F>>),
+    Any(Vec<SpanExpr<F>>),
     Arithmetic(
-        Arithmetic,
-        #[serde(deserialize_with = "depth::bounded")] Box<(Expr<F>, Expr<F>)>,
+        ArithmeticOp,
+        #[serde(deserialize_with = "depth::bounded")] Box<(SpanExpr<F>, SpanExpr<F>)>,
     ),
-    /// Whether a condition holds, as a bool
+    /// The result of a filter, as a bool.
     #[serde(deserialize_with = "depth::bounded")]
     Holds(Box<F>),
-    /// What the span's parent has. Only for conditions on whole traces
+    /// The expression evaluated on the span's parent. Only allowed in trace-level conditions.
     #[serde(deserialize_with = "depth::bounded")]
-    Parent(Box<Expr<F>>),
-    /// Only for conditions on whole traces
+    Parent(Box<SpanExpr<F>>),
+    /// Only allowed in trace-level conditions.
     Trace(TraceField),
-    /// What the first span has to which this one is related like that, and for which the condition holds; of ancestors the
-    /// nearest. Only for conditions on whole traces
+    /// The expression evaluated on the first span that matches the filter and to which this span has the given
+    /// relation. Among ancestors, the nearest one is first. Only allowed in trace-level conditions.
     #[serde(deserialize_with = "depth::bounded")]
-    Related(Relation, Box<(F, Expr<F>)>),
-    /// What the expression has where the condition holds; no value elsewhere. Only in plans that have a computed column
+    Related(SpanRelation, Box<(F, SpanExpr<F>)>),
+    /// The expression's values if the filter matches, and no value otherwise. Only used in plans with a computed
+    /// column.
     #[serde(deserialize_with = "depth::bounded")]
-    When(Box<(F, Expr<F>)>),
-    /// What the first case has whose pattern matches the text of the expression and which has a value. Of several texts the first
-    /// counts that finds one. Only in plans that have a computed column
+    When(Box<(F, SpanExpr<F>)>),
+    /// The values of the first case that yields any and whose pattern matches the expression's string form. If the
+    /// expression yields several strings, the first one that selects a case is used. Only used in plans with a computed
+    /// column.
     #[serde(deserialize_with = "depth::bounded")]
-    ByText(Box<(Expr<F>, Vec<Case<F>>)>),
+    ByText(Box<(SpanExpr<F>, Vec<PatternCase<F>>)>),
 }
 
-/// A pattern for a whole text, in which `*` stands for anything, and a value.
-pub type Case<F = Filter> = (Arc<str>, Expr<F>);
+/// A pattern that must match an entire string, with `*` as a wildcard, and the expression that it selects.
+pub type PatternCase<F = SpanFilter> = (Arc<str>, SpanExpr<F>);
 
-impl Expr {
+impl SpanExpr {
     /// See [`Self::When`].
-    pub fn when(condition: Filter, value: Self) -> Self {
+    pub fn when(condition: SpanFilter, value: Self) -> Self {
         Self::When(Box::new((condition, value)))
     }
 
     /// See [`Self::ByText`].
-    pub fn by_text(text: Self, cases: Vec<Case>) -> Self {
+    pub fn by_text(text: Self, cases: Vec<PatternCase>) -> Self {
         Self::ByText(Box::new((text, cases)))
     }
 
-    /// An attribute of the span or, where it has none of this key, of its resource.
+    /// Returns an expression for a span attribute that falls back to the resource attribute with the same key.
     pub fn span_or_resource(key: impl Into<Arc<str>>) -> Self {
         let key = key.into();
         Self::First(vec![
@@ -148,7 +150,7 @@ impl Expr {
         ])
     }
 
-    /// Whether it asks for more than the columns of the span itself.
+    /// True if the expression needs more than the span's own columns.
     pub fn needs_trace(&self) -> bool {
         match self {
             Self::Value(_) | Self::Column(_) => false,
@@ -156,44 +158,44 @@ impl Expr {
             Self::Arithmetic(_, sides) => sides.0.needs_trace() || sides.1.needs_trace(),
             Self::Holds(filter) => filter.needs_trace(),
             Self::Parent(_) | Self::Trace(_) | Self::Related(..) => true,
-            Self::When(of) => of.0.needs_trace() || of.1.needs_trace(),
-            Self::ByText(of) => of.0.needs_trace() || of.1.iter().any(|(_, case)| case.needs_trace()),
+            Self::When(args) => args.0.needs_trace() || args.1.needs_trace(),
+            Self::ByText(args) => args.0.needs_trace() || args.1.iter().any(|(_, case)| case.needs_trace()),
         }
     }
 
-    /// Shows `visit` each column that is read, of the span, its parent or the trace's root.
-    pub fn each_column(&self, visit: &mut dyn FnMut(&Column)) {
+    /// Calls `visit` for each column that is read from the span, its parent or the root span.
+    pub fn for_each_column(&self, visit: &mut dyn FnMut(&Column)) {
         match self {
             Self::Value(_) => {}
-            Self::Trace(field) => field.column_of_root().iter().for_each(visit),
+            Self::Trace(field) => field.root_column().iter().for_each(visit),
             Self::Column(column) => visit(column),
-            Self::First(parts) | Self::Any(parts) => parts.iter().for_each(|part| part.each_column(visit)),
+            Self::First(parts) | Self::Any(parts) => parts.iter().for_each(|part| part.for_each_column(visit)),
             Self::Arithmetic(_, sides) => {
-                sides.0.each_column(visit);
-                sides.1.each_column(visit);
+                sides.0.for_each_column(visit);
+                sides.1.for_each_column(visit);
             }
-            Self::Holds(filter) => filter.each_column(visit),
-            Self::Parent(inner) => inner.each_column(visit),
-            Self::Related(_, of) | Self::When(of) => {
-                of.0.each_column(visit);
-                of.1.each_column(visit);
+            Self::Holds(filter) => filter.for_each_column(visit),
+            Self::Parent(inner) => inner.for_each_column(visit),
+            Self::Related(_, args) | Self::When(args) => {
+                args.0.for_each_column(visit);
+                args.1.for_each_column(visit);
             }
-            Self::ByText(of) => {
-                of.0.each_column(visit);
-                of.1.iter().for_each(|(_, case)| case.each_column(visit));
+            Self::ByText(args) => {
+                args.0.for_each_column(visit);
+                args.1.iter().for_each(|(_, case)| case.for_each_column(visit));
             }
         }
     }
 
-    /// An error for what would take too long for one span.
+    /// Fails if the expression would be too expensive to evaluate on one span.
     pub(super) fn check(&self) -> Result<(), QueryError> {
         check_multi_valued(self.multi_valued_columns())
     }
 
-    /// How many columns with many values in a row it reads: each multiplies the work on one span.
+    /// Returns the number of multi-valued columns that it reads. Each one multiplies the work per span.
     pub(super) fn multi_valued_columns(&self) -> usize {
         let mut count = 0;
-        self.each_column(&mut |column| {
+        self.for_each_column(&mut |column| {
             count += usize::from(matches!(
                 column,
                 Column::Event { index: None, .. } | Column::Link { index: None, .. }
@@ -203,47 +205,49 @@ impl Expr {
     }
 }
 
-impl<F> Expr<F> {
-    /// The same with other conditions inside of it.
+impl<F> SpanExpr<F> {
+    /// Returns a copy with each nested filter converted by `convert`.
     ///
     /// # Errors
-    /// The first that `change` gives.
-    pub fn try_map<G, E>(&self, change: &mut dyn FnMut(&F) -> Result<G, E>) -> Result<Expr<G>, E> {
+    /// Returns the first error from `convert`.
+    pub fn try_map<G, E>(&self, convert: &mut dyn FnMut(&F) -> Result<G, E>) -> Result<SpanExpr<G>, E> {
         Ok(match self {
-            Self::Value(value) => Expr::Value(value.clone()),
-            Self::Column(column) => Expr::Column(column.clone()),
-            Self::First(parts) => Expr::First(
+            Self::Value(value) => SpanExpr::Value(value.clone()),
+            Self::Column(column) => SpanExpr::Column(column.clone()),
+            Self::First(parts) => SpanExpr::First(
                 parts
                     .iter()
-                    .map(|part| part.try_map(change))
+                    .map(|part| part.try_map(convert))
                     .collect::<Result<_, _>>()?,
             ),
-            Self::Any(parts) => Expr::Any(
+            Self::Any(parts) => SpanExpr::Any(
                 parts
                     .iter()
-                    .map(|part| part.try_map(change))
+                    .map(|part| part.try_map(convert))
                     .collect::<Result<_, _>>()?,
             ),
-            Self::Arithmetic(how, sides) => {
-                Expr::Arithmetic(*how, Box::new((sides.0.try_map(change)?, sides.1.try_map(change)?)))
+            Self::Arithmetic(op, sides) => {
+                SpanExpr::Arithmetic(*op, Box::new((sides.0.try_map(convert)?, sides.1.try_map(convert)?)))
             }
-            Self::Holds(filter) => Expr::Holds(Box::new(change(filter)?)),
-            Self::Parent(inner) => Expr::Parent(Box::new(inner.try_map(change)?)),
-            Self::Trace(field) => Expr::Trace(*field),
-            Self::Related(how, of) => Expr::Related(*how, Box::new((change(&of.0)?, of.1.try_map(change)?))),
-            Self::When(of) => Expr::When(Box::new((change(&of.0)?, of.1.try_map(change)?))),
-            Self::ByText(of) => {
-                let mut cases = Vec::with_capacity(of.1.len());
-                for (pattern, case) in &of.1 {
-                    cases.push((pattern.clone(), case.try_map(change)?));
+            Self::Holds(filter) => SpanExpr::Holds(Box::new(convert(filter)?)),
+            Self::Parent(inner) => SpanExpr::Parent(Box::new(inner.try_map(convert)?)),
+            Self::Trace(field) => SpanExpr::Trace(*field),
+            Self::Related(relation, args) => {
+                SpanExpr::Related(*relation, Box::new((convert(&args.0)?, args.1.try_map(convert)?)))
+            }
+            Self::When(args) => SpanExpr::When(Box::new((convert(&args.0)?, args.1.try_map(convert)?))),
+            Self::ByText(args) => {
+                let mut cases = Vec::with_capacity(args.1.len());
+                for (pattern, case) in &args.1 {
+                    cases.push((pattern.clone(), case.try_map(convert)?));
                 }
-                Expr::ByText(Box::new((of.0.try_map(change)?, cases)))
+                SpanExpr::ByText(Box::new((args.0.try_map(convert)?, cases)))
             }
         })
     }
 }
 
-impl From<Column> for Expr {
+impl From<Column> for SpanExpr {
     fn from(column: Column) -> Self {
         Self::Column(column)
     }

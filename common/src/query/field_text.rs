@@ -1,35 +1,36 @@
-//! The text of a span's field, which tests of texts ([`super::Predicate::Field`]) look at.
+//! The string form of a span's field, which text filters ([`super::Predicate::Field`]) test.
 //!
-//! | column | text |
+//! | column | string form |
 //! |---|---|
-//! | ids | lower-case hexadecimal |
+//! | ids | lowercase hexadecimal |
 //! | durations | decimal |
-//! | times, kind, status code, flags, dropped counts | decimal; zero is no value |
-//! | trace state, names, status message | as they are; empty is no value |
-//! | attributes | texts as they are, empty ones as `-`; numbers in decimal; bools `true`/`false`; bytes in base64; arrays as JSON; maps have none, but what is inside of them |
+//! | times, kind, status code, flags, dropped counts | decimal; zero counts as missing |
+//! | trace state, names, status message | unchanged; empty counts as missing |
+//! | attributes | strings unchanged, empty ones as `-`; numbers in decimal; bools as `true`/`false`; bytes in base64; arrays as JSON; maps have no string form, but their entries do |
 //!
-//! A missing value is the empty text.
+//! A missing value is the empty string.
 //!
-//! These rules stand here because stores test the texts themselves, so that only rows that match leave a node, and those of
-//! earlier releases know no others. A language with other rules tests values ([`super::Predicate::Compare`]).
+//! These rules are defined here because stores evaluate text filters themselves, so that only matching rows leave a
+//! node, and stores of earlier releases support no other rules. A query language with different rules compares typed
+//! values instead ([`super::Predicate::Compare`]).
 
 use super::{Column, EventField, LinkField, SpanField};
 use crate::value::AttrValue;
 use std::borrow::Cow;
 
-/// The text of an attribute whose value is the empty text: it is told from an attribute that is missing.
+/// The string form of an attribute whose value is the empty string. It distinguishes that from a missing attribute.
 pub const EMPTY: &str = "-";
 
-/// The text of a value of `column`.
+/// Returns the string form of a value of `column`.
 pub fn field_text<'v>(column: &Column, value: &'v AttrValue) -> Cow<'v, str> {
     match value {
-        AttrValue::Str(text) if !is_always_shown(column) => Cow::Borrowed(text),
-        AttrValue::Int(0) if !is_always_shown(column) => Cow::Borrowed(""),
+        AttrValue::Str(text) if !displays_zero_values(column) => Cow::Borrowed(text),
+        AttrValue::Int(0) if !displays_zero_values(column) => Cow::Borrowed(""),
         value => attribute_text(value),
     }
 }
 
-/// The text of a value of a column of attributes.
+/// Returns the string form of an attribute value.
 pub fn attribute_text(value: &AttrValue) -> Cow<'_, str> {
     match value {
         AttrValue::Str(text) if text.is_empty() => EMPTY.into(),
@@ -42,8 +43,8 @@ pub fn attribute_text(value: &AttrValue) -> Cow<'_, str> {
     }
 }
 
-/// Whether values are shown even where they are zero or empty: attributes and durations.
-pub fn is_always_shown(column: &Column) -> bool {
+/// True if the column's values are displayed even if they are zero or empty. This applies to attributes and durations.
+pub fn displays_zero_values(column: &Column) -> bool {
     match column {
         Column::Attr { .. } | Column::Computed(_) => true,
         Column::Event { field, .. } => matches!(field, EventField::Attr(_)),
@@ -52,7 +53,7 @@ pub fn is_always_shown(column: &Column) -> bool {
     }
 }
 
-/// A double in the shortest decimal form, with an exponent where JavaScript would write one.
+/// Formats a double in the shortest decimal form, with an exponent if JavaScript would use one.
 pub fn double_text(number: f64) -> String {
     let mut text = String::new();
     crate::value::write_js_double(number, &mut text);
@@ -65,7 +66,7 @@ mod tests {
     use crate::value::Attribute;
 
     #[test]
-    fn each_value_has_a_text() {
+    fn every_value_type_has_a_string_form() {
         let attr = Column::span("a");
         let kind = Column::Field(SpanField::Kind);
         for (column, value, text) in [

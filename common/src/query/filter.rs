@@ -1,106 +1,111 @@
 //! Filters: boolean expressions over predicates on columns.
 
 use super::text_filter::TextFilter;
-use super::{Column, Comparison, Expr, SpanField, TextMatch};
+use super::{Column, CompareOp, SpanExpr, SpanField, TextMatch};
 use crate::contract::QueryError;
 use crate::value::AttrValue;
 use crate::wire::depth;
 use serde::{Deserialize, Serialize};
 
-/// A condition on one value. A row without the value matches none of them but [`Predicate::Field`].
+/// A condition on one value. A row without the value matches no predicate except [`Predicate::Field`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Predicate {
-    /// There is a value.
+    /// The value is present.
     Exists,
     /// The same type and value: `Int(1)` does not equal `Str("1")`, nor `Double(1.0)`.
     Is(AttrValue),
-    /// The value's text form matches, whatever its type: `123` finds the int 123 and the text "123".
+    /// The value's string form matches, regardless of its type: `123` finds both the int 123 and the string "123".
     Text(TextMatch),
     /// An int or double within both bounds, inclusive. Other types do not match.
     Number { min: f64, max: f64 },
     /// An int (also times and durations, as unsigned 64-bit numbers) within both bounds, inclusive.
     Int { min: i128, max: i128 },
-    /// The text of the field ([`super::field_text()`]) passes the test. A row without the value has the empty text.
+    /// The field's string form ([`super::field_text()`]) matches the text filter. A missing value counts as the empty
+    /// string.
     Field(TextFilter),
-    /// The value compares with this one: [`Comparison::holds`].
-    Compare(Comparison, AttrValue),
-    /// A text that matches, or a list with such an item. A map, and a list with one, is its JSON text as well.
+    /// Compares the value with a constant: see [`CompareOp::evaluate`].
+    Compare(CompareOp, AttrValue),
+    /// A matching string, or a list that contains one. A map, or a list that contains a map, also matches by its JSON
+    /// form.
     Like(TextMatch),
-    /// A text that does not match, or a list of nothing but such items; a map, or a list with one, that is not [`Self::Like`] it.
+    /// A string that does not match, or a list of only such strings. A map, or a list that contains a map, matches if
+    /// [`Self::Like`] does not.
     Unlike(TextMatch),
 }
 
 /// A condition on one span.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub enum Filter {
+pub enum SpanFilter {
     /// Every span.
     All,
     /// No span.
     None,
     #[serde(deserialize_with = "depth::bounded")]
-    And(Vec<Filter>),
+    And(Vec<SpanFilter>),
     #[serde(deserialize_with = "depth::bounded")]
-    Or(Vec<Filter>),
+    Or(Vec<SpanFilter>),
     #[serde(deserialize_with = "depth::bounded")]
-    Not(Box<Filter>),
+    Not(Box<SpanFilter>),
     Test(Column, Predicate),
-    /// The condition holds for the value of an expression.
+    /// The predicate matches a value of the expression.
     #[serde(deserialize_with = "depth::bounded")]
-    Value(Box<(Expr, Predicate)>),
-    /// The values of two expressions compare like that.
+    Value(Box<(SpanExpr, Predicate)>),
+    /// Compares the values of two expressions.
     #[serde(deserialize_with = "depth::bounded")]
-    Compare(Box<(Expr, Comparison, Expr)>),
+    Compare(Box<(SpanExpr, CompareOp, SpanExpr)>),
 }
 
-impl Filter {
+impl SpanFilter {
     pub fn text_equals(column: Column, text: &str) -> Self {
         Self::Test(column, Predicate::Text(TextMatch::Equals(text.into())))
     }
 
-    /// Spans that name no parent.
+    /// Matches spans without a parent span id.
     pub fn without_parent() -> Self {
         !Self::Test(Column::Field(SpanField::ParentSpanId), Predicate::Exists)
     }
 
-    /// A comparison of two values, as stores evaluate it best: where one side is a constant and the other one a column, the
-    /// column's statistics rule blocks out.
-    pub fn compare(left: impl Into<Expr>, how: Comparison, right: impl Into<Expr>) -> Self {
+    /// Builds a comparison in the form that stores evaluate most efficiently: if one side is a constant and the other a
+    /// column, column statistics can prune blocks.
+    pub fn compare(left: impl Into<SpanExpr>, op: CompareOp, right: impl Into<SpanExpr>) -> Self {
         match (left.into(), right.into()) {
-            (Expr::Value(value), right) if !matches!(right, Expr::Value(_)) => {
-                Self::value(right, Predicate::Compare(how.mirrored(), value))
+            (SpanExpr::Value(value), right) if !matches!(right, SpanExpr::Value(_)) => {
+                Self::value(right, Predicate::Compare(op.mirrored(), value))
             }
-            (left, Expr::Value(value)) => Self::value(left, Predicate::Compare(how, value)),
-            (left, right) => Self::Compare(Box::new((left, how, right))),
+            (left, SpanExpr::Value(value)) => Self::value(left, Predicate::Compare(op, value)),
+            (left, right) => Self::Compare(Box::new((left, op, right))),
         }
     }
 
-    /// A condition on the value of an expression, taken apart into conditions on columns where that is possible.
-    pub fn value(of: impl Into<Expr>, predicate: Predicate) -> Self {
-        match of.into() {
-            Expr::Column(column) => Self::Test(column, predicate),
-            // Only the condition on texts of fields can hold where there is no value.
-            Expr::Any(parts) if !matches!(predicate, Predicate::Field(_)) => Self::any(
+    /// Builds a predicate on an expression, decomposed into predicates on columns if possible.
+    pub fn value(expr: impl Into<SpanExpr>, predicate: Predicate) -> Self {
+        match expr.into() {
+            SpanExpr::Column(column) => Self::Test(column, predicate),
+            // Only `Predicate::Field` can match a missing value.
+            SpanExpr::Any(parts) if !matches!(predicate, Predicate::Field(_)) => Self::any(
                 parts
                     .into_iter()
                     .map(|part| Self::value(part, predicate.clone()))
                     .collect(),
             ),
-            Expr::First(parts) if !matches!(predicate, Predicate::Field(_)) => {
+            SpanExpr::First(parts) if !matches!(predicate, Predicate::Field(_)) => {
                 let mut missing = Self::All;
-                let mut ways = Vec::with_capacity(parts.len());
+                let mut alternatives = Vec::with_capacity(parts.len());
                 for part in parts {
                     let exists = Self::value(part.clone(), Predicate::Exists);
-                    ways.push(missing.clone().and(Self::value(part, predicate.clone())));
+                    alternatives.push(missing.clone().and(Self::value(part, predicate.clone())));
                     missing = missing.and(!exists);
                 }
-                Self::any(ways)
+                Self::any(alternatives)
             }
-            Expr::When(of) if !matches!(predicate, Predicate::Field(_)) => of.0.and(Self::value(of.1, predicate)),
-            of => Self::Value(Box::new((of, predicate))),
+            SpanExpr::When(args) if !matches!(predicate, Predicate::Field(_)) => {
+                args.0.and(Self::value(args.1, predicate))
+            }
+            expr => Self::Value(Box::new((expr, predicate))),
         }
     }
 
-    /// Whether it asks for more than the columns of the span itself: then it can only be part of a condition on whole traces.
+    /// True if the filter needs more than the span's own columns. It is then only allowed in trace-level conditions.
     pub fn needs_trace(&self) -> bool {
         match self {
             Self::All | Self::None | Self::Test(..) => false,
@@ -111,12 +116,12 @@ impl Filter {
         }
     }
 
-    /// Whether storage nodes of the first release know all of it.
-    pub(crate) fn is_of_first_release(&self) -> bool {
+    /// True if storage nodes of the first release support the entire filter.
+    pub(crate) fn is_supported_by_first_release(&self) -> bool {
         match self {
             Self::All | Self::None => true,
-            Self::And(filters) | Self::Or(filters) => filters.iter().all(Self::is_of_first_release),
-            Self::Not(filter) => filter.is_of_first_release(),
+            Self::And(filters) | Self::Or(filters) => filters.iter().all(Self::is_supported_by_first_release),
+            Self::Not(filter) => filter.is_supported_by_first_release(),
             Self::Test(_, predicate) => !matches!(
                 predicate,
                 Predicate::Compare(..) | Predicate::Like(_) | Predicate::Unlike(_)
@@ -125,23 +130,23 @@ impl Filter {
         }
     }
 
-    /// Shows `visit` each column that is read, of the span, its parent or the trace's root.
-    pub fn each_column(&self, visit: &mut dyn FnMut(&Column)) {
+    /// Calls `visit` for each column that is read from the span, its parent or the root span.
+    pub fn for_each_column(&self, visit: &mut dyn FnMut(&Column)) {
         match self {
             Self::All | Self::None => {}
-            Self::And(filters) | Self::Or(filters) => filters.iter().for_each(|filter| filter.each_column(visit)),
-            Self::Not(filter) => filter.each_column(visit),
+            Self::And(filters) | Self::Or(filters) => filters.iter().for_each(|filter| filter.for_each_column(visit)),
+            Self::Not(filter) => filter.for_each_column(visit),
             Self::Test(column, _) => visit(column),
-            Self::Value(test) => test.0.each_column(visit),
+            Self::Value(test) => test.0.for_each_column(visit),
             Self::Compare(sides) => {
-                sides.0.each_column(visit);
-                sides.2.each_column(visit);
+                sides.0.for_each_column(visit);
+                sides.2.for_each_column(visit);
             }
         }
     }
 
-    /// An error where it cannot be a condition on single spans.
-    pub(super) fn check_alone(&self) -> Result<(), QueryError> {
+    /// Fails if the filter cannot be evaluated on individual spans.
+    pub(super) fn check_span_level(&self) -> Result<(), QueryError> {
         match self.needs_trace() {
             true => Err(QueryError::Invalid(
                 "a condition on a span's parent or trace is supported only in trace searches".into(),
@@ -150,7 +155,7 @@ impl Filter {
         }
     }
 
-    /// An error for comparisons that would take too long for one span.
+    /// Fails if a comparison would be too expensive to evaluate on one span.
     pub(super) fn check(&self) -> Result<(), QueryError> {
         match self {
             Self::All | Self::None | Self::Test(..) => Ok(()),
@@ -161,7 +166,7 @@ impl Filter {
         }
     }
 
-    /// Both conditions; flattens nested conjunctions and drops [`Filter::All`].
+    /// Returns the conjunction of both filters. Flattens nested conjunctions and drops [`SpanFilter::All`].
     pub fn and(self, other: Self) -> Self {
         match (self, other) {
             (Self::All, f) | (f, Self::All) => f,
@@ -178,7 +183,7 @@ impl Filter {
         }
     }
 
-    /// Any of the conditions.
+    /// Returns the disjunction of the filters.
     pub fn any(filters: Vec<Self>) -> Self {
         match filters.len() {
             0 => Self::None,
@@ -188,20 +193,21 @@ impl Filter {
     }
 }
 
-/// Columns with many values in a row that one comparison or computation may read: all combinations are tried.
-const MAX_MULTI_VALUED: usize = 2;
+/// Maximum number of multi-valued columns in one comparison or computation, which tries all combinations of their
+/// values.
+const MAX_MULTI_VALUED_COLUMNS: usize = 2;
 
-/// An error for more columns than that.
+/// Fails if `columns` exceeds `MAX_MULTI_VALUED_COLUMNS`.
 pub(super) fn check_multi_valued(columns: usize) -> Result<(), QueryError> {
-    match columns <= MAX_MULTI_VALUED {
+    match columns <= MAX_MULTI_VALUED_COLUMNS {
         true => Ok(()),
         false => Err(QueryError::Invalid(format!(
-            "one comparison or computation reads {columns} attributes of any event or link; at most {MAX_MULTI_VALUED} are allowed"
+            "one comparison or computation reads {columns} attributes of any event or link; at most {MAX_MULTI_VALUED_COLUMNS} are allowed"
         ))),
     }
 }
 
-impl std::ops::Not for Filter {
+impl std::ops::Not for SpanFilter {
     type Output = Self;
 
     fn not(self) -> Self {

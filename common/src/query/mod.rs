@@ -1,19 +1,18 @@
-//! The query plan that every query API translates to, and the answers to it. Plain data: the plan travels between nodes and
-//! is executed where the spans lie. Nothing here knows a query language.
+//! The query plan that every query API translates to, and its results. Plans are plain data: they are sent between
+//! nodes and executed where the spans are stored. This module is independent of any query language.
 //!
-//! | What | Where |
+//! | Topic | Where |
 //! |---|---|
-//! | what is asked | [`Plan`]: a [`Filter`] over [`Column`]s or an [`Expr`]ession, and the [`Shape`] of the answer |
+//! | queries | [`QueryPlan`]: a [`SpanFilter`] over [`Column`]s or a [`SpanExpr`], and the [`QueryShape`] of the result |
 //! | columns that are not stored | [`ComputedColumn`] |
-//! | what is answered | [`Answer`], [`Groups`] of spans with the [`states`] of their functions |
-//! | conditions on whole traces | [`traces`] |
-//! | what spans cost | [`usage`] |
-//! | tests of a text | [`text_filter`], [`regexp`], [`TextMatch`] |
-//! | numbers, times and the like in texts | [`scalar`], [`natural_order`] |
-//! | what each condition means for a span | [`eval`] |
+//! | results | [`QueryResult`], and [`AggregateGroups`] of spans with the [`states`] of their functions |
+//! | trace-level conditions | [`traces`] |
+//! | storage and CPU usage | [`usage`] |
+//! | string matching | [`text_filter`], [`regexp`], [`TextMatch`] |
+//! | parsing and ordering of numbers, times and similar values in strings | [`scalar`], [`natural_order`] |
+//! | reference semantics of filters | [`eval`] |
 
 mod aggregate;
-mod answer;
 pub mod chars;
 mod column;
 mod compare;
@@ -30,6 +29,7 @@ pub mod natural_order;
 mod plan;
 mod present;
 pub mod regexp;
+mod result;
 mod rows;
 pub mod scalar;
 pub mod states;
@@ -39,20 +39,21 @@ pub mod traces;
 pub mod usage;
 mod visit;
 
-pub use aggregate::{AggregateQuery, Function, FunctionKind, GroupKey};
-pub use answer::{Answer, CallEdge, FoundTrace, Operation, ScanStats};
+pub use aggregate::{AggregateFunction, AggregateQuery, FunctionKind, GroupKey};
 pub use column::{AttrLevel, Column, EventField, LinkField, SpanField};
 pub use compare::{is_like, is_unlike};
-pub use compute::{Cells, any_result, first_result};
+pub use compute::{ColumnAccess, any_expr_value, first_expr_value};
 pub use computed_column::ComputedColumn;
-pub use differences::{Counted, CountedOf, DifferencesQuery, FieldValues};
-pub use expr::{Arithmetic, Case, Comparison, Expr, TraceField};
-pub use field_text::{EMPTY as EMPTY_TEXT, attribute_text, double_text, field_text, is_always_shown};
-pub use filter::{Filter, Predicate};
-pub use groups::{Groups, KeyList, KeyTable, KeyValue, exceeds_soft_limit, soft_memory_limit};
-pub use plan::{CatalogueQuery, Order, Plan, Shape};
+pub use differences::{DifferenceCategory, DifferenceCount, DifferencesQuery, TrackedFieldValues};
+pub use expr::{ArithmeticOp, CompareOp, PatternCase, SpanExpr, TraceField};
+pub use field_text::{EMPTY as EMPTY_TEXT, attribute_text, displays_zero_values, double_text, field_text};
+pub use filter::{Predicate, SpanFilter};
+pub use groups::{AggregateGroups, GroupKeyValue, KeyList, KeyTable, exceeds_soft_limit, soft_memory_limit};
+pub use plan::{CatalogQuery, QueryPlan, QueryShape, TraceOrder};
 pub use present::{
-    EVENT_FIELDS, LINK_FIELDS, SPAN_FIELDS, has_text, inner_keys, own_attributes, present_columns, present_keys,
+    EVENT_FIELDS, LINK_FIELDS, SPAN_FIELDS, collect_nested_keys, has_text, present_columns, present_keys,
+    span_event_and_link_attributes,
 };
-pub use rows::{ColumnRows, Projection, RowOrder, RowPart, RowValues, RowsQuery};
+pub use result::{CallEdge, QueryResult, RankedTrace, ScanStats, ServiceOperation};
+pub use rows::{ColumnRows, ResultRowBatch, RowOrder, RowProjection, RowValues, RowsQuery};
 pub use text::{TextMatch, TextMatcher};

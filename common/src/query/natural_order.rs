@@ -1,7 +1,8 @@
-//! The order of values: numbers by size, times by time, other text so that `a2` is before `a10`.
+//! Natural sort order of string values: numbers sort numerically, timestamps chronologically, and other strings so that
+//! `a2` precedes `a10`.
 //!
-//! Of different kinds, the empty text is before numbers, numbers are
-//! before times and times before other text: pair by pair comparison would not be transitive.
+//! Values of different kinds sort as: empty string, numbers, timestamps, other strings. Choosing a comparison for each
+//! pair would not be transitive.
 
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
@@ -9,35 +10,35 @@ use std::sync::Arc;
 
 use super::scalar::{parse_duration, parse_int, parse_number, parse_rfc3339, parse_uint};
 
-type Text = Arc<str>;
+type SharedText = Arc<str>;
 
-/// A value, read once so that it compares fast.
+/// A sort key: a value parsed once, for fast comparison.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum OrderKey {
-    /// The empty text, which is also a missing value.
+    /// The empty string, which also represents a missing value.
     Empty,
-    /// A number in any form; the integer is what the nearest `f64` lacks of a whole number.
+    /// A number in any notation. For integers, the second field is the difference to the nearest `f64`.
     Number(f64, i32),
     /// Unix nanoseconds.
     Time(i64),
-    /// Any other text.
-    Text(Text),
+    /// Any other string.
+    Text(SharedText),
 }
 
 impl OrderKey {
-    /// Reads a value.
-    pub fn new(value: &Text) -> Self {
-        Kind::of(value).map_or_else(|| Self::Text(value.clone()), Kind::into_key)
+    /// Parses a value.
+    pub fn new(value: &SharedText) -> Self {
+        ParsedValue::parse(value).map_or_else(|| Self::Text(value.clone()), ParsedValue::into_key)
     }
 
     /// The key of an integer.
     pub fn integer(n: i64) -> Self {
-        Kind::whole(n.into()).into_key()
+        ParsedValue::from_int(n.into()).into_key()
     }
 
-    /// The key of a number; what is not a number is the greatest.
+    /// The key of a float. NaN sorts after all other numbers.
     pub fn float(f: f64) -> Self {
-        // A NaN that bears a sign, as divisions make them, would be the least. Minus zero is zero.
+        // Normalize NaN, because a negative one (which divisions produce) would sort first. Also normalize -0.0 to 0.0.
         Self::Number(if f.is_nan() { f64::NAN } else { f + 0.0 }, 0)
     }
 
@@ -84,12 +85,12 @@ impl PartialEq for OrderKey {
 
 impl Eq for OrderKey {}
 
-/// Compares two values. Different texts may be equal, such as `1` and `1.0`.
+/// Compares two values. Different strings may compare equal, such as `1` and `1.0`.
 pub fn compare_values(a: &str, b: &str) -> Ordering {
     if a == b {
         return Ordering::Equal;
     }
-    match (Kind::of(a), Kind::of(b)) {
+    match (ParsedValue::parse(a), ParsedValue::parse(b)) {
         (None, None) => compare_natural(a, b),
         (None, Some(_)) => Ordering::Greater,
         (Some(_), None) => Ordering::Less,
@@ -97,15 +98,15 @@ pub fn compare_values(a: &str, b: &str) -> Ordering {
     }
 }
 
-/// What a value is, if it is not plain text.
-enum Kind {
+/// A parsed value that is not a plain string.
+enum ParsedValue {
     Empty,
     Number(f64, i32),
     Time(i64),
 }
 
-impl Kind {
-    fn of(value: &str) -> Option<Self> {
+impl ParsedValue {
+    fn parse(value: &str) -> Option<Self> {
         let Some(first) = value.bytes().next() else {
             return Some(Self::Empty);
         };
@@ -113,23 +114,23 @@ impl Kind {
             return None;
         }
         if let Some(n) = parse_int(value) {
-            return Some(Self::whole(n.into()));
+            return Some(Self::from_int(n.into()));
         }
         if let Some(n) = parse_uint(value) {
-            return Some(Self::whole(n.into()));
+            return Some(Self::from_int(n.into()));
         }
         if let Some(ns) = parse_rfc3339(value) {
             return Some(Self::Time(ns));
         }
         if let Some(ns) = parse_duration(value) {
-            return Some(Self::whole(ns.into()));
+            return Some(Self::from_int(ns.into()));
         }
-        // Minus zero is zero.
+        // Normalize -0.0 to 0.0.
         parse_number(value).map(|f| Self::Number(f + 0.0, 0))
     }
 
     /// The difference to the nearest `f64` is at most 1,024 for 64 bits.
-    fn whole(n: i128) -> Self {
+    fn from_int(n: i128) -> Self {
         let nearest = n as f64;
         Self::Number(nearest, i32::try_from(n - nearest as i128).unwrap_or(0))
     }
@@ -143,8 +144,8 @@ impl Kind {
     }
 }
 
-/// Compares text so that runs of decimal digits compare as numbers; numbers of the same size by their length, so that
-/// `a1` is before `a01`.
+/// Compares strings so that runs of decimal digits compare as numbers. Equal numbers are ordered by length, so `a1`
+/// precedes `a01`.
 pub fn compare_natural(a: &str, b: &str) -> Ordering {
     let (mut left, mut right) = (a.as_bytes(), b.as_bytes());
     let mut by_zeros = Ordering::Equal;
@@ -153,7 +154,7 @@ pub fn compare_natural(a: &str, b: &str) -> Ordering {
             return left.len().cmp(&right.len()).then(by_zeros);
         };
         if x.is_ascii_digit() && y.is_ascii_digit() {
-            let ((x, x_tail), (y, y_tail)) = (digits(left), digits(right));
+            let ((x, x_tail), (y, y_tail)) = (split_digits(left), split_digits(right));
             match compare_digits(x, y) {
                 Ordering::Equal => by_zeros = by_zeros.then(x.len().cmp(&y.len())),
                 unequal => return unequal,
@@ -167,8 +168,8 @@ pub fn compare_natural(a: &str, b: &str) -> Ordering {
     }
 }
 
-/// The digits that the text starts with, and the rest.
-fn digits(text: &[u8]) -> (&[u8], &[u8]) {
+/// Splits a string into its leading digits and the rest.
+fn split_digits(text: &[u8]) -> (&[u8], &[u8]) {
     let end = text.iter().position(|b| !b.is_ascii_digit()).unwrap_or(text.len());
     text.split_at_checked(end).unwrap_or((text, &[]))
 }
@@ -187,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_of_one_kind_compare_by_their_meaning() {
+    fn values_compare_in_natural_order() {
         for (less, greater) in [
             ("9", "10"),
             ("-5", "3"),
@@ -214,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_a_number_is_the_greatest_whatever_its_sign() {
+    fn nan_sorts_last_regardless_of_sign() {
         for sign in [1.0, -1.0] {
             assert!(OrderKey::float(f64::NAN.copysign(sign)) > OrderKey::float(f64::INFINITY));
         }
@@ -246,7 +247,7 @@ mod tests {
         }
 
         #[test]
-        fn keys_compare_as_values_do(a in value(), b in value()) {
+        fn keys_compare_like_their_values(a in value(), b in value()) {
             let keys = [&a, &b].map(|v| OrderKey::new(&v.as_str().into()));
             let expected = if a == b { Ordering::Equal } else { keys[0].cmp(&keys[1]) };
             prop_assert_eq!(compare_values(&a, &b), expected);

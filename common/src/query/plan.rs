@@ -1,7 +1,7 @@
-//! The plan: which spans, and what to make of them.
+//! The query plan: which spans to select, and what to compute from them.
 
-use super::traces::{SpanGroupsQuery, SummariesQuery, candidates};
-use super::{AggregateQuery, DifferencesQuery, FieldValues, Filter, RowsQuery};
+use super::traces::{SpanGroupsQuery, SummariesQuery, candidate_filter};
+use super::{AggregateQuery, DifferencesQuery, RowsQuery, SpanFilter, TrackedFieldValues};
 use crate::contract::QueryError;
 use crate::ids::{TenantId, TraceId};
 use crate::span::SpanKind;
@@ -10,143 +10,146 @@ use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::sync::Arc;
 
-/// Which matching traces come first.
+/// The sort order of matching traces.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum Order {
+pub enum TraceOrder {
     /// By the start of the latest matching span, latest first.
     Newest,
     /// By the duration of the longest matching span, longest first.
     Slowest,
 }
 
-/// Questions that the catalogue answers without reading spans.
+/// Queries that are served from the catalog, without reading spans.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum CatalogueQuery {
-    /// All service names, the empty one if there are spans whose resource names no service.
+pub enum CatalogQuery {
+    /// All service names. Includes the empty name if some spans have a resource without a service name.
     Services,
-    /// Span names (with kinds) of one service, of one kind only if given.
+    /// The span names and kinds of one service, optionally restricted to one kind.
     Operations { service: Arc<str>, kind: Option<SpanKind> },
     /// Attribute keys seen at each level. A store may omit keys that only spans outside the plan's time range have.
     AttributeNames,
 }
 
-/// What the answer looks like.
+/// The kind of result that a plan computes, with its parameters.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub enum Shape {
-    /// The whole traces of these ids; time range and filter do not apply. Unknown ids are left out.
+pub enum QueryShape {
+    /// The complete traces with these ids. The time range and filter are ignored, and unknown ids are omitted.
     TracesById(Vec<TraceId>),
-    /// The first `limit` traces that have a span matching filter and time range; each with all of its spans, those
-    /// outside the time range included.
-    Search {
-        limit: usize,
-        order: Order,
-    },
-    Catalogue(CatalogueQuery),
-    /// Calls between services: for each span in the time range with a parent in its trace, parent's service → its own.
-    /// Only releases that know no weights ask for it, so each span counts once.
+    /// The first `limit` traces that have a span matching the filter and time range. Each includes all its spans, even
+    /// those outside the time range.
+    Search { limit: usize, order: TraceOrder },
+    #[serde(rename = "Catalogue")]
+    Catalog(CatalogQuery),
+    /// Calls between services: for each span in the time range whose parent is in its trace, an edge from the parent's
+    /// service to its own. Only releases without span weights send this, so each span counts once.
     Calls,
-    /// Single spans that match filter and time range, or columns of them.
+    /// Individual spans that match the filter and time range, or some of their columns.
     Rows(RowsQuery),
-    /// Groups of the spans that match filter and time range, with statistics.
+    /// Groups of the spans that match the filter and time range, with aggregate functions.
     Aggregate(AggregateQuery),
-    /// The columns of the spans that match filter and time range, with the number of spans that show each of them.
+    /// The columns of the spans that match the filter and time range, each with the number of spans that have a
+    /// non-empty value in it.
     Columns,
-    /// As [`Self::Search`], but only which traces these are and what orders them: no spans. In one part.
-    Ranking {
-        limit: usize,
-        order: Order,
-    },
-    /// Summaries of traces that meet conditions as a whole: see [`super::traces`].
+    /// Like [`Self::Search`], but returns only trace ids and sort keys, without spans. The result is sent as a single
+    /// part.
+    Ranking { limit: usize, order: TraceOrder },
+    /// Summaries of the traces that match trace-level conditions: see [`super::traces`].
     Summaries(SummariesQuery),
-    /// Groups of the calls between services, with statistics: see [`super::graph`].
-    ServiceGraph(super::graph::GraphQuery),
-    /// What sets some of the spans that match filter and time range apart from the others.
+    /// Groups of calls between services, with aggregate functions: see [`super::graph`].
+    ServiceGraph(super::graph::ServiceGraphQuery),
+    /// Compares a selection of the spans that match the filter and time range with the rest of them.
     Differences(DifferencesQuery),
-    /// The same of these fields only.
-    DifferencesOf(DifferencesQuery, Vec<FieldValues>),
-    /// Groups of the spans that conditions on whole traces leave over, with statistics.
+    /// Like `Differences`, restricted to these fields.
+    DifferencesOf(DifferencesQuery, Vec<TrackedFieldValues>),
+    /// Groups of the spans selected by trace-level conditions, with aggregate functions.
     SpanGroups(SpanGroupsQuery),
-    /// [`Self::Differences`] without times, and with times [`Self::DifferencesOf`] so many [values](DifferencesQuery::most_frequent) of
-    /// each field. A store goes by what is frequent in it, and leaves out the times of a field that it has no room for: whoever merges
-    /// answers sees by the sums what is whole.
+    /// Combines [`Self::Differences`] without time buckets and [`Self::DifferencesOf`] with time buckets, for this many
+    /// [most frequent values](DifferencesQuery::most_frequent) of each field. Each store picks its own most frequent
+    /// values, and omits the time buckets of a field that does not fit. The node that merges the results can tell from
+    /// the totals which counts are complete.
     DifferencesOverTime(DifferencesQuery, usize),
-    /// What spans take of the disks, and queries of the CPUs: see [`super::usage`].
+    /// Disk usage of spans and CPU usage of queries: see [`super::usage`].
     Usage(super::usage::UsageQuery),
 }
 
-impl Shape {
-    /// Somebody browses traces and waits for each page. Other answers are numbers, which mostly take many spans.
-    pub fn is_for_browsing(&self) -> bool {
+impl QueryShape {
+    /// True for interactive queries, where a user browses traces and waits for each page. The other shapes compute
+    /// numbers, usually from many spans.
+    pub fn is_interactive(&self) -> bool {
         matches!(
             self,
-            Self::TracesById(_) | Self::Search { .. } | Self::Ranking { .. } | Self::Summaries(_) | Self::Catalogue(_)
+            Self::TracesById(_) | Self::Search { .. } | Self::Ranking { .. } | Self::Summaries(_) | Self::Catalog(_)
         )
     }
 }
 
-/// One query, in no language.
+/// One query, independent of any query language.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub struct Plan {
+pub struct QueryPlan {
     pub tenant: TenantId,
-    /// On the start of a span.
+    /// Applies to the start time of spans.
     pub range: TimeRange,
-    pub filter: Filter,
-    pub shape: Shape,
+    pub filter: SpanFilter,
+    pub shape: QueryShape,
 }
 
-impl Plan {
+impl QueryPlan {
     pub fn traces_by_id(tenant: TenantId, ids: Vec<TraceId>) -> Self {
         Self {
             tenant,
             range: TimeRange::ALL,
-            filter: Filter::All,
-            shape: Shape::TracesById(ids),
+            filter: SpanFilter::All,
+            shape: QueryShape::TracesById(ids),
         }
     }
 
-    /// An error if the plan asks for something that has no meaning.
+    /// Validates the plan.
     pub fn check(&self) -> Result<(), QueryError> {
         match &self.shape {
-            Shape::Summaries(query) => return query.check(&self.filter),
-            Shape::SpanGroups(query) => return query.check(&self.filter),
-            Shape::Rows(query) => query.check()?,
-            Shape::Differences(query) | Shape::DifferencesOf(query, _) => query.selection.check_alone()?,
-            Shape::DifferencesOverTime(DifferencesQuery { time: None, .. }, _) | Shape::DifferencesOverTime(_, 0) => {
+            QueryShape::Summaries(query) => return query.check(&self.filter),
+            QueryShape::SpanGroups(query) => return query.check(&self.filter),
+            QueryShape::Rows(query) => query.check()?,
+            QueryShape::Differences(query) | QueryShape::DifferencesOf(query, _) => {
+                query.selection.check_span_level()?
+            }
+            QueryShape::DifferencesOverTime(DifferencesQuery { time: None, .. }, _)
+            | QueryShape::DifferencesOverTime(_, 0) => {
                 return Err(QueryError::Invalid(
                     "differences over time require time intervals and at least one value".into(),
                 ));
             }
-            Shape::DifferencesOverTime(query, _) => query.selection.check_alone()?,
-            Shape::ServiceGraph(query) => query.check()?,
-            Shape::Usage(query) => query.check()?,
-            Shape::Aggregate(query) => {
+            QueryShape::DifferencesOverTime(query, _) => query.selection.check_span_level()?,
+            QueryShape::ServiceGraph(query) => query.check()?,
+            QueryShape::Usage(query) => query.check()?,
+            QueryShape::Aggregate(query) => {
                 query.check()?;
                 let mut conditions = query
                     .functions
                     .iter()
                     .filter_map(|function| function.condition.as_ref());
-                conditions.try_for_each(Filter::check_alone)?;
+                conditions.try_for_each(SpanFilter::check_span_level)?;
             }
             _ => {}
         }
-        self.filter.check_alone()
+        self.filter.check_span_level()
     }
 
-    /// A condition on single spans without which nothing is found: the filter, but where whole traces are judged.
-    pub fn candidates(&self) -> Cow<'_, Filter> {
+    /// Returns a span-level filter that a span must match to contribute to the result. This is the plan's filter,
+    /// except for trace-level queries.
+    pub fn candidate_filter(&self) -> Cow<'_, SpanFilter> {
         match &self.shape {
-            Shape::Summaries(query) => Cow::Owned(candidates(&self.filter, &query.stages)),
-            Shape::SpanGroups(query) => Cow::Owned(candidates(&self.filter, &query.stages)),
+            QueryShape::Summaries(query) => Cow::Owned(candidate_filter(&self.filter, &query.stages)),
+            QueryShape::SpanGroups(query) => Cow::Owned(candidate_filter(&self.filter, &query.stages)),
             _ => Cow::Borrowed(&self.filter),
         }
     }
 
-    pub fn catalogue(tenant: TenantId, query: CatalogueQuery) -> Self {
+    pub fn catalog(tenant: TenantId, query: CatalogQuery) -> Self {
         Self {
             tenant,
             range: TimeRange::ALL,
-            filter: Filter::All,
-            shape: Shape::Catalogue(query),
+            filter: SpanFilter::All,
+            shape: QueryShape::Catalog(query),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Which columns of a span are shown: those whose text ([`super::field_text()`]) is not empty.
+//! Determines which columns are present in a span: those with a non-empty string form ([`super::field_text()`]).
 
 use super::eval::{attributes, first_value};
 use super::{AttrLevel, Column, EventField, LinkField, SpanField};
@@ -40,7 +40,7 @@ pub const LINK_FIELDS: [LinkField; 5] = [
     LinkField::DroppedAttributesCount,
 ];
 
-/// Whether an attribute with this value is shown.
+/// True if an attribute with this value has a non-empty string form, and so counts as present.
 pub fn has_text(value: &AttrValue) -> bool {
     match value {
         AttrValue::Empty | AttrValue::Map(_) => false,
@@ -49,7 +49,7 @@ pub fn has_text(value: &AttrValue) -> bool {
     }
 }
 
-/// Calls `visit` once for each column that is shown; of events and links each has an index.
+/// Calls `visit` once for each column that is present. Event and link columns have an index.
 pub fn present_columns(span: &Span, visit: &mut dyn FnMut(Column)) {
     let fields = SPAN_FIELDS.map(Column::Field).into_iter();
     fields.filter(|column| is_present(span, column)).for_each(&mut *visit);
@@ -76,8 +76,8 @@ pub fn present_columns(span: &Span, visit: &mut dyn FnMut(Column)) {
     }
 }
 
-/// The attributes that are shown of a span itself, of any of its events, and of any of its links.
-pub fn own_attributes(span: &Span) -> BTreeSet<Column> {
+/// Returns the attribute columns that are present in the span itself, in any of its events, or in any of its links.
+pub fn span_event_and_link_attributes(span: &Span) -> BTreeSet<Column> {
     let mut found = BTreeSet::new();
     let mut add = |attributes: &[Attribute], column: fn(Arc<str>) -> Column| {
         present_keys(attributes, &mut |key| _ = found.insert(column(key)));
@@ -94,33 +94,33 @@ fn is_present(span: &Span, column: &Column) -> bool {
     first_value(column, span).is_some_and(|value| !value.field_text().is_empty())
 }
 
-/// Calls `visit` once for each key that is shown, keys inside of maps included.
+/// Calls `visit` once for each key that is present, including keys nested in maps.
 pub fn present_keys(attributes: &[Attribute], visit: &mut dyn FnMut(Arc<str>)) {
-    let mut inner = Vec::new();
+    let mut nested = Vec::new();
     for (i, Attribute { key, value }) in attributes.iter().enumerate() {
         let is_first = attributes.get(..i).is_some_and(|earlier| find(earlier, key).is_none());
         if is_first && has_text(value) {
             visit(key.clone());
         }
         if is_first && let AttrValue::Map(entries) = value {
-            inner_keys(key, entries, &mut inner);
+            collect_nested_keys(key, entries, &mut nested);
         }
     }
-    inner.sort_unstable();
-    inner.dedup();
-    for key in inner {
+    nested.sort_unstable();
+    nested.dedup();
+    for key in nested {
         if find(attributes, &key).is_none() && find_path(attributes, &key).is_some_and(has_text) {
             visit(key.into());
         }
     }
 }
 
-/// Appends the keys inside of a map, each with that of the map in front of it.
-pub fn inner_keys(map: &str, entries: &[Attribute], keys: &mut Vec<String>) {
+/// Appends the keys nested in a map, each prefixed with the map's own key.
+pub fn collect_nested_keys(map_key: &str, entries: &[Attribute], keys: &mut Vec<String>) {
     for entry in entries {
-        let key = format!("{map}.{}", entry.key);
+        let key = format!("{map_key}.{}", entry.key);
         match &entry.value {
-            AttrValue::Map(entries) => inner_keys(&key, entries, keys),
+            AttrValue::Map(entries) => collect_nested_keys(&key, entries, keys),
             _ => keys.push(key),
         }
     }
@@ -129,10 +129,10 @@ pub fn inner_keys(map: &str, entries: &[Attribute], keys: &mut Vec<String>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::span::Event;
+    use crate::span::SpanEvent;
 
     #[test]
-    fn columns_without_a_text_are_not_present() {
+    fn columns_with_an_empty_string_form_are_not_present() {
         let map = |key: &str, value: AttrValue| AttrValue::Map(vec![Attribute::new(key, value)]);
         let span = Span {
             name: "work".into(),
@@ -146,10 +146,10 @@ mod tests {
                 Attribute::new("c.d", "first"),
             ],
             events: vec![
-                Event::default(),
-                Event {
+                SpanEvent::default(),
+                SpanEvent {
                     attributes: vec![Attribute::new("x", 0i64)],
-                    ..Event::default()
+                    ..SpanEvent::default()
                 },
             ],
             ..Span::default()

@@ -1,4 +1,4 @@
-//! Queries for rows: single spans, or some of their columns.
+//! Row queries, which return individual spans or some of their columns.
 
 use super::Column;
 use crate::contract::QueryError;
@@ -7,30 +7,30 @@ use crate::value::AttrValue;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// What of each matching span is wanted, and of which spans.
+/// Selects which matching spans to return, and which of their columns.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct RowsQuery {
-    pub projection: Projection,
+    pub projection: RowProjection,
     pub order: RowOrder,
-    /// At most so many rows of the order from each node: whoever merges cuts.
+    /// Maximum number of rows per node, taken in `order`. The node that merges the results applies the final limit.
     pub limit: Option<usize>,
 }
 
 impl RowsQuery {
-    /// An error if a column has several values in a row.
+    /// Fails if the query uses a multi-valued column.
     pub(super) fn check(&self) -> Result<(), QueryError> {
-        if let Projection::Columns(columns) = &self.projection {
-            columns.iter().try_for_each(check_column)?;
+        if let RowProjection::Columns(columns) = &self.projection {
+            columns.iter().try_for_each(check_single_valued)?;
         }
         match &self.order {
-            RowOrder::ByNumber { column, .. } => check_column(column),
+            RowOrder::ByNumber { column, .. } => check_single_valued(column),
             RowOrder::Any | RowOrder::Newest => Ok(()),
         }
     }
 }
 
-/// An error for columns of any event or link.
-pub(super) fn check_column(column: &Column) -> Result<(), QueryError> {
+/// Fails for a multi-valued column: an event or link column without an index.
+pub(super) fn check_single_valued(column: &Column) -> Result<(), QueryError> {
     match column {
         Column::Event { index: None, .. } | Column::Link { index: None, .. } => Err(QueryError::Invalid(format!(
             "{column:?} has multiple values per row: it can be used without an index only in filters"
@@ -39,44 +39,44 @@ pub(super) fn check_column(column: &Column) -> Result<(), QueryError> {
     }
 }
 
-/// What is wanted of a span.
+/// The data to return for each span.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub enum Projection {
-    /// All of it.
+pub enum RowProjection {
+    /// The complete span.
     Spans,
-    /// These columns. Columns of any event or link (without an index) are not allowed.
+    /// These columns. Event and link columns must have an index.
     Columns(Vec<Column>),
 }
 
-/// Which rows come first. Rows arrive in any order all the same: the order decides which are left out.
+/// Determines which rows are kept when the limit applies. The rows themselves are still returned in any order.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub enum RowOrder {
     Any,
     /// Latest start first.
     Newest,
-    /// By the numbers of a column: ints, doubles that are numbers, and numeric fields (zero included). Rows without a
-    /// number, such as those with a text, come last.
+    /// By the numeric value of a column: ints, doubles other than NaN, and numeric fields (including zero). Rows
+    /// without a number, such as those with a string, come last.
     ByNumber {
         column: Column,
         descending: bool,
     },
 }
 
-/// Some rows of an answer. A numeric field above `i64::MAX` is given as its decimal text.
+/// A batch of result rows. A numeric field above `i64::MAX` is returned as a decimal string.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub enum RowPart {
+pub enum ResultRowBatch {
     Spans(#[serde(with = "crate::wire::spans")] Vec<Span>),
     Columns(ColumnRows),
 }
 
-/// Columns of the same number of values each; `None` where a row has none.
+/// Rows in columnar form. Every column has `len` values, with `None` for a missing one.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct ColumnRows {
     pub len: usize,
     pub columns: Vec<RowValues>,
 }
 
-impl RowPart {
+impl ResultRowBatch {
     /// The number of rows.
     pub fn len(&self) -> usize {
         match self {
@@ -90,10 +90,10 @@ impl RowPart {
     }
 }
 
-/// The values of one column of an answer.
+/// The values of one result column.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub enum RowValues {
-    /// Texts that repeat: for each row a place in the list, or none.
+    /// Dictionary-encoded strings: each row has an index into `values`, or `None`.
     Dict {
         values: Vec<Arc<str>>,
         codes: Vec<Option<u32>>,

@@ -1,4 +1,4 @@
-//! Predicates over the text form of a value ([`crate::value::AttrValue::to_text`]).
+//! Predicates on the string form of a value ([`crate::value::AttrValue::to_text`]).
 
 use super::regexp;
 use crate::contract::QueryError;
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::HashSet;
 use std::sync::Arc;
 
-/// A condition on a text, as plain data.
+/// A condition on a string, as plain data.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum TextMatch {
     Equals(Arc<str>),
@@ -18,7 +18,7 @@ pub enum TextMatch {
     Regex(Arc<str>),
 }
 
-/// A [`TextMatch`] made ready to test many texts.
+/// A [`TextMatch`] compiled for matching many strings.
 #[derive(Clone, Debug)]
 pub enum TextMatcher {
     Equals(Arc<str>),
@@ -29,7 +29,7 @@ pub enum TextMatcher {
 }
 
 impl TextMatch {
-    /// Fails on a pattern that is no regular expression or is too large.
+    /// Compiles the condition. Fails on a regular expression that is invalid or too large.
     pub fn compile(&self) -> Result<TextMatcher, QueryError> {
         Ok(match self {
             Self::Equals(s) => TextMatcher::Equals(s.clone()),
@@ -38,7 +38,7 @@ impl TextMatch {
             Self::Contains(s) => TextMatcher::Contains(s.clone()),
             Self::Regex(pattern) => TextMatcher::Regex(
                 regex::RegexBuilder::new(pattern)
-                    .size_limit(regexp::SIZE_LIMIT)
+                    .size_limit(regexp::MAX_COMPILED_SIZE)
                     .build()
                     .map_err(|e| QueryError::Invalid(format!("invalid regular expression {pattern:?}: {e}")))?,
             ),

@@ -10,40 +10,42 @@ use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint, Error};
 use tower::service_fn;
 
-/// The port of addresses without one.
-const HTTPS: u16 = 443;
+/// The port used for addresses that have none.
+const DEFAULT_HTTPS_PORT: u16 = 443;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// How often a silent node is asked for a sign of life, so that one that is cut off is noticed although no call fails.
+/// How often a silent node is pinged, so that a network partition is detected even if no call fails.
 const PING_INTERVAL: Duration = Duration::from_secs(1);
-/// Long enough for a busy machine, short enough that nobody waits for a dead one.
+/// Long enough for a busy machine, and short enough that callers do not wait long for a dead one.
 const PING_TIMEOUT: Duration = Duration::from_secs(2);
-/// What may lie unread for one call: two frames of an answer.
-const STREAM_WINDOW: u32 = 4 << 20;
-const CONNECTION_WINDOW: u32 = 16 << 20;
+/// Maximum number of unread bytes per call: two frames of a query result.
+const STREAM_WINDOW_BYTES: u32 = 4 << 20;
+const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
 
-/// Whether the other end is asked for signs of life while no call is under way.
+/// Selects whether keepalive pings are sent while no call is in progress.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum WhileIdle {
-    /// So that the next call does not have to find out that the connection is dead
-    Ask,
-    /// For the connections of each node to all others, which are so many that asking takes a good part of what idle nodes do
-    Rest,
+pub enum IdleKeepalive {
+    /// Send pings, so that a dead connection is detected before the next call.
+    Enabled,
+    /// Send no pings. Used for the connections from each node to all others, which are so numerous that pings would be
+    /// a large share of an idle node's work.
+    Disabled,
 }
 
-/// A connection to `host:port`, over `tls` if given, that is made when it is first needed, and again when it is lost.
+/// Creates a channel to `host:port`, over `tls` if given. It connects on first use, and reconnects when the connection
+/// is lost.
 ///
 /// # Errors
-/// When the text is no address.
-pub fn connect_lazily(addr: &str, tls: Option<&ClientTls>, while_idle: WhileIdle) -> Result<Channel, Error> {
+/// Fails if `addr` is not a valid address.
+pub fn connect_lazily(addr: &str, tls: Option<&ClientTls>, keepalive: IdleKeepalive) -> Result<Channel, Error> {
     let endpoint = Endpoint::from_shared(format!("http://{addr}"))?
         .connect_timeout(CONNECT_TIMEOUT)
         .tcp_nodelay(true)
         .http2_keep_alive_interval(PING_INTERVAL)
         .keep_alive_timeout(PING_TIMEOUT)
-        .keep_alive_while_idle(while_idle == WhileIdle::Ask)
-        .initial_stream_window_size(STREAM_WINDOW)
-        .initial_connection_window_size(CONNECTION_WINDOW);
+        .keep_alive_while_idle(keepalive == IdleKeepalive::Enabled)
+        .initial_stream_window_size(STREAM_WINDOW_BYTES)
+        .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
     match tls {
         None => Ok(endpoint.connect_lazy()),
         Some(tls) => {
@@ -54,11 +56,12 @@ pub fn connect_lazily(addr: &str, tls: Option<&ClientTls>, while_idle: WhileIdle
     }
 }
 
-/// A connection over TLS. The client believes that it has a plain one: it is to know nothing of certificates.
+/// Opens a TLS connection. The gRPC client treats it as a plaintext connection, so it does not have to deal with
+/// certificates.
 async fn connect_over_tls(tls: ClientTls, uri: Uri) -> io::Result<TokioIo<TlsStream<TcpStream>>> {
     let host = uri.host().unwrap_or_default();
-    // Of an IPv6 address the URI has the brackets too.
+    // The URI includes the brackets around an IPv6 address.
     let host = host.trim_start_matches('[').trim_end_matches(']');
-    let port = uri.port_u16().unwrap_or(HTTPS);
+    let port = uri.port_u16().unwrap_or(DEFAULT_HTTPS_PORT);
     tls.connect(host, port).await.map(TokioIo::new)
 }

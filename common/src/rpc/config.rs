@@ -1,14 +1,14 @@
-//! Flags about other nodes.
+//! Flags for connecting to other nodes.
 
-use super::credentials::Credentials;
-use super::secrets::Secrets;
-use crate::reload::Reloaded;
+use super::credentials::NodeCredentials;
+use super::secrets::SharedSecretSet;
+use crate::reload::HotReloaded;
 use crate::tls::StorageNodeTlsConfig;
 use clap::Args;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Where the storage nodes are, for those that are none.
+/// The addresses of the storage nodes, for processes that are not storage nodes themselves.
 #[derive(Args, Clone, PartialEq, Debug, Default)]
 pub struct StorageNodesConfig {
     /// Comma-separated addresses of storage nodes, as host:port; the flag can be repeated. A host name may resolve to
@@ -19,7 +19,7 @@ pub struct StorageNodesConfig {
     pub tls: StorageNodeTlsConfig,
 }
 
-/// What the nodes of a cluster know of each other.
+/// The shared secret that the nodes of a cluster authenticate each other with.
 #[derive(Args, Clone, PartialEq, Debug, Default)]
 pub struct SecretConfig {
     /// File with the shared secret that cluster nodes use to authenticate each other, the same on all nodes. Without
@@ -29,7 +29,7 @@ pub struct SecretConfig {
     pub cluster_secret_file: Option<PathBuf>,
 }
 
-/// Why there is no secret.
+/// An error from loading the cluster secret.
 #[derive(Debug, thiserror::Error)]
 pub enum SecretError {
     #[error("cannot read the cluster secret from {path:?}: {error}")]
@@ -39,37 +39,37 @@ pub enum SecretError {
 }
 
 impl SecretConfig {
-    /// Reads the secrets now, and whenever the file changes. To be called within a runtime.
+    /// Reads the secrets now, and again whenever the file changes. Must be called within a Tokio runtime.
     ///
     /// # Errors
-    /// When the file cannot be read or holds nothing.
-    pub fn credentials(&self) -> Result<Credentials, SecretError> {
+    /// Fails if the file cannot be read or is empty.
+    pub fn credentials(&self) -> Result<NodeCredentials, SecretError> {
         let Some(path) = self.cluster_secret_file.clone() else {
-            return Ok(Credentials::new(None));
+            return Ok(NodeCredentials::new(None));
         };
-        let secrets = Reloaded::watch("cluster secret", vec![path.clone()], move || read(&path))?;
-        Ok(Credentials::with_secrets(Some(secrets)))
+        let secrets = HotReloaded::watch("cluster secret", vec![path.clone()], move || read_secrets(&path))?;
+        Ok(NodeCredentials::with_secrets(Some(secrets)))
     }
 }
 
-fn read(path: &Path) -> Result<Secrets, SecretError> {
+fn read_secrets(path: &Path) -> Result<SharedSecretSet, SecretError> {
     let bytes = std::fs::read(path).map_err(|error| SecretError::Unreadable {
         path: path.to_owned(),
         error,
     })?;
-    Secrets::parse(&bytes).ok_or_else(|| SecretError::Empty(path.to_owned()))
+    SharedSecretSet::parse(&bytes).ok_or_else(|| SecretError::Empty(path.to_owned()))
 }
 
-/// Reads the address of a node: `host:port` with a port that is a number. People also give the one that they see in a browser.
+/// Parses a node address: `host:port` with a numeric port. An `http://` URL copied from a browser is accepted too.
 ///
 /// # Errors
-/// For anything else.
+/// Fails for any other input.
 pub fn node_address(text: &str) -> Result<String, String> {
     let text = text.trim();
     if text.starts_with("https://") {
-        let why = "expected an address such as host:10491; enable TLS with --storageNode.tls, or with --internal.tls \
+        let message = "expected an address such as host:10491; enable TLS with --storageNode.tls, or with --internal.tls \
              between storage nodes";
-        return Err(why.to_owned());
+        return Err(message.to_owned());
     }
     let text = text.strip_prefix("http://").unwrap_or(text).trim_end_matches('/');
     let port = text.rsplit_once(':').filter(|(host, _)| !host.is_empty());
@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_of_nodes_may_be_urls() {
+    fn node_addresses_may_be_urls() {
         for text in ["s1:10491", " s1:10491", "http://s1:10491", "http://s1:10491/"] {
             assert_eq!(node_address(text).as_deref(), Ok("s1:10491"), "{text}");
         }

@@ -1,9 +1,9 @@
-//! What every call says of its caller: the protocol's version, the cluster's secret and the cluster.
+//! The metadata that identifies the caller of every RPC: protocol version, cluster secret and cluster id.
 
-use super::secrets::{Secret, Secrets, Shown};
+use super::secrets::{SecretMatch, SharedSecret, SharedSecretSet};
 use crate::access::ClusterSecrets;
-use crate::cluster::{AgreedKey, ClusterId};
-use crate::reload::Reloaded;
+use crate::cluster::{ClusterId, MembersKeyState};
+use crate::reload::HotReloaded;
 use crate::tls::{ClientTls, VerifiedClient};
 use arc_swap::ArcSwapOption;
 use axum::http::{Extensions, HeaderMap};
@@ -17,77 +17,77 @@ use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
-/// The version of the protocol between nodes. A node speaks with its neighbours in version: those of the release before
-/// and of the release after.
-pub const PROTOCOL: u32 = 1;
+/// The version of the protocol between nodes. A node also works with the adjacent versions, those of the previous and
+/// the next release.
+pub const PROTOCOL_VERSION: u32 = 1;
 
-pub(super) const PROTOCOL_KEY: &str = "vt-protocol";
-pub(super) const CLUSTER_KEY: &str = "vt-cluster";
-const MEMBER_KEY: &str = "vt-member";
+pub(super) const PROTOCOL_HEADER: &str = "vt-protocol";
+pub(super) const CLUSTER_HEADER: &str = "vt-cluster";
+const MEMBER_HEADER: &str = "vt-member";
 
-/// What a call must say of its caller, beside the secret. What it says must be right in any case.
+/// The metadata that a call must include in addition to the secret. A cluster id that is included must always match.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) enum Demand {
-    /// Nothing: it only asks who the node is
+pub(super) enum RequiredMetadata {
+    /// No metadata, because the call only asks for the node's identity.
     Nothing,
     Protocol,
-    /// The cluster too, once this node has one
+    /// The protocol version, and the cluster id once this node has one.
     Cluster,
 }
 
-/// A node's part of what calls say, as a caller and as one who is called. Clones share the cluster's id.
+/// The credentials that a node sends as a client and verifies as a server. Clones share the cluster id.
 #[derive(Clone, Debug, Default)]
-pub struct Credentials {
-    secrets: Option<Reloaded<Secrets>>,
-    /// Who calls without a secret is let in all the same
+pub struct NodeCredentials {
+    secrets: Option<HotReloaded<SharedSecretSet>>,
+    /// True if callers without a secret are accepted anyway.
     secret_is_optional: bool,
     cluster: Arc<OnceLock<ClusterId>>,
-    /// Of the members, where this node is one
-    members_key: Arc<ArcSwapOption<AgreedKey>>,
-    /// For calls to others
+    /// The key shared by the cluster members, if this node is a member.
+    members_key: Arc<ArcSwapOption<MembersKeyState>>,
+    /// TLS settings for outgoing calls.
     tls: Option<ClientTls>,
-    /// Who calls must have shown a certificate
-    demands_certificates: bool,
+    /// True if callers must present a client certificate.
+    requires_certificates: bool,
 }
 
-impl Credentials {
-    /// Without a secret anybody may call, and is called without one.
-    pub fn new(secret: Option<Secret>) -> Self {
-        Self::with_secrets(secret.map(|secret| Reloaded::from(Secrets::from(secret))))
+impl NodeCredentials {
+    /// Without a secret, all callers are accepted and outgoing calls carry no secret.
+    pub fn new(secret: Option<SharedSecret>) -> Self {
+        Self::with_secrets(secret.map(|secret| HotReloaded::from(SharedSecretSet::from(secret))))
     }
 
-    pub(super) fn with_secrets(secrets: Option<Reloaded<Secrets>>) -> Self {
+    pub(super) fn with_secrets(secrets: Option<HotReloaded<SharedSecretSet>>) -> Self {
         Self {
             secrets,
             ..Self::default()
         }
     }
 
-    /// The same, letting callers in that show no secret if `optional`: while a secret is introduced, some nodes have none yet.
-    /// Who shows a wrong one is refused.
-    pub fn accepting_no_secret(self, optional: bool) -> Self {
+    /// If `optional` is true, accepts callers that send no secret, because some nodes have none yet while a secret is
+    /// being rolled out. A wrong secret is still rejected.
+    pub fn with_optional_secret(self, optional: bool) -> Self {
         Self {
             secret_is_optional: optional,
             ..self
         }
     }
 
-    /// The same, calling over TLS if `tls` is given.
+    /// Makes outgoing calls over TLS if `tls` is given.
     pub fn with_tls(self, tls: Option<ClientTls>) -> Self {
         Self { tls, ..self }
     }
 
-    /// The same, refusing callers whose connection has shown no certificate if `demanded`.
-    pub fn demanding_certificates(self, demanded: bool) -> Self {
+    /// If `required` is true, rejects callers whose connection presented no client certificate.
+    pub fn with_required_certificates(self, required: bool) -> Self {
         Self {
-            demands_certificates: demanded,
+            requires_certificates: required,
             ..self
         }
     }
 
-    /// The same before the cluster is known, and for ever: who asks who a node is does not say where it belongs, and may ask anybody,
-    /// who must not learn the members' key.
-    pub fn stranger(&self) -> Self {
+    /// Returns a copy that never has the cluster id or the members' key. It is used to ask a node for its identity:
+    /// such a call does not name a cluster, and may go to any node, which must not learn the members' key.
+    pub fn without_membership(&self) -> Self {
         Self {
             cluster: Arc::default(),
             members_key: Arc::default(),
@@ -95,45 +95,45 @@ impl Credentials {
         }
     }
 
-    /// What all nodes of the cluster know, for the keys that follow from it. Where operators have given them no secret, the members have
-    /// one of their own.
+    /// Returns the secrets that all nodes of the cluster share, for deriving other keys. If no secret is configured,
+    /// the members' key is used.
     pub fn cluster_secrets(&self) -> ClusterSecrets {
         if let Some(secrets) = self.secrets.clone() {
             return ClusterSecrets::new(move || secrets.load().all());
         }
-        let agreed = self.members_key.clone();
+        let member_key = self.members_key.clone();
         ClusterSecrets::new(move || {
-            agreed
+            member_key
                 .load()
                 .iter()
-                .map(|agreed| agreed.key.as_bytes().to_vec())
+                .map(|member_key| member_key.key.as_bytes().to_vec())
                 .collect()
         })
     }
 
-    /// The node is a member, and the members have this key. Clones know it, too.
-    pub fn set_members_key(&self, agreed: Option<&AgreedKey>) {
-        let known = self.members_key.load();
-        if known.as_deref() != agreed {
-            self.members_key.store(agreed.cloned().map(Arc::new));
+    /// Sets the key that this node shares with the other members. Clones see it too.
+    pub fn set_members_key(&self, member_key: Option<&MembersKeyState>) {
+        let current = self.members_key.load();
+        if current.as_deref() != member_key {
+            self.members_key.store(member_key.cloned().map(Arc::new));
         }
     }
 
-    /// Checks that a member calls, as far as that can be known.
+    /// Checks that the caller is a cluster member, as far as that can be verified.
     ///
     /// # Errors
-    /// UNAUTHENTICATED where all members have a key, and the caller does not show it.
-    pub(super) fn admit_member(&self, headers: &HeaderMap) -> Result<(), Status> {
-        let agreed = self.members_key.load();
-        let Some(agreed) = agreed.as_ref().filter(|agreed| agreed.demanded) else {
+    /// UNAUTHENTICATED if all members have the key and the caller does not present it.
+    pub(super) fn check_member(&self, headers: &HeaderMap) -> Result<(), Status> {
+        let member_key = self.members_key.load();
+        let Some(member_key) = member_key.as_ref().filter(|member_key| member_key.enforced) else {
             return Ok(());
         };
-        let expected = shown(agreed);
-        let shown = headers
-            .get(MEMBER_KEY)
+        let expected = member_token(member_key);
+        let presented = headers
+            .get(MEMBER_HEADER)
             .map(|value| value.as_bytes())
             .unwrap_or_default();
-        match expected.as_bytes().ct_eq(shown).into() {
+        match expected.as_bytes().ct_eq(presented).into() {
             true => Ok(()),
             false => Err(Status::unauthenticated(
                 "only cluster members may make this request, and the caller did not present the members' key",
@@ -141,16 +141,20 @@ impl Credentials {
         }
     }
 
-    /// Checks that the caller has proved to be a node of the cluster: by its secret, by a certificate, or by the members' key. For
-    /// what deletes, which is not open to all even where everything else is.
+    /// Checks that the caller has authenticated as a node of the cluster, with the secret, a certificate or the
+    /// members' key. Calls that delete data require this even if all other calls are open.
     ///
     /// # Errors
-    /// UNAUTHENTICATED with the way out.
-    pub(super) fn admit_known(&self, headers: &HeaderMap) -> Result<(), Status> {
+    /// UNAUTHENTICATED, with a message that explains the fix.
+    pub(super) fn check_authenticated(&self, headers: &HeaderMap) -> Result<(), Status> {
         let secret = self.secrets.as_ref().map(|secrets| secrets.load().compare(headers));
-        let has_key = self.members_key.load().as_ref().is_some_and(|agreed| agreed.demanded);
-        let is_member = has_key && self.admit_member(headers).is_ok();
-        match matches!(secret, Some(Shown::Known)) || self.demands_certificates || is_member {
+        let has_key = self
+            .members_key
+            .load()
+            .as_ref()
+            .is_some_and(|member_key| member_key.enforced);
+        let is_member = has_key && self.check_member(headers).is_ok();
+        match matches!(secret, Some(SecretMatch::Valid)) || self.requires_certificates || is_member {
             true => Ok(()),
             false => Err(Status::unauthenticated(
                 "storage nodes accept erasure and downsampling requests only from authenticated select nodes: set \
@@ -159,30 +163,30 @@ impl Credentials {
         }
     }
 
-    /// What encrypts calls; `None` for calls without TLS.
+    /// The TLS settings for outgoing calls, or `None` for plaintext.
     pub(super) fn tls(&self) -> Option<&ClientTls> {
         self.tls.as_ref()
     }
 
-    /// The addresses that `host:port` stands for, as `ip:port`. Over TLS, nodes that are called by them may show certificates for
-    /// `host`.
+    /// Resolves `host:port` to a list of `ip:port` addresses. With TLS, the nodes at those addresses may then present
+    /// certificates for `host`.
     ///
     /// # Errors
-    /// When the name is not known.
+    /// Fails if the name cannot be resolved.
     pub async fn resolve(&self, addr: &str) -> io::Result<Vec<String>> {
         let found: Vec<SocketAddr> = lookup_host(addr).await?.collect();
         if let (Some(tls), Some((host, _))) = (&self.tls, addr.rsplit_once(':')) {
-            tls.found(host, &found);
+            tls.record_resolved(host, &found);
         }
         Ok(found.iter().map(ToString::to_string).collect())
     }
 
-    /// Checks a caller's connection.
+    /// Checks the caller's connection.
     ///
     /// # Errors
-    /// UNAUTHENTICATED where a certificate is demanded and the caller has shown none.
-    pub(super) fn admit_connection(&self, extensions: &Extensions) -> Result<(), Status> {
-        if self.demands_certificates && extensions.get::<VerifiedClient>().is_none() {
+    /// UNAUTHENTICATED if a client certificate is required and the caller presented none.
+    pub(super) fn check_connection(&self, extensions: &Extensions) -> Result<(), Status> {
+        if self.requires_certificates && extensions.get::<VerifiedClient>().is_none() {
             return Err(Status::unauthenticated(
                 "the caller did not present a client certificate of this cluster",
             ));
@@ -190,12 +194,13 @@ impl Credentials {
         Ok(())
     }
 
-    /// The cluster, once it is known.
+    /// The cluster id, once it is known.
     pub fn cluster(&self) -> Option<ClusterId> {
         self.cluster.get().copied()
     }
 
-    /// Binds the node to its cluster, for as long as it runs. False if it is bound to another.
+    /// Binds the node to a cluster for the lifetime of the process. Returns false if it is already bound to another
+    /// cluster.
     pub fn bind(&self, cluster: ClusterId) -> bool {
         *self.cluster.get_or_init(|| cluster) == cluster
     }
@@ -203,97 +208,100 @@ impl Credentials {
     /// Checks the headers of a call.
     ///
     /// # Errors
-    /// UNAUTHENTICATED for strangers, FAILED_PRECONDITION for another protocol or cluster.
-    pub(super) fn admit(&self, headers: &HeaderMap, demand: Demand) -> Result<(), Status> {
+    /// UNAUTHENTICATED for a missing or wrong secret, and FAILED_PRECONDITION for an incompatible protocol or a
+    /// different cluster.
+    pub(super) fn check_headers(&self, headers: &HeaderMap, required: RequiredMetadata) -> Result<(), Status> {
         let header = |key: &str| headers.get(key).map(|value| value.as_bytes());
         match self.secrets.as_ref().map(|secrets| secrets.load().compare(headers)) {
-            None | Some(Shown::Known) => {}
-            Some(Shown::Nothing) if self.secret_is_optional => {
+            None | Some(SecretMatch::Valid) => {}
+            Some(SecretMatch::Missing) if self.secret_is_optional => {
                 metrics::counter!("vt_calls_without_secret_total").increment(1);
             }
-            Some(Shown::Nothing) => return Err(Status::unauthenticated("the caller did not present a cluster secret")),
-            Some(Shown::Unknown) => {
+            Some(SecretMatch::Missing) => {
+                return Err(Status::unauthenticated("the caller did not present a cluster secret"));
+            }
+            Some(SecretMatch::Invalid) => {
                 return Err(Status::unauthenticated(
                     "the caller presented a different cluster secret",
                 ));
             }
         }
-        if demand >= Demand::Protocol {
-            check_protocol(header(PROTOCOL_KEY), "the caller")?;
+        if required >= RequiredMetadata::Protocol {
+            check_protocol(header(PROTOCOL_HEADER), "the caller")?;
         }
-        match (header(CLUSTER_KEY), self.cluster()) {
-            (Some(theirs), Some(own)) if theirs != own.to_string().as_bytes() => {
+        match (header(CLUSTER_HEADER), self.cluster()) {
+            (Some(caller_cluster), Some(local_cluster)) if caller_cluster != local_cluster.to_string().as_bytes() => {
                 Err(Status::failed_precondition(format!(
-                    "the caller belongs to cluster {}, but this node belongs to {own}",
-                    String::from_utf8_lossy(theirs)
+                    "the caller belongs to cluster {}, but this node belongs to {local_cluster}",
+                    String::from_utf8_lossy(caller_cluster)
                 )))
             }
-            (None, Some(_)) if demand == Demand::Cluster => Err(Status::failed_precondition(
+            (None, Some(_)) if required == RequiredMetadata::Cluster => Err(Status::failed_precondition(
                 "the caller did not send a cluster id: only cluster members may make this request",
             )),
             _ => Ok(()),
         }
     }
 
-    fn stamp(&self, metadata: &mut MetadataMap) {
-        metadata.insert(PROTOCOL_KEY, MetadataValue::from(PROTOCOL));
+    fn add_to_metadata(&self, metadata: &mut MetadataMap) {
+        metadata.insert(PROTOCOL_HEADER, MetadataValue::from(PROTOCOL_VERSION));
         if let Some(secrets) = &self.secrets {
-            secrets.load().stamp(metadata);
+            secrets.load().add_to_metadata(metadata);
         }
-        let agreed = self.members_key.load();
-        if let Some(mut value) = agreed
+        let member_key = self.members_key.load();
+        if let Some(mut value) = member_key
             .as_ref()
-            .and_then(|agreed| shown(agreed).parse::<MetadataValue<Ascii>>().ok())
+            .and_then(|member_key| member_token(member_key).parse::<MetadataValue<Ascii>>().ok())
         {
             value.set_sensitive(true);
-            metadata.insert(MEMBER_KEY, value);
+            metadata.insert(MEMBER_HEADER, value);
         }
         if let Some(value) = self.cluster().and_then(|cluster| cluster.to_string().parse().ok()) {
-            metadata.insert(CLUSTER_KEY, value);
+            metadata.insert(CLUSTER_HEADER, value);
         }
     }
 }
 
-/// What a member shows. Keys that follow from the same one for other purposes cannot be had from it.
-fn shown(agreed: &AgreedKey) -> String {
-    let key = hmac::Key::new(hmac::HMAC_SHA256, agreed.key.as_bytes());
+/// Returns the token that a member presents. It does not reveal other keys that are derived from the same key.
+fn member_token(member_key: &MembersKeyState) -> String {
+    let key = hmac::Key::new(hmac::HMAC_SHA256, member_key.key.as_bytes());
     hex::encode(hmac::sign(&key, b"member"))
 }
 
-/// Credentials as a client adds them to its calls.
+/// A client interceptor that adds the credentials to every call.
 #[derive(Clone, Debug, Default)]
-pub struct Speaking(pub Credentials);
+pub struct CredentialsInterceptor(pub NodeCredentials);
 
-impl Interceptor for Speaking {
+impl Interceptor for CredentialsInterceptor {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
-        self.0.stamp(request.metadata_mut());
+        self.0.add_to_metadata(request.metadata_mut());
         Ok(request)
     }
 }
 
-/// An error for versions that do not understand each other; `who` has said `version`.
-pub(super) fn check_protocol(version: Option<&[u8]>, who: &str) -> Result<(), Status> {
+/// Fails if the protocol `version` sent by `peer` is incompatible with this node's.
+pub(super) fn check_protocol(version: Option<&[u8]>, peer: &str) -> Result<(), Status> {
     let version =
-        version.ok_or_else(|| Status::failed_precondition(format!("{who} does not use the storage node protocol")))?;
+        version.ok_or_else(|| Status::failed_precondition(format!("{peer} does not use the storage node protocol")))?;
     let number = std::str::from_utf8(version)
         .ok()
         .and_then(|text| text.parse::<u32>().ok());
     match number {
-        Some(number) if number.abs_diff(PROTOCOL) <= 1 => Ok(()),
+        Some(number) if number.abs_diff(PROTOCOL_VERSION) <= 1 => Ok(()),
         _ => Err(Status::failed_precondition(format!(
-            "{who} uses protocol version {}, and this node uses {PROTOCOL}: they may differ by at most one",
+            "{peer} uses protocol version {}, and this node uses {PROTOCOL_VERSION}: they may differ by at most one",
             String::from_utf8_lossy(version)
         ))),
     }
 }
 
-/// Checks the metadata of an answer.
+/// Checks the metadata of a response.
 ///
 /// # Errors
-/// FAILED_PRECONDITION if the node does not speak this protocol.
-pub(super) fn check_answer(metadata: &MetadataMap) -> Result<(), Status> {
+/// FAILED_PRECONDITION if the node does not use a compatible protocol.
+pub(super) fn check_response(metadata: &MetadataMap) -> Result<(), Status> {
     check_protocol(
-        metadata.get(PROTOCOL_KEY).map(|value| value.as_bytes()),
+        metadata.get(PROTOCOL_HEADER).map(|value| value.as_bytes()),
         "the storage node",
     )
 }

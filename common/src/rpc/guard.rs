@@ -1,26 +1,28 @@
-//! What stands in front of the services: strangers and other protocols are refused before anything of a call is read.
+//! Middleware in front of the RPC services. It rejects unauthenticated callers and incompatible protocols before the
+//! request body is read.
 
-use super::credentials::{Credentials, Demand, PROTOCOL, PROTOCOL_KEY};
+use super::credentials::{NodeCredentials, PROTOCOL_HEADER, PROTOCOL_VERSION, RequiredMetadata};
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::HeaderValue;
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
 
-/// The one call that nodes of any protocol may make.
-const HELLO: &str = "/vt.v1.Storage/Hello";
-/// Orders to the consensus: only members give them, and all of them know their cluster.
-const FORWARD: &str = "/vt.v1.Raft/Forward";
-/// Select nodes make them, and they delete spans.
-const DELETING: [&str; 2] = ["/vt.v1.Storage/Erase", "/vt.v1.Storage/Keep"];
-/// Calls that only members make. Insert and select nodes have no members' key, nor have nodes that are to be members.
-const OF_MEMBERS: [&str; 12] = [
-    FORWARD,
+/// The only call that is allowed with any protocol version.
+const HELLO_PATH: &str = "/vt.v1.Storage/Hello";
+/// Forwards commands to Raft. Only members send them, and every member knows its cluster id.
+const FORWARD_PATH: &str = "/vt.v1.Raft/Forward";
+/// Calls from select nodes that delete spans.
+const DESTRUCTIVE_PATHS: [&str; 2] = ["/vt.v1.Storage/Erase", "/vt.v1.Storage/Keep"];
+/// Calls that only members make. Insert nodes, select nodes and nodes that have yet to join do not have the members'
+/// key.
+const MEMBER_ONLY_PATHS: [&str; 12] = [
+    FORWARD_PATH,
     "/vt.v1.Raft/AppendEntries",
     "/vt.v1.Raft/Vote",
     "/vt.v1.Raft/InstallSnapshot",
     "/vt.v1.Raft/TakeOver",
-    // It tells all of the state, and so the key itself.
+    // This call returns the entire state, which includes the members' key.
     "/vt.v1.Raft/Recall",
     "/vt.v1.Raft/Lease",
     "/vt.v1.Storage/Deliver",
@@ -30,26 +32,26 @@ const OF_MEMBERS: [&str; 12] = [
     "/vt.v1.Storage/Stored",
 ];
 
-/// Lets only calls through that have the credentials' secret, and a protocol and a cluster that fit.
-pub fn guarded(routes: Router, credentials: Credentials) -> Router {
-    routes.layer(from_fn_with_state(credentials, check))
+/// Wraps `routes` so that only calls with a valid secret, a compatible protocol and a matching cluster get through.
+pub fn with_auth(routes: Router, credentials: NodeCredentials) -> Router {
+    routes.layer(from_fn_with_state(credentials, authenticate))
 }
 
-async fn check(State(credentials): State<Credentials>, request: Request, next: Next) -> Response {
-    let demand = match request.uri().path() {
-        HELLO => Demand::Nothing,
-        FORWARD => Demand::Cluster,
-        _ => Demand::Protocol,
+async fn authenticate(State(credentials): State<NodeCredentials>, request: Request, next: Next) -> Response {
+    let required = match request.uri().path() {
+        HELLO_PATH => RequiredMetadata::Nothing,
+        FORWARD_PATH => RequiredMetadata::Cluster,
+        _ => RequiredMetadata::Protocol,
     };
-    let is_of_members = OF_MEMBERS.contains(&request.uri().path());
+    let is_member_only = MEMBER_ONLY_PATHS.contains(&request.uri().path());
     let admitted = credentials
-        .admit_connection(request.extensions())
-        .and_then(|()| credentials.admit(request.headers(), demand))
+        .check_connection(request.extensions())
+        .and_then(|()| credentials.check_headers(request.headers(), required))
         .and_then(|()| {
-            if is_of_members {
-                credentials.admit_member(request.headers())
-            } else if DELETING.contains(&request.uri().path()) {
-                credentials.admit_known(request.headers())
+            if is_member_only {
+                credentials.check_member(request.headers())
+            } else if DESTRUCTIVE_PATHS.contains(&request.uri().path()) {
+                credentials.check_authenticated(request.headers())
             } else {
                 Ok(())
             }
@@ -58,6 +60,8 @@ async fn check(State(credentials): State<Credentials>, request: Request, next: N
         Ok(()) => next.run(request).await,
         Err(status) => status.into_http(),
     };
-    response.headers_mut().insert(PROTOCOL_KEY, HeaderValue::from(PROTOCOL));
+    response
+        .headers_mut()
+        .insert(PROTOCOL_HEADER, HeaderValue::from(PROTOCOL_VERSION));
     response
 }

@@ -1,33 +1,37 @@
-//! Queries and ids as messages, and back.
+//! Conversion of queries and ids to and from protobuf messages.
 
 use super::proto::{self, QueryRequest};
 use crate::cluster::{Extent, ExtentRange, NodeQuery, SlotSet};
-use crate::contract::{QueryContext, QueryError, SharedMemory};
+use crate::contract::{QueryContext, QueryError, QueryMemoryPool};
 use crate::ids::Epoch;
-use crate::wire::{Schema, decode_plan, encode_plan};
+use crate::wire::{WireSchema, decode_plan, encode_plan};
 use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The largest plan.
-const MAX_PLAN: usize = 3 << 20;
+/// Maximum size of an encoded plan.
+const MAX_PLAN_BYTES: usize = 3 << 20;
 
-/// A query as a message, with what its context still allows. `schema` is one that the node knows.
+/// Encodes a query together with the remaining limits of its context. The target node must support `schema`.
 ///
 /// # Errors
-/// [`QueryError::Invalid`] for a plan that is too large.
-pub fn query_request(query: &NodeQuery, schema: Schema, context: &QueryContext) -> Result<QueryRequest, QueryError> {
+/// [`QueryError::Invalid`] if the plan is too large.
+pub fn query_to_proto(
+    query: &NodeQuery,
+    schema: WireSchema,
+    context: &QueryContext,
+) -> Result<QueryRequest, QueryError> {
     let plan = encode_plan(&query.plan, schema).map_err(|error| QueryError::Invalid(error.to_string()))?;
-    if plan.len() > MAX_PLAN {
+    if plan.len() > MAX_PLAN_BYTES {
         return Err(QueryError::Invalid(format!(
-            "the query is larger than {MAX_PLAN} bytes"
+            "the query is larger than {MAX_PLAN_BYTES} bytes"
         )));
     }
     Ok(QueryRequest {
         schema: schema.number(),
         plan: plan.into(),
         version: query.version,
-        scope: Some(extent_to(&query.extent)),
+        scope: Some(extent_to_proto(&query.extent)),
         timeout_micros: u64::try_from(context.remaining().as_micros()).unwrap_or(u64::MAX),
         memory_limit: context.memory_limit() as u64,
         last_resort: query.last_resort,
@@ -40,27 +44,31 @@ pub fn query_request(query: &NodeQuery, schema: Schema, context: &QueryContext) 
     })
 }
 
-/// Reads [`query_request`]: the query, the schema that its answer shall have, and a context with its limits, which are cut to
-/// `memory_limit`.
+/// The inverse of [`query_to_proto`]. Returns the query, the wire schema for its result, and a context with its limits.
+/// The memory limit is capped at the per-query limit of `memory`.
 ///
 /// # Errors
-/// [`QueryError::Invalid`] where it is none; [`QueryError::Unavailable`] where it is in a schema of another release, so that
-/// the caller greets this node anew.
-pub fn query_of(
+/// [`QueryError::Invalid`] if the request is malformed. [`QueryError::Unavailable`] if it uses the schema of another
+/// release, so that the caller repeats the handshake with this node.
+pub fn query_from_proto(
     request: &QueryRequest,
-    memory: &Arc<SharedMemory>,
-) -> Result<(NodeQuery, Schema, QueryContext), QueryError> {
-    let schema = Schema::of(request.schema).ok_or_else(|| {
+    memory: &Arc<QueryMemoryPool>,
+) -> Result<(NodeQuery, WireSchema, QueryContext), QueryError> {
+    let schema = WireSchema::from_number(request.schema).ok_or_else(|| {
         QueryError::Unavailable(format!(
             "this storage node supports the query schemas {:?}, not {}: it runs a different release",
-            Schema::offered(),
+            WireSchema::offered(),
             request.schema
         ))
     })?;
     let plan = decode_plan(&request.plan, schema).map_err(|error| QueryError::Invalid(format!("plan: {error}")))?;
-    let asked = usize::try_from(request.memory_limit).unwrap_or(usize::MAX);
-    let context = QueryContext::sharing(Duration::from_micros(request.timeout_micros), asked, memory.clone());
-    context.begin_under(request.first_version);
+    let requested_limit = usize::try_from(request.memory_limit).unwrap_or(usize::MAX);
+    let context = QueryContext::with_memory_pool(
+        Duration::from_micros(request.timeout_micros),
+        requested_limit,
+        memory.clone(),
+    );
+    context.init_first_version(request.first_version);
     context.allow_partial(request.partial_allowed);
     if request.for_erasure {
         context.set_for_erasure();
@@ -72,20 +80,20 @@ pub fn query_of(
         context.set_names_only();
     }
     context.set_enough_groups(usize::try_from(request.enough_groups).unwrap_or(usize::MAX));
-    if schema < Schema::V3 {
+    if schema < WireSchema::V3 {
         context.forbid_weights();
     }
     let query = NodeQuery {
         plan,
         version: request.version,
-        extent: extent_of(request.scope.as_ref()).ok_or_else(|| QueryError::Invalid("no scope".to_owned()))?,
+        extent: extent_from_proto(request.scope.as_ref()).ok_or_else(|| QueryError::Invalid("no scope".to_owned()))?,
         last_resort: request.last_resort,
     };
     Ok((query, schema, context))
 }
 
-/// An extent as a message. The protobuf files call it `Scope`.
-pub(super) fn extent_to(extent: &Extent) -> proto::Scope {
+/// Converts an extent to its message, which the protobuf files call `Scope`.
+pub(super) fn extent_to_proto(extent: &Extent) -> proto::Scope {
     let range = |range: &ExtentRange| proto::ScopeRange {
         first_epoch: range.epochs.0.0,
         last_epoch: range.epochs.1.0,
@@ -97,13 +105,13 @@ pub(super) fn extent_to(extent: &Extent) -> proto::Scope {
     }
 }
 
-/// Reads [`extent_to`].
-pub(super) fn extent_of(scope: Option<&proto::Scope>) -> Option<Extent> {
+/// The inverse of [`extent_to_proto`].
+pub(super) fn extent_from_proto(scope: Option<&proto::Scope>) -> Option<Extent> {
     let scope = scope?;
     let range = |range: &proto::ScopeRange| {
         Some(ExtentRange {
             epochs: (Epoch(range.first_epoch), Epoch(range.last_epoch)),
-            slots: slots_of(&range.slots)?,
+            slots: slots_from_bytes(&range.slots)?,
         })
     };
     Some(Extent {
@@ -112,17 +120,17 @@ pub(super) fn extent_of(scope: Option<&proto::Scope>) -> Option<Extent> {
     })
 }
 
-/// A set of slots from its bitmap.
-pub(super) fn slots_of(bytes: &[u8]) -> Option<SlotSet> {
+/// Decodes a set of slots from its bitmap.
+pub(super) fn slots_from_bytes(bytes: &[u8]) -> Option<SlotSet> {
     SlotSet::from_bytes(bytes)
 }
 
-/// A 128-bit id as bytes.
-pub fn id_to(id: u128) -> Bytes {
+/// Encodes a 128-bit id as big-endian bytes.
+pub fn id_to_bytes(id: u128) -> Bytes {
     Bytes::copy_from_slice(&id.to_be_bytes())
 }
 
-/// Reads [`id_to`].
-pub fn id_of(bytes: &[u8]) -> Option<u128> {
+/// The inverse of [`id_to_bytes`].
+pub fn id_from_bytes(bytes: &[u8]) -> Option<u128> {
     bytes.try_into().ok().map(u128::from_be_bytes)
 }

@@ -1,23 +1,25 @@
-//! The network between nodes: gRPC services on each storage node's one port, and their clients. It turns contracts
-//! into messages and back; what a call means is said where the contract is ([`crate::cluster`]).
+//! RPC between nodes: the gRPC services on each storage node's single port, and their clients. This module converts
+//! between the contracts and protobuf messages. The meaning of each call is documented with its contract in
+//! [`crate::cluster`].
 //!
-//! A client has [`RemoteNode`]s, mostly from a [`RemoteView`]; a server passes what it gets through [`guarded`], and
-//! uses [`answer_frames`], [`write_frames`], [`messages`] and [`status`] to speak the same language.
+//! A client uses [`StorageNodeClient`]s, usually obtained from a [`RemoteClusterView`]. A server wraps its routes with
+//! [`with_auth`], and uses [`result_frames`], [`write_frames`], [`messages`] and [`status`] to encode and decode the
+//! same messages.
 
-pub mod answer_frames;
 mod channel;
+mod cluster_check;
 mod config;
 mod credentials;
+pub mod downsampling_calls;
 pub mod erase_frames;
 mod guard;
-pub mod keep_calls;
 pub mod messages;
 mod node;
 mod nodes;
-mod one_cluster;
+mod port_probe;
 pub mod proto;
 pub mod pull_frames;
-mod refusal;
+pub mod result_frames;
 mod secrets;
 mod state;
 pub mod status;
@@ -27,23 +29,23 @@ mod tests;
 mod view;
 pub mod write_frames;
 
-pub use channel::{WhileIdle, connect_lazily};
+pub use channel::{IdleKeepalive, connect_lazily};
+pub use cluster_check::group_by_cluster;
 pub use config::{SecretConfig, SecretError, StorageNodesConfig, node_address};
-pub use credentials::{Credentials, PROTOCOL, Speaking};
-pub use guard::guarded;
-pub use node::{Greeting, NO_MARK, RemoteNode};
-pub use nodes::Nodes;
-pub use one_cluster::clusters_of;
-pub use secrets::Secret;
-pub use state::{duty_of, duty_to, state_frame, state_of_frame};
-pub use tenant_messages::stock_to;
-pub use view::RemoteView;
+pub use credentials::{CredentialsInterceptor, NodeCredentials, PROTOCOL_VERSION};
+pub use guard::with_auth;
+pub use node::{NodeHandshake, RELAY_GENERATION, StorageNodeClient};
+pub use nodes::NodeClientPool;
+pub use secrets::SharedSecret;
+pub use state::{lease_from_proto, lease_to_proto, state_frame, state_from_frame};
+pub use tenant_messages::tenant_usage_to_proto;
+pub use view::RemoteClusterView;
 
-/// The most bytes of a message.
-pub const MAX_MESSAGE: usize = 4 << 20;
+/// Maximum size of a gRPC message.
+pub const MAX_MESSAGE_BYTES: usize = 4 << 20;
 
-/// The most bytes of a payload's piece in one message: what remains is for its head.
-pub const MAX_PIECE: usize = 2 << 20;
+/// Maximum size of the payload chunk in one message. The rest of the message size is left for its header.
+pub const MAX_FRAME_PAYLOAD_BYTES: usize = 2 << 20;
 
-/// The most bytes of a message with a state: it is not cut.
-pub const MAX_STATE: usize = 64 << 20;
+/// Maximum size of a message that contains the cluster state, which is not split into frames.
+pub const MAX_STATE_MESSAGE_BYTES: usize = 64 << 20;

@@ -1,27 +1,28 @@
-//! A storage node on the other end of a connection.
+//! The RPC client for one storage node.
 
-use super::answer_frames::{Assembly, Received};
-use super::channel::{WhileIdle, connect_lazily};
-use super::credentials::{Credentials, PROTOCOL, Speaking, check_answer};
+use super::channel::{IdleKeepalive, connect_lazily};
+use super::credentials::{CredentialsInterceptor, NodeCredentials, PROTOCOL_VERSION, check_response};
+use super::port_probe::is_connection_refused;
 use super::proto::storage_client::StorageClient;
 use super::proto::{
     AnswerFrame, ConfirmNoHintsRequest, EraseFrame, HelloRequest, HelloResponse, HintsForRequest, KeepMessage,
     MarkRequest, PullFrame, SnapshotRequest, StateFrame,
 };
-use super::pull_frames::{self, PullAssembly};
-use super::refusal::is_refused;
-use super::state::{duty_of, duty_to};
-use super::tenant_messages::stock_of;
-use super::{MAX_MESSAGE, MAX_STATE, messages, proto, status, write_frames};
+use super::pull_frames::{self, PullAssembler};
+use super::result_frames::{ReceivedResultItem, ResultAssembler};
+use super::state::{lease_from_proto, lease_to_proto};
+use super::tenant_messages::tenant_usage_from_proto;
+use super::{MAX_MESSAGE_BYTES, MAX_STATE_MESSAGE_BYTES, messages, proto, status, write_frames};
 use crate::cluster::{
-    BinFigures, ClusterId, ClusterState, Duty, Eraser, HintCount, Incarnation, Keeper, NodeAnswers, NodeId, NodePart,
-    NodeQuery, NodeStock, Notice, PeerNode, Pull, Pulled, Pulls, ReplicaWrite, StorageNode, StoreFigures,
+    ClusterId, ClusterState, DownsamplingAdmin, ErasureAdmin, HintCount, Incarnation, InsertNodeNotice, NodeId,
+    NodeQuery, NodeResponsePart, NodeResponseStream, NodeTenantUsage, PeerNode, PullItem, PullItemStream,
+    RemoteWriteLease, ReplicaWrite, SpanPullRequest, StorageNode, StoreStats, TrashStats,
 };
 use crate::contract::{QueryContext, QueryError, WriteError};
 use crate::ids::TenantId;
-use crate::otlp::SharedResources;
-use crate::query::Plan;
-use crate::wire::Schema;
+use crate::otlp::ResourceCache;
+use crate::query::QueryPlan;
+use crate::wire::WireSchema;
 use async_trait::async_trait;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
@@ -31,74 +32,75 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
 use tonic::{Response, Status, Streaming};
 
-/// How often it is looked whether a query that waits was cancelled.
-const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// How often a waiting query checks whether it was cancelled.
+const CANCEL_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Parts of one answer that are decoded at a time: a node's last ones come together.
-const DECODED_AT_ONCE: usize = 4;
+/// Number of parts of one result that are decoded concurrently. A node's last parts arrive together.
+const MAX_CONCURRENT_DECODES: usize = 4;
 
-/// Marks count from 1. A hint for none is a write to be passed on at once; earlier releases refuse it.
-pub const NO_MARK: u64 = 0;
+/// Stale marker generations start at 1. A hint with this generation is a write to relay immediately; earlier releases
+/// reject it.
+pub const RELAY_GENERATION: u64 = 0;
 
-type Client = StorageClient<InterceptedService<Channel, Speaking>>;
+type StorageGrpcClient = StorageClient<InterceptedService<Channel, CredentialsInterceptor>>;
 
-/// A storage node, called over the network. Cheap to clone; clones share the connection, which is made when it is first
-/// needed and again when it is lost.
+/// A client for a remote storage node. Cheap to clone. Clones share the connection, which is opened on first use and
+/// reopened when it is lost.
 ///
-/// A call to a node that cannot be reached fails within a second or so. Writes have no deadline of their own: whoever
-/// writes sets one, and dropping the call gives it up.
+/// A call to an unreachable node fails within about a second. Writes have no deadline of their own: the caller sets
+/// one, and dropping the future cancels the call.
 #[derive(Clone)]
-pub struct RemoteNode {
+pub struct StorageNodeClient {
     addr: String,
     channel: Channel,
-    client: Client,
-    resources: Arc<SharedResources>,
-    /// Schemas that the node has offered; none before it was greeted, and after a query that failed: it may run another release
-    /// when it is back
+    client: StorageGrpcClient,
+    resources: Arc<ResourceCache>,
+    /// The wire schemas that the node supports. Empty before the handshake and after a failed query, because the node
+    /// may come back running another release.
     schemas: Arc<Mutex<Vec<u32>>>,
 }
 
-/// Who a node says that it is.
+/// The identity that a node reports in the handshake.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Greeting {
+pub struct NodeHandshake {
     pub protocol: u32,
-    /// Version of its program
+    /// Version of its binary.
     pub release: String,
     pub node: NodeId,
     pub zone: String,
     pub incarnation: Incarnation,
-    /// `None` before it has one
+    /// `None` until the node belongs to a cluster.
     pub cluster: Option<ClusterId>,
-    /// Of the state that it has applied
+    /// Version of the cluster state that it has applied.
     pub version: u64,
-    /// Numbers of the schemas of plans and answers that it knows
+    /// Numbers of the wire schemas that it supports for plans and results.
     pub schemas: Vec<u32>,
-    /// The nodes that it sees while it has no cluster, itself included
+    /// The nodes that it can see while it has no cluster, including itself.
     pub seen: Vec<NodeId>,
 }
 
-impl RemoteNode {
-    /// The node at `host:port`. Connects nowhere yet.
+impl StorageNodeClient {
+    /// Creates a client for the node at `host:port`, without connecting yet.
     ///
     /// # Errors
-    /// When the text is no address.
-    pub fn new(addr: &str, credentials: Credentials) -> Result<Self, tonic::transport::Error> {
-        Self::connect(addr, credentials, WhileIdle::Ask)
+    /// Fails if `addr` is not a valid address.
+    pub fn new(addr: &str, credentials: NodeCredentials) -> Result<Self, tonic::transport::Error> {
+        Self::connect(addr, credentials, IdleKeepalive::Enabled)
     }
 
-    /// As [`Self::new`], with what is said while no call is under way.
+    /// Like [`Self::new`], with an explicit keepalive setting for idle connections.
     ///
     /// # Errors
-    /// When the text is no address.
+    /// Fails if `addr` is not a valid address.
     pub fn connect(
         addr: &str,
-        credentials: Credentials,
-        while_idle: WhileIdle,
+        credentials: NodeCredentials,
+        keepalive: IdleKeepalive,
     ) -> Result<Self, tonic::transport::Error> {
-        let channel = connect_lazily(addr, credentials.tls(), while_idle)?;
-        let client = StorageClient::with_interceptor(channel.clone(), Speaking(credentials))
-            .max_decoding_message_size(MAX_MESSAGE)
-            .max_encoding_message_size(MAX_MESSAGE);
+        let channel = connect_lazily(addr, credentials.tls(), keepalive)?;
+        let client = StorageClient::with_interceptor(channel.clone(), CredentialsInterceptor(credentials))
+            .max_decoding_message_size(MAX_MESSAGE_BYTES)
+            .max_encoding_message_size(MAX_MESSAGE_BYTES);
         Ok(Self {
             addr: addr.to_owned(),
             channel,
@@ -108,38 +110,43 @@ impl RemoteNode {
         })
     }
 
-    /// The same, whose answers share `resources` with those of others.
-    pub fn sharing(self, resources: Arc<SharedResources>) -> Self {
+    /// Makes the client decode results with a resource cache that other clients share.
+    pub fn with_resource_cache(self, resources: Arc<ResourceCache>) -> Self {
         Self { resources, ..self }
     }
 
-    /// Its `host:port`.
+    /// The node's `host:port`.
     pub fn addr(&self) -> &str {
         &self.addr
     }
 
-    /// The connection, for other services of the same node.
+    /// The connection, for use with other services of the same node.
     pub fn channel(&self) -> Channel {
         self.channel.clone()
     }
 
-    /// Asks who the node is. Works with nodes of any protocol.
+    /// Requests the node's identity. Works with any protocol version.
     ///
     /// # Errors
-    /// When it cannot be reached or refuses strangers.
-    pub async fn hello(&self) -> Result<Greeting, Status> {
-        let request = HelloRequest { protocol: PROTOCOL };
-        greeting(self.client.clone().hello(request).await?.into_inner())
+    /// Fails if the node is unreachable or rejects the credentials.
+    pub async fn hello(&self) -> Result<NodeHandshake, Status> {
+        let request = HelloRequest {
+            protocol: PROTOCOL_VERSION,
+        };
+        handshake_from_proto(self.client.clone().hello(request).await?.into_inner())
     }
 
-    /// Who the node is, and how its store is: nothing, if it runs a release that does not tell.
+    /// Requests the node's identity and its store statistics. The statistics are `None` if its release does not report
+    /// them.
     ///
     /// # Errors
-    /// As [`Self::hello`].
-    pub async fn look(&self) -> Result<(Greeting, Option<StoreFigures>), Status> {
-        let request = HelloRequest { protocol: PROTOCOL };
+    /// Same as [`Self::hello`].
+    pub async fn fetch_status(&self) -> Result<(NodeHandshake, Option<StoreStats>), Status> {
+        let request = HelloRequest {
+            protocol: PROTOCOL_VERSION,
+        };
         let mut hello = self.client.clone().hello(request).await?.into_inner();
-        let store = hello.store.take().map(|store| StoreFigures {
+        let store = hello.store.take().map(|store| StoreStats {
             disk_bytes: store.disk_bytes,
             free_bytes: store.free_bytes,
             data_bytes: store.data_bytes,
@@ -147,79 +154,79 @@ impl RemoteNode {
             days: store.days,
             damaged: store.damaged,
             is_read_only: store.read_only,
-            bin: store.bin.map(|bin| BinFigures {
-                first_day: bin.first_day,
-                last_day: bin.last_day,
-                spans: bin.spans,
-                bytes: bin.bytes,
-                until: bin.until,
+            bin: store.bin.map(|trash| TrashStats {
+                first_day: trash.first_day,
+                last_day: trash.last_day,
+                spans: trash.spans,
+                bytes: trash.bytes,
+                until: trash.until,
             }),
         });
-        Ok((greeting(hello)?, store))
+        Ok((handshake_from_proto(hello)?, store))
     }
 
-    /// Makes a call of [`super::erase_frames`].
+    /// Makes a call for [`super::erase_frames`].
     pub(super) async fn erase(&self, frames: Vec<EraseFrame>) -> Result<Streaming<EraseFrame>, Status> {
-        opened(self.client.clone().erase(stream::iter(frames)).await?)
+        checked_body(self.client.clone().erase(stream::iter(frames)).await?)
     }
 
-    /// Asks for a report of [`super::keep_calls`].
-    pub(super) async fn kept(&self) -> Result<KeepMessage, Status> {
+    /// Requests a report for [`super::downsampling_calls`].
+    pub(super) async fn fetch_downsampling_report(&self) -> Result<KeepMessage, Status> {
         Ok(self.client.clone().kept(KeepMessage::default()).await?.into_inner())
     }
 
-    /// Gives an order of [`super::keep_calls`].
-    pub(super) async fn keep(&self, call: KeepMessage) -> Result<KeepMessage, Status> {
+    /// Sends an admin request for [`super::downsampling_calls`].
+    pub(super) async fn send_downsampling_request(&self, call: KeepMessage) -> Result<KeepMessage, Status> {
         Ok(self.client.clone().keep(call).await?.into_inner())
     }
 
-    /// The newest schema that the node knows, too.
-    async fn schema(&self, plan: &Plan) -> Result<Schema, QueryError> {
-        if let Some(schema) = Schema::for_plan(plan, &self.schemas.lock()) {
+    /// Returns the newest wire schema that both sides support.
+    async fn negotiate_schema(&self, plan: &QueryPlan) -> Result<WireSchema, QueryError> {
+        if let Some(schema) = WireSchema::for_plan(plan, &self.schemas.lock()) {
             return Ok(schema);
         }
-        let greeting = self.hello().await.map_err(|status| status::to_query(&status))?;
-        let schema = Schema::for_plan(plan, &greeting.schemas);
-        *self.schemas.lock() = greeting.schemas;
+        let handshake = self.hello().await.map_err(|status| status::to_query_error(&status))?;
+        let schema = WireSchema::for_plan(plan, &handshake.schemas);
+        *self.schemas.lock() = handshake.schemas;
         schema.ok_or_else(|| {
             QueryError::Invalid(format!(
                 "the storage node at {} runs release {}, which does not support this query: upgrade storage nodes \
                  before select nodes",
-                self.addr, greeting.release
+                self.addr, handshake.release
             ))
         })
     }
 
-    /// The node's state of the cluster if it is newer than `version` (0 for none).
+    /// Fetches the node's cluster state if it is newer than `version` (0 if the caller has none).
     ///
     /// # Errors
-    /// When it cannot be reached, refuses, or sends what is no state.
+    /// Fails if the node is unreachable, rejects the call, or sends an invalid state.
     pub async fn snapshot(&self, version: u64) -> Result<Option<ClusterState>, Status> {
-        let mut client = self.client.clone().max_decoding_message_size(MAX_STATE);
-        let frame = opened(client.snapshot(SnapshotRequest { version }).await?)?;
-        super::state_of_frame(frame).map_err(Status::data_loss)
+        let mut client = self.client.clone().max_decoding_message_size(MAX_STATE_MESSAGE_BYTES);
+        let frame = checked_body(client.snapshot(SnapshotRequest { version }).await?)?;
+        super::state_from_frame(frame).map_err(Status::data_loss)
     }
 
-    /// The node's state of the cluster if it is newer than `version`, then each newer one, and in between frames without
-    /// a state as signs of life.
+    /// Streams the node's cluster state if it is newer than `version`, and then every newer state. Frames without a
+    /// state are heartbeats.
     ///
     /// # Errors
-    /// When it cannot be reached or refuses.
+    /// Fails if the node is unreachable or rejects the call.
     pub async fn watch(&self, version: u64) -> Result<Streaming<StateFrame>, Status> {
-        let mut client = self.client.clone().max_decoding_message_size(MAX_STATE);
-        opened(client.watch(SnapshotRequest { version }).await?)
+        let mut client = self.client.clone().max_decoding_message_size(MAX_STATE_MESSAGE_BYTES);
+        checked_body(client.watch(SnapshotRequest { version }).await?)
     }
 }
 
-/// What is in an answer, if the node speaks this protocol.
-fn opened<T>(response: Response<T>) -> Result<T, Status> {
-    check_answer(response.metadata())?;
+/// Returns the body of a response after checking the node's protocol version.
+fn checked_body<T>(response: Response<T>) -> Result<T, Status> {
+    check_response(response.metadata())?;
     Ok(response.into_inner())
 }
 
-fn greeting(hello: HelloResponse) -> Result<Greeting, Status> {
-    let id = |bytes: &[u8]| messages::id_of(bytes).ok_or_else(|| Status::data_loss("an id must have 16 bytes"));
-    Ok(Greeting {
+fn handshake_from_proto(hello: HelloResponse) -> Result<NodeHandshake, Status> {
+    let id = |bytes: &[u8]| messages::id_from_bytes(bytes).ok_or_else(|| Status::data_loss("an id must have 16 bytes"));
+    Ok(NodeHandshake {
         protocol: hello.protocol,
         release: hello.release,
         node: NodeId(hello.node),
@@ -236,76 +243,82 @@ fn greeting(hello: HelloResponse) -> Result<Greeting, Status> {
 }
 
 #[async_trait]
-impl StorageNode for RemoteNode {
+impl StorageNode for StorageNodeClient {
     async fn write(&self, write: ReplicaWrite) -> Result<(), WriteError> {
         let frames = stream::iter(write_frames::frames(write, None)?);
-        done(self.client.clone().write(frames).await)
+        to_unit_result(self.client.clone().write(frames).await)
     }
 
     async fn hint(&self, target: NodeId, generation: u64, write: ReplicaWrite) -> Result<(), WriteError> {
         let frames = stream::iter(write_frames::frames(write, Some((target, generation)))?);
-        done(self.client.clone().hint(frames).await)
+        to_unit_result(self.client.clone().hint(frames).await)
     }
 
     async fn relay(&self, target: NodeId, write: ReplicaWrite) -> Result<(), WriteError> {
-        self.hint(target, NO_MARK, write).await
+        self.hint(target, RELAY_GENERATION, write).await
     }
 
-    async fn mark(&self, target: NodeId) -> Result<u64, WriteError> {
+    async fn mark_stale(&self, target: NodeId) -> Result<u64, WriteError> {
         let request = MarkRequest { node: target.0 };
-        let marked = answered(self.client.clone().mark(request).await)?;
-        Ok(marked.generation)
+        let response = to_write_result(self.client.clone().mark(request).await)?;
+        Ok(response.generation)
     }
 
-    async fn take_duty(&self, duty: Duty) -> Result<Duty, WriteError> {
-        let taken = self.client.clone().take_duty(duty_to(duty)).await;
-        answered(taken).map(duty_of)
+    async fn acquire_remote_write_lease(&self, lease: RemoteWriteLease) -> Result<RemoteWriteLease, WriteError> {
+        let response = self.client.clone().take_duty(lease_to_proto(lease)).await;
+        to_write_result(response).map(lease_from_proto)
     }
 
-    async fn exchange(&self, Notice { sender, text }: Notice) -> Result<Vec<Notice>, WriteError> {
+    async fn exchange_notices(
+        &self,
+        InsertNodeNotice { sender, payload: text }: InsertNodeNotice,
+    ) -> Result<Vec<InsertNodeNotice>, WriteError> {
         let notice = proto::Notice { sender, text };
-        let others = answered(self.client.clone().exchange(notice).await)?;
-        let others = others.map_ok(|proto::Notice { sender, text }| Notice { sender, text });
-        others.try_collect().await.map_err(|status| status::to_write(&status))
+        let others = to_write_result(self.client.clone().exchange(notice).await)?;
+        let others = others.map_ok(|proto::Notice { sender, text }| InsertNodeNotice { sender, payload: text });
+        others
+            .try_collect()
+            .await
+            .map_err(|status| status::to_write_error(&status))
     }
 
-    async fn query(&self, query: NodeQuery, context: QueryContext) -> Result<NodeAnswers, QueryError> {
+    async fn query(&self, query: NodeQuery, context: QueryContext) -> Result<NodeResponseStream, QueryError> {
         context.check()?;
-        let schema = within(&context, self.schema(&query.plan)).await??;
-        let request = messages::query_request(&query, schema, &context)?;
+        let schema = run_until_cancelled(&context, self.negotiate_schema(&query.plan)).await??;
+        let request = messages::query_to_proto(&query, schema, &context)?;
         let mut client = self.client.clone();
-        let response = within(&context, client.query(request)).await?;
-        let frames = response.and_then(opened).map_err(|status| {
+        let response = run_until_cancelled(&context, client.query(request)).await?;
+        let frames = response.and_then(checked_body).map_err(|status| {
             self.schemas.lock().clear();
-            status::to_query(&status)
+            status::to_query_error(&status)
         })?;
-        let assembly = Assembly::new(context.clone(), self.resources.clone(), schema);
-        Ok(answers(frames, assembly, context).boxed())
+        let assembler = ResultAssembler::new(context.clone(), self.resources.clone(), schema);
+        Ok(result_stream(frames, assembler, context).boxed())
     }
 
-    fn eraser(&self) -> Option<Arc<dyn Eraser>> {
+    fn erasure_admin(&self) -> Option<Arc<dyn ErasureAdmin>> {
         Some(Arc::new(self.clone()))
     }
 
-    fn keeper(&self) -> Option<Arc<dyn Keeper>> {
+    fn downsampling_admin(&self) -> Option<Arc<dyn DownsamplingAdmin>> {
         Some(Arc::new(self.clone()))
     }
 
-    async fn has_ended(&self) -> bool {
-        is_refused(&self.addr).await
+    async fn has_exited(&self) -> bool {
+        is_connection_refused(&self.addr).await
     }
 }
 
 #[async_trait]
-impl PeerNode for RemoteNode {
-    async fn deliver(&self, write: ReplicaWrite) -> Result<(), WriteError> {
+impl PeerNode for StorageNodeClient {
+    async fn deliver_hint(&self, write: ReplicaWrite) -> Result<(), WriteError> {
         let frames = stream::iter(write_frames::frames(write, None)?);
-        done(self.client.clone().deliver(frames).await)
+        to_unit_result(self.client.clone().deliver(frames).await)
     }
 
     async fn hints_for(&self, target: NodeId) -> Result<HintCount, WriteError> {
         let request = HintsForRequest { node: target.0 };
-        let count = answered(self.client.clone().hints_for(request).await)?;
+        let count = to_write_result(self.client.clone().hints_for(request).await)?;
         Ok(HintCount {
             hints: count.hints,
             bytes: count.bytes,
@@ -318,54 +331,56 @@ impl PeerNode for RemoteNode {
             generation,
             version,
         };
-        let confirmed = answered(self.client.clone().confirm_no_hints(request).await)?;
+        let confirmed = to_write_result(self.client.clone().confirm_no_hints(request).await)?;
         Ok(confirmed.none)
     }
 
-    async fn pull(&self, pull: Pull) -> Result<Pulls, WriteError> {
-        let request = pull_frames::request(&pull);
-        let frames = answered(self.client.clone().pull(request).await)?;
-        Ok(pulls(frames).boxed())
+    async fn pull(&self, pull: SpanPullRequest) -> Result<PullItemStream, WriteError> {
+        let request = pull_frames::request_to_proto(&pull);
+        let frames = to_write_result(self.client.clone().pull(request).await)?;
+        Ok(pull_stream(frames).boxed())
     }
 
-    async fn stored(&self, tenants: Vec<TenantId>) -> Result<NodeStock, WriteError> {
+    async fn tenant_usage(&self, tenants: Vec<TenantId>) -> Result<NodeTenantUsage, WriteError> {
         let tenants = tenants.into_iter().map(|tenant| tenant.0).collect();
-        answered(self.client.clone().stored(proto::StoredRequest { tenants }).await).map(stock_of)
+        to_write_result(self.client.clone().stored(proto::StoredRequest { tenants }).await).map(tenant_usage_from_proto)
     }
 }
 
-fn pulls(frames: Streaming<PullFrame>) -> impl futures::Stream<Item = Result<Pulled, WriteError>> + Send {
-    let incoming = Some((frames, PullAssembly::default()));
+fn pull_stream(frames: Streaming<PullFrame>) -> impl futures::Stream<Item = Result<PullItem, WriteError>> + Send {
+    let incoming = Some((frames, PullAssembler::default()));
     stream::unfold(incoming, |incoming| async move {
-        let (mut frames, mut assembly) = incoming?;
+        let (mut frames, mut assembler) = incoming?;
         loop {
             let added = match frames.message().await {
-                Ok(Some(frame)) => assembly.add(frame),
+                Ok(Some(frame)) => assembler.add(frame),
                 Ok(None) => return None,
-                Err(status) => Err(status::to_write(&status)),
+                Err(status) => Err(status::to_write_error(&status)),
             };
             match added {
                 Ok(None) => {}
-                Ok(Some(pulled)) => return Some((Ok(pulled), Some((frames, assembly)))),
+                Ok(Some(pulled)) => return Some((Ok(pulled), Some((frames, assembler)))),
                 Err(error) => return Some((Err(error), None)),
             }
         }
     })
 }
 
-fn answered<T>(response: Result<Response<T>, Status>) -> Result<T, WriteError> {
-    response.and_then(opened).map_err(|status| status::to_write(&status))
+fn to_write_result<T>(response: Result<Response<T>, Status>) -> Result<T, WriteError> {
+    response
+        .and_then(checked_body)
+        .map_err(|status| status::to_write_error(&status))
 }
 
-fn done<T>(response: Result<Response<T>, Status>) -> Result<(), WriteError> {
-    answered(response).map(|_| ())
+fn to_unit_result<T>(response: Result<Response<T>, Status>) -> Result<(), WriteError> {
+    to_write_result(response).map(|_| ())
 }
 
-/// Waits until the query's deadline, or until it is cancelled.
-async fn within<T>(context: &QueryContext, work: impl Future<Output = T>) -> Result<T, QueryError> {
+/// Awaits `work`, and fails if the query times out or is cancelled first.
+async fn run_until_cancelled<T>(context: &QueryContext, work: impl Future<Output = T>) -> Result<T, QueryError> {
     tokio::pin!(work);
     loop {
-        let pause = CHECK_INTERVAL.min(context.remaining() + Duration::from_millis(1));
+        let pause = CANCEL_CHECK_INTERVAL.min(context.remaining() + Duration::from_millis(1));
         match tokio::time::timeout(pause, &mut work).await {
             Ok(outcome) => return Ok(outcome),
             Err(_) => context.check()?,
@@ -373,22 +388,22 @@ async fn within<T>(context: &QueryContext, work: impl Future<Output = T>) -> Res
     }
 }
 
-/// An answer on its way in. Dropping it resets the call, so that the node stops.
-struct Incoming {
+/// A query result that is being received. Dropping it resets the stream, which stops the query on the node.
+struct IncomingResult {
     frames: Streaming<AnswerFrame>,
-    assembly: Assembly,
+    assembler: ResultAssembler,
     context: QueryContext,
     ended: bool,
 }
 
-fn answers(
+fn result_stream(
     frames: Streaming<AnswerFrame>,
-    assembly: Assembly,
+    assembler: ResultAssembler,
     context: QueryContext,
-) -> impl futures::Stream<Item = NodeItem> + Send {
-    let incoming = Incoming {
+) -> impl futures::Stream<Item = NodeResultItem> + Send {
+    let incoming = IncomingResult {
         frames,
-        assembly,
+        assembler,
         context,
         ended: false,
     };
@@ -397,28 +412,28 @@ fn answers(
             return None;
         }
         let received = incoming.next().await;
-        incoming.ended = !matches!(received, Ok(Received::Part(_)));
+        incoming.ended = !matches!(received, Ok(ReceivedResultItem::Part(_)));
         Some((received, incoming))
     });
-    received.map(decoded).buffered(DECODED_AT_ONCE)
+    received.map(decode_item).buffered(MAX_CONCURRENT_DECODES)
 }
 
-async fn decoded(received: Result<Received, QueryError>) -> NodeItem {
+async fn decode_item(received: Result<ReceivedResultItem, QueryError>) -> NodeResultItem {
     match received? {
-        Received::Part(part) => part.decode().await.map(NodePart::Part),
-        Received::End { in_sync } => Ok(NodePart::End { in_sync }),
+        ReceivedResultItem::Part(part) => part.decode().await.map(NodeResponsePart::Part),
+        ReceivedResultItem::End { in_sync } => Ok(NodeResponsePart::End { in_sync }),
     }
 }
 
-type NodeItem = Result<NodePart, QueryError>;
+type NodeResultItem = Result<NodeResponsePart, QueryError>;
 
-impl Incoming {
-    async fn next(&mut self) -> Result<Received, QueryError> {
+impl IncomingResult {
+    async fn next(&mut self) -> Result<ReceivedResultItem, QueryError> {
         loop {
-            let frame = within(&self.context, self.frames.message()).await?;
-            let frame = frame.map_err(|status| status::to_query(&status))?;
+            let frame = run_until_cancelled(&self.context, self.frames.message()).await?;
+            let frame = frame.map_err(|status| status::to_query_error(&status))?;
             let frame = frame.ok_or_else(|| QueryError::Unavailable("the response ended unexpectedly".to_owned()))?;
-            if let Some(received) = self.assembly.add(frame)? {
+            if let Some(received) = self.assembler.add(frame)? {
                 return Ok(received);
             }
         }

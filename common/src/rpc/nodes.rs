@@ -1,49 +1,49 @@
-//! The other nodes, each with its one connection.
+//! A pool of clients for the other nodes, with one connection per node.
 
-use super::channel::WhileIdle;
-use super::credentials::Credentials;
-use super::node::RemoteNode;
-use crate::cluster::{ClusterState, Member, NodeId};
-use crate::otlp::SharedResources;
+use super::channel::IdleKeepalive;
+use super::credentials::NodeCredentials;
+use super::node::StorageNodeClient;
+use crate::cluster::{ClusterMember, ClusterState, NodeId};
+use crate::otlp::ResourceCache;
 use parking_lot::RwLock;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// Remote nodes by id. A connection lasts until the member has another address or is gone.
-pub struct Nodes {
-    credentials: Credentials,
-    while_idle: WhileIdle,
-    /// That their answers have had
-    resources: Arc<SharedResources>,
-    by_id: RwLock<HashMap<NodeId, Arc<RemoteNode>>>,
+/// Clients by node id. A connection is kept until the member changes its address or leaves the cluster.
+pub struct NodeClientPool {
+    credentials: NodeCredentials,
+    keepalive: IdleKeepalive,
+    /// The resource cache shared by the results of all nodes.
+    resources: Arc<ResourceCache>,
+    by_id: RwLock<HashMap<NodeId, Arc<StorageNodeClient>>>,
 }
 
-impl Nodes {
-    /// `while_idle` goes for each connection.
-    pub fn new(credentials: Credentials, while_idle: WhileIdle) -> Self {
+impl NodeClientPool {
+    /// `keepalive` applies to every connection.
+    pub fn new(credentials: NodeCredentials, keepalive: IdleKeepalive) -> Self {
         Self {
             credentials,
-            while_idle,
+            keepalive,
             resources: Arc::default(),
             by_id: RwLock::default(),
         }
     }
 
-    /// The node of a member; `None` if its address is none.
-    pub fn of(&self, member: &Member) -> Option<Arc<RemoteNode>> {
+    /// Returns the client for a member, or `None` if its address is invalid.
+    pub fn client_for(&self, member: &ClusterMember) -> Option<Arc<StorageNodeClient>> {
         if let Some(node) = self.by_id.read().get(&member.id)
             && node.addr() == member.addr
         {
             return Some(node.clone());
         }
-        let node = RemoteNode::connect(&member.addr, self.credentials.clone(), self.while_idle).ok()?;
-        let node = Arc::new(node.sharing(self.resources.clone()));
+        let node = StorageNodeClient::connect(&member.addr, self.credentials.clone(), self.keepalive).ok()?;
+        let node = Arc::new(node.with_resource_cache(self.resources.clone()));
         self.by_id.write().insert(member.id, node.clone());
         Some(node)
     }
 
-    /// Forgets nodes that are no members.
-    pub fn keep_members(&self, state: &ClusterState) {
+    /// Drops the clients of nodes that are no longer members.
+    pub fn retain_members(&self, state: &ClusterState) {
         self.by_id.write().retain(|id, _| state.members.contains_key(id));
     }
 }

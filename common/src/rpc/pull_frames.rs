@@ -1,52 +1,52 @@
-//! What a node gives another for a transfer, as the frames of a stream, and back.
+//! Splits the data that a node sends for a transfer into the frames of a stream, and reassembles it.
 
 use super::messages;
 use super::proto::{self, PullEnd, PullFrame, PullRequest};
-use super::write_frames::{self, Assembly};
-use crate::cluster::{Pull, PullPart, Pulled, Slot, SlotDigest};
+use super::write_frames::{self, WriteAssembler};
+use crate::cluster::{PullItem, PullScope, Slot, SlotDigest, SpanPullRequest};
 use crate::contract::WriteError;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The request for a pull.
-pub fn request(pull: &Pull) -> PullRequest {
-    let (day, came_within_seconds) = match pull.part {
-        PullPart::All => (None, None),
-        PullPart::Day(day) => (Some(day), None),
-        PullPart::CameWithin(time) => (None, Some(time.as_secs())),
+/// Encodes a pull request.
+pub fn request_to_proto(pull: &SpanPullRequest) -> PullRequest {
+    let (day, came_within_seconds) = match pull.scope {
+        PullScope::All => (None, None),
+        PullScope::Day(day) => (Some(day), None),
+        PullScope::ReceivedWithin(time) => (None, Some(time.as_secs())),
     };
     PullRequest {
         version: pull.version,
-        scope: Some(messages::extent_to(&pull.extent)),
+        scope: Some(messages::extent_to_proto(&pull.extent)),
         day,
         came_within_seconds,
     }
 }
 
-/// Reads [`request`].
+/// The inverse of [`request_to_proto`].
 ///
 /// # Errors
-/// [`WriteError::Invalid`] where it is none.
-pub fn request_of(request: &PullRequest) -> Result<Pull, WriteError> {
-    let extent = messages::extent_of(request.scope.as_ref());
-    Ok(Pull {
+/// [`WriteError::Invalid`] if the request is malformed.
+pub fn request_from_proto(request: &PullRequest) -> Result<SpanPullRequest, WriteError> {
+    let extent = messages::extent_from_proto(request.scope.as_ref());
+    Ok(SpanPullRequest {
         version: request.version,
         extent: extent.ok_or_else(|| invalid("no scope"))?,
-        part: match (request.day, request.came_within_seconds) {
-            (Some(day), _) => PullPart::Day(day),
-            (None, Some(seconds)) => PullPart::CameWithin(Duration::from_secs(seconds)),
-            (None, None) => PullPart::All,
+        scope: match (request.day, request.came_within_seconds) {
+            (Some(day), _) => PullScope::Day(day),
+            (None, Some(seconds)) => PullScope::ReceivedWithin(Duration::from_secs(seconds)),
+            (None, None) => PullScope::All,
         },
     })
 }
 
-/// The frames of one thing that is given.
+/// Encodes one item of a transfer as frames.
 ///
 /// # Errors
-/// [`WriteError::Invalid`] for a write that is too large.
-pub fn frames(pulled: Pulled) -> Result<Vec<PullFrame>, WriteError> {
+/// [`WriteError::Invalid`] if a write is too large.
+pub fn frames(pulled: PullItem) -> Result<Vec<PullFrame>, WriteError> {
     match pulled {
-        Pulled::Write(write) => {
+        PullItem::Write(write) => {
             let frames = write_frames::frames(write, None)?.into_iter();
             let frame = |write| PullFrame {
                 write: Some(write),
@@ -54,7 +54,7 @@ pub fn frames(pulled: Pulled) -> Result<Vec<PullFrame>, WriteError> {
             };
             Ok(frames.map(frame).collect())
         }
-        Pulled::End(digests) => {
+        PullItem::End(digests) => {
             let digest = |(slot, digest): (Slot, SlotDigest)| proto::SlotDigest {
                 slot: slot.0.into(),
                 spans: digest.spans,
@@ -69,49 +69,49 @@ pub fn frames(pulled: Pulled) -> Result<Vec<PullFrame>, WriteError> {
     }
 }
 
-/// Joins frames to what they are of.
+/// Reassembles frames into the items of a transfer.
 #[derive(Default)]
-pub struct PullAssembly(Option<Assembly>);
+pub struct PullAssembler(Option<WriteAssembler>);
 
-impl PullAssembly {
-    /// Takes the next frame; `None` while a write goes on.
+impl PullAssembler {
+    /// Adds the next frame. Returns `None` while the current write is incomplete.
     ///
     /// # Errors
-    /// [`WriteError::Invalid`] where the frames make nothing.
-    pub fn add(&mut self, frame: PullFrame) -> Result<Option<Pulled>, WriteError> {
+    /// [`WriteError::Invalid`] if the frames are malformed.
+    pub fn add(&mut self, frame: PullFrame) -> Result<Option<PullItem>, WriteError> {
         if let Some(end) = frame.end {
             return match self.0 {
-                None => digests_of(&end).map(Some),
+                None => digests_from_proto(&end).map(Some),
                 Some(_) => Err(invalid("the stream ends in the middle of a write")),
             };
         }
         let frame = frame.write.ok_or_else(|| invalid("an empty frame"))?;
-        let assembly = match self.0.take() {
-            None => Assembly::begin(frame)?,
-            Some(mut assembly) => {
-                assembly.add(&frame)?;
-                assembly
+        let assembler = match self.0.take() {
+            None => WriteAssembler::begin(frame)?,
+            Some(mut assembler) => {
+                assembler.add(&frame)?;
+                assembler
             }
         };
-        if !assembly.is_whole() {
-            self.0 = Some(assembly);
+        if !assembler.is_complete() {
+            self.0 = Some(assembler);
             return Ok(None);
         }
-        let (write, _) = assembly.finish()?;
-        Ok(Some(Pulled::Write(write)))
+        let (write, _) = assembler.finish()?;
+        Ok(Some(PullItem::Write(write)))
     }
 }
 
-fn digests_of(end: &PullEnd) -> Result<Pulled, WriteError> {
+fn digests_from_proto(end: &PullEnd) -> Result<PullItem, WriteError> {
     let digest = |digest: &proto::SlotDigest| {
         let slot = u16::try_from(digest.slot).map_err(|_| invalid("no such slot"))?;
         let (spans, sum) = (digest.spans, digest.sum);
         Ok((Slot(slot), SlotDigest { spans, sum }))
     };
     let digests: Result<BTreeMap<_, _>, WriteError> = end.digests.iter().map(digest).collect();
-    digests.map(Pulled::End)
+    digests.map(PullItem::End)
 }
 
-fn invalid(what: &str) -> WriteError {
-    WriteError::Invalid(format!("invalid transfer between nodes: {what}"))
+fn invalid(reason: &str) -> WriteError {
+    WriteError::Invalid(format!("invalid transfer between nodes: {reason}"))
 }

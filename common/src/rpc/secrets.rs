@@ -1,5 +1,4 @@
-//! The cluster's secrets: which one a node shows to others, and which ones it takes from them. There are several while one
-//! is being replaced.
+//! The cluster secrets: the one that a node sends, and those that it accepts. There are several during a rotation.
 
 use crate::text;
 use axum::http::HeaderMap;
@@ -8,114 +7,122 @@ use std::sync::Arc;
 use subtle::ConstantTimeEq as _;
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 
-pub(super) const SECRET_KEY: &str = "vt-secret";
+pub(super) const SECRET_HEADER: &str = "vt-secret";
 
-/// What all nodes of a cluster know and nobody else. It is never shown.
+/// A secret known only to the nodes of a cluster. It is never printed.
 #[derive(Clone)]
-pub struct Secret {
-    /// In hexadecimal digits, so that any bytes may be a secret
-    digits: Arc<str>,
+pub struct SharedSecret {
+    /// Hex-encoded, so that a secret can consist of arbitrary bytes.
+    hex: Arc<str>,
 }
 
-impl Secret {
-    /// Any bytes but none.
+impl SharedSecret {
+    /// Returns `None` if `bytes` is empty.
     pub fn new(bytes: &[u8]) -> Option<Self> {
         (!bytes.is_empty()).then(|| Self {
-            digits: hex::encode(bytes).into(),
+            hex: hex::encode(bytes).into(),
         })
     }
 
-    /// Whether the digits are the secret's; takes the same time for all of the same length.
-    fn is(&self, digits: &[u8]) -> bool {
-        self.digits.as_bytes().ct_eq(digits).into()
+    /// True if `hex` equals the encoded secret. Runs in constant time for inputs of the same length.
+    fn matches(&self, hex: &[u8]) -> bool {
+        self.hex.as_bytes().ct_eq(hex).into()
     }
 
-    /// Not to be shown in logs, nor kept in tables of the connection.
-    fn sensitive(&self) -> Option<MetadataValue<Ascii>> {
-        let mut value: MetadataValue<Ascii> = self.digits.parse().ok()?;
+    /// Returns a header value marked as sensitive, so that it is neither logged nor stored in the connection's header
+    /// tables.
+    fn to_sensitive_header(&self) -> Option<MetadataValue<Ascii>> {
+        let mut value: MetadataValue<Ascii> = self.hex.parse().ok()?;
         value.set_sensitive(true);
         Some(value)
     }
 }
 
-impl fmt::Debug for Secret {
+impl fmt::Debug for SharedSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Secret")
     }
 }
 
-/// How a caller's secret compares with a node's own.
+/// The result of comparing a caller's secret with the node's secrets.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Shown {
-    Known,
-    Unknown,
-    Nothing,
+pub(super) enum SecretMatch {
+    Valid,
+    Invalid,
+    Missing,
 }
 
-/// The secrets of one node: it accepts all of them.
+/// The secrets of one node. It accepts all of them.
 #[derive(Clone, Debug)]
-pub(super) struct Secrets {
-    first: Secret,
-    others: Vec<Secret>,
-    /// The bytes of a file with several lines or another encoding: the first release, which knows no lists, takes them for the secret,
-    /// and so does the one before this, which knows UTF-8 only. Nodes of two releases are in one cluster during an upgrade
-    whole: Option<Secret>,
+pub(super) struct SharedSecretSet {
+    first: SharedSecret,
+    others: Vec<SharedSecret>,
+    /// The raw contents of a file that has several lines or is not plain UTF-8. The first release does not support
+    /// lists and uses these bytes as the secret, and so does the previous release, which supports only UTF-8. A cluster
+    /// runs two releases during an upgrade.
+    whole_file: Option<SharedSecret>,
 }
 
-impl From<Secret> for Secrets {
-    fn from(only: Secret) -> Self {
+impl From<SharedSecret> for SharedSecretSet {
+    fn from(only: SharedSecret) -> Self {
         Self {
             first: only,
             others: Vec::new(),
-            whole: None,
+            whole_file: None,
         }
     }
 }
 
-impl Secrets {
-    /// Secrets out of a file: one in each line, without the white space around it, in any encoding that token files may have. What is no
-    /// text is one secret. `None` if there is none.
+impl SharedSecretSet {
+    /// Parses a secret file: one secret per line, with surrounding whitespace removed, in any encoding that token files
+    /// support. A binary file is a single secret. Returns `None` if there is no secret.
     pub(super) fn parse(file: &[u8]) -> Option<Self> {
-        let whole = Secret::new(file.trim_ascii())?;
-        // Random bytes may begin as UTF-16 does.
+        let whole_file = SharedSecret::new(file.trim_ascii())?;
+        // Random bytes can start like UTF-16 text.
         let Some(text) = text::decode(file).ok().filter(|text| !text.contains('\u{fffd}')) else {
-            return Some(whole.into());
+            return Some(whole_file.into());
         };
         let mut lines = text
             .lines()
-            .filter_map(|line| Secret::new(line.trim_ascii().as_bytes()));
+            .filter_map(|line| SharedSecret::new(line.trim_ascii().as_bytes()));
         let first = lines.next()?;
-        let others: Vec<Secret> = lines.collect();
+        let others: Vec<SharedSecret> = lines.collect();
         Some(Self {
-            whole: (!whole.is(first.digits.as_bytes())).then_some(whole),
+            whole_file: (!whole_file.matches(first.hex.as_bytes())).then_some(whole_file),
             first,
             others,
         })
     }
 
-    /// Adds what this node shows to a call.
-    pub(super) fn stamp(&self, metadata: &mut MetadataMap) {
-        // The first release looks at the first value only, later ones look at each.
-        for value in self.whole.iter().chain([&self.first]).filter_map(Secret::sensitive) {
-            metadata.append(SECRET_KEY, value);
+    /// Adds this node's secret to the metadata of a call.
+    pub(super) fn add_to_metadata(&self, metadata: &mut MetadataMap) {
+        // The first release checks only the first value; later releases check all of them.
+        for value in self
+            .whole_file
+            .iter()
+            .chain([&self.first])
+            .filter_map(SharedSecret::to_sensitive_header)
+        {
+            metadata.append(SECRET_HEADER, value);
         }
     }
 
-    /// Those that this node accepts, the one that it shows first: what follows from them is the same on all nodes.
+    /// Returns the accepted secrets, starting with the one that this node sends. Keys derived from them are the same on
+    /// all nodes.
     pub(super) fn all(&self) -> Vec<Vec<u8>> {
         let all = std::iter::once(&self.first).chain(&self.others);
-        all.map(|secret| secret.digits.as_bytes().to_vec()).collect()
+        all.map(|secret| secret.hex.as_bytes().to_vec()).collect()
     }
 
-    pub(super) fn compare(&self, headers: &HeaderMap) -> Shown {
-        let mut shown = headers.get_all(SECRET_KEY).iter().peekable();
-        if shown.peek().is_none() {
-            return Shown::Nothing;
+    pub(super) fn compare(&self, headers: &HeaderMap) -> SecretMatch {
+        let mut presented = headers.get_all(SECRET_HEADER).iter().peekable();
+        if presented.peek().is_none() {
+            return SecretMatch::Missing;
         }
-        let accepted = || self.whole.iter().chain([&self.first]).chain(&self.others);
-        match shown.any(|digits| accepted().any(|secret| secret.is(digits.as_bytes()))) {
-            true => Shown::Known,
-            false => Shown::Unknown,
+        let accepted = || self.whole_file.iter().chain([&self.first]).chain(&self.others);
+        match presented.any(|hex| accepted().any(|secret| secret.matches(hex.as_bytes()))) {
+            true => SecretMatch::Valid,
+            false => SecretMatch::Invalid,
         }
     }
 }

@@ -1,31 +1,32 @@
-//! The cluster's state as a message, and back.
+//! Conversion of the cluster state to and from protobuf messages.
 
-use super::messages::{id_of, id_to};
+use super::messages::{id_from_bytes, id_to_bytes};
 use super::proto::{self, StateFrame};
-use super::tenant_messages::{listed_of, listed_to};
+use super::tenant_messages::{tenants_from_proto, tenants_to_proto};
 use crate::cluster::{
-    BucketDays, ClusterId, ClusterState, Duty, Incarnation, Keeping, Level, Mark, Member, MemberState, NodeId,
-    Placement, PlacementEntry, Settings,
+    ClusterId, ClusterMember, ClusterSettings, ClusterState, DownsamplingState, FeatureLevel, Incarnation, MemberState,
+    NodeId, Placement, PlacementEntry, RemoteWriteLease, StaleMarker, TieringState,
 };
 use crate::ids::Epoch;
 
-/// The state as a message for one who has `known` already (0 for none).
-pub fn state_frame(state: Option<&ClusterState>, known: u64) -> StateFrame {
+/// Encodes the state for a receiver that already has `known_version` (0 for none). The state is omitted unless it is
+/// newer.
+pub fn state_frame(state: Option<&ClusterState>, known_version: u64) -> StateFrame {
     StateFrame {
         version: state.map_or(0, |state| state.version),
-        state: state.filter(|state| state.version > known).map(message),
+        state: state.filter(|state| state.version > known_version).map(state_to_proto),
     }
 }
 
-/// Reads [`state_frame`]. `None` where the frame has no state, an error where it is none.
+/// The inverse of [`state_frame`]. Returns `None` if the frame has no state.
 ///
 /// # Errors
-/// Says what is wrong with it.
-pub fn state_of_frame(frame: StateFrame) -> Result<Option<ClusterState>, &'static str> {
-    frame.state.map(state_of).transpose()
+/// Returns a description of the problem if the state is invalid.
+pub fn state_from_frame(frame: StateFrame) -> Result<Option<ClusterState>, &'static str> {
+    frame.state.map(state_from_proto).transpose()
 }
 
-fn message(state: &ClusterState) -> proto::ClusterState {
+fn state_to_proto(state: &ClusterState) -> proto::ClusterState {
     let ClusterState {
         cluster,
         version,
@@ -34,31 +35,31 @@ fn message(state: &ClusterState) -> proto::ClusterState {
         members,
         placement,
         oldest_day,
-        bin: _,
+        trash: _,
         sealed,
         placed_at,
         transfers: _,
         level,
-        taken_from_flags: _,
+        settled_flags: _,
         today,
-        oldest_day_with_room: _,
-        duty,
-        begun: _,
-        reunited: _,
-        // Everybody may ask for the state where there is no secret.
+        oldest_day_by_space: _,
+        remote_write_lease: lease,
+        recovery_epoch: _,
+        rejoined_branches: _,
+        // Never sent, because anyone can request the state if no secret is configured.
         members_key: _,
         erasures: _,
         tenants,
-        keeping,
-        bucket,
+        downsampling,
+        tiering: bucket,
     } = state;
-    let Settings {
+    let ClusterSettings {
         replication_factor,
         slots,
         retention_seconds,
     } = settings;
     proto::ClusterState {
-        cluster: id_to(cluster.0),
+        cluster: id_to_bytes(cluster.0),
         version: *version,
         epoch: epoch.0,
         settings: Some(proto::Settings {
@@ -66,55 +67,59 @@ fn message(state: &ClusterState) -> proto::ClusterState {
             slots: (*slots).into(),
             retention_seconds: *retention_seconds,
         }),
-        members: members.values().map(member_message).collect(),
-        placement: placement.slots.iter().map(|history| history_message(history)).collect(),
+        members: members.values().map(member_to_proto).collect(),
+        placement: placement
+            .slots
+            .iter()
+            .map(|history| history_to_proto(history))
+            .collect(),
         oldest_day: *oldest_day,
         sealed: sealed.0,
         placed_at: *placed_at,
         today: today.unwrap_or(0),
-        duty: Some(duty_to(*duty)),
-        level: if *level > Level::FIRST { level.0 } else { 0 },
-        tenants: listed_to(tenants),
-        closed_before: keeping.closed_before(),
+        duty: Some(lease_to_proto(*lease)),
+        level: if *level > FeatureLevel::FIRST { level.0 } else { 0 },
+        tenants: tenants_to_proto(tenants),
+        closed_before: downsampling.closed_before(),
         // Correcting a clock may have lowered `read_before` since the loss.
         bucket_only_before: bucket.bucket_only_before.min(bucket.read_before),
     }
 }
 
-fn member_message(member: &Member) -> proto::Member {
-    let Member {
+fn member_to_proto(member: &ClusterMember) -> proto::Member {
+    let ClusterMember {
         id,
         addr,
         zone,
         incarnation,
         state,
-        mark,
+        stale_marker: mark,
         generation,
         full,
-        crowded: _,
+        disk_pressure: _,
         stopped,
         flags: _,
-        given: _,
-        asked: _,
+        explicit_flags: _,
+        pending: _,
         hint_holders: _,
-        life: _,
+        rollback_count: _,
         lifecycle: _,
     } = member;
     proto::Member {
         id: id.0,
         addr: addr.clone(),
         zone: zone.clone(),
-        incarnation: id_to(incarnation.0),
+        incarnation: id_to_bytes(incarnation.0),
         draining: *state == MemberState::Draining,
-        away: *state == MemberState::Away,
-        mark: mark.map(|Mark { generation, closing }| proto::Mark { generation, closing }),
+        away: *state == MemberState::Down,
+        mark: mark.map(|StaleMarker { generation, closing }| proto::Mark { generation, closing }),
         generation: *generation,
         full: *full,
         stopped: *stopped,
     }
 }
 
-fn history_message(history: &[PlacementEntry]) -> proto::SlotHistory {
+fn history_to_proto(history: &[PlacementEntry]) -> proto::SlotHistory {
     let entry = |entry: &PlacementEntry| proto::PlacementEntry {
         from: entry.from.0,
         after_day: entry.after_day,
@@ -125,97 +130,97 @@ fn history_message(history: &[PlacementEntry]) -> proto::SlotHistory {
     }
 }
 
-fn state_of(state: proto::ClusterState) -> Result<ClusterState, &'static str> {
+fn state_from_proto(state: proto::ClusterState) -> Result<ClusterState, &'static str> {
     let settings = state.settings.ok_or("the cluster state has no settings")?;
     let members = state
         .members
         .into_iter()
-        .map(member_of)
+        .map(member_from_proto)
         .collect::<Result<Vec<_>, _>>()?;
     Ok(ClusterState {
-        cluster: ClusterId(id_of(&state.cluster).ok_or("a cluster id must have 16 bytes")?),
+        cluster: ClusterId(id_from_bytes(&state.cluster).ok_or("a cluster id must have 16 bytes")?),
         version: state.version,
         epoch: Epoch(state.epoch),
-        settings: settings_of(&settings)?,
+        settings: settings_from_proto(&settings)?,
         members: members.into_iter().map(|member| (member.id, member)).collect(),
         placement: Placement {
-            slots: state.placement.into_iter().map(history_of).collect(),
+            slots: state.placement.into_iter().map(history_from_proto).collect(),
         },
         oldest_day: state.oldest_day,
-        bin: Default::default(),
+        trash: Default::default(),
         sealed: Epoch(state.sealed),
         placed_at: state.placed_at,
         transfers: Default::default(),
-        level: Level(state.level).max(Level::FIRST),
-        taken_from_flags: Default::default(),
+        level: FeatureLevel(state.level).max(FeatureLevel::FIRST),
+        settled_flags: Default::default(),
         today: Some(state.today).filter(|today| *today > 0),
-        oldest_day_with_room: 0,
-        duty: state.duty.map(duty_of).unwrap_or_default(),
-        begun: Epoch(0),
-        reunited: Default::default(),
+        oldest_day_by_space: 0,
+        remote_write_lease: state.duty.map(lease_from_proto).unwrap_or_default(),
+        recovery_epoch: Epoch(0),
+        rejoined_branches: Default::default(),
         members_key: None,
         erasures: Default::default(),
-        tenants: listed_of(&state.tenants).into(),
-        bucket: BucketDays {
+        tenants: tenants_from_proto(&state.tenants).into(),
+        tiering: TieringState {
             bucket_only_before: state.bucket_only_before,
-            ..BucketDays::default()
+            ..TieringState::default()
         }
         .into(),
-        keeping: Keeping::closed(state.closed_before).into(),
+        downsampling: DownsamplingState::with_closed_before(state.closed_before).into(),
     })
 }
 
-/// A duty as a message.
-pub fn duty_to(Duty { holder, beat, until }: Duty) -> proto::Duty {
+/// Converts a `RemoteWriteLease` to its message.
+pub fn lease_to_proto(RemoteWriteLease { holder, beat, until }: RemoteWriteLease) -> proto::Duty {
     proto::Duty { holder, beat, until }
 }
 
-/// Reads [`duty_to`].
-pub fn duty_of(proto::Duty { holder, beat, until }: proto::Duty) -> Duty {
-    Duty { holder, beat, until }
+/// The inverse of [`lease_to_proto`].
+pub fn lease_from_proto(proto::Duty { holder, beat, until }: proto::Duty) -> RemoteWriteLease {
+    RemoteWriteLease { holder, beat, until }
 }
 
-fn settings_of(settings: &proto::Settings) -> Result<Settings, &'static str> {
+fn settings_from_proto(settings: &proto::Settings) -> Result<ClusterSettings, &'static str> {
     let slots = u16::try_from(settings.slots).map_err(|_| "too many slots")?;
     if !slots.is_power_of_two() {
         return Err("the number of slots is not a power of two");
     }
-    Ok(Settings {
+    Ok(ClusterSettings {
         replication_factor: u8::try_from(settings.replication_factor).map_err(|_| "too many replicas")?,
         slots,
         retention_seconds: settings.retention_seconds,
     })
 }
 
-fn member_of(member: proto::Member) -> Result<Member, &'static str> {
-    Ok(Member {
+fn member_from_proto(member: proto::Member) -> Result<ClusterMember, &'static str> {
+    Ok(ClusterMember {
         id: NodeId(member.id),
         addr: member.addr,
         zone: member.zone,
-        incarnation: Incarnation(id_of(&member.incarnation).ok_or("an incarnation must have 16 bytes")?),
+        incarnation: Incarnation(id_from_bytes(&member.incarnation).ok_or("an incarnation must have 16 bytes")?),
         state: match (member.draining, member.away) {
             (true, _) => MemberState::Draining,
-            (false, true) => MemberState::Away,
+            (false, true) => MemberState::Down,
             (false, false) => MemberState::Active,
         },
-        mark: member.mark.map(|mark| Mark {
+        stale_marker: member.mark.map(|mark| StaleMarker {
             generation: mark.generation,
             closing: mark.closing,
         }),
         generation: member.generation,
         full: member.full,
-        crowded: false,
+        disk_pressure: false,
         stopped: member.stopped,
         flags: None,
-        given: None,
-        asked: Default::default(),
+        explicit_flags: None,
+        pending: Default::default(),
         hint_holders: None,
-        life: 0,
+        rollback_count: 0,
         lifecycle: None,
     })
 }
 
-fn history_of(history: proto::SlotHistory) -> Vec<PlacementEntry> {
+fn history_from_proto(history: proto::SlotHistory) -> Vec<PlacementEntry> {
     let entry = |entry: proto::PlacementEntry| PlacementEntry {
         from: Epoch(entry.from),
         after_day: entry.after_day,

@@ -1,5 +1,6 @@
-//! Errors as gRPC statuses and back: the one place. The kind and its numbers travel in the status' details, so that
-//! nothing is lost; a status without them, from a proxy or the transport, is told by its code.
+//! The only place that converts errors to and from gRPC statuses. The error kind and its numbers are sent in the status
+//! details, so the conversion is lossless. A status without details, from a proxy or the transport, is classified by
+//! its code.
 
 use super::proto::ErrorDetail;
 use super::proto::error_detail::Kind;
@@ -8,25 +9,25 @@ use prost::Message as _;
 use std::time::Duration;
 use tonic::{Code, Status};
 
-/// Longest text of an error: it travels in a header.
-const MAX_TEXT: usize = 2 << 10;
+/// Maximum length of an error message, which is sent in a header.
+const MAX_ERROR_MESSAGE_BYTES: usize = 2 << 10;
 
-/// The delay where the sender names none.
-const RETRY_AFTER: Duration = Duration::from_secs(1);
+/// The retry delay to use if the sender does not specify one.
+const DEFAULT_RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// A failed write as a status.
-pub fn of_write(error: &WriteError) -> Status {
+/// Converts a write error to a status.
+pub fn from_write_error(error: &WriteError) -> Status {
     let detail = ErrorDetail::default();
     let (code, detail) = match error {
         WriteError::Overloaded { reason, retry_after } => (
             Code::ResourceExhausted,
-            delayed(Kind::WriteOverloaded, reason, *retry_after),
+            new_detail_with_duration(Kind::WriteOverloaded, reason, *retry_after),
         ),
         WriteError::ReadOnly { reason, retry_after } => (
             Code::ResourceExhausted,
-            delayed(Kind::WriteReadOnly, reason, *retry_after),
+            new_detail_with_duration(Kind::WriteReadOnly, reason, *retry_after),
         ),
-        WriteError::Unavailable(reason) => (Code::Unavailable, plain(Kind::WriteUnavailable, reason)),
+        WriteError::Unavailable(reason) => (Code::Unavailable, new_detail(Kind::WriteUnavailable, reason)),
         WriteError::StaleEpoch(epoch) => (
             Code::FailedPrecondition,
             ErrorDetail {
@@ -35,38 +36,41 @@ pub fn of_write(error: &WriteError) -> Status {
                 ..detail
             },
         ),
-        WriteError::Invalid(reason) => (Code::InvalidArgument, plain(Kind::WriteInvalid, reason)),
-        WriteError::Storage(reason) => (Code::Unavailable, plain(Kind::WriteStorage, reason)),
+        WriteError::Invalid(reason) => (Code::InvalidArgument, new_detail(Kind::WriteInvalid, reason)),
+        WriteError::Storage(reason) => (Code::Unavailable, new_detail(Kind::WriteStorage, reason)),
     };
-    status(code, &error.to_string(), &detail)
+    build_status(code, &error.to_string(), &detail)
 }
 
-/// A failed query as a status.
-pub fn of_query(error: &QueryError) -> Status {
+/// Converts a query error to a status.
+pub fn from_query_error(error: &QueryError) -> Status {
     let detail = ErrorDetail::default();
     let (code, detail) = match error {
-        QueryError::Invalid(reason) => (Code::InvalidArgument, plain(Kind::QueryInvalid, reason)),
-        QueryError::DeadlineExceeded(limit) => (Code::DeadlineExceeded, delayed(Kind::QueryDeadline, "", *limit)),
-        QueryError::Cancelled => (Code::Cancelled, plain(Kind::QueryCancelled, "")),
+        QueryError::Invalid(reason) => (Code::InvalidArgument, new_detail(Kind::QueryInvalid, reason)),
+        QueryError::DeadlineExceeded(limit) => (
+            Code::DeadlineExceeded,
+            new_detail_with_duration(Kind::QueryDeadline, "", *limit),
+        ),
+        QueryError::Cancelled => (Code::Cancelled, new_detail(Kind::QueryCancelled, "")),
         QueryError::OverBudget { limit_bytes, what } => (
             Code::ResourceExhausted,
             ErrorDetail {
                 kind: Kind::QueryOverBudget.into(),
-                reason: cut(what).to_owned(),
+                reason: truncate(what).to_owned(),
                 limit_bytes: *limit_bytes as u64,
                 ..detail
             },
         ),
-        QueryError::Overloaded(reason) => (Code::ResourceExhausted, plain(Kind::QueryOverloaded, reason)),
-        QueryError::Unavailable(reason) => (Code::Unavailable, plain(Kind::QueryUnavailable, reason)),
-        QueryError::Storage(reason) => (Code::Internal, plain(Kind::QueryStorage, reason)),
+        QueryError::Overloaded(reason) => (Code::ResourceExhausted, new_detail(Kind::QueryOverloaded, reason)),
+        QueryError::Unavailable(reason) => (Code::Unavailable, new_detail(Kind::QueryUnavailable, reason)),
+        QueryError::Storage(reason) => (Code::Internal, new_detail(Kind::QueryStorage, reason)),
     };
-    status(code, &error.to_string(), &detail)
+    build_status(code, &error.to_string(), &detail)
 }
 
-/// The failed write that a status tells of.
-pub fn to_write(status: &Status) -> WriteError {
-    let detail = detail(status);
+/// Converts a status to a write error.
+pub fn to_write_error(status: &Status) -> WriteError {
+    let detail = decode_detail(status);
     let ErrorDetail {
         reason, nanos, epoch, ..
     } = detail.clone();
@@ -78,13 +82,13 @@ pub fn to_write(status: &Status) -> WriteError {
         Kind::WriteStaleEpoch => WriteError::StaleEpoch(epoch),
         Kind::WriteInvalid => WriteError::Invalid(reason),
         Kind::WriteStorage => WriteError::Storage(reason),
-        _ => write_by_code(status),
+        _ => write_error_from_code(status),
     }
 }
 
-/// The failed query that a status tells of.
-pub fn to_query(status: &Status) -> QueryError {
-    let detail = detail(status);
+/// Converts a status to a query error.
+pub fn to_query_error(status: &Status) -> QueryError {
+    let detail = decode_detail(status);
     let reason = detail.reason.clone();
     match detail.kind() {
         Kind::QueryInvalid => QueryError::Invalid(reason),
@@ -97,16 +101,16 @@ pub fn to_query(status: &Status) -> QueryError {
         Kind::QueryOverloaded => QueryError::Overloaded(reason),
         Kind::QueryUnavailable => QueryError::Unavailable(reason),
         Kind::QueryStorage => QueryError::Storage(reason),
-        _ => query_by_code(status),
+        _ => query_error_from_code(status),
     }
 }
 
-fn write_by_code(status: &Status) -> WriteError {
-    let reason = told(status);
+fn write_error_from_code(status: &Status) -> WriteError {
+    let reason = message_with_cause(status);
     match status.code() {
         Code::ResourceExhausted => WriteError::Overloaded {
             reason,
-            retry_after: RETRY_AFTER,
+            retry_after: DEFAULT_RETRY_AFTER,
         },
         Code::InvalidArgument => WriteError::Invalid(reason),
         Code::Internal | Code::DataLoss => WriteError::Storage(reason),
@@ -114,8 +118,8 @@ fn write_by_code(status: &Status) -> WriteError {
     }
 }
 
-fn query_by_code(status: &Status) -> QueryError {
-    let reason = told(status);
+fn query_error_from_code(status: &Status) -> QueryError {
+    let reason = message_with_cause(status);
     match status.code() {
         Code::InvalidArgument => QueryError::Invalid(reason),
         Code::ResourceExhausted => QueryError::Overloaded(reason),
@@ -124,42 +128,43 @@ fn query_by_code(status: &Status) -> QueryError {
     }
 }
 
-/// The message with its deepest cause: the transport's own messages say little.
-pub(super) fn told(status: &Status) -> String {
+/// Returns the status message followed by its root cause, because the transport's own messages are not informative.
+pub(super) fn message_with_cause(status: &Status) -> String {
     let mut cause: Option<&dyn std::error::Error> = std::error::Error::source(status);
-    let mut deepest = None;
+    let mut root_cause = None;
     while let Some(error) = cause {
-        deepest = Some(error.to_string());
+        root_cause = Some(error.to_string());
         cause = error.source();
     }
-    match deepest {
-        Some(deepest) if deepest != status.message() => format!("{}: {deepest}", status.message()),
+    match root_cause {
+        Some(root_cause) if root_cause != status.message() => format!("{}: {root_cause}", status.message()),
         _ if status.message().is_empty() => status.code().description().to_owned(),
         _ => status.message().to_owned(),
     }
 }
 
-fn detail(status: &Status) -> ErrorDetail {
+fn decode_detail(status: &Status) -> ErrorDetail {
     ErrorDetail::decode(status.details()).unwrap_or_default()
 }
 
-fn plain(kind: Kind, reason: &str) -> ErrorDetail {
-    delayed(kind, reason, Duration::ZERO)
+fn new_detail(kind: Kind, reason: &str) -> ErrorDetail {
+    new_detail_with_duration(kind, reason, Duration::ZERO)
 }
 
-fn delayed(kind: Kind, reason: &str, time: Duration) -> ErrorDetail {
+fn new_detail_with_duration(kind: Kind, reason: &str, time: Duration) -> ErrorDetail {
     ErrorDetail {
         kind: kind.into(),
-        reason: cut(reason).to_owned(),
+        reason: truncate(reason).to_owned(),
         nanos: u64::try_from(time.as_nanos()).unwrap_or(u64::MAX),
         ..ErrorDetail::default()
     }
 }
 
-fn status(code: Code, message: &str, detail: &ErrorDetail) -> Status {
-    Status::with_details(code, cut(message), detail.encode_to_vec().into())
+fn build_status(code: Code, message: &str, detail: &ErrorDetail) -> Status {
+    Status::with_details(code, truncate(message), detail.encode_to_vec().into())
 }
 
-fn cut(text: &str) -> &str {
-    text.get(..text.floor_char_boundary(MAX_TEXT)).unwrap_or_default()
+fn truncate(text: &str) -> &str {
+    text.get(..text.floor_char_boundary(MAX_ERROR_MESSAGE_BYTES))
+        .unwrap_or_default()
 }

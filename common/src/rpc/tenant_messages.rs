@@ -1,15 +1,17 @@
-//! What nodes tell each other of tenants, as messages and back: their days, and what they store.
+//! Conversion of tenant retention state and tenant storage usage to and from protobuf messages.
 
 use super::proto;
-use crate::cluster::{AtLimit, Bin, DayStock, ListedTenants, NodeStock, QuotaVerdict, TenantDays, TenantPolicy};
+use crate::cluster::{
+    DailyUsage, NodeTenantUsage, QuotaAction, QuotaVerdict, TenantOverrides, TenantPolicy, TenantRetention, TrashState,
+};
 use crate::ids::TenantId;
 
-pub(super) fn listed_to(tenants: &ListedTenants) -> Vec<proto::TenantDays> {
-    let message = |(tenant, days): (TenantId, &TenantDays)| proto::TenantDays {
+pub(super) fn tenants_to_proto(tenants: &TenantOverrides) -> Vec<proto::TenantDays> {
+    let message = |(tenant, days): (TenantId, &TenantRetention)| proto::TenantDays {
         tenant: tenant.0,
         retention_days: days.policy.retention_days,
         max_bytes: days.policy.max_bytes,
-        drops_oldest_day: days.policy.at_limit == AtLimit::DropOldestDay,
+        drops_oldest_day: days.policy.at_limit == QuotaAction::DropOldestDay,
         first_day: days.first_day,
         first_day_in_quota: days.verdict.first_day,
         is_full: days.verdict.is_full,
@@ -17,14 +19,14 @@ pub(super) fn listed_to(tenants: &ListedTenants) -> Vec<proto::TenantDays> {
     tenants.iter().map(message).collect()
 }
 
-pub(super) fn listed_of(messages: &[proto::TenantDays]) -> ListedTenants {
-    let days = |message: &proto::TenantDays| TenantDays {
+pub(super) fn tenants_from_proto(messages: &[proto::TenantDays]) -> TenantOverrides {
+    let days = |message: &proto::TenantDays| TenantRetention {
         policy: TenantPolicy {
             retention_days: message.retention_days,
             max_bytes: message.max_bytes,
             at_limit: match message.drops_oldest_day {
-                true => AtLimit::DropOldestDay,
-                false => AtLimit::Refuse,
+                true => QuotaAction::DropOldestDay,
+                false => QuotaAction::Refuse,
             },
         },
         verdict: QuotaVerdict {
@@ -32,15 +34,15 @@ pub(super) fn listed_of(messages: &[proto::TenantDays]) -> ListedTenants {
             is_full: message.is_full,
         },
         first_day: message.first_day,
-        bin: Bin::default(),
+        trash: TrashState::default(),
     };
-    let listed = messages.iter().map(|message| (TenantId(message.tenant), days(message)));
-    listed.collect()
+    let tenants = messages.iter().map(|message| (TenantId(message.tenant), days(message)));
+    tenants.collect()
 }
 
-/// What a node stores of some tenants, as a message.
-pub fn stock_to(stock: &NodeStock) -> proto::StoredResponse {
-    let tenants = stock.tenants.iter().map(|(tenant, days)| proto::TenantStock {
+/// Converts a node's storage usage per tenant to its message.
+pub fn tenant_usage_to_proto(usage: &NodeTenantUsage) -> proto::StoredResponse {
+    let tenants = usage.tenants.iter().map(|(tenant, days)| proto::TenantStock {
         tenant: tenant.0,
         days: days.keys().copied().collect(),
         spans: days.values().map(|day| day.spans).collect(),
@@ -48,18 +50,18 @@ pub fn stock_to(stock: &NodeStock) -> proto::StoredResponse {
     });
     proto::StoredResponse {
         tenants: tenants.collect(),
-        is_settled: stock.is_settled,
+        is_settled: usage.is_settled,
     }
 }
 
-/// Reads [`stock_to`].
-pub(super) fn stock_of(message: proto::StoredResponse) -> NodeStock {
-    let tenant = |of: proto::TenantStock| {
-        let stocks = of.spans.into_iter().zip(of.bytes);
-        let stocks = stocks.map(|(spans, bytes)| DayStock { spans, bytes });
-        (TenantId(of.tenant), of.days.into_iter().zip(stocks).collect())
+/// The inverse of [`tenant_usage_to_proto`].
+pub(super) fn tenant_usage_from_proto(message: proto::StoredResponse) -> NodeTenantUsage {
+    let tenant = |entry: proto::TenantStock| {
+        let day_usage = entry.spans.into_iter().zip(entry.bytes);
+        let day_usage = day_usage.map(|(spans, bytes)| DailyUsage { spans, bytes });
+        (TenantId(entry.tenant), entry.days.into_iter().zip(day_usage).collect())
     };
-    NodeStock {
+    NodeTenantUsage {
         tenants: message.tenants.into_iter().map(tenant).collect(),
         is_settled: message.is_settled,
     }
@@ -70,31 +72,31 @@ mod tests {
     use super::*;
 
     #[test]
-    fn days_and_stocks_survive() {
-        let days = TenantDays {
+    fn tenant_state_and_usage_round_trip() {
+        let days = TenantRetention {
             policy: TenantPolicy {
                 retention_days: Some(3),
                 max_bytes: Some(1 << 40),
-                at_limit: AtLimit::DropOldestDay,
+                at_limit: QuotaAction::DropOldestDay,
             },
             verdict: QuotaVerdict {
                 first_day: 7,
                 is_full: true,
             },
             first_day: 9,
-            bin: Bin::default(),
+            trash: TrashState::default(),
         };
-        let listed = [(TenantId(u64::MAX), days), (TenantId(0), TenantDays::default())];
-        let listed: ListedTenants = listed.into_iter().collect();
-        assert_eq!(listed_of(&listed_to(&listed)), listed);
-        let stocks = [
-            (4, DayStock { spans: 1, bytes: 2 }),
-            (6, DayStock { spans: 3, bytes: 5 }),
+        let tenants = [(TenantId(u64::MAX), days), (TenantId(0), TenantRetention::default())];
+        let tenants: TenantOverrides = tenants.into_iter().collect();
+        assert_eq!(tenants_from_proto(&tenants_to_proto(&tenants)), tenants);
+        let day_usage = [
+            (4, DailyUsage { spans: 1, bytes: 2 }),
+            (6, DailyUsage { spans: 3, bytes: 5 }),
         ];
-        let stock = NodeStock {
-            tenants: [(TenantId(8), stocks.into())].into(),
+        let usage = NodeTenantUsage {
+            tenants: [(TenantId(8), day_usage.into())].into(),
             is_settled: true,
         };
-        assert_eq!(stock_of(stock_to(&stock)), stock);
+        assert_eq!(tenant_usage_from_proto(tenant_usage_to_proto(&usage)), usage);
     }
 }

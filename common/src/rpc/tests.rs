@@ -1,15 +1,15 @@
 mod callers;
 
-use super::answer_frames::{Assembly, Received};
-use super::credentials::{CLUSTER_KEY, Demand, PROTOCOL_KEY, Speaking};
-use super::secrets::SECRET_KEY;
+use super::credentials::{CLUSTER_HEADER, CredentialsInterceptor, PROTOCOL_HEADER, RequiredMetadata};
+use super::result_frames::{ReceivedResultItem, ResultAssembler};
+use super::secrets::SECRET_HEADER;
 use super::*;
 use crate::cluster::*;
-use crate::contract::{QueryContext, QueryError, SharedMemory, WriteError};
+use crate::contract::{QueryContext, QueryError, QueryMemoryPool, WriteError};
 use crate::golden;
 use crate::ids::{Epoch, RequestId, TenantId};
-use crate::query::{Answer, Plan};
-use crate::wire::Schema;
+use crate::query::{QueryPlan, QueryResult};
+use crate::wire::WireSchema;
 use axum::http::HeaderMap;
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -53,46 +53,54 @@ fn query_errors() -> Vec<QueryError> {
     ]
 }
 
-/// As it crosses: headers only.
-fn crossed(status: Status) -> Status {
+/// Simulates sending a status over the network, where only its headers are transmitted.
+fn round_trip(status: Status) -> Status {
     let response = status.into_http::<String>();
     Status::from_header_map(response.headers()).expect("a status")
 }
 
 #[test]
-fn errors_survive_as_statuses() {
+fn errors_round_trip_through_statuses() {
     for error in write_errors() {
-        let received = status::to_write(&crossed(status::of_write(&error)));
+        let received = status::to_write_error(&round_trip(status::from_write_error(&error)));
         assert_eq!(format!("{received:?}"), format!("{error:?}"));
     }
     for error in query_errors() {
-        let received = status::to_query(&crossed(status::of_query(&error)));
+        let received = status::to_query_error(&round_trip(status::from_query_error(&error)));
         assert_eq!(format!("{received:?}"), format!("{error:?}"));
     }
 }
 
 #[test]
-fn statuses_of_others_are_told_by_their_code() {
+fn foreign_statuses_are_classified_by_code() {
     let unavailable = Status::unavailable("tcp connect error");
-    assert!(matches!(status::to_write(&unavailable), WriteError::Unavailable(text) if text == "tcp connect error"));
-    assert!(matches!(status::to_query(&unavailable), QueryError::Unavailable(_)));
-    let stranger = Status::unauthenticated("no secret");
-    assert!(matches!(status::to_write(&stranger), WriteError::Unavailable(_)));
+    assert!(
+        matches!(status::to_write_error(&unavailable), WriteError::Unavailable(text) if text == "tcp connect error")
+    );
+    assert!(matches!(
+        status::to_query_error(&unavailable),
+        QueryError::Unavailable(_)
+    ));
+    let unauthenticated = Status::unauthenticated("no secret");
+    assert!(matches!(
+        status::to_write_error(&unauthenticated),
+        WriteError::Unavailable(_)
+    ));
     let full = Status::new(Code::ResourceExhausted, "");
-    assert!(matches!(status::to_write(&full), WriteError::Overloaded { .. }));
-    // Details of an error of the other side.
-    let query = status::of_query(&QueryError::Overloaded("x".to_owned()));
-    assert!(matches!(status::to_write(&query), WriteError::Overloaded { .. }));
+    assert!(matches!(status::to_write_error(&full), WriteError::Overloaded { .. }));
+    // The details describe a query error, but the status is read as a write error.
+    let query = status::from_query_error(&QueryError::Overloaded("x".to_owned()));
+    assert!(matches!(status::to_write_error(&query), WriteError::Overloaded { .. }));
 }
 
 #[test]
-fn long_texts_of_errors_are_cut() {
+fn long_error_messages_are_truncated() {
     let long = QueryError::Storage("ü".repeat(100_000));
-    let received = status::to_query(&crossed(status::of_query(&long)));
+    let received = status::to_query_error(&round_trip(status::from_query_error(&long)));
     assert!(matches!(received, QueryError::Storage(text) if text.len() == 2 << 10));
 }
 
-fn a_write(payload: usize) -> ReplicaWrite {
+fn sample_write(payload_len: usize) -> ReplicaWrite {
     let part = RequestPart {
         id: RequestId(u128::MAX - 3),
         slots: [Slot(0), Slot(1023)].into_iter().collect(),
@@ -103,75 +111,81 @@ fn a_write(payload: usize) -> ReplicaWrite {
         epoch: Epoch(5),
         parts: vec![part.clone(), part],
         length: 77,
-        payload: (0..payload).map(|n| (n % 251) as u8).collect::<Vec<_>>().into(),
+        payload: (0..payload_len).map(|n| (n % 251) as u8).collect::<Vec<_>>().into(),
         compressed: true,
     }
 }
 
 #[test]
-fn writes_survive_their_frames() {
-    for (payload, count) in [(0, 1), (10, 1), (MAX_PIECE, 1), (MAX_PIECE + 1, 2), (10 << 20, 5)] {
-        let write = a_write(payload);
+fn writes_round_trip_through_frames() {
+    for (payload, count) in [
+        (0, 1),
+        (10, 1),
+        (MAX_FRAME_PAYLOAD_BYTES, 1),
+        (MAX_FRAME_PAYLOAD_BYTES + 1, 2),
+        (10 << 20, 5),
+    ] {
+        let write = sample_write(payload);
         let frames = write_frames::frames(write.clone(), Some((NodeId(3), 4))).unwrap();
         assert_eq!(frames.len(), count);
         let mut frames = frames.into_iter();
-        let mut assembly = write_frames::Assembly::begin(frames.next().unwrap()).unwrap();
-        frames.for_each(|frame| assembly.add(&frame).unwrap());
-        assert_eq!(assembly.finish().unwrap(), (write, Some((NodeId(3), 4))));
+        let mut assembler = write_frames::WriteAssembler::begin(frames.next().unwrap()).unwrap();
+        frames.for_each(|frame| assembler.add(&frame).unwrap());
+        assert_eq!(assembler.finish().unwrap(), (write, Some((NodeId(3), 4))));
     }
 }
 
 #[test]
-fn writes_that_are_cut_or_too_long_are_refused() {
-    let refused = |outcome: Result<(), WriteError>| matches!(outcome, Err(WriteError::Invalid(_)));
-    let frames = write_frames::frames(a_write(MAX_PIECE + 1), None).unwrap();
-    let headless = write_frames::Assembly::begin(frames[1].clone());
-    assert!(refused(headless.map(|_| ())));
-    let cut = write_frames::Assembly::begin(frames[0].clone()).unwrap();
-    assert!(refused(cut.finish().map(|_| ())));
-    let mut long = write_frames::Assembly::begin(frames[0].clone()).unwrap();
+fn truncated_or_oversized_writes_are_rejected() {
+    let is_rejected = |outcome: Result<(), WriteError>| matches!(outcome, Err(WriteError::Invalid(_)));
+    let frames = write_frames::frames(sample_write(MAX_FRAME_PAYLOAD_BYTES + 1), None).unwrap();
+    let headless = write_frames::WriteAssembler::begin(frames[1].clone());
+    assert!(is_rejected(headless.map(|_| ())));
+    let truncated = write_frames::WriteAssembler::begin(frames[0].clone()).unwrap();
+    assert!(is_rejected(truncated.finish().map(|_| ())));
+    let mut long = write_frames::WriteAssembler::begin(frames[0].clone()).unwrap();
     long.add(&frames[1]).unwrap();
-    assert!(refused(long.add(&frames[1])));
-    let mut twice = write_frames::Assembly::begin(frames[0].clone()).unwrap();
-    assert!(refused(twice.add(&frames[0])));
+    assert!(is_rejected(long.add(&frames[1])));
+    let mut twice = write_frames::WriteAssembler::begin(frames[0].clone()).unwrap();
+    assert!(is_rejected(twice.add(&frames[0])));
 }
 
-/// Texts that do not compress well.
-fn services(count: u64) -> Answer {
+/// Returns a result with strings that do not compress well.
+fn services(count: u64) -> QueryResult {
     let text = |n: u64| format!("{:016x}", n.wrapping_mul(0x9e37_79b9_7f4a_7c15));
-    Answer::Services((0..count).map(|n| text(n).into()).collect())
+    QueryResult::Services((0..count).map(|n| text(n).into()).collect())
 }
 
-async fn through_frames(answer: &Answer, context: &QueryContext) -> Result<Answer, QueryError> {
-    let frames = answer_frames::frames(NodePart::Part(answer.clone()), Schema::V1)?;
-    assert!(frames.iter().all(|frame| frame.data.len() <= MAX_PIECE));
-    let mut assembly = Assembly::new(context.clone(), Arc::default(), Schema::V1);
+async fn through_frames(result: &QueryResult, context: &QueryContext) -> Result<QueryResult, QueryError> {
+    let frames = result_frames::frames(NodeResponsePart::Part(result.clone()), WireSchema::V1)?;
+    assert!(frames.iter().all(|frame| frame.data.len() <= MAX_FRAME_PAYLOAD_BYTES));
+    let mut assembler = ResultAssembler::new(context.clone(), Arc::default(), WireSchema::V1);
     let last = frames.len() - 1;
-    for (place, frame) in frames.into_iter().enumerate() {
-        match assembly.add(frame)? {
-            Some(Received::Part(part)) => {
-                assert_eq!(place, last);
+    for (index, frame) in frames.into_iter().enumerate() {
+        match assembler.add(frame)? {
+            Some(ReceivedResultItem::Part(part)) => {
+                assert_eq!(index, last);
                 return part.decode().await;
             }
-            None => assert!(place < last),
-            Some(Received::End { .. }) => panic!("no end was sent"),
+            None => assert!(index < last),
+            Some(ReceivedResultItem::End { .. }) => panic!("no end was sent"),
         }
     }
     panic!("no part came")
 }
 
 #[tokio::test]
-async fn answers_survive_their_frames_and_hold_no_memory_then() {
+async fn results_round_trip_through_frames_and_release_their_memory() {
     for count in [0, 100, 10_000, 300_000] {
-        let answer = services(count);
+        let result = services(count);
         let context = QueryContext::new(Duration::from_secs(60), 64 << 20);
-        assert!(through_frames(&answer, &context).await.unwrap() == answer);
+        assert!(through_frames(&result, &context).await.unwrap() == result);
         assert!(context.reserve(64 << 20, "all of it").is_ok());
     }
 }
 
 #[tokio::test]
-async fn an_answer_over_the_budget_is_an_error() {
+async fn result_over_the_memory_budget_is_an_error() {
     let context = QueryContext::new(Duration::from_secs(60), 100 << 10);
     let outcome = through_frames(&services(20_000), &context).await;
     assert!(matches!(outcome, Err(QueryError::OverBudget { .. })), "{outcome:?}");
@@ -179,28 +193,28 @@ async fn an_answer_over_the_budget_is_an_error() {
 }
 
 #[tokio::test]
-async fn broken_answers_are_errors() {
-    let frames = answer_frames::frames(NodePart::Part(services(400_000)), Schema::V1).unwrap();
+async fn malformed_results_are_errors() {
+    let frames = result_frames::frames(NodeResponsePart::Part(services(400_000)), WireSchema::V1).unwrap();
     assert!(frames.len() > 1);
-    let assembly = || Assembly::new(QueryContext::unlimited(), Arc::default(), Schema::V1);
+    let assembler = || ResultAssembler::new(QueryContext::unlimited(), Arc::default(), WireSchema::V1);
     let unavailable =
-        |outcome: Result<Option<Received>, QueryError>| matches!(outcome, Err(QueryError::Unavailable(_)));
-    let mut cut = assembly();
-    cut.add(frames[0].clone()).unwrap();
-    let end = answer_frames::frames(NodePart::End { in_sync: true }, Schema::V1).unwrap();
-    assert!(unavailable(cut.add(end[0].clone())));
-    let mut early = assembly();
+        |outcome: Result<Option<ReceivedResultItem>, QueryError>| matches!(outcome, Err(QueryError::Unavailable(_)));
+    let mut truncated = assembler();
+    truncated.add(frames[0].clone()).unwrap();
+    let end = result_frames::frames(NodeResponsePart::End { in_sync: true }, WireSchema::V1).unwrap();
+    assert!(unavailable(truncated.add(end[0].clone())));
+    let mut early = assembler();
     let mut last = frames[0].clone();
     last.more = false;
     assert!(unavailable(early.add(last)));
     let mut huge = frames[0].clone();
     huge.length = u64::MAX;
-    assert!(unavailable(assembly().add(huge)));
-    let mut garbled = answer_frames::frames(NodePart::Part(services(3)), Schema::V1)
+    assert!(unavailable(assembler().add(huge)));
+    let mut garbled = result_frames::frames(NodeResponsePart::Part(services(3)), WireSchema::V1)
         .unwrap()
         .remove(0);
     garbled.data = Bytes::from(vec![0xff; garbled.data.len()]);
-    let Ok(Some(Received::Part(part))) = assembly().add(garbled) else {
+    let Ok(Some(ReceivedResultItem::Part(part))) = assembler().add(garbled) else {
         panic!("a whole part")
     };
     assert!(matches!(part.decode().await, Err(QueryError::Unavailable(_))));
@@ -210,23 +224,23 @@ prop_compose! {
     fn member()(
         id in any::<u64>(), zone in "[a-z]{0,3}", incarnation in any::<u128>(), draining in any::<bool>(),
         mark in any::<Option<(u64, bool)>>(), generation in any::<u64>(), full in any::<bool>(), stopped in any::<bool>(),
-    ) -> Member {
-        Member {
+    ) -> ClusterMember {
+        ClusterMember {
             id: NodeId(id),
             addr: format!("host-{id}:1"),
             zone,
             incarnation: Incarnation(incarnation),
             state: if draining { MemberState::Draining } else { MemberState::Active },
-            mark: mark.map(|(generation, closing)| Mark { generation, closing }),
+            stale_marker: mark.map(|(generation, closing)| StaleMarker { generation, closing }),
             generation,
             full,
             stopped,
             flags: None,
-            crowded: false,
-            given: None,
-            asked: Default::default(),
+            disk_pressure: false,
+            explicit_flags: None,
+            pending: Default::default(),
             hint_holders: None,
-            life: 0,
+            rollback_count: 0,
             lifecycle: None,
         }
     }
@@ -256,10 +270,10 @@ prop_compose! {
             sealed: Epoch(oldest_day / 2),
             today: (oldest_day % 2 == 1).then_some(oldest_day),
             placed_at: u64::from(oldest_day) + 1,
-            duty: Duty { holder: u64::MAX, beat: oldest_day.into(), until: 7 },
+            remote_write_lease: RemoteWriteLease { holder: u64::MAX, beat: oldest_day.into(), until: 7 },
             ..ClusterState::new(
                 ClusterId(cluster),
-                Settings { replication_factor: copies, slots: 1 << slots, retention_seconds: 1 << 40 },
+                ClusterSettings { replication_factor: copies, slots: 1 << slots, retention_seconds: 1 << 40 },
             )
         }
     }
@@ -275,15 +289,15 @@ proptest! {
         let frame: proto::StateFrame = prost::Message::decode(bytes.as_slice()).unwrap();
         prop_assert_eq!(frame.version, state.version);
         let known = state_frame(Some(&state), state.version);
-        prop_assert_eq!(state_of_frame(frame).unwrap(), Some(state));
-        prop_assert_eq!(state_of_frame(known).unwrap(), None);
+        prop_assert_eq!(state_from_frame(frame).unwrap(), Some(state));
+        prop_assert_eq!(state_from_frame(known).unwrap(), None);
     }
 }
 
 #[test]
-fn queries_survive() {
+fn queries_round_trip() {
     let query = NodeQuery {
-        plan: Plan::traces_by_id(TenantId::new(1, 2), Vec::new()),
+        plan: QueryPlan::traces_by_id(TenantId::new(1, 2), Vec::new()),
         version: 9,
         extent: Extent {
             slots: 1024,
@@ -295,40 +309,50 @@ fn queries_survive() {
         last_resort: true,
     };
     let context = QueryContext::new(Duration::from_secs(5), 1_000);
-    let memory = |per_query| Arc::new(SharedMemory::new(0, per_query, 1, "--memory", None));
-    let request = messages::query_request(&query, Schema::V1, &context).unwrap();
-    let (received, schema, limits) = messages::query_of(&request, &memory(5_000)).unwrap();
-    assert_eq!((format!("{received:?}"), schema), (format!("{query:?}"), Schema::V1));
+    let memory = |per_query| Arc::new(QueryMemoryPool::new(0, per_query, 1, "--memory", None));
+    let request = messages::query_to_proto(&query, WireSchema::V1, &context).unwrap();
+    let (received, schema, limits) = messages::query_from_proto(&request, &memory(5_000)).unwrap();
+    assert_eq!(
+        (format!("{received:?}"), schema),
+        (format!("{query:?}"), WireSchema::V1)
+    );
     assert_eq!(limits.memory_limit(), 1_000);
     assert!(limits.timeout() <= Duration::from_secs(5) && limits.timeout() > Duration::from_secs(1));
-    assert_eq!(messages::query_of(&request, &memory(10)).unwrap().2.memory_limit(), 10);
+    assert_eq!(
+        messages::query_from_proto(&request, &memory(10))
+            .unwrap()
+            .2
+            .memory_limit(),
+        10
+    );
     assert_eq!((limits.is_names_only(), limits.enough_groups()), (false, None));
     context.set_names_only();
     context.set_enough_groups(7);
-    let hinted = messages::query_request(&query, Schema::V1, &context.part()).unwrap();
-    let (_, _, hints) = messages::query_of(&hinted, &memory(10)).unwrap();
+    let hinted = messages::query_to_proto(&query, WireSchema::V1, &context.child()).unwrap();
+    let (_, _, hints) = messages::query_from_proto(&hinted, &memory(10)).unwrap();
     assert_eq!((hints.is_names_only(), hints.enough_groups()), (true, Some(7)));
     let other = proto::QueryRequest {
         schema: 99,
         ..request.clone()
     };
-    let refused = messages::query_of(&other, &memory(10)).map(|_| ());
+    let rejected = messages::query_from_proto(&other, &memory(10)).map(|_| ());
     assert!(
-        matches!(&refused, Err(QueryError::Unavailable(text)) if text.contains("99")),
-        "{refused:?}"
+        matches!(&rejected, Err(QueryError::Unavailable(text)) if text.contains("99")),
+        "{rejected:?}"
     );
     let broken = proto::QueryRequest {
         plan: Bytes::from_static(&[0xff; 9]),
         ..request
     };
-    assert!(messages::query_of(&broken, &memory(10)).is_err());
+    assert!(messages::query_from_proto(&broken, &memory(10)).is_err());
 }
 
-/// Messages as releases send them. What they are made of is compared with the files below `golden/proto`.
+/// Checks that messages are encoded as in earlier releases. Their definitions are compared with the files in
+/// `golden/proto` by another test.
 #[test]
-fn messages_are_those_of_releases() {
+fn message_encoding_matches_earlier_releases() {
     fn check(name: &str, message: &impl prost::Message) {
-        golden::same("messages.txt", name, &message.encode_to_vec());
+        golden::assert_bytes_match("messages.txt", name, &message.encode_to_vec());
     }
     let extent = Extent {
         slots: 1_024,
@@ -337,79 +361,82 @@ fn messages_are_those_of_releases() {
             slots: [Slot(7), Slot(900)].into_iter().collect(),
         }],
     };
-    let frames = write_frames::frames(a_write(5), Some((NodeId(3), 4))).unwrap();
+    let frames = write_frames::frames(sample_write(5), Some((NodeId(3), 4))).unwrap();
     check("write", &frames[0]);
-    let pull = Pull {
+    let pull = SpanPullRequest {
         extent: extent.clone(),
-        part: crate::cluster::PullPart::Day(20_000),
+        scope: crate::cluster::PullScope::Day(20_000),
         version: 9,
     };
-    check("pull", &pull_frames::request(&pull));
+    check("pull", &pull_frames::request_to_proto(&pull));
     let digest = SlotDigest { spans: 2, sum: 3 };
-    let end = pull_frames::frames(Pulled::End([(Slot(7), digest)].into())).unwrap();
+    let end = pull_frames::frames(PullItem::End([(Slot(7), digest)].into())).unwrap();
     check("end of a pull", &end[0]);
     let query = NodeQuery {
-        plan: Plan::traces_by_id(TenantId::new(1, 2), Vec::new()),
+        plan: QueryPlan::traces_by_id(TenantId::new(1, 2), Vec::new()),
         version: 9,
         extent,
         last_resort: false,
     };
     let context = QueryContext::new(Duration::from_secs(5), 1_000);
-    let request = messages::query_request(&query, Schema::V1, &context).unwrap();
-    let timeless = proto::QueryRequest {
+    let request = messages::query_to_proto(&query, WireSchema::V1, &context).unwrap();
+    let with_fixed_timeout = proto::QueryRequest {
         timeout_micros: 5,
         ..request
     };
-    check("query", &timeless);
-    for (place, part) in [NodePart::Part(services(2)), NodePart::End { in_sync: true }]
-        .into_iter()
-        .enumerate()
+    check("query", &with_fixed_timeout);
+    for (index, part) in [
+        NodeResponsePart::Part(services(2)),
+        NodeResponsePart::End { in_sync: true },
+    ]
+    .into_iter()
+    .enumerate()
     {
         check(
-            &format!("answer {place}"),
-            &answer_frames::frames(part, Schema::V1).unwrap()[0],
+            &format!("answer {index}"),
+            &result_frames::frames(part, WireSchema::V1).unwrap()[0],
         );
     }
-    for (place, error) in write_errors().iter().enumerate() {
-        golden::same(
+    for (index, error) in write_errors().iter().enumerate() {
+        golden::assert_bytes_match(
             "messages.txt",
-            &format!("write error {place}"),
-            status::of_write(error).details(),
+            &format!("write error {index}"),
+            status::from_write_error(error).details(),
         );
     }
-    for (place, error) in query_errors().iter().enumerate() {
-        golden::same(
+    for (index, error) in query_errors().iter().enumerate() {
+        golden::assert_bytes_match(
             "messages.txt",
-            &format!("query error {place}"),
-            status::of_query(error).details(),
+            &format!("query error {index}"),
+            status::from_query_error(error).details(),
         );
     }
 }
 
-/// Each field and call of a release's files, with the message, enum or service that it is in.
-fn declared(file: &str) -> BTreeSet<String> {
-    let (mut within, mut found) = (Vec::new(), BTreeSet::new());
+/// Returns every field and RPC in a `.proto` file, prefixed with its enclosing message, enum or service.
+fn declarations(file: &str) -> BTreeSet<String> {
+    let (mut enclosing, mut found) = (Vec::new(), BTreeSet::new());
     for line in file
         .lines()
         .map(|line| line.split("//").next().unwrap_or_default().trim())
     {
         match line.strip_suffix('{') {
-            Some(opened) => within.push(opened.trim().to_owned()),
-            None if line == "}" => drop(within.pop()),
-            None if line.is_empty() || within.is_empty() => {}
-            None => drop(found.insert(format!("{}: {line}", within.join(" ")))),
+            Some(opened) => enclosing.push(opened.trim().to_owned()),
+            None if line == "}" => drop(enclosing.pop()),
+            None if line.is_empty() || enclosing.is_empty() => {}
+            None => drop(found.insert(format!("{}: {line}", enclosing.join(" ")))),
         }
     }
     found
 }
 
-/// A field that has another number or type, or is gone, is misread by nodes of the last release.
+/// Nodes of the previous release would misread a field that was removed or has a different number or type.
 #[test]
-fn protobuf_files_have_all_that_releases_have() {
+fn proto_files_keep_all_released_declarations() {
     for name in ["storage", "raft"] {
         let read = |folder| {
             let path = format!("{}/{folder}/{name}.proto", env!("CARGO_MANIFEST_DIR"));
-            declared(&std::fs::read_to_string(path).unwrap())
+            declarations(&std::fs::read_to_string(path).unwrap())
         };
         let (released, present) = (read("golden/proto"), read("proto/vt/v1"));
         assert!(released.len() > 20);

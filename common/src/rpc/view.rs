@@ -1,14 +1,15 @@
-//! The cluster as seen from outside of it: the newest state that any storage node tells, and connections to all.
+//! A view of the cluster for non-members: the newest state reported by any storage node, and connections to all
+//! members.
 
-use super::channel::WhileIdle;
-use super::credentials::Credentials;
-use super::node::{Greeting, RemoteNode};
-use super::nodes::Nodes;
-use super::one_cluster;
+use super::channel::IdleKeepalive;
+use super::cluster_check;
+use super::credentials::NodeCredentials;
+use super::node::{NodeHandshake, StorageNodeClient};
+use super::nodes::NodeClientPool;
 use super::proto::StateFrame;
-use super::state_of_frame;
-use super::status::told;
-use crate::cluster::{ClusterState, ClusterView, Member, NodeId, StorageNode, StoreFigures};
+use super::state_from_frame;
+use super::status::message_with_cause;
+use crate::cluster::{ClusterMember, ClusterState, ClusterView, NodeId, StorageNode, StoreStats};
 use futures::future::join_all;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use std::collections::BTreeSet;
@@ -20,154 +21,154 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::Status;
 
-/// A watched node that sends nothing for so long is left: it sends signs of life more often.
-const SILENCE: Duration = Duration::from_secs(6);
-/// How often another node is asked whether it knows something newer than the watched one, which may be cut off.
-const LOOK_AROUND: Duration = Duration::from_secs(2);
-/// How long one node may take to say what it knows.
-const PATIENCE: Duration = Duration::from_secs(1);
-/// The pause after all nodes have failed, doubled each time up to the greatest.
-const FIRST_PAUSE: Duration = Duration::from_millis(50);
-const GREATEST_PAUSE: Duration = Duration::from_secs(2);
-/// Between two rounds of questions for a newer state.
-const REFRESH_PAUSE: Duration = Duration::from_millis(100);
+/// The watcher switches to another node after this long without a frame. Nodes send heartbeats more often than this.
+const WATCH_IDLE_TIMEOUT: Duration = Duration::from_secs(6);
+/// How often another node is polled for a newer state, in case the watched node is partitioned from the cluster.
+const CROSS_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// Timeout for a request to one node.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+/// Backoff after all nodes have failed. It doubles each time, up to the maximum.
+const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
+const MAX_BACKOFF: Duration = Duration::from_secs(2);
+/// Delay between two rounds of polling for a newer state.
+const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Watches the state of a cluster from any of its nodes, keeps the last one when all are away, and keeps one connection
-/// to each member. It stops watching when it is dropped.
-pub struct RemoteView {
-    shared: Arc<ViewInner>,
-    watching: AbortHandle,
-    comparing: AbortHandle,
+/// Watches the cluster state on any one node, keeps the last state while all nodes are down, and maintains one
+/// connection to each member. Dropping it stops the watch.
+pub struct RemoteClusterView {
+    shared: Arc<RemoteClusterViewInner>,
+    watch_task: AbortHandle,
+    cluster_check_task: AbortHandle,
 }
 
-struct ViewInner {
-    /// `host:port` of the nodes that are asked first
+struct RemoteClusterViewInner {
+    /// `host:port` of the seed nodes, which are contacted first.
     addresses: Vec<String>,
-    credentials: Credentials,
+    credentials: NodeCredentials,
     state: watch::Sender<Option<Arc<ClusterState>>>,
-    nodes: Nodes,
-    /// The version that somebody wants to be passed
-    wanted: AtomicU64,
+    nodes: NodeClientPool,
+    /// The lowest state version that satisfies all refresh requests.
+    min_version: AtomicU64,
     wake: Notify,
 }
 
-impl RemoteView {
-    /// Begins to watch, from the nodes at these addresses (`host:port`; a name may resolve to several) and then from any
-    /// member. To be called within a runtime.
-    pub fn start(addresses: Vec<String>, credentials: Credentials) -> Arc<Self> {
-        let shared = Arc::new(ViewInner {
+impl RemoteClusterView {
+    /// Starts watching, first on the nodes at these addresses (`host:port`; a name may resolve to several nodes) and
+    /// later on any member. Must be called within a Tokio runtime.
+    pub fn start(addresses: Vec<String>, credentials: NodeCredentials) -> Arc<Self> {
+        let shared = Arc::new(RemoteClusterViewInner {
             addresses,
-            nodes: Nodes::new(credentials.clone(), WhileIdle::Ask),
+            nodes: NodeClientPool::new(credentials.clone(), IdleKeepalive::Enabled),
             credentials,
             state: watch::Sender::new(None),
-            wanted: AtomicU64::new(0),
+            min_version: AtomicU64::new(0),
             wake: Notify::new(),
         });
-        let watching = tokio::spawn(shared.clone().watch_always()).abort_handle();
-        let comparing = tokio::spawn(shared.clone().compare_clusters()).abort_handle();
+        let watch_task = tokio::spawn(shared.clone().watch_loop()).abort_handle();
+        let cluster_check_task = tokio::spawn(shared.clone().check_single_cluster()).abort_handle();
         Arc::new(Self {
             shared,
-            watching,
-            comparing,
+            watch_task,
+            cluster_check_task,
         })
     }
 
-    /// Tells of each new state. It starts with the newest one.
+    /// Subscribes to state changes, starting with the current state.
     pub fn changes(&self) -> watch::Receiver<Option<Arc<ClusterState>>> {
         self.shared.state.subscribe()
     }
 
-    /// Asks each member how it is. `None` for those that do not answer at once.
-    pub async fn look(&self) -> Vec<(Member, Option<(Greeting, Option<StoreFigures>)>)> {
+    /// Requests the status of every member. The status is `None` for members that do not respond promptly.
+    pub async fn member_statuses(&self) -> Vec<(ClusterMember, Option<(NodeHandshake, Option<StoreStats>)>)> {
         let Some(state) = self.state() else { return Vec::new() };
-        let looks = state.members.values().map(|member| async move {
-            let node = self.shared.nodes.of(member);
-            let look = async { node?.look().await.ok() };
-            (member.clone(), timeout(PATIENCE, look).await.ok().flatten())
+        let requests = state.members.values().map(|member| async move {
+            let node = self.shared.nodes.client_for(member);
+            let request = async { node?.fetch_status().await.ok() };
+            (member.clone(), timeout(REQUEST_TIMEOUT, request).await.ok().flatten())
         });
-        join_all(looks).await
+        join_all(requests).await
     }
 
-    /// Waits for a first state.
-    pub async fn first(&self) -> Option<Arc<ClusterState>> {
+    /// Waits for the first state.
+    pub async fn wait_for_state(&self) -> Option<Arc<ClusterState>> {
         let mut changes = self.changes();
-        let first = changes.wait_for(Option::is_some).await.ok()?;
-        first.clone()
+        let state = changes.wait_for(Option::is_some).await.ok()?;
+        state.clone()
     }
 }
 
-impl Drop for RemoteView {
+impl Drop for RemoteClusterView {
     fn drop(&mut self) {
-        self.watching.abort();
-        self.comparing.abort();
+        self.watch_task.abort();
+        self.cluster_check_task.abort();
     }
 }
 
-impl ClusterView for RemoteView {
+impl ClusterView for RemoteClusterView {
     fn state(&self) -> Option<Arc<ClusterState>> {
         self.shared.state.borrow().clone()
     }
 
     fn node(&self, id: NodeId) -> Option<Arc<dyn StorageNode>> {
         let state = self.state()?;
-        let node = self.shared.nodes.of(state.member(id)?)?;
+        let node = self.shared.nodes.client_for(state.member(id)?)?;
         Some(node)
     }
 
     fn refresh(&self, version: u64) {
         self.shared
-            .wanted
+            .min_version
             .fetch_max(version.saturating_add(1), Ordering::Relaxed);
         self.shared.wake.notify_one();
     }
 }
 
-impl ViewInner {
-    /// Once it is known which cluster is used.
-    async fn compare_clusters(self: Arc<Self>) {
+impl RemoteClusterViewInner {
+    /// Once the cluster in use is known, checks that all seed nodes belong to it.
+    async fn check_single_cluster(self: Arc<Self>) {
         let mut states = self.state.subscribe();
         if states.wait_for(Option::is_some).await.is_ok() {
-            one_cluster::compare(&self.addresses, &self.credentials).await;
+            cluster_check::warn_until_single_cluster(&self.addresses, &self.credentials).await;
         }
     }
 
-    async fn watch_always(self: Arc<Self>) {
-        let mut pause = FIRST_PAUSE;
-        let mut turn = 0usize;
-        let mut failed = None;
+    async fn watch_loop(self: Arc<Self>) {
+        let mut backoff = INITIAL_BACKOFF;
+        let mut round = 0usize;
+        let mut last_error = None;
         loop {
             let candidates = self.candidates().await;
             for step in 0..candidates.len() {
-                let Some(addr) = candidates.get((turn + step) % candidates.len()) else {
+                let Some(addr) = candidates.get((round + step) % candidates.len()) else {
                     continue;
                 };
                 match self.follow(addr, &candidates).await {
-                    Ok(()) => pause = FIRST_PAUSE,
+                    Ok(()) => backoff = INITIAL_BACKOFF,
                     Err(status) => {
                         tracing::debug!(%addr, %status, "cannot get the cluster state from a storage node");
-                        failed = Some(format!("{addr}: {}", told(&status)));
+                        last_error = Some(format!("{addr}: {}", message_with_cause(&status)));
                     }
                 }
             }
-            turn = turn.wrapping_add(1);
-            if self.state.borrow().is_none() && pause == GREATEST_PAUSE {
+            round = round.wrapping_add(1);
+            if self.state.borrow().is_none() && backoff == MAX_BACKOFF {
                 tracing::warn!(
                     nodes = ?self.addresses,
-                    last = failed,
+                    last = last_error,
                     "cannot get the cluster state from any storage node: check the addresses, the cluster secret and \
                      the certificates"
                 );
             }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(GREATEST_PAUSE);
+            tokio::time::sleep(backoff).await;
+            backoff = (backoff * 2).min(MAX_BACKOFF);
         }
     }
 
-    /// Where the state may be had: what the given addresses resolve to, and all members.
+    /// Returns the addresses that can provide the state: the resolved seed addresses and all members.
     async fn candidates(&self) -> Vec<String> {
         let mut candidates = BTreeSet::new();
         for addr in &self.addresses {
-            match timeout(PATIENCE, self.credentials.resolve(addr)).await {
+            match timeout(REQUEST_TIMEOUT, self.credentials.resolve(addr)).await {
                 Ok(Ok(resolved)) => candidates.extend(resolved),
                 Ok(Err(error)) => tracing::debug!(%addr, %error, "cannot resolve the address of a storage node"),
                 Err(_) => tracing::debug!(%addr, "timed out resolving the address of a storage node"),
@@ -177,42 +178,43 @@ impl ViewInner {
         candidates.into_iter().collect()
     }
 
-    /// The addresses of the members as they are known now.
+    /// Returns the addresses of the currently known members.
     fn members(&self) -> Vec<String> {
         let state = self.state.borrow();
         let members = state.iter().flat_map(|state| state.members.values());
         members.map(|member| member.addr.clone()).collect()
     }
 
-    /// Watches one node until it fails (an error if it never told anything) or another knows more.
+    /// Watches one node until it fails or another node has a newer state. Returns an error if it failed before sending
+    /// any frame.
     async fn follow(&self, addr: &str, candidates: &[String]) -> Result<(), Status> {
         let node = self.connect(addr)?;
-        let mut frames = timeout(PATIENCE, node.watch(self.version()))
+        let mut frames = timeout(REQUEST_TIMEOUT, node.watch(self.version()))
             .await
             .map_err(|_| Status::deadline_exceeded("no response"))??;
-        let mut told = false;
-        let mut heard = Instant::now();
-        let mut look_around = tokio::time::interval_at(Instant::now() + LOOK_AROUND, LOOK_AROUND);
-        let mut turn = 0usize;
+        let mut received_any = false;
+        let mut last_frame_at = Instant::now();
+        let mut cross_check = tokio::time::interval_at(Instant::now() + CROSS_CHECK_INTERVAL, CROSS_CHECK_INTERVAL);
+        let mut round = 0usize;
         loop {
             tokio::select! {
-                frame = timeout_at(heard + SILENCE, frames.message()) => match frame {
+                frame = timeout_at(last_frame_at + WATCH_IDLE_TIMEOUT, frames.message()) => match frame {
                     Ok(Ok(Some(frame))) => {
                         self.adopt_frame(frame)?;
-                        (told, heard) = (true, Instant::now());
+                        (received_any, last_frame_at) = (true, Instant::now());
                     }
-                    Ok(Err(status)) if !told => return Err(status),
+                    Ok(Err(status)) if !received_any => return Err(status),
                     Ok(Ok(None) | Err(_)) | Err(_) => return Ok(()),
                 },
-                _ = look_around.tick() => {
+                _ = cross_check.tick() => {
                     let others = self.others(candidates, addr);
-                    turn = turn.wrapping_add(1);
-                    if let Some(other) = others.get(turn % others.len().max(1)) && self.ask(other).await {
+                    round = round.wrapping_add(1);
+                    if let Some(other) = others.get(round % others.len().max(1)) && self.poll_node(other).await {
                         return Ok(());
                     }
                 }
                 () = self.wake.notified() => {
-                    if self.ask_all(&self.others(candidates, addr)).await {
+                    if self.poll_all(&self.others(candidates, addr)).await {
                         return Ok(());
                     }
                 }
@@ -220,49 +222,50 @@ impl ViewInner {
         }
     }
 
-    /// All but one that may know the state.
-    fn others(&self, candidates: &[String], but: &str) -> Vec<String> {
+    /// Returns all addresses that can provide the state, except `excluded`.
+    fn others(&self, candidates: &[String], excluded: &str) -> Vec<String> {
         let mut others = BTreeSet::from_iter(self.members());
         others.extend(candidates.iter().cloned());
-        others.remove(but);
+        others.remove(excluded);
         others.into_iter().collect()
     }
 
-    /// Asks all others for what is newer than the wanted version; whether any had something.
-    async fn ask_all(&self, others: &[String]) -> bool {
-        if self.version() >= self.wanted.load(Ordering::Relaxed) {
+    /// Polls all other nodes unless the requested version is already known. Returns true if any of them had a newer
+    /// state.
+    async fn poll_all(&self, others: &[String]) -> bool {
+        if self.version() >= self.min_version.load(Ordering::Relaxed) {
             return false;
         }
-        let mut answers: FuturesUnordered<_> = others.iter().map(|other| self.ask(other)).collect();
-        while let Some(newer) = answers.next().await {
+        let mut responses: FuturesUnordered<_> = others.iter().map(|other| self.poll_node(other)).collect();
+        while let Some(newer) = responses.next().await {
             if newer {
                 return true;
             }
         }
-        tokio::time::sleep(REFRESH_PAUSE).await;
+        tokio::time::sleep(REFRESH_INTERVAL).await;
         false
     }
 
-    /// Asks a node once; whether it knew something newer.
-    async fn ask(&self, addr: &str) -> bool {
+    /// Polls one node. Returns true if it had a newer state.
+    async fn poll_node(&self, addr: &str) -> bool {
         let Ok(node) = self.connect(addr) else { return false };
-        match timeout(PATIENCE, node.snapshot(self.version())).await {
+        match timeout(REQUEST_TIMEOUT, node.snapshot(self.version())).await {
             Ok(Ok(Some(state))) => self.adopt(state).unwrap_or(false),
             _ => false,
         }
     }
 
-    /// A member's connection is shared with those who call it.
-    fn connect(&self, addr: &str) -> Result<Arc<RemoteNode>, Status> {
+    /// Returns a client for `addr`. For a member, it reuses the connection that other calls use.
+    fn connect(&self, addr: &str) -> Result<Arc<StorageNodeClient>, Status> {
         let member = {
             let state = self.state.borrow();
             let members = state.iter().flat_map(|state| state.members.values());
             members.into_iter().find(|member| member.addr == addr).cloned()
         };
-        if let Some(node) = member.and_then(|member| self.nodes.of(&member)) {
+        if let Some(node) = member.and_then(|member| self.nodes.client_for(&member)) {
             return Ok(node);
         }
-        let node = RemoteNode::new(addr, self.credentials.clone());
+        let node = StorageNodeClient::new(addr, self.credentials.clone());
         node.map(Arc::new)
             .map_err(|error| Status::invalid_argument(error.to_string()))
     }
@@ -272,13 +275,13 @@ impl ViewInner {
     }
 
     fn adopt_frame(&self, frame: StateFrame) -> Result<(), Status> {
-        if let Some(state) = state_of_frame(frame).map_err(Status::data_loss)? {
+        if let Some(state) = state_from_frame(frame).map_err(Status::data_loss)? {
             self.adopt(state)?;
         }
         Ok(())
     }
 
-    /// Takes a state if it is newer; whether it was. A state of another cluster is refused.
+    /// Adopts `state` if it is newer, and returns whether it was. A state of another cluster is rejected.
     fn adopt(&self, state: ClusterState) -> Result<bool, Status> {
         if !self.credentials.bind(state.cluster) {
             tracing::warn!(
@@ -288,15 +291,15 @@ impl ViewInner {
             return Err(Status::failed_precondition("another cluster"));
         }
         let state = Arc::new(state);
-        let adopted = self.state.send_if_modified(|known| {
-            let newer = known.as_ref().is_none_or(|known| known.version < state.version);
+        let adopted = self.state.send_if_modified(|current| {
+            let newer = current.as_ref().is_none_or(|current| current.version < state.version);
             if newer {
-                *known = Some(state.clone());
+                *current = Some(state.clone());
             }
             newer
         });
         if adopted {
-            self.nodes.keep_members(&state);
+            self.nodes.retain_members(&state);
         }
         Ok(adopted)
     }

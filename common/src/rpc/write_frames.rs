@@ -1,20 +1,20 @@
-//! A write as the frames of a stream, and back.
+//! Splits a write into the frames of a stream, and reassembles it.
 
-use super::MAX_PIECE;
-use super::messages::{id_of, id_to, slots_of};
+use super::MAX_FRAME_PAYLOAD_BYTES;
+use super::messages::{id_from_bytes, id_to_bytes, slots_from_bytes};
 use super::proto::{self, HintTarget, WriteFrame, WriteHead};
 use crate::cluster::{NodeId, ReplicaWrite, RequestPart};
 use crate::contract::WriteError;
 use crate::ids::{Epoch, RequestId, TenantId};
 use bytes::{Bytes, BytesMut};
 
-/// The largest payload of a write.
-pub const MAX_WRITE: usize = 256 << 20;
+/// Maximum payload size of a write.
+pub const MAX_WRITE_BYTES: usize = 256 << 20;
 
-/// The frames of a write: one, unless its payload is large. The payload is not copied.
+/// Encodes a write as frames: a single one unless the payload is large. The payload is not copied.
 ///
 /// # Errors
-/// [`WriteError::Invalid`] for a payload of more than [`MAX_WRITE`] bytes.
+/// [`WriteError::Invalid`] if the payload exceeds [`MAX_WRITE_BYTES`].
 pub fn frames(write: ReplicaWrite, hint: Option<(NodeId, u64)>) -> Result<Vec<WriteFrame>, WriteError> {
     let ReplicaWrite {
         tenant,
@@ -26,10 +26,10 @@ pub fn frames(write: ReplicaWrite, hint: Option<(NodeId, u64)>) -> Result<Vec<Wr
     } = write;
     let payload_length = u32::try_from(payload.len())
         .ok()
-        .filter(|length| *length as usize <= MAX_WRITE);
+        .filter(|length| *length as usize <= MAX_WRITE_BYTES);
     let payload_length = payload_length.ok_or_else(too_large)?;
     let part = |part: RequestPart| proto::RequestPart {
-        id: id_to(part.id.0),
+        id: id_to_bytes(part.id.0),
         slots: part.slots.to_bytes().into(),
         bytes: part.bytes,
     };
@@ -45,13 +45,13 @@ pub fn frames(write: ReplicaWrite, hint: Option<(NodeId, u64)>) -> Result<Vec<Wr
             generation,
         }),
     };
-    let first = payload.split_to(payload.len().min(MAX_PIECE));
+    let first = payload.split_to(payload.len().min(MAX_FRAME_PAYLOAD_BYTES));
     let mut frames = vec![WriteFrame {
         head: Some(head),
         payload: first,
     }];
     while !payload.is_empty() {
-        let piece = payload.split_to(payload.len().min(MAX_PIECE));
+        let piece = payload.split_to(payload.len().min(MAX_FRAME_PAYLOAD_BYTES));
         frames.push(WriteFrame {
             head: None,
             payload: piece,
@@ -61,75 +61,75 @@ pub fn frames(write: ReplicaWrite, hint: Option<(NodeId, u64)>) -> Result<Vec<Wr
 }
 
 fn too_large() -> WriteError {
-    WriteError::Invalid(format!("the write is larger than {MAX_WRITE} bytes"))
+    WriteError::Invalid(format!("the write is larger than {MAX_WRITE_BYTES} bytes"))
 }
 
-/// A write on its way in.
-pub struct Assembly {
+/// Reassembles a write from its frames.
+pub struct WriteAssembler {
     head: WriteHead,
-    payload: Payload,
+    payload: WritePayloadBuffer,
 }
 
-/// One piece stays as it came; more are joined.
-enum Payload {
+/// The payload received so far. A single chunk is kept without copying, and several chunks are concatenated.
+enum WritePayloadBuffer {
     One(Bytes),
     Many(BytesMut),
 }
 
-impl Assembly {
-    /// Begins with a stream's first frame.
+impl WriteAssembler {
+    /// Starts with the first frame of a stream.
     ///
     /// # Errors
-    /// [`WriteError::Invalid`] where it has no head, or the write is too large.
+    /// [`WriteError::Invalid`] if the frame has no header or the write is too large.
     pub fn begin(frame: WriteFrame) -> Result<Self, WriteError> {
         let head = frame.head.ok_or_else(|| invalid("the first frame has no header"))?;
-        if head.payload_length as usize > MAX_WRITE {
+        if head.payload_length as usize > MAX_WRITE_BYTES {
             return Err(too_large());
         }
-        let assembly = Self {
+        let assembler = Self {
             head,
-            payload: Payload::One(frame.payload),
+            payload: WritePayloadBuffer::One(frame.payload),
         };
-        assembly.check()?;
-        Ok(assembly)
+        assembler.check()?;
+        Ok(assembler)
     }
 
     /// Adds another frame.
     ///
     /// # Errors
-    /// [`WriteError::Invalid`] where the payload becomes longer than its head says.
+    /// [`WriteError::Invalid`] if the payload grows longer than its header declares.
     pub fn add(&mut self, frame: &WriteFrame) -> Result<(), WriteError> {
         if frame.head.is_some() {
             return Err(invalid("duplicate header"));
         }
-        if let Payload::One(first) = &self.payload {
-            self.payload = Payload::Many(BytesMut::from(&**first));
+        if let WritePayloadBuffer::One(first) = &self.payload {
+            self.payload = WritePayloadBuffer::Many(BytesMut::from(&**first));
         }
-        if let Payload::Many(all) = &mut self.payload {
+        if let WritePayloadBuffer::Many(all) = &mut self.payload {
             all.extend_from_slice(&frame.payload);
         }
         self.check()
     }
 
-    /// Whether all of the payload is there.
-    pub fn is_whole(&self) -> bool {
+    /// True if the entire payload has arrived.
+    pub fn is_complete(&self) -> bool {
         self.length() == self.head.payload_length as usize
     }
 
-    /// The write, and whom it is a hint for with the generation of that node's mark.
+    /// Returns the write and, for a hint, the target node and the generation of its stale marker.
     ///
     /// # Errors
-    /// [`WriteError::Invalid`] where bytes are missing or are no ids and slots.
+    /// [`WriteError::Invalid`] if the payload is truncated, or a request id or slot set is invalid.
     pub fn finish(self) -> Result<(ReplicaWrite, Option<(NodeId, u64)>), WriteError> {
         let head = self.head;
         let payload = match self.payload {
-            Payload::One(payload) => payload,
-            Payload::Many(payload) => payload.freeze(),
+            WritePayloadBuffer::One(payload) => payload,
+            WritePayloadBuffer::Many(payload) => payload.freeze(),
         };
         if payload.len() != head.payload_length as usize {
             return Err(invalid("the payload is truncated"));
         }
-        let parts = head.parts.iter().map(part).collect::<Result<_, _>>()?;
+        let parts = head.parts.iter().map(part_from_proto).collect::<Result<_, _>>()?;
         let write = ReplicaWrite {
             tenant: TenantId(head.tenant),
             epoch: Epoch(head.epoch),
@@ -143,8 +143,8 @@ impl Assembly {
 
     fn length(&self) -> usize {
         match &self.payload {
-            Payload::One(payload) => payload.len(),
-            Payload::Many(payload) => payload.len(),
+            WritePayloadBuffer::One(payload) => payload.len(),
+            WritePayloadBuffer::Many(payload) => payload.len(),
         }
     }
 
@@ -156,14 +156,14 @@ impl Assembly {
     }
 }
 
-fn part(part: &proto::RequestPart) -> Result<RequestPart, WriteError> {
+fn part_from_proto(part: &proto::RequestPart) -> Result<RequestPart, WriteError> {
     Ok(RequestPart {
-        id: RequestId(id_of(&part.id).ok_or_else(|| invalid("a request id must have 16 bytes"))?),
-        slots: slots_of(&part.slots).ok_or_else(|| invalid("invalid slot set"))?,
+        id: RequestId(id_from_bytes(&part.id).ok_or_else(|| invalid("a request id must have 16 bytes"))?),
+        slots: slots_from_bytes(&part.slots).ok_or_else(|| invalid("invalid slot set"))?,
         bytes: part.bytes,
     })
 }
 
-fn invalid(what: &str) -> WriteError {
-    WriteError::Invalid(format!("invalid write between nodes: {what}"))
+fn invalid(reason: &str) -> WriteError {
+    WriteError::Invalid(format!("invalid write between nodes: {reason}"))
 }

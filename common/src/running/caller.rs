@@ -1,31 +1,35 @@
-//! Who asks.
+//! Identifies the caller of a query.
 
-use crate::access::{Right, UserName, Visitor};
-use crate::http::Peer;
+use crate::access::{Permission, Principal, UserName};
+use crate::http::PeerAddr;
 use crate::tenancy::TenantPattern;
 use axum::http::Extensions;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-/// Whoever sent a request, as far as it is known.
+/// The sender of a request, as far as it is known.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Caller {
-    /// The user's name, where users are known
+pub struct QueryCaller {
+    /// The username, if authentication is enabled.
     pub user: Option<Arc<str>>,
-    /// The other end of the connection: the client, or a proxy before this program
+    /// The remote address of the connection: the client, or a proxy in front of this server.
     pub client: Option<SocketAddr>,
-    /// There may be tenants that he must learn nothing of
-    pub is_confined: bool,
+    /// True if there may be tenants about which the caller must not learn anything.
+    pub is_tenant_restricted: bool,
 }
 
-impl Caller {
-    /// Out of a request's extensions.
-    pub fn of(extensions: &Extensions) -> Self {
-        let sees_all = |visitor: &Visitor| visitor.may(Right::Admin) || visitor.tenants().contains(&TenantPattern::All);
+impl QueryCaller {
+    /// Builds the caller from a request's extensions.
+    pub fn from_extensions(extensions: &Extensions) -> Self {
+        let sees_all = |principal: &Principal| {
+            principal.has_permission(Permission::Admin) || principal.tenants().contains(&TenantPattern::All)
+        };
         Self {
             user: extensions.get::<UserName>().map(|user| user.0.clone()),
-            client: Peer::of(extensions),
-            is_confined: extensions.get::<Visitor>().is_some_and(|visitor| !sees_all(visitor)),
+            client: PeerAddr::from_extensions(extensions),
+            is_tenant_restricted: extensions
+                .get::<Principal>()
+                .is_some_and(|principal| !sees_all(principal)),
         }
     }
 }

@@ -1,12 +1,13 @@
-//! The queries that a process works on, as operators see them: who asks what, what it takes, and a way to end one.
+//! The registry of running queries. It shows operators each query, its caller and its resource usage, and lets them
+//! cancel it.
 
 mod caller;
 mod routes;
 
-pub use caller::Caller;
+pub use caller::QueryCaller;
 pub use routes::queries_router;
 
-use crate::contract::{QueryContext, QueryError, WaitFor};
+use crate::contract::{QueryContext, QueryError, QueryWaitReason};
 use crate::ids::TenantId;
 use metrics::{describe_histogram, histogram};
 use parking_lot::Mutex;
@@ -15,41 +16,42 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Longer queries are cut after so many characters.
-const SHOWN: usize = 2_000;
+/// Maximum displayed length of a query, in characters.
+const MAX_QUERY_TEXT_CHARS: usize = 2_000;
 
-/// All queries at work, those that wait for their place included.
+/// All running queries, including those that wait for a concurrency slot.
 #[derive(Default)]
-pub struct Queries(Mutex<Listed>);
+pub struct RunningQueries(Mutex<RunningQueryTable>);
 
 #[derive(Default)]
-struct Listed {
-    by_id: BTreeMap<u64, Arc<Query>>,
-    last: u64,
+struct RunningQueryTable {
+    by_id: BTreeMap<u64, Arc<RunningQuery>>,
+    last_id: u64,
 }
 
-/// A query's text, made when somebody wants to see it.
-pub type Text = Box<dyn Fn() -> String + Send + Sync>;
+/// Produces the text of a query on demand.
+pub type LazyQueryText = Box<dyn Fn() -> String + Send + Sync>;
 
-struct Query {
+struct RunningQuery {
     tenant: TenantId,
-    by: Caller,
-    text: Text,
+    caller: QueryCaller,
+    text: LazyQueryText,
     context: QueryContext,
 }
 
-/// A query as operators see it.
+/// A snapshot of a running query, as reported to operators.
 #[derive(Clone, PartialEq, Debug, Serialize)]
-pub struct Shown {
+pub struct RunningQueryInfo {
     pub id: u64,
-    /// Account and project
+    /// The tenant as `account:project`.
     pub tenant: String,
     pub user: Option<Arc<str>>,
     pub client: Option<String>,
-    /// Since it came
+    /// Time since the query arrived.
     pub seconds: f64,
     pub cpu_seconds: f64,
     pub memory_bytes: usize,
+    /// Time spent waiting for a concurrency slot.
     pub waited_for_place_seconds: f64,
     pub waited_for_thread_seconds: f64,
     pub waited_for_client_seconds: f64,
@@ -57,7 +59,7 @@ pub struct Shown {
     pub query: String,
 }
 
-impl Queries {
+impl RunningQueries {
     pub fn new() -> Arc<Self> {
         describe_histogram!(
             "vt_query_wait_seconds",
@@ -70,73 +72,83 @@ impl Queries {
         Arc::default()
     }
 
-    /// Lists a query until the answer is dropped.
-    pub fn begin(self: &Arc<Self>, tenant: TenantId, by: Caller, text: Text, context: &QueryContext) -> AtWork {
-        let query = Arc::new(Query {
+    /// Registers a query until the returned guard is dropped.
+    pub fn register(
+        self: &Arc<Self>,
+        tenant: TenantId,
+        caller: QueryCaller,
+        text: LazyQueryText,
+        context: &QueryContext,
+    ) -> RunningQueryGuard {
+        let query = Arc::new(RunningQuery {
             tenant,
-            by,
+            caller,
             text,
             context: context.clone(),
         });
-        let mut listed = self.0.lock();
-        listed.last += 1;
-        let id = listed.last;
-        listed.by_id.insert(id, query.clone());
-        AtWork {
+        let mut table = self.0.lock();
+        table.last_id += 1;
+        let id = table.last_id;
+        table.by_id.insert(id, query.clone());
+        RunningQueryGuard {
             queries: self.clone(),
             id,
             query,
         }
     }
 
-    /// What is at work, the oldest first.
-    pub fn list(&self) -> Vec<Shown> {
-        // Texts are made without holding up queries that begin or end.
-        let all: Vec<(u64, Arc<Query>)> = {
-            let listed = self.0.lock();
-            listed.by_id.iter().map(|(id, query)| (*id, query.clone())).collect()
+    /// Returns the running queries, the oldest first.
+    pub fn list(&self) -> Vec<RunningQueryInfo> {
+        // Build the query texts outside the lock, so that starting and finishing queries are not blocked.
+        let all: Vec<(u64, Arc<RunningQuery>)> = {
+            let table = self.0.lock();
+            table.by_id.iter().map(|(id, query)| (*id, query.clone())).collect()
         };
-        all.iter().map(|(id, query)| query.shown(*id)).collect()
+        all.iter().map(|(id, query)| query.info(*id)).collect()
     }
 
-    /// Cancels a query; false if there is none of this id.
-    pub fn end(&self, id: u64) -> bool {
+    /// Cancels a query. Returns false if no query has this id.
+    pub fn cancel(&self, id: u64) -> bool {
         let query = self.0.lock().by_id.get(&id).cloned();
         if let Some(query) = &query {
-            tracing::info!(id, query = query.shown_text(), "query cancelled by an admin request");
+            tracing::info!(
+                id,
+                query = query.truncated_text(),
+                "query cancelled by an admin request"
+            );
             query.context.cancel();
         }
         query.is_some()
     }
 }
 
-/// A query on the list.
-pub struct AtWork {
-    queries: Arc<Queries>,
+/// Keeps a query registered until it is dropped.
+pub struct RunningQueryGuard {
+    queries: Arc<RunningQueries>,
     id: u64,
-    query: Arc<Query>,
+    query: Arc<RunningQuery>,
 }
 
-impl AtWork {
-    /// Writes a line to the log that says which query failed and why, if that is for operators to mend.
+impl RunningQueryGuard {
+    /// Logs the query and its error, if the error needs an operator's attention.
     pub fn log_failure(&self, error: &QueryError) {
         if !matches!(error, QueryError::Storage(_) | QueryError::Unavailable(_)) {
             return;
         }
-        let Shown {
+        let RunningQueryInfo {
             id,
             tenant,
             user,
             client,
             query,
             ..
-        } = self.query.shown(self.id);
+        } = self.query.info(self.id);
         tracing::error!(id, tenant, user = user.as_deref(), client, %error, query, "query failed");
     }
 
-    /// Writes a line to the log that says what the query took.
+    /// Logs the query as slow, with its resource usage.
     pub fn log_as_slow(&self, failed: bool) {
-        let Shown {
+        let RunningQueryInfo {
             id,
             tenant,
             user,
@@ -149,7 +161,7 @@ impl AtWork {
             waited_for_memory_seconds,
             query,
             ..
-        } = self.query.shown(self.id);
+        } = self.query.info(self.id);
         tracing::warn!(
             id,
             tenant,
@@ -168,43 +180,43 @@ impl AtWork {
     }
 }
 
-impl Drop for AtWork {
+impl Drop for RunningQueryGuard {
     fn drop(&mut self) {
         self.queries.0.lock().by_id.remove(&self.id);
         let usage = self.query.context.usage();
-        for what in WaitFor::ALL {
-            histogram!("vt_query_wait_seconds", "for" => what.name()).record(usage.waited(what));
+        for resource in QueryWaitReason::ALL {
+            histogram!("vt_query_wait_seconds", "for" => resource.name()).record(usage.waited(resource));
         }
         histogram!("vt_query_cpu_seconds").record(usage.cpu());
     }
 }
 
-impl Query {
-    fn shown(&self, id: u64) -> Shown {
+impl RunningQuery {
+    fn info(&self, id: u64) -> RunningQueryInfo {
         let usage = self.context.usage();
-        let waited = |what| seconds(usage.waited(what));
-        Shown {
+        let waited = |resource| seconds(usage.waited(resource));
+        RunningQueryInfo {
             id,
             tenant: format!("{}:{}", self.tenant.account(), self.tenant.project()),
-            user: self.by.user.clone(),
-            client: self.by.client.map(|client| client.to_string()),
+            user: self.caller.user.clone(),
+            client: self.caller.client.map(|client| client.to_string()),
             seconds: seconds(self.context.elapsed()),
             cpu_seconds: seconds(usage.cpu()),
             memory_bytes: self.context.memory_used(),
-            waited_for_place_seconds: waited(WaitFor::Place),
-            waited_for_thread_seconds: waited(WaitFor::Thread),
-            waited_for_client_seconds: waited(WaitFor::Client),
-            waited_for_memory_seconds: waited(WaitFor::Memory),
-            query: self.shown_text(),
+            waited_for_place_seconds: waited(QueryWaitReason::Admission),
+            waited_for_thread_seconds: waited(QueryWaitReason::Thread),
+            waited_for_client_seconds: waited(QueryWaitReason::Client),
+            waited_for_memory_seconds: waited(QueryWaitReason::Memory),
+            query: self.truncated_text(),
         }
     }
 
-    fn shown_text(&self) -> String {
-        (self.text)().chars().take(SHOWN).collect()
+    fn truncated_text(&self) -> String {
+        (self.text)().chars().take(MAX_QUERY_TEXT_CHARS).collect()
     }
 }
 
-/// In whole milliseconds.
+/// Converts a duration to seconds, truncated to whole milliseconds.
 fn seconds(time: Duration) -> f64 {
     time.as_millis() as f64 / 1e3
 }
@@ -214,34 +226,36 @@ mod tests {
     use super::*;
 
     #[test]
-    fn queries_are_listed_while_they_are_at_work_and_can_be_ended() {
-        let text = |text: &'static str| -> Text { Box::new(|| text.to_owned()) };
-        let queries = Queries::new();
+    fn running_queries_are_listed_and_can_be_canceled() {
+        let text = |text: &'static str| -> LazyQueryText { Box::new(|| text.to_owned()) };
+        let queries = RunningQueries::new();
         let context = QueryContext::new(Duration::from_secs(60), 1 << 20);
-        let by = Caller {
+        let caller = QueryCaller {
             user: Some("ann".into()),
             client: Some(([10, 0, 0, 1], 5_000).into()),
-            ..Caller::default()
+            ..QueryCaller::default()
         };
-        let first = queries.begin(TenantId::new(3, 4), by, text("a"), &context);
+        let first = queries.register(TenantId::new(3, 4), caller, text("a"), &context);
         let other = QueryContext::new(Duration::from_secs(60), 1 << 20);
-        let _second = queries.begin(TenantId::default(), Caller::default(), text("b"), &other);
-        context.part().reserve(700, "test").unwrap();
+        let _second = queries.register(TenantId::default(), QueryCaller::default(), text("b"), &other);
+        context.child().reserve(700, "test").unwrap();
         context.usage().add_cpu(Duration::from_micros(2_500));
-        context.usage().add_wait(WaitFor::Thread, Duration::from_secs(7));
-        let listed = queries.list();
-        let shown = &listed[0];
-        assert_eq!((listed.len(), &*shown.query, &*shown.tenant), (2, "a", "3:4"));
+        context
+            .usage()
+            .add_wait(QueryWaitReason::Thread, Duration::from_secs(7));
+        let running = queries.list();
+        let info = &running[0];
+        assert_eq!((running.len(), &*info.query, &*info.tenant), (2, "a", "3:4"));
         assert_eq!(
-            (shown.user.as_deref(), shown.client.as_deref()),
+            (info.user.as_deref(), info.client.as_deref()),
             (Some("ann"), Some("10.0.0.1:5000"))
         );
-        assert_eq!((shown.cpu_seconds, shown.memory_bytes), (0.002, 700));
+        assert_eq!((info.cpu_seconds, info.memory_bytes), (0.002, 700));
         assert_eq!(
-            (shown.waited_for_thread_seconds, shown.waited_for_place_seconds),
+            (info.waited_for_thread_seconds, info.waited_for_place_seconds),
             (7.0, 0.0)
         );
-        assert!(queries.end(shown.id) && !queries.end(99));
+        assert!(queries.cancel(info.id) && !queries.cancel(99));
         assert!(context.check().is_err() && other.check().is_ok());
         drop(first);
         assert_eq!(queries.list().len(), 1);

@@ -1,7 +1,7 @@
-//! The paths by which operators see queries and end them.
+//! The endpoints with which operators list and cancel running queries.
 
-use super::{Queries, Shown};
-use crate::audit::Trail;
+use super::{RunningQueries, RunningQueryInfo};
+use crate::audit::AuditContext;
 use crate::http::count_requests;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -12,47 +12,47 @@ use axum::{Json, Router};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// `GET /internal/queries`: the queries at work. `POST /internal/queries/end` with `{"id": 7}` cancels one.
-pub fn queries_router(queries: Arc<Queries>) -> Router {
+/// `GET /internal/queries` lists the running queries. `POST /internal/queries/end` with `{"id": 7}` cancels one.
+pub fn queries_router(queries: Arc<RunningQueries>) -> Router {
     Router::new()
         .route("/internal/queries", get(list))
-        .route("/internal/queries/end", post(end))
+        .route("/internal/queries/end", post(cancel))
         .layer(from_fn(count_requests))
         .with_state(queries)
 }
 
 #[derive(Serialize)]
-struct Listed {
-    queries: Vec<Shown>,
+struct ListQueriesResponse {
+    queries: Vec<RunningQueryInfo>,
 }
 
-async fn list(State(queries): State<Arc<Queries>>) -> Json<Listed> {
-    Json(Listed {
+async fn list(State(queries): State<Arc<RunningQueries>>) -> Json<ListQueriesResponse> {
+    Json(ListQueriesResponse {
         queries: queries.list(),
     })
 }
 
 #[derive(Deserialize)]
-struct Wanted {
+struct CancelQueryRequest {
     id: u64,
 }
 
 #[derive(Serialize)]
-struct Ended {
+struct CancelQueryResponse {
     ended: u64,
 }
 
-async fn end(State(queries): State<Arc<Queries>>, trail: Trail, body: String) -> Response {
-    let id = match serde_json::from_str::<Wanted>(&body) {
-        Ok(wanted) => wanted.id,
+async fn cancel(State(queries): State<Arc<RunningQueries>>, audit: AuditContext, body: String) -> Response {
+    let id = match serde_json::from_str::<CancelQueryRequest>(&body) {
+        Ok(request) => request.id,
         Err(error) => {
             let message = format!("expected the query id, as in {{\"id\": 7}}: {error}\n");
             return (StatusCode::BAD_REQUEST, message).into_response();
         }
     };
-    trail.detail("query", id);
-    match queries.end(id) {
-        true => Json(Ended { ended: id }).into_response(),
+    audit.add_detail("query", id);
+    match queries.cancel(id) {
+        true => Json(CancelQueryResponse { ended: id }).into_response(),
         false => (
             StatusCode::NOT_FOUND,
             format!("query {id} is not running on this node\n"),
@@ -66,12 +66,12 @@ mod tests {
     use super::*;
     use crate::contract::QueryContext;
     use crate::ids::TenantId;
-    use crate::running::Caller;
+    use crate::running::QueryCaller;
     use axum::body::{Body, to_bytes};
     use axum::http::Request;
     use tower::ServiceExt as _;
 
-    async fn ask(queries: &Arc<Queries>, request: Request<Body>) -> (u16, String) {
+    async fn send(queries: &Arc<RunningQueries>, request: Request<Body>) -> (u16, String) {
         let response = queries_router(queries.clone()).oneshot(request).await.unwrap();
         let status = response.status().as_u16();
         let body = to_bytes(response.into_body(), 1 << 20).await.unwrap();
@@ -79,18 +79,21 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_query_is_seen_and_ended() {
-        let (queries, context) = (Queries::new(), QueryContext::unlimited());
+    async fn query_can_be_listed_and_canceled() {
+        let (queries, context) = (RunningQueries::new(), QueryContext::unlimited());
         let text = Box::new(|| "* | count()".to_owned());
-        let _at_work = queries.begin(TenantId::default(), Caller::default(), text, &context);
-        let listed = ask(&queries, Request::get("/internal/queries").body(Body::empty()).unwrap()).await;
-        let answer: serde_json::Value = serde_json::from_str(&listed.1).unwrap();
-        assert_eq!((listed.0, &answer["queries"][0]["query"]), (200, &"* | count()".into()));
-        let end = |body: String| Request::post("/internal/queries/end").body(body.into()).unwrap();
-        assert_eq!(ask(&queries, end(String::new())).await.0, 400);
-        assert_eq!(ask(&queries, end("{\"id\":77}".into())).await.0, 404);
-        let id = &answer["queries"][0]["id"];
-        assert_eq!(ask(&queries, end(format!("{{\"id\":{id}}}"))).await.0, 200);
+        let _guard = queries.register(TenantId::default(), QueryCaller::default(), text, &context);
+        let listed = send(&queries, Request::get("/internal/queries").body(Body::empty()).unwrap()).await;
+        let response: serde_json::Value = serde_json::from_str(&listed.1).unwrap();
+        assert_eq!(
+            (listed.0, &response["queries"][0]["query"]),
+            (200, &"* | count()".into())
+        );
+        let cancel_request = |body: String| Request::post("/internal/queries/end").body(body.into()).unwrap();
+        assert_eq!(send(&queries, cancel_request(String::new())).await.0, 400);
+        assert_eq!(send(&queries, cancel_request("{\"id\":77}".into())).await.0, 404);
+        let id = &response["queries"][0]["id"];
+        assert_eq!(send(&queries, cancel_request(format!("{{\"id\":{id}}}"))).await.0, 200);
         assert!(context.check().is_err());
     }
 }

@@ -1,21 +1,25 @@
-//! Queries share threads by turns, as processes do in an operating system: those that have used little go first, tenants get
-//! equal parts, and nobody waits for ever. It knows nothing of what a query does.
+//! A cooperative scheduler in which queries share threads in time slices, like processes in an operating system.
+//! Queries that have used little CPU time run first, tenants get equal shares, and no query starves. The scheduler does
+//! not know what a query computes.
 //!
-//! # How work on a query is written
+//! # Writing query code
 //!
-//! - Begin it with [`WorkPool::run`] (or await [`WorkPool::done`]); let others of the pool's threads help with
-//!   [`WorkPool::help`]. Never compute for more than a millisecond on a thread of the async runtime.
-//! - Every loop that may run for more than some milliseconds calls [`give_way`] with `?`, about once for each thousand cheap
-//!   steps, be it reading, merging, sorting or freeing. That costs some 50 ns. When the query's piece of time is over, others
-//!   go on instead; when the query is cancelled or late, it returns the error.
-//! - Hold no lock while you call [`give_way`]: others that want it would keep their threads waiting for yours.
-//! - What it holds beside its answer counts by [`hold`], and is given back at the end of each [`part`]. Where memory is short, a
-//!   query that has grown waits for older ones in [`hold`] and [`give_way`].
-//! - What waits (for a channel, another thread, a client) waits within [`idle`], which leaves the thread's place to others.
+//! - Start work with [`QueryThreadPool::spawn`] (or await [`QueryThreadPool::execute`]), and parallelize it with
+//!   [`QueryThreadPool::spawn_helper`]. Never compute for more than a millisecond on a thread of the async runtime.
+//! - Every loop that may run for more than a few milliseconds, whether it reads, merges, sorts or frees, calls
+//!   [`maybe_yield`] with `?` about once per thousand cheap steps. A call costs about 50 ns. It lets other queries run
+//!   if the time slice has ended, and returns an error if the query was cancelled or has timed out.
+//! - Hold no lock while calling [`maybe_yield`]: other queries that need the lock would block their threads waiting for
+//!   yours.
+//! - Account working memory, other than the result, with [`reserve_memory`]. It is released at the end of each
+//!   [`with_memory_scope`]. Under memory pressure, a query that has grown waits for older ones in [`reserve_memory`]
+//!   and [`maybe_yield`].
+//! - Wrap anything that blocks (on a channel, another thread or a client) in [`while_blocked`], which frees the
+//!   thread's concurrency slot for other queries.
 
 mod pool;
 mod queue;
 mod work;
 
-pub use pool::{Restraint, WorkPool};
-pub use work::{give_way, hold, idle, part};
+pub use pool::{PoolThrottle, QueryThreadPool};
+pub use work::{maybe_yield, reserve_memory, while_blocked, with_memory_scope};

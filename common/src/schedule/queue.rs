@@ -1,77 +1,81 @@
-//! Whose turn it is. It has no threads and no clock, so that its order can be tested.
+//! The run queue, which decides which query runs next. It uses no threads and no clock, so that its policy can be
+//! tested.
 
 use crate::ids::TenantId;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// Queries that have used less are light: they need not wait for a heavy one to give way.
-const LIGHT: Duration = Duration::from_millis(50);
+/// Queries that have used less CPU time than this are light: they do not have to wait for a heavy query to yield.
+const LIGHT_QUERY_CPU_LIMIT: Duration = Duration::from_millis(50);
 
-/// Those that have used less go before those that have used more. Between two of these bounds all are alike, and take turns.
-const LEVELS: [Duration; 8] = [
+/// CPU time bounds of the priority levels. Queries that have used less run before those that have used more, and
+/// queries on the same level run round-robin.
+const PRIORITY_LEVELS: [Duration; 8] = [
     Duration::from_millis(1),
     Duration::from_millis(2),
     Duration::from_millis(5),
     Duration::from_millis(10),
     Duration::from_millis(20),
-    LIGHT,
+    LIGHT_QUERY_CPU_LIMIT,
     Duration::from_millis(200),
     Duration::from_secs(1),
 ];
 
-/// Heavy queries of a tenant that take turns; later ones mostly wait until one of them is done. With all of them at a time, none
-/// would be done within its time limit.
-const HEAVY_AT_A_TIME: usize = 4;
+/// Number of a tenant's heavy queries that run round-robin. Later ones mostly wait until one of these finishes. If all
+/// ran at once, none would finish within its time limit.
+const MAX_ACTIVE_HEAVY_QUERIES: usize = 4;
 
-/// One turn of so many goes to who has waited longest.
-const TURNS_FOR_ALL: u32 = 4;
+/// One in this many time slices goes to the entry that has waited longest, to prevent starvation.
+const FIFO_SLICE_INTERVAL: u32 = 4;
 
-/// For how long a thread works on a query before it gives way to others.
-const PIECE: Duration = Duration::from_millis(5);
+/// How long a thread runs a query before it yields to others.
+const TIME_SLICE: Duration = Duration::from_millis(5);
 
-/// The same at first: among hundreds of queries that come at once, those that need no more are done before the others go on.
-const FIRST_PIECES: Duration = Duration::from_millis(1);
+/// The length of a query's first time slices. When hundreds of queries arrive at once, the short ones finish before the
+/// others continue.
+const INITIAL_TIME_SLICE: Duration = Duration::from_millis(1);
 
-/// For how long a thread goes on with a query that has used so much.
-pub(super) fn piece(used: Duration) -> Duration {
-    match used < PIECE {
-        true => FIRST_PIECES,
-        false => PIECE,
+/// Returns the time slice for a query that has used `used` CPU time.
+pub(super) fn time_slice(used: Duration) -> Duration {
+    match used < TIME_SLICE {
+        true => INITIAL_TIME_SLICE,
+        false => TIME_SLICE,
     }
 }
 
-/// Who wants a thread.
-pub(super) trait Claim: Clone {
+/// A task that competes for a thread.
+pub(super) trait SchedulableTask: Clone {
     fn tenant(&self) -> TenantId;
 
-    /// When its query came.
+    /// The arrival time of the task's query.
     fn started(&self) -> Instant;
 
-    /// What its query has used so far.
-    fn used(&self) -> Duration;
+    /// The CPU time that the task's query has used so far.
+    fn cpu_used(&self) -> Duration;
 
-    /// It only makes a query faster that others work on, and has not begun. Two threads take more of the CPU for a query than one:
-    /// so it begins when nobody else wants the thread.
-    fn can_be_spared(&self) -> bool;
+    /// True if the task has not started and would only speed up a query that other threads are running. A query uses
+    /// more total CPU time on two threads than on one, so such a task starts only if nothing else needs the thread.
+    fn is_optional(&self) -> bool;
 }
 
-/// Those that work and those that wait for their turn, each with something that begins it.
+/// The running and waiting tasks. Each waiting task has an action of type `T` that starts it.
 pub(super) struct RunQueue<C, T> {
     threads: usize,
     running: usize,
-    tenants: BTreeMap<TenantId, Tenant<C, T>>,
+    tenants: BTreeMap<TenantId, TenantRunQueue<C, T>>,
 }
 
-struct Tenant<C, T> {
-    /// What its queries have used, counted from what the others had when it came
+/// The tasks and the CPU time of one tenant.
+struct TenantRunQueue<C, T> {
+    /// CPU time of the tenant's queries, starting from the lowest value among the active tenants when it became active.
     used: Duration,
     running: Vec<C>,
-    /// In the order in which they came
+    /// In arrival order.
     waiting: Vec<(C, T)>,
-    turns: u32,
+    slices: u32,
 }
 
-impl<C: Claim, T> RunQueue<C, T> {
+impl<C: SchedulableTask, T> RunQueue<C, T> {
     pub(super) fn new(threads: usize) -> Self {
         Self {
             threads,
@@ -80,146 +84,148 @@ impl<C: Claim, T> RunQueue<C, T> {
         }
     }
 
-    /// Queues `claim`.
-    pub(super) fn wait(&mut self, claim: C, start: T) {
+    /// Adds `task` to the queue.
+    pub(super) fn push(&mut self, task: C, action: T) {
         let active = self.tenants.values().filter(|tenant| tenant.is_active());
-        let least = active.map(|tenant| tenant.used).min().unwrap_or_default();
-        let tenant = self.tenants.entry(claim.tenant()).or_default();
+        let min_used = active.map(|tenant| tenant.used).min().unwrap_or_default();
+        let tenant = self.tenants.entry(task.tenant()).or_default();
         if !tenant.is_active() {
-            // A tenant that had no queries for a while gets no more than the others for that.
-            tenant.used = tenant.used.max(least);
+            // A tenant does not accumulate credit while it has no queries.
+            tenant.used = tenant.used.max(min_used);
         }
-        tenant.waiting.push((claim, start));
+        tenant.waiting.push((task, action));
     }
 
-    /// Who begins now, if anybody does: as many as there are threads. Beside heavy ones as many light ones may begin, with which
-    /// the system shares the CPUs until a heavy one gives way. Light ones do not begin beside light ones: these are done soon, and
-    /// threads that push each other off the CPUs cost more of it.
+    /// Returns the next task to start, if any. Normally one task runs per thread. While heavy tasks run, up to the same
+    /// number of light tasks may start in addition, and the OS shares the CPUs until a heavy one yields. Light tasks do
+    /// not start on top of other light ones: those finish soon, and threads that preempt each other waste CPU time.
     pub(super) fn next(&mut self) -> Option<(C, T)> {
         let only_light = self.running >= self.threads;
-        if only_light && (self.running >= 2 * self.threads || self.light_at_work() >= self.threads) {
+        if only_light && (self.running >= 2 * self.threads || self.running_light_count() >= self.threads) {
             return None;
         }
-        let others_wait = self.tenants.values().any(Tenant::has_one_to_begin);
+        let others_wait = self.tenants.values().any(TenantRunQueue::has_required_waiting);
         if only_light && !others_wait {
             return None;
         }
-        let may_begin = |claim: &C| (!only_light || is_light(claim)) && !(others_wait && claim.can_be_spared());
-        let has_some = |tenant: &&mut Tenant<C, T>| tenant.waiting.iter().any(|(claim, _)| may_begin(claim));
-        let tenants = self.tenants.values_mut().filter(has_some);
-        let tenant = tenants.min_by_key(|tenant| tenant.used + PIECE * tenant.running.len() as u32)?;
-        let place = match only_light {
-            true => tenant.first_by(|claim| (claim.can_be_spared(), level(claim))),
-            false => tenant.next(),
+        let may_start = |task: &C| (!only_light || is_light(task)) && !(others_wait && task.is_optional());
+        let has_startable = |tenant: &&mut TenantRunQueue<C, T>| tenant.waiting.iter().any(|(task, _)| may_start(task));
+        let tenants = self.tenants.values_mut().filter(has_startable);
+        let tenant = tenants.min_by_key(|tenant| tenant.used + TIME_SLICE * tenant.running.len() as u32)?;
+        let index = match only_light {
+            true => tenant.first_by(|task| (task.is_optional(), priority_level(task))),
+            false => tenant.pick_next(),
         };
-        let (claim, start) = tenant.waiting.remove(place);
-        tenant.running.push(claim.clone());
+        let (task, action) = tenant.waiting.remove(index);
+        tenant.running.push(task.clone());
         self.running += 1;
-        Some((claim, start))
+        Some((task, action))
     }
 
-    /// Notes what one that works has used since it began, or since the last call.
-    pub(super) fn charge(&mut self, claim: &C, used: Duration) {
-        if let Some(tenant) = self.tenants.get_mut(&claim.tenant()) {
+    /// Charges the CPU time that a running task has used since it started, or since the last call.
+    pub(super) fn charge(&mut self, task: &C, used: Duration) {
+        if let Some(tenant) = self.tenants.get_mut(&task.tenant()) {
             tenant.used += used;
         }
     }
 
-    /// One that worked does so no longer.
-    pub(super) fn leave(&mut self, claim: &C) {
-        let Some(tenant) = self.tenants.get_mut(&claim.tenant()) else {
+    /// Removes a task from the running set.
+    pub(super) fn leave(&mut self, task: &C) {
+        let Some(tenant) = self.tenants.get_mut(&task.tenant()) else {
             return;
         };
-        let same = |other: &C| other.started() == claim.started();
-        if let Some(place) = tenant.running.iter().position(same) {
-            tenant.running.swap_remove(place);
+        let same = |other: &C| other.started() == task.started();
+        if let Some(index) = tenant.running.iter().position(same) {
+            tenant.running.swap_remove(index);
             self.running -= 1;
         }
         if !tenant.is_active() {
-            self.forget();
+            self.remove_idle_tenants();
         }
     }
 
-    /// Whether one that works should give way, if its piece is over.
+    /// True if a running task should yield when its time slice ends.
     pub(super) fn is_contended(&self) -> bool {
-        self.running > self.threads || self.tenants.values().any(Tenant::has_one_to_begin)
+        self.running > self.threads || self.tenants.values().any(TenantRunQueue::has_required_waiting)
     }
 
-    fn light_at_work(&self) -> usize {
+    fn running_light_count(&self) -> usize {
         let running = self.tenants.values().flat_map(|tenant| &tenant.running);
-        running.filter(|claim| is_light(*claim)).count()
+        running.filter(|task| is_light(*task)).count()
     }
 
-    /// Forgets tenants that have nothing to do, once others have used as much.
-    fn forget(&mut self) {
+    /// Removes idle tenants once the active tenants have used at least as much CPU time.
+    fn remove_idle_tenants(&mut self) {
         let active = self.tenants.values().filter(|tenant| tenant.is_active());
-        let least = active.map(|tenant| tenant.used).min();
+        let min_used = active.map(|tenant| tenant.used).min();
         self.tenants
-            .retain(|_, tenant| tenant.is_active() || least.is_some_and(|least| tenant.used > least));
+            .retain(|_, tenant| tenant.is_active() || min_used.is_some_and(|min_used| tenant.used > min_used));
     }
 }
 
-impl<C, T> Default for Tenant<C, T> {
+impl<C, T> Default for TenantRunQueue<C, T> {
     fn default() -> Self {
         Self {
             used: Duration::ZERO,
             running: Vec::new(),
             waiting: Vec::new(),
-            turns: 0,
+            slices: 0,
         }
     }
 }
 
-impl<C: Claim, T> Tenant<C, T> {
+impl<C: SchedulableTask, T> TenantRunQueue<C, T> {
     fn is_active(&self) -> bool {
         !self.running.is_empty() || !self.waiting.is_empty()
     }
 
-    /// Whether somebody waits who cannot be spared.
-    fn has_one_to_begin(&self) -> bool {
-        self.waiting.iter().any(|(claim, _)| !claim.can_be_spared())
+    /// True if a task that is not optional is waiting.
+    fn has_required_waiting(&self) -> bool {
+        self.waiting.iter().any(|(task, _)| !task.is_optional())
     }
 
-    /// The place of the one whose turn it is.
-    fn next(&mut self) -> usize {
-        self.turns = self.turns.wrapping_add(1);
-        if self.turns.is_multiple_of(TURNS_FOR_ALL) {
-            return self.first_by(Claim::can_be_spared);
+    /// Returns the index of the waiting task that runs next.
+    fn pick_next(&mut self) -> usize {
+        self.slices = self.slices.wrapping_add(1);
+        if self.slices.is_multiple_of(FIFO_SLICE_INTERVAL) {
+            return self.first_by(SchedulableTask::is_optional);
         }
-        let last = self.last_in_turn();
-        let rank = |claim: &C| match level(claim) {
-            level if level == LEVELS.len() && last.is_some_and(|last| claim.started() > last) => level + 1,
+        let cutoff = self.heavy_arrival_cutoff();
+        let rank = |task: &C| match priority_level(task) {
+            level if level == PRIORITY_LEVELS.len() && cutoff.is_some_and(|cutoff| task.started() > cutoff) => {
+                level + 1
+            }
             level => level,
         };
-        self.first_by(|claim| (claim.can_be_spared(), rank(claim)))
+        self.first_by(|task| (task.is_optional(), rank(task)))
     }
 
-    /// The place of the first with the least rank.
+    /// Returns the index of the first waiting task with the lowest rank.
     fn first_by<R: Ord>(&self, rank: impl Fn(&C) -> R) -> usize {
-        let ranked = self.waiting.iter().map(|(claim, _)| rank(claim)).enumerate();
-        ranked.min_by(|(_, a), (_, b)| a.cmp(b)).map_or(0, |(place, _)| place)
+        let ranked = self.waiting.iter().map(|(task, _)| rank(task)).enumerate();
+        ranked.min_by(|(_, a), (_, b)| a.cmp(b)).map_or(0, |(index, _)| index)
     }
 
-    /// When the last of the heavy queries came that take turns, if more wait.
-    fn last_in_turn(&self) -> Option<Instant> {
-        let all = self.running.iter().chain(self.waiting.iter().map(|(claim, _)| claim));
+    /// Returns the arrival time of the newest heavy query that is admitted to the round-robin, if that set is full.
+    fn heavy_arrival_cutoff(&self) -> Option<Instant> {
+        let all = self.running.iter().chain(self.waiting.iter().map(|(task, _)| task));
         let mut heavy: Vec<Instant> = all
-            .filter(|claim| level(*claim) == LEVELS.len())
-            .map(Claim::started)
+            .filter(|task| priority_level(*task) == PRIORITY_LEVELS.len())
+            .map(SchedulableTask::started)
             .collect();
         heavy.sort_unstable();
         heavy.dedup();
-        heavy.get(HEAVY_AT_A_TIME - 1).copied()
+        heavy.get(MAX_ACTIVE_HEAVY_QUERIES - 1).copied()
     }
 }
 
-fn is_light(claim: &impl Claim) -> bool {
-    claim.used() < LIGHT
+fn is_light(task: &impl SchedulableTask) -> bool {
+    task.cpu_used() < LIGHT_QUERY_CPU_LIMIT
 }
 
-fn level(claim: &impl Claim) -> usize {
-    let used = claim.used();
-    LEVELS.iter().take_while(|level| used >= **level).count()
+fn priority_level(task: &impl SchedulableTask) -> usize {
+    let used = task.cpu_used();
+    PRIORITY_LEVELS.iter().take_while(|bound| used >= **bound).count()
 }
 
 #[cfg(test)]
@@ -228,17 +234,17 @@ mod tests {
     use std::cell::Cell;
     use std::rc::Rc;
 
-    /// A query whose use is counted by hand.
+    /// A query whose CPU time is set manually.
     #[derive(Clone)]
-    struct Asked {
+    struct FakeTask {
         name: &'static str,
         tenant: TenantId,
         started: Instant,
         used: Rc<Cell<Duration>>,
-        can_be_spared: bool,
+        is_optional: bool,
     }
 
-    impl Claim for Asked {
+    impl SchedulableTask for FakeTask {
         fn tenant(&self) -> TenantId {
             self.tenant
         }
@@ -247,103 +253,103 @@ mod tests {
             self.started
         }
 
-        fn used(&self) -> Duration {
+        fn cpu_used(&self) -> Duration {
             self.used.get()
         }
 
-        fn can_be_spared(&self) -> bool {
-            self.can_be_spared
+        fn is_optional(&self) -> bool {
+            self.is_optional
         }
     }
 
-    /// Queries on one thread, each of which wants more for ever.
-    struct Bench {
-        queue: RunQueue<Asked, ()>,
+    /// Simulates queries that never finish.
+    struct QueueFixture {
+        queue: RunQueue<FakeTask, ()>,
         epoch: Instant,
-        asked: u32,
+        submitted: u32,
     }
 
-    impl Bench {
+    impl QueueFixture {
         fn new(threads: usize) -> Self {
             Self {
                 queue: RunQueue::new(threads),
                 epoch: Instant::now(),
-                asked: 0,
+                submitted: 0,
             }
         }
 
-        fn ask(&mut self, tenant: u32, name: &'static str, used: u64) -> Asked {
-            self.asked += 1;
-            let claim = Asked {
+        fn submit(&mut self, tenant: u32, name: &'static str, used: u64) -> FakeTask {
+            self.submitted += 1;
+            let task = FakeTask {
                 name,
                 tenant: TenantId::new(tenant, 0),
-                started: self.epoch + Duration::from_secs(self.asked.into()),
+                started: self.epoch + Duration::from_secs(self.submitted.into()),
                 used: Rc::new(Cell::new(Duration::from_millis(used))),
-                can_be_spared: false,
+                is_optional: false,
             };
-            self.queue.wait(claim.clone(), ());
-            claim
+            self.queue.push(task.clone(), ());
+            task
         }
 
-        /// Works for a piece on who is next, and queues it again.
-        fn piece(&mut self) -> &'static str {
-            let (claim, ()) = self.queue.next().unwrap();
-            claim.used.set(claim.used.get() + PIECE);
-            self.queue.charge(&claim, PIECE);
-            self.queue.leave(&claim);
-            self.queue.wait(claim.clone(), ());
-            claim.name
+        /// Runs the next task for one time slice, and queues it again.
+        fn run_slice(&mut self) -> &'static str {
+            let (task, ()) = self.queue.next().unwrap();
+            task.used.set(task.used.get() + TIME_SLICE);
+            self.queue.charge(&task, TIME_SLICE);
+            self.queue.leave(&task);
+            self.queue.push(task.clone(), ());
+            task.name
         }
 
-        /// How many of `pieces` each name gets.
-        fn shares(&mut self, pieces: usize) -> BTreeMap<&'static str, usize> {
+        /// Runs `slices` time slices and returns how many each name got.
+        fn shares(&mut self, slices: usize) -> BTreeMap<&'static str, usize> {
             let mut shares = BTreeMap::new();
-            for _ in 0..pieces {
-                *shares.entry(self.piece()).or_default() += 1;
+            for _ in 0..slices {
+                *shares.entry(self.run_slice()).or_default() += 1;
             }
             shares
         }
     }
 
     #[test]
-    fn who_used_little_goes_first_and_the_others_do_not_starve() {
-        let mut bench = Bench::new(1);
-        bench.ask(0, "heavy", 5_000);
-        assert_eq!(bench.shares(10), [("heavy", 10)].into());
-        bench.ask(0, "light", 0);
-        // Until it is no longer lighter than the other one by a level.
-        let order: Vec<_> = (0..8).map(|_| bench.piece()).collect();
+    fn light_queries_run_first_and_heavy_ones_do_not_starve() {
+        let mut fixture = QueueFixture::new(1);
+        fixture.submit(0, "heavy", 5_000);
+        assert_eq!(fixture.shares(10), [("heavy", 10)].into());
+        fixture.submit(0, "light", 0);
+        // The light query is preferred until it reaches the priority level of the other one.
+        let order: Vec<_> = (0..8).map(|_| fixture.run_slice()).collect();
         assert_eq!(order.iter().filter(|name| **name == "light").count(), 6, "{order:?}");
         assert_eq!(order[0], "light");
-        // Used by "light": a second in the end.
-        bench.shares(400);
-        let shares = bench.shares(100);
+        // After this, "light" has used a second of CPU time.
+        fixture.shares(400);
+        let shares = fixture.shares(100);
         assert_eq!(shares, [("heavy", 50), ("light", 50)].into());
     }
 
     #[test]
-    fn light_queries_that_used_about_as_much_go_in_their_order() {
-        let mut bench = Bench::new(1);
+    fn queries_on_the_same_level_run_in_arrival_order() {
+        let mut fixture = QueueFixture::new(1);
         for (name, used) in [("heavy", 2_000), ("first", 18), ("second", 11), ("new", 0)] {
-            bench.ask(0, name, used);
+            fixture.submit(0, name, used);
         }
-        let begun: Vec<_> = std::iter::from_fn(|| {
-            let (claim, ()) = bench.queue.next()?;
-            assert!(bench.queue.next().is_none(), "another began beside {}", claim.name);
-            bench.queue.leave(&claim);
-            Some(claim.name)
+        let started: Vec<_> = std::iter::from_fn(|| {
+            let (task, ()) = fixture.queue.next()?;
+            assert!(fixture.queue.next().is_none(), "another began beside {}", task.name);
+            fixture.queue.leave(&task);
+            Some(task.name)
         })
         .collect();
-        assert_eq!(begun, ["new", "first", "second", "heavy"]);
+        assert_eq!(started, ["new", "first", "second", "heavy"]);
     }
 
     #[test]
-    fn heavy_queries_take_turns_a_few_at_a_time() {
-        let mut bench = Bench::new(1);
+    fn only_a_few_heavy_queries_run_round_robin() {
+        let mut fixture = QueueFixture::new(1);
         for name in ["a", "b", "c", "d", "late", "later"] {
-            bench.ask(0, name, 2_000);
+            fixture.submit(0, name, 2_000);
         }
-        let shares = bench.shares(1_200);
+        let shares = fixture.shares(1_200);
         for name in ["a", "b", "c", "d"] {
             assert!((220..=230).contains(&shares[name]), "{shares:?}");
         }
@@ -353,73 +359,74 @@ mod tests {
     }
 
     #[test]
-    fn a_second_thread_helps_only_when_nobody_else_wants_it() {
-        let mut bench = Bench::new(2);
-        let light = bench.ask(0, "light", 0);
-        let help = Asked {
+    fn helper_starts_only_when_no_other_task_is_waiting() {
+        let mut fixture = QueueFixture::new(2);
+        let light = fixture.submit(0, "light", 0);
+        let help = FakeTask {
             name: "help",
-            can_be_spared: true,
+            is_optional: true,
             ..light
         };
-        bench.queue.wait(help, ());
-        bench.ask(1, "heavy", 2_000);
-        bench.ask(1, "another", 2_000);
-        let mut begun = Vec::new();
-        while let Some((claim, ())) = bench.queue.next() {
-            begun.push(claim);
+        fixture.queue.push(help, ());
+        fixture.submit(1, "heavy", 2_000);
+        fixture.submit(1, "another", 2_000);
+        let mut started = Vec::new();
+        while let Some((task, ())) = fixture.queue.next() {
+            started.push(task);
         }
-        assert_eq!(begun.len(), 2);
-        assert!(begun.iter().all(|claim| claim.name != "help"));
-        bench.queue.leave(&begun[0]);
+        assert_eq!(started.len(), 2);
+        assert!(started.iter().all(|task| task.name != "help"));
+        fixture.queue.leave(&started[0]);
         assert_ne!(
-            bench.queue.next().unwrap().0.name,
+            fixture.queue.next().unwrap().0.name,
             "help",
             "one of the others still waits"
         );
-        bench.queue.leave(&begun[1]);
-        assert_eq!(bench.queue.next().unwrap().0.name, "help");
+        fixture.queue.leave(&started[1]);
+        assert_eq!(fixture.queue.next().unwrap().0.name, "help");
     }
 
     #[test]
-    fn tenants_get_equal_parts_however_much_they_ask() {
-        let mut bench = Bench::new(1);
+    fn tenants_get_equal_shares_regardless_of_query_count() {
+        let mut fixture = QueueFixture::new(1);
         for _ in 0..20 {
-            bench.ask(1, "many", 0);
+            fixture.submit(1, "many", 0);
         }
-        bench.ask(2, "one", 9_000);
-        assert_eq!(bench.shares(200), [("many", 100), ("one", 100)].into());
-        // Who comes later has nothing saved up.
-        bench.ask(3, "new", 9_000);
-        assert_eq!(bench.shares(300), [("many", 100), ("new", 100), ("one", 100)].into());
+        fixture.submit(2, "one", 9_000);
+        assert_eq!(fixture.shares(200), [("many", 100), ("one", 100)].into());
+        // A tenant that arrives later has no accumulated credit.
+        fixture.submit(3, "new", 9_000);
+        assert_eq!(fixture.shares(300), [("many", 100), ("new", 100), ("one", 100)].into());
     }
 
     #[test]
-    fn a_light_query_begins_beside_heavy_ones_that_have_not_given_way() {
-        let mut bench = Bench::new(2);
+    fn light_query_starts_before_running_heavy_ones_yield() {
+        let mut fixture = QueueFixture::new(2);
         for name in ["a", "b", "c"] {
-            bench.ask(0, name, 2_000);
+            fixture.submit(0, name, 2_000);
         }
-        let (first, ()) = bench.queue.next().unwrap();
-        assert!(bench.queue.next().is_some() && bench.queue.next().is_none());
-        bench.ask(0, "light", 0);
-        let (light, ()) = bench.queue.next().unwrap();
+        let (first, ()) = fixture.queue.next().unwrap();
+        assert!(fixture.queue.next().is_some() && fixture.queue.next().is_none());
+        fixture.submit(0, "light", 0);
+        let (light, ()) = fixture.queue.next().unwrap();
         assert_eq!(light.name, "light");
-        // The first that gives way is not replaced: then there are as many as threads.
-        bench.queue.leave(&first);
-        assert!(bench.queue.next().is_none());
-        bench.queue.leave(&light);
-        assert!(bench.queue.next().is_some());
+        // The first task that yields is not replaced, because the number of running tasks then equals the number of
+        // threads.
+        fixture.queue.leave(&first);
+        assert!(fixture.queue.next().is_none());
+        fixture.queue.leave(&light);
+        assert!(fixture.queue.next().is_some());
     }
 
     #[test]
-    fn nothing_is_remembered_of_tenants_that_are_gone() {
-        let mut bench = Bench::new(2);
+    fn idle_tenants_are_removed() {
+        let mut fixture = QueueFixture::new(2);
         for tenant in 0..10 {
-            bench.ask(tenant, "x", 0);
-            let (claim, ()) = bench.queue.next().unwrap();
-            bench.queue.charge(&claim, PIECE);
-            bench.queue.leave(&claim);
+            fixture.submit(tenant, "x", 0);
+            let (task, ()) = fixture.queue.next().unwrap();
+            fixture.queue.charge(&task, TIME_SLICE);
+            fixture.queue.leave(&task);
         }
-        assert!(bench.queue.tenants.is_empty() && !bench.queue.is_contended());
+        assert!(fixture.queue.tenants.is_empty() && !fixture.queue.is_contended());
     }
 }

@@ -1,8 +1,9 @@
-//! The query that the calling thread works on.
+//! Thread-local state of the query that the calling thread is running, and the functions that query code calls to
+//! cooperate with the scheduler.
 
-use super::pool::{PoolInner, Start};
-use super::queue::{self, Claim};
-use crate::contract::{QueryContext, QueryError, WaitFor};
+use super::pool::{QueryThreadPoolInner, ScheduledAction};
+use super::queue::{self, SchedulableTask};
+use crate::contract::{QueryContext, QueryError, QueryWaitReason};
 use crate::ids::TenantId;
 use rustix::time::{ClockId, clock_gettime};
 use std::cell::RefCell;
@@ -12,97 +13,101 @@ use std::thread::Thread;
 use std::time::{Duration, Instant};
 
 thread_local! {
-    /// Threads of other pools, and those of the async runtime, have none.
-    static WORK: RefCell<Option<Work>> = const { RefCell::new(None) };
+    /// `None` on threads of other pools and of the async runtime.
+    static CURRENT_TASK: RefCell<Option<RunningQueryTask>> = const { RefCell::new(None) };
 }
 
-/// Lets others go on, if the thread has worked on its query for some milliseconds, or the query has to wait for memory. To be
-/// called in every loop that may run for longer, and without holding a lock; see [the module](super).
+/// Yields to other queries if the thread's time slice of a few milliseconds has ended, or if the query must wait for
+/// memory. Call this in every loop that may run longer than that, without holding a lock; see [the module
+/// documentation](super).
 ///
 /// # Errors
-/// Once the query is cancelled or late, or has waited for memory in vain. On a thread that works on no query there is none.
-pub fn give_way() -> Result<(), QueryError> {
-    WORK.with_borrow_mut(|work| match work {
-        Some(work) => work.give_way(),
+/// Fails if the query was cancelled, timed out, or gave up waiting for memory. Never fails on a thread that is not
+/// running a query.
+pub fn maybe_yield() -> Result<(), QueryError> {
+    CURRENT_TASK.with_borrow_mut(|task| match task {
+        Some(task) => task.maybe_yield(),
         None => Ok(()),
     })
 }
 
-/// Counts `bytes` more that the query holds for what the thread does, until that [`part`] of its work is over. To be called while a
-/// column is read, and not when all of it is there: by then other threads have read theirs, too. It waits where memory is short, so
-/// no lock may be held.
+/// Reserves `bytes` of the query's memory until the enclosing [`with_memory_scope`] ends. Call this while a column is
+/// being read, not afterwards, because by then other threads have read their columns too. It blocks under memory
+/// pressure, so no lock may be held.
 ///
 /// # Errors
-/// When the query may not hold as much. On a thread that works on no query there is none.
-pub fn hold(bytes: usize, what: &'static str) -> Result<(), QueryError> {
-    WORK.with_borrow_mut(|work| match work {
-        Some(work) => {
-            // What is refused counts as well, until it is given back.
-            work.held += bytes;
-            work.owner.context.reserve(bytes, what)?;
-            work.wait_for_memory()
+/// Fails if the query exceeds its memory budget. Never fails on a thread that is not running a query.
+pub fn reserve_memory(bytes: usize, activity: &'static str) -> Result<(), QueryError> {
+    CURRENT_TASK.with_borrow_mut(|task| match task {
+        Some(task) => {
+            // A rejected reservation is accounted too, until it is released.
+            task.reserved += bytes;
+            task.owner.context.reserve(bytes, activity)?;
+            task.wait_for_memory()
         }
         None => Ok(()),
     })
 }
 
-/// Does a part of the work on a query, and then gives back what was taken by [`hold`] for it. What comes out of it has to be
-/// counted by itself.
-pub fn part<T>(work: impl FnOnce() -> T) -> T {
-    let held = || WORK.with_borrow(|work| work.as_ref().map_or(0, |work| work.held));
-    let _part = Part { before: held() };
+/// Runs `work`, and then releases the memory that it reserved with [`reserve_memory`]. The returned value must be
+/// accounted separately.
+pub fn with_memory_scope<T>(work: impl FnOnce() -> T) -> T {
+    let reserved = || CURRENT_TASK.with_borrow(|task| task.as_ref().map_or(0, |task| task.reserved));
+    let _scope = MemoryScopeGuard {
+        reserved_before: reserved(),
+    };
     work()
 }
 
-/// Gives back what was taken since it was made.
-struct Part {
-    before: usize,
+/// On drop, releases the memory reserved since the guard was created.
+struct MemoryScopeGuard {
+    reserved_before: usize,
 }
 
-impl Drop for Part {
+impl Drop for MemoryScopeGuard {
     fn drop(&mut self) {
-        WORK.with_borrow_mut(|work| {
-            if let Some(work) = work {
-                work.give_back(self.before);
+        CURRENT_TASK.with_borrow_mut(|task| {
+            if let Some(task) = task {
+                task.release_memory_above(self.reserved_before);
             }
         });
     }
 }
 
-/// Waits for something else than a turn, and leaves the thread's place to others in the meantime.
-pub fn idle<T>(wait: impl FnOnce() -> T) -> T {
-    let Some(mut work) = WORK.with_borrow_mut(Option::take) else {
+/// Runs the blocking call `wait`, and frees the thread's concurrency slot for other queries in the meantime.
+pub fn while_blocked<T>(wait: impl FnOnce() -> T) -> T {
+    let Some(mut task) = CURRENT_TASK.with_borrow_mut(Option::take) else {
         return wait();
     };
-    work.leave();
-    let _back = Back(Some(work));
+    task.release_slot();
+    let _resume = ResumeGuard(Some(task));
     wait()
 }
 
-/// Goes on with the work when dropped.
-struct Back(Option<Work>);
+/// On drop, reacquires a concurrency slot and resumes the task.
+struct ResumeGuard(Option<RunningQueryTask>);
 
-impl Drop for Back {
+impl Drop for ResumeGuard {
     fn drop(&mut self) {
-        if let Some(mut work) = self.0.take() {
-            work.come_back();
-            WORK.set(Some(work));
+        if let Some(mut task) = self.0.take() {
+            task.acquire_slot();
+            CURRENT_TASK.set(Some(task));
         }
     }
 }
 
-/// Whose work something is.
+/// The query and tenant that a job belongs to.
 #[derive(Clone)]
-pub(super) struct Owner {
+pub(super) struct QueryJobOwner {
     pub(super) tenant: TenantId,
     pub(super) context: QueryContext,
-    /// Not the query's first thread, whose waiting is the query's
-    pub(super) helps: bool,
-    /// It has begun. Then the query is not done before it is, and it is no longer to be spared
-    pub(super) has_begun: bool,
+    /// True for a helper thread. Only the first thread's wait times count as those of the query.
+    pub(super) is_helper: bool,
+    /// True once the job has started. From then on the query cannot finish without it, so it is no longer optional.
+    pub(super) has_started: bool,
 }
 
-impl Claim for Owner {
+impl SchedulableTask for QueryJobOwner {
     fn tenant(&self) -> TenantId {
         self.tenant
     }
@@ -111,204 +116,208 @@ impl Claim for Owner {
         self.context.started()
     }
 
-    fn used(&self) -> Duration {
+    fn cpu_used(&self) -> Duration {
         match self.context.check() {
-            Ok(()) => self.context.usage().counted(),
-            // One that is cancelled or late goes first: it only has to end, and holds memory until then.
+            Ok(()) => self.context.usage().scheduling_cpu(),
+            // A cancelled or timed-out query runs first, because it only needs to exit and holds memory until then.
             Err(_) => Duration::ZERO,
         }
     }
 
-    fn can_be_spared(&self) -> bool {
-        self.helps && !self.has_begun
+    fn is_optional(&self) -> bool {
+        self.is_helper && !self.has_started
     }
 }
 
-/// A thread at work on a query.
-struct Work {
-    pool: Arc<PoolInner>,
-    owner: Owner,
-    turn: Arc<Turn>,
-    /// When its piece is over
-    until: Instant,
-    /// What the thread had used up to what is charged already
+/// The state of a thread that is running a job of a query.
+struct RunningQueryTask {
+    pool: Arc<QueryThreadPoolInner>,
+    owner: QueryJobOwner,
+    waker: Arc<ThreadWaker>,
+    /// End of the current time slice.
+    slice_end: Instant,
+    /// The thread's CPU clock at the last charge.
     charged: Duration,
-    /// Bytes that were taken by [`hold`]
-    held: usize,
+    /// Number of bytes reserved with [`reserve_memory`].
+    reserved: usize,
 }
 
-/// Works on `job` as its owner's.
-pub(super) fn work_on(pool: &Arc<PoolInner>, owner: Owner, job: impl FnOnce()) {
-    let mut work = Work {
+/// Runs `job` on the calling thread on behalf of `owner`.
+pub(super) fn run_job(pool: &Arc<QueryThreadPoolInner>, owner: QueryJobOwner, job: impl FnOnce()) {
+    let mut task = RunningQueryTask {
         pool: pool.clone(),
-        owner: Owner {
-            has_begun: true,
+        owner: QueryJobOwner {
+            has_started: true,
             ..owner
         },
-        turn: Arc::new(Turn::of_this_thread()),
-        until: Instant::now(),
-        charged: cpu_of_this_thread(),
-        held: 0,
+        waker: Arc::new(ThreadWaker::for_current_thread()),
+        slice_end: Instant::now(),
+        charged: thread_cpu_time(),
+        reserved: 0,
     };
-    work.begin_piece();
-    WORK.set(Some(work));
-    let _done = Done;
+    task.begin_slice();
+    CURRENT_TASK.set(Some(task));
+    let _finish = FinishGuard;
     job();
 }
 
-/// Ends the work when dropped.
-struct Done;
+/// On drop, releases the task's memory and concurrency slot.
+struct FinishGuard;
 
-impl Drop for Done {
+impl Drop for FinishGuard {
     fn drop(&mut self) {
-        if let Some(mut work) = WORK.take() {
-            work.give_back(0);
-            work.leave();
+        if let Some(mut task) = CURRENT_TASK.take() {
+            task.release_memory_above(0);
+            task.release_slot();
         }
     }
 }
 
-/// What the thread works for, for those that help with it.
-pub(super) fn owner() -> Option<Owner> {
-    WORK.with_borrow(|work| work.as_ref().map(|work| work.owner.clone()))
+/// Returns the owner of the calling thread's job, for spawning helpers.
+pub(super) fn current_owner() -> Option<QueryJobOwner> {
+    CURRENT_TASK.with_borrow(|task| task.as_ref().map(|task| task.owner.clone()))
 }
 
-impl Work {
-    fn give_way(&mut self) -> Result<(), QueryError> {
+impl RunningQueryTask {
+    fn maybe_yield(&mut self) -> Result<(), QueryError> {
         self.owner.context.check()?;
         self.wait_for_memory()?;
-        if Instant::now() < self.until {
+        if Instant::now() < self.slice_end {
             return Ok(());
         }
-        let used = self.end_piece();
+        let used = self.end_slice();
         let mut state = self.pool.state.lock();
         state.queue.charge(&self.owner, used);
         let others_wait = state.queue.is_contended();
         if others_wait {
             state.queue.leave(&self.owner);
-            self.pool.wait(&mut state, self.owner.clone(), self.start());
+            self.pool.enqueue(&mut state, self.owner.clone(), self.resume_action());
         }
         drop(state);
         if others_wait {
-            self.wait();
+            self.wait_until_scheduled();
         }
-        self.begin_piece();
+        self.begin_slice();
         self.owner.context.check()
     }
 
-    /// Leaves the place to others for as long as the query may take no more memory.
+    /// Frees the concurrency slot for as long as the query must wait for memory.
     fn wait_for_memory(&mut self) -> Result<(), QueryError> {
         if !self.owner.context.must_wait_for_memory() {
             return Ok(());
         }
-        self.leave();
-        let since = Instant::now();
+        self.release_slot();
+        let wait_start = Instant::now();
         let outcome = self.owner.context.wait_for_memory();
-        if !self.owner.helps {
-            self.owner.context.usage().add_wait(WaitFor::Memory, since.elapsed());
+        if !self.owner.is_helper {
+            self.owner
+                .context
+                .usage()
+                .add_wait(QueryWaitReason::Memory, wait_start.elapsed());
         }
-        self.come_back();
+        self.acquire_slot();
         outcome
     }
 
-    /// Holds no more than `before` any longer.
-    fn give_back(&mut self, before: usize) {
-        let more = self.held.saturating_sub(before);
-        self.held -= more;
-        self.owner.context.release(more);
+    /// Releases all reserved memory in excess of `keep_bytes`.
+    fn release_memory_above(&mut self, keep_bytes: usize) {
+        let excess = self.reserved.saturating_sub(keep_bytes);
+        self.reserved -= excess;
+        self.owner.context.release(excess);
     }
 
-    /// Leaves the place to others.
-    fn leave(&mut self) {
-        let used = self.end_piece();
+    /// Frees the concurrency slot for other queries.
+    fn release_slot(&mut self) {
+        let used = self.end_slice();
         let mut state = self.pool.state.lock();
         state.queue.charge(&self.owner, used);
         state.queue.leave(&self.owner);
-        self.pool.begin(&mut state);
+        self.pool.dispatch(&mut state);
     }
 
-    /// Waits for a place.
-    fn come_back(&mut self) {
+    /// Waits for a concurrency slot.
+    fn acquire_slot(&mut self) {
         let mut state = self.pool.state.lock();
-        self.pool.wait(&mut state, self.owner.clone(), self.start());
+        self.pool.enqueue(&mut state, self.owner.clone(), self.resume_action());
         drop(state);
-        self.wait();
-        self.begin_piece();
-        self.charged = cpu_of_this_thread();
+        self.wait_until_scheduled();
+        self.begin_slice();
+        self.charged = thread_cpu_time();
     }
 
-    fn begin_piece(&mut self) {
-        self.owner.context.note_work();
-        self.until = Instant::now() + queue::piece(self.owner.context.usage().counted());
+    fn begin_slice(&mut self) {
+        self.owner.context.record_activity();
+        self.slice_end = Instant::now() + queue::time_slice(self.owner.context.usage().scheduling_cpu());
     }
 
-    fn start(&self) -> Start {
-        Start::GoOn(self.turn.clone())
+    fn resume_action(&self) -> ScheduledAction {
+        ScheduledAction::Resume(self.waker.clone())
     }
 
-    fn wait(&self) {
-        if self.turn.has_come() {
+    fn wait_until_scheduled(&self) {
+        if self.waker.take_wakeup() {
             return;
         }
-        let since = Instant::now();
-        self.turn.wait();
-        self.owner.waited(since.elapsed());
+        let wait_start = Instant::now();
+        self.waker.wait();
+        self.owner.record_thread_wait(wait_start.elapsed());
     }
 
-    /// Gives what the thread has used since the last call, and rests for it where the pool is restrained.
-    fn end_piece(&mut self) -> Duration {
-        let now = cpu_of_this_thread();
+    /// Returns the CPU time that the thread has used since the last call, and sleeps accordingly if the pool is
+    /// throttled.
+    fn end_slice(&mut self) -> Duration {
+        let now = thread_cpu_time();
         let used = now.saturating_sub(self.charged);
         self.charged = now;
         self.owner.context.usage().add_cpu(used);
-        if let Some(restraint) = &self.pool.restraint {
-            restraint.rest(used);
+        if let Some(throttle) = &self.pool.throttle {
+            throttle.after_time_slice(used);
         }
         used
     }
 }
 
-impl Owner {
-    /// Notes that it waited for a thread.
-    pub(super) fn waited(&self, time: Duration) {
-        if !self.helps {
-            self.context.usage().add_wait(WaitFor::Thread, time);
+impl QueryJobOwner {
+    /// Records time spent waiting for a thread.
+    pub(super) fn record_thread_wait(&self, time: Duration) {
+        if !self.is_helper {
+            self.context.usage().add_wait(QueryWaitReason::Thread, time);
         }
     }
 }
 
-/// Tells a thread that it may go on.
-pub(super) struct Turn {
+/// Wakes a parked thread when it is scheduled again.
+pub(super) struct ThreadWaker {
     thread: Thread,
-    come: AtomicBool,
+    is_woken: AtomicBool,
 }
 
-impl Turn {
-    fn of_this_thread() -> Self {
+impl ThreadWaker {
+    fn for_current_thread() -> Self {
         Self {
             thread: std::thread::current(),
-            come: AtomicBool::new(false),
+            is_woken: AtomicBool::new(false),
         }
     }
 
-    pub(super) fn comes(&self) {
-        self.come.store(true, Ordering::Release);
+    pub(super) fn wake(&self) {
+        self.is_woken.store(true, Ordering::Release);
         self.thread.unpark();
     }
 
-    fn has_come(&self) -> bool {
-        self.come.swap(false, Ordering::Acquire)
+    fn take_wakeup(&self) -> bool {
+        self.is_woken.swap(false, Ordering::Acquire)
     }
 
     fn wait(&self) {
-        while !self.has_come() {
+        while !self.take_wakeup() {
             std::thread::park();
         }
     }
 }
 
-/// The CPU time that the calling thread has used.
-fn cpu_of_this_thread() -> Duration {
+/// Returns the CPU time that the calling thread has used.
+fn thread_cpu_time() -> Duration {
     let time = clock_gettime(ClockId::ThreadCPUTime);
     let seconds = u64::try_from(time.tv_sec).unwrap_or_default();
     Duration::new(seconds, u32::try_from(time.tv_nsec).unwrap_or_default())

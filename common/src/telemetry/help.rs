@@ -1,8 +1,9 @@
-//! What the metrics mean that every program has. Those of one part of a program are described where they are counted.
+//! Help texts for the metrics that all binaries have. The metrics of a specific component are described where they are
+//! recorded.
 
 use metrics::{Unit, counter, describe_counter, describe_gauge, describe_histogram};
 
-/// Goes to the recorder that is installed.
+/// Registers the descriptions with the installed recorder.
 pub(super) fn describe() {
     describe_counter!("vt_http_requests_total", "Requests by path; * stands for unknown paths");
     describe_counter!(
@@ -53,7 +54,8 @@ pub(super) fn describe() {
         "Audit log entries that could not be written, for example because the disk is full"
     );
     describe_counter!("vt_log_messages_total", "Log lines by level");
-    // There from the start: a rate needs a value before the first one that matters, and a panel shows that there are none.
+    // Initialize these counters, because a rate needs a sample before the first increment, and so that dashboards show
+    // zero.
     counter!("vt_audit_lost_total").increment(0);
     for level in ["ERROR", "WARN"] {
         counter!("vt_log_messages_total", "level" => level).increment(0);

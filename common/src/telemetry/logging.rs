@@ -1,4 +1,4 @@
-//! Structured logs to the standard error, as text or as one JSON object per line.
+//! Structured logging to standard error, as text or as one JSON object per line.
 
 use std::fmt;
 use std::io::IsTerminal;
@@ -10,14 +10,13 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::{Context, SubscriberExt};
 use tracing_subscriber::util::{SubscriberInitExt, TryInitError};
 
-/// A library that says much at levels that are for operators.
-const LOUD: &str = "openraft";
-/// What is logged of it unless a level is given for it. The two modules report each message to a node that is not there, and
-/// send it again by themselves: whether a node stays away, and whether the consensus has ended, the storage node says in its own
-/// words.
-const OF_LOUD: &str = "openraft=ERROR,openraft::replication=OFF,openraft::core::raft_core=OFF";
+/// A library that logs too much at the levels meant for operators.
+const NOISY_CRATE: &str = "openraft";
+/// The filter for that library, unless the user sets a level for it. The two disabled modules log every message to an
+/// unreachable node, and retry on their own. The storage node itself logs when a node stays down or Raft has stopped.
+const NOISY_CRATE_FILTER: &str = "openraft=ERROR,openraft::replication=OFF,openraft::core::raft_core=OFF";
 
-/// How and how much is logged.
+/// Log format and level flags.
 #[derive(clap::Args, Clone, Debug)]
 #[command(next_help_heading = "Logging")]
 pub struct LoggerConfig {
@@ -30,7 +29,7 @@ pub struct LoggerConfig {
     pub logger_level: LogFilter,
 }
 
-/// The form of log lines.
+/// The format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum LogFormat {
     /// Human-readable text; coloured on a terminal.
@@ -39,16 +38,16 @@ pub enum LogFormat {
     Json,
 }
 
-/// Which events are logged: a level, and levels per module.
+/// Selects the events to log: a default level, and levels per module.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogFilter(String);
 
-/// A text that is no log filter.
+/// The string is not a valid log filter.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("expected a level (ERROR, WARN, INFO, DEBUG, TRACE, OFF) or a list such as INFO,vtstorage=DEBUG, got {0:?}")]
 pub struct LogFilterError(String);
 
-/// Logging was set up before in this process.
+/// Logging was already initialized in this process.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot set up logging: {0}")]
 pub struct LoggingError(#[from] TryInitError);
@@ -57,26 +56,26 @@ impl FromStr for LogFilter {
     type Err = LogFilterError;
 
     fn from_str(text: &str) -> Result<Self, LogFilterError> {
-        let refuse = || LogFilterError(text.chars().take(200).collect());
-        // A lone word that is no level would be taken for a module's name and switch everything else off.
+        let invalid = || LogFilterError(text.chars().take(200).collect());
+        // A single word that is not a level would be parsed as a module name and disable all other logging.
         let levels_only = |part: &str| part.contains('=') || part.trim().parse::<LevelFilter>().is_ok();
         if text.trim().is_empty() || !text.split(',').all(levels_only) {
-            return Err(refuse());
+            return Err(invalid());
         }
         let text: Vec<&str> = text.split(',').map(str::trim).collect();
         let text = text.join(",");
-        text.parse::<Targets>().map_err(|_| refuse())?;
+        text.parse::<Targets>().map_err(|_| invalid())?;
         Ok(Self(text))
     }
 }
 
 impl LogFilter {
     fn targets(&self) -> Targets {
-        let text = match self.0.eq_ignore_ascii_case("off") || self.0.contains(LOUD) {
+        let text = match self.0.eq_ignore_ascii_case("off") || self.0.contains(NOISY_CRATE) {
             true => self.0.clone(),
-            false => format!("{OF_LOUD},{}", self.0),
+            false => format!("{NOISY_CRATE_FILTER},{}", self.0),
         };
-        // It was parsed before.
+        // The filter was validated when it was created.
         text.parse().unwrap_or_default()
     }
 }
@@ -87,11 +86,11 @@ impl fmt::Display for LogFilter {
     }
 }
 
-/// Sends this process's events, panics included, to the standard error as `config` says, and counts them in
+/// Writes the events of this process, including panics, to standard error according to `config`, and counts them in
 /// `vt_log_messages_total`.
 ///
 /// # Errors
-/// When logging was set up before.
+/// Fails if logging was already initialized.
 pub fn init_logging(config: &LoggerConfig) -> Result<(), LoggingError> {
     let filter = config.logger_level.targets();
     let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
@@ -107,7 +106,7 @@ pub fn init_logging(config: &LoggerConfig) -> Result<(), LoggingError> {
     tracing_subscriber::registry()
         .with(filter)
         .with(lines)
-        .with(CountMessages)
+        .with(LogCountLayer)
         .try_init()?;
     std::panic::set_hook(Box::new(|panic| {
         let location = panic.location().map(ToString::to_string).unwrap_or_default();
@@ -118,9 +117,9 @@ pub fn init_logging(config: &LoggerConfig) -> Result<(), LoggingError> {
 }
 
 /// Counts log messages by level.
-struct CountMessages;
+struct LogCountLayer;
 
-impl<S: Subscriber> Layer<S> for CountMessages {
+impl<S: Subscriber> Layer<S> for LogCountLayer {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         ::metrics::counter!("vt_log_messages_total", "level" => event.metadata().level().as_str()).increment(1);
     }
@@ -148,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_is_not_there_yet_is_no_error() {
+    fn unreachable_raft_peers_are_not_logged_as_errors() {
         let targets = "INFO".parse::<LogFilter>().unwrap().targets();
         for module in ["openraft::replication", "openraft::core::raft_core"] {
             assert!(!targets.would_enable(module, &Level::ERROR), "{module}");
@@ -156,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_asked_for_counts_more_than_what_is_quiet() {
+    fn explicit_levels_override_the_default_suppression() {
         let logs = |text: &str, module, level| {
             let targets = text.parse::<LogFilter>().unwrap().targets();
             targets.would_enable(module, &level)

@@ -1,4 +1,4 @@
-//! The process's metrics: what the crates count through `metrics`, and what the kernel says of the process.
+//! The metrics of the process: those recorded through the `metrics` crate, and the kernel's process statistics.
 
 use super::help;
 use super::process::ProcessSnapshot;
@@ -6,13 +6,13 @@ use metrics_exporter_prometheus::{BuildError, Matcher, PrometheusBuilder, Promet
 use std::fmt::Write;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// Bounds of histograms whose name ends in `_seconds`.
-const SECONDS: &[f64] = &[
+/// Bucket bounds of histograms whose name ends in `_seconds`.
+const SECONDS_BUCKETS: &[f64] = &[
     0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0,
     60.0,
 ];
-/// Bounds of histograms whose name ends in `_bytes`.
-const BYTES: &[f64] = &[
+/// Bucket bounds of histograms whose name ends in `_bytes`.
+const BYTES_BUCKETS: &[f64] = &[
     256.0,
     1024.0,
     4096.0,
@@ -24,33 +24,33 @@ const BYTES: &[f64] = &[
     16_777_216.0,
     67_108_864.0,
 ];
-/// Bounds of all other histograms, which count things.
-const COUNTS: &[f64] = &[
+/// Bucket bounds of all other histograms, which record counts.
+const COUNT_BUCKETS: &[f64] = &[
     1.0, 3.0, 10.0, 30.0, 100.0, 300.0, 1_000.0, 3_000.0, 10_000.0, 30_000.0, 100_000.0,
 ];
 
-/// How often samples of histograms are put into their buckets when nobody asks for them.
-const UPKEEP_INTERVAL: Duration = Duration::from_secs(5);
+/// Interval at which histogram samples are aggregated into their buckets between scrapes.
+const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Metrics cannot be recorded.
+/// The metrics recorder could not be set up.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot set up metrics: {0}")]
 pub struct MetricsError(#[from] BuildError);
 
-/// The recorder's reading end. Cheap to clone.
+/// A handle for rendering the recorded metrics. Cheap to clone.
 #[derive(Clone)]
-pub struct Metrics {
+pub struct MetricsRegistry {
     handle: PrometheusHandle,
     app: &'static str,
     version: &'static str,
     started: SystemTime,
 }
 
-impl Metrics {
-    /// Makes the recorder that `metrics`' macros record to in this process. `app` and `version` are the binary's.
+impl MetricsRegistry {
+    /// Installs the process-wide recorder for the `metrics` macros. `app` and `version` identify the binary.
     ///
     /// # Errors
-    /// When one was installed before.
+    /// Fails if a recorder is already installed.
     pub fn install(app: &'static str, version: &'static str) -> Result<Self, MetricsError> {
         let handle = builder()?.install_recorder()?;
         help::describe();
@@ -62,7 +62,7 @@ impl Metrics {
         })
     }
 
-    /// Metrics that nothing records to: for a router in a test.
+    /// Creates a registry that nothing records to, for routers in tests.
     pub fn detached(app: &'static str, version: &'static str) -> Result<Self, MetricsError> {
         let handle = builder()?.build_recorder().handle();
         Ok(Self {
@@ -73,17 +73,17 @@ impl Metrics {
         })
     }
 
-    /// All metrics in Prometheus' text format.
+    /// Renders all metrics in the Prometheus text format.
     pub fn render(&self) -> String {
         let mut text = self.handle.render();
-        text.push_str(&ProcessSnapshot::take().render());
+        text.push_str(&ProcessSnapshot::capture().render());
         self.render_app(&mut text);
         text
     }
 
-    /// Keeps histograms' memory bounded between scrapes; to be spawned beside the server, ends never.
-    pub async fn upkeep(self) {
-        let mut ticks = tokio::time::interval(UPKEEP_INTERVAL);
+    /// Bounds the memory of histograms between scrapes. Never returns; spawn it alongside the server.
+    pub async fn run_maintenance(self) {
+        let mut ticks = tokio::time::interval(MAINTENANCE_INTERVAL);
         loop {
             ticks.tick().await;
             self.handle.run_upkeep();
@@ -113,9 +113,9 @@ impl Metrics {
 
 fn builder() -> Result<PrometheusBuilder, BuildError> {
     PrometheusBuilder::new()
-        .set_buckets(COUNTS)?
-        .set_buckets_for_metric(Matcher::Suffix("_seconds".to_owned()), SECONDS)?
-        .set_buckets_for_metric(Matcher::Suffix("_bytes".to_owned()), BYTES)
+        .set_buckets(COUNT_BUCKETS)?
+        .set_buckets_for_metric(Matcher::Suffix("_seconds".to_owned()), SECONDS_BUCKETS)?
+        .set_buckets_for_metric(Matcher::Suffix("_bytes".to_owned()), BYTES_BUCKETS)
 }
 
 #[cfg(test)]
@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn histograms_have_the_bounds_of_their_unit() {
+    fn histogram_buckets_depend_on_the_unit() {
         let recorder = builder().unwrap().build_recorder();
         let handle = recorder.handle();
         ::metrics::with_local_recorder(&recorder, || {
@@ -132,7 +132,7 @@ mod tests {
             ::metrics::histogram!("vt_test_rows").record(7.0);
             ::metrics::counter!("vt_test_total", "type" => "a").increment(2);
         });
-        let metrics = Metrics {
+        let metrics = MetricsRegistry {
             handle,
             app: "test",
             version: "1.2.3",

@@ -1,15 +1,15 @@
-//! What a process tells about itself: structured logs to the standard error and metrics in Prometheus' text format.
+//! Self-monitoring of a process: structured logs on standard error, and metrics in the Prometheus text format.
 //!
-//! Both are process-wide, as `tracing` and `metrics` are: a binary calls [`init_logging`] and [`Metrics::install`] once
-//! at its start. Crates only emit (`tracing::info!`, `metrics::counter!`); names of metrics begin with `vt_`. It knows
-//! no listener: whoever serves HTTP renders the metrics.
+//! Both are process-wide, like the `tracing` and `metrics` crates: a binary calls [`init_logging`] and
+//! [`MetricsRegistry::install`] once at startup. Other crates only emit (`tracing::info!`, `metrics::counter!`). Metric
+//! names start with `vt_`. This module has no listener: the HTTP server renders the metrics.
 
 mod help;
+mod log_throttle;
 mod logging;
 mod metrics;
 mod process;
-mod seldom;
 
+pub use log_throttle::LogThrottle;
 pub use logging::{LogFilter, LogFilterError, LogFormat, LoggerConfig, LoggingError, init_logging};
-pub use metrics::{Metrics, MetricsError};
-pub use seldom::Seldom;
+pub use metrics::{MetricsError, MetricsRegistry};

@@ -1,13 +1,14 @@
-//! The process as the kernel accounts it (Linux's `/proc/self`), under the names that Prometheus clients use. What the
-//! kernel does not tell is left out.
+//! Process statistics from Linux's `/proc/self`, under the metric names that Prometheus clients use. Values that the
+//! kernel does not report are omitted.
 
 use std::fmt::Write;
 use std::fs;
 
-/// Ticks per second in `/proc/self/stat`: Linux shows all processes 100, whatever the kernel's own rate.
+/// Clock ticks per second in `/proc/self/stat`. Linux always reports 100 to user space, regardless of the kernel's
+/// internal rate.
 const TICKS_PER_SECOND: f64 = 100.0;
 
-/// One reading.
+/// The process statistics at one point in time.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct ProcessSnapshot {
     cpu_user_seconds: Option<f64>,
@@ -23,7 +24,7 @@ pub(super) struct ProcessSnapshot {
 }
 
 impl ProcessSnapshot {
-    pub(super) fn take() -> Self {
+    pub(super) fn capture() -> Self {
         let read = |file: &str| fs::read_to_string(format!("/proc/self/{file}")).unwrap_or_default();
         let open_files = fs::read_dir("/proc/self/fd").ok().map(|entries| entries.count() as u64);
         Self::parse(&read("stat"), &read("status"), &read("limits"), &read("io"), open_files)
@@ -46,7 +47,7 @@ impl ProcessSnapshot {
         }
     }
 
-    /// In Prometheus' text format.
+    /// Renders the statistics in the Prometheus text format.
     pub(super) fn render(&self) -> String {
         let mut text = String::new();
         let cpu = self
@@ -65,7 +66,7 @@ impl ProcessSnapshot {
             let value = seconds.map(|seconds| format!("{seconds:.2}"));
             write_metric(&mut text, (name, "counter", help), value);
         }
-        for (about, value) in [
+        for (metadata, value) in [
             (
                 ("process_resident_memory_bytes", "gauge", "Resident memory size"),
                 self.resident_bytes,
@@ -112,7 +113,7 @@ impl ProcessSnapshot {
                 self.storage_written_bytes,
             ),
         ] {
-            write_metric(&mut text, about, value.map(|value| value.to_string()));
+            write_metric(&mut text, metadata, value.map(|value| value.to_string()));
         }
         text
     }
@@ -125,14 +126,15 @@ fn write_metric(text: &mut String, (name, kind, help): (&str, &str, &str), value
     }
 }
 
-/// User and system time: fields 14 and 15 of `stat`, counted behind the command's name, which may hold anything.
+/// Returns user and system time: fields 14 and 15 of `stat`. Fields are counted from the end of the command name, which
+/// may contain any character.
 fn cpu_ticks(stat: &str) -> Option<(u64, u64)> {
-    let (_, behind) = stat.rsplit_once(')')?;
-    let mut fields = behind.split_whitespace().skip(11);
+    let (_, after_name) = stat.rsplit_once(')')?;
+    let mut fields = after_name.split_whitespace().skip(11);
     Some((fields.next()?.parse().ok()?, fields.next()?.parse().ok()?))
 }
 
-/// The first number behind `key` at the start of a line.
+/// Returns the first number after `key` at the start of a line.
 fn field(text: &str, key: &str) -> Option<u64> {
     text.lines()
         .find_map(|line| line.strip_prefix(key))?
@@ -147,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_kernels_files_are_read() {
+    fn proc_files_are_parsed() {
         let stat = "12 (a b) c) S 1 2 3 4 5 6 7 8 9 10 250 50 0 0 20 0 9 0 100 0 0\n";
         let status = "Name:\tx\nVmSize:\t  2000 kB\nVmHWM:\t 20 kB\nVmRSS:\t 10 kB\nThreads:\t9\n";
         let limits = "Limit  Soft Limit  Hard Limit Units\nMax open files            1024     4096      files\n";
@@ -170,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_kernel_does_not_tell_is_left_out() {
+    fn missing_values_are_omitted() {
         assert_eq!(
             ProcessSnapshot::parse("", "", "Max open files unlimited", "", None).render(),
             ""

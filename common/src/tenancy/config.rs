@@ -1,7 +1,7 @@
-//! The flag of tenants, and what it makes.
+//! The `--tenant.config` flag, and loading of the file that it points to.
 
-use super::Tenants;
-use crate::reload::Reloaded;
+use super::TenantRegistry;
+use crate::reload::HotReloaded;
 use clap::Args;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -17,50 +17,50 @@ pub struct TenantConfig {
     pub tenant_config: Option<PathBuf>,
 }
 
-/// Why the tenants are not known.
+/// An error while loading the tenants file.
 #[derive(Debug, thiserror::Error)]
 pub enum TenancyError {
     #[error("cannot read the tenants file {path:?}: {error}")]
     Unreadable { path: PathBuf, error: io::Error },
     #[error("invalid tenants file {path:?}: {reason}")]
-    Bad { path: PathBuf, reason: String },
+    Invalid { path: PathBuf, reason: String },
 }
 
 impl TenantConfig {
-    /// Reads the file, if one is given. To be called within a runtime.
+    /// Reads the file, if one is configured, and watches it for changes. Must be called within a Tokio runtime.
     ///
     /// # Errors
-    /// When it cannot be read, or something in it is wrong.
-    pub fn tenants(&self) -> Result<Option<Reloaded<Tenants>>, TenancyError> {
+    /// If the file cannot be read or is invalid.
+    pub fn tenants(&self) -> Result<Option<HotReloaded<TenantRegistry>>, TenancyError> {
         let Some(path) = self.tenant_config.clone() else {
             return Ok(None);
         };
-        let has_had_some = AtomicBool::new(false);
-        Reloaded::watch("tenants", vec![path.clone()], move || read_again(&path, &has_had_some)).map(Some)
+        let had_tenants = AtomicBool::new(false);
+        HotReloaded::watch("tenants", vec![path.clone()], move || reload(&path, &had_tenants)).map(Some)
     }
 }
 
-/// Reads the file. One that had tenants before and has none is an error: a full disk leaves such a file, and some editors do so for a
-/// moment.
-fn read_again(path: &Path, has_had_some: &AtomicBool) -> Result<Tenants, TenancyError> {
+/// Reads the file. It is an error if the file defined tenants before and is now empty: a full disk can leave such a
+/// file, and some editors briefly do so.
+fn reload(path: &Path, had_tenants: &AtomicBool) -> Result<TenantRegistry, TenancyError> {
     let tenants = read(path)?;
-    let has_some = tenants != Tenants::default();
-    if !has_some && has_had_some.load(Ordering::Relaxed) {
-        return Err(TenancyError::Bad {
+    let has_tenants = tenants != TenantRegistry::default();
+    if !has_tenants && had_tenants.load(Ordering::Relaxed) {
+        return Err(TenancyError::Invalid {
             path: path.to_owned(),
             reason: "the file no longer defines any tenant".to_owned(),
         });
     }
-    has_had_some.store(has_some, Ordering::Relaxed);
+    had_tenants.store(has_tenants, Ordering::Relaxed);
     Ok(tenants)
 }
 
-fn read(path: &Path) -> Result<Tenants, TenancyError> {
+fn read(path: &Path) -> Result<TenantRegistry, TenancyError> {
     let text = crate::text::read(path).map_err(|error| TenancyError::Unreadable {
         path: path.to_owned(),
         error,
     })?;
-    text.parse().map_err(|reason| TenancyError::Bad {
+    text.parse().map_err(|reason| TenancyError::Invalid {
         path: path.to_owned(),
         reason,
     })
@@ -72,16 +72,16 @@ mod tests {
     use std::fs;
 
     #[test]
-    fn a_file_that_was_emptied_takes_no_name_away() {
+    fn reloading_an_emptied_file_is_an_error() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("tenants.toml");
-        let had = AtomicBool::new(false);
+        let had_tenants = AtomicBool::new(false);
         fs::write(&path, "").unwrap();
-        assert!(read_again(&path, &had).is_ok());
+        assert!(reload(&path, &had_tenants).is_ok());
         fs::write(&path, "[[tenant]]\nid = \"1\"\nnames = [\"a\"]\n").unwrap();
-        assert!(read_again(&path, &had).is_ok());
+        assert!(reload(&path, &had_tenants).is_ok());
         fs::write(&path, "").unwrap();
-        let error = read_again(&path, &had).unwrap_err().to_string();
+        let error = reload(&path, &had_tenants).unwrap_err().to_string();
         assert!(error.contains("the file no longer defines any tenant"), "{error}");
     }
 }

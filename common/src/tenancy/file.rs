@@ -1,4 +1,4 @@
-//! The file of tenants: its form in TOML, and what it means.
+//! The tenants file: its TOML schema and its parsed form.
 
 use crate::config::ByteSize;
 use crate::ids::TenantId;
@@ -7,53 +7,53 @@ use serde::{Deserialize, Deserializer};
 use std::collections::{HashMap, HashSet};
 use std::str::FromStr;
 
-/// What a tenant may use of one process; 0 is no limit.
+/// The limits of a tenant, per process. 0 means no limit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Limits {
+pub struct TenantLimits {
     pub spans_per_second: u64,
-    /// Of requests' bodies, after decompression
+    /// Measured on request bodies, after decompression.
     pub bytes_per_second: u64,
     pub concurrent_queries: u32,
 }
 
 /// All tenants that have a name or a limit.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Tenants {
+pub struct TenantRegistry {
     names: HashMap<String, TenantId>,
-    /// Of tenants that the file does not list
-    others: Limits,
-    listed: HashMap<TenantId, Limits>,
+    /// The limits of tenants that the file does not list.
+    default_limits: TenantLimits,
+    listed: HashMap<TenantId, TenantLimits>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Form {
+struct IntegerOrString {
     #[serde(default)]
-    limits: LimitsForm,
+    limits: LimitsSection,
     #[serde(default, rename = "tenant")]
-    tenants: Vec<TenantForm>,
+    tenants: Vec<TenantSection>,
 }
 
 #[derive(Deserialize, Default)]
 #[serde(deny_unknown_fields)]
-struct LimitsForm {
-    #[serde(default, deserialize_with = "number")]
+struct LimitsSection {
+    #[serde(default, deserialize_with = "deserialize_integer")]
     spans_per_second: Option<u64>,
-    bytes_per_second: Option<SizeForm>,
-    #[serde(default, deserialize_with = "number")]
+    bytes_per_second: Option<SizeValue>,
+    #[serde(default, deserialize_with = "deserialize_integer")]
     concurrent_queries: Option<u32>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct TenantForm {
+struct TenantSection {
     id: String,
     #[serde(default)]
     names: Vec<String>,
-    #[serde(default, deserialize_with = "number")]
+    #[serde(default, deserialize_with = "deserialize_integer")]
     spans_per_second: Option<u64>,
-    bytes_per_second: Option<SizeForm>,
-    #[serde(default, deserialize_with = "number")]
+    bytes_per_second: Option<SizeValue>,
+    #[serde(default, deserialize_with = "deserialize_integer")]
     concurrent_queries: Option<u32>,
 }
 
@@ -62,22 +62,22 @@ struct TenantForm {
     untagged,
     expecting = "expected an integer number of bytes, or a size such as \"50MiB\""
 )]
-enum SizeForm {
+enum SizeValue {
     Bytes(u64),
     Text(String),
 }
 
-/// A whole number, which may stand in quotes, as those of flags may.
-fn number<'de, D: Deserializer<'de>, T: TryFrom<u64>>(deserializer: D) -> Result<Option<T>, D::Error> {
+/// Deserializes an integer that may be quoted, as flag values may be.
+fn deserialize_integer<'de, D: Deserializer<'de>, T: TryFrom<u64>>(deserializer: D) -> Result<Option<T>, D::Error> {
     #[derive(Deserialize)]
     #[serde(untagged, expecting = "expected a non-negative integer")]
-    enum Form {
+    enum IntegerOrString {
         Number(u64),
         Text(String),
     }
-    let number = match Form::deserialize(deserializer)? {
-        Form::Number(number) => Some(number),
-        Form::Text(text) => text.trim().parse().ok(),
+    let number = match IntegerOrString::deserialize(deserializer)? {
+        IntegerOrString::Number(number) => Some(number),
+        IntegerOrString::Text(text) => text.trim().parse().ok(),
     };
     let number = number.and_then(|number| T::try_from(number).ok());
     number
@@ -85,17 +85,17 @@ fn number<'de, D: Deserializer<'de>, T: TryFrom<u64>>(deserializer: D) -> Result
         .ok_or_else(|| D::Error::custom("expected a non-negative integer"))
 }
 
-impl FromStr for Tenants {
+impl FromStr for TenantRegistry {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let form: Form = toml::from_str(text).map_err(|error| crate::text::toml_error(text, &error))?;
+        let file: IntegerOrString = toml::from_str(text).map_err(|error| crate::text::toml_error(text, &error))?;
         let mut tenants = Self {
-            others: limits(form.limits, Limits::default())?,
+            default_limits: resolve_limits(file.limits, TenantLimits::default())?,
             ..Self::default()
         };
         let mut ids = HashSet::new();
-        for tenant in form.tenants {
+        for tenant in file.tenants {
             let id: TenantId = tenant.id.parse().map_err(|error| format!("id: {error}"))?;
             if !ids.insert(id) {
                 return Err(format!("tenant {:?} is defined twice", tenant.id));
@@ -109,50 +109,51 @@ impl FromStr for Tenants {
                     return Err(format!("the name {name:?} is used by two tenants"));
                 }
             }
-            let own = LimitsForm {
+            let tenant_limits = LimitsSection {
                 spans_per_second: tenant.spans_per_second,
                 bytes_per_second: tenant.bytes_per_second,
                 concurrent_queries: tenant.concurrent_queries,
             };
-            let own = limits(own, tenants.others).map_err(|error| format!("tenant {:?}: {error}", tenant.id))?;
-            tenants.listed.insert(id, own);
+            let tenant_limits = resolve_limits(tenant_limits, tenants.default_limits)
+                .map_err(|error| format!("tenant {:?}: {error}", tenant.id))?;
+            tenants.listed.insert(id, tenant_limits);
         }
         Ok(tenants)
     }
 }
 
-/// What is not given is as in `default`.
-fn limits(form: LimitsForm, default: Limits) -> Result<Limits, String> {
-    let bytes = match form.bytes_per_second {
+/// Resolves the limits in `section`, taking missing values from `default`.
+fn resolve_limits(section: LimitsSection, default: TenantLimits) -> Result<TenantLimits, String> {
+    let bytes = match section.bytes_per_second {
         None => default.bytes_per_second,
-        Some(SizeForm::Bytes(bytes)) => bytes,
-        Some(SizeForm::Text(text)) => {
+        Some(SizeValue::Bytes(bytes)) => bytes,
+        Some(SizeValue::Text(text)) => {
             let size: ByteSize = text.parse().map_err(|error| format!("bytes_per_second: {error}"))?;
             size.bytes()
         }
     };
-    Ok(Limits {
-        spans_per_second: form.spans_per_second.unwrap_or(default.spans_per_second),
+    Ok(TenantLimits {
+        spans_per_second: section.spans_per_second.unwrap_or(default.spans_per_second),
         bytes_per_second: bytes,
-        concurrent_queries: form.concurrent_queries.unwrap_or(default.concurrent_queries),
+        concurrent_queries: section.concurrent_queries.unwrap_or(default.concurrent_queries),
     })
 }
 
-impl Tenants {
+impl TenantRegistry {
     pub fn by_name(&self, name: &str) -> Option<TenantId> {
         self.names.get(name).copied()
     }
 
-    /// All names, each with its tenant; one may have several.
+    /// Returns all names with their tenants. A tenant may have several names.
     pub fn names(&self) -> impl Iterator<Item = (&str, TenantId)> {
         self.names.iter().map(|(name, tenant)| (name.as_str(), *tenant))
     }
 
-    pub fn limits(&self, tenant: TenantId) -> Limits {
-        self.listed.get(&tenant).copied().unwrap_or(self.others)
+    pub fn limits(&self, tenant: TenantId) -> TenantLimits {
+        self.listed.get(&tenant).copied().unwrap_or(self.default_limits)
     }
 
-    /// Whether the file lists it, so that metrics may name it.
+    /// True if the file lists the tenant. Only listed tenants may appear in metric labels.
     pub fn is_listed(&self, tenant: TenantId) -> bool {
         self.listed.contains_key(&tenant)
     }
@@ -163,13 +164,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tenants_have_the_common_limits_where_they_have_none_of_their_own() {
+    fn tenants_inherit_the_default_limits_unless_overridden() {
         let text = "[limits]\nspans_per_second = 10\nbytes_per_second = \"1KiB\"\n\
                     [[tenant]]\nid = \"1:2\"\nnames = [\"a\", \"b\"]\nspans_per_second = 0\nconcurrent_queries = \"3\"\n";
-        let tenants: Tenants = text.parse().unwrap();
+        let tenants: TenantRegistry = text.parse().unwrap();
         let tenant = TenantId::new(1, 2);
         assert_eq!(tenants.by_name("b"), Some(tenant));
-        let limits = |spans, bytes, queries| Limits {
+        let limits = |spans, bytes, queries| TenantLimits {
             spans_per_second: spans,
             bytes_per_second: bytes,
             concurrent_queries: queries,
@@ -180,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_named() {
+    fn errors_describe_the_mistake() {
         for (text, expected) in [
             ("[[tenant]]\nid = \"a\"", "unsigned 32-bit"),
             ("[[tenant]]\nid = \"1\"\n[[tenant]]\nid = \"1:0\"", "twice"),
@@ -201,7 +202,7 @@ mod tests {
                 "expected a non-negative integer",
             ),
         ] {
-            let error = text.parse::<Tenants>().unwrap_err();
+            let error = text.parse::<TenantRegistry>().unwrap_err();
             assert!(error.contains(expected), "{text}: {error}");
         }
     }

@@ -1,15 +1,18 @@
-//! Tenants: which one a request names, under which names tenants are known, and what they may use. Names and limits come
-//! out of one file; without it tenants have numbers only, and no limits of their own.
+//! Multi-tenancy: the tenant of a request, tenant names, and per-tenant limits. Names and limits are read from one
+//! file. Without it, tenants only have numeric ids and no limits of their own.
 
-mod bucket;
 mod config;
 mod file;
 mod headers;
+mod limiter;
 mod pattern;
-mod quotas;
+mod token_bucket;
 
 pub use config::{TenancyError, TenantConfig};
-pub use file::{Limits, Tenants};
-pub use headers::{ACCOUNT, HEADERS, OtherTenants, PROJECT, TenantError, named, tenant_of, together};
+pub use file::{TenantLimits, TenantRegistry};
+pub use headers::{
+    ACCOUNT_HEADER, OtherTenants, PROJECT_HEADER, TENANT_HEADERS, TenantError, parse_multi_tenant, resolve_tenant,
+    tenant_from_headers,
+};
+pub use limiter::{LimitReached, TenantLimiter, TenantQueryPermit};
 pub use pattern::TenantPattern;
-pub use quotas::{LimitReached, QueryPlace, Quotas};

@@ -1,9 +1,9 @@
-//! The side of a connection that calls.
+//! The client side of TLS connections.
 
 use super::TlsError;
-use super::pem::{self, Pair};
-use super::versions::provider;
-use crate::reload::Reloaded;
+use super::pem::{self, CertKeyPaths};
+use super::versions::crypto_provider;
+use crate::reload::HotReloaded;
 use parking_lot::RwLock;
 use std::collections::HashMap;
 use std::fmt;
@@ -21,27 +21,27 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::sign::SingleCertAndKey;
 use tokio_rustls::rustls::{ClientConfig, DigitallySignedStruct, Error, InvalidMessage, SignatureScheme};
 
-/// What a caller trusts and shows.
+/// The certificates that a client trusts and presents.
 #[derive(Clone, Debug)]
-pub(super) struct ClientFiles {
-    /// Certificates of authorities; those of the system if `None`
-    pub(super) authorities: Option<PathBuf>,
-    /// The caller's own
-    pub(super) pair: Option<Pair>,
-    /// Whoever answers is trusted
-    pub(super) trust_anybody: bool,
-    /// The flag that names the file of authorities
-    pub(super) authorities_flag: &'static str,
+pub(super) struct ClientTlsSettings {
+    /// The file with the CA certificates. `None` selects the system's.
+    pub(super) ca_file: Option<PathBuf>,
+    /// The client's own certificate and key.
+    pub(super) identity: Option<CertKeyPaths>,
+    /// Disables verification of the server's certificate.
+    pub(super) skip_verify: bool,
+    /// The name of the flag that sets the CA file.
+    pub(super) ca_flag: &'static str,
 }
 
 /// Encrypts connections to other nodes. Cheap to clone.
 #[derive(Clone)]
 pub struct ClientTls {
-    config: Reloaded<ClientConfig>,
-    /// The name that certificates must have, where it is not that of the address
+    config: HotReloaded<ClientConfig>,
+    /// The name that server certificates must have, if it differs from the host in the address.
     server_name: Option<ServerName<'static>>,
-    /// The names under which addresses were found
-    names: Arc<RwLock<HashMap<IpAddr, ServerName<'static>>>>,
+    /// The host name from which each address was resolved.
+    resolved_names: Arc<RwLock<HashMap<IpAddr, ServerName<'static>>>>,
 }
 
 impl fmt::Debug for ClientTls {
@@ -53,8 +53,8 @@ impl fmt::Debug for ClientTls {
 }
 
 impl ClientTls {
-    /// `server_name` is the name that certificates must have; `None` for that of the address.
-    pub(super) fn load(files: ClientFiles, server_name: Option<&str>) -> Result<Self, TlsError> {
+    /// `server_name` is the name that server certificates must have. `None` selects the host in the address.
+    pub(super) fn load(settings: ClientTlsSettings, server_name: Option<&str>) -> Result<Self, TlsError> {
         let server_name = match server_name.map(|name| ServerName::try_from(name.to_owned())) {
             None => None,
             Some(Ok(name)) => Some(name),
@@ -64,71 +64,77 @@ impl ClientTls {
                 ));
             }
         };
-        let pair = files
-            .pair
+        let pair = settings
+            .identity
             .iter()
             .flat_map(|pair| [pair.certificate.clone(), pair.key.clone()]);
-        let paths = files.authorities.iter().cloned().chain(pair).collect();
-        let config = Reloaded::watch("certificate for other nodes", paths, move || files.read())?;
+        let paths = settings.ca_file.iter().cloned().chain(pair).collect();
+        let config = HotReloaded::watch("certificate for other nodes", paths, move || settings.read())?;
         Ok(Self {
             config,
             server_name,
-            names: Arc::default(),
+            resolved_names: Arc::default(),
         })
     }
 
-    /// Remembers that `host` is the name of these addresses. Nodes that are called by them may show certificates for the name.
-    pub fn found(&self, host: &str, addrs: &[SocketAddr]) {
-        // An address is found under itself, too.
+    /// Records that `host` resolved to these addresses. A node that is contacted at one of them may present a
+    /// certificate for `host`.
+    pub fn record_resolved(&self, host: &str, addrs: &[SocketAddr]) {
+        // Skip IP addresses, which resolve to themselves.
         let Ok(name @ ServerName::DnsName(_)) = ServerName::try_from(host.to_owned()) else {
             return;
         };
-        let mut names = self.names.write();
+        let mut names = self.resolved_names.write();
         names.retain(|_, known| *known != name);
         names.extend(addrs.iter().map(|addr| (addr.ip(), name.clone())));
     }
 
-    /// Connects to `host`, whose certificate must have this name unless another is configured. Where `host` is an address that
-    /// was found under a name, that name is good as well.
+    /// Connects to `host`, whose certificate must be valid for that name unless another server name is configured. If
+    /// `host` is an address that was resolved from a host name, that name is accepted too.
     ///
     /// # Errors
-    /// When it cannot be reached, or its certificate is not good. The text says which.
+    /// Fails if the host is unreachable or its certificate is invalid. The message says which.
     pub async fn connect(&self, host: &str, port: u16) -> io::Result<TlsStream<TcpStream>> {
         if let Some(name) = &self.server_name {
             return self.connect_as(name.clone(), host, port).await;
         }
-        let as_called = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-        let Some(name) = self.name_of(host) else {
-            return self.connect_as(as_called, host, port).await;
+        let dialed_name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
+        let Some(name) = self.resolved_name(host) else {
+            return self.connect_as(dialed_name, host, port).await;
         };
         match self.connect_as(name, host, port).await {
-            // The certificate may have the address and not the name.
+            // The certificate may list the address but not the name.
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-                let connected = self.connect_as(as_called, host, port).await;
+                let connected = self.connect_as(dialed_name, host, port).await;
                 connected.map_err(|_| error)
             }
             connected => connected,
         }
     }
 
-    /// The name under which an address was found.
-    fn name_of(&self, host: &str) -> Option<ServerName<'static>> {
+    /// Returns the host name from which an address was resolved.
+    fn resolved_name(&self, host: &str) -> Option<ServerName<'static>> {
         let addr: IpAddr = host.parse().ok()?;
-        self.names.read().get(&addr).cloned()
+        self.resolved_names.read().get(&addr).cloned()
     }
 
-    /// Connects to `host`, whose certificate must have this name.
+    /// Connects to `host`, whose certificate must be valid for `name`.
     async fn connect_as(&self, name: ServerName<'static>, host: &str, port: u16) -> io::Result<TlsStream<TcpStream>> {
         let stream = TcpStream::connect((host, port)).await?;
         stream.set_nodelay(true)?;
         let config = Arc::clone(&self.config.load());
         let connected = TlsConnector::from(config).connect(name, stream).await;
-        connected.map_err(|error| io::Error::new(error.kind(), format!("TLS to {host}:{port}: {}", explained(&error))))
+        connected.map_err(|error| {
+            io::Error::new(
+                error.kind(),
+                format!("TLS to {host}:{port}: {}", describe_error(&error)),
+            )
+        })
     }
 }
 
-/// rustls' text, and what it mostly means.
-fn explained(error: &io::Error) -> String {
+/// Returns the rustls error message, or the usual cause if it is known.
+fn describe_error(error: &io::Error) -> String {
     let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<Error>());
     match cause {
         Some(Error::InvalidMessage(InvalidMessage::InvalidContentType)) => "the peer does not use TLS".to_owned(),
@@ -136,25 +142,25 @@ fn explained(error: &io::Error) -> String {
     }
 }
 
-impl ClientFiles {
+impl ClientTlsSettings {
     fn read(&self) -> Result<ClientConfig, TlsError> {
-        let provider = provider(&[]);
+        let provider = crypto_provider(&[]);
         let builder = ClientConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions()?;
-        let builder = match self.trust_anybody {
+        let builder = match self.skip_verify {
             true => builder
                 .dangerous()
-                .with_custom_certificate_verifier(Arc::new(TrustAnybody(provider.clone()))),
+                .with_custom_certificate_verifier(Arc::new(AcceptAnyCertificate(provider.clone()))),
             false => {
-                let roots = match &self.authorities {
-                    Some(path) => pem::authorities(path)?,
-                    None => pem::system_authorities(self.authorities_flag)?,
+                let roots = match &self.ca_file {
+                    Some(path) => pem::read_ca_certificates(path)?,
+                    None => pem::system_ca_certificates(self.ca_flag)?,
                 };
                 let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider.clone());
                 let verifier = verifier.build().map_err(|error| TlsError::Flags(error.to_string()))?;
                 builder.with_webpki_verifier(verifier)
             }
         };
-        let mut config = match &self.pair {
+        let mut config = match &self.identity {
             None => builder.with_no_client_auth(),
             Some(pair) => {
                 let pair = pair.read(&provider)?;
@@ -166,11 +172,11 @@ impl ClientFiles {
     }
 }
 
-/// Takes any certificate, as long as the other side has its key.
+/// Accepts any certificate, as long as the peer has its private key.
 #[derive(Debug)]
-struct TrustAnybody(Arc<CryptoProvider>);
+struct AcceptAnyCertificate(Arc<CryptoProvider>);
 
-impl ServerCertVerifier for TrustAnybody {
+impl ServerCertVerifier for AcceptAnyCertificate {
     fn verify_server_cert(
         &self,
         _: &CertificateDer<'_>,

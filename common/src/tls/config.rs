@@ -1,15 +1,15 @@
-//! The flags of TLS: those of listeners under VictoriaMetrics' names, those of connections to storage nodes under
-//! VictoriaTraces', and those between storage nodes.
+//! TLS flags: for listeners (named as in VictoriaMetrics), for connections to storage nodes (named as in
+//! VictoriaTraces), and for connections between storage nodes.
 
-use super::client::ClientFiles;
-use super::pem::Pair;
-use super::server::ServerFiles;
-use super::versions::{CipherSuite, MinVersion};
+use super::client::ClientTlsSettings;
+use super::pem::CertKeyPaths;
+use super::server::ServerTlsSettings;
+use super::versions::{CipherSuite, MinTlsVersion};
 use super::{ClientTls, ServerTls, TlsError};
 use clap::Args;
 use std::path::{Path, PathBuf};
 
-/// TLS of a program's first listener.
+/// TLS flags for the main listener.
 #[derive(Args, Clone, Debug, Default)]
 pub struct TlsConfig {
     /// Serve --httpListenAddr over TLS only. Requires --tlsCertFile and --tlsKeyFile
@@ -24,14 +24,14 @@ pub struct TlsConfig {
     pub tls_key_file: Option<PathBuf>,
     /// Minimum TLS version that clients may use: TLS12 or TLS13
     #[arg(long = "tlsMinVersion", default_value = "TLS12", value_name = "VERSION")]
-    pub tls_min_version: MinVersion,
+    pub tls_min_version: MinTlsVersion,
     /// Cipher suites for TLS 1.2, by their IANA names. Default: all secure ones. TLS 1.3 cipher suites are always
     /// allowed
     #[arg(long = "tlsCipherSuites", value_name = "SUITE")]
     pub tls_cipher_suites: Vec<CipherSuite>,
 }
 
-/// TLS of the listener for OTLP/gRPC.
+/// TLS flags for the OTLP/gRPC listener.
 #[derive(Args, Clone, Debug, Default)]
 pub struct OtlpGrpcTlsConfig {
     /// Serve --otlpGRPCListenAddr over TLS only. Default: the value of --tls
@@ -51,13 +51,13 @@ pub struct OtlpGrpcTlsConfig {
     pub otlp_grpc_tls_key_file: Option<PathBuf>,
     /// Minimum TLS version that clients may use at --otlpGRPCListenAddr. Default: --tlsMinVersion
     #[arg(long = "otlpGRPC.tlsMinVersion", value_name = "VERSION")]
-    pub otlp_grpc_tls_min_version: Option<MinVersion>,
+    pub otlp_grpc_tls_min_version: Option<MinTlsVersion>,
     /// Cipher suites for TLS 1.2 at --otlpGRPCListenAddr. Default: --tlsCipherSuites
     #[arg(long = "otlpGRPC.tlsCipherSuites", value_name = "SUITE")]
     pub otlp_grpc_tls_cipher_suites: Vec<CipherSuite>,
 }
 
-/// TLS towards storage nodes, for insert and select nodes.
+/// TLS flags for connections from insert and select nodes to storage nodes.
 #[derive(Args, Clone, PartialEq, Debug, Default)]
 pub struct StorageNodeTlsConfig {
     /// Connect to storage nodes over TLS. They must run with --tls
@@ -80,7 +80,7 @@ pub struct StorageNodeTlsConfig {
     pub storage_node_tls_insecure_skip_verify: bool,
 }
 
-/// TLS of a program that only calls nodes.
+/// TLS flags for a binary that is only a client of nodes.
 #[derive(Args, Clone, PartialEq, Debug, Default)]
 pub struct CallerTlsConfig {
     /// Connect to nodes over TLS. Implied by an https:// address and by any other TLS flag
@@ -103,7 +103,7 @@ pub struct CallerTlsConfig {
     pub tls_insecure_skip_verify: bool,
 }
 
-/// TLS between storage nodes.
+/// TLS flags for connections between storage nodes.
 #[derive(Args, Clone, PartialEq, Debug, Default)]
 pub struct InternalTlsConfig {
     /// Connect to other storage nodes over TLS. They must run with --tls
@@ -129,50 +129,51 @@ pub struct InternalTlsConfig {
 }
 
 impl TlsConfig {
-    /// What the listener needs for TLS; `None` without it. Clients are asked for certificates of `client_authorities`, if
-    /// given. To be called within a runtime.
+    /// Loads the listener's TLS configuration, or returns `None` if TLS is disabled. If `client_ca_file` is given, the
+    /// server requests client certificates issued by those CAs. Must be called within a Tokio runtime.
     ///
     /// # Errors
-    /// When a file is missing or bad.
-    pub fn server(&self, client_authorities: Option<&Path>) -> Result<Option<ServerTls>, TlsError> {
+    /// Fails if a file is missing or invalid.
+    pub fn server(&self, client_ca_file: Option<&Path>) -> Result<Option<ServerTls>, TlsError> {
         if !self.tls {
             return Ok(None);
         }
-        let pair = pair(&self.tls_cert_file, &self.tls_key_file, "--tls")?;
-        ServerTls::load(ServerFiles {
-            pair: pair.ok_or_else(|| TlsError::Flags("--tls requires --tlsCertFile and --tlsKeyFile".to_owned()))?,
+        let pair = cert_key_paths(&self.tls_cert_file, &self.tls_key_file, "--tls")?;
+        ServerTls::load(ServerTlsSettings {
+            identity: pair
+                .ok_or_else(|| TlsError::Flags("--tls requires --tlsCertFile and --tlsKeyFile".to_owned()))?,
             min_version: self.tls_min_version,
             suites: self.tls_cipher_suites.clone(),
-            client_authorities: client_authorities.map(Path::to_owned),
+            client_ca_file: client_ca_file.map(Path::to_owned),
         })
         .map(Some)
     }
 }
 
 impl OtlpGrpcTlsConfig {
-    /// What the listener needs for TLS; `None` without it. What is not given is as for the `first` listener. To be called
-    /// within a runtime.
+    /// Loads the listener's TLS configuration, or returns `None` if TLS is disabled. Unset flags default to those of
+    /// the `main` listener. Must be called within a Tokio runtime.
     ///
     /// # Errors
-    /// When a file is missing or bad.
-    pub fn server(&self, first: &TlsConfig) -> Result<Option<ServerTls>, TlsError> {
-        let own = pair(
+    /// Fails if a file is missing or invalid.
+    pub fn server(&self, main: &TlsConfig) -> Result<Option<ServerTls>, TlsError> {
+        let grpc_pair = cert_key_paths(
             &self.otlp_grpc_tls_cert_file,
             &self.otlp_grpc_tls_key_file,
             "--otlpGRPC.tls",
         )?;
-        let (certificate, key) = match own {
-            Some(own) => (Some(own.certificate), Some(own.key)),
-            None => (first.tls_cert_file.clone(), first.tls_key_file.clone()),
+        let (certificate, key) = match grpc_pair {
+            Some(grpc_pair) => (Some(grpc_pair.certificate), Some(grpc_pair.key)),
+            None => (main.tls_cert_file.clone(), main.tls_key_file.clone()),
         };
         let config = TlsConfig {
-            tls: self.otlp_grpc_tls.unwrap_or(first.tls),
+            tls: self.otlp_grpc_tls.unwrap_or(main.tls),
             tls_cert_file: certificate,
             tls_key_file: key,
-            tls_min_version: self.otlp_grpc_tls_min_version.unwrap_or(first.tls_min_version),
+            tls_min_version: self.otlp_grpc_tls_min_version.unwrap_or(main.tls_min_version),
             tls_cipher_suites: match self.otlp_grpc_tls_cipher_suites.as_slice() {
-                [] => first.tls_cipher_suites.clone(),
-                own => own.to_vec(),
+                [] => main.tls_cipher_suites.clone(),
+                suites => suites.to_vec(),
             },
         };
         if config.tls && config.tls_cert_file.is_none() {
@@ -184,31 +185,31 @@ impl OtlpGrpcTlsConfig {
 }
 
 impl StorageNodeTlsConfig {
-    /// What calls need for TLS; `None` without it. To be called within a runtime.
+    /// Loads the client TLS configuration, or returns `None` if TLS is disabled. Must be called within a Tokio runtime.
     ///
     /// # Errors
-    /// When a file is missing or bad.
+    /// Fails if a file is missing or invalid.
     pub fn client(&self) -> Result<Option<ClientTls>, TlsError> {
         if !self.storage_node_tls {
             return Ok(None);
         }
         let (certificate, key) = (&self.storage_node_tls_cert_file, &self.storage_node_tls_key_file);
-        let files = ClientFiles {
-            authorities: self.storage_node_tls_ca_file.clone(),
-            pair: pair(certificate, key, "--storageNode.tls")?,
-            trust_anybody: self.storage_node_tls_insecure_skip_verify,
-            authorities_flag: "--storageNode.tlsCAFile",
+        let settings = ClientTlsSettings {
+            ca_file: self.storage_node_tls_ca_file.clone(),
+            identity: cert_key_paths(certificate, key, "--storageNode.tls")?,
+            skip_verify: self.storage_node_tls_insecure_skip_verify,
+            ca_flag: "--storageNode.tlsCAFile",
         };
-        ClientTls::load(files, self.storage_node_tls_server_name.as_deref()).map(Some)
+        ClientTls::load(settings, self.storage_node_tls_server_name.as_deref()).map(Some)
     }
 }
 
 impl InternalTlsConfig {
-    /// The authorities that certificates of callers must come from; `None` where callers need none.
+    /// Returns the CA file for verifying client certificates, or `None` if clients need no certificate.
     ///
     /// # Errors
-    /// When they are given, and the node's own `listener` has no TLS.
-    pub fn client_authorities(&self, listener: &TlsConfig) -> Result<Option<&Path>, TlsError> {
+    /// Fails if the file is set but the node's own `listener` does not use TLS.
+    pub fn client_ca_file(&self, listener: &TlsConfig) -> Result<Option<&Path>, TlsError> {
         match &self.internal_tls_ca_file {
             Some(_) if !listener.tls => Err(TlsError::Flags(
                 "--internal.tlsCAFile enables client certificate verification, which requires --tls".to_owned(),
@@ -217,62 +218,68 @@ impl InternalTlsConfig {
         }
     }
 
-    /// What calls to other storage nodes need for TLS; `None` without it. To be called within a runtime.
+    /// Loads the TLS configuration for connections to other storage nodes, or returns `None` if TLS is disabled. Must
+    /// be called within a Tokio runtime.
     ///
     /// # Errors
-    /// When a file is missing or bad.
+    /// Fails if a file is missing or invalid.
     pub fn client(&self, listener: &TlsConfig) -> Result<Option<ClientTls>, TlsError> {
         if !self.internal_tls {
             return Ok(None);
         }
         let (certificate, key) = (&self.internal_tls_cert_file, &self.internal_tls_key_file);
-        let own = pair(certificate, key, "--internal.tls")?;
+        let internal_pair = cert_key_paths(certificate, key, "--internal.tls")?;
         let (certificate, key) = (&listener.tls_cert_file, &listener.tls_key_file);
-        let files = ClientFiles {
-            authorities: self.internal_tls_ca_file.clone(),
-            pair: match own {
-                Some(own) => Some(own),
-                None => pair(certificate, key, "--tls")?,
+        let settings = ClientTlsSettings {
+            ca_file: self.internal_tls_ca_file.clone(),
+            identity: match internal_pair {
+                Some(internal_pair) => Some(internal_pair),
+                None => cert_key_paths(certificate, key, "--tls")?,
             },
-            trust_anybody: self.internal_tls_insecure_skip_verify,
-            authorities_flag: "--internal.tlsCAFile",
+            skip_verify: self.internal_tls_insecure_skip_verify,
+            ca_flag: "--internal.tlsCAFile",
         };
-        ClientTls::load(files, self.internal_tls_server_name.as_deref()).map(Some)
+        ClientTls::load(settings, self.internal_tls_server_name.as_deref()).map(Some)
     }
 }
 
 impl CallerTlsConfig {
-    /// Whether a flag asks for TLS.
-    pub fn is_wanted(&self) -> bool {
-        let named = self.tls_ca_file.is_some() || self.tls_cert_file.is_some() || self.tls_key_file.is_some();
-        self.tls || named || self.tls_server_name.is_some() || self.tls_insecure_skip_verify
+    /// True if any flag enables TLS.
+    pub fn is_enabled(&self) -> bool {
+        let has_files = self.tls_ca_file.is_some() || self.tls_cert_file.is_some() || self.tls_key_file.is_some();
+        self.tls || has_files || self.tls_server_name.is_some() || self.tls_insecure_skip_verify
     }
 
-    /// What calls over TLS need. To be called within a runtime.
+    /// Loads the client TLS configuration. Must be called within a Tokio runtime.
     ///
     /// # Errors
-    /// When a file is missing or bad.
+    /// Fails if a file is missing or invalid.
     pub fn client(&self) -> Result<ClientTls, TlsError> {
-        let files = ClientFiles {
-            authorities: self.tls_ca_file.clone(),
-            pair: pair(&self.tls_cert_file, &self.tls_key_file, "--tls")?,
-            trust_anybody: self.tls_insecure_skip_verify,
-            authorities_flag: "--tlsCAFile",
+        let settings = ClientTlsSettings {
+            ca_file: self.tls_ca_file.clone(),
+            identity: cert_key_paths(&self.tls_cert_file, &self.tls_key_file, "--tls")?,
+            skip_verify: self.tls_insecure_skip_verify,
+            ca_flag: "--tlsCAFile",
         };
-        ClientTls::load(files, self.tls_server_name.as_deref())
+        ClientTls::load(settings, self.tls_server_name.as_deref())
     }
 }
 
-/// A certificate and its key, which are given both or not at all. `switch` begins their flags' names.
-fn pair(certificate: &Option<PathBuf>, key: &Option<PathBuf>, switch: &str) -> Result<Option<Pair>, TlsError> {
+/// Combines a certificate and its key, which must be set together or not at all. `flag_prefix` is the common prefix of
+/// their flags.
+fn cert_key_paths(
+    certificate: &Option<PathBuf>,
+    key: &Option<PathBuf>,
+    flag_prefix: &str,
+) -> Result<Option<CertKeyPaths>, TlsError> {
     match (certificate, key) {
-        (Some(certificate), Some(key)) => Ok(Some(Pair {
+        (Some(certificate), Some(key)) => Ok(Some(CertKeyPaths {
             certificate: certificate.clone(),
             key: key.clone(),
         })),
         (None, None) => Ok(None),
         _ => Err(TlsError::Flags(format!(
-            "{switch}CertFile and {switch}KeyFile must be set together"
+            "{flag_prefix}CertFile and {flag_prefix}KeyFile must be set together"
         ))),
     }
 }

@@ -1,10 +1,10 @@
-//! Why TLS cannot be set up.
+//! Errors in setting up TLS.
 
 use std::io;
 use std::path::PathBuf;
 use tokio_rustls::rustls;
 
-/// What is wrong with the flags of TLS or with the files that they name.
+/// A problem with the TLS flags or the files that they name.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     #[error("cannot read {path:?}: {error}")]
@@ -24,10 +24,10 @@ pub enum TlsError {
         error: rustls::Error,
     },
     #[error("the system has no readable CA certificates: provide a CA file with {0}")]
-    NoAuthorities(&'static str),
-    /// Flags that do not fit
+    NoSystemCas(&'static str),
+    /// The flags are invalid or inconsistent.
     #[error("{0}")]
     Flags(String),
     #[error("TLS: {0}")]
-    Refused(#[from] rustls::Error),
+    Rustls(#[from] rustls::Error),
 }

@@ -1,5 +1,5 @@
-//! TLS for listeners and for the connections to storage nodes, by rustls. Certificates are read again when their files
-//! change. It knows nothing of what is said over the connections.
+//! TLS for listeners and for connections to storage nodes, based on rustls. Certificates are reloaded when their files
+//! change. This module knows nothing about the application protocols.
 
 mod client;
 mod config;

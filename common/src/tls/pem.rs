@@ -1,4 +1,4 @@
-//! Certificates and keys out of PEM files.
+//! Reads certificates and keys from PEM files.
 
 use super::TlsError;
 use std::path::{Path, PathBuf};
@@ -9,25 +9,25 @@ use tokio_rustls::rustls::pki_types::pem::{Error as PemError, PemObject};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::sign::CertifiedKey;
 
-/// Where a certificate, with those between it and its authority, and its key are.
+/// The paths of a certificate chain and its private key.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Pair {
+pub(super) struct CertKeyPaths {
     pub(super) certificate: PathBuf,
     pub(super) key: PathBuf,
 }
 
-impl Pair {
-    /// Reads both.
+impl CertKeyPaths {
+    /// Reads the certificate chain and the key.
     ///
     /// # Errors
-    /// When a file cannot be read or is none, or when the two do not belong together.
+    /// Fails if a file is unreadable or invalid, or if the key does not match the certificate.
     pub(super) fn read(&self, provider: &CryptoProvider) -> Result<Arc<CertifiedKey>, TlsError> {
-        let chain = certificates(&self.certificate)?;
+        let chain = read_certificates(&self.certificate)?;
         let bytes = read(&self.key)?;
         let key = match PrivateKeyDer::from_pem_slice(&bytes) {
             Ok(key) => key,
             Err(error) => match PrivateKeyDer::try_from(bytes.as_slice()) {
-                // Some programs save keys without the text around them.
+                // Some tools save keys as raw DER, without the PEM encoding.
                 Ok(key) => key.clone_key(),
                 Err(_) if matches!(error, PemError::NoItemsFound) || has_passphrase(&bytes) => {
                     return Err(TlsError::NoKey {
@@ -47,13 +47,13 @@ impl Pair {
     }
 }
 
-/// The certificates of authorities in a file.
+/// Reads the CA certificates in a file.
 ///
 /// # Errors
-/// When it cannot be read, or holds no certificate of an authority.
-pub(super) fn authorities(path: &Path) -> Result<RootCertStore, TlsError> {
+/// Fails if the file is unreadable or contains no usable CA certificate.
+pub(super) fn read_ca_certificates(path: &Path) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
-    for certificate in certificates(path)? {
+    for certificate in read_certificates(path)? {
         roots.add(certificate).map_err(|error| TlsError::BadCertificate {
             path: path.to_owned(),
             reason: error.to_string(),
@@ -62,28 +62,28 @@ pub(super) fn authorities(path: &Path) -> Result<RootCertStore, TlsError> {
     Ok(roots)
 }
 
-/// The certificates of the authorities that the system trusts. `flag` would name a file instead.
+/// Loads the CA certificates that the system trusts. `flag` is the flag that the error suggests as an alternative.
 ///
 /// # Errors
-/// When there are none.
-pub(super) fn system_authorities(flag: &'static str) -> Result<RootCertStore, TlsError> {
+/// Fails if the system has none.
+pub(super) fn system_ca_certificates(flag: &'static str) -> Result<RootCertStore, TlsError> {
     let found = rustls_native_certs::load_native_certs();
     for error in &found.errors {
         tracing::warn!(%error, "cannot read some of the system's certificates");
     }
     let mut roots = RootCertStore::empty();
     match roots.add_parsable_certificates(found.certs) {
-        (0, _) => Err(TlsError::NoAuthorities(flag)),
+        (0, _) => Err(TlsError::NoSystemCas(flag)),
         _ => Ok(roots),
     }
 }
 
-fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let bytes = read(path)?;
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&bytes).collect();
     match chain {
         Ok(chain) if chain.is_empty() => match bytes.as_slice() {
-            // A certificate alone, as Windows exports it: a sequence that begins with another one.
+            // A single DER certificate, as Windows exports it: an ASN.1 sequence that starts with another sequence.
             [0x30, 0x82, _, _, 0x30, ..] | [0x30, 0x81, _, 0x30, ..] => Ok(vec![CertificateDer::from(bytes)]),
             _ => Err(TlsError::NoCertificate {
                 path: path.to_owned(),
@@ -100,7 +100,7 @@ fn has_passphrase(bytes: &[u8]) -> bool {
     text.contains("BEGIN ENCRYPTED PRIVATE KEY") || text.contains("Proc-Type: 4,ENCRYPTED")
 }
 
-/// What a file has in place of a certificate or a key, and what makes one of it.
+/// Describes what a file contains instead of the expected certificate or key, and how to convert it.
 fn hint(bytes: &[u8]) -> &'static str {
     let text = String::from_utf8_lossy(bytes);
     if has_passphrase(bytes) {
@@ -124,8 +124,8 @@ fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
         path: path.to_owned(),
         error,
     })?;
-    // Programs of Windows may have saved it with a byte-order mark or in UTF-16. Comments between certificates may be in any
-    // encoding.
+    // Windows tools may have saved the file with a byte order mark or in UTF-16. Comments between certificates may be
+    // in any encoding.
     Ok(match crate::text::decode(&bytes) {
         Ok(text) => text.into_owned().into_bytes(),
         Err(_) => bytes,

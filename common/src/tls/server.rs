@@ -1,9 +1,9 @@
-//! The side of a connection that listens.
+//! The server side of TLS connections.
 
 use super::TlsError;
-use super::pem::{self, Pair};
-use super::versions::{CipherSuite, MinVersion, provider};
-use crate::reload::Reloaded;
+use super::pem::{self, CertKeyPaths};
+use super::versions::{CipherSuite, MinTlsVersion, crypto_provider};
+use crate::reload::HotReloaded;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -16,46 +16,47 @@ use tokio_rustls::rustls::server::{NoClientAuth, WebPkiClientVerifier};
 use tokio_rustls::rustls::sign::SingleCertAndKey;
 use tokio_rustls::server::TlsStream;
 
-/// How long a client may take to agree on keys.
+/// Maximum duration of a client's handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// The first byte of a connection with TLS: that of a handshake record.
+/// The first byte of a TLS connection: the record type of a handshake.
 const HANDSHAKE_RECORD: u8 = 22;
-/// The first letters of HTTP/2 without TLS; those of HTTP/1 are a method's.
-const HTTP2: &[u8] = b"PRI";
-const PLAIN_HTTP: &[u8] =
+/// The first bytes of a plaintext HTTP/2 connection. An HTTP/1 connection starts with a method name.
+const HTTP2_PREFIX: &[u8] = b"PRI";
+const PLAIN_HTTP_RESPONSE: &[u8] =
     b"HTTP/1.0 400 Bad Request\r\ncontent-type: text/plain; charset=utf-8\r\nconnection: close\r\n\r\n\
     this port speaks HTTPS only\n";
 
-/// Says of a request that its connection's client showed a certificate of the demanded authority.
+/// A request extension which indicates that the client presented a certificate from the required CA.
 #[derive(Clone, Copy, Debug)]
 pub struct VerifiedClient;
 
-/// What a listener shows and demands.
+/// The certificate that a listener presents, and its requirements for clients.
 #[derive(Clone, Debug)]
-pub(super) struct ServerFiles {
-    pub(super) pair: Pair,
-    pub(super) min_version: MinVersion,
+pub(super) struct ServerTlsSettings {
+    pub(super) identity: CertKeyPaths,
+    pub(super) min_version: MinTlsVersion,
     pub(super) suites: Vec<CipherSuite>,
-    /// Certificates of the authorities for clients. Clients may still come without one: what they may do then is not
-    /// decided here
-    pub(super) client_authorities: Option<PathBuf>,
+    /// The CA certificates for verifying clients. Clients may still connect without a certificate; their access is
+    /// decided elsewhere.
+    pub(super) client_ca_file: Option<PathBuf>,
 }
 
 /// Encrypts the connections of one listener. Cheap to clone.
 #[derive(Clone)]
-pub struct ServerTls(Reloaded<ServerConfig>);
+pub struct ServerTls(HotReloaded<ServerConfig>);
 
 impl ServerTls {
-    pub(super) fn load(files: ServerFiles) -> Result<Self, TlsError> {
-        let mut paths = vec![files.pair.certificate.clone(), files.pair.key.clone()];
-        paths.extend(files.client_authorities.clone());
-        Reloaded::watch("listener's certificate", paths, move || files.read()).map(Self)
+    pub(super) fn load(settings: ServerTlsSettings) -> Result<Self, TlsError> {
+        let mut paths = vec![settings.identity.certificate.clone(), settings.identity.key.clone()];
+        paths.extend(settings.client_ca_file.clone());
+        HotReloaded::watch("listener's certificate", paths, move || settings.read()).map(Self)
     }
 
-    /// The handshake of a new connection.
+    /// Performs the handshake on a new connection.
     ///
     /// # Errors
-    /// When the client does not speak TLS (it is told so, where it speaks HTTP/1), is too slow, or does not agree.
+    /// Fails if the client does not use TLS (an HTTP/1 client gets a response that says so), is too slow, or fails the
+    /// negotiation.
     pub async fn accept(&self, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
         let config = Arc::clone(&self.0.load());
         tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake(config, stream))
@@ -71,8 +72,8 @@ async fn handshake(config: Arc<ServerConfig>, mut stream: TcpStream) -> io::Resu
         Some([HANDSHAKE_RECORD, ..]) => TlsAcceptor::from(config).accept(stream).await,
         Some([]) => Err(io::ErrorKind::UnexpectedEof.into()),
         Some(start) => {
-            if !HTTP2.starts_with(start) {
-                stream.write_all(PLAIN_HTTP).await?;
+            if !HTTP2_PREFIX.starts_with(start) {
+                stream.write_all(PLAIN_HTTP_RESPONSE).await?;
                 stream.shutdown().await?;
             }
             Err(io::Error::new(
@@ -84,25 +85,26 @@ async fn handshake(config: Arc<ServerConfig>, mut stream: TcpStream) -> io::Resu
     }
 }
 
-impl ServerFiles {
+impl ServerTlsSettings {
     fn read(&self) -> Result<ServerConfig, TlsError> {
-        let provider = provider(&self.suites);
-        let pair = self.pair.read(&provider)?;
-        let clients = match &self.client_authorities {
+        let provider = crypto_provider(&self.suites);
+        let pair = self.identity.read(&provider)?;
+        let client_verifier = match &self.client_ca_file {
             None => Arc::new(NoClientAuth),
-            Some(path) => {
-                WebPkiClientVerifier::builder_with_provider(Arc::new(pem::authorities(path)?), provider.clone())
-                    .allow_unauthenticated()
-                    .build()
-                    .map_err(|error| TlsError::BadCertificate {
-                        path: path.clone(),
-                        reason: error.to_string(),
-                    })?
-            }
+            Some(path) => WebPkiClientVerifier::builder_with_provider(
+                Arc::new(pem::read_ca_certificates(path)?),
+                provider.clone(),
+            )
+            .allow_unauthenticated()
+            .build()
+            .map_err(|error| TlsError::BadCertificate {
+                path: path.clone(),
+                reason: error.to_string(),
+            })?,
         };
         let mut config = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(self.min_version.versions())?
-            .with_client_cert_verifier(clients)
+            .with_client_cert_verifier(client_verifier)
             .with_cert_resolver(Arc::new(SingleCertAndKey::from(pair)));
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         Ok(config)

@@ -1,5 +1,4 @@
-//! Which versions and cipher suites of TLS are spoken, under the names that VictoriaMetrics and the registry of IANA have
-//! for them.
+//! The supported TLS versions and cipher suites, named as in VictoriaMetrics and the IANA registry.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,15 +7,15 @@ use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::version::{TLS12, TLS13};
 use tokio_rustls::rustls::{SupportedCipherSuite, SupportedProtocolVersion};
 
-/// The oldest version that a listener speaks.
+/// The oldest TLS version that a listener accepts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum MinVersion {
+pub enum MinTlsVersion {
     #[default]
     Tls12,
     Tls13,
 }
 
-impl FromStr for MinVersion {
+impl FromStr for MinTlsVersion {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -29,7 +28,7 @@ impl FromStr for MinVersion {
     }
 }
 
-impl fmt::Display for MinVersion {
+impl fmt::Display for MinTlsVersion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Tls12 => "TLS12",
@@ -38,19 +37,19 @@ impl fmt::Display for MinVersion {
     }
 }
 
-impl MinVersion {
+impl MinTlsVersion {
     pub(super) fn versions(self) -> &'static [&'static SupportedProtocolVersion] {
         match self {
-            Self::Tls12 => BOTH,
-            Self::Tls13 => NEWEST,
+            Self::Tls12 => TLS12_AND_TLS13,
+            Self::Tls13 => TLS13_ONLY,
         }
     }
 }
 
-static NEWEST: &[&SupportedProtocolVersion] = &[&TLS13];
-static BOTH: &[&SupportedProtocolVersion] = &[&TLS13, &TLS12];
+static TLS13_ONLY: &[&SupportedProtocolVersion] = &[&TLS13];
+static TLS12_AND_TLS13: &[&SupportedProtocolVersion] = &[&TLS13, &TLS12];
 
-/// A cipher suite of TLS 1.2, by its name at IANA.
+/// A TLS 1.2 cipher suite, identified by its IANA name.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct CipherSuite(SupportedCipherSuite);
 
@@ -58,8 +57,8 @@ impl FromStr for CipherSuite {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let of_12 = |suite: &&SupportedCipherSuite| suite.tls13().is_none();
-        let known = || ring::ALL_CIPHER_SUITES.iter().filter(of_12);
+        let is_tls12 = |suite: &&SupportedCipherSuite| suite.tls13().is_none();
+        let known = || ring::ALL_CIPHER_SUITES.iter().filter(is_tls12);
         let found = known().find(|suite| name(suite).eq_ignore_ascii_case(text.trim()));
         found.map(|suite| Self(*suite)).ok_or_else(|| {
             let names: Vec<String> = known().map(name).collect();
@@ -72,9 +71,9 @@ fn name(suite: &SupportedCipherSuite) -> String {
     format!("{:?}", suite.suite())
 }
 
-/// The cryptography with these suites for TLS 1.2, in this order; with all if none is named. Those of TLS 1.3 are always
-/// spoken.
-pub(super) fn provider(suites: &[CipherSuite]) -> Arc<CryptoProvider> {
+/// Returns a crypto provider with these TLS 1.2 suites in this order, or with all suites if the list is empty. The TLS
+/// 1.3 suites are always enabled.
+pub(super) fn crypto_provider(suites: &[CipherSuite]) -> Arc<CryptoProvider> {
     let mut provider = ring::default_provider();
     if !suites.is_empty() {
         provider.cipher_suites.retain(|suite| suite.tls13().is_some());
@@ -88,17 +87,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn versions_have_the_names_of_victoriametrics() {
-        assert_eq!("tls13".parse(), Ok(MinVersion::Tls13));
-        assert_eq!("TLS12".parse(), Ok(MinVersion::Tls12));
-        assert!("TLS10".parse::<MinVersion>().unwrap_err().contains("insecure"));
-        assert!("1.3".parse::<MinVersion>().is_err());
+    fn versions_use_victoriametrics_names() {
+        assert_eq!("tls13".parse(), Ok(MinTlsVersion::Tls13));
+        assert_eq!("TLS12".parse(), Ok(MinTlsVersion::Tls12));
+        assert!("TLS10".parse::<MinTlsVersion>().unwrap_err().contains("insecure"));
+        assert!("1.3".parse::<MinTlsVersion>().is_err());
     }
 
     #[test]
-    fn cipher_suites_have_the_names_of_iana() {
+    fn cipher_suites_use_iana_names() {
         let suite: CipherSuite = "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256".parse().unwrap();
-        let suites = provider(&[suite]).cipher_suites.clone();
+        let suites = crypto_provider(&[suite]).cipher_suites.clone();
         assert_eq!(suites.iter().filter(|suite| suite.tls13().is_none()).count(), 1);
         assert!(suites.iter().any(|suite| suite.tls13().is_some()));
         let error = "TLS_RSA_WITH_RC4_128_SHA".parse::<CipherSuite>().unwrap_err();

@@ -1,77 +1,83 @@
-//! Whole plans and answers as bytes: postcard of their serde forms. These are of the newest [`Schema`]; where it has changed a
-//! type, the form that it had is kept for the earlier ones, and chosen here.
+//! Encodes complete plans and results with postcard. Their serde forms are those of the newest [`WireSchema`]. If a
+//! schema changed a type, the old form is kept for earlier schemas and selected here.
 
-use super::Schema;
+use super::WireSchema;
 use super::error::WireError;
-use super::groups_v1::{self, GROUPS};
+use super::groups_v1::{self, GROUPS_VARIANT};
 use super::span_lists::TraceTable;
-use super::span_table::TRACES;
-use crate::otlp::SharedResources;
-use crate::query::{Answer, Plan, ScanStats};
+use super::span_table::TRACES_VARIANT;
+use crate::otlp::ResourceCache;
+use crate::query::{QueryPlan, QueryResult, ScanStats};
 use serde::{Deserialize, Serialize};
 
-/// A plan as a node is asked that knows the schema.
-pub fn encode_plan(plan: &Plan, schema: Schema) -> Result<Vec<u8>, WireError> {
+/// Encodes a plan for a node that supports `schema`.
+pub fn encode_plan(plan: &QueryPlan, schema: WireSchema) -> Result<Vec<u8>, WireError> {
     match schema {
-        Schema::V1 | Schema::V2 | Schema::V3 => encode(plan),
+        WireSchema::V1 | WireSchema::V2 | WireSchema::V3 => encode(plan),
     }
 }
 
-/// Reads [`encode_plan`].
+/// The inverse of [`encode_plan`].
 ///
 /// # Errors
-/// For bytes that are no plan, regular expressions that do not compile included.
-pub fn decode_plan(bytes: &[u8], schema: Schema) -> Result<Plan, WireError> {
+/// Fails if the bytes are not a valid plan, which includes regular expressions that do not compile.
+pub fn decode_plan(bytes: &[u8], schema: WireSchema) -> Result<QueryPlan, WireError> {
     match schema {
-        Schema::V1 | Schema::V2 | Schema::V3 => decode(bytes),
+        WireSchema::V1 | WireSchema::V2 | WireSchema::V3 => decode(bytes),
     }
 }
 
-/// A part of an answer in the schema of its question. Resources, scopes and texts that repeat over its spans are in it once.
-pub fn encode_answer(answer: &Answer, schema: Schema) -> Result<Vec<u8>, WireError> {
-    match (schema, answer) {
-        (Schema::V1, Answer::Groups { groups, stats }) => encode(&groups_v1::sent(groups, stats)),
-        (Schema::V1 | Schema::V2 | Schema::V3, answer) => encode(answer),
+/// Encodes one part of a result in the schema of its request. Resources, scopes and strings that repeat across its
+/// spans are written once.
+pub fn encode_result(result: &QueryResult, schema: WireSchema) -> Result<Vec<u8>, WireError> {
+    match (schema, result) {
+        (WireSchema::V1, QueryResult::Groups { groups, stats }) => encode(&groups_v1::to_v1(groups, stats)),
+        (WireSchema::V1 | WireSchema::V2 | WireSchema::V3, result) => encode(result),
     }
 }
 
-/// Reads [`encode_answer`].
+/// The inverse of [`encode_result`].
 ///
 /// # Errors
-/// For bytes that are no answer.
-pub fn decode_answer(bytes: &[u8], schema: Schema) -> Result<Answer, WireError> {
+/// Fails if the bytes are not a valid result.
+pub fn decode_result(bytes: &[u8], schema: WireSchema) -> Result<QueryResult, WireError> {
     match (schema, bytes.split_first()) {
-        (Schema::V1, Some((&GROUPS, fields))) => groups_v1::received(decode(fields)?),
-        (Schema::V1 | Schema::V2 | Schema::V3, _) => decode(bytes),
+        (WireSchema::V1, Some((&GROUPS_VARIANT, fields))) => groups_v1::from_v1(decode(fields)?),
+        (WireSchema::V1 | WireSchema::V2 | WireSchema::V3, _) => decode(bytes),
     }
 }
 
-/// As [`decode_answer`]. Spans of traces share `resources`, which other answers had too.
+/// Like [`decode_result`], but the spans of traces share resources with other results through the `resources` cache.
 ///
 /// # Errors
-/// For bytes that are no answer.
-pub fn decode_answer_sharing(bytes: &[u8], resources: &SharedResources, schema: Schema) -> Result<Answer, WireError> {
-    // Traces have the same form in all schemas: see [`super::SpanWriter`].
-    let Some((&TRACES, fields)) = bytes.split_first() else {
-        return decode_answer(bytes, schema);
+/// Fails if the bytes are not a valid result.
+pub fn decode_result_with_cache(
+    bytes: &[u8],
+    resources: &ResourceCache,
+    schema: WireSchema,
+) -> Result<QueryResult, WireError> {
+    // Traces have the same encoding in all schemas; see [`super::SpanTableWriter`].
+    let Some((&TRACES_VARIANT, fields)) = bytes.split_first() else {
+        return decode_result(bytes, schema);
     };
     let (table, stats): (TraceTable<'_>, ScanStats) = decode(fields)?;
     let found = table.read(Some(resources));
     let found = found.map_err(|error| WireError::Decode(error.to_string()))?;
-    Ok(Answer::Traces { found, stats })
+    Ok(QueryResult::Traces { found, stats })
 }
 
 fn encode(value: &impl Serialize) -> Result<Vec<u8>, WireError> {
-    postcard::to_extend(value, Vec::with_capacity(FIRST)).map_err(|error| WireError::Encode(error.to_string()))
+    postcard::to_extend(value, Vec::with_capacity(INITIAL_BUFFER_BYTES))
+        .map_err(|error| WireError::Encode(error.to_string()))
 }
 
-/// Bytes that there is room for from the start.
-const FIRST: usize = 1 << 10;
+/// Initial capacity of the output buffer.
+const INITIAL_BUFFER_BYTES: usize = 1 << 10;
 
 fn decode<'b, T: Deserialize<'b>>(bytes: &'b [u8]) -> Result<T, WireError> {
     match postcard::take_from_bytes(bytes) {
         Ok((value, [])) => Ok(value),
-        Ok((_, rest)) => Err(WireError::TooLong(rest.len())),
+        Ok((_, rest)) => Err(WireError::TrailingBytes(rest.len())),
         Err(error) => Err(WireError::Decode(error.to_string())),
     }
 }

@@ -1,27 +1,27 @@
-//! Numbers and bytes one after the other, and back.
+//! Primitives for writing and reading varints and byte strings sequentially.
 
-/// Why bytes are no spans.
+/// An error from decoding a span table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(super) enum SpanError {
+pub(super) enum SpanDecodeError {
     #[error("a span refers to a missing table entry")]
-    Dangling,
+    InvalidReference,
     #[error("the span data is truncated")]
-    CutOff,
+    Truncated,
     #[error("unknown value type")]
-    NoType,
+    UnknownType,
     #[error("invalid OTLP data")]
-    NotOtlp,
+    InvalidOtlp,
     #[error("nested too deeply")]
     TooDeep,
     #[error("unexpected bytes after the spans")]
-    TooLong,
+    TrailingBytes,
     #[error("the span counts of the traces do not match the number of spans")]
-    OtherCount,
+    CountMismatch,
 }
 
-/// Writes the lowest seven bits first, the others after them.
+/// Appends an unsigned LEB128 varint: seven bits per byte, least significant first.
 #[inline]
-pub(super) fn put_number(out: &mut Vec<u8>, mut number: u64) {
+pub(super) fn put_varint(out: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {
         out.push(number as u8 | 0x80);
         number >>= 7;
@@ -29,16 +29,16 @@ pub(super) fn put_number(out: &mut Vec<u8>, mut number: u64) {
     out.push(number as u8);
 }
 
-/// Small sizes take little, whatever the sign.
+/// Appends a zigzag-encoded varint, so that small magnitudes are short regardless of sign.
 #[inline]
 pub(super) fn put_signed(out: &mut Vec<u8>, number: i64) {
-    put_number(out, (number << 1 ^ number >> 63).cast_unsigned());
+    put_varint(out, (number << 1 ^ number >> 63).cast_unsigned());
 }
 
-/// What is left to read.
-pub(super) struct Cursor<'b>(&'b [u8]);
+/// A reader over the remaining bytes.
+pub(super) struct WireCursor<'b>(&'b [u8]);
 
-impl<'b> Cursor<'b> {
+impl<'b> WireCursor<'b> {
     pub(super) fn new(bytes: &'b [u8]) -> Self {
         Self(bytes)
     }
@@ -47,67 +47,70 @@ impl<'b> Cursor<'b> {
         self.0.is_empty()
     }
 
-    /// Bytes that are left.
-    pub(super) fn left(&self) -> usize {
+    /// Number of remaining bytes.
+    pub(super) fn remaining(&self) -> usize {
         self.0.len()
     }
 
+    /// Checks that all bytes were consumed.
+    ///
     /// # Errors
-    /// Where something is left.
-    pub(super) fn end(self) -> Result<(), SpanError> {
+    /// Fails if bytes remain.
+    pub(super) fn finish(self) -> Result<(), SpanDecodeError> {
         match self.0 {
             [] => Ok(()),
-            _ => Err(SpanError::TooLong),
+            _ => Err(SpanDecodeError::TrailingBytes),
         }
     }
 
     #[inline]
-    pub(super) fn number(&mut self) -> Result<u64, SpanError> {
-        let mut number = 0;
+    pub(super) fn read_varint(&mut self) -> Result<u64, SpanDecodeError> {
+        let mut value = 0;
         for shift in (0..64).step_by(7) {
-            let (byte, rest) = self.0.split_first().ok_or(SpanError::CutOff)?;
+            let (byte, rest) = self.0.split_first().ok_or(SpanDecodeError::Truncated)?;
             self.0 = rest;
-            number |= u64::from(byte & 0x7f) << shift;
+            value |= u64::from(byte & 0x7f) << shift;
             if byte & 0x80 == 0 {
-                return Ok(number);
+                return Ok(value);
             }
         }
-        Err(SpanError::CutOff)
+        Err(SpanDecodeError::Truncated)
     }
 
-    pub(super) fn small(&mut self) -> Result<u32, SpanError> {
-        u32::try_from(self.number()?).map_err(|_| SpanError::Dangling)
+    pub(super) fn read_u32(&mut self) -> Result<u32, SpanDecodeError> {
+        u32::try_from(self.read_varint()?).map_err(|_| SpanDecodeError::InvalidReference)
     }
 
-    pub(super) fn signed(&mut self) -> Result<i64, SpanError> {
-        let number = self.number()?;
+    pub(super) fn read_i64(&mut self) -> Result<i64, SpanDecodeError> {
+        let number = self.read_varint()?;
         Ok((number >> 1).cast_signed() ^ -(number & 1).cast_signed())
     }
 
-    pub(super) fn small_signed(&mut self) -> Result<i32, SpanError> {
-        i32::try_from(self.signed()?).map_err(|_| SpanError::Dangling)
+    pub(super) fn read_i32(&mut self) -> Result<i32, SpanDecodeError> {
+        i32::try_from(self.read_i64()?).map_err(|_| SpanDecodeError::InvalidReference)
     }
 
-    /// How many things follow, each of which takes at least one byte.
-    pub(super) fn count(&mut self) -> Result<usize, SpanError> {
-        let count = usize::try_from(self.number()?).map_err(|_| SpanError::CutOff)?;
+    /// Reads the number of following items. Each takes at least one byte, so the count cannot exceed the remaining
+    /// length.
+    pub(super) fn read_count(&mut self) -> Result<usize, SpanDecodeError> {
+        let count = usize::try_from(self.read_varint()?).map_err(|_| SpanDecodeError::Truncated)?;
         match count <= self.0.len() {
             true => Ok(count),
-            false => Err(SpanError::CutOff),
+            false => Err(SpanDecodeError::Truncated),
         }
     }
 
     #[inline]
-    pub(super) fn fixed<const N: usize>(&mut self) -> Result<[u8; N], SpanError> {
-        let (bytes, rest) = self.0.split_first_chunk::<N>().ok_or(SpanError::CutOff)?;
+    pub(super) fn read_array<const N: usize>(&mut self) -> Result<[u8; N], SpanDecodeError> {
+        let (bytes, rest) = self.0.split_first_chunk::<N>().ok_or(SpanDecodeError::Truncated)?;
         self.0 = rest;
         Ok(*bytes)
     }
 
-    /// Bytes with their number before them.
-    pub(super) fn bytes(&mut self) -> Result<&'b [u8], SpanError> {
-        let count = self.count()?;
-        let (bytes, rest) = self.0.split_at_checked(count).ok_or(SpanError::CutOff)?;
+    /// Reads a length-prefixed byte string.
+    pub(super) fn read_bytes(&mut self) -> Result<&'b [u8], SpanDecodeError> {
+        let count = self.read_count()?;
+        let (bytes, rest) = self.0.split_at_checked(count).ok_or(SpanDecodeError::Truncated)?;
         self.0 = rest;
         Ok(bytes)
     }
@@ -123,24 +126,30 @@ mod tests {
         fn numbers_survive(numbers in proptest::collection::vec((any::<u64>(), any::<i64>(), 0..64u32), 0..9)) {
             let mut bytes = Vec::new();
             for (number, signed, shift) in &numbers {
-                put_number(&mut bytes, number >> shift);
+                put_varint(&mut bytes, number >> shift);
                 put_signed(&mut bytes, signed >> shift);
             }
-            let mut cursor = Cursor::new(&bytes);
+            let mut cursor = WireCursor::new(&bytes);
             for (number, signed, shift) in &numbers {
-                prop_assert_eq!(cursor.number(), Ok(number >> shift));
-                prop_assert_eq!(cursor.signed(), Ok(signed >> shift));
+                prop_assert_eq!(cursor.read_varint(), Ok(number >> shift));
+                prop_assert_eq!(cursor.read_i64(), Ok(signed >> shift));
             }
-            prop_assert_eq!(cursor.end(), Ok(()));
+            prop_assert_eq!(cursor.finish(), Ok(()));
         }
     }
 
     #[test]
-    fn what_is_cut_off_is_an_error() {
-        assert_eq!(Cursor::new(&[0x80]).number(), Err(SpanError::CutOff));
-        assert_eq!(Cursor::new(&[0xff; 20]).number(), Err(SpanError::CutOff));
-        assert_eq!(Cursor::new(&[2, 0]).bytes(), Err(SpanError::CutOff));
-        assert_eq!(Cursor::new(&[0; 7]).fixed::<8>(), Err(SpanError::CutOff));
-        assert_eq!(Cursor::new(&[0]).end(), Err(SpanError::TooLong));
+    fn truncated_input_is_an_error() {
+        assert_eq!(WireCursor::new(&[0x80]).read_varint(), Err(SpanDecodeError::Truncated));
+        assert_eq!(
+            WireCursor::new(&[0xff; 20]).read_varint(),
+            Err(SpanDecodeError::Truncated)
+        );
+        assert_eq!(WireCursor::new(&[2, 0]).read_bytes(), Err(SpanDecodeError::Truncated));
+        assert_eq!(
+            WireCursor::new(&[0; 7]).read_array::<8>(),
+            Err(SpanDecodeError::Truncated)
+        );
+        assert_eq!(WireCursor::new(&[0]).finish(), Err(SpanDecodeError::TrailingBytes));
     }
 }

@@ -1,37 +1,37 @@
-//! A bound on how deep decoded values are nested, so that bytes from outside do not use up the stack.
+//! A limit on the nesting depth of decoded values, so that untrusted input cannot overflow the stack.
 
 use serde::de::{Deserialize, Deserializer, Error};
 use std::cell::Cell;
 
-/// Filters and attribute values are nested less deep: their own readers see to it.
+/// Valid filters and attribute values are shallower than this, because their own parsers enforce lower limits.
 pub(crate) const MAX_DEPTH: u32 = 512;
 
 thread_local! {
-    /// Levels of the value that this thread decodes. Decoding does not leave its thread.
-    static LEVELS: Cell<u32> = const { Cell::new(0) };
+    /// Current nesting depth of the value that this thread is decoding. Decoding never moves to another thread.
+    static CURRENT_DEPTH: Cell<u32> = const { Cell::new(0) };
 }
 
-/// A level that ends when it is dropped.
-struct Level;
+/// Represents one nesting level until it is dropped.
+struct NestingGuard;
 
-impl Level {
+impl NestingGuard {
     fn enter() -> Option<Self> {
-        let level = LEVELS.get();
-        (level < MAX_DEPTH).then(|| {
-            LEVELS.set(level + 1);
+        let depth = CURRENT_DEPTH.get();
+        (depth < MAX_DEPTH).then(|| {
+            CURRENT_DEPTH.set(depth + 1);
             Self
         })
     }
 }
 
-impl Drop for Level {
+impl Drop for NestingGuard {
     fn drop(&mut self) {
-        LEVELS.set(LEVELS.get().saturating_sub(1));
+        CURRENT_DEPTH.set(CURRENT_DEPTH.get().saturating_sub(1));
     }
 }
 
-/// Decodes what lies one level deeper: for `deserialize_with` on the recursive fields of a type.
+/// Decodes a value one nesting level deeper. Use it with `deserialize_with` on the recursive fields of a type.
 pub(crate) fn bounded<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<T, D::Error> {
-    let _level = Level::enter().ok_or_else(|| D::Error::custom("nested too deeply"))?;
+    let _guard = NestingGuard::enter().ok_or_else(|| D::Error::custom("nested too deeply"))?;
     T::deserialize(deserializer)
 }

@@ -1,13 +1,13 @@
-//! Why plans and answers cannot be sent or received.
+//! The error type for encoding and decoding plans and results.
 
-/// Why bytes are no plan or answer, or cannot be made of one.
+/// A plan or result could not be encoded or decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum WireError {
     #[error("encoding: {0}")]
     Encode(String),
     #[error("decoding: {0}")]
     Decode(String),
-    /// Bytes are left over.
+    /// This many bytes remain after the decoded value.
     #[error("decoding: {0} trailing bytes")]
-    TooLong(usize),
+    TrailingBytes(usize),
 }

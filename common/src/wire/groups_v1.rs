@@ -1,28 +1,28 @@
-//! Groups as nodes of the first release send and read them: texts and states, group by group.
+//! The encoding of groups used by the first release: the string keys and states of each group in sequence.
 
 use super::WireError;
-use crate::query::states::{State, Text};
-use crate::query::{Answer, Groups, ScanStats};
+use crate::query::states::{SharedStr, State};
+use crate::query::{AggregateGroups, QueryResult, ScanStats};
 use serde::Serialize;
 
-/// The number of [`Answer::Groups`] among answers.
-pub(super) const GROUPS: u8 = 6;
+/// The variant index of [`QueryResult::Groups`].
+pub(super) const GROUPS_VARIANT: u8 = 6;
 
-/// A map of texts to states.
-type TextGroups = Vec<(Vec<Text>, Vec<State>)>;
+/// A map from string keys to aggregation states.
+type GroupsV1 = Vec<(Vec<SharedStr>, Vec<State>)>;
 
-/// The answer as it is encoded.
-pub(super) fn sent(groups: &Groups, stats: &ScanStats) -> impl Serialize {
-    let groups = groups.clone().by_text();
-    let texts = |group| groups.key(group).map(|value| Text::from(value.text())).collect();
-    let all: TextGroups = (0..groups.len())
-        .map(|group| (texts(group), groups.states_of(group)))
+/// Converts groups to the serializable V1 form of the result.
+pub(super) fn to_v1(groups: &AggregateGroups, stats: &ScanStats) -> impl Serialize {
+    let groups = groups.clone().merge_by_string_form();
+    let texts = |group| groups.key(group).map(|value| SharedStr::from(value.text())).collect();
+    let all: GroupsV1 = (0..groups.len())
+        .map(|group| (texts(group), groups.group_states(group)))
         .collect();
-    (GROUPS, all, *stats)
+    (GROUPS_VARIANT, all, *stats)
 }
 
-/// The answer of what follows its number.
-pub(super) fn received((groups, stats): (TextGroups, ScanStats)) -> Result<Answer, WireError> {
-    let groups = Groups::of_texts(groups).map_err(|error| WireError::Decode(error.to_string()))?;
-    Ok(Answer::Groups { groups, stats })
+/// Builds the result from the fields that follow the variant index.
+pub(super) fn from_v1((groups, stats): (GroupsV1, ScanStats)) -> Result<QueryResult, WireError> {
+    let groups = AggregateGroups::from_string_keys(groups).map_err(|error| WireError::Decode(error.to_string()))?;
+    Ok(QueryResult::Groups { groups, stats })
 }

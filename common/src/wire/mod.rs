@@ -1,6 +1,6 @@
-//! The encoding of plans and answers between nodes, and what their parts need to be encoded well. It reads bytes from
-//! outside: they give an error, not a panic, and take no more memory than a multiple of their length. It knows no
-//! transport.
+//! The encoding of query plans and results between nodes, and helpers that encode their parts efficiently. The input is
+//! untrusted: invalid bytes cause an error rather than a panic, and memory use is bounded by a multiple of the input
+//! length. This module is independent of the transport.
 
 mod codec;
 mod cursor;
@@ -11,17 +11,17 @@ mod owned_spans;
 pub(crate) mod packed;
 pub(crate) mod raw;
 mod schema;
-mod span_has;
 mod span_lists;
 mod span_reader;
 mod span_table;
+mod span_tags;
 mod span_writer;
+mod string_table;
 #[cfg(test)]
 mod tests;
-mod text_table;
 
-pub use codec::{decode_answer, decode_answer_sharing, decode_plan, encode_answer, encode_plan};
+pub use codec::{decode_plan, decode_result, decode_result_with_cache, encode_plan, encode_result};
 pub use error::WireError;
-pub use schema::Schema;
+pub use schema::WireSchema;
 pub(crate) use span_lists::{spans, traces};
-pub use span_writer::{SentSpan, SentValue, SpanWriter};
+pub use span_writer::{SpanTableWriter, WireAttrValue, WireSpanFields};

@@ -1,43 +1,44 @@
-//! Owned spans as they are sent.
+//! Encodes owned spans as a span table.
 
-use super::span_writer::{SentSpan, SentValue, SpanWriter};
+use super::span_writer::{SpanTableWriter, WireAttrValue, WireSpanFields};
 use crate::ids::TraceId;
-use crate::span::{Resource, Scope, Span};
+use crate::span::{InstrumentationScope, Resource, Span};
 use crate::value::Attribute;
 use hashbrown::HashMap;
 use serde::{Serialize, Serializer, ser};
 use std::sync::Arc;
 
-/// Writes the table of some spans, in their order.
+/// Serializes the spans in order as one table.
 pub(super) fn serialize<'s, S: Serializer>(
     spans: impl Iterator<Item = &'s Span>,
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
-    let mut encoder = Encoder::default();
-    spans.for_each(|span| encoder.span(span));
+    let mut encoder = OwnedSpanEncoder::default();
+    spans.for_each(|span| encoder.write_span(span));
     let written = encoder.out.with_table(|_, table| table.serialize(serializer));
     written.unwrap_or_else(|error| Err(ser::Error::custom(error)))
 }
 
-/// Looks at what spans share only once: where one reader made them, it is the very same thing.
+/// Encodes shared data only once. It is recognized by address, because spans from the same reader share the same
+/// allocations.
 #[derive(Default)]
-struct Encoder<'s> {
-    out: SpanWriter<'s>,
+struct OwnedSpanEncoder<'s> {
+    out: SpanTableWriter<'s>,
     trace: Option<TraceId>,
     resources: HashMap<*const Resource, u32>,
-    scopes: HashMap<*const Scope, u32>,
-    /// Lists of keys
-    keys: HashMap<Vec<*const str>, u64>,
-    /// Saves allocations
-    list: Vec<*const str>,
+    scopes: HashMap<*const InstrumentationScope, u32>,
+    /// Ids of the key lists written so far.
+    key_lists: HashMap<Vec<*const str>, u64>,
+    /// Scratch buffer that avoids allocations.
+    scratch_keys: Vec<*const str>,
 }
 
-impl<'s> Encoder<'s> {
-    fn span(&mut self, span: &'s Span) {
+impl<'s> OwnedSpanEncoder<'s> {
+    fn write_span(&mut self, span: &'s Span) {
         if self.trace.replace(span.trace_id) != Some(span.trace_id) {
-            self.out.trace(0, span.trace_id);
+            self.out.begin_trace(0, span.trace_id);
         }
-        let sent = SentSpan {
+        let fields = WireSpanFields {
             span_id: span.span_id,
             parent: span.parent_span_id,
             name: span.name.as_bytes(),
@@ -56,49 +57,50 @@ impl<'s> Encoder<'s> {
             events: span.events.len(),
             links: span.links.len(),
         };
-        self.out.begin(&sent);
-        self.origin(span);
-        self.attributes(&span.attributes);
-        self.out.rest(&sent);
-        self.out.list(sent.events);
+        self.out.begin_span(&fields);
+        self.write_origin(span);
+        self.write_attributes(&span.attributes);
+        self.out.write_optional_fields(&fields);
+        self.out.begin_list(fields.events);
         for event in &span.events {
             let (name, dropped) = (event.name.as_bytes(), event.dropped_attributes_count);
-            self.out.event(sent.start, event.time.0, name, dropped);
-            self.attributes(&event.attributes);
+            self.out.write_event(fields.start, event.time.0, name, dropped);
+            self.write_attributes(&event.attributes);
         }
-        self.out.list(sent.links);
+        self.out.begin_list(fields.links);
         for link in &span.links {
             let (state, dropped) = (link.trace_state.as_bytes(), link.dropped_attributes_count);
-            self.out.link(link.trace_id, link.span_id, state, link.flags, dropped);
-            self.attributes(&link.attributes);
+            self.out
+                .write_link(link.trace_id, link.span_id, state, link.flags, dropped);
+            self.write_attributes(&link.attributes);
         }
     }
 
-    fn origin(&mut self, span: &'s Span) {
+    fn write_origin(&mut self, span: &'s Span) {
         let Self {
             out, resources, scopes, ..
         } = self;
         let resource = resources.entry(Arc::as_ptr(&span.resource));
-        let resource = *resource.or_insert_with(|| out.owned_resource(&span.resource));
+        let resource = *resource.or_insert_with(|| out.intern_owned_resource(&span.resource));
         let scope = scopes.entry(Arc::as_ptr(&span.scope));
-        let scope = *scope.or_insert_with(|| out.owned_scope(&span.scope));
-        out.origin(resource, scope);
+        let scope = *scope.or_insert_with(|| out.intern_owned_scope(&span.scope));
+        out.write_origin(resource, scope);
     }
 
-    fn attributes(&mut self, attributes: &'s [Attribute]) {
-        self.list.clear();
-        self.list
+    fn write_attributes(&mut self, attributes: &'s [Attribute]) {
+        self.scratch_keys.clear();
+        self.scratch_keys
             .extend(attributes.iter().map(|attribute| Arc::as_ptr(&attribute.key)));
-        let keys = match self.keys.get(self.list.as_slice()) {
-            Some(keys) => *keys,
+        let key_list_id = match self.key_lists.get(self.scratch_keys.as_slice()) {
+            Some(key_list_id) => *key_list_id,
             None => {
                 let texts = attributes.iter().map(|attribute| Some(attribute.key.as_bytes()));
-                let keys = self.out.keys(texts);
-                self.keys.insert(self.list.clone(), keys);
-                keys
+                let key_list_id = self.out.add_key_list(texts);
+                self.key_lists.insert(self.scratch_keys.clone(), key_list_id);
+                key_list_id
             }
         };
-        let values = attributes.iter().map(|attribute| SentValue::from(&attribute.value));
-        self.out.attributes(keys, values);
+        let values = attributes.iter().map(|attribute| WireAttrValue::from(&attribute.value));
+        self.out.write_attributes(key_list_id, values);
     }
 }

@@ -1,35 +1,35 @@
-//! Lists of integers as bytes of one width: for `#[serde(with)]`. Long lists cost little more than copying them.
+//! Fixed-width packing of integer lists, for use with `#[serde(with)]`. Encoding a long list costs little more than
+//! copying it.
 
-use super::raw::Raw;
+use super::raw::RawBytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-/// The least integer, the number of bytes that each takes, their number, and of each how much it is above the least,
-/// little-endian.
+/// Writes the minimum, the width in bytes, the count, and then each integer's little-endian offset from the minimum.
 pub(crate) fn serialize<S: Serializer>(ints: &[i64], serializer: S) -> Result<S::Ok, S::Error> {
-    let (least, most) = ints.iter().fold((i64::MAX, i64::MIN), |(least, most), int| {
-        (least.min(*int), most.max(*int))
-    });
-    let least = least.min(most);
-    let bits = 64 - most.abs_diff(least).leading_zeros();
+    let (min, max) = ints
+        .iter()
+        .fold((i64::MAX, i64::MIN), |(min, max), int| (min.min(*int), max.max(*int)));
+    let min = min.min(max);
+    let bits = 64 - max.abs_diff(min).leading_zeros();
     let width = bits.div_ceil(8).max(1) as u8;
     let mut bytes = Vec::with_capacity(ints.len() * usize::from(width));
-    let above = ints.iter().map(|int| int.wrapping_sub(least).to_le_bytes());
+    let offsets = ints.iter().map(|int| int.wrapping_sub(min).to_le_bytes());
     macro_rules! put {
         ($($width:literal)*) => {
             match width {
-                $($width => above.for_each(|above| bytes.extend_from_slice(&above[..$width])),)*
+                $($width => offsets.for_each(|offset| bytes.extend_from_slice(&offset[..$width])),)*
                 _ => {}
             }
         };
     }
     put!(1 2 3 4 5 6 7 8);
-    (least, width, ints.len(), Raw(&bytes)).serialize(serializer)
+    (min, width, ints.len(), RawBytes(&bytes)).serialize(serializer)
 }
 
 /// # Errors
-/// Where the bytes are not those of so many integers.
+/// Fails if the number of bytes does not match the width and count.
 pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<i64>, D::Error> {
-    let (least, width, len, Raw(bytes)) = <(i64, u8, usize, Raw<'_>)>::deserialize(deserializer)?;
+    let (min, width, len, RawBytes(bytes)) = <(i64, u8, usize, RawBytes<'_>)>::deserialize(deserializer)?;
     // With a width of 0, a few bytes could claim any number of integers.
     if !(1..=8).contains(&width) || usize::from(width).checked_mul(len) != Some(bytes.len()) {
         return Err(de::Error::custom("an integer list has the wrong length"));
@@ -39,9 +39,9 @@ pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<
         ($($width:literal)*) => {
             match width {
                 $($width => ints.extend(bytes.as_chunks::<$width>().0.iter().map(|bytes| {
-                    let mut above = [0; 8];
-                    above[..$width].copy_from_slice(bytes);
-                    least.wrapping_add(i64::from_le_bytes(above))
+                    let mut offset = [0; 8];
+                    offset[..$width].copy_from_slice(bytes);
+                    min.wrapping_add(i64::from_le_bytes(offset))
                 })),)*
                 _ => {}
             }

@@ -1,93 +1,100 @@
-//! Which forms plans and answers have between nodes. During an upgrade nodes of two releases ask each other: so a release that
-//! changes them adds a schema beside the last one, and each node is asked in the newest one that it knows, too.
+//! The versions of the encoding of plans and results. During an upgrade, nodes of two releases query each other. A
+//! release that changes the encoding therefore adds a new schema next to the previous one, and each node is queried in
+//! the newest schema that both sides support.
 
-use crate::query::scalar::{Bucket, BucketSize};
-use crate::query::{Column, Filter, Function, FunctionKind, Plan, Shape};
+use crate::query::scalar::{BucketSize, BucketSpec};
+use crate::query::{AggregateFunction, Column, FunctionKind, QueryPlan, QueryShape, SpanFilter};
 
-/// A form of plans and answers. Their bytes hold neither names nor numbers of fields: whoever changes a type that is in them
-/// makes another schema. Variants that are added behind the others of an enum leave the bytes of what was there as they were.
+/// A version of the encoding of plans and results. The encoding has neither field names nor field numbers, so changing
+/// any encoded type requires a new schema. Appending variants to an enum leaves the encoding of the existing ones
+/// unchanged.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Schema {
-    /// Of the first release
+pub enum WireSchema {
+    /// The schema of the first release.
     V1 = 1,
-    /// With expressions, typed comparisons, conditions on whole traces and summaries of traces, differences of spans; groups have
-    /// typed keys and lie in one piece
+    /// Adds expressions, typed comparisons, conditions on whole traces, trace summaries and span differences. Groups
+    /// have typed keys and are stored contiguously.
     V2 = 2,
-    /// With waits of messages, calls that only an address names, differences over time, and computed columns. Who asks in it knows
-    /// the weights of spans
+    /// Adds message wait times, calls identified only by an address, differences over time, and computed columns. A
+    /// caller that uses it understands span weights.
     V3 = 3,
 }
 
-impl Schema {
-    /// Those that this program reads and writes, oldest first.
+impl WireSchema {
+    /// The schemas that this binary supports, oldest first.
     const ALL: [Self; 3] = [Self::V1, Self::V2, Self::V3];
 
     pub fn number(self) -> u32 {
         self as u32
     }
 
-    /// The schema of this number, if this program knows it.
-    pub fn of(number: u32) -> Option<Self> {
+    /// Returns the schema with this number, if this binary supports it.
+    pub fn from_number(number: u32) -> Option<Self> {
         Self::ALL.into_iter().find(|schema| schema.number() == number)
     }
 
-    /// The numbers that a node offers when it is greeted.
+    /// The schema numbers that a node offers in the handshake.
     pub fn offered() -> Vec<u32> {
         Self::ALL.map(Self::number).to_vec()
     }
 
-    /// The newest schema that a node offers, too. `None` where it lacks something that the plan asks for.
-    pub fn for_plan(plan: &Plan, offered: &[u32]) -> Option<Self> {
+    /// Returns the newest schema that both this binary and the offering node support. Returns `None` if it lacks a
+    /// feature that the plan needs.
+    pub fn for_plan(plan: &QueryPlan, offered: &[u32]) -> Option<Self> {
         let mut newest_first = Self::ALL.into_iter().rev();
-        let agreed = newest_first.find(|schema| offered.contains(&schema.number()))?;
-        // The walk over all columns takes a copy of the plan: it is made only during an upgrade.
-        let knows_columns = agreed >= Self::V3 || !has_computed_columns(plan.clone());
-        (knows_columns && agreed >= Self::first_with(plan)).then_some(agreed)
+        let negotiated = newest_first.find(|schema| offered.contains(&schema.number()))?;
+        // Visiting all columns requires a copy of the plan, so it is done only during an upgrade.
+        let supports_columns = negotiated >= Self::V3 || !has_computed_columns(plan.clone());
+        (supports_columns && negotiated >= Self::min_required(plan)).then_some(negotiated)
     }
 
-    /// The first schema that has all of a plan but its columns. A node of an earlier release cannot be asked for it.
-    fn first_with(plan: &Plan) -> Self {
-        let of_filter = |filter: &Filter| {
-            if filter.is_of_first_release() {
+    /// Returns the oldest schema that can express the plan, ignoring its columns. Nodes of earlier releases cannot run
+    /// it.
+    fn min_required(plan: &QueryPlan) -> Self {
+        let filter_schema = |filter: &SpanFilter| {
+            if filter.is_supported_by_first_release() {
                 Self::V1
             } else {
                 Self::V2
             }
         };
-        let of_shape = match &plan.shape {
-            Shape::TracesById(_)
-            | Shape::Search { .. }
-            | Shape::Catalogue(_)
-            | Shape::Calls
-            | Shape::Rows(_)
-            | Shape::Columns
-            | Shape::Ranking { .. } => Self::V1,
-            Shape::ServiceGraph(query) if query.has_waits() || query.names_by_address() => Self::V3,
-            Shape::ServiceGraph(_) => Self::V2,
-            Shape::DifferencesOverTime(..) | Shape::Usage(_) => Self::V3,
-            Shape::Aggregate(query) => {
+        let shape_schema = match &plan.shape {
+            QueryShape::TracesById(_)
+            | QueryShape::Search { .. }
+            | QueryShape::Catalog(_)
+            | QueryShape::Calls
+            | QueryShape::Rows(_)
+            | QueryShape::Columns
+            | QueryShape::Ranking { .. } => Self::V1,
+            QueryShape::ServiceGraph(query) if query.has_waits() || query.includes_address_peers() => Self::V3,
+            QueryShape::ServiceGraph(_) => Self::V2,
+            QueryShape::DifferencesOverTime(..) | QueryShape::Usage(_) => Self::V3,
+            QueryShape::Aggregate(query) => {
                 let conditions = query
                     .functions
                     .iter()
                     .filter_map(|function| function.condition.as_ref());
-                let of_conditions = conditions.map(of_filter).max().unwrap_or(Self::V1);
-                let picks = |function: &Function| matches!(function.kind, FunctionKind::PickSpan(_));
-                let is_new = |bucket: Bucket| matches!(bucket.size, BucketSize::Doubling | BucketSize::Sampling);
+                let conditions_schema = conditions.map(filter_schema).max().unwrap_or(Self::V1);
+                let picks = |function: &AggregateFunction| matches!(function.kind, FunctionKind::PickSpan(_));
+                let is_new = |bucket: BucketSpec| matches!(bucket.size, BucketSize::Doubling | BucketSize::Sampling);
                 let has_new_keys = query.by.iter().any(|key| key.bucket.is_some_and(is_new));
                 match has_new_keys || query.functions.iter().any(picks) {
                     true => Self::V2,
-                    false => of_conditions,
+                    false => conditions_schema,
                 }
             }
-            Shape::Summaries(_) | Shape::Differences(_) | Shape::DifferencesOf(..) | Shape::SpanGroups(_) => Self::V2,
+            QueryShape::Summaries(_)
+            | QueryShape::Differences(_)
+            | QueryShape::DifferencesOf(..)
+            | QueryShape::SpanGroups(_) => Self::V2,
         };
-        of_shape.max(of_filter(&plan.filter))
+        shape_schema.max(filter_schema(&plan.filter))
     }
 }
 
-fn has_computed_columns(mut plan: Plan) -> bool {
+fn has_computed_columns(mut plan: QueryPlan) -> bool {
     let mut found = false;
-    plan.each_column_mut(&mut |column| found |= matches!(column, Column::Computed(_)));
+    plan.for_each_column_mut(&mut |column| found |= matches!(column, Column::Computed(_)));
     found
 }
 
@@ -96,57 +103,60 @@ mod tests {
     use super::*;
     use crate::ids::TenantId;
     use crate::query::traces::SummariesQuery;
-    use crate::query::{AggregateQuery, Comparison, ComputedColumn, GroupKey, Order};
+    use crate::query::{AggregateQuery, CompareOp, ComputedColumn, GroupKey, TraceOrder};
 
     #[test]
-    fn nodes_agree_on_what_both_know() {
-        let plan = Plan::traces_by_id(TenantId(0), Vec::new());
-        let agreed = |offered: &[u32]| Schema::for_plan(&plan, offered);
-        assert_eq!(agreed(&[1]), Some(Schema::V1));
-        // A later release still knows the last schema of this one.
-        assert_eq!(agreed(&[1, 2, 3, 4]), Some(Schema::V3));
-        assert_eq!((agreed(&[]), agreed(&[7, 8])), (None, None));
-        assert_eq!(agreed(&Schema::offered()), Schema::ALL.last().copied());
-        assert_eq!((Schema::of(1), Schema::of(0)), (Some(Schema::V1), None));
+    fn nodes_negotiate_the_newest_common_schema() {
+        let plan = QueryPlan::traces_by_id(TenantId(0), Vec::new());
+        let negotiate = |offered: &[u32]| WireSchema::for_plan(&plan, offered);
+        assert_eq!(negotiate(&[1]), Some(WireSchema::V1));
+        // A later release still supports the newest schema of this one.
+        assert_eq!(negotiate(&[1, 2, 3, 4]), Some(WireSchema::V3));
+        assert_eq!((negotiate(&[]), negotiate(&[7, 8])), (None, None));
+        assert_eq!(negotiate(&WireSchema::offered()), WireSchema::ALL.last().copied());
+        assert_eq!(
+            (WireSchema::from_number(1), WireSchema::from_number(0)),
+            (Some(WireSchema::V1), None)
+        );
     }
 
     #[test]
     fn computed_columns_need_the_third_schema() {
         let computed = Column::Computed(ComputedColumn::new("c", Column::span("a").into()));
-        let plan = Plan {
-            shape: Shape::Summaries(SummariesQuery::new(1, Order::Newest, 1, vec![computed.into()])),
-            ..Plan::traces_by_id(TenantId(0), Vec::new())
+        let plan = QueryPlan {
+            shape: QueryShape::Summaries(SummariesQuery::new(1, TraceOrder::Newest, 1, vec![computed.into()])),
+            ..QueryPlan::traces_by_id(TenantId(0), Vec::new())
         };
-        assert_eq!(Schema::for_plan(&plan, &[1, 2]), None);
-        assert_eq!(Schema::for_plan(&plan, &[1, 2, 3]), Some(Schema::V3));
+        assert_eq!(WireSchema::for_plan(&plan, &[1, 2]), None);
+        assert_eq!(WireSchema::for_plan(&plan, &[1, 2, 3]), Some(WireSchema::V3));
     }
 
     #[test]
-    fn nodes_of_the_first_release_are_not_asked_for_what_they_do_not_know() {
-        let plan = |filter, shape| Plan {
+    fn first_release_nodes_are_not_sent_unsupported_plans() {
+        let plan = |filter, shape| QueryPlan {
             filter,
             shape,
-            ..Plan::traces_by_id(TenantId(0), Vec::new())
+            ..QueryPlan::traces_by_id(TenantId(0), Vec::new())
         };
-        let compared = || Filter::compare(Column::span("a"), Comparison::Less, Column::span("b"));
-        let rows = || Shape::Columns;
-        let old = plan(!Filter::text_equals(Column::span("a"), "x"), rows());
-        assert_eq!(Schema::for_plan(&old, &[1]), Some(Schema::V1));
-        let summaries = Shape::Summaries(SummariesQuery::new(1, Order::Newest, 1, Vec::new()));
+        let compared = || SpanFilter::compare(Column::span("a"), CompareOp::Less, Column::span("b"));
+        let rows = || QueryShape::Columns;
+        let old = plan(!SpanFilter::text_equals(Column::span("a"), "x"), rows());
+        assert_eq!(WireSchema::for_plan(&old, &[1]), Some(WireSchema::V1));
+        let summaries = QueryShape::Summaries(SummariesQuery::new(1, TraceOrder::Newest, 1, Vec::new()));
         let size = BucketSize::Doubling;
         let by = vec![GroupKey {
             column: Column::span("a"),
-            bucket: Some(Bucket { size, offset: 0.0 }),
+            bucket: Some(BucketSpec { size, offset: 0.0 }),
         }];
         let functions = Vec::new();
-        let grouped = Shape::Aggregate(AggregateQuery { by, functions });
+        let grouped = QueryShape::Aggregate(AggregateQuery { by, functions });
         for new in [
             plan(!compared(), rows()),
-            plan(Filter::All, summaries),
-            plan(Filter::All, grouped),
+            plan(SpanFilter::All, summaries),
+            plan(SpanFilter::All, grouped),
         ] {
-            assert_eq!(Schema::for_plan(&new, &[1]), None);
-            assert_eq!(Schema::for_plan(&new, &[1, 2]), Some(Schema::V2));
+            assert_eq!(WireSchema::for_plan(&new, &[1]), None);
+            assert_eq!(WireSchema::for_plan(&new, &[1, 2]), Some(WireSchema::V2));
         }
     }
 }

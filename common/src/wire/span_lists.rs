@@ -1,12 +1,12 @@
-//! Lists of spans and of found traces within an answer, each one [`SpanTable`]: the modules for `#[serde(with)]`.
+//! Modules for `#[serde(with)]` that encode a result's list of spans or traces as one [`SpanTable`].
 
-use super::cursor::SpanError;
+use super::cursor::SpanDecodeError;
 use super::owned_spans;
-use super::span_reader::SpanRows;
+use super::span_reader::SpanTableReader;
 use super::span_table::SpanTable;
 use crate::ids::TraceId;
-use crate::otlp::SharedResources;
-use crate::query::FoundTrace;
+use crate::otlp::ResourceCache;
+use crate::query::RankedTrace;
 use crate::span::{Span, Trace};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
@@ -18,10 +18,10 @@ pub(crate) mod spans {
         owned_spans::serialize(spans.iter(), serializer)
     }
 
-    fn read(table: &SpanTable<'_>) -> Result<Vec<Span>, SpanError> {
-        let mut rows = SpanRows::new(table, None)?;
-        let spans = rows.take(table.count)?;
-        rows.end().map(|()| spans)
+    fn read(table: &SpanTable<'_>) -> Result<Vec<Span>, SpanDecodeError> {
+        let mut rows = SpanTableReader::new(table, None)?;
+        let spans = rows.read_spans(table.count)?;
+        rows.finish().map(|()| spans)
     }
 
     pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Span>, D::Error> {
@@ -30,50 +30,51 @@ pub(crate) mod spans {
     }
 }
 
-/// Found traces: for each its rank, its id and its number of spans, then the spans of all.
+/// A list of matching traces: the rank, id and span count of each, followed by the spans of all of them.
 #[derive(Deserialize)]
 pub(super) struct TraceTable<'t> {
-    heads: Vec<(u64, TraceId, usize)>,
+    #[serde(rename = "heads")]
+    headers: Vec<(u64, TraceId, usize)>,
     #[serde(borrow)]
     spans: SpanTable<'t>,
 }
 
 impl TraceTable<'_> {
-    /// The traces in order. They share `resources`, if given.
-    pub(super) fn read(self, resources: Option<&SharedResources>) -> Result<Vec<FoundTrace>, SpanError> {
-        let mut rows = SpanRows::new(&self.spans, resources)?;
-        let mut found = Vec::with_capacity(self.heads.len());
-        for (rank, trace_id, count) in self.heads {
-            let spans = rows.take(count)?;
+    /// Decodes the traces in order, using the `resources` cache if one is given.
+    pub(super) fn read(self, resources: Option<&ResourceCache>) -> Result<Vec<RankedTrace>, SpanDecodeError> {
+        let mut rows = SpanTableReader::new(&self.spans, resources)?;
+        let mut found = Vec::with_capacity(self.headers.len());
+        for (rank, trace_id, count) in self.headers {
+            let spans = rows.read_spans(count)?;
             let trace = Trace { trace_id, spans };
-            found.push(FoundTrace { rank, trace });
+            found.push(RankedTrace { rank, trace });
         }
-        rows.end().map(|()| found)
+        rows.finish().map(|()| found)
     }
 }
 
-/// A list of found traces: a [`TraceTable`].
+/// A list of matching traces, encoded as a [`TraceTable`].
 pub(crate) mod traces {
     use super::*;
     use std::cell::Cell;
 
-    /// Spans that are made into a table on their way.
-    struct Table<I>(Cell<Option<I>>);
+    /// Serializes an iterator of spans as a table.
+    struct SpanIterTable<I>(Cell<Option<I>>);
 
-    impl<'s, I: Iterator<Item = &'s Span>> Serialize for Table<I> {
+    impl<'s, I: Iterator<Item = &'s Span>> Serialize for SpanIterTable<I> {
         fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
             owned_spans::serialize(self.0.take().into_iter().flatten(), serializer)
         }
     }
 
-    pub(crate) fn serialize<S: Serializer>(found: &[FoundTrace], serializer: S) -> Result<S::Ok, S::Error> {
-        let head = |found: &FoundTrace| (found.rank, found.trace.trace_id, found.trace.spans.len());
-        let heads: Vec<_> = found.iter().map(head).collect();
+    pub(crate) fn serialize<S: Serializer>(found: &[RankedTrace], serializer: S) -> Result<S::Ok, S::Error> {
+        let header = |found: &RankedTrace| (found.rank, found.trace.trace_id, found.trace.spans.len());
+        let headers: Vec<_> = found.iter().map(header).collect();
         let spans = found.iter().flat_map(|found| &found.trace.spans);
-        (heads, Table(Cell::new(Some(spans)))).serialize(serializer)
+        (headers, SpanIterTable(Cell::new(Some(spans)))).serialize(serializer)
     }
 
-    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<FoundTrace>, D::Error> {
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<RankedTrace>, D::Error> {
         let table = TraceTable::deserialize(deserializer)?;
         table.read(None).map_err(de::Error::custom)
     }

@@ -1,121 +1,130 @@
-//! From a received table to spans, which share texts, resources and scopes.
+//! Decodes a received span table into spans, which share their strings, resources and scopes.
 
-use super::cursor::{Cursor, SpanError};
+use super::cursor::{SpanDecodeError, WireCursor};
 use super::depth::MAX_DEPTH;
-use super::span_has as has;
 use super::span_table::SpanTable;
-use super::text_table::Texts;
+use super::span_tags as tags;
+use super::string_table::WireStringTable;
 use crate::ids::{SpanId, TraceId};
 use crate::otlp::view::ValueView;
-use crate::otlp::{SharedResources, decode};
-use crate::span::{Event, Link, Resource, Scope, Span, SpanKind, StatusCode};
+use crate::otlp::{ResourceCache, decode};
+use crate::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanKind, SpanLink, StatusCode};
 use crate::time::UnixNanos;
 use crate::value::{AttrValue, Attribute};
 use std::sync::Arc;
 
 /// Reads the spans of a table, in order.
-pub(super) struct SpanRows<'t> {
-    shared: RowContext<'t>,
-    rows: Cursor<'t>,
-    left: usize,
+pub(super) struct SpanTableReader<'t> {
+    tables: SpanLookupTables<'t>,
+    rows: WireCursor<'t>,
+    remaining: usize,
 }
 
-impl<'t> SpanRows<'t> {
-    /// The spans share `known` resources, if given.
-    pub(super) fn new(table: &'t SpanTable<'t>, known: Option<&SharedResources>) -> Result<Self, SpanError> {
-        let texts = Texts::new(table.texts, table.lengths.0)?;
-        if table.count > table.spans.0.len() / LEAST_SPAN {
-            return Err(SpanError::CutOff);
+impl<'t> SpanTableReader<'t> {
+    /// Resources are taken from `cache`, if one is given.
+    pub(super) fn new(table: &'t SpanTable<'t>, cache: Option<&ResourceCache>) -> Result<Self, SpanDecodeError> {
+        let strings = WireStringTable::new(table.texts, table.lengths.0)?;
+        if table.count > table.spans.0.len() / MIN_SPAN_BYTES {
+            return Err(SpanDecodeError::Truncated);
         }
         Ok(Self {
-            shared: RowContext {
+            tables: SpanLookupTables {
                 traces: &table.traces,
-                key_lists: all(table.key_lists.0, |row| key_list(&texts, row))?,
-                resources: all(table.resources.0, |row| resource(&texts, known, row))?,
-                scopes: all(table.scopes.0, |row| scope(&texts, row).map(Arc::new))?,
-                texts,
+                key_lists: read_all(table.key_lists.0, |row| key_list(&strings, row))?,
+                resources: read_all(table.resources.0, |row| resource(&strings, cache, row))?,
+                scopes: read_all(table.scopes.0, |row| scope(&strings, row).map(Arc::new))?,
+                strings,
             },
-            rows: Cursor::new(table.spans.0),
-            left: table.count,
+            rows: WireCursor::new(table.spans.0),
+            remaining: table.count,
         })
     }
 
-    /// The next ones.
-    pub(super) fn take(&mut self, count: usize) -> Result<Vec<Span>, SpanError> {
-        self.left = self.left.checked_sub(count).ok_or(SpanError::OtherCount)?;
+    /// Reads the next `count` spans.
+    pub(super) fn read_spans(&mut self, count: usize) -> Result<Vec<Span>, SpanDecodeError> {
+        self.remaining = self
+            .remaining
+            .checked_sub(count)
+            .ok_or(SpanDecodeError::CountMismatch)?;
         let mut spans = Vec::with_capacity(count);
         for _ in 0..count {
-            spans.push(self.shared.span(&mut self.rows)?);
+            spans.push(self.tables.span(&mut self.rows)?);
         }
         Ok(spans)
     }
 
+    /// Checks that all spans were read.
+    ///
     /// # Errors
-    /// Where spans are left.
-    pub(super) fn end(self) -> Result<(), SpanError> {
-        match self.left {
-            0 => self.rows.end(),
-            _ => Err(SpanError::OtherCount),
+    /// Fails if spans or bytes remain.
+    pub(super) fn finish(self) -> Result<(), SpanDecodeError> {
+        match self.remaining {
+            0 => self.rows.finish(),
+            _ => Err(SpanDecodeError::CountMismatch),
         }
     }
 }
 
-/// A span takes at least so many bytes: its id and start.
-const LEAST_SPAN: usize = 16;
+/// Minimum encoded size of a span: its id and start time.
+const MIN_SPAN_BYTES: usize = 16;
 
-/// All rows, which follow each other to the end.
-fn all<T>(rows: &[u8], mut read: impl FnMut(&mut Cursor<'_>) -> Result<T, SpanError>) -> Result<Vec<T>, SpanError> {
-    let (mut rows, mut things) = (Cursor::new(rows), Vec::new());
+/// Reads consecutive rows until the end of the buffer.
+fn read_all<T>(
+    rows: &[u8],
+    mut read: impl FnMut(&mut WireCursor<'_>) -> Result<T, SpanDecodeError>,
+) -> Result<Vec<T>, SpanDecodeError> {
+    let (mut rows, mut items) = (WireCursor::new(rows), Vec::new());
     while !rows.is_empty() {
-        things.push(read(&mut rows)?);
+        items.push(read(&mut rows)?);
     }
-    Ok(things)
+    Ok(items)
 }
 
-struct RowContext<'t> {
-    texts: Texts,
+/// The decoded lookup tables that span rows refer to.
+struct SpanLookupTables<'t> {
+    strings: WireStringTable,
     traces: &'t [TraceId],
-    /// A key of [`has::MANY`] is none
+    /// A key encoded as [`tags::INLINE_MAP_KEY`] is `None`.
     key_lists: Vec<Vec<Option<Arc<str>>>>,
     resources: Vec<Arc<Resource>>,
-    scopes: Vec<Arc<Scope>>,
+    scopes: Vec<Arc<InstrumentationScope>>,
 }
 
-impl RowContext<'_> {
-    fn span(&self, row: &mut Cursor<'_>) -> Result<Span, SpanError> {
-        let bits = row.number()?;
-        let trace_id = at(self.traces, row.small()?)?;
-        let span_id = SpanId(row.fixed()?);
-        let parent_span_id = match bits & has::PARENT {
+impl SpanLookupTables<'_> {
+    fn span(&self, row: &mut WireCursor<'_>) -> Result<Span, SpanDecodeError> {
+        let bits = row.read_varint()?;
+        let trace_id = lookup(self.traces, row.read_u32()?)?;
+        let span_id = SpanId(row.read_array()?);
+        let parent_span_id = match bits & tags::PARENT {
             0 => None,
-            _ => Some(SpanId(row.fixed()?)),
+            _ => Some(SpanId(row.read_array()?)),
         };
-        let name = self.texts.take(row)?;
-        let kind = SpanKind(row.small_signed()?);
-        let start = u64::from_le_bytes(row.fixed()?);
-        let end = start.wrapping_add(row.number()?);
-        let resource = at(&self.resources, row.small()?)?;
-        let scope = at(&self.scopes, row.small()?)?;
+        let name = self.strings.read(row)?;
+        let kind = SpanKind(row.read_i32()?);
+        let start = u64::from_le_bytes(row.read_array()?);
+        let end = start.wrapping_add(row.read_varint()?);
+        let resource = lookup(&self.resources, row.read_u32()?)?;
+        let scope = lookup(&self.scopes, row.read_u32()?)?;
         let attributes = self.attributes(row)?;
-        let trace_state = match bits & has::TRACE_STATE {
-            0 => self.texts.empty(),
-            _ => self.texts.take(row)?,
+        let trace_state = match bits & tags::TRACE_STATE {
+            0 => self.strings.empty(),
+            _ => self.strings.read(row)?,
         };
-        let (status_code, status_message) = match bits & has::STATUS {
-            0 => (StatusCode::default(), self.texts.empty()),
-            _ => (StatusCode(row.small_signed()?), self.texts.take(row)?),
+        let (status_code, status_message) = match bits & tags::STATUS {
+            0 => (StatusCode::default(), self.strings.empty()),
+            _ => (StatusCode(row.read_i32()?), self.strings.read(row)?),
         };
         let [
             flags,
             dropped_attributes_count,
             dropped_events_count,
             dropped_links_count,
-        ] = match bits & has::COUNTS {
+        ] = match bits & tags::COUNTS {
             0 => [0; 4],
-            _ => [row.small()?, row.small()?, row.small()?, row.small()?],
+            _ => [row.read_u32()?, row.read_u32()?, row.read_u32()?, row.read_u32()?],
         };
-        let events = self.list(row, bits & has::EVENTS, |row| self.event(row, start))?;
-        let links = self.list(row, bits & has::LINKS, |row| self.link(row))?;
+        let events = self.list(row, bits & tags::EVENTS, |row| self.event(row, start))?;
+        let links = self.list(row, bits & tags::LINKS, |row| self.link(row))?;
         Ok(Span {
             trace_id,
             span_id,
@@ -139,145 +148,152 @@ impl RowContext<'_> {
         })
     }
 
-    /// A list that is there if `bit` is set.
+    /// Reads a list that is present only if `bit` is set.
     fn list<T>(
         &self,
-        row: &mut Cursor<'_>,
+        row: &mut WireCursor<'_>,
         bit: u64,
-        mut read: impl FnMut(&mut Cursor<'_>) -> Result<T, SpanError>,
-    ) -> Result<Vec<T>, SpanError> {
+        mut read: impl FnMut(&mut WireCursor<'_>) -> Result<T, SpanDecodeError>,
+    ) -> Result<Vec<T>, SpanDecodeError> {
         if bit == 0 {
             return Ok(Vec::new());
         }
-        let count = row.count()?;
+        let count = row.read_count()?;
         (0..count).map(|_| read(row)).collect()
     }
 
-    fn event(&self, row: &mut Cursor<'_>, start: u64) -> Result<Event, SpanError> {
-        Ok(Event {
-            time: UnixNanos(start.wrapping_add(row.number()?)),
-            name: self.texts.take(row)?,
-            dropped_attributes_count: row.small()?,
+    fn event(&self, row: &mut WireCursor<'_>, start: u64) -> Result<SpanEvent, SpanDecodeError> {
+        Ok(SpanEvent {
+            time: UnixNanos(start.wrapping_add(row.read_varint()?)),
+            name: self.strings.read(row)?,
+            dropped_attributes_count: row.read_u32()?,
             attributes: self.attributes(row)?,
         })
     }
 
-    fn link(&self, row: &mut Cursor<'_>) -> Result<Link, SpanError> {
-        Ok(Link {
-            trace_id: TraceId(row.fixed()?),
-            span_id: SpanId(row.fixed()?),
-            trace_state: self.texts.take(row)?,
-            flags: row.small()?,
-            dropped_attributes_count: row.small()?,
+    fn link(&self, row: &mut WireCursor<'_>) -> Result<SpanLink, SpanDecodeError> {
+        Ok(SpanLink {
+            trace_id: TraceId(row.read_array()?),
+            span_id: SpanId(row.read_array()?),
+            trace_state: self.strings.read(row)?,
+            flags: row.read_u32()?,
+            dropped_attributes_count: row.read_u32()?,
             attributes: self.attributes(row)?,
         })
     }
 
-    fn attributes(&self, row: &mut Cursor<'_>) -> Result<Vec<Attribute>, SpanError> {
-        let list = row.small()? as usize;
-        let keys = self.key_lists.get(list).ok_or(SpanError::Dangling)?;
-        let mut attributes = Vec::with_capacity(keys.len().min(row.left()));
+    fn attributes(&self, row: &mut WireCursor<'_>) -> Result<Vec<Attribute>, SpanDecodeError> {
+        let list = row.read_u32()? as usize;
+        let keys = self.key_lists.get(list).ok_or(SpanDecodeError::InvalidReference)?;
+        let mut attributes = Vec::with_capacity(keys.len().min(row.remaining()));
         for key in keys {
-            let value = value(&self.texts, row, MAX_DEPTH)?;
+            let value = value(&self.strings, row, MAX_DEPTH)?;
             match (key, value) {
                 (Some(key), value) => attributes.push(Attribute {
                     key: key.clone(),
                     value,
                 }),
                 (None, AttrValue::Map(entries)) => attributes.extend(entries),
-                (None, _) => return Err(SpanError::NoType),
+                (None, _) => return Err(SpanDecodeError::UnknownType),
             }
         }
         Ok(attributes)
     }
 }
 
-fn at<T: Clone>(things: &[T], number: u32) -> Result<T, SpanError> {
-    things.get(number as usize).cloned().ok_or(SpanError::Dangling)
+fn lookup<T: Clone>(items: &[T], index: u32) -> Result<T, SpanDecodeError> {
+    items
+        .get(index as usize)
+        .cloned()
+        .ok_or(SpanDecodeError::InvalidReference)
 }
 
-fn key_list(texts: &Texts, row: &mut Cursor<'_>) -> Result<Vec<Option<Arc<str>>>, SpanError> {
-    let count = row.count()?;
-    (0..count).map(|_| texts.take_optional(row)).collect()
+fn key_list(strings: &WireStringTable, row: &mut WireCursor<'_>) -> Result<Vec<Option<Arc<str>>>, SpanDecodeError> {
+    let count = row.read_count()?;
+    (0..count).map(|_| strings.read_optional(row)).collect()
 }
 
-/// Whether fields follow, and not OTLP.
-fn has_fields(row: &mut Cursor<'_>) -> Result<bool, SpanError> {
-    match row.number()? {
-        has::FIELDS => Ok(true),
-        has::OTLP => Ok(false),
-        _ => Err(SpanError::NoType),
+/// True if the row continues with individual fields, and false if it continues with OTLP bytes.
+fn has_fields(row: &mut WireCursor<'_>) -> Result<bool, SpanDecodeError> {
+    match row.read_varint()? {
+        tags::FIELDS => Ok(true),
+        tags::OTLP => Ok(false),
+        _ => Err(SpanDecodeError::UnknownType),
     }
 }
 
-fn resource(texts: &Texts, known: Option<&SharedResources>, row: &mut Cursor<'_>) -> Result<Arc<Resource>, SpanError> {
+fn resource(
+    strings: &WireStringTable,
+    cache: Option<&ResourceCache>,
+    row: &mut WireCursor<'_>,
+) -> Result<Arc<Resource>, SpanDecodeError> {
     if !has_fields(row)? {
-        let message = row.bytes()?;
-        let resource = match known {
-            Some(known) => known.read(message),
-            None => decode::resource_of(message).map(Arc::new),
+        let message = row.read_bytes()?;
+        let resource = match cache {
+            Some(cache) => cache.get_or_decode(message),
+            None => decode::resource_from_bytes(message).map(Arc::new),
         };
-        return resource.map_err(|_| SpanError::NotOtlp);
+        return resource.map_err(|_| SpanDecodeError::InvalidOtlp);
     }
     Ok(Arc::new(Resource {
-        dropped_attributes_count: row.small()?,
-        schema_url: texts.take(row)?,
-        attributes: map(texts, row, MAX_DEPTH)?,
+        dropped_attributes_count: row.read_u32()?,
+        schema_url: strings.read(row)?,
+        attributes: map(strings, row, MAX_DEPTH)?,
     }))
 }
 
-fn scope(texts: &Texts, row: &mut Cursor<'_>) -> Result<Scope, SpanError> {
+fn scope(strings: &WireStringTable, row: &mut WireCursor<'_>) -> Result<InstrumentationScope, SpanDecodeError> {
     if !has_fields(row)? {
-        return decode::scope_of(row.bytes()?).map_err(|_| SpanError::NotOtlp);
+        return decode::scope_from_bytes(row.read_bytes()?).map_err(|_| SpanDecodeError::InvalidOtlp);
     }
-    Ok(Scope {
-        name: texts.take(row)?,
-        version: texts.take(row)?,
-        dropped_attributes_count: row.small()?,
-        schema_url: texts.take(row)?,
-        attributes: map(texts, row, MAX_DEPTH)?,
+    Ok(InstrumentationScope {
+        name: strings.read(row)?,
+        version: strings.read(row)?,
+        dropped_attributes_count: row.read_u32()?,
+        schema_url: strings.read(row)?,
+        attributes: map(strings, row, MAX_DEPTH)?,
     })
 }
 
-/// Attributes with their keys; values may be nested `depth` deep.
-fn map(texts: &Texts, row: &mut Cursor<'_>, depth: u32) -> Result<Vec<Attribute>, SpanError> {
-    let count = row.count()?;
+/// Reads attributes with inline keys. Values may be nested up to `depth` levels.
+fn map(strings: &WireStringTable, row: &mut WireCursor<'_>, depth: u32) -> Result<Vec<Attribute>, SpanDecodeError> {
+    let count = row.read_count()?;
     let entry = |_| {
         Ok(Attribute {
-            key: texts.take(row)?,
-            value: value(texts, row, depth)?,
+            key: strings.read(row)?,
+            value: value(strings, row, depth)?,
         })
     };
     (0..count).map(entry).collect()
 }
 
-fn value(texts: &Texts, row: &mut Cursor<'_>, depth: u32) -> Result<AttrValue, SpanError> {
-    let [kind] = row.fixed()?;
-    let deeper = || depth.checked_sub(1).ok_or(SpanError::TooDeep);
+fn value(strings: &WireStringTable, row: &mut WireCursor<'_>, depth: u32) -> Result<AttrValue, SpanDecodeError> {
+    let [kind] = row.read_array()?;
+    let deeper = || depth.checked_sub(1).ok_or(SpanDecodeError::TooDeep);
     Ok(match kind {
-        has::TEXT => AttrValue::Str(texts.take(row)?),
-        has::INT => AttrValue::Int(row.signed()?),
-        has::FALSE => AttrValue::Bool(false),
-        has::TRUE => AttrValue::Bool(true),
-        has::DOUBLE => AttrValue::Double(f64::from_bits(u64::from_le_bytes(row.fixed()?))),
-        has::BYTES => AttrValue::Bytes(row.bytes()?.into()),
-        has::ARRAY => {
-            let (count, depth) = (row.count()?, deeper()?);
-            let values = (0..count).map(|_| value(texts, row, depth));
+        tags::TEXT => AttrValue::Str(strings.read(row)?),
+        tags::INT => AttrValue::Int(row.read_i64()?),
+        tags::FALSE => AttrValue::Bool(false),
+        tags::TRUE => AttrValue::Bool(true),
+        tags::DOUBLE => AttrValue::Double(f64::from_bits(u64::from_le_bytes(row.read_array()?))),
+        tags::BYTES => AttrValue::Bytes(row.read_bytes()?.into()),
+        tags::ARRAY => {
+            let (count, depth) = (row.read_count()?, deeper()?);
+            let values = (0..count).map(|_| value(strings, row, depth));
             AttrValue::Array(values.collect::<Result<_, _>>()?)
         }
-        has::MAP => AttrValue::Map(map(texts, row, deeper()?)?),
-        has::OTLP_ARRAY => otlp(&ValueView::Array(row.bytes()?), depth)?,
-        has::OTLP_MAP => otlp(&ValueView::Map(row.bytes()?), depth)?,
-        has::NOTHING => AttrValue::Empty,
-        _ => return Err(SpanError::NoType),
+        tags::MAP => AttrValue::Map(map(strings, row, deeper()?)?),
+        tags::OTLP_ARRAY => otlp_value(&ValueView::Array(row.read_bytes()?), depth)?,
+        tags::OTLP_MAP => otlp_value(&ValueView::Map(row.read_bytes()?), depth)?,
+        tags::EMPTY => AttrValue::Empty,
+        _ => return Err(SpanDecodeError::UnknownType),
     })
 }
 
-/// A value whose bytes are OTLP's: never within another one, so that nothing is nested deeper than it may.
-fn otlp(value: &ValueView<'_>, depth: u32) -> Result<AttrValue, SpanError> {
+/// Decodes a value that is encoded as OTLP. It must not be nested in another value, so that the depth limit holds.
+fn otlp_value(value: &ValueView<'_>, depth: u32) -> Result<AttrValue, SpanDecodeError> {
     match depth {
-        MAX_DEPTH => decode::value(value).map_err(|_| SpanError::NotOtlp),
-        _ => Err(SpanError::TooDeep),
+        MAX_DEPTH => decode::value(value).map_err(|_| SpanDecodeError::InvalidOtlp),
+        _ => Err(SpanDecodeError::TooDeep),
     }
 }

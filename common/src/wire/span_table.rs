@@ -1,30 +1,31 @@
-//! Spans as they are sent: texts, resources, scopes, trace ids and lists of keys by their numbers in lists that come with them.
+//! The wire form of spans. Rows refer to strings, resources, scopes, trace ids and key lists by their index in tables
+//! that are sent with them.
 
-use super::raw::Raw;
+use super::raw::RawBytes;
 use crate::ids::TraceId;
 use serde::{Deserialize, Serialize};
 
-/// Spans with all that they refer to.
+/// Encoded spans, together with all tables that they refer to.
 #[derive(Serialize, Deserialize)]
 pub(super) struct SpanTable<'t> {
-    /// One after the other
+    /// All strings, concatenated.
     pub(super) texts: &'t str,
-    /// The lengths of the texts
+    /// The length of each string.
     #[serde(borrow)]
-    pub(super) lengths: Raw<'t>,
+    pub(super) lengths: RawBytes<'t>,
     pub(super) traces: Vec<TraceId>,
-    /// For each the number of its keys, and the numbers of their texts
+    /// For each key list, the number of keys followed by their string ids.
     #[serde(borrow)]
-    pub(super) key_lists: Raw<'t>,
+    pub(super) key_lists: RawBytes<'t>,
     #[serde(borrow)]
-    pub(super) resources: Raw<'t>,
+    pub(super) resources: RawBytes<'t>,
     #[serde(borrow)]
-    pub(super) scopes: Raw<'t>,
-    /// Number of spans
+    pub(super) scopes: RawBytes<'t>,
+    /// Number of spans.
     pub(super) count: usize,
     #[serde(borrow)]
-    pub(super) spans: Raw<'t>,
+    pub(super) spans: RawBytes<'t>,
 }
 
-/// The number of [`crate::query::Answer::Traces`] among answers.
-pub(super) const TRACES: u8 = 0;
+/// The variant index of [`crate::query::QueryResult::Traces`].
+pub(super) const TRACES_VARIANT: u8 = 0;

@@ -1,50 +1,51 @@
-//! The one encoder of spans that are sent. It takes them in pieces, from whoever has them: a store writes the rows of its blocks
-//! and heads without making [`Span`](crate::span::Span)s of them, [`super::owned_spans`] writes those that are made.
+//! The only encoder of spans for the wire. It accepts spans field by field: a store writes the rows of its blocks and
+//! heads without building [`Span`](crate::span::Span)s, and [`super::owned_spans`] writes spans that already exist.
 
-use super::cursor::{put_number, put_signed};
+use super::cursor::{put_signed, put_varint};
 use super::error::WireError;
-use super::span_table::{SpanTable, TRACES};
-use super::text_table::TextWriter;
-use super::{raw::Raw, span_has as has};
+use super::span_table::{SpanTable, TRACES_VARIANT};
+use super::string_table::StringTableWriter;
+use super::{raw::RawBytes, span_tags as tags};
 use crate::ids::{SpanId, TraceId};
 use crate::otlp::view::ValueView;
 use crate::query::ScanStats;
-use crate::span::{Resource, Scope};
+use crate::span::{InstrumentationScope, Resource};
 use crate::value::{AttrValue, Attribute};
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
 use std::string::FromUtf8Error;
 
-/// What every span has, and what few have: empty or 0 in all others. Texts are UTF-8 here and in [`SpanWriter`].
+/// The scalar fields of a span. Optional fields are empty or 0 when absent. Strings must be UTF-8, both here and in
+/// [`SpanTableWriter`].
 #[derive(Clone, Copy, Debug, Default)]
-pub struct SentSpan<'s> {
+pub struct WireSpanFields<'s> {
     pub span_id: SpanId,
     pub parent: Option<SpanId>,
     pub name: &'s [u8],
     pub kind: i32,
-    /// In nanoseconds
+    /// Nanoseconds since the Unix epoch.
     pub start: u64,
     pub end: u64,
     pub trace_state: &'s [u8],
     pub status: i32,
     pub status_message: &'s [u8],
-    /// Flags, dropped attributes, events and links
+    /// The flags, followed by the counts of dropped attributes, events and links.
     pub counts: [u32; 4],
     pub events: usize,
     pub links: usize,
 }
 
-/// A value of an attribute.
+/// An attribute value to be encoded.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum SentValue<'s> {
+pub enum WireAttrValue<'s> {
     Text(&'s [u8]),
-    /// Arrays and maps go out as the OTLP that they are; who receives them decodes them.
+    /// Arrays and maps are sent as their original OTLP bytes, which the receiver decodes.
     View(ValueView<'s>),
     Array(&'s [AttrValue]),
     Map(&'s [Attribute]),
 }
 
-impl<'s> From<&'s AttrValue> for SentValue<'s> {
+impl<'s> From<&'s AttrValue> for WireAttrValue<'s> {
     fn from(value: &'s AttrValue) -> Self {
         Self::View(match value {
             AttrValue::Empty => ValueView::Empty,
@@ -59,34 +60,37 @@ impl<'s> From<&'s AttrValue> for SentValue<'s> {
     }
 }
 
-/// Writes spans, trace by trace. For each trace: [`Self::trace`], then its spans; for each span [`Self::begin`],
-/// [`Self::origin`], its [`Self::attributes`], [`Self::rest`], then twice a [`Self::list`]: of each [`Self::event`], and of each
-/// [`Self::link`], with its attributes behind it. Spans have the same form in all schemas so far: one that changes it has to be
-/// told to whoever writes them ([`NodePart::Encoded`](crate::cluster::NodePart::Encoded)).
+/// Writes spans trace by trace. For each trace, call [`Self::begin_trace`] and then write its spans. For each span,
+/// call [`Self::begin_span`], [`Self::write_origin`], [`Self::write_attributes`] and [`Self::write_optional_fields`].
+/// Then call [`Self::begin_list`] twice, followed first by each [`Self::write_event`] and then by each
+/// [`Self::write_link`], each with its attributes.
+///
+/// So far, spans have the same encoding in all schemas. A schema that changes it would have to be passed to the code
+/// that writes them ([`NodeResponsePart::Encoded`](crate::cluster::NodeResponsePart::Encoded)).
 #[derive(Default)]
-pub struct SpanWriter<'s> {
-    /// Rank, id and number of spans
+pub struct SpanTableWriter<'s> {
+    /// The rank, id and span count of each trace.
     traces: Vec<(u64, TraceId, usize)>,
-    texts: TextWriter<'s>,
+    strings: StringTableWriter<'s>,
     key_lists: Vec<u8>,
-    lists: u64,
-    resources: Origins,
-    scopes: Origins,
+    key_list_count: u64,
+    resources: OriginTableWriter,
+    scopes: OriginTableWriter,
     rows: Vec<u8>,
 }
 
-/// Resources or scopes, each once.
+/// A table of distinct resources or scopes.
 #[derive(Default)]
-struct Origins {
-    numbers: HashMap<Vec<u8>, u32>,
+struct OriginTableWriter {
+    ids: HashMap<Vec<u8>, u32>,
     rows: Vec<u8>,
 }
 
-impl Origins {
-    /// The number of the one with this row.
-    fn number(&mut self, row: Vec<u8>) -> u32 {
-        let next = u32::try_from(self.numbers.len()).unwrap_or(u32::MAX);
-        match self.numbers.entry(row) {
+impl OriginTableWriter {
+    /// Returns the id of `row`, adding it if it is new.
+    fn intern(&mut self, row: Vec<u8>) -> u32 {
+        let next = u32::try_from(self.ids.len()).unwrap_or(u32::MAX);
+        match self.ids.entry(row) {
             Entry::Occupied(known) => *known.get(),
             Entry::Vacant(new) => {
                 self.rows.extend_from_slice(new.key());
@@ -96,157 +100,167 @@ impl Origins {
     }
 }
 
-impl<'s> SpanWriter<'s> {
-    /// The number of a resource: the bytes of a `ResourceSpans` message without spans.
-    pub fn resource(&mut self, message: &[u8]) -> u32 {
-        self.resources.number(otlp_row(message))
+impl<'s> SpanTableWriter<'s> {
+    /// Returns the id of a resource, given as the bytes of a `ResourceSpans` message without spans.
+    pub fn intern_resource(&mut self, message: &[u8]) -> u32 {
+        self.resources.intern(otlp_row(message))
     }
 
-    /// The number of a scope: the bytes of a `ScopeSpans` message without spans.
-    pub fn scope(&mut self, message: &[u8]) -> u32 {
-        self.scopes.number(otlp_row(message))
+    /// Returns the id of a scope, given as the bytes of a `ScopeSpans` message without spans.
+    pub fn intern_scope(&mut self, message: &[u8]) -> u32 {
+        self.scopes.intern(otlp_row(message))
     }
 
-    /// The number of a resource that is no message.
-    pub(super) fn owned_resource(&mut self, resource: &'s Resource) -> u32 {
-        let (mut row, texts) = (Vec::new(), &mut self.texts);
-        put_number(&mut row, has::FIELDS);
-        put_number(&mut row, resource.dropped_attributes_count.into());
-        put_number(&mut row, texts.number(resource.schema_url.as_bytes()));
-        put_map(&mut row, texts, &resource.attributes);
-        self.resources.number(row)
+    /// Returns the id of a decoded resource.
+    pub(super) fn intern_owned_resource(&mut self, resource: &'s Resource) -> u32 {
+        let (mut row, strings) = (Vec::new(), &mut self.strings);
+        put_varint(&mut row, tags::FIELDS);
+        put_varint(&mut row, resource.dropped_attributes_count.into());
+        put_varint(&mut row, strings.intern(resource.schema_url.as_bytes()));
+        put_map(&mut row, strings, &resource.attributes);
+        self.resources.intern(row)
     }
 
-    /// The number of a scope that is no message.
-    pub(super) fn owned_scope(&mut self, scope: &'s Scope) -> u32 {
-        let (mut row, texts) = (Vec::new(), &mut self.texts);
-        put_number(&mut row, has::FIELDS);
-        put_number(&mut row, texts.number(scope.name.as_bytes()));
-        put_number(&mut row, texts.number(scope.version.as_bytes()));
-        put_number(&mut row, scope.dropped_attributes_count.into());
-        put_number(&mut row, texts.number(scope.schema_url.as_bytes()));
-        put_map(&mut row, texts, &scope.attributes);
-        self.scopes.number(row)
+    /// Returns the id of a decoded scope.
+    pub(super) fn intern_owned_scope(&mut self, scope: &'s InstrumentationScope) -> u32 {
+        let (mut row, strings) = (Vec::new(), &mut self.strings);
+        put_varint(&mut row, tags::FIELDS);
+        put_varint(&mut row, strings.intern(scope.name.as_bytes()));
+        put_varint(&mut row, strings.intern(scope.version.as_bytes()));
+        put_varint(&mut row, scope.dropped_attributes_count.into());
+        put_varint(&mut row, strings.intern(scope.schema_url.as_bytes()));
+        put_map(&mut row, strings, &scope.attributes);
+        self.scopes.intern(row)
     }
 
-    /// The number of a list of keys, for spans with such attributes. No key: the value is a map, whose entries are
-    /// attributes. The same list should have one number only.
-    pub fn keys(&mut self, keys: impl ExactSizeIterator<Item = Option<&'s [u8]>>) -> u64 {
-        put_number(&mut self.key_lists, keys.len() as u64);
+    /// Adds a list of attribute keys and returns its id. A key of `None` means that the value is a map whose entries
+    /// are themselves attributes. Callers should add each distinct list only once.
+    pub fn add_key_list(&mut self, keys: impl ExactSizeIterator<Item = Option<&'s [u8]>>) -> u64 {
+        put_varint(&mut self.key_lists, keys.len() as u64);
         for key in keys {
-            let number = key.map_or(has::MANY, |key| self.texts.number(key) + 1);
-            put_number(&mut self.key_lists, number);
+            let number = key.map_or(tags::INLINE_MAP_KEY, |key| self.strings.intern(key) + 1);
+            put_varint(&mut self.key_lists, number);
         }
-        self.lists += 1;
-        self.lists - 1
+        self.key_list_count += 1;
+        self.key_list_count - 1
     }
 
     /// Begins a trace.
-    pub fn trace(&mut self, rank: u64, id: TraceId) {
+    pub fn begin_trace(&mut self, rank: u64, id: TraceId) {
         self.traces.push((rank, id, 0));
     }
 
-    /// Begins a span of the trace.
-    pub fn begin(&mut self, span: &SentSpan<'s>) {
-        let number = self.traces.len().saturating_sub(1);
+    /// Begins a span of the current trace.
+    pub fn begin_span(&mut self, span: &WireSpanFields<'s>) {
+        let trace_index = self.traces.len().saturating_sub(1);
         if let Some((_, _, spans)) = self.traces.last_mut() {
             *spans += 1;
         }
         let out = &mut self.rows;
-        put_number(out, bits_of(span));
-        put_number(out, number as u64);
+        put_varint(out, presence_bits(span));
+        put_varint(out, trace_index as u64);
         out.extend_from_slice(&span.span_id.0);
         if let Some(parent) = &span.parent {
             out.extend_from_slice(&parent.0);
         }
-        put_number(out, self.texts.number(span.name));
+        put_varint(out, self.strings.intern(span.name));
         put_signed(out, span.kind.into());
         out.extend_from_slice(&span.start.to_le_bytes());
-        put_number(out, span.end.wrapping_sub(span.start));
+        put_varint(out, span.end.wrapping_sub(span.start));
     }
 
-    /// Where the span comes from: the numbers of its resource and scope.
-    pub fn origin(&mut self, resource: u32, scope: u32) {
-        put_number(&mut self.rows, resource.into());
-        put_number(&mut self.rows, scope.into());
+    /// Writes the ids of the span's resource and scope.
+    pub fn write_origin(&mut self, resource: u32, scope: u32) {
+        put_varint(&mut self.rows, resource.into());
+        put_varint(&mut self.rows, scope.into());
     }
 
-    /// Attributes of a span, an event or a link: the number of their keys, and as many values.
-    pub fn attributes(&mut self, keys: u64, values: impl Iterator<Item = SentValue<'s>>) {
-        put_number(&mut self.rows, keys);
-        values.for_each(|value| put_value(&mut self.rows, &mut self.texts, value));
+    /// Writes the attributes of a span, event or link: the id of their key list, and one value per key.
+    pub fn write_attributes(&mut self, key_list_id: u64, values: impl Iterator<Item = WireAttrValue<'s>>) {
+        put_varint(&mut self.rows, key_list_id);
+        values.for_each(|value| put_value(&mut self.rows, &mut self.strings, value));
     }
 
-    /// What few spans have.
-    pub fn rest(&mut self, span: &SentSpan<'s>) {
-        let (bits, out) = (bits_of(span), &mut self.rows);
-        if bits & has::TRACE_STATE != 0 {
-            put_number(out, self.texts.number(span.trace_state));
+    /// Writes the trace state, status, flags and dropped counts, if the span has them.
+    pub fn write_optional_fields(&mut self, span: &WireSpanFields<'s>) {
+        let (bits, out) = (presence_bits(span), &mut self.rows);
+        if bits & tags::TRACE_STATE != 0 {
+            put_varint(out, self.strings.intern(span.trace_state));
         }
-        if bits & has::STATUS != 0 {
+        if bits & tags::STATUS != 0 {
             put_signed(out, span.status.into());
-            put_number(out, self.texts.number(span.status_message));
+            put_varint(out, self.strings.intern(span.status_message));
         }
-        if bits & has::COUNTS != 0 {
-            span.counts.iter().for_each(|count| put_number(out, (*count).into()));
+        if bits & tags::COUNTS != 0 {
+            span.counts.iter().for_each(|count| put_varint(out, (*count).into()));
         }
     }
 
-    /// Begins the events, or then the links, of a span: so many follow.
-    pub fn list(&mut self, count: usize) {
+    /// Begins the list of a span's events, or of its links. `count` items must follow.
+    pub fn begin_list(&mut self, count: usize) {
         if count > 0 {
-            put_number(&mut self.rows, count as u64);
+            put_varint(&mut self.rows, count as u64);
         }
     }
 
-    /// An event of a span that starts at `start`; both in nanoseconds. Mostly it is a little later.
-    pub fn event(&mut self, start: u64, time: u64, name: &'s [u8], dropped_attributes: u32) {
-        put_number(&mut self.rows, time.wrapping_sub(start));
-        put_number(&mut self.rows, self.texts.number(name));
-        put_number(&mut self.rows, dropped_attributes.into());
+    /// Writes an event of a span that starts at `start`. Both times are in nanoseconds. The event time is stored as an
+    /// offset, because it is usually shortly after the start.
+    pub fn write_event(&mut self, start: u64, time: u64, name: &'s [u8], dropped_attributes: u32) {
+        put_varint(&mut self.rows, time.wrapping_sub(start));
+        put_varint(&mut self.rows, self.strings.intern(name));
+        put_varint(&mut self.rows, dropped_attributes.into());
     }
 
-    /// A link.
-    pub fn link(&mut self, trace: TraceId, span: SpanId, trace_state: &'s [u8], flags: u32, dropped_attributes: u32) {
+    /// Writes a link.
+    pub fn write_link(
+        &mut self,
+        trace: TraceId,
+        span: SpanId,
+        trace_state: &'s [u8],
+        flags: u32,
+        dropped_attributes: u32,
+    ) {
         self.rows.extend_from_slice(&trace.0);
         self.rows.extend_from_slice(&span.0);
-        put_number(&mut self.rows, self.texts.number(trace_state));
-        put_number(&mut self.rows, flags.into());
-        put_number(&mut self.rows, dropped_attributes.into());
+        put_varint(&mut self.rows, self.strings.intern(trace_state));
+        put_varint(&mut self.rows, flags.into());
+        put_varint(&mut self.rows, dropped_attributes.into());
     }
 
-    /// The traces as an answer, which [`super::decode_answer`] reads.
+    /// Encodes the traces as a query result that [`super::decode_result`] can read.
     ///
     /// # Errors
-    /// Where it cannot be encoded, or a text is not UTF-8.
+    /// Fails if encoding fails or a string is not UTF-8.
     pub fn finish(self, stats: ScanStats) -> Result<Vec<u8>, WireError> {
         let encoded = self.with_table(|traces, table| {
             let bytes = [table.lengths.0, table.spans.0, table.resources.0].map(<[u8]>::len);
-            let room = table.texts.len() + bytes.iter().sum::<usize>() + 48 * traces.len() + (1 << 10);
-            postcard::to_extend(&(TRACES, traces, table, stats), Vec::with_capacity(room))
+            let capacity = table.texts.len() + bytes.iter().sum::<usize>() + 48 * traces.len() + (1 << 10);
+            postcard::to_extend(&(TRACES_VARIANT, traces, table, stats), Vec::with_capacity(capacity))
         });
-        let failed = |error: &dyn std::fmt::Display| WireError::Encode(error.to_string());
-        encoded.map_err(|error| failed(&error))?.map_err(|error| failed(&error))
+        let encode_error = |error: &dyn std::fmt::Display| WireError::Encode(error.to_string());
+        encoded
+            .map_err(|error| encode_error(&error))?
+            .map_err(|error| encode_error(&error))
     }
 
-    /// Gives `write` the rank, id and number of spans of each trace, and the table of the spans.
+    /// Calls `write` with the rank, id and span count of each trace, and with the span table.
     ///
     /// # Errors
-    /// Where a text is not UTF-8.
+    /// Fails if a string is not UTF-8.
     pub(super) fn with_table<T>(
         self,
         write: impl FnOnce(&[(u64, TraceId, usize)], &SpanTable<'_>) -> T,
     ) -> Result<T, FromUtf8Error> {
-        let (texts, lengths) = self.texts.into_texts()?;
+        let (strings, lengths) = self.strings.finish()?;
         let table = SpanTable {
-            texts: &texts,
-            lengths: Raw(&lengths),
+            texts: &strings,
+            lengths: RawBytes(&lengths),
             traces: self.traces.iter().map(|(_, id, _)| *id).collect(),
-            key_lists: Raw(&self.key_lists),
-            resources: Raw(&self.resources.rows),
-            scopes: Raw(&self.scopes.rows),
+            key_lists: RawBytes(&self.key_lists),
+            resources: RawBytes(&self.resources.rows),
+            scopes: RawBytes(&self.scopes.rows),
             count: self.traces.iter().map(|(_, _, spans)| spans).sum(),
-            spans: Raw(&self.rows),
+            spans: RawBytes(&self.rows),
         };
         Ok(write(&self.traces, &table))
     }
@@ -254,81 +268,81 @@ impl<'s> SpanWriter<'s> {
 
 fn otlp_row(message: &[u8]) -> Vec<u8> {
     let mut row = Vec::with_capacity(message.len() + 6);
-    put_number(&mut row, has::OTLP);
+    put_varint(&mut row, tags::OTLP);
     put_bytes(&mut row, message);
     row
 }
 
 fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
-    put_number(out, bytes.len() as u64);
+    put_varint(out, bytes.len() as u64);
     out.extend_from_slice(bytes);
 }
 
-/// Attributes with their keys: the same for equal ones.
-fn put_map<'s>(out: &mut Vec<u8>, texts: &mut TextWriter<'s>, entries: &'s [Attribute]) {
-    put_number(out, entries.len() as u64);
+/// Appends attributes with inline keys. Equal attributes produce equal bytes.
+fn put_map<'s>(out: &mut Vec<u8>, strings: &mut StringTableWriter<'s>, entries: &'s [Attribute]) {
+    put_varint(out, entries.len() as u64);
     for entry in entries {
-        put_number(out, texts.number(entry.key.as_bytes()));
-        put_value(out, texts, (&entry.value).into());
+        put_varint(out, strings.intern(entry.key.as_bytes()));
+        put_value(out, strings, (&entry.value).into());
     }
 }
 
-fn put_value<'s>(out: &mut Vec<u8>, texts: &mut TextWriter<'s>, value: SentValue<'s>) {
+fn put_value<'s>(out: &mut Vec<u8>, strings: &mut StringTableWriter<'s>, value: WireAttrValue<'s>) {
     match value {
-        SentValue::Text(text) => put_text(out, texts, text),
-        SentValue::View(view) => put_view(out, texts, view),
-        SentValue::Array(values) => {
-            out.push(has::ARRAY);
-            put_number(out, values.len() as u64);
-            values.iter().for_each(|value| put_value(out, texts, value.into()));
+        WireAttrValue::Text(text) => put_text(out, strings, text),
+        WireAttrValue::View(view) => put_view(out, strings, view),
+        WireAttrValue::Array(values) => {
+            out.push(tags::ARRAY);
+            put_varint(out, values.len() as u64);
+            values.iter().for_each(|value| put_value(out, strings, value.into()));
         }
-        SentValue::Map(entries) => {
-            out.push(has::MAP);
-            put_map(out, texts, entries);
+        WireAttrValue::Map(entries) => {
+            out.push(tags::MAP);
+            put_map(out, strings, entries);
         }
     }
 }
 
-fn put_text<'s>(out: &mut Vec<u8>, texts: &mut TextWriter<'s>, text: &'s [u8]) {
-    out.push(has::TEXT);
-    put_number(out, texts.number(text));
+fn put_text<'s>(out: &mut Vec<u8>, strings: &mut StringTableWriter<'s>, text: &'s [u8]) {
+    out.push(tags::TEXT);
+    put_varint(out, strings.intern(text));
 }
 
-fn put_view<'s>(out: &mut Vec<u8>, texts: &mut TextWriter<'s>, value: ValueView<'s>) {
+fn put_view<'s>(out: &mut Vec<u8>, strings: &mut StringTableWriter<'s>, value: ValueView<'s>) {
     match value {
-        ValueView::Empty => out.push(has::NOTHING),
-        ValueView::Str(text) => put_text(out, texts, text.as_bytes()),
+        ValueView::Empty => out.push(tags::EMPTY),
+        ValueView::Str(text) => put_text(out, strings, text.as_bytes()),
         ValueView::Int(int) => {
-            out.push(has::INT);
+            out.push(tags::INT);
             put_signed(out, int);
         }
-        ValueView::Bool(false) => out.push(has::FALSE),
-        ValueView::Bool(true) => out.push(has::TRUE),
+        ValueView::Bool(false) => out.push(tags::FALSE),
+        ValueView::Bool(true) => out.push(tags::TRUE),
         ValueView::Double(double) => {
-            out.push(has::DOUBLE);
+            out.push(tags::DOUBLE);
             out.extend_from_slice(&double.to_bits().to_le_bytes());
         }
         ValueView::Bytes(bytes) => {
-            out.push(has::BYTES);
+            out.push(tags::BYTES);
             put_bytes(out, bytes);
         }
         ValueView::Array(list) => {
-            out.push(has::OTLP_ARRAY);
+            out.push(tags::OTLP_ARRAY);
             put_bytes(out, list);
         }
         ValueView::Map(list) => {
-            out.push(has::OTLP_MAP);
+            out.push(tags::OTLP_MAP);
             put_bytes(out, list);
         }
     }
 }
 
-fn bits_of(span: &SentSpan<'_>) -> u64 {
+fn presence_bits(span: &WireSpanFields<'_>) -> u64 {
     let bit = |bit, is_set| if is_set { bit } else { 0 };
-    bit(has::PARENT, span.parent.is_some())
-        | bit(has::TRACE_STATE, !span.trace_state.is_empty())
-        | bit(has::STATUS, span.status != 0 || !span.status_message.is_empty())
-        | bit(has::COUNTS, span.counts != [0; 4])
-        | bit(has::EVENTS, span.events > 0)
-        | bit(has::LINKS, span.links > 0)
+    bit(tags::PARENT, span.parent.is_some())
+        | bit(tags::TRACE_STATE, !span.trace_state.is_empty())
+        | bit(tags::STATUS, span.status != 0 || !span.status_message.is_empty())
+        | bit(tags::COUNTS, span.counts != [0; 4])
+        | bit(tags::EVENTS, span.events > 0)
+        | bit(tags::LINKS, span.links > 0)
 }

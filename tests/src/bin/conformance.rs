@@ -1,5 +1,5 @@
-//! Runs conformance data: `conformance LANGUAGE DIR` reads the language's files in the folder, prints per file what
-//! passed, failed and was skipped, and fails when a case failed or there was nothing to run.
+//! Runs conformance cases. `conformance LANGUAGE DIR` reads the language's files in `DIR` and prints the passed, failed
+//! and skipped cases of each file. It exits with an error if a case failed or there was nothing to run.
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -22,7 +22,7 @@ fn main() -> ExitCode {
     if reports.is_empty() {
         eprintln!("no conformance data in the folder");
     }
-    if !reports.is_empty() && reports.iter().all(FileReport::is_good) {
+    if !reports.is_empty() && reports.iter().all(FileReport::is_success) {
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE

@@ -1,13 +1,13 @@
-//! `vtgen --rate SPANS --seconds N --insert URL --select URL`: see [`tests::vtgen`]. Progress goes to the standard error, a
-//! report in JSON to the standard output; the status says whether everything that was looked for is there.
+//! `vtgen --rate SPANS --seconds N --insert URL --select URL`: see [`tests::vtgen`]. Progress goes to stderr and a JSON
+//! report to stdout. The exit status shows whether all sampled spans were found.
 
 use clap::{ArgGroup, Parser};
 use common::config::Period;
 use std::path::PathBuf;
 use std::process::ExitCode;
-use tests::vtgen::{Options, run, write_corpus};
+use tests::vtgen::{GeneratorOptions, run, write_corpus};
 
-/// The time that a corpus covers without `--history`.
+/// Time range of a corpus if `--history` is not given.
 const CORPUS_RANGE: Period = Period::from_secs(30 * 60);
 
 /// Sends traces at a given rate, and checks that a sample of them is there
@@ -17,7 +17,7 @@ const CORPUS_RANGE: Period = Period::from_secs(30 * 60);
 #[command(mut_arg("spans", |spans| spans.requires("fixed_size")))]
 struct Args {
     #[command(flatten)]
-    options: Options,
+    options: GeneratorOptions,
     /// Writes OTLP requests to this file instead of sending them, each behind its length as a little-endian 32-bit number. They
     /// cover 30 minutes, or --history
     #[arg(long, conflicts_with_all = ["rate", "seconds", "protocol"])]
@@ -38,7 +38,7 @@ fn main() -> ExitCode {
     }
     let report = run(&options, &mut std::io::stderr());
     println!("{}", serde_json::to_string(&report).expect("numbers are JSON"));
-    match report.is_good() {
+    match report.is_success() {
         true => ExitCode::SUCCESS,
         false => ExitCode::FAILURE,
     }

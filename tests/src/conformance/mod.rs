@@ -1,5 +1,5 @@
-//! Conformance data as lines of JSON: reads the files of a folder, runs each line, and reports what passed, failed or
-//! was skipped. What a line means is known to the module of its language.
+//! Runner for conformance cases in JSON Lines files. It reads the files in a directory, runs each line, and reports the
+//! passed, failed and skipped cases. The module of each language interprets the lines.
 
 pub mod logsql;
 pub mod traceql;
@@ -8,19 +8,18 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 
-/// What became of a case.
+/// The result of one conformance case.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Outcome {
-    /// As expected.
+pub enum CaseOutcome {
     Passed,
-    /// Not as expected: what was found.
+    /// Describes the actual result.
     Failed(String),
-    /// Not run, and why.
+    /// The case was not run, for this reason.
     Skipped(String),
 }
 
-impl Outcome {
-    /// Passed when both are equal.
+impl CaseOutcome {
+    /// Passes if both values are equal.
     pub fn equal<T: PartialEq + fmt::Debug>(found: T, expected: T) -> Self {
         if found == expected {
             Self::Passed
@@ -29,18 +28,18 @@ impl Outcome {
         }
     }
 
-    /// Passed when it is so.
-    pub fn check(passed: bool, otherwise: impl FnOnce() -> String) -> Self {
+    /// Passes if `passed` is true, and otherwise fails with the given message.
+    pub fn check(passed: bool, failure_message: impl FnOnce() -> String) -> Self {
         if passed {
             Self::Passed
         } else {
-            Self::Failed(otherwise())
+            Self::Failed(failure_message())
         }
     }
 }
 
 /// Runs one line of a file.
-pub type Case = fn(&str) -> Outcome;
+pub type CaseRunner = fn(&str) -> CaseOutcome;
 
 /// The outcomes of one file.
 pub struct FileReport {
@@ -51,8 +50,8 @@ pub struct FileReport {
 }
 
 impl FileReport {
-    /// Runs every line of a file; `None` when there is no such file.
-    pub fn of(folder: &Path, name: &str, case: Case) -> Option<Self> {
+    /// Runs every line of a file. Returns `None` if the file does not exist.
+    pub fn from_file(folder: &Path, name: &str, case: CaseRunner) -> Option<Self> {
         let text = std::fs::read_to_string(folder.join(name)).ok()?;
         let mut report = Self {
             name: name.to_owned(),
@@ -62,16 +61,16 @@ impl FileReport {
         };
         for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()) {
             match case(line) {
-                Outcome::Passed => report.passed += 1,
-                Outcome::Failed(found) => report.failed.push((number, format!("{found}\n    {line}"))),
-                Outcome::Skipped(reason) => *report.skipped.entry(reason).or_default() += 1,
+                CaseOutcome::Passed => report.passed += 1,
+                CaseOutcome::Failed(found) => report.failed.push((number, format!("{found}\n    {line}"))),
+                CaseOutcome::Skipped(reason) => *report.skipped.entry(reason).or_default() += 1,
             }
         }
         Some(report)
     }
 
-    /// True when nothing failed.
-    pub fn is_good(&self) -> bool {
+    /// True if no case failed.
+    pub fn is_success(&self) -> bool {
         self.failed.is_empty()
     }
 }

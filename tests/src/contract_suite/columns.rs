@@ -1,13 +1,14 @@
-//! Each column with each predicate: which of six traces of one span match.
+//! Tests every column with every predicate on six single-span traces.
 
-use super::bench::Bench;
+use super::harness::StoreHarness;
 use super::spans::{attr, bytes, noon, resource, span, span_id, trace_id};
-use common::query::{AttrLevel, Column, EventField, Filter, LinkField, Predicate, SpanField, TextMatch};
-use common::span::{Event, Link, Scope, Span, SpanKind, StatusCode};
+use common::query::{AttrLevel, Column, EventField, LinkField, Predicate, SpanField, SpanFilter, TextMatch};
+use common::span::{InstrumentationScope, Span, SpanEvent, SpanKind, SpanLink, StatusCode};
 use common::time::UnixNanos;
 use common::value::{AttrValue, Attribute};
 
-/// Trace `n` has the value `values[n]` under key `v` at every level, and fields that tell it apart.
+/// Trace `n` has the value `values[n]` under the key `v` at every attribute level, and fields that distinguish it from
+/// the others.
 fn fixture() -> Vec<Span> {
     let values: [AttrValue; 6] = [
         "alpha".into(),
@@ -20,11 +21,11 @@ fn fixture() -> Vec<Span> {
     values
         .into_iter()
         .enumerate()
-        .map(|(n, value)| spelled(n as u64, value))
+        .map(|(n, value)| fixture_span(n as u64, value))
         .collect()
 }
 
-fn spelled(n: u64, value: AttrValue) -> Span {
+fn fixture_span(n: u64, value: AttrValue) -> Span {
     let attributes = vec![Attribute { key: "v".into(), value }];
     let start = noon() + n * 1_000;
     Span {
@@ -37,11 +38,11 @@ fn spelled(n: u64, value: AttrValue) -> Span {
         attributes: attributes.clone(),
         dropped_attributes_count: n as u32,
         events: vec![
-            Event {
+            SpanEvent {
                 name: "same".into(),
-                ..Event::default()
+                ..SpanEvent::default()
             },
-            Event {
+            SpanEvent {
                 time: UnixNanos(start + 5),
                 name: format!("event-{n}").into(),
                 attributes: attributes.clone(),
@@ -49,7 +50,7 @@ fn spelled(n: u64, value: AttrValue) -> Span {
             },
         ],
         dropped_events_count: n as u32,
-        links: vec![Link {
+        links: vec![SpanLink {
             trace_id: trace_id(u128::from(n)),
             span_id: span_id(n),
             trace_state: format!("l={n}").into(),
@@ -61,22 +62,22 @@ fn spelled(n: u64, value: AttrValue) -> Span {
         status_code: StatusCode((n % 3) as i32),
         status_message: if n == 2 { "" } else { "m" }.into(),
         resource: resource(attributes.clone()),
-        scope: Scope {
+        scope: InstrumentationScope {
             name: format!("scope-{n}").into(),
             version: format!("{n}").into(),
             attributes,
-            ..Scope::default()
+            ..InstrumentationScope::default()
         }
         .into(),
         ..span(u128::from(n), n + 1, start)
     }
 }
 
-async fn expect(bench: &Bench, column: &Column, predicate: Predicate, expected: &[u128]) {
-    let told = format!("{column:?} {predicate:?}");
-    let mut got = bench.find(Filter::Test(column.clone(), predicate)).await;
+async fn assert_matches(harness: &StoreHarness, column: &Column, predicate: Predicate, expected: &[u128]) {
+    let description = format!("{column:?} {predicate:?}");
+    let mut got = harness.find(SpanFilter::Test(column.clone(), predicate)).await;
     got.sort_unstable();
-    assert_eq!(got, expected, "{told}");
+    assert_eq!(got, expected, "{description}");
 }
 
 fn text(text: &str) -> Predicate {
@@ -87,8 +88,8 @@ fn number(n: i128) -> Predicate {
     Predicate::Int { min: n, max: n }
 }
 
-/// Trace 0 has the id of zeros, which no receiver lets through: it is left out of the fixture's ids.
-fn shifted() -> Vec<Span> {
+/// Returns the fixture with 100 added to each trace id. Trace 0 would have the all-zero id, which receivers reject.
+fn fixture_with_valid_ids() -> Vec<Span> {
     let mut spans = fixture();
     for span in &mut spans {
         let n = u128::from_be_bytes(span.trace_id.0);
@@ -97,10 +98,10 @@ fn shifted() -> Vec<Span> {
     spans
 }
 
-pub async fn every_column_and_predicate(bench: &Bench) {
+pub async fn every_column_and_predicate(harness: &StoreHarness) {
     let all: Vec<u128> = (100..106).collect();
-    for part in shifted().chunks(2) {
-        bench.write(part).await;
+    for part in fixture_with_valid_ids().chunks(2) {
+        harness.write(part).await;
     }
     let any_event = |field| Column::Event { field, index: None };
     let any_link = |field| Column::Link { field, index: None };
@@ -129,44 +130,56 @@ pub async fn every_column_and_predicate(bench: &Bench) {
         },
     ];
     for column in &attribute_columns {
-        expect(bench, column, Predicate::Exists, &all).await;
-        expect(bench, column, Predicate::Is("alpha".into()), &[100]).await;
-        expect(bench, column, Predicate::Is("123".into()), &[]).await;
-        expect(bench, column, Predicate::Is(123i64.into()), &[101]).await;
-        expect(bench, column, Predicate::Is(72.5.into()), &[102]).await;
-        expect(bench, column, Predicate::Is(true.into()), &[103]).await;
-        expect(bench, column, Predicate::Is(bytes(&[0, 1])), &[104]).await;
-        expect(bench, column, Predicate::Is(AttrValue::Array(vec!["a".into()])), &[105]).await;
-        expect(bench, column, text("123"), &[101]).await;
-        expect(bench, column, text("true"), &[103]).await;
-        expect(bench, column, text("AAE="), &[104]).await;
-        expect(bench, column, text("[\"a\"]"), &[105]).await;
-        expect(
-            bench,
+        assert_matches(harness, column, Predicate::Exists, &all).await;
+        assert_matches(harness, column, Predicate::Is("alpha".into()), &[100]).await;
+        assert_matches(harness, column, Predicate::Is("123".into()), &[]).await;
+        assert_matches(harness, column, Predicate::Is(123i64.into()), &[101]).await;
+        assert_matches(harness, column, Predicate::Is(72.5.into()), &[102]).await;
+        assert_matches(harness, column, Predicate::Is(true.into()), &[103]).await;
+        assert_matches(harness, column, Predicate::Is(bytes(&[0, 1])), &[104]).await;
+        assert_matches(
+            harness,
+            column,
+            Predicate::Is(AttrValue::Array(vec!["a".into()])),
+            &[105],
+        )
+        .await;
+        assert_matches(harness, column, text("123"), &[101]).await;
+        assert_matches(harness, column, text("true"), &[103]).await;
+        assert_matches(harness, column, text("AAE="), &[104]).await;
+        assert_matches(harness, column, text("[\"a\"]"), &[105]).await;
+        assert_matches(
+            harness,
             column,
             Predicate::Text(TextMatch::In(vec!["alpha".into(), "72.5".into()])),
             &[100, 102],
         )
         .await;
-        expect(bench, column, Predicate::Text(TextMatch::Prefix("1".into())), &[101]).await;
-        expect(
-            bench,
+        assert_matches(harness, column, Predicate::Text(TextMatch::Prefix("1".into())), &[101]).await;
+        assert_matches(
+            harness,
             column,
             Predicate::Text(TextMatch::Contains("a".into())),
             &[100, 105],
         )
         .await;
-        expect(
-            bench,
+        assert_matches(
+            harness,
             column,
             Predicate::Text(TextMatch::Regex("^[0-9.]+$".into())),
             &[101, 102],
         )
         .await;
-        expect(bench, column, Predicate::Number { min: 72.5, max: 123.0 }, &[101, 102]).await;
-        expect(bench, column, Predicate::Int { min: 0, max: 123 }, &[101]).await;
+        assert_matches(
+            harness,
+            column,
+            Predicate::Number { min: 72.5, max: 123.0 },
+            &[101, 102],
+        )
+        .await;
+        assert_matches(harness, column, Predicate::Int { min: 0, max: 123 }, &[101]).await;
     }
-    for (field, of_third) in [
+    for (field, trace_3_value) in [
         (SpanField::Flags, "3"),
         (SpanField::Kind, "3"),
         (SpanField::Duration, "30"),
@@ -175,19 +188,19 @@ pub async fn every_column_and_predicate(bench: &Bench) {
         (SpanField::DroppedLinksCount, "3"),
     ] {
         let column = Column::Field(field);
-        expect(bench, &column, text(of_third), &[103]).await;
-        expect(bench, &column, number(of_third.parse().unwrap()), &[103]).await;
-        expect(
-            bench,
+        assert_matches(harness, &column, text(trace_3_value), &[103]).await;
+        assert_matches(harness, &column, number(trace_3_value.parse().unwrap()), &[103]).await;
+        assert_matches(
+            harness,
             &column,
-            Predicate::Is(of_third.parse::<i64>().unwrap().into()),
+            Predicate::Is(trace_3_value.parse::<i64>().unwrap().into()),
             &[103],
         )
         .await;
-        expect(bench, &column, Predicate::Is(of_third.into()), &[]).await;
-        expect(bench, &column, Predicate::Exists, &all).await;
+        assert_matches(harness, &column, Predicate::Is(trace_3_value.into()), &[]).await;
+        assert_matches(harness, &column, Predicate::Exists, &all).await;
     }
-    for (field, of_third) in [
+    for (field, trace_3_value) in [
         (SpanField::TraceId, format!("{:032x}", 103)),
         (SpanField::SpanId, format!("{:016x}", 4)),
         (SpanField::ParentSpanId, format!("{:016x}", 3)),
@@ -196,60 +209,66 @@ pub async fn every_column_and_predicate(bench: &Bench) {
         (SpanField::ScopeName, "scope-3".to_owned()),
         (SpanField::ScopeVersion, "3".to_owned()),
     ] {
-        expect(bench, &Column::Field(field), text(&of_third), &[103]).await;
-        expect(
-            bench,
+        assert_matches(harness, &Column::Field(field), text(&trace_3_value), &[103]).await;
+        assert_matches(
+            harness,
             &Column::Field(field),
-            Predicate::Is(of_third.as_str().into()),
+            Predicate::Is(trace_3_value.as_str().into()),
             &[103],
         )
         .await;
-        let last = of_third.get(of_third.len() - 1..).unwrap_or_default();
+        let last = trace_3_value.get(trace_3_value.len() - 1..).unwrap_or_default();
         let pattern = TextMatch::Regex(format!("{last}$").into());
-        expect(bench, &Column::Field(field), Predicate::Text(pattern), &[103]).await;
+        assert_matches(harness, &Column::Field(field), Predicate::Text(pattern), &[103]).await;
     }
     let start = i128::from(noon());
-    expect(bench, &Column::Field(SpanField::Start), number(start + 3_000), &[103]).await;
-    expect(bench, &Column::Field(SpanField::End), number(start + 3_030), &[103]).await;
-    expect(
-        bench,
+    assert_matches(harness, &Column::Field(SpanField::Start), number(start + 3_000), &[103]).await;
+    assert_matches(harness, &Column::Field(SpanField::End), number(start + 3_030), &[103]).await;
+    assert_matches(
+        harness,
         &Column::Field(SpanField::Duration),
         Predicate::Number { min: 19.5, max: 30.0 },
         &[102, 103],
     )
     .await;
-    expect(bench, &Column::Field(SpanField::StatusCode), number(1), &[101, 104]).await;
-    expect(
-        bench,
+    assert_matches(harness, &Column::Field(SpanField::StatusCode), number(1), &[101, 104]).await;
+    assert_matches(
+        harness,
         &Column::Field(SpanField::StatusMessage),
         text("m"),
         &[100, 101, 103, 104, 105],
     )
     .await;
-    expect(bench, &any_event(EventField::Name), text("event-3"), &[103]).await;
-    expect(bench, &any_event(EventField::Name), text("same"), &all).await;
-    expect(bench, &any_event(EventField::Time), number(start + 3_005), &[103]).await;
-    expect(bench, &any_event(EventField::DroppedAttributesCount), number(3), &[103]).await;
-    expect(
-        bench,
+    assert_matches(harness, &any_event(EventField::Name), text("event-3"), &[103]).await;
+    assert_matches(harness, &any_event(EventField::Name), text("same"), &all).await;
+    assert_matches(harness, &any_event(EventField::Time), number(start + 3_005), &[103]).await;
+    assert_matches(
+        harness,
+        &any_event(EventField::DroppedAttributesCount),
+        number(3),
+        &[103],
+    )
+    .await;
+    assert_matches(
+        harness,
         &any_link(LinkField::TraceId),
         text(&format!("{:032x}", 3)),
         &[103],
     )
     .await;
-    expect(
-        bench,
+    assert_matches(
+        harness,
         &any_link(LinkField::SpanId),
         text(&format!("{:016x}", 3)),
         &[103],
     )
     .await;
-    expect(bench, &any_link(LinkField::TraceState), text("l=3"), &[103]).await;
-    expect(bench, &any_link(LinkField::Flags), number(3), &[103]).await;
-    expect(bench, &any_link(LinkField::DroppedAttributesCount), number(3), &[103]).await;
+    assert_matches(harness, &any_link(LinkField::TraceState), text("l=3"), &[103]).await;
+    assert_matches(harness, &any_link(LinkField::Flags), number(3), &[103]).await;
+    assert_matches(harness, &any_link(LinkField::DroppedAttributesCount), number(3), &[103]).await;
 }
 
-pub async fn text_forms(bench: &Bench) {
+pub async fn values_match_their_string_forms(harness: &StoreHarness) {
     let start = noon();
     let map = AttrValue::Map(vec![attr("k", "x"), attr("n", 2i64)]);
     for (n, (value, form)) in [
@@ -268,17 +287,17 @@ pub async fn text_forms(bench: &Bench) {
     {
         assert_eq!(value.to_text(), form);
         let number = n as u128 + 1;
-        bench
+        harness
             .write(&[Span {
                 attributes: vec![attr("form", value)],
                 ..span(number, 1, start)
             }])
             .await;
-        expect(bench, &Column::span("form"), text(form), &[number]).await;
+        assert_matches(harness, &Column::span("form"), text(form), &[number]).await;
     }
 }
 
-pub async fn absent_is_not_empty(bench: &Bench) {
+pub async fn absent_is_not_empty(harness: &StoreHarness) {
     let start = noon();
     let bare = Span {
         status_message: "".into(),
@@ -287,29 +306,37 @@ pub async fn absent_is_not_empty(bench: &Bench) {
     let full = Span {
         parent_span_id: Some(span_id(9)),
         attributes: vec![attr("a", ""), attr("b", AttrValue::Empty)],
-        events: vec![Event::default()],
-        links: vec![Link::default()],
+        events: vec![SpanEvent::default()],
+        links: vec![SpanLink::default()],
         ..span(2, 1, start)
     };
-    bench.write(&[bare, full]).await;
+    harness.write(&[bare, full]).await;
     for key in ["a", "b"] {
-        expect(bench, &Column::span(key), Predicate::Exists, &[2]).await;
-        expect(bench, &Column::span(key), text(""), &[2]).await;
+        assert_matches(harness, &Column::span(key), Predicate::Exists, &[2]).await;
+        assert_matches(harness, &Column::span(key), text(""), &[2]).await;
     }
-    expect(bench, &Column::span("b"), Predicate::Is(AttrValue::Empty), &[2]).await;
-    expect(bench, &Column::span("a"), Predicate::Is(AttrValue::Empty), &[]).await;
-    expect(bench, &Column::Field(SpanField::StatusMessage), text(""), &[1, 2]).await;
-    expect(bench, &Column::Field(SpanField::ParentSpanId), Predicate::Exists, &[2]).await;
+    assert_matches(harness, &Column::span("b"), Predicate::Is(AttrValue::Empty), &[2]).await;
+    assert_matches(harness, &Column::span("a"), Predicate::Is(AttrValue::Empty), &[]).await;
+    assert_matches(harness, &Column::Field(SpanField::StatusMessage), text(""), &[1, 2]).await;
+    assert_matches(
+        harness,
+        &Column::Field(SpanField::ParentSpanId),
+        Predicate::Exists,
+        &[2],
+    )
+    .await;
     let event = |index| Column::Event {
         field: EventField::Name,
         index,
     };
-    expect(bench, &event(None), text(""), &[2]).await;
-    expect(bench, &event(Some(1)), Predicate::Exists, &[]).await;
+    assert_matches(harness, &event(None), text(""), &[2]).await;
+    assert_matches(harness, &event(Some(1)), Predicate::Exists, &[]).await;
     let link = |field| Column::Link { field, index: None };
-    expect(bench, &link(LinkField::TraceId), Predicate::Exists, &[]).await;
-    expect(bench, &link(LinkField::TraceState), Predicate::Exists, &[2]).await;
-    let mut without = bench.find(!Filter::Test(Column::span("a"), Predicate::Exists)).await;
+    assert_matches(harness, &link(LinkField::TraceId), Predicate::Exists, &[]).await;
+    assert_matches(harness, &link(LinkField::TraceState), Predicate::Exists, &[2]).await;
+    let mut without = harness
+        .find(!SpanFilter::Test(Column::span("a"), Predicate::Exists))
+        .await;
     without.sort_unstable();
     assert_eq!(without, [1]);
 }

@@ -1,13 +1,13 @@
-//! Nothing counts twice.
+//! Deduplication of requests and spans.
 
-use super::bench::{Bench, TENANT, assert_same_spans};
+use super::harness::{StoreHarness, TENANT, assert_same_spans};
 use super::spans::{attr, noon, service, span, span_id, trace_id};
-use common::query::{Answer, Column, Filter, Plan, Shape};
+use common::query::{Column, QueryPlan, QueryResult, QueryShape, SpanFilter};
 use common::span::{Span, SpanKind};
 use common::time::TimeRange;
 
-async fn number_of_spans(bench: &Bench, trace: u128) -> usize {
-    bench
+async fn number_of_spans(harness: &StoreHarness, trace: u128) -> usize {
+    harness
         .by_id(&[trace_id(trace)])
         .await
         .iter()
@@ -15,15 +15,15 @@ async fn number_of_spans(bench: &Bench, trace: u128) -> usize {
         .sum()
 }
 
-async fn number_of_calls(bench: &Bench) -> u64 {
-    let plan = Plan {
+async fn number_of_calls(harness: &StoreHarness) -> u64 {
+    let plan = QueryPlan {
         tenant: TENANT,
         range: TimeRange::ALL,
-        filter: Filter::All,
-        shape: Shape::Calls,
+        filter: SpanFilter::All,
+        shape: QueryShape::Calls,
     };
-    match bench.ask(plan).await {
-        Answer::Calls { edges, .. } => edges.values().sum(),
+    match harness.query(plan).await {
+        QueryResult::Calls { edges, .. } => edges.values().sum(),
         other => panic!("calls were asked for, got {other:?}"),
     }
 }
@@ -40,38 +40,38 @@ fn call(trace: u128) -> [Span; 2] {
     ]
 }
 
-pub async fn a_repeated_request_counts_once(bench: &Bench) {
+pub async fn duplicate_request_counts_once(harness: &StoreHarness) {
     for _ in 0..3 {
-        bench.write(&call(1)).await;
+        harness.write(&call(1)).await;
     }
-    assert_eq!(number_of_spans(bench, 1).await, 2);
-    assert_eq!(number_of_calls(bench).await, 1);
-    bench.write(&call(1)).await;
-    assert_eq!(number_of_spans(bench, 1).await, 2);
+    assert_eq!(number_of_spans(harness, 1).await, 2);
+    assert_eq!(number_of_calls(harness).await, 1);
+    harness.write(&call(1)).await;
+    assert_eq!(number_of_spans(harness, 1).await, 2);
 }
 
-/// A client that batches its retry anew sends the same spans in another request.
-pub async fn a_repeated_span_counts_once(bench: &Bench) {
+/// A client that re-batches on retry sends the same spans in a different request.
+pub async fn duplicate_span_counts_once(harness: &StoreHarness) {
     let [parent, child] = call(1);
-    bench.write(&[parent.clone(), child.clone(), child.clone()]).await;
-    bench.write(&[child.clone(), parent]).await;
-    bench.write(&[child, span(2, 9, noon())]).await;
-    assert_eq!(number_of_spans(bench, 1).await, 2);
-    assert_eq!(number_of_calls(bench).await, 1);
-    assert_eq!(bench.find(Filter::All).await.len(), 2);
-    let found = bench
-        .traces(super::bench::search(
-            Filter::All,
+    harness.write(&[parent.clone(), child.clone(), child.clone()]).await;
+    harness.write(&[child.clone(), parent]).await;
+    harness.write(&[child, span(2, 9, noon())]).await;
+    assert_eq!(number_of_spans(harness, 1).await, 2);
+    assert_eq!(number_of_calls(harness).await, 1);
+    assert_eq!(harness.find(SpanFilter::All).await.len(), 2);
+    let found = harness
+        .traces(super::harness::search(
+            SpanFilter::All,
             TimeRange::ALL,
             10,
-            common::query::Order::Newest,
+            common::query::TraceOrder::Newest,
         ))
         .await;
     assert_eq!(found.iter().map(|trace| trace.spans.len()).sum::<usize>(), 3);
 }
 
-/// In either order. What only the unfinished record meets finds nothing.
-pub async fn a_span_that_came_at_its_start_is_the_finished_one(bench: &Bench) {
+/// This holds in either order of arrival. A filter that matches only the unfinished record finds nothing.
+pub async fn finished_span_supersedes_unfinished_record(harness: &StoreHarness) {
     let records = |trace| {
         let finished = Span {
             attributes: vec![attr("state", "done")],
@@ -84,23 +84,23 @@ pub async fn a_span_that_came_at_its_start_is_the_finished_one(bench: &Bench) {
         };
         (started, finished)
     };
-    let state = |text| Filter::text_equals(Column::span("state"), text);
+    let state = |text| SpanFilter::text_equals(Column::span("state"), text);
     let (one, two) = (records(1), records(2));
-    bench.write(&[one.0, two.1.clone()]).await;
-    assert_eq!(bench.find(state("running")).await, [1]);
-    bench.write(&[one.1.clone(), two.0]).await;
-    assert_eq!(bench.find(state("running")).await, Vec::<u128>::new());
-    assert_eq!(bench.find(state("done")).await.len(), 2);
+    harness.write(&[one.0, two.1.clone()]).await;
+    assert_eq!(harness.find(state("running")).await, [1]);
+    harness.write(&[one.1.clone(), two.0]).await;
+    assert_eq!(harness.find(state("running")).await, Vec::<u128>::new());
+    assert_eq!(harness.find(state("done")).await.len(), 2);
     for finished in [one.1, two.1] {
-        assert_same_spans(&bench.by_id(&[finished.trace_id]).await[0].spans, &[finished]);
+        assert_same_spans(&harness.by_id(&[finished.trace_id]).await[0].spans, &[finished]);
     }
 }
 
-/// The identity of a span is more than its id: a client's and a server's span may share it.
-pub async fn spans_that_share_an_id_are_kept(bench: &Bench) {
+/// A span id alone does not identify a span: a client span and a server span may share it.
+pub async fn spans_that_share_an_id_are_kept(harness: &StoreHarness) {
     let start = noon();
     let one = span(1, 1, start);
-    bench
+    harness
         .write(&[
             one.clone(),
             Span {
@@ -115,5 +115,5 @@ pub async fn spans_that_share_an_id_are_kept(bench: &Bench) {
             one,
         ])
         .await;
-    assert_eq!(number_of_spans(bench, 1).await, 4);
+    assert_eq!(number_of_spans(harness, 1).await, 4);
 }

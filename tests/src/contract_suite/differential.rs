@@ -1,66 +1,67 @@
-//! A store against the reference implementation: random requests with repeated and parted spans, random plans, equal answers.
+//! Differential test against the reference implementation. Both stores receive random requests with duplicate and
+//! partial spans, and must return equal results for random plans.
 
-use super::bench::{Bench, Mode, TENANT, assert_same_spans};
-use super::mixture::{Mixture, UNROUTED};
-use super::random::{World, random_plan, with_weights};
-use super::store::Store;
+use super::harness::{FlushMode, StoreHarness, TENANT, assert_same_spans};
+use super::random::{SpanGenerator, random_plan, with_weights};
+use super::store::StoreUnderTest;
+use super::unreliable_sender::{PLACEHOLDER_NAME, UnreliableSender};
 use common::memory::MemoryStore;
 use common::query::{
-    AggregateQuery, Answer, Column, Filter, FoundTrace, Function, FunctionKind, GroupKey, Operation, Plan, Shape,
-    SpanField,
+    AggregateFunction, AggregateQuery, Column, FunctionKind, GroupKey, QueryPlan, QueryResult, QueryShape, RankedTrace,
+    ServiceOperation, SpanField, SpanFilter,
 };
-use common::span::repeats::NO_START;
+use common::span::dedup::MISSING_START_KEY;
 use common::time::TimeRange;
 use std::sync::Arc;
 
 /// Requests per store.
 const REQUESTS: u64 = 8;
-/// Plans asked after each request.
+/// Number of plans that run after each request.
 const PLANS: u64 = 25;
 
-/// Compares a store of `factory` with [`MemoryStore`], in every mode it offers, `rounds` times; the first panic tells
-/// the seed that repeats it with one round.
+/// Compares stores from `factory` with [`MemoryStore`] for `rounds` rounds, in every supported flush mode. The last
+/// seed printed before a panic reproduces it in a single round.
 pub async fn differential<F, Fut>(factory: F, seed: u64, rounds: u64)
 where
     F: Fn() -> Fut,
-    Fut: Future<Output = Store>,
+    Fut: Future<Output = StoreUnderTest>,
 {
     for round in 0..rounds {
-        for mode in Mode::ALL {
+        for mode in FlushMode::ALL {
             let store = factory().await;
-            if mode != Mode::Head && !store.settles() {
+            if mode != FlushMode::Head && !store.can_flush() {
                 continue;
             }
             eprintln!("differential test: seed {}, mode {mode:?}", seed + round);
-            one_round(Bench::new(store, mode), seed + round).await;
+            run_round(StoreHarness::new(store, mode), seed + round).await;
         }
     }
 }
 
-/// With an odd seed, spans have weights.
-async fn one_round(bench: Bench, seed: u64) {
-    let mut world = World::new(seed);
+/// Runs one round. Spans have weights if the seed is odd.
+async fn run_round(harness: StoreHarness, seed: u64) {
+    let mut generator = SpanGenerator::new(seed);
     let memory = Arc::new(MemoryStore::new());
-    let reference = Bench::new(Store::new(memory.clone(), memory), Mode::Head);
-    let mut mixture = Mixture::new(world.random.bits());
+    let reference = StoreHarness::new(StoreUnderTest::new(memory.clone(), memory), FlushMode::Head);
+    let mut sender = UnreliableSender::new(generator.random.next_u64());
     for _ in 0..REQUESTS {
-        let count = 1 + world.random.below(60);
-        let spans = world.spans(count);
-        let spans = mixture.request(if seed % 2 == 1 { with_weights(spans) } else { spans });
-        bench.write_as(TENANT, &spans).await;
+        let count = 1 + generator.random.below(60);
+        let spans = generator.spans(count);
+        let spans = sender.request(if seed % 2 == 1 { with_weights(spans) } else { spans });
+        harness.write_as(TENANT, &spans).await;
         reference.write_as(TENANT, &spans).await;
-        let plans: Vec<Plan> = (0..PLANS).map(|_| random_plan(&mut world.random)).collect();
-        for plan in plans.into_iter().chain(counts()) {
-            let expected = reference.ask(plan.clone()).await;
-            let got = bench.ask(plan.clone()).await;
-            assert_same_answer(got, expected, &plan);
+        let plans: Vec<QueryPlan> = (0..PLANS).map(|_| random_plan(&mut generator.random)).collect();
+        for plan in plans.into_iter().chain(count_plans()) {
+            let expected = reference.query(plan.clone()).await;
+            let got = harness.query(plan.clone()).await;
+            assert_same_result(got, expected, &plan);
         }
     }
 }
 
-/// Counts of all spans, which stores find in shorter ways than others.
-fn counts() -> [Plan; 2] {
-    let count = Function {
+/// Returns plans that count all spans, for which stores have fast paths.
+fn count_plans() -> [QueryPlan; 2] {
+    let count = AggregateFunction {
         kind: FunctionKind::Count,
         columns: Vec::new(),
         condition: None,
@@ -69,52 +70,53 @@ fn counts() -> [Plan; 2] {
         column: Column::Field(SpanField::Name),
         bucket: None,
     };
-    [Vec::new(), vec![name]].map(|by| Plan {
+    [Vec::new(), vec![name]].map(|by| QueryPlan {
         tenant: TENANT,
         range: TimeRange::ALL,
-        filter: Filter::All,
-        shape: Shape::Aggregate(AggregateQuery {
+        filter: SpanFilter::All,
+        shape: QueryShape::Aggregate(AggregateQuery {
             by,
             functions: vec![count.clone()],
         }),
     })
 }
 
-/// Equality of answers but for what it took to find them.
-fn assert_same_answer(got: Answer, expected: Answer, plan: &Plan) {
+/// Asserts that two results are equal, ignoring execution statistics.
+fn assert_same_result(got: QueryResult, expected: QueryResult, plan: &QueryPlan) {
     match (got, expected) {
-        (Answer::Traces { found: got, .. }, Answer::Traces { found: expected, .. }) => {
-            let heads = |found: &[FoundTrace]| -> Vec<_> {
+        (QueryResult::Traces { found: got, .. }, QueryResult::Traces { found: expected, .. }) => {
+            let outline = |found: &[RankedTrace]| -> Vec<_> {
                 found
                     .iter()
                     .map(|f| (f.rank, f.trace.trace_id, f.trace.spans.len()))
                     .collect()
             };
-            assert_eq!(heads(&got), heads(&expected), "rank, trace, spans of {plan:#?}");
+            assert_eq!(outline(&got), outline(&expected), "rank, trace, spans of {plan:#?}");
             for (got, expected) in got.iter().zip(&expected) {
                 assert_same_spans(&got.trace.spans, &expected.trace.spans);
             }
         }
-        (Answer::Calls { edges: got, .. }, Answer::Calls { edges: expected, .. }) => {
+        (QueryResult::Calls { edges: got, .. }, QueryResult::Calls { edges: expected, .. }) => {
             assert_eq!(got, expected, "{plan:#?}");
         }
-        (Answer::Columns { spans: got, .. }, Answer::Columns { spans: expected, .. }) => {
+        (QueryResult::Columns { spans: got, .. }, QueryResult::Columns { spans: expected, .. }) => {
             assert_eq!(got, expected, "{plan:#?}");
         }
-        (Answer::Groups { groups: got, .. }, Answer::Groups { groups: expected, .. }) => {
+        (QueryResult::Groups { groups: got, .. }, QueryResult::Groups { groups: expected, .. }) => {
             assert_eq!(got, expected, "{plan:#?}");
         }
-        // A catalogue also knows what only a superseded record had.
-        (Answer::Operations(got), Answer::Operations(expected)) => {
-            let is_of_a_part = |of: &Operation| of.name.is_empty() || &*of.name == UNROUTED;
+        // The catalog also lists names that occurred only in superseded records.
+        (QueryResult::Operations(got), QueryResult::Operations(expected)) => {
+            let is_from_partial_record =
+                |operation: &ServiceOperation| operation.name.is_empty() || &*operation.name == PLACEHOLDER_NAME;
             assert!(
-                got.is_superset(&expected) && got.difference(&expected).all(is_of_a_part),
+                got.is_superset(&expected) && got.difference(&expected).all(is_from_partial_record),
                 "{got:?}: {plan:#?}"
             );
         }
-        (Answer::AttributeNames(mut got), Answer::AttributeNames(mut expected)) => {
+        (QueryResult::AttributeNames(mut got), QueryResult::AttributeNames(mut expected)) => {
             for names in [&mut got, &mut expected] {
-                names.retain(|(_, name)| &**name != NO_START);
+                names.retain(|(_, name)| &**name != MISSING_START_KEY);
             }
             assert_eq!(got, expected, "{plan:#?}");
         }

@@ -1,46 +1,48 @@
-//! One suite for every pair of [`SpanSink`] and [`SpanSource`] that share their spans: what the contracts in
-//! `common::contract` and the meaning of plans in `common::query` promise. It knows no implementation.
+//! A test suite for any [`SpanSink`] and [`SpanSource`] backed by the same store. It checks the contracts in
+//! `common::contract` and the plan semantics in `common::query`, and depends on no particular implementation.
 //!
 //! ```ignore
-//! contract_suite::run(|| async { Store::new(engine.clone(), engine).settle_with(|| flush()).keep(directory) }).await;
+//! contract_suite::run(|| async {
+//!     StoreUnderTest::new(engine.clone(), engine).with_flush(|| flush()).keep_alive(directory)
+//! }).await;
 //! contract_suite::differential(|| async { … }, seed, rounds).await;
 //! ```
 
-mod bench;
 mod by_id;
 mod calls;
-mod catalogue;
+mod catalog;
 mod columns;
 mod concurrency;
 mod dedup;
 mod differential;
+mod harness;
 mod limits;
-mod map;
 mod messages;
-mod mixture;
-mod pages;
+mod pagination;
 mod random;
 mod ranking;
 mod round_trip;
 mod search;
+mod service_map;
 mod spans;
-mod spread;
+mod split_traces;
 mod store;
 mod summaries;
 mod tenants;
+mod unreliable_sender;
 mod weights;
 
-pub use bench::{Bench, Mode, assert_same_spans, encode};
 pub use differential::differential;
-pub use mixture::Mixture;
-pub use random::{Random, World, random_plan, with_weights};
-pub use store::Store;
+pub use harness::{FlushMode, StoreHarness, assert_same_spans, encode};
+pub use random::{Random, SpanGenerator, random_plan, with_weights};
+pub use store::StoreUnderTest;
+pub use unreliable_sender::UnreliableSender;
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use std::panic::AssertUnwindSafe;
 
-type Case = (&'static str, for<'a> fn(&'a Bench) -> BoxFuture<'a, ()>);
+type ContractCase = (&'static str, for<'a> fn(&'a StoreHarness) -> BoxFuture<'a, ()>);
 
 macro_rules! cases {
     ($($module:ident :: $name:ident),* $(,)?) => {
@@ -48,83 +50,84 @@ macro_rules! cases {
     };
 }
 
-const CASES: &[Case] = &cases![
+const CASES: &[ContractCase] = &cases![
     round_trip::every_field,
-    round_trip::odd_values,
-    round_trip::groups,
+    round_trip::edge_case_values,
+    round_trip::similar_resources_and_scopes,
     round_trip::many_attributes,
-    round_trip::long_texts,
+    round_trip::long_strings,
     round_trip::a_large_trace,
-    by_id::several_in_the_order_asked,
-    by_id::unknown_ids_are_left_out,
-    by_id::all_bytes_of_an_id_count,
+    by_id::traces_are_returned_in_request_order,
+    by_id::unknown_ids_are_omitted,
+    by_id::all_bytes_of_an_id_are_compared,
     columns::every_column_and_predicate,
-    columns::text_forms,
+    columns::values_match_their_string_forms,
     columns::absent_is_not_empty,
-    search::conditions_hold_on_one_span,
+    search::conditions_must_match_the_same_span,
     search::any_mix_of_conditions,
-    search::whole_traces_come_back,
+    search::search_returns_complete_traces,
     search::range_ends_are_included,
     search::an_empty_range_finds_nothing,
-    search::a_bad_pattern_is_the_callers_fault,
+    search::invalid_regex_is_a_client_error,
     ranking::newest_first_up_to_the_limit,
     ranking::slowest_first_up_to_the_limit,
     ranking::ranks_count_matching_spans_only,
-    ranking::no_limit_is_too_large_or_too_small,
-    summaries::a_trace_is_summarised_with_the_spans_that_match,
+    ranking::zero_and_maximum_limits_are_accepted,
+    summaries::summary_includes_matching_spans,
     summaries::spans_are_related_over_batches_and_days,
-    summaries::sets_are_grouped_and_judged_by_their_numbers,
-    summaries::conditions_may_ask_for_the_parent_and_the_trace,
-    summaries::the_best_traces_are_found_among_many,
-    tenants::see_only_their_own,
-    dedup::a_repeated_request_counts_once,
-    dedup::a_repeated_span_counts_once,
-    dedup::a_span_that_came_at_its_start_is_the_finished_one,
+    summaries::span_sets_are_grouped_and_filtered_by_aggregates,
+    summaries::conditions_can_refer_to_parent_and_trace_fields,
+    summaries::top_traces_are_found_among_many,
+    tenants::tenants_see_only_their_own_spans,
+    dedup::duplicate_request_counts_once,
+    dedup::duplicate_span_counts_once,
+    dedup::finished_span_supersedes_unfinished_record,
     dedup::spans_that_share_an_id_are_kept,
-    spread::a_trace_over_batches_and_days,
-    spread::many_batches_of_many_traces,
-    catalogue::services_and_operations,
-    catalogue::attribute_names_by_level,
-    calls::parents_call_children,
-    calls::the_service_graph,
-    map::failures_are_those_of_the_call,
-    map::addresses_name_what_records_no_spans,
-    map::messages_wait,
+    split_traces::a_trace_over_batches_and_days,
+    split_traces::many_batches_of_many_traces,
+    catalog::services_and_operations,
+    catalog::attribute_names_by_level,
+    calls::parent_child_pairs_count_as_calls,
+    calls::service_graph_pairs_clients_and_servers,
+    service_map::failures_are_counted_per_call,
+    service_map::uninstrumented_peers_are_named_by_address,
+    service_map::message_wait_time_is_reported,
     calls::edges_over_batches_and_ranges,
-    messages::all_apis_know_messages_by_links,
-    weights::spans_count_by_them_and_the_query_learns_it,
-    weights::a_message_between_two_samples_counts_by_both,
-    pages::have_each_span_and_trace_once,
-    limits::an_undecodable_message_is_refused_whole,
-    limits::a_cancelled_query_ends,
-    limits::an_empty_message_is_accepted,
-    concurrency::what_is_acknowledged_is_seen,
+    messages::all_apis_derive_message_calls_from_links,
+    weights::counts_are_weighted_and_marked_as_estimates,
+    weights::message_between_sampled_traces_uses_both_weights,
+    pagination::pages_have_each_span_and_trace_once,
+    limits::undecodable_request_is_rejected_entirely,
+    limits::canceled_or_expired_query_fails,
+    limits::empty_request_is_accepted,
+    concurrency::acknowledged_spans_are_visible,
 ];
 
-/// Runs every case on a fresh store, in every mode that it offers. Prints the cases that fail before it panics.
+/// Runs every case on a fresh store, in every flush mode that the store supports. Prints the failed cases and then
+/// panics.
 pub async fn run<F, Fut>(factory: F)
 where
     F: Fn() -> Fut,
-    Fut: Future<Output = Store>,
+    Fut: Future<Output = StoreUnderTest>,
 {
-    run_in(&Mode::ALL, factory).await;
+    run_in(&FlushMode::ALL, factory).await;
 }
 
-/// As [`run`], in these modes.
-pub async fn run_in<F, Fut>(modes: &[Mode], factory: F)
+/// Like [`run`], but only in the given flush modes.
+pub async fn run_in<F, Fut>(modes: &[FlushMode], factory: F)
 where
     F: Fn() -> Fut,
-    Fut: Future<Output = Store>,
+    Fut: Future<Output = StoreUnderTest>,
 {
     let mut failed = Vec::new();
     for (name, case) in CASES {
         for mode in modes.iter().copied() {
             let store = factory().await;
-            if mode != Mode::Head && !store.settles() {
+            if mode != FlushMode::Head && !store.can_flush() {
                 continue;
             }
-            let bench = Bench::new(store, mode);
-            if AssertUnwindSafe(case(&bench)).catch_unwind().await.is_err() {
+            let harness = StoreHarness::new(store, mode);
+            if AssertUnwindSafe(case(&harness)).catch_unwind().await.is_err() {
                 eprintln!("contract case {name} failed in mode {mode:?}");
                 failed.push(format!("{name} ({mode:?})"));
             }

@@ -1,19 +1,21 @@
-//! Random spans and plans over a small world, so that plans often match something.
+//! Generates random spans and plans from small sets of values, so that plans often match something.
 
-use super::bench::TENANT;
+use super::harness::TENANT;
 use super::spans::{SECOND, attr, bytes, midnight, span_id, trace_id};
 use common::ids::{SpanId, TraceId};
-use common::query::traces::{Choice, Keep, Relation, SpanFunction, SpanGroupsQuery, SpanKey, Stage};
-use common::query::{
-    AttrLevel, CatalogueQuery, Column, Comparison, DifferencesQuery, EventField, Expr, FieldValues, Filter,
-    FunctionKind, LinkField, Order, Plan, Predicate, Shape, SpanField, TextMatch, TraceField,
+use common::query::traces::{
+    RelationMode, SpanFunction, SpanGroupKey, SpanGroupsQuery, SpanRelation, SpanSelector, SpanSetStage,
 };
-use common::span::{Event, Link, Resource, Scope, Span, SpanKind, StatusCode};
+use common::query::{
+    AttrLevel, CatalogQuery, Column, CompareOp, DifferencesQuery, EventField, FunctionKind, LinkField, Predicate,
+    QueryPlan, QueryShape, SpanExpr, SpanField, SpanFilter, TextMatch, TraceField, TraceOrder, TrackedFieldValues,
+};
+use common::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanKind, SpanLink, StatusCode};
 use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
 use common::value::{AttrValue, Attribute};
 use std::sync::Arc;
 
-/// SplitMix64: small, and the same everywhere.
+/// SplitMix64: a small generator that gives the same sequence on every platform.
 #[derive(Clone, Debug)]
 pub struct Random(u64);
 
@@ -22,7 +24,7 @@ impl Random {
         Self(seed)
     }
 
-    pub fn bits(&mut self) -> u64 {
+    pub fn next_u64(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -30,37 +32,38 @@ impl Random {
         z ^ (z >> 31)
     }
 
-    /// A number below `bound`.
+    /// Returns a number less than `bound`.
     pub fn below(&mut self, bound: u64) -> u64 {
-        self.bits() % bound.max(1)
+        self.next_u64() % bound.max(1)
     }
 
     pub fn chance(&mut self, percent: u64) -> bool {
         self.below(100) < percent
     }
 
-    pub fn pick<'a, T>(&mut self, from: &'a [T]) -> &'a T {
-        &from[self.below(from.len() as u64) as usize]
+    pub fn pick<'a, T>(&mut self, choices: &'a [T]) -> &'a T {
+        &choices[self.below(choices.len() as u64) as usize]
     }
 }
 
-/// The source of spans that make up one store's contents: each has an id of its own, so that spans of the same
-/// identity are equal in everything and a parent's id means one span.
+/// Generates the spans of one store. Each span has a unique id, so spans with the same identity are equal in all fields
+/// and a parent id is unambiguous.
 #[derive(Clone, Debug)]
-pub struct World {
+pub struct SpanGenerator {
     pub random: Random,
-    members: Vec<(TraceId, SpanId)>,
+    generated_ids: Vec<(TraceId, SpanId)>,
 }
 
-impl World {
+impl SpanGenerator {
     pub fn new(seed: u64) -> Self {
         Self {
             random: Random::new(seed),
-            members: Vec::new(),
+            generated_ids: Vec::new(),
         }
     }
 
-    /// Spans of one request: parents within the trace or nowhere, now and then the same span again.
+    /// Generates the spans of one request. A parent is either in the same trace or missing from it. Some spans are
+    /// duplicates.
     pub fn spans(&mut self, count: u64) -> Vec<Span> {
         let mut spans: Vec<Span> = Vec::new();
         let mut resource = Arc::new(random_resource(&mut self.random));
@@ -81,21 +84,21 @@ impl World {
         spans
     }
 
-    fn span(&mut self, resource: &Arc<Resource>, scope: &Arc<Scope>) -> Span {
+    fn span(&mut self, resource: &Arc<Resource>, scope: &Arc<InstrumentationScope>) -> Span {
         let trace_id = random_trace_id(&mut self.random);
-        let id = span_id(self.members.len() as u64 + 1);
+        let id = span_id(self.generated_ids.len() as u64 + 1);
         let parent_span_id = match self.random.below(10) {
             0..3 => None,
             3 => Some(span_id(u64::MAX)),
-            4 if !self.members.is_empty() => Some(self.random.pick(&self.members).1),
+            4 if !self.generated_ids.is_empty() => Some(self.random.pick(&self.generated_ids).1),
             _ => self
-                .members
+                .generated_ids
                 .iter()
                 .rev()
                 .find(|(trace, _)| *trace == trace_id)
                 .map(|(_, id)| *id),
         };
-        self.members.push((trace_id, id));
+        self.generated_ids.push((trace_id, id));
         Span {
             trace_id,
             span_id: id,
@@ -105,7 +108,7 @@ impl World {
     }
 }
 
-/// The spans with weights, as days have them that were thinned by different rules.
+/// Adds weights to the spans, as in partitions that were downsampled by different rules.
 pub fn with_weights(mut spans: Vec<Span>) -> Vec<Span> {
     for span in &mut spans {
         if let Some(weight) = [1, 3, 20].get(span.trace_id.hash() as usize % 4) {
@@ -118,7 +121,7 @@ pub fn with_weights(mut spans: Vec<Span>) -> Vec<Span> {
 const TRACES: u64 = 40;
 const DAYS: u64 = 3;
 const KEYS: [&str; 8] = ["a", "b", "http.status_code", "service.name", "ü", "", "deep.key", "a.k"];
-const TEXTS: [&str; 7] = ["x", "xy", "1", "", "true", "GET /", "été"];
+const STRINGS: [&str; 7] = ["x", "xy", "1", "", "true", "GET /", "été"];
 const NAMES: [&str; 5] = ["GET /", "GET /cart", "work", "", "x"];
 
 fn random_trace_id(random: &mut Random) -> TraceId {
@@ -136,7 +139,7 @@ fn random_start(random: &mut Random) -> u64 {
     }
 }
 
-fn random_span(random: &mut Random, resource: &Arc<Resource>, scope: &Arc<Scope>) -> Span {
+fn random_span(random: &mut Random, resource: &Arc<Resource>, scope: &Arc<InstrumentationScope>) -> Span {
     let start = random_start(random);
     let end = match random.below(6) {
         0 => 0,
@@ -165,8 +168,8 @@ fn random_span(random: &mut Random, resource: &Arc<Resource>, scope: &Arc<Scope>
     }
 }
 
-fn random_event(random: &mut Random, start: u64) -> Event {
-    Event {
+fn random_event(random: &mut Random, start: u64) -> SpanEvent {
+    SpanEvent {
         time: UnixNanos(start + random.below(1_000)),
         name: random.pick(&["exception", "log", ""])[..].into(),
         attributes: random_attributes(random, 3),
@@ -174,8 +177,8 @@ fn random_event(random: &mut Random, start: u64) -> Event {
     }
 }
 
-fn random_link(random: &mut Random) -> Link {
-    Link {
+fn random_link(random: &mut Random) -> SpanLink {
+    SpanLink {
         trace_id: if random.chance(20) {
             TraceId::default()
         } else {
@@ -201,8 +204,8 @@ fn random_resource(random: &mut Random) -> Resource {
     }
 }
 
-fn random_scope(random: &mut Random) -> Scope {
-    Scope {
+fn random_scope(random: &mut Random) -> InstrumentationScope {
+    InstrumentationScope {
         name: random.pick(&["", "lib"])[..].into(),
         version: random.pick(&["", "1"])[..].into(),
         attributes: random_attributes(random, 2),
@@ -211,15 +214,15 @@ fn random_scope(random: &mut Random) -> Scope {
     }
 }
 
-fn random_attributes(random: &mut Random, most: u64) -> Vec<Attribute> {
-    (0..random.below(most + 1))
+fn random_attributes(random: &mut Random, max_count: u64) -> Vec<Attribute> {
+    (0..random.below(max_count + 1))
         .map(|_| attr(random.pick::<&str>(&KEYS), random_value(random, 2)))
         .collect()
 }
 
 fn random_value(random: &mut Random, depth: u64) -> AttrValue {
     match random.below(if depth == 0 { 7 } else { 9 }) {
-        0 | 1 => (*random.pick(&TEXTS)).into(),
+        0 | 1 => (*random.pick(&STRINGS)).into(),
         2 => (random.below(5) as i64 - 2).into(),
         3 => (*random.pick(&[0.0, -0.0, 1.0, 72.5, f64::NAN, f64::INFINITY, -1e300])).into(),
         4 => random.chance(50).into(),
@@ -235,9 +238,9 @@ fn random_value(random: &mut Random, depth: u64) -> AttrValue {
     }
 }
 
-/// A plan of any shape for the suite's tenant.
-pub fn random_plan(random: &mut Random) -> Plan {
-    let plan = |range, filter, shape| Plan {
+/// Returns a plan of any shape for the suite's tenant.
+pub fn random_plan(random: &mut Random) -> QueryPlan {
+    let plan = |range, filter, shape| QueryPlan {
         tenant: TENANT,
         range,
         filter,
@@ -246,50 +249,55 @@ pub fn random_plan(random: &mut Random) -> Plan {
     match random.below(17) {
         14 => {
             let selection = random_filter(random, 2);
-            let shape = Shape::Differences(DifferencesQuery::new(selection));
+            let shape = QueryShape::Differences(DifferencesQuery::new(selection));
             plan(random_range(random), random_filter(random, 1), shape)
         }
         16 => {
-            let query = by_roots(random);
-            plan(random_range(random), root_filter(random), Shape::SpanGroups(query))
+            let query = span_groups_by_root(random);
+            plan(random_range(random), root_filter(random), QueryShape::SpanGroups(query))
         }
         15 => plan(
             random_range(random),
             random_filter(random, 1),
-            Shape::SpanGroups(span_groups(random)),
+            QueryShape::SpanGroups(span_groups(random)),
         ),
-        12 | 13 => plan(random_range(random), random_filter(random, 2), Shape::Columns),
-        0 => Plan::traces_by_id(TENANT, (0..random.below(5)).map(|_| random_trace_id(random)).collect()),
-        1 => plan(random_range(random), Filter::All, Shape::Calls),
+        12 | 13 => plan(random_range(random), random_filter(random, 2), QueryShape::Columns),
+        0 => QueryPlan::traces_by_id(TENANT, (0..random.below(5)).map(|_| random_trace_id(random)).collect()),
+        1 => plan(random_range(random), SpanFilter::All, QueryShape::Calls),
         2 => {
             let kind = random.chance(50).then(|| SpanKind(random.below(7) as i32));
             let service = random.pick(&["shop", "db", "web", "none"])[..].into();
-            let query = CatalogueQuery::Operations { service, kind };
-            Plan::catalogue(
+            let query = CatalogQuery::Operations { service, kind };
+            QueryPlan::catalog(
                 TENANT,
                 random
-                    .pick(&[CatalogueQuery::Services, CatalogueQuery::AttributeNames, query])
+                    .pick(&[CatalogQuery::Services, CatalogQuery::AttributeNames, query])
                     .clone(),
             )
         }
         _ => {
-            let order = *random.pick(&[Order::Newest, Order::Newest, Order::Slowest]);
+            let order = *random.pick(&[TraceOrder::Newest, TraceOrder::Newest, TraceOrder::Slowest]);
             let limit = *random.pick(&[1, 3, 10, 1_000]);
             let shape = match random.chance(80) {
-                true => Shape::Search { limit, order },
-                false => Shape::Ranking { limit, order },
+                true => QueryShape::Search { limit, order },
+                false => QueryShape::Ranking { limit, order },
             };
             plan(random_range(random), random_filter(random, 3), shape)
         }
     }
 }
 
-/// Spans that have a parent, or that have none, by some of their columns.
+/// Returns a query that selects spans with or without a parent or child, and groups them by some of their columns.
 fn span_groups(random: &mut Random) -> SpanGroupsQuery {
-    let all = || Box::new((Choice::Spans(Filter::All), Choice::Spans(Filter::All)));
-    let related = Choice::Related {
-        how: *random.pick(&[Relation::Child, Relation::Ancestor]),
-        keep: *random.pick(&[Keep::Related, Keep::Unrelated]),
+    let all = || {
+        Box::new((
+            SpanSelector::Spans(SpanFilter::All),
+            SpanSelector::Spans(SpanFilter::All),
+        ))
+    };
+    let related = SpanSelector::Related {
+        relation: *random.pick(&[SpanRelation::Child, SpanRelation::Ancestor]),
+        mode: *random.pick(&[RelationMode::Related, RelationMode::Unrelated]),
         sides: all(),
     };
     let columns = [
@@ -298,51 +306,54 @@ fn span_groups(random: &mut Random) -> SpanGroupsQuery {
         Column::Field(SpanField::Name),
         Column::Field(SpanField::Kind),
     ];
-    let fields = (0..random.below(2)).map(|_| FieldValues {
+    let fields = (0..random.below(2)).map(|_| TrackedFieldValues {
         column: random.pick(&columns).clone(),
         values: Vec::new(),
     });
-    let of_each: Vec<FieldValues> = fields.collect();
-    let by = (0..random.below(3)).map(|_| SpanKey {
-        of: random.pick(&columns).clone().into(),
+    let tracked_fields: Vec<TrackedFieldValues> = fields.collect();
+    let by = (0..random.below(3)).map(|_| SpanGroupKey {
+        expr: random.pick(&columns).clone().into(),
         bucket: None,
     });
-    let function = |kind, of| SpanFunction { kind, of };
+    let function = |kind, argument| SpanFunction { kind, input: argument };
     let duration = Column::Field(SpanField::Duration).into();
     SpanGroupsQuery {
         by: by.collect(),
-        stages: vec![Stage::Choose(related)],
+        stages: vec![SpanSetStage::Select(related)],
         functions: vec![
             function(FunctionKind::Count, None),
             function(FunctionKind::Sum, Some(duration)),
         ],
-        of_each,
+        per_field: tracked_fields,
     }
 }
 
-fn of_root(random: &mut Random) -> Expr {
-    Expr::Trace(*random.pick(&[TraceField::RootName, TraceField::RootService]))
+fn random_root_field(random: &mut Random) -> SpanExpr {
+    SpanExpr::Trace(*random.pick(&[TraceField::RootName, TraceField::RootService]))
 }
 
-/// A condition on spans and on their roots.
-fn root_filter(random: &mut Random) -> Filter {
-    let how = *random.pick(&[Comparison::Equal, Comparison::NotEqual, Comparison::Less]);
-    let root = Filter::compare(of_root(random), how, Expr::Value("shop".into()));
+/// Returns a filter on spans and on the roots of their traces.
+fn root_filter(random: &mut Random) -> SpanFilter {
+    let op = *random.pick(&[CompareOp::Equal, CompareOp::NotEqual, CompareOp::Less]);
+    let root = SpanFilter::compare(random_root_field(random), op, SpanExpr::Value("shop".into()));
     match random.below(4) {
         0 => root.and(random_filter(random, 1)),
-        1 => Filter::Or(vec![!root, random_filter(random, 1)]),
+        1 => SpanFilter::Or(vec![!root, random_filter(random, 1)]),
         2 => root,
-        _ => Filter::All,
+        _ => SpanFilter::All,
     }
 }
 
-/// Spans by what their roots have.
-fn by_roots(random: &mut Random) -> SpanGroupsQuery {
+/// Returns a query that also groups spans by a field of their root span.
+fn span_groups_by_root(random: &mut Random) -> SpanGroupsQuery {
     let mut query = span_groups(random);
-    let of = of_root(random);
-    query.by.push(SpanKey { of, bucket: None });
+    let root_field = random_root_field(random);
+    query.by.push(SpanGroupKey {
+        expr: root_field,
+        bucket: None,
+    });
     query.stages.clear();
-    query.of_each.clear();
+    query.per_field.clear();
     query
 }
 
@@ -354,15 +365,15 @@ fn random_range(random: &mut Random) -> TimeRange {
     TimeRange::new(UnixNanos(a.min(b)), UnixNanos(a.max(b)))
 }
 
-fn random_filter(random: &mut Random, depth: u64) -> Filter {
-    let some = |random: &mut Random| (0..random.below(4)).map(|_| random_filter(random, depth - 1)).collect();
+fn random_filter(random: &mut Random, depth: u64) -> SpanFilter {
+    let operands = |random: &mut Random| (0..random.below(4)).map(|_| random_filter(random, depth - 1)).collect();
     match random.below(if depth == 0 { 6 } else { 12 }) {
-        0 if random.chance(30) => Filter::All,
-        0 if random.chance(30) => Filter::None,
-        0..6 => Filter::Test(random_column(random), random_predicate(random)),
-        6..8 => Filter::And(some(random)),
-        8..10 => Filter::Or(some(random)),
-        _ => Filter::Not(Box::new(random_filter(random, depth - 1))),
+        0 if random.chance(30) => SpanFilter::All,
+        0 if random.chance(30) => SpanFilter::None,
+        0..6 => SpanFilter::Test(random_column(random), random_predicate(random)),
+        6..8 => SpanFilter::And(operands(random)),
+        8..10 => SpanFilter::Or(operands(random)),
+        _ => SpanFilter::Not(Box::new(random_filter(random, depth - 1))),
     }
 }
 
@@ -423,7 +434,7 @@ fn random_predicate(random: &mut Random) -> Predicate {
         0 => "2".into(),
         1 => format!("{:032x}", random.below(TRACES) + 1).into(),
         2 => random_value(random, 1).to_text().into(),
-        _ => (*random.pick(&TEXTS)).into(),
+        _ => (*random.pick(&STRINGS)).into(),
     };
     match random.below(10) {
         0 | 1 => Predicate::Exists,

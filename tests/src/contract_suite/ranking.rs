@@ -1,17 +1,17 @@
-//! Which matching traces come first, and how many.
+//! Sort order and limits of search results.
 
-use super::bench::{Bench, numbers, search};
+use super::harness::{StoreHarness, search, trace_numbers};
 use super::spans::{attr, noon, span};
-use common::query::{Column, Filter, Order};
+use common::query::{Column, SpanFilter, TraceOrder};
 use common::span::Span;
 use common::time::{TimeRange, UnixNanos};
 
-async fn first(bench: &Bench, limit: usize, order: Order, filter: Filter) -> Vec<u128> {
-    numbers(&bench.traces(search(filter, TimeRange::ALL, limit, order)).await)
+async fn top_traces(harness: &StoreHarness, limit: usize, order: TraceOrder, filter: SpanFilter) -> Vec<u128> {
+    trace_numbers(&harness.traces(search(filter, TimeRange::ALL, limit, order)).await)
 }
 
-/// Traces 1 to 40 written in a scattered order, trace `n` starting at `n` and lasting `(n * 7) % 41`.
-async fn write_scattered(bench: &Bench) {
+/// Writes traces 1 to 40 in interleaved order. Trace `n` starts at `n` and lasts `(n * 7) % 41`.
+async fn write_scattered(harness: &StoreHarness) {
     let start = noon();
     for round in 0..4u64 {
         let spans: Vec<_> = (1..=40u64)
@@ -21,65 +21,89 @@ async fn write_scattered(bench: &Bench) {
                 ..span(u128::from(n), n, start + n)
             })
             .collect();
-        bench.write(&spans).await;
+        harness.write(&spans).await;
     }
 }
 
-pub async fn newest_first_up_to_the_limit(bench: &Bench) {
-    write_scattered(bench).await;
+pub async fn newest_first_up_to_the_limit(harness: &StoreHarness) {
+    write_scattered(harness).await;
     let newest: Vec<u128> = (1..=40).rev().collect();
-    assert_eq!(first(bench, 1_000, Order::Newest, Filter::All).await, newest);
-    assert_eq!(first(bench, 40, Order::Newest, Filter::All).await, newest);
-    assert_eq!(first(bench, 7, Order::Newest, Filter::All).await, newest[..7]);
-    assert_eq!(first(bench, 1, Order::Newest, Filter::All).await, [40]);
+    assert_eq!(
+        top_traces(harness, 1_000, TraceOrder::Newest, SpanFilter::All).await,
+        newest
+    );
+    assert_eq!(
+        top_traces(harness, 40, TraceOrder::Newest, SpanFilter::All).await,
+        newest
+    );
+    assert_eq!(
+        top_traces(harness, 7, TraceOrder::Newest, SpanFilter::All).await,
+        newest[..7]
+    );
+    assert_eq!(top_traces(harness, 1, TraceOrder::Newest, SpanFilter::All).await, [40]);
 }
 
-pub async fn slowest_first_up_to_the_limit(bench: &Bench) {
-    write_scattered(bench).await;
+pub async fn slowest_first_up_to_the_limit(harness: &StoreHarness) {
+    write_scattered(harness).await;
     let mut slowest: Vec<u128> = (1..=40).collect();
     slowest.sort_by_key(|n| std::cmp::Reverse((n * 7) % 41));
-    assert_eq!(first(bench, 1_000, Order::Slowest, Filter::All).await, slowest);
-    assert_eq!(first(bench, 5, Order::Slowest, Filter::All).await, slowest[..5]);
+    assert_eq!(
+        top_traces(harness, 1_000, TraceOrder::Slowest, SpanFilter::All).await,
+        slowest
+    );
+    assert_eq!(
+        top_traces(harness, 5, TraceOrder::Slowest, SpanFilter::All).await,
+        slowest[..5]
+    );
 }
 
-/// Traces of equal rank come by id.
-pub async fn ranks_count_matching_spans_only(bench: &Bench) {
+/// Traces of equal rank are ordered by id.
+pub async fn ranks_count_matching_spans_only(harness: &StoreHarness) {
     let start = noon();
     let hit = |span: Span| Span {
         attributes: vec![attr("hit", true)],
         ..span
     };
-    let lasting = |span: Span, nanos: u64| Span {
+    let with_duration = |span: Span, nanos: u64| Span {
         end: UnixNanos(span.start.0 + nanos),
         ..span
     };
-    bench
-        .write(&[hit(lasting(span(1, 1, start), 5)), lasting(span(1, 2, start + 90), 900)])
-        .await;
-    bench
+    harness
         .write(&[
-            hit(lasting(span(2, 3, start + 10), 3)),
-            hit(lasting(span(2, 4, start + 1), 2)),
+            hit(with_duration(span(1, 1, start), 5)),
+            with_duration(span(1, 2, start + 90), 900),
         ])
         .await;
-    bench
+    harness
         .write(&[
-            hit(lasting(span(4, 5, start + 5), 4)),
-            hit(lasting(span(3, 6, start + 5), 4)),
+            hit(with_duration(span(2, 3, start + 10), 3)),
+            hit(with_duration(span(2, 4, start + 1), 2)),
         ])
         .await;
-    let hits = || Filter::text_equals(Column::span("hit"), "true");
-    assert_eq!(first(bench, 10, Order::Newest, hits()).await, [2, 3, 4, 1]);
-    assert_eq!(first(bench, 2, Order::Newest, hits()).await, [2, 3]);
-    assert_eq!(first(bench, 10, Order::Slowest, hits()).await, [1, 3, 4, 2]);
-    assert_eq!(first(bench, 10, Order::Newest, Filter::All).await, [1, 2, 3, 4]);
+    harness
+        .write(&[
+            hit(with_duration(span(4, 5, start + 5), 4)),
+            hit(with_duration(span(3, 6, start + 5), 4)),
+        ])
+        .await;
+    let hits = || SpanFilter::text_equals(Column::span("hit"), "true");
+    assert_eq!(top_traces(harness, 10, TraceOrder::Newest, hits()).await, [2, 3, 4, 1]);
+    assert_eq!(top_traces(harness, 2, TraceOrder::Newest, hits()).await, [2, 3]);
+    assert_eq!(top_traces(harness, 10, TraceOrder::Slowest, hits()).await, [1, 3, 4, 2]);
+    assert_eq!(
+        top_traces(harness, 10, TraceOrder::Newest, SpanFilter::All).await,
+        [1, 2, 3, 4]
+    );
 }
 
-pub async fn no_limit_is_too_large_or_too_small(bench: &Bench) {
+pub async fn zero_and_maximum_limits_are_accepted(harness: &StoreHarness) {
     let start = noon();
-    bench.write(&[span(1, 1, start), span(2, 2, start + 1)]).await;
-    for order in [Order::Newest, Order::Slowest] {
-        assert_eq!(first(bench, 0, order, Filter::All).await, Vec::<u128>::new());
+    harness.write(&[span(1, 1, start), span(2, 2, start + 1)]).await;
+    for order in [TraceOrder::Newest, TraceOrder::Slowest] {
+        assert_eq!(top_traces(harness, 0, order, SpanFilter::All).await, Vec::<u128>::new());
     }
-    assert_eq!(first(bench, usize::MAX, Order::Newest, Filter::All).await, [2, 1]);
+    assert_eq!(
+        top_traces(harness, usize::MAX, TraceOrder::Newest, SpanFilter::All).await,
+        [2, 1]
+    );
 }

@@ -1,19 +1,19 @@
-//! What is written comes back, every field and type of it.
+//! Every field and value type is read back exactly as it was written.
 
-use super::bench::{Bench, assert_same_spans};
+use super::harness::{StoreHarness, assert_same_spans};
 use super::spans::{SECOND, attr, bytes, noon, resource, scope, service, span, span_id, trace_id};
 use common::ids::TraceId;
-use common::span::{Event, Link, Resource, Scope, Span, SpanKind, StatusCode, Trace};
+use common::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanKind, SpanLink, StatusCode, Trace};
 use common::time::UnixNanos;
 use common::value::{AttrValue, Attribute};
 
-async fn round_trip(bench: &Bench, trace: u128, spans: Vec<Span>) {
-    bench.write(&spans).await;
-    comes_back(bench, trace, spans).await;
+async fn round_trip(harness: &StoreHarness, trace: u128, spans: Vec<Span>) {
+    harness.write(&spans).await;
+    assert_reads_back(harness, trace, spans).await;
 }
 
-async fn comes_back(bench: &Bench, trace: u128, spans: Vec<Span>) {
-    let got = bench.by_id(&[trace_id(trace)]).await;
+async fn assert_reads_back(harness: &StoreHarness, trace: u128, spans: Vec<Span>) {
+    let got = harness.by_id(&[trace_id(trace)]).await;
     assert_eq!(got.len(), 1, "the trace is there");
     assert_same_spans(&got[0].spans, &Trace::new(trace_id(trace), spans).spans);
 }
@@ -38,15 +38,15 @@ fn every_type() -> Vec<Attribute> {
     ]
 }
 
-pub async fn every_field(bench: &Bench) {
+pub async fn every_field(harness: &StoreHarness) {
     let start = noon();
-    let events = (0..3).map(|n| Event {
+    let events = (0..3).map(|n| SpanEvent {
         time: UnixNanos(start + n),
         name: format!("event {n}").into(),
         attributes: every_type(),
         dropped_attributes_count: n as u32,
     });
-    let links = (0..3u64).map(|n| Link {
+    let links = (0..3u64).map(|n| SpanLink {
         trace_id: trace_id(u128::MAX - u128::from(n)),
         span_id: span_id(u64::MAX - n),
         trace_state: "v=1".into(),
@@ -73,7 +73,7 @@ pub async fn every_field(bench: &Bench) {
             schema_url: "https://opentelemetry.io/schemas/1.4.0".into(),
         }
         .into(),
-        scope: Scope {
+        scope: InstrumentationScope {
             name: "lib".into(),
             version: "1.2.3".into(),
             attributes: every_type(),
@@ -83,10 +83,10 @@ pub async fn every_field(bench: &Bench) {
         .into(),
         ..span(1, 1, start)
     };
-    round_trip(bench, 1, vec![full, span(1, 2, start)]).await;
+    round_trip(harness, 1, vec![full, span(1, 2, start)]).await;
 }
 
-pub async fn odd_values(bench: &Bench) {
+pub async fn edge_case_values(harness: &StoreHarness) {
     let start = noon();
     let numbers = vec![
         attr("max", i64::MAX),
@@ -167,20 +167,20 @@ pub async fn odd_values(bench: &Bench) {
         },
         Span {
             links: vec![
-                Link::default(),
-                Link {
+                SpanLink::default(),
+                SpanLink {
                     span_id: span_id(1),
-                    ..Link::default()
+                    ..SpanLink::default()
                 },
             ],
             ..span(2, 11, start)
         },
         Span {
             events: vec![
-                Event::default(),
-                Event {
+                SpanEvent::default(),
+                SpanEvent {
                     time: UnixNanos(u64::MAX),
-                    ..Event::default()
+                    ..SpanEvent::default()
                 },
             ],
             ..span(2, 12, start)
@@ -191,9 +191,9 @@ pub async fn odd_values(bench: &Bench) {
             ..span(2, 0, start)
         },
         Span {
-            events: vec![Event {
+            events: vec![SpanEvent {
                 attributes: repeated,
-                ..Event::default()
+                ..SpanEvent::default()
             }],
             ..span(2, 13, start)
         },
@@ -204,11 +204,11 @@ pub async fn odd_values(bench: &Bench) {
             ..span(2, 100 + n as u64, start)
         });
     }
-    round_trip(bench, 2, spans).await;
+    round_trip(harness, 2, spans).await;
 }
 
-/// Resources and scopes that differ in one field only stay apart.
-pub async fn groups(bench: &Bench) {
+/// Resources and scopes that differ in only one field stay distinct.
+pub async fn similar_resources_and_scopes(harness: &StoreHarness) {
     let start = noon();
     let plain = Resource {
         attributes: vec![attr("service.name", "shop")],
@@ -239,30 +239,30 @@ pub async fn groups(bench: &Bench) {
         },
     ];
     let scopes = [
-        Scope::default(),
-        Scope {
+        InstrumentationScope::default(),
+        InstrumentationScope {
             name: "s".into(),
-            ..Scope::default()
+            ..InstrumentationScope::default()
         },
-        Scope {
+        InstrumentationScope {
             version: "s".into(),
-            ..Scope::default()
+            ..InstrumentationScope::default()
         },
-        Scope {
+        InstrumentationScope {
             schema_url: "s".into(),
-            ..Scope::default()
+            ..InstrumentationScope::default()
         },
-        Scope {
+        InstrumentationScope {
             dropped_attributes_count: 3,
-            ..Scope::default()
+            ..InstrumentationScope::default()
         },
-        Scope {
+        InstrumentationScope {
             attributes: vec![attr("a", 1i64)],
-            ..Scope::default()
+            ..InstrumentationScope::default()
         },
-        Scope {
+        InstrumentationScope {
             attributes: vec![attr("a", 1.0)],
-            ..Scope::default()
+            ..InstrumentationScope::default()
         },
     ];
     let mut spans = Vec::new();
@@ -278,11 +278,11 @@ pub async fn groups(bench: &Bench) {
             });
         }
     }
-    round_trip(bench, 3, spans).await;
+    round_trip(harness, 3, spans).await;
 }
 
-/// One wide span, and more distinct keys than anybody keeps columns for.
-pub async fn many_attributes(bench: &Bench) {
+/// One span with many attributes, and more distinct keys than any store has columns for.
+pub async fn many_attributes(harness: &StoreHarness) {
     let start = noon();
     let wide = (0..1_000).map(|n| attr(&format!("wide.{n}"), i64::from(n))).collect();
     let mut spans = vec![Span {
@@ -299,10 +299,10 @@ pub async fn many_attributes(bench: &Bench) {
             ..span(4, n + 2, start + n)
         });
     }
-    round_trip(bench, 4, spans).await;
+    round_trip(harness, 4, spans).await;
 }
 
-pub async fn long_texts(bench: &Bench) {
+pub async fn long_strings(harness: &StoreHarness) {
     let start = noon();
     let long = "0123456789abcdef".repeat(20_000);
     let spans = vec![
@@ -320,9 +320,9 @@ pub async fn long_texts(bench: &Bench) {
             ..span(5, 3, start)
         },
         Span {
-            events: vec![Event {
+            events: vec![SpanEvent {
                 name: long.as_str().into(),
-                ..Event::default()
+                ..SpanEvent::default()
             }],
             ..span(5, 4, start)
         },
@@ -332,11 +332,11 @@ pub async fn long_texts(bench: &Bench) {
             ..span(5, 5, start)
         },
     ];
-    round_trip(bench, 5, spans).await;
+    round_trip(harness, 5, spans).await;
 }
 
-/// As large as the large trace of Jaeger's own suite, in several requests.
-pub async fn a_large_trace(bench: &Bench) {
+/// A trace as large as the one in Jaeger's own test suite, sent in several requests.
+pub async fn a_large_trace(harness: &StoreHarness) {
     let start = noon();
     let resource = service("example-service-1");
     let spans: Vec<_> = (1..=10_008u64)
@@ -346,8 +346,8 @@ pub async fn a_large_trace(bench: &Bench) {
         })
         .collect();
     for part in spans.chunks(2_500) {
-        bench.write(part).await;
+        harness.write(part).await;
     }
     assert_ne!(TraceId::default(), trace_id(0x11));
-    comes_back(bench, 0x11, spans).await;
+    assert_reads_back(harness, 0x11, spans).await;
 }

@@ -1,142 +1,142 @@
-//! What a search finds.
+//! Filter and time range semantics of searches.
 
-use super::bench::{Bench, TENANT, assert_same_spans, search as search_plan};
+use super::harness::{StoreHarness, TENANT, assert_same_spans, search as search_plan};
 use super::spans::{SECOND, attr, noon, scope, service, span, trace_id};
 use common::contract::{QueryContext, QueryError};
-use common::query::{Column, Filter, Order, Plan, Predicate, Shape, SpanField, TextMatch};
-use common::span::{Event, Link, Span, SpanKind, StatusCode, Trace};
+use common::query::{Column, Predicate, QueryPlan, QueryShape, SpanField, SpanFilter, TextMatch, TraceOrder};
+use common::span::{Span, SpanEvent, SpanKind, SpanLink, StatusCode, Trace};
 use common::time::{TimeRange, UnixNanos};
 use common::value::Attribute;
 
-fn tag(key: &str, value: &str) -> Filter {
-    Filter::text_equals(Column::span(key), value)
+fn tag(key: &str, value: &str) -> SpanFilter {
+    SpanFilter::text_equals(Column::span(key), value)
 }
 
 fn tagged(span: Span, attributes: Vec<Attribute>) -> Span {
     Span { attributes, ..span }
 }
 
-pub async fn conditions_hold_on_one_span(bench: &Bench) {
+pub async fn conditions_must_match_the_same_span(harness: &StoreHarness) {
     let start = noon();
     let spans = [
         tagged(span(1, 1, start), vec![attr("a", "x")]),
         tagged(span(1, 2, start), vec![attr("b", "y")]),
         tagged(span(2, 3, start), vec![attr("a", "x"), attr("b", "y")]),
     ];
-    bench.write(&spans).await;
-    assert_eq!(bench.find(tag("a", "x").and(tag("b", "y"))).await, [2]);
+    harness.write(&spans).await;
+    assert_eq!(harness.find(tag("a", "x").and(tag("b", "y"))).await, [2]);
     assert_eq!(
-        bench.find(Filter::any(vec![tag("a", "z"), tag("b", "y")])).await,
+        harness.find(SpanFilter::any(vec![tag("a", "z"), tag("b", "y")])).await,
         [1, 2]
     );
-    assert_eq!(bench.find(tag("a", "x").and(!tag("b", "y"))).await, [1]);
+    assert_eq!(harness.find(tag("a", "x").and(!tag("b", "y"))).await, [1]);
     let in_second = TimeRange::new(UnixNanos(start + 1), UnixNanos::MAX);
-    assert_eq!(bench.find_in(tag("a", "x"), in_second).await, Vec::<u128>::new());
+    assert_eq!(harness.find_in(tag("a", "x"), in_second).await, Vec::<u128>::new());
 }
 
-pub async fn any_mix_of_conditions(bench: &Bench) {
+pub async fn any_mix_of_conditions(harness: &StoreHarness) {
     let start = noon();
-    let wanted = Span {
+    let matching = Span {
         name: "GET /cart".into(),
         kind: SpanKind::SERVER,
         status_code: StatusCode::ERROR,
         end: UnixNanos(start + SECOND),
         attributes: vec![attr("http.status_code", 503i64), attr("user", "eve")],
-        events: vec![Event {
+        events: vec![SpanEvent {
             name: "exception".into(),
             attributes: vec![attr("exception.type", "IoError")],
-            ..Event::default()
+            ..SpanEvent::default()
         }],
-        links: vec![Link {
+        links: vec![SpanLink {
             attributes: vec![attr("why", "retry")],
-            ..Link::default()
+            ..SpanLink::default()
         }],
         scope: scope("http-lib", "2"),
         ..span(1, 1, start)
     };
-    let number = |field, n: i128| Filter::Test(Column::Field(field), Predicate::Int { min: n, max: n });
+    let number = |field, n: i128| SpanFilter::Test(Column::Field(field), Predicate::Int { min: n, max: n });
     let conditions = [
-        Filter::text_equals(Column::service(), "shop"),
-        Filter::text_equals(Column::Field(SpanField::Name), "GET /cart"),
+        SpanFilter::text_equals(Column::service(), "shop"),
+        SpanFilter::text_equals(Column::Field(SpanField::Name), "GET /cart"),
         number(SpanField::Kind, 2),
         number(SpanField::StatusCode, 2),
-        Filter::Test(
+        SpanFilter::Test(
             Column::Field(SpanField::Duration),
             Predicate::Int {
                 min: i128::from(SECOND),
                 max: i128::from(u64::MAX),
             },
         ),
-        Filter::Test(
+        SpanFilter::Test(
             Column::span("http.status_code"),
             Predicate::Number { min: 500.0, max: 599.0 },
         ),
         tag("user", "eve"),
-        Filter::text_equals(Column::event("exception.type"), "IoError"),
-        Filter::text_equals(Column::link("why"), "retry"),
-        Filter::text_equals(Column::Field(SpanField::ScopeName), "http-lib"),
+        SpanFilter::text_equals(Column::event("exception.type"), "IoError"),
+        SpanFilter::text_equals(Column::link("why"), "retry"),
+        SpanFilter::text_equals(Column::Field(SpanField::ScopeName), "http-lib"),
     ];
-    // Each other trace fails one condition.
+    // Each of the other traces fails exactly one condition.
     let others = [
         Span {
             resource: service("other"),
-            ..wanted.clone()
+            ..matching.clone()
         },
         Span {
             name: "GET /".into(),
-            ..wanted.clone()
+            ..matching.clone()
         },
         Span {
             kind: SpanKind::CLIENT,
-            ..wanted.clone()
+            ..matching.clone()
         },
         Span {
             status_code: StatusCode::OK,
-            ..wanted.clone()
+            ..matching.clone()
         },
         Span {
             end: UnixNanos(start + SECOND - 1),
-            ..wanted.clone()
+            ..matching.clone()
         },
         tagged(
-            wanted.clone(),
+            matching.clone(),
             vec![attr("http.status_code", 200i64), attr("user", "eve")],
         ),
         tagged(
-            wanted.clone(),
+            matching.clone(),
             vec![attr("http.status_code", 503i64), attr("user", "bob")],
         ),
         Span {
             events: Vec::new(),
-            ..wanted.clone()
+            ..matching.clone()
         },
         Span {
             links: Vec::new(),
-            ..wanted.clone()
+            ..matching.clone()
         },
         Span {
             scope: scope("", ""),
-            ..wanted.clone()
+            ..matching.clone()
         },
     ];
-    bench.write(&[wanted]).await;
+    harness.write(&[matching]).await;
     for (n, other) in others.into_iter().enumerate() {
-        bench
+        harness
             .write(&[Span {
                 trace_id: trace_id(n as u128 + 2),
                 ..other
             }])
             .await;
     }
-    assert_eq!(bench.find(Filter::And(conditions.to_vec())).await, [1]);
+    assert_eq!(harness.find(SpanFilter::And(conditions.to_vec())).await, [1]);
     for (n, condition) in conditions.iter().enumerate() {
-        let but_one = conditions.iter().filter(|other| *other != condition).cloned().collect();
-        let negated = Filter::And(but_one).and(!condition.clone());
-        assert_eq!(bench.find(negated).await, [n as u128 + 2], "{condition:?}");
+        let other_conditions = conditions.iter().filter(|other| *other != condition).cloned().collect();
+        let negated = SpanFilter::And(other_conditions).and(!condition.clone());
+        assert_eq!(harness.find(negated).await, [n as u128 + 2], "{condition:?}");
     }
 }
 
-pub async fn whole_traces_come_back(bench: &Bench) {
+pub async fn search_returns_complete_traces(harness: &StoreHarness) {
     let start = noon();
     let day = 86_400 * SECOND;
     let spans = [
@@ -148,21 +148,23 @@ pub async fn whole_traces_come_back(bench: &Bench) {
         },
         span(2, 4, start),
     ];
-    bench.write(&spans).await;
+    harness.write(&spans).await;
     let range = TimeRange::new(UnixNanos(start), UnixNanos(start));
-    let found = bench.traces(search_plan(tag("a", "x"), range, 10, Order::Newest)).await;
+    let found = harness
+        .traces(search_plan(tag("a", "x"), range, 10, TraceOrder::Newest))
+        .await;
     assert_eq!(found.len(), 1);
     assert_same_spans(&found[0].spans, &Trace::new(trace_id(1), spans[..3].to_vec()).spans);
 }
 
-pub async fn range_ends_are_included(bench: &Bench) {
+pub async fn range_ends_are_included(harness: &StoreHarness) {
     let start = noon();
-    bench
+    harness
         .write(&[span(1, 1, start), span(2, 1, start + 1), span(3, 1, start + 2)])
         .await;
     let found = |from: u64, to: u64| {
-        bench.find_in(
-            Filter::All,
+        harness.find_in(
+            SpanFilter::All,
             TimeRange::new(UnixNanos(start + from), UnixNanos(start + to)),
         )
     };
@@ -171,31 +173,31 @@ pub async fn range_ends_are_included(bench: &Bench) {
     assert_eq!(found(0, 2).await, [3, 2, 1]);
     assert_eq!(found(3, 9).await, Vec::<u128>::new());
     let open = TimeRange::new(UnixNanos(0), UnixNanos(start));
-    assert_eq!(bench.find_in(Filter::All, open).await, [1]);
+    assert_eq!(harness.find_in(SpanFilter::All, open).await, [1]);
 }
 
-pub async fn an_empty_range_finds_nothing(bench: &Bench) {
+pub async fn an_empty_range_finds_nothing(harness: &StoreHarness) {
     let start = noon();
-    bench.write(&[span(1, 1, start)]).await;
+    harness.write(&[span(1, 1, start)]).await;
     let range = TimeRange::new(UnixNanos(start + 1), UnixNanos(start));
-    assert_eq!(bench.find_in(Filter::All, range).await, Vec::<u128>::new());
-    assert_eq!(bench.find(Filter::None).await, Vec::<u128>::new());
-    assert_eq!(bench.find(Filter::Or(Vec::new())).await, Vec::<u128>::new());
-    assert_eq!(bench.find(Filter::And(Vec::new())).await, [1]);
+    assert_eq!(harness.find_in(SpanFilter::All, range).await, Vec::<u128>::new());
+    assert_eq!(harness.find(SpanFilter::None).await, Vec::<u128>::new());
+    assert_eq!(harness.find(SpanFilter::Or(Vec::new())).await, Vec::<u128>::new());
+    assert_eq!(harness.find(SpanFilter::And(Vec::new())).await, [1]);
 }
 
-pub async fn a_bad_pattern_is_the_callers_fault(bench: &Bench) {
-    bench.write(&[span(1, 1, noon())]).await;
-    let bad = Filter::Test(Column::span("a"), Predicate::Text(TextMatch::Regex("(".into())));
-    let plan = Plan {
+pub async fn invalid_regex_is_a_client_error(harness: &StoreHarness) {
+    harness.write(&[span(1, 1, noon())]).await;
+    let bad = SpanFilter::Test(Column::span("a"), Predicate::Text(TextMatch::Regex("(".into())));
+    let plan = QueryPlan {
         tenant: TENANT,
         range: TimeRange::ALL,
         filter: bad,
-        shape: Shape::Search {
+        shape: QueryShape::Search {
             limit: 1,
-            order: Order::Newest,
+            order: TraceOrder::Newest,
         },
     };
-    let error = bench.try_ask(plan, QueryContext::unlimited()).await.unwrap_err();
+    let error = harness.try_query(plan, QueryContext::unlimited()).await.unwrap_err();
     assert!(matches!(error, QueryError::Invalid(_)), "{error}");
 }

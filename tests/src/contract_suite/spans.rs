@@ -1,19 +1,19 @@
-//! Short ways to make spans.
+//! Helpers that build test spans.
 
 use common::ids::{SpanId, TraceId};
-use common::span::{Resource, SERVICE_NAME, Scope, Span};
+use common::span::{InstrumentationScope, Resource, SERVICE_NAME, Span};
 use common::time::{NANOS_PER_DAY, UnixNanos};
 use common::value::{AttrValue, Attribute};
 use std::sync::Arc;
 
 pub const SECOND: u64 = 1_000_000_000;
 
-/// Midnight (UTC) three days ago: whole days before and after it are within the usual retention.
+/// Returns midnight (UTC) three days ago. Whole days before and after it are within the default retention.
 pub fn midnight() -> u64 {
     u64::from(UnixNanos::now().day().saturating_sub(3)) * NANOS_PER_DAY
 }
 
-/// Noon of that day: nothing near it crosses a day.
+/// Returns noon of the same day, so that nearby timestamps stay in one partition.
 pub fn noon() -> u64 {
     midnight() + NANOS_PER_DAY / 2
 }
@@ -51,11 +51,11 @@ pub fn service(name: &str) -> Arc<Resource> {
     resource(vec![Attribute::new(SERVICE_NAME, name)])
 }
 
-pub fn scope(name: &str, version: &str) -> Arc<Scope> {
-    Scope {
+pub fn scope(name: &str, version: &str) -> Arc<InstrumentationScope> {
+    InstrumentationScope {
         name: name.into(),
         version: version.into(),
-        ..Scope::default()
+        ..InstrumentationScope::default()
     }
     .into()
 }

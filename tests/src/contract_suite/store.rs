@@ -1,53 +1,54 @@
-//! A store under test.
+//! The suite's interface to a store under test.
 
 use common::contract::{SpanSink, SpanSource};
 use futures::future::BoxFuture;
 use std::any::Any;
 use std::sync::Arc;
 
-type Settle = Box<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
+type FlushFn = Box<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
 
-/// The two ends of a store, with what the suite needs to know of it.
-pub struct Store {
+/// The sink and source of a store, with an optional way to flush it.
+pub struct StoreUnderTest {
     pub sink: Arc<dyn SpanSink>,
     pub source: Arc<dyn SpanSource>,
-    settle: Option<Settle>,
-    _keep: Box<dyn Any + Send + Sync>,
+    flush: Option<FlushFn>,
+    _guard: Box<dyn Any + Send + Sync>,
 }
 
-impl Store {
+impl StoreUnderTest {
     pub fn new(sink: Arc<dyn SpanSink>, source: Arc<dyn SpanSource>) -> Self {
         Self {
             sink,
             source,
-            settle: None,
-            _keep: Box::new(()),
+            flush: None,
+            _guard: Box::new(()),
         }
     }
 
-    /// Says how to move all written spans to where they rest (for an engine: flush the heads to blocks).
-    pub fn settle_with<F, Fut>(mut self, settle: F) -> Self
+    /// Sets the function that moves all written spans to their final storage. For the engine, it flushes heads to
+    /// blocks.
+    pub fn with_flush<F, Fut>(mut self, flush: F) -> Self
     where
         F: Fn() -> Fut + Send + Sync + 'static,
         Fut: Future<Output = ()> + Send + 'static,
     {
-        self.settle = Some(Box::new(move || Box::pin(settle())));
+        self.flush = Some(Box::new(move || Box::pin(flush())));
         self
     }
 
-    /// Keeps something (a temporary directory) as long as the store.
-    pub fn keep(mut self, thing: impl Any + Send + Sync) -> Self {
-        self._keep = Box::new(thing);
+    /// Keeps a value, such as a temporary directory, alive as long as the store.
+    pub fn keep_alive(mut self, guard: impl Any + Send + Sync) -> Self {
+        self._guard = Box::new(guard);
         self
     }
 
-    pub fn settles(&self) -> bool {
-        self.settle.is_some()
+    pub fn can_flush(&self) -> bool {
+        self.flush.is_some()
     }
 
-    pub async fn settle(&self) {
-        if let Some(settle) = &self.settle {
-            settle().await;
+    pub async fn flush(&self) {
+        if let Some(flush) = &self.flush {
+            flush().await;
         }
     }
 }

@@ -1,59 +1,68 @@
-//! Conditions on whole traces, and what summaries say of those that are found.
+//! Trace-level conditions, and the summaries of matching traces.
 
-use super::bench::{Bench, TENANT};
+use super::harness::{StoreHarness, TENANT};
 use super::spans::{SECOND, attr, midnight, noon, service, span, span_id};
 use common::contract::{QueryContext, QueryError};
 use common::query::traces::{
-    Aggregate, Choice, FoundSpan, Keep, Relation, RootSpan, Scalar, SpanCounts, Stage, SummariesQuery, TraceSummary,
+    MatchedSpan, RelationMode, RootSpan, SpanCounts, SpanRelation, SpanSelector, SpanSetAggregate, SpanSetScalar,
+    SpanSetStage, SummariesQuery, TraceSummary,
 };
-use common::query::{Answer, Arithmetic, Column, Comparison, Expr, Filter, Order, Plan, Shape, SpanField, TraceField};
+use common::query::{
+    ArithmeticOp, Column, CompareOp, QueryPlan, QueryResult, QueryShape, SpanExpr, SpanField, SpanFilter, TraceField,
+    TraceOrder,
+};
 use common::span::{Span, StatusCode};
 use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
 use common::value::AttrValue;
 
-async fn summaries(bench: &Bench, filter: Filter, range: TimeRange, query: SummariesQuery) -> Vec<TraceSummary> {
-    let plan = Plan {
+async fn summaries(
+    harness: &StoreHarness,
+    filter: SpanFilter,
+    range: TimeRange,
+    query: SummariesQuery,
+) -> Vec<TraceSummary> {
+    let plan = QueryPlan {
         tenant: TENANT,
         range,
         filter,
-        shape: Shape::Summaries(query),
+        shape: QueryShape::Summaries(query),
     };
-    match bench.ask(plan).await {
-        Answer::Summaries { found, .. } => found,
+    match harness.query(plan).await {
+        QueryResult::Summaries { found, .. } => found,
         other => panic!("summaries were asked for, got {other:?}"),
     }
 }
 
-fn newest(stages: Vec<Stage>) -> SummariesQuery {
+fn newest(stages: Vec<SpanSetStage>) -> SummariesQuery {
     SummariesQuery {
         stages,
-        ..SummariesQuery::new(1_000, Order::Newest, 10, Vec::new())
+        ..SummariesQuery::new(1_000, TraceOrder::Newest, 10, Vec::new())
     }
 }
 
-/// The numbers of the traces that are found, newest first.
-async fn found(bench: &Bench, stages: Vec<Stage>) -> Vec<u128> {
-    let found = summaries(bench, Filter::All, TimeRange::ALL, newest(stages)).await;
+/// Returns the numbers of the matching traces, newest first.
+async fn find_traces(harness: &StoreHarness, stages: Vec<SpanSetStage>) -> Vec<u128> {
+    let found = summaries(harness, SpanFilter::All, TimeRange::ALL, newest(stages)).await;
     found
         .iter()
         .map(|trace| u128::from_be_bytes(trace.trace_id.0))
         .collect()
 }
 
-fn named(name: &str) -> Choice {
-    Choice::Spans(is_named(name))
+fn named(name: &str) -> SpanSelector {
+    SpanSelector::Spans(is_named(name))
 }
 
-fn is_named(name: &str) -> Filter {
-    Filter::text_equals(Column::Field(SpanField::Name), name)
+fn is_named(name: &str) -> SpanFilter {
+    SpanFilter::text_equals(Column::Field(SpanField::Name), name)
 }
 
-fn related(left: Choice, how: Relation, keep: Keep, right: Choice) -> Stage {
+fn related(left: SpanSelector, relation: SpanRelation, mode: RelationMode, right: SpanSelector) -> SpanSetStage {
     let sides = Box::new((left, right));
-    Stage::Choose(Choice::Related { how, keep, sides })
+    SpanSetStage::Select(SpanSelector::Related { relation, mode, sides })
 }
 
-/// A span with a name and a parent (0 for none).
+/// Creates a span with a name and a parent (0 for none).
 fn call(trace: u128, number: u64, parent: u64, name: &str, start: u64) -> Span {
     Span {
         name: name.into(),
@@ -62,7 +71,7 @@ fn call(trace: u128, number: u64, parent: u64, name: &str, start: u64) -> Span {
     }
 }
 
-pub async fn a_trace_is_summarised_with_the_spans_that_match(bench: &Bench) {
+pub async fn summary_includes_matching_spans(harness: &StoreHarness) {
     let start = noon();
     let failed = Span {
         status_code: StatusCode::ERROR,
@@ -79,16 +88,16 @@ pub async fn a_trace_is_summarised_with_the_spans_that_match(bench: &Bench) {
         call(2, 5, 0, "GET /", start + 9 * SECOND),
     ];
     for span in &spans {
-        bench.write(std::slice::from_ref(span)).await;
+        harness.write(std::slice::from_ref(span)).await;
     }
     let columns = vec![
-        Expr::Column(Column::span("rows")),
-        Expr::Column(Column::service()),
-        Expr::Column(Column::span("none")),
-        Expr::Parent(Box::new(Expr::Column(Column::Field(SpanField::Name)))),
+        SpanExpr::Column(Column::span("rows")),
+        SpanExpr::Column(Column::service()),
+        SpanExpr::Column(Column::span("none")),
+        SpanExpr::Parent(Box::new(SpanExpr::Column(Column::Field(SpanField::Name)))),
     ];
-    let query = SummariesQuery::new(10, Order::Slowest, 5, columns);
-    let found = summaries(bench, is_named("select"), TimeRange::ALL, query).await;
+    let query = SummariesQuery::new(10, TraceOrder::Slowest, 5, columns);
+    let found = summaries(harness, is_named("select"), TimeRange::ALL, query).await;
     let [trace] = found.as_slice() else {
         panic!("one trace has it: {found:?}")
     };
@@ -104,7 +113,7 @@ pub async fn a_trace_is_summarised_with_the_spans_that_match(bench: &Bench) {
     let counts = |spans, errors| SpanCounts { spans, errors };
     let services = [("db".into(), counts(1, 1)), ("shop".into(), counts(3, 0))];
     assert_eq!(trace.services, services.into());
-    let expected = FoundSpan {
+    let expected = MatchedSpan {
         span_id: failed.span_id,
         name: "select".into(),
         start: failed.start,
@@ -115,62 +124,90 @@ pub async fn a_trace_is_summarised_with_the_spans_that_match(bench: &Bench) {
     assert_eq!(trace.sets[0].spans, [expected]);
 }
 
-pub async fn spans_are_related_over_batches_and_days(bench: &Bench) {
-    use Relation::{Ancestor, Child, Descendant, Parent, Sibling};
+pub async fn spans_are_related_over_batches_and_days(harness: &StoreHarness) {
+    use SpanRelation::{Ancestor, Child, Descendant, Parent, Sibling};
     let (start, day) = (midnight(), NANOS_PER_DAY);
-    // In trace 1 "a" calls "b", which calls "c" the day after; "d" is called by "a", too. In trace 2 "b" calls "a".
-    bench
+    // In trace 1, "a" calls "b" and "d", and "b" calls "c" a day later. In trace 2, "b" calls "a".
+    harness
         .write(&[call(1, 3, 2, "c", start + day), call(2, 5, 0, "b", start + 1)])
         .await;
-    bench
+    harness
         .write(&[call(1, 1, 0, "a", start), call(2, 6, 5, "a", start + 2)])
         .await;
-    bench
+    harness
         .write(&[call(1, 2, 1, "b", start + 1), call(1, 4, 1, "d", start + 2)])
         .await;
-    let ask = |left: &str, how, keep, right: &str| found(bench, vec![related(named(left), how, keep, named(right))]);
-    assert_eq!(ask("a", Child, Keep::Related, "b").await, [1]);
-    assert_eq!(ask("a", Child, Keep::Related, "c").await, Vec::<u128>::new());
-    assert_eq!(ask("a", Descendant, Keep::Related, "c").await, [1]);
-    assert_eq!(ask("c", Ancestor, Keep::Related, "a").await, [1]);
-    assert_eq!(ask("a", Parent, Keep::Related, "b").await, [2]);
-    assert_eq!(ask("b", Sibling, Keep::Related, "d").await, [1]);
-    assert_eq!(ask("a", Child, Keep::Unrelated, "b").await, [2]);
-    let both = vec![related(named("a"), Descendant, Keep::Both, named("c"))];
-    let found = summaries(bench, Filter::All, TimeRange::ALL, newest(both)).await;
+    let find_related = |left: &str, relation, mode, right: &str| {
+        find_traces(harness, vec![related(named(left), relation, mode, named(right))])
+    };
+    assert_eq!(find_related("a", Child, RelationMode::Related, "b").await, [1]);
+    assert_eq!(
+        find_related("a", Child, RelationMode::Related, "c").await,
+        Vec::<u128>::new()
+    );
+    assert_eq!(find_related("a", Descendant, RelationMode::Related, "c").await, [1]);
+    assert_eq!(find_related("c", Ancestor, RelationMode::Related, "a").await, [1]);
+    assert_eq!(find_related("a", Parent, RelationMode::Related, "b").await, [2]);
+    assert_eq!(find_related("b", Sibling, RelationMode::Related, "d").await, [1]);
+    assert_eq!(find_related("a", Child, RelationMode::Unrelated, "b").await, [2]);
+    let both = vec![related(named("a"), Descendant, RelationMode::Both, named("c"))];
+    let found = summaries(harness, SpanFilter::All, TimeRange::ALL, newest(both)).await;
     assert_eq!((found.len(), found[0].sets[0].matched), (1, 2));
-    // A trace is found by its spans within the range, and judged with all others.
+    // A trace is found by its spans within the range, but evaluated with all of its spans.
     let later = TimeRange::new(UnixNanos(start + day), UnixNanos::MAX);
-    let below = |right: &str| newest(vec![related(named("a"), Descendant, Keep::Related, named(right))]);
-    assert_eq!(summaries(bench, Filter::All, later, below("c")).await.len(), 1);
-    assert_eq!(summaries(bench, Filter::All, later, below("b")).await.len(), 0);
+    let descendant_of_a = |right: &str| {
+        newest(vec![related(
+            named("a"),
+            Descendant,
+            RelationMode::Related,
+            named(right),
+        )])
+    };
+    assert_eq!(
+        summaries(harness, SpanFilter::All, later, descendant_of_a("c"))
+            .await
+            .len(),
+        1
+    );
+    assert_eq!(
+        summaries(harness, SpanFilter::All, later, descendant_of_a("b"))
+            .await
+            .len(),
+        0
+    );
 }
 
-pub async fn sets_are_grouped_and_judged_by_their_numbers(bench: &Bench) {
+pub async fn span_sets_are_grouped_and_filtered_by_aggregates(harness: &StoreHarness) {
     let start = noon();
-    let lasting = |trace, number, name: &str, seconds: u64| Span {
+    let span_with_duration = |trace, number, name: &str, seconds: u64| Span {
         end: UnixNanos(start + seconds * SECOND),
         ..call(trace, number, 0, name, start)
     };
-    bench
-        .write(&[lasting(1, 1, "a", 1), lasting(1, 2, "a", 3), lasting(1, 3, "b", 9)])
+    harness
+        .write(&[
+            span_with_duration(1, 1, "a", 1),
+            span_with_duration(1, 2, "a", 3),
+            span_with_duration(1, 3, "b", 9),
+        ])
         .await;
-    bench.write(&[lasting(2, 4, "a", 5), lasting(2, 5, "b", 1)]).await;
-    let duration = || Expr::Column(Column::Field(SpanField::Duration));
-    let by_name = Stage::GroupBy {
-        by: Expr::Column(Column::Field(SpanField::Name)),
+    harness
+        .write(&[span_with_duration(2, 4, "a", 5), span_with_duration(2, 5, "b", 1)])
+        .await;
+    let duration = || SpanExpr::Column(Column::Field(SpanField::Duration));
+    let by_name = SpanSetStage::GroupBy {
+        by: SpanExpr::Column(Column::Field(SpanField::Name)),
         name: "name".into(),
     };
-    let average = |how, seconds: u64| Stage::Where {
-        left: Scalar::Aggregate(Aggregate::Average(duration()), "avg".into()),
-        how,
-        right: Scalar::Value(((seconds * SECOND) as i64).into()),
+    let average = |op, seconds: u64| SpanSetStage::Where {
+        left: SpanSetScalar::Aggregate(SpanSetAggregate::Average(duration()), "avg".into()),
+        op,
+        right: SpanSetScalar::Value(((seconds * SECOND) as i64).into()),
     };
     let slow = summaries(
-        bench,
-        Filter::All,
+        harness,
+        SpanFilter::All,
         TimeRange::ALL,
-        newest(vec![by_name, average(Comparison::Greater, 4)]),
+        newest(vec![by_name, average(CompareOp::Greater, 4)]),
     )
     .await;
     let attributes: Vec<_> = slow
@@ -178,78 +215,94 @@ pub async fn sets_are_grouped_and_judged_by_their_numbers(bench: &Bench) {
         .flat_map(|trace| &trace.sets)
         .map(|set| set.attributes.clone())
         .collect();
-    let average_of = |name: &str, seconds: u64| vec![attr("name", name), attr("avg", (seconds * SECOND) as f64)];
-    assert_eq!(attributes, [average_of("b", 9), average_of("a", 5)]);
-    let more_than_twice = Stage::Where {
-        left: Scalar::Aggregate(Aggregate::Greatest(duration()), "max".into()),
-        how: Comparison::Greater,
-        right: Scalar::Arithmetic(
-            Arithmetic::Multiply,
+    let group_attributes = |name: &str, seconds: u64| vec![attr("name", name), attr("avg", (seconds * SECOND) as f64)];
+    assert_eq!(attributes, [group_attributes("b", 9), group_attributes("a", 5)]);
+    let more_than_twice = SpanSetStage::Where {
+        left: SpanSetScalar::Aggregate(SpanSetAggregate::Greatest(duration()), "max".into()),
+        op: CompareOp::Greater,
+        right: SpanSetScalar::Arithmetic(
+            ArithmeticOp::Multiply,
             Box::new((
-                Scalar::Aggregate(Aggregate::Least(duration()), "min".into()),
-                Scalar::Value(6i64.into()),
+                SpanSetScalar::Aggregate(SpanSetAggregate::Least(duration()), "min".into()),
+                SpanSetScalar::Value(6i64.into()),
             )),
         ),
     };
-    assert_eq!(found(bench, vec![more_than_twice]).await, [1]);
-    let counted = |count: i64| Stage::Where {
-        left: Scalar::Aggregate(Aggregate::Count, "count".into()),
-        how: Comparison::Equal,
-        right: Scalar::Value(count.into()),
+    assert_eq!(find_traces(harness, vec![more_than_twice]).await, [1]);
+    let count_equals = |count: i64| SpanSetStage::Where {
+        left: SpanSetScalar::Aggregate(SpanSetAggregate::Count, "count".into()),
+        op: CompareOp::Equal,
+        right: SpanSetScalar::Value(count.into()),
     };
-    assert_eq!(found(bench, vec![Stage::Choose(named("a")), counted(1)]).await, [2]);
+    assert_eq!(
+        find_traces(harness, vec![SpanSetStage::Select(named("a")), count_equals(1)]).await,
+        [2]
+    );
 }
 
-pub async fn conditions_may_ask_for_the_parent_and_the_trace(bench: &Bench) {
+pub async fn conditions_can_refer_to_parent_and_trace_fields(harness: &StoreHarness) {
     let start = noon();
-    let of = |service_name: &str, span: Span| Span {
+    let with_service = |service_name: &str, span: Span| Span {
         resource: service(service_name),
         ..span
     };
-    bench
+    harness
         .write(&[
-            of("web", call(1, 1, 0, "root", start)),
-            of("shop", call(1, 2, 1, "x", start + 1)),
+            with_service("web", call(1, 1, 0, "root", start)),
+            with_service("shop", call(1, 2, 1, "x", start + 1)),
         ])
         .await;
-    bench
+    harness
         .write(&[
-            of("web", call(2, 3, 0, "other", start)),
-            of("web", call(2, 4, 3, "x", start + 1)),
+            with_service("web", call(2, 3, 0, "other", start)),
+            with_service("web", call(2, 4, 3, "x", start + 1)),
         ])
         .await;
-    let own = || Expr::Column(Column::service());
-    let calls_another = Filter::compare(Expr::Parent(Box::new(own())), Comparison::NotEqual, own());
+    let service_column = || SpanExpr::Column(Column::service());
+    let calls_another = SpanFilter::compare(
+        SpanExpr::Parent(Box::new(service_column())),
+        CompareOp::NotEqual,
+        service_column(),
+    );
     assert_eq!(
-        found(bench, vec![Stage::Choose(Choice::Spans(calls_another))]).await,
+        find_traces(harness, vec![SpanSetStage::Select(SpanSelector::Spans(calls_another))]).await,
         [1]
     );
-    let is = |field, value: AttrValue| {
-        let filter = Filter::compare(Expr::Trace(field), Comparison::Equal, Expr::Value(value));
-        vec![Stage::Choose(Choice::Spans(filter))]
+    let trace_field_equals = |field, value: AttrValue| {
+        let filter = SpanFilter::compare(SpanExpr::Trace(field), CompareOp::Equal, SpanExpr::Value(value));
+        vec![SpanSetStage::Select(SpanSelector::Spans(filter))]
     };
-    assert_eq!(found(bench, is(TraceField::RootName, "other".into())).await, [2]);
     assert_eq!(
-        found(bench, is(TraceField::RootService, "shop".into())).await,
+        find_traces(harness, trace_field_equals(TraceField::RootName, "other".into())).await,
+        [2]
+    );
+    assert_eq!(
+        find_traces(harness, trace_field_equals(TraceField::RootService, "shop".into())).await,
         Vec::<u128>::new()
     );
-    assert_eq!(found(bench, is(TraceField::Children, 1i64.into())).await, [1, 2]);
-    let alone = Plan {
+    assert_eq!(
+        find_traces(harness, trace_field_equals(TraceField::Children, 1i64.into())).await,
+        [1, 2]
+    );
+    let span_level_plan = QueryPlan {
         tenant: TENANT,
         range: TimeRange::ALL,
-        filter: Filter::compare(
-            Expr::Trace(TraceField::Children),
-            Comparison::Equal,
-            Expr::Value(1i64.into()),
+        filter: SpanFilter::compare(
+            SpanExpr::Trace(TraceField::Children),
+            CompareOp::Equal,
+            SpanExpr::Value(1i64.into()),
         ),
-        shape: Shape::Columns,
+        shape: QueryShape::Columns,
     };
-    let refused = bench.try_ask(alone, QueryContext::unlimited()).await.unwrap_err();
-    assert!(matches!(refused, QueryError::Invalid(_)), "{refused}");
+    let error = harness
+        .try_query(span_level_plan, QueryContext::unlimited())
+        .await
+        .unwrap_err();
+    assert!(matches!(error, QueryError::Invalid(_)), "{error}");
 }
 
-/// More traces than are judged at once, few of which are found.
-pub async fn the_best_traces_are_found_among_many(bench: &Bench) {
+/// There are more traces than are evaluated in one batch, and few of them match.
+pub async fn top_traces_are_found_among_many(harness: &StoreHarness) {
     let start = noon();
     let spans = |trace: u64| {
         let parent = if trace.is_multiple_of(97) { 2 * trace + 1 } else { 0 };
@@ -259,19 +312,26 @@ pub async fn the_best_traces_are_found_among_many(bench: &Bench) {
         ]
     };
     let all: Vec<Span> = (1..3_000).flat_map(spans).collect();
-    for some in all.chunks(2_000) {
-        bench.write(some).await;
+    for chunk in all.chunks(2_000) {
+        harness.write(chunk).await;
     }
-    let children = || vec![related(named("a"), Relation::Child, Keep::Related, named("b"))];
+    let children = || {
+        vec![related(
+            named("a"),
+            SpanRelation::Child,
+            RelationMode::Related,
+            named("b"),
+        )]
+    };
     let mut expected: Vec<u64> = (1..3_000).filter(|trace| trace % 97 == 0).collect();
     expected.sort_by_key(|trace| std::cmp::Reverse(trace * 7 % 3_000));
     let expected: Vec<u128> = expected.into_iter().map(u128::from).collect();
-    assert_eq!(found(bench, children()).await, expected);
+    assert_eq!(find_traces(harness, children()).await, expected);
     let query = SummariesQuery {
         limit: 5,
         ..newest(children())
     };
-    let best = summaries(bench, Filter::All, TimeRange::ALL, query).await;
+    let best = summaries(harness, SpanFilter::All, TimeRange::ALL, query).await;
     let best: Vec<u128> = best.iter().map(|trace| u128::from_be_bytes(trace.trace_id.0)).collect();
     assert_eq!(best, expected[..5]);
 }

@@ -1,56 +1,56 @@
-//! Spans that stand for others.
+//! Weighted spans, each of which represents several spans after downsampling.
 
-use super::bench::{Bench, TENANT};
+use super::harness::{StoreHarness, TENANT};
 use super::spans::{SECOND, noon, service, span};
 use common::contract::QueryContext;
 use common::ids::TenantId;
 use common::query::states::State;
-use common::query::{AggregateQuery, Answer, Filter, Function, FunctionKind, Plan, Shape};
-use common::span::{Link, Span, SpanKind};
+use common::query::{AggregateFunction, AggregateQuery, FunctionKind, QueryPlan, QueryResult, QueryShape, SpanFilter};
+use common::span::{Span, SpanKind, SpanLink};
 use common::time::{TimeRange, UnixNanos};
 
-fn weighing(weight: u32, mut span: Span) -> Span {
+fn with_weight(weight: u32, mut span: Span) -> Span {
     span.set_weight(weight);
     span
 }
 
-pub async fn spans_count_by_them_and_the_query_learns_it(bench: &Bench) {
-    bench
-        .write(&[weighing(20, span(1, 1, noon())), span(2, 2, noon() + SECOND)])
+pub async fn counts_are_weighted_and_marked_as_estimates(harness: &StoreHarness) {
+    harness
+        .write(&[with_weight(20, span(1, 1, noon())), span(2, 2, noon() + SECOND)])
         .await;
-    bench
+    harness
         .write(&[
-            weighing(5, span(3, 3, noon())),
-            weighing(1, span(4, 4, noon() + SECOND)),
+            with_weight(5, span(3, 3, noon())),
+            with_weight(1, span(4, 4, noon() + SECOND)),
         ])
         .await;
-    let count = Function {
+    let count = AggregateFunction {
         kind: FunctionKind::Count,
         columns: Vec::new(),
         condition: None,
     };
     for (from, expected) in [(noon(), (27, true)), (noon() + SECOND, (2, false))] {
-        let plan = Plan {
+        let plan = QueryPlan {
             tenant: TENANT,
             range: TimeRange::new(UnixNanos(from), TimeRange::ALL.end),
-            filter: Filter::All,
-            shape: Shape::Aggregate(AggregateQuery {
+            filter: SpanFilter::All,
+            shape: QueryShape::Aggregate(AggregateQuery {
                 by: Vec::new(),
                 functions: vec![count.clone()],
             }),
         };
         let context = QueryContext::unlimited();
-        let Ok(Answer::Groups { groups, .. }) = bench.try_ask(plan, context.clone()).await else {
+        let Ok(QueryResult::Groups { groups, .. }) = harness.try_query(plan, context.clone()).await else {
             panic!("no groups")
         };
-        let [State::Count(count)] = groups.states_of(0)[..] else {
+        let [State::Count(count)] = groups.group_states(0)[..] else {
             panic!("no count")
         };
-        assert_eq!((count.get(), context.thinned().is_set()), expected);
+        assert_eq!((count.get(), context.downsampled().is_set()), expected);
     }
 }
 
-pub async fn a_message_between_two_samples_counts_by_both(bench: &Bench) {
+pub async fn message_between_sampled_traces_uses_both_weights(harness: &StoreHarness) {
     let sent = Span {
         kind: SpanKind::PRODUCER,
         resource: service("shop"),
@@ -59,20 +59,20 @@ pub async fn a_message_between_two_samples_counts_by_both(bench: &Bench) {
     let consumer = |trace, number| Span {
         kind: SpanKind::CONSUMER,
         resource: service("mail"),
-        links: vec![Link {
+        links: vec![SpanLink {
             trace_id: sent.trace_id,
             span_id: sent.span_id,
-            ..Link::default()
+            ..SpanLink::default()
         }],
         ..span(trace, number, noon())
     };
-    let taken = [
-        weighing(5, consumer(1, 2)),
-        weighing(20, consumer(2, 3)),
+    let consumers = [
+        with_weight(5, consumer(1, 2)),
+        with_weight(20, consumer(2, 3)),
         consumer(3, 4),
     ];
-    bench.write_as(TenantId::default(), &taken).await;
-    bench.write_as(TenantId::default(), &[weighing(5, sent)]).await;
+    harness.write_as(TenantId::default(), &consumers).await;
+    harness.write_as(TenantId::default(), &[with_weight(5, sent)]).await;
     let path = format!("/select/jaeger/api/dependencies?endTs={}000", noon() / SECOND + 60);
-    assert_eq!(bench.get(&path).await["data"][0]["callCount"], 5 + 5 * 20 + 5);
+    assert_eq!(harness.get(&path).await["data"][0]["callCount"], 5 + 5 * 20 + 5);
 }

@@ -1,63 +1,68 @@
-//! Whether a server has the spans of a load.
+//! Checks that a server stores the spans of a workload.
 
-use super::found::{Answer, ask, collect, found_by_id};
-use super::{DAY, Entry, Fate, Load, MAX_TRACES, SpanIds};
+use super::read_back::{JaegerResponse, collect, found_by_id, query_traces};
+use super::{DAY, MAX_TRACES, RequestEntry, RequestState, SpanIds, Workload};
 use crate::process::Client;
 use serde::Deserialize as _;
 use std::collections::{BTreeMap, HashMap};
 
-impl Load {
-    /// Checks that the server has each span of each acknowledged request once, and each other request wholly or not at
-    /// all, by id and by search; and remembers which of these it has. Nothing may be sent meanwhile.
+impl Workload {
+    /// Checks, by id and by search, that the server has each span of each acknowledged request exactly once, and every
+    /// other request either completely or not at all. Records which of the latter are stored. No requests may be sent
+    /// during the check.
     ///
     /// # Panics
-    /// When it is not so.
+    /// If the check fails.
     pub fn check(&self, server: &Client) {
-        let mut ledger = self.ledger();
-        let found = found_by_id(server, &ledger);
-        for (key, entry) in ledger.iter_mut() {
-            let (there, all) = (count(&found, entry), entry.spans.len());
-            match entry.fate {
-                Fate::Acknowledged | Fate::Found => {
-                    assert_eq!(there, all, "spans of request {key:x} ({:?})", entry.fate);
+        let mut history = self.lock_history();
+        let found = found_by_id(server, &history);
+        for (key, entry) in history.iter_mut() {
+            let (present, total) = (count_present(&found, entry), entry.spans.len());
+            match entry.state {
+                RequestState::Acknowledged | RequestState::Found => {
+                    assert_eq!(present, total, "spans of request {key:x} ({:?})", entry.state);
                 }
-                Fate::Absent => assert_eq!(there, 0, "spans of request {key:x}, which was not there before"),
-                Fate::Sent if there == all => entry.fate = Fate::Found,
-                Fate::Sent => {
+                RequestState::Absent => assert_eq!(present, 0, "spans of request {key:x}, which was not there before"),
+                RequestState::Sent if present == total => entry.state = RequestState::Found,
+                RequestState::Sent => {
                     assert_eq!(
-                        there, 0,
-                        "spans of {all} of request {key:x}, which was not acknowledged"
+                        present, 0,
+                        "spans of {total} of request {key:x}, which was not acknowledged"
                     );
-                    entry.fate = Fate::Absent;
+                    entry.state = RequestState::Absent;
                 }
             }
         }
-        assert_eq!(found.len(), stored_spans(&ledger), "spans by id that nobody sent");
+        assert_eq!(found.len(), stored_spans(&history), "spans by id that nobody sent");
         assert!(found == self.found_by_search(server), "search finds other spans");
-        check_one(server, &ledger);
+        check_one(server, &history);
         self.check_service(server, !found.is_empty());
     }
 
-    /// Checks by search alone that the server has each span of each stored request once, and nothing else. Nothing may
-    /// be sent meanwhile.
+    /// Checks, by search only, that the server has each span of each stored request exactly once, and no other spans.
+    /// No requests may be sent during the check.
     ///
     /// # Panics
-    /// When it is not so.
+    /// If the check fails.
     pub fn check_by_search(&self, server: &Client) {
-        let ledger = self.ledger();
+        let history = self.lock_history();
         let found = self.found_by_search(server);
-        for (key, entry) in ledger.iter().filter(|(_, entry)| entry.is_stored()) {
-            assert_eq!(count(&found, entry), entry.spans.len(), "spans of request {key:x}");
+        for (key, entry) in history.iter().filter(|(_, entry)| entry.is_stored()) {
+            assert_eq!(
+                count_present(&found, entry),
+                entry.spans.len(),
+                "spans of request {key:x}"
+            );
         }
-        assert_eq!(found.len(), stored_spans(&ledger), "spans that nobody sent");
+        assert_eq!(found.len(), stored_spans(&history), "spans that nobody sent");
     }
 
-    /// As [`Self::check`] for a load which the server may have dropped as a whole by retention. Whether it has.
+    /// Like [`Self::check`], for a workload that retention may have dropped entirely. Returns true if it was dropped.
     ///
     /// # Panics
-    /// When only a part is there, or not exactly once.
-    pub fn check_whole_or_dropped(&self, server: &Client) -> bool {
-        let found = found_by_id(server, &self.ledger());
+    /// If only some spans are present, or a span is duplicated.
+    pub fn check_complete_or_dropped(&self, server: &Client) -> bool {
+        let found = found_by_id(server, &self.lock_history());
         if !found.is_empty() {
             self.check(server);
         }
@@ -68,16 +73,16 @@ impl Load {
         let (service, end) = (self.service(), (self.now + DAY) / 1_000);
         let query = format!("service={service}&start=0&end={end}&limit={MAX_TRACES}");
         let mut found = HashMap::new();
-        collect(ask(server, &query), &mut found);
+        collect(query_traces(server, &query), &mut found);
         found
     }
 
-    /// Checks one trace and the list of services; load may go on meanwhile.
+    /// Checks one trace and the list of services. The workload may keep running.
     ///
     /// # Panics
-    /// When something is missing.
+    /// If either is missing.
     pub fn check_one(&self, server: &Client) {
-        check_one(server, &self.ledger());
+        check_one(server, &self.lock_history());
         self.check_service(server, true);
     }
 
@@ -89,23 +94,23 @@ impl Load {
     }
 }
 
-fn count(found: &HashMap<u64, u128>, entry: &Entry) -> usize {
-    let there = |ids: &&SpanIds| found.get(&ids.span) == Some(&ids.trace);
-    entry.spans.iter().filter(there).count()
+fn count_present(found: &HashMap<u64, u128>, entry: &RequestEntry) -> usize {
+    let is_present = |ids: &&SpanIds| found.get(&ids.span) == Some(&ids.trace);
+    entry.spans.iter().filter(is_present).count()
 }
 
-pub(super) fn stored_spans(ledger: &BTreeMap<u64, Entry>) -> usize {
-    let stored = ledger.values().filter(|entry| entry.is_stored());
+pub(super) fn stored_spans(history: &BTreeMap<u64, RequestEntry>) -> usize {
+    let stored = history.values().filter(|entry| entry.is_stored());
     stored.map(|entry| entry.spans.len()).sum()
 }
 
-/// One stored trace, asked for by its path.
-fn check_one(server: &Client, ledger: &BTreeMap<u64, Entry>) {
-    let stored = ledger.values().find(|entry| entry.is_stored());
+/// Checks that one stored trace can be fetched by its URL path.
+fn check_one(server: &Client, history: &BTreeMap<u64, RequestEntry>) {
+    let stored = history.values().find(|entry| entry.is_stored());
     if let Some(ids) = stored.and_then(|entry| entry.spans.first()) {
         let mut found = HashMap::new();
-        let answer = server.get_json(&format!("/select/jaeger/api/traces/{:032x}", ids.trace));
-        collect(Answer::deserialize(answer).expect("traces"), &mut found);
+        let response = server.get_json(&format!("/select/jaeger/api/traces/{:032x}", ids.trace));
+        collect(JaegerResponse::deserialize(response).expect("traces"), &mut found);
         assert_eq!(found.get(&ids.span), Some(&ids.trace), "a trace by its path");
     }
 }

@@ -1,6 +1,6 @@
-//! Numbers that follow from a seed.
+//! Deterministic pseudorandom numbers.
 
-/// Numbers that follow from a seed (splitmix64).
+/// A seeded pseudorandom number generator (SplitMix64).
 #[derive(Clone, Debug)]
 pub struct Random(u64);
 
@@ -16,7 +16,7 @@ impl Random {
         z ^ (z >> 31)
     }
 
-    /// A number from 0 to `n - 1`.
+    /// Returns a number from 0 to `n - 1`.
     pub fn below(&mut self, n: u64) -> u64 {
         self.next() % n
     }
@@ -26,7 +26,7 @@ impl Random {
     }
 }
 
-/// Seeds of their own for the parts of something with a seed.
-pub fn mix(seed: u64, part: u64) -> u64 {
+/// Derives an independent seed for one part of a seeded test.
+pub fn derive_seed(seed: u64, part: u64) -> u64 {
     Random::new(seed ^ part.wrapping_mul(0xd6e8_feb8_6659_fd93)).next()
 }

@@ -1,13 +1,13 @@
-//! OTLP spans, made from random numbers.
+//! Builds random OTLP spans and requests.
 
-use super::{Random, SpanIds, mix};
+use super::{Random, SpanIds, derive_seed};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, any_value::Value};
 use opentelemetry_proto::tonic::resource::v1::Resource;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
 
-/// A request with spans of one service.
-pub fn request_of(service: &str, spans: Vec<Span>) -> ExportTraceServiceRequest {
+/// Builds a request with spans of one service.
+pub fn request_for_service(service: &str, spans: Vec<Span>) -> ExportTraceServiceRequest {
     ExportTraceServiceRequest {
         resource_spans: vec![ResourceSpans {
             resource: Some(Resource {
@@ -35,7 +35,7 @@ pub(super) fn otlp_span(ids: SpanIds, start: u64, random: &mut Random) -> Span {
     Span {
         trace_id: ids.trace.to_be_bytes().into(),
         span_id: ids.span.to_be_bytes().into(),
-        name: name_of(ids.span),
+        name: span_name(ids.span),
         kind: 1 + random.below(5) as i32,
         start_time_unix_nano: start,
         end_time_unix_nano: start + random.below(1_000_000_000),
@@ -48,7 +48,7 @@ pub(super) fn otlp_span(ids: SpanIds, start: u64, random: &mut Random) -> Span {
     }
 }
 
-/// Spans are told apart by their names too, so that a mixed up column shows.
-pub(super) fn name_of(span: u64) -> String {
-    format!("operation {}", mix(span, 1) % 60)
+/// Derives the span name from the span id, so that a misaligned column is detected.
+pub(super) fn span_name(span: u64) -> String {
+    format!("operation {}", derive_seed(span, 1) % 60)
 }

@@ -1,10 +1,10 @@
-//! Asks a server of a test over HTTP, and takes its answers apart.
+//! An HTTP client for a server under test.
 
-use super::PATIENCE;
+use super::TEST_TIMEOUT;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-/// A client of one server. Clones live on without it.
+/// An HTTP client for one server. Clones can outlive the server.
 #[derive(Clone, Debug)]
 pub struct Client {
     http: SocketAddr,
@@ -14,13 +14,13 @@ pub struct Client {
 }
 
 impl Client {
-    pub(super) fn new(http: SocketAddr, authority: Option<&str>) -> Self {
+    pub(super) fn new(http: SocketAddr, ca_pem: Option<&str>) -> Self {
         let config = ureq::Agent::config_builder()
             .http_status_as_error(false)
-            .timeout_global(Some(PATIENCE));
-        let (scheme, config) = match authority {
+            .timeout_global(Some(TEST_TIMEOUT));
+        let (scheme, config) = match ca_pem {
             None => ("http", config),
-            Some(pem) => ("https", config.tls_config(trusting(pem))),
+            Some(pem) => ("https", config.tls_config(tls_config_for_ca(pem))),
         };
         Self {
             http,
@@ -30,16 +30,16 @@ impl Client {
         }
     }
 
-    /// The same, sending these headers with each request.
+    /// Returns a copy of the client that sends these headers with each request.
     pub fn with_headers(&self, headers: &[(&str, &str)]) -> Self {
-        let own = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
+        let to_owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
         Self {
-            headers: headers.iter().map(own).collect(),
+            headers: headers.iter().map(to_owned).collect(),
             ..self.clone()
         }
     }
 
-    fn asking(&self, path: &str) -> ureq::RequestBuilder<ureq::typestate::WithoutBody> {
+    fn get_request(&self, path: &str) -> ureq::RequestBuilder<ureq::typestate::WithoutBody> {
         let request = self.agent.get(self.url(path));
         let headers = self.headers.iter();
         headers.fold(request, |request, (name, value)| request.header(name, value))
@@ -50,48 +50,48 @@ impl Client {
         self.http
     }
 
-    /// `http://…`, or `https://…`, and `path`, which begins with a slash.
+    /// Returns the full `http://…` or `https://…` URL for `path`, which starts with a slash.
     pub fn url(&self, path: &str) -> String {
         format!("{}://{}{path}", self.scheme, self.http)
     }
 
-    /// Status and body of a GET.
+    /// Sends a GET request and returns the status and body.
     pub fn get(&self, path: &str) -> (u16, String) {
-        read(self.asking(path).call())
+        read(self.get_request(path).call())
     }
 
-    /// The body of a GET that is answered with status 200 and not marked as partial; `None` without an answer.
+    /// Sends a GET request and returns the body, or `None` if there is no response.
     ///
     /// # Panics
-    /// When it is answered otherwise.
-    pub fn try_complete(&self, path: &str) -> Option<String> {
-        let answer = self.asking(path).call().ok()?;
-        let partial = answer.headers().contains_key("x-partial-response");
-        let (status, body) = read(Ok(answer));
+    /// If the status is not 200 or the response is marked as partial.
+    pub fn try_get_complete(&self, path: &str) -> Option<String> {
+        let response = self.get_request(path).call().ok()?;
+        let partial = response.headers().contains_key("x-partial-response");
+        let (status, body) = read(Ok(response));
         assert_eq!(status, 200, "GET {path}: {body}");
         assert!(!partial, "GET {path} is answered in part: {body}");
         Some(body)
     }
 
-    /// Whether a GET is answered with status 200 and marked as partial.
+    /// True if a GET request returns status 200 and is marked as partial.
     pub fn is_partial(&self, path: &str) -> bool {
-        let answer = self.asking(path).call().expect("an answer");
-        answer.status() == 200 && answer.headers().contains_key("x-partial-response")
+        let response = self.get_request(path).call().expect("an answer");
+        response.status() == 200 && response.headers().contains_key("x-partial-response")
     }
 
-    /// Status and body of a GET, when there is an answer at all, and it does not break off.
+    /// Sends a GET request and returns the status and body, or `None` if the response is missing or truncated.
     pub fn try_get(&self, path: &str) -> Option<(u16, String)> {
-        try_read(self.asking(path).call().ok()?).ok()
+        try_read(self.get_request(path).call().ok()?).ok()
     }
 
-    /// The JSON that a GET answers with status 200.
+    /// Sends a GET request, asserts status 200, and parses the body as JSON.
     pub fn get_json(&self, path: &str) -> serde_json::Value {
         let (status, body) = self.get(path);
         assert_eq!(status, 200, "GET {path}: {body}");
         serde_json::from_str(&body).unwrap_or_else(|error| panic!("GET {path}: {error}: {body}"))
     }
 
-    /// Status and body of a POST.
+    /// Sends a POST request and returns the status and body.
     pub fn post(&self, path: &str, content_type: &str, body: &[u8]) -> (u16, String) {
         let request = self.agent.post(self.url(path)).header("Content-Type", content_type);
         let headers = self.headers.iter();
@@ -99,23 +99,24 @@ impl Client {
         read(request.send(body))
     }
 
-    /// As [`Self::post`] in protobuf, for the texts in the answer.
-    pub fn post_for_text(&self, path: &str, body: &[u8]) -> (u16, String) {
+    /// Like [`Self::post`], but with protobuf. The binary response is converted lossily, so that tests can inspect the
+    /// strings in it.
+    pub fn post_protobuf(&self, path: &str, body: &[u8]) -> (u16, String) {
         let request = self.agent.post(self.url(path));
         let request = request.header("Content-Type", "application/x-protobuf");
         let headers = self.headers.iter();
         let request = headers.fold(request, |request, (name, value)| request.header(name, value));
-        let mut answer = request.send(body).expect("an answer");
-        let body = answer.body_mut().read_to_vec().expect("a body");
-        (answer.status().as_u16(), String::from_utf8_lossy(&body).into_owned())
+        let mut response = request.send(body).expect("an answer");
+        let body = response.body_mut().read_to_vec().expect("a body");
+        (response.status().as_u16(), String::from_utf8_lossy(&body).into_owned())
     }
 
-    /// As [`Self::post`], where the server may go away meanwhile.
+    /// Like [`Self::post`], but returns only the status, or `None` if the server is unreachable.
     pub fn try_post(&self, path: &str, content_type: &str, body: &[u8]) -> Option<u16> {
         let request = self.agent.post(self.url(path)).header("Content-Type", content_type);
         let headers = self.headers.iter();
         let request = headers.fold(request, |request, (name, value)| request.header(name, value));
-        request.send(body).ok().map(|answer| answer.status().as_u16())
+        request.send(body).ok().map(|response| response.status().as_u16())
     }
 
     /// Sends OTLP/JSON and asserts that it was accepted.
@@ -124,7 +125,8 @@ impl Client {
         assert_eq!(status, 200, "{body}");
     }
 
-    /// The value of a metric without labels, or with exactly `labels` as they are written (`{path="/x"}`).
+    /// Returns the value of a metric. The name must include the labels, if any, exactly as they are exposed
+    /// (`{path="/x"}`).
     pub fn metric(&self, name_and_labels: &str) -> Option<f64> {
         let (status, text) = self.get("/metrics");
         assert_eq!(status, 200, "{text}");
@@ -133,21 +135,21 @@ impl Client {
     }
 }
 
-fn trusting(pem: &str) -> ureq::tls::TlsConfig {
-    let authority = ureq::tls::Certificate::from_pem(pem.as_bytes()).expect("a certificate");
+fn tls_config_for_ca(pem: &str) -> ureq::tls::TlsConfig {
+    let certificate = ureq::tls::Certificate::from_pem(pem.as_bytes()).expect("a certificate");
     let provider = tokio_rustls::rustls::crypto::ring::default_provider();
     ureq::tls::TlsConfig::builder()
-        .root_certs(ureq::tls::RootCerts::new_with_certs(&[authority]))
+        .root_certs(ureq::tls::RootCerts::new_with_certs(&[certificate]))
         .unversioned_rustls_crypto_provider(Arc::new(provider))
         .build()
 }
 
-fn read(answer: Result<ureq::http::Response<ureq::Body>, ureq::Error>) -> (u16, String) {
-    try_read(answer.expect("an answer")).expect("a body")
+fn read(response: Result<ureq::http::Response<ureq::Body>, ureq::Error>) -> (u16, String) {
+    try_read(response.expect("an answer")).expect("a body")
 }
 
-fn try_read(mut answer: ureq::http::Response<ureq::Body>) -> Result<(u16, String), ureq::Error> {
-    let status = answer.status().as_u16();
-    let body = answer.body_mut().with_config().limit(1 << 30).lossy_utf8(true);
+fn try_read(mut response: ureq::http::Response<ureq::Body>) -> Result<(u16, String), ureq::Error> {
+    let status = response.status().as_u16();
+    let body = response.body_mut().with_config().limit(1 << 30).lossy_utf8(true);
     Ok((status, body.read_to_string()?))
 }

@@ -1,12 +1,12 @@
-//! What a process under test writes to its log, kept line by line, so that a test can wait for a line.
+//! Captures the log of a process under test line by line, so that a test can wait for a line.
 
-use super::PATIENCE;
+use super::TEST_TIMEOUT;
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::Instant;
 
-/// What a process has written to its standard error.
+/// The captured stderr of a process.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Log(Arc<(Mutex<LogState>, Condvar)>);
+pub(super) struct CapturedLog(Arc<(Mutex<LogState>, Condvar)>);
 
 #[derive(Debug, Default)]
 struct LogState {
@@ -14,7 +14,7 @@ struct LogState {
     ended: bool,
 }
 
-impl Log {
+impl CapturedLog {
     pub(super) fn add(&self, line: &str) {
         self.0.0.lock().expect("log").lines.push(line.to_owned());
         self.0.1.notify_all();
@@ -29,9 +29,10 @@ impl Log {
         self.0.0.lock().expect("log").lines.join("\n")
     }
 
-    /// The first line with `text`, or the whole log when the process ends or time passes without one.
+    /// Returns the first line that contains `text`. If the process exits or the wait times out first, returns the whole
+    /// log as the error.
     pub(super) fn wait_for(&self, text: &str) -> Result<String, String> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TEST_TIMEOUT;
         let mut state = self.0.0.lock().expect("log");
         loop {
             if let Some(line) = state.lines.iter().find(|line| line.contains(text)) {

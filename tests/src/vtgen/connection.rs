@@ -1,4 +1,4 @@
-//! The protocols that spans can be sent in.
+//! Connections for the supported ingestion protocols.
 
 use super::send::agent;
 use super::traces::SERVICES;
@@ -7,7 +7,7 @@ use clap::ValueEnum;
 use opentelemetry_proto::tonic::collector::trace::v1::{ExportTraceServiceRequest, ExportTraceServiceResponse};
 use prost::Message;
 
-/// What spans are sent in.
+/// The protocol used to send spans.
 #[derive(ValueEnum, Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Protocol {
     /// OTLP over HTTP, in protobuf
@@ -20,8 +20,8 @@ pub enum Protocol {
 }
 
 impl Protocol {
-    /// How many requests the spans of some traces take: Jaeger has one for each service.
-    pub(super) fn requests(self) -> u64 {
+    /// Number of requests needed for one batch of traces. Jaeger needs one per service.
+    pub(super) fn requests_per_batch(self) -> u64 {
         match self {
             Self::Otlp | Self::Zipkin => 1,
             Self::Jaeger => SERVICES,
@@ -29,25 +29,25 @@ impl Protocol {
     }
 }
 
-/// To one server.
+/// A connection to one server.
 pub(super) enum Connection {
     Otlp(ureq::Agent, String),
-    Jaeger(jaeger::Client),
+    Jaeger(jaeger::JaegerClient),
     Zipkin(ureq::Agent, String),
 }
 
 impl Connection {
-    /// `url` has no path.
+    /// `url` is a base URL without a path.
     pub(super) fn new(protocol: Protocol, url: &str) -> Self {
         let base = url.trim_end_matches('/');
         match protocol {
             Protocol::Otlp => Self::Otlp(agent(), format!("{base}/v1/traces")),
-            Protocol::Jaeger => Self::Jaeger(jaeger::Client::new(base)),
+            Protocol::Jaeger => Self::Jaeger(jaeger::JaegerClient::new(base)),
             Protocol::Zipkin => Self::Zipkin(agent(), format!("{base}/api/v2/spans")),
         }
     }
 
-    /// How many spans were rejected; `None` when the request should be sent again.
+    /// Returns the number of rejected spans, or `None` if the request should be retried.
     pub(super) fn try_send(&self, request: &ExportTraceServiceRequest) -> Option<u64> {
         match self {
             Self::Otlp(agent, url) => {
@@ -62,9 +62,12 @@ impl Connection {
     }
 }
 
-/// The body of a good answer.
+/// Sends a POST request and returns the response body on success.
 fn post(agent: &ureq::Agent, url: &str, body: &[u8]) -> Option<Vec<u8>> {
     let request = agent.post(url).header("Content-Type", "application/x-protobuf");
-    let mut answer = request.send(body).ok().filter(|answer| answer.status().is_success())?;
-    answer.body_mut().read_to_vec().ok()
+    let mut response = request
+        .send(body)
+        .ok()
+        .filter(|response| response.status().is_success())?;
+    response.body_mut().read_to_vec().ok()
 }

@@ -1,4 +1,4 @@
-//! Requests in a file, to measure the storage engine without a network.
+//! Writes requests to a file, for benchmarking the storage engine without a network.
 
 use super::traffic::Traffic;
 use prost::Message;
@@ -6,7 +6,7 @@ use std::fs::File;
 use std::io::{BufWriter, Result, Write};
 use std::path::Path;
 
-/// Writes the requests to a file, each behind its length as a little-endian 32-bit number.
+/// Writes the requests to a file, each prefixed with its length as a little-endian `u32`.
 pub fn write_corpus(path: &Path, traffic: Traffic) -> Result<()> {
     let mut file = BufWriter::new(File::create(path)?);
     for export in traffic {
@@ -26,7 +26,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn a_file_has_the_requests_one_behind_the_other() {
+    fn corpus_contains_length_prefixed_requests() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let options = TrafficOptions {
             batch: 100,
@@ -42,8 +42,8 @@ mod tests {
         write_corpus(file.path(), Traffic::new(&options, schedule)).unwrap();
         let bytes = std::fs::read(file.path()).unwrap();
         let (mut rest, mut spans) = (&bytes[..], 0);
-        while let Some((length, behind)) = rest.split_first_chunk() {
-            let (request, next) = behind.split_at(u32::from_le_bytes(*length) as usize);
+        while let Some((length, tail)) = rest.split_first_chunk() {
+            let (request, next) = tail.split_at(u32::from_le_bytes(*length) as usize);
             let request = ExportTraceServiceRequest::decode(request).unwrap();
             spans += request
                 .resource_spans

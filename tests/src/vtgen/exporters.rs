@@ -1,7 +1,7 @@
-//! The batching exporters of all pods, modelled on the batch span processor of OpenTelemetry's SDKs. Each exports when its batch is
-//! full or its own timer fires. So the spans of one trace arrive in several requests, seconds apart.
+//! The batching exporters of all pods, modeled on the batch span processor of the OpenTelemetry SDKs. Each exports when
+//! its batch is full or its own timer fires, so the spans of one trace arrive in several requests, seconds apart.
 
-use super::traces::{PODS, SERVICES, of_pod};
+use super::traces::{PODS, SERVICES, pod_resource_spans};
 use super::verify::SampledTrace;
 use crate::load::Random;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
@@ -11,15 +11,15 @@ use std::sync::Arc;
 
 /// One request to send.
 #[derive(Debug)]
-pub struct Export {
+pub struct ExportBatch {
     pub request: ExportTraceServiceRequest,
     pub spans: u64,
-    /// The traces with spans in this request that are to be read back
+    /// The sampled traces that have spans in this request and will be read back.
     pub(super) samples: Vec<Arc<SampledTrace>>,
 }
 
 /// One exporter for each pod of each service. Times are nanoseconds since 1970.
-pub(super) struct Exporters {
+pub(super) struct PodExporters {
     all: Vec<Exporter>,
     max_batch: usize,
     flush_delay: u64,
@@ -33,7 +33,7 @@ struct Exporter {
     next_flush: u64,
 }
 
-impl Exporters {
+impl PodExporters {
     /// `flush_delay` must not be 0.
     pub(super) fn new(max_batch: u64, flush_delay: u64, start: u64, random: &mut Random) -> Self {
         let exporter = |index: u64| Exporter {
@@ -58,7 +58,7 @@ impl Exporters {
         pod: u64,
         spans: Vec<Span>,
         sample: Option<&Arc<SampledTrace>>,
-        out: &mut VecDeque<Export>,
+        out: &mut VecDeque<ExportBatch>,
     ) {
         let exporter = &mut self.all[service * PODS as usize + pod as usize];
         for span in spans {
@@ -71,7 +71,7 @@ impl Exporters {
     }
 
     /// Exports the batches whose timers have fired by `now`.
-    pub(super) fn flush_due(&mut self, now: u64, out: &mut VecDeque<Export>) {
+    pub(super) fn flush_due(&mut self, now: u64, out: &mut VecDeque<ExportBatch>) {
         for exporter in self.all.iter_mut().filter(|exporter| exporter.next_flush <= now) {
             out.extend(exporter.flush());
             // The timer keeps its phase, even if it fired several times since the last trace.
@@ -80,22 +80,22 @@ impl Exporters {
         }
     }
 
-    /// Exports all that is left, as an SDK does when it shuts down.
-    pub(super) fn flush_all(&mut self, out: &mut VecDeque<Export>) {
+    /// Exports all remaining spans, as an SDK does at shutdown.
+    pub(super) fn flush_all(&mut self, out: &mut VecDeque<ExportBatch>) {
         out.extend(self.all.iter_mut().filter_map(Exporter::flush));
     }
 }
 
 impl Exporter {
-    fn flush(&mut self) -> Option<Export> {
+    fn flush(&mut self) -> Option<ExportBatch> {
         if self.spans.is_empty() {
             return None;
         }
         let spans = std::mem::take(&mut self.spans);
-        Some(Export {
+        Some(ExportBatch {
             spans: spans.len() as u64,
             request: ExportTraceServiceRequest {
-                resource_spans: vec![of_pod(self.service, self.pod, spans)],
+                resource_spans: vec![pod_resource_spans(self.service, self.pod, spans)],
             },
             samples: std::mem::take(&mut self.samples),
         })

@@ -1,4 +1,4 @@
-//! Spans as Jaeger's collectors are sent them: a call for each process.
+//! Sends spans with the Jaeger collector's gRPC protocol, in one call per process.
 
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::KeyValue;
@@ -13,7 +13,7 @@ use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::{Channel, Endpoint};
 use tonic_prost::ProstCodec;
 
-const CALL: PathAndQuery = PathAndQuery::from_static("/jaeger.api_v2.CollectorService/PostSpans");
+const POST_SPANS_PATH: PathAndQuery = PathAndQuery::from_static("/jaeger.api_v2.CollectorService/PostSpans");
 
 #[derive(Clone, PartialEq, Message)]
 struct PostSpans {
@@ -50,9 +50,9 @@ struct JaegerSpan {
     #[prost(uint32, tag = "5")]
     flags: u32,
     #[prost(message, optional, tag = "6")]
-    start_time: Option<Time>,
+    start_time: Option<ProtoTime>,
     #[prost(message, optional, tag = "7")]
-    duration: Option<Time>,
+    duration: Option<ProtoTime>,
     #[prost(message, repeated, tag = "8")]
     tags: Vec<Tag>,
     #[prost(message, repeated, tag = "9")]
@@ -67,9 +67,9 @@ struct Reference {
     span_id: Vec<u8>,
 }
 
-/// Since 1970, or between two times.
+/// A timestamp since the Unix epoch, or a duration.
 #[derive(Clone, Copy, PartialEq, Message)]
-struct Time {
+struct ProtoTime {
     #[prost(int64, tag = "1")]
     seconds: i64,
     #[prost(int32, tag = "2")]
@@ -79,12 +79,12 @@ struct Time {
 #[derive(Clone, PartialEq, Message)]
 struct Log {
     #[prost(message, optional, tag = "1")]
-    timestamp: Option<Time>,
+    timestamp: Option<ProtoTime>,
     #[prost(message, repeated, tag = "2")]
     fields: Vec<Tag>,
 }
 
-/// A value with its type.
+/// A key and a typed value.
 #[derive(Clone, PartialEq, Message)]
 struct Tag {
     #[prost(string, tag = "1")]
@@ -101,17 +101,17 @@ struct Tag {
     double: f64,
 }
 
-/// That a span was sampled.
+/// The span flag for "sampled".
 const SAMPLED: u32 = 1;
 
-/// One connection.
-pub(super) struct Client {
+/// A gRPC connection to one collector.
+pub(super) struct JaegerClient {
     channel: Channel,
     runtime: Runtime,
 }
 
-impl Client {
-    /// It connects with the first call.
+impl JaegerClient {
+    /// Creates a client that connects on its first call.
     pub(super) fn new(url: &str) -> Self {
         let runtime = runtime::Builder::new_current_thread()
             .enable_all()
@@ -122,7 +122,7 @@ impl Client {
         Self { channel, runtime }
     }
 
-    /// Whether all spans were taken.
+    /// Returns true if all spans were accepted.
     pub(super) fn post_spans(&self, request: &ExportTraceServiceRequest) -> bool {
         let mut client = Grpc::new(self.channel.clone());
         let calls = async {
@@ -131,7 +131,7 @@ impl Client {
                 let batch = Some(batch(group));
                 let call = client.unary(
                     tonic::Request::new(PostSpans { batch }),
-                    CALL,
+                    POST_SPANS_PATH,
                     ProstCodec::<PostSpans, ()>::default(),
                 );
                 call.await.ok()?;
@@ -145,7 +145,7 @@ impl Client {
 fn batch(group: &ResourceSpans) -> Batch {
     let mut tags = tags(group.resource.as_ref().map_or(&[], |resource| &resource.attributes));
     let service = tags.iter().position(|tag| tag.key == "service.name");
-    let service_name = service.map(|place| tags.remove(place).text).unwrap_or_default();
+    let service_name = service.map(|index| tags.remove(index).text).unwrap_or_default();
     Batch {
         spans: group
             .scope_spans
@@ -163,23 +163,25 @@ fn span(span: &Span) -> JaegerSpan {
         span_id: span.parent_span_id.clone(),
     });
     let log = |time, name: &str, attributes: &[KeyValue]| Log {
-        timestamp: Some(Time::of(time)),
+        timestamp: Some(ProtoTime::from_nanos(time)),
         fields: [vec![Tag::text("event", name)], tags(attributes)].concat(),
     };
     let is_client = span.kind() == SpanKind::Client;
     let has_failed = span.status.as_ref().map(|status| status.code()) == Some(StatusCode::Error);
-    let mut all = tags(&span.attributes);
-    all.push(Tag::text("span.kind", if is_client { "client" } else { "server" }));
-    all.extend(has_failed.then(|| Tag::new("error", Some(&Value::BoolValue(true)))));
+    let mut span_tags = tags(&span.attributes);
+    span_tags.push(Tag::text("span.kind", if is_client { "client" } else { "server" }));
+    span_tags.extend(has_failed.then(|| Tag::new("error", Some(&Value::BoolValue(true)))));
     JaegerSpan {
         trace_id: span.trace_id.clone(),
         span_id: span.span_id.clone(),
         operation_name: span.name.clone(),
         references: parent.into_iter().collect(),
         flags: SAMPLED,
-        start_time: Some(Time::of(span.start_time_unix_nano)),
-        duration: Some(Time::of(span.end_time_unix_nano - span.start_time_unix_nano)),
-        tags: all,
+        start_time: Some(ProtoTime::from_nanos(span.start_time_unix_nano)),
+        duration: Some(ProtoTime::from_nanos(
+            span.end_time_unix_nano - span.start_time_unix_nano,
+        )),
+        tags: span_tags,
         logs: span
             .events
             .iter()
@@ -217,8 +219,8 @@ impl Tag {
     }
 }
 
-/// The value as a text.
-pub(super) fn text(attribute: &KeyValue) -> String {
+/// Formats the value of an attribute as a string.
+pub(super) fn value_string(attribute: &KeyValue) -> String {
     match attribute.value.as_ref().and_then(|value| value.value.as_ref()) {
         Some(Value::StringValue(text)) => text.clone(),
         Some(Value::BoolValue(bool)) => bool.to_string(),
@@ -228,8 +230,8 @@ pub(super) fn text(attribute: &KeyValue) -> String {
     }
 }
 
-impl Time {
-    fn of(nanos: u64) -> Self {
+impl ProtoTime {
+    fn from_nanos(nanos: u64) -> Self {
         Self {
             seconds: i64::try_from(nanos / 1_000_000_000).unwrap_or(i64::MAX),
             nanos: i32::try_from(nanos % 1_000_000_000).unwrap_or_default(),

@@ -1,13 +1,13 @@
-//! A load generator for capacity tests: sends realistic traces at a given rate, reads a sample of what was
-//! acknowledged back, and counts what is missing. It knows the protocols and nothing of the server's insides.
+//! A load generator for capacity tests. It sends realistic traces at a given rate, reads back a sample of the
+//! acknowledged ones, and counts missing spans. It uses only the public protocols.
 
 mod connection;
 mod corpus;
-mod estate;
 mod exporters;
 mod jaeger;
 mod send;
 mod spans;
+mod topology;
 mod traces;
 mod traffic;
 mod verify;
@@ -15,12 +15,12 @@ mod zipkin;
 
 pub use connection::Protocol;
 pub use corpus::write_corpus;
-pub use exporters::Export;
+pub use exporters::ExportBatch;
 pub use traffic::{Schedule, Traffic, TrafficOptions};
 
 use clap::Args;
 use common::config::Period;
-use send::Sender;
+use send::RequestSender;
 use serde::Serialize;
 use std::io::Write;
 use std::sync::Mutex;
@@ -28,9 +28,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use verify::Verifier;
 
-/// What to send, where to, and how much of it is checked.
+/// Options for the generated traffic, its destination, and the sample that is verified.
 #[derive(Args, Clone, Debug)]
-pub struct Options {
+pub struct GeneratorOptions {
     /// Where spans go: base URL of an insert node or of vtsingle; with several, connections take turns
     #[arg(long, default_value = "http://127.0.0.1:10428", value_delimiter = ',')]
     pub insert: Vec<String>,
@@ -62,8 +62,8 @@ pub struct Options {
     pub traffic: TrafficOptions,
 }
 
-impl Options {
-    /// The requests that these options ask for.
+impl GeneratorOptions {
+    /// Returns the request stream that these options describe.
     pub fn requests(&self) -> Traffic {
         let schedule = match self.history {
             Some(length) => Schedule::History {
@@ -78,64 +78,64 @@ impl Options {
         };
         let mut traffic = self.traffic.clone();
         if traffic.flush_delay == Period::default() {
-            traffic.batch *= self.protocol.requests();
+            traffic.batch *= self.protocol.requests_per_batch();
         }
         Traffic::new(&traffic, schedule)
     }
 }
 
-/// What was counted.
+/// Statistics of a run.
 #[derive(Clone, Copy, PartialEq, Debug, Default, Serialize)]
-pub struct Report {
+pub struct RunReport {
     pub seconds: f64,
-    /// Spans of requests that were answered with success, and not rejected
+    /// Spans in successful requests, excluding rejected spans.
     pub acknowledged: u64,
-    /// Spans that were rejected as partial success
+    /// Spans rejected in partial success responses.
     pub rejected: u64,
-    /// Spans of requests that were given up
+    /// Spans in requests that were abandoned after all retries.
     pub failed: u64,
-    /// How often requests were sent again
+    /// Total number of retries.
     pub retries: u64,
-    /// How often one of them was at most
+    /// Maximum number of retries of a single request.
     pub most_retries: u64,
-    /// The longest that one took to be acknowledged, with all that
+    /// Longest time until a request was acknowledged, including retries.
     pub longest_seconds: f64,
-    /// Acknowledged spans that were asked for
+    /// Acknowledged spans that were read back.
     pub checked: u64,
-    /// Of these, spans that were not there
+    /// Checked spans that were not found.
     pub lost: u64,
 }
 
-impl Report {
-    pub fn is_good(&self) -> bool {
+impl RunReport {
+    pub fn is_success(&self) -> bool {
         self.acknowledged > 0 && self.failed == 0 && self.lost == 0
     }
 }
 
-/// Counts of a run that goes on.
+/// Live counters of a run in progress.
 #[derive(Debug, Default)]
-struct Counts {
+struct RunCounters {
     acknowledged: AtomicU64,
     rejected: AtomicU64,
     failed: AtomicU64,
     retries: AtomicU64,
-    most_retries: AtomicU64,
+    max_retries: AtomicU64,
     longest_micros: AtomicU64,
     checked: AtomicU64,
     lost: AtomicU64,
     sent_all: AtomicBool,
 }
 
-impl Counts {
-    fn report(&self, since: Instant) -> Report {
+impl RunCounters {
+    fn report(&self, since: Instant) -> RunReport {
         let get = |count: &AtomicU64| count.load(Ordering::Relaxed);
-        Report {
+        RunReport {
             seconds: since.elapsed().as_secs_f64(),
             acknowledged: get(&self.acknowledged),
             rejected: get(&self.rejected),
             failed: get(&self.failed),
             retries: get(&self.retries),
-            most_retries: get(&self.most_retries),
+            most_retries: get(&self.max_retries),
             longest_seconds: get(&self.longest_micros) as f64 / 1e6,
             checked: get(&self.checked),
             lost: get(&self.lost),
@@ -143,39 +143,39 @@ impl Counts {
     }
 }
 
-/// Sends, checks, and writes a line each second to `progress`.
-pub fn run(options: &Options, progress: &mut impl Write) -> Report {
-    let (counts, begun) = (Counts::default(), Instant::now());
-    let traffic = &Mutex::new(options.requests().sampling(options.sample));
-    let (verifier, samples) = Verifier::new(&options.select, &counts);
+/// Sends and verifies the traffic, and writes one line per second to `progress`.
+pub fn run(options: &GeneratorOptions, progress: &mut impl Write) -> RunReport {
+    let (counters, started) = (RunCounters::default(), Instant::now());
+    let traffic = &Mutex::new(options.requests().with_sampling(options.sample));
+    let (verifier, samples) = Verifier::new(&options.select, &counters);
     std::thread::scope(|scope| {
-        let checking = scope.spawn(move || verifier.run());
+        let verifier_thread = scope.spawn(move || verifier.run());
         let senders: Vec<_> = (0..options.connections)
-            .map(|connection| Sender::new(options, connection, &counts, samples.clone()))
+            .map(|connection| RequestSender::new(options, connection, &counters, samples.clone()))
             .map(|sender| scope.spawn(move || sender.run(traffic)))
             .collect();
         drop(samples);
-        let mut before = counts.report(begun);
-        while !checking.is_finished() {
+        let mut before = counters.report(started);
+        while !verifier_thread.is_finished() {
             std::thread::park_timeout(Duration::from_secs(1));
-            let now = counts.report(begun);
-            show(progress, &before, &now, counts.sent_all.load(Ordering::Relaxed));
+            let now = counters.report(started);
+            print_progress(progress, &before, &now, counters.sent_all.load(Ordering::Relaxed));
             before = now;
             if senders.iter().all(|sender| sender.is_finished()) {
-                counts.sent_all.store(true, Ordering::Relaxed);
+                counters.sent_all.store(true, Ordering::Relaxed);
             }
         }
     });
-    counts.report(begun)
+    counters.report(started)
 }
 
-fn show(out: &mut impl Write, before: &Report, now: &Report, sent_all: bool) {
+fn print_progress(out: &mut impl Write, before: &RunReport, now: &RunReport, sent_all: bool) {
     let rate = (now.acknowledged - before.acknowledged) as f64 / (now.seconds - before.seconds).max(f64::EPSILON);
-    let doing = if sent_all { "checking" } else { "sending" };
-    // Whoever does not look any more misses nothing.
+    let phase = if sent_all { "checking" } else { "sending" };
+    // Write errors are ignored: nobody is reading the progress any more.
     let _ = writeln!(
         out,
-        "{:6.0} s  {doing}  {rate:9.0} spans/s  {} acknowledged  {} rejected  {} failed  {} retries  {} checked  {} lost",
+        "{:6.0} s  {phase}  {rate:9.0} spans/s  {} acknowledged  {} rejected  {} failed  {} retries  {} checked  {} lost",
         now.seconds, now.acknowledged, now.rejected, now.failed, now.retries, now.checked, now.lost
     );
 }

@@ -1,39 +1,44 @@
-//! One connection that sends requests of the shared traffic, and retries those that fail.
+//! A sender that takes requests from the shared traffic stream, sends them and retries failures.
 
 use super::connection::Connection;
-use super::traces::Made;
+use super::traces::GeneratedTrace;
 use super::traffic::Traffic;
-use super::{Counts, Options};
+use super::{GeneratorOptions, RunCounters};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::Sender as Samples;
+use std::sync::mpsc::Sender as SampleSender;
 use std::time::{Duration, Instant};
 
-/// How long a request is sent again before it is given up.
-const PATIENCE: Duration = Duration::from_secs(30);
-/// Between two tries.
-const PAUSE: Duration = Duration::from_millis(200);
+/// How long a request is retried before it is abandoned.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
+/// Delay between two attempts.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-pub(super) struct Sender<'c> {
-    /// One for each server
+pub(super) struct RequestSender<'c> {
+    /// One connection per server.
     connections: Vec<Connection>,
-    counts: &'c Counts,
-    samples: Samples<Made>,
+    counters: &'c RunCounters,
+    samples: SampleSender<GeneratedTrace>,
 }
 
-impl<'c> Sender<'c> {
-    pub(super) fn new(options: &Options, connection: u64, counts: &'c Counts, samples: Samples<Made>) -> Self {
+impl<'c> RequestSender<'c> {
+    pub(super) fn new(
+        options: &GeneratorOptions,
+        connection: u64,
+        counters: &'c RunCounters,
+        samples: SampleSender<GeneratedTrace>,
+    ) -> Self {
         let first = connection as usize % options.insert.len().max(1);
         let urls = options.insert.iter().cycle().skip(first).take(options.insert.len());
         Self {
             connections: urls.map(|url| Connection::new(options.protocol, url)).collect(),
-            counts,
+            counters,
             samples,
         }
     }
 
-    /// Until the traffic ends.
+    /// Sends requests until the traffic ends.
     pub(super) fn run(self, traffic: &Mutex<Traffic>) {
         loop {
             // The lock is released before the request is encoded and sent, so connections do that in parallel.
@@ -42,46 +47,48 @@ impl<'c> Sender<'c> {
             let rejected = self.send(&export.request);
             match rejected {
                 Some(rejected) => {
-                    add(&self.counts.acknowledged, export.spans.saturating_sub(rejected));
-                    add(&self.counts.rejected, rejected);
+                    add(&self.counters.acknowledged, export.spans.saturating_sub(rejected));
+                    add(&self.counters.rejected, rejected);
                 }
-                None => add(&self.counts.failed, export.spans),
+                None => add(&self.counters.failed, export.spans),
             }
             for sample in export.samples {
                 // A partial success does not say which spans were rejected.
                 if let Some(trace) = sample.finish_request(rejected == Some(0)) {
-                    // It is received for as long as somebody sends.
+                    // The verifier keeps receiving as long as any sender exists.
                     let _ = self.samples.send(trace);
                 }
             }
         }
     }
 
-    /// How many spans were rejected; `None` when the request was given up.
+    /// Returns the number of rejected spans, or `None` if the request was abandoned.
     fn send(&self, request: &ExportTraceServiceRequest) -> Option<u64> {
-        let begun = Instant::now();
+        let started = Instant::now();
         for (connection, retries) in self.connections.iter().cycle().zip(0..) {
             if let Some(rejected) = connection.try_send(request) {
-                let took = u64::try_from(begun.elapsed().as_micros()).unwrap_or(u64::MAX);
-                self.counts.longest_micros.fetch_max(took, Ordering::Relaxed);
-                self.counts.most_retries.fetch_max(retries, Ordering::Relaxed);
+                let elapsed_micros = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
+                self.counters
+                    .longest_micros
+                    .fetch_max(elapsed_micros, Ordering::Relaxed);
+                self.counters.max_retries.fetch_max(retries, Ordering::Relaxed);
                 return Some(rejected);
             }
-            if begun.elapsed() > PATIENCE {
+            if started.elapsed() > RETRY_TIMEOUT {
                 return None;
             }
-            add(&self.counts.retries, 1);
-            std::thread::sleep(PAUSE);
+            add(&self.counters.retries, 1);
+            std::thread::sleep(RETRY_DELAY);
         }
         None
     }
 }
 
-pub(super) fn add(count: &AtomicU64, more: u64) {
-    count.fetch_add(more, Ordering::Relaxed);
+pub(super) fn add(counter: &AtomicU64, amount: u64) {
+    counter.fetch_add(amount, Ordering::Relaxed);
 }
 
 pub(super) fn agent() -> ureq::Agent {
     let config = ureq::Agent::config_builder().http_status_as_error(false);
-    config.timeout_global(Some(PATIENCE)).build().new_agent()
+    config.timeout_global(Some(RETRY_TIMEOUT)).build().new_agent()
 }

@@ -1,6 +1,6 @@
-//! What the spans of an estate say, in the words of OpenTelemetry's conventions.
+//! Names and attributes of the generated spans, following the OpenTelemetry semantic conventions.
 
-use super::estate::{ESTATE, Interface, Service};
+use super::topology::{Service, ServiceInterface, TOPOLOGY};
 use crate::load::{Random, attribute};
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
@@ -8,7 +8,7 @@ use opentelemetry_proto::tonic::trace::v1::span::{Event, SpanKind};
 use opentelemetry_proto::tonic::trace::v1::status::StatusCode;
 use opentelemetry_proto::tonic::trace::v1::{Span, Status};
 
-const BROWSERS: &[&str] = &[
+const USER_AGENTS: &[&str] = &[
     "Mozilla/5.0 (Windows NT 10.0; Win64; x64; rv:143.0) Gecko/20100101 Firefox/143.0",
     "Mozilla/5.0 (Macintosh; Intel Mac OS X 10_15_7) AppleWebKit/605.1.15 (KHTML, like Gecko) Version/26.0 Safari/605.1.15",
     "Mozilla/5.0 (Linux; Android 15) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/140.0.0.0 Mobile Safari/537.36",
@@ -23,34 +23,34 @@ const ERRORS: &[(&str, &str)] = &[
     ("ConflictError", "another request changed the cart"),
 ];
 
-/// What a service is asked.
+/// A simulated request to a service.
 #[derive(Debug)]
-pub(super) struct Request {
-    /// Its place in the estate
+pub(super) struct ServiceRequest {
+    /// Index of the service in `TOPOLOGY`.
     pub(super) service: usize,
     pub(super) operation: &'static str,
-    /// Which product, order or user
-    pub(super) about: u64,
+    /// Id of the product, order or user that the request concerns.
+    pub(super) entity_id: u64,
 }
 
-impl Request {
+impl ServiceRequest {
     pub(super) fn service(&self) -> &'static Service {
-        &ESTATE[self.service]
+        &TOPOLOGY[self.service]
     }
 
-    /// The span of the service, without ids and times.
-    pub(super) fn server_span(&self, is_good: bool, user: &str, random: &mut Random) -> Span {
+    /// Builds the server span, without ids and timestamps.
+    pub(super) fn server_span(&self, succeeded: bool, user: &str, random: &mut Random) -> Span {
         let (name, kind) = match self.service().interface {
-            Interface::Http | Interface::Grpc => (self.operation.into(), SpanKind::Server),
-            Interface::Kafka => (format!("process {}", self.operation), SpanKind::Consumer),
+            ServiceInterface::Http | ServiceInterface::Grpc => (self.operation.into(), SpanKind::Server),
+            ServiceInterface::Kafka => (format!("process {}", self.operation), SpanKind::Consumer),
         };
-        let mut attributes = self.attributes(is_good);
-        if self.service().interface == Interface::Http {
+        let mut attributes = self.attributes(succeeded);
+        if self.service().interface == ServiceInterface::Http {
             attributes.extend([
                 text("http.route", self.parts().1),
                 text("url.path", self.path()),
                 text("url.scheme", "http"),
-                text("user_agent.original", random.one_of(BROWSERS)),
+                text("user_agent.original", random.one_of(USER_AGENTS)),
                 int("http.response.body.size", 20 + random.below(40_000)),
             ]);
         }
@@ -62,73 +62,73 @@ impl Request {
             int("client.port", 1_024 + random.below(64_000)),
             text("enduser.id", user),
         ]);
-        span(name, kind, attributes, is_good)
+        span(name, kind, attributes, succeeded)
     }
 
-    /// The span of whoever asks.
-    pub(super) fn client_span(&self, is_good: bool) -> Span {
+    /// Builds the caller's span.
+    pub(super) fn client_span(&self, succeeded: bool) -> Span {
         let host = format!("{}.shop.svc.cluster.local", self.service().name);
-        let mut attributes = self.attributes(is_good);
+        let mut attributes = self.attributes(succeeded);
         let (name, kind) = match self.service().interface {
-            Interface::Http => {
+            ServiceInterface::Http => {
                 let url = format!("http://{host}:8080{}?locale=en", self.path());
                 attributes.push(text("url.full", url));
                 (self.parts().0.into(), SpanKind::Client)
             }
-            Interface::Grpc => (self.operation.into(), SpanKind::Client),
-            Interface::Kafka => (format!("send {}", self.operation), SpanKind::Producer),
+            ServiceInterface::Grpc => (self.operation.into(), SpanKind::Client),
+            ServiceInterface::Kafka => (format!("send {}", self.operation), SpanKind::Producer),
         };
         attributes.extend([
             text("server.address", host),
             int("server.port", 8_080),
             text(
                 "network.peer.address",
-                format!("10.8.{}.{}", self.service, self.about % 4),
+                format!("10.8.{}.{}", self.service, self.entity_id % 4),
             ),
         ]);
-        span(name, kind, attributes, is_good)
+        span(name, kind, attributes, succeeded)
     }
 
-    /// What both say.
-    fn attributes(&self, is_good: bool) -> Vec<KeyValue> {
+    /// Returns the attributes that the client span and the server span share.
+    fn attributes(&self, succeeded: bool) -> Vec<KeyValue> {
         let (first, second) = self.parts();
         match self.service().interface {
-            Interface::Http => vec![
+            ServiceInterface::Http => vec![
                 text("http.request.method", first),
-                int("http.response.status_code", if is_good { 200 } else { 500 }),
+                int("http.response.status_code", if succeeded { 200 } else { 500 }),
                 text("network.protocol.version", "1.1"),
             ],
-            Interface::Grpc => vec![
+            ServiceInterface::Grpc => vec![
                 text("rpc.system", "grpc"),
                 text("rpc.service", first),
                 text("rpc.method", second),
-                int("rpc.grpc.status_code", if is_good { 0 } else { 13 }),
+                int("rpc.grpc.status_code", if succeeded { 0 } else { 13 }),
             ],
-            Interface::Kafka => vec![
+            ServiceInterface::Kafka => vec![
                 text("messaging.system", "kafka"),
                 text("messaging.destination.name", first),
-                text("messaging.destination.partition.id", (self.about % 24).to_string()),
-                text("messaging.kafka.message.key", self.about.to_string()),
+                text("messaging.destination.partition.id", (self.entity_id % 24).to_string()),
+                text("messaging.kafka.message.key", self.entity_id.to_string()),
             ],
         }
     }
 
-    /// Method and route, or service and method.
+    /// Splits the operation into method and route (HTTP), or service and method (gRPC).
     fn parts(&self) -> (&'static str, &'static str) {
-        let between = if self.service().interface == Interface::Http {
+        let separator = if self.service().interface == ServiceInterface::Http {
             ' '
         } else {
             '/'
         };
-        self.operation.split_once(between).unwrap_or((self.operation, ""))
+        self.operation.split_once(separator).unwrap_or((self.operation, ""))
     }
 
     fn path(&self) -> String {
-        self.parts().1.replace("{id}", &self.about.to_string())
+        self.parts().1.replace("{id}", &self.entity_id.to_string())
     }
 }
 
-/// The span of a service that asks its database, without ids and times.
+/// Builds the span of a database query, without ids and timestamps.
 pub(super) fn query_span(service: &Service, statement: &str, random: &mut Random) -> Span {
     let operation = statement.split(' ').next().unwrap_or_default();
     let attributes = vec![
@@ -151,8 +151,12 @@ pub(super) fn query_span(service: &Service, statement: &str, random: &mut Random
     )
 }
 
-fn span(name: String, kind: SpanKind, attributes: Vec<KeyValue>, is_good: bool) -> Span {
-    let code = if is_good { StatusCode::Unset } else { StatusCode::Error };
+fn span(name: String, kind: SpanKind, attributes: Vec<KeyValue>, succeeded: bool) -> Span {
+    let code = if succeeded {
+        StatusCode::Unset
+    } else {
+        StatusCode::Error
+    };
     Span {
         name,
         kind: kind as i32,
@@ -165,7 +169,7 @@ fn span(name: String, kind: SpanKind, attributes: Vec<KeyValue>, is_good: bool) 
     }
 }
 
-/// Which thread does what a span is about.
+/// Returns the attributes of the thread that executes a span.
 pub(super) fn thread_attributes(number: u64) -> [KeyValue; 2] {
     [
         int("thread.id", number),
@@ -173,7 +177,7 @@ pub(super) fn thread_attributes(number: u64) -> [KeyValue; 2] {
     ]
 }
 
-/// Two attributes with different keys out of `keys`; fewer where there are not that many.
+/// Returns two attributes with distinct keys from a set of `keys` keys, or fewer if the set is smaller.
 pub(super) fn custom_attributes(keys: u64, random: &mut Random) -> Vec<KeyValue> {
     if keys == 0 {
         return Vec::new();
@@ -186,7 +190,7 @@ pub(super) fn custom_attributes(keys: u64, random: &mut Random) -> Vec<KeyValue>
     (0..keys.min(2)).map(attribute).collect()
 }
 
-/// Of a pod of a service.
+/// Returns the resource attributes of one pod of a service.
 pub(super) fn resource_attributes(service: &Service, pod: u64) -> Vec<KeyValue> {
     let name = service.name;
     vec![
@@ -203,13 +207,13 @@ pub(super) fn resource_attributes(service: &Service, pod: u64) -> Vec<KeyValue> 
     ]
 }
 
-/// What a service reports when it fails.
-pub(super) fn exception(service: &Service, at: u64, random: &mut Random) -> Event {
+/// Builds the exception event that a service records when it fails.
+pub(super) fn exception(service: &Service, time: u64, random: &mut Random) -> Event {
     let (kind, message) = random.one_of(ERRORS);
     let calls = (1..=12).map(|n| format!("\n    at {}.handlers.step{n} (handlers:{})", service.name, 31 * n));
     let stack = calls.collect::<String>();
     Event {
-        time_unix_nano: at,
+        time_unix_nano: time,
         name: "exception".into(),
         attributes: vec![
             text("exception.type", kind),

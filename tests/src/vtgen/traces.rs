@@ -1,7 +1,7 @@
-//! Traces of an estate: who calls whom, when, and what fails.
+//! Generates traces from the service topology: calls, timing and failures.
 
-use super::estate::ESTATE;
-use super::spans::{Request, custom_attributes, exception, query_span, resource_attributes, thread_attributes};
+use super::spans::{ServiceRequest, custom_attributes, exception, query_span, resource_attributes, thread_attributes};
+use super::topology::TOPOLOGY;
 use crate::load::Random;
 use opentelemetry_proto::tonic::common::v1::InstrumentationScope;
 use opentelemetry_proto::tonic::resource::v1::Resource;
@@ -9,26 +9,26 @@ use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
 use std::collections::BTreeMap;
 
 /// The number of services.
-pub(super) const SERVICES: u64 = ESTATE.len() as u64;
+pub(super) const SERVICES: u64 = TOPOLOGY.len() as u64;
 /// The number of pods of each service.
 pub(super) const PODS: u64 = 4;
 const USERS: u64 = 200_000;
-/// A service calls one of so many that it could call.
-const CALLS_ONE_OF: u64 = 3;
-/// One of so many answers of a service is an error of its own.
-const FAILS_ONE_OF: u64 = 300;
+/// A service makes each of its possible calls with a probability of one in this number.
+const CALL_ONE_IN: u64 = 3;
+/// One in this many requests fails in the service itself.
+const FAIL_ONE_IN: u64 = 300;
 
-/// Ids of a trace, and how many spans it has.
+/// The id and span count of a generated trace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Made {
+pub(super) struct GeneratedTrace {
     pub(super) trace: u128,
     pub(super) spans: u64,
 }
 
-/// Spans by the index of their service in the estate.
+/// Spans, keyed by the index of their service in `TOPOLOGY`.
 pub(super) type SpansByService = BTreeMap<usize, Vec<Span>>;
 
-/// Makes traces that follow from a seed.
+/// Generates traces deterministically from a seed.
 pub(super) struct TraceGenerator {
     random: Random,
     attribute_keys: u64,
@@ -44,9 +44,9 @@ impl TraceGenerator {
     }
 
     /// Adds the spans of a trace that ends at `end` to `by_service`.
-    pub(super) fn trace(&mut self, end: u64, by_service: &mut SpansByService) -> Made {
+    pub(super) fn trace(&mut self, end: u64, by_service: &mut SpansByService) -> GeneratedTrace {
         let random = &mut self.random;
-        let mut trace = Trace {
+        let mut trace = TraceBuilder {
             id: (u128::from(random.below(u64::MAX)) << 64) | u128::from(random.below(u64::MAX)) | 1,
             user: format!("user-{}", random.below(USERS)),
             random,
@@ -54,17 +54,17 @@ impl TraceGenerator {
             by_service,
             spans: 0,
         };
-        trace.make(end);
-        Made {
+        trace.build(end);
+        GeneratedTrace {
             trace: trace.id,
             spans: trace.spans,
         }
     }
 }
 
-/// Spans with the resource and scope of a pod.
-pub(super) fn of_pod(service: usize, pod: u64, spans: Vec<Span>) -> ResourceSpans {
-    let service = &ESTATE[service];
+/// Wraps spans in the resource and scope of a pod.
+pub(super) fn pod_resource_spans(service: usize, pod: u64, spans: Vec<Span>) -> ResourceSpans {
+    let service = &TOPOLOGY[service];
     let resource = Resource {
         attributes: resource_attributes(service, pod),
         ..Resource::default()
@@ -85,34 +85,34 @@ pub(super) fn of_pod(service: usize, pod: u64, spans: Vec<Span>) -> ResourceSpan
     }
 }
 
-/// When something happens, in nanoseconds.
+/// Start and duration of an operation, in nanoseconds.
 #[derive(Clone, Copy)]
-struct Time {
+struct Timing {
     start: u64,
-    took: u64,
+    duration: u64,
 }
 
-impl Time {
-    /// `count` equal parts, one behind the other, with half a part before and after them.
+impl Timing {
+    /// Splits the time into `count` equal consecutive parts, with half a part of slack at each end.
     fn parts(self, count: usize) -> impl Iterator<Item = Self> {
-        let took = self.took / (count as u64 + 1);
+        let duration = self.duration / (count as u64 + 1);
         (0..count as u64).map(move |n| Self {
-            start: self.start + took / 2 + took * n,
-            took,
+            start: self.start + duration / 2 + duration * n,
+            duration,
         })
     }
 
-    /// What is left when a request and its answer have crossed the network.
-    fn at_the_server(self) -> Self {
+    /// Returns the server-side time, which excludes the network latency of the request and the response.
+    fn server_side(self) -> Self {
         Self {
-            start: self.start + self.took / 20,
-            took: self.took - self.took / 10,
+            start: self.start + self.duration / 20,
+            duration: self.duration - self.duration / 10,
         }
     }
 }
 
-/// A trace that is being made.
-struct Trace<'r> {
+/// A trace under construction.
+struct TraceBuilder<'r> {
     id: u128,
     user: String,
     random: &'r mut Random,
@@ -121,27 +121,27 @@ struct Trace<'r> {
     spans: u64,
 }
 
-impl Trace<'_> {
-    fn make(&mut self, now: u64) {
-        // From 1 ms to 2 s, with as many in each power of two.
-        let took = (1_000_000 + self.random.below(1_000_000)) << self.random.below(11);
-        let start = now.saturating_sub(took);
+impl TraceBuilder<'_> {
+    fn build(&mut self, now: u64) {
+        // From 1 ms to 2 s, with equal probability for each power of two.
+        let duration = (1_000_000 + self.random.below(1_000_000)) << self.random.below(11);
+        let start = now.saturating_sub(duration);
         let request = self.request_to(0);
-        self.serve(&request, Vec::new(), Time { start, took });
+        self.serve(&request, Vec::new(), Timing { start, duration });
     }
 
-    fn request_to(&mut self, service: usize) -> Request {
-        Request {
+    fn request_to(&mut self, service: usize) -> ServiceRequest {
+        ServiceRequest {
             service,
-            operation: self.random.one_of(ESTATE[service].operations),
-            about: self.random.below(100_000),
+            operation: self.random.one_of(TOPOLOGY[service].operations),
+            entity_id: self.random.below(100_000),
         }
     }
 
-    /// A service does what it is asked, with the help of its database and of others. Whether it could.
-    fn serve(&mut self, request: &Request, parent: Vec<u8>, time: Time) -> bool {
+    /// Simulates a service that handles a request, including its database query and its calls. Returns true on success.
+    fn serve(&mut self, request: &ServiceRequest, parent: Vec<u8>, time: Timing) -> bool {
         let (service, id) = (request.service(), self.span_id());
-        let calls = service.calls.iter().filter(|_| self.random.below(CALLS_ONE_OF) == 0);
+        let calls = service.calls.iter().filter(|_| self.random.below(CALL_ONE_IN) == 0);
         let calls: Vec<usize> = calls.copied().collect();
         let mut parts = time.parts(calls.len() + service.statements.len().min(1));
         if !service.statements.is_empty() {
@@ -150,33 +150,33 @@ impl Trace<'_> {
             let query = self.span_id();
             self.add(request.service, (query, id.clone()), parts.next().unwrap_or(time), span);
         }
-        let mut is_good = true;
-        for (called, part) in calls.into_iter().zip(parts) {
-            is_good &= self.call(request.service, called, id.clone(), part);
+        let mut succeeded = true;
+        for (callee, part) in calls.into_iter().zip(parts) {
+            succeeded &= self.call(request.service, callee, id.clone(), part);
         }
-        let error = self.random.below(FAILS_ONE_OF) == 0;
-        let mut span = request.server_span(is_good && !error, &self.user, self.random);
+        let error = self.random.below(FAIL_ONE_IN) == 0;
+        let mut span = request.server_span(succeeded && !error, &self.user, self.random);
         if error {
-            let at = time.start + time.took / 2;
-            span.events.push(exception(service, at, self.random));
+            let exception_time = time.start + time.duration / 2;
+            span.events.push(exception(service, exception_time, self.random));
         }
         self.add(request.service, (id, parent), time, span);
-        is_good && !error
+        succeeded && !error
     }
 
-    /// A service calls another one. Whether that could do what it was asked.
-    fn call(&mut self, service: usize, called: usize, parent: Vec<u8>, time: Time) -> bool {
-        let (request, id) = (self.request_to(called), self.span_id());
-        let is_good = self.serve(&request, id.clone(), time.at_the_server());
-        self.add(service, (id, parent), time, request.client_span(is_good));
-        is_good
+    /// Simulates a call from one service to another. Returns true on success.
+    fn call(&mut self, service: usize, callee: usize, parent: Vec<u8>, time: Timing) -> bool {
+        let (request, id) = (self.request_to(callee), self.span_id());
+        let succeeded = self.serve(&request, id.clone(), time.server_side());
+        self.add(service, (id, parent), time, request.client_span(succeeded));
+        succeeded
     }
 
     fn span_id(&mut self) -> Vec<u8> {
         (self.random.below(u64::MAX) | 1).to_be_bytes().to_vec()
     }
 
-    fn add(&mut self, service: usize, (span_id, parent_span_id): (Vec<u8>, Vec<u8>), time: Time, mut span: Span) {
+    fn add(&mut self, service: usize, (span_id, parent_span_id): (Vec<u8>, Vec<u8>), time: Timing, mut span: Span) {
         self.spans += 1;
         span.attributes.extend(thread_attributes(self.random.below(64)));
         span.attributes
@@ -186,7 +186,7 @@ impl Trace<'_> {
             span_id,
             parent_span_id,
             start_time_unix_nano: time.start,
-            end_time_unix_nano: time.start + time.took,
+            end_time_unix_nano: time.start + time.duration,
             ..span
         });
     }
@@ -198,17 +198,17 @@ mod tests {
     use std::collections::HashMap;
 
     #[test]
-    fn traces_are_whole_and_come_again_from_the_same_seed() {
+    fn traces_are_complete_and_deterministic() {
         let generate = || {
             let mut generator = TraceGenerator::new(7, 0);
             let mut by_service = SpansByService::new();
-            let made: Vec<Made> = (0..300).map(|_| generator.trace(1 << 60, &mut by_service)).collect();
-            (by_service, made)
+            let traces: Vec<GeneratedTrace> = (0..300).map(|_| generator.trace(1 << 60, &mut by_service)).collect();
+            (by_service, traces)
         };
-        let (by_service, made) = generate();
+        let (by_service, traces) = generate();
         let spans: Vec<&Span> = by_service.values().flatten().collect();
-        assert_eq!(spans.len() as u64, made.iter().map(|trace| trace.spans).sum::<u64>());
-        assert_eq!(by_service.len(), ESTATE.len());
+        assert_eq!(spans.len() as u64, traces.iter().map(|trace| trace.spans).sum::<u64>());
+        assert_eq!(by_service.len(), TOPOLOGY.len());
         let by_id: HashMap<(&[u8], &[u8]), &Span> =
             spans.iter().map(|s| ((&s.trace_id[..], &s.span_id[..]), *s)).collect();
         assert_eq!(by_id.len(), spans.len());
@@ -225,6 +225,6 @@ mod tests {
             assert!(span.start_time_unix_nano <= span.end_time_unix_nano);
             assert!(within.contains(&span.start_time_unix_nano) && within.contains(&span.end_time_unix_nano));
         }
-        assert_eq!(generate(), (by_service, made));
+        assert_eq!(generate(), (by_service, traces));
     }
 }

@@ -1,9 +1,9 @@
-//! The stream of requests that all connections share: when traces happen, and how their spans are batched.
+//! The stream of requests that all connections share: the timing of traces and the batching of their spans.
 
-use super::exporters::{Export, Exporters};
-use super::traces::{PODS, SpansByService, TraceGenerator, of_pod};
+use super::exporters::{ExportBatch, PodExporters};
+use super::traces::{PODS, SpansByService, TraceGenerator, pod_resource_spans};
 use super::verify::SampledTrace;
-use crate::load::{Random, mix, now};
+use crate::load::{Random, derive_seed, now};
 use clap::Args;
 use common::config::Period;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// What the requests look like.
+/// Options for the contents and batching of requests.
 #[derive(Args, Clone, Debug)]
 pub struct TrafficOptions {
     /// A pod exports as soon as it has this many spans. Use 1 to 10 with many --connections for small requests
@@ -28,35 +28,36 @@ pub struct TrafficOptions {
     pub seed: Option<u64>,
 }
 
-/// When traces happen.
+/// The timing of generated traces.
 #[derive(Clone, Copy, Debug)]
 pub enum Schedule {
-    /// From now on, at `rate` spans per second; without a bound if that is 0.
+    /// Starting now, at `rate` spans per second. A rate of 0 is unlimited.
     Live { rate: u64, length: Duration },
-    /// `spans` spans, spread evenly over the time before `end`, in nanoseconds since 1970. They are generated without waiting.
+    /// `spans` spans, spread evenly over the time before `end`, in nanoseconds since 1970. They are generated without
+    /// waiting.
     History { spans: u64, length: Duration, end: u64 },
 }
 
 /// Yields requests in the order in which they are sent. With [`Schedule::Live`], it sleeps until the next one is due.
 pub struct Traffic {
     schedule: Schedule,
-    begun: Instant,
+    started: Instant,
     generator: TraceGenerator,
-    /// Chooses pods and timers. It is separate from the generator's, so that batching does not change the traces
+    /// Chooses pods and timers. It is separate from the trace generator's, so that batching does not change the traces.
     random: Random,
-    /// `None`: requests have whole traces
-    exporters: Option<Exporters>,
+    /// If `None`, each request contains complete traces.
+    exporters: Option<PodExporters>,
     batch: u64,
     sample_every: Option<u64>,
     traces: u64,
     spans: u64,
-    ready: VecDeque<Export>,
+    ready: VecDeque<ExportBatch>,
 }
 
 impl Traffic {
     pub fn new(options: &TrafficOptions, schedule: Schedule) -> Self {
         let seed = options.seed.unwrap_or_else(now);
-        let mut random = Random::new(mix(seed, 1));
+        let mut random = Random::new(derive_seed(seed, 1));
         let start = match schedule {
             Schedule::Live { .. } => now(),
             Schedule::History { length, end, .. } => end.saturating_sub(nanos(length)),
@@ -64,9 +65,9 @@ impl Traffic {
         let flush_delay = nanos(options.flush_delay.into());
         Self {
             schedule,
-            begun: Instant::now(),
-            generator: TraceGenerator::new(mix(seed, 0), options.attribute_keys),
-            exporters: (flush_delay > 0).then(|| Exporters::new(options.batch, flush_delay, start, &mut random)),
+            started: Instant::now(),
+            generator: TraceGenerator::new(derive_seed(seed, 0), options.attribute_keys),
+            exporters: (flush_delay > 0).then(|| PodExporters::new(options.batch, flush_delay, start, &mut random)),
             random,
             batch: options.batch,
             sample_every: None,
@@ -76,8 +77,8 @@ impl Traffic {
         }
     }
 
-    /// Marks one of `every` traces to be read back, beginning with the first.
-    pub(super) fn sampling(self, every: u64) -> Self {
+    /// Marks one in `every` traces to be read back, starting with the first.
+    pub(super) fn with_sampling(self, every: u64) -> Self {
         Self {
             sample_every: Some(every),
             ..self
@@ -86,8 +87,8 @@ impl Traffic {
 
     fn has_ended(&self) -> bool {
         match self.schedule {
-            // Something is sent however late the run begins.
-            Schedule::Live { length, .. } => self.spans > 0 && self.begun.elapsed() >= length,
+            // Send at least one request, however late the run starts.
+            Schedule::Live { length, .. } => self.spans > 0 && self.started.elapsed() >= length,
             Schedule::History { spans, .. } => self.spans >= spans,
         }
     }
@@ -98,7 +99,7 @@ impl Traffic {
             Schedule::Live { rate: 0, .. } => now(),
             Schedule::Live { rate, .. } => {
                 let due = Duration::from_secs_f64(self.spans as f64 / rate as f64);
-                std::thread::sleep(due.saturating_sub(self.begun.elapsed()));
+                std::thread::sleep(due.saturating_sub(self.started.elapsed()));
                 now()
             }
             Schedule::History { spans, length, end } => {
@@ -110,11 +111,11 @@ impl Traffic {
 
     /// Adds the spans of a new trace to `by_service`. Returns the trace if it is to be read back.
     fn generate(&mut self, end: u64, by_service: &mut SpansByService) -> Option<Arc<SampledTrace>> {
-        let made = self.generator.trace(end, by_service);
+        let trace = self.generator.trace(end, by_service);
         let is_sampled = self.sample_every.is_some_and(|every| self.traces.is_multiple_of(every));
         self.traces += 1;
-        self.spans += made.spans;
-        is_sampled.then(|| SampledTrace::new(made))
+        self.spans += trace.spans;
+        is_sampled.then(|| SampledTrace::new(trace))
     }
 
     /// Hands one trace to the exporters of the pods that served it.
@@ -130,8 +131,8 @@ impl Traffic {
         }
     }
 
-    /// A request with whole traces, from one pod of each service.
-    fn whole_traces(&mut self) -> Export {
+    /// Builds a request with complete traces, from one pod of each service.
+    fn whole_traces(&mut self) -> ExportBatch {
         let before = self.spans;
         let mut by_service = SpansByService::new();
         let mut samples = Vec::new();
@@ -142,9 +143,9 @@ impl Traffic {
                 break;
             }
         }
-        let from_pod = |(service, spans)| of_pod(service, self.random.below(PODS), spans);
+        let from_pod = |(service, spans)| pod_resource_spans(service, self.random.below(PODS), spans);
         let resource_spans = by_service.into_iter().map(from_pod).collect();
-        Export {
+        ExportBatch {
             request: ExportTraceServiceRequest { resource_spans },
             spans: self.spans - before,
             samples,
@@ -153,9 +154,9 @@ impl Traffic {
 }
 
 impl Iterator for Traffic {
-    type Item = Export;
+    type Item = ExportBatch;
 
-    fn next(&mut self) -> Option<Export> {
+    fn next(&mut self) -> Option<ExportBatch> {
         while self.ready.is_empty() {
             if self.has_ended() {
                 self.exporters.as_mut()?.flush_all(&mut self.ready);
@@ -192,14 +193,14 @@ mod tests {
         }
     }
 
-    /// The spans of each request in a minute of traffic.
+    /// Returns the spans of each request in one minute of traffic.
     fn requests(options: &TrafficOptions) -> Vec<Vec<Span>> {
         let schedule = Schedule::History {
             spans: 3_000,
             length: Duration::from_secs(60),
             end: END,
         };
-        let spans_of = |export: Export| {
+        let into_spans = |export: ExportBatch| {
             let resources = export.request.resource_spans.into_iter();
             let spans: Vec<Span> = resources
                 .flat_map(|pod| pod.scope_spans)
@@ -208,7 +209,7 @@ mod tests {
             assert_eq!(spans.len() as u64, export.spans);
             spans
         };
-        Traffic::new(options, schedule).map(spans_of).collect()
+        Traffic::new(options, schedule).map(into_spans).collect()
     }
 
     /// The percentage of traces with spans in more than one request.
@@ -260,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_keep_to_the_batch_size() {
+    fn requests_respect_the_batch_size() {
         let small = requests(&TrafficOptions { batch: 3, ..options(5) });
         assert_eq!(small.iter().map(Vec::len).max(), Some(3));
     }

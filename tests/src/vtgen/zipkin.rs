@@ -1,16 +1,19 @@
-//! Spans as Zipkin's clients send them.
+//! Encodes spans as Zipkin clients do.
 
-use super::jaeger::text;
+use super::jaeger::value_string;
 use common::otlp::write::MessageWriter;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1::Span;
 
-/// `ListOfSpans` with all spans of a request.
+/// Encodes all spans of a request as a protobuf `ListOfSpans`.
 pub(super) fn spans(request: &ExportTraceServiceRequest) -> Vec<u8> {
     let mut out = MessageWriter::default();
     for group in &request.resource_spans {
         let attributes = group.resource.iter().flat_map(|resource| &resource.attributes);
-        let service = attributes.filter(|of| of.key == "service.name").map(text).next();
+        let service = attributes
+            .filter(|attribute| attribute.key == "service.name")
+            .map(value_string)
+            .next();
         for span in group.scope_spans.iter().flat_map(|scope| &scope.spans) {
             write(&mut out, span, &service.clone().unwrap_or_default());
         }
@@ -25,7 +28,7 @@ fn write(out: &mut MessageWriter, span: &Span, service: &str) {
         out.bytes(2, &span.parent_span_id);
     }
     out.bytes(3, &span.span_id);
-    // Client and server; the others have no tests here.
+    // Only the client and server kinds are distinguished; the others are not tested here.
     out.varint(4, if span.kind == 3 { 1 } else { 2 });
     out.bytes(5, span.name.as_bytes());
     out.fixed64(6, span.start_time_unix_nano / 1000);
@@ -42,7 +45,7 @@ fn write(out: &mut MessageWriter, span: &Span, service: &str) {
     for attribute in &span.attributes {
         let tag = out.open(11);
         out.bytes(1, attribute.key.as_bytes());
-        out.bytes(2, text(attribute).as_bytes());
+        out.bytes(2, value_string(attribute).as_bytes());
         out.close(tag);
     }
     out.close(open);

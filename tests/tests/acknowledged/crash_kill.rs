@@ -1,18 +1,19 @@
-//! Kill −9 at random moments under load, again and again on the same data: what was acknowledged is there exactly once.
+//! Repeatedly sends SIGKILL at random moments under load and restarts on the same data. Every acknowledged span must be
+//! stored exactly once.
 //!
-//! `VT_CRASH_ROUNDS` is the number of kills. The failure of a run names its seed; `VT_CRASH_SEED` starts a run with the
-//! same requests, flags and moments, as far as moments can be the same.
+//! `VT_CRASH_ROUNDS` sets the number of kills. A failed run prints its seed; `VT_CRASH_SEED` repeats it with the same
+//! requests and flags, and as far as possible the same timing.
 
 use crate::assert_log_is_clean;
 use std::time::Duration;
-use tests::load::{self, Load, Random};
-use tests::process::{Options, Server};
+use tests::load::{self, Random, Workload};
+use tests::process::{Server, ServerOptions};
 
 const ROUNDS: u64 = 5;
 const LANES: u8 = 3;
 
 #[test]
-fn acknowledged_spans_are_there_exactly_once_after_kills() {
+fn acknowledged_spans_are_stored_exactly_once_after_kills() {
     let number = |name: &str| std::env::var(name).ok().map(|text| text.parse().expect("a number"));
     let rounds = number("VT_CRASH_ROUNDS").unwrap_or(ROUNDS);
     let seed = number("VT_CRASH_SEED").unwrap_or_else(load::now);
@@ -20,9 +21,9 @@ fn acknowledged_spans_are_there_exactly_once_after_kills() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let mut random = Random::new(seed);
     let mut server = options(&mut random).data_dir(dir.path()).start();
-    let mut loads: Vec<Load> = Vec::new();
+    let mut loads: Vec<Workload> = Vec::new();
     for round in 1..=rounds {
-        let load = Load::new(
+        let load = Workload::new(
             seed,
             u16::try_from(round).expect("fewer rounds"),
             &[0, 0, 0, 0, 0, 1, 2],
@@ -33,11 +34,11 @@ fn acknowledged_spans_are_there_exactly_once_after_kills() {
         }
         server.start_again_with(options(&mut random).data_dir(dir.path()));
         load.check(&server);
-        println!("round {round}: {}, {}", load.summary(), interrupted(&server));
+        println!("round {round}: {}, {}", load.summary(), recovery_messages(&server));
         loads.push(load);
-        load::wait_for_stored_spans(&server, loads.iter().map(Load::stored_spans).sum());
+        load::wait_for_stored_spans(&server, loads.iter().map(Workload::stored_spans).sum());
         let load = &loads[loads.len() - 1];
-        load.send_again(&server, &mut random);
+        load.resend(&server, &mut random);
         load.check_by_search(&server);
         loads[random.below(round) as usize].check_by_search(&server);
         assert_log_is_clean(&server);
@@ -47,7 +48,7 @@ fn acknowledged_spans_are_there_exactly_once_after_kills() {
     for load in &loads {
         load.check(&server);
     }
-    load::wait_for_stored_spans(&server, loads.iter().map(Load::stored_spans).sum());
+    load::wait_for_stored_spans(&server, loads.iter().map(Workload::stored_spans).sum());
     let (status, body) = server.post("/internal/force_merge", "", b"");
     assert_eq!(status, 200, "{body}");
     for load in &loads {
@@ -56,45 +57,47 @@ fn acknowledged_spans_are_there_exactly_once_after_kills() {
     assert!(server.stop().success(), "{}", server.log());
 }
 
-/// Small heads, so that flushes and merges are always under way.
-fn options(random: &mut Random) -> Options {
+/// Uses small heads, so that flushes and merges are always in progress.
+fn options(random: &mut Random) -> ServerOptions {
     let head = random.one_of(&["256KiB", "1MiB", "4MiB"]);
     let sync = random.one_of(&["interval", "always", "off"]);
-    Options::default()
+    ServerOptions::default()
         .flag("--storage.flushInterval=1s")
         .flag(format!("--storage.maxHeadBytes={head}"))
         .flag(format!("--storage.walSync={sync}"))
         .flag(format!("--search.maxTraces={}", load::MAX_TRACES))
-        // On a busy machine they would be in the log, which is to be clean.
+        // On a busy machine, slow query warnings would fail the check for a clean log.
         .flag("--search.logSlowQueryDuration=0")
 }
 
-fn run_and_kill(server: &mut Server, load: &Load, random: &mut Random) {
+fn run_and_kill(server: &mut Server, load: &Workload, random: &mut Random) {
     let (url, acknowledged) = (server.url(""), 1 + random.below(100) as usize);
     let url = url.as_str();
     std::thread::scope(|scope| {
         for lane in 0..LANES {
             scope.spawn(move || load.run(lane, url, u16::MAX));
         }
-        scope.spawn(move || load.stir(url, 60));
+        scope.spawn(move || load.run_flushes_and_merges(url, 60));
         let _stop = load.stop_on_drop();
         load.wait_for_acknowledged(acknowledged);
-        // The moment is random: nothing is waited for here.
+        // This sleep only randomizes the moment of the kill; it does not wait for anything.
         std::thread::sleep(Duration::from_micros(random.below(40_000)));
-        load.expect_end();
+        load.expect_exit();
         server.kill();
     });
 }
 
-/// What recovery says it found unfinished.
-fn interrupted(server: &Server) -> String {
+/// Returns the log messages about unfinished work that recovery found.
+fn recovery_messages(server: &Server) -> String {
     let log = server.log();
-    let found = [
+    let patterns = [
         "replayed the WAL",
         "incomplete blocks",
         "partition that was partly created",
     ];
-    let lines = log.lines().filter(|line| found.iter().any(|text| line.contains(text)));
+    let lines = log
+        .lines()
+        .filter(|line| patterns.iter().any(|text| line.contains(text)));
     lines
         .map(|line| line.rsplit("  ").next().unwrap_or(line))
         .collect::<Vec<_>>()

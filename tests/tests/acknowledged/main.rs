@@ -1,4 +1,5 @@
-//! What was acknowledged is there, at once and once, whatever the program is busy with, and wherever it is killed.
+//! Acknowledged spans are visible immediately and exactly once, regardless of background work and of when the process
+//! is killed.
 
 mod crash_failpoints;
 mod crash_kill;
@@ -6,7 +7,7 @@ mod read_your_writes;
 
 use tests::process::Server;
 
-/// The server has logged no warning, nor anything worse.
+/// Asserts that the server has logged no warning, error or panic.
 fn assert_log_is_clean(server: &Server) {
     let log = server.log();
     let bad = ["ERROR", "WARN", "panicked"];

@@ -1,8 +1,9 @@
-//! A span is found by id and by search immediately after its acknowledgement, whatever the store is busy with.
+//! A span can be found by id and by search immediately after it is acknowledged, regardless of the store's background
+//! work.
 
 use prost::Message;
-use tests::load::{self, Load, attribute, request_of};
-use tests::process::{Options, Server};
+use tests::load::{self, Workload, attribute, request_for_service};
+use tests::process::{Server, ServerOptions};
 
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::trace::v1::Span;
@@ -14,17 +15,17 @@ fn a_span_is_found_right_after_its_acknowledgement() {
     read_each_write(&Server::new());
 }
 
-/// Heads are sealed, flushed and merged, and others write, between each write and its reads.
+/// Heads are sealed, flushed and merged, and other clients write, between each write and its reads.
 #[test]
 fn a_span_is_found_right_after_its_acknowledgement_amid_flushes_and_merges() {
-    let server = Options::default().flag("--storage.maxHeadBytes=1MiB").start();
-    let load = Load::new(load::now(), 1, &[0, 1]);
+    let server = ServerOptions::default().flag("--storage.maxHeadBytes=1MiB").start();
+    let load = Workload::new(load::now(), 1, &[0, 1]);
     let url = server.url("");
     let url = url.as_str();
     std::thread::scope(|scope| {
         let _stop = load.stop_on_drop();
         scope.spawn(|| load.run(0, url, 500));
-        scope.spawn(|| load.stir(url, 30));
+        scope.spawn(|| load.run_flushes_and_merges(url, 30));
         read_each_write(&server);
     });
 }
@@ -42,9 +43,9 @@ fn read_each_write(server: &Server) {
             attributes: vec![attribute("n", Value::IntValue(n as i64))],
             ..Span::default()
         };
-        let body = request_of(&service, vec![span]).encode_to_vec();
-        let (status, answer) = server.post("/v1/traces", "application/x-protobuf", &body);
-        assert_eq!(status, 200, "{answer}");
+        let body = request_for_service(&service, vec![span]).encode_to_vec();
+        let (status, response) = server.post("/v1/traces", "application/x-protobuf", &body);
+        assert_eq!(status, 200, "{response}");
         let searches = [
             format!("traces/{id:032x}"),
             format!("traces?service={service}&start={}&limit=1", start / 1_000),

@@ -1,61 +1,63 @@
-//! The contract suite on a cluster in one process: three engines, two copies, the insert node's sink and the select node's
-//! source; with all nodes, and with one that answers no query.
+//! Runs the contract suite on an in-process cluster: three engines, two replicas, the insert node's sink and the select
+//! node's source. It runs once with all nodes healthy, and once with a node that fails all queries.
 
-use crate::engine;
+use crate::open_engine;
 use async_trait::async_trait;
 use common::cluster::{
-    ClusterId, ClusterState, ClusterView, Incarnation, NewMember, NodeAnswers, NodeId, NodeQuery, Placement,
-    ReplicaWrite, Settings, StorageNode, place,
+    ClusterId, ClusterSettings, ClusterState, ClusterView, Incarnation, NewMember, NodeId, NodeQuery,
+    NodeResponseStream, Placement, ReplicaWrite, StorageNode, compute_placement,
 };
 use common::config::Period;
 use common::contract::{QueryContext, QueryError, WriteError};
 use futures::future::try_join_all;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tests::contract_suite::{self, Mode, Store};
+use tests::contract_suite::{self, FlushMode, StoreUnderTest};
 use tests::effort;
 use vtinsert::cluster::{ReplicatedSink, ReplicationConfig};
 use vtselect::query::cluster::ClusterSource;
 use vtstorage::Engine;
 use vtstorage::leaf::Leaf;
 
-const SLOTS: u16 = 64;
-const PATIENCE: Period = Period::from_secs(180);
+const SLOT_COUNT: u16 = 64;
+const WRITE_TIMEOUT: Period = Period::from_secs(180);
 
 /// A storage node in this process.
-struct Node {
+struct InProcessNode {
     engine: Arc<Engine>,
-    answers: bool,
+    serves_queries: bool,
 }
 
 #[async_trait]
-impl StorageNode for Node {
+impl StorageNode for InProcessNode {
     async fn write(&self, write: ReplicaWrite) -> Result<(), WriteError> {
-        self.engine.write_replica(write, SLOTS, &Placement::default()).await
+        self.engine
+            .write_replica(write, SLOT_COUNT, &Placement::default())
+            .await
     }
 
     async fn hint(&self, _: NodeId, _: u64, _: ReplicaWrite) -> Result<(), WriteError> {
         unreachable!("no write fails here")
     }
 
-    async fn mark(&self, _: NodeId) -> Result<u64, WriteError> {
+    async fn mark_stale(&self, _: NodeId) -> Result<u64, WriteError> {
         unreachable!("no write fails here")
     }
 
-    async fn query(&self, query: NodeQuery, context: QueryContext) -> Result<NodeAnswers, QueryError> {
-        match self.answers {
+    async fn query(&self, query: NodeQuery, context: QueryContext) -> Result<NodeResponseStream, QueryError> {
+        match self.serves_queries {
             true => Leaf(&self.engine).query_within(query.plan, query.extent, context),
             false => Err(QueryError::Unavailable("down".into())),
         }
     }
 }
 
-struct View {
+struct StaticClusterView {
     state: Arc<ClusterState>,
-    nodes: BTreeMap<NodeId, Arc<Node>>,
+    nodes: BTreeMap<NodeId, Arc<InProcessNode>>,
 }
 
-impl ClusterView for View {
+impl ClusterView for StaticClusterView {
     fn state(&self) -> Option<Arc<ClusterState>> {
         Some(self.state.clone())
     }
@@ -67,11 +69,11 @@ impl ClusterView for View {
     fn refresh(&self, _: u64) {}
 }
 
-/// The state of a new cluster of nodes 1 to `nodes` with two copies.
+/// Returns the state of a new cluster with nodes 1 to `nodes` and a replication factor of two.
 fn new_state(nodes: u64) -> ClusterState {
-    let settings = Settings {
+    let settings = ClusterSettings {
         replication_factor: 2,
-        slots: SLOTS,
+        slots: SLOT_COUNT,
         retention_seconds: 7 * 24 * 3600,
     };
     let member = |id| NewMember {
@@ -82,20 +84,20 @@ fn new_state(nodes: u64) -> ClusterState {
     };
     let mut state = ClusterState::new(ClusterId(1), settings);
     state.members = (1..=nodes).map(|id| (NodeId(id), member(id).into())).collect();
-    state.placement = Placement::new(place(&Vec::new(), state.members.values(), &state.settings));
+    state.placement = Placement::new(compute_placement(&Vec::new(), state.members.values(), &state.settings));
     state
 }
 
-async fn cluster(silent: Option<u64>) -> Store {
+async fn cluster(failing_node: Option<u64>) -> StoreUnderTest {
     let directory = tempfile::tempdir().expect("a directory");
     let node = |id: u64| {
-        let node = Node {
-            engine: engine(&directory.path().join(id.to_string()), &[]),
-            answers: silent != Some(id),
+        let node = InProcessNode {
+            engine: open_engine(&directory.path().join(id.to_string()), &[]),
+            serves_queries: failing_node != Some(id),
         };
         (NodeId(id), Arc::new(node))
     };
-    let view = Arc::new(View {
+    let view = Arc::new(StaticClusterView {
         state: Arc::new(new_state(3)),
         nodes: (1..=3).map(node).collect(),
     });
@@ -107,17 +109,17 @@ async fn cluster(silent: Option<u64>) -> Store {
             try_join_all(flushes).await.expect("flushes");
         }
     };
-    // No node is away here: one that takes long is waited for.
-    let patient = ReplicationConfig {
-        write_timeout: PATIENCE,
-        write_replica_timeout: PATIENCE,
+    // Use long timeouts, so that a slow node is not treated as down.
+    let replication_config = ReplicationConfig {
+        write_timeout: WRITE_TIMEOUT,
+        write_replica_timeout: WRITE_TIMEOUT,
         ..ReplicationConfig::default()
     };
-    let sink = ReplicatedSink::new(view.clone(), &patient);
+    let sink = ReplicatedSink::new(view.clone(), &replication_config);
     let source = ClusterSource::new(view);
-    Store::new(Arc::new(sink), Arc::new(source))
-        .settle_with(settle)
-        .keep(directory)
+    StoreUnderTest::new(Arc::new(sink), Arc::new(source))
+        .with_flush(settle)
+        .keep_alive(directory)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -126,9 +128,10 @@ async fn a_cluster_keeps_the_contract() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_keeps_the_contract_while_a_node_answers_nothing() {
-    // Who is asked does not depend on where a node has its spans: heads and blocks at a time will do.
-    contract_suite::run_in(&[Mode::Mixed], || cluster(Some(2))).await;
+async fn a_cluster_keeps_the_contract_while_a_node_fails_all_queries() {
+    // Replica selection does not depend on where a node stores its spans, so one mode with both heads and blocks is
+    // enough.
+    contract_suite::run_in(&[FlushMode::Mixed], || cluster(Some(2))).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,14 +1,14 @@
-//! The contract suite on the storage engine, on its heads, on its blocks and on merged blocks, and the engine against
-//! the in-memory reference implementation.
+//! Runs the contract suite on the storage engine, with spans in heads, in blocks and in merged blocks. Also compares
+//! the engine with the in-memory reference implementation.
 
-use crate::engine;
-use tests::contract_suite::{self, Mode, Store};
+use crate::open_engine;
+use tests::contract_suite::{self, FlushMode, StoreUnderTest};
 use tests::effort;
 
-/// A store in a new directory. Settling flushes its heads, and merges its blocks where `merges` says so.
-async fn store(merges: bool) -> Store {
+/// Opens a store in a new directory. Settling flushes its heads, and merges its blocks if `merges` is true.
+async fn store(merges: bool) -> StoreUnderTest {
     let directory = tempfile::tempdir().expect("a directory");
-    let engine = engine(directory.path(), &[]);
+    let engine = open_engine(directory.path(), &[]);
     let settled = engine.clone();
     let settle = move || {
         let engine = settled.clone();
@@ -19,7 +19,9 @@ async fn store(merges: bool) -> Store {
             }
         }
     };
-    Store::new(engine.clone(), engine).settle_with(settle).keep(directory)
+    StoreUnderTest::new(engine.clone(), engine)
+        .with_flush(settle)
+        .keep_alive(directory)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -29,8 +31,11 @@ async fn engine_keeps_the_contract() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn engine_keeps_the_contract_when_it_merges() {
-    // Only where there are several blocks do merges make a difference.
-    let modes = effort::<&[Mode]>(&[Mode::BlockPerWrite], &[Mode::BlockPerWrite, Mode::Mixed]);
+    // Merges only matter in the modes that produce several blocks.
+    let modes = effort::<&[FlushMode]>(
+        &[FlushMode::BlockPerWrite],
+        &[FlushMode::BlockPerWrite, FlushMode::Mixed],
+    );
     contract_suite::run_in(modes, || store(true)).await;
 }
 

@@ -1,12 +1,12 @@
-//! The contract suite on the in-memory reference implementation.
+//! Runs the contract suite on the in-memory reference implementation.
 
 use common::memory::MemoryStore;
 use std::sync::Arc;
-use tests::contract_suite::{self, Store};
+use tests::contract_suite::{self, StoreUnderTest};
 
-async fn store() -> Store {
+async fn store() -> StoreUnderTest {
     let memory = Arc::new(MemoryStore::new());
-    Store::new(memory.clone(), memory)
+    StoreUnderTest::new(memory.clone(), memory)
 }
 
 #[tokio::test]

@@ -1,26 +1,27 @@
-//! The contract suite through the network: a memory store behind the server of a storage node, and its remote client.
+//! Runs the contract suite over the network: a memory store behind a storage node's server, accessed through the
+//! storage node client.
 
 use async_trait::async_trait;
 use common::cluster::{
-    ClusterState, Extent, HintCount, Incarnation, NodeAnswers, NodeId, NodePart, NodeQuery, PeerNode, Pull, Pulls,
-    ReplicaWrite, RequestPart, SlotSet, StorageNode,
+    ClusterState, Extent, HintCount, Incarnation, NodeId, NodeQuery, NodeResponsePart, NodeResponseStream, PeerNode,
+    PullItemStream, ReplicaWrite, RequestPart, SlotSet, SpanPullRequest, StorageNode,
 };
-use common::contract::{AnswerStream, BatchWrite, QueryContext, QueryError, SpanSink, SpanSource, WriteError};
-use common::http::{App, ConnectionLimits, Lifecycle, serve};
+use common::contract::{BatchWrite, QueryContext, QueryError, QueryResultStream, SpanSink, SpanSource, WriteError};
+use common::http::{ConnectionLimits, HttpApp, ServerLifecycle, serve};
 use common::ids::Epoch;
 use common::memory::MemoryStore;
-use common::query::Plan;
-use common::rpc::{Credentials, Greeting, PROTOCOL, RemoteNode};
-use common::wire::Schema;
+use common::query::QueryPlan;
+use common::rpc::{NodeCredentials, NodeHandshake, PROTOCOL_VERSION, StorageNodeClient};
+use common::wire::WireSchema;
 use futures::stream::{self, StreamExt as _};
 use std::sync::Arc;
 use std::time::Duration;
-use tests::contract_suite::{self, Store};
+use tests::contract_suite::{self, StoreUnderTest};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tonic::service::Routes;
-use vtstorage::server::{Host, ServerConfig, StorageService, routes};
+use vtstorage::server::{ServerConfig, StorageService, StorageServiceHost, routes};
 
 /// A storage node that keeps spans in memory.
 struct MemoryNode(MemoryStore);
@@ -40,15 +41,15 @@ impl StorageNode for MemoryNode {
         Err(WriteError::Unavailable("no hints here".to_owned()))
     }
 
-    async fn mark(&self, _: NodeId) -> Result<u64, WriteError> {
+    async fn mark_stale(&self, _: NodeId) -> Result<u64, WriteError> {
         Err(WriteError::Unavailable("no marks here".to_owned()))
     }
 
-    async fn query(&self, query: NodeQuery, context: QueryContext) -> Result<NodeAnswers, QueryError> {
+    async fn query(&self, query: NodeQuery, context: QueryContext) -> Result<NodeResponseStream, QueryError> {
         let parts = self.0.query(query.plan, context).await?;
-        let end = Ok(NodePart::End { in_sync: true });
+        let end = Ok(NodeResponsePart::End { in_sync: true });
         Ok(parts
-            .map(|part| part.map(NodePart::Part))
+            .map(|part| part.map(NodeResponsePart::Part))
             .chain(stream::iter([end]))
             .boxed())
     }
@@ -56,11 +57,11 @@ impl StorageNode for MemoryNode {
 
 #[async_trait]
 impl PeerNode for MemoryNode {
-    async fn pull(&self, _: Pull) -> Result<Pulls, WriteError> {
+    async fn pull(&self, _: SpanPullRequest) -> Result<PullItemStream, WriteError> {
         Err(WriteError::Unavailable("nothing is moved here".to_owned()))
     }
 
-    async fn deliver(&self, write: ReplicaWrite) -> Result<(), WriteError> {
+    async fn deliver_hint(&self, write: ReplicaWrite) -> Result<(), WriteError> {
         self.write(write).await
     }
 
@@ -73,17 +74,17 @@ impl PeerNode for MemoryNode {
     }
 }
 
-impl Host for MemoryNode {
-    fn greeting(&self) -> Greeting {
-        Greeting {
-            protocol: PROTOCOL,
+impl StorageServiceHost for MemoryNode {
+    fn greeting(&self) -> NodeHandshake {
+        NodeHandshake {
+            protocol: PROTOCOL_VERSION,
             release: String::new(),
             node: NodeId(1),
             zone: String::new(),
             incarnation: Incarnation(1),
             cluster: None,
             version: 0,
-            schemas: Schema::offered(),
+            schemas: WireSchema::offered(),
             seen: Vec::new(),
         }
     }
@@ -93,11 +94,11 @@ impl Host for MemoryNode {
     }
 }
 
-/// A remote node as a store of its own.
-struct Remote(RemoteNode);
+/// Adapts a storage node client to the sink and source contracts.
+struct RemoteTestStore(StorageNodeClient);
 
 #[async_trait]
-impl SpanSink for Remote {
+impl SpanSink for RemoteTestStore {
     async fn write(&self, batch: BatchWrite) -> Result<(), WriteError> {
         let length = u32::try_from(batch.otlp.len()).expect("a short message");
         let part = RequestPart {
@@ -118,8 +119,8 @@ impl SpanSink for Remote {
 }
 
 #[async_trait]
-impl SpanSource for Remote {
-    async fn query(&self, plan: Plan, context: QueryContext) -> Result<AnswerStream, QueryError> {
+impl SpanSource for RemoteTestStore {
+    async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         let query = NodeQuery {
             plan,
             version: 1,
@@ -127,47 +128,47 @@ impl SpanSource for Remote {
             last_resort: false,
         };
         let parts = self.0.query(query, context).await?;
-        let answers = parts.filter_map(|part| async move {
+        let results = parts.filter_map(|part| async move {
             match part {
-                Ok(NodePart::Part(answer)) => Some(Ok(answer)),
-                Ok(NodePart::Encoded(part)) => panic!("connections decode: {} bytes", part.len()),
-                Ok(NodePart::End { in_sync }) => {
+                Ok(NodeResponsePart::Part(result)) => Some(Ok(result)),
+                Ok(NodeResponsePart::Encoded(part)) => panic!("connections decode: {} bytes", part.len()),
+                Ok(NodeResponsePart::End { in_sync }) => {
                     assert!(in_sync);
                     None
                 }
                 Err(error) => Some(Err(error)),
             }
         });
-        Ok(answers.boxed())
+        Ok(results.boxed())
     }
 }
 
-/// Ends a server with the store that needs it.
-struct Serving(AbortHandle);
+/// Stops the server when the store that uses it is dropped.
+struct ServerTaskGuard(AbortHandle);
 
-impl Drop for Serving {
+impl Drop for ServerTaskGuard {
     fn drop(&mut self) {
         self.0.abort();
     }
 }
 
-async fn store() -> Store {
+async fn store() -> StoreUnderTest {
     let node = Arc::new(MemoryNode(MemoryStore::new()));
-    let lifecycle = Lifecycle::new();
+    let lifecycle = ServerLifecycle::new();
     let service = StorageService::new(node.clone(), node, lifecycle.clone(), &ServerConfig::default());
-    let app = App::bare(routes(service, Routes::default(), Credentials::default()).await);
+    let app = HttpApp::bare(routes(service, Routes::default(), NodeCredentials::default()).await);
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let addr = listener.local_addr().expect("an address");
     let limits = ConnectionLimits {
         idle_timeout: Duration::from_secs(60),
         drain_timeout: Duration::from_secs(60),
-        connections: 1_000,
+        max_connections: 1_000,
         ..ConnectionLimits::DEFAULT
     };
     let serving = tokio::spawn(serve("storage", listener, app, lifecycle, limits)).abort_handle();
-    let node = RemoteNode::new(&addr.to_string(), Credentials::default()).expect("an address");
-    let remote = Arc::new(Remote(node));
-    Store::new(remote.clone(), remote).keep(Serving(serving))
+    let node = StorageNodeClient::new(&addr.to_string(), NodeCredentials::default()).expect("an address");
+    let remote = Arc::new(RemoteTestStore(node));
+    StoreUnderTest::new(remote.clone(), remote).keep_alive(ServerTaskGuard(serving))
 }
 
 #[tokio::test]

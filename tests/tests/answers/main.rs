@@ -1,14 +1,14 @@
-//! Answers are right, whatever keeps the spans and whoever asks: the contract suite on each kind of store, and the query APIs as
-//! their clients call them.
+//! Integration tests of query results, for every kind of store and every client. They run the contract suite on each
+//! store, and call the query APIs the way their clients do.
 
 mod clients;
-mod contract_bucket;
 mod contract_cluster;
 mod contract_engine;
 mod contract_memory;
 mod contract_remote;
+mod contract_tiering;
 mod jaeger_conformance;
-mod jaeger_form;
+mod jaeger_round_trip;
 mod languages;
 mod logsql_http;
 mod split_traces;
@@ -21,15 +21,15 @@ use std::path::Path;
 use std::sync::Arc;
 use vtstorage::{Engine, StorageConfig};
 
-/// A storage engine in this process, with more flags where a test needs some. To be called within a runtime.
-fn engine(directory: &Path, more: &[&str]) -> Arc<Engine> {
+/// Opens a storage engine in this process, with optional extra flags. Must be called within a Tokio runtime.
+fn open_engine(directory: &Path, extra_flags: &[&str]) -> Arc<Engine> {
     let path = format!("--storageDataPath={}", directory.display());
-    let own = [
+    let default_flags = [
         path.as_str(),
         "--storage.minFreeDiskSpaceBytes=0",
         "--storage.queryThreads=2",
     ];
-    let flags = own.into_iter().chain(more.iter().copied());
+    let flags = default_flags.into_iter().chain(extra_flags.iter().copied());
     let command = StorageConfig::augment_args(Command::new("engine").no_binary_name(true));
     let matches = command.try_get_matches_from(flags).expect("flags");
     Engine::open(StorageConfig::from_arg_matches(&matches).expect("flags")).expect("the engine opens")

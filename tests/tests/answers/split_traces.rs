@@ -1,19 +1,20 @@
-//! Results do not depend on how traces arrive. One store gets all spans in one request. Another one gets the same spans as SDKs send
-//! them, so that its traces are split across blocks, partitions and the head. Every query shape must give the same result on both.
+//! Checks that results do not depend on how traces arrive. One store gets all spans in one request. Another gets the
+//! same spans as SDKs send them, so that its traces are split across blocks, partitions and the head. Every query shape
+//! must give the same result on both.
 
-use crate::engine;
+use crate::open_engine;
 use async_trait::async_trait;
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use common::config::Period;
-use common::contract::{AnswerStream, BatchWrite, QueryContext, QueryError, SpanSink as _, SpanSource, collect};
+use common::contract::{BatchWrite, QueryContext, QueryError, QueryResultStream, SpanSink as _, SpanSource, collect};
 use common::ids::{RequestId, SpanId, TenantId, TraceId};
 use common::query::{
-    AggregateQuery, Answer, Column, DifferencesQuery, FieldValues, Filter, GroupKey, KeyValue, Order, Plan, ScanStats,
-    Shape,
+    AggregateQuery, Column, DifferencesQuery, GroupKey, GroupKeyValue, QueryPlan, QueryResult, QueryShape, ScanStats,
+    SpanFilter, TraceOrder, TrackedFieldValues,
 };
-use common::schedule::WorkPool;
+use common::schedule::QueryThreadPool;
 use common::span::Span;
 use common::time::{TimeRange, UnixNanos};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
@@ -68,7 +69,8 @@ const LOGSQL: &[&str] = &[
     "* | stats by (name) count() spans, count_uniq(trace_id) traces, sum(duration) time",
 ];
 
-/// The names of all shapes that the test must run. `Usage` is missing, because it reports bytes on disk, which do differ.
+/// The names of all shapes that the test must run. `Usage` is missing, because it reports bytes on disk, which do
+/// differ.
 const SHAPES: [&str; 14] = [
     "Aggregate",
     "Calls",
@@ -94,24 +96,24 @@ struct RecordingSource {
 
 #[async_trait]
 impl SpanSource for RecordingSource {
-    async fn query(&self, plan: Plan, context: QueryContext) -> Result<AnswerStream, QueryError> {
+    async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         // No wildcard: a new shape needs a line here, one in `SHAPES`, and a query.
         let name = match plan.shape {
-            Shape::Aggregate(_) => "Aggregate",
-            Shape::Calls => "Calls",
-            Shape::Catalogue(_) => "Catalogue",
-            Shape::Columns => "Columns",
-            Shape::Differences(_) => "Differences",
-            Shape::DifferencesOf(..) => "DifferencesOf",
-            Shape::DifferencesOverTime(..) => "DifferencesOverTime",
-            Shape::Ranking { .. } => "Ranking",
-            Shape::Rows(_) => "Rows",
-            Shape::Search { .. } => "Search",
-            Shape::ServiceGraph(_) => "ServiceGraph",
-            Shape::SpanGroups(_) => "SpanGroups",
-            Shape::Summaries(_) => "Summaries",
-            Shape::TracesById(_) => "TracesById",
-            Shape::Usage(_) => "Usage",
+            QueryShape::Aggregate(_) => "Aggregate",
+            QueryShape::Calls => "Calls",
+            QueryShape::Catalog(_) => "Catalogue",
+            QueryShape::Columns => "Columns",
+            QueryShape::Differences(_) => "Differences",
+            QueryShape::DifferencesOf(..) => "DifferencesOf",
+            QueryShape::DifferencesOverTime(..) => "DifferencesOverTime",
+            QueryShape::Ranking { .. } => "Ranking",
+            QueryShape::Rows(_) => "Rows",
+            QueryShape::Search { .. } => "Search",
+            QueryShape::ServiceGraph(_) => "ServiceGraph",
+            QueryShape::SpanGroups(_) => "SpanGroups",
+            QueryShape::Summaries(_) => "Summaries",
+            QueryShape::TracesById(_) => "TracesById",
+            QueryShape::Usage(_) => "Usage",
         };
         self.shapes.lock().insert(name);
         self.engine.query(plan, context).await
@@ -128,10 +130,10 @@ impl TestStore {
     fn open() -> Self {
         let directory = tempfile::tempdir().unwrap();
         let source = Arc::new(RecordingSource {
-            engine: engine(directory.path(), &["--retentionPeriod=30d"]),
+            engine: open_engine(directory.path(), &["--retentionPeriod=30d"]),
             shapes: Mutex::default(),
         });
-        let pool = Arc::new(WorkPool::new("split", 1).unwrap());
+        let pool = Arc::new(QueryThreadPool::new("split", 1).unwrap());
         Self {
             router: http_router(&SelectConfig::default(), source.clone(), pool, None),
             source,
@@ -142,7 +144,7 @@ impl TestStore {
     async fn write(&self, tenant: TenantId, otlp: bytes::Bytes) {
         let batch = BatchWrite {
             tenant,
-            request_id: RequestId::of(tenant, &otlp),
+            request_id: RequestId::from_body(tenant, &otlp),
             otlp,
         };
         self.source.engine.write(batch).await.unwrap();
@@ -152,8 +154,8 @@ impl TestStore {
         self.source.engine.force_flush().await.unwrap();
     }
 
-    /// The engine merges a new block with the most recent ones if they share traces. Blocks of another tenant in other partitions
-    /// take that place, so the traces stay split however fast the merge thread runs.
+    /// The engine merges a new block with the most recent ones if they share traces. Flushing blocks of another tenant
+    /// in other partitions displaces those recent blocks, so the traces stay split however fast the merge thread runs.
     async fn flush_unrelated_blocks(&self, midnight: u64, round: u8) {
         let span = |days_ago: u8| {
             let start = UnixNanos((midnight - u64::from(days_ago) * DAY) * SECOND);
@@ -170,7 +172,7 @@ impl TestStore {
         self.flush().await;
     }
 
-    /// The JSON values of a response: one, or one per line.
+    /// Returns the JSON values of a response: a single value, or one per line.
     async fn get(&self, url: &str) -> Value {
         let request = Request::get(url).body(Body::empty()).unwrap();
         let response = self.router.clone().oneshot(request).await.unwrap();
@@ -183,17 +185,17 @@ impl TestStore {
         values
     }
 
-    /// The number of blocks with spans of the default tenant.
+    /// Returns the number of blocks with spans of the default tenant.
     async fn blocks(&self) -> u64 {
         let service = GroupKey {
             column: Column::service(),
             bucket: None,
         };
-        let plan = Plan {
+        let plan = QueryPlan {
             tenant: TenantId::default(),
             range: TimeRange::ALL,
-            filter: Filter::All,
-            shape: Shape::Aggregate(AggregateQuery {
+            filter: SpanFilter::All,
+            shape: QueryShape::Aggregate(AggregateQuery {
                 by: vec![service],
                 functions: Vec::new(),
             }),
@@ -201,18 +203,18 @@ impl TestStore {
         self.run(&plan).await.1.blocks_scanned
     }
 
-    /// The result of a plan without its statistics, and these.
-    async fn run(&self, plan: &Plan) -> (Answer, ScanStats) {
-        let mut answer = collect(&*self.source, plan.clone(), QueryContext::unlimited())
+    /// Returns the result of a plan, and its scan statistics separately.
+    async fn run(&self, plan: &QueryPlan) -> (QueryResult, ScanStats) {
+        let mut result = collect(&*self.source, plan.clone(), QueryContext::unlimited())
             .await
             .unwrap();
-        let stats = match &mut answer {
-            Answer::Traces { stats, .. } | Answer::Calls { stats, .. } | Answer::Groups { stats, .. } => {
-                std::mem::take(stats)
-            }
+        let stats = match &mut result {
+            QueryResult::Traces { stats, .. }
+            | QueryResult::Calls { stats, .. }
+            | QueryResult::Groups { stats, .. } => std::mem::take(stats),
             other => panic!("{other:?}"),
         };
-        (answer, stats)
+        (result, stats)
     }
 }
 
@@ -234,7 +236,7 @@ fn normalize(value: &mut Value) {
     }
 }
 
-/// Requests to the query APIs over a range in seconds.
+/// Returns requests to the query APIs for a time range in seconds.
 fn urls(range: &Range<u64>) -> Vec<String> {
     let url = |path: &str, params: &[(&str, &str)]| {
         let params = Serializer::new(String::new()).extend_pairs(params).finish();
@@ -262,29 +264,29 @@ fn urls(range: &Range<u64>) -> Vec<String> {
     urls
 }
 
-/// The shapes that no request above is sure to use.
-fn plans(range: &Range<u64>) -> [Plan; 3] {
-    let field = FieldValues {
+/// Returns plans for the shapes that the requests above are not guaranteed to use.
+fn plans(range: &Range<u64>) -> [QueryPlan; 3] {
+    let field = TrackedFieldValues {
         column: Column::service(),
-        values: vec![KeyValue::Text("cart").to_bytes()],
+        values: vec![GroupKeyValue::Text("cart").to_bytes()],
     };
     let shapes = [
-        Shape::DifferencesOf(DifferencesQuery::new(Filter::without_parent()), vec![field]),
-        Shape::Calls,
-        Shape::Ranking {
+        QueryShape::DifferencesOf(DifferencesQuery::new(SpanFilter::without_parent()), vec![field]),
+        QueryShape::Calls,
+        QueryShape::Ranking {
             limit: 20,
-            order: Order::Slowest,
+            order: TraceOrder::Slowest,
         },
     ];
-    shapes.map(|shape| Plan {
+    shapes.map(|shape| QueryPlan {
         tenant: TenantId::default(),
         range: TimeRange::new(UnixNanos(range.start * SECOND), UnixNanos(range.end * SECOND)),
-        filter: Filter::All,
+        filter: SpanFilter::All,
         shape,
     })
 }
 
-/// 30 seconds of traffic around midnight.
+/// Returns 30 seconds of traffic around midnight.
 fn traffic(midnight: u64) -> Vec<ExportTraceServiceRequest> {
     let options = TrafficOptions {
         batch: 500,
@@ -322,7 +324,7 @@ async fn every_query_shape_gives_the_same_result_on_split_and_whole_traces() {
         }
     }
 
-    // The second range cuts through blocks, and leaves parts of its traces in blocks outside of it.
+    // The second range cuts through blocks, so parts of its traces are in blocks outside the range.
     let ranges = [midnight - 20..midnight + 20, midnight - 5..midnight + 5];
     let trace = &requests[requests.len() / 2].resource_spans[0].scope_spans[0].spans[0].trace_id;
     let trace = TraceId(trace.as_slice().try_into().unwrap());
@@ -334,7 +336,7 @@ async fn every_query_shape_gives_the_same_result_on_split_and_whole_traces() {
     for path in ["tags", "tag/span.http.route/values"] {
         all_urls.push(format!("/select/tempo/api/v2/search/{path}?start={start}&end={end}"));
     }
-    let all_plans: Vec<Plan> = ranges.iter().flat_map(plans).collect();
+    let all_plans: Vec<QueryPlan> = ranges.iter().flat_map(plans).collect();
 
     let mut responses = Vec::new();
     for url in &all_urls {
@@ -360,7 +362,7 @@ async fn every_query_shape_gives_the_same_result_on_split_and_whole_traces() {
         "the traces are no longer split: {blocks} blocks"
     );
 
-    // What the first round cached must not outlive the blocks that it was computed from.
+    // Results cached in the first round must not outlive the blocks that they were computed from.
     split.flush().await;
     split.source.engine.force_merge().await.unwrap();
     compare("merged").await;

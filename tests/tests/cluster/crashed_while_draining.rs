@@ -1,33 +1,33 @@
-//! One of three storage nodes is drained, which takes hours with many spans, and another one crashes meanwhile. One node has
-//! failed, and so writes and queries go on.
+//! One of three storage nodes is being drained, which takes hours with many spans, and another one crashes meanwhile.
+//! Only one node has failed, so writes and queries continue.
 
 use super::under_load;
 use serde_json::{Value, json};
-use tests::cluster::{Cluster, Layout};
+use tests::cluster::{Cluster, ClusterLayout};
 
 #[test]
-fn writes_go_on_and_the_drain_comes_to_its_end() {
-    let _turn = under_load::turn();
-    let mut cluster = Layout::default().start();
+fn writes_continue_and_the_drain_completes() {
+    let _turn = under_load::acquire_cluster_permit();
+    let mut cluster = ClusterLayout::default().start();
     let load = under_load::load(60);
     under_load::run(&mut cluster, &load, |cluster| {
-        // So few spans would be moved before anything can crash.
-        cluster.order("/cluster/transfers/pause", &Value::Null);
-        let leaves = cluster.storage[2].http_addr().to_string();
-        cluster.order("/cluster/drain", &json!({ "node": leaves }));
-        cluster.wait("others own its slots", || owns_nothing(cluster, &leaves));
+        // Pause transfers: with so few spans, the drain would otherwise finish before the crash.
+        cluster.admin_request("/cluster/transfers/pause", &Value::Null);
+        let draining_addr = cluster.storage[2].http_addr().to_string();
+        cluster.admin_request("/cluster/drain", &json!({ "node": draining_addr }));
+        cluster.wait("others own its slots", || owns_no_slots(cluster, &draining_addr));
 
-        let order = json!({ "node": cluster.storage[1].http_addr().to_string() }).to_string();
-        let (status, refused) = cluster.storage[0].order("/cluster/drain", "application/json", order.as_bytes());
-        assert_eq!(status, 409, "nobody would take its spans: {refused}");
-        assert!(refused.contains("replication_factor=1"), "{refused}");
+        let request = json!({ "node": cluster.storage[1].http_addr().to_string() }).to_string();
+        let (status, body) = cluster.storage[0].admin_request("/cluster/drain", "application/json", request.as_bytes());
+        assert_eq!(status, 409, "nobody would take its spans: {body}");
+        assert!(body.contains("replication_factor=1"), "{body}");
 
-        let crashed = voter_beside(cluster, &leaves);
+        let crashed = find_other_voter(cluster, &draining_addr);
         cluster.storage[crashed].kill();
         load.wait_for_more(100);
         cluster.storage[crashed].start_again();
         cluster.wait_in_sync();
-        cluster.order("/cluster/transfers/resume", &Value::Null);
+        cluster.admin_request("/cluster/transfers/resume", &Value::Null);
         cluster.wait("the drained node has left", || members(cluster).len() == 2);
         cluster.storage.remove(2).kill();
     });
@@ -41,7 +41,7 @@ fn members(cluster: &Cluster) -> Vec<Value> {
     members["members"].as_array().expect("members").clone()
 }
 
-fn owns_nothing(cluster: &Cluster, addr: &str) -> bool {
+fn owns_no_slots(cluster: &Cluster, addr: &str) -> bool {
     let member = members(cluster).into_iter().find(|member| member["addr"] == addr);
     let id = member.expect("a member")["id"].clone();
     let placement = cluster.status("/cluster/slots");
@@ -50,13 +50,13 @@ fn owns_nothing(cluster: &Cluster, addr: &str) -> bool {
     !slots.iter().any(owns)
 }
 
-/// The place of a storage node that votes and stays.
-fn voter_beside(cluster: &Cluster, leaves: &str) -> usize {
+/// Returns the index of a voter other than the draining node.
+fn find_other_voter(cluster: &Cluster, draining_addr: &str) -> usize {
     let members = members(cluster);
     let voter = members
         .iter()
-        .find(|member| member["voter"] == true && member["addr"] != leaves);
+        .find(|member| member["voter"] == true && member["addr"] != draining_addr);
     let addr = voter.expect("a voter")["addr"].as_str().expect("an address").to_owned();
-    let is_it = |node: &tests::process::Server| node.http_addr().to_string() == addr;
-    cluster.storage.iter().position(is_it).expect("a storage node")
+    let has_addr = |node: &tests::process::Server| node.http_addr().to_string() == addr;
+    cluster.storage.iter().position(has_addr).expect("a storage node")
 }

@@ -1,26 +1,26 @@
-//! What was said to a model comes as log records, before or after its span, by another insert node, and while a node is away. It is
-//! then an event of its span on all replicas, masked, and no span of its own.
+//! LLM messages arrive as log records: before or after their span, through another insert node, and while a node is
+//! down. Each becomes a masked event of its span on all replicas, and never a span of its own.
 
 use serde_json::{Value, json};
 use std::fs;
-use tests::cluster::{Layout, turn};
-use tests::process::{Options, Server};
+use tests::cluster::{ClusterLayout, acquire_cluster_permit};
+use tests::process::{Server, ServerOptions};
 use tests::sample;
 
 const TRACES: u8 = 12;
 
-fn call(trace: u8) -> Value {
-    let mut call = sample::trace(&format!("{trace:032x}"), "agent", 1);
-    call["resourceSpans"][0]["scopeSpans"][0]["spans"][0]["attributes"] = json!([
+fn agent_span_request(trace: u8) -> Value {
+    let mut request = sample::trace(&format!("{trace:032x}"), "agent", 1);
+    request["resourceSpans"][0]["scopeSpans"][0]["spans"][0]["attributes"] = json!([
         {"key": "gen_ai.operation.name", "value": {"stringValue": "invoke_agent"}},
         {"key": "gen_ai.conversation.id", "value": {"stringValue": "parcel"}},
     ]);
-    call
+    request
 }
 
-fn say(to: &Server, trace: u8, content: &str) -> (u16, String) {
-    let call = call(trace);
-    let span = &call["resourceSpans"][0]["scopeSpans"][0]["spans"][0];
+fn send_message(server: &Server, trace: u8, content: &str) -> (u16, String) {
+    let span_request = agent_span_request(trace);
+    let span = &span_request["resourceSpans"][0]["scopeSpans"][0]["spans"][0];
     let record = json!({
         "traceId": span["traceId"], "spanId": span["spanId"], "observedTimeUnixNano": span["endTimeUnixNano"],
         "eventName": "gen_ai.user.message",
@@ -28,15 +28,15 @@ fn say(to: &Server, trace: u8, content: &str) -> (u16, String) {
     });
     let resource = json!({"attributes": [{"key": "service.name", "value": {"stringValue": "logger"}}]});
     let request = json!({"resourceLogs": [{"resource": resource, "scopeLogs": [{"logRecords": [record]}]}]});
-    to.post("/v1/logs", "application/json", request.to_string().as_bytes())
+    server.post("/v1/logs", "application/json", request.to_string().as_bytes())
 }
 
-/// Of every other trace the span, of the rest the event.
-fn send_halves(to: &Server, parity: u8, content: &str) {
+/// Sends the span of every trace with this parity, and the message of every other trace.
+fn send_halves(server: &Server, parity: u8, content: &str) {
     for trace in 1..=TRACES {
         match trace % 2 == parity {
-            true => to.send_otlp_json(&call(trace)),
-            false => assert_eq!(say(to, trace, content), (200, "{}".to_owned())),
+            true => server.send_otlp_json(&agent_span_request(trace)),
+            false => assert_eq!(send_message(server, trace, content), (200, "{}".to_owned())),
         }
     }
 }
@@ -44,8 +44,8 @@ fn send_halves(to: &Server, parity: u8, content: &str) {
 fn count(reader: &Server, filter: &str) -> u8 {
     let query = format!("{filter} | stats count() n");
     let query: String = url::form_urlencoded::byte_serialize(query.as_bytes()).collect();
-    let answer = reader.get_json(&format!("/select/logsql/query?query={query}"));
-    answer["n"].as_str().unwrap().parse().unwrap()
+    let response = reader.get_json(&format!("/select/logsql/query?query={query}"));
+    response["n"].as_str().unwrap().parse().unwrap()
 }
 
 fn assert_joined(reader: &Server) {
@@ -60,16 +60,16 @@ fn assert_joined(reader: &Server) {
     }
     let conversation = reader.get_json("/select/ui/conversation?id=parcel");
     let entries = conversation["entries"].as_array().unwrap().iter();
-    let said = entries.filter(|entry| entry["said"].to_string().contains("my parcel"));
-    assert_eq!(said.count(), usize::from(TRACES), "{conversation}");
+    let messages = entries.filter(|entry| entry["said"].to_string().contains("my parcel"));
+    assert_eq!(messages.count(), usize::from(TRACES), "{conversation}");
 }
 
 #[test]
-fn on_a_single_node_that_masks_and_is_killed() {
+fn events_are_masked_and_joined_across_a_crash_of_a_single_node() {
     let dir = tempfile::tempdir().unwrap();
     let rules = dir.path().join("mask.toml");
     fs::write(&rules, "builtin = \"all\"\n").unwrap();
-    let mut node = Options::default()
+    let mut node = ServerOptions::default()
         .flag(format!("--mask.config={}", rules.display()))
         .start();
     send_halves(&node, 0, "my parcel, ann.lee@example.com");
@@ -82,14 +82,14 @@ fn on_a_single_node_that_masks_and_is_killed() {
 }
 
 #[test]
-fn on_a_cluster_also_for_a_node_that_was_away() {
-    let _turn = turn();
-    let mut cluster = Layout::default().front_nodes(2).start();
+fn events_are_joined_on_all_replicas_including_one_that_was_down() {
+    let _turn = acquire_cluster_permit();
+    let mut cluster = ClusterLayout::default().stateless_nodes(2).start();
     cluster.wait_in_sync();
     for node in &cluster.insert {
-        // For a span that never comes.
+        // This message belongs to a span that is never sent.
         cluster.wait("all nodes are known to be of this release", || {
-            say(node, u8::MAX, "hello").0 == 200
+            send_message(node, u8::MAX, "hello").0 == 200
         });
     }
     send_halves(&cluster.insert[0], 0, "my parcel");
@@ -102,7 +102,9 @@ fn on_a_cluster_also_for_a_node_that_was_away() {
     cluster.wait_for_equal_digests();
     cluster.storage[1].stop();
     cluster.wait("the others answer", || {
-        cluster.select[0].try_complete("/select/logsql/query?query=*").is_some()
+        cluster.select[0]
+            .try_get_complete("/select/logsql/query?query=*")
+            .is_some()
     });
     assert_joined(&cluster.select[0]);
 }

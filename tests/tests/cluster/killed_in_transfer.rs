@@ -1,13 +1,13 @@
-//! Nodes are killed while spans are moved: the target, a source, the leader. What was begun is finished or begun anew,
-//! and no span is lost or doubled at any moment.
+//! The target, a source or the leader is killed during rebalancing. Each transfer is finished or restarted, and no span
+//! is ever lost or counted twice.
 
-use super::joined::layout;
+use super::node_join::fast_rebalancing_layout;
 use super::under_load;
-use tests::cluster::{Cluster, Layout};
+use tests::cluster::{Cluster, ClusterLayout};
 
-/// So slow that kills come in between.
-pub fn slow() -> Layout {
-    let mut layout = layout();
+/// Returns a layout whose transfers are slow enough to kill a node during one.
+pub fn slow_transfer_layout() -> ClusterLayout {
+    let mut layout = fast_rebalancing_layout();
     // A light load has fewer spans to move.
     let rate = format!("--cluster.transferBytesPerSecond={}KiB", tests::effort(8, 20));
     layout.storage_flags.push(rate);
@@ -15,7 +15,7 @@ pub fn slow() -> Layout {
     layout
 }
 
-/// Waits until a transfer to the node that joined last is under way.
+/// Waits until a transfer to the most recently joined node is running.
 pub fn wait_for_transfer(cluster: &Cluster) {
     cluster.wait("a transfer is under way", || {
         let transfers = cluster.status("/cluster/transfers");
@@ -24,14 +24,14 @@ pub fn wait_for_transfer(cluster: &Cluster) {
     });
 }
 
-fn survives(tag: u16, victim: impl Fn(&Cluster) -> usize) {
-    let _turn = under_load::turn();
-    let layout = slow();
+fn check_transfer_survives_kill(tag: u16, victim: impl Fn(&Cluster) -> usize) {
+    let _turn = under_load::acquire_cluster_permit();
+    let layout = slow_transfer_layout();
     let mut cluster = layout.clone().start();
     let load = under_load::load(tag);
-    under_load::store(&cluster, &load, 200);
+    under_load::preload(&cluster, &load, 200);
     under_load::run(&mut cluster, &load, |cluster| {
-        load.expect_moves();
+        load.expect_rebalancing();
         cluster.join(&layout);
         wait_for_transfer(cluster);
         let victim = victim(cluster);
@@ -39,7 +39,7 @@ fn survives(tag: u16, victim: impl Fn(&Cluster) -> usize) {
         load.wait_for_more(50);
         cluster.storage[victim].start_again();
         cluster.wait_in_sync();
-        cluster.wait_until_moved();
+        cluster.wait_until_rebalanced();
     });
     load.check(&cluster.select[0]);
     cluster.wait_for_equal_digests();
@@ -47,12 +47,12 @@ fn survives(tag: u16, victim: impl Fn(&Cluster) -> usize) {
 
 #[test]
 fn the_target_is_killed() {
-    survives(45, |_| 3);
+    check_transfer_survives_kill(45, |_| 3);
 }
 
 #[test]
 fn a_source_is_killed() {
-    survives(46, |cluster| {
+    check_transfer_survives_kill(46, |cluster| {
         let transfers = cluster.status("/cluster/transfers");
         let members = cluster.status("/cluster/members");
         let from = &transfers["transfers"][0]["from"];
@@ -61,15 +61,15 @@ fn a_source_is_killed() {
             .find(|member| member["id"] == *from)
             .map(|member| member["addr"].clone());
         let addr = |node: &tests::process::Server| node.http_addr().to_string();
-        let place = cluster
+        let index = cluster
             .storage
             .iter()
             .position(|node| source == Some(addr(node).into()));
-        place.unwrap_or(0)
+        index.unwrap_or(0)
     });
 }
 
 #[test]
 fn the_leader_is_killed() {
-    survives(47, Cluster::wait_for_leader);
+    check_transfer_survives_kill(47, Cluster::wait_for_leader);
 }

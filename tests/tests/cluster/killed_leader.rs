@@ -1,12 +1,12 @@
-//! The leader of the metadata is killed: another one leads soon, and spans flow on meanwhile.
+//! The Raft leader is killed. Another node is soon elected, and ingestion continues meanwhile.
 
 use super::under_load;
-use tests::cluster::Layout;
+use tests::cluster::ClusterLayout;
 
 #[test]
-fn another_node_leads_and_spans_flow_on() {
-    let _turn = under_load::turn();
-    let mut cluster = Layout::default().start();
+fn a_new_leader_is_elected_and_ingestion_continues() {
+    let _turn = under_load::acquire_cluster_permit();
+    let mut cluster = ClusterLayout::default().start();
     let load = under_load::load(3);
     under_load::run(&mut cluster, &load, |cluster| {
         let first = cluster.wait_for_leader();

@@ -1,34 +1,34 @@
-//! A storage node is killed, comes back, catches up; then another one is.
+//! A storage node is killed, restarts and catches up. Then the same happens to another one.
 
 use super::under_load;
-use tests::cluster::Layout;
+use tests::cluster::ClusterLayout;
 
 #[test]
 fn nothing_is_lost_and_reads_stay_complete() {
-    let _turn = under_load::turn();
-    let mut cluster = Layout::default().start();
+    let _turn = under_load::acquire_cluster_permit();
+    let mut cluster = ClusterLayout::default().start();
     let mut loads = Vec::new();
     for node in 0..2 {
-        let (away, back) = (under_load::load(10 + node), under_load::load(20 + node));
+        let (load_while_down, load_after_restart) = (under_load::load(10 + node), under_load::load(20 + node));
         let node = usize::from(node);
-        under_load::run(&mut cluster, &away, |cluster| {
+        under_load::run(&mut cluster, &load_while_down, |cluster| {
             cluster.storage[node].kill();
-            away.wait_for_more(200);
+            load_while_down.wait_for_more(200);
         });
-        under_load::run(&mut cluster, &back, |cluster| {
+        under_load::run(&mut cluster, &load_after_restart, |cluster| {
             cluster.storage[node].start_again();
             cluster.wait_in_sync();
         });
-        loads.extend([away, back]);
+        loads.extend([load_while_down, load_after_restart]);
         loads.iter().for_each(|load| load.check(&cluster.select[0]));
         cluster.wait_for_equal_digests();
     }
 }
 
 #[test]
-fn without_replicas_its_slots_are_missed_and_it_is_said_so() {
-    let _turn = under_load::turn();
-    let mut cluster = Layout::default().replication_factor(1).start();
+fn without_replicas_its_slots_are_reported_as_unavailable() {
+    let _turn = under_load::acquire_cluster_permit();
+    let mut cluster = ClusterLayout::default().replication_factor(1).start();
     let load = under_load::load(2);
     under_load::run(&mut cluster, &load, |_| {});
     load.check(&cluster.select[0]);

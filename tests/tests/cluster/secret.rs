@@ -1,48 +1,51 @@
-//! Something that has to be gone, and the search for it in files.
+//! A secret that must be erased, and a search for it in files.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use std::path::{Path, PathBuf};
 use tests::load::Random;
 
-/// Any piece of this length counts: pages and compressed frames may cut the whole.
-const PIECE: usize = 32;
+/// Any fragment of this length counts as a match, because page and compression frame boundaries may split the secret.
+const FRAGMENT_LEN: usize = 32;
 
-/// 256 random bytes. No codec shortens them, so that they stand in files as they are.
+/// 256 random bytes. No codec can compress them, so they appear verbatim in files.
 #[derive(Clone, Debug)]
-pub struct Secret(pub Vec<u8>);
+pub struct PlantedSecret(pub Vec<u8>);
 
-impl Secret {
+impl PlantedSecret {
     pub fn new(seed: u64) -> Self {
         let mut random = Random::new(seed);
         Self((0..256).map(|_| random.below(256) as u8).collect())
     }
 
-    /// As filters name it and answers show it.
-    pub fn text(&self) -> String {
+    /// Returns the secret in Base64, the form used in filters and responses.
+    pub fn to_base64(&self) -> String {
         STANDARD.encode(&self.0)
     }
 
-    /// Whether a piece of it or of its text is in these bytes.
+    /// True if `bytes` contains a fragment of the secret, raw or in Base64.
     pub fn is_in(&self, bytes: &[u8]) -> bool {
         self.pattern().is_match(bytes)
     }
 
     fn pattern(&self) -> regex::bytes::Regex {
-        let text = self.text();
-        let pieces = self.0.chunks_exact(PIECE).chain(text.as_bytes().chunks_exact(PIECE));
-        let literal = |piece: &[u8]| {
-            piece
+        let encoded = self.to_base64();
+        let fragments = self
+            .0
+            .chunks_exact(FRAGMENT_LEN)
+            .chain(encoded.as_bytes().chunks_exact(FRAGMENT_LEN));
+        let literal = |fragment: &[u8]| {
+            fragment
                 .iter()
                 .map(|byte| format!("\\x{byte:02x}"))
                 .collect::<Vec<_>>()
                 .concat()
         };
-        let pieces: Vec<String> = pieces.map(literal).collect();
-        regex::bytes::Regex::new(&format!("(?-u){}", pieces.join("|"))).expect("literals")
+        let fragments: Vec<String> = fragments.map(literal).collect();
+        regex::bytes::Regex::new(&format!("(?-u){}", fragments.join("|"))).expect("literals")
     }
 
-    /// The files below a folder that hold it.
+    /// Returns the files under `folder` that contain the secret.
     pub fn files_in(&self, folder: &Path) -> Vec<PathBuf> {
         let (pattern, mut found, mut folders) = (self.pattern(), Vec::new(), vec![folder.to_owned()]);
         while let Some(folder) = folders.pop() {

@@ -1,4 +1,5 @@
-//! Who fills the disks, as the API, PromQL and `vtctl usage` say it: of a single node with users, and of a cluster with copies.
+//! Storage usage as reported by the API, PromQL and `vtctl usage`, on a single node with users and in a cluster with
+//! replicas.
 
 use opentelemetry_proto::tonic::common::v1::any_value::Value::StringValue;
 use opentelemetry_proto::tonic::trace::v1::Span;
@@ -6,19 +7,19 @@ use prost::Message as _;
 use serde_json::{Value, json};
 use std::path::Path;
 use std::time::{Duration, Instant};
-use tests::cluster::{Layout, turn};
-use tests::load::{self, attribute, request_of};
-use tests::process::{Client, Options, PATIENCE, Server};
+use tests::cluster::{ClusterLayout, acquire_cluster_permit};
+use tests::load::{self, attribute, request_for_service};
+use tests::process::{Client, Server, ServerOptions, TEST_TIMEOUT};
 use tests::vtctl::vtctl;
 
 const HOUR: u64 = 3_600;
 
-/// The beginning of an hour that is over, in seconds.
+/// Returns the start of a past hour, in seconds.
 fn past_hour() -> u64 {
     (load::now() / 1_000_000_000 / HOUR - 3) * HOUR
 }
 
-/// Spans with a statement of so many times 32 random bytes, in this hour and the next one by turns.
+/// Sends spans with a statement of `words` times 32 random bytes, alternating between `hour` and the following hour.
 fn send(client: &Client, service: &str, spans: u64, words: u64, hour: u64) {
     let noise = |seed: String| common::erasure::sha256(format!("{service} {seed}").as_bytes());
     let span = |number: u64| {
@@ -37,7 +38,7 @@ fn send(client: &Client, service: &str, spans: u64, words: u64, hour: u64) {
             ..Span::default()
         }
     };
-    let request = request_of(service, (0..spans).map(span).collect()).encode_to_vec();
+    let request = request_for_service(service, (0..spans).map(span).collect()).encode_to_vec();
     assert_eq!(client.post("/v1/traces", "application/x-protobuf", &request).0, 200);
 }
 
@@ -49,19 +50,22 @@ fn usage(client: &Client, query: &str) -> Value {
     client.get_json(&format!("/select/usage?{query}"))
 }
 
-/// A field of each row.
+/// Returns one field of every row.
 fn column(report: &Value, field: &str) -> Value {
     let rows = report["rows"].as_array().unwrap().iter();
     rows.map(|row| row[field].clone()).collect()
 }
 
-fn bytes(of: &Value) -> f64 {
-    of["bytes"].as_f64().unwrap()
+fn bytes(row: &Value) -> f64 {
+    row["bytes"].as_f64().unwrap()
 }
 
 #[track_caller]
-fn assert_near(found: f64, expected: f64, share: f64) {
-    assert!((found - expected).abs() <= expected * share, "{found} for {expected}");
+fn assert_near(found: f64, expected: f64, tolerance: f64) {
+    assert!(
+        (found - expected).abs() <= expected * tolerance,
+        "{found} for {expected}"
+    );
 }
 
 fn promql(client: &Client, path_and_query: &str) -> Value {
@@ -72,16 +76,16 @@ fn number(sample: &Value) -> f64 {
     sample[1].as_str().unwrap().parse().unwrap()
 }
 
-fn ctl(server: &Server, words: &[&str]) -> String {
-    let finished = vtctl(&[words, &["--addr", &server.http_addr().to_string()]].concat(), &[]);
+fn run_vtctl(server: &Server, arguments: &[&str]) -> String {
+    let finished = vtctl(&[arguments, &["--addr", &server.http_addr().to_string()]].concat(), &[]);
     assert!(finished.status.success(), "{finished:?}");
     finished.stdout
 }
 
 #[test]
-fn the_api_promql_and_vtctl_say_the_same() {
+fn the_api_promql_and_vtctl_agree() {
     let (server, hour) = (
-        Options::default().flag("--usage.gigabytePrice=1000").start(),
+        ServerOptions::default().flag("--usage.gigabytePrice=1000").start(),
         past_hour(),
     );
     send(&server, "reports", 200, 30, hour);
@@ -111,11 +115,11 @@ fn the_api_promql_and_vtctl_say_the_same() {
     assert_near(bytes(&senders["rows"][1]), bytes(&keys["rows"][0]), 0.005);
     assert_eq!(usage(&server, "by=service&where=customer=")["total"]["spans"], 0);
 
-    let now = |query: &str| number(&promql(&server, &format!("query?query={query}"))[0]["value"]);
-    assert_near(now("sum(traces_usage_stored_bytes)"), all, 0.005);
-    assert_near(now("sum(traces_usage_monthly_cost)"), all / 1e6, 0.005);
-    let of_key = "traces_usage_key_stored_bytes%7Bservice=%22shop%22,key=%22db.query.text%22%7D";
-    assert_near(now(of_key), bytes(&keys["rows"][0]), 0.005);
+    let instant_query = |query: &str| number(&promql(&server, &format!("query?query={query}"))[0]["value"]);
+    assert_near(instant_query("sum(traces_usage_stored_bytes)"), all, 0.005);
+    assert_near(instant_query("sum(traces_usage_monthly_cost)"), all / 1e6, 0.005);
+    let key_selector = "traces_usage_key_stored_bytes%7Bservice=%22shop%22,key=%22db.query.text%22%7D";
+    assert_near(instant_query(key_selector), bytes(&keys["rows"][0]), 0.005);
     let hourly = |query: &str| {
         let range = format!("start={}&end={}&step=1h", hour + HOUR, hour + 2 * HOUR);
         let values = &promql(&server, &format!("query_range?query={query}&{range}"))[0]["values"];
@@ -127,34 +131,36 @@ fn the_api_promql_and_vtctl_say_the_same() {
     assert_near(stored[1], added[0] + added[1], 0.005);
     assert_near(added[1], all / 2.0, 0.1);
 
-    let printed = ctl(&server, &["usage", "key", "--where", "service=reports", "--limit", "1"]);
+    let printed = run_vtctl(&server, &["usage", "key", "--where", "service=reports", "--limit", "1"]);
     let starts: Vec<&str> = printed.lines().filter_map(|line| line.split("  ").next()).collect();
     assert!(matches!(starts[..], ["key", "db.query.text", _, "total"]), "{printed}");
-    assert!(ctl(&server, &["usage"]).contains("\nreserve "));
+    assert!(run_vtctl(&server, &["usage"]).contains("\nreserve "));
 }
 
 #[test]
-fn an_erased_value_is_in_no_answer_that_was_kept() {
-    let server = Options::default().start();
+fn an_erased_value_does_not_survive_in_cached_results() {
+    let server = ServerOptions::default().start();
     send(&server, "shop", 100, 1, past_hour());
     flush(&server);
     let has_ann = || usage(&server, "by=customer").to_string().contains("ann@");
-    let of_ann = "by=service&where=customer=ann@example.com";
-    assert!(has_ann() && usage(&server, of_ann)["total"]["spans"] == 10);
+    let ann_query = "by=service&where=customer=ann@example.com";
+    assert!(has_ann() && usage(&server, ann_query)["total"]["spans"] == 10);
     let filter = "{ span.customer = \"ann@example.com\" }";
-    ctl(
+    run_vtctl(
         &server,
         &["erase", "spans", "--traceql", filter, "--count", "10", "--yes"],
     );
-    assert!(!has_ann() && usage(&server, of_ann)["total"]["spans"] == 0);
+    assert!(!has_ann() && usage(&server, ann_query)["total"]["spans"] == 0);
 }
 
 #[test]
 fn users_see_their_own_tenants_and_admins_the_disk() {
     let folder = tempfile::tempdir().unwrap();
-    let user = |(name, rights, tenants): (&str, &str, &str)| {
+    let user = |(name, permissions, tenants): (&str, &str, &str)| {
         let token = common::erasure::sha256(format!("the-token-of-{name}").as_bytes());
-        format!("[[user]]\nname = \"{name}\"\ntoken_sha256 = \"{token}\"\nrights = {rights}\ntenants = {tenants}\n")
+        format!(
+            "[[user]]\nname = \"{name}\"\ntoken_sha256 = \"{token}\"\nrights = {permissions}\ntenants = {tenants}\n"
+        )
     };
     let users = [
         ("root", r#"["admin", "select", "insert"]"#, r#"["*"]"#),
@@ -162,30 +168,43 @@ fn users_see_their_own_tenants_and_admins_the_disk() {
     ];
     let file = folder.path().join("users.toml");
     std::fs::write(&file, format!("open = [\"health\"]\n{}", users.map(user).concat())).unwrap();
-    let server = Options::default()
+    let server = ServerOptions::default()
         .flag(format!("--auth.config={}", file.display()))
         .start();
-    let of = |name: &str, account: &str| {
+    let client_for = |name: &str, account: &str| {
         let token = format!("Bearer the-token-of-{name}");
         server.with_headers(&[("Authorization", &token), ("AccountID", account)])
     };
     for (account, spans) in [("1", 300), ("2", 200), ("3", 100)] {
-        send(&of("root", account), &format!("shop{account}"), spans, 1, past_hour());
+        send(
+            &client_for("root", account),
+            &format!("shop{account}"),
+            spans,
+            1,
+            past_hour(),
+        );
     }
-    flush(&of("root", "1"));
-    let (all, own) = (usage(&of("root", "1"), ""), usage(&of("ann", "1"), ""));
+    flush(&client_for("root", "1"));
+    let (all, ann_usage) = (usage(&client_for("root", "1"), ""), usage(&client_for("ann", "1"), ""));
     assert_eq!(column(&all, "value"), json!(["1:0", "2:0", "3:0"]));
-    assert_eq!(column(&own, "value"), json!(["1:0", "3:0"]));
-    assert_eq!((&own["total"]["spans"], &own["disk"]), (&json!(400), &Value::Null));
+    assert_eq!(column(&ann_usage, "value"), json!(["1:0", "3:0"]));
+    assert_eq!(
+        (&ann_usage["total"]["spans"], &ann_usage["disk"]),
+        (&json!(400), &Value::Null)
+    );
     assert!(bytes(&all["disk"]) > bytes(&all["total"]));
-    assert!(!usage(&of("ann", "1"), "by=service").to_string().contains("shop2"));
-    assert_eq!(of("ann", "2").get("/select/usage?by=service").0, 403);
+    assert!(
+        !usage(&client_for("ann", "1"), "by=service")
+            .to_string()
+            .contains("shop2")
+    );
+    assert_eq!(client_for("ann", "2").get("/select/usage?by=service").0, 403);
 }
 
-/// The bytes of RocksDB's tables in a data directory.
-fn tables(node: &Path) -> f64 {
-    let files = std::fs::read_dir(node.join("data")).unwrap().flatten();
-    let tables = files.filter(|file| file.path().extension().is_some_and(|ending| ending == "sst"));
+/// Returns the total size of the SST files in a data directory.
+fn sst_bytes(data_dir: &Path) -> f64 {
+    let files = std::fs::read_dir(data_dir.join("data")).unwrap().flatten();
+    let tables = files.filter(|file| file.path().extension().is_some_and(|extension| extension == "sst"));
     tables
         .filter_map(|file| file.metadata().ok())
         .map(|file| file.len() as f64)
@@ -193,47 +212,47 @@ fn tables(node: &Path) -> f64 {
 }
 
 #[test]
-fn in_a_cluster_bytes_count_for_each_copy_and_spans_once() {
-    let _turn = turn();
-    let mut cluster = Layout::default().start();
+fn a_cluster_counts_bytes_per_replica_and_spans_once() {
+    let _turn = acquire_cluster_permit();
+    let mut cluster = ClusterLayout::default().start();
     cluster.wait_in_sync();
     send(&cluster.insert[0], "reports", 1_500, 30, past_hour());
     let select = cluster.select[0].with_headers(&[]);
-    // On a busy machine any node may be given up for a moment.
-    let until = |query: &str, holds: &dyn Fn(u16, &str) -> bool| {
-        let deadline = Instant::now() + PATIENCE;
+    // On a busy machine any node may briefly be considered down, so queries are retried.
+    let query_until = |query: &str, condition: &dyn Fn(u16, &str) -> bool| {
+        let deadline = Instant::now() + TEST_TIMEOUT;
         loop {
             let (status, text) = select.get(&format!("/select/usage?{query}"));
-            if holds(status, &text) {
+            if condition(status, &text) {
                 return serde_json::from_str::<Value>(&text).unwrap_or_default();
             }
             assert!(Instant::now() < deadline, "{query}: {status} {text}");
             std::thread::sleep(Duration::from_millis(50));
         }
     };
-    let answer = |query: &str| until(query, &|status, _| status == 200);
+    let query_usage = |query: &str| query_until(query, &|status, _| status == 200);
     cluster.wait("both copies are in blocks", || {
         cluster.storage.iter().for_each(|node| flush(node));
-        let total = &answer("by=service")["total"];
+        let total = &query_usage("by=service")["total"];
         total["spans"] == 1_500 && total["spans_in_log"] == 0
     });
-    let stored = bytes(&answer("by=service")["total"]);
+    let stored = bytes(&query_usage("by=service")["total"]);
     assert_near(stored, 2.0 * 1_500.0 * 30.0 * 32.0, 0.2);
-    assert_near(bytes(&answer("by=tenant")["total"]), stored, 0.005);
+    assert_near(bytes(&query_usage("by=tenant")["total"]), stored, 0.005);
     cluster.wait("the tables are the spans", || {
-        let files: f64 = cluster.storage.iter().map(|node| tables(node.data_dir())).sum();
+        let files: f64 = cluster.storage.iter().map(|node| sst_bytes(node.data_dir())).sum();
         (files - stored).abs() < 0.03 * files
     });
     cluster.wait("queries for a service take some of its time", || {
-        answer("by=service&where=service=reports")["rows"][0]["query_cpu_seconds"].as_f64() > Some(0.0)
+        query_usage("by=service&where=service=reports")["rows"][0]["query_cpu_seconds"].as_f64() > Some(0.0)
     });
 
     let lost = cluster.storage[2].http_addr().to_string();
     cluster.storage[2].kill();
-    until("", &|status, text| status == 502 && text.contains(&lost));
-    let rest = answer("allow_partial_response=1");
+    query_until("", &|status, text| status == 502 && text.contains(&lost));
+    let partial = query_usage("allow_partial_response=1");
     assert!(
-        rest["partial"] == true && bytes(&rest["total"]) < 0.8 * stored,
-        "{rest}"
+        partial["partial"] == true && bytes(&partial["total"]) < 0.8 * stored,
+        "{partial}"
     );
 }

@@ -1,6 +1,6 @@
-//! Who may do what: each endpoint of each program for each kind of user, over HTTP and gRPC, as a table says.
+//! Table-driven authorization tests: every endpoint of every binary for every kind of user, over HTTP and gRPC.
 
-use crate::{flag, sha256};
+use crate::{path_flag, sha256};
 use base64::Engine as _;
 use common::access::{AccessConfig, ClusterSecrets};
 use common::tenancy::TenantConfig;
@@ -11,30 +11,30 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
-use tests::process::{Options, PATIENCE, Program, Server};
+use tests::process::{Server, ServerBinary, ServerOptions, TEST_TIMEOUT};
 use tests::sample;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Request};
 
-/// What an endpoint needs.
+/// The access that an endpoint requires.
 #[derive(Clone, Copy, PartialEq, Debug)]
-enum Need {
-    Nothing,
-    Anybody,
+enum RequiredAccess {
+    Public,
+    AnyUser,
     Insert,
     Select,
     Metrics,
     Admin,
 }
-use Need::{Admin, Anybody, Insert, Metrics, Nothing, Select};
+use RequiredAccess::{Admin, AnyUser, Insert, Metrics, Public, Select};
 
-const SINGLE: &[(&str, &str, Need)] = &[
-    ("GET", "/robots.txt", Nothing),
-    ("GET", "/health", Anybody),
-    ("GET", "/-/healthy", Anybody),
-    ("GET", "/-/ready", Anybody),
-    ("GET", "/ping", Anybody),
-    ("GET", "/insert/ready", Anybody),
+const SINGLE_NODE_ENDPOINTS: &[(&str, &str, RequiredAccess)] = &[
+    ("GET", "/robots.txt", Public),
+    ("GET", "/health", AnyUser),
+    ("GET", "/-/healthy", AnyUser),
+    ("GET", "/-/ready", AnyUser),
+    ("GET", "/ping", AnyUser),
+    ("GET", "/insert/ready", AnyUser),
     ("GET", "/metrics", Metrics),
     ("GET", "/flags", Admin),
     ("POST", "/internal/force_flush", Admin),
@@ -43,11 +43,11 @@ const SINGLE: &[(&str, &str, Need)] = &[
     ("POST", "/internal/snapshot/create?name=a", Admin),
     ("POST", "/internal/snapshot/delete?name=a", Admin),
     ("POST", "/internal/force_merge", Admin),
-    ("GET", "/", Nothing),
-    ("GET", "/ui/", Nothing),
-    ("GET", "/ui/trace/1", Nothing),
-    ("GET", "/select/vmui/", Nothing),
-    ("POST", "/select/ui/session/x", Nothing),
+    ("GET", "/", Public),
+    ("GET", "/ui/", Public),
+    ("GET", "/ui/trace/1", Public),
+    ("GET", "/select/vmui/", Public),
+    ("POST", "/select/ui/session/x", Public),
     ("GET", "/select/ui/about", Select),
     ("GET", "/select/ui/outline?trace_id=1", Select),
     ("GET", "/select/ui/unusual?trace_id=1", Select),
@@ -112,8 +112,8 @@ const SINGLE: &[(&str, &str, Need)] = &[
     ("GET", "/select/logsql/query_time_range?query=*", Select),
 ];
 
-const STORAGE: &[(&str, &str, Need)] = &[
-    ("GET", "/health", Anybody),
+const STORAGE_NODE_ENDPOINTS: &[(&str, &str, RequiredAccess)] = &[
+    ("GET", "/health", AnyUser),
     ("GET", "/metrics", Metrics),
     ("GET", "/flags", Admin),
     ("GET", "/cluster/status", Admin),
@@ -122,7 +122,7 @@ const STORAGE: &[(&str, &str, Need)] = &[
     ("GET", "/cluster/settings", Admin),
     ("POST", "/cluster/settings", Admin),
     ("GET", "/cluster/raft", Admin),
-    ("GET", "/cluster/in_sync", Anybody),
+    ("GET", "/cluster/in_sync", AnyUser),
     ("GET", "/internal/digest", Admin),
     ("POST", "/internal/force_flush", Admin),
     ("POST", "/internal/snapshot/list", Admin),
@@ -133,16 +133,16 @@ const STORAGE: &[(&str, &str, Need)] = &[
     ("GET", "/cluster/unknown", Admin),
 ];
 
-/// Who comes.
-struct Caller {
+/// A client with its credentials and the permissions that they grant.
+struct TestCaller {
     name: &'static str,
     header: Option<String>,
-    rights: &'static [Need],
-    /// The credentials are somebody's
-    is_known: bool,
+    permissions: &'static [RequiredAccess],
+    /// True if the credentials belong to a configured user.
+    is_authenticated: bool,
 }
 
-/// Rights, each with the token of the user that has it alone.
+/// Each permission, with the token of the user who has only that permission.
 const TOKENS: [(&str, &str); 4] = [
     ("insert", "insert-token"),
     ("select", "select-token"),
@@ -150,17 +150,18 @@ const TOKENS: [(&str, &str); 4] = [
     ("admin", "admin-token"),
 ];
 
-fn basic(name: &str, password: &str) -> String {
+fn basic_auth(name: &str, password: &str) -> String {
     let pair = base64::engine::general_purpose::STANDARD.encode(format!("{name}:{password}"));
     format!("Basic {pair}")
 }
 
-/// Users with one right each, and one with a password who may insert and select for one tenant of his own.
-fn users(open: &str) -> String {
+/// Returns a users file with one user per permission, and one user with a password who may insert and select in a
+/// separate tenant.
+fn users_toml(open: &str) -> String {
     let mut text = format!("open = [{open}]\n");
-    for (right, token) in TOKENS {
+    for (permission, token) in TOKENS {
         let digest = sha256(token);
-        let user = format!("name = \"{right}\"\ntoken_sha256 = \"{digest}\"\nrights = [\"{right}\"]");
+        let user = format!("name = \"{permission}\"\ntoken_sha256 = \"{digest}\"\nrights = [\"{permission}\"]");
         writeln!(text, "[[user]]\n{user}\ntenants = [\"0:0\"]").unwrap();
     }
     let hash = bcrypt::hash("open sesame", 4).unwrap();
@@ -169,49 +170,49 @@ fn users(open: &str) -> String {
     text
 }
 
-fn callers() -> Vec<Caller> {
-    let known = |name, header: String, rights| Caller {
+fn callers() -> Vec<TestCaller> {
+    let authenticated = |name, header: String, permissions| TestCaller {
         name,
         header: Some(header),
-        rights,
-        is_known: true,
+        permissions,
+        is_authenticated: true,
     };
-    let stranger = |name, header: Option<String>| Caller {
+    let unauthenticated = |name, header: Option<String>| TestCaller {
         name,
         header,
-        rights: &[],
-        is_known: false,
+        permissions: &[],
+        is_authenticated: false,
     };
     vec![
-        stranger("nobody", None),
-        stranger("wrong token", Some("Bearer wrong".to_owned())),
-        stranger("wrong password", Some(basic("other", "shut"))),
-        stranger("unknown user", Some(basic("admin", "open sesame"))),
-        stranger(
+        unauthenticated("nobody", None),
+        unauthenticated("wrong token", Some("Bearer wrong".to_owned())),
+        unauthenticated("wrong password", Some(basic_auth("other", "shut"))),
+        unauthenticated("unknown user", Some(basic_auth("admin", "open sesame"))),
+        unauthenticated(
             "a digest is no token",
             Some(format!("Bearer {}", sha256("admin-token"))),
         ),
-        stranger("another scheme", Some("Digest username=\"admin\"".to_owned())),
-        known("insert", "Bearer insert-token".to_owned(), &[Insert]),
-        known("select", "bearer select-token".to_owned(), &[Select]),
-        known("metrics", "Bearer metrics-token".to_owned(), &[Metrics]),
-        known("admin", "Bearer admin-token".to_owned(), &[Admin]),
-        known("other", basic("other", "open sesame"), &[Insert, Select]),
+        unauthenticated("another scheme", Some("Digest username=\"admin\"".to_owned())),
+        authenticated("insert", "Bearer insert-token".to_owned(), &[Insert]),
+        authenticated("select", "bearer select-token".to_owned(), &[Select]),
+        authenticated("metrics", "Bearer metrics-token".to_owned(), &[Metrics]),
+        authenticated("admin", "Bearer admin-token".to_owned(), &[Admin]),
+        authenticated("other", basic_auth("other", "open sesame"), &[Insert, Select]),
     ]
 }
 
-/// 401, 403, or anything else for what is let through.
-fn expected(caller: &Caller, need: Need) -> Option<u16> {
-    match (need, caller.is_known) {
-        (Nothing, _) => None,
+/// Returns the expected rejection status, 401 or 403, or `None` if the request is allowed.
+fn expected_rejection(caller: &TestCaller, required: RequiredAccess) -> Option<u16> {
+    match (required, caller.is_authenticated) {
+        (Public, _) => None,
         (_, false) => Some(401),
-        (Anybody, true) => None,
-        (need, true) if caller.rights.contains(&need) => None,
+        (AnyUser, true) => None,
+        (required, true) if caller.permissions.contains(&required) => None,
         _ => Some(403),
     }
 }
 
-fn ask(server: &Server, method: &str, path: &str, headers: &[(&str, &str)]) -> u16 {
+fn request_status(server: &Server, method: &str, path: &str, headers: &[(&str, &str)]) -> u16 {
     let client = server.with_headers(headers);
     match method {
         "GET" => client.get(path).0,
@@ -219,16 +220,16 @@ fn ask(server: &Server, method: &str, path: &str, headers: &[(&str, &str)]) -> u
     }
 }
 
-fn check(server: &Server, endpoints: &[(&str, &str, Need)]) {
+fn check_endpoints(server: &Server, endpoints: &[(&str, &str, RequiredAccess)]) {
     for caller in callers() {
         let header = caller.header.as_deref().map(|value| ("Authorization", value));
         let headers: Vec<_> = header.into_iter().collect();
-        for (method, path, need) in endpoints {
-            let status = ask(server, method, path, &headers);
-            let refused = Some(status).filter(|status| [401, 403].contains(status));
+        for (method, path, required) in endpoints {
+            let status = request_status(server, method, path, &headers);
+            let rejection = Some(status).filter(|status| [401, 403].contains(status));
             assert_eq!(
-                refused,
-                expected(&caller, *need),
+                rejection,
+                expected_rejection(&caller, *required),
                 "{method} {path} by {}: {status}",
                 caller.name
             );
@@ -236,11 +237,11 @@ fn check(server: &Server, endpoints: &[(&str, &str, Need)]) {
     }
 }
 
-struct Place {
+struct ConfigDir {
     dir: TempDir,
 }
 
-impl Place {
+impl ConfigDir {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         Self { dir }
@@ -252,16 +253,18 @@ impl Place {
         path
     }
 
-    fn users(&self, open: &str) -> PathBuf {
-        self.write("users.toml", &users(open))
+    fn write_users(&self, open: &str) -> PathBuf {
+        self.write("users.toml", &users_toml(open))
     }
 }
 
 #[test]
-fn each_endpoint_of_a_single_node_is_for_those_with_its_right() {
-    let place = Place::new();
-    let server = Options::default().flag(flag("auth.config", &place.users(""))).start();
-    check(&server, SINGLE);
+fn each_endpoint_of_a_single_node_requires_its_permission() {
+    let config_dir = ConfigDir::new();
+    let server = ServerOptions::default()
+        .flag(path_flag("auth.config", &config_dir.write_users("")))
+        .start();
+    check_endpoints(&server, SINGLE_NODE_ENDPOINTS);
     let log = server.log();
     assert!(!log.contains("sesame") && !log.contains("-token"), "{log}");
     let flags = server
@@ -272,20 +275,22 @@ fn each_endpoint_of_a_single_node_is_for_those_with_its_right() {
 }
 
 #[test]
-fn each_endpoint_of_a_storage_node_is_for_those_with_its_right() {
-    let place = Place::new();
-    let server = Options::of(Program::Storage)
-        .flag(flag("auth.config", &place.users("")))
-        .flag(flag("cluster.secretFile", &place.write("secret", "x")))
+fn each_endpoint_of_a_storage_node_requires_its_permission() {
+    let config_dir = ConfigDir::new();
+    let server = ServerOptions::for_binary(ServerBinary::Storage)
+        .flag(path_flag("auth.config", &config_dir.write_users("")))
+        .flag(path_flag("cluster.secretFile", &config_dir.write("secret", "x")))
         .start();
-    check(&server, STORAGE);
+    check_endpoints(&server, STORAGE_NODE_ENDPOINTS);
 }
 
 #[test]
-fn health_and_metrics_can_be_opened_each_on_its_own() {
+fn health_and_metrics_can_be_made_public_separately() {
     for (open, health, metrics) in [("", 401, 401), ("\"health\"", 200, 401), ("\"metrics\"", 401, 200)] {
-        let place = Place::new();
-        let server = Options::default().flag(flag("auth.config", &place.users(open))).start();
+        let config_dir = ConfigDir::new();
+        let server = ServerOptions::default()
+            .flag(path_flag("auth.config", &config_dir.write_users(open)))
+            .start();
         let statuses = (
             server.get("/health").0,
             server.get("/metrics").0,
@@ -296,10 +301,12 @@ fn health_and_metrics_can_be_opened_each_on_its_own() {
 }
 
 #[test]
-fn a_user_names_only_his_tenants() {
-    let place = Place::new();
-    let server = Options::default().flag(flag("auth.config", &place.users(""))).start();
-    let other = basic("other", "open sesame");
+fn users_can_access_only_their_own_tenants() {
+    let config_dir = ConfigDir::new();
+    let server = ServerOptions::default()
+        .flag(path_flag("auth.config", &config_dir.write_users("")))
+        .start();
+    let other = basic_auth("other", "open sesame");
     let status = |account, project, path: &str| {
         let headers = [
             ("Authorization", other.as_str()),
@@ -307,7 +314,7 @@ fn a_user_names_only_his_tenants() {
             ("ProjectID", project),
         ];
         let (method, path) = path.split_once(' ').unwrap();
-        ask(&server, method, path, &headers)
+        request_status(&server, method, path, &headers)
     };
     for path in [
         "GET /jaeger/api/services",
@@ -320,32 +327,36 @@ fn a_user_names_only_his_tenants() {
         assert_eq!(status("8", "1", path), 403, "{path}");
         assert_eq!(status("x", "1", path), 400, "{path}");
     }
-    // Who names no tenant means his own.
+    // A request without tenant headers uses the user's default tenant.
     let headers = [("Authorization", other.as_str())];
-    let own = server.with_headers(&headers);
-    own.send_otlp_json(&sample::trace("0af7651916cd43dd8448eb211c80319c", "shop", 1));
-    let named = server.with_headers(&[headers[0], ("AccountID", "7"), ("ProjectID", "1")]);
-    for client in [own, named] {
+    let default_tenant = server.with_headers(&headers);
+    default_tenant.send_otlp_json(&sample::trace("0af7651916cd43dd8448eb211c80319c", "shop", 1));
+    let explicit_tenant = server.with_headers(&[headers[0], ("AccountID", "7"), ("ProjectID", "1")]);
+    for client in [default_tenant, explicit_tenant] {
         let services = client.get_json("/jaeger/api/services");
         assert_eq!(services["data"], serde_json::json!(["shop"]));
     }
 }
 
 #[test]
-fn changed_users_are_known_without_a_restart() {
-    let place = Place::new();
-    let path = place.users("");
-    let server = Options::default().flag(flag("auth.config", &path)).start();
-    let status = |token: &str| ask(&server, "GET", "/jaeger/api/services", &[("Authorization", token)]);
+fn the_users_file_is_reloaded_without_a_restart() {
+    let config_dir = ConfigDir::new();
+    let path = config_dir.write_users("");
+    let server = ServerOptions::default().flag(path_flag("auth.config", &path)).start();
+    let status = |token: &str| request_status(&server, "GET", "/jaeger/api/services", &[("Authorization", token)]);
     assert_eq!(status("Bearer select-token"), 200);
-    fs::write(&path, users("").replace(&sha256("select-token"), &sha256("new-token"))).unwrap();
-    let deadline = Instant::now() + PATIENCE;
+    fs::write(
+        &path,
+        users_toml("").replace(&sha256("select-token"), &sha256("new-token")),
+    )
+    .unwrap();
+    let deadline = Instant::now() + TEST_TIMEOUT;
     while status("Bearer new-token") != 200 {
         assert!(Instant::now() < deadline, "the new user is not known");
         std::thread::sleep(Duration::from_millis(50));
     }
     assert_eq!(status("Bearer select-token"), 401);
-    // A bad file changes nothing.
+    // An invalid file changes nothing.
     fs::write(&path, "[[user]]\nname = \"x\"\npassword = \"open sesame\"\n").unwrap();
     let line = server.wait_for_log("cannot reload the users, keeping the previous version");
     assert!(line.contains("line 3") && !line.contains("sesame"), "{line}");
@@ -353,16 +364,16 @@ fn changed_users_are_known_without_a_restart() {
 }
 
 #[test]
-fn a_bad_file_of_users_is_an_error_at_the_start() {
-    let place = Place::new();
-    let missing = place.dir.path().join("missing");
-    let bad = place.write("bad.toml", "[[user]]\nname = \"x\"\n");
+fn an_invalid_users_file_fails_startup() {
+    let config_dir = ConfigDir::new();
+    let missing = config_dir.dir.path().join("missing");
+    let bad = config_dir.write("bad.toml", "[[user]]\nname = \"x\"\n");
     for path in [missing, bad] {
-        let ended = Options::default().flag(flag("auth.config", &path)).run();
+        let finished = ServerOptions::default().flag(path_flag("auth.config", &path)).run();
         let name = path.file_name().unwrap().to_str().unwrap().to_owned();
-        assert!(!ended.status.success());
-        let said = ended.stdout + &ended.stderr;
-        assert!(said.contains(&name), "{said}");
+        assert!(!finished.status.success());
+        let output = finished.stdout + &finished.stderr;
+        assert!(output.contains(&name), "{output}");
     }
 }
 
@@ -385,14 +396,16 @@ pub(crate) async fn export(server: &Server, authorization: Option<&str>, tenant:
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn spans_by_grpc_need_the_same_rights() {
-    let place = Place::new();
-    let server = Options::default().flag(flag("auth.config", &place.users(""))).start();
-    let other = basic("other", "open sesame");
+async fn grpc_exports_require_the_same_permissions() {
+    let config_dir = ConfigDir::new();
+    let server = ServerOptions::default()
+        .flag(path_flag("auth.config", &config_dir.write_users("")))
+        .start();
+    let other = basic_auth("other", "open sesame");
     for (authorization, tenant, code) in [
         (None, None, Code::Unauthenticated),
         (Some("Bearer wrong"), None, Code::Unauthenticated),
-        (Some(basic("other", "shut").as_str()), None, Code::Unauthenticated),
+        (Some(basic_auth("other", "shut").as_str()), None, Code::Unauthenticated),
         (Some("Bearer select-token"), None, Code::PermissionDenied),
         (Some("Bearer insert-token"), None, Code::Ok),
         (Some("Bearer insert-token"), Some("7"), Code::PermissionDenied),
@@ -409,14 +422,16 @@ async fn spans_by_grpc_need_the_same_rights() {
 }
 
 #[test]
-fn the_answer_asks_for_credentials() {
-    let place = Place::new();
-    let server = Options::default().flag(flag("auth.config", &place.users(""))).start();
+fn an_unauthenticated_request_gets_a_challenge() {
+    let config_dir = ConfigDir::new();
+    let server = ServerOptions::default()
+        .flag(path_flag("auth.config", &config_dir.write_users("")))
+        .start();
     let agent = ureq::Agent::new_with_config(ureq::Agent::config_builder().http_status_as_error(false).build());
-    let answer = agent.get(server.url("/jaeger/api/services")).call().unwrap();
-    let challenge = answer.headers()["www-authenticate"].to_str().unwrap();
+    let response = agent.get(server.url("/jaeger/api/services")).call().unwrap();
+    let challenge = response.headers()["www-authenticate"].to_str().unwrap();
     assert!(challenge.starts_with("Basic realm="), "{challenge}");
-    // Exporters read the answer's body where it has the form of theirs.
+    // Exporters read the response body if it is in the OTLP error format.
     let request = agent.post(server.url("/v1/traces")).content_type("application/json");
     let body = request.send("{}").unwrap().body_mut().read_to_string().unwrap();
     let expected = serde_json::json!({"code": 16, "message": "credentials are required"});
@@ -424,24 +439,25 @@ fn the_answer_asks_for_credentials() {
 }
 
 #[test]
-fn browsers_ask_without_credentials_what_a_page_may_do() {
-    let place = Place::new();
-    let server = Options::default()
-        .flag(flag("auth.config", &place.users("")))
+fn cors_preflight_requests_need_no_credentials() {
+    let config_dir = ConfigDir::new();
+    let server = ServerOptions::default()
+        .flag(path_flag("auth.config", &config_dir.write_users("")))
         .flag("--http.corsOrigins=https://shop.example")
         .start();
     let agent = ureq::Agent::new_with_config(ureq::Agent::config_builder().http_status_as_error(false).build());
-    let ask = |method: &str, path: &str, origin: &str| {
+    let send = |method: &str, path: &str, origin: &str| {
         let request = ureq::http::Request::builder().method(method).uri(server.url(path));
         let request = request
             .header("origin", origin)
             .header("content-type", "application/json")
             .header("access-control-request-method", "POST")
             .header("access-control-request-headers", "authorization,accountid");
-        let answer = agent.run(request.body("{}").unwrap()).unwrap();
+        let response = agent.run(request.body("{}").unwrap()).unwrap();
         let headers = ["access-control-allow-origin", "access-control-allow-headers"];
-        let [origin, allowed] = headers.map(|name| answer.headers().get(name).map(|v| v.to_str().unwrap().to_owned()));
-        (answer.status().as_u16(), origin, allowed)
+        let [origin, allowed] =
+            headers.map(|name| response.headers().get(name).map(|v| v.to_str().unwrap().to_owned()));
+        (response.status().as_u16(), origin, allowed)
     };
     let (shop, other) = ("https://shop.example", "https://other.example");
     let headers = Some("authorization,accountid".to_owned());
@@ -453,20 +469,20 @@ fn browsers_ask_without_credentials_what_a_page_may_do() {
         ("/internal/force_flush", shop, None),
     ] {
         let allowed = allowed.map(str::to_owned);
-        let (status, origin_allowed, headers_allowed) = ask("OPTIONS", path, origin);
+        let (status, origin_allowed, headers_allowed) = send("OPTIONS", path, origin);
         assert_eq!(origin_allowed, allowed, "{path} {origin}");
         if allowed.is_some() {
             assert_eq!((status, &headers_allowed), (200, &headers), "{path} {origin}");
         }
-        // The page can read that credentials are needed. Orders it may not give at all.
-        let (status, origin_allowed, _) = ask("POST", path, origin);
-        let refused = if path.starts_with("/internal") { 403 } else { 401 };
-        assert_eq!((status, origin_allowed), (refused, allowed), "{path} {origin}");
+        // The web page can read that credentials are required. Cross-origin admin requests are always forbidden.
+        let (status, origin_allowed, _) = send("POST", path, origin);
+        let expected_status = if path.starts_with("/internal") { 403 } else { 401 };
+        assert_eq!((status, origin_allowed), (expected_status, allowed), "{path} {origin}");
     }
 }
 
 #[tokio::test]
-async fn the_files_in_the_documentation_are_good() {
+async fn the_config_examples_in_the_docs_are_valid() {
     let only_example = |name: &str| {
         let page = fs::read_to_string(format!("{}/../docs/security/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap();
         let blocks = page.split("```toml\n").skip(1);
@@ -476,13 +492,13 @@ async fn the_files_in_the_documentation_are_good() {
     };
     let users = &only_example("users-rbac.md");
     let tenants = &only_example("multi-tenancy.md");
-    let place = Place::new();
+    let config_dir = ConfigDir::new();
     let access = |users: &str| AccessConfig {
-        auth_config: Some(place.write("users.toml", users)),
+        auth_config: Some(config_dir.write("users.toml", users)),
         ..AccessConfig::default()
     };
-    // Whoever copies the page as it is must not run with secrets that all can read.
-    let read = |users: &str| access(users).access(ClusterSecrets::default());
+    // An unedited copy of the example must be rejected, so that nobody runs with publicly known secrets.
+    let read = |users: &str| access(users).load(ClusterSecrets::default());
     assert!(read(users).is_err());
     let filled = users
         .replace("SHA-256 OF THE ADMIN TOKEN", &"0".repeat(64))
@@ -493,13 +509,13 @@ async fn the_files_in_the_documentation_are_good() {
         );
     assert!(read(&filled).is_ok(), "{:?}", read(&filled).err());
     let tenancy = TenantConfig {
-        tenant_config: Some(place.write("tenants.toml", tenants)),
+        tenant_config: Some(config_dir.write("tenants.toml", tenants)),
     };
     assert!(tenancy.tenants().is_ok(), "{:?}", tenancy.tenants().err());
 }
 
 #[tokio::test]
-async fn the_examples_of_providers_are_taken() {
+async fn the_provider_examples_in_the_docs_are_valid() {
     let page = fs::read_to_string(concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/../docs/security/sso-providers.md"
@@ -508,15 +524,15 @@ async fn the_examples_of_providers_are_taken() {
     let blocks = page.split("```toml\n").skip(1);
     let examples: Vec<&str> = blocks.filter_map(|rest| rest.split("```").next()).collect();
     assert_eq!(examples.len(), 3);
-    let place = Place::new();
-    let secret = place.write("client-secret", "x");
+    let config_dir = ConfigDir::new();
+    let secret = config_dir.write("client-secret", "x");
     for example in examples {
         let users = example.replace("/etc/vt/client-secret", secret.to_str().unwrap());
         let config = AccessConfig {
-            auth_config: Some(place.write("users.toml", &users)),
+            auth_config: Some(config_dir.write("users.toml", &users)),
             ..AccessConfig::default()
         };
-        let read = config.access(ClusterSecrets::default());
+        let read = config.load(ClusterSecrets::default());
         assert!(read.is_ok(), "{:?} in\n{example}", read.err());
     }
 }

@@ -1,79 +1,83 @@
-//! Backups: a snapshot is copied away, all data is lost, and nodes that begin with the copy hold what it held.
+//! Backup and restore: a snapshot is copied elsewhere, all data is lost, and nodes that start from the copy hold the
+//! same data as the snapshot.
 
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
-use tests::backup::{copy, copy_snapshots};
-use tests::cluster::{Cluster, Layout};
-use tests::documents::{Document, Operator};
-use tests::load::{self, Load};
-use tests::process::{Client, Options, Server};
+use tests::backup::{copy_dir, copy_snapshots};
+use tests::cluster::{Cluster, ClusterLayout};
+use tests::documents::{ManualPage, OperatorShell};
+use tests::load::{self, Workload};
+use tests::process::{Client, Server, ServerOptions};
 use tests::vtctl::{vtctl, vtctl_json};
 
-/// Makes a snapshot, and returns what it says of itself.
-fn snapshot(node: &Server, name: &str) -> Value {
-    let (status, body) = node.order(&format!("/internal/snapshot/create?name={name}"), "text/plain", b"");
+/// Creates a snapshot and returns its description.
+fn create_snapshot(node: &Server, name: &str) -> Value {
+    let (status, body) = node.admin_request(&format!("/internal/snapshot/create?name={name}"), "text/plain", b"");
     assert_eq!(status, 200, "{body}");
-    let answer: Value = serde_json::from_str(&body).expect("JSON");
-    answer["snapshot"].clone()
+    let response: Value = serde_json::from_str(&body).expect("JSON");
+    response["snapshot"].clone()
 }
 
-/// What the manual has below a heading: the commands that create a snapshot, list all, and delete it.
-fn manual(heading: &str) -> [String; 3] {
-    let commands = Document::open("operate/backup.md").commands(heading).concat();
+/// Returns the commands under a heading of the backup manual, which create, list and delete a snapshot.
+fn documented_commands(heading: &str) -> [String; 3] {
+    let commands = ManualPage::open("operate/backup.md").commands(heading).concat();
     let lines: Vec<String> = commands.lines().map(str::to_owned).collect();
     lines.try_into().expect("three commands")
 }
 
-/// The flag by which the manual restores a single node, with the backup in `path`.
-fn restoring_from(path: &Path) -> String {
-    let commands = Document::open("operate/backup.md").commands("Restore").concat();
+/// Returns the flag that the manual uses to restore a single node, pointed at the backup in `path`.
+fn documented_restore_flag(path: &Path) -> String {
+    let commands = ManualPage::open("operate/backup.md").commands("Restore").concat();
     let flag = commands.split_whitespace().find(|word| word.contains("restoreFrom="));
     let flag = flag.expect("a flag with a backup");
     assert!(flag.ends_with("=/backup/monday"), "{flag}");
     flag.replace("/backup/monday", &path.display().to_string())
 }
 
-fn count(load: &Load, node: &Client) -> usize {
+fn count(load: &Workload, node: &Client) -> usize {
     let (status, body) = node.get(&load.count_path("query"));
     assert_eq!(status, 200, "{body}");
-    let answer: Value = serde_json::from_str(&body).expect("JSON");
-    answer["n"].as_str().expect("a count").parse().expect("a number")
+    let response: Value = serde_json::from_str(&body).expect("JSON");
+    response["n"].as_str().expect("a count").parse().expect("a number")
 }
 
 #[test]
-fn a_single_nodes_backup_has_all_that_was_acknowledged_before_it() {
+fn a_single_node_backup_has_all_spans_acknowledged_before_it() {
     let node = Server::new();
-    let load = Load::new(load::now(), 1, &[0]);
-    let (least, backup) = std::thread::scope(|scope| {
+    let load = Workload::new(load::now(), 1, &[0]);
+    let (min_spans, backup) = std::thread::scope(|scope| {
         let url = node.url("");
         let sending = &load;
-        scope.spawn(move || sending.run_on(0, &[url], Duration::ZERO));
+        scope.spawn(move || sending.run_on_cluster(0, &[url], Duration::ZERO));
         let _stop = load.stop_on_drop();
         load.wait_for_acknowledged(100);
-        let least = load.stored_spans();
-        let (operator, [create, list, delete]) = (Operator::at(node.http_addr()), manual("Back up a single node"));
+        let min_spans = load.stored_spans();
+        let (operator, [create, list, delete]) = (
+            OperatorShell::for_node(node.http_addr()),
+            documented_commands("Back up a single node"),
+        );
         operator.run(&create);
         load.wait_for_more(100);
         let backup = tempfile::tempdir().expect("a directory");
-        copy(&node.data_dir().join("snapshots/monday"), backup.path());
+        copy_dir(&node.data_dir().join("snapshots/monday"), backup.path());
         assert!(operator.run(&list).contains("monday"));
         operator.run(&delete);
         assert!(!operator.run(&list).contains("monday"));
-        (least, backup)
+        (min_spans, backup)
     });
-    let flag = restoring_from(backup.path());
-    let most = format!("--search.maxTraces={}", load::MAX_TRACES);
-    let mut restored = Options::default().flag(flag).flag(most).start();
+    let flag = documented_restore_flag(backup.path());
+    let max_traces_flag = format!("--search.maxTraces={}", load::MAX_TRACES);
+    let mut restored = ServerOptions::default().flag(flag).flag(max_traces_flag).start();
     let found = count(&load, &restored);
     assert!(
-        (least..load.stored_spans()).contains(&found),
-        "{found}, at least {least}"
+        (min_spans..load.stored_spans()).contains(&found),
+        "{found}, at least {min_spans}"
     );
-    // It goes on by itself, and restores nothing over what it has.
-    let more = Load::new(load::now(), 2, &[0]);
+    // The restored node accepts new spans, and a restart does not restore over its data.
+    let more = Workload::new(load::now(), 2, &[0]);
     more.run(0, &restored.url(""), 20);
     restored.stop();
     restored.start_again();
@@ -83,21 +87,21 @@ fn a_single_nodes_backup_has_all_that_was_acknowledged_before_it() {
 }
 
 #[test]
-fn snapshots_are_listed_and_deleted_and_lead_nowhere_else() {
+fn snapshots_are_listed_and_deleted_and_invalid_names_are_rejected() {
     let node = Server::new();
-    let post = |path: &str| node.order(&format!("/internal/snapshot/{path}"), "text/plain", b"");
+    let post = |path: &str| node.admin_request(&format!("/internal/snapshot/{path}"), "text/plain", b"");
     let names = || -> Vec<String> {
-        let answer: Value = serde_json::from_str(&post("list").1).expect("JSON");
-        let snapshots = answer["snapshots"].as_array().expect("snapshots").iter();
+        let response: Value = serde_json::from_str(&post("list").1).expect("JSON");
+        let snapshots = response["snapshots"].as_array().expect("snapshots").iter();
         snapshots
-            .map(|one| one["name"].as_str().expect("a name").to_owned())
+            .map(|entry| entry["name"].as_str().expect("a name").to_owned())
             .collect()
     };
     assert!(names().is_empty());
-    snapshot(&node, "b");
-    snapshot(&node, "a");
-    let (status, own) = post("create");
-    assert_eq!(status, 200, "{own}");
+    create_snapshot(&node, "b");
+    create_snapshot(&node, "a");
+    let (status, body) = post("create");
+    assert_eq!(status, 200, "{body}");
     assert!(
         names().starts_with(&["a".into()]) && names().len() == 3,
         "{:?}",
@@ -123,16 +127,16 @@ fn snapshots_are_listed_and_deleted_and_lead_nowhere_else() {
     assert_eq!(kept, 2, "nothing half made is left");
 }
 
-/// What each storage node holds, by its id.
+/// Returns the slot digests of each storage node, by node id.
 fn digests(cluster: &Cluster) -> BTreeMap<String, Value> {
-    let of = |node: &Server| {
-        let answer = node.get_json("/internal/digest");
+    let node_digests = |node: &Server| {
+        let response = node.get_json("/internal/digest");
         (
-            answer["node"].as_str().expect("an id").to_owned(),
-            answer["slots"].clone(),
+            response["node"].as_str().expect("an id").to_owned(),
+            response["slots"].clone(),
         )
     };
-    cluster.storage.iter().map(of).collect()
+    cluster.storage.iter().map(node_digests).collect()
 }
 
 fn peers(cluster: &Cluster) -> String {
@@ -144,13 +148,14 @@ fn peers(cluster: &Cluster) -> String {
     addrs.join(",")
 }
 
-/// There is `monday` on all of them; it is gone from one, and then from all.
+/// Checks listing and deletion of the snapshot `monday`, which exists on all nodes. It is deleted from one node, and
+/// then from the rest.
 fn check_snapshots_of_all_members(cluster: &Cluster) {
     let addr = peers(cluster);
     let complete = || {
         let listed = vtctl_json(&["snapshot", "list", "--addr", &addr]);
         let snapshots = listed["snapshots"].as_array().expect("snapshots").iter();
-        snapshots.map(|one| one["complete"] == true).collect::<Vec<_>>()
+        snapshots.map(|entry| entry["complete"] == true).collect::<Vec<_>>()
     };
     assert_eq!(complete(), [true]);
     let again = vtctl(&["snapshot", "create", "monday", "--addr", &addr], &[]);
@@ -159,7 +164,7 @@ fn check_snapshots_of_all_members(cluster: &Cluster) {
         again.stderr.contains("not created on 3 of 3") && again.stdout.contains("already"),
         "{again:?}"
     );
-    cluster.storage[0].order("/internal/snapshot/delete?name=monday", "text/plain", b"");
+    cluster.storage[0].admin_request("/internal/snapshot/delete?name=monday", "text/plain", b"");
     assert_eq!(complete(), [false]);
     let rest = vtctl(&["snapshot", "delete", "monday", "--yes", "--addr", &addr], &[]);
     assert!(rest.stderr.contains("not deleted on 1 of 3"), "{rest:?}");
@@ -167,43 +172,46 @@ fn check_snapshots_of_all_members(cluster: &Cluster) {
 }
 
 #[test]
-fn a_backup_is_restored_under_other_addresses_beside_the_living_cluster() {
-    let old = Layout::default().start();
-    let load = Load::new(load::now(), 3, &[0, 1]);
+fn a_backup_is_restored_at_other_addresses_beside_the_running_cluster() {
+    let old = ClusterLayout::default().start();
+    let load = Workload::new(load::now(), 3, &[0, 1]);
     load.run(0, &old.insert[0].url(""), 60);
     old.wait_for_equal_digests();
     let before = digests(&old);
     let backup = tempfile::tempdir().expect("a directory");
-    let (operator, [create, list, delete]) = (Operator::at(old.storage[0].http_addr()), manual("Back up a cluster"));
-    // One of another day before, which is deleted again.
+    let (operator, [create, list, delete]) = (
+        OperatorShell::for_node(old.storage[0].http_addr()),
+        documented_commands("Back up a cluster"),
+    );
+    // First create and delete an earlier snapshot.
     operator.run(&create);
     assert!(operator.run(&list).contains("monday"));
     operator.run(&delete);
     let addr = peers(&old);
-    let made = vtctl_json(&["snapshot", "create", "monday", "--addr", &addr]);
-    let made = made["members"].as_array().expect("members");
-    let is_made = |one: &Value| one["done"] == true && one["version"] == made[0]["version"];
-    assert!(made.len() == 3 && made.iter().all(is_made), "{made:?}");
+    let created = vtctl_json(&["snapshot", "create", "monday", "--addr", &addr]);
+    let members = created["members"].as_array().expect("members");
+    let is_created = |entry: &Value| entry["done"] == true && entry["version"] == members[0]["version"];
+    assert!(members.len() == 3 && members.iter().all(is_created), "{members:?}");
     let restore_from = copy_snapshots(&old, "monday", backup.path());
     check_snapshots_of_all_members(&old);
-    // What comes later is in the old cluster alone.
-    let later = Load::new(load::now(), 4, &[0]);
+    // Later spans exist only in the old cluster.
+    let later = Workload::new(load::now(), 4, &[0]);
     later.run(0, &old.insert[0].url(""), 20);
 
-    let layout = Layout {
+    let layout = ClusterLayout {
         restore_from,
-        ..Layout::default()
+        ..ClusterLayout::default()
     };
     let mut restored = layout.start();
     let id = |cluster: &Cluster| cluster.status("/cluster/status")["cluster"].clone();
     assert_ne!(id(&restored), id(&old), "it is another cluster");
     assert_eq!(digests(&restored), before);
     load.check(&restored.select[0]);
-    // It takes writes, and new members.
-    let more = Load::new(load::now(), 5, &[0]);
+    // The restored cluster accepts writes and new members.
+    let more = Workload::new(load::now(), 5, &[0]);
     more.run(0, &restored.insert[0].url(""), 20);
     more.check(&restored.select[0]);
-    restored.join(&Layout::default());
+    restored.join(&ClusterLayout::default());
     restored.wait_in_sync();
 
     old.wait_in_sync();

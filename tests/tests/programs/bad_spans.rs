@@ -1,22 +1,24 @@
-//! Bad spans in good requests: they are refused with the reason, and do not spoil the good ones beside them.
+//! Invalid spans in valid requests. They are rejected with a reason, and do not affect the valid spans of the same
+//! request.
 
 use super::bad_input::{
-    DAY, JSON, MIB, PROTOBUF, assert_log_is_clean, assert_unharmed, nested, post, post_spans, refused, span, stored,
+    DAY, JSON, MIB, PROTOBUF, assert_healthy, assert_log_is_clean, assert_reply, nested_attribute, post, post_spans,
+    span, stored_spans,
 };
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use prost::Message;
-use tests::load::{self, attribute, request_of};
+use tests::load::{self, attribute, request_for_service};
 use tests::process::Server;
 
-/// There is no limit of a span's size but that of the request.
+/// The size of a span is limited only by the maximum request size.
 #[test]
-fn a_span_of_forty_megabytes() {
+fn a_forty_megabyte_span_is_stored() {
     let server = Server::new();
     let mut large = span(1);
     large.attributes = vec![attribute("large", Value::StringValue("x".repeat(40 * MIB)))];
     post_spans(&server, &[large], &[]);
-    let spans = stored(&server, 1);
+    let spans = stored_spans(&server, 1);
     let text = spans[0]["tags"][0]["value"].as_str().expect("a text");
     assert_eq!(text.len(), 40 * MIB);
     assert_eq!(server.get("/health").0, 200);
@@ -24,9 +26,9 @@ fn a_span_of_forty_megabytes() {
 }
 
 #[test]
-fn invalid_ids_and_absurd_times() {
+fn invalid_ids_and_out_of_range_times_are_rejected() {
     let server = Server::new();
-    let damages: [fn(&mut Span); 11] = [
+    let rejected_changes: [fn(&mut Span); 11] = [
         |s| s.trace_id.clear(),
         |s| s.trace_id = vec![0; 16],
         |s| s.trace_id.push(1),
@@ -39,21 +41,21 @@ fn invalid_ids_and_absurd_times() {
         |s| s.start_time_unix_nano += 3 * DAY,
         |s| s.start_time_unix_nano = u64::MAX,
     ];
-    let keep: [fn(&mut Span); 5] = [
+    let accepted_changes: [fn(&mut Span); 5] = [
         |s| s.end_time_unix_nano = u64::MAX,
         |s| s.end_time_unix_nano = 0,
         |s| s.end_time_unix_nano = s.start_time_unix_nano - 1,
         |s| s.start_time_unix_nano -= 6 * DAY,
         |s| s.parent_span_id = s.span_id.clone(),
     ];
-    let make = |(id, damage): (u64, &fn(&mut Span))| {
+    let make = |(id, change): (u64, &fn(&mut Span))| {
         let mut span = span(id);
-        damage(&mut span);
+        change(&mut span);
         span
     };
-    let kept: Vec<Span> = (1..).zip(&keep).map(make).collect();
-    let broken = (100..).zip(&damages).map(make);
-    // Good and bad ones alternate.
+    let kept: Vec<Span> = (1..).zip(&accepted_changes).map(make).collect();
+    let broken = (100..).zip(&rejected_changes).map(make);
+    // Valid and invalid spans alternate.
     let mixed: Vec<Span> = broken
         .enumerate()
         .flat_map(|(n, bad)| [Some(bad), kept.get(n).cloned()])
@@ -68,21 +70,21 @@ fn invalid_ids_and_absurd_times() {
         "2 spans: start time is later than --futureRetention allows",
     ];
     post_spans(&server, &mixed, &rejections);
-    // Half of the SDKs do not show their users what they are answered.
+    // The rejection is also logged, because half of the SDKs do not show the response to their users.
     let line = server.wait_for_log("spans were rejected or stored with changes");
     for part in ["127.0.0.1", "bad-input", rejections[0]] {
         assert!(line.contains(part), "{line}");
     }
     for id in 100..111 {
-        assert!(stored(&server, id).is_empty(), "span {id} is stored");
+        assert!(stored_spans(&server, id).is_empty(), "span {id} is stored");
     }
-    assert_unharmed(server, &[1, 2, 3, 4, 5]);
+    assert_healthy(server, &[1, 2, 3, 4, 5]);
 }
 
 #[test]
-fn ten_thousand_attributes() {
+fn ten_thousand_attributes_are_stored_and_more_are_rejected() {
     let server = Server::new();
-    let many = |id, count: u64| Span {
+    let with_attributes = |id, count: u64| Span {
         attributes: (0..count)
             .map(|n| attribute(&format!("key {n}"), Value::IntValue(n as i64)))
             .collect(),
@@ -96,11 +98,16 @@ fn ten_thousand_attributes() {
     ];
     post_spans(
         &server,
-        &[many(1, 10_000), many(2, 10_001), long_key, span(4)],
+        &[
+            with_attributes(1, 10_000),
+            with_attributes(2, 10_001),
+            long_key,
+            span(4),
+        ],
         &rejections,
     );
     let has_all = |server: &Server| {
-        let spans = stored(server, 1);
+        let spans = stored_spans(server, 1);
         let tags = spans[0]["tags"].as_array().expect("tags");
         let is_key = |n: u64| move |tag: &&serde_json::Value| tag["key"] == format!("key {n}") && tag["value"] == n;
         assert!(tags.len() >= 10_000, "{} tags", tags.len());
@@ -111,11 +118,11 @@ fn ten_thousand_attributes() {
     has_all(&server);
     assert_eq!(server.post("/internal/force_flush", "", b"").0, 200);
     has_all(&server);
-    assert_unharmed(server, &[1, 4]);
+    assert_healthy(server, &[1, 4]);
 }
 
 #[test]
-fn huge_nesting() {
+fn deeply_nested_values_are_rejected() {
     let server = Server::new();
     let with = |id, attribute| Span {
         attributes: vec![attribute],
@@ -123,18 +130,18 @@ fn huge_nesting() {
     };
     post_spans(
         &server,
-        &[with(1, nested(32)), with(2, nested(33)), span(3)],
+        &[with(1, nested_attribute(32)), with(2, nested_attribute(33)), span(3)],
         &["1 span: attribute value nested deeper than --insert.maxValueDepth"],
     );
     let deep = raw_request(&deep_span(4, 200_000), &span(5).encode_to_vec());
     let reply = post(&server, PROTOBUF, &deep);
-    refused(
+    assert_reply(
         &reply,
         200,
         "1 span: attribute value nested deeper than --insert.maxValueDepth",
     );
-    // Groups, which no field of OTLP is, each in the last.
-    refused(
+    // Nested protobuf groups, a wire type that no OTLP field uses.
+    assert_reply(
         &post(&server, PROTOBUF, &b"\x7b".repeat(500_000)),
         400,
         "not an OTLP protobuf trace request",
@@ -158,7 +165,7 @@ fn huge_nesting() {
         JSON,
         json(6, &format!(r#""attributes":[{{"key":"deep","value":{value}}}]"#)).as_bytes(),
     );
-    refused(
+    assert_reply(
         &reply,
         200,
         "1 span: attribute value nested deeper than --insert.maxValueDepth",
@@ -166,28 +173,28 @@ fn huge_nesting() {
     let unknown = format!(r#""unknown":{}{}"#, "[".repeat(depth), "]".repeat(depth));
     assert_eq!(post(&server, JSON, json(7, &unknown).as_bytes()).status, 200);
     let open = format!(r#"{{"resourceSpans":{}"#, "[".repeat(depth));
-    refused(
+    assert_reply(
         &post(&server, JSON, open.as_bytes()),
         400,
         "not an OTLP JSON trace request",
     );
-    assert_unharmed(server, &[1, 3, 5, 7]);
+    assert_healthy(server, &[1, 3, 5, 7]);
 }
 
-/// A span with an attribute of so many arrays in one another that no recursion can write it.
+/// Encodes a span whose attribute has arrays nested too deeply for a recursive encoder.
 fn deep_span(id: u64, depth: usize) -> Vec<u8> {
-    let mut fronts = Vec::with_capacity(2 * depth);
+    let mut headers = Vec::with_capacity(2 * depth);
     let mut length = 0;
     for _ in 0..depth {
         // AnyValue.array_value and ArrayValue.values, from the inside out
         for tag in [1 << 3 | 2, 5 << 3 | 2] {
-            let mut front = vec![tag];
-            prost::encoding::encode_varint(length, &mut front);
-            length += front.len() as u64;
-            fronts.push(front);
+            let mut header = vec![tag];
+            prost::encoding::encode_varint(length, &mut header);
+            length += header.len() as u64;
+            headers.push(header);
         }
     }
-    let value: Vec<u8> = fronts.into_iter().rev().flatten().collect();
+    let value: Vec<u8> = headers.into_iter().rev().flatten().collect();
     let mut key_value = Vec::new();
     prost::encoding::string::encode(1, &"deep".to_owned(), &mut key_value);
     prost::encoding::bytes::encode(2, &value, &mut key_value);
@@ -196,10 +203,10 @@ fn deep_span(id: u64, depth: usize) -> Vec<u8> {
     bytes
 }
 
-/// A request with two spans as they stand.
+/// Builds a request from two already encoded spans.
 fn raw_request(first: &[u8], second: &[u8]) -> Vec<u8> {
-    let mut whole = request_of("bad-input", Vec::new());
-    let mut group = whole.resource_spans.remove(0);
+    let mut template = request_for_service("bad-input", Vec::new());
+    let mut group = template.resource_spans.remove(0);
     group.scope_spans.clear();
     let (mut scope, mut resource, mut request) = (Vec::new(), group.encode_to_vec(), Vec::new());
     for span in [first, second] {

@@ -1,48 +1,49 @@
-//! A cluster in which all say who they are: TLS on every socket, certificates on both sides between nodes, and a secret.
+//! A cluster in which all nodes authenticate: TLS on every socket, mutual TLS between nodes, and a shared secret.
 
-use crate::flag;
-use common::rpc::{Credentials, RemoteNode, Secret, SecretConfig};
+use crate::path_flag;
+use common::rpc::{NodeCredentials, SecretConfig, SharedSecret, StorageNodeClient};
 use common::tls::StorageNodeTlsConfig;
-use tests::certificates::{Authority, Files, Term};
-use tests::cluster::Layout;
+use tests::certificates::{CertificateFiles, CertificateValidity, TestAuthority};
+use tests::cluster::ClusterLayout;
 use tests::sample;
 use tonic::Code;
 
 const SECRET: &str = "sesame-of-the-cluster";
 
-/// A pair of files under the flags that begin with `prefix`.
-fn pair(prefix: &str, files: &Files) -> [String; 2] {
+/// Returns the certificate and key flags that begin with `prefix`.
+fn certificate_flags(prefix: &str, files: &CertificateFiles) -> [String; 2] {
     [
-        flag(&format!("{prefix}CertFile"), &files.certificate),
-        flag(&format!("{prefix}KeyFile"), &files.key),
+        path_flag(&format!("{prefix}CertFile"), &files.certificate),
+        path_flag(&format!("{prefix}KeyFile"), &files.key),
     ]
 }
 
 #[test]
-fn a_cluster_with_certificates_and_a_secret_works_and_lets_no_stranger_in() {
+fn a_cluster_with_mutual_tls_and_a_secret_works_and_rejects_unauthenticated_clients() {
     let dir = tempfile::tempdir().unwrap();
-    let authority = Authority::new();
+    let authority = TestAuthority::new();
     let ca = authority.write(dir.path(), "ca.crt");
-    let [storage, front] = ["storage", "front"].map(|name| authority.issue(dir.path(), name, Term::Good));
+    let [storage, front] =
+        ["storage", "front"].map(|name| authority.issue(dir.path(), name, CertificateValidity::Valid));
     let secret = dir.path().join("secret");
     std::fs::write(&secret, SECRET).unwrap();
 
-    let common = |own: &Files| {
-        let mut flags = vec!["--tls".to_owned(), flag("cluster.secretFile", &secret)];
-        flags.extend(pair("tls", own));
+    let common_flags = |files: &CertificateFiles| {
+        let mut flags = vec!["--tls".to_owned(), path_flag("cluster.secretFile", &secret)];
+        flags.extend(certificate_flags("tls", files));
         flags
     };
-    let mut storage_flags = common(&storage);
-    storage_flags.extend(["--internal.tls".to_owned(), flag("internal.tlsCAFile", &ca)]);
-    let mut front_flags = common(&front);
-    front_flags.extend(["--storageNode.tls".to_owned(), flag("storageNode.tlsCAFile", &ca)]);
-    front_flags.extend(pair("storageNode.tls", &front));
-    let layout = Layout {
+    let mut storage_flags = common_flags(&storage);
+    storage_flags.extend(["--internal.tls".to_owned(), path_flag("internal.tlsCAFile", &ca)]);
+    let mut front_flags = common_flags(&front);
+    front_flags.extend(["--storageNode.tls".to_owned(), path_flag("storageNode.tlsCAFile", &ca)]);
+    front_flags.extend(certificate_flags("storageNode.tls", &front));
+    let layout = ClusterLayout {
         storage_flags,
         insert_flags: front_flags.clone(),
         select_flags: front_flags,
-        authority: Some(authority.pem().to_owned()),
-        ..Layout::default()
+        ca_pem: Some(authority.pem().to_owned()),
+        ..ClusterLayout::default()
     };
     let cluster = layout.start();
 
@@ -53,37 +54,37 @@ fn a_cluster_with_certificates_and_a_secret_works_and_lets_no_stranger_in() {
     cluster.wait_for_equal_digests();
 
     let addr = cluster.storage[0].http_addr().to_string();
-    let trusting = StorageNodeTlsConfig {
+    let without_client_cert = StorageNodeTlsConfig {
         storage_node_tls: true,
         storage_node_tls_ca_file: Some(ca),
         ..StorageNodeTlsConfig::default()
     };
-    let certified = StorageNodeTlsConfig {
+    let with_client_cert = StorageNodeTlsConfig {
         storage_node_tls_cert_file: Some(front.certificate),
         storage_node_tls_key_file: Some(front.key),
-        ..trusting.clone()
+        ..without_client_cert.clone()
     };
-    let known = SecretConfig {
+    let secret_config = SecretConfig {
         cluster_secret_file: Some(secret),
     };
-    let known = || known.credentials().unwrap();
-    let unknown = || Credentials::new(Secret::new(b"another"));
+    let right_secret = || secret_config.credentials().unwrap();
+    let wrong_secret = || NodeCredentials::new(SharedSecret::new(b"another"));
     let plain = StorageNodeTlsConfig::default();
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(async {
         for (credentials, tls, code) in [
-            (known(), &certified, Code::Ok),
-            (known(), &trusting, Code::Unauthenticated),
-            (unknown(), &certified, Code::Unauthenticated),
-            (Credentials::default(), &certified, Code::Unauthenticated),
-            (known(), &plain, Code::Unavailable),
+            (right_secret(), &with_client_cert, Code::Ok),
+            (right_secret(), &without_client_cert, Code::Unauthenticated),
+            (wrong_secret(), &with_client_cert, Code::Unauthenticated),
+            (NodeCredentials::default(), &with_client_cert, Code::Unauthenticated),
+            (right_secret(), &plain, Code::Unavailable),
         ] {
-            let node = RemoteNode::new(&addr, credentials.with_tls(tls.client().unwrap())).unwrap();
-            let answer = node.hello().await;
-            let got = answer.as_ref().map_or_else(|status| status.code(), |_| Code::Ok);
-            // What a client makes of a connection that speaks another protocol differs.
-            let is_expected = got == code || (code == Code::Unavailable && answer.is_err());
-            assert!(is_expected, "{tls:?}: {answer:?}");
+            let node = StorageNodeClient::new(&addr, credentials.with_tls(tls.client().unwrap())).unwrap();
+            let response = node.hello().await;
+            let got = response.as_ref().map_or_else(|status| status.code(), |_| Code::Ok);
+            // The error that a client reports for a protocol mismatch varies.
+            let is_expected = got == code || (code == Code::Unavailable && response.is_err());
+            assert!(is_expected, "{tls:?}: {response:?}");
         }
     });
     for node in cluster.storage.iter().chain(&cluster.insert).chain(&cluster.select) {

@@ -1,7 +1,8 @@
-//! Tokens and costs in a real cluster: all query languages give the same numbers for all dialects, at the prices of the moment.
+//! LLM tokens and costs in a real cluster. All query languages return the same numbers for all attribute conventions,
+//! at the current prices.
 
-use crate::flag;
-use crate::other_protocols::until;
+use crate::jaeger_and_zipkin::wait_until;
+use crate::path_flag;
 use common::ids::{SpanId, TraceId};
 use common::span::{Resource, Span, StatusCode};
 use common::time::UnixNanos;
@@ -9,19 +10,19 @@ use common::value::{AttrValue, Attribute};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fs;
-use tests::cluster::Layout;
+use tests::cluster::ClusterLayout;
 use tests::contract_suite::encode;
-use tests::process::{Options, Server};
+use tests::process::{Server, ServerOptions};
 
 const PRICES: &str = "[[model]]\nmatch = 'large*'\ninput = 2.5\ncache_read = 0.25\ncache_write = 3.125\noutput = 10\n";
 
 const SERVICE: &str = "resource_attr:service.name";
 
-/// Of 5 fresh tokens, 1200 from the cache, 130 into it, and 40 answered.
+/// The cost of 5 uncached input tokens, 1200 read from the cache, 130 written to it, and 40 output tokens.
 const COST: f64 = 0.001_118_75;
 
-/// Service, and the attributes of its call of a model and of its call of a tool.
-const RUNS: [(&str, &str, &str); 4] = [
+/// For each agent run: the service name, the attributes of its model call, and the attributes of its tool call.
+const AGENT_RUNS: [(&str, &str, &str); 4] = [
     (
         "otel",
         "gen_ai.operation.name=chat gen_ai.request.model=large gen_ai.usage.input_tokens=1335 gen_ai.usage.output_tokens=40 \
@@ -47,11 +48,11 @@ const RUNS: [(&str, &str, &str); 4] = [
     ),
 ];
 
-/// A trace for each run: an agent that repeats the tokens, a call of a model, and a tool that fails.
+/// Returns a trace for each run: an agent span that repeats the token count, a model call, and a failed tool call.
 fn spans() -> Vec<Span> {
     let start = UnixNanos::now().0 - 600_000_000_000;
     let mut spans = Vec::new();
-    for (trace, (service, call, tool)) in (1u8..).zip(RUNS) {
+    for (trace, (service, call, tool)) in (1u8..).zip(AGENT_RUNS) {
         let span = |id: u8, pairs: &str| Span {
             trace_id: TraceId([trace; 16]),
             span_id: SpanId([id; 8]),
@@ -85,17 +86,17 @@ fn attribute(pair: &str) -> Attribute {
     Attribute::new(key, number.unwrap_or_else(|_| text.into()))
 }
 
-/// Numbers by service, rounded to twelve places.
-type Numbers = BTreeMap<String, String>;
+/// Values by service, rounded to twelve decimal places.
+type ValuesByService = BTreeMap<String, String>;
 
-fn numbers<'s>(found: impl IntoIterator<Item = (&'s str, f64)>) -> Numbers {
+fn values_by_service<'s>(found: impl IntoIterator<Item = (&'s str, f64)>) -> ValuesByService {
     let found = found.into_iter().filter(|(_, number)| !number.is_nan());
     found
         .map(|(service, number)| (service.to_owned(), format!("{number:.12}")))
         .collect()
 }
 
-fn ask(server: &Server, path: &str, key: &str, query: &str) -> (u16, String) {
+fn send_query(server: &Server, path: &str, key: &str, query: &str) -> (u16, String) {
     let mut arguments = url::form_urlencoded::Serializer::new(String::new());
     let now = UnixNanos::now().0 / 1_000_000_000;
     arguments.append_pair(key, query);
@@ -104,8 +105,8 @@ fn ask(server: &Server, path: &str, key: &str, query: &str) -> (u16, String) {
     server.get(&format!("/select/{path}?{}", arguments.finish()))
 }
 
-fn answer(server: &Server, path: &str, key: &str, query: &str) -> Vec<Value> {
-    let (status, text) = ask(server, path, key, query);
+fn query_json(server: &Server, path: &str, key: &str, query: &str) -> Vec<Value> {
+    let (status, text) = send_query(server, path, key, query);
     assert_eq!(status, 200, "{query}: {text}");
     text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
@@ -114,31 +115,31 @@ fn number(text: &Value) -> f64 {
     text.as_str().map_or(f64::NAN, |text| text.parse().unwrap())
 }
 
-fn traceql(server: &Server, query: &str) -> Numbers {
+fn traceql(server: &Server, query: &str) -> ValuesByService {
     let query = format!("{query} by (resource.service.name)");
-    let answer = answer(server, "tempo/api/metrics/query", "q", &query);
-    let series = answer[0]["series"].as_array().into_iter().flatten();
-    numbers(series.map(|series| {
+    let response = query_json(server, "tempo/api/metrics/query", "q", &query);
+    let series = response[0]["series"].as_array().into_iter().flatten();
+    values_by_service(series.map(|series| {
         let service = series["labels"][0]["value"]["stringValue"].as_str().unwrap();
         (service, series["value"].as_f64().unwrap_or_default())
     }))
 }
 
-/// Of rows that have the number as `n`.
-fn logsql(server: &Server, query: &str) -> Numbers {
-    let rows = answer(server, "logsql/query", "query", query);
+/// Runs a LogsQL query whose rows have the value in the field `n`.
+fn logsql(server: &Server, query: &str) -> ValuesByService {
+    let rows = query_json(server, "logsql/query", "query", query);
     let rows = rows.iter();
-    numbers(rows.map(|row| (row[SERVICE].as_str().unwrap(), number(&row["n"]))))
+    values_by_service(rows.map(|row| (row[SERVICE].as_str().unwrap(), number(&row["n"]))))
 }
 
-fn stats(server: &Server, function: &str) -> Numbers {
+fn stats(server: &Server, function: &str) -> ValuesByService {
     logsql(server, &format!("* | stats by ({SERVICE:?}) {function} n"))
 }
 
-fn promql(server: &Server, query: &str) -> Numbers {
-    let answer = answer(server, "prometheus/api/v1/query", "query", query);
-    let series = answer[0]["data"]["result"].as_array().unwrap().iter();
-    numbers(series.map(|series| {
+fn promql(server: &Server, query: &str) -> ValuesByService {
+    let response = query_json(server, "prometheus/api/v1/query", "query", query);
+    let series = response[0]["data"]["result"].as_array().unwrap().iter();
+    values_by_service(series.map(|series| {
         (
             series["metric"]["service"].as_str().unwrap(),
             number(&series["value"][1]),
@@ -146,26 +147,26 @@ fn promql(server: &Server, query: &str) -> Numbers {
     }))
 }
 
-fn increase(server: &Server, selector: &str) -> Numbers {
+fn increase(server: &Server, selector: &str) -> ValuesByService {
     promql(server, &format!("sum by (service) (increase({selector}[1h]))"))
 }
 
-/// The same number for the three dialects, and another or none for the model without a price.
-fn expected(each: f64, unpriced: f64) -> Numbers {
-    numbers(RUNS.map(|(service, ..)| (service, if service == "unpriced" { unpriced } else { each })))
+/// Returns `each` for the three conventions and `unpriced` for the model without a price. NaN means no value.
+fn expected(each: f64, unpriced: f64) -> ValuesByService {
+    values_by_service(AGENT_RUNS.map(|(service, ..)| (service, if service == "unpriced" { unpriced } else { each })))
 }
 
-fn all_give(server: &Server, field: &str, metric: &str, expected: &Numbers) {
+fn assert_all_languages_return(server: &Server, field: &str, metric: &str, expected: &ValuesByService) {
     assert_eq!(
         traceql(server, &format!("{{ }} | sum_over_time({field})")),
         *expected,
         "{field}"
     );
-    let of_traces = format!("{{ genai:kind = \"agent\" }} > {{ }} | sum_over_time({field})");
-    assert_eq!(traceql(server, &of_traces), *expected, "{field}");
+    let structural_query = format!("{{ genai:kind = \"agent\" }} > {{ }} | sum_over_time({field})");
+    assert_eq!(traceql(server, &structural_query), *expected, "{field}");
     assert_eq!(stats(server, &format!("sum({field})")), *expected, "{field}");
-    let of_columns = format!("{field}:* | rename {field} n | fields {SERVICE}, n");
-    assert_eq!(logsql(server, &of_columns), *expected, "{field}");
+    let column_query = format!("{field}:* | rename {field} n | fields {SERVICE}, n");
+    assert_eq!(logsql(server, &column_query), *expected, "{field}");
     assert_eq!(
         logsql(server, &format!("{field}:>0 | copy {field} n")),
         *expected,
@@ -174,17 +175,22 @@ fn all_give(server: &Server, field: &str, metric: &str, expected: &Numbers) {
     assert_eq!(increase(server, metric), *expected, "{metric}");
 }
 
-fn all_agree(server: &Server) {
-    let tokens = |of: &str| format!("gen_ai_client_inference_usage_{of}_tokens_total");
-    all_give(server, "genai:input_tokens", &tokens("input"), &expected(1335.0, 3.0));
-    all_give(
+fn assert_all_languages_agree(server: &Server) {
+    let token_metric = |kind: &str| format!("gen_ai_client_inference_usage_{kind}_tokens_total");
+    assert_all_languages_return(
+        server,
+        "genai:input_tokens",
+        &token_metric("input"),
+        &expected(1335.0, 3.0),
+    );
+    assert_all_languages_return(
         server,
         "genai:cached_tokens",
-        &tokens("cache_read_input"),
+        &token_metric("cache_read_input"),
         &expected(1200.0, f64::NAN),
     );
     let cost = "traces_genai_cost_total{currency='USD', gen_ai_request_model='large'}";
-    all_give(server, "genai:cost", cost, &expected(COST, f64::NAN));
+    assert_all_languages_return(server, "genai:cost", cost, &expected(COST, f64::NAN));
     assert_eq!(
         increase(server, "traces_genai_unpriced_calls_total"),
         expected(f64::NAN, 1.0)
@@ -207,19 +213,22 @@ fn all_agree(server: &Server) {
         format!("genai:kind:=model | stats by ({SERVICE:?}, genai:model) count() n | filter genai:model:=large");
     assert_eq!(logsql(server, &by_model), expected(1.0, f64::NAN));
 
-    let of_otel = |number| numbers([("otel", number)]);
+    let only_otel = |number| values_by_service([("otel", number)]);
     let buckets = "gen_ai_client_inference_time_to_first_chunk_seconds_bucket";
     let median = format!("histogram_quantile(0.5, sum by (service, le) (rate({buckets}[1h])))");
-    assert_eq!(promql(server, &median), of_otel(0.25));
-    assert_eq!(increase(server, &format!("{buckets}{{le=~'0.16|0.32'}}")), of_otel(1.0));
-    let of_conversation = "{ genai:conversation = \"of-otel\" } | sum_over_time(genai:cost)";
-    assert_eq!(traceql(server, of_conversation), of_otel(COST));
+    assert_eq!(promql(server, &median), only_otel(0.25));
+    assert_eq!(
+        increase(server, &format!("{buckets}{{le=~'0.16|0.32'}}")),
+        only_otel(1.0)
+    );
+    let by_conversation = "{ genai:conversation = \"of-otel\" } | sum_over_time(genai:cost)";
+    assert_eq!(traceql(server, by_conversation), only_otel(COST));
     let by_message = "{ span.gen_ai.input.messages =~ \".*parcel of otel.*\" } | count_over_time()";
-    assert_eq!(traceql(server, by_message), of_otel(1.0));
+    assert_eq!(traceql(server, by_message), only_otel(1.0));
 }
 
 #[test]
-fn all_languages_give_the_same_numbers_at_the_prices_of_the_moment() {
+fn all_languages_return_the_same_numbers_at_the_current_prices() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("prices.toml");
     let replace = |text: &str| {
@@ -227,9 +236,9 @@ fn all_languages_give_the_same_numbers_at_the_prices_of_the_moment() {
         fs::rename(dir.path().join("new"), &file).unwrap();
     };
     replace(PRICES);
-    let layout = Layout {
-        select_flags: vec![flag("prices.config", &file)],
-        ..Layout::default()
+    let layout = ClusterLayout {
+        select_flags: vec![path_flag("prices.config", &file)],
+        ..ClusterLayout::default()
     };
     let cluster = layout.start();
     let (insert, select) = (&cluster.insert[0], &cluster.select[0]);
@@ -237,33 +246,33 @@ fn all_languages_give_the_same_numbers_at_the_prices_of_the_moment() {
         insert.post("/v1/traces", "application/x-protobuf", &encode(&spans())).0,
         200
     );
-    all_agree(select);
+    assert_all_languages_agree(select);
     for node in &cluster.storage {
         assert_eq!(node.post("/internal/force_flush", "", b"").0, 200);
     }
-    all_agree(select);
+    assert_all_languages_agree(select);
 
     replace("[[model]]\nmatch = 'large'\n");
     select.wait_for_log("cannot reload the prices, keeping the previous version");
     assert_eq!(stats(select, "sum(genai:cost)"), expected(COST, f64::NAN));
-    // So little that its text has an exponent.
+    // A cost so small that it is formatted with an exponent.
     replace("[[model]]\nmatch = 'small'\ninput = 0.02\n");
     let changed = expected(f64::NAN, 6e-8);
-    until(select, || stats(select, "sum(genai:cost)") == changed);
-    all_give(select, "genai:cost", "traces_genai_cost_total", &changed);
+    wait_until(select, || stats(select, "sum(genai:cost)") == changed);
+    assert_all_languages_return(select, "genai:cost", "traces_genai_cost_total", &changed);
 
     for query in ["genai:costs:>0", "* | stats sum(genai:costs)"] {
-        let (status, text) = ask(select, "logsql/query", "query", query);
+        let (status, text) = send_query(select, "logsql/query", "query", query);
         assert!(status == 400 && text.contains("genai:cost,"), "{query}: {text}");
     }
 }
 
 #[test]
-fn prices_with_a_mistake_stop_the_start() {
+fn an_invalid_prices_file_fails_startup() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("prices.toml");
     fs::write(&file, PRICES.replace("output", "ouptut")).unwrap();
-    let refused = Options::default().flag(flag("prices.config", &file)).run();
-    let is_named = refused.stderr.contains("--prices.config") && refused.stderr.contains("ouptut");
-    assert!(!refused.status.success() && is_named, "{refused:?}");
+    let finished = ServerOptions::default().flag(path_flag("prices.config", &file)).run();
+    let is_named = finished.stderr.contains("--prices.config") && finished.stderr.contains("ouptut");
+    assert!(!finished.status.success() && is_named, "{finished:?}");
 }

@@ -1,11 +1,11 @@
-//! The load generator finds what is there, and finds what is missing.
+//! The load generator verifies stored spans and detects missing ones.
 
 use common::config::Period;
 use tests::process::{self, Server};
-use tests::vtgen::{Options, Protocol, TrafficOptions, run};
+use tests::vtgen::{GeneratorOptions, Protocol, TrafficOptions, run};
 
-fn options(insert: &Server, select: &Server) -> Options {
-    Options {
+fn options(insert: &Server, select: &Server) -> GeneratorOptions {
+    GeneratorOptions {
         insert: vec![insert.url("")],
         protocol: Protocol::Otlp,
         select: select.url(""),
@@ -29,7 +29,7 @@ fn nothing_is_lost_on_a_healthy_server() {
     let server = Server::new();
     let mut progress = Vec::new();
     let report = run(&options(&server, &server), &mut progress);
-    assert!(report.is_good() && report.checked > 0, "{report:?}");
+    assert!(report.is_success() && report.checked > 0, "{report:?}");
     assert!(report.checked < report.acknowledged, "a sample: {report:?}");
     let progress = String::from_utf8(progress).expect("text");
     assert!(
@@ -41,13 +41,13 @@ fn nothing_is_lost_on_a_healthy_server() {
 #[test]
 fn a_history_is_stored_with_its_times() {
     let server = Server::new();
-    let history = Options {
+    let history = GeneratorOptions {
         history: Some(Period::from_secs(7_200)),
         spans: 1_000,
         ..options(&server, &server)
     };
     let report = run(&history, &mut std::io::sink());
-    assert!(report.is_good() && report.checked > 0, "{report:?}");
+    assert!(report.is_success() && report.checked > 0, "{report:?}");
     assert!((1_000..1_100).contains(&report.acknowledged), "{report:?}");
     let (status, last_hour) = server.get("/select/logsql/query?query=_time:1h");
     assert_eq!(status, 200);
@@ -55,10 +55,10 @@ fn a_history_is_stored_with_its_times() {
 }
 
 #[test]
-fn spans_that_are_not_there_are_counted() {
+fn missing_spans_are_counted_as_lost() {
     let (server, empty) = (Server::new(), Server::new());
-    // Few: a trace that is not whole is asked for several times.
-    let few = Options {
+    // Send few spans, because an incomplete trace is queried several times.
+    let few = GeneratorOptions {
         rate: 100,
         seconds: 1,
         sample: 5,
@@ -67,25 +67,25 @@ fn spans_that_are_not_there_are_counted() {
     let report = run(&few, &mut std::io::sink());
     assert!(report.acknowledged > 0 && report.failed == 0, "{report:?}");
     assert!(
-        report.checked > 0 && report.lost == report.checked && !report.is_good(),
+        report.checked > 0 && report.lost == report.checked && !report.is_success(),
         "{report:?}"
     );
 }
 
 #[test]
-fn spans_in_other_protocols_are_kept_whole() {
-    let server = process::Options::default()
+fn spans_sent_over_jaeger_and_zipkin_are_stored_completely() {
+    let server = process::ServerOptions::default()
         .flag("--jaeger.grpcListenAddr=127.0.0.1:0")
         .flag("--zipkin.listenAddr=127.0.0.1:0")
         .start();
     for (protocol, listener) in [(Protocol::Jaeger, "jaeger-grpc"), (Protocol::Zipkin, "zipkin")] {
-        let options = Options {
+        let options = GeneratorOptions {
             insert: vec![format!("http://{}", server.listener(listener))],
             protocol,
             seconds: 1,
             ..options(&server, &server)
         };
         let report = run(&options, &mut std::io::sink());
-        assert!(report.is_good() && report.checked > 0, "{protocol:?}: {report:?}");
+        assert!(report.is_success() && report.checked > 0, "{protocol:?}: {report:?}");
     }
 }

@@ -1,34 +1,35 @@
-//! The programs as senders, readers and operators meet them: flags, ports, protocols, rights, backups, and what is refused.
+//! Tests of the binaries as senders, readers and operators use them: flags, ports, protocols, permissions, backups and
+//! rejected input.
 
 mod access;
+mod admin_requests;
 mod audit;
 mod backup;
 mod bad_connections;
 mod bad_input;
 mod bad_spans;
-mod balanced;
 mod cluster_tls;
+mod cross_origin;
 mod erasure;
 mod genai;
 mod import_loop;
 mod isolation;
-mod keep_rules;
-mod little_memory;
+mod jaeger_and_zipkin;
+mod load_balancing;
 mod load_generator;
 mod masking;
+mod memory_limits;
 mod operators;
 mod ops_config;
 mod ops_grpc;
 mod ops_http;
 mod ops_shutdown;
-mod orders;
-mod other_protocols;
-mod other_sites;
 mod private_files;
-mod providers;
+mod retention_rules;
 mod routes;
 mod separate_clusters;
-mod silences;
+mod silent_failures;
+mod sso;
 mod tenants;
 mod tls;
 mod too_many_open_files;
@@ -40,12 +41,12 @@ use std::fmt::Write as _;
 use std::path::Path;
 use tests::process::Server;
 
-/// A flag whose value is a path.
-fn flag(name: &str, path: &Path) -> String {
+/// Formats a flag whose value is a path.
+fn path_flag(name: &str, path: &Path) -> String {
     format!("--{name}={}", path.display())
 }
 
-/// As files of users have tokens.
+/// Returns the SHA-256 digest in hex, the form in which a users file stores tokens.
 fn sha256(text: &str) -> String {
     let digest = ring::digest::digest(&ring::digest::SHA256, text.as_bytes());
     digest.as_ref().iter().fold(String::new(), |mut hex, byte| {
@@ -54,12 +55,12 @@ fn sha256(text: &str) -> String {
     })
 }
 
-/// How many spans of a trace the server finds.
-fn spans_of(server: &Server, trace: &str) -> usize {
+/// Returns the number of spans that the server finds for a trace.
+fn trace_span_count(server: &Server, trace: &str) -> usize {
     let (status, text) = server.get(&format!("/select/jaeger/api/traces/{trace}"));
-    let answer: Value = serde_json::from_str(&text).unwrap();
+    let response: Value = serde_json::from_str(&text).unwrap();
     match status {
-        200 => answer["data"][0]["spans"].as_array().map_or(0, Vec::len),
+        200 => response["data"][0]["spans"].as_array().map_or(0, Vec::len),
         _ => 0,
     }
 }

@@ -1,52 +1,57 @@
-//! Masking in the real programs: what reaches their disks and logs, a file of rules that changes, and `vtctl mask`.
+//! Masking in the real binaries: the data that reaches their disks and logs, reloading of the rules file, and
+//! `vtctl mask`.
 
-use crate::other_protocols::{call, now_micros, packet_named, post, until};
-use crate::{flag, spans_of};
+use crate::jaeger_and_zipkin::{agent_packet_with_name, call_grpc, now_micros, post, wait_until};
+use crate::{path_flag, trace_span_count};
 use common::otlp::json::to_protobuf;
 use serde_json::{Value, json};
 use std::fs;
 use std::net::UdpSocket;
 use std::path::Path;
-use tests::cluster::Layout;
-use tests::process::{Options, Server};
+use tests::cluster::ClusterLayout;
+use tests::process::{Server, ServerOptions};
 use tests::sample;
 use tests::vtctl::{vtctl, vtctl_json};
 
 const SECRET: &str = "ann.lee@example.com";
-const ALL: &str = "builtin = \"all\"\n";
-const MASKED: &str = r#"vt_masked_total{rule="email",action="mask"}"#;
+const ALL_BUILTIN_RULES: &str = "builtin = \"all\"\n";
+const MASKED_EMAILS_METRIC: &str = r#"vt_masked_total{rule="email",action="mask"}"#;
 
-/// A trace of one span with a note.
-fn noting(trace: u8, note: &str) -> Value {
+/// Returns a request with a single span that has a `note` attribute.
+fn request_with_note(trace: u8, note: &str) -> Value {
     let mut request = sample::trace(&format!("{trace:032x}"), "shop", 1);
     let span = &mut request["resourceSpans"][0]["scopeSpans"][0]["spans"][0];
     span["attributes"] = json!([{"key": "note", "value": {"stringValue": note}}]);
     request
 }
 
-fn trace(server: &Server, trace: u8) -> String {
+fn fetch_trace(server: &Server, trace: u8) -> String {
     server.get(&format!("/select/jaeger/api/traces/{trace:x}")).1
 }
 
-fn has_text(path: &Path, text: &str) -> bool {
+fn any_file_contains(path: &Path, text: &str) -> bool {
     match fs::read_dir(path) {
-        Ok(entries) => entries.flatten().any(|entry| has_text(&entry.path(), text)),
+        Ok(entries) => entries.flatten().any(|entry| any_file_contains(&entry.path(), text)),
         Err(_) => String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).contains(text),
     }
 }
 
 #[test]
-fn no_receiver_lets_a_secret_reach_the_disk_the_log_or_an_answer() {
+fn no_receiver_lets_a_secret_reach_the_disk_the_log_or_a_response() {
     let dir = tempfile::tempdir().unwrap();
     let rules = dir.path().join("mask.toml");
-    fs::write(&rules, ALL).unwrap();
-    let server = Options::default()
-        .flag(flag("mask.config", &rules))
+    fs::write(&rules, ALL_BUILTIN_RULES).unwrap();
+    let server = ServerOptions::default()
+        .flag(path_flag("mask.config", &rules))
         .flag("--zipkin.listenAddr=127.0.0.1:0")
         .flag("--jaeger.binaryListenAddr=127.0.0.1:0")
         .start();
-    let protobuf = |trace| to_protobuf(noting(trace, SECRET).to_string().as_bytes()).unwrap().otlp;
-    server.send_otlp_json(&noting(1, SECRET));
+    let protobuf = |trace| {
+        to_protobuf(request_with_note(trace, SECRET).to_string().as_bytes())
+            .unwrap()
+            .otlp
+    };
+    server.send_otlp_json(&request_with_note(1, SECRET));
     assert_eq!(server.post("/v1/traces", "application/x-protobuf", &protobuf(2)).0, 200);
     let group = common::otlp::view::resource_spans(&protobuf(3))
         .next()
@@ -54,7 +59,7 @@ fn no_receiver_lets_a_secret_reach_the_disk_the_log_or_an_answer() {
         .unwrap()
         .to_vec();
     let export = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
-    call::<()>(&server, "otlp-grpc", export, group).unwrap();
+    call_grpc::<()>(&server, "otlp-grpc", export, group).unwrap();
     let zipkin = |id: &str| {
         let spans = json!([{"traceId": "4", "id": id, "name": SECRET, "timestamp": now_micros(), "duration": 5}]);
         post(
@@ -68,56 +73,59 @@ fn no_receiver_lets_a_secret_reach_the_disk_the_log_or_an_answer() {
     assert_eq!(zipkin("1").0, 202);
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     socket
-        .send_to(&packet_named(5, SECRET), server.listener("jaeger-agent"))
+        .send_to(&agent_packet_with_name(5, SECRET), server.listener("jaeger-agent"))
         .unwrap();
-    until(&server, || server.metric(MASKED) == Some(5.0));
-    assert!((1..=5).all(|id| trace(&server, id).contains("[masked:email]")));
+    wait_until(&server, || server.metric(MASKED_EMAILS_METRIC) == Some(5.0));
+    assert!((1..=5).all(|id| fetch_trace(&server, id).contains("[masked:email]")));
 
-    // Messages cite what cannot be read: here the half of an address, which no rule would find.
-    let mut odd = noting(6, "x");
-    odd["resourceSpans"][0]["resource"]["attributes"][0]["value"]["stringValue"] = json!(SECRET);
-    odd["resourceSpans"][0]["scopeSpans"][0]["spans"][0]["traceId"] = json!("ann.lee@");
-    let (_, in_part) = server.post("/v1/traces", "application/json", odd.to_string().as_bytes());
-    assert!(in_part.contains("traceId") && !in_part.contains("ann.lee"), "{in_part}");
-    let (status, refused) = zipkin("ann.lee@");
-    assert!(status == 400 && !refused.contains("ann.lee"), "{refused}");
+    // Error messages normally quote unparsable input. Here that is half of an email address, which no rule would match.
+    let mut invalid = request_with_note(6, "x");
+    invalid["resourceSpans"][0]["resource"]["attributes"][0]["value"]["stringValue"] = json!(SECRET);
+    invalid["resourceSpans"][0]["scopeSpans"][0]["spans"][0]["traceId"] = json!("ann.lee@");
+    let (_, partial_success) = server.post("/v1/traces", "application/json", invalid.to_string().as_bytes());
+    assert!(
+        partial_success.contains("traceId") && !partial_success.contains("ann.lee"),
+        "{partial_success}"
+    );
+    let (status, rejection) = zipkin("ann.lee@");
+    assert!(status == 400 && !rejection.contains("ann.lee"), "{rejection}");
     server.wait_for_log("request rejected");
     assert!(!server.log().contains("ann.lee"), "{}", server.log());
-    assert!(has_text(server.data_dir(), "[masked:email]") && !has_text(server.data_dir(), "ann.lee"));
+    assert!(any_file_contains(server.data_dir(), "[masked:email]") && !any_file_contains(server.data_dir(), "ann.lee"));
 }
 
 #[test]
-fn a_changed_file_is_taken_over_and_a_broken_one_switches_nothing_off() {
+fn a_changed_rules_file_is_reloaded_and_an_invalid_one_does_not_disable_masking() {
     let dir = tempfile::tempdir().unwrap();
     let rules = dir.path().join("mask.toml");
     let replace = |text: &str| {
         fs::write(dir.path().join("new"), text).unwrap();
         fs::rename(dir.path().join("new"), &rules).unwrap();
     };
-    let options = || Options::default().flag(flag("mask.config", &rules));
+    let options = || ServerOptions::default().flag(path_flag("mask.config", &rules));
     replace("");
-    let refused = options().run();
+    let finished = options().run();
     assert!(
-        !refused.status.success() && refused.stderr.contains("the file has no rules"),
-        "{refused:?}"
+        !finished.status.success() && finished.stderr.contains("the file has no rules"),
+        "{finished:?}"
     );
 
-    replace(ALL);
+    replace(ALL_BUILTIN_RULES);
     let server = options().start();
-    let first = noting(1, &format!("{SECRET} 1234"));
+    let first = request_with_note(1, &format!("{SECRET} 1234"));
     server.send_otlp_json(&first);
     replace("builtin = \"al");
     server.wait_for_log("cannot reload the masks, keeping the previous version");
-    server.send_otlp_json(&noting(2, SECRET));
-    assert!(trace(&server, 2).contains("[masked:email]"));
+    server.send_otlp_json(&request_with_note(2, SECRET));
+    assert!(fetch_trace(&server, 2).contains("[masked:email]"));
 
-    replace(&format!("{ALL}[[rule]]\nname = 'pin'\npattern = '1234'"));
+    replace(&format!("{ALL_BUILTIN_RULES}[[rule]]\nname = 'pin'\npattern = '1234'"));
     server.wait_for_log("reloaded the masks");
-    server.send_otlp_json(&noting(3, "1234"));
-    assert!(trace(&server, 3).contains("[masked:pin]"));
-    // Under other rules it is another request, but the same span.
+    server.send_otlp_json(&request_with_note(3, "1234"));
+    assert!(fetch_trace(&server, 3).contains("[masked:pin]"));
+    // With different rules the request gets a different id, but it is still the same span.
     server.send_otlp_json(&first);
-    assert_eq!(spans_of(&server, "1"), 1);
+    assert_eq!(trace_span_count(&server, "1"), 1);
 }
 
 #[test]
@@ -126,18 +134,18 @@ fn an_insert_node_masks_before_storage_nodes_see_anything() {
     let (rules, key) = (dir.path().join("mask.toml"), dir.path().join("key"));
     fs::write(&rules, "[[rule]]\nbuiltin = 'email'\naction = 'hash'").unwrap();
     fs::write(&key, "a key for the tests\n").unwrap();
-    let layout = Layout {
+    let layout = ClusterLayout {
         storage: 1,
-        insert_flags: vec![flag("mask.config", &rules), flag("mask.hashKeyFile", &key)],
-        ..Layout::default()
+        insert_flags: vec![path_flag("mask.config", &rules), path_flag("mask.hashKeyFile", &key)],
+        ..ClusterLayout::default()
     };
     let cluster = layout.replication_factor(1).start();
-    let request = noting(1, SECRET);
+    let request = request_with_note(1, SECRET);
     cluster.insert[0].send_otlp_json(&request);
     cluster.insert[0].send_otlp_json(&request);
-    assert_eq!(spans_of(&cluster.select[0], "1"), 1);
+    assert_eq!(trace_span_count(&cluster.select[0], "1"), 1);
     let disk = cluster.storage[0].data_dir();
-    assert!(has_text(disk, "[hashed:") && !has_text(disk, "ann.lee"));
+    assert!(any_file_contains(disk, "[hashed:") && !any_file_contains(disk, "ann.lee"));
 }
 
 #[test]
@@ -146,30 +154,36 @@ fn rules_are_tried_on_stored_spans() {
     let rules = dir.path().join("mask.toml");
     fs::write(
         &rules,
-        format!("{ALL}[[rule]]\nname = 'numbers'\nattributes = 'n'\naction = 'hash'"),
+        format!("{ALL_BUILTIN_RULES}[[rule]]\nname = 'numbers'\nattributes = 'n'\naction = 'hash'"),
     )
     .unwrap();
     let server = Server::new();
-    server.send_otlp_json(&noting(1, &format!("to {SECRET}")));
-    server.send_otlp_json(&noting(2, "pkg@1.2.3"));
+    server.send_otlp_json(&request_with_note(1, &format!("to {SECRET}")));
+    server.send_otlp_json(&request_with_note(2, "pkg@1.2.3"));
     server.send_otlp_json(&sample::trace(&format!("{:032x}", 3), "busy & loud", 1_200));
     let addr = format!("--addr={}", server.http_addr());
-    let line = |more: &[&'static str]| [&["mask", "try", rules.to_str().unwrap(), addr.as_str()][..], more].concat();
+    let command = |extra_arguments: &[&'static str]| {
+        [
+            &["mask", "try", rules.to_str().unwrap(), addr.as_str()][..],
+            extra_arguments,
+        ]
+        .concat()
+    };
 
-    let found = vtctl_json(&line(&["spans=1100"]));
+    let found = vtctl_json(&command(&["spans=1100"]));
     let counts = ["services_read", "spans_read", "spans_changed"].map(|name| found[name].as_u64().unwrap());
     assert_eq!(counts, [2, 1_102, 1_101]);
-    let place = json!({
+    let expected_match = json!({
         "rule": "email", "attribute": "note", "found": 1, "trace_id": format!("{:032x}", 1), "example": "to [masked:email]"
     });
-    assert_eq!(found["places"][1], place);
-    assert!(!vtctl(&line(&["service=shop"]), &[]).stdout.contains(SECRET));
+    assert_eq!(found["places"][1], expected_match);
+    assert!(!vtctl(&command(&["service=shop"]), &[]).stdout.contains(SECRET));
     assert!(
-        vtctl(&line(&["service=shop", "show=found"]), &[])
+        vtctl(&command(&["service=shop", "show=found"]), &[])
             .stdout
             .contains(SECRET)
     );
-    let of_nobody = vtctl(&line(&["tenant=7"]), &[]);
-    assert!(of_nobody.stderr.contains("nothing was tried"), "{of_nobody:?}");
-    assert!(trace(&server, 1).contains(SECRET));
+    let empty_tenant = vtctl(&command(&["tenant=7"]), &[]);
+    assert!(empty_tenant.stderr.contains("nothing was tried"), "{empty_tenant:?}");
+    assert!(fetch_trace(&server, 1).contains(SECRET));
 }

@@ -1,17 +1,18 @@
-//! What operators rely on: `vtctl` beside a storage node, also one that speaks TLS only and asks who it is; and how programs use
-//! memory.
+//! Behavior that operators rely on: `vtctl` against a storage node, including one that requires TLS and authentication,
+//! and the allocator settings of the binaries.
 
 use ring::digest::{SHA256, digest};
 use std::fs;
 use std::path::Path;
-use tests::certificates::{Authority, Term};
-use tests::process::{Finished, Options, Program};
+use tests::certificates::{CertificateValidity, TestAuthority};
+use tests::process::{ProcessOutput, ServerBinary, ServerOptions};
 use tests::vtctl::vtctl;
 
-/// An operator by token and one by password, and somebody with another right.
-fn users() -> String {
+/// Returns a users file with an admin who has a token, an admin who has a password, and a user with a different
+/// permission.
+fn users_toml() -> String {
     let hash = bcrypt::hash("open sesame", 4).unwrap();
-    let [token, other] = ["operator-token", "metrics-token"].map(|token| hex(token.as_bytes()));
+    let [token, other] = ["operator-token", "metrics-token"].map(|token| sha256_hex(token.as_bytes()));
     format!(
         r#"
         [[user]]
@@ -33,7 +34,7 @@ fn users() -> String {
     )
 }
 
-fn hex(text: &[u8]) -> String {
+fn sha256_hex(text: &[u8]) -> String {
     let bytes = digest(&SHA256, text);
     bytes.as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
 }
@@ -44,27 +45,27 @@ fn write(dir: &Path, name: &str, text: &str) -> String {
     path.display().to_string()
 }
 
-/// Neither output has a secret in it.
-fn says_no_secret(done: &Finished) {
+/// Asserts that neither stdout nor stderr contains a secret.
+fn assert_no_secret_in_output(finished: &ProcessOutput) {
     for secret in ["sesame", "-token\n", "operator-token", "Basic ", "Bearer "] {
         assert!(
-            !done.stdout.contains(secret) && !done.stderr.contains(secret),
-            "{done:?}"
+            !finished.stdout.contains(secret) && !finished.stderr.contains(secret),
+            "{finished:?}"
         );
     }
 }
 
 #[test]
-fn a_node_with_tls_and_users_is_told_who_asks_and_shown_to_be_itself() {
+fn vtctl_authenticates_to_a_tls_node_and_verifies_its_certificate() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
-    let authority = Authority::new();
+    let authority = TestAuthority::new();
     let ca = authority.write(dir, "ca.crt").display().to_string();
-    let wrong_ca = Authority::new().write(dir, "other.crt").display().to_string();
-    let own = authority.issue(dir, "node", Term::Good);
-    let client = authority.issue(dir, "client", Term::Good);
+    let wrong_ca = TestAuthority::new().write(dir, "other.crt").display().to_string();
+    let node_files = authority.issue(dir, "node", CertificateValidity::Valid);
+    let client = authority.issue(dir, "client", CertificateValidity::Valid);
     let client = [&client.certificate, &client.key].map(|path| path.display().to_string());
-    let users = write(dir, "users.toml", &users());
+    let users = write(dir, "users.toml", &users_toml());
     let secret = write(dir, "secret", "of the cluster");
     let [token, other_token, password, wrong_password] = [
         ("token", "operator-token\n"),
@@ -83,44 +84,44 @@ fn a_node_with_tls_and_users_is_told_who_asks_and_shown_to_be_itself() {
         fs::write(dir.join(name), bytes).unwrap();
         dir.join(name).display().to_string()
     });
-    let node = Options::of(Program::Storage)
-        .trusting(authority.pem())
+    let node = ServerOptions::for_binary(ServerBinary::Storage)
+        .trust_ca(authority.pem())
         .flag("--tls")
-        .flag(format!("--tlsCertFile={}", own.certificate.display()))
-        .flag(format!("--tlsKeyFile={}", own.key.display()))
+        .flag(format!("--tlsCertFile={}", node_files.certificate.display()))
+        .flag(format!("--tlsKeyFile={}", node_files.key.display()))
         .flag(format!("--internal.tlsCAFile={ca}"))
         .flag(format!("--cluster.secretFile={secret}"))
         .flag(format!("--auth.config={users}"))
         .start();
     let addr = node.http_addr().to_string();
     let https = format!("https://{addr}");
-    let ask = |flags: &[&str]| {
+    let list_members = |flags: &[&str]| {
         let arguments: Vec<&str> = ["members", "--addr", &addr].iter().chain(flags).copied().collect();
-        let done = vtctl(&arguments, &[]);
-        says_no_secret(&done);
-        done
+        let finished = vtctl(&arguments, &[]);
+        assert_no_secret_in_output(&finished);
+        finished
     };
 
     let ca_flag: &[&str] = &["--tlsCAFile", &ca];
     let by_token: &[&str] = &["--bearerTokenFile", &token];
     let by_password: &[&str] = &["--username", "by-password", "--passwordFile", &password];
-    let show: &[&str] = &["--tlsCertFile", &client[0], "--tlsKeyFile", &client[1]];
+    let client_cert_flags: &[&str] = &["--tlsCertFile", &client[0], "--tlsKeyFile", &client[1]];
     for good in [
         [ca_flag, by_token].concat(),
         [ca_flag, by_password].concat(),
-        [ca_flag, by_token, show].concat(),
+        [ca_flag, by_token, client_cert_flags].concat(),
         [ca_flag, by_token, &["--tlsServerName", "localhost"]].concat(),
         [&["--tlsInsecureSkipVerify"], by_token].concat(),
         vec!["--tlsCAFile", &windows_ca, "--bearerTokenFile", &windows_token],
         [&["-tls", "-tlsCAFile", &ca, "-addr", &https], by_token].concat(),
     ] {
-        let done = ask(&good);
+        let finished = list_members(&good);
         assert!(
-            done.status.success() && done.stdout.contains(&addr),
-            "{good:?}: {done:?}"
+            finished.status.success() && finished.stdout.contains(&addr),
+            "{good:?}: {finished:?}"
         );
     }
-    for (bad, why) in [
+    for (bad, expected_message) in [
         ([ca_flag].concat(), "status 401"),
         (
             [ca_flag, by_token, &["--tlsServerName", "elsewhere"]].concat(),
@@ -146,17 +147,20 @@ fn a_node_with_tls_and_users_is_told_who_asks_and_shown_to_be_itself() {
             "status 401",
         ),
     ] {
-        let done = ask(&bad);
-        assert_eq!(done.status.code(), Some(1), "{bad:?}: {done:?}");
-        assert!(done.stderr.contains(why) && done.stdout.is_empty(), "{bad:?}: {done:?}");
+        let finished = list_members(&bad);
+        assert_eq!(finished.status.code(), Some(1), "{bad:?}: {finished:?}");
+        assert!(
+            finished.stderr.contains(expected_message) && finished.stdout.is_empty(),
+            "{bad:?}: {finished:?}"
+        );
     }
-    // A password on the command line is not taken, nor one without a name.
+    // A password on the command line is rejected, and so is a password without a user name or the reverse.
     for wrong in [
         &["--password", "x"][..],
         &["--passwordFile", &password],
         &["--username", "x"],
     ] {
-        assert_eq!(ask(wrong).status.code(), Some(2), "{wrong:?}");
+        assert_eq!(list_members(wrong).status.code(), Some(2), "{wrong:?}");
     }
 
     let variables = [
@@ -164,38 +168,51 @@ fn a_node_with_tls_and_users_is_told_who_asks_and_shown_to_be_itself() {
         ("VT_bearerTokenFile", &token),
         ("VT_ADDR", &addr),
     ];
-    let done = vtctl(&["snapshot", "create", "monday"], &variables);
-    assert!(done.status.success() && done.stdout.contains("monday"), "{done:?}");
-    says_no_secret(&done);
-    let unsure = vtctl(
+    let finished = vtctl(&["snapshot", "create", "monday"], &variables);
+    assert!(
+        finished.status.success() && finished.stdout.contains("monday"),
+        "{finished:?}"
+    );
+    assert_no_secret_in_output(&finished);
+    let unconfirmed = vtctl(
         &["snapshot", "delete", "monday"],
         &[&variables[..], &[("VT_yes", "true")]].concat(),
     );
-    assert!(unsure.stderr.contains("with --yes"), "{unsure:?}");
+    assert!(unconfirmed.stderr.contains("with --yes"), "{unconfirmed:?}");
     let log = node.log();
     assert!(!log.contains("sesame") && !log.contains("operator-token"), "{log}");
 }
 
-/// However a program was built: by `cargo install`, the settings of `.cargo/config.toml` do not reach it.
+/// The settings must not depend on how a binary was built: `cargo install` ignores `.cargo/config.toml`.
 #[test]
-fn every_program_has_its_settings_of_the_memory_allocator() {
-    for program in [Program::Single, Program::Insert, Program::Storage, Program::Select] {
-        let done = Options::of(program)
+fn every_binary_embeds_its_allocator_settings() {
+    for binary in [
+        ServerBinary::Single,
+        ServerBinary::Insert,
+        ServerBinary::Storage,
+        ServerBinary::Select,
+    ] {
+        let finished = ServerOptions::for_binary(binary)
             .flag("--version")
             .env("MALLOC_CONF", "stats_print:true")
             .run();
         let settings = "Global variable malloc_conf: \"percpu_arena:percpu,dirty_decay_ms:10000,muzzy_decay_ms:60000\"";
-        assert!(done.status.success() && done.stderr.contains(settings), "{done:?}");
+        assert!(
+            finished.status.success() && finished.stderr.contains(settings),
+            "{finished:?}"
+        );
     }
 }
 
-/// In the shell of an operator who has set a flag of vtctl for all commands to come.
+/// Runs in an environment in which the operator has exported a `vtctl` flag for all later commands.
 #[test]
-fn without_yes_an_order_says_what_it_would_do_or_why_it_is_refused() {
-    let node = Options::of(Program::Storage).env("VT_addr", "127.0.0.1:1").start();
+fn without_yes_an_admin_command_shows_its_effect_or_why_it_is_rejected() {
+    let node = ServerOptions::for_binary(ServerBinary::Storage)
+        .env("VT_addr", "127.0.0.1:1")
+        .start();
     let addr = node.http_addr().to_string();
     let variables = [("VT_addr", addr.as_str())];
-    for (order, why) in [
+    for (command, expected_message) in [
         (["drain", "1"], "1 is neither the id nor the address of a member"),
         (["remove", "127.0.0.1:9"], "127.0.0.1:9 is neither"),
         (["repair", "1"], "1 is neither"),
@@ -203,16 +220,16 @@ fn without_yes_an_order_says_what_it_would_do_or_why_it_is_refused() {
         (["repair", "accept-loss"], "No spans are lost"),
         (["settings", "replication_factor=1"], "The replication factor will be 1"),
     ] {
-        let done = vtctl(&order, &variables);
+        let finished = vtctl(&command, &variables);
         assert!(
-            done.stderr.contains(why) && done.stdout.is_empty(),
-            "{order:?}: {done:?}"
+            finished.stderr.contains(expected_message) && finished.stdout.is_empty(),
+            "{command:?}: {finished:?}"
         );
     }
-    let alone = vtctl(&["drain", &addr], &variables);
+    let drain_only_node = vtctl(&["drain", &addr], &variables);
     assert!(
-        !alone.stderr.contains("with --yes"),
-        "nobody could take its spans: {alone:?}"
+        !drain_only_node.stderr.contains("with --yes"),
+        "nobody could take its spans: {drain_only_node:?}"
     );
     let members = vtctl(&["members"], &variables).stdout;
     assert!(members.contains("active"), "{members}");

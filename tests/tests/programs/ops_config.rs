@@ -1,8 +1,9 @@
-//! The configuration of the real program: flags, environment, file, and what it says about mistakes.
+//! Configuration of the real binary: flags, environment variables, the config file, and the error messages for
+//! mistakes.
 
-use tests::process::{Options, Server};
+use tests::process::{Server, ServerOptions};
 
-fn flag<'a>(flags: &'a str, name: &str) -> &'a str {
+fn flag_value<'a>(flags: &'a str, name: &str) -> &'a str {
     let start = format!("-{name}=");
     flags
         .lines()
@@ -19,7 +20,7 @@ fn each_layer_overrides_the_one_below() {
         "retentionPeriod = \"3d\"\nfutureRetention = \"1d\"\n[search]\nmaxTraces = 5\n",
     )
     .unwrap();
-    let server = Options::default()
+    let server = ServerOptions::default()
         .flag(format!("-config={}", file.display()))
         .flag("-search.maxTraces=7")
         .env("VT_RETENTIONPERIOD", "4d")
@@ -28,37 +29,37 @@ fn each_layer_overrides_the_one_below() {
     let (status, flags) = server.get("/flags");
     assert_eq!(status, 200);
     assert_eq!(
-        flag(&flags, "futureRetention"),
+        flag_value(&flags, "futureRetention"),
         format!("\"1d\" # file {}", file.display())
     );
     assert_eq!(
-        flag(&flags, "retentionPeriod"),
+        flag_value(&flags, "retentionPeriod"),
         "\"4d\" # environment variable VT_RETENTIONPERIOD"
     );
-    assert_eq!(flag(&flags, "search.maxTraces"), "\"7\" # command line");
-    assert_eq!(flag(&flags, "loggerFormat"), "\"default\" # default");
+    assert_eq!(flag_value(&flags, "search.maxTraces"), "\"7\" # command line");
+    assert_eq!(flag_value(&flags, "loggerFormat"), "\"default\" # default");
     server.wait_for_log("VT_RETENTIONPERIOD");
 }
 
 #[test]
-fn a_stack_size_that_would_abort_the_process_is_refused() {
+fn a_stack_size_that_would_abort_the_process_is_rejected() {
     for size in ["1", "1000000000000000"] {
-        let finished = Options::default().env("RUST_MIN_STACK", size).run();
+        let finished = ServerOptions::default().env("RUST_MIN_STACK", size).run();
         assert_eq!(finished.status.code(), Some(1), "{}", finished.stderr);
         assert!(finished.stderr.contains("RUST_MIN_STACK"), "{}", finished.stderr);
     }
 }
 
 #[test]
-fn mistakes_are_named_with_the_nearest_right_name() {
-    let finished = Options::default().flag("--retentionPerod=3d").run();
+fn unknown_names_get_a_did_you_mean_suggestion() {
+    let finished = ServerOptions::default().flag("--retentionPerod=3d").run();
     assert_eq!(finished.status.code(), Some(2));
     assert_eq!(
         finished.stderr.trim(),
         "vtsingle: unknown flag --retentionPerod; did you mean --retentionPeriod?"
     );
 
-    let finished = Options::default().env("VT_LOGGER_FORMAT", "json").run();
+    let finished = ServerOptions::default().env("VT_LOGGER_FORMAT", "json").run();
     assert_eq!(finished.status.code(), Some(2));
     assert_eq!(
         finished.stderr.trim(),
@@ -68,7 +69,9 @@ fn mistakes_are_named_with_the_nearest_right_name() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("vt.toml");
     std::fs::write(&file, "[search]\nmaxTrace = 5\n").unwrap();
-    let finished = Options::default().flag(format!("--config={}", file.display())).run();
+    let finished = ServerOptions::default()
+        .flag(format!("--config={}", file.display()))
+        .run();
     assert_eq!(finished.status.code(), Some(2));
     assert!(
         finished.stderr.contains("did you mean search.maxTraces?"),
@@ -78,7 +81,7 @@ fn mistakes_are_named_with_the_nearest_right_name() {
 }
 
 #[test]
-fn bad_values_are_refused() {
+fn invalid_values_are_rejected() {
     for (bad, expected) in [
         (
             "--retentionPeriod=soon",
@@ -93,15 +96,15 @@ fn bad_values_are_refused() {
             "invalid value \"LOUD\" for --loggerLevel, set by command line",
         ),
     ] {
-        let finished = Options::default().flag(bad).run();
+        let finished = ServerOptions::default().flag(bad).run();
         assert_eq!(finished.status.code(), Some(2), "{bad}");
         assert!(finished.stderr.contains(expected), "{bad}: {}", finished.stderr);
     }
 }
 
 #[test]
-fn a_retention_under_a_day_stops_the_start() {
-    let finished = Options::default().flag("--retentionPeriod=5h").run();
+fn a_retention_under_a_day_fails_startup() {
+    let finished = ServerOptions::default().flag("--retentionPeriod=5h").run();
     assert_eq!(finished.status.code(), Some(1));
     assert!(
         finished.stderr.contains("less than the minimum of one day"),
@@ -112,7 +115,7 @@ fn a_retention_under_a_day_stops_the_start() {
 
 #[test]
 fn help_and_version_are_printed() {
-    let help = Options::default().flag("--help").run();
+    let help = ServerOptions::default().flag("--help").run();
     assert!(help.status.success());
     for part in [
         "--httpListenAddr",
@@ -123,16 +126,16 @@ fn help_and_version_are_printed() {
     ] {
         assert!(help.stdout.contains(part), "{part} is missing in:\n{}", help.stdout);
     }
-    let version = Options::default().flag("-version").run();
+    let version = ServerOptions::default().flag("-version").run();
     assert!(version.status.success());
     assert_eq!(version.stdout.trim(), concat!("vtsingle ", env!("CARGO_PKG_VERSION")));
 }
 
 #[test]
-fn a_taken_port_stops_the_start_with_its_name() {
+fn a_port_in_use_fails_startup_and_is_named_in_the_error() {
     let server = Server::new();
     let addr = server.http_addr();
-    let finished = Options::default().flag(format!("--httpListenAddr={addr}")).run();
+    let finished = ServerOptions::default().flag(format!("--httpListenAddr={addr}")).run();
     assert_eq!(finished.status.code(), Some(1));
     assert!(
         finished.stderr.contains(&format!("cannot listen on {addr}")),
@@ -143,6 +146,6 @@ fn a_taken_port_stops_the_start_with_its_name() {
 
 #[test]
 fn the_grpc_receiver_can_be_switched_off() {
-    let server = Options::default().flag("--otlpGRPCListenAddr=").start();
+    let server = ServerOptions::default().flag("--otlpGRPCListenAddr=").start();
     assert!(!server.log().contains("otlp-grpc"), "{}", server.log());
 }

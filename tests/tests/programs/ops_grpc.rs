@@ -1,4 +1,4 @@
-//! The OTLP/gRPC port of the real program.
+//! The OTLP/gRPC port of the real binary.
 
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_client::TraceServiceClient;
@@ -22,16 +22,20 @@ fn request() -> ExportTraceServiceRequest {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn spans_sent_by_grpc_are_found_at_once() {
+async fn spans_sent_over_grpc_are_immediately_queryable() {
     let server = Server::new();
-    let answer = connect(&server).await.export(request()).await.unwrap().into_inner();
-    assert!(answer.partial_success.is_none_or(|partial| partial.rejected_spans == 0));
+    let response = connect(&server).await.export(request()).await.unwrap().into_inner();
+    assert!(
+        response
+            .partial_success
+            .is_none_or(|partial| partial.rejected_spans == 0)
+    );
     let found = server.get_json(&format!("/select/jaeger/api/traces/{TRACE}"));
     assert_eq!(found["data"][0]["spans"].as_array().unwrap().len(), 4);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_port_of_queries_tells_its_health_by_grpc() {
+async fn the_query_port_serves_grpc_health_checks() {
     let mut server = Server::new();
     let channel = Channel::from_shared(server.url("")).unwrap().connect().await.unwrap();
     let mut client = HealthClient::new(channel);
@@ -42,13 +46,13 @@ async fn the_port_of_queries_tells_its_health_by_grpc() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_open_connection_does_not_hold_up_the_end() {
+async fn an_open_connection_does_not_delay_shutdown() {
     let mut server = Server::new();
     let mut client = connect(&server).await;
     client.export(request()).await.unwrap();
     let status = server.stop();
     assert!(status.success(), "{status}:\n{}", server.log());
     assert!(!server.log().contains("aborting requests"), "{}", server.log());
-    let refused = client.export(request()).await.unwrap_err();
-    assert_eq!(refused.code(), tonic::Code::Unavailable, "{refused}");
+    let error = client.export(request()).await.unwrap_err();
+    assert_eq!(error.code(), tonic::Code::Unavailable, "{error}");
 }

@@ -1,11 +1,11 @@
-//! The paths by which an operator looks at the real program.
+//! The operational HTTP endpoints and the logs of the real binary.
 
 use std::collections::BTreeSet;
-use tests::process::{Options, Server};
+use tests::process::{Server, ServerOptions};
 use tests::sample;
 
 #[test]
-fn probes_answer() {
+fn health_probes_respond() {
     let server = Server::new();
     assert_eq!(server.get("/health"), (200, "OK".to_owned()));
     assert_eq!(server.get("/-/healthy").0, 200);
@@ -15,7 +15,7 @@ fn probes_answer() {
 }
 
 #[test]
-fn what_does_not_exist_is_named() {
+fn unknown_paths_and_methods_are_named_in_the_error() {
     let server = Server::new();
     assert_eq!(
         server.get("/no/such/path"),
@@ -31,15 +31,15 @@ fn what_does_not_exist_is_named() {
 }
 
 #[test]
-fn slashes_collapse_and_a_prefix_is_taken_off() {
-    let server = Options::default().flag("--http.pathPrefix=/vt").start();
+fn repeated_slashes_collapse_and_the_path_prefix_is_stripped() {
+    let server = ServerOptions::default().flag("--http.pathPrefix=/vt").start();
     assert_eq!(server.get("/vt/health").0, 200);
     assert_eq!(server.get("//vt///select//jaeger/api/services").0, 200);
     assert_eq!(server.get("/health").0, 404);
 }
 
 #[test]
-fn metrics_are_in_the_text_format_of_prometheus() {
+fn metrics_use_the_prometheus_text_format() {
     let server = Server::new();
     server.send_otlp_json(&sample::trace("0af7651916cd43dd8448eb211c80319c", "shop", 3));
     server.get_json("/select/jaeger/api/services");
@@ -65,9 +65,9 @@ fn metrics_are_in_the_text_format_of_prometheus() {
     assert!(server.metric("process_resident_memory_bytes").unwrap() > 1e6);
 }
 
-/// Asserts that each sample is well formed, follows its type, and stands once. Returns the metrics' names.
+/// Asserts that each sample is well formed, follows its `# TYPE` line and appears only once. Returns the metric names.
 fn check_exposition(text: &str) -> BTreeSet<String> {
-    let (mut typed, mut samples, mut helped) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+    let (mut names_with_type, mut samples, mut names_with_help) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
     let mut current = ("", "");
     for line in text.lines().filter(|line| !line.is_empty()) {
         if let Some(declaration) = line.strip_prefix("# TYPE ") {
@@ -76,12 +76,12 @@ fn check_exposition(text: &str) -> BTreeSet<String> {
                 ["counter", "gauge", "histogram", "summary"].contains(&current.1),
                 "{line}"
             );
-            assert!(typed.insert(current.0.to_owned()), "declared twice: {line}");
-            assert!(helped.contains(current.0), "no help: {line}");
+            assert!(names_with_type.insert(current.0.to_owned()), "declared twice: {line}");
+            assert!(names_with_help.contains(current.0), "no help: {line}");
             continue;
         }
         if let Some((name, _)) = line.strip_prefix("# HELP ").and_then(|help| help.split_once(' ')) {
-            helped.insert(name);
+            names_with_help.insert(name);
             continue;
         }
         let (series, value) = line.rsplit_once(' ').expect(line);
@@ -103,12 +103,12 @@ fn check_exposition(text: &str) -> BTreeSet<String> {
             "{line}"
         );
     }
-    typed
+    names_with_type
 }
 
 #[test]
 fn flags_are_shown_with_their_source() {
-    let server = Options::default().flag("--retentionPeriod=30d").start();
+    let server = ServerOptions::default().flag("--retentionPeriod=30d").start();
     let (status, flags) = server.get("/flags");
     assert_eq!(status, 200);
     assert!(flags.contains("-retentionPeriod=\"30d\" # command line\n"), "{flags}");
@@ -119,8 +119,8 @@ fn flags_are_shown_with_their_source() {
 }
 
 #[test]
-fn logs_are_json_lines_when_asked_for() {
-    let server = Options::default().flag("--loggerFormat=json").start();
+fn logs_can_be_written_as_json_lines() {
+    let server = ServerOptions::default().flag("--loggerFormat=json").start();
     for line in server.log().lines() {
         let event: serde_json::Value = serde_json::from_str(line).unwrap_or_else(|error| panic!("{line}: {error}"));
         for field in ["timestamp", "level", "target", "message"] {
@@ -131,7 +131,7 @@ fn logs_are_json_lines_when_asked_for() {
 
 #[test]
 fn the_log_level_is_obeyed() {
-    let finished = Options::default()
+    let finished = ServerOptions::default()
         .flag("--loggerLevel=ERROR")
         .flag("--httpListenAddr=203.0.113.1:1")
         .run();

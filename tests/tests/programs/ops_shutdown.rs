@@ -1,16 +1,16 @@
-//! The end of the real program, orderly or not, and what is there afterwards.
+//! Graceful shutdown and crashes of the real binary, and the data that survives them.
 
-use crate::spans_of;
-use tests::process::{Options, Server};
+use crate::trace_span_count;
+use tests::process::{Server, ServerOptions};
 use tests::sample;
 
 const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
 
 #[test]
-fn spans_survive_an_orderly_restart() {
+fn spans_survive_a_graceful_restart() {
     let mut server = Server::new();
     server.send_otlp_json(&sample::trace(TRACE, "shop", 5));
-    assert_eq!(spans_of(&server, TRACE), 5);
+    assert_eq!(trace_span_count(&server, TRACE), 5);
     let status = server.stop();
     assert!(status.success(), "{status}:\n{}", server.log());
     assert!(
@@ -19,7 +19,7 @@ fn spans_survive_an_orderly_restart() {
         server.log()
     );
     server.start_again();
-    assert_eq!(spans_of(&server, TRACE), 5);
+    assert_eq!(trace_span_count(&server, TRACE), 5);
     assert_eq!(
         server.get_json("/select/jaeger/api/services")["data"],
         serde_json::json!(["shop"])
@@ -34,9 +34,9 @@ fn spans_survive_a_kill() {
         server.send_otlp_json(&sample::trace(&id, "shop", 5));
         server.kill();
         server.start_again();
-        for known in 0..=round {
+        for earlier_round in 0..=round {
             assert_eq!(
-                spans_of(&server, &format!("{:032x}", 0xabc0 + known)),
+                trace_span_count(&server, &format!("{:032x}", 0xabc0 + earlier_round)),
                 5,
                 "round {round}"
             );
@@ -50,15 +50,15 @@ fn spans_survive_a_restart_after_a_flush() {
     server.send_otlp_json(&sample::trace(TRACE, "shop", 5));
     let (status, body) = server.post("/internal/force_flush", "", b"");
     assert_eq!(status, 200, "{body}");
-    assert_eq!(spans_of(&server, TRACE), 5);
+    assert_eq!(trace_span_count(&server, TRACE), 5);
     server.kill();
     server.start_again();
-    assert_eq!(spans_of(&server, TRACE), 5);
+    assert_eq!(trace_span_count(&server, TRACE), 5);
 }
 
 #[test]
-fn health_ends_before_requests_do() {
-    let mut server = Options::default().flag("--http.shutdownDelay=1h").start();
+fn health_checks_fail_while_requests_are_still_served_during_shutdown() {
+    let mut server = ServerOptions::default().flag("--http.shutdownDelay=1h").start();
     server.terminate();
     server.wait_for_log("shutting down");
     // The log line comes first: the phase changes right after it.
@@ -68,18 +68,18 @@ fn health_ends_before_requests_do() {
     assert_eq!(server.get("/-/ready").0, 503);
     assert_eq!(server.get("/-/healthy").0, 200);
     server.send_otlp_json(&sample::trace(TRACE, "shop", 5));
-    assert_eq!(spans_of(&server, TRACE), 5);
+    assert_eq!(trace_span_count(&server, TRACE), 5);
     server.terminate();
     let status = server.wait();
     assert!(status.success(), "{status}:\n{}", server.log());
-    server.start_again_with(Options::default());
-    assert_eq!(spans_of(&server, TRACE), 5);
+    server.start_again_with(ServerOptions::default());
+    assert_eq!(trace_span_count(&server, TRACE), 5);
 }
 
 #[test]
-fn one_directory_has_one_server() {
+fn a_second_server_cannot_open_the_same_data_directory() {
     let server = Server::new();
-    let finished = Options::default().data_dir(server.data_dir()).run();
+    let finished = ServerOptions::default().data_dir(server.data_dir()).run();
     assert_eq!(finished.status.code(), Some(1), "{}", finished.stderr);
     assert!(
         finished.stderr.contains(&server.data_dir().display().to_string()),

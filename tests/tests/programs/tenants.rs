@@ -1,13 +1,13 @@
-//! Tenants: a tenant sees what is its own and nothing of another's, in every call of every API, by whatever header it is
-//! named; and its limits are its own.
+//! Multi-tenancy: in every call of every API, a tenant sees its own data and none of another tenant's, whichever header
+//! names it. Rate limits apply per tenant.
 
-use crate::flag;
+use crate::path_flag;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_client::TraceServiceClient;
 use serde_json::Value;
 use std::time::{SystemTime, UNIX_EPOCH};
 use tempfile::TempDir;
-use tests::process::{Client, Options, Server};
+use tests::process::{Client, Server, ServerOptions};
 use tests::sample;
 use tonic::{Code, Request};
 
@@ -31,8 +31,8 @@ names = ["thin"]
 bytes_per_second = "1KiB"
 "#;
 
-/// Calls whose answers name the tenant's own things, with `{now}` for the time in seconds.
-const CALLS: &[&str] = &[
+/// Requests whose responses contain the tenant's own data. `{me}` stands for the tenant's name.
+const OWN_DATA_PATHS: &[&str] = &[
     "/select/jaeger/api/services",
     "/jaeger/api/services",
     "/jaeger/api/services/{me}-shop/operations",
@@ -57,8 +57,8 @@ const CALLS: &[&str] = &[
     "/select/logsql/query?query=name:in(*|fields+name)|fields+name",
 ];
 
-/// The same calls about the other's things: their answers must be empty of them.
-const PRYING: &[&str] = &[
+/// Requests for the data of the other tenant, named by `{other}`. Their responses must contain none of it.
+const OTHER_TENANT_PATHS: &[&str] = &[
     "/jaeger/api/services/{other}-shop/operations",
     "/jaeger/api/operations?service={other}-shop",
     "/jaeger/api/traces?service={other}-shop",
@@ -72,62 +72,57 @@ const PRYING: &[&str] = &[
 fn start(dir: &TempDir) -> Server {
     let path = dir.path().join("tenants.toml");
     std::fs::write(&path, TENANTS).unwrap();
-    Options::default().flag(flag("tenant.config", &path)).start()
+    ServerOptions::default().flag(path_flag("tenant.config", &path)).start()
 }
 
-/// Spans that say in every text whose they are.
-fn spans(whose: &str, count: u64) -> Value {
-    let text = sample::trace(TRACE, &format!("{whose}-shop"), count).to_string();
+/// Returns spans whose service name, span names and attribute key contain the tenant's name.
+fn spans(tenant: &str, count: u64) -> Value {
+    let text = sample::trace(TRACE, &format!("{tenant}-shop"), count).to_string();
     let text = text
-        .replace("operation-", &format!("{whose}-operation-"))
-        .replace("\"n\"", &format!("\"{whose}-key\""));
+        .replace("operation-", &format!("{tenant}-operation-"))
+        .replace("\"n\"", &format!("\"{tenant}-key\""));
     serde_json::from_str(&text).unwrap()
 }
 
 fn count(client: &Client) -> String {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs() + 10;
-    let answer = client.get_json(&format!("/select/logsql/stats_query?query=*|count()+as+n&time={now}"));
-    let result = &answer["data"]["result"];
+    let response = client.get_json(&format!("/select/logsql/stats_query?query=*|count()+as+n&time={now}"));
+    let result = &response["data"]["result"];
     result[0]["value"][1].as_str().unwrap_or("0").to_owned()
 }
 
 fn check_isolation(server: &Server) {
-    let named = |header, value| server.with_headers(&[(header, value)]);
-    let numbered = |account, project| server.with_headers(&[("AccountID", account), ("ProjectID", project)]);
+    let by_name = |header, value| server.with_headers(&[(header, value)]);
+    let by_id = |account, project| server.with_headers(&[("AccountID", account), ("ProjectID", project)]);
     for (me, other, spans, client) in [
-        ("alpha", "beta", "3", named("X-Scope-OrgID", "alpha")),
-        ("alpha", "beta", "3", named("x-tenant", "alpha-old")),
-        ("alpha", "beta", "3", numbered("1", "0")),
-        ("beta", "alpha", "2", named("X-Scope-OrgID", "beta")),
-        ("beta", "alpha", "2", numbered("2", "5")),
+        ("alpha", "beta", "3", by_name("X-Scope-OrgID", "alpha")),
+        ("alpha", "beta", "3", by_name("x-tenant", "alpha-old")),
+        ("alpha", "beta", "3", by_id("1", "0")),
+        ("beta", "alpha", "2", by_name("X-Scope-OrgID", "beta")),
+        ("beta", "alpha", "2", by_id("2", "5")),
     ] {
-        for call in CALLS {
-            let path = call.replace("{me}", me);
+        for template in OWN_DATA_PATHS {
+            let path = template.replace("{me}", me);
             let (status, body) = client.get(&path);
             assert_eq!(status, 200, "{path}: {body}");
             assert!(body.contains(me), "{me} {path}: {body}");
             assert!(!body.contains(other), "{me} {path}: {body}");
         }
-        for call in PRYING {
-            let path = call.replace("{other}", other);
+        for template in OTHER_TENANT_PATHS {
+            let path = template.replace("{other}", other);
             let (_, body) = client.get(&path);
             assert!(!body.contains(&format!("{other}-operation")), "{me} {path}: {body}");
             assert!(!body.contains(&format!("\"{other}-key\"")), "{me} {path}: {body}");
         }
         assert_eq!(count(&client), spans, "{me}");
     }
-    // The tenant that is meant where none is named has nothing, nor have the neighbours of those that have.
-    for client in [
-        numbered("0", "0"),
-        numbered("1", "5"),
-        numbered("2", "0"),
-        numbered("1", "1"),
-    ] {
-        for call in CALLS {
-            let (_, body) = client.get(&call.replace("{me}", "alpha"));
+    // The default tenant has no data, and neither do tenants with ids similar to those that have data.
+    for client in [by_id("0", "0"), by_id("1", "5"), by_id("2", "0"), by_id("1", "1")] {
+        for template in OWN_DATA_PATHS {
+            let (_, body) = client.get(&template.replace("{me}", "alpha"));
             assert!(
                 !body.contains("-operation-") && !body.contains("beta"),
-                "{call}: {body}"
+                "{template}: {body}"
             );
         }
         assert_eq!(count(&client), "0");
@@ -135,7 +130,7 @@ fn check_isolation(server: &Server) {
 }
 
 #[test]
-fn a_tenant_never_sees_anothers() {
+fn a_tenant_never_sees_data_of_another() {
     let dir = tempfile::tempdir().unwrap();
     let server = start(&dir);
     let send = |name, spans: Value| server.with_headers(&[("X-Scope-OrgID", name)]).send_otlp_json(&spans);
@@ -148,7 +143,7 @@ fn a_tenant_never_sees_anothers() {
 }
 
 #[test]
-fn names_that_are_not_known_or_do_not_agree_are_refused() {
+fn unknown_or_conflicting_tenant_names_are_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let server = start(&dir);
     let body = spans("x", 1).to_string();
@@ -167,24 +162,24 @@ fn names_that_are_not_known_or_do_not_agree_are_refused() {
 }
 
 #[test]
-fn a_tenant_over_its_limit_is_told_when_to_come_again_and_others_are_not_held_up() {
+fn a_rate_limited_tenant_gets_retry_after_and_others_are_unaffected() {
     let dir = tempfile::tempdir().unwrap();
     let server = start(&dir);
     let agent = ureq::Agent::new_with_config(ureq::Agent::config_builder().http_status_as_error(false).build());
     let send = |name: &str| {
         let request = agent.post(server.url("/v1/traces")).header("X-Scope-OrgID", name);
-        let answer = request
+        let response = request
             .header("content-type", "application/json")
             .send(spans(name, 50).to_string());
-        let answer = answer.unwrap();
-        let delay = answer
+        let response = response.unwrap();
+        let delay = response
             .headers()
             .get("retry-after")
             .map(|value| value.to_str().unwrap().parse::<u64>().unwrap());
-        (answer.status().as_u16(), delay)
+        (response.status().as_u16(), delay)
     };
     for (name, limit) in [("slow", "spans per second"), ("thin", "bytes per second")] {
-        let number = if name == "slow" { "3:0" } else { "4:0" };
+        let tenant_id = if name == "slow" { "3:0" } else { "4:0" };
         assert_eq!(send(name), (200, None), "{name}");
         let (status, delay) = send(name);
         assert!(
@@ -192,13 +187,13 @@ fn a_tenant_over_its_limit_is_told_when_to_come_again_and_others_are_not_held_up
             "{name}: {status} {delay:?}"
         );
         assert_eq!(send("alpha").0, 200);
-        let metric = format!("vt_tenant_limit_reached_total{{tenant=\"{number}\",limit=\"{limit}\"}}");
+        let metric = format!("vt_tenant_limit_reached_total{{tenant=\"{tenant_id}\",limit=\"{limit}\"}}");
         assert_eq!(server.metric(&metric), Some(1.0));
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn limits_and_names_hold_for_grpc_too() {
+async fn limits_and_tenant_names_also_apply_to_grpc() {
     let dir = tempfile::tempdir().unwrap();
     let server = start(&dir);
     let mut client = TraceServiceClient::connect(format!("http://{}", server.grpc_addr()))

@@ -1,10 +1,10 @@
-//! TLS between a listener and the clients of storage nodes: whom they trust, what they say when they do not, and
-//! certificates that change while both run.
+//! TLS between a listener and storage node clients: which certificates they trust, the errors they report otherwise,
+//! and certificate rotation at run time.
 
 use axum::Router;
 use common::contract::QueryError;
-use common::http::{App, ConnectionLimits, Lifecycle, Listener, serve};
-use common::rpc::{Credentials, RemoteNode, guarded, status};
+use common::http::{ConnectionLimits, HttpApp, HttpListener, ServerLifecycle, serve};
+use common::rpc::{NodeCredentials, StorageNodeClient, status, with_auth};
 use common::tls::{StorageNodeTlsConfig, TlsConfig};
 use std::fs;
 use std::io::{Read, Write};
@@ -12,15 +12,15 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
-use tests::certificates::{Authority, Files, Term};
-use tests::process::PATIENCE;
+use tests::certificates::{CertificateFiles, CertificateValidity, TestAuthority};
+use tests::process::TEST_TIMEOUT;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpListener;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tonic::{Code, Status};
 
-fn server_config(files: &Files) -> TlsConfig {
+fn server_config(files: &CertificateFiles) -> TlsConfig {
     TlsConfig {
         tls: true,
         tls_cert_file: Some(files.certificate.clone()),
@@ -37,62 +37,68 @@ fn client_config(authority: &Path) -> StorageNodeTlsConfig {
     }
 }
 
-/// A node that knows no call. Its callers' certificates must come from `clients`, if given.
-async fn start(tls: &TlsConfig, clients: Option<&Path>) -> SocketAddr {
-    start_with(tls, clients, PATIENCE).await
+/// Starts a node that implements no RPCs. If `client_ca` is given, clients need a certificate issued by that CA.
+async fn start(tls: &TlsConfig, client_ca: Option<&Path>) -> SocketAddr {
+    start_with(tls, client_ca, TEST_TIMEOUT).await
 }
 
-async fn start_with(tls: &TlsConfig, clients: Option<&Path>, idle_timeout: Duration) -> SocketAddr {
+async fn start_with(tls: &TlsConfig, client_ca: Option<&Path>, idle_timeout: Duration) -> SocketAddr {
     let tcp = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = tcp.local_addr().unwrap();
-    let tls = tls.server(clients).unwrap();
-    let credentials = Credentials::default().demanding_certificates(clients.is_some());
-    let app = App::bare(guarded(Router::new(), credentials));
+    let tls = tls.server(client_ca).unwrap();
+    let credentials = NodeCredentials::default().with_required_certificates(client_ca.is_some());
+    let app = HttpApp::bare(with_auth(Router::new(), credentials));
     let limits = ConnectionLimits {
         idle_timeout,
-        drain_timeout: PATIENCE,
-        connections: 100,
+        drain_timeout: TEST_TIMEOUT,
+        max_connections: 100,
         ..ConnectionLimits::DEFAULT
     };
-    tokio::spawn(serve("test", Listener { tcp, tls }, app, Lifecycle::new(), limits));
+    tokio::spawn(serve(
+        "test",
+        HttpListener { tcp, tls },
+        app,
+        ServerLifecycle::new(),
+        limits,
+    ));
     addr
 }
 
-/// What comes of a call over a new connection.
+/// Makes an RPC over a new connection, and returns its error status.
 async fn call(addr: SocketAddr, client: &StorageNodeTlsConfig) -> Status {
-    let credentials = Credentials::default().with_tls(client.client().unwrap());
-    let node = RemoteNode::new(&addr.to_string(), credentials).unwrap();
-    let answer = tokio::time::timeout(PATIENCE, node.hello()).await;
-    answer.expect("an answer in time").expect_err("no call is known")
+    let credentials = NodeCredentials::default().with_tls(client.client().unwrap());
+    let node = StorageNodeClient::new(&addr.to_string(), credentials).unwrap();
+    let response = tokio::time::timeout(TEST_TIMEOUT, node.hello()).await;
+    response.expect("an answer in time").expect_err("no call is known")
 }
 
-/// The node was reached: it says that it does not know the call.
+/// True if the call reached the node, which then reports it as unimplemented.
 fn is_reached(status: &Status) -> bool {
     status.code() == Code::Unimplemented
 }
 
-/// What a user would read of a failed call.
-fn text(status: &Status) -> String {
-    match status::to_query(status) {
+/// Returns the error message that a user would see for a failed call.
+fn error_message(status: &Status) -> String {
+    match status::to_query_error(status) {
         QueryError::Unavailable(reason) => reason,
         other => panic!("{other:?}"),
     }
 }
 
-struct Place {
+struct CertificateFixture {
     dir: TempDir,
-    authority: Authority,
+    authority: TestAuthority,
 }
 
-impl Place {
+impl CertificateFixture {
     fn new() -> Self {
         Self {
             dir: tempfile::tempdir().unwrap(),
-            authority: Authority::new(),
+            authority: TestAuthority::new(),
         }
     }
 
-    fn issue(&self, name: &str, term: Term) -> Files {
+    fn issue(&self, name: &str, term: CertificateValidity) -> CertificateFiles {
         self.authority.issue(self.dir.path(), name, term)
     }
 
@@ -103,140 +109,156 @@ impl Place {
 
 #[tokio::test]
 async fn a_certificate_of_the_authority_is_trusted() {
-    let place = Place::new();
-    let addr = start(&server_config(&place.issue("server", Term::Good)), None).await;
-    let status = call(addr, &place.client()).await;
+    let fixture = CertificateFixture::new();
+    let addr = start(
+        &server_config(&fixture.issue("server", CertificateValidity::Valid)),
+        None,
+    )
+    .await;
+    let status = call(addr, &fixture.client()).await;
     assert!(is_reached(&status), "{status}");
     let named = StorageNodeTlsConfig {
         storage_node_tls_server_name: Some("localhost".to_owned()),
-        ..place.client()
+        ..fixture.client()
     };
     assert!(is_reached(&call(addr, &named).await));
 }
 
 #[tokio::test]
-async fn certificates_are_taken_as_windows_exports_them() {
-    let place = Place::new();
-    let files = place.issue("server", Term::Good);
+async fn der_certificates_exported_by_windows_are_accepted() {
+    let fixture = CertificateFixture::new();
+    let files = fixture.issue("server", CertificateValidity::Valid);
     let certificate = CertificateDer::from_pem_file(&files.certificate).unwrap();
     let key = PrivateKeyDer::from_pem_file(&files.key).unwrap();
     let pem = fs::read_to_string(&files.key).unwrap();
     fs::write(&files.certificate, &certificate).unwrap();
     fs::write(&files.key, key.secret_der()).unwrap();
     let addr = start(&server_config(&files), None).await;
-    let status = call(addr, &place.client()).await;
+    let status = call(addr, &fixture.client()).await;
     assert!(is_reached(&status), "{status}");
 
     fs::write(&files.key, pem.replace("PRIVATE KEY", "ENCRYPTED PRIVATE KEY")).unwrap();
     let error = server_config(&files).server(None).err().unwrap().to_string();
     assert!(error.contains("openssl pkey"), "{error}");
-    // The beginning of PKCS #12.
+    // The first bytes of a PKCS #12 file.
     fs::write(&files.certificate, b"\x30\x82\x09\x99\x02\x01\x03\x30").unwrap();
     let error = server_config(&files).server(None).err().unwrap().to_string();
     assert!(error.contains("openssl pkcs12"), "{error}");
 }
 
 #[tokio::test]
-async fn a_node_that_was_found_by_its_name_may_show_a_certificate_for_the_name() {
-    let place = Place::new();
+async fn a_node_resolved_by_host_name_may_present_a_certificate_for_that_name() {
+    let fixture = CertificateFixture::new();
     for host in ["localhost", "127.0.0.1"] {
-        let files = place
+        let files = fixture
             .authority
-            .issue_for(&[host], place.dir.path(), "server", Term::Good);
+            .issue_for(&[host], fixture.dir.path(), "server", CertificateValidity::Valid);
         let addr = start(&server_config(&files), None).await;
-        let credentials = Credentials::default().with_tls(place.client().client().unwrap());
+        let credentials = NodeCredentials::default().with_tls(fixture.client().client().unwrap());
         let found = credentials
             .resolve(&format!("localhost:{}", addr.port()))
             .await
             .unwrap();
         assert!(found.contains(&addr.to_string()), "{found:?}");
-        let node = RemoteNode::new(&addr.to_string(), credentials).unwrap();
+        let node = StorageNodeClient::new(&addr.to_string(), credentials).unwrap();
         let status = node.hello().await.expect_err("no call is known");
         assert!(is_reached(&status), "{host}: {status}");
     }
 }
 
 #[tokio::test]
-async fn clients_that_say_nothing_after_the_handshake_are_shown_out() {
-    let place = Place::new();
-    let config = server_config(&place.issue("server", Term::Good));
+async fn clients_that_stay_idle_after_the_handshake_are_disconnected() {
+    let fixture = CertificateFixture::new();
+    let config = server_config(&fixture.issue("server", CertificateValidity::Valid));
     let addr = start_with(&config, None, Duration::from_millis(10)).await;
-    let client = place.client().client().unwrap().expect("TLS is switched on");
+    let client = fixture.client().client().unwrap().expect("TLS is switched on");
     let mut stream = client.connect("localhost", addr.port()).await.unwrap();
-    let end = tokio::time::timeout(PATIENCE, stream.read_u8()).await;
+    let end = tokio::time::timeout(TEST_TIMEOUT, stream.read_u8()).await;
     assert!(end.expect("the connection stays open").is_err());
 }
 
 #[tokio::test]
-async fn clients_say_why_they_do_not_trust_a_node() {
-    let place = Place::new();
-    let addr = start(&server_config(&place.issue("server", Term::Good)), None).await;
-    let stranger = client_config(&Authority::new().write(place.dir.path(), "other.crt"));
-    let refused = text(&call(addr, &stranger).await);
-    assert!(refused.contains("UnknownIssuer"), "{refused}");
+async fn clients_report_why_they_do_not_trust_a_node() {
+    let fixture = CertificateFixture::new();
+    let addr = start(
+        &server_config(&fixture.issue("server", CertificateValidity::Valid)),
+        None,
+    )
+    .await;
+    let other_ca = client_config(&TestAuthority::new().write(fixture.dir.path(), "other.crt"));
+    let error = error_message(&call(addr, &other_ca).await);
+    assert!(error.contains("UnknownIssuer"), "{error}");
     let renamed = StorageNodeTlsConfig {
         storage_node_tls_server_name: Some("example.com".to_owned()),
-        ..place.client()
+        ..fixture.client()
     };
-    let refused = text(&call(addr, &renamed).await);
-    assert!(refused.contains("example.com"), "{refused}");
-    let careless = StorageNodeTlsConfig {
+    let error = error_message(&call(addr, &renamed).await);
+    assert!(error.contains("example.com"), "{error}");
+    let skip_verify = StorageNodeTlsConfig {
         storage_node_tls_insecure_skip_verify: true,
-        ..stranger
+        ..other_ca
     };
-    assert!(is_reached(&call(addr, &careless).await));
+    assert!(is_reached(&call(addr, &skip_verify).await));
 
-    let addr = start(&server_config(&place.issue("old", Term::Expired)), None).await;
-    let refused = text(&call(addr, &place.client()).await);
-    assert!(refused.contains("expired"), "{refused}");
+    let addr = start(
+        &server_config(&fixture.issue("old", CertificateValidity::Expired)),
+        None,
+    )
+    .await;
+    let error = error_message(&call(addr, &fixture.client()).await);
+    assert!(error.contains("expired"), "{error}");
 }
 
 #[tokio::test]
-async fn plain_clients_of_a_node_with_tls_are_told() {
-    let place = Place::new();
-    let addr = start(&server_config(&place.issue("server", Term::Good)), None).await;
-    let asked = tokio::task::spawn_blocking(move || {
+async fn plaintext_clients_of_a_tls_node_get_a_clear_error() {
+    let fixture = CertificateFixture::new();
+    let addr = start(
+        &server_config(&fixture.issue("server", CertificateValidity::Valid)),
+        None,
+    )
+    .await;
+    let request = tokio::task::spawn_blocking(move || {
         let mut stream = TcpStream::connect(addr).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
         stream.write_all(b"GET /health HTTP/1.1\r\nhost: x\r\n\r\n").unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).map(|_| answer)
+        let mut response = String::new();
+        stream.read_to_string(&mut response).map(|_| response)
     });
-    let answer = asked.await.unwrap().unwrap();
+    let response = request.await.unwrap().unwrap();
     assert!(
-        answer.starts_with("HTTP/1.0 400 ") && answer.contains("HTTPS only"),
-        "{answer}"
+        response.starts_with("HTTP/1.0 400 ") && response.contains("HTTPS only"),
+        "{response}"
     );
     let status = call(addr, &StorageNodeTlsConfig::default()).await;
     assert!(!is_reached(&status), "{status}");
 }
 
 #[tokio::test]
-async fn clients_with_tls_of_a_plain_node_are_told() {
-    let place = Place::new();
+async fn tls_clients_of_a_plaintext_node_get_a_clear_error() {
+    let fixture = CertificateFixture::new();
     let addr = start(&TlsConfig::default(), None).await;
-    let refused = text(&call(addr, &place.client()).await);
-    assert!(refused.contains("does not use TLS"), "{refused}");
+    let error = error_message(&call(addr, &fixture.client()).await);
+    assert!(error.contains("does not use TLS"), "{error}");
 }
 
 #[tokio::test]
-async fn callers_without_a_certificate_are_refused_where_one_is_demanded() {
-    let place = Place::new();
-    let server = server_config(&place.issue("server", Term::Good));
-    let client = place.client();
+async fn clients_without_a_certificate_are_rejected_if_one_is_required() {
+    let fixture = CertificateFixture::new();
+    let server = server_config(&fixture.issue("server", CertificateValidity::Valid));
+    let client = fixture.client();
     let addr = start(&server, client.storage_node_tls_ca_file.as_deref()).await;
     let status = call(addr, &client).await;
     assert_eq!(status.code(), Code::Unauthenticated, "{status}");
-    let with = |files: Files| StorageNodeTlsConfig {
+    let with = |files: CertificateFiles| StorageNodeTlsConfig {
         storage_node_tls_cert_file: Some(files.certificate),
         storage_node_tls_key_file: Some(files.key),
         ..client.clone()
     };
-    let status = call(addr, &with(place.issue("client", Term::Good))).await;
+    let status = call(addr, &with(fixture.issue("client", CertificateValidity::Valid))).await;
     assert!(is_reached(&status), "{status}");
     for files in [
-        Authority::new().issue(place.dir.path(), "stranger", Term::Good),
-        place.issue("old", Term::Expired),
+        TestAuthority::new().issue(fixture.dir.path(), "stranger", CertificateValidity::Valid),
+        fixture.issue("old", CertificateValidity::Expired),
     ] {
         let status = call(addr, &with(files)).await;
         assert!(!is_reached(&status), "{status}");
@@ -244,25 +266,25 @@ async fn callers_without_a_certificate_are_refused_where_one_is_demanded() {
 }
 
 #[tokio::test]
-async fn certificates_are_read_again_when_they_change() {
-    let place = Place::new();
-    let server = place.issue("server", Term::Good);
+async fn certificates_are_reloaded_when_they_change() {
+    let fixture = CertificateFixture::new();
+    let server = fixture.issue("server", CertificateValidity::Valid);
     let addr = start(&server_config(&server), None).await;
-    let (old, next) = (place.client(), Authority::new());
-    let new = client_config(&next.write(place.dir.path(), "next.crt"));
+    let (old, next) = (fixture.client(), TestAuthority::new());
+    let new = client_config(&next.write(fixture.dir.path(), "next.crt"));
     assert!(is_reached(&call(addr, &old).await) && !is_reached(&call(addr, &new).await));
-    // A client that runs on takes the new authority too.
-    let credentials = Credentials::default().with_tls(old.client().unwrap());
-    let running = RemoteNode::new(&addr.to_string(), credentials).unwrap();
+    // A client that is already running must pick up the new CA too.
+    let credentials = NodeCredentials::default().with_tls(old.client().unwrap());
+    let running = StorageNodeClient::new(&addr.to_string(), credentials).unwrap();
     fs::write(&server.key, "half a file").unwrap();
     assert!(is_reached(&call(addr, &old).await), "a bad key is not taken");
-    next.issue(place.dir.path(), "server", Term::Good);
-    let deadline = Instant::now() + PATIENCE;
+    next.issue(fixture.dir.path(), "server", CertificateValidity::Valid);
+    let deadline = Instant::now() + TEST_TIMEOUT;
     while !is_reached(&call(addr, &new).await) {
         assert!(Instant::now() < deadline, "the new certificate is not shown");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    next.write(place.dir.path(), "ca.crt");
+    next.write(fixture.dir.path(), "ca.crt");
     while !is_reached(&running.hello().await.expect_err("no call is known")) {
         assert!(Instant::now() < deadline, "the new authority is not trusted");
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -270,26 +292,29 @@ async fn certificates_are_read_again_when_they_change() {
 }
 
 #[tokio::test]
-async fn bad_files_are_named_at_the_start() {
-    let place = Place::new();
-    let (good, other) = (place.issue("good", Term::Good), place.issue("other", Term::Good));
-    let refusal = |certificate: &Path, key: &Path| {
-        let files = Files {
+async fn invalid_files_are_reported_at_startup() {
+    let fixture = CertificateFixture::new();
+    let (good, other) = (
+        fixture.issue("good", CertificateValidity::Valid),
+        fixture.issue("other", CertificateValidity::Valid),
+    );
+    let load_error = |certificate: &Path, key: &Path| {
+        let files = CertificateFiles {
             certificate: certificate.to_owned(),
             key: key.to_owned(),
         };
-        let refused = server_config(&files).server(None).err();
-        refused.expect("bad files").to_string()
+        let error = server_config(&files).server(None).err();
+        error.expect("bad files").to_string()
     };
-    let missing = place.dir.path().join("missing");
-    assert!(refusal(&missing, &good.key).contains("missing"));
-    assert!(refusal(&good.certificate, &missing).contains("missing"));
-    assert!(refusal(&good.key, &good.key).contains("no certificate"));
-    assert!(refusal(&good.certificate, &good.certificate).contains("no private key"));
-    assert!(refusal(&good.certificate, &other.key).contains("cannot be used"));
-    let half = TlsConfig {
+    let missing = fixture.dir.path().join("missing");
+    assert!(load_error(&missing, &good.key).contains("missing"));
+    assert!(load_error(&good.certificate, &missing).contains("missing"));
+    assert!(load_error(&good.key, &good.key).contains("no certificate"));
+    assert!(load_error(&good.certificate, &good.certificate).contains("no private key"));
+    assert!(load_error(&good.certificate, &other.key).contains("cannot be used"));
+    let without_key = TlsConfig {
         tls_key_file: None,
         ..server_config(&good)
     };
-    assert!(half.server(None).is_err());
+    assert!(without_key.server(None).is_err());
 }

@@ -1,19 +1,22 @@
 //! `vtctl` with the address of any component, with tenant names, and the help for its output.
 
-use crate::flag;
+use crate::path_flag;
 use serde_json::Value;
 use std::collections::BTreeSet;
-use tests::cluster::Layout;
-use tests::process::{Options, Program};
+use tests::cluster::ClusterLayout;
+use tests::process::{ServerBinary, ServerOptions};
 use tests::vtctl::{vtctl, vtctl_json};
 
 const TENANTS: &str = "[[tenant]]\nid = \"5:0\"\nnames = [\"shop\", \"cart\"]\n";
 
 #[track_caller]
 fn assert_fails(arguments: &[&str], expected: &str) {
-    let done = vtctl(arguments, &[]);
-    assert_eq!(done.status.code(), Some(1), "{done:?}");
-    assert!(done.stderr.contains(expected) && done.stdout.is_empty(), "{done:?}");
+    let finished = vtctl(arguments, &[]);
+    assert_eq!(finished.status.code(), Some(1), "{finished:?}");
+    assert!(
+        finished.stderr.contains(expected) && finished.stdout.is_empty(),
+        "{finished:?}"
+    );
 }
 
 #[test]
@@ -21,10 +24,10 @@ fn any_component_leads_to_the_node_that_serves_a_command() {
     let dir = tempfile::tempdir().unwrap();
     let tenants = dir.path().join("tenants.toml");
     std::fs::write(&tenants, TENANTS).unwrap();
-    let layout = Layout {
+    let layout = ClusterLayout {
         storage: 1,
-        select_flags: vec![flag("tenant.config", &tenants)],
-        ..Layout::default()
+        select_flags: vec![path_flag("tenant.config", &tenants)],
+        ..ClusterLayout::default()
     };
     let mut cluster = layout.with_secret(dir.path()).replication_factor(1).start();
     let storage = cluster.storage[0].http_addr().to_string();
@@ -58,9 +61,9 @@ fn any_component_leads_to_the_node_that_serves_a_command() {
     cluster.wait_in_sync();
     for addr in [&storage, &insert] {
         cluster.wait("the select node has reconnected", || {
-            let done = vtctl(&["usage", "service", "--tenant", "cart", "--json", "--addr", addr], &[]);
-            assert!(done.stderr.contains(&format!("Using {select}")), "{done:?}");
-            done.status.success() && done.stdout.contains("\"tenant\":\"5:0\"")
+            let finished = vtctl(&["usage", "service", "--tenant", "cart", "--json", "--addr", addr], &[]);
+            assert!(finished.stderr.contains(&format!("Using {select}")), "{finished:?}");
+            finished.status.success() && finished.stdout.contains("\"tenant\":\"5:0\"")
         });
     }
 }
@@ -68,7 +71,7 @@ fn any_component_leads_to_the_node_that_serves_a_command() {
 /// Such a node ignores a name in a request, and would erase spans of tenant 0:0.
 #[test]
 fn a_tenant_name_is_an_error_on_a_node_without_names() {
-    let node = Options::of(Program::Single).start();
+    let node = ServerOptions::for_binary(ServerBinary::Single).start();
     let addr = node.http_addr().to_string();
     assert_fails(
         &[
@@ -99,7 +102,7 @@ fn collect_field_names(value: &Value, names: &mut BTreeSet<String>) {
 
 #[test]
 fn the_help_of_each_command_explains_its_output() {
-    let node = Options::of(Program::Storage).start();
+    let node = ServerOptions::for_binary(ServerBinary::Storage).start();
     let addr = node.http_addr().to_string();
     for command in ["status", "members", "slots", "settings", "tenants", "transfers", "raft"] {
         let mut output = vtctl_json(&[command, "--addr", &addr]);

@@ -1,17 +1,17 @@
-//! No client can let a span count for more than one.
+//! No client can set a sampling weight that makes a span count as more than one.
 
-use crate::other_protocols::{now_micros, number, post, text, thrift_batch_with};
-use common::span::weight::STANDS_FOR;
+use crate::jaeger_and_zipkin::{now_micros, post, thrift_batch_with, thrift_i64_field, thrift_string_field};
+use common::span::weight::WEIGHT_KEY;
 use serde_json::{Value, json};
-use tests::process::{Options, Server};
+use tests::process::{Server, ServerOptions};
 
 const JSON: &str = "application/json";
 
-/// Two spans with a weight in each place that has attributes, and a log record for one of them.
+/// Sends two spans with a weight at every attribute level, and a log record for one of them.
 fn send_otlp(server: &Server) {
     let weight = |key: &str| json!([{"key": key, "value": {"intValue": "20"}}]);
     let in_map = json!([{"key": "vt", "value": {"kvlistValue": {"values": weight("stands_for")}}}]);
-    let (weight, now) = (weight(STANDS_FOR), (now_micros() * 1_000).to_string());
+    let (weight, now) = (weight(WEIGHT_KEY), (now_micros() * 1_000).to_string());
     let (trace, id) = ("01".repeat(16), |span: &str| span.repeat(8));
     let span = |span: &str, attributes: &Value| {
         json!({
@@ -19,41 +19,48 @@ fn send_otlp(server: &Server) {
             "attributes": attributes, "events": [{"name": "event", "attributes": weight}],
         })
     };
-    let of = json!({"attributes": weight});
-    let spans = json!([{"scope": of, "spans": [span("01", &weight), span("02", &in_map)]}]);
-    let request = json!({"resourceSpans": [{"resource": of, "scopeSpans": spans}]});
-    let (status, said) = server.post("/v1/traces", JSON, request.to_string().as_bytes());
-    assert!(status == 200 && said.contains(STANDS_FOR), "{status}: {said}");
+    let with_weight = json!({"attributes": weight});
+    let spans = json!([{"scope": with_weight, "spans": [span("01", &weight), span("02", &in_map)]}]);
+    let request = json!({"resourceSpans": [{"resource": with_weight, "scopeSpans": spans}]});
+    let (status, body) = server.post("/v1/traces", JSON, request.to_string().as_bytes());
+    assert!(status == 200 && body.contains(WEIGHT_KEY), "{status}: {body}");
     let record = json!({"traceId": trace, "spanId": id("01"), "eventName": "gen_ai.choice", "attributes": weight});
-    let request = json!({"resourceLogs": [{"resource": of, "scopeLogs": [{"logRecords": [record]}]}]});
+    let request = json!({"resourceLogs": [{"resource": with_weight, "scopeLogs": [{"logRecords": [record]}]}]});
     assert_eq!(server.post("/v1/logs", JSON, request.to_string().as_bytes()).0, 200);
 }
 
 #[test]
-fn a_span_counts_once_whichever_way_it_comes_in() {
-    let server = Options::default()
+fn a_span_counts_once_on_every_ingestion_path() {
+    let server = ServerOptions::default()
         .flag("--jaeger.httpListenAddr=127.0.0.1:0")
         .flag("--zipkin.listenAddr=127.0.0.1:0")
         .start();
     send_otlp(&server);
-    let (list_of_one, is_long) = (vec![15, 0, 10, 12, 0, 0, 0, 1], vec![8, 0, 2, 0, 0, 0, 3]);
-    let tags = [list_of_one, text(1, STANDS_FOR), is_long, number(6, 20), vec![0]].concat();
+    let (tag_list_header, long_type_field) = (vec![15, 0, 10, 12, 0, 0, 0, 1], vec![8, 0, 2, 0, 0, 0, 3]);
+    let tags = [
+        tag_list_header,
+        thrift_string_field(1, WEIGHT_KEY),
+        long_type_field,
+        thrift_i64_field(6, 20),
+        vec![0],
+    ]
+    .concat();
     let batch = thrift_batch_with(2, "jaeger", tags);
-    let (status, said) = post(&server, "jaeger-http", "/api/traces", "application/x-thrift", &batch);
-    assert_eq!(status, 202, "{said}");
+    let (status, body) = post(&server, "jaeger-http", "/api/traces", "application/x-thrift", &batch);
+    assert_eq!(status, 202, "{body}");
     let spans =
-        json!([{"traceId": "3", "id": "3", "name": "zipkin", "timestamp": now_micros(), "tags": {STANDS_FOR: "20"}}]);
-    let (status, said) = post(&server, "zipkin", "/api/v2/spans", JSON, spans.to_string().as_bytes());
-    assert_eq!(status, 202, "{said}");
+        json!([{"traceId": "3", "id": "3", "name": "zipkin", "timestamp": now_micros(), "tags": {WEIGHT_KEY: "20"}}]);
+    let (status, body) = post(&server, "zipkin", "/api/v2/spans", JSON, spans.to_string().as_bytes());
+    assert_eq!(status, 202, "{body}");
 
-    let stats = format!("stats+count()+spans,count(%22span_attr:{STANDS_FOR}%22)+weights");
+    let stats = format!("stats+count()+spans,count(%22span_attr:{WEIGHT_KEY}%22)+weights");
     let assert_counted_once = || {
-        for front in ["*", "*%7Cmath+1+as+one"] {
-            let found = server.get_json(&format!("/select/logsql/query?query={front}%7C{stats}"));
-            assert_eq!(found, json!({"spans": "4", "weights": "0"}), "{front}");
+        for query_prefix in ["*", "*%7Cmath+1+as+one"] {
+            let found = server.get_json(&format!("/select/logsql/query?query={query_prefix}%7C{stats}"));
+            assert_eq!(found, json!({"spans": "4", "weights": "0"}), "{query_prefix}");
         }
     };
     assert_counted_once();
-    assert_eq!(server.order("/internal/force_flush", JSON, b"").0, 200);
+    assert_eq!(server.admin_request("/internal/force_flush", JSON, b"").0, 200);
     assert_counted_once();
 }

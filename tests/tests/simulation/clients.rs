@@ -1,14 +1,16 @@
-//! Insert and select hosts: the production sink and source, with clients that write, retry, read and check.
+//! Insert and select hosts: the production sink and source, with clients that write, retry, read and verify.
 
-use super::dice::Dice;
-use super::record::{Identity, Record};
-use super::view::View;
-use super::wire::Wire;
+use super::history::{History, SpanIdentity};
+use super::rng::SimRng;
+use super::rpc::SimNetwork;
+use super::view::SimClusterView;
 use bytes::Bytes;
 use common::cluster::ClusterView as _;
 use common::contract::{BatchWrite, QueryContext, QueryError, SpanSink as _, SpanSource, WriteError};
 use common::ids::{Epoch, RequestId, SpanId, TenantId, TraceId};
-use common::query::{Answer, Filter, Plan, Projection, RowOrder, RowPart, RowsQuery, Shape};
+use common::query::{
+    QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanFilter,
+};
 use common::span::Span;
 use common::time::TimeRange;
 use futures::StreamExt as _;
@@ -25,24 +27,25 @@ use vtinsert::cluster::{ReplicatedSink, ReplicationConfig};
 use vtselect::query::cluster::ClusterSource;
 
 pub const TENANT: TenantId = TenantId(0);
-/// For so long after another placement came up, a sink may write by the one before: a bit longer than it does.
-const UNSETTLED: Duration = Duration::from_secs(3);
+/// Upper bound on how long a sink keeps writing under the previous placement after a change. The real time is slightly
+/// shorter.
+const EPOCH_SWITCH_WINDOW: Duration = Duration::from_secs(3);
 const WRITERS: u64 = 3;
-/// Longer than any query may take.
-const PATIENCE: Duration = Duration::from_secs(30);
-const MEMORY: usize = 1 << 30;
+/// Longer than any query is allowed to take.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(30);
+const QUERY_MEMORY_LIMIT: usize = 1 << 30;
 
-/// A request of a client.
+/// A client's write request.
 #[derive(Clone)]
-struct Request {
+struct ClientRequest {
     batch: BatchWrite,
-    spans: Vec<Identity>,
-    /// The first and the last epoch that it may have been written under so far
-    placed: Option<(Epoch, Epoch)>,
+    spans: Vec<SpanIdentity>,
+    /// The first and last epoch under which the request may have been written so far.
+    epoch_range: Option<(Epoch, Epoch)>,
 }
 
-impl Request {
-    /// Six spans of three traces, which they share with the request before or after.
+impl ClientRequest {
+    /// Creates six spans in three traces. The traces are shared with the previous or the next request.
     fn new(seed: u64, number: u64) -> Self {
         let span = |n: u64| OtlpSpan {
             trace_id: trace_id(seed, number / 2 * 3 + n % 3).0.to_vec(),
@@ -55,48 +58,49 @@ impl Request {
             let trace = trace_id(seed, number / 2 * 3 + n % 3);
             (trace, SpanId((number * 10 + n + 1).to_be_bytes()))
         };
-        let otlp = encoded(spans);
+        let otlp = encode_request(spans);
         Self {
             batch: BatchWrite {
                 tenant: TENANT,
-                request_id: RequestId::of(TENANT, &otlp),
+                request_id: RequestId::from_body(TENANT, &otlp),
                 otlp,
             },
             spans: (0..6).map(identity).collect(),
-            placed: None,
+            epoch_range: None,
         }
     }
 
-    /// It is sent, and may be written under these epochs. Whether it was sent before, and maybe under others.
-    fn sent(&mut self, (first, last): (Epoch, Epoch)) -> bool {
-        let before = self.placed;
+    /// Records an attempt that may be written under these epochs. Returns true if this is a retry and the attempts may
+    /// span different epochs.
+    fn record_attempt(&mut self, (first, last): (Epoch, Epoch)) -> bool {
+        let before = self.epoch_range;
         let (from, to) = before.unwrap_or((first, last));
-        let placed = (from.min(first), to.max(last));
-        self.placed = Some(placed);
-        before.is_some() && placed.0 < placed.1
+        let epoch_range = (from.min(first), to.max(last));
+        self.epoch_range = Some(epoch_range);
+        before.is_some() && epoch_range.0 < epoch_range.1
     }
 }
 
-/// The placement that an insert host goes by.
+/// Tracks the placement epoch that an insert host uses.
 #[derive(Default)]
-struct Placed {
-    /// The newest epoch, and since when it is known here
+struct EpochTracker {
+    /// The newest epoch, and when this host first saw it.
     newest: Option<(Epoch, Instant)>,
 }
 
-impl Placed {
-    /// The epochs that something sent now may be written under.
-    fn look(&mut self, view: &View) -> (Epoch, Epoch) {
+impl EpochTracker {
+    /// Returns the range of epochs under which a request sent now may be written.
+    fn possible_epochs(&mut self, view: &SimClusterView) -> (Epoch, Epoch) {
         let epoch = view.state().map_or(Epoch(0), |state| state.epoch);
         let known = self.newest.filter(|(newest, _)| *newest == epoch);
         let (_, since) = *self.newest.insert(known.unwrap_or((epoch, Instant::now())));
-        // There is none before the first.
-        let settled = epoch <= Epoch(1) || since.elapsed() > UNSETTLED;
+        // The first epoch has no predecessor.
+        let settled = epoch <= Epoch(1) || since.elapsed() > EPOCH_SWITCH_WINDOW;
         (if settled { epoch } else { Epoch(0) }, epoch)
     }
 }
 
-fn encoded(spans: Vec<OtlpSpan>) -> Bytes {
+fn encode_request(spans: Vec<OtlpSpan>) -> Bytes {
     let scope = ScopeSpans {
         spans,
         ..ScopeSpans::default()
@@ -111,15 +115,15 @@ fn encoded(spans: Vec<OtlpSpan>) -> Bytes {
     Bytes::from(request.encode_to_vec())
 }
 
-/// Spans such as clients send, as a message.
-pub fn message_of(spans: &[&Span]) -> Bytes {
+/// Encodes spans as an OTLP request, in the form in which the clients send them.
+pub fn encode_spans(spans: &[&Span]) -> Bytes {
     let span = |span: &&Span| OtlpSpan {
         trace_id: span.trace_id.0.to_vec(),
         span_id: span.span_id.0.to_vec(),
         name: span.name.to_string(),
         ..OtlpSpan::default()
     };
-    encoded(spans.iter().map(span).collect())
+    encode_request(spans.iter().map(span).collect())
 }
 
 fn trace_id(seed: u64, number: u64) -> TraceId {
@@ -127,117 +131,122 @@ fn trace_id(seed: u64, number: u64) -> TraceId {
 }
 
 #[derive(Default)]
-struct Queue {
-    /// Requests that were sent and failed: any insert host may be asked next
-    again: VecDeque<Request>,
+struct RequestQueue {
+    /// Failed requests, which any insert host may retry.
+    retries: VecDeque<ClientRequest>,
     next: u64,
-    under_way: usize,
+    in_flight: usize,
     ended: bool,
 }
 
-/// What clients have to write, over all insert hosts.
+/// The clients' write load, shared by all insert hosts.
 #[derive(Clone)]
-pub struct Load {
+pub struct SimWorkload {
     seed: u64,
-    queue: Arc<Mutex<Queue>>,
-    record: Record,
+    queue: Arc<Mutex<RequestQueue>>,
+    history: History,
 }
 
-/// A request under way. If its host crashes, a client asks another one.
-struct UnderWay<'a> {
-    load: &'a Load,
-    request: Option<Request>,
+/// A request in flight. If its host crashes, the request is queued for a retry on another host.
+struct InFlightRequest<'a> {
+    load: &'a SimWorkload,
+    request: Option<ClientRequest>,
 }
 
-impl Drop for UnderWay<'_> {
+impl Drop for InFlightRequest<'_> {
     fn drop(&mut self) {
         let mut queue = self.load.queue.lock();
-        queue.under_way -= 1;
-        queue.again.extend(self.request.take());
+        queue.in_flight -= 1;
+        queue.retries.extend(self.request.take());
     }
 }
 
-impl Load {
-    pub fn new(seed: u64, record: Record) -> Self {
+impl SimWorkload {
+    pub fn new(seed: u64, history: History) -> Self {
         Self {
             seed,
             queue: Arc::default(),
-            record,
+            history,
         }
     }
 
-    /// From now on there is nothing new to write.
+    /// Stops generating new requests.
     pub fn end(&self) {
         self.queue.lock().ended = true;
     }
 
-    /// Whether everything that was sent is acknowledged, and nothing new comes.
+    /// True if the workload has ended and all requests are acknowledged.
     pub fn is_written(&self) -> bool {
         let queue = self.queue.lock();
-        queue.ended && queue.under_way == 0 && queue.again.is_empty()
+        queue.ended && queue.in_flight == 0 && queue.retries.is_empty()
     }
 
-    /// The next request, which may be written under these epochs.
-    fn take(&self, epochs: (Epoch, Epoch)) -> Option<UnderWay<'_>> {
+    /// Takes the next request, which may be written under these epochs.
+    fn next_request(&self, epochs: (Epoch, Epoch)) -> Option<InFlightRequest<'_>> {
         let mut queue = self.queue.lock();
-        let mut request = match queue.again.pop_front() {
-            Some(again) => again,
+        let mut request = match queue.retries.pop_front() {
+            Some(retry) => retry,
             None if queue.ended => return None,
             None => {
                 queue.next += 1;
-                let request = Request::new(self.seed, queue.next);
-                self.record.sent(&request.spans);
+                let request = ClientRequest::new(self.seed, queue.next);
+                self.history.sent(&request.spans);
                 request
             }
         };
-        if request.sent(epochs) {
-            self.record.sent_anew(&request.spans);
+        if request.record_attempt(epochs) {
+            self.history.resent_under_new_placement(&request.spans);
         }
-        queue.under_way += 1;
-        Some(UnderWay {
+        queue.in_flight += 1;
+        Some(InFlightRequest {
             load: self,
             request: Some(request),
         })
     }
 
-    async fn write(&self, sink: &ReplicatedSink, view: &View, placed: &Mutex<Placed>) {
-        let epochs = placed.lock().look(view);
-        let Some(mut under_way) = self.take(epochs) else {
+    async fn write(&self, sink: &ReplicatedSink, view: &SimClusterView, epoch_tracker: &Mutex<EpochTracker>) {
+        let epochs = epoch_tracker.lock().possible_epochs(view);
+        let Some(mut in_flight) = self.next_request(epochs) else {
             return;
         };
-        let Some(request) = under_way.request.clone() else {
+        let Some(request) = in_flight.request.clone() else {
             return;
         };
         match sink.write(request.batch).await {
             Ok(()) => {
-                under_way.request = None;
-                self.record.acknowledged(&request.spans);
+                in_flight.request = None;
+                self.history.acknowledged(&request.spans);
             }
-            Err(WriteError::Invalid(why)) => self
-                .record
-                .break_rule(format!("a request is refused as invalid: {why}")),
+            Err(WriteError::Invalid(reason)) => self
+                .history
+                .record_violation(format!("a request is refused as invalid: {reason}")),
             Err(_) => {
-                self.record.write_failed();
+                self.history.write_failed();
                 sleep(Duration::from_millis(300)).await;
             }
         }
     }
 }
 
-/// An insert host with its clients.
-pub async fn insert(load: Load, wire: Wire, addrs: Vec<String>, dice: Dice) -> turmoil::Result {
-    let view = View::start(wire, addrs);
-    view.first().await;
+/// Runs an insert host and its clients.
+pub async fn run_insert_host(
+    load: SimWorkload,
+    network: SimNetwork,
+    addrs: Vec<String>,
+    rng: SimRng,
+) -> turmoil::Result {
+    let view = SimClusterView::start(network, addrs);
+    view.wait_for_state().await;
     let sink = Arc::new(ReplicatedSink::new(view.clone(), &ReplicationConfig::default()));
-    let placed = Arc::new(Mutex::new(Placed::default()));
+    let epoch_tracker = Arc::new(Mutex::new(EpochTracker::default()));
     let writer = |n| {
-        let (load, sink, view, mut dice) = (load.clone(), sink.clone(), view.clone(), dice.clone());
-        let placed = placed.clone();
-        (0..n).for_each(|_| _ = dice.next());
+        let (load, sink, view, mut rng) = (load.clone(), sink.clone(), view.clone(), rng.clone());
+        let epoch_tracker = epoch_tracker.clone();
+        (0..n).for_each(|_| _ = rng.next());
         async move {
             loop {
-                load.write(&sink, &view, &placed).await;
-                sleep(dice.millis(20, 150)).await;
+                load.write(&sink, &view, &epoch_tracker).await;
+                sleep(rng.millis(20, 150)).await;
             }
         }
     };
@@ -245,21 +254,21 @@ pub async fn insert(load: Load, wire: Wire, addrs: Vec<String>, dice: Dice) -> t
     Ok(())
 }
 
-/// A select host with a client, who reads all that there is: less often once nothing new is `written`.
-pub async fn select(
-    who: String,
-    record: Record,
-    (wire, addrs): (Wire, Vec<String>),
-    mut dice: Dice,
-    written: Arc<AtomicBool>,
+/// Runs a select host with a client that repeatedly reads all spans. It reads less often once `writes_ended` is set.
+pub async fn run_select_host(
+    host: String,
+    history: History,
+    (network, addrs): (SimNetwork, Vec<String>),
+    mut rng: SimRng,
+    writes_ended: Arc<AtomicBool>,
 ) -> turmoil::Result {
-    let view = View::start(wire, addrs);
-    view.first().await;
+    let view = SimClusterView::start(network, addrs);
+    view.wait_for_state().await;
     let source = ClusterSource::new(view);
     loop {
-        read(&who, &record, &source, dice.below(3) > 0).await;
-        let pause = dice.millis(50, 400);
-        sleep(if written.load(Ordering::Relaxed) {
+        read(&host, &history, &source, rng.below(3) > 0).await;
+        let pause = rng.millis(50, 400);
+        sleep(if writes_ended.load(Ordering::Relaxed) {
             10 * pause
         } else {
             pause
@@ -268,37 +277,40 @@ pub async fn select(
     }
 }
 
-async fn read(who: &str, record: &Record, source: &ClusterSource, allow_partial: bool) {
-    let (due, context) = (record.due(), QueryContext::new(PATIENCE, MEMORY));
+async fn read(host: &str, history: &History, source: &ClusterSource, allow_partial: bool) {
+    let (required, context) = (
+        history.required_spans(),
+        QueryContext::new(QUERY_TIMEOUT, QUERY_MEMORY_LIMIT),
+    );
     context.allow_partial(allow_partial);
-    match timeout(PATIENCE, found(source, context.clone())).await {
-        Ok(Ok(spans)) => record.answered(who, &due, &spans, context.is_partial()),
-        Ok(Err(QueryError::Unavailable(_))) => record.refused(),
-        Ok(Err(error)) => record.break_rule(format!("{who} got an error: {error}")),
-        Err(_) => record.break_rule(format!("{who} waited for an answer for {PATIENCE:?}")),
+    match timeout(QUERY_TIMEOUT, query_all_spans(source, context.clone())).await {
+        Ok(Ok(spans)) => history.check_result(host, &required, &spans, context.is_partial()),
+        Ok(Err(QueryError::Unavailable(_))) => history.query_unavailable(),
+        Ok(Err(error)) => history.record_violation(format!("{host} got an error: {error}")),
+        Err(_) => history.record_violation(format!("{host} waited for an answer for {QUERY_TIMEOUT:?}")),
     }
 }
 
-/// Every span that there is.
-async fn found(source: &ClusterSource, context: QueryContext) -> Result<Vec<Span>, QueryError> {
-    let plan = Plan {
+/// Queries all spans.
+async fn query_all_spans(source: &ClusterSource, context: QueryContext) -> Result<Vec<Span>, QueryError> {
+    let plan = QueryPlan {
         tenant: TENANT,
         range: TimeRange::ALL,
-        filter: Filter::All,
-        shape: Shape::Rows(RowsQuery {
-            projection: Projection::Spans,
+        filter: SpanFilter::All,
+        shape: QueryShape::Rows(RowsQuery {
+            projection: RowProjection::Spans,
             order: RowOrder::Any,
             limit: None,
         }),
     };
-    let (mut answers, mut spans) = (source.query(plan, context).await?, Vec::new());
-    while let Some(answer) = answers.next().await {
-        let Answer::Rows { parts, .. } = answer? else {
+    let (mut results, mut spans) = (source.query(plan, context).await?, Vec::new());
+    while let Some(result) = results.next().await {
+        let QueryResult::Rows { parts, .. } = result? else {
             return Err(QueryError::Storage("an answer of another shape".into()));
         };
         spans.extend(parts.into_iter().flat_map(|part| match part {
-            RowPart::Spans(spans) => spans,
-            RowPart::Columns(_) => Vec::new(),
+            ResultRowBatch::Spans(spans) => spans,
+            ResultRowBatch::Columns(_) => Vec::new(),
         }));
     }
     Ok(spans)

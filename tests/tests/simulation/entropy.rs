@@ -1,20 +1,20 @@
-//! Stands in for the system's random numbers, so that a seed fixes them: hash maps, and the order in which `select!` looks
-//! at its branches, follow from what the standard library draws once for each thread. Everything in this program that asks
-//! the C library for random numbers gets these; nothing here needs secrets.
+//! Replaces the system's source of randomness, so that a seed determines it. Hash map order and the order in which
+//! `select!` polls its branches derive from random values that the standard library draws once per thread. Every
+//! request for randomness to the C library in this binary gets these numbers; nothing here needs secure randomness.
 //!
-//! `unsafe`: a function by the name and with the signature that the C library gives it cannot be written otherwise.
+//! `unsafe` is required to define a function with the C library's name and signature.
 
 #![allow(unsafe_code)]
 
 use std::cell::Cell;
 
 thread_local! {
-    /// What this thread draws next follows from it.
+    /// The generator state of this thread.
     static STATE: Cell<u64> = const { Cell::new(1) };
 }
 
-/// From now on all numbers that this thread draws follow from `seed`.
-pub fn begin(seed: u64) {
+/// Seeds all random numbers that this thread draws from now on.
+pub fn set_seed(seed: u64) {
     STATE.set(seed);
 }
 
@@ -26,15 +26,15 @@ fn next() -> u64 {
     mixed ^ (mixed >> 31)
 }
 
-/// As getrandom(3).
+/// Overrides getrandom(3).
 ///
 /// # Safety
-/// `buffer` has room for `length` bytes.
+/// `buffer` must be valid for writes of `length` bytes.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getrandom(buffer: *mut u8, length: usize, _flags: u32) -> isize {
-    for at in 0..length {
-        // SAFETY: `at` is less than `length`.
-        unsafe { buffer.add(at).write(next() as u8) };
+    for index in 0..length {
+        // SAFETY: `index` is less than `length`.
+        unsafe { buffer.add(index).write(next() as u8) };
     }
     length.cast_signed()
 }

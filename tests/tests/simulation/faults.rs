@@ -1,91 +1,91 @@
-//! What goes wrong, and when: follows from the seed alone.
+//! The fault schedule, which depends only on the seed.
 
-use super::dice::Dice;
+use super::rng::SimRng;
 use std::time::Duration;
 
-/// Something that goes wrong, for a while.
+/// A temporary fault.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Fault {
-    /// The host is without power
+    /// The hosts lose power.
     Crash(Vec<String>),
-    /// The storage node says goodbye to the others, and is switched off
+    /// The storage node shuts down gracefully.
     Stop(String),
-    /// Nothing goes between any of these and any of those
-    Cut(Vec<String>, Vec<String>),
-    /// Nothing goes from the one to the other
-    CutOneWay(String, String),
-    /// Messages wait
-    Hold(String, String),
-    /// Some messages are lost, on all links
-    Lose,
-    /// Messages may take this long, so that they overtake each other
-    Slow(Duration),
-    /// The storage node's clock is off by so many days
-    Clock(String, i64),
-    /// The disk below the storage node's consensus takes no writes: the process ends, and is started again when it does
+    /// A network partition between two groups of hosts.
+    Partition(Vec<String>, Vec<String>),
+    /// Messages from the first host to the second are dropped.
+    OneWayPartition(String, String),
+    /// Messages between two hosts are held back.
+    HoldMessages(String, String),
+    /// Some messages are lost on all links.
+    MessageLoss,
+    /// Messages take up to this long, so they are reordered.
+    HighLatency(Duration),
+    /// The storage node's clock is off by this many days.
+    ClockSkew(String, i64),
+    /// The storage node's Raft disk rejects writes. The process exits, and is restarted when the disk works again.
     FullDisk(String),
-    /// The storage node's machine is set back to what it was when this began, the leader's as well
-    SetBack(String),
+    /// The storage node's machine is rolled back to its state at the start of the fault. This can also hit the leader.
+    Rollback(String),
 }
 
-/// When a fault begins and ends, from when the load has begun.
+/// A fault with its start and end, relative to the start of the workload.
 #[derive(Clone, Debug)]
-pub struct Planned {
+pub struct ScheduledFault {
     pub from: Duration,
     pub until: Duration,
     pub fault: Fault,
 }
 
-/// The faults of a seed, by their beginning; all have ended after `length` and some seconds.
-pub fn plan(seed: u64, storage: &[String], clients: &[String], length: Duration) -> Vec<Planned> {
-    let mut dice = Dice::new(seed, 1);
-    let (mut from, mut planned) = (dice.millis(500, 2_000), Vec::new());
+/// Returns the faults of a seed, ordered by start time. All of them end within some seconds after `length`.
+pub fn schedule_faults(seed: u64, storage: &[String], clients: &[String], length: Duration) -> Vec<ScheduledFault> {
+    let mut rng = SimRng::new(seed, 1);
+    let (mut from, mut schedule) = (rng.millis(500, 2_000), Vec::new());
     while from < length {
-        let fault = fault(&mut dice, storage, clients);
-        let lasts = match dice.below(3) {
-            0 => dice.millis(100, 800),
-            1 => dice.millis(800, 3_000),
-            _ => dice.millis(3_000, 8_000),
+        let fault = random_fault(&mut rng, storage, clients);
+        let duration = match rng.below(3) {
+            0 => rng.millis(100, 800),
+            1 => rng.millis(800, 3_000),
+            _ => rng.millis(3_000, 8_000),
         };
-        // While most of the voters are away for long, others wait for something to become possible.
-        let lasts = match &fault {
-            Fault::Crash(hosts) if hosts.len() == 2 => lasts + dice.millis(0, 10_000),
-            // Nodes tell the others twice a second how far they have come, and nobody sets a machine back to the second before.
-            Fault::SetBack(_) => lasts + Duration::from_secs(2),
-            _ => lasts,
+        // A long loss of quorum leaves operations on the other nodes waiting until they become possible again.
+        let duration = match &fault {
+            Fault::Crash(hosts) if hosts.len() == 2 => duration + rng.millis(0, 10_000),
+            // Nodes report their log position twice a second, and a real rollback goes back further than one second.
+            Fault::Rollback(_) => duration + Duration::from_secs(2),
+            _ => duration,
         };
-        let until = from + lasts;
-        planned.push(Planned { from, until, fault });
-        from += dice.millis(300, 5_000);
+        let until = from + duration;
+        schedule.push(ScheduledFault { from, until, fault });
+        from += rng.millis(300, 5_000);
     }
-    planned
+    schedule
 }
 
-fn fault(dice: &mut Dice, storage: &[String], clients: &[String]) -> Fault {
-    let node = dice.of(storage).clone();
+fn random_fault(rng: &mut SimRng, storage: &[String], clients: &[String]) -> Fault {
+    let node = rng.choose(storage).clone();
     let rest: Vec<String> = storage.iter().filter(|other| **other != node).cloned().collect();
-    let other = dice.of(&rest).clone();
-    let client = dice.of(clients).clone();
-    match dice.below(18) {
+    let other = rng.choose(&rest).clone();
+    let client = rng.choose(clients).clone();
+    match rng.below(18) {
         0 | 1 => Fault::Crash(vec![node]),
         2 => Fault::Stop(node),
         3 => Fault::Crash(vec![node, other]),
         4 => Fault::Crash(storage.to_vec()),
         5 => Fault::Crash(vec![client]),
-        6 => Fault::Cut(vec![node], [rest, clients.to_vec()].concat()),
-        // A minority with clients beside it.
+        6 => Fault::Partition(vec![node], [rest, clients.to_vec()].concat()),
+        // A minority partition that includes a client.
         7 | 8 => {
             let others: Vec<String> = clients.iter().filter(|other| **other != client).cloned().collect();
-            Fault::Cut(vec![node, client], [rest, others].concat())
+            Fault::Partition(vec![node, client], [rest, others].concat())
         }
-        9 => Fault::Cut(vec![node], vec![other]),
-        10 => Fault::CutOneWay(node, if dice.below(2) == 0 { other } else { client }),
-        11 => Fault::Hold(node, if dice.below(2) == 0 { other } else { client }),
-        12 => Fault::Lose,
-        13 => Fault::Clock(node, *dice.of(&[-400, -9, 1, 2, 9, 30, 4_000])),
-        14 => Fault::Clock(node, 10),
+        9 => Fault::Partition(vec![node], vec![other]),
+        10 => Fault::OneWayPartition(node, if rng.below(2) == 0 { other } else { client }),
+        11 => Fault::HoldMessages(node, if rng.below(2) == 0 { other } else { client }),
+        12 => Fault::MessageLoss,
+        13 => Fault::ClockSkew(node, *rng.choose(&[-400, -9, 1, 2, 9, 30, 4_000])),
+        14 => Fault::ClockSkew(node, 10),
         15 => Fault::FullDisk(node),
-        16 => Fault::SetBack(node),
-        _ => Fault::Slow(dice.millis(100, 900)),
+        16 => Fault::Rollback(node),
+        _ => Fault::HighLatency(rng.millis(100, 900)),
     }
 }

@@ -1,62 +1,80 @@
-//! Somebody who holds up transfers now and then, and has drained nodes take their slots again.
+//! A simulated operator who occasionally pauses and resumes transfers, or starts and cancels the drain of a node.
 
-use super::dice::Dice;
-use super::wire::{Callee, Wire};
-use common::cluster::{Command, NodeId};
+use super::rng::SimRng;
+use super::rpc::{RpcHandler, SimNetwork};
+use common::cluster::{ClusterCommand, NodeId};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use vtstorage::cluster::ProposeError;
 
-/// What is asked is asked again after so long.
-const PATIENCE: Duration = Duration::from_secs(5);
-const PAUSE: Duration = Duration::from_millis(200);
+/// Time after which a request is retried.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// Until things are to come to their end: then all that was held up goes on.
-pub async fn operate(wire: Wire, addrs: Vec<String>, mut dice: Dice, ended: Arc<AtomicBool>) -> turmoil::Result {
-    while !ended.load(Ordering::Relaxed) {
-        sleep(dice.millis(500, 4_000)).await;
-        match dice.below(3) {
+/// Runs until `faults_ended` is set. Every pause and drain is reverted before it stops.
+pub async fn operate(
+    network: SimNetwork,
+    addrs: Vec<String>,
+    mut rng: SimRng,
+    faults_ended: Arc<AtomicBool>,
+) -> turmoil::Result {
+    while !faults_ended.load(Ordering::Relaxed) {
+        sleep(rng.millis(500, 4_000)).await;
+        match rng.below(3) {
             0 => {
-                let Some(node) = any_member(&wire, dice.of::<String>(&addrs)).await else {
+                let Some(node) = member_id_at(&network, rng.choose::<String>(&addrs)).await else {
                     continue;
                 };
-                ask(&wire, &addrs, &mut dice, Command::Drain { node }).await;
-                // Less than epochs are open for: it does not get empty.
-                sleep(dice.millis(200, 6_000)).await;
-                ask(&wire, &addrs, &mut dice, Command::Rejoin { node }).await;
+                propose_with_retries(&network, &addrs, &mut rng, ClusterCommand::Drain { node }).await;
+                // Shorter than the epoch grace period, so the drain never completes.
+                sleep(rng.millis(200, 6_000)).await;
+                propose_with_retries(&network, &addrs, &mut rng, ClusterCommand::Rejoin { node }).await;
             }
             _ => {
-                ask(&wire, &addrs, &mut dice, Command::PauseTransfers { paused: true }).await;
-                sleep(dice.millis(200, 6_000)).await;
-                ask(&wire, &addrs, &mut dice, Command::PauseTransfers { paused: false }).await;
+                propose_with_retries(
+                    &network,
+                    &addrs,
+                    &mut rng,
+                    ClusterCommand::PauseTransfers { paused: true },
+                )
+                .await;
+                sleep(rng.millis(200, 6_000)).await;
+                propose_with_retries(
+                    &network,
+                    &addrs,
+                    &mut rng,
+                    ClusterCommand::PauseTransfers { paused: false },
+                )
+                .await;
             }
         }
     }
     std::future::pending().await
 }
 
-/// Asks one node after the other until it is done, or was before, or is refused: with as many copies as nodes none can be drained.
-async fn ask(wire: &Wire, addrs: &[String], dice: &mut Dice, command: Command) {
+/// Proposes a command to random nodes until it is applied, was already applied, or is rejected. A drain is rejected if
+/// there are only as many nodes as replicas.
+async fn propose_with_retries(network: &SimNetwork, addrs: &[String], rng: &mut SimRng, command: ClusterCommand) {
     loop {
         let command = command.clone();
-        let asked = wire.call(dice.of::<String>(addrs), move |callee: Arc<Callee>| async move {
+        let call = network.call(rng.choose::<String>(addrs), move |callee: Arc<RpcHandler>| async move {
             matches!(
                 callee.cluster.propose(command).await,
-                Ok(_) | Err(ProposeError::Refused(_))
+                Ok(_) | Err(ProposeError::Rejected(_))
             )
         });
-        if matches!(timeout(PATIENCE, asked).await, Ok(Ok(true))) {
+        if matches!(timeout(REQUEST_TIMEOUT, call).await, Ok(Ok(true))) {
             return;
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_DELAY).await;
     }
 }
 
-/// Whoever answers there.
-async fn any_member(wire: &Wire, addr: &str) -> Option<NodeId> {
-    let asked = wire.call(addr, |callee: Arc<Callee>| async move {
+/// Returns the id of the node at `addr`, if it responds and is a member.
+async fn member_id_at(network: &SimNetwork, addr: &str) -> Option<NodeId> {
+    let call = network.call(addr, |callee: Arc<RpcHandler>| async move {
         let id = callee.cluster.id();
         callee
             .cluster
@@ -64,5 +82,5 @@ async fn any_member(wire: &Wire, addr: &str) -> Option<NodeId> {
             .is_some_and(|state| state.member(id).is_some())
             .then_some(id)
     });
-    timeout(PATIENCE, asked).await.ok()?.ok()?
+    timeout(REQUEST_TIMEOUT, call).await.ok()?.ok()?
 }

@@ -1,10 +1,10 @@
-//! A storage node as a host of the simulation: the production node over a store and a disk in memory.
+//! A simulated storage host: the production node on top of an in-memory store and Raft disk.
 
-use super::dice::Dice;
-use super::store::{Image, Store};
-use super::wire::{Callee, PORT, Wire};
+use super::rng::SimRng;
+use super::rpc::{PORT, RpcHandler, SimNetwork};
+use super::store::{DiskImage, SimStore};
 use async_trait::async_trait;
-use common::cluster::{GivenFlags, Incarnation, MoveLimits, NodeId, PeerNode, Settings};
+use common::cluster::{ClusterSettings, ExplicitFlags, Incarnation, NodeId, PeerNode, RebalanceLimits};
 use common::config::{ByteSize, Period};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -14,125 +14,130 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 use vtstorage::cluster::disk::MemoryDisk;
-use vtstorage::cluster::{About, ClusterNode, ConsensusConfig, Membership, MoveConfig, Names, Search};
+use vtstorage::cluster::{
+    ClusterNode, ClusterNodeParams, ConsensusConfig, LocalNodeInfo, PeerDiscovery, PeerResolver, RebalanceConfig,
+};
 use vtstorage::hints::HintDelivery;
-use vtstorage::node::{LocalNode, recipients};
-use vtstorage::transfer::{Route, TransferConfig, Transfers};
+use vtstorage::node::{LocalNode, hint_recipient_lookup};
+use vtstorage::transfer::{PeerLookup, TransferConfig, TransferWorker};
 
 pub const SLOTS: u16 = 16;
-/// So many nodes make the cluster; others join it.
-pub const FOUNDERS: usize = 3;
-/// How long epochs stay open: as in production longer than requests may take.
-const GRACE: Duration = Duration::from_secs(20);
+/// Number of nodes that bootstrap the cluster. Any others join later.
+pub const INITIAL_NODES: usize = 3;
+/// How long old epochs stay open. As in production, this is longer than any request may take.
+const EPOCH_GRACE: Duration = Duration::from_secs(20);
 
-/// With some seeds, others take the place of nodes that are away for so long.
+/// With some seeds, a node that is down for this long is replaced by the others.
 const REPAIR_AFTER: Duration = Duration::from_secs(4);
 
-/// The nodes that run, by host.
-pub type Running = Arc<Mutex<BTreeMap<String, Arc<ClusterNode>>>>;
+/// The running nodes, by host name.
+pub type RunningNodes = Arc<Mutex<BTreeMap<String, Arc<ClusterNode>>>>;
 
-/// What a node says of itself, by the simulated clock. Outside of the hosts the real one goes on: on a slow machine that is
-/// ahead, and all leases seem to have run out.
+/// The status that a node reports, sampled on the simulated clock. Outside the hosts, the real clock applies; on a slow
+/// machine it is ahead, and all leases would appear to have expired.
 #[derive(Default)]
-pub struct Said {
+pub struct ReportedStatus {
     in_sync: AtomicBool,
-    has_all_copies: AtomicBool,
+    is_fully_replicated: AtomicBool,
 }
 
-impl Said {
-    /// The node misses nothing, and may answer reads.
+impl ReportedStatus {
+    /// True if the node has missed no writes and may serve reads.
     pub fn is_in_sync(&self) -> bool {
         self.in_sync.load(Ordering::Relaxed)
     }
 
-    /// Every span has all its copies, as `/cluster/in_sync` has it.
-    pub fn has_all_copies(&self) -> bool {
-        self.has_all_copies.load(Ordering::Relaxed)
+    /// True if every span has all its replicas, as reported by `/cluster/in_sync`.
+    pub fn is_fully_replicated(&self) -> bool {
+        self.is_fully_replicated.load(Ordering::Relaxed)
     }
 
-    fn say(&self, in_sync: bool, has_all_copies: bool) {
+    fn set(&self, in_sync: bool, is_fully_replicated: bool) {
         self.in_sync.store(in_sync, Ordering::Relaxed);
-        self.has_all_copies.store(has_all_copies, Ordering::Relaxed);
+        self.is_fully_replicated.store(is_fully_replicated, Ordering::Relaxed);
     }
 
-    /// Says again and again how it is.
-    async fn follow(self: Arc<Self>, node: Arc<ClusterNode>) {
+    /// Periodically samples the status of the node.
+    async fn poll_node(self: Arc<Self>, node: Arc<ClusterNode>) {
         loop {
-            let copies = node.copies();
-            self.say(node.in_sync(), copies.is_some_and(|copies| copies.are_complete()));
-            sleep(SAY_AGAIN).await;
+            let replication = node.replication_status();
+            self.set(
+                node.in_sync(),
+                replication.is_some_and(|replication| replication.is_fully_replicated()),
+            );
+            sleep(STATUS_POLL_INTERVAL).await;
         }
     }
 }
 
-/// Between two looks of a node at itself.
-const SAY_AGAIN: Duration = Duration::from_millis(20);
+/// Interval between two samples of a node's status.
+const STATUS_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-struct AsGiven;
+struct IdentityResolver;
 
 #[async_trait]
-impl Names for AsGiven {
+impl PeerResolver for IdentityResolver {
     async fn resolve(&self, peer: &str) -> Vec<String> {
         vec![peer.to_owned()]
     }
 }
 
-/// What outlives the crashes of a node.
+/// The machine of a storage node: the state that survives the node's crashes.
 #[derive(Clone)]
-pub struct Seat {
+pub struct SimMachine {
     pub host: String,
-    pub store: Store,
-    disk: Arc<Mutex<Disk>>,
+    pub store: SimStore,
+    disk: Arc<Mutex<RaftDisk>>,
     consensus: ConsensusConfig,
     slots: u16,
-    move_limits: MoveLimits,
-    /// After how long others take the place of a node that is away
+    rebalance_limits: RebalanceLimits,
+    /// Time after which a node that is down is replaced by the others.
     repair_after: Option<Duration>,
     peers: Vec<String>,
-    /// When it comes, after the start of the simulation
-    comes: Duration,
-    leave: Arc<Leave>,
-    pub said: Arc<Said>,
-    /// With many slots, that takes most of a simulation's time
-    keeps_saying: bool,
-    snapshot: Arc<Mutex<Option<Snapshot>>>,
+    /// When the node first starts, relative to the start of the simulation.
+    start_delay: Duration,
+    shutdown: Arc<ShutdownSignals>,
+    pub status: Arc<ReportedStatus>,
+    /// True if `status` is kept up to date. With many slots, that would take most of the simulation's run time.
+    polls_status: bool,
+    snapshot: Arc<Mutex<Option<MachineSnapshot>>>,
 }
 
-/// Of a machine: the store, and the disk below the consensus.
-type Snapshot = (Image, Arc<MemoryDisk>);
+/// A snapshot of a machine: its store and its Raft disk.
+type MachineSnapshot = (DiskImage, Arc<MemoryDisk>);
 
-/// The disk below the consensus, and who the node is by what lies on it.
+/// The Raft disk, and the node identity that is stored on it.
 #[derive(Clone)]
-struct Disk {
+struct RaftDisk {
     meta: Arc<MemoryDisk>,
     incarnation: Incarnation,
-    /// Numbers for the next disk
-    dice: Dice,
+    /// Generates the node id of the next disk.
+    rng: SimRng,
 }
 
-impl Disk {
-    /// An empty one. Incarnations are numbers, so that each has its own.
-    fn new(mut dice: Dice, incarnation: Incarnation) -> Self {
-        let node = NodeId(dice.next());
+impl RaftDisk {
+    /// Creates an empty disk. The caller numbers the incarnations, so that each is unique.
+    fn new(mut rng: SimRng, incarnation: Incarnation) -> Self {
+        let node = NodeId(rng.next());
         Self {
-            meta: Arc::new(MemoryDisk::of_node(node, Duration::from_millis(2))),
+            meta: Arc::new(MemoryDisk::for_node(node, Duration::from_millis(2))),
             incarnation,
-            dice,
+            rng,
         }
     }
 }
 
-/// How a node is told to stop, and says that it may be switched off.
+/// Signals for a graceful shutdown: the request, and the node's confirmation that it can be powered off.
 #[derive(Default)]
-struct Leave {
-    told: Notify,
-    taken: AtomicBool,
-    /// The process has ended by itself
+struct ShutdownSignals {
+    requested: Notify,
+    completed: AtomicBool,
+    /// True if the process has exited on its own.
     failed: AtomicBool,
 }
 
-impl Leave {
-    /// The process has ended: nothing happens here until the host is switched off and on.
+impl ShutdownSignals {
+    /// Marks the process as exited, and blocks until the host is restarted.
     async fn fail(&self) -> turmoil::Result {
         self.failed.store(true, Ordering::Relaxed);
         std::future::pending().await
@@ -143,18 +148,18 @@ pub fn addr(host: &str) -> String {
     format!("{host}:{PORT}")
 }
 
-impl Seat {
-    pub fn new(seed: u64, at: usize, hosts: &[String]) -> Self {
-        let mut dice = Dice::new(seed, 300 + at as u64);
-        let disk = Disk::new(dice.clone(), Incarnation(at as u128 + 1));
-        // What the disk has drawn is not drawn again.
-        dice.next();
-        // The consensus library draws a node's election timeout at each start, between bounds. Here the seed fixes it. Two nodes'
-        // differ by much, so that they seldom stand against each other.
-        let election = Duration::from_millis(250 * at as u64) + dice.millis(525, 535);
+impl SimMachine {
+    pub fn new(seed: u64, index: usize, hosts: &[String]) -> Self {
+        let mut rng = SimRng::new(seed, 300 + index as u64);
+        let disk = RaftDisk::new(rng.clone(), Incarnation(index as u128 + 1));
+        // Skip the number that the disk has used.
+        rng.next();
+        // The Raft library picks a random election timeout between two bounds at each start. Here the seed fixes it.
+        // The timeouts of different nodes are far apart, so that split votes are rare.
+        let election = Duration::from_millis(250 * index as u64) + rng.millis(525, 535);
         Self {
-            host: hosts[at].clone(),
-            store: Store::new(Dice::new(seed, 100 + at as u64)),
+            host: hosts[index].clone(),
+            store: SimStore::new(SimRng::new(seed, 100 + index as u64)),
             disk: Arc::new(Mutex::new(disk)),
             repair_after: (seed % 4 == 2).then_some(REPAIR_AFTER),
             consensus: ConsensusConfig {
@@ -163,161 +168,166 @@ impl Seat {
                 ..ConsensusConfig::default()
             },
             slots: SLOTS,
-            move_limits: MoveLimits { per_node: 2, slots: 3 },
-            peers: hosts.iter().take(FOUNDERS).map(|host| addr(host)).collect(),
-            comes: match at < FOUNDERS {
+            rebalance_limits: RebalanceLimits { per_node: 2, slots: 3 },
+            peers: hosts.iter().take(INITIAL_NODES).map(|host| addr(host)).collect(),
+            start_delay: match index < INITIAL_NODES {
                 true => Duration::ZERO,
-                false => Duration::from_secs(10) + Dice::new(seed, 200 + at as u64).millis(1, 20_000),
+                false => Duration::from_secs(10) + SimRng::new(seed, 200 + index as u64).millis(1, 20_000),
             },
-            leave: Arc::default(),
-            said: Arc::default(),
-            keeps_saying: true,
+            shutdown: Arc::default(),
+            status: Arc::default(),
+            polls_status: true,
             snapshot: Arc::default(),
         }
     }
 
-    /// One that comes at once, with the slots, limits and timers that programs have by default. All hosts but the last make the cluster.
-    pub fn as_in_production(seed: u64, at: usize, hosts: &[String]) -> Self {
+    /// Creates a machine that starts immediately, with the production defaults for slots, limits and timers. All hosts
+    /// except the last bootstrap the cluster.
+    pub fn with_production_defaults(seed: u64, index: usize, hosts: &[String]) -> Self {
         Self {
             peers: hosts[..hosts.len() - 1].iter().map(|host| addr(host)).collect(),
-            keeps_saying: false,
+            polls_status: false,
             consensus: ConsensusConfig::default(),
             slots: 1_024,
-            move_limits: MoveLimits { per_node: 1, slots: 64 },
+            rebalance_limits: RebalanceLimits { per_node: 1, slots: 64 },
             repair_after: None,
-            comes: Duration::ZERO,
-            ..Self::new(seed, at, hosts)
+            start_delay: Duration::ZERO,
+            ..Self::new(seed, index, hosts)
         }
     }
 
-    /// The power goes.
+    /// Simulates a power loss.
     pub fn crash(&self) {
         self.disk.lock().meta.crash();
         self.store.crash();
     }
 
-    /// The disk is replaced by an empty one; the node must not run.
-    pub fn lose_disk(&self) {
-        self.store.lose();
+    /// Replaces the disk with an empty one. The node must not be running.
+    pub fn wipe_disk(&self) {
+        self.store.wipe();
         let mut disk = self.disk.lock();
         let incarnation = Incarnation(disk.incarnation.0 + 100);
-        *disk = Disk::new(disk.dice.clone(), incarnation);
+        *disk = RaftDisk::new(disk.rng.clone(), incarnation);
     }
 
-    /// Makes a snapshot of the machine.
-    pub fn copy_machine(&self) {
+    /// Takes a snapshot of the machine.
+    pub fn take_snapshot(&self) {
         let meta = Arc::new(self.disk.lock().meta.copy());
         *self.snapshot.lock() = Some((self.store.image(), meta));
     }
 
-    /// The machine is as it was then; the node must not run.
-    pub fn set_back(&self) {
+    /// Rolls the machine back to its snapshot. The node must not be running.
+    pub fn roll_back(&self) {
         if let Some((image, meta)) = self.snapshot.lock().take() {
-            self.store.set_back(image);
+            self.store.roll_back(image);
             self.disk.lock().meta = meta;
         }
     }
 
-    /// Writes below the consensus fail from now on, or work again.
+    /// Makes writes to the Raft disk fail, or succeed again.
     pub fn set_disk_full(&self, full: bool) {
         self.disk.lock().meta.set_failing(full);
     }
 
-    /// Whether the process has ended by itself since this was asked last.
-    pub fn has_failed(&self) -> bool {
-        self.leave.failed.swap(false, Ordering::Relaxed)
+    /// True if the process has exited on its own since the last call.
+    pub fn take_failed(&self) -> bool {
+        self.shutdown.failed.swap(false, Ordering::Relaxed)
     }
 
-    /// Tells the node to stop.
-    pub fn leave(&self) {
-        self.leave.told.notify_waiters();
+    /// Asks the node to shut down gracefully.
+    pub fn request_shutdown(&self) {
+        self.shutdown.requested.notify_waiters();
     }
 
-    /// Whether the node has taken leave since this was asked last.
-    pub fn has_left(&self) -> bool {
-        self.leave.taken.swap(false, Ordering::Relaxed)
+    /// True if the node has completed a graceful shutdown since the last call.
+    pub fn take_shutdown_completed(&self) -> bool {
+        self.shutdown.completed.swap(false, Ordering::Relaxed)
     }
 
-    /// Runs the node until it cannot go on.
-    pub async fn run(self, wire: Wire, running: Running) -> turmoil::Result {
-        wire.runs(addr(&self.host), true);
-        sleep(self.comes.saturating_sub(turmoil::sim_elapsed().unwrap_or_default())).await;
+    /// Runs the node until it fails or is stopped.
+    pub async fn run(self, network: SimNetwork, running: RunningNodes) -> turmoil::Result {
+        network.set_running(addr(&self.host), true);
+        sleep(
+            self.start_delay
+                .saturating_sub(turmoil::sim_elapsed().unwrap_or_default()),
+        )
+        .await;
         let disk = self.disk.lock().clone();
-        let membership = Membership {
-            about: About {
+        let params = ClusterNodeParams {
+            info: LocalNodeInfo {
                 addr: addr(&self.host),
                 zone: String::new(),
                 incarnation: disk.incarnation,
                 standalone: false,
-                settings: Settings {
+                settings: ClusterSettings {
                     replication_factor: 2,
                     slots: self.slots,
                     retention_seconds: 7 * 86_400,
                 },
-                given: GivenFlags::default(),
+                flags: ExplicitFlags::default(),
             },
-            search: Search {
-                expect: self.peers.len(),
+            discovery: PeerDiscovery {
+                expected_nodes: self.peers.len(),
                 peers: self.peers,
-                names: Arc::new(AsGiven),
+                resolver: Arc::new(IdentityResolver),
             },
             consensus: self.consensus,
-            moves: MoveConfig {
-                limits: self.move_limits,
-                grace: GRACE,
+            rebalancing: RebalanceConfig {
+                limits: self.rebalance_limits,
+                grace: EPOCH_GRACE,
                 repair_after: self.repair_after,
             },
             disk: disk.meta,
-            peers: Arc::new(wire.clone()),
+            peers: Arc::new(network.clone()),
             store: Arc::new(self.store.clone()),
         };
-        let Ok(cluster) = ClusterNode::start(membership).await.map(Arc::new) else {
-            return self.leave.fail().await;
+        let Ok(cluster) = ClusterNode::start(params).await.map(Arc::new) else {
+            return self.shutdown.fail().await;
         };
-        self.said.say(false, false);
-        if self.keeps_saying {
-            tokio::spawn(self.said.follow(cluster.clone()));
+        self.status.set(false, false);
+        if self.polls_status {
+            tokio::spawn(self.status.poll_node(cluster.clone()));
         }
         running.lock().insert(self.host.clone(), cluster.clone());
         let local = Arc::new(LocalNode::new(
             Arc::new(self.store.clone()),
             self.store.clone(),
             cluster.clone(),
-            GRACE,
+            EPOCH_GRACE,
         ));
-        let route = route(cluster.clone(), wire.clone());
-        let transfers = transfers();
-        let _transfers = Transfers::start(
+        let peers = peer_lookup(cluster.clone(), network.clone());
+        let config = transfer_config();
+        let _transfers = TransferWorker::start(
             cluster.clone(),
             Arc::new(self.store.clone()),
-            route.clone(),
-            local.written(),
-            &transfers,
+            peers.clone(),
+            local.written_bytes(),
+            &config,
         );
-        tokio::spawn(follow(cluster.clone(), local.clone(), self.store.clone()));
-        let recipients = recipients(route, cluster.clone());
+        tokio::spawn(apply_state_changes(cluster.clone(), local.clone(), self.store.clone()));
+        let recipients = hint_recipient_lookup(peers, cluster.clone());
         let _delivery = HintDelivery::start(self.store, recipients, cluster.clone().hint_fates(), 0);
-        let callee = Arc::new(Callee {
+        let handler = Arc::new(RpcHandler {
             cluster: cluster.clone(),
             local,
         });
-        let leave = async {
-            self.leave.told.notified().await;
-            cluster.hand_over().await;
-            cluster.give_up_lease().await;
-            self.leave.taken.store(true, Ordering::Relaxed);
+        let shutdown = async {
+            self.shutdown.requested.notified().await;
+            cluster.transfer_leadership().await;
+            cluster.relinquish_lease().await;
+            self.shutdown.completed.store(true, Ordering::Relaxed);
             std::future::pending::<()>().await;
         };
         tokio::select! {
-            served = wire.serve(addr(&self.host), callee) => Ok(served?),
-            _ = cluster.failed() => self.leave.fail().await,
-            () = leave => Ok(()),
+            served = network.serve(addr(&self.host), handler) => Ok(served?),
+            _ = cluster.failed() => self.shutdown.fail().await,
+            () = shutdown => Ok(()),
         }
     }
 }
 
-/// As fast as it goes.
-fn transfers() -> TransferConfig {
+/// Returns a transfer configuration without rate limits.
+fn transfer_config() -> TransferConfig {
     TransferConfig {
         cluster_transfer_bytes_per_second: ByteSize::mib(0),
         cluster_balance_share: 0.0,
@@ -325,18 +335,18 @@ fn transfers() -> TransferConfig {
         cluster_transfers_per_node: 2,
         cluster_transfer_slots: 3,
         cluster_repair_after: Period::from_secs(0),
-        cluster_epoch_grace: Period::from_secs(GRACE.as_secs()),
+        cluster_epoch_grace: Period::from_secs(EPOCH_GRACE.as_secs()),
         cluster_max_disk_usage_percent: 0,
     }
 }
 
-async fn follow(cluster: Arc<ClusterNode>, local: Arc<LocalNode>, store: Store) {
+async fn apply_state_changes(cluster: Arc<ClusterNode>, local: Arc<LocalNode>, store: SimStore) {
     let mut states = cluster.states();
     loop {
         let state = states.borrow_and_update().clone();
         if let Some(state) = state {
-            local.applied(&state);
-            store.keep_from(state.oldest_day);
+            local.on_state_applied(&state);
+            store.drop_days_before(state.oldest_day);
         }
         if states.changed().await.is_err() {
             return;
@@ -344,9 +354,9 @@ async fn follow(cluster: Arc<ClusterNode>, local: Arc<LocalNode>, store: Store) 
     }
 }
 
-fn route(cluster: Arc<ClusterNode>, wire: Wire) -> Route {
+fn peer_lookup(cluster: Arc<ClusterNode>, network: SimNetwork) -> PeerLookup {
     Arc::new(move |id| {
         let state = cluster.state()?;
-        Some(wire.to(&state.member(id)?.addr) as Arc<dyn PeerNode>)
+        Some(network.client(&state.member(id)?.addr) as Arc<dyn PeerNode>)
     })
 }

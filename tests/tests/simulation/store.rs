@@ -1,17 +1,18 @@
-//! The engine of a simulated node: spans and hints in memory, and a disk of which a crash takes what was not synced.
+//! The engine of a simulated node. It keeps spans and hints in memory, on a simulated disk that loses unsynced data in
+//! a crash.
 
 use super::clients::{self, TENANT};
-use super::dice::Dice;
+use super::rng::SimRng;
 use async_trait::async_trait;
 use common::cluster::{
-    Extent, HintCount, NodeAnswers, NodeId, NodePart, Placement, PullPart, ReplicaWrite, RequestPart, Slot, SlotDigest,
-    SlotSet,
+    Extent, HintCount, NodeId, NodeResponsePart, NodeResponseStream, Placement, PullScope, ReplicaWrite, RequestPart,
+    Slot, SlotDigest, SlotSet,
 };
 use common::contract::{QueryContext, QueryError, WriteError};
 use common::ids::{Epoch, RequestId, SpanId, TraceId};
 use common::memory;
 use common::otlp::decode;
-use common::query::{Plan, Shape};
+use common::query::{QueryPlan, QueryShape};
 use common::span::Span;
 use futures::StreamExt as _;
 use futures::stream;
@@ -24,165 +25,165 @@ use vtstorage::cluster::LocalStore;
 use vtstorage::engine::error::StorageError;
 use vtstorage::engine::store::Hint;
 use vtstorage::hints::HintQueue;
-use vtstorage::leaf::Exports;
+use vtstorage::leaf::ExportStream;
 use vtstorage::replicas::ReplicaStore;
 
-/// The day of all spans, and of clocks that are right.
+/// The day of all spans, and the current day of a correct clock.
 const TODAY: u32 = 20_000;
-/// How far in the future the start of a span may lie, in days.
-const FUTURE: u32 = 2;
+/// How far in the future a span may start, in days.
+const MAX_FUTURE_DAYS: u32 = 2;
 
-/// A span and where it belongs.
+/// A span with its epoch and slot.
 #[derive(Clone)]
-struct Kept {
+struct StoredSpan {
     epoch: Epoch,
     slot: Slot,
     span: Span,
 }
 
-impl Kept {
+impl StoredSpan {
     fn is_in(&self, extent: &Extent) -> bool {
         extent.slots_at(self.epoch).contains(self.slot)
     }
 }
 
 #[derive(Clone)]
-enum Change {
-    Store(RequestId, Slot, Epoch, Vec<Kept>),
-    Keep(NodeId, u64, ReplicaWrite),
-    Drop(NodeId, Vec<u64>),
+enum DiskChange {
+    StoreSpans(RequestId, Slot, Epoch, Vec<StoredSpan>),
+    AddHint(NodeId, u64, ReplicaWrite),
+    RemoveHints(NodeId, Vec<u64>),
     Discard(Extent),
 }
 
 #[derive(Clone, Default)]
-struct Contents {
-    spans: Vec<Kept>,
-    /// What is not stored again
+struct DiskContents {
+    spans: Vec<StoredSpan>,
+    /// The stored requests, for deduplication.
     seen: BTreeSet<(RequestId, Slot, Epoch)>,
     hints: BTreeMap<NodeId, BTreeMap<u64, ReplicaWrite>>,
-    /// Grows with each change, and with each start
-    mark: u64,
+    /// The sync marker. It increases with each change and each restart.
+    sync_marker: u64,
 }
 
-/// A disk as it was once.
+/// A snapshot of the disk.
 #[derive(Clone)]
-pub struct Image(Contents);
+pub struct DiskImage(DiskContents);
 
-impl Contents {
-    /// Whether a slot of a request is here for the owners that the slot has under an epoch.
+impl DiskContents {
+    /// True if this slot of the request is already stored for the owners that the slot has in `epoch`.
     fn has_seen(&self, request: RequestId, slot: Slot, epoch: Epoch, placement: &Placement) -> bool {
         let stored = self
             .seen
             .range((request, slot, Epoch(0))..=(request, slot, Epoch(u32::MAX)));
-        let begin = placement.begin(slot, epoch);
+        let begin = placement.entry_start(slot, epoch);
         stored
             .into_iter()
-            .any(|(.., stored)| *stored == epoch || placement.begin(slot, *stored) == begin)
+            .any(|(.., stored)| *stored == epoch || placement.entry_start(slot, *stored) == begin)
     }
 
-    fn apply(&mut self, change: Change) {
-        self.mark += 1;
+    fn apply(&mut self, change: DiskChange) {
+        self.sync_marker += 1;
         match change {
-            Change::Store(request, slot, epoch, spans) => {
+            DiskChange::StoreSpans(request, slot, epoch, spans) => {
                 if self.seen.insert((request, slot, epoch)) {
                     self.spans.extend(spans);
                 }
             }
-            Change::Keep(target, number, write) => {
+            DiskChange::AddHint(target, number, write) => {
                 self.hints.entry(target).or_default().insert(number, write);
             }
-            Change::Drop(target, numbers) => {
+            DiskChange::RemoveHints(target, numbers) => {
                 let hints = self.hints.entry(target).or_default();
                 for number in numbers {
                     hints.remove(&number);
                 }
             }
-            Change::Discard(extent) => self.spans.retain(|kept| !kept.is_in(&extent)),
+            DiskChange::Discard(extent) => self.spans.retain(|stored| !stored.is_in(&extent)),
         }
     }
 }
 
-struct Disk {
-    durable: Contents,
-    /// With what is not synced
-    live: Contents,
-    /// Not synced, in order
-    journal: Vec<Change>,
-    /// Changes that are durable, or were lost
-    behind: usize,
-    /// Hints that are being stored
-    storing: BTreeMap<NodeId, u64>,
-    numbers: u64,
-    /// By its clock
+struct SimDisk {
+    durable: DiskContents,
+    /// The contents including unsynced changes.
+    live: DiskContents,
+    /// Unsynced changes, in order.
+    journal: Vec<DiskChange>,
+    /// Number of changes before the journal, which are durable or were lost.
+    journal_offset: usize,
+    /// Number of hints that are currently being written, by target node.
+    hints_in_flight: BTreeMap<NodeId, u64>,
+    last_hint_number: u64,
+    /// The current day by this node's clock.
     today: u32,
-    dice: Dice,
+    rng: SimRng,
 }
 
-/// What outlives the crashes of a node. Clones share it.
+/// A simulated store, which survives the crashes of its node. Clones share the same disk.
 #[derive(Clone)]
-pub struct Store {
-    disk: Arc<Mutex<Disk>>,
-    /// Writes go one after the other, so that none is taken for stored before it is durable
-    turn: Arc<tokio::sync::Mutex<()>>,
+pub struct SimStore {
+    disk: Arc<Mutex<SimDisk>>,
+    /// Serializes writes, so that no write is treated as already stored before it is durable.
+    write_lock: Arc<tokio::sync::Mutex<()>>,
     stored: watch::Sender<u64>,
 }
 
-impl Store {
-    pub fn new(dice: Dice) -> Self {
-        let disk = Disk {
-            durable: Contents::default(),
-            live: Contents::default(),
+impl SimStore {
+    pub fn new(rng: SimRng) -> Self {
+        let disk = SimDisk {
+            durable: DiskContents::default(),
+            live: DiskContents::default(),
             journal: Vec::new(),
-            behind: 0,
-            storing: BTreeMap::new(),
-            numbers: 0,
+            journal_offset: 0,
+            hints_in_flight: BTreeMap::new(),
+            last_hint_number: 0,
             today: TODAY,
-            dice,
+            rng,
         };
         Self {
             disk: Arc::new(Mutex::new(disk)),
-            turn: Arc::default(),
+            write_lock: Arc::default(),
             stored: watch::Sender::new(0),
         }
     }
 
-    /// The power goes.
+    /// Simulates a power loss.
     pub fn crash(&self) {
         let mut disk = self.disk.lock();
-        disk.behind += disk.journal.len();
+        disk.journal_offset += disk.journal.len();
         disk.journal.clear();
-        disk.storing.clear();
-        disk.durable.mark += 1;
+        disk.hints_in_flight.clear();
+        disk.durable.sync_marker += 1;
         disk.live = disk.durable.clone();
     }
 
-    /// What is on the disk now.
-    pub fn image(&self) -> Image {
-        Image(self.disk.lock().durable.clone())
+    /// Returns a snapshot of the durable contents.
+    pub fn image(&self) -> DiskImage {
+        DiskImage(self.disk.lock().durable.clone())
     }
 
-    /// The disk is as it was once; the node must not run.
-    pub fn set_back(&self, image: Image) {
+    /// Rolls the disk back to a snapshot. The node must not be running.
+    pub fn roll_back(&self, image: DiskImage) {
         self.disk.lock().durable = image.0;
         self.crash();
     }
 
-    /// The disk is replaced by an empty one.
-    pub fn lose(&self) {
+    /// Replaces the disk with an empty one.
+    pub fn wipe(&self) {
         self.crash();
         let mut disk = self.disk.lock();
-        disk.durable = Contents::default();
-        disk.live = Contents::default();
+        disk.durable = DiskContents::default();
+        disk.live = DiskContents::default();
     }
 
-    /// The clock is off by so many days from now on.
-    pub fn set_clock_off(&self, days: i64) {
+    /// Offsets the clock by this many days.
+    pub fn set_clock_skew(&self, days: i64) {
         let today = i64::from(TODAY).saturating_add(days);
         self.disk.lock().today = u32::try_from(today).unwrap_or(0);
     }
 
-    /// Drops what is of days before this one, as the engine does.
-    pub fn keep_from(&self, day: u32) {
+    /// Drops the spans of all days before `day`, as the engine does.
+    pub fn drop_days_before(&self, day: u32) {
         if day > TODAY {
             let mut disk = self.disk.lock();
             disk.live.spans.clear();
@@ -190,16 +191,18 @@ impl Store {
         }
     }
 
-    /// All spans of a slot under any epoch that are durable, in order.
+    /// Returns the sorted ids of all durable spans of a slot, in any epoch.
     pub fn durable(&self, slot: Slot) -> Vec<(TraceId, SpanId)> {
         let disk = self.disk.lock();
-        let of_slot = disk.durable.spans.iter().filter(|kept| kept.slot == slot);
-        let mut spans: Vec<_> = of_slot.map(|kept| (kept.span.trace_id, kept.span.span_id)).collect();
+        let in_slot = disk.durable.spans.iter().filter(|stored| stored.slot == slot);
+        let mut spans: Vec<_> = in_slot
+            .map(|stored| (stored.span.trace_id, stored.span.span_id))
+            .collect();
         spans.sort();
         spans
     }
 
-    fn change(&self, changes: impl IntoIterator<Item = Change>) {
+    fn apply_changes(&self, changes: impl IntoIterator<Item = DiskChange>) {
         let mut disk = self.disk.lock();
         for change in changes {
             disk.live.apply(change.clone());
@@ -207,63 +210,63 @@ impl Store {
         }
     }
 
-    /// Makes durable all that was changed before.
+    /// Makes all earlier changes durable.
     async fn sync(&self) {
-        let (upto, takes) = {
+        let (sync_end, latency) = {
             let mut disk = self.disk.lock();
-            let long = disk.dice.below(20) == 0;
+            let long = disk.rng.below(20) == 0;
             (
-                disk.behind + disk.journal.len(),
-                disk.dice.millis(1, if long { 300 } else { 8 }),
+                disk.journal_offset + disk.journal.len(),
+                disk.rng.millis(1, if long { 300 } else { 8 }),
             )
         };
-        sleep(takes).await;
+        sleep(latency).await;
         let mut disk = self.disk.lock();
-        let done = upto.saturating_sub(disk.behind);
-        let changes: Vec<Change> = disk.journal.drain(..done).collect();
-        disk.behind += done;
+        let done = sync_end.saturating_sub(disk.journal_offset);
+        let changes: Vec<DiskChange> = disk.journal.drain(..done).collect();
+        disk.journal_offset += done;
         for change in changes {
             disk.durable.apply(change);
         }
     }
 }
 
-/// The parts of a message by slot.
-fn parts(write: &ReplicaWrite, slots: u16) -> Result<Vec<Change>, WriteError> {
-    let invalid = |why: &str| WriteError::Invalid(why.to_owned());
+/// Splits a write into one change per request part and slot.
+fn split_by_slot(write: &ReplicaWrite, slots: u16) -> Result<Vec<DiskChange>, WriteError> {
+    let invalid = |reason: &str| WriteError::Invalid(reason.to_owned());
     let plain = match write.compressed {
         true => zstd::stream::decode_all(&write.payload[..]).map_err(|_| invalid("not zstd"))?,
         false => write.payload.to_vec(),
     };
     let (mut rest, mut changes) = (&plain[..], Vec::new());
     for part in &write.parts {
-        let (bytes, behind) = rest
+        let (bytes, tail) = rest
             .split_at_checked(part.bytes as usize)
             .ok_or_else(|| invalid("too short"))?;
-        rest = behind;
-        let mut by_slot: BTreeMap<Slot, Vec<Kept>> = BTreeMap::new();
+        rest = tail;
+        let mut by_slot: BTreeMap<Slot, Vec<StoredSpan>> = BTreeMap::new();
         for span in decode::spans(bytes).map_err(|error| invalid(&error.to_string()))? {
-            let slot = Slot::of(span.trace_id, slots);
+            let slot = Slot::for_trace(span.trace_id, slots);
             if !part.slots.contains(slot) {
                 return Err(invalid("a span of another slot"));
             }
             let epoch = write.epoch;
-            by_slot.entry(slot).or_default().push(Kept { epoch, slot, span });
+            by_slot.entry(slot).or_default().push(StoredSpan { epoch, slot, span });
         }
         changes.extend(
             by_slot
                 .into_iter()
-                .map(|(slot, spans)| Change::Store(part.id, slot, write.epoch, spans)),
+                .map(|(slot, spans)| DiskChange::StoreSpans(part.id, slot, write.epoch, spans)),
         );
     }
     Ok(changes)
 }
 
-/// Spans of one epoch as they are given for a transfer.
-fn message(epoch: Epoch, kept: &[&Kept]) -> ReplicaWrite {
-    let spans: Vec<&Span> = kept.iter().map(|kept| &kept.span).collect();
-    let otlp = clients::message_of(&spans);
-    let slots: SlotSet = kept.iter().map(|kept| kept.slot).collect();
+/// Encodes spans of one epoch as a transfer message.
+fn transfer_message(epoch: Epoch, stored: &[&StoredSpan]) -> ReplicaWrite {
+    let spans: Vec<&Span> = stored.iter().map(|stored| &stored.span).collect();
+    let otlp = clients::encode_spans(&spans);
+    let slots: SlotSet = stored.iter().map(|stored| stored.slot).collect();
     let length = otlp.len() as u32;
     ReplicaWrite {
         tenant: TENANT,
@@ -280,42 +283,48 @@ fn message(epoch: Epoch, kept: &[&Kept]) -> ReplicaWrite {
 }
 
 #[async_trait]
-impl ReplicaStore for Store {
+impl ReplicaStore for SimStore {
     async fn write(&self, write: ReplicaWrite, slots: u16, placement: &Placement) -> Result<(), WriteError> {
-        let mut changes = parts(&write, slots)?;
-        let _turn = self.turn.lock().await;
+        let mut changes = split_by_slot(&write, slots)?;
+        let _guard = self.write_lock.lock().await;
         {
             let disk = self.disk.lock();
-            let is_new = |change: &Change| match change {
-                Change::Store(request, slot, epoch, _) => !disk.live.has_seen(*request, *slot, *epoch, placement),
-                Change::Keep(..) | Change::Drop(..) | Change::Discard(_) => true,
+            let is_new = |change: &DiskChange| match change {
+                DiskChange::StoreSpans(request, slot, epoch, _) => {
+                    !disk.live.has_seen(*request, *slot, *epoch, placement)
+                }
+                DiskChange::AddHint(..) | DiskChange::RemoveHints(..) | DiskChange::Discard(_) => true,
             };
             changes.retain(is_new);
         }
-        self.change(changes);
+        self.apply_changes(changes);
         self.sync().await;
         Ok(())
     }
 
-    fn query(&self, plan: Plan, extent: Extent, context: QueryContext) -> Result<NodeAnswers, QueryError> {
+    fn query(&self, plan: QueryPlan, extent: Extent, context: QueryContext) -> Result<NodeResponseStream, QueryError> {
         let disk = self.disk.lock();
-        let in_extent = |kept: &&Kept| matches!(plan.shape, Shape::Catalogue(_)) || kept.is_in(&extent);
+        let in_extent = |stored: &&StoredSpan| matches!(plan.shape, QueryShape::Catalog(_)) || stored.is_in(&extent);
         let spans = disk.live.spans.iter().filter(in_extent);
-        let spans: Vec<Span> = spans.map(|kept| kept.span.clone()).collect();
-        let answer = memory::answer(&plan, &spans, &context)?;
-        Ok(stream::iter([Ok(NodePart::Part(answer)), Ok(NodePart::End { in_sync: true })]).boxed())
+        let spans: Vec<Span> = spans.map(|stored| stored.span.clone()).collect();
+        let result = memory::evaluate_plan(&plan, &spans, &context)?;
+        Ok(stream::iter([
+            Ok(NodeResponsePart::Part(result)),
+            Ok(NodeResponsePart::End { in_sync: true }),
+        ])
+        .boxed())
     }
 
-    /// A message for each few spans.
-    fn export(&self, extent: Extent, _part: PullPart) -> Exports {
+    /// Sends a few spans per message.
+    fn export(&self, extent: Extent, _part: PullScope) -> ExportStream {
         let disk = self.disk.lock();
-        let mut by_epoch: BTreeMap<Epoch, Vec<&Kept>> = BTreeMap::new();
-        for kept in disk.live.spans.iter().filter(|kept| kept.is_in(&extent)) {
-            by_epoch.entry(kept.epoch).or_default().push(kept);
+        let mut by_epoch: BTreeMap<Epoch, Vec<&StoredSpan>> = BTreeMap::new();
+        for stored in disk.live.spans.iter().filter(|stored| stored.is_in(&extent)) {
+            by_epoch.entry(stored.epoch).or_default().push(stored);
         }
         let messages = by_epoch
             .iter()
-            .flat_map(|(epoch, kept)| kept.chunks(3).map(|kept| message(*epoch, kept)));
+            .flat_map(|(epoch, stored)| stored.chunks(3).map(|stored| transfer_message(*epoch, stored)));
         let messages: Vec<_> = messages.map(Ok).collect();
         stream::iter(messages).boxed()
     }
@@ -323,9 +332,9 @@ impl ReplicaStore for Store {
     async fn digest(&self, extent: Extent) -> Result<BTreeMap<Slot, SlotDigest>, StorageError> {
         let disk = self.disk.lock();
         let mut identities: BTreeMap<Slot, BTreeSet<(TraceId, SpanId)>> = BTreeMap::new();
-        for kept in disk.live.spans.iter().filter(|kept| kept.is_in(&extent)) {
-            let identity = (kept.span.trace_id, kept.span.span_id);
-            identities.entry(kept.slot).or_default().insert(identity);
+        for stored in disk.live.spans.iter().filter(|stored| stored.is_in(&extent)) {
+            let identity = (stored.span.trace_id, stored.span.span_id);
+            identities.entry(stored.slot).or_default().insert(identity);
         }
         let digest = |(slot, identities): (Slot, BTreeSet<(TraceId, SpanId)>)| {
             let hash = |(trace, span): &(TraceId, SpanId)| trace.hash() ^ u64::from_be_bytes(span.0).rotate_left(17);
@@ -337,59 +346,59 @@ impl ReplicaStore for Store {
     }
 
     async fn discard(&self, extent: Extent) -> Result<u64, StorageError> {
-        let _turn = self.turn.lock().await;
+        let _guard = self.write_lock.lock().await;
         let before = self.disk.lock().live.spans.len();
-        self.change([Change::Discard(extent)]);
+        self.apply_changes([DiskChange::Discard(extent)]);
         let left = self.disk.lock().live.spans.len();
-        Store::sync(self).await;
+        SimStore::sync(self).await;
         Ok((before - left) as u64)
     }
 
     async fn sync(&self) -> Result<(), StorageError> {
-        Store::sync(self).await;
+        SimStore::sync(self).await;
         Ok(())
     }
 
     fn epochs(&self) -> BTreeSet<Epoch> {
-        self.disk.lock().live.spans.iter().map(|kept| kept.epoch).collect()
+        self.disk.lock().live.spans.iter().map(|stored| stored.epoch).collect()
     }
 }
 
-/// Counts a hint as long as it is being stored.
-struct Storing<'a>(&'a Store, NodeId);
+/// Counts a hint as in flight until it is dropped.
+struct HintWriteGuard<'a>(&'a SimStore, NodeId);
 
-impl Drop for Storing<'_> {
+impl Drop for HintWriteGuard<'_> {
     fn drop(&mut self) {
         let mut disk = self.0.disk.lock();
-        if let Some(count) = disk.storing.get_mut(&self.1) {
+        if let Some(count) = disk.hints_in_flight.get_mut(&self.1) {
             *count = count.saturating_sub(1);
         }
     }
 }
 
 #[async_trait]
-impl HintQueue for Store {
+impl HintQueue for SimStore {
     async fn put(&self, target: NodeId, write: ReplicaWrite) -> Result<(), WriteError> {
         let number = {
             let mut disk = self.disk.lock();
-            *disk.storing.entry(target).or_default() += 1;
-            disk.numbers += 1;
-            disk.numbers
+            *disk.hints_in_flight.entry(target).or_default() += 1;
+            disk.last_hint_number += 1;
+            disk.last_hint_number
         };
-        let storing = Storing(self, target);
-        self.change([Change::Keep(target, number, write)]);
+        let guard = HintWriteGuard(self, target);
+        self.apply_changes([DiskChange::AddHint(target, number, write)]);
         self.stored.send_modify(|stored| *stored += 1);
         self.sync().await;
-        drop(storing);
+        drop(guard);
         Ok(())
     }
 
     fn count(&self, target: NodeId) -> HintCount {
         let disk = self.disk.lock();
         let stored = disk.live.hints.get(&target).map_or(0, BTreeMap::len) as u64;
-        let storing = disk.storing.get(&target).copied().unwrap_or(0);
+        let in_flight = disk.hints_in_flight.get(&target).copied().unwrap_or(0);
         HintCount {
-            hints: stored.max(storing),
+            hints: stored.max(in_flight),
             bytes: 0,
         }
     }
@@ -416,14 +425,14 @@ impl HintQueue for Store {
             .collect())
     }
 
-    /// Is synced with whatever comes next.
+    /// The removal becomes durable with the next sync.
     async fn remove(&self, target: NodeId, numbers: Vec<u64>) -> Result<(), StorageError> {
-        self.change([Change::Drop(target, numbers)]);
+        self.apply_changes([DiskChange::RemoveHints(target, numbers)]);
         Ok(())
     }
 }
 
-impl LocalStore for Store {
+impl LocalStore for SimStore {
     fn hints_for(&self, node: NodeId) -> u64 {
         self.count(node).hints
     }
@@ -432,11 +441,11 @@ impl LocalStore for Store {
         true
     }
 
-    fn log_mark(&self) -> u64 {
-        self.disk.lock().durable.mark
+    fn last_sync_marker(&self) -> u64 {
+        self.disk.lock().durable.sync_marker
     }
 
-    fn full(&self) -> bool {
+    fn is_full(&self) -> bool {
         false
     }
 
@@ -445,7 +454,7 @@ impl LocalStore for Store {
     }
 
     fn last_day(&self) -> u32 {
-        self.today().saturating_add(FUTURE)
+        self.today().saturating_add(MAX_FUTURE_DAYS)
     }
 
     fn newest_day(&self) -> u32 {
@@ -455,7 +464,7 @@ impl LocalStore for Store {
         }
     }
 
-    fn has_spans_of(&self, day: u32) -> bool {
+    fn has_spans_on(&self, day: u32) -> bool {
         day == self.newest_day()
     }
 }

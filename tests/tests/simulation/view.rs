@@ -1,6 +1,6 @@
-//! The cluster as insert and select hosts see it: the newest state that any storage node has told.
+//! The cluster view of insert and select hosts: the newest state received from any storage node.
 
-use super::wire::{Callee, Wire};
+use super::rpc::{RpcHandler, SimNetwork};
 use common::cluster::{ClusterState, ClusterView, NodeId, StorageNode};
 use futures::future::join_all;
 use std::sync::Arc;
@@ -8,22 +8,22 @@ use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 
-/// How long one node is watched before the next one is.
-const TURN: Duration = Duration::from_secs(2);
-const PAUSE: Duration = Duration::from_millis(100);
+/// How long one node is watched before moving on to the next.
+const WATCH_DURATION: Duration = Duration::from_secs(2);
+const WATCH_DELAY: Duration = Duration::from_millis(100);
 
-pub struct View {
-    wire: Wire,
+pub struct SimClusterView {
+    network: SimNetwork,
     addrs: Vec<String>,
     state: watch::Sender<Option<Arc<ClusterState>>>,
     wake: Notify,
 }
 
-impl View {
-    /// Begins to watch. To be called on the host that it is for.
-    pub fn start(wire: Wire, addrs: Vec<String>) -> Arc<Self> {
+impl SimClusterView {
+    /// Starts watching the storage nodes. Must be called on the host that uses the view.
+    pub fn start(network: SimNetwork, addrs: Vec<String>) -> Arc<Self> {
         let view = Arc::new(Self {
-            wire,
+            network,
             addrs,
             state: watch::Sender::new(None),
             wake: Notify::new(),
@@ -32,8 +32,8 @@ impl View {
         view
     }
 
-    /// Waits for a first state.
-    pub async fn first(&self) {
+    /// Waits until the first state has arrived.
+    pub async fn wait_for_state(&self) {
         let known = self.state.subscribe().wait_for(Option::is_some).await.map(drop);
         known.expect("the view is still there");
     }
@@ -41,23 +41,27 @@ impl View {
     async fn watch(self: Arc<Self>) {
         for addr in self.addrs.iter().cycle() {
             tokio::select! {
-                () = self.ask(addr, TURN) => {}
+                () = self.poll_node(addr, WATCH_DURATION) => {}
                 () = self.wake.notified() => {
-                    join_all(self.addrs.iter().map(|addr| self.ask(addr, Duration::ZERO))).await;
+                    join_all(self.addrs.iter().map(|addr| self.poll_node(addr, Duration::ZERO))).await;
                 }
             }
-            sleep(PAUSE).await;
+            sleep(WATCH_DELAY).await;
         }
     }
 
-    /// Takes the state of a node if that is newer, or gets newer within a time.
-    async fn ask(&self, addr: &str, within: Duration) {
+    /// Adopts a node's state if it is newer than the known one, or becomes newer within `max_wait`.
+    async fn poll_node(&self, addr: &str, max_wait: Duration) {
         let known = self.version();
-        if let Ok(Some(state)) = self.wire.call(addr, move |callee| newer(callee, known, within)).await {
-            self.state.send_if_modified(|own| {
-                let is_newer = own.as_ref().is_none_or(|own| own.version < state.version);
+        if let Ok(Some(state)) = self
+            .network
+            .call(addr, move |handler| wait_for_newer_state(handler, known, max_wait))
+            .await
+        {
+            self.state.send_if_modified(|current| {
+                let is_newer = current.as_ref().is_none_or(|current| current.version < state.version);
                 if is_newer {
-                    *own = Some(state);
+                    *current = Some(state);
                 }
                 is_newer
             });
@@ -69,19 +73,19 @@ impl View {
     }
 }
 
-async fn newer(callee: Arc<Callee>, known: u64, within: Duration) -> Option<Arc<ClusterState>> {
-    callee.cluster.wait_version(known + 1, within).await;
-    callee.cluster.state().filter(|state| state.version > known)
+async fn wait_for_newer_state(handler: Arc<RpcHandler>, known: u64, max_wait: Duration) -> Option<Arc<ClusterState>> {
+    handler.cluster.wait_for_version(known + 1, max_wait).await;
+    handler.cluster.state().filter(|state| state.version > known)
 }
 
-impl ClusterView for View {
+impl ClusterView for SimClusterView {
     fn state(&self) -> Option<Arc<ClusterState>> {
         self.state.borrow().clone()
     }
 
     fn node(&self, id: NodeId) -> Option<Arc<dyn StorageNode>> {
         let state = self.state()?;
-        Some(self.wire.to(&state.member(id)?.addr))
+        Some(self.network.client(&state.member(id)?.addr))
     }
 
     fn refresh(&self, version: u64) {

@@ -1,12 +1,12 @@
-//! One simulation: hosts, faults at their times, and the rules that must hold.
+//! One simulation run: the hosts, the scheduled faults, and the invariant checks.
 
-use super::clients::{self, Load};
-use super::dice::Dice;
-use super::faults::{Fault, Planned, plan};
+use super::clients::{self, SimWorkload};
+use super::faults::{Fault, ScheduledFault, schedule_faults};
+use super::history::{History, RunStats};
 use super::operator;
-use super::record::{Counts, Record};
-use super::storage::{FOUNDERS, Running, SLOTS, Seat, addr};
-use super::wire::Wire;
+use super::rng::SimRng;
+use super::rpc::SimNetwork;
+use super::storage::{INITIAL_NODES, RunningNodes, SLOTS, SimMachine, addr};
 use common::cluster::{ClusterState, NodeId, Slot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,84 +14,84 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 use turmoil::{Builder, Sim};
 
-/// How long things go wrong.
-const TROUBLE: Duration = Duration::from_secs(40);
-/// How long founding a cluster may take, and healing once nothing goes wrong any more.
-const FOUNDING: Duration = Duration::from_secs(30);
-const HEALING: Duration = Duration::from_secs(180);
-/// How long the cluster must say that all is well before a disk is replaced: longer than a node counts as there that is gone.
-/// In production, whoever asks `/cluster/in_sync` is told only when all members have answered just then.
-const SETTLED: Duration = Duration::from_secs(5);
-/// Between two questions whether all is well.
-const LOOK: Duration = Duration::from_millis(200);
-const LATENCY: Duration = Duration::from_millis(20);
-const LOSS: f64 = 0.01;
+/// Length of the period in which faults are injected.
+const FAULT_PERIOD: Duration = Duration::from_secs(40);
+/// Time limits for bootstrapping the cluster, and for recovery after the last fault.
+const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(30);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(180);
+/// How long the cluster must report full replication before a disk is replaced. This is longer than a dead node still
+/// counts as live. In production, `/cluster/in_sync` succeeds only if all members have just responded.
+const MIN_STABLE_TIME: Duration = Duration::from_secs(5);
+/// Interval between two checks for full replication.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const MAX_LATENCY: Duration = Duration::from_millis(20);
+const MESSAGE_LOSS_RATE: f64 = 0.01;
 
-/// What a simulation came to.
-pub type Outcome = Result<Counts, String>;
+/// The statistics of a successful run, or a description of its failure.
+pub type SimOutcome = Result<RunStats, String>;
 
-struct World<'a> {
+struct Simulation<'a> {
     sim: Sim<'a>,
-    seats: BTreeMap<String, Seat>,
+    machines: BTreeMap<String, SimMachine>,
     hosts: Vec<String>,
-    running: Running,
-    record: Record,
-    load: Load,
-    wire: Wire,
-    /// Whether nothing goes wrong any more
-    ended: Arc<AtomicBool>,
-    /// Whether clients write nothing new any more
-    written: Arc<AtomicBool>,
-    /// How many faults have crashed a host and not ended
+    running: RunningNodes,
+    history: History,
+    load: SimWorkload,
+    network: SimNetwork,
+    /// True once the fault period is over.
+    faults_ended: Arc<AtomicBool>,
+    /// True once clients send no new requests.
+    writes_ended: Arc<AtomicBool>,
+    /// Number of active faults that keep each host down.
     down: BTreeMap<String, usize>,
-    /// Nodes that have taken leave and are switched off
+    /// Nodes that have shut down gracefully and are powered off.
     stopped: BTreeSet<String>,
-    /// Nodes whose disk is full
+    /// Nodes whose disk is full.
     full: BTreeSet<String>,
-    /// Those of them whose process has ended
-    ended_by_full_disk: BTreeSet<String>,
+    /// Nodes whose process has exited because of a full disk.
+    exited_on_full_disk: BTreeSet<String>,
 }
 
 /// Runs the simulation of a seed.
-pub fn run(seed: u64) -> Outcome {
+pub fn run(seed: u64) -> SimOutcome {
     // With odd seeds, another node joins.
-    let hosts = FOUNDERS + usize::from(seed % 2 == 1);
+    let hosts = INITIAL_NODES + usize::from(seed % 2 == 1);
     let storage: Vec<String> = (1..=hosts).map(|n| format!("storage-{n}")).collect();
     let mut clients: Vec<String> = ["insert-1", "insert-2", "select-1", "select-2"]
         .map(str::to_owned)
         .to_vec();
-    let trouble = plan(seed, &storage, &clients, TROUBLE);
-    // With some of these, somebody holds up what is moved to it.
+    let faults = schedule_faults(seed, &storage, &clients, FAULT_PERIOD);
+    // With half of those seeds, an operator pauses the transfers to it.
     clients.extend((seed % 4 == 3).then(|| "operator-1".to_owned()));
-    let mut world = World::new(seed, &storage, &clients);
-    world.until("the cluster is founded", FOUNDING, World::is_founded)?;
-    world.open_for_clients(seed, &clients);
-    world.trouble(trouble)?;
-    world.heal();
-    world.load.end();
-    world.written.store(true, Ordering::Relaxed);
-    world.ended.store(true, Ordering::Relaxed);
+    let mut simulation = Simulation::new(seed, &storage, &clients);
+    simulation.run_until("the cluster is founded", BOOTSTRAP_TIMEOUT, Simulation::is_bootstrapped)?;
+    simulation.start_clients(seed, &clients);
+    simulation.run_faults(faults)?;
+    simulation.heal();
+    simulation.load.end();
+    simulation.writes_ended.store(true, Ordering::Relaxed);
+    simulation.faults_ended.store(true, Ordering::Relaxed);
     if seed % 3 == 1 {
-        world.replace_disks(seed, &storage)?;
+        simulation.replace_disks(seed, &storage)?;
     }
-    world.until(
+    simulation.run_until(
         "all is written and in sync, and lies where it belongs",
-        HEALING,
-        |world| world.load.is_written() && world.is_in_sync() && world.is_moved(),
+        RECOVERY_TIMEOUT,
+        |simulation| simulation.load.is_written() && simulation.is_in_sync() && simulation.is_rebalanced(),
     )?;
-    let complete = world.record.counts().complete;
-    // An answer that was asked for before may be among the first ones.
-    world.until("complete answers", HEALING, |world| {
-        world.record.counts().complete > complete + 4
+    let complete = simulation.history.stats().complete;
+    // The first results may belong to queries that started earlier.
+    simulation.run_until("complete answers", RECOVERY_TIMEOUT, |simulation| {
+        simulation.history.stats().complete > complete + 4
     })?;
-    // A span that is stored under two placements may be so on one of its owners only.
-    if !world.record.may_repeat() {
-        world.replicas_agree()?;
+    // A span that is stored under two placements may be duplicated on only one of its owners.
+    if !simulation.history.may_have_duplicates() {
+        simulation.check_replicas_agree()?;
     }
-    Ok(world.record.counts())
+    Ok(simulation.history.stats())
 }
 
-impl World<'_> {
+impl Simulation<'_> {
     fn new(seed: u64, storage: &[String], clients: &[String]) -> Self {
         let mut builder = Builder::new();
         builder
@@ -100,157 +100,169 @@ impl World<'_> {
             .simulation_duration(Duration::from_secs(3_600))
             .tick_duration(Duration::from_millis(2))
             .min_message_latency(Duration::from_millis(1))
-            .max_message_latency(LATENCY)
+            .max_message_latency(MAX_LATENCY)
             .fail_rate(0.0)
             .repair_rate(0.5)
             .tcp_capacity(1 << 14)
             .enable_random_order();
-        let (mut sim, wire, running) = (builder.build(), Wire::default(), Running::default());
-        let mut seats = BTreeMap::new();
-        for at in 0..storage.len() {
-            let seat = Seat::new(seed, at, storage);
-            seats.insert(seat.host.clone(), seat.clone());
-            let (wire, running) = (wire.clone(), running.clone());
-            sim.host(seat.host.clone(), move || {
-                seat.clone().run(wire.clone(), running.clone())
+        let (mut sim, network, running) = (builder.build(), SimNetwork::default(), RunningNodes::default());
+        let mut machines = BTreeMap::new();
+        for index in 0..storage.len() {
+            let machine = SimMachine::new(seed, index, storage);
+            machines.insert(machine.host.clone(), machine.clone());
+            let (network, running) = (network.clone(), running.clone());
+            sim.host(machine.host.clone(), move || {
+                machine.clone().run(network.clone(), running.clone())
             });
         }
-        let record = Record::default();
+        let history = History::default();
         Self {
             sim,
-            seats,
+            machines,
             hosts: storage.iter().chain(clients).cloned().collect(),
             running,
-            load: Load::new(seed, record.clone()),
-            record,
+            load: SimWorkload::new(seed, history.clone()),
+            history,
             down: BTreeMap::new(),
             stopped: BTreeSet::new(),
             full: BTreeSet::new(),
-            ended_by_full_disk: BTreeSet::new(),
-            wire,
-            ended: Arc::default(),
-            written: Arc::default(),
+            exited_on_full_disk: BTreeSet::new(),
+            network,
+            faults_ended: Arc::default(),
+            writes_ended: Arc::default(),
         }
     }
 
-    fn open_for_clients(&mut self, seed: u64, hosts: &[String]) {
-        let addrs: Vec<String> = self.seats.keys().map(|host| addr(host)).collect();
-        for (at, host) in hosts.iter().enumerate() {
-            let (load, record, wire) = (self.load.clone(), self.record.clone(), self.wire.clone());
-            let (addrs, dice, who) = (addrs.clone(), Dice::new(seed, 10 + at as u64), host.clone());
-            let (ended, written) = (self.ended.clone(), self.written.clone());
+    fn start_clients(&mut self, seed: u64, hosts: &[String]) {
+        let addrs: Vec<String> = self.machines.keys().map(|host| addr(host)).collect();
+        for (index, host) in hosts.iter().enumerate() {
+            let (load, history, network) = (self.load.clone(), self.history.clone(), self.network.clone());
+            let (addrs, rng, host_name) = (addrs.clone(), SimRng::new(seed, 10 + index as u64), host.clone());
+            let (faults_ended, writes_ended) = (self.faults_ended.clone(), self.writes_ended.clone());
             match host.split_once('-').map_or("", |(kind, _)| kind) {
                 "insert" => self.sim.host(host.clone(), move || {
-                    clients::insert(load.clone(), wire.clone(), addrs.clone(), dice.clone())
+                    clients::run_insert_host(load.clone(), network.clone(), addrs.clone(), rng.clone())
                 }),
                 "select" => self.sim.host(host.clone(), move || {
-                    let way = (wire.clone(), addrs.clone());
-                    clients::select(who.clone(), record.clone(), way, dice.clone(), written.clone())
+                    let cluster_access = (network.clone(), addrs.clone());
+                    clients::run_select_host(
+                        host_name.clone(),
+                        history.clone(),
+                        cluster_access,
+                        rng.clone(),
+                        writes_ended.clone(),
+                    )
                 }),
                 _ => self.sim.host(host.clone(), move || {
-                    operator::operate(wire.clone(), addrs.clone(), dice.clone(), ended.clone())
+                    operator::operate(network.clone(), addrs.clone(), rng.clone(), faults_ended.clone())
                 }),
             }
         }
     }
 
-    /// One tick, after which the rules must hold.
+    /// Advances the simulation by one tick and checks the invariants.
     fn step(&mut self) -> Result<(), String> {
         self.sim.step().map_err(|error| error.to_string())?;
-        let left: Vec<String> = self
-            .seats
+        let shut_down: Vec<String> = self
+            .machines
             .values()
-            .filter(|seat| seat.has_left())
-            .map(|seat| seat.host.clone())
+            .filter(|machine| machine.take_shutdown_completed())
+            .map(|machine| machine.host.clone())
             .collect();
-        for host in left {
+        for host in shut_down {
             self.crash(&host);
             self.stopped.insert(host);
         }
-        self.start_failed_again();
+        self.restart_failed_nodes();
         for node in self.running.lock().values() {
             let view = node.consensus();
             if view.is_leader {
-                self.record.leads(view.term, node.id());
+                self.history.record_leader(view.term, node.id());
             }
         }
-        self.record.broken().map_or(Ok(()), Err)
+        self.history.first_violation().map_or(Ok(()), Err)
     }
 
-    /// As a supervisor does. While a disk is full, the process would only end again.
-    fn start_failed_again(&mut self) {
-        let failed = self.seats.values().filter(|seat| seat.has_failed());
-        for host in failed.map(|seat| seat.host.clone()).collect::<Vec<_>>() {
+    /// Restarts exited processes, as a supervisor does. A node with a full disk stays down, because it would only exit
+    /// again.
+    fn restart_failed_nodes(&mut self) {
+        let failed = self.machines.values().filter(|machine| machine.take_failed());
+        for host in failed.map(|machine| machine.host.clone()).collect::<Vec<_>>() {
             self.crash(&host);
             match self.full.contains(&host) {
-                true => _ = self.ended_by_full_disk.insert(host),
+                true => _ = self.exited_on_full_disk.insert(host),
                 false => self.restart(&host),
             }
         }
     }
 
-    /// Replaces the disks of two nodes, each as soon as the cluster says that every span has all its copies.
+    /// Replaces the disks of two nodes, each as soon as the cluster reports that all spans are fully replicated.
     fn replace_disks(&mut self, seed: u64, storage: &[String]) -> Result<(), String> {
-        let first = Dice::new(seed, 400).below(storage.len() as u64) as usize;
+        let first = SimRng::new(seed, 400).below(storage.len() as u64) as usize;
         for host in storage.iter().cycle().skip(first).take(2) {
-            self.until_copies_are_complete()?;
+            self.run_until_fully_replicated()?;
             self.crash(host);
-            self.seats[host].lose_disk();
+            self.machines[host].wipe_disk();
             self.restart(host);
         }
         Ok(())
     }
 
-    /// As whoever asks `/cluster/in_sync` is told: only when it has been so for a moment.
-    fn until_copies_are_complete(&mut self) -> Result<(), String> {
-        let (end, mut since) = (self.sim.elapsed() + HEALING, None);
+    /// Waits until the cluster has reported full replication for a while, like a client of `/cluster/in_sync`.
+    fn run_until_fully_replicated(&mut self) -> Result<(), String> {
+        let (end, mut since) = (self.sim.elapsed() + RECOVERY_TIMEOUT, None);
         while self.sim.elapsed() < end {
-            let next = self.sim.elapsed() + LOOK;
+            let next = self.sim.elapsed() + POLL_INTERVAL;
             while self.sim.elapsed() < next {
                 self.step()?;
             }
-            if !self.says_that_copies_are_complete() {
+            if !self.reports_full_replication() {
                 since = None;
-            } else if next - *since.get_or_insert(next) >= SETTLED {
+            } else if next - *since.get_or_insert(next) >= MIN_STABLE_TIME {
                 return Ok(());
             }
         }
-        Err(format!("not all spans have their copies; {}", self.state()))
+        Err(format!("not all spans have their copies; {}", self.describe()))
     }
 
-    /// One node says so: an operator asks any of them.
-    fn says_that_copies_are_complete(&self) -> bool {
+    /// True if any node reports full replication: an operator may query any of them.
+    fn reports_full_replication(&self) -> bool {
         let running = self.running.lock();
         let mut hosts = running.keys();
-        running.len() == self.seats.len() && hosts.any(|host| self.seats[host].said.has_all_copies())
+        running.len() == self.machines.len() && hosts.any(|host| self.machines[host].status.is_fully_replicated())
     }
 
-    fn until(&mut self, what: &str, within: Duration, is_met: impl Fn(&Self) -> bool) -> Result<(), String> {
-        let end = self.sim.elapsed() + within;
+    fn run_until(
+        &mut self,
+        description: &str,
+        timeout: Duration,
+        is_met: impl Fn(&Self) -> bool,
+    ) -> Result<(), String> {
+        let end = self.sim.elapsed() + timeout;
         while !is_met(self) {
             if self.sim.elapsed() > end {
-                return Err(format!("not within {within:?}: {what}; {}", self.state()));
+                return Err(format!("not within {timeout:?}: {description}; {}", self.describe()));
             }
             self.step()?;
         }
         Ok(())
     }
 
-    fn is_founded(&self) -> bool {
+    fn is_bootstrapped(&self) -> bool {
         let running = self.running.lock();
-        running.len() >= FOUNDERS && running.keys().all(|host| self.seats[host].said.is_in_sync())
+        running.len() >= INITIAL_NODES && running.keys().all(|host| self.machines[host].status.is_in_sync())
     }
 
-    /// As the node knows it that knows most.
+    /// Returns the cluster state with the highest version among the running nodes.
     fn newest_state(&self) -> Option<Arc<ClusterState>> {
         let running = self.running.lock();
         let states = running.values().filter_map(|node| node.state());
         states.max_by_key(|state| state.version)
     }
 
-    /// Whether all spans lie where those of their slots go now, and no others are left; and all members own slots, which one
-    /// that was replaced and is back does only after a moment.
-    fn is_moved(&self) -> bool {
+    /// True if all spans are on the current owners of their slots and nowhere else, and every member owns slots. A node
+    /// that was replaced and has returned gets slots only after a short delay.
+    fn is_rebalanced(&self) -> bool {
         self.newest_state().is_some_and(|state| {
             let owners: BTreeSet<NodeId> = state.placement.all_owners().into_iter().flatten().collect();
             let mut histories = state.placement.slots.iter();
@@ -262,10 +274,10 @@ impl World<'_> {
 
     fn is_in_sync(&self) -> bool {
         let running = self.running.lock();
-        running.len() == self.seats.len()
+        running.len() == self.machines.len()
             && running.iter().all(|(host, node)| {
-                let all = |state: &common::cluster::ClusterState| {
-                    state.members.len() == self.seats.len()
+                let is_healthy = |state: &common::cluster::ClusterState| {
+                    state.members.len() == self.machines.len()
                         && state.members.values().all(|member| member.in_sync())
                         && state
                             .placement
@@ -273,80 +285,83 @@ impl World<'_> {
                             .iter()
                             .all(|slot| slot.last().is_some_and(|entry| entry.replicas.len() == 2))
                 };
-                let said = &self.seats[host].said;
-                said.is_in_sync() && said.has_all_copies() && node.state().as_deref().is_some_and(all)
+                let status = &self.machines[host].status;
+                status.is_in_sync() && status.is_fully_replicated() && node.state().as_deref().is_some_and(is_healthy)
             })
     }
 
-    /// For messages.
-    fn state(&self) -> String {
+    /// Describes the state of the simulation for failure messages.
+    fn describe(&self) -> String {
         let running = self.running.lock();
         let nodes = running.iter().map(|(host, node)| {
-            let marks = node.state().map(|state| {
+            let stale_markers = node.state().map(|state| {
                 let marked = state
                     .members
                     .values()
-                    .filter_map(|member| Some((member.id, member.mark?)));
+                    .filter_map(|member| Some((member.id, member.stale_marker?)));
                 marked.map(|(id, mark)| format!("{id}: {mark:?}")).collect::<Vec<_>>()
             });
-            let (id, in_sync) = (node.id(), self.seats[host].said.is_in_sync());
-            format!("{host} {id} in sync {in_sync} marks {marks:?} {:?}", node.consensus())
+            let (id, in_sync) = (node.id(), self.machines[host].status.is_in_sync());
+            format!(
+                "{host} {id} in sync {in_sync} marks {stale_markers:?} {:?}",
+                node.consensus()
+            )
         });
         let written = self.load.is_written();
         format!(
             "written {written}, {:?}, {}",
-            self.record.counts(),
+            self.history.stats(),
             nodes.collect::<Vec<_>>().join("; ")
         )
     }
 
-    /// Begins and ends faults at their times.
-    fn trouble(&mut self, planned: Vec<Planned>) -> Result<(), String> {
+    /// Starts and ends the faults at their scheduled times.
+    fn run_faults(&mut self, faults: Vec<ScheduledFault>) -> Result<(), String> {
         let begin = self.sim.elapsed();
-        let mut due: Vec<(Duration, bool, Fault)> = planned
+        let mut events: Vec<(Duration, bool, Fault)> = faults
             .into_iter()
-            .flat_map(|planned| {
+            .flat_map(|scheduled| {
                 [
-                    (planned.from, true, planned.fault.clone()),
-                    (planned.until, false, planned.fault),
+                    (scheduled.from, true, scheduled.fault.clone()),
+                    (scheduled.until, false, scheduled.fault),
                 ]
             })
             .collect();
-        due.sort_by_key(|(at, _, _)| *at);
-        for (at, begins, fault) in due {
-            while self.sim.elapsed() - begin < at {
+        events.sort_by_key(|(time, _, _)| *time);
+        for (time, begins, fault) in events {
+            while self.sim.elapsed() - begin < time {
                 self.step()?;
             }
             if std::env::var_os("VT_SIM_TRACE").is_some() {
-                println!("{at:?} {} {fault:?}", if begins { "begins" } else { "ends" });
+                println!("{time:?} {} {fault:?}", if begins { "begins" } else { "ends" });
             }
             match begins {
-                true => self.begin(&fault),
-                false => self.end(&fault),
+                true => self.start_fault(&fault),
+                false => self.end_fault(&fault),
             }
         }
         Ok(())
     }
 
-    fn begin(&mut self, fault: &Fault) {
+    fn start_fault(&mut self, fault: &Fault) {
         match fault {
             Fault::Crash(hosts) => hosts.iter().for_each(|host| self.crash(host)),
-            Fault::Stop(host) => self.seats[host].leave(),
-            Fault::Cut(these, those) => pairs(these, those, |a, b| self.sim.partition(a, b)),
-            Fault::CutOneWay(from, to) => self.sim.partition_oneway(from.as_str(), to.as_str()),
-            Fault::Hold(a, b) => self.sim.hold(a.as_str(), b.as_str()),
-            Fault::Lose => self.sim.set_fail_rate(LOSS),
-            Fault::Slow(latency) => self.sim.set_max_message_latency(*latency),
-            Fault::Clock(host, days) => self.seats[host].store.set_clock_off(*days),
+            Fault::Stop(host) => self.machines[host].request_shutdown(),
+            Fault::Partition(left, right) => for_each_pair(left, right, |a, b| self.sim.partition(a, b)),
+            Fault::OneWayPartition(from, to) => self.sim.partition_oneway(from.as_str(), to.as_str()),
+            Fault::HoldMessages(a, b) => self.sim.hold(a.as_str(), b.as_str()),
+            Fault::MessageLoss => self.sim.set_fail_rate(MESSAGE_LOSS_RATE),
+            Fault::HighLatency(latency) => self.sim.set_max_message_latency(*latency),
+            Fault::ClockSkew(host, days) => self.machines[host].store.set_clock_skew(*days),
             Fault::FullDisk(host) => {
                 self.full.insert(host.clone());
-                self.seats[host].set_disk_full(true);
+                self.machines[host].set_disk_full(true);
             }
-            Fault::SetBack(host) => self.seats[host].copy_machine(),
+            Fault::Rollback(host) => self.machines[host].take_snapshot(),
         }
     }
 
-    fn end(&mut self, fault: &Fault) {
+    fn end_fault(&mut self, fault: &Fault) {
         match fault {
             Fault::Crash(hosts) => hosts.iter().for_each(|host| self.restart(host)),
             Fault::Stop(host) => {
@@ -355,26 +370,27 @@ impl World<'_> {
                 }
                 self.restart(host);
             }
-            Fault::Cut(these, those) => pairs(these, those, |a, b| self.sim.repair(a, b)),
-            Fault::CutOneWay(from, to) => self.sim.repair_oneway(from.as_str(), to.as_str()),
-            Fault::Hold(a, b) => self.sim.release(a.as_str(), b.as_str()),
-            Fault::Lose => self.sim.set_fail_rate(0.0),
-            Fault::Slow(_) => self.sim.set_max_message_latency(LATENCY),
-            Fault::Clock(host, _) => self.seats[host].store.set_clock_off(0),
+            Fault::Partition(left, right) => for_each_pair(left, right, |a, b| self.sim.repair(a, b)),
+            Fault::OneWayPartition(from, to) => self.sim.repair_oneway(from.as_str(), to.as_str()),
+            Fault::HoldMessages(a, b) => self.sim.release(a.as_str(), b.as_str()),
+            Fault::MessageLoss => self.sim.set_fail_rate(0.0),
+            Fault::HighLatency(_) => self.sim.set_max_message_latency(MAX_LATENCY),
+            Fault::ClockSkew(host, _) => self.machines[host].store.set_clock_skew(0),
             Fault::FullDisk(host) => {
                 self.full.remove(host);
-                self.seats[host].set_disk_full(false);
-                if self.ended_by_full_disk.remove(host) {
+                self.machines[host].set_disk_full(false);
+                if self.exited_on_full_disk.remove(host) {
                     self.restart(host);
                 }
             }
-            // While others miss something, what came since might be nowhere else. And who was started a moment ago remembers nothing.
-            Fault::SetBack(host) if self.is_in_sync() => {
+            // Roll back only while all nodes are in sync. Otherwise, newer data might exist nowhere else, and a node
+            // that has just started remembers no log positions.
+            Fault::Rollback(host) if self.is_in_sync() => {
                 self.crash(host);
-                self.seats[host].set_back();
+                self.machines[host].roll_back();
                 self.restart(host);
             }
-            Fault::SetBack(_) => {}
+            Fault::Rollback(_) => {}
         }
     }
 
@@ -386,9 +402,9 @@ impl World<'_> {
         }
         self.running.lock().remove(host);
         self.sim.crash(host);
-        self.wire.runs(addr(host), false);
-        if let Some(seat) = self.seats.get(host) {
-            seat.crash();
+        self.network.set_running(addr(host), false);
+        if let Some(machine) = self.machines.get(host) {
+            machine.crash();
         }
     }
 
@@ -400,25 +416,25 @@ impl World<'_> {
         }
     }
 
-    /// The network is well, whatever the order in which faults overlapped.
+    /// Restores all network links, regardless of how the faults overlapped.
     fn heal(&mut self) {
         self.sim.set_fail_rate(0.0);
-        self.sim.set_max_message_latency(LATENCY);
-        for (at, a) in self.hosts.iter().enumerate() {
-            for b in &self.hosts[at + 1..] {
+        self.sim.set_max_message_latency(MAX_LATENCY);
+        for (index, a) in self.hosts.iter().enumerate() {
+            for b in &self.hosts[index + 1..] {
                 self.sim.release(a.as_str(), b.as_str());
                 self.sim.repair(a.as_str(), b.as_str());
             }
         }
     }
 
-    /// The owners of each slot hold the same, and nobody anything twice.
-    fn replicas_agree(&self) -> Result<(), String> {
+    /// Checks that the owners of each slot hold the same spans, without duplicates.
+    fn check_replicas_agree(&self) -> Result<(), String> {
         let state = self.newest_state().ok_or("no state")?;
         let running = self.running.lock();
         let hosts: BTreeMap<_, _> = running.iter().map(|(host, node)| (node.id(), host)).collect();
         for slot in (0..SLOTS).map(Slot) {
-            let held = |id| self.seats[hosts[id]].store.durable(slot);
+            let held = |id| self.machines[hosts[id]].store.durable(slot);
             let held: Vec<_> = state.placement.owners(slot).iter().map(held).collect();
             if held.windows(2).any(|pair| pair[0] != pair[1]) {
                 let counts: Vec<usize> = held.iter().map(Vec::len).collect();
@@ -432,10 +448,10 @@ impl World<'_> {
     }
 }
 
-fn pairs(these: &[String], those: &[String], mut act: impl FnMut(&str, &str)) {
-    for a in these {
-        for b in those {
-            act(a, b);
+fn for_each_pair(left: &[String], right: &[String], mut action: impl FnMut(&str, &str)) {
+    for a in left {
+        for b in right {
+            action(a, b);
         }
     }
 }

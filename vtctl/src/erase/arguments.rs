@@ -1,4 +1,4 @@
-//! `vtctl erase` as it is typed.
+//! Command-line arguments of `vtctl erase`.
 
 use crate::tenant::TenantRef;
 use clap::{Args, Subcommand};
@@ -7,18 +7,18 @@ use std::path::PathBuf;
 #[derive(Args, Clone, PartialEq, Eq, Debug)]
 pub(crate) struct EraseArguments {
     #[command(subcommand)]
-    pub(super) action: Action,
+    pub(super) action: EraseAction,
     /// Tenant id such as 1:0, or tenant name. Default: the user's own tenant, or 0:0
     #[arg(long, global = true, value_name = "TENANT")]
     pub(crate) tenant: Option<TenantRef>,
 }
 
 #[derive(Subcommand, Clone, PartialEq, Eq, Debug)]
-pub(super) enum Action {
+pub(super) enum EraseAction {
     /// Erase whole traces that have a matching span, including spans that arrive later
-    Traces(Choice),
+    Traces(EraseSelection),
     /// Erase the matching spans. The other spans of their traces are kept
-    Spans(Choice),
+    Spans(EraseSelection),
     /// Erase one attribute from the matching spans
     Attribute {
         /// Attribute key, such as user.email
@@ -27,7 +27,7 @@ pub(super) enum Action {
         #[arg(long, value_parser = ["span", "resource", "scope", "event", "link"])]
         level: Option<String>,
         #[command(flatten)]
-        choice: Choice,
+        choice: EraseSelection,
     },
     /// List the tenant's erasure requests with their number, time, user, reason, size and state
     List,
@@ -41,11 +41,11 @@ pub(super) enum Action {
     Reapply { file: PathBuf },
 }
 
-/// Which spans.
+/// Arguments that select the spans to erase.
 #[derive(Args, Clone, PartialEq, Eq, Debug)]
-pub(super) struct Choice {
+pub(super) struct EraseSelection {
     #[command(flatten)]
-    pub(super) filter: Filter,
+    pub(super) filter: EraseFilterArguments,
     /// Match only spans that start at or after this time: 2026-12-20T08:00:00Z, or Unix seconds
     #[arg(long, value_name = "TIME")]
     pub(super) start: Option<String>,
@@ -65,7 +65,7 @@ pub(super) struct Choice {
 
 #[derive(Args, Clone, PartialEq, Eq, Debug)]
 #[group(required = true, multiple = false)]
-pub(super) struct Filter {
+pub(super) struct EraseFilterArguments {
     /// TraceQL query. With -, it is read from the standard input, which keeps it out of the shell history
     #[arg(long, value_name = "QUERY")]
     pub(super) traceql: Option<String>,

@@ -1,16 +1,18 @@
-//! `vtctl erase`: counts what a filter finds, orders it with that count, and follows the order until it is done.
+//! `vtctl erase`: counts the matches of a filter, submits an erasure request with that count, and polls the request
+//! until it is done.
 
 mod arguments;
-mod told;
+mod responses;
 
 pub(crate) use arguments::EraseArguments;
 
-use super::ask::{self, AskError, escaped};
-use super::connection::Caller;
+use super::connection::NodeHttpClient;
+use super::requests::{self, NodeRequestError, percent_encode};
 use super::tenant::TenantRef;
-use arguments::{Action, Choice};
-use common::erasure::{BadList, ErasureList};
+use arguments::{EraseAction, EraseSelection};
+use common::erasure::{ErasureList, InvalidErasureList};
 use hyper::Method;
+use responses::{ErasureCountReply, ErasureRequestStatus, ErasureRequestsReply};
 use serde::de::DeserializeOwned;
 use std::fmt::Display;
 use std::fs::OpenOptions;
@@ -19,228 +21,244 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use told::{Counted, Orders, Record};
 
-const BASE: &str = "/select/erase";
-/// A count is two queries, and an order a list to all nodes besides.
-const PATIENCE: Duration = Duration::from_secs(600);
-/// Between two looks at an order.
-const LOOK: Duration = Duration::from_millis(500);
-/// For so long the looks may fail.
-const SILENCE: Duration = Duration::from_secs(60);
-/// So many entries fit into an order that is signed with the operator's token.
-const ENTRIES_PER_ORDER: usize = 8_000;
+const BASE_PATH: &str = "/select/erase";
+/// A count runs two queries. An erasure request also sends the erasure list to all nodes.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
+/// Interval at which the progress of an erasure request is polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How long polling may keep failing before the command gives up.
+const MAX_POLL_OUTAGE: Duration = Duration::from_secs(60);
+/// Number of list entries that fit into one request that is signed with the admin token.
+const ENTRIES_PER_REQUEST: usize = 8_000;
 
-/// Why nothing was erased, or not all.
+/// Error of `vtctl erase`: the data was not erased, or only in part.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum EraseError {
+pub(crate) enum EraseCommandError {
     #[error(transparent)]
-    Ask(#[from] AskError),
+    Request(#[from] NodeRequestError),
     #[error("{0}. This command needs a vtselect or vtsingle of a release that supports erasure")]
-    WrongNode(AskError),
+    WrongNode(NodeRequestError),
     #[error("{0}\nNothing was changed. Run again with {1}.")]
-    NotSure(&'static str, String),
+    NotConfirmed(&'static str, String),
     #[error("{0}")]
     Other(String),
     #[error("{0:?}: {1}")]
     File(PathBuf, io::Error),
     #[error(transparent)]
-    List(#[from] BadList),
+    List(#[from] InvalidErasureList),
     #[error("unexpected response: {0}")]
-    Answer(#[from] serde_json::Error),
+    InvalidResponse(#[from] serde_json::Error),
     #[error("{0}")]
     Io(#[from] io::Error),
 }
 
-/// A command at work.
-pub(crate) struct Erasing<'a, W> {
-    pub(crate) caller: &'a Caller,
+/// Runs one `vtctl erase` command.
+pub(crate) struct EraseCommand<'a, W> {
+    pub(crate) client: &'a NodeHttpClient,
     pub(crate) addrs: &'a [String],
     pub(crate) yes: bool,
     pub(crate) json: bool,
     pub(crate) out: &'a mut W,
 }
 
-impl<W: Write> Erasing<'_, W> {
-    pub(crate) async fn run(mut self, arguments: &EraseArguments) -> Result<(), EraseError> {
+impl<W: Write> EraseCommand<'_, W> {
+    pub(crate) async fn run(mut self, arguments: &EraseArguments) -> Result<(), EraseCommandError> {
         match &arguments.action {
-            Action::Traces(choice) => self.erase(form(choice, [("what", Some("traces"))])?, choice).await,
-            Action::Spans(choice) => self.erase(form(choice, [("what", Some("spans"))])?, choice).await,
-            Action::Attribute { key, level, choice } => {
-                let what = [
+            EraseAction::Traces(selection) => {
+                self.erase(encode_form(selection, [("what", Some("traces"))])?, selection)
+                    .await
+            }
+            EraseAction::Spans(selection) => {
+                self.erase(encode_form(selection, [("what", Some("spans"))])?, selection)
+                    .await
+            }
+            EraseAction::Attribute {
+                key,
+                level,
+                choice: selection,
+            } => {
+                let target = [
                     ("what", Some("attribute")),
                     ("key", Some(key)),
                     ("level", level.as_deref()),
                 ];
-                self.erase(form(choice, what)?, choice).await
+                self.erase(encode_form(selection, target)?, selection).await
             }
-            Action::List => self.list().await,
-            Action::Show { number } => self.show(*number).await,
-            Action::Withdraw { number } => self.withdraw(*number).await,
-            Action::Export { number, file } => write_new(file, &self.get(&format!("/{number}/list")).await?),
-            Action::Reapply { file } => {
-                let text = std::fs::read(file).map_err(|error| EraseError::File(file.clone(), error))?;
+            EraseAction::List => self.list().await,
+            EraseAction::Show { number } => self.show(*number).await,
+            EraseAction::Withdraw { number } => self.withdraw(*number).await,
+            EraseAction::Export { number, file } => write_new_file(file, &self.get(&format!("/{number}/list")).await?),
+            EraseAction::Reapply { file } => {
+                let text = std::fs::read(file).map_err(|error| EraseCommandError::File(file.clone(), error))?;
                 let list = ErasureList::parse(&text)?;
                 if arguments.tenant.is_none() {
-                    self.caller.set_tenant(Some(TenantRef::Id(list.tenant())));
+                    self.client.set_tenant(Some(TenantRef::Id(list.tenant())));
                 }
-                self.again(&list).await
+                self.reapply(&list).await
             }
         }
     }
 
-    async fn get(&self, path: &str) -> Result<String, EraseError> {
-        Ok(ask::ask(self.caller, self.addrs, &format!("{BASE}{path}")).await?)
+    async fn get(&self, path: &str) -> Result<String, EraseCommandError> {
+        Ok(requests::get(self.client, self.addrs, &format!("{BASE_PATH}{path}")).await?)
     }
 
-    /// To the first node that is there. What may have been done is not sent to another one.
-    async fn post(&self, path: &str, body: &str) -> Result<String, EraseError> {
-        let (path, mut failed) = (format!("{BASE}{path}"), AskError::NoAddress);
+    /// Posts to the first reachable node. A request that may have been applied is not retried on another node.
+    async fn post(&self, path: &str, body: &str) -> Result<String, EraseCommandError> {
+        let (path, mut last_error) = (format!("{BASE_PATH}{path}"), NodeRequestError::NoAddress);
         for addr in self.addrs {
-            match ask::of(self.caller, addr, Method::POST, &path, body, PATIENCE).await {
-                Err(error @ AskError::Unreachable { .. }) => failed = error,
-                Err(error @ AskError::Unanswered { .. }) => return Err(AskError::Unsure(error.into()).into()),
-                answer => return Ok(answer?),
+            match requests::send(self.client, addr, Method::POST, &path, body, REQUEST_TIMEOUT).await {
+                Err(error @ NodeRequestError::Unreachable { .. }) => last_error = error,
+                Err(error @ NodeRequestError::NoResponse { .. }) => {
+                    return Err(NodeRequestError::OutcomeUnknown(error.into()).into());
+                }
+                response => return Ok(response?),
             }
         }
-        Err(failed.into())
+        Err(last_error.into())
     }
 
-    /// The orders so far. It also shows whether the node knows erasures at all.
-    async fn orders(&self) -> Result<String, EraseError> {
+    /// Fetches the erasure requests so far. This also checks that the node supports erasure.
+    async fn fetch_requests(&self) -> Result<String, EraseCommandError> {
         match self.get("").await {
-            Err(EraseError::Ask(error @ AskError::Refused { status: 404, .. })) => Err(EraseError::WrongNode(error)),
-            answer => answer,
+            Err(EraseCommandError::Request(error @ NodeRequestError::Rejected { status: 404, .. })) => {
+                Err(EraseCommandError::WrongNode(error))
+            }
+            response => response,
         }
     }
 
-    fn print<T: DeserializeOwned + Display>(&mut self, answer: &str) -> Result<T, EraseError> {
-        let read: T = serde_json::from_str(answer)?;
+    fn print<T: DeserializeOwned + Display>(&mut self, response: &str) -> Result<T, EraseCommandError> {
+        let parsed: T = serde_json::from_str(response)?;
         match self.json {
-            true => writeln!(self.out, "{answer}")?,
-            false => write!(self.out, "{read}")?,
+            true => writeln!(self.out, "{response}")?,
+            false => write!(self.out, "{parsed}")?,
         }
-        Ok(read)
+        Ok(parsed)
     }
 
-    async fn show(&mut self, number: u64) -> Result<(), EraseError> {
-        let answer = self.get(&format!("/{number}")).await?;
-        self.print::<Record>(&answer).map(drop)
+    async fn show(&mut self, number: u64) -> Result<(), EraseCommandError> {
+        let response = self.get(&format!("/{number}")).await?;
+        self.print::<ErasureRequestStatus>(&response).map(drop)
     }
 
-    async fn list(&mut self) -> Result<(), EraseError> {
-        let answer = self.orders().await?;
-        let Orders { orders } = serde_json::from_str(&answer)?;
+    async fn list(&mut self) -> Result<(), EraseCommandError> {
+        let response = self.fetch_requests().await?;
+        let ErasureRequestsReply { orders } = serde_json::from_str(&response)?;
         match self.json {
-            true => writeln!(self.out, "{answer}")?,
+            true => writeln!(self.out, "{response}")?,
             false if orders.is_empty() => writeln!(self.out, "This tenant has no erasure requests.")?,
             false => orders
                 .iter()
-                .try_for_each(|of| writeln!(self.out, "{}", of.summary()))?,
+                .try_for_each(|record| writeln!(self.out, "{}", record.summary()))?,
         }
         Ok(())
     }
 
-    async fn erase(&mut self, form: String, choice: &Choice) -> Result<(), EraseError> {
-        self.orders().await?;
-        let answer = self.post("/count", &form).await?;
-        let Counted { numbers, list, .. } = serde_json::from_str(&answer)?;
+    async fn erase(&mut self, form: String, selection: &EraseSelection) -> Result<(), EraseCommandError> {
+        self.fetch_requests().await?;
+        let response = self.post("/count", &form).await?;
+        let ErasureCountReply { numbers, list, .. } = serde_json::from_str(&response)?;
         let count = numbers.count;
-        if !self.yes || choice.count != Some(count) || count == 0 {
-            self.print::<Counted>(&answer)?;
-            return match choice.count {
+        if !self.yes || selection.count != Some(count) || count == 0 {
+            self.print::<ErasureCountReply>(&response)?;
+            return match selection.count {
                 None | Some(0) if count == 0 => Ok(()),
-                Some(given) if given != count => Err(EraseError::Other(format!(
+                Some(given) if given != count => Err(EraseCommandError::Other(format!(
                     "the count is now {count}, not {given}. Nothing was changed"
                 ))),
-                _ => Err(EraseError::NotSure(
+                _ => Err(EraseCommandError::NotConfirmed(
                     "Erased data cannot be restored. To keep a copy, add --save FILE.",
                     format!("--count {count} --yes"),
                 )),
             };
         }
-        if let Some(file) = &choice.save {
-            write_new(file, &self.post("/spans", &form).await?)?;
+        if let Some(file) = &selection.save {
+            write_new_file(file, &self.post("/spans", &form).await?)?;
         }
-        // With the hash of what was counted, so that nothing goes that was not saved.
-        let ordered = self.post("", &format!("{form}&count={count}&list={list}")).await?;
-        self.follow(ordered).await
+        // Includes the hash of the counted list, so that nothing is erased that was not saved.
+        let accepted = self.post("", &format!("{form}&count={count}&list={list}")).await?;
+        self.wait_for_completion(accepted).await
     }
 
-    /// Tells of each node's progress until the order is done.
-    async fn follow(&mut self, mut answer: String) -> Result<(), EraseError> {
-        let mut record: Record = serde_json::from_str(&answer)?;
+    /// Prints the progress of each node until the erasure request is done.
+    async fn wait_for_completion(&mut self, mut response: String) -> Result<(), EraseCommandError> {
+        let mut record: ErasureRequestStatus = serde_json::from_str(&response)?;
         let number = record.number;
-        say(&format!(
+        print_status(&format!(
             "Erasure request {number} was accepted. It continues if you stop vtctl: check it with `vtctl erase show {number}`."
         ));
-        let (mut told, mut heard) = (Vec::new(), Instant::now());
+        let (mut printed, mut last_response_at) = (Vec::new(), Instant::now());
         while !record.is_done() && !record.needs_takeover() {
             let lines: Vec<String> = record.nodes.iter().map(|node| format!("  {node}")).collect();
             lines
                 .iter()
-                .filter(|line| !told.contains(*line))
-                .for_each(|line| say(line));
-            told = lines;
-            sleep(LOOK).await;
+                .filter(|line| !printed.contains(*line))
+                .for_each(|line| print_status(line));
+            printed = lines;
+            sleep(POLL_INTERVAL).await;
             match self.get(&format!("/{number}")).await {
-                Ok(next) => (record, answer, heard) = (serde_json::from_str(&next)?, next, Instant::now()),
-                Err(error) if heard.elapsed() >= SILENCE => return Err(error),
+                Ok(next) => (record, response, last_response_at) = (serde_json::from_str(&next)?, next, Instant::now()),
+                Err(error) if last_response_at.elapsed() >= MAX_POLL_OUTAGE => return Err(error),
                 Err(_) => {}
             }
         }
-        self.print::<Record>(&answer)?;
+        self.print::<ErasureRequestStatus>(&response)?;
         match record.nodes.iter().find(|node| node.error.is_some()) {
-            Some(node) => Err(EraseError::Other(format!(
+            Some(node) => Err(EraseCommandError::Other(format!(
                 "queries no longer return the data, but a node reported an error: {node}"
             ))),
             None => Ok(()),
         }
     }
 
-    async fn withdraw(&mut self, number: u64) -> Result<(), EraseError> {
+    async fn withdraw(&mut self, number: u64) -> Result<(), EraseCommandError> {
         if !self.yes {
             self.show(number).await?;
             let effect =
                 "These spans will be stored again if they are sent again. The request's list of ids will be deleted.";
-            return Err(EraseError::NotSure(effect, "--yes".to_owned()));
+            return Err(EraseCommandError::NotConfirmed(effect, "--yes".to_owned()));
         }
-        self.print::<Record>(&self.post(&format!("/{number}/withdraw"), "").await?)
+        self.print::<ErasureRequestStatus>(&self.post(&format!("/{number}/withdraw"), "").await?)
             .map(drop)
     }
 
-    async fn again(&mut self, list: &ErasureList) -> Result<(), EraseError> {
+    async fn reapply(&mut self, list: &ErasureList) -> Result<(), EraseCommandError> {
         if !self.yes {
             let (entries, traces, tenant) = (list.len(), list.traces().len(), list.tenant());
-            say(&format!(
+            print_status(&format!(
                 "The file has {entries} entries for {traces} traces of tenant {tenant}."
             ));
-            return Err(EraseError::NotSure(
+            return Err(EraseCommandError::NotConfirmed(
                 "The data listed in the file will be erased.",
                 "--yes".to_owned(),
             ));
         }
-        self.orders().await?;
-        // All are given first: nodes carry out together what they find.
-        let mut given = Vec::new();
-        for part in list.split(ENTRIES_PER_ORDER) {
-            given.push(self.post("/again", &part.to_text()).await?);
+        self.fetch_requests().await?;
+        // Submit all parts before waiting, so that nodes can process them in one erasure pass.
+        let mut submitted = Vec::new();
+        for part in list.split(ENTRIES_PER_REQUEST) {
+            submitted.push(self.post("/again", &part.to_text()).await?);
         }
-        for order in given {
-            self.follow(order).await?;
+        for response in submitted {
+            self.wait_for_completion(response).await?;
         }
         Ok(())
     }
 }
 
-/// Beside the answer, which scripts read.
-fn say(line: &str) {
-    // The order goes on whether anybody reads this or not.
+/// Prints to stderr, because scripts parse stdout.
+fn print_status(line: &str) {
+    // A failed write to stderr must not stop the command.
     let _ = writeln!(io::stderr(), "{line}");
 }
 
-fn form<const N: usize>(choice: &Choice, what: [(&str, Option<&str>); N]) -> Result<String, io::Error> {
-    let filter = &choice.filter;
+fn encode_form<const N: usize>(
+    selection: &EraseSelection,
+    target: [(&str, Option<&str>); N],
+) -> Result<String, io::Error> {
+    let filter = &selection.filter;
     let filters = [
         ("q", &filter.traceql),
         ("query", &filter.logsql),
@@ -252,35 +270,36 @@ fn form<const N: usize>(choice: &Choice, what: [(&str, Option<&str>); N]) -> Res
         .filter_map(|(name, text)| Some((name, text.as_deref()?)))
     {
         pairs.push(match text {
-            "-" => format!("{name}={}", escaped(io::read_to_string(io::stdin())?.trim())),
-            text => format!("{name}={}", escaped(text)),
+            "-" => format!("{name}={}", percent_encode(io::read_to_string(io::stdin())?.trim())),
+            text => format!("{name}={}", percent_encode(text)),
         });
     }
     let bounds = [
-        ("start", &choice.start),
-        ("end", &choice.end),
-        ("reason", &choice.reason),
+        ("start", &selection.start),
+        ("end", &selection.end),
+        ("reason", &selection.reason),
     ];
     let others = bounds
         .map(|(name, text)| (name, text.as_deref()))
         .into_iter()
-        .chain(what);
+        .chain(target);
     for (name, text) in others.filter_map(|(name, text)| Some((name, text?))) {
-        // A variable of a script that is not set. Without the bound, more would go than was meant.
+        // Probably an unset variable in a script. Ignoring the bound would erase more than intended.
         if text.is_empty() {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, format!("{name} is empty")));
         }
-        pairs.push(format!("{name}={}", escaped(text)));
+        pairs.push(format!("{name}={}", percent_encode(text)));
     }
     Ok(pairs.join("&"))
 }
 
-/// For its owner alone, and on the disk before anything is erased. A file that is there may be all that is left of other spans.
-fn write_new(path: &Path, text: &str) -> Result<(), EraseError> {
+/// Creates a file that only its owner can access, and syncs it before anything is erased. Never overwrites a file,
+/// which may be the only copy of other erased spans.
+fn write_new_file(path: &Path, text: &str) -> Result<(), EraseCommandError> {
     let write = || {
         let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
         file.write_all(text.as_bytes())?;
         file.sync_all()
     };
-    write().map_err(|error| EraseError::File(path.to_owned(), error))
+    write().map_err(|error| EraseCommandError::File(path.to_owned(), error))
 }

@@ -1,37 +1,37 @@
-//! `vtctl export`: writes the spans of days to files that other programs read. The servers only hand out spans, piece by piece
-//! (`pieces`); the files are made here (`parquet_file`, `otlp_file`).
+//! `vtctl export`: writes the spans of whole days to files for other tools. The servers only return spans, one time
+//! slice at a time (`slices`). The files are written here (`parquet_file`, `otlp_file`).
 
 mod otlp_file;
 mod parquet_file;
-mod pieces;
+mod slices;
 
-use super::ask::AskError;
-use super::connection::Caller;
+use super::connection::NodeHttpClient;
+use super::requests::NodeRequestError;
 use super::tenant::TenantRef;
 use clap::{Args, ValueEnum};
 use common::date::Date;
 use common::ids::TenantId;
-use common::otlp::wire::WireError;
+use common::otlp::wire::ProtobufError;
 use common::span::Span;
-use pieces::Pieces;
 use serde::Serialize;
+use slices::DaySliceReader;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// Between two lines of progress.
-const QUIET: Duration = Duration::from_secs(10);
+/// Minimum interval between progress messages.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Args, Clone, PartialEq, Eq, Debug)]
 pub(crate) struct ExportArguments {
     /// A UTC day such as 2026-12-20, or an inclusive range such as 2026-12-01..2026-12-20
-    #[arg(value_parser = days, value_name = "DAY")]
+    #[arg(value_parser = parse_day_range, value_name = "DAY")]
     days: (Date, Date),
     /// File format
     #[arg(long, value_enum, default_value_t)]
-    format: Format,
+    format: ExportFormat,
     /// Output directory
     #[arg(long, default_value = ".", value_name = "FOLDER")]
     out: PathBuf,
@@ -44,7 +44,7 @@ pub(crate) struct ExportArguments {
 }
 
 #[derive(ValueEnum, Clone, Copy, PartialEq, Eq, Default, Debug)]
-enum Format {
+enum ExportFormat {
     /// A table with a row for each span, for DuckDB, Spark or pandas
     #[default]
     Parquet,
@@ -52,50 +52,50 @@ enum Format {
     Otlp,
 }
 
-/// Why a day has no file.
+/// Error that prevents a day from being exported.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum ExportError {
+pub(crate) enum ExportCommandError {
     #[error(transparent)]
-    Ask(#[from] AskError),
+    Request(#[from] NodeRequestError),
     #[error("{0}. This command needs a vtselect or vtsingle of a release that supports export")]
-    WrongNode(AskError),
+    WrongNode(NodeRequestError),
     #[error("the response is not valid OTLP: {0}")]
-    Answer(#[from] WireError),
+    InvalidResponse(#[from] ProtobufError),
     #[error("{0:?}: {1}")]
     File(PathBuf, io::Error),
     #[error("{0:?} already exists. Move it, or choose other days or another --out directory")]
     Exists(PathBuf),
     #[error("no span was found, so no file was written. Check the days (UTC), --tenant and --traceql")]
-    Nothing,
+    NoSpans,
 }
 
-/// What was written, to be shown.
+/// The written files, for the command's output.
 #[derive(Serialize, Debug)]
-pub(crate) struct Exported {
-    files: Vec<DayFile>,
+pub(crate) struct ExportSummary {
+    files: Vec<ExportedFile>,
 }
 
 #[derive(Serialize, Debug)]
-struct DayFile {
+struct ExportedFile {
     file: String,
     spans: usize,
     bytes: u64,
 }
 
-/// A file in one of the formats.
-trait SpanFile {
+/// Writer for one of the export formats.
+trait SpanFileWriter {
     fn add(&mut self, spans: Vec<Span>) -> io::Result<()>;
 
-    /// Writes what is left, and gives the file back.
+    /// Flushes buffered spans and returns the file.
     fn finish(self: Box<Self>) -> io::Result<File>;
 }
 
-fn days(text: &str) -> Result<(Date, Date), String> {
+fn parse_day_range(text: &str) -> Result<(Date, Date), String> {
     let (first, last) = text.split_once("..").unwrap_or((text, text));
     let day = |text: &str| text.parse::<Date>().map_err(|error| error.to_string());
     match (day(first)?, day(last)?) {
         (first, last) if first > last => Err(format!("{first} is after {last}")),
-        (_, last) if last > pieces::LAST_DAY => Err(format!("{last} is after {}", pieces::LAST_DAY)),
+        (_, last) if last > slices::LAST_DAY => Err(format!("{last} is after {}", slices::LAST_DAY)),
         days => Ok(days),
     }
 }
@@ -103,59 +103,64 @@ fn days(text: &str) -> Result<(Date, Date), String> {
 /// Writes a file for each day that has spans.
 ///
 /// # Errors
-/// At the first day that fails. The files of the days before it are whole.
+/// Stops at the first day that fails. The files of earlier days are complete.
 pub(crate) async fn run(
-    caller: &Caller,
+    client: &NodeHttpClient,
     addrs: &[String],
-    wanted: &ExportArguments,
+    arguments: &ExportArguments,
     tenant: Option<TenantId>,
-) -> Result<Exported, ExportError> {
-    let days = (wanted.days.0.0..=wanted.days.1.0).map(Date);
-    // Before hours of work.
+) -> Result<ExportSummary, ExportCommandError> {
+    let days = (arguments.days.0.0..=arguments.days.1.0).map(Date);
+    // Check first, because the export may take hours.
     if let Some(path) = days
         .clone()
-        .map(|day| wanted.path(tenant, day))
+        .map(|day| arguments.path(tenant, day))
         .find(|path| path.exists())
     {
-        return Err(ExportError::Exists(path));
+        return Err(ExportCommandError::Exists(path));
     }
-    fs::create_dir_all(&wanted.out).map_err(|error| ExportError::File(wanted.out.clone(), error))?;
+    fs::create_dir_all(&arguments.out).map_err(|error| ExportCommandError::File(arguments.out.clone(), error))?;
     let mut files = Vec::new();
     for day in days {
-        let pieces = Pieces::new(caller, addrs, day, wanted.traceql.as_deref());
-        files.extend(write_day(pieces, wanted.format, &wanted.path(tenant, day)).await?);
+        let slices = DaySliceReader::new(client, addrs, day, arguments.traceql.as_deref());
+        files.extend(write_day(slices, arguments.format, &arguments.path(tenant, day)).await?);
     }
     match files.is_empty() {
-        true => Err(ExportError::Nothing),
-        false => Ok(Exported { files }),
+        true => Err(ExportCommandError::NoSpans),
+        false => Ok(ExportSummary { files }),
     }
 }
 
 impl ExportArguments {
     fn path(&self, tenant: Option<TenantId>, day: Date) -> PathBuf {
         let tenant = tenant.map(|id| format!("{}-{}-", id.account(), id.project()));
-        let ending = match self.format {
-            Format::Parquet => "parquet",
-            Format::Otlp => "jsonl",
+        let extension = match self.format {
+            ExportFormat::Parquet => "parquet",
+            ExportFormat::Otlp => "jsonl",
         };
-        let name = format!("spans-{}{day}.{ending}", tenant.unwrap_or_default());
+        let name = format!("spans-{}{day}.{extension}", tenant.unwrap_or_default());
         self.out.join(name)
     }
 }
 
-/// The file gets its name when it is whole, so that half a day is never taken for one.
-async fn write_day(pieces: Pieces<'_>, format: Format, path: &Path) -> Result<Option<DayFile>, ExportError> {
+/// Writes to a temporary file and renames it when it is complete, so that a partial day is never mistaken for a full
+/// one.
+async fn write_day(
+    slices: DaySliceReader<'_>,
+    format: ExportFormat,
+    path: &Path,
+) -> Result<Option<ExportedFile>, ExportCommandError> {
     let partial = path.with_extension(format!("{}.partial", std::process::id()));
-    let named = |error| ExportError::File(path.to_owned(), error);
-    // Spans can hold what is not for everybody on this host.
+    let file_error = |error| ExportCommandError::File(path.to_owned(), error);
+    // Spans may contain data that other users of this host must not read.
     let file = OpenOptions::new()
         .write(true)
         .create_new(true)
         .mode(0o600)
         .open(&partial);
-    let written = match fill(file.map_err(named)?, pieces, format, path).await {
-        Ok(Some(written)) => fs::rename(&partial, path).map(|()| Some(written)).map_err(named),
-        none => none,
+    let written = match write_spans(file.map_err(file_error)?, slices, format, path).await {
+        Ok(Some(written)) => fs::rename(&partial, path).map(|()| Some(written)).map_err(file_error),
+        other => other,
     };
     if !matches!(written, Ok(Some(_))) {
         let _ = fs::remove_file(&partial);
@@ -163,26 +168,35 @@ async fn write_day(pieces: Pieces<'_>, format: Format, path: &Path) -> Result<Op
     written
 }
 
-async fn fill(file: File, mut pieces: Pieces<'_>, format: Format, path: &Path) -> Result<Option<DayFile>, ExportError> {
-    let named = |error| ExportError::File(path.to_owned(), error);
-    let mut writer: Box<dyn SpanFile> = match format {
-        Format::Parquet => Box::new(parquet_file::ParquetFile::new(file).map_err(named)?),
-        Format::Otlp => Box::new(otlp_file::OtlpFile(file)),
+async fn write_spans(
+    file: File,
+    mut slices: DaySliceReader<'_>,
+    format: ExportFormat,
+    path: &Path,
+) -> Result<Option<ExportedFile>, ExportCommandError> {
+    let file_error = |error| ExportCommandError::File(path.to_owned(), error);
+    let mut writer: Box<dyn SpanFileWriter> = match format {
+        ExportFormat::Parquet => Box::new(parquet_file::ParquetFileWriter::new(file).map_err(file_error)?),
+        ExportFormat::Otlp => Box::new(otlp_file::OtlpFileWriter(file)),
     };
-    let (mut spans, mut said) = (0, Instant::now());
-    while let Some(piece) = pieces.next().await? {
-        spans += piece.len();
-        writer.add(piece).map_err(named)?;
-        if said.elapsed() >= QUIET {
-            // The export goes on whether anybody reads this or not.
-            let _ = writeln!(io::stderr(), "Exported {spans} spans, up to {}", pieces.reached());
-            said = Instant::now();
+    let (mut spans, mut last_progress) = (0, Instant::now());
+    while let Some(slice) = slices.next().await? {
+        spans += slice.len();
+        writer.add(slice).map_err(file_error)?;
+        if last_progress.elapsed() >= PROGRESS_INTERVAL {
+            // A failed write to stderr must not stop the export.
+            let _ = writeln!(io::stderr(), "Exported {spans} spans, up to {}", slices.position());
+            last_progress = Instant::now();
         }
     }
-    let file = writer.finish().map_err(named)?;
-    let bytes = file.sync_all().and_then(|()| file.metadata()).map_err(named)?.len();
+    let file = writer.finish().map_err(file_error)?;
+    let bytes = file
+        .sync_all()
+        .and_then(|()| file.metadata())
+        .map_err(file_error)?
+        .len();
     let file = path.display().to_string();
-    Ok((spans > 0).then_some(DayFile { file, spans, bytes }))
+    Ok((spans > 0).then_some(ExportedFile { file, spans, bytes }))
 }
 
 #[cfg(test)]
@@ -190,11 +204,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn days_are_one_or_a_range() {
-        assert_eq!(days("1970-01-03"), Ok((Date(2), Date(2))));
-        assert_eq!(days("1970-01-03..1970-01-05"), Ok((Date(2), Date(4))));
+    fn parses_a_single_day_or_a_range() {
+        assert_eq!(parse_day_range("1970-01-03"), Ok((Date(2), Date(2))));
+        assert_eq!(parse_day_range("1970-01-03..1970-01-05"), Ok((Date(2), Date(4))));
         for wrong in ["1970-01-05..1970-01-03", "1970-01-03..", "yesterday", "9026-12-20"] {
-            assert!(days(wrong).is_err(), "{wrong}");
+            assert!(parse_day_range(wrong).is_err(), "{wrong}");
         }
     }
 }

@@ -1,6 +1,7 @@
-//! Spans as a table in Parquet. Every file has the same columns, whatever attributes its spans have, so that files of many days are one table.
+//! Writes spans as a Parquet table. All files have the same columns regardless of the spans' attributes, so that the
+//! files of many days form one table.
 
-use super::SpanFile;
+use super::SpanFileWriter;
 use common::span::{Span, StatusCode};
 use common::value::{AttrValue, Attribute};
 use hyper::body::Bytes;
@@ -15,8 +16,9 @@ use std::fs::File;
 use std::io;
 use std::sync::Arc;
 
-/// [`Columns::write`] fills them in this order. Times are in microseconds, as Spark reads no finer ones.
-const OF_SPAN: &str = "
+/// Schema of the fixed columns. [`RowGroupEncoder::write`] fills them in this order. Timestamps are in microseconds,
+/// because Spark supports no finer unit.
+const SPAN_COLUMNS: &str = "
     required binary trace_id (STRING);
     required binary span_id (STRING);
     optional binary parent_span_id (STRING);
@@ -42,8 +44,9 @@ const OF_SPAN: &str = "
     } } }
 ";
 
-/// The maps of attributes that spans and resources have, with the types of their values. [`Columns::attributes`] fills them in this order.
-const BY_TYPE: [(&str, &str); 5] = [
+/// The attribute maps of spans and resources, with their value types. [`RowGroupEncoder::write_attributes`] fills them
+/// in this order.
+const ATTRIBUTE_MAP_TYPES: [(&str, &str); 5] = [
     ("string", "binary value (STRING)"),
     ("int", "int64 value"),
     ("double", "double value"),
@@ -51,51 +54,51 @@ const BY_TYPE: [(&str, &str); 5] = [
     ("json", "binary value (STRING)"),
 ];
 
-/// Small pieces are gathered until a row group has about so many bytes of values: readers are slow with tiny ones.
-const GROUP_BYTES: usize = 16 << 20;
+/// Spans are buffered until a row group has about this many bytes of values, because tiny row groups are slow to read.
+const ROW_GROUP_BYTES: usize = 16 << 20;
 
-/// A column is handed to the writer in batches of about so many values, which stay in the CPU's cache.
+/// Approximate number of values passed to the column writer at a time. A batch of this size stays in the CPU cache.
 const BATCH_VALUES: usize = 4_096;
 
-/// Up to so many attributes, comparing their keys with each other is cheaper than hashing them.
-const FEW_ATTRIBUTES: usize = 64;
+/// Up to this many attributes, comparing keys pairwise is cheaper than hashing them.
+const MAX_LINEAR_SCAN_KEYS: usize = 64;
 
-pub(super) struct ParquetFile {
+pub(super) struct ParquetFileWriter {
     writer: SerializedFileWriter<File>,
-    waiting: Vec<Span>,
-    waiting_bytes: usize,
+    buffered: Vec<Span>,
+    buffered_bytes: usize,
 }
 
-impl ParquetFile {
+impl ParquetFileWriter {
     pub(super) fn new(file: File) -> io::Result<Self> {
         let compression = Compression::ZSTD(ZstdLevel::default());
         let properties = WriterProperties::builder().set_compression(compression).build();
         let schema = parse_message_type(&schema())?;
         Ok(Self {
             writer: SerializedFileWriter::new(file, Arc::new(schema), Arc::new(properties))?,
-            waiting: Vec::new(),
-            waiting_bytes: 0,
+            buffered: Vec::new(),
+            buffered_bytes: 0,
         })
     }
 
     fn write_group(&mut self) -> Result<()> {
-        let mut spans = std::mem::take(&mut self.waiting);
-        self.waiting_bytes = 0;
+        let mut spans = std::mem::take(&mut self.buffered);
+        self.buffered_bytes = 0;
         if spans.is_empty() {
             return Ok(());
         }
-        // Pieces come in the order of time, and so the whole file has it.
+        // Slices arrive in time order, so sorting each row group sorts the whole file.
         spans.sort_by_key(|span| span.start);
         let group = self.writer.next_row_group()?;
-        Columns { group, spans: &spans }.write()
+        RowGroupEncoder { group, spans: &spans }.write()
     }
 }
 
-impl SpanFile for ParquetFile {
+impl SpanFileWriter for ParquetFileWriter {
     fn add(&mut self, spans: Vec<Span>) -> io::Result<()> {
-        self.waiting_bytes += spans.iter().map(bytes_of).sum::<usize>();
-        self.waiting.extend(spans);
-        if self.waiting_bytes >= GROUP_BYTES {
+        self.buffered_bytes += spans.iter().map(estimated_bytes).sum::<usize>();
+        self.buffered.extend(spans);
+        if self.buffered_bytes >= ROW_GROUP_BYTES {
             self.write_group()?;
         }
         Ok(())
@@ -108,77 +111,77 @@ impl SpanFile for ParquetFile {
 }
 
 fn schema() -> String {
-    let maps = ["attributes", "resource"].into_iter().flat_map(|holder| {
-        BY_TYPE.map(|(name, value)| {
+    let maps = ["attributes", "resource"].into_iter().flat_map(|prefix| {
+        ATTRIBUTE_MAP_TYPES.map(|(name, value)| {
             let pairs = format!("repeated group key_value {{ required binary key (STRING); required {value}; }}");
-            format!("required group {holder}_{name} (MAP) {{ {pairs} }}")
+            format!("required group {prefix}_{name} (MAP) {{ {pairs} }}")
         })
     });
-    format!("message span {{ {OF_SPAN} {} }}", maps.collect::<String>())
+    format!("message span {{ {SPAN_COLUMNS} {} }}", maps.collect::<String>())
 }
 
-/// Roughly, in memory.
-fn bytes_of(span: &Span) -> usize {
-    let of_events = span.events.iter().flat_map(|event| &event.attributes);
-    let attributes = span.attributes.iter().chain(of_events);
+/// Estimates the memory size of a span.
+fn estimated_bytes(span: &Span) -> usize {
+    let event_attributes = span.events.iter().flat_map(|event| &event.attributes);
+    let attributes = span.attributes.iter().chain(event_attributes);
     size_of::<Span>() + attributes.map(Attribute::memory_bytes).sum::<usize>()
 }
 
-/// A row group, whose columns are written one after the other.
-struct Columns<'a> {
+/// Writes the columns of one row group, one after the other.
+struct RowGroupEncoder<'a> {
     group: SerializedRowGroupWriter<'a, File>,
     spans: &'a [Span],
 }
 
-impl<'a> Columns<'a> {
+impl<'a> RowGroupEncoder<'a> {
     fn write(mut self) -> Result<()> {
-        self.texts(|span| span.trace_id.to_string())?;
-        self.texts(|span| span.span_id.to_string())?;
-        self.text_lists(|span| span.parent_span_id.map(|id| id.to_string()))?;
-        self.numbers(|span| span.start.0 / 1_000)?;
-        self.numbers(|span| span.start.0)?;
-        self.numbers(Span::duration_nanos)?;
-        self.texts(Span::service_name)?;
-        self.texts(|span| &*span.name)?;
-        self.texts(|span| {
+        self.write_strings(|span| span.trace_id.to_string())?;
+        self.write_strings(|span| span.span_id.to_string())?;
+        self.write_string_lists(|span| span.parent_span_id.map(|id| id.to_string()))?;
+        self.write_numbers(|span| span.start.0 / 1_000)?;
+        self.write_numbers(|span| span.start.0)?;
+        self.write_numbers(Span::duration_nanos)?;
+        self.write_strings(Span::service_name)?;
+        self.write_strings(|span| &*span.name)?;
+        self.write_strings(|span| {
             Some(span.kind.name())
                 .filter(|name| !name.is_empty())
                 .unwrap_or("unspecified")
         })?;
-        self.texts(|span| status_name(span.status_code))?;
-        self.texts(|span| &*span.status_message)?;
-        self.texts(|span| &*span.trace_state)?;
-        self.numbers(|span| span.flags.into())?;
-        self.numbers(|span| span.weight().into())?;
-        self.texts(|span| &*span.scope.name)?;
-        self.texts(|span| &*span.scope.version)?;
-        self.texts(|span| json(&span.scope.attributes))?;
+        self.write_strings(|span| status_name(span.status_code))?;
+        self.write_strings(|span| &*span.status_message)?;
+        self.write_strings(|span| &*span.trace_state)?;
+        self.write_numbers(|span| span.flags.into())?;
+        self.write_numbers(|span| span.weight().into())?;
+        self.write_strings(|span| &*span.scope.name)?;
+        self.write_strings(|span| &*span.scope.version)?;
+        self.write_strings(|span| json(&span.scope.attributes))?;
         let event_times = |span: &'a Span| span.events.iter().map(|event| event.time.0.cast_signed());
-        self.column::<Int64Type, _>(self.spans.iter().map(event_times), <[_]>::to_vec)?;
-        self.text_lists(|span| span.events.iter().map(|event| &*event.name))?;
-        self.text_lists(|span| span.events.iter().map(|event| json(&event.attributes)))?;
-        self.text_lists(|span| span.links.iter().map(|link| link.trace_id.to_string()))?;
-        self.text_lists(|span| span.links.iter().map(|link| link.span_id.to_string()))?;
-        self.text_lists(|span| span.links.iter().map(|link| json(&link.attributes)))?;
-        self.attributes(|span| &span.attributes)?;
-        self.attributes(|span| &span.resource.attributes)?;
+        self.write_column::<Int64Type, _>(self.spans.iter().map(event_times), <[_]>::to_vec)?;
+        self.write_string_lists(|span| span.events.iter().map(|event| &*event.name))?;
+        self.write_string_lists(|span| span.events.iter().map(|event| json(&event.attributes)))?;
+        self.write_string_lists(|span| span.links.iter().map(|link| link.trace_id.to_string()))?;
+        self.write_string_lists(|span| span.links.iter().map(|link| link.span_id.to_string()))?;
+        self.write_string_lists(|span| span.links.iter().map(|link| json(&link.attributes)))?;
+        self.write_attributes(|span| &span.attributes)?;
+        self.write_attributes(|span| &span.resource.attributes)?;
         self.group.close().map(drop)
     }
 
-    fn attributes(&mut self, attributes_of: fn(&Span) -> &[Attribute]) -> Result<()> {
+    fn write_attributes(&mut self, get_attributes: fn(&Span) -> &[Attribute]) -> Result<()> {
         let mut strings = MapColumn::default();
         let mut ints = MapColumn::default();
         let mut doubles = MapColumn::default();
         let mut bools = MapColumn::default();
         let mut others = MapColumn::default();
         for span in self.spans {
-            for attribute in each_key_once(attributes_of(span)) {
+            for attribute in dedup_by_key(get_attributes(span)) {
                 let key = &*attribute.key;
                 match &attribute.value {
                     AttrValue::Str(text) => strings.push(key, &**text),
                     AttrValue::Int(number) => ints.push(key, *number),
                     AttrValue::Double(number) => doubles.push(key, *number),
-                    AttrValue::Bool(truth) => bools.push(key, *truth),
+                    AttrValue::Bool(flag) => bools.push(key, *flag),
                     AttrValue::Empty | AttrValue::Bytes(_) | AttrValue::Array(_) | AttrValue::Map(_) => {
                         others.push(key, attribute.value.to_json().to_string());
                     }
@@ -190,36 +193,41 @@ impl<'a> Columns<'a> {
             bools.end_row();
             others.end_row();
         }
-        self.map::<ByteArrayType, _>(&strings, byte_arrays)?;
-        self.map::<Int64Type, _>(&ints, <[_]>::to_vec)?;
-        self.map::<DoubleType, _>(&doubles, <[_]>::to_vec)?;
-        self.map::<BoolType, _>(&bools, <[_]>::to_vec)?;
-        self.map::<ByteArrayType, _>(&others, byte_arrays)
+        self.write_map::<ByteArrayType, _>(&strings, byte_arrays)?;
+        self.write_map::<Int64Type, _>(&ints, <[_]>::to_vec)?;
+        self.write_map::<DoubleType, _>(&doubles, <[_]>::to_vec)?;
+        self.write_map::<BoolType, _>(&bools, <[_]>::to_vec)?;
+        self.write_map::<ByteArrayType, _>(&others, byte_arrays)
     }
 
-    fn map<T: DataType, V: Clone>(&mut self, map: &MapColumn<'_, V>, convert: fn(&[V]) -> Vec<T::T>) -> Result<()> {
+    fn write_map<T: DataType, V: Clone>(
+        &mut self,
+        map: &MapColumn<'_, V>,
+        convert: fn(&[V]) -> Vec<T::T>,
+    ) -> Result<()> {
         let keys = map.rows().map(|row| row.iter().map(|(key, _)| *key));
-        self.column::<ByteArrayType, _>(keys, byte_arrays)?;
+        self.write_column::<ByteArrayType, _>(keys, byte_arrays)?;
         let values = map.rows().map(|row| row.iter().map(|(_, value)| value.clone()));
-        self.column::<T, _>(values, convert)
+        self.write_column::<T, _>(values, convert)
     }
 
-    fn texts<S: AsRef<str>>(&mut self, text: impl Fn(&'a Span) -> S) -> Result<()> {
-        self.text_lists(|span| [text(span)])
+    fn write_strings<S: AsRef<str>>(&mut self, text: impl Fn(&'a Span) -> S) -> Result<()> {
+        self.write_string_lists(|span| [text(span)])
     }
 
-    fn text_lists<L: IntoIterator<Item: AsRef<str>>>(&mut self, list: impl Fn(&'a Span) -> L) -> Result<()> {
-        self.column::<ByteArrayType, _>(self.spans.iter().map(list), byte_arrays)
+    fn write_string_lists<L: IntoIterator<Item: AsRef<str>>>(&mut self, list: impl Fn(&'a Span) -> L) -> Result<()> {
+        self.write_column::<ByteArrayType, _>(self.spans.iter().map(list), byte_arrays)
     }
 
-    fn numbers(&mut self, number: impl Fn(&Span) -> u64) -> Result<()> {
+    fn write_numbers(&mut self, number: impl Fn(&Span) -> u64) -> Result<()> {
         let rows = self.spans.iter().map(|span| [number(span).cast_signed()]);
-        self.column::<Int64Type, _>(rows, <[_]>::to_vec)
+        self.write_column::<Int64Type, _>(rows, <[_]>::to_vec)
     }
 
-    /// Writes the next column, of which each row has any number of values that its type allows. No column nests deeper than one list, so
-    /// two levels say all: whether there is a value, and whether it goes on a row. The writer leaves out those that a column does not need.
-    fn column<T: DataType, V>(
+    /// Writes the next column. Each row has as many values as the column's type allows. No column nests deeper than one
+    /// list, so definition and repetition levels are 0 or 1: whether there is a value, and whether it continues a row.
+    /// The writer omits the levels that a column does not need.
+    fn write_column<T: DataType, V>(
         &mut self,
         rows: impl Iterator<Item: IntoIterator<Item = V>>,
         convert: fn(&[V]) -> Vec<T::T>,
@@ -227,23 +235,23 @@ impl<'a> Columns<'a> {
         let too_many = || ParquetError::General("more columns are written than there are".to_owned());
         let mut column = self.group.next_column()?.ok_or_else(too_many)?;
         let mut values = Vec::new();
-        let mut defined = Vec::new();
-        let mut repeated = Vec::new();
+        let mut definition_levels = Vec::new();
+        let mut repetition_levels = Vec::new();
         let mut rows = rows.peekable();
         while let Some(row) = rows.next() {
             let before = values.len();
             values.extend(row);
             let count = values.len() - before;
-            for at in 0..count.max(1) {
-                defined.push(i16::from(count > 0));
-                repeated.push(i16::from(at > 0));
+            for index in 0..count.max(1) {
+                definition_levels.push(i16::from(count > 0));
+                repetition_levels.push(i16::from(index > 0));
             }
-            if defined.len() >= BATCH_VALUES || rows.peek().is_none() {
+            if definition_levels.len() >= BATCH_VALUES || rows.peek().is_none() {
                 let writer = column.typed::<T>();
-                writer.write_batch(&convert(&values), Some(&defined), Some(&repeated))?;
+                writer.write_batch(&convert(&values), Some(&definition_levels), Some(&repetition_levels))?;
                 values.clear();
-                defined.clear();
-                repeated.clear();
+                definition_levels.clear();
+                repetition_levels.clear();
             }
         }
         column.close()
@@ -253,7 +261,7 @@ impl<'a> Columns<'a> {
 /// The entries of one map column, for all rows of a row group.
 struct MapColumn<'a, V> {
     entries: Vec<(&'a str, V)>,
-    /// Where the entries of each row end
+    /// End offset in `entries` of each row.
     row_ends: Vec<usize>,
 }
 
@@ -283,14 +291,14 @@ impl<'a, V> MapColumn<'a, V> {
     }
 }
 
-/// Copies strings into one shared buffer. An allocation for each would cost more than the rest of the export.
-fn byte_arrays<S: AsRef<str>>(texts: &[S]) -> Vec<ByteArray> {
-    let mut buffer = Vec::with_capacity(texts.iter().map(|text| text.as_ref().len()).sum());
-    for text in texts {
+/// Copies strings into one shared buffer. One allocation per string would cost more than the rest of the export.
+fn byte_arrays<S: AsRef<str>>(strings: &[S]) -> Vec<ByteArray> {
+    let mut buffer = Vec::with_capacity(strings.iter().map(|text| text.as_ref().len()).sum());
+    for text in strings {
         buffer.extend_from_slice(text.as_ref().as_bytes());
     }
     let mut rest = Bytes::from(buffer);
-    texts
+    strings
         .iter()
         .map(|text| rest.split_to(text.as_ref().len()).into())
         .collect()
@@ -304,11 +312,12 @@ fn status_name(code: StatusCode) -> &'static str {
     }
 }
 
-/// The first attribute of each key, which is the one that queries see. Readers refuse a map with a key twice.
-fn each_key_once(attributes: &[Attribute]) -> impl Iterator<Item = &Attribute> {
+/// Yields the first attribute of each key, which is the one that queries see. Parquet readers reject a map with
+/// duplicate keys.
+fn dedup_by_key(attributes: &[Attribute]) -> impl Iterator<Item = &Attribute> {
     let mut seen = HashSet::new();
     let is_first = move |(index, attribute): &(usize, &Attribute)| {
-        if attributes.len() <= FEW_ATTRIBUTES {
+        if attributes.len() <= MAX_LINEAR_SCAN_KEYS {
             attributes[..*index].iter().all(|earlier| earlier.key != attribute.key)
         } else {
             seen.insert(attribute.key.clone())
@@ -323,7 +332,7 @@ fn each_key_once(attributes: &[Attribute]) -> impl Iterator<Item = &Attribute> {
 
 fn json(attributes: &[Attribute]) -> String {
     let pair = |attribute: &Attribute| (attribute.key.to_string(), attribute.value.to_json());
-    serde_json::Value::Object(each_key_once(attributes).map(pair).collect()).to_string()
+    serde_json::Value::Object(dedup_by_key(attributes).map(pair).collect()).to_string()
 }
 
 #[cfg(test)]
@@ -333,8 +342,9 @@ mod tests {
 
     #[test]
     fn rows_keep_their_attributes_across_write_batches() {
-        // Rows have no attributes, a few, or more than are compared one by one. Each key comes again with another type.
-        let keys_in_row = |row: u64| [0, 3, FEW_ATTRIBUTES as u64][row as usize % 3];
+        // Rows have no attributes, a few, or more than the linear scan limit. Each key appears a second time with
+        // another type.
+        let keys_in_row = |row: u64| [0, 3, MAX_LINEAR_SCAN_KEYS as u64][row as usize % 3];
         let span = |row: u64| {
             let keys = || (0..keys_in_row(row)).map(|key| format!("k{key}"));
             let strings = keys().map(|key| Attribute::new(key, format!("v{row}").as_str()));
@@ -345,16 +355,16 @@ mod tests {
                 ..Span::default()
             }
         };
-        let rows = 3 * (BATCH_VALUES / FEW_ATTRIBUTES) as u64;
-        let mut file = Box::new(ParquetFile::new(tempfile::tempfile().unwrap()).unwrap());
+        let rows = 3 * (BATCH_VALUES / MAX_LINEAR_SCAN_KEYS) as u64;
+        let mut file = Box::new(ParquetFileWriter::new(tempfile::tempfile().unwrap()).unwrap());
         file.add((0..rows).map(span).collect()).unwrap();
 
         let reader = SerializedFileReader::new(file.finish().unwrap()).unwrap();
         assert_eq!(reader.metadata().file_metadata().num_rows(), rows.cast_signed());
         for (row, record) in (0..).zip(reader.get_row_iter(None).unwrap()) {
             let record = record.unwrap();
-            let column = |wanted: &str| {
-                let (_, field) = record.get_column_iter().find(|(name, _)| *name == wanted).unwrap();
+            let column = |column_name: &str| {
+                let (_, field) = record.get_column_iter().find(|(name, _)| *name == column_name).unwrap();
                 field.to_string()
             };
             let strings: Vec<_> = (0..keys_in_row(row))

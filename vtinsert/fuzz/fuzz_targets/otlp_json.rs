@@ -1,4 +1,4 @@
-//! Fuzzes the reader of OTLP in JSON: `cargo +nightly fuzz run otlp_json` in the folder `vtinsert`.
+//! Fuzzes the OTLP/JSON parser. Run `cargo +nightly fuzz run otlp_json` in the `vtinsert` directory.
 #![no_main]
 
 #[path = "../readers.rs"]

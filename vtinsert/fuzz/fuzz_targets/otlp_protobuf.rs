@@ -1,4 +1,4 @@
-//! Fuzzes the reader of OTLP in protobuf: `cargo +nightly fuzz run otlp_protobuf` in the folder `vtinsert`.
+//! Fuzzes the OTLP protobuf parser. Run `cargo +nightly fuzz run otlp_protobuf` in the `vtinsert` directory.
 #![no_main]
 
 #[path = "../readers.rs"]

@@ -1,8 +1,8 @@
-//! Puts parts of requests that go the same way into one message: until it is large enough, or its first part has waited
-//! long enough.
+//! Coalesces request parts with the same destination into one message. The message is sent when it is large enough or
+//! when its first part has waited long enough.
 
-use super::peers::Peers;
-use super::route::Group;
+use super::peers::StoragePeers;
+use super::routing::NodeGroup;
 use bytes::Bytes;
 use common::cluster::{NodeId, RequestPart, SlotSet};
 use common::contract::WriteError;
@@ -14,140 +14,141 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// Parts are at most this large, unless it is all one slot, and messages at most that and what may wait: less than the
-/// 3 MiB that nodes take in one piece.
-pub(super) const LARGEST_PART: usize = 5 << 19;
+/// Maximum size of a part in bytes, unless it holds a single slot. A message is at most this size plus the flush
+/// threshold, which is below the 3 MiB that nodes accept in one message.
+pub(super) const MAX_PART_BYTES: usize = 5 << 19;
 
-/// What the parts of one message have in common.
+/// Parts with the same key can be sent in one message.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub(super) struct Lane {
-    pub nodes: Group,
-    pub purpose: Purpose,
+pub(super) struct CoalesceKey {
+    pub nodes: NodeGroup,
+    pub purpose: WritePurpose,
     pub tenant: TenantId,
     pub epoch: Epoch,
 }
 
-/// What the nodes shall do with it.
+/// Tells the receiving nodes how to store a message.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(super) enum Purpose {
-    /// Store it as replicas.
+pub(super) enum WritePurpose {
+    /// Store the spans as a replica.
     Replica,
-    /// Keep it for `target`, which has a mark of this generation.
+    /// Store the spans as a hint for `target`, whose stale marker has this generation.
     Hint { target: NodeId, generation: u64 },
 }
 
-/// One request's share of a message.
-pub(super) struct RequestShare {
+/// The part of one request that goes into a message.
+pub(super) struct QueuedPart {
     pub id: RequestId,
     pub slots: SlotSet,
     pub bytes: Bytes,
 }
 
-/// What each node of the lane said to the message.
-pub(super) type Outcomes = Arc<[(NodeId, Result<(), WriteError>)]>;
+/// The result of writing a message, for each destination node.
+pub(super) type NodeWriteResults = Arc<[(NodeId, Result<(), WriteError>)]>;
 
-/// Parts that are sent together.
+/// A batch of parts that will be sent as one message.
 #[derive(Default)]
-pub(super) struct Batch {
+pub(super) struct PartBatch {
     pub parts: Vec<RequestPart>,
     pub bytes: Vec<Bytes>,
     size: usize,
-    waiting: Vec<oneshot::Sender<Outcomes>>,
+    waiters: Vec<oneshot::Sender<NodeWriteResults>>,
 }
 
-pub(super) struct Coalescer {
-    peers: Arc<Peers>,
+/// Batches request parts by destination and sends each batch as one message.
+pub(super) struct WriteCoalescer {
+    peers: Arc<StoragePeers>,
     delay: Duration,
-    enough: usize,
-    open: Mutex<OpenBatches>,
+    flush_bytes: usize,
+    open_batches: Mutex<OpenBatches>,
 }
 
 #[derive(Default)]
 struct OpenBatches {
-    lanes: HashMap<Lane, (u64, Batch)>,
-    /// Counts batches, so that the timer of one does not end the next
-    begun: u64,
+    by_key: HashMap<CoalesceKey, (u64, PartBatch)>,
+    /// ID of the most recent batch. IDs keep the timer of one batch from flushing the next one.
+    last_batch_id: u64,
 }
 
-impl Coalescer {
-    /// Batches wait for `delay`, or until they have `enough` bytes.
-    pub(super) fn new(peers: Arc<Peers>, delay: Duration, enough: usize) -> Arc<Self> {
+impl WriteCoalescer {
+    /// A batch is sent after `delay`, or as soon as it holds `flush_bytes` bytes.
+    pub(super) fn new(peers: Arc<StoragePeers>, delay: Duration, flush_bytes: usize) -> Arc<Self> {
         Arc::new(Self {
             peers,
             delay,
-            // Together with the largest part it must stay below the largest message.
-            enough: enough.clamp(1, LARGEST_PART / 5),
-            open: Mutex::default(),
+            // The threshold plus the largest part must stay below the maximum message size.
+            flush_bytes: flush_bytes.clamp(1, MAX_PART_BYTES / 5),
+            open_batches: Mutex::default(),
         })
     }
 
-    /// Sends a part with others. The receiver gets the outcomes of its message; it may be dropped, the part is sent then
-    /// all the same.
-    pub(super) fn push(self: &Arc<Self>, lane: Lane, part: RequestShare) -> oneshot::Receiver<Outcomes> {
+    /// Queues a part for sending. The returned channel receives the results of the message that contains it. The part
+    /// is sent even if the channel is dropped.
+    pub(super) fn push(self: &Arc<Self>, key: CoalesceKey, part: QueuedPart) -> oneshot::Receiver<NodeWriteResults> {
         let (sender, receiver) = oneshot::channel();
-        let mut open = self.open.lock();
-        open.begun += 1;
-        let begun = open.begun;
-        match open.lanes.entry(lane.clone()) {
+        let mut open = self.open_batches.lock();
+        open.last_batch_id += 1;
+        let batch_id = open.last_batch_id;
+        match open.by_key.entry(key.clone()) {
             Entry::Occupied(mut entry) => {
                 let (_, batch) = entry.get_mut();
                 batch.add(part, sender);
-                if batch.size >= self.enough {
+                if batch.size >= self.flush_bytes {
                     let (_, batch) = entry.remove();
                     drop(open);
-                    self.send(lane, batch);
+                    self.send(key, batch);
                 }
             }
             Entry::Vacant(entry) => {
-                let mut batch = Batch::default();
+                let mut batch = PartBatch::default();
                 batch.add(part, sender);
-                if batch.size >= self.enough || self.delay.is_zero() {
+                if batch.size >= self.flush_bytes || self.delay.is_zero() {
                     drop(open);
-                    self.send(lane, batch);
+                    self.send(key, batch);
                 } else {
-                    entry.insert((begun, batch));
+                    entry.insert((batch_id, batch));
                     drop(open);
-                    tokio::spawn(self.clone().send_late(lane, begun));
+                    tokio::spawn(self.clone().send_after_delay(key, batch_id));
                 }
             }
         }
         receiver
     }
 
-    /// Sends the batch that was begun with number `begun`, unless it has gone already.
-    async fn send_late(self: Arc<Self>, lane: Lane, begun: u64) {
-        match lane.purpose {
-            Purpose::Replica => tokio::time::sleep(self.delay).await,
-            // These requests have waited once, and those of one message come here together. A second wait would cost clients that
-            // wait for each answer two fifths of their throughput, for as long as a node is away or full.
-            Purpose::Hint { .. } => tokio::task::yield_now().await,
+    /// Sends the batch with ID `batch_id` after the delay, unless it has already been sent.
+    async fn send_after_delay(self: Arc<Self>, key: CoalesceKey, batch_id: u64) {
+        match key.purpose {
+            WritePurpose::Replica => tokio::time::sleep(self.delay).await,
+            // These requests have already waited once, and all requests of one message arrive here together. Waiting
+            // again would cost synchronous clients 40% of their throughput for as long as a node is down or full.
+            WritePurpose::Hint { .. } => tokio::task::yield_now().await,
         }
-        let mut open = self.open.lock();
-        if open.lanes.get(&lane).is_some_and(|(number, _)| *number == begun)
-            && let Some((_, batch)) = open.lanes.remove(&lane)
+        let mut open = self.open_batches.lock();
+        if open.by_key.get(&key).is_some_and(|(id, _)| *id == batch_id)
+            && let Some((_, batch)) = open.by_key.remove(&key)
         {
             drop(open);
-            self.send(lane, batch);
+            self.send(key, batch);
         }
     }
 
-    fn send(&self, lane: Lane, batch: Batch) {
+    fn send(&self, key: CoalesceKey, batch: PartBatch) {
         let peers = self.peers.clone();
         tokio::spawn(async move {
-            let Batch {
-                parts, bytes, waiting, ..
+            let PartBatch {
+                parts, bytes, waiters, ..
             } = batch;
-            let outcomes = peers.send(&lane, parts, bytes).await;
-            for waiting in waiting {
-                // Whoever waited may have gone.
-                let _ = waiting.send(outcomes.clone());
+            let outcomes = peers.send(&key, parts, bytes).await;
+            for waiter in waiters {
+                // The receiver may have been dropped.
+                let _ = waiter.send(outcomes.clone());
             }
         });
     }
 }
 
-impl Batch {
-    fn add(&mut self, part: RequestShare, waiting: oneshot::Sender<Outcomes>) {
+impl PartBatch {
+    fn add(&mut self, part: QueuedPart, waiter: oneshot::Sender<NodeWriteResults>) {
         self.size += part.bytes.len();
         self.parts.push(RequestPart {
             id: part.id,
@@ -155,6 +156,6 @@ impl Batch {
             bytes: u32::try_from(part.bytes.len()).unwrap_or(u32::MAX),
         });
         self.bytes.push(part.bytes);
-        self.waiting.push(waiting);
+        self.waiters.push(waiter);
     }
 }

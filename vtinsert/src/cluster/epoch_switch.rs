@@ -1,104 +1,114 @@
-//! By which placement spans are written for the moment after another one was decided on.
+//! Chooses the placement to write under shortly after the placement has changed.
 //!
-//! A node that does not know the new placement yet may hold a read lease for a while, and answer for slots whose new
-//! spans go elsewhere. So nothing that is written by a new placement is acknowledged before these leases have run out.
-//! Nobody waits for that: the old placement takes writes for much longer, and is used until then.
+//! A node that does not know the new placement yet may still hold a read lease, and would serve reads for slots whose
+//! new spans go to other nodes. Writes under a new placement are therefore not acknowledged until those leases have
+//! expired. Normally no request waits for this: the old placement accepts writes for much longer and is used in the
+//! meantime.
 
-use common::cluster::{ClusterState, READ_LEASE_OVER};
+use common::cluster::{ClusterState, READ_LEASE_EXPIRY_WAIT};
 use common::ids::Epoch;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// How a batch is placed.
+/// The placement chosen for a write.
 #[derive(Clone, Debug)]
-pub(super) struct Placing {
+pub(super) struct WritePlacement {
     pub state: Arc<ClusterState>,
-    /// When it may be acknowledged at the earliest
-    pub settled: Instant,
+    /// Earliest time at which the write may be acknowledged.
+    pub ack_after: Instant,
 }
 
-/// The last placements that came up.
+/// Tracks the most recent placements.
 #[derive(Debug, Default)]
-pub(super) struct EpochSwitch(Mutex<SwitchState>);
+pub(super) struct EpochSwitch(Mutex<EpochSwitchState>);
 
 #[derive(Debug, Default)]
-struct SwitchState {
+struct EpochSwitchState {
     newest: Option<Arc<ClusterState>>,
-    /// When the newest epoch was first seen
-    since: Option<Instant>,
-    /// The last state of the last epoch before that was known to all who may hold a read lease
-    before: Option<Arc<ClusterState>>,
+    /// Time at which the newest epoch was first seen.
+    newest_seen_at: Option<Instant>,
+    /// Last state of the most recent earlier epoch that all possible read lease holders knew.
+    previous: Option<Arc<ClusterState>>,
 }
 
 impl EpochSwitch {
-    /// Chooses by what placement to write, `newest` being the newest state that is known. `refused`: the epoch before it is
-    /// closed. A request that was `begun` by an older placement is finished by it, if that can be.
+    /// Chooses the placement for a write. `newest` is the newest known state, and `epoch_rejected` means that the epoch
+    /// before it is closed. If an earlier attempt of the request was written under the older state `first_attempt`, the
+    /// request is completed under that placement if possible.
     pub(super) fn choose(
         &self,
         newest: Arc<ClusterState>,
-        begun: Option<Arc<ClusterState>>,
-        refused: bool,
+        first_attempt: Option<Arc<ClusterState>>,
+        epoch_rejected: bool,
         now: Instant,
-    ) -> Placing {
-        let mut known = self.0.lock();
-        known.look(&newest, now);
-        let (settled, is_settled) = (known.settled(now), known.is_settled(now));
-        let begun = begun.filter(|begun| begun.cluster == newest.cluster && begun.epoch < newest.epoch);
-        if let Some(state) = begun.filter(|begun| !refused && is_usable(begun, &newest)) {
-            let before = known.before.as_ref();
-            let is_known = is_settled || before.is_some_and(|before| state.epoch <= before.epoch);
-            let settled = if is_known { now } else { settled };
-            return Placing { state, settled };
+    ) -> WritePlacement {
+        let mut tracked = self.0.lock();
+        tracked.observe(&newest, now);
+        let (ack_after, leases_expired) = (tracked.leases_expire_at(now), tracked.leases_expired(now));
+        let first_attempt = first_attempt
+            .filter(|first_attempt| first_attempt.cluster == newest.cluster && first_attempt.epoch < newest.epoch);
+        if let Some(state) = first_attempt.filter(|first_attempt| !epoch_rejected && is_usable(first_attempt, &newest))
+        {
+            let previous = tracked.previous.as_ref();
+            let is_known = leases_expired || previous.is_some_and(|previous| state.epoch <= previous.epoch);
+            let ack_after = if is_known { now } else { ack_after };
+            return WritePlacement { state, ack_after };
         }
-        let before = known.before.clone().filter(|before| is_usable(before, &newest));
-        match before {
-            Some(state) if !is_settled && !refused => Placing { state, settled: now },
-            _ if is_settled => Placing {
+        let previous = tracked.previous.clone().filter(|previous| is_usable(previous, &newest));
+        match previous {
+            Some(state) if !leases_expired && !epoch_rejected => WritePlacement { state, ack_after: now },
+            _ if leases_expired => WritePlacement {
                 state: newest,
-                settled: now,
+                ack_after: now,
             },
-            _ => Placing { state: newest, settled },
+            _ => WritePlacement {
+                state: newest,
+                ack_after,
+            },
         }
     }
 }
 
-impl SwitchState {
-    fn look(&mut self, newest: &Arc<ClusterState>, now: Instant) {
+impl EpochSwitchState {
+    fn observe(&mut self, newest: &Arc<ClusterState>, now: Instant) {
         let epoch = |state: &Arc<ClusterState>| (state.cluster, state.epoch);
         if self.newest.as_ref().map(epoch) != Some(epoch(newest)) {
-            // Of changes that follow each other at once, a node may know none: what was before all of them goes on.
-            let is_settled = self.is_settled(now);
-            let last = self.newest.take().filter(|_| is_settled);
-            let before = last.or_else(|| self.before.take());
-            self.before = before.filter(|before| before.cluster == newest.cluster);
-            self.since = Some(now);
+            // If several changes follow in quick succession, a node may know none of them, so the placement from before
+            // the first one stays in use.
+            let leases_expired = self.leases_expired(now);
+            let last = self.newest.take().filter(|_| leases_expired);
+            let previous = last.or_else(|| self.previous.take());
+            self.previous = previous.filter(|previous| previous.cluster == newest.cluster);
+            self.newest_seen_at = Some(now);
         }
         self.newest = Some(newest.clone());
     }
 
-    /// When nobody holds a read lease any more who does not know the newest epoch, at the latest.
-    fn settled(&self, now: Instant) -> Instant {
-        self.since.map_or(now, |since| since + READ_LEASE_OVER)
+    /// Returns the time by which the read leases of all nodes that do not know the newest epoch have expired.
+    fn leases_expire_at(&self, now: Instant) -> Instant {
+        self.newest_seen_at
+            .map_or(now, |seen_at| seen_at + READ_LEASE_EXPIRY_WAIT)
     }
 
-    fn is_settled(&self, now: Instant) -> bool {
-        self.settled(now) <= now || self.newest.as_deref().is_some_and(is_old)
+    fn leases_expired(&self, now: Instant) -> bool {
+        self.leases_expire_at(now) <= now || self.newest.as_deref().is_some_and(earlier_epochs_are_sealed)
     }
 }
 
-/// Whether the epoch has begun long ago: those before it are sealed by now.
-fn is_old(state: &ClusterState) -> bool {
+/// True if all earlier epochs are sealed, which means that the current one started long ago.
+fn earlier_epochs_are_sealed(state: &ClusterState) -> bool {
     state.sealed >= Epoch(state.epoch.0.saturating_sub(1))
 }
 
-/// Whether all nodes that the old placement has are still members, and its epoch may be open.
-fn is_usable(before: &ClusterState, newest: &ClusterState) -> bool {
-    let mut owners = before.placement.slots.iter().filter_map(|history| history.last());
-    // After partitions were reopened, storage nodes would silently drop their spans if these came under the old epoch.
-    let was_reopened = newest.keeping.closed_before() < before.keeping.closed_before();
+/// True if all nodes of the previous placement are still members and its epoch may still be open.
+fn is_usable(previous: &ClusterState, newest: &ClusterState) -> bool {
+    let mut owners = previous.placement.slots.iter().filter_map(|history| history.last());
+    // Once partitions have been reopened, storage nodes would silently drop spans for them that are written under the
+    // old epoch.
+    let was_reopened = newest.downsampling.closed_before() < previous.downsampling.closed_before();
     !was_reopened
-        && before.epoch > newest.sealed
+        && previous.epoch > newest.sealed
         && owners.all(|entry| entry.replicas.iter().all(|id| newest.member(*id).is_some()))
 }
 
@@ -108,78 +118,97 @@ mod tests {
     use crate::cluster::tests::memory;
     use std::time::Duration;
 
-    fn at(epoch: u32, sealed: u32, nodes: u64) -> Arc<ClusterState> {
+    fn state_at_epoch(epoch: u32, sealed: u32, nodes: u64) -> Arc<ClusterState> {
         let mut state = memory::state(nodes, 2);
         (state.epoch, state.sealed) = (Epoch(epoch), Epoch(sealed));
         Arc::new(state)
     }
 
-    fn chosen(placings: &EpochSwitch, state: &Arc<ClusterState>, refused: bool, now: Instant) -> (u32, Duration) {
-        let placing = placings.choose(state.clone(), None, refused, now);
-        (placing.state.epoch.0, placing.settled - now)
+    fn choose(switch: &EpochSwitch, state: &Arc<ClusterState>, epoch_rejected: bool, now: Instant) -> (u32, Duration) {
+        let placement = switch.choose(state.clone(), None, epoch_rejected, now);
+        (placement.state.epoch.0, placement.ack_after - now)
     }
 
     #[test]
-    fn the_placement_before_is_used_until_leases_have_run_out() {
-        let (placings, now) = (EpochSwitch::default(), Instant::now());
-        let (one, two) = (at(1, 0, 3), at(2, 0, 3));
-        assert_eq!(chosen(&placings, &one, false, now), (1, Duration::ZERO));
-        assert_eq!(chosen(&placings, &two, false, now), (1, Duration::ZERO));
-        let soon = now + READ_LEASE_OVER / 2;
-        assert_eq!(chosen(&placings, &two, false, soon), (1, Duration::ZERO));
-        assert_eq!(chosen(&placings, &two, true, soon), (2, READ_LEASE_OVER / 2));
+    fn previous_placement_is_used_until_leases_expire() {
+        let (switch, now) = (EpochSwitch::default(), Instant::now());
+        let (one, two) = (state_at_epoch(1, 0, 3), state_at_epoch(2, 0, 3));
+        assert_eq!(choose(&switch, &one, false, now), (1, Duration::ZERO));
+        assert_eq!(choose(&switch, &two, false, now), (1, Duration::ZERO));
+        let soon = now + READ_LEASE_EXPIRY_WAIT / 2;
+        assert_eq!(choose(&switch, &two, false, soon), (1, Duration::ZERO));
+        assert_eq!(choose(&switch, &two, true, soon), (2, READ_LEASE_EXPIRY_WAIT / 2));
         assert_eq!(
-            chosen(&placings, &two, false, now + READ_LEASE_OVER),
+            choose(&switch, &two, false, now + READ_LEASE_EXPIRY_WAIT),
             (2, Duration::ZERO)
         );
     }
 
     #[test]
     fn an_epoch_that_rejects_reopened_partitions_is_not_used() {
-        let (placings, now) = (EpochSwitch::default(), Instant::now());
-        let mut closed = at(1, 0, 3);
-        Arc::make_mut(&mut closed).keeping = common::cluster::Keeping::closed(20_000).into();
-        assert_eq!(chosen(&placings, &closed, false, now), (1, Duration::ZERO));
-        assert_eq!(chosen(&placings, &at(2, 0, 3), false, now), (2, READ_LEASE_OVER));
+        let (switch, now) = (EpochSwitch::default(), Instant::now());
+        let mut closed = state_at_epoch(1, 0, 3);
+        Arc::make_mut(&mut closed).downsampling = common::cluster::DownsamplingState::with_closed_before(20_000).into();
+        assert_eq!(choose(&switch, &closed, false, now), (1, Duration::ZERO));
+        assert_eq!(
+            choose(&switch, &state_at_epoch(2, 0, 3), false, now),
+            (2, READ_LEASE_EXPIRY_WAIT)
+        );
     }
 
     #[test]
-    fn of_changes_that_follow_each_other_none_is_used_before_leases_have_run_out() {
-        let (placings, now) = (EpochSwitch::default(), Instant::now());
-        let [one, two, three] = [1, 2, 3].map(|epoch| at(epoch, 0, 3));
-        assert_eq!(chosen(&placings, &one, false, now), (1, Duration::ZERO));
-        assert_eq!(chosen(&placings, &two, false, now), (1, Duration::ZERO));
-        let soon = now + READ_LEASE_OVER / 2;
-        assert_eq!(chosen(&placings, &three, false, soon), (1, Duration::ZERO));
-        let later = now + READ_LEASE_OVER;
-        assert_eq!(chosen(&placings, &three, false, later), (1, Duration::ZERO));
-        // What was begun by the second one is finished by it, and waits as well.
-        let placing = placings.choose(three.clone(), Some(two), false, later);
-        assert_eq!((placing.state.epoch.0, placing.settled), (2, soon + READ_LEASE_OVER));
-        let settled = soon + READ_LEASE_OVER;
-        assert_eq!(chosen(&placings, &three, false, settled), (3, Duration::ZERO));
+    fn consecutive_changes_are_not_used_until_leases_expire() {
+        let (switch, now) = (EpochSwitch::default(), Instant::now());
+        let [one, two, three] = [1, 2, 3].map(|epoch| state_at_epoch(epoch, 0, 3));
+        assert_eq!(choose(&switch, &one, false, now), (1, Duration::ZERO));
+        assert_eq!(choose(&switch, &two, false, now), (1, Duration::ZERO));
+        let soon = now + READ_LEASE_EXPIRY_WAIT / 2;
+        assert_eq!(choose(&switch, &three, false, soon), (1, Duration::ZERO));
+        let later = now + READ_LEASE_EXPIRY_WAIT;
+        assert_eq!(choose(&switch, &three, false, later), (1, Duration::ZERO));
+        // A request first written under the second epoch is completed under it, and also waits for the leases.
+        let placement = switch.choose(three.clone(), Some(two), false, later);
+        assert_eq!(
+            (placement.state.epoch.0, placement.ack_after),
+            (2, soon + READ_LEASE_EXPIRY_WAIT)
+        );
+        let expired = soon + READ_LEASE_EXPIRY_WAIT;
+        assert_eq!(choose(&switch, &three, false, expired), (3, Duration::ZERO));
     }
 
     #[test]
-    fn what_was_begun_is_finished_by_the_same_placement_while_it_takes_writes() {
-        let (placings, now) = (EpochSwitch::default(), Instant::now());
-        let epoch = |begun: &Arc<ClusterState>, newest: Arc<ClusterState>, refused| {
-            let placing = placings.choose(newest, Some(begun.clone()), refused, now);
-            placing.state.epoch.0
+    fn retry_uses_the_original_placement_while_it_accepts_writes() {
+        let (switch, now) = (EpochSwitch::default(), Instant::now());
+        let epoch = |first_attempt: &Arc<ClusterState>, newest: Arc<ClusterState>, epoch_rejected| {
+            let placement = switch.choose(newest, Some(first_attempt.clone()), epoch_rejected, now);
+            placement.state.epoch.0
         };
-        let begun = at(1, 0, 3);
-        assert_eq!(epoch(&begun, at(3, 0, 3), false), 1);
-        assert_eq!(epoch(&begun, at(3, 0, 3), true), 3, "it is closed");
-        assert_eq!(epoch(&begun, at(3, 1, 3), false), 3, "it is sealed");
-        assert_eq!(epoch(&begun, at(3, 0, 2), false), 3, "an owner has gone");
+        let first_attempt = state_at_epoch(1, 0, 3);
+        assert_eq!(epoch(&first_attempt, state_at_epoch(3, 0, 3), false), 1);
+        assert_eq!(epoch(&first_attempt, state_at_epoch(3, 0, 3), true), 3, "it is closed");
+        assert_eq!(epoch(&first_attempt, state_at_epoch(3, 1, 3), false), 3, "it is sealed");
+        assert_eq!(
+            epoch(&first_attempt, state_at_epoch(3, 0, 2), false),
+            3,
+            "an owner has gone"
+        );
     }
 
     #[test]
-    fn without_one_the_acknowledgement_waits() {
-        let (placings, now) = (EpochSwitch::default(), Instant::now());
-        assert_eq!(chosen(&placings, &at(5, 3, 3), false, now), (5, READ_LEASE_OVER));
-        assert_eq!(chosen(&placings, &at(5, 4, 3), false, now), (5, Duration::ZERO));
-        // Of the nodes before, one is no member any more.
-        assert_eq!(chosen(&placings, &at(6, 4, 2), false, now), (6, READ_LEASE_OVER));
+    fn acknowledgment_is_delayed_without_a_usable_previous_placement() {
+        let (switch, now) = (EpochSwitch::default(), Instant::now());
+        assert_eq!(
+            choose(&switch, &state_at_epoch(5, 3, 3), false, now),
+            (5, READ_LEASE_EXPIRY_WAIT)
+        );
+        assert_eq!(
+            choose(&switch, &state_at_epoch(5, 4, 3), false, now),
+            (5, Duration::ZERO)
+        );
+        // One node of the previous placement is no longer a member.
+        assert_eq!(
+            choose(&switch, &state_at_epoch(6, 4, 2), false, now),
+            (6, READ_LEASE_EXPIRY_WAIT)
+        );
     }
 }

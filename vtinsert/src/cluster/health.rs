@@ -1,98 +1,104 @@
-//! Whether a node is worth waiting for, as one insert node sees it. Pure: times come in as arguments.
+//! Tracks the health of a storage node as seen by one insert node, and decides whether to send to it. Pure: the current
+//! time is passed in.
 
 use std::time::Duration;
 use tokio::time::Instant;
 
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
-/// A node that is back is noticed within this time, as long as there is something to write to it.
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+const INITIAL_PROBE_INTERVAL: Duration = Duration::from_millis(100);
+/// A recovered node is detected within this time, provided there are writes for it.
+const MAX_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What to do with a message for the node.
+/// How to handle a message for a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Advice {
+pub(super) enum SendDecision {
     Send,
-    /// Send it to see whether the node is back, and do not wait for the answer.
+    /// Send the message to test whether the node has recovered, without waiting for the response.
     Probe,
-    /// Do not send it.
-    Bypass,
-    /// Have another storage node pass it on: the others reach this one. With `probe`, send it directly as well, to see whether
-    /// the node can be reached again.
+    /// Do not send the message.
+    Skip,
+    /// Relay the message through another storage node, because the other nodes can reach this one. If `probe` is set,
+    /// also send it directly to test whether the node is reachable again.
     Relay {
         probe: bool,
     },
 }
 
-/// Goes by the outcomes of messages: a failure makes the node one that is only probed, a success makes it healthy.
+/// Health of a node, derived from the results of writes. After a failure the node is only probed, and a success makes
+/// it healthy again.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Health {
-    down: Option<Down>,
+pub(super) struct PeerHealth {
+    backoff: Option<ProbeBackoff>,
 }
 
+/// Probing state of a node whose last write failed.
 #[derive(Clone, Copy, Debug)]
-struct Down {
+struct ProbeBackoff {
     next_probe: Instant,
-    pause: Duration,
-    /// The generation of the node's last mark that was lifted when it failed
-    lifted: u64,
-    /// The others reach it, and this process does not
-    is_cut_off: bool,
+    probe_interval: Duration,
+    /// Generation of the node's last cleared stale marker at the time of the failure.
+    cleared_generation: u64,
+    /// True if other storage nodes can reach the node but this process cannot.
+    is_partitioned: bool,
 }
 
-impl Health {
+impl PeerHealth {
     pub(super) fn is_up(&self) -> bool {
-        self.down.is_none()
+        self.backoff.is_none()
     }
 
-    /// Whether the node has not failed since it `recovered`: see [`Self::advice`]. Then it can be written to, be it by way of
-    /// another one.
-    pub(super) fn is_back(&self, recovered: Option<u64>) -> bool {
-        let since = |down: Down| recovered.is_some_and(|lifted| lifted > down.lifted);
-        self.down.is_none_or(since)
-    }
-
-    /// Asks about one message; a probe is advised once for each pause. `recovered`: the generation of the node's last mark, if
-    /// that is lifted or about to be. When that is so since the node failed, the node is back: storage nodes have made sure of
-    /// it. But they reach it, which does not mean that this process does.
-    pub(super) fn advice(&mut self, now: Instant, recovered: Option<u64>) -> Advice {
-        let is_back = self.is_back(recovered);
-        let Some(down) = &mut self.down else {
-            return Advice::Send;
+    /// True if the node has not failed since its stale marker of generation `recovered` was cleared (see
+    /// [`Self::decide`]). It can then be written to, possibly through a relay.
+    pub(super) fn has_recovered(&self, recovered: Option<u64>) -> bool {
+        let cleared_since_failure = |backoff: ProbeBackoff| {
+            recovered.is_some_and(|cleared_generation| cleared_generation > backoff.cleared_generation)
         };
-        let probe = now >= down.next_probe;
+        self.backoff.is_none_or(cleared_since_failure)
+    }
+
+    /// Decides how to handle one message. At most one probe is sent per probe interval. `recovered` is the generation
+    /// of the node's last stale marker, if that marker is cleared or about to be. A marker cleared after the failure
+    /// means that the storage nodes have verified that the node is up. They can reach it, but this process may not.
+    pub(super) fn decide(&mut self, now: Instant, recovered: Option<u64>) -> SendDecision {
+        let has_recovered = self.has_recovered(recovered);
+        let Some(backoff) = &mut self.backoff else {
+            return SendDecision::Send;
+        };
+        let probe = now >= backoff.next_probe;
         if probe {
-            down.next_probe = now + down.pause;
+            backoff.next_probe = now + backoff.probe_interval;
         }
-        match (is_back, probe) {
-            (true, probe) => Advice::Relay { probe },
-            (false, true) => Advice::Probe,
-            (false, false) => Advice::Bypass,
+        match (has_recovered, probe) {
+            (true, probe) => SendDecision::Relay { probe },
+            (false, true) => SendDecision::Probe,
+            (false, false) => SendDecision::Skip,
         }
     }
 
-    /// A probe of a node that others reach has failed: it goes on to be written to by way of them. Whether that is news.
-    pub(super) fn still_cut_off(&mut self, now: Instant) -> bool {
-        let Some(down) = &mut self.down else { return false };
-        down.pause = (down.pause * 2).min(LONGEST_PAUSE);
-        down.next_probe = now + down.pause;
-        !std::mem::replace(&mut down.is_cut_off, true)
+    /// Records a failed probe of a node that other nodes can reach, so writes continue to be relayed. Returns true on
+    /// the first such failure.
+    pub(super) fn record_partitioned(&mut self, now: Instant) -> bool {
+        let Some(backoff) = &mut self.backoff else { return false };
+        backoff.probe_interval = (backoff.probe_interval * 2).min(MAX_PROBE_INTERVAL);
+        backoff.next_probe = now + backoff.probe_interval;
+        !std::mem::replace(&mut backoff.is_partitioned, true)
     }
 
-    /// The node answered, be it with a refusal.
-    pub(super) fn answered(&mut self) {
-        self.down = None;
+    /// Records that the node responded, even if with a rejection.
+    pub(super) fn record_response(&mut self) {
+        self.backoff = None;
     }
 
-    /// The node did not answer, or could not store. `lifted`: the generation of its last mark that is lifted, which is not
-    /// the mark that it has now.
-    pub(super) fn failed(&mut self, now: Instant, lifted: u64) {
-        let pause = self
-            .down
-            .map_or(FIRST_PAUSE, |down| (down.pause * 2).min(LONGEST_PAUSE));
-        self.down = Some(Down {
-            next_probe: now + pause,
-            pause,
-            lifted,
-            is_cut_off: false,
+    /// Records that the node did not respond or failed to store a write. `cleared_generation` is the generation of its
+    /// last cleared stale marker, not of its current one.
+    pub(super) fn record_failure(&mut self, now: Instant, cleared_generation: u64) {
+        let probe_interval = self.backoff.map_or(INITIAL_PROBE_INTERVAL, |backoff| {
+            (backoff.probe_interval * 2).min(MAX_PROBE_INTERVAL)
+        });
+        self.backoff = Some(ProbeBackoff {
+            next_probe: now + probe_interval,
+            probe_interval,
+            cleared_generation,
+            is_partitioned: false,
         });
     }
 }
@@ -102,56 +108,59 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_that_fails_is_probed_ever_more_rarely_until_it_answers() {
+    fn failed_node_is_probed_with_backoff_until_it_responds() {
         let start = Instant::now();
-        let mut health = Health::default();
-        assert_eq!(health.advice(start, Some(0)), Advice::Send);
+        let mut health = PeerHealth::default();
+        assert_eq!(health.decide(start, Some(0)), SendDecision::Send);
         let (mut now, mut gaps) = (start, Vec::new());
         for _ in 0..6 {
-            health.failed(now, 0);
+            health.record_failure(now, 0);
             assert!(!health.is_up());
-            let failed = now;
-            while health.advice(now, None) == Advice::Bypass {
+            let failed_at = now;
+            while health.decide(now, None) == SendDecision::Skip {
                 now += Duration::from_millis(10);
             }
-            gaps.push((now - failed).as_millis());
+            gaps.push((now - failed_at).as_millis());
         }
         assert_eq!(gaps, [100, 200, 400, 800, 1000, 1000]);
-        health.answered();
-        assert_eq!(health.advice(now, None), Advice::Send);
-        health.failed(now, 0);
-        assert_eq!(health.advice(now + FIRST_PAUSE, None), Advice::Probe);
+        health.record_response();
+        assert_eq!(health.decide(now, None), SendDecision::Send);
+        health.record_failure(now, 0);
+        assert_eq!(health.decide(now + INITIAL_PROBE_INTERVAL, None), SendDecision::Probe);
     }
 
     #[test]
     fn one_probe_at_a_time() {
         let now = Instant::now();
-        let mut health = Health::default();
-        health.failed(now, 0);
-        assert_eq!(health.advice(now + FIRST_PAUSE, None), Advice::Probe);
-        assert_eq!(health.advice(now + FIRST_PAUSE, None), Advice::Bypass);
-        assert_eq!(health.advice(now + FIRST_PAUSE * 2, None), Advice::Probe);
+        let mut health = PeerHealth::default();
+        health.record_failure(now, 0);
+        assert_eq!(health.decide(now + INITIAL_PROBE_INTERVAL, None), SendDecision::Probe);
+        assert_eq!(health.decide(now + INITIAL_PROBE_INTERVAL, None), SendDecision::Skip);
+        assert_eq!(
+            health.decide(now + INITIAL_PROBE_INTERVAL * 2, None),
+            SendDecision::Probe
+        );
     }
 
     #[test]
-    fn a_node_whose_mark_was_lifted_is_written_to_by_way_of_those_who_reach_it() {
+    fn writes_are_relayed_after_the_stale_marker_is_cleared() {
         let now = Instant::now();
-        let mut health = Health::default();
-        health.failed(now, 3);
-        assert_eq!(health.advice(now, None), Advice::Bypass);
-        assert_eq!(health.advice(now, Some(3)), Advice::Bypass);
-        let later = now + FIRST_PAUSE;
-        assert_eq!(health.advice(now, Some(4)), Advice::Relay { probe: false });
-        assert_eq!(health.advice(later, Some(4)), Advice::Relay { probe: true });
-        assert!(health.still_cut_off(later) && !health.still_cut_off(later));
-        assert_eq!(health.advice(later, Some(4)), Advice::Relay { probe: false });
-        health.failed(later, 4);
+        let mut health = PeerHealth::default();
+        health.record_failure(now, 3);
+        assert_eq!(health.decide(now, None), SendDecision::Skip);
+        assert_eq!(health.decide(now, Some(3)), SendDecision::Skip);
+        let later = now + INITIAL_PROBE_INTERVAL;
+        assert_eq!(health.decide(now, Some(4)), SendDecision::Relay { probe: false });
+        assert_eq!(health.decide(later, Some(4)), SendDecision::Relay { probe: true });
+        assert!(health.record_partitioned(later) && !health.record_partitioned(later));
+        assert_eq!(health.decide(later, Some(4)), SendDecision::Relay { probe: false });
+        health.record_failure(later, 4);
         assert_eq!(
-            health.advice(later, Some(4)),
-            Advice::Bypass,
+            health.decide(later, Some(4)),
+            SendDecision::Skip,
             "nor do the others reach it"
         );
-        health.answered();
-        assert_eq!(health.advice(later, Some(4)), Advice::Send);
+        health.record_response();
+        assert_eq!(health.decide(later, Some(4)), SendDecision::Send);
     }
 }

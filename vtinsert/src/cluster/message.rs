@@ -1,4 +1,4 @@
-//! Makes one message of the parts of several requests, compressed once.
+//! Joins the parts of several requests into one message and compresses it once.
 
 use bytes::Bytes;
 use common::cluster::{ReplicaWrite, RequestPart};
@@ -6,18 +6,19 @@ use common::ids::{Epoch, TenantId};
 use parking_lot::Mutex;
 use zstd::bulk::Compressor;
 
-/// Fast: a message is compressed by one node and decompressed by each replica.
-const LEVEL: i32 = -3;
+/// A fast zstd level. Each message is compressed by one node and decompressed by every replica.
+const ZSTD_LEVEL: i32 = -3;
 
-/// Messages smaller than this are sent as they are.
-const MIN_COMPRESSED: usize = 256;
+/// Messages smaller than this are sent uncompressed.
+const MIN_BYTES_TO_COMPRESS: usize = 256;
 
-/// Compressors that wait for their next message: making one costs as much as compressing a small message.
+/// Builds messages using a pool of idle compressors. Creating a compressor costs as much as compressing a small
+/// message.
 #[derive(Default)]
-pub(super) struct Packer(Mutex<Vec<Compressor<'static>>>);
+pub(super) struct MessagePacker(Mutex<Vec<Compressor<'static>>>);
 
-impl Packer {
-    /// Joins parts of one tenant and epoch; `bytes` are those of each part, in their order.
+impl MessagePacker {
+    /// Joins parts of one tenant and epoch. `bytes` holds the payload of each part, in the same order.
     pub(super) fn pack(
         &self,
         tenant: TenantId,
@@ -25,32 +26,32 @@ impl Packer {
         parts: Vec<RequestPart>,
         bytes: &[Bytes],
     ) -> ReplicaWrite {
-        let plain = match bytes {
+        let uncompressed = match bytes {
             [one] => one.clone(),
             many => Bytes::from(many.concat()),
         };
-        let compressed = (plain.len() >= MIN_COMPRESSED)
-            .then(|| self.compress(&plain))
+        let compressed = (uncompressed.len() >= MIN_BYTES_TO_COMPRESS)
+            .then(|| self.compress(&uncompressed))
             .flatten()
-            .filter(|compressed| compressed.len() < plain.len());
+            .filter(|compressed| compressed.len() < uncompressed.len());
         ReplicaWrite {
             tenant,
             epoch,
             parts,
-            length: u32::try_from(plain.len()).unwrap_or(u32::MAX),
+            length: u32::try_from(uncompressed.len()).unwrap_or(u32::MAX),
             compressed: compressed.is_some(),
-            payload: compressed.map_or(plain, Bytes::from),
+            payload: compressed.map_or(uncompressed, Bytes::from),
         }
     }
 
-    /// `None` where zstd has no memory: the message is then sent as it is.
-    fn compress(&self, plain: &[u8]) -> Option<Vec<u8>> {
-        let waiting = self.0.lock().pop();
-        let mut compressor = match waiting {
+    /// Returns `None` if zstd cannot allocate memory. The message is then sent uncompressed.
+    fn compress(&self, uncompressed: &[u8]) -> Option<Vec<u8>> {
+        let idle = self.0.lock().pop();
+        let mut compressor = match idle {
             Some(compressor) => compressor,
-            None => Compressor::new(LEVEL).ok()?,
+            None => Compressor::new(ZSTD_LEVEL).ok()?,
         };
-        let compressed = compressor.compress(plain).ok();
+        let compressed = compressor.compress(uncompressed).ok();
         self.0.lock().push(compressor);
         compressed
     }
@@ -68,21 +69,21 @@ mod tests {
             slots: SlotSet::all(2),
             bytes: bytes.len() as u32,
         };
-        Packer::default().pack(TenantId(1), Epoch(1), bytes.iter().map(part).collect(), bytes)
+        MessagePacker::default().pack(TenantId(1), Epoch(1), bytes.iter().map(part).collect(), bytes)
     }
 
     #[test]
-    fn parts_lie_one_after_the_other() {
+    fn parts_are_concatenated() {
         let parts = [Bytes::from(vec![b'a'; 300]), Bytes::from(vec![b'b'; 200])];
         let write = pack(&parts);
         assert!(write.compressed && write.payload.len() < 500);
         assert_eq!(write.length, 500);
-        let plain = zstd::bulk::decompress(&write.payload, 500).unwrap();
-        assert_eq!(plain, parts.concat());
+        let uncompressed = zstd::bulk::decompress(&write.payload, 500).unwrap();
+        assert_eq!(uncompressed, parts.concat());
     }
 
     #[test]
-    fn what_does_not_shrink_is_sent_as_it_is() {
+    fn small_or_incompressible_payload_is_sent_uncompressed() {
         let small = [Bytes::from_static(b"abc")];
         let write = pack(&small);
         assert!(!write.compressed);

@@ -1,9 +1,9 @@
-//! What writing to a cluster counts. Handles are made once: the recorder must be installed before.
+//! Metrics of replicated writes. The handles are created once, so the recorder must be installed first.
 
 use metrics::{Counter, Gauge, Unit, counter, describe_counter, describe_gauge, gauge};
 
-/// Counts of one storage node.
-pub(super) struct NodeMetrics {
+/// Metrics for one storage node.
+pub(super) struct PeerWriteMetrics {
     pub messages: Counter,
     pub bytes: Counter,
     pub errors: Counter,
@@ -13,8 +13,8 @@ pub(super) struct NodeMetrics {
     pub relayed: Counter,
 }
 
-impl NodeMetrics {
-    /// `node` is the node's address.
+impl PeerWriteMetrics {
+    /// `node` is the node's address, used as the metric label.
     pub(super) fn new(node: &str) -> Self {
         let node = || node.to_owned();
         let metrics = Self {
@@ -31,22 +31,22 @@ impl NodeMetrics {
     }
 }
 
-/// Counts of all writes.
-pub(super) struct WriteMetrics {
+/// Metrics across all storage nodes.
+pub(super) struct ReplicatedWriteMetrics {
     pub hinted: Counter,
     pub under_replicated: Counter,
-    pub placed_anew: Counter,
-    pub marks: Counter,
+    pub rerouted: Counter,
+    pub stale_markers: Counter,
 }
 
-impl WriteMetrics {
+impl ReplicatedWriteMetrics {
     pub(super) fn new() -> Self {
         describe();
         Self {
             hinted: counter!("vt_insert_hinted_requests_total"),
             under_replicated: counter!("vt_insert_under_replicated_requests_total"),
-            placed_anew: counter!("vt_insert_stale_epoch_requests_total"),
-            marks: counter!("vt_insert_marks_total"),
+            rerouted: counter!("vt_insert_stale_epoch_requests_total"),
+            stale_markers: counter!("vt_insert_marks_total"),
         }
     }
 }

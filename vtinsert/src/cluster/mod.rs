@@ -1,23 +1,25 @@
-//! Writing to a cluster: cuts each request by slot, coalesces what goes to the same nodes, sends it to all replicas, and
-//! makes up for those that are away by marks and hints. It knows storage nodes by [`common::cluster::ClusterView`] only,
-//! and neither how they are reached nor how they store.
+//! Replicated writes to a cluster. Each request is split by slot, parts for the same nodes are coalesced, and the
+//! result is sent to all replicas. A replica that is down is marked as stale and its writes are stored as hints.
+//! Storage nodes are accessed only through [`common::cluster::ClusterView`], so this module is independent of the
+//! transport and the storage format.
 //!
-//! The decisions are pure: where a slot's spans go ([`route`]), how a request is taken apart ([`cut`](mod@cut)), what
-//! outcomes mean and what is missing afterwards (`ledger`), which mark holds (`marks`), whom to leave alone (`health`).
+//! The decision logic is pure: which nodes receive a slot ([`routing`]), how a request is split ([`split`](mod@split)),
+//! which replicas are missing after a write (`outcomes`), which stale marker applies (`stale_markers`), and which nodes
+//! to skip (`health`).
 
 mod coalesce;
 mod config;
-pub mod cut;
 mod epoch_switch;
 mod health;
-mod ledger;
-mod marks;
+mod hinted_handoff;
 mod message;
 mod metrics;
-mod missed_writes;
+mod outcomes;
 mod peers;
-pub mod route;
+pub mod routing;
 mod sink;
+pub mod split;
+mod stale_markers;
 #[cfg(test)]
 mod tests;
 mod unfinished_requests;

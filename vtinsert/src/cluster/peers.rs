@@ -1,12 +1,12 @@
-//! The storage nodes as this process deals with them: who is up, how much is under way to each, how long one may take.
+//! Sends messages to storage nodes, tracking each node's health and in-flight bytes and applying timeouts.
 
-use super::coalesce::{Lane, Outcomes, Purpose};
+use super::coalesce::{CoalesceKey, NodeWriteResults, WritePurpose};
 use super::config::ReplicationConfig;
-use super::health::{Advice, Health};
-use super::message::Packer;
-use super::metrics::{NodeMetrics, WriteMetrics};
+use super::health::{PeerHealth, SendDecision};
+use super::message::MessagePacker;
+use super::metrics::{PeerWriteMetrics, ReplicatedWriteMetrics};
 use bytes::Bytes;
-use common::cluster::{ClusterView, Member, NodeId, ReplicaWrite, RequestPart, StorageNode};
+use common::cluster::{ClusterMember, ClusterView, NodeId, ReplicaWrite, RequestPart, StorageNode};
 use common::contract::WriteError;
 use futures::future::join_all;
 use parking_lot::Mutex;
@@ -16,97 +16,105 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout, timeout_at};
 
-/// Messages larger than this are compressed on a thread that may block.
-const LARGE: usize = 512 << 10;
+/// Messages larger than this are compressed on a blocking thread.
+const MAX_INLINE_COMPRESSION_BYTES: usize = 512 << 10;
 
-/// What is under way is counted in these steps.
-const STEP: usize = 1 << 10;
+/// Number of in-flight bytes per semaphore permit.
+const BYTES_PER_PERMIT: usize = 1 << 10;
 
-/// A broken connection is made anew within this time; then a node that failed is asked once more.
-const SECOND_TRY: Duration = Duration::from_millis(100);
+/// Delay before the single retry of a failed write. A broken connection is re-established within this time.
+const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 
-/// When an overloaded client shall come again.
+/// Retry delay sent to a client that is rejected because of overload.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-pub(super) struct Peers {
+/// The storage nodes that this process writes to.
+pub(super) struct StoragePeers {
     view: Arc<dyn ClusterView>,
-    packer: Arc<Packer>,
-    /// Of one message to one node
+    packer: Arc<MessagePacker>,
+    /// Timeout for one message to one node.
     timeout: Duration,
-    /// In steps, for each node
-    room: u32,
-    known: Mutex<HashMap<NodeId, Arc<Peer>>>,
-    pub metrics: WriteMetrics,
+    /// In-flight limit per node, in permits.
+    max_permits: u32,
+    peers: Mutex<HashMap<NodeId, Arc<StoragePeer>>>,
+    pub metrics: ReplicatedWriteMetrics,
 }
 
-struct Peer {
-    /// For people
+/// Health, in-flight limit and metrics of one storage node.
+struct StoragePeer {
+    /// Address of the node, for logs and error messages.
     addr: String,
-    health: Mutex<Health>,
-    room: Arc<Semaphore>,
-    metrics: NodeMetrics,
+    health: Mutex<PeerHealth>,
+    in_flight: Arc<Semaphore>,
+    metrics: PeerWriteMetrics,
 }
 
-/// What a write is also good for.
+/// Distinguishes normal writes from writes that also serve as health probes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Attempt {
-    Usual,
-    /// To see whether the node is back
+enum WriteAttemptKind {
+    Normal,
+    /// Tests whether the node has recovered.
     Probe,
-    /// Others reach the node: to see whether this process does, too
-    PastOthers,
+    /// Tests whether this process can directly reach a node that other nodes can reach.
+    DirectProbe,
 }
 
-/// A message under way; its room is given back on drop.
-struct UnderWay {
-    peer: Arc<Peer>,
+/// Accounts for one in-flight message. Releases its permits on drop.
+struct InFlightMessage {
+    peer: Arc<StoragePeer>,
     permit: OwnedSemaphorePermit,
 }
 
-impl Peers {
+impl StoragePeers {
     pub(super) fn new(view: Arc<dyn ClusterView>, config: &ReplicationConfig) -> Arc<Self> {
-        let steps = config.insert_max_inflight_bytes_per_node.as_usize() / STEP;
+        let permits = config.insert_max_inflight_bytes_per_node.as_usize() / BYTES_PER_PERMIT;
         Arc::new(Self {
             view,
             packer: Arc::default(),
             timeout: config.write_replica_timeout.as_duration(),
-            room: u32::try_from(steps.clamp(1, Semaphore::MAX_PERMITS)).unwrap_or(u32::MAX),
-            known: Mutex::default(),
-            metrics: WriteMetrics::new(),
+            max_permits: u32::try_from(permits.clamp(1, Semaphore::MAX_PERMITS)).unwrap_or(u32::MAX),
+            peers: Mutex::default(),
+            metrics: ReplicatedWriteMetrics::new(),
         })
     }
 
-    /// Whether the last that was heard of the node is good.
+    /// True if the node has not failed since it last responded.
     pub(super) fn is_up(&self, node: NodeId) -> bool {
         self.peer(node).health.lock().is_up()
     }
 
-    /// Whether the node has no mark that takes hints, and has not failed since it had one: it can be written to.
-    pub(super) fn is_back(&self, node: NodeId) -> bool {
-        let recovered = self.member(node, recovered);
-        recovered.is_some() && self.peer(node).health.lock().is_back(recovered)
+    /// True if the node can be written to again: it has no stale marker that accepts hints, and has not failed since
+    /// its last marker.
+    pub(super) fn has_recovered(&self, node: NodeId) -> bool {
+        let recovered = self.with_member(node, recovered_generation);
+        recovered.is_some() && self.peer(node).health.lock().has_recovered(recovered)
     }
 
-    /// Names the members that did not answer when they were last written to, if there are any.
-    pub(super) fn who_is_silent(&self) -> Option<String> {
-        let known = self.known.lock();
-        let silent = known.iter().filter(|(_, peer)| !peer.health.lock().is_up());
-        let mut silent: Vec<String> = silent
-            .filter_map(|(id, _)| self.member(*id, |member| Some(member.addr.clone())))
+    /// Returns a message listing the members that did not respond to the last write, if there are any.
+    pub(super) fn describe_unresponsive(&self) -> Option<String> {
+        let peers = self.peers.lock();
+        let unresponsive = peers.iter().filter(|(_, peer)| !peer.health.lock().is_up());
+        let mut unresponsive: Vec<String> = unresponsive
+            .filter_map(|(id, _)| self.with_member(*id, |member| Some(member.addr.clone())))
             .collect();
-        silent.sort_unstable();
-        (!silent.is_empty()).then(|| format!("no response from storage nodes {}", silent.join(", ")))
+        unresponsive.sort_unstable();
+        (!unresponsive.is_empty()).then(|| format!("no response from storage nodes {}", unresponsive.join(", ")))
     }
 
-    pub(super) fn marked(&self) {
-        self.metrics.marks.increment(1);
+    pub(super) fn count_stale_marker(&self) {
+        self.metrics.stale_markers.increment(1);
     }
 
-    /// Sends one message to all nodes of its lane and waits for each of them.
-    pub(super) async fn send(self: &Arc<Self>, lane: &Lane, parts: Vec<RequestPart>, bytes: Vec<Bytes>) -> Outcomes {
+    /// Sends one message to all nodes in `key` and waits for all results.
+    pub(super) async fn send(
+        self: &Arc<Self>,
+        key: &CoalesceKey,
+        parts: Vec<RequestPart>,
+        bytes: Vec<Bytes>,
+    ) -> NodeWriteResults {
         let size: usize = bytes.iter().map(Bytes::len).sum();
-        let (packer, tenant, epoch) = (self.packer.clone(), lane.tenant, lane.epoch);
-        let packed = if size <= LARGE {
+        let (packer, tenant, epoch) = (self.packer.clone(), key.tenant, key.epoch);
+        let packed = if size <= MAX_INLINE_COMPRESSION_BYTES {
             Ok(packer.pack(tenant, epoch, parts, &bytes))
         } else {
             tokio::task::spawn_blocking(move || packer.pack(tenant, epoch, parts, &bytes))
@@ -115,166 +123,194 @@ impl Peers {
         };
         match packed {
             Ok(write) => {
-                let to_each = lane
+                let sends = key
                     .nodes
                     .iter()
-                    .map(|node| self.deliver(*node, lane.purpose, write.clone()));
-                join_all(to_each).await.into()
+                    .map(|node| self.send_to_node(*node, key.purpose, write.clone()));
+                join_all(sends).await.into()
             }
-            Err(error) => lane.nodes.iter().map(|node| (*node, Err(error.clone()))).collect(),
+            Err(error) => key.nodes.iter().map(|node| (*node, Err(error.clone()))).collect(),
         }
     }
 
-    async fn deliver(
+    async fn send_to_node(
         self: &Arc<Self>,
         node: NodeId,
-        purpose: Purpose,
+        purpose: WritePurpose,
         write: ReplicaWrite,
     ) -> (NodeId, Result<(), WriteError>) {
         let outcome = match purpose {
-            Purpose::Replica => self.replica(node, write).await,
-            Purpose::Hint { target, generation } => self.hint(node, target, generation, write).await,
+            WritePurpose::Replica => self.write_replica(node, write).await,
+            WritePurpose::Hint { target, generation } => self.write_hint(node, target, generation, write).await,
         };
         (node, outcome)
     }
 
-    async fn replica(self: &Arc<Self>, id: NodeId, write: ReplicaWrite) -> Result<(), WriteError> {
+    async fn write_replica(self: &Arc<Self>, id: NodeId, write: ReplicaWrite) -> Result<(), WriteError> {
         let peer = self.peer(id);
         if self.is_full(id) {
-            return Err(named(full(), &peer.addr));
+            return Err(with_node_addr(disk_full_error(), &peer.addr));
         }
-        let recovered = self.member(id, recovered);
-        let advice = peer.health.lock().advice(Instant::now(), recovered);
-        match advice {
-            // What has failed before is no reason to mark a node that has no mark now.
-            Advice::Probe if recovered.is_some() => self.write(id, peer, write, Attempt::Probe).await,
-            Advice::Send => self.write(id, peer, write, Attempt::Usual).await,
-            Advice::Bypass => Err(bypassed(id)),
-            Advice::Probe => {
-                // It is marked already: the client need not wait for a node that has most likely not come back.
-                self.try_in_background(id, peer, write, Attempt::Probe);
-                Err(bypassed(id))
+        let recovered = self.with_member(id, recovered_generation);
+        let decision = peer.health.lock().decide(Instant::now(), recovered);
+        match decision {
+            // An earlier failure must not cause a node without a current marker to be marked again, so wait for the
+            // result.
+            SendDecision::Probe if recovered.is_some() => self.write(id, peer, write, WriteAttemptKind::Probe).await,
+            SendDecision::Send => self.write(id, peer, write, WriteAttemptKind::Normal).await,
+            SendDecision::Skip => Err(skipped_error(id)),
+            SendDecision::Probe => {
+                // The node is already stale, so the client need not wait for a node that is most likely still down.
+                self.probe_in_background(id, peer, write, WriteAttemptKind::Probe);
+                Err(skipped_error(id))
             }
-            Advice::Relay { probe } => {
+            SendDecision::Relay { probe } => {
                 if probe {
-                    self.try_in_background(id, peer.clone(), write.clone(), Attempt::PastOthers);
+                    self.probe_in_background(id, peer.clone(), write.clone(), WriteAttemptKind::DirectProbe);
                 }
                 match self.relay(id, &peer, write.clone()).await {
-                    // Nor do others reach it, or they run a release that passes nothing on.
-                    Err(WriteError::Unavailable(_)) => self.write(id, peer, write, Attempt::Probe).await,
-                    passed_on => passed_on,
+                    // The other nodes cannot reach it either, or they run a release that does not support relaying.
+                    Err(WriteError::Unavailable(_)) => self.write(id, peer, write, WriteAttemptKind::Probe).await,
+                    result => result,
                 }
             }
         }
     }
 
-    /// Whether the node's disk is known to be full, and it is marked: then it need not be asked, and what it misses is kept by
-    /// others.
+    /// True if the node is stale and its disk is known to be full. It is then skipped, and other nodes store hints for
+    /// it.
     fn is_full(&self, id: NodeId) -> bool {
-        let is_full = |member: &Member| (member.full && recovered(member).is_none()).then_some(());
-        self.member(id, is_full).is_some()
+        let is_full = |member: &ClusterMember| (member.full && recovered_generation(member).is_none()).then_some(());
+        self.with_member(id, is_full).is_some()
     }
 
-    fn try_in_background(self: &Arc<Self>, id: NodeId, peer: Arc<Peer>, write: ReplicaWrite, attempt: Attempt) {
+    fn probe_in_background(
+        self: &Arc<Self>,
+        id: NodeId,
+        peer: Arc<StoragePeer>,
+        write: ReplicaWrite,
+        attempt: WriteAttemptKind,
+    ) {
         let peers = self.clone();
         tokio::spawn(async move { peers.write(id, peer, write, attempt).await });
     }
 
-    /// Has another storage node pass a write on.
-    async fn relay(&self, id: NodeId, peer: &Peer, write: ReplicaWrite) -> Result<(), WriteError> {
-        let relay = self.relay_to(id, &write).ok_or_else(|| bypassed(id))?;
-        let under_way = self.room(relay, &self.peer(relay), write.payload.len()).await?;
+    /// Relays a write through another storage node.
+    async fn relay(&self, id: NodeId, peer: &StoragePeer, write: ReplicaWrite) -> Result<(), WriteError> {
+        let relay = self.choose_relay(id, &write).ok_or_else(|| skipped_error(id))?;
+        let in_flight = self
+            .reserve_in_flight(relay, &self.peer(relay), write.payload.len())
+            .await?;
         let node = self.node(relay)?;
         let outcome = timeout(self.timeout / 2, node.relay(id, write)).await;
-        drop(under_way);
-        let outcome = outcome.unwrap_or_else(|_| Err(too_slow(id, self.timeout / 2)));
+        drop(in_flight);
+        let outcome = outcome.unwrap_or_else(|_| Err(timeout_error(id, self.timeout / 2)));
         if outcome.is_ok() {
             peer.metrics.relayed.increment(1);
         }
-        outcome.map_err(|error| named(error, &peer.addr))
+        outcome.map_err(|error| with_node_addr(error, &peer.addr))
     }
 
-    /// A node that this process reaches, and that is likely to reach `id`: another one for each request.
-    fn relay_to(&self, id: NodeId, write: &ReplicaWrite) -> Option<NodeId> {
+    /// Chooses a relay that this process can reach and that is likely to reach `id`. The choice varies by request.
+    fn choose_relay(&self, id: NodeId, write: &ReplicaWrite) -> Option<NodeId> {
         let state = self.view.state()?;
-        let fit = |member: &&Member| member.id != id && member.in_sync() && self.is_up(member.id);
-        let fit: Vec<NodeId> = state.members.values().filter(fit).map(|member| member.id).collect();
-        let request = write.parts.first().map_or(0, |part| part.id.0);
-        let at = usize::try_from(request % fit.len().max(1) as u128).unwrap_or(0);
-        fit.get(at).copied()
+        let is_eligible = |member: &&ClusterMember| member.id != id && member.in_sync() && self.is_up(member.id);
+        let eligible: Vec<NodeId> = state
+            .members
+            .values()
+            .filter(is_eligible)
+            .map(|member| member.id)
+            .collect();
+        let request_id = write.parts.first().map_or(0, |part| part.id.0);
+        let index = usize::try_from(request_id % eligible.len().max(1) as u128).unwrap_or(0);
+        eligible.get(index).copied()
     }
 
     async fn write(
         &self,
         id: NodeId,
-        peer: Arc<Peer>,
+        peer: Arc<StoragePeer>,
         write: ReplicaWrite,
-        attempt: Attempt,
+        attempt: WriteAttemptKind,
     ) -> Result<(), WriteError> {
         let size = write.payload.len();
-        let under_way = self.room(id, &peer, size).await?;
-        // Others may have found it dead while this one waited.
-        if attempt == Attempt::Usual && !peer.health.lock().is_up() {
-            return Err(bypassed(id));
+        let in_flight = self.reserve_in_flight(id, &peer, size).await?;
+        // Other writes may have found the node down while this one waited for permits.
+        if attempt == WriteAttemptKind::Normal && !peer.health.lock().is_up() {
+            return Err(skipped_error(id));
         }
         let node = self.node(id)?;
-        let outcome = timeout(self.timeout, twice(&*node, write)).await;
-        drop(under_way);
-        let outcome = outcome.unwrap_or_else(|_| Err(too_slow(id, self.timeout)));
-        let outcome = outcome.map_err(|error| named(error, &peer.addr));
+        let outcome = timeout(self.timeout, write_with_retry(&*node, write)).await;
+        drop(in_flight);
+        let outcome = outcome.unwrap_or_else(|_| Err(timeout_error(id, self.timeout)));
+        let outcome = outcome.map_err(|error| with_node_addr(error, &peer.addr));
         match &outcome {
-            Ok(()) => peer.stored(size),
-            Err(WriteError::Unavailable(why)) if attempt == Attempt::PastOthers => peer.still_cut_off(id, why),
-            Err(error) => peer.refused(id, error, self.lifted(id)),
+            Ok(()) => peer.record_success(size),
+            Err(WriteError::Unavailable(reason)) if attempt == WriteAttemptKind::DirectProbe => {
+                peer.record_partitioned(id, reason)
+            }
+            Err(error) => peer.record_error(id, error, self.cleared_generation(id)),
         }
         outcome
     }
 
-    async fn hint(&self, id: NodeId, target: NodeId, generation: u64, write: ReplicaWrite) -> Result<(), WriteError> {
+    async fn write_hint(
+        &self,
+        id: NodeId,
+        target: NodeId,
+        generation: u64,
+        write: ReplicaWrite,
+    ) -> Result<(), WriteError> {
         let peer = self.peer(id);
         let size = write.payload.len();
-        let under_way = self.room(id, &peer, size).await?;
+        let in_flight = self.reserve_in_flight(id, &peer, size).await?;
         let node = self.node(id)?;
         let outcome = timeout(self.timeout, node.hint(target, generation, write)).await;
-        drop(under_way);
+        drop(in_flight);
         match &outcome {
             Ok(Ok(())) => peer.metrics.hints.increment(size as u64),
-            // The mark may be the reason as well as the node.
+            // The cause may be the stale marker rather than the node, so the node's health is unchanged.
             Ok(Err(error)) => tracing::debug!(node = %id, %target, generation, %error, "hint rejected"),
             Err(_) => {
-                peer.refused(id, &too_slow(id, self.timeout), self.lifted(id));
+                peer.record_error(id, &timeout_error(id, self.timeout), self.cleared_generation(id));
             }
         }
-        let outcome = outcome.unwrap_or_else(|_| Err(too_slow(id, self.timeout)));
-        outcome.map_err(|error| named(error, &peer.addr))
+        let outcome = outcome.unwrap_or_else(|_| Err(timeout_error(id, self.timeout)));
+        outcome.map_err(|error| with_node_addr(error, &peer.addr))
     }
 
-    /// Waits until the message may be sent.
-    async fn room(&self, id: NodeId, peer: &Arc<Peer>, size: usize) -> Result<UnderWay, WriteError> {
-        // At most all the room: a larger message would never get its permits.
-        let steps = u32::try_from(size.div_ceil(STEP))
+    /// Waits until the node's in-flight limit allows a message of `size` bytes.
+    async fn reserve_in_flight(
+        &self,
+        id: NodeId,
+        peer: &Arc<StoragePeer>,
+        size: usize,
+    ) -> Result<InFlightMessage, WriteError> {
+        // Cap at the total number of permits. Otherwise a larger message could never be sent.
+        let permits = u32::try_from(size.div_ceil(BYTES_PER_PERMIT))
             .unwrap_or(u32::MAX)
-            .clamp(1, self.room);
+            .clamp(1, self.max_permits);
         let deadline = Instant::now() + self.timeout;
-        match timeout_at(deadline, peer.room.clone().acquire_many_owned(steps)).await {
-            Ok(Ok(permit)) => Ok(UnderWay::new(peer.clone(), permit)),
-            // A node that answers is only slow, and clients shall slow down. One that does not is to be marked, and holds up nobody.
+        match timeout_at(deadline, peer.in_flight.clone().acquire_many_owned(permits)).await {
+            Ok(Ok(permit)) => Ok(InFlightMessage::new(peer.clone(), permit)),
+            // A node that responds is merely slow, so clients should back off. An unresponsive node should be marked as
+            // stale instead of blocking writes.
             _ if peer.health.lock().is_up() => Err(WriteError::Overloaded {
                 reason: format!("too much data is in flight to node {id} (--insert.maxInflightBytesPerNode)"),
                 retry_after: RETRY_AFTER,
             }),
-            _ => Err(bypassed(id)),
+            _ => Err(skipped_error(id)),
         }
     }
 
-    /// The generation of the member's last mark that is lifted or about to be, 0 for none.
-    fn lifted(&self, id: NodeId) -> u64 {
-        let lifted = |member: &Member| recovered(member).or(member.generation.checked_sub(1));
-        self.member(id, lifted).unwrap_or(0)
+    /// Returns the generation of the member's last stale marker that is cleared or about to be, or 0 if there is none.
+    fn cleared_generation(&self, id: NodeId) -> u64 {
+        let generation = |member: &ClusterMember| recovered_generation(member).or(member.generation.checked_sub(1));
+        self.with_member(id, generation).unwrap_or(0)
     }
 
-    fn member<T>(&self, id: NodeId, what: impl FnOnce(&Member) -> Option<T>) -> Option<T> {
-        self.view.state()?.member(id).and_then(what)
+    fn with_member<T>(&self, id: NodeId, f: impl FnOnce(&ClusterMember) -> Option<T>) -> Option<T> {
+        self.view.state()?.member(id).and_then(f)
     }
 
     fn node(&self, id: NodeId) -> Result<Arc<dyn StorageNode>, WriteError> {
@@ -283,49 +319,51 @@ impl Peers {
             .ok_or_else(|| WriteError::Unavailable(format!("unknown node {id}")))
     }
 
-    fn peer(&self, id: NodeId) -> Arc<Peer> {
-        let make = || {
+    fn peer(&self, id: NodeId) -> Arc<StoragePeer> {
+        let new_peer = || {
             let state = self.view.state();
             let member = state.as_ref().and_then(|state| state.member(id));
             let addr = member.map_or_else(|| id.to_string(), |member| member.addr.clone());
-            Arc::new(Peer {
+            Arc::new(StoragePeer {
                 health: Mutex::default(),
-                room: Arc::new(Semaphore::new(usize::try_from(self.room).unwrap_or(1))),
-                metrics: NodeMetrics::new(&addr),
+                in_flight: Arc::new(Semaphore::new(usize::try_from(self.max_permits).unwrap_or(1))),
+                metrics: PeerWriteMetrics::new(&addr),
                 addr,
             })
         };
-        self.known.lock().entry(id).or_insert_with(make).clone()
+        self.peers.lock().entry(id).or_insert_with(new_peer).clone()
     }
 }
 
-/// The generation of the last mark of a member that is back: the mark is lifted, or about to be, and takes no hints then.
-fn recovered(member: &Member) -> Option<u64> {
-    let is_away = member.mark.is_some_and(|mark| !mark.closing);
-    (!is_away).then_some(member.generation)
+/// Returns the generation of the member's last stale marker if the member has recovered: the marker is cleared or about
+/// to be, and no longer accepts hints.
+fn recovered_generation(member: &ClusterMember) -> Option<u64> {
+    let is_down = member.stale_marker.is_some_and(|mark| !mark.closing);
+    (!is_down).then_some(member.generation)
 }
 
-/// Writing is idempotent, so that a connection which broke just now is no reason to call the node dead.
-async fn twice(node: &dyn StorageNode, write: ReplicaWrite) -> Result<(), WriteError> {
+/// Writes with one retry, so that a connection that has just broken does not make the node count as down. This is safe
+/// because writes are idempotent.
+async fn write_with_retry(node: &dyn StorageNode, write: ReplicaWrite) -> Result<(), WriteError> {
     match node.write(write.clone()).await {
         Err(WriteError::Unavailable(_)) => {
-            tokio::time::sleep(SECOND_TRY).await;
+            tokio::time::sleep(RECONNECT_DELAY).await;
             node.write(write).await
         }
         outcome => outcome,
     }
 }
 
-impl Peer {
-    fn stored(&self, bytes: usize) {
-        self.health.lock().answered();
+impl StoragePeer {
+    fn record_success(&self, bytes: usize) {
+        self.health.lock().record_response();
         self.metrics.up.set(1.0);
         self.metrics.messages.increment(1);
         self.metrics.bytes.increment(bytes as u64);
     }
 
-    fn still_cut_off(&self, id: NodeId, why: &str) {
-        if self.health.lock().still_cut_off(Instant::now()) {
+    fn record_partitioned(&self, id: NodeId, why: &str) {
+        if self.health.lock().record_partitioned(Instant::now()) {
             tracing::warn!(
                 node = %id,
                 addr = self.addr,
@@ -335,10 +373,11 @@ impl Peer {
         }
     }
 
-    fn refused(&self, id: NodeId, error: &WriteError, lifted: u64) {
+    fn record_error(&self, id: NodeId, error: &WriteError, cleared_generation: u64) {
         self.metrics.errors.increment(1);
-        // A refusal shows that the node is there. Counted as a failure, it would be passed by, and marked for what it misses.
-        let answered = matches!(
+        // A rejection proves that the node is up. If it counted as a failure, the node would be skipped and then marked
+        // as stale for the writes it missed.
+        let responded = matches!(
             error,
             WriteError::Overloaded { .. }
                 | WriteError::ReadOnly { .. }
@@ -346,8 +385,8 @@ impl Peer {
                 | WriteError::Invalid(_)
         );
         let mut health = self.health.lock();
-        if answered {
-            health.answered();
+        if responded {
+            health.record_response();
             self.metrics.up.set(1.0);
         } else {
             if health.is_up() {
@@ -358,54 +397,57 @@ impl Peer {
                     "writes to a storage node are failing: it is skipped until it responds again"
                 );
             }
-            health.failed(Instant::now(), lifted);
+            health.record_failure(Instant::now(), cleared_generation);
             self.metrics.up.set(0.0);
         }
     }
 }
 
-impl UnderWay {
-    fn new(peer: Arc<Peer>, permit: OwnedSemaphorePermit) -> Self {
-        peer.metrics.in_flight.increment((permit.num_permits() * STEP) as f64);
+impl InFlightMessage {
+    fn new(peer: Arc<StoragePeer>, permit: OwnedSemaphorePermit) -> Self {
+        peer.metrics
+            .in_flight
+            .increment((permit.num_permits() * BYTES_PER_PERMIT) as f64);
         Self { peer, permit }
     }
 }
 
-impl Drop for UnderWay {
+impl Drop for InFlightMessage {
     fn drop(&mut self) {
-        let bytes = self.permit.num_permits() * STEP;
+        let bytes = self.permit.num_permits() * BYTES_PER_PERMIT;
         self.peer.metrics.in_flight.decrement(bytes as f64);
     }
 }
 
-/// Clients are told of back-pressure, and one node's is that of the whole cluster: so it says which.
-fn named(error: WriteError, addr: &str) -> WriteError {
-    let name = |reason: String| format!("storage node {addr}: {reason}");
+/// Adds the node's address to back-pressure errors. They are returned to clients, and a single node can slow down the
+/// whole cluster.
+fn with_node_addr(error: WriteError, addr: &str) -> WriteError {
+    let add_addr = |reason: String| format!("storage node {addr}: {reason}");
     match error {
         WriteError::Overloaded { reason, retry_after } => WriteError::Overloaded {
-            reason: name(reason),
+            reason: add_addr(reason),
             retry_after,
         },
         WriteError::ReadOnly { reason, retry_after } => WriteError::ReadOnly {
-            reason: name(reason),
+            reason: add_addr(reason),
             retry_after,
         },
         error => error,
     }
 }
 
-fn full() -> WriteError {
+fn disk_full_error() -> WriteError {
     WriteError::ReadOnly {
         reason: "its disk is full".to_owned(),
         retry_after: RETRY_AFTER,
     }
 }
 
-fn bypassed(node: NodeId) -> WriteError {
+fn skipped_error(node: NodeId) -> WriteError {
     WriteError::Unavailable(format!("node {node} is not responding"))
 }
 
-fn too_slow(node: NodeId, limit: Duration) -> WriteError {
+fn timeout_error(node: NodeId, limit: Duration) -> WriteError {
     WriteError::Unavailable(format!(
         "node {node} did not store the spans within {limit:?} (--write.replicaTimeout)"
     ))

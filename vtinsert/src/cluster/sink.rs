@@ -1,17 +1,17 @@
-//! A sink whose spans go to all replicas of their slots.
+//! A span sink that writes each span to all replicas of its slot.
 
-use super::coalesce::{Coalescer, LARGEST_PART, Lane, Purpose, RequestShare};
+use super::coalesce::{CoalesceKey, MAX_PART_BYTES, QueuedPart, WriteCoalescer, WritePurpose};
 use super::config::ReplicationConfig;
-use super::cut::{Piece, cut_within};
-use super::epoch_switch::{EpochSwitch, Placing};
-use super::ledger::{Share, Verdict, judge};
-use super::marks::{Marks, no_state};
-use super::peers::Peers;
-use super::route::Route;
-use super::unfinished_requests::{Attempt, UnfinishedRequests};
+use super::epoch_switch::{EpochSwitch, WritePlacement};
+use super::outcomes::{ReplicaOutcome, ReplicationVerdict, evaluate_outcomes};
+use super::peers::StoragePeers;
+use super::routing::RoutingTable;
+use super::split::{RequestPiece, split_with_size_limit};
+use super::stale_markers::{StaleMarkerTracker, no_state_error};
+use super::unfinished_requests::{UnfinishedRequests, WriteAttemptGuard};
 use arc_swap::ArcSwapOption;
 use async_trait::async_trait;
-use common::cluster::{ClusterId, ClusterState, ClusterView, Level, MemberState, NodeId, SlotSet};
+use common::cluster::{ClusterId, ClusterState, ClusterView, FeatureLevel, MemberState, NodeId, SlotSet};
 use common::contract::{BatchWrite, SpanSink, WriteError};
 use common::ids::Epoch;
 use std::collections::BTreeSet;
@@ -19,49 +19,50 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Requests up to this size are cut where they arrive.
-const INLINE: usize = 1 << 20;
+/// Requests up to this size are split on the async task instead of a blocking thread.
+const MAX_INLINE_SPLIT_BYTES: usize = 1 << 20;
 
-/// How long to wait for a newer epoch before the same one is tried again.
-const EPOCH_WAIT: Duration = Duration::from_secs(1);
-const EPOCH_POLL: Duration = Duration::from_millis(20);
+/// Time to wait for a newer epoch before retrying under the same one.
+const NEW_EPOCH_TIMEOUT: Duration = Duration::from_secs(1);
+const EPOCH_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// How long the cluster may take to give the slots of nodes whose disks are full to others.
-const ROOM_WAIT: Duration = Duration::from_secs(5);
+/// Time to wait for the cluster to reassign the slots of nodes whose disks are full.
+const DISK_FULL_REASSIGN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a new cluster may take to agree on what all of its nodes understand.
-const LEVEL_WAIT: Duration = Duration::from_secs(2);
-const LEVEL_POLL: Duration = Duration::from_millis(200);
+/// Time to wait for a new cluster to agree on its feature level.
+const FEATURE_LEVEL_TIMEOUT: Duration = Duration::from_secs(2);
+const FEATURE_LEVEL_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Writes to the nodes of a cluster. `Ok` means that each span is durable on all nodes that own its slot, or kept as a hint
-/// for an owner that is marked as out of sync and holds no read lease any more.
+/// Writes spans to the nodes of a cluster. `Ok` means that, for every owner of a span's slot, the span is either
+/// durable on that owner or stored as a hint for it. In the latter case the owner is marked as stale and no longer
+/// holds a read lease.
 pub struct ReplicatedSink {
     pub(super) view: Arc<dyn ClusterView>,
-    pub(super) peers: Arc<Peers>,
-    pub(super) marks: Arc<Marks>,
-    pub(super) min_copies: u8,
-    coalescer: Arc<Coalescer>,
+    pub(super) peers: Arc<StoragePeers>,
+    pub(super) stale_markers: Arc<StaleMarkerTracker>,
+    pub(super) min_replicas: u8,
+    coalescer: Arc<WriteCoalescer>,
     timeout: Duration,
     epoch_switch: EpochSwitch,
     unfinished: UnfinishedRequests,
-    /// Of the epoch that was written under last
-    route: ArcSwapOption<RouteOfEpoch>,
+    /// Routing table of the most recently used epoch.
+    cached_route: ArcSwapOption<CachedRoutingTable>,
 }
 
-struct RouteOfEpoch {
+struct CachedRoutingTable {
     cluster: ClusterId,
     epoch: Epoch,
-    route: Arc<Route>,
+    route: Arc<RoutingTable>,
 }
 
 impl ReplicatedSink {
-    /// Metrics go to the recorder installed at this time. To be called within a runtime.
+    /// Registers its metrics with the currently installed recorder. Must be called within a Tokio runtime.
     pub fn new(view: Arc<dyn ClusterView>, config: &ReplicationConfig) -> Self {
-        let peers = Peers::new(view.clone(), config);
+        let peers = StoragePeers::new(view.clone(), config);
         Self {
-            marks: Marks::start(view.clone(), peers.clone()),
-            min_copies: config.write_min_copies,
-            coalescer: Coalescer::new(
+            stale_markers: StaleMarkerTracker::start(view.clone(), peers.clone()),
+            min_replicas: config.write_min_copies,
+            coalescer: WriteCoalescer::new(
                 peers.clone(),
                 config.insert_coalesce_duration.as_duration(),
                 config.insert_coalesce_bytes.as_usize(),
@@ -69,130 +70,144 @@ impl ReplicatedSink {
             timeout: config.write_timeout.as_duration(),
             epoch_switch: EpochSwitch::default(),
             unfinished: UnfinishedRequests::default(),
-            route: ArcSwapOption::empty(),
+            cached_route: ArcSwapOption::empty(),
             view,
             peers,
         }
     }
 
-    /// Sends a batch under an epoch that all nodes know, and what is refused because that has been closed under the next.
-    async fn replicate(&self, batch: &BatchWrite, attempt: &Attempt<'_>) -> Result<(), WriteError> {
-        // An earlier try of this request may have left spans under its placement. Under another one they would lie twice.
-        let begun = self.unfinished.placement(batch.request_id, Instant::now());
+    /// Writes a batch under an epoch that all nodes know. Slots that are rejected because the epoch has closed are
+    /// retried under the next one.
+    async fn replicate(&self, batch: &BatchWrite, attempt: &WriteAttemptGuard<'_>) -> Result<(), WriteError> {
+        // An earlier attempt of this request may have stored spans under its placement. Using another placement would
+        // store them twice.
+        let first_attempt = self.unfinished.placement(batch.request_id, Instant::now());
         let mut unplaced: Option<SlotSet> = None;
-        let mut settled = Instant::now();
+        let mut ack_after = Instant::now();
         loop {
-            let Placing { state, settled: since } =
-                self.epoch_switch
-                    .choose(self.state()?, begun.clone(), unplaced.is_some(), Instant::now());
-            // Before anything is sent: the time limit may drop this future at any await, and the next try has to know.
-            attempt.writes_by(&state);
-            settled = settled.max(since);
-            let mut route = self.route(&state)?;
+            let WritePlacement {
+                state,
+                ack_after: placement_ack_after,
+            } = self
+                .epoch_switch
+                .choose(self.state()?, first_attempt.clone(), unplaced.is_some(), Instant::now());
+            // Record the placement before sending: the timeout may drop this future at any await point, and the next
+            // attempt needs to know it.
+            attempt.record_placement(&state);
+            ack_after = ack_after.max(placement_ack_after);
+            let mut route = self.routing_table(&state)?;
             if let Some(unplaced) = &unplaced {
                 route = Arc::new(route.limited_to(unplaced));
             }
-            let shares = self.send(batch, state.epoch, Purpose::Replica, route).await?;
-            let short = match judge(&shares) {
-                Verdict::Stored => {
-                    // A node that has not heard of this placement yet may hold a read lease, and would answer without these
-                    // spans. So nothing is acknowledged before such leases have run out.
-                    tokio::time::sleep_until(settled).await;
+            let outcomes = self.send(batch, state.epoch, WritePurpose::Replica, route).await?;
+            let incomplete = match evaluate_outcomes(&outcomes) {
+                ReplicationVerdict::Stored => {
+                    // A node that has not seen this placement yet may hold a read lease and would serve reads without
+                    // these spans. Delay the acknowledgment until such leases have expired.
+                    tokio::time::sleep_until(ack_after).await;
                     return Ok(());
                 }
-                Verdict::Refused(error) => return Err(error),
-                Verdict::Short(short) => short,
+                ReplicationVerdict::Rejected(error) => return Err(error),
+                ReplicationVerdict::Incomplete(incomplete) => incomplete,
             };
-            if !short.missing.is_empty() {
-                // Before the client hears of success: an owner that missed its part must have lost its lease, and another node
-                // must keep the hint, or reads would lack an acknowledged span.
-                self.make_good(batch, state.epoch, short.ledger, short.missing).await?;
+            if !incomplete.missing.is_empty() {
+                // Before the write is acknowledged, an owner that missed its part must have lost its lease, and another
+                // node must hold the hint. Otherwise reads could miss an acknowledged span.
+                self.hand_off_missed_writes(batch, state.epoch, incomplete.tracker, incomplete.missing)
+                    .await?;
             }
-            if short.unplaced.is_empty() {
-                tokio::time::sleep_until(settled).await;
+            if incomplete.unplaced.is_empty() {
+                tokio::time::sleep_until(ack_after).await;
                 return Ok(());
             }
-            // Some slots have new owners. What the others stored stays: only the refused slots are sent again.
-            self.peers.metrics.placed_anew.increment(1);
-            match short.full {
-                // Also without a newer epoch it is tried again: the node that refused may be the one that is behind.
-                None => drop(self.newer_epoch(&state, EPOCH_WAIT).await),
-                Some(full) => {
-                    // Where all disks are full no new placement will come, and the client need not wait for one.
-                    let may_move = has_room_elsewhere(&state, &shares);
-                    if !may_move || !self.newer_epoch(&state, ROOM_WAIT).await {
-                        return Err(full);
+            // Some slots have new owners. Spans that were stored stay in place, and only the rejected slots are sent
+            // again.
+            self.peers.metrics.rerouted.increment(1);
+            match incomplete.disk_full_error {
+                // Retry even without a newer epoch: the node that rejected the write may be the one with outdated
+                // state.
+                None => drop(self.wait_for_newer_epoch(&state, NEW_EPOCH_TIMEOUT).await),
+                Some(disk_full_error) => {
+                    // If all disks are full there will be no new placement, so the client need not wait for one.
+                    let may_move = has_free_space_elsewhere(&state, &outcomes);
+                    if !may_move || !self.wait_for_newer_epoch(&state, DISK_FULL_REASSIGN_TIMEOUT).await {
+                        return Err(disk_full_error);
                     }
                 }
             }
-            unplaced = Some(short.unplaced);
+            unplaced = Some(incomplete.unplaced);
         }
     }
 
-    /// Cuts a batch, sends the pieces with those of others, and waits for all of them.
+    /// Splits a batch, sends the pieces coalesced with those of other requests, and waits for all results.
     pub(super) async fn send(
         &self,
         batch: &BatchWrite,
         epoch: Epoch,
-        purpose: Purpose,
-        route: Arc<Route>,
-    ) -> Result<Vec<Share>, WriteError> {
-        let push = |piece: Piece| {
-            let lane = Lane {
+        purpose: WritePurpose,
+        route: Arc<RoutingTable>,
+    ) -> Result<Vec<ReplicaOutcome>, WriteError> {
+        let push = |piece: RequestPiece| {
+            let key = CoalesceKey {
                 nodes: piece.group.clone(),
                 purpose,
                 tenant: batch.tenant,
                 epoch,
             };
-            let part = RequestShare {
+            let part = QueuedPart {
                 id: batch.request_id,
                 slots: piece.slots.clone(),
                 bytes: piece.bytes,
             };
-            (piece.group, piece.slots, self.coalescer.push(lane, part))
+            (piece.group, piece.slots, self.coalescer.push(key, part))
         };
-        // All are pushed before the first is waited for, so that the nodes work at the same time.
-        let pushed: Vec<_> = pieces(batch, route).await?.into_iter().map(push).collect();
-        let mut shares = Vec::with_capacity(pushed.len());
-        for (group, slots, outcomes) in pushed {
-            let outcomes = match outcomes.await {
-                Ok(outcomes) => outcomes,
-                // Whether it was stored is unknown, so each of these nodes counts as one that missed it.
-                Err(_) => group.iter().map(|node| (*node, Err(lost()))).collect(),
+        // Queue all pieces before awaiting the first, so that the nodes work in parallel.
+        let pushed: Vec<_> = split_batch(batch, route).await?.into_iter().map(push).collect();
+        let mut outcomes = Vec::with_capacity(pushed.len());
+        for (group, slots, results) in pushed {
+            let results = match results.await {
+                Ok(results) => results,
+                // It is unknown whether the message was stored, so each of these nodes counts as having missed it.
+                Err(_) => group.iter().map(|node| (*node, Err(message_lost_error()))).collect(),
             };
-            shares.extend(outcomes.iter().map(|(node, outcome)| Share {
+            outcomes.extend(results.iter().map(|(node, result)| ReplicaOutcome {
                 node: *node,
                 slots: slots.clone(),
-                outcome: outcome.clone(),
+                result: result.clone(),
             }));
         }
-        Ok(shares)
+        Ok(outcomes)
     }
 
-    /// Why a request took too long: mostly because of storage nodes, and not because the limit is too low.
-    fn why_late(&self) -> String {
+    /// Explains why a request timed out. The cause is usually a storage node rather than a timeout that is too short.
+    fn timeout_message(&self) -> String {
         let limit = self.timeout;
-        match self.marks.refusal(limit).or_else(|| self.peers.who_is_silent()) {
-            Some(why) => format!("not stored within {limit:?}: {why}"),
+        match self
+            .stale_markers
+            .recent_rejection(limit)
+            .or_else(|| self.peers.describe_unresponsive())
+        {
+            Some(reason) => format!("not stored within {limit:?}: {reason}"),
             None => format!("not stored by the cluster within {limit:?} (--write.timeout)"),
         }
     }
 
     pub(super) fn state(&self) -> Result<Arc<ClusterState>, WriteError> {
-        self.view.state().ok_or_else(no_state)
+        self.view.state().ok_or_else(no_state_error)
     }
 
-    fn route(&self, state: &ClusterState) -> Result<Arc<Route>, WriteError> {
-        // Owners change only with the epoch. Epochs of another cluster, such as one restored from a backup, say nothing of these.
-        if let Some(placed) = &*self.route.load()
-            && (placed.cluster, placed.epoch) == (state.cluster, state.epoch)
+    fn routing_table(&self, state: &ClusterState) -> Result<Arc<RoutingTable>, WriteError> {
+        // Owners change only with the epoch. Epochs of another cluster, such as one restored from a backup, are
+        // unrelated.
+        if let Some(cached) = &*self.cached_route.load()
+            && (cached.cluster, cached.epoch) == (state.cluster, state.epoch)
         {
-            return Ok(placed.route.clone());
+            return Ok(cached.route.clone());
         }
-        let route = Route::of_placement(state)
+        let route = RoutingTable::from_placement(state)
             .map_err(|slot| WriteError::Unavailable(format!("slot {} has no owner", slot.0)))?;
         let route = Arc::new(route);
-        self.route.store(Some(Arc::new(RouteOfEpoch {
+        self.cached_route.store(Some(Arc::new(CachedRoutingTable {
             cluster: state.cluster,
             epoch: state.epoch,
             route: route.clone(),
@@ -200,19 +215,19 @@ impl ReplicatedSink {
         Ok(route)
     }
 
-    /// Waits for an epoch after that of `old`; whether there is one. A node that refuses an epoch may also be behind: so not for
-    /// long.
-    async fn newer_epoch(&self, old: &ClusterState, at_most: Duration) -> bool {
-        let end = Instant::now() + at_most;
+    /// Waits for an epoch newer than that of `old`, and returns true if one appeared. The wait is bounded because the
+    /// node that rejected the epoch may itself have outdated state.
+    async fn wait_for_newer_epoch(&self, old: &ClusterState, timeout: Duration) -> bool {
+        let deadline = Instant::now() + timeout;
         loop {
             if self.view.state().is_some_and(|state| state.epoch > old.epoch) {
                 return true;
             }
-            if Instant::now() >= end {
+            if Instant::now() >= deadline {
                 return false;
             }
             self.view.refresh(old.version);
-            tokio::time::sleep(EPOCH_POLL).await;
+            tokio::time::sleep(EPOCH_POLL_INTERVAL).await;
         }
     }
 }
@@ -220,58 +235,58 @@ impl ReplicatedSink {
 #[async_trait]
 impl SpanSink for ReplicatedSink {
     async fn write(&self, batch: BatchWrite) -> Result<(), WriteError> {
-        let attempt = self.unfinished.attempt(batch.request_id);
+        let attempt = self.unfinished.begin_attempt(batch.request_id);
         match tokio::time::timeout(self.timeout, self.replicate(&batch, &attempt)).await {
             Ok(Ok(())) => {
-                attempt.stored();
+                attempt.mark_stored();
                 Ok(())
             }
             Ok(Err(error)) => Err(error),
-            Err(_) => Err(WriteError::Unavailable(self.why_late())),
+            Err(_) => Err(WriteError::Unavailable(self.timeout_message())),
         }
     }
 
-    async fn ready_for_carriers(&self) -> Result<(), WriteError> {
-        let end = Instant::now() + LEVEL_WAIT;
+    async fn ready_for_detached_events(&self) -> Result<(), WriteError> {
+        let deadline = Instant::now() + FEATURE_LEVEL_TIMEOUT;
         loop {
             let state = self.state()?;
-            if state.level >= Level::ERASURE {
+            if state.level >= FeatureLevel::ERASURE {
                 return Ok(());
             }
-            if Instant::now() >= end {
-                let why = "gen_ai.* events are accepted only after all storage nodes are upgraded to this release";
-                return Err(WriteError::Unavailable(why.into()));
+            if Instant::now() >= deadline {
+                let message = "gen_ai.* events are accepted only after all storage nodes are upgraded to this release";
+                return Err(WriteError::Unavailable(message.into()));
             }
             self.view.refresh(state.version);
-            tokio::time::sleep(LEVEL_POLL).await;
+            tokio::time::sleep(FEATURE_LEVEL_POLL_INTERVAL).await;
         }
     }
 }
 
-/// Whether there are nodes whose disks are not known to be full: they may get the slots of those that are.
-fn has_room_elsewhere(state: &ClusterState, shares: &[Share]) -> bool {
-    let is_full = |share: &Share| matches!(share.outcome, Err(WriteError::ReadOnly { .. }));
-    let full: BTreeSet<NodeId> = shares
+/// True if some active node is not known to be full, and could therefore take over the slots of the full nodes.
+fn has_free_space_elsewhere(state: &ClusterState, outcomes: &[ReplicaOutcome]) -> bool {
+    let is_full = |outcome: &ReplicaOutcome| matches!(outcome.result, Err(WriteError::ReadOnly { .. }));
+    let full: BTreeSet<NodeId> = outcomes
         .iter()
-        .filter(|share| is_full(share))
-        .map(|share| share.node)
+        .filter(|outcome| is_full(outcome))
+        .map(|outcome| outcome.node)
         .collect();
     let mut members = state.members.values();
     members.any(|member| member.state == MemberState::Active && !member.full && !full.contains(&member.id))
 }
 
-async fn pieces(batch: &BatchWrite, route: Arc<Route>) -> Result<Vec<Piece>, WriteError> {
+async fn split_batch(batch: &BatchWrite, route: Arc<RoutingTable>) -> Result<Vec<RequestPiece>, WriteError> {
     let otlp = batch.otlp.clone();
-    let work = move || cut_within(&otlp, &route, LARGEST_PART);
-    let cut = if batch.otlp.len() <= INLINE {
-        work()
+    let split = move || split_with_size_limit(&otlp, &route, MAX_PART_BYTES);
+    let result = if batch.otlp.len() <= MAX_INLINE_SPLIT_BYTES {
+        split()
     } else {
-        let worked = tokio::task::spawn_blocking(work).await;
-        worked.map_err(|error| WriteError::Unavailable(error.to_string()))?
+        let joined = tokio::task::spawn_blocking(split).await;
+        joined.map_err(|error| WriteError::Unavailable(error.to_string()))?
     };
-    cut.map_err(|error| WriteError::Invalid(error.to_string()))
+    result.map_err(|error| WriteError::Invalid(error.to_string()))
 }
 
-fn lost() -> WriteError {
+fn message_lost_error() -> WriteError {
     WriteError::Unavailable("the message was lost".into())
 }

@@ -1,5 +1,6 @@
-//! Requests that failed, with the placement that they were written by: some nodes may have their part. A client that sends
-//! one again is to find it finished there: by a newer placement, other nodes would store its spans once more.
+//! Remembers failed requests with the placement they were written under, since some nodes may have stored their part. A
+//! retry should be completed under the same placement. Under a newer one, other nodes would store the spans a second
+//! time.
 
 use common::cluster::ClusterState;
 use common::ids::RequestId;
@@ -9,78 +10,78 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long a request is remembered: an old placement takes no writes after that.
-const KEPT: Duration = Duration::from_secs(60);
-/// How many requests are.
-const MOST: usize = 10_000;
+/// How long a request is remembered. An old placement no longer accepts writes after this time.
+const ENTRY_TTL: Duration = Duration::from_secs(60);
+/// Maximum number of requests remembered.
+const MAX_ENTRIES: usize = 10_000;
 
-/// What is remembered, by request.
+/// The time of failure and the cluster state of each failed request, by request ID.
 #[derive(Debug, Default)]
 pub(super) struct UnfinishedRequests(Mutex<HashMap<RequestId, (Instant, Arc<ClusterState>)>>);
 
-/// One attempt to store a request. If it ends in any way but [`Self::stored`], also because its client has gone, the request
-/// is remembered.
+/// Guard for one attempt to store a request. Unless it ends with [`Self::mark_stored`], the request is remembered as
+/// unfinished. This includes cancellation because the client disconnected.
 #[derive(Debug)]
-pub(super) struct Attempt<'b> {
-    begun: &'b UnfinishedRequests,
+pub(super) struct WriteAttemptGuard<'b> {
+    unfinished: &'b UnfinishedRequests,
     id: RequestId,
-    first: OnceLock<Arc<ClusterState>>,
+    first_placement: OnceLock<Arc<ClusterState>>,
 }
 
-impl Attempt<'_> {
-    /// The request is about to be written by this placement.
-    pub(super) fn writes_by(&self, state: &Arc<ClusterState>) {
-        self.first.get_or_init(|| state.clone());
+impl WriteAttemptGuard<'_> {
+    /// Records that the request is about to be written under this placement. Only the first call has an effect.
+    pub(super) fn record_placement(&self, state: &Arc<ClusterState>) {
+        self.first_placement.get_or_init(|| state.clone());
     }
 
-    /// All of it is stored.
-    pub(super) fn stored(mut self) {
-        self.first.take();
-        self.begun.stored(self.id);
+    /// Records that the whole request is stored.
+    pub(super) fn mark_stored(mut self) {
+        self.first_placement.take();
+        self.unfinished.remove(self.id);
     }
 }
 
-impl Drop for Attempt<'_> {
+impl Drop for WriteAttemptGuard<'_> {
     fn drop(&mut self) {
-        if let Some(first) = self.first.take() {
-            self.begun.failed(self.id, first, Instant::now());
+        if let Some(first_placement) = self.first_placement.take() {
+            self.unfinished.record_failure(self.id, first_placement, Instant::now());
         }
     }
 }
 
 impl UnfinishedRequests {
-    pub(super) fn attempt(&self, id: RequestId) -> Attempt<'_> {
-        Attempt {
-            begun: self,
+    pub(super) fn begin_attempt(&self, id: RequestId) -> WriteAttemptGuard<'_> {
+        WriteAttemptGuard {
+            unfinished: self,
             id,
-            first: OnceLock::new(),
+            first_placement: OnceLock::new(),
         }
     }
 
-    /// The placement by which a request was written first.
+    /// Returns the state under whose placement the request was first written.
     pub(super) fn placement(&self, id: RequestId, now: Instant) -> Option<Arc<ClusterState>> {
-        let (since, state) = self.0.lock().get(&id).cloned()?;
-        (now - since < KEPT).then_some(state)
+        let (failed_at, state) = self.0.lock().get(&id).cloned()?;
+        (now - failed_at < ENTRY_TTL).then_some(state)
     }
 
-    fn failed(&self, id: RequestId, by: Arc<ClusterState>, now: Instant) {
-        let mut known = self.0.lock();
-        let is_fresh = |since: Instant| now - since < KEPT;
-        if known.get(&id).is_some_and(|(since, _)| is_fresh(*since)) {
+    fn record_failure(&self, id: RequestId, state: Arc<ClusterState>, now: Instant) {
+        let mut entries = self.0.lock();
+        let is_fresh = |failed_at: Instant| now - failed_at < ENTRY_TTL;
+        if entries.get(&id).is_some_and(|(failed_at, _)| is_fresh(*failed_at)) {
             return;
         }
-        if known.len() >= MOST {
-            known.retain(|_, (since, _)| is_fresh(*since));
+        if entries.len() >= MAX_ENTRIES {
+            entries.retain(|_, (failed_at, _)| is_fresh(*failed_at));
         }
-        if known.len() < MOST {
-            known.insert(id, (now, by));
+        if entries.len() < MAX_ENTRIES {
+            entries.insert(id, (now, state));
         }
     }
 
-    fn stored(&self, id: RequestId) {
-        let mut known = self.0.lock();
-        if !known.is_empty() {
-            known.remove(&id);
+    fn remove(&self, id: RequestId) {
+        let mut entries = self.0.lock();
+        if !entries.is_empty() {
+            entries.remove(&id);
         }
     }
 }
@@ -91,29 +92,29 @@ mod tests {
     use crate::cluster::tests::memory;
 
     #[test]
-    fn requests_are_remembered_for_a_while_and_not_too_many() {
-        let (begun, now) = (UnfinishedRequests::default(), Instant::now());
+    fn entries_expire_and_are_limited_in_number() {
+        let (unfinished, now) = (UnfinishedRequests::default(), Instant::now());
         let state = Arc::new(memory::state(3, 2));
-        let knows = |id: u32, now| begun.placement(RequestId(id.into()), now).is_some();
-        (0..=MOST as u32).for_each(|id| begun.failed(RequestId(id.into()), state.clone(), now));
-        assert!(knows(0, now) && !knows(0, now + KEPT) && !knows(MOST as u32, now));
-        begun.stored(RequestId(0));
-        assert!(!knows(0, now));
-        begun.failed(RequestId(1), state.clone(), now + KEPT);
-        begun.failed(RequestId(2), state.clone(), now + KEPT);
-        assert!(knows(2, now + KEPT), "what is old makes room");
+        let contains = |id: u32, now| unfinished.placement(RequestId(id.into()), now).is_some();
+        (0..=MAX_ENTRIES as u32).for_each(|id| unfinished.record_failure(RequestId(id.into()), state.clone(), now));
+        assert!(contains(0, now) && !contains(0, now + ENTRY_TTL) && !contains(MAX_ENTRIES as u32, now));
+        unfinished.remove(RequestId(0));
+        assert!(!contains(0, now));
+        unfinished.record_failure(RequestId(1), state.clone(), now + ENTRY_TTL);
+        unfinished.record_failure(RequestId(2), state.clone(), now + ENTRY_TTL);
+        assert!(contains(2, now + ENTRY_TTL), "what is old makes room");
     }
 
     #[test]
-    fn an_attempt_that_was_given_up_is_remembered() {
-        let (begun, state) = (UnfinishedRequests::default(), Arc::new(memory::state(3, 2)));
-        let knows = |id| begun.placement(RequestId(id), Instant::now()).is_some();
-        begun.attempt(RequestId(1)).writes_by(&state);
-        drop(begun.attempt(RequestId(2)));
-        assert!(knows(1) && !knows(2), "nothing was sent of the second");
-        let again = begun.attempt(RequestId(1));
-        again.writes_by(&state);
-        again.stored();
-        assert!(!knows(1));
+    fn abandoned_attempt_is_remembered() {
+        let (unfinished, state) = (UnfinishedRequests::default(), Arc::new(memory::state(3, 2)));
+        let contains = |id| unfinished.placement(RequestId(id), Instant::now()).is_some();
+        unfinished.begin_attempt(RequestId(1)).record_placement(&state);
+        drop(unfinished.begin_attempt(RequestId(2)));
+        assert!(contains(1) && !contains(2), "nothing was sent of the second");
+        let retry = unfinished.begin_attempt(RequestId(1));
+        retry.record_placement(&state);
+        retry.mark_stored();
+        assert!(!contains(1));
     }
 }

@@ -1,5 +1,5 @@
-//! Spans of Jaeger's clients, agents and collectors: gRPC, Thrift over HTTP, Thrift over UDP. Each is translated to OTLP and
-//! goes the way of all requests.
+//! Receivers for Jaeger clients, agents and collectors: gRPC, Thrift over HTTP, and Thrift over UDP. Each request is
+//! translated to OTLP and then follows the common ingest path.
 
 mod http;
 mod protobuf;
@@ -10,38 +10,41 @@ mod thrift;
 mod udp;
 
 pub(crate) use http::router as http_router;
-pub(crate) use udp::{Agent, AgentForm};
+pub(crate) use udp::{JaegerAgentProtocol, JaegerUdpAgent};
 
-use crate::delivery::Format;
 use crate::error::InsertError;
-use crate::grpc::{SpanCall, SpanService};
-use crate::report::Report;
-use common::access::{Need, Right};
+use crate::grpc::{IngestGrpcService, IngestRpc};
+use crate::prepare::PayloadFormat;
+use crate::report::IngestReport;
+use common::access::{AccessRequirement, Permission};
 
-/// What the paths of Jaeger's receivers need.
-pub(crate) const REQUIRED_RIGHTS: &[(&str, Need)] = &[
-    ("/jaeger.api_v2.CollectorService", Need::Right(Right::Insert)),
-    ("/api/traces", Need::Right(Right::Insert)),
-    ("/api/sampling", Need::Right(Right::Insert)),
+/// Permissions required for the paths of the Jaeger receivers.
+pub(crate) const REQUIRED_PERMISSIONS: &[(&str, AccessRequirement)] = &[
+    (
+        "/jaeger.api_v2.CollectorService",
+        AccessRequirement::Permission(Permission::Insert),
+    ),
+    ("/api/traces", AccessRequirement::Permission(Permission::Insert)),
+    ("/api/sampling", AccessRequirement::Permission(Permission::Insert)),
 ];
 
-/// `PostSpans` of Jaeger's service for spans.
-pub(crate) struct PostSpans;
+/// The `JaegerPostSpansRpc` RPC of Jaeger's collector service.
+pub(crate) struct JaegerPostSpansRpc;
 
-/// Jaeger's service for spans.
-pub(crate) type CollectorService = SpanService<PostSpans>;
+/// Jaeger's gRPC collector service.
+pub(crate) type JaegerCollectorService = IngestGrpcService<JaegerPostSpansRpc>;
 
-impl SpanCall for PostSpans {
+impl IngestRpc for JaegerPostSpansRpc {
     const SERVICE: &'static str = "jaeger.api_v2.CollectorService";
     const PATH: &'static str = "/jaeger.api_v2.CollectorService/PostSpans";
-    const KIND: &'static str = "jaeger_grpc";
-    const EXPECTED: &'static str = "expected a Jaeger collector request with the content type application/grpc";
+    const TYPE_LABEL: &'static str = "jaeger_grpc";
+    const NOT_GRPC_MESSAGE: &'static str = "expected a Jaeger collector request with the content type application/grpc";
 
-    fn format() -> Format {
-        Format::Other(&protobuf::PROTOBUF)
+    fn format() -> PayloadFormat {
+        PayloadFormat::Translated(&protobuf::PROTOBUF)
     }
 
-    fn answer(report: Report) -> Result<Vec<u8>, InsertError> {
-        report.unless_all_is_lost().map(|_| Vec::new())
+    fn encode_response(report: IngestReport) -> Result<Vec<u8>, InsertError> {
+        report.fail_if_all_rejected().map(|_| Vec::new())
     }
 }

@@ -1,91 +1,93 @@
-//! A Jaeger span into OTLP, as the OpenTelemetry Collector translates it: what OpenTracing says in tags becomes a field.
+//! Converts a Jaeger span to OTLP the same way as the OpenTelemetry Collector: OpenTracing tags with a special meaning
+//! become OTLP fields.
 
-use crate::otlp::validate::Reason;
-use crate::translate::{RequestBuilder, Tag, TagValue, last_of_each_key, write_attributes};
+use crate::otlp::validate::SpanRejectReason;
+use crate::translate::{BorrowedTag, BorrowedTagValue, OtlpRequestBuilder, dedup_keep_last, write_attributes};
 use common::ids::{SpanId, TraceId};
 use common::otlp::write::MessageWriter;
 use common::span::{SpanKind, StatusCode};
 
-/// A span as the readers of both wire formats find it.
+/// A span as decoded from either Thrift or protobuf.
 #[derive(Default)]
-pub(super) struct JaegerSpan<'a> {
+pub(super) struct DecodedJaegerSpan<'a> {
     pub(super) trace_id: TraceId,
     pub(super) span_id: SpanId,
-    /// Zero if there is none; only Thrift has it in a field, elsewhere it is a reference
+    /// Zero if absent. Only Thrift has a parent field; protobuf uses a reference.
     pub(super) parent: SpanId,
-    pub(super) references: Vec<Reference>,
+    pub(super) references: Vec<JaegerSpanRef>,
     pub(super) name: &'a [u8],
     pub(super) flags: u32,
-    /// Nanoseconds since 1970
+    /// Start time in Unix nanoseconds.
     pub(super) start: u64,
-    /// Nanoseconds
+    /// Duration in nanoseconds.
     pub(super) duration: u64,
-    pub(super) tags: Vec<Tag<'a>>,
-    /// What Jaeger found wrong with it
+    pub(super) tags: Vec<BorrowedTag<'a>>,
+    /// Warnings that Jaeger attached to the span.
     pub(super) warnings: Vec<&'a [u8]>,
-    /// Fields of the OTLP span that [`Self::add_event`] has written
+    /// Encoded OTLP event fields, written by [`Self::add_event`].
     events: MessageWriter,
-    /// Whether one of its lists is longer than what was read of it
-    pub(super) is_cut: bool,
+    /// True if one of the span's lists exceeded the limit and was not read completely.
+    pub(super) is_truncated: bool,
 }
 
+/// A reference to another span: `follows_from` if `follows` is set, otherwise `child_of`.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Reference {
+pub(super) struct JaegerSpanRef {
     pub(super) trace_id: TraceId,
     pub(super) span_id: SpanId,
     pub(super) follows: bool,
 }
 
-/// The bit of Jaeger's and OTLP's flags that says that a span was sampled.
-const SAMPLED: u32 = 1;
+/// The "sampled" bit in both Jaeger's and OTLP's span flags.
+const SAMPLED_FLAG: u32 = 1;
 
-/// Where Jaeger keeps the warnings of a span.
-const WARNINGS: &[u8] = b"@jaeger@warnings";
+/// Attribute key under which Jaeger stores the warnings of a span.
+const WARNINGS_KEY: &[u8] = b"@jaeger@warnings";
 
-/// Most spans have no more tags than this.
-const USUAL: usize = 16;
+/// Initial capacity of the tag list. Most spans have no more tags than this.
+const TYPICAL_TAG_COUNT: usize = 16;
 
-const TOO_LONG: &str = "a span has more tags, references or warnings than --insert.maxAttributesPerSpan";
+const TOO_MANY_TAGS_MESSAGE: &str = "a span has more tags, references or warnings than --insert.maxAttributesPerSpan";
 
-impl JaegerSpan<'_> {
-    /// One that nothing is known of yet.
+impl DecodedJaegerSpan<'_> {
+    /// Creates an empty span.
     pub(super) fn new() -> Self {
         Self {
-            tags: Vec::with_capacity(USUAL),
+            tags: Vec::with_capacity(TYPICAL_TAG_COUNT),
             ..Self::default()
         }
     }
 
-    /// Adds a log: of its `fields`, `event` is the name.
-    pub(super) fn add_event(&mut self, time: u64, mut fields: Vec<Tag<'_>>) {
+    /// Adds a Jaeger log as an event. The `event` entry of `fields` becomes the event name.
+    pub(super) fn add_event(&mut self, time: u64, mut fields: Vec<BorrowedTag<'_>>) {
         if time == 0 && fields.is_empty() {
-            // It says nothing. In Thrift it can be a single byte, of which an event would make eleven.
+            // Skip empty logs. One takes a single byte in Thrift but would take eleven as an event.
             return;
         }
-        last_of_each_key(&mut fields);
-        let mut fields = Tags(fields);
+        dedup_keep_last(&mut fields);
+        let mut fields = JaegerTags(fields);
         let out = &mut self.events;
         let open = out.open(11);
         out.fixed64(1, time);
-        if let Some(name) = fields.take_text(b"event") {
+        if let Some(name) = fields.take_string(b"event") {
             out.bytes(2, name);
         }
         write_attributes(out, 3, &fields.0);
         out.close(open);
     }
 
-    /// Adds it to a request, below the resource of its process.
-    pub(super) fn add_to(mut self, resource: &[u8], request: &mut RequestBuilder) {
-        if self.is_cut {
-            // Without some of its tags it would look whole.
-            return request.leave_out(Reason::TooManyAttributes, &TOO_LONG);
+    /// Adds the span to a request, under the resource of its process.
+    pub(super) fn add_to(mut self, resource: &[u8], request: &mut OtlpRequestBuilder) {
+        if self.is_truncated {
+            // Reject the span, because it would look complete although tags are missing.
+            return request.reject_span(SpanRejectReason::TooManyAttributes, &TOO_MANY_TAGS_MESSAGE);
         }
-        last_of_each_key(&mut self.tags);
-        let mut tags = Tags(std::mem::take(&mut self.tags));
-        let kind = tags.take(b"span.kind").and_then(kind).unwrap_or_default();
-        let status = tags.status(kind);
-        let trace_state = tags.take_text(b"w3c.tracestate");
-        let scope = tags.scope();
+        dedup_keep_last(&mut self.tags);
+        let mut tags = JaegerTags(std::mem::take(&mut self.tags));
+        let kind = tags.take(b"span.kind").and_then(parse_kind).unwrap_or_default();
+        let status = tags.take_status(kind);
+        let trace_state = tags.take_string(b"w3c.tracestate");
+        let scope = tags.take_scope();
         request.add(resource, &scope, |out| {
             self.write_ids(out);
             if let Some(trace_state) = trace_state {
@@ -106,13 +108,13 @@ impl JaegerSpan<'_> {
                 out.varint(3, i64::from(code.0).cast_unsigned());
                 out.close(open);
             }
-            if self.flags & SAMPLED != 0 {
-                out.fixed32(16, SAMPLED);
+            if self.flags & SAMPLED_FLAG != 0 {
+                out.fixed32(16, SAMPLED_FLAG);
             }
         });
     }
 
-    /// Its own ids, that of its parent, and links to the others that it refers to.
+    /// Writes the span's own IDs, its parent ID, and links for its other references.
     fn write_ids(&self, out: &mut MessageWriter) {
         out.bytes(1, &self.trace_id.0);
         out.bytes(2, &self.span_id.0);
@@ -121,28 +123,30 @@ impl JaegerSpan<'_> {
             out.bytes(4, &parent.0);
         }
         for reference in &self.references {
-            // The parent needs no link, unless the span only follows from it: nothing else would tell.
+            // The parent needs no link unless the reference is `follows_from`, which would otherwise be lost.
             if reference.follows || reference.span_id != parent {
                 write_link(out, reference);
             }
         }
     }
 
-    /// The first span of the same trace that it is a child of, else the first that it follows from.
+    /// Returns the parent ID: the parent field if set, else the first `child_of` reference in the same trace, else the
+    /// first `follows_from` reference.
     fn parent(&self) -> SpanId {
         if !self.parent.is_zero() {
             return self.parent;
         }
-        let of_kind = |follows: bool| {
-            let is_it = |reference: &&Reference| reference.follows == follows && reference.trace_id == self.trace_id;
-            self.references.iter().find(is_it)
+        let find_reference = |follows: bool| {
+            let matches =
+                |reference: &&JaegerSpanRef| reference.follows == follows && reference.trace_id == self.trace_id;
+            self.references.iter().find(matches)
         };
-        let found = of_kind(false).or_else(|| of_kind(true));
+        let found = find_reference(false).or_else(|| find_reference(true));
         found.map(|reference| reference.span_id).unwrap_or_default()
     }
 }
 
-fn write_link(out: &mut MessageWriter, reference: &Reference) {
+fn write_link(out: &mut MessageWriter, reference: &JaegerSpanRef) {
     let open = out.open(13);
     out.bytes(1, &reference.trace_id.0);
     out.bytes(2, &reference.span_id.0);
@@ -151,21 +155,21 @@ fn write_link(out: &mut MessageWriter, reference: &Reference) {
     } else {
         b"child_of"
     };
-    let kind = Tag {
+    let kind = BorrowedTag {
         key: b"opentracing.ref_type",
-        value: TagValue::Text(kind),
+        value: BorrowedTagValue::Text(kind),
     };
     write_attributes(out, 4, &[kind]);
     out.close(open);
 }
 
-/// The warnings that Jaeger gave a span, as it keeps them itself.
+/// Writes the span's warnings as an array attribute, as Jaeger itself does.
 fn write_warnings(out: &mut MessageWriter, warnings: &[&[u8]]) {
     if warnings.is_empty() {
         return;
     }
     let pair = out.open(9);
-    out.bytes(1, WARNINGS);
+    out.bytes(1, WARNINGS_KEY);
     let value = out.open(2);
     let list = out.open(5);
     for warning in warnings {
@@ -178,24 +182,24 @@ fn write_warnings(out: &mut MessageWriter, warnings: &[&[u8]]) {
     out.close(pair);
 }
 
-/// A resource: the process that a span comes from.
-pub(super) fn resource(service: &[u8], tags: Vec<Tag<'_>>) -> Vec<u8> {
-    let client = tags.iter().rev().find(|tag| tag.key == b"jaeger.version");
-    let client = client.and_then(|tag| tag.value.text());
-    let client = client.map(|version| [b"Jaeger-", version].concat());
-    let named = |key: &'static [u8], text| Tag {
+/// Encodes the Jaeger process of a span as an OTLP resource.
+pub(super) fn encode_resource(service: &[u8], tags: Vec<BorrowedTag<'_>>) -> Vec<u8> {
+    let client_version = tags.iter().rev().find(|tag| tag.key == b"jaeger.version");
+    let client_version = client_version.and_then(|tag| tag.value.as_text());
+    let client_version = client_version.map(|version| [b"Jaeger-", version].concat());
+    let string_tag = |key: &'static [u8], text| BorrowedTag {
         key,
-        value: TagValue::Text(text),
+        value: BorrowedTagValue::Text(text),
     };
-    let mut all: Vec<Tag<'_>> = Vec::with_capacity(tags.len() + 2);
+    let mut attributes: Vec<BorrowedTag<'_>> = Vec::with_capacity(tags.len() + 2);
     if !service.is_empty() {
-        all.push(named(b"service.name", service));
+        attributes.push(string_tag(b"service.name", service));
     }
     let has_host = tags.iter().any(|tag| tag.key == b"host.name");
-    all.extend(
+    attributes.extend(
         tags.into_iter()
             .filter(|tag| tag.key != b"jaeger.version")
-            .map(|tag| Tag {
+            .map(|tag| BorrowedTag {
                 key: match tag.key {
                     b"hostname" if !has_host => b"host.name",
                     key => key,
@@ -203,66 +207,71 @@ pub(super) fn resource(service: &[u8], tags: Vec<Tag<'_>>) -> Vec<u8> {
                 ..tag
             }),
     );
-    if let Some(client) = &client {
-        all.push(named(b"opencensus.exporterversion", client));
+    if let Some(client_version) = &client_version {
+        attributes.push(string_tag(b"opencensus.exporterversion", client_version));
     }
-    last_of_each_key(&mut all);
+    dedup_keep_last(&mut attributes);
     let mut out = MessageWriter::default();
-    write_attributes(&mut out, 1, &all);
+    write_attributes(&mut out, 1, &attributes);
     out.finish()
 }
 
-fn kind(value: TagValue<'_>) -> Option<SpanKind> {
-    let name = std::str::from_utf8(value.text()?).ok()?;
+fn parse_kind(value: BorrowedTagValue<'_>) -> Option<SpanKind> {
+    let name = std::str::from_utf8(value.as_text()?).ok()?;
     SpanKind::from_name(name).filter(|_| name != "unspecified")
 }
 
-/// Tags of which some become fields.
-struct Tags<'a>(Vec<Tag<'a>>);
+/// The tags of a span, from which those that map to OTLP fields are extracted.
+struct JaegerTags<'a>(Vec<BorrowedTag<'a>>);
 
-impl<'a> Tags<'a> {
-    fn get(&self, key: &[u8]) -> Option<TagValue<'a>> {
+impl<'a> JaegerTags<'a> {
+    fn get(&self, key: &[u8]) -> Option<BorrowedTagValue<'a>> {
         self.0.iter().find(|tag| tag.key == key).map(|tag| tag.value)
     }
 
-    fn take(&mut self, key: &[u8]) -> Option<TagValue<'a>> {
-        let place = self.0.iter().position(|tag| tag.key == key)?;
-        Some(self.0.remove(place).value)
+    fn take(&mut self, key: &[u8]) -> Option<BorrowedTagValue<'a>> {
+        let index = self.0.iter().position(|tag| tag.key == key)?;
+        Some(self.0.remove(index).value)
     }
 
-    fn take_text(&mut self, key: &[u8]) -> Option<&'a [u8]> {
-        self.get(key)?.text()?;
-        self.take(key)?.text()
+    fn take_string(&mut self, key: &[u8]) -> Option<&'a [u8]> {
+        self.get(key)?.as_text()?;
+        self.take(key)?.as_text()
     }
 
-    /// The first of three conventions that says something; the tags of the first two go.
-    fn status(&mut self, kind: SpanKind) -> Option<(StatusCode, Option<&'a [u8]>)> {
-        let failed = self.get(b"error") == Some(TagValue::Bool(true));
+    /// Derives the status from the first convention that applies: `error`, `otel.status_code`, then `http.status_code`.
+    /// The tags of the first two are removed.
+    fn take_status(&mut self, kind: SpanKind) -> Option<(StatusCode, Option<&'a [u8]>)> {
+        let failed = self.get(b"error") == Some(BorrowedTagValue::Bool(true));
         let code = self.take(b"otel.status_code");
         if failed {
             self.take(b"error");
         }
-        let named = code.and_then(TagValue::text).map(<[u8]>::to_ascii_uppercase);
-        let code = match named.as_deref() {
+        let code_name = code.and_then(BorrowedTagValue::as_text).map(<[u8]>::to_ascii_uppercase);
+        let code = match code_name.as_deref() {
             _ if failed => StatusCode::ERROR,
             Some(b"ERROR") => StatusCode::ERROR,
             Some(b"OK") => StatusCode::OK,
             Some(_) => StatusCode::UNSET,
             None => {
-                let code = self.of_http(kind)?;
-                return Some((code, self.get(b"http.status_message").and_then(TagValue::text)));
+                let code = self.status_from_http(kind)?;
+                return Some((
+                    code,
+                    self.get(b"http.status_message").and_then(BorrowedTagValue::as_text),
+                ));
             }
         };
-        let told = self.take_text(b"otel.status_description");
-        let of_http = || self.get(b"http.status_message").and_then(TagValue::text);
-        Some((code, told.or_else(|| of_http().filter(|_| failed))))
+        let description = self.take_string(b"otel.status_description");
+        let http_message = || self.get(b"http.status_message").and_then(BorrowedTagValue::as_text);
+        Some((code, description.or_else(|| http_message().filter(|_| failed))))
     }
 
-    /// A server is not at fault for a bad request.
-    fn of_http(&self, kind: SpanKind) -> Option<StatusCode> {
-        let code = self.get(b"http.status_code")?.int()?;
+    /// Derives the status from the HTTP status code. A 4xx code is not an error for a server span.
+    fn status_from_http(&self, kind: SpanKind) -> Option<StatusCode> {
+        let code = self.get(b"http.status_code")?.to_int()?;
         match code {
-            // An oddity of the Collector. A span has the same status whichever way it takes.
+            // A quirk of the Collector, reproduced so that a span gets the same status whether or not it passes through
+            // one.
             399 => Some(StatusCode::ERROR),
             100..400 => None,
             400..500 if kind == SpanKind::SERVER => None,
@@ -270,12 +279,12 @@ impl<'a> Tags<'a> {
         }
     }
 
-    /// The message of the scope, which OpenTelemetry's exporters for Jaeger put into tags.
-    fn scope(&mut self) -> Vec<u8> {
+    /// Extracts and encodes the instrumentation scope, which OpenTelemetry's Jaeger exporters store in tags.
+    fn take_scope(&mut self) -> Vec<u8> {
         let mut out = MessageWriter::default();
-        if let Some(name) = self.take_text(b"otel.scope.name") {
+        if let Some(name) = self.take_string(b"otel.scope.name") {
             out.bytes(1, name);
-            if let Some(version) = self.take_text(b"otel.scope.version") {
+            if let Some(version) = self.take_string(b"otel.scope.version") {
                 out.bytes(2, version);
             }
         }

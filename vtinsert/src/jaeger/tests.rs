@@ -1,9 +1,9 @@
-//! Requests as Jaeger's clients make them, and what OTLP becomes of them.
+//! Tests of the translation of Jaeger requests to OTLP.
 
 use super::protobuf::PROTOBUF;
 use super::thrift::{BINARY_CALL, COMPACT_CALL, THRIFT};
-use crate::thrift::Form;
-use crate::thrift::testing::{self, Item, call};
+use crate::thrift::ThriftProtocol;
+use crate::thrift::testing::{self, ThriftTestValue, encode_call};
 use common::otlp::decode;
 use common::otlp::write::MessageWriter;
 use common::span::{Span, SpanKind, StatusCode};
@@ -13,7 +13,7 @@ const TRACE: [u8; 16] = [7; 16];
 const OTHER_TRACE: [u8; 16] = [8; 16];
 
 #[derive(Clone, Copy)]
-enum Value {
+enum TestTagValue {
     Text(&'static str),
     Bool(bool),
     Int(i64),
@@ -21,9 +21,9 @@ enum Value {
     Bytes(&'static [u8]),
 }
 
-use Value::{Bool, Bytes, Double, Int, Text};
+use TestTagValue::{Bool, Bytes, Double, Int, Text};
 
-fn write_tags(out: &mut MessageWriter, field: u32, tags: &[(&str, Value)]) {
+fn write_tags(out: &mut MessageWriter, field: u32, tags: &[(&str, TestTagValue)]) {
     for (key, value) in tags {
         let open = out.open(field);
         out.bytes(1, key.as_bytes());
@@ -57,15 +57,15 @@ fn write_time(out: &mut MessageWriter, field: u32, seconds: u64, nanos: u64) {
     out.close(open);
 }
 
-fn write_process(out: &mut MessageWriter, field: u32, service: &str, tags: &[(&str, Value)]) {
+fn write_process(out: &mut MessageWriter, field: u32, service: &str, tags: &[(&str, TestTagValue)]) {
     let open = out.open(field);
     out.bytes(1, service.as_bytes());
     write_tags(out, 2, tags);
     out.close(open);
 }
 
-/// One span in a batch of the service `shop`, with what `more` writes into it.
-fn translated(more: impl FnOnce(&mut MessageWriter)) -> Span {
+/// Translates a batch with one span of the service `shop`. `write_fields` adds further fields to the span.
+fn translate_span(write_fields: impl FnOnce(&mut MessageWriter)) -> Span {
     let mut out = MessageWriter::default();
     let batch = out.open(1);
     let span = out.open(1);
@@ -74,7 +74,7 @@ fn translated(more: impl FnOnce(&mut MessageWriter)) -> Span {
     out.bytes(3, b"GET /");
     write_time(&mut out, 6, 1_700_000_000, 5);
     write_time(&mut out, 7, 1, 7);
-    more(&mut out);
+    write_fields(&mut out);
     out.close(span);
     write_process(
         &mut out,
@@ -83,12 +83,12 @@ fn translated(more: impl FnOnce(&mut MessageWriter)) -> Span {
         &[("hostname", Text("a")), ("jaeger.version", Text("Go-2"))],
     );
     out.close(batch);
-    let read = (PROTOBUF.translate)(&out.finish(), 100).unwrap();
-    decode::spans(&read.otlp).unwrap().pop().unwrap()
+    let translated = (PROTOBUF.translate)(&out.finish(), 100).unwrap();
+    decode::spans(&translated.otlp).unwrap().pop().unwrap()
 }
 
-fn with_tags(tags: &[(&str, Value)]) -> Span {
-    translated(|out| write_tags(out, 8, tags))
+fn with_tags(tags: &[(&str, TestTagValue)]) -> Span {
+    translate_span(|out| write_tags(out, 8, tags))
 }
 
 fn keys(attributes: &[Attribute]) -> Vec<&str> {
@@ -96,8 +96,8 @@ fn keys(attributes: &[Attribute]) -> Vec<&str> {
 }
 
 #[test]
-fn a_span_keeps_what_it_says() {
-    let span = translated(|out| {
+fn span_fields_are_preserved() {
+    let span = translate_span(|out| {
         out.varint(5, 3);
         write_tags(
             out,
@@ -150,8 +150,8 @@ fn a_span_keeps_what_it_says() {
 
 #[test]
 fn tags_become_kind_and_status() {
-    type Tags = &'static [(&'static str, Value)];
-    let cases: &[(Tags, _, _, _, &[&str])] = &[
+    type TestTags = &'static [(&'static str, TestTagValue)];
+    let cases: &[(TestTags, _, _, _, &[&str])] = &[
         (
             &[
                 ("span.kind", Text("server")),
@@ -262,18 +262,18 @@ fn tags_become_kind_and_status() {
             &["http.status_code", "error"],
         ),
     ];
-    for (tags, kind, status, message, left) in cases {
+    for (tags, kind, status, message, remaining_keys) in cases {
         let span = with_tags(tags);
-        let of = keys(&span.attributes);
+        let actual_keys = keys(&span.attributes);
         assert_eq!(
-            (span.kind, span.status_code, &*span.status_message, &*of),
-            (*kind, *status, *message, *left)
+            (span.kind, span.status_code, &*span.status_message, &*actual_keys),
+            (*kind, *status, *message, *remaining_keys)
         );
     }
 }
 
 #[test]
-fn the_scope_and_the_trace_state_leave_the_tags() {
+fn scope_and_trace_state_are_extracted_from_tags() {
     let span = with_tags(&[
         ("otel.scope.name", Text("lib")),
         ("otel.scope.version", Text("2")),
@@ -291,7 +291,7 @@ fn the_scope_and_the_trace_state_leave_the_tags() {
 #[test]
 fn references_become_the_parent_and_links() {
     let span = |references: &[([u8; 16], u8, u64)]| {
-        let span = translated(|out| {
+        let span = translate_span(|out| {
             for (trace, id, follows) in references {
                 let open = out.open(4);
                 out.bytes(1, trace);
@@ -317,24 +317,25 @@ fn references_become_the_parent_and_links() {
 
 #[test]
 fn a_span_may_have_a_process_of_its_own_or_none() {
-    let span = translated(|out| write_process(out, 10, "mail", &[("hostname", Text("b")), ("host.name", Text("c"))]));
+    let span =
+        translate_span(|out| write_process(out, 10, "mail", &[("hostname", Text("b")), ("host.name", Text("c"))]));
     assert_eq!(span.resource.service_name(), "mail");
     assert_eq!(
         keys(&span.resource.attributes),
         ["service.name", "hostname", "host.name"]
     );
     let none = "OTLPResourceNoServiceName";
-    let span = translated(|out| write_process(out, 10, none, &[]));
+    let span = translate_span(|out| write_process(out, 10, none, &[]));
     assert!(span.resource.attributes.is_empty());
-    // The Collector loses these.
-    let span = translated(|out| write_process(out, 10, none, &[("zone", Text("a"))]));
+    // The Collector drops these tags.
+    let span = translate_span(|out| write_process(out, 10, none, &[("zone", Text("a"))]));
     assert_eq!(span.resource.attributes, [Attribute::new("zone", "a")]);
-    let span = translated(|out| write_process(out, 10, "mail", &[("service.name", Text("post"))]));
+    let span = translate_span(|out| write_process(out, 10, "mail", &[("service.name", Text("post"))]));
     assert_eq!(span.resource.attributes, [Attribute::new("service.name", "post")]);
 }
 
 #[test]
-fn a_span_that_cannot_be_read_costs_no_other() {
+fn unreadable_span_does_not_affect_other_spans() {
     let mut out = MessageWriter::default();
     let batch = out.open(1);
     out.bytes(1, b"\xff");
@@ -343,15 +344,15 @@ fn a_span_that_cannot_be_read_costs_no_other() {
     out.bytes(2, &[1; 8]);
     out.close(span);
     out.close(batch);
-    let read = (PROTOBUF.translate)(&out.finish(), 100).unwrap();
-    let ids: Vec<_> = decode::spans(&read.otlp)
+    let translated = (PROTOBUF.translate)(&out.finish(), 100).unwrap();
+    let ids: Vec<_> = decode::spans(&translated.otlp)
         .unwrap()
         .iter()
         .map(|span| span.trace_id.0)
         .collect();
-    // A short trace id is the end of one.
+    // An 8-byte trace ID becomes the low half of the full ID.
     assert_eq!(ids, [<[u8; 16]>::try_from([[0; 8], [9; 8]].concat()).unwrap()]);
-    assert_eq!(read.rejections.to_string(), "1 span: not valid protobuf");
+    assert_eq!(translated.rejections.to_string(), "1 span: not valid protobuf");
     assert!((PROTOBUF.translate)(b"\x0a\xff", 100).is_err());
 }
 
@@ -366,18 +367,18 @@ fn a_span_with_too_many_tags_is_rejected_whatever_their_keys() {
     out.close(span);
     out.close(batch);
     let message = out.finish();
-    let read = |most| (PROTOBUF.translate)(&message, most).unwrap();
-    assert_eq!(decode::spans(&read(5).otlp).unwrap()[0].trace_id.0, TRACE);
-    let cut = read(4);
-    assert!(decode::spans(&cut.otlp).unwrap().is_empty());
+    let translate = |max_attributes| (PROTOBUF.translate)(&message, max_attributes).unwrap();
+    assert_eq!(decode::spans(&translate(5).otlp).unwrap()[0].trace_id.0, TRACE);
+    let over_limit = translate(4);
+    assert!(decode::spans(&over_limit.otlp).unwrap().is_empty());
     assert_eq!(
-        cut.rejections.to_string(),
+        over_limit.rejections.to_string(),
         "1 span: more attributes than --insert.maxAttributesPerSpan"
     );
 }
 
 #[test]
-fn kinds_are_those_of_opentelemetry_in_small_letters() {
+fn span_kinds_use_lowercase_opentelemetry_names() {
     for (name, kind) in [
         ("client", SpanKind::CLIENT),
         ("server", SpanKind::SERVER),
@@ -392,61 +393,68 @@ fn kinds_are_those_of_opentelemetry_in_small_letters() {
     }
 }
 
-/// A batch of Jaeger in Thrift with one span.
-fn batch() -> Item {
-    let tag = |key: &str, kind: i32, place: u8, value: Item| {
-        Item::Struct(vec![(1, Item::text(key)), (2, Item::I32(kind)), (place, value)])
+/// Builds a Jaeger Thrift batch with one span.
+fn batch() -> ThriftTestValue {
+    let tag = |key: &str, kind: i32, field_id: u8, value: ThriftTestValue| {
+        ThriftTestValue::Struct(vec![
+            (1, ThriftTestValue::string(key)),
+            (2, ThriftTestValue::I32(kind)),
+            (field_id, value),
+        ])
     };
     let tags = vec![
-        tag("t", 0, 3, Item::text("x")),
-        tag("d", 1, 4, Item::Double(0.5)),
-        tag("error", 2, 5, Item::Bool(true)),
-        tag("l", 3, 6, Item::I64(-1)),
-        tag("b", 4, 7, Item::Bytes(vec![0])),
-        tag("otel.scope.name", 0, 3, Item::text("lib")),
-        tag("w3c.tracestate", 0, 3, Item::text("a=b")),
+        tag("t", 0, 3, ThriftTestValue::string("x")),
+        tag("d", 1, 4, ThriftTestValue::Double(0.5)),
+        tag("error", 2, 5, ThriftTestValue::Bool(true)),
+        tag("l", 3, 6, ThriftTestValue::I64(-1)),
+        tag("b", 4, 7, ThriftTestValue::Bytes(vec![0])),
+        tag("otel.scope.name", 0, 3, ThriftTestValue::string("lib")),
+        tag("w3c.tracestate", 0, 3, ThriftTestValue::string("a=b")),
     ];
-    let log = Item::Struct(vec![
-        (1, Item::I64(1_700_000_000_000_002)),
-        (2, Item::List(vec![tag("event", 0, 3, Item::text("retry"))])),
+    let log = ThriftTestValue::Struct(vec![
+        (1, ThriftTestValue::I64(1_700_000_000_000_002)),
+        (
+            2,
+            ThriftTestValue::List(vec![tag("event", 0, 3, ThriftTestValue::string("retry"))]),
+        ),
     ]);
-    let reference = Item::Struct(vec![
-        (1, Item::I32(1)),
-        (2, Item::I64(5)),
-        (3, Item::I64(0)),
-        (4, Item::I64(77)),
+    let reference = ThriftTestValue::Struct(vec![
+        (1, ThriftTestValue::I32(1)),
+        (2, ThriftTestValue::I64(5)),
+        (3, ThriftTestValue::I64(0)),
+        (4, ThriftTestValue::I64(77)),
     ]);
-    let span = Item::Struct(vec![
-        (1, Item::I64(5)),
-        (2, Item::I64(0)),
-        (3, Item::I64(-2)),
-        (4, Item::I64(3)),
-        (5, Item::text("GET /")),
-        (6, Item::List(vec![reference])),
-        (7, Item::I32(1)),
-        (8, Item::I64(1_700_000_000_000_001)),
-        (9, Item::I64(10)),
-        (10, Item::List(tags)),
-        (11, Item::List(vec![log])),
+    let span = ThriftTestValue::Struct(vec![
+        (1, ThriftTestValue::I64(5)),
+        (2, ThriftTestValue::I64(0)),
+        (3, ThriftTestValue::I64(-2)),
+        (4, ThriftTestValue::I64(3)),
+        (5, ThriftTestValue::string("GET /")),
+        (6, ThriftTestValue::List(vec![reference])),
+        (7, ThriftTestValue::I32(1)),
+        (8, ThriftTestValue::I64(1_700_000_000_000_001)),
+        (9, ThriftTestValue::I64(10)),
+        (10, ThriftTestValue::List(tags)),
+        (11, ThriftTestValue::List(vec![log])),
     ]);
-    let process = Item::Struct(vec![(1, Item::text("shop"))]);
-    let stats = Item::Struct(vec![(1, Item::I64(0))]);
-    Item::Struct(vec![
+    let process = ThriftTestValue::Struct(vec![(1, ThriftTestValue::string("shop"))]);
+    let stats = ThriftTestValue::Struct(vec![(1, ThriftTestValue::I64(0))]);
+    ThriftTestValue::Struct(vec![
         (1, process),
-        (2, Item::List(vec![span])),
-        (3, Item::I64(9)),
+        (2, ThriftTestValue::List(vec![span])),
+        (3, ThriftTestValue::I64(9)),
         (4, stats),
     ])
 }
 
 #[test]
-fn thrift_says_the_same() {
-    let arguments = Item::Struct(vec![(1, batch())]);
-    let call = |form| call("emitBatch", &arguments, form);
+fn thrift_formats_are_translated_like_protobuf() {
+    let arguments = ThriftTestValue::Struct(vec![(1, batch())]);
+    let call = |form| encode_call("emitBatch", &arguments, form);
     for otlp in [
-        (THRIFT.translate)(&batch().to_bytes(Form::Binary), 100),
-        (BINARY_CALL.translate)(&call(Form::Binary), 100),
-        (COMPACT_CALL.translate)(&call(Form::Compact), 100),
+        (THRIFT.translate)(&batch().to_bytes(ThriftProtocol::Binary), 100),
+        (BINARY_CALL.translate)(&call(ThriftProtocol::Binary), 100),
+        (COMPACT_CALL.translate)(&call(ThriftProtocol::Compact), 100),
     ] {
         let span = decode::spans(&otlp.unwrap().otlp).unwrap().pop().unwrap();
         assert_eq!(u128::from_be_bytes(span.trace_id.0), 5);
@@ -473,8 +481,12 @@ fn thrift_says_the_same() {
         assert_eq!((&*span.events[0].name, span.links[0].span_id.0[7]), ("retry", 77));
         assert_eq!(span.resource.service_name(), "shop");
     }
-    assert!((COMPACT_CALL.translate)(&call(Form::Binary), 100).is_err());
-    let zipkin = testing::call("emitZipkinBatch", &Item::Struct(vec![]), Form::Binary);
+    assert!((COMPACT_CALL.translate)(&call(ThriftProtocol::Binary), 100).is_err());
+    let zipkin = testing::encode_call(
+        "emitZipkinBatch",
+        &ThriftTestValue::Struct(vec![]),
+        ThriftProtocol::Binary,
+    );
     assert_eq!(
         (BINARY_CALL.translate)(&zipkin, 100).unwrap_err(),
         "unknown call \"emitZipkinBatch\""
@@ -482,16 +494,25 @@ fn thrift_says_the_same() {
 }
 
 #[test]
-fn logs_that_say_nothing_take_no_memory() {
-    let span = Item::Struct(vec![(11, Item::List(vec![Item::Struct(Vec::new()); 1000]))]);
-    let batch = Item::Struct(vec![(2, Item::List(vec![span]))]);
-    let read = (THRIFT.translate)(&batch.to_bytes(Form::Binary), 100).unwrap();
-    assert!(decode::spans(&read.otlp).unwrap()[0].events.is_empty());
+fn empty_logs_are_dropped() {
+    let span = ThriftTestValue::Struct(vec![(
+        11,
+        ThriftTestValue::List(vec![ThriftTestValue::Struct(Vec::new()); 1000]),
+    )]);
+    let batch = ThriftTestValue::Struct(vec![(2, ThriftTestValue::List(vec![span]))]);
+    let translated = (THRIFT.translate)(&batch.to_bytes(ThriftProtocol::Binary), 100).unwrap();
+    assert!(decode::spans(&translated.otlp).unwrap()[0].events.is_empty());
 }
 
 #[test]
 fn a_span_in_thrift_with_too_many_tags_is_rejected() {
-    let read = |most| (THRIFT.translate)(&batch().to_bytes(Form::Binary), most).unwrap();
-    assert!(read(7).left_out.is_empty());
-    assert!(read(6).left_out.to_string().contains("--insert.maxAttributesPerSpan"));
+    let translate =
+        |max_attributes| (THRIFT.translate)(&batch().to_bytes(ThriftProtocol::Binary), max_attributes).unwrap();
+    assert!(translate(7).skipped_fields.is_empty());
+    assert!(
+        translate(6)
+            .skipped_fields
+            .to_string()
+            .contains("--insert.maxAttributesPerSpan")
+    );
 }

@@ -1,14 +1,14 @@
-//! Packets of Jaeger's old clients, which send to an agent beside them: one Thrift call in each. Nobody is answered, so that a
-//! packet is lost when there is no place for it.
+//! UDP receiver for legacy Jaeger clients, which send one Thrift call per packet to a local agent. There are no
+//! responses, so a packet is lost if there is no capacity for it.
 
 use super::thrift::{BINARY_CALL, COMPACT_CALL};
-use crate::decompress::Encoding;
-use crate::delivery::{Delivery, Format};
+use crate::decompress::ContentEncoding;
 use crate::error::InsertError;
 use crate::metrics::ProtocolMetrics;
-use crate::receiver::Receiver;
+use crate::prepare::{PayloadFormat, ReceivedRequest};
+use crate::receiver::SpanReceiver;
 use bytes::Bytes;
-use common::http::{Lifecycle, Phase};
+use common::http::{ServerLifecycle, ServerPhase};
 use common::ids::TenantId;
 use std::io;
 use std::net::SocketAddr;
@@ -19,58 +19,67 @@ use tokio::net::UdpSocket;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-/// The most that clients send, and a packet can hold.
-const MOST_BYTES: usize = 65_535;
+/// Maximum packet size that clients send and UDP allows.
+const MAX_PACKET_BYTES: usize = 65_535;
 
-/// Packets that are in memory at a time. A client sends many at once, and the socket itself has room for a few.
-const MOST_PACKETS: usize = 256;
+/// Maximum number of packets held in memory. Clients send in bursts, and the socket buffer holds only a few.
+const MAX_QUEUED_PACKETS: usize = 256;
 
-/// Packets whose spans are stored at a time: the requests of other clients need places, too.
-const STORED_AT_A_TIME: usize = 10;
+/// Maximum number of packets being stored concurrently. This leaves concurrency permits for other clients.
+const MAX_CONCURRENT_PACKETS: usize = 10;
 
-/// After a failure of the socket, which has no cure here.
-const PAUSE: Duration = Duration::from_millis(100);
+/// Delay after a socket error, which cannot be fixed here.
+const SOCKET_ERROR_DELAY: Duration = Duration::from_millis(100);
 
-/// How long the end may take: clients go on sending, and the socket's memory may never be empty.
-const LONGEST_END: Duration = Duration::from_secs(5);
+/// Maximum time to drain the socket at shutdown. Clients keep sending, so its buffer may never become empty.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How the calls of an agent are written.
+/// The Thrift protocol that an agent port expects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum AgentForm {
+pub(crate) enum JaegerAgentProtocol {
     Compact,
     Binary,
 }
 
-/// What an agent was, to clients that have none any more.
-pub(crate) struct Agent {
-    format: Format,
+/// Replaces the Jaeger agent for clients that still send to one.
+pub(crate) struct JaegerUdpAgent {
+    format: PayloadFormat,
     path: &'static str,
-    counts: ProtocolMetrics,
-    receiver: Arc<Receiver>,
-    turns: Semaphore,
+    metrics: ProtocolMetrics,
+    receiver: Arc<SpanReceiver>,
+    concurrency: Semaphore,
 }
 
-impl Agent {
-    pub(crate) fn new(form: AgentForm, receiver: Arc<Receiver>) -> Self {
-        let (format, path, kind) = match form {
-            AgentForm::Compact => (Format::Other(&COMPACT_CALL), "udp/compact", "jaeger_thrift_compact"),
-            AgentForm::Binary => (Format::Other(&BINARY_CALL), "udp/binary", "jaeger_thrift_binary"),
+impl JaegerUdpAgent {
+    pub(crate) fn new(protocol: JaegerAgentProtocol, receiver: Arc<SpanReceiver>) -> Self {
+        let (format, path, type_label) = match protocol {
+            JaegerAgentProtocol::Compact => (
+                PayloadFormat::Translated(&COMPACT_CALL),
+                "udp/compact",
+                "jaeger_thrift_compact",
+            ),
+            JaegerAgentProtocol::Binary => (
+                PayloadFormat::Translated(&BINARY_CALL),
+                "udp/binary",
+                "jaeger_thrift_binary",
+            ),
         };
         Self {
             format,
             path,
-            counts: ProtocolMetrics::new(path, kind, "thrift"),
+            metrics: ProtocolMetrics::new(path, type_label, "thrift"),
             receiver,
-            turns: Semaphore::new(STORED_AT_A_TIME),
+            concurrency: Semaphore::new(MAX_CONCURRENT_PACKETS),
         }
     }
 
-    /// Stores the spans of packets. When `lifecycle` drains, those that have arrived are the last ones.
-    pub(crate) async fn serve(self, socket: UdpSocket, lifecycle: Lifecycle) {
+    /// Receives packets and stores their spans. When `lifecycle` starts draining, it stores the packets already
+    /// received and returns.
+    pub(crate) async fn serve(self, socket: UdpSocket, lifecycle: ServerLifecycle) {
         let agent = Arc::new(self);
         let mut packets = JoinSet::new();
-        let mut buffer = vec![0; MOST_BYTES];
-        let mut draining = pin!(lifecycle.reached(Phase::Draining));
+        let mut buffer = vec![0; MAX_PACKET_BYTES];
+        let mut draining = pin!(lifecycle.reached(ServerPhase::Draining));
         loop {
             let received = tokio::select! {
                 received = socket.recv_from(&mut buffer) => received,
@@ -79,13 +88,13 @@ impl Agent {
             match received {
                 Ok((length, sender)) => {
                     let packet = buffer.get(..length).unwrap_or_default();
-                    agent.begin(&mut packets, packet, sender).await;
+                    agent.spawn_store(&mut packets, packet, sender).await;
                 }
-                Err(error) => wait_after(&error).await,
+                Err(error) => log_and_back_off(&error).await,
             }
         }
-        let rest = agent.store_rest(socket, packets, buffer);
-        if tokio::time::timeout(LONGEST_END, rest).await.is_err() {
+        let drain = agent.drain_socket(socket, packets, buffer);
+        if tokio::time::timeout(DRAIN_TIMEOUT, drain).await.is_err() {
             tracing::warn!(
                 path = agent.path,
                 "dropped packets from Jaeger clients: they were still arriving at shutdown"
@@ -93,71 +102,72 @@ impl Agent {
         }
     }
 
-    /// Has a packet stored while the next ones are read.
-    async fn begin(self: &Arc<Self>, packets: &mut JoinSet<()>, packet: &[u8], sender: SocketAddr) {
+    /// Stores a packet in a background task, so that reading can continue.
+    async fn spawn_store(self: &Arc<Self>, packets: &mut JoinSet<()>, packet: &[u8], sender: SocketAddr) {
         while packets.try_join_next().is_some() {}
-        if packets.len() >= MOST_PACKETS {
+        if packets.len() >= MAX_QUEUED_PACKETS {
             let _ = packets.join_next().await;
         }
         let (agent, packet) = (self.clone(), Bytes::copy_from_slice(packet));
         packets.spawn(async move { agent.store(packet, sender).await });
     }
 
-    /// The runtime learns of a packet a little late, so the system itself is asked for what is left.
-    async fn store_rest(self: &Arc<Self>, socket: UdpSocket, mut packets: JoinSet<()>, mut buffer: Vec<u8>) {
+    /// Stores the remaining packets. Reads from the OS socket directly, because the runtime learns of new packets
+    /// slightly late.
+    async fn drain_socket(self: &Arc<Self>, socket: UdpSocket, mut packets: JoinSet<()>, mut buffer: Vec<u8>) {
         if let Ok(socket) = socket.into_std() {
             while let Ok((length, sender)) = socket.recv_from(&mut buffer) {
                 let packet = buffer.get(..length).unwrap_or_default();
-                self.begin(&mut packets, packet, sender).await;
+                self.spawn_store(&mut packets, packet, sender).await;
             }
         }
         while packets.join_next().await.is_some() {}
     }
 
     async fn store(&self, packet: Bytes, sender: SocketAddr) {
-        let _turn = self.turns.acquire().await;
-        if let Err(error) = self.take(packet, sender).await {
+        let _permit = self.concurrency.acquire().await;
+        if let Err(error) = self.ingest(packet, sender).await {
             self.receiver.log_loss(sender, self.path, &error);
         }
     }
 
-    async fn take(&self, packet: Bytes, sender: SocketAddr) -> Result<(), InsertError> {
-        self.counts.request();
-        let mut memory = self.receiver.reservation();
+    async fn ingest(&self, packet: Bytes, sender: SocketAddr) -> Result<(), InsertError> {
+        self.metrics.record_request();
+        let mut memory = self.receiver.new_reservation();
         memory.grow_to(packet.len()).await?;
-        let delivery = Delivery {
+        let received = ReceivedRequest {
             tenant: TenantId::default(),
             sender: Some(sender),
             format: self.format,
-            encoding: Encoding::Identity,
+            encoding: ContentEncoding::Identity,
             body: packet,
             memory,
         };
-        self.receiver.deliver(delivery, &self.counts).await.map(drop)
+        self.receiver.ingest(received, &self.metrics).await.map(drop)
     }
 }
 
-async fn wait_after(error: &io::Error) {
+async fn log_and_back_off(error: &io::Error) {
     tracing::warn!(%error, "cannot receive a packet from a Jaeger client");
-    tokio::time::sleep(PAUSE).await;
+    tokio::time::sleep(SOCKET_ERROR_DELAY).await;
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{InsertConfig, TimeWindow};
-    use crate::thrift::Form;
-    use crate::thrift::testing::{Item, call};
+    use crate::config::{InsertConfig, RetentionWindow};
+    use crate::thrift::ThriftProtocol;
+    use crate::thrift::testing::{ThriftTestValue, encode_call};
     use common::contract::{BatchWrite, SpanSink, WriteError};
     use tokio::sync::watch;
 
-    /// Counts the writes that have begun, of which none ends.
-    struct Busy(watch::Sender<usize>);
+    /// A sink that counts started writes and never completes them.
+    struct BlockingSink(watch::Sender<usize>);
 
     #[async_trait::async_trait]
-    impl SpanSink for Busy {
+    impl SpanSink for BlockingSink {
         async fn write(&self, _: BatchWrite) -> Result<(), WriteError> {
-            self.0.send_modify(|begun| *begun += 1);
+            self.0.send_modify(|started| *started += 1);
             std::future::pending().await
         }
     }
@@ -165,26 +175,34 @@ mod tests {
     #[tokio::test]
     async fn packets_are_read_while_others_are_stored() {
         const PACKETS: usize = 3;
-        let sink = Arc::new(Busy(watch::Sender::new(0)));
-        let always = TimeWindow {
+        let sink = Arc::new(BlockingSink(watch::Sender::new(0)));
+        let unlimited = RetentionWindow {
             past: Duration::MAX,
             future: Duration::MAX,
         };
-        let receiver = Receiver::new(InsertConfig::default(), always, sink.clone());
+        let receiver = SpanReceiver::new(InsertConfig::default(), unlimited, sink.clone());
         let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         let addr = socket.local_addr().unwrap();
-        tokio::spawn(Agent::new(AgentForm::Compact, receiver).serve(socket, Lifecycle::new()));
+        tokio::spawn(JaegerUdpAgent::new(JaegerAgentProtocol::Compact, receiver).serve(socket, ServerLifecycle::new()));
 
-        let span = Item::Struct(vec![(1, Item::I64(5)), (3, Item::I64(6)), (8, Item::I64(1))]);
-        let batch = Item::Struct(vec![(2, Item::List(vec![span]))]);
-        let packet = call("emitBatch", &Item::Struct(vec![(1, batch)]), Form::Compact);
+        let span = ThriftTestValue::Struct(vec![
+            (1, ThriftTestValue::I64(5)),
+            (3, ThriftTestValue::I64(6)),
+            (8, ThriftTestValue::I64(1)),
+        ]);
+        let batch = ThriftTestValue::Struct(vec![(2, ThriftTestValue::List(vec![span]))]);
+        let packet = encode_call(
+            "emitBatch",
+            &ThriftTestValue::Struct(vec![(1, batch)]),
+            ThriftProtocol::Compact,
+        );
         let client = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         for _ in 0..PACKETS {
             client.send_to(&packet, addr).await.unwrap();
         }
-        let mut begun = sink.0.subscribe();
-        let all = begun.wait_for(|begun| *begun == PACKETS);
-        tokio::time::timeout(Duration::from_secs(60), all)
+        let mut started = sink.0.subscribe();
+        let all_started = started.wait_for(|started| *started == PACKETS);
+        tokio::time::timeout(Duration::from_secs(60), all_started)
             .await
             .unwrap()
             .unwrap();

@@ -1,9 +1,9 @@
-//! The flags of `vtinsert`: those of its parts, and where it listens.
+//! Command-line flags of `vtinsert`: its listen addresses and the flags of its components.
 
 use crate::cluster::ReplicationConfig;
 use crate::config::InsertConfig;
+use crate::listeners::OtherProtocolsConfig;
 use crate::masking::MaskConfig;
-use crate::ports::OtherProtocolsConfig;
 use clap::{Args, Command};
 use common::config::{ListenAddr, Period};
 use common::http::{ConnectionAgeConfig, HttpConfig};
@@ -60,7 +60,7 @@ pub struct InsertNodeConfig {
     pub logger: LoggerConfig,
 }
 
-/// The program without its flags.
+/// Returns the clap command with the binary's name, version and description, but no flags.
 pub fn command() -> Command {
     Command::new("vtinsert").version(env!("CARGO_PKG_VERSION")).about(
         "Insert node of the vt distributed tracing backend: receives spans and replicates them to the storage nodes",
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_parts_flags_do_not_clash() {
+    fn component_flags_do_not_conflict() {
         InsertNodeConfig::augment_args(command()).debug_assert();
     }
 }

@@ -1,78 +1,85 @@
-//! The program `vtinsert`: watches the cluster, hands a sink over it to the receivers, serves them, and ends in order.
-//! Composition only: it has no logic of its own.
+//! Assembles the `vtinsert` binary: watches the cluster, connects the receivers to a replicated sink, serves them, and
+//! shuts down gracefully. It contains only wiring.
 
 mod config;
 
 pub use config::{InsertNodeConfig, command};
 
 use crate::cluster::ReplicatedSink;
-use crate::config::TimeWindow;
-use crate::intake::Intake;
-use crate::otlp::REQUIRED_RIGHTS;
-use crate::receiver::Receiver;
-use common::access::Needs;
+use crate::config::RetentionWindow;
+use crate::ingest_policy::IngestPolicy;
+use crate::otlp::REQUIRED_PERMISSIONS;
+use crate::receiver::SpanReceiver;
+use common::access::RoutePermissions;
 use common::cluster::ClusterView;
 use common::config::EffectiveFlags;
 use common::http::bind;
 use common::ids::TenantId;
-use common::process::{FrontNode, SetupError};
-use common::telemetry::Metrics;
-use common::tenancy::Quotas;
+use common::process::{FrontendNode, SetupError};
+use common::telemetry::MetricsRegistry;
+use common::tenancy::TenantLimiter;
 use common::time::UnixNanos;
-use common::today::Now;
+use common::today::CurrentTimeBounds;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Runs until SIGTERM or SIGINT; then requests under way are answered. It is healthy once it knows the cluster.
+/// Runs until SIGTERM or SIGINT, then completes in-flight requests. The node is healthy once it has received the
+/// cluster state.
 ///
 /// # Errors
-/// When a socket cannot be bound, a file cannot be read, or no storage node is given.
-pub async fn run(config: InsertNodeConfig, flags: EffectiveFlags, metrics: Metrics) -> Result<(), SetupError> {
-    let masks = config.mask.masks()?;
+/// Fails if a socket cannot be bound, a file cannot be read, or no storage node is configured.
+pub async fn run(config: InsertNodeConfig, flags: EffectiveFlags, metrics: MetricsRegistry) -> Result<(), SetupError> {
+    let masker = config.mask.load_masker()?;
     let http = bind(&config.http_listen_addr).await?;
     let grpc = bind(&config.otlp_grpc_listen_addr).await?;
     let grpc_tls = config.otlp_grpc_tls.server(&config.http.tls)?;
-    let mut node = FrontNode::start(config.storage_nodes, &config.secret, &config.http, flags, metrics)?;
+    let mut node = FrontendNode::start(config.storage_nodes, &config.secret, &config.http, flags, metrics)?;
     node.service.change_limits(|limits| {
-        config.insert.widen(limits);
+        config.insert.raise_connection_limits(limits);
         config.connection_age.apply(limits);
     });
     let sink = Arc::new(ReplicatedSink::new(node.view(), &config.replication));
-    let window = window(node.view(), config.future_retention.into());
+    let policy = ingest_policy_fn(node.view(), config.future_retention.into());
     let tenants = config.tenants.tenants()?;
     node.service.set_tenants(tenants.clone());
-    node.service.set_cross_origin(config.insert.cross_origin());
-    let receiver = Receiver::with_window(config.insert, window, sink, tenants.map(Quotas::new), masks);
+    node.service.set_cors(config.insert.cors_policy());
+    let receiver = SpanReceiver::with_policy(config.insert, policy, sink, tenants.map(TenantLimiter::new), masker);
     let routes = receiver.routes(node.service.lifecycle()).await;
-    let needs = Needs::of(REQUIRED_RIGHTS);
-    node.service.serve(http, routes.clone(), needs.clone())?;
-    node.service.serve_beside("otlp-grpc", grpc, grpc_tls, routes, needs)?;
+    let permissions = RoutePermissions::new(REQUIRED_PERMISSIONS);
+    node.service.serve(http, routes.clone(), permissions.clone())?;
+    node.service
+        .serve_additional("otlp-grpc", grpc, grpc_tls, routes, permissions)?;
     let tls = config.http.tls.server(None)?;
-    let others = &config.other_protocols;
+    let other_protocols = &config.other_protocols;
     let view = node.view();
-    others
+    other_protocols
         .serve(&mut node.service, tls.as_ref(), &receiver, Some(view))
         .await?;
     node.run().await;
     Ok(())
 }
 
-/// By the cluster's retention. While that is not known nothing can be stored, and no span is rejected as too old.
-fn window(view: Arc<dyn ClusterView>, future: Duration) -> impl Fn(TenantId) -> Intake + Send + Sync + 'static {
+/// Returns a function that derives a tenant's ingest policy from the cluster's retention. While the cluster state is
+/// unknown, nothing can be stored and no span is rejected as too old.
+fn ingest_policy_fn(
+    view: Arc<dyn ClusterView>,
+    future: Duration,
+) -> impl Fn(TenantId) -> IngestPolicy + Send + Sync + 'static {
     move |tenant| {
         let clock = UnixNanos::now();
         let Some(state) = view.state() else {
-            return Intake::of_any_age(future, Now::of(clock, None));
+            return IngestPolicy::without_retention(future, CurrentTimeBounds::new(clock, None));
         };
         let past = Duration::from_secs(state.settings.retention_seconds);
-        // Without the cluster's day, a wrong clock here would reject good spans for ever.
-        let now = Now::of(clock, state.today);
-        Intake::new(
-            TimeWindow { past, future },
+        // Take the cluster's current day into account. Otherwise a wrong local clock would permanently reject valid
+        // spans.
+        let now = CurrentTimeBounds::new(clock, state.today);
+        IngestPolicy::new(
+            RetentionWindow { past, future },
             now,
             state.oldest_day,
             state.tenants.get(tenant),
         )
-        .closed_before(state.keeping.closed_before())
+        .with_read_only_before(state.downsampling.closed_before())
     }
 }

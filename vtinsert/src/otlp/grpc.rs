@@ -1,51 +1,51 @@
-//! OTLP/gRPC.
+//! The OTLP/gRPC services for traces and logs.
 
 use super::response;
-use crate::delivery::Format;
 use crate::error::InsertError;
-use crate::grpc::{SpanCall, SpanService};
-use crate::report::Report;
+use crate::grpc::{IngestGrpcService, IngestRpc};
+use crate::prepare::PayloadFormat;
+use crate::report::IngestReport;
 
-/// `Export` of OTLP's service for traces.
-pub(crate) struct Export;
+/// The `OtlpExportTracesRpc` RPC of the OTLP trace service.
+pub(crate) struct OtlpExportTracesRpc;
 
-/// OTLP's service for traces.
-pub(crate) type TraceService = SpanService<Export>;
+/// The OTLP trace service.
+pub(crate) type OtlpTraceService = IngestGrpcService<OtlpExportTracesRpc>;
 
-impl SpanCall for Export {
+impl IngestRpc for OtlpExportTracesRpc {
     const SERVICE: &'static str = "opentelemetry.proto.collector.trace.v1.TraceService";
     const PATH: &'static str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
-    const KIND: &'static str = "opentelemetry_traces_otlpgrpc";
-    const EXPECTED: &'static str =
+    const TYPE_LABEL: &'static str = "opentelemetry_traces_otlpgrpc";
+    const NOT_GRPC_MESSAGE: &'static str =
         "expected a request with the content type application/grpc; over HTTP, send spans to /v1/traces";
 
-    fn format() -> Format {
-        Format::Protobuf
+    fn format() -> PayloadFormat {
+        PayloadFormat::Protobuf
     }
 
-    fn answer(report: Report) -> Result<Vec<u8>, InsertError> {
-        Ok(response::protobuf(&report))
+    fn encode_response(report: IngestReport) -> Result<Vec<u8>, InsertError> {
+        Ok(response::encode_protobuf(&report))
     }
 }
 
-/// `Export` of OTLP's service for logs.
-pub(crate) struct ExportLogs;
+/// The `OtlpExportTracesRpc` RPC of the OTLP logs service.
+pub(crate) struct OtlpExportLogsRpc;
 
-/// OTLP's service for logs.
-pub(crate) type LogsService = SpanService<ExportLogs>;
+/// The OTLP logs service.
+pub(crate) type OtlpLogsService = IngestGrpcService<OtlpExportLogsRpc>;
 
-impl SpanCall for ExportLogs {
+impl IngestRpc for OtlpExportLogsRpc {
     const SERVICE: &'static str = "opentelemetry.proto.collector.logs.v1.LogsService";
     const PATH: &'static str = "/opentelemetry.proto.collector.logs.v1.LogsService/Export";
-    const KIND: &'static str = "opentelemetry_logs_otlpgrpc";
-    const EXPECTED: &'static str =
+    const TYPE_LABEL: &'static str = "opentelemetry_logs_otlpgrpc";
+    const NOT_GRPC_MESSAGE: &'static str =
         "expected a request with the content type application/grpc; over HTTP, send gen_ai.* events to /v1/logs";
 
-    fn format() -> Format {
-        Format::LogsProtobuf
+    fn format() -> PayloadFormat {
+        PayloadFormat::LogsProtobuf
     }
 
-    fn answer(report: Report) -> Result<Vec<u8>, InsertError> {
-        Ok(response::protobuf(&report))
+    fn encode_response(report: IngestReport) -> Result<Vec<u8>, InsertError> {
+        Ok(response::encode_protobuf(&report))
     }
 }

@@ -1,13 +1,14 @@
-//! OTLP/HTTP (opentelemetry.io/docs/specs/otlp, "OTLP/HTTP"): requests into deliveries, outcomes into responses.
+//! The OTLP/HTTP receiver (opentelemetry.io/docs/specs/otlp, "OTLP/HTTP"): routes requests to the ingest path and
+//! builds the responses.
 
-use super::other_signals::{SERVICES, Signal, refuse_call};
+use super::other_signals::{OtlpSignal, UNSUPPORTED_SERVICES, reject_unsupported_service};
 use super::response;
-use crate::decompress::ACCEPTED;
-use crate::delivery::Format;
+use crate::decompress::ACCEPTED_ENCODINGS;
 use crate::error::InsertError;
 use crate::metrics::{PathMetrics, ProtocolMetrics};
-use crate::receiver::Receiver;
-use crate::report::Report;
+use crate::prepare::PayloadFormat;
+use crate::receiver::SpanReceiver;
+use crate::report::IngestReport;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Request, State};
@@ -15,193 +16,217 @@ use axum::http::header::{ACCEPT_ENCODING, ALLOW, CONTENT_TYPE, HeaderMap, Header
 use axum::http::{Method, Response, StatusCode, request};
 use axum::routing::any;
 use common::ids::TenantId;
-use common::rpc_status::{Refused, Spoken};
-use common::tenancy::tenant_of;
+use common::rpc_status::{BodyFormat, RequestRejection};
+use common::tenancy::tenant_from_headers;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tonic::Code;
 
-/// Where spans are taken: VictoriaTraces' path and the one that OTLP exporters add to a base URL.
-const PATHS: [&str; 2] = ["/insert/opentelemetry/v1/traces", "/v1/traces"];
+/// Paths that accept spans: the one used by VictoriaTraces, and the one that OTLP exporters append to a base URL.
+const TRACE_PATHS: [&str; 2] = ["/insert/opentelemetry/v1/traces", "/v1/traces"];
 
-/// The same for `gen_ai.*` events that are sent as logs.
+/// The corresponding paths for `gen_ai.*` events that are sent as logs.
 const LOG_PATHS: [&str; 2] = ["/insert/opentelemetry/v1/logs", "/v1/logs"];
 
-/// Below them are the paths of exporters that were given a base URL with too much in it, or whose URL has no path.
-const ODD_PATHS: [&str; 4] = ["/insert/{*odd}", "/v1/{*odd}", "/v1development/profiles", "/"];
+/// Catch-all routes for exporters whose base URL has extra path segments, or whose URL has no path.
+const FALLBACK_PATHS: [&str; 4] = ["/insert/{*odd}", "/v1/{*odd}", "/v1development/profiles", "/"];
 
 const PROTOBUF: &str = "application/x-protobuf";
 const JSON: &str = "application/json";
 
-/// What those who ask whether spans are taken are told, as by VictoriaTraces.
-const READY: &str = "{\"status\":\"ok\"}";
+/// Body of the readiness response, the same as in VictoriaTraces.
+const READY_BODY: &str = "{\"status\":\"ok\"}";
 
-/// One path with what is counted about it.
-struct Endpoint {
-    receiver: Arc<Receiver>,
+/// One OTLP/HTTP path with its metrics.
+struct OtlpHttpEndpoint {
+    receiver: Arc<SpanReceiver>,
     path: &'static str,
-    /// What bodies in protobuf and in JSON are read as
-    formats: [Format; 2],
-    metrics: PathMetrics,
-    protobuf: ProtocolMetrics,
-    json: ProtocolMetrics,
+    /// The payload formats for protobuf and JSON bodies, in that order.
+    formats: [PayloadFormat; 2],
+    path_metrics: PathMetrics,
+    protobuf_metrics: ProtocolMetrics,
+    json_metrics: ProtocolMetrics,
 }
 
-pub(crate) fn router(receiver: &Arc<Receiver>) -> Router {
-    let ready = any(([(CONTENT_TYPE, JSON)], READY));
+pub(crate) fn router(receiver: &Arc<SpanReceiver>) -> Router {
+    let ready = any(([(CONTENT_TYPE, JSON)], READY_BODY));
     let mut router = Router::new().route("/insert/ready", ready);
-    for service in SERVICES {
-        router = router.route(service, any(refuse_call));
+    for service in UNSUPPORTED_SERVICES {
+        router = router.route(service, any(reject_unsupported_service));
     }
-    let traces = PATHS.map(|path| {
-        let kinds = [
+    let traces = TRACE_PATHS.map(|path| {
+        let type_labels = [
             "opentelemetry_traces_otlphttp_protobuf",
             "opentelemetry_traces_otlphttp_json",
         ];
-        Endpoint::new(receiver, path, [Format::Protobuf, Format::Json], kinds)
+        OtlpHttpEndpoint::new(
+            receiver,
+            path,
+            [PayloadFormat::Protobuf, PayloadFormat::Json],
+            type_labels,
+        )
     });
     let logs = LOG_PATHS.map(|path| {
-        let kinds = [
+        let type_labels = [
             "opentelemetry_logs_otlphttp_protobuf",
             "opentelemetry_logs_otlphttp_json",
         ];
-        Endpoint::new(receiver, path, [Format::LogsProtobuf, Format::LogsJson], kinds)
+        OtlpHttpEndpoint::new(
+            receiver,
+            path,
+            [PayloadFormat::LogsProtobuf, PayloadFormat::LogsJson],
+            type_labels,
+        )
     });
-    let ([insert, short], [insert_logs, short_logs]) = (traces, logs);
-    let (insert, short) = (Arc::new([insert, insert_logs]), Arc::new([short, short_logs]));
-    for path in PATHS.into_iter().chain(ODD_PATHS) {
+    let ([insert, standard], [insert_logs, standard_logs]) = (traces, logs);
+    let (insert, standard) = (Arc::new([insert, insert_logs]), Arc::new([standard, standard_logs]));
+    for path in TRACE_PATHS.into_iter().chain(FALLBACK_PATHS) {
         let endpoint = match path.starts_with("/insert") {
             true => insert.clone(),
-            false => short.clone(),
+            false => standard.clone(),
         };
-        router = router.route(path, any(answer).with_state(endpoint));
+        router = router.route(path, any(handle_request).with_state(endpoint));
     }
     router
 }
 
-async fn answer(State(endpoints): State<Arc<[Endpoint; 2]>>, request: Request) -> Response<Body> {
+async fn handle_request(State(endpoints): State<Arc<[OtlpHttpEndpoint; 2]>>, request: Request) -> Response<Body> {
     let [endpoint, logs] = &*endpoints;
-    let (path, spoken) = (request.uri().path(), Spoken::of(request.headers()));
+    let (path, body_format) = (request.uri().path(), BodyFormat::from_headers(request.headers()));
     let is_post = request.method() == Method::POST;
-    match Signal::at(path) {
-        Some(Signal::Traces) if is_post => endpoint.export(request, spoken).await,
-        Some(Signal::Traces) => not_post(&request, spoken),
-        Some(Signal::Logs) if is_post && matches!(spoken, Spoken::Protobuf | Spoken::Json) => {
-            logs.export(request, spoken).await
+    match OtlpSignal::from_http_path(path) {
+        Some(OtlpSignal::Traces) if is_post => endpoint.export(request, body_format).await,
+        Some(OtlpSignal::Traces) => method_not_allowed(&request, body_format),
+        Some(OtlpSignal::Logs) if is_post && matches!(body_format, BodyFormat::Protobuf | BodyFormat::Json) => {
+            logs.export(request, body_format).await
         }
-        Some(other) => other.refused().answer(spoken),
-        // An exporter whose URL is taken as it is, and has no path.
-        None if path == "/" && is_post && spoken != Spoken::Text => endpoint.export(request, spoken).await,
-        None => endpoint.misdirected(&request, spoken),
+        Some(other) => other.rejection().to_response(body_format),
+        // An exporter that uses its configured URL verbatim, without a path.
+        None if path == "/" && is_post && body_format != BodyFormat::Text => {
+            endpoint.export(request, body_format).await
+        }
+        None => endpoint.reject_wrong_path(&request, body_format),
     }
 }
 
-impl Endpoint {
-    /// `kinds` are the labels `type` of the `formats`.
-    fn new(receiver: &Arc<Receiver>, path: &'static str, formats: [Format; 2], kinds: [&'static str; 2]) -> Self {
-        let [protobuf, json] = kinds;
+impl OtlpHttpEndpoint {
+    /// `type_labels` holds the `type` metric label for each of the `formats`.
+    fn new(
+        receiver: &Arc<SpanReceiver>,
+        path: &'static str,
+        formats: [PayloadFormat; 2],
+        type_labels: [&'static str; 2],
+    ) -> Self {
+        let [protobuf, json] = type_labels;
         Self {
             receiver: receiver.clone(),
             path,
             formats,
-            metrics: PathMetrics::new(path),
-            protobuf: ProtocolMetrics::new(path, protobuf, "protobuf"),
-            json: ProtocolMetrics::new(path, json, "json"),
+            path_metrics: PathMetrics::new(path),
+            protobuf_metrics: ProtocolMetrics::new(path, protobuf, "protobuf"),
+            json_metrics: ProtocolMetrics::new(path, json, "json"),
         }
     }
 
-    /// Refuses what was sent to a wrong path. SDKs rarely say so, and drop the spans.
-    fn misdirected(&self, request: &Request, spoken: Spoken) -> Response<Body> {
+    /// Rejects and logs a request to a wrong path. SDKs rarely report this error, and drop the spans.
+    fn reject_wrong_path(&self, request: &Request, body_format: BodyFormat) -> Response<Body> {
         let path = request.uri().path();
-        let refused = unknown(path);
+        let rejection = unknown_path(path);
         if request.method() == Method::POST {
-            let counts = if spoken == Spoken::Json {
-                &self.json
+            let metrics = if body_format == BodyFormat::Json {
+                &self.json_metrics
             } else {
-                &self.protobuf
+                &self.protobuf_metrics
             };
-            counts.request();
-            self.metrics.answered(Duration::ZERO, true);
-            self.receiver.log_misdirected(request.extensions(), path, &refused);
+            metrics.record_request();
+            self.path_metrics.record_response(Duration::ZERO, true);
+            self.receiver.log_wrong_path(request.extensions(), path, &rejection);
         }
-        refused.answer(spoken)
+        rejection.to_response(body_format)
     }
 
-    async fn export(&self, request: Request, spoken: Spoken) -> Response<Body> {
+    async fn export(&self, request: Request, body_format: BodyFormat) -> Response<Body> {
         let started = Instant::now();
         let (head, body) = request.into_parts();
         let [protobuf, json] = self.formats;
-        let format = match spoken {
-            Spoken::Protobuf => Ok(protobuf),
-            Spoken::Json => Ok(json),
-            _ => Err(unsupported(&head.headers)),
+        let format = match body_format {
+            BodyFormat::Protobuf => Ok(protobuf),
+            BodyFormat::Json => Ok(json),
+            _ => Err(unsupported_content_type(&head.headers)),
         };
         let outcome = match format {
-            Ok(format) => self.take(format, &head, pin!(body)).await,
+            Ok(format) => self.ingest(format, &head, pin!(body)).await,
             Err(error) => Err(error),
         };
-        self.metrics
-            .answered(started.elapsed(), outcome.as_ref().is_err_and(InsertError::is_loss));
+        self.path_metrics.record_response(
+            started.elapsed(),
+            outcome.as_ref().is_err_and(InsertError::is_reportable),
+        );
         match outcome {
-            Ok(report) => success(spoken, &report),
+            Ok(report) => success_response(body_format, &report),
             Err(error) => {
-                self.receiver.log(&head.extensions, self.path, &error);
-                failure(spoken, &error)
+                self.receiver.log_error(&head.extensions, self.path, &error);
+                error_response(body_format, &error)
             }
         }
     }
 
-    async fn take(&self, format: Format, head: &request::Parts, body: Pin<&mut Body>) -> Result<Report, InsertError> {
-        let counts = match format {
-            Format::Protobuf | Format::LogsProtobuf => &self.protobuf,
-            _ => &self.json,
+    async fn ingest(
+        &self,
+        format: PayloadFormat,
+        head: &request::Parts,
+        body: Pin<&mut Body>,
+    ) -> Result<IngestReport, InsertError> {
+        let metrics = match format {
+            PayloadFormat::Protobuf | PayloadFormat::LogsProtobuf => &self.protobuf_metrics,
+            _ => &self.json_metrics,
         };
-        if names_other_tenant(head.uri.path(), &head.headers) {
-            let why = "set the tenant with the headers AccountID and ProjectID, not in the path";
-            return Err(InsertError::BadRequest(why.to_owned()));
+        if path_tenant_conflicts(head.uri.path(), &head.headers) {
+            let message = "set the tenant with the headers AccountID and ProjectID, not in the path";
+            return Err(InsertError::BadRequest(message.to_owned()));
         }
-        self.receiver.take(format, head, body, counts).await
+        self.receiver.ingest_http(format, head, body, metrics).await
     }
 }
 
-/// Whether a path has the number of a tenant, as in clusters of VictoriaMetrics, and the headers name another one.
-fn names_other_tenant(path: &str, headers: &HeaderMap) -> bool {
-    let asked = path.split('/').find_map(|part| part.parse::<TenantId>().ok());
-    asked.is_some_and(|asked| tenant_of(headers) != Ok(asked))
+/// True if the path contains a tenant ID, as in VictoriaMetrics clusters, that differs from the tenant in the headers.
+fn path_tenant_conflicts(path: &str, headers: &HeaderMap) -> bool {
+    let path_tenant = path.split('/').find_map(|part| part.parse::<TenantId>().ok());
+    path_tenant.is_some_and(|path_tenant| tenant_from_headers(headers) != Ok(path_tenant))
 }
 
-fn not_post(request: &Request, spoken: Spoken) -> Response<Body> {
+fn method_not_allowed(request: &Request, body_format: BodyFormat) -> Response<Body> {
     let (method, path) = (request.method(), request.uri().path());
-    // By this a browser asks for a page of another site.
+    // This is a browser's CORS preflight request.
     let hint = match *method == Method::OPTIONS && request.headers().contains_key(ORIGIN) {
         true => ": to accept spans from a web page, add its origin to --http.corsOrigins",
         false => "",
     };
     let message = format!("method {method} is not allowed for {path}{hint}");
-    let refused = Refused::new(StatusCode::METHOD_NOT_ALLOWED, Code::Unimplemented, message);
-    let mut response = refused.answer(spoken);
+    let rejection = RequestRejection::new(StatusCode::METHOD_NOT_ALLOWED, Code::Unimplemented, message);
+    let mut response = rejection.to_response(body_format);
     response.headers_mut().insert(ALLOW, HeaderValue::from_static("POST"));
     response
 }
 
-fn unknown(path: &str) -> Refused {
+fn unknown_path(path: &str) -> RequestRejection {
     let message = format!("unsupported path: {path}");
-    Refused::new(StatusCode::NOT_FOUND, Code::Unimplemented, message)
+    RequestRejection::new(StatusCode::NOT_FOUND, Code::Unimplemented, message)
 }
 
-fn unsupported(headers: &HeaderMap) -> InsertError {
-    let got = headers.get(CONTENT_TYPE).map(HeaderValue::as_bytes).unwrap_or_default();
-    let got = String::from_utf8_lossy(got.get(..80).unwrap_or(got));
+fn unsupported_content_type(headers: &HeaderMap) -> InsertError {
+    let content_type = headers.get(CONTENT_TYPE).map(HeaderValue::as_bytes).unwrap_or_default();
+    let content_type = String::from_utf8_lossy(content_type.get(..80).unwrap_or(content_type));
     InsertError::Unsupported(format!(
-        "unsupported content type {got:?}: expected {PROTOBUF} or {JSON}"
+        "unsupported content type {content_type:?}: expected {PROTOBUF} or {JSON}"
     ))
 }
 
-fn success(spoken: Spoken, report: &Report) -> Response<Body> {
-    let (content_type, body) = match spoken {
-        Spoken::Protobuf => (PROTOBUF, response::protobuf(report).into()),
-        _ => (JSON, response::json(report).into()),
+fn success_response(body_format: BodyFormat, report: &IngestReport) -> Response<Body> {
+    let (content_type, body) = match body_format {
+        BodyFormat::Protobuf => (PROTOBUF, response::encode_protobuf(report).into()),
+        _ => (JSON, response::encode_json(report).into()),
     };
     let mut response = Response::new(body);
     let content_type = HeaderValue::from_static(content_type);
@@ -209,16 +234,16 @@ fn success(spoken: Spoken, report: &Report) -> Response<Body> {
     response
 }
 
-fn failure(spoken: Spoken, error: &InsertError) -> Response<Body> {
-    let refused = error.refused();
-    // A client that sends an unknown type reads JSON sooner than protobuf.
-    let spoken = match spoken {
-        Spoken::Protobuf => Spoken::Protobuf,
-        _ => Spoken::Json,
+fn error_response(body_format: BodyFormat, error: &InsertError) -> Response<Body> {
+    let rejection = error.to_rejection();
+    // A client that sends an unknown content type is more likely to understand JSON than protobuf.
+    let body_format = match body_format {
+        BodyFormat::Protobuf => BodyFormat::Protobuf,
+        _ => BodyFormat::Json,
     };
-    let mut response = refused.answer(spoken);
-    if refused.http == StatusCode::UNSUPPORTED_MEDIA_TYPE {
-        let accepted = HeaderValue::from_static(ACCEPTED);
+    let mut response = rejection.to_response(body_format);
+    if rejection.http == StatusCode::UNSUPPORTED_MEDIA_TYPE {
+        let accepted = HeaderValue::from_static(ACCEPTED_ENCODINGS);
         response.headers_mut().insert(ACCEPT_ENCODING, accepted);
     }
     response

@@ -1,27 +1,28 @@
-//! Log records that are `gen_ai.*` events, into carriers (`common::span::carried`): one for each. From there on they go the way of
-//! spans. Other logs are counted, and not taken.
+//! Converts each `gen_ai.*` log record to a detached event (`common::span::detached_events`), which then follows the
+//! same path as spans. Other log records are counted and dropped.
 
-use super::validate::{Place, Reason, Rejections};
-use common::otlp::wire::{Field, Fields, Value, WireError};
+use super::validate::{RejectLocation, SpanRejectReason, SpanRejections};
+use common::otlp::wire::{ProtobufError, ProtobufField, ProtobufReader, ProtobufValue};
 use common::otlp::write::MessageWriter;
-use common::span::carried::CARRIER;
+use common::span::detached_events::DETACHED_EVENT_KIND;
 use common::time::UnixNanos;
 
-/// How the names of the events begin that are taken.
-const PREFIX: &[u8] = b"gen_ai.";
+/// Name prefix of the events that are accepted.
+const EVENT_NAME_PREFIX: &[u8] = b"gen_ai.";
 
-/// Where SDKs put the name that are older than the field for it.
-const EVENT_NAME: &[u8] = b"event.name";
+/// Attribute that holds the event name in SDKs that predate the `event_name` field.
+const EVENT_NAME_KEY: &[u8] = b"event.name";
 
-/// The attribute of an event for a body that is no map.
-const BODY: &[u8] = b"body";
+/// Key of the event attribute that holds a log body that is not a map.
+const BODY_KEY: &[u8] = b"body";
 
-/// Numbers of fields. Above records and spans, logs and traces have the same: what is not a list is copied.
-mod number {
+/// Protobuf field numbers. Above the level of records and spans, logs and traces use the same numbers, so the resource
+/// and scope are copied verbatim.
+mod field_number {
     pub(super) const RESOURCES: u32 = 1;
-    /// The resource or the scope of a list
-    pub(super) const ORIGIN: u32 = 1;
-    /// Scopes of a resource, and records or spans of a scope
+    /// The `resource` or `scope` field of the enclosing message.
+    pub(super) const RESOURCE_OR_SCOPE: u32 = 1;
+    /// The scopes of a resource, or the records or spans of a scope.
     pub(super) const ITEMS: u32 = 2;
 
     pub(super) const KEY: u32 = 1;
@@ -51,58 +52,60 @@ mod number {
     pub(super) const EVENT_DROPPED: u32 = 4;
 }
 
-/// What is made of an `ExportLogsServiceRequest`.
+/// The result of converting an `ExportLogsServiceRequest`.
 #[derive(Default)]
-pub(crate) struct Carriers {
-    /// An `ExportTraceServiceRequest`, still to be validated
+pub(crate) struct ConvertedLogEvents {
+    /// An `ExportTraceServiceRequest` of detached events, not yet validated.
     pub otlp: Vec<u8>,
-    /// Events that name no span
-    pub rejections: Rejections,
-    /// Records that are no such events
-    pub others: u64,
+    /// Events rejected because they do not reference a span.
+    pub rejections: SpanRejections,
+    /// Number of records that are not `gen_ai.*` events.
+    pub other_records: u64,
 }
 
-impl Carriers {
-    /// Events without a time count as of `now` while they look for their span.
-    pub(crate) fn of(request: &[u8], now: UnixNanos) -> Result<Self, WireError> {
-        let (mut carriers, mut out) = (Self::default(), MessageWriter::default());
-        each(request, number::RESOURCES, |of_resource| {
-            copy_list(of_resource, number::RESOURCES, &mut out, |of_scope, out| {
-                copy_list(of_scope, number::ITEMS, out, |record, out| {
-                    carriers.add(record, now, out)
+impl ConvertedLogEvents {
+    /// Converts a logs request. An event without a timestamp uses `now` for the purpose of finding its span.
+    pub(crate) fn from_request(request: &[u8], now: UnixNanos) -> Result<Self, ProtobufError> {
+        let (mut events, mut out) = (Self::default(), MessageWriter::default());
+        for_each_message(request, field_number::RESOURCES, |resource_logs| {
+            convert_group(resource_logs, field_number::RESOURCES, &mut out, |scope_logs, out| {
+                convert_group(scope_logs, field_number::ITEMS, out, |record, out| {
+                    events.add(record, now, out)
                 })
             })
         })?;
-        carriers.otlp = out.finish();
-        Ok(carriers)
+        events.otlp = out.finish();
+        Ok(events)
     }
 
     pub(crate) fn has_events(&self) -> bool {
         !self.otlp.is_empty() || self.rejections.total() > 0
     }
 
-    fn add(&mut self, message: &[u8], now: UnixNanos, out: &mut MessageWriter) -> Result<(), WireError> {
-        let record = Record::read(message)?;
-        if !record.name.starts_with(PREFIX) {
-            self.others += 1;
+    fn add(&mut self, message: &[u8], now: UnixNanos, out: &mut MessageWriter) -> Result<(), ProtobufError> {
+        let record = LogRecordView::read(message)?;
+        if !record.name.starts_with(EVENT_NAME_PREFIX) {
+            self.other_records += 1;
         } else if record.trace_id.len() != 16 {
-            self.rejections.add(Place::Span, Reason::TraceId, 1);
+            self.rejections
+                .add(RejectLocation::Span, SpanRejectReason::InvalidTraceId, 1);
         } else if record.span_id.len() != 8 {
-            self.rejections.add(Place::Span, Reason::SpanId, 1);
+            self.rejections
+                .add(RejectLocation::Span, SpanRejectReason::InvalidSpanId, 1);
         } else {
-            record.write_carrier(now, out)?;
+            record.write_detached_event(now, out)?;
         }
         Ok(())
     }
 }
 
 /// Calls `visit` with each message of a repeated field.
-fn each<'a>(
+fn for_each_message<'a>(
     message: &'a [u8],
     number: u32,
-    mut visit: impl FnMut(&'a [u8]) -> Result<(), WireError>,
-) -> Result<(), WireError> {
-    let mut fields = Fields::new(message);
+    mut visit: impl FnMut(&'a [u8]) -> Result<(), ProtobufError>,
+) -> Result<(), ProtobufError> {
+    let mut fields = ProtobufReader::new(message);
     while let Some(field) = fields.next_field()? {
         if field.number == number {
             visit(field.bytes()?)?;
@@ -111,29 +114,30 @@ fn each<'a>(
     Ok(())
 }
 
-/// The message or the text that a field has, if it is there.
-fn last(message: &[u8], number: u32) -> Result<Option<&[u8]>, WireError> {
+/// Returns the last value of a length-delimited field, if present.
+fn last_value(message: &[u8], number: u32) -> Result<Option<&[u8]>, ProtobufError> {
     let mut found = None;
-    each(message, number, |bytes| {
+    for_each_message(message, number, |bytes| {
         found = Some(bytes);
         Ok(())
     })?;
     Ok(found)
 }
 
-/// Writes a resource or a scope with what `item` makes of its items, unless that is nothing. Rules of masks may be for one service.
-fn copy_list(
-    list: &[u8],
+/// Writes a resource or scope together with its items as converted by `convert_item`. Writes nothing if no item
+/// produces output. The resource is kept because masking rules can be specific to a service.
+fn convert_group(
+    group: &[u8],
     field: u32,
     out: &mut MessageWriter,
-    mut item: impl FnMut(&[u8], &mut MessageWriter) -> Result<(), WireError>,
-) -> Result<(), WireError> {
+    mut convert_item: impl FnMut(&[u8], &mut MessageWriter) -> Result<(), ProtobufError>,
+) -> Result<(), ProtobufError> {
     let mut items = MessageWriter::default();
-    each(list, number::ITEMS, |message| item(message, &mut items))?;
+    for_each_message(group, field_number::ITEMS, |message| convert_item(message, &mut items))?;
     if !items.is_empty() {
         let open = out.open(field);
-        if let Some(origin) = last(list, number::ORIGIN)? {
-            out.bytes(number::ORIGIN, origin);
+        if let Some(origin) = last_value(group, field_number::RESOURCE_OR_SCOPE)? {
+            out.bytes(field_number::RESOURCE_OR_SCOPE, origin);
         }
         out.raw(&items.finish());
         out.close(open);
@@ -141,37 +145,37 @@ fn copy_list(
     Ok(())
 }
 
-/// A `LogRecord`.
+/// The relevant fields of an OTLP `LogRecord`.
 #[derive(Default)]
-struct Record<'a> {
+struct LogRecordView<'a> {
     message: &'a [u8],
     name: &'a [u8],
     trace_id: &'a [u8],
     span_id: &'a [u8],
-    /// When it happened, or else when it was observed; 0 where neither is said
+    /// The event time, or else the observed time. 0 if neither is set.
     time: u64,
     body: &'a [u8],
-    dropped: u64,
+    dropped_attributes: u64,
 }
 
-impl<'a> Record<'a> {
-    fn read(message: &'a [u8]) -> Result<Self, WireError> {
+impl<'a> LogRecordView<'a> {
+    fn read(message: &'a [u8]) -> Result<Self, ProtobufError> {
         let mut record = Self {
             message,
             ..Self::default()
         };
-        let (mut fields, mut observed) = (Fields::new(message), 0);
-        while let Some(Field { number, value }) = fields.next_field()? {
+        let (mut fields, mut observed) = (ProtobufReader::new(message), 0);
+        while let Some(ProtobufField { number, value }) = fields.next_field()? {
             match (number, value) {
-                (number::RECORD_TIME, Value::Fixed64(time)) => record.time = time,
-                (number::RECORD_OBSERVED, Value::Fixed64(time)) => observed = time,
-                (number::RECORD_BODY, Value::Bytes(body)) => record.body = body,
-                (number::RECORD_DROPPED, Value::Varint(dropped)) => record.dropped = dropped,
-                (number::RECORD_TRACE_ID, Value::Bytes(id)) => record.trace_id = id,
-                (number::RECORD_SPAN_ID, Value::Bytes(id)) => record.span_id = id,
-                (number::RECORD_NAME, Value::Bytes(name)) if !name.is_empty() => record.name = name,
-                (number::RECORD_ATTRIBUTES, Value::Bytes(attribute)) if record.name.is_empty() => {
-                    record.name = name_in(attribute)?.unwrap_or_default();
+                (field_number::RECORD_TIME, ProtobufValue::Fixed64(time)) => record.time = time,
+                (field_number::RECORD_OBSERVED, ProtobufValue::Fixed64(time)) => observed = time,
+                (field_number::RECORD_BODY, ProtobufValue::Bytes(body)) => record.body = body,
+                (field_number::RECORD_DROPPED, ProtobufValue::Varint(dropped)) => record.dropped_attributes = dropped,
+                (field_number::RECORD_TRACE_ID, ProtobufValue::Bytes(id)) => record.trace_id = id,
+                (field_number::RECORD_SPAN_ID, ProtobufValue::Bytes(id)) => record.span_id = id,
+                (field_number::RECORD_NAME, ProtobufValue::Bytes(name)) if !name.is_empty() => record.name = name,
+                (field_number::RECORD_ATTRIBUTES, ProtobufValue::Bytes(attribute)) if record.name.is_empty() => {
+                    record.name = event_name_from(attribute)?.unwrap_or_default();
                 }
                 _ => {}
             }
@@ -182,53 +186,53 @@ impl<'a> Record<'a> {
         Ok(record)
     }
 
-    fn write_carrier(&self, now: UnixNanos, out: &mut MessageWriter) -> Result<(), WireError> {
-        let span = out.open(number::ITEMS);
-        out.bytes(number::SPAN_TRACE_ID, self.trace_id);
-        out.bytes(number::SPAN_ID, self.span_id);
-        out.varint(number::SPAN_KIND, CARRIER.0.cast_unsigned().into());
-        out.fixed64(number::SPAN_START, if self.time == 0 { now.0 } else { self.time });
-        let event = out.open(number::SPAN_EVENTS);
-        out.fixed64(number::EVENT_TIME, self.time);
-        out.bytes(number::EVENT_NAME, self.name);
+    fn write_detached_event(&self, now: UnixNanos, out: &mut MessageWriter) -> Result<(), ProtobufError> {
+        let span = out.open(field_number::ITEMS);
+        out.bytes(field_number::SPAN_TRACE_ID, self.trace_id);
+        out.bytes(field_number::SPAN_ID, self.span_id);
+        out.varint(field_number::SPAN_KIND, DETACHED_EVENT_KIND.0.cast_unsigned().into());
+        out.fixed64(field_number::SPAN_START, if self.time == 0 { now.0 } else { self.time });
+        let event = out.open(field_number::SPAN_EVENTS);
+        out.fixed64(field_number::EVENT_TIME, self.time);
+        out.bytes(field_number::EVENT_NAME, self.name);
         self.write_attributes(out)?;
-        out.varint(number::EVENT_DROPPED, self.dropped);
+        out.varint(field_number::EVENT_DROPPED, self.dropped_attributes);
         out.close(event);
         out.close(span);
         Ok(())
     }
 
-    /// Its own attributes, and one for each key of its body.
-    fn write_attributes(&self, out: &mut MessageWriter) -> Result<(), WireError> {
-        each(self.message, number::RECORD_ATTRIBUTES, |attribute| {
-            if name_in(attribute)? != Some(self.name) {
-                out.bytes(number::EVENT_ATTRIBUTES, attribute);
+    /// Writes the record's attributes, plus one attribute per key of its body.
+    fn write_attributes(&self, out: &mut MessageWriter) -> Result<(), ProtobufError> {
+        for_each_message(self.message, field_number::RECORD_ATTRIBUTES, |attribute| {
+            if event_name_from(attribute)? != Some(self.name) {
+                out.bytes(field_number::EVENT_ATTRIBUTES, attribute);
             }
             Ok(())
         })?;
-        if let Some(map) = last(self.body, number::MAP_VALUE)? {
-            return each(map, number::ENTRIES, |entry| {
-                out.bytes(number::EVENT_ATTRIBUTES, entry);
+        if let Some(map) = last_value(self.body, field_number::MAP_VALUE)? {
+            return for_each_message(map, field_number::ENTRIES, |entry| {
+                out.bytes(field_number::EVENT_ATTRIBUTES, entry);
                 Ok(())
             });
         }
         if !self.body.is_empty() {
-            let attribute = out.open(number::EVENT_ATTRIBUTES);
-            out.bytes(number::KEY, BODY);
-            out.bytes(number::VALUE, self.body);
+            let attribute = out.open(field_number::EVENT_ATTRIBUTES);
+            out.bytes(field_number::KEY, BODY_KEY);
+            out.bytes(field_number::VALUE, self.body);
             out.close(attribute);
         }
         Ok(())
     }
 }
 
-/// The name of the event, if this is the attribute that says it.
-fn name_in(attribute: &[u8]) -> Result<Option<&[u8]>, WireError> {
-    if last(attribute, number::KEY)? != Some(EVENT_NAME) {
+/// Returns the event name if this is the `event.name` attribute.
+fn event_name_from(attribute: &[u8]) -> Result<Option<&[u8]>, ProtobufError> {
+    if last_value(attribute, field_number::KEY)? != Some(EVENT_NAME_KEY) {
         return Ok(None);
     }
-    last(
-        last(attribute, number::VALUE)?.unwrap_or_default(),
-        number::STRING_VALUE,
+    last_value(
+        last_value(attribute, field_number::VALUE)?.unwrap_or_default(),
+        field_number::STRING_VALUE,
     )
 }

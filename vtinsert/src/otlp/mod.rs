@@ -1,4 +1,4 @@
-//! OpenTelemetry's protocol: OTLP/HTTP and OTLP/gRPC, JSON, the validation of spans, and events that come as logs.
+//! The OpenTelemetry protocol: OTLP/HTTP, OTLP/gRPC, span validation, and events that are sent as logs.
 
 pub(crate) mod grpc;
 pub(crate) mod http;
@@ -7,54 +7,60 @@ mod other_signals;
 pub(crate) mod response;
 pub mod validate;
 
-use common::access::{Need, Right};
+use common::access::{AccessRequirement, Permission};
 
-/// What the receivers' paths need.
-pub const REQUIRED_RIGHTS: &[(&str, Need)] = &[
-    ("/insert", Need::Right(Right::Insert)),
-    ("/insert/ready", Need::Health),
-    ("/v1", Need::Right(Right::Insert)),
-    // Refusals are counted by the paths that stand here.
-    ("/v1/traces", Need::Right(Right::Insert)),
-    ("/insert/opentelemetry/v1/traces", Need::Right(Right::Insert)),
-    ("/v1development", Need::Right(Right::Insert)),
-    ("/", Need::Right(Right::Insert)),
+/// Permissions required for the paths of the OTLP receivers.
+pub const REQUIRED_PERMISSIONS: &[(&str, AccessRequirement)] = &[
+    ("/insert", AccessRequirement::Permission(Permission::Insert)),
+    ("/insert/ready", AccessRequirement::Health),
+    ("/v1", AccessRequirement::Permission(Permission::Insert)),
+    // These paths are listed explicitly because auth rejections are counted per listed path.
+    ("/v1/traces", AccessRequirement::Permission(Permission::Insert)),
+    (
+        "/insert/opentelemetry/v1/traces",
+        AccessRequirement::Permission(Permission::Insert),
+    ),
+    ("/v1development", AccessRequirement::Permission(Permission::Insert)),
+    ("/", AccessRequirement::Permission(Permission::Insert)),
     (
         "/opentelemetry.proto.collector.trace.v1.TraceService",
-        Need::Right(Right::Insert),
+        AccessRequirement::Permission(Permission::Insert),
     ),
     (
         "/opentelemetry.proto.collector.trace.v1.TraceService/Export",
-        Need::Right(Right::Insert),
+        AccessRequirement::Permission(Permission::Insert),
     ),
     (
         "/opentelemetry.proto.collector.logs.v1.LogsService",
-        Need::Right(Right::Insert),
+        AccessRequirement::Permission(Permission::Insert),
     ),
-    // Whoever may send spans is told that nothing else is taken.
+    // Clients with insert permission get an explanation that only traces are accepted.
     (
         "/opentelemetry.proto.collector.metrics.v1.MetricsService",
-        Need::Right(Right::Insert),
+        AccessRequirement::Permission(Permission::Insert),
     ),
     (
         "/opentelemetry.proto.collector.profiles.v1development.ProfilesService",
-        Need::Right(Right::Insert),
+        AccessRequirement::Permission(Permission::Insert),
     ),
-    // The Collector's exporter otelarrow goes on with OTLP when it is told that there is no such service, and only then.
+    // The Collector's otelarrow exporter falls back to OTLP only if it is told that this service does not exist.
     (
         "/opentelemetry.proto.experimental.arrow.v1.ArrowTracesService",
-        Need::Right(Right::Insert),
+        AccessRequirement::Permission(Permission::Insert),
     ),
 ];
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use common::access::Needs;
+    use common::access::RoutePermissions;
 
     #[test]
-    fn who_may_send_spans_is_told_that_there_is_no_service_for_arrow() {
+    fn arrow_service_requires_only_insert_permission() {
         let call = "/opentelemetry.proto.experimental.arrow.v1.ArrowTracesService/ArrowTraces";
-        assert_eq!(Needs::of(REQUIRED_RIGHTS).at(call), Need::Right(Right::Insert));
+        assert_eq!(
+            RoutePermissions::new(REQUIRED_PERMISSIONS).for_path(call),
+            AccessRequirement::Permission(Permission::Insert)
+        );
     }
 }

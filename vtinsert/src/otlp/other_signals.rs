@@ -1,32 +1,32 @@
-//! What SDKs send besides traces, as long as nobody tells them not to: metrics and logs, by default to the same place. The
-//! answer says what to do about it.
+//! Rejects OTLP signals other than traces. By default, SDKs also send metrics and logs to the same endpoint, so the
+//! response explains how to turn that off.
 
 use crate::error::InsertError;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::{Response, StatusCode};
-use common::rpc_status::{Refused, Spoken};
+use common::rpc_status::{BodyFormat, RequestRejection};
 use tonic::Code;
 
-/// What an exporter sends.
+/// An OpenTelemetry signal type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Signal {
+pub(super) enum OtlpSignal {
     Traces,
     Metrics,
     Logs,
     Profiles,
 }
 
-/// The gRPC services of the other signals.
-pub(super) const SERVICES: [&str; 2] = [
+/// gRPC routes of the unsupported signals.
+pub(super) const UNSUPPORTED_SERVICES: [&str; 2] = [
     "/opentelemetry.proto.collector.metrics.v1.MetricsService/{method}",
     "/opentelemetry.proto.collector.profiles.v1development.ProfilesService/{method}",
 ];
 
-impl Signal {
-    /// By the end of a path of OTLP/HTTP: `/v1/traces`, and whatever an exporter makes of it that was given too much of a
-    /// path or too many slashes, such as `/v1/traces/v1/metrics/`.
-    pub(super) fn at(path: &str) -> Option<Self> {
+impl OtlpSignal {
+    /// Detects the signal from the last segment of an OTLP/HTTP path. This handles `/v1/traces` as well as paths from
+    /// exporters configured with extra segments or slashes, such as `/v1/traces/v1/metrics/`.
+    pub(super) fn from_http_path(path: &str) -> Option<Self> {
         match path.trim_end_matches('/').rsplit('/').next()? {
             "traces" => Some(Self::Traces),
             "metrics" => Some(Self::Metrics),
@@ -36,8 +36,8 @@ impl Signal {
         }
     }
 
-    /// By the name of its gRPC service.
-    fn of_service(path: &str) -> Self {
+    /// Detects the signal from the gRPC service name.
+    fn from_grpc_path(path: &str) -> Self {
         match path {
             _ if path.contains(".metrics.") => Self::Metrics,
             _ if path.contains(".profiles.") => Self::Profiles,
@@ -45,54 +45,60 @@ impl Signal {
         }
     }
 
-    /// Why it is not taken, and how to have it sent no more.
-    pub(super) fn refused(self) -> Refused {
+    /// Returns a rejection that explains why the signal is not accepted and how to stop sending it.
+    pub(super) fn rejection(self) -> RequestRejection {
         let advice = match self {
             Self::Traces => "",
             Self::Metrics => ": set OTEL_METRICS_EXPORTER=none, or send metrics elsewhere",
-            Self::Logs => return InsertError::OtherLogs.refused(),
+            Self::Logs => return InsertError::UnsupportedLogs.to_rejection(),
             Self::Profiles => ": send profiles elsewhere",
         };
         let message = format!("vt stores traces only{advice}");
-        Refused::new(StatusCode::NOT_FOUND, Code::Unimplemented, message)
+        RequestRejection::new(StatusCode::NOT_FOUND, Code::Unimplemented, message)
     }
 }
 
-/// Answers calls of [`SERVICES`].
-pub(super) async fn refuse_call(request: Request) -> Response<Body> {
-    let signal = Signal::of_service(request.uri().path());
-    signal.refused().answer(Spoken::of(request.headers()))
+/// Rejects calls to [`UNSUPPORTED_SERVICES`].
+pub(super) async fn reject_unsupported_service(request: Request) -> Response<Body> {
+    let signal = OtlpSignal::from_grpc_path(request.uri().path());
+    signal
+        .rejection()
+        .to_response(BodyFormat::from_headers(request.headers()))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::otlp::REQUIRED_RIGHTS;
-    use common::access::{Need, Needs, Right};
+    use crate::otlp::REQUIRED_PERMISSIONS;
+    use common::access::{AccessRequirement, Permission, RoutePermissions};
 
     #[test]
-    fn who_may_send_spans_is_told_what_to_do_with_other_signals() {
-        let needs = Needs::of(REQUIRED_RIGHTS);
-        for service in SERVICES {
-            assert_eq!(needs.at(service), Need::Right(Right::Insert), "{service}");
+    fn other_signals_require_only_insert_permission() {
+        let permissions = RoutePermissions::new(REQUIRED_PERMISSIONS);
+        for service in UNSUPPORTED_SERVICES {
+            assert_eq!(
+                permissions.for_path(service),
+                AccessRequirement::Permission(Permission::Insert),
+                "{service}"
+            );
         }
     }
 
     #[test]
-    fn signals_are_known_by_the_end_of_their_paths() {
+    fn signal_is_detected_from_the_last_path_segment() {
         for (path, signal) in [
-            ("/v1/traces", Some(Signal::Traces)),
-            ("/v1/traces/", Some(Signal::Traces)),
-            ("/v1/traces/v1/traces", Some(Signal::Traces)),
-            ("/v1/v1/traces", Some(Signal::Traces)),
-            ("/v1/traces/v1/metrics", Some(Signal::Metrics)),
-            ("/insert/opentelemetry/v1/logs", Some(Signal::Logs)),
-            ("/v1development/profiles", Some(Signal::Profiles)),
+            ("/v1/traces", Some(OtlpSignal::Traces)),
+            ("/v1/traces/", Some(OtlpSignal::Traces)),
+            ("/v1/traces/v1/traces", Some(OtlpSignal::Traces)),
+            ("/v1/v1/traces", Some(OtlpSignal::Traces)),
+            ("/v1/traces/v1/metrics", Some(OtlpSignal::Metrics)),
+            ("/insert/opentelemetry/v1/logs", Some(OtlpSignal::Logs)),
+            ("/v1development/profiles", Some(OtlpSignal::Profiles)),
             ("/v1/traces/1", None),
             ("/v1/", None),
             ("/", None),
         ] {
-            assert_eq!(Signal::at(path), signal, "{path}");
+            assert_eq!(OtlpSignal::from_http_path(path), signal, "{path}");
         }
     }
 }

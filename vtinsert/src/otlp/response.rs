@@ -1,13 +1,13 @@
-//! `ExportTraceServiceResponse`, in protobuf and in JSON; that for logs differs in one name. A message without rejected spans is a warning, by the
-//! specification ("Partial Success").
+//! Encodes `ExportTraceServiceResponse` as protobuf and JSON. The logs response differs only in one field name.
+//! According to the specification ("Partial Success"), an error message without rejected spans is a warning.
 
-use crate::report::Report;
+use crate::report::IngestReport;
 use opentelemetry_proto::tonic::collector::trace::v1::{ExportTracePartialSuccess, ExportTraceServiceResponse};
 use prost::Message;
 use serde_json::json;
 
-/// In protobuf; empty where everything was taken.
-pub(super) fn protobuf(report: &Report) -> Vec<u8> {
+/// Encodes the response as protobuf. It is empty if there is nothing to report.
+pub(super) fn encode_protobuf(report: &IngestReport) -> Vec<u8> {
     let partial_success = (!report.is_empty()).then(|| ExportTracePartialSuccess {
         rejected_spans: i64::try_from(report.rejected()).unwrap_or(i64::MAX),
         error_message: report.to_string(),
@@ -15,9 +15,9 @@ pub(super) fn protobuf(report: &Report) -> Vec<u8> {
     ExportTraceServiceResponse { partial_success }.encode_to_vec()
 }
 
-/// In JSON; an empty object where everything was taken.
-pub(super) fn json(report: &Report) -> String {
-    let rejected = match report.other_logs {
+/// Encodes the response as JSON. It is an empty object if there is nothing to report.
+pub(super) fn encode_json(report: &IngestReport) -> String {
+    let rejected_key = match report.other_log_records {
         None => "rejectedSpans",
         Some(_) => "rejectedLogRecords",
     };
@@ -25,7 +25,7 @@ pub(super) fn json(report: &Report) -> String {
         true => "{}".to_owned(),
         false => json!({
             "partialSuccess": {
-                rejected: report.rejected().to_string(),
+                rejected_key: report.rejected().to_string(),
                 "errorMessage": report.to_string(),
             }
         })

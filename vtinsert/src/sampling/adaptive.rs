@@ -1,36 +1,36 @@
-//! Probabilities that bring the traces of each operation to a target per second, as Jaeger's adaptive sampling does. It knows
-//! no clock and no network.
+//! Adaptive sampling, as in Jaeger: computes probabilities that bring each operation to a target number of traces per
+//! second. Uses neither a clock nor the network.
 //!
-//! What is known of an operation are the traces that came, and the probability that its clients were told: together they say
-//! how many have begun. Clients learn of a new probability within an interval. So spans count in every other interval only, when
-//! all of them were sampled by the one that was calculated last.
+//! The number of traces an operation started is estimated from the number received and the probability served to its
+//! clients. Clients pick up a new probability within one interval. Spans are therefore counted only in every other
+//! interval, when all of them were sampled with the latest probability.
 //!
-//! In a cluster each insert node adds what the others have counted. As all calculate from the same numbers, they come to the same
-//! probabilities.
+//! In a cluster, each insert node adds the counts of the other nodes. Since all nodes compute from the same numbers,
+//! they arrive at the same probabilities.
 
-use super::peer_counts::{SeenOperation, SeenService};
-use super::roots::{Root, Sampler};
+use super::peer_counts::{OperationTraceCounts, ServiceTraceCounts};
+use super::roots::{RootSampler, SampledRootSpan};
 use common::config::Period;
 use common::ids::TenantId;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 
-/// How quickly and how far probabilities change. Names and defaults are those of Jaeger.
+/// Controls how fast and how far probabilities change. Names and defaults match Jaeger's.
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct Options {
-    /// Traces of each operation, where its strategy says nothing else
+pub(super) struct AdaptiveSamplingOptions {
+    /// Target traces per second for each operation, unless its strategy sets another target.
     pub(super) target_samples_per_second: f64,
-    /// Of operations that are new
+    /// Probability for operations that have not been seen before.
     pub(super) initial_sampling_probability: f64,
     min_sampling_probability: f64,
-    /// Traces that each client sends of each operation, whatever its probability
+    /// Traces per second that each client sends per operation, regardless of the probability.
     pub(super) min_samples_per_second: f64,
-    /// No less than clients take to ask again
+    /// Must be at least the polling interval of the clients.
     pub(super) calculation_interval: Period,
 }
 
-impl Default for Options {
+impl Default for AdaptiveSamplingOptions {
     fn default() -> Self {
         Self {
             target_samples_per_second: 1.0,
@@ -42,10 +42,10 @@ impl Default for Options {
     }
 }
 
-impl Options {
+impl AdaptiveSamplingOptions {
     /// # Errors
-    /// Names what is out of bounds.
-    pub(super) fn check(&self) -> Result<(), String> {
+    /// Returns a message that names the option that is out of range.
+    pub(super) fn validate(&self) -> Result<(), String> {
         for (name, probability) in [
             ("initial_sampling_probability", self.initial_sampling_probability),
             ("min_sampling_probability", self.min_sampling_probability),
@@ -65,232 +65,260 @@ impl Options {
     }
 }
 
-/// Services that ask how much to sample, and what is seen of them.
+/// Trace counts and probabilities of the services that poll for sampling strategies.
 #[derive(Debug, Default)]
-pub(super) struct Rates {
-    services: HashMap<Service, Seen>,
-    /// Operations of all services
-    known: usize,
+pub(super) struct AdaptiveSampler {
+    services: HashMap<TenantService, ServiceSamplingState>,
+    /// Total number of operations across all services.
+    operation_count: usize,
     is_counting: bool,
 }
 
-/// A name, which each tenant may have given to a service of its own.
+/// Identifies a service. Different tenants may use the same service name.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(super) struct Service {
+pub(super) struct TenantService {
     pub(super) tenant: TenantId,
     pub(super) name: String,
 }
 
-/// The probability of an operation, as it is kept across restarts.
+/// The probability of an operation, as persisted across restarts.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct SavedProbability {
     #[serde(flatten)]
-    pub(super) service: Service,
+    pub(super) service: TenantService,
     pub(super) operation: String,
     pub(super) probability: f64,
 }
 
 #[derive(Debug, Default)]
-struct Seen {
-    operations: HashMap<String, Operation>,
-    /// Calculations since it asked
-    silent: u32,
+struct ServiceSamplingState {
+    operations: HashMap<String, OperationSamplingState>,
+    /// Number of calculations since the service last polled.
+    idle_rounds: u32,
 }
 
 #[derive(Debug)]
-struct Operation {
-    /// What clients are told
+struct OperationSamplingState {
+    /// The probability served to clients.
     probability: f64,
-    /// Traces that came in this interval
-    came: u64,
-    /// Traces that began in it, by estimate
-    began: f64,
-    /// Calculations since one came
-    silent: u32,
+    /// Number of traces received in this interval.
+    received: u64,
+    /// Estimated number of traces started in this interval, sampled or not.
+    estimated_started: f64,
+    /// Number of calculations since a trace was last received.
+    idle_rounds: u32,
 }
 
-/// The largest factor by which one calculation raises a probability: what Jaeger allows in the same two intervals.
-const FASTEST: f64 = 4.0;
+/// Maximum factor by which one calculation raises a probability. Jaeger allows the same increase over two intervals.
+const MAX_INCREASE_FACTOR: f64 = 4.0;
 
-/// What is silent for so many calculations begins anew.
-const MOST_SILENT: u32 = 10;
+/// A service or operation that is idle for this many calculations is forgotten.
+const MAX_IDLE_ROUNDS: u32 = 10;
 
-/// Bounds of what is remembered. SDKs do not tell more operations of a service apart either.
-const MOST_SERVICES: usize = 10_000;
-const MOST_OPERATIONS: usize = 2_000;
-const MOST_OF_ALL: usize = 50_000;
-const LONGEST_NAME: usize = 256;
+/// Limits on the tracked state. SDKs do not distinguish more operations per service either.
+const MAX_SERVICES: usize = 10_000;
+const MAX_OPERATIONS_PER_SERVICE: usize = 2_000;
+const MAX_TOTAL_OPERATIONS: usize = 50_000;
+const MAX_NAME_BYTES: usize = 256;
 
-impl Rates {
-    /// What was kept before a restart.
-    pub(super) fn restored(kept: Vec<SavedProbability>) -> Self {
-        let mut rates = Self::default();
+impl AdaptiveSampler {
+    /// Restores the probabilities saved before a restart.
+    pub(super) fn from_saved(saved: Vec<SavedProbability>) -> Self {
+        let mut sampler = Self::default();
         for SavedProbability {
             service,
             operation,
             probability,
-        } in kept
+        } in saved
         {
-            rates.asked(&service);
-            rates.learn(&service, &operation, probability);
+            sampler.record_poll(&service);
+            sampler.get_or_add_operation(&service, &operation, probability);
         }
-        rates
+        sampler
     }
 
-    /// What clients are told, to be kept.
-    pub(super) fn kept(&self) -> Vec<SavedProbability> {
-        let of_service = |(service, seen): (&Service, &Seen)| {
+    /// Returns the current probabilities, for saving.
+    pub(super) fn to_saved(&self) -> Vec<SavedProbability> {
+        let save_service = |(service, state): (&TenantService, &ServiceSamplingState)| {
             let service = service.clone();
-            let kept = seen.operations.iter().map(move |(operation, of)| SavedProbability {
+            let saved = state.operations.iter().map(move |(operation, stats)| SavedProbability {
                 service: service.clone(),
                 operation: operation.clone(),
-                probability: of.probability,
+                probability: stats.probability,
             });
-            kept.collect::<Vec<_>>()
+            saved.collect::<Vec<_>>()
         };
-        self.services.iter().flat_map(of_service).collect()
+        self.services.iter().flat_map(save_service).collect()
     }
 
-    /// Remembers that a service goes by what it is told. Spans of others say nothing about a probability.
-    pub(super) fn asked(&mut self, service: &Service) {
-        self.asked_before(service, 0);
+    /// Records that a service polled for its strategy. Spans of services that do not poll say nothing about a
+    /// probability.
+    pub(super) fn record_poll(&mut self, service: &TenantService) {
+        self.record_earlier_poll(service, 0);
     }
 
-    /// As [`Self::asked`], so many calculations ago.
-    fn asked_before(&mut self, service: &Service, silent: u32) {
-        if let Some(seen) = self.services.get_mut(service) {
-            seen.silent = seen.silent.min(silent);
-        } else if self.services.len() < MOST_SERVICES && service.name.len() <= LONGEST_NAME {
+    /// Like [`Self::record_poll`], for a poll that happened `idle_rounds` calculations ago.
+    fn record_earlier_poll(&mut self, service: &TenantService, idle_rounds: u32) {
+        if let Some(state) = self.services.get_mut(service) {
+            state.idle_rounds = state.idle_rounds.min(idle_rounds);
+        } else if self.services.len() < MAX_SERVICES && service.name.len() <= MAX_NAME_BYTES {
             let (operations, service) = (HashMap::new(), service.clone());
-            self.services.insert(service, Seen { operations, silent });
+            self.services.insert(
+                service,
+                ServiceSamplingState {
+                    operations,
+                    idle_rounds,
+                },
+            );
         }
     }
 
-    /// What the operations of a service that were seen are told.
-    pub(super) fn probabilities(&self, service: &Service) -> impl Iterator<Item = (&str, f64)> {
-        let operations = self.services.get(service).into_iter().flat_map(|seen| &seen.operations);
-        operations.map(|(operation, of)| (operation.as_str(), of.probability))
+    /// Returns the probabilities of the service's known operations.
+    pub(super) fn probabilities(&self, service: &TenantService) -> impl Iterator<Item = (&str, f64)> {
+        let operations = self
+            .services
+            .get(service)
+            .into_iter()
+            .flat_map(|state| &state.operations);
+        operations.map(|(operation, stats)| (operation.as_str(), stats.probability))
     }
 
-    /// Whether spans are to be counted now.
+    /// True if spans should currently be counted.
     pub(super) fn is_counting(&self) -> bool {
         self.is_counting && !self.services.is_empty()
     }
 
-    /// Counts a trace by its first span. An operation that is new was sampled with the probability `initial`.
-    pub(super) fn saw(&mut self, service: &Service, root: &Root<'_>, initial: f64) {
-        if let Some(operation) = self.learn(service, root.operation, initial) {
-            operation.came += 1;
-            operation.began += match root.sampler {
-                Sampler::Unknown => 1.0 / operation.probability,
-                Sampler::Probability(probability) => 1.0 / probability,
-                Sampler::Other => 0.0,
+    /// Counts a trace by its root span. A new operation is assumed to have been sampled with probability `initial`.
+    pub(super) fn record_trace(&mut self, service: &TenantService, root: &SampledRootSpan<'_>, initial: f64) {
+        if let Some(operation) = self.get_or_add_operation(service, root.operation, initial) {
+            operation.received += 1;
+            operation.estimated_started += match root.sampler {
+                RootSampler::Unknown => 1.0 / operation.probability,
+                RootSampler::Probability(probability) => 1.0 / probability,
+                RootSampler::Other => 0.0,
             };
         }
     }
 
-    /// The operation, if its service asks. One that is new has this probability, if there is room for it.
-    fn learn(&mut self, service: &Service, operation: &str, probability: f64) -> Option<&mut Operation> {
+    /// Returns the state of an operation if its service polls. A new operation is added with `probability`, if the
+    /// limits allow it.
+    fn get_or_add_operation(
+        &mut self,
+        service: &TenantService,
+        operation: &str,
+        probability: f64,
+    ) -> Option<&mut OperationSamplingState> {
         let operations = &mut self.services.get_mut(service)?.operations;
         if !operations.contains_key(operation) {
-            let has_room = operations.len() < MOST_OPERATIONS && self.known < MOST_OF_ALL;
-            if !has_room || operation.len() > LONGEST_NAME {
+            let has_capacity =
+                operations.len() < MAX_OPERATIONS_PER_SERVICE && self.operation_count < MAX_TOTAL_OPERATIONS;
+            if !has_capacity || operation.len() > MAX_NAME_BYTES {
                 return None;
             }
-            self.known += 1;
-            let new = Operation {
+            self.operation_count += 1;
+            let new = OperationSamplingState {
                 probability,
-                came: 0,
-                began: 0.0,
-                silent: 0,
+                received: 0,
+                estimated_started: 0.0,
+                idle_rounds: 0,
             };
             operations.insert(operation.to_owned(), new);
         }
         operations.get_mut(operation)
     }
 
-    /// Counts from now on.
+    /// Resets the counts and starts counting.
     pub(super) fn begin_counting(&mut self) {
         self.is_counting = true;
-        let operations = self.services.values_mut().flat_map(|seen| seen.operations.values_mut());
-        operations.for_each(|operation| (operation.came, operation.began) = (0, 0.0));
+        let operations = self
+            .services
+            .values_mut()
+            .flat_map(|state| state.operations.values_mut());
+        operations.for_each(|operation| (operation.received, operation.estimated_started) = (0, 0.0));
     }
 
-    /// Counts no more. What was counted, for other nodes.
-    pub(super) fn end_counting(&mut self) -> Vec<SeenService> {
+    /// Stops counting and returns the counts, to be shared with other nodes.
+    pub(super) fn end_counting(&mut self) -> Vec<ServiceTraceCounts> {
         self.is_counting = false;
-        let of_service = |(service, seen): (&Service, &Seen)| {
-            let counted = seen.operations.iter().filter(|(_, of)| of.came > 0);
-            let operations = counted.map(|(name, of)| SeenOperation {
+        let service_counts = |(service, state): (&TenantService, &ServiceSamplingState)| {
+            let counted = state.operations.iter().filter(|(_, stats)| stats.received > 0);
+            let operations = counted.map(|(name, stats)| OperationTraceCounts {
                 name: name.clone(),
-                probability: of.probability,
-                came: of.came,
-                began: of.began,
+                probability: stats.probability,
+                received: stats.received,
+                estimated_started: stats.estimated_started,
             });
-            SeenService {
+            ServiceTraceCounts {
                 tenant: service.tenant.0,
                 name: service.name.clone(),
-                silent: seen.silent,
+                idle_rounds: state.idle_rounds,
                 operations: operations.collect(),
             }
         };
-        self.services.iter().map(of_service).collect()
+        self.services.iter().map(service_counts).collect()
     }
 
-    /// Adds what another node has counted meanwhile.
-    pub(super) fn add(&mut self, seen: SeenService) {
-        let service = Service {
-            tenant: TenantId(seen.tenant),
-            name: seen.name,
+    /// Merges the counts of another node for the same interval.
+    pub(super) fn merge_counts(&mut self, counts: ServiceTraceCounts) {
+        let service = TenantService {
+            tenant: TenantId(counts.tenant),
+            name: counts.name,
         };
-        self.asked_before(&service, seen.silent);
-        let is_sound = |of: &SeenOperation| of.probability > 0.0 && of.probability <= 1.0 && of.began >= 0.0;
-        for of in seen.operations.into_iter().filter(is_sound) {
-            if let Some(operation) = self.learn(&service, &of.name, of.probability) {
-                // Nodes may have told their clients different ones, as after a restart. All go on from the highest, so that they
-                // calculate the same.
-                operation.probability = operation.probability.max(of.probability);
-                operation.came += of.came;
-                operation.began += of.began;
+        self.record_earlier_poll(&service, counts.idle_rounds);
+        let is_valid = |peer: &OperationTraceCounts| {
+            peer.probability > 0.0 && peer.probability <= 1.0 && peer.estimated_started >= 0.0
+        };
+        for peer in counts.operations.into_iter().filter(is_valid) {
+            if let Some(operation) = self.get_or_add_operation(&service, &peer.name, peer.probability) {
+                // Nodes may have served different probabilities, for example after a restart. All continue from the
+                // highest one, so that they compute the same result.
+                operation.probability = operation.probability.max(peer.probability);
+                operation.received += peer.received;
+                operation.estimated_started += peer.estimated_started;
             }
         }
     }
 
-    /// Calculates probabilities by what was counted in `seconds`, and by the `target` of each operation in traces per second.
-    /// Those without one are forgotten.
+    /// Computes new probabilities from the counts of the last `seconds` and each operation's `target` in traces per
+    /// second. Operations without a target are forgotten.
     pub(super) fn calculate(
         &mut self,
         seconds: f64,
-        options: &Options,
-        target: impl Fn(&Service, &str) -> Option<f64>,
+        options: &AdaptiveSamplingOptions,
+        target: impl Fn(&TenantService, &str) -> Option<f64>,
     ) {
-        for (service, seen) in &mut self.services {
-            seen.silent += 1;
-            seen.operations.retain(|name, operation| {
+        for (service, state) in &mut self.services {
+            state.idle_rounds += 1;
+            state.operations.retain(|name, operation| {
                 let target = target(service, name);
                 if let Some(target) = target {
                     operation.adapt(target * seconds, options.min_sampling_probability);
                 }
-                target.is_some() && operation.silent < MOST_SILENT
+                target.is_some() && operation.idle_rounds < MAX_IDLE_ROUNDS
             });
         }
-        self.services.retain(|_, seen| seen.silent < MOST_SILENT);
-        self.known = self.services.values().map(|seen| seen.operations.len()).sum();
+        self.services.retain(|_, state| state.idle_rounds < MAX_IDLE_ROUNDS);
+        self.operation_count = self.services.values().map(|state| state.operations.len()).sum();
     }
 }
 
-impl Operation {
-    /// Has the next interval bring `wanted` traces, if as many begin as in this one.
-    fn adapt(&mut self, wanted: f64, least: f64) {
-        if self.came == 0 {
-            // Perhaps no trace has begun, which says nothing about the probability.
-            self.silent += 1;
+impl OperationSamplingState {
+    /// Adjusts the probability so that the next interval yields `target_traces` traces, assuming that as many traces
+    /// start as in this one.
+    fn adapt(&mut self, target_traces: f64, min_probability: f64) {
+        if self.received == 0 {
+            // Possibly no trace was started, which says nothing about the probability.
+            self.idle_rounds += 1;
             return;
         }
-        self.silent = 0;
-        // If no trace was kept by chance, `began` is 0 and this is infinite: the probability is too low to be measured, and grows.
-        let exact = wanted / self.began;
-        self.probability = exact.min(self.probability * FASTEST).max(least).min(1.0);
+        self.idle_rounds = 0;
+        // If no trace was sampled probabilistically, `estimated_started` is 0 and this is infinite. The probability is
+        // then too low to measure, and is increased.
+        let exact = target_traces / self.estimated_started;
+        self.probability = exact
+            .min(self.probability * MAX_INCREASE_FACTOR)
+            .max(min_probability)
+            .min(1.0);
     }
 }
 

@@ -1,22 +1,27 @@
-//! Remote sampling: SDKs with the sampler `jaeger_remote` ask which part of their traces they should send. The answers come
-//! from a file in Jaeger's form, which is read again when it changes, and where it says so, from the rates of stored traces.
+//! Remote sampling: SDKs that use the `jaeger_remote` sampler poll for the fraction of traces they should send.
+//! Strategies come from a file in Jaeger's format, which is reloaded when it changes. Adaptive strategies are computed
+//! from the rates of stored traces.
 
 mod adaptive;
-mod answer;
-mod file;
 mod peer_counts;
 mod probabilities_file;
+mod response;
 mod roots;
 mod server;
+mod strategies_file;
 
-pub(crate) use file::SamplingFileError;
-pub(crate) use server::{Sampling, http_router};
+pub(crate) use server::{RemoteSamplingService, http_router};
+pub(crate) use strategies_file::SamplingFileError;
 
-use common::access::{Need, Right};
+use common::access::{AccessRequirement, Permission};
 
-/// What the paths of remote sampling need; over HTTP, any path is one. Who may send spans may ask how many.
-pub(crate) const REQUIRED_RIGHTS: &[(&str, Need)] = &[
-    ("/", Need::Right(Right::Insert)),
-    ("", Need::Right(Right::Insert)),
-    ("/jaeger.api_v2.SamplingManager", Need::Right(Right::Insert)),
+/// Permissions required for remote sampling, which is served on every HTTP path. Any client that may send spans may
+/// fetch its strategy.
+pub(crate) const REQUIRED_PERMISSIONS: &[(&str, AccessRequirement)] = &[
+    ("/", AccessRequirement::Permission(Permission::Insert)),
+    ("", AccessRequirement::Permission(Permission::Insert)),
+    (
+        "/jaeger.api_v2.SamplingManager",
+        AccessRequirement::Permission(Permission::Insert),
+    ),
 ];

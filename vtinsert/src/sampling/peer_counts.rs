@@ -1,7 +1,8 @@
-//! The other insert nodes of a cluster: they take other traces of the same services, and other questions of their SDKs. Insert nodes do
-//! not know each other. Each leaves with storage nodes what it has seen, and finds there what the others have.
+//! Exchanges trace counts between the insert nodes of a cluster, which each see only part of a service's traces and SDK
+//! polls. Insert nodes do not know each other, so each one publishes its counts on storage nodes and reads the counts
+//! of the others there.
 
-use common::cluster::{ClusterView, MemberState, Notice, StorageNode};
+use common::cluster::{ClusterView, InsertNodeNotice, MemberState, StorageNode};
 use futures::future::join_all;
 use prost::Message;
 use std::collections::BTreeMap;
@@ -11,91 +12,93 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// What a node has seen in an interval of those who ask how much to sample. Nodes of other releases read it, too: fields are only added.
+/// One node's counts for one interval, covering the services that poll for strategies. Nodes of other releases read
+/// this message too, so fields may only be added.
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct Report {
-    /// Counts from 1970; 0 for none
+pub(super) struct TraceCountReport {
+    /// Number of the interval since the Unix epoch, or 0 for none.
     #[prost(uint64, tag = "1")]
     pub(super) interval: u64,
     #[prost(message, repeated, tag = "2")]
-    pub(super) services: Vec<SeenService>,
+    pub(super) services: Vec<ServiceTraceCounts>,
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct SeenService {
+pub(super) struct ServiceTraceCounts {
     #[prost(uint64, tag = "1")]
     pub(super) tenant: u64,
     #[prost(string, tag = "2")]
     pub(super) name: String,
-    /// Calculations since it asked
+    /// Number of calculations since the service last polled.
     #[prost(uint32, tag = "3")]
-    pub(super) silent: u32,
-    /// Those of which traces came
+    pub(super) idle_rounds: u32,
+    /// The operations for which traces were received.
     #[prost(message, repeated, tag = "4")]
-    pub(super) operations: Vec<SeenOperation>,
+    pub(super) operations: Vec<OperationTraceCounts>,
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct SeenOperation {
+pub(super) struct OperationTraceCounts {
     #[prost(string, tag = "1")]
     pub(super) name: String,
-    /// What clients were told
+    /// The probability served to clients.
     #[prost(double, tag = "2")]
     pub(super) probability: f64,
-    /// Traces that came
+    /// Number of traces received.
     #[prost(uint64, tag = "3")]
-    pub(super) came: u64,
-    /// Traces that began, by estimate
+    pub(super) received: u64,
+    /// Estimated number of traces started, sampled or not.
     #[prost(double, tag = "4")]
-    pub(super) began: f64,
+    pub(super) estimated_started: f64,
 }
 
-/// The number of storage nodes that are told: if one of them is away, insert nodes still find each other.
-const TOLD: usize = 3;
+/// Number of storage nodes used for the exchange, so that it still works if one of them is down.
+const EXCHANGE_NODE_COUNT: usize = 3;
 
-/// How long a storage node may take.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// Timeout for a request to a storage node.
+const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// See the module.
-pub(super) struct Others {
+/// Exchanges trace counts with the other insert nodes through storage nodes.
+pub(super) struct TraceCountExchange {
     view: Arc<dyn ClusterView>,
-    /// Names this process
-    own: u64,
+    /// Random ID of this process.
+    sender_id: u64,
 }
 
-impl Others {
+impl TraceCountExchange {
     pub(super) fn new(view: Arc<dyn ClusterView>) -> Self {
-        let own = RandomState::new().build_hasher().finish();
-        Self { view, own }
+        let sender_id = RandomState::new().build_hasher().finish();
+        Self { view, sender_id }
     }
 
-    /// What the others told last, as soon as a storage node answers.
-    pub(super) async fn first(&self) -> Vec<Report> {
+    /// Returns the latest reports of the other nodes, retrying until a storage node responds.
+    pub(super) async fn initial_reports(&self) -> Vec<TraceCountReport> {
         loop {
-            if let Some(reports) = self.exchange(&Report::default()).await {
+            if let Some(reports) = self.exchange(&TraceCountReport::default()).await {
                 return reports;
             }
-            sleep(PATIENCE).await;
+            sleep(EXCHANGE_TIMEOUT).await;
         }
     }
 
-    /// Tells what this node has seen, and returns what the others told last; `None` where no storage node answers.
-    pub(super) async fn exchange(&self, report: &Report) -> Option<Vec<Report>> {
-        let notice = Notice {
-            sender: self.own,
-            text: report.encode_to_vec().into(),
+    /// Publishes this node's report and returns the latest reports of the other nodes. Returns `None` if no storage
+    /// node responds.
+    pub(super) async fn exchange(&self, report: &TraceCountReport) -> Option<Vec<TraceCountReport>> {
+        let notice = InsertNodeNotice {
+            sender: self.sender_id,
+            payload: report.encode_to_vec().into(),
         };
         let nodes = self.storage_nodes();
-        let answers = nodes
+        let requests = nodes
             .iter()
-            .map(|node| timeout(PATIENCE, node.exchange(notice.clone())));
-        let (mut answered, mut newest) = (false, BTreeMap::<u64, Report>::new());
-        for answer in join_all(answers).await {
-            match answer {
+            .map(|node| timeout(EXCHANGE_TIMEOUT, node.exchange_notices(notice.clone())));
+        let (mut any_responded, mut newest) = (false, BTreeMap::<u64, TraceCountReport>::new());
+        for response in join_all(requests).await {
+            match response {
                 Ok(Ok(notices)) => {
-                    answered = true;
+                    any_responded = true;
                     for notice in notices {
-                        let Ok(report) = Report::decode(notice.text) else {
+                        let Ok(report) = TraceCountReport::decode(notice.payload) else {
                             continue;
                         };
                         let known = newest.entry(notice.sender).or_default();
@@ -110,17 +113,17 @@ impl Others {
                 }
             }
         }
-        answered.then(|| newest.into_values().collect())
+        any_responded.then(|| newest.into_values().collect())
     }
 
-    /// The same ones for all insert nodes.
+    /// Returns the storage nodes used for the exchange. All insert nodes choose the same ones.
     fn storage_nodes(&self) -> Vec<Arc<dyn StorageNode>> {
         let state = self.view.state();
         let members = state.iter().flat_map(|state| state.members.values());
-        let there = members.filter(|member| member.state != MemberState::Away);
-        there
+        let available = members.filter(|member| member.state != MemberState::Down);
+        available
             .filter_map(|member| self.view.node(member.id))
-            .take(TOLD)
+            .take(EXCHANGE_NODE_COUNT)
             .collect()
     }
 }

@@ -1,33 +1,34 @@
-//! Calculated probabilities in a file, so that a restart does not begin anew.
+//! Persists adaptive sampling probabilities in a file, so that they survive a restart.
 
 use super::adaptive::SavedProbability;
 use std::fs;
 use std::io;
 use std::path::Path;
 
-/// What was kept. Where that cannot be read, services begin anew, which is no reason not to serve them.
+/// Reads the saved probabilities. If the file is unreadable, services start from the initial probability instead of the
+/// server failing.
 pub(super) fn read(path: &Path) -> Vec<SavedProbability> {
     let text = match fs::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Vec::new(),
         read => read,
     };
     let read = text.and_then(|text| Ok(serde_json::from_slice::<Vec<SavedProbability>>(&text)?));
-    let mut kept = read.unwrap_or_else(|error| {
+    let mut saved = read.unwrap_or_else(|error| {
         tracing::warn!(path = %path.display(), %error, "cannot read the saved sampling probabilities: starting from the initial values");
         Vec::new()
     });
-    kept.retain(|of| of.probability > 0.0 && of.probability <= 1.0);
-    kept
+    saved.retain(|entry| entry.probability > 0.0 && entry.probability <= 1.0);
+    saved
 }
 
-/// Replaces what was kept before, in one step.
-pub(super) fn write(path: &Path, kept: &[SavedProbability]) {
-    let mut new = path.as_os_str().to_owned();
-    new.push(".new");
-    let written = serde_json::to_vec(kept).map_err(io::Error::from);
+/// Atomically replaces the saved probabilities.
+pub(super) fn write(path: &Path, saved: &[SavedProbability]) {
+    let mut temp_path = path.as_os_str().to_owned();
+    temp_path.push(".new");
+    let written = serde_json::to_vec(saved).map_err(io::Error::from);
     let written = written
-        .and_then(|text| fs::write(&new, text))
-        .and_then(|()| fs::rename(&new, path));
+        .and_then(|text| fs::write(&temp_path, text))
+        .and_then(|()| fs::rename(&temp_path, path));
     if let Err(error) = written {
         tracing::warn!(path = %path.display(), %error, "cannot save the sampling probabilities");
     }
@@ -35,26 +36,26 @@ pub(super) fn write(path: &Path, kept: &[SavedProbability]) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::adaptive::Service;
+    use super::super::adaptive::TenantService;
     use super::*;
     use common::ids::TenantId;
 
     #[test]
-    fn what_is_written_is_read_again() {
+    fn probabilities_round_trip() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("kept.json");
         assert!(read(&path).is_empty());
-        let of = |operation: &str, probability| SavedProbability {
-            service: Service {
+        let entry = |operation: &str, probability| SavedProbability {
+            service: TenantService {
                 tenant: TenantId::new(1, 2),
                 name: "shop".to_owned(),
             },
             operation: operation.to_owned(),
             probability,
         };
-        write(&path, &[of("buy", 0.5)]);
-        write(&path, &[of("buy", 0.25), of("look", 1.0), of("bad", 0.0)]);
-        assert_eq!(read(&path), [of("buy", 0.25), of("look", 1.0)]);
+        write(&path, &[entry("buy", 0.5)]);
+        write(&path, &[entry("buy", 0.25), entry("look", 1.0), entry("bad", 0.0)]);
+        assert_eq!(read(&path), [entry("buy", 0.25), entry("look", 1.0)]);
         fs::write(&path, "[{").unwrap();
         assert!(read(&path).is_empty());
     }

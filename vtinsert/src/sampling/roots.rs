@@ -1,31 +1,35 @@
-//! The first spans of traces in a request: they say how often an operation begins one, and some by which chance it was kept.
+//! Finds the root spans in a request. They show how often an operation starts a trace, and some also record their
+//! sampling probability.
 
-use common::otlp::view::{AttrView, GroupView, OriginView, SpanLists, SpanView, ValueView, resource_spans};
-use common::otlp::wire::{Fields, WireError};
+use common::otlp::view::{AttrView, GroupView, OriginView, SpanRepeatedFields, SpanView, ValueView, resource_spans};
+use common::otlp::wire::{ProtobufError, ProtobufReader};
 
-/// The first span of a trace.
+/// The sampling-related fields of a root span.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Root<'a> {
+pub(super) struct SampledRootSpan<'a> {
     pub(super) operation: &'a str,
-    pub(super) sampler: Sampler,
+    pub(super) sampler: RootSampler,
 }
 
-/// Why a trace was kept, as Jaeger's clients tag their spans. SDKs of OpenTelemetry do not say.
+/// The sampler that selected a trace, according to the tags set by Jaeger clients. OpenTelemetry SDKs do not set them.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Sampler {
+pub(super) enum RootSampler {
     Unknown,
-    /// By this chance, above 0
+    /// A probabilistic sampler with this probability, which is above 0.
     Probability(f64),
-    /// Not by chance
+    /// A sampler that is not probabilistic.
     Other,
 }
 
-/// Calls `see` with the first spans of each service in an `ExportTraceServiceRequest`.
+/// Calls `visit` with the root spans of each service in an `ExportTraceServiceRequest`.
 ///
 /// # Errors
-/// The request cannot be read on.
-pub(super) fn roots(request: &[u8], mut see: impl FnMut(&str, &[Root<'_>])) -> Result<(), WireError> {
-    let mut lists = SpanLists::default();
+/// Fails if the request cannot be decoded.
+pub(super) fn for_each_service_roots(
+    request: &[u8],
+    mut visit: impl FnMut(&str, &[SampledRootSpan<'_>]),
+) -> Result<(), ProtobufError> {
+    let mut lists = SpanRepeatedFields::default();
     for group in resource_spans(request) {
         let group = GroupView::read(group?)?;
         let mut found = Vec::new();
@@ -33,9 +37,9 @@ pub(super) fn roots(request: &[u8], mut see: impl FnMut(&str, &[Root<'_>])) -> R
             for span in GroupView::read(scope)?.items {
                 if !has_parent(span)? {
                     let view = SpanView::read(span, &mut lists)?;
-                    found.push(Root {
+                    found.push(SampledRootSpan {
                         operation: view.name,
-                        sampler: sampler(&lists.attributes),
+                        sampler: sampler_from_attributes(&lists.attributes),
                     });
                 }
             }
@@ -45,17 +49,17 @@ pub(super) fn roots(request: &[u8], mut see: impl FnMut(&str, &[Root<'_>])) -> R
             for message in &group.origin {
                 resource.read_resource(message)?;
             }
-            if let Some(ValueView::Str(service)) = value(&resource.attributes, "service.name") {
-                see(service, &found);
+            if let Some(ValueView::Str(service)) = attribute_value(&resource.attributes, "service.name") {
+                visit(service, &found);
             }
         }
     }
     Ok(())
 }
 
-/// Most have one, and nothing else of them has to be read.
-fn has_parent(span: &[u8]) -> Result<bool, WireError> {
-    let mut fields = Fields::new(span);
+/// True if the span has a parent. Most spans do, and then need no further decoding.
+fn has_parent(span: &[u8]) -> Result<bool, ProtobufError> {
+    let mut fields = ProtobufReader::new(span);
     while let Some(field) = fields.next_field()? {
         if field.number == 4 && field.bytes()?.iter().any(|byte| *byte != 0) {
             return Ok(true);
@@ -64,26 +68,26 @@ fn has_parent(span: &[u8]) -> Result<bool, WireError> {
     Ok(false)
 }
 
-fn sampler(attributes: &[AttrView<'_>]) -> Sampler {
-    match value(attributes, "sampler.type") {
-        None => Sampler::Unknown,
+fn sampler_from_attributes(attributes: &[AttrView<'_>]) -> RootSampler {
+    match attribute_value(attributes, "sampler.type") {
+        None => RootSampler::Unknown,
         Some(ValueView::Str("probabilistic")) => {
-            let probability = match value(attributes, "sampler.param") {
+            let probability = match attribute_value(attributes, "sampler.param") {
                 Some(ValueView::Double(probability)) => probability,
                 Some(ValueView::Int(1)) => 1.0,
                 Some(ValueView::Str(text)) => text.parse().unwrap_or_default(),
                 _ => 0.0,
             };
             match probability > 0.0 && probability <= 1.0 {
-                true => Sampler::Probability(probability),
-                false => Sampler::Unknown,
+                true => RootSampler::Probability(probability),
+                false => RootSampler::Unknown,
             }
         }
-        Some(_) => Sampler::Other,
+        Some(_) => RootSampler::Other,
     }
 }
 
-fn value<'a>(attributes: &[AttrView<'a>], key: &str) -> Option<ValueView<'a>> {
+fn attribute_value<'a>(attributes: &[AttrView<'a>], key: &str) -> Option<ValueView<'a>> {
     let last = attributes.iter().rev().find(|attribute| attribute.key == key);
     last.map(|attribute| attribute.value)
 }
@@ -91,29 +95,29 @@ fn value<'a>(attributes: &[AttrView<'a>], key: &str) -> Option<ValueView<'a>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::translate::{Tag, TagValue, write_attributes};
+    use crate::translate::{BorrowedTag, BorrowedTagValue, write_attributes};
     use common::otlp::write::MessageWriter;
 
     #[test]
-    fn first_spans_are_found_with_their_service_and_sampler() {
-        let text = |key: &'static str, text: &'static str| Tag {
+    fn root_spans_are_found_with_their_service_and_sampler() {
+        let text = |key: &'static str, text: &'static str| BorrowedTag {
             key: key.as_bytes(),
-            value: TagValue::Text(text.as_bytes()),
+            value: BorrowedTagValue::Text(text.as_bytes()),
         };
-        let chance = |value| {
-            let param = Tag {
+        let probabilistic = |value| {
+            let param = BorrowedTag {
                 key: b"sampler.param",
                 value,
             };
             vec![text("sampler.type", "probabilistic"), param]
         };
-        let spans: [(&str, &[u8], Vec<Tag<'_>>); 7] = [
+        let spans: [(&str, &[u8], Vec<BorrowedTag<'_>>); 7] = [
             ("child", &[1; 8], vec![]),
             ("plain", &[], vec![text("a", "b")]),
             ("zeros", &[0; 8], vec![]),
-            ("half", &[], chance(TagValue::Double(0.5))),
-            ("text", &[], chance(TagValue::Text(b"0.25"))),
-            ("never", &[], chance(TagValue::Double(0.0))),
+            ("half", &[], probabilistic(BorrowedTagValue::Double(0.5))),
+            ("text", &[], probabilistic(BorrowedTagValue::Text(b"0.25"))),
+            ("never", &[], probabilistic(BorrowedTagValue::Double(0.0))),
             ("bound", &[], vec![text("sampler.type", "lowerbound")]),
         ];
         let mut out = MessageWriter::default();
@@ -133,18 +137,18 @@ mod tests {
         out.close(resource_spans);
 
         let mut found = Vec::new();
-        roots(&out.finish(), |service, roots| {
+        for_each_service_roots(&out.finish(), |service, roots| {
             assert_eq!(service, "shop");
             found.extend(roots.iter().map(|root| (root.operation.to_owned(), root.sampler)));
         })
         .unwrap();
         let expected = [
-            ("plain", Sampler::Unknown),
-            ("zeros", Sampler::Unknown),
-            ("half", Sampler::Probability(0.5)),
-            ("text", Sampler::Probability(0.25)),
-            ("never", Sampler::Unknown),
-            ("bound", Sampler::Other),
+            ("plain", RootSampler::Unknown),
+            ("zeros", RootSampler::Unknown),
+            ("half", RootSampler::Probability(0.5)),
+            ("text", RootSampler::Probability(0.25)),
+            ("never", RootSampler::Unknown),
+            ("bound", RootSampler::Other),
         ];
         assert_eq!(found, expected.map(|(name, sampler)| (name.to_owned(), sampler)));
     }

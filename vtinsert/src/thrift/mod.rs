@@ -1,14 +1,15 @@
-//! Thrift's binary and compact protocols (thrift.apache.org, "Thrift Binary protocol encoding", "Thrift Compact protocol
-//! encoding"), read from a slice without copying. Structs and lists are found first and read when they are asked for, so nothing
-//! is kept of what a message claims to have. The crate of Apache's project builds every list and text as it comes.
+//! Zero-copy reader for Thrift's binary and compact protocols (thrift.apache.org, "Thrift Binary protocol encoding",
+//! "Thrift Compact protocol encoding"). Structs and lists are located first and decoded on demand, so no memory is
+//! allocated for the sizes that a message declares. Apache's crate, in contrast, allocates every list and string as it
+//! reads them.
 
 mod reader;
 #[cfg(test)]
 pub(crate) mod testing;
 
-pub(crate) use reader::{Form, List, Reader, Value};
+pub(crate) use reader::{ThriftList, ThriftProtocol, ThriftReader, ThriftValue};
 
-/// Why bytes are not what they should be.
+/// An error in decoding a Thrift message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ThriftError {
     #[error("truncated Thrift message")]
@@ -20,5 +21,5 @@ pub(crate) enum ThriftError {
     #[error("Thrift message nested too deeply")]
     TooDeep,
     #[error("invalid Thrift call header")]
-    NoCall,
+    InvalidCallHeader,
 }

@@ -1,48 +1,48 @@
-//! Reads structs, lists and calls.
+//! Decodes Thrift structs, lists and calls.
 
 use super::ThriftError;
 
-/// How numbers, types and lengths are written.
+/// The Thrift protocol, which determines how numbers, types and lengths are encoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Form {
+pub(crate) enum ThriftProtocol {
     Binary,
     Compact,
 }
 
-/// Bytes in one of the forms.
+/// A cursor over Thrift-encoded bytes.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Reader<'a> {
+pub(crate) struct ThriftReader<'a> {
     rest: &'a [u8],
-    form: Form,
+    protocol: ThriftProtocol,
 }
 
-/// A value. Of structs and lists it has the place.
+/// A Thrift value. Structs and lists are represented by a reader at their position.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Value<'a> {
+pub(crate) enum ThriftValue<'a> {
     Bool(bool),
-    /// Of 8 to 64 bits
+    /// An integer of 8 to 64 bits.
     Int(i64),
     Double(f64),
-    /// Texts, too
+    /// Binary data or a string.
     Bytes(&'a [u8]),
-    Struct(Reader<'a>),
-    /// A list or set
-    List(List<'a>),
+    Struct(ThriftReader<'a>),
+    /// A list or set.
+    List(ThriftList<'a>),
     Map,
 }
 
-/// The elements of a list.
+/// An iterator over the elements of a list.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct List<'a> {
-    reader: Reader<'a>,
-    kind: Kind,
-    left: u32,
+pub(crate) struct ThriftList<'a> {
+    reader: ThriftReader<'a>,
+    kind: ThriftType,
+    remaining: u32,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
-    /// As a field of the compact form: its type says the value
-    Known(bool),
+enum ThriftType {
+    /// A boolean field in the compact protocol, whose value is encoded in its type.
+    InlineBool(bool),
     Bool,
     Byte,
     I16,
@@ -55,151 +55,151 @@ enum Kind {
     Map,
 }
 
-/// Messages of those who send spans nest four times.
+/// Maximum nesting depth. Real span messages nest four levels deep.
 const MAX_DEPTH: u32 = 32;
 
-/// The first field of a struct has its number counted from here.
-const BEFORE_THE_FIRST: i16 = 0;
+/// The base for the field ID delta of the first field in a struct.
+const INITIAL_FIELD_ID: i16 = 0;
 
-impl<'a> Reader<'a> {
-    pub(crate) fn new(bytes: &'a [u8], form: Form) -> Self {
-        Self { rest: bytes, form }
+impl<'a> ThriftReader<'a> {
+    pub(crate) fn new(bytes: &'a [u8], protocol: ThriftProtocol) -> Self {
+        Self { rest: bytes, protocol }
     }
 
-    /// Calls `read` with each field of a struct and its number.
-    pub(crate) fn fields<E: From<ThriftError>>(
+    /// Calls `visit` with the ID and value of each field of a struct.
+    pub(crate) fn for_each_field<E: From<ThriftError>>(
         mut self,
-        mut read: impl FnMut(i16, Value<'a>) -> Result<(), E>,
+        mut visit: impl FnMut(i16, ThriftValue<'a>) -> Result<(), E>,
     ) -> Result<(), E> {
-        let mut number = BEFORE_THE_FIRST;
-        while let Some((next, kind)) = self.field(number)? {
+        let mut number = INITIAL_FIELD_ID;
+        while let Some((next, kind)) = self.read_field_header(number)? {
             number = next;
-            let value = self.value(kind, MAX_DEPTH)?;
-            read(number, value)?;
+            let value = self.read_value(kind, MAX_DEPTH)?;
+            visit(number, value)?;
         }
         Ok(())
     }
 
-    /// The elements of a list that stands alone, as in requests of Zipkin.
-    pub(crate) fn list(mut self) -> Result<List<'a>, ThriftError> {
-        let (kind, left) = self.list_head()?;
-        Ok(List {
+    /// Reads a top-level list, as in Zipkin requests.
+    pub(crate) fn read_list(mut self) -> Result<ThriftList<'a>, ThriftError> {
+        let (kind, remaining) = self.read_list_header()?;
+        Ok(ThriftList {
             reader: self,
             kind,
-            left,
+            remaining,
         })
     }
 
-    /// The name of a call, and its arguments as a struct.
-    pub(crate) fn call(mut self) -> Result<(&'a [u8], Reader<'a>), ThriftError> {
-        let name = match self.form {
-            Form::Compact => {
-                let [0x82, _version_and_kind] = self.array()? else {
-                    return Err(ThriftError::NoCall);
+    /// Reads a call header. Returns the method name and a reader for the arguments struct.
+    pub(crate) fn read_call(mut self) -> Result<(&'a [u8], ThriftReader<'a>), ThriftError> {
+        let name = match self.protocol {
+            ThriftProtocol::Compact => {
+                let [0x82, _version_and_kind] = self.read_array()? else {
+                    return Err(ThriftError::InvalidCallHeader);
                 };
-                self.varint()?;
-                self.bytes()?
+                self.read_varint()?;
+                self.read_bytes()?
             }
-            Form::Binary => match self.rest.first() {
-                // Without a version: the name comes first.
+            ThriftProtocol::Binary => match self.rest.first() {
+                // The old encoding without a version starts with the name.
                 Some(0) => {
-                    let name = self.bytes()?;
-                    self.array::<5>()?;
+                    let name = self.read_bytes()?;
+                    self.read_array::<5>()?;
                     name
                 }
                 Some(0x80) => {
-                    self.array::<4>()?;
-                    let name = self.bytes()?;
-                    self.array::<4>()?;
+                    self.read_array::<4>()?;
+                    let name = self.read_bytes()?;
+                    self.read_array::<4>()?;
                     name
                 }
-                _ => return Err(ThriftError::NoCall),
+                _ => return Err(ThriftError::InvalidCallHeader),
             },
         };
         Ok((name, self))
     }
 
-    /// Number and type of the next field; the one before it had the number `last`.
-    fn field(&mut self, last: i16) -> Result<Option<(i16, Kind)>, ThriftError> {
-        let [head] = self.array()?;
+    /// Reads the ID and type of the next field. `previous_id` is the ID of the preceding field.
+    fn read_field_header(&mut self, previous_id: i16) -> Result<Option<(i16, ThriftType)>, ThriftError> {
+        let [head] = self.read_array()?;
         if head == 0 {
             return Ok(None);
         }
-        Ok(Some(match self.form {
-            Form::Binary => (i16::from_be_bytes(self.array()?), Kind::of_binary(head)?),
-            Form::Compact => {
+        Ok(Some(match self.protocol {
+            ThriftProtocol::Binary => (i16::from_be_bytes(self.read_array()?), ThriftType::from_binary(head)?),
+            ThriftProtocol::Compact => {
                 let number = match head >> 4 {
-                    0 => i16::try_from(self.zigzag()?).map_err(|_| ThriftError::BadNumber)?,
-                    step => last.wrapping_add(i16::from(step)),
+                    0 => i16::try_from(self.read_zigzag()?).map_err(|_| ThriftError::BadNumber)?,
+                    delta => previous_id.wrapping_add(i16::from(delta)),
                 };
                 let kind = match head & 15 {
-                    1 => Kind::Known(true),
-                    2 => Kind::Known(false),
-                    kind => Kind::of_compact(kind)?,
+                    1 => ThriftType::InlineBool(true),
+                    2 => ThriftType::InlineBool(false),
+                    kind => ThriftType::from_compact(kind)?,
                 };
                 (number, kind)
             }
         }))
     }
 
-    fn value(&mut self, kind: Kind, depth: u32) -> Result<Value<'a>, ThriftError> {
+    fn read_value(&mut self, kind: ThriftType, depth: u32) -> Result<ThriftValue<'a>, ThriftError> {
         let depth = depth.checked_sub(1).ok_or(ThriftError::TooDeep)?;
         Ok(match kind {
-            Kind::Known(value) => Value::Bool(value),
-            Kind::Bool => Value::Bool(self.array()? == [1]),
-            Kind::Byte => Value::Int(i8::from_be_bytes(self.array()?).into()),
-            Kind::I16 | Kind::I32 | Kind::I64 => Value::Int(self.int(kind)?),
-            Kind::Double => Value::Double(match self.form {
-                Form::Binary => f64::from_be_bytes(self.array()?),
-                Form::Compact => f64::from_le_bytes(self.array()?),
+            ThriftType::InlineBool(value) => ThriftValue::Bool(value),
+            ThriftType::Bool => ThriftValue::Bool(self.read_array()? == [1]),
+            ThriftType::Byte => ThriftValue::Int(i8::from_be_bytes(self.read_array()?).into()),
+            ThriftType::I16 | ThriftType::I32 | ThriftType::I64 => ThriftValue::Int(self.read_int(kind)?),
+            ThriftType::Double => ThriftValue::Double(match self.protocol {
+                ThriftProtocol::Binary => f64::from_be_bytes(self.read_array()?),
+                ThriftProtocol::Compact => f64::from_le_bytes(self.read_array()?),
             }),
-            Kind::Bytes => Value::Bytes(self.bytes()?),
-            Kind::Struct => {
-                let begin = *self;
-                let mut number = BEFORE_THE_FIRST;
-                while let Some((next, kind)) = self.field(number)? {
+            ThriftType::Bytes => ThriftValue::Bytes(self.read_bytes()?),
+            ThriftType::Struct => {
+                let start = *self;
+                let mut number = INITIAL_FIELD_ID;
+                while let Some((next, kind)) = self.read_field_header(number)? {
                     number = next;
-                    self.value(kind, depth)?;
+                    self.read_value(kind, depth)?;
                 }
-                Value::Struct(begin)
+                ThriftValue::Struct(start)
             }
-            Kind::List => {
-                let (kind, left) = self.list_head()?;
-                let begin = *self;
-                for _ in 0..left {
-                    self.value(kind, depth)?;
+            ThriftType::List => {
+                let (kind, remaining) = self.read_list_header()?;
+                let start = *self;
+                for _ in 0..remaining {
+                    self.read_value(kind, depth)?;
                 }
-                Value::List(List {
-                    reader: begin,
+                ThriftValue::List(ThriftList {
+                    reader: start,
                     kind,
-                    left,
+                    remaining,
                 })
             }
-            Kind::Map => {
+            ThriftType::Map => {
                 self.skip_map(depth)?;
-                Value::Map
+                ThriftValue::Map
             }
         })
     }
 
-    fn int(&mut self, kind: Kind) -> Result<i64, ThriftError> {
-        match (self.form, kind) {
-            (Form::Compact, _) => self.zigzag(),
-            (Form::Binary, Kind::I16) => Ok(i16::from_be_bytes(self.array()?).into()),
-            (Form::Binary, Kind::I32) => Ok(i32::from_be_bytes(self.array()?).into()),
-            (Form::Binary, _) => Ok(i64::from_be_bytes(self.array()?)),
+    fn read_int(&mut self, kind: ThriftType) -> Result<i64, ThriftError> {
+        match (self.protocol, kind) {
+            (ThriftProtocol::Compact, _) => self.read_zigzag(),
+            (ThriftProtocol::Binary, ThriftType::I16) => Ok(i16::from_be_bytes(self.read_array()?).into()),
+            (ThriftProtocol::Binary, ThriftType::I32) => Ok(i32::from_be_bytes(self.read_array()?).into()),
+            (ThriftProtocol::Binary, _) => Ok(i64::from_be_bytes(self.read_array()?)),
         }
     }
 
-    /// The type of a list's elements, and how many there are. Each takes a byte at least.
-    fn list_head(&mut self) -> Result<(Kind, u32), ThriftError> {
-        let [head] = self.array()?;
-        Ok(match self.form {
-            Form::Binary => (Kind::of_binary(head)?, u32::from_be_bytes(self.array()?)),
-            Form::Compact => {
-                let kind = Kind::of_compact(head & 15)?;
+    /// Reads the element type and length of a list. Each element takes at least one byte.
+    fn read_list_header(&mut self) -> Result<(ThriftType, u32), ThriftError> {
+        let [head] = self.read_array()?;
+        Ok(match self.protocol {
+            ThriftProtocol::Binary => (ThriftType::from_binary(head)?, u32::from_be_bytes(self.read_array()?)),
+            ThriftProtocol::Compact => {
+                let kind = ThriftType::from_compact(head & 15)?;
                 let length = match head >> 4 {
-                    15 => self.length()?,
+                    15 => self.read_length()?,
                     short => short.into(),
                 };
                 (kind, length)
@@ -208,31 +208,35 @@ impl<'a> Reader<'a> {
     }
 
     fn skip_map(&mut self, depth: u32) -> Result<(), ThriftError> {
-        let (keys, values, length) = match self.form {
-            Form::Binary => {
-                let [keys, values] = self.array()?;
-                let length = u32::from_be_bytes(self.array()?);
-                (Kind::of_binary(keys)?, Kind::of_binary(values)?, length)
+        let (keys, values, length) = match self.protocol {
+            ThriftProtocol::Binary => {
+                let [keys, values] = self.read_array()?;
+                let length = u32::from_be_bytes(self.read_array()?);
+                (ThriftType::from_binary(keys)?, ThriftType::from_binary(values)?, length)
             }
-            Form::Compact => match self.length()? {
+            ThriftProtocol::Compact => match self.read_length()? {
                 0 => return Ok(()),
                 length => {
-                    let [kinds] = self.array()?;
-                    (Kind::of_compact(kinds >> 4)?, Kind::of_compact(kinds & 15)?, length)
+                    let [kinds] = self.read_array()?;
+                    (
+                        ThriftType::from_compact(kinds >> 4)?,
+                        ThriftType::from_compact(kinds & 15)?,
+                        length,
+                    )
                 }
             },
         };
         for _ in 0..length {
-            self.value(keys, depth)?;
-            self.value(values, depth)?;
+            self.read_value(keys, depth)?;
+            self.read_value(values, depth)?;
         }
         Ok(())
     }
 
-    fn bytes(&mut self) -> Result<&'a [u8], ThriftError> {
-        let length = match self.form {
-            Form::Binary => u32::from_be_bytes(self.array()?),
-            Form::Compact => self.length()?,
+    fn read_bytes(&mut self) -> Result<&'a [u8], ThriftError> {
+        let length = match self.protocol {
+            ThriftProtocol::Binary => u32::from_be_bytes(self.read_array()?),
+            ThriftProtocol::Compact => self.read_length()?,
         };
         let length = usize::try_from(length).map_err(|_| ThriftError::Truncated)?;
         let (bytes, rest) = self.rest.split_at_checked(length).ok_or(ThriftError::Truncated)?;
@@ -240,19 +244,19 @@ impl<'a> Reader<'a> {
         Ok(bytes)
     }
 
-    fn length(&mut self) -> Result<u32, ThriftError> {
-        u32::try_from(self.varint()?).map_err(|_| ThriftError::BadNumber)
+    fn read_length(&mut self) -> Result<u32, ThriftError> {
+        u32::try_from(self.read_varint()?).map_err(|_| ThriftError::BadNumber)
     }
 
-    fn zigzag(&mut self) -> Result<i64, ThriftError> {
-        let number = self.varint()?;
+    fn read_zigzag(&mut self) -> Result<i64, ThriftError> {
+        let number = self.read_varint()?;
         Ok((number >> 1).cast_signed() ^ -(number & 1).cast_signed())
     }
 
-    fn varint(&mut self) -> Result<u64, ThriftError> {
+    fn read_varint(&mut self) -> Result<u64, ThriftError> {
         let mut number = 0;
         for shift in (0..64).step_by(7) {
-            let [byte] = self.array()?;
+            let [byte] = self.read_array()?;
             number |= u64::from(byte & 0x7f) << shift;
             if byte < 0x80 {
                 return Ok(number);
@@ -261,35 +265,35 @@ impl<'a> Reader<'a> {
         Err(ThriftError::BadNumber)
     }
 
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], ThriftError> {
+    fn read_array<const N: usize>(&mut self) -> Result<[u8; N], ThriftError> {
         let (head, rest) = self.rest.split_first_chunk().ok_or(ThriftError::Truncated)?;
         self.rest = rest;
         Ok(*head)
     }
 }
 
-impl List<'_> {
-    /// Whether it says that it has more than `most` elements.
-    pub(crate) fn has_more_than(&self, most: usize) -> bool {
-        usize::try_from(self.left).map_or(true, |left| left > most)
+impl ThriftList<'_> {
+    /// True if the list declares more than `limit` elements.
+    pub(crate) fn has_more_than(&self, limit: usize) -> bool {
+        usize::try_from(self.remaining).map_or(true, |remaining| remaining > limit)
     }
 }
 
-impl<'a> Iterator for List<'a> {
-    type Item = Result<Value<'a>, ThriftError>;
+impl<'a> Iterator for ThriftList<'a> {
+    type Item = Result<ThriftValue<'a>, ThriftError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.left = self.left.checked_sub(1)?;
-        let value = self.reader.value(self.kind, MAX_DEPTH);
+        self.remaining = self.remaining.checked_sub(1)?;
+        let value = self.reader.read_value(self.kind, MAX_DEPTH);
         if value.is_err() {
-            self.left = 0;
+            self.remaining = 0;
         }
         Some(value)
     }
 }
 
-impl Kind {
-    fn of_binary(number: u8) -> Result<Self, ThriftError> {
+impl ThriftType {
+    fn from_binary(number: u8) -> Result<Self, ThriftError> {
         Ok(match number {
             2 => Self::Bool,
             3 => Self::Byte,
@@ -305,8 +309,9 @@ impl Kind {
         })
     }
 
-    /// As an element of a list; fields have their booleans in the type.
-    fn of_compact(number: u8) -> Result<Self, ThriftError> {
+    /// Decodes the type of a list element. Boolean struct fields are handled separately, since their type encodes the
+    /// value.
+    fn from_compact(number: u8) -> Result<Self, ThriftError> {
         Ok(match number {
             1 | 2 => Self::Bool,
             3 => Self::Byte,
@@ -328,33 +333,33 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// The fields of a struct as texts; structs and lists with what they hold.
-    fn shown(reader: Reader<'_>) -> Result<String, ThriftError> {
+    /// Formats the fields of a struct, including nested structs and lists.
+    fn format_struct(reader: ThriftReader<'_>) -> Result<String, ThriftError> {
         let mut text = String::new();
-        reader.fields(|number, value| {
-            text += &format!("{number}={} ", show(value)?);
+        reader.for_each_field(|number, value| {
+            text += &format!("{number}={} ", format_value(value)?);
             Ok::<_, ThriftError>(())
         })?;
         Ok(text)
     }
 
-    fn show(value: Value<'_>) -> Result<String, ThriftError> {
+    fn format_value(value: ThriftValue<'_>) -> Result<String, ThriftError> {
         Ok(match value {
-            Value::Bool(value) => value.to_string(),
-            Value::Int(value) => value.to_string(),
-            Value::Double(value) => value.to_string(),
-            Value::Bytes(value) => String::from_utf8_lossy(value).into_owned(),
-            Value::Struct(reader) => format!("{{{}}}", shown(reader)?),
-            Value::List(list) => {
-                let items: Result<Vec<String>, _> = list.map(|item| show(item?)).collect();
+            ThriftValue::Bool(value) => value.to_string(),
+            ThriftValue::Int(value) => value.to_string(),
+            ThriftValue::Double(value) => value.to_string(),
+            ThriftValue::Bytes(value) => String::from_utf8_lossy(value).into_owned(),
+            ThriftValue::Struct(reader) => format!("{{{}}}", format_struct(reader)?),
+            ThriftValue::List(list) => {
+                let items: Result<Vec<String>, _> = list.map(|item| format_value(item?)).collect();
                 format!("[{}]", items?.join(","))
             }
-            Value::Map => "map".to_owned(),
+            ThriftValue::Map => "map".to_owned(),
         })
     }
 
     #[test]
-    fn both_forms_say_the_same() {
+    fn both_protocols_decode_to_the_same_values() {
         // 1: true, 3: -2 (i32), 4: "ab", 5: [1, 2] (i64), 6: {1: 0.5}, 20: {} (map)
         let binary = [
             &[2, 0, 1, 1][..],
@@ -374,16 +379,16 @@ mod tests {
             &[0xeb, 0, 0],
         ]
         .concat();
-        for (bytes, form) in [(binary, Form::Binary), (compact, Form::Compact)] {
+        for (bytes, protocol) in [(binary, ThriftProtocol::Binary), (compact, ThriftProtocol::Compact)] {
             assert_eq!(
-                shown(Reader::new(&bytes, form)).unwrap(),
+                format_struct(ThriftReader::new(&bytes, protocol)).unwrap(),
                 "1=true 3=-2 4=ab 5=[1,2] 6={1=0.5 } 20=map ",
-                "{form:?}"
+                "{protocol:?}"
             );
             for end in 0..bytes.len() {
                 assert!(
-                    shown(Reader::new(&bytes[..end], form)).is_err(),
-                    "{form:?} cut at {end}"
+                    format_struct(ThriftReader::new(&bytes[..end], protocol)).is_err(),
+                    "{protocol:?} cut at {end}"
                 );
             }
         }
@@ -391,41 +396,43 @@ mod tests {
 
     #[test]
     fn calls_have_a_name_and_arguments() {
-        for (bytes, form) in [
-            (&b"\x82\x21\x05\x04emit\x00"[..], Form::Compact),
-            (b"\x80\x01\0\x04\0\0\0\x04emit\0\0\0\x05\0", Form::Binary),
-            (b"\0\0\0\x04emit\x04\0\0\0\x05\0", Form::Binary),
+        for (bytes, protocol) in [
+            (&b"\x82\x21\x05\x04emit\x00"[..], ThriftProtocol::Compact),
+            (b"\x80\x01\0\x04\0\0\0\x04emit\0\0\0\x05\0", ThriftProtocol::Binary),
+            (b"\0\0\0\x04emit\x04\0\0\0\x05\0", ThriftProtocol::Binary),
         ] {
-            let (name, arguments) = Reader::new(bytes, form).call().unwrap();
-            assert_eq!((name, shown(arguments).unwrap()), (&b"emit"[..], String::new()));
+            let (name, arguments) = ThriftReader::new(bytes, protocol).read_call().unwrap();
+            assert_eq!((name, format_struct(arguments).unwrap()), (&b"emit"[..], String::new()));
         }
         assert_eq!(
-            Reader::new(b"GET /", Form::Binary).call().unwrap_err(),
-            ThriftError::NoCall
+            ThriftReader::new(b"GET /", ThriftProtocol::Binary)
+                .read_call()
+                .unwrap_err(),
+            ThriftError::InvalidCallHeader
         );
     }
 
     #[test]
-    fn a_claimed_length_costs_nothing() {
+    fn huge_declared_length_and_deep_nesting_fail_early() {
         let list = [15, 0xff, 0xff, 0xff, 0xff];
-        let list = Reader::new(&list, Form::Binary).list().unwrap();
+        let list = ThriftReader::new(&list, ThriftProtocol::Binary).read_list().unwrap();
         assert_eq!(list.take(10).filter(Result::is_err).count(), 1);
         let nested = [12, 0, 1].repeat(100_000);
         assert_eq!(
-            shown(Reader::new(&nested, Form::Binary)).unwrap_err(),
+            format_struct(ThriftReader::new(&nested, ThriftProtocol::Binary)).unwrap_err(),
             ThriftError::TooDeep
         );
     }
 
     proptest! {
         #[test]
-        fn any_bytes_are_read_or_refused(bytes in proptest::collection::vec(any::<u8>(), 0..200), small in any::<bool>()) {
-            // Small numbers are types and lengths more often.
+        fn arbitrary_bytes_do_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200), small in any::<bool>()) {
+            // Small byte values are more often valid types and lengths.
             let bytes: Vec<u8> = if small { bytes.iter().map(|byte| byte % 16).collect() } else { bytes };
-            for form in [Form::Binary, Form::Compact] {
-                let _ = shown(Reader::new(&bytes, form));
-                let _ = Reader::new(&bytes, form).call();
-                let _ = Reader::new(&bytes, form).list().map(|list| list.take(1000).count());
+            for protocol in [ThriftProtocol::Binary, ThriftProtocol::Compact] {
+                let _ = format_struct(ThriftReader::new(&bytes, protocol));
+                let _ = ThriftReader::new(&bytes, protocol).read_call();
+                let _ = ThriftReader::new(&bytes, protocol).read_list().map(|list| list.take(1000).count());
             }
         }
     }

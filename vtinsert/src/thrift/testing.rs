@@ -1,60 +1,60 @@
-//! Writes Thrift, so that tests can say what clients send.
+//! A Thrift encoder for building client requests in tests.
 
-use super::Form;
+use super::ThriftProtocol;
 
-/// A value of one of the types that spans need.
+/// A value of one of the Thrift types that spans use.
 #[derive(Clone, Debug)]
-pub(crate) enum Item {
+pub(crate) enum ThriftTestValue {
     Bool(bool),
     I16(i16),
     I32(i32),
     I64(i64),
     Double(f64),
     Bytes(Vec<u8>),
-    List(Vec<Item>),
-    Struct(Vec<(u8, Item)>),
+    List(Vec<ThriftTestValue>),
+    Struct(Vec<(u8, ThriftTestValue)>),
 }
 
-impl Item {
-    pub(crate) fn text(text: &str) -> Self {
+impl ThriftTestValue {
+    pub(crate) fn string(text: &str) -> Self {
         Self::Bytes(text.as_bytes().to_vec())
     }
 
-    /// As it stands behind its type.
-    pub(crate) fn to_bytes(&self, form: Form) -> Vec<u8> {
-        match (self, form) {
+    /// Encodes the value, without its type.
+    pub(crate) fn to_bytes(&self, protocol: ThriftProtocol) -> Vec<u8> {
+        match (self, protocol) {
             (Self::Bool(value), _) => vec![(*value).into()],
-            (Self::I16(number), Form::Binary) => number.to_be_bytes().to_vec(),
-            (Self::I32(number), Form::Binary) => number.to_be_bytes().to_vec(),
-            (Self::I64(number), Form::Binary) => number.to_be_bytes().to_vec(),
-            (Self::I16(number), Form::Compact) => zigzag((*number).into()),
-            (Self::I32(number), Form::Compact) => zigzag((*number).into()),
-            (Self::I64(number), Form::Compact) => zigzag(*number),
-            (Self::Double(number), Form::Binary) => number.to_be_bytes().to_vec(),
-            (Self::Double(number), Form::Compact) => number.to_le_bytes().to_vec(),
-            (Self::Bytes(bytes), Form::Binary) => [&(bytes.len() as u32).to_be_bytes()[..], bytes].concat(),
-            (Self::Bytes(bytes), Form::Compact) => [varint(bytes.len() as u64), bytes.clone()].concat(),
+            (Self::I16(number), ThriftProtocol::Binary) => number.to_be_bytes().to_vec(),
+            (Self::I32(number), ThriftProtocol::Binary) => number.to_be_bytes().to_vec(),
+            (Self::I64(number), ThriftProtocol::Binary) => number.to_be_bytes().to_vec(),
+            (Self::I16(number), ThriftProtocol::Compact) => zigzag((*number).into()),
+            (Self::I32(number), ThriftProtocol::Compact) => zigzag((*number).into()),
+            (Self::I64(number), ThriftProtocol::Compact) => zigzag(*number),
+            (Self::Double(number), ThriftProtocol::Binary) => number.to_be_bytes().to_vec(),
+            (Self::Double(number), ThriftProtocol::Compact) => number.to_le_bytes().to_vec(),
+            (Self::Bytes(bytes), ThriftProtocol::Binary) => [&(bytes.len() as u32).to_be_bytes()[..], bytes].concat(),
+            (Self::Bytes(bytes), ThriftProtocol::Compact) => [varint(bytes.len() as u64), bytes.clone()].concat(),
             (Self::List(items), _) => {
-                let kind = items.first().map_or(12, |item| item.kind(form));
-                let mut out = match form {
-                    Form::Binary => [&[kind][..], &(items.len() as u32).to_be_bytes()].concat(),
-                    Form::Compact if items.len() < 15 => vec![(items.len() as u8) << 4 | kind],
-                    Form::Compact => [vec![0xf0 | kind], varint(items.len() as u64)].concat(),
+                let kind = items.first().map_or(12, |item| item.type_code(protocol));
+                let mut out = match protocol {
+                    ThriftProtocol::Binary => [&[kind][..], &(items.len() as u32).to_be_bytes()].concat(),
+                    ThriftProtocol::Compact if items.len() < 15 => vec![(items.len() as u8) << 4 | kind],
+                    ThriftProtocol::Compact => [vec![0xf0 | kind], varint(items.len() as u64)].concat(),
                 };
-                out.extend(items.iter().flat_map(|item| item.to_bytes(form)));
+                out.extend(items.iter().flat_map(|item| item.to_bytes(protocol)));
                 out
             }
             (Self::Struct(fields), _) => {
                 let mut out = Vec::new();
                 for (number, item) in fields {
-                    out.push(item.kind(form));
-                    match form {
-                        Form::Binary => out.extend([0, *number]),
-                        Form::Compact => out.extend(zigzag((*number).into())),
+                    out.push(item.type_code(protocol));
+                    match protocol {
+                        ThriftProtocol::Binary => out.extend([0, *number]),
+                        ThriftProtocol::Compact => out.extend(zigzag((*number).into())),
                     }
-                    // There, the type says the value.
-                    if !matches!((form, item), (Form::Compact, Self::Bool(_))) {
-                        out.extend(item.to_bytes(form));
+                    // In the compact protocol, the field type encodes a boolean's value.
+                    if !matches!((protocol, item), (ThriftProtocol::Compact, Self::Bool(_))) {
+                        out.extend(item.to_bytes(protocol));
                     }
                 }
                 out.push(0);
@@ -63,7 +63,7 @@ impl Item {
         }
     }
 
-    fn kind(&self, form: Form) -> u8 {
+    fn type_code(&self, protocol: ThriftProtocol) -> u8 {
         let (binary, compact) = match self {
             Self::Bool(value) => (2, if *value { 1 } else { 2 }),
             Self::I16(_) => (6, 4),
@@ -74,21 +74,21 @@ impl Item {
             Self::List(_) => (15, 9),
             Self::Struct(_) => (12, 12),
         };
-        match form {
-            Form::Binary => binary,
-            Form::Compact => compact,
+        match protocol {
+            ThriftProtocol::Binary => binary,
+            ThriftProtocol::Compact => compact,
         }
     }
 }
 
-/// A call without an answer, as agents are sent them.
-pub(crate) fn call(name: &str, arguments: &Item, form: Form) -> Vec<u8> {
-    let name = Item::text(name).to_bytes(form);
-    let head = match form {
-        Form::Binary => [b"\x80\x01\0\x04".to_vec(), name, vec![0; 4]],
-        Form::Compact => [b"\x82\x81\0".to_vec(), name, Vec::new()],
+/// Encodes a one-way call, as sent to Jaeger agents.
+pub(crate) fn encode_call(name: &str, arguments: &ThriftTestValue, protocol: ThriftProtocol) -> Vec<u8> {
+    let name = ThriftTestValue::string(name).to_bytes(protocol);
+    let head = match protocol {
+        ThriftProtocol::Binary => [b"\x80\x01\0\x04".to_vec(), name, vec![0; 4]],
+        ThriftProtocol::Compact => [b"\x82\x81\0".to_vec(), name, Vec::new()],
     };
-    [head.concat(), arguments.to_bytes(form)].concat()
+    [head.concat(), arguments.to_bytes(protocol)].concat()
 }
 
 fn zigzag(number: i64) -> Vec<u8> {

@@ -1,69 +1,72 @@
-//! From requests of other protocols to OTLP protobuf. Here is what they share: a request that grows span by span, and
-//! attributes that borrow from what was received, so that memory stays within a small multiple of it.
+//! Shared code for translating other protocols to OTLP protobuf: an incremental request builder, and attributes that
+//! borrow from the request body. This keeps memory use within a small multiple of the body size.
 
 mod request_builder;
 mod tag;
 
-pub(crate) use request_builder::RequestBuilder;
-pub(crate) use tag::{Tag, TagValue, last_of_each_key, write_attributes};
+pub(crate) use request_builder::OtlpRequestBuilder;
+pub(crate) use tag::{BorrowedTag, BorrowedTagValue, dedup_keep_last, write_attributes};
 
-use crate::otlp::validate::Rejections;
+use crate::otlp::validate::SpanRejections;
 use common::ids::{SpanId, TraceId};
-use common::otlp::json::LeftOut;
-use common::otlp::wire::{Field, Fields, WireError};
+use common::otlp::json::SkippedFields;
+use common::otlp::wire::{ProtobufError, ProtobufField, ProtobufReader};
 
-/// The service of a resource without attributes: so the Collector says it in forms that have a place for a name only.
-pub(crate) const NO_SERVICE: &[u8] = b"OTLPResourceNoServiceName";
+/// Placeholder service name that the Collector uses for a resource without attributes, in formats that only have a
+/// service name.
+pub(crate) const NO_SERVICE_NAME: &[u8] = b"OTLPResourceNoServiceName";
 
-/// Reads one form of another protocol.
-pub(crate) struct Translator {
-    /// For people
+/// Translates one format of another protocol to OTLP.
+pub(crate) struct OtlpTranslator {
+    /// Description of the format, for error messages.
     pub(crate) name: &'static str,
-    /// From a body to OTLP. Spans with more than `max_attributes` are refused, so that it need not read the rest of these.
+    /// Translates a body to OTLP. Spans with more than `max_attributes` are rejected, so their remaining attributes
+    /// need not be decoded.
     ///
     /// # Errors
-    /// Why no span of it can be read.
-    pub(crate) translate: fn(body: &[u8], max_attributes: usize) -> Result<Translated, String>,
+    /// Returns the reason if no span of the body can be decoded.
+    pub(crate) translate: fn(body: &[u8], max_attributes: usize) -> Result<TranslatedRequest, String>,
 }
 
-/// What came of a request.
+/// The result of translating a request.
 #[derive(Debug)]
-pub(crate) struct Translated {
+pub(crate) struct TranslatedRequest {
     pub(crate) otlp: Vec<u8>,
-    /// Spans that are not in it, since they cannot be read
-    pub(crate) rejections: Rejections,
-    /// What is wrong with them
-    pub(crate) left_out: LeftOut,
+    /// Spans that were dropped because they could not be decoded.
+    pub(crate) rejections: SpanRejections,
+    /// Details on why those spans were dropped.
+    pub(crate) skipped_fields: SkippedFields,
 }
 
-/// The id of these bytes. Those of 8 are the end of one; it is zero, which no trace has, if there is any other number of them.
+/// Converts bytes to a trace ID. An 8-byte ID becomes the low half. Any length other than 8 or 16 yields the invalid
+/// all-zero ID.
 pub(crate) fn trace_id(bytes: &[u8]) -> TraceId {
     TraceId(match (<[u8; 16]>::try_from(bytes), <[u8; 8]>::try_from(bytes)) {
         (Ok(id), _) => id,
-        (_, Ok(end)) => u128::from(u64::from_be_bytes(end)).to_be_bytes(),
+        (_, Ok(low_half)) => u128::from(u64::from_be_bytes(low_half)).to_be_bytes(),
         _ => [0; 16],
     })
 }
 
-/// The id of two numbers, as Thrift has it.
-pub(crate) fn trace_id_of(high: i64, low: i64) -> TraceId {
+/// Builds a trace ID from its two halves, as Thrift encodes it.
+pub(crate) fn trace_id_from_halves(high: i64, low: i64) -> TraceId {
     let number = u128::from(high.cast_unsigned()) << 64 | u128::from(low.cast_unsigned());
     TraceId(number.to_be_bytes())
 }
 
-/// The id of a number, as Thrift has it.
-pub(crate) fn span_id_of(number: i64) -> SpanId {
+/// Builds a span ID from an integer, as Thrift encodes it.
+pub(crate) fn span_id_from_i64(number: i64) -> SpanId {
     SpanId(number.to_be_bytes())
 }
 
-/// Calls `read` with each field of a message in protobuf.
-pub(crate) fn fields<'a>(
+/// Calls `visit` with each field of a protobuf message.
+pub(crate) fn for_each_field<'a>(
     message: &'a [u8],
-    mut read: impl FnMut(Field<'a>) -> Result<(), WireError>,
-) -> Result<(), WireError> {
-    let mut fields = Fields::new(message);
+    mut visit: impl FnMut(ProtobufField<'a>) -> Result<(), ProtobufError>,
+) -> Result<(), ProtobufError> {
+    let mut fields = ProtobufReader::new(message);
     while let Some(field) = fields.next_field()? {
-        read(field)?;
+        visit(field)?;
     }
     Ok(())
 }

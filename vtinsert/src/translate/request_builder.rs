@@ -1,115 +1,119 @@
-//! An OTLP request that grows span by span.
+//! Builds an OTLP request one span at a time.
 
-use super::Translated;
-use crate::otlp::validate::{Place, Reason, Rejections};
-use common::otlp::json::LeftOut;
+use super::TranslatedRequest;
+use crate::otlp::validate::{RejectLocation, SpanRejectReason, SpanRejections};
+use common::otlp::json::SkippedFields;
 use common::otlp::write::MessageWriter;
 use std::collections::HashMap;
 use std::fmt::Display;
 
-/// The most memory that spans take, as a multiple of the body that they come from. Those of real clients take about as much as it.
-const MOST_TIMES_THE_BODY: usize = 4;
+/// Maximum memory for the translated spans, as a multiple of the body size. Spans from real clients take about as much
+/// as the body.
+const MAX_EXPANSION_FACTOR: usize = 4;
 
-/// Memory that they may take in any case: in a small body, a few short spans can be all there is.
-const ALWAYS_FREE: usize = 1 << 20;
+/// Memory that is allowed regardless of the body size, since a small body may consist of just a few short spans.
+const BASE_BUDGET_BYTES: usize = 1 << 20;
 
-/// What a resource and its scope take beside their own bytes.
-const GROUP_OVERHEAD: usize = 256;
+/// Memory overhead of a resource and scope pair, in addition to their encoded bytes.
+const GROUP_OVERHEAD_BYTES: usize = 256;
 
-const TOO_LARGE: &str = "the preceding spans already use several times the request's size in memory";
+const BUDGET_EXCEEDED_MESSAGE: &str = "the preceding spans already use several times the request's size in memory";
 
-/// Spans under the resources and scopes that they came with, each of which is written once. A span of one byte becomes one of
-/// fifty in OTLP, and a body of them compresses well: so memory is bounded by the size of the body.
+/// Groups spans by resource and scope, so that each pair is written once. Memory is limited relative to the body size,
+/// because a one-byte span expands to fifty bytes in OTLP and a body of such spans compresses well.
 #[derive(Debug)]
-pub(crate) struct RequestBuilder {
-    groups: Vec<Group>,
-    places: HashMap<Origin, usize>,
-    /// The group of the last span: as a rule that of the next one, too
-    last: usize,
-    rejections: Rejections,
-    left_out: LeftOut,
-    /// Bytes that further spans may take
-    room: usize,
+pub(crate) struct OtlpRequestBuilder {
+    groups: Vec<ScopeSpansBuffer>,
+    group_indexes: HashMap<ResourceScopeKey, usize>,
+    /// Index of the previous span's group, which is usually also the group of the next span.
+    last_group: usize,
+    rejections: SpanRejections,
+    skipped_fields: SkippedFields,
+    /// Remaining memory budget in bytes.
+    remaining_bytes: usize,
 }
 
 #[derive(Debug)]
-struct Group {
-    origin: Origin,
+struct ScopeSpansBuffer {
+    origin: ResourceScopeKey,
     spans: MessageWriter,
 }
 
-/// Where a span comes from: messages of OTLP.
+/// The encoded OTLP resource and scope of a span.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Origin {
+struct ResourceScopeKey {
     resource: Vec<u8>,
     scope: Vec<u8>,
 }
 
-impl RequestBuilder {
-    /// One without spans yet. They will come from a body of `length` bytes.
-    pub(crate) fn of_body(length: usize) -> Self {
+impl OtlpRequestBuilder {
+    /// Creates an empty builder for a request body of `length` bytes.
+    pub(crate) fn for_body_len(length: usize) -> Self {
         Self {
             groups: Vec::new(),
-            places: HashMap::new(),
-            last: 0,
-            rejections: Rejections::default(),
-            left_out: LeftOut::default(),
-            room: length.saturating_mul(MOST_TIMES_THE_BODY).saturating_add(ALWAYS_FREE),
+            group_indexes: HashMap::new(),
+            last_group: 0,
+            rejections: SpanRejections::default(),
+            skipped_fields: SkippedFields::default(),
+            remaining_bytes: length
+                .saturating_mul(MAX_EXPANSION_FACTOR)
+                .saturating_add(BASE_BUDGET_BYTES),
         }
     }
 
-    /// Adds a span under its resource and scope, which are messages of OTLP. `write` writes its fields behind the spans before
-    /// it, so that nothing has to be copied. Where there is no more room, the span is left out.
+    /// Adds a span under its encoded OTLP resource and scope. `write` appends the span's fields directly to the group's
+    /// buffer, which avoids a copy. The span is rejected if the memory budget is exhausted.
     pub(crate) fn add(&mut self, resource: &[u8], scope: &[u8], write: impl FnOnce(&mut MessageWriter)) {
-        if self.room == 0 {
-            return self.leave_out(Reason::Unreadable, &TOO_LARGE);
+        if self.remaining_bytes == 0 {
+            return self.reject_span(SpanRejectReason::Unreadable, &BUDGET_EXCEEDED_MESSAGE);
         }
-        let mut taken = 0;
-        let is_from_there = |group: &Group| group.origin.resource == resource && group.origin.scope == scope;
-        if !self.groups.get(self.last).is_some_and(is_from_there) {
-            let origin = Origin {
+        let mut used_bytes = 0;
+        let has_same_origin =
+            |group: &ScopeSpansBuffer| group.origin.resource == resource && group.origin.scope == scope;
+        if !self.groups.get(self.last_group).is_some_and(has_same_origin) {
+            let origin = ResourceScopeKey {
                 resource: resource.to_vec(),
                 scope: scope.to_vec(),
             };
-            self.last = *self.places.entry(origin).or_insert_with_key(|origin| {
-                // Both lists have it.
-                taken = GROUP_OVERHEAD + 2 * (resource.len() + scope.len());
-                self.groups.push(Group {
+            self.last_group = *self.group_indexes.entry(origin).or_insert_with_key(|origin| {
+                // The origin is stored twice: in the map and in the list.
+                used_bytes = GROUP_OVERHEAD_BYTES + 2 * (resource.len() + scope.len());
+                self.groups.push(ScopeSpansBuffer {
                     origin: origin.clone(),
                     spans: MessageWriter::default(),
                 });
                 self.groups.len() - 1
             });
         }
-        if let Some(Group { spans, .. }) = self.groups.get_mut(self.last) {
+        if let Some(ScopeSpansBuffer { spans, .. }) = self.groups.get_mut(self.last_group) {
             let before = spans.len();
             let open = spans.open(2);
             write(spans);
             spans.close(open);
-            taken += spans.len() - before;
+            used_bytes += spans.len() - before;
         }
-        self.room = self.room.saturating_sub(taken);
+        self.remaining_bytes = self.remaining_bytes.saturating_sub(used_bytes);
     }
 
-    /// Counts a span that cannot be read, and says `why` in words that tell more than the reason.
-    pub(crate) fn leave_out(&mut self, reason: Reason, why: &dyn Display) {
-        self.rejections.add(Place::Span, reason, 1);
-        self.left_out.note(&why.to_string());
+    /// Counts a span that cannot be translated. `detail` gives more information than `reason`.
+    pub(crate) fn reject_span(&mut self, reason: SpanRejectReason, detail: &dyn Display) {
+        self.rejections.add(RejectLocation::Span, reason, 1);
+        self.skipped_fields.record(&detail.to_string());
     }
 
-    /// Whether all spans could be read.
-    pub(crate) fn is_whole(&self) -> bool {
-        self.left_out.is_empty()
+    /// True if all spans were translated.
+    pub(crate) fn is_complete(&self) -> bool {
+        self.skipped_fields.is_empty()
     }
 
-    /// The whole as `ExportTraceServiceRequest`.
-    pub(crate) fn finish(self) -> Translated {
+    /// Encodes all spans as an `ExportTraceServiceRequest`.
+    pub(crate) fn finish(self) -> TranslatedRequest {
         let sizes = self.groups.iter().map(|group| {
             let origin = &group.origin;
             origin.resource.len() + origin.scope.len() + group.spans.len() + 32
         });
         let mut out = MessageWriter::with_capacity(sizes.sum());
-        for Group { origin, spans } in self.groups {
+        for ScopeSpansBuffer { origin, spans } in self.groups {
             let mut scope = MessageWriter::default();
             if !origin.scope.is_empty() {
                 scope.bytes(1, &origin.scope);
@@ -122,10 +126,10 @@ impl RequestBuilder {
             out.raw(&resource.finish());
             out.raw(&spans.finish());
         }
-        Translated {
+        TranslatedRequest {
             otlp: out.finish(),
             rejections: self.rejections,
-            left_out: self.left_out,
+            skipped_fields: self.skipped_fields,
         }
     }
 }
@@ -137,30 +141,30 @@ mod tests {
     use prost::Message;
 
     #[test]
-    fn spans_of_one_origin_lie_together() {
+    fn spans_are_grouped_by_resource() {
         let attribute = |service: &[u8]| {
             let mut resource = MessageWriter::default();
             super::super::write_attributes(
                 &mut resource,
                 1,
-                &[super::super::Tag {
+                &[super::super::BorrowedTag {
                     key: b"service.name",
-                    value: super::super::TagValue::Text(service),
+                    value: super::super::BorrowedTagValue::Text(service),
                 }],
             );
             resource.finish()
         };
-        let mut request = RequestBuilder::of_body(100);
+        let mut request = OtlpRequestBuilder::for_body_len(100);
         for (service, name) in [(b"a", "1"), (b"b", "2"), (b"a", "3"), (b"a", "4")] {
             request.add(&attribute(service), &[], |span| span.bytes(5, name.as_bytes()));
         }
-        let read = ExportTraceServiceRequest::decode(request.finish().otlp.as_slice()).unwrap();
+        let decoded = ExportTraceServiceRequest::decode(request.finish().otlp.as_slice()).unwrap();
         let names = |group: usize| {
-            let spans = &read.resource_spans[group].scope_spans[0].spans;
+            let spans = &decoded.resource_spans[group].scope_spans[0].spans;
             spans.iter().map(|span| span.name.as_str()).collect::<String>()
         };
         assert_eq!(
-            (read.resource_spans.len(), names(0), names(1)),
+            (decoded.resource_spans.len(), names(0), names(1)),
             (2, "134".into(), "2".into())
         );
     }
@@ -168,19 +172,22 @@ mod tests {
     #[test]
     fn spans_cannot_take_much_more_memory_than_their_body() {
         const BODY: usize = 1 << 20;
-        const MOST: usize = BODY * MOST_TIMES_THE_BODY + ALWAYS_FREE;
-        let mut of_one_resource = RequestBuilder::of_body(BODY);
-        let mut of_many = RequestBuilder::of_body(BODY);
-        // As many spans as a body has that is full of the shortest ones.
+        const BUDGET: usize = BODY * MAX_EXPANSION_FACTOR + BASE_BUDGET_BYTES;
+        let mut one_resource = OtlpRequestBuilder::for_body_len(BODY);
+        let mut many_resources = OtlpRequestBuilder::for_body_len(BODY);
+        // The number of spans in a body that consists entirely of one-byte spans.
         for number in 0..BODY as u32 {
-            of_one_resource.add(&[], &[], |span| span.bytes(1, &[1; 16]));
-            of_many.add(&number.to_be_bytes(), &[], |_| {});
+            one_resource.add(&[], &[], |span| span.bytes(1, &[1; 16]));
+            many_resources.add(&number.to_be_bytes(), &[], |_| {});
         }
-        assert!(of_many.groups.len() <= MOST / GROUP_OVERHEAD + 1);
-        for request in [of_one_resource, of_many] {
-            let read = request.finish();
-            assert!(read.otlp.len() < MOST + 100, "{}", read.otlp.len());
-            assert!(read.rejections.has(Reason::Unreadable) && read.left_out.to_string().contains("several times"));
+        assert!(many_resources.groups.len() <= BUDGET / GROUP_OVERHEAD_BYTES + 1);
+        for request in [one_resource, many_resources] {
+            let translated = request.finish();
+            assert!(translated.otlp.len() < BUDGET + 100, "{}", translated.otlp.len());
+            assert!(
+                translated.rejections.has(SpanRejectReason::Unreadable)
+                    && translated.skipped_fields.to_string().contains("several times")
+            );
         }
     }
 }

@@ -1,17 +1,17 @@
-//! Attributes that borrow from what was received.
+//! Attributes that borrow from the request body.
 
 use common::otlp::write::MessageWriter;
 use std::collections::HashSet;
 
-/// An attribute. Texts are bytes: what is not UTF-8 is mended when spans are judged, as in OTLP.
+/// An attribute. Strings are kept as bytes: invalid UTF-8 is repaired during validation, as for OTLP requests.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) struct Tag<'a> {
+pub(crate) struct BorrowedTag<'a> {
     pub(crate) key: &'a [u8],
-    pub(crate) value: TagValue<'a>,
+    pub(crate) value: BorrowedTagValue<'a>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum TagValue<'a> {
+pub(crate) enum BorrowedTagValue<'a> {
     Text(&'a [u8]),
     Bool(bool),
     Int(i64),
@@ -19,17 +19,17 @@ pub(crate) enum TagValue<'a> {
     Bytes(&'a [u8]),
 }
 
-impl<'a> TagValue<'a> {
-    /// The text, if it is one.
-    pub(crate) fn text(self) -> Option<&'a [u8]> {
+impl<'a> BorrowedTagValue<'a> {
+    /// Returns the value if it is a string.
+    pub(crate) fn as_text(self) -> Option<&'a [u8]> {
         match self {
             Self::Text(text) => Some(text),
             _ => None,
         }
     }
 
-    /// A whole number, also one in a text.
-    pub(crate) fn int(self) -> Option<i64> {
+    /// Returns the value if it is an integer or a string containing one.
+    pub(crate) fn to_int(self) -> Option<i64> {
         match self {
             Self::Int(int) => Some(int),
             Self::Text(text) => std::str::from_utf8(text).ok()?.trim().parse().ok(),
@@ -38,19 +38,19 @@ impl<'a> TagValue<'a> {
     }
 }
 
-/// Up to here, comparing each key with all others is quicker than a set of them.
-const FEW: usize = 16;
+/// Up to this many tags, comparing all keys pairwise is faster than using a set.
+const MAX_LINEAR_SCAN_TAGS: usize = 16;
 
-/// Leaves of tags with the same key the last one.
-pub(crate) fn last_of_each_key(tags: &mut Vec<Tag<'_>>) {
-    if tags.len() <= FEW {
-        let mut at = 0;
-        while let Some(tag) = tags.get(at) {
-            let comes_again = tags.iter().skip(at + 1).any(|later| later.key == tag.key);
-            if comes_again {
-                tags.remove(at);
+/// Removes duplicate keys, keeping the last tag of each.
+pub(crate) fn dedup_keep_last(tags: &mut Vec<BorrowedTag<'_>>) {
+    if tags.len() <= MAX_LINEAR_SCAN_TAGS {
+        let mut index = 0;
+        while let Some(tag) = tags.get(index) {
+            let has_later_duplicate = tags.iter().skip(index + 1).any(|later| later.key == tag.key);
+            if has_later_duplicate {
+                tags.remove(index);
             } else {
-                at += 1;
+                index += 1;
             }
         }
         return;
@@ -61,18 +61,18 @@ pub(crate) fn last_of_each_key(tags: &mut Vec<Tag<'_>>) {
     tags.reverse();
 }
 
-/// Writes `KeyValue` messages.
-pub(crate) fn write_attributes(out: &mut MessageWriter, field: u32, tags: &[Tag<'_>]) {
+/// Writes tags as OTLP `KeyValue` messages.
+pub(crate) fn write_attributes(out: &mut MessageWriter, field: u32, tags: &[BorrowedTag<'_>]) {
     for tag in tags {
         let pair = out.open(field);
         out.bytes(1, tag.key);
         let value = out.open(2);
         match tag.value {
-            TagValue::Text(text) => out.bytes(1, text),
-            TagValue::Bool(bool) => out.varint(2, bool.into()),
-            TagValue::Int(int) => out.varint(3, int.cast_unsigned()),
-            TagValue::Double(double) => out.fixed64(4, double.to_bits()),
-            TagValue::Bytes(bytes) => out.bytes(7, bytes),
+            BorrowedTagValue::Text(text) => out.bytes(1, text),
+            BorrowedTagValue::Bool(bool) => out.varint(2, bool.into()),
+            BorrowedTagValue::Int(int) => out.varint(3, int.cast_unsigned()),
+            BorrowedTagValue::Double(double) => out.fixed64(4, double.to_bits()),
+            BorrowedTagValue::Bytes(bytes) => out.bytes(7, bytes),
         }
         out.close(value);
         out.close(pair);
@@ -84,23 +84,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_a_repeated_key_the_last_counts() {
-        for more in [0, FEW] {
-            let keys: Vec<String> = (0..more).map(|number| number.to_string()).collect();
-            let mut tags: Vec<Tag<'_>> = keys
+    fn last_duplicate_key_wins() {
+        for extra in [0, MAX_LINEAR_SCAN_TAGS] {
+            let keys: Vec<String> = (0..extra).map(|number| number.to_string()).collect();
+            let mut tags: Vec<BorrowedTag<'_>> = keys
                 .iter()
                 .map(String::as_str)
                 .chain(["a", "b", "a"])
                 .enumerate()
-                .map(|(place, key)| Tag {
+                .map(|(index, key)| BorrowedTag {
                     key: key.as_bytes(),
-                    value: TagValue::Int(place as i64),
+                    value: BorrowedTagValue::Int(index as i64),
                 })
                 .collect();
-            last_of_each_key(&mut tags);
-            assert_eq!(tags.len(), more + 2);
+            dedup_keep_last(&mut tags);
+            assert_eq!(tags.len(), extra + 2);
             let last = tags.last().unwrap();
-            assert_eq!((last.key, last.value), (&b"a"[..], TagValue::Int(more as i64 + 2)));
+            assert_eq!(
+                (last.key, last.value),
+                (&b"a"[..], BorrowedTagValue::Int(extra as i64 + 2))
+            );
         }
     }
 }

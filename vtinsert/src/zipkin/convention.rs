@@ -1,17 +1,18 @@
-//! What OpenTelemetry's exporters for Zipkin put into tags and annotations, which have nothing but a text: the status, attributes of
-//! the resource, links, and attributes of events.
+//! Decodes the OTLP data that OpenTelemetry's Zipkin exporters encode in string-only tags and annotations: the status,
+//! resource attributes, links and event attributes.
 
-use crate::otlp::validate::Reason;
-use crate::translate::{Tag, TagValue, write_attributes};
+use crate::otlp::validate::SpanRejectReason;
+use crate::translate::{BorrowedTag, BorrowedTagValue, write_attributes};
 use common::ids::{IdError, SpanId, TraceId};
-use common::otlp::json::mended;
+use common::otlp::json::repair_json;
 use common::otlp::write::MessageWriter;
 use common::span::StatusCode;
 use serde_json::{Map, Value};
 use std::str::FromStr;
 
-/// Attributes of a resource whose neighbours may be of a span, by OpenTelemetry's semantic conventions.
-const SINGLE: [&[u8]; 10] = [
+/// Resource attributes whose namespace also contains span attributes, according to the OpenTelemetry semantic
+/// conventions.
+const EXACT_RESOURCE_KEYS: [&[u8]; 10] = [
     b"deployment.environment",
     b"faas.id",
     b"faas.instance",
@@ -24,10 +25,10 @@ const SINGLE: [&[u8]; 10] = [
     b"service.version",
 ];
 
-const LINK: &[u8] = b"otlp.link.";
+const LINK_KEY_PREFIX: &[u8] = b"otlp.link.";
 
-/// Whether a tag was an attribute of the resource. Of most, the name before the first dot says so.
-pub(super) fn is_of_resource(key: &[u8]) -> bool {
+/// True if a tag was originally a resource attribute. For most keys, the namespace before the first dot decides.
+pub(super) fn is_resource_key(key: &[u8]) -> bool {
     let Some(dot) = key.iter().position(|byte| *byte == b'.') else {
         return false;
     };
@@ -36,14 +37,14 @@ pub(super) fn is_of_resource(key: &[u8]) -> bool {
         | b"webengine" => true,
         b"aws" => [&b"aws.ecs."[..], b"aws.eks.", b"aws.log."]
             .iter()
-            .any(|of| key.starts_with(of)),
-        b"deployment" | b"faas" | b"service" => SINGLE.contains(&key),
+            .any(|prefix| key.starts_with(prefix)),
+        b"deployment" | b"faas" | b"service" => EXACT_RESOURCE_KEYS.contains(&key),
         _ => false,
     }
 }
 
-/// The status that a name means, in the letters of any exporter.
-pub(super) fn status_named(name: &[u8]) -> StatusCode {
+/// Parses a status name, in the spelling of any exporter.
+pub(super) fn parse_status_name(name: &[u8]) -> StatusCode {
     match &*name.to_ascii_uppercase() {
         b"STATUS_CODE_ERROR" | b"ERROR" => StatusCode::ERROR,
         b"STATUS_CODE_OK" | b"OK" => StatusCode::OK,
@@ -51,21 +52,24 @@ pub(super) fn status_named(name: &[u8]) -> StatusCode {
     }
 }
 
-/// Writes the link that a tag stands for: `trace id|span id|trace state|attributes|dropped`. Says whether it is one.
-pub(super) fn link_of(out: &mut MessageWriter, tag: &Tag<'_>) -> bool {
+/// Writes the link that a tag encodes as `trace id|span id|trace state|attributes|dropped`. Returns false if the tag is
+/// not a link.
+pub(super) fn try_write_link(out: &mut MessageWriter, tag: &BorrowedTag<'_>) -> bool {
     let text = match tag.value {
-        TagValue::Text(text) if tag.key.starts_with(LINK) => std::str::from_utf8(text).unwrap_or_default(),
+        BorrowedTagValue::Text(text) if tag.key.starts_with(LINK_KEY_PREFIX) => {
+            std::str::from_utf8(text).unwrap_or_default()
+        }
         _ => return false,
     };
     let Some((trace, rest)) = text.split_once('|') else {
         return false;
     };
     let (span, rest) = rest.split_once('|').unwrap_or((rest, ""));
-    let (Ok(trace), Ok(span)) = (id::<TraceId>(trace), id::<SpanId>(span)) else {
+    let (Ok(trace), Ok(span)) = (parse_id::<TraceId>(trace), parse_id::<SpanId>(span)) else {
         return false;
     };
     let (state, rest) = rest.split_once('|').unwrap_or((rest, ""));
-    let (attributes, dropped) = attributes_and_dropped(rest).unwrap_or_default();
+    let (attributes, dropped) = parse_attributes_and_dropped(rest).unwrap_or_default();
     let open = out.open(13);
     out.bytes(1, &trace.0);
     out.bytes(2, &span.0);
@@ -76,12 +80,13 @@ pub(super) fn link_of(out: &mut MessageWriter, tag: &Tag<'_>) -> bool {
     true
 }
 
-/// Writes an event: one with attributes as the Collector or an SDK has it, or any text as the name of one.
-pub(super) fn event_of(out: &mut MessageWriter, time: u64, text: &[u8]) {
+/// Writes an annotation as an event. Attributes encoded by the Collector or an SDK are decoded. Any other string
+/// becomes the event name.
+pub(super) fn write_event(out: &mut MessageWriter, time: u64, text: &[u8]) {
     let open = out.open(11);
     out.fixed64(1, time);
-    let read = std::str::from_utf8(text).ok();
-    match read.and_then(|text| event_of_collector(text).or_else(|| event_of_sdk(text))) {
+    let utf8 = std::str::from_utf8(text).ok();
+    match utf8.and_then(|text| parse_collector_event(text).or_else(|| parse_sdk_event(text))) {
         Some((name, attributes, dropped)) => {
             out.bytes(2, name.as_bytes());
             write_map(out, 3, &attributes);
@@ -92,81 +97,87 @@ pub(super) fn event_of(out: &mut MessageWriter, time: u64, text: &[u8]) {
     out.close(open);
 }
 
-/// A name, attributes, and how many of these are missing.
-type Event = (String, Map<String, Value>, u32);
+/// An event's name, attributes and number of dropped attributes.
+type AnnotationEvent = (String, Map<String, Value>, u32);
 
-/// `name|attributes|dropped`
-fn event_of_collector(text: &str) -> Option<Event> {
+/// Parses the Collector's format, `name|attributes|dropped`.
+fn parse_collector_event(text: &str) -> Option<AnnotationEvent> {
     let (name, rest) = text.split_once('|')?;
-    let (attributes, dropped) = attributes_and_dropped(rest)?;
+    let (attributes, dropped) = parse_attributes_and_dropped(rest)?;
     Some((name.to_owned(), attributes, dropped))
 }
 
-/// The specification wants `"name": {"key": "value"}`. That of Python has braces around it, and that of Go no quotes.
-fn event_of_sdk(text: &str) -> Option<Event> {
+/// Parses the SDK format. The specification requires `"name": {"key": "value"}`. The Python SDK wraps this in braces,
+/// and the Go SDK omits the quotes around the name.
+fn parse_sdk_event(text: &str) -> Option<AnnotationEvent> {
     if !text.ends_with('}') {
         return None;
     }
-    let named = match text.as_bytes() {
-        [b'{', ..] => object(text)?,
-        [b'"', ..] => object(&format!("{{{text}}}"))?,
+    let entries = match text.as_bytes() {
+        [b'{', ..] => parse_json_object(text)?,
+        [b'"', ..] => parse_json_object(&format!("{{{text}}}"))?,
         _ => {
             let (name, attributes) = text.split_once(": {")?;
-            return Some((name.to_owned(), object(&format!("{{{attributes}"))?, 0));
+            return Some((name.to_owned(), parse_json_object(&format!("{{{attributes}"))?, 0));
         }
     };
-    let mut named = named.into_iter();
-    match (named.next()?, named.next()) {
+    let mut entries = entries.into_iter();
+    match (entries.next()?, entries.next()) {
         ((name, Value::Object(attributes)), None) => Some((name, attributes, 0)),
         _ => None,
     }
 }
 
-/// That of Java leaves the ends of lines in texts as they are, which stack traces have.
-fn object(text: &str) -> Option<Map<String, Value>> {
-    let read = serde_json::from_str(text).ok();
-    read.or_else(|| serde_json::from_str(&mended(text.as_bytes())?).ok())
+/// Parses a JSON object, repairing it if necessary. The Java SDK does not escape line breaks in strings, which occur in
+/// stack traces.
+fn parse_json_object(text: &str) -> Option<Map<String, Value>> {
+    let parsed = serde_json::from_str(text).ok();
+    parsed.or_else(|| serde_json::from_str(&repair_json(text.as_bytes())?).ok())
 }
 
-/// `{"key":"value"}|0`. `None` for any other text.
-fn attributes_and_dropped(text: &str) -> Option<(Map<String, Value>, u32)> {
+/// Parses `{"key":"value"}|0`. Returns `None` for any other input.
+fn parse_attributes_and_dropped(text: &str) -> Option<(Map<String, Value>, u32)> {
     let (attributes, dropped) = text.rsplit_once('|')?;
     Some((serde_json::from_str(attributes).ok()?, dropped.parse().ok()?))
 }
 
 fn write_map(out: &mut MessageWriter, field: u32, attributes: &Map<String, Value>) {
     for (key, value) in attributes {
-        let other;
+        let serialized;
         let value = match value {
-            Value::String(text) => TagValue::Text(text.as_bytes()),
-            Value::Bool(bool) => TagValue::Bool(*bool),
+            Value::String(text) => BorrowedTagValue::Text(text.as_bytes()),
+            Value::Bool(bool) => BorrowedTagValue::Bool(*bool),
             Value::Number(number) => match number.as_i64() {
-                Some(int) => TagValue::Int(int),
-                None => TagValue::Double(number.as_f64().unwrap_or_default()),
+                Some(int) => BorrowedTagValue::Int(int),
+                None => BorrowedTagValue::Double(number.as_f64().unwrap_or_default()),
             },
             nested => {
-                other = nested.to_string();
-                TagValue::Text(other.as_bytes())
+                serialized = nested.to_string();
+                BorrowedTagValue::Text(serialized.as_bytes())
             }
         };
         let key = key.as_bytes();
-        write_attributes(out, field, &[Tag { key, value }]);
+        write_attributes(out, field, &[BorrowedTag { key, value }]);
     }
 }
 
-/// An id as hexadecimal digits, of which those in front may be missing; an empty one is zero.
-pub(super) fn id<T: FromStr<Err = IdError> + Default>(digits: &str) -> Result<T, IdError> {
+/// Parses a hexadecimal ID whose leading zeros may be omitted. An empty string yields zero.
+pub(super) fn parse_id<T: FromStr<Err = IdError> + Default>(digits: &str) -> Result<T, IdError> {
     match digits {
         "" => Ok(T::default()),
         _ => digits.parse(),
     }
 }
 
-/// The ids of a span: its trace's, its own and its parent's.
-pub(super) fn ids(trace: &str, span: &str, parent: &str) -> Result<(TraceId, SpanId, SpanId), (Reason, IdError)> {
+/// Parses the trace ID, span ID and parent ID of a span.
+pub(super) fn parse_ids(
+    trace: &str,
+    span: &str,
+    parent: &str,
+) -> Result<(TraceId, SpanId, SpanId), (SpanRejectReason, IdError)> {
     Ok((
-        id(trace).map_err(|error| (Reason::TraceId, error))?,
-        id(span).map_err(|error| (Reason::SpanId, error))?,
-        id(parent).map_err(|error| (Reason::ParentId, error))?,
+        parse_id(trace).map_err(|error| (SpanRejectReason::InvalidTraceId, error))?,
+        parse_id(span).map_err(|error| (SpanRejectReason::InvalidSpanId, error))?,
+        parse_id(parent).map_err(|error| (SpanRejectReason::InvalidParentId, error))?,
     ))
 }

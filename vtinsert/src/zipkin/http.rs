@@ -1,11 +1,11 @@
-//! `POST /api/v1/spans` and `/api/v2/spans`. Clients that were given a URL of their own are taken as version 2.
+//! The `POST /api/v1/spans` and `POST /api/v2/spans` endpoints. Requests to any other path are treated as v2.
 
 use super::{v1_json, v1_thrift, v2_json, v2_protobuf};
-use crate::answer::Endpoint;
-use crate::delivery::Format;
 use crate::error::InsertError;
-use crate::receiver::Receiver;
-use crate::translate::Translator;
+use crate::http_endpoint::SpanHttpEndpoint;
+use crate::prepare::PayloadFormat;
+use crate::receiver::SpanReceiver;
+use crate::translate::OtlpTranslator;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Request, State};
@@ -16,46 +16,48 @@ use axum::routing::any;
 use common::rpc_status::media_type;
 use std::sync::Arc;
 
-/// What tells version 1 from version 2, wherever in a path.
-const V1: &str = "api/v1/spans";
+/// A path that contains this string anywhere is treated as v1.
+const V1_PATH_MARKER: &str = "api/v1/spans";
 
-struct Endpoints {
-    v1: Endpoint,
-    v2: Endpoint,
+struct ZipkinEndpoints {
+    v1: SpanHttpEndpoint,
+    v2: SpanHttpEndpoint,
 }
 
-pub(crate) fn router(receiver: &Arc<Receiver>) -> Router {
-    let endpoints = Endpoints {
-        v1: Endpoint::new(receiver, "/api/v1/spans", "zipkin_v1", "zipkin"),
-        v2: Endpoint::new(receiver, "/api/v2/spans", "zipkin_v2", "zipkin"),
+pub(crate) fn router(receiver: &Arc<SpanReceiver>) -> Router {
+    let endpoints = ZipkinEndpoints {
+        v1: SpanHttpEndpoint::new(receiver, "/api/v1/spans", "zipkin_v1", "zipkin"),
+        v2: SpanHttpEndpoint::new(receiver, "/api/v2/spans", "zipkin_v2", "zipkin"),
     };
-    // Not as a fallback: the services of gRPC beside it have one.
-    let routes = Router::new().route("/", any(take)).route("/{*path}", any(take));
+    // Use routes instead of a fallback, because the gRPC services on the same port have their own fallback.
+    let routes = Router::new()
+        .route("/", any(handle_spans))
+        .route("/{*path}", any(handle_spans));
     routes.with_state(Arc::new(endpoints))
 }
 
-async fn take(State(endpoints): State<Arc<Endpoints>>, request: Request) -> Response<Body> {
+async fn handle_spans(State(endpoints): State<Arc<ZipkinEndpoints>>, request: Request) -> Response<Body> {
     if request.method() != Method::POST {
-        let answer = (
+        let response = (
             StatusCode::METHOD_NOT_ALLOWED,
             [(ALLOW, "POST")],
             "send spans with POST\n",
         );
-        return answer.into_response();
+        return response.into_response();
     }
-    let is_v1 = request.uri().path().contains(V1);
+    let is_v1 = request.uri().path().contains(V1_PATH_MARKER);
     let endpoint = if is_v1 { &endpoints.v1 } else { &endpoints.v2 };
-    let format = translator(request.headers(), is_v1).map(Format::Other);
-    endpoint.answer(format, request).await
+    let format = choose_translator(request.headers(), is_v1).map(PayloadFormat::Translated);
+    endpoint.handle(format, request).await
 }
 
-/// JSON, unless another type is named: some clients name none.
-fn translator(headers: &HeaderMap, is_v1: bool) -> Result<&'static Translator, InsertError> {
+/// Chooses the translator by content type. The default is JSON, since some clients send no content type.
+fn choose_translator(headers: &HeaderMap, is_v1: bool) -> Result<&'static OtlpTranslator, InsertError> {
     Ok(match (&*media_type(headers), is_v1) {
         ("application/x-thrift", true) => &v1_thrift::THRIFT,
         ("application/x-thrift", false) => {
-            let why = "send Thrift to /api/v1/spans: version 2 supports only JSON and protobuf";
-            return Err(InsertError::BadRequest(why.to_owned()));
+            let message = "send Thrift to /api/v1/spans: version 2 supports only JSON and protobuf";
+            return Err(InsertError::BadRequest(message.to_owned()));
         }
         ("application/x-protobuf" | "application/protobuf", _) => &v2_protobuf::PROTOBUF,
         (_, true) => &v1_json::JSON,
@@ -69,10 +71,12 @@ mod tests {
     use axum::http::header::{CONTENT_TYPE, HeaderValue};
 
     #[test]
-    fn a_request_is_json_unless_it_says_another_type() {
+    fn content_type_defaults_to_json() {
         let name = |content_type: &'static str, is_v1| {
             let headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static(content_type))]);
-            translator(&headers, is_v1).map(|translator| translator.name).ok()
+            choose_translator(&headers, is_v1)
+                .map(|translator| translator.name)
+                .ok()
         };
         for (content_type, v1, v2) in [
             ("", Some(v1_json::JSON.name), Some(v2_json::JSON.name)),

@@ -1,98 +1,100 @@
-//! JSON as clients really write it: numbers in quotes, tags that are no texts, halves of characters. A span that cannot be
-//! read costs no other.
+//! Lenient parsing of the JSON that clients actually send: quoted numbers, non-string tags and unpaired surrogates. An
+//! unreadable span does not affect the others.
 
-use crate::otlp::validate::Reason;
-use crate::translate::{RequestBuilder, Translated};
-use common::otlp::json::{BYTE_ORDER_MARK, mended, replaced};
+use crate::otlp::validate::SpanRejectReason;
+use crate::translate::{OtlpRequestBuilder, TranslatedRequest};
+use common::otlp::json::{BYTE_ORDER_MARK, invalid_utf8_warning, repair_json};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use serde_json::value::RawValue;
 use std::borrow::Cow;
 
-/// Spans that are in memory at a time, and bytes of the text that they are read from: a value of two bytes takes up to a hundred
-/// times as many in memory.
-const SPANS_AT_A_TIME: usize = 1000;
-const TEXT_AT_A_TIME: usize = 1 << 20;
+/// Limits on the number of spans, and on the bytes of their JSON, that are deserialized at a time. A two-byte value can
+/// take a hundred times as much in memory.
+const MAX_CHUNK_SPANS: usize = 1000;
+const MAX_CHUNK_BYTES: usize = 1 << 20;
 
-/// Values that a span may have, for the same reason. Those of real clients have some hundreds.
-const MOST_VALUES: usize = 200_000;
+/// Maximum number of JSON values per span, also to bound memory. Spans from real clients have a few hundred.
+const MAX_VALUES_PER_SPAN: usize = 200_000;
 
-/// Reads a list of spans, some of which `add` is given at a time, with what `learn` has made of all of them.
+/// Translates a JSON array of spans. `prescan` first sees all raw spans, then `add` is called with each chunk of
+/// deserialized spans and the result of `prescan`.
 ///
 /// # Errors
-/// The text is no list in JSON.
+/// Fails if the input is not a JSON array.
 pub(super) fn translate<T: DeserializeOwned, K>(
     bytes: &[u8],
-    learn: impl Fn(&[&RawValue]) -> K,
-    add: impl Fn(&[T], &K, &mut RequestBuilder),
-) -> Result<Translated, String> {
+    prescan: impl Fn(&[&RawValue]) -> K,
+    add: impl Fn(&[T], &K, &mut OtlpRequestBuilder),
+) -> Result<TranslatedRequest, String> {
     let bytes = bytes.strip_prefix(BYTE_ORDER_MARK).unwrap_or(bytes);
-    let (text, lost) = match std::str::from_utf8(bytes) {
+    let (text, replacement_note) = match std::str::from_utf8(bytes) {
         Ok(text) => (Cow::Borrowed(text), None),
         Err(error) => (
-            Cow::Owned(mended(bytes).ok_or_else(|| error.to_string())?),
-            replaced(bytes),
+            Cow::Owned(repair_json(bytes).ok_or_else(|| error.to_string())?),
+            invalid_utf8_warning(bytes),
         ),
     };
-    let mut read = read(&text, &learn, &add);
-    // Mending copies the text, so it has to wait for a failure.
-    if !matches!(&read, Ok(read) if read.is_whole())
-        && let Some(mended) = mended(text.as_bytes())
+    let mut result = parse_spans(&text, &prescan, &add);
+    // Repairing copies the input, so it is attempted only after a failure.
+    if !matches!(&result, Ok(request) if request.is_complete())
+        && let Some(repaired) = repair_json(text.as_bytes())
     {
-        read = self::read(&mended, &learn, &add).or(read);
+        result = self::parse_spans(&repaired, &prescan, &add).or(result);
     }
-    let mut translated = read.map(RequestBuilder::finish)?;
-    if let Some(lost) = lost {
-        translated.left_out.note(&lost);
+    let mut translated = result.map(OtlpRequestBuilder::finish)?;
+    if let Some(replacement_note) = replacement_note {
+        translated.skipped_fields.record(&replacement_note);
     }
     Ok(translated)
 }
 
-fn read<T: DeserializeOwned, K>(
+fn parse_spans<T: DeserializeOwned, K>(
     text: &str,
-    learn: impl Fn(&[&RawValue]) -> K,
-    add: impl Fn(&[T], &K, &mut RequestBuilder),
-) -> Result<RequestBuilder, String> {
-    let mut request = RequestBuilder::of_body(text.len());
+    prescan: impl Fn(&[&RawValue]) -> K,
+    add: impl Fn(&[T], &K, &mut OtlpRequestBuilder),
+) -> Result<OtlpRequestBuilder, String> {
+    let mut request = OtlpRequestBuilder::for_body_len(text.len());
     if text.trim().is_empty() {
-        // As Zipkin's own server has it.
+        // Accept an empty body, as Zipkin's own server does.
         return Ok(request);
     }
     let items: Vec<&RawValue> = serde_json::from_str(text).map_err(|error| error.to_string())?;
-    let known = learn(&items);
+    let prescanned = prescan(&items);
     let (mut spans, mut length) = (Vec::<T>::new(), 0);
-    for (place, item) in items.iter().enumerate() {
-        if !is_readable(item) {
-            request.leave_out(
-                Reason::Unreadable,
-                &format_args!("span {place}: more than {MOST_VALUES} values"),
+    for (index, item) in items.iter().enumerate() {
+        if !is_within_value_limit(item) {
+            request.reject_span(
+                SpanRejectReason::Unreadable,
+                &format_args!("span {index}: more than {MAX_VALUES_PER_SPAN} values"),
             );
             continue;
         }
         match serde_json::from_str(item.get()) {
             Ok(span) => spans.push(span),
-            Err(error) => request.leave_out(Reason::Unreadable, &format_args!("span {place}: {error}")),
+            Err(error) => request.reject_span(SpanRejectReason::Unreadable, &format_args!("span {index}: {error}")),
         }
         length += item.get().len();
-        if spans.len() >= SPANS_AT_A_TIME || length >= TEXT_AT_A_TIME {
-            add(&spans, &known, &mut request);
+        if spans.len() >= MAX_CHUNK_SPANS || length >= MAX_CHUNK_BYTES {
+            add(&spans, &prescanned, &mut request);
             spans.clear();
             length = 0;
         }
     }
-    add(&spans, &known, &mut request);
+    add(&spans, &prescanned, &mut request);
     Ok(request)
 }
 
-/// Whether a span has so few values that it can be read.
-pub(super) fn is_readable(span: &RawValue) -> bool {
-    // Shorter ones, as nearly all are, need not be looked at.
-    span.get().len() <= TEXT_AT_A_TIME || values(span.get()) <= MOST_VALUES
+/// True if a span has few enough values to be deserialized.
+pub(super) fn is_within_value_limit(span: &RawValue) -> bool {
+    // Nearly all spans are short enough to skip the count.
+    span.get().len() <= MAX_CHUNK_BYTES || count_values(span.get()) <= MAX_VALUES_PER_SPAN
 }
 
-/// The most values that a text in JSON can have: each stands behind a bracket or a comma.
-fn values(text: &str) -> usize {
+/// Returns an upper bound on the number of values in a JSON string. Each value follows an opening bracket, brace or
+/// comma.
+fn count_values(text: &str) -> usize {
     let (mut count, mut is_quoted, mut is_escaped) = (0, false, false);
     for byte in text.bytes() {
         match byte {
@@ -106,40 +108,40 @@ fn values(text: &str) -> usize {
     count
 }
 
-/// A number, also in quotes; anything else is zero.
-pub(super) fn number<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
-    let value = Value::deserialize(from)?;
+/// Deserializes a number, which may be quoted. Anything else yields zero.
+pub(super) fn number<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
+    let value = Value::deserialize(deserializer)?;
     Ok(match &value {
-        Value::Number(number) => number.as_u64().or_else(|| number.as_f64().map(whole)),
+        Value::Number(number) => number.as_u64().or_else(|| number.as_f64().map(truncate_to_u64)),
         Value::String(text) => text.trim().parse().ok(),
         _ => None,
     }
     .unwrap_or_default())
 }
 
-/// Without its fraction; what is below zero is zero.
+/// Drops the fraction. Negative numbers become zero.
 #[allow(
     clippy::cast_sign_loss,
     clippy::cast_possible_truncation,
     reason = "the conversion stays within the bounds"
 )]
-fn whole(number: f64) -> u64 {
+fn truncate_to_u64(number: f64) -> u64 {
     number as u64
 }
 
-/// A text; of anything else its JSON.
-pub(super) fn text<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
-    Ok(as_text(Value::deserialize(from)?))
+/// Deserializes a string. Any other value is converted to its JSON representation, and `null` to an empty string.
+pub(super) fn text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    Ok(value_to_string(Value::deserialize(deserializer)?))
 }
 
-/// An object whose values are texts.
-pub(super) fn texts<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<(String, String)>, D::Error> {
-    let object = Option::<serde_json::Map<String, Value>>::deserialize(from)?;
+/// Deserializes an object, converting its values to strings.
+pub(super) fn texts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<(String, String)>, D::Error> {
+    let object = Option::<serde_json::Map<String, Value>>::deserialize(deserializer)?;
     let pairs = object.into_iter().flatten();
-    Ok(pairs.map(|(key, value)| (key, as_text(value))).collect())
+    Ok(pairs.map(|(key, value)| (key, value_to_string(value))).collect())
 }
 
-pub(super) fn as_text(value: Value) -> String {
+pub(super) fn value_to_string(value: Value) -> String {
     match value {
         Value::String(text) => text,
         Value::Null => String::new(),

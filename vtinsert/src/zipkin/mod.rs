@@ -1,10 +1,10 @@
-//! Spans of Zipkin's clients: versions 1 and 2 over HTTP, in JSON, Thrift and protobuf, and version 2 over gRPC. Each is
-//! translated to OTLP and goes the way of all requests.
+//! Receivers for Zipkin clients: v1 and v2 over HTTP in JSON, Thrift and protobuf, and v2 over gRPC. Each request is
+//! translated to OTLP and then follows the common ingest path.
 
 mod convention;
 mod http;
 mod json;
-mod shared;
+mod shared_ids;
 mod span;
 #[cfg(test)]
 mod tests;
@@ -17,33 +17,35 @@ mod v2_protobuf;
 
 pub(crate) use http::router as http_router;
 
-use crate::delivery::Format;
 use crate::error::InsertError;
-use crate::grpc::{SpanCall, SpanService};
-use crate::report::Report;
-use common::access::{Need, Right};
+use crate::grpc::{IngestGrpcService, IngestRpc};
+use crate::prepare::PayloadFormat;
+use crate::report::IngestReport;
+use common::access::{AccessRequirement, Permission};
 
-/// What the paths of Zipkin's receiver need: any path is one.
-pub(crate) const REQUIRED_RIGHTS: &[(&str, Need)] =
-    &[("/", Need::Right(Right::Insert)), ("", Need::Right(Right::Insert))];
+/// Permissions required by the Zipkin receiver, which accepts spans on every path.
+pub(crate) const REQUIRED_PERMISSIONS: &[(&str, AccessRequirement)] = &[
+    ("/", AccessRequirement::Permission(Permission::Insert)),
+    ("", AccessRequirement::Permission(Permission::Insert)),
+];
 
-/// `Report` of Zipkin's service for spans.
-pub(crate) struct ReportSpans;
+/// The `IngestReport` RPC of Zipkin's span service.
+pub(crate) struct ZipkinReportRpc;
 
-/// Zipkin's service for spans.
-pub(crate) type ZipkinService = SpanService<ReportSpans>;
+/// Zipkin's gRPC span service.
+pub(crate) type ZipkinSpanService = IngestGrpcService<ZipkinReportRpc>;
 
-impl SpanCall for ReportSpans {
+impl IngestRpc for ZipkinReportRpc {
     const SERVICE: &'static str = "zipkin.proto3.SpanService";
     const PATH: &'static str = "/zipkin.proto3.SpanService/Report";
-    const KIND: &'static str = "zipkin_grpc";
-    const EXPECTED: &'static str = "expected a Zipkin collector request with the content type application/grpc";
+    const TYPE_LABEL: &'static str = "zipkin_grpc";
+    const NOT_GRPC_MESSAGE: &'static str = "expected a Zipkin collector request with the content type application/grpc";
 
-    fn format() -> Format {
-        Format::Other(&v2_protobuf::PROTOBUF)
+    fn format() -> PayloadFormat {
+        PayloadFormat::Translated(&v2_protobuf::PROTOBUF)
     }
 
-    fn answer(report: Report) -> Result<Vec<u8>, InsertError> {
-        report.unless_all_is_lost().map(|_| Vec::new())
+    fn encode_response(report: IngestReport) -> Result<Vec<u8>, InsertError> {
+        report.fail_if_all_rejected().map(|_| Vec::new())
     }
 }

@@ -1,10 +1,10 @@
-//! Requests as Zipkin's clients make them, and what OTLP becomes of them.
+//! Tests of the translation of Zipkin requests to OTLP.
 mod version_1;
 
 use super::{v1_json, v1_thrift, v2_json, v2_protobuf};
-use crate::thrift::Form;
-use crate::thrift::testing::Item;
-use crate::translate::{Translated, Translator};
+use crate::thrift::ThriftProtocol;
+use crate::thrift::testing::ThriftTestValue;
+use crate::translate::{OtlpTranslator, TranslatedRequest};
 use common::ids::SpanId;
 use common::otlp::decode;
 use common::otlp::write::MessageWriter;
@@ -12,18 +12,18 @@ use common::span::{Span, SpanKind, StatusCode};
 use common::value::Attribute;
 use serde_json::{Value, json};
 
-fn translate(by: &Translator, body: &[u8]) -> (Vec<Span>, Translated) {
-    let translated = (by.translate)(body, 100).unwrap();
+fn translate(translator: &OtlpTranslator, body: &[u8]) -> (Vec<Span>, TranslatedRequest) {
+    let translated = (translator.translate)(body, 100).unwrap();
     (decode::spans(&translated.otlp).unwrap(), translated)
 }
 
-/// A span of version 2 with the members of `more`.
-fn v2(more: Value) -> Span {
+/// Translates a v2 JSON span that has the additional fields in `extra`.
+fn v2(extra: Value) -> Span {
     let mut span = json!({
         "traceId": "1", "id": "2", "name": "get", "timestamp": 1_000_000, "duration": 5,
         "localEndpoint": { "serviceName": "a" },
     });
-    for (key, value) in more.as_object().unwrap() {
+    for (key, value) in extra.as_object().unwrap() {
         span[key] = value.clone();
     }
     translate(&v2_json::JSON, json!([span]).to_string().as_bytes())
@@ -36,7 +36,7 @@ fn keys(attributes: &[Attribute]) -> Vec<&str> {
 }
 
 #[test]
-fn a_span_of_version_2_keeps_what_it_says() {
+fn v2_span_fields_are_preserved() {
     let span = v2(json!({
         "debug": true, "kind": "CLIENT", "parentId": "0000000000000003", "remoteEndpoint": { "serviceName": "b", "port": 80 },
         "tags": { "error": "timeout" },
@@ -58,7 +58,7 @@ fn a_span_of_version_2_keeps_what_it_says() {
 }
 
 #[test]
-fn tags_go_where_they_came_from() {
+fn exporter_tags_are_restored_to_otlp_fields() {
     let span = v2(json!({ "tags": {
         "service.version": "1.2", "k8s.pod.name": "a-1", "otel.library.name": "lib", "otel.library.version": "3",
         "w3c.tracestate": "c=d", "span.kind": "internal", "otel.status_code": "STATUS_CODE_OK", "other": 5,
@@ -100,7 +100,7 @@ fn annotations_are_events() {
     );
     assert_eq!(first.attributes, [Attribute::new("n", true)]);
     assert_eq!(&*second.name, "a|b|c");
-    // As the SDKs of Python, Java and Go have them.
+    // The formats of the Python, Java and Go SDKs.
     for text in [r#"{"late": {"n": 3}}"#, r#""late":{"n":3}"#, r#"late: {"n":3}"#] {
         let span = v2(json!({ "annotations": [{ "timestamp": 7, "value": text }] }));
         assert_eq!(&*span.events[0].name, "late", "{text}");
@@ -119,7 +119,7 @@ fn annotations_are_events() {
 }
 
 #[test]
-fn a_scope_may_have_two_names() {
+fn current_and_legacy_scope_tags_are_both_consumed() {
     let span = v2(json!({ "tags": {
         "otel.scope.name": "lib", "otel.scope.version": "1", "otel.library.name": "lib", "otel.library.version": "1",
     }}));
@@ -128,7 +128,7 @@ fn a_scope_may_have_two_names() {
 }
 
 #[test]
-fn what_is_missing_is_found_elsewhere() {
+fn missing_fields_use_fallbacks() {
     let span = v2(
         json!({ "timestamp": null, "annotations": [{ "timestamp": 9, "value": "x" }, { "timestamp": 7, "value": "y" }] }),
     );
@@ -136,9 +136,9 @@ fn what_is_missing_is_found_elsewhere() {
         (span.start.0, keys(&span.attributes)),
         (7000, vec!["otel.zipkin.absentField.startTime"])
     );
-    // A root may name itself as its parent.
+    // A root span may have itself as its parent.
     assert_eq!(v2(json!({ "parentId": "2" })).parent_span_id, None);
-    // The Collector's exporter has a name for no name.
+    // The Collector's exporter uses a placeholder for a missing service name.
     for nameless in [json!(null), json!({ "serviceName": "OTLPResourceNoServiceName" })] {
         let span = v2(json!({ "localEndpoint": nameless }));
         assert!(span.resource.attributes.is_empty());
@@ -149,7 +149,7 @@ fn what_is_missing_is_found_elsewhere() {
 }
 
 #[test]
-fn addresses_are_attributes_and_the_longer_one_counts() {
+fn addresses_become_attributes_and_ipv6_is_preferred() {
     let span = v2(json!({
         "localEndpoint": { "ipv4": "1.2.3.4", "ipv6": "2001:db8::1", "port": 8080 },
         "remoteEndpoint": { "ipv4": "1.2.3.5" },
@@ -165,7 +165,7 @@ fn addresses_are_attributes_and_the_longer_one_counts() {
 }
 
 #[test]
-fn a_shared_span_becomes_the_child_of_the_clients() {
+fn shared_span_becomes_a_child_of_the_client_span() {
     let body = json!([
         { "traceId": "1", "id": "5", "kind": "SERVER", "shared": true, "parentId": "4", "timestamp": 1 },
         { "traceId": "1", "id": "6", "parentId": "5", "timestamp": 2 },
@@ -177,7 +177,7 @@ fn a_shared_span_becomes_the_child_of_the_clients() {
 }
 
 #[test]
-fn a_shared_id_means_nothing_to_other_traces() {
+fn shared_id_does_not_affect_other_traces() {
     let body = json!([
         { "traceId": "a1", "id": "2", "kind": "SERVER", "shared": true, "timestamp": 1 },
         { "traceId": "a2", "id": "3", "parentId": "2", "timestamp": 2 },
@@ -199,7 +199,7 @@ fn a_shared_id_means_nothing_to_other_traces() {
 }
 
 #[test]
-fn the_children_of_a_shared_span_find_it_among_thousands() {
+fn children_of_a_shared_span_are_reparented_across_chunks() {
     let mut body = vec![json!({ "traceId": "1", "id": "6", "parentId": "5", "timestamp": 2 })];
     body.extend((100..2_600).map(|id| json!({ "traceId": "2", "id": format!("{id}"), "timestamp": 1 })));
     body.push(json!({ "traceId": "1", "id": "5", "shared": true, "parentId": "4", "timestamp": 1 }));
@@ -212,7 +212,7 @@ fn the_children_of_a_shared_span_find_it_among_thousands() {
 }
 
 #[test]
-fn a_span_that_cannot_be_read_costs_no_other() {
+fn unreadable_span_does_not_affect_other_spans() {
     let body = r#"[{"traceId":"x","id":"2"},{"traceId":"1","id":"2","name":"half \ud83d"},{"annotations":5}]"#;
     let (spans, translated) = translate(&v2_json::JSON, body.as_bytes());
     assert_eq!(spans.len(), 1);
@@ -221,7 +221,7 @@ fn a_span_that_cannot_be_read_costs_no_other() {
         translated.rejections.to_string(),
         "1 span: trace id must be 16 bytes, not zero; 1 span: cannot be read"
     );
-    let text = translated.left_out.to_string();
+    let text = translated.skipped_fields.to_string();
     assert!(text.contains("got \"x\"") && text.contains("span 2"), "{text}");
     for body in ["", "[]", " [ ] "] {
         assert!(translate(&v2_json::JSON, body.as_bytes()).0.is_empty());
@@ -230,7 +230,7 @@ fn a_span_that_cannot_be_read_costs_no_other() {
 }
 
 #[test]
-fn a_span_with_too_many_values_for_the_memory_costs_no_other() {
+fn span_with_too_many_values_does_not_affect_other_spans() {
     let (values, text) = ("{},".repeat(400_000), "{},".repeat(400_000));
     let body = format!(
         r#"[{{"traceId":"1","id":"2","annotations":[{values}{{}}]}},{{"traceId":"1","id":"3","name":"\"{text}"}}]"#
@@ -238,13 +238,13 @@ fn a_span_with_too_many_values_for_the_memory_costs_no_other() {
     for translator in [&v1_json::JSON, &v2_json::JSON] {
         let (spans, translated) = translate(translator, body.as_bytes());
         assert_eq!((spans.len(), spans[0].span_id.0[7]), (1, 3), "{}", translator.name);
-        let left_out = translated.left_out.to_string();
-        assert!(left_out.starts_with("span 0: more than"), "{left_out}");
+        let skipped_fields = translated.skipped_fields.to_string();
+        assert!(skipped_fields.starts_with("span 0: more than"), "{skipped_fields}");
     }
 }
 
 #[test]
-fn a_byte_order_mark_may_stand_before_the_spans() {
+fn byte_order_mark_is_ignored() {
     for translator in [&v1_json::JSON, &v2_json::JSON] {
         let (spans, _) = translate(translator, "\u{feff}[{\"traceId\":\"1\",\"id\":\"2\"}]".as_bytes());
         assert_eq!(spans[0].trace_id.0[15], 1, "{}", translator.name);
@@ -261,15 +261,15 @@ fn an_empty_request_has_no_spans() {
     ] {
         let (spans, translated) = translate(translator, b"");
         assert!(
-            spans.is_empty() && translated.left_out.is_empty(),
+            spans.is_empty() && translated.skipped_fields.is_empty(),
             "{}",
             translator.name
         );
     }
 }
 
-/// A request in protobuf with one span, of which `more` writes what is not the same in all tests.
-fn in_protobuf(more: impl FnOnce(&mut MessageWriter)) -> Span {
+/// Translates a protobuf request with one span. `write_fields` adds the fields specific to a test.
+fn protobuf_span(write_fields: impl FnOnce(&mut MessageWriter)) -> Span {
     let mut out = MessageWriter::default();
     let span = out.open(1);
     out.bytes(1, &[9; 8]);
@@ -277,14 +277,14 @@ fn in_protobuf(more: impl FnOnce(&mut MessageWriter)) -> Span {
     out.bytes(5, b"get");
     out.fixed64(6, 1_000_000);
     out.varint(7, 5);
-    more(&mut out);
+    write_fields(&mut out);
     out.close(span);
     translate(&v2_protobuf::PROTOBUF, &out.finish()).0.remove(0)
 }
 
 #[test]
-fn protobuf_says_the_same() {
-    let span = in_protobuf(|out| {
+fn protobuf_is_translated_like_json() {
+    let span = protobuf_span(|out| {
         out.bytes(2, &[3; 8]);
         out.varint(4, 2);
         let local = out.open(8);
@@ -330,12 +330,12 @@ fn protobuf_says_the_same() {
             Attribute::new("net.peer.port", 8080i64),
         ]
     );
-    let shared = in_protobuf(|out| out.varint(13, 1));
+    let shared = protobuf_span(|out| out.varint(13, 1));
     assert_eq!(shared.parent_span_id, Some(SpanId([2; 8])));
 }
 
 #[test]
-fn kinds_and_conditions_are_found_in_both_forms() {
+fn span_kinds_and_statuses_are_translated() {
     for (number, name, kind) in [
         (0, "", SpanKind::UNSPECIFIED),
         (1, "CLIENT", SpanKind::CLIENT),
@@ -343,7 +343,7 @@ fn kinds_and_conditions_are_found_in_both_forms() {
         (3, "PRODUCER", SpanKind::PRODUCER),
         (4, "CONSUMER", SpanKind::CONSUMER),
     ] {
-        assert_eq!(in_protobuf(|out| out.varint(4, number)).kind, kind);
+        assert_eq!(protobuf_span(|out| out.varint(4, number)).kind, kind);
         assert_eq!(v2(json!({ "kind": name })).kind, kind);
     }
     let cases: [(Value, StatusCode, &str, &[&str]); 6] = [
@@ -364,10 +364,10 @@ fn kinds_and_conditions_are_found_in_both_forms() {
             &[],
         ),
     ];
-    for (tags, status, message, left) in cases {
+    for (tags, status, message, remaining_keys) in cases {
         let span = v2(json!({ "tags": tags }));
         let found = (span.status_code, &*span.status_message, keys(&span.attributes));
-        assert_eq!(found, (status, message, left.to_vec()), "{tags}");
+        assert_eq!(found, (status, message, remaining_keys.to_vec()), "{tags}");
     }
 }
 
@@ -376,15 +376,15 @@ fn ids_have_up_to_32_digits() {
     let trace = |digits: &str| v2(json!({ "traceId": digits })).trace_id.0;
     assert_eq!(trace("463ac35c9f6413ad48485a3953bb6124")[0], 0x46);
     assert_eq!(trace("48485a3953bb6124")[..9], [0, 0, 0, 0, 0, 0, 0, 0, 0x48]);
-    // Its request is taken without it.
-    for (bad, why) in [
+    // The span is rejected, but the request is accepted.
+    for (bad, expected) in [
         (json!({ "traceId": "1".repeat(33) }), "1 span: trace id must"),
         (json!({ "id": "1".repeat(17) }), "1 span: span id must"),
         (json!({ "parentId": "x" }), "1 span: parent span id must"),
     ] {
         let (spans, translated) = translate(&v2_json::JSON, json!([bad]).to_string().as_bytes());
-        let told = translated.rejections.to_string();
-        assert!(spans.is_empty() && told.starts_with(why), "{told}");
+        let message = translated.rejections.to_string();
+        assert!(spans.is_empty() && message.starts_with(expected), "{message}");
     }
     assert!(v2(json!({ "id": null })).span_id.is_zero());
 }

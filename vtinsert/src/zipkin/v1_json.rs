@@ -1,25 +1,25 @@
-//! Version 1 in JSON.
+//! Decodes Zipkin v1 spans from JSON.
 
-use super::convention::ids;
+use super::convention::parse_ids;
 use super::json::{self, number, text};
-use super::shared::SharedIds;
-use super::span::Draft;
-use super::v1::{Annotation, Binary, Host, Span};
-use crate::otlp::validate::Reason;
-use crate::translate::{RequestBuilder, Tag, TagValue, Translator};
+use super::shared_ids::SharedSpanIds;
+use super::span::ZipkinSpanDraft;
+use super::v1::{V1Annotation, V1BinaryAnnotation, V1Host, ZipkinV1Span};
+use crate::otlp::validate::SpanRejectReason;
+use crate::translate::{BorrowedTag, BorrowedTagValue, OtlpRequestBuilder, OtlpTranslator};
 use common::ids::IdError;
 use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-pub(super) const JSON: Translator = Translator {
+pub(super) const JSON: OtlpTranslator = OtlpTranslator {
     name: "a list of Zipkin v1 spans in JSON",
-    translate: |bytes, _| json::translate(bytes, shared_ids, add),
+    translate: |bytes, _| json::translate(bytes, collect_shared_ids, add_spans),
 };
 
 #[derive(Deserialize, Default)]
 #[serde(rename_all = "camelCase", default)]
-struct JsonSpan {
+struct V1JsonSpan {
     #[serde(deserialize_with = "text")]
     trace_id: String,
     #[serde(deserialize_with = "text")]
@@ -32,24 +32,24 @@ struct JsonSpan {
     timestamp: u64,
     #[serde(deserialize_with = "number")]
     duration: u64,
-    annotations: Option<Vec<JsonAnnotation>>,
-    binary_annotations: Option<Vec<JsonAnnotation>>,
+    annotations: Option<Vec<V1JsonAnnotation>>,
+    binary_annotations: Option<Vec<V1JsonAnnotation>>,
 }
 
 #[derive(Deserialize, Default)]
 #[serde(default)]
-struct JsonAnnotation {
+struct V1JsonAnnotation {
     #[serde(deserialize_with = "number")]
     timestamp: u64,
     #[serde(deserialize_with = "text")]
     key: String,
     value: Value,
-    endpoint: Option<JsonHost>,
+    endpoint: Option<V1JsonHost>,
 }
 
 #[derive(Deserialize, Default)]
 #[serde(rename_all = "camelCase", default)]
-struct JsonHost {
+struct V1JsonHost {
     #[serde(deserialize_with = "text")]
     service_name: String,
     #[serde(deserialize_with = "text")]
@@ -60,69 +60,75 @@ struct JsonHost {
     port: String,
 }
 
-/// The ids that client and server share.
-fn shared_ids(spans: &[&RawValue]) -> SharedIds {
-    // Only spans of servers do: the others are read once.
-    let of_servers = spans
+/// Collects the IDs that client and server spans share.
+fn collect_shared_ids(spans: &[&RawValue]) -> SharedSpanIds {
+    // Only server spans can have a shared ID, so all other spans are parsed only once.
+    let server_spans = spans
         .iter()
-        .filter(|span| json::is_readable(span) && span.get().contains("\"sr\""));
-    let read = of_servers.filter_map(|span| serde_json::from_str::<JsonSpan>(span.get()).ok());
-    read.filter_map(|span| self::read(&span).ok()?.shared_id()).collect()
+        .filter(|span| json::is_within_value_limit(span) && span.get().contains("\"sr\""));
+    let parsed = server_spans.filter_map(|span| serde_json::from_str::<V1JsonSpan>(span.get()).ok());
+    parsed
+        .filter_map(|span| self::convert_span(&span).ok()?.shared_id())
+        .collect()
 }
 
-fn add(spans: &[JsonSpan], shared: &SharedIds, request: &mut RequestBuilder) {
+fn add_spans(spans: &[V1JsonSpan], shared: &SharedSpanIds, request: &mut OtlpRequestBuilder) {
     for span in spans {
-        match read(span) {
+        match convert_span(span) {
             Ok(span) => span.add_to(shared, request),
-            Err((reason, why)) => request.leave_out(reason, &format_args!("span {:?}: {why}", span.name)),
+            Err((reason, error)) => request.reject_span(reason, &format_args!("span {:?}: {error}", span.name)),
         }
     }
 }
 
-fn read(span: &JsonSpan) -> Result<Span<'_>, (Reason, IdError)> {
-    let (trace_id, id, parent) = ids(&span.trace_id, &span.id, &span.parent_id)?;
-    let annotations = span.annotations.iter().flatten().map(|of| Annotation {
-        time: of.timestamp,
-        value: of.value.as_str().unwrap_or_default().as_bytes(),
-        host: of.endpoint.as_ref().map(JsonHost::read),
+fn convert_span(span: &V1JsonSpan) -> Result<ZipkinV1Span<'_>, (SpanRejectReason, IdError)> {
+    let (trace_id, id, parent) = parse_ids(&span.trace_id, &span.id, &span.parent_id)?;
+    let annotations = span.annotations.iter().flatten().map(|annotation| V1Annotation {
+        time: annotation.timestamp,
+        value: annotation.value.as_str().unwrap_or_default().as_bytes(),
+        host: annotation.endpoint.as_ref().map(V1JsonHost::to_host),
     });
-    let binary = span.binary_annotations.iter().flatten().map(|of| Binary {
-        tag: Tag {
-            key: of.key.as_bytes(),
-            value: value(&of.value),
-        },
-        host: of.endpoint.as_ref().map(JsonHost::read),
-    });
-    Ok(Span {
-        draft: Draft {
+    let binary = span
+        .binary_annotations
+        .iter()
+        .flatten()
+        .map(|annotation| V1BinaryAnnotation {
+            tag: BorrowedTag {
+                key: annotation.key.as_bytes(),
+                value: to_tag_value(&annotation.value),
+            },
+            host: annotation.endpoint.as_ref().map(V1JsonHost::to_host),
+        });
+    Ok(ZipkinV1Span {
+        draft: ZipkinSpanDraft {
             trace_id,
             id,
             parent,
             name: span.name.as_bytes(),
             start: Some(span.timestamp),
             duration: span.duration,
-            ..Draft::default()
+            ..ZipkinSpanDraft::default()
         },
         annotations: annotations.collect(),
-        binary: binary.collect(),
+        binary_annotations: binary.collect(),
     })
 }
 
-/// Most values are texts; of objects and lists there is nothing to keep.
-fn value(value: &Value) -> TagValue<'_> {
+/// Converts an annotation value. Most are strings. Objects and arrays become empty strings.
+fn to_tag_value(value: &Value) -> BorrowedTagValue<'_> {
     match value {
-        Value::Bool(bool) => TagValue::Bool(*bool),
+        Value::Bool(bool) => BorrowedTagValue::Bool(*bool),
         Value::Number(number) => match number.as_i64() {
-            Some(int) => TagValue::Int(int),
-            None => TagValue::Double(number.as_f64().unwrap_or_default()),
+            Some(int) => BorrowedTagValue::Int(int),
+            None => BorrowedTagValue::Double(number.as_f64().unwrap_or_default()),
         },
-        other => TagValue::Text(other.as_str().unwrap_or_default().as_bytes()),
+        other => BorrowedTagValue::Text(other.as_str().unwrap_or_default().as_bytes()),
     }
 }
 
-impl JsonHost {
-    fn read(&self) -> Host<'_> {
-        Host {
+impl V1JsonHost {
+    fn to_host(&self) -> V1Host<'_> {
+        V1Host {
             service: self.service_name.as_bytes(),
             ipv4: self.ipv4.as_bytes(),
             ipv6: self.ipv6.as_bytes(),

@@ -1,30 +1,33 @@
-//! Version 1 in Thrift (openzipkin's `zipkinCore.thrift`): a list of spans.
+//! Decodes a list of Zipkin v1 spans from Thrift (openzipkin's `zipkinCore.thrift`).
 
-use super::shared::SharedIds;
-use super::span::Draft;
-use super::v1::{Annotation, Binary, Host, Span};
-use crate::otlp::validate::Reason;
-use crate::thrift::{Form, List, Reader, ThriftError, Value};
-use crate::translate::{RequestBuilder, Tag, TagValue, Translated, Translator, span_id_of, trace_id_of};
+use super::shared_ids::SharedSpanIds;
+use super::span::ZipkinSpanDraft;
+use super::v1::{V1Annotation, V1BinaryAnnotation, V1Host, ZipkinV1Span};
+use crate::otlp::validate::SpanRejectReason;
+use crate::thrift::{ThriftError, ThriftList, ThriftProtocol, ThriftReader, ThriftValue};
+use crate::translate::{
+    BorrowedTag, BorrowedTagValue, OtlpRequestBuilder, OtlpTranslator, TranslatedRequest, span_id_from_i64,
+    trace_id_from_halves,
+};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-pub(super) const THRIFT: Translator = Translator {
+pub(super) const THRIFT: OtlpTranslator = OtlpTranslator {
     name: "a list of Zipkin v1 spans in Thrift",
     translate: |bytes, max_attributes| translate(bytes, max_attributes).map_err(|error| error.to_string()),
 };
 
-/// An annotation with texts of its own, which those of the span borrow.
-struct Owned<'a> {
+/// An annotation that owns the strings formatted during decoding. The span borrows from it.
+struct OwnedAnnotation<'a> {
     time: u64,
     key: &'a [u8],
-    value: OwnedValue<'a>,
+    value: OwnedAnnotationValue<'a>,
     host: Option<OwnedHost<'a>>,
 }
 
-enum OwnedValue<'a> {
-    Borrowed(TagValue<'a>),
+enum OwnedAnnotationValue<'a> {
+    Borrowed(BorrowedTagValue<'a>),
     Base64(String),
 }
 
@@ -35,141 +38,149 @@ struct OwnedHost<'a> {
     port: String,
 }
 
-fn translate(bytes: &[u8], max_attributes: usize) -> Result<Translated, ThriftError> {
-    let mut request = RequestBuilder::of_body(bytes.len());
+fn translate(bytes: &[u8], max_attributes: usize) -> Result<TranslatedRequest, ThriftError> {
+    let mut request = OtlpRequestBuilder::for_body_len(bytes.len());
     if bytes.is_empty() {
-        // As Zipkin's own server has it.
+        // Accept an empty body, as Zipkin's own server does.
         return Ok(request.finish());
     }
-    let spans = Reader::new(bytes, Form::Binary).list()?;
-    let mut shared = SharedIds::default();
+    let spans = ThriftReader::new(bytes, ThriftProtocol::Binary).read_list()?;
+    let mut shared = SharedSpanIds::default();
     for item in spans {
-        if let Value::Struct(reader) = item? {
+        if let ThriftValue::Struct(reader) = item? {
             read_span(reader, max_attributes, |span| shared.extend(span.shared_id()))?;
         }
     }
     for item in spans {
         match item? {
-            Value::Struct(reader) => read_span(reader, max_attributes, |span| span.add_to(&shared, &mut request))?,
-            _ => request.leave_out(Reason::Unreadable, &"a span is not a Thrift struct"),
+            ThriftValue::Struct(reader) => {
+                read_span(reader, max_attributes, |span| span.add_to(&shared, &mut request))?
+            }
+            _ => request.reject_span(SpanRejectReason::Unreadable, &"a span is not a Thrift struct"),
         }
     }
     Ok(request.finish())
 }
 
-/// Reads a span and has `then` take it, which borrows what is read.
-fn read_span(reader: Reader<'_>, max_attributes: usize, then: impl FnOnce(Span<'_>)) -> Result<(), ThriftError> {
-    let mut draft = Draft::default();
+/// Decodes a span and passes it to `consume`. A callback is needed because the span borrows from local data.
+fn read_span(
+    reader: ThriftReader<'_>,
+    max_attributes: usize,
+    consume: impl FnOnce(ZipkinV1Span<'_>),
+) -> Result<(), ThriftError> {
+    let mut draft = ZipkinSpanDraft::default();
     let (mut high, mut low) = (0, 0);
     let (mut annotations, mut binary) = (Vec::new(), Vec::new());
-    reader.fields(|number, value| {
+    reader.for_each_field(|number, value| {
         match (number, value) {
-            (1, Value::Int(id)) => low = id,
-            (3, Value::Bytes(name)) => draft.name = name,
-            (4, Value::Int(id)) => draft.id = span_id_of(id),
-            (5, Value::Int(id)) => draft.parent = span_id_of(id),
-            (6, Value::List(list)) => {
-                draft.is_cut |= list.has_more_than(max_attributes);
-                annotations = read_all(list, max_attributes, annotation)?;
+            (1, ThriftValue::Int(id)) => low = id,
+            (3, ThriftValue::Bytes(name)) => draft.name = name,
+            (4, ThriftValue::Int(id)) => draft.id = span_id_from_i64(id),
+            (5, ThriftValue::Int(id)) => draft.parent = span_id_from_i64(id),
+            (6, ThriftValue::List(list)) => {
+                draft.is_truncated |= list.has_more_than(max_attributes);
+                annotations = read_annotations(list, max_attributes, read_annotation)?;
             }
-            (8, Value::List(list)) => {
-                draft.is_cut |= list.has_more_than(max_attributes);
-                binary = read_all(list, max_attributes, binary_annotation)?;
+            (8, ThriftValue::List(list)) => {
+                draft.is_truncated |= list.has_more_than(max_attributes);
+                binary = read_annotations(list, max_attributes, read_binary_annotation)?;
             }
-            (10, Value::Int(time)) => draft.start = u64::try_from(time).ok(),
-            (11, Value::Int(duration)) => draft.duration = u64::try_from(duration).unwrap_or_default(),
-            (12, Value::Int(id)) => high = id,
+            (10, ThriftValue::Int(time)) => draft.start = u64::try_from(time).ok(),
+            (11, ThriftValue::Int(duration)) => draft.duration = u64::try_from(duration).unwrap_or_default(),
+            (12, ThriftValue::Int(id)) => high = id,
             _ => {}
         }
         Ok::<_, ThriftError>(())
     })?;
-    draft.trace_id = trace_id_of(high, low);
-    then(Span {
+    draft.trace_id = trace_id_from_halves(high, low);
+    consume(ZipkinV1Span {
         draft,
-        annotations: annotations.iter().map(Owned::annotation).collect(),
-        binary: binary.iter().map(Owned::binary).collect(),
+        annotations: annotations.iter().map(OwnedAnnotation::as_annotation).collect(),
+        binary_annotations: binary.iter().map(OwnedAnnotation::as_binary_annotation).collect(),
     });
     Ok(())
 }
 
-fn read_all<'a>(
-    list: List<'a>,
+fn read_annotations<'a>(
+    list: ThriftList<'a>,
     max_attributes: usize,
-    read: impl Fn(Reader<'a>) -> Result<Owned<'a>, ThriftError>,
-) -> Result<Vec<Owned<'a>>, ThriftError> {
-    let mut all = Vec::new();
+    read: impl Fn(ThriftReader<'a>) -> Result<OwnedAnnotation<'a>, ThriftError>,
+) -> Result<Vec<OwnedAnnotation<'a>>, ThriftError> {
+    let mut annotations = Vec::new();
     for item in list.take(max_attributes) {
-        if let Value::Struct(reader) = item? {
-            all.push(read(reader)?);
+        if let ThriftValue::Struct(reader) = item? {
+            annotations.push(read(reader)?);
         }
     }
-    Ok(all)
+    Ok(annotations)
 }
 
-fn annotation(reader: Reader<'_>) -> Result<Owned<'_>, ThriftError> {
-    let mut read = Owned::new();
-    reader.fields(|number, value| {
+fn read_annotation(reader: ThriftReader<'_>) -> Result<OwnedAnnotation<'_>, ThriftError> {
+    let mut annotation = OwnedAnnotation::new();
+    reader.for_each_field(|number, value| {
         match (number, value) {
-            (1, Value::Int(time)) => read.time = u64::try_from(time).unwrap_or_default(),
-            (2, Value::Bytes(text)) => read.value = OwnedValue::Borrowed(TagValue::Text(text)),
-            (3, Value::Struct(host)) => read.host = Some(self::host(host)?),
+            (1, ThriftValue::Int(time)) => annotation.time = u64::try_from(time).unwrap_or_default(),
+            (2, ThriftValue::Bytes(text)) => {
+                annotation.value = OwnedAnnotationValue::Borrowed(BorrowedTagValue::Text(text))
+            }
+            (3, ThriftValue::Struct(host)) => annotation.host = Some(self::read_host(host)?),
             _ => {}
         }
         Ok::<_, ThriftError>(())
     })?;
-    Ok(read)
+    Ok(annotation)
 }
 
-fn binary_annotation(reader: Reader<'_>) -> Result<Owned<'_>, ThriftError> {
-    let (mut read, mut bytes, mut kind): (_, &[u8], _) = (Owned::new(), &[], 6);
-    reader.fields(|number, value| {
+fn read_binary_annotation(reader: ThriftReader<'_>) -> Result<OwnedAnnotation<'_>, ThriftError> {
+    let (mut annotation, mut bytes, mut kind): (_, &[u8], _) = (OwnedAnnotation::new(), &[], 6);
+    reader.for_each_field(|number, value| {
         match (number, value) {
-            (1, Value::Bytes(key)) => read.key = key,
-            (2, Value::Bytes(value)) => bytes = value,
-            (3, Value::Int(number)) => kind = number,
-            (4, Value::Struct(host)) => read.host = Some(self::host(host)?),
+            (1, ThriftValue::Bytes(key)) => annotation.key = key,
+            (2, ThriftValue::Bytes(value)) => bytes = value,
+            (3, ThriftValue::Int(number)) => kind = number,
+            (4, ThriftValue::Struct(host)) => annotation.host = Some(self::read_host(host)?),
             _ => {}
         }
         Ok::<_, ThriftError>(())
     })?;
-    read.value = typed(kind, bytes);
-    Ok(read)
+    annotation.value = decode_typed_value(kind, bytes);
+    Ok(annotation)
 }
 
-/// The value in the bytes of a type; of a wrong length, they are kept as they are.
-fn typed(kind: i64, bytes: &[u8]) -> OwnedValue<'_> {
-    let read = match (kind, bytes) {
-        (0, [bool]) => TagValue::Bool(*bool != 0),
-        (2, [a, b]) => TagValue::Int(i16::from_be_bytes([*a, *b]).into()),
-        (3, [a, b, c, d]) => TagValue::Int(i32::from_be_bytes([*a, *b, *c, *d]).into()),
+/// Decodes a binary annotation value by its type. Bytes of an unexpected length are kept, encoded as Base64.
+fn decode_typed_value(kind: i64, bytes: &[u8]) -> OwnedAnnotationValue<'_> {
+    let value = match (kind, bytes) {
+        (0, [bool]) => BorrowedTagValue::Bool(*bool != 0),
+        (2, [a, b]) => BorrowedTagValue::Int(i16::from_be_bytes([*a, *b]).into()),
+        (3, [a, b, c, d]) => BorrowedTagValue::Int(i32::from_be_bytes([*a, *b, *c, *d]).into()),
         (4 | 5, bytes) => match <[u8; 8]>::try_from(bytes) {
-            Ok(bytes) if kind == 4 => TagValue::Int(i64::from_be_bytes(bytes)),
-            Ok(bytes) => TagValue::Double(f64::from_be_bytes(bytes)),
-            Err(_) => return OwnedValue::Base64(STANDARD.encode(bytes)),
+            Ok(bytes) if kind == 4 => BorrowedTagValue::Int(i64::from_be_bytes(bytes)),
+            Ok(bytes) => BorrowedTagValue::Double(f64::from_be_bytes(bytes)),
+            Err(_) => return OwnedAnnotationValue::Base64(STANDARD.encode(bytes)),
         },
-        (6, text) => TagValue::Text(text),
-        (_, bytes) => return OwnedValue::Base64(STANDARD.encode(bytes)),
+        (6, text) => BorrowedTagValue::Text(text),
+        (_, bytes) => return OwnedAnnotationValue::Base64(STANDARD.encode(bytes)),
     };
-    OwnedValue::Borrowed(read)
+    OwnedAnnotationValue::Borrowed(value)
 }
 
-fn host(reader: Reader<'_>) -> Result<OwnedHost<'_>, ThriftError> {
+fn read_host(reader: ThriftReader<'_>) -> Result<OwnedHost<'_>, ThriftError> {
     let mut host = OwnedHost {
         service: &[],
         ipv4: String::new(),
         ipv6: String::new(),
         port: String::new(),
     };
-    reader.fields(|number, value| {
+    reader.for_each_field(|number, value| {
         match (number, value) {
-            (1, Value::Int(ip)) if ip != 0 => {
-                // Signed, as all numbers of Thrift.
+            (1, ThriftValue::Int(ip)) if ip != 0 => {
+                // Thrift integers are always signed.
                 let bits = (ip & 0xffff_ffff) as u32;
                 host.ipv4 = Ipv4Addr::from_bits(bits).to_string();
             }
-            (2, Value::Int(port)) if port != 0 => host.port = (port & 0xffff).to_string(),
-            (3, Value::Bytes(name)) => host.service = name,
-            (4, Value::Bytes(ip)) => {
+            (2, ThriftValue::Int(port)) if port != 0 => host.port = (port & 0xffff).to_string(),
+            (3, ThriftValue::Bytes(name)) => host.service = name,
+            (4, ThriftValue::Bytes(ip)) => {
                 let ip = <[u8; 16]>::try_from(ip).ok().map(Ipv6Addr::from);
                 host.ipv6 = ip.map(|ip| ip.to_string()).unwrap_or_default();
             }
@@ -180,25 +191,25 @@ fn host(reader: Reader<'_>) -> Result<OwnedHost<'_>, ThriftError> {
     Ok(host)
 }
 
-impl<'a> Owned<'a> {
+impl<'a> OwnedAnnotation<'a> {
     fn new() -> Self {
         Self {
             time: 0,
             key: &[],
-            value: OwnedValue::Borrowed(TagValue::Text(&[])),
+            value: OwnedAnnotationValue::Borrowed(BorrowedTagValue::Text(&[])),
             host: None,
         }
     }
 
-    fn value(&self) -> TagValue<'_> {
+    fn value(&self) -> BorrowedTagValue<'_> {
         match &self.value {
-            OwnedValue::Borrowed(value) => *value,
-            OwnedValue::Base64(text) => TagValue::Text(text.as_bytes()),
+            OwnedAnnotationValue::Borrowed(value) => *value,
+            OwnedAnnotationValue::Base64(text) => BorrowedTagValue::Text(text.as_bytes()),
         }
     }
 
-    fn host(&self) -> Option<Host<'_>> {
-        self.host.as_ref().map(|host| Host {
+    fn host(&self) -> Option<V1Host<'_>> {
+        self.host.as_ref().map(|host| V1Host {
             service: host.service,
             ipv4: host.ipv4.as_bytes(),
             ipv6: host.ipv6.as_bytes(),
@@ -206,17 +217,17 @@ impl<'a> Owned<'a> {
         })
     }
 
-    fn annotation(&self) -> Annotation<'_> {
-        Annotation {
+    fn as_annotation(&self) -> V1Annotation<'_> {
+        V1Annotation {
             time: self.time,
-            value: self.value().text().unwrap_or_default(),
+            value: self.value().as_text().unwrap_or_default(),
             host: self.host(),
         }
     }
 
-    fn binary(&self) -> Binary<'_> {
-        Binary {
-            tag: Tag {
+    fn as_binary_annotation(&self) -> V1BinaryAnnotation<'_> {
+        V1BinaryAnnotation {
+            tag: BorrowedTag {
                 key: self.key,
                 value: self.value(),
             },

@@ -1,97 +1,108 @@
-//! What both forms of version 2 mean.
+//! Semantics of Zipkin v2, shared by JSON and protobuf.
 
-use super::convention::status_named;
-use super::shared::SharedIds;
-use super::span::Draft;
-use crate::translate::{NO_SERVICE, RequestBuilder, Tag, TagValue};
+use super::convention::parse_status_name;
+use super::shared_ids::SharedSpanIds;
+use super::span::ZipkinSpanDraft;
+use crate::translate::{BorrowedTag, BorrowedTagValue, NO_SERVICE_NAME, OtlpRequestBuilder};
 use common::span::{SpanKind, StatusCode};
 use std::net::IpAddr;
 
-/// A span as it was sent.
+/// A v2 span as it was sent.
 #[derive(Default)]
-pub(super) struct Span<'a> {
-    pub(super) draft: Draft<'a>,
-    pub(super) local: Endpoint<'a>,
-    pub(super) remote: Endpoint<'a>,
-    /// Client and server have given it the same id
+pub(super) struct ZipkinV2Span<'a> {
+    pub(super) draft: ZipkinSpanDraft<'a>,
+    pub(super) local: V2Endpoint<'a>,
+    pub(super) remote: V2Endpoint<'a>,
+    /// True if the client and the server use the same ID for this span.
     pub(super) shared: bool,
 }
 
-/// A process, as far as it is known.
+/// A local or remote endpoint. All fields are optional.
 #[derive(Default)]
-pub(super) struct Endpoint<'a> {
+pub(super) struct V2Endpoint<'a> {
     pub(super) service: &'a [u8],
     pub(super) address: Option<IpAddr>,
     pub(super) port: i64,
 }
 
-impl Span<'_> {
-    pub(super) fn add_to(mut self, shared: &SharedIds, request: &mut RequestBuilder) {
-        shared.separate(&mut self.draft, self.shared);
-        let addresses = [&self.local, &self.remote].map(|of| of.address.map(|address| address.to_string()));
+impl ZipkinV2Span<'_> {
+    pub(super) fn add_to(mut self, shared: &SharedSpanIds, request: &mut OtlpRequestBuilder) {
+        shared.unshare(&mut self.draft, self.shared);
+        let addresses = [&self.local, &self.remote].map(|endpoint| endpoint.address.map(|address| address.to_string()));
         let [local, remote] = &addresses;
-        complete(self, local.as_deref(), remote.as_deref()).add_to(request);
+        into_draft(self, local.as_deref(), remote.as_deref()).add_to(request);
     }
 }
 
-/// Gives tags a place where OTLP has one.
-fn complete<'a>(span: Span<'a>, local_address: Option<&'a str>, remote_address: Option<&'a str>) -> Draft<'a> {
-    let Span {
+/// Maps endpoints and well-known tags to their OTLP fields and attributes.
+fn into_draft<'a>(
+    span: ZipkinV2Span<'a>,
+    local_address: Option<&'a str>,
+    remote_address: Option<&'a str>,
+) -> ZipkinSpanDraft<'a> {
+    let ZipkinV2Span {
         mut draft,
         local,
         remote,
         ..
     } = span;
-    let internal = draft.take(b"span.kind").and_then(TagValue::text) == Some(b"internal");
+    let internal = draft.take_tag(b"span.kind").and_then(BorrowedTagValue::as_text) == Some(b"internal");
     if internal && draft.kind == SpanKind::UNSPECIFIED {
         draft.kind = SpanKind::INTERNAL;
     }
-    draft.status = status(&mut draft);
-    let named = draft.take(b"otlp.service.name.source").and_then(TagValue::text);
-    let text = |key: &'a [u8], text: &'a [u8]| Tag {
+    draft.status = take_status(&mut draft);
+    let service_name_key = draft
+        .take_tag(b"otlp.service.name.source")
+        .and_then(BorrowedTagValue::as_text);
+    let string_tag = |key: &'a [u8], string_tag: &'a [u8]| BorrowedTag {
         key,
-        value: TagValue::Text(text),
+        value: BorrowedTagValue::Text(string_tag),
     };
-    if !local.service.is_empty() && local.service != NO_SERVICE {
+    if !local.service.is_empty() && local.service != NO_SERVICE_NAME {
         draft
             .resource
-            .push(text(named.unwrap_or(b"service.name"), local.service));
+            .push(string_tag(service_name_key.unwrap_or(b"service.name"), local.service));
     }
     if !remote.service.is_empty() {
-        draft.tags.push(text(b"service.peer.name", remote.service));
+        draft.tags.push(string_tag(b"service.peer.name", remote.service));
     }
     for (key, address) in [
         (&b"network.local.address"[..], local_address),
         (b"network.peer.address", remote_address),
     ] {
-        draft.tags.extend(address.map(|address| text(key, address.as_bytes())));
+        draft
+            .tags
+            .extend(address.map(|address| string_tag(key, address.as_bytes())));
     }
     for (key, port) in [(&b"net.host.port"[..], local.port), (b"net.peer.port", remote.port)] {
         if port != 0 {
-            let value = TagValue::Int(port);
-            draft.tags.push(Tag { key, value });
+            let value = BorrowedTagValue::Int(port);
+            draft.tags.push(BorrowedTag { key, value });
         }
     }
     draft
 }
 
-/// The names of OpenTelemetry's exporters, or Zipkin's own: a span that has the tag `error`, whatever it says, has failed.
-fn status<'a>(draft: &mut Draft<'a>) -> Option<(StatusCode, &'a [u8])> {
+/// Derives the status from the tags of OpenTelemetry's exporters or from Zipkin's own convention: a span with an
+/// `error` tag has failed, whatever its value.
+fn take_status<'a>(draft: &mut ZipkinSpanDraft<'a>) -> Option<(StatusCode, &'a [u8])> {
     let error = draft
         .tags
         .iter()
         .rev()
         .find(|tag| tag.key == b"error")
         .map(|tag| tag.value);
-    if error == Some(TagValue::Text(b"true")) {
-        draft.take(b"error");
+    if error == Some(BorrowedTagValue::Text(b"true")) {
+        draft.take_tag(b"error");
     }
-    let named = draft.take(b"otel.status_code").and_then(TagValue::text);
+    let code_name = draft.take_tag(b"otel.status_code").and_then(BorrowedTagValue::as_text);
     let code = if error.is_some() {
         StatusCode::ERROR
     } else {
-        status_named(named?)
+        parse_status_name(code_name?)
     };
-    let message = draft.take(b"otel.status_description").and_then(TagValue::text);
+    let message = draft
+        .take_tag(b"otel.status_description")
+        .and_then(BorrowedTagValue::as_text);
     Some((code, message.unwrap_or_default()))
 }

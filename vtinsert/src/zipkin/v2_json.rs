@@ -1,26 +1,26 @@
-//! Version 2 in JSON (openzipkin's `zipkin2-api.yaml`).
+//! Decodes Zipkin v2 spans from JSON (openzipkin's `zipkin2-api.yaml`).
 
-use super::convention::{id, ids};
+use super::convention::{parse_id, parse_ids};
 use super::json::{self, number, text, texts};
-use super::shared::SharedIds;
-use super::span::Draft;
-use super::v2::{Endpoint, Span};
-use crate::otlp::validate::Reason;
-use crate::translate::{RequestBuilder, Tag, TagValue, Translator};
+use super::shared_ids::SharedSpanIds;
+use super::span::ZipkinSpanDraft;
+use super::v2::{V2Endpoint, ZipkinV2Span};
+use crate::otlp::validate::SpanRejectReason;
+use crate::translate::{BorrowedTag, BorrowedTagValue, OtlpRequestBuilder, OtlpTranslator};
 use common::ids::IdError;
 use common::span::SpanKind;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-pub(super) const JSON: Translator = Translator {
+pub(super) const JSON: OtlpTranslator = OtlpTranslator {
     name: "a list of Zipkin spans in JSON",
-    translate: |bytes, _| json::translate(bytes, shared_ids, add),
+    translate: |bytes, _| json::translate(bytes, collect_shared_ids, add_spans),
 };
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[derive(Default)]
-struct JsonSpan {
+struct V2JsonSpan {
     #[serde(deserialize_with = "text")]
     trace_id: String,
     #[serde(deserialize_with = "text")]
@@ -35,9 +35,9 @@ struct JsonSpan {
     timestamp: u64,
     #[serde(deserialize_with = "number")]
     duration: u64,
-    local_endpoint: Option<JsonEndpoint>,
-    remote_endpoint: Option<JsonEndpoint>,
-    annotations: Option<Vec<JsonAnnotation>>,
+    local_endpoint: Option<V2JsonEndpoint>,
+    remote_endpoint: Option<V2JsonEndpoint>,
+    annotations: Option<Vec<V2JsonAnnotation>>,
     #[serde(deserialize_with = "texts")]
     tags: Vec<(String, String)>,
     shared: Option<bool>,
@@ -45,7 +45,7 @@ struct JsonSpan {
 
 #[derive(Deserialize, Default)]
 #[serde(rename_all = "camelCase", default)]
-pub(super) struct JsonEndpoint {
+pub(super) struct V2JsonEndpoint {
     #[serde(deserialize_with = "text")]
     pub(super) service_name: String,
     #[serde(deserialize_with = "text")]
@@ -58,29 +58,30 @@ pub(super) struct JsonEndpoint {
 
 #[derive(Deserialize, Default)]
 #[serde(default)]
-struct JsonAnnotation {
+struct V2JsonAnnotation {
     #[serde(deserialize_with = "number")]
     timestamp: u64,
     #[serde(deserialize_with = "text")]
     value: String,
 }
 
-/// The ids that client and server share.
-fn shared_ids(spans: &[&RawValue]) -> SharedIds {
-    // Few have any: the others are read once.
+/// Collects the IDs that client and server spans share.
+fn collect_shared_ids(spans: &[&RawValue]) -> SharedSpanIds {
+    // Few spans have a `shared` field, and all others are parsed only once.
     let may_share = spans
         .iter()
-        .filter(|span| json::is_readable(span) && span.get().contains("\"shared\""));
-    let read = may_share.filter_map(|span| serde_json::from_str::<JsonShared>(span.get()).ok());
-    read.filter(|span| span.shared == Some(true))
-        .filter_map(|span| Some((id(&span.trace_id).ok()?, id(&span.id).ok()?)))
+        .filter(|span| json::is_within_value_limit(span) && span.get().contains("\"shared\""));
+    let parsed = may_share.filter_map(|span| serde_json::from_str::<V2JsonSharedFields>(span.get()).ok());
+    parsed
+        .filter(|span| span.shared == Some(true))
+        .filter_map(|span| Some((parse_id(&span.trace_id).ok()?, parse_id(&span.id).ok()?)))
         .collect()
 }
 
-/// As much of a span as says whether it shares its id.
+/// The fields of a span that are needed to detect a shared ID.
 #[derive(Deserialize, Default)]
 #[serde(rename_all = "camelCase", default)]
-struct JsonShared {
+struct V2JsonSharedFields {
     #[serde(deserialize_with = "text")]
     trace_id: String,
     #[serde(deserialize_with = "text")]
@@ -88,19 +89,19 @@ struct JsonShared {
     shared: Option<bool>,
 }
 
-fn add(spans: &[JsonSpan], shared: &SharedIds, request: &mut RequestBuilder) {
+fn add_spans(spans: &[V2JsonSpan], shared: &SharedSpanIds, request: &mut OtlpRequestBuilder) {
     for span in spans {
-        match read(span) {
+        match convert_span(span) {
             Ok(span) => span.add_to(shared, request),
-            Err((reason, why)) => request.leave_out(reason, &format_args!("span {:?}: {why}", span.name)),
+            Err((reason, error)) => request.reject_span(reason, &format_args!("span {:?}: {error}", span.name)),
         }
     }
 }
 
-fn read(span: &JsonSpan) -> Result<Span<'_>, (Reason, IdError)> {
-    let (trace_id, id, parent) = ids(&span.trace_id, &span.id, &span.parent_id)?;
+fn convert_span(span: &V2JsonSpan) -> Result<ZipkinV2Span<'_>, (SpanRejectReason, IdError)> {
+    let (trace_id, id, parent) = parse_ids(&span.trace_id, &span.id, &span.parent_id)?;
     let annotations = span.annotations.iter().flatten();
-    let draft = Draft {
+    let draft = ZipkinSpanDraft {
         trace_id,
         id,
         parent,
@@ -111,29 +112,31 @@ fn read(span: &JsonSpan) -> Result<Span<'_>, (Reason, IdError)> {
         tags: span
             .tags
             .iter()
-            .map(|(key, value)| Tag {
+            .map(|(key, value)| BorrowedTag {
                 key: key.as_bytes(),
-                value: TagValue::Text(value.as_bytes()),
+                value: BorrowedTagValue::Text(value.as_bytes()),
             })
             .collect(),
-        annotations: annotations.map(|of| (of.timestamp, of.value.as_bytes())).collect(),
-        ..Draft::default()
+        annotations: annotations
+            .map(|annotation| (annotation.timestamp, annotation.value.as_bytes()))
+            .collect(),
+        ..ZipkinSpanDraft::default()
     };
-    Ok(Span {
+    Ok(ZipkinV2Span {
         draft,
-        local: endpoint(span.local_endpoint.as_ref()),
-        remote: endpoint(span.remote_endpoint.as_ref()),
+        local: convert_endpoint(span.local_endpoint.as_ref()),
+        remote: convert_endpoint(span.remote_endpoint.as_ref()),
         shared: span.shared == Some(true),
     })
 }
 
-fn endpoint(of: Option<&JsonEndpoint>) -> Endpoint<'_> {
-    of.map(JsonEndpoint::read).unwrap_or_default()
+fn convert_endpoint(endpoint: Option<&V2JsonEndpoint>) -> V2Endpoint<'_> {
+    endpoint.map(V2JsonEndpoint::to_endpoint).unwrap_or_default()
 }
 
-impl JsonEndpoint {
-    pub(super) fn read(&self) -> Endpoint<'_> {
-        Endpoint {
+impl V2JsonEndpoint {
+    pub(super) fn to_endpoint(&self) -> V2Endpoint<'_> {
+        V2Endpoint {
             service: self.service_name.as_bytes(),
             address: self.ipv6.parse().or_else(|_| self.ipv4.parse()).ok(),
             port: i64::try_from(self.port).unwrap_or_default(),

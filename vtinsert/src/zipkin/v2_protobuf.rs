@@ -1,34 +1,36 @@
-//! Version 2 in protobuf (openzipkin's `zipkin.proto`).
+//! Decodes Zipkin v2 spans from protobuf (openzipkin's `zipkin.proto`).
 
-use super::shared::SharedIds;
-use super::v2::{Endpoint, Span};
-use crate::otlp::validate::Reason;
-use crate::translate::{RequestBuilder, Tag, TagValue, Translated, Translator, fields, trace_id};
+use super::shared_ids::SharedSpanIds;
+use super::v2::{V2Endpoint, ZipkinV2Span};
+use crate::otlp::validate::SpanRejectReason;
+use crate::translate::{
+    BorrowedTag, BorrowedTagValue, OtlpRequestBuilder, OtlpTranslator, TranslatedRequest, for_each_field, trace_id,
+};
 use common::ids::{SpanId, TraceId};
 use common::otlp::decode::span_id;
-use common::otlp::wire::WireError;
+use common::otlp::wire::ProtobufError;
 use common::span::SpanKind;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-pub(super) const PROTOBUF: Translator = Translator {
+pub(super) const PROTOBUF: OtlpTranslator = OtlpTranslator {
     name: "a list of Zipkin spans in protobuf",
     translate: |bytes, max_attributes| translate(bytes, max_attributes).map_err(|error| error.to_string()),
 };
 
-fn translate(bytes: &[u8], max_attributes: usize) -> Result<Translated, WireError> {
-    let mut request = RequestBuilder::of_body(bytes.len());
-    let mut shared = SharedIds::default();
-    fields(bytes, |field| {
+fn translate(bytes: &[u8], max_attributes: usize) -> Result<TranslatedRequest, ProtobufError> {
+    let mut request = OtlpRequestBuilder::for_body_len(bytes.len());
+    let mut shared = SharedSpanIds::default();
+    for_each_field(bytes, |field| {
         if field.number == 1 {
             shared.extend(shared_id(field.bytes()?));
         }
         Ok(())
     })?;
-    fields(bytes, |field| {
+    for_each_field(bytes, |field| {
         if field.number == 1 {
-            match span(field.bytes()?, max_attributes) {
+            match decode_span(field.bytes()?, max_attributes) {
                 Ok(span) => span.add_to(&shared, &mut request),
-                Err(error) => request.leave_out(Reason::NotProtobuf, &error),
+                Err(error) => request.reject_span(SpanRejectReason::NotProtobuf, &error),
             }
         }
         Ok(())
@@ -36,10 +38,11 @@ fn translate(bytes: &[u8], max_attributes: usize) -> Result<Translated, WireErro
     Ok(request.finish())
 }
 
-/// The trace and the id of a span, if it is one that client and server share. What cannot be read is told of later.
+/// Returns the trace ID and span ID if the span shares its ID with the client. Decoding errors are reported in the
+/// second pass.
 fn shared_id(span: &[u8]) -> Option<(TraceId, SpanId)> {
     let (mut trace, mut id, mut is_shared) = (TraceId::default(), SpanId::default(), false);
-    let read = fields(span, |field| {
+    let result = for_each_field(span, |field| {
         match field.number {
             1 => trace = trace_id(field.bytes()?),
             3 => id = span_id(field.bytes()?),
@@ -48,26 +51,28 @@ fn shared_id(span: &[u8]) -> Option<(TraceId, SpanId)> {
         }
         Ok(())
     });
-    read.ok().and(is_shared.then_some((trace, id)))
+    result.ok().and(is_shared.then_some((trace, id)))
 }
 
-fn span(bytes: &[u8], max_attributes: usize) -> Result<Span<'_>, WireError> {
-    let mut span = Span::default();
+fn decode_span(bytes: &[u8], max_attributes: usize) -> Result<ZipkinV2Span<'_>, ProtobufError> {
+    let mut span = ZipkinV2Span::default();
     let draft = &mut span.draft;
-    fields(bytes, |field| {
+    for_each_field(bytes, |field| {
         match field.number {
             1 => draft.trace_id = trace_id(field.bytes()?),
             2 => draft.parent = span_id(field.bytes()?),
             3 => draft.id = span_id(field.bytes()?),
-            4 => draft.kind = kind(field.varint()?),
+            4 => draft.kind = decode_kind(field.varint()?),
             5 => draft.name = field.bytes()?,
             6 => draft.start = Some(field.fixed64()?),
             7 => draft.duration = field.varint()?,
-            8 => span.local = endpoint(field.bytes()?)?,
-            9 => span.remote = endpoint(field.bytes()?)?,
-            10 if draft.annotations.len() < max_attributes => draft.annotations.push(annotation(field.bytes()?)?),
-            11 if draft.tags.len() < max_attributes => draft.tags.push(tag(field.bytes()?)?),
-            10 | 11 => draft.is_cut = true,
+            8 => span.local = decode_endpoint(field.bytes()?)?,
+            9 => span.remote = decode_endpoint(field.bytes()?)?,
+            10 if draft.annotations.len() < max_attributes => {
+                draft.annotations.push(decode_annotation(field.bytes()?)?)
+            }
+            11 if draft.tags.len() < max_attributes => draft.tags.push(decode_tag(field.bytes()?)?),
+            10 | 11 => draft.is_truncated = true,
             13 => span.shared = field.varint()? != 0,
             _ => {}
         }
@@ -76,7 +81,7 @@ fn span(bytes: &[u8], max_attributes: usize) -> Result<Span<'_>, WireError> {
     Ok(span)
 }
 
-fn kind(number: u64) -> SpanKind {
+fn decode_kind(number: u64) -> SpanKind {
     match number {
         1 => SpanKind::CLIENT,
         2 => SpanKind::SERVER,
@@ -86,9 +91,9 @@ fn kind(number: u64) -> SpanKind {
     }
 }
 
-fn endpoint(bytes: &[u8]) -> Result<Endpoint<'_>, WireError> {
-    let mut endpoint = Endpoint::default();
-    fields(bytes, |field| {
+fn decode_endpoint(bytes: &[u8]) -> Result<V2Endpoint<'_>, ProtobufError> {
+    let mut endpoint = V2Endpoint::default();
+    for_each_field(bytes, |field| {
         match field.number {
             1 => endpoint.service = field.bytes()?,
             2 => {
@@ -107,9 +112,9 @@ fn endpoint(bytes: &[u8]) -> Result<Endpoint<'_>, WireError> {
     Ok(endpoint)
 }
 
-fn annotation(bytes: &[u8]) -> Result<(u64, &[u8]), WireError> {
+fn decode_annotation(bytes: &[u8]) -> Result<(u64, &[u8]), ProtobufError> {
     let (mut time, mut value): (_, &[u8]) = (0, &[]);
-    fields(bytes, |field| {
+    for_each_field(bytes, |field| {
         match field.number {
             1 => time = field.fixed64()?,
             2 => value = field.bytes()?,
@@ -120,9 +125,9 @@ fn annotation(bytes: &[u8]) -> Result<(u64, &[u8]), WireError> {
     Ok((time, value))
 }
 
-fn tag(bytes: &[u8]) -> Result<Tag<'_>, WireError> {
+fn decode_tag(bytes: &[u8]) -> Result<BorrowedTag<'_>, ProtobufError> {
     let (mut key, mut value): (&[u8], &[u8]) = (&[], &[]);
-    fields(bytes, |field| {
+    for_each_field(bytes, |field| {
         match field.number {
             1 => key = field.bytes()?,
             2 => value = field.bytes()?,
@@ -130,6 +135,6 @@ fn tag(bytes: &[u8]) -> Result<Tag<'_>, WireError> {
         }
         Ok(())
     })?;
-    let value = TagValue::Text(value);
-    Ok(Tag { key, value })
+    let value = BorrowedTagValue::Text(value);
+    Ok(BorrowedTag { key, value })
 }

@@ -1,8 +1,8 @@
-//! What must never be stored, crash the node or fill its memory: every case gets a clear status, and a good request
-//! right after it is taken.
+//! Input that must never be stored, crash the node or exhaust its memory. Each case must get a clear status, and a
+//! valid request must be accepted right afterwards.
 
-use crate::support::client::{self, JSON, PATH, PROTOBUF, Reply, post};
-use crate::support::{Node, Span, attribute, body, request, span};
+use crate::support::client::{self, JSON, PATH, PROTOBUF, RawHttpResponse, post};
+use crate::support::{Span, TestReceiverNode, attribute, body, request, span};
 use common::config::{ByteSize, Period};
 use common::rpc_status::RpcStatus;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
@@ -13,56 +13,56 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use vtinsert::InsertConfig;
 
-fn message(reply: &Reply) -> String {
+fn error_message(reply: &RawHttpResponse) -> String {
     RpcStatus::decode(&reply.body[..])
         .unwrap_or_else(|error| panic!("{error}: {reply:?}"))
         .message
 }
 
-/// The node still takes good spans, and has taken nothing else.
-async fn is_unharmed(node: &Node) {
+/// Asserts that the node has stored nothing so far and still accepts valid spans.
+async fn assert_still_healthy(node: &TestReceiverNode) {
     assert!(node.sink.batches().is_empty());
     assert_eq!(post(node.http, &[PROTOBUF], &body(1)).await.status, 200);
     assert_eq!(node.sink.spans().len(), 1);
 }
 
 #[tokio::test]
-async fn truncated_and_foreign_bodies() {
-    let node = Node::start().await;
+async fn truncated_and_non_otlp_bodies_are_rejected() {
+    let node = TestReceiverNode::start().await;
     let whole = body(3);
-    for cut in [1, 2, 10, whole.len() / 2, whole.len() - 1] {
-        let reply = post(node.http, &[PROTOBUF], &whole[..cut]).await;
+    for len in [1, 2, 10, whole.len() / 2, whole.len() - 1] {
+        let reply = post(node.http, &[PROTOBUF], &whole[..len]).await;
         assert_eq!(reply.status, 400);
         assert!(
-            message(&reply).contains("truncated protobuf message at byte"),
+            error_message(&reply).contains("truncated protobuf message at byte"),
             "{}",
-            message(&reply)
+            error_message(&reply)
         );
     }
-    for foreign in [&b"hello world"[..], b"{\"resourceSpans\":[]}", &[0xff; 100]] {
-        let reply = post(node.http, &[PROTOBUF], foreign).await;
+    for non_otlp in [&b"hello world"[..], b"{\"resourceSpans\":[]}", &[0xff; 100]] {
+        let reply = post(node.http, &[PROTOBUF], non_otlp).await;
         assert_eq!(reply.status, 400);
         assert!(
-            message(&reply).starts_with("not an OTLP protobuf trace request"),
+            error_message(&reply).starts_with("not an OTLP protobuf trace request"),
             "{}",
-            message(&reply)
+            error_message(&reply)
         );
     }
-    let hint = message(&post(node.http, &[PROTOBUF], b"{}").await);
+    let hint = error_message(&post(node.http, &[PROTOBUF], b"{}").await);
     assert!(
         hint.ends_with("the body is JSON: send it with the content type application/json"),
         "{hint}"
     );
-    for foreign in [&whole[..], b"", b"{\"resourceSpans\":[", b"null", b"\xff"] {
-        let reply = post(node.http, &[JSON], foreign).await;
+    for non_otlp in [&whole[..], b"", b"{\"resourceSpans\":[", b"null", b"\xff"] {
+        let reply = post(node.http, &[JSON], non_otlp).await;
         assert_eq!((reply.status, &reply.json()["code"]), (400, &json!(3)));
     }
-    is_unharmed(&node).await;
+    assert_still_healthy(&node).await;
 }
 
 #[tokio::test]
-async fn compressed_bombs() {
-    let node = Node::start().await;
+async fn decompression_bombs_are_rejected() {
+    let node = TestReceiverNode::start().await;
     let zeros = vec![0; 65 << 20];
     let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
     gzip.write_all(&zeros).unwrap();
@@ -79,14 +79,14 @@ async fn compressed_bombs() {
         let reply = post(node.http, &[PROTOBUF, ("Content-Encoding", encoding)], &bomb).await;
         assert_eq!(reply.status, 413, "{encoding}");
         let expected = "the decompressed body is larger than 64MiB (--opentelemetry.traces.maxRequestSize)";
-        assert_eq!(message(&reply), expected, "{encoding}");
+        assert_eq!(error_message(&reply), expected, "{encoding}");
     }
-    is_unharmed(&node).await;
+    assert_still_healthy(&node).await;
 }
 
 #[tokio::test]
-async fn corrupt_compressed_bodies() {
-    let node = Node::start().await;
+async fn corrupt_compressed_bodies_are_rejected() {
+    let node = TestReceiverNode::start().await;
     for encoding in ["gzip", "deflate", "zstd", "snappy"] {
         for body in [
             &b"no archive"[..],
@@ -95,25 +95,25 @@ async fn corrupt_compressed_bodies() {
             b"\xff\xff\xff\xff\xff",
         ] {
             let reply = post(node.http, &[PROTOBUF, ("Content-Encoding", encoding)], body).await;
-            assert_eq!(reply.status, 400, "{encoding} {body:?}: {}", message(&reply));
-            assert!(message(&reply).starts_with(&format!("cannot decompress the {encoding} body: ")));
+            assert_eq!(reply.status, 400, "{encoding} {body:?}: {}", error_message(&reply));
+            assert!(error_message(&reply).starts_with(&format!("cannot decompress the {encoding} body: ")));
         }
     }
-    is_unharmed(&node).await;
+    assert_still_healthy(&node).await;
 }
 
 #[tokio::test]
-async fn a_hundred_megabytes() {
-    let node = Node::start().await;
+async fn oversized_body_is_rejected() {
+    let node = TestReceiverNode::start().await;
     let expected = "the body is larger than 64MiB (--opentelemetry.traces.maxRequestSize)";
-    // All of it is sent before the answer is read.
+    // The whole body is sent before the response is read.
     let reply = post(node.http, &[PROTOBUF], &vec![0; 100 << 20]).await;
-    assert_eq!((reply.status, message(&reply).as_str()), (413, expected));
-    // A client that asks first is not made to send it.
+    assert_eq!((reply.status, error_message(&reply).as_str()), (413, expected));
+    // A client that sends `Expect: 100-continue` is rejected before it sends the body.
     let headers = [PROTOBUF, ("Content-Length", "104857600"), ("Expect", "100-continue")];
-    let reply = client::reply(client::open(node.http, "POST", PATH, &headers).await).await;
-    assert_eq!((reply.status, message(&reply).as_str()), (413, expected));
-    // Without a declared length the limit is found on the way.
+    let reply = client::read_response(client::open(node.http, "POST", PATH, &headers).await).await;
+    assert_eq!((reply.status, error_message(&reply).as_str()), (413, expected));
+    // Without a declared length, the limit is detected while reading.
     let mut stream = client::open(node.http, "POST", PATH, &[PROTOBUF, ("Transfer-Encoding", "chunked")]).await;
     let mut chunk = b"100000\r\n".to_vec();
     chunk.resize(chunk.len() + 0x10_0000, 0);
@@ -122,28 +122,28 @@ async fn a_hundred_megabytes() {
         stream.write_all(&chunk).await.unwrap();
     }
     stream.write_all(b"0\r\n\r\n").await.unwrap();
-    let reply = client::reply(stream).await;
-    assert_eq!((reply.status, message(&reply).as_str()), (413, expected));
-    is_unharmed(&node).await;
+    let reply = client::read_response(stream).await;
+    assert_eq!((reply.status, error_message(&reply).as_str()), (413, expected));
+    assert_still_healthy(&node).await;
 }
 
 #[tokio::test]
-async fn the_size_limit_is_a_flag_and_exact() {
+async fn size_limit_is_configurable_and_exact() {
     let good = body(2);
     let config = |size: usize| InsertConfig {
         insert_max_request_size: ByteSize::new(size as u64),
         ..InsertConfig::default()
     };
-    let node = Node::with(config(good.len())).await;
+    let node = TestReceiverNode::with_config(config(good.len())).await;
     assert_eq!(post(node.http, &[PROTOBUF], &good).await.status, 200);
-    let node = Node::with(config(good.len() - 1)).await;
+    let node = TestReceiverNode::with_config(config(good.len() - 1)).await;
     assert_eq!(post(node.http, &[PROTOBUF], &good).await.status, 413);
-    is_unharmed(&node).await;
+    assert_still_healthy(&node).await;
 }
 
 #[tokio::test]
-async fn invalid_ids_and_absurd_times() {
-    let node = Node::start().await;
+async fn spans_with_invalid_ids_or_start_times_are_rejected() {
+    let node = TestReceiverNode::start().await;
     let day = 86_400_000_000_000;
     let broken: Vec<_> = (1..)
         .zip([
@@ -158,9 +158,9 @@ async fn invalid_ids_and_absurd_times() {
             |s: &mut Span| s.start_time_unix_nano += 3 * 86_400_000_000_000,
             |s: &mut Span| s.start_time_unix_nano = u64::MAX,
         ])
-        .map(|(id, damage)| {
+        .map(|(id, corrupt)| {
             let mut span = span(id);
-            damage(&mut span);
+            corrupt(&mut span);
             span
         })
         .collect();
@@ -192,20 +192,20 @@ async fn invalid_ids_and_absurd_times() {
 }
 
 #[tokio::test]
-async fn ten_thousand_attributes() {
-    let many = |count: u64| {
+async fn attribute_limit_is_exact() {
+    let span_with_attributes = |count: u64| {
         let mut span = span(count);
         span.attributes = (0..count)
             .map(|i| attribute(&format!("key {i}"), Value::IntValue(1)))
             .collect();
         span
     };
-    let node = Node::start().await;
-    let (most, beyond) = (many(10_000), many(10_001));
+    let node = TestReceiverNode::start().await;
+    let (at_limit, over_limit) = (span_with_attributes(10_000), span_with_attributes(10_001));
     let reply = post(
         node.http,
         &[PROTOBUF],
-        &request(vec![beyond, most.clone()]).encode_to_vec(),
+        &request(vec![over_limit, at_limit.clone()]).encode_to_vec(),
     )
     .await;
     assert_eq!(reply.status, 200);
@@ -216,58 +216,58 @@ async fn ten_thousand_attributes() {
         "{}",
         reply.text()
     );
-    assert_eq!(node.sink.spans(), [most]);
+    assert_eq!(node.sink.spans(), [at_limit]);
 }
 
 #[tokio::test]
-async fn a_slow_body() {
+async fn slow_body_times_out() {
     let config = InsertConfig {
         insert_read_timeout: Period::from_millis(500),
         ..InsertConfig::default()
     };
-    let node = Node::with(config).await;
+    let node = TestReceiverNode::with_config(config).await;
     let mut stream = client::open(node.http, "POST", PATH, &[PROTOBUF, ("Content-Length", "1000")]).await;
     stream.write_all(&body(1)[..10]).await.unwrap();
-    let reply = client::reply(stream).await;
-    // A status after which exporters try again.
+    let reply = client::read_response(stream).await;
+    // Exporters retry after this status.
     assert_eq!(reply.status, 504);
     assert_eq!(
-        message(&reply),
+        error_message(&reply),
         "the request body was not received within 500ms (--insert.readTimeout)"
     );
-    is_unharmed(&node).await;
+    assert_still_healthy(&node).await;
 }
 
 #[tokio::test]
-async fn a_slow_body_without_a_limit() {
+async fn slow_body_is_accepted_without_a_read_timeout() {
     let config = InsertConfig {
         insert_read_timeout: Period::from_millis(0),
         ..InsertConfig::default()
     };
-    let node = Node::with(config).await;
+    let node = TestReceiverNode::with_config(config).await;
     let (body, headers) = (body(1), [PROTOBUF, ("Transfer-Encoding", "chunked")]);
     let mut stream = client::open(node.http, "POST", PATH, &headers).await;
     tokio::time::sleep(Duration::from_millis(100)).await;
     let chunk = [format!("{:x}\r\n", body.len()).as_bytes(), &body, b"\r\n0\r\n\r\n"].concat();
     stream.write_all(&chunk).await.unwrap();
-    assert_eq!(client::reply(stream).await.status, 200);
+    assert_eq!(client::read_response(stream).await.status, 200);
 }
 
 #[tokio::test]
-async fn a_client_that_goes_away() {
-    let node = Node::start().await;
+async fn client_disconnect_stores_nothing() {
+    let node = TestReceiverNode::start().await;
     let mut stream = client::open(node.http, "POST", PATH, &[PROTOBUF, ("Content-Length", "1000")]).await;
     stream.write_all(&body(1)[..10]).await.unwrap();
     stream.shutdown().await.unwrap();
-    // Whatever it is answered, if anything: the connection ends.
+    // The response, if any, does not matter as long as the connection is closed.
     let mut rest = Vec::new();
     let _ = stream.read_to_end(&mut rest).await;
-    is_unharmed(&node).await;
+    assert_still_healthy(&node).await;
 }
 
 #[tokio::test]
-async fn many_tiny_things() {
-    let node = Node::start().await;
+async fn many_empty_resources_and_spans_are_handled() {
+    let node = TestReceiverNode::start().await;
     let groups = request(vec![]).encode_to_vec().repeat(100_000);
     assert_eq!(post(node.http, &[PROTOBUF], &groups).await.status, 200);
     let empty_spans = b"\x12\x00".repeat(500_000);
@@ -289,17 +289,17 @@ async fn many_tiny_things() {
     );
     let reply = post(node.http, &[JSON], json.as_bytes()).await;
     assert_eq!(reply.json()["partialSuccess"]["rejectedSpans"], json!("500001"));
-    is_unharmed(&node).await;
+    assert_still_healthy(&node).await;
 }
 
 #[tokio::test]
-async fn unknown_fields_are_named_and_a_request_of_nothing_else_is_refused() {
-    let node = Node::start().await;
+async fn unknown_fields_are_reported_and_rejected_if_there_are_no_spans() {
+    let node = TestReceiverNode::start().await;
     let mut request = serde_json::to_value(request(vec![span(1)])).unwrap();
     request["resourceSpans"][0]["scopeSpans"][0]["spans"][0]["tags"] = json!({"a": 1});
     let reply = post(node.http, &[JSON], request.to_string().as_bytes()).await;
-    let left_out = "left out: resourceSpans[0].scopeSpans[0].spans[0]: unknown field \"tags\"";
-    let expected = json!({ "partialSuccess": { "rejectedSpans": "0", "errorMessage": left_out } });
+    let warning = "left out: resourceSpans[0].scopeSpans[0].spans[0]: unknown field \"tags\"";
+    let expected = json!({ "partialSuccess": { "rejectedSpans": "0", "errorMessage": warning } });
     assert_eq!((reply.status, reply.json()), (200, expected));
     assert_eq!(node.sink.spans().len(), 1);
     let json = post(node.http, &[JSON], br#"{"spans":[{"traceId":"1"}]}"#).await;

@@ -1,11 +1,11 @@
-//! Runs the fuzz targets on their corpora, and on corpora cut and damaged in simple ways.
+//! Runs the fuzz targets on their corpora, and on simple truncations and mutations of them.
 
 #[path = "../../fuzz/readers.rs"]
 mod readers;
 
 use std::path::Path;
 
-/// The inputs of a target, in the order of their names.
+/// Returns the inputs of a fuzz target, sorted by file name.
 fn corpus(target: &str) -> Vec<Vec<u8>> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("fuzz/corpus").join(target);
     let mut paths: Vec<_> = std::fs::read_dir(&folder)
@@ -17,13 +17,13 @@ fn corpus(target: &str) -> Vec<Vec<u8>> {
     paths.iter().map(|path| std::fs::read(path).unwrap()).collect()
 }
 
-/// Every prefix of `input`, and `input` with each byte changed in turn.
-fn damaged(input: &[u8]) -> impl Iterator<Item = Vec<u8>> {
+/// Returns every prefix of `input`, and `input` with each byte changed in turn.
+fn mutations(input: &[u8]) -> impl Iterator<Item = Vec<u8>> {
     let prefixes = (0..input.len()).map(|end| input[..end].to_vec());
-    let changes = (0..input.len()).flat_map(|at| {
+    let changes = (0..input.len()).flat_map(|index| {
         [0x00, 0x01, 0x7f, 0x80, 0xff].map(|byte| {
             let mut changed = input.to_vec();
-            changed[at] ^= byte;
+            changed[index] ^= byte;
             changed
         })
     });
@@ -34,7 +34,7 @@ fn damaged(input: &[u8]) -> impl Iterator<Item = Vec<u8>> {
 fn protobuf() {
     for input in corpus("otlp_protobuf") {
         readers::protobuf(&input);
-        damaged(&input).for_each(|input| readers::protobuf(&input));
+        mutations(&input).for_each(|input| readers::protobuf(&input));
     }
 }
 
@@ -42,6 +42,6 @@ fn protobuf() {
 fn json() {
     for input in corpus("otlp_json") {
         readers::json(&input);
-        damaged(&input).for_each(|input| readers::json(&input));
+        mutations(&input).for_each(|input| readers::json(&input));
     }
 }

@@ -1,6 +1,6 @@
-//! OTLP/gRPC over real sockets, with tonic's client and with frames made by hand.
+//! Tests of OTLP/gRPC over real sockets, using tonic's client and manually built frames.
 
-use crate::support::{self, Node, body, request, span};
+use crate::support::{self, TestReceiverNode, body, request, span};
 use common::config::{ByteSize, Period};
 use common::contract::WriteError;
 use common::ids::TenantId;
@@ -17,7 +17,7 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 use vtinsert::InsertConfig;
 
-async fn channel(node: &Node) -> Channel {
+async fn channel(node: &TestReceiverNode) -> Channel {
     Endpoint::from_shared(format!("http://{}", node.grpc))
         .unwrap()
         .connect()
@@ -25,13 +25,13 @@ async fn channel(node: &Node) -> Channel {
         .unwrap()
 }
 
-async fn client(node: &Node) -> TraceServiceClient<Channel> {
+async fn client(node: &TestReceiverNode) -> TraceServiceClient<Channel> {
     TraceServiceClient::new(channel(node).await)
 }
 
 #[tokio::test]
-async fn spans_are_handed_on_byte_by_byte_whatever_the_compression() {
-    let node = Node::start().await;
+async fn spans_reach_the_sink_unchanged_with_any_compression() {
+    let node = TestReceiverNode::start().await;
     let request = request((1..500).map(span).collect());
     let client = client(&node).await;
     for mut client in [
@@ -61,7 +61,7 @@ async fn spans_are_handed_on_byte_by_byte_whatever_the_compression() {
 
 #[tokio::test]
 async fn tenants_come_from_metadata() {
-    let node = Node::start().await;
+    let node = TestReceiverNode::start().await;
     let mut request = Request::new(request(vec![span(1)]));
     request.metadata_mut().insert("accountid", "3".parse().unwrap());
     request.metadata_mut().insert("projectid", "4".parse().unwrap());
@@ -77,23 +77,23 @@ async fn tenants_come_from_metadata() {
 
 #[tokio::test]
 async fn bad_spans_are_counted_and_the_others_stored() {
-    let node = Node::start().await;
+    let node = TestReceiverNode::start().await;
     let mut bad = span(1);
     bad.trace_id.pop();
-    let answer = client(&node)
+    let response = client(&node)
         .await
         .export(request(vec![bad, span(2)]))
         .await
         .unwrap()
         .into_inner();
-    let partial = answer.partial_success.unwrap();
+    let partial = response.partial_success.unwrap();
     assert_eq!(partial.rejected_spans, 1);
     assert_eq!(partial.error_message, "1 span: trace id must be 16 bytes, not zero");
     assert_eq!(node.sink.spans().len(), 1);
 }
 
-/// The delay that the details of a status ask for.
-fn delay(status: &Status) -> Option<Duration> {
+/// Returns the retry delay from the details of a status.
+fn retry_delay(status: &Status) -> Option<Duration> {
     let details = RpcStatus::decode(status.details()).unwrap();
     let info = RetryInfo::decode(&details.details.first()?.value[..])
         .unwrap()
@@ -103,7 +103,7 @@ fn delay(status: &Status) -> Option<Duration> {
 }
 
 #[tokio::test]
-async fn errors_of_the_storage_tell_whether_and_when_to_try_again() {
+async fn storage_errors_indicate_whether_and_when_to_retry() {
     let wait = Duration::from_millis(1200);
     let second = Some(Duration::from_secs(1));
     let cases = [
@@ -127,19 +127,19 @@ async fn errors_of_the_storage_tell_whether_and_when_to_try_again() {
         (WriteError::Storage("r".into()), Code::Unavailable, second),
         (WriteError::Invalid("r".into()), Code::InvalidArgument, None),
     ];
-    let node = Node::start().await;
+    let node = TestReceiverNode::start().await;
     let mut client = client(&node).await;
     for (error, code, retry) in cases {
         node.sink.fail(error.clone());
         let status = client.export(request(vec![span(1)])).await.unwrap_err();
         assert_eq!((status.code(), status.message()), (code, error.to_string().as_str()));
-        assert_eq!(delay(&status), retry, "{error}");
+        assert_eq!(retry_delay(&status), retry, "{error}");
     }
 }
 
 #[tokio::test]
-async fn overload_of_the_receiver_is_resource_exhausted_with_a_delay() {
-    let node = Node::with(InsertConfig {
+async fn overload_returns_resource_exhausted_with_a_delay() {
+    let node = TestReceiverNode::with_config(InsertConfig {
         insert_max_concurrent: 1,
         insert_max_queue_duration: Period::from_millis(20),
         ..InsertConfig::default()
@@ -148,10 +148,10 @@ async fn overload_of_the_receiver_is_resource_exhausted_with_a_delay() {
     node.sink.hold().await;
     let (mut one, mut two) = (client(&node).await, client(&node).await);
     let sends = [&mut one, &mut two].map(|client| Box::pin(client.export(request(vec![span(1)]))));
-    let (refused, _, mut others) = futures::future::select_all(sends).await;
-    let refused = refused.unwrap_err();
+    let (rejected, _, mut others) = futures::future::select_all(sends).await;
+    let rejected = rejected.unwrap_err();
     assert_eq!(
-        (refused.code(), delay(&refused)),
+        (rejected.code(), retry_delay(&rejected)),
         (Code::ResourceExhausted, Some(Duration::from_secs(1)))
     );
     node.sink.release();
@@ -159,17 +159,17 @@ async fn overload_of_the_receiver_is_resource_exhausted_with_a_delay() {
 }
 
 #[tokio::test]
-async fn health_says_that_the_service_serves() {
-    let node = Node::start().await;
+async fn health_check_reports_serving() {
+    let node = TestReceiverNode::start().await;
     let mut health = HealthClient::new(channel(&node).await);
     for service in ["", "opentelemetry.proto.collector.trace.v1.TraceService"] {
-        let answer = health
+        let response = health
             .check(HealthCheckRequest {
                 service: service.into(),
             })
             .await
             .unwrap();
-        assert_eq!(answer.into_inner().status(), ServingStatus::Serving);
+        assert_eq!(response.into_inner().status(), ServingStatus::Serving);
     }
     let unknown = health
         .check(HealthCheckRequest {
@@ -180,16 +180,16 @@ async fn health_says_that_the_service_serves() {
     assert_eq!(unknown.code(), Code::NotFound);
 }
 
-/// What a hand-made call is answered.
-struct Answer {
+/// The response to a manually built call.
+struct RawGrpcResponse {
     http: u16,
     code: Code,
     message: String,
-    accepts: Option<String>,
+    accept_encoding: Option<String>,
 }
 
 /// Sends `frame` as the body of a call.
-async fn call(node: &Node, path: &str, headers: &[(&str, &str)], frame: Vec<u8>) -> Answer {
+async fn call(node: &TestReceiverNode, path: &str, headers: &[(&str, &str)], frame: Vec<u8>) -> RawGrpcResponse {
     let mut builder = axum::http::Request::post(format!("http://{}{path}", node.grpc));
     for (name, value) in headers {
         builder = builder.header(*name, *value);
@@ -205,11 +205,11 @@ async fn call(node: &Node, path: &str, headers: &[(&str, &str)], frame: Vec<u8>)
     let status = Status::from_header_map(&head.headers)
         .or_else(|| Status::from_header_map(&trailers))
         .unwrap_or_else(|| Status::unknown("no status"));
-    Answer {
+    RawGrpcResponse {
         http: head.status.as_u16(),
         code: status.code(),
         message: status.message().to_owned(),
-        accepts: head
+        accept_encoding: head
             .headers
             .get("grpc-accept-encoding")
             .map(|value| value.to_str().unwrap().to_owned()),
@@ -228,7 +228,7 @@ fn frame(flag: u8, message: &[u8]) -> Vec<u8> {
 
 #[tokio::test]
 async fn bad_data_is_an_invalid_argument_and_never_internal() {
-    let node = Node::with(InsertConfig {
+    let node = TestReceiverNode::with_config(InsertConfig {
         insert_max_request_size: ByteSize::mib(1),
         ..InsertConfig::default()
     })
@@ -277,58 +277,58 @@ async fn bad_data_is_an_invalid_argument_and_never_internal() {
         ),
     ];
     for (name, encoding, frame, message) in cases {
-        let answer = call(&node, EXPORT, &[GRPC, ("grpc-encoding", encoding)], frame).await;
+        let response = call(&node, EXPORT, &[GRPC, ("grpc-encoding", encoding)], frame).await;
         assert_eq!(
-            (answer.http, answer.code),
+            (response.http, response.code),
             (200, Code::InvalidArgument),
             "{name}: {}",
-            answer.message
+            response.message
         );
-        assert!(answer.message.contains(message), "{name}: {}", answer.message);
+        assert!(response.message.contains(message), "{name}: {}", response.message);
     }
     assert!(node.sink.batches().is_empty());
 }
 
 #[tokio::test]
-async fn exporters_of_other_signals_are_told_how_to_be_silent() {
-    let node = Node::start().await;
+async fn other_signals_get_advice_on_disabling_the_exporter() {
+    let node = TestReceiverNode::start().await;
     for (service, advice) in [
         ("metrics.v1.MetricsService", "set OTEL_METRICS_EXPORTER=none"),
         ("logs.v1.LogsService", "set OTEL_LOGS_EXPORTER=none"),
     ] {
         let path = format!("/opentelemetry.proto.collector.{service}/Export");
-        let answer = call(&node, &path, &[GRPC], frame(0, b"")).await;
-        assert_eq!(answer.code, Code::Unimplemented);
-        assert!(answer.message.contains(advice), "{}", answer.message);
+        let response = call(&node, &path, &[GRPC], frame(0, b"")).await;
+        assert_eq!(response.code, Code::Unimplemented);
+        assert!(response.message.contains(advice), "{}", response.message);
     }
 }
 
 #[tokio::test]
-async fn events_of_genai_are_taken_by_the_service_for_logs() {
-    let node = Node::start().await;
+async fn logs_service_accepts_genai_events() {
+    let node = TestReceiverNode::start().await;
     let path = "/opentelemetry.proto.collector.logs.v1.LogsService/Export";
-    let answer = call(&node, path, &[GRPC], frame(0, &crate::logs::in_protobuf())).await;
-    assert_eq!(answer.code, Code::Ok, "{}", answer.message);
+    let response = call(&node, path, &[GRPC], frame(0, &crate::logs::protobuf_logs_request())).await;
+    assert_eq!(response.code, Code::Ok, "{}", response.message);
     assert_eq!(node.sink.spans()[0].events[0].name, "gen_ai.choice");
 }
 
 #[tokio::test]
-async fn load_balancers_see_an_unknown_method_as_health() {
-    let node = Node::start().await;
-    let answer = call(&node, "/AWS.ALB/healthcheck", &[GRPC], vec![]).await;
-    assert_eq!((answer.http, answer.code), (200, Code::Unimplemented));
+async fn load_balancer_health_check_gets_unimplemented() {
+    let node = TestReceiverNode::start().await;
+    let response = call(&node, "/AWS.ALB/healthcheck", &[GRPC], vec![]).await;
+    assert_eq!((response.http, response.code), (200, Code::Unimplemented));
 }
 
 #[tokio::test]
-async fn unknown_methods_types_and_encodings_are_named() {
-    let node = Node::start().await;
+async fn unknown_methods_content_types_and_encodings_are_rejected() {
+    let node = TestReceiverNode::start().await;
     let good = frame(0, &body(1));
     let method = call(&node, &EXPORT.replace("Export", "Import"), &[GRPC], good.clone()).await;
     assert_eq!(method.code, Code::Unimplemented);
     let encoding = call(&node, EXPORT, &[GRPC, ("grpc-encoding", "br")], good.clone()).await;
     assert_eq!(encoding.code, Code::Unimplemented);
     let accepted = "gzip,zstd,snappy,deflate,identity,lz4,zlib";
-    assert_eq!(encoding.accepts.as_deref(), Some(accepted));
+    assert_eq!(encoding.accept_encoding.as_deref(), Some(accepted));
     let not_grpc = call(&node, EXPORT, &[("content-type", "application/json")], good.clone()).await;
     assert_eq!(not_grpc.http, 415);
     let proto = call(&node, EXPORT, &[("content-type", "application/grpc+proto")], good).await;

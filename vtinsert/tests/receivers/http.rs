@@ -1,7 +1,7 @@
-//! OTLP/HTTP over real sockets: what is taken, and what clients are told.
+//! Tests of OTLP/HTTP over real sockets: which requests are accepted, and the responses that clients get.
 
 use crate::support::client::{self, JSON, PATH, PROTOBUF, post, send};
-use crate::support::{self, Node, body, request, span};
+use crate::support::{self, TestReceiverNode, body, request, span};
 use common::config::{ByteSize, Period};
 use common::contract::WriteError;
 use common::ids::{RequestId, TenantId};
@@ -14,7 +14,7 @@ use std::io::Write;
 use std::time::Duration;
 use vtinsert::InsertConfig;
 
-fn response(reply: &client::Reply) -> ExportTraceServiceResponse {
+fn response(reply: &client::RawHttpResponse) -> ExportTraceServiceResponse {
     assert_eq!(
         (reply.status, reply.header("content-type")),
         (200, Some(PROTOBUF.1)),
@@ -25,8 +25,8 @@ fn response(reply: &client::Reply) -> ExportTraceServiceResponse {
 }
 
 #[tokio::test]
-async fn protobuf_is_handed_on_byte_by_byte() {
-    let node = Node::start().await;
+async fn protobuf_reaches_the_sink_unchanged() {
+    let node = TestReceiverNode::start().await;
     let body = body(3);
     for path in [PATH, "/insert/opentelemetry/v1/traces"] {
         let reply = send(node.http, "POST", path, &[PROTOBUF], &body).await;
@@ -37,12 +37,12 @@ async fn protobuf_is_handed_on_byte_by_byte() {
     assert_eq!(batches.len(), 2);
     assert_eq!(batches[0].otlp, body);
     assert_eq!(batches[0].tenant, TenantId::default());
-    assert_eq!(batches[0].request_id, RequestId::of(TenantId::default(), &body));
+    assert_eq!(batches[0].request_id, RequestId::from_body(TenantId::default(), &body));
 }
 
 #[tokio::test]
-async fn a_body_in_many_chunks_is_put_together() {
-    let node = Node::start().await;
+async fn chunked_body_is_reassembled() {
+    let node = TestReceiverNode::start().await;
     let body = body(5000);
     let mut chunked = Vec::new();
     for chunk in body.chunks(7001) {
@@ -55,13 +55,13 @@ async fn a_body_in_many_chunks_is_put_together() {
     tokio::io::AsyncWriteExt::write_all(&mut stream, &chunked)
         .await
         .unwrap();
-    assert_eq!(client::reply(stream).await.status, 200);
+    assert_eq!(client::read_response(stream).await.status, 200);
     assert!(node.sink.batches()[0].otlp == body);
 }
 
 #[tokio::test]
-async fn json_with_texts_and_numbers_is_stored_as_protobuf() {
-    let node = Node::start().await;
+async fn json_with_quoted_or_plain_numbers_is_stored_as_protobuf() {
+    let node = TestReceiverNode::start().await;
     let json = |start: String| {
         format!(
             r#"{{"resourceSpans":[{{"scopeSpans":[{{"spans":[{{"traceId":"5b8efff798038103d269b633813fc60c",
@@ -88,19 +88,19 @@ async fn json_with_texts_and_numbers_is_stored_as_protobuf() {
 
 #[tokio::test]
 async fn large_json_is_stored_too() {
-    let node = Node::start().await;
+    let node = TestReceiverNode::start().await;
     let request = request((1..2000).map(span).collect());
     let reply = post(node.http, &[JSON], &serde_json::to_vec(&request).unwrap()).await;
     assert_eq!(reply.status, 200, "{}", reply.text());
     assert_eq!(
-        support::spans_of(&node.sink.batches()[0].otlp),
-        support::spans_of(&request.encode_to_vec())
+        support::decode_spans(&node.sink.batches()[0].otlp),
+        support::decode_spans(&request.encode_to_vec())
     );
 }
 
 #[tokio::test]
-async fn every_content_encoding_is_taken() {
-    let node = Node::start().await;
+async fn every_content_encoding_is_accepted() {
+    let node = TestReceiverNode::start().await;
     let body = body(100);
     let fast = flate2::Compression::fast();
     let mut gzip = flate2::write::GzEncoder::new(Vec::new(), fast);
@@ -116,7 +116,7 @@ async fn every_content_encoding_is_taken() {
     let (gzip, zlib) = (gzip.finish().unwrap(), zlib.finish().unwrap());
     let bodies = [
         ("gzip", gzip.clone()),
-        // By a sender that does not say so, and by one whose proxy has unpacked the body
+        // A client that compresses without declaring it, and one whose proxy has decompressed the body.
         ("", gzip),
         ("gzip", body.clone()),
         ("deflate", zlib.clone()),
@@ -141,7 +141,7 @@ async fn every_content_encoding_is_taken() {
 
 #[tokio::test]
 async fn parameters_of_the_content_type_do_not_matter() {
-    let node = Node::start().await;
+    let node = TestReceiverNode::start().await;
     for content_type in [
         "application/x-protobuf; charset=utf-8",
         "Application/X-Protobuf;a=b",
@@ -155,8 +155,8 @@ async fn parameters_of_the_content_type_do_not_matter() {
 }
 
 #[tokio::test]
-async fn unknown_types_encodings_and_methods_are_refused() {
-    let node = Node::start().await;
+async fn unknown_content_types_encodings_and_methods_are_rejected() {
+    let node = TestReceiverNode::start().await;
     for content_type in ["text/plain", "application/x-protobuf2", ""] {
         let reply = post(node.http, &[("Content-Type", content_type)], &body(1)).await;
         assert_eq!(reply.status, 415, "{content_type}");
@@ -182,7 +182,7 @@ async fn unknown_types_encodings_and_methods_are_refused() {
 
 #[tokio::test]
 async fn tenants_come_from_headers() {
-    let node = Node::start().await;
+    let node = TestReceiverNode::start().await;
     let body = body(1);
     assert_eq!(
         post(node.http, &[PROTOBUF, ("AccountID", "7"), ("ProjectID", "9")], &body)
@@ -196,17 +196,17 @@ async fn tenants_come_from_headers() {
             .status,
         200
     );
-    let refused = post(node.http, &[JSON, ("ProjectID", "x")], b"{}").await;
-    assert_eq!((refused.status, &refused.json()["code"]), (400, &json!(3)));
+    let rejected = post(node.http, &[JSON, ("ProjectID", "x")], b"{}").await;
+    assert_eq!((rejected.status, &rejected.json()["code"]), (400, &json!(3)));
     let batches = node.sink.batches();
     let tenants: Vec<_> = batches.iter().map(|batch| batch.tenant).collect();
     assert_eq!(tenants, [TenantId::new(7, 9), TenantId::new(u32::MAX, 0)]);
-    assert_eq!(batches[0].request_id, RequestId::of(TenantId::new(7, 9), &body));
+    assert_eq!(batches[0].request_id, RequestId::from_body(TenantId::new(7, 9), &body));
 }
 
 #[tokio::test]
 async fn bad_spans_are_counted_and_the_others_stored() {
-    let node = Node::start().await;
+    let node = TestReceiverNode::start().await;
     let mut spans: Vec<_> = (1..=5).map(span).collect();
     spans[0].trace_id = vec![1; 15];
     spans[2].trace_id = vec![0; 16];
@@ -227,7 +227,7 @@ async fn bad_spans_are_counted_and_the_others_stored() {
 
 #[tokio::test]
 async fn without_good_spans_nothing_is_written() {
-    let node = Node::start().await;
+    let node = TestReceiverNode::start().await;
     assert_eq!(response(&post(node.http, &[PROTOBUF], b"").await).partial_success, None);
     let mut bad = span(1);
     bad.span_id.clear();
@@ -237,7 +237,7 @@ async fn without_good_spans_nothing_is_written() {
 }
 
 #[tokio::test]
-async fn errors_of_the_storage_tell_whether_and_when_to_try_again() {
+async fn storage_errors_indicate_whether_and_when_to_retry() {
     let cases = [
         (
             WriteError::Overloaded {
@@ -262,7 +262,7 @@ async fn errors_of_the_storage_tell_whether_and_when_to_try_again() {
         (WriteError::Invalid("r".into()), 400, 3, None),
     ];
     for (error, http, code, delay) in cases {
-        let node = Node::start().await;
+        let node = TestReceiverNode::start().await;
         node.sink.fail(error.clone());
         let reply = post(node.http, &[PROTOBUF], &body(1)).await;
         assert_eq!(
@@ -280,17 +280,20 @@ async fn errors_of_the_storage_tell_whether_and_when_to_try_again() {
             (status.code, status.message.as_str()),
             (code, error.to_string().as_str())
         );
-        let told = status
+        let retry_delay = status
             .details
             .first()
             .map(|d| RetryInfo::decode(&d.value[..]).unwrap().retry_delay.unwrap());
-        assert_eq!(told, delay.map(|(_, seconds, nanos)| RetryDelay { seconds, nanos }));
+        assert_eq!(
+            retry_delay,
+            delay.map(|(_, seconds, nanos)| RetryDelay { seconds, nanos })
+        );
         let reply = post(node.http, &[JSON], br#"{"resourceSpans":5}"#).await;
         assert_eq!((reply.status, &reply.json()["code"]), (400, &json!(3)));
     }
 }
 
-fn tight() -> InsertConfig {
+fn single_request_config() -> InsertConfig {
     InsertConfig {
         insert_max_concurrent: 1,
         insert_max_queue_duration: Period::from_millis(20),
@@ -299,18 +302,18 @@ fn tight() -> InsertConfig {
 }
 
 #[tokio::test]
-async fn too_many_requests_at_work_are_told_to_come_again() {
-    let node = Node::with(tight()).await;
+async fn requests_over_the_concurrency_limit_are_told_to_retry() {
+    let node = TestReceiverNode::with_config(single_request_config()).await;
     node.sink.hold().await;
-    // One of them holds the only place until the gate opens, so the other is refused.
+    // One request holds the only permit until the sink is released, so the other is rejected.
     let (one, two) = (body(1), body(2));
     let sends = [&one, &two].map(|body| Box::pin(post(node.http, &[PROTOBUF], body)));
-    let (refused, _, mut others) = futures::future::select_all(sends).await;
+    let (rejected, _, mut others) = futures::future::select_all(sends).await;
     assert_eq!(
-        (refused.status, refused.header("retry-after")),
+        (rejected.status, rejected.header("retry-after")),
         (429, Some("1")),
         "{}",
-        refused.text()
+        rejected.text()
     );
     node.sink.release();
     assert_eq!(others.remove(0).await.status, 200);
@@ -318,8 +321,8 @@ async fn too_many_requests_at_work_are_told_to_come_again() {
 }
 
 #[tokio::test]
-async fn memory_of_requests_under_way_is_bounded() {
-    let node = Node::with(InsertConfig {
+async fn memory_of_in_flight_requests_is_bounded() {
+    let node = TestReceiverNode::with_config(InsertConfig {
         insert_max_request_size: ByteSize::mib(1),
         insert_max_inflight_bytes: ByteSize::mib(1),
         insert_max_queue_duration: Period::from_millis(20),
@@ -327,33 +330,33 @@ async fn memory_of_requests_under_way_is_bounded() {
     })
     .await;
     node.sink.hold().await;
-    // Room for five bodies of one megabyte: four of the largest and one megabyte.
+    // The budget fits five 1 MiB bodies: four times the maximum request size, plus 1 MiB.
     let mut large = span(1);
     large.name = "x".repeat(900 << 10);
     let large = request(vec![large]).encode_to_vec();
-    let mut under_way = Vec::new();
+    let mut in_flight = Vec::new();
     for writes in 1..=5 {
-        let (to, body) = (node.http, large.clone());
-        under_way.push(tokio::spawn(async move { post(to, &[PROTOBUF], &body).await.status }));
-        node.sink.has_begun(writes).await;
+        let (addr, body) = (node.http, large.clone());
+        in_flight.push(tokio::spawn(async move { post(addr, &[PROTOBUF], &body).await.status }));
+        node.sink.wait_for_started(writes).await;
     }
-    let refused = post(node.http, &[PROTOBUF], &large).await;
+    let rejected = post(node.http, &[PROTOBUF], &large).await;
     assert_eq!(
-        (refused.status, refused.header("retry-after")),
+        (rejected.status, rejected.header("retry-after")),
         (429, Some("1")),
         "{}",
-        refused.text()
+        rejected.text()
     );
     node.sink.release();
-    for reply in under_way {
+    for reply in in_flight {
         assert_eq!(reply.await.unwrap(), 200);
     }
     assert_eq!(post(node.http, &[PROTOBUF], &large).await.status, 200);
 }
 
 #[tokio::test]
-async fn spans_are_taken_at_both_ports_and_by_paths_with_too_much_in_them() {
-    let node = Node::start().await;
+async fn spans_are_accepted_on_both_ports_and_on_misconfigured_paths() {
+    let node = TestReceiverNode::start().await;
     let paths = [
         "/v1/traces",
         "//v1/traces",
@@ -364,19 +367,19 @@ async fn spans_are_taken_at_both_ports_and_by_paths_with_too_much_in_them() {
         "/insert/opentelemetry/v1/traces/v1/traces",
         "/",
     ];
-    for (to, path) in [node.http, node.grpc]
+    for (addr, path) in [node.http, node.grpc]
         .into_iter()
-        .flat_map(|to| paths.map(|path| (to, path)))
+        .flat_map(|addr| paths.map(|path| (addr, path)))
     {
-        let reply = send(to, "POST", path, &[PROTOBUF], &body(1)).await;
+        let reply = send(addr, "POST", path, &[PROTOBUF], &body(1)).await;
         assert_eq!(reply.status, 200, "{path}: {}", reply.text());
     }
     assert_eq!(node.sink.spans().len(), 2 * paths.len());
 }
 
 #[tokio::test]
-async fn what_is_refused_says_why_where_exporters_look() {
-    let node = Node::start().await;
+async fn rejection_reason_is_in_the_body_and_the_status_line() {
+    let node = TestReceiverNode::start().await;
     for (method, path, status, message) in [
         (
             "POST",
@@ -407,29 +410,29 @@ async fn what_is_refused_says_why_where_exporters_look() {
         ("POST", "/tempo/v1/traces", 404, "unsupported path: /tempo/v1/traces"),
         ("PUT", "/v1/traces", 405, "method PUT is not allowed for /v1/traces"),
     ] {
-        for to in [node.http, node.grpc] {
-            let reply = send(to, method, path, &[PROTOBUF], b"").await;
-            let said = RpcStatus::decode(&reply.body[..]).unwrap().message;
+        for addr in [node.http, node.grpc] {
+            let reply = send(addr, method, path, &[PROTOBUF], b"").await;
+            let body_message = RpcStatus::decode(&reply.body[..]).unwrap().message;
             assert!(
-                reply.status == status && said.starts_with(message),
-                "{path}: {} {said}",
+                reply.status == status && body_message.starts_with(message),
+                "{path}: {} {body_message}",
                 reply.status
             );
             assert!(reply.reason().starts_with(message), "{}", reply.reason());
-            let json = send(to, method, path, &[JSON], b"").await.json();
-            assert_eq!(json["message"], said);
+            let json = send(addr, method, path, &[JSON], b"").await.json();
+            assert_eq!(json["message"], body_message);
         }
     }
-    // People and probes
-    for to in [node.http, node.grpc] {
-        let reply = send(to, "GET", "/", &[], b"").await;
+    // Requests from browsers and probes get plain text.
+    for addr in [node.http, node.grpc] {
+        let reply = send(addr, "GET", "/", &[], b"").await;
         assert_eq!((reply.status, reply.text().as_str()), (404, "unsupported path: /\n"));
     }
 }
 
 #[tokio::test]
-async fn one_bad_text_or_number_costs_nothing_else() {
-    let node = Node::start().await;
+async fn invalid_strings_and_numbers_are_repaired() {
+    let node = TestReceiverNode::start().await;
     let request = request((1..=3).map(span).collect());
     let json = serde_json::to_string(&request).unwrap();
     let emoji = json.replacen("span 1", r"span \ud83d", 1);
@@ -440,8 +443,8 @@ async fn one_bad_text_or_number_costs_nothing_else() {
         assert_eq!((reply.status, reply.text().as_str()), (200, "{}"));
     }
     let mut bytes = request.encode_to_vec();
-    let at = bytes.windows(6).position(|window| window == b"span 1").unwrap();
-    bytes[at] = 0xff;
+    let offset = bytes.windows(6).position(|window| window == b"span 1").unwrap();
+    bytes[offset] = 0xff;
     assert_eq!(
         response(&post(node.http, &[PROTOBUF], &bytes).await).partial_success,
         None
@@ -459,8 +462,8 @@ async fn one_bad_text_or_number_costs_nothing_else() {
 }
 
 #[tokio::test]
-async fn spans_under_the_number_of_old_versions_are_stored() {
-    let node = Node::start().await;
+async fn spans_under_the_legacy_field_number_are_stored() {
+    let node = TestReceiverNode::start().await;
     let group = request(vec![span(1)]).resource_spans.remove(0).scope_spans.remove(0);
     let (mut resource, mut old) = (Vec::new(), Vec::new());
     prost::encoding::message::encode(1000, &group, &mut resource);
@@ -470,7 +473,7 @@ async fn spans_under_the_number_of_old_versions_are_stored() {
         None
     );
     assert_eq!(node.sink.spans(), group.spans);
-    // Beside others, as a Collector puts requests together.
+    // Legacy and current spans in one request, as when a Collector merges requests.
     let mixed = [old, body(2)].concat();
     assert_eq!(post(node.http, &[PROTOBUF], &mixed).await.status, 200);
     assert_eq!(node.sink.spans().len(), 1 + 3);

@@ -1,15 +1,15 @@
-//! `gen_ai.*` events that come as log records, and other logs.
+//! Tests of `gen_ai.*` events sent as log records, and of other logs.
 
-use crate::support::client::{JSON, PROTOBUF, Reply, send};
-use crate::support::{Node, attribute, now};
-use common::span::carried::CARRIER;
+use crate::support::client::{JSON, PROTOBUF, RawHttpResponse, send};
+use crate::support::{TestReceiverNode, attribute, now};
+use common::span::detached_events::DETACHED_EVENT_KIND;
 use opentelemetry_proto::tonic::common::v1::any_value::Value as Any;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, KeyValueList};
 use prost::Message;
 use serde_json::{Value, json};
 use vtinsert::InsertConfig;
 
-/// The fields of OTLP's `LogRecord` that a Python SDK fills.
+/// The fields of OTLP's `LogRecord` that the Python SDK sets.
 #[derive(Message)]
 struct LogRecord {
     #[prost(int32, tag = "2")]
@@ -35,88 +35,90 @@ fn attributes() -> [KeyValue; 2] {
     [system, attribute("index", Any::IntValue(0))]
 }
 
-/// A request with one `gen_ai.choice`.
-pub(crate) fn in_protobuf() -> Vec<u8> {
-    let [own, in_body] = attributes();
+/// Encodes a logs request with one `gen_ai.choice` event.
+pub(crate) fn protobuf_logs_request() -> Vec<u8> {
+    let [record_attribute, body_attribute] = attributes();
     let record = LogRecord {
         severity_number: 9,
         body: Some(AnyValue {
-            value: Some(Any::KvlistValue(KeyValueList { values: vec![in_body] })),
+            value: Some(Any::KvlistValue(KeyValueList {
+                values: vec![body_attribute],
+            })),
         }),
-        attributes: vec![own],
+        attributes: vec![record_attribute],
         flags: 1,
         trace_id: vec![1; 16],
         span_id: vec![2; 8],
         observed_time_unix_nano: now(),
         event_name: "gen_ai.choice".into(),
     };
-    let within = |message: Vec<u8>, field| {
+    let wrap = |message: Vec<u8>, field| {
         let mut outer = Vec::new();
         prost::encoding::bytes::encode(field, &message, &mut outer);
         outer
     };
-    [2, 2, 1].into_iter().fold(record.encode_to_vec(), within)
+    [2, 2, 1].into_iter().fold(record.encode_to_vec(), wrap)
 }
 
-fn record(more: &Value) -> Value {
+fn record(extra: &Value) -> Value {
     let mut record = json!({"traceId": "01".repeat(16), "spanId": "02".repeat(8), "severityNumber": 9, "flags": 1});
     let fields = record.as_object_mut().unwrap();
-    fields.extend(more.as_object().unwrap().clone());
+    fields.extend(extra.as_object().unwrap().clone());
     record
 }
 
-async fn post(node: &Node, records: &[Value]) -> Reply {
+async fn post(node: &TestReceiverNode, records: &[Value]) -> RawHttpResponse {
     let records: Vec<_> = records.iter().map(record).collect();
     let request = json!({"resourceLogs": [{"scopeLogs": [{"scope": {"name": "openai"}, "logRecords": records}]}]});
     send(node.http, "POST", "/v1/logs", &[JSON], request.to_string().as_bytes()).await
 }
 
 #[tokio::test]
-async fn a_record_becomes_an_event_with_its_attributes_and_those_of_its_body() {
-    let node = Node::start().await;
+async fn record_becomes_an_event_with_record_and_body_attributes() {
+    let node = TestReceiverNode::start().await;
     for path in ["/v1/logs", "/insert/opentelemetry/v1/logs"] {
-        let reply = send(node.http, "POST", path, &[PROTOBUF], &in_protobuf()).await;
+        let reply = send(node.http, "POST", path, &[PROTOBUF], &protobuf_logs_request()).await;
         assert_eq!((reply.status, reply.body.len()), (200, 0));
     }
     let text = |key, text| json!({"key": key, "value": {"stringValue": text}});
-    let of_an_older_sdk = json!({
+    let legacy_record = json!({
         "timeUnixNano": now().to_string(),
         "attributes": [text("gen_ai.system", "openai"), text("event.name", "gen_ai.choice")],
         "body": {"kvlistValue": {"values": [{"key": "index", "value": {"intValue": "0"}}]}},
     });
     let plain = json!({"eventName": "gen_ai.user.message", "body": {"stringValue": "hello"}});
-    assert_eq!(post(&node, &[of_an_older_sdk, plain]).await.text(), "{}");
+    assert_eq!(post(&node, &[legacy_record, plain]).await.text(), "{}");
 
-    let mut carriers = node.sink.spans();
-    let plain = carriers.pop().unwrap().events.remove(0);
+    let mut detached_events = node.sink.spans();
+    let plain = detached_events.pop().unwrap().events.remove(0);
     assert_eq!(plain.attributes, [attribute("body", Any::StringValue("hello".into()))]);
-    assert_eq!(carriers.len(), 3);
-    for carrier in carriers {
+    assert_eq!(detached_events.len(), 3);
+    for detached in detached_events {
         assert_eq!(
-            (carrier.trace_id, carrier.span_id, carrier.kind),
-            (vec![1; 16], vec![2; 8], CARRIER.0)
+            (detached.trace_id, detached.span_id, detached.kind),
+            (vec![1; 16], vec![2; 8], DETACHED_EVENT_KIND.0)
         );
-        let event = &carrier.events[0];
+        let event = &detached.events[0];
         assert_eq!(
             (&*event.name, event.time_unix_nano),
-            ("gen_ai.choice", carrier.start_time_unix_nano)
+            ("gen_ai.choice", detached.start_time_unix_nano)
         );
         assert_eq!(event.attributes, attributes());
     }
 }
 
 #[tokio::test]
-async fn what_is_not_taken_is_counted_in_the_answer() {
-    let node = Node::with(InsertConfig {
+async fn rejected_records_are_counted_in_the_response() {
+    let node = TestReceiverNode::with_config(InsertConfig {
         insert_max_attributes: 1,
         ..InsertConfig::default()
     })
     .await;
     let other = json!({"eventName": "browser.click", "body": {"stringValue": "gen_ai."}});
-    let refused = post(&node, std::slice::from_ref(&other)).await;
+    let rejected = post(&node, std::slice::from_ref(&other)).await;
     assert!(
-        refused.status == 404 && refused.text().contains("OTEL_LOGS_EXPORTER=none"),
-        "{refused:?}"
+        rejected.status == 404 && rejected.text().contains("OTEL_LOGS_EXPORTER=none"),
+        "{rejected:?}"
     );
 
     let records = [
@@ -125,17 +127,17 @@ async fn what_is_not_taken_is_counted_in_the_answer() {
         json!({"eventName": "gen_ai.choice", "traceId": ""}),
         json!({"eventName": "gen_ai.choice", "attributes": {"a": 1, "b": 2}}),
     ];
-    let told = "1 gen_ai.* event: trace id must be 16 bytes, not zero; \
+    let message = "1 gen_ai.* event: trace id must be 16 bytes, not zero; \
                 1 gen_ai.* event: more attributes than --insert.maxAttributesPerSpan; \
                 1 of the log records: only gen_ai.* events are accepted";
-    let expected = json!({"partialSuccess": {"rejectedLogRecords": "3", "errorMessage": told}});
+    let expected = json!({"partialSuccess": {"rejectedLogRecords": "3", "errorMessage": message}});
     assert_eq!(post(&node, &records).await.json(), expected);
     assert_eq!(node.sink.spans().len(), 1);
 }
 
 #[tokio::test]
-async fn a_request_that_is_cut_short_is_refused() {
-    let (node, whole) = (Node::start().await, in_protobuf());
+async fn truncated_request_is_rejected() {
+    let (node, whole) = (TestReceiverNode::start().await, protobuf_logs_request());
     for length in (1..whole.len()).step_by(7) {
         let reply = send(node.http, "POST", "/v1/logs", &[PROTOBUF], &whole[..length]).await;
         assert_eq!(reply.status, 400, "{length}");

@@ -1,5 +1,5 @@
-//! The receivers as programs use them: what they take, what they refuse, what they tell and count. One program, so that it is linked
-//! once, and slow tests run beside others.
+//! Integration tests of the receivers: accepted and rejected requests, responses and metrics. They form one test
+//! binary, so that it is linked once and slow tests run in parallel with the others.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,

@@ -1,7 +1,7 @@
-//! What the receivers count, as Prometheus would read it.
+//! Tests of the receiver metrics in the Prometheus exposition format.
 
 use crate::support::client::{JSON, PROTOBUF, post};
-use crate::support::{Node, body, request, span};
+use crate::support::{TestReceiverNode, body, request, span};
 use metrics_exporter_prometheus::PrometheusBuilder;
 use prost::Message;
 
@@ -9,7 +9,7 @@ use prost::Message;
 fn requests_rows_bytes_and_drops_are_counted() {
     let recorder = PrometheusBuilder::new().build_recorder();
     let handle = recorder.handle();
-    // On one thread, so that the recorder of this thread is the node's.
+    // Run on a single thread, so that the node uses the thread-local recorder.
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
@@ -35,9 +35,9 @@ fn requests_rows_bytes_and_drops_are_counted() {
     }
 }
 
-/// Returns the bytes of the accepted protobuf requests.
+/// Returns the total size in bytes of the accepted protobuf requests.
 async fn send_requests() -> usize {
-    let node = Node::start().await;
+    let node = TestReceiverNode::start().await;
     let good = body(3);
     let mut old = span(4);
     old.start_time_unix_nano = 0;

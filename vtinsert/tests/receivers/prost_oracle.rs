@@ -1,9 +1,10 @@
-//! Walkers of the wire against prost: what one accepts the other accepts, and both read the same.
+//! Differential tests of our wire format parsers against prost. Both must accept the same input and decode the same
+//! data.
 
-use crate::support::arbitrary::{self, MARK};
+use crate::support::arbitrary::{self, PLACEHOLDER};
 use bytes::Bytes;
 use common::otlp::decode;
-use common::otlp::{json, mend_texts};
+use common::otlp::{json, utf8_repair};
 use common::span::{self as domain, SpanKind, StatusCode};
 use common::time::{TimeRange, UnixNanos};
 use common::value::{AttrValue, Attribute};
@@ -14,7 +15,7 @@ use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
 use proptest::prelude::*;
 use prost::Message;
 use std::sync::Arc;
-use vtinsert::otlp::validate::{SpanLimits, Validated, Validator};
+use vtinsert::otlp::validate::{RequestValidator, SpanLimits, ValidatedRequest};
 
 const NO_LIMITS: SpanLimits = SpanLimits {
     max_attributes: usize::MAX,
@@ -22,25 +23,28 @@ const NO_LIMITS: SpanLimits = SpanLimits {
     max_key_length: usize::MAX,
 };
 
-fn validator() -> Validator {
-    Validator::new(NO_LIMITS, TimeRange::ALL)
+fn validator() -> RequestValidator {
+    RequestValidator::new(NO_LIMITS, TimeRange::ALL)
 }
 
-fn has_good_ids(span: &Span) -> bool {
+fn has_valid_ids(span: &Span) -> bool {
     let is_id = |id: &[u8], len| id.len() == len && id.iter().any(|byte| *byte != 0);
     is_id(&span.trace_id, 16) && is_id(&span.span_id, 8) && matches!(span.parent_span_id.len(), 0 | 8)
 }
 
-fn keep(mut request: ExportTraceServiceRequest, good: impl Fn(&Span) -> bool) -> ExportTraceServiceRequest {
+fn retain_spans(
+    mut request: ExportTraceServiceRequest,
+    predicate: impl Fn(&Span) -> bool,
+) -> ExportTraceServiceRequest {
     request
         .resource_spans
         .iter_mut()
         .flat_map(|r| &mut r.scope_spans)
-        .for_each(|s| s.spans.retain(&good));
+        .for_each(|s| s.spans.retain(&predicate));
     request
 }
 
-fn count(request: &ExportTraceServiceRequest) -> u64 {
+fn span_count(request: &ExportTraceServiceRequest) -> u64 {
     request
         .resource_spans
         .iter()
@@ -49,33 +53,33 @@ fn count(request: &ExportTraceServiceRequest) -> u64 {
         .sum()
 }
 
-/// Whether the walker takes the whole message.
+/// True if the validator accepts the whole message unchanged.
 fn accepts(body: &[u8]) -> bool {
     let body = Bytes::copy_from_slice(body);
     matches!(validator().validate(body.clone()), Ok(v) if v.rejections.total() == 0 && v.otlp == body)
 }
 
-fn levels(value: &AnyValue) -> usize {
+fn value_depth(value: &AnyValue) -> usize {
     match &value.value {
-        Some(Value::ArrayValue(list)) => 1 + list.values.iter().map(levels).max().unwrap_or(0),
-        Some(Value::KvlistValue(list)) => 1 + deepest(&list.values),
+        Some(Value::ArrayValue(list)) => 1 + list.values.iter().map(value_depth).max().unwrap_or(0),
+        Some(Value::KvlistValue(list)) => 1 + max_depth(&list.values),
         _ => 0,
     }
 }
 
-fn deepest(attributes: &[KeyValue]) -> usize {
+fn max_depth(attributes: &[KeyValue]) -> usize {
     attributes
         .iter()
         .filter_map(|a| a.value.as_ref())
-        .map(levels)
+        .map(value_depth)
         .max()
         .unwrap_or(0)
 }
 
-fn keeps_to(limits: &SpanLimits, attributes: &[KeyValue]) -> bool {
+fn within_limits(limits: &SpanLimits, attributes: &[KeyValue]) -> bool {
     attributes.len() <= limits.max_attributes
         && attributes.iter().all(|a| key_fits(limits, a))
-        && deepest(attributes) <= limits.max_value_depth
+        && max_depth(attributes) <= limits.max_value_depth
 }
 
 fn key_fits(limits: &SpanLimits, attribute: &KeyValue) -> bool {
@@ -89,33 +93,33 @@ fn key_fits(limits: &SpanLimits, attribute: &KeyValue) -> bool {
     attribute.key.len() <= limits.max_key_length && attribute.value.iter().all(|v| keys_fit(limits, v))
 }
 
-fn span_keeps_to(limits: &SpanLimits, span: &Span) -> bool {
-    keeps_to(limits, &span.attributes)
-        && span.events.iter().all(|e| keeps_to(limits, &e.attributes))
-        && span.links.iter().all(|l| keeps_to(limits, &l.attributes))
+fn span_within_limits(limits: &SpanLimits, span: &Span) -> bool {
+    within_limits(limits, &span.attributes)
+        && span.events.iter().all(|e| within_limits(limits, &e.attributes))
+        && span.links.iter().all(|l| within_limits(limits, &l.attributes))
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(256))]
 
     #[test]
-    fn good_spans_pass_and_bad_ids_are_cut(request in arbitrary::requests()) {
+    fn valid_spans_pass_and_spans_with_invalid_ids_are_removed(request in arbitrary::requests()) {
         let body = Bytes::from(request.encode_to_vec());
-        let Validated { otlp, spans, rejections, .. } = validator().validate(body.clone()).unwrap();
-        let expected = keep(request.clone(), has_good_ids);
-        prop_assert_eq!(spans, count(&expected));
-        prop_assert_eq!(rejections.total(), count(&request) - count(&expected));
+        let ValidatedRequest { otlp, spans, rejections, .. } = validator().validate(body.clone()).unwrap();
+        let expected = retain_spans(request.clone(), has_valid_ids);
+        prop_assert_eq!(spans, span_count(&expected));
+        prop_assert_eq!(rejections.total(), span_count(&request) - span_count(&expected));
         if rejections.total() == 0 {
             prop_assert_eq!(otlp.as_ptr(), body.as_ptr());
         } else {
-            // Prost writes what this message writes, so the cut message is what prost would write without the bad spans.
+            // The input was encoded by prost, so the output must equal prost's encoding without the invalid spans.
             prop_assert_eq!(&otlp[..], &expected.encode_to_vec()[..]);
             prop_assert!(accepts(&otlp));
         }
     }
 
     #[test]
-    fn limits_reject_exactly_what_exceeds_them(
+    fn limits_reject_exactly_the_spans_that_exceed_them(
         request in arbitrary::requests(),
         limits in (0..4usize, 0..4usize, 0..16usize),
         from in 0..u64::MAX / 2,
@@ -124,110 +128,110 @@ proptest! {
         let starts = TimeRange::new(UnixNanos(from), UnixNanos(from + u64::MAX / 2));
         let body = Bytes::from(request.encode_to_vec());
         let mut expected = request.clone();
-        expected.resource_spans.retain(|r| r.resource.iter().all(|r| keeps_to(&limits, &r.attributes)));
+        expected.resource_spans.retain(|r| r.resource.iter().all(|r| within_limits(&limits, &r.attributes)));
         for group in &mut expected.resource_spans {
-            group.scope_spans.retain(|s| s.scope.iter().all(|s| keeps_to(&limits, &s.attributes)));
+            group.scope_spans.retain(|s| s.scope.iter().all(|s| within_limits(&limits, &s.attributes)));
         }
-        let expected = keep(expected, |span| {
-            has_good_ids(span)
-                && span_keeps_to(&limits, span)
+        let expected = retain_spans(expected, |span| {
+            has_valid_ids(span)
+                && span_within_limits(&limits, span)
                 && starts.contains(UnixNanos(span.start_time_unix_nano))
         });
-        let validated = Validator::new(limits, starts).validate(body).unwrap();
+        let validated = RequestValidator::new(limits, starts).validate(body).unwrap();
         prop_assert_eq!(&validated.otlp[..], &expected.encode_to_vec()[..]);
-        prop_assert_eq!(validated.spans, count(&expected));
-        prop_assert_eq!(validated.rejections.total(), count(&request) - count(&expected));
+        prop_assert_eq!(validated.spans, span_count(&expected));
+        prop_assert_eq!(validated.rejections.total(), span_count(&request) - span_count(&expected));
     }
 
     #[test]
-    fn both_judge_mutated_bytes_alike(
+    fn validator_and_prost_agree_on_mutated_bytes(
         request in arbitrary::requests(),
         changes in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>(), 0..4u8), 1..6),
     ) {
         let mut body = request.encode_to_vec();
-        for (at, byte, how) in changes {
+        for (index, byte, mutation) in changes {
             if !body.is_empty() {
-                let at = at.index(body.len());
-                match how {
-                    0 => body[at] ^= 1 << (byte % 8),
-                    1 => body[at] = byte,
-                    2 => drop(body.remove(at)),
-                    _ => body.insert(at, byte),
+                let index = index.index(body.len());
+                match mutation {
+                    0 => body[index] ^= 1 << (byte % 8),
+                    1 => body[index] = byte,
+                    2 => drop(body.remove(index)),
+                    _ => body.insert(index, byte),
                 }
             }
         }
         let decoded = ExportTraceServiceRequest::decode(&body[..]);
-        let prost_accepts = decoded.as_ref().is_ok_and(|r| keep(r.clone(), has_good_ids) == *r);
+        let prost_accepts = decoded.as_ref().is_ok_and(|r| retain_spans(r.clone(), has_valid_ids) == *r);
         let is_group = decoded.as_ref().is_err_and(|e| e.to_string().contains("StartGroup"));
-        // A group under the number of a known field is skipped here; prost refuses it.
+        // The validator skips a group that uses the number of a known field, whereas prost rejects it.
         prop_assert!(accepts(&body) == prost_accepts || is_group, "{:?} {:?}", decoded, body);
         if let Ok(validated) = validator().validate(body.into()) {
             prop_assert!(accepts(&validated.otlp));
             if !is_group {
                 let kept = ExportTraceServiceRequest::decode(&validated.otlp[..]).unwrap();
-                prop_assert_eq!(count(&kept), validated.spans);
+                prop_assert_eq!(span_count(&kept), validated.spans);
                 decode::spans(&validated.otlp).unwrap();
             }
         }
     }
 
     #[test]
-    fn any_bytes_are_judged_without_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+    fn validation_of_arbitrary_bytes_does_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         let _ = validator().validate(Bytes::from(bytes.clone()));
         let _ = json::to_protobuf(&bytes);
     }
 
     #[test]
-    fn owned_spans_are_what_prost_reads(request in arbitrary::requests()) {
+    fn decoded_spans_match_prost(request in arbitrary::requests()) {
         let spans = decode::spans(&request.encode_to_vec()).unwrap();
         prop_assert_eq!(spans, request.resource_spans.iter().flat_map(spans_of_resource).collect::<Vec<_>>());
     }
 
     #[test]
-    fn json_of_a_request_reads_as_the_request(request in arbitrary::requests()) {
+    fn json_round_trips(request in arbitrary::requests()) {
         let text = serde_json::to_string(&request).unwrap();
         let converted = json::to_protobuf(text.as_bytes()).unwrap();
-        prop_assert!(converted.left_out.is_empty(), "{}", converted.left_out);
-        let back = ExportTraceServiceRequest::decode(&converted.otlp[..]).unwrap();
-        prop_assert_eq!(back, request);
+        prop_assert!(converted.skipped.is_empty(), "{}", converted.skipped);
+        let decoded = ExportTraceServiceRequest::decode(&converted.otlp[..]).unwrap();
+        prop_assert_eq!(decoded, request);
     }
 
     #[test]
-    fn texts_that_are_not_utf8_are_mended_and_nothing_else_changes(request in arbitrary::requests()) {
+    fn invalid_utf8_is_repaired_and_nothing_else_changes(request in arbitrary::requests()) {
         let json = serde_json::to_string(&request).unwrap();
-        let mended = |replacements: usize| {
-            let text = json.replace(MARK, &"\u{fffd}".repeat(replacements));
+        let repaired = |replacements: usize| {
+            let text = json.replace(PLACEHOLDER, &"\u{fffd}".repeat(replacements));
             json::to_protobuf(text.as_bytes()).unwrap().otlp
         };
-        // Half a character in JSON, and bytes that are none, each of which gets a replacement character.
-        let half = json::to_protobuf(json.replace(MARK, r"\ud83d").as_bytes()).unwrap();
-        prop_assert!(half.left_out.is_empty());
-        prop_assert_eq!(half.otlp, mended(1));
-        let no_text = vec![0xff; MARK.len()];
-        let raw = json::to_protobuf(&replaced(json.as_bytes(), &no_text)).unwrap();
-        prop_assert_eq!(raw.otlp, mended(MARK.len()));
-        let otlp = mend_texts::mended(&replaced(&request.encode_to_vec(), &no_text));
+        // An unpaired surrogate in JSON, and each invalid UTF-8 byte, becomes one replacement character.
+        let half = json::to_protobuf(json.replace(PLACEHOLDER, r"\ud83d").as_bytes()).unwrap();
+        prop_assert!(half.skipped.is_empty());
+        prop_assert_eq!(half.otlp, repaired(1));
+        let invalid_utf8 = vec![0xff; PLACEHOLDER.len()];
+        let raw = json::to_protobuf(&replace_placeholder(json.as_bytes(), &invalid_utf8)).unwrap();
+        prop_assert_eq!(raw.otlp, repaired(PLACEHOLDER.len()));
+        let otlp = utf8_repair::repair_request(&replace_placeholder(&request.encode_to_vec(), &invalid_utf8));
         prop_assert_eq!(
             ExportTraceServiceRequest::decode(&otlp[..]).unwrap(),
-            ExportTraceServiceRequest::decode(&mended(MARK.len())[..]).unwrap()
+            ExportTraceServiceRequest::decode(&repaired(PLACEHOLDER.len())[..]).unwrap()
         );
-        prop_assert_eq!(mend_texts::mended(&request.encode_to_vec()), request.encode_to_vec());
+        prop_assert_eq!(utf8_repair::repair_request(&request.encode_to_vec()), request.encode_to_vec());
     }
 
     #[test]
-    fn any_bytes_are_mended_without_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
-        let mended = mend_texts::mended(&bytes);
-        prop_assert!(mended.len() <= 3 * bytes.len());
+    fn repair_of_arbitrary_bytes_does_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+        let repaired = utf8_repair::repair_request(&bytes);
+        prop_assert!(repaired.len() <= 3 * bytes.len());
     }
 }
 
-/// `bytes` with others in the place of the mark.
-fn replaced(bytes: &[u8], with: &[u8]) -> Vec<u8> {
-    let (mark, mut out, mut rest) = (MARK.as_bytes(), Vec::new(), bytes);
-    while let Some(at) = rest.windows(mark.len()).position(|window| window == mark) {
-        out.extend_from_slice(&rest[..at]);
+/// Returns `bytes` with each placeholder replaced by `with`.
+fn replace_placeholder(bytes: &[u8], with: &[u8]) -> Vec<u8> {
+    let (placeholder, mut out, mut rest) = (PLACEHOLDER.as_bytes(), Vec::new(), bytes);
+    while let Some(offset) = rest.windows(placeholder.len()).position(|window| window == placeholder) {
+        out.extend_from_slice(&rest[..offset]);
         out.extend_from_slice(with);
-        rest = &rest[at + mark.len()..];
+        rest = &rest[offset + placeholder.len()..];
     }
     out.extend_from_slice(rest);
     out
@@ -249,7 +253,7 @@ fn spans_of_resource(group: &ResourceSpans) -> Vec<domain::Span> {
 
 fn spans_of_scope(group: &ScopeSpans, resource: &Arc<domain::Resource>) -> Vec<domain::Span> {
     let origin = group.scope.clone().unwrap_or_default();
-    let scope = Arc::new(domain::Scope {
+    let scope = Arc::new(domain::InstrumentationScope {
         name: origin.name.as_str().into(),
         version: origin.version.as_str().into(),
         attributes: attributes(&origin.attributes),
@@ -263,7 +267,11 @@ fn spans_of_scope(group: &ScopeSpans, resource: &Arc<domain::Resource>) -> Vec<d
         .collect()
 }
 
-fn domain_span(span: &Span, resource: &Arc<domain::Resource>, scope: &Arc<domain::Scope>) -> domain::Span {
+fn domain_span(
+    span: &Span,
+    resource: &Arc<domain::Resource>,
+    scope: &Arc<domain::InstrumentationScope>,
+) -> domain::Span {
     let status = span.status.clone().unwrap_or_default();
     domain::Span {
         trace_id: decode::trace_id(&span.trace_id),
@@ -288,8 +296,8 @@ fn domain_span(span: &Span, resource: &Arc<domain::Resource>, scope: &Arc<domain
     }
 }
 
-fn domain_event(event: &opentelemetry_proto::tonic::trace::v1::span::Event) -> domain::Event {
-    domain::Event {
+fn domain_event(event: &opentelemetry_proto::tonic::trace::v1::span::Event) -> domain::SpanEvent {
+    domain::SpanEvent {
         time: UnixNanos(event.time_unix_nano),
         name: event.name.as_str().into(),
         attributes: attributes(&event.attributes),
@@ -297,8 +305,8 @@ fn domain_event(event: &opentelemetry_proto::tonic::trace::v1::span::Event) -> d
     }
 }
 
-fn domain_link(link: &opentelemetry_proto::tonic::trace::v1::span::Link) -> domain::Link {
-    domain::Link {
+fn domain_link(link: &opentelemetry_proto::tonic::trace::v1::span::Link) -> domain::SpanLink {
+    domain::SpanLink {
         trace_id: decode::trace_id(&link.trace_id),
         span_id: decode::span_id(&link.span_id),
         trace_state: link.trace_state.as_str().into(),

@@ -1,4 +1,5 @@
-//! Any bytes are refused with an error, or parse to a query whose canonical text gives an equal tree.
+//! Checks that arbitrary bytes are either rejected with an error or parse to a query whose canonical string parses to
+//! an equal tree.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

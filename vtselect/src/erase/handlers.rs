@@ -1,10 +1,10 @@
-//! The calls below `/select/erase`.
+//! Handlers for the endpoints under `/select/erase`.
 
-use super::request::{self, Asker, EraseRequest, OF_ORDER};
-use super::selection::{Keep, ListText, Selection};
-use super::shown::{Counted, Record};
-use super::stores::{Node, unavailable};
-use super::{ApiError, EraseApi};
+use super::request::{self, CONFIRMATION_PARAMS, ErasureCaller, ErasureParams};
+use super::response::{ErasureEstimate, ErasureStatusResponse};
+use super::selection::{ErasureSelection, SelectionMode, SerializedErasureList};
+use super::stores::{StoreErasureView, unavailable};
+use super::{EraseApi, ErasureApiError};
 use crate::http::read_body;
 use axum::Json;
 use axum::extract::{Path, Request, State};
@@ -12,9 +12,9 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::request::Parts;
 use axum::response::IntoResponse;
-use common::access::{Right, Visitor};
-use common::audit::Trail;
-use common::cluster::{Erasure, ErasureId, ErasureOrder};
+use common::access::{Permission, Principal};
+use common::audit::AuditContext;
+use common::cluster::{ErasureId, ErasureRecord, ErasureRequest};
 use common::erasure::ErasureList;
 use common::time::UnixNanos;
 use serde::Serialize;
@@ -23,53 +23,66 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-type Api = State<Arc<EraseApi>>;
+type ErasureApiState = State<Arc<EraseApi>>;
 
-/// No line of a list is longer, and no header.
-const MAX_LINE: usize = 128;
-const MAX_HEADER: usize = 4 << 10;
-/// How long nodes may take to open their doors.
-const OPENING: Duration = Duration::from_secs(15);
+/// Upper bounds on the size of one line and of the header of an erasure list, in bytes.
+const MAX_LIST_LINE_BYTES: usize = 128;
+const MAX_LIST_HEADER_BYTES: usize = 4 << 10;
+/// How long to wait for all nodes to remove the tombstones of a withdrawn request.
+const WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// `POST /count`: what an order would erase.
-pub(super) async fn count(State(api): Api, request: Request) -> Result<Json<Counted>, ApiError> {
-    Trail::of(request.extensions()).changes_nothing();
-    let (asker, wanted, _) = request::read(request, &[]).await?;
-    let stores = api.erasers.look().await?;
-    let (selection, list) = api.counted(&asker, &wanted).await?;
-    Ok(Json(Counted::new(&selection, list, &stores)))
+/// `POST /count`: reports what an erasure request would erase.
+pub(super) async fn count(
+    State(api): ErasureApiState,
+    request: Request,
+) -> Result<Json<ErasureEstimate>, ErasureApiError> {
+    AuditContext::from_extensions(request.extensions()).mark_read_only();
+    let (caller, params, _) = request::read_form(request, &[]).await?;
+    let stores = api.client.fetch_reports().await?;
+    let (selection, list) = api.build_list(&caller, &params).await?;
+    Ok(Json(ErasureEstimate::new(&selection, list, &stores)))
 }
 
-/// `POST /spans`: the spans that an order would erase or change, as they are now.
-pub(super) async fn spans(State(api): Api, request: Request) -> Result<impl IntoResponse, ApiError> {
-    Trail::of(request.extensions()).changes_nothing();
-    let visitor = request.extensions().get::<Visitor>();
-    if visitor.is_some_and(|visitor| !visitor.may(Right::Select)) {
-        return Err(ApiError::new(
+/// `POST /spans`: returns the current contents of the spans that an erasure request would delete or modify.
+pub(super) async fn spans(State(api): ErasureApiState, request: Request) -> Result<impl IntoResponse, ErasureApiError> {
+    AuditContext::from_extensions(request.extensions()).mark_read_only();
+    let principal = request.extensions().get::<Principal>();
+    if principal.is_some_and(|principal| !principal.has_permission(Permission::Select)) {
+        return Err(ErasureApiError::new(
             StatusCode::FORBIDDEN,
             "the user has no permission to select",
         ));
     }
-    let (asker, wanted, _) = request::read(request, &[]).await?;
-    let named = Arc::new(api.matching(&asker, &wanted).await?);
-    let (_, json) = api.select(&asker, named, Keep::Spans, Selection::to_json).await?;
+    let (caller, params, _) = request::read_form(request, &[]).await?;
+    let candidates = Arc::new(api.find_matches(&caller, &params).await?);
+    let (_, json) = api
+        .select(
+            &caller,
+            candidates,
+            SelectionMode::CollectSpans,
+            ErasureSelection::to_json,
+        )
+        .await?;
     Ok(([(CONTENT_TYPE, "application/json")], json))
 }
 
-/// `POST /`: the order, if it finds what was counted.
-pub(super) async fn order(State(api): Api, request: Request) -> Result<Json<Record>, ApiError> {
-    let (asker, wanted, params) = request::read(request, &OF_ORDER).await?;
+/// `POST /`: submits an erasure request, provided that the filter still matches what was counted.
+pub(super) async fn submit(
+    State(api): ErasureApiState,
+    request: Request,
+) -> Result<Json<ErasureStatusResponse>, ErasureApiError> {
+    let (caller, erase_params, params) = request::read_form(request, &CONFIRMATION_PARAMS).await?;
     let count = params.get("count").and_then(|count| count.parse::<usize>().ok());
     let count = count.filter(|count| *count > 0).ok_or_else(|| {
-        ApiError::bad_request(
+        ErasureApiError::bad_request(
             "count must be greater than 0 and equal to the count returned by POST /select/erase/count",
         )
     })?;
-    let (selection, list) = api.counted(&asker, &wanted).await?;
-    let conflict = |why: String| {
-        Err(ApiError::new(
+    let (selection, list) = api.build_list(&caller, &erase_params).await?;
+    let conflict = |message: String| {
+        Err(ErasureApiError::new(
             StatusCode::CONFLICT,
-            format!("nothing was erased: {why}"),
+            format!("nothing was erased: {message}"),
         ))
     };
     if list.entries != count {
@@ -78,74 +91,98 @@ pub(super) async fn order(State(api): Api, request: Request) -> Result<Json<Reco
             list.entries
         ));
     }
-    if params.get("list").is_some_and(|counted| counted != list.sha256) {
+    if params
+        .get("list")
+        .is_some_and(|counted_sha256| counted_sha256 != list.sha256)
+    {
         return conflict(
             "the count is the same, but the filter now matches different traces or spans. Count again".to_owned(),
         );
     }
-    api.give(&asker, &selection, list, (wanted.reason, wanted.filter_sha256))
-        .await
+    api.submit_request(
+        &caller,
+        &selection,
+        list,
+        (erase_params.reason, erase_params.filter_sha256),
+    )
+    .await
 }
 
-/// `POST /again`: orders a list that was exported. All of it holds, also what is not stored now.
-pub(super) async fn again(State(api): Api, request: Request) -> Result<Json<Record>, ApiError> {
-    let (head, body) = request.into_parts();
-    let asker = Asker::of(&head)?;
-    let text = read_body(body, api.max_entries * MAX_LINE + MAX_HEADER, "list").await?;
-    let named = tokio::task::spawn_blocking(move || ErasureList::parse(&text)).await;
-    let named = named.map_err(|error| ApiError::internal(error.to_string()))?;
-    let named = Arc::new(named.map_err(|error| ApiError::bad_request(error.to_string()))?);
-    if named.tenant() != asker.tenant {
-        let why = format!(
+/// `POST /again`: resubmits an exported erasure list. The whole list applies, including entries that match nothing
+/// currently stored.
+pub(super) async fn resubmit(
+    State(api): ErasureApiState,
+    request: Request,
+) -> Result<Json<ErasureStatusResponse>, ErasureApiError> {
+    let (parts, body) = request.into_parts();
+    let caller = ErasureCaller::from_parts(&parts)?;
+    let text = read_body(
+        body,
+        api.max_entries * MAX_LIST_LINE_BYTES + MAX_LIST_HEADER_BYTES,
+        "list",
+    )
+    .await?;
+    let candidates = tokio::task::spawn_blocking(move || ErasureList::parse(&text)).await;
+    let candidates = candidates.map_err(|error| ErasureApiError::internal(error.to_string()))?;
+    let candidates = Arc::new(candidates.map_err(|error| ErasureApiError::bad_request(error.to_string()))?);
+    if candidates.tenant() != caller.tenant {
+        let message = format!(
             "the list belongs to tenant {}, not to tenant {}",
-            named.tenant(),
-            asker.tenant
+            candidates.tenant(),
+            caller.tenant
         );
-        return Err(ApiError::bad_request(why));
+        return Err(ErasureApiError::bad_request(message));
     }
-    if named.is_empty() {
-        return Err(ApiError::bad_request("the list is empty"));
+    if candidates.is_empty() {
+        return Err(ErasureApiError::bad_request("the list is empty"));
     }
-    request::check(named.target()).map_err(ApiError::bad_request)?;
-    let whole = named.clone();
-    let selected = api.select(&asker, named, Keep::Numbers, move |_| Ok(ListText::of(&whole)));
+    request::validate_target(candidates.target()).map_err(ErasureApiError::bad_request)?;
+    let full_list = candidates.clone();
+    let selected = api.select(&caller, candidates, SelectionMode::CountOnly, move |_| {
+        Ok(SerializedErasureList::from_list(&full_list))
+    });
     let (selection, list) = selected.await?;
-    let about = ("an exported list, ordered again".to_owned(), list.sha256.clone());
-    api.give(&asker, &selection, list, about).await
+    let reason_and_hash = ("an exported list, ordered again".to_owned(), list.sha256.clone());
+    api.submit_request(&caller, &selection, list, reason_and_hash).await
 }
 
 impl EraseApi {
-    async fn counted(&self, asker: &Asker, wanted: &EraseRequest) -> Result<(Selection, ListText), ApiError> {
-        let named = Arc::new(self.matching(asker, wanted).await?);
-        let text = |selection: &Selection| Ok(ListText::of(&selection.list));
-        self.select(asker, named, Keep::Numbers, text).await
+    async fn build_list(
+        &self,
+        caller: &ErasureCaller,
+        params: &ErasureParams,
+    ) -> Result<(ErasureSelection, SerializedErasureList), ErasureApiError> {
+        let candidates = Arc::new(self.find_matches(caller, params).await?);
+        let serialize = |selection: &ErasureSelection| Ok(SerializedErasureList::from_list(&selection.list));
+        self.select(caller, candidates, SelectionMode::CountOnly, serialize)
+            .await
     }
 
-    async fn give(
+    async fn submit_request(
         &self,
-        asker: &Asker,
-        selection: &Selection,
-        list: ListText,
+        caller: &ErasureCaller,
+        selection: &ErasureSelection,
+        list: SerializedErasureList,
         (reason, filter_sha256): (String, String),
-    ) -> Result<Json<Record>, ApiError> {
-        let stores = self.erasers.look().await?;
-        let in_force = stores.erasures().iter().filter(|erasure| erasure.is_in_force());
-        let held: u64 = in_force.map(|erasure| erasure.order.entries).sum();
-        if held + list.entries as u64 > self.max_entries as u64 {
-            let why = format!(
-                "active erasure requests already list {held} traces and spans, and the total limit is {} (--erase.maxEntries): withdraw \
+    ) -> Result<Json<ErasureStatusResponse>, ErasureApiError> {
+        let stores = self.client.fetch_reports().await?;
+        let active = stores.erasures().iter().filter(|erasure| erasure.is_active());
+        let active_entries: u64 = active.map(|erasure| erasure.request.entries).sum();
+        if active_entries + list.entries as u64 > self.max_entries as u64 {
+            let message = format!(
+                "active erasure requests already list {active_entries} traces and spans, and the total limit is {} (--erase.maxEntries): withdraw \
                  some completed requests",
                 self.max_entries
             );
-            return Err(ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, why));
+            return Err(ErasureApiError::new(StatusCode::UNPROCESSABLE_ENTITY, message));
         }
         let now = UnixNanos::now();
-        let order = ErasureOrder {
+        let request = ErasureRequest {
             id: ErasureId(RandomState::new().hash_one(now.0)),
-            tenant: asker.tenant,
+            tenant: caller.tenant,
             target: selection.list.target().clone(),
-            user: asker.by.user.as_deref().map(str::to_owned),
-            ordered_at: now.0 / 1_000_000_000,
+            user: caller.identity.user.as_deref().map(str::to_owned),
+            requested_at: now.0 / 1_000_000_000,
             reason,
             filter_sha256,
             list_sha256: list.sha256,
@@ -154,34 +191,44 @@ impl EraseApi {
             spans: selection.spans,
             days: selection.days.clone(),
         };
-        note(&asker.trail, &order);
-        stores.order(&order, &list.text).await?;
-        let stores = self.erasers.look().await?;
-        let given = stores.erasures().iter().find(|erasure| erasure.order.id == order.id);
-        let given = given.ok_or_else(|| {
+        record_audit_details(&caller.audit, &request);
+        stores.submit(&request, &list.text).await?;
+        let stores = self.client.fetch_reports().await?;
+        let submitted = stores
+            .erasures()
+            .iter()
+            .find(|erasure| erasure.request.id == request.id);
+        let submitted = submitted.ok_or_else(|| {
             unavailable("the erasure request was submitted, but no storage node has reported its id yet")
         })?;
-        log(given, asker, "erasure request submitted");
-        Ok(Json(Record::new(given, &stores)))
+        log_erasure(submitted, caller, "erasure request submitted");
+        Ok(Json(ErasureStatusResponse::new(submitted, &stores)))
     }
 }
 
-/// For the audit log, before the order is given: its client may not wait. That log outlives what is erased, so it gets neither the
-/// reason, which may name a person, nor the filter's hash, by which a guess can be checked.
-fn note(trail: &Trail, order: &ErasureOrder) {
-    trail.detail("target", &order.target);
-    trail.detail("traces", order.traces);
-    trail.detail("spans", order.spans);
-    trail.detail("list_sha256", &order.list_sha256);
+/// Adds the request's details to the audit log. Call this before submitting, because the client may disconnect. The
+/// audit log outlives the erased data, so it gets neither the reason, which may name a person, nor the filter's hash,
+/// which could be used to verify a guess.
+fn record_audit_details(audit: &AuditContext, request: &ErasureRequest) {
+    audit.add_detail("target", &request.target);
+    audit.add_detail("traces", request.traces);
+    audit.add_detail("spans", request.spans);
+    audit.add_detail("list_sha256", &request.list_sha256);
 }
 
-/// The record for those who keep logs for longer than the cluster keeps orders.
-fn log(Erasure { number, order, .. }: &Erasure, asker: &Asker, what: &str) {
-    asker.trail.detail("erasure", number);
+/// Logs the event, for operators who retain logs longer than the cluster retains erasure requests.
+fn log_erasure(
+    ErasureRecord {
+        number, request: order, ..
+    }: &ErasureRecord,
+    caller: &ErasureCaller,
+    what: &str,
+) {
+    caller.audit.add_detail("erasure", number);
     tracing::warn!(
         number,
-        user = asker.by.user.as_deref(),
-        client = asker.by.client.map(tracing::field::display),
+        user = caller.identity.user.as_deref(),
+        client = caller.identity.client.map(tracing::field::display),
         tenant = %order.tenant,
         what = ?order.target,
         traces = order.traces,
@@ -192,80 +239,100 @@ fn log(Erasure { number, order, .. }: &Erasure, asker: &Asker, what: &str) {
     );
 }
 
+/// Response to `GET /`.
 #[derive(Serialize)]
-pub(super) struct Orders {
-    /// There are no users, so that orders need the operator's token
+pub(super) struct ErasureRequestsResponse {
+    /// True if no users are configured, so that erasure requests require the admin token.
     needs_token: bool,
-    orders: Vec<Record>,
+    orders: Vec<ErasureStatusResponse>,
 }
 
-/// `GET /`: the tenant's orders, newest first.
-pub(super) async fn all(State(api): Api, head: Parts) -> Result<Json<Orders>, ApiError> {
-    let (asker, stores) = (Asker::of(&head)?, api.erasers.look().await?);
-    let own = stores
+/// `GET /`: lists the tenant's erasure requests, newest first.
+pub(super) async fn list_requests(
+    State(api): ErasureApiState,
+    parts: Parts,
+) -> Result<Json<ErasureRequestsResponse>, ErasureApiError> {
+    let (caller, stores) = (ErasureCaller::from_parts(&parts)?, api.client.fetch_reports().await?);
+    let tenant_erasures = stores
         .erasures()
         .iter()
         .rev()
-        .filter(|of| of.order.tenant == asker.tenant);
-    Ok(Json(Orders {
-        needs_token: asker.by.user.is_none(),
-        orders: own.map(|erasure| Record::new(erasure, &stores)).collect(),
+        .filter(|erasure| erasure.request.tenant == caller.tenant);
+    Ok(Json(ErasureRequestsResponse {
+        needs_token: caller.identity.user.is_none(),
+        orders: tenant_erasures
+            .map(|erasure| ErasureStatusResponse::new(erasure, &stores))
+            .collect(),
     }))
 }
 
-/// `GET /N`.
-pub(super) async fn one(State(api): Api, Path(number): Path<String>, head: Parts) -> Result<Json<Record>, ApiError> {
-    let (asker, stores) = (Asker::of(&head)?, api.erasers.look().await?);
-    Ok(Json(Record::new(stores.numbered(asker.tenant, &number)?, &stores)))
+/// `GET /N`: returns the status of one erasure request.
+pub(super) async fn get_request(
+    State(api): ErasureApiState,
+    Path(number): Path<String>,
+    parts: Parts,
+) -> Result<Json<ErasureStatusResponse>, ErasureApiError> {
+    let (caller, stores) = (ErasureCaller::from_parts(&parts)?, api.client.fetch_reports().await?);
+    Ok(Json(ErasureStatusResponse::new(
+        stores.find_by_number(caller.tenant, &number)?,
+        &stores,
+    )))
 }
 
-/// `GET /N/list`.
-pub(super) async fn list(
-    State(api): Api,
+/// `GET /N/list`: exports the erasure list of an active request.
+pub(super) async fn export_list(
+    State(api): ErasureApiState,
     Path(number): Path<String>,
-    head: Parts,
-) -> Result<impl IntoResponse, ApiError> {
-    let (asker, stores) = (Asker::of(&head)?, api.erasers.look().await?);
-    let erasure = stores.numbered(asker.tenant, &number)?;
-    if !erasure.is_in_force() {
-        return Err(ApiError::not_found(
+    parts: Parts,
+) -> Result<impl IntoResponse, ErasureApiError> {
+    let (caller, stores) = (ErasureCaller::from_parts(&parts)?, api.client.fetch_reports().await?);
+    let erasure = stores.find_by_number(caller.tenant, &number)?;
+    if !erasure.is_active() {
+        return Err(ErasureApiError::not_found(
             "the erasure request is no longer active, and its list has been deleted",
         ));
     }
-    let text = stores.list(erasure.order.id).await?;
+    let text = stores.fetch_list(erasure.request.id).await?;
     Ok(([(CONTENT_TYPE, "text/plain; charset=utf-8")], text))
 }
 
-/// `POST /N/withdraw`. It answers when all doors are open: of what is sent before that, one replica would keep what another drops.
+/// `POST /N/withdraw`: withdraws an erasure request. Responds only after all nodes have removed its tombstones, because
+/// until then one replica could accept a span that another drops.
 pub(super) async fn withdraw(
-    State(api): Api,
+    State(api): ErasureApiState,
     Path(number): Path<String>,
-    head: Parts,
-) -> Result<Json<Record>, ApiError> {
-    let (asker, stores) = (Asker::of(&head)?, api.erasers.look().await?);
-    let erasure = stores.numbered(asker.tenant, &number)?;
-    if let Some(away) = stores.0.iter().find(|node| node.report().is_none()) {
-        let why = format!(
+    parts: Parts,
+) -> Result<Json<ErasureStatusResponse>, ErasureApiError> {
+    let (caller, stores) = (ErasureCaller::from_parts(&parts)?, api.client.fetch_reports().await?);
+    let erasure = stores.find_by_number(caller.tenant, &number)?;
+    if let Some(down_node) = stores.0.iter().find(|node| node.report().is_none()) {
+        let message = format!(
             "{} is down and would keep dropping the spans: start the node or remove it",
-            away.name
+            down_node.name
         );
-        return Err(ApiError::new(StatusCode::CONFLICT, why));
+        return Err(ErasureApiError::new(StatusCode::CONFLICT, message));
     }
-    let (id, deadline) = (erasure.order.id, Instant::now() + OPENING);
-    note(&asker.trail, &erasure.order);
+    let (id, deadline) = (erasure.request.id, Instant::now() + WITHDRAWAL_TIMEOUT);
+    record_audit_details(&caller.audit, &erasure.request);
     stores.withdraw(id).await?;
-    log(erasure, &asker, "erasure request withdrawn");
+    log_erasure(erasure, &caller, "erasure request withdrawn");
     loop {
-        let stores = api.erasers.look().await?;
-        let is_closed = |node: &&Node| node.report().is_none_or(|report| report.progress.contains_key(&id));
-        match stores.0.iter().find(is_closed) {
-            None => return Ok(Json(Record::new(stores.numbered(asker.tenant, &number)?, &stores))),
+        let stores = api.client.fetch_reports().await?;
+        let may_have_tombstones =
+            |node: &&StoreErasureView| node.report().is_none_or(|report| report.progress.contains_key(&id));
+        match stores.0.iter().find(may_have_tombstones) {
+            None => {
+                return Ok(Json(ErasureStatusResponse::new(
+                    stores.find_by_number(caller.tenant, &number)?,
+                    &stores,
+                )));
+            }
             Some(node) if Instant::now() >= deadline => {
-                let why = format!(
+                let message = format!(
                     "the erasure request is withdrawn, but {} still drops the spans: repeat this request before you resend them",
                     node.name
                 );
-                return Err(unavailable(why));
+                return Err(unavailable(message));
             }
             Some(_) => sleep(Duration::from_millis(100)).await,
         }

@@ -1,111 +1,146 @@
-//! From a filter in any language to the identities of what it matches.
+//! Evaluates an erasure filter, in any query language, to the identities of the matching traces or spans.
 
-use super::request::{Asker, EraseRequest, Filter};
-use super::{ApiError, EraseApi};
-use crate::logsql::ast::Filter as RowFilter;
-use crate::logsql::exec::{ExecError, Flow, Rows};
-use crate::logsql::run::{Engine, RequestContext};
-use crate::logsql::{ParseContext, parse_query, parse_typed_filter};
-use crate::query::{AnswerKind, QueryRequest, QuerySession};
+use super::request::{ErasureCaller, ErasureFilter, ErasureParams};
+use super::{EraseApi, ErasureApiError};
+use crate::logsql::ast::LogsqlFilter;
+use crate::logsql::exec::{ExecError, RowBlock, RowDemand};
+use crate::logsql::run::{LogsqlEngine, LogsqlRequestContext};
+use crate::logsql::{ParseContext, parse_query, parse_user_filter};
+use crate::query::{QueryRequest, QuerySession, ResultKind};
 use crate::tempo;
 use axum::http::StatusCode;
 use common::contract::QueryError;
-use common::erasure::{ErasureList, ListedSpan, Target};
+use common::erasure::{ErasureList, ErasureTarget, ListedSpan};
 use common::ids::TraceId;
 use common::query::scalar::format_rfc3339;
-use common::query::traces::{FoundSpan, SummariesQuery};
-use common::query::{Column, Expr, Order, SpanField};
+use common::query::traces::{MatchedSpan, SummariesQuery};
+use common::query::{Column, SpanExpr, SpanField, TraceOrder};
 use common::span::SpanKind;
 use common::time::{TimeRange, UnixNanos};
 use common::value::AttrValue;
 use tokio::runtime::Handle;
 
-/// What tells spans apart, as LogsQL names it.
-const FIELDS: &str = "trace_id, span_id, kind, start_time_unix_nano, duration, name";
+/// The LogsQL fields that together identify a span.
+const SPAN_IDENTITY_FIELDS: &str = "trace_id, span_id, kind, start_time_unix_nano, duration, name";
 
 impl EraseApi {
-    /// A query that sees all that is on the disks or fails: what cannot be read cannot be promised.
-    pub(super) async fn begin(&self, asker: &Asker) -> Result<QuerySession, ApiError> {
-        let asked = QueryRequest {
-            by: asker.by.clone(),
+    /// Starts a query session that either sees everything on disk or fails. Partial results are not allowed, because
+    /// erasure cannot be guaranteed for data that could not be read.
+    pub(super) async fn begin_session(&self, caller: &ErasureCaller) -> Result<QuerySession, ErasureApiError> {
+        let request = QueryRequest {
+            caller: caller.identity.clone(),
             text: "an erasure".to_owned(),
-            kind: AnswerKind::Numbers,
-            partial: Some(false),
+            kind: ResultKind::Numbers,
+            allow_partial: Some(false),
         };
-        let session = self.runner.begin(asker.tenant, None, asked).await?;
+        let session = self.runner.begin(caller.tenant, None, request).await?;
         session.context().set_for_erasure();
         Ok(session)
     }
 
-    pub(super) async fn matching(&self, asker: &Asker, wanted: &EraseRequest) -> Result<ErasureList, ApiError> {
-        let list = match &wanted.filter {
-            Filter::Ids(ids) => ErasureList::of_traces(asker.tenant, ids.iter().copied()),
-            Filter::TraceQl(text) => self.by_traceql(asker, wanted, text).await?,
-            Filter::LogsQl(text) => self.by_logsql(asker, wanted, text).await?,
+    pub(super) async fn find_matches(
+        &self,
+        caller: &ErasureCaller,
+        params: &ErasureParams,
+    ) -> Result<ErasureList, ErasureApiError> {
+        let list = match &params.filter {
+            ErasureFilter::Ids(ids) => ErasureList::from_traces(caller.tenant, ids.iter().copied()),
+            ErasureFilter::TraceQl(text) => self.match_traceql(caller, params, text).await?,
+            ErasureFilter::LogsQl(text) => self.match_logsql(caller, params, text).await?,
         };
         if list.len() > self.max_entries {
-            let why = format!(
+            let message = format!(
                 "the filter matches more than {} (--erase.maxEntries): erase whole traces, or use a shorter time range",
                 self.max_entries
             );
-            return Err(ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, why));
+            return Err(ErasureApiError::new(StatusCode::UNPROCESSABLE_ENTITY, message));
         }
         Ok(list)
     }
 
-    async fn by_traceql(&self, asker: &Asker, wanted: &EraseRequest, text: &str) -> Result<ErasureList, ApiError> {
-        let are_whole = wanted.target == Target::Traces;
-        let spans = if are_whole { 0 } else { usize::MAX };
-        let kind = Expr::Column(Column::Field(SpanField::Kind));
-        // One more than may be, by which it shows that they are too many.
-        let query = SummariesQuery::new(self.max_entries + 1, Order::Newest, spans, vec![kind]);
-        let found = tempo::found(self.begin(asker).await?, (asker.tenant, wanted.range), text, query).await?;
-        if are_whole {
-            return Ok(ErasureList::of_traces(asker.tenant, found.iter().map(|of| of.trace_id)));
+    async fn match_traceql(
+        &self,
+        caller: &ErasureCaller,
+        params: &ErasureParams,
+        text: &str,
+    ) -> Result<ErasureList, ErasureApiError> {
+        let whole_traces = params.target == ErasureTarget::Traces;
+        let max_spans = if whole_traces { 0 } else { usize::MAX };
+        let kind = SpanExpr::Column(Column::Field(SpanField::Kind));
+        // Request one more than the limit, to detect that it is exceeded.
+        let query = SummariesQuery::new(self.max_entries + 1, TraceOrder::Newest, max_spans, vec![kind]);
+        let found = tempo::find_traces(
+            self.begin_session(caller).await?,
+            (caller.tenant, params.range),
+            text,
+            query,
+        )
+        .await?;
+        if whole_traces {
+            return Ok(ErasureList::from_traces(
+                caller.tenant,
+                found.iter().map(|trace| trace.trace_id),
+            ));
         }
-        let mut list = ErasureList::new(asker.tenant, wanted.target.clone());
+        let mut list = ErasureList::new(caller.tenant, params.target.clone());
         for trace in &found {
-            // A trace is judged whole, with its spans outside of the range.
+            // TraceQL evaluates whole traces, including their spans outside the time range.
             let spans = trace.sets.iter().flat_map(|set| &set.spans);
-            for span in spans.filter(|span| wanted.range.contains(span.start)) {
-                list.add(trace.trace_id, listed(span));
+            for span in spans.filter(|span| params.range.contains(span.start)) {
+                list.add(trace.trace_id, to_listed_span(span));
             }
         }
         Ok(list)
     }
 
-    async fn by_logsql(&self, asker: &Asker, wanted: &EraseRequest, text: &str) -> Result<ErasureList, ApiError> {
+    async fn match_logsql(
+        &self,
+        caller: &ErasureCaller,
+        params: &ErasureParams,
+        text: &str,
+    ) -> Result<ErasureList, ErasureApiError> {
         let now = UnixNanos::now().0.cast_signed();
-        let (context, unreadable) = (ParseContext::at(now), |error| format!("query: {error}"));
-        let filter = parse_typed_filter(text, &context).map_err(|error| ApiError::bad_request(unreadable(error)))?;
-        let query = parse_query(&format!("{} | fields {FIELDS}", during(wanted.range)), &context);
-        let mut query = query.map_err(|error| ApiError::internal(unreadable(error)))?;
-        query.filter = RowFilter::and(vec![query.filter, filter]);
+        let (context, parse_message) = (ParseContext::at(now), |error| format!("query: {error}"));
+        let filter =
+            parse_user_filter(text, &context).map_err(|error| ErasureApiError::bad_request(parse_message(error)))?;
+        let query = parse_query(
+            &format!("{} | fields {SPAN_IDENTITY_FIELDS}", time_filter_text(params.range)),
+            &context,
+        );
+        let mut query = query.map_err(|error| ErasureApiError::internal(parse_message(error)))?;
+        query.filter = LogsqlFilter::and(vec![query.filter, filter]);
 
-        let session = self.begin(asker).await?;
-        let _guard = session.cancel_with_client();
-        let request = RequestContext {
-            tenant: asker.tenant,
+        let session = self.begin_session(caller).await?;
+        let _guard = session.cancel_guard();
+        let request = LogsqlRequestContext {
+            tenant: caller.tenant,
             now,
             rate_seconds: None,
         };
-        // This one is kept until the work's own error is known: a session that ends cancels.
-        let kept = Engine::new(session, Handle::current(), request);
-        let (engine, range, most) = (kept.clone(), wanted.range, self.max_entries);
-        let mut list = ErasureList::new(asker.tenant, wanted.target.clone());
-        let found = self.runner.pool().done(asker.tenant, kept.limits(), move || {
-            engine.run(&query, &mut |rows| {
-                add_rows(&mut list, &rows, range)?;
-                Ok(if list.len() > most { Flow::Enough } else { Flow::More })
-            })?;
-            engine.answered();
-            Ok(list)
-        });
-        found.await?.map_err(failure)
+        // Keep this clone until the task's own error is known, because dropping the session cancels the query.
+        let retained_engine = LogsqlEngine::new(session, Handle::current(), request);
+        let (engine, range, max_entries) = (retained_engine.clone(), params.range, self.max_entries);
+        let mut list = ErasureList::new(caller.tenant, params.target.clone());
+        let found = self
+            .runner
+            .pool()
+            .execute(caller.tenant, retained_engine.limits(), move || {
+                engine.run(&query, &mut |rows| {
+                    add_rows(&mut list, &rows, range)?;
+                    Ok(if list.len() > max_entries {
+                        RowDemand::Enough
+                    } else {
+                        RowDemand::More
+                    })
+                })?;
+                engine.mark_completed();
+                Ok(list)
+            });
+        found.await?.map_err(to_api_error)
     }
 }
 
-fn listed(span: &FoundSpan) -> ListedSpan {
+fn to_listed_span(span: &MatchedSpan) -> ListedSpan {
     let kind = match span.values.first() {
         Some(Some(AttrValue::Int(kind))) => SpanKind(*kind as i32),
         _ => SpanKind::UNSPECIFIED,
@@ -113,19 +148,19 @@ fn listed(span: &FoundSpan) -> ListedSpan {
     ListedSpan::new(span.span_id, kind, span.start.0, span.duration, &span.name)
 }
 
-/// A filter of LogsQL that holds for at least the range.
-fn during(range: TimeRange) -> String {
-    let text = |at: UnixNanos| format_rfc3339(at.0.cast_signed());
+/// Returns a LogsQL time filter that covers at least `range`.
+fn time_filter_text(range: TimeRange) -> String {
+    let format_time = |time: UnixNanos| format_rfc3339(time.0.cast_signed());
     match range.end == TimeRange::ALL.end {
-        true => format!("_time:>={}", text(range.start)),
-        false => format!("_time:[{}, {}]", text(range.start), text(range.end)),
+        true => format!("_time:>={}", format_time(range.start)),
+        false => format!("_time:[{}, {}]", format_time(range.start), format_time(range.end)),
     }
 }
 
-fn add_rows(list: &mut ErasureList, rows: &Rows, range: TimeRange) -> Result<(), ExecError> {
+fn add_rows(list: &mut ErasureList, rows: &RowBlock, range: TimeRange) -> Result<(), ExecError> {
     for row in 0..rows.len() {
-        let lacking = || QueryError::Storage("a span is missing a required field".to_owned());
-        let (trace, start, span) = row_of(rows, row).ok_or_else(lacking)?;
+        let missing_field = || QueryError::Storage("a span is missing a required field".to_owned());
+        let (trace, start, span) = parse_row(rows, row).ok_or_else(missing_field)?;
         if range.contains(start) {
             list.add(trace, span);
         }
@@ -133,9 +168,9 @@ fn add_rows(list: &mut ErasureList, rows: &Rows, range: TimeRange) -> Result<(),
     Ok(())
 }
 
-fn row_of(rows: &Rows, row: usize) -> Option<(TraceId, UnixNanos, ListedSpan)> {
+fn parse_row(rows: &RowBlock, row: usize) -> Option<(TraceId, UnixNanos, ListedSpan)> {
     let field = |name| rows.get(name, row);
-    // Rows leave out what is not set.
+    // Rows omit unset values.
     let number = |name| Some(field(name)).filter(|text| !text.is_empty()).unwrap_or("0");
     let (kind, start) = (
         number("kind").parse().ok()?,
@@ -146,11 +181,11 @@ fn row_of(rows: &Rows, row: usize) -> Option<(TraceId, UnixNanos, ListedSpan)> {
     Some((field("trace_id").parse().ok()?, UnixNanos(start), span))
 }
 
-fn failure(error: ExecError) -> ApiError {
+fn to_api_error(error: ExecError) -> ErasureApiError {
     match error {
         ExecError::Source(error) => error.into(),
         ExecError::Cancelled => QueryError::Cancelled.into(),
-        ExecError::OverBudget { .. } => ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, error.to_string()),
-        ExecError::Unsupported(_) | ExecError::Invalid(_) => ApiError::bad_request(error.to_string()),
+        ExecError::OverBudget { .. } => ErasureApiError::new(StatusCode::UNPROCESSABLE_ENTITY, error.to_string()),
+        ExecError::Unsupported(_) | ExecError::Invalid(_) => ErasureApiError::bad_request(error.to_string()),
     }
 }

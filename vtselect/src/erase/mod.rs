@@ -1,54 +1,56 @@
-//! Erasure over HTTP. A filter is answered once, and becomes a list of identities (`matching`, `selection`); the storage nodes get
-//! that list and an order (`stores`). A count stores nothing: the order finds the spans again, and is given only if they are as many.
+//! HTTP API for erasure. A filter is evaluated once and turned into a list of trace and span identities (`matching`,
+//! `selection`). The storage nodes receive that list and an erasure request (`stores`). Counting stores nothing: the
+//! request finds the spans again, and is submitted only if their number is unchanged.
 //!
-//! The filter may be the very text that has to go. So it is read from the body alone, and no log, list of queries or record has it.
+//! The filter may itself contain the text that must be erased. It is therefore read only from the request body, and
+//! never appears in a log, the list of running queries or a record.
 
 mod handlers;
 mod matching;
 mod request;
+mod response;
 mod selection;
-mod shown;
 mod stores;
 
-pub use stores::Erasers;
+pub use stores::ErasureClient;
 
 use crate::SelectConfig;
-use crate::query::{Failure, PlainText, QueryRunner};
+use crate::query::{PlainTextFormat, QueryApiError, QueryRunner};
 use axum::Router;
 use axum::routing::{get, post};
 use std::sync::Arc;
 
-/// The path below which the calls lie.
+/// Base path of the erasure API.
 pub(crate) const BASE: &str = "/select/erase";
 
-type ApiError = Failure<PlainText>;
+type ErasureApiError = QueryApiError<PlainTextFormat>;
 
-/// What all calls share.
+/// State shared by all erasure handlers.
 pub(crate) struct EraseApi {
     runner: Arc<QueryRunner>,
-    erasers: Erasers,
-    /// Of all lists in force together
+    client: ErasureClient,
+    /// Maximum number of entries in all active erasure lists combined.
     max_entries: usize,
 }
 
 impl EraseApi {
-    pub(crate) fn new(config: &SelectConfig, runner: Arc<QueryRunner>, erasers: Erasers) -> Self {
+    pub(crate) fn new(config: &SelectConfig, runner: Arc<QueryRunner>, client: ErasureClient) -> Self {
         Self {
             runner,
-            erasers,
+            client,
             max_entries: config.erase_max_entries as usize,
         }
     }
 
-    /// The routes below [`BASE`].
+    /// Returns the routes under [`BASE`].
     pub(crate) fn router(self) -> Router {
         Router::new()
-            .route("/", get(handlers::all).post(handlers::order))
+            .route("/", get(handlers::list_requests).post(handlers::submit))
             .route("/count", post(handlers::count))
             .route("/spans", post(handlers::spans))
-            .route("/again", post(handlers::again))
-            .route("/{number}", get(handlers::one))
-            .route("/{number}/list", get(handlers::list))
+            .route("/again", post(handlers::resubmit))
+            .route("/{number}", get(handlers::get_request))
+            .route("/{number}/list", get(handlers::export_list))
             .route("/{number}/withdraw", post(handlers::withdraw))
             .with_state(Arc::new(self))
     }

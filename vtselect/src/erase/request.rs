@@ -1,83 +1,88 @@
-//! What a call asks for. Whatever is not understood is refused: a bound that was mistyped and left out would erase more.
+//! Parses the parameters of the erasure API. Anything unrecognized is rejected, because ignoring a misspelled bound
+//! would erase more than intended.
 
-use super::ApiError;
-use crate::http::{Params, read_body};
+use super::ErasureApiError;
+use crate::http::{UrlParams, read_body};
 use axum::extract::Request;
 use axum::http::request::Parts;
-use common::audit::Trail;
-use common::erasure::{Holder, Target, sha256};
+use common::audit::AuditContext;
+use common::erasure::{AttributeOwner, ErasureTarget, sha256};
 use common::ids::{TenantId, TraceId};
 use common::query::scalar::parse_rfc3339;
-use common::running::Caller;
+use common::running::QueryCaller;
 use common::span::SERVICE_NAME;
-use common::span::weight::STANDS_FOR;
-use common::tenancy::tenant_of;
+use common::span::weight::WEIGHT_KEY;
+use common::tenancy::tenant_from_headers;
 use common::time::{TimeRange, UnixNanos};
 
-const MAX_FORM: usize = 1 << 20;
-/// Of a reason and of a key, which every node keeps in its state.
-const MAX_TEXT: usize = 200;
+const MAX_FORM_BYTES: usize = 1 << 20;
+/// Maximum length of a reason or an attribute key. Every node stores both in its state.
+const MAX_STRING_BYTES: usize = 200;
 
-/// Parameters that say what is meant.
-const OF_FILTER: [&str; 9] = [
+/// Parameters that describe what to erase.
+const FILTER_PARAMS: [&str; 9] = [
     "q", "query", "trace_id", "start", "end", "what", "key", "level", "reason",
 ];
-/// Those by which an order says what was counted.
-pub(super) const OF_ORDER: [&str; 2] = ["count", "list"];
+/// Parameters with which an erasure request confirms an earlier count.
+pub(super) const CONFIRMATION_PARAMS: [&str; 2] = ["count", "list"];
 
-/// Who calls.
+/// The tenant, identity and audit context of the client.
 #[derive(Clone, Debug)]
-pub(super) struct Asker {
+pub(super) struct ErasureCaller {
     pub(super) tenant: TenantId,
-    pub(super) by: Caller,
-    pub(super) trail: Trail,
+    pub(super) identity: QueryCaller,
+    pub(super) audit: AuditContext,
 }
 
-/// How spans are found.
+/// Selects the spans to erase.
 #[derive(Clone, PartialEq, Debug)]
-pub(super) enum Filter {
+pub(super) enum ErasureFilter {
     TraceQl(String),
     LogsQl(String),
     Ids(Vec<TraceId>),
 }
 
-/// What is to be erased.
+/// The validated parameters that describe what to erase.
 #[derive(Clone, PartialEq, Debug)]
-pub(super) struct EraseRequest {
-    pub(super) filter: Filter,
+pub(super) struct ErasureParams {
+    pub(super) filter: ErasureFilter,
     pub(super) filter_sha256: String,
     pub(super) range: TimeRange,
-    pub(super) target: Target,
+    pub(super) target: ErasureTarget,
     pub(super) reason: String,
 }
 
-impl Asker {
-    pub(super) fn of(head: &Parts) -> Result<Self, ApiError> {
-        if head.uri.query().is_some_and(|query| !query.is_empty()) {
-            let why = "send parameters in the request body, not in the URL: URLs end up in logs";
-            return Err(ApiError::bad_request(why));
+impl ErasureCaller {
+    pub(super) fn from_parts(parts: &Parts) -> Result<Self, ErasureApiError> {
+        if parts.uri.query().is_some_and(|query| !query.is_empty()) {
+            let message = "send parameters in the request body, not in the URL: URLs end up in logs";
+            return Err(ErasureApiError::bad_request(message));
         }
         Ok(Self {
-            tenant: tenant_of(&head.headers).map_err(|error| ApiError::bad_request(error.to_string()))?,
-            by: Caller::of(&head.extensions),
-            trail: Trail::of(&head.extensions),
+            tenant: tenant_from_headers(&parts.headers)
+                .map_err(|error| ErasureApiError::bad_request(error.to_string()))?,
+            identity: QueryCaller::from_extensions(&parts.extensions),
+            audit: AuditContext::from_extensions(&parts.extensions),
         })
     }
 }
 
-/// Reads a call whose body is a form. It may have `more` parameters than those of a filter.
-pub(super) async fn read(request: Request, more: &[&str]) -> Result<(Asker, EraseRequest, Params), ApiError> {
-    let (head, body) = request.into_parts();
-    let asker = Asker::of(&head)?;
-    let body = read_body(body, MAX_FORM, "form").await?;
-    let form = std::str::from_utf8(&body).map_err(|_| ApiError::bad_request("the form is not valid UTF-8"))?;
-    let params = checked(form, more).map_err(ApiError::bad_request)?;
-    let wanted = EraseRequest::of(&params).map_err(ApiError::bad_request)?;
-    Ok((asker, wanted, params))
+/// Reads a request with a form body. `extra_params` are accepted in addition to the filter parameters.
+pub(super) async fn read_form(
+    request: Request,
+    extra_params: &[&str],
+) -> Result<(ErasureCaller, ErasureParams, UrlParams), ErasureApiError> {
+    let (parts, body) = request.into_parts();
+    let caller = ErasureCaller::from_parts(&parts)?;
+    let body = read_body(body, MAX_FORM_BYTES, "form").await?;
+    let form = std::str::from_utf8(&body).map_err(|_| ErasureApiError::bad_request("the form is not valid UTF-8"))?;
+    let params = parse_strict(form, extra_params).map_err(ErasureApiError::bad_request)?;
+    let erase_params = ErasureParams::parse(&params).map_err(ErasureApiError::bad_request)?;
+    Ok((caller, erase_params, params))
 }
 
-fn checked(form: &str, more: &[&str]) -> Result<Params, String> {
-    let (params, known) = (Params::parse(Some(form)), [&OF_FILTER, more].concat());
+fn parse_strict(form: &str, extra_params: &[&str]) -> Result<UrlParams, String> {
+    let (params, known) = (UrlParams::parse(Some(form)), [&FILTER_PARAMS, extra_params].concat());
     let mut names = url::form_urlencoded::parse(form.as_bytes()).map(|(name, _)| name);
     if let Some(name) = names.find(|name| !known.contains(&name.as_ref())) {
         let name: String = name.chars().take(40).collect();
@@ -92,22 +97,22 @@ fn checked(form: &str, more: &[&str]) -> Result<Params, String> {
     }
 }
 
-impl EraseRequest {
-    fn of(params: &Params) -> Result<Self, String> {
+impl ErasureParams {
+    fn parse(params: &UrlParams) -> Result<Self, String> {
         let (filter, text) = match (params.get("q"), params.get("query"), params.get("trace_id")) {
-            (Some(text), None, None) => (Filter::TraceQl(text.to_owned()), text),
-            (None, Some(text), None) => (Filter::LogsQl(text.to_owned()), text),
-            (None, None, Some(text)) => (Filter::Ids(ids(text)?), text),
+            (Some(text), None, None) => (ErasureFilter::TraceQl(text.to_owned()), text),
+            (None, Some(text), None) => (ErasureFilter::LogsQl(text.to_owned()), text),
+            (None, None, Some(text)) => (ErasureFilter::Ids(parse_trace_ids(text)?), text),
             _ => return Err("specify exactly one of q (TraceQL), query (LogsQL) and trace_id".to_owned()),
         };
-        let start = time(params, "start")?.unwrap_or(TimeRange::ALL.start);
-        let range = TimeRange::new(start, time(params, "end")?.unwrap_or(TimeRange::ALL.end));
+        let start = parse_time(params, "start")?.unwrap_or(TimeRange::ALL.start);
+        let range = TimeRange::new(start, parse_time(params, "end")?.unwrap_or(TimeRange::ALL.end));
         if range.is_empty() {
             return Err("end is before start".to_owned());
         }
-        let target = target(params)?;
-        check(&target)?;
-        if matches!(filter, Filter::Ids(_)) && (target != Target::Traces || range != TimeRange::ALL) {
+        let target = parse_target(params)?;
+        validate_target(&target)?;
+        if matches!(filter, ErasureFilter::Ids(_)) && (target != ErasureTarget::Traces || range != TimeRange::ALL) {
             return Err("trace_id selects whole traces: use it with what=traces, and without start and end".to_owned());
         }
         Ok(Self {
@@ -115,76 +120,78 @@ impl EraseRequest {
             filter_sha256: sha256(text.as_bytes()),
             range,
             target,
-            reason: reason(params)?,
+            reason: parse_reason(params)?,
         })
     }
 }
 
-fn ids(text: &str) -> Result<Vec<TraceId>, String> {
+fn parse_trace_ids(text: &str) -> Result<Vec<TraceId>, String> {
     let ids = text.split(',').map(|id| id.trim().parse());
     ids.collect::<Result<_, _>>()
         .map_err(|error| format!("trace_id: {error}"))
 }
 
-fn time(params: &Params, name: &str) -> Result<Option<UnixNanos>, String> {
+fn parse_time(params: &UrlParams, name: &str) -> Result<Option<UnixNanos>, String> {
     let Some(text) = params.get(name) else { return Ok(None) };
-    // Milliseconds are too many to be seconds.
+    // A timestamp in milliseconds overflows `u32`, so it is not mistaken for seconds.
     let seconds = text
         .parse::<u32>()
         .ok()
         .map(|seconds| UnixNanos::from_secs(seconds.into()));
-    let written = || {
+    let from_rfc3339 = || {
         parse_rfc3339(text)
             .and_then(|nanos| u64::try_from(nanos).ok())
             .map(UnixNanos)
     };
-    let why = || format!("{name} must be a Unix timestamp in seconds, or a time such as 2026-12-20T08:00:00Z");
-    seconds.or_else(written).map(Some).ok_or_else(why)
+    let message = || format!("{name} must be a Unix timestamp in seconds, or a time such as 2026-12-20T08:00:00Z");
+    seconds.or_else(from_rfc3339).map(Some).ok_or_else(message)
 }
 
-fn reason(params: &Params) -> Result<String, String> {
+fn parse_reason(params: &UrlParams) -> Result<String, String> {
     match params.get("reason").unwrap_or_default() {
-        text if text.len() > MAX_TEXT => Err(format!("reason must be at most {MAX_TEXT} bytes")),
+        text if text.len() > MAX_STRING_BYTES => Err(format!("reason must be at most {MAX_STRING_BYTES} bytes")),
         text => Ok(text.to_owned()),
     }
 }
 
-fn target(params: &Params) -> Result<Target, String> {
+fn parse_target(params: &UrlParams) -> Result<ErasureTarget, String> {
     match (params.get("what"), params.get("key"), params.get("level")) {
-        (Some("traces"), None, None) => Ok(Target::Traces),
-        (Some("spans"), None, None) => Ok(Target::Spans),
+        (Some("traces"), None, None) => Ok(ErasureTarget::Traces),
+        (Some("spans"), None, None) => Ok(ErasureTarget::Spans),
         (Some("traces" | "spans"), ..) => Err("key and level are only valid with what=attribute".to_owned()),
         (Some("attribute"), None, _) => Err("what=attribute requires the key parameter".to_owned()),
-        (Some("attribute"), Some(key), level) => Ok(Target::Attribute {
-            level: holder(level)?,
+        (Some("attribute"), Some(key), level) => Ok(ErasureTarget::Attribute {
+            level: parse_level(level)?,
             key: key.to_owned(),
         }),
         _ => Err("what must be traces, spans or attribute".to_owned()),
     }
 }
 
-/// Whether an order may be about this.
-pub(super) fn check(target: &Target) -> Result<(), String> {
+/// Checks that `target` may be erased.
+pub(super) fn validate_target(target: &ErasureTarget) -> Result<(), String> {
     match target {
-        Target::Attribute { key, .. } if key.len() > MAX_TEXT => Err(format!("key must be at most {MAX_TEXT} bytes")),
-        Target::Attribute { level, key } if *level == Holder::Resource && key == SERVICE_NAME => {
+        ErasureTarget::Attribute { key, .. } if key.len() > MAX_STRING_BYTES => {
+            Err(format!("key must be at most {MAX_STRING_BYTES} bytes"))
+        }
+        ErasureTarget::Attribute { level, key } if *level == AttributeOwner::Resource && key == SERVICE_NAME => {
             Err("service.name cannot be erased, because spans are looked up by it: erase the spans instead".to_owned())
         }
-        Target::Attribute { level, key } if *level == Holder::Span && key == STANDS_FOR => Err(format!(
-            "{STANDS_FOR} cannot be erased: it holds the sampling weight of a span, and counts for downsampled partitions would be \
+        ErasureTarget::Attribute { level, key } if *level == AttributeOwner::Span && key == WEIGHT_KEY => Err(format!(
+            "{WEIGHT_KEY} cannot be erased: it holds the sampling weight of a span, and counts for downsampled partitions would be \
              wrong without it"
         )),
         _ => Ok(()),
     }
 }
 
-fn holder(level: Option<&str>) -> Result<Holder, String> {
+fn parse_level(level: Option<&str>) -> Result<AttributeOwner, String> {
     Ok(match level {
-        None | Some("span") => Holder::Span,
-        Some("resource") => Holder::Resource,
-        Some("scope") => Holder::Scope,
-        Some("event") => Holder::Event,
-        Some("link") => Holder::Link,
+        None | Some("span") => AttributeOwner::Span,
+        Some("resource") => AttributeOwner::Resource,
+        Some("scope") => AttributeOwner::Scope,
+        Some("event") => AttributeOwner::Event,
+        Some("link") => AttributeOwner::Link,
         Some(_) => return Err("level must be span, resource, scope, event or link".to_owned()),
     })
 }
@@ -194,8 +201,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_could_erase_more_than_was_meant_is_refused() {
-        for (form, named) in [
+    fn parameters_that_could_erase_too_much_are_rejected() {
+        for (form, expected) in [
             ("what=traces", "one of q"),
             ("what=traces&q=", "one of q"),
             ("what=traces&q={}&query=*", "one of q"),
@@ -215,10 +222,10 @@ mod tests {
             ("what=traces&trace_id=ab&start=5", "whole traces"),
             ("what=traces&trace_id=ab,", "trace_id:"),
         ] {
-            let why = checked(form, &[])
-                .and_then(|params| EraseRequest::of(&params))
+            let message = parse_strict(form, &[])
+                .and_then(|params| ErasureParams::parse(&params))
                 .unwrap_err();
-            assert!(why.contains(named), "{form}: {why}");
+            assert!(message.contains(expected), "{form}: {message}");
         }
     }
 }

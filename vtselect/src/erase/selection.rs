@@ -1,48 +1,48 @@
-//! What is stored of a list. The traces are read, and judged as the storage nodes will judge them: so the numbers are those of what
-//! goes, whichever language has found it.
+//! Determines which stored spans an erasure list affects. The traces are read and checked in the same way as on the
+//! storage nodes, so the counts reflect what will be erased, regardless of the query language that found it.
 
-use super::request::Asker;
-use super::{ApiError, EraseApi};
+use super::request::ErasureCaller;
+use super::{EraseApi, ErasureApiError};
 use bytes::Bytes;
 use common::contract::{QueryContext, QueryError};
-use common::erasure::{ErasureList, ListedSpan, Verdict, sha256};
-use common::otlp::encode::{JsonForm, by_origin, protobuf, resource_spans_json};
-use common::query::{Answer, FoundTrace, Plan};
-use common::schedule::give_way;
+use common::erasure::{ErasureList, ErasureVerdict, ListedSpan, sha256};
+use common::otlp::encode::{OtlpJsonStyle, group_by_origin, protobuf, resource_spans_json};
+use common::query::{QueryPlan, QueryResult, RankedTrace};
+use common::schedule::maybe_yield;
 use common::span::Span;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// So many traces are in memory at a time.
-const TRACES_AT_ONCE: usize = 512;
+/// Number of traces held in memory at a time.
+const TRACES_PER_BATCH: usize = 512;
 
-/// Whether the spans themselves are wanted.
+/// Whether to collect the affected spans or only count them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Keep {
-    Numbers,
-    Spans,
+pub(super) enum SelectionMode {
+    CountOnly,
+    CollectSpans,
 }
 
-/// See the module.
-pub(super) struct Selection {
-    /// Names just what is stored, and would change
+/// The stored traces and spans that an erasure list would delete or modify.
+pub(super) struct ErasureSelection {
+    /// Only the entries that are stored and would change.
     pub(super) list: ErasureList,
     pub(super) traces: u64,
     pub(super) spans: u64,
     pub(super) days: BTreeSet<u32>,
-    /// The spans as they are now, in a `TracesData` message, where they are kept
+    /// The current contents of the spans as a `TracesData` message, if they are being collected.
     otlp: Option<Vec<u8>>,
 }
 
-/// A list as nodes keep it.
-pub(super) struct ListText {
+/// An erasure list in the text format that nodes store.
+pub(super) struct SerializedErasureList {
     pub(super) text: Bytes,
     pub(super) sha256: String,
     pub(super) entries: usize,
 }
 
-impl ListText {
-    pub(super) fn of(list: &ErasureList) -> Self {
+impl SerializedErasureList {
+    pub(super) fn from_list(list: &ErasureList) -> Self {
         let text = Bytes::from(list.to_text());
         Self {
             sha256: sha256(&text),
@@ -53,63 +53,71 @@ impl ListText {
 }
 
 impl EraseApi {
-    /// What is stored of `named`, and what `finish` makes of that on the threads of queries.
+    /// Finds the stored spans that `candidates` affects, then runs `finish` on the selection in the query thread pool.
+    /// Returns both results.
     pub(super) async fn select<T: Send + 'static>(
         &self,
-        asker: &Asker,
-        named: Arc<ErasureList>,
-        keep: Keep,
-        finish: impl FnOnce(&Selection) -> Result<T, QueryError> + Send + 'static,
-    ) -> Result<(Selection, T), ApiError> {
-        let session = self.begin(asker).await?;
-        let mut selection = Selection {
-            list: ErasureList::new(named.tenant(), named.target().clone()),
+        caller: &ErasureCaller,
+        candidates: Arc<ErasureList>,
+        mode: SelectionMode,
+        finish: impl FnOnce(&ErasureSelection) -> Result<T, QueryError> + Send + 'static,
+    ) -> Result<(ErasureSelection, T), ErasureApiError> {
+        let session = self.begin_session(caller).await?;
+        let mut selection = ErasureSelection {
+            list: ErasureList::new(candidates.tenant(), candidates.target().clone()),
             traces: 0,
             spans: 0,
             days: BTreeSet::new(),
-            otlp: (keep == Keep::Spans).then(Vec::new),
+            otlp: (mode == SelectionMode::CollectSpans).then(Vec::new),
         };
-        for ids in named.traces().chunks(TRACES_AT_ONCE) {
-            let plan = Plan::traces_by_id(asker.tenant, ids.to_vec());
-            let Answer::Traces { found, .. } = session.whole(plan).await? else {
-                return Err(ApiError::unexpected());
+        for ids in candidates.traces().chunks(TRACES_PER_BATCH) {
+            let plan = QueryPlan::traces_by_id(caller.tenant, ids.to_vec());
+            let QueryResult::Traces { found, .. } = session.execute(plan).await? else {
+                return Err(ErasureApiError::unexpected());
             };
-            let named = named.clone();
-            let add = move |limits: &QueryContext| selection.add(&named, found, limits).map(|()| selection);
-            selection = session.work(add).await?;
+            let candidates = candidates.clone();
+            let add = move |limits: &QueryContext| selection.add_traces(&candidates, found, limits).map(|()| selection);
+            selection = session.run_on_pool(add).await?;
         }
-        let finished = session.work(move |_| finish(&selection).map(|made| (selection, made)));
+        let finished = session.run_on_pool(move |_| finish(&selection).map(|output| (selection, output)));
         let finished = finished.await?;
-        session.answered();
+        session.mark_completed();
         Ok(finished)
     }
 }
 
-impl Selection {
-    fn add(&mut self, named: &ErasureList, found: Vec<FoundTrace>, limits: &QueryContext) -> Result<(), QueryError> {
-        for FoundTrace { trace, .. } in found {
-            give_way()?;
+impl ErasureSelection {
+    fn add_traces(
+        &mut self,
+        candidates: &ErasureList,
+        found: Vec<RankedTrace>,
+        limits: &QueryContext,
+    ) -> Result<(), QueryError> {
+        for RankedTrace { trace, .. } in found {
+            maybe_yield()?;
             let mut spans = trace.spans;
-            spans.retain(|span: &Span| named.judge(named.tenant(), &mut span.clone()) != Verdict::Stays);
+            spans.retain(|span: &Span| {
+                candidates.apply(candidates.tenant(), &mut span.clone()) != ErasureVerdict::Unchanged
+            });
             self.traces += u64::from(!spans.is_empty());
             self.spans += spans.len() as u64;
             for span in &spans {
-                self.list.add(span.trace_id, ListedSpan::of(span));
+                self.list.add(span.trace_id, ListedSpan::from_span(span));
                 self.days.insert(span.start.day());
             }
             if let Some(otlp) = &mut self.otlp {
-                let more = protobuf(by_origin(&spans));
-                // With the JSON that is made of it.
-                limits.reserve(more.len() * 4, "exporting the spans to be erased")?;
-                otlp.extend(more);
+                let encoded = protobuf(group_by_origin(&spans));
+                // Also reserve memory for the JSON that is generated from it.
+                limits.reserve(encoded.len() * 4, "exporting the spans to be erased")?;
+                otlp.extend(encoded);
             }
         }
         Ok(())
     }
 
-    /// The spans that were kept, as a request of OTLP/JSON.
+    /// Returns the collected spans as an OTLP/JSON request.
     pub(super) fn to_json(&self) -> Result<String, QueryError> {
-        let list = resource_spans_json(self.otlp.as_deref().unwrap_or_default(), JsonForm::Otlp);
+        let list = resource_spans_json(self.otlp.as_deref().unwrap_or_default(), OtlpJsonStyle::Otlp);
         let list = list.map_err(|error| QueryError::Storage(error.to_string()))?;
         Ok(format!("{{\"resourceSpans\":{list}}}"))
     }

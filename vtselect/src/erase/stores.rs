@@ -1,9 +1,9 @@
-//! The stores that erase: the one in this process, or those of a cluster's nodes.
+//! Client for the stores that carry out erasures: the store in this process, or the storage nodes of a cluster.
 
-use super::ApiError;
+use super::ErasureApiError;
 use axum::http::StatusCode;
 use bytes::Bytes;
-use common::cluster::{ClusterView, Eraser, Erasure, ErasureId, ErasureOrder, ErasureReport, NodeId};
+use common::cluster::{ClusterView, ErasureAdmin, ErasureId, ErasureRecord, ErasureReport, ErasureRequest, NodeId};
 use common::contract::WriteError;
 use common::ids::TenantId;
 use futures::future::join_all;
@@ -11,155 +11,168 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// A node that does not report within this time is away.
-const REPORT: Duration = Duration::from_secs(5);
-/// How long a node may take for a list, or to have the others agree.
-const CALL: Duration = Duration::from_secs(30);
+/// A node that does not report within this time is considered down.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout for transferring an erasure list or for committing a request through Raft.
+const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Who erases.
-pub enum Erasers {
-    Here(Arc<dyn Eraser>),
+/// Provides access to the stores that carry out erasures.
+pub enum ErasureClient {
+    Local(Arc<dyn ErasureAdmin>),
     Cluster(Arc<dyn ClusterView>),
 }
 
-/// A store at a moment.
-pub(super) struct Node {
+/// The erasure state of one store at a point in time.
+pub(super) struct StoreErasureView {
     pub(super) id: NodeId,
     pub(super) name: String,
-    /// `None` while it is away
-    there: Option<(Arc<dyn Eraser>, ErasureReport)>,
+    /// The store's client and report, or `None` while it is down.
+    online: Option<(Arc<dyn ErasureAdmin>, ErasureReport)>,
 }
 
-/// All stores at a moment. At least one is there.
-pub(super) struct Stores(pub(super) Vec<Node>);
+/// The erasure state of all stores at a point in time. At least one store is reachable.
+pub(super) struct ClusterErasureView(pub(super) Vec<StoreErasureView>);
 
-impl Node {
+impl StoreErasureView {
     pub(super) fn report(&self) -> Option<&ErasureReport> {
-        self.there.as_ref().map(|(_, report)| report)
+        self.online.as_ref().map(|(_, report)| report)
     }
 }
 
-pub(super) fn unavailable(why: impl Into<String>) -> ApiError {
-    ApiError::new(StatusCode::BAD_GATEWAY, why)
+pub(super) fn unavailable(message: impl Into<String>) -> ErasureApiError {
+    ErasureApiError::new(StatusCode::BAD_GATEWAY, message)
 }
 
-/// A storage node, its name, and the way to it if there is one.
-type Member = (NodeId, String, Option<Arc<dyn Eraser>>);
+/// The id and name of a storage node, and its client if the address is known.
+type MemberClient = (NodeId, String, Option<Arc<dyn ErasureAdmin>>);
 
-async fn within<T>(time: Duration, call: impl Future<Output = Result<T, WriteError>>) -> Result<T, WriteError> {
-    let silent = |_| Err(WriteError::Unavailable(format!("no response within {time:?}")));
-    timeout(time, call).await.unwrap_or_else(silent)
+async fn with_timeout<T>(limit: Duration, call: impl Future<Output = Result<T, WriteError>>) -> Result<T, WriteError> {
+    let timed_out = |_| Err(WriteError::Unavailable(format!("no response within {limit:?}")));
+    timeout(limit, call).await.unwrap_or_else(timed_out)
 }
 
-impl Erasers {
-    fn members(&self) -> Vec<Member> {
+impl ErasureClient {
+    fn members(&self) -> Vec<MemberClient> {
         match self {
-            Self::Here(eraser) => vec![(NodeId(0), "local".to_owned(), Some(eraser.clone()))],
+            Self::Local(eraser) => vec![(NodeId(0), "local".to_owned(), Some(eraser.clone()))],
             Self::Cluster(view) => {
                 let state = view.state();
                 let members = state.iter().flat_map(|state| state.members.values());
-                let eraser = |id| view.node(id)?.eraser();
-                members.map(|of| (of.id, of.addr.clone(), eraser(of.id))).collect()
+                let eraser = |id| view.node(id)?.erasure_admin();
+                members
+                    .map(|member| (member.id, member.addr.clone(), eraser(member.id)))
+                    .collect()
             }
         }
     }
 
-    /// Asks all stores.
-    pub(super) async fn look(&self) -> Result<Stores, ApiError> {
-        let ask = |(id, name, eraser): (_, _, Option<Arc<dyn Eraser>>)| async move {
-            let there = match eraser {
-                Some(eraser) => within(REPORT, eraser.report()).await.map(|report| (eraser, report)),
+    /// Fetches a report from every store.
+    pub(super) async fn fetch_reports(&self) -> Result<ClusterErasureView, ErasureApiError> {
+        let fetch = |(id, name, eraser): (_, _, Option<Arc<dyn ErasureAdmin>>)| async move {
+            let online = match eraser {
+                Some(eraser) => with_timeout(REPORT_TIMEOUT, eraser.report())
+                    .await
+                    .map(|report| (eraser, report)),
                 None => Err(WriteError::Unavailable("the node's address is unknown".to_owned())),
             };
-            (id, name, there)
+            (id, name, online)
         };
         let (mut nodes, mut reasons) = (Vec::new(), Vec::new());
-        for (id, name, there) in join_all(self.members().into_iter().map(ask)).await {
-            match &there {
-                Err(WriteError::Invalid(why)) => return Err(unavailable(why)),
-                Err(why) => reasons.push(format!("{name}: {why}")),
+        for (id, name, online) in join_all(self.members().into_iter().map(fetch)).await {
+            match &online {
+                Err(WriteError::Invalid(reason)) => return Err(unavailable(reason)),
+                Err(reason) => reasons.push(format!("{name}: {reason}")),
                 Ok(_) => {}
             }
-            let there = there.ok();
-            nodes.push(Node { id, name, there });
+            let online = online.ok();
+            nodes.push(StoreErasureView { id, name, online });
         }
         match (reasons.len() < nodes.len(), reasons.first()) {
-            (true, _) => Ok(Stores(nodes)),
-            (false, Some(why)) => Err(unavailable(why)),
+            (true, _) => Ok(ClusterErasureView(nodes)),
+            (false, Some(reason)) => Err(unavailable(reason)),
             (false, None) => Err(unavailable("no storage node has been discovered yet")),
         }
     }
 }
 
-impl Stores {
-    fn erasers(&self) -> impl Iterator<Item = (&str, &Arc<dyn Eraser>)> {
+impl ClusterErasureView {
+    fn online_clients(&self) -> impl Iterator<Item = (&str, &Arc<dyn ErasureAdmin>)> {
         let nodes = self.0.iter();
-        nodes.filter_map(|node| Some((node.name.as_str(), &node.there.as_ref()?.0)))
+        nodes.filter_map(|node| Some((node.name.as_str(), &node.online.as_ref()?.0)))
     }
 
-    /// The orders of all tenants, oldest first, as the node knows them that knows most.
-    pub(super) fn erasures(&self) -> &[Erasure] {
-        let newest = self.0.iter().filter_map(Node::report).max_by_key(|of| of.version);
+    /// Returns the erasure requests of all tenants, oldest first, from the node with the newest state.
+    pub(super) fn erasures(&self) -> &[ErasureRecord] {
+        let newest = self
+            .0
+            .iter()
+            .filter_map(StoreErasureView::report)
+            .max_by_key(|report| report.version);
         newest.map_or(&[], |report| &report.erasures.0)
     }
 
-    /// Those of other tenants are not there for this one.
-    pub(super) fn numbered(&self, tenant: TenantId, number: &str) -> Result<&Erasure, ApiError> {
-        let is_it = |of: &&Erasure| Ok(of.number) == number.parse() && of.order.tenant == tenant;
-        let found = self.erasures().iter().find(is_it);
-        found.ok_or_else(|| ApiError::not_found(format!("tenant {tenant} has no erasure request with this id")))
+    /// Finds an erasure request of `tenant` by its number. Requests of other tenants are reported as not found.
+    pub(super) fn find_by_number(&self, tenant: TenantId, number: &str) -> Result<&ErasureRecord, ErasureApiError> {
+        let is_match =
+            |erasure: &&ErasureRecord| Ok(erasure.number) == number.parse() && erasure.request.tenant == tenant;
+        let found = self.erasures().iter().find(is_match);
+        found.ok_or_else(|| ErasureApiError::not_found(format!("tenant {tenant} has no erasure request with this id")))
     }
 
-    /// Gives the list to all that are there, and then the order to one. Those that lack the list later ask the others for it: so
-    /// most have to have it.
-    pub(super) async fn order(&self, order: &ErasureOrder, list: &Bytes) -> Result<(), ApiError> {
-        let kept = self
-            .erasers()
-            .map(|(_, of)| within(CALL, of.keep_list(order.id, list.clone())));
-        let kept = join_all(kept.collect::<Vec<_>>()).await;
-        let (mut keepers, mut reasons) = (Vec::new(), String::new());
-        for ((name, eraser), kept) in self.erasers().zip(kept) {
-            match kept {
-                Ok(()) => keepers.push(eraser.clone()),
-                Err(why) => reasons = format!(" ({name}: {why})"),
+    /// Sends the list to all reachable nodes, then submits the request to one of them. Nodes without the list fetch it
+    /// from their peers later, so a majority must have stored it.
+    pub(super) async fn submit(&self, request: &ErasureRequest, list: &Bytes) -> Result<(), ErasureApiError> {
+        let uploads = self
+            .online_clients()
+            .map(|(_, eraser)| with_timeout(CALL_TIMEOUT, eraser.store_list(request.id, list.clone())));
+        let uploads = join_all(uploads.collect::<Vec<_>>()).await;
+        let (mut accepted_by, mut reasons) = (Vec::new(), String::new());
+        for ((name, eraser), result) in self.online_clients().zip(uploads) {
+            match result {
+                Ok(()) => accepted_by.push(eraser.clone()),
+                Err(error) => reasons = format!(" ({name}: {error})"),
             }
         }
-        if keepers.len() * 2 <= self.0.len() {
-            let (some, all) = (keepers.len(), self.0.len());
+        if accepted_by.len() * 2 <= self.0.len() {
+            let (accepted, total) = (accepted_by.len(), self.0.len());
             return Err(unavailable(format!(
-                "the erasure request was not submitted: only {some} of {all} storage nodes accepted the list{reasons}"
+                "the erasure request was not submitted: only {accepted} of {total} storage nodes accepted the list{reasons}"
             )));
         }
-        by_any(keepers, |node| async move { node.order(order.clone()).await }).await
+        call_any_node(accepted_by, |node| async move { node.submit(request.clone()).await }).await
     }
 
-    pub(super) async fn withdraw(&self, id: ErasureId) -> Result<(), ApiError> {
-        by_any(self.all_there(), |node| async move { node.withdraw(id).await }).await
+    pub(super) async fn withdraw(&self, id: ErasureId) -> Result<(), ErasureApiError> {
+        call_any_node(self.all_online(), |node| async move { node.withdraw(id).await }).await
     }
 
-    pub(super) async fn list(&self, id: ErasureId) -> Result<Bytes, ApiError> {
-        by_any(self.all_there(), |node| async move { node.list(id).await }).await
+    pub(super) async fn fetch_list(&self, id: ErasureId) -> Result<Bytes, ErasureApiError> {
+        call_any_node(self.all_online(), |node| async move { node.list(id).await }).await
     }
 
-    fn all_there(&self) -> Vec<Arc<dyn Eraser>> {
-        self.erasers().map(|(_, eraser)| eraser.clone()).collect()
+    fn all_online(&self) -> Vec<Arc<dyn ErasureAdmin>> {
+        self.online_clients().map(|(_, eraser)| eraser.clone()).collect()
     }
 }
 
-/// What the first node answers that can. One that refuses speaks for all; what one may have done another may do again.
-async fn by_any<T, F>(nodes: Vec<Arc<dyn Eraser>>, call: impl Fn(Arc<dyn Eraser>) -> F) -> Result<T, ApiError>
+/// Tries the nodes in turn and returns the first successful response. A rejection by one node is final. The calls are
+/// idempotent, so another node may safely repeat one whose outcome is unknown.
+async fn call_any_node<T, F>(
+    nodes: Vec<Arc<dyn ErasureAdmin>>,
+    call: impl Fn(Arc<dyn ErasureAdmin>) -> F,
+) -> Result<T, ErasureApiError>
 where
     F: Future<Output = Result<T, WriteError>>,
 {
     let mut reasons = Vec::new();
     for node in nodes {
-        match within(CALL, call(node)).await {
-            Ok(answer) => return Ok(answer),
-            Err(WriteError::Invalid(why)) => return Err(ApiError::new(StatusCode::CONFLICT, why)),
-            Err(why) => reasons.push(why.to_string()),
+        match with_timeout(CALL_TIMEOUT, call(node)).await {
+            Ok(response) => return Ok(response),
+            Err(WriteError::Invalid(reason)) => return Err(ErasureApiError::new(StatusCode::CONFLICT, reason)),
+            Err(reason) => reasons.push(reason.to_string()),
         }
     }
-    // All of them: an earlier one may say that it is not known what came of it.
+    // Report all errors, because an earlier one may say that the outcome is unknown.
     reasons.dedup();
     Err(unavailable(reasons.join("; ")))
 }

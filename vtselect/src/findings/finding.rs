@@ -1,91 +1,94 @@
-//! What is told of something that stands out.
+//! The data that is reported for an anomaly.
 
-use super::{Example, Operation, Share};
-use common::query::{Column, Filter, Predicate, SpanField};
-use common::span::weight::STANDS_FOR;
+use super::{ExampleSpan, Proportion, SpanOperation};
+use common::query::{Column, Predicate, SpanField, SpanFilter};
+use common::span::weight::WEIGHT_KEY;
 use common::time::UnixNanos;
 use common::value::AttrValue;
 
-/// What has become worse.
+/// The way in which an operation got worse. It determines the unit of a finding's values.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Symptom {
-    /// Numbers are shares, from 0 to 1
+pub enum AnomalySymptom {
+    /// Values are error rates, from 0 to 1
     Failing,
-    /// Numbers are durations in nanoseconds
+    /// Values are durations in nanoseconds
     Slower,
-    /// Numbers are calls below one parent
+    /// Values are numbers of calls under one parent span
     Repeated,
-    /// Numbers are nanoseconds that messages wait for the operation
+    /// Values are the nanoseconds that messages wait for the operation
     Waiting,
 }
 
-/// An operation that is worse than usual, and not just because of another one.
+/// An operation that is worse than its baseline, and not merely because of another operation.
 #[derive(Clone, PartialEq, Debug)]
-pub struct Finding {
-    pub operation: Operation,
-    pub symptom: Symptom,
-    /// It shows only among the spans with this value, which all numbers are of
-    pub within: Option<Value>,
+pub struct AnomalyFinding {
+    pub operation: SpanOperation,
+    pub symptom: AnomalySymptom,
+    /// If set, the anomaly only shows in spans with this field value, and all numbers refer to those spans
+    pub subgroup: Option<FieldValuePair>,
     pub since: UnixNanos,
-    /// `None` while it goes on
+    /// `None` while the anomaly is ongoing
     pub until: Option<UnixNanos>,
-    /// That of an affected span in the middle
-    pub now: f64,
-    /// That of a span of the same rank at other times: the 95th percentile if a tenth is affected
-    pub usual: f64,
-    /// Spans with a higher number are affected
-    pub border: u64,
-    /// Of the spans since then
-    pub affected: Share,
-    /// If not, it could be chance, and is told only as it began with something that cannot
-    pub is_sure: bool,
-    /// The database, queue or address that most affected spans name
+    /// The value of the median affected span
+    pub current: f64,
+    /// The baseline value at the same percentile: the 95th if a tenth of the spans is affected
+    pub baseline: f64,
+    /// Spans with a higher value are affected
+    pub threshold: u64,
+    /// The proportion of affected spans since the onset
+    pub affected: Proportion,
+    /// If false, the anomaly could be due to chance, and is only reported because it began together with a confirmed
+    /// one
+    pub is_confirmed: bool,
+    /// The database, queue or address that most affected spans refer to
     pub peer: Option<String>,
-    /// What most of them say of their failure
+    /// An error message from the affected spans
     pub message: Option<String>,
-    /// Calls that are repeated with it
-    pub repeats: Option<Repeats>,
-    /// What sets the affected spans apart, the most telling first
-    pub values: Vec<Telling>,
-    /// Callers that are slow or fail because of it
-    pub victims: Vec<Operation>,
-    pub example: Option<Example>,
+    /// Repeated calls that accompany the anomaly
+    pub repeated_calls: Option<CallCountIncrease>,
+    /// Field values that distinguish the affected spans, most significant first
+    pub correlations: Vec<CorrelatedValues>,
+    /// Callers that are slow or fail because of this anomaly
+    pub impacted_callers: Vec<SpanOperation>,
+    pub example: Option<ExampleSpan>,
 }
 
-/// More calls of an operation below one parent than usual.
+/// An increase over the baseline in the number of calls of an operation under one parent span.
 #[derive(Clone, PartialEq, Debug)]
-pub struct Repeats {
-    pub operation: Operation,
-    pub now: f64,
-    pub usual: f64,
+pub struct CallCountIncrease {
+    pub operation: SpanOperation,
+    pub current: f64,
+    pub baseline: f64,
 }
 
-/// A value of a field.
+/// A field together with one of its values.
 #[derive(Clone, PartialEq, Debug)]
-pub struct Value {
+pub struct FieldValuePair {
     pub column: Column,
     pub value: AttrValue,
 }
 
-/// A few values of a field that nearly all affected spans have.
+/// A few values of one field that nearly all affected spans have.
 #[derive(Clone, PartialEq, Debug)]
-pub struct Telling {
+pub struct CorrelatedValues {
     pub column: Column,
     pub values: Vec<AttrValue>,
-    pub affected: Share,
-    /// Of the other spans at that time or, where the values are new, of those just before
-    pub others: Share,
+    pub affected: Proportion,
+    /// Their proportion among the unaffected spans in the same period or, if the values are new, among the spans just
+    /// before it
+    pub others: Proportion,
 }
 
-impl Value {
-    pub(super) fn filter(&self) -> Filter {
-        Filter::Test(self.column.clone(), Predicate::Is(self.value.clone()))
+impl FieldValuePair {
+    pub(super) fn filter(&self) -> SpanFilter {
+        SpanFilter::Test(self.column.clone(), Predicate::Is(self.value.clone()))
     }
 }
 
-/// Attributes that failing sets: they say how something failed, not why. And the weight, which says whether it was kept for that.
-const EFFECTS: [&str; 9] = [
-    STANDS_FOR,
+/// Attributes that are set as a result of a failure: they describe how something failed, not why. This includes the
+/// weight, which reveals whether downsampling kept the span because it failed.
+const EFFECT_ATTRIBUTES: [&str; 9] = [
+    WEIGHT_KEY,
     "error",
     "error.type",
     "http.request.resend_count",
@@ -96,10 +99,10 @@ const EFFECTS: [&str; 9] = [
     "db.response.status_code",
 ];
 
-/// Whether a field may tell why: it is neither a part of the operation nor an effect.
+/// True if a field can explain an anomaly: it neither identifies the operation nor results from the failure.
 pub(super) fn may_be_cause(column: &Column) -> bool {
     match column {
-        Column::Attr { key, .. } => *column != Column::service() && !EFFECTS.contains(&&**key),
+        Column::Attr { key, .. } => *column != Column::service() && !EFFECT_ATTRIBUTES.contains(&&**key),
         Column::Field(field) => *field == SpanField::ScopeVersion,
         Column::Event { .. } | Column::Link { .. } | Column::Computed(_) => false,
     }

@@ -1,40 +1,44 @@
-//! Counts the values of all fields for findings, and limits the result to the most frequent fields. Applications that put ids or feature
-//! flags into attribute keys have thousands of rare keys: they cost memory and time, and some of them always stand out by chance.
+//! Counts the values of all fields for findings, and limits the result to the most frequent fields. Applications that
+//! put ids or feature flags into attribute keys have thousands of rare keys: they cost memory and time, and some of
+//! them always stand out by chance.
 
-use super::reader::Reader;
+use super::reader::AnalysisReader;
 use common::contract::QueryError;
-use common::query::{Column, CountedOf, DifferencesQuery, FieldValues, Filter, Groups, Shape};
+use common::query::{
+    AggregateGroups, Column, DifferenceCategory, DifferencesQuery, QueryShape, SpanFilter, TrackedFieldValues,
+};
 use common::time::TimeRange;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The most fields that findings consider.
+/// Maximum number of fields that an analysis considers.
 const MAX_FIELDS: usize = 512;
 
-/// The result of `query` for the most frequent fields.
+/// Runs `query` and returns its result for the most frequent fields.
 pub(super) fn count_values(
-    reader: &Reader<'_>,
+    reader: &AnalysisReader<'_>,
     range: TimeRange,
-    filter: Filter,
+    filter: SpanFilter,
     query: DifferencesQuery,
-) -> Result<Groups, QueryError> {
-    let count = |shape| reader.groups(range, filter.clone(), shape);
-    match count(Shape::Differences(query.clone())) {
+) -> Result<AggregateGroups, QueryError> {
+    let count = |shape| reader.query_groups(range, filter.clone(), shape);
+    match count(QueryShape::Differences(query.clone())) {
         Ok(groups) => Ok(without_rare_fields(groups)),
-        // Totals take a fraction of the memory of counts by time, and tell which fields are worth counting by time.
+        // Totals need a fraction of the memory of counts per time bucket, and show which fields are worth counting per
+        // time bucket.
         Err(QueryError::OverBudget { .. }) if query.time.is_some() => {
-            let totals = count(Shape::Differences(DifferencesQuery::new(query.selection.clone())))?;
-            let all_values = |column| FieldValues {
+            let totals = count(QueryShape::Differences(DifferencesQuery::new(query.selection.clone())))?;
+            let all_values = |column| TrackedFieldValues {
                 column,
                 values: Vec::new(),
             };
             let fields = ranked_fields(&totals).into_iter().take(MAX_FIELDS);
-            count(Shape::DifferencesOf(query, fields.map(all_values).collect()))
+            count(QueryShape::DifferencesOf(query, fields.map(all_values).collect()))
         }
         Err(error) => Err(error),
     }
 }
 
-fn without_rare_fields(groups: Groups) -> Groups {
+fn without_rare_fields(groups: AggregateGroups) -> AggregateGroups {
     let rare: BTreeSet<Column> = ranked_fields(&groups).into_iter().skip(MAX_FIELDS).collect();
     if rare.is_empty() {
         return groups;
@@ -49,22 +53,24 @@ fn without_rare_fields(groups: Groups) -> Groups {
         let field = groups.key(*group).next();
         field.is_none_or(|field| !rare.contains(&field.to_bytes()))
     };
-    groups.pick(&(0..groups.len()).filter(is_kept).collect::<Vec<_>>())
+    groups.select(&(0..groups.len()).filter(is_kept).collect::<Vec<_>>())
 }
 
-/// The fields that have counts, the most frequent first. A field ranks by its share of the selection or of the rest, whichever is
-/// greater: a key that only the few selected spans have may be their explanation.
-fn ranked_fields(groups: &Groups) -> Vec<Column> {
+/// Returns the fields that have counts, most frequent first. A field is ranked by the greater of its shares in the
+/// selection and in the rest, because a key that only the few selected spans have may be what explains them.
+fn ranked_fields(groups: &AggregateGroups) -> Vec<Column> {
     let mut all = [0u64; 2];
     let mut by_field: BTreeMap<Column, [u64; 2]> = BTreeMap::new();
-    for counted in DifferencesQuery::counted(groups) {
-        let [rest, selected] = match counted.of {
-            CountedOf::All => &mut all,
-            CountedOf::Value(column, _) | CountedOf::Other(column) => by_field.entry(column).or_default(),
-            CountedOf::TooMany(_) => continue,
+    for entry in DifferencesQuery::decode_counts(groups) {
+        let [rest, selected] = match entry.category {
+            DifferenceCategory::All => &mut all,
+            DifferenceCategory::Value(column, _) | DifferenceCategory::Other(column) => {
+                by_field.entry(column).or_default()
+            }
+            DifferenceCategory::TooMany(_) => continue,
         };
-        let side = if counted.is_selected { selected } else { rest };
-        *side += counted.spans;
+        let side = if entry.is_selected { selected } else { rest };
+        *side += entry.spans;
     }
     let greater_share = |spans: [u64; 2]| {
         let shares = spans.into_iter().zip(all);
@@ -81,11 +87,11 @@ fn ranked_fields(groups: &Groups) -> Vec<Column> {
 mod tests {
     use super::*;
     use crate::findings::reader::failed;
-    use crate::findings::steps::{MINUTE, Steps};
+    use crate::findings::time_steps::{NANOS_PER_MINUTE, TimeSteps};
     use common::contract::QueryContext;
     use common::ids::TenantId;
-    use common::memory::answer;
-    use common::query::Plan;
+    use common::memory::evaluate_plan;
+    use common::query::QueryPlan;
     use common::span::{Span, StatusCode};
     use common::value::Attribute;
 
@@ -111,29 +117,30 @@ mod tests {
         let spans = spans();
         let context = QueryContext::unlimited();
         for all_fit in [true, false] {
-            let ask = |plan: Plan| match &plan.shape {
-                Shape::Differences(query) if query.time.is_some() && !all_fit => Err(QueryError::OverBudget {
+            let execute = |plan: QueryPlan| match &plan.shape {
+                QueryShape::Differences(query) if query.time.is_some() && !all_fit => Err(QueryError::OverBudget {
                     limit_bytes: 0,
                     what: "counting".into(),
                 }),
-                _ => answer(&plan, &spans, &context),
+                _ => evaluate_plan(&plan, &spans, &context),
             };
-            let reader = Reader {
-                ask: &ask,
-                thinned: context.thinned(),
+            let reader = AnalysisReader {
+                execute: &execute,
+                downsampled: context.downsampled(),
                 tenant: TenantId::default(),
-                filter: Filter::All,
+                filter: SpanFilter::All,
             };
             let query = DifferencesQuery {
                 selection: failed(),
-                time: Some(Steps::new(TimeRange::ALL, MINUTE).bucket()),
+                time: Some(TimeSteps::new(TimeRange::ALL, NANOS_PER_MINUTE).bucket()),
             };
-            let groups = count_values(&reader, TimeRange::ALL, Filter::All, query).unwrap();
+            let groups = count_values(&reader, TimeRange::ALL, SpanFilter::All, query).unwrap();
             let fields = ranked_fields(&groups);
             assert_eq!(fields.len(), MAX_FIELDS);
             assert!(fields.contains(&Column::span("region")) && fields.contains(&Column::span("retry")));
-            let totals = DifferencesQuery::counted(&groups).filter(|counted| counted.of == CountedOf::All);
-            assert_eq!(totals.map(|counted| counted.spans).sum::<u64>(), spans.len() as u64);
+            let totals =
+                DifferencesQuery::decode_counts(&groups).filter(|entry| entry.category == DifferenceCategory::All);
+            assert_eq!(totals.map(|entry| entry.spans).sum::<u64>(), spans.len() as u64);
         }
     }
 }

@@ -1,53 +1,55 @@
-//! What people want to know of spans before they look at any: what stands out and since when, what differs, where time goes, what is
-//! unusual in a trace. Findings are plain data, for the page and for whoever else asks. It knows neither HTTP nor a query language.
+//! Anomaly detection and trace analysis: which operations got worse and since when, how sets of spans differ, where
+//! time is spent, and what is unusual in a trace. Results are plain data for the web UI and other consumers. This
+//! module does not depend on HTTP or on any query language.
 //!
-//! | Question | Where |
+//! | Analysis | Modules |
 //! |---|---|
-//! | What stands out, and since when? | `standing_out` leads. `survey`, `waits`, `calls` and `parts` read the `course` of each operation, `judge` finds a `change` in it, `causes` tells causes from victims, and `values` explains them |
-//! | Which versions are new? Which errors? | `versions`, `errors` |
-//! | What have the traces of some spans that others have not? Where does their time go? | `whole_traces`, `time_goes`; `alike` finds the others |
-//! | Which spans are slow, and what have they that others have not? Which calls are near a service? | `selections`, `near` |
-//! | Which fields are considered where there are thousands? | `frequent_fields` |
-//! | What is to be said of one trace? | [`trace`] |
+//! | Anomalies and their onset | `anomalies` drives the search. `operation_scan`, `queue_waits`, `call_counts` and `subgroups` read the `time_series` of each operation, `detector` finds a `change_point` in it, `root_cause` separates root causes from impacted callers, and `correlations` finds attribute values that explain them |
+//! | New versions and new errors | `versions`, `errors` |
+//! | How the traces of selected spans differ from others, and where their time is spent | `trace_comparison`, `time_breakdown`; `trace_sample` finds the traces to compare with |
+//! | Slow spans and how they differ from others; calls around a service | `span_comparison`, `neighborhood` |
+//! | Limiting the analysis when there are thousands of fields | `frequent_fields` |
+//! | Analysis of a single trace | [`trace`] |
 
-mod alike;
-mod calls;
-mod causes;
-mod change;
-mod course;
+mod anomalies;
+mod call_counts;
+mod change_point;
+mod correlations;
+mod detector;
 mod errors;
 mod finding;
 mod frequent_fields;
-mod judge;
-mod near;
+mod neighborhood;
 mod operation;
-mod parts;
+mod operation_scan;
+mod queue_waits;
 mod reader;
-mod selections;
-mod standing_out;
-mod steps;
-mod survey;
+mod root_cause;
+mod span_comparison;
+mod subgroups;
 #[cfg(test)]
 mod tests;
-mod time_goes;
+mod time_breakdown;
+mod time_series;
+mod time_steps;
 pub mod trace;
-mod values;
+mod trace_comparison;
+mod trace_sample;
 mod versions;
-mod waits;
-mod whole_traces;
 
-pub use change::Share;
-pub use errors::{ErrorKind, Errors, ErrorsQuery, errors};
-pub use finding::{Finding, Repeats, Symptom, Telling, Value};
-pub use near::calls_near;
-pub use operation::Operation;
-pub use reader::{Example, Reader};
-pub use selections::{
-    Durations, FrequentValue, Selected, SpanDifferences, count_each, durations, example, newest_start, span_differences,
+pub use anomalies::{AnomalyReport, DetectionDepth, detect_anomalies};
+pub use change_point::Proportion;
+pub use errors::{ErrorGroup, ErrorSummary, ErrorSummaryQuery, summarize_errors};
+pub use finding::{AnomalyFinding, AnomalySymptom, CallCountIncrease, CorrelatedValues, FieldValuePair};
+pub use neighborhood::calls_near;
+pub use operation::SpanOperation;
+pub use reader::{AnalysisReader, ExampleSpan};
+pub use span_comparison::{
+    OperationDurations, OverrepresentedValue, SelectionPreset, SpanDifferences, count_each, find_example, newest_start,
+    operation_durations, span_differences,
 };
-pub use standing_out::{Depth, StandingOut, standing_out};
 #[cfg(test)]
-pub(crate) use tests::incidents::{Planted, planted};
-pub use time_goes::{PerTrace, Spent, TimeGoes, TimeQuery, time_goes};
+pub(crate) use tests::incidents::{InjectedIncident, injected_incidents};
+pub use time_breakdown::{OperationTime, PerTraceAverages, TimeBreakdown, TimeBreakdownQuery, break_down_time};
+pub use trace_comparison::{TraceDifferences, TraceValueDifference, trace_differences};
 pub use versions::{NewVersion, new_versions};
-pub use whole_traces::{TraceDifferences, TraceValue, trace_differences};

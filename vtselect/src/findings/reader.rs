@@ -1,58 +1,64 @@
-//! How findings ask storage: about the spans of one tenant that a filter holds for.
+//! Storage queries for the analyses, restricted to the spans of one tenant that match a filter.
 
-use crate::query::ending_with_zeros;
-use common::contract::{QueryError, ThinnedMark};
+use crate::query::trailing_zero_bits_regex;
+use common::contract::{DownsampledFlag, QueryError};
 use common::ids::{SpanId, TenantId, TraceId};
 use common::query::states::StateList;
 use common::query::traces::SummariesQuery;
 use common::query::{
-    AggregateQuery, Answer, Column, Filter, Function, FunctionKind, GroupKey, Groups, KeyValue, Order, Plan, Predicate,
-    Projection, RowOrder, RowPart, RowsQuery, Shape, SpanField, TextMatch,
+    AggregateFunction, AggregateGroups, AggregateQuery, Column, FunctionKind, GroupKey, GroupKeyValue, Predicate,
+    QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanField, SpanFilter,
+    TextMatch, TraceOrder,
 };
 use common::span::{Span, StatusCode, weight};
 use common::time::{TimeRange, UnixNanos};
 use common::value::AttrValue;
 use std::sync::Arc;
 
-use super::Operation;
+use super::SpanOperation;
 
-/// The spans that findings are about. Its calls block: they belong on the threads that queries share.
-pub struct Reader<'a> {
-    /// Gives the whole answer to a plan
-    pub ask: &'a dyn Fn(Plan) -> Result<Answer, QueryError>,
-    /// Of the answers so far
-    pub thinned: &'a ThinnedMark,
+/// Reads the spans under analysis. Its methods block, so they must run on the query thread pool.
+pub struct AnalysisReader<'a> {
+    /// Executes a plan and returns its complete result
+    pub execute: &'a dyn Fn(QueryPlan) -> Result<QueryResult, QueryError>,
+    /// Set once any result so far has come from downsampled data
+    pub downsampled: &'a DownsampledFlag,
     pub tenant: TenantId,
-    pub filter: Filter,
+    pub filter: SpanFilter,
 }
 
-/// A span that stands for its trace.
+/// A span that serves as an example and identifies its trace.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Example {
+pub struct ExampleSpan {
     pub trace: TraceId,
     pub span: SpanId,
     pub start: UnixNanos,
 }
 
-/// A trace that a search has found.
-pub(super) struct Found {
-    pub(super) example: Example,
-    pub(super) operation: Operation,
-    /// Of the whole trace
-    pub(super) spans: u64,
-    /// It has a root, and each span its parent
-    pub(super) is_whole: bool,
+/// A trace found by a search.
+pub(super) struct TraceSearchHit {
+    pub(super) example: ExampleSpan,
+    pub(super) operation: SpanOperation,
+    /// Number of spans in the whole trace
+    pub(super) span_count: u64,
+    /// True if the trace has a root and no span's parent is missing
+    pub(super) is_complete: bool,
 }
 
-impl Reader<'_> {
-    /// The same without the filter: what lies around a span counts, whether it was asked for or not.
-    pub(super) fn of_all(&self) -> Self {
-        let filter = Filter::All;
+impl AnalysisReader<'_> {
+    /// Returns a copy without the filter, for reading the context of a span whether or not it matches.
+    pub(super) fn unfiltered(&self) -> Self {
+        let filter = SpanFilter::All;
         Self { filter, ..*self }
     }
 
-    pub(super) fn answer(&self, range: TimeRange, filter: Filter, shape: Shape) -> Result<Answer, QueryError> {
-        (self.ask)(Plan {
+    pub(super) fn query(
+        &self,
+        range: TimeRange,
+        filter: SpanFilter,
+        shape: QueryShape,
+    ) -> Result<QueryResult, QueryError> {
+        (self.execute)(QueryPlan {
             tenant: self.tenant,
             range,
             filter: self.filter.clone().and(filter),
@@ -60,9 +66,14 @@ impl Reader<'_> {
         })
     }
 
-    pub(super) fn groups(&self, range: TimeRange, filter: Filter, shape: Shape) -> Result<Groups, QueryError> {
-        match self.answer(range, filter, shape)? {
-            Answer::Groups { groups, .. } => Ok(groups),
+    pub(super) fn query_groups(
+        &self,
+        range: TimeRange,
+        filter: SpanFilter,
+        shape: QueryShape,
+    ) -> Result<AggregateGroups, QueryError> {
+        match self.query(range, filter, shape)? {
+            QueryResult::Groups { groups, .. } => Ok(groups),
             _ => Err(QueryError::unexpected()),
         }
     }
@@ -70,118 +81,119 @@ impl Reader<'_> {
     pub(super) fn aggregate(
         &self,
         range: TimeRange,
-        filter: Filter,
+        filter: SpanFilter,
         by: Vec<GroupKey>,
-        functions: Vec<Function>,
-    ) -> Result<Groups, QueryError> {
-        self.groups(range, filter, Shape::Aggregate(AggregateQuery { by, functions }))
+        functions: Vec<AggregateFunction>,
+    ) -> Result<AggregateGroups, QueryError> {
+        self.query_groups(range, filter, QueryShape::Aggregate(AggregateQuery { by, functions }))
     }
 
-    /// How many times more the count of such spans scatters than it would if all were kept: the mean weight of those that it is the
-    /// count of. Evidence goes by the count divided by it, since a span that stands for twenty is one witness. To be called after counting.
+    /// Returns the mean weight of the matching spans, which is the factor by which downsampling inflates the variance
+    /// of their count. Evidence uses the count divided by this weight, because a span that represents twenty is still
+    /// one observation. Must be called after counting.
     ///
     /// # Errors
-    /// Those of storage.
-    pub fn mean_weight(&self, range: TimeRange, filter: Filter) -> Result<f64, QueryError> {
-        if !self.thinned.is_set() {
+    /// Returns an error if a storage query fails.
+    pub fn mean_weight(&self, range: TimeRange, filter: SpanFilter) -> Result<f64, QueryError> {
+        if !self.downsampled.is_set() {
             return Ok(1.0);
         }
-        let groups = self.aggregate(range, filter, vec![key(weight::column())], vec![count(None)])?;
+        let groups = self.aggregate(range, filter, vec![group_by(weight::column())], vec![count(None)])?;
         let (mut weights, mut spans) = (0.0, 0.0);
         for group in 0..groups.len() {
             let weight = match groups.key(group).next() {
-                Some(KeyValue::Int(value)) => weight::of_int(value),
+                Some(GroupKeyValue::Int(value)) => weight::from_int(value),
                 _ => 1,
             };
-            weights += f64::from(weight) * number(&groups, 0, group);
-            spans += number(&groups, 0, group);
+            weights += f64::from(weight) * group_number(&groups, 0, group);
+            spans += group_number(&groups, 0, group);
         }
         Ok(if spans > 0.0 { weights / spans } else { 1.0 })
     }
 
-    /// [`Self::mean_weight`] of the selected ones among some spans, and of the others.
+    /// Returns the [`Self::mean_weight`] of the selected spans in `population`, and that of the other spans.
     pub(super) fn mean_weights(
         &self,
         range: TimeRange,
-        among: &Filter,
-        selection: &Filter,
+        population: &SpanFilter,
+        selection: &SpanFilter,
     ) -> Result<[f64; 2], QueryError> {
-        let of = |side: Filter| self.mean_weight(range, among.clone().and(side));
-        Ok([of(selection.clone())?, of(!selection.clone())?])
+        let weight_of = |side: SpanFilter| self.mean_weight(range, population.clone().and(side));
+        Ok([weight_of(selection.clone())?, weight_of(!selection.clone())?])
     }
 
-    /// The first `limit` traces with such a span.
+    /// Returns the first `limit` traces that have a matching span.
     pub(super) fn search(
         &self,
         range: TimeRange,
-        filter: Filter,
-        order: Order,
+        filter: SpanFilter,
+        order: TraceOrder,
         limit: usize,
-    ) -> Result<Vec<Found>, QueryError> {
+    ) -> Result<Vec<TraceSearchHit>, QueryError> {
         let columns = vec![Column::service().into(), Column::Field(SpanField::Kind).into()];
-        let shape = Shape::Summaries(SummariesQuery::new(limit, order, 1, columns));
-        let Answer::Summaries { found, .. } = self.answer(range, filter, shape)? else {
+        let shape = QueryShape::Summaries(SummariesQuery::new(limit, order, 1, columns));
+        let QueryResult::Summaries { found, .. } = self.query(range, filter, shape)? else {
             return Err(QueryError::unexpected());
         };
         let found = found.iter().filter_map(|summary| {
             let span = summary.sets.first()?.spans.first()?;
-            let text = |at: usize| span.values.get(at)?.as_ref().map(AttrValue::to_text);
+            let text = |index: usize| span.values.get(index)?.as_ref().map(AttrValue::to_text);
             let (service, kind) = (text(0).unwrap_or_default(), text(1).unwrap_or_default());
-            Some(Found {
-                example: Example {
+            Some(TraceSearchHit {
+                example: ExampleSpan {
                     trace: summary.trace_id,
                     span: span.span_id,
                     start: span.start,
                 },
-                operation: Operation::of_texts(&service, Some(&span.name), &kind),
-                spans: summary.counts().spans,
-                is_whole: summary.root.is_some() && summary.orphans == 0,
+                operation: SpanOperation::from_strings(&service, Some(&span.name), &kind),
+                span_count: summary.counts().spans,
+                is_complete: summary.root.is_some() && summary.orphans == 0,
             })
         });
         Ok(found.collect())
     }
 
-    /// About `most` such spans at most, in any order.
-    pub(super) fn spans(&self, range: TimeRange, filter: Filter, most: usize) -> Result<Vec<Span>, QueryError> {
-        let shape = Shape::Rows(RowsQuery {
-            projection: Projection::Spans,
+    /// Returns up to about `limit` matching spans, in any order.
+    pub(super) fn spans(&self, range: TimeRange, filter: SpanFilter, limit: usize) -> Result<Vec<Span>, QueryError> {
+        let shape = QueryShape::Rows(RowsQuery {
+            projection: RowProjection::Spans,
             order: RowOrder::Any,
-            limit: Some(most),
+            limit: Some(limit),
         });
-        let Answer::Rows { parts, .. } = self.answer(range, filter, shape)? else {
+        let QueryResult::Rows { parts, .. } = self.query(range, filter, shape)? else {
             return Err(QueryError::unexpected());
         };
         let spans = parts.into_iter().flat_map(|part| match part {
-            RowPart::Spans(spans) => spans,
-            RowPart::Columns(_) => Vec::new(),
+            ResultRowBatch::Spans(spans) => spans,
+            ResultRowBatch::Columns(_) => Vec::new(),
         });
         Ok(spans.collect())
     }
 }
 
-pub(super) fn key(column: Column) -> GroupKey {
+pub(super) fn group_by(column: Column) -> GroupKey {
     GroupKey { column, bucket: None }
 }
 
-/// Counts the spans that `condition` holds for, or all.
-pub(super) fn count(condition: Option<Filter>) -> Function {
-    Function {
+/// Counts the spans that match `condition`, or all spans if there is none.
+pub(super) fn count(condition: Option<SpanFilter>) -> AggregateFunction {
+    AggregateFunction {
         kind: FunctionKind::Count,
         columns: Vec::new(),
         condition,
     }
 }
 
-pub(super) fn function(kind: FunctionKind, of: SpanField) -> Function {
-    Function {
+pub(super) fn field_function(kind: FunctionKind, field: SpanField) -> AggregateFunction {
+    AggregateFunction {
         kind,
-        columns: vec![Column::Field(of)],
+        columns: vec![Column::Field(field)],
         condition: None,
     }
 }
 
-/// The count or the sum that a function has of a group.
-pub(super) fn number(groups: &Groups, function: usize, group: usize) -> f64 {
+/// Returns the count or sum that a function computed for a group.
+pub(super) fn group_number(groups: &AggregateGroups, function: usize, group: usize) -> f64 {
     let number = match groups.states(function) {
         Some(StateList::Count(counts)) => counts.get(group).map(|count| count.get() as f64),
         Some(StateList::Sum(sums)) => sums.get(group).map(common::query::states::Sum::sum),
@@ -190,50 +202,51 @@ pub(super) fn number(groups: &Groups, function: usize, group: usize) -> f64 {
     number.filter(|number| number.is_finite()).unwrap_or_default()
 }
 
-/// The least or greatest start that a function has of a group.
-pub(super) fn moment(groups: &Groups, function: usize, group: usize) -> Option<UnixNanos> {
+/// Returns the minimum or maximum start time that a function computed for a group.
+pub(super) fn group_timestamp(groups: &AggregateGroups, function: usize, group: usize) -> Option<UnixNanos> {
     match groups.states(function)? {
         StateList::Extreme(extremes) => extremes.get(group)?.text().parse().ok().map(UnixNanos),
         _ => None,
     }
 }
 
-/// Spans whose number in `field` is within both bounds.
-pub(super) fn between(field: SpanField, min: u64, max: u64) -> Filter {
+/// Matches spans whose `field` is within both bounds, inclusive.
+pub(super) fn between(field: SpanField, min: u64, max: u64) -> SpanFilter {
     let (min, max) = (min.into(), max.into());
-    Filter::Test(Column::Field(field), Predicate::Int { min, max })
+    SpanFilter::Test(Column::Field(field), Predicate::Int { min, max })
 }
 
-pub(super) fn failed() -> Filter {
+pub(super) fn failed() -> SpanFilter {
     let error = StatusCode::ERROR.0.unsigned_abs().into();
     between(SpanField::StatusCode, error, error)
 }
 
-pub(super) fn longer_than(nanos: u64) -> Filter {
+pub(super) fn longer_than(nanos: u64) -> SpanFilter {
     between(SpanField::Duration, nanos.saturating_add(1), u64::MAX)
 }
 
-/// Spans with this text; the empty one is that of spans without any.
-pub(super) fn has_text(column: Column, text: &str) -> Filter {
+/// Matches spans whose `column` equals `text`. The empty string matches spans without a value.
+pub(super) fn string_filter(column: Column, text: &str) -> SpanFilter {
     match text {
-        "" => !Filter::Test(column, Predicate::Text(TextMatch::Regex("(?s).".into()))),
-        text => Filter::text_equals(column, text),
+        "" => !SpanFilter::Test(column, Predicate::Text(TextMatch::Regex("(?s).".into()))),
+        text => SpanFilter::text_equals(column, text),
     }
 }
 
-/// Spans with one of these ids.
-pub(super) fn one_of(field: SpanField, ids: impl IntoIterator<Item = impl ToString>) -> Filter {
+/// Matches spans with one of these ids.
+pub(super) fn id_filter(field: SpanField, ids: impl IntoIterator<Item = impl ToString>) -> SpanFilter {
     let ids: Vec<Arc<str>> = ids.into_iter().map(|id| id.to_string().into()).collect();
-    Filter::Test(Column::Field(field), Predicate::Text(TextMatch::In(ids)))
+    SpanFilter::Test(Column::Field(field), Predicate::Text(TextMatch::In(ids)))
 }
 
-/// Traces picked by their ids, so that about `most` of `all` spans are left, or up to half as many; and for how many each stands.
-pub(super) fn sample(all: f64, most: usize) -> (Filter, f64) {
-    let bits = (all / most as f64).log2().ceil().clamp(0.0, 32.0) as u32;
+/// Returns a filter that samples traces by id, so that between half of `max_spans` and about `max_spans` of
+/// `total_spans` remain. Also returns how many spans each sampled span represents.
+pub(super) fn trace_sampling_filter(total_spans: f64, max_spans: usize) -> (SpanFilter, f64) {
+    let bits = (total_spans / max_spans as f64).log2().ceil().clamp(0.0, 32.0) as u32;
     if bits == 0 {
-        return (Filter::All, 1.0);
+        return (SpanFilter::All, 1.0);
     }
-    let ends = Predicate::Text(TextMatch::Regex(ending_with_zeros(bits).into()));
-    let filter = Filter::Test(Column::Field(SpanField::TraceId), ends);
+    let suffix_match = Predicate::Text(TextMatch::Regex(trailing_zero_bits_regex(bits).into()));
+    let filter = SpanFilter::Test(Column::Field(SpanField::TraceId), suffix_match);
     (filter, f64::from(bits).exp2())
 }

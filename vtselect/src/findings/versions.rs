@@ -1,39 +1,39 @@
-//! When versions of services were first seen.
+//! Detects when new versions of services were first seen.
 
-use super::reader::{Reader, function, key, moment};
-use super::steps::{MINUTE, before};
+use super::reader::{AnalysisReader, field_function, group_by, group_timestamp};
+use super::time_steps::{NANOS_PER_MINUTE, preceding_range};
 use common::contract::QueryError;
-use common::query::{Column, Filter, FunctionKind, KeyValue, SpanField};
+use common::query::{Column, FunctionKind, GroupKeyValue, SpanField, SpanFilter};
 use common::time::{TimeRange, UnixNanos};
 use std::collections::BTreeMap;
 
-/// A version is new if it had no span for at least so long before the range.
-const UNSEEN: u64 = 60 * MINUTE;
-/// Versions that come within so much time after the first span of their service were there from its beginning.
-const AT_ONCE: u64 = 5 * MINUTE;
-const MOST: usize = 200;
+/// A version is new if it had no spans for at least this long before the range.
+const MIN_ABSENCE_NANOS: u64 = 60 * NANOS_PER_MINUTE;
+/// Versions that appear within this time after the first span of their service count as present from the start.
+const STARTUP_WINDOW_NANOS: u64 = 5 * NANOS_PER_MINUTE;
+const MAX_VERSIONS: usize = 200;
 
-/// The first span of a version of a service that was running before.
+/// The first appearance of a new version of a service that was already running.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct NewVersion {
-    pub at: UnixNanos,
+    pub first_seen: UnixNanos,
     pub service: String,
     pub version: String,
 }
 
-/// Those within `shown` by their times; of very many the last ones.
+/// Returns the versions first seen in `report_range`, sorted by time. If there are too many, only the latest.
 ///
 /// # Errors
-/// Those of storage.
-pub fn new_versions(reader: &Reader<'_>, shown: TimeRange) -> Result<Vec<NewVersion>, QueryError> {
-    let range = TimeRange::new(before(shown, UNSEEN).start, shown.end);
-    let by = [Column::service(), Column::resource("service.version")].map(key);
-    let first = function(FunctionKind::Min, SpanField::Start);
-    let groups = reader.aggregate(range, Filter::All, by.into(), vec![first])?;
+/// Returns an error if a storage query fails.
+pub fn new_versions(reader: &AnalysisReader<'_>, report_range: TimeRange) -> Result<Vec<NewVersion>, QueryError> {
+    let range = TimeRange::new(preceding_range(report_range, MIN_ABSENCE_NANOS).start, report_range.end);
+    let by = [Column::service(), Column::resource("service.version")].map(group_by);
+    let first = field_function(FunctionKind::Min, SpanField::Start);
+    let groups = reader.aggregate(range, SpanFilter::All, by.into(), vec![first])?;
     let seen = (0..groups.len()).filter_map(|group| {
-        let mut key = groups.key(group).map(KeyValue::text);
+        let mut key = groups.key(group).map(GroupKeyValue::text);
         Some(NewVersion {
-            at: moment(&groups, 0, group)?,
+            first_seen: group_timestamp(&groups, 0, group)?,
             service: key.next()?.into_owned(),
             version: key.next()?.into_owned(),
         })
@@ -42,8 +42,10 @@ pub fn new_versions(reader: &Reader<'_>, shown: TimeRange) -> Result<Vec<NewVers
     seen.sort();
     let mut services = BTreeMap::new();
     seen.retain(|new| {
-        let began = *services.entry(new.service.clone()).or_insert(new.at);
-        shown.contains(new.at) && new.at.0 - began.0 > AT_ONCE && !new.version.is_empty()
+        let service_start = *services.entry(new.service.clone()).or_insert(new.first_seen);
+        report_range.contains(new.first_seen)
+            && new.first_seen.0 - service_start.0 > STARTUP_WINDOW_NANOS
+            && !new.version.is_empty()
     });
-    Ok(seen.split_off(seen.len().saturating_sub(MOST)))
+    Ok(seen.split_off(seen.len().saturating_sub(MAX_VERSIONS)))
 }

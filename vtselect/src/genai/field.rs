@@ -1,17 +1,18 @@
-//! The fields that queries have of GenAI spans.
+//! The `genai:` fields that queries can use on GenAI spans.
 
-use super::dialects::all;
+use super::conventions::across_conventions;
 use super::formulas;
-use common::query::traces::Relation;
-use common::query::{Column, ComputedColumn, Expr, Filter, Predicate};
+use common::query::traces::SpanRelation;
+use common::query::{Column, ComputedColumn, Predicate, SpanExpr, SpanFilter};
 use std::sync::OnceLock;
 
-/// What the names of all fields begin with.
+/// The common prefix of all field names.
 pub const PREFIX: &str = "genai:";
 
-/// Something that all dialects say of a span. `docs/query/llm-observability.md` has the meaning of each.
+/// A property of a GenAI span, independent of its attribute convention. `docs/query/llm-observability.md` describes
+/// each.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Field {
+pub enum GenAiField {
     Operation,
     Kind,
     Provider,
@@ -31,8 +32,8 @@ pub enum Field {
     ErrorType,
 }
 
-impl Field {
-    /// In the order of their declaration.
+impl GenAiField {
+    /// All fields in declaration order.
     pub const ALL: [Self; 17] = [
         Self::Operation,
         Self::Kind,
@@ -75,11 +76,11 @@ impl Field {
         }
     }
 
-    pub fn named(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|field| field.name() == name)
     }
 
-    /// Whether its values are numbers, and not texts.
+    /// True if the field's values are numbers rather than strings.
     pub fn is_number(self) -> bool {
         matches!(
             self,
@@ -93,54 +94,57 @@ impl Field {
         )
     }
 
-    /// Its column. Those that depend on prices know none: the session of a query [puts them in](super::Prices::apply).
+    /// Returns the field's column. Price-dependent columns have no prices yet: the query session [fills them
+    /// in](super::ModelPrices::apply).
     pub fn column(self) -> Column {
         Column::Computed(self.computed())
     }
 
     pub(super) fn computed(self) -> ComputedColumn {
-        // Constants that take too long to make for each use.
-        static COLUMNS: [OnceLock<ComputedColumn>; Field::ALL.len()] = [const { OnceLock::new() }; Field::ALL.len()];
-        let make = || ComputedColumn::new(self.name(), formulas::of(self));
+        // The columns are constant, but too expensive to build on each use.
+        static COLUMNS: [OnceLock<ComputedColumn>; GenAiField::ALL.len()] =
+            [const { OnceLock::new() }; GenAiField::ALL.len()];
+        let build = || ComputedColumn::new(self.name(), formulas::for_field(self));
         COLUMNS
             .get(self as usize)
-            .map_or_else(make, |column| column.get_or_init(make).clone())
+            .map_or_else(build, |column| column.get_or_init(build).clone())
     }
 
-    /// The spans that have a value.
-    pub fn exists(self) -> Filter {
-        Filter::Test(self.column(), Predicate::Exists)
+    /// Matches spans that have a value for this field.
+    pub fn exists(self) -> SpanFilter {
+        SpanFilter::Test(self.column(), Predicate::Exists)
     }
 
-    /// The spans whose value is this text.
-    pub fn is(self, text: &str) -> Filter {
-        Filter::text_equals(self.column(), text)
+    /// Matches spans whose value equals `text`.
+    pub fn equals(self, text: &str) -> SpanFilter {
+        SpanFilter::text_equals(self.column(), text)
     }
 
-    /// Its value where whole traces are at hand. Clients of models seldom know their agent and conversation: a GenAI span that names
-    /// none has that of its nearest ancestor that does.
-    pub fn in_trace(self) -> Expr {
-        let own = Expr::from(self.column());
+    /// Returns the field's value for queries over whole traces. Model clients seldom know their agent and conversation,
+    /// so a GenAI span without one inherits it from its nearest ancestor that has one.
+    pub fn in_trace(self) -> SpanExpr {
+        let own_value = SpanExpr::from(self.column());
         if !matches!(self, Self::Agent | Self::Conversation) {
-            return own;
+            return own_value;
         }
-        let inherited = Expr::Related(Relation::Descendant, Box::new((self.exists(), own.clone())));
-        Expr::First(vec![own, Expr::when(Self::Operation.exists(), inherited)])
+        let inherited = SpanExpr::Related(SpanRelation::Descendant, Box::new((self.exists(), own_value.clone())));
+        SpanExpr::First(vec![own_value, SpanExpr::when(Self::Operation.exists(), inherited)])
     }
 }
 
-/// The spans that may have a [`Reading`](super::Reading), by their attributes alone.
-pub fn of_genai() -> Filter {
-    let operations = all(|dialect| dialect.operation).map(|(key, _)| key);
-    let keys = operations.chain(all(|dialect| dialect.conversation));
-    let has = |key| Filter::Test(Column::span(key), Predicate::Exists);
-    Filter::any(keys.map(has).collect())
+/// Matches the spans that may have a [`GenAiSpanInfo`](super::GenAiSpanInfo), based on their attribute keys alone.
+pub fn genai_span_filter() -> SpanFilter {
+    let operations = across_conventions(|convention| convention.operation).map(|(key, _)| key);
+    let keys = operations.chain(across_conventions(|convention| convention.conversation));
+    let has = |key| SpanFilter::Test(Column::span(key), Predicate::Exists);
+    SpanFilter::any(keys.map(has).collect())
 }
 
-/// The spans that name this conversation themselves.
-pub fn in_conversation(id: &str) -> Filter {
-    // By these, stores rule blocks out without reading them.
-    let keys = all(|dialect| dialect.conversation).chain(all(|dialect| dialect.session));
-    let names_it = keys.map(|key| Filter::text_equals(Column::span(key), id));
-    Filter::any(names_it.collect()).and(Field::Conversation.is(id))
+/// Matches the spans that carry this conversation id themselves.
+pub fn conversation_filter(id: &str) -> SpanFilter {
+    // These plain attribute conditions let storage skip blocks without reading them.
+    let keys = across_conventions(|convention| convention.conversation)
+        .chain(across_conventions(|convention| convention.session));
+    let key_filters = keys.map(|key| SpanFilter::text_equals(Column::span(key), id));
+    SpanFilter::any(key_filters.collect()).and(GenAiField::Conversation.equals(id))
 }

@@ -1,25 +1,25 @@
-//! One reading of the spans of language models, tools and agents, however an instrumentation names their attributes. It knows no query
-//! language and no HTTP.
+//! A unified view of LLM, tool and agent spans, independent of how each instrumentation names its attributes. This
+//! module does not depend on HTTP or on any query language.
 //!
-//! | What | Where |
+//! | Topic | Modules |
 //! |---|---|
-//! | what each instrumentation calls what | `dialects` |
-//! | the fields that are made of that, as computed columns of plans | `field`, `formulas` |
-//! | what tokens cost | `prices` |
-//! | the same of one span at hand, and sums of some | `reading` |
-//! | what was said, and what tools took and gave | [`messages`] |
+//! | Attribute names of each instrumentation | `conventions` |
+//! | The fields derived from them, as computed columns in query plans | `field`, `formulas` |
+//! | Token prices | `prices` |
+//! | The same fields for a span in memory, and totals over spans | `span_info` |
+//! | Messages, tool arguments and tool results | [`messages`] |
 //!
-//! Storage nodes and [`Reading`] compute the same columns: so pages and queries cannot disagree.
+//! Storage nodes and [`GenAiSpanInfo`] evaluate the same computed columns, so the web UI and queries cannot disagree.
 
-mod dialects;
+mod conventions;
 mod field;
 mod formulas;
 pub mod messages;
 mod prices;
-mod reading;
+mod span_info;
 #[cfg(test)]
 mod tests;
 
-pub use field::{Field, PREFIX, in_conversation, of_genai};
-pub use prices::{Prices, PricesConfig};
-pub use reading::{Reading, Role, Tokens, Usage};
+pub use field::{GenAiField, PREFIX, conversation_filter, genai_span_filter};
+pub use prices::{ModelPrices, PricesConfig};
+pub use span_info::{GenAiRole, GenAiSpanInfo, GenAiUsage, TokenCounts};

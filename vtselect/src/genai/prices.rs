@@ -1,11 +1,12 @@
-//! What tokens cost: the file of `--prices.config`. Nothing of it is stored, so a changed price holds for all spans at once.
+//! Token prices from the `--prices.config` file. Costs are never stored, so a price change applies to all spans
+//! immediately.
 
-use super::Field;
-use super::formulas::{self, DOLLARS, Rates};
+use super::GenAiField;
+use super::formulas::{self, DEFAULT_CURRENCY, TokenRates};
 use clap::Args;
 use common::date::Date;
-use common::query::{Column, ComputedColumn, Expr, Filter, Plan, Predicate, SpanField};
-use common::reload::Reloaded;
+use common::query::{Column, ComputedColumn, Predicate, QueryPlan, SpanExpr, SpanField, SpanFilter};
+use common::reload::HotReloaded;
 use common::text;
 use common::time::NANOS_PER_DAY;
 use common::value::AttrValue;
@@ -16,13 +17,14 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// All prices travel with each plan that asks for a cost, and a call's model is compared with one after the other.
-const MOST_ENTRIES: usize = 1_000;
+/// Limited because all prices are sent with each plan that uses a cost, and a call's model is matched against them one
+/// by one.
+const MAX_PRICE_ENTRIES: usize = 1_000;
 
-/// Of a million tokens, in any currency.
-const HIGHEST_PRICE: f64 = 1e9;
+/// Maximum price of a million tokens, in any currency.
+const MAX_PRICE: f64 = 1e9;
 
-/// The flag for prices.
+/// Command-line flags for LLM prices.
 #[derive(Args, Clone, PartialEq, Debug, Default)]
 pub struct PricesConfig {
     /// TOML file with LLM prices, used to compute the cost of model calls. The file is reloaded when it changes. Default: none, so
@@ -32,29 +34,29 @@ pub struct PricesConfig {
 }
 
 impl PricesConfig {
-    /// Reads the file, if one is given. To be called within a runtime.
+    /// Reads the file, if one is configured, and watches it for changes. Must be called within a Tokio runtime.
     ///
     /// # Errors
-    /// When it cannot be read, or something in it is wrong.
-    pub fn watch(&self) -> io::Result<Reloaded<Prices>> {
+    /// Returns an error if the file cannot be read or is invalid.
+    pub fn watch(&self) -> io::Result<HotReloaded<ModelPrices>> {
         let Some(path) = self.prices_config.clone() else {
-            return Ok(Prices::default().into());
+            return Ok(ModelPrices::default().into());
         };
-        Reloaded::watch("prices", vec![path.clone()], move || read(&path))
+        HotReloaded::watch("prices", vec![path.clone()], move || read_prices(&path))
     }
 }
 
-fn read(path: &Path) -> io::Result<Prices> {
-    let bad = |kind, reason: &dyn std::fmt::Display| {
+fn read_prices(path: &Path) -> io::Result<ModelPrices> {
+    let config_error = |kind, reason: &dyn std::fmt::Display| {
         io::Error::new(kind, format!("invalid --prices.config {}: {reason}", path.display()))
     };
-    let text = text::read(path).map_err(|error| bad(error.kind(), &error))?;
-    Prices::parse(&text).map_err(|reason| bad(io::ErrorKind::InvalidData, &reason))
+    let text = text::read(path).map_err(|error| config_error(error.kind(), &error))?;
+    ModelPrices::parse(&text).map_err(|reason| config_error(io::ErrorKind::InvalidData, &reason))
 }
 
-/// The prices of models, as the columns that depend on them.
+/// The prices of models, in the form of the computed columns that depend on them.
 #[derive(Clone, Debug)]
-pub struct Prices {
+pub struct ModelPrices {
     currency: Arc<str>,
     columns: Vec<ComputedColumn>,
 }
@@ -67,13 +69,13 @@ struct PriceFile {
     models: Vec<ModelPrice>,
 }
 
-/// Prices are those of a million tokens.
+/// One `[[model]]` entry. Prices are per million tokens.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ModelPrice {
     #[serde(rename = "match")]
     pattern: String,
-    /// A day, with or without quotes
+    /// The first date on which the prices apply, with or without quotes
     from: Option<toml::Value>,
     input: f64,
     cache_read: Option<f64>,
@@ -82,92 +84,100 @@ struct ModelPrice {
 }
 
 /// No prices.
-impl Default for Prices {
+impl Default for ModelPrices {
     fn default() -> Self {
         Self {
-            currency: DOLLARS.into(),
+            currency: DEFAULT_CURRENCY.into(),
             columns: Vec::new(),
         }
     }
 }
 
-impl Prices {
+impl ModelPrices {
+    /// Parses a price file.
+    ///
     /// # Errors
-    /// With what is wrong in the file, and where.
+    /// Returns a message that says what is invalid and where.
     pub fn parse(text: &str) -> Result<Self, String> {
         let file: PriceFile = toml::from_str(text).map_err(|error| text::toml_error(text, &error))?;
-        let currency = file.currency.as_deref().unwrap_or(DOLLARS);
+        let currency = file.currency.as_deref().unwrap_or(DEFAULT_CURRENCY);
         if currency.len() != 3 || !currency.bytes().all(|letter| letter.is_ascii_uppercase()) {
             return Err(format!(
                 "currency: expected three capital letters, such as \"USD\" or \"EUR\", got {currency:?}"
             ));
         }
-        let models = in_order(&file.models)?;
-        let rates = Rates {
+        let models = sort_by_precedence(&file.models)?;
+        let rates = TokenRates {
             input: rate(&models, |model| Some(model.input)),
             cache_read: rate(&models, |model| model.cache_read.or(Some(model.input))),
             cache_write: rate(&models, |model| model.cache_write.or(Some(model.input))),
             output: rate(&models, |model| model.output),
         };
         let columns = vec![
-            ComputedColumn::new(Field::Cost.name(), formulas::cost(currency, Some(rates))),
-            ComputedColumn::new(Field::Currency.name(), formulas::currency(currency)),
+            ComputedColumn::new(GenAiField::Cost.name(), formulas::cost(currency, Some(rates))),
+            ComputedColumn::new(GenAiField::Currency.name(), formulas::currency(currency)),
         ];
         let currency = currency.into();
         Ok(Self { currency, columns })
     }
 
-    /// That of all costs, such as `USD`.
+    /// Returns the currency of all costs, such as `USD`.
     pub fn currency(&self) -> &str {
         &self.currency
     }
 
-    /// The column of a field at these prices.
-    pub fn column(&self, field: Field) -> ComputedColumn {
-        self.own(field.name()).cloned().unwrap_or_else(|| field.computed())
+    /// Returns the column of a field, using these prices.
+    pub fn column(&self, field: GenAiField) -> ComputedColumn {
+        self.priced_column(field.name())
+            .cloned()
+            .unwrap_or_else(|| field.computed())
     }
 
-    /// Has a plan compute with these prices.
-    pub fn apply(&self, plan: &mut Plan) {
-        plan.each_column_mut(&mut |column| {
-            if let Column::Computed(asked) = column
-                && let Some(priced) = self.own(asked.name())
+    /// Replaces the price-dependent columns of a plan with ones that use these prices.
+    pub fn apply(&self, plan: &mut QueryPlan) {
+        plan.for_each_column_mut(&mut |column| {
+            if let Column::Computed(computed) = column
+                && let Some(priced) = self.priced_column(computed.name())
             {
-                asked.clone_from(priced);
+                computed.clone_from(priced);
             }
         });
     }
 
-    fn own(&self, name: &str) -> Option<&ComputedColumn> {
+    fn priced_column(&self, name: &str) -> Option<&ComputedColumn> {
         self.columns.iter().find(|column| column.name() == name)
     }
 }
 
-/// The entries with their first days, in the order in which they are tried: the longest pattern first, and of one pattern the latest
-/// day. So `big*` does not price `big-mini` only because it stands above `big-mini*`.
-fn in_order(models: &[ModelPrice]) -> Result<Vec<(&ModelPrice, Option<Date>)>, String> {
-    if models.len() > MOST_ENTRIES {
-        return Err(format!("{} entries exceed the limit of {MOST_ENTRIES}", models.len()));
+/// Validates the entries and returns them with their start dates, in matching order: longest pattern first, and for the
+/// same pattern the latest date first. This way `big*` does not price `big-mini` just because it is listed above
+/// `big-mini*`.
+fn sort_by_precedence(models: &[ModelPrice]) -> Result<Vec<(&ModelPrice, Option<Date>)>, String> {
+    if models.len() > MAX_PRICE_ENTRIES {
+        return Err(format!(
+            "{} entries exceed the limit of {MAX_PRICE_ENTRIES}",
+            models.len()
+        ));
     }
     let (mut ordered, mut seen) = (Vec::with_capacity(models.len()), BTreeSet::new());
     for (number, model) in (1..).zip(models) {
-        let of = |reason: &str| format!("[[model]] {number} (match = {:?}): {reason}", model.pattern);
-        model.check().map_err(|reason| of(&reason))?;
-        let from = model.first_day().map_err(|reason| of(&reason))?;
+        let entry_error = |reason: &str| format!("[[model]] {number} (match = {:?}): {reason}", model.pattern);
+        model.validate().map_err(|reason| entry_error(&reason))?;
+        let from = model.first_day().map_err(|reason| entry_error(&reason))?;
         if !seen.insert((&model.pattern, from)) {
-            return Err(of("an earlier entry has the same match and from"));
+            return Err(entry_error("an earlier entry has the same match and from"));
         }
         ordered.push((model, from));
     }
     ordered.sort_by_key(|(model, from)| {
-        let letters = model.pattern.chars().filter(|letter| *letter != '*').count();
-        (Reverse(letters), model.pattern.contains('*'), Reverse(*from))
+        let literal_chars = model.pattern.chars().filter(|letter| *letter != '*').count();
+        (Reverse(literal_chars), model.pattern.contains('*'), Reverse(*from))
     });
     Ok(ordered)
 }
 
 impl ModelPrice {
-    fn check(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), String> {
         let pattern = &self.pattern;
         if pattern.is_empty() || pattern.trim() != pattern {
             return Err("match must not be empty, and must not begin or end with a space".to_owned());
@@ -182,10 +192,8 @@ impl ModelPrice {
             ("output", self.output),
         ];
         for (key, price) in prices {
-            if let Some(price) = price.filter(|price| !(0.0..=HIGHEST_PRICE).contains(price)) {
-                return Err(format!(
-                    "{key}: expected a price from 0 to {HIGHEST_PRICE}, got {price}"
-                ));
+            if let Some(price) = price.filter(|price| !(0.0..=MAX_PRICE).contains(price)) {
+                return Err(format!("{key}: expected a price from 0 to {MAX_PRICE}, got {price}"));
             }
         }
         Ok(())
@@ -202,21 +210,21 @@ impl ModelPrice {
     }
 }
 
-/// One price of the first entry that holds for a span.
-fn rate(models: &[(&ModelPrice, Option<Date>)], price: fn(&ModelPrice) -> Option<f64>) -> Expr {
+/// Returns an expression for one price of the first entry that matches a span.
+fn rate(models: &[(&ModelPrice, Option<Date>)], price: fn(&ModelPrice) -> Option<f64>) -> SpanExpr {
     let case = |(model, from): &(&ModelPrice, Option<Date>)| {
-        // An entry without this price has a value that is no number: the next entry must not stand in for it.
-        let price = Expr::Value(price(model).map_or(AttrValue::Empty, AttrValue::Double));
+        // An entry without this price yields a non-numeric value, so that the next entry is not used as a fallback.
+        let price = SpanExpr::Value(price(model).map_or(AttrValue::Empty, AttrValue::Double));
         let price = match from {
-            Some(day) => Expr::when(since(*day), price),
+            Some(day) => SpanExpr::when(starts_on_or_after(*day), price),
             None => price,
         };
         (Arc::from(model.pattern.as_str()), price)
     };
-    Expr::by_text(formulas::model_names(), models.iter().map(case).collect())
+    SpanExpr::by_text(formulas::model_names(), models.iter().map(case).collect())
 }
 
-fn since(day: Date) -> Filter {
+fn starts_on_or_after(day: Date) -> SpanFilter {
     let (min, max) = (i128::from(day.0) * i128::from(NANOS_PER_DAY), u64::MAX.into());
-    Filter::Test(Column::Field(SpanField::Start), Predicate::Int { min, max })
+    SpanFilter::Test(Column::Field(SpanField::Start), Predicate::Int { min, max })
 }

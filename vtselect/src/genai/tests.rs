@@ -1,16 +1,16 @@
-//! What spans of each dialect come to, and what prices make of that.
+//! Tests of the GenAI fields in each convention, and of cost calculation.
 
-use super::dialects::{DIALECTS, Dialect};
+use super::conventions::{CONVENTIONS, GenAiConvention};
 use super::*;
 use common::query::eval::matches;
-use common::span::{Event, Span, SpanKind, StatusCode};
+use common::span::{Span, SpanEvent, SpanKind, StatusCode};
 use common::time::{NANOS_PER_DAY, UnixNanos};
 use common::value::{AttrValue, Attribute};
 
 /// 2026-10-01
 const OCTOBER: u64 = 20_727 * NANOS_PER_DAY;
 
-/// A span of `key=value` pairs. Values are numbers where they look so.
+/// Builds a span from `key=value` pairs. Values that parse as numbers become numbers.
 fn span(pairs: &str) -> Span {
     let attribute = |pair: &str| {
         let (key, text) = pair.split_once('=').unwrap();
@@ -24,24 +24,26 @@ fn span(pairs: &str) -> Span {
     }
 }
 
-fn read(pairs: &str) -> Reading {
-    Reading::of(&span(pairs), &Prices::default()).unwrap()
+fn span_info(pairs: &str) -> GenAiSpanInfo {
+    GenAiSpanInfo::from_span(&span(pairs), &ModelPrices::default()).unwrap()
 }
 
-fn chat(model: &str, more: &str) -> Span {
+fn chat(model: &str, extra_pairs: &str) -> Span {
     span(&format!(
-        "gen_ai.operation.name=chat gen_ai.request.model={model} {more}"
+        "gen_ai.operation.name=chat gen_ai.request.model={model} {extra_pairs}"
     ))
 }
 
 fn cost(prices: &str, span: &Span) -> Option<f64> {
-    Reading::of(span, &Prices::parse(prices).unwrap()).unwrap().cost
+    GenAiSpanInfo::from_span(span, &ModelPrices::parse(prices).unwrap())
+        .unwrap()
+        .cost
 }
 
-const MILLION: &str = "gen_ai.usage.input_tokens=1000000";
+const MILLION_INPUT_TOKENS: &str = "gen_ai.usage.input_tokens=1000000";
 
 #[test]
-fn all_dialects_read_alike() {
+fn all_conventions_yield_the_same_fields() {
     let calls = [
         "gen_ai.operation.name=chat gen_ai.provider.name=p gen_ai.request.model=m gen_ai.usage.input_tokens=90 \
          gen_ai.usage.cache_read.input_tokens=50 gen_ai.usage.cache_write.input_tokens=10 gen_ai.usage.output_tokens=20 \
@@ -52,49 +54,53 @@ fn all_dialects_read_alike() {
         "openinference.span.kind=LLM llm.system=p llm.model_name=m llm.token_count.prompt=90 llm.token_count.completion=20 \
          llm.token_count.prompt_details.cache_read=50 llm.token_count.prompt_details.cache_write=10 \
          llm.token_count.completion_details.reasoning=8 session.id=c",
-        // Two names for one number, an input without the cache, and a sub-agent's own conversation
+        // Two keys for one count, an input count that excludes the cache, and a sub-agent's own conversation id
         "gen_ai.operation.name=chat gen_ai.provider.name= gen_ai.system=p gen_ai.request.model=m gen_ai.usage.input_tokens=30 \
          gen_ai.usage.prompt_tokens=30 gen_ai.usage.cache_read.input_tokens=50 gen_ai.usage.cache_creation.input_tokens=10 \
          gen_ai.usage.output_tokens=20 gen_ai.usage.reasoning_tokens=8 gen_ai.conversation.id=own pydantic_ai.root_conversation_id=c",
     ];
-    let expected = Reading {
-        role: Role::Model,
+    let expected = GenAiSpanInfo {
+        role: GenAiRole::Model,
         operation: Some("chat".into()),
         provider: Some("p".into()),
         model: Some("m".into()),
         request_model: Some("m".into()),
         conversation: Some("c".into()),
-        tokens: Tokens {
+        tokens: TokenCounts {
             input: Some(90),
             cached: Some(50),
             written: Some(10),
             output: Some(20),
             reasoning: Some(8),
         },
-        ..Reading::default()
+        ..GenAiSpanInfo::default()
     };
     for call in calls {
-        assert_eq!(read(call), expected, "{call}");
-        let holds = |filter: common::query::Filter| matches(&filter.compile().unwrap(), &span(call));
-        assert!(holds(of_genai()) && holds(in_conversation("c")) && !holds(in_conversation("own")));
+        assert_eq!(span_info(call), expected, "{call}");
+        let is_match = |filter: common::query::SpanFilter| matches(&filter.compile().unwrap(), &span(call));
+        assert!(
+            is_match(genai_span_filter())
+                && is_match(conversation_filter("c"))
+                && !is_match(conversation_filter("own"))
+        );
     }
     for tool in [
         "gen_ai.operation.name=execute_tool gen_ai.tool.name=t",
         "traceloop.span.kind=tool traceloop.entity.name=t",
         "openinference.span.kind=TOOL tool.name=t",
     ] {
-        let reading = read(tool);
+        let info = span_info(tool);
         assert_eq!(
-            (reading.role, reading.tool, reading.agent),
-            (Role::Tool, Some("t".into()), None)
+            (info.role, info.tool, info.agent),
+            (GenAiRole::Tool, Some("t".into()), None)
         );
     }
-    let of_browser = span("session.id=c tool.name=t error.type=500");
-    assert_eq!(Reading::of(&of_browser, &Prices::default()), None);
+    let browser_span = span("session.id=c tool.name=t error.type=500");
+    assert_eq!(GenAiSpanInfo::from_span(&browser_span, &ModelPrices::default()), None);
 }
 
 #[test]
-fn no_token_counts_twice_and_nonsense_does_not_count() {
+fn tokens_are_counted_once_and_invalid_values_are_ignored() {
     let tokens = "gen_ai.usage.input_tokens=100 gen_ai.usage.output_tokens=5";
     let spans = [
         span(&format!(
@@ -116,43 +122,43 @@ fn no_token_counts_twice_and_nonsense_does_not_count() {
             ..span("openinference.span.kind=TOOL")
         },
     ];
-    let expected = Usage {
+    let expected = GenAiUsage {
         model_calls: 2,
         unpriced_calls: 1,
         tool_calls: 3,
         failed_tool_calls: 2,
-        tokens: Tokens {
+        tokens: TokenCounts {
             input: Some(100),
             output: Some(5),
-            ..Tokens::default()
+            ..TokenCounts::default()
         },
         cost: None,
     };
-    assert_eq!(Usage::of(&spans, &Prices::default()), expected);
+    assert_eq!(GenAiUsage::from_spans(&spans, &ModelPrices::default()), expected);
 }
 
 #[test]
-fn the_first_token_is_told_by_an_attribute_or_by_the_first_event() {
+fn time_to_first_token_comes_from_an_attribute_or_the_first_event() {
     let with_event = |name: &str| {
-        let event = Event {
+        let event = SpanEvent {
             name: name.into(),
             time: UnixNanos(OCTOBER + 250_000_000),
-            ..Event::default()
+            ..SpanEvent::default()
         };
         let events = vec![event];
-        let reading = Reading::of(
+        let info = GenAiSpanInfo::from_span(
             &Span {
                 events,
                 ..chat("m", "")
             },
-            &Prices::default(),
+            &ModelPrices::default(),
         );
-        reading.unwrap().first_token_seconds
+        info.unwrap().first_token_seconds
     };
     assert_eq!(with_event("First Token Stream Event"), Some(0.25));
     assert_eq!(with_event("exception"), None);
-    let told = read("gen_ai.operation.name=chat gen_ai.response.time_to_first_chunk=0.5");
-    assert_eq!(told.first_token_seconds, Some(0.5));
+    let from_attribute = span_info("gen_ai.operation.name=chat gen_ai.response.time_to_first_chunk=0.5");
+    assert_eq!(from_attribute.first_token_seconds, Some(0.5));
 }
 
 #[test]
@@ -169,7 +175,7 @@ fn each_token_has_one_price() {
 }
 
 #[test]
-fn the_longest_pattern_and_the_latest_day_count() {
+fn longest_pattern_and_latest_date_take_precedence() {
     let prices = "model = [
         { match = 'big*', input = 1 },
         { match = 'big*', input = 2, from = 2026-10-01 },
@@ -178,62 +184,74 @@ fn the_longest_pattern_and_the_latest_day_count() {
         { match = 'big-mini', input = 5 },
         { match = 'new', input = 6, from = '2026-10-02' },
     ]";
-    let at = |model: &str, start| {
+    let cost_at = |model: &str, start| {
         let start = UnixNanos(start);
         cost(
             prices,
             &Span {
                 start,
-                ..chat(model, MILLION)
+                ..chat(model, MILLION_INPUT_TOKENS)
             },
         )
     };
     let days = [OCTOBER - 1, OCTOBER, OCTOBER + NANOS_PER_DAY];
-    assert_eq!(days.map(|start| at("big-1", start)), [1.0, 2.0, 3.0].map(Some));
-    assert_eq!(days.map(|start| at("new", start)), [None, None, Some(6.0)]);
+    assert_eq!(days.map(|start| cost_at("big-1", start)), [1.0, 2.0, 3.0].map(Some));
+    assert_eq!(days.map(|start| cost_at("new", start)), [None, None, Some(6.0)]);
     assert_eq!(
-        [at("big-mini-1", OCTOBER), at("big-mini", OCTOBER)],
+        [cost_at("big-mini-1", OCTOBER), cost_at("big-mini", OCTOBER)],
         [4.0, 5.0].map(Some)
     );
-    let answered = |model: &str| {
+    let cost_with_response_model = |model: &str| {
         cost(
             prices,
-            &chat("big-mini", &format!("{MILLION} gen_ai.response.model={model}")),
+            &chat(
+                "big-mini",
+                &format!("{MILLION_INPUT_TOKENS} gen_ai.response.model={model}"),
+            ),
         )
     };
-    assert_eq!([answered("big-1"), answered("other")], [2.0, 5.0].map(Some));
+    assert_eq!(
+        [cost_with_response_model("big-1"), cost_with_response_model("other")],
+        [2.0, 5.0].map(Some)
+    );
 }
 
 #[test]
-fn what_is_unknown_has_no_cost() {
+fn calls_with_unknown_prices_or_tokens_have_no_cost() {
     let prices = "model = [{ match = 'embed', input = 1 }, { match = 'e*', input = 1, output = 1 }, { match = 'free', input = 0 }]";
-    assert_eq!(cost(prices, &chat("other", MILLION)), None);
+    assert_eq!(cost(prices, &chat("other", MILLION_INPUT_TOKENS)), None);
     assert_eq!(cost(prices, &chat("embed", "")), None);
-    assert_eq!(cost(prices, &chat("embed", MILLION)), Some(1.0));
-    let answering = chat("embed", &format!("{MILLION} gen_ai.usage.output_tokens=1"));
-    assert_eq!(cost(prices, &answering), None);
-    assert_eq!(cost(prices, &chat("free", MILLION)), Some(0.0));
+    assert_eq!(cost(prices, &chat("embed", MILLION_INPUT_TOKENS)), Some(1.0));
+    let with_output = chat("embed", &format!("{MILLION_INPUT_TOKENS} gen_ai.usage.output_tokens=1"));
+    assert_eq!(cost(prices, &with_output), None);
+    assert_eq!(cost(prices, &chat("free", MILLION_INPUT_TOKENS)), Some(0.0));
 }
 
 #[test]
-fn a_stated_cost_wins_if_it_is_in_the_currency() {
-    let stated = |currency: &str, pairs: &str| {
+fn reported_cost_wins_if_it_is_in_the_configured_currency() {
+    let reported = |currency: &str, pairs: &str| {
         let prices = format!("currency = '{currency}'\nmodel = [{{ match = 'm', input = 1 }}]");
-        cost(&prices, &chat("m", &format!("{MILLION} {pairs}")))
+        cost(&prices, &chat("m", &format!("{MILLION_INPUT_TOKENS} {pairs}")))
     };
     let in_euros = "gen_ai.usage.cost.amount=7 gen_ai.usage.cost.currency=EUR";
-    assert_eq!([stated("EUR", in_euros), stated("USD", in_euros)], [7.0, 1.0].map(Some));
+    assert_eq!(
+        [reported("EUR", in_euros), reported("USD", in_euros)],
+        [7.0, 1.0].map(Some)
+    );
     let in_dollars = "operation.cost=0.5";
     assert_eq!(
-        [stated("EUR", in_dollars), stated("USD", in_dollars)],
+        [reported("EUR", in_dollars), reported("USD", in_dollars)],
         [1.0, 0.5].map(Some)
     );
-    assert_eq!(stated("USD", "gen_ai.usage.cost=0"), Some(1.0));
-    assert_eq!(read("openinference.span.kind=LLM llm.cost.total=0.25").cost, Some(0.25));
+    assert_eq!(reported("USD", "gen_ai.usage.cost=0"), Some(1.0));
+    assert_eq!(
+        span_info("openinference.span.kind=LLM llm.cost.total=0.25").cost,
+        Some(0.25)
+    );
 }
 
 #[test]
-fn mistakes_in_prices_are_named() {
+fn invalid_price_files_produce_specific_errors() {
     for (text, expected) in [
         ("currency = '$'", "three capital letters"),
         ("[[models]]", "models"),
@@ -255,46 +273,51 @@ fn mistakes_in_prices_are_named() {
             "2 (match = \"m\"): an earlier entry",
         ),
     ] {
-        let error = Prices::parse(text).unwrap_err();
+        let error = ModelPrices::parse(text).unwrap_err();
         assert!(error.contains(expected), "{text}: {error}");
     }
 }
 
 #[test]
-fn the_manual_has_each_field_and_each_key() {
+fn manual_documents_every_field_and_key() {
     let manual = std::fs::read_to_string(concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/../docs/query/llm-observability.md"
     ))
     .unwrap();
-    for (place, field) in Field::ALL.into_iter().enumerate() {
-        assert_eq!(field as usize, place);
+    for (index, field) in GenAiField::ALL.into_iter().enumerate() {
+        assert_eq!(field as usize, index);
         assert!(manual.contains(&format!("`{}`", field.name())), "{field:?}");
     }
-    for key in DIALECTS.iter().flat_map(keys) {
+    for key in CONVENTIONS.iter().flat_map(keys) {
         assert!(manual.contains(&format!("`{key}`")), "{key}");
     }
 }
 
-fn keys(of: &Dialect) -> Vec<&'static str> {
+fn keys(convention: &GenAiConvention) -> Vec<&'static str> {
     let names = [
-        of.provider,
-        of.request_model,
-        of.response_model,
-        of.tool,
-        of.agent,
-        of.entity,
+        convention.provider,
+        convention.request_model,
+        convention.response_model,
+        convention.tool,
+        convention.agent,
+        convention.entity,
     ];
     let tokens = [
-        of.input_tokens,
-        of.cached_tokens,
-        of.written_tokens,
-        of.output_tokens,
-        of.reasoning_tokens,
+        convention.input_tokens,
+        convention.cached_tokens,
+        convention.written_tokens,
+        convention.output_tokens,
+        convention.reasoning_tokens,
     ];
-    let rest = [of.first_token, of.first_token_event, of.conversation, of.session];
+    let rest = [
+        convention.first_token,
+        convention.first_token_event,
+        convention.conversation,
+        convention.session,
+    ];
     let mut keys = [names.concat(), tokens.concat(), rest.concat()].concat();
-    keys.extend(of.operation.iter().map(|(key, _)| key));
-    keys.extend(of.cost.iter().map(|(key, _)| key));
+    keys.extend(convention.operation.iter().map(|(key, _)| key));
+    keys.extend(convention.cost.iter().map(|(key, _)| key));
     keys
 }

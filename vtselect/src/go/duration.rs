@@ -1,6 +1,6 @@
-//! Durations as Go writes them (`time.ParseDuration`, `Duration.String`): `1m30s`, `4.5us`, `300ms`.
+//! Parses and formats durations in Go's syntax (`time.ParseDuration`, `Duration.String`): `1m30s`, `4.5us`, `300ms`.
 
-/// A text that is not a duration.
+/// The input is not a valid duration.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("expected a duration such as 1.2s, 300ms or 1m30s, got {0:?}")]
 pub(crate) struct DurationError(String);
@@ -16,13 +16,14 @@ const UNITS: [(&str, i128); 8] = [
     ("h", 3_600_000_000_000),
 ];
 
-/// Nanoseconds: numbers with a unit each, of one sign; fractions of a nanosecond are dropped.
+/// Parses a duration into nanoseconds. The input is an optional sign followed by numbers that each have a unit.
+/// Fractions of a nanosecond are dropped.
 pub(crate) fn parse(text: &str) -> Result<i64, DurationError> {
-    let nanos = read(text).and_then(|nanos| i64::try_from(nanos).ok());
+    let nanos = parse_nanos(text).and_then(|nanos| i64::try_from(nanos).ok());
     nanos.ok_or_else(|| DurationError(text.chars().take(80).collect()))
 }
 
-fn read(text: &str) -> Option<i128> {
+fn parse_nanos(text: &str) -> Option<i128> {
     let (negative, mut rest) = match text.strip_prefix('-') {
         Some(rest) => (true, rest),
         None => (false, text.strip_prefix('+').unwrap_or(text)),
@@ -44,14 +45,14 @@ fn read(text: &str) -> Option<i128> {
             .unwrap_or(tail.len());
         let (unit, tail) = tail.split_at_checked(unit_end)?;
         let (_, scale) = UNITS.iter().find(|(name, _)| *name == unit)?;
-        total = total.checked_add(scaled(number, *scale)?)?;
+        total = total.checked_add(parse_scaled(number, *scale)?)?;
         rest = tail;
     }
     Some(if negative { -total } else { total })
 }
 
-/// A decimal number of at most 18 digits on either side of the point, times `scale`.
-fn scaled(number: &str, scale: i128) -> Option<i128> {
+/// Parses a decimal number with at most 18 digits on either side of the point, and multiplies it by `scale`.
+fn parse_scaled(number: &str, scale: i128) -> Option<i128> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     if (whole.is_empty() && fraction.is_empty()) || fraction.contains('.') {
         return None;
@@ -68,7 +69,7 @@ fn scaled(number: &str, scale: i128) -> Option<i128> {
     Some(digits(whole)? * scale + digits(fraction)? * scale / 10i128.pow(places))
 }
 
-/// The shortest text of a duration: `1.5s`, `2m0.25s`, `100µs`, `0s`.
+/// Formats a duration in its shortest form: `1.5s`, `2m0.25s`, `100µs`, `0s`.
 pub(crate) fn format(nanos: i64) -> String {
     let sign = if nanos < 0 { "-" } else { "" };
     let nanos = nanos.unsigned_abs();
@@ -81,10 +82,10 @@ pub(crate) fn format(nanos: i64) -> String {
             1_000..1_000_000 => ("µs", 1_000),
             _ => ("ms", 1_000_000),
         };
-        return format!("{sign}{}{unit}", decimal(nanos, scale));
+        return format!("{sign}{}{unit}", format_decimal(nanos, scale));
     }
     let (minutes, rest) = (nanos / 60_000_000_000, nanos % 60_000_000_000);
-    let seconds = decimal(rest, 1_000_000_000);
+    let seconds = format_decimal(rest, 1_000_000_000);
     match (minutes / 60, minutes % 60) {
         (0, 0) => format!("{sign}{seconds}s"),
         (0, minutes) => format!("{sign}{minutes}m{seconds}s"),
@@ -92,8 +93,8 @@ pub(crate) fn format(nanos: i64) -> String {
     }
 }
 
-/// `nanos / scale` without trailing zeros.
-fn decimal(nanos: u64, scale: u64) -> String {
+/// Formats `nanos / scale` without trailing zeros.
+fn format_decimal(nanos: u64, scale: u64) -> String {
     let (whole, fraction) = (nanos / scale, nanos % scale);
     if fraction == 0 {
         return whole.to_string();
@@ -109,7 +110,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn reads_what_go_reads() {
+    fn parsing_matches_go() {
         for (text, nanos) in [
             ("0", 0),
             ("4500ns", 4_500),
@@ -145,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn prints_what_go_prints() {
+    fn formatting_matches_go() {
         for (nanos, text) in [
             (0, "0s"),
             (1, "1ns"),
@@ -162,7 +163,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_printed_reads_back(nanos in any::<i64>()) {
+        fn formatted_durations_round_trip(nanos in any::<i64>()) {
             prop_assume!(nanos > i64::MIN);
             prop_assert_eq!(parse(&format(nanos)), Ok(nanos));
         }

@@ -1,13 +1,13 @@
-//! Reads logfmt, `a=b c="d e"`.
+//! Parser for logfmt: `a=b c="d e"`.
 
 use super::quote::unquote_prefix;
 
-/// The fields of a text. A word without `=` is a field with an empty value. What follows a quoted value without a space
-/// is dropped.
-pub fn read(text: &str) -> Vec<(String, String)> {
+/// Parses `text` into name-value pairs. A word without `=` is a field with an empty value. If a quoted value is not
+/// followed by a space, the rest of the input is dropped.
+pub fn parse(text: &str) -> Vec<(String, String)> {
     let mut fields = Vec::new();
     let mut rest = text;
-    while let Some((field, tail)) = field(rest) {
+    while let Some((field, tail)) = next_field(rest) {
         if !(field.0.is_empty() && field.1.is_empty()) {
             fields.push(field);
         }
@@ -16,8 +16,8 @@ pub fn read(text: &str) -> Vec<(String, String)> {
     fields
 }
 
-/// The field that the text starts with, and what follows it; `None` at the end of the text.
-fn field(text: &str) -> Option<((String, String), &str)> {
+/// Parses the first field and returns it with the remaining input, or `None` at the end of the input.
+fn next_field(text: &str) -> Option<((String, String), &str)> {
     if text.is_empty() {
         return None;
     }
@@ -27,7 +27,7 @@ fn field(text: &str) -> Option<((String, String), &str)> {
     let Some(value) = tail.strip_prefix('=') else {
         return Some(((name, String::new()), tail.get(1..).unwrap_or("")));
     };
-    if let Some((unquoted, length)) = quoted(value) {
+    if let Some((unquoted, length)) = parse_quoted(value) {
         let tail = value.get(length..).and_then(|tail| tail.strip_prefix(' '));
         return Some(((name, unquoted), tail.unwrap_or("")));
     }
@@ -35,8 +35,8 @@ fn field(text: &str) -> Option<((String, String), &str)> {
     Some(((name, value.to_owned()), tail))
 }
 
-/// The string in `"..."` or backquotes that the text starts with, and the length of its text.
-pub(crate) fn quoted(text: &str) -> Option<(String, usize)> {
+/// Parses a leading string in double quotes or backquotes. Returns its value and the number of input bytes consumed.
+pub(crate) fn parse_quoted(text: &str) -> Option<(String, usize)> {
     text.starts_with(['"', '`']).then(|| unquote_prefix(text)).flatten()
 }
 
@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     fn round_trip(text: &str) -> String {
-        let fields = read(text);
+        let fields = parse(text);
         fields.iter().map(|(n, v)| format!("{n}={v};")).collect()
     }
 

@@ -1,4 +1,4 @@
-//! Values in texts as Go writes them: clients and query languages of several APIs come from there.
+//! Text formats from Go, in which the clients and query languages of several APIs originate.
 
 pub(crate) mod duration;
 pub(crate) mod logfmt;

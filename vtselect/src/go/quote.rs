@@ -1,7 +1,7 @@
-//! Quoted strings as Go reads them, and with single quotes.
+//! Parses quoted strings by Go's rules, extended with single-quoted strings.
 
-/// The string that `s` starts with, in double quotes, single quotes or backquotes, and the length of its text.
-/// `None` when the quote is not closed or an escape is wrong.
+/// Parses the string in double quotes, single quotes or backquotes at the start of `s`. Returns its value and the
+/// number of input bytes consumed, or `None` if it is unterminated or has an invalid escape.
 pub(crate) fn unquote_prefix(s: &str) -> Option<(String, usize)> {
     let quote = s.chars().next()?;
     if quote == '`' {
@@ -27,7 +27,7 @@ pub(crate) fn unquote_prefix(s: &str) -> Option<(String, usize)> {
     }
 }
 
-/// Appends what the escape after a backslash stands for and returns what follows it.
+/// Decodes the escape sequence that follows a backslash, appends it to `out` and returns the remaining input.
 fn unescape<'s>(s: &'s str, quote: char, out: &mut Vec<u8>) -> Option<&'s str> {
     let c = s.chars().next()?;
     let tail = s.get(c.len_utf8()..)?;
@@ -51,7 +51,7 @@ fn unescape<'s>(s: &'s str, quote: char, out: &mut Vec<u8>) -> Option<&'s str> {
     Some(tail)
 }
 
-/// `\xff` and `\377`: a byte in double quotes, a character in single quotes.
+/// Decodes `\xff` or `\377`, which denotes a byte in double quotes and a character in single quotes.
 fn push_code<'s>(s: &'s str, digits: usize, radix: u32, quote: char, out: &mut Vec<u8>) -> Option<&'s str> {
     let (code, tail) = split_code(s, digits, radix)?;
     let byte = u8::try_from(code).ok()?;
@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_the_three_quotes() {
+    fn parses_all_three_quote_styles() {
         for (text, value, length) in [
             (r#""a\"b\x41\101\u00e9\t" x"#, "a\"bA\u{41}é\t", 22),
             (r"'it\'s \xe9'", "it's é", 12),

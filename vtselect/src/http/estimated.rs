@@ -1,42 +1,44 @@
-//! The mark of an answer whose numbers are estimates, since they are of a thinned day. One layer sets it for all APIs over HTTP, so that
-//! none can forget it.
+//! Flags responses whose numbers are estimates because they cover a downsampled partition. A single layer sets the
+//! header for all HTTP APIs, so that none can omit it.
 
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use axum::middleware::Next;
 use axum::response::Response;
-use common::contract::ThinnedMark;
+use common::contract::DownsampledFlag;
 use std::cell::RefCell;
 
-const HEADER: HeaderName = HeaderName::from_static("x-estimated-response");
+const ESTIMATED_HEADER: HeaderName = HeaderName::from_static("x-estimated-response");
 
-/// What people are told where an answer has room for words.
-pub const ESTIMATED: &str = "the time range includes downsampled data: numbers are estimated from the retained traces";
+/// Warning for response formats that can carry a message.
+pub const ESTIMATED_WARNING: &str =
+    "the time range includes downsampled data: numbers are estimated from the retained traces";
 
 tokio::task_local! {
-    /// Of the queries that the request has begun.
-    static MARKS: RefCell<Vec<ThinnedMark>>;
+    /// The flags of the queries that the current request has started.
+    static MARKS: RefCell<Vec<DownsampledFlag>>;
 }
 
-/// Has the answer to the request at work, if there is one, go by the mark of a query.
-pub fn answer_with(mark: &ThinnedMark) {
-    _ = MARKS.try_with(|all| all.borrow_mut().push(mark.clone()));
+/// Registers a query's downsampling flag with the current HTTP request, if there is one.
+pub fn track_estimated(flag: &DownsampledFlag) {
+    _ = MARKS.try_with(|flags| flags.borrow_mut().push(flag.clone()));
 }
 
-/// What comes of `work`, with the header `X-Estimated-Response: true` if one of its queries has counted within a thinned day.
+/// Runs `work` and returns its output with the headers to add: `X-Estimated-Response: true` if any of its queries
+/// counted spans in a downsampled partition.
 pub async fn with_estimated_header<T>(work: impl Future<Output = T>) -> (T, HeaderMap) {
     let marked = async {
-        let (done, mut headers) = (work.await, HeaderMap::new());
-        if MARKS.with(|all| all.borrow().iter().any(ThinnedMark::is_set)) {
-            headers.insert(HEADER, HeaderValue::from_static("true"));
+        let (output, mut headers) = (work.await, HeaderMap::new());
+        if MARKS.with(|flags| flags.borrow().iter().any(DownsampledFlag::is_set)) {
+            headers.insert(ESTIMATED_HEADER, HeaderValue::from_static("true"));
         }
-        (done, headers)
+        (output, headers)
     };
     MARKS.scope(RefCell::default(), marked).await
 }
 
-/// The same as a layer.
-pub async fn mark_estimated(request: Request, next: Next) -> Response {
+/// Middleware version of `with_estimated_header`.
+pub async fn add_estimated_header(request: Request, next: Next) -> Response {
     let (mut response, headers) = with_estimated_header(next.run(request)).await;
     response.headers_mut().extend(headers);
     response

@@ -1,4 +1,4 @@
-//! JSON (RFC 8259) appended to a byte buffer, without values in between.
+//! Writes JSON (RFC 8259) directly to a byte buffer, without building intermediate values.
 
 use std::io::Write as _;
 
@@ -9,7 +9,7 @@ pub fn string(out: &mut Vec<u8>, text: &str) {
     out.push(b'"');
 }
 
-/// Appends the characters of `text` as they stand between the quotes of a JSON string.
+/// Appends `text` escaped for a JSON string, without the surrounding quotes.
 pub fn escaped(out: &mut Vec<u8>, text: &str) {
     let bytes = text.as_bytes();
     if is_plain(bytes) {
@@ -37,23 +37,24 @@ pub fn escaped(out: &mut Vec<u8>, text: &str) {
     out.extend_from_slice(bytes.get(copied..).unwrap_or_default());
 }
 
-/// Whether a byte stands for itself in a string.
+/// True if the byte needs no escaping in a string.
 fn is_plain_byte(byte: u8) -> bool {
     byte >= 0x20 && byte != b'"' && byte != b'\\'
 }
 
-/// Whether all bytes do, as nearly always; looks at eight at a time.
+/// True if no byte needs escaping, which is nearly always the case. Checks eight bytes at a time.
 fn is_plain(bytes: &[u8]) -> bool {
     let Some(last) = bytes.last_chunk::<8>() else {
         return bytes.iter().all(|byte| is_plain_byte(*byte));
     };
-    const EACH: u64 = u64::MAX / 0xff;
-    // Sets the highest bit of a byte that is below `least`, and of others only if there is such a byte.
-    let below = |word: u64, least: u8| word.wrapping_sub(EACH * u64::from(least)) & !word;
+    const ONE_PER_BYTE: u64 = u64::MAX / 0xff;
+    // Sets the high bit of each byte that is less than `bound`. High bits of other bytes can be set only if such a byte
+    // exists.
+    let below = |word: u64, bound: u8| word.wrapping_sub(ONE_PER_BYTE * u64::from(bound)) & !word;
     let special = |word: &[u8; 8]| {
         let word = u64::from_le_bytes(*word);
-        let equal = |byte: u8| below(word ^ (EACH * u64::from(byte)), 1);
-        (below(word, 0x20) | equal(b'"') | equal(b'\\')) & (EACH << 7)
+        let equal = |byte: u8| below(word ^ (ONE_PER_BYTE * u64::from(byte)), 1);
+        (below(word, 0x20) | equal(b'"') | equal(b'\\')) & (ONE_PER_BYTE << 7)
     };
     let words = bytes.as_chunks::<8>().0.iter();
     words.fold(special(last), |any, word| any | special(word)) == 0
@@ -91,8 +92,8 @@ pub fn signed(out: &mut Vec<u8>, number: i64) {
     unsigned(out, number.unsigned_abs());
 }
 
-/// Appends a finite number in the shortest form that reads back the same, with an exponent where it is very large
-/// or very small; what JSON cannot say (NaN, infinities) as a string.
+/// Appends a finite number in the shortest form that round-trips, with an exponent if it is very large or very small.
+/// Values that JSON cannot represent (NaN, infinities) are written as strings.
 pub fn double(out: &mut Vec<u8>, number: f64) {
     let magnitude = number.abs();
     // Writing to a Vec does not fail.
@@ -107,17 +108,17 @@ pub fn double(out: &mut Vec<u8>, number: f64) {
     };
 }
 
-/// Levels that are indented: a list deep within others would become a hundred times as long.
-const DEEPEST: usize = 32;
+/// Maximum number of indentation levels. Without a limit, a deeply nested array could grow a hundredfold.
+const MAX_INDENT_DEPTH: usize = 32;
 
-/// Compact JSON with line breaks and `indent` spaces per level, as Go's `json.MarshalIndent` prints it.
+/// Reformats compact JSON with line breaks and `indent` spaces per level, like Go's `json.MarshalIndent`.
 pub fn pretty(compact: &[u8], indent: usize) -> Vec<u8> {
     let mut out = Vec::with_capacity(compact.len() * 2);
     let mut depth = 0usize;
     let (mut in_string, mut in_escape) = (false, false);
     let line = |out: &mut Vec<u8>, depth: usize| {
         out.push(b'\n');
-        out.resize(out.len() + depth.min(DEEPEST) * indent, b' ');
+        out.resize(out.len() + depth.min(MAX_INDENT_DEPTH) * indent, b' ');
     };
     for (i, byte) in compact.iter().enumerate() {
         if in_string {
@@ -160,7 +161,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn written(write: impl FnOnce(&mut Vec<u8>)) -> String {
+    fn write_to_string(write: impl FnOnce(&mut Vec<u8>)) -> String {
         let mut out = Vec::new();
         write(&mut out);
         String::from_utf8(out).unwrap()
@@ -168,23 +169,23 @@ mod tests {
 
     proptest! {
         #[test]
-        fn strings_read_back(text in any::<String>()) {
-            let json = written(|out| string(out, &text));
+        fn strings_round_trip(text in any::<String>()) {
+            let json = write_to_string(|out| string(out, &text));
             prop_assert_eq!(serde_json::from_str::<String>(&json).unwrap(), text);
         }
 
         #[test]
-        fn strings_of_few_characters_read_back(text in "[a\"\\\\\n\u{1f}\u{20}é]{0,20}") {
-            let json = written(|out| string(out, &text));
+        fn strings_with_special_characters_round_trip(text in "[a\"\\\\\n\u{1f}\u{20}é]{0,20}") {
+            let json = write_to_string(|out| string(out, &text));
             prop_assert_eq!(serde_json::from_str::<String>(&json).unwrap(), text);
         }
 
         #[test]
-        fn numbers_read_back(u in any::<u64>(), i in any::<i64>(), d in any::<f64>()) {
-            prop_assert_eq!(written(|out| unsigned(out, u)), u.to_string());
-            prop_assert_eq!(written(|out| signed(out, i)), i.to_string());
+        fn numbers_round_trip(u in any::<u64>(), i in any::<i64>(), d in any::<f64>()) {
+            prop_assert_eq!(write_to_string(|out| unsigned(out, u)), u.to_string());
+            prop_assert_eq!(write_to_string(|out| signed(out, i)), i.to_string());
             if d.is_finite() {
-                let json = written(|out| double(out, d));
+                let json = write_to_string(|out| double(out, d));
                 prop_assert!(serde_json::from_str::<serde_json::Value>(&json).unwrap().is_number());
                 prop_assert_eq!(json.parse::<f64>().unwrap().to_bits(), d.to_bits());
             }
@@ -192,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn doubles_print_as_people_expect() {
+    fn doubles_use_conventional_formatting() {
         for (number, json) in [
             (72.5, "72.5"),
             (3.0, "3"),
@@ -201,13 +202,16 @@ mod tests {
             (1e-7, "1e-7"),
             (f64::NAN, "\"NaN\""),
         ] {
-            assert_eq!(written(|out| double(out, number)), json);
+            assert_eq!(write_to_string(|out| double(out, number)), json);
         }
     }
 
     #[test]
     fn control_characters_are_escaped() {
-        assert_eq!(written(|out| string(out, "a\"\\\n\u{1}é")), "\"a\\\"\\\\\\n\\u0001é\"");
+        assert_eq!(
+            write_to_string(|out| string(out, "a\"\\\n\u{1}é")),
+            "\"a\\\"\\\\\\n\\u0001é\""
+        );
     }
 
     #[test]

@@ -1,15 +1,15 @@
-//! What the front APIs share of HTTP: bodies, query parameters, the bytes of JSON, the marks of partial and estimated answers, and
-//! their price. It knows no particular API.
+//! HTTP helpers shared by all query APIs: request bodies, URL parameters, JSON encoding, and the response headers for
+//! partial results, estimated results and object storage cost. Nothing here is specific to one API.
 
 mod body;
+mod cost;
 mod estimated;
 pub mod json;
 mod params;
 mod partial;
-mod price;
 
-pub use body::{count_bodies, read_body};
-pub use estimated::{ESTIMATED, answer_with, mark_estimated, with_estimated_header};
-pub use params::Params;
+pub use body::{read_body, track_body_memory};
+pub use cost::{add_cost_headers, track_cost};
+pub use estimated::{ESTIMATED_WARNING, add_estimated_header, track_estimated, with_estimated_header};
+pub use params::UrlParams;
 pub use partial::{add_partial_reason, mark_partial, partial_warning, track_partial};
-pub use price::{answer_with_cost, tell_price};

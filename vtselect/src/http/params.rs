@@ -1,13 +1,13 @@
-//! The parameters of a query string, in their order, repeated ones kept.
+//! URL query string parameters, with their order and duplicates preserved.
 
 use std::borrow::Cow;
 
 /// Decoded `key=value` pairs (`application/x-www-form-urlencoded`: `+` is a space).
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Params(Vec<(String, String)>);
+pub struct UrlParams(Vec<(String, String)>);
 
-impl Params {
-    /// Reads the part of a URL after `?`.
+impl UrlParams {
+    /// Parses the part of a URL after `?`.
     pub fn parse(query: Option<&str>) -> Self {
         let pairs = url::form_urlencoded::parse(query.unwrap_or_default().as_bytes());
         Self(
@@ -17,22 +17,22 @@ impl Params {
         )
     }
 
-    /// The first value of `key`, unless it is missing or empty.
+    /// Returns the first value of `key`, or `None` if it is missing or empty.
     pub fn get(&self, key: &str) -> Option<&str> {
         self.all(key).next().filter(|value| !value.is_empty())
     }
 
-    /// The key of each pair.
+    /// Returns the key of each pair.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.0.iter().map(|(key, _)| key.as_str())
     }
 
-    /// Whether `key` is there, be it empty.
+    /// True if `key` is present, even with an empty value.
     pub fn has(&self, key: &str) -> bool {
         self.all(key).next().is_some()
     }
 
-    /// All values of `key`, empty ones included.
+    /// Returns all values of `key`, including empty ones.
     pub fn all<'a>(&'a self, key: &str) -> impl Iterator<Item = &'a str> {
         self.0
             .iter()
@@ -47,11 +47,11 @@ mod tests {
 
     #[test]
     fn values_are_decoded_and_kept_in_order() {
-        let params = Params::parse(Some("tag=a%3Ab&tag=c+d&service=&limit=5&limit=6"));
+        let params = UrlParams::parse(Some("tag=a%3Ab&tag=c+d&service=&limit=5&limit=6"));
         assert_eq!(params.all("tag").collect::<Vec<_>>(), ["a:b", "c d"]);
         assert_eq!(params.get("limit"), Some("5"));
         assert_eq!(params.get("service"), None);
         assert!(params.has("service"));
-        assert!(!Params::parse(None).has("service"));
+        assert!(!UrlParams::parse(None).has("service"));
     }
 }

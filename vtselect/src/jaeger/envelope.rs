@@ -1,8 +1,8 @@
-//! The answers' envelope: `{"data":…,"total":…,"limit":0,"offset":0,"errors":null|[…]}`.
+//! The JSON envelope of Jaeger v1 responses: `{"data":…,"total":…,"limit":0,"offset":0,"errors":null|[…]}`.
 
 use super::ids;
 use crate::http::{json, mark_partial};
-use crate::query::{Failure, FailureForm};
+use crate::query::{ApiErrorFormat, QueryApiError};
 use axum::body::Body;
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use axum::http::{HeaderValue, StatusCode};
@@ -13,53 +13,54 @@ use futures::stream;
 use std::convert::Infallible;
 use tokio::task::spawn_blocking;
 
-/// Spaces per level where `prettyPrint` asks for them.
+/// Spaces per indentation level when `prettyPrint` is set.
 const INDENT: usize = 4;
 
-/// A successful answer under construction: the caller appends `data` to [`Envelope::out`].
+/// Builder for a successful response. The caller appends the `data` value to [`JaegerEnvelope::out`].
 #[derive(Debug)]
-pub(crate) struct Envelope {
-    /// What comes before `out`
-    before: Vec<Bytes>,
+pub(crate) struct JaegerEnvelope {
+    /// Completed chunks that precede `out`.
+    chunks: Vec<Bytes>,
     pub out: Vec<u8>,
-    /// Set if the result is partial
+    /// Set if the result is partial.
     pub warning: Option<String>,
 }
 
-/// The body of a successful answer.
+/// The body of a successful response.
 #[derive(Debug)]
-pub(crate) struct Written {
-    /// One after the other
+pub(crate) struct JsonResponseBody {
+    /// Chunks of the body, in order.
     pub body: Vec<Bytes>,
-    /// Something could not be reached and is left out
+    /// True if some data could not be read and is omitted.
     pub partial: bool,
 }
 
-/// Fewer bytes are copied: pieces cost something too.
-const COPIED: usize = 4 << 10;
+/// Buffers smaller than this are copied, because a separate chunk has overhead too.
+const MIN_ZERO_COPY_BYTES: usize = 4 << 10;
 
-/// A trace that was asked for and is not there.
+/// A requested trace that was not found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct MissingTrace(pub TraceId);
 
-impl Envelope {
+impl JaegerEnvelope {
     pub(crate) fn with_capacity(bytes: usize) -> Self {
         let mut out = Vec::with_capacity(bytes);
         out.extend_from_slice(b"{\"data\":");
         Self {
-            before: Vec::new(),
+            chunks: Vec::new(),
             out,
             warning: None,
         }
     }
 
-    /// Appends bytes that are written already.
-    pub(crate) fn attach(&mut self, written: Bytes) {
-        attach(&mut self.before, &mut self.out, written);
+    /// Appends already encoded JSON.
+    pub(crate) fn append_encoded(&mut self, encoded: Bytes) {
+        append_encoded(&mut self.chunks, &mut self.out, encoded);
     }
 
-    /// The whole body. `total` counts services and operations and is 0 for everything else.
-    pub(crate) fn close(mut self, total: usize, missing: &[MissingTrace], pretty: bool) -> Written {
+    /// Completes the envelope and returns the body. `total` is the number of services or operations, and 0 for all
+    /// other responses.
+    pub(crate) fn finish(mut self, total: usize, missing: &[MissingTrace], pretty: bool) -> JsonResponseBody {
         let out = &mut self.out;
         out.extend_from_slice(b",\"total\":");
         json::unsigned(out, total as u64);
@@ -81,36 +82,37 @@ impl Envelope {
             close_list(out);
             out.push(b'}');
         }
-        let mut body = self.before;
+        let mut body = self.chunks;
         body.push(self.out.into());
         if pretty {
             body = vec![json::pretty(&body.concat(), INDENT).into()];
         }
-        Written {
+        JsonResponseBody {
             body,
             partial: self.warning.is_some(),
         }
     }
 }
 
-/// Appends bytes that are written already to `out`, which comes after `before`. Many are not copied, but sent as they lie.
-pub(crate) fn attach(before: &mut Vec<Bytes>, out: &mut Vec<u8>, written: Bytes) {
-    if written.len() < COPIED {
-        out.extend_from_slice(&written);
+/// Appends already encoded JSON to `out`, which follows `chunks`. A large buffer becomes its own chunk instead of being
+/// copied.
+pub(crate) fn append_encoded(chunks: &mut Vec<Bytes>, out: &mut Vec<u8>, encoded: Bytes) {
+    if encoded.len() < MIN_ZERO_COPY_BYTES {
+        out.extend_from_slice(&encoded);
     } else {
-        before.push(std::mem::take(out).into());
-        before.push(written);
+        chunks.push(std::mem::take(out).into());
+        chunks.push(encoded);
     }
 }
 
-/// The same JSON in lines.
-pub(crate) async fn indented(body: Vec<Bytes>) -> Result<Vec<Bytes>, ApiError> {
+/// Pretty-prints a JSON body on a blocking thread.
+pub(crate) async fn pretty_print(body: Vec<Bytes>) -> Result<Vec<Bytes>, JaegerApiError> {
     let write = move || vec![json::pretty(&body.concat(), INDENT).into()];
-    let written = spawn_blocking(write).await;
-    written.map_err(|error| ApiError::internal(error.to_string()))
+    let result = spawn_blocking(write).await;
+    result.map_err(|error| JaegerApiError::internal(error.to_string()))
 }
 
-/// Ends a JSON list whose items each end in a comma.
+/// Closes a JSON array in which every item was written with a trailing comma.
 pub(crate) fn close_list(out: &mut Vec<u8>) {
     if out.last() == Some(&b',') {
         out.pop();
@@ -118,41 +120,43 @@ pub(crate) fn close_list(out: &mut Vec<u8>) {
     out.push(b']');
 }
 
-/// An answer of status 200.
-pub(crate) fn json_response(written: Written) -> Response {
-    let length: usize = written.body.iter().map(Bytes::len).sum();
+/// Builds a response with status 200.
+pub(crate) fn json_response(json: JsonResponseBody) -> Response {
+    let length: usize = json.body.iter().map(Bytes::len).sum();
     let headers = [
         (CONTENT_TYPE, HeaderValue::from_static("application/json")),
         (CONTENT_LENGTH, HeaderValue::from(length)),
     ];
-    let pieces = stream::iter(written.body.into_iter().map(Ok::<_, Infallible>));
-    mark_partial((headers, Body::from_stream(pieces)).into_response(), written.partial)
+    let chunks = stream::iter(json.body.into_iter().map(Ok::<_, Infallible>));
+    mark_partial((headers, Body::from_stream(chunks)).into_response(), json.partial)
 }
 
-/// A failed call: its status is also the code in the envelope, which is sent as plain text as Jaeger does.
-pub(crate) type ApiError = Failure<JaegerForm>;
+/// Error of the Jaeger v1 API. The HTTP status is repeated as the code in the envelope, which is sent as plain text, as
+/// Jaeger does.
+pub(crate) type JaegerApiError = QueryApiError<JaegerErrorFormat>;
 
+/// Formats errors as a Jaeger v1 envelope.
 #[derive(Debug)]
-pub(crate) struct JaegerForm;
+pub(crate) struct JaegerErrorFormat;
 
-impl FailureForm for JaegerForm {
-    fn body(failure: &ApiError) -> Vec<u8> {
+impl ApiErrorFormat for JaegerErrorFormat {
+    fn body(error: &JaegerApiError) -> Vec<u8> {
         let mut out = b"{\"data\":null,\"total\":0,\"limit\":0,\"offset\":0,\"errors\":[{\"code\":".to_vec();
-        json::unsigned(&mut out, u64::from(failure.status.as_u16()));
+        json::unsigned(&mut out, u64::from(error.status.as_u16()));
         out.extend_from_slice(b",\"msg\":");
-        json::string(&mut out, &failure.message);
+        json::string(&mut out, &error.message);
         out.extend_from_slice(b"}]}\n");
         out
     }
 }
 
-impl ApiError {
+impl JaegerApiError {
     pub(crate) fn trace_not_found() -> Self {
         Self::new(StatusCode::NOT_FOUND, "trace not found")
     }
 
-    /// The same with a hint where the id may have been cut.
-    pub(crate) fn trace_not_found_by(id: TraceId) -> Self {
+    /// Like `trace_not_found`, but adds a hint if the id looks truncated.
+    pub(crate) fn trace_not_found_with_hint(id: TraceId) -> Self {
         match id.0.starts_with(&[0; 8]) {
             true => Self::new(
                 StatusCode::NOT_FOUND,

@@ -1,9 +1,10 @@
-//! Jaeger's filter expressions (`jaeger.expression.v1`) as conditions on one span.
+//! Translates Jaeger's filter expressions (`jaeger.expression.v1`) to filters on a single span.
 //!
-//! A comparison needs a value: `ne` and `not_in` do not hold for a span without one either. Where there are several, as in the
-//! events of a span, one that is as asked is enough, and for `ne` and `not_in` none may be among those that are named.
+//! A comparison requires a value, so even `ne` and `not_in` are false for a span that has none. If there are several
+//! values, as in the events of a span, one matching value is enough. For `ne` and `not_in`, none of the values may be
+//! among those listed.
 
-use super::envelope::ApiError;
+use super::envelope::JaegerApiError;
 use super::grpc::message::expression::expression::Term;
 use super::grpc::message::expression::{Call, Scalar};
 use super::params::go_bool;
@@ -12,103 +13,112 @@ use crate::go::duration;
 use common::ids::{SpanId, TraceId};
 use common::query::regexp::to_regex;
 use common::query::scalar::parse_rfc3339;
-use common::query::{Column, Comparison, EventField, Expr, Filter, LinkField, Predicate, SpanField, TextMatch};
+use common::query::{Column, CompareOp, EventField, LinkField, Predicate, SpanExpr, SpanField, SpanFilter, TextMatch};
 use common::value::AttrValue;
 
-/// Those that are served. Jaeger also has `some`, which asks for several things of the same event or link.
+/// Supported operators. Jaeger also has `some`, which applies several conditions to the same event or link.
 pub(crate) const OPERATORS: [&str; 13] = [
     "and", "or", "not", "eq", "ne", "gt", "lt", "gte", "lte", "regex", "exists", "in", "not_in",
 ];
-/// Where attributes and fields are.
+/// Levels at which attributes and fields can be addressed.
 pub(crate) const LEVELS: [&str; 5] = ["span", "resource", "scope", "event", "link"];
 
-/// As deep as Jaeger's own may be.
-const MOST_DEPTH: usize = 20;
+/// Maximum nesting depth, the same as in Jaeger.
+const MAX_DEPTH: usize = 20;
 
-/// The condition, or what is wrong with it.
-pub(crate) fn filter(call: &Call) -> Result<Filter, ApiError> {
-    condition(call, 1).map_err(|why| ApiError::bad_request(format!("filter: {why}")))
+/// Translates an expression to a filter. An invalid expression is a bad request.
+pub(crate) fn to_filter(call: &Call) -> Result<SpanFilter, JaegerApiError> {
+    translate_call(call, 1).map_err(|reason| JaegerApiError::bad_request(format!("filter: {reason}")))
 }
 
-fn condition(call: &Call, depth: usize) -> Result<Filter, String> {
+fn translate_call(call: &Call, depth: usize) -> Result<SpanFilter, String> {
     let op = call.op.as_str();
     let terms: Option<Vec<&Term>> = call.args.iter().map(|arg| arg.term.as_ref()).collect();
     let terms = terms.ok_or_else(|| format!("an argument of {op} is empty"))?;
     let inner = |term: &&Term| match term {
-        Term::Call(call) if depth < MOST_DEPTH => condition(call, depth + 1),
-        Term::Call(_) => Err(format!("conditions are nested more than {MOST_DEPTH} levels deep")),
+        Term::Call(call) if depth < MAX_DEPTH => translate_call(call, depth + 1),
+        Term::Call(_) => Err(format!("conditions are nested more than {MAX_DEPTH} levels deep")),
         _ => Err(format!("the arguments of {op} must be conditions")),
     };
-    match (op, terms.as_slice(), comparison(op)) {
+    match (op, terms.as_slice(), parse_comparison(op)) {
         ("and", [_, _, ..], _) => terms
             .iter()
-            .try_fold(Filter::All, |all, term| Ok(all.and(inner(term)?))),
-        ("or", [_, _, ..], _) => Ok(Filter::any(terms.iter().map(inner).collect::<Result<_, _>>()?)),
+            .try_fold(SpanFilter::All, |all, term| Ok(all.and(inner(term)?))),
+        ("or", [_, _, ..], _) => Ok(SpanFilter::any(terms.iter().map(inner).collect::<Result<_, _>>()?)),
         ("not", [term], _) => Ok(!inner(term)?),
-        ("exists", [of], _) => Ok(Subject::of(of)?.exists()),
-        ("in", [of, Term::List(list)], _) => Subject::of(of)?.is_among(&list.values, &list.r#type),
-        ("not_in", [of, Term::List(list)], _) => {
-            let of = Subject::of(of)?;
-            Ok(of.exists().and(!of.is_among(&list.values, &list.r#type)?))
+        ("exists", [operand], _) => Ok(JaegerOperand::from_term(operand)?.exists()),
+        ("in", [operand, Term::List(list)], _) => JaegerOperand::from_term(operand)?.is_in(&list.values, &list.r#type),
+        ("not_in", [operand, Term::List(list)], _) => {
+            let operand = JaegerOperand::from_term(operand)?;
+            Ok(operand.exists().and(!operand.is_in(&list.values, &list.r#type)?))
         }
-        ("regex", [of, Term::Scalar(pattern)], _) => Subject::of(of)?.matches(&pattern.value),
-        (_, [Term::Scalar(value), of], Some(how)) => compare(of, how.mirrored(), value),
-        (_, [of, Term::Scalar(value)], Some(how)) => compare(of, how, value),
-        (_, [left, right], Some(how)) => compare_two(&Subject::of(left)?, how, &Subject::of(right)?),
+        ("regex", [operand, Term::Scalar(pattern)], _) => JaegerOperand::from_term(operand)?.matches(&pattern.value),
+        (_, [Term::Scalar(value), operand], Some(operator)) => {
+            compare_with_constant(operand, operator.mirrored(), value)
+        }
+        (_, [operand, Term::Scalar(value)], Some(operator)) => compare_with_constant(operand, operator, value),
+        (_, [left, right], Some(operator)) => compare_operands(
+            &JaegerOperand::from_term(left)?,
+            operator,
+            &JaegerOperand::from_term(right)?,
+        ),
         _ if OPERATORS.contains(&op) => Err(format!("invalid arguments for {op}")),
         _ => Err(format!("operator {op:?} is not supported")),
     }
 }
 
-fn comparison(op: &str) -> Option<Comparison> {
+fn parse_comparison(op: &str) -> Option<CompareOp> {
     Some(match op {
-        "eq" => Comparison::Equal,
-        "ne" => Comparison::NotEqual,
-        "gt" => Comparison::Greater,
-        "lt" => Comparison::Less,
-        "gte" => Comparison::AtLeast,
-        "lte" => Comparison::AtMost,
+        "eq" => CompareOp::Equal,
+        "ne" => CompareOp::NotEqual,
+        "gt" => CompareOp::Greater,
+        "lt" => CompareOp::Less,
+        "gte" => CompareOp::AtLeast,
+        "lte" => CompareOp::AtMost,
         _ => return None,
     })
 }
 
-fn compare(of: &Term, how: Comparison, with: &Scalar) -> Result<Filter, String> {
-    let of = Subject::of(of)?;
-    let is_equal = || of.is_among(std::slice::from_ref(&with.value), &with.r#type);
-    match how {
-        Comparison::Equal => is_equal(),
-        Comparison::NotEqual => Ok(of.exists().and(!is_equal()?)),
-        _ => of.is_ordered(how, with),
+fn compare_with_constant(operand: &Term, operator: CompareOp, constant: &Scalar) -> Result<SpanFilter, String> {
+    let operand = JaegerOperand::from_term(operand)?;
+    let is_equal = || operand.is_in(std::slice::from_ref(&constant.value), &constant.r#type);
+    match operator {
+        CompareOp::Equal => is_equal(),
+        CompareOp::NotEqual => Ok(operand.exists().and(!is_equal()?)),
+        _ => operand.compare_ordered(operator, constant),
     }
 }
 
-/// Two values of the same span.
-fn compare_two(left: &Subject, how: Comparison, right: &Subject) -> Result<Filter, String> {
+/// Compares two values of the same span.
+fn compare_operands(left: &JaegerOperand, operator: CompareOp, right: &JaegerOperand) -> Result<SpanFilter, String> {
     let kinds = [left.kind, right.kind];
-    let is_text = |kind: &ValueType| {
+    let is_text = |kind: &JaegerOperandType| {
         matches!(
             kind,
-            ValueType::Text | ValueType::Service | ValueType::TraceId | ValueType::SpanId
+            JaegerOperandType::Text
+                | JaegerOperandType::Service
+                | JaegerOperandType::TraceId
+                | JaegerOperandType::SpanId
         )
     };
-    let is_word = |kind: &ValueType| matches!(kind, ValueType::SpanKind | ValueType::Status);
-    let with_attribute = kinds.contains(&ValueType::Attribute) && !kinds.iter().any(is_word);
+    let is_enum = |kind: &JaegerOperandType| matches!(kind, JaegerOperandType::SpanKind | JaegerOperandType::Status);
+    let with_attribute = kinds.contains(&JaegerOperandType::Attribute) && !kinds.iter().any(is_enum);
     if left.kind != right.kind && !with_attribute && !kinds.iter().all(is_text) {
         return Err("cannot compare values of different types".to_owned());
     }
-    Ok(match how {
-        Comparison::NotEqual => {
-            let equal = Filter::compare(left.expr(), Comparison::Equal, right.expr());
+    Ok(match operator {
+        CompareOp::NotEqual => {
+            let equal = SpanFilter::compare(left.expr(), CompareOp::Equal, right.expr());
             left.exists().and(right.exists()).and(!equal)
         }
-        _ => Filter::compare(left.expr(), how, right.expr()),
+        _ => SpanFilter::compare(left.expr(), operator, right.expr()),
     })
 }
 
-/// What a constant beside it is read as.
+/// The type of an operand, which determines how a constant compared with it is parsed.
 #[derive(Clone, Copy, PartialEq, Debug)]
-enum ValueType {
-    /// Of any type
+enum JaegerOperandType {
+    /// An attribute, which can have any type.
     Attribute,
     Text,
     Service,
@@ -120,20 +130,27 @@ enum ValueType {
     Status,
 }
 
-/// Something of a span that an expression names.
-struct Subject {
+/// A span attribute or field that an expression refers to.
+struct JaegerOperand {
     columns: Vec<Column>,
-    kind: ValueType,
+    kind: JaegerOperandType,
 }
 
-impl Subject {
-    fn of(term: &Term) -> Result<Self, String> {
+impl JaegerOperand {
+    fn from_term(term: &Term) -> Result<Self, String> {
         let (columns, kind) = match term {
-            Term::Attr(of) if of.key.is_empty() => return Err("an attribute has no key".to_owned()),
-            Term::Attr(of) => (attribute(&of.key, &of.level)?, ValueType::Attribute),
-            Term::Field(of) => {
-                let (column, kind) = field(&of.level, &of.name)
-                    .ok_or_else(|| format!("field {:?} of level {:?} is not supported", of.name, of.level))?;
+            Term::Attr(reference) if reference.key.is_empty() => return Err("an attribute has no key".to_owned()),
+            Term::Attr(reference) => (
+                attribute_columns(&reference.key, &reference.level)?,
+                JaegerOperandType::Attribute,
+            ),
+            Term::Field(reference) => {
+                let (column, kind) = field_column(&reference.level, &reference.name).ok_or_else(|| {
+                    format!(
+                        "field {:?} of level {:?} is not supported",
+                        reference.name, reference.level
+                    )
+                })?;
                 (vec![column], kind)
             }
             _ => return Err("an attribute or a field is missing".to_owned()),
@@ -141,114 +158,124 @@ impl Subject {
         Ok(Self { columns, kind })
     }
 
-    fn any(&self, predicate: &Predicate) -> Filter {
-        let test = |column: &Column| Filter::Test(column.clone(), predicate.clone());
-        Filter::any(self.columns.iter().map(test).collect())
+    fn any_column_matches(&self, predicate: &Predicate) -> SpanFilter {
+        let test = |column: &Column| SpanFilter::Test(column.clone(), predicate.clone());
+        SpanFilter::any(self.columns.iter().map(test).collect())
     }
 
-    fn expr(&self) -> Expr {
+    fn expr(&self) -> SpanExpr {
         match self.columns.as_slice() {
-            [column] => Expr::Column(column.clone()),
-            columns => Expr::Any(columns.iter().cloned().map(Expr::Column).collect()),
+            [column] => SpanExpr::Column(column.clone()),
+            columns => SpanExpr::Any(columns.iter().cloned().map(SpanExpr::Column).collect()),
         }
     }
 
-    fn exists(&self) -> Filter {
+    fn exists(&self) -> SpanFilter {
         match self.kind {
-            // It is shown under some name in any case.
-            ValueType::Service => Filter::All,
-            ValueType::Text => self.any(&Predicate::Unlike(TextMatch::Equals("".into()))),
-            _ => self.any(&Predicate::Exists),
+            // Every span is displayed with a service name, even if it has none.
+            JaegerOperandType::Service => SpanFilter::All,
+            JaegerOperandType::Text => self.any_column_matches(&Predicate::Unlike(TextMatch::Equals("".into()))),
+            _ => self.any_column_matches(&Predicate::Exists),
         }
     }
 
-    fn is_among(&self, values: &[String], declared: &str) -> Result<Filter, String> {
-        if self.kind == ValueType::Attribute && declared.is_empty() {
-            let texts = values.iter().map(|value| value.as_str().into()).collect();
-            return Ok(self.any(&Predicate::Text(TextMatch::In(texts))));
+    fn is_in(&self, values: &[String], declared_type: &str) -> Result<SpanFilter, String> {
+        if self.kind == JaegerOperandType::Attribute && declared_type.is_empty() {
+            let strings = values.iter().map(|value| value.as_str().into()).collect();
+            return Ok(self.any_column_matches(&Predicate::Text(TextMatch::In(strings))));
         }
-        let is = |value: &String| {
-            Ok(match self.constant(value, declared)? {
-                AttrValue::Str(name) if self.kind == ValueType::Service => service::is(&name),
-                AttrValue::Str(text) if self.kind != ValueType::Attribute => {
-                    self.any(&Predicate::Text(TextMatch::Equals(text)))
+        let equals = |value: &String| {
+            Ok(match self.parse_constant(value, declared_type)? {
+                AttrValue::Str(name) if self.kind == JaegerOperandType::Service => service::name_filter(&name),
+                AttrValue::Str(text) if self.kind != JaegerOperandType::Attribute => {
+                    self.any_column_matches(&Predicate::Text(TextMatch::Equals(text)))
                 }
-                value => self.any(&Predicate::Compare(Comparison::Equal, value)),
+                value => self.any_column_matches(&Predicate::Compare(CompareOp::Equal, value)),
             })
         };
-        Ok(Filter::any(values.iter().map(is).collect::<Result<_, String>>()?))
+        Ok(SpanFilter::any(
+            values.iter().map(equals).collect::<Result<_, String>>()?,
+        ))
     }
 
-    fn is_ordered(&self, how: Comparison, with: &Scalar) -> Result<Filter, String> {
-        let value = match (self.kind, with.r#type.as_str()) {
-            (ValueType::SpanKind | ValueType::Status, _) | (_, "bool") => {
+    fn compare_ordered(&self, operator: CompareOp, constant: &Scalar) -> Result<SpanFilter, String> {
+        let value = match (self.kind, constant.r#type.as_str()) {
+            (JaegerOperandType::SpanKind | JaegerOperandType::Status, _) | (_, "bool") => {
                 return Err("these values do not support ordering comparisons".to_owned());
             }
-            // The text of a number is compared with numbers.
-            (ValueType::Attribute, "") => {
-                let text = with.value.as_str();
+            // An untyped constant that parses as a number is compared numerically.
+            (JaegerOperandType::Attribute, "") => {
+                let text = constant.value.as_str();
                 let number = text.parse().map(AttrValue::Int);
                 number
                     .or_else(|_| text.parse().map(AttrValue::Double))
                     .unwrap_or_else(|_| text.into())
             }
-            (_, declared) => self.constant(&with.value, declared)?,
+            (_, declared_type) => self.parse_constant(&constant.value, declared_type)?,
         };
-        Ok(self.any(&Predicate::Compare(how, value)))
+        Ok(self.any_column_matches(&Predicate::Compare(operator, value)))
     }
 
-    fn matches(&self, pattern: &str) -> Result<Filter, String> {
+    fn matches(&self, pattern: &str) -> Result<SpanFilter, String> {
         let pattern = to_regex(pattern).map_err(|error| error.to_string())?;
         let pattern = TextMatch::Regex(pattern.into());
         let compiled = pattern.compile().map_err(|error| error.to_string())?;
-        let words: &[&str] = match self.kind {
-            ValueType::Duration | ValueType::Time => return Err("timestamps cannot be matched as strings".to_owned()),
-            ValueType::SpanKind => &KINDS,
-            ValueType::Status => &STATUSES,
-            _ => return Ok(self.any(&Predicate::Text(pattern))),
+        let names: &[&str] = match self.kind {
+            JaegerOperandType::Duration | JaegerOperandType::Time => {
+                return Err("timestamps cannot be matched as strings".to_owned());
+            }
+            JaegerOperandType::SpanKind => &KINDS,
+            JaegerOperandType::Status => &STATUSES,
+            _ => return Ok(self.any_column_matches(&Predicate::Text(pattern))),
         };
-        let words = words.iter().filter(|word| compiled.matches(word));
-        self.is_among(&words.map(|word| (*word).to_owned()).collect::<Vec<_>>(), "")
+        let names = names.iter().filter(|word| compiled.matches(word));
+        self.is_in(&names.map(|word| (*word).to_owned()).collect::<Vec<_>>(), "")
     }
 
-    /// A constant as the value that it is compared with. Only attributes have types other than texts.
-    fn constant(&self, text: &str, declared: &str) -> Result<AttrValue, String> {
-        let value = match (self.kind, declared) {
-            (ValueType::Attribute, "int") => text.parse().ok().map(AttrValue::Int),
-            (ValueType::Attribute, "double") => text.parse().ok().map(AttrValue::Double),
-            (ValueType::Attribute, "bool") => go_bool(text).map(AttrValue::Bool),
-            (ValueType::Duration, "") => duration::parse(text).ok().map(AttrValue::Int),
-            (ValueType::Time, "") => parse_rfc3339(text).map(AttrValue::Int),
-            (ValueType::SpanKind, "" | "string") => place(&KINDS, text),
-            (ValueType::Status, "" | "string") => place(&STATUSES, text),
-            // Ids are stored with all their digits.
-            (ValueType::TraceId, "" | "string") => {
+    /// Parses a constant as the type of this operand. A declared type other than string is valid only for attributes.
+    fn parse_constant(&self, text: &str, declared_type: &str) -> Result<AttrValue, String> {
+        let value = match (self.kind, declared_type) {
+            (JaegerOperandType::Attribute, "int") => text.parse().ok().map(AttrValue::Int),
+            (JaegerOperandType::Attribute, "double") => text.parse().ok().map(AttrValue::Double),
+            (JaegerOperandType::Attribute, "bool") => go_bool(text).map(AttrValue::Bool),
+            (JaegerOperandType::Duration, "") => duration::parse(text).ok().map(AttrValue::Int),
+            (JaegerOperandType::Time, "") => parse_rfc3339(text).map(AttrValue::Int),
+            (JaegerOperandType::SpanKind, "" | "string") => enum_value(&KINDS, text),
+            (JaegerOperandType::Status, "" | "string") => enum_value(&STATUSES, text),
+            // Ids are stored zero-padded to their full length.
+            (JaegerOperandType::TraceId, "" | "string") => {
                 Some(text.parse().map_or(text.into(), |id: TraceId| id.to_string().into()))
             }
-            (ValueType::SpanId, "" | "string") => {
+            (JaegerOperandType::SpanId, "" | "string") => {
                 Some(text.parse().map_or(text.into(), |id: SpanId| id.to_string().into()))
             }
-            (ValueType::Text | ValueType::Service | ValueType::Attribute, "" | "string") => Some(text.into()),
+            (JaegerOperandType::Text | JaegerOperandType::Service | JaegerOperandType::Attribute, "" | "string") => {
+                Some(text.into())
+            }
             _ => None,
         };
         value.ok_or_else(|| {
-            let shown: String = text.chars().take(80).collect();
-            let what = if declared.is_empty() { "value" } else { declared };
-            format!("cannot compare {:?} with the {what} {shown:?}", self.kind)
+            let excerpt: String = text.chars().take(80).collect();
+            let type_name = if declared_type.is_empty() {
+                "value"
+            } else {
+                declared_type
+            };
+            format!("cannot compare {:?} with the {type_name} {excerpt:?}", self.kind)
         })
     }
 }
 
-/// By their numbers.
+/// Span kind names, indexed by their numeric value.
 const KINDS: [&str; 6] = ["unspecified", "internal", "server", "client", "producer", "consumer"];
 const STATUSES: [&str; 3] = ["unset", "ok", "error"];
 
-fn place(words: &[&str], word: &str) -> Option<AttrValue> {
-    let place = words.iter().position(|known| *known == word)?;
-    i64::try_from(place).ok().map(AttrValue::Int)
+fn enum_value(names: &[&str], name: &str) -> Option<AttrValue> {
+    let index = names.iter().position(|candidate| *candidate == name)?;
+    i64::try_from(index).ok().map(AttrValue::Int)
 }
 
-fn attribute(key: &str, level: &str) -> Result<Vec<Column>, String> {
+fn attribute_columns(key: &str, level: &str) -> Result<Vec<Column>, String> {
     Ok(match level {
         "" => vec![Column::span(key), Column::resource(key)],
         "span" => vec![Column::span(key)],
@@ -260,30 +287,30 @@ fn attribute(key: &str, level: &str) -> Result<Vec<Column>, String> {
     })
 }
 
-fn field(level: &str, name: &str) -> Option<(Column, ValueType)> {
+fn field_column(level: &str, name: &str) -> Option<(Column, JaegerOperandType)> {
     let span = |field, kind| Some((Column::Field(field), kind));
     let event = |field, kind| Some((Column::Event { field, index: None }, kind));
     let link = |field, kind| Some((Column::Link { field, index: None }, kind));
     match (level, name) {
-        ("span", "traceID") => span(SpanField::TraceId, ValueType::TraceId),
-        ("span", "spanID") => span(SpanField::SpanId, ValueType::SpanId),
-        ("span", "parentSpanID") => span(SpanField::ParentSpanId, ValueType::SpanId),
-        ("span", "traceState") => span(SpanField::TraceState, ValueType::Text),
-        ("span", "name") => span(SpanField::Name, ValueType::Text),
-        ("span", "kind") => span(SpanField::Kind, ValueType::SpanKind),
-        ("span", "startTime") => span(SpanField::Start, ValueType::Time),
-        ("span", "endTime") => span(SpanField::End, ValueType::Time),
-        ("span", "duration") => span(SpanField::Duration, ValueType::Duration),
-        ("span", "status") => span(SpanField::StatusCode, ValueType::Status),
-        ("span", "statusMessage") => span(SpanField::StatusMessage, ValueType::Text),
-        ("resource", "service") => Some((Column::service(), ValueType::Service)),
-        ("scope", "name") => span(SpanField::ScopeName, ValueType::Text),
-        ("scope", "version") => span(SpanField::ScopeVersion, ValueType::Text),
-        ("event", "name") => event(EventField::Name, ValueType::Text),
-        ("event", "time") => event(EventField::Time, ValueType::Time),
-        ("link", "traceID") => link(LinkField::TraceId, ValueType::TraceId),
-        ("link", "spanID") => link(LinkField::SpanId, ValueType::SpanId),
-        ("link", "traceState") => link(LinkField::TraceState, ValueType::Text),
+        ("span", "traceID") => span(SpanField::TraceId, JaegerOperandType::TraceId),
+        ("span", "spanID") => span(SpanField::SpanId, JaegerOperandType::SpanId),
+        ("span", "parentSpanID") => span(SpanField::ParentSpanId, JaegerOperandType::SpanId),
+        ("span", "traceState") => span(SpanField::TraceState, JaegerOperandType::Text),
+        ("span", "name") => span(SpanField::Name, JaegerOperandType::Text),
+        ("span", "kind") => span(SpanField::Kind, JaegerOperandType::SpanKind),
+        ("span", "startTime") => span(SpanField::Start, JaegerOperandType::Time),
+        ("span", "endTime") => span(SpanField::End, JaegerOperandType::Time),
+        ("span", "duration") => span(SpanField::Duration, JaegerOperandType::Duration),
+        ("span", "status") => span(SpanField::StatusCode, JaegerOperandType::Status),
+        ("span", "statusMessage") => span(SpanField::StatusMessage, JaegerOperandType::Text),
+        ("resource", "service") => Some((Column::service(), JaegerOperandType::Service)),
+        ("scope", "name") => span(SpanField::ScopeName, JaegerOperandType::Text),
+        ("scope", "version") => span(SpanField::ScopeVersion, JaegerOperandType::Text),
+        ("event", "name") => event(EventField::Name, JaegerOperandType::Text),
+        ("event", "time") => event(EventField::Time, JaegerOperandType::Time),
+        ("link", "traceID") => link(LinkField::TraceId, JaegerOperandType::TraceId),
+        ("link", "spanID") => link(LinkField::SpanId, JaegerOperandType::SpanId),
+        ("link", "traceState") => link(LinkField::TraceState, JaegerOperandType::Text),
         _ => None,
     }
 }
@@ -292,7 +319,7 @@ fn field(level: &str, name: &str) -> Option<(Column, ValueType)> {
 mod tests {
     use super::*;
     use common::query::eval::matches;
-    use common::span::{Event, Link, Resource, Scope, Span, StatusCode};
+    use common::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanLink, StatusCode};
     use common::time::UnixNanos;
     use common::value::Attribute;
     use serde_json::{Value, json};
@@ -311,33 +338,33 @@ mod tests {
                 ..Resource::default()
             }
             .into(),
-            scope: Scope {
+            scope: InstrumentationScope {
                 name: "lib".into(),
-                ..Scope::default()
+                ..InstrumentationScope::default()
             }
             .into(),
             events: ["retry", "give up"]
-                .map(|name| Event {
+                .map(|name| SpanEvent {
                     name: name.into(),
                     attributes: vec![Attribute::new("cause", name)],
-                    ..Event::default()
+                    ..SpanEvent::default()
                 })
                 .into(),
-            links: vec![Link {
+            links: vec![SpanLink {
                 trace_id: TraceId([9; 16]),
-                ..Link::default()
+                ..SpanLink::default()
             }],
             ..Span::default()
         }
     }
 
-    fn read(call: Value) -> Result<Filter, String> {
+    fn parse_filter(call: Value) -> Result<SpanFilter, String> {
         let call: Call = serde_json::from_value(call).map_err(|error| error.to_string())?;
-        filter(&call).map_err(|error| error.message)
+        to_filter(&call).map_err(|error| error.message)
     }
 
-    fn holds(call: &Value) -> bool {
-        let filter = read(call.clone()).unwrap_or_else(|why| panic!("{call}: {why}"));
+    fn matches_test_span(call: &Value) -> bool {
+        let filter = parse_filter(call.clone()).unwrap_or_else(|reason| panic!("{call}: {reason}"));
         matches(&filter.compile().unwrap(), &span())
     }
 
@@ -363,19 +390,19 @@ mod tests {
     }
 
     #[test]
-    fn errors_that_take_longer_than_two_seconds() {
+    fn boolean_operators_combine_conditions() {
         let error = call("eq", &[field("span.status"), scalar("error")]);
         let long = call("gt", &[field("span.duration"), scalar("2s")]);
         let longer = call("gt", &[field("span.duration"), scalar("4s")]);
-        assert!(holds(&call("and", &nested(&[&error, &long]))));
-        assert!(!holds(&call("and", &nested(&[&error, &longer]))));
-        assert!(holds(&call("or", &nested(&[&longer, &error]))));
-        assert!(holds(&call("not", &nested(&[&longer]))));
+        assert!(matches_test_span(&call("and", &nested(&[&error, &long]))));
+        assert!(!matches_test_span(&call("and", &nested(&[&error, &longer]))));
+        assert!(matches_test_span(&call("or", &nested(&[&longer, &error]))));
+        assert!(matches_test_span(&call("not", &nested(&[&longer]))));
     }
 
     #[test]
-    fn constants_are_read_as_what_they_are_compared_with() {
-        for (of, op, value) in [
+    fn constants_are_parsed_as_the_type_of_the_operand() {
+        for (operand, op, value) in [
             (attr("", "code"), "eq", "500"),
             (attr("", "code"), "gt", "99"),
             (attr("", "code"), "lte", "500.5"),
@@ -393,13 +420,16 @@ mod tests {
             (field("event.name"), "eq", "give up"),
             (field("link.traceID"), "ne", "1"),
         ] {
-            assert!(holds(&call(op, &[of.clone(), scalar(value)])), "{of} {op} {value}");
+            assert!(
+                matches_test_span(&call(op, &[operand.clone(), scalar(value)])),
+                "{operand} {op} {value}"
+            );
         }
-        assert!(holds(&call("lt", &[scalar("99"), attr("span", "code")])));
+        assert!(matches_test_span(&call("lt", &[scalar("99"), attr("span", "code")])));
         let typed = |value: &str, kind: &str| json!({"scalar": {"value": value, "type": kind}});
         for (value, kind, found) in [("500", "int", true), ("5e2", "double", true), ("500", "string", false)] {
             assert_eq!(
-                holds(&call("eq", &[attr("", "code"), typed(value, kind)])),
+                matches_test_span(&call("eq", &[attr("", "code"), typed(value, kind)])),
                 found,
                 "{kind}"
             );
@@ -407,7 +437,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_span_lacks_compares_with_nothing() {
+    fn comparisons_with_missing_values_are_false() {
         for (op, values, found) in [
             ("in", json!(["a", "x"]), true),
             ("in", json!(["x"]), false),
@@ -417,28 +447,43 @@ mod tests {
         ] {
             let list = json!({"list": {"values": values}});
             assert_eq!(
-                holds(&call(op, &[attr("", "zone"), list.clone()])),
+                matches_test_span(&call(op, &[attr("", "zone"), list.clone()])),
                 found,
                 "{op} {list}"
             );
-            assert!(!holds(&call(op, &[attr("", "none"), list])), "{op}");
+            assert!(!matches_test_span(&call(op, &[attr("", "none"), list])), "{op}");
         }
         let different = call("ne", &[attr("", "none"), scalar("a")]);
-        assert!(!holds(&different) && holds(&call("not", &nested(&[&different]))));
-        assert!(holds(&call("exists", &[attr("", "zone")])) && !holds(&call("exists", &[attr("scope", "zone")])));
-        assert!(holds(&call("exists", &[field("event.name")])) && !holds(&call("exists", &[field("scope.version")])));
+        assert!(!matches_test_span(&different) && matches_test_span(&call("not", &nested(&[&different]))));
+        assert!(
+            matches_test_span(&call("exists", &[attr("", "zone")]))
+                && !matches_test_span(&call("exists", &[attr("scope", "zone")]))
+        );
+        assert!(
+            matches_test_span(&call("exists", &[field("event.name")]))
+                && !matches_test_span(&call("exists", &[field("scope.version")]))
+        );
     }
 
     #[test]
-    fn values_of_a_span_compare_with_each_other() {
-        assert!(holds(&call("lt", &[field("span.startTime"), field("span.endTime")])));
-        assert!(holds(&call("ne", &[attr("span", "zone"), attr("resource", "zone")])));
-        assert!(holds(&call("eq", &[attr("event", "cause"), field("event.name")])));
-        assert!(read(call("eq", &[field("span.name"), field("span.duration")])).is_err());
+    fn two_values_of_a_span_can_be_compared() {
+        assert!(matches_test_span(&call(
+            "lt",
+            &[field("span.startTime"), field("span.endTime")]
+        )));
+        assert!(matches_test_span(&call(
+            "ne",
+            &[attr("span", "zone"), attr("resource", "zone")]
+        )));
+        assert!(matches_test_span(&call(
+            "eq",
+            &[attr("event", "cause"), field("event.name")]
+        )));
+        assert!(parse_filter(call("eq", &[field("span.name"), field("span.duration")])).is_err());
     }
 
     #[test]
-    fn mistakes_are_named() {
+    fn invalid_expressions_have_descriptive_errors() {
         let mut deep = call("exists", &[attr("", "a")]);
         for _ in 0..20 {
             deep = call("not", &nested(&[&deep]));
@@ -483,7 +528,7 @@ mod tests {
             ),
             (deep, "more than 20 levels deep"),
         ] {
-            let error = read(filter.clone()).unwrap_err();
+            let error = parse_filter(filter.clone()).unwrap_err();
             assert!(error.contains(message), "{filter}: {error}");
         }
     }

@@ -1,4 +1,4 @@
-//! Ids as Jaeger reads and prints them.
+//! Parses and formats trace ids the way Jaeger does.
 
 use crate::http::json;
 use base64::Engine as _;
@@ -6,25 +6,25 @@ use base64::alphabet;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use common::ids::TraceId;
 
-/// A text that is no trace id.
+/// Error for a string that is not a valid trace id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("expected 1 to 32 hexadecimal digits, or 8 or 16 bytes in base64, got {0:?}")]
-pub(crate) struct TraceIdError(String);
+pub(crate) struct JaegerTraceIdError(String);
 
 const LENIENT: GeneralPurposeConfig =
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent);
 const STANDARD: GeneralPurpose = GeneralPurpose::new(&alphabet::STANDARD, LENIENT);
 const URL_SAFE: GeneralPurpose = GeneralPurpose::new(&alphabet::URL_SAFE, LENIENT);
 
-/// 16 bytes in base64 with padding.
+/// Length of 16 bytes in padded base64.
 const MAX_BASE64_LEN: usize = 24;
 
-/// Reads 1 to 32 hexadecimal digits (left-padded with zeros) or, where they are none, base64 of 8 or 16 bytes. Blanks around
-/// them, which come with copied text, do not matter.
-pub(crate) fn parse_trace_id(text: &str) -> Result<TraceId, TraceIdError> {
+/// Parses 1 to 32 hexadecimal digits (left-padded with zeros) or, failing that, 8 or 16 bytes in base64. Surrounding
+/// whitespace, which is common in pasted text, is ignored.
+pub(crate) fn parse_trace_id(text: &str) -> Result<TraceId, JaegerTraceIdError> {
     let text = text.trim();
     text.parse()
-        .or_else(|_| from_base64(text).ok_or_else(|| TraceIdError(text.chars().take(80).collect())))
+        .or_else(|_| from_base64(text).ok_or_else(|| JaegerTraceIdError(text.chars().take(80).collect())))
 }
 
 fn from_base64(text: &str) -> Option<TraceId> {
@@ -42,7 +42,7 @@ fn from_base64(text: &str) -> Option<TraceId> {
     }
 }
 
-/// Appends a trace id: 16 digits where its upper half is zero, else 32.
+/// Appends a trace id: 16 digits if its upper half is zero, otherwise 32.
 pub(crate) fn write_trace_id(out: &mut Vec<u8>, id: TraceId) {
     match id.0.split_at(8) {
         (high, low) if high.iter().all(|byte| *byte == 0) => json::hex(out, low),
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hexadecimal_digits_come_first_then_base64() {
+    fn ids_are_parsed_as_hex_then_as_base64() {
         let id = |low: u128| Ok(TraceId(low.to_be_bytes()));
         assert_eq!(parse_trace_id("1"), id(1));
         assert_eq!(parse_trace_id(" 1\n"), id(1));
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn short_ids_print_short() {
+    fn ids_with_a_zero_upper_half_have_16_digits() {
         let text = |low: u128| {
             let mut out = Vec::new();
             write_trace_id(&mut out, TraceId(low.to_be_bytes()));

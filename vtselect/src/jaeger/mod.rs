@@ -1,8 +1,9 @@
-//! Jaeger's HTTP JSON API: version 1 (`/api/*`), as Grafana's data source and older Jaeger UIs call it, and version 3
-//! (`/api/v3/*`), which newer ones call as well; and the services of gRPC ([`grpc`]). This folder translates: parameters to query plans, spans to Jaeger's form.
-//! Searches run through [`crate::query`].
+//! Jaeger's query APIs: the HTTP JSON API v1 (`/api/*`), used by Grafana's data source and older Jaeger UIs; v3
+//! (`/api/v3/*`), which newer ones also use; and the gRPC services ([`grpc`]). This module only translates parameters
+//! to query plans and spans to Jaeger's format. Queries run through [`crate::query`].
 //!
-//! Beyond Jaeger: a search needs no service, tags are found at every level of a span, unknown trace ids are 404.
+//! Differences from Jaeger: a search does not require a service, tags are matched at every level of a span, and unknown
+//! trace ids return 404.
 
 mod adjust;
 mod envelope;
@@ -24,7 +25,7 @@ use axum::routing::{get, post};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What all calls share.
+/// State shared by all Jaeger API handlers.
 pub struct JaegerApi {
     runner: Arc<QueryRunner>,
     max_traces: usize,
@@ -40,7 +41,7 @@ impl JaegerApi {
         }
     }
 
-    /// The routes below a base path.
+    /// Returns the routes, relative to a base path.
     pub fn router(self) -> Router {
         Router::new()
             .route("/api/services", get(handlers::services))
@@ -56,7 +57,7 @@ impl JaegerApi {
             .route("/api/metrics/errors", get(handlers::errors))
             .route("/api/metrics/minstep", get(handlers::min_step))
             .merge(v3::routes())
-            .fallback(handlers::no_page)
+            .fallback(handlers::page_not_found)
             .with_state(Arc::new(self))
     }
 }

@@ -1,80 +1,87 @@
-//! The parameters of `GET /api/traces`, lowered to what to ask the store.
+//! Translates the parameters of `GET /api/traces` to a query plan.
 
-use super::envelope::ApiError;
+use super::envelope::JaegerApiError;
 use super::expression;
 use super::grpc::message::expression::Call as FilterExpression;
 use super::ids::parse_trace_id;
 use super::params;
 use super::service;
 use super::tags::tag_filter;
-use crate::http::Params;
+use crate::http::UrlParams;
 use common::ids::{TenantId, TraceId};
-use common::query::{Column, Filter, Order, Plan, Predicate, Shape, SpanField};
+use common::query::{Column, Predicate, QueryPlan, QueryShape, SpanField, SpanFilter, TraceOrder};
 use common::time::{TimeRange, UnixNanos};
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
-/// Traces that a search returns where `limit` is not given.
+/// Maximum number of traces that a search returns if `limit` is not given.
 pub(crate) const DEFAULT_LIMIT: usize = 100;
-/// How far back a search looks where `start` is not given.
+/// How far back a search looks if `start` is not given.
 const DEFAULT_LOOKBACK: Duration = Duration::from_secs(2 * 24 * 3600);
-/// The last nanosecond of a microsecond: `end` includes the whole of it, since answers show whole microseconds.
-const LAST_NANO: u64 = 999;
+/// Offset of the last nanosecond in a microsecond. `end` includes its entire microsecond, because responses have
+/// microsecond precision.
+const LAST_NANO_OF_MICROSECOND: u64 = 999;
 
-/// A search request.
+/// A parsed `GET /api/traces` request.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct SearchRequest {
-    pub what: Wanted,
-    /// As stored, without adjustments.
+pub(crate) struct JaegerSearchRequest {
+    pub target: JaegerSearchTarget,
+    /// True to return traces as stored, without adjustments.
     pub raw: bool,
 }
 
-/// The traces that are wanted.
+/// The traces that a request selects.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Wanted {
-    /// Those of these ids, without repetitions; all other conditions are ignored.
+pub(crate) enum JaegerSearchTarget {
+    /// The traces with these distinct ids. All other conditions are ignored.
     Ids(Vec<TraceId>),
-    Matching(Box<Plan>),
+    /// The traces that this search plan finds.
+    Matching(Box<QueryPlan>),
 }
 
-/// What a search asks of one span.
+/// Search conditions, all of which must match the same span.
 #[derive(Debug)]
-pub(crate) struct Conditions<'q> {
+pub(crate) struct JaegerSearchConditions<'q> {
     pub service: Option<&'q str>,
     pub operation: Option<&'q str>,
-    /// In nanoseconds; 0 where there is none
+    /// In nanoseconds; 0 if unset.
     pub min_duration: i64,
-    /// As [`Self::min_duration`]
+    /// In nanoseconds; 0 if unset.
     pub max_duration: i64,
     pub tags: BTreeMap<String, String>,
 }
 
-impl Conditions<'_> {
-    /// Whether no duration is long and short enough.
+impl JaegerSearchConditions<'_> {
+    /// True if the maximum duration is less than the minimum, so that nothing can match.
     pub(crate) fn has_swapped_durations(&self) -> bool {
         self.min_duration != 0 && self.max_duration != 0 && self.max_duration < self.min_duration
     }
 
-    /// A filter expression, which Jaeger allows in place of all conditions only, or else these.
-    pub(crate) fn filter_or(&self, filter: Option<&FilterExpression>) -> Result<Filter, ApiError> {
-        let is_any = self.service.or(self.operation).is_none() && self.min_duration == 0 && self.max_duration == 0;
+    /// Builds the filter from the expression if there is one, otherwise from these conditions. As in Jaeger, the two
+    /// cannot be combined.
+    pub(crate) fn to_filter_with_expression(
+        &self,
+        filter: Option<&FilterExpression>,
+    ) -> Result<SpanFilter, JaegerApiError> {
+        let has_no_conditions =
+            self.service.or(self.operation).is_none() && self.min_duration == 0 && self.max_duration == 0;
         match filter {
-            None => self.filter(),
-            Some(filter) if is_any && self.tags.is_empty() => expression::filter(filter),
-            Some(_) => Err(ApiError::bad_request(
+            None => self.to_filter(),
+            Some(filter) if has_no_conditions && self.tags.is_empty() => expression::to_filter(filter),
+            Some(_) => Err(JaegerApiError::bad_request(
                 "a filter cannot be combined with service, operation, durations or attributes: use one or the other",
             )),
         }
     }
 
-    /// Fails on a tag that asks for a regular expression and has none.
-    pub(crate) fn filter(&self) -> Result<Filter, ApiError> {
-        let mut filter = Filter::All;
+    /// Builds the filter. Fails if a tag value is marked as a regular expression but is not a valid one.
+    pub(crate) fn to_filter(&self) -> Result<SpanFilter, JaegerApiError> {
+        let mut filter = SpanFilter::All;
         if let Some(service) = self.service {
-            filter = filter.and(service::is(service));
+            filter = filter.and(service::name_filter(service));
         }
         if let Some(operation) = self.operation {
-            filter = filter.and(Filter::text_equals(Column::Field(SpanField::Name), operation));
+            filter = filter.and(SpanFilter::text_equals(Column::Field(SpanField::Name), operation));
         }
         if self.min_duration != 0 || self.max_duration != 0 {
             let duration = Predicate::Int {
@@ -84,7 +91,7 @@ impl Conditions<'_> {
                     max => i128::from(max),
                 },
             };
-            filter = filter.and(Filter::Test(Column::Field(SpanField::Duration), duration));
+            filter = filter.and(SpanFilter::Test(Column::Field(SpanField::Duration), duration));
         }
         for (key, value) in &self.tags {
             filter = filter.and(tag_filter(key, value)?);
@@ -93,14 +100,14 @@ impl Conditions<'_> {
     }
 }
 
-/// Reads the parameters; `now` stands in for a missing `end`.
+/// Parses the parameters. `now` is the default for `end`.
 pub(crate) fn parse(
-    query: &Params,
+    query: &UrlParams,
     tenant: TenantId,
     now: UnixNanos,
     max_traces: usize,
-) -> Result<SearchRequest, ApiError> {
-    let conditions = Conditions {
+) -> Result<JaegerSearchRequest, JaegerApiError> {
+    let conditions = JaegerSearchConditions {
         service: query.get("service"),
         operation: query.get("operation"),
         min_duration: params::go_duration(query, "minDuration")?,
@@ -108,97 +115,104 @@ pub(crate) fn parse(
         tags: tags(query)?,
     };
     if conditions.has_swapped_durations() {
-        return Err(ApiError::bad_request(
+        return Err(JaegerApiError::bad_request(
             "'maxDuration' should be greater than 'minDuration'",
         ));
     }
-    let filter = conditions.filter()?;
+    let filter = conditions.to_filter()?;
     let limit = limit(query, max_traces)?;
     let raw = params::boolean(query, "raw")?;
     let ids = trace_ids(query, max_traces)?;
     if !ids.is_empty() {
-        return Ok(SearchRequest {
-            what: Wanted::Ids(ids),
+        return Ok(JaegerSearchRequest {
+            target: JaegerSearchTarget::Ids(ids),
             raw,
         });
     }
     let range = time_range(query, now)?;
     if range.is_empty() {
-        return Err(ApiError::bad_request(
+        return Err(JaegerApiError::bad_request(
             "invalid parameter: start time must be before end time",
         ));
     }
-    let plan = Plan {
+    let plan = QueryPlan {
         tenant,
         range,
         filter,
-        shape: Shape::Search {
+        shape: QueryShape::Search {
             limit,
-            order: Order::Newest,
+            order: TraceOrder::Newest,
         },
     };
-    Ok(SearchRequest {
-        what: Wanted::Matching(Box::new(plan)),
+    Ok(JaegerSearchRequest {
+        target: JaegerSearchTarget::Matching(Box::new(plan)),
         raw,
     })
 }
 
-/// `start` and `end` in microseconds.
-fn time_range(query: &Params, now: UnixNanos) -> Result<TimeRange, ApiError> {
-    let start = match params::time(query, "start", "microseconds")? {
+/// Parses `start` and `end`, which are in microseconds.
+fn time_range(query: &UrlParams, now: UnixNanos) -> Result<TimeRange, JaegerApiError> {
+    let start = match params::timestamp(query, "start", "microseconds")? {
         Some(micros) => UnixNanos::from_micros(micros),
         None => now.saturating_sub(DEFAULT_LOOKBACK),
     };
-    let end = match params::time(query, "end", "microseconds")? {
-        Some(micros) => UnixNanos(UnixNanos::from_micros(micros).0.saturating_add(LAST_NANO)),
+    let end = match params::timestamp(query, "end", "microseconds")? {
+        Some(micros) => UnixNanos(
+            UnixNanos::from_micros(micros)
+                .0
+                .saturating_add(LAST_NANO_OF_MICROSECOND),
+        ),
         None => now,
     };
     Ok(TimeRange::new(start, end))
 }
 
-/// All tags by key: `tag=key:value`, then `tags={"key":"value"}`; the later one wins.
-fn tags(query: &Params) -> Result<BTreeMap<String, String>, ApiError> {
-    let mut all = BTreeMap::new();
+/// Collects the tags from `tag=key:value`, then from `tags={"key":"value"}`. For duplicate keys, the last value wins.
+fn tags(query: &UrlParams) -> Result<BTreeMap<String, String>, JaegerApiError> {
+    let mut tags = BTreeMap::new();
     for tag in query.all("tag") {
         let Some((key, value)) = tag.split_once(':') else {
             let message = format!("malformed 'tag' parameter, expecting key:value, received: {tag}");
-            return Err(ApiError::bad_request(message));
+            return Err(JaegerApiError::bad_request(message));
         };
-        all.insert(key.to_owned(), value.to_owned());
+        tags.insert(key.to_owned(), value.to_owned());
     }
     for text in query.all("tags").filter(|text| !text.is_empty()) {
-        let map = params::text_map(text).map_err(|e| {
-            ApiError::bad_request(format!(
+        let map = params::string_map(text).map_err(|e| {
+            JaegerApiError::bad_request(format!(
                 "malformed 'tags' parameter, expecting a JSON object of strings: {e}"
             ))
         })?;
-        all.extend(map);
+        tags.extend(map);
     }
-    Ok(all)
+    Ok(tags)
 }
 
-fn limit(query: &Params, max_traces: usize) -> Result<usize, ApiError> {
+fn limit(query: &UrlParams, max_traces: usize) -> Result<usize, JaegerApiError> {
     let Some(limit) = params::integer(query, "limit")? else {
         return Ok(DEFAULT_LIMIT.min(max_traces));
     };
     match usize::try_from(limit) {
-        Ok(limit) if limit > max_traces => Err(ApiError::bad_request(format!(
+        Ok(limit) if limit > max_traces => Err(JaegerApiError::bad_request(format!(
             "invalid parameter: limit {limit} is above --search.maxTraces={max_traces}"
         ))),
         Ok(limit) if limit > 0 => Ok(limit),
-        _ => Err(ApiError::bad_request("invalid parameter: limit must be greater than 0")),
+        _ => Err(JaegerApiError::bad_request(
+            "invalid parameter: limit must be greater than 0",
+        )),
     }
 }
 
-fn trace_ids(query: &Params, max_traces: usize) -> Result<Vec<TraceId>, ApiError> {
+fn trace_ids(query: &UrlParams, max_traces: usize) -> Result<Vec<TraceId>, JaegerApiError> {
     let (mut ids, mut seen) = (Vec::new(), HashSet::new());
     for text in query.all("traceID") {
-        let id = parse_trace_id(text).map_err(|e| ApiError::bad_request(format!("cannot parse traceID param: {e}")))?;
+        let id = parse_trace_id(text)
+            .map_err(|e| JaegerApiError::bad_request(format!("cannot parse traceID param: {e}")))?;
         if seen.insert(id) {
             ids.push(id);
         }
         if ids.len() > max_traces {
-            return Err(ApiError::bad_request(format!(
+            return Err(JaegerApiError::bad_request(format!(
                 "invalid parameter: more traceIDs than --search.maxTraces={max_traces}"
             )));
         }
@@ -211,24 +225,24 @@ mod tests {
     use super::*;
     use common::query::TextMatch;
 
-    /// Whether a filter is the equality of a column's text form.
-    fn is_equality(filter: &Filter, column: &Column, value: &str) -> bool {
-        matches!(filter, Filter::Test(c, Predicate::Text(TextMatch::Equals(v))) if c == column && **v == *value)
+    /// True if `filter` tests the string form of `column` for equality with `value`.
+    fn is_equality(filter: &SpanFilter, column: &Column, value: &str) -> bool {
+        matches!(filter, SpanFilter::Test(c, Predicate::Text(TextMatch::Equals(v))) if c == column && **v == *value)
     }
 
     const NOW: UnixNanos = UnixNanos(1_000_000_000_000_000_000);
 
-    fn read(query: &str) -> Result<SearchRequest, String> {
-        parse(&Params::parse(Some(query)), TenantId::default(), NOW, 500).map_err(|e| {
+    fn parse_request(query: &str) -> Result<JaegerSearchRequest, String> {
+        parse(&UrlParams::parse(Some(query)), TenantId::default(), NOW, 500).map_err(|e| {
             assert_eq!(e.status, axum::http::StatusCode::BAD_REQUEST);
             e.message
         })
     }
 
-    fn plan(query: &str) -> Plan {
-        match read(query).unwrap().what {
-            Wanted::Matching(plan) => *plan,
-            Wanted::Ids(ids) => panic!("not a search: {ids:?}"),
+    fn plan(query: &str) -> QueryPlan {
+        match parse_request(query).unwrap().target {
+            JaegerSearchTarget::Matching(plan) => *plan,
+            JaegerSearchTarget::Ids(ids) => panic!("not a search: {ids:?}"),
         }
     }
 
@@ -238,16 +252,16 @@ mod tests {
         assert_eq!(plan.range, TimeRange::new(UnixNanos(NOW.0 - 172_800_000_000_000), NOW));
         assert_eq!(
             plan.shape,
-            Shape::Search {
+            QueryShape::Search {
                 limit: 100,
-                order: Order::Newest
+                order: TraceOrder::Newest
             }
         );
-        assert_eq!(plan.filter, Filter::All);
+        assert_eq!(plan.filter, SpanFilter::All);
     }
 
     #[test]
-    fn every_condition_is_on_one_span() {
+    fn all_conditions_apply_to_the_same_span() {
         let plan = plan(concat!(
             "service=shop&operation=GET+%2F&start=10&end=20&limit=7&minDuration=1ms&maxDuration=1.5s",
             "&tag=a:b:c&tags=%7B%22a%22%3A%22x%22%7D&lookback=1h"
@@ -255,12 +269,12 @@ mod tests {
         assert_eq!(plan.range, TimeRange::new(UnixNanos(10_000), UnixNanos(20_999)));
         assert_eq!(
             plan.shape,
-            Shape::Search {
+            QueryShape::Search {
                 limit: 7,
-                order: Order::Newest
+                order: TraceOrder::Newest
             }
         );
-        let Filter::And(all) = plan.filter else {
+        let SpanFilter::And(all) = plan.filter else {
             panic!("{:?}", plan.filter)
         };
         assert!(is_equality(&all[0], &Column::service(), "shop"));
@@ -269,8 +283,8 @@ mod tests {
             min: 1_000_000,
             max: 1_500_000_000,
         };
-        assert_eq!(all[2], Filter::Test(Column::Field(SpanField::Duration), duration));
-        let Filter::Or(levels) = &all[3] else {
+        assert_eq!(all[2], SpanFilter::Test(Column::Field(SpanField::Duration), duration));
+        let SpanFilter::Or(levels) = &all[3] else {
             panic!("{:?}", all[3])
         };
         assert!(is_equality(&levels[0], &Column::span("a"), "x"));
@@ -278,20 +292,20 @@ mod tests {
     }
 
     #[test]
-    fn ids_win_over_conditions() {
-        let request = read("traceID=1&traceID=AAAAAAAAAP8=&traceID=01&service=x&raw=true").unwrap();
+    fn trace_ids_take_precedence_over_conditions() {
+        let request = parse_request("traceID=1&traceID=AAAAAAAAAP8=&traceID=01&service=x&raw=true").unwrap();
         let ids = vec![TraceId(1u128.to_be_bytes()), TraceId(255u128.to_be_bytes())];
         assert_eq!(
             request,
-            SearchRequest {
-                what: Wanted::Ids(ids),
+            JaegerSearchRequest {
+                target: JaegerSearchTarget::Ids(ids),
                 raw: true
             }
         );
     }
 
     #[test]
-    fn bad_parameters_are_refused_by_name() {
+    fn invalid_parameters_are_rejected_by_name() {
         for (query, message) in [
             (
                 "start=x",
@@ -323,7 +337,7 @@ mod tests {
             ("start=20&end=10", "start time must be before end time"),
             ("tag=a:~(", "invalid regular expression"),
         ] {
-            let error = read(query).unwrap_err();
+            let error = parse_request(query).unwrap_err();
             assert!(error.contains(message), "{query}: {error}");
         }
     }

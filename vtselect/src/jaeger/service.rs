@@ -1,32 +1,34 @@
-//! Services by the names that people see. Spans whose resource names no service are shown under the name that SDKs give to a
-//! service without one, and found by it.
+//! Maps between stored and displayed service names. Spans whose resource has no service name are displayed and
+//! searchable as `unknown_service`, the default of the OpenTelemetry SDKs.
 
-use common::query::{Column, Filter, Predicate};
+use common::query::{Column, Predicate, SpanFilter};
 use std::borrow::Cow;
 
-const NAMELESS: &str = "unknown_service";
+const UNKNOWN_SERVICE: &str = "unknown_service";
 
-/// The name that a stored one is shown as.
-pub(crate) fn shown<'n>(stored: impl Into<Cow<'n, str>>) -> Cow<'n, str> {
+/// Returns the display name for a stored service name.
+pub(crate) fn display_name<'n>(stored: impl Into<Cow<'n, str>>) -> Cow<'n, str> {
     let stored = stored.into();
     match stored.is_empty() {
-        true => Cow::Borrowed(NAMELESS),
+        true => Cow::Borrowed(UNKNOWN_SERVICE),
         false => stored,
     }
 }
 
-/// The stored names that are shown as `name`.
-pub(crate) fn stored(name: &str) -> impl Iterator<Item = &str> {
-    [Some(name), (name == NAMELESS).then_some("")].into_iter().flatten()
+/// Returns the stored names that are displayed as `name`.
+pub(crate) fn stored_names(name: &str) -> impl Iterator<Item = &str> {
+    [Some(name), (name == UNKNOWN_SERVICE).then_some("")]
+        .into_iter()
+        .flatten()
 }
 
-/// Spans of the service that is shown as `name`.
-pub(crate) fn is(name: &str) -> Filter {
-    let mut names: Vec<Filter> = stored(name)
-        .map(|name| Filter::text_equals(Column::service(), name))
+/// Returns a filter for the spans of the service that is displayed as `name`.
+pub(crate) fn name_filter(name: &str) -> SpanFilter {
+    let mut names: Vec<SpanFilter> = stored_names(name)
+        .map(|name| SpanFilter::text_equals(Column::service(), name))
         .collect();
     if names.len() > 1 {
-        names.push(!Filter::Test(Column::service(), Predicate::Exists));
+        names.push(!SpanFilter::Test(Column::service(), Predicate::Exists));
     }
-    Filter::any(names)
+    SpanFilter::any(names)
 }

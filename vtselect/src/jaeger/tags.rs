@@ -1,67 +1,70 @@
-//! What a searched tag (`key`, `value`) means: a condition on one span.
+//! Translates a search tag (`key`, `value`) to a filter on a single span.
 //!
-//! A plain key is looked for in the attributes of the span, its scope, its resource, its events and its links; the
-//! value is compared with the text form of the attribute, so that `123` finds a number. Keys under which answers
-//! show fields of the span find those fields. Two keys from VictoriaTraces name a level: `resource_attr:k`,
-//! `scope_attr:k`, and for symmetry `span_attr:k`.
+//! A plain key is looked up in the attributes of the span, its scope, its resource, its events and its links. The value
+//! is compared with the string form of the attribute, so `123` matches a number. The tag keys under which responses
+//! show span fields match those fields. A key prefix selects one level: `resource_attr:k` and `scope_attr:k`, as in
+//! VictoriaTraces, and `span_attr:k` for symmetry.
 //!
-//! A value that begins with `~` is also a regular expression that matches anywhere (VictoriaTraces); one that
-//! contains `.*`, `.+` or an escaped punctuation character is also one that matches the whole value
-//! (Elasticsearch behind Jaeger). A number with an exponent, the form in which very large and very small ones are
-//! shown, also finds the number that it means. The literal text always matches too.
+//! A value that starts with `~` is also treated as an unanchored regular expression (as in VictoriaTraces). A value
+//! that contains `.*`, `.+` or an escaped punctuation character is also treated as an anchored one (as in Jaeger with
+//! Elasticsearch). A number in exponent notation, which is how very large and very small numbers are displayed, also
+//! matches that numeric value. The literal string always matches too.
 
 use common::contract::QueryError;
 use common::query::regexp::to_regex;
-use common::query::{Column, EventField, Filter, LinkField, Predicate, SpanField, TextMatch};
+use common::query::{Column, EventField, LinkField, Predicate, SpanField, SpanFilter, TextMatch};
 use common::span::{SpanKind, StatusCode};
 use common::value::write_double;
 use std::sync::Arc;
 
-/// The condition that a tag sets. Fails on a `~` value that is no regular expression.
-pub(crate) fn tag_filter(key: &str, value: &str) -> Result<Filter, QueryError> {
-    let text = TextCondition::of(value)?;
+/// Returns the filter for a tag. Fails if a value starts with `~` but is not a valid regular expression.
+pub(crate) fn tag_filter(key: &str, value: &str) -> Result<SpanFilter, QueryError> {
+    let matcher = TagValueMatcher::parse(value)?;
     Ok(match key {
-        "error" => error_filter(value).unwrap_or_else(|| text.anywhere(key)),
+        "error" => error_filter(value).unwrap_or_else(|| matcher.at_any_level(key)),
         "span.kind" => match SpanKind::from_name(&value.to_ascii_lowercase()) {
-            Some(kind) if !value.is_empty() => number(SpanField::Kind, kind.0),
-            _ => text.anywhere(key),
+            Some(kind) if !value.is_empty() => field_equals(SpanField::Kind, kind.0),
+            _ => matcher.at_any_level(key),
         },
-        "span.status" => status(value).map_or_else(|| text.anywhere(key), |code| number(SpanField::StatusCode, code.0)),
+        "span.status" => parse_status(value).map_or_else(
+            || matcher.at_any_level(key),
+            |code| field_equals(SpanField::StatusCode, code.0),
+        ),
         "otel.status_code" => {
-            let code = status(value).map_or(Filter::None, |code| number(SpanField::StatusCode, code.0));
-            either(code, text.anywhere(key))
+            let code = parse_status(value).map_or(SpanFilter::None, |code| field_equals(SpanField::StatusCode, code.0));
+            either(code, matcher.at_any_level(key))
         }
-        "otel.status_description" => text.field_or_attribute(SpanField::StatusMessage, key),
-        "otel.scope.name" | "otel.library.name" => text.field_or_attribute(SpanField::ScopeName, key),
-        "otel.scope.version" | "otel.library.version" => text.field_or_attribute(SpanField::ScopeVersion, key),
-        "w3c.tracestate" => text.field_or_attribute(SpanField::TraceState, key),
-        "scope.name" => text.on(Column::Field(SpanField::ScopeName)),
-        "scope.version" => text.on(Column::Field(SpanField::ScopeVersion)),
+        "otel.status_description" => matcher.field_or_attribute(SpanField::StatusMessage, key),
+        "otel.scope.name" | "otel.library.name" => matcher.field_or_attribute(SpanField::ScopeName, key),
+        "otel.scope.version" | "otel.library.version" => matcher.field_or_attribute(SpanField::ScopeVersion, key),
+        "w3c.tracestate" => matcher.field_or_attribute(SpanField::TraceState, key),
+        "scope.name" => matcher.on_column(Column::Field(SpanField::ScopeName)),
+        "scope.version" => matcher.on_column(Column::Field(SpanField::ScopeVersion)),
         "event" => either(
-            text.on(Column::Event {
+            matcher.on_column(Column::Event {
                 field: EventField::Name,
                 index: None,
             }),
-            text.anywhere(key),
+            matcher.at_any_level(key),
         ),
-        _ => text.attribute(key),
+        _ => matcher.attribute(key),
     })
 }
 
-/// Spans with the status "error", and those that say so in an attribute, as Envoy's and those of OpenTracing do; where `error`
-/// is false, all others. VictoriaTraces' `unset` is the unset status.
-fn error_filter(value: &str) -> Option<Filter> {
-    let by_attribute = ["true", "True", "TRUE"].map(|text| Filter::text_equals(Column::span("error"), text));
-    let mut is_error = vec![number(SpanField::StatusCode, StatusCode::ERROR.0)];
+/// Matches spans with error status or with an `error` attribute that is true, as set by Envoy and OpenTracing.
+/// `error=false` matches all other spans. `error=unset` matches the unset status, as in VictoriaTraces.
+fn error_filter(value: &str) -> Option<SpanFilter> {
+    let by_attribute = ["true", "True", "TRUE"].map(|text| SpanFilter::text_equals(Column::span("error"), text));
+    let mut is_error = vec![field_equals(SpanField::StatusCode, StatusCode::ERROR.0)];
     is_error.extend(by_attribute);
-    let is_error = Filter::Or(is_error);
+    let is_error = SpanFilter::Or(is_error);
     match value {
-        "unset" => Some(number(SpanField::StatusCode, StatusCode::UNSET.0)),
+        "unset" => Some(field_equals(SpanField::StatusCode, StatusCode::UNSET.0)),
         _ => super::params::go_bool(value).map(|error| if error { is_error } else { !is_error }),
     }
 }
 
-fn status(value: &str) -> Option<StatusCode> {
+fn parse_status(value: &str) -> Option<StatusCode> {
     [
         ("unset", StatusCode::UNSET),
         ("ok", StatusCode::OK),
@@ -72,9 +75,9 @@ fn status(value: &str) -> Option<StatusCode> {
     .map(|(_, code)| code)
 }
 
-fn number(field: SpanField, number: i32) -> Filter {
+fn field_equals(field: SpanField, number: i32) -> SpanFilter {
     let number = i128::from(number);
-    Filter::Test(
+    SpanFilter::Test(
         Column::Field(field),
         Predicate::Int {
             min: number,
@@ -83,22 +86,22 @@ fn number(field: SpanField, number: i32) -> Filter {
     )
 }
 
-fn either(a: Filter, b: Filter) -> Filter {
+fn either(a: SpanFilter, b: SpanFilter) -> SpanFilter {
     match (a, b) {
-        (Filter::None, f) | (f, Filter::None) => f,
-        (a, Filter::Or(mut rest)) => {
+        (SpanFilter::None, f) | (f, SpanFilter::None) => f,
+        (a, SpanFilter::Or(mut rest)) => {
             rest.insert(0, a);
-            Filter::Or(rest)
+            SpanFilter::Or(rest)
         }
-        (a, b) => Filter::Or(vec![a, b]),
+        (a, b) => SpanFilter::Or(vec![a, b]),
     }
 }
 
-/// The texts that a value stands for: one of them has to match.
-struct TextCondition(Vec<TextMatch>);
+/// The alternative interpretations of a tag value. At least one must match.
+struct TagValueMatcher(Vec<TextMatch>);
 
-impl TextCondition {
-    fn of(value: &str) -> Result<Self, QueryError> {
+impl TagValueMatcher {
+    fn parse(value: &str) -> Result<Self, QueryError> {
         let mut matches = vec![TextMatch::Equals(value.into())];
         matches.extend(without_exponent(value).map(|text| TextMatch::Equals(text.into())));
         if let Some(pattern) = value.strip_prefix('~') {
@@ -117,31 +120,31 @@ impl TextCondition {
         Ok(Self(matches))
     }
 
-    fn on(&self, column: Column) -> Filter {
-        Filter::any(
+    fn on_column(&self, column: Column) -> SpanFilter {
+        SpanFilter::any(
             self.0
                 .iter()
-                .map(|m| Filter::Test(column.clone(), Predicate::Text(m.clone())))
+                .map(|m| SpanFilter::Test(column.clone(), Predicate::Text(m.clone())))
                 .collect(),
         )
     }
 
-    fn on_any(&self, columns: impl IntoIterator<Item = Column>) -> Filter {
+    fn on_any_column(&self, columns: impl IntoIterator<Item = Column>) -> SpanFilter {
         let mut tests = Vec::new();
         for column in columns {
             tests.extend(
                 self.0
                     .iter()
-                    .map(|m| Filter::Test(column.clone(), Predicate::Text(m.clone()))),
+                    .map(|m| SpanFilter::Test(column.clone(), Predicate::Text(m.clone()))),
             );
         }
-        Filter::any(tests)
+        SpanFilter::any(tests)
     }
 
-    /// An attribute of any level.
-    fn anywhere(&self, key: &str) -> Filter {
+    /// Matches the attribute `key` at any level.
+    fn at_any_level(&self, key: &str) -> SpanFilter {
         let key: Arc<str> = key.into();
-        self.on_any([
+        self.on_any_column([
             Column::span(key.clone()),
             Column::scope(key.clone()),
             Column::resource(key.clone()),
@@ -156,27 +159,27 @@ impl TextCondition {
         ])
     }
 
-    fn field_or_attribute(&self, field: SpanField, key: &str) -> Filter {
-        either(self.on(Column::Field(field)), self.anywhere(key))
+    fn field_or_attribute(&self, field: SpanField, key: &str) -> SpanFilter {
+        either(self.on_column(Column::Field(field)), self.at_any_level(key))
     }
 
-    /// An attribute whose key may name its level.
-    fn attribute(&self, key: &str) -> Filter {
+    /// Matches an attribute whose key may have a level prefix.
+    fn attribute(&self, key: &str) -> SpanFilter {
         if let Some(key) = key.strip_prefix("resource_attr:") {
-            self.on(Column::resource(key))
+            self.on_column(Column::resource(key))
         } else if let Some(key) = key.strip_prefix("scope_attr:") {
-            self.on(Column::scope(key))
+            self.on_column(Column::scope(key))
         } else if let Some(key) = key.strip_prefix("span_attr:") {
-            self.on(Column::span(key))
+            self.on_column(Column::span(key))
         } else if let Some(rest) = key.strip_prefix("resource.") {
-            either(self.on(Column::resource(rest)), self.anywhere(key))
+            either(self.on_column(Column::resource(rest)), self.at_any_level(key))
         } else {
-            self.anywhere(key)
+            self.at_any_level(key)
         }
     }
 }
 
-/// The text form of attributes for a finite number that is written with an exponent.
+/// If `value` is a finite number in exponent notation, returns the string form that an attribute with this value has.
 fn without_exponent(value: &str) -> Option<String> {
     let (_, exponent) = value.split_once(['e', 'E'])?;
     exponent.parse::<i16>().ok()?;
@@ -186,7 +189,7 @@ fn without_exponent(value: &str) -> Option<String> {
     Some(text)
 }
 
-/// Whether a value is likely meant as a pattern: few ordinary values have what is asked for here.
+/// True if a value is probably meant as a regular expression. Few ordinary values contain these sequences.
 fn looks_like_pattern(value: &str) -> bool {
     value.as_bytes().windows(2).any(|pair| match pair {
         [b'.', b'*' | b'+'] => true,
@@ -199,7 +202,7 @@ fn looks_like_pattern(value: &str) -> bool {
 mod tests {
     use super::*;
     use common::query::eval::matches;
-    use common::span::{Event, Link, Resource, Scope, Span};
+    use common::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanLink};
     use common::value::Attribute;
 
     fn span() -> Span {
@@ -217,37 +220,37 @@ mod tests {
                 Attribute::new("odd", "~("),
                 Attribute::new("resource.kind", "disk"),
             ],
-            events: vec![Event {
+            events: vec![SpanEvent {
                 name: "exception".into(),
                 attributes: vec![Attribute::new("exception.type", "IoError")],
-                ..Event::default()
+                ..SpanEvent::default()
             }],
-            links: vec![Link {
+            links: vec![SpanLink {
                 attributes: vec![Attribute::new("why", true)],
-                ..Link::default()
+                ..SpanLink::default()
             }],
             resource: Resource {
                 attributes: vec![Attribute::new("zone", "eu-1")],
                 ..Resource::default()
             }
             .into(),
-            scope: Scope {
+            scope: InstrumentationScope {
                 name: "lib".into(),
                 version: "2".into(),
                 attributes: vec![Attribute::new("s", "x")],
-                ..Scope::default()
+                ..InstrumentationScope::default()
             }
             .into(),
             ..Span::default()
         }
     }
 
-    fn finds(key: &str, value: &str) -> bool {
+    fn tag_matches(key: &str, value: &str) -> bool {
         matches(&tag_filter(key, value).unwrap().compile().unwrap(), &span())
     }
 
     #[test]
-    fn plain_keys_search_all_levels_by_text() {
+    fn plain_keys_match_all_levels_as_strings() {
         for (key, value) in [
             ("n", "123"),
             ("d", "72.5"),
@@ -261,7 +264,7 @@ mod tests {
             ("scope_attr:s", "x"),
             ("span_attr:n", "123"),
         ] {
-            assert!(finds(key, value), "{key}={value}");
+            assert!(tag_matches(key, value), "{key}={value}");
         }
         for (key, value) in [
             ("n", "124"),
@@ -269,12 +272,12 @@ mod tests {
             ("scope_attr:zone", "eu-1"),
             ("resource_attr:n", "123"),
         ] {
-            assert!(!finds(key, value), "{key}={value}");
+            assert!(!tag_matches(key, value), "{key}={value}");
         }
     }
 
     #[test]
-    fn shown_fields_are_found_by_the_keys_they_are_shown_under() {
+    fn span_fields_match_under_their_tag_keys() {
         for (key, value) in [
             ("error", "true"),
             ("error", "1"),
@@ -289,7 +292,7 @@ mod tests {
             ("w3c.tracestate", "a=b"),
             ("event", "exception"),
         ] {
-            assert!(finds(key, value), "{key}={value}");
+            assert!(tag_matches(key, value), "{key}={value}");
         }
         for (key, value) in [
             ("error", "false"),
@@ -298,13 +301,14 @@ mod tests {
             ("span.kind", "server"),
             ("span.status", "ok"),
         ] {
-            assert!(!finds(key, value), "{key}={value}");
+            assert!(!tag_matches(key, value), "{key}={value}");
         }
     }
 
     #[test]
-    fn an_attribute_says_an_error_as_the_status_does() {
-        let [found, other] = ["true", "false"].map(|value| tag_filter("error", value).unwrap().compile().unwrap());
+    fn error_attribute_matches_like_error_status() {
+        let [error_filter, no_error_filter] =
+            ["true", "false"].map(|value| tag_filter("error", value).unwrap().compile().unwrap());
         for (attribute, is_error) in [
             (Attribute::new("error", true), true),
             (Attribute::new("error", "true"), true),
@@ -317,7 +321,7 @@ mod tests {
                 ..Span::default()
             };
             assert_eq!(
-                (matches(&found, &span), matches(&other, &span)),
+                (matches(&error_filter, &span), matches(&no_error_filter, &span)),
                 (is_error, !is_error),
                 "{span:?}"
             );
@@ -325,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn no_error_includes_the_unset_status() {
+    fn error_false_matches_the_unset_status() {
         let filter = tag_filter("error", "false").unwrap().compile().unwrap();
         for (code, found) in [
             (StatusCode::UNSET, true),
@@ -346,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_found_as_they_are_shown_and_without_exponent() {
+    fn numbers_match_with_and_without_exponent() {
         for (key, value) in [
             ("tiny", "-2.5e-9"),
             ("tiny", "-2.5E-09"),
@@ -354,21 +358,21 @@ mod tests {
             ("n", "1.23e+2"),
             ("commit", "1e5"),
         ] {
-            assert!(finds(key, value), "{key}={value}");
+            assert!(tag_matches(key, value), "{key}={value}");
         }
         for (key, value) in [("tiny", "-2.5e-8"), ("n", "e"), ("n", "1e999"), ("commit", "100000")] {
-            assert!(!finds(key, value), "{key}={value}");
+            assert!(!tag_matches(key, value), "{key}={value}");
         }
     }
 
     #[test]
-    fn values_may_be_patterns_and_are_always_literal_too() {
-        assert!(finds("zone", "~^eu-"));
-        assert!(finds("zone", "eu.*"));
-        assert!(!finds("zone", "u.*"));
-        assert!(finds("host", "a\\.b"));
-        assert!(!finds("host", "a.."));
+    fn values_match_as_patterns_and_as_literals() {
+        assert!(tag_matches("zone", "~^eu-"));
+        assert!(tag_matches("zone", "eu.*"));
+        assert!(!tag_matches("zone", "u.*"));
+        assert!(tag_matches("host", "a\\.b"));
+        assert!(!tag_matches("host", "a.."));
         assert!(tag_filter("odd", "~(").is_err());
-        assert!(finds("odd", "~\\("));
+        assert!(tag_matches("odd", "~\\("));
     }
 }

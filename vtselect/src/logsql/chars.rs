@@ -1,9 +1,9 @@
-//! What words of a query are made of.
+//! Character classes for the words of a query.
 
-pub(super) use common::query::chars::is_printed;
+pub(super) use common::query::chars::is_printable;
 use common::query::chars::is_word_char;
 
-/// True for a character that a word token of a query may have: those of a word, and `.`.
+/// True if `c` may appear in a word token: a word character or `.`.
 pub(super) fn is_token_char(c: char) -> bool {
     c == '.' || is_word_char(c)
 }

@@ -1,20 +1,21 @@
-//! The error of a query that cannot be parsed: what was expected, where, and in which query.
+//! The LogsQL parse error, which reports what was expected, where, and in which query.
 
 use std::fmt;
 
-/// Why a query text was refused.
+/// A query could not be parsed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub struct ParseError {
+pub struct LogsqlParseError {
     query: String,
     position: usize,
     reason: String,
 }
 
-/// How many characters of the offending line are shown on each side of the position.
-const SHOWN: usize = 60;
+/// Number of characters of the offending line shown on each side of the error position.
+const CONTEXT_CHARS: usize = 60;
 
-impl ParseError {
-    /// An error at a byte offset in a query that is not known yet: parsing makes many errors that are never shown.
+impl LogsqlParseError {
+    /// Creates an error at a byte offset. The query text is attached later, because parsing creates many errors that
+    /// are never shown.
     pub(super) fn at(position: usize, reason: impl Into<String>) -> Self {
         Self {
             query: String::new(),
@@ -23,8 +24,8 @@ impl ParseError {
         }
     }
 
-    /// The same error in its query. The position is moved to the nearest character start before it.
-    pub(super) fn in_query(self, query: &str) -> Self {
+    /// Attaches the query text, and rounds the position down to a character boundary.
+    pub(super) fn with_query(self, query: &str) -> Self {
         Self {
             query: query.to_owned(),
             position: query.floor_char_boundary(self.position),
@@ -32,7 +33,7 @@ impl ParseError {
         }
     }
 
-    /// What was expected and what was found instead.
+    /// Describes what was expected and what was found instead.
     pub fn reason(&self) -> &str {
         &self.reason
     }
@@ -47,9 +48,9 @@ impl ParseError {
         &self.query
     }
 
-    /// Line and column, both from 1; the column counts characters.
+    /// Returns the 1-based line and column. The column counts characters.
     pub fn line_column(&self) -> (usize, usize) {
-        let before = self.before();
+        let before = self.text_before_error();
         let line_start = before.rfind('\n').map_or(0, |i| i + 1);
         (
             before.matches('\n').count() + 1,
@@ -57,33 +58,33 @@ impl ParseError {
         )
     }
 
-    fn before(&self) -> &str {
+    fn text_before_error(&self) -> &str {
         self.query.get(..self.position).unwrap_or(&self.query)
     }
 
-    /// The line with the error, cut around it, and the column of the caret in it.
-    fn shown_line(&self) -> (String, usize) {
+    /// Returns the part of the offending line around the error, and the caret's column in it.
+    fn excerpt(&self) -> (String, usize) {
         let (_, column) = self.line_column();
-        let line_start = self.before().rfind('\n').map_or(0, |i| i + 1);
+        let line_start = self.text_before_error().rfind('\n').map_or(0, |i| i + 1);
         let line = self.query.get(line_start..).unwrap_or("").lines().next().unwrap_or("");
-        let skipped = (column - 1).saturating_sub(SHOWN);
+        let skipped = (column - 1).saturating_sub(CONTEXT_CHARS);
         let text = line
             .chars()
             .skip(skipped)
-            .take(2 * SHOWN)
+            .take(2 * CONTEXT_CHARS)
             .map(|c| if c.is_control() { ' ' } else { c });
         (text.collect(), column - 1 - skipped)
     }
 }
 
-impl fmt::Display for ParseError {
+impl fmt::Display for LogsqlParseError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (line, column) = self.line_column();
-        let (shown, caret) = self.shown_line();
+        let (excerpt, caret) = self.excerpt();
         write!(f, "cannot parse query [{}]: {} ", self.query, self.reason)?;
         write!(
             f,
-            "at position {} (line {line}, column {column})\n{shown}\n{:caret$}^",
+            "at position {} (line {line}, column {column})\n{excerpt}\n{:caret$}^",
             self.position, ""
         )
     }
@@ -95,7 +96,7 @@ mod tests {
 
     #[test]
     fn the_caret_points_at_the_position() {
-        let error = ParseError::at(11, "expected a filter").in_query("a:b |\nfoo:(");
+        let error = LogsqlParseError::at(11, "expected a filter").with_query("a:b |\nfoo:(");
         assert_eq!(error.line_column(), (2, 6));
         let text = error.to_string();
         assert!(
@@ -105,15 +106,15 @@ mod tests {
     }
 
     #[test]
-    fn long_lines_are_cut_and_positions_inside_characters_move_back() {
+    fn long_lines_are_truncated_and_positions_snap_to_char_boundaries() {
         let query = format!("{}й", "x".repeat(500));
-        let error = ParseError::at(501, "odd").in_query(&query);
+        let error = LogsqlParseError::at(501, "odd").with_query(&query);
         assert_eq!(error.position(), 500);
         let text = error.to_string();
         assert!(
             text.ends_with(&format!("\n{}й\n{}^", "x".repeat(60), " ".repeat(60))),
             "{text}"
         );
-        assert_eq!(ParseError::at(9, "empty").in_query("").line_column(), (1, 1));
+        assert_eq!(LogsqlParseError::at(9, "empty").with_query("").line_column(), (1, 1));
     }
 }

@@ -2,16 +2,16 @@
 
 /// A literal text and the placeholder after it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Step {
-    /// The text in front of the placeholder, with HTML escapes such as `&lt;` resolved.
+pub struct PatternStep {
+    /// The text before the placeholder, with HTML escapes such as `&lt;` decoded.
     pub prefix: String,
     /// The name of the field; empty for `<_>`, `<*>` and `<>`, and for text after the last placeholder.
     pub field: String,
-    /// How the value is meant, where that stands before a `:` in the placeholder, such as `q` in `<q:name>`.
+    /// The option before a `:` in the placeholder, such as `q` in `<q:name>`. It selects how the value is converted.
     pub option: String,
 }
 
-/// All options. Anything else in front of a `:` is a part of the field's name, as in `<span_attr:http.route>`.
+/// All placeholder options. Anything else before a `:` is part of the field name, as in `<span_attr:http.route>`.
 const OPTIONS: [&str; 16] = [
     "base64decode",
     "base64encode",
@@ -31,66 +31,66 @@ const OPTIONS: [&str; 16] = [
     "urlencode",
 ];
 
-/// Why a pattern was refused.
+/// The reason why a pattern is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum PatternError {
+pub enum ExtractPatternError {
     /// A `<` without `>`.
     #[error("missing '>' after '<{0}'")]
     Unclosed(String),
-    /// Two placeholders with nothing between.
+    /// Two placeholders with no text between them.
     #[error("missing text between <{0}> and <{1}>")]
     Adjacent(String, String),
     /// A placeholder that ends with `*`.
     #[error("a field name cannot end with '*': <{0}>")]
     Wildcard(String),
-    /// No placeholder with a name.
+    /// The pattern has no named placeholder.
     #[error("missing a named placeholder such as <field>")]
     NoField,
 }
 
-/// Reads a template of `format`. Any text without an open `<` is one.
-pub fn parse_template(s: &str) -> Result<Vec<Step>, PatternError> {
+/// Parses a `format` template. Any text without an unclosed `<` or a wildcard field name is valid.
+pub fn parse_template(s: &str) -> Result<Vec<PatternStep>, ExtractPatternError> {
     let steps = parse_steps(s)?;
     match steps.iter().find(|step| step.field.ends_with('*')) {
-        Some(step) => Err(PatternError::Wildcard(step.field.clone())),
+        Some(step) => Err(ExtractPatternError::Wildcard(step.field.clone())),
         None => Ok(steps),
     }
 }
 
-/// Reads a pattern of `extract`: at least one named placeholder, and text between any two.
-pub fn parse_pattern(s: &str) -> Result<Vec<Step>, PatternError> {
+/// Parses an `extract` pattern. It needs at least one named placeholder, and text between any two placeholders.
+pub fn parse_pattern(s: &str) -> Result<Vec<PatternStep>, ExtractPatternError> {
     let steps = parse_template(s)?;
     if let Some(pair) = steps
         .windows(2)
         .find(|pair| matches!(pair, [_, next] if next.prefix.is_empty()))
     {
-        let name = |step: Option<&Step>| step.map(|step| step.field.clone()).unwrap_or_default();
-        return Err(PatternError::Adjacent(name(pair.first()), name(pair.last())));
+        let name = |step: Option<&PatternStep>| step.map(|step| step.field.clone()).unwrap_or_default();
+        return Err(ExtractPatternError::Adjacent(name(pair.first()), name(pair.last())));
     }
     if steps.iter().all(|step| step.field.is_empty()) {
-        Err(PatternError::NoField)
+        Err(ExtractPatternError::NoField)
     } else {
         Ok(steps)
     }
 }
 
-fn parse_steps(s: &str) -> Result<Vec<Step>, PatternError> {
+fn parse_steps(s: &str) -> Result<Vec<PatternStep>, ExtractPatternError> {
     let mut steps = Vec::new();
     let mut rest = s;
     while let Some((prefix, tail)) = rest.split_once('<') {
         let (placeholder, tail) = tail
             .split_once('>')
-            .ok_or_else(|| PatternError::Unclosed(tail.to_owned()))?;
-        steps.push(step(prefix, placeholder));
+            .ok_or_else(|| ExtractPatternError::Unclosed(tail.to_owned()))?;
+        steps.push(parse_step(prefix, placeholder));
         rest = tail;
     }
     if !rest.is_empty() {
-        steps.push(step(rest, ""));
+        steps.push(parse_step(rest, ""));
     }
     Ok(steps)
 }
 
-fn step(prefix: &str, placeholder: &str) -> Step {
+fn parse_step(prefix: &str, placeholder: &str) -> PatternStep {
     let placeholder = if matches!(placeholder, "_" | "*") {
         ""
     } else {
@@ -100,19 +100,19 @@ fn step(prefix: &str, placeholder: &str) -> Step {
         .split_once(':')
         .filter(|(option, _)| option.is_empty() || OPTIONS.contains(&option.trim()))
         .unwrap_or(("", placeholder));
-    Step {
+    PatternStep {
         prefix: unescape_html(prefix),
         field: field.trim().to_owned(),
         option: option.trim().to_owned(),
     }
 }
 
-/// Resolves `&lt; &gt; &amp; &quot; &apos; &nbsp;` and numeric escapes; anything else stays.
+/// Decodes `&lt; &gt; &amp; &quot; &apos; &nbsp;` and numeric escapes. Anything else is left unchanged.
 fn unescape_html(s: &str) -> String {
     let mut out = String::with_capacity(s.len());
     let mut rest = s;
-    while let Some(at) = rest.find('&') {
-        let (before, tail) = rest.split_at(at);
+    while let Some(offset) = rest.find('&') {
+        let (before, tail) = rest.split_at(offset);
         out.push_str(before);
         let escape = tail.get(1..).and_then(|tail| tail.split_once(';'));
         match escape.and_then(|(name, after)| Some((html_char(name)?, after))) {
@@ -180,7 +180,7 @@ mod tests {
                 triple("", "q:a", "")
             ]
         );
-        assert_eq!(parse_template("<foo"), Err(PatternError::Unclosed("foo".into())));
+        assert_eq!(parse_template("<foo"), Err(ExtractPatternError::Unclosed("foo".into())));
         assert!(parse_template("<foo*>").is_err());
     }
 

@@ -1,12 +1,12 @@
-//! Quoting: which words need quotes to be themselves, and printing quoted strings.
+//! Decides which words need quotes, and prints quoted strings.
 
 use std::fmt;
 
-use super::chars::{is_printed, is_token_char};
+use super::chars::{is_printable, is_token_char};
 use super::parse::{is_pipe_word, is_stats_word};
 use super::value::is_number_prefix;
 
-/// Words that mean something else without quotes, besides the names of pipes and statistics functions. Sorted.
+/// Words that have a special meaning when unquoted, in addition to the names of pipes and stats functions. Sorted.
 const RESERVED: [&str; 21] = [
     "and",
     "contains_all",
@@ -31,15 +31,15 @@ const RESERVED: [&str; 21] = [
     "value_type",
 ];
 
-/// A word or phrase as the canonical text shows it: quoted when it would not be read back as itself.
+/// Returns a word or phrase in canonical form: quoted if it would otherwise parse as something else.
 pub fn quote_if_needed(s: &str) -> String {
-    Quoted(s).to_string()
+    MaybeQuoted(s).to_string()
 }
 
 /// Displays a word, in quotes if it needs them.
-pub(super) struct Quoted<'a>(pub(super) &'a str);
+pub(super) struct MaybeQuoted<'a>(pub(super) &'a str);
 
-impl fmt::Display for Quoted<'_> {
+impl fmt::Display for MaybeQuoted<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if needs_quotes(self.0) {
             write_quoted(f, self.0)
@@ -49,27 +49,28 @@ impl fmt::Display for Quoted<'_> {
     }
 }
 
-/// Displays a string that must not look like a number without quotes.
-pub(super) struct QuotedString<'a>(pub(super) &'a str);
+/// Displays a string, in quotes if it needs them or would otherwise look like a number.
+pub(super) struct QuotedIfNumeric<'a>(pub(super) &'a str);
 
-impl fmt::Display for QuotedString<'_> {
+impl fmt::Display for QuotedIfNumeric<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if is_number_prefix(self.0) {
             write_quoted(f, self.0)
         } else {
-            Quoted(self.0).fmt(f)
+            MaybeQuoted(self.0).fmt(f)
         }
     }
 }
 
-/// Displays text that was read as one value (a number, a time) as it was, in quotes only if it could not be read back.
-pub(super) struct Verbatim<'a>(pub(super) &'a str);
+/// Displays the source text of a single value, such as a number or a time. It is quoted only if it would not parse back
+/// otherwise.
+pub(super) struct VerbatimValue<'a>(pub(super) &'a str);
 
-impl fmt::Display for Verbatim<'_> {
+impl fmt::Display for VerbatimValue<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let breaks =
+        let is_delimiter =
             |c: char| c.is_whitespace() || matches!(c, ',' | '(' | ')' | '[' | ']' | '|' | '#' | '"' | '\'' | '`');
-        if self.0.is_empty() || self.0.contains(breaks) {
+        if self.0.is_empty() || self.0.contains(is_delimiter) {
             write_quoted(f, self.0)
         } else {
             f.write_str(self.0)
@@ -78,9 +79,9 @@ impl fmt::Display for Verbatim<'_> {
 }
 
 /// Displays a string in double quotes.
-pub(super) struct InQuotes<'a>(pub(super) &'a str);
+pub(super) struct AlwaysQuoted<'a>(pub(super) &'a str);
 
-impl fmt::Display for InQuotes<'_> {
+impl fmt::Display for AlwaysQuoted<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_quoted(f, self.0)
     }
@@ -108,7 +109,7 @@ fn write_quoted(f: &mut fmt::Formatter<'_>, s: &str) -> fmt::Result {
             '\r' => f.write_str("\\r")?,
             '\t' => f.write_str("\\t")?,
             '\u{b}' => f.write_str("\\v")?,
-            c if is_printed(c) => write!(f, "{c}")?,
+            c if is_printable(c) => write!(f, "{c}")?,
             c if c.is_ascii() => write!(f, "\\x{:02x}", u32::from(c))?,
             c if u32::from(c) <= 0xffff => write!(f, "\\u{:04x}", u32::from(c))?,
             c => write!(f, "\\U{:08x}", u32::from(c))?,
@@ -128,7 +129,7 @@ mod tests {
 
     #[test]
     fn quotes_only_where_needed() {
-        for (word, shown) in [
+        for (word, expected) in [
             ("foo.bar_1", "foo.bar_1"),
             ("ЙЦУК", "ЙЦУК"),
             ("", "\"\""),
@@ -139,9 +140,12 @@ mod tests {
             ("split", "split"),
             ("a\"\\\n\u{1}\u{ad}\u{10ffff}", r#""a\"\\\n\x01\u00ad\U0010ffff""#),
         ] {
-            assert_eq!(quote_if_needed(word), shown);
+            assert_eq!(quote_if_needed(word), expected);
         }
-        assert_eq!(QuotedString("1a").to_string(), "\"1a\"");
-        assert_eq!(Verbatim("2024-01-01T00:00:00Z").to_string(), "2024-01-01T00:00:00Z");
+        assert_eq!(QuotedIfNumeric("1a").to_string(), "\"1a\"");
+        assert_eq!(
+            VerbatimValue("2024-01-01T00:00:00Z").to_string(),
+            "2024-01-01T00:00:00Z"
+        );
     }
 }

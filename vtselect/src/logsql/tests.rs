@@ -1,9 +1,9 @@
-//! Tests of the whole language: what is shown of errors, syntax of newer releases, bounds, and any text. The examples in
-//! `tests/languages` pin the rest.
+//! Tests of the language as a whole: error messages, syntax from newer releases, limits, and arbitrary input. The
+//! examples in `tests/languages` cover the rest.
 
-mod any_text;
+mod random_input;
 
-use super::ast::Query;
+use super::ast::LogsqlQuery;
 use super::parse::parse_pipe;
 use super::{ParseContext, parse_filter, parse_query};
 
@@ -12,7 +12,7 @@ const CONTEXT: ParseContext = ParseContext {
     zone_offset: 0,
 };
 
-fn parse(text: &str) -> Query {
+fn parse(text: &str) -> LogsqlQuery {
     parse_query(text, &CONTEXT).unwrap_or_else(|error| panic!("{error}"))
 }
 
@@ -20,8 +20,9 @@ fn canonical(text: &str) -> String {
     parse(text).to_string()
 }
 
-/// Any text is refused with a position inside it, or its canonical text gives an equal tree.
-fn check(text: &str) {
+/// Asserts that `text` is either rejected with a position inside it, or parses to a tree whose canonical text parses to
+/// an equal tree.
+fn assert_rejected_or_round_trips(text: &str) {
     match parse_query(text, &CONTEXT) {
         Err(error) => {
             assert!(error.position() <= text.len() && !error.reason().is_empty());
@@ -41,7 +42,7 @@ fn check(text: &str) {
 }
 
 #[test]
-fn errors_say_what_was_expected_where() {
+fn errors_report_the_position_and_what_was_expected() {
     for (query, position, reason) in [
         ("", 0, "expected a filter, found the end of the query"),
         ("foo:(", 5, "expected a filter after '(', found the end of the query"),
@@ -89,7 +90,7 @@ fn errors_say_what_was_expected_where() {
 }
 
 #[test]
-fn newer_syntax_is_known_where_it_is_unambiguous() {
+fn newer_syntax_is_accepted_where_it_is_unambiguous() {
     for (given, expected) in [
         ("*foo* a:*\"b c\"*", "*foo* a:*\"b c\"*"),
         ("a:pattern_match(\"x <N>\")", "a:pattern_match(\"x <N>\")"),
@@ -179,12 +180,12 @@ fn quoted_stars_and_odd_literals_survive_printing() {
         ),
     ] {
         assert_eq!(canonical(given), expected, "{given}");
-        check(given);
+        assert_rejected_or_round_trips(given);
     }
 }
 
 #[test]
-fn subqueries_have_the_options_around_them() {
+fn subqueries_inherit_options() {
     let query = "options(concurrency=2000) a:in(options(ignore_global_time_filter=1) b | keep c) | union (d)";
     let expected = "options(concurrency=1024) a:in(options(concurrency=1024, ignore_global_time_filter=true) b | fields c) \
                     | union (options(concurrency=1024) d)";
@@ -218,8 +219,8 @@ fn nesting_and_ambiguity_are_bounded() {
         ("#", "\n"),
     ] {
         for depth in [10, 100, 5_000] {
-            check(&format!("{}a{}", open.repeat(depth), close.repeat(depth)));
-            check(&format!("* {}", open.repeat(depth)));
+            assert_rejected_or_round_trips(&format!("{}a{}", open.repeat(depth), close.repeat(depth)));
+            assert_rejected_or_round_trips(&format!("* {}", open.repeat(depth)));
         }
     }
     let ambiguous = "* | (a) count (x) if (x:in(".repeat(60);
@@ -246,7 +247,7 @@ fn copies_of_global_filters_are_bounded() {
 }
 
 #[test]
-fn wide_queries_are_not_deep_ones() {
+fn wide_queries_do_not_hit_the_depth_limit() {
     let words = vec!["a"; 10_000];
     for query in [
         words.join(" "),
@@ -254,9 +255,9 @@ fn wide_queries_are_not_deep_ones() {
         format!("a:in({})", words.join(",")),
         words.join(" | fields "),
     ] {
-        check(&query);
+        assert_rejected_or_round_trips(&query);
     }
-    // It would take minutes if each of these looked back at all others.
+    // This would take minutes if parsing each filter rescanned all the previous ones.
     let joined = "=a*".repeat(100_000);
     assert!(parse_query(&joined, &CONTEXT).is_ok());
 }

@@ -1,8 +1,9 @@
-//! The arguments of a call. What is plain is taken in any form, such as a number in quotes; nothing is left out in silence.
+//! Validates the arguments of a tool call. Unambiguous values are accepted in any form, such as a number in quotes. No
+//! argument is silently ignored.
 
-use super::report::Refusal;
-use super::tool::{Parameter, Takes, Tool};
-use super::words::{self, NAME_BYTES, nearest, quoted};
+use super::render::{self, MAX_NAME_BYTES, closest_match, quoted};
+use super::report::ToolError;
+use super::tool::{McpTool, ToolParameter, ToolParameterType};
 use crate::go;
 use common::query::scalar::{parse_duration, parse_rfc3339};
 use common::time::{TimeRange, UnixNanos};
@@ -11,10 +12,10 @@ use std::fmt::Display;
 use std::str::FromStr;
 use std::time::Duration;
 
-const MAX_TEXT_BYTES: usize = 4_000;
+const MAX_STRING_ARGUMENT_BYTES: usize = 4_000;
 const DEFAULT_RANGE: Duration = Duration::from_secs(3_600);
 
-/// What other servers call an argument, and what it may be called here.
+/// Argument names used by other MCP servers, each with the names they may correspond to here.
 const SYNONYMS: [(&[&str], &[&str]); 5] = [
     (&["query", "q", "filter"], &["traceql", "where"]),
     (&["from", "since", "lookback"], &["start"]),
@@ -23,40 +24,42 @@ const SYNONYMS: [(&[&str], &[&str]); 5] = [
     (&["min_duration"], &["slower_than"]),
 ];
 
-/// Each is of its parameter's type.
-pub(super) struct Arguments(Map<String, Value>);
+/// The validated arguments of a tool call. Each value has the type of its parameter.
+pub(super) struct ToolArguments(Map<String, Value>);
 
-impl Arguments {
-    pub(super) fn new(tool: &Tool, mut given: Map<String, Value>) -> Result<Self, Refusal> {
-        // Some models fill in every argument, with nothing if they have nothing.
-        given.retain(|_, value| !is_nothing(value));
-        if let Some(name) = given.keys().find(|name| tool.parameter(name).is_none()) {
-            return Err(unknown(tool, name, &given));
+impl ToolArguments {
+    pub(super) fn new(tool: &McpTool, mut arguments: Map<String, Value>) -> Result<Self, ToolError> {
+        // Some models send every argument, with an empty value for those they do not use.
+        arguments.retain(|_, value| !is_empty_value(value));
+        if let Some(name) = arguments.keys().find(|name| tool.parameter(name).is_none()) {
+            return Err(unknown_argument_error(tool, name, &arguments));
         }
         for parameter in tool.parameters {
-            match given.get_mut(parameter.name) {
-                Some(value) => *value = typed(parameter.takes, value).ok_or_else(|| mistyped(parameter, value))?,
-                None if parameter.is_required => return Err(Refusal::new(format!("{} is missing.", parameter.name))),
+            match arguments.get_mut(parameter.name) {
+                Some(value) => {
+                    *value = coerce(parameter.value_type, value).ok_or_else(|| type_error(parameter, value))?
+                }
+                None if parameter.is_required => return Err(ToolError::new(format!("{} is missing.", parameter.name))),
                 None => {}
             }
         }
-        Ok(Self(given))
+        Ok(Self(arguments))
     }
 
     pub(super) fn has(&self, name: &str) -> bool {
         self.0.contains_key(name)
     }
 
-    pub(super) fn text(&self, name: &str) -> Option<&str> {
+    pub(super) fn string(&self, name: &str) -> Option<&str> {
         self.0.get(name)?.as_str()
     }
 
-    pub(super) fn texts(&self, name: &str) -> impl Iterator<Item = &str> {
-        let texts = self.0.get(name).and_then(Value::as_array);
-        texts.into_iter().flatten().filter_map(Value::as_str)
+    pub(super) fn strings(&self, name: &str) -> impl Iterator<Item = &str> {
+        let items = self.0.get(name).and_then(Value::as_array);
+        items.into_iter().flatten().filter_map(Value::as_str)
     }
 
-    pub(super) fn flag(&self, name: &str) -> Option<bool> {
+    pub(super) fn boolean(&self, name: &str) -> Option<bool> {
         self.0.get(name)?.as_bool()
     }
 
@@ -64,57 +67,63 @@ impl Arguments {
         usize::try_from(self.0.get(name)?.as_u64()?).ok()
     }
 
-    /// The ids of traces or spans that an argument has.
-    pub(super) fn ids<I: FromStr<Err: Display>>(&self, name: &str) -> Result<Vec<I>, Refusal> {
-        let id = |text: &str| {
+    /// Parses an argument as one or more trace or span ids.
+    pub(super) fn ids<I: FromStr<Err: Display>>(&self, name: &str) -> Result<Vec<I>, ToolError> {
+        let parse_id = |text: &str| {
             text.trim()
                 .parse::<I>()
-                .map_err(|error| Refusal::new(format!("{name}: {error}.")))
+                .map_err(|error| ToolError::new(format!("{name}: {error}.")))
         };
-        self.text(name).into_iter().chain(self.texts(name)).map(id).collect()
+        self.string(name)
+            .into_iter()
+            .chain(self.strings(name))
+            .map(parse_id)
+            .collect()
     }
 
-    /// In nanoseconds, and above zero.
-    pub(super) fn duration(&self, name: &str) -> Result<Option<i64>, Refusal> {
-        let read = |text| nanos(text).filter(|nanos| *nanos > 0);
-        self.read(name, read, "a duration with its unit, such as 500ms or 5m")
+    /// Parses an argument as a positive duration, in nanoseconds.
+    pub(super) fn duration(&self, name: &str) -> Result<Option<i64>, ToolError> {
+        let parse = |text| parse_duration_nanos(text).filter(|nanos| *nanos > 0);
+        self.parse_with(name, parse, "a duration with its unit, such as 500ms or 5m")
     }
 
-    pub(super) fn time(&self, name: &str, now: UnixNanos) -> Result<Option<UnixNanos>, Refusal> {
+    pub(super) fn time(&self, name: &str, now: UnixNanos) -> Result<Option<UnixNanos>, ToolError> {
         let expected = "now, a relative time such as -15m, or a timestamp such as 2026-01-02T15:04:05Z";
-        self.read(name, |text| moment(text, now), expected)
+        self.parse_with(name, |text| parse_time(text, now), expected)
     }
 
-    pub(super) fn range(&self, now: UnixNanos) -> Result<TimeRange, Refusal> {
+    pub(super) fn range(&self, now: UnixNanos) -> Result<TimeRange, ToolError> {
         let end = self.time("end", now)?.unwrap_or(now);
         let start = self.time("start", now)?.unwrap_or(end.saturating_sub(DEFAULT_RANGE));
         if start >= end {
-            let [start, end, now] = [start, end, now].map(words::time);
-            return Err(Refusal::new(format!(
+            let [start, end, now] = [start, end, now].map(render::format_time);
+            return Err(ToolError::new(format!(
                 "start ({start}) must be before end ({end}). It is now {now}."
             )));
         }
         Ok(TimeRange::new(start, end))
     }
 
-    fn read<'a, T>(
+    fn parse_with<'a, T>(
         &'a self,
         name: &str,
-        read: impl Fn(&'a str) -> Option<T>,
+        parse: impl Fn(&'a str) -> Option<T>,
         expected: &str,
-    ) -> Result<Option<T>, Refusal> {
-        let wrong = |text| {
-            Refusal::new(format!(
+    ) -> Result<Option<T>, ToolError> {
+        let invalid = |text| {
+            ToolError::new(format!(
                 "{name}: expected {expected}, got {}.",
-                quoted(text, NAME_BYTES)
+                quoted(text, MAX_NAME_BYTES)
             ))
         };
-        let value = self.text(name).map(|text| read(text.trim()).ok_or_else(|| wrong(text)));
+        let value = self
+            .string(name)
+            .map(|text| parse(text.trim()).ok_or_else(|| invalid(text)));
         value.transpose()
     }
 
-    /// The same for another call, with the members of the object `changes` in place of those that are there.
-    pub(super) fn with(&self, changes: Value) -> Value {
+    /// Returns these arguments for a follow-up call, overridden by the members of the JSON object `changes`.
+    pub(super) fn with_overrides(&self, changes: Value) -> Value {
         let mut changed = self.0.clone();
         if let Value::Object(changes) = changes {
             changed.extend(changes);
@@ -123,7 +132,7 @@ impl Arguments {
     }
 }
 
-fn is_nothing(value: &Value) -> bool {
+fn is_empty_value(value: &Value) -> bool {
     match value {
         Value::Null => true,
         Value::String(text) => text.trim().is_empty(),
@@ -132,86 +141,94 @@ fn is_nothing(value: &Value) -> bool {
     }
 }
 
-fn typed(takes: Takes, value: &Value) -> Option<Value> {
+/// Converts `value` to the type of a parameter. Returns `None` if it cannot be converted or is out of range.
+fn coerce(parameter_type: ToolParameterType, value: &Value) -> Option<Value> {
     let text = |value: &Value| match value {
-        Value::String(text) => (text.len() <= MAX_TEXT_BYTES).then(|| text.clone()),
+        Value::String(text) => (text.len() <= MAX_STRING_ARGUMENT_BYTES).then(|| text.clone()),
         Value::Number(_) | Value::Bool(_) => Some(value.to_string()),
         _ => None,
     };
-    Some(match takes {
-        Takes::Text => text(value)?.into(),
-        Takes::Flag => text(value)?.to_lowercase().parse::<bool>().ok()?.into(),
-        Takes::Number(least, most) => {
+    Some(match parameter_type {
+        ToolParameterType::String => text(value)?.into(),
+        ToolParameterType::Boolean => text(value)?.to_lowercase().parse::<bool>().ok()?.into(),
+        ToolParameterType::Integer(min, max) => {
             let number: u64 = text(value)?.trim_end_matches(".0").parse().ok()?;
-            (least..=most).contains(&number).then_some(number)?.into()
+            (min..=max).contains(&number).then_some(number)?.into()
         }
-        Takes::Choice(words) => Some(text(value)?.to_lowercase())
-            .filter(|word| words.contains(&word.as_str()))?
+        ToolParameterType::Choice(choices) => Some(text(value)?.to_lowercase())
+            .filter(|word| choices.contains(&word.as_str()))?
             .into(),
-        Takes::Texts(most) => {
+        ToolParameterType::StringList(max) => {
             let texts: Vec<String> = match value {
                 Value::Array(items) => items.iter().map(text).collect::<Option<_>>()?,
                 value => {
                     let text = text(value)?;
-                    let by_commas = |_| text.split(',').map(|part| part.trim().to_owned()).collect();
-                    serde_json::from_str(&text).unwrap_or_else(by_commas)
+                    let split_at_commas = |_| text.split(',').map(|part| part.trim().to_owned()).collect();
+                    serde_json::from_str(&text).unwrap_or_else(split_at_commas)
                 }
             };
-            (1..=most).contains(&texts.len()).then_some(texts)?.into()
+            (1..=max).contains(&texts.len()).then_some(texts)?.into()
         }
     })
 }
 
-fn mistyped(parameter: &Parameter, value: &Value) -> Refusal {
-    let expected = match parameter.takes {
-        Takes::Text => format!("a string of at most {MAX_TEXT_BYTES} bytes"),
-        Takes::Flag => "true or false".to_owned(),
-        Takes::Number(least, most) => format!("an integer from {least} to {most}"),
-        Takes::Choice(words) => format!("one of {}", words.join(", ")),
-        Takes::Texts(most) => format!("a list of 1 to {most} strings"),
+fn type_error(parameter: &ToolParameter, value: &Value) -> ToolError {
+    let expected = match parameter.value_type {
+        ToolParameterType::String => format!("a string of at most {MAX_STRING_ARGUMENT_BYTES} bytes"),
+        ToolParameterType::Boolean => "true or false".to_owned(),
+        ToolParameterType::Integer(min, max) => format!("an integer from {min} to {max}"),
+        ToolParameterType::Choice(choices) => format!("one of {}", choices.join(", ")),
+        ToolParameterType::StringList(max) => format!("a list of 1 to {max} strings"),
     };
     let found = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    let found = quoted(&found, NAME_BYTES);
-    Refusal::new(format!("{}: expected {expected}, got {found}.", parameter.name))
+    let found = quoted(&found, MAX_NAME_BYTES);
+    ToolError::new(format!("{}: expected {expected}, got {found}.", parameter.name))
 }
 
-fn unknown(tool: &Tool, name: &str, given: &Map<String, Value>) -> Refusal {
+fn unknown_argument_error(tool: &McpTool, name: &str, arguments: &Map<String, Value>) -> ToolError {
     let known: Vec<&str> = tool.parameters.iter().map(|parameter| parameter.name).collect();
-    let (name, all) = (quoted(name, NAME_BYTES), known.join(", "));
-    let refusal = Refusal::new(format!("{} has no argument {name}. Valid arguments: {all}.", tool.name));
-    let meant = |name: &str| {
-        let synonyms = SYNONYMS.iter().filter(|(theirs, _)| theirs.contains(&name));
-        let mut names = std::iter::once(name).chain(synonyms.flat_map(|(_, ours)| ours.iter().copied()));
-        let same = names.find(|name| known.contains(name)).map(str::to_owned);
-        same.or_else(|| nearest(name, &known, |known| (**known).into()).map(|known| (*known).to_owned()))
+    let (name, valid_names) = (quoted(name, MAX_NAME_BYTES), known.join(", "));
+    let tool_error = ToolError::new(format!(
+        "{} has no argument {name}. Valid arguments: {valid_names}.",
+        tool.name
+    ));
+    let intended_name = |name: &str| {
+        let synonyms = SYNONYMS
+            .iter()
+            .filter(|(foreign_names, _)| foreign_names.contains(&name));
+        let mut names = std::iter::once(name).chain(synonyms.flat_map(|(_, local_names)| local_names.iter().copied()));
+        let exact_match = names.find(|name| known.contains(name)).map(str::to_owned);
+        exact_match.or_else(|| closest_match(name, &known, |known| (**known).into()).map(|known| (*known).to_owned()))
     };
-    let renamed = given.iter().map(|(name, value)| Some((meant(name)?, value.clone())));
+    let renamed = arguments
+        .iter()
+        .map(|(name, value)| Some((intended_name(name)?, value.clone())));
     match renamed.collect::<Option<Map<_, _>>>() {
-        Some(renamed) if renamed.len() == given.len() => refusal.next(tool, &renamed.into()),
-        _ => refusal,
+        Some(renamed) if renamed.len() == arguments.len() => tool_error.with_suggestion(tool, &renamed.into()),
+        _ => tool_error,
     }
 }
 
-fn nanos(text: &str) -> Option<i64> {
+fn parse_duration_nanos(text: &str) -> Option<i64> {
     let text = text.replace(' ', "");
     go::duration::parse(&text).ok().or_else(|| parse_duration(&text))
 }
 
-fn moment(text: &str, now: UnixNanos) -> Option<UnixNanos> {
+fn parse_time(text: &str, now: UnixNanos) -> Option<UnixNanos> {
     let nanos = match (text.parse::<u64>(), text.strip_prefix("now")) {
-        // Seconds, milliseconds, microseconds or nanoseconds since 1970, by their digits.
+        // A Unix timestamp. The number of digits decides between seconds, milliseconds, microseconds and nanoseconds.
         (Ok(number), _) if text.len() >= 10 => {
             number.checked_mul(1_000u64.pow((21 - text.len().min(21) as u32) / 3))?
         }
         (_, Some("")) => now.0,
-        (_, Some(offset)) => now.0.saturating_add_signed(nanos(offset)?),
-        _ => match nanos(text.trim_end_matches("ago")) {
-            // Nobody asks for spans of the future.
+        (_, Some(offset)) => now.0.saturating_add_signed(parse_duration_nanos(offset)?),
+        _ => match parse_duration_nanos(text.trim_end_matches("ago")) {
+            // A bare duration always refers to the past, whatever its sign.
             Some(before) => now.0.saturating_sub(before.unsigned_abs()),
             None => u64::try_from(parse_rfc3339(text)?).ok()?,
         },
     };
-    // Storage counts nanoseconds with a sign, and ranges are widened to whole steps.
+    // Storage uses signed nanoseconds, and ranges are later widened to whole steps, so leave headroom.
     (nanos < i64::MAX.cast_unsigned() / 2).then_some(UnixNanos(nanos))
 }
 
@@ -220,7 +237,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_read_in_the_forms_that_models_write() {
+    fn parses_time_formats_used_by_models() {
         let now = UnixNanos::from_secs(1_800_000_900);
         for text in [
             "-15m",
@@ -235,9 +252,13 @@ mod tests {
             "1800000000000000",
             "1800000000000000000",
         ] {
-            assert_eq!(moment(text, now), Some(UnixNanos::from_secs(1_800_000_000)), "{text}");
+            assert_eq!(
+                parse_time(text, now),
+                Some(UnixNanos::from_secs(1_800_000_000)),
+                "{text}"
+            );
         }
-        assert_eq!(moment("-100y", now), Some(UnixNanos(0)));
+        assert_eq!(parse_time("-100y", now), Some(UnixNanos(0)));
         for text in [
             "15",
             "yesterday",
@@ -246,7 +267,7 @@ mod tests {
             "1960-01-01T00:00:00Z",
             "99999999999999999999",
         ] {
-            assert_eq!(moment(text, now), None, "{text}");
+            assert_eq!(parse_time(text, now), None, "{text}");
         }
     }
 }

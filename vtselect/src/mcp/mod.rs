@@ -1,24 +1,25 @@
-//! The Model Context Protocol: language models ask for causes, and get [`crate::findings`] as a few lines of text. Their filters are
-//! TraceQL, so it stands above the query APIs. It keeps nothing between two requests.
+//! A stateless Model Context Protocol (MCP) server. LLM clients call its tools to look for root causes, and get
+//! [`crate::findings`] as a few lines of text. Tool filters are TraceQL, so this module is layered above the query
+//! APIs.
 //!
-//! | What | Where |
+//! | Topic | Modules |
 //! |---|---|
-//! | HTTP, and JSON-RPC in both eras of the protocol | `transport`, `message` |
-//! | What a tool is, and the tools | `tool`, `tools` |
-//! | A call at work: its arguments, the spans that they name, and why there are none | `inquiry`, `arguments`, `selection`, `nothing` |
-//! | Answers within their budget; what applications have sent, as quoted data | `report`, `words` |
+//! | HTTP transport, and JSON-RPC for the legacy and modern protocol versions | `transport`, `message` |
+//! | Tool definitions and implementations | `tool`, `tools` |
+//! | A running tool call: its arguments, the spans they select, and explanations of empty results | `tool_call`, `arguments`, `selection`, `empty_result` |
+//! | Responses within a size budget; quoting of untrusted application data | `report`, `render` |
 
 mod arguments;
-mod inquiry;
+mod empty_result;
 mod message;
-mod nothing;
+mod render;
 mod report;
 mod selection;
 #[cfg(test)]
 mod tests;
 mod tool;
+mod tool_call;
 mod tools;
 mod transport;
-mod words;
 
-pub(crate) use transport::{PATH_IN_TEMPO, WELL_KNOWN, router};
+pub(crate) use transport::{TEMPO_PATH, WELL_KNOWN_PATH, router};

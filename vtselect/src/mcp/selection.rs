@@ -1,69 +1,92 @@
-//! The spans that a call is about: its arguments as conditions of TraceQL, and as those of the calls that follow it.
+//! The spans that a tool call selects. Converts its arguments to TraceQL conditions, and these back to the arguments of
+//! follow-up calls.
 
-use super::inquiry::Inquiry;
-use super::report::Refusal;
+use super::render::{self, equality_condition};
+use super::report::ToolError;
+use super::tool_call::McpToolCall;
 use super::tools::measure;
-use super::words::{self, equals};
-use crate::tempo::metrics::filter_of_field;
-use crate::tempo::traceql::ast::{Body, Constant, Field, Hint, Operator, Query, Spanset, Stage};
-use crate::tempo::traceql::attribute::Attribute;
-use crate::tempo::traceql::{corrected, parse};
-use common::query::{Comparison, Filter};
+use crate::tempo::metrics::compile_metrics_filter;
+use crate::tempo::traceql::ast::{
+    FieldExpr, FieldOperator, SpansetExpr, TraceQlBody, TraceQlHint, TraceQlLiteral, TraceQlQuery, TraceQlStage,
+};
+use crate::tempo::traceql::attribute::TraceQlAttribute;
+use crate::tempo::traceql::{parse, suggest_query};
+use common::query::{CompareOp, SpanFilter};
 use common::span::StatusCode;
 use common::time::TimeRange;
 use common::value::AttrValue;
 use serde_json::{Value, json};
 use std::cell::RefCell;
 
-const EXAMPLE: &str = r#"{ resource.service.name = "cart" && span.http.response.status_code >= 500 && duration > 1s }"#;
+const EXAMPLE_FILTER: &str =
+    r#"{ resource.service.name = "cart" && span.http.response.status_code >= 500 && duration > 1s }"#;
 
+/// The time range and TraceQL conditions of a tool call.
 #[derive(Clone)]
-pub(super) struct Selection {
+pub(super) struct ToolSpanSelection {
     pub(super) range: TimeRange,
-    /// A span meets all of them
-    pub(super) conditions: Vec<Condition>,
-    /// What stands before them where `where` is more than one filter, such as `{ a } >> { b }`
-    pub(super) stages: Vec<Stage>,
-    pub(super) hints: Vec<Hint>,
+    /// A span must match all of these.
+    pub(super) conditions: Vec<ArgumentCondition>,
+    /// Pipeline stages that precede the conditions, if `where` is more than a single filter, such as `{ a } >> { b }`.
+    pub(super) stages: Vec<TraceQlStage>,
+    pub(super) hints: Vec<TraceQlHint>,
 }
 
+/// A TraceQL condition and its origin in the call.
 #[derive(Clone)]
-pub(super) struct Condition {
-    /// Where it stands in the call
+pub(super) struct ArgumentCondition {
+    /// Name of the argument that the condition came from.
     pub(super) argument: &'static str,
-    pub(super) field: Field,
+    pub(super) field: FieldExpr,
 }
 
-impl Selection {
-    /// By those of the usual arguments that the call has.
-    pub(super) fn of(inquiry: &Inquiry) -> Result<Self, Refusal> {
-        let arguments = &inquiry.arguments;
-        let mut selection = Self::all(arguments.range(inquiry.now)?);
-        let text = |name| arguments.text(name).map(|text| Constant::Text(text.into()));
-        let failed = arguments.flag("failed");
-        let (is, status) = (Comparison::Equal, failed.map(|_| Constant::Status(StatusCode::ERROR)));
-        let fails = if failed == Some(false) {
-            Comparison::NotEqual
-        } else {
-            is
+impl ToolSpanSelection {
+    /// Builds the selection from whichever of the common arguments the call has.
+    pub(super) fn from_call(call: &McpToolCall) -> Result<Self, ToolError> {
+        let arguments = &call.arguments;
+        let mut selection = Self::all(arguments.range(call.now)?);
+        let string_constant = |name| {
+            arguments
+                .string(name)
+                .map(|string_constant| TraceQlLiteral::Str(string_constant.into()))
         };
-        let slow = arguments.duration("slower_than")?.map(Constant::Duration);
-        for (argument, attribute, how, value) in [
-            ("service", Some(Attribute::service()), is, text("service")),
-            ("operation", Attribute::intrinsic("name"), is, text("operation")),
-            ("failed", Attribute::intrinsic("status"), fails, status),
+        let failed = arguments.boolean("failed");
+        let (equal, status) = (
+            CompareOp::Equal,
+            failed.map(|_| TraceQlLiteral::Status(StatusCode::ERROR)),
+        );
+        let status_op = if failed == Some(false) {
+            CompareOp::NotEqual
+        } else {
+            equal
+        };
+        let min_duration = arguments.duration("slower_than")?.map(TraceQlLiteral::Duration);
+        for (argument, attribute, op, value) in [
+            (
+                "service",
+                Some(TraceQlAttribute::service()),
+                equal,
+                string_constant("service"),
+            ),
+            (
+                "operation",
+                TraceQlAttribute::intrinsic("name"),
+                equal,
+                string_constant("operation"),
+            ),
+            ("failed", TraceQlAttribute::intrinsic("status"), status_op, status),
             (
                 "slower_than",
-                Attribute::intrinsic("duration"),
-                Comparison::Greater,
-                slow,
+                TraceQlAttribute::intrinsic("duration"),
+                CompareOp::Greater,
+                min_duration,
             ),
         ] {
             if let (Some(attribute), Some(value)) = (attribute, value) {
-                selection.add(argument, compared(attribute, Operator::Compare(how), value));
+                selection.add(argument, comparison(attribute, FieldOperator::Compare(op), value));
             }
         }
-        selection.and_filter(inquiry, "where")
+        selection.with_filter_argument(call, "where")
     }
 
     pub(super) fn all(range: TimeRange) -> Self {
@@ -75,89 +98,105 @@ impl Selection {
         }
     }
 
-    pub(super) fn add(&mut self, argument: &'static str, field: Field) {
-        let conditions = parts(&field).into_iter().map(|field| Condition { argument, field });
+    pub(super) fn add(&mut self, argument: &'static str, field: FieldExpr) {
+        let conditions = conjuncts(&field)
+            .into_iter()
+            .map(|field| ArgumentCondition { argument, field });
         self.conditions.extend(conditions);
     }
 
-    /// The same with the query in an argument, if there is one.
-    pub(super) fn and_filter(mut self, inquiry: &Inquiry, argument: &'static str) -> Result<Self, Refusal> {
-        let Some(text) = inquiry.arguments.text(argument) else {
+    /// Adds the TraceQL query in the given argument, if the call has it.
+    pub(super) fn with_filter_argument(
+        mut self,
+        call: &McpToolCall,
+        argument: &'static str,
+    ) -> Result<Self, ToolError> {
+        let Some(text) = call.arguments.string(argument) else {
             return Ok(self);
         };
         let query = parse(text).map_err(|error| {
-            let refusal = Refusal::new(format!("{argument}: {error}. A filter looks like {EXAMPLE}"));
-            match corrected(text) {
-                Some(meant) if is_metrics(&meant) => self.to_measure(refusal, &meant),
-                Some(meant) => inquiry.mended(refusal, json!({argument: meant})),
-                None => refusal,
+            let tool_error = ToolError::new(format!("{argument}: {error}. A filter looks like {EXAMPLE_FILTER}"));
+            match suggest_query(text) {
+                Some(correction) if is_metrics_query(&correction) => self.suggest_measure(tool_error, &correction),
+                Some(correction) => call.suggest_correction(tool_error, json!({argument: correction})),
+                None => tool_error,
             }
         })?;
-        let Body::Traces(stages) = query.body else {
-            let refusal = Refusal::new(format!("{argument} must be a filter, not a metrics query."));
-            return Err(self.to_measure(refusal, text));
+        let TraceQlBody::Traces(stages) = query.body else {
+            let tool_error = ToolError::new(format!("{argument} must be a filter, not a metrics query."));
+            return Err(self.suggest_measure(tool_error, text));
         };
         match stages.as_slice() {
-            [Stage::Spans(Spanset::Filter(field))] => self.add(argument, field.clone()),
+            [TraceQlStage::Spans(SpansetExpr::Filter(field))] => self.add(argument, field.clone()),
             _ => self.stages = stages,
         }
         self.hints = query.hints;
         Ok(self)
     }
 
-    fn to_measure(&self, refusal: Refusal, query: &str) -> Refusal {
-        let [start, end] = words::ends(self.range);
-        refusal.next(&measure::TOOL, &json!({"traceql": query, "start": start, "end": end}))
+    fn suggest_measure(&self, error: ToolError, query: &str) -> ToolError {
+        let [start, end] = render::format_bounds(self.range);
+        error.with_suggestion(&measure::TOOL, &json!({"traceql": query, "start": start, "end": end}))
     }
 
-    /// For tools that look at each span by itself.
-    pub(super) fn filter(&self) -> Result<Filter, Refusal> {
-        let filter = filter_of_field(&self.field())?;
+    /// Returns the selection as a span filter, for tools that evaluate each span on its own.
+    pub(super) fn filter(&self) -> Result<SpanFilter, ToolError> {
+        let filter = compile_metrics_filter(&self.conjunction())?;
         if filter.needs_trace() || !self.stages.is_empty() {
-            return Err(Refusal::new(format!(
-                "This tool accepts one filter on the span itself, such as {EXAMPLE}. For conditions on the parent, the root or the \
+            return Err(ToolError::new(format!(
+                "This tool accepts one filter on the span itself, such as {EXAMPLE_FILTER}. For conditions on the parent, the root or the \
                  whole trace, for operators between filters and for pipes, use find_traces or measure."
             )));
         }
         Ok(filter)
     }
 
-    fn field(&self) -> Field {
-        all_of(self.conditions.iter().map(|of| of.field.clone()).collect())
+    fn conjunction(&self) -> FieldExpr {
+        all_of(
+            self.conditions
+                .iter()
+                .map(|condition| condition.field.clone())
+                .collect(),
+        )
     }
 
-    /// What chooses the spans in a query.
-    pub(super) fn pipeline(&self) -> Vec<Stage> {
+    /// Returns the query stages that select these spans.
+    pub(super) fn pipeline(&self) -> Vec<TraceQlStage> {
         let has_filter = self.stages.is_empty() || !self.conditions.is_empty();
-        let filter = has_filter.then(|| Stage::Spans(Spanset::Filter(self.field())));
+        let filter = has_filter.then(|| TraceQlStage::Spans(SpansetExpr::Filter(self.conjunction())));
         self.stages.iter().cloned().chain(filter).collect()
     }
 
-    /// The arguments of a call about those of these spans that meet `more`, with the members of the object `own`.
-    pub(super) fn arguments(&self, more: Vec<String>, mut own: Value) -> Value {
-        let mut conditions: Vec<String> = self.conditions.iter().map(|of| text_of(&of.field)).collect();
-        for condition in more {
+    /// Builds the arguments of a follow-up call for the selected spans that also match `extra_conditions`. They are
+    /// added to the JSON object `arguments`.
+    pub(super) fn to_arguments(&self, extra_conditions: Vec<String>, mut arguments: Value) -> Value {
+        let mut conditions: Vec<String> = self
+            .conditions
+            .iter()
+            .map(|condition| format_conjunct(&condition.field))
+            .collect();
+        for condition in extra_conditions {
             if !conditions.contains(&condition) {
                 conditions.push(condition);
             }
         }
         let filter = (!conditions.is_empty()).then(|| format!("{{ {} }}", conditions.join(" && ")));
-        let stages: Vec<String> = self.stages.iter().map(Stage::to_string).chain(filter).collect();
+        let stages: Vec<String> = self.stages.iter().map(TraceQlStage::to_string).chain(filter).collect();
         if !stages.is_empty() {
-            own["where"] = stages.join(" | ").into();
+            arguments["where"] = stages.join(" | ").into();
         }
-        let [start, end] = words::ends(self.range);
-        (own["start"], own["end"]) = (start.into(), end.into());
-        own
+        let [start, end] = render::format_bounds(self.range);
+        (arguments["start"], arguments["end"]) = (start.into(), end.into());
+        arguments
     }
 }
 
-impl Condition {
-    /// Those of all filters in a query.
-    pub(super) fn all_in(argument: &'static str, query: &Query) -> Vec<Self> {
+impl ArgumentCondition {
+    /// Collects the conditions of all filters in a query.
+    pub(super) fn from_query(argument: &'static str, query: &TraceQlQuery) -> Vec<Self> {
         let found = RefCell::new(Vec::new());
-        query.with_conditions(&|field| {
-            found.borrow_mut().extend(parts(field));
+        query.map_conditions(&|field| {
+            found.borrow_mut().extend(conjuncts(field));
             field.clone()
         });
         let found = found.into_inner().into_iter();
@@ -165,38 +204,43 @@ impl Condition {
     }
 }
 
-fn is_metrics(text: &str) -> bool {
-    parse(text).is_ok_and(|query| matches!(query.body, Body::Metrics(_)))
+fn is_metrics_query(text: &str) -> bool {
+    parse(text).is_ok_and(|query| matches!(query.body, TraceQlBody::Metrics(_)))
 }
 
-pub(super) fn compared(attribute: Attribute, how: Operator, value: Constant) -> Field {
-    Field::Binary(how, Box::new((Field::Attribute(attribute), Field::Value(value))))
+pub(super) fn comparison(attribute: TraceQlAttribute, operator: FieldOperator, value: TraceQlLiteral) -> FieldExpr {
+    FieldExpr::Binary(
+        operator,
+        Box::new((FieldExpr::Attribute(attribute), FieldExpr::Value(value))),
+    )
 }
 
-/// The conditions that `&&` joins.
-pub(super) fn parts(field: &Field) -> Vec<Field> {
+/// Splits an expression into the conditions joined by `&&`.
+pub(super) fn conjuncts(field: &FieldExpr) -> Vec<FieldExpr> {
     match field {
-        Field::All(fields) => fields.iter().flat_map(parts).collect(),
-        Field::Value(Constant::Bool(true)) => Vec::new(),
+        FieldExpr::All(fields) => fields.iter().flat_map(conjuncts).collect(),
+        FieldExpr::Value(TraceQlLiteral::Bool(true)) => Vec::new(),
         field => vec![field.clone()],
     }
 }
 
-pub(super) fn all_of(mut fields: Vec<Field>) -> Field {
+pub(super) fn all_of(mut fields: Vec<FieldExpr>) -> FieldExpr {
     match fields.len() {
-        0 | 1 => fields.pop().unwrap_or(Field::Value(Constant::Bool(true))),
-        _ => Field::All(fields),
+        0 | 1 => fields.pop().unwrap_or(FieldExpr::Value(TraceQlLiteral::Bool(true))),
+        _ => FieldExpr::All(fields),
     }
 }
 
-/// A condition as it may stand beside others.
-pub(super) fn text_of(field: &Field) -> String {
+/// Formats a condition so that it can be joined with others by `&&`.
+pub(super) fn format_conjunct(field: &FieldExpr) -> String {
     match field {
-        Field::Binary(Operator::Compare(Comparison::Equal), sides) => match &**sides {
-            (Field::Attribute(of), Field::Value(Constant::Text(text))) => equals(of, &AttrValue::Str(text.clone())),
+        FieldExpr::Binary(FieldOperator::Compare(CompareOp::Equal), operands) => match &**operands {
+            (FieldExpr::Attribute(attribute), FieldExpr::Value(TraceQlLiteral::Str(text))) => {
+                equality_condition(attribute, &AttrValue::Str(text.clone()))
+            }
             _ => None,
         },
-        Field::Any(_) | Field::All(_) | Field::Not(_) => Some(format!("({field})")),
+        FieldExpr::Any(_) | FieldExpr::All(_) | FieldExpr::Not(_) => Some(format!("({field})")),
         _ => None,
     }
     .unwrap_or_else(|| field.to_string())

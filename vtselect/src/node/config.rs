@@ -1,9 +1,9 @@
-//! The flags of `vtselect`: those of its parts, and where it listens.
+//! Command-line flags of `vtselect`: its listen address and the flags of its components.
 
 use crate::config::SelectConfig;
 use clap::{Args, Command};
 use common::config::ListenAddr;
-use common::http::{ConnectionAgeConfig, HttpConfig, Site};
+use common::http::{ConnectionAgeConfig, HttpConfig, OriginPattern};
 use common::rpc::{SecretConfig, StorageNodesConfig};
 use common::telemetry::LoggerConfig;
 use common::tenancy::TenantConfig;
@@ -18,7 +18,7 @@ pub struct SelectNodeConfig {
     /// Origins that may call the query APIs from a browser (CORS) when there is no --auth.config, such as https://portal.example. *
     /// matches any part of a name; * alone allows all origins. Default: none
     #[arg(long = "http.corsOrigins", value_delimiter = ',', value_name = "SITES")]
-    pub http_cors_origins: Vec<Site>,
+    pub http_cors_origins: Vec<OriginPattern>,
     #[command(flatten)]
     pub http: HttpConfig,
     #[command(flatten)]
@@ -43,7 +43,7 @@ pub struct SelectNodeConfig {
     pub logger: LoggerConfig,
 }
 
-/// The program without its flags.
+/// Returns the clap command, without any flags added.
 pub fn command() -> Command {
     Command::new("vtselect")
         .version(env!("CARGO_PKG_VERSION"))
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_parts_flags_do_not_clash() {
+    fn component_flags_do_not_conflict() {
         SelectNodeConfig::augment_args(command()).debug_assert();
     }
 }

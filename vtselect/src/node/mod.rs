@@ -1,54 +1,61 @@
-//! The program `vtselect`: watches the cluster, hands a source over it to the query APIs, serves them, and ends in order.
-//! Composition only: it has no logic of its own.
+//! Assembles the `vtselect` process: watches the cluster, connects the query APIs to it, serves them, and shuts down
+//! gracefully. This module only wires components together.
 
 mod config;
 
 pub use config::{SelectNodeConfig, command};
 
-use crate::erase::Erasers;
-use crate::query::Keepers;
+use crate::erase::ErasureClient;
+use crate::query::DownsamplingClient;
 use crate::query::cluster::ClusterSource;
-use crate::router::{REQUIRED_RIGHTS, query_apis};
-use crate::ui::{HOME, Program, Storage};
-use common::access::Needs;
+use crate::router::{REQUIRED_PERMISSIONS, query_apis};
+use crate::ui::{UI_HOME_PATH, UiProcessInfo, UiStorageBackend};
+use common::access::RoutePermissions;
 use common::config::EffectiveFlags;
 use common::http::bind;
-use common::process::{FrontNode, SetupError};
-use common::schedule::WorkPool;
-use common::telemetry::Metrics;
-use common::tenancy::Quotas;
+use common::process::{FrontendNode, SetupError};
+use common::schedule::QueryThreadPool;
+use common::telemetry::MetricsRegistry;
+use common::tenancy::TenantLimiter;
 use std::sync::Arc;
 
-/// Runs until SIGTERM or SIGINT; then queries under way are answered. It is healthy once it knows the cluster.
+/// Runs until SIGTERM or SIGINT, then finishes the queries in flight. The node is healthy once it has received the
+/// cluster state.
 ///
 /// # Errors
-/// When a socket cannot be bound, a file cannot be read, or no storage node is given.
-pub async fn run(config: SelectNodeConfig, flags: EffectiveFlags, metrics: Metrics) -> Result<(), SetupError> {
+/// Fails if a socket cannot be bound, a file cannot be read, or no storage node is configured.
+pub async fn run(config: SelectNodeConfig, flags: EffectiveFlags, metrics: MetricsRegistry) -> Result<(), SetupError> {
     let http = bind(&config.http_listen_addr).await?;
-    let mut node = FrontNode::start(config.storage_nodes, &config.secret, &config.http, flags, metrics)?;
+    let mut node = FrontendNode::start(config.storage_nodes, &config.secret, &config.http, flags, metrics)?;
     node.service.change_limits(|limits| config.connection_age.apply(limits));
     let pool = match config.search_query_threads {
-        0 => WorkPool::on_all_cpus("vt-query")?,
-        threads => WorkPool::new("vt-query", threads)?,
+        0 => QueryThreadPool::on_all_cpus("vt-query")?,
+        threads => QueryThreadPool::new("vt-query", threads)?,
     };
     let source = Arc::new(ClusterSource::new(node.view()));
     let tenants = config.tenants.tenants()?;
-    node.service.set_home(HOME);
+    node.service.set_home(UI_HOME_PATH);
     node.service.set_tenants(tenants.clone());
     let has_users = node.service.access().has_users();
     node.service
-        .set_cross_origin(config.select.cross_origin(has_users, &config.http_cors_origins));
-    let apis = query_apis(&config.select, source, Arc::new(pool), tenants.map(Quotas::new))
+        .set_cors(config.select.cross_origin(has_users, &config.http_cors_origins));
+    let apis = query_apis(&config.select, source, Arc::new(pool), tenants.map(TenantLimiter::new))
         .with_prices()?
-        .with_erasure(Erasers::Cluster(node.view()))
-        .with_keep_rules(Keepers::of_cluster(node.view()))
-        .with_page(Program::of(&node.service, Storage::Cluster(node.view())))?;
-    apis.write_metrics(Some(node.view()))?;
+        .with_erasure(ErasureClient::Cluster(node.view()))
+        .with_retention_rules(DownsamplingClient::for_cluster(node.view()))
+        .with_web_ui(UiProcessInfo::new(
+            &node.service,
+            UiStorageBackend::Cluster(node.view()),
+        ))?;
+    apis.start_remote_write(Some(node.view()))?;
     apis.serve_jaeger(&mut node.service, config.http.tls.server(None)?)
         .await?;
-    let calls = apis.grpc.into_router(node.service.lifecycle()).await;
-    node.service
-        .serve(http, apis.http.merge(calls), Needs::of(REQUIRED_RIGHTS))?;
+    let grpc_routes = apis.grpc.into_router(node.service.lifecycle()).await;
+    node.service.serve(
+        http,
+        apis.http.merge(grpc_routes),
+        RoutePermissions::new(REQUIRED_PERMISSIONS),
+    )?;
     node.run().await;
     Ok(())
 }

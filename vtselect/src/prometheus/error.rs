@@ -1,28 +1,28 @@
-//! Errors as Prometheus answers them.
+//! Error responses in the format of Prometheus.
 
 use crate::http::json;
-use crate::query::{Failure, FailureForm};
+use crate::query::{ApiErrorFormat, QueryApiError};
 use axum::http::StatusCode;
 use common::contract::QueryError;
 use std::fmt::Display;
 use tonic::Code;
 
-/// A failed call.
-pub(super) type ApiError = Failure<PrometheusForm>;
+/// The error of a Prometheus API request.
+pub(super) type PromApiError = QueryApiError<PrometheusErrorFormat>;
 
 #[derive(Clone, PartialEq, Debug)]
-pub(super) struct PrometheusForm;
+pub(super) struct PrometheusErrorFormat;
 
-impl FailureForm for PrometheusForm {
+impl ApiErrorFormat for PrometheusErrorFormat {
     const CONTENT_TYPE: &'static str = "application/json";
 
-    /// Clients read no other status with a text.
+    /// Maps transient errors to 503, since clients do not read the error message with any other status.
     fn status(error: &QueryError) -> Option<StatusCode> {
-        let passes = matches!(error, QueryError::Overloaded(_) | QueryError::Unavailable(_));
-        passes.then_some(StatusCode::SERVICE_UNAVAILABLE)
+        let is_transient = matches!(error, QueryError::Overloaded(_) | QueryError::Unavailable(_));
+        is_transient.then_some(StatusCode::SERVICE_UNAVAILABLE)
     }
 
-    fn body(failure: &ApiError) -> Vec<u8> {
+    fn body(failure: &PromApiError) -> Vec<u8> {
         let kind = match failure.code {
             Code::InvalidArgument => "bad_data",
             Code::NotFound => "not_found",
@@ -39,11 +39,11 @@ impl FailureForm for PrometheusForm {
     }
 }
 
-impl ApiError {
-    /// For a part of PromQL that spans cannot answer, or that nobody has written yet.
-    pub(super) fn not_served(what: impl Display) -> Self {
+impl PromApiError {
+    /// Creates the error for a PromQL feature that cannot be computed from spans or is not implemented.
+    pub(super) fn unsupported(feature: impl Display) -> Self {
         Self::bad_request(format!(
-            "{what} is not supported for span metrics; see docs/query/span-metrics.md for what is supported"
+            "{feature} is not supported for span metrics; see docs/query/span-metrics.md for what is supported"
         ))
     }
 }

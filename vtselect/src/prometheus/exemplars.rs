@@ -1,208 +1,242 @@
-//! The spans behind the numbers of a selection, of which people open the traces: the slowest of each part of the time.
+//! Finds the exemplars of a selection: the slowest span of each series in each time bucket. Users open the traces of
+//! these spans.
 
-use super::error::ApiError;
+use super::error::PromApiError;
 use super::genai::FIRST_TOKENS;
-use super::label::Labels;
-use super::metric::{Family, Number};
-use super::selection::{Prepared, Scale, Selection};
+use super::label::SeriesLabels;
+use super::metric::{MetricValueKind, SpanMetricFamily};
+use super::selection::{MetricSelection, PlannedSelection, SelectionWindowFunction};
 use super::session::PromqlSession;
-use crate::query::windows::Windows;
+use crate::query::windows::SlidingWindows;
 use common::ids::TraceId;
-use common::query::graph::{CallFunction, CallKey, Side};
-use common::query::states::{End, Pick, State};
+use common::query::graph::{CallFunction, CallKey, CallSide};
+use common::query::states::{MinOrMax, PickStrategy, State};
 use common::query::{
-    AggregateQuery, Column, Filter, Function, FunctionKind, GroupKey, Groups, KeyValue, Predicate, Shape, SpanField,
+    AggregateFunction, AggregateGroups, AggregateQuery, Column, FunctionKind, GroupKey, GroupKeyValue, Predicate,
+    QueryShape, SpanField, SpanFilter,
 };
 use common::time::UnixNanos;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// Calls that are looked for at once.
-const MOST_CALLS: usize = 200;
+/// Maximum number of service calls whose spans are looked up at once.
+const MAX_CALL_LOOKUPS: usize = 200;
 
-/// A span behind a number.
+/// The span that an exemplar refers to.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub(super) struct SlowSpan {
+pub(super) struct ExemplarSpan {
     pub(super) trace: TraceId,
     pub(super) start: UnixNanos,
-    pub(super) nanos: i64,
+    pub(super) duration_nanos: i64,
 }
 
-/// The slowest spans of each of so many parts of the time before `end`, with the labels of their series.
-pub(super) async fn slowest(
+/// Splits the `width` nanoseconds before `end` into `bucket_count` time buckets, and returns the slowest spans of each
+/// with the labels of their series.
+pub(super) async fn find_exemplars(
     session: &mut PromqlSession,
-    selection: Selection,
+    selection: MetricSelection,
     (end, width): (UnixNanos, u64),
-    parts: u64,
-) -> Result<Vec<(Labels, SlowSpan)>, ApiError> {
-    let part = (width / parts).max(1);
-    let selection = Selection {
-        windows: Windows {
-            first_end: UnixNanos(end.0.saturating_sub(part * (parts - 1))),
-            step: part,
-            count: parts as usize,
-            width: part,
+    bucket_count: u64,
+) -> Result<Vec<(SeriesLabels, ExemplarSpan)>, PromApiError> {
+    let bucket_width = (width / bucket_count).max(1);
+    let selection = MetricSelection {
+        windows: SlidingWindows {
+            first_end: UnixNanos(end.0.saturating_sub(bucket_width * (bucket_count - 1))),
+            step: bucket_width,
+            count: bucket_count as usize,
+            width: bucket_width,
         },
-        scale: Scale::Latest,
+        window_function: SelectionWindowFunction::Instant,
         ..selection
     };
-    match selection.metric.of {
-        // An exemplar has the duration of its span, which would be taken for the time to the first token.
-        Family::Resources | FIRST_TOKENS | Family::Usage | Family::UsageByKey => Ok(Vec::new()),
-        Family::Calls => slowest_calls(session, selection).await,
-        Family::Spans | Family::CollectorSpans | Family::GenAi(_) => slowest_spans(session, selection).await,
+    match selection.metric.family {
+        // An exemplar's value is its span's duration, which would be mistaken for the time to the first token.
+        SpanMetricFamily::Resources | FIRST_TOKENS | SpanMetricFamily::Usage | SpanMetricFamily::UsageByKey => {
+            Ok(Vec::new())
+        }
+        SpanMetricFamily::Calls => slowest_calls(session, selection).await,
+        SpanMetricFamily::Spans | SpanMetricFamily::CollectorSpans | SpanMetricFamily::GenAi(_) => {
+            slowest_spans(session, selection).await
+        }
     }
 }
 
-async fn slowest_spans(session: &mut PromqlSession, selection: Selection) -> Result<Vec<(Labels, SlowSpan)>, ApiError> {
+async fn slowest_spans(
+    session: &mut PromqlSession,
+    selection: MetricSelection,
+) -> Result<Vec<(SeriesLabels, ExemplarSpan)>, PromApiError> {
     let mut prepared = session.prepare(selection).await?;
-    if let Shape::Aggregate(AggregateQuery { functions, .. }) = &mut prepared.plan.shape {
-        *functions = vec![Function {
-            kind: FunctionKind::PickSpan(Pick::By(End::Greatest)),
+    if let QueryShape::Aggregate(AggregateQuery { functions, .. }) = &mut prepared.plan.shape {
+        *functions = vec![AggregateFunction {
+            kind: FunctionKind::PickSpan(PickStrategy::By(MinOrMax::Greatest)),
             columns: vec![Column::Field(SpanField::Duration)],
             condition: None,
         }];
     }
-    let picked = |groups: &Groups, group| {
-        let State::PickedSpan(picked) = groups.states_of(group).pop()? else {
+    let picked_span = |groups: &AggregateGroups, group| {
+        let State::PickedSpan(picked_span) = groups.group_states(group).pop()? else {
             return None;
         };
-        let span = picked.into_best()?.1;
-        Some(SlowSpan {
+        let span = picked_span.into_best()?.1;
+        Some(ExemplarSpan {
             trace: span.trace_id,
             start: span.start,
-            nanos: i64::try_from(span.duration_nanos()).ok()?,
+            duration_nanos: i64::try_from(span.duration_nanos()).ok()?,
         })
     };
-    session.each(prepared, picked).await
+    session.map_groups(prepared, picked_span).await
 }
 
-/// The spans that stand for the slowest calls. Groups of calls have no spans: so the first plan says how long these calls took, and the
-/// second one which calls took as long.
-async fn slowest_calls(session: &mut PromqlSession, selection: Selection) -> Result<Vec<(Labels, SlowSpan)>, ApiError> {
+/// Finds the spans that represent the slowest service calls. Groups of calls do not carry spans, so this takes two
+/// plans: the first finds the longest durations, and the second finds the calls with these durations.
+async fn slowest_calls(
+    session: &mut PromqlSession,
+    selection: MetricSelection,
+) -> Result<Vec<(SeriesLabels, ExemplarSpan)>, PromApiError> {
     let windows = selection.windows;
-    let needs_failure = selection.metric.number == Number::Failures;
-    let whole = Selection {
-        windows: Windows::one(
+    let failed_only = selection.metric.value_kind == MetricValueKind::Failures;
+    let whole_range = MetricSelection {
+        windows: SlidingWindows::single(
             UnixNanos(windows.range().end.0 + 1),
             windows.width * windows.count as u64,
         ),
         ..selection.clone()
     };
-    let prepared = with_times(session.prepare(selection).await?);
-    let times = session.each(prepared, longest).await?;
-    let mut slowest: BTreeMap<(Labels, i64), i64> = BTreeMap::new();
-    for (labels, (part, nanos, has_failed)) in times {
-        // No key tells the part where there is only one.
-        let part = part
+    let prepared = with_call_durations(session.prepare(selection).await?);
+    let durations = session.map_groups(prepared, longest_call).await?;
+    let mut slowest: BTreeMap<(SeriesLabels, i64), i64> = BTreeMap::new();
+    for (labels, (bucket_start, nanos, has_failed)) in durations {
+        // With a single time bucket, the group key has no time value.
+        let bucket_start = bucket_start
             .filter(|_| windows.count > 1)
             .unwrap_or(windows.range().start.0.cast_signed());
-        if has_failed || !needs_failure {
-            let known = slowest.entry((labels, part)).or_default();
-            *known = nanos.max(*known);
+        if has_failed || !failed_only {
+            let longest = slowest.entry((labels, bucket_start)).or_default();
+            *longest = nanos.max(*longest);
         }
     }
-    let mut wanted: Vec<SlowCall> = Vec::with_capacity(slowest.len());
-    for ((labels, part), nanos) in slowest {
-        let starts = part..part.saturating_add_unsigned(windows.width);
-        wanted.push(SlowCall { labels, starts, nanos });
+    let mut pending: Vec<PendingCallExemplar> = Vec::with_capacity(slowest.len());
+    for ((labels, bucket_start), nanos) in slowest {
+        let start_range = bucket_start..bucket_start.saturating_add_unsigned(windows.width);
+        pending.push(PendingCallExemplar {
+            labels,
+            start_range,
+            nanos,
+        });
     }
-    wanted.sort_by_key(|call| std::cmp::Reverse(call.nanos));
-    wanted.truncate(MOST_CALLS);
-    if wanted.is_empty() {
+    pending.sort_by_key(|call| std::cmp::Reverse(call.nanos));
+    pending.truncate(MAX_CALL_LOOKUPS);
+    if pending.is_empty() {
         return Ok(Vec::new());
     }
 
-    let any = Filter::Or(wanted.iter().map(SlowCall::filter).collect());
-    let prepared = with_spans(session.prepare(whole).await?, any);
-    let mut found = Vec::with_capacity(wanted.len());
-    for (labels, (span, has_failed)) in session.each(prepared, call).await? {
-        // One of each part is enough.
-        if (has_failed || !needs_failure)
-            && let Some(place) = wanted.iter().position(|call| call.has(&labels, &span))
+    let any_pending = SpanFilter::Or(pending.iter().map(PendingCallExemplar::filter).collect());
+    let prepared = with_call_spans(session.prepare(whole_range).await?, any_pending);
+    let mut found = Vec::with_capacity(pending.len());
+    for (labels, (span, has_failed)) in session.map_groups(prepared, call_span).await? {
+        // One span per series and time bucket is enough.
+        if (has_failed || !failed_only)
+            && let Some(index) = pending.iter().position(|call| call.matches(&labels, &span))
         {
-            wanted.swap_remove(place);
+            pending.swap_remove(index);
             found.push((labels, span));
         }
     }
     Ok(found)
 }
 
-/// The slowest call of a series in a part of the time, whose span is not known yet.
-struct SlowCall {
-    labels: Labels,
-    /// When its span may start
-    starts: Range<i64>,
+/// The slowest call of a series in a time bucket, whose span is not known yet.
+struct PendingCallExemplar {
+    labels: SeriesLabels,
+    /// The range in which its span starts.
+    start_range: Range<i64>,
     nanos: i64,
 }
 
-impl SlowCall {
-    /// What holds for its span.
-    fn filter(&self) -> Filter {
+impl PendingCallExemplar {
+    /// Returns a filter that its span matches.
+    fn filter(&self) -> SpanFilter {
         let within = |field, min: i64, max: i64| {
             let (min, max) = (min.into(), max.into());
-            Filter::Test(Column::Field(field), Predicate::Int { min, max })
+            SpanFilter::Test(Column::Field(field), Predicate::Int { min, max })
         };
-        Filter::And(vec![
-            within(SpanField::Start, self.starts.start, self.starts.end - 1),
+        SpanFilter::And(vec![
+            within(SpanField::Start, self.start_range.start, self.start_range.end - 1),
             within(SpanField::Duration, self.nanos, self.nanos),
         ])
     }
 
-    /// Whether a span of the series with these labels may stand for it.
-    fn has(&self, labels: &Labels, span: &SlowSpan) -> bool {
-        self.labels == *labels && self.nanos == span.nanos && self.starts.contains(&span.start.0.cast_signed())
+    /// True if `span`, from the series with these labels, can represent this call.
+    fn matches(&self, labels: &SeriesLabels, span: &ExemplarSpan) -> bool {
+        self.labels == *labels
+            && self.nanos == span.duration_nanos
+            && self.start_range.contains(&span.start.0.cast_signed())
     }
 }
 
-fn key(of: Side, field: SpanField) -> CallKey {
+fn call_key(side: CallSide, field: SpanField) -> CallKey {
     let column = Column::Field(field);
     let key = GroupKey { column, bucket: None };
-    CallKey { of, key }
+    CallKey { side, key }
 }
 
-/// Asks for the times of calls, of failed ones apart.
-fn with_times(mut prepared: Prepared) -> Prepared {
-    if let Shape::ServiceGraph(graph) = &mut prepared.plan.shape {
-        // The part of the time stays the last key.
-        let last = graph.by.len().saturating_sub(prepared.part_keys);
-        let states = [Side::Client, Side::Server].map(|side| key(side, SpanField::StatusCode));
-        graph.by.splice(last..last, states);
-        graph.functions = vec![CallFunction::Times(Side::Call), CallFunction::Failed];
+/// Changes the plan to return call durations, with failed calls in separate groups.
+fn with_call_durations(mut prepared: PlannedSelection) -> PlannedSelection {
+    if let QueryShape::ServiceGraph(graph) = &mut prepared.plan.shape {
+        // The time keys must stay last.
+        let last = graph.by.len().saturating_sub(prepared.time_key_count);
+        let status_keys = [CallSide::Client, CallSide::Server].map(|side| call_key(side, SpanField::StatusCode));
+        graph.by.splice(last..last, status_keys);
+        graph.functions = vec![CallFunction::Times(CallSide::Call), CallFunction::Failed];
     }
     prepared
 }
 
-/// The part of the time that a group is of, the nanoseconds of its longest call, and whether its calls failed.
-fn longest(groups: &Groups, group: usize) -> Option<(Option<i64>, i64, bool)> {
-    let part = match groups.key(group).last() {
-        Some(KeyValue::Int(part)) => Some(part),
+/// Returns the time bucket of a group, the duration of its longest call in nanoseconds, and whether its calls failed.
+fn longest_call(groups: &AggregateGroups, group: usize) -> Option<(Option<i64>, i64, bool)> {
+    let bucket_start = match groups.key(group).last() {
+        Some(GroupKeyValue::Int(bucket_start)) => Some(bucket_start),
         _ => None,
     };
-    match groups.states_of(group).as_slice() {
-        [State::Quantile(times), State::Count(failed)] => Some((part, times.text(1.0).parse().ok()?, failed.get() > 0)),
+    match groups.group_states(group).as_slice() {
+        [State::Quantile(times), State::Count(failed)] => {
+            Some((bucket_start, times.text(1.0).parse().ok()?, failed.get() > 0))
+        }
         _ => None,
     }
 }
 
-/// Asks for single calls, by the spans that stand for them.
-fn with_spans(mut prepared: Prepared, filter: Filter) -> Prepared {
+/// Changes the plan to return individual calls, grouped by the spans that represent them.
+fn with_call_spans(mut prepared: PlannedSelection, filter: SpanFilter) -> PlannedSelection {
     prepared.plan.filter = filter;
-    if let Shape::ServiceGraph(graph) = &mut prepared.plan.shape {
+    if let QueryShape::ServiceGraph(graph) = &mut prepared.plan.shape {
         let fields = [SpanField::TraceId, SpanField::Start, SpanField::Duration];
-        graph.by.extend(fields.map(|field| key(Side::Call, field)));
+        graph.by.extend(fields.map(|field| call_key(CallSide::Call, field)));
         graph.functions = vec![CallFunction::Failed];
     }
     prepared
 }
 
-/// The span of a group, and whether its call failed.
-fn call(groups: &Groups, group: usize) -> Option<(SlowSpan, bool)> {
-    let keys: Vec<KeyValue<'_>> = groups.key(group).collect();
-    let [.., KeyValue::TraceId(trace), KeyValue::Int(start), KeyValue::Int(nanos)] = *keys.as_slice() else {
+/// Returns the span of a group, and whether its call failed.
+fn call_span(groups: &AggregateGroups, group: usize) -> Option<(ExemplarSpan, bool)> {
+    let keys: Vec<GroupKeyValue<'_>> = groups.key(group).collect();
+    let [
+        ..,
+        GroupKeyValue::TraceId(trace),
+        GroupKeyValue::Int(start),
+        GroupKeyValue::Int(nanos),
+    ] = *keys.as_slice()
+    else {
         return None;
     };
     let start = UnixNanos(start.cast_unsigned());
-    let has_failed = matches!(groups.states_of(group).as_slice(), [State::Count(failed)] if failed.get() > 0);
-    Some((SlowSpan { trace, start, nanos }, has_failed))
+    let has_failed = matches!(groups.group_states(group).as_slice(), [State::Count(failed)] if failed.get() > 0);
+    Some((
+        ExemplarSpan {
+            trace,
+            start,
+            duration_nanos: nanos,
+        },
+        has_failed,
+    ))
 }

@@ -1,77 +1,78 @@
-//! Labels of metrics, and where their values come from. Any attribute can be one: `http_route` is the attribute `http.route`, of the
-//! resource or else of the span, and of calls `client_http_route` and `server_http_route` are those of either side.
+//! Metric labels and the sources of their values. Any attribute can be a label: `http_route` is the attribute
+//! `http.route` of the resource or, failing that, of the span. For service calls, `client_http_route` and
+//! `server_http_route` refer to the respective side.
 
-use super::genai::field_of;
-use super::metric::Family;
-use common::query::graph::{Connection, Side};
-use common::query::{AttrLevel, Column, KeyValue, SpanField};
+use super::genai::field_for_label;
+use super::metric::SpanMetricFamily;
+use common::query::graph::{CallSide, ConnectionType};
+use common::query::{AttrLevel, Column, GroupKeyValue, SpanField};
 use common::span::{SERVICE_NAME, SpanKind, StatusCode};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The labels of a series.
-pub(super) type Labels = BTreeMap<Arc<str>, String>;
+pub(super) type SeriesLabels = BTreeMap<Arc<str>, String>;
 
-const NAMESPACE: &str = "service.namespace";
-const INSTANCE: &str = "service.instance.id";
+const SERVICE_NAMESPACE_KEY: &str = "service.namespace";
+const SERVICE_INSTANCE_KEY: &str = "service.instance.id";
 
-/// Where the value of a label comes from.
+/// The source of a label's value.
 #[derive(Clone, PartialEq, Debug)]
-pub(super) enum Origin {
+pub(super) enum LabelSource {
     Client,
     Server,
     Connection,
-    /// Which side recorded no span
+    /// The side of a call that recorded no span.
     VirtualNode,
-    /// What bytes hold: the value at this place of a key
-    Part(usize),
-    /// Columns of a span
+    /// The attribute level or key that stored bytes are attributed to: the value at this index of the group key.
+    UsageKey(usize),
+    /// Columns of a span.
     Columns {
-        of: Side,
+        side: CallSide,
         columns: Vec<Column>,
-        shown: Shown,
+        format: LabelValueFormat,
     },
 }
 
-/// How values of columns become a text.
+/// How column values are converted to a label value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Shown {
-    /// The first that there is
+pub(super) enum LabelValueFormat {
+    /// The first non-empty value.
     First,
     Kind,
     Status,
-    /// All, with slashes between them
+    /// All non-empty values, separated by slashes.
     Joined,
 }
 
-/// The attributes that there are, by the labels that they make.
+/// The columns of the stored attributes, keyed by the label name derived from them.
 #[derive(Clone, PartialEq, Debug, Default)]
-pub(super) struct Attributes(BTreeMap<String, Vec<Column>>);
+pub(super) struct AttributeLabels(BTreeMap<String, Vec<Column>>);
 
-impl Attributes {
-    pub(super) fn new(known: &BTreeSet<(AttrLevel, Arc<str>)>) -> Self {
+impl AttributeLabels {
+    pub(super) fn new(keys: &BTreeSet<(AttrLevel, Arc<str>)>) -> Self {
         let mut labels: BTreeMap<String, Vec<Column>> = BTreeMap::new();
-        // Resources come first.
-        for (level, key) in known.iter().filter(|(_, key)| !key.is_empty()) {
+        // The set is sorted, so resource attributes come first.
+        for (level, key) in keys.iter().filter(|(_, key)| !key.is_empty()) {
             let column = match level {
                 AttrLevel::Resource => Column::resource(key.clone()),
                 AttrLevel::Span => Column::span(key.clone()),
                 AttrLevel::Scope => continue,
             };
-            labels.entry(label_of(key)).or_default().push(column);
+            labels.entry(sanitize_label_name(key)).or_default().push(column);
         }
         Self(labels)
     }
 
-    /// The labels that they make in the series of a family, beside those that it has by itself.
-    pub(super) fn labels(&self, family: Family) -> impl Iterator<Item = String> {
-        let made = self.0.iter().flat_map(move |(label, columns)| match family {
-            Family::Calls => vec![format!("client_{label}"), format!("server_{label}")],
-            _ => beside(family, label, columns).into_iter().collect(),
+    /// Returns the labels that these attributes add to the built-in labels of a metric family.
+    pub(super) fn labels(&self, family: SpanMetricFamily) -> impl Iterator<Item = String> {
+        let derived = self.0.iter().flat_map(move |(label, columns)| match family {
+            SpanMetricFamily::Calls => vec![format!("client_{label}"), format!("server_{label}")],
+            _ => disambiguate_label(family, label, columns).into_iter().collect(),
         });
-        // PromQL has no names that begin with a digit.
-        let is_name = |label: &String| !label.starts_with(|first: char| first.is_ascii_digit());
-        made.filter(move |label| is_name(label) && origin(family, label, self).is_some())
+        // PromQL label names cannot start with a digit.
+        let is_valid_name = |label: &String| !label.starts_with(|first: char| first.is_ascii_digit());
+        derived.filter(move |label| is_valid_name(label) && label_source(family, label, self).is_some())
     }
 
     fn columns(&self, label: &str) -> Vec<Column> {
@@ -79,7 +80,7 @@ impl Attributes {
     }
 }
 
-fn is_of_resource(column: &Column) -> bool {
+fn is_resource_attribute(column: &Column) -> bool {
     matches!(
         column,
         Column::Attr {
@@ -89,129 +90,145 @@ fn is_of_resource(column: &Column) -> bool {
     )
 }
 
-/// The label that a key makes.
-fn label_of(key: &str) -> String {
-    let allowed = |c: char| if c.is_ascii_alphanumeric() { c } else { '_' };
-    key.chars().map(allowed).collect()
+/// Converts an attribute key to a label name.
+fn sanitize_label_name(key: &str) -> String {
+    let sanitize = |c: char| if c.is_ascii_alphanumeric() { c } else { '_' };
+    key.chars().map(sanitize).collect()
 }
 
-/// The label that attributes make beside those that a family has by itself: one of the same name gets two underscores. `None` where it
-/// would say the same again.
-fn beside(family: Family, label: &str, columns: &[Column]) -> Option<String> {
-    match known(family, label) {
+/// Returns the label name for attribute `columns` in a metric family. A name that collides with a predefined label is
+/// prefixed with two underscores. Returns `None` if the label would only duplicate the predefined one.
+fn disambiguate_label(family: SpanMetricFamily, label: &str, columns: &[Column]) -> Option<String> {
+    match predefined_source(family, label) {
         None => Some(label.to_owned()),
-        Some(Origin::Columns { columns: told, .. }) if columns.iter().all(|column| told.contains(column)) => None,
+        Some(LabelSource::Columns {
+            columns: predefined, ..
+        }) if columns.iter().all(|column| predefined.contains(column)) => None,
         Some(_) => Some(format!("__{label}")),
     }
 }
 
-fn of_span(columns: Vec<Column>, shown: Shown) -> Origin {
-    let of = Side::Call;
-    Origin::Columns { of, columns, shown }
+fn span_source(columns: Vec<Column>, format: LabelValueFormat) -> LabelSource {
+    let side = CallSide::Call;
+    LabelSource::Columns { side, columns, format }
 }
 
-/// Labels that each series of a family has.
-pub(super) fn own_labels(family: Family) -> &'static [&'static str] {
+/// Returns the labels that every series of a metric family has.
+pub(super) fn builtin_labels(family: SpanMetricFamily) -> &'static [&'static str] {
     match family {
-        Family::Spans => &["service", "span_name", "span_kind", "status_code"],
-        Family::CollectorSpans => &["service_name", "span_name", "span_kind", "status_code"],
-        Family::Calls => &["client", "server", "connection_type", "virtual_node"],
-        Family::Resources => &["job", "instance"],
-        Family::Usage => &["service"],
-        Family::UsageByKey => &["service", "level", "key"],
-        Family::GenAi(spans) => spans.own_labels(),
+        SpanMetricFamily::Spans => &["service", "span_name", "span_kind", "status_code"],
+        SpanMetricFamily::CollectorSpans => &["service_name", "span_name", "span_kind", "status_code"],
+        SpanMetricFamily::Calls => &["client", "server", "connection_type", "virtual_node"],
+        SpanMetricFamily::Resources => &["job", "instance"],
+        SpanMetricFamily::Usage => &["service"],
+        SpanMetricFamily::UsageByKey => &["service", "level", "key"],
+        SpanMetricFamily::GenAi(spans) => spans.builtin_labels(),
     }
 }
 
-/// Whether these labels of a resource make a series: they name it, and say something beyond that.
-pub(super) fn tell_of_resource(labels: &Labels) -> bool {
-    let own = own_labels(Family::Resources).iter();
-    let names = own.filter(|label| labels.contains_key(**label)).count();
-    names > 0 && labels.len() > names
+/// True if a resource with these labels gets a series. It needs an identifying label and at least one other label.
+pub(super) fn has_target_info(labels: &SeriesLabels) -> bool {
+    let identifying = builtin_labels(SpanMetricFamily::Resources).iter();
+    let identifying_count = identifying.filter(|label| labels.contains_key(**label)).count();
+    identifying_count > 0 && labels.len() > identifying_count
 }
 
-/// Where a label's value comes from that is not made of an attribute by its name alone.
-fn known(family: Family, label: &str) -> Option<Origin> {
+/// Returns the source of a predefined label, that is, one that is not simply derived from an attribute's name.
+fn predefined_source(family: SpanMetricFamily, label: &str) -> Option<LabelSource> {
     let field = |field| vec![Column::Field(field)];
     Some(match (family, label) {
-        (Family::Calls, "client") => Origin::Client,
-        (Family::Calls, "server") => Origin::Server,
-        (Family::Calls, "connection_type") => Origin::Connection,
-        (Family::Calls, "virtual_node") => Origin::VirtualNode,
-        (Family::Calls, _) => return None,
-        (_, "job") => of_span(vec![Column::resource(NAMESPACE), Column::service()], Shown::Joined),
-        (_, "instance") => of_span(vec![Column::resource(INSTANCE)], Shown::First),
-        (Family::Resources, _) => return None,
-        (Family::UsageByKey, "level") => Origin::Part(0),
-        (Family::UsageByKey, "key") => Origin::Part(1),
-        (Family::Usage | Family::UsageByKey, "service") => of_span(vec![Column::service()], Shown::First),
-        (Family::Spans | Family::GenAi(_), "service") | (Family::CollectorSpans, "service_name") => {
-            of_span(vec![Column::service()], Shown::First)
+        (SpanMetricFamily::Calls, "client") => LabelSource::Client,
+        (SpanMetricFamily::Calls, "server") => LabelSource::Server,
+        (SpanMetricFamily::Calls, "connection_type") => LabelSource::Connection,
+        (SpanMetricFamily::Calls, "virtual_node") => LabelSource::VirtualNode,
+        (SpanMetricFamily::Calls, _) => return None,
+        (_, "job") => span_source(
+            vec![Column::resource(SERVICE_NAMESPACE_KEY), Column::service()],
+            LabelValueFormat::Joined,
+        ),
+        (_, "instance") => span_source(vec![Column::resource(SERVICE_INSTANCE_KEY)], LabelValueFormat::First),
+        (SpanMetricFamily::Resources, _) => return None,
+        (SpanMetricFamily::UsageByKey, "level") => LabelSource::UsageKey(0),
+        (SpanMetricFamily::UsageByKey, "key") => LabelSource::UsageKey(1),
+        (SpanMetricFamily::Usage | SpanMetricFamily::UsageByKey, "service") => {
+            span_source(vec![Column::service()], LabelValueFormat::First)
         }
-        (_, "span_name") => of_span(field(SpanField::Name), Shown::First),
-        (_, "span_kind") => of_span(field(SpanField::Kind), Shown::Kind),
-        (_, "status_code") => of_span(field(SpanField::StatusCode), Shown::Status),
-        (_, "status_message") => of_span(field(SpanField::StatusMessage), Shown::First),
-        (Family::GenAi(_), label) => of_span(vec![field_of(label)?.column()], Shown::First),
+        (SpanMetricFamily::Spans | SpanMetricFamily::GenAi(_), "service")
+        | (SpanMetricFamily::CollectorSpans, "service_name") => {
+            span_source(vec![Column::service()], LabelValueFormat::First)
+        }
+        (_, "span_name") => span_source(field(SpanField::Name), LabelValueFormat::First),
+        (_, "span_kind") => span_source(field(SpanField::Kind), LabelValueFormat::Kind),
+        (_, "status_code") => span_source(field(SpanField::StatusCode), LabelValueFormat::Status),
+        (_, "status_message") => span_source(field(SpanField::StatusMessage), LabelValueFormat::First),
+        (SpanMetricFamily::GenAi(_), label) => {
+            span_source(vec![field_for_label(label)?.column()], LabelValueFormat::First)
+        }
         _ => return None,
     })
 }
 
-/// Whether [`Attributes`] have to be known to tell where a label comes from.
-pub(super) fn is_attribute(family: Family, label: &str) -> bool {
-    known(family, label).is_none()
+/// True if [`AttributeLabels`] are needed to resolve the label.
+pub(super) fn is_attribute(family: SpanMetricFamily, label: &str) -> bool {
+    predefined_source(family, label).is_none()
 }
 
-/// Where a label's value comes from; `None` where nothing has one.
-pub(super) fn origin(family: Family, label: &str, attributes: &Attributes) -> Option<Origin> {
-    if let Some(known) = known(family, label) {
-        return Some(known);
+/// Resolves the source of a label's value. Returns `None` if no span has a value for it.
+pub(super) fn label_source(family: SpanMetricFamily, label: &str, attributes: &AttributeLabels) -> Option<LabelSource> {
+    if let Some(source) = predefined_source(family, label) {
+        return Some(source);
     }
-    let (of, key) = match family {
-        Family::Calls => match (label.strip_prefix("client_"), label.strip_prefix("server_")) {
-            (Some(key), _) => (Side::Client, key),
-            (_, Some(key)) => (Side::Server, key),
+    let (side, key) = match family {
+        SpanMetricFamily::Calls => match (label.strip_prefix("client_"), label.strip_prefix("server_")) {
+            (Some(key), _) => (CallSide::Client, key),
+            (_, Some(key)) => (CallSide::Server, key),
             _ => return None,
         },
-        // An attribute of the name of another label has two underscores before it.
-        _ => match label.strip_prefix("__").filter(|key| known(family, key).is_some()) {
-            Some(key) => (Side::Call, key),
-            None => (Side::Call, label),
+        // An attribute whose name collides with a predefined label has a prefix of two underscores.
+        _ => match label
+            .strip_prefix("__")
+            .filter(|key| predefined_source(family, key).is_some())
+        {
+            Some(key) => (CallSide::Call, key),
+            None => (CallSide::Call, label),
         },
     };
     let mut columns = attributes.columns(key);
-    if family == Family::Resources {
-        let told = [SERVICE_NAME, NAMESPACE, INSTANCE].map(Column::resource);
-        columns.retain(|column| is_of_resource(column) && !told.contains(column));
+    if family == SpanMetricFamily::Resources {
+        let identifying = [SERVICE_NAME, SERVICE_NAMESPACE_KEY, SERVICE_INSTANCE_KEY].map(Column::resource);
+        columns.retain(|column| is_resource_attribute(column) && !identifying.contains(column));
     }
-    (!columns.is_empty()).then_some(Origin::Columns {
-        of,
+    (!columns.is_empty()).then_some(LabelSource::Columns {
+        side,
         columns,
-        shown: Shown::First,
+        format: LabelValueFormat::First,
     })
 }
 
-impl Shown {
-    /// The text of the values of a span's columns; empty where there is none.
-    pub(super) fn text(self, values: &[KeyValue<'_>]) -> String {
-        let mut texts = values.iter().map(|value| plain(*value)).filter(|text| !text.is_empty());
+impl LabelValueFormat {
+    /// Converts the values of a span's columns to a label value. It is empty if there is none.
+    pub(super) fn render(self, values: &[GroupKeyValue<'_>]) -> String {
+        let mut strings = values
+            .iter()
+            .map(|value| key_to_string(*value))
+            .filter(|text| !text.is_empty());
         let number = match values.first() {
-            Some(KeyValue::Int(number)) => i32::try_from(*number).unwrap_or_default(),
+            Some(GroupKeyValue::Int(number)) => i32::try_from(*number).unwrap_or_default(),
             _ => 0,
         };
         match self {
-            Self::First => texts.next().unwrap_or_default(),
-            Self::Joined => texts.collect::<Vec<_>>().join("/"),
+            Self::First => strings.next().unwrap_or_default(),
+            Self::Joined => strings.collect::<Vec<_>>().join("/"),
             Self::Kind => kind_label(SpanKind(number)),
             Self::Status => status_label(StatusCode(number)).to_owned(),
         }
     }
 }
 
-/// The text of a value; empty where it has none.
-pub(super) fn plain(value: KeyValue<'_>) -> String {
+/// Converts a group key value to a string, which is empty if the value is missing.
+pub(super) fn key_to_string(value: GroupKeyValue<'_>) -> String {
     match value {
-        KeyValue::Nothing | KeyValue::Text("") => String::new(),
+        GroupKeyValue::Missing | GroupKeyValue::Text("") => String::new(),
         value => value.text().into_owned(),
     }
 }
@@ -231,13 +248,13 @@ pub(super) fn status_label(status: StatusCode) -> &'static str {
     }
 }
 
-/// What is said of a call by its connection: its type, and which side recorded no span.
-pub(super) fn connection_labels(connection: Connection) -> (&'static str, &'static str) {
+/// Returns the values of the `connection_type` and `virtual_node` labels. The latter is the side that recorded no span.
+pub(super) fn connection_labels(connection: ConnectionType) -> (&'static str, &'static str) {
     match connection {
-        Connection::Direct => ("", ""),
-        Connection::Messaging | Connection::Linked => ("messaging_system", ""),
-        Connection::Database => ("database", ""),
-        Connection::FromOutside => ("virtual_node", "client"),
-        Connection::ToOutside => ("virtual_node", "server"),
+        ConnectionType::Direct => ("", ""),
+        ConnectionType::Messaging | ConnectionType::Linked => ("messaging_system", ""),
+        ConnectionType::Database => ("database", ""),
+        ConnectionType::FromOutside => ("virtual_node", "client"),
+        ConnectionType::ToOutside => ("virtual_node", "server"),
     }
 }

@@ -1,14 +1,16 @@
-//! Prometheus' HTTP API over stored spans: rates, errors, durations and the service graph as metrics that nobody had to write. This
-//! folder translates: PromQL to query plans, groups of spans and calls to series.
+//! The Prometheus HTTP API over stored spans. It serves rates, errors, durations and the service graph as metrics that
+//! are computed at query time. This module only translates: PromQL to query plans, and groups of spans or service calls
+//! to series.
 //!
-//! A query goes this way: `read` parses PromQL, and `lower` makes a program of it (`program`), whose selectors (`selector`, `selection`) name
-//! metrics (`metric`) and labels (`label`); storage answers their plans; `series` reads the answers, and `compute` does the rest.
+//! The query pipeline: `parser` parses PromQL, and `lower` turns it into a `program`. The program's selectors
+//! (`selector`, `selection`) refer to metrics (`metric`) and labels (`label`). Storage executes their plans, `series`
+//! converts the results, and `eval` evaluates the rest.
 //!
-//! Beyond what counters can tell: numbers are those of the spans that started in a window, quantiles are those of the durations
-//! themselves, and any attribute is a label.
+//! This is more precise than pre-aggregated counters: values count the spans that started in a window, quantiles are
+//! computed from the actual durations, and any attribute can be a label.
 
-mod compute;
 mod error;
+mod eval;
 mod exemplars;
 mod folding;
 mod genai;
@@ -16,9 +18,10 @@ mod handlers;
 mod label;
 mod lower;
 mod metric;
-mod narrow;
+mod parser;
 mod program;
-mod read;
+mod pushdown;
+pub(crate) mod remote_write;
 mod request;
 mod response;
 mod selection;
@@ -29,7 +32,6 @@ mod shared_plans;
 #[cfg(test)]
 mod tests;
 mod usage;
-pub(crate) mod write;
 
 use crate::SelectConfig;
 use crate::query::QueryRunner;
@@ -38,14 +40,14 @@ use axum::routing::get;
 use shared_plans::SharedPlans;
 use std::sync::Arc;
 
-/// The path below which the API lies.
-pub(crate) const BASE: &str = "/select/prometheus";
+/// The path prefix of the API.
+pub(crate) const BASE_PATH: &str = "/select/prometheus";
 
-/// What all calls share.
+/// State shared by all Prometheus API requests.
 pub(crate) struct PrometheusApi {
     runner: Arc<QueryRunner>,
     shared_plans: Arc<SharedPlans>,
-    /// `None`: no limit
+    /// Maximum number of distinct span names in a result. `None` means no limit.
     max_span_names: Option<usize>,
 }
 
@@ -58,7 +60,7 @@ impl PrometheusApi {
         }
     }
 
-    /// The routes below [`BASE`].
+    /// Returns the routes below [`BASE_PATH`].
     pub(crate) fn router(self: Arc<Self>) -> Router {
         Router::new()
             .route("/api/v1/query", get(handlers::query).post(handlers::query))
@@ -83,7 +85,7 @@ impl PrometheusApi {
             .route("/api/v1/status/buildinfo", get(handlers::build_info))
             .route("/-/healthy", get(handlers::healthy))
             .route("/-/ready", get(handlers::healthy))
-            .fallback(handlers::no_page)
+            .fallback(handlers::unsupported_endpoint)
             .with_state(self)
     }
 }

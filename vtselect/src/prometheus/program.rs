@@ -1,67 +1,69 @@
-//! A query as it is computed: what is asked of storage, and what becomes of it.
+//! The intermediate representation of a PromQL query: the selections that storage computes, and the expression that is
+//! evaluated over them.
 
-use super::label::Labels;
-use super::lower::Steps;
-use super::selection::Selection;
-use crate::query::windows::Windows;
+use super::label::SeriesLabels;
+use super::lower::EvalSteps;
+use super::selection::MetricSelection;
+use crate::query::windows::SlidingWindows;
 use common::query::regexp::CaptureRegexp;
 
-/// A query with everything that it asks of storage.
+/// A lowered query, with all selections that it needs from storage.
 #[derive(Clone, PartialEq, Debug)]
-pub(super) struct Program {
-    pub(super) root: Term,
-    pub(super) selections: Vec<Selection>,
+pub(super) struct PromqlProgram {
+    pub(super) root: LoweredExpr,
+    pub(super) selections: Vec<MetricSelection>,
 }
 
-/// Something that has a value at each point in time.
+/// An expression that has a value at each step.
 #[derive(Clone, PartialEq, Debug)]
-pub(super) enum Term {
+pub(super) enum LoweredExpr {
     Number(f64),
-    /// The time itself, in seconds
+    /// The evaluation time, in seconds.
     Time,
-    /// The series of some selections, by their numbers
+    /// The series of the selections with these indexes.
     Selected(Vec<usize>),
-    Aggregate(Box<Aggregate>),
-    Binary(Box<Binary>),
-    /// A function of single values, and the numbers that it takes beside them
-    Each(Each, Box<Term>, Vec<Term>),
-    /// A number as a series without labels
-    Vector(Box<Term>),
-    /// The value of a single series
-    Scalar(Box<Term>),
-    Relabelled(Relabel, Box<Term>),
-    /// 1 with these labels where no series has a value
-    Absent(Labels, Box<Term>),
-    OverTime(Box<OverTime>),
-    /// What it is worth at the only point in time of these steps, at all others as well
-    Fixed(Box<Term>, Steps),
+    Aggregate(Box<SeriesAggregation>),
+    Binary(Box<BinaryOperation>),
+    /// An elementwise function, its input, and its additional scalar arguments.
+    Elementwise(ElementwiseFunction, Box<LoweredExpr>, Vec<LoweredExpr>),
+    /// `vector()`: a scalar as a series without labels.
+    Vector(Box<LoweredExpr>),
+    /// `scalar()`: the value of a single series.
+    Scalar(Box<LoweredExpr>),
+    Relabel(RelabelRule, Box<LoweredExpr>),
+    /// `absent()`: 1 with these labels at the steps where no series has a value.
+    Absent(SeriesLabels, Box<LoweredExpr>),
+    OverTime(Box<OverTimeExpr>),
+    /// The `@` modifier: the expression is evaluated at the single given step, and its value is repeated at all steps.
+    Pinned(Box<LoweredExpr>, EvalSteps),
 }
 
-/// What becomes of each value.
+/// A function that is applied to each value separately.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Each {
+pub(super) enum ElementwiseFunction {
     Negate,
-    Absolute,
+    Abs,
     Sign,
     Ceil,
     Floor,
-    /// To multiples of a number
+    /// Rounds to the nearest multiple of the argument.
     Round,
-    /// Between two numbers
+    /// Clamps between the two arguments.
     Clamp,
-    AtLeast,
-    AtMost,
-    Exponential,
-    Logarithm,
-    Logarithm2,
-    Logarithm10,
-    Root,
-    /// The time of the value
+    ClampMin,
+    ClampMax,
+    Exp,
+    Ln,
+    Log2,
+    Log10,
+    Sqrt,
+    /// The time of the step, in seconds.
     Timestamp,
-    /// A part of the time that the value is, in seconds
-    Part(DatePart),
+    /// Interprets the value as a Unix time in seconds and extracts a part of the date.
+    DatePart(DatePart),
 }
 
+/// The component that a PromQL date function extracts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum DatePart {
     Minute,
@@ -74,13 +76,13 @@ pub(super) enum DatePart {
     Year,
 }
 
-/// A label that is made of others.
+/// Derives a label from other labels: `label_replace` or `label_join`.
 #[derive(Clone, PartialEq, Debug)]
-pub(super) enum Relabel {
-    /// Where the pattern matches the whole of `from`: `with` has references to its groups
+pub(super) enum RelabelRule {
+    /// Applies if `pattern` matches the whole value of the label `from`. `replacement` may refer to its capture groups.
     Replace {
         label: String,
-        with: String,
+        replacement: String,
         from: String,
         pattern: CaptureRegexp,
     },
@@ -91,95 +93,100 @@ pub(super) enum Relabel {
     },
 }
 
-/// What the values of a window become: those that `of` has at `steps` of its own.
+/// A `*_over_time` function over a subquery. `input` is evaluated at its own `steps`, and `function` reduces each
+/// window.
 #[derive(Clone, PartialEq, Debug)]
-pub(super) struct OverTime {
-    pub(super) how: Over,
-    pub(super) of: Term,
-    pub(super) steps: Steps,
-    /// What stands at the end of a window is in it, and not what stands at its start
-    pub(super) windows: Windows,
+pub(super) struct OverTimeExpr {
+    pub(super) function: OverTimeFunction,
+    pub(super) input: LoweredExpr,
+    pub(super) steps: EvalSteps,
+    /// Each window includes its end and excludes its start.
+    pub(super) windows: SlidingWindows,
 }
 
+/// The reduction of a `*_over_time` function.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub(super) enum Over {
+pub(super) enum OverTimeFunction {
     Average,
-    Least,
-    Greatest,
+    Min,
+    Max,
     Sum,
     Count,
     Last,
     Present,
     Quantile(f64),
-    Deviation,
+    StdDev,
     Variance,
 }
 
-/// Series made of groups of others.
+/// An aggregation over groups of series.
 #[derive(Clone, PartialEq, Debug)]
-pub(super) struct Aggregate {
-    pub(super) how: Aggregator,
-    pub(super) by: Grouping,
-    pub(super) of: Term,
+pub(super) struct SeriesAggregation {
+    pub(super) op: AggregatorKind,
+    pub(super) by: LabelGrouping,
+    pub(super) input: LoweredExpr,
 }
 
+/// A PromQL aggregation operator.
 #[derive(Clone, PartialEq, Debug)]
-pub(super) enum Aggregator {
+pub(super) enum AggregatorKind {
     Sum,
     Average,
-    Least,
-    Greatest,
+    Min,
+    Max,
     Count,
     Group,
-    /// The series with the greatest values: how many
-    Top(usize),
-    /// The series with the least values: how many
-    Bottom(usize),
+    /// This many series with the largest values.
+    TopK(usize),
+    /// This many series with the smallest values.
+    BottomK(usize),
     Quantile(f64),
-    Deviation,
+    StdDev,
     Variance,
-    /// How many series have the same value, which this label then has
+    /// Counts the series that have the same value, and stores the value in this label.
     CountValues(String),
 }
 
-/// By which labels series belong together.
+/// The labels by which series are grouped (`by`, `without`) or matched (`on`, `ignoring`).
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Grouping {
-    These(Vec<String>),
-    AllBut(Vec<String>),
+pub(super) enum LabelGrouping {
+    By(Vec<String>),
+    Without(Vec<String>),
 }
 
-/// Two sides put together.
+/// A binary operation.
 #[derive(Clone, PartialEq, Debug)]
-pub(super) struct Binary {
-    pub(super) how: Operator,
-    pub(super) left: Term,
-    pub(super) right: Term,
-    /// Labels that have to be the same on both sides
-    pub(super) matching: Grouping,
-    pub(super) many: Many,
+pub(super) struct BinaryOperation {
+    pub(super) op: OperatorKind,
+    pub(super) left: LoweredExpr,
+    pub(super) right: LoweredExpr,
+    /// The labels that must be equal on both sides.
+    pub(super) matching: LabelGrouping,
+    pub(super) cardinality: MatchCardinality,
 }
 
-/// Which side may have several series for one of the other.
+/// Specifies which side may have several series for one series of the other side.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Many {
-    Neither,
-    /// With labels that it takes from the other side
-    Left(Vec<String>),
-    Right(Vec<String>),
+pub(super) enum MatchCardinality {
+    OneToOne,
+    /// `group_left`, with the labels to copy from the right side.
+    ManyToOne(Vec<String>),
+    /// `group_right`, with the labels to copy from the left side.
+    OneToMany(Vec<String>),
 }
 
+/// A PromQL binary operator.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Operator {
+pub(super) enum OperatorKind {
     Add,
     Subtract,
     Multiply,
     Divide,
     Remainder,
     Power,
-    /// Keeps the values for which it holds or, as a `bool`, says whether it does
+    /// Keeps the values for which the comparison holds or, with `bool`, returns 1 or 0.
     Compare {
-        how: Comparison,
+        op: PromqlCompareOp,
         is_bool: bool,
     },
     And,
@@ -187,12 +194,13 @@ pub(super) enum Operator {
     Unless,
 }
 
+/// A PromQL comparison operator.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Comparison {
+pub(super) enum PromqlCompareOp {
     Equal,
     NotEqual,
     Less,
-    AtMost,
+    LessOrEqual,
     Greater,
-    AtLeast,
+    GreaterOrEqual,
 }

@@ -1,87 +1,89 @@
-//! What every call reads of its request: parameters in the URL, in a form, or in both.
+//! Extracts the parameters of an API request from the URL, a form body, or both.
 
-use super::error::ApiError;
+use super::error::PromApiError;
 use crate::go::duration;
-use crate::http::{Params, read_body};
-use crate::query::{AnswerKind, QueryRequest};
+use crate::http::{UrlParams, read_body};
+use crate::query::{QueryRequest, ResultKind};
 use axum::extract::{FromRequest, Request};
 use axum::http::header::CONTENT_TYPE;
 use common::ids::TenantId;
-use common::query::scalar::{parse_duration, parse_rfc3339_of_url};
-use common::running::Caller;
-use common::tenancy::tenant_of;
+use common::query::scalar::{parse_duration, parse_rfc3339_url_param};
+use common::running::QueryCaller;
+use common::tenancy::tenant_from_headers;
 use common::time::UnixNanos;
 use std::time::Duration;
 
-/// The largest form that is read.
-const MOST_BYTES: usize = 1 << 20;
+/// Maximum size of a form body.
+const MAX_FORM_BYTES: usize = 1 << 20;
 
-/// Larger times are in milliseconds: as seconds, they would lie thousands of years ahead.
-const MOST_SECONDS: f64 = 1e11;
+/// Larger timestamps are interpreted as milliseconds. As seconds, they would be more than a thousand years in the
+/// future.
+const MAX_TIMESTAMP_SECS: f64 = 1e11;
 
-/// Parameters and tenant of a call.
+/// The parameters and tenant of a Prometheus API request.
 #[derive(Clone, Debug)]
-pub(super) struct Call {
-    pub(super) params: Params,
+pub(super) struct PromApiRequest {
+    pub(super) params: UrlParams,
     pub(super) tenant: TenantId,
-    by: Caller,
-    /// Path and parameters
-    text: String,
+    caller: QueryCaller,
+    /// The path and parameters, which describe the query.
+    description: String,
 }
 
-impl<S: Send + Sync> FromRequest<S> for Call {
-    type Rejection = ApiError;
+impl<S: Send + Sync> FromRequest<S> for PromApiRequest {
+    type Rejection = PromApiError;
 
-    async fn from_request(request: Request, _: &S) -> Result<Self, ApiError> {
+    async fn from_request(request: Request, _: &S) -> Result<Self, PromApiError> {
         let (parts, body) = request.into_parts();
         let content_type = parts.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
         let is_form = content_type.is_some_and(|kind| kind.starts_with("application/x-www-form-urlencoded"));
         let mut query = parts.uri.query().unwrap_or_default().to_owned();
         if is_form {
-            let form = read_body(body, MOST_BYTES, "form").await?;
+            let form = read_body(body, MAX_FORM_BYTES, "form").await?;
             query = format!("{}&{query}", String::from_utf8_lossy(&form));
         }
         Ok(Self {
-            params: Params::parse(Some(&query)),
-            tenant: tenant_of(&parts.headers).map_err(|error| ApiError::bad_request(error.to_string()))?,
-            by: Caller::of(&parts.extensions),
-            text: format!("{}?{query}", parts.uri.path()),
+            params: UrlParams::parse(Some(&query)),
+            tenant: tenant_from_headers(&parts.headers)
+                .map_err(|error| PromApiError::bad_request(error.to_string()))?,
+            caller: QueryCaller::from_extensions(&parts.extensions),
+            description: format!("{}?{query}", parts.uri.path()),
         })
     }
 }
 
-impl Call {
-    pub(super) fn asked(&self) -> Result<QueryRequest, ApiError> {
-        QueryRequest::new(&self.by, &self.text, AnswerKind::Numbers, &self.params)
+impl PromApiRequest {
+    pub(super) fn query_request(&self) -> Result<QueryRequest, PromApiError> {
+        QueryRequest::new(&self.caller, &self.description, ResultKind::Numbers, &self.params)
     }
 
-    /// A parameter that has to be there.
-    pub(super) fn required(&self, name: &str) -> Result<&str, ApiError> {
-        let missing = || ApiError::bad_request(format!("the parameter {name} is missing"));
+    /// Returns a required parameter.
+    pub(super) fn required(&self, name: &str) -> Result<&str, PromApiError> {
+        let missing = || PromApiError::bad_request(format!("the parameter {name} is missing"));
         self.params.get(name).ok_or_else(missing)
     }
 
-    /// A time in seconds or as RFC 3339 has it.
-    pub(super) fn time(&self, name: &str) -> Result<Option<UnixNanos>, ApiError> {
+    /// Parses a time parameter: a Unix timestamp in seconds, or RFC 3339.
+    pub(super) fn time(&self, name: &str) -> Result<Option<UnixNanos>, PromApiError> {
         let Some(text) = self.params.get(name) else {
             return Ok(None);
         };
-        // Grafana probes for exemplars with milliseconds.
-        let of_seconds = |seconds: f64| seconds * if seconds > MOST_SECONDS { 1e6 } else { 1e9 };
+        // Grafana's probe for exemplar support sends milliseconds.
+        let to_nanos = |seconds: f64| seconds * if seconds > MAX_TIMESTAMP_SECS { 1e6 } else { 1e9 };
         let nanos = match text.parse::<f64>() {
-            Ok(seconds) if seconds.is_finite() => Some(of_seconds(seconds).max(0.0) as u64),
-            _ => parse_rfc3339_of_url(text).and_then(|nanos| u64::try_from(nanos).ok()),
+            Ok(seconds) if seconds.is_finite() => Some(to_nanos(seconds).max(0.0) as u64),
+            _ => parse_rfc3339_url_param(text).and_then(|nanos| u64::try_from(nanos).ok()),
         };
-        let unreadable = || {
-            ApiError::bad_request(format!(
+        let invalid = || {
+            PromApiError::bad_request(format!(
                 "{name}: expected a Unix timestamp in seconds or a time such as 2026-01-31T12:00:00Z, got {text:?}"
             ))
         };
-        nanos.map(|nanos| Some(UnixNanos(nanos))).ok_or_else(unreadable)
+        nanos.map(|nanos| Some(UnixNanos(nanos))).ok_or_else(invalid)
     }
 
-    /// A duration in seconds or with units: those of Prometheus and of Go.
-    pub(super) fn duration(&self, name: &str) -> Result<Option<Duration>, ApiError> {
+    /// Parses a duration parameter: a number of seconds, or a value with Prometheus or Go units.
+    pub(super) fn duration(&self, name: &str) -> Result<Option<Duration>, PromApiError> {
         let Some(text) = self.params.get(name) else {
             return Ok(None);
         };
@@ -96,19 +98,19 @@ impl Call {
         let found = seconds.or_else(|| with_units().map(Duration::from_nanos));
         match found.filter(|duration| !duration.is_zero()) {
             Some(duration) => Ok(Some(duration)),
-            None => Err(ApiError::bad_request(format!(
+            None => Err(PromApiError::bad_request(format!(
                 "{name}: expected a positive number of seconds or a duration such as 1m30s, got {text:?}"
             ))),
         }
     }
 
-    /// The most items that are wanted.
-    pub(super) fn limit(&self) -> Result<usize, ApiError> {
+    /// Returns the maximum number of items to return. A missing `limit` or 0 means no limit.
+    pub(super) fn limit(&self) -> Result<usize, PromApiError> {
         match self.params.get("limit") {
             None | Some("0") => Ok(usize::MAX),
             Some(text) => text
                 .parse()
-                .map_err(|_| ApiError::bad_request(format!("limit: expected an integer, got {text:?}"))),
+                .map_err(|_| PromApiError::bad_request(format!("limit: expected an integer, got {text:?}"))),
         }
     }
 }

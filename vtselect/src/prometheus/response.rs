@@ -1,25 +1,25 @@
-//! Answers in Prometheus' JSON.
+//! Writes responses in the JSON format of Prometheus.
 
-use super::compute::Value;
-use super::label::Labels;
-use super::lower::Steps;
-use super::series::Series;
+use super::eval::PromqlValue;
+use super::label::SeriesLabels;
+use super::lower::EvalSteps;
+use super::series::PromqlSeries;
 use crate::http::{json, mark_partial, partial_warning};
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
 use std::fmt::{self, Display, Formatter};
 use std::io::Write as _;
 
-/// An answer whose data `write` appends.
+/// Builds a success response. `write` appends the value of its `data` field.
 pub(super) fn success(partial: bool, write: impl FnOnce(&mut Vec<u8>)) -> Response {
-    success_with(&[], partial, write)
+    success_with_warnings(&[], partial, write)
 }
 
-/// The same with what people should know about the answer.
-pub(super) fn success_with(warnings: &[String], partial: bool, write: impl FnOnce(&mut Vec<u8>)) -> Response {
+/// Builds a success response with warnings.
+pub(super) fn success_with_warnings(warnings: &[String], partial: bool, write: impl FnOnce(&mut Vec<u8>)) -> Response {
     let mut body = b"{\"status\":\"success\",".to_vec();
     if partial {
-        // vmalert reads it; others read the warning.
+        // vmalert reads this field. Other clients read the warning.
         body.extend_from_slice(b"\"isPartial\":true,");
     }
     body.extend_from_slice(b"\"data\":");
@@ -29,7 +29,7 @@ pub(super) fn success_with(warnings: &[String], partial: bool, write: impl FnOnc
     let warnings: Vec<&str> = warnings.collect();
     if !warnings.is_empty() {
         body.extend_from_slice(b",\"warnings\":");
-        list(&mut body, warnings.into_iter(), |out, warning| {
+        write_array(&mut body, warnings.into_iter(), |out, warning| {
             json::string(out, warning)
         });
     }
@@ -37,21 +37,21 @@ pub(super) fn success_with(warnings: &[String], partial: bool, write: impl FnOnc
     mark_partial(([(CONTENT_TYPE, "application/json")], body).into_response(), partial)
 }
 
-/// Appends what a query gives at one point in time.
-pub(super) fn instant(out: &mut Vec<u8>, value: &Value, steps: &Steps) {
+/// Appends the result of an instant query.
+pub(super) fn write_instant_result(out: &mut Vec<u8>, value: &PromqlValue, steps: &EvalSteps) {
     match value {
-        Value::Scalar(values) => {
-            result(out, "scalar");
-            sample(out, steps, 0, values.first().copied().unwrap_or(f64::NAN));
+        PromqlValue::Scalar(values) => {
+            write_result_header(out, "scalar");
+            write_sample(out, steps, 0, values.first().copied().unwrap_or(f64::NAN));
         }
-        Value::Vector(series) => {
-            result(out, "vector");
-            let there = series.iter().filter_map(|series| Some((series, series.get(0)?)));
-            list(out, there, |out, (series, value)| {
+        PromqlValue::Vector(series) => {
+            write_result_header(out, "vector");
+            let samples = series.iter().filter_map(|series| Some((series, series.get(0)?)));
+            write_array(out, samples, |out, (series, value)| {
                 out.extend_from_slice(b"{\"metric\":");
-                labels(out, &series.labels);
+                write_labels(out, &series.labels);
                 out.extend_from_slice(b",\"value\":");
-                sample(out, steps, 0, value);
+                write_sample(out, steps, 0, value);
                 out.push(b'}');
             });
         }
@@ -59,39 +59,43 @@ pub(super) fn instant(out: &mut Vec<u8>, value: &Value, steps: &Steps) {
     out.push(b'}');
 }
 
-/// Appends what a query gives over time.
-pub(super) fn range(out: &mut Vec<u8>, value: Value, steps: &Steps) {
+/// Appends the result of a range query.
+pub(super) fn write_range_result(out: &mut Vec<u8>, value: PromqlValue, steps: &EvalSteps) {
     let series = match value {
-        Value::Vector(series) => series,
-        Value::Scalar(values) => vec![Series {
-            labels: Labels::new(),
+        PromqlValue::Vector(series) => series,
+        PromqlValue::Scalar(values) => vec![PromqlSeries {
+            labels: SeriesLabels::new(),
             values: values.into_iter().map(Some).collect(),
         }],
     };
-    result(out, "matrix");
-    list(out, series.iter(), |out, series| {
+    write_result_header(out, "matrix");
+    write_array(out, series.iter(), |out, series| {
         out.extend_from_slice(b"{\"metric\":");
-        labels(out, &series.labels);
+        write_labels(out, &series.labels);
         out.extend_from_slice(b",\"values\":");
-        let there = series.values.iter().enumerate();
-        let there = there.filter_map(|(step, value)| Some((step, (*value)?)));
-        list(out, there, |out, (step, value)| sample(out, steps, step, value));
+        let samples = series.values.iter().enumerate();
+        let samples = samples.filter_map(|(step, value)| Some((step, (*value)?)));
+        write_array(out, samples, |out, (step, value)| write_sample(out, steps, step, value));
         out.push(b'}');
     });
     out.push(b'}');
 }
 
-fn result(out: &mut Vec<u8>, kind: &str) {
+fn write_result_header(out: &mut Vec<u8>, kind: &str) {
     out.extend_from_slice(b"{\"resultType\":");
     json::string(out, kind);
     out.extend_from_slice(b",\"result\":");
 }
 
-/// Appends a list of what `write` appends.
-pub(super) fn list<T>(out: &mut Vec<u8>, items: impl Iterator<Item = T>, mut write: impl FnMut(&mut Vec<u8>, T)) {
+/// Appends a JSON array, using `write` for each item.
+pub(super) fn write_array<T>(
+    out: &mut Vec<u8>,
+    items: impl Iterator<Item = T>,
+    mut write: impl FnMut(&mut Vec<u8>, T),
+) {
     out.push(b'[');
-    for (number, item) in items.enumerate() {
-        if number > 0 {
+    for (index, item) in items.enumerate() {
+        if index > 0 {
             out.push(b',');
         }
         write(out, item);
@@ -99,10 +103,10 @@ pub(super) fn list<T>(out: &mut Vec<u8>, items: impl Iterator<Item = T>, mut wri
     out.push(b']');
 }
 
-pub(super) fn labels(out: &mut Vec<u8>, labels: &Labels) {
+pub(super) fn write_labels(out: &mut Vec<u8>, labels: &SeriesLabels) {
     out.push(b'{');
-    for (number, (name, value)) in labels.iter().enumerate() {
-        if number > 0 {
+    for (index, (name, value)) in labels.iter().enumerate() {
+        if index > 0 {
             out.push(b',');
         }
         json::string(out, name);
@@ -112,24 +116,24 @@ pub(super) fn labels(out: &mut Vec<u8>, labels: &Labels) {
     out.push(b'}');
 }
 
-fn sample(out: &mut Vec<u8>, steps: &Steps, step: usize, value: f64) {
+fn write_sample(out: &mut Vec<u8>, steps: &EvalSteps, step: usize, value: f64) {
     out.push(b'[');
     json::double(out, (steps.seconds(step) * 1e3).round() / 1e3);
     out.push(b',');
-    number(out, value);
+    write_number(out, value);
     out.push(b']');
 }
 
-/// A number as a text.
-pub(super) fn number(out: &mut Vec<u8>, value: f64) {
+/// Appends a number as a JSON string.
+pub(super) fn write_number(out: &mut Vec<u8>, value: f64) {
     // Writing to a Vec does not fail.
-    let _ = write!(out, "\"{}\"", NumberText(value));
+    let _ = write!(out, "\"{}\"", PromFloatDisplay(value));
 }
 
-/// A number as Prometheus writes it.
-pub(super) struct NumberText(pub(super) f64);
+/// Displays a number as Prometheus does.
+pub(super) struct PromFloatDisplay(pub(super) f64);
 
-impl Display for NumberText {
+impl Display for PromFloatDisplay {
     fn fmt(&self, out: &mut Formatter<'_>) -> fmt::Result {
         match self.0 {
             value if value.is_nan() => out.write_str("NaN"),

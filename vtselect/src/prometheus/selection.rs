@@ -1,228 +1,260 @@
-//! What a selector of PromQL asks of the stored spans, as a plan.
+//! Translates a PromQL selector for one metric into a query plan.
 
-use super::label::{self, Attributes, Origin, own_labels};
-use super::metric::{BUCKET, CALL_BUCKETS, Family, Metric, NAME, Number, Unit};
-use super::narrow::narrowed;
-use crate::query::windows::Windows;
+use super::label::{self, AttributeLabels, LabelSource, builtin_labels};
+use super::metric::{
+    BUCKET_LABEL, CALL_BUCKETS, DurationHistogramSpec, MetricValueKind, NAME_LABEL, SpanMetricDef, SpanMetricFamily,
+};
+use super::pushdown::matcher_to_filter;
+use crate::query::windows::SlidingWindows;
 use common::contract::QueryError;
 use common::ids::TenantId;
-use common::query::graph::{CallFunction, CallKey, GraphQuery, Side};
+use common::query::graph::{CallFunction, CallKey, CallSide, ServiceGraphQuery};
 use common::query::{
-    AggregateQuery, Column, Filter, Function, FunctionKind, GroupKey, Plan, Predicate, Shape, SpanField,
+    AggregateFunction, AggregateQuery, Column, FunctionKind, GroupKey, Predicate, QueryPlan, QueryShape, SpanField,
+    SpanFilter,
 };
 use promql_parser::label::Matcher;
 use std::collections::BTreeSet;
 
-/// Numbers of a metric over windows of time.
+/// A request for the values of one metric over time windows.
 #[derive(Clone, PartialEq, Debug)]
-pub(super) struct Selection {
-    pub(super) metric: &'static Metric,
-    /// Lists of conditions, of which one has to hold as a whole for a series
+pub(super) struct MetricSelection {
+    pub(super) metric: &'static SpanMetricDef,
+    /// Alternative lists of matchers. A series must satisfy all matchers of at least one list.
     pub(super) matchers: Vec<Vec<Matcher>>,
-    pub(super) keep: Keep,
-    pub(super) windows: Windows,
-    pub(super) scale: Scale,
-    /// Whether a window without spans has no value even where other windows of the series have one. At a single point in time it never
-    /// has: so `absent()` says the same in a chart as in an alert.
+    pub(super) label_set: KeptLabels,
+    pub(super) windows: SlidingWindows,
+    pub(super) window_function: SelectionWindowFunction,
+    /// True if a window without spans has no value, even if other windows of the series have one. An instant query
+    /// always behaves that way, so this makes `absent()` return the same in a chart as in an alert.
     pub(super) has_gaps: bool,
 }
 
-/// Which labels the series have.
+/// The labels that the series of a selection keep.
 #[derive(Clone, PartialEq, Debug)]
-pub(super) enum Keep {
-    /// All that the metric has by itself, those that matchers name, and these
-    Own(BTreeSet<String>),
-    These(BTreeSet<String>),
-    /// Own ones and those that matchers name, without these
-    AllBut(BTreeSet<String>),
+pub(super) enum KeptLabels {
+    /// The metric's built-in labels, those used by matchers, and these.
+    BuiltinAnd(BTreeSet<String>),
+    /// Only these labels.
+    Only(BTreeSet<String>),
+    /// The built-in labels and those used by matchers, except these.
+    BuiltinExcept(BTreeSet<String>),
 }
 
-impl Keep {
-    pub(super) fn own() -> Self {
-        Self::Own(BTreeSet::new())
+impl KeptLabels {
+    pub(super) fn builtin() -> Self {
+        Self::BuiltinAnd(BTreeSet::new())
     }
 
-    /// The same labels, and all that tell series apart.
-    pub(super) fn with_own(&self) -> Self {
+    /// Returns these labels plus all built-in labels, which distinguish the series.
+    pub(super) fn with_builtin(&self) -> Self {
         match self {
-            Self::Own(labels) | Self::These(labels) => Self::Own(labels.clone()),
-            Self::AllBut(_) => Self::own(),
+            Self::BuiltinAnd(labels) | Self::Only(labels) => Self::BuiltinAnd(labels.clone()),
+            Self::BuiltinExcept(_) => Self::builtin(),
         }
     }
 
-    /// With more labels.
-    pub(super) fn and(mut self, more: &[String]) -> Self {
+    /// Adds labels.
+    pub(super) fn including(mut self, added: &[String]) -> Self {
         match &mut self {
-            Self::Own(labels) | Self::These(labels) => labels.extend(more.iter().cloned()),
-            Self::AllBut(labels) => labels.retain(|label| !more.contains(label)),
+            Self::BuiltinAnd(labels) | Self::Only(labels) => labels.extend(added.iter().cloned()),
+            Self::BuiltinExcept(labels) => labels.retain(|label| !added.contains(label)),
         }
         self
     }
 
-    /// Without labels that were to be kept beyond own ones.
-    pub(super) fn but(mut self, fewer: &[String]) -> Self {
+    /// Removes labels that were to be kept in addition to the built-in ones.
+    pub(super) fn excluding(mut self, removed: &[String]) -> Self {
         match &mut self {
-            Self::Own(labels) | Self::These(labels) => labels.retain(|label| !fewer.contains(label)),
-            Self::AllBut(labels) => labels.extend(fewer.iter().cloned()),
+            Self::BuiltinAnd(labels) | Self::Only(labels) => labels.retain(|label| !removed.contains(label)),
+            Self::BuiltinExcept(labels) => labels.extend(removed.iter().cloned()),
         }
         self
     }
 }
 
-/// What becomes of the number of a window.
+/// How the spans of a window are turned into a sample value.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub(super) enum Scale {
-    /// Nothing, as for a selector without a range
-    Latest,
-    Whole,
-    PerSecond,
-    /// The value of a histogram that this share of the values does not exceed
+pub(super) enum SelectionWindowFunction {
+    /// The unchanged total, for a selector without a range.
+    Instant,
+    /// The total of the window, as in `increase()`.
+    Increase,
+    /// The total per second, as in `rate()`.
+    Rate,
+    /// This quantile of the values of a histogram.
     Quantile(f64),
 }
 
-/// A selection with its plan.
+/// A selection with its query plan.
 #[derive(Clone, PartialEq, Debug)]
-pub(super) struct Prepared {
-    pub(super) selection: Selection,
-    pub(super) plan: Plan,
-    /// Labels and where their values are among those of a key
-    pub(super) labels: Vec<(String, Origin, usize)>,
-    /// How many values at the end of a key say which part of a window it is of
-    pub(super) part_keys: usize,
-    /// Which of the plan's functions are wanted, by their places
-    pub(super) functions: Vec<usize>,
+pub(super) struct PlannedSelection {
+    pub(super) selection: MetricSelection,
+    pub(super) plan: QueryPlan,
+    /// Each label with its source and the index of its first value in the group key.
+    pub(super) labels: Vec<(String, LabelSource, usize)>,
+    /// Number of trailing values in the group key that identify the time bucket.
+    pub(super) time_key_count: usize,
+    /// Indexes of the plan's functions that this selection uses.
+    pub(super) function_indexes: Vec<usize>,
 }
 
-impl Selection {
-    /// The labels that are needed to tell series apart and to match them.
-    fn needed(&self, attributes: &Attributes) -> BTreeSet<String> {
-        let mut needed = match &self.keep {
-            Keep::Own(kept) | Keep::These(kept) => kept.clone(),
-            Keep::AllBut(_) => BTreeSet::new(),
+impl MetricSelection {
+    /// Returns the labels that are needed to distinguish series and to evaluate the matchers.
+    fn required_labels(&self, attributes: &AttributeLabels) -> BTreeSet<String> {
+        let mut needed = match &self.label_set {
+            KeptLabels::BuiltinAnd(kept) | KeptLabels::Only(kept) => kept.clone(),
+            KeptLabels::BuiltinExcept(_) => BTreeSet::new(),
         };
-        // Of resources, it takes all labels to know whether there is a series.
-        let is_of_resources = self.metric.of == Family::Resources;
-        if is_of_resources || !matches!(self.keep, Keep::These(_)) {
-            needed.extend(own_labels(self.metric.of).iter().map(|label| (*label).to_owned()));
+        // For resources, all labels are needed to decide whether a series exists.
+        let is_resource_metric = self.metric.family == SpanMetricFamily::Resources;
+        if is_resource_metric || !matches!(self.label_set, KeptLabels::Only(_)) {
+            needed.extend(
+                builtin_labels(self.metric.family)
+                    .iter()
+                    .map(|label| (*label).to_owned()),
+            );
         }
-        if is_of_resources {
-            needed.extend(attributes.labels(self.metric.of));
+        if is_resource_metric {
+            needed.extend(attributes.labels(self.metric.family));
         }
         needed.extend(self.matchers.iter().flatten().map(|matcher| matcher.name.clone()));
-        needed.retain(|label| label != NAME && label != BUCKET);
+        needed.retain(|label| label != NAME_LABEL && label != BUCKET_LABEL);
         needed
     }
 
-    /// Whether attributes have to be known to make a plan of it.
+    /// True if the stored attribute names are needed to plan this selection.
     pub(super) fn needs_attributes(&self) -> bool {
-        let mut needed = self.needed(&Attributes::default()).into_iter();
-        self.metric.of == Family::Resources || needed.any(|label| label::is_attribute(self.metric.of, &label))
+        let mut needed = self.required_labels(&AttributeLabels::default()).into_iter();
+        self.metric.family == SpanMetricFamily::Resources
+            || needed.any(|label| label::is_attribute(self.metric.family, &label))
     }
 
+    /// Builds the query plan.
+    ///
     /// # Errors
-    /// Where windows have too many parts.
-    pub(super) fn prepare(self, tenant: TenantId, attributes: &Attributes) -> Result<Prepared, QueryError> {
+    /// Fails if the windows need too many time buckets.
+    pub(super) fn prepare(
+        self,
+        tenant: TenantId,
+        attributes: &AttributeLabels,
+    ) -> Result<PlannedSelection, QueryError> {
         let (mut labels, mut by) = (Vec::new(), Vec::new());
-        for name in self.needed(attributes) {
-            let Some(origin) = label::origin(self.metric.of, &name, attributes) else {
+        for name in self.required_labels(attributes) {
+            let Some(source) = label::label_source(self.metric.family, &name, attributes) else {
                 continue;
             };
             let first = by.len();
-            if let Origin::Columns { of, columns, .. } = &origin {
+            if let LabelSource::Columns { side, columns, .. } = &source {
                 by.extend(columns.iter().map(|column| CallKey {
-                    of: *of,
+                    side: *side,
                     key: GroupKey {
                         column: column.clone(),
                         bucket: None,
                     },
                 }));
             }
-            labels.push((name, origin, first));
+            labels.push((name, source, first));
         }
-        let time = self.windows.keys()?;
-        let part_keys = time.len();
-        by.extend(time.into_iter().map(|key| CallKey { of: Side::Call, key }));
+        let time_keys = self.windows.group_keys()?;
+        let time_key_count = time_keys.len();
+        by.extend(time_keys.into_iter().map(|key| CallKey {
+            side: CallSide::Call,
+            key,
+        }));
         let (shape, functions) = self.shape(by);
-        let plan = Plan {
+        let plan = QueryPlan {
             tenant,
             range: self.windows.range(),
-            filter: self.filter(&labels).and(self.spans()),
+            filter: self.matcher_filter(&labels).and(self.metric_filter()),
             shape,
         };
-        Ok(Prepared {
-            functions,
+        Ok(PlannedSelection {
+            function_indexes: functions,
             selection: self,
             plan,
             labels,
-            part_keys,
+            time_key_count,
         })
     }
 
-    /// The spans that the metric is of.
-    fn spans(&self) -> Filter {
-        match self.metric.of {
-            Family::GenAi(spans) => spans.filter(),
-            _ => Filter::All,
+    /// Returns the filter for the spans that the metric covers.
+    fn metric_filter(&self) -> SpanFilter {
+        match self.metric.family {
+            SpanMetricFamily::GenAi(spans) => spans.filter(),
+            _ => SpanFilter::All,
         }
     }
 
-    /// The column whose numbers are added up, or put into buckets.
-    fn measured(&self) -> Column {
-        match self.metric.of {
-            Family::GenAi(spans) => spans.measured(),
+    /// Returns the column that is summed or bucketed.
+    fn measured_column(&self) -> Column {
+        match self.metric.family {
+            SpanMetricFamily::GenAi(spans) => spans.measured_column(),
             _ => Column::Field(SpanField::Duration),
         }
     }
 
-    /// What surely holds for the spans: then fewer are read.
-    fn filter(&self, labels: &[(String, Origin, usize)]) -> Filter {
+    /// Returns a span filter implied by the matchers, so that fewer spans are read.
+    fn matcher_filter(&self, labels: &[(String, LabelSource, usize)]) -> SpanFilter {
         let [matchers] = self.matchers.as_slice() else {
-            return Filter::All;
+            return SpanFilter::All;
         };
-        if self.metric.of == Family::Calls {
-            return Filter::All;
+        if self.metric.family == SpanMetricFamily::Calls {
+            return SpanFilter::All;
         }
         let conditions = matchers.iter().filter_map(|matcher| {
             match labels.iter().find(|(name, ..)| *name == matcher.name) {
-                Some((_, origin, _)) => Some(narrowed(matcher, origin)),
-                None if [NAME, BUCKET].contains(&matcher.name.as_str()) => None,
-                // No span has it.
-                None => (!matcher.is_match("")).then_some(Filter::None),
+                Some((_, source, _)) => Some(matcher_to_filter(matcher, source)),
+                None if [NAME_LABEL, BUCKET_LABEL].contains(&matcher.name.as_str()) => None,
+                // No span has this label.
+                None => (!matcher.is_match("")).then_some(SpanFilter::None),
             }
         });
-        conditions.fold(Filter::All, Filter::and)
+        conditions.fold(SpanFilter::All, SpanFilter::and)
     }
 
-    /// The shape of the plan, and the places of the functions that are wanted.
-    fn shape(&self, by: Vec<CallKey>) -> (Shape, Vec<usize>) {
-        if self.metric.of == Family::Calls {
-            let wanted = self.call_functions();
-            let all = all_of_edges();
-            let places = wanted
+    /// Returns the shape of the plan, and the indexes of the functions that this selection uses.
+    fn shape(&self, by: Vec<CallKey>) -> (QueryShape, Vec<usize>) {
+        if self.metric.family == SpanMetricFamily::Calls {
+            let required = self.call_functions();
+            let all = service_graph_functions();
+            let indexes = required
                 .iter()
-                .map(|function| all.iter().position(|known| known == function));
-            // One window costs little more with all numbers, and those who want others ask the same.
-            return match places
+                .map(|function| all.iter().position(|candidate| candidate == function));
+            // For a single window, computing all functions costs little more, and lets queries for other metrics share
+            // the same plan.
+            return match indexes
                 .collect::<Option<Vec<usize>>>()
                 .filter(|_| self.windows.count == 1)
             {
-                Some(places) => (Shape::ServiceGraph(GraphQuery { by, functions: all }), places),
+                Some(indexes) => (
+                    QueryShape::ServiceGraph(ServiceGraphQuery { by, functions: all }),
+                    indexes,
+                ),
                 None => {
-                    let places = (0..wanted.len()).collect();
-                    (Shape::ServiceGraph(GraphQuery { by, functions: wanted }), places)
+                    let indexes = (0..required.len()).collect();
+                    (
+                        QueryShape::ServiceGraph(ServiceGraphQuery {
+                            by,
+                            functions: required,
+                        }),
+                        indexes,
+                    )
                 }
             };
         }
         let by = by.into_iter().map(|by| by.key).collect();
         let functions = self.span_functions();
-        let places = (0..functions.len()).collect();
-        (Shape::Aggregate(AggregateQuery { by, functions }), places)
+        let indexes = (0..functions.len()).collect();
+        (QueryShape::Aggregate(AggregateQuery { by, functions }), indexes)
     }
 
     fn call_functions(&self) -> Vec<CallFunction> {
-        match (self.metric.number, self.scale) {
-            (Number::Buckets(unit), Scale::Quantile(_)) => vec![CallFunction::Times(unit.side)],
-            (Number::Buckets(unit), _) => {
+        match (self.metric.value_kind, self.window_function) {
+            (MetricValueKind::Buckets(unit), SelectionWindowFunction::Quantile(_)) => {
+                vec![CallFunction::Times(unit.side)]
+            }
+            (MetricValueKind::Buckets(unit), _) => {
                 let within = |(_, nanos): &(&str, u64)| CallFunction::Within {
                     side: unit.side,
                     nanos: *nanos,
@@ -230,50 +262,54 @@ impl Selection {
                 let buckets = unit.buckets.iter().map(within);
                 buckets.chain([CallFunction::Calls]).collect()
             }
-            (Number::Sum(unit), _) => vec![CallFunction::Time(unit.side)],
-            (Number::Failures, _) => vec![CallFunction::Failed],
-            (Number::Count | Number::One | Number::Total { .. }, _) => vec![CallFunction::Calls],
+            (MetricValueKind::Sum(unit), _) => vec![CallFunction::Time(unit.side)],
+            (MetricValueKind::Failures, _) => vec![CallFunction::Failed],
+            (MetricValueKind::Count | MetricValueKind::Info | MetricValueKind::Total { .. }, _) => {
+                vec![CallFunction::Calls]
+            }
         }
     }
 
-    /// What is computed of spans. The last function counts them, but where quantiles are wanted.
-    fn span_functions(&self) -> Vec<Function> {
-        let measured = self.measured();
-        let function = |kind, columns| Function {
+    /// Returns the aggregate functions over spans. The last one is the span count, except for quantiles.
+    fn span_functions(&self) -> Vec<AggregateFunction> {
+        let measured = self.measured_column();
+        let function = |kind, columns| AggregateFunction {
             kind,
             columns,
             condition: None,
         };
         let count = || function(FunctionKind::Count, Vec::new());
-        match (self.metric.number, self.scale) {
-            (Number::Buckets(_), Scale::Quantile(share)) => {
-                vec![function(FunctionKind::Quantile { at: vec![share] }, vec![measured])]
+        match (self.metric.value_kind, self.window_function) {
+            (MetricValueKind::Buckets(_), SelectionWindowFunction::Quantile(phi)) => {
+                vec![function(FunctionKind::Quantile { at: vec![phi] }, vec![measured])]
             }
-            (Number::Buckets(unit), _) => {
-                let within = |(_, nanos): &(&str, u64)| Function {
-                    condition: Some(at_most(measured.clone(), *nanos)),
+            (MetricValueKind::Buckets(unit), _) => {
+                let within = |(_, nanos): &(&str, u64)| AggregateFunction {
+                    condition: Some(duration_at_most(measured.clone(), *nanos)),
                     ..count()
                 };
                 let buckets = unit.buckets.iter().map(within);
                 buckets.chain([count()]).collect()
             }
-            (Number::Sum(_) | Number::Total { .. }, _) => vec![function(FunctionKind::Sum, vec![measured]), count()],
-            (Number::Count | Number::Failures | Number::One, _) => vec![count()],
+            (MetricValueKind::Sum(_) | MetricValueKind::Total { .. }, _) => {
+                vec![function(FunctionKind::Sum, vec![measured]), count()]
+            }
+            (MetricValueKind::Count | MetricValueKind::Failures | MetricValueKind::Info, _) => vec![count()],
         }
     }
 
-    /// The unit of a histogram's numbers.
-    pub(super) fn unit(&self) -> Option<Unit> {
-        match self.metric.number {
-            Number::Sum(unit) | Number::Buckets(unit) => Some(unit),
+    /// Returns the unit and buckets if the metric is the `_sum` or `_bucket` series of a histogram.
+    pub(super) fn histogram_spec(&self) -> Option<DurationHistogramSpec> {
+        match self.metric.value_kind {
+            MetricValueKind::Sum(unit) | MetricValueKind::Buckets(unit) => Some(unit),
             _ => None,
         }
     }
 }
 
-/// The spans whose time is so many nanoseconds at most. Computed times need not be whole numbers.
-fn at_most(time: Column, nanos: u64) -> Filter {
-    let within = match time {
+/// Returns a filter for durations of at most `nanos`. Computed durations may be fractional.
+fn duration_at_most(duration: Column, nanos: u64) -> SpanFilter {
+    let within = match duration {
         Column::Computed(_) => Predicate::Number {
             min: 0.0,
             max: nanos as f64,
@@ -283,13 +319,13 @@ fn at_most(time: Column, nanos: u64) -> Filter {
             max: nanos.into(),
         },
     };
-    Filter::Test(time, within)
+    SpanFilter::Test(duration, within)
 }
 
-/// What Grafana's service graph asks of each edge, in several queries at a time.
-fn all_of_edges() -> Vec<CallFunction> {
-    let side = Side::Server;
+/// Returns all functions that Grafana's service graph requests per edge, in several concurrent queries.
+fn service_graph_functions() -> Vec<CallFunction> {
+    let side = CallSide::Server;
     let within = |(_, nanos): &(&str, u64)| CallFunction::Within { side, nanos: *nanos };
-    let numbers = [CallFunction::Calls, CallFunction::Failed, CallFunction::Time(side)];
-    numbers.into_iter().chain(CALL_BUCKETS.iter().map(within)).collect()
+    let totals = [CallFunction::Calls, CallFunction::Failed, CallFunction::Time(side)];
+    totals.into_iter().chain(CALL_BUCKETS.iter().map(within)).collect()
 }

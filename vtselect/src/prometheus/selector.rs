@@ -1,77 +1,85 @@
-//! Which metrics a selector of PromQL means, each with the conditions on its labels.
+//! Resolves a PromQL selector to the metrics that it matches, each with its label matchers.
 
-use super::error::ApiError;
-use super::label::own_labels;
-use super::metric::{BUCKET, Family, METRICS, Metric, NAME, OLD_METRICS, offered};
+use super::error::PromApiError;
+use super::label::builtin_labels;
+use super::metric::{
+    BUCKET_LABEL, LEGACY_METRICS, NAME_LABEL, SPAN_METRICS, SpanMetricDef, SpanMetricFamily, advertised_metrics,
+};
 use super::usage::USAGE_METRICS;
 use promql_parser::label::Matcher;
 use promql_parser::parser::VectorSelector;
 
-/// A metric, and lists of conditions of which one has to hold as a whole.
-pub(super) type Named = (&'static Metric, Vec<Vec<Matcher>>);
+/// A metric with alternative lists of matchers. A series must satisfy all matchers of at least one list.
+pub(super) type MatchedMetric = (&'static SpanMetricDef, Vec<Vec<Matcher>>);
 
-/// Others serve this metric, but no size of a span is stored.
-const SIZE: &str = "traces_spanmetrics_size_total";
+/// Other systems serve this metric, but the size of a span is not stored.
+const SPAN_SIZE_METRIC: &str = "traces_spanmetrics_size_total";
 
-/// The metrics that a selector names; none where nobody knows the name, as Prometheus has it.
+/// Returns the metrics that a selector matches. As in Prometheus, an unknown name matches none.
 ///
 /// # Errors
-/// Where it names none, or only what is not served.
-pub(super) fn named(selector: &VectorSelector) -> Result<Vec<Named>, ApiError> {
+/// Fails if the selector has no metric name, or only matches an unsupported metric.
+pub(super) fn resolve_selector(selector: &VectorSelector) -> Result<Vec<MatchedMetric>, PromApiError> {
     if !has_name(selector) {
-        return Err(ApiError::bad_request("a selector must include a metric name"));
+        return Err(PromApiError::bad_request("a selector must include a metric name"));
     }
-    let old = OLD_METRICS.iter().chain(USAGE_METRICS);
-    let old = old.filter(|metric| has_in_full(selector, metric.name));
-    let found: Vec<Named> = offered()
-        .chain(old)
-        .filter_map(|metric| Some((metric, conditions(selector, metric.name)?)))
+    let unadvertised = LEGACY_METRICS.iter().chain(USAGE_METRICS);
+    let unadvertised = unadvertised.filter(|metric| has_exact_name(selector, metric.name));
+    let found: Vec<MatchedMetric> = advertised_metrics()
+        .chain(unadvertised)
+        .filter_map(|metric| Some((metric, matchers_for_metric(selector, metric.name)?)))
         .collect();
-    if found.is_empty() && conditions(selector, SIZE).is_some() {
-        return Err(ApiError::not_served("the size of spans"));
+    if found.is_empty() && matchers_for_metric(selector, SPAN_SIZE_METRIC).is_some() {
+        return Err(PromApiError::unsupported("the size of spans"));
     }
     Ok(found)
 }
 
-/// The same for `match[]`. Editors of queries may leave the name open: that means all metrics of all spans that have the
-/// labels.
+/// Resolves a `match[]` selector. Query editors may omit the metric name, which then matches all of `SPAN_METRICS` that
+/// have the labels.
 ///
 /// # Errors
-/// As for [`named`].
-pub(super) fn matching(selector: &VectorSelector) -> Result<Vec<Named>, ApiError> {
+/// Same as [`resolve_selector`].
+pub(super) fn resolve_match_param(selector: &VectorSelector) -> Result<Vec<MatchedMetric>, PromApiError> {
     if has_name(selector) {
-        return named(selector);
+        return resolve_selector(selector);
     }
-    let with_labels = |metric: &'static Metric| {
-        let mut conditions = conditions(selector, metric.name)?;
+    let with_labels = |metric: &'static SpanMetricDef| {
+        let mut conditions = matchers_for_metric(selector, metric.name)?;
         conditions.retain(|matchers| {
             let mut needed = matchers.iter().filter(|matcher| !matcher.is_match(""));
-            needed.all(|matcher| matcher.name == NAME || has_label(metric, &matcher.name))
+            needed.all(|matcher| matcher.name == NAME_LABEL || has_label(metric, &matcher.name))
         });
         (!conditions.is_empty()).then_some((metric, conditions))
     };
-    Ok(METRICS.iter().filter_map(with_labels).collect())
+    Ok(SPAN_METRICS.iter().filter_map(with_labels).collect())
 }
 
 fn has_name(selector: &VectorSelector) -> bool {
-    let names = |matchers: &Vec<Matcher>| matchers.iter().any(|matcher| matcher.name == NAME);
-    selector.name.is_some() || alternatives(selector).iter().all(names)
+    let has_name_matcher = |matchers: &Vec<Matcher>| matchers.iter().any(|matcher| matcher.name == NAME_LABEL);
+    selector.name.is_some() || alternatives(selector).iter().all(has_name_matcher)
 }
 
-/// Whether it says this name and not only a pattern, which would find the same numbers under several names.
-fn has_in_full(selector: &VectorSelector, name: &str) -> bool {
+/// True if the selector spells out this name. A pattern does not count, because it would match the same values under
+/// several names.
+fn has_exact_name(selector: &VectorSelector, name: &str) -> bool {
     let mut matchers = alternatives(selector).into_iter().flatten();
-    selector.name.as_deref() == Some(name) || matchers.any(|matcher| matcher.name == NAME && matcher.value == name)
+    selector.name.as_deref() == Some(name)
+        || matchers.any(|matcher| matcher.name == NAME_LABEL && matcher.value == name)
 }
 
-/// What has to hold for a metric of this name; `None` where the selector means others.
-fn conditions(selector: &VectorSelector, name: &str) -> Option<Vec<Vec<Matcher>>> {
-    if selector.name.as_deref().is_some_and(|own| own != name) {
+/// Returns the matcher lists that apply to the metric `name`, or `None` if the selector does not match it.
+fn matchers_for_metric(selector: &VectorSelector, name: &str) -> Option<Vec<Vec<Matcher>>> {
+    if selector
+        .name
+        .as_deref()
+        .is_some_and(|selector_name| selector_name != name)
+    {
         return None;
     }
     let mut conditions = alternatives(selector);
     conditions.retain(|matchers| {
-        let mut names = matchers.iter().filter(|matcher| matcher.name == NAME);
+        let mut names = matchers.iter().filter(|matcher| matcher.name == NAME_LABEL);
         names.all(|matcher| matcher.is_match(name))
     });
     (!conditions.is_empty()).then_some(conditions)
@@ -84,12 +92,16 @@ fn alternatives(selector: &VectorSelector) -> Vec<Vec<Matcher>> {
     }
 }
 
-/// Whether a metric has a label by itself. One that no metric has so is an attribute, which all may have.
-fn has_label(metric: &Metric, label: &str) -> bool {
-    let is_own = |metric: &Metric| own_labels(metric.of).contains(&label);
+/// True if a metric can have this label. A label that is not built into any metric is an attribute, which all metrics
+/// may have.
+fn has_label(metric: &SpanMetricDef, label: &str) -> bool {
+    let is_builtin = |metric: &SpanMetricDef| builtin_labels(metric.family).contains(&label);
     match label {
-        BUCKET => metric.buckets().is_some(),
-        _ if METRICS.iter().any(is_own) => is_own(metric),
-        _ => metric.of != Family::Calls || ["client_", "server_"].iter().any(|side| label.starts_with(side)),
+        BUCKET_LABEL => metric.buckets().is_some(),
+        _ if SPAN_METRICS.iter().any(is_builtin) => is_builtin(metric),
+        _ => {
+            metric.family != SpanMetricFamily::Calls
+                || ["client_", "server_"].iter().any(|side| label.starts_with(side))
+        }
     }
 }

@@ -1,117 +1,117 @@
-//! Series: labels, and a value for each point in time. And how they are made of what storage answers.
+//! Time series, and their construction from the groups that storage returns.
 
-use super::folding::{FrequentNames, SPAN_NAME, SpanNameCounts};
-use super::label::{Labels, Origin, connection_labels, plain, tell_of_resource};
-use super::metric::{BUCKET, Family, NAME, Number};
-use super::selection::{Keep, Prepared, Scale};
-use crate::query::windows::{WindowSums, WindowTimes};
+use super::folding::{FrequentSpanNames, SPAN_NAME, SpanNameCounts};
+use super::label::{LabelSource, SeriesLabels, connection_labels, has_target_info, key_to_string};
+use super::metric::{BUCKET_LABEL, MetricValueKind, NAME_LABEL, SpanMetricFamily};
+use super::selection::{KeptLabels, PlannedSelection, SelectionWindowFunction};
+use crate::query::windows::{WindowQuantiles, WindowSums};
 use common::contract::{QueryContext, QueryError};
-use common::query::graph::Edge;
+use common::query::graph::CallGroup;
 use common::query::states::{Quantile, StateList};
-use common::query::{Groups, KeyValue};
-use common::schedule::give_way;
+use common::query::{AggregateGroups, GroupKeyValue};
+use common::schedule::maybe_yield;
 use promql_parser::label::Matcher;
 use std::collections::BTreeMap;
 
-/// Values over time; `None` where there is none.
+/// A label set with one value per step. `None` means no value at that step.
 #[derive(Clone, PartialEq, Debug)]
-pub(super) struct Series {
-    pub(super) labels: Labels,
+pub(super) struct PromqlSeries {
+    pub(super) labels: SeriesLabels,
     pub(super) values: Vec<Option<f64>>,
 }
 
-impl Series {
+impl PromqlSeries {
     pub(super) fn get(&self, step: usize) -> Option<f64> {
         self.values.get(step).copied().flatten()
     }
 }
 
-/// The value of a label; empty where the series does not have it.
-pub(super) fn label<'l>(labels: &'l Labels, name: &str) -> &'l str {
+/// Returns the value of a label, or an empty string if it is missing.
+pub(super) fn label_value<'l>(labels: &'l SeriesLabels, name: &str) -> &'l str {
     labels.get(name).map_or("", String::as_str)
 }
 
-/// What is known of a series while groups are added to it.
-enum Values<'g> {
+/// The accumulated state of a series while groups are added to it.
+enum SeriesAccumulator<'g> {
     Sums(WindowSums),
-    Times(WindowTimes<'g>),
+    Quantiles(WindowQuantiles<'g>),
 }
 
-/// What a function has computed of a group.
+/// The result of one aggregate function for one group.
 #[derive(Clone, Copy)]
-enum Computed<'g> {
+enum GroupFunctionResult<'g> {
     Count(u64),
     Sum(f64),
-    Times(&'g Quantile),
+    Quantile(&'g Quantile),
 }
 
-impl<'g> Computed<'g> {
-    fn of(groups: &'g Groups, function: usize, group: usize) -> Option<Self> {
+impl<'g> GroupFunctionResult<'g> {
+    fn from_group(groups: &'g AggregateGroups, function: usize, group: usize) -> Option<Self> {
         match groups.states(function)? {
             StateList::Count(all) => all.get(group).map(|count| Self::Count(count.get())),
             StateList::Sum(all) => all.get(group).map(|sum| Self::Sum(sum.sum())),
-            StateList::Quantile(all) => all.get(group).map(Self::Times),
+            StateList::Quantile(all) => all.get(group).map(Self::Quantile),
             _ => None,
         }
     }
 }
 
-/// Groups that are looked at between pauses.
-const GROUPS_PER_TURN: usize = 1 << 8;
+/// Number of groups processed between yield points.
+const GROUPS_PER_YIELD: usize = 1 << 8;
 
-/// About what a series takes beside its values.
-pub(super) const SERIES_BYTES: usize = 256;
+/// Approximate memory use of a series, excluding its values.
+pub(super) const SERIES_OVERHEAD_BYTES: usize = 256;
 
-impl Prepared {
-    /// The series of an answer. With `frequent`, all other span names are folded.
+impl PlannedSelection {
+    /// Builds the series from the groups of a query result. If `frequent` is given, all other span names are folded.
     ///
     /// # Errors
-    /// Once the query is over, and where they need too much memory.
-    pub(super) fn series(
+    /// Fails if the query has ended or exceeds its memory limit.
+    pub(super) fn build_series(
         &self,
-        groups: &Groups,
-        frequent: Option<&FrequentNames>,
+        groups: &AggregateGroups,
+        frequent: Option<&FrequentSpanNames>,
         context: &QueryContext,
-    ) -> Result<Vec<Series>, QueryError> {
-        let mut found: BTreeMap<Labels, Values<'_>> = BTreeMap::new();
+    ) -> Result<Vec<PromqlSeries>, QueryError> {
+        let mut found: BTreeMap<SeriesLabels, SeriesAccumulator<'_>> = BTreeMap::new();
         for group in 0..groups.len() {
-            if group % GROUPS_PER_TURN == 0 {
-                give_way()?;
+            if group % GROUPS_PER_YIELD == 0 {
+                maybe_yield()?;
             }
-            let Some((labels, part)) = self.labels_of(groups, group) else {
+            let Some((labels, time_key)) = self.group_labels(groups, group) else {
                 continue;
             };
-            let windows = self.selection.windows.holding(part);
+            let windows = self.selection.windows.windows_containing(time_key);
             if windows.is_empty() {
                 continue;
             }
-            for (bucket, computed) in self.numbers(groups, group) {
+            for (bucket, computed) in self.group_values(groups, group) {
                 let mut labels = labels.clone();
                 if let Some(bucket) = bucket {
-                    labels.insert(BUCKET.into(), bucket.to_owned());
+                    labels.insert(BUCKET_LABEL.into(), bucket.to_owned());
                 }
                 if !self.matches(&labels) {
                     continue;
                 }
-                // After matching, because matchers refer to the real names.
-                let mut labels = self.kept(labels);
+                // Drop and fold labels after matching, because matchers refer to the real names.
+                let mut labels = self.retain_kept_labels(labels);
                 if let Some(frequent) = frequent {
                     frequent.fold(&mut labels);
                 }
                 if !found.contains_key(&labels) {
-                    let bytes = SERIES_BYTES + self.selection.windows.count * size_of::<(i128, Option<f64>)>();
+                    let bytes = SERIES_OVERHEAD_BYTES + self.selection.windows.count * size_of::<(i128, Option<f64>)>();
                     context.reserve(bytes, "computing series")?;
                 }
-                let values = found.entry(labels).or_insert_with(|| self.no_values());
-                add(values, windows.clone(), computed);
+                let values = found.entry(labels).or_insert_with(|| self.new_accumulator());
+                accumulate(values, windows.clone(), computed);
             }
         }
         let mut series = Vec::with_capacity(found.len());
         for (labels, values) in found {
-            give_way()?;
+            maybe_yield()?;
             let values = self.finish(values, context)?;
             if values.iter().any(Option::is_some) {
-                series.push(Series { labels, values });
+                series.push(PromqlSeries { labels, values });
             }
         }
         Ok(series)
@@ -119,12 +119,12 @@ impl Prepared {
 
     /// True if the series count spans and have their names as a label.
     pub(super) fn has_span_names(&self) -> bool {
-        let is_kept = match &self.selection.keep {
-            Keep::Own(_) => true,
-            Keep::These(wanted) => wanted.contains(SPAN_NAME),
-            Keep::AllBut(unwanted) => !unwanted.contains(SPAN_NAME),
+        let is_kept = match &self.selection.label_set {
+            KeptLabels::BuiltinAnd(_) => true,
+            KeptLabels::Only(included) => included.contains(SPAN_NAME),
+            KeptLabels::BuiltinExcept(excluded) => !excluded.contains(SPAN_NAME),
         };
-        is_kept && !self.selection.metric.is_of_usage() && self.span_name_position().is_some()
+        is_kept && !self.selection.metric.is_usage() && self.span_name_position().is_some()
     }
 
     /// The position of the span name in the key of a group.
@@ -134,37 +134,39 @@ impl Prepared {
     }
 
     /// The span name of each group, whether it matches or not. This is much cheaper than [`Self::count_span_names`].
-    pub(super) fn span_names<'g>(&self, groups: &'g Groups) -> impl Iterator<Item = &'g str> + use<'g> {
+    pub(super) fn span_names<'g>(&self, groups: &'g AggregateGroups) -> impl Iterator<Item = &'g str> + use<'g> {
         let position = self.span_name_position();
         (0..groups.len()).filter_map(move |group| match groups.key(group).nth(position?)? {
-            KeyValue::Text(name) => Some(name),
+            GroupKeyValue::Text(name) => Some(name),
             _ => None,
         })
     }
 
-    /// The number of matching spans by name.
+    /// Counts the matching spans by name.
     ///
     /// # Errors
-    /// Once the query is over.
-    pub(super) fn count_span_names(&self, groups: &Groups) -> Result<SpanNameCounts, QueryError> {
+    /// Fails if the query has ended.
+    pub(super) fn count_span_names(&self, groups: &AggregateGroups) -> Result<SpanNameCounts, QueryError> {
         let mut counts = SpanNameCounts::default();
         for group in 0..groups.len() {
-            if group % GROUPS_PER_TURN == 0 {
-                give_way()?;
+            if group % GROUPS_PER_YIELD == 0 {
+                maybe_yield()?;
             }
-            let Some((mut labels, part)) = self.labels_of(groups, group) else {
+            let Some((mut labels, time_key)) = self.group_labels(groups, group) else {
                 continue;
             };
             // A matcher on `le` chooses among the series of a group, and says nothing about its spans.
-            if self.selection.windows.holding(part).is_empty() || !self.matches_except(&labels, &[NAME, BUCKET]) {
+            if self.selection.windows.windows_containing(time_key).is_empty()
+                || !self.matches_except(&labels, &[NAME_LABEL, BUCKET_LABEL])
+            {
                 continue;
             }
             // The last function sees every span of the group.
-            let last = self.functions.last();
-            let spans = match last.and_then(|function| Computed::of(groups, *function, group)) {
-                Some(Computed::Count(spans)) => spans,
-                Some(Computed::Times(times)) => times.count(),
-                Some(Computed::Sum(_)) | None => continue,
+            let last = self.function_indexes.last();
+            let spans = match last.and_then(|function| GroupFunctionResult::from_group(groups, *function, group)) {
+                Some(GroupFunctionResult::Count(spans)) => spans,
+                Some(GroupFunctionResult::Quantile(times)) => times.count(),
+                Some(GroupFunctionResult::Sum(_)) | None => continue,
             };
             if let Some(name) = labels.remove(SPAN_NAME) {
                 counts.add(name, spans);
@@ -173,37 +175,41 @@ impl Prepared {
         Ok(counts)
     }
 
-    /// What `read` finds in the groups that match, each with the labels of its series.
+    /// Applies `extract` to each matching group, and returns the results with the labels of their series.
     ///
     /// # Errors
-    /// Once the query is over.
-    pub(super) fn each<T>(
+    /// Fails if the query has ended.
+    pub(super) fn map_groups<T>(
         &self,
-        groups: &Groups,
-        read: fn(&Groups, usize) -> Option<T>,
-    ) -> Result<Vec<(Labels, T)>, QueryError> {
+        groups: &AggregateGroups,
+        extract: fn(&AggregateGroups, usize) -> Option<T>,
+    ) -> Result<Vec<(SeriesLabels, T)>, QueryError> {
         let mut found = Vec::new();
         for group in 0..groups.len() {
-            if group % GROUPS_PER_TURN == 0 {
-                give_way()?;
+            if group % GROUPS_PER_YIELD == 0 {
+                maybe_yield()?;
             }
-            let Some((labels, _)) = self.labels_of(groups, group) else {
+            let Some((labels, _)) = self.group_labels(groups, group) else {
                 continue;
             };
             if self.matches(&labels)
-                && let Some(read) = read(groups, group)
+                && let Some(item) = extract(groups, group)
             {
-                found.push((self.kept(labels), read));
+                found.push((self.retain_kept_labels(labels), item));
             }
         }
         Ok(found)
     }
 
-    /// The labels of a group that are known, and the part of a window that it is of. Services without a name make no calls, and resources
-    /// of which little is known no series.
-    fn labels_of<'g>(&self, groups: &'g Groups, group: usize) -> Option<(Labels, Vec<KeyValue<'g>>)> {
-        let edge = match self.selection.metric.of {
-            Family::Calls => Some(Edge::of(groups, group)?),
+    /// Returns the labels of a group and the key of its time bucket. Returns `None` for calls with an unnamed service,
+    /// and for resources with too few labels for a series.
+    fn group_labels<'g>(
+        &self,
+        groups: &'g AggregateGroups,
+        group: usize,
+    ) -> Option<(SeriesLabels, Vec<GroupKeyValue<'g>>)> {
+        let edge = match self.selection.metric.family {
+            SpanMetricFamily::Calls => Some(CallGroup::from_group(groups, group)?),
             _ => None,
         };
         if edge
@@ -216,105 +222,115 @@ impl Prepared {
             Some(edge) => edge.keys.clone(),
             None => groups.key(group).collect(),
         };
-        let part = keys.split_off(keys.len().saturating_sub(self.part_keys));
-        let mut labels = Labels::new();
-        for (name, origin, first) in &self.labels {
-            let value = match (origin, &edge) {
-                (Origin::Client, Some(edge)) => edge.client.to_string(),
-                (Origin::Server, Some(edge)) => edge.server.to_string(),
-                (Origin::Connection, Some(edge)) => connection_labels(edge.connection).0.to_owned(),
-                (Origin::VirtualNode, Some(edge)) => connection_labels(edge.connection).1.to_owned(),
-                (Origin::Part(place), _) => keys.get(*place).copied().map(plain).unwrap_or_default(),
-                (Origin::Columns { columns, shown, .. }, _) => {
-                    shown.text(keys.get(*first..first + columns.len()).unwrap_or_default())
+        let time_key = keys.split_off(keys.len().saturating_sub(self.time_key_count));
+        let mut labels = SeriesLabels::new();
+        for (name, source, first) in &self.labels {
+            let value = match (source, &edge) {
+                (LabelSource::Client, Some(edge)) => edge.client.to_string(),
+                (LabelSource::Server, Some(edge)) => edge.server.to_string(),
+                (LabelSource::Connection, Some(edge)) => connection_labels(edge.connection).0.to_owned(),
+                (LabelSource::VirtualNode, Some(edge)) => connection_labels(edge.connection).1.to_owned(),
+                (LabelSource::UsageKey(index), _) => keys.get(*index).copied().map(key_to_string).unwrap_or_default(),
+                (LabelSource::Columns { columns, format, .. }, _) => {
+                    format.render(keys.get(*first..first + columns.len()).unwrap_or_default())
                 }
                 _ => String::new(),
             };
-            // Grafana takes nodes for uninstrumented where no series has this label at all.
-            if !value.is_empty() || *origin == Origin::Connection {
+            // Keep `connection_type` even if it is empty. Grafana treats nodes as uninstrumented if no series has this
+            // label.
+            if !value.is_empty() || *source == LabelSource::Connection {
                 labels.insert(name.as_str().into(), value);
             }
         }
-        let is_there = self.selection.metric.of != Family::Resources || tell_of_resource(&labels);
-        is_there.then_some((labels, part))
+        let has_series = self.selection.metric.family != SpanMetricFamily::Resources || has_target_info(&labels);
+        has_series.then_some((labels, time_key))
     }
 
-    /// The numbers of a group, of a histogram by bucket. None where nothing was counted: a series begins with its first span or failure,
-    /// and has all of its buckets from then on.
-    fn numbers<'g>(&self, groups: &'g Groups, group: usize) -> Vec<(Option<&'static str>, Computed<'g>)> {
-        let in_parts = |computed| match (computed, self.selection.metric.number) {
-            (Computed::Sum(sum), Number::Total { parts }) => Computed::Sum((sum * parts).round()),
+    /// Returns the values of a group, one per bucket for a histogram. The result is empty if nothing was counted: a
+    /// series starts with its first span or failure, and has all its buckets from then on.
+    fn group_values<'g>(
+        &self,
+        groups: &'g AggregateGroups,
+        group: usize,
+    ) -> Vec<(Option<&'static str>, GroupFunctionResult<'g>)> {
+        let apply_scale = |computed| match (computed, self.selection.metric.value_kind) {
+            (GroupFunctionResult::Sum(sum), MetricValueKind::Total { scale }) => {
+                GroupFunctionResult::Sum((sum * scale).round())
+            }
             _ => computed,
         };
-        let computed = |function: &usize| Computed::of(groups, *function, group).map(in_parts);
-        let wanted: Vec<Computed<'_>> = self.functions.iter().filter_map(computed).collect();
-        // The last one counts all.
-        if matches!(wanted.last(), Some(Computed::Count(0))) {
+        let computed = |function: &usize| GroupFunctionResult::from_group(groups, *function, group).map(apply_scale);
+        let results: Vec<GroupFunctionResult<'_>> = self.function_indexes.iter().filter_map(computed).collect();
+        // The last function counts all spans of the group.
+        if matches!(results.last(), Some(GroupFunctionResult::Count(0))) {
             return Vec::new();
         }
-        let names = match (self.selection.metric.number, self.selection.scale) {
-            (Number::Buckets(unit), Scale::Latest | Scale::Whole | Scale::PerSecond) => unit.ends().map(Some).collect(),
+        let names = match (self.selection.metric.value_kind, self.selection.window_function) {
+            (
+                MetricValueKind::Buckets(unit),
+                SelectionWindowFunction::Instant | SelectionWindowFunction::Increase | SelectionWindowFunction::Rate,
+            ) => unit.upper_bounds().map(Some).collect(),
             _ => vec![None],
         };
-        names.into_iter().zip(wanted).collect()
+        names.into_iter().zip(results).collect()
     }
 
-    fn matches(&self, labels: &Labels) -> bool {
-        self.matches_except(labels, &[NAME])
+    fn matches(&self, labels: &SeriesLabels) -> bool {
+        self.matches_except(labels, &[NAME_LABEL])
     }
 
-    fn matches_except(&self, labels: &Labels, ignored: &[&str]) -> bool {
+    fn matches_except(&self, labels: &SeriesLabels, ignored: &[&str]) -> bool {
         let holds = |matcher: &Matcher| {
-            ignored.contains(&matcher.name.as_str()) || matcher.is_match(label(labels, &matcher.name))
+            ignored.contains(&matcher.name.as_str()) || matcher.is_match(label_value(labels, &matcher.name))
         };
         let mut alternatives = self.selection.matchers.iter();
         alternatives.any(|matchers| matchers.iter().all(holds))
     }
 
-    fn kept(&self, mut labels: Labels) -> Labels {
-        match &self.selection.keep {
-            Keep::Own(_) => {}
-            Keep::These(wanted) => labels.retain(|name, _| wanted.contains(&**name)),
-            Keep::AllBut(unwanted) => labels.retain(|name, _| !unwanted.contains(&**name)),
+    fn retain_kept_labels(&self, mut labels: SeriesLabels) -> SeriesLabels {
+        match &self.selection.label_set {
+            KeptLabels::BuiltinAnd(_) => {}
+            KeptLabels::Only(included) => labels.retain(|name, _| included.contains(&**name)),
+            KeptLabels::BuiltinExcept(excluded) => labels.retain(|name, _| !excluded.contains(&**name)),
         }
         labels
     }
 
-    fn no_values<'g>(&self) -> Values<'g> {
-        match self.selection.scale {
-            Scale::Quantile(_) => Values::Times(WindowTimes::default()),
-            _ => Values::Sums(WindowSums::new(&self.selection.windows)),
+    fn new_accumulator<'g>(&self) -> SeriesAccumulator<'g> {
+        match self.selection.window_function {
+            SelectionWindowFunction::Quantile(_) => SeriesAccumulator::Quantiles(WindowQuantiles::default()),
+            _ => SeriesAccumulator::Sums(WindowSums::new(&self.selection.windows)),
         }
     }
 
-    /// The value of each window. A series that is there at all counts 0 in windows without spans.
-    fn finish(&self, values: Values<'_>, context: &QueryContext) -> Result<Vec<Option<f64>>, QueryError> {
+    /// Returns the value of each window. A series that exists at all is 0 in windows without spans.
+    fn finish(&self, values: SeriesAccumulator<'_>, context: &QueryContext) -> Result<Vec<Option<f64>>, QueryError> {
         let selection = &self.selection;
         Ok(match values {
-            Values::Times(times) => {
-                let Scale::Quantile(share) = selection.scale else {
+            SeriesAccumulator::Quantiles(times) => {
+                let SelectionWindowFunction::Quantile(phi) = selection.window_function else {
                     return Ok(Vec::new());
                 };
-                let unit = selection.unit().map_or(1.0, |unit| unit.nanos);
-                let times = times.finish(selection.windows.count, share, context)?.into_iter();
-                let value = |time: f64| no_quantile(share).unwrap_or(time / unit);
+                let unit = selection.histogram_spec().map_or(1.0, |unit| unit.unit_nanos);
+                let times = times.finish(selection.windows.count, phi, context)?.into_iter();
+                let value = |time: f64| out_of_range_quantile(phi).unwrap_or(time / unit);
                 times.map(|time| time.map(value)).collect()
             }
-            Values::Sums(sums) => {
-                let of_one = match selection.metric.number {
-                    Number::Sum(unit) => unit.nanos,
-                    Number::Total { parts } => parts,
+            SeriesAccumulator::Sums(sums) => {
+                let unit_size = match selection.metric.value_kind {
+                    MetricValueKind::Sum(unit) => unit.unit_nanos,
+                    MetricValueKind::Total { scale } => scale,
                     _ => 1.0,
                 };
-                let parts = match selection.scale {
-                    Scale::PerSecond => of_one * selection.windows.width as f64 / 1e9,
-                    _ => of_one,
+                let divisor = match selection.window_function {
+                    SelectionWindowFunction::Rate => unit_size * selection.windows.width as f64 / 1e9,
+                    _ => unit_size,
                 };
-                let is_one = selection.metric.number == Number::One;
+                let is_info = selection.metric.value_kind == MetricValueKind::Info;
                 let value = |sum: i128| match sum {
-                    0 if is_one || selection.has_gaps => None,
-                    _ if is_one => Some(1.0),
-                    sum => Some(sum as f64 / parts),
+                    0 if is_info || selection.has_gaps => None,
+                    _ if is_info => Some(1.0),
+                    sum => Some(sum as f64 / divisor),
                 };
                 sums.finish().into_iter().map(value).collect()
             }
@@ -322,21 +338,28 @@ impl Prepared {
     }
 }
 
-/// What stands for the quantile of a share that none can have, so that people see their mistake: a percentage, say.
-fn no_quantile(share: f64) -> Option<f64> {
-    match share {
+/// Returns the result for a `phi` outside 0 to 1, such as a percentage: an infinity or NaN, which makes the mistake
+/// visible.
+fn out_of_range_quantile(phi: f64) -> Option<f64> {
+    match phi {
         0.0..=1.0 => None,
-        _ if share > 1.0 => Some(f64::INFINITY),
-        _ if share < 0.0 => Some(f64::NEG_INFINITY),
+        _ if phi > 1.0 => Some(f64::INFINITY),
+        _ if phi < 0.0 => Some(f64::NEG_INFINITY),
         _ => Some(f64::NAN),
     }
 }
 
-fn add<'g>(values: &mut Values<'g>, windows: std::ops::Range<usize>, computed: Computed<'g>) {
+fn accumulate<'g>(
+    values: &mut SeriesAccumulator<'g>,
+    windows: std::ops::Range<usize>,
+    computed: GroupFunctionResult<'g>,
+) {
     match (values, computed) {
-        (Values::Sums(sums), Computed::Count(count)) => sums.add(windows, count.into()),
-        (Values::Sums(sums), Computed::Sum(sum)) if !sum.is_nan() => sums.add(windows, sum as i128),
-        (Values::Times(times), Computed::Times(more)) => times.add(windows, more),
+        (SeriesAccumulator::Sums(sums), GroupFunctionResult::Count(count)) => sums.add(windows, count.into()),
+        (SeriesAccumulator::Sums(sums), GroupFunctionResult::Sum(sum)) if !sum.is_nan() => {
+            sums.add(windows, sum as i128)
+        }
+        (SeriesAccumulator::Quantiles(times), GroupFunctionResult::Quantile(quantile)) => times.add(windows, quantile),
         _ => {}
     }
 }

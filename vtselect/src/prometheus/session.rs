@@ -1,65 +1,71 @@
-//! The session of a call: it turns selections into plans, and their answers into series.
+//! The query session of a request. It turns selections into plans, runs them, and turns their results into series.
 
 use super::PrometheusApi;
-use super::compute::{Value, compute};
-use super::error::ApiError;
-use super::folding::{self, FrequentNames, SpanNameCounts};
-use super::label::{Attributes, Labels};
-use super::lower::Steps;
-use super::metric::{Family, NAME};
-use super::program::Program;
-use super::request::Call;
-use super::selection::{Prepared, Scale, Selection};
-use super::series::Series;
-use super::shared_plans::{Answered, SharedPlans};
-use super::usage::priced;
+use super::error::PromApiError;
+use super::eval::{PromqlValue, evaluate};
+use super::folding::{self, FrequentSpanNames, SpanNameCounts};
+use super::label::{AttributeLabels, SeriesLabels};
+use super::lower::EvalSteps;
+use super::metric::{NAME_LABEL, SpanMetricFamily};
+use super::program::PromqlProgram;
+use super::request::PromApiRequest;
+use super::selection::{MetricSelection, PlannedSelection, SelectionWindowFunction};
+use super::series::PromqlSeries;
+use super::shared_plans::{SharedPlanResult, SharedPlans};
+use super::usage::apply_price;
 use crate::query::{GigabytePrice, QueryRequest, QuerySession};
 use common::contract::{QueryContext, QueryError};
 use common::ids::TenantId;
-use common::query::{Answer, CatalogueQuery, Column, Filter, Groups, Plan, Shape};
-use common::schedule::give_way;
+use common::query::{AggregateGroups, CatalogQuery, Column, QueryPlan, QueryResult, QueryShape, SpanFilter};
+use common::schedule::maybe_yield;
 use common::time::TimeRange;
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Dropping it ends its plans.
+/// A query session for PromQL. Dropping it cancels its plans.
 pub(super) struct PromqlSession {
     session: QuerySession,
     tenant: TenantId,
     gigabyte_price: Option<GigabytePrice>,
-    /// The result of the last lookup, and the time range that it covers
-    attributes: Option<(TimeRange, Attributes)>,
+    /// The result of the last lookup, and the time range that it covers.
+    attributes: Option<(TimeRange, AttributeLabels)>,
     shared_plans: Arc<SharedPlans>,
-    /// `None`: span names are not folded
+    /// `None` if span names are not folded.
     max_span_names: Option<usize>,
     has_folded: bool,
 }
 
 /// The groups that storage returned for a selection.
 struct FetchedGroups {
-    prepared: Prepared,
-    answer: Arc<Answered>,
+    prepared: PlannedSelection,
+    result: Arc<SharedPlanResult>,
 }
 
 impl PromqlSession {
-    /// Waits for the call's turn.
-    pub(super) async fn begin(api: &PrometheusApi, call: &Call) -> Result<Self, ApiError> {
-        let mut session = Self::new(api, call.tenant, call.duration("timeout")?, call.asked()?).await?;
+    /// Waits for a concurrency slot, and begins the session of an API request.
+    pub(super) async fn begin(api: &PrometheusApi, request: &PromApiRequest) -> Result<Self, PromApiError> {
+        let mut session = Self::new(
+            api,
+            request.tenant,
+            request.duration("timeout")?,
+            request.query_request()?,
+        )
+        .await?;
         session.max_span_names = api.max_span_names;
         Ok(session)
     }
 
-    /// Waits for a turn. This session folds no span names: remote write adds up counters over many intervals, and a name that
-    /// is folded in only some of them would have a wrong total.
+    /// Waits for a concurrency slot. This session folds no span names: remote write adds up counters over many
+    /// intervals, and a name that is folded in only some of them would have a wrong total.
     pub(super) async fn new(
         api: &PrometheusApi,
         tenant: TenantId,
         timeout: Option<Duration>,
-        asked: QueryRequest,
-    ) -> Result<Self, ApiError> {
+        request: QueryRequest,
+    ) -> Result<Self, PromApiError> {
         Ok(Self {
-            session: api.runner.begin(tenant, timeout, asked).await?,
+            session: api.runner.begin(tenant, timeout, request).await?,
             tenant,
             gigabyte_price: api.runner.gigabyte_price(),
             attributes: None,
@@ -69,129 +75,135 @@ impl PromqlSession {
         })
     }
 
-    /// The whole answer to a plan.
-    async fn ask(&self, plan: Plan) -> Result<Answer, ApiError> {
-        Ok(self.session.whole(plan).await?)
+    /// Runs a plan and returns its complete result.
+    async fn run_plan(&self, plan: QueryPlan) -> Result<QueryResult, PromApiError> {
+        Ok(self.session.execute(plan).await?)
     }
 
-    /// The groups of a plan, which others may ask at the same time.
-    async fn groups(&self, plan: &Plan) -> Result<Arc<Answered>, ApiError> {
-        let ask = async {
-            let Answer::Groups { groups, .. } = self.ask(plan.clone()).await? else {
-                return Err(ApiError::unexpected());
+    /// Runs a plan that returns groups, sharing the execution with concurrent requests for the same plan.
+    async fn run_shared_plan(&self, plan: &QueryPlan) -> Result<Arc<SharedPlanResult>, PromApiError> {
+        let execute = async {
+            let QueryResult::Groups { groups, .. } = self.run_plan(plan.clone()).await? else {
+                return Err(PromApiError::unexpected());
             };
             let partial_cause = self.session.partial().cause();
             let estimated = self.is_estimated();
-            Ok(Answered {
+            Ok(SharedPlanResult {
                 groups,
                 partial_cause,
                 estimated,
-                thinned: self.is_of_thinned_days(),
+                downsampled: self.used_downsampled_data(),
             })
         };
         let context = self.session.context();
-        // Who may get an answer in part, or not, asks for itself.
-        let text = format!("{} {plan:?}", context.is_partial_allowed());
-        let answer = tokio::select! {
-            answer = self.shared_plans.ask(text, ask) => answer?,
+        // Requests that allow partial results do not share a plan with those that do not.
+        let plan_key = format!("{} {plan:?}", context.is_partial_allowed());
+        let result = tokio::select! {
+            result = self.shared_plans.get_or_execute(plan_key, execute) => result?,
             ended = context.ended() => return Err(ended.into()),
         };
-        if let Some(cause) = &answer.partial_cause {
-            context.partial().set_because(cause);
+        if let Some(cause) = &result.partial_cause {
+            context.partial().set_with_cause(cause);
         }
-        context.thinned().set_if(answer.thinned);
-        if answer.estimated {
+        context.downsampled().set_if(result.downsampled);
+        if result.estimated {
             context.mark_estimated();
         }
-        Ok(answer)
+        Ok(result)
     }
 
-    /// The attributes that can be labels: at least those of the spans in `range`.
-    async fn attributes(&mut self, range: TimeRange) -> Result<Attributes, ApiError> {
-        if let Some((known_range, known)) = &self.attributes
-            && known_range.start <= range.start
-            && range.end <= known_range.end
+    /// Returns the attributes that can be labels. They include at least those of the spans in `range`.
+    async fn attributes(&mut self, range: TimeRange) -> Result<AttributeLabels, PromApiError> {
+        if let Some((cached_range, cached)) = &self.attributes
+            && cached_range.start <= range.start
+            && range.end <= cached_range.end
         {
-            return Ok(known.clone());
+            return Ok(cached.clone());
         }
-        let plan = Plan {
+        let plan = QueryPlan {
             range,
-            ..Plan::catalogue(self.tenant, CatalogueQuery::AttributeNames)
+            ..QueryPlan::catalog(self.tenant, CatalogQuery::AttributeNames)
         };
-        let Answer::AttributeNames(names) = self.ask(plan).await? else {
-            return Err(ApiError::unexpected());
+        let QueryResult::AttributeNames(names) = self.run_plan(plan).await? else {
+            return Err(PromApiError::unexpected());
         };
-        let attributes = Attributes::new(&names);
+        let attributes = AttributeLabels::new(&names);
         self.attributes = Some((range, attributes.clone()));
         Ok(attributes)
     }
 
-    /// The attributes of the spans that a selection may count; `None` where there are no such spans. It takes a look at spans only where
-    /// storage can leave some out.
-    pub(super) async fn attributes_of(&mut self, selection: Selection) -> Result<Option<Attributes>, ApiError> {
+    /// Returns the attributes of the spans that a selection may count, or `None` if there are no such spans. Spans are
+    /// only scanned if the selection has a filter.
+    pub(super) async fn selection_attributes(
+        &mut self,
+        selection: MetricSelection,
+    ) -> Result<Option<AttributeLabels>, PromApiError> {
         let plan = self.prepare(selection).await?.plan;
-        if plan.filter == Filter::All {
+        if plan.filter == SpanFilter::All {
             return Ok(Some(self.attributes(TimeRange::ALL).await?));
         }
         self.session.context().set_names_only();
-        let shape = Shape::Columns;
-        let Answer::Columns { spans, .. } = self.ask(Plan { shape, ..plan }).await? else {
-            return Err(ApiError::unexpected());
+        let shape = QueryShape::Columns;
+        let QueryResult::Columns { spans, .. } = self.run_plan(QueryPlan { shape, ..plan }).await? else {
+            return Err(PromApiError::unexpected());
         };
         let names = spans.keys().filter_map(|column| match column {
             Column::Attr { level, key } => Some((*level, key.clone())),
             _ => None,
         });
-        Ok((!spans.is_empty()).then(|| Attributes::new(&names.collect())))
+        Ok((!spans.is_empty()).then(|| AttributeLabels::new(&names.collect())))
     }
 
-    /// A selection with its plan.
-    pub(super) async fn prepare(&mut self, selection: Selection) -> Result<Prepared, ApiError> {
-        let range = match selection.metric.of {
+    /// Builds the query plan of a selection.
+    pub(super) async fn prepare(&mut self, selection: MetricSelection) -> Result<PlannedSelection, PromApiError> {
+        let range = match selection.metric.family {
             // The other side of a call may start outside the range, and usage is recorded by the hour.
-            Family::Calls | Family::Usage | Family::UsageByKey => TimeRange::ALL,
-            Family::Spans | Family::CollectorSpans | Family::Resources | Family::GenAi(_) => selection.windows.range(),
+            SpanMetricFamily::Calls | SpanMetricFamily::Usage | SpanMetricFamily::UsageByKey => TimeRange::ALL,
+            SpanMetricFamily::Spans
+            | SpanMetricFamily::CollectorSpans
+            | SpanMetricFamily::Resources
+            | SpanMetricFamily::GenAi(_) => selection.windows.range(),
         };
         let attributes = if selection.needs_attributes() {
             self.attributes(range).await?
         } else {
-            Attributes::default()
+            AttributeLabels::default()
         };
         Ok(selection.prepare(self.tenant, &attributes)?)
     }
 
-    /// The series of a selection. As they are, they have the name of their metric.
-    pub(super) async fn select(&mut self, selection: Selection) -> Result<Vec<Series>, ApiError> {
+    /// Returns the series of a selection. Those of a plain selector include the metric name.
+    pub(super) async fn select(&mut self, selection: MetricSelection) -> Result<Vec<PromqlSeries>, PromApiError> {
         let fetched = self.fetch(selection).await?;
         self.series(fetched, None).await
     }
 
-    async fn fetch(&mut self, selection: Selection) -> Result<FetchedGroups, ApiError> {
+    async fn fetch(&mut self, selection: MetricSelection) -> Result<FetchedGroups, PromApiError> {
         let prepared = self.prepare(selection).await?.for_usage()?;
-        let answer = self.groups(&prepared.plan).await?;
-        Ok(FetchedGroups { prepared, answer })
+        let result = self.run_shared_plan(&prepared.plan).await?;
+        Ok(FetchedGroups { prepared, result })
     }
 
     async fn series(
         &self,
         fetched: FetchedGroups,
-        frequent: Option<Arc<FrequentNames>>,
-    ) -> Result<Vec<Series>, ApiError> {
-        let FetchedGroups { prepared, answer } = fetched;
+        frequent: Option<Arc<FrequentSpanNames>>,
+    ) -> Result<Vec<PromqlSeries>, PromApiError> {
+        let FetchedGroups { prepared, result } = fetched;
         let metric = prepared.selection.metric;
-        let series = self.session.work(move |context| {
-            let mut found = prepared.series(&answer.groups, frequent.as_deref(), context)?;
-            if prepared.selection.scale == Scale::Latest {
+        let series = self.session.run_on_pool(move |context| {
+            let mut found = prepared.build_series(&result.groups, frequent.as_deref(), context)?;
+            if prepared.selection.window_function == SelectionWindowFunction::Instant {
                 let names = found.iter_mut().map(|series| &mut series.labels);
-                names.for_each(|labels| drop(labels.insert(NAME.into(), metric.name.to_owned())));
+                names.for_each(|labels| drop(labels.insert(NAME_LABEL.into(), metric.name.to_owned())));
             }
-            Ok::<_, ApiError>(found)
+            Ok::<_, PromApiError>(found)
         });
-        priced(metric, series.await?, self.gigabyte_price)
+        apply_price(metric, series.await?, self.gigabyte_price)
     }
 
     /// The series of each selection, with the same span names folded in all of them.
-    async fn select_all(&mut self, selections: Vec<Selection>) -> Result<Vec<Vec<Series>>, ApiError> {
+    async fn select_all(&mut self, selections: Vec<MetricSelection>) -> Result<Vec<Vec<PromqlSeries>>, PromApiError> {
         let mut selected = vec![Vec::new(); selections.len()];
         // Groups with span names wait until the names of all selections are known.
         let mut waiting = Vec::new();
@@ -202,9 +214,10 @@ impl PromqlSession {
                 selected[index] = self.series(fetched, None).await?;
                 continue;
             }
-            // They count against the limit while further plans run. After an error the session ends, which releases them.
+            // They count against the limit while further plans run. After an error the session ends, which releases
+            // them.
             if index + 1 < selected.len() {
-                let bytes = fetched.answer.groups.memory_bytes();
+                let bytes = fetched.result.groups.memory_bytes();
                 self.session.context().reserve(bytes, "counting span names")?;
                 reserved += bytes;
             }
@@ -214,10 +227,10 @@ impl PromqlSession {
             return Ok(selected);
         };
         let choose = move |_: &QueryContext| {
-            let frequent = frequent_names(waiting.iter().map(|(_, fetched)| fetched), limit)?;
-            Ok::<_, ApiError>((waiting, frequent.map(Arc::new)))
+            let frequent = frequent_span_names(waiting.iter().map(|(_, fetched)| fetched), limit)?;
+            Ok::<_, PromApiError>((waiting, frequent.map(Arc::new)))
         };
-        let (waiting, frequent) = self.session.work(choose).await?;
+        let (waiting, frequent) = self.session.run_on_pool(choose).await?;
         self.session.context().release(reserved);
         self.has_folded |= frequent.is_some();
         for (index, fetched) in waiting {
@@ -226,24 +239,30 @@ impl PromqlSession {
         Ok(selected)
     }
 
-    /// What `read` finds in the groups of a selection, each with the labels of its series.
-    pub(super) async fn each<T: Send + 'static>(
+    /// Runs a selection and applies `extract` to its groups. Returns the results with the labels of their series.
+    pub(super) async fn map_groups<T: Send + 'static>(
         &self,
-        prepared: Prepared,
-        read: fn(&Groups, usize) -> Option<T>,
-    ) -> Result<Vec<(Labels, T)>, ApiError> {
-        let Answer::Groups { groups, .. } = self.ask(prepared.plan.clone()).await? else {
-            return Err(ApiError::unexpected());
+        prepared: PlannedSelection,
+        extract: fn(&AggregateGroups, usize) -> Option<T>,
+    ) -> Result<Vec<(SeriesLabels, T)>, PromApiError> {
+        let QueryResult::Groups { groups, .. } = self.run_plan(prepared.plan.clone()).await? else {
+            return Err(PromApiError::unexpected());
         };
-        self.session.work(move |_| Ok(prepared.each(&groups, read)?)).await
+        self.session
+            .run_on_pool(move |_| Ok(prepared.map_groups(&groups, extract)?))
+            .await
     }
 
-    /// What a program is worth.
-    pub(super) async fn compute(&mut self, program: Program, steps: Steps) -> Result<Value, ApiError> {
-        let Program { root, selections } = program;
+    /// Fetches the selections of a program and evaluates it.
+    pub(super) async fn run_program(
+        &mut self,
+        program: PromqlProgram,
+        steps: EvalSteps,
+    ) -> Result<PromqlValue, PromApiError> {
+        let PromqlProgram { root, selections } = program;
         let selected = self.select_all(selections).await?;
         self.session
-            .work(move |context| compute(&root, &selected, &steps, context))
+            .run_on_pool(move |context| evaluate(&root, &selected, &steps, context))
             .await
     }
 
@@ -252,33 +271,33 @@ impl PromqlSession {
         self.max_span_names.filter(|_| self.has_folded).map(folding::warning)
     }
 
-    /// Whether spans of a thinned day were counted so far.
-    pub(super) fn is_of_thinned_days(&self) -> bool {
-        self.session.context().thinned().is_set()
+    /// True if spans of a downsampled partition have been counted so far.
+    pub(super) fn used_downsampled_data(&self) -> bool {
+        self.session.context().downsampled().is_set()
     }
 
-    /// Whether some numbers so far are estimated from a sample of the links of messages.
+    /// True if some values so far are estimated from a sample of the message links.
     pub(super) fn is_estimated(&self) -> bool {
         self.session.context().is_estimated()
     }
 
-    /// To be called when all is answered: whether it leaves out what could not be reached.
-    pub(super) fn end(self) -> bool {
-        self.session.answered();
+    /// Ends the session after success. Returns true if the result is partial.
+    pub(super) fn finish(self) -> bool {
+        self.session.mark_completed();
         self.session.is_partial()
     }
 }
 
 /// The `limit` most frequent span names of all selections; `None` if there are no more than that.
-fn frequent_names<'f>(
+fn frequent_span_names<'f>(
     all: impl Iterator<Item = &'f FetchedGroups> + Clone,
     limit: usize,
-) -> Result<Option<FrequentNames>, QueryError> {
+) -> Result<Option<FrequentSpanNames>, QueryError> {
     // Most queries are within the limit, which the keys of their groups show without building any labels.
     let mut distinct = HashSet::new();
-    for FetchedGroups { prepared, answer } in all.clone() {
-        give_way()?;
-        for name in prepared.span_names(&answer.groups) {
+    for FetchedGroups { prepared, result } in all.clone() {
+        maybe_yield()?;
+        for name in prepared.span_names(&result.groups) {
             if distinct.insert(name) && distinct.len() > limit {
                 break;
             }
@@ -288,8 +307,8 @@ fn frequent_names<'f>(
         return Ok(None);
     }
     let mut counts = SpanNameCounts::default();
-    for FetchedGroups { prepared, answer } in all {
-        counts.merge(prepared.count_span_names(&answer.groups)?);
+    for FetchedGroups { prepared, result } in all {
+        counts.merge(prepared.count_span_names(&result.groups)?);
     }
     Ok(counts.most_frequent(limit))
 }

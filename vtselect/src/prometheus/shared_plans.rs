@@ -1,90 +1,94 @@
-//! Answers calls that ask the same at the same time at once: Grafana's service graph is eight queries over the same edges. Each call
-//! still sees every span that was acknowledged before it came: it joins others that wait, and never a plan that has begun. So eight are
-//! answered by two plans, of which the second finds in storage what the first one has computed.
+//! Coalesces concurrent requests for the same plan. Grafana's service graph, for example, sends eight queries over the
+//! same edges.
+//!
+//! Each request still sees every span that was acknowledged before it arrived, because it only joins other waiting
+//! requests and never a plan that has already started. Eight requests are therefore served by two executions, of which
+//! the second reuses what storage cached for the first.
 
-use super::error::ApiError;
-use common::query::Groups;
+use super::error::PromApiError;
+use common::query::AggregateGroups;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// The plans that are asked now, by their text, each with the number of calls that ask it.
+/// The plans in flight, keyed by their text, each with the number of requests that wait for it.
 #[derive(Default)]
 pub(super) struct SharedPlans(Mutex<HashMap<String, (usize, Arc<SharedPlan>)>>);
 
-/// What came of a plan.
+/// The result of a shared plan.
 #[derive(Default)]
-pub(super) struct Answered {
-    pub(super) groups: Groups,
-    /// Why something is left out, if anything is
+pub(super) struct SharedPlanResult {
+    pub(super) groups: AggregateGroups,
+    /// The reason why the result is partial, if it is.
     pub(super) partial_cause: Option<String>,
-    /// Some numbers are those of a sample
+    /// True if some values are estimated from a sample.
     pub(super) estimated: bool,
-    /// Some are of a thinned day
-    pub(super) thinned: bool,
+    /// True if some values come from a downsampled partition.
+    pub(super) downsampled: bool,
 }
 
-/// A plan that some calls ask.
+/// A plan that one or more requests wait for.
 #[derive(Default)]
 struct SharedPlan {
-    /// Held by the call whose answer others wait for
-    turn: tokio::sync::Mutex<()>,
-    /// What waits for the next turn
-    next: Mutex<Arc<Batch>>,
+    /// Held by the request that is executing the plan.
+    execution_lock: tokio::sync::Mutex<()>,
+    /// The batch of requests that wait for the next execution.
+    next_batch: Mutex<Arc<SharedPlanBatch>>,
 }
 
-/// Calls that get one answer.
+/// The result slot of the requests that share one execution.
 #[derive(Default)]
-struct Batch(Mutex<Option<Arc<Answered>>>);
+struct SharedPlanBatch(Mutex<Option<Arc<SharedPlanResult>>>);
 
 impl SharedPlans {
-    /// The answer to the plan of this text, which `ask` gets, unless another call does so from now on.
+    /// Returns the result of the plan with the key `plan`. Awaits `execute`, unless another request starts the same
+    /// plan after this call began.
     ///
     /// # Errors
-    /// That of `ask`. Others then ask for themselves.
-    pub(super) async fn ask(
+    /// Returns the error of `execute`. The other waiting requests then execute the plan themselves.
+    pub(super) async fn get_or_execute(
         &self,
         plan: String,
-        ask: impl Future<Output = Result<Answered, ApiError>>,
-    ) -> Result<Arc<Answered>, ApiError> {
-        let call = WaitingCall::new(self, plan);
-        let batch = call.plan.next.lock().clone();
-        let _turn = call.plan.turn.lock().await;
-        if let Some(answer) = batch.0.lock().clone() {
-            return Ok(answer);
+        execute: impl Future<Output = Result<SharedPlanResult, PromApiError>>,
+    ) -> Result<Arc<SharedPlanResult>, PromApiError> {
+        let waiter = SharedPlanWaiter::new(self, plan);
+        let batch = waiter.plan.next_batch.lock().clone();
+        let _guard = waiter.plan.execution_lock.lock().await;
+        if let Some(result) = batch.0.lock().clone() {
+            return Ok(result);
         }
-        // Who comes from now on may know of newer spans.
-        *call.plan.next.lock() = Arc::default();
-        let answer = Arc::new(ask.await?);
-        *batch.0.lock() = Some(answer.clone());
-        Ok(answer)
+        // Requests that arrive from now on may expect newer spans, so they form a new batch.
+        *waiter.plan.next_batch.lock() = Arc::default();
+        let result = Arc::new(execute.await?);
+        *batch.0.lock() = Some(result.clone());
+        Ok(result)
     }
 }
 
-/// A call that asks a plan. The last one that leaves takes the plan with it.
-struct WaitingCall<'t> {
-    all: &'t SharedPlans,
-    text: String,
+/// Registers a request as waiting for a plan. Dropping the last waiter removes the plan.
+struct SharedPlanWaiter<'t> {
+    registry: &'t SharedPlans,
+    key: String,
     plan: Arc<SharedPlan>,
 }
 
-impl<'t> WaitingCall<'t> {
-    fn new(all: &'t SharedPlans, text: String) -> Self {
-        let mut plans = all.0.lock();
-        let (calls, plan) = plans.entry(text.clone()).or_default();
-        *calls += 1;
+impl<'t> SharedPlanWaiter<'t> {
+    fn new(registry: &'t SharedPlans, key: String) -> Self {
+        let mut plans = registry.0.lock();
+        let (waiters, plan) = plans.entry(key.clone()).or_default();
+        *waiters += 1;
         let plan = plan.clone();
-        Self { all, text, plan }
+        Self { registry, key, plan }
     }
 }
 
-impl Drop for WaitingCall<'_> {
+impl Drop for SharedPlanWaiter<'_> {
     fn drop(&mut self) {
-        let mut plans = self.all.0.lock();
-        if let Some((calls, _)) = plans.get_mut(&self.text) {
-            *calls -= 1;
-            if *calls == 0 {
-                plans.remove(&self.text);
+        let mut plans = self.registry.0.lock();
+        if let Some((waiters, _)) = plans.get_mut(&self.key) {
+            *waiters -= 1;
+            if *waiters == 0 {
+                plans.remove(&self.key);
             }
         }
     }
@@ -97,93 +101,104 @@ mod tests {
     use tokio::sync::Semaphore;
     use tokio::task::{JoinHandle, yield_now};
 
-    /// Calls that ask the same.
+    /// Issues requests for the same plan.
     #[derive(Clone)]
-    struct Calls {
+    struct SharedPlanFixture {
         shared_plans: Arc<SharedPlans>,
-        asked: Arc<AtomicUsize>,
-        answers: Arc<Semaphore>,
+        executions: Arc<AtomicUsize>,
+        completions: Arc<Semaphore>,
     }
 
-    impl Calls {
+    impl SharedPlanFixture {
         fn new() -> Self {
             Self {
                 shared_plans: Arc::default(),
-                asked: Arc::default(),
-                answers: Arc::new(Semaphore::new(0)),
+                executions: Arc::default(),
+                completions: Arc::new(Semaphore::new(0)),
             }
         }
 
-        fn call(&self) -> JoinHandle<Arc<Answered>> {
-            let calls = self.clone();
+        fn spawn_request(&self) -> JoinHandle<Arc<SharedPlanResult>> {
+            let fixture = self.clone();
             tokio::spawn(async move {
-                let ask = async {
-                    calls.asked.fetch_add(1, Ordering::Relaxed);
-                    calls.answers.acquire().await.unwrap().forget();
-                    Ok(Answered::default())
+                let execute = async {
+                    fixture.executions.fetch_add(1, Ordering::Relaxed);
+                    fixture.completions.acquire().await.unwrap().forget();
+                    Ok(SharedPlanResult::default())
                 };
-                calls.shared_plans.ask("plan".to_owned(), ask).await.unwrap()
+                fixture
+                    .shared_plans
+                    .get_or_execute("plan".to_owned(), execute)
+                    .await
+                    .unwrap()
             })
         }
 
-        /// Waits until so many calls are there.
-        async fn are(&self, wanted: usize) {
-            while self.shared_plans.0.lock().get("plan").map_or(0, |(calls, _)| *calls) != wanted {
+        /// Waits until exactly `expected` requests are registered.
+        async fn wait_for_waiters(&self, expected: usize) {
+            while self
+                .shared_plans
+                .0
+                .lock()
+                .get("plan")
+                .map_or(0, |(waiters, _)| *waiters)
+                != expected
+            {
                 yield_now().await;
             }
         }
 
-        async fn have_asked(&self) {
-            while self.asked.load(Ordering::Relaxed) == 0 {
+        async fn wait_for_execution(&self) {
+            while self.executions.load(Ordering::Relaxed) == 0 {
                 yield_now().await;
             }
         }
     }
 
     #[tokio::test]
-    async fn calls_that_wait_get_one_answer_and_no_earlier_one() {
-        let calls = Calls::new();
-        let first = calls.call();
-        calls.have_asked().await;
-        let others: Vec<_> = (0..7).map(|_| calls.call()).collect();
-        calls.are(8).await;
-        calls.answers.add_permits(8);
+    async fn waiting_requests_share_one_new_execution() {
+        let fixture = SharedPlanFixture::new();
+        let first = fixture.spawn_request();
+        fixture.wait_for_execution().await;
+        let others: Vec<_> = (0..7).map(|_| fixture.spawn_request()).collect();
+        fixture.wait_for_waiters(8).await;
+        fixture.completions.add_permits(8);
         first.await.unwrap();
         for other in others {
             other.await.unwrap();
         }
-        assert_eq!(calls.asked.load(Ordering::Relaxed), 2);
-        assert!(calls.shared_plans.0.lock().is_empty());
+        assert_eq!(fixture.executions.load(Ordering::Relaxed), 2);
+        assert!(fixture.shared_plans.0.lock().is_empty());
     }
 
     #[tokio::test]
-    async fn a_call_that_leaves_takes_nothing_from_those_that_wait() {
-        let calls = Calls::new();
-        let first = calls.call();
-        calls.have_asked().await;
-        let (second, third) = (calls.call(), calls.call());
-        calls.are(3).await;
+    async fn canceled_waiter_does_not_affect_other_waiters() {
+        let fixture = SharedPlanFixture::new();
+        let first = fixture.spawn_request();
+        fixture.wait_for_execution().await;
+        let (second, third) = (fixture.spawn_request(), fixture.spawn_request());
+        fixture.wait_for_waiters(3).await;
         second.abort();
-        calls.are(2).await;
-        let fourth = calls.call();
-        calls.are(3).await;
-        calls.answers.add_permits(8);
+        fixture.wait_for_waiters(2).await;
+        let fourth = fixture.spawn_request();
+        fixture.wait_for_waiters(3).await;
+        fixture.completions.add_permits(8);
         first.await.unwrap();
         assert!(Arc::ptr_eq(&third.await.unwrap(), &fourth.await.unwrap()));
-        assert_eq!(calls.asked.load(Ordering::Relaxed), 2);
-        assert!(calls.shared_plans.0.lock().is_empty());
+        assert_eq!(fixture.executions.load(Ordering::Relaxed), 2);
+        assert!(fixture.shared_plans.0.lock().is_empty());
     }
 
     #[tokio::test]
-    async fn calls_ask_for_themselves_when_the_one_at_work_leaves() {
-        let calls = Calls::new();
-        let first = calls.call();
-        calls.have_asked().await;
-        let second = calls.call();
-        calls.are(2).await;
+    async fn waiter_executes_the_plan_if_the_executor_is_canceled() {
+        let fixture = SharedPlanFixture::new();
+        let first = fixture.spawn_request();
+        fixture.wait_for_execution().await;
+        let second = fixture.spawn_request();
+        fixture.wait_for_waiters(2).await;
         first.abort();
-        calls.answers.add_permits(1);
+        fixture.completions.add_permits(1);
         second.await.unwrap();
-        assert!(calls.shared_plans.0.lock().is_empty());
+        assert!(fixture.shared_plans.0.lock().is_empty());
     }
 }

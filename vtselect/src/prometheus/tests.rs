@@ -1,5 +1,5 @@
-//! Calls of the API as Grafana, Jaeger and vmalert make them, over spans in memory.
-mod brought;
+//! Tests of the API with the requests that Grafana, Jaeger and vmalert send, over spans in memory.
+mod compatibility;
 mod folding;
 mod requests;
 
@@ -9,12 +9,12 @@ use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use common::config::Period;
-use common::contract::{AnswerStream, BatchWrite, QueryContext, QueryError, SpanSink as _, SpanSource};
+use common::contract::{BatchWrite, QueryContext, QueryError, QueryResultStream, SpanSink as _, SpanSource};
 use common::ids::{RequestId, SpanId, TenantId, TraceId};
 use common::memory::MemoryStore;
-use common::otlp::encode::{by_origin, protobuf};
-use common::query::Plan;
-use common::schedule::WorkPool;
+use common::otlp::encode::{group_by_origin, protobuf};
+use common::query::QueryPlan;
+use common::schedule::QueryThreadPool;
 use common::span::{Resource, Span, SpanKind, StatusCode};
 use common::time::UnixNanos;
 use common::value::Attribute;
@@ -26,8 +26,8 @@ use std::time::Duration;
 use tower::ServiceExt as _;
 use url::form_urlencoded::Serializer;
 
-const MILLI: u64 = 1_000_000;
-/// A full hour, in seconds.
+const MILLI_NANOS: u64 = 1_000_000;
+/// A Unix time in seconds, on the hour.
 const START: u64 = 1_755_849_600;
 const END: u64 = START + 3_600;
 
@@ -39,7 +39,7 @@ fn span(trace: u8, (number, parent): (u8, u8), service: &str, name: &str, kind: 
         ],
         ..Resource::default()
     };
-    let start = (START + u64::from(trace) * 60) * 1_000 * MILLI + u64::from(number) * MILLI;
+    let start = (START + u64::from(trace) * 60) * 1_000 * MILLI_NANOS + u64::from(number) * MILLI_NANOS;
     Span {
         trace_id: TraceId([trace + 1; 16]),
         span_id: SpanId([number; 8]),
@@ -47,15 +47,16 @@ fn span(trace: u8, (number, parent): (u8, u8), service: &str, name: &str, kind: 
         name: name.into(),
         kind,
         start: UnixNanos(start),
-        end: UnixNanos(start + millis * MILLI),
+        end: UnixNanos(start + millis * MILLI_NANOS),
         resource: resource.into(),
         ..Span::default()
     }
 }
 
-/// Each minute the shop asks its cart, which takes a millisecond longer each time and fails every sixth time.
+/// Once a minute, the shop calls its cart. Each call takes a millisecond longer than the previous one, and every sixth
+/// call fails.
 fn spans() -> Vec<Span> {
-    let of_minute = |minute: u8| {
+    let trace_for_minute = |minute: u8| {
         let time = u64::from(minute) + 1;
         let status_code = match minute % 6 {
             0 => StatusCode::ERROR,
@@ -77,49 +78,49 @@ fn spans() -> Vec<Span> {
             database,
         ]
     };
-    (0..60).flat_map(of_minute).collect()
+    (0..60).flat_map(trace_for_minute).collect()
 }
 
 async fn store() -> MemoryStore {
-    store_of(&spans()).await
+    store_with(&spans()).await
 }
 
-async fn store_of(spans: &[Span]) -> MemoryStore {
+async fn store_with(spans: &[Span]) -> MemoryStore {
     let store = MemoryStore::new();
     let batch = BatchWrite {
         tenant: TenantId::default(),
         request_id: RequestId(1),
-        otlp: protobuf(by_origin(spans)).into(),
+        otlp: protobuf(group_by_origin(spans)).into(),
     };
     store.write(batch).await.unwrap();
     store
 }
 
 fn router_over(config: &SelectConfig, source: impl SpanSource) -> Router {
-    let pool = Arc::new(WorkPool::new("test", 1).unwrap());
+    let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
     http_router(config, Arc::new(source), pool, None)
 }
 
 async fn router() -> Router {
-    router_of(&spans()).await
+    router_with(&spans()).await
 }
 
-async fn router_of(spans: &[Span]) -> Router {
-    router_over(&SelectConfig::default(), store_of(spans).await)
+async fn router_with(spans: &[Span]) -> Router {
+    router_over(&SelectConfig::default(), store_with(spans).await)
 }
 
-/// Answers after some milliseconds.
-struct Slow(MemoryStore);
+/// A span source that responds after a few milliseconds.
+struct SlowSpanSource(MemoryStore);
 
 #[async_trait]
-impl SpanSource for Slow {
-    async fn query(&self, plan: Plan, context: QueryContext) -> Result<AnswerStream, QueryError> {
+impl SpanSource for SlowSpanSource {
+    async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         tokio::time::sleep(Duration::from_millis(5)).await;
         self.0.query(plan, context).await
     }
 }
 
-async fn ask(router: &Router, path: &str, params: &[(&str, &str)], post: bool) -> (u16, Value) {
+async fn send_request(router: &Router, path: &str, params: &[(&str, &str)], post: bool) -> (u16, Value) {
     let query = Serializer::new(String::new()).extend_pairs(params).finish();
     let path = format!("/select/prometheus/api/v1/{path}");
     let request = match post {
@@ -135,39 +136,42 @@ async fn ask(router: &Router, path: &str, params: &[(&str, &str)], post: bool) -
     (status, serde_json::from_slice(&body).unwrap_or(Value::String(text)))
 }
 
-async fn data(router: &Router, path: &str, params: &[(&str, &str)]) -> Value {
-    let (status, answer) = ask(router, path, params, false).await;
+async fn fetch_data(router: &Router, path: &str, params: &[(&str, &str)]) -> Value {
+    let (status, response) = send_request(router, path, params, false).await;
     assert_eq!(
-        (status, &answer["status"]),
+        (status, &response["status"]),
         (200, &json!("success")),
-        "{params:?}: {answer}"
+        "{params:?}: {response}"
     );
     let posted = match path.starts_with("label/") || path == "metadata" {
-        true => answer.clone(),
-        false => ask(router, path, params, true).await.1,
+        true => response.clone(),
+        false => send_request(router, path, params, true).await.1,
     };
-    assert_eq!(posted, answer, "the same in a form");
-    answer["data"].clone()
+    assert_eq!(posted, response, "the same in a form");
+    response["data"].clone()
 }
 
-/// Series at the end of the hour, each with its labels and its number.
-async fn at_end(router: &Router, query: &str) -> Vec<(Value, f64)> {
-    let data = data(router, "query", &[("query", query), ("time", &END.to_string())]).await;
+/// Runs an instant query at the end of the hour, and returns the labels and value of each series.
+async fn query_at_end(router: &Router, query: &str) -> Vec<(Value, f64)> {
+    let data = fetch_data(router, "query", &[("query", query), ("time", &END.to_string())]).await;
     assert_eq!(data["resultType"], "vector", "{data}");
     let series = data["result"].as_array().unwrap().iter();
     let value = |series: &Value| series["value"][1].as_str().unwrap().parse().unwrap();
     series.map(|series| (series["metric"].clone(), value(series))).collect()
 }
 
-async fn check(router: &Router, query: &str, expected: &[(Value, f64)]) {
-    let mut found = at_end(router, query).await;
+async fn assert_series(router: &Router, query: &str, expected: &[(Value, f64)]) {
+    let mut found = query_at_end(router, query).await;
     found.sort_by_key(|(labels, _)| labels.to_string());
     let mut expected = expected.to_vec();
     expected.sort_by_key(|(labels, _)| labels.to_string());
     assert_eq!(found.len(), expected.len(), "{query}: {found:?}");
-    for ((labels, value), (wanted, number)) in found.iter().zip(&expected) {
-        assert_eq!(labels, wanted, "{query}");
-        assert!((value - number).abs() < 1e-9, "{query}: {value} is not {number}");
+    for ((labels, value), (expected_labels, expected_value)) in found.iter().zip(&expected) {
+        assert_eq!(labels, expected_labels, "{query}");
+        assert!(
+            (value - expected_value).abs() < 1e-9,
+            "{query}: {value} is not {expected_value}"
+        );
     }
 }
 
@@ -176,11 +180,11 @@ fn edge(client: &str, server: &str) -> Value {
 }
 
 #[tokio::test]
-async fn the_service_graph_tab_of_grafana() {
+async fn grafana_service_graph_queries() {
     let router = router().await;
     let per_second = |number: f64| number / 3_600.0;
     let edges = [("user", "shop"), ("shop", "cart"), ("cart", "redis")];
-    let of = |numbers: [f64; 3]| {
+    let edge_rates = |numbers: [f64; 3]| {
         edges
             .iter()
             .zip(numbers)
@@ -189,16 +193,16 @@ async fn the_service_graph_tab_of_grafana() {
     };
     let m = "traces_service_graph_request_";
     let rate = |metric: &str| format!("sum by (client, server) (rate({m}{metric}{{}}[3600s]))");
-    check(&router, &rate("total"), &of([60.0; 3])).await;
+    assert_series(&router, &rate("total"), &edge_rates([60.0; 3])).await;
     let seconds = 60.0 * 61.0 / 2.0 / 1_000.0;
-    check(&router, &rate("server_seconds_sum"), &of([6.0, seconds, 0.06])).await;
-    check(
+    assert_series(&router, &rate("server_seconds_sum"), &edge_rates([6.0, seconds, 0.06])).await;
+    assert_series(
         &router,
         &rate("failed_total"),
         &[(edge("shop", "cart"), per_second(10.0))],
     )
     .await;
-    assert_eq!(at_end(&router, &rate("server_seconds_bucket")).await.len(), 3);
+    assert_eq!(query_at_end(&router, &rate("server_seconds_bucket")).await.len(), 3);
     for metric in ["server_seconds_sum", "total", "server_seconds_bucket"] {
         let query = format!("group by (client, connection_type, server) ({m}{metric}{{}})");
         let typed = |(a, b), kind| (json!({"client": a, "server": b, "connection_type": kind}), 1.0);
@@ -207,26 +211,26 @@ async fn the_service_graph_tab_of_grafana() {
             typed(edges[1], ""),
             typed(edges[2], "database"),
         ];
-        check(&router, &query, &expected).await;
+        assert_series(&router, &query, &expected).await;
     }
     let filtered = format!(
         r#"sum by (client, server) (rate({m}total{{client="shop",}}[1h])) OR sum by (client, server) (rate({m}total{{server="redis"}}[1h]))"#
     );
-    let expected = of([60.0; 3]);
-    check(&router, &filtered, &expected[1..]).await;
-    // A native histogram would change all other queries.
+    let expected = edge_rates([60.0; 3]);
+    assert_series(&router, &filtered, &expected[1..]).await;
+    // If Grafana found a native histogram, it would change all its other queries.
     let probe = [
         ("match[]", "traces_service_graph_request_server_seconds"),
         ("limit", "1"),
     ];
-    assert_eq!(data(&router, "series", &probe).await, json!([]));
+    assert_eq!(fetch_data(&router, "series", &probe).await, json!([]));
 }
 
 #[tokio::test]
-async fn the_table_of_operations() {
+async fn grafana_operations_table_queries() {
     let router = router().await;
     let rate = 60.0 / 3_600.0;
-    check(
+    assert_series(
         &router,
         r#"topk(5, sum(rate(traces_spanmetrics_calls_total{span_kind="SPAN_KIND_SERVER"}[3600s])) by (span_name))"#,
         &[
@@ -235,27 +239,27 @@ async fn the_table_of_operations() {
         ],
     )
     .await;
-    check(
+    assert_series(
         &router,
         r#"topk(5, sum(rate(traces_spanmetrics_calls_total{status_code="STATUS_CODE_ERROR",span_name=~"GET /a\\.b|Cart\\.Get"}[3600s])) by (span_name))"#,
         &[(json!({"span_name": "Cart.Get"}), rate / 6.0)],
     )
     .await;
-    // One of the durations, not what buckets would leave of them.
-    check(
+    // The quantile is an actual duration, not an interpolation between buckets.
+    assert_series(
         &router,
         r#"histogram_quantile(.9, sum(rate(traces_spanmetrics_latency_bucket{span_name=~"Cart\\.Get"}[3600s])) by (le))"#,
         &[(json!({}), 0.055)],
     )
     .await;
-    for (share, expected) in [("95", "+Inf"), ("-0.1", "-Inf"), ("NaN", "NaN")] {
-        let query = format!("histogram_quantile({share}, sum(rate(traces_spanmetrics_latency_bucket[1h])) by (le))");
-        let found = data(&router, "query", &[("query", &query), ("time", &END.to_string())]).await;
-        assert_eq!(found["result"][0]["value"][1], expected, "{share}");
+    for (phi, expected) in [("95", "+Inf"), ("-0.1", "-Inf"), ("NaN", "NaN")] {
+        let query = format!("histogram_quantile({phi}, sum(rate(traces_spanmetrics_latency_bucket[1h])) by (le))");
+        let found = fetch_data(&router, "query", &[("query", &query), ("time", &END.to_string())]).await;
+        assert_eq!(found["result"][0]["value"][1], expected, "{phi}");
     }
     let buckets = r#"sum(increase(traces_spanmetrics_latency_bucket{span_name="Cart.Get",le=~"0.008|0.032|\\+Inf"}[1h])) by (le)"#;
     let bucket = |le: &str, count| (json!({"le": le}), count);
-    check(
+    assert_series(
         &router,
         buckets,
         &[bucket("0.008", 8.0), bucket("0.032", 32.0), bucket("+Inf", 60.0)],
@@ -264,41 +268,41 @@ async fn the_table_of_operations() {
 }
 
 #[tokio::test]
-async fn a_histogram_has_its_buckets_without_a_hit_too() {
+async fn histograms_include_empty_buckets() {
     let test = |trace| span(trace, (1, 0), "test-service", "test", SpanKind::CLIENT, 1_000);
     let instant = span(20, (1, 0), "instant", "test", SpanKind::SERVER, 0);
     let spans: Vec<Span> = (0..10).map(test).chain([instant]).collect();
-    let router = router_of(&spans).await;
+    let router = router_with(&spans).await;
     let latency = "traces_spanmetrics_latency";
     let buckets = format!(r#"sum by (le) (increase({latency}_bucket{{service="test-service"}}[1h]))"#);
-    let found = at_end(&router, &buckets).await;
+    let found = query_at_end(&router, &buckets).await;
     assert_eq!(found.len(), 15, "{found:?}");
     for (labels, count) in found {
         let is_hit = ["1.024", "2.048", "4.096", "8.192", "16.384", "+Inf"].contains(&labels["le"].as_str().unwrap());
         assert_eq!(count, if is_hit { 10.0 } else { 0.0 }, "{labels}");
     }
-    // What an alert asks is true where all spans are slow.
+    // The alert condition must also hold if all spans are slow.
     let share = format!(
         r#"sum(rate({latency}_bucket{{le="0.512",service="test-service"}}[1h]))
             / sum(rate({latency}_count{{service="test-service"}}[1h])) < 0.95"#
     );
-    check(&router, &share, &[(json!({}), 0.0)]).await;
+    assert_series(&router, &share, &[(json!({}), 0.0)]).await;
     let sums = [("instant", 0.0), ("test-service", 10.0)].map(|(service, sum)| (json!({"service": service}), sum));
-    check(
+    assert_series(
         &router,
         &format!("sum by (service) (increase({latency}_sum[1h]))"),
         &sums,
     )
     .await;
     for metric in ["latency_bucket", "latency_sum", "calls_total"] {
-        // Nobody sent a span by then.
+        // There were no spans at that time.
         let before = format!("sum(increase(traces_spanmetrics_{metric}[1h] offset 1d))");
-        check(&router, &before, &[]).await;
+        assert_series(&router, &before, &[]).await;
     }
 }
 
 #[tokio::test]
-async fn the_monitor_tab_of_jaeger() {
+async fn jaeger_monitor_tab_queries() {
     let router = router().await;
     let range = |query: &'static str| {
         let end = END.to_string();
@@ -306,7 +310,7 @@ async fn the_monitor_tab_of_jaeger() {
         let router = router.clone();
         async move {
             let params = [("query", query), ("start", &start), ("end", &end), ("step", "300")];
-            data(&router, "query_range", &params).await["result"].clone()
+            fetch_data(&router, "query_range", &params).await["result"].clone()
         }
     };
     let values = |rate: &str| json!([[END - 600, rate], [END - 300, rate], [END, rate]]);
@@ -331,9 +335,9 @@ async fn the_monitor_tab_of_jaeger() {
     assert_eq!(latency[0]["values"][2], json!([END, "60"]));
 }
 
-/// Jaeger's `normalize_calls`, `normalize_duration` and `latency_unit` decide on the names.
+/// Jaeger's settings `normalize_calls`, `normalize_duration` and `latency_unit` determine the metric names.
 #[tokio::test]
-async fn the_monitor_tab_finds_its_metrics_whatever_its_settings() {
+async fn jaeger_monitor_tab_works_with_all_naming_settings() {
     let router = router().await;
     for (calls, latency, slowest) in [
         ("calls", "duration", 60.0),
@@ -343,66 +347,66 @@ async fn the_monitor_tab_finds_its_metrics_whatever_its_settings() {
         let rate = format!(
             "sum(rate(traces_span_metrics_{calls}{{service_name =~ \"c.rt\", span_kind =~ \"SPAN_KIND_SERVER\", }}[10m])) by (service_name)"
         );
-        check(&router, &rate, &[(json!({"service_name": "cart"}), 1.0 / 60.0)]).await;
+        assert_series(&router, &rate, &[(json!({"service_name": "cart"}), 1.0 / 60.0)]).await;
         let quantile = format!(
             "histogram_quantile(1, sum(rate(traces_span_metrics_{latency}_bucket{{service_name =~ \"cart\", span_kind =~ \"SPAN_KIND_SERVER\", }}[10m])) by (service_name,le))"
         );
-        check(&router, &quantile, &[(json!({"service_name": "cart"}), slowest)]).await;
+        assert_series(&router, &quantile, &[(json!({"service_name": "cart"}), slowest)]).await;
         let unknown =
             format!("sum(rate(traces_span_metrics_{calls}{{service_name =~ \"x\", }}[10m])) by (service_name)");
-        check(&router, &unknown, &[]).await;
+        assert_series(&router, &unknown, &[]).await;
     }
 }
 
 #[tokio::test]
-async fn rules_compare_and_any_attribute_is_a_label() {
+async fn alert_rules_and_attribute_labels() {
     let router = router().await;
     let failing = r#"sum by (service) (rate(traces_spanmetrics_calls_total{status_code="STATUS_CODE_ERROR"}[1h]))
         / sum by (service) (rate(traces_spanmetrics_calls_total{span_kind="SPAN_KIND_SERVER"}[1h])) > 0.1"#;
-    check(&router, failing, &[(json!({"service": "cart"}), 1.0 / 6.0)]).await;
-    check(
+    assert_series(&router, failing, &[(json!({"service": "cart"}), 1.0 / 6.0)]).await;
+    assert_series(
         &router,
         "sum by (http_route, k8s_pod_name) (increase(traces_spanmetrics_calls_total{http_route!=\"\"}[1h]))",
         &[(json!({"http_route": "/cart/{id}", "k8s_pod_name": "a-1"}), 60.0)],
     )
     .await;
-    check(
+    assert_series(
         &router,
         "sum by (server, server_http_route) (increase(traces_service_graph_request_total{client=\"shop\"}[30m]))",
         &[(json!({"server": "cart", "server_http_route": "/cart/{id}"}), 30.0)],
     )
     .await;
-    // Other functions than sums need the attribute beside the labels that tell series apart.
+    // Aggregations other than `sum` need the attribute in addition to the built-in labels.
     let by_route =
-        |how: &str| format!("{how} by (http_route) (increase(traces_spanmetrics_calls_total{{service=\"cart\"}}[1h]))");
+        |op: &str| format!("{op} by (http_route) (increase(traces_spanmetrics_calls_total{{service=\"cart\"}}[1h]))");
     let routes = |route, none| [(json!({"http_route": "/cart/{id}"}), route), (json!({}), none)];
-    check(&router, &by_route("avg"), &routes(30.0, 60.0)).await;
-    check(&router, &by_route("count"), &routes(2.0, 1.0)).await;
+    assert_series(&router, &by_route("avg"), &routes(30.0, 60.0)).await;
+    assert_series(&router, &by_route("count"), &routes(2.0, 1.0)).await;
     let with_condition = by_route("sum").replace("[1h])", "[1h]) > 10");
-    check(&router, &with_condition, &routes(50.0, 60.0)).await;
-    check(&router, "sum(traces_target_info)", &[(json!({}), 2.0)]).await;
-    check(
+    assert_series(&router, &with_condition, &routes(50.0, 60.0)).await;
+    assert_series(&router, "sum(traces_target_info)", &[(json!({}), 2.0)]).await;
+    assert_series(
         &router,
         "sum by (k8s_pod_name) (traces_target_info)",
         &[(json!({"k8s_pod_name": "a-1"}), 2.0)],
     )
     .await;
     let info = json!({"__name__": "traces_target_info", "job": "cart", "k8s_pod_name": "a-1"});
-    check(&router, "traces_target_info{job=\"cart\"}", &[(info, 1.0)]).await;
+    assert_series(&router, "traces_target_info{job=\"cart\"}", &[(info, 1.0)]).await;
     let either = r#"{__name__="traces_spanmetrics_calls_total",span_name="HGET" or __name__="traces_service_graph_request_total",client="user"}"#;
-    check(
+    assert_series(
         &router,
         &format!("count by (client, span_name) ({either})"),
         &[(json!({"span_name": "HGET"}), 1.0), (json!({"client": "user"}), 1.0)],
     )
     .await;
-    let health = data(&router, "query", &[("query", "1+1"), ("time", "4")]).await;
+    let health = fetch_data(&router, "query", &[("query", "1+1"), ("time", "4")]).await;
     assert_eq!(health, json!({"resultType": "scalar", "result": [4, "2"]}));
 }
 
 #[tokio::test]
-async fn resources_are_told_with_all_their_attributes() {
-    let of = |trace, attributes: &[(&str, &str)]| Span {
+async fn target_info_includes_all_resource_attributes() {
+    let span_with_resource = |trace, attributes: &[(&str, &str)]| Span {
         resource: Resource {
             attributes: attributes
                 .iter()
@@ -414,7 +418,7 @@ async fn resources_are_told_with_all_their_attributes() {
         ..span(trace, (1, 0), "", "test", SpanKind::SERVER, 1)
     };
     let spans = [
-        of(
+        span_with_resource(
             0,
             &[
                 ("service.name", "test-service"),
@@ -425,28 +429,28 @@ async fn resources_are_told_with_all_their_attributes() {
                 ("9x", "digit"),
             ],
         ),
-        // Nothing beyond a name, and nothing but something else.
-        of(1, &[("service.name", "bare")]),
-        of(2, &[("os.type", "linux")]),
+        // These get no series: one has only a service name, and the other has no identifying attribute.
+        span_with_resource(1, &[("service.name", "bare")]),
+        span_with_resource(2, &[("os.type", "linux")]),
     ];
-    let router = router_of(&spans).await;
-    let told = json!({
+    let router = router_with(&spans).await;
+    let expected = json!({
         "__name__": "traces_target_info",
         "job": "test-service",
         "__job": "dummy-job",
         "instance": "instance",
         "__instance": "dummy-instance",
     });
-    check(&router, "traces_target_info", &[(told, 1.0)]).await;
-    check(&router, "count(traces_target_info)", &[(json!({}), 1.0)]).await;
+    assert_series(&router, "traces_target_info", &[(expected, 1.0)]).await;
+    assert_series(&router, "count(traces_target_info)", &[(json!({}), 1.0)]).await;
     let (start, end) = (START.to_string(), END.to_string());
     let params = [("match[]", "traces_target_info"), ("start", &start), ("end", &end)];
     assert_eq!(
-        data(&router, "label/job/values", &params).await,
+        fetch_data(&router, "label/job/values", &params).await,
         json!(["test-service"])
     );
     assert_eq!(
-        data(&router, "labels", &params).await,
+        fetch_data(&router, "labels", &params).await,
         json!(["__instance", "__job", "__name__", "instance", "job", "os_type"])
     );
 }

@@ -1,107 +1,108 @@
-//! Metrics of what spans use: bytes on the disks, their price, and the CPU time of queries. Their selections are prepared as those of
-//! spans, and then ask storage for usage in place of an aggregate.
+//! Usage metrics: the disk bytes of spans, their cost, and the CPU time of queries. Their selections are first planned
+//! like those of span metrics, and the aggregation is then replaced by a usage query.
 
-use super::error::ApiError;
-use super::metric::{Family, Metric, Number, metric};
-use super::selection::{Prepared, Scale};
-use super::series::Series;
-use crate::query::windows::Windows;
+use super::error::PromApiError;
+use super::metric::{MetricValueKind, SpanMetricDef, SpanMetricFamily, metric};
+use super::selection::{PlannedSelection, SelectionWindowFunction};
+use super::series::PromqlSeries;
+use crate::query::windows::SlidingWindows;
 use crate::query::{GigabytePrice, PRICE_FLAG};
-use common::query::Shape;
-use common::query::usage::{SpanUsage, UsageQuery, Used};
+use common::query::QueryShape;
+use common::query::usage::{SpanUsageQuery, UsageQuery, UsageTotals};
 use common::time::UnixNanos;
 
-const COST: &str = "traces_usage_monthly_cost";
+const COST_METRIC: &str = "traces_usage_monthly_cost";
 
-const fn of_bytes(name: &'static str, of: Family, help: &'static str) -> Metric {
-    metric(name, of, Number::Count, help)
+const fn bytes_metric(name: &'static str, family: SpanMetricFamily, help: &'static str) -> SpanMetricDef {
+    metric(name, family, MetricValueKind::Count, help)
 }
 
-/// A selector has to name them in full: they need every storage node, which a pattern that happens to match them should not.
-pub(super) const USAGE_METRICS: &[Metric] = &[
-    of_bytes(
+/// A selector must spell out these names. They need every storage node, and a pattern that happens to match them should
+/// not have that requirement.
+pub(super) const USAGE_METRICS: &[SpanMetricDef] = &[
+    bytes_metric(
         "traces_usage_stored_bytes",
-        Family::Usage,
+        SpanMetricFamily::Usage,
         "disk bytes of all stored spans that started before this time",
     ),
-    of_bytes(
+    bytes_metric(
         "traces_usage_key_stored_bytes",
-        Family::UsageByKey,
+        SpanMetricFamily::UsageByKey,
         "disk bytes of stored spans, by attribute key",
     ),
-    of_bytes(COST, Family::Usage, "monthly cost of the stored bytes"),
-    of_bytes(
+    bytes_metric(COST_METRIC, SpanMetricFamily::Usage, "monthly cost of the stored bytes"),
+    bytes_metric(
         "traces_usage_bytes_total",
-        Family::Usage,
+        SpanMetricFamily::Usage,
         "disk bytes of stored spans, by span start time",
     ),
-    of_bytes(
+    bytes_metric(
         "traces_usage_key_bytes_total",
-        Family::UsageByKey,
+        SpanMetricFamily::UsageByKey,
         "disk bytes of stored spans, by attribute key",
     ),
     metric(
         "traces_usage_query_cpu_seconds_total",
-        Family::Usage,
-        Number::Total { parts: 1e9 },
+        SpanMetricFamily::Usage,
+        MetricValueKind::Total { scale: 1e9 },
         "CPU time of queries, by the values that they filter on",
     ),
 ];
 
-impl Metric {
-    pub(super) fn is_of_usage(&self) -> bool {
-        matches!(self.of, Family::Usage | Family::UsageByKey)
+impl SpanMetricDef {
+    pub(super) fn is_usage(&self) -> bool {
+        matches!(self.family, SpanMetricFamily::Usage | SpanMetricFamily::UsageByKey)
     }
 
-    /// Whether it says what is stored up to a time, and not what came in a window.
-    pub(super) fn is_stock(&self) -> bool {
-        self.is_of_usage() && !self.name.ends_with("_total")
+    /// True if the metric is the amount stored up to a point in time, as opposed to the amount added in a window.
+    pub(super) fn is_usage_gauge(&self) -> bool {
+        self.is_usage() && !self.name.ends_with("_total")
     }
 }
 
-impl Prepared {
-    /// The same with a plan of usage, if that is what its metric is of.
+impl PlannedSelection {
+    /// Converts the plan to a usage query if the metric is a usage metric.
     ///
     /// # Errors
-    /// For a rate of what is no counter.
-    pub(super) fn for_usage(mut self) -> Result<Self, ApiError> {
+    /// Fails if a range function such as `rate()` is applied to a gauge.
+    pub(super) fn for_usage(mut self) -> Result<Self, PromApiError> {
         let metric = self.selection.metric;
-        let (true, Shape::Aggregate(query)) = (metric.is_of_usage(), &self.plan.shape) else {
+        let (true, QueryShape::Aggregate(query)) = (metric.is_usage(), &self.plan.shape) else {
             return Ok(self);
         };
         let windows = &mut self.selection.windows;
-        if metric.is_stock() {
-            if self.selection.scale != Scale::Latest {
-                let why = format!(
+        if metric.is_usage_gauge() {
+            if self.selection.window_function != SelectionWindowFunction::Instant {
+                let message = format!(
                     "{} is a gauge: apply rate() to traces_usage_bytes_total instead",
                     metric.name
                 );
-                return Err(ApiError::bad_request(why));
+                return Err(PromApiError::bad_request(message));
             }
             windows.width = windows.range().end.0.saturating_add(1);
         }
-        let of_labels = query.by.iter().take(query.by.len() - self.part_keys);
-        let usage = SpanUsage {
-            by_part: metric.of == Family::UsageByKey,
-            by: of_labels.map(|key| key.column.clone()).collect(),
-            bounds: bounds(windows),
+        let label_keys = query.by.iter().take(query.by.len() - self.time_key_count);
+        let usage = SpanUsageQuery {
+            by_part: metric.family == SpanMetricFamily::UsageByKey,
+            by: label_keys.map(|key| key.column.clone()).collect(),
+            bounds: window_bounds(windows),
         };
         self.labels
             .iter_mut()
-            .for_each(|(_, _, first)| *first += usage.part_keys());
-        self.part_keys = usize::from(!usage.bounds.is_empty());
-        self.functions = match metric.number {
-            Number::Total { .. } => vec![Used::CPU],
-            _ => vec![Used::BYTES],
+            .for_each(|(_, _, first)| *first += usage.part_key_width());
+        self.time_key_count = usize::from(!usage.bounds.is_empty());
+        self.function_indexes = match metric.value_kind {
+            MetricValueKind::Total { .. } => vec![UsageTotals::CPU],
+            _ => vec![UsageTotals::BYTES],
         };
         self.plan.range = windows.range();
-        self.plan.shape = Shape::Usage(UsageQuery::Spans(usage));
+        self.plan.shape = QueryShape::Usage(UsageQuery::Spans(usage));
         Ok(self)
     }
 }
 
-/// Where windows begin and end; a single one is the plan's range.
-fn bounds(windows: &Windows) -> Vec<UnixNanos> {
+/// Returns the sorted starts and ends of all windows. It is empty for a single window, which the plan's range covers.
+fn window_bounds(windows: &SlidingWindows) -> Vec<UnixNanos> {
     let steps = (0..windows.count as u64).filter(|_| windows.count > 1);
     let ends = steps.map(|step| windows.first_end.0.saturating_add(step.saturating_mul(windows.step)));
     let mut bounds: Vec<u64> = ends.flat_map(|end| [end.saturating_sub(windows.width), end]).collect();
@@ -110,19 +111,20 @@ fn bounds(windows: &Windows) -> Vec<UnixNanos> {
     bounds.into_iter().map(UnixNanos).collect()
 }
 
-/// Makes money of the bytes of the metric that is about money.
+/// Converts bytes to cost if `metric` is the cost metric.
 ///
 /// # Errors
-/// Where there is no price.
-pub(super) fn priced(
-    metric: &Metric,
-    mut series: Vec<Series>,
+/// Fails if no price is configured.
+pub(super) fn apply_price(
+    metric: &SpanMetricDef,
+    mut series: Vec<PromqlSeries>,
     price: Option<GigabytePrice>,
-) -> Result<Vec<Series>, ApiError> {
-    if metric.name == COST {
-        let price = price.ok_or_else(|| ApiError::bad_request(format!("{COST} needs the flag --{PRICE_FLAG}")))?;
+) -> Result<Vec<PromqlSeries>, PromApiError> {
+    if metric.name == COST_METRIC {
+        let price =
+            price.ok_or_else(|| PromApiError::bad_request(format!("{COST_METRIC} needs the flag --{PRICE_FLAG}")))?;
         let values = series.iter_mut().flat_map(|series| series.values.iter_mut().flatten());
-        values.for_each(|bytes| *bytes = price.of(*bytes));
+        values.for_each(|bytes| *bytes = price.monthly_cost(*bytes));
     }
     Ok(series)
 }

@@ -1,126 +1,130 @@
-//! What sets a selection of spans apart from others: of each field, the values whose shares of both sets differ most.
+//! Compares a selection of spans with the remaining spans. For each field, it finds the values whose relative frequency
+//! differs most between the two sets.
 
 use super::{QueryRequest, QueryRunner};
 use common::contract::QueryError;
 use common::ids::TenantId;
-use common::query::{Answer, Column, CountedOf, DifferencesQuery, Filter, Groups, KeyValue, Plan, Shape};
+use common::query::{
+    AggregateGroups, Column, DifferenceCategory, DifferencesQuery, GroupKeyValue, QueryPlan, QueryResult, QueryShape,
+    SpanFilter,
+};
 use common::time::TimeRange;
 use common::value::AttrValue;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-/// Two sets of spans to compare. Spans that both filters hold for belong to the selection.
+/// Two sets of spans to compare. A span that matches both filters belongs to the selection.
 #[derive(Clone, PartialEq, Debug)]
-pub struct Compared {
+pub struct SpanSetComparison {
     pub tenant: TenantId,
     pub range: TimeRange,
-    pub selection: Filter,
-    pub rest: Filter,
-    /// How many values are given of each field
-    pub values: usize,
+    pub selection: SpanFilter,
+    pub rest: SpanFilter,
+    /// Maximum number of values to return per field.
+    pub max_values: usize,
 }
 
-/// How two sets differ.
+/// The result of comparing two sets of spans.
 #[derive(Clone, PartialEq, Debug, Default)]
-pub struct Differences {
-    /// How many spans there are
-    pub spans: Sides,
-    /// Those with the largest difference first
+pub struct SpanSetDifferences {
+    /// Number of spans in each set.
+    pub spans: SpanSetCounts,
+    /// Sorted by largest difference first.
     pub fields: Vec<FieldDifferences>,
-    /// Something could not be reached and is left out
+    /// True if some data could not be read and is omitted.
     pub partial: bool,
 }
 
-/// Spans of both sets.
+/// Span counts in the selection and in the rest.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Sides {
+pub struct SpanSetCounts {
     pub selection: u64,
     pub rest: u64,
 }
 
-/// The values of a field.
+/// The values of one field that differ most between the two sets.
 #[derive(Clone, PartialEq, Debug)]
 pub struct FieldDifferences {
     pub column: Column,
-    /// How many different ones both sets have together; `None` where there are too many to count them
+    /// Number of distinct values in both sets together, or `None` if there are too many to count.
     pub count: Option<usize>,
-    /// Those whose shares differ most
+    /// The values whose relative frequency differs most.
     pub values: Vec<ValueDifference>,
 }
 
-/// Spans with a value. Kinds and statuses are their numbers.
+/// The span counts of one value. Span kinds and statuses are given as numbers.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ValueDifference {
     pub value: AttrValue,
-    pub spans: Sides,
-    /// Its share of the selection minus its share of the rest
+    pub spans: SpanSetCounts,
+    /// The value's relative frequency in the selection minus its relative frequency in the rest.
     pub difference: f64,
 }
 
-impl Compared {
-    /// The question to storage.
-    pub fn plan(&self) -> Plan {
-        let all = match (&self.selection, &self.rest) {
-            (_, Filter::All) | (Filter::All, _) => Filter::All,
-            (selection, rest) => Filter::any(vec![selection.clone(), rest.clone()]),
+impl SpanSetComparison {
+    /// Returns the query plan for this comparison.
+    pub fn plan(&self) -> QueryPlan {
+        let union = match (&self.selection, &self.rest) {
+            (_, SpanFilter::All) | (SpanFilter::All, _) => SpanFilter::All,
+            (selection, rest) => SpanFilter::any(vec![selection.clone(), rest.clone()]),
         };
-        Plan {
+        QueryPlan {
             tenant: self.tenant,
             range: self.range,
-            filter: all,
-            shape: Shape::Differences(DifferencesQuery::new(self.selection.clone())),
+            filter: union,
+            shape: QueryShape::Differences(DifferencesQuery::new(self.selection.clone())),
         }
     }
 
-    /// What the groups of its answer mean.
-    pub fn read(&self, groups: &Groups) -> Differences {
-        let mut all = Sides::default();
-        let mut fields: BTreeMap<Column, Values<'_>> = BTreeMap::new();
-        for counted in DifferencesQuery::counted(groups) {
-            match counted.of {
-                CountedOf::All => all.add(counted.is_selected, counted.spans),
-                CountedOf::Value(column, value) => fields.entry(column).or_default().add(value, |sides| {
-                    sides.add(counted.is_selected, counted.spans);
+    /// Computes the differences from the groups that the plan returned.
+    pub fn interpret(&self, groups: &AggregateGroups) -> SpanSetDifferences {
+        let mut totals = SpanSetCounts::default();
+        let mut fields: BTreeMap<Column, FieldValueCounts<'_>> = BTreeMap::new();
+        for group in DifferencesQuery::decode_counts(groups) {
+            match group.category {
+                DifferenceCategory::All => totals.add(group.is_selected, group.spans),
+                DifferenceCategory::Value(column, value) => fields.entry(column).or_default().add(value, |counts| {
+                    counts.add(group.is_selected, group.spans);
                 }),
-                // None is asked for that could be another one.
-                CountedOf::TooMany(column) | CountedOf::Other(column) => {
-                    fields.entry(column).or_default().are_too_many = true;
+                // `Other` cannot occur with this plan.
+                DifferenceCategory::TooMany(column) | DifferenceCategory::Other(column) => {
+                    fields.entry(column).or_default().has_too_many_values = true;
                 }
             }
         }
         let mut fields: Vec<FieldDifferences> = fields
             .into_iter()
-            .map(|(column, values)| values.finish(column, all, self.values))
+            .map(|(column, values)| values.finish(column, totals, self.max_values))
             .collect();
-        fields.sort_by(|a, b| b.largest().total_cmp(&a.largest()));
-        Differences {
-            spans: all,
+        fields.sort_by(|a, b| b.largest_difference().total_cmp(&a.largest_difference()));
+        SpanSetDifferences {
+            spans: totals,
             fields,
             partial: false,
         }
     }
 }
 
-/// Has storage compare the two sets.
+/// Runs the comparison on storage.
 ///
 /// # Errors
-/// Those of the query.
-pub async fn differences(
+/// Fails if the query fails.
+pub async fn find_differences(
     runner: &QueryRunner,
-    compared: &Compared,
-    asked: QueryRequest,
-) -> Result<Differences, QueryError> {
-    let whole = runner.run(compared.plan(), asked).await?;
-    let Answer::Groups { groups, .. } = whole.answer else {
+    comparison: &SpanSetComparison,
+    request: QueryRequest,
+) -> Result<SpanSetDifferences, QueryError> {
+    let output = runner.run(comparison.plan(), request).await?;
+    let QueryResult::Groups { groups, .. } = output.result else {
         return Err(QueryError::unexpected());
     };
-    Ok(Differences {
-        partial: whole.partial.is_set(),
-        ..compared.read(&groups)
+    Ok(SpanSetDifferences {
+        partial: output.partial.is_set(),
+        ..comparison.interpret(&groups)
     })
 }
 
-impl Sides {
+impl SpanSetCounts {
     fn add(&mut self, is_selected: bool, spans: u64) {
         let side = if is_selected {
             &mut self.selection
@@ -130,30 +134,30 @@ impl Sides {
         *side += spans;
     }
 
-    /// The difference of the shares that these spans are of all.
-    fn difference(self, all: Self) -> f64 {
-        let share = |part: u64, all: u64| if all == 0 { 0.0 } else { part as f64 / all as f64 };
-        share(self.selection, all.selection) - share(self.rest, all.rest)
+    /// Returns the difference between the fractions of `totals` that these counts make up in the two sets.
+    fn difference(self, totals: Self) -> f64 {
+        let fraction = |part: u64, total: u64| if total == 0 { 0.0 } else { part as f64 / total as f64 };
+        fraction(self.selection, totals.selection) - fraction(self.rest, totals.rest)
     }
 }
 
-/// The values of one field under way, by the bytes that stand for them.
+/// Accumulates the counts of one field's values, keyed by their encoded bytes.
 #[derive(Default)]
-struct Values<'g> {
-    known: BTreeMap<Vec<u8>, (KeyValue<'g>, Sides)>,
-    /// A node has counted none
-    are_too_many: bool,
+struct FieldValueCounts<'g> {
+    counts: BTreeMap<Vec<u8>, (GroupKeyValue<'g>, SpanSetCounts)>,
+    /// True if a node skipped this field because it has too many distinct values.
+    has_too_many_values: bool,
 }
 
-impl<'g> Values<'g> {
-    fn add(&mut self, value: KeyValue<'g>, add: impl FnOnce(&mut Sides)) {
+impl<'g> FieldValueCounts<'g> {
+    fn add(&mut self, value: GroupKeyValue<'g>, add: impl FnOnce(&mut SpanSetCounts)) {
         let mut bytes = Vec::new();
         value.write(&mut bytes);
-        add(&mut self.known.entry(bytes).or_insert((value, Sides::default())).1);
+        add(&mut self.counts.entry(bytes).or_insert((value, SpanSetCounts::default())).1);
     }
 
-    fn finish(self, column: Column, all: Sides, most: usize) -> FieldDifferences {
-        if self.are_too_many {
+    fn finish(self, column: Column, totals: SpanSetCounts, max_values: usize) -> FieldDifferences {
+        if self.has_too_many_values {
             let values = Vec::new();
             return FieldDifferences {
                 column,
@@ -161,44 +165,45 @@ impl<'g> Values<'g> {
                 values,
             };
         }
-        let count = self.known.len();
-        let mut values: Vec<(KeyValue<'_>, Sides, f64)> = self
-            .known
+        let count = self.counts.len();
+        let mut values: Vec<(GroupKeyValue<'_>, SpanSetCounts, f64)> = self
+            .counts
             .into_values()
-            .map(|(value, spans)| (value, spans, spans.difference(all)))
+            .map(|(value, spans)| (value, spans, spans.difference(totals)))
             .collect();
         values.sort_by(|(_, a, x), (_, b, y)| match y.abs().total_cmp(&x.abs()) {
             Ordering::Equal => (b.selection, b.rest).cmp(&(a.selection, a.rest)),
             order => order,
         });
-        values.truncate(most);
-        let owned = |(value, spans, difference): (KeyValue<'_>, Sides, f64)| ValueDifference {
-            value: owned(value),
+        values.truncate(max_values);
+        let to_difference = |(value, spans, difference): (GroupKeyValue<'_>, SpanSetCounts, f64)| ValueDifference {
+            value: to_attr_value(value),
             spans,
             difference,
         };
         FieldDifferences {
             column,
             count: Some(count),
-            values: values.into_iter().map(owned).collect(),
+            values: values.into_iter().map(to_difference).collect(),
         }
     }
 }
 
 impl FieldDifferences {
-    fn largest(&self) -> f64 {
+    fn largest_difference(&self) -> f64 {
         self.values.first().map_or(-1.0, |value| value.difference.abs())
     }
 }
 
-pub(crate) fn owned(value: KeyValue<'_>) -> AttrValue {
+/// Converts a group key value to an owned attribute value.
+pub(crate) fn to_attr_value(value: GroupKeyValue<'_>) -> AttrValue {
     match value {
-        KeyValue::Nothing => AttrValue::Empty,
-        KeyValue::Int(number) => number.into(),
-        KeyValue::Double(number) => number.into(),
-        KeyValue::Bool(value) => value.into(),
-        KeyValue::Text(text) | KeyValue::Shown(text) => text.into(),
-        value @ (KeyValue::TraceId(_) | KeyValue::SpanId(_)) => AttrValue::Str(value.text().into()),
+        GroupKeyValue::Missing => AttrValue::Empty,
+        GroupKeyValue::Int(number) => number.into(),
+        GroupKeyValue::Double(number) => number.into(),
+        GroupKeyValue::Bool(value) => value.into(),
+        GroupKeyValue::Text(text) | GroupKeyValue::Formatted(text) => text.into(),
+        value @ (GroupKeyValue::TraceId(_) | GroupKeyValue::SpanId(_)) => AttrValue::Str(value.text().into()),
     }
 }
 
@@ -212,7 +217,7 @@ mod tests {
     use common::value::Attribute;
 
     #[test]
-    fn the_values_that_failures_share_come_first() {
+    fn values_common_to_failed_spans_rank_first() {
         let span = |version: &str, user: i64, failed: bool| Span {
             name: "GET".into(),
             attributes: vec![Attribute::new("version", version), Attribute::new("user", user)],
@@ -222,29 +227,29 @@ mod tests {
         let mut spans: Vec<Span> = (0..8).map(|user| span("1", user, false)).collect();
         spans.extend([span("2", 1, true), span("2", 2, true), span("2", 3, false)]);
         let failed = Predicate::Is(i64::from(StatusCode::ERROR.0).into());
-        let compared = Compared {
+        let comparison = SpanSetComparison {
             tenant: TenantId::default(),
             range: TimeRange::ALL,
-            selection: Filter::Test(Column::Field(SpanField::StatusCode), failed),
-            rest: Filter::All,
-            values: 1,
+            selection: SpanFilter::Test(Column::Field(SpanField::StatusCode), failed),
+            rest: SpanFilter::All,
+            max_values: 1,
         };
-        let answer = memory::answer(&compared.plan(), &spans, &QueryContext::unlimited()).unwrap();
-        let Answer::Groups { groups, .. } = answer else {
-            panic!("{answer:?}")
+        let result = memory::evaluate_plan(&comparison.plan(), &spans, &QueryContext::unlimited()).unwrap();
+        let QueryResult::Groups { groups, .. } = result else {
+            panic!("{result:?}")
         };
-        let found = compared.read(&groups);
-        let sides = |selection, rest| Sides { selection, rest };
-        assert_eq!(found.spans, sides(2, 9));
-        let of = |column: Column| found.fields.iter().find(|field| field.column == column).unwrap();
-        let version = of(Column::span("version"));
+        let found = comparison.interpret(&groups);
+        let counts = |selection, rest| SpanSetCounts { selection, rest };
+        assert_eq!(found.spans, counts(2, 9));
+        let field_for = |column: Column| found.fields.iter().find(|field| field.column == column).unwrap();
+        let version = field_for(Column::span("version"));
         assert_eq!((version.count, version.values.len()), (Some(2), 1));
         let first = &version.values[0];
-        // A version that nobody of the selection has differs as much.
-        assert_eq!((first.value.clone(), first.spans), ("2".into(), sides(2, 1)));
+        // The version that is absent from the selection differs by the same amount.
+        assert_eq!((first.value.clone(), first.spans), ("2".into(), counts(2, 1)));
         assert!((first.difference - 8.0 / 9.0).abs() < 1e-9);
-        assert_eq!(of(Column::span("user")).count, Some(8));
-        assert_eq!(of(Column::Field(SpanField::Name)).values[0].difference, 0.0);
+        assert_eq!(field_for(Column::span("user")).count, Some(8));
+        assert_eq!(field_for(Column::Field(SpanField::Name)).values[0].difference, 0.0);
         assert_eq!(found.fields[0].column, Column::Field(SpanField::StatusCode));
     }
 }

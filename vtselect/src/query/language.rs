@@ -1,50 +1,52 @@
-//! Tells query languages apart, for errors: who asks one API in the language of another is told so, not only which sign is wrong.
-//! It guesses, and is asked only about texts that were refused.
+//! Detects the language of a query to improve error messages. A user who sends a query to the API of another language
+//! gets a hint in addition to the syntax error. Detection is heuristic and is used only for queries that were already
+//! rejected.
 
 use regex::Regex;
 
-/// A language that people write queries for traces in.
+/// A language in which users may write trace queries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Language {
+pub enum QueryLanguage {
     LogsQl,
     TraceQl,
     PromQl,
     Sql,
 }
 
-/// What each language has and the others lack, in the order in which it is looked for.
-const MARKS: [(Language, &str); 4] = [
-    (Language::Sql, r"(?is)^\s*select\s.*\sfrom\s"),
+/// Patterns that are unique to each language, in the order in which they are tried.
+const LANGUAGE_PATTERNS: [(QueryLanguage, &str); 4] = [
+    (QueryLanguage::Sql, r"(?is)^\s*select\s.*\sfrom\s"),
     (
-        Language::LogsQl,
+        QueryLanguage::LogsQl,
         r#"(?x) (^|[\s(!])_(time|stream|msg)\s*: | [\w"]:(=|~|!|>|<|") | ^[^{|]*\w:\w
            | \|\s*(stats|fields|sort|uniq|limit|filter|unpack_json|format|math)\s "#,
     ),
     (
-        Language::PromQl,
+        QueryLanguage::PromQl,
         r"(?x) \[\d+(ms|[smhdwy]) | [a-zA-Z_]\w*\{[^}]*\}
            | ^\s*(sum|avg|min|max|count|topk|bottomk|i?rate|increase|i?delta|histogram_quantile|absent|label_replace)\s*
              ((by|without)\s*\([^)]*\)\s*)?\( ",
     ),
-    // Selectors of streams begin with a brace, too.
+    // LogsQL stream selectors also start with a brace.
     (
-        Language::TraceQl,
+        QueryLanguage::TraceQl,
         r"(?xs) ^[\s(]*\{ ( \s*\} | .* ( && | \|\| | [{\s(!](resource|span|parent|event|link|instrumentation)?\.\w
            | \w\s+(=~?|!=|!~|[<>]=?)\s ) ) ",
     ),
 ];
 
-impl Language {
-    /// The language that a text seems to be in; `None` for one that may be in any.
-    fn of(text: &str) -> Option<Self> {
-        let has = |mark: &str| Regex::new(mark).is_ok_and(|mark| mark.is_match(text));
-        let found = MARKS.iter().find(|(_, mark)| has(mark));
+impl QueryLanguage {
+    /// Guesses the language of a query. Returns `None` if it is ambiguous.
+    fn detect(text: &str) -> Option<Self> {
+        let matches_pattern = |pattern: &str| Regex::new(pattern).is_ok_and(|pattern| pattern.is_match(text));
+        let found = LANGUAGE_PATTERNS.iter().find(|(_, pattern)| matches_pattern(pattern));
         found.map(|(language, _)| *language)
     }
 
-    /// What to add to the error for a text that was refused as one in this language; `None` where it may be in it.
+    /// Returns a hint to append to the error for a query that was rejected in this language, or `None` if the query may
+    /// well be in this language.
     pub fn hint_for(self, text: &str) -> Option<&'static str> {
-        let other = Self::of(text).filter(|other| *other != self)?;
+        let other = Self::detect(text).filter(|other| *other != self)?;
         Some(other.hint())
     }
 
@@ -67,10 +69,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn languages_are_told_apart() {
-        for (language, texts) in [
+    fn languages_are_detected() {
+        for (language, queries) in [
             (
-                Language::LogsQl,
+                QueryLanguage::LogsQl,
                 &[
                     "name:=x",
                     "_time:5m error",
@@ -81,7 +83,7 @@ mod tests {
                 ][..],
             ),
             (
-                Language::TraceQl,
+                QueryLanguage::TraceQl,
                 &[
                     "{ status = error }",
                     r#"{ resource.service.name = "shop" && duration > 1s }"#,
@@ -91,7 +93,7 @@ mod tests {
                 ],
             ),
             (
-                Language::PromQl,
+                QueryLanguage::PromQl,
                 &[
                     "rate(traces_spanmetrics_calls_total[5m])",
                     "sum by (service) (increase(x[1h]))",
@@ -100,12 +102,12 @@ mod tests {
                 ],
             ),
             (
-                Language::Sql,
+                QueryLanguage::Sql,
                 &["SELECT * FROM spans", "select name from spans where x = 1"],
             ),
         ] {
-            for text in texts {
-                assert_eq!(Language::of(text), Some(language), "{text}");
+            for text in queries {
+                assert_eq!(QueryLanguage::detect(text), Some(language), "{text}");
                 assert_eq!(language.hint_for(text), None, "{text}");
             }
         }
@@ -118,7 +120,7 @@ mod tests {
             r#"{service.name="x"}"#,
             r#"{status="error",env=~"a b"}"#,
         ] {
-            assert_eq!(Language::of(text), None, "{text}");
+            assert_eq!(QueryLanguage::detect(text), None, "{text}");
         }
     }
 }

@@ -1,12 +1,12 @@
-//! Runs query plans for the front APIs: one gate for all of them, a deadline, a memory budget, cancellation when the
-//! client goes away, one mapping of what can go wrong, and answers from a cluster. It knows no query language, but for the looks of
-//! each (`language`), and no storage.
+//! Runs query plans for all query APIs. It provides admission control, deadlines, memory budgets, cancellation when the
+//! client disconnects, a common error mapping, and fan-out to a cluster. It does not depend on the storage engine or on
+//! any query language; `language` only guesses the language of a rejected query.
 
 mod admission;
+mod api_error;
 pub mod cluster;
 pub mod differences;
-mod failure;
-mod keepers;
+mod downsampling_client;
 mod language;
 mod messages;
 mod partial;
@@ -16,14 +16,14 @@ mod runner;
 mod session;
 pub mod windows;
 
-pub use admission::Turn;
-pub(crate) use failure::{Failure, FailureForm, PlainText};
-pub(crate) use keepers::KeeperReport;
-pub use keepers::Keepers;
-pub use language::Language;
-pub(crate) use messages::ending_with_zeros;
-use partial::asked_for_partial;
-pub use partial::{AllowPartial, AnswerKind};
+pub use admission::AdmissionPermit;
+pub(crate) use api_error::{ApiErrorFormat, PlainTextFormat, QueryApiError};
+pub use downsampling_client::DownsamplingClient;
+pub(crate) use downsampling_client::StoreDownsamplingReport;
+pub use language::QueryLanguage;
+pub(crate) use messages::trailing_zero_bits_regex;
+use partial::parse_allow_partial;
+pub use partial::{AllowPartial, ResultKind};
 pub use price::{GigabytePrice, PRICE_FLAG};
-pub use runner::{QueryAnswer, QueryRequest, QueryRunner};
+pub use runner::{QueryRequest, QueryRunOutput, QueryRunner};
 pub use session::QuerySession;

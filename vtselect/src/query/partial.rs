@@ -1,21 +1,21 @@
-//! Whether an answer may be given although some storage nodes or the bucket cannot be read.
+//! Decides whether a partial result may be returned when some storage nodes or object storage cannot be read.
 
-use crate::http::Params;
+use crate::http::UrlParams;
 use clap::ValueEnum;
 
-/// The parameter by which a request decides for itself.
-const PARAM: &str = "allow_partial_response";
+/// The request parameter that overrides the flag.
+const ALLOW_PARTIAL_PARAM: &str = "allow_partial_response";
 
-/// What is asked for, as partial answers matter to it.
+/// The kind of result that a query returns, which determines whether it may be partial by default.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum AnswerKind {
-    /// Somebody looks at traces: some are better than none.
+pub enum ResultKind {
+    /// Traces for a user to inspect, where some are better than none.
     Traces,
-    /// Rows and numbers that somebody counts on.
+    /// Rows and aggregates, which users expect to be complete.
     Numbers,
 }
 
-/// Which queries may be answered in part (`--search.allowPartialResponse`).
+/// Which queries may return partial results (`--search.allowPartialResponse`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum)]
 pub enum AllowPartial {
     #[value(alias = "false")]
@@ -27,26 +27,26 @@ pub enum AllowPartial {
 }
 
 impl AllowPartial {
-    /// Whether a query may be answered in part; `asked` is what its request says.
-    pub fn allows(self, kind: AnswerKind, asked: Option<bool>) -> bool {
-        asked.unwrap_or(match self {
+    /// True if a query may return a partial result. `requested` is the request's override, if any.
+    pub fn allows(self, kind: ResultKind, requested: Option<bool>) -> bool {
+        requested.unwrap_or(match self {
             Self::None => false,
-            Self::Traces => kind == AnswerKind::Traces,
+            Self::Traces => kind == ResultKind::Traces,
             Self::All => true,
         })
     }
 }
 
-/// What a request says of it: `allow_partial_response=1|0`.
+/// Parses `allow_partial_response=1|0`.
 ///
 /// # Errors
-/// With a message for the client where it says something else.
-pub(super) fn asked_for_partial(params: &Params) -> Result<Option<bool>, String> {
-    match params.get(PARAM) {
+/// Returns a message for the client if the value is invalid.
+pub(super) fn parse_allow_partial(params: &UrlParams) -> Result<Option<bool>, String> {
+    match params.get(ALLOW_PARTIAL_PARAM) {
         None => Ok(None),
         Some("1" | "true") => Ok(Some(true)),
         Some("0" | "false") => Ok(Some(false)),
-        Some(other) => Err(format!("{PARAM} must be 1 or 0; got {other:?}")),
+        Some(other) => Err(format!("{ALLOW_PARTIAL_PARAM} must be 1 or 0; got {other:?}")),
     }
 }
 
@@ -55,8 +55,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_decides_or_else_the_flag() {
-        use AnswerKind::{Numbers, Traces};
+    fn request_parameter_overrides_the_flag() {
+        use ResultKind::{Numbers, Traces};
         for (flag, traces, numbers) in [
             (AllowPartial::None, false, false),
             (AllowPartial::Traces, true, false),
@@ -68,11 +68,11 @@ mod tests {
             );
             assert!(flag.allows(Numbers, Some(true)) && !flag.allows(Traces, Some(false)));
         }
-        let asked = |query| asked_for_partial(&Params::parse(Some(query)));
-        assert_eq!(asked("x=1"), Ok(None));
-        assert_eq!(asked("allow_partial_response=1"), Ok(Some(true)));
-        assert_eq!(asked("allow_partial_response=0"), Ok(Some(false)));
-        assert!(asked("allow_partial_response=maybe").is_err());
+        let parse = |query| parse_allow_partial(&UrlParams::parse(Some(query)));
+        assert_eq!(parse("x=1"), Ok(None));
+        assert_eq!(parse("allow_partial_response=1"), Ok(Some(true)));
+        assert_eq!(parse("allow_partial_response=0"), Ok(Some(false)));
+        assert!(parse("allow_partial_response=maybe").is_err());
         assert_eq!(AllowPartial::from_str("true", false), Ok(AllowPartial::All));
         assert_eq!(AllowPartial::from_str("false", false), Ok(AllowPartial::None));
     }

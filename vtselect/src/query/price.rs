@@ -1,17 +1,17 @@
-//! What stored bytes cost.
+//! The price of storage, for usage reports.
 
 use std::str::FromStr;
 
-/// The flag that gives it.
+/// Name of the flag that sets the price.
 pub const PRICE_FLAG: &str = "usage.gigabytePrice";
 
-/// What it costs to keep 10⁹ bytes for a month.
+/// Price of storing 10⁹ bytes for one month.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct GigabytePrice(f64);
 
 impl GigabytePrice {
-    /// What so many bytes cost a month.
-    pub fn of(self, bytes: f64) -> f64 {
+    /// Returns the monthly cost of storing `bytes`.
+    pub fn monthly_cost(self, bytes: f64) -> f64 {
         bytes / 1e9 * self.0
     }
 }

@@ -1,73 +1,75 @@
-//! The gate of all queries: it gives each request its limits and its turn.
+//! The entry point for all queries: applies admission control and sets the limits of each request.
 
-use super::admission::{Admission, Turn};
-use super::keepers::Keepers;
-use super::messages::WithMessages;
-use super::{AllowPartial, AnswerKind, Failure, FailureForm, GigabytePrice, QuerySession, asked_for_partial};
+use super::admission::{AdmissionPermit, QueryAdmission};
+use super::downsampling_client::DownsamplingClient;
+use super::messages::MessageLinkSource;
+use super::{
+    AllowPartial, ApiErrorFormat, GigabytePrice, QueryApiError, QuerySession, ResultKind, parse_allow_partial,
+};
 use crate::SelectConfig;
-use crate::genai::Prices;
-use crate::http::{Params, answer_with, answer_with_cost, track_partial};
-use common::contract::{PartialMark, QueryContext, QueryError, SharedMemory, SpanSource, WaitFor};
+use crate::genai::ModelPrices;
+use crate::http::{UrlParams, track_cost, track_estimated, track_partial};
+use common::contract::{PartialResultFlag, QueryContext, QueryError, QueryMemoryPool, QueryWaitReason, SpanSource};
 use common::ids::{TenantId, TraceId};
-use common::process::{is_memory_nearly_full, memory_beside};
-use common::query::{Answer, Plan};
-use common::reload::Reloaded;
-use common::running::{Caller, Queries};
-use common::schedule::WorkPool;
-use common::tenancy::Quotas;
+use common::process::{available_memory_excluding, is_memory_nearly_full};
+use common::query::{QueryPlan, QueryResult};
+use common::reload::HotReloaded;
+use common::running::{QueryCaller, RunningQueries};
+use common::schedule::QueryThreadPool;
+use common::tenancy::TenantLimiter;
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-/// Runs plans on a source within the configured limits. Shared by all front APIs.
+/// Runs plans on a source within the configured limits. Shared by all query APIs.
 pub struct QueryRunner {
     source: Arc<dyn SpanSource>,
-    pool: Arc<WorkPool>,
-    queries: Arc<Queries>,
-    admission: Admission,
-    memory: Arc<SharedMemory>,
-    body_memory: Arc<SharedMemory>,
+    pool: Arc<QueryThreadPool>,
+    queries: Arc<RunningQueries>,
+    admission: QueryAdmission,
+    memory: Arc<QueryMemoryPool>,
+    body_memory: Arc<QueryMemoryPool>,
     max_duration: Duration,
-    slow: Duration,
+    slow_query_threshold: Duration,
     allow_partial: AllowPartial,
     gigabyte_price: Option<GigabytePrice>,
-    quotas: Option<Arc<Quotas>>,
-    prices: OnceLock<Reloaded<Prices>>,
-    keepers: OnceLock<Arc<Keepers>>,
+    quotas: Option<Arc<TenantLimiter>>,
+    prices: OnceLock<HotReloaded<ModelPrices>>,
+    downsampling_client: OnceLock<Arc<DownsamplingClient>>,
 }
 
-/// What a client asks.
+/// Describes a client's request: the caller, the query string and the policy for partial results.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct QueryRequest {
-    pub by: Caller,
-    /// As operators shall see it
+    pub caller: QueryCaller,
+    /// The query as shown in logs and in the list of running queries.
     pub text: String,
-    pub kind: AnswerKind,
-    /// What the request says of partial answers
-    pub partial: Option<bool>,
+    pub kind: ResultKind,
+    /// The request's `allow_partial_response` override, if any.
+    pub allow_partial: Option<bool>,
 }
 
 impl QueryRequest {
-    /// With what the request's parameters say of partial answers.
-    pub(crate) fn new<F: FailureForm>(
-        by: &Caller,
+    /// Creates a request, reading `allow_partial_response` and `redact_query` from `params`.
+    pub(crate) fn new<F: ApiErrorFormat>(
+        caller: &QueryCaller,
         text: &str,
-        kind: AnswerKind,
-        params: &Params,
-    ) -> Result<Self, Failure<F>> {
+        kind: ResultKind,
+        params: &UrlParams,
+    ) -> Result<Self, QueryApiError<F>> {
         Ok(Self {
-            by: by.clone(),
-            text: shown_text(text, params).map_err(Failure::bad_request)?,
+            caller: caller.clone(),
+            text: loggable_text(text, params).map_err(QueryApiError::bad_request)?,
             kind,
-            partial: asked_for_partial(params).map_err(Failure::bad_request)?,
+            allow_partial: parse_allow_partial(params).map_err(QueryApiError::bad_request)?,
         })
     }
 }
 
-/// The text of a query for logs and the list of running queries. `redact_query=1` hides it: a search for a person's data must not
-/// leave that data in a log.
-fn shown_text(text: &str, params: &Params) -> Result<String, String> {
+/// Returns the query string for logs and the list of running queries. `redact_query=1` hides it, because a search for a
+/// person's data must not leave that data in a log.
+fn loggable_text(text: &str, params: &UrlParams) -> Result<String, String> {
     match params.get("redact_query") {
         None | Some("0" | "false") => Ok(text.to_owned()),
         Some("1" | "true") => Ok("(redacted)".to_owned()),
@@ -75,209 +77,220 @@ fn shown_text(text: &str, params: &Params) -> Result<String, String> {
     }
 }
 
-/// The answer to a plan.
+/// The result of a plan, with its partial-result flag.
 #[derive(Clone, Debug)]
-pub struct QueryAnswer {
-    pub answer: Answer,
-    /// Set if something could not be read and is left out
-    pub partial: PartialMark,
+pub struct QueryRunOutput {
+    pub result: QueryResult,
+    /// Set if some data could not be read and is omitted.
+    pub partial: PartialResultFlag,
 }
 
 impl QueryRunner {
-    /// Answers out of `source`. What takes long is done on `pool`.
-    pub fn new(config: &SelectConfig, source: Arc<dyn SpanSource>, pool: Arc<WorkPool>) -> Self {
-        describe();
-        let most = config.concurrent_requests();
-        let (all, each) = (config.search_max_memory, config.search_max_memory_per_query);
-        let room = memory_beside(config.memory_of_others);
-        let memory = SharedMemory::new(all.as_usize(), each.as_usize(), most, "--search.maxMemory", room)
-            .waiting_unless(is_memory_nearly_full);
+    /// Creates a runner that queries `source`. CPU-intensive work runs on `pool`.
+    pub fn new(config: &SelectConfig, source: Arc<dyn SpanSource>, pool: Arc<QueryThreadPool>) -> Self {
+        describe_metrics();
+        let max_concurrent = config.concurrent_requests();
+        let (total_limit, per_query_limit) = (config.search_max_memory, config.search_max_memory_per_query);
+        let available_memory = available_memory_excluding(config.non_query_memory);
+        let memory = QueryMemoryPool::new(
+            total_limit.as_usize(),
+            per_query_limit.as_usize(),
+            max_concurrent,
+            "--search.maxMemory",
+            available_memory,
+        )
+        .with_process_full_check(is_memory_nearly_full);
         tracing::info!(
             all = memory.limit(),
             each = memory.per_query(),
             "memory limit for all queries, in bytes"
         );
         Self {
-            source: Arc::new(WithMessages::new(source, config.search_max_links)),
+            source: Arc::new(MessageLinkSource::new(source, config.search_max_links)),
             pool,
-            queries: Queries::new(),
-            admission: Admission::new(most, config.search_max_queue_duration.into()),
-            body_memory: Arc::new(of_bodies(&memory)),
+            queries: RunningQueries::new(),
+            admission: QueryAdmission::new(max_concurrent, config.search_max_queue_duration.into()),
+            body_memory: Arc::new(new_body_memory(&memory)),
             memory: Arc::new(memory),
             max_duration: config.max_query_duration(),
-            slow: config.search_log_slow_query_duration.into(),
+            slow_query_threshold: config.search_log_slow_query_duration.into(),
             allow_partial: config.search_allow_partial_response,
             gigabyte_price: config.usage_gigabyte_price,
             quotas: None,
             prices: OnceLock::new(),
-            keepers: OnceLock::new(),
+            downsampling_client: OnceLock::new(),
         }
     }
 
-    /// The same within limits of tenants, if given.
-    pub fn with_quotas(self, quotas: Option<Arc<Quotas>>) -> Self {
+    /// Sets the per-tenant limits, if any.
+    pub fn with_quotas(self, quotas: Option<Arc<TenantLimiter>>) -> Self {
         Self { quotas, ..self }
     }
 
-    /// Has all queries from now on compute costs with these prices. They are given once: later calls change nothing.
-    pub fn use_prices(&self, prices: Reloaded<Prices>) {
+    /// Sets the model prices that all later queries use to compute costs. Only the first call has an effect.
+    pub fn set_prices(&self, prices: HotReloaded<ModelPrices>) {
         self.prices.get_or_init(|| prices);
     }
 
-    /// The prices of models as they are now.
-    pub fn prices(&self) -> Arc<Prices> {
-        self.prices.get().map_or_else(Arc::default, Reloaded::load_full)
+    /// Returns the current model prices.
+    pub fn prices(&self) -> Arc<ModelPrices> {
+        self.prices.get().map_or_else(Arc::default, HotReloaded::load_full)
     }
 
-    /// Has these stores asked why a trace is missing. They are given once: later calls change nothing.
-    pub fn use_keepers(&self, keepers: Arc<Keepers>) {
-        let _ = self.keepers.set(keepers);
+    /// Sets the client that is used to explain missing traces. Only the first call has an effect.
+    pub fn set_downsampling_client(&self, downsampling_client: Arc<DownsamplingClient>) {
+        let _ = self.downsampling_client.set(downsampling_client);
     }
 
-    /// See [`Keepers::why_missing`].
-    pub async fn why_missing(&self, trace: TraceId) -> Option<String> {
-        self.keepers.get()?.why_missing(trace).await
+    /// See [`DownsamplingClient::explain_missing_trace`].
+    pub async fn explain_missing_trace(&self, trace: TraceId) -> Option<String> {
+        self.downsampling_client.get()?.explain_missing_trace(trace).await
     }
 
-    /// The stores that report on thinning and the bucket, if they were given.
-    pub(crate) fn keepers(&self) -> Option<&Keepers> {
-        self.keepers.get().map(Arc::as_ref)
+    /// Returns the client for downsampling and tiering reports, if it was set.
+    pub(crate) fn downsampling_client(&self) -> Option<&DownsamplingClient> {
+        self.downsampling_client.get().map(Arc::as_ref)
     }
 
-    /// The limits of tenants, if there are any.
-    pub fn quotas(&self) -> Option<&Arc<Quotas>> {
+    /// Returns the per-tenant limits, if any.
+    pub fn quotas(&self) -> Option<&Arc<TenantLimiter>> {
         self.quotas.as_ref()
     }
 
-    /// What stored bytes cost, if a flag says so.
+    /// Returns the storage price, if it is configured.
     pub fn gigabyte_price(&self) -> Option<GigabytePrice> {
         self.gigabyte_price
     }
 
-    /// The threads for what takes long.
-    pub fn pool(&self) -> &Arc<WorkPool> {
+    /// Returns the thread pool for CPU-intensive work.
+    pub fn pool(&self) -> &Arc<QueryThreadPool> {
         &self.pool
     }
 
-    /// The memory of requests' bodies, which are read before a query begins.
-    pub fn body_memory(&self) -> &Arc<SharedMemory> {
+    /// Returns the memory budget for request bodies, which are read before a query starts.
+    pub fn body_memory(&self) -> &Arc<QueryMemoryPool> {
         &self.body_memory
     }
 
-    /// The queries at work.
-    pub fn queries(&self) -> &Arc<Queries> {
+    /// Returns the registry of running queries.
+    pub fn queries(&self) -> &Arc<RunningQueries> {
         &self.queries
     }
 
-    /// The whole answer to `plan`. Dropping the future cancels the query.
-    pub async fn run(&self, plan: Plan, asked: QueryRequest) -> Result<QueryAnswer, QueryError> {
-        self.run_with_hint(plan, asked, |_| {}).await
+    /// Runs `plan` and returns its merged result. Dropping the future cancels the query.
+    pub async fn run(&self, plan: QueryPlan, request: QueryRequest) -> Result<QueryRunOutput, QueryError> {
+        self.run_with_hint(plan, request, |_| {}).await
     }
 
-    /// As [`Self::run`]. `hint` tells stores what they may leave out, such as [`QueryContext::set_names_only`].
+    /// Like [`Self::run`]. `hint` tells stores what they may omit, for example with [`QueryContext::set_names_only`].
     pub async fn run_with_hint(
         &self,
-        plan: Plan,
-        asked: QueryRequest,
+        plan: QueryPlan,
+        request: QueryRequest,
         hint: impl FnOnce(&QueryContext) + Send,
-    ) -> Result<QueryAnswer, QueryError> {
-        let session = self.begin(plan.tenant, None, asked).await?;
+    ) -> Result<QueryRunOutput, QueryError> {
+        let session = self.begin(plan.tenant, None, request).await?;
         hint(session.context());
-        let answer = session.whole(plan).await?;
-        session.answered();
-        Ok(QueryAnswer {
-            answer,
+        let result = session.execute(plan).await?;
+        session.mark_completed();
+        Ok(QueryRunOutput {
+            result,
             partial: session.partial().clone(),
         })
     }
 
-    /// Waits for a turn, then gives what runs the plans of one request: they share its turn, its limits and its
-    /// deadline, which is `timeout` from now, or the configured one if that is sooner.
+    /// Waits for admission and returns a session for the plans of one request. They share its permit, limits and
+    /// deadline. The deadline is `timeout` from now, or the configured maximum if that is shorter.
     pub async fn begin(
         &self,
         tenant: TenantId,
         timeout: Option<Duration>,
-        asked: QueryRequest,
+        request: QueryRequest,
     ) -> Result<QuerySession, QueryError> {
         let timeout = timeout.map_or(self.max_duration, |timeout| timeout.min(self.max_duration));
-        let mut session = self.listed(tenant, timeout, asked);
-        session.turn = Some(self.turn(tenant, &session.context).await?);
+        let mut session = self.new_session(tenant, timeout, request);
+        session.permit = Some(self.admit(tenant, &session.context).await?);
         Ok(session)
     }
 
-    /// As [`Self::begin`] without a deadline, for requests that last as long as their client. Each round of theirs needs a
-    /// turn of its own ([`Self::round`]): a request that waits for news keeps no other one waiting.
-    pub fn begin_endless(&self, tenant: TenantId, asked: QueryRequest) -> QuerySession {
-        self.listed(tenant, ENDLESS, asked)
+    /// Like [`Self::begin`], but without a deadline or permit, for requests that last as long as the client stays
+    /// connected. Each polling round needs its own permit ([`Self::acquire_permit`]), so that a request that waits for
+    /// new data does not block others.
+    pub fn begin_unbounded(&self, tenant: TenantId, request: QueryRequest) -> QuerySession {
+        self.new_session(tenant, NO_TIMEOUT, request)
     }
 
-    /// Waits for a turn, which ends when it is dropped.
+    /// Waits for a permit, which is released on drop.
     ///
     /// # Errors
-    /// [`QueryError::Overloaded`] when it does not come in time.
-    pub async fn round(&self, tenant: TenantId) -> Result<Turn, QueryError> {
-        let round = QueryContext::new(self.max_duration, 0);
-        self.turn(tenant, &round).await
+    /// [`QueryError::Overloaded`] if no permit becomes available in time.
+    pub async fn acquire_permit(&self, tenant: TenantId) -> Result<AdmissionPermit, QueryError> {
+        let context = QueryContext::new(self.max_duration, 0);
+        self.admit(tenant, &context).await
     }
 
-    /// A query whose time runs from now on.
-    fn listed(&self, tenant: TenantId, timeout: Duration, asked: QueryRequest) -> QuerySession {
-        let context = QueryContext::sharing(timeout, usize::MAX, self.memory.clone());
-        context.allow_partial(self.allow_partial.allows(asked.kind, asked.partial));
-        if asked.partial == Some(true) {
+    /// Creates a session without a permit and registers it as a running query. Its timeout starts now.
+    fn new_session(&self, tenant: TenantId, timeout: Duration, request: QueryRequest) -> QuerySession {
+        let context = QueryContext::with_memory_pool(timeout, usize::MAX, self.memory.clone());
+        context.allow_partial(self.allow_partial.allows(request.kind, request.allow_partial));
+        if request.allow_partial == Some(true) {
             context.partial().set_requested();
         }
         track_partial(context.partial());
-        answer_with(context.thinned());
-        answer_with_cost(context.cost());
-        let QueryRequest { by, text, .. } = asked;
+        track_estimated(context.downsampled());
+        track_cost(context.cost());
+        let QueryRequest { caller, text, .. } = request;
         QuerySession {
             source: self.source.clone(),
             pool: self.pool.clone(),
             tenant,
-            hides_scans: by.is_confined,
-            at_work: Arc::new(self.queries.begin(tenant, by, Box::new(move || text.clone()), &context)),
+            hides_scan_stats: caller.is_tenant_restricted,
+            running: Arc::new(
+                self.queries
+                    .register(tenant, caller, Box::new(move || text.clone()), &context),
+            ),
             context,
-            slow: self.slow,
+            slow_query_threshold: self.slow_query_threshold,
             prices: self.prices(),
-            keepers: self.keepers.get().cloned(),
-            turn: None,
-            is_answered: AtomicBool::new(false),
+            downsampling_client: self.downsampling_client.get().cloned(),
+            permit: None,
+            is_completed: AtomicBool::new(false),
         }
     }
 
-    /// Waits until a query may run, first among those of its tenant.
-    async fn turn(&self, tenant: TenantId, query: &QueryContext) -> Result<Turn, QueryError> {
-        let patience = self.admission.patience(query);
-        let until = tokio::time::Instant::now() + patience;
-        let among_tenants = match &self.quotas {
+    /// Waits for admission, first under the tenant's concurrency limit and then under the global one.
+    async fn admit(&self, tenant: TenantId, context: &QueryContext) -> Result<AdmissionPermit, QueryError> {
+        let queue_timeout = self.admission.queue_timeout(context);
+        let deadline = tokio::time::Instant::now() + queue_timeout;
+        let tenant_permit = match &self.quotas {
             Some(quotas) => {
-                let since = Instant::now();
-                let place = quotas.query(tenant, patience).await;
-                query.usage().add_wait(WaitFor::Place, since.elapsed());
-                place.map_err(|reached| QueryError::Overloaded(reached.to_string()))?
+                let started = Instant::now();
+                let permit = quotas.acquire_query_permit(tenant, queue_timeout).await;
+                context.usage().add_wait(QueryWaitReason::Admission, started.elapsed());
+                permit.map_err(|error| QueryError::Overloaded(error.to_string()))?
             }
             None => None,
         };
         tokio::select! {
-            turn = self.admission.take(query, among_tenants, until) => turn,
-            ended = query.ended() => Err(ended),
+            permit = self.admission.acquire(context, tenant_permit, deadline) => permit,
+            error = context.ended() => Err(error),
         }
     }
 }
 
-/// An eighth of what queries may take. All connections may have small forms at the same time.
-fn of_bodies(queries: &SharedMemory) -> SharedMemory {
-    const CONNECTIONS: usize = 10_000;
+/// Creates the memory budget for request bodies: one eighth of the query memory. All connections can hold a small form
+/// at the same time.
+fn new_body_memory(queries: &QueryMemoryPool) -> QueryMemoryPool {
+    const MAX_CONNECTIONS: usize = 10_000;
     let bytes = (queries.limit() / 8).max(1);
-    SharedMemory::new(bytes, bytes, CONNECTIONS, "--search.maxMemory", None)
+    QueryMemoryPool::new(bytes, bytes, MAX_CONNECTIONS, "--search.maxMemory", None)
 }
 
-/// The deadline of what has none.
-const ENDLESS: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
+/// Timeout for requests that have no deadline.
+const NO_TIMEOUT: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 
-/// Says what the metrics mean, and shows them from the start.
-fn describe() {
+/// Registers the metric descriptions and initializes the metrics, so that they are exported from startup.
+fn describe_metrics() {
     describe_gauge!("vt_concurrent_select_capacity", "maximum number of concurrent queries");
     describe_gauge!("vt_concurrent_select_current", "queries currently running");
     describe_counter!(
@@ -312,20 +325,20 @@ mod tests {
     use super::*;
     use async_trait::async_trait;
     use common::config::{ByteSize, Period};
-    use common::contract::AnswerStream;
-    use common::query::CatalogueQuery;
-    use common::tenancy::Tenants;
+    use common::contract::QueryResultStream;
+    use common::query::CatalogQuery;
+    use common::tenancy::TenantRegistry;
     use futures::StreamExt;
     use tokio::sync::mpsc;
 
     #[test]
-    fn a_request_can_keep_its_text_out_of_logs() {
+    fn redact_query_hides_the_query_from_logs() {
         let text = |query| {
-            let params = Params::parse(Some(query));
-            QueryRequest::new::<crate::query::PlainText>(
-                &Caller::default(),
+            let params = UrlParams::parse(Some(query));
+            QueryRequest::new::<crate::query::PlainTextFormat>(
+                &QueryCaller::default(),
                 "ann@example.com",
-                AnswerKind::Numbers,
+                ResultKind::Numbers,
                 &params,
             )
             .map(|request| request.text)
@@ -335,12 +348,12 @@ mod tests {
         assert!(text("redact_query=yes").is_err());
     }
 
-    /// A source whose answers never come; it reports the context of each query.
-    struct Stuck(mpsc::Sender<QueryContext>);
+    /// A source that never returns results. It reports the context of each query.
+    struct HangingSource(mpsc::Sender<QueryContext>);
 
     #[async_trait]
-    impl SpanSource for Stuck {
-        async fn query(&self, _: Plan, context: QueryContext) -> Result<AnswerStream, QueryError> {
+    impl SpanSource for HangingSource {
+        async fn query(&self, _: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
             self.0
                 .send(context)
                 .await
@@ -349,38 +362,38 @@ mod tests {
         }
     }
 
-    fn plan() -> Plan {
-        Plan::catalogue(TenantId::default(), CatalogueQuery::Services)
+    fn plan() -> QueryPlan {
+        QueryPlan::catalog(TenantId::default(), CatalogQuery::Services)
     }
 
-    fn asked() -> QueryRequest {
+    fn request() -> QueryRequest {
         QueryRequest {
-            by: Caller::default(),
+            caller: QueryCaller::default(),
             text: "services".to_owned(),
-            kind: AnswerKind::Traces,
-            partial: None,
+            kind: ResultKind::Traces,
+            allow_partial: None,
         }
     }
 
-    fn stuck(config: SelectConfig) -> (Arc<QueryRunner>, mpsc::Receiver<QueryContext>) {
+    fn hanging_runner(config: SelectConfig) -> (Arc<QueryRunner>, mpsc::Receiver<QueryContext>) {
         let (send, receive) = mpsc::channel(4);
-        let pool = Arc::new(WorkPool::new("test", 1).unwrap());
+        let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
         (
-            Arc::new(QueryRunner::new(&config, Arc::new(Stuck(send)), pool)),
+            Arc::new(QueryRunner::new(&config, Arc::new(HangingSource(send)), pool)),
             receive,
         )
     }
 
     #[tokio::test]
-    async fn a_dropped_query_is_cancelled_and_gives_up_its_turn() {
-        let (runner, mut contexts) = stuck(SelectConfig {
+    async fn dropped_query_is_canceled_and_releases_its_permit() {
+        let (runner, mut contexts) = hanging_runner(SelectConfig {
             search_max_concurrent_requests: 1,
             ..SelectConfig::default()
         });
         for _ in 0..2 {
             let running = tokio::spawn({
                 let runner = runner.clone();
-                async move { runner.run(plan(), asked()).await }
+                async move { runner.run(plan(), request()).await }
             });
             let context = contexts.recv().await.unwrap();
             assert!(context.check().is_ok());
@@ -392,8 +405,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_query_ends_at_its_deadline() {
-        let (runner, mut contexts) = stuck(SelectConfig::default());
-        let error = runner.run(plan(), asked()).await.unwrap_err();
+        let (runner, mut contexts) = hanging_runner(SelectConfig::default());
+        let error = runner.run(plan(), request()).await.unwrap_err();
         assert!(
             matches!(error, QueryError::DeadlineExceeded(limit) if limit == Duration::from_secs(30)),
             "{error}"
@@ -405,134 +418,134 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn rounds_take_turns_as_queries_do() {
-        let (runner, _contexts) = stuck(SelectConfig {
+    async fn polling_rounds_share_permits_with_queries() {
+        let (runner, _contexts) = hanging_runner(SelectConfig {
             search_max_concurrent_requests: 1,
             search_max_queue_duration: Period::from_secs(1),
             ..SelectConfig::default()
         });
-        let _endless = runner.begin_endless(TenantId::default(), asked());
-        let turn = runner.round(TenantId::default()).await.unwrap();
-        let refused = runner.begin(TenantId::default(), None, asked()).await;
-        assert!(matches!(refused, Err(QueryError::Overloaded(_))));
-        drop(turn);
-        let session = runner.begin(TenantId::default(), None, asked()).await.unwrap();
-        let refused = runner.round(TenantId::default()).await;
-        assert!(matches!(refused, Err(QueryError::Overloaded(_))));
+        let _unbounded = runner.begin_unbounded(TenantId::default(), request());
+        let permit = runner.acquire_permit(TenantId::default()).await.unwrap();
+        let rejected = runner.begin(TenantId::default(), None, request()).await;
+        assert!(matches!(rejected, Err(QueryError::Overloaded(_))));
+        drop(permit);
+        let session = runner.begin(TenantId::default(), None, request()).await.unwrap();
+        let rejected = runner.acquire_permit(TenantId::default()).await;
+        assert!(matches!(rejected, Err(QueryError::Overloaded(_))));
         drop(session);
-        assert!(runner.round(TenantId::default()).await.is_ok());
+        assert!(runner.acquire_permit(TenantId::default()).await.is_ok());
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_query_without_a_turn_is_refused() {
-        let (runner, mut contexts) = stuck(SelectConfig {
+    async fn query_without_a_permit_is_rejected() {
+        let (runner, mut contexts) = hanging_runner(SelectConfig {
             search_max_concurrent_requests: 1,
             search_max_queue_duration: Period::from_secs(1),
             ..SelectConfig::default()
         });
         let running = tokio::spawn({
             let runner = runner.clone();
-            async move { runner.run(plan(), asked()).await }
+            async move { runner.run(plan(), request()).await }
         });
         contexts.recv().await.unwrap();
         assert!(matches!(
-            runner.run(plan(), asked()).await,
+            runner.run(plan(), request()).await,
             Err(QueryError::Overloaded(_))
         ));
         running.abort();
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_query_waits_once_for_all_its_places() {
-        let (runner, _contexts) = stuck(SelectConfig {
+    async fn tenant_and_global_permits_share_one_queue_timeout() {
+        let (runner, _contexts) = hanging_runner(SelectConfig {
             search_max_concurrent_requests: 1,
             search_max_queue_duration: Period::from_secs(10),
             ..SelectConfig::default()
         });
-        let tenants: Tenants = "[limits]\nconcurrent_queries = 1".parse().unwrap();
-        let quotas = Quotas::new(Reloaded::from(tenants));
+        let tenants: TenantRegistry = "[limits]\nconcurrent_queries = 1".parse().unwrap();
+        let quotas = TenantLimiter::new(HotReloaded::from(tenants));
         let runner = Arc::into_inner(runner).unwrap().with_quotas(Some(quotas));
-        // Two that take long: the second keeps its place from others.
-        let _long = runner.round(TenantId(1)).await.unwrap();
-        let _longer = runner.round(TenantId(2)).await.unwrap();
-        let refused = async || {
-            let since = tokio::time::Instant::now();
-            let refused = runner.round(TenantId(3)).await;
-            assert!(matches!(refused, Err(QueryError::Overloaded(_))));
-            since.elapsed()
+        // Two long queries: the second one cannot move to the pool for long queries, so it blocks new ones.
+        let _long = runner.acquire_permit(TenantId(1)).await.unwrap();
+        let _longer = runner.acquire_permit(TenantId(2)).await.unwrap();
+        let rejected = async || {
+            let started = tokio::time::Instant::now();
+            let rejected = runner.acquire_permit(TenantId(3)).await;
+            assert!(matches!(rejected, Err(QueryError::Overloaded(_))));
+            started.elapsed()
         };
         let later = async {
             tokio::time::sleep(Duration::from_secs(5)).await;
-            refused().await
+            rejected().await
         };
-        // The tenant's place is free for the later one when the first one gives up.
-        let (_, waited) = tokio::join!(refused(), later);
+        // The later query gets the tenant's permit when the first one times out.
+        let (_, waited) = tokio::join!(rejected(), later);
         assert!(waited < Duration::from_secs(11), "{waited:?}");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn queries_that_take_long_leave_their_places_to_others() {
-        let (runner, mut contexts) = stuck(SelectConfig {
+    async fn long_queries_free_their_permits_for_new_ones() {
+        let (runner, mut contexts) = hanging_runner(SelectConfig {
             search_max_concurrent_requests: 1,
             ..SelectConfig::default()
         });
         let mut running = Vec::new();
         for _ in 0..2 {
             let runner = runner.clone();
-            running.push(tokio::spawn(async move { runner.run(plan(), asked()).await }));
+            running.push(tokio::spawn(async move { runner.run(plan(), request()).await }));
             contexts.recv().await.unwrap();
         }
-        let refused = runner.run(plan(), asked()).await;
-        assert!(matches!(refused, Err(QueryError::Overloaded(_))), "one may take long");
+        let rejected = runner.run(plan(), request()).await;
+        assert!(matches!(rejected, Err(QueryError::Overloaded(_))), "one may take long");
         running.iter().for_each(|running| running.abort());
     }
 
     #[tokio::test]
-    async fn the_time_of_a_query_runs_while_it_waits_for_its_place() {
-        let (runner, _contexts) = stuck(SelectConfig {
+    async fn queue_time_counts_toward_the_query_timeout() {
+        let (runner, _contexts) = hanging_runner(SelectConfig {
             search_max_concurrent_requests: 1,
             ..SelectConfig::default()
         });
-        let turn = runner.round(TenantId::default()).await.unwrap();
+        let permit = runner.acquire_permit(TenantId::default()).await.unwrap();
         let waiting = tokio::spawn({
             let runner = runner.clone();
-            async move { runner.begin(TenantId::default(), None, asked()).await }
+            async move { runner.begin(TenantId::default(), None, request()).await }
         });
         while runner.queries().list().is_empty() {
             tokio::task::yield_now().await;
         }
-        let left = Instant::now();
-        drop(turn);
+        let released_at = Instant::now();
+        drop(permit);
         let session = waiting.await.unwrap().unwrap();
-        assert!(session.context().started() <= left);
+        assert!(session.context().started() <= released_at);
     }
 
     #[tokio::test]
-    async fn the_more_queries_may_run_the_less_each_may_always_hold() {
-        let (runner, _contexts) = stuck(SelectConfig {
+    async fn guaranteed_memory_per_query_shrinks_with_the_concurrency_limit() {
+        let (runner, _contexts) = hanging_runner(SelectConfig {
             search_max_concurrent_requests: 64,
             search_max_memory: ByteSize::mib(64),
             ..SelectConfig::default()
         });
-        let begin = || runner.begin(TenantId::default(), None, asked());
+        let begin = || runner.begin(TenantId::default(), None, request());
         let (large, next) = (begin().await.unwrap(), begin().await.unwrap());
         large.context().reserve(64 << 20, "a test").unwrap();
         next.context().reserve(1 << 20, "a test").unwrap();
-        let refused = next.context().reserve(1 << 20, "a test");
-        assert!(matches!(refused, Err(QueryError::Overloaded(_))), "{refused:?}");
+        let rejected = next.context().reserve(1 << 20, "a test");
+        assert!(matches!(rejected, Err(QueryError::Overloaded(_))), "{rejected:?}");
     }
 
     #[tokio::test]
-    async fn an_operator_sees_a_query_and_ends_it() {
-        let (runner, mut contexts) = stuck(SelectConfig::default());
+    async fn running_queries_can_be_listed_and_canceled() {
+        let (runner, mut contexts) = hanging_runner(SelectConfig::default());
         let running = tokio::spawn({
             let runner = runner.clone();
-            async move { runner.run(plan(), asked()).await }
+            async move { runner.run(plan(), request()).await }
         });
         contexts.recv().await.unwrap();
         let listed = runner.queries().list();
         assert_eq!(listed[0].query, "services");
-        assert!(runner.queries().end(listed[0].id));
+        assert!(runner.queries().cancel(listed[0].id));
         assert!(matches!(running.await.unwrap(), Err(QueryError::Cancelled)));
         assert!(runner.queries().list().is_empty());
     }

@@ -1,150 +1,160 @@
-//! One request of any query API, from its turn to its end. However it ends, it ends here: its plans are cancelled unless it was
-//! answered, and it is logged if it was slow.
+//! The lifetime of one query API request, from admission to completion. When the session is dropped, its plans are
+//! canceled unless the request completed, and it is logged if it was slow.
 
-use super::admission::Turn;
-use super::keepers::Keepers;
-use crate::genai::Prices;
-use common::contract::{AnswerStream, CancelOnDrop, PartialMark, QueryContext, QueryError, SpanSource, collect};
+use super::admission::AdmissionPermit;
+use super::downsampling_client::DownsamplingClient;
+use crate::genai::ModelPrices;
+use common::contract::{
+    CancelOnDrop, PartialResultFlag, QueryContext, QueryError, QueryResultStream, SpanSource, collect,
+};
 use common::ids::{TenantId, TraceId};
-use common::query::{Answer, Plan, ScanStats};
-use common::running::AtWork;
-use common::schedule::WorkPool;
+use common::query::{QueryPlan, QueryResult, ScanStats};
+use common::running::RunningQueryGuard;
+use common::schedule::QueryThreadPool;
 use futures::TryStreamExt as _;
 use metrics::counter;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// Runs the plans of one request, which share its turn, its deadline and its memory. Keep it until the answer is written, and say
-/// [`Self::answered`] then: dropped without that, it has failed or lost its client.
+/// Runs the plans of one request, which share its permit, deadline and memory budget. Keep the session until the
+/// response is written, then call [`Self::mark_completed`]. Dropping it without that call means that the request failed
+/// or the client disconnected.
 pub struct QuerySession {
     pub(super) source: Arc<dyn SpanSource>,
-    pub(super) pool: Arc<WorkPool>,
+    pub(super) pool: Arc<QueryThreadPool>,
     pub(super) tenant: TenantId,
-    pub(super) hides_scans: bool,
+    pub(super) hides_scan_stats: bool,
     pub(super) context: QueryContext,
-    pub(super) at_work: Arc<AtWork>,
-    /// It is logged if it takes longer; never where this is zero
-    pub(super) slow: Duration,
-    pub(super) prices: Arc<Prices>,
-    pub(super) keepers: Option<Arc<Keepers>>,
-    pub(super) turn: Option<Turn>,
-    pub(super) is_answered: AtomicBool,
+    pub(super) running: Arc<RunningQueryGuard>,
+    /// The query is logged if it takes longer than this. Zero disables the log.
+    pub(super) slow_query_threshold: Duration,
+    pub(super) prices: Arc<ModelPrices>,
+    pub(super) downsampling_client: Option<Arc<DownsamplingClient>>,
+    pub(super) permit: Option<AdmissionPermit>,
+    pub(super) is_completed: AtomicBool,
 }
 
 impl Drop for QuerySession {
     fn drop(&mut self) {
-        let failed = !*self.is_answered.get_mut();
+        let failed = !*self.is_completed.get_mut();
         if failed {
             self.context.cancel();
         }
         if self.is_partial() {
             counter!("vt_partial_responses_total").increment(1);
         }
-        // Without a turn it was refused, which is counted apart, or it is endless, and so long by its nature.
-        if self.turn.is_some() && !self.slow.is_zero() && self.context.elapsed() > self.slow {
+        // A session without a permit was either rejected, which is counted separately, or is unbounded and therefore
+        // expected to run long.
+        if self.permit.is_some()
+            && !self.slow_query_threshold.is_zero()
+            && self.context.elapsed() > self.slow_query_threshold
+        {
             counter!("vt_slow_queries_total").increment(1);
-            self.at_work.log_as_slow(failed);
+            self.running.log_as_slow(failed);
         }
     }
 }
 
-/// The answer without its numbers on what was scanned, if these are hidden.
-fn shown(mut answer: Answer, hides_scans: bool) -> Answer {
-    match &mut answer {
-        _ if !hides_scans => {}
-        Answer::Traces { stats, .. }
-        | Answer::Calls { stats, .. }
-        | Answer::Rows { stats, .. }
-        | Answer::Groups { stats, .. }
-        | Answer::Columns { stats, .. }
-        | Answer::Summaries { stats, .. } => *stats = ScanStats::default(),
-        Answer::Services(_) | Answer::Operations(_) | Answer::AttributeNames(_) => {}
+/// Clears the scan statistics of a result if they must be hidden.
+fn redact_scan_stats(mut result: QueryResult, hides_scan_stats: bool) -> QueryResult {
+    match &mut result {
+        _ if !hides_scan_stats => {}
+        QueryResult::Traces { stats, .. }
+        | QueryResult::Calls { stats, .. }
+        | QueryResult::Rows { stats, .. }
+        | QueryResult::Groups { stats, .. }
+        | QueryResult::Columns { stats, .. }
+        | QueryResult::Summaries { stats, .. } => *stats = ScanStats::default(),
+        QueryResult::Services(_) | QueryResult::Operations(_) | QueryResult::AttributeNames(_) => {}
     }
-    answer
+    result
 }
 
 impl QuerySession {
-    /// Whether answers come without their [`ScanStats`]. Tenants share blocks: that a filter does not rule one out would tell who may
-    /// see only some tenants that another one has the value.
-    pub fn hides_scans(&self) -> bool {
-        self.hides_scans
+    /// True if results are returned without their [`ScanStats`]. Tenants share blocks, so the fact that a filter did
+    /// not skip a block would reveal to a restricted user that another tenant has the value.
+    pub fn hides_scan_stats(&self) -> bool {
+        self.hides_scan_stats
     }
 
-    /// The limits that all plans of the request share.
+    /// Returns the context with the limits that all plans of the request share.
     pub fn context(&self) -> &QueryContext {
         &self.context
     }
 
-    /// The prices of models when the request began. All of its plans compute with them.
-    pub fn prices(&self) -> Arc<Prices> {
+    /// Returns the model prices at the start of the request, which all of its plans use.
+    pub fn prices(&self) -> Arc<ModelPrices> {
         self.prices.clone()
     }
 
-    /// See [`Keepers::why_missing`].
-    pub async fn why_missing(&self, trace: TraceId) -> Option<String> {
-        self.keepers.as_ref()?.why_missing(trace).await
+    /// See [`DownsamplingClient::explain_missing_trace`].
+    pub async fn explain_missing_trace(&self, trace: TraceId) -> Option<String> {
+        self.downsampling_client.as_ref()?.explain_missing_trace(trace).await
     }
 
-    /// Whether what was answered so far leaves something out that could not be reached.
+    /// True if the results so far omit data that could not be read.
     pub fn is_partial(&self) -> bool {
         self.context.is_partial()
     }
 
-    /// Whether the result is partial so far, and why.
-    pub fn partial(&self) -> &PartialMark {
+    /// Returns the flag that records whether the result is partial so far, and why.
+    pub fn partial(&self) -> &PartialResultFlag {
         self.context.partial()
     }
 
-    /// The parts of the answer to one plan. Dropping them ends this plan only.
-    pub async fn parts(&self, mut plan: Plan) -> Result<AnswerStream, QueryError> {
+    /// Runs a plan and streams its result parts. Dropping the stream cancels only this plan.
+    pub async fn stream(&self, mut plan: QueryPlan) -> Result<QueryResultStream, QueryError> {
         self.prices.apply(&mut plan);
-        let parts = self.source.query(plan, self.context.part()).await;
-        let parts = parts.inspect_err(|error| self.at_work.log_failure(error))?;
-        let (at_work, hides_scans) = (self.at_work.clone(), self.hides_scans);
-        let parts = parts.map_ok(move |part| shown(part, hides_scans));
-        Ok(Box::pin(parts.inspect_err(move |error| at_work.log_failure(error))))
+        let parts = self.source.query(plan, self.context.child()).await;
+        let parts = parts.inspect_err(|error| self.running.log_failure(error))?;
+        let (running, hides_scan_stats) = (self.running.clone(), self.hides_scan_stats);
+        let parts = parts.map_ok(move |part| redact_scan_stats(part, hides_scan_stats));
+        Ok(Box::pin(parts.inspect_err(move |error| running.log_failure(error))))
     }
 
-    /// The whole answer to one plan.
-    pub async fn whole(&self, mut plan: Plan) -> Result<Answer, QueryError> {
+    /// Runs a plan and returns its merged result.
+    pub async fn execute(&self, mut plan: QueryPlan) -> Result<QueryResult, QueryError> {
         self.prices.apply(&mut plan);
-        let answer = tokio::select! {
-            answer = collect(&*self.source, plan, self.context.part()) => answer,
-            ended = self.context.ended() => Err(ended),
+        let result = tokio::select! {
+            result = collect(&*self.source, plan, self.context.child()) => result,
+            error = self.context.ended() => Err(error),
         };
-        let answer = answer.map(|answer| shown(answer, self.hides_scans));
-        answer.inspect_err(|error| self.at_work.log_failure(error))
+        let result = result.map(|result| redact_scan_stats(result, self.hides_scan_stats));
+        result.inspect_err(|error| self.running.log_failure(error))
     }
 
-    /// Does what takes long, such as computing with an answer, on the threads that queries share. See [`common::schedule`] on
-    /// how it is written.
+    /// Runs CPU-intensive work, such as processing a result, on the shared query thread pool. See [`common::schedule`]
+    /// for how such work must be written.
     ///
     /// # Errors
-    /// That of `work`, and once the request is cancelled or late.
-    pub async fn work<T, E>(&self, work: impl FnOnce(&QueryContext) -> Result<T, E> + Send + 'static) -> Result<T, E>
+    /// Returns the error of `work`, or an error as soon as the request is canceled or times out.
+    pub async fn run_on_pool<T, E>(
+        &self,
+        work: impl FnOnce(&QueryContext) -> Result<T, E> + Send + 'static,
+    ) -> Result<T, E>
     where
         T: Send + 'static,
         E: From<QueryError> + Send + 'static,
     {
         let context = self.context.clone();
-        let done = self.pool.done(self.tenant, &self.context, move || work(&context));
+        let task = self.pool.execute(self.tenant, &self.context, move || work(&context));
         tokio::select! {
             biased;
-            done = done => done?,
-            // The client need not wait until the work has noticed it.
-            ended = self.context.ended() => Err(ended.into()),
+            result = task => result?,
+            // Return immediately, without waiting for the work to notice the cancellation.
+            error = self.context.ended() => Err(error.into()),
         }
     }
 
-    /// Notes that the request has its answer.
-    pub fn answered(&self) {
-        self.is_answered.store(true, Ordering::Relaxed);
+    /// Records that the request completed successfully.
+    pub fn mark_completed(&self) {
+        self.is_completed.store(true, Ordering::Relaxed);
     }
 
-    /// For a session that is handed to a thread, which keeps it although the client has gone: what waits for the client holds this
-    /// in its place.
-    pub fn cancel_with_client(&self) -> CancelOnDrop {
+    /// Returns a guard that cancels the query on drop. Use it when the session is moved to a thread that would outlive
+    /// a client disconnect: the future that serves the client holds the guard instead.
+    pub fn cancel_guard(&self) -> CancelOnDrop {
         self.context.cancel_on_drop()
     }
 }

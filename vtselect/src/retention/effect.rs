@@ -1,19 +1,28 @@
-//! What an order would do, for whoever has to say yes to it. Pure.
+//! Describes the effect of a downsampling request, for the operator who must confirm it. Pure.
 
-use super::days::{Stock, Stores};
-use common::cluster::{KeepChange, KeepFacts, KeepOrder, KeepRules, Keeping, ThinStage};
+use super::overview::{ClusterDownsamplingView, PartitionInventory};
+use common::cluster::{
+    DownsamplingChange, DownsamplingContext, DownsamplingRequest, DownsamplingStage, DownsamplingState, RetentionRules,
+};
 use common::config::Period;
 use common::date::Date;
 use common::ids::Epoch;
 use std::collections::BTreeSet;
 
+/// Describes what `request` would do.
+///
 /// # Errors
-/// Says why the stores would refuse it.
-pub(super) fn of(order: &KeepOrder, stores: &Stores, stock: &Stock) -> Result<String, String> {
-    let keeping = stores.keeping();
-    // Of an order, the stores ask nothing else than what they have reported.
-    let facts = KeepFacts {
-        lacks_room: false,
+/// Returns the reason why the stores would reject it.
+pub(super) fn describe(
+    request: &DownsamplingRequest,
+    stores: &ClusterDownsamplingView,
+    inventory: &PartitionInventory,
+) -> Result<String, String> {
+    let state = stores.downsampling();
+    // The stores validate an admin request only against state that they have reported, so the other values are
+    // placeholders.
+    let context = DownsamplingContext {
+        is_low_on_space: false,
         today: Some(stores.today()),
         first_day: 0,
         complete_before: 0,
@@ -21,62 +30,70 @@ pub(super) fn of(order: &KeepOrder, stores: &Stores, stock: &Stock) -> Result<St
         next_epoch: Epoch(0),
         holders: Ok(BTreeSet::new()),
     };
-    if !keeping.clone().apply(&KeepChange::Order(order.clone()), &facts)? {
+    if !state
+        .clone()
+        .apply(&DownsamplingChange::Request(request.clone()), &context)?
+    {
         return Ok("Already in effect: nothing changes.".to_owned());
     }
-    match order {
-        KeepOrder::SetRules(Some(rules)) => Ok(of_rules(rules, stores, stock)),
-        KeepOrder::SetRules(None) => Ok(of_no_rules(keeping)),
-        KeepOrder::Undo { day } => Ok(of_undo(&[*day], keeping)),
-        KeepOrder::Redo { day } => of_redo(&[*day], keeping),
-        KeepOrder::Confirm { day } => {
-            let thinned = keeping.days.get(day);
-            let (before, after) = thinned.map_or((0, 0), |of| (of.spans_before, of.spans_after));
-            let (day, gone) = (Date(*day), before.saturating_sub(after));
+    match request {
+        DownsamplingRequest::SetRules(Some(rules)) => Ok(describe_rules(rules, stores, inventory)),
+        DownsamplingRequest::SetRules(None) => Ok(describe_disable(state)),
+        DownsamplingRequest::Undo { day } => Ok(describe_undo(&[*day], state)),
+        DownsamplingRequest::Redo { day } => describe_redo(&[*day], state),
+        DownsamplingRequest::Confirm { day } => {
+            let downsampled = state.days.get(day);
+            let (before, after) =
+                downsampled.map_or((0, 0), |partition| (partition.spans_before, partition.spans_after));
+            let (day, deleted) = (Date(*day), before.saturating_sub(after));
             Ok(format!(
-                "Partition {day}: the {gone} spans that were not retained are permanently deleted, and {after} remain. This cannot be \
+                "Partition {day}: the {deleted} spans that were not retained are permanently deleted, and {after} remain. This cannot be \
                  undone."
             ))
         }
     }
 }
 
-/// An order for each day that it can be given for, oldest first, and what they would do.
+/// Returns one request for each partition that it applies to, oldest first, and a description of their combined effect.
 ///
 /// # Errors
-/// Where there is no such day, or the order is one that deletes at once.
-pub(super) fn of_all_days(order: fn(u32) -> KeepOrder, keeping: &Keeping) -> Result<(Vec<KeepOrder>, String), String> {
-    let (days, effect) = match order(0) {
-        KeepOrder::Undo { .. } => {
-            let days = Some(undoable(keeping)).filter(|days| !days.is_empty());
+/// Fails if there is no such partition, or if the request would delete data immediately.
+pub(super) fn expand_to_all_days(
+    make_request: fn(u32) -> DownsamplingRequest,
+    state: &DownsamplingState,
+) -> Result<(Vec<DownsamplingRequest>, String), String> {
+    let (days, effect) = match make_request(0) {
+        DownsamplingRequest::Undo { .. } => {
+            let days = Some(undoable_days(state)).filter(|days| !days.is_empty());
             let days = days.ok_or("nothing to undo: no partition is downsampled, or the undo period has expired")?;
-            let effect = of_undo(&days, keeping);
+            let effect = describe_undo(&days, state);
             (days, effect)
         }
-        KeepOrder::Redo { .. } => {
-            let days = Some(days_in(keeping, |stage| stage == ThinStage::Undone)).filter(|days| !days.is_empty());
+        DownsamplingRequest::Redo { .. } => {
+            let days =
+                Some(days_in_stage(state, |stage| stage == DownsamplingStage::Undone)).filter(|days| !days.is_empty());
             let days = days.ok_or("nothing to redo: downsampling has not been undone for any partition")?;
-            let effect = of_redo(&days, keeping)?;
+            let effect = describe_redo(&days, state)?;
             (days, effect)
         }
-        KeepOrder::Confirm { .. } | KeepOrder::SetRules(_) => {
+        DownsamplingRequest::Confirm { .. } | DownsamplingRequest::SetRules(_) => {
             return Err("this deletes data permanently: specify a single partition".to_owned());
         }
     };
-    Ok((days.into_iter().map(order).collect(), effect))
+    Ok((days.into_iter().map(make_request).collect(), effect))
 }
 
-fn days_in(keeping: &Keeping, is_wanted: fn(ThinStage) -> bool) -> Vec<u32> {
-    let days = keeping.days.iter().filter(|(_, of)| is_wanted(of.stage));
+fn days_in_stage(state: &DownsamplingState, matches: fn(DownsamplingStage) -> bool) -> Vec<u32> {
+    let days = state.days.iter().filter(|(_, partition)| matches(partition.stage));
     days.map(|(day, _)| *day).collect()
 }
 
-fn undoable(keeping: &Keeping) -> Vec<u32> {
-    days_in(keeping, |stage| matches!(stage, ThinStage::Undoable { .. }))
+fn undoable_days(state: &DownsamplingState) -> Vec<u32> {
+    days_in_stage(state, |stage| matches!(stage, DownsamplingStage::Undoable { .. }))
 }
 
-/// Some days, ascending, as the subject of a sentence with its verb.
-fn are(days: &[u32]) -> String {
+/// Formats the ascending `days` as the subject and verb of a sentence.
+fn subject_phrase(days: &[u32]) -> String {
     match days {
         [] => "No partition is".to_owned(),
         [day] => format!("Partition {} is", Date(*day)),
@@ -84,37 +101,40 @@ fn are(days: &[u32]) -> String {
     }
 }
 
-fn of_undo(days: &[u32], keeping: &Keeping) -> String {
-    let others = match keeping.rules {
+fn describe_undo(days: &[u32], state: &DownsamplingState) -> String {
+    let others = match state.rules {
         Some(_) => " The rules still apply to other partitions: `vtctl downsampling off` disables them.",
         None => "",
     };
     format!(
         "{} restored in full, until `vtctl downsampling redo`.{others}",
-        are(days)
+        subject_phrase(days)
     )
 }
 
-fn of_redo(days: &[u32], keeping: &Keeping) -> Result<String, String> {
-    match keeping.rules {
-        Some(_) => Ok(format!("{} downsampled again, using the current rules.", are(days))),
+fn describe_redo(days: &[u32], state: &DownsamplingState) -> Result<String, String> {
+    match state.rules {
+        Some(_) => Ok(format!(
+            "{} downsampled again, using the current rules.",
+            subject_phrase(days)
+        )),
         None => Err("there are no retention rules: set them first".to_owned()),
     }
 }
 
-fn of_no_rules(keeping: &Keeping) -> String {
-    let thinned = match undoable(keeping).as_slice() {
+fn describe_disable(state: &DownsamplingState) -> String {
+    let existing_effect = match undoable_days(state).as_slice() {
         [] => "Downsampled partitions stay downsampled.".to_owned(),
         days => format!(
             "{} downsampled, and the traces that were not retained will be deleted soon unless you run `vtctl downsampling undo all`.",
-            are(days)
+            subject_phrase(days)
         ),
     };
-    format!("No more partitions will be downsampled. {thinned}")
+    format!("No more partitions will be downsampled. {existing_effect}")
 }
 
-fn of_rules(rules: &KeepRules, stores: &Stores, stock: &Stock) -> String {
-    let (full, today) = (rules.full_days, stores.today());
+fn describe_rules(rules: &RetentionRules, stores: &ClusterDownsamplingView, inventory: &PartitionInventory) -> String {
+    let (full_days, today) = (rules.full_days, stores.today());
     let names: Vec<&str> = rules.keep.iter().map(|rule| rule.name.as_str()).collect();
     let names = match names.as_slice() {
         [] => "there are none".to_owned(),
@@ -124,24 +144,24 @@ fn of_rules(rules: &KeepRules, stores: &Stores, stock: &Stock) -> String {
         0 => "all other traces are deleted".to_owned(),
         one_in => format!("1 in {one_in} of the other traces is kept"),
     };
-    let mut due = stores.spans_by_day(stock);
-    due.retain(|day, _| *day < today.saturating_sub(full) && stores.is_to_be_thinned(*day));
-    let first_open = Date(today.saturating_sub(full.saturating_sub(1)));
-    let closing = match stores.keeping().closing_pause(today) {
+    let mut due = stores.spans_by_day(inventory);
+    due.retain(|day, _| *day < today.saturating_sub(full_days) && stores.awaits_downsampling(*day));
+    let first_writable = Date(today.saturating_sub(full_days.saturating_sub(1)));
+    let read_only_effect = match stores.downsampling().closing_pause(today) {
         Some(until) => format!(
             "No partition becomes read-only before {} (`vtctl reopen`), and only read-only partitions are downsampled.",
             Date(until)
         ),
         None if due.is_empty() => "Partitions become read-only once there are spans to downsample.".to_owned(),
         None => format!(
-            "Spans dated before {first_open} are rejected from now on, and one more partition becomes read-only each day."
+            "Spans dated before {first_writable} are rejected from now on, and one more partition becomes read-only each day."
         ),
     };
-    let now = match due.values().sum::<u64>() {
+    let immediate_effect = match due.values().sum::<u64>() {
         0 => "No stored partition is old enough yet.".to_owned(),
         spans => format!(
             "{} old enough and will be downsampled now: {spans} spans.",
-            are(&due.into_keys().collect::<Vec<_>>())
+            subject_phrase(&due.into_keys().collect::<Vec<_>>())
         ),
     };
     let undo = match stores.newest.undo_seconds {
@@ -152,7 +172,7 @@ fn of_rules(rules: &KeepRules, stores: &Stores, stock: &Stock) -> String {
         ),
     };
     format!(
-        "Partitions are downsampled {full} days after they end: traces that match the rules are kept ({names}), and \
-         {rest}.\n{now}\n{undo}\n{closing}"
+        "Partitions are downsampled {full_days} days after they end: traces that match the rules are kept ({names}), and \
+         {rest}.\n{immediate_effect}\n{undo}\n{read_only_effect}"
     )
 }

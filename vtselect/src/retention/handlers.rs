@@ -1,75 +1,76 @@
-//! The calls below `/select/retention`. Bodies are JSON, and what is not understood in them is refused.
+//! Handlers for the endpoints under `/select/retention`. Request bodies are JSON, and unknown fields are rejected.
 
-use super::days::{Overview, Stock, Stores};
-use super::trial::Trial;
-use super::{ApiError, RetentionApi, effect, file};
+use super::overview::{ClusterDownsamplingView, PartitionInventory, RetentionOverviewResponse};
+use super::trial::RulesTrialResponse;
+use super::{RetentionApi, RetentionApiError, effect, rules_file};
 use crate::http::read_body;
-use crate::query::{AnswerKind, QueryRequest};
+use crate::query::{QueryRequest, ResultKind};
 use axum::Json;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::http::request::Parts;
-use common::access::{Right, Visitor};
-use common::audit::Trail;
-use common::cluster::{KeepOrder, KeepRules};
+use common::access::{Permission, Principal};
+use common::audit::AuditContext;
+use common::cluster::{DownsamplingRequest, RetentionRules};
 use common::contract::WriteError;
 use common::date::Date;
 use common::erasure::sha256;
 use common::ids::TenantId;
 use common::query::usage::UsageQuery;
-use common::query::{Answer, Filter, Plan, Shape};
-use common::running::Caller;
-use common::tenancy::tenant_of;
+use common::query::{QueryPlan, QueryResult, QueryShape, SpanFilter};
+use common::running::QueryCaller;
+use common::tenancy::tenant_from_headers;
 use common::time::TimeRange;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-type Api = State<Arc<RetentionApi>>;
+type RetentionApiState = State<Arc<RetentionApi>>;
 
-/// In place of a day.
+/// Value of `day` that selects all applicable partitions.
 const ALL_DAYS: &str = "all";
 
-/// Who calls.
-pub(super) struct Operator {
-    pub(super) by: Caller,
-    visitor: Option<Visitor>,
-    trail: Trail,
+/// The identity, permissions and audit context of the client.
+pub(super) struct RetentionCaller {
+    pub(super) identity: QueryCaller,
+    principal: Option<Principal>,
+    audit: AuditContext,
 }
 
-impl Operator {
-    fn of(head: &Parts) -> Result<Self, ApiError> {
-        let visitor = head.extensions.get::<Visitor>().cloned();
-        // Without users a proxy may confine its clients by naming their tenants.
-        if visitor.is_none() && tenant_of(&head.headers).ok() != Some(TenantId::default()) {
-            let why = "retention rules and partitions are shared by all tenants: send the request without a tenant";
-            return Err(ApiError::new(StatusCode::FORBIDDEN, why));
+impl RetentionCaller {
+    fn from_parts(parts: &Parts) -> Result<Self, RetentionApiError> {
+        let principal = parts.extensions.get::<Principal>().cloned();
+        // If no users are configured, a proxy may restrict its clients by setting their tenant headers.
+        if principal.is_none() && tenant_from_headers(&parts.headers).ok() != Some(TenantId::default()) {
+            let reason = "retention rules and partitions are shared by all tenants: send the request without a tenant";
+            return Err(RetentionApiError::new(StatusCode::FORBIDDEN, reason));
         }
         Ok(Self {
-            by: Caller::of(&head.extensions),
-            visitor,
-            trail: Trail::of(&head.extensions),
+            identity: QueryCaller::from_extensions(&parts.extensions),
+            principal,
+            audit: AuditContext::from_extensions(&parts.extensions),
         })
     }
 
-    /// How many traces a search finds tells what they say.
+    /// True if the caller may query `tenant`. A trial requires this, because the number of matching traces reveals
+    /// their contents.
     pub(super) fn may_read(&self, tenant: TenantId) -> bool {
-        (self.visitor.as_ref()).is_none_or(|visitor| visitor.may_in(Right::Select, tenant))
+        (self.principal.as_ref()).is_none_or(|principal| principal.has_permission_in(Permission::Select, tenant))
     }
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct TrialBody {
+struct RulesTrialBody {
     rules: String,
     day: Option<String>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct RulesBody {
+struct SetRulesBody {
     rules: String,
-    /// Whatever a trial would warn of
+    /// Applies the rules even if a trial would produce warnings.
     #[serde(default)]
     force: bool,
     #[serde(default)]
@@ -78,213 +79,256 @@ struct RulesBody {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct OffBody {
+struct DisableDownsamplingBody {
     #[serde(default)]
     dry_run: bool,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct DayBody {
+struct PartitionActionBody {
     day: String,
     #[serde(default)]
     dry_run: bool,
 }
 
-/// The answer to an order.
+/// Response to a downsampling request.
 #[derive(Serialize)]
-pub(super) struct Ordered {
+pub(super) struct DownsamplingResponse {
     effect: String,
-    /// `false` after a dry run
+    /// `false` for a dry run.
     done: bool,
 }
 
-async fn read<T: DeserializeOwned>(request: Request) -> Result<(Operator, T), ApiError> {
-    let (head, body) = request.into_parts();
-    let operator = Operator::of(&head)?;
-    // `?dry_run=true` must not be passed over.
-    if head.uri.query().is_some_and(|query| !query.is_empty()) {
-        return Err(ApiError::bad_request(
+async fn read_json<T: DeserializeOwned>(request: Request) -> Result<(RetentionCaller, T), RetentionApiError> {
+    let (parts, body) = request.into_parts();
+    let caller = RetentionCaller::from_parts(&parts)?;
+    // Reject URL parameters, so that `?dry_run=true` is never silently ignored.
+    if parts.uri.query().is_some_and(|query| !query.is_empty()) {
+        return Err(RetentionApiError::bad_request(
             "send parameters in the request body, not in the URL",
         ));
     }
-    let body = read_body(body, 2 * KeepRules::MOST_BYTES, "body").await?;
-    let body =
-        serde_json::from_slice(&body).map_err(|error| ApiError::bad_request(format!("invalid JSON body: {error}")))?;
-    Ok((operator, body))
+    let body = read_body(body, 2 * RetentionRules::MAX_BYTES, "body").await?;
+    let body = serde_json::from_slice(&body)
+        .map_err(|error| RetentionApiError::bad_request(format!("invalid JSON body: {error}")))?;
+    Ok((caller, body))
 }
 
-fn date(text: &str) -> Result<Date, ApiError> {
+fn parse_day(text: &str) -> Result<Date, RetentionApiError> {
     text.parse()
-        .map_err(|error| ApiError::bad_request(format!("day: {error}")))
+        .map_err(|error| RetentionApiError::bad_request(format!("day: {error}")))
 }
 
-/// `GET /`: the rules, and what has become of each day.
-pub(super) async fn show(State(api): Api, head: Parts) -> Result<Json<Overview>, ApiError> {
-    let operator = Operator::of(&head)?;
-    let (stores, stock) = tokio::try_join!(api.stores(), api.stock(&operator, true))?;
-    Ok(Json(Overview::new(&stores, &stock, &api.prices)))
+/// `GET /`: returns the rules and the state of each partition.
+pub(super) async fn get_overview(
+    State(api): RetentionApiState,
+    parts: Parts,
+) -> Result<Json<RetentionOverviewResponse>, RetentionApiError> {
+    let caller = RetentionCaller::from_parts(&parts)?;
+    let (stores, inventory) = tokio::try_join!(api.fetch_reports(), api.fetch_inventory(&caller, true))?;
+    Ok(Json(RetentionOverviewResponse::new(&stores, &inventory, &api.prices)))
 }
 
-/// `POST /try`.
-pub(super) async fn try_rules(State(api): Api, request: Request) -> Result<Json<Trial>, ApiError> {
-    Trail::of(request.extensions()).changes_nothing();
-    let (operator, TrialBody { rules, day }) = read(request).await?;
-    let (rules, day) = (api.rules(rules).await?, day.as_deref().map(date).transpose()?);
-    Ok(Json(api.trial(&operator, &rules, day).await?))
+/// `POST /try`: tests rules on a stored partition.
+pub(super) async fn try_rules(
+    State(api): RetentionApiState,
+    request: Request,
+) -> Result<Json<RulesTrialResponse>, RetentionApiError> {
+    AuditContext::from_extensions(request.extensions()).mark_read_only();
+    let (caller, RulesTrialBody { rules, day }) = read_json(request).await?;
+    let (rules, day) = (
+        api.parse_rules(rules).await?,
+        day.as_deref().map(parse_day).transpose()?,
+    );
+    Ok(Json(api.run_trial(&caller, &rules, day).await?))
 }
 
-/// `POST /set`.
-pub(super) async fn set(State(api): Api, request: Request) -> Result<Json<Ordered>, ApiError> {
-    let (operator, RulesBody { rules, force, dry_run }) = read(request).await?;
-    operator.note_dry_run(dry_run);
-    // Searches may name people, and the audit log outlives erasures.
-    operator.trail.detail("rules_sha256", sha256(rules.as_bytes()));
-    let rules = api.rules(rules).await?;
+/// `POST /set`: replaces the rules.
+pub(super) async fn set_rules(
+    State(api): RetentionApiState,
+    request: Request,
+) -> Result<Json<DownsamplingResponse>, RetentionApiError> {
+    let (caller, SetRulesBody { rules, force, dry_run }) = read_json(request).await?;
+    caller.record_dry_run(dry_run);
+    // Log only a hash, because searches may name people and the audit log outlives erasures.
+    caller.audit.add_detail("rules_sha256", sha256(rules.as_bytes()));
+    let rules = api.parse_rules(rules).await?;
     if !force {
-        let warnings = api.trial(&operator, &rules, None).await?.warnings.join("; ");
+        let warnings = api.run_trial(&caller, &rules, None).await?.warnings.join("; ");
         if !warnings.is_empty() {
-            let why = format!("the rules were not applied: {warnings}. To apply them anyway, add \"force\": true");
-            return Err(ApiError::new(StatusCode::CONFLICT, why));
+            let reason = format!("the rules were not applied: {warnings}. To apply them anyway, add \"force\": true");
+            return Err(RetentionApiError::new(StatusCode::CONFLICT, reason));
         }
     }
-    api.give(&operator, KeepOrder::SetRules(Some(rules)), dry_run).await
+    api.submit(&caller, DownsamplingRequest::SetRules(Some(rules)), dry_run)
+        .await
 }
 
-/// `POST /off`.
-pub(super) async fn off(State(api): Api, request: Request) -> Result<Json<Ordered>, ApiError> {
-    let (operator, OffBody { dry_run }) = read(request).await?;
-    operator.note_dry_run(dry_run);
-    api.give(&operator, KeepOrder::SetRules(None), dry_run).await
+/// `POST /off`: disables downsampling.
+pub(super) async fn disable(
+    State(api): RetentionApiState,
+    request: Request,
+) -> Result<Json<DownsamplingResponse>, RetentionApiError> {
+    let (caller, DisableDownsamplingBody { dry_run }) = read_json(request).await?;
+    caller.record_dry_run(dry_run);
+    api.submit(&caller, DownsamplingRequest::SetRules(None), dry_run).await
 }
 
-/// `POST /undo`.
-pub(super) async fn undo(State(api): Api, request: Request) -> Result<Json<Ordered>, ApiError> {
-    api.about_day(request, |day| KeepOrder::Undo { day }).await
+/// `POST /undo`: restores the full variant of a partition.
+pub(super) async fn undo(
+    State(api): RetentionApiState,
+    request: Request,
+) -> Result<Json<DownsamplingResponse>, RetentionApiError> {
+    api.handle_day_request(request, |day| DownsamplingRequest::Undo { day })
+        .await
 }
 
-/// `POST /redo`.
-pub(super) async fn redo(State(api): Api, request: Request) -> Result<Json<Ordered>, ApiError> {
-    api.about_day(request, |day| KeepOrder::Redo { day }).await
+/// `POST /redo`: downsamples a restored partition again.
+pub(super) async fn redo(
+    State(api): RetentionApiState,
+    request: Request,
+) -> Result<Json<DownsamplingResponse>, RetentionApiError> {
+    api.handle_day_request(request, |day| DownsamplingRequest::Redo { day })
+        .await
 }
 
-/// `POST /confirm`.
-pub(super) async fn confirm(State(api): Api, request: Request) -> Result<Json<Ordered>, ApiError> {
-    api.about_day(request, |day| KeepOrder::Confirm { day }).await
+/// `POST /confirm`: permanently deletes the full variant of a downsampled partition.
+pub(super) async fn confirm(
+    State(api): RetentionApiState,
+    request: Request,
+) -> Result<Json<DownsamplingResponse>, RetentionApiError> {
+    api.handle_day_request(request, |day| DownsamplingRequest::Confirm { day })
+        .await
 }
 
-impl Operator {
-    fn note_dry_run(&self, dry_run: bool) {
+impl RetentionCaller {
+    fn record_dry_run(&self, dry_run: bool) {
         if dry_run {
-            self.trail.changes_nothing();
+            self.audit.mark_read_only();
         }
     }
 
-    /// Before it is given: its client may not wait.
-    fn note_order(&self, effect: &str) {
-        self.trail.detail("effect", effect);
-        let user = self.by.user.as_deref();
+    /// Logs the request. Call this before submitting it, because the client may disconnect.
+    fn record_request(&self, effect: &str) {
+        self.audit.add_detail("effect", effect);
+        let user = self.identity.user.as_deref();
         tracing::warn!(user, effect, "downsampling operation submitted");
     }
 }
 
-pub(super) fn refused(why: String) -> ApiError {
-    ApiError::new(StatusCode::CONFLICT, why)
+pub(super) fn conflict(reason: String) -> RetentionApiError {
+    RetentionApiError::new(StatusCode::CONFLICT, reason)
 }
 
-fn not_given(error: WriteError) -> ApiError {
+fn submit_error(error: WriteError) -> RetentionApiError {
     match error {
-        WriteError::Invalid(why) => refused(why),
-        other => ApiError::new(StatusCode::BAD_GATEWAY, other.to_string()),
+        WriteError::Invalid(reason) => conflict(reason),
+        other => RetentionApiError::new(StatusCode::BAD_GATEWAY, other.to_string()),
     }
 }
 
 impl RetentionApi {
-    /// Regular expressions may take long to compile.
-    async fn rules(&self, text: String) -> Result<KeepRules, ApiError> {
+    /// Parses a rules file on a blocking thread, because regular expressions can be slow to compile.
+    async fn parse_rules(&self, text: String) -> Result<RetentionRules, RetentionApiError> {
         let prices = self.runner.prices();
-        let read = tokio::task::spawn_blocking(move || file::read(&text, &prices)).await;
-        let read = read.map_err(|error| ApiError::internal(error.to_string()))?;
-        read.map_err(ApiError::bad_request)
+        let parsed = tokio::task::spawn_blocking(move || rules_file::parse(&text, &prices)).await;
+        let parsed = parsed.map_err(|error| RetentionApiError::internal(error.to_string()))?;
+        parsed.map_err(RetentionApiError::bad_request)
     }
 
-    pub(super) async fn stores(&self) -> Result<Stores, ApiError> {
-        Stores::of(self.keepers.reports().await).map_err(|why| ApiError::new(StatusCode::BAD_GATEWAY, why))
+    pub(super) async fn fetch_reports(&self) -> Result<ClusterDownsamplingView, RetentionApiError> {
+        ClusterDownsamplingView::from_reports(self.downsampling.reports().await)
+            .map_err(|reason| RetentionApiError::new(StatusCode::BAD_GATEWAY, reason))
     }
 
-    pub(super) async fn stock(&self, operator: &Operator, may_be_partial: bool) -> Result<Stock, ApiError> {
-        let asked = QueryRequest {
-            by: operator.by.clone(),
+    pub(super) async fn fetch_inventory(
+        &self,
+        caller: &RetentionCaller,
+        allow_partial: bool,
+    ) -> Result<PartitionInventory, RetentionApiError> {
+        let request = QueryRequest {
+            caller: caller.identity.clone(),
             text: "partition sizes".to_owned(),
-            kind: AnswerKind::Numbers,
-            partial: Some(may_be_partial),
+            kind: ResultKind::Numbers,
+            allow_partial: Some(allow_partial),
         };
-        let plan = Plan {
+        let plan = QueryPlan {
             tenant: TenantId::default(),
             range: TimeRange::ALL,
-            filter: Filter::All,
-            shape: Shape::Usage(UsageQuery::Disk),
+            filter: SpanFilter::All,
+            shape: QueryShape::Usage(UsageQuery::Disk),
         };
-        match self.runner.run(plan, asked).await?.answer {
-            Answer::Groups { groups, .. } => Ok(Stock::of(&groups)),
-            _ => Err(ApiError::unexpected()),
+        match self.runner.run(plan, request).await?.result {
+            QueryResult::Groups { groups, .. } => Ok(PartitionInventory::from_groups(&groups)),
+            _ => Err(RetentionApiError::unexpected()),
         }
     }
 
-    async fn about_day(&self, request: Request, order: fn(u32) -> KeepOrder) -> Result<Json<Ordered>, ApiError> {
-        let (operator, DayBody { day, dry_run }) = read(request).await?;
-        operator.note_dry_run(dry_run);
-        if day == ALL_DAYS {
-            operator.trail.detail("day", ALL_DAYS);
-            return self.about_all_days(&operator, order, dry_run).await;
-        }
-        let day = date(&day)?;
-        operator.trail.detail("day", day.to_string());
-        self.give(&operator, order(day.0), dry_run).await
-    }
-
-    /// Oldest first: their time to undo ends first. A day that is refused, as that time has just ended, holds up no other.
-    async fn about_all_days(
+    async fn handle_day_request(
         &self,
-        operator: &Operator,
-        order: fn(u32) -> KeepOrder,
+        request: Request,
+        make_request: fn(u32) -> DownsamplingRequest,
+    ) -> Result<Json<DownsamplingResponse>, RetentionApiError> {
+        let (caller, PartitionActionBody { day, dry_run }) = read_json(request).await?;
+        caller.record_dry_run(dry_run);
+        if day == ALL_DAYS {
+            caller.audit.add_detail("day", ALL_DAYS);
+            return self.submit_for_all_days(&caller, make_request, dry_run).await;
+        }
+        let day = parse_day(&day)?;
+        caller.audit.add_detail("day", day.to_string());
+        self.submit(&caller, make_request(day.0), dry_run).await
+    }
+
+    /// Submits the request for every applicable partition, oldest first, because their undo periods end first. A
+    /// partition that is rejected because its period has just ended does not block the others.
+    async fn submit_for_all_days(
+        &self,
+        caller: &RetentionCaller,
+        make_request: fn(u32) -> DownsamplingRequest,
         dry_run: bool,
-    ) -> Result<Json<Ordered>, ApiError> {
-        let stores = self.stores().await?;
-        let (orders, effect) = effect::of_all_days(order, stores.keeping()).map_err(refused)?;
+    ) -> Result<Json<DownsamplingResponse>, RetentionApiError> {
+        let stores = self.fetch_reports().await?;
+        let (requests, effect) = effect::expand_to_all_days(make_request, stores.downsampling()).map_err(conflict)?;
         let mut failures = Vec::new();
         if !dry_run {
-            operator.note_order(&effect);
-            for order in &orders {
-                match self.keepers.order(order, &stores.answering()).await {
+            caller.record_request(&effect);
+            for request in &requests {
+                match self.downsampling.submit(request, &stores.responding_nodes()).await {
                     Ok(()) => {}
-                    Err(WriteError::Invalid(why)) => failures.push(why),
-                    Err(other) => return Err(not_given(other)),
+                    Err(WriteError::Invalid(reason)) => failures.push(reason),
+                    Err(other) => return Err(submit_error(other)),
                 }
             }
         }
         match failures.is_empty() {
-            true => Ok(Json(Ordered { effect, done: !dry_run })),
-            false => Err(refused(format!(
+            true => Ok(Json(DownsamplingResponse { effect, done: !dry_run })),
+            false => Err(conflict(format!(
                 "{}. All other partitions were processed",
                 failures.join("; ")
             ))),
         }
     }
 
-    async fn give(&self, operator: &Operator, order: KeepOrder, dry_run: bool) -> Result<Json<Ordered>, ApiError> {
-        let stores = self.stores().await?;
-        // An undo must not depend on a query.
-        let stock = match order {
-            KeepOrder::SetRules(Some(_)) => self.stock(operator, true).await?,
-            _ => Stock::default(),
+    async fn submit(
+        &self,
+        caller: &RetentionCaller,
+        request: DownsamplingRequest,
+        dry_run: bool,
+    ) -> Result<Json<DownsamplingResponse>, RetentionApiError> {
+        let stores = self.fetch_reports().await?;
+        // Only new rules need the inventory. An undo must not depend on a query succeeding.
+        let inventory = match request {
+            DownsamplingRequest::SetRules(Some(_)) => self.fetch_inventory(caller, true).await?,
+            _ => PartitionInventory::default(),
         };
-        let effect = effect::of(&order, &stores, &stock).map_err(refused)?;
+        let effect = effect::describe(&request, &stores, &inventory).map_err(conflict)?;
         if !dry_run {
-            operator.note_order(&effect);
-            let given = self.keepers.order(&order, &stores.answering()).await;
-            given.map_err(not_given)?;
+            caller.record_request(&effect);
+            let result = self.downsampling.submit(&request, &stores.responding_nodes()).await;
+            result.map_err(submit_error)?;
         }
-        Ok(Json(Ordered { effect, done: !dry_run }))
+        Ok(Json(DownsamplingResponse { effect, done: !dry_run }))
     }
 }

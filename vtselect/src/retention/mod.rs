@@ -1,58 +1,60 @@
-//! Keep rules over HTTP, for the page and `vtctl downsampling`. `file` reads the rules, and `search` makes plans of them. `trial` says what
-//! they would keep of a day, by the traces that `sample` reads and what `rewritten` says of their bytes; `doubts` and `texts` look for
-//! mistakes. `days` tells what is whole, thinned and in the bucket, and `effect` what an order would do to that.
+//! HTTP API for retention rules, used by the web UI and `vtctl downsampling`. `rules_file` parses the rules, and
+//! `search` compiles them to plans. `trial` estimates what they would keep of one day, from the traces that `sample`
+//! reads and the sizes that `size_estimate` predicts for them. `lints` and `literals` look for mistakes. `overview`
+//! reports which partitions are full, downsampled or in object storage, and `effect` describes how an admin request
+//! would change that.
 //!
-//! Rules hold for all tenants, so all of this is for operators.
+//! Rules apply to all tenants, so the whole API is for operators.
 
-mod days;
-mod doubts;
 mod effect;
-mod file;
 mod handlers;
-mod rewritten;
+mod lints;
+mod literals;
+mod overview;
+mod rules_file;
 mod sample;
 mod search;
-mod texts;
+mod size_estimate;
 mod trial;
 
 use crate::SelectConfig;
-use crate::query::{Failure, Keepers, PlainText, QueryRunner};
+use crate::query::{DownsamplingClient, PlainTextFormat, QueryApiError, QueryRunner};
 use axum::Router;
 use axum::routing::{get, post};
-use days::Prices;
+use overview::StoragePrices;
 use std::sync::Arc;
 
-/// The path below which the calls lie.
+/// Base path of the retention API.
 pub(crate) const BASE: &str = "/select/retention";
 
-type ApiError = Failure<PlainText>;
+type RetentionApiError = QueryApiError<PlainTextFormat>;
 
-/// What all calls share.
+/// State shared by all retention handlers.
 pub(crate) struct RetentionApi {
     runner: Arc<QueryRunner>,
-    keepers: Arc<Keepers>,
-    prices: Prices,
-    /// About so many spans of a day are read for a trial
+    downsampling: Arc<DownsamplingClient>,
+    prices: StoragePrices,
+    /// Approximate number of spans of a day that a trial reads.
     trial_spans: u64,
 }
 
 impl RetentionApi {
-    pub(crate) fn new(config: &SelectConfig, runner: Arc<QueryRunner>, keepers: Arc<Keepers>) -> Self {
+    pub(crate) fn new(config: &SelectConfig, runner: Arc<QueryRunner>, downsampling: Arc<DownsamplingClient>) -> Self {
         Self {
             runner,
-            keepers,
-            prices: Prices::of(config),
+            downsampling,
+            prices: StoragePrices::from_config(config),
             trial_spans: config.retention_trial_spans,
         }
     }
 
-    /// The routes below [`BASE`].
+    /// Returns the routes under [`BASE`].
     pub(crate) fn router(self) -> Router {
         Router::new()
-            .route("/", get(handlers::show))
+            .route("/", get(handlers::get_overview))
             .route("/try", post(handlers::try_rules))
-            .route("/set", post(handlers::set))
-            .route("/off", post(handlers::off))
+            .route("/set", post(handlers::set_rules))
+            .route("/off", post(handlers::disable))
             .route("/undo", post(handlers::undo))
             .route("/redo", post(handlers::redo))
             .route("/confirm", post(handlers::confirm))

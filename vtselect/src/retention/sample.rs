@@ -1,63 +1,64 @@
-//! Reads a tenant's day in windows of time: which traces there are, what each takes of the disks, and which rules find it. Of a large
-//! day the windows cover only a part, spread evenly, and what they show is scaled to what is stored.
+//! Reads one day of a tenant in time windows, to find its traces, their disk usage and the rules that match them. For a
+//! large day, evenly spread windows cover only a fraction, and the results are scaled up to the stored totals.
 
-use super::ApiError;
-use super::rewritten::KeptTraces;
-use super::search::Search;
-use crate::query::{AnswerKind, QueryRequest, QueryRunner};
-use common::cluster::KeepRules;
+use super::RetentionApiError;
+use super::search::RuleSearch;
+use super::size_estimate::RetainedTraceSample;
+use crate::query::{QueryRequest, QueryRunner, ResultKind};
+use common::cluster::RetentionRules;
 use common::ids::{TenantId, TraceId};
-use common::query::traces::{Choice, Stage, SummariesQuery, TraceSummary};
-use common::query::usage::{SpanUsage, UsageQuery, Used};
-use common::query::{Answer, Column, Filter, Groups, Order, Plan, Shape, SpanField};
-use common::running::Caller;
+use common::query::traces::{SpanSelector, SpanSetStage, SummariesQuery, TraceSummary};
+use common::query::usage::{SpanUsageQuery, UsageQuery, UsageTotals};
+use common::query::{AggregateGroups, Column, QueryPlan, QueryResult, QueryShape, SpanField, SpanFilter, TraceOrder};
+use common::running::QueryCaller;
 use common::span::weight::is_in_sample;
 use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
 use std::collections::{HashMap, HashSet};
 
-/// A window with more spans is cut in two, so that its traces fit into the memory of a query.
-const WINDOW_SPANS: u64 = 100_000;
-/// Where only a part is read: about so many spans in a window, in at least and at most so many windows.
-const SAMPLE_SPANS: u64 = 5_000;
-const WINDOWS: (u64, u64) = (4, 96);
+/// A window with more spans is split in two, so that its traces fit into the memory limit of a query.
+const MAX_WINDOW_SPANS: u64 = 100_000;
+/// Target number of spans per window, and the minimum and maximum number of windows, when only a fraction of the day is
+/// read.
+const TARGET_WINDOW_SPANS: u64 = 5_000;
+const WINDOW_COUNT_BOUNDS: (u64, u64) = (4, 96);
 
-/// Some traces. One that lies in several windows counts in each by its share.
+/// The size of a set of traces. A trace that overlaps several windows counts fractionally in each.
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
-pub(super) struct Amount {
+pub(super) struct TraceVolume {
     pub(super) traces: f64,
     pub(super) spans: f64,
     pub(super) bytes: f64,
 }
 
-impl Amount {
-    pub(super) fn add(&mut self, other: Self, times: f64) {
-        self.traces += other.traces * times;
-        self.spans += other.spans * times;
-        self.bytes += other.bytes * times;
+impl TraceVolume {
+    pub(super) fn add(&mut self, other: Self, factor: f64) {
+        self.traces += other.traces * factor;
+        self.spans += other.spans * factor;
+        self.bytes += other.bytes * factor;
     }
 }
 
-/// What becomes of traces.
+/// Traces broken down by the reason why they would be retained.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Fates {
-    pub(super) all: Amount,
-    /// For each rule, whatever other rules find
-    pub(super) by_rule: Vec<Amount>,
-    pub(super) by_any_rule: Amount,
-    /// No rule finds them, and they have spans on another day: they stay whole
-    pub(super) over_midnight: Amount,
-    pub(super) sampled: Amount,
+pub(super) struct RetentionBreakdown {
+    pub(super) all: TraceVolume,
+    /// The traces that each rule matches, regardless of the other rules.
+    pub(super) by_rule: Vec<TraceVolume>,
+    pub(super) by_any_rule: TraceVolume,
+    /// Traces that match no rule but also have spans on another day. They are kept in full.
+    pub(super) over_midnight: TraceVolume,
+    pub(super) sampled: TraceVolume,
 }
 
-impl Fates {
+impl RetentionBreakdown {
     pub(super) fn new(rules: usize) -> Self {
         Self {
-            by_rule: vec![Amount::default(); rules],
+            by_rule: vec![TraceVolume::default(); rules],
             ..Self::default()
         }
     }
 
-    fn each_mut(&mut self) -> impl Iterator<Item = &mut Amount> {
+    fn each_mut(&mut self) -> impl Iterator<Item = &mut TraceVolume> {
         let others = [
             &mut self.all,
             &mut self.by_any_rule,
@@ -67,24 +68,27 @@ impl Fates {
         others.into_iter().chain(&mut self.by_rule)
     }
 
-    pub(super) fn kept(&self) -> Amount {
+    pub(super) fn kept(&self) -> TraceVolume {
         let mut kept = self.by_any_rule;
         kept.add(self.over_midnight, 1.0);
         kept.add(self.sampled, 1.0);
         kept
     }
 
-    /// Has what is kept take so many times its bytes.
-    pub(super) fn grow(&mut self, factor: f64) {
+    /// Multiplies the bytes of the retained traces by `factor`.
+    pub(super) fn scale_kept_bytes(&mut self, factor: f64) {
         let kept = [&mut self.by_any_rule, &mut self.over_midnight, &mut self.sampled];
-        (kept.into_iter().chain(&mut self.by_rule)).for_each(|amount| amount.bytes *= factor);
+        (kept.into_iter().chain(&mut self.by_rule)).for_each(|volume| volume.bytes *= factor);
     }
 
-    /// Adds what was seen of a tenant, as a part of what it stores.
-    pub(super) fn add_scaled(&mut self, mut seen: Self, stored: Used) {
+    /// Adds a tenant's sample, scaled up to the tenant's `stored` totals.
+    pub(super) fn add_scaled(&mut self, mut sample: Self, stored: UsageTotals) {
         let ratio = |all: u64, part: f64| if part > 0.0 { all as f64 / part } else { 0.0 };
-        let (spans, bytes) = (ratio(stored.spans, seen.all.spans), ratio(stored.bytes, seen.all.bytes));
-        for (sum, part) in self.each_mut().zip(seen.each_mut()) {
+        let (spans, bytes) = (
+            ratio(stored.spans, sample.all.spans),
+            ratio(stored.bytes, sample.all.bytes),
+        );
+        for (sum, part) in self.each_mut().zip(sample.each_mut()) {
             sum.traces += part.traces * spans;
             sum.spans += part.spans * spans;
             sum.bytes += part.bytes * bytes;
@@ -92,132 +96,160 @@ impl Fates {
     }
 }
 
-/// Runs the plans of a trial, each as a query of its own: together they may take longer than one.
+/// Runs the plans of a trial. Each is a separate query, because together they may exceed the query timeout.
 #[derive(Clone, Copy)]
-pub(super) struct Reader<'a> {
+pub(super) struct TrialQueryRunner<'a> {
     pub(super) runner: &'a QueryRunner,
-    pub(super) by: &'a Caller,
+    pub(super) caller: &'a QueryCaller,
     pub(super) tenant: TenantId,
 }
 
-impl Reader<'_> {
-    pub(super) async fn ask(&self, range: TimeRange, filter: Filter, shape: Shape) -> Result<Answer, ApiError> {
-        let asked = QueryRequest {
-            by: self.by.clone(),
+impl TrialQueryRunner<'_> {
+    pub(super) async fn run(
+        &self,
+        range: TimeRange,
+        filter: SpanFilter,
+        shape: QueryShape,
+    ) -> Result<QueryResult, RetentionApiError> {
+        let request = QueryRequest {
+            caller: self.caller.clone(),
             text: "a dry run of retention rules".to_owned(),
-            kind: AnswerKind::Numbers,
-            partial: Some(false),
+            kind: ResultKind::Numbers,
+            allow_partial: Some(false),
         };
         let tenant = self.tenant;
-        let plan = Plan {
+        let plan = QueryPlan {
             tenant,
             range,
             filter,
             shape,
         };
-        Ok(self.runner.run(plan, asked).await?.answer)
+        Ok(self.runner.run(plan, request).await?.result)
     }
 
-    pub(super) async fn usage(&self, range: TimeRange, query: UsageQuery) -> Result<Groups, ApiError> {
-        match self.ask(range, Filter::All, Shape::Usage(query)).await? {
-            Answer::Groups { groups, .. } => Ok(groups),
-            _ => Err(ApiError::unexpected()),
+    pub(super) async fn usage(
+        &self,
+        range: TimeRange,
+        query: UsageQuery,
+    ) -> Result<AggregateGroups, RetentionApiError> {
+        match self.run(range, SpanFilter::All, QueryShape::Usage(query)).await? {
+            QueryResult::Groups { groups, .. } => Ok(groups),
+            _ => Err(RetentionApiError::unexpected()),
         }
     }
 
-    async fn usage_by(&self, range: TimeRange, by: Vec<Column>) -> Result<Groups, ApiError> {
-        let query = SpanUsage {
+    async fn usage_by(&self, range: TimeRange, by: Vec<Column>) -> Result<AggregateGroups, RetentionApiError> {
+        let query = SpanUsageQuery {
             by,
-            ..SpanUsage::default()
+            ..SpanUsageQuery::default()
         };
         self.usage(range, UsageQuery::Spans(query)).await
     }
 
-    pub(super) async fn finds_any(&self, range: TimeRange, search: Search) -> Result<bool, ApiError> {
+    pub(super) async fn matches_any(&self, range: TimeRange, search: RuleSearch) -> Result<bool, RetentionApiError> {
         Ok(!self.summaries(range, search, 1).await?.is_empty())
     }
 
     async fn summaries(
         &self,
         range: TimeRange,
-        (filter, stages): Search,
+        (filter, stages): RuleSearch,
         limit: usize,
-    ) -> Result<Vec<TraceSummary>, ApiError> {
+    ) -> Result<Vec<TraceSummary>, RetentionApiError> {
         let query = SummariesQuery {
             stages,
-            ..SummariesQuery::new(limit, Order::Newest, 0, Vec::new())
+            ..SummariesQuery::new(limit, TraceOrder::Newest, 0, Vec::new())
         };
-        match self.ask(range, filter, Shape::Summaries(query)).await? {
-            Answer::Summaries { found, .. } => Ok(found),
-            _ => Err(ApiError::unexpected()),
+        match self.run(range, filter, QueryShape::Summaries(query)).await? {
+            QueryResult::Summaries { found, .. } => Ok(found),
+            _ => Err(RetentionApiError::unexpected()),
         }
     }
 }
 
-/// The filter and the stages of each rule; `None` for those that are not for the tenant.
-pub(super) type Searches = Vec<Option<Search>>;
+/// The filter and stages of each rule, or `None` for a rule that does not apply to the tenant.
+pub(super) type TenantSearches = Vec<Option<RuleSearch>>;
 
-pub(super) fn searches(rules: &KeepRules, tenant: TenantId) -> Result<Searches, ApiError> {
+pub(super) fn searches_for_tenant(
+    rules: &RetentionRules,
+    tenant: TenantId,
+) -> Result<TenantSearches, RetentionApiError> {
     let mut searches = Vec::new();
     for rule in &rules.keep {
-        let plan = rule.search().map_err(ApiError::internal)?;
-        let Shape::Summaries(query) = plan.shape else {
-            return Err(ApiError::unexpected());
+        let plan = rule.search().map_err(RetentionApiError::internal)?;
+        let QueryShape::Summaries(query) = plan.shape else {
+            return Err(RetentionApiError::unexpected());
         };
-        searches.push(rule.is_for(tenant).then_some((plan.filter, query.stages)));
+        searches.push(rule.applies_to(tenant).then_some((plan.filter, query.stages)));
     }
     Ok(searches)
 }
 
-pub(super) fn range_of(day: u32) -> TimeRange {
+pub(super) fn day_range(day: u32) -> TimeRange {
     let start = u64::from(day).saturating_mul(NANOS_PER_DAY);
     TimeRange::new(UnixNanos(start), UnixNanos(start.saturating_add(NANOS_PER_DAY - 1)))
 }
 
-/// One tenant's day under some rules.
-pub(super) struct DaySample<'a> {
-    pub(super) reader: Reader<'a>,
+/// Evaluates a set of rules on a sample of one tenant's day.
+pub(super) struct DaySampler<'a> {
+    pub(super) reader: TrialQueryRunner<'a>,
     pub(super) day: TimeRange,
-    pub(super) searches: &'a Searches,
+    pub(super) searches: &'a TenantSearches,
     pub(super) one_in: u32,
 }
 
-/// What windows have shown.
-pub(super) struct Seen {
-    pub(super) fates: Fates,
-    /// Whether they cover all of the day
-    pub(super) is_all: bool,
-    kept: KeptTraces,
+/// The results accumulated from the windows.
+pub(super) struct DaySampleResult {
+    pub(super) breakdown: RetentionBreakdown,
+    /// True if the windows cover the whole day.
+    pub(super) is_complete: bool,
+    kept: RetainedTraceSample,
 }
 
-impl DaySample<'_> {
-    /// Reads about `wanted` of the day's `spans`, and adds those of their traces to `kept` that would stay.
-    pub(super) async fn read(&self, spans: u64, wanted: u64, kept: &mut KeptTraces) -> Result<Seen, ApiError> {
-        let mut share = wanted as f64 / spans.max(1) as f64;
+impl DaySampler<'_> {
+    /// Reads about `target_spans` of the day's `spans`, and adds the traces that would be retained to `kept`.
+    pub(super) async fn read(
+        &self,
+        spans: u64,
+        target_spans: u64,
+        kept: &mut RetainedTraceSample,
+    ) -> Result<DaySampleResult, RetentionApiError> {
+        let mut share = target_spans as f64 / spans.max(1) as f64;
         loop {
-            let mut seen = Seen {
-                fates: Fates::new(self.searches.len()),
-                is_all: share >= 1.0,
-                kept: KeptTraces::default(),
+            let mut result = DaySampleResult {
+                breakdown: RetentionBreakdown::new(self.searches.len()),
+                is_complete: share >= 1.0,
+                kept: RetainedTraceSample::default(),
             };
-            let mut windows = windows(self.day, share, (wanted / SAMPLE_SPANS).clamp(WINDOWS.0, WINDOWS.1));
+            let mut windows = sample_windows(
+                self.day,
+                share,
+                (target_spans / TARGET_WINDOW_SPANS).clamp(WINDOW_COUNT_BOUNDS.0, WINDOW_COUNT_BOUNDS.1),
+            );
             while let Some(window) = windows.pop() {
-                windows.extend(self.add(window, &mut seen).await?.into_iter().flatten());
+                windows.extend(self.add_window(window, &mut result).await?.into_iter().flatten());
             }
-            // Spans that came in bursts may lie between the windows.
-            if seen.is_all || seen.fates.all.spans * 4.0 >= wanted as f64 {
-                kept.join(std::mem::take(&mut seen.kept));
-                return Ok(seen);
+            // Spans that arrived in bursts may fall between the windows, so retry with larger ones if too few were
+            // found.
+            if result.is_complete || result.breakdown.all.spans * 4.0 >= target_spans as f64 {
+                kept.merge(std::mem::take(&mut result.kept));
+                return Ok(result);
             }
             share *= 4.0;
         }
     }
 
-    /// Gives the halves of a window that is too full, in place of adding it.
-    async fn add(&self, window: TimeRange, seen: &mut Seen) -> Result<Option<[TimeRange; 2]>, ApiError> {
+    /// Adds a window to `result`. If it has too many spans, returns its two halves instead.
+    async fn add_window(
+        &self,
+        window: TimeRange,
+        result: &mut DaySampleResult,
+    ) -> Result<Option<[TimeRange; 2]>, RetentionApiError> {
         let counted = self.reader.usage_by(window, Vec::new()).await?;
-        let spans: u64 = (0..counted.len()).map(|group| Used::of(&counted, group).spans).sum();
-        if spans > WINDOW_SPANS && window.start < window.end {
+        let spans: u64 = (0..counted.len())
+            .map(|group| UsageTotals::from_group(&counted, group).spans)
+            .sum();
+        if spans > MAX_WINDOW_SPANS && window.start < window.end {
             let middle = window.start.0.midpoint(window.end.0);
             let first = TimeRange::new(window.start, UnixNanos(middle));
             return Ok(Some([first, TimeRange::new(UnixNanos(middle + 1), window.end)]));
@@ -225,86 +257,106 @@ impl DaySample<'_> {
         if spans == 0 {
             return Ok(None);
         }
-        // While copies are made, fewer are counted than there are.
+        // While replicas are being copied, the count is lower than the actual number of spans.
         let limit = usize::try_from(spans.saturating_mul(4)).unwrap_or(usize::MAX);
-        let traces = self.reader.summaries(window, (Filter::All, Vec::new()), limit).await?;
-        let sizes = self.sizes(window).await?;
-        let mut found: Vec<HashSet<TraceId>> = Vec::new();
+        let traces = self
+            .reader
+            .summaries(window, (SpanFilter::All, Vec::new()), limit)
+            .await?;
+        let sizes = self.usage_by_trace(window).await?;
+        let mut matches_by_rule: Vec<HashSet<TraceId>> = Vec::new();
         for search in self.searches {
             let summaries = match search {
-                Some(search) => self.reader.summaries(window, of_any_span(search), limit).await?,
+                Some(search) => {
+                    self.reader
+                        .summaries(window, with_any_span_in_range(search), limit)
+                        .await?
+                }
                 None => Vec::new(),
             };
-            found.push(summaries.into_iter().map(|trace| trace.trace_id).collect());
+            matches_by_rule.push(summaries.into_iter().map(|trace| trace.trace_id).collect());
         }
         for trace in &traces {
-            if let Some(used) = sizes.get(&trace.trace_id)
-                && self.judge(trace, *used, &found, seen)
+            if let Some(usage) = sizes.get(&trace.trace_id)
+                && self.classify(trace, *usage, &matches_by_rule, result)
             {
-                seen.kept.add(self.reader.tenant, trace.trace_id, *used);
+                result.kept.add(self.reader.tenant, trace.trace_id, *usage);
             }
         }
         Ok(None)
     }
 
-    /// Of the spans within a window, by trace.
-    async fn sizes(&self, window: TimeRange) -> Result<HashMap<TraceId, Used>, ApiError> {
+    /// Returns the usage of the spans in `window`, by trace.
+    async fn usage_by_trace(&self, window: TimeRange) -> Result<HashMap<TraceId, UsageTotals>, RetentionApiError> {
         let by = vec![Column::Field(SpanField::TraceId)];
         let groups = self.reader.usage_by(window, by).await?;
-        let of_group = |group| Some((groups.key(group).next()?.text().parse().ok()?, Used::of(&groups, group)));
-        Ok((0..groups.len()).filter_map(of_group).collect())
+        let entry = |group| {
+            Some((
+                groups.key(group).next()?.text().parse().ok()?,
+                UsageTotals::from_group(&groups, group),
+            ))
+        };
+        Ok((0..groups.len()).filter_map(entry).collect())
     }
 
-    /// Counts a trace, and says whether it would be kept.
-    fn judge(&self, trace: &TraceSummary, used: Used, found: &[HashSet<TraceId>], seen: &mut Seen) -> bool {
-        let amount = Amount {
-            traces: used.spans as f64 / trace.counts().spans.max(1) as f64,
-            spans: used.spans as f64,
-            bytes: used.bytes as f64,
+    /// Adds a trace to the breakdown. Returns true if it would be retained.
+    fn classify(
+        &self,
+        trace: &TraceSummary,
+        usage: UsageTotals,
+        matches_by_rule: &[HashSet<TraceId>],
+        result: &mut DaySampleResult,
+    ) -> bool {
+        let volume = TraceVolume {
+            traces: usage.spans as f64 / trace.counts().spans.max(1) as f64,
+            spans: usage.spans as f64,
+            bytes: usage.bytes as f64,
         };
-        let (fates, mut is_found) = (&mut seen.fates, false);
-        fates.all.add(amount, 1.0);
-        for (sum, ids) in fates.by_rule.iter_mut().zip(found) {
+        let (breakdown, mut is_matched) = (&mut result.breakdown, false);
+        breakdown.all.add(volume, 1.0);
+        for (sum, ids) in breakdown.by_rule.iter_mut().zip(matches_by_rule) {
             if ids.contains(&trace.trace_id) {
-                sum.add(amount, 1.0);
-                is_found = true;
+                sum.add(volume, 1.0);
+                is_matched = true;
             }
         }
-        if is_found {
-            fates.by_any_rule.add(amount, 1.0);
+        if is_matched {
+            breakdown.by_any_rule.add(volume, 1.0);
             return true;
         }
         if trace.start < self.day.start || trace.end > self.day.end {
-            fates.over_midnight.add(amount, 1.0);
+            breakdown.over_midnight.add(volume, 1.0);
             return true;
         }
         let is_sampled = is_in_sample(&trace.trace_id, self.one_in);
-        if seen.is_all && is_sampled {
-            fates.sampled.add(amount, 1.0);
-        } else if !seen.is_all && self.one_in > 0 {
-            // A sample of a sample would only add chance.
-            fates.sampled.add(amount, 1.0 / f64::from(self.one_in));
+        if result.is_complete && is_sampled {
+            breakdown.sampled.add(volume, 1.0);
+        } else if !result.is_complete && self.one_in > 0 {
+            // Use the expected value, because sampling a sample would only add noise.
+            breakdown.sampled.add(volume, 1.0 / f64::from(self.one_in));
         }
         is_sampled
     }
 }
 
-/// The same search, for the traces that have any span in the time range, and not only a span that it finds.
-fn of_any_span((filter, stages): &Search) -> Search {
-    let first = Stage::Choose(Choice::Spans(filter.clone()));
-    let search = Choice::Stages(std::iter::once(first).chain(stages.iter().cloned()).collect());
-    let both = Choice::Both(Box::new((search, Choice::Spans(Filter::All))));
-    (Filter::All, vec![Stage::Choose(both)])
+/// Rewrites a search to return the matching traces that have any span in the time range, not only those with a matching
+/// span in it.
+fn with_any_span_in_range((filter, stages): &RuleSearch) -> RuleSearch {
+    let first = SpanSetStage::Select(SpanSelector::Spans(filter.clone()));
+    let search = SpanSelector::Stages(std::iter::once(first).chain(stages.iter().cloned()).collect());
+    let both = SpanSelector::Both(Box::new((search, SpanSelector::Spans(SpanFilter::All))));
+    (SpanFilter::All, vec![SpanSetStage::Select(both)])
 }
 
-/// So many windows that cover this share of a day; the day itself for all of it.
-fn windows(day: TimeRange, share: f64, count: u64) -> Vec<TimeRange> {
+/// Returns `count` windows that together cover `share` of the day, or the whole day if `share` is at least 1.
+fn sample_windows(day: TimeRange, share: f64, count: u64) -> Vec<TimeRange> {
     if share >= 1.0 {
         return vec![day];
     }
     let step = NANOS_PER_DAY / count;
     let length = (step as f64 * share) as u64;
-    // Each at another place of its step, or they would all meet, or all miss, what runs every full hour.
+    // Vary each window's offset within its step. Otherwise the windows would all hit, or all miss, a job that runs
+    // every full hour.
     let window = |number: u64| {
         let offset = ((number as f64 * std::f64::consts::SQRT_2).fract() * (step - length) as f64) as u64;
         let start = day.start.0 + number * step + offset;
@@ -318,10 +370,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn windows_lie_apart_within_the_day_and_cover_their_share() {
-        let day = range_of(20_807);
+    fn windows_are_disjoint_within_the_day_and_cover_their_share() {
+        let day = day_range(20_807);
         for (share, count) in [(0.001, 96), (0.3, 7), (0.999, 4)] {
-            let all = windows(day, share, count);
+            let all = sample_windows(day, share, count);
             assert!(all.windows(2).all(|pair| pair[0].end < pair[1].start));
             assert!(
                 all.iter()

@@ -1,43 +1,46 @@
-//! The search of a rule, in TraceQL or LogsQL, as conditions that stores judge by themselves.
+//! Compiles the TraceQL or LogsQL search of a rule to conditions that stores can evaluate on their own.
 //!
-//! It is stricter than a query: there, a part that can find nothing costs a second try, and here it costs traces.
+//! This is stricter than for a query. A condition that can never match only costs a retry in a query, but loses traces
+//! in a rule.
 
-use crate::logsql::ast::{Filter as RowFilter, Query};
-use crate::logsql::fields::{Field, attribute, meant};
-use crate::logsql::plan::split;
-use crate::logsql::{ParseContext, parse_typed_query, quote_if_needed};
+use crate::logsql::ast::{LogsqlFilter, LogsqlQuery};
+use crate::logsql::fields::{LogsqlField, guess_attribute_field, suggest_field};
+use crate::logsql::plan::split_filter;
+use crate::logsql::{ParseContext, parse_user_query, quote_if_needed};
 use crate::tempo;
-use common::query::Filter;
-use common::query::traces::Stage;
+use common::query::SpanFilter;
+use common::query::traces::SpanSetStage;
 use common::time::UnixNanos;
 
-/// Which spans a trace begins with, and what has to hold for them together.
-pub(super) type Search = (Filter, Vec<Stage>);
+/// The filter that selects the initial spans of a trace, and the stages that they must pass as a set.
+pub(super) type RuleSearch = (SpanFilter, Vec<SpanSetStage>);
 
-pub(super) fn traceql(text: &str) -> Result<Search, String> {
-    tempo::conditions(text).map_err(|error| match parsed(text) {
-        Ok(query) if condition(&query).is_ok() => "this is LogsQL: use logsql instead of traceql".to_owned(),
+pub(super) fn compile_traceql(text: &str) -> Result<RuleSearch, String> {
+    tempo::compile_search(text).map_err(|error| match parse_logsql(text) {
+        Ok(query) if to_span_filter(&query).is_ok() => "this is LogsQL: use logsql instead of traceql".to_owned(),
         _ => format!("traceql: {error}"),
     })
 }
 
-pub(super) fn logsql(text: &str) -> Result<Search, String> {
-    match parsed(text).and_then(|query| condition(&query)) {
+pub(super) fn compile_logsql(text: &str) -> Result<RuleSearch, String> {
+    match parse_logsql(text).and_then(|query| to_span_filter(&query)) {
         Ok(filter) => Ok((filter, Vec::new())),
-        Err(_) if tempo::conditions(text).is_ok() => Err("this is TraceQL: use traceql instead of logsql".to_owned()),
-        Err(why) => Err(format!("logsql: {why}")),
+        Err(_) if tempo::compile_search(text).is_ok() => {
+            Err("this is TraceQL: use traceql instead of logsql".to_owned())
+        }
+        Err(reason) => Err(format!("logsql: {reason}")),
     }
 }
 
-/// Pipes `filter` right behind the filter become a part of it.
-fn parsed(text: &str) -> Result<Query, String> {
+/// Parses a LogsQL query. `filter` pipes that directly follow the filter are merged into it.
+fn parse_logsql(text: &str) -> Result<LogsqlQuery, String> {
     let context = ParseContext::at(UnixNanos::now().0.cast_signed());
-    let mut query = parse_typed_query(text, &context).map_err(|error| error.to_string())?;
+    let mut query = parse_user_query(text, &context).map_err(|error| error.to_string())?;
     query.adapt_to_spans().map_err(|error| error.to_string())?;
     Ok(query)
 }
 
-fn condition(query: &Query) -> Result<Filter, String> {
+fn to_span_filter(query: &LogsqlQuery) -> Result<SpanFilter, String> {
     if !query.options.is_empty() {
         return Err("options are not supported in a rule: put all conditions in its filter".to_owned());
     }
@@ -48,8 +51,8 @@ fn condition(query: &Query) -> Result<Filter, String> {
             pipe.name()
         ));
     }
-    check(&query.filter)?;
-    let parts = split(&query.filter);
+    validate_filter(&query.filter)?;
+    let parts = split_filter(&query.filter);
     match parts.residual {
         None => Ok(parts.pushed),
         Some(rest) => Err(format!(
@@ -59,21 +62,21 @@ fn condition(query: &Query) -> Result<Filter, String> {
     }
 }
 
-fn check(filter: &RowFilter) -> Result<(), String> {
+fn validate_filter(filter: &LogsqlFilter) -> Result<(), String> {
     match filter {
-        RowFilter::And(all) | RowFilter::Or(all) => all.iter().try_for_each(check),
-        RowFilter::Not(filter) => check(filter),
-        RowFilter::Time(_) | RowFilter::DayRange(_) | RowFilter::WeekRange(_) => {
+        LogsqlFilter::And(all) | LogsqlFilter::Or(all) => all.iter().try_for_each(validate_filter),
+        LogsqlFilter::Not(filter) => validate_filter(filter),
+        LogsqlFilter::Time(_) | LogsqlFilter::DayRange(_) | LogsqlFilter::WeekRange(_) => {
             Err("a rule applies to the whole of every downsampled partition: remove _time".to_owned())
         }
-        RowFilter::Field(name, _) if Field::of(name) == Field::Absent => {
-            let field = meant(name).unwrap_or_else(|| attribute(name));
+        LogsqlFilter::Field(name, _) if LogsqlField::resolve(name) == LogsqlField::Absent => {
+            let field = suggest_field(name).unwrap_or_else(|| guess_attribute_field(name));
             Err(format!(
                 "no span has a field {name:?}; did you mean {}",
                 quote_if_needed(&field)
             ))
         }
-        RowFilter::Any | RowFilter::Stream(_) | RowFilter::StreamId(_) | RowFilter::Field(..) => Ok(()),
+        LogsqlFilter::Any | LogsqlFilter::Stream(_) | LogsqlFilter::StreamId(_) | LogsqlFilter::Field(..) => Ok(()),
     }
 }
 
@@ -82,17 +85,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pipe_that_filters_is_a_part_of_the_filter() {
-        let plain = logsql("status_code:=2 name:=pay duration:>1s").unwrap();
+    fn filter_pipes_are_merged_into_the_filter() {
+        let plain = compile_logsql("status_code:=2 name:=pay duration:>1s").unwrap();
         assert_eq!(
-            logsql("status_code:=2 | filter name:=pay | where duration:>1s").unwrap(),
+            compile_logsql("status_code:=2 | filter name:=pay | where duration:>1s").unwrap(),
             plain
         );
     }
 
     #[test]
-    fn what_would_be_passed_over_is_refused() {
-        for (text, said) in [
+    fn constructs_that_would_be_ignored_are_rejected() {
+        for (text, expected) in [
             ("_time:1h name:=x", "remove _time"),
             ("name:=x | filter _time:day_range[08:00, 18:00)", "remove _time"),
             ("name:=x | limit 5", "remove `| limit`"),
@@ -102,11 +105,11 @@ mod tests {
             ("status_code:=2 OR tier:=gold", "span_attr:tier"),
             ("{ status = error }", "use traceql instead of logsql"),
         ] {
-            let why = logsql(text).unwrap_err();
-            assert!(why.contains(said), "{text}: {why}");
+            let reason = compile_logsql(text).unwrap_err();
+            assert!(reason.contains(expected), "{text}: {reason}");
         }
         assert!(
-            traceql("status_code:=2")
+            compile_traceql("status_code:=2")
                 .unwrap_err()
                 .contains("use logsql instead of traceql")
         );

@@ -1,111 +1,114 @@
-//! What rules would keep and save of a stored day, and what speaks against them.
+//! Dry run of retention rules: estimates what they would keep and save of a stored day, and collects warnings about
+//! them.
 
-use super::days::{Stock, Stores};
-use super::doubts::{self, Keys};
-use super::handlers::{Operator, refused};
-use super::rewritten::KeptTraces;
-use super::sample::{Amount, DaySample, Fates, Reader, Seen, range_of, searches};
-use super::texts::{self, Texts};
-use super::{ApiError, RetentionApi};
-use common::cluster::KeepRules;
+use super::handlers::{RetentionCaller, conflict};
+use super::lints::{self, StoredAttributeKeys};
+use super::literals::{self, RuleLiterals};
+use super::overview::{ClusterDownsamplingView, PartitionInventory};
+use super::sample::{
+    DaySampleResult, DaySampler, RetentionBreakdown, TraceVolume, TrialQueryRunner, day_range, searches_for_tenant,
+};
+use super::size_estimate::RetainedTraceSample;
+use super::{RetentionApi, RetentionApiError};
+use common::cluster::RetentionRules;
 use common::date::Date;
 use common::ids::TenantId;
-use common::query::usage::Used;
-use common::query::{Answer, CatalogueQuery, Filter, Shape};
+use common::query::usage::UsageTotals;
+use common::query::{CatalogQuery, QueryResult, QueryShape, SpanFilter};
 use common::time::TimeRange;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A small tenant gets at least this part of the spans that a trial reads.
-const LEAST_PART: u64 = 100;
+/// Even a small tenant gets at least one in this many of the spans that a trial reads.
+const MIN_TENANT_SHARE_DIVISOR: u64 = 100;
 
-/// The answer to `POST /select/retention/try`.
+/// Response to `POST /select/retention/try`.
 #[derive(Serialize)]
-pub(super) struct Trial {
-    /// `null` where there is no day to try them on
-    outcome: Option<DayOutcome>,
-    /// What may be a mistake
+pub(super) struct RulesTrialResponse {
+    /// `null` if there is no partition to test the rules on.
+    outcome: Option<TrialOutcome>,
+    /// Possible mistakes in the rules.
     pub(super) warnings: Vec<String>,
-    /// What the numbers leave out
+    /// Caveats about the figures.
     notes: Vec<String>,
 }
 
 #[derive(Serialize)]
-struct DayOutcome {
+struct TrialOutcome {
     day: String,
-    /// Spans that the numbers come from; fewer than are stored where they are estimates
+    /// Number of spans that the figures are based on. If it is less than the stored number, they are estimates.
     spans_read: u64,
     currency: String,
-    stored: Figures,
-    /// A trace counts for each rule that finds it
-    rules: Vec<RuleFigures>,
-    /// Here it counts once
-    by_rules: Figures,
-    over_midnight: Figures,
-    sample: Figures,
-    kept: Figures,
-    saved: Figures,
+    stored: TrialFigures,
+    /// Figures per rule. A trace counts for every rule that matches it.
+    rules: Vec<RuleTrialFigures>,
+    /// Traces that match any rule, each counted once.
+    by_rules: TrialFigures,
+    over_midnight: TrialFigures,
+    sample: TrialFigures,
+    kept: TrialFigures,
+    saved: TrialFigures,
 }
 
 #[derive(Serialize)]
-struct RuleFigures {
+struct RuleTrialFigures {
     name: String,
     #[serde(flatten)]
-    figures: Figures,
+    figures: TrialFigures,
 }
 
 #[derive(Serialize)]
-struct Figures {
+struct TrialFigures {
     traces: u64,
     spans: u64,
-    /// Of all copies, with the index. Of traces that are kept, what they take afterwards
+    /// Size of all replicas, including the index. For retained traces, this is the size after downsampling.
     bytes: u64,
-    /// Of keeping these bytes of this one day
+    /// Monthly cost of storing these bytes of this one day.
     monthly_cost: Option<f64>,
 }
 
-/// What is known of a rule after a look at each tenant.
+/// The observations about one rule, accumulated over the tenants.
 #[derive(Clone, Default)]
-struct RuleSeen {
-    finds_some: bool,
-    keys: Keys,
-    /// Those that no span has had so far; `None` until there was a tenant that it is for
-    unmet: Option<Texts>,
+struct RuleObservations {
+    has_matches: bool,
+    keys: StoredAttributeKeys,
+    /// The literals that no span has matched so far. `None` until the rule has applied to a tenant.
+    unmatched: Option<RuleLiterals>,
 }
 
 impl RetentionApi {
-    /// On the named day, or on the last full one.
-    pub(super) async fn trial(
+    /// Tests the rules on `day`, or by default on the last complete day.
+    pub(super) async fn run_trial(
         &self,
-        operator: &Operator,
-        rules: &KeepRules,
+        caller: &RetentionCaller,
+        rules: &RetentionRules,
         day: Option<Date>,
-    ) -> Result<Trial, ApiError> {
-        let (stores, stock) = (self.stores().await?, self.stock(operator, false).await?);
-        let all_tenants: BTreeSet<TenantId> = stock.0.values().flat_map(BTreeMap::keys).copied().collect();
-        let mut trial = Trial {
+    ) -> Result<RulesTrialResponse, RetentionApiError> {
+        let (stores, inventory) = (self.fetch_reports().await?, self.fetch_inventory(caller, false).await?);
+        let all_tenants: BTreeSet<TenantId> = inventory.0.values().flat_map(BTreeMap::keys).copied().collect();
+        let mut trial = RulesTrialResponse {
             outcome: None,
-            warnings: doubts::of_rules(rules, &all_tenants),
+            warnings: lints::check_rules(rules, &all_tenants),
             notes: Vec::new(),
         };
         trial
             .warnings
-            .extend(doubts::of_dropped(rules, stores.keeping().rules.as_ref()));
-        let Some(day) = day_to_try(day, &stores, &stock)? else {
-            let why = "no full partition is on local disk: the rules were not tested on any data, so a misspelled name would go unnoticed";
-            trial.warnings.push(why.to_owned());
+            .extend(lints::check_dropped_rules(rules, stores.downsampling().rules.as_ref()));
+        let Some(day) = choose_trial_day(day, &stores, &inventory)? else {
+            let warning = "no full partition is on local disk: the rules were not tested on any data, so a misspelled name would go unnoticed";
+            trial.warnings.push(warning.to_owned());
             return Ok(trial);
         };
-        let mut tenants = stock.0.get(&day).cloned().unwrap_or_default();
+        let mut tenants = inventory.0.get(&day).cloned().unwrap_or_default();
         let stored = tenants.len();
-        tenants.retain(|tenant, _| operator.may_read(*tenant));
+        tenants.retain(|tenant, _| caller.may_read(*tenant));
         if tenants.len() < stored {
-            let left = stored - tenants.len();
+            let skipped = stored - tenants.len();
             trial.warnings.push(format!(
-                "the rules were not tested on {left} of {stored} tenants: the user lacks the select permission for them"
+                "the rules were not tested on {skipped} of {stored} tenants: the user lacks the select permission for them"
             ));
         }
-        if tenants.values().any(|used| used.spans_in_log > 0) {
+        if tenants.values().any(|usage| usage.spans_in_wal > 0) {
             trial
                 .notes
                 .push("some spans are still only in the WAL, so their bytes are not counted".to_owned());
@@ -113,147 +116,189 @@ impl RetentionApi {
         if day >= stores.today() {
             trial.notes.push(format!("{} is not over yet", Date(day)));
         }
-        self.try_on(operator, rules, (day, &tenants), &mut trial).await?;
+        self.evaluate_day(caller, rules, (day, &tenants), &mut trial).await?;
         Ok(trial)
     }
 
-    async fn try_on(
+    async fn evaluate_day(
         &self,
-        operator: &Operator,
-        rules: &KeepRules,
-        (day, tenants): (u32, &BTreeMap<TenantId, Used>),
-        trial: &mut Trial,
-    ) -> Result<(), ApiError> {
-        let spans: u64 = tenants.values().map(|used| used.spans).sum();
-        let (mut fates, mut kept, mut spans_read) = (Fates::new(rules.keep.len()), KeptTraces::default(), 0.0);
-        let mut of_rules = vec![RuleSeen::default(); rules.keep.len()];
-        let reader = |tenant: &TenantId| Reader {
+        caller: &RetentionCaller,
+        rules: &RetentionRules,
+        (day, tenants): (u32, &BTreeMap<TenantId, UsageTotals>),
+        trial: &mut RulesTrialResponse,
+    ) -> Result<(), RetentionApiError> {
+        let spans: u64 = tenants.values().map(|usage| usage.spans).sum();
+        let (mut breakdown, mut kept, mut spans_read) = (
+            RetentionBreakdown::new(rules.keep.len()),
+            RetainedTraceSample::default(),
+            0.0,
+        );
+        let mut observations = vec![RuleObservations::default(); rules.keep.len()];
+        let reader = |tenant: &TenantId| TrialQueryRunner {
             runner: &self.runner,
-            by: &operator.by,
+            caller: &caller.identity,
             tenant: *tenant,
         };
-        for (tenant, used) in tenants {
-            let sample = DaySample {
+        for (tenant, usage) in tenants {
+            let sampler = DaySampler {
                 reader: reader(tenant),
-                day: range_of(day),
-                searches: &searches(rules, *tenant)?,
+                day: day_range(day),
+                searches: &searches_for_tenant(rules, *tenant)?,
                 one_in: rules.one_in,
             };
-            let own = (self.trial_spans as f64 * (used.spans as f64 / spans.max(1) as f64)).round() as u64;
-            let wanted = own.max(self.trial_spans / LEAST_PART);
-            let seen = sample.read(used.spans, wanted, &mut kept).await?;
-            look_for_mistakes(&sample, &seen, &mut of_rules).await?;
-            spans_read += seen.fates.all.spans;
-            fates.add_scaled(seen.fates, *used);
+            let tenant_share = (self.trial_spans as f64 * (usage.spans as f64 / spans.max(1) as f64)).round() as u64;
+            let target_spans = tenant_share.max(self.trial_spans / MIN_TENANT_SHARE_DIVISOR);
+            let sample = sampler.read(usage.spans, target_spans, &mut kept).await?;
+            observe_rules(&sampler, &sample, &mut observations).await?;
+            spans_read += sample.breakdown.all.spans;
+            breakdown.add_scaled(sample.breakdown, *usage);
         }
-        // Any tenant will do that still has the day.
-        if let Some(any) = tenants.keys().next() {
-            let growth = kept.growth(reader(any), range_of(day), fates.kept().bytes).await?;
-            fates.grow(growth);
+        // Any tenant that still has this partition can run the query.
+        if let Some(any_tenant) = tenants.keys().next() {
+            let growth = kept
+                .growth_factor(reader(any_tenant), day_range(day), breakdown.kept().bytes)
+                .await?;
+            breakdown.scale_kept_bytes(growth);
         }
-        trial.remark_on(rules, Date(day), &of_rules, &fates);
-        trial.outcome = Some(self.outcome(rules, Date(day), &fates, spans_read.round() as u64));
+        trial.add_rule_remarks(rules, Date(day), &observations, &breakdown);
+        trial.outcome = Some(self.outcome(rules, Date(day), &breakdown, spans_read.round() as u64));
         Ok(())
     }
 
-    fn outcome(&self, rules: &KeepRules, day: Date, fates: &Fates, spans_read: u64) -> DayOutcome {
-        let figures = |amount: Amount| {
-            let (spans, bytes) = (amount.spans.round() as u64, amount.bytes.round() as u64);
-            Figures {
-                traces: (amount.traces.round() as u64).max(u64::from(spans > 0)),
+    fn outcome(
+        &self,
+        rules: &RetentionRules,
+        day: Date,
+        breakdown: &RetentionBreakdown,
+        spans_read: u64,
+    ) -> TrialOutcome {
+        let figures = |volume: TraceVolume| {
+            let (spans, bytes) = (volume.spans.round() as u64, volume.bytes.round() as u64);
+            TrialFigures {
+                traces: (volume.traces.round() as u64).max(u64::from(spans > 0)),
                 spans,
                 bytes,
-                monthly_cost: self.prices.on_disk(bytes),
+                monthly_cost: self.prices.disk_cost(bytes),
             }
         };
-        let (kept, mut saved) = (fates.kept(), fates.all);
+        let (kept, mut saved) = (breakdown.kept(), breakdown.all);
         saved.add(kept, -1.0);
-        let of_rules = rules.keep.iter().zip(&fates.by_rule).map(|(rule, amount)| RuleFigures {
-            name: rule.name.clone(),
-            figures: figures(*amount),
-        });
-        DayOutcome {
+        let rule_figures = rules
+            .keep
+            .iter()
+            .zip(&breakdown.by_rule)
+            .map(|(rule, volume)| RuleTrialFigures {
+                name: rule.name.clone(),
+                figures: figures(*volume),
+            });
+        TrialOutcome {
             day: day.to_string(),
             spans_read,
             currency: self.prices.currency.clone(),
-            stored: figures(fates.all),
-            rules: of_rules.collect(),
-            by_rules: figures(fates.by_any_rule),
-            over_midnight: figures(fates.over_midnight),
-            sample: figures(fates.sampled),
+            stored: figures(breakdown.all),
+            rules: rule_figures.collect(),
+            by_rules: figures(breakdown.by_any_rule),
+            over_midnight: figures(breakdown.over_midnight),
+            sample: figures(breakdown.sampled),
             kept: figures(kept),
             saved: figures(saved),
         }
     }
 }
 
-impl Trial {
-    fn remark_on(&mut self, rules: &KeepRules, day: Date, seen: &[RuleSeen], fates: &Fates) {
-        for ((rule, seen), amount) in rules.keep.iter().zip(seen).zip(&fates.by_rule) {
+impl RulesTrialResponse {
+    fn add_rule_remarks(
+        &mut self,
+        rules: &RetentionRules,
+        day: Date,
+        observations: &[RuleObservations],
+        breakdown: &RetentionBreakdown,
+    ) {
+        for ((rule, observed), volume) in rules.keep.iter().zip(observations).zip(&breakdown.by_rule) {
             let name = &rule.name;
-            let Some(unmet) = &seen.unmet else {
+            let Some(unmatched) = &observed.unmatched else {
                 self.warnings
                     .push(format!("rule {name:?} applies to none of the tenants tested on {day}"));
                 continue;
             };
-            if !seen.finds_some {
+            if !observed.has_matches {
                 self.warnings.push(format!("rule {name:?} matches no trace on {day}"));
-            } else if amount.spans <= 0.0 {
+            } else if volume.spans <= 0.0 {
                 self.notes.push(format!(
                     "rule {name:?} matches traces, but too few to appear in the sample that was read"
                 ));
-            } else if amount.spans >= fates.all.spans {
+            } else if volume.spans >= breakdown.all.spans {
                 self.notes
                     .push(format!("rule {name:?} matches every trace, so no space is saved"));
             }
-            self.warnings.extend(doubts::of_attributes(rule, &seen.keys));
-            self.warnings.extend(doubts::of_texts(rule, unmet, day));
+            self.warnings
+                .extend(lints::check_unknown_attributes(rule, &observed.keys));
+            self.warnings
+                .extend(lints::check_unmatched_literals(rule, unmatched, day));
         }
     }
 }
 
-/// Adds what a tenant's day shows of each rule.
-async fn look_for_mistakes(sample: &DaySample<'_>, seen: &Seen, rules: &mut [RuleSeen]) -> Result<(), ApiError> {
-    let (reader, keys) = (sample.reader, keys(sample.reader).await?);
-    for ((rule, search), amount) in rules.iter_mut().zip(sample.searches).zip(&seen.fates.by_rule) {
+/// Updates the observations of each rule from one tenant's day.
+async fn observe_rules(
+    sampler: &DaySampler<'_>,
+    sample: &DaySampleResult,
+    rules: &mut [RuleObservations],
+) -> Result<(), RetentionApiError> {
+    let (reader, keys) = (sampler.reader, fetch_attribute_keys(sampler.reader).await?);
+    for ((rule, search), volume) in rules.iter_mut().zip(sampler.searches).zip(&sample.breakdown.by_rule) {
         let Some(search) = search else { continue };
         rule.keys.extend(keys.iter().cloned());
-        rule.finds_some |= amount.spans > 0.0;
-        // What is rare may lie between the windows.
-        if !rule.finds_some && !seen.is_all {
-            rule.finds_some = reader.finds_any(sample.day, search.clone()).await?;
+        rule.has_matches |= volume.spans > 0.0;
+        // Rare matches may fall between the windows.
+        if !rule.has_matches && !sample.is_complete {
+            rule.has_matches = reader.matches_any(sampler.day, search.clone()).await?;
         }
-        let mut unmet = Texts::new();
-        for (text, conditions) in rule.unmet.take().unwrap_or_else(|| texts::asked_for(search)) {
-            let has_it = (Filter::any(conditions.clone()), Vec::new());
-            if !reader.finds_any(sample.day, has_it).await? {
-                unmet.insert(text, conditions);
+        let mut unmatched = RuleLiterals::new();
+        for (text, conditions) in rule
+            .unmatched
+            .take()
+            .unwrap_or_else(|| literals::collect_literals(search))
+        {
+            let literal_search = (SpanFilter::any(conditions.clone()), Vec::new());
+            if !reader.matches_any(sampler.day, literal_search).await? {
+                unmatched.insert(text, conditions);
             }
         }
-        rule.unmet = Some(unmet);
+        rule.unmatched = Some(unmatched);
     }
     Ok(())
 }
 
-async fn keys(reader: Reader<'_>) -> Result<Keys, ApiError> {
-    let shape = Shape::Catalogue(CatalogueQuery::AttributeNames);
-    match reader.ask(TimeRange::ALL, Filter::All, shape).await? {
-        Answer::AttributeNames(keys) => Ok(keys),
-        _ => Err(ApiError::unexpected()),
+async fn fetch_attribute_keys(reader: TrialQueryRunner<'_>) -> Result<StoredAttributeKeys, RetentionApiError> {
+    let shape = QueryShape::Catalog(CatalogQuery::AttributeNames);
+    match reader.run(TimeRange::ALL, SpanFilter::All, shape).await? {
+        QueryResult::AttributeNames(keys) => Ok(keys),
+        _ => Err(RetentionApiError::unexpected()),
     }
 }
 
-/// The one that is named; otherwise the newest whole one that is over, or else the first that is not.
-fn day_to_try(named: Option<Date>, stores: &Stores, stock: &Stock) -> Result<Option<u32>, ApiError> {
-    let whole: BTreeSet<u32> = stock.0.keys().copied().filter(|day| stores.is_whole(*day)).collect();
-    match named {
-        Some(Date(day)) if whole.contains(&day) => Ok(Some(day)),
-        Some(day) => Err(refused(format!(
+/// Returns the requested day. The default is the newest full partition whose day has ended, or else the first one whose
+/// day has not.
+fn choose_trial_day(
+    requested: Option<Date>,
+    stores: &ClusterDownsamplingView,
+    inventory: &PartitionInventory,
+) -> Result<Option<u32>, RetentionApiError> {
+    let full_days: BTreeSet<u32> = inventory
+        .0
+        .keys()
+        .copied()
+        .filter(|day| stores.is_full_on_disk(*day))
+        .collect();
+    match requested {
+        Some(Date(day)) if full_days.contains(&day) => Ok(Some(day)),
+        Some(day) => Err(conflict(format!(
             "partition {day} is empty, downsampled or only in object storage: rules can only be tested on a full partition on local disk"
         ))),
         None => {
-            let over = whole.range(..stores.today()).next_back();
-            Ok(over.or(whole.first()).copied())
+            let newest_ended = full_days.range(..stores.today()).next_back();
+            Ok(newest_ended.or(full_days.first()).copied())
         }
     }
 }

@@ -1,47 +1,48 @@
-//! Errors as Tempo answers them: a status and a plain text, or a status of gRPC.
+//! Errors in Tempo's format: an HTTP status with a plain-text body, or a gRPC status.
 
-use super::plan::PlanError;
-use super::traceql::ParseError;
-use crate::query::{Failure, FailureForm};
+use super::plan::TraceQlPlanError;
+use super::traceql::TraceQlParseError;
+use crate::query::{ApiErrorFormat, QueryApiError};
 use axum::http::StatusCode;
 use std::fmt::Display;
 
-/// Parts of a query are quoted up to this length, so that what follows them is not cut.
-const QUOTED_BYTES: usize = 200;
+/// Maximum length of a query fragment quoted in an error, so that the rest of the message is not truncated.
+const MAX_QUOTED_BYTES: usize = 200;
 
-/// A part of a query, or how it begins.
-pub(super) fn quoted(part: impl Display) -> String {
-    let part = part.to_string();
-    let (shown, rest) = part.split_at(part.floor_char_boundary(QUOTED_BYTES));
-    format!("`{shown}{}`", if rest.is_empty() { "" } else { "…" })
+/// Wraps a query fragment in backticks, truncating it if it is too long.
+pub(super) fn quote_fragment(fragment: impl Display) -> String {
+    let fragment = fragment.to_string();
+    let (prefix, rest) = fragment.split_at(fragment.floor_char_boundary(MAX_QUOTED_BYTES));
+    format!("`{prefix}{}`", if rest.is_empty() { "" } else { "…" })
 }
 
-/// A failed call.
-pub(super) type ApiError = Failure<TempoForm>;
+/// The error type of the Tempo API.
+pub(super) type TempoApiError = QueryApiError<TempoErrorFormat>;
 
+/// Writes the error message as the plain-text response body.
 #[derive(Debug)]
-pub(super) struct TempoForm;
+pub(super) struct TempoErrorFormat;
 
-impl FailureForm for TempoForm {
-    /// Messages may quote a query.
-    const MAX_BYTES: usize = 1_000;
+impl ApiErrorFormat for TempoErrorFormat {
+    /// Limits the size of messages, which may quote the query.
+    const MAX_MESSAGE_BYTES: usize = 1_000;
 
-    fn body(failure: &ApiError) -> Vec<u8> {
-        failure.message.clone().into_bytes()
+    fn body(error: &TempoApiError) -> Vec<u8> {
+        error.message.clone().into_bytes()
     }
 }
 
-impl From<ParseError> for ApiError {
-    fn from(error: ParseError) -> Self {
+impl From<TraceQlParseError> for TempoApiError {
+    fn from(error: TraceQlParseError) -> Self {
         Self::bad_request(error.to_string())
     }
 }
 
-impl From<PlanError> for ApiError {
-    fn from(error: PlanError) -> Self {
+impl From<TraceQlPlanError> for TempoApiError {
+    fn from(error: TraceQlPlanError) -> Self {
         let status = match error {
-            PlanError::NotServed(_) => StatusCode::NOT_IMPLEMENTED,
-            PlanError::Invalid(_) => StatusCode::BAD_REQUEST,
+            TraceQlPlanError::Unsupported(_) => StatusCode::NOT_IMPLEMENTED,
+            TraceQlPlanError::Invalid(_) => StatusCode::BAD_REQUEST,
         };
         Self::new(status, error.to_string())
     }

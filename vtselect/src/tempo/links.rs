@@ -1,93 +1,104 @@
-//! Structure across traces: `{A} <<- {B}` are the spans B that link to an A, `{A} ->> {B}` those that an A links to. A store judges one
-//! trace at a time. So the left side is looked up first, and becomes a condition on ids.
+//! Link operators, which relate spans across traces. `{A} <<- {B}` selects the B spans that link to an A span, and
+//! `{A} ->> {B}` selects the B spans that an A span links to. A store evaluates one trace at a time, so the left side
+//! is queried first and then replaced by a condition on ids.
 
-use super::error::{ApiError, quoted};
-use super::plan::Search;
+use super::error::{TempoApiError, quote_fragment};
+use super::plan::TraceQlSearch;
 use super::session::TempoSession;
 use super::traceql::ast::{
-    Body, Combination, Constant, Field, Link, LinkedSides, Metrics, Operator, Query, Scalar, Spanset, Stage,
+    FieldExpr, FieldOperator, LinkDirection, LinkedSides, MetricsExpr, SpansetExpr, SpansetOp, SpansetScalarExpr,
+    TraceQlBody, TraceQlLiteral, TraceQlQuery, TraceQlStage,
 };
-use super::traceql::attribute::{Intrinsic, Name};
+use super::traceql::attribute::{AttributeName, IntrinsicField};
 use common::ids::{SpanId, TenantId, TraceId};
-use common::query::{Answer, FoundTrace, Plan, Shape};
+use common::query::{QueryPlan, QueryResult, QueryShape, RankedTrace};
 use common::time::{TimeRange, UnixNanos};
 use futures::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-/// Traces and spans that a side may have which is looked up first.
-const MAX_TRACES: usize = 10_000;
-const MAX_SPANS: usize = 20_000;
+/// Maximum number of traces and spans that a side may match when it is queried first.
+const MAX_LINKED_TRACES: usize = 10_000;
+const MAX_LINKED_SPANS: usize = 20_000;
 
-/// Traces that are read together for their links.
-const TRACES_AT_ONCE: usize = 256;
+/// Number of traces fetched per query when reading their links.
+const TRACE_FETCH_BATCH_SIZE: usize = 256;
 
-/// Linked spans are often older than those that link to them: they are looked for in this time before and after the range, too.
-const AROUND: u64 = 3_600_000_000_000;
+/// Link targets are often older than the spans that link to them, so the time range is extended by this much at both
+/// ends.
+const RANGE_MARGIN_NANOS: u64 = 3_600_000_000_000;
 
-/// Spans by their traces.
-type Ids = BTreeMap<TraceId, BTreeSet<SpanId>>;
+/// Span ids grouped by trace id.
+type SpanIdsByTrace = BTreeMap<TraceId, BTreeSet<SpanId>>;
 
-/// The same query, in which conditions on ids stand for structure across traces.
-pub(super) async fn resolved(
-    asking: &TempoSession,
+/// Returns the query with each link operator replaced by conditions on ids.
+pub(super) async fn resolve_links(
+    session: &TempoSession,
     tenant: TenantId,
     range: TimeRange,
-    query: Query,
-) -> Result<Query, ApiError> {
+    query: TraceQlQuery,
+) -> Result<TraceQlQuery, TempoApiError> {
     let range = TimeRange {
-        start: UnixNanos(range.start.0.saturating_sub(AROUND)),
-        end: UnixNanos(range.end.0.saturating_add(AROUND)),
+        start: UnixNanos(range.start.0.saturating_sub(RANGE_MARGIN_NANOS)),
+        end: UnixNanos(range.end.0.saturating_add(RANGE_MARGIN_NANOS)),
     };
-    let links = Links { asking, tenant, range };
+    let resolver = TraceQlLinkResolver { session, tenant, range };
     let body = match query.body {
-        Body::Traces(stages) => Body::Traces(links.stages(stages).await?),
-        Body::Metrics(metrics) => Body::Metrics(links.metrics(metrics).await?),
+        TraceQlBody::Traces(stages) => TraceQlBody::Traces(resolver.resolve_stages(stages).await?),
+        TraceQlBody::Metrics(metrics) => TraceQlBody::Metrics(resolver.resolve_metrics(metrics).await?),
     };
-    Ok(Query { body, ..query })
+    Ok(TraceQlQuery { body, ..query })
 }
 
-struct Links<'a> {
-    asking: &'a TempoSession,
+/// Walks a query and resolves its link operators by running subqueries.
+struct TraceQlLinkResolver<'a> {
+    session: &'a TempoSession,
     tenant: TenantId,
     range: TimeRange,
 }
 
-type Resolved<'f, T> = BoxFuture<'f, Result<T, ApiError>>;
+type LinkResolveFuture<'f, T> = BoxFuture<'f, Result<T, TempoApiError>>;
 
-impl Links<'_> {
-    fn metrics(&self, metrics: Metrics) -> Resolved<'_, Metrics> {
+impl TraceQlLinkResolver<'_> {
+    fn resolve_metrics(&self, metrics: MetricsExpr) -> LinkResolveFuture<'_, MetricsExpr> {
         Box::pin(async move {
             Ok(match metrics {
-                Metrics::Of { stages, function, by } => Metrics::Of {
-                    stages: self.stages(stages).await?,
+                MetricsExpr::Function { stages, function, by } => MetricsExpr::Function {
+                    stages: self.resolve_stages(stages).await?,
                     function,
                     by,
                 },
-                Metrics::Ranked { of, highest, count } => Metrics::Ranked {
-                    of: self.metrics(*of).await?.into(),
+                MetricsExpr::Ranked { input, highest, count } => MetricsExpr::Ranked {
+                    input: self.resolve_metrics(*input).await?.into(),
                     highest,
                     count,
                 },
-                Metrics::Where(of, how, number) => Metrics::Where(self.metrics(*of).await?.into(), how, number),
-                Metrics::Math(how, sides) => {
-                    let sides = (self.metrics(sides.0).await?, self.metrics(sides.1).await?);
-                    Metrics::Math(how, sides.into())
+                MetricsExpr::Filter(input, op, number) => {
+                    MetricsExpr::Filter(self.resolve_metrics(*input).await?.into(), op, number)
                 }
-                Metrics::Number(number) => Metrics::Number(number),
+                MetricsExpr::Math(op, sides) => {
+                    let sides = (
+                        self.resolve_metrics(sides.0).await?,
+                        self.resolve_metrics(sides.1).await?,
+                    );
+                    MetricsExpr::Math(op, sides.into())
+                }
+                MetricsExpr::Number(number) => MetricsExpr::Number(number),
             })
         })
     }
 
-    fn stages(&self, stages: Vec<Stage>) -> Resolved<'_, Vec<Stage>> {
+    fn resolve_stages(&self, stages: Vec<TraceQlStage>) -> LinkResolveFuture<'_, Vec<TraceQlStage>> {
         Box::pin(async move {
             let mut resolved = Vec::with_capacity(stages.len());
             for stage in stages {
                 resolved.push(match stage {
-                    Stage::Spans(spans) => Stage::Spans(self.spans(spans).await?),
-                    Stage::Where(left, how, right) => {
-                        Stage::Where(self.scalar(left).await?, how, self.scalar(right).await?)
-                    }
+                    TraceQlStage::Spans(spans) => TraceQlStage::Spans(self.resolve_spanset(spans).await?),
+                    TraceQlStage::ScalarFilter(left, op, right) => TraceQlStage::ScalarFilter(
+                        self.resolve_scalar(left).await?,
+                        op,
+                        self.resolve_scalar(right).await?,
+                    ),
                     stage => stage,
                 });
             }
@@ -95,169 +106,193 @@ impl Links<'_> {
         })
     }
 
-    fn scalar(&self, scalar: Scalar) -> Resolved<'_, Scalar> {
+    fn resolve_scalar(&self, scalar: SpansetScalarExpr) -> LinkResolveFuture<'_, SpansetScalarExpr> {
         Box::pin(async move {
             Ok(match scalar {
-                Scalar::Arithmetic(how, sides) => {
-                    let sides = (self.scalar(sides.0).await?, self.scalar(sides.1).await?);
-                    Scalar::Arithmetic(how, sides.into())
+                SpansetScalarExpr::Arithmetic(op, sides) => {
+                    let sides = (self.resolve_scalar(sides.0).await?, self.resolve_scalar(sides.1).await?);
+                    SpansetScalarExpr::Arithmetic(op, sides.into())
                 }
-                Scalar::Pipeline(stages, of) => Scalar::Pipeline(self.stages(stages).await?, of),
+                SpansetScalarExpr::Pipeline(stages, inner) => {
+                    SpansetScalarExpr::Pipeline(self.resolve_stages(stages).await?, inner)
+                }
                 scalar => scalar,
             })
         })
     }
 
-    fn spans(&self, spans: Spanset) -> Resolved<'_, Spanset> {
+    fn resolve_spanset(&self, spans: SpansetExpr) -> LinkResolveFuture<'_, SpansetExpr> {
         Box::pin(async move {
             let text = match &spans {
-                Spanset::Combined(Combination::Linked(..), _) => spans.to_string(),
+                SpansetExpr::Combined(SpansetOp::Linked(..), _) => spans.to_string(),
                 _ => String::new(),
             };
-            let (how, sides) = match spans {
-                Spanset::Filter(_) | Spanset::LookedUp(..) => return Ok(spans),
-                Spanset::Pipeline(stages) => return self.stages(stages).await.map(Spanset::Pipeline),
-                Spanset::Combined(how, sides) => (how, *sides),
+            let (op, sides) = match spans {
+                SpansetExpr::Filter(_) | SpansetExpr::ResolvedLink(..) => return Ok(spans),
+                SpansetExpr::Pipeline(stages) => return self.resolve_stages(stages).await.map(SpansetExpr::Pipeline),
+                SpansetExpr::Combined(op, sides) => (op, *sides),
             };
-            let (left, right) = (self.spans(sides.0).await?, self.spans(sides.1).await?);
-            match how {
-                Combination::Linked(link, sides) => {
-                    let found = self.linked(link, sides, left, right).await?;
-                    Ok(Spanset::LookedUp(found.into(), text.into()))
+            let (left, right) = (
+                self.resolve_spanset(sides.0).await?,
+                self.resolve_spanset(sides.1).await?,
+            );
+            match op {
+                SpansetOp::Linked(link, sides) => {
+                    let found = self.resolve_link_op(link, sides, left, right).await?;
+                    Ok(SpansetExpr::ResolvedLink(found.into(), text.into()))
                 }
-                how => Ok(Spanset::Combined(how, Box::new((left, right)))),
+                op => Ok(SpansetExpr::Combined(op, Box::new((left, right)))),
             }
         })
     }
 
-    /// The spans of the right side that are linked like that to the left one, or those of both sides.
-    async fn linked(&self, link: Link, sides: LinkedSides, left: Spanset, right: Spanset) -> Result<Spanset, ApiError> {
-        let found = match link {
-            Link::ToLeft => and(right, linking_to(&self.found(&left).await?)),
-            Link::ToRight => and(right, being(&self.targets(&left).await?)),
+    /// Returns the spans of `right` that are linked to `left` in the given direction, or the linked spans of both
+    /// sides.
+    async fn resolve_link_op(
+        &self,
+        direction: LinkDirection,
+        sides: LinkedSides,
+        left: SpansetExpr,
+        right: SpansetExpr,
+    ) -> Result<SpansetExpr, TempoApiError> {
+        let right_matches = match direction {
+            LinkDirection::ToLeft => filter_spanset(right, links_to_any(&self.matching_span_ids(&left).await?)),
+            LinkDirection::ToRight => filter_spanset(right, has_any_id(&self.link_target_ids(&left).await?)),
         };
         if sides == LinkedSides::Right {
-            return Ok(found);
+            return Ok(right_matches);
         }
-        let others = match link {
-            Link::ToLeft => and(left, being(&self.targets(&found).await?)),
-            Link::ToRight => and(left, linking_to(&self.found(&found).await?)),
+        let left_matches = match direction {
+            LinkDirection::ToLeft => filter_spanset(left, has_any_id(&self.link_target_ids(&right_matches).await?)),
+            LinkDirection::ToRight => {
+                filter_spanset(left, links_to_any(&self.matching_span_ids(&right_matches).await?))
+            }
         };
-        Ok(Spanset::Combined(Combination::Either, Box::new((found, others))))
+        Ok(SpansetExpr::Combined(
+            SpansetOp::Or,
+            Box::new((right_matches, left_matches)),
+        ))
     }
 
-    /// The spans of a side.
-    async fn found(&self, side: &Spanset) -> Result<Ids, ApiError> {
-        let query = Query {
-            body: Body::Traces(vec![Stage::Spans(side.clone())]),
+    /// Returns the ids of the spans that `side` matches.
+    async fn matching_span_ids(&self, side: &SpansetExpr) -> Result<SpanIdsByTrace, TempoApiError> {
+        let query = TraceQlQuery {
+            body: TraceQlBody::Traces(vec![TraceQlStage::Spans(side.clone())]),
             hints: Vec::new(),
         };
-        let search = Search::new(&query)?;
-        let plan = Plan {
+        let search = TraceQlSearch::new(&query)?;
+        let plan = QueryPlan {
             tenant: self.tenant,
             range: self.range,
             filter: search.filter.clone(),
-            shape: Shape::Summaries(search.summaries(MAX_TRACES + 1, MAX_SPANS + 1)),
+            shape: QueryShape::Summaries(search.summaries_query(MAX_LINKED_TRACES + 1, MAX_LINKED_SPANS + 1)),
         };
-        let Answer::Summaries { found, .. } = self.asking.ask(plan).await? else {
-            return Err(ApiError::unexpected());
+        let QueryResult::Summaries { found, .. } = self.session.run_plan(plan).await? else {
+            return Err(TempoApiError::unexpected());
         };
-        let mut ids = Ids::new();
+        let mut ids = SpanIdsByTrace::new();
         for trace in &found {
             let spans = trace.sets.iter().flat_map(|set| &set.spans).map(|span| span.span_id);
             ids.entry(trace.trace_id).or_default().extend(spans);
         }
-        check(&ids, side)?;
+        check_limits(&ids, side)?;
         Ok(ids)
     }
 
-    /// The spans that those of a side link to.
-    async fn targets(&self, side: &Spanset) -> Result<Ids, ApiError> {
-        let has_links = Field::Binary(
-            Operator::Compare(common::query::Comparison::NotEqual),
-            Box::new((field(Intrinsic::LinkSpanId, "link:spanID"), Field::Value(Constant::Nil))),
+    /// Returns the ids of the spans that the spans of `side` link to.
+    async fn link_target_ids(&self, side: &SpansetExpr) -> Result<SpanIdsByTrace, TempoApiError> {
+        let has_links = FieldExpr::Binary(
+            FieldOperator::Compare(common::query::CompareOp::NotEqual),
+            Box::new((
+                intrinsic_expr(IntrinsicField::LinkSpanId, "link:spanID"),
+                FieldExpr::Value(TraceQlLiteral::Nil),
+            )),
         );
-        let linking = self.found(&and(side.clone(), has_links)).await?;
+        let linking = self.matching_span_ids(&filter_spanset(side.clone(), has_links)).await?;
         let traces: Vec<TraceId> = linking.keys().copied().collect();
-        let mut targets = Ids::new();
-        for traces in traces.chunks(TRACES_AT_ONCE) {
-            let plan = Plan::traces_by_id(self.tenant, traces.to_vec());
-            let Answer::Traces { found, .. } = self.asking.ask(plan).await? else {
-                return Err(ApiError::unexpected());
+        let mut targets = SpanIdsByTrace::new();
+        for traces in traces.chunks(TRACE_FETCH_BATCH_SIZE) {
+            let plan = QueryPlan::traces_by_id(self.tenant, traces.to_vec());
+            let QueryResult::Traces { found, .. } = self.session.run_plan(plan).await? else {
+                return Err(TempoApiError::unexpected());
             };
-            for FoundTrace { trace, .. } in found {
+            for RankedTrace { trace, .. } in found {
                 let is_linking = |id| linking.get(&trace.trace_id).is_some_and(|ids| ids.contains(&id));
                 let spans = trace.spans.iter().filter(|span| is_linking(span.span_id));
                 for link in spans.flat_map(|span| &span.links) {
                     targets.entry(link.trace_id).or_default().insert(link.span_id);
                 }
             }
-            check(&targets, side)?;
+            check_limits(&targets, side)?;
         }
         Ok(targets)
     }
 }
 
-fn check(ids: &Ids, side: &Spanset) -> Result<(), ApiError> {
+fn check_limits(ids: &SpanIdsByTrace, side: &SpansetExpr) -> Result<(), TempoApiError> {
     let spans: usize = ids.values().map(BTreeSet::len).sum();
-    match ids.len() > MAX_TRACES || spans > MAX_SPANS {
-        true => Err(ApiError::bad_request(format!(
-            "links are followed for at most {MAX_SPANS} spans of {MAX_TRACES} traces, and {} matches more: narrow the filter or the \
+    match ids.len() > MAX_LINKED_TRACES || spans > MAX_LINKED_SPANS {
+        true => Err(TempoApiError::bad_request(format!(
+            "links are followed for at most {MAX_LINKED_SPANS} spans of {MAX_LINKED_TRACES} traces, and {} matches more: narrow the filter or the \
              time range",
-            quoted(side)
+            quote_fragment(side)
         ))),
         false => Ok(()),
     }
 }
 
-/// The spans of a side for which a condition holds.
-fn and(side: Spanset, condition: Field) -> Spanset {
-    Spanset::Pipeline(vec![Stage::Spans(side), Stage::Spans(Spanset::Filter(condition))])
-}
-
-/// Spans with a link to one of these.
-fn linking_to(ids: &Ids) -> Field {
-    one_of(
-        ids,
-        field(Intrinsic::LinkTraceId, "link:traceID"),
-        field(Intrinsic::LinkSpanId, "link:spanID"),
-    )
-}
-
-/// These spans.
-fn being(ids: &Ids) -> Field {
-    one_of(
-        ids,
-        field(Intrinsic::TraceId, "trace:id"),
-        field(Intrinsic::SpanId, "span:id"),
-    )
-}
-
-fn field(intrinsic: Intrinsic, name: &'static str) -> Field {
-    Field::Attribute(Name::Intrinsic(intrinsic, name).into())
-}
-
-/// Ids of spans are random: one of another trace in the list is never met.
-fn one_of(ids: &Ids, trace: Field, span: Field) -> Field {
-    if ids.is_empty() {
-        return Field::Value(Constant::Bool(false));
-    }
-    let is_in = |of: Field, list: String| {
-        let list = Field::Value(Constant::Text(list.into()));
-        Field::Binary(Operator::Like, Box::new((of, list)))
-    };
-    Field::All(vec![
-        is_in(trace, list(ids.keys())),
-        is_in(span, list(ids.values().flatten().collect::<BTreeSet<_>>())),
+/// Restricts `side` to the spans that match `condition`.
+fn filter_spanset(side: SpansetExpr, condition: FieldExpr) -> SpansetExpr {
+    SpansetExpr::Pipeline(vec![
+        TraceQlStage::Spans(side),
+        TraceQlStage::Spans(SpansetExpr::Filter(condition)),
     ])
 }
 
-/// As regular expressions have lists, which are looked up.
-fn list(ids: impl IntoIterator<Item = impl std::fmt::Display>) -> String {
+/// Returns a condition that matches spans with a link to one of `ids`.
+fn links_to_any(ids: &SpanIdsByTrace) -> FieldExpr {
+    id_list_condition(
+        ids,
+        intrinsic_expr(IntrinsicField::LinkTraceId, "link:traceID"),
+        intrinsic_expr(IntrinsicField::LinkSpanId, "link:spanID"),
+    )
+}
+
+/// Returns a condition that matches the spans in `ids`.
+fn has_any_id(ids: &SpanIdsByTrace) -> FieldExpr {
+    id_list_condition(
+        ids,
+        intrinsic_expr(IntrinsicField::TraceId, "trace:id"),
+        intrinsic_expr(IntrinsicField::SpanId, "span:id"),
+    )
+}
+
+fn intrinsic_expr(intrinsic: IntrinsicField, name: &'static str) -> FieldExpr {
+    FieldExpr::Attribute(AttributeName::Intrinsic(intrinsic, name).into())
+}
+
+/// Matches trace ids and span ids against two independent lists. This is safe because span ids are random: a listed
+/// span id does not occur in another listed trace.
+fn id_list_condition(ids: &SpanIdsByTrace, trace: FieldExpr, span: FieldExpr) -> FieldExpr {
+    if ids.is_empty() {
+        return FieldExpr::Value(TraceQlLiteral::Bool(false));
+    }
+    let is_in = |id_field: FieldExpr, list: String| {
+        let list = FieldExpr::Value(TraceQlLiteral::Str(list.into()));
+        FieldExpr::Binary(FieldOperator::RegexMatch, Box::new((id_field, list)))
+    };
+    FieldExpr::All(vec![
+        is_in(trace, id_alternation(ids.keys())),
+        is_in(span, id_alternation(ids.values().flatten().collect::<BTreeSet<_>>())),
+    ])
+}
+
+/// Joins ids into a regex alternation (`a|b`), which the planner turns into a set lookup.
+fn id_alternation(ids: impl IntoIterator<Item = impl std::fmt::Display>) -> String {
     let mut list = String::new();
     for id in ids {
         let separator = if list.is_empty() { "" } else { "|" };
-        // Writing to a text does not fail.
+        // Writing to a `String` cannot fail.
         let _ = write!(list, "{separator}{id}");
     }
     list

@@ -1,5 +1,5 @@
-//! The messages of `proto/tempo.proto`. They are written as protobuf, or as the JSON that protobuf defines: numbers of 64 bits are
-//! texts, zeros and what is empty are left out.
+//! The messages of `proto/tempo.proto`. They are encoded as protobuf or in protobuf's JSON mapping, where 64-bit
+//! integers are strings and zero or empty fields are omitted.
 
 #![allow(unreachable_pub, clippy::all, clippy::unwrap_used)]
 

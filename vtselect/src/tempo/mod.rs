@@ -1,29 +1,30 @@
-//! Tempo's API with TraceQL over HTTP and gRPC, as Grafana's data source for Tempo calls it. This folder translates: TraceQL to
-//! query plans, summaries of traces and spans to Tempo's messages. Searches run through [`crate::query`].
+//! The Tempo API and TraceQL over HTTP and gRPC, as used by Grafana's Tempo data source. This module only translates:
+//! TraceQL to query plans, and trace summaries and spans to Tempo's messages. Queries run through [`crate::query`].
 //!
-//! Beyond Tempo: the newest traces come first, ids are given in full, numbers compare whatever their type, and a query may ask
-//! for a span's parent, compare the numbers of two queries, and follow links. What is not served yet says so.
+//! Differences from Tempo: the newest traces come first, ids are returned at full length, and numbers compare
+//! regardless of their type. A query can also refer to a span's parent, compare the aggregates of two queries, and
+//! follow links. Features that are not supported yet return an error that says so.
 
-mod columns;
+mod column_types;
+mod encoding;
 mod error;
-mod found;
 mod handlers;
+mod internal_api;
 mod json;
 mod links;
 pub mod message;
+mod message_split;
 pub mod metrics;
 mod plan;
 mod request;
 mod response;
-mod searching;
-mod segments;
+mod search_execution;
 mod session;
 mod streaming;
 #[cfg(test)]
 mod tests;
 mod trace;
 pub mod traceql;
-mod writing;
 
 use crate::SelectConfig;
 use crate::query::QueryRunner;
@@ -31,13 +32,13 @@ use axum::Router;
 use axum::routing::{get, post};
 use std::sync::Arc;
 
-pub(crate) use found::{conditions, found, span_filter, summaries};
+pub(crate) use internal_api::{compile_search, compile_span_filter, find_trace_summaries, find_traces};
 pub(crate) use streaming::StreamingQuerier;
 
-/// The path below which the API lies.
-pub(crate) const BASE: &str = "/select/tempo";
+/// Path prefix of the API.
+pub(crate) const BASE_PATH: &str = "/select/tempo";
 
-/// What all calls share.
+/// State shared by all handlers.
 pub(crate) struct TempoApi {
     runner: Arc<QueryRunner>,
     max_traces: usize,
@@ -51,7 +52,7 @@ impl TempoApi {
         }
     }
 
-    /// The routes below [`BASE`].
+    /// Returns the routes, relative to [`BASE_PATH`].
     pub(crate) fn router(self) -> Router {
         Router::new()
             .route("/ready", get(handlers::ready))
@@ -65,12 +66,12 @@ impl TempoApi {
             .route("/api/v2/search/tags", get(handlers::tags_v2))
             .route("/api/search/tag/{tag}/values", get(handlers::tag_values))
             .route("/api/v2/search/tag/{tag}/values", get(handlers::tag_values_v2))
-            // Names with `/` in them, as Grafana writes them into the path.
+            // Grafana does not escape `/` in tag names, so a name can span several path segments.
             .route("/api/search/tag/{tag}/{*rest}", get(handlers::tag_values))
             .route("/api/v2/search/tag/{tag}/{*rest}", get(handlers::tag_values_v2))
             .route("/api/metrics/query", get(metrics::instant))
             .route("/api/metrics/query_range", get(metrics::range))
-            .fallback(handlers::no_page)
+            .fallback(handlers::unknown_endpoint)
             .with_state(Arc::new(self))
     }
 }

@@ -1,14 +1,14 @@
-//! What every call reads of its request. Calls of gRPC are those of HTTP in another form: the fields of their messages are the same
-//! parameters.
+//! Request data common to all endpoints. A gRPC call is handled like the equivalent HTTP request: the fields of its
+//! message are converted to the same parameters.
 
 use super::TempoApi;
-use super::error::ApiError;
+use super::error::TempoApiError;
 use super::session::TempoSession;
-use super::traceql::ast::Query;
-use super::traceql::{corrected, parse};
+use super::traceql::ast::TraceQlQuery;
+use super::traceql::{parse, suggest_query};
 use crate::go::duration::{self, DurationError};
-use crate::http::Params;
-use crate::query::{AnswerKind, Language, QueryAnswer, QueryRequest};
+use crate::http::UrlParams;
+use crate::query::{QueryLanguage, QueryRequest, QueryRunOutput, ResultKind};
 use axum::extract::FromRequestParts;
 use axum::http::header::ACCEPT;
 use axum::http::request::Parts;
@@ -16,111 +16,119 @@ use axum::http::{Extensions, HeaderMap};
 use common::contract::QueryContext;
 use common::ids::TenantId;
 use common::query::scalar::parse_duration;
-use common::query::{Filter, Plan, Shape};
-use common::running::Caller;
-use common::tenancy::{OtherTenants, tenant_of};
+use common::query::{QueryPlan, QueryShape, SpanFilter};
+use common::running::QueryCaller;
+use common::tenancy::{OtherTenants, tenant_from_headers};
 use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
 
-/// Parameters and tenant of a call.
+/// The parameters and tenant of one HTTP or gRPC call.
 #[derive(Clone, Debug)]
-pub(super) struct Call {
-    pub(super) params: Params,
+pub(super) struct TempoCall {
+    pub(super) params: UrlParams,
     pub(super) tenant: TenantId,
-    /// Whether the answer shall be protobuf, where there is such a form
+    /// True if the response should be protobuf, where the endpoint supports it.
     pub(super) wants_protobuf: bool,
-    /// Whether it shall be short JSON for language models, where there is such a form
-    pub(super) is_for_models: bool,
-    /// Further tenants that it asks about: all answers are those of all together
-    others: OtherTenants,
-    by: Caller,
-    /// Path and parameters
-    text: String,
+    /// True if the response should be compact JSON for LLMs, where the endpoint supports it.
+    pub(super) wants_llm_json: bool,
+    /// Additional tenants to query. The results of all tenants are merged.
+    other_tenants: OtherTenants,
+    caller: QueryCaller,
+    /// The path and query string.
+    path_and_query: String,
 }
 
-/// Seconds since 1970 have fewer digits for some thousand years.
-const MAX_SECONDS: usize = 99_999_999_999;
+/// Largest accepted Unix timestamp in seconds. It is about three thousand years in the future.
+const MAX_UNIX_SECONDS: usize = 99_999_999_999;
 
-/// Tempo's JSON for language models.
-const FOR_MODELS: &str = "application/vnd.grafana.llm";
+/// Media type of Tempo's JSON format for LLMs.
+const LLM_MEDIA_TYPE: &str = "application/vnd.grafana.llm";
 
-impl Call {
-    fn new(path: &str, query: &str, headers: &HeaderMap, extensions: &Extensions) -> Result<Self, ApiError> {
+impl TempoCall {
+    fn new(path: &str, query: &str, headers: &HeaderMap, extensions: &Extensions) -> Result<Self, TempoApiError> {
         Ok(Self {
-            params: Params::parse(Some(query)),
-            tenant: tenant_of(headers).map_err(|error| ApiError::bad_request(error.to_string()))?,
+            params: UrlParams::parse(Some(query)),
+            tenant: tenant_from_headers(headers).map_err(|error| TempoApiError::bad_request(error.to_string()))?,
             wants_protobuf: false,
-            is_for_models: false,
-            others: extensions.get().cloned().unwrap_or_default(),
-            by: Caller::of(extensions),
-            text: format!("{path}?{query}"),
+            wants_llm_json: false,
+            other_tenants: extensions.get().cloned().unwrap_or_default(),
+            caller: QueryCaller::from_extensions(extensions),
+            path_and_query: format!("{path}?{query}"),
         })
     }
 
-    /// A call of gRPC, whose message says the same as these parameters. Those without a value are left out.
-    pub(super) fn of_grpc<T>(
+    /// Creates a call from a gRPC request. `params` are the HTTP equivalents of its message fields. Empty ones are
+    /// dropped.
+    pub(super) fn from_grpc<T>(
         request: &tonic::Request<T>,
         method: &str,
         params: &[(&str, String)],
-    ) -> Result<Self, ApiError> {
-        let given = params.iter().filter(|(_, value)| !value.is_empty());
+    ) -> Result<Self, TempoApiError> {
+        let non_empty = params.iter().filter(|(_, value)| !value.is_empty());
         let query = url::form_urlencoded::Serializer::new(String::new())
-            .extend_pairs(given)
+            .extend_pairs(non_empty)
             .finish();
         Self::new(method, &query, request.metadata().as_ref(), request.extensions())
     }
 
-    /// Waits for the call's turn. All plans that it asks then share a deadline and a budget of memory.
-    pub(super) async fn begin(&self, api: &TempoApi) -> Result<TempoSession, ApiError> {
-        self.begin_as(api, self.asked()?).await
+    /// Waits for a concurrency slot and starts a session. All plans of the session share one deadline and memory
+    /// budget.
+    pub(super) async fn begin_session(&self, api: &TempoApi) -> Result<TempoSession, TempoApiError> {
+        self.begin_session_with(api, self.query_request()?).await
     }
 
-    /// The same for numbers that somebody counts on.
-    pub(super) async fn begin_counting(&self, api: &TempoApi) -> Result<TempoSession, ApiError> {
-        let asked = QueryRequest {
-            kind: AnswerKind::Numbers,
-            ..self.asked()?
+    /// Like `begin_session`, for queries that return numbers that the caller relies on.
+    pub(super) async fn begin_metrics_session(&self, api: &TempoApi) -> Result<TempoSession, TempoApiError> {
+        let request = QueryRequest {
+            kind: ResultKind::Numbers,
+            ..self.query_request()?
         };
-        self.begin_as(api, asked).await
+        self.begin_session_with(api, request).await
     }
 
-    async fn begin_as(&self, api: &TempoApi, asked: QueryRequest) -> Result<TempoSession, ApiError> {
-        let session = api.runner.begin(self.tenant, None, asked).await?;
-        Ok(TempoSession::new(session, self.others.clone()))
+    async fn begin_session_with(&self, api: &TempoApi, request: QueryRequest) -> Result<TempoSession, TempoApiError> {
+        let session = api.runner.begin(self.tenant, None, request).await?;
+        Ok(TempoSession::new(session, self.other_tenants.clone()))
     }
 
-    /// The answer to a plan, in part where that is allowed.
-    pub(super) async fn ask(&self, api: &TempoApi, plan: Plan) -> Result<QueryAnswer, ApiError> {
-        self.ask_with_hint(api, plan, |_| {}).await
+    /// Runs a plan for all tenants of the call. The result can be partial if the request allows that.
+    pub(super) async fn run_plan(&self, api: &TempoApi, plan: QueryPlan) -> Result<QueryRunOutput, TempoApiError> {
+        self.run_plan_with_hint(api, plan, |_| {}).await
     }
 
-    /// As [`Self::ask`]. `hint` tells stores what they may leave out.
-    pub(super) async fn ask_with_hint(
+    /// Like [`Self::run_plan`]. `hint` tells stores which work they may skip.
+    pub(super) async fn run_plan_with_hint(
         &self,
         api: &TempoApi,
-        plan: Plan,
+        plan: QueryPlan,
         hint: impl Fn(&QueryContext) + Copy + Send,
-    ) -> Result<QueryAnswer, ApiError> {
-        let mut whole = api.runner.run_with_hint(plan.clone(), self.asked()?, hint).await?;
-        for tenant in &self.others.0 {
-            let of_other = Plan {
+    ) -> Result<QueryRunOutput, TempoApiError> {
+        let mut merged = api
+            .runner
+            .run_with_hint(plan.clone(), self.query_request()?, hint)
+            .await?;
+        for tenant in &self.other_tenants.0 {
+            let tenant_plan = QueryPlan {
                 tenant: *tenant,
                 ..plan.clone()
             };
-            let more = api.runner.run_with_hint(of_other, self.asked()?, hint).await?;
-            whole.answer.merge(more.answer);
-            whole.answer.finish(&plan);
-            whole.partial.include(&more.partial);
+            let output = api
+                .runner
+                .run_with_hint(tenant_plan, self.query_request()?, hint)
+                .await?;
+            merged.result.merge(output.result);
+            merged.result.finish(&plan);
+            merged.partial.include(&output.partial);
         }
-        Ok(whole)
+        Ok(merged)
     }
 
-    fn asked(&self) -> Result<QueryRequest, ApiError> {
-        QueryRequest::new(&self.by, &self.text, AnswerKind::Traces, &self.params)
+    fn query_request(&self) -> Result<QueryRequest, TempoApiError> {
+        QueryRequest::new(&self.caller, &self.path_and_query, ResultKind::Traces, &self.params)
     }
 
-    /// A plan about spans of the time range that the request names.
-    pub(super) fn plan(&self, filter: Filter, shape: Shape) -> Result<Plan, ApiError> {
-        Ok(Plan {
+    /// Builds a plan over the time range of the request.
+    pub(super) fn plan(&self, filter: SpanFilter, shape: QueryShape) -> Result<QueryPlan, TempoApiError> {
+        Ok(QueryPlan {
             tenant: self.tenant,
             range: self.range()?,
             filter,
@@ -128,8 +136,9 @@ impl Call {
         })
     }
 
-    /// The same, but about the last day where the request names no start: for suggestions, which people wait for.
-    pub(super) fn recent_plan(&self, filter: Filter, shape: Shape) -> Result<Plan, ApiError> {
+    /// Like `plan`, but covers only the last 24 hours of the range if the request has no start. Used for
+    /// autocompletion, where a user is waiting.
+    pub(super) fn recent_plan(&self, filter: SpanFilter, shape: QueryShape) -> Result<QueryPlan, TempoApiError> {
         let mut plan = self.plan(filter, shape)?;
         if plan.range.start == TimeRange::ALL.start {
             let end = plan.range.end.min(UnixNanos::now());
@@ -138,14 +147,14 @@ impl Call {
         Ok(plan)
     }
 
-    /// `start` and `end`, the second of which is included; all of time where they are missing.
-    pub(super) fn range(&self) -> Result<TimeRange, ApiError> {
-        let (start, end) = (self.seconds("start")?, self.seconds("end")?);
+    /// Returns the range from `start` to `end`, including the whole second of `end`. A missing bound is unlimited.
+    pub(super) fn range(&self) -> Result<TimeRange, TempoApiError> {
+        let (start, end) = (self.unix_seconds("start")?, self.unix_seconds("end")?);
         if let (Some(start), Some(end)) = (start, end)
             && end <= start
         {
             let message = format!("start must be before end, got start={start} and end={end}");
-            return Err(ApiError::bad_request(message));
+            return Err(TempoApiError::bad_request(message));
         }
         Ok(TimeRange {
             start: start.map_or(TimeRange::ALL.start, UnixNanos::from_secs),
@@ -153,62 +162,67 @@ impl Call {
         })
     }
 
-    fn seconds(&self, name: &str) -> Result<Option<u64>, ApiError> {
-        let no_time = |_| {
+    fn unix_seconds(&self, name: &str) -> Result<Option<u64>, TempoApiError> {
+        let invalid_timestamp = |_| {
             let found = self.params.get(name).unwrap_or_default();
-            ApiError::bad_request(format!("{name}: expected a Unix timestamp in seconds, got {found:?}"))
+            TempoApiError::bad_request(format!("{name}: expected a Unix timestamp in seconds, got {found:?}"))
         };
-        // Grafana says 0 where it has no time.
-        let seconds = self.number(name, 0, MAX_SECONDS).map_err(no_time)?;
+        // Grafana sends 0 for an unset time.
+        let seconds = self.integer(name, 0, MAX_UNIX_SECONDS).map_err(invalid_timestamp)?;
         Ok(seconds.map(|seconds| seconds as u64).filter(|seconds| *seconds > 0))
     }
 
-    /// A whole number within these bounds; `None` where the parameter is missing or empty.
-    pub(super) fn number(&self, name: &str, least: usize, most: usize) -> Result<Option<usize>, ApiError> {
+    /// Parses an integer parameter in `min..=max`. Returns `None` if it is missing or empty.
+    pub(super) fn integer(&self, name: &str, min: usize, max: usize) -> Result<Option<usize>, TempoApiError> {
         let Some(text) = self.params.get(name) else {
             return Ok(None);
         };
         match text.trim().parse() {
-            Ok(number) if (least..=most).contains(&number) => Ok(Some(number)),
+            Ok(number) if (min..=max).contains(&number) => Ok(Some(number)),
             _ => {
-                let message = format!("{name}: expected an integer from {least} to {most}, got {text:?}");
-                Err(ApiError::bad_request(message))
+                let message = format!("{name}: expected an integer from {min} to {max}, got {text:?}");
+                Err(TempoApiError::bad_request(message))
             }
         }
     }
 
-    /// The most items that are wanted; 0 stands for the default.
-    pub(super) fn limit(&self, default: usize) -> Result<usize, ApiError> {
-        let limit = self.number("limit", 0, usize::MAX)?;
+    /// Returns the `limit` parameter, or `default` if it is missing or 0.
+    pub(super) fn limit(&self, default: usize) -> Result<usize, TempoApiError> {
+        let limit = self.integer("limit", 0, usize::MAX)?;
         Ok(limit.filter(|limit| *limit > 0).unwrap_or(default))
     }
 
-    /// A duration in nanoseconds.
-    pub(super) fn duration(&self, name: &str) -> Result<Option<i64>, ApiError> {
-        let nanos = self.params.get(name).map(|text| nanos(text.trim())).transpose();
-        nanos.map_err(|error| ApiError::bad_request(format!("{name}: {error}")))
+    /// Parses a duration parameter into nanoseconds.
+    pub(super) fn duration(&self, name: &str) -> Result<Option<i64>, TempoApiError> {
+        let nanos = self
+            .params
+            .get(name)
+            .map(|text| parse_duration_nanos(text.trim()))
+            .transpose();
+        nanos.map_err(|error| TempoApiError::bad_request(format!("{name}: {error}")))
     }
 }
 
-/// Reads a query. The error for one in another language names that, and the query that was probably meant.
-pub(super) fn traceql(text: &str) -> Result<Query, ApiError> {
+/// Parses a TraceQL query. If the text is in another query language, the error names that language. It also suggests
+/// the query that was probably intended.
+pub(super) fn parse_traceql(text: &str) -> Result<TraceQlQuery, TempoApiError> {
     parse(text).map_err(|error| {
-        let language = Language::TraceQl.hint_for(text).map(|hint| format!("; {hint}"));
-        let meant = corrected(text).map(|meant| format!("; did you mean `{meant}`"));
-        let hints: String = language.into_iter().chain(meant).collect();
-        ApiError::bad_request(format!("{error}{hints}"))
+        let language = QueryLanguage::TraceQl.hint_for(text).map(|hint| format!("; {hint}"));
+        let suggestion = suggest_query(text).map(|suggestion| format!("; did you mean `{suggestion}`"));
+        let hints: String = language.into_iter().chain(suggestion).collect();
+        TempoApiError::bad_request(format!("{error}{hints}"))
     })
 }
 
-/// The nanoseconds of a duration with the units that queries know: those of Go, days, weeks and years.
-pub(super) fn nanos(text: &str) -> Result<i64, DurationError> {
+/// Parses a duration into nanoseconds. Accepts the same units as queries do: Go's units, plus days, weeks and years.
+pub(super) fn parse_duration_nanos(text: &str) -> Result<i64, DurationError> {
     duration::parse(text).or_else(|error| parse_duration(text).ok_or(error))
 }
 
-impl<S: Send + Sync> FromRequestParts<S> for Call {
-    type Rejection = ApiError;
+impl<S: Send + Sync> FromRequestParts<S> for TempoCall {
+    type Rejection = TempoApiError;
 
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, ApiError> {
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, TempoApiError> {
         let accepted = parts.headers.get_all(ACCEPT).iter();
         let accepted: Vec<&str> = accepted.filter_map(|value| value.to_str().ok()).collect();
         let accepts = |name: &str| accepted.iter().any(|types| types.contains(name));
@@ -216,7 +230,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Call {
         let wants_protobuf = accepts("application/protobuf");
         Ok(Self {
             wants_protobuf,
-            is_for_models: !wants_protobuf && !accepts("application/json") && accepts(FOR_MODELS),
+            wants_llm_json: !wants_protobuf && !accepts("application/json") && accepts(LLM_MEDIA_TYPE),
             ..Self::new(parts.uri.path(), query, &parts.headers, &parts.extensions)?
         })
     }

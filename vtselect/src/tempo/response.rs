@@ -1,97 +1,97 @@
-//! What was found, as Tempo's messages have it, and how these are written.
+//! Converts search results to Tempo's messages, and encodes responses.
 
 use super::message::any_value::Value;
 use super::message::{
     AnyValue, KeyValue, MetadataMetrics, SearchMetrics, ServiceStats, Span, SpanSet, TraceSearchMetadata,
 };
-use super::plan::Search;
-use super::request::Call;
-use super::traceql::{Type, kind_name, status_name};
+use super::plan::TraceQlSearch;
+use super::request::TempoCall;
+use super::traceql::{TraceQlType, kind_name, status_name};
 use crate::go::duration;
 use crate::http::mark_partial;
 use axum::Json;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
 use common::query::ScanStats;
-use common::query::traces::{FoundSet, FoundSpan, TraceSummary};
+use common::query::traces::{MatchedSpan, MatchedSpanSet, TraceSummary};
 use common::span::{SpanKind, StatusCode};
 use common::value::{AttrValue, Attribute};
 use prost::Message;
 use serde::Serialize;
 
-/// The name of a trace whose first span has not come yet: Grafana knows it.
-const NO_ROOT: &str = "<root span not yet received>";
+/// Placeholder name of a trace whose root span has not arrived yet. Grafana recognizes this string.
+const MISSING_ROOT_NAME: &str = "<root span not yet received>";
 
 const NANOS_PER_MILLI: u64 = 1_000_000;
 
-/// What metrics call an answer that leaves out what could not be reached.
-const PARTIAL: &str = "partialResponse";
+/// Key in `additional_metrics` that marks a response as partial because some data was unreachable.
+const PARTIAL_RESPONSE_KEY: &str = "partialResponse";
 
-/// How far an answer has come.
+/// The progress of a query, which is reported in the `metrics` field of a response.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Progress {
+pub(super) struct TempoQueryProgress {
     pub(super) stats: ScanStats,
-    /// Parts of the time range that were looked at, and all that are to be
-    pub(super) done: u32,
-    pub(super) parts: u32,
-    /// Something could not be reached
+    /// Number of time subranges that have been processed, out of `total_parts`.
+    pub(super) completed_parts: u32,
+    pub(super) total_parts: u32,
+    /// True if some data was unreachable.
     pub(super) partial: bool,
 }
 
-impl Progress {
-    /// That of an answer in one piece.
-    pub(super) fn whole(stats: ScanStats, partial: bool) -> Self {
-        let (done, parts) = (1, 1);
+impl TempoQueryProgress {
+    /// Returns the progress of a finished query that ran in one part.
+    pub(super) fn complete(stats: ScanStats, partial: bool) -> Self {
+        let (completed_parts, total_parts) = (1, 1);
         Self {
             stats,
-            done,
-            parts,
+            completed_parts,
+            total_parts,
             partial,
         }
     }
 
-    /// Jobs that are done, and all: what could not be reached is never done.
-    fn jobs(&self) -> (u32, u32) {
-        (self.done, self.parts + u32::from(self.partial))
+    /// Returns the number of completed jobs and the total. Unreachable data counts as one job that never completes.
+    fn job_counts(&self) -> (u32, u32) {
+        (self.completed_parts, self.total_parts + u32::from(self.partial))
     }
 
-    fn additional(&self) -> std::collections::BTreeMap<String, i64> {
-        let partial = self.partial.then(|| (PARTIAL.to_owned(), 1));
+    fn additional_metrics(&self) -> std::collections::BTreeMap<String, i64> {
+        let partial = self.partial.then(|| (PARTIAL_RESPONSE_KEY.to_owned(), 1));
         partial.into_iter().collect()
     }
 }
 
-impl From<Progress> for SearchMetrics {
-    fn from(progress: Progress) -> Self {
-        let (completed_jobs, total_jobs) = progress.jobs();
+impl From<TempoQueryProgress> for SearchMetrics {
+    fn from(progress: TempoQueryProgress) -> Self {
+        let (completed_jobs, total_jobs) = progress.job_counts();
         Self {
             inspected_bytes: progress.stats.bytes_read,
             inspected_spans: progress.stats.rows_scanned,
-            total_blocks: saturated(progress.stats.blocks_considered),
+            total_blocks: saturating_u32(progress.stats.blocks_considered),
             completed_jobs,
             total_jobs,
-            additional_metrics: progress.additional(),
+            additional_metrics: progress.additional_metrics(),
             ..Self::default()
         }
     }
 }
 
-impl From<Progress> for MetadataMetrics {
-    fn from(progress: Progress) -> Self {
-        let (completed_jobs, total_jobs) = progress.jobs();
+impl From<TempoQueryProgress> for MetadataMetrics {
+    fn from(progress: TempoQueryProgress) -> Self {
+        let (completed_jobs, total_jobs) = progress.job_counts();
         Self {
             inspected_bytes: progress.stats.bytes_read,
-            total_blocks: saturated(progress.stats.blocks_considered),
+            total_blocks: saturating_u32(progress.stats.blocks_considered),
             completed_jobs,
             total_jobs,
-            additional_metrics: progress.additional(),
+            additional_metrics: progress.additional_metrics(),
             ..Self::default()
         }
     }
 }
 
-/// The answer in the form that the call asks for.
-pub(super) fn written<M: Message + Serialize>(call: &Call, message: &M, partial: bool) -> Response {
+/// Encodes `message` in the format that the call accepts.
+pub(super) fn encode_response<M: Message + Serialize>(call: &TempoCall, message: &M, partial: bool) -> Response {
     let response = match call.wants_protobuf {
         true => ([(CONTENT_TYPE, "application/protobuf")], message.encode_to_vec()).into_response(),
         false => Json(message).into_response(),
@@ -99,53 +99,59 @@ pub(super) fn written<M: Message + Serialize>(call: &Call, message: &M, partial:
     mark_partial(response, partial)
 }
 
-/// A trace as a search shows it.
-pub(super) fn found_trace(search: &Search, trace: TraceSummary) -> TraceSearchMetadata {
+/// Converts a trace summary to a search result.
+pub(super) fn to_search_metadata(search: &TraceQlSearch, trace: TraceSummary) -> TraceSearchMetadata {
     let sets = trace.sets.into_iter().filter(|set| !set.spans.is_empty());
-    let span_sets: Vec<SpanSet> = sets.map(|set| found_set(search, set)).collect();
+    let span_sets: Vec<SpanSet> = sets.map(|set| to_span_set(search, set)).collect();
     let services = trace.services.into_iter().map(|(service, counts)| {
         let stats = ServiceStats {
-            span_count: saturated(counts.spans),
-            error_count: saturated(counts.errors),
+            span_count: saturating_u32(counts.spans),
+            error_count: saturating_u32(counts.errors),
         };
         (service.to_string(), stats)
     });
     let (root_service_name, root_trace_name) = match trace.root {
         Some(root) => (root.service.to_string(), root.name.to_string()),
-        None => (String::new(), NO_ROOT.to_owned()),
+        None => (String::new(), MISSING_ROOT_NAME.to_owned()),
     };
     TraceSearchMetadata {
         trace_id: trace.trace_id.to_string(),
         root_service_name,
         root_trace_name,
         start_time_unix_nano: trace.start.0,
-        duration_ms: saturated(trace.end.0.saturating_sub(trace.start.0) / NANOS_PER_MILLI),
+        duration_ms: saturating_u32(trace.end.0.saturating_sub(trace.start.0) / NANOS_PER_MILLI),
         span_set: span_sets.first().cloned(),
         span_sets,
         service_stats: services.collect(),
     }
 }
 
-fn found_set(search: &Search, set: FoundSet) -> SpanSet {
+fn to_span_set(search: &TraceQlSearch, set: MatchedSpanSet) -> SpanSet {
     let attributes = set.attributes.into_iter();
     SpanSet {
-        attributes: attributes.map(|of| attribute(search, of)).collect(),
-        spans: set.spans.into_iter().map(|span| found_span(search, span)).collect(),
-        matched: saturated(set.matched),
+        attributes: attributes
+            .map(|attribute| to_set_attribute(search, attribute))
+            .collect(),
+        spans: set.spans.into_iter().map(|span| to_span(search, span)).collect(),
+        matched: saturating_u32(set.matched),
     }
 }
 
-fn attribute(search: &Search, Attribute { key, value }: Attribute) -> KeyValue {
-    key_value(key.to_string(), any_value(search.type_of(&key), &value))
+fn to_set_attribute(search: &TraceQlSearch, Attribute { key, value }: Attribute) -> KeyValue {
+    key_value(key.to_string(), to_any_value(search.result_type(&key), &value))
 }
 
-fn found_span(search: &Search, span: FoundSpan) -> Span {
-    let shown = search.shown.iter().zip(&span.values).filter_map(|(shown, value)| {
-        let value = any_value(shown.type_of, value.as_ref()?);
-        Some(key_value(shown.key.to_string(), value))
-    });
+fn to_span(search: &TraceQlSearch, span: MatchedSpan) -> Span {
+    let projected = search
+        .projection
+        .iter()
+        .zip(&span.values)
+        .filter_map(|(projected, value)| {
+            let value = to_any_value(projected.value_type, value.as_ref()?);
+            Some(key_value(projected.key.to_string(), value))
+        });
     Span {
-        attributes: shown.collect(),
+        attributes: projected.collect(),
         span_id: span.span_id.to_string(),
         name: span.name.to_string(),
         start_time_unix_nano: span.start.0,
@@ -153,8 +159,8 @@ fn found_span(search: &Search, span: FoundSpan) -> Span {
     }
 }
 
-/// Tempo counts with 32 bits: larger numbers are the largest of these.
-fn saturated(number: u64) -> u32 {
+/// Converts to the 32-bit counters that Tempo uses, saturating at `u32::MAX`.
+fn saturating_u32(number: u64) -> u32 {
     u32::try_from(number).unwrap_or(u32::MAX)
 }
 
@@ -163,15 +169,17 @@ fn key_value(key: String, value: AnyValue) -> KeyValue {
     KeyValue { key, value }
 }
 
-/// Statuses, kinds and durations are texts, as people write them. So are lists, maps and bytes: Grafana shows values in columns, which
-/// hold texts, numbers and truth values only.
-fn any_value(type_of: Type, value: &AttrValue) -> AnyValue {
+/// Formats statuses, kinds and durations as human-readable strings. Arrays, maps and bytes also become strings, because
+/// Grafana's table columns only hold strings, numbers and booleans.
+fn to_any_value(value_type: TraceQlType, value: &AttrValue) -> AnyValue {
     let code = |number: &i64| i32::try_from(*number).unwrap_or_default();
-    let value = match (type_of, value) {
-        (Type::Status, AttrValue::Int(number)) => Value::StringValue(status_name(StatusCode(code(number))).to_owned()),
-        (Type::Kind, AttrValue::Int(number)) => Value::StringValue(kind_name(SpanKind(code(number))).to_owned()),
-        (Type::Duration, AttrValue::Int(nanos)) => Value::StringValue(duration::format(*nanos)),
-        (Type::Duration, AttrValue::Double(nanos)) => Value::StringValue(duration::format(nanos.round() as i64)),
+    let value = match (value_type, value) {
+        (TraceQlType::Status, AttrValue::Int(number)) => {
+            Value::StringValue(status_name(StatusCode(code(number))).to_owned())
+        }
+        (TraceQlType::Kind, AttrValue::Int(number)) => Value::StringValue(kind_name(SpanKind(code(number))).to_owned()),
+        (TraceQlType::Duration, AttrValue::Int(nanos)) => Value::StringValue(duration::format(*nanos)),
+        (TraceQlType::Duration, AttrValue::Double(nanos)) => Value::StringValue(duration::format(nanos.round() as i64)),
         (_, AttrValue::Empty) => Value::StringValue("nil".to_owned()),
         (_, AttrValue::Str(text)) => Value::StringValue(text.to_string()),
         (_, AttrValue::Bool(value)) => Value::BoolValue(*value),

@@ -1,119 +1,124 @@
-//! The session of a call that may be for several tenants: each plan is asked of all of them, and their answers are merged.
+//! The query session of a call, which may cover several tenants. Each plan runs once per tenant, and the results are
+//! merged.
 
 use crate::query::QuerySession;
 use common::contract::{QueryContext, QueryError};
 use common::ids::TraceId;
 use common::query::traces::TraceSummary;
-use common::query::{Answer, Groups, Plan, Shape};
-use common::schedule::give_way;
+use common::query::{AggregateGroups, QueryPlan, QueryResult, QueryShape};
+use common::schedule::maybe_yield;
 use common::tenancy::OtherTenants;
 use futures::StreamExt as _;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
-/// A call at work. Dropping it ends its plans.
+/// The session of a running call. Dropping it cancels its plans.
 pub(super) struct TempoSession {
     session: Arc<QuerySession>,
-    others: OtherTenants,
+    other_tenants: OtherTenants,
 }
 
-/// Parts of an answer with more groups are merged on the threads of queries.
-const INLINE_GROUPS: usize = 1 << 10;
+/// Partial results are merged on the query thread pool if both have more groups than this.
+const MAX_INLINE_GROUPS: usize = 1 << 10;
 
 impl TempoSession {
-    /// For the tenants of its plans, and others together with them.
-    pub(super) fn new(session: impl Into<Arc<QuerySession>>, others: OtherTenants) -> Self {
+    /// Creates a session that runs each plan for the plan's own tenant and for `other_tenants`.
+    pub(super) fn new(session: impl Into<Arc<QuerySession>>, other_tenants: OtherTenants) -> Self {
         let session = session.into();
-        Self { session, others }
+        Self { session, other_tenants }
     }
 
-    /// The limits that all of the call's work has.
+    /// Returns the context, whose limits apply to all work of the call.
     pub(super) fn context(&self) -> &QueryContext {
         self.session.context()
     }
 
-    /// The whole answer to a plan.
-    pub(super) async fn ask(&self, plan: Plan) -> Result<Answer, QueryError> {
+    /// Runs a plan and returns its merged result.
+    pub(super) async fn run_plan(&self, plan: QueryPlan) -> Result<QueryResult, QueryError> {
         let collected = async {
-            let mut whole = Answer::empty_for(&plan);
-            for tenant in [plan.tenant].iter().chain(&self.others.0) {
-                let of_tenant = Plan {
+            let mut merged = QueryResult::empty_for(&plan);
+            for tenant in [plan.tenant].iter().chain(&self.other_tenants.0) {
+                let tenant_plan = QueryPlan {
                     tenant: *tenant,
                     ..plan.clone()
                 };
-                let mut parts = self.session.parts(of_tenant).await?;
+                let mut parts = self.session.stream(tenant_plan).await?;
                 while let Some(part) = parts.next().await {
-                    whole = self.merged(whole, part?).await?;
-                    whole.compact_if_needed(self.context());
+                    merged = self.merge_results(merged, part?).await?;
+                    merged.compact_if_needed(self.context());
                 }
             }
-            if !self.others.0.is_empty() {
-                join_summaries(&mut whole, &plan);
+            if !self.other_tenants.0.is_empty() {
+                merge_tenant_summaries(&mut merged, &plan);
             }
-            whole.finish(&plan);
-            Ok(whole)
+            merged.finish(&plan);
+            Ok(merged)
         };
         tokio::select! {
-            answer = collected => answer,
-            ended = self.context().ended() => Err(ended),
+            result = collected => result,
+            error = self.context().ended() => Err(error),
         }
     }
 
-    async fn merged(&self, whole: Answer, part: Answer) -> Result<Answer, QueryError> {
-        match (whole, part) {
-            (Answer::Groups { mut groups, mut stats }, Answer::Groups { groups: more, stats: s })
-                if groups.len().min(more.len()) > INLINE_GROUPS =>
-            {
-                stats.add(&s);
+    async fn merge_results(&self, merged: QueryResult, part: QueryResult) -> Result<QueryResult, QueryError> {
+        match (merged, part) {
+            (
+                QueryResult::Groups { mut groups, mut stats },
+                QueryResult::Groups {
+                    groups: part_groups,
+                    stats: part_stats,
+                },
+            ) if groups.len().min(part_groups.len()) > MAX_INLINE_GROUPS => {
+                stats.add(&part_stats);
                 let merge = move || {
-                    groups.merge_by_turns::<QueryError>(more, &mut give_way)?;
-                    Ok::<Groups, QueryError>(groups)
+                    groups.merge_yielding::<QueryError>(part_groups, &mut maybe_yield)?;
+                    Ok::<AggregateGroups, QueryError>(groups)
                 };
-                let groups = self.work(merge).await?;
-                Ok(Answer::Groups { groups, stats })
+                let groups = self.run_on_pool(merge).await?;
+                Ok(QueryResult::Groups { groups, stats })
             }
-            (mut whole, part) => {
-                whole.merge(part);
-                Ok(whole)
+            (mut merged, part) => {
+                merged.merge(part);
+                Ok(merged)
             }
         }
     }
 
-    /// Does what may take long on the threads of queries. It is to call [`give_way`].
-    pub(super) async fn work<T: Send + 'static>(
+    /// Runs long computations on the query thread pool. `work` must call [`maybe_yield`] regularly.
+    pub(super) async fn run_on_pool<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> Result<T, QueryError> + Send + 'static,
     ) -> Result<T, QueryError> {
-        self.session.work(move |_| work()).await
+        self.session.run_on_pool(move |_| work()).await
     }
 
-    /// Has memory counted that the call holds until its end.
-    pub(super) fn hold(&self, bytes: usize, what: &'static str) -> Result<(), QueryError> {
-        self.context().reserve(bytes, what)
+    /// Reserves memory from the query's budget until the call ends.
+    pub(super) fn reserve_memory(&self, bytes: usize, purpose: &'static str) -> Result<(), QueryError> {
+        self.context().reserve(bytes, purpose)
     }
 
-    /// Whether what was answered so far leaves out what could not be reached.
+    /// Returns true if any result so far is missing unreachable data.
     pub(super) fn is_partial(&self) -> bool {
         self.session.is_partial()
     }
 
-    /// To be called when all is answered, and written.
-    pub(super) fn end(self) {
-        self.session.answered();
+    /// Marks the session as completed. Call this after the response has been encoded.
+    pub(super) fn finish(self) {
+        self.session.mark_completed();
     }
 }
 
-/// Makes one summary of those that several tenants have of a trace.
-fn join_summaries(answer: &mut Answer, plan: &Plan) {
-    if let (Answer::Summaries { found, .. }, Shape::Summaries(query)) = (answer, &plan.shape) {
-        let mut known: BTreeMap<TraceId, TraceSummary> = BTreeMap::new();
+/// Merges the summaries that different tenants returned for the same trace.
+fn merge_tenant_summaries(result: &mut QueryResult, plan: &QueryPlan) {
+    if let (QueryResult::Summaries { found, .. }, QueryShape::Summaries(query)) = (result, &plan.shape) {
+        let mut by_trace_id: BTreeMap<TraceId, TraceSummary> = BTreeMap::new();
         for summary in std::mem::take(found) {
-            match known.entry(summary.trace_id) {
+            match by_trace_id.entry(summary.trace_id) {
                 Entry::Vacant(entry) => _ = entry.insert(summary),
                 Entry::Occupied(mut entry) => entry.get_mut().join(summary, query.spans_per_set),
             }
         }
-        found.extend(known.into_values());
+        found.extend(by_trace_id.into_values());
     }
 }

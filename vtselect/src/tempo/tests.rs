@@ -1,10 +1,10 @@
-//! Calls of the API as Grafana makes them, over spans in memory.
+//! Tests of the API with the requests that Grafana sends, against an in-memory store.
 
 mod conditions;
 mod grafana;
 mod grpc;
 mod links;
-mod parts;
+mod subset_and_diff;
 mod suggestions;
 
 use super::message::streaming_querier_client::StreamingQuerierClient;
@@ -15,15 +15,15 @@ use async_trait::async_trait;
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
-use common::contract::{AnswerStream, BatchWrite, QueryContext, QueryError, SpanSink as _, SpanSource};
-use common::http::Lifecycle;
+use common::contract::{BatchWrite, QueryContext, QueryError, QueryResultStream, SpanSink as _, SpanSource};
+use common::http::ServerLifecycle;
 use common::ids::{RequestId, SpanId, TenantId, TraceId};
 use common::memory::MemoryStore;
 use common::otlp::decode;
-use common::otlp::encode::{by_origin, protobuf};
-use common::query::Plan;
-use common::schedule::WorkPool;
-use common::span::{Event, Link, Resource, Span, SpanKind, StatusCode};
+use common::otlp::encode::{group_by_origin, protobuf};
+use common::query::QueryPlan;
+use common::schedule::QueryThreadPool;
+use common::span::{Resource, Span, SpanEvent, SpanKind, SpanLink, StatusCode};
 use common::tenancy::OtherTenants;
 use common::time::UnixNanos;
 use common::value::{AttrValue, Attribute};
@@ -34,7 +34,7 @@ use tokio::sync::mpsc;
 use tower::ServiceExt as _;
 
 const MILLI: u64 = 1_000_000;
-const ID: &str = "0af7651916cd43dd8448eb211c80319c";
+const TRACE_ID: &str = "0af7651916cd43dd8448eb211c80319c";
 
 fn span(number: u8, parent: u8, service: &str, (start, millis): (u64, u64), attributes: Vec<Attribute>) -> Span {
     let resource = Resource {
@@ -42,7 +42,7 @@ fn span(number: u8, parent: u8, service: &str, (start, millis): (u64, u64), attr
         ..Resource::default()
     };
     Span {
-        trace_id: ID.parse().unwrap(),
+        trace_id: TRACE_ID.parse().unwrap(),
         span_id: SpanId([0, 0xf0, 0, 0, 0, 0, 0, number]),
         parent_span_id: (parent > 0).then_some(SpanId([0, 0xf0, 0, 0, 0, 0, 0, parent])),
         start: UnixNanos(start),
@@ -53,19 +53,19 @@ fn span(number: u8, parent: u8, service: &str, (start, millis): (u64, u64), attr
     }
 }
 
-/// A shop asks its cart.
-fn trace(start: u64) -> Vec<Span> {
+/// A trace in which a frontend calls a cart service.
+fn cart_trace(start: u64) -> Vec<Span> {
     let tags = AttrValue::Array(vec!["a".into(), "b".into()]);
     vec![
         Span {
             name: "GET /cart".into(),
             kind: SpanKind::SERVER,
             status_code: StatusCode::ERROR,
-            events: vec![Event {
+            events: vec![SpanEvent {
                 name: "exception".into(),
                 time: UnixNanos(start + 5 * MILLI),
                 attributes: vec![Attribute::new("exception.type", "E")],
-                ..Event::default()
+                ..SpanEvent::default()
             }],
             ..span(
                 1,
@@ -96,30 +96,30 @@ fn trace(start: u64) -> Vec<Span> {
 
 async fn router() -> Router {
     let start = UnixNanos::now().0 - 60_000 * MILLI;
-    apis(&trace(start)).await.http
+    apis_with_spans(&cart_trace(start)).await.http
 }
 
-/// The query APIs over these spans.
-async fn apis(spans: &[Span]) -> QueryApis {
-    apis_of(&[(TenantId::default(), spans)]).await
+/// Returns the query APIs over a store with `spans`.
+async fn apis_with_spans(spans: &[Span]) -> QueryApis {
+    apis_with_tenants(&[(TenantId::default(), spans)]).await
 }
 
-/// The query APIs over the spans of tenants.
-async fn apis_of(tenants: &[(TenantId, &[Span])]) -> QueryApis {
+/// Returns the query APIs over a store with the spans of several tenants.
+async fn apis_with_tenants(tenants: &[(TenantId, &[Span])]) -> QueryApis {
     let store = MemoryStore::new();
     for (number, (tenant, spans)) in (1..).zip(tenants) {
         let batch = BatchWrite {
             tenant: *tenant,
             request_id: RequestId(number),
-            otlp: protobuf(by_origin(spans)).into(),
+            otlp: protobuf(group_by_origin(spans)).into(),
         };
         store.write(batch).await.unwrap();
     }
-    let pool = Arc::new(WorkPool::new("test", 1).unwrap());
+    let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
     query_apis(&SelectConfig::default(), Arc::new(store), pool, None)
 }
 
-async fn bytes(router: &Router, path: &str, accept: &str) -> (u16, Vec<u8>) {
+async fn get_bytes(router: &Router, path: &str, accept: &str) -> (u16, Vec<u8>) {
     let request = Request::get(format!("/select/tempo{path}")).header("accept", accept);
     let response = router
         .clone()
@@ -130,26 +130,29 @@ async fn bytes(router: &Router, path: &str, accept: &str) -> (u16, Vec<u8>) {
     (status, to_bytes(response.into_body(), 1 << 20).await.unwrap().to_vec())
 }
 
-async fn text(router: &Router, path: &str) -> (u16, String) {
-    let (status, body) = bytes(router, path, "application/json").await;
+async fn get_text(router: &Router, path: &str) -> (u16, String) {
+    let (status, body) = get_bytes(router, path, "application/json").await;
     (status, String::from_utf8(body).unwrap())
 }
 
-async fn get(router: &Router, path: &str) -> Value {
-    let (status, body) = text(router, path).await;
+async fn get_json(router: &Router, path: &str) -> Value {
+    let (status, body) = get_text(router, path).await;
     assert_eq!(status, 200, "{path}: {body}");
     serde_json::from_str(&body).unwrap()
 }
 
 async fn search(router: &Router, query: &str) -> Value {
     let query: String = url::form_urlencoded::byte_serialize(query.as_bytes()).collect();
-    get(router, &format!("/api/search?q={query}")).await
+    get_json(router, &format!("/api/search?q={query}")).await
 }
 
-/// For each set the last digits of its spans' ids.
-async fn found(router: &Router, query: &str) -> Vec<String> {
-    let answer = search(router, query).await;
-    let sets = answer["traces"][0]["spanSets"].as_array().cloned().unwrap_or_default();
+/// Returns one string per spanset, made of the last digit of each span id.
+async fn matched_span_ids(router: &Router, query: &str) -> Vec<String> {
+    let response = search(router, query).await;
+    let sets = response["traces"][0]["spanSets"]
+        .as_array()
+        .cloned()
+        .unwrap_or_default();
     let ids = |set: &Value| {
         let spans = set["spans"].as_array().unwrap().iter();
         let mut ids: Vec<char> = spans
@@ -162,17 +165,17 @@ async fn found(router: &Router, query: &str) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn searches_are_answered_as_by_tempo() {
+async fn search_responses_match_the_tempo_format() {
     let router = router().await;
-    let answer = search(
+    let response = search(
         &router,
         "{ .tags != nil || status = unset } | by(kind) | avg(duration) > 130ms",
     )
     .await;
-    let trace = &answer["traces"][0];
+    let trace = &response["traces"][0];
     assert_eq!(
         (&trace["traceID"], &trace["rootServiceName"], &trace["rootTraceName"]),
-        (&json!(ID), &json!("frontend"), &json!("GET /cart"))
+        (&json!(TRACE_ID), &json!("frontend"), &json!("GET /cart"))
     );
     assert_eq!(trace["durationMs"], 200);
     assert_eq!(
@@ -192,18 +195,18 @@ async fn searches_are_answered_as_by_tempo() {
         json!([tags, text("status", "error"), text("kind", "server")])
     );
     assert_eq!(server["spans"][0]["durationNanos"], "200000000");
-    let by_tags = get(
+    let by_tags = get_json(
         &router,
         "/api/search?tags=service.name%3DFRONT+http.status_code%3D500&minDuration=100ms",
     )
     .await;
     assert_eq!(
         (&by_tags["traces"][0]["traceID"], &by_tags["traces"][0]["spanSets"]),
-        (&json!(ID), &Value::Null)
+        (&json!(TRACE_ID), &Value::Null)
     );
-    let long = get(&router, "/api/search?tags=service.name%3Dfrontend&minDuration=1s").await;
+    let long = get_json(&router, "/api/search?tags=service.name%3Dfrontend&minDuration=1s").await;
     assert_eq!(long["traces"], json!([]));
-    let unlimited = get(&router, "/api/search?q=%7B%7D&minDuration=0s&maxDuration=0s&spss=0").await;
+    let unlimited = get_json(&router, "/api/search?q=%7B%7D&minDuration=0s&maxDuration=0s&spss=0").await;
     assert_eq!(
         unlimited["traces"][0]["spanSets"][0]["spans"].as_array().map(Vec::len),
         Some(3)
@@ -211,15 +214,15 @@ async fn searches_are_answered_as_by_tempo() {
 }
 
 #[tokio::test]
-async fn a_trace_of_several_tenants_is_one() {
-    let spans = trace(UnixNanos::now().0 - 60_000 * MILLI);
+async fn trace_split_across_tenants_is_merged() {
+    let spans = cart_trace(UnixNanos::now().0 - 60_000 * MILLI);
     let other = TenantId::new(7, 0);
-    let apis = apis_of(&[(other, &spans[..1]), (TenantId::default(), &spans[1..])]).await;
+    let apis = apis_with_tenants(&[(other, &spans[..1]), (TenantId::default(), &spans[1..])]).await;
     let request = Request::get("/select/tempo/api/search?q=%7B%7D&spss=2").extension(OtherTenants(vec![other]));
     let response = apis.http.oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
-    let answer: Value = serde_json::from_slice(&to_bytes(response.into_body(), 1 << 20).await.unwrap()).unwrap();
-    assert_eq!(answer["traces"].as_array().map(Vec::len), Some(1), "{answer}");
-    let trace = &answer["traces"][0];
+    let json: Value = serde_json::from_slice(&to_bytes(response.into_body(), 1 << 20).await.unwrap()).unwrap();
+    assert_eq!(json["traces"].as_array().map(Vec::len), Some(1), "{json}");
+    let trace = &json["traces"][0];
     assert_eq!(
         (&trace["rootTraceName"], &trace["durationMs"]),
         (&json!("GET /cart"), &json!(200))
@@ -233,48 +236,48 @@ async fn a_trace_of_several_tenants_is_one() {
 }
 
 #[tokio::test]
-async fn traces_are_given_by_their_ids() {
+async fn traces_are_fetched_by_id() {
     let router = router().await;
-    let path = format!("/api/traces/{ID}");
-    let (status, body) = bytes(&router, &path, "application/protobuf").await;
+    let path = format!("/api/traces/{TRACE_ID}");
+    let (status, body) = get_bytes(&router, &path, "application/protobuf").await;
     assert_eq!((status, decode::spans(&body).unwrap().len()), (200, 3));
-    let trace = get(&router, &path).await;
+    let trace = get_json(&router, &path).await;
     assert_eq!(
         trace["batches"][0]["scopeSpans"][0]["spans"][0]["traceId"],
         "CvdlGRbNQ92ESOshHIAxnA=="
     );
-    assert_eq!(text(&router, "/api/traces/123").await, (404, String::new()));
-    assert_eq!(text(&router, "/api/traces/zz").await.0, 400);
-    let chosen = get(&router, &format!("/api/v2/traces/{ID}?q=%7Bkind%3Dclient%7D")).await;
-    let spans = &chosen["trace"]["resourceSpans"][0]["scopeSpans"][0]["spans"];
+    assert_eq!(get_text(&router, "/api/traces/123").await, (404, String::new()));
+    assert_eq!(get_text(&router, "/api/traces/zz").await.0, 400);
+    let filtered = get_json(&router, &format!("/api/v2/traces/{TRACE_ID}?q=%7Bkind%3Dclient%7D")).await;
+    let spans = &filtered["trace"]["resourceSpans"][0]["scopeSpans"][0]["spans"];
     assert_eq!(
         (spans.as_array().unwrap().len(), &spans[0]["name"]),
         (1, &json!("call cart"))
     );
     assert_eq!(
-        get(&router, "/api/v2/traces/123").await,
+        get_json(&router, "/api/v2/traces/123").await,
         json!({"trace": {}, "metrics": {}})
     );
-    let (_, body) = bytes(&router, &format!("/api/v2/traces/{ID}"), "application/protobuf").await;
+    let (_, body) = get_bytes(&router, &format!("/api/v2/traces/{TRACE_ID}"), "application/protobuf").await;
     let (field, length) = (body[0], usize::from(body[1] & 0x7f) | usize::from(body[2]) << 7);
     assert_eq!((field, decode::spans(&body[3..3 + length]).unwrap().len()), (0x0a, 3));
-    let (_, body) = bytes(&router, "/api/v2/traces/123", "application/protobuf").await;
+    let (_, body) = get_bytes(&router, "/api/v2/traces/123", "application/protobuf").await;
     assert_eq!(body[..2], [0x0a, 0]);
 }
 
 #[tokio::test]
 async fn tags_and_their_values_are_suggested() {
     let router = router().await;
-    let names = get(&router, "/api/search/tags").await;
+    let names = get_json(&router, "/api/search/tags").await;
     let expected = ["exception.type", "http.status_code", "ratio", "service.name", "tags"];
     assert_eq!(names["tagNames"], json!(expected));
-    let of_cart = get(&router, "/api/v2/search/tags?scope=span&q=%7Bname%3D%22call+cart%22%7D").await;
-    assert_eq!(of_cart["scopes"], json!([{"name": "span", "tags": ["ratio"]}]));
-    // Numbers over time are about some spans, too.
+    let cart_tags = get_json(&router, "/api/v2/search/tags?scope=span&q=%7Bname%3D%22call+cart%22%7D").await;
+    assert_eq!(cart_tags["scopes"], json!([{"name": "span", "tags": ["ratio"]}]));
+    // A metrics query also narrows the spans.
     let path = "/api/v2/search/tags?scope=span&q=%7Bname%3D%22call+cart%22%7D%7Crate()%7Ctopk(5)";
-    assert_eq!(get(&router, path).await["scopes"], of_cart["scopes"]);
-    assert_eq!(text(&router, "/api/v2/search/tags?scope=foo").await.0, 400);
-    let value = |type_of: &str, value: &str| json!({"type": type_of, "value": value});
+    assert_eq!(get_json(&router, path).await["scopes"], cart_tags["scopes"]);
+    assert_eq!(get_text(&router, "/api/v2/search/tags?scope=foo").await.0, 400);
+    let value = |value_type: &str, value: &str| json!({"type": value_type, "value": value});
     for (path, expected) in [
         (".http.status_code", vec![value("int", "500")]),
         ("span.ratio", vec![value("float", "0.25")]),
@@ -287,22 +290,22 @@ async fn tags_and_their_values_are_suggested() {
         ("rootName", vec![value("string", "GET /cart")]),
         ("duration", Vec::new()),
     ] {
-        let found = get(&router, &format!("/api/v2/search/tag/{path}/values")).await;
+        let found = get_json(&router, &format!("/api/v2/search/tag/{path}/values")).await;
         assert_eq!(found["tagValues"], json!(expected), "{path}");
     }
-    let filtered = get(
+    let filtered = get_json(
         &router,
         "/api/v2/search/tag/name/values?q=%7Bresource.service.name%3D%22cart%22+%26%26+.a%3D",
     )
     .await;
     assert_eq!(filtered["tagValues"], json!([value("string", "Cart.Get")]));
-    let older = get(&router, "/api/search/tag/service.name/values").await;
-    assert_eq!(older["tagValues"], json!(["frontend", "cart"]));
-    assert_eq!(text(&router, "/api/v2/search/tag/service.name/values").await.0, 400);
+    let v1_values = get_json(&router, "/api/search/tag/service.name/values").await;
+    assert_eq!(v1_values["tagValues"], json!(["frontend", "cart"]));
+    assert_eq!(get_text(&router, "/api/v2/search/tag/service.name/values").await.0, 400);
 }
 
 #[tokio::test]
-async fn a_count_of_no_spans_is_refused_with_what_to_ask() {
+async fn zero_count_condition_is_rejected_with_an_alternative() {
     let router = router().await;
     for query in [
         "{ } | count() = 0",
@@ -313,7 +316,7 @@ async fn a_count_of_no_spans_is_refused_with_what_to_ask() {
         "{ } >> ({ } | count() <= 0)",
     ] {
         let encoded: String = url::form_urlencoded::byte_serialize(query.as_bytes()).collect();
-        let (status, body) = text(&router, &format!("/api/search?q={encoded}")).await;
+        let (status, body) = get_text(&router, &format!("/api/search?q={encoded}")).await;
         assert!(status == 400 && body.contains("!<<"), "{query}: {status} {body}");
     }
     for query in [
@@ -322,12 +325,12 @@ async fn a_count_of_no_spans_is_refused_with_what_to_ask() {
         "{ } | count() >= 0",
         "{ name = \"payment\" } !<< { nestedSetParent < 0 }",
     ] {
-        assert!(!found(&router, query).await.is_empty(), "{query}");
+        assert!(!matched_span_ids(&router, query).await.is_empty(), "{query}");
     }
 }
 
 #[tokio::test]
-async fn what_is_not_served_says_so() {
+async fn invalid_and_unsupported_requests_return_clear_errors() {
     let router = router().await;
     for (path, status, message) in [
         ("/api/metrics/query?q=%7B%7D", 400, "expected a metrics function"),
@@ -365,23 +368,23 @@ async fn what_is_not_served_says_so() {
         ),
         ("/api/overrides", 404, "/api/overrides is not supported"),
     ] {
-        let (found, body) = text(&router, path).await;
+        let (found, body) = get_text(&router, path).await;
         assert!(found == status && body.contains(message), "{path}: {found} {body}");
     }
-    // Errors quote no more of a query than people read.
+    // Errors quote only a readable amount of the query.
     let long = format!("/api/search?q=%7B%7Dwith(order%3D%22{}%22)", "x".repeat(60_000));
-    let (status, body) = text(&router, &long).await;
+    let (status, body) = get_text(&router, &long).await;
     assert!(status == 400 && body.len() < 1_100, "{status} {}", body.len());
-    assert_eq!(text(&router, "/api/echo").await, (200, "echo\n".to_owned()));
+    assert_eq!(get_text(&router, "/api/echo").await, (200, "echo\n".to_owned()));
 }
 
-/// A trace of one span, so many minutes old, that links to those of other traces.
-fn single(number: u8, service: &str, minutes: u64, links: &[u8]) -> Span {
+/// Returns a single-span trace that is `minutes` old and links to the spans of other such traces.
+fn single_span_trace(number: u8, service: &str, minutes: u64, links: &[u8]) -> Span {
     let start = UnixNanos::now().0 - minutes * 60_000 * MILLI;
-    let link = |of: &u8| Link {
-        trace_id: TraceId([*of; 16]),
-        span_id: SpanId([0, 0xf0, 0, 0, 0, 0, 0, *of]),
-        ..Link::default()
+    let link = |target: &u8| SpanLink {
+        trace_id: TraceId([*target; 16]),
+        span_id: SpanId([0, 0xf0, 0, 0, 0, 0, 0, *target]),
+        ..SpanLink::default()
     };
     Span {
         trace_id: TraceId([number; 16]),
@@ -391,7 +394,7 @@ fn single(number: u8, service: &str, minutes: u64, links: &[u8]) -> Span {
 }
 
 #[tokio::test]
-async fn the_queries_of_the_documentation_can_be_answered() {
+async fn documented_queries_succeed() {
     let page = include_str!("../../../docs/query/traceql.md");
     let rows = page
         .lines()
@@ -404,10 +407,10 @@ async fn the_queries_of_the_documentation_can_be_answered() {
     let router = router().await;
     for query in queries {
         match parse(&query).unwrap().body {
-            ast::Body::Traces(_) => search(&router, &query).await,
-            ast::Body::Metrics(_) => {
+            ast::TraceQlBody::Traces(_) => search(&router, &query).await,
+            ast::TraceQlBody::Metrics(_) => {
                 let query: String = url::form_urlencoded::byte_serialize(query.as_bytes()).collect();
-                get(&router, &format!("/api/metrics/query_range?q={query}&since=1h&step=1m")).await
+                get_json(&router, &format!("/api/metrics/query_range?q={query}&since=1h&step=1m")).await
             }
         };
     }

@@ -1,55 +1,56 @@
-//! `about`: what the page needs to know once: who the user is and what he may do, how long spans are kept, and links.
+//! The `about` endpoint: data that the web UI loads once, namely the user and their permissions, the retention, and
+//! external links.
 
 use super::UiApi;
-use super::call::{Call, json_response};
-use super::error::ApiError;
-use super::links::Link;
+use super::error::UiApiError;
+use super::links::LinkTemplate;
+use super::request::{UiRequest, json_response};
 use axum::Extension;
 use axum::extract::State;
 use axum::response::Response;
-use common::access::{Right, Visitor};
+use common::access::{Permission, Principal};
 use common::ids::TenantId;
 use common::tenancy::TenantPattern;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-const RIGHTS: [(&str, Right); 5] = [
-    ("insert", Right::Insert),
-    ("select", Right::Select),
-    ("metrics", Right::Metrics),
-    ("admin", Right::Admin),
-    ("erase", Right::Erase),
+const PERMISSION_NAMES: [(&str, Permission); 5] = [
+    ("insert", Permission::Insert),
+    ("select", Permission::Select),
+    ("metrics", Permission::Metrics),
+    ("admin", Permission::Admin),
+    ("erase", Permission::Erase),
 ];
 
 #[derive(Serialize)]
-struct About<'a> {
+struct UiAboutResponse<'a> {
     version: &'static str,
-    /// `null` where nobody has to say who he is
+    /// `null` if authentication is not required
     user: Option<&'a str>,
-    /// His provider has left out groups, so that he may lack rights or tenants
+    /// True if the identity provider omitted some groups, so the user may lack permissions or tenants
     groups_are_cut: bool,
     rights: Vec<&'static str>,
-    /// Whose spans the page shows: that of this request
+    /// The tenant of this request, whose spans the UI shows
     tenant: String,
-    /// Those that the user may name, as far as they are known
-    tenants: Vec<Tenant>,
-    /// There may be others, which people have to know
+    /// The known tenants that the user may select
+    tenants: Vec<UiTenant>,
+    /// True if there may be other tenants, which the user has to enter manually
     more_tenants: bool,
     retention_ns: Option<u64>,
-    limits: Limits,
+    limits: UiQueryLimits,
     languages: [&'static str; 2],
-    links: Vec<Link>,
+    links: Vec<LinkTemplate>,
 }
 
 #[derive(Serialize)]
-struct Tenant {
+struct UiTenant {
     id: String,
     name: Option<String>,
 }
 
 #[derive(Serialize)]
-struct Limits {
+struct UiQueryLimits {
     traces: usize,
     query_seconds: f64,
     query_memory_bytes: usize,
@@ -58,29 +59,33 @@ struct Limits {
 /// `GET /select/ui/about`.
 pub(super) async fn about(
     State(api): State<Arc<UiApi>>,
-    visitor: Option<Extension<Visitor>>,
-    call: Call,
-) -> Result<Response, ApiError> {
-    let visitor = visitor.map(|Extension(visitor)| visitor);
-    let may = |right| visitor.as_ref().is_none_or(|visitor| visitor.may(right));
-    let (tenants, more_tenants) = tenants(&api, visitor.as_ref());
-    let about = About {
+    principal: Option<Extension<Principal>>,
+    request: UiRequest,
+) -> Result<Response, UiApiError> {
+    let principal = principal.map(|Extension(principal)| principal);
+    let is_permitted = |permission| {
+        principal
+            .as_ref()
+            .is_none_or(|principal| principal.has_permission(permission))
+    };
+    let (tenants, more_tenants) = selectable_tenants(&api, principal.as_ref());
+    let about = UiAboutResponse {
         version: env!("CARGO_PKG_VERSION"),
-        user: visitor.as_ref().map(Visitor::name),
-        groups_are_cut: visitor.as_ref().is_some_and(Visitor::groups_are_cut),
-        rights: RIGHTS
+        user: principal.as_ref().map(Principal::name),
+        groups_are_cut: principal.as_ref().is_some_and(Principal::groups_truncated),
+        rights: PERMISSION_NAMES
             .into_iter()
-            .filter(|(_, right)| may(*right))
+            .filter(|(_, permission)| is_permitted(*permission))
             .map(|(name, _)| name)
             .collect(),
-        tenant: call.tenant.to_string(),
+        tenant: request.tenant.to_string(),
         tenants,
         more_tenants,
         retention_ns: api
-            .program
-            .retention(Some(call.tenant))
+            .process
+            .retention(Some(request.tenant))
             .map(|period| period.as_nanos() as u64),
-        limits: Limits {
+        limits: UiQueryLimits {
             traces: api.config.search_max_traces,
             query_seconds: api.config.max_query_duration().as_secs_f64(),
             query_memory_bytes: api.config.search_max_memory_per_query.as_usize(),
@@ -88,41 +93,44 @@ pub(super) async fn about(
         languages: ["logsql", "traceql"],
         links: api.links.load_full().to_vec(),
     };
-    let body = serde_json::to_vec(&about).map_err(|error| ApiError::internal(error.to_string()))?;
+    let body = serde_json::to_vec(&about).map_err(|error| UiApiError::internal(error.to_string()))?;
     Ok(json_response(body, false))
 }
 
-/// Tenants by their ids, and whether there may be more.
-fn tenants(api: &UiApi, visitor: Option<&Visitor>) -> (Vec<Tenant>, bool) {
+/// Returns the tenants sorted by id, and whether there may be more.
+fn selectable_tenants(api: &UiApi, principal: Option<&Principal>) -> (Vec<UiTenant>, bool) {
     let all = [TenantPattern::All];
-    let patterns = visitor.map_or(&all[..], Visitor::tenants);
+    let patterns = principal.map_or(&all[..], Principal::tenants);
     let mut known: BTreeMap<TenantId, Option<String>> = patterns
         .iter()
-        .filter_map(|pattern| Some((pattern.one()?, None)))
+        .filter_map(|pattern| Some((pattern.single_tenant()?, None)))
         .collect();
-    if let Some(named) = api.program.tenants.as_ref().map(|tenants| tenants.load_full()) {
-        for (name, tenant) in named
+    if let Some(registry) = api.process.tenants.as_ref().map(|tenants| tenants.load_full()) {
+        for (name, tenant) in registry
             .names()
-            .filter(|(_, tenant)| patterns.iter().any(|pattern| pattern.is(*tenant)))
+            .filter(|(_, tenant)| patterns.iter().any(|pattern| pattern.matches(*tenant)))
         {
-            let shown = known.entry(tenant).or_default();
-            // Of several names the first in the alphabet, so that it is always the same.
-            if shown.as_deref().is_none_or(|shown| name < shown) {
-                *shown = Some(name.to_owned());
+            let display_name = known.entry(tenant).or_default();
+            // If a tenant has several names, use the alphabetically first, so that the choice is stable.
+            if display_name.as_deref().is_none_or(|display_name| name < display_name) {
+                *display_name = Some(name.to_owned());
             }
         }
     }
-    // Who names none sees the first of his own. There has to be a way back to it from the others.
-    let usual = patterns.first().and_then(TenantPattern::one).unwrap_or_default();
-    if !known.is_empty() && patterns.iter().any(|pattern| pattern.is(usual)) {
-        known.entry(usual).or_default();
+    // A user who specifies no tenant gets their first one. List it, so that they can switch back to it.
+    let default_tenant = patterns
+        .first()
+        .and_then(TenantPattern::single_tenant)
+        .unwrap_or_default();
+    if !known.is_empty() && patterns.iter().any(|pattern| pattern.matches(default_tenant)) {
+        known.entry(default_tenant).or_default();
     }
-    let tenants = known.into_iter().map(|(id, name)| Tenant {
+    let tenants = known.into_iter().map(|(id, name)| UiTenant {
         id: id.to_string(),
         name,
     });
     (
         tenants.collect(),
-        patterns.iter().any(|pattern| pattern.one().is_none()),
+        patterns.iter().any(|pattern| pattern.single_tenant().is_none()),
     )
 }

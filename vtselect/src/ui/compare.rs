@@ -1,48 +1,56 @@
-//! `compare`: a trace beside another one, or beside the usual ones.
+//! The `compare` endpoint: compares a trace with another trace or with baseline traces.
 
 use super::UiApi;
-use super::call::{Call, json_response};
-use super::error::ApiError;
-use crate::findings::trace::{Compared, ComparedTrace, Comparison, DifferingValue, Step, StepSide};
+use super::error::UiApiError;
+use super::request::{UiRequest, json_response};
+use crate::findings::trace::{
+    ComparedTrace, ComparisonOutcome, ComparisonStep, DifferingValue, StepStats, TraceComparison,
+};
 use axum::extract::State;
 use axum::response::Response;
 use common::ids::TraceId;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-/// `GET /select/ui/compare?a=…&b=…`, where `b` may be `usual`. If there is nothing to compare, `missing` names what is not there.
-pub(super) async fn compare(State(api): State<Arc<UiApi>>, call: Call) -> Result<Response, ApiError> {
-    let one = call.ids::<TraceId>("a", 1)?.pop().unwrap_or_default();
-    let other = match call.params.get("b") {
+/// `GET /select/ui/compare?a=…&b=…`, where `b` may be `usual` for the baseline. If there is nothing to compare,
+/// `missing` in the response names the absent side.
+pub(super) async fn compare(State(api): State<Arc<UiApi>>, request: UiRequest) -> Result<Response, UiApiError> {
+    let subject = request.ids::<TraceId>("a", 1)?.pop().unwrap_or_default();
+    let other = match request.params.get("b") {
         Some("usual") => None,
-        _ => call.ids::<TraceId>("b", 1)?.pop(),
+        _ => request.ids::<TraceId>("b", 1)?.pop(),
     };
-    let session = call.begin(&api).await?;
-    let compared = call.reader(&session).compare(one, other).await?;
-    if matches!(compared, Compared::NotStored(_)) {
+    let session = request.begin_session(&api).await?;
+    let outcome = request.reader(&session).compare(subject, other).await?;
+    if matches!(outcome, ComparisonOutcome::NotStored(_)) {
         session.partial().check_empty_result()?;
     }
-    let written = session.work(move |_| {
-        Ok::<_, ApiError>(match compared {
-            Compared::Both(comparison) => write(&comparison),
-            Compared::NotStored(id) => json!({"missing": if id == one { "a" } else { "b" }}).to_string(),
-            Compared::NothingUsual => json!({"missing": "usual"}).to_string(),
+    let serialized = session.run_on_pool(move |_| {
+        Ok::<_, UiApiError>(match outcome {
+            ComparisonOutcome::Compared(comparison) => comparison_json(&comparison),
+            ComparisonOutcome::NotStored(id) => json!({"missing": if id == subject { "a" } else { "b" }}).to_string(),
+            ComparisonOutcome::NoBaseline => json!({"missing": "usual"}).to_string(),
         })
     });
-    let body = written.await?.into_bytes();
-    session.answered();
+    let body = serialized.await?.into_bytes();
+    session.mark_completed();
     Ok(json_response(body, session.is_partial()))
 }
 
-fn write(comparison: &Comparison) -> String {
-    // One by one: as values, all steps of large traces would take many times the memory of their text.
-    let steps: Vec<String> = comparison.steps.iter().map(|one| step(one).to_string()).collect();
+fn comparison_json(comparison: &TraceComparison) -> String {
+    // Serialize the steps one by one. For large traces, a JSON value tree of all steps would take many times the memory
+    // of its text.
+    let steps: Vec<String> = comparison
+        .steps
+        .iter()
+        .map(|step| step_json(step).to_string())
+        .collect();
     let head = json!({
-        "a": trace(&comparison.one),
-        "b": trace(&comparison.other),
-        "others": comparison.others,
+        "a": trace_json(&comparison.subject),
+        "b": trace_json(&comparison.other),
+        "others": comparison.other_count,
         "by_difference": comparison.by_difference,
-        "values": Value::from_iter(comparison.values.iter().map(value)),
+        "values": Value::from_iter(comparison.values.iter().map(value_json)),
         "steps_with_values": comparison.steps_with_values,
     });
     let head = head.to_string();
@@ -53,7 +61,7 @@ fn write(comparison: &Comparison) -> String {
     )
 }
 
-fn trace(trace: &ComparedTrace) -> Value {
+fn trace_json(trace: &ComparedTrace) -> Value {
     json!({
         "trace_id": trace.id.to_string(),
         "start": trace.origin.0.to_string(),
@@ -64,18 +72,18 @@ fn trace(trace: &ComparedTrace) -> Value {
     })
 }
 
-fn step(step: &Step) -> Value {
+fn step_json(step: &ComparisonStep) -> Value {
     json!({
         "service": step.service,
         "name": step.name,
         "wait": step.is_wait,
         "parent": step.parent,
-        "a": side(&step.one),
-        "b": side(&step.other),
+        "a": side_json(&step.subject),
+        "b": side_json(&step.other),
     })
 }
 
-fn side(side: &StepSide) -> Value {
+fn side_json(side: &StepStats) -> Value {
     json!({
         "calls": side.calls,
         "time": side.time,
@@ -85,12 +93,12 @@ fn side(side: &StepSide) -> Value {
     })
 }
 
-fn value(value: &DifferingValue) -> Value {
+fn value_json(value: &DifferingValue) -> Value {
     json!({
         "step": value.step,
         "key": value.key,
-        "of_resource": value.is_of_resource,
-        "a": value.one,
+        "of_resource": value.is_resource_attribute,
+        "a": value.subject,
         "b": value.other,
         "agreeing": value.agreeing,
         "traces": value.traces,

@@ -1,6 +1,6 @@
-//! Errors as the page reads them: a status and a plain text that says what to do.
+//! The error format of the UI's API: an HTTP status and a plain-text message that says what to do.
 
-use crate::query::{Failure, PlainText};
+use crate::query::{PlainTextFormat, QueryApiError};
 
-/// A failed call.
-pub(super) type ApiError = Failure<PlainText>;
+/// The error of a failed request.
+pub(super) type UiApiError = QueryApiError<PlainTextFormat>;

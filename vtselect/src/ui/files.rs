@@ -1,4 +1,4 @@
-//! The files of the web interface, as they lie in `vtselect/ui`, embedded in the program.
+//! The static files of the web UI from `vtselect/ui`, embedded in the binary.
 
 use axum::http::HeaderMap;
 use axum::http::header::ACCEPT_ENCODING;
@@ -12,35 +12,35 @@ use xxhash_rust::xxh3::xxh3_64;
 
 #[derive(rust_embed::Embed)]
 #[folder = "ui"]
-struct Embedded;
+struct EmbeddedUiFiles;
 
-/// What is served, by path below the interface's own.
-static FILES: LazyLock<HashMap<String, File>> = LazyLock::new(|| {
-    let files = Embedded::iter().filter_map(|path| {
-        let kind = content_type(&path)?;
-        let content = Embedded::get(&path)?.data.into_owned();
-        Some((path.into_owned(), File::new(kind, content)))
+/// The served files, by path relative to the UI's root.
+static FILES: LazyLock<HashMap<String, StaticFile>> = LazyLock::new(|| {
+    let files = EmbeddedUiFiles::iter().filter_map(|path| {
+        let mime_type = content_type(&path)?;
+        let content = EmbeddedUiFiles::get(&path)?.data.into_owned();
+        Some((path.into_owned(), StaticFile::new(mime_type, content)))
     });
     files.collect()
 });
 
-/// Stands for the contents of all files together.
+/// A hash of the contents of all files.
 pub(super) static VERSION: LazyLock<String> = LazyLock::new(|| {
     let mut tags: Vec<String> = FILES
         .iter()
-        .map(|(path, file)| format!("{path} {}", file.tag))
+        .map(|(path, file)| format!("{path} {}", file.etag))
         .collect();
     tags.sort_unstable();
     format!("{:016x}", xxh3_64(tags.concat().as_bytes()))
 });
 
-/// The paths of all files.
+/// Returns the paths of all files.
 pub(super) fn paths() -> impl Iterator<Item = &'static str> {
     FILES.keys().map(String::as_str)
 }
 
-/// Types are sent with each file, and browsers are told to believe them. Other files, such as declarations of types, are for
-/// those who work on the interface.
+/// Returns the content type, which is sent with each file and which browsers are told not to sniff. `None` for files
+/// that are only used in UI development, such as type declarations.
 fn content_type(path: &str) -> Option<&'static str> {
     if path.ends_with(".d.ts") {
         return None;
@@ -57,25 +57,26 @@ fn content_type(path: &str) -> Option<&'static str> {
     })
 }
 
-/// A file with what is sent of it.
-pub(super) struct File {
-    pub(super) kind: &'static str,
-    /// Weak, as it stands for both forms
-    pub(super) tag: String,
+/// A static file, prepared for serving.
+pub(super) struct StaticFile {
+    pub(super) content_type: &'static str,
+    /// A weak ETag, because it covers both the plain and the compressed form
+    pub(super) etag: String,
     pub(super) plain: Bytes,
-    /// Once and well, where each answer of an API is compressed in a hurry; empty if that makes nothing smaller
+    /// Compressed once at the highest level, unlike API responses, which favor speed. Empty if compression does not
+    /// reduce the size
     pub(super) gzip: Bytes,
 }
 
-impl File {
-    fn new(kind: &'static str, content: Vec<u8>) -> Self {
+impl StaticFile {
+    fn new(content_type: &'static str, content: Vec<u8>) -> Self {
         let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
         // Writing to a vector does not fail; without a compressed form the plain one is sent.
         let gzip = encoder.write_all(&content).and_then(|()| encoder.finish());
         let gzip = gzip.unwrap_or_default();
         Self {
-            kind,
-            tag: tag(&content),
+            content_type,
+            etag: etag(&content),
             gzip: if gzip.len() < content.len() {
                 gzip.into()
             } else {
@@ -86,18 +87,18 @@ impl File {
     }
 }
 
-/// The entity tag of `content`.
-pub(super) fn tag(content: &[u8]) -> String {
+/// Returns the ETag of `content`.
+pub(super) fn etag(content: &[u8]) -> String {
     format!("W/\"{:016x}\"", xxh3_64(content))
 }
 
-/// The file at `path`, below the interface's own.
-pub(super) fn find(path: &str) -> Option<&'static File> {
+/// Returns the file at `path`, relative to the UI's root.
+pub(super) fn find(path: &str) -> Option<&'static StaticFile> {
     FILES.get(path)
 }
 
-/// Whether the client reads gzip.
-pub(super) fn reads_gzip(headers: &HeaderMap) -> bool {
+/// True if the client accepts gzip encoding.
+pub(super) fn accepts_gzip(headers: &HeaderMap) -> bool {
     let accepted = headers.get(ACCEPT_ENCODING).and_then(|value| value.to_str().ok());
     accepted.unwrap_or_default().split(',').any(|coding| {
         let (name, weight) = coding.split_once(';').unwrap_or((coding, ""));

@@ -1,28 +1,30 @@
-//! The page itself: one file, which is made to fit the address that it is asked for at.
+//! Renders `index.html`, the UI's only HTML file, adapted to the URL at which it is requested.
 
 use super::{files, modules};
 use std::collections::BTreeMap;
 
 pub(super) const INDEX: &str = "index.html";
-/// The folder that browsers are given the files in, with the version behind it. What is there never changes, so that they keep it.
-pub(super) const VERSIONED: &str = "v";
+/// The directory under which files are served, followed by the version. Its contents never change, so browsers can
+/// cache them indefinitely.
+pub(super) const VERSIONED_DIR: &str = "v";
 
-/// The page as it is at one place of the server. Addresses differ in the modules that they begin with, and in their depth.
-pub(super) struct Pages {
-    /// By the first part of the address
-    named: BTreeMap<&'static str, Page>,
-    /// For addresses that name no page
-    other: Page,
+/// The variants of `index.html` for one mount point. URLs differ in the modules that they preload, and in their depth.
+pub(super) struct IndexTemplates {
+    /// By the first segment of the path
+    by_page: BTreeMap<&'static str, IndexTemplate>,
+    /// For paths that match no page
+    fallback: IndexTemplate,
 }
 
-/// What stands before and behind the way from an address back to the place.
-struct Page {
+/// The HTML before and after the `<base>` element, which points from the requested URL back to the mount point.
+struct IndexTemplate {
     before: String,
-    behind: String,
+    after: String,
 }
 
-impl Pages {
-    /// The page for a place from which `select` leads to the query APIs. `None` where the program was built without it.
+impl IndexTemplates {
+    /// Builds the templates for a mount point from which the relative URL `select` leads to the query APIs. `None` if
+    /// the binary was built without the web UI.
     pub(super) fn new(select: &str) -> Option<Self> {
         let mut text = String::from_utf8_lossy(&files::find(INDEX)?.plain).replacen(
             "content=\"../select/\"",
@@ -33,46 +35,48 @@ impl Pages {
             text = text.replace(&format!("=\"{path}\""), &versioned(path));
         }
         let folders = files::paths().filter_map(|path| path.strip_suffix("/page.js"));
-        let named = folders.chain([""]).map(|name| Some((name, Page::new(&text, name)?)));
+        let named = folders
+            .chain([""])
+            .map(|name| Some((name, IndexTemplate::new(&text, name)?)));
         Some(Self {
-            named: named.collect::<Option<_>>()?,
-            other: Page::new(&text, "other")?,
+            by_page: named.collect::<Option<_>>()?,
+            fallback: IndexTemplate::new(&text, "other")?,
         })
     }
 
-    /// The page for the address `path` below the place, as a browser sees it: an escaped slash is none. Links of the page begin
-    /// at the place.
-    pub(super) fn at(&self, path: &str) -> String {
+    /// Renders the HTML for `path`, relative to the mount point. Like a browser, it does not count an escaped slash as
+    /// a separator. Links in the HTML are relative to the mount point.
+    pub(super) fn render(&self, path: &str) -> String {
         let name = path.split('/').next().unwrap_or_default();
-        let Page { before, behind } = self.named.get(name).unwrap_or(&self.other);
-        let way = match path.matches('/').count() {
+        let IndexTemplate { before, after } = self.by_page.get(name).unwrap_or(&self.fallback);
+        let base = match path.matches('/').count() {
             0 => "./".to_owned(),
             depth => "../".repeat(depth),
         };
-        format!("{before}<base href=\"{way}\">{behind}")
+        format!("{before}<base href=\"{base}\">{after}")
     }
 }
 
-impl Page {
-    /// `text` with the modules of the page `name`, which the browser then asks for at once.
+impl IndexTemplate {
+    /// Adds preload links for the modules of the page `name` to `text`, so that the browser requests them all at once.
     fn new(text: &str, name: &str) -> Option<Self> {
-        let modules = modules::of(name);
+        let modules = modules::for_page(name);
         let links = modules
             .iter()
             .map(|module| format!("<link rel=\"modulepreload\" href{}>\n", versioned(module)));
-        // The file may name some itself.
-        let early: Vec<String> = links.filter(|link| !text.contains(link.as_str())).collect();
-        let text = text.replacen("</head>", &format!("{}</head>", early.concat()), 1);
-        let (before, behind) = text.split_once("<base href=\"/ui/\">")?;
+        // The file may already preload some of them.
+        let preloads: Vec<String> = links.filter(|link| !text.contains(link.as_str())).collect();
+        let text = text.replacen("</head>", &format!("{}</head>", preloads.concat()), 1);
+        let (before, after) = text.split_once("<base href=\"/ui/\">")?;
         Some(Self {
             before: before.to_owned(),
-            behind: behind.to_owned(),
+            after: after.to_owned(),
         })
     }
 }
 
 fn versioned(path: &str) -> String {
-    format!("=\"{VERSIONED}/{}/{path}\"", *files::VERSION)
+    format!("=\"{VERSIONED_DIR}/{}/{path}\"", *files::VERSION)
 }
 
 #[cfg(test)]
@@ -80,19 +84,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_page_begins_with_its_modules_and_leads_back_to_its_place() {
-        let pages = Pages::new("../").unwrap();
-        for (path, way, has, has_not) in [
+    fn each_page_preloads_its_modules_and_sets_its_base_url() {
+        let pages = IndexTemplates::new("../").unwrap();
+        for (path, base, expected, unexpected) in [
             ("", "./", "/explore/page.js", "/trace/page.js"),
             ("services", "./", "/services/page.js", "/explore/page.js"),
             ("trace/0af7", "../", "/trace/page.js", "/explore/page.js"),
             ("trace/a%2Fb", "../", "/trace/page.js", "/explore/page.js"),
             ("no/such/page", "../../", "/main.js", "/page.js"),
         ] {
-            let page = pages.at(path);
-            assert!(page.contains(&format!("<base href=\"{way}\">")), "{path}: {page}");
+            let page = pages.render(path);
+            assert!(page.contains(&format!("<base href=\"{base}\">")), "{path}: {page}");
             assert!(page.contains("name=\"select\" content=\"../\""), "{path}: {page}");
-            assert!(page.contains(has) && !page.contains(has_not), "{path}: {page}");
+            assert!(page.contains(expected) && !page.contains(unexpected), "{path}: {page}");
         }
     }
 }

@@ -1,14 +1,14 @@
-//! Links from spans to other systems, as the file `--ui.config` says them. The page fills them in.
+//! Links from spans to other systems, defined in the `--ui.config` file. The web UI fills in their placeholders.
 
 use clap::Args;
-use common::reload::Reloaded;
+use common::reload::HotReloaded;
 use common::text;
 use regex::Regex;
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// What the web interface shows.
+/// Command-line flags for the web UI.
 #[derive(Args, Clone, PartialEq, Debug, Default)]
 pub struct UiConfig {
     /// TOML file that defines links in the web UI from spans and traces to logs and other systems. The file is reloaded when it
@@ -19,49 +19,49 @@ pub struct UiConfig {
 
 #[derive(Deserialize, Default)]
 #[serde(deny_unknown_fields)]
-struct Form {
+struct UiConfigFile {
     #[serde(default, rename = "link")]
-    links: Vec<Link>,
+    links: Vec<LinkTemplate>,
 }
 
-/// A link, with places for values of the span.
+/// A link template, with placeholders for values of the span.
 #[derive(Deserialize, Serialize, Clone, PartialEq, Debug)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Link {
+pub(super) struct LinkTemplate {
     name: String,
-    /// `span`, `trace`, or the key of an attribute
+    /// Where the link is shown: `span`, `trace`, or an attribute key
     on: String,
     url: String,
 }
 
 impl UiConfig {
-    /// Reads the file, if one is given. To be called within a runtime.
+    /// Reads the file, if one is configured, and watches it for changes. Must be called within a Tokio runtime.
     ///
     /// # Errors
-    /// When it cannot be read, or something in it is wrong.
-    pub(super) fn links(&self) -> io::Result<Reloaded<Vec<Link>>> {
+    /// Returns an error if the file cannot be read or is invalid.
+    pub(super) fn links(&self) -> io::Result<HotReloaded<Vec<LinkTemplate>>> {
         let Some(path) = self.ui_config.clone() else {
-            return Ok(Reloaded::from(Vec::new()));
+            return Ok(HotReloaded::from(Vec::new()));
         };
-        Reloaded::watch("web UI links", vec![path.clone()], move || read(&path))
+        HotReloaded::watch("web UI links", vec![path.clone()], move || read_links(&path))
     }
 }
 
-fn read(path: &Path) -> io::Result<Vec<Link>> {
-    let bad =
+fn read_links(path: &Path) -> io::Result<Vec<LinkTemplate>> {
+    let config_error =
         |kind, reason: &dyn std::fmt::Display| io::Error::new(kind, format!("invalid --ui.config {path:?}: {reason}"));
-    let text = text::read(path).map_err(|error| bad(error.kind(), &error))?;
-    parse(&text).map_err(|reason| bad(io::ErrorKind::InvalidData, &reason))
+    let text = text::read(path).map_err(|error| config_error(error.kind(), &error))?;
+    parse(&text).map_err(|reason| config_error(io::ErrorKind::InvalidData, &reason))
 }
 
-fn parse(text: &str) -> Result<Vec<Link>, String> {
-    let form: Form = toml::from_str(text).map_err(|error| text::toml_error(text, &error))?;
-    for link in &form.links {
-        let of = |what: &str| format!("link {:?}: {what}", link.name);
+fn parse(text: &str) -> Result<Vec<LinkTemplate>, String> {
+    let file: UiConfigFile = toml::from_str(text).map_err(|error| text::toml_error(text, &error))?;
+    for link in &file.links {
+        let link_error = |reason: &str| format!("link {:?}: {reason}", link.name);
         if link.name.trim().is_empty() || link.on.trim().is_empty() {
-            return Err(of("name and on must not be empty"));
+            return Err(link_error("name and on must not be empty"));
         }
-        // Whatever a span has stands behind the host: it cannot make another kind of address of the link.
+        // Placeholders may only follow the host, so span data cannot change the link's scheme or host.
         let host = ["https://", "http://"]
             .iter()
             .find_map(|scheme| link.url.strip_prefix(scheme));
@@ -69,61 +69,62 @@ fn parse(text: &str) -> Result<Vec<Link>, String> {
             .and_then(|rest| rest.split(['/', '?', '#']).next())
             .unwrap_or_default();
         if host.is_empty() || host.contains('{') {
-            return Err(of("url must begin with https:// or http:// and a host"));
+            return Err(link_error("url must begin with https:// or http:// and a host"));
         }
         let (open, close) = (link.url.matches('{').count(), link.url.matches('}').count());
         if open != close {
-            return Err(of("url has an unmatched brace"));
+            return Err(link_error("url has an unmatched brace"));
         }
-        if let Some(meant) = meant(&link.on, &["span", "trace"]) {
-            return Err(of(&format!("on is {:?}; write {meant:?}", link.on)));
+        if let Some(intended) = intended_name(&link.on, &["span", "trace"]) {
+            return Err(link_error(&format!("on is {:?}; write {intended:?}", link.on)));
         }
-        let places = link.url.split('{').skip(1).filter_map(|rest| rest.split('}').next());
-        if let Some(wrong) = places.filter_map(misspelt).next() {
-            return Err(of(&wrong));
+        let placeholders = link.url.split('{').skip(1).filter_map(|rest| rest.split('}').next());
+        if let Some(reason) = placeholders.filter_map(placeholder_error).next() {
+            return Err(link_error(&reason));
         }
     }
-    Ok(form.links)
+    Ok(file.links)
 }
 
-/// The known name that is meant by one that differs from it in capitals and signs only. As a key of an attribute, no span has it.
-fn meant(name: &str, known: &[&'static str]) -> Option<&'static str> {
-    let letters = |name: &str| {
-        let letters = name.chars().filter(|c| c.is_alphanumeric());
-        letters.flat_map(char::to_lowercase).collect::<String>()
+/// Returns the known name from which `name` differs only in case and punctuation. Such a name is a typo: no span has it
+/// as an attribute key.
+fn intended_name(name: &str, known: &[&'static str]) -> Option<&'static str> {
+    let normalize = |name: &str| {
+        let alphanumeric = name.chars().filter(|c| c.is_alphanumeric());
+        alphanumeric.flat_map(char::to_lowercase).collect::<String>()
     };
-    let found = known.iter().find(|known| letters(known) == letters(name));
+    let found = known.iter().find(|known| normalize(known) == normalize(name));
     found.copied().filter(|found| *found != name)
 }
 
-/// What is wrong with a place for a value; `None` for one that may be the key of an attribute.
-fn misspelt(place: &str) -> Option<String> {
-    if let Some(meant) = meant(place, &["trace_id", "span_id"]) {
-        return Some(format!("url has {{{place}}}; write {{{meant}}}"));
+/// Returns an error message for a misspelled placeholder. `None` if it is valid or may be an attribute key.
+fn placeholder_error(placeholder: &str) -> Option<String> {
+    if let Some(intended) = intended_name(placeholder, &["trace_id", "span_id"]) {
+        return Some(format!("url has {{{placeholder}}}; write {{{intended}}}"));
     }
-    let matches = |pattern: &str| Regex::new(pattern).is_ok_and(|pattern| pattern.is_match(place));
-    let is_time = matches(TIME);
-    (!is_time && matches(LIKE_A_TIME)).then(|| {
+    let matches = |pattern: &str| Regex::new(pattern).is_ok_and(|pattern| pattern.is_match(placeholder));
+    let is_time = matches(TIME_PLACEHOLDER);
+    (!is_time && matches(TIME_LIKE_PLACEHOLDER)).then(|| {
         format!(
-            "url has {{{place}}}, which is not a valid time placeholder; write it as {{start}}, {{start-5s}}, {{end+1m}} or {{start.ms}}"
+            "url has {{{placeholder}}}, which is not a valid time placeholder; write it as {{start}}, {{start-5s}}, {{end+1m}} or {{start.ms}}"
         )
     })
 }
 
-/// Times as the page reads them, and what people write in their place.
-const TIME: &str = r"^(start|end)([+-]([\d.]+(ns|us|µs|μs|ms|min|[smhdw]))+)?(\.ms)?$";
-const LIKE_A_TIME: &str = r"(?i)^\s*(start|end)\s*(\.\s*ms)?\s*([+-]\s*\d.*)?$";
+/// The time placeholders that the web UI accepts, and a pattern that also matches common misspellings of them.
+const TIME_PLACEHOLDER: &str = r"^(start|end)([+-]([\d.]+(ns|us|µs|μs|ms|min|[smhdw]))+)?(\.ms)?$";
+const TIME_LIKE_PLACEHOLDER: &str = r"(?i)^\s*(start|end)\s*(\.\s*ms)?\s*([+-]\s*\d.*)?$";
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn link(url: &str) -> Result<Vec<Link>, String> {
+    fn link(url: &str) -> Result<Vec<LinkTemplate>, String> {
         parse(&format!("[[link]]\nname = \"Logs\"\non = \"span\"\nurl = \"{url}\""))
     }
 
     #[test]
-    fn links_lead_to_other_pages_and_do_nothing_else() {
+    fn only_http_links_with_valid_placeholders_are_accepted() {
         let good = "https://logs.example/search?q=trace_id:{trace_id}&from={start-5s}";
         assert_eq!(link(good).unwrap()[0].url, good);
         assert_eq!(parse(""), Ok(Vec::new()));
@@ -136,7 +137,7 @@ mod tests {
         ] {
             assert!(link(bad).unwrap_err().contains("link \"Logs\": url"), "{bad}");
         }
-        for (bad, right) in [
+        for (bad, suggestion) in [
             ("{traceId}", "write {trace_id}"),
             ("{ span_id }", "write {span_id}"),
             ("{start-5}", "{start-5s}"),
@@ -145,7 +146,7 @@ mod tests {
             ("{start.ms-5s}", "{start.ms}"),
         ] {
             let error = link(&format!("https://a/?q={bad}")).unwrap_err();
-            assert!(error.contains(right), "{bad}: {error}");
+            assert!(error.contains(suggestion), "{bad}: {error}");
         }
         for good in [
             "{start.ms}",

@@ -1,80 +1,81 @@
-//! The web interface: its page, and what only the page asks. It knows no query language.
+//! The web UI: its static files, and the API endpoints that only the UI uses. This module does not depend on any query
+//! language.
 
 mod about;
-mod call;
+mod baseline;
 mod compare;
 mod conversation;
+#[cfg(test)]
+mod conversation_tests;
 mod counters;
-mod edges;
 mod error;
 mod files;
-mod growth;
 mod index;
+mod ingestion_rate;
 mod links;
 mod missing;
 mod modules;
 mod outline;
-mod page;
+mod request;
+mod serve;
 mod session;
 mod spans;
 mod status;
 mod stores;
 #[cfg(test)]
 mod tests;
+mod time_bounds;
 #[cfg(test)]
-mod tests_of_conversations;
-#[cfg(test)]
-mod tests_of_traces;
-mod unusual;
+mod trace_tests;
 
 pub use links::UiConfig;
-pub use page::HOME;
+pub use serve::UI_HOME_PATH;
 
 use crate::SelectConfig;
 use crate::query::QueryRunner;
 use axum::Router;
 use axum::routing::{get, post};
-use common::access::Access;
-use common::cluster::{ClusterView as _, StoreFigures};
+use common::access::AccessControl;
+use common::cluster::{ClusterView as _, StoreStats};
 use common::ids::TenantId;
-use common::process::Service;
-use common::reload::Reloaded;
-use common::rpc::RemoteView;
-use common::telemetry::Metrics;
-use common::tenancy::Tenants;
-use growth::Sizes;
-use links::Link;
+use common::process::ServerProcess;
+use common::reload::HotReloaded;
+use common::rpc::RemoteClusterView;
+use common::telemetry::MetricsRegistry;
+use common::tenancy::TenantRegistry;
+use ingestion_rate::StoreSizeSample;
+use links::LinkTemplate;
 use parking_lot::Mutex;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The path below which the page asks.
-const BASE: &str = "/select/ui";
+/// Path prefix of the UI's API endpoints.
+const API_PREFIX: &str = "/select/ui";
 
-/// What the page shows and no span says.
-pub struct Program {
-    access: Access,
-    tenants: Option<Reloaded<Tenants>>,
-    metrics: Option<Metrics>,
-    storage: Storage,
+/// Information about the server process that the UI shows in addition to span data.
+pub struct UiProcessInfo {
+    access: AccessControl,
+    tenants: Option<HotReloaded<TenantRegistry>>,
+    metrics: Option<MetricsRegistry>,
+    storage: UiStorageBackend,
 }
 
-/// Where spans are.
-pub enum Storage {
+/// Where spans are stored.
+pub enum UiStorageBackend {
     /// In this process
-    Here {
-        /// Of a tenant, or the general one
+    Local {
+        /// Returns the retention of a tenant, or the default retention
         retention: Box<dyn Fn(Option<TenantId>) -> Duration + Send + Sync>,
-        figures: Box<dyn Fn() -> StoreFigures + Send + Sync>,
+        stats: Box<dyn Fn() -> StoreStats + Send + Sync>,
     },
     /// On the nodes of a cluster
-    Cluster(Arc<RemoteView>),
+    Cluster(Arc<RemoteClusterView>),
 }
 
-impl Program {
-    /// What a service knows.
-    pub fn of(service: &Service, storage: Storage) -> Self {
+impl UiProcessInfo {
+    /// Collects the information from a running server process.
+    pub fn new(service: &ServerProcess, storage: UiStorageBackend) -> Self {
         Self {
             access: service.access().clone(),
             tenants: service.tenants().cloned(),
@@ -83,50 +84,52 @@ impl Program {
         }
     }
 
-    /// How long spans are kept, of a tenant or in general; `None` before that is known.
+    /// Returns the retention of a tenant, or the default retention. `None` while the cluster state is unknown.
     fn retention(&self, tenant: Option<TenantId>) -> Option<Duration> {
         match &self.storage {
-            Storage::Here { retention, .. } => Some(retention(tenant)),
-            Storage::Cluster(view) => {
+            UiStorageBackend::Local { retention, .. } => Some(retention(tenant)),
+            UiStorageBackend::Cluster(view) => {
                 let state = view.state()?;
-                let own = tenant.and_then(|tenant| state.tenants.retention_of(tenant));
-                let own = own.map(|days| u64::from(days) * 86_400);
-                Some(Duration::from_secs(own.unwrap_or(state.settings.retention_seconds)))
+                let tenant_retention = tenant.and_then(|tenant| state.tenants.retention_days(tenant));
+                let tenant_retention = tenant_retention.map(|days| u64::from(days) * 86_400);
+                Some(Duration::from_secs(
+                    tenant_retention.unwrap_or(state.settings.retention_seconds),
+                ))
             }
         }
     }
 }
 
-/// What all calls share.
+/// State shared by all endpoints.
 pub(crate) struct UiApi {
     runner: Arc<QueryRunner>,
     config: SelectConfig,
-    program: Program,
-    links: Reloaded<Vec<Link>>,
-    /// For the rate at which spans come
-    earlier: Mutex<Option<Sizes>>,
+    process: UiProcessInfo,
+    links: HotReloaded<Vec<LinkTemplate>>,
+    /// The previous size sample, for computing the ingestion rate
+    previous_sizes: Mutex<Option<StoreSizeSample>>,
 }
 
 impl UiApi {
-    /// To be called within a runtime.
+    /// Must be called within a Tokio runtime.
     ///
     /// # Errors
-    /// When the file of links cannot be read, or something in it is wrong; the same for the secret of a provider's client.
-    pub(crate) fn new(runner: Arc<QueryRunner>, config: &SelectConfig, program: Program) -> io::Result<Self> {
-        let has_peers = matches!(program.storage, Storage::Cluster(_));
-        program.access.check_sign_ins(has_peers).map_err(io::Error::other)?;
+    /// Returns an error if the links file, or the client secret of an identity provider, cannot be read or is invalid.
+    pub(crate) fn new(runner: Arc<QueryRunner>, config: &SelectConfig, process: UiProcessInfo) -> io::Result<Self> {
+        let has_peers = matches!(process.storage, UiStorageBackend::Cluster(_));
+        process.access.check_sso_config(has_peers).map_err(io::Error::other)?;
         Ok(Self {
             runner,
             config: config.clone(),
-            program,
+            process,
             links: config.ui.links()?,
-            earlier: Mutex::default(),
+            previous_sizes: Mutex::default(),
         })
     }
 
-    /// The page, and the calls below [`BASE`].
+    /// Returns the routes for the UI's files and for the endpoints below [`API_PREFIX`].
     pub(crate) fn router(self) -> Router {
-        let calls = Router::new()
+        let endpoints = Router::new()
             .route("/about", get(about::about))
             .route("/compare", get(compare::compare))
             .route("/conversation", get(conversation::conversation))
@@ -134,14 +137,17 @@ impl UiApi {
             .route("/message", get(conversation::message))
             .route("/missing", get(missing::missing))
             .route("/outline", get(outline::outline))
-            .route("/session", get(session::ways).post(session::begin).delete(session::end))
-            .route("/session/{provider}", get(session::to_provider))
-            .route("/session/{provider}/done", get(session::from_provider))
+            .route(
+                "/session",
+                get(session::login_options).post(session::login).delete(session::logout),
+            )
+            .route("/session/{provider}", get(session::start_sso_login))
+            .route("/session/{provider}/done", get(session::finish_sso_login))
             .route("/spans", get(spans::spans))
             .route("/status", get(status::status))
-            .route("/unusual", get(unusual::unusual))
-            .route("/usual", get(unusual::usual))
+            .route("/unusual", get(baseline::trace_anomalies))
+            .route("/usual", get(baseline::duration_rank))
             .with_state(Arc::new(self));
-        page::router().nest(BASE, calls)
+        serve::router().nest(API_PREFIX, endpoints)
     }
 }

@@ -1,11 +1,14 @@
-//! `outline`: what a timeline needs of all spans of some traces, in columns: about 40 bytes for a span, so that large traces
-//! are drawn at once. What else a span has, `spans` gives. `explain` does the same for a trace that is not stored.
+//! The `outline` endpoint: the data that a timeline needs for all spans of some traces, in columnar form. It takes
+//! about 40 bytes per span, so large traces render immediately. The `spans` endpoint returns the remaining span data.
+//! `explain` produces the same output for a trace that is not stored.
 
 use super::UiApi;
-use super::call::{Call, json_response};
-use super::error::ApiError;
-use super::unusual::{cause_json, wait_json};
-use crate::findings::trace::{Explained, Outline, OutlineSpan, OutlineTexts, Parent, Repeats};
+use super::baseline::{cause_json, wait_json};
+use super::error::UiApiError;
+use super::request::{UiRequest, json_response};
+use crate::findings::trace::{
+    AnalyzedTrace, OutlineParent, OutlineSpan, OutlineStrings, RepeatedCallGroup, TraceOutline,
+};
 use crate::http::{json, read_body};
 use axum::body::Body;
 use axum::extract::State;
@@ -18,42 +21,52 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-/// The most traces in one request.
+/// Maximum number of traces per request.
 const MAX_TRACES: usize = 100;
-/// The most attributes in one request. Each span shows the first of them that it has.
+/// Maximum number of attributes per request. Each span shows the first of them that it has.
 const MAX_ATTRIBUTES: usize = 20;
-/// The largest outline that is posted: about a million spans.
-const MAX_BODY: usize = 32 << 20;
-/// How many times its size a posted outline takes while it is explained.
+/// Maximum size of a posted outline, enough for about a million spans.
+const MAX_BODY_BYTES: usize = 32 << 20;
+/// Memory needed to analyze a posted outline, as a multiple of its size.
 const MEMORY_PER_BYTE: usize = 16;
 
-/// `GET /select/ui/outline?trace_id=…&column=…`; both may repeat. Unknown traces are left out. With `explain=1` clocks are
-/// corrected, and each trace has what it says by itself.
-pub(super) async fn outline(State(api): State<Arc<UiApi>>, call: Call) -> Result<Response, ApiError> {
-    let ids: Vec<TraceId> = call.ids("trace_id", MAX_TRACES)?;
-    let explains = match call.params.get("explain") {
+/// `GET /select/ui/outline?trace_id=…&column=…`; both parameters may repeat. Unknown traces are omitted. With
+/// `explain=1`, clock skew is corrected and each trace includes the analysis that needs no baseline.
+pub(super) async fn outline(State(api): State<Arc<UiApi>>, request: UiRequest) -> Result<Response, UiApiError> {
+    let ids: Vec<TraceId> = request.ids("trace_id", MAX_TRACES)?;
+    let with_analysis = match request.params.get("explain") {
         None | Some("0") => false,
         Some("1") => true,
-        Some(other) => return Err(ApiError::bad_request(format!("explain must be 1 or 0, not {other:?}"))),
+        Some(other) => {
+            return Err(UiApiError::bad_request(format!(
+                "explain must be 1 or 0, not {other:?}"
+            )));
+        }
     };
-    let attributes = call.params.all("column").take(MAX_ATTRIBUTES).flat_map(attribute);
+    let attributes = request
+        .params
+        .all("column")
+        .take(MAX_ATTRIBUTES)
+        .flat_map(attribute_columns);
     let attributes = attributes.collect();
-    let session = call.begin(&api).await?;
-    let outlines = call.reader(&session).outlines(&ids, attributes).await?;
+    let session = request.begin_session(&api).await?;
+    let outlines = request.reader(&session).outlines(&ids, attributes).await?;
     if outlines.is_empty() {
         session.partial().check_empty_result()?;
     }
     let partial = session.is_partial();
-    let body = session.work(move |_| write(outlines, explains, partial)).await?;
-    session.answered();
+    let body = session
+        .run_on_pool(move |_| write_response(outlines, with_analysis, partial))
+        .await?;
+    session.mark_completed();
     Ok(json_response(body, partial))
 }
 
-/// A trace as the page posts it: its spans by column, as in an answer.
+/// A trace as posted by the web UI: its spans in columnar form, as in a response.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct PostedOutline {
-    /// Nanoseconds since 1970, as a text
+    /// Nanoseconds since the Unix epoch, as a string
     origin: String,
     parent: Vec<i64>,
     start: Vec<i64>,
@@ -67,7 +80,7 @@ struct PostedOutline {
 }
 
 impl PostedOutline {
-    fn read(body: &[u8]) -> Result<Outline, String> {
+    fn parse(body: &[u8]) -> Result<TraceOutline, String> {
         let posted: Self = serde_json::from_slice(body).map_err(|error| error.to_string())?;
         let origin = posted.origin.parse().map_err(|error| format!("origin: {error}"))?;
         let count = posted.parent.len();
@@ -82,45 +95,51 @@ impl PostedOutline {
         if let Some((column, length)) = lengths.into_iter().find(|(_, length)| *length != count) {
             return Err(format!("{column} has {length} values, parent has {count}"));
         }
-        let span = |at: usize| OutlineSpan {
-            id: SpanId((at as u64).to_be_bytes()),
-            parent: Parent::of_number(posted.parent[at]),
-            start: posted.start[at],
-            duration: posted.duration[at],
-            kind: SpanKind(posted.kind[at].into()),
-            status: StatusCode(posted.status[at].into()),
-            name: posted.name[at],
-            service: posted.service[at],
+        let span = |index: usize| OutlineSpan {
+            id: SpanId((index as u64).to_be_bytes()),
+            parent: OutlineParent::from_code(posted.parent[index]),
+            start: posted.start[index],
+            duration: posted.duration[index],
+            kind: SpanKind(posted.kind[index].into()),
+            status: StatusCode(posted.status[index].into()),
+            name: posted.name[index],
+            service: posted.service[index],
             ..OutlineSpan::default()
         };
         let spans = (0..count).map(span).collect();
-        let texts = OutlineTexts {
+        let strings = OutlineStrings {
             names: posted.names,
             services: posted.services,
             attributes: Vec::new(),
         };
-        Outline::given(UnixNanos(origin), spans, texts)
+        TraceOutline::from_spans(UnixNanos(origin), spans, strings)
     }
 }
 
-/// `POST /select/ui/explain`: answers as `outline?explain=1` does. The id of a span is its place in what was posted. Nothing is
-/// stored, and nothing that is stored is read.
-pub(super) async fn explain(State(api): State<Arc<UiApi>>, call: Call, body: Body) -> Result<Response, ApiError> {
-    let body = read_body(body, MAX_BODY, "outline").await?;
-    let session = call.begin(&api).await?;
+/// `POST /select/ui/explain`: responds like `outline?explain=1`. The id of a span is its index in the posted data.
+/// Nothing is written to or read from storage.
+pub(super) async fn explain(
+    State(api): State<Arc<UiApi>>,
+    request: UiRequest,
+    body: Body,
+) -> Result<Response, UiApiError> {
+    let body = read_body(body, MAX_BODY_BYTES, "outline").await?;
+    let session = request.begin_session(&api).await?;
     let memory = body.len().saturating_mul(MEMORY_PER_BYTE);
     session.context().reserve(memory, "explaining a file")?;
-    let explained = session.work(move |_| {
-        let outline = PostedOutline::read(&body).map_err(|why| ApiError::bad_request(format!("outline: {why}")))?;
-        write(vec![outline], true, false)
+    let analysis = session.run_on_pool(move |_| {
+        let outline =
+            PostedOutline::parse(&body).map_err(|reason| UiApiError::bad_request(format!("outline: {reason}")))?;
+        write_response(vec![outline], true, false)
     });
-    let body = explained.await?;
-    session.answered();
+    let body = analysis.await?;
+    session.mark_completed();
     Ok(json_response(body, false))
 }
 
-/// Where an attribute may stand. It is named as in LogsQL, or by its key alone: then it is one of the span or of its resource.
-fn attribute(name: &str) -> Vec<Column> {
+/// Returns the columns in which to look for an attribute. The name is either a LogsQL field name, or a bare key, which
+/// refers to a span or resource attribute.
+fn attribute_columns(name: &str) -> Vec<Column> {
     if let Some(key) = name.strip_prefix("span_attr:") {
         return vec![Column::span(key)];
     }
@@ -136,35 +155,35 @@ fn attribute(name: &str) -> Vec<Column> {
     }
 }
 
-/// The answer for traces that share their texts.
-fn write(outlines: Vec<Outline>, explains: bool, partial: bool) -> Result<Vec<u8>, ApiError> {
-    let texts = outlines.first().map(|first| first.texts.clone()).unwrap_or_default();
+/// Serializes the response for traces that share their strings.
+fn write_response(outlines: Vec<TraceOutline>, with_analysis: bool, partial: bool) -> Result<Vec<u8>, UiApiError> {
+    let strings = outlines.first().map(|first| first.strings.clone()).unwrap_or_default();
     let mut out = b"{\"traces\":[".to_vec();
     for outline in outlines {
-        if explains {
-            let trace = Explained::new(outline)?;
+        if with_analysis {
+            let trace = AnalyzedTrace::new(outline)?;
             write_spans(&mut out, &trace.outline);
-            write_explanation(&mut out, &trace);
+            write_analysis(&mut out, &trace);
         } else {
             write_spans(&mut out, &outline);
             out.push(b'}');
         }
         out.extend_from_slice(b"},");
     }
-    close(&mut out);
-    for (name, texts) in [
-        ("names", &texts.names),
-        ("services", &texts.services),
-        ("attributes", &texts.attributes),
+    close_list(&mut out);
+    for (name, strings) in [
+        ("names", &strings.names),
+        ("services", &strings.services),
+        ("attributes", &strings.attributes),
     ] {
-        list(&mut out, name, texts, |out, text| json::string(out, text));
+        write_list(&mut out, name, strings, |out, text| json::string(out, text));
     }
     out.extend_from_slice(format!(",\"partial\":{partial}}}").as_bytes());
     Ok(out)
 }
 
-/// Opens a trace and its columns, and closes neither.
-fn write_spans(out: &mut Vec<u8>, outline: &Outline) {
+/// Writes the start of a trace object and its span columns, leaving both objects open.
+fn write_spans(out: &mut Vec<u8>, outline: &TraceOutline) {
     out.extend_from_slice(b"{\"trace_id\":\"");
     json::hex(out, &outline.id.0);
     out.extend_from_slice(b"\",\"start\":\"");
@@ -175,48 +194,53 @@ fn write_spans(out: &mut Vec<u8>, outline: &Outline) {
         json::hex(out, &span.id.0);
         out.extend_from_slice(b"\",");
     }
-    close(out);
+    close_list(out);
     let spans = || outline.spans.iter();
-    numbers(out, "parent", spans().map(|span| span.parent.number()));
-    numbers(out, "start", spans().map(|span| span.start));
-    numbers(out, "duration", spans().map(|span| span.duration));
-    numbers(out, "kind", spans().map(|span| span.kind.0.into()));
-    numbers(out, "status", spans().map(|span| span.status.0.into()));
-    numbers(out, "name", spans().map(|span| span.name.into()));
-    numbers(out, "service", spans().map(|span| span.service.into()));
-    numbers(
+    write_numbers(out, "parent", spans().map(|span| span.parent.to_code()));
+    write_numbers(out, "start", spans().map(|span| span.start));
+    write_numbers(out, "duration", spans().map(|span| span.duration));
+    write_numbers(out, "kind", spans().map(|span| span.kind.0.into()));
+    write_numbers(out, "status", spans().map(|span| span.status.0.into()));
+    write_numbers(out, "name", spans().map(|span| span.name.into()));
+    write_numbers(out, "service", spans().map(|span| span.service.into()));
+    write_numbers(
         out,
         "attribute",
         spans().map(|span| span.attribute.map_or(-1, i64::from)),
     );
 }
 
-/// More columns, and what is said of the trace as a whole. Times are written as what they lack of the duration: most spans have no
-/// children, and so take one digit.
-fn write_explanation(out: &mut Vec<u8>, trace: &Explained) {
+/// Writes the additional columns and the analysis of the whole trace. Times are written as their difference from the
+/// span's duration: most spans have no children, so this takes a single digit.
+fn write_analysis(out: &mut Vec<u8>, trace: &AnalyzedTrace) {
     let spans = || trace.outline.spans.iter().enumerate();
-    numbers(
+    write_numbers(
         out,
         "covered",
-        spans().map(|(at, span)| span.duration - trace.self_times[at]),
+        spans().map(|(index, span)| span.duration - trace.self_times[index]),
     );
-    let passed = |at: usize, span: &OutlineSpan| trace.path.on[at].then(|| span.duration - trace.path.time[at]);
-    numbers(out, "passed", spans().map(|(at, span)| passed(at, span).unwrap_or(-1)));
+    let passed =
+        |index: usize, span: &OutlineSpan| trace.path.on_path[index].then(|| span.duration - trace.path.time[index]);
+    write_numbers(
+        out,
+        "passed",
+        spans().map(|(index, span)| passed(index, span).unwrap_or(-1)),
+    );
     let mut groups = vec![-1; trace.outline.spans.len()];
-    for (number, repeats) in (0..).zip(&trace.repeats) {
-        for member in &repeats.members {
+    for (number, call_group) in (0..).zip(&trace.call_groups) {
+        for member in &call_group.members {
             groups[*member] = number;
         }
     }
-    numbers(out, "group", groups.into_iter());
-    if !trace.clocks.is_empty() {
-        numbers(out, "moved", spans().map(|(_, span)| span.moved));
+    write_numbers(out, "group", groups.into_iter());
+    if !trace.clock_shifts.is_empty() {
+        write_numbers(out, "moved", spans().map(|(_, span)| span.clock_shift));
     }
     out.push(b'}');
-    list(out, "groups", &trace.repeats, write_repeats);
-    let clocks = trace.clocks.iter();
-    let clocks = clocks.map(|shift| json!({"service": shift.service, "spans": shift.spans, "by": shift.by}));
-    let said = json!({
+    write_list(out, "groups", &trace.call_groups, write_call_group);
+    let clocks = trace.clock_shifts.iter();
+    let clocks = clocks.map(|shift| json!({"service": shift.service, "spans": shift.spans, "by": shift.max_shift}));
+    let analysis = json!({
         "root": trace.root,
         "first_failure": trace.first_failure(),
         "request_end": trace.request_end(),
@@ -224,34 +248,34 @@ fn write_explanation(out: &mut Vec<u8>, trace: &Explained) {
         "waits": Value::from_iter(trace.waits.iter().map(|wait| wait_json(trace, wait))),
         "causes": Value::from_iter(trace.causes().iter().map(|cause| cause_json(trace, cause))),
     });
-    out.extend_from_slice(format!(",\"explained\":{said}").as_bytes());
+    out.extend_from_slice(format!(",\"explained\":{analysis}").as_bytes());
 }
 
-fn write_repeats(out: &mut Vec<u8>, repeats: &Repeats) {
+fn write_call_group(out: &mut Vec<u8>, call_group: &RepeatedCallGroup) {
     out.extend_from_slice(b"{\"service\":");
-    json::string(out, &repeats.service);
+    json::string(out, &call_group.service);
     out.extend_from_slice(b",\"name\":");
-    json::string(out, &repeats.name);
-    let Repeats {
+    json::string(out, &call_group.name);
+    let RepeatedCallGroup {
         total,
         shortest,
         longest,
         failed,
-        is_in_turn,
+        is_sequential: is_in_turn,
         ..
-    } = repeats;
+    } = call_group;
     let rest = format!(
         r#","total":{total},"shortest":{shortest},"longest":{longest},"failed":{failed},"in_turn":{is_in_turn}}}"#
     );
     out.extend_from_slice(rest.as_bytes());
 }
 
-fn numbers(out: &mut Vec<u8>, name: &str, numbers: impl Iterator<Item = i64>) {
-    list(out, name, numbers, json::signed);
+fn write_numbers(out: &mut Vec<u8>, name: &str, numbers: impl Iterator<Item = i64>) {
+    write_list(out, name, numbers, json::signed);
 }
 
-/// Appends another field, whose value is a list.
-fn list<T>(out: &mut Vec<u8>, name: &str, items: impl IntoIterator<Item = T>, write: impl Fn(&mut Vec<u8>, T)) {
+/// Appends a field whose value is a list.
+fn write_list<T>(out: &mut Vec<u8>, name: &str, items: impl IntoIterator<Item = T>, write: impl Fn(&mut Vec<u8>, T)) {
     out.extend_from_slice(b",\"");
     out.extend_from_slice(name.as_bytes());
     out.extend_from_slice(b"\":[");
@@ -259,11 +283,11 @@ fn list<T>(out: &mut Vec<u8>, name: &str, items: impl IntoIterator<Item = T>, wr
         write(out, item);
         out.push(b',');
     }
-    close(out);
+    close_list(out);
 }
 
-/// Ends a list whose items each end in a comma.
-fn close(out: &mut Vec<u8>) {
+/// Closes a list whose items each end with a comma.
+fn close_list(out: &mut Vec<u8>) {
     if out.last() == Some(&b',') {
         out.pop();
     }

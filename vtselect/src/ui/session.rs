@@ -1,153 +1,175 @@
-//! `session`: signing in and out. The answer sets a cookie, or ends it; whoever may ask is decided by the gate before all routes.
+//! The `session` endpoints: login and logout. Responses set or clear a cookie. Access to these routes is decided by the
+//! auth middleware, as for all routes.
 
 use super::UiApi;
-use super::call::json_response;
-use super::error::ApiError;
+use super::error::UiApiError;
+use super::request::json_response;
 use axum::body::to_bytes;
 use axum::extract::{Path, RawQuery, Request, State};
 use axum::http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, LOCATION, ORIGIN, REFERRER_POLICY, SET_COOKIE};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{AppendHeaders, Html, IntoResponse, Response};
-use common::access::{NotSignedIn, ProviderError, Redirect, is_cross_site};
-use common::audit::Trail;
-use common::http::Peer;
+use common::access::{LoginError, LoginRedirect, ProviderError, is_cross_site};
+use common::audit::AuditContext;
+use common::http::PeerAddr;
 use serde::Serialize;
 use std::sync::Arc;
 use url::form_urlencoded;
 
-type Api = State<Arc<UiApi>>;
+type UiApiState = State<Arc<UiApi>>;
 
-/// The largest form that is read.
-const MAX_FORM: usize = 4 << 10;
-/// Where these routes are. Operators register addresses below it with their providers.
-const SESSION: &str = "/select/ui/session";
-/// Where people come to who name no other place. Unlike `/ui/` it is there behind proxies that let only `/select` through.
-const PAGE: &str = "/select/vmui/";
+/// Maximum size of the login form.
+const MAX_FORM_BYTES: usize = 4 << 10;
+/// The path of these routes. Operators register redirect URLs below it with their identity providers.
+const SESSION_PATH: &str = "/select/ui/session";
+/// The default destination after login. Unlike `/ui/`, it is reachable behind proxies that only forward `/select`.
+const DEFAULT_UI_PATH: &str = "/select/vmui/";
 
-/// `GET /select/ui/session`: how people can sign in.
-pub(super) async fn ways(State(api): Api) -> Result<Response, ApiError> {
-    Ok(with_cookies(Vec::new(), json(&api.program.access.ways_in(SESSION))?))
+/// `GET /select/ui/session`: lists the available login methods.
+pub(super) async fn login_options(State(api): UiApiState) -> Result<Response, UiApiError> {
+    Ok(with_cookies(
+        Vec::new(),
+        json(&api.process.access.login_options(SESSION_PATH))?,
+    ))
 }
 
-/// `POST /select/ui/session` with the form fields `name` and `password`.
-pub(super) async fn begin(State(api): Api, trail: Trail, request: Request) -> Result<Response, ApiError> {
-    refuse_other_sites(&request)?;
-    let (tls, peer) = (is_tls(request.headers()), Peer::of(request.extensions()));
-    let form = to_bytes(request.into_body(), MAX_FORM).await;
-    let form = form.map_err(|error| ApiError::bad_request(format!("cannot read the form: {error}")))?;
-    let field = |wanted| field(&form, wanted).unwrap_or_default();
-    let (access, name) = (&api.program.access, field("name"));
-    if access.knows(&name) {
-        trail.user(&name);
+/// `POST /select/ui/session`: logs in with the form fields `name` and `password`.
+pub(super) async fn login(
+    State(api): UiApiState,
+    audit: AuditContext,
+    request: Request,
+) -> Result<Response, UiApiError> {
+    reject_cross_site(&request)?;
+    let (tls, peer) = (
+        is_tls(request.headers()),
+        PeerAddr::from_extensions(request.extensions()),
+    );
+    let form = to_bytes(request.into_body(), MAX_FORM_BYTES).await;
+    let form = form.map_err(|error| UiApiError::bad_request(format!("cannot read the form: {error}")))?;
+    let field = |field_name| form_field(&form, field_name).unwrap_or_default();
+    let (access, name) = (&api.process.access, field("name"));
+    if access.has_user(&name) {
+        audit.set_user(&name);
     }
     let session = access
-        .sign_in(name, field("password"), peer.map(|peer| peer.ip()), tls)
+        .login(name, field("password"), peer.map(|peer| peer.ip()), tls)
         .await;
     let cookie = session.map_err(|error| {
-        trail.sign_in_failed(&error.to_string());
+        audit.record_login_failure(&error.to_string());
         match error {
-            NotSignedIn::Wrong => ApiError::new(StatusCode::FORBIDDEN, error.to_string()),
-            NotSignedIn::TooMany => ApiError::new(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
-            NotSignedIn::NoUsers => ApiError::bad_request(error.to_string()),
+            LoginError::InvalidCredentials => UiApiError::new(StatusCode::FORBIDDEN, error.to_string()),
+            LoginError::TooManyChecks => UiApiError::new(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
+            LoginError::NoUsers => UiApiError::bad_request(error.to_string()),
         }
     })?;
-    trail.signed_in();
+    audit.record_login();
     Ok(with_cookies(vec![cookie], StatusCode::NO_CONTENT))
 }
 
-/// `GET /select/ui/session/{provider}?to=PATH`: leads to the provider.
-pub(super) async fn to_provider(
-    State(api): Api,
+/// `GET /select/ui/session/{provider}?to=PATH`: redirects to the identity provider.
+pub(super) async fn start_sso_login(
+    State(api): UiApiState,
     Path(provider): Path<String>,
     RawQuery(query): RawQuery,
-    trail: Trail,
+    audit: AuditContext,
 ) -> Response {
-    let target = field(query.unwrap_or_default().as_bytes(), "to");
-    let begun = api
-        .program
-        .access
-        .begin_sign_in(SESSION, &provider, target.as_deref().unwrap_or(PAGE));
-    begun
+    let target = form_field(query.unwrap_or_default().as_bytes(), "to");
+    let started =
+        api.process
+            .access
+            .begin_sso_login(SESSION_PATH, &provider, target.as_deref().unwrap_or(DEFAULT_UI_PATH));
+    started
         .await
-        .map_or_else(|error| failed(&error, &trail, "../../.."), redirect)
+        .map_or_else(|error| login_error_page(&error, &audit, "../../.."), redirect)
 }
 
-/// `GET /select/ui/session/{provider}/done`: where the provider leads back to. Of course it is another site that does.
-pub(super) async fn from_provider(
-    State(api): Api,
+/// `GET /select/ui/session/{provider}/done`: the callback to which the identity provider redirects. It is cross-site by
+/// design.
+pub(super) async fn finish_sso_login(
+    State(api): UiApiState,
     Path(provider): Path<String>,
     RawQuery(query): RawQuery,
-    trail: Trail,
+    audit: AuditContext,
     headers: HeaderMap,
 ) -> Response {
     let query = query.unwrap_or_default();
     match api
-        .program
+        .process
         .access
-        .finish_sign_in(SESSION, &provider, &query, &headers)
+        .finish_sso_login(SESSION_PATH, &provider, &query, &headers)
         .await
     {
-        Ok(signed_in) => {
-            trail.user(&signed_in.user);
-            trail.detail("provider", provider);
-            trail.detail("subject", signed_in.subject);
-            if signed_in.groups_are_cut {
-                trail.detail("groups_are_cut", true);
+        Ok(login) => {
+            audit.set_user(&login.user);
+            audit.add_detail("provider", provider);
+            audit.add_detail("subject", login.subject);
+            if login.groups_truncated {
+                audit.add_detail("groups_are_cut", true);
             }
-            trail.signed_in();
-            redirect(signed_in.next)
+            audit.record_login();
+            redirect(login.redirect)
         }
-        Err(error) => failed(&error, &trail, "../../../.."),
+        Err(error) => login_error_page(&error, &audit, "../../../.."),
     }
 }
 
-/// `DELETE /select/ui/session`. The answer has `next` where the browser is to sign out at its provider, too.
-pub(super) async fn end(State(api): Api, trail: Trail, request: Request) -> Result<Response, ApiError> {
-    refuse_other_sites(&request)?;
+/// `DELETE /select/ui/session`: logs out. The response has `next` if the browser should also log out at the identity
+/// provider.
+pub(super) async fn logout(
+    State(api): UiApiState,
+    audit: AuditContext,
+    request: Request,
+) -> Result<Response, UiApiError> {
+    reject_cross_site(&request)?;
     let headers = request.into_parts().0.headers;
-    let out = api.program.access.sign_out(&headers, is_tls(&headers), PAGE).await;
-    if let Some(user) = &out.user {
-        trail.user(user);
-        trail.signed_out();
+    let outcome = api
+        .process
+        .access
+        .logout(&headers, is_tls(&headers), DEFAULT_UI_PATH)
+        .await;
+    if let Some(user) = &outcome.user {
+        audit.set_user(user);
+        audit.record_logout();
     }
-    Ok(match out.next {
-        Some(next) => with_cookies(out.cookies, json(&serde_json::json!({ "next": next }))?),
-        None => with_cookies(out.cookies, StatusCode::NO_CONTENT),
+    Ok(match outcome.provider_logout_url {
+        Some(next) => with_cookies(outcome.cookies, json(&serde_json::json!({ "next": next }))?),
+        None => with_cookies(outcome.cookies, StatusCode::NO_CONTENT),
     })
 }
 
-fn field(form: &[u8], wanted: &str) -> Option<String> {
-    let found = form_urlencoded::parse(form).find(|(name, _)| name == wanted);
+fn form_field(form: &[u8], field_name: &str) -> Option<String> {
+    let found = form_urlencoded::parse(form).find(|(name, _)| name == field_name);
     found.map(|(_, value)| value.into_owned())
 }
 
-fn json(value: &impl Serialize) -> Result<Response, ApiError> {
-    let body = serde_json::to_vec(value).map_err(|error| ApiError::internal(error.to_string()))?;
+fn json(value: &impl Serialize) -> Result<Response, UiApiError> {
+    let body = serde_json::to_vec(value).map_err(|error| UiApiError::internal(error.to_string()))?;
     Ok(json_response(body, false))
 }
 
-fn redirect(to: Redirect) -> Response {
+fn redirect(to: LoginRedirect) -> Response {
     with_cookies(to.cookies, (StatusCode::SEE_OTHER, [(LOCATION, to.location)]))
 }
 
-/// A page of its own, as no script of ours is there to read the answer. `root` leads from its address to that of the server.
-fn failed(error: &ProviderError, trail: &Trail, root: &str) -> Response {
+/// Renders a standalone error page, because no UI script is running to read the response. `root` is the relative path
+/// from this URL to the server's root.
+fn login_error_page(error: &ProviderError, audit: &AuditContext, root: &str) -> Response {
     let status = match error {
-        ProviderError::Refused { .. } => StatusCode::FORBIDDEN,
+        ProviderError::Rejected { .. } => StatusCode::FORBIDDEN,
         ProviderError::NoGrant { user, .. } => {
-            trail.user(user);
+            audit.set_user(user);
             StatusCode::FORBIDDEN
         }
-        ProviderError::Away => StatusCode::SERVICE_UNAVAILABLE,
+        ProviderError::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
     };
-    trail.sign_in_failed(&error.reason());
-    let why = error.to_string().replace('&', "&amp;").replace('<', "&lt;");
+    audit.record_login_failure(&error.reason());
+    let message = error.to_string().replace('&', "&amp;").replace('<', "&lt;");
     let page = format!(
         "<!doctype html><html lang=\"en\"><meta name=\"viewport\" content=\"width=device-width\"><title>Not signed in</title>\
-         <link rel=\"stylesheet\" href=\"{root}{PAGE}style.css\"><main class=\"not-signed-in\"><h1>You are not signed in</h1>\
-         <p>{why}</p><p><a class=\"button\" href=\"{root}{PAGE}\">Try again</a></p></main></html>\n"
+         <link rel=\"stylesheet\" href=\"{root}{DEFAULT_UI_PATH}style.css\"><main class=\"not-signed-in\"><h1>You are not signed in</h1>\
+         <p>{message}</p><p><a class=\"button\" href=\"{root}{DEFAULT_UI_PATH}\">Try again</a></p></main></html>\n"
     );
-    // Its address may have a code in it.
+    // The URL may contain an authorization code, so no referrer is sent.
     let headers = [
         (
             CONTENT_SECURITY_POLICY,
@@ -158,15 +180,15 @@ fn failed(error: &ProviderError, trail: &Trail, root: &str) -> Response {
     with_cookies(Vec::new(), (status, headers, Html(page)))
 }
 
-fn with_cookies(cookies: Vec<String>, answer: impl IntoResponse) -> Response {
+fn with_cookies(cookies: Vec<String>, response: impl IntoResponse) -> Response {
     let cookies = AppendHeaders(cookies.into_iter().map(|cookie| (SET_COOKIE, cookie)));
-    (cookies, [(CACHE_CONTROL, "no-store")], answer).into_response()
+    (cookies, [(CACHE_CONTROL, "no-store")], response).into_response()
 }
 
-/// Otherwise another page could make people work as somebody else without their knowing, or try passwords.
-fn refuse_other_sites(request: &Request) -> Result<(), ApiError> {
+/// Rejects cross-site requests. Otherwise another site could silently log users in as someone else, or guess passwords.
+fn reject_cross_site(request: &Request) -> Result<(), UiApiError> {
     match is_cross_site(request) {
-        true => Err(ApiError::new(
+        true => Err(UiApiError::new(
             StatusCode::FORBIDDEN,
             "cross-site sign-in and sign-out requests are not allowed",
         )),
@@ -174,8 +196,8 @@ fn refuse_other_sites(request: &Request) -> Result<(), ApiError> {
     }
 }
 
-/// Whether the browser has a secure connection, be it to this program or to a proxy before it: browsers say with each order what
-/// the page's address begins with.
+/// True if the browser uses TLS, either to this process or to a proxy in front of it. Browsers send the page's origin
+/// with every mutating request.
 fn is_tls(headers: &HeaderMap) -> bool {
     headers
         .get(ORIGIN)

@@ -1,72 +1,72 @@
-//! `status`: whether the store is well, for those who look after it. It changes nothing: orders are given with `vtctl`.
+//! The `status` endpoint: storage health for operators. It is read-only; admin operations go through `vtctl`.
 
 use super::UiApi;
-use super::call::Call;
-use super::counters::Counters;
-use super::edges::edges;
-use super::growth::Sizes;
-use super::stores::{Node, Stores, days};
-use crate::query::KeeperReport;
+use super::counters::StatusCounters;
+use super::ingestion_rate::StoreSizeSample;
+use super::request::UiRequest;
+use super::stores::{StoresSnapshot, UiNodeStatus, to_days};
+use super::time_bounds::span_time_bounds;
+use crate::query::StoreDownsamplingReport;
 use axum::extract::State;
 use axum::{Extension, Json};
-use common::access::{Right, Visitor};
-use common::cluster::{BinFigures, Copies};
+use common::access::{Permission, Principal};
+use common::cluster::{ReplicationStatus, TrashStats};
 use common::date::Date;
-use common::telemetry::Metrics;
+use common::telemetry::MetricsRegistry;
 use common::time::UnixNanos;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A rate is measured over at least so long, and over no longer than the greatest.
-const LEAST: Duration = Duration::from_secs(1);
-const GREATEST: Duration = Duration::from_secs(60);
+/// Minimum and maximum interval over which the ingestion rate is measured.
+const MIN_RATE_INTERVAL: Duration = Duration::from_secs(1);
+const MAX_RATE_INTERVAL: Duration = Duration::from_secs(60);
 
 #[derive(Serialize)]
-pub(super) struct Status {
+pub(super) struct UiStatusResponse {
     version: &'static str,
-    /// New spans; `null` while no store tells them from those that it fetches from others
+    /// Ingestion rate; `null` while no store can distinguish new spans from those it fetches from other nodes
     spans_per_second: Option<f64>,
     #[serde(flatten)]
-    counters: Counters,
+    counters: StatusCounters,
     retention_days: Option<f64>,
-    times: Times,
-    /// `null` where no node has a span in it
-    bin: Option<Bin>,
-    nodes: Vec<Node>,
-    /// Copies of parts of the spans that are still to be made because there are too few, or to change places
+    times: StoredTimeRange,
+    /// The trash; `null` if it is empty on all nodes
+    bin: Option<TrashSummary>,
+    nodes: Vec<UiNodeStatus>,
+    /// Number of slot replicas still to be created because of under-replication, and still to be moved by rebalancing
     copies_to_make: usize,
     copies_to_move: usize,
-    warnings: Vec<Warning>,
+    warnings: Vec<StatusWarning>,
 }
 
-/// How far back the tenant's spans go, in nanoseconds since 1970. Both are `null` where there is no span.
+/// The time range of the tenant's spans, in nanoseconds since the Unix epoch. Both are `null` if there are no spans.
 #[derive(Serialize, Default)]
-struct Times {
+struct StoredTimeRange {
     earliest: Option<String>,
     latest: Option<String>,
-    /// Why this cannot be said now
+    /// Why the range is currently unavailable
     error: Option<String>,
 }
 
-/// Days that are out of sight and not deleted yet, of all tenants and nodes: each copy counts.
+/// Partitions that are hidden but not yet deleted, summed over all tenants and nodes. Each replica counts.
 #[derive(Serialize)]
-struct Bin {
+struct TrashSummary {
     first_day: String,
     last_day: String,
     spans: u64,
     bytes: u64,
-    /// When the first of them are deleted, in nanoseconds since 1970
+    /// When the first of them will be deleted, in nanoseconds since the Unix epoch
     until: String,
 }
 
-impl Bin {
-    fn of(nodes: &[Node]) -> Option<Self> {
+impl TrashSummary {
+    fn from_nodes(nodes: &[UiNodeStatus]) -> Option<Self> {
         let all = nodes
             .iter()
             .filter_map(|node| node.store?.bin)
-            .reduce(BinFigures::and)?;
+            .reduce(TrashStats::merge)?;
         Some(Self {
             first_day: Date(all.first_day).to_string(),
             last_day: Date(all.last_day).to_string(),
@@ -77,9 +77,9 @@ impl Bin {
     }
 }
 
-/// Something to look after, with the heading of `docs/runbooks.md` that says how.
+/// A problem that needs attention, with the heading in `docs/runbooks.md` that explains what to do.
 #[derive(Serialize)]
-struct Warning {
+struct StatusWarning {
     text: String,
     runbook: &'static str,
 }
@@ -87,91 +87,109 @@ struct Warning {
 /// `GET /select/ui/status`.
 pub(super) async fn status(
     State(api): State<Arc<UiApi>>,
-    visitor: Option<Extension<Visitor>>,
-    call: Call,
-) -> Json<Status> {
-    let (times, (stores, spans_per_second), reports) = tokio::join!(times(&api, &call), measured(&api), reports(&api));
-    let is_admin = visitor.is_none_or(|visitor| visitor.may(Right::Admin));
-    let counters = api.program.metrics.as_ref().map(Metrics::render).unwrap_or_default();
-    Json(Status {
+    principal: Option<Extension<Principal>>,
+    request: UiRequest,
+) -> Json<UiStatusResponse> {
+    let (times, (stores, spans_per_second), reports) = tokio::join!(
+        stored_time_range(&api, &request),
+        measure_stores(&api),
+        downsampling_reports(&api)
+    );
+    let is_admin = principal.is_none_or(|principal| principal.has_permission(Permission::Admin));
+    let counters = api
+        .process
+        .metrics
+        .as_ref()
+        .map(MetricsRegistry::render)
+        .unwrap_or_default();
+    Json(UiStatusResponse {
         version: env!("CARGO_PKG_VERSION"),
         spans_per_second,
-        counters: Counters::read(&counters),
-        retention_days: api.program.retention(None).map(days),
+        counters: StatusCounters::parse(&counters),
+        retention_days: api.process.retention(None).map(to_days),
         times,
-        bin: Bin::of(&stores.nodes),
-        copies_to_make: stores.copies.to_copy,
-        copies_to_move: stores.copies.to_move,
-        warnings: of_copies(&stores.copies)
+        bin: TrashSummary::from_nodes(&stores.nodes),
+        copies_to_make: stores.replication.to_copy,
+        copies_to_move: stores.replication.to_move,
+        warnings: replication_warning(&stores.replication)
             .into_iter()
-            .chain(stores.nodes.iter().flat_map(of_node))
+            .chain(stores.nodes.iter().flat_map(node_warnings))
             .chain(bucket_warnings(&reports, is_admin))
             .collect(),
         nodes: stores.nodes,
     })
 }
 
-/// That they cannot be had now takes nothing else away.
-async fn times(api: &UiApi, call: &Call) -> Times {
-    match edges(api, call).await {
-        Ok(edges) => Times {
-            earliest: edges.map(|edges| edges.earliest.to_string()),
-            latest: edges.map(|edges| edges.latest.to_string()),
+/// Returns the stored time range. A failure is reported inline, so that the rest of the status is still returned.
+async fn stored_time_range(api: &UiApi, request: &UiRequest) -> StoredTimeRange {
+    match span_time_bounds(api, request).await {
+        Ok(bounds) => StoredTimeRange {
+            earliest: bounds.map(|bounds| bounds.earliest.to_string()),
+            latest: bounds.map(|bounds| bounds.latest.to_string()),
             error: None,
         },
-        Err(error) => Times {
+        Err(error) => StoredTimeRange {
             error: Some(error.message),
-            ..Times::default()
+            ..StoredTimeRange::default()
         },
     }
 }
 
-/// The stores, and how many new spans they took a second.
-async fn measured(api: &UiApi) -> (Stores, Option<f64>) {
-    let earlier = api.earlier.lock().clone().filter(|sizes| sizes.age() < GREATEST);
+/// Returns the state of the stores, and the number of new spans per second.
+async fn measure_stores(api: &UiApi) -> (StoresSnapshot, Option<f64>) {
+    let earlier = api
+        .previous_sizes
+        .lock()
+        .clone()
+        .filter(|sizes| sizes.age() < MAX_RATE_INTERVAL);
     let earlier = match earlier {
         Some(sizes) => sizes,
-        None => Sizes::of(&Stores::look(&api.program).await),
+        None => StoreSizeSample::from_stores(&StoresSnapshot::collect(&api.process).await),
     };
-    tokio::time::sleep(LEAST.saturating_sub(earlier.age())).await;
-    let stores = Stores::look(&api.program).await;
-    let now = Sizes::of(&stores);
+    tokio::time::sleep(MIN_RATE_INTERVAL.saturating_sub(earlier.age())).await;
+    let stores = StoresSnapshot::collect(&api.process).await;
+    let now = StoreSizeSample::from_stores(&stores);
     let rate = now.rate_since(&earlier);
-    *api.earlier.lock() = Some(now);
+    *api.previous_sizes.lock() = Some(now);
     (stores, rate)
 }
 
-/// What is wrong with the copies of spans, the worst only: one follows from the other.
-fn of_copies(copies: &Copies) -> Option<Warning> {
-    let (lost, unreadable, short) = (copies.lost.len(), copies.unreadable.len(), copies.short_slots().len());
-    let (runbook, parts, what) = match (lost, unreadable, short) {
+/// Returns a warning for the most severe replication problem only, because it implies the lesser ones.
+fn replication_warning(replication: &ReplicationStatus) -> Option<StatusWarning> {
+    let (lost, unreadable, short) = (
+        replication.lost.len(),
+        replication.unreadable.len(),
+        replication.under_replicated_slots().len(),
+    );
+    let (runbook, slot_count, problem) = match (lost, unreadable, short) {
         (0, 0, 0) => return None,
-        (0, 0, parts) => ("VtUnderReplicated", parts, "are under-replicated"),
-        (0, parts, _) => ("VtPartialAnswers", parts, "cannot be read: no replica is in sync"),
-        (parts, _, _) => ("VtSpansLost", parts, "have lost all their replicas"),
+        (0, 0, slot_count) => ("VtUnderReplicated", slot_count, "are under-replicated"),
+        (0, slot_count, _) => ("VtPartialAnswers", slot_count, "cannot be read: no replica is in sync"),
+        (slot_count, _, _) => ("VtSpansLost", slot_count, "have lost all their replicas"),
     };
-    let text = match parts {
-        1 => format!("spans in 1 slot {what}"),
-        _ => format!("spans in {parts} slots {what}"),
+    let text = match slot_count {
+        1 => format!("spans in 1 slot {problem}"),
+        _ => format!("spans in {slot_count} slots {problem}"),
     };
-    Some(Warning { text, runbook })
+    Some(StatusWarning { text, runbook })
 }
 
-async fn reports(api: &UiApi) -> Vec<KeeperReport> {
-    match api.runner.keepers() {
-        Some(keepers) => keepers.reports_within(LEAST).await,
+async fn downsampling_reports(api: &UiApi) -> Vec<StoreDownsamplingReport> {
+    match api.runner.downsampling_client() {
+        Some(stores) => stores.reports_with_timeout(MIN_RATE_INTERVAL).await,
         None => Vec::new(),
     }
 }
 
-/// One warning for each distinct message about the bucket. Only admins get its text, which may name hosts and access keys.
-fn bucket_warnings(reports: &[KeeperReport], is_admin: bool) -> Vec<Warning> {
+/// Returns one warning for each distinct message about object storage. Only admins get the original text, which may
+/// contain host names and access keys.
+fn bucket_warnings(reports: &[StoreDownsamplingReport], is_admin: bool) -> Vec<StatusWarning> {
     let mut nodes_by_message: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for node in reports {
-        let Some(bucket) = node.report.as_ref().ok().and_then(|report| report.bucket.as_ref()) else {
+        let Some(bucket) = node.report.as_ref().ok().and_then(|report| report.tiering.as_ref()) else {
             continue;
         };
-        let error = bucket.trouble.as_ref().map(|error| {
+        let error = bucket.last_error.as_ref().map(|error| {
             if is_admin {
                 format!("bucket {}: {error}", bucket.url)
             } else {
@@ -184,7 +202,7 @@ fn bucket_warnings(reports: &[KeeperReport], is_admin: bool) -> Vec<Warning> {
             nodes_by_message.entry(message).or_default().push(&node.name);
         }
     }
-    let warning = |(message, nodes): (String, Vec<&str>)| Warning {
+    let warning = |(message, nodes): (String, Vec<&str>)| StatusWarning {
         text: match nodes.join(", ").as_str() {
             "" => message,
             nodes => format!("{message} (reported by {nodes})"),
@@ -194,18 +212,18 @@ fn bucket_warnings(reports: &[KeeperReport], is_admin: bool) -> Vec<Warning> {
     nodes_by_message.into_iter().map(warning).collect()
 }
 
-/// The disk is full within so many days.
-const SOON: f64 = 3.0;
+/// Warn if the disk will be full within this many days.
+const DISK_FULL_WARNING_DAYS: f64 = 3.0;
 
-fn of_node(node: &Node) -> Vec<Warning> {
-    let of = |what: String| match node.name.as_str() {
-        "" => what,
-        name => format!("{name}: {what}"),
+fn node_warnings(node: &UiNodeStatus) -> Vec<StatusWarning> {
+    let with_node_name = |problem: String| match node.name.as_str() {
+        "" => problem,
+        name => format!("{name}: {problem}"),
     };
     let mut found = Vec::new();
-    let mut warn = |runbook, what: String| {
-        found.push(Warning {
-            text: of(what),
+    let mut warn = |runbook, problem: String| {
+        found.push(StatusWarning {
+            text: with_node_name(problem),
             runbook,
         })
     };
@@ -223,7 +241,7 @@ fn of_node(node: &Node) -> Vec<Warning> {
             "VtReadOnly",
             "the disk is nearly full: new spans are rejected".to_owned(),
         );
-    } else if let Some(days) = node.days_until_full.filter(|days| *days < SOON) {
+    } else if let Some(days) = node.days_until_full.filter(|days| *days < DISK_FULL_WARNING_DAYS) {
         warn("VtDiskFullSoon", format!("the disk will be full in {days:.1} days"));
     }
     if store.damaged > 0 {
@@ -238,58 +256,58 @@ fn of_node(node: &Node) -> Vec<Warning> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use common::cluster::{Slot, SlotSet, StoreFigures};
+    use common::cluster::{Slot, SlotSet, StoreStats};
 
-    fn assert_runbooks(warnings: &[Warning]) {
+    fn assert_runbooks(warnings: &[StatusWarning]) {
         let runbooks = include_str!("../../../docs/runbooks.md");
-        for Warning { runbook, .. } in warnings {
+        for StatusWarning { runbook, .. } in warnings {
             assert!(runbooks.contains(&format!("\n## {runbook}\n")), "{runbook}");
         }
     }
 
     #[test]
-    fn each_warning_names_a_runbook_that_there_is() {
-        let store = StoreFigures {
+    fn each_warning_refers_to_an_existing_runbook() {
+        let store = StoreStats {
             damaged: 1,
-            ..StoreFigures::default()
+            ..StoreStats::default()
         };
-        let away = Node {
+        let down = UiNodeStatus {
             name: "a:1".to_owned(),
-            store: Some(StoreFigures {
+            store: Some(StoreStats {
                 is_read_only: true,
                 ..store
             }),
-            ..Node::default()
+            ..UiNodeStatus::default()
         };
-        let behind = Node {
+        let stale = UiNodeStatus {
             is_live: true,
             store: Some(store),
             days_until_full: Some(1.0),
-            ..away.clone()
+            ..down.clone()
         };
-        let well = Node {
+        let healthy = UiNodeStatus {
             is_live: true,
             is_in_sync: true,
-            ..Node::default()
+            ..UiNodeStatus::default()
         };
-        let found: Vec<Warning> = [away, behind, well].iter().flat_map(of_node).collect();
+        let found: Vec<StatusWarning> = [down, stale, healthy].iter().flat_map(node_warnings).collect();
         assert_eq!(found.len(), 6);
         assert!(found.iter().all(|warning| warning.text.starts_with("a:1: ")));
         assert_runbooks(&found);
     }
 
     #[test]
-    fn of_copies_that_are_missing_the_worst_is_said() {
-        let mut copies = Copies::default();
-        assert!(of_copies(&copies).is_none());
+    fn only_the_worst_replication_problem_is_reported() {
+        let mut replication = ReplicationStatus::default();
+        assert!(replication_warning(&replication).is_none());
         let mut slots = SlotSet::new();
         slots.insert(Slot(3));
-        copies.short.insert(Default::default(), slots.clone());
-        let short = of_copies(&copies).unwrap();
-        copies.unreadable = slots.clone();
-        let unreadable = of_copies(&copies).unwrap();
-        copies.lost = slots;
-        let found = [short, unreadable, of_copies(&copies).unwrap()];
+        replication.under_replicated.insert(Default::default(), slots.clone());
+        let short = replication_warning(&replication).unwrap();
+        replication.unreadable = slots.clone();
+        let unreadable = replication_warning(&replication).unwrap();
+        replication.lost = slots;
+        let found = [short, unreadable, replication_warning(&replication).unwrap()];
         let texts = found.each_ref().map(|warning| warning.text.as_str());
         assert_eq!(texts[0], "spans in 1 slot are under-replicated");
         assert!(texts[1].contains("cannot be read") && texts[2].contains("lost all their replicas"));

@@ -1,68 +1,69 @@
-//! The stores and how they are: the one in this process, or those of a cluster's nodes.
+//! Collects the state of the stores: the one in this process, or those on the nodes of a cluster.
 
-use super::{Program, Storage};
+use super::{UiProcessInfo, UiStorageBackend};
 use common::cluster::{
-    ClusterState, ClusterView as _, Copies, Member, MemberState, NodeId, Report, Reports, Slot, StoreFigures, copies,
+    ClusterMember, ClusterState, ClusterView as _, HeartbeatReport, HeartbeatReports, MemberState, NodeId,
+    ReplicationStatus, Slot, StoreStats, replication_status,
 };
-use common::rpc::Greeting;
+use common::rpc::NodeHandshake;
 use serde::Serialize;
 use std::time::Duration;
 
-/// All stores at a moment.
+/// The state of all stores at one point in time.
 #[derive(Debug, Default)]
-pub(super) struct Stores {
-    pub(super) nodes: Vec<Node>,
-    /// How the copies of all spans stand. Of one store none can be missing
-    pub(super) copies: Copies,
+pub(super) struct StoresSnapshot {
+    pub(super) nodes: Vec<UiNodeStatus>,
+    /// Replication status of all spans. A standalone store never has missing replicas
+    pub(super) replication: ReplicationStatus,
 }
 
-/// A store.
+/// The status of one storage node.
 #[derive(Clone, Debug, Default, Serialize)]
-pub(super) struct Node {
-    /// Its address; empty where the store is in this process
+pub(super) struct UiNodeStatus {
+    /// The node's address; empty if the store is in this process
     pub(super) name: String,
     pub(super) zone: String,
     pub(super) release: Option<String>,
-    /// It answers
+    /// True if the node responds
     pub(super) is_live: bool,
-    /// It misses nothing that was acknowledged
+    /// True if the node has all acknowledged writes
     pub(super) is_in_sync: bool,
-    /// `active`, `draining` or `away`
+    /// `active`, `draining` or `away` (down)
     pub(super) state: &'static str,
-    /// Where it tells
-    pub(super) store: Option<StoreFigures>,
+    /// Store statistics, if the node reports them
+    pub(super) store: Option<StoreStats>,
     pub(super) days_until_full: Option<f64>,
-    /// The part of all new spans that it gets. `None` while it also grows by others: by what it missed, or by what is moved to it
+    /// The fraction of all new spans that the node receives. `None` while it also grows through hints or rebalancing
     #[serde(skip)]
     pub(super) share: Option<f64>,
 }
 
-/// What a member says of itself; `None` if it does not answer.
-type Look = Option<(Greeting, Option<StoreFigures>)>;
+/// A member's response to a status probe; `None` if it does not respond.
+type MemberProbeResult = Option<(NodeHandshake, Option<StoreStats>)>;
 
-impl Stores {
-    pub(super) async fn look(program: &Program) -> Self {
-        let retention = program.retention(None).map_or(f64::INFINITY, days);
-        match &program.storage {
-            Storage::Here { figures, .. } => Self {
-                nodes: vec![here(figures(), retention)],
-                copies: Copies::default(),
+impl StoresSnapshot {
+    pub(super) async fn collect(process: &UiProcessInfo) -> Self {
+        let retention = process.retention(None).map_or(f64::INFINITY, to_days);
+        match &process.storage {
+            UiStorageBackend::Local { stats, .. } => Self {
+                nodes: vec![local_node(stats(), retention)],
+                replication: ReplicationStatus::default(),
             },
-            Storage::Cluster(view) => {
-                let looks = view.look().await;
+            UiStorageBackend::Cluster(view) => {
+                let probes = view.member_statuses().await;
                 let state = view.state();
-                state.map_or_else(Self::default, |state| of_cluster(&state, looks, retention))
+                state.map_or_else(Self::default, |state| cluster_snapshot(&state, probes, retention))
             }
         }
     }
 }
 
-pub(super) fn days(period: Duration) -> f64 {
+pub(super) fn to_days(period: Duration) -> f64 {
     period.as_secs_f64() / 86_400.0
 }
 
-fn here(store: StoreFigures, retention: f64) -> Node {
-    Node {
+fn local_node(store: StoreStats, retention: f64) -> UiNodeStatus {
+    UiNodeStatus {
         release: Some(env!("CARGO_PKG_VERSION").to_owned()),
         is_live: true,
         is_in_sync: true,
@@ -70,69 +71,74 @@ fn here(store: StoreFigures, retention: f64) -> Node {
         store: Some(store),
         days_until_full: store.days_until_full(retention),
         share: Some(1.0),
-        ..Node::default()
+        ..UiNodeStatus::default()
     }
 }
 
-fn of_cluster(state: &ClusterState, looks: Vec<(Member, Look)>, retention: f64) -> Stores {
-    let report = |store: Option<StoreFigures>| Report {
-        damaged: store.map_or(0, |store| store.damaged),
-        ..Report::default()
+fn cluster_snapshot(
+    state: &ClusterState,
+    probes: Vec<(ClusterMember, MemberProbeResult)>,
+    retention: f64,
+) -> StoresSnapshot {
+    let report = |store: Option<StoreStats>| HeartbeatReport {
+        corrupt_items: store.map_or(0, |store| store.damaged),
+        ..HeartbeatReport::default()
     };
-    let reports: Reports = looks
+    let reports: HeartbeatReports = probes
         .iter()
-        .filter_map(|(member, look)| Some((member.id, report(look.as_ref()?.1))))
+        .filter_map(|(member, probe)| Some((member.id, report(probe.as_ref()?.1))))
         .collect();
-    let nodes = looks.into_iter().map(|(member, look)| {
-        let (greeting, store) = look.map_or((None, None), |(greeting, store)| (Some(greeting), store));
-        let is_in_sync = greeting.is_some() && member.in_sync() && !member.stopped;
-        Node {
-            is_live: greeting.is_some(),
+    let nodes = probes.into_iter().map(|(member, probe)| {
+        let (handshake, store) = probe.map_or((None, None), |(handshake, store)| (Some(handshake), store));
+        let is_in_sync = handshake.is_some() && member.in_sync() && !member.stopped;
+        UiNodeStatus {
+            is_live: handshake.is_some(),
             is_in_sync,
             state: match member.state {
                 MemberState::Active => "active",
                 MemberState::Draining => "draining",
-                MemberState::Away => "away",
+                MemberState::Down => "away",
             },
-            release: greeting.map(|greeting| greeting.release),
+            release: handshake.map(|handshake| handshake.release),
             store,
             days_until_full: store.and_then(|store| store.days_until_full(retention)),
-            share: share(state, member.id).filter(|_| is_in_sync),
+            share: ingestion_share(state, member.id).filter(|_| is_in_sync),
             name: member.addr,
             zone: member.zone,
         }
     });
-    Stores {
+    StoresSnapshot {
         nodes: nodes.collect(),
-        copies: copies(state, &reports),
+        replication: replication_status(state, &reports),
     }
 }
 
-/// The part of all new spans that go to a node. `None` if none do, or if older ones have yet to be moved there.
-fn share(state: &ClusterState, node: NodeId) -> Option<f64> {
-    let all = state.settings.slots;
-    let owned = (0..all).map(Slot);
+/// Returns the fraction of all new spans that go to a node. `None` if none do, or if older spans have yet to be moved
+/// to it.
+fn ingestion_share(state: &ClusterState, node: NodeId) -> Option<f64> {
+    let slot_count = state.settings.slots;
+    let owned = (0..slot_count).map(Slot);
     let owned = owned.filter(|slot| state.placement.owners(*slot).contains(&node));
     let mut count = 0u16;
     for slot in owned {
-        // What is lost will not come.
-        let mut older = state.placement.stretches(slot).map(|(_, entry)| &entry.replicas);
+        // Entries without replicas are lost, so nothing will be moved from them.
+        let mut older = state.placement.epoch_ranges(slot).map(|(_, entry)| &entry.replicas);
         if older.any(|replicas| !replicas.is_empty() && !replicas.contains(&node)) {
             return None;
         }
         count += 1;
     }
-    (count > 0).then(|| f64::from(count) / f64::from(all))
+    (count > 0).then(|| f64::from(count) / f64::from(slot_count))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use common::cluster::{ClusterId, Incarnation, Mark, NewMember, Placement, PlacementEntry, Settings};
+    use common::cluster::{ClusterId, ClusterSettings, Incarnation, NewMember, Placement, PlacementEntry, StaleMarker};
     use common::ids::Epoch;
 
-    fn greeting(node: NodeId) -> Greeting {
-        Greeting {
+    fn handshake(node: NodeId) -> NodeHandshake {
+        NodeHandshake {
             protocol: 1,
             release: "1.2.3".to_owned(),
             node,
@@ -145,9 +151,9 @@ mod tests {
         }
     }
 
-    /// Three nodes with two copies of each span, in four slots.
+    /// Three nodes and four slots, with two replicas of each span.
     fn state() -> ClusterState {
-        let settings = Settings {
+        let settings = ClusterSettings {
             replication_factor: 2,
             slots: 4,
             retention_seconds: 86_400,
@@ -167,32 +173,38 @@ mod tests {
         state
     }
 
-    fn look(state: &ClusterState, away: Option<u64>) -> Stores {
-        let look = |member: &Member| match away == Some(member.id.0) {
+    fn snapshot(state: &ClusterState, down_node: Option<u64>) -> StoresSnapshot {
+        let probe = |member: &ClusterMember| match down_node == Some(member.id.0) {
             true => None,
-            false => Some((greeting(member.id), Some(StoreFigures::default()))),
+            false => Some((handshake(member.id), Some(StoreStats::default()))),
         };
-        let looks = state.members.values().map(|member| (member.clone(), look(member)));
-        of_cluster(state, looks.collect(), 1.0)
+        let probes = state.members.values().map(|member| (member.clone(), probe(member)));
+        cluster_snapshot(state, probes.collect(), 1.0)
     }
 
-    fn shares(stores: &Stores) -> Vec<Option<f64>> {
+    fn shares(stores: &StoresSnapshot) -> Vec<Option<f64>> {
         stores.nodes.iter().map(|node| node.share).collect()
     }
 
     #[test]
-    fn nodes_that_fetch_spans_do_not_say_what_is_new() {
+    fn nodes_that_are_catching_up_have_no_ingestion_share() {
         let mut state = state();
-        let stores = look(&state, None);
+        let stores = snapshot(&state, None);
         assert_eq!(shares(&stores), [Some(0.75), Some(0.75), Some(0.5)]);
-        assert!(stores.copies.are_complete(), "{:?}", stores.copies);
+        assert!(stores.replication.is_fully_replicated(), "{:?}", stores.replication);
 
-        let stores = look(&state, Some(3));
+        let stores = snapshot(&state, Some(3));
         assert_eq!(shares(&stores), [Some(0.75), Some(0.75), None]);
-        assert_eq!((stores.copies.short_slots().len(), stores.nodes[2].is_live), (2, false));
+        assert_eq!(
+            (
+                stores.replication.under_replicated_slots().len(),
+                stores.nodes[2].is_live
+            ),
+            (2, false)
+        );
 
-        // The second one is back and misses something; a slot moves to the third.
-        state.members.get_mut(&NodeId(2)).unwrap().mark = Some(Mark {
+        // The second node is back but stale, and a slot is moving to the third.
+        state.members.get_mut(&NodeId(2)).unwrap().stale_marker = Some(StaleMarker {
             generation: 1,
             closing: false,
         });
@@ -202,8 +214,11 @@ mod tests {
             after_day: 0,
             lost: 0,
         });
-        let stores = look(&state, None);
+        let stores = snapshot(&state, None);
         assert_eq!(shares(&stores), [Some(0.75), None, None]);
-        assert_eq!((stores.copies.left(), stores.nodes[1].is_in_sync), (1, false));
+        assert_eq!(
+            (stores.replication.misplaced_count(), stores.nodes[1].is_in_sync),
+            (1, false)
+        );
     }
 }

@@ -1,17 +1,17 @@
-use super::{Program, Storage, UiApi};
+use super::{UiApi, UiProcessInfo, UiStorageBackend};
 use crate::SelectConfig;
 use crate::query::QueryRunner;
 use async_trait::async_trait;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
-use common::access::Access;
-use common::cluster::StoreFigures;
-use common::contract::{AnswerStream, BatchWrite, QueryContext, QueryError, SpanSink as _, SpanSource};
+use common::access::AccessControl;
+use common::cluster::StoreStats;
+use common::contract::{BatchWrite, QueryContext, QueryError, QueryResultStream, SpanSink as _, SpanSource};
 use common::ids::{RequestId, SpanId, TenantId, TraceId};
 use common::memory::MemoryStore;
-use common::otlp::encode::{by_origin, protobuf};
-use common::query::Plan;
-use common::schedule::WorkPool;
+use common::otlp::encode::{group_by_origin, protobuf};
+use common::query::QueryPlan;
+use common::schedule::QueryThreadPool;
 use common::span::{Resource, Span, SpanKind, StatusCode};
 use common::time::UnixNanos;
 use common::value::Attribute;
@@ -40,7 +40,7 @@ pub(super) fn span(id: u8, parent: Option<u8>, start: u64, name: &str, service: 
     }
 }
 
-/// A shop asks its cart; of a third span the parent is missing.
+/// The `shop` service calls `cart`. A third span's parent is missing.
 fn trace() -> Vec<Span> {
     let root = span(1, None, 1_000, "GET /", "shop");
     let called = Span {
@@ -51,40 +51,40 @@ fn trace() -> Vec<Span> {
     vec![root, span(3, Some(9), 1_003, "get", "cart"), called]
 }
 
-async fn ask(path: &str) -> (u16, Value) {
-    ask_of(stored(&trace()).await, path).await
+async fn get_json(path: &str) -> (u16, Value) {
+    get_json_from(source_with(&trace()).await, path).await
 }
 
-pub(super) async fn stored(spans: &[Span]) -> Arc<dyn SpanSource> {
+pub(super) async fn source_with(spans: &[Span]) -> Arc<dyn SpanSource> {
     let store = MemoryStore::new();
-    let otlp = protobuf(by_origin(spans));
+    let otlp = protobuf(group_by_origin(spans));
     let batch = BatchWrite {
         tenant: TenantId::default(),
-        request_id: RequestId::of(TenantId::default(), &otlp),
+        request_id: RequestId::from_body(TenantId::default(), &otlp),
         otlp: otlp.into(),
     };
     store.write(batch).await.unwrap();
     Arc::new(store)
 }
 
-pub(super) async fn ask_of(source: Arc<dyn SpanSource>, path: &str) -> (u16, Value) {
-    answer(source, Request::get(path).body(Body::empty()).unwrap()).await
+pub(super) async fn get_json_from(source: Arc<dyn SpanSource>, path: &str) -> (u16, Value) {
+    send_request(source, Request::get(path).body(Body::empty()).unwrap()).await
 }
 
-pub(super) async fn answer(source: Arc<dyn SpanSource>, request: Request<Body>) -> (u16, Value) {
-    let pool = Arc::new(WorkPool::new("test", 1).unwrap());
+pub(super) async fn send_request(source: Arc<dyn SpanSource>, request: Request<Body>) -> (u16, Value) {
+    let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
     let config = SelectConfig::default();
     let runner = Arc::new(QueryRunner::new(&config, source, pool));
-    let program = Program {
-        access: Access::default(),
+    let process = UiProcessInfo {
+        access: AccessControl::default(),
         tenants: None,
         metrics: None,
-        storage: Storage::Here {
+        storage: UiStorageBackend::Local {
             retention: Box::new(|_| Duration::from_secs(60)),
-            figures: Box::new(StoreFigures::default),
+            stats: Box::new(StoreStats::default),
         },
     };
-    let api = UiApi::new(runner, &config, program).unwrap();
+    let api = UiApi::new(runner, &config, process).unwrap();
     let response = api.router().oneshot(request).await.unwrap();
     let status = response.status().as_u16();
     let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();
@@ -93,7 +93,7 @@ pub(super) async fn answer(source: Arc<dyn SpanSource>, request: Request<Body>) 
 }
 
 #[tokio::test]
-async fn an_outline_has_the_spans_of_traces_in_columns() {
+async fn outline_returns_spans_in_columns() {
     let path = format!("/select/ui/outline?trace_id={TRACE}&trace_id=ff&column=n&column=span_attr:db.query.text");
     let expected = json!({
         "traces": [{
@@ -116,18 +116,18 @@ async fn an_outline_has_the_spans_of_traces_in_columns() {
         "attributes": ["3"],
         "partial": false,
     });
-    let (status, answer) = ask(&path).await;
-    assert_eq!((status, answer), (200, expected.clone()));
-    // Of one trace alone, ids of traces need not be read.
-    assert_eq!(ask(&path.replace("&trace_id=ff", "")).await, (200, expected));
+    let (status, body) = get_json(&path).await;
+    assert_eq!((status, body), (200, expected.clone()));
+    // With a single trace, the trace id column is not read.
+    assert_eq!(get_json(&path.replace("&trace_id=ff", "")).await, (200, expected));
 }
 
 #[tokio::test]
-async fn single_spans_have_all_that_was_sent() {
+async fn spans_endpoint_returns_full_spans() {
     let path = format!("/select/ui/spans?trace_id={TRACE}&span_id=0202020202020202&span_id=aa");
-    let (status, answer) = ask(&path).await;
-    assert_eq!(status, 200, "{answer}");
-    let resources = answer["resourceSpans"].as_array().unwrap();
+    let (status, body) = get_json(&path).await;
+    assert_eq!(status, 200, "{body}");
+    let resources = body["resourceSpans"].as_array().unwrap();
     assert_eq!(resources.len(), 1);
     let spans = &resources[0]["scopeSpans"][0]["spans"];
     assert_eq!(spans.as_array().unwrap().len(), 1);
@@ -139,9 +139,9 @@ async fn single_spans_have_all_that_was_sent() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_asked_is_said() {
+async fn invalid_requests_get_descriptive_errors() {
     let many: String = (1..=101).map(|id| format!("trace_id={id:x}&")).collect();
-    for (path, says) in [
+    for (path, expected) in [
         ("outline", "trace_id is missing"),
         ("outline?trace_id=xyz", "trace_id: expected 1 to 32 hexadecimal digits"),
         ("outline?trace_id=1&explain=yes", "explain must be 1 or 0"),
@@ -152,15 +152,15 @@ async fn what_cannot_be_asked_is_said() {
         (&format!("outline?{many}"), "the limit is 100 per request"),
         ("outline?trace_id=1&allow_partial_response=perhaps", "must be 1 or 0"),
     ] {
-        let (status, answer) = ask(&format!("/select/ui/{path}")).await;
+        let (status, body) = get_json(&format!("/select/ui/{path}")).await;
         assert_eq!(status, 400, "{path}");
-        assert!(answer.as_str().unwrap().contains(says), "{path}: {answer}");
+        assert!(body.as_str().unwrap().contains(expected), "{path}: {body}");
     }
 }
 
 #[tokio::test]
-async fn the_page_learns_what_there_is() {
-    let (status, about) = ask("/select/ui/about").await;
+async fn about_returns_user_permissions_and_retention() {
+    let (status, about) = get_json("/select/ui/about").await;
     assert_eq!(status, 200, "{about}");
     assert_eq!(
         (&about["user"], &about["tenants"], &about["links"]),
@@ -174,40 +174,40 @@ async fn the_page_learns_what_there_is() {
 }
 
 #[tokio::test]
-async fn the_page_learns_whose_spans_it_shows() {
+async fn about_returns_the_tenant_of_the_request() {
     for (account, tenant) in [(None, "0:0"), (Some("3"), "3:0")] {
         let mut request = Request::get("/select/ui/about");
         if let Some(account) = account {
             request = request.header("AccountID", account);
         }
         let request = request.body(Body::empty()).unwrap();
-        let (_, about) = answer(Arc::new(MemoryStore::new()), request).await;
+        let (_, about) = send_request(Arc::new(MemoryStore::new()), request).await;
         assert_eq!(about["tenant"], tenant);
     }
 }
 
 /// Storage that cannot be reached.
-struct Away;
+struct UnreachableSource;
 
 #[async_trait]
-impl SpanSource for Away {
-    async fn query(&self, _: Plan, _: QueryContext) -> Result<AnswerStream, QueryError> {
+impl SpanSource for UnreachableSource {
+    async fn query(&self, _: QueryPlan, _: QueryContext) -> Result<QueryResultStream, QueryError> {
         Err(QueryError::Unavailable("s1 is away".into()))
     }
 }
 
 #[tokio::test]
-async fn a_store_without_spans_is_not_taken_for_one_that_does_not_answer() {
+async fn status_distinguishes_an_empty_store_from_an_unreachable_one() {
     let path = "/select/ui/status?allow_partial_response=1";
-    let ((status, full), (_, empty), (_, away)) = tokio::join!(
-        ask(path),
-        ask_of(Arc::new(MemoryStore::new()), path),
-        ask_of(Arc::new(Away), path)
+    let ((status, full), (_, empty), (_, unreachable)) = tokio::join!(
+        get_json(path),
+        get_json_from(Arc::new(MemoryStore::new()), path),
+        get_json_from(Arc::new(UnreachableSource), path)
     );
     assert_eq!((status, &full["spans_per_second"]), (200, &json!(0.0)));
     assert_eq!(full["times"]["latest"], "1003");
     assert_eq!(empty["times"], json!({"earliest": null, "latest": null, "error": null}));
-    let error = away["times"]["error"].as_str().unwrap();
+    let error = unreachable["times"]["error"].as_str().unwrap();
     assert!(error.contains("s1 is away"), "{error}");
-    assert_eq!(away["nodes"][0]["is_live"], true);
+    assert_eq!(unreachable["nodes"][0]["is_live"], true);
 }

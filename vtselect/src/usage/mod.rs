@@ -1,5 +1,6 @@
-//! Who fills the disk: bytes, spans and the CPU time of queries by tenant, service, attribute or attribute key, for the page and for
-//! `vtctl usage`. `request` reads what is asked, and `report` makes the answer of the groups that storage gives.
+//! The storage usage API for the web UI and `vtctl usage`: bytes, spans and query CPU time by tenant, service,
+//! attribute or attribute key. `request` parses the parameters, and `report` builds the response from the groups that
+//! storage returns.
 
 mod report;
 mod request;
@@ -7,32 +8,32 @@ mod request;
 mod tests;
 
 use crate::SelectConfig;
-use crate::http::{Params, mark_partial};
-use crate::query::{AnswerKind, Failure, PlainText, QueryRequest, QueryRunner};
+use crate::http::{UrlParams, mark_partial};
+use crate::query::{PlainTextFormat, QueryApiError, QueryRequest, QueryRunner, ResultKind};
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use axum::{Json, Router};
-use common::access::{Right, Visitor};
+use common::access::{Permission, Principal};
 use common::ids::TenantId;
-use common::query::Answer;
-use common::running::Caller;
-use common::tenancy::{Quotas, tenant_of};
+use common::query::QueryResult;
+use common::running::QueryCaller;
+use common::tenancy::{TenantLimiter, tenant_from_headers};
 use common::time::UnixNanos;
-use report::{Price, Report};
-use request::{Dimension, UsageRequest};
+use report::{UsagePrice, UsageResponse};
+use request::{UsageDimension, UsageRequest};
 use std::sync::Arc;
 
 const PATH: &str = "/select/usage";
 
-type ApiError = Failure<PlainText>;
+type UsageApiError = QueryApiError<PlainTextFormat>;
 
-/// What all calls share.
+/// State of the usage handler.
 pub(crate) struct UsageApi {
     runner: Arc<QueryRunner>,
     currency: String,
-    /// For the names of tenants
-    quotas: Option<Arc<Quotas>>,
+    /// Used to look up tenant names.
+    quotas: Option<Arc<TenantLimiter>>,
 }
 
 impl UsageApi {
@@ -48,67 +49,74 @@ impl UsageApi {
         Router::new().route(PATH, get(usage)).with_state(Arc::new(self))
     }
 
-    fn price(&self) -> Option<Price> {
-        Some(Price::new(self.runner.gigabyte_price()?, &self.currency))
+    fn price(&self) -> Option<UsagePrice> {
+        Some(UsagePrice::new(self.runner.gigabyte_price()?, &self.currency))
     }
 
-    /// Of several names the first in the alphabet.
-    fn name_of(&self, tenant: TenantId) -> Option<String> {
+    /// Returns the name of a tenant. If it has several, returns the first in alphabetical order.
+    fn tenant_name(&self, tenant: TenantId) -> Option<String> {
         let tenants = self.quotas.as_ref()?.tenants();
         let names = tenants.names().filter(|(_, named)| *named == tenant);
         names.map(|(name, _)| name).min().map(str::to_owned)
     }
 }
 
-/// Who asks, as far as it decides what he is shown of other tenants.
-struct Viewer {
-    visitor: Option<Visitor>,
+/// The caller's identity, which determines what it may see of other tenants.
+struct UsageViewer {
+    principal: Option<Principal>,
     tenant: TenantId,
 }
 
-impl Viewer {
-    /// Without users a proxy may confine its clients by naming their tenants: who names one sees only that.
-    fn sees(&self, tenant: TenantId) -> bool {
-        match &self.visitor {
-            Some(visitor) => visitor.tenants().iter().any(|pattern| pattern.is(tenant)),
+impl UsageViewer {
+    /// True if the caller may see the usage of `tenant`. If no users are configured, a proxy may restrict its clients
+    /// by setting their tenant headers, so a caller that names a tenant sees only that one.
+    fn can_see_tenant(&self, tenant: TenantId) -> bool {
+        match &self.principal {
+            Some(principal) => principal.tenants().iter().any(|pattern| pattern.matches(tenant)),
             None => self.tenant == tenant || self.tenant == TenantId::default(),
         }
     }
 
-    /// Whether he sees what all tenants take together, and the rest of the disks.
-    fn sees_disk(&self) -> bool {
-        match &self.visitor {
-            Some(visitor) => visitor.may(Right::Admin),
+    /// True if the caller may see the combined usage of all tenants and the remaining contents of the disks.
+    fn can_see_disk(&self) -> bool {
+        match &self.principal {
+            Some(principal) => principal.has_permission(Permission::Admin),
             None => self.tenant == TenantId::default(),
         }
     }
 }
 
 /// `GET /select/usage`.
-async fn usage(State(api): State<Arc<UsageApi>>, request: Request) -> Result<Response, ApiError> {
-    let (head, _) = request.into_parts();
-    let params = Params::parse(head.uri.query());
-    let tenant = tenant_of(&head.headers).map_err(|error| ApiError::bad_request(error.to_string()))?;
-    let visitor = head.extensions.get::<Visitor>().cloned();
-    let wanted = UsageRequest::of(&params, UnixNanos::now()).map_err(ApiError::bad_request)?;
-    let (by, text) = (Caller::of(&head.extensions), head.uri.to_string());
-    let asked = QueryRequest::new::<PlainText>(&by, &text, AnswerKind::Numbers, &params)?;
-    let session = api.runner.begin(tenant, None, asked).await?;
-    let Answer::Groups { groups, .. } = session.whole(wanted.plan(tenant)).await? else {
-        return Err(ApiError::unexpected());
+async fn usage(State(api): State<Arc<UsageApi>>, request: Request) -> Result<Response, UsageApiError> {
+    let (parts, _) = request.into_parts();
+    let params = UrlParams::parse(parts.uri.query());
+    let tenant = tenant_from_headers(&parts.headers).map_err(|error| UsageApiError::bad_request(error.to_string()))?;
+    let principal = parts.extensions.get::<Principal>().cloned();
+    let usage_request = UsageRequest::parse(&params, UnixNanos::now()).map_err(UsageApiError::bad_request)?;
+    let (caller, text) = (QueryCaller::from_extensions(&parts.extensions), parts.uri.to_string());
+    let query_request = QueryRequest::new::<PlainTextFormat>(&caller, &text, ResultKind::Numbers, &params)?;
+    let session = api.runner.begin(tenant, None, query_request).await?;
+    let QueryResult::Groups { groups, .. } = session.execute(usage_request.plan(tenant)).await? else {
+        return Err(UsageApiError::unexpected());
     };
     let partial = session.is_partial();
-    let report = session.work(move |_| {
-        let report = match wanted.by {
-            Dimension::Tenant => {
-                let name_of = |tenant| api.name_of(tenant);
-                Report::of_tenants(&wanted, &groups, &Viewer { visitor, tenant }, name_of, api.price())?
+    let report = session.run_on_pool(move |_| {
+        let report = match usage_request.by {
+            UsageDimension::Tenant => {
+                let tenant_name = |tenant| api.tenant_name(tenant);
+                UsageResponse::from_disk_groups(
+                    &usage_request,
+                    &groups,
+                    &UsageViewer { principal, tenant },
+                    tenant_name,
+                    api.price(),
+                )?
             }
-            _ => Report::of_spans(&wanted, &groups, tenant, api.price())?,
+            _ => UsageResponse::from_span_groups(&usage_request, &groups, tenant, api.price())?,
         };
-        Ok::<_, ApiError>(Json(Report { partial, ..report }).into_response())
+        Ok::<_, UsageApiError>(Json(UsageResponse { partial, ..report }).into_response())
     });
     let response = report.await?;
-    session.answered();
+    session.mark_completed();
     Ok(mark_partial(response, partial))
 }

@@ -1,79 +1,81 @@
-//! The answer: the largest rows, all others as one, and their total, so that nothing is missing from the sum.
+//! Builds the usage response: the largest rows, one row for all the others, and the total, so that the figures add up.
 
-use super::Viewer;
-use super::request::{Dimension, UsageRequest};
+use super::UsageViewer;
+use super::request::{UsageDimension, UsageRequest};
 use crate::query::GigabytePrice;
 use common::contract::QueryError;
 use common::ids::TenantId;
-use common::query::usage::{DiskKey, DiskPart, Used};
-use common::query::{Groups, KeyValue};
-use common::schedule::{give_way, hold};
+use common::query::usage::{DiskCategory, DiskUsageKey, UsageTotals};
+use common::query::{AggregateGroups, GroupKeyValue};
+use common::schedule::{maybe_yield, reserve_memory};
 use common::time::{NANOS_PER_DAY, UnixNanos};
 use serde::Serialize;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 
-/// About what a row takes beside its texts and steps.
-const ROW_BYTES: usize = 200;
+/// Approximate memory of a row, excluding its strings and steps.
+const ROW_OVERHEAD_BYTES: usize = 200;
 
+/// Response to `GET /select/usage`.
 #[derive(Serialize)]
-pub(super) struct Report {
+pub(super) struct UsageResponse {
     pub(super) by: String,
-    /// Whose spans; `null` where the rows are tenants
+    /// The tenant that owns the spans, or `null` if the rows are tenants.
     pub(super) tenant: Option<String>,
-    /// In seconds since 1970; `null` where the range is open
+    /// Unix seconds, or `null` if the range is unbounded.
     pub(super) start: Option<u64>,
     pub(super) end: Option<u64>,
-    /// When each step begins
+    /// The start time of each step.
     pub(super) times: Vec<u64>,
-    pub(super) price: Option<Price>,
-    pub(super) total: Figures,
-    /// The largest first
+    pub(super) price: Option<UsagePrice>,
+    pub(super) total: UsageFigures,
+    /// Sorted by size, largest first.
     pub(super) rows: Vec<UsageRow>,
-    /// The rows beyond the limit
-    pub(super) others: Option<Others>,
-    /// All of the data directories, whatever the range; only by tenant, and for those who may see it
-    pub(super) disk: Option<Disk>,
-    /// A storage node is left out
+    /// The sum of the rows beyond the limit.
+    pub(super) others: Option<RemainingRows>,
+    /// Usage of the entire data directories, regardless of the time range. Present only for `by=tenant`, and only if
+    /// the caller may see it.
+    pub(super) disk: Option<DiskUsageSummary>,
+    /// True if a storage node is missing from the result.
     pub(super) partial: bool,
 }
 
 #[derive(Serialize)]
-pub(super) struct Price {
+pub(super) struct UsagePrice {
     gigabyte_month: f64,
     currency: String,
     #[serde(skip)]
     price: GigabytePrice,
 }
 
-impl Price {
+impl UsagePrice {
     pub(super) fn new(price: GigabytePrice, currency: &str) -> Self {
         Self {
-            gigabyte_month: price.of(1e9),
+            gigabyte_month: price.monthly_cost(1e9),
             currency: currency.to_owned(),
             price,
         }
     }
 }
 
-fn monthly_cost(price: Option<&Price>, bytes: u64) -> Option<f64> {
-    price.map(|price| price.price.of(bytes as f64))
+fn monthly_cost(price: Option<&UsagePrice>, bytes: u64) -> Option<f64> {
+    price.map(|price| price.price.monthly_cost(bytes as f64))
 }
 
 #[derive(Serialize)]
-pub(super) struct Figures {
+pub(super) struct UsageFigures {
     bytes: u64,
     monthly_cost: Option<f64>,
-    /// `null` where keys are asked for, as are the next two
+    /// `null` if usage is broken down or filtered by key, as are the next two fields.
     spans: Option<u64>,
-    /// Those of them that have no bytes yet
+    /// Spans that are only in the WAL, so their bytes are not counted yet.
     spans_in_log: Option<u64>,
     query_cpu_seconds: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     steps: Option<StepFigures>,
 }
 
-/// A number for each step.
+/// One value per step.
 #[derive(Serialize)]
 struct StepFigures {
     bytes: Vec<u64>,
@@ -81,15 +83,15 @@ struct StepFigures {
     query_cpu_seconds: Option<Vec<f64>>,
 }
 
-/// What a row is about.
+/// Identifies a row.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
-struct RowName {
-    /// Empty for spans that have none
+struct UsageRowKey {
+    /// Empty for spans that have no value.
     value: String,
-    /// Of an attribute's key
+    /// The attribute level, if the row is an attribute key.
     #[serde(skip_serializing_if = "Option::is_none")]
     level: Option<String>,
-    /// Of a tenant
+    /// The tenant's name, if the row is a tenant.
     #[serde(skip_serializing_if = "Option::is_none")]
     name: Option<String>,
 }
@@ -97,120 +99,121 @@ struct RowName {
 #[derive(Serialize)]
 pub(super) struct UsageRow {
     #[serde(flatten)]
-    name: RowName,
+    name: UsageRowKey,
     #[serde(flatten)]
-    figures: Figures,
+    figures: UsageFigures,
 }
 
 #[derive(Serialize)]
-pub(super) struct Others {
+pub(super) struct RemainingRows {
     rows: usize,
     #[serde(flatten)]
-    figures: Figures,
+    figures: UsageFigures,
 }
 
 #[derive(Serialize)]
-pub(super) struct Disk {
+pub(super) struct DiskUsageSummary {
     bytes: u64,
     monthly_cost: Option<f64>,
-    parts: Vec<DiskRow>,
+    parts: Vec<DiskCategoryRow>,
 }
 
 #[derive(Serialize)]
-struct DiskRow {
+struct DiskCategoryRow {
     part: &'static str,
     bytes: u64,
     monthly_cost: Option<f64>,
 }
 
-/// What a row has used, in all and by the numbers of steps.
+/// The usage of one row, in total and by step index.
 #[derive(Default)]
-struct Sums {
-    all: Used,
-    steps: Vec<(usize, Used)>,
+struct RowUsageSums {
+    total: UsageTotals,
+    steps: Vec<(usize, UsageTotals)>,
 }
 
-impl Sums {
-    fn of<'s>(rows: impl Iterator<Item = &'s (RowName, Self)>) -> Self {
+impl RowUsageSums {
+    fn from_rows<'s>(rows: impl Iterator<Item = &'s (UsageRowKey, Self)>) -> Self {
         let mut sums = Self::default();
         for (_, row) in rows {
-            sums.all.add(row.all);
+            sums.total.add(row.total);
             sums.steps.extend(&row.steps);
         }
         sums
     }
 }
 
-/// The rows of an answer while groups are added.
-struct Tally<'r> {
+/// Accumulates groups into the rows of a response.
+struct UsageResponseBuilder<'r> {
     request: &'r UsageRequest,
-    price: Option<Price>,
-    rows: HashMap<RowName, Sums>,
+    price: Option<UsagePrice>,
+    rows: HashMap<UsageRowKey, RowUsageSums>,
 }
 
-impl<'r> Tally<'r> {
-    fn new(request: &'r UsageRequest, price: Option<Price>) -> Self {
+impl<'r> UsageResponseBuilder<'r> {
+    fn new(request: &'r UsageRequest, price: Option<UsagePrice>) -> Self {
         let rows = HashMap::new();
         Self { request, price, rows }
     }
 
-    fn add(&mut self, name: RowName, time: UnixNanos, used: Used) -> Result<(), QueryError> {
-        give_way()?;
-        let is_new = !self.rows.contains_key(&name);
-        let bytes = usize::from(is_new) * (ROW_BYTES + name.value.len()) + 2 * size_of::<(usize, Used)>();
-        hold(bytes, "listing usage")?;
-        let sums = self.rows.entry(name).or_default();
-        sums.all.add(used);
+    fn add(&mut self, key: UsageRowKey, time: UnixNanos, usage: UsageTotals) -> Result<(), QueryError> {
+        maybe_yield()?;
+        let is_new = !self.rows.contains_key(&key);
+        let bytes =
+            usize::from(is_new) * (ROW_OVERHEAD_BYTES + key.value.len()) + 2 * size_of::<(usize, UsageTotals)>();
+        reserve_memory(bytes, "listing usage")?;
+        let sums = self.rows.entry(key).or_default();
+        sums.total.add(usage);
         let step = self
             .request
             .times
-            .partition_point(|begin| *begin <= time)
+            .partition_point(|step_start| *step_start <= time)
             .checked_sub(1);
-        sums.steps.extend(step.map(|step| (step, used)));
+        sums.steps.extend(step.map(|step| (step, usage)));
         Ok(())
     }
 
-    fn figures(&self, sums: &Sums) -> Figures {
-        let (of_spans, all) = (!self.request.is_by_part(), sums.all);
-        let mut steps = vec![Used::default(); self.request.times.len()];
-        for (step, used) in &sums.steps {
+    fn figures(&self, sums: &RowUsageSums) -> UsageFigures {
+        let (has_span_figures, total) = (!self.request.is_by_part(), sums.total);
+        let mut steps = vec![UsageTotals::default(); self.request.times.len()];
+        for (step, usage) in &sums.steps {
             if let Some(sum) = steps.get_mut(*step) {
-                sum.add(*used);
+                sum.add(*usage);
             }
         }
-        let seconds = |used: &Used| used.cpu as f64 / 1e9;
-        Figures {
-            bytes: all.bytes,
-            monthly_cost: monthly_cost(self.price.as_ref(), all.bytes),
-            spans: of_spans.then_some(all.spans),
-            spans_in_log: of_spans.then_some(all.spans_in_log),
-            query_cpu_seconds: of_spans.then(|| seconds(&all)),
+        let seconds = |usage: &UsageTotals| usage.cpu as f64 / 1e9;
+        UsageFigures {
+            bytes: total.bytes,
+            monthly_cost: monthly_cost(self.price.as_ref(), total.bytes),
+            spans: has_span_figures.then_some(total.spans),
+            spans_in_log: has_span_figures.then_some(total.spans_in_wal),
+            query_cpu_seconds: has_span_figures.then(|| seconds(&total)),
             steps: (!steps.is_empty()).then(|| StepFigures {
-                bytes: steps.iter().map(|used| used.bytes).collect(),
-                spans: of_spans.then(|| steps.iter().map(|used| used.spans).collect()),
-                query_cpu_seconds: of_spans.then(|| steps.iter().map(seconds).collect()),
+                bytes: steps.iter().map(|usage| usage.bytes).collect(),
+                spans: has_span_figures.then(|| steps.iter().map(|usage| usage.spans).collect()),
+                query_cpu_seconds: has_span_figures.then(|| steps.iter().map(seconds).collect()),
             }),
         }
     }
 
-    fn finish(mut self, tenant: Option<TenantId>, disk: Option<Disk>) -> Report {
+    fn finish(mut self, tenant: Option<TenantId>, disk: Option<DiskUsageSummary>) -> UsageResponse {
         let request = self.request;
-        let mut rows: Vec<(RowName, Sums)> = std::mem::take(&mut self.rows).into_iter().collect();
-        let rank = |sums: &Sums| Reverse((sums.all.bytes, sums.all.spans));
-        rows.sort_unstable_by(|(a, of_a), (b, of_b)| (rank(of_a), a).cmp(&(rank(of_b), b)));
-        let total = self.figures(&Sums::of(rows.iter()));
+        let mut rows: Vec<(UsageRowKey, RowUsageSums)> = std::mem::take(&mut self.rows).into_iter().collect();
+        let rank = |sums: &RowUsageSums| Reverse((sums.total.bytes, sums.total.spans));
+        rows.sort_unstable_by(|(a, a_sums), (b, b_sums)| (rank(a_sums), a).cmp(&(rank(b_sums), b)));
+        let total = self.figures(&RowUsageSums::from_rows(rows.iter()));
         let rest = rows.split_off(request.limit.min(rows.len()));
-        let others = (!rest.is_empty()).then(|| Others {
+        let others = (!rest.is_empty()).then(|| RemainingRows {
             rows: rest.len(),
-            figures: self.figures(&Sums::of(rest.iter())),
+            figures: self.figures(&RowUsageSums::from_rows(rest.iter())),
         });
-        let row = |(name, sums): (RowName, Sums)| UsageRow {
+        let row = |(name, sums): (UsageRowKey, RowUsageSums)| UsageRow {
             name,
             figures: self.figures(&sums),
         };
         let rows = rows.into_iter().map(row).collect();
         let seconds = |time: UnixNanos| time.0 / 1_000_000_000;
-        Report {
+        UsageResponse {
             by: request.by_name.clone(),
             tenant: tenant.map(|tenant| tenant.to_string()),
             start: request.start.map(seconds),
@@ -226,73 +229,85 @@ impl<'r> Tally<'r> {
     }
 }
 
-/// The text of a value, if there is one.
-fn text_of(value: KeyValue<'_>) -> Option<String> {
+/// Returns a key value as a string, or `None` if it is missing or empty.
+fn non_empty_string(value: GroupKeyValue<'_>) -> Option<String> {
     match value {
-        KeyValue::Nothing | KeyValue::Text("") => None,
+        GroupKeyValue::Missing | GroupKeyValue::Text("") => None,
         value => Some(value.text().into_owned()),
     }
 }
 
-impl Report {
-    /// Of the groups of one tenant's spans.
-    pub(super) fn of_spans(
+impl UsageResponse {
+    /// Builds the response from the groups of one tenant's spans.
+    pub(super) fn from_span_groups(
         request: &UsageRequest,
-        groups: &Groups,
+        groups: &AggregateGroups,
         tenant: TenantId,
-        price: Option<Price>,
+        price: Option<UsagePrice>,
     ) -> Result<Self, QueryError> {
-        let mut tally = Tally::new(request, price);
+        let mut builder = UsageResponseBuilder::new(request, price);
         for group in 0..groups.len() {
-            let mut values: Vec<KeyValue<'_>> = groups.key(group).collect();
-            let Some(KeyValue::Int(time)) = values.pop() else {
+            let mut values: Vec<GroupKeyValue<'_>> = groups.key(group).collect();
+            let Some(GroupKeyValue::Int(time)) = values.pop() else {
                 continue;
             };
             let mut values = values.into_iter();
-            let mut of_part = || request.is_by_part().then(|| text_of(values.next()?)).flatten();
-            let (level, key) = (of_part(), of_part().unwrap_or_default());
-            if request.key.as_ref().is_some_and(|only| *only != key) {
+            let mut next_part_key = || request.is_by_part().then(|| non_empty_string(values.next()?)).flatten();
+            let (level, key) = (next_part_key(), next_part_key().unwrap_or_default());
+            if request.key.as_ref().is_some_and(|requested_key| *requested_key != key) {
                 continue;
             }
             let (value, level, name) = match request.by {
-                Dimension::Key => (key, level, None),
-                _ => (values.find_map(text_of).unwrap_or_default(), None, None),
+                UsageDimension::Key => (key, level, None),
+                _ => (values.find_map(non_empty_string).unwrap_or_default(), None, None),
             };
             let time = UnixNanos(time.cast_unsigned());
-            tally.add(RowName { value, level, name }, time, Used::of(groups, group))?;
+            builder.add(
+                UsageRowKey { value, level, name },
+                time,
+                UsageTotals::from_group(groups, group),
+            )?;
         }
-        Ok(tally.finish(Some(tenant), None))
+        Ok(builder.finish(Some(tenant), None))
     }
 
-    /// Of the groups of all that is on the disks: the tenants that `viewer` sees.
-    pub(super) fn of_tenants(
+    /// Builds the response from the disk usage groups, with one row per tenant that `viewer` may see.
+    pub(super) fn from_disk_groups(
         request: &UsageRequest,
-        groups: &Groups,
-        viewer: &Viewer,
-        name_of: impl Fn(TenantId) -> Option<String>,
-        price: Option<Price>,
+        groups: &AggregateGroups,
+        viewer: &UsageViewer,
+        tenant_name: impl Fn(TenantId) -> Option<String>,
+        price: Option<UsagePrice>,
     ) -> Result<Self, QueryError> {
-        let (mut tally, mut parts) = (Tally::new(request, price), BTreeMap::<DiskPart, u64>::new());
+        let (mut builder, mut parts) = (
+            UsageResponseBuilder::new(request, price),
+            BTreeMap::<DiskCategory, u64>::new(),
+        );
         let mut names: HashMap<TenantId, Option<String>> = HashMap::new();
         for group in 0..groups.len() {
-            let (key, used) = (DiskKey::of(groups, group), Used::of(groups, group));
-            *parts.entry(key.part).or_default() += used.bytes;
+            let (key, usage) = (
+                DiskUsageKey::from_group(groups, group),
+                UsageTotals::from_group(groups, group),
+            );
+            *parts.entry(key.part).or_default() += usage.bytes;
             let Some((tenant, day)) = key.owner else { continue };
             let time = UnixNanos(u64::from(day).saturating_mul(NANOS_PER_DAY));
-            if viewer.sees(tenant) && request.range().contains(time) {
-                let name = names.entry(tenant).or_insert_with(|| name_of(tenant)).clone();
+            if viewer.can_see_tenant(tenant) && request.range().contains(time) {
+                let name = names.entry(tenant).or_insert_with(|| tenant_name(tenant)).clone();
                 let (value, level) = (tenant.to_string(), None);
-                tally.add(RowName { value, level, name }, time, used)?;
+                builder.add(UsageRowKey { value, level, name }, time, usage)?;
             }
         }
-        let disk = viewer.sees_disk().then(|| Disk::of(&parts, tally.price.as_ref()));
-        Ok(tally.finish(None, disk))
+        let disk = viewer
+            .can_see_disk()
+            .then(|| DiskUsageSummary::from_categories(&parts, builder.price.as_ref()));
+        Ok(builder.finish(None, disk))
     }
 }
 
-impl Disk {
-    fn of(parts: &BTreeMap<DiskPart, u64>, price: Option<&Price>) -> Self {
-        let row = |(part, bytes): (&DiskPart, &u64)| DiskRow {
+impl DiskUsageSummary {
+    fn from_categories(parts: &BTreeMap<DiskCategory, u64>, price: Option<&UsagePrice>) -> Self {
+        let row = |(part, bytes): (&DiskCategory, &u64)| DiskCategoryRow {
             part: part.name(),
             bytes: *bytes,
             monthly_cost: monthly_cost(price, *bytes),

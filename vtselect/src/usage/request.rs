@@ -1,107 +1,111 @@
-//! What a call asks, and its plan. Times are whole hours, by which storage knows usage without reading spans; of tenants whole days.
+//! Parses a usage request and builds its plan. Times are rounded to whole hours, the granularity at which storage knows
+//! usage without reading spans, or to whole days for `by=tenant`.
 
-use crate::http::Params;
+use crate::http::UrlParams;
 use common::config::Period;
 use common::ids::TenantId;
 use common::query::scalar::parse_rfc3339;
 use common::query::text_filter::TextFilter;
-use common::query::usage::{SpanUsage, UsageQuery};
-use common::query::{Column, Filter, Plan, Predicate, Shape, SpanField};
+use common::query::usage::{SpanUsageQuery, UsageQuery};
+use common::query::{Column, Predicate, QueryPlan, QueryShape, SpanField, SpanFilter};
 use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
 use std::time::Duration;
 
-const KNOWN: [&str; 7] = ["by", "where", "start", "end", "step", "limit", "allow_partial_response"];
+const KNOWN_PARAMS: [&str; 7] = ["by", "where", "start", "end", "step", "limit", "allow_partial_response"];
 
-/// How a condition on keys begins.
-const KEY: &str = "key=";
+/// Prefix of a `where` condition on the attribute key.
+const KEY_CONDITION_PREFIX: &str = "key=";
 
-const HOUR: u64 = NANOS_PER_DAY / 24;
+const NANOS_PER_HOUR: u64 = NANOS_PER_DAY / 24;
 
-const USUAL_LIMIT: usize = 100;
-const MOST_ROWS: usize = 10_000;
-const MOST_CONDITIONS: usize = 16;
-/// Steps before the end, where no start is given.
-const USUAL_STEPS: u64 = 30;
-const MOST_STEPS: u64 = 1_000;
-/// Rows times steps.
-const MOST_POINTS: usize = 200_000;
+const DEFAULT_LIMIT: usize = 100;
+const MAX_ROWS: usize = 10_000;
+const MAX_CONDITIONS: usize = 16;
+/// Number of steps before the end if no start is given.
+const DEFAULT_STEPS: u64 = 30;
+const MAX_STEPS: u64 = 1_000;
+/// Maximum number of rows times steps.
+const MAX_POINTS: usize = 200_000;
 
-/// What usage is told apart by.
+/// The dimension by which usage is broken down.
 #[derive(Clone, PartialEq, Debug)]
-pub(super) enum Dimension {
+pub(super) enum UsageDimension {
     Tenant,
-    /// Of attributes, and the other parts of a span
+    /// Attribute keys and the other parts of a span.
     Key,
-    /// The value of the first of these columns that has one
+    /// The value of the first of these columns that is set.
     Value(Vec<Column>),
 }
 
+/// The validated parameters of `GET /select/usage`.
 #[derive(Clone, PartialEq, Debug)]
 pub(super) struct UsageRequest {
-    /// As it was written
+    /// The `by` parameter as it was given.
     pub(super) by_name: String,
-    pub(super) by: Dimension,
-    filter: Filter,
-    /// Only the bytes of the attribute or the part with this name count
+    pub(super) by: UsageDimension,
+    filter: SpanFilter,
+    /// If set, only the bytes of the attribute or span part with this name are counted.
     pub(super) key: Option<String>,
     pub(super) start: Option<UnixNanos>,
-    /// What starts at this time is not in it
+    /// Exclusive end of the range of span start times.
     pub(super) end: Option<UnixNanos>,
-    /// When each step begins; none where there are no steps
+    /// The start time of each step. Empty if there are no steps.
     pub(super) times: Vec<UnixNanos>,
     pub(super) limit: usize,
 }
 
 impl UsageRequest {
+    /// Parses and validates the parameters.
+    ///
     /// # Errors
-    /// With what is wrong with it.
-    pub(super) fn of(params: &Params, now: UnixNanos) -> Result<Self, String> {
-        if let Some(unknown) = params.names().find(|name| !KNOWN.contains(name)) {
+    /// Returns a description of the invalid parameter.
+    pub(super) fn parse(params: &UrlParams, now: UnixNanos) -> Result<Self, String> {
+        if let Some(unknown) = params.names().find(|name| !KNOWN_PARAMS.contains(name)) {
             return Err(format!(
                 "unknown parameter {unknown:?}; valid parameters: {}",
-                KNOWN.join(", ")
+                KNOWN_PARAMS.join(", ")
             ));
         }
-        if let Some(twice) = KNOWN
+        if let Some(repeated) = KNOWN_PARAMS
             .iter()
             .find(|name| **name != "where" && params.all(name).count() > 1)
         {
-            return Err(format!("{twice} is given more than once"));
+            return Err(format!("{repeated} is given more than once"));
         }
         let by_name = params.get("by").unwrap_or("tenant");
         let by = match by_name {
-            "tenant" => Dimension::Tenant,
-            "key" => Dimension::Key,
-            name => Dimension::Value(columns(name)?),
+            "tenant" => UsageDimension::Tenant,
+            "key" => UsageDimension::Key,
+            name => UsageDimension::Value(resolve_columns(name)?),
         };
-        if by == Dimension::Tenant && params.has("where") {
+        if by == UsageDimension::Tenant && params.has("where") {
             return Err("where filters the spans of one tenant: use a different by, such as service".to_owned());
         }
         let mut request = Self {
             by_name: by_name.to_owned(),
             by,
-            filter: filter(params)?,
-            key: key(params)?,
-            start: time(params, "start")?,
-            end: time(params, "end")?,
+            filter: parse_filter(params)?,
+            key: parse_key(params)?,
+            start: parse_time(params, "start")?,
+            end: parse_time(params, "end")?,
             times: Vec::new(),
-            limit: limit(params)?,
+            limit: parse_limit(params)?,
         };
-        request.cut(params.get("step"), now)?;
+        request.align_range(params.get("step"), now)?;
         Ok(request)
     }
 
     /// Widens the range to whole hours or days, and divides it into steps.
-    fn cut(&mut self, step: Option<&str>, now: UnixNanos) -> Result<(), String> {
-        let least = if self.by == Dimension::Tenant {
+    fn align_range(&mut self, step: Option<&str>, now: UnixNanos) -> Result<(), String> {
+        let granularity = if self.by == UsageDimension::Tenant {
             NANOS_PER_DAY
         } else {
-            HOUR
+            NANOS_PER_HOUR
         };
-        let step = step.map(|text| step_of(text, least)).transpose()?;
+        let step = step.map(|text| parse_step(text, granularity)).transpose()?;
         let unit = step
             .filter(|step| step % NANOS_PER_DAY == 0)
-            .map_or(least, |_| NANOS_PER_DAY);
+            .map_or(granularity, |_| NANOS_PER_DAY);
         let end = self.end.or(step.map(|_| UnixNanos(now.0 + 1)));
         if self.start.zip(end).is_some_and(|(start, end)| start >= end) {
             return Err("start must be before end".to_owned());
@@ -111,12 +115,12 @@ impl UsageRequest {
         let Some((step, end)) = step.zip(self.end) else {
             return Ok(());
         };
-        let usual = UnixNanos(end.0.saturating_sub(step.saturating_mul(USUAL_STEPS)));
-        let start = *self.start.get_or_insert(usual);
+        let default_start = UnixNanos(end.0.saturating_sub(step.saturating_mul(DEFAULT_STEPS)));
+        let start = *self.start.get_or_insert(default_start);
         let steps = (end.0 - start.0).div_ceil(step);
-        if steps > MOST_STEPS || steps as usize * self.limit > MOST_POINTS {
+        if steps > MAX_STEPS || steps as usize * self.limit > MAX_POINTS {
             return Err(format!(
-                "{steps} steps are too many: the limits are {MOST_STEPS} steps, and {MOST_POINTS} points across all rows. Use a larger \
+                "{steps} steps are too many: the limits are {MAX_STEPS} steps, and {MAX_POINTS} points across all rows. Use a larger \
                  step"
             ));
         }
@@ -124,9 +128,9 @@ impl UsageRequest {
         Ok(())
     }
 
-    /// Whether it is about parts of spans, which have bytes and nothing else.
+    /// True if the request is about parts of spans, for which only bytes are known.
     pub(super) fn is_by_part(&self) -> bool {
-        self.by == Dimension::Key || self.key.is_some()
+        self.by == UsageDimension::Key || self.key.is_some()
     }
 
     pub(super) fn range(&self) -> TimeRange {
@@ -136,29 +140,29 @@ impl UsageRequest {
         TimeRange::new(self.start.unwrap_or_default(), last)
     }
 
-    pub(super) fn plan(&self, tenant: TenantId) -> Plan {
-        let of_spans = |by: &[Column]| {
-            UsageQuery::Spans(SpanUsage {
+    pub(super) fn plan(&self, tenant: TenantId) -> QueryPlan {
+        let span_query = |by: &[Column]| {
+            UsageQuery::Spans(SpanUsageQuery {
                 by_part: self.is_by_part(),
                 by: by.to_vec(),
                 bounds: self.times.clone(),
             })
         };
-        Plan {
+        QueryPlan {
             tenant,
             range: self.range(),
             filter: self.filter.clone(),
-            shape: Shape::Usage(match &self.by {
-                Dimension::Tenant => UsageQuery::Disk,
-                Dimension::Key => of_spans(&[]),
-                Dimension::Value(columns) => of_spans(columns),
+            shape: QueryShape::Usage(match &self.by {
+                UsageDimension::Tenant => UsageQuery::Disk,
+                UsageDimension::Key => span_query(&[]),
+                UsageDimension::Value(columns) => span_query(columns),
             }),
         }
     }
 }
 
-/// The columns that a name stands for. An attribute without a level is the resource's, or else the span's.
-fn columns(name: &str) -> Result<Vec<Column>, String> {
+/// Resolves a name to columns. An attribute without a level is looked up on the resource first, then on the span.
+fn resolve_columns(name: &str) -> Result<Vec<Column>, String> {
     let either = |key: &str| vec![Column::resource(key), Column::span(key)];
     Ok(match (name, name.split_once('.')) {
         ("service" | "service.name", _) => vec![Column::service()],
@@ -174,69 +178,79 @@ fn columns(name: &str) -> Result<Vec<Column>, String> {
     })
 }
 
-/// What all `where=NAME=VALUE` say: each leaves the spans of the row that `by=NAME` has for this value.
-fn filter(params: &Params) -> Result<Filter, String> {
-    if params.all("where").count() > MOST_CONDITIONS {
-        return Err(format!("where may be given at most {MOST_CONDITIONS} times"));
+/// Combines all `where=NAME=VALUE` conditions. Each selects the spans that `by=NAME` would put in the row for that
+/// value.
+fn parse_filter(params: &UrlParams) -> Result<SpanFilter, String> {
+    if params.all("where").count() > MAX_CONDITIONS {
+        return Err(format!("where may be given at most {MAX_CONDITIONS} times"));
     }
-    let mut of_spans = params.all("where").filter(|text| !text.starts_with(KEY));
-    of_spans.try_fold(Filter::All, |all, text| {
-        let wrong = || format!("where: expected NAME=VALUE, such as service=shop; got {text:?}");
-        let (name, value) = text.split_once('=').ok_or_else(wrong)?;
-        let (mut ways, mut without) = (Vec::new(), Filter::All);
-        for column in columns(name)? {
-            let is = |text: &str| Filter::Test(column.clone(), Predicate::Field(TextFilter::Exact(text.to_owned())));
-            ways.push(without.clone().and(is(value)));
-            without = without.and(!Filter::Test(column, Predicate::Exists));
+    let mut span_conditions = params
+        .all("where")
+        .filter(|text| !text.starts_with(KEY_CONDITION_PREFIX));
+    span_conditions.try_fold(SpanFilter::All, |all, text| {
+        let syntax_error = || format!("where: expected NAME=VALUE, such as service=shop; got {text:?}");
+        let (name, value) = text.split_once('=').ok_or_else(syntax_error)?;
+        let (mut alternatives, mut all_missing) = (Vec::new(), SpanFilter::All);
+        for column in resolve_columns(name)? {
+            let equals =
+                |text: &str| SpanFilter::Test(column.clone(), Predicate::Field(TextFilter::Exact(text.to_owned())));
+            alternatives.push(all_missing.clone().and(equals(value)));
+            all_missing = all_missing.and(!SpanFilter::Test(column, Predicate::Exists));
         }
-        Ok(all.and(if value.is_empty() { without } else { Filter::any(ways) }))
+        Ok(all.and(if value.is_empty() {
+            all_missing
+        } else {
+            SpanFilter::any(alternatives)
+        }))
     })
 }
 
-fn key(params: &Params) -> Result<Option<String>, String> {
-    let mut keys = params.all("where").filter_map(|text| text.strip_prefix(KEY));
+fn parse_key(params: &UrlParams) -> Result<Option<String>, String> {
+    let mut keys = params
+        .all("where")
+        .filter_map(|text| text.strip_prefix(KEY_CONDITION_PREFIX));
     match (keys.next(), keys.next()) {
         (key, None) => Ok(key.map(str::to_owned)),
         _ => Err("where may specify at most one key".to_owned()),
     }
 }
 
-fn time(params: &Params, name: &str) -> Result<Option<UnixNanos>, String> {
+fn parse_time(params: &UrlParams, name: &str) -> Result<Option<UnixNanos>, String> {
     let Some(text) = params.get(name) else { return Ok(None) };
-    // Milliseconds are too many to be seconds.
+    // A timestamp in milliseconds overflows `u32`, so it is not mistaken for seconds.
     let seconds = text
         .parse::<u32>()
         .ok()
         .map(|seconds| UnixNanos::from_secs(seconds.into()));
-    let written = |text: &str| Some(UnixNanos(u64::try_from(parse_rfc3339(text)?).ok()?));
+    let from_rfc3339 = |text: &str| Some(UnixNanos(u64::try_from(parse_rfc3339(text)?).ok()?));
     let found = seconds
-        .or_else(|| written(text))
-        .or_else(|| written(&format!("{text}T00:00:00Z")));
-    let why = || {
+        .or_else(|| from_rfc3339(text))
+        .or_else(|| from_rfc3339(&format!("{text}T00:00:00Z")));
+    let message = || {
         format!(
             "{name} must be a date such as 2026-12-20, a time such as 2026-12-20T08:00:00Z, or a Unix timestamp in seconds"
         )
     };
-    found.map(Some).ok_or_else(why)
+    found.map(Some).ok_or_else(message)
 }
 
-fn step_of(text: &str, least: u64) -> Result<u64, String> {
+fn parse_step(text: &str, granularity: u64) -> Result<u64, String> {
     let step: Duration = Period::parse_seconds(text)
         .map_err(|error| format!("step: {error}"))?
         .into();
     let step = u64::try_from(step.as_nanos())
         .ok()
-        .filter(|step| *step > 0 && step % least == 0);
-    step.ok_or_else(|| match least {
-        HOUR => "step must be whole hours, such as 1h or 1d".to_owned(),
+        .filter(|step| *step > 0 && step % granularity == 0);
+    step.ok_or_else(|| match granularity {
+        NANOS_PER_HOUR => "step must be whole hours, such as 1h or 1d".to_owned(),
         _ => "with by=tenant, step must be whole days, such as 1d".to_owned(),
     })
 }
 
-fn limit(params: &Params) -> Result<usize, String> {
+fn parse_limit(params: &UrlParams) -> Result<usize, String> {
     let Some(text) = params.get("limit") else {
-        return Ok(USUAL_LIMIT);
+        return Ok(DEFAULT_LIMIT);
     };
-    let limit = text.parse().ok().filter(|limit| (1..=MOST_ROWS).contains(limit));
-    limit.ok_or_else(|| format!("limit must be a number from 1 to {MOST_ROWS}; got {text:?}"))
+    let limit = text.parse().ok().filter(|limit| (1..=MAX_ROWS).contains(limit));
+    limit.ok_or_else(|| format!("limit must be a number from 1 to {MAX_ROWS}; got {text:?}"))
 }

@@ -1,18 +1,19 @@
-//! Errors as Zipkin answers them: a status and a plain text.
+//! Errors in Zipkin's format: a status code and a plain text message.
 
-use crate::query::{Failure, FailureForm};
+use crate::query::{ApiErrorFormat, QueryApiError};
 use std::fmt::Display;
 
-/// A failed call.
-pub(super) type ApiError = Failure<ZipkinForm>;
+/// Error of the Zipkin API.
+pub(super) type ZipkinApiError = QueryApiError<ZipkinErrorFormat>;
 
+/// Formats errors as plain text, as Zipkin does.
 #[derive(Debug)]
-pub(super) struct ZipkinForm;
+pub(super) struct ZipkinErrorFormat;
 
-impl FailureForm for ZipkinForm {}
+impl ApiErrorFormat for ZipkinErrorFormat {}
 
-impl ApiError {
-    pub(super) fn malformed(name: &str, why: impl Display) -> Self {
-        Self::bad_request(format!("malformed parameter {name}: {why}"))
+impl ZipkinApiError {
+    pub(super) fn malformed(name: &str, reason: impl Display) -> Self {
+        Self::bad_request(format!("malformed parameter {name}: {reason}"))
     }
 }

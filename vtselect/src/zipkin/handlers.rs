@@ -1,123 +1,143 @@
-//! The calls.
+//! HTTP handlers for services, span names, traces and dependencies.
 
 use super::ZipkinApi;
-use super::error::ApiError;
-use super::request::Call;
+use super::error::ZipkinApiError;
+use super::request::ZipkinApiCall;
 use super::search;
 use super::span;
 use crate::http::mark_partial;
 use axum::extract::{Path, State};
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
-use common::query::graph::{CallFunction, Connection, Edge, GraphQuery};
-use common::query::states::State as Known;
-use common::query::{Answer, CatalogueQuery, Filter, FoundTrace, Groups, Plan, Shape};
-use common::schedule::give_way;
+use common::query::graph::{CallFunction, CallGroup, ConnectionType, ServiceGraphQuery};
+use common::query::states::State as AggregateState;
+use common::query::{AggregateGroups, CatalogQuery, QueryPlan, QueryResult, QueryShape, RankedTrace, SpanFilter};
+use common::schedule::maybe_yield;
 use common::time::UnixNanos;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// `GET /api/v2/services`: all names, sorted.
-pub(super) async fn services(State(api): State<Arc<ZipkinApi>>, call: Call) -> Result<Response, ApiError> {
-    let plan = Plan::catalogue(call.tenant, CatalogueQuery::Services);
-    let whole = call.ask(&api, plan).await?;
-    let names: BTreeSet<&str> = match &whole.answer {
-        Answer::Services(names) => names
+/// `GET /api/v2/services`: returns all service names, sorted.
+pub(super) async fn services(
+    State(api): State<Arc<ZipkinApi>>,
+    call: ZipkinApiCall,
+) -> Result<Response, ZipkinApiError> {
+    let plan = QueryPlan::catalog(call.tenant, CatalogQuery::Services);
+    let output = call.run_query(&api, plan).await?;
+    let names: BTreeSet<&str> = match &output.result {
+        QueryResult::Services(names) => names
             .iter()
             .map(|name| &**name)
             .filter(|name| !name.is_empty())
             .collect(),
         _ => BTreeSet::new(),
     };
-    respond(json(&names)?, whole.partial.is_set())
+    respond(to_json(&names)?, output.partial.is_set())
 }
 
-/// `GET /api/v2/spans?serviceName=`: the names of a service's spans.
-pub(super) async fn span_names(State(api): State<Arc<ZipkinApi>>, call: Call) -> Result<Response, ApiError> {
+/// `GET /api/v2/spans?serviceName=`: returns the span names of a service.
+pub(super) async fn span_names(
+    State(api): State<Arc<ZipkinApi>>,
+    call: ZipkinApiCall,
+) -> Result<Response, ZipkinApiError> {
     let Some(service) = call.params.get("serviceName") else {
-        return Err(ApiError::bad_request("parameter serviceName is required"));
+        return Err(ZipkinApiError::bad_request("parameter serviceName is required"));
     };
-    let query = CatalogueQuery::Operations {
+    let query = CatalogQuery::Operations {
         service: service.into(),
         kind: None,
     };
-    let whole = call.ask(&api, Plan::catalogue(call.tenant, query)).await?;
-    let names: BTreeSet<&str> = match &whole.answer {
-        Answer::Operations(found) => found.iter().map(|operation| &*operation.name).collect(),
+    let output = call.run_query(&api, QueryPlan::catalog(call.tenant, query)).await?;
+    let names: BTreeSet<&str> = match &output.result {
+        QueryResult::Operations(found) => found.iter().map(|operation| &*operation.name).collect(),
         _ => BTreeSet::new(),
     };
-    respond(json(&names)?, whole.partial.is_set())
+    respond(to_json(&names)?, output.partial.is_set())
 }
 
-/// `GET /api/v2/traces`: a search.
-pub(super) async fn traces(State(api): State<Arc<ZipkinApi>>, call: Call) -> Result<Response, ApiError> {
+/// `GET /api/v2/traces`: searches for traces.
+pub(super) async fn traces(State(api): State<Arc<ZipkinApi>>, call: ZipkinApiCall) -> Result<Response, ZipkinApiError> {
     let plan = search::plan(&call.params, call.tenant, UnixNanos::now(), api.max_traces)?;
-    list(&api, &call, plan).await
+    respond_with_trace_list(&api, &call, plan).await
 }
 
 /// `GET /api/v2/traceMany?traceIds=a,b`.
-pub(super) async fn trace_many(State(api): State<Arc<ZipkinApi>>, call: Call) -> Result<Response, ApiError> {
+pub(super) async fn trace_many(
+    State(api): State<Arc<ZipkinApi>>,
+    call: ZipkinApiCall,
+) -> Result<Response, ZipkinApiError> {
     let ids = call.params.get("traceIds").unwrap_or_default().split(',');
     let ids: BTreeSet<_> = ids
-        .map(|id| search::trace_id("traceIds", id))
+        .map(|id| search::parse_trace_id("traceIds", id))
         .collect::<Result<_, _>>()?;
     if ids.len() > api.max_traces {
-        let why = format!("more than --search.maxTraces={} ids", api.max_traces);
-        return Err(ApiError::malformed("traceIds", why));
+        let reason = format!("more than --search.maxTraces={} ids", api.max_traces);
+        return Err(ZipkinApiError::malformed("traceIds", reason));
     }
-    list(&api, &call, Plan::traces_by_id(call.tenant, ids.into_iter().collect())).await
+    respond_with_trace_list(
+        &api,
+        &call,
+        QueryPlan::traces_by_id(call.tenant, ids.into_iter().collect()),
+    )
+    .await
 }
 
 /// `GET /api/v2/trace/{trace_id}`.
 pub(super) async fn trace(
     State(api): State<Arc<ZipkinApi>>,
     Path(id): Path<String>,
-    call: Call,
-) -> Result<Response, ApiError> {
-    let id = search::trace_id("traceId", &id)?;
-    let plan = Plan::traces_by_id(call.tenant, vec![id]);
-    let write = move |found: &[FoundTrace], partial_cause: Option<&str>| match found.first() {
-        Some(found) => json(&span::trace(&found.trace.spans, partial_cause)),
-        None => Err(ApiError::not_found(format!("trace {id} not found"))),
+    call: ZipkinApiCall,
+) -> Result<Response, ZipkinApiError> {
+    let id = search::parse_trace_id("traceId", &id)?;
+    let plan = QueryPlan::traces_by_id(call.tenant, vec![id]);
+    let write = move |found: &[RankedTrace], partial_cause: Option<&str>| match found.first() {
+        Some(found) => to_json(&span::convert_trace(&found.trace.spans, partial_cause)),
+        None => Err(ZipkinApiError::not_found(format!("trace {id} not found"))),
     };
-    written(&api, &call, plan, write).await
+    respond_with_traces(&api, &call, plan, write).await
 }
 
-/// `GET /api/v2/dependencies?endTs=&lookback=`: calls between services, without databases and what records no spans.
-pub(super) async fn dependencies(State(api): State<Arc<ZipkinApi>>, call: Call) -> Result<Response, ApiError> {
-    let graph = GraphQuery {
+/// `GET /api/v2/dependencies?endTs=&lookback=`: returns the calls between services, without databases and
+/// uninstrumented peers.
+pub(super) async fn dependencies(
+    State(api): State<Arc<ZipkinApi>>,
+    call: ZipkinApiCall,
+) -> Result<Response, ZipkinApiError> {
+    let graph = ServiceGraphQuery {
         by: Vec::new(),
         functions: vec![CallFunction::Calls, CallFunction::Failed],
     };
-    let plan = Plan {
+    let plan = QueryPlan {
         tenant: call.tenant,
-        range: search::range(&call.params, UnixNanos::now())?,
-        filter: Filter::All,
-        shape: Shape::ServiceGraph(graph),
+        range: search::time_range(&call.params, UnixNanos::now())?,
+        filter: SpanFilter::All,
+        shape: QueryShape::ServiceGraph(graph),
     };
-    let whole = call.ask(&api, plan).await?;
-    let links = match &whole.answer {
-        Answer::Groups { groups, .. } => links(groups),
+    let output = call.run_query(&api, plan).await?;
+    let links = match &output.result {
+        QueryResult::Groups { groups, .. } => dependency_links(groups),
         _ => Vec::new(),
     };
-    respond(json(&links)?, whole.partial.is_set())
+    respond(to_json(&links)?, output.partial.is_set())
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Link {
+struct ZipkinDependencyLink {
     parent: String,
     child: String,
     call_count: u64,
     error_count: u64,
 }
 
-fn links(groups: &Groups) -> Vec<Link> {
+fn dependency_links(groups: &AggregateGroups) -> Vec<ZipkinDependencyLink> {
     let mut links: BTreeMap<(String, String), (u64, u64)> = BTreeMap::new();
-    for edge in Edge::all(groups) {
-        if let (Connection::Direct | Connection::Messaging, [Known::Count(calls), Known::Count(failed)]) =
-            (edge.connection, groups.states_of(edge.group).as_slice())
+    for edge in CallGroup::all(groups) {
+        if let (
+            ConnectionType::Direct | ConnectionType::Messaging,
+            [AggregateState::Count(calls), AggregateState::Count(failed)],
+        ) = (edge.connection, groups.group_states(edge.group).as_slice())
         {
             let services = (edge.client.into_owned(), edge.server.into_owned());
             let counts = links.entry(services).or_default();
@@ -125,7 +145,7 @@ fn links(groups: &Groups) -> Vec<Link> {
             counts.1 += failed.get();
         }
     }
-    let link = |((parent, child), (call_count, error_count))| Link {
+    let link = |((parent, child), (call_count, error_count))| ZipkinDependencyLink {
         parent,
         child,
         call_count,
@@ -134,45 +154,49 @@ fn links(groups: &Groups) -> Vec<Link> {
     links.into_iter().map(link).collect()
 }
 
-async fn list(api: &ZipkinApi, call: &Call, plan: Plan) -> Result<Response, ApiError> {
-    let write = |found: &[FoundTrace], partial_cause: Option<&str>| {
+async fn respond_with_trace_list(
+    api: &ZipkinApi,
+    call: &ZipkinApiCall,
+    plan: QueryPlan,
+) -> Result<Response, ZipkinApiError> {
+    let write = |found: &[RankedTrace], partial_cause: Option<&str>| {
         let mut traces = Vec::with_capacity(found.len());
         for found in found {
-            give_way()?;
-            traces.push(span::trace(&found.trace.spans, partial_cause));
+            maybe_yield()?;
+            traces.push(span::convert_trace(&found.trace.spans, partial_cause));
         }
-        json(&traces)
+        to_json(&traces)
     };
-    written(api, call, plan, write).await
+    respond_with_traces(api, call, plan, write).await
 }
 
-/// Asks for traces, and writes them on the threads of queries.
-async fn written(
+/// Runs `plan` and encodes its traces with `write` on the query thread pool.
+async fn respond_with_traces(
     api: &ZipkinApi,
-    call: &Call,
-    plan: Plan,
-    write: impl FnOnce(&[FoundTrace], Option<&str>) -> Result<Vec<u8>, ApiError> + Send + 'static,
-) -> Result<Response, ApiError> {
-    let session = call.begin(api).await?;
-    let Answer::Traces { found, .. } = session.whole(plan).await? else {
-        return Err(ApiError::unexpected());
+    call: &ZipkinApiCall,
+    plan: QueryPlan,
+    write: impl FnOnce(&[RankedTrace], Option<&str>) -> Result<Vec<u8>, ZipkinApiError> + Send + 'static,
+) -> Result<Response, ZipkinApiError> {
+    let session = call.begin_session(api).await?;
+    let QueryResult::Traces { found, .. } = session.execute(plan).await? else {
+        return Err(ZipkinApiError::unexpected());
     };
     if found.is_empty() {
         session.partial().check_not_found()?;
     }
     let partial_cause = session.partial().cause();
-    let body = session.work(move |_| write(&found, partial_cause.as_deref()));
+    let body = session.run_on_pool(move |_| write(&found, partial_cause.as_deref()));
     let body = body.await?;
-    session.answered();
+    session.mark_completed();
     respond(body, session.is_partial())
 }
 
-pub(super) fn json(value: &impl Serialize) -> Result<Vec<u8>, ApiError> {
-    let written = serde_json::to_vec(value);
-    written.map_err(|error| ApiError::internal(error.to_string()))
+pub(super) fn to_json(value: &impl Serialize) -> Result<Vec<u8>, ZipkinApiError> {
+    let encoded = serde_json::to_vec(value);
+    encoded.map_err(|error| ZipkinApiError::internal(error.to_string()))
 }
 
-pub(super) fn respond(body: Vec<u8>, is_partial: bool) -> Result<Response, ApiError> {
+pub(super) fn respond(body: Vec<u8>, is_partial: bool) -> Result<Response, ZipkinApiError> {
     let response = ([(CONTENT_TYPE, "application/json")], body).into_response();
     Ok(mark_partial(response, is_partial))
 }

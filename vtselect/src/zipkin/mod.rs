@@ -1,7 +1,8 @@
-//! Zipkin's query API, version 2, as Grafana's data source of that name, Zipkin's interface and scripts call it. It translates: parameters to query plans,
-//! spans to Zipkin's form.
+//! Zipkin's query API v2, used by Grafana's Zipkin data source, the Zipkin UI and scripts. This module only translates
+//! parameters to query plans and spans to Zipkin's format.
 //!
-//! Other than in Zipkin, all conditions of a search are on one span, and names are told and found as they were sent.
+//! Differences from Zipkin: all conditions of a search must match the same span, and names are returned and matched
+//! exactly as they were ingested.
 
 mod error;
 mod handlers;
@@ -18,10 +19,10 @@ use axum::Router;
 use axum::routing::get;
 use std::sync::Arc;
 
-/// The path that all calls begin with.
+/// Base path of all endpoints.
 pub(crate) const BASE: &str = "/select/zipkin";
 
-/// What all calls share.
+/// State shared by all Zipkin API handlers.
 pub(crate) struct ZipkinApi {
     runner: Arc<QueryRunner>,
     max_traces: usize,
@@ -33,7 +34,7 @@ impl ZipkinApi {
         Self { runner, max_traces }
     }
 
-    /// The routes below [`BASE`].
+    /// Returns the routes, relative to [`BASE`].
     pub(crate) fn router(self) -> Router {
         Router::new()
             .route("/api/v2/services", get(handlers::services))

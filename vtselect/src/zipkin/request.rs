@@ -1,65 +1,66 @@
-//! What every call reads of its request.
+//! Extracts the request data that every Zipkin handler needs.
 
 use super::ZipkinApi;
-use super::error::ApiError;
-use crate::http::Params;
-use crate::query::{AnswerKind, QueryAnswer, QueryRequest, QuerySession};
+use super::error::ZipkinApiError;
+use crate::http::UrlParams;
+use crate::query::{QueryRequest, QueryRunOutput, QuerySession, ResultKind};
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use common::ids::TenantId;
-use common::query::Plan;
-use common::running::Caller;
-use common::tenancy::tenant_of;
+use common::query::QueryPlan;
+use common::running::QueryCaller;
+use common::tenancy::tenant_from_headers;
 
-/// Parameters and tenant of a call.
+/// The parameters, caller and tenant of a Zipkin API request.
 #[derive(Debug)]
-pub(super) struct Call {
-    pub(super) params: Params,
+pub(super) struct ZipkinApiCall {
+    pub(super) params: UrlParams,
     pub(super) tenant: TenantId,
-    by: Caller,
-    /// Path and parameters
-    text: String,
+    caller: QueryCaller,
+    /// Path and parameters, for logs and the list of running queries.
+    description: String,
 }
 
-impl Call {
-    /// The answer to a plan, in part where that is allowed.
-    pub(super) async fn ask(&self, api: &ZipkinApi, plan: Plan) -> Result<QueryAnswer, ApiError> {
-        Ok(api.runner.run(plan, self.asked()?).await?)
+impl ZipkinApiCall {
+    /// Runs `plan` and returns its result, which may be partial if that is allowed.
+    pub(super) async fn run_query(&self, api: &ZipkinApi, plan: QueryPlan) -> Result<QueryRunOutput, ZipkinApiError> {
+        Ok(api.runner.run(plan, self.query_request()?).await?)
     }
 
-    /// As [`Self::ask`], for an aggregation of which `groups` groups are enough.
-    pub(super) async fn ask_for_groups(
+    /// Like [`Self::run_query`], for an aggregation that may stop once it has `groups` groups.
+    pub(super) async fn run_query_with_group_limit(
         &self,
         api: &ZipkinApi,
-        plan: Plan,
+        plan: QueryPlan,
         groups: usize,
-    ) -> Result<QueryAnswer, ApiError> {
-        let asked = self.asked()?;
+    ) -> Result<QueryRunOutput, ZipkinApiError> {
+        let request = self.query_request()?;
         Ok(api
             .runner
-            .run_with_hint(plan, asked, move |query| query.set_enough_groups(groups))
+            .run_with_hint(plan, request, move |context| context.set_enough_groups(groups))
             .await?)
     }
 
-    /// Waits for the call's turn, which lasts while its answer is written, too.
-    pub(super) async fn begin(&self, api: &ZipkinApi) -> Result<QuerySession, ApiError> {
-        Ok(api.runner.begin(self.tenant, None, self.asked()?).await?)
+    /// Waits for admission and starts a session. The session keeps its permit while the response is encoded.
+    pub(super) async fn begin_session(&self, api: &ZipkinApi) -> Result<QuerySession, ZipkinApiError> {
+        Ok(api.runner.begin(self.tenant, None, self.query_request()?).await?)
     }
 
-    fn asked(&self) -> Result<QueryRequest, ApiError> {
-        QueryRequest::new(&self.by, &self.text, AnswerKind::Traces, &self.params)
+    fn query_request(&self) -> Result<QueryRequest, ZipkinApiError> {
+        QueryRequest::new(&self.caller, &self.description, ResultKind::Traces, &self.params)
     }
 }
 
-impl<S: Send + Sync> FromRequestParts<S> for Call {
-    type Rejection = ApiError;
+impl<S: Send + Sync> FromRequestParts<S> for ZipkinApiCall {
+    type Rejection = ZipkinApiError;
 
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, ApiError> {
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, ZipkinApiError> {
         Ok(Self {
-            params: Params::parse(parts.uri.query()),
-            tenant: tenant_of(&parts.headers).map_err(|error| ApiError::bad_request(error.to_string()))?,
-            by: Caller::of(&parts.extensions),
-            text: parts.uri.to_string(),
+            params: UrlParams::parse(parts.uri.query()),
+            tenant: tenant_from_headers(&parts.headers)
+                .map_err(|error| ZipkinApiError::bad_request(error.to_string()))?,
+            caller: QueryCaller::from_extensions(&parts.extensions),
+            description: parts.uri.to_string(),
         })
     }
 }

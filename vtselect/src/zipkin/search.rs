@@ -1,120 +1,134 @@
-//! The parameters of searches, lowered to what to ask the store.
+//! Translates Zipkin search parameters to a query plan.
 
-use super::error::ApiError;
-use crate::http::Params;
+use super::error::ZipkinApiError;
+use crate::http::UrlParams;
 use common::ids::{TenantId, TraceId};
-use common::query::graph::PEERS;
-use common::query::{Column, EventField, Filter, Order, Plan, Predicate, Shape, SpanField};
+use common::query::graph::PEER_SERVICE_KEYS;
+use common::query::{Column, EventField, Predicate, QueryPlan, QueryShape, SpanField, SpanFilter, TraceOrder};
 use common::span::StatusCode;
 use common::time::{TimeRange, UnixNanos};
 
-/// Traces that a search returns where `limit` is not given.
+/// Maximum number of traces that a search returns if `limit` is not given.
 pub(super) const DEFAULT_LIMIT: usize = 10;
-/// How far back a search looks where `lookback` is not given: a day in milliseconds.
-const DEFAULT_LOOKBACK: u64 = 86_400_000;
-/// The last nanosecond of a millisecond: `endTs` includes the whole of it.
-const LAST_NANO: u64 = 999_999;
+/// How far back a search looks if `lookback` is not given: one day.
+const DEFAULT_LOOKBACK_MILLIS: u64 = 86_400_000;
+/// Offset of the last nanosecond in a millisecond. `endTs` includes its entire millisecond.
+const LAST_NANO_OF_MILLISECOND: u64 = 999_999;
 
-/// The traces of `GET /api/v2/traces`; `now` stands in for a missing `endTs`.
-pub(super) fn plan(params: &Params, tenant: TenantId, now: UnixNanos, max_traces: usize) -> Result<Plan, ApiError> {
-    let mut filter = duration(params)?;
+/// Builds the plan for `GET /api/v2/traces`. `now` is the default for `endTs`.
+pub(super) fn plan(
+    params: &UrlParams,
+    tenant: TenantId,
+    now: UnixNanos,
+    max_traces: usize,
+) -> Result<QueryPlan, ZipkinApiError> {
+    let mut filter = duration_filter(params)?;
     if let Some(service) = params.get("serviceName") {
-        filter = filter.and(Filter::text_equals(Column::service(), service));
+        filter = filter.and(SpanFilter::text_equals(Column::service(), service));
     }
     if let Some(peer) = params.get("remoteServiceName") {
-        filter = filter.and(Filter::any(
-            PEERS.map(|key| Filter::text_equals(Column::span(key), peer)).into(),
+        filter = filter.and(SpanFilter::any(
+            PEER_SERVICE_KEYS
+                .map(|key| SpanFilter::text_equals(Column::span(key), peer))
+                .into(),
         ));
     }
-    // "all" stands for every name in older clients.
+    // Older clients send "all" to match any name.
     if let Some(name) = params.get("spanName").filter(|name| *name != "all") {
-        filter = filter.and(Filter::text_equals(Column::Field(SpanField::Name), name));
+        filter = filter.and(SpanFilter::text_equals(Column::Field(SpanField::Name), name));
     }
     for condition in params.get("annotationQuery").unwrap_or_default().split(" and ") {
-        filter = filter.and(annotation(condition.trim()));
+        filter = filter.and(annotation_filter(condition.trim()));
     }
-    let limit = match whole(params, "limit")? {
+    let limit = match parse_u64(params, "limit")? {
         None => DEFAULT_LIMIT.min(max_traces),
         Some(limit) => usize::try_from(limit).unwrap_or(usize::MAX),
     };
     if limit == 0 || limit > max_traces {
-        let why = format!("expected 1 to {max_traces} (--search.maxTraces), got {limit}");
-        return Err(ApiError::malformed("limit", why));
+        let reason = format!("expected 1 to {max_traces} (--search.maxTraces), got {limit}");
+        return Err(ZipkinApiError::malformed("limit", reason));
     }
-    Ok(Plan {
+    Ok(QueryPlan {
         tenant,
-        range: range(params, now)?,
+        range: time_range(params, now)?,
         filter,
-        shape: Shape::Search {
+        shape: QueryShape::Search {
             limit,
-            order: Order::Newest,
+            order: TraceOrder::Newest,
         },
     })
 }
 
-/// `endTs` and `lookback`, in milliseconds.
-pub(super) fn range(params: &Params, now: UnixNanos) -> Result<TimeRange, ApiError> {
-    let end = match whole(params, "endTs")? {
-        Some(millis) => UnixNanos(UnixNanos::from_millis(millis).0.saturating_add(LAST_NANO)),
+/// Parses `endTs` and `lookback`, which are in milliseconds.
+pub(super) fn time_range(params: &UrlParams, now: UnixNanos) -> Result<TimeRange, ZipkinApiError> {
+    let end = match parse_u64(params, "endTs")? {
+        Some(millis) => UnixNanos(
+            UnixNanos::from_millis(millis)
+                .0
+                .saturating_add(LAST_NANO_OF_MILLISECOND),
+        ),
         None => now,
     };
-    let lookback = UnixNanos::from_millis(whole(params, "lookback")?.unwrap_or(DEFAULT_LOOKBACK));
+    let lookback = UnixNanos::from_millis(parse_u64(params, "lookback")?.unwrap_or(DEFAULT_LOOKBACK_MILLIS));
     Ok(TimeRange::new(UnixNanos(end.0.saturating_sub(lookback.0)), end))
 }
 
-pub(super) fn trace_id(name: &str, text: &str) -> Result<TraceId, ApiError> {
-    text.trim().parse().map_err(|why| ApiError::malformed(name, why))
+pub(super) fn parse_trace_id(name: &str, text: &str) -> Result<TraceId, ZipkinApiError> {
+    text.trim()
+        .parse()
+        .map_err(|reason| ZipkinApiError::malformed(name, reason))
 }
 
-/// `minDuration` and `maxDuration`, in microseconds.
-fn duration(params: &Params) -> Result<Filter, ApiError> {
-    let [min, max] = [whole(params, "minDuration")?, whole(params, "maxDuration")?];
+/// Builds the filter for `minDuration` and `maxDuration`, which are in microseconds.
+fn duration_filter(params: &UrlParams) -> Result<SpanFilter, ZipkinApiError> {
+    let [min, max] = [parse_u64(params, "minDuration")?, parse_u64(params, "maxDuration")?];
     if min.or(max).is_none() {
-        return Ok(Filter::All);
+        return Ok(SpanFilter::All);
     }
     let nanos = |micros: u64| i128::from(micros) * 1000;
     let bounds = Predicate::Int {
         min: nanos(min.unwrap_or_default()),
-        // Answers show whole microseconds.
+        // Responses have microsecond precision, so include the entire last microsecond.
         max: max.map_or(i128::from(u64::MAX), |max| nanos(max) + 999),
     };
-    Ok(Filter::Test(Column::Field(SpanField::Duration), bounds))
+    Ok(SpanFilter::Test(Column::Field(SpanField::Duration), bounds))
 }
 
-/// `key=value` finds a tag, a single word a tag of that name or an annotation that begins with it.
-fn annotation(condition: &str) -> Filter {
+/// Builds the filter for one `annotationQuery` term. `key=value` matches a tag. A bare word matches a tag with that key
+/// or an event with that name.
+fn annotation_filter(condition: &str) -> SpanFilter {
     if condition.is_empty() {
-        return Filter::All;
+        return SpanFilter::All;
     }
     let (key, value) = match condition.split_once('=') {
         Some((key, value)) => (key.trim(), Some(value.trim())),
         None => (condition, None),
     };
     let columns = [Column::span(key), Column::resource(key)];
-    let mut found: Vec<Filter> = match value {
-        Some(value) => columns.map(|column| Filter::text_equals(column, value)).into(),
-        None => columns.map(|column| Filter::Test(column, Predicate::Exists)).into(),
+    let mut alternatives: Vec<SpanFilter> = match value {
+        Some(value) => columns.map(|column| SpanFilter::text_equals(column, value)).into(),
+        None => columns.map(|column| SpanFilter::Test(column, Predicate::Exists)).into(),
     };
     if value.is_none() {
         let (field, index) = (EventField::Name, None);
-        found.push(Filter::text_equals(Column::Event { field, index }, key));
+        alternatives.push(SpanFilter::text_equals(Column::Event { field, index }, key));
     }
     if key == "error" && matches!(value, None | Some("true")) {
         let (min, max) = (StatusCode::ERROR.0.into(), StatusCode::ERROR.0.into());
         let failed = Predicate::Int { min, max };
-        found.push(Filter::Test(Column::Field(SpanField::StatusCode), failed));
+        alternatives.push(SpanFilter::Test(Column::Field(SpanField::StatusCode), failed));
     }
-    Filter::any(found)
+    SpanFilter::any(alternatives)
 }
 
-fn whole(params: &Params, name: &str) -> Result<Option<u64>, ApiError> {
+fn parse_u64(params: &UrlParams, name: &str) -> Result<Option<u64>, ZipkinApiError> {
     let Some(text) = params.get(name) else { return Ok(None) };
     match text.trim().parse() {
         Ok(number) => Ok(Some(number)),
         Err(_) => {
-            let begins: String = text.chars().take(80).collect();
-            let why = format!("expected a non-negative integer, got {begins:?}");
-            Err(ApiError::malformed(name, why))
+            let excerpt: String = text.chars().take(80).collect();
+            let reason = format!("expected a non-negative integer, got {excerpt:?}");
+            Err(ZipkinApiError::malformed(name, reason))
         }
     }
 }

@@ -1,19 +1,20 @@
-//! Spans in Zipkin's JSON, with tags by the names that OpenTelemetry's exporters for Zipkin give them.
+//! Converts spans to Zipkin JSON, using the same tag names as OpenTelemetry's Zipkin exporters.
 
 use common::ids::TraceId;
-use common::span::{Event, Resource, SERVICE_NAME, Span, SpanKind, StatusCode};
+use common::span::{Resource, SERVICE_NAME, Span, SpanEvent, SpanKind, StatusCode};
 use common::value::{AttrValue, Attribute, find};
 use serde::Serialize;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-/// What is said in a trace of which spans may be missing.
+/// Tag that warns that spans of a trace may be missing.
 const WARNING_TAG: &str = "warning";
 
+/// A span in Zipkin's v2 JSON format.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct ZipkinSpan<'s> {
+pub(super) struct ZipkinResponseSpan<'s> {
     trace_id: String,
     id: String,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -21,22 +22,22 @@ pub(super) struct ZipkinSpan<'s> {
     #[serde(skip_serializing_if = "Option::is_none")]
     kind: Option<&'static str>,
     name: &'s str,
-    /// Microseconds since 1970
+    /// Microseconds since the Unix epoch.
     timestamp: u64,
-    /// Microseconds, and at least one: 0 stands for a span that has not ended
+    /// In microseconds, and at least 1, because 0 means that the span has not ended.
     duration: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
-    local_endpoint: Option<Endpoint>,
+    local_endpoint: Option<ZipkinResponseEndpoint>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    remote_endpoint: Option<Endpoint>,
+    remote_endpoint: Option<ZipkinResponseEndpoint>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    annotations: Vec<Annotation>,
+    annotations: Vec<ZipkinResponseAnnotation>,
     tags: BTreeMap<&'s str, String>,
 }
 
 #[derive(Serialize, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
-struct Endpoint {
+struct ZipkinResponseEndpoint {
     #[serde(skip_serializing_if = "String::is_empty")]
     service_name: String,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -48,25 +49,30 @@ struct Endpoint {
 }
 
 #[derive(Serialize)]
-struct Annotation {
+struct ZipkinResponseAnnotation {
     timestamp: u64,
     value: String,
 }
 
-/// The spans of a trace. Clients read none of them where one has an id of zeros, which Zipkin does not have.
-pub(super) fn trace<'s>(spans: &'s [Span], partial_cause: Option<&str>) -> Vec<ZipkinSpan<'s>> {
-    let mut spans: Vec<_> = spans.iter().filter(|span| !span.span_id.is_zero()).map(of).collect();
+/// Converts the spans of a trace. Spans with an all-zero id are dropped: Zipkin does not allow them, and clients would
+/// reject the whole trace.
+pub(super) fn convert_trace<'s>(spans: &'s [Span], partial_cause: Option<&str>) -> Vec<ZipkinResponseSpan<'s>> {
+    let mut spans: Vec<_> = spans
+        .iter()
+        .filter(|span| !span.span_id.is_zero())
+        .map(convert_span)
+        .collect();
     if let Some((first, cause)) = spans.first_mut().zip(partial_cause) {
         first.tags.insert(WARNING_TAG, format!("{cause}: spans may be missing"));
     }
     spans
 }
 
-fn of(span: &Span) -> ZipkinSpan<'_> {
+fn convert_span(span: &Span) -> ZipkinResponseSpan<'_> {
     let peer = ["service.peer.name", "peer.service"];
     let peer = peer.iter().find_map(|key| find(&span.attributes, key));
-    ZipkinSpan {
-        trace_id: trace_id(span.trace_id),
+    ZipkinResponseSpan {
+        trace_id: format_trace_id(span.trace_id),
         id: span.span_id.to_string(),
         parent_id: span.parent_span_id.map(|id| id.to_string()),
         kind: match span.kind {
@@ -96,8 +102,8 @@ fn of(span: &Span) -> ZipkinSpan<'_> {
     }
 }
 
-/// Zipkin's older ids have half the length.
-fn trace_id(id: TraceId) -> String {
+/// Formats a trace id. An id whose upper half is zero is shortened to Zipkin's older 64-bit form.
+fn format_trace_id(id: TraceId) -> String {
     let digits = id.to_string();
     match digits.strip_prefix("0000000000000000") {
         Some(short) => short.to_owned(),
@@ -105,47 +111,56 @@ fn trace_id(id: TraceId) -> String {
     }
 }
 
-/// Clients refuse zeros in some places.
+/// Converts to microseconds, with a minimum of 1, because clients reject zero in some fields.
 fn micros(nanos: u64) -> u64 {
     (nanos / 1000).max(1)
 }
 
-fn endpoint(service_name: String, attributes: &[Attribute], address: &str, port: &str) -> Option<Endpoint> {
+fn endpoint(
+    service_name: String,
+    attributes: &[Attribute],
+    address: &str,
+    port: &str,
+) -> Option<ZipkinResponseEndpoint> {
     let address = find(attributes, address).and_then(AttrValue::as_str);
     let address = address.and_then(|text| text.parse::<IpAddr>().ok());
     let port = match find(attributes, port) {
         Some(AttrValue::Int(port)) => u16::try_from(*port).ok(),
         _ => None,
     };
-    let endpoint = Endpoint {
+    let endpoint = ZipkinResponseEndpoint {
         service_name,
         ipv4: address.filter(IpAddr::is_ipv4).map(|address| address.to_string()),
         ipv6: address.filter(IpAddr::is_ipv6).map(|address| address.to_string()),
         port: port.filter(|port| *port != 0),
     };
-    Some(endpoint).filter(|endpoint| *endpoint != Endpoint::default())
+    Some(endpoint).filter(|endpoint| *endpoint != ZipkinResponseEndpoint::default())
 }
 
-/// The name of an event, with its attributes where it has some: `"name": {"key": "value"}`.
-fn annotation(event: &Event) -> Annotation {
+/// Converts an event to its name, followed by its attributes if it has any: `"name": {"key": "value"}`.
+fn annotation(event: &SpanEvent) -> ZipkinResponseAnnotation {
     let attributes = event.attributes.iter();
-    let attributes: Map<String, Value> = attributes.map(|of| (of.key.to_string(), of.value.to_json())).collect();
+    let attributes: Map<String, Value> = attributes
+        .map(|attribute| (attribute.key.to_string(), attribute.value.to_json()))
+        .collect();
     let value = match attributes.is_empty() {
         true => event.name.to_string(),
         false => format!("{}: {}", Value::from(&*event.name), Value::Object(attributes)),
     };
-    Annotation {
+    ZipkinResponseAnnotation {
         timestamp: micros(event.time.0),
         value,
     }
 }
 
-/// Attributes of the span win over those of its resource.
+/// Returns the tags of a span. Span attributes override resource attributes.
 fn tags(span: &Span) -> BTreeMap<&str, String> {
     let Resource { attributes, .. } = &*span.resource;
-    let of_resource = attributes.iter().filter(|of| &*of.key != SERVICE_NAME);
-    let all = of_resource.chain(&span.attributes);
-    let mut tags: BTreeMap<&str, String> = all.map(|of| (&*of.key, of.value.to_text())).collect();
+    let resource_attributes = attributes.iter().filter(|attribute| &*attribute.key != SERVICE_NAME);
+    let all = resource_attributes.chain(&span.attributes);
+    let mut tags: BTreeMap<&str, String> = all
+        .map(|attribute| (&*attribute.key, attribute.value.to_text()))
+        .collect();
     let mut add = |key, text: &str| {
         if !text.is_empty() {
             tags.entry(key).or_insert_with(|| text.to_owned());

@@ -1,76 +1,95 @@
-//! What Zipkin's own interface asks beyond traces: its settings, and the names that it offers for a search.
+//! Endpoints that the Zipkin UI needs besides traces: its configuration and autocomplete suggestions.
 
 use super::ZipkinApi;
-use super::error::ApiError;
-use super::handlers::{json, respond};
-use super::request::Call;
+use super::error::ZipkinApiError;
+use super::handlers::{respond, to_json};
+use super::request::ZipkinApiCall;
 use super::search::{self, DEFAULT_LIMIT};
 use axum::Json;
 use axum::extract::State;
 use axum::response::Response;
-use common::query::graph::PEERS;
+use common::query::graph::PEER_SERVICE_KEYS;
 use common::query::{
-    AggregateQuery, Answer, AttrLevel, CatalogueQuery, Column, Filter, GroupKey, Plan, Predicate, Shape,
+    AggregateQuery, AttrLevel, CatalogQuery, Column, GroupKey, Predicate, QueryPlan, QueryResult, QueryShape,
+    SpanFilter,
 };
 use common::time::UnixNanos;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Values that are offered of a tag: the first of the alphabet among those that were read.
-const MOST_VALUES: usize = 1_000;
+/// Maximum number of values suggested for a tag. Of the values that were read, the alphabetically first are kept.
+const MAX_SUGGESTED_VALUES: usize = 1_000;
 
-/// Storage reads the newest spans until it has this many groups. A group is a combination of the values of several columns, so there
-/// may be more groups than values.
-const ENOUGH_GROUPS: usize = 10 * MOST_VALUES;
+/// Storage reads the newest spans until it has this many groups. A group is a combination of the values of several
+/// columns, so there may be more groups than values.
+const GROUP_LIMIT: usize = 10 * MAX_SUGGESTED_VALUES;
 
-/// `GET /config.json`, without which the interface does not start.
+/// `GET /config.json`, which the Zipkin UI needs in order to start.
 pub(super) async fn config() -> Json<Value> {
     Json(json!({"searchEnabled": true, "queryLimit": DEFAULT_LIMIT, "dependency": {"enabled": true}}))
 }
 
-/// `GET /api/v2/remoteServices?serviceName=`: whom a service's spans name as their peers.
-pub(super) async fn remote_services(State(api): State<Arc<ZipkinApi>>, call: Call) -> Result<Response, ApiError> {
-    let of_service = Filter::text_equals(Column::service(), required(&call, "serviceName")?);
-    values(&api, &call, of_service, PEERS.map(Column::span).into()).await
+/// `GET /api/v2/remoteServices?serviceName=`: returns the peer services named in a service's spans.
+pub(super) async fn remote_services(
+    State(api): State<Arc<ZipkinApi>>,
+    call: ZipkinApiCall,
+) -> Result<Response, ZipkinApiError> {
+    let service_filter = SpanFilter::text_equals(Column::service(), required_param(&call, "serviceName")?);
+    respond_with_values(&api, &call, service_filter, PEER_SERVICE_KEYS.map(Column::span).into()).await
 }
 
-/// `GET /api/v2/autocompleteKeys`: the keys of tags. In Zipkin an operator lists them.
-pub(super) async fn keys(State(api): State<Arc<ZipkinApi>>, call: Call) -> Result<Response, ApiError> {
-    let whole = call
-        .ask(&api, Plan::catalogue(call.tenant, CatalogueQuery::AttributeNames))
+/// `GET /api/v2/autocompleteKeys`: returns all tag keys. In Zipkin, this list is configured by the operator.
+pub(super) async fn keys(State(api): State<Arc<ZipkinApi>>, call: ZipkinApiCall) -> Result<Response, ZipkinApiError> {
+    let output = call
+        .run_query(&api, QueryPlan::catalog(call.tenant, CatalogQuery::AttributeNames))
         .await?;
     let mut keys = BTreeSet::new();
-    if let Answer::AttributeNames(names) = &whole.answer {
-        let of_tags = names
+    if let QueryResult::AttributeNames(names) = &output.result {
+        let tag_names = names
             .iter()
             .filter(|(level, key)| *level != AttrLevel::Scope && !key.is_empty());
-        keys.extend(of_tags.map(|(_, key)| &**key));
+        keys.extend(tag_names.map(|(_, key)| &**key));
     }
-    respond(json(&keys)?, whole.partial.is_set())
+    respond(to_json(&keys)?, output.partial.is_set())
 }
 
 /// `GET /api/v2/autocompleteValues?key=`.
-pub(super) async fn values_of_key(State(api): State<Arc<ZipkinApi>>, call: Call) -> Result<Response, ApiError> {
-    let key = required(&call, "key")?;
-    values(&api, &call, Filter::All, vec![Column::span(key), Column::resource(key)]).await
+pub(super) async fn values_of_key(
+    State(api): State<Arc<ZipkinApi>>,
+    call: ZipkinApiCall,
+) -> Result<Response, ZipkinApiError> {
+    let key = required_param(&call, "key")?;
+    respond_with_values(
+        &api,
+        &call,
+        SpanFilter::All,
+        vec![Column::span(key), Column::resource(key)],
+    )
+    .await
 }
 
-fn required<'c>(call: &'c Call, name: &str) -> Result<&'c str, ApiError> {
-    let missing = || ApiError::bad_request(format!("parameter {name} is required"));
+fn required_param<'c>(call: &'c ZipkinApiCall, name: &str) -> Result<&'c str, ZipkinApiError> {
+    let missing = || ZipkinApiError::bad_request(format!("parameter {name} is required"));
     call.params.get(name).ok_or_else(missing)
 }
 
-/// The texts that some spans have in any of the columns, in the time that a search would cover.
-async fn values(api: &ZipkinApi, call: &Call, spans: Filter, columns: Vec<Column>) -> Result<Response, ApiError> {
+/// Responds with the distinct values of `columns` in the spans that match `filter`, within the time range that a search
+/// would cover.
+async fn respond_with_values(
+    api: &ZipkinApi,
+    call: &ZipkinApiCall,
+    filter: SpanFilter,
+    columns: Vec<Column>,
+) -> Result<Response, ZipkinApiError> {
     let exists = columns
         .iter()
-        .map(|column| Filter::Test(column.clone(), Predicate::Exists));
-    let plan = Plan {
+        .map(|column| SpanFilter::Test(column.clone(), Predicate::Exists));
+    let plan = QueryPlan {
         tenant: call.tenant,
-        range: search::range(&call.params, UnixNanos::now())?,
-        filter: spans.and(Filter::any(exists.collect())),
-        shape: Shape::Aggregate(AggregateQuery {
+        range: search::time_range(&call.params, UnixNanos::now())?,
+        filter: filter.and(SpanFilter::any(exists.collect())),
+        shape: QueryShape::Aggregate(AggregateQuery {
             by: columns
                 .into_iter()
                 .map(|column| GroupKey { column, bucket: None })
@@ -78,17 +97,17 @@ async fn values(api: &ZipkinApi, call: &Call, spans: Filter, columns: Vec<Column
             functions: Vec::new(),
         }),
     };
-    let whole = call.ask_for_groups(api, plan, ENOUGH_GROUPS).await?;
-    let mut texts = BTreeSet::new();
-    if let Answer::Groups { groups, .. } = &whole.answer {
+    let output = call.run_query_with_group_limit(api, plan, GROUP_LIMIT).await?;
+    let mut values = BTreeSet::new();
+    if let QueryResult::Groups { groups, .. } = &output.result {
         let all = (0..groups.len())
             .flat_map(|group| groups.key(group))
             .map(|value| value.text());
         for text in all.filter(|text| !text.is_empty()) {
-            if texts.insert(text) && texts.len() > MOST_VALUES {
-                texts.pop_last();
+            if values.insert(text) && values.len() > MAX_SUGGESTED_VALUES {
+                values.pop_last();
             }
         }
     }
-    respond(json(&texts)?, whole.partial.is_set())
+    respond(to_json(&values)?, output.partial.is_set())
 }

@@ -1,5 +1,5 @@
-//! The calls over spans in memory. Traces are read as strictly as by Zipkin's library for Go, on which Grafana's data source is built: it
-//! reads nothing of an answer in which one span is not as it shall be.
+//! Tests the Zipkin API against in-memory spans. Traces are parsed as strictly as by Zipkin's Go library, which
+//! Grafana's data source uses. That library rejects the whole response if one span is invalid.
 
 use super::{BASE, ZipkinApi};
 use crate::SelectConfig;
@@ -8,11 +8,11 @@ use async_trait::async_trait;
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
-use common::contract::{AnswerStream, QueryContext, QueryError, SpanSource};
+use common::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
 use common::ids::{SpanId, TraceId};
-use common::query::Plan;
-use common::schedule::WorkPool;
-use common::span::{Event, Resource, Span, SpanKind, StatusCode};
+use common::query::QueryPlan;
+use common::schedule::QueryThreadPool;
+use common::span::{Resource, Span, SpanEvent, SpanKind, StatusCode};
 use common::time::UnixNanos;
 use common::value::{AttrValue, Attribute};
 use futures::{StreamExt as _, stream};
@@ -23,23 +23,24 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 use tower::ServiceExt as _;
 
-/// The beginning of 2026.
+/// 2026-01-01T00:00:00Z.
 const START: u64 = 1_767_225_600_000_000_000;
 const WINDOW: &str = "endTs=1767225660000&lookback=60000";
 
-struct Few {
+/// A source that serves `spans`. If `partial` is true, it flags every result as partial.
+struct ZipkinTestSource {
     spans: Vec<Span>,
-    away: bool,
+    partial: bool,
 }
 
 #[async_trait]
-impl SpanSource for Few {
-    async fn query(&self, plan: Plan, context: QueryContext) -> Result<AnswerStream, QueryError> {
-        if self.away {
+impl SpanSource for ZipkinTestSource {
+    async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
+        if self.partial {
             context.mark_partial();
         }
-        let answer = common::memory::answer(&plan, &self.spans, &context)?;
-        Ok(stream::iter([Ok(answer)]).boxed())
+        let result = common::memory::evaluate_plan(&plan, &self.spans, &context)?;
+        Ok(stream::iter([Ok(result)]).boxed())
     }
 }
 
@@ -57,17 +58,17 @@ struct SpanModel {
     timestamp: u64,
     #[serde(default)]
     duration: u64,
-    local_endpoint: Option<Endpoint>,
-    remote_endpoint: Option<Endpoint>,
+    local_endpoint: Option<EndpointModel>,
+    remote_endpoint: Option<EndpointModel>,
     #[serde(default)]
-    annotations: Vec<Annotation>,
+    annotations: Vec<AnnotationModel>,
     #[serde(default)]
     tags: HashMap<String, String>,
 }
 
 #[derive(Deserialize, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
-struct Endpoint {
+struct EndpointModel {
     #[serde(default)]
     service_name: String,
     ipv4: Option<Ipv4Addr>,
@@ -76,7 +77,7 @@ struct Endpoint {
 }
 
 #[derive(Deserialize, Debug)]
-struct Annotation {
+struct AnnotationModel {
     timestamp: u64,
     value: String,
 }
@@ -91,7 +92,10 @@ impl SpanModel {
         assert!(number(&self.id) > 0, "{self:?}");
         self.parent_id.as_deref().map(number);
         assert!(i64::try_from(self.timestamp).is_ok() && self.timestamp > 0, "{self:?}");
-        assert!(self.annotations.iter().all(|of| of.timestamp > 0), "{self:?}");
+        assert!(
+            self.annotations.iter().all(|annotation| annotation.timestamp > 0),
+            "{self:?}"
+        );
     }
 }
 
@@ -113,7 +117,7 @@ fn span(trace: u8, id: u8, parent: Option<u8>, service: &str) -> Span {
     }
 }
 
-/// A call of mail by shop that failed, and a call of shop.
+/// Returns two traces: a failed call from `shop` to `mail`, and a single span of `shop`.
 fn spans() -> Vec<Span> {
     let failed = Span {
         status_code: StatusCode::ERROR,
@@ -122,19 +126,19 @@ fn spans() -> Vec<Span> {
             Attribute::new("http.status_code", 500i64),
             Attribute::new("peer.service", "smtp"),
         ],
-        events: vec![Event {
+        events: vec![SpanEvent {
             name: "retried".into(),
             time: UnixNanos(START),
-            ..Event::default()
+            ..SpanEvent::default()
         }],
         ..span(1, 2, Some(1), "mail")
     };
     vec![span(1, 1, None, "shop"), failed, span(2, 3, None, "shop")]
 }
 
-async fn ask(source: Few, path: &str) -> (u16, String) {
+async fn get_from(source: ZipkinTestSource, path: &str) -> (u16, String) {
     let config = SelectConfig::default();
-    let pool = Arc::new(WorkPool::new("test", 1).unwrap());
+    let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
     let runner = Arc::new(QueryRunner::new(&config, Arc::new(source), pool));
     let router = Router::new().nest(BASE, ZipkinApi::new(&config, runner).router());
     let request = Request::get(format!("{BASE}/api/v2/{path}"));
@@ -146,17 +150,17 @@ async fn ask(source: Few, path: &str) -> (u16, String) {
 
 async fn get(path: &str) -> (u16, String) {
     let spans = spans();
-    ask(Few { spans, away: false }, path).await
+    get_from(ZipkinTestSource { spans, partial: false }, path).await
 }
 
-async fn read(path: &str) -> Value {
+async fn get_json(path: &str) -> Value {
     let (status, body) = get(path).await;
     assert_eq!(status, 200, "{path}: {body}");
     serde_json::from_str(&body).unwrap()
 }
 
-/// The numbers of the traces that a search finds.
-async fn found(params: &str) -> Vec<u8> {
+/// Runs a search and returns the numbers of the matching traces.
+async fn search_trace_numbers(params: &str) -> Vec<u8> {
     let (status, body) = get(&format!("traces?{WINDOW}&{params}")).await;
     assert_eq!(status, 200, "{params}: {body}");
     let traces: Vec<Vec<SpanModel>> = serde_json::from_str(&body).unwrap();
@@ -167,18 +171,18 @@ async fn found(params: &str) -> Vec<u8> {
 
 #[tokio::test]
 async fn names_are_plain_lists() {
-    assert_eq!(read("services").await, json!(["mail", "shop"]));
-    assert_eq!(read("spans?serviceName=shop").await, json!(["op1", "op3"]));
-    assert_eq!(read("spans?serviceName=none").await, json!([]));
+    assert_eq!(get_json("services").await, json!(["mail", "shop"]));
+    assert_eq!(get_json("spans?serviceName=shop").await, json!(["op1", "op3"]));
+    assert_eq!(get_json("spans?serviceName=none").await, json!([]));
     let keys = json!(["http.status_code", "peer.service", "service.name", "zone"]);
-    assert_eq!(read("autocompleteKeys").await, keys);
+    assert_eq!(get_json("autocompleteKeys").await, keys);
     for (path, names) in [
         ("remoteServices?serviceName=mail", json!(["smtp"])),
         ("remoteServices?serviceName=shop", json!([])),
         ("autocompleteValues?key=zone", json!(["eu"])),
         ("autocompleteValues?key=http.status_code", json!(["500"])),
     ] {
-        assert_eq!(read(&format!("{path}&{WINDOW}")).await, names, "{path}");
+        assert_eq!(get_json(&format!("{path}&{WINDOW}")).await, names, "{path}");
     }
     for path in ["spans", "remoteServices", "autocompleteValues"] {
         assert_eq!(get(path).await.0, 400, "{path}");
@@ -186,7 +190,7 @@ async fn names_are_plain_lists() {
 }
 
 #[tokio::test]
-async fn searches_find_traces_by_one_span() {
+async fn search_conditions_apply_to_one_span() {
     for (params, traces) in [
         ("", vec![2, 1]),
         ("limit=1", vec![2]),
@@ -203,7 +207,7 @@ async fn searches_find_traces_by_one_span() {
         ("annotationQuery=retried+and+http.status_code%3D200", vec![]),
         ("annotationQuery=zone%3Deu", vec![2, 1]),
     ] {
-        assert_eq!(found(params).await, traces, "{params}");
+        assert_eq!(search_trace_numbers(params).await, traces, "{params}");
     }
     for params in ["limit=0", "limit=x", "limit=1000000", "endTs=-1", "minDuration=1ms"] {
         assert_eq!(get(&format!("traces?{params}")).await.0, 400, "{params}");
@@ -226,19 +230,19 @@ async fn a_trace_is_a_list_of_spans() {
     let tags = ["error", "http.status_code", "zone", "service.name"].map(tag);
     assert_eq!(tags, [Some("boom"), Some("500"), Some("eu"), None]);
 
-    let both = read(&format!("traceMany?traceIds={id},{}", "02".repeat(16))).await;
+    let both = get_json(&format!("traceMany?traceIds={id},{}", "02".repeat(16))).await;
     assert_eq!(both.as_array().unwrap().len(), 2);
     assert_eq!(get("trace/9").await.0, 404);
     assert_eq!(get("trace/x").await.0, 400);
 }
 
 #[tokio::test]
-async fn odd_spans_are_read_too() {
-    let event = Event {
+async fn unusual_spans_are_valid_zipkin_json() {
+    let event = SpanEvent {
         attributes: vec![Attribute::new("why", f64::NAN)],
-        ..Event::default()
+        ..SpanEvent::default()
     };
-    let odd = Span {
+    let unusual = Span {
         trace_id: TraceId([0, 0, 0, 0, 0, 0, 0, 0, 1, 1, 1, 1, 1, 1, 1, 1]),
         kind: SpanKind(9),
         end: UnixNanos(0),
@@ -256,10 +260,10 @@ async fn odd_spans_are_read_too() {
     };
     let without_id = Span {
         span_id: SpanId::default(),
-        ..odd.clone()
+        ..unusual.clone()
     };
-    let spans = vec![odd, without_id];
-    let (status, body) = ask(Few { spans, away: false }, "trace/0101010101010101").await;
+    let spans = vec![unusual, without_id];
+    let (status, body) = get_from(ZipkinTestSource { spans, partial: false }, "trace/0101010101010101").await;
     assert_eq!(status, 200, "{body}");
     let trace: Vec<SpanModel> = serde_json::from_str(&body).unwrap();
     trace.iter().for_each(SpanModel::check);
@@ -272,21 +276,21 @@ async fn odd_spans_are_read_too() {
 #[tokio::test]
 async fn services_are_linked_by_their_calls() {
     let link = json!({"parent": "shop", "child": "mail", "callCount": 1, "errorCount": 1});
-    assert_eq!(read(&format!("dependencies?{WINDOW}")).await, json!([link]));
-    assert_eq!(read("dependencies?endTs=1000000000000").await, json!([]));
+    assert_eq!(get_json(&format!("dependencies?{WINDOW}")).await, json!([link]));
+    assert_eq!(get_json("dependencies?endTs=1000000000000").await, json!([]));
 }
 
 #[tokio::test]
-async fn what_may_be_missing_is_said() {
-    let short = |path: String| async move {
+async fn partial_results_are_reported() {
+    let get_partial = |path: String| async move {
         let spans = spans();
-        ask(Few { spans, away: true }, &path).await
+        get_from(ZipkinTestSource { spans, partial: true }, &path).await
     };
-    let (status, body) = short(format!("trace/{}", "01".repeat(16))).await;
+    let (status, body) = get_partial(format!("trace/{}", "01".repeat(16))).await;
     assert!(
         status == 200 && body.contains("spans may be missing"),
         "{status} {body}"
     );
-    assert_eq!(short("trace/9".to_owned()).await.0, 502);
-    assert_eq!(short(format!("traces?{WINDOW}&serviceName=none")).await.0, 502);
+    assert_eq!(get_partial("trace/9".to_owned()).await.0, 502);
+    assert_eq!(get_partial(format!("traces?{WINDOW}&serviceName=none")).await.0, 502);
 }

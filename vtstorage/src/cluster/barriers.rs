@@ -1,34 +1,39 @@
-//! Lets those who ask for the newest state at the same time share an entry of the log. All nodes ask after each change of the placement,
-//! and each entry goes to all nodes: an entry for each would grow with the square of their number.
+//! Lets concurrent requests for the newest cluster state share one Raft log entry. All nodes make such a request after
+//! each placement change, and each entry is replicated to all nodes, so one entry per request would cause traffic
+//! quadratic in the number of nodes.
 
-use super::raft::Reply;
+use super::raft::CommandReply;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::Mutex;
 
-/// The [barriers](common::cluster::Command::Barrier) that this node writes while it leads: one at a time.
+/// Writes [barriers](common::cluster::ClusterCommand::Barrier) while this node is the leader, one at a time.
 #[derive(Default)]
-pub(super) struct Barriers {
-    /// How many were begun
-    begun: AtomicU64,
-    /// The last one that was applied: how many were begun before it, and its reply. Held while the next one is written
-    last: Mutex<Option<(u64, Reply)>>,
+pub(super) struct BarrierCoalescer {
+    /// Number of barriers started so far.
+    started: AtomicU64,
+    /// Zero-based sequence number and reply of the last applied barrier. The lock is held while the next one is
+    /// written.
+    last: Mutex<Option<(u64, CommandReply)>>,
 }
 
-impl Barriers {
-    /// The reply of a barrier that was begun after this call: another caller's, or that of `write`. One that is under way already will
-    /// not do, as a command may have been written after it.
+impl BarrierCoalescer {
+    /// Returns the reply of a barrier that started after this call: either another caller's, or the one written by
+    /// `write`. A barrier that is already in flight cannot be shared, because a command may have been written after it.
     ///
     /// # Errors
-    /// Those of `write`. They are not shared: the next caller tries by himself.
-    pub(super) async fn pass<E>(&self, write: impl Future<Output = Result<Reply, E>>) -> Result<Reply, E> {
-        let too_early = self.begun.load(Ordering::SeqCst);
+    /// Returns the error of `write`. Errors are not shared: the next caller makes its own attempt.
+    pub(super) async fn join_or_write<E>(
+        &self,
+        write: impl Future<Output = Result<CommandReply, E>>,
+    ) -> Result<CommandReply, E> {
+        let min_sequence = self.started.load(Ordering::SeqCst);
         let mut last = self.last.lock().await;
-        if let Some((_, reply)) = last.as_ref().filter(|(before, _)| *before >= too_early) {
+        if let Some((_, reply)) = last.as_ref().filter(|(sequence, _)| *sequence >= min_sequence) {
             return Ok(reply.clone());
         }
-        let before = self.begun.fetch_add(1, Ordering::SeqCst);
+        let sequence = self.started.fetch_add(1, Ordering::SeqCst);
         let reply = write.await?;
-        *last = Some((before, reply.clone()));
+        *last = Some((sequence, reply.clone()));
         Ok(reply)
     }
 }
@@ -39,29 +44,31 @@ mod tests {
     use futures::future::join_all;
     use tokio::task::yield_now;
 
-    /// Each of `callers` comes while the barrier of the first is written. The number of the one that each has passed; `None` for that
-    /// which `fails`.
-    async fn passed(barriers: &Barriers, callers: u64, fails: Option<u64>) -> Vec<Option<u64>> {
+    /// Runs `callers` concurrent calls, which all arrive while the first barrier is being written. Returns the number
+    /// of the barrier that each caller got, or `None` for the caller that wrote `failing_barrier`.
+    async fn run_callers(barriers: &BarrierCoalescer, callers: u64, failing_barrier: Option<u64>) -> Vec<Option<u64>> {
         let write = async || {
-            let number = barriers.begun.load(Ordering::SeqCst);
+            let number = barriers.started.load(Ordering::SeqCst);
             yield_now().await;
             let (outcome, generation) = (None, Some(number));
-            (fails != generation).then_some(Reply { outcome, generation }).ok_or(())
+            (failing_barrier != generation)
+                .then_some(CommandReply { outcome, generation })
+                .ok_or(())
         };
-        let replies = join_all((0..callers).map(|_| barriers.pass(write()))).await;
+        let replies = join_all((0..callers).map(|_| barriers.join_or_write(write()))).await;
         replies.into_iter().map(|reply| reply.ok()?.generation).collect()
     }
 
     #[tokio::test]
-    async fn callers_share_the_next_barrier_and_never_one_that_was_begun_before_they_came() {
-        let barriers = Barriers::default();
-        assert_eq!(passed(&barriers, 4, None).await, [1, 2, 2, 2].map(Some));
-        assert_eq!(passed(&barriers, 1, None).await, [Some(3)]);
+    async fn callers_share_the_next_barrier_but_not_one_already_in_flight() {
+        let barriers = BarrierCoalescer::default();
+        assert_eq!(run_callers(&barriers, 4, None).await, [1, 2, 2, 2].map(Some));
+        assert_eq!(run_callers(&barriers, 1, None).await, [Some(3)]);
     }
 
     #[tokio::test]
-    async fn after_a_failure_the_next_caller_writes_another() {
-        let passed = passed(&Barriers::default(), 4, Some(2)).await;
-        assert_eq!(passed, [Some(1), None, Some(3), Some(3)]);
+    async fn next_caller_writes_a_new_barrier_after_a_failure() {
+        let barrier_numbers = run_callers(&BarrierCoalescer::default(), 4, Some(2)).await;
+        assert_eq!(barrier_numbers, [Some(1), None, Some(3), Some(3)]);
     }
 }

@@ -1,16 +1,16 @@
-//! Flags of a node's membership.
+//! Command-line flags for cluster membership.
 
-use super::join::{Search, SystemNames};
+use super::join::{PeerDiscovery, SystemPeerResolver};
 use clap::Args;
 use common::rpc::node_address;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-/// So many copies of each span at most.
-pub(crate) const MOST_COPIES: u8 = 16;
+/// Maximum number of replicas of each span.
+pub(crate) const MAX_REPLICATION_FACTOR: u8 = 16;
 
-/// How a storage node finds its cluster, and what it says of itself.
+/// Flags that control how a storage node finds its cluster and what it advertises about itself.
 #[derive(Args, Clone, PartialEq, Debug, Default)]
 pub struct ClusterConfig {
     /// Addresses of the storage nodes, as host:port, separated by commas; the flag can be repeated. Use the same list
@@ -49,17 +49,17 @@ pub struct ClusterConfig {
     /// Number of storage nodes that store each span. A higher value takes effect for the whole cluster when the first
     /// storage node starts with it. A lower value takes effect only after you confirm it with `vtctl settings`, which
     /// can also change the value without a restart. Without this flag, an existing cluster keeps its replication factor
-    #[arg(long = "replicationFactor", default_value_t = 2, value_name = "COPIES", value_parser = clap::value_parser!(u8).range(1..=i64::from(MOST_COPIES)))]
+    #[arg(long = "replicationFactor", default_value_t = 2, value_name = "COPIES", value_parser = clap::value_parser!(u8).range(1..=i64::from(MAX_REPLICATION_FACTOR)))]
     pub replication_factor: u8,
 }
 
 impl ClusterConfig {
-    /// Where to look for others.
+    /// Returns the settings for peer discovery.
     ///
     /// # Errors
-    /// When it cannot be told how many nodes make a cluster.
-    pub fn search(&self) -> Result<Search, String> {
-        let expect = match (self.cluster_bootstrap_expect, self.cluster_peers.as_slice()) {
+    /// Fails if the number of nodes that bootstrap the cluster cannot be determined.
+    pub fn discovery(&self) -> Result<PeerDiscovery, String> {
+        let expected_nodes = match (self.cluster_bootstrap_expect, self.cluster_peers.as_slice()) {
             (0, []) => 1,
             (0, [one]) if one.parse::<SocketAddr>().is_err() => {
                 return Err(format!(
@@ -68,20 +68,20 @@ impl ClusterConfig {
                 ));
             }
             (0, several) => several.len(),
-            (given, _) => given,
+            (configured, _) => configured,
         };
-        Ok(Search {
+        Ok(PeerDiscovery {
             peers: self.cluster_peers.clone(),
-            expect,
-            names: Arc::new(SystemNames::default()),
+            expected_nodes,
+            resolver: Arc::new(SystemPeerResolver::default()),
         })
     }
 
-    /// Where other nodes reach this one, if it listens on `bound`.
+    /// Returns the address at which other nodes reach this node, given that it listens on `bound`.
     ///
     /// # Errors
-    /// When it listens everywhere, and the system has no name for it.
-    pub fn advertised(&self, bound: SocketAddr) -> io::Result<String> {
+    /// Fails if the node listens on all interfaces and the host name cannot be read.
+    pub fn advertised_addr(&self, bound: SocketAddr) -> io::Result<String> {
         if let Some(addr) = &self.cluster_advertise_addr {
             return Ok(addr.clone());
         }
@@ -99,35 +99,35 @@ mod tests {
     use clap::Parser;
 
     #[derive(Parser)]
-    struct Flags {
+    struct TestFlags {
         #[command(flatten)]
         cluster: ClusterConfig,
     }
 
     fn parse(flags: &[&str]) -> ClusterConfig {
-        Flags::parse_from(std::iter::once(&"x").chain(flags)).cluster
+        TestFlags::parse_from(std::iter::once(&"x").chain(flags)).cluster
     }
 
     #[test]
-    fn as_many_nodes_as_addresses_are_expected() {
-        let expected = |flags: &[&str]| parse(flags).search().map(|search| search.expect);
+    fn expected_node_count_defaults_to_the_number_of_peers() {
+        let expected = |flags: &[&str]| parse(flags).discovery().map(|discovery| discovery.expected_nodes);
         assert_eq!(expected(&[]), Ok(1));
         assert_eq!(expected(&["--cluster.peers=a:1,b:2", "--cluster.peers=c:3"]), Ok(3));
         assert_eq!(expected(&["--cluster.peers=127.0.0.1:1"]), Ok(1));
         assert_eq!(expected(&["--cluster.peers=a:1", "--cluster.bootstrapExpect=5"]), Ok(5));
         assert!(expected(&["--cluster.peers=a:1"]).is_err());
-        assert!(Flags::try_parse_from(["x", "--cluster.peers=a"]).is_err());
-        assert!(Flags::try_parse_from(["x", "--replicationFactor=0"]).is_err());
+        assert!(TestFlags::try_parse_from(["x", "--cluster.peers=a"]).is_err());
+        assert!(TestFlags::try_parse_from(["x", "--replicationFactor=0"]).is_err());
     }
 
     #[test]
-    fn a_node_is_reached_where_it_says_or_where_it_listens() {
-        let given = parse(&["--cluster.advertiseAddr=n1:9"]);
+    fn advertised_address_defaults_to_the_listen_address() {
+        let explicit = parse(&["--cluster.advertiseAddr=n1:9"]);
         let bound = |text: &str| text.parse::<SocketAddr>().unwrap();
-        assert_eq!(given.advertised(bound("127.0.0.1:1")).unwrap(), "n1:9");
+        assert_eq!(explicit.advertised_addr(bound("127.0.0.1:1")).unwrap(), "n1:9");
         let config = parse(&[]);
-        assert_eq!(config.advertised(bound("127.0.0.1:1")).unwrap(), "127.0.0.1:1");
-        let everywhere = config.advertised(bound("[::]:7")).unwrap();
-        assert!(everywhere.ends_with(":7") && !everywhere.contains("::"), "{everywhere}");
+        assert_eq!(config.advertised_addr(bound("127.0.0.1:1")).unwrap(), "127.0.0.1:1");
+        let wildcard = config.advertised_addr(bound("[::]:7")).unwrap();
+        assert!(wildcard.ends_with(":7") && !wildcard.contains("::"), "{wildcard}");
     }
 }

@@ -1,19 +1,21 @@
-//! What the parts of a node's membership share: who the node is, the consensus, the way to other nodes, the lease.
+//! State shared by all membership tasks of a node: its identity, the Raft handle, the connections to peers and the read
+//! lease.
 
 use super::boot_instant::BootInstant;
-use super::departed::Departed;
+use super::departed::DepartedMembers;
 use super::hints::HintGate;
-use super::identity::Identity;
-use super::lease::{Grantor, LiveNodes, ReadLease};
-use super::moved_members::Whereabouts;
-use super::peer::{Introduction, Peers};
-use super::propose::{ProposeError, Proposer};
-use super::raft::Consensus;
-use super::split_recovery::Rival;
-use super::witnesses::{Remembered, Witnesses};
+use super::identity::IdentityStore;
+use super::lease::{LeaseGrantor, LiveNodes, ReadLease};
+use super::log_positions::{LogPositionReport, LogPositionTracker};
+use super::moved_members::PeerRouter;
+use super::peer::{NodeIntroduction, PeerConnector};
+use super::propose::{CommandProposer, ProposeError};
+use super::raft::RaftConsensus;
+use super::split_brain::SplitBrainPeer;
 use common::cluster::{
-    AskedLimit, ClusterId, ClusterState, Command, DiskLimit, Erasures, GivenFlags, Incarnation, Member, MemberState,
-    MoveLimits, NewMember, NodeId, Part, Progress, READ_LEASE, Room, Settings, TieringSchedule,
+    ClusterCommand, ClusterId, ClusterMember, ClusterSettings, ClusterState, DiskCapacity, DiskLimit, ErasureRegistry,
+    ExplicitFlags, Incarnation, MemberState, NewMember, NodeId, NodeLogPosition, PendingDiskLimit, READ_LEASE_DURATION,
+    RebalanceLimits, SplitBrainBranch, TieringSchedule,
 };
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
@@ -23,60 +25,61 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-/// How long a node waits until what was committed is applied here.
-pub(super) const CATCH_UP: Duration = Duration::from_secs(5);
+/// Maximum time to wait until a committed command is applied locally.
+pub(super) const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The node's own store, as far as the cluster asks for it. The calls are short and do not block.
+/// The interface through which the cluster layer accesses the local store. All calls are short and do not block.
 pub trait LocalStore: Send + Sync + 'static {
-    /// How many hints for another node are kept here.
+    /// Returns the number of hints stored here for `node`.
     fn hints_for(&self, node: NodeId) -> u64;
 
-    /// It works, and holds all that it was given.
+    /// True if the store is working and holds all data that it has accepted.
     fn healthy(&self) -> bool;
 
-    /// How many parts of it cannot be read and were not fetched from a replica yet.
-    fn damaged(&self) -> u32 {
+    /// Returns the number of corrupt parts that have not been repaired from a replica yet.
+    fn corrupt_parts(&self) -> u32 {
         0
     }
 
-    /// It answers no reads until it has carried out an erasure that the others have.
-    fn is_behind_with(&self, _erasures: &Erasures) -> bool {
+    /// True if the store rejects reads until it has applied an erasure that the other nodes have completed.
+    fn is_behind_on_erasures(&self, _erasures: &ErasureRegistry) -> bool {
         false
     }
-    /// Its disk does not answer, so that nothing can be stored now.
-    fn disk_hangs(&self) -> bool {
+    /// True if the disk is unresponsive, so that nothing can be stored now.
+    fn is_disk_stalled(&self) -> bool {
         false
     }
 
-    /// A number that grows while spans come, and with each start, and is on the disk; 0 where the store does not say.
-    fn log_mark(&self) -> u64 {
+    /// Returns the number of the WAL's last durable sync marker. It grows while spans arrive and with each start. 0 if
+    /// the store does not report it.
+    fn last_sync_marker(&self) -> u64 {
         0
     }
 
-    /// Its disk is nearly full: it takes no spans.
-    fn full(&self) -> bool;
+    /// True if the disk is nearly full, so that the store rejects spans.
+    fn is_full(&self) -> bool;
 
-    /// How much room its disk has; `None` where nobody looks.
-    fn room(&self) -> Option<Room> {
+    /// Returns the size and usage of the disk, or `None` if they are not monitored.
+    fn disk_capacity(&self) -> Option<DiskCapacity> {
         None
     }
 
-    /// Tells it how many thousandths of their disks files of others take on all nodes. What one host has beyond that does not
-    /// count where days have to make room.
-    fn tolerate_foreign(&self, _permille: u32) {}
+    /// Sets the share of the disk, in thousandths, that files of other applications occupy on all nodes. Usage beyond
+    /// that share on a single host is ignored when partitions are deleted to free space.
+    fn set_foreign_usage_limit(&self, _permille: u32) {}
 
-    /// The first day that there is room for; 0 where there is for all.
-    fn first_day_with_room(&self) -> u32 {
+    /// Returns the first day whose partition still fits on the disk, or 0 if all partitions fit.
+    fn first_day_that_fits(&self) -> u32 {
         0
     }
 
-    /// It needs the space of the days in the bin before this one; 0 where it needs none.
-    fn bin_needed_before(&self) -> u32 {
+    /// Returns the day before which the trash must be emptied to free space, or 0 if no space is needed.
+    fn empty_trash_before(&self) -> u32 {
         0
     }
 
     /// This node's flag for the trash period. See [`ClusterState::trash_period`] for the one in effect.
-    fn bin_period(&self) -> Duration {
+    fn trash_period(&self) -> Duration {
         Duration::ZERO
     }
 
@@ -85,115 +88,117 @@ pub trait LocalStore: Send + Sync + 'static {
         None
     }
 
-    /// A limit of its disk that would delete days and waits for an operator.
-    fn asked_limit(&self) -> Option<AskedLimit> {
+    /// Returns a disk limit that would delete partitions and therefore needs an operator's confirmation.
+    fn pending_limit(&self) -> Option<PendingDiskLimit> {
         None
     }
 
-    /// An operator accepts what is asked for. To be said again until the store no longer asks.
+    /// Passes on an operator's confirmation of the pending limit. Must be repeated until the store no longer reports it
+    /// as pending.
     fn accept_limit(&self, _limit: DiskLimit) {}
 
     /// Today, in days since 1970-01-01, UTC.
     fn today(&self) -> u32;
 
-    /// The latest day that a span may be of which it takes now.
+    /// Returns the latest day for which the store currently accepts spans.
     fn last_day(&self) -> u32;
 
-    /// The newest day that it has spans of; 0 where it has none.
+    /// Returns the newest day that has stored spans, or 0 if there are none.
     fn newest_day(&self) -> u32 {
         0
     }
 
-    /// Whether it has spans that started on this day.
-    fn has_spans_of(&self, _day: u32) -> bool {
+    /// True if the store has spans that started on this day.
+    fn has_spans_on(&self, _day: u32) -> bool {
         false
     }
 }
 
-/// What a node says of itself.
+/// Static information about the local node.
 #[derive(Clone, Debug)]
-pub struct About {
-    /// `host:port` where other nodes reach it
+pub struct LocalNodeInfo {
+    /// The `host:port` at which other nodes reach this node.
     pub addr: String,
-    /// May be empty
+    /// Failure domain. May be empty.
     pub zone: String,
-    /// Of its `data/`
+    /// Incarnation of the node's `data/` directory.
     pub incarnation: Incarnation,
-    /// It holds spans from when it was a node of its own
+    /// True if the node holds spans from earlier standalone use.
     pub standalone: bool,
-    /// Of a cluster that it makes
-    pub settings: Settings,
-    /// The flags that it was started with, which may ask for other settings
-    pub given: GivenFlags,
+    /// Initial settings, used if this node bootstraps the cluster.
+    pub settings: ClusterSettings,
+    /// The flags that the node was started with. They may differ from the cluster's settings.
+    pub flags: ExplicitFlags,
 }
 
-/// What the leader goes by when spans are moved.
+/// Rebalancing settings, which apply while this node is the leader.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct MoveConfig {
-    pub limits: MoveLimits,
-    /// How long an epoch takes writes after its successor began
+pub struct RebalanceConfig {
+    pub limits: RebalanceLimits,
+    /// How long an epoch still accepts writes after the next one has started.
     pub grace: Duration,
-    /// A node that is away for longer is replaced; `None` for never
+    /// A node that is down for longer than this is replaced. `None` disables replacement.
     pub repair_after: Option<Duration>,
 }
 
-impl Default for MoveConfig {
+impl Default for RebalanceConfig {
     fn default() -> Self {
         Self {
-            limits: MoveLimits { per_node: 1, slots: 64 },
+            limits: RebalanceLimits { per_node: 1, slots: 64 },
             grace: Duration::from_secs(20),
             repair_after: Some(Duration::from_secs(15 * 60)),
         }
     }
 }
 
-/// See the module.
-pub(crate) struct Core {
-    pub(crate) about: About,
-    /// It belonged to its cluster already when the process began
+/// State shared by all membership tasks of a node. It also handles the requests of peers.
+pub(crate) struct ClusterCore {
+    pub(crate) info: LocalNodeInfo,
+    /// True if the node already belonged to its cluster when the process started.
     pub(crate) restarted: bool,
-    /// When it was started it took up another consensus, which it or another node has begun anew
-    pub(crate) is_anew: bool,
-    pub(crate) rival: Rival,
-    /// A node that went on without this one and its majority, and is about to come back
-    pub(crate) strayed: Rival,
-    /// What this node took while it went on without the others, until the cluster has it
-    pub(crate) brings: Mutex<Option<Arc<Part>>>,
+    /// True if the node switched to another Raft group at startup, after a forced recovery on this or another node.
+    pub(crate) switched_raft_group: bool,
+    /// Another node that has also performed a forced recovery, which caused a split brain.
+    pub(crate) split_brain_peer: SplitBrainPeer,
+    /// A node that was force-recovered while this node's quorum kept running, and that is about to rejoin.
+    pub(crate) rejoining_peer: SplitBrainPeer,
+    /// The split-brain branch in which this node stored spans, until the cluster has imported it.
+    pub(crate) pending_branch: Mutex<Option<Arc<SplitBrainBranch>>>,
     pub(crate) started: BootInstant,
-    pub(crate) identity: Arc<Identity>,
-    pub(crate) consensus: Consensus,
-    pub(crate) proposer: Proposer,
-    /// The way to members: the same as `whereabouts`
-    pub(crate) peers: Arc<dyn Peers>,
-    pub(crate) whereabouts: Arc<Whereabouts>,
+    pub(crate) identity: Arc<IdentityStore>,
+    pub(crate) consensus: RaftConsensus,
+    pub(crate) proposer: CommandProposer,
+    /// Connections to members. The same object as `router`.
+    pub(crate) peers: Arc<dyn PeerConnector>,
+    pub(crate) router: Arc<PeerRouter>,
     pub(crate) store: Arc<dyn LocalStore>,
     pub(crate) lease: ReadLease,
-    pub(crate) grantor: Grantor,
-    pub(crate) live: LiveNodes,
-    pub(crate) departed: Departed,
-    /// The consensus from which this node is called, if that was begun after its own
-    pub(crate) summoned: watch::Sender<Option<ClusterId>>,
-    /// When the last message of its own consensus came
-    pub(crate) last_called: Mutex<Option<BootInstant>>,
-    pub(crate) witnesses: Witnesses,
-    /// The highest version of the state that an insert or select node has named
-    pub(crate) named: AtomicU64,
+    pub(crate) grantor: LeaseGrantor,
+    pub(crate) live_nodes: LiveNodes,
+    pub(crate) departed: DepartedMembers,
+    /// A Raft group that has contacted this node and was created after this node's own group.
+    pub(crate) successor_group: watch::Sender<Option<ClusterId>>,
+    /// When the last message from this node's own Raft group arrived.
+    pub(crate) last_raft_message_at: Mutex<Option<BootInstant>>,
+    pub(crate) log_positions: LogPositionTracker,
+    /// The highest cluster state version that an insert or select node has reported.
+    pub(crate) max_client_version: AtomicU64,
     pub(crate) hints: HintGate,
-    pub(crate) moves: MoveConfig,
-    /// Nodes without a cluster that this one has seen while it had none, itself included
-    pub(crate) seen: Mutex<BTreeSet<NodeId>>,
-    /// What a leader said last: whether this node is a member
+    pub(crate) rebalancing: RebalanceConfig,
+    /// Nodes without a cluster that this node discovered while it had none either, including itself.
+    pub(crate) discovered: Mutex<BTreeSet<NodeId>>,
+    /// Whether this node is a member, according to the last response from a leader.
     pub(crate) is_member: watch::Sender<Option<bool>>,
-    /// Why the node must end
-    pub(crate) fatal: watch::Sender<Option<String>>,
+    /// The error that requires the node to exit, if any.
+    pub(crate) fatal_error: watch::Sender<Option<String>>,
 }
 
-impl Core {
+impl ClusterCore {
     pub(crate) fn id(&self) -> NodeId {
         self.identity.node()
     }
 
-    /// The state as it is applied here.
+    /// Returns the locally applied cluster state.
     pub(crate) fn state(&self) -> Option<Arc<ClusterState>> {
         self.consensus.states().borrow().clone()
     }
@@ -201,122 +206,130 @@ impl Core {
     pub(crate) fn as_member(&self) -> NewMember {
         NewMember {
             id: self.id(),
-            addr: self.about.addr.clone(),
-            zone: self.about.zone.clone(),
-            incarnation: self.about.incarnation,
+            addr: self.info.addr.clone(),
+            zone: self.info.zone.clone(),
+            incarnation: self.info.incarnation,
         }
     }
 
-    pub(crate) fn introduction(&self) -> Introduction {
-        Introduction {
+    pub(crate) fn introduction(&self) -> NodeIntroduction {
+        NodeIntroduction {
             member: self.as_member(),
             cluster: self.identity.cluster(),
-            seen: self.seen.lock().iter().copied().collect(),
-            standalone: self.about.standalone,
-            version: self.brings().map_or(0, |part| part.version).max(self.version()),
-            remembered: self.witnesses.all(),
-            consensus: self.identity.consensus(),
-            goes_on: self.goes_on(),
+            discovered: self.discovered.lock().iter().copied().collect(),
+            standalone: self.info.standalone,
+            version: self
+                .pending_branch()
+                .map_or(0, |branch| branch.version)
+                .max(self.version()),
+            log_positions: self.log_positions.all(),
+            raft_group: self.identity.raft_group(),
+            has_stable_quorum: self.has_stable_quorum(),
             restored_from: self.identity.restored_from(),
         }
     }
 
-    /// What this node took while it went on without the others, if the cluster does not have it yet.
-    pub(crate) fn brings(&self) -> Option<Arc<Part>> {
-        self.brings.lock().clone()
+    /// Returns the split-brain branch in which this node stored spans, if the cluster has not imported it yet.
+    pub(crate) fn pending_branch(&self) -> Option<Arc<SplitBrainBranch>> {
+        self.pending_branch.lock().clone()
     }
 
-    /// Of the state as it is applied here; 0 where there is none.
+    /// Returns the version of the locally applied state, or 0 if there is none.
     pub(crate) fn version(&self) -> u64 {
         self.state().map_or(0, |state| state.version)
     }
 
-    /// What others are to remember of this node.
-    pub(crate) fn remembered(&self) -> Remembered {
-        Remembered {
+    /// Returns this node's current log position, which other nodes record to detect a disk rollback.
+    pub(crate) fn log_position(&self) -> LogPositionReport {
+        LogPositionReport {
             node: self.id(),
-            incarnation: self.about.incarnation,
-            life: self.identity.life(),
-            progress: Progress {
-                log_mark: self.store.log_mark(),
+            incarnation: self.info.incarnation,
+            rollback_count: self.identity.rollback_count(),
+            progress: NodeLogPosition {
+                sync_marker: self.store.last_sync_marker(),
                 version: self.version(),
             },
         }
     }
 
-    /// Whether the disk was put back to an earlier state, and the cluster does not know yet that this node lacks spans.
-    pub(crate) fn is_set_back(&self) -> bool {
+    /// True if the disk was rolled back and the cluster state does not yet record that this node lacks spans.
+    pub(crate) fn has_unreported_rollback(&self) -> bool {
         let state = self.state();
-        let own = state.as_ref().and_then(|state| state.member(self.id()));
-        own.is_some_and(|own| own.life != self.identity.life())
+        let member = state.as_ref().and_then(|state| state.member(self.id()));
+        member.is_some_and(|member| member.rollback_count != self.identity.rollback_count())
     }
 
-    /// Whether the state knows this node, with this data and where it is now, without a mark, and not as one that stops.
-    pub(crate) fn unmarked(&self) -> bool {
+    /// True if the cluster state lists this node with its current disk and address, and as neither stale nor stopped.
+    pub(crate) fn is_up_to_date_member(&self) -> bool {
         let state = self.state();
-        let own = state.as_ref().and_then(|state| state.member(self.id()));
-        let is_known = |own: &Member| {
-            let is_same_disk = own.incarnation == self.about.incarnation && own.life == self.identity.life();
-            is_same_disk && own.addr == self.about.addr
+        let member = state.as_ref().and_then(|state| state.member(self.id()));
+        let is_known = |member: &ClusterMember| {
+            let is_same_disk =
+                member.incarnation == self.info.incarnation && member.rollback_count == self.identity.rollback_count();
+            is_same_disk && member.addr == self.info.addr
         };
-        self.brings().is_none() && own.is_some_and(|own| own.in_sync() && !own.stopped && is_known(own))
+        self.pending_branch().is_none()
+            && member.is_some_and(|member| member.in_sync() && !member.stopped && is_known(member))
     }
 
-    /// Whether the leader says so.
-    pub(crate) fn is_no_member(&self) -> bool {
+    /// True if the leader has reported that this node is not a member.
+    pub(crate) fn is_non_member(&self) -> bool {
         *self.is_member.borrow() == Some(false)
     }
 
-    /// Whether this node was to stay a member by the last state that it knows. Whoever leaves in order hears that it is to leave, or even
-    /// that it has left.
-    pub(crate) fn was_to_stay(&self) -> bool {
+    /// True if the last known state lists this node as a member that is not draining. A node that leaves gracefully has
+    /// seen a state in which it is draining, or has already left.
+    pub(crate) fn expected_to_remain(&self) -> bool {
         let state = self.state();
-        let own = state.as_ref().and_then(|state| state.member(self.id()));
-        own.is_some_and(|own| own.state != MemberState::Draining)
+        let member = state.as_ref().and_then(|state| state.member(self.id()));
+        member.is_some_and(|member| member.state != MemberState::Draining)
     }
 
-    /// The latest day that any span may be of which was taken so far. This node's clock may be behind those of others.
+    /// Returns the latest day of any span that may have been accepted so far. Allows for this node's clock being behind
+    /// those of other nodes.
     pub(crate) fn last_day(&self) -> u32 {
         let by_clock = self.store.last_day();
-        let ahead = by_clock.saturating_sub(self.store.today());
+        let days_ahead = by_clock.saturating_sub(self.store.today());
         let today = self.state().and_then(|state| state.today).unwrap_or(0);
         let stored = self.grantor.newest_day().max(self.store.newest_day());
-        by_clock.max(today.saturating_add(ahead)).max(stored)
+        by_clock.max(today.saturating_add(days_ahead)).max(stored)
     }
 
-    /// Whether there was a majority of voters, and a leader that has it, a moment ago.
-    pub(crate) fn has_majority(&self) -> bool {
-        self.live.last_majority().is_some_and(|at| at.elapsed() < READ_LEASE)
+    /// True if a leader with a quorum was known to exist a moment ago.
+    pub(crate) fn has_quorum(&self) -> bool {
+        self.live_nodes
+            .last_quorum_at()
+            .is_some_and(|at| at.elapsed() < READ_LEASE_DURATION)
     }
 
-    /// Waits until a state of this version or a later one is applied here, for a bounded time.
-    pub(crate) async fn wait_version(&self, version: u64, at_most: Duration) -> bool {
+    /// Waits up to `max_wait` until `version` or a later state is applied locally. Returns false on timeout.
+    pub(crate) async fn wait_for_version(&self, version: u64, max_wait: Duration) -> bool {
         let mut states = self.consensus.states();
         let reached = states.wait_for(|state| state.as_ref().map_or(0, |state| state.version) >= version);
-        matches!(timeout(at_most, reached).await, Ok(Ok(_)))
+        matches!(timeout(max_wait, reached).await, Ok(Ok(_)))
     }
 
     /// See [`super::ClusterNode::newest_state`].
     pub(crate) async fn newest_state(&self) -> Result<Arc<ClusterState>, ProposeError> {
-        let done = self.proposer.propose(Command::Barrier).await;
-        let done = done.map_err(|error| match error {
-            // Whatever becomes of it changes nothing.
-            ProposeError::Unknown(why) => ProposeError::Unavailable(why),
+        let result = self.proposer.propose(ClusterCommand::Barrier).await;
+        let result = result.map_err(|error| match error {
+            // A barrier changes nothing, so an unknown outcome is equivalent to a failure.
+            ProposeError::Unknown(reason) => ProposeError::Unavailable(reason),
             error => error,
         })?;
         let behind = || ProposeError::Unavailable("this node has not caught up with the cluster state".into());
-        match self.wait_version(done.applied.version, CATCH_UP).await {
+        match self.wait_for_version(result.applied.version, APPLY_TIMEOUT).await {
             true => self.state().ok_or_else(behind),
             false => Err(behind()),
         }
     }
 
-    /// Ends the node, for this reason.
-    pub(crate) fn fail(&self, why: String) {
-        tracing::error!("the node must exit: {why}");
-        self.fatal.send_if_modified(|fatal| {
+    /// Records a fatal error, which makes the node exit. Only the first reason is kept.
+    pub(crate) fn fail(&self, reason: String) {
+        tracing::error!("the node must exit: {reason}");
+        self.fatal_error.send_if_modified(|fatal| {
             let first = fatal.is_none();
-            fatal.get_or_insert(why);
+            fatal.get_or_insert(reason);
             first
         });
     }

@@ -1,23 +1,25 @@
-//! How a cluster goes on after most of its voters have lost their disks: one node begins the consensus anew, as its only
-//! voter, with the state that it has; the others follow it.
+//! Forced recovery after a majority of the voters has lost its disks. One node starts a new Raft group from its own
+//! copy of the cluster state, as the only voter, and the other nodes join that group.
 //!
-//! The new consensus has another id, which follows from the old one and from the node that begins it. So a voter that comes
-//! back after all cannot outvote that node; and by the first message that it gets, it knows that it has to follow, as does
-//! every member that was away or had no say. The cluster keeps its id, and programs outside of it notice nothing.
+//! The new group's id is derived from the old id and the id of the initiating node. A voter that unexpectedly returns
+//! therefore cannot outvote the initiator. The first message that it receives tells it to join the new group, and the
+//! same holds for members that were down or had no vote. The cluster id does not change, so other components notice
+//! nothing.
 //!
-//! What a node keeps of the consensus cannot be changed while it takes part. So it notes what it has to do, ends, and does
-//! it when it is started again.
+//! A node cannot modify its Raft state while Raft is running. It therefore persists the pending switch, exits, and
+//! performs the switch at its next start.
 //!
-//! Who follows forgets what it knew. So only a node may begin of which the others know nothing newer, neither when it is told
-//! to nor when it does it. Of several that know the same only the one with the lowest id may.
+//! Nodes that join the new group discard their own state. A node may therefore initiate only if no other node has a
+//! newer state, both when the recovery is requested and when it is performed. Among nodes with the same state, only the
+//! one with the lowest id may.
 
 use super::boot_instant::BootInstant;
-use super::core::Core;
-use super::disk::{self, Batch, Family, MetaDisk};
-use super::peer::Peers;
-use super::reach::{introductions, reached};
-use super::{identity, raft, reunion, split_recovery};
-use common::cluster::{ClusterId, Member, NodeId, READ_LEASE};
+use super::core::ClusterCore;
+use super::disk::{self, MetaBatch, MetaDisk, MetaFamily};
+use super::member_probe::{probe_members, reachable_members};
+use super::peer::PeerConnector;
+use super::{identity, raft, rejoin, split_brain};
+use common::cluster::{ClusterId, ClusterMember, NodeId, READ_LEASE_DURATION};
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -26,126 +28,135 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-const RECORD: &[u8] = b"anew";
+const PENDING_SWITCH_KEY: &[u8] = b"anew";
 
-/// A voter that comes back with its disk may be a majority by itself, and follows all the same. One that has been there all the
-/// time was cut off only: an operator has to decide.
-const JUST_STARTED: Duration = Duration::from_secs(60);
+/// How long a node counts as just started. A voter that returns with its disk may form a quorum by itself, but still
+/// joins the new group. A voter that has been running all along was only partitioned, and an operator has to decide.
+const RECENT_START_WINDOW: Duration = Duration::from_secs(60);
 
-/// What a node does when it is started the next time.
+/// A switch to another Raft group, which the node performs at its next start.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-struct Anew {
-    /// The id of the new consensus
-    consensus: ClusterId,
-    /// `None` where this node follows
-    begins: Option<Beginning>,
-    /// It has been in this consensus before, and goes back to it
+struct PendingGroupSwitch {
+    /// Id of the Raft group to switch to.
+    #[serde(rename = "consensus")]
+    group_id: ClusterId,
+    /// Set if this node initiates the group; `None` if it joins it.
+    #[serde(rename = "begins")]
+    recovery: Option<ForcedRecoveryParams>,
+    /// True if the node returns to a group that it belonged to before.
     #[serde(default)]
-    returns: bool,
+    #[serde(rename = "returns")]
+    is_rejoin: bool,
 }
 
-/// What the node that begins a consensus knows of the time before.
+/// The situation before a forced recovery, as seen by the initiating node.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(super) struct Beginning {
-    /// Members that did not answer
+pub(super) struct ForcedRecoveryParams {
+    /// Members that did not respond.
     pub(super) lost: Vec<NodeId>,
-    /// The latest day that any span may be of which was taken so far
+    /// The latest day of any span that may have been accepted so far.
     pub(super) last_day: u32,
-    /// Others may have gone on without this node: it may miss what was stored meanwhile
+    /// True if other nodes may have continued without this one, so that it may lack spans stored in the meantime.
     #[serde(default)]
-    pub(super) was_left_behind: bool,
+    #[serde(rename = "was_left_behind")]
+    pub(super) may_have_missed_writes: bool,
 }
 
-/// The id of the consensus that `node` begins after this one.
-pub(super) fn next(consensus: ClusterId, node: NodeId) -> ClusterId {
-    let id = xxhash_rust::xxh3::xxh3_128(format!("{consensus} anew by {node}").as_bytes());
+/// Returns the id of the Raft group that `node` creates by a forced recovery from `group_id`.
+pub(super) fn next_group_id(group_id: ClusterId, node: NodeId) -> ClusterId {
+    let id = xxhash_rust::xxh3::xxh3_128(format!("{group_id} anew by {node}").as_bytes());
     ClusterId(id)
 }
 
-/// Whether a consensus was begun after `own` by one of the members, or after one that was: a node may be away meanwhile.
-pub(super) fn follows(own: ClusterId, consensus: ClusterId, members: &[NodeId]) -> bool {
-    let after = |own: ClusterId| members.iter().map(move |member| next(own, *member));
-    after(own).any(|first| first == consensus || after(first).any(|second| second == consensus))
+/// True if `group_id` descends from `ancestor` through one or two forced recoveries by `members`. Two are allowed
+/// because a node may be down during the first one.
+pub(super) fn is_successor_group(ancestor: ClusterId, group_id: ClusterId, members: &[NodeId]) -> bool {
+    let successors = |parent: ClusterId| members.iter().map(move |member| next_group_id(parent, *member));
+    successors(ancestor).any(|first| first == group_id || successors(first).any(|second| second == group_id))
 }
 
-/// Does what the node on `disk` has noted, if anything; wholly or not at all. To be called before it takes part in the
-/// consensus. Whether that is another one now.
+/// Atomically performs the pending Raft group switch on `disk`, if there is one. Must be called before Raft starts.
+/// Returns true if the node has switched groups.
 ///
 /// # Errors
-/// When the disk fails, or has no state to go on from.
-pub(super) async fn carry_out(disk: &Arc<dyn MetaDisk>, peers: &dyn Peers) -> io::Result<bool> {
-    let Some(anew) = disk::reading(disk.clone(), |disk| noted(&*disk)).await? else {
+/// Fails if the disk fails or has no cluster state to recover from.
+pub(super) async fn apply_pending_switch(disk: &Arc<dyn MetaDisk>, peers: &dyn PeerConnector) -> io::Result<bool> {
+    let Some(switch) = disk::read_blocking(disk.clone(), |disk| load_pending_switch(&*disk)).await? else {
         return Ok(false);
     };
-    let is_late = anew.begins.is_some() && went_on_elsewhere(disk, peers).await?;
-    let mut batch = match is_late {
+    let is_obsolete = switch.recovery.is_some() && peer_has_newer_state(disk, peers).await?;
+    let mut batch = match is_obsolete {
         true => {
             tracing::warn!("forced recovery cancelled: another node has a newer cluster state than this one");
-            Batch::default()
+            MetaBatch::default()
         }
-        false => disk::reading(disk.clone(), move |disk| prepared(&*disk, anew)).await?,
+        false => disk::read_blocking(disk.clone(), move |disk| prepare_switch(&*disk, switch)).await?,
     };
-    batch.delete_range(Family::Node, RECORD, [RECORD, &[0]].concat());
+    batch.delete_range(
+        MetaFamily::Node,
+        PENDING_SWITCH_KEY,
+        [PENDING_SWITCH_KEY, &[0]].concat(),
+    );
     disk.commit(batch).await?;
-    Ok(!is_late)
+    Ok(!is_obsolete)
 }
 
-fn noted(disk: &dyn MetaDisk) -> io::Result<Option<Anew>> {
-    let records = disk.load(Family::Node)?;
-    let noted = records.iter().find(|(key, _)| key == RECORD);
-    Ok(noted.map(|(_, value)| serde_json::from_slice(value)).transpose()?)
+fn load_pending_switch(disk: &dyn MetaDisk) -> io::Result<Option<PendingGroupSwitch>> {
+    let records = disk.load(MetaFamily::Node)?;
+    let record = records.iter().find(|(key, _)| key == PENDING_SWITCH_KEY);
+    Ok(record.map(|(_, value)| serde_json::from_slice(value)).transpose()?)
 }
 
-/// Whether a member knows a newer state than the node on `disk`: since that one was told to begin, voters have come back, or
-/// another node has begun.
-async fn went_on_elsewhere(disk: &Arc<dyn MetaDisk>, peers: &dyn Peers) -> io::Result<bool> {
+/// True if a member has a newer state than the node on `disk`. This means that voters have returned since the recovery
+/// was requested, or that another node has performed a recovery.
+async fn peer_has_newer_state(disk: &Arc<dyn MetaDisk>, peers: &dyn PeerConnector) -> io::Result<bool> {
     let read = |disk: Arc<dyn MetaDisk>| {
-        let state = raft::state_of(disk.load(Family::State)?)?;
-        Ok((identity::node_on(&*disk)?, state))
+        let state = raft::decode_state(disk.load(MetaFamily::State)?)?;
+        Ok((identity::load_node_id(&*disk)?, state))
     };
-    let (own, Some(state)) = disk::reading(disk.clone(), read).await? else {
+    let (own_id, Some(state)) = disk::read_blocking(disk.clone(), read).await? else {
         return Ok(false);
     };
-    let others = introductions(peers, &state, own).await;
+    let others = probe_members(peers, &state, own_id).await;
     Ok(others.values().any(|other| other.version > state.version))
 }
 
-fn prepared(disk: &dyn MetaDisk, anew: Anew) -> io::Result<Batch> {
-    let mut batch = Batch::default();
-    if anew.returns {
-        reunion::put_return(disk, anew.consensus, &mut batch)?;
+fn prepare_switch(disk: &dyn MetaDisk, switch: PendingGroupSwitch) -> io::Result<MetaBatch> {
+    let mut batch = MetaBatch::default();
+    if switch.is_rejoin {
+        rejoin::prepare_rejoin(disk, switch.group_id, &mut batch)?;
         tracing::warn!("this node is rejoining the other nodes, which continued without it");
         return Ok(batch);
     }
-    if let Some(own) = identity::who_on(disk)?.and_then(|who| who.consensus) {
-        raft::keep_before(disk, own, &mut batch)?;
+    if let Some(current_group) = identity::load_identity(disk)?.and_then(|ids| ids.raft_group) {
+        raft::save_previous_group(disk, current_group, &mut batch)?;
     }
-    let node = identity::put_consensus(disk, anew.consensus, &mut batch)?;
-    if let Some(beginning) = &anew.begins {
-        raft::put_sole_voter(disk, node, beginning, &mut batch)?;
+    let node = identity::put_raft_group(disk, switch.group_id, &mut batch)?;
+    if let Some(recovery) = &switch.recovery {
+        raft::put_sole_voter(disk, node, recovery, &mut batch)?;
         tracing::warn!("forced recovery: this node starts a new Raft group from its own copy of the cluster state");
     } else {
-        raft::forget(&mut batch);
+        raft::clear_raft_state(&mut batch);
         tracing::warn!("another node performed a forced recovery; this node joins its new Raft group");
     }
     Ok(batch)
 }
 
-impl Core {
-    /// The addresses of the voters that do not answer, or not with the disks that they had, if the cluster can go on only
-    /// from this node.
+impl ClusterCore {
+    /// Checks that a forced recovery is needed and must run on this node. Returns the addresses of the voters that are
+    /// unreachable or have lost their disks.
     ///
     /// # Errors
-    /// Says why there is nothing to begin anew, or not here.
+    /// Explains why no forced recovery is needed, or why it must run on another node.
     pub(super) async fn lost_voters(&self) -> Result<Vec<String>, String> {
         let state = self.state().ok_or("this node has not joined a cluster yet")?;
         if state.member(self.id()).is_none() {
             return Err("this node has left the cluster: use --addr to send the request to a member".to_owned());
         }
         let voters = self.consensus.view().voters;
-        let others = introductions(&*self.peers, &state, self.id()).await;
-        let answers = |node: &NodeId| *node == self.id() || others.contains_key(node);
-        let (present, lost): (Vec<NodeId>, Vec<NodeId>) = voters.iter().partition(|voter| answers(voter));
+        let others = probe_members(&*self.peers, &state, self.id()).await;
+        let is_reachable = |node: &NodeId| *node == self.id() || others.contains_key(node);
+        let (present, lost): (Vec<NodeId>, Vec<NodeId>) = voters.iter().partition(|voter| is_reachable(voter));
         if present.len() > lost.len() {
             return Err(format!(
                 "{} of the {} voting storage nodes are reachable, so no forced recovery is needed. If there is no \
@@ -157,12 +168,12 @@ impl Core {
         let addr = |node: &NodeId| {
             state
                 .member(*node)
-                .map_or_else(|| node.to_string(), |member: &Member| member.addr.clone())
+                .map_or_else(|| node.to_string(), |member: &ClusterMember| member.addr.clone())
         };
-        let knows = |node: &NodeId, version: u64| (version, voters.contains(node), Reverse(*node));
-        let other = others.iter().max_by_key(|(node, other)| knows(node, other.version));
+        let rank = |node: &NodeId, version: u64| (version, voters.contains(node), Reverse(*node));
+        let other = others.iter().max_by_key(|(node, other)| rank(node, other.version));
         match other {
-            Some((node, other)) if knows(node, other.version) > knows(&self.id(), state.version) => Err(format!(
+            Some((node, other)) if rank(node, other.version) > rank(&self.id(), state.version) => Err(format!(
                 "forced recovery must run on one node only, and {} has the newest cluster state: use --addr to send \
                  the request to that node",
                 addr(node)
@@ -171,70 +182,74 @@ impl Core {
         }
     }
 
-    /// Whether others may have stored something that this node has not got: it has not heard from them since it was started, or insert
-    /// and select nodes know a later state.
-    pub(super) fn was_left_behind(&self) -> bool {
-        !self.lease.has_caught_up() || self.named.load(Ordering::Relaxed) > self.version()
+    /// True if other nodes may have stored spans that this node lacks: it has not caught up with them since it started,
+    /// or insert and select nodes know a newer state.
+    pub(super) fn may_have_missed_writes(&self) -> bool {
+        !self.lease.has_caught_up() || self.max_client_version.load(Ordering::Relaxed) > self.version()
     }
 
-    /// Has this node begin the consensus anew when it is started again, and ends it.
+    /// Schedules a forced recovery for this node's next start, and makes the node exit.
     ///
     /// # Errors
-    /// When the disk fails, or the node is in no cluster.
-    pub(super) async fn begin_anew(&self) -> io::Result<()> {
-        let own = self.identity.consensus();
-        let own = own.ok_or_else(|| io::Error::other("this node has not joined a cluster yet"))?;
+    /// Fails if the disk fails or the node has not joined a cluster.
+    pub(super) async fn request_forced_recovery(&self) -> io::Result<()> {
+        let own_group = self.identity.raft_group();
+        let own_group = own_group.ok_or_else(|| io::Error::other("this node has not joined a cluster yet"))?;
         let state = self.state();
-        let reached = match &state {
-            Some(state) => reached(self, state).await,
+        let reachable = match &state {
+            Some(state) => reachable_members(self, state).await,
             None => BTreeSet::new(),
         };
         let members = state.iter().flat_map(|state| state.members.keys());
-        let beginning = Beginning {
-            lost: members.filter(|member| !reached.contains(member)).copied().collect(),
+        let recovery = ForcedRecoveryParams {
+            lost: members.filter(|member| !reachable.contains(member)).copied().collect(),
             last_day: self.last_day(),
-            was_left_behind: self.was_left_behind(),
+            may_have_missed_writes: self.may_have_missed_writes(),
         };
-        let consensus = next(own, self.id());
-        self.note(Anew {
-            consensus,
-            begins: Some(beginning),
-            returns: false,
+        let group_id = next_group_id(own_group, self.id());
+        self.persist_switch(PendingGroupSwitch {
+            group_id,
+            recovery: Some(recovery),
+            is_rejoin: false,
         })
         .await?;
         self.fail("forced recovery was requested; restart this node to start a new Raft group".to_owned());
         Ok(())
     }
 
-    /// Fails unless messages of the consensus with this id are for this node. If it is the one that follows this node's, the
-    /// node ends, to take part in it from its next start on.
-    pub(super) async fn take_part_in(&self, consensus: ClusterId) -> Result<(), String> {
-        let own = self.identity.consensus();
-        if own == Some(consensus) {
-            *self.last_called.lock() = Some(BootInstant::now());
+    /// Fails unless this node accepts messages from the Raft group `group_id`. If that group succeeds this node's
+    /// group, the node exits and joins it at its next start.
+    pub(super) async fn check_raft_group(&self, group_id: ClusterId) -> Result<(), String> {
+        let own_group = self.identity.raft_group();
+        if own_group == Some(group_id) {
+            *self.last_raft_message_at.lock() = Some(BootInstant::now());
             return Ok(());
         }
-        let is_foreign = || format!("node {} is not a member of this cluster", self.id());
-        let own = own.ok_or_else(is_foreign)?;
+        let not_a_member = || format!("node {} is not a member of this cluster", self.id());
+        let own_group = own_group.ok_or_else(not_a_member)?;
         let state = self.state();
-        // A new member knows the cluster's id only: who takes it in tells it the rest.
-        let knows_nothing = state.is_none() && self.consensus.view().last_log.is_none();
-        if knows_nothing && self.identity.founding().is_none() && self.identity.cluster() == Some(own) {
-            let taken = self.identity.take_part_in(consensus).await;
-            return taken.map_err(|error| error.to_string());
+        // A new member only knows the cluster id. It learns the Raft group id from the leader that adds it.
+        let has_no_raft_state = state.is_none() && self.consensus.view().last_log.is_none();
+        if has_no_raft_state
+            && self.identity.bootstrap_members().is_none()
+            && self.identity.cluster() == Some(own_group)
+        {
+            let result = self.identity.set_raft_group(group_id).await;
+            return result.map_err(|error| error.to_string());
         }
         let members: Vec<NodeId> = state.iter().flat_map(|state| state.members.keys()).copied().collect();
-        let is_new = self.started.elapsed() <= JUST_STARTED;
-        if !follows(own, consensus, &members) {
-            let cluster = self.identity.cluster().unwrap_or(own);
-            let both = split_recovery::beginners(cluster, (own, consensus), &members);
-            let (beginner, other) = both.ok_or_else(is_foreign)?;
-            // Both were told in the same moment: as long as nothing is built on it, the one with the higher id gives way.
-            let gives_way = self.is_anew && is_new && beginner > other;
-            if !gives_way {
-                let known = state.as_ref().and_then(|state| state.member(other));
-                let addr = known.map_or_else(|| other.to_string(), |member| member.addr.clone());
-                if self.rival.heard(&addr) {
+        let just_started = self.started.elapsed() <= RECENT_START_WINDOW;
+        if !is_successor_group(own_group, group_id, &members) {
+            let cluster = self.identity.cluster().unwrap_or(own_group);
+            let initiators = split_brain::find_initiators(cluster, (own_group, group_id), &members);
+            let (own_initiator, other_initiator) = initiators.ok_or_else(not_a_member)?;
+            // Both nodes were force-recovered at the same time. While nothing depends on its group yet, the node with
+            // the higher id yields.
+            let should_yield = self.switched_raft_group && just_started && own_initiator > other_initiator;
+            if !should_yield {
+                let initiator = state.as_ref().and_then(|state| state.member(other_initiator));
+                let addr = initiator.map_or_else(|| other_initiator.to_string(), |member| member.addr.clone());
+                if self.split_brain_peer.record_contact(&addr) {
                     tracing::error!(
                         addr,
                         "split brain: another node has also performed a forced recovery. See `vtctl status`"
@@ -242,15 +257,18 @@ impl Core {
                 }
                 return Err(format!(
                     "split brain: {} and {addr} have both performed a forced recovery, and run independently",
-                    self.about.addr
+                    self.info.addr
                 ));
             }
         }
-        if self.goes_on() {
-            if let Some(node) = members.iter().find(|member| next(own, **member) == consensus) {
-                let known = state.as_ref().and_then(|state| state.member(*node));
-                let addr = known.map_or("", |member| &member.addr);
-                if self.strayed.heard(addr) {
+        if self.has_stable_quorum() {
+            if let Some(node) = members
+                .iter()
+                .find(|member| next_group_id(own_group, **member) == group_id)
+            {
+                let initiator = state.as_ref().and_then(|state| state.member(*node));
+                let addr = initiator.map_or("", |member| &member.addr);
+                if self.rejoining_peer.record_contact(addr) {
                     tracing::warn!(
                         addr,
                         "a node that was force-recovered without the others (`vtctl unsafe-force-recovery`) is \
@@ -263,61 +281,68 @@ impl Core {
                 self.id()
             ));
         }
-        // Whoever calls does not wait until the others are asked.
-        self.summoned.send_replace(Some(consensus));
+        // A background task checks with the other members, so that the caller does not wait for that.
+        self.successor_group.send_replace(Some(group_id));
         Err("this node will join the new Raft group after a restart".to_owned())
     }
 
-    /// Has this node go back to a consensus that it had left, when it is started again.
-    pub(super) async fn note_return(&self, consensus: ClusterId) -> io::Result<()> {
-        self.note(Anew {
-            consensus,
-            begins: None,
-            returns: true,
+    /// Schedules a return to the former Raft group `group_id` for this node's next start.
+    pub(super) async fn schedule_rejoin(&self, group_id: ClusterId) -> io::Result<()> {
+        self.persist_switch(PendingGroupSwitch {
+            group_id,
+            recovery: None,
+            is_rejoin: true,
         })
         .await
     }
 
-    async fn note(&self, anew: Anew) -> io::Result<()> {
-        let mut batch = Batch::default();
-        batch.put(Family::Node, RECORD, serde_json::to_vec(&anew)?);
+    async fn persist_switch(&self, switch: PendingGroupSwitch) -> io::Result<()> {
+        let mut batch = MetaBatch::default();
+        batch.put(MetaFamily::Node, PENDING_SWITCH_KEY, serde_json::to_vec(&switch)?);
         self.identity.disk().commit(batch).await
     }
 
-    /// Whether the cluster works here, and has done so without those who may have begun the consensus anew. A single voter that is
-    /// just back with its disk has a majority by itself.
-    pub(super) fn goes_on(&self) -> bool {
-        let is_back = self.restarted && self.started.elapsed() <= JUST_STARTED;
+    /// True if this node's Raft group has a working quorum that does not depend on nodes that may have been
+    /// force-recovered. A sole voter that has just returned with its disk does not count, because it forms a quorum by
+    /// itself.
+    pub(super) fn has_stable_quorum(&self) -> bool {
+        let just_restarted = self.restarted && self.started.elapsed() <= RECENT_START_WINDOW;
         let view = self.consensus.view();
-        // A node that does not vote goes on asking the old leader for leases. If that has begun anew, it answers for another majority.
-        let is_led = view.is_leader || self.last_called.lock().is_some_and(|at| at.elapsed() < READ_LEASE);
-        self.has_majority() && is_led && (!is_back || view.voters.len() > 1)
+        // A learner keeps requesting leases from the old leader. If that node was force-recovered, its responses
+        // reflect a different quorum.
+        let has_leader = view.is_leader
+            || self
+                .last_raft_message_at
+                .lock()
+                .is_some_and(|at| at.elapsed() < READ_LEASE_DURATION);
+        self.has_quorum() && has_leader && (!just_restarted || view.voters.len() > 1)
     }
 
-    /// Whether another member says so: this node may have been started a moment ago.
-    async fn others_go_on(&self) -> bool {
+    /// True if another member reports a stable quorum in this node's Raft group. This node may have started too
+    /// recently to know.
+    async fn peer_has_stable_quorum(&self) -> bool {
         let Some(state) = self.state() else { return false };
-        let others = introductions(&*self.peers, &state, self.id()).await;
-        let mut going_on = others.values().filter(|other| other.goes_on);
-        going_on.any(|other| other.consensus == self.identity.consensus())
+        let others = probe_members(&*self.peers, &state, self.id()).await;
+        let mut with_quorum = others.values().filter(|other| other.has_stable_quorum);
+        with_quorum.any(|other| other.raft_group == self.identity.raft_group())
     }
 }
 
-/// Has a node that is called from another consensus follow it, unless another one says that its own goes on: this node may have been
-/// started a moment ago.
-pub(super) async fn follow_when_summoned(core: Arc<Core>) {
-    let mut summoned = core.summoned.subscribe();
+/// Schedules the switch to a successor Raft group that has contacted this node, unless the current group still has a
+/// quorum. Other members are consulted too, because this node may have only just started.
+pub(super) async fn join_successor_group(core: Arc<ClusterCore>) {
+    let mut successor = core.successor_group.subscribe();
     loop {
-        let Ok(Some(consensus)) = summoned.wait_for(Option::is_some).await.map(|summoned| *summoned) else {
+        let Ok(Some(group_id)) = successor.wait_for(Option::is_some).await.map(|successor| *successor) else {
             return;
         };
-        if !core.goes_on() && !core.others_go_on().await {
-            let follows = Anew {
-                consensus,
-                begins: None,
-                returns: false,
+        if !core.has_stable_quorum() && !core.peer_has_stable_quorum().await {
+            let switch = PendingGroupSwitch {
+                group_id,
+                recovery: None,
+                is_rejoin: false,
             };
-            return match core.note(follows).await {
+            return match core.persist_switch(switch).await {
                 Ok(()) => {
                     core.fail(
                         "another node performed a forced recovery; restart this node to join the new Raft group"
@@ -327,7 +352,7 @@ pub(super) async fn follow_when_summoned(core: Arc<Core>) {
                 Err(error) => core.fail(format!("cluster metadata: {error}")),
             };
         }
-        core.summoned.send_replace(None);
+        core.successor_group.send_replace(None);
     }
 }
 
@@ -336,20 +361,32 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_nodes_come_to_the_same_id() {
-        let id = next(ClusterId(1), NodeId(2));
-        crate::golden::same_text("metadata.txt", "consensus anew", &id.to_string());
-        assert!(id != next(ClusterId(1), NodeId(3)) && id != next(id, NodeId(2)) && id != ClusterId(1));
+    fn next_group_id_is_deterministic() {
+        let id = next_group_id(ClusterId(1), NodeId(2));
+        crate::golden::assert_text_matches("metadata.txt", "consensus anew", &id.to_string());
+        assert!(
+            id != next_group_id(ClusterId(1), NodeId(3)) && id != next_group_id(id, NodeId(2)) && id != ClusterId(1)
+        );
     }
 
     #[test]
-    fn a_node_knows_what_follows_also_after_two_losses() {
+    fn successor_group_is_recognized_after_two_recoveries() {
         let members = [NodeId(1), NodeId(2), NodeId(3)];
-        let first = next(ClusterId(1), NodeId(3));
-        let second = next(first, NodeId(2));
-        assert!(follows(ClusterId(1), first, &members) && follows(ClusterId(1), second, &members));
-        assert!(!follows(first, ClusterId(1), &members));
-        assert!(!follows(ClusterId(1), next(ClusterId(1), NodeId(9)), &members));
-        assert!(!follows(ClusterId(1), next(ClusterId(2), NodeId(1)), &members));
+        let first = next_group_id(ClusterId(1), NodeId(3));
+        let second = next_group_id(first, NodeId(2));
+        assert!(
+            is_successor_group(ClusterId(1), first, &members) && is_successor_group(ClusterId(1), second, &members)
+        );
+        assert!(!is_successor_group(first, ClusterId(1), &members));
+        assert!(!is_successor_group(
+            ClusterId(1),
+            next_group_id(ClusterId(1), NodeId(9)),
+            &members
+        ));
+        assert!(!is_successor_group(
+            ClusterId(1),
+            next_group_id(ClusterId(2), NodeId(1)),
+            &members
+        ));
     }
 }

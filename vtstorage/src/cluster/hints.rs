@@ -1,68 +1,68 @@
-//! Whether this node may keep a hint, so that none is left behind when a mark is lifted: nodes that the state does not name as
-//! holders are not asked then.
+//! Decides whether this node may store a hint. No hint may remain when a stale marker is cleared, and the leader only
+//! checks the nodes that the cluster state lists as hint holders.
 
-use common::cluster::{ClusterState, Mark, Member, NodeId};
+use common::cluster::{ClusterMember, ClusterState, NodeId, StaleMarker};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Counts the hints that are being stored.
+/// Admits hints and counts those that are currently being stored.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HintGate {
-    under_way: Arc<Mutex<BTreeMap<NodeId, u64>>>,
-    /// Held while this node has itself named as a holder, which many hints may wait for
-    pub(crate) naming: Arc<tokio::sync::Mutex<()>>,
+    in_flight: Arc<Mutex<BTreeMap<NodeId, u64>>>,
+    /// Held while this node registers itself as a hint holder, which many hints may be waiting for.
+    pub(crate) registration_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
-/// The permission to store one hint. To be held until it is durable.
+/// Permission to store one hint. Hold it until the hint is durable.
 #[derive(Debug)]
-pub struct HintPass {
+pub struct HintPermit {
     gate: HintGate,
     target: NodeId,
 }
 
 impl HintGate {
-    /// Permits a hint of the node `own` if its target has the mark of this generation, that is not closing, and the state
-    /// names the node as a holder. `state` is asked once the hint is counted: a state that closes the mark is applied either
-    /// before, or before the count is.
+    /// Admits a hint on the node `holder` if the target has a stale marker of this generation that is not closing, and
+    /// the state lists `holder` as a hint holder. `state` is called only after the hint is counted: either this call
+    /// sees the state that closes the marker, or the count taken after that state includes this hint.
     pub(crate) fn admit(
         &self,
-        own: NodeId,
+        holder: NodeId,
         (target, generation): (NodeId, u64),
         state: impl FnOnce() -> Option<Arc<ClusterState>>,
-    ) -> Option<HintPass> {
-        *self.under_way.lock().entry(target).or_default() += 1;
-        let pass = HintPass {
+    ) -> Option<HintPermit> {
+        *self.in_flight.lock().entry(target).or_default() += 1;
+        let permit = HintPermit {
             gate: self.clone(),
             target,
         };
         let state = state()?;
         let member = state.member(target)?;
-        (is_open(member, generation) && member.may_have_hints_on(own)).then_some(pass)
+        (accepts_hints(member, generation) && member.may_have_hints_on(holder)).then_some(permit)
     }
 
-    /// How many are being stored.
-    pub(crate) fn under_way(&self, target: NodeId) -> u64 {
-        self.under_way.lock().get(&target).copied().unwrap_or(0)
+    /// Returns the number of hints for `target` that are currently being stored.
+    pub(crate) fn in_flight(&self, target: NodeId) -> u64 {
+        self.in_flight.lock().get(&target).copied().unwrap_or(0)
     }
 }
 
-/// Whether a node has the mark of this generation, and that takes hints.
-pub(crate) fn is_open(member: &Member, generation: u64) -> bool {
-    let open = Mark {
+/// True if `member` has a stale marker of this generation that still accepts hints.
+pub(crate) fn accepts_hints(member: &ClusterMember, generation: u64) -> bool {
+    let open = StaleMarker {
         generation,
         closing: false,
     };
-    member.mark == Some(open)
+    member.stale_marker == Some(open)
 }
 
-impl Drop for HintPass {
+impl Drop for HintPermit {
     fn drop(&mut self) {
-        let mut under_way = self.gate.under_way.lock();
-        if let Some(count) = under_way.get_mut(&self.target) {
+        let mut in_flight = self.gate.in_flight.lock();
+        if let Some(count) = in_flight.get_mut(&self.target) {
             *count = count.saturating_sub(1);
             if *count == 0 {
-                under_way.remove(&self.target);
+                in_flight.remove(&self.target);
             }
         }
     }
@@ -71,34 +71,34 @@ impl Drop for HintPass {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::state_of;
+    use crate::cluster::testing::state_with_members;
     #[test]
-    fn only_hints_of_an_open_mark_are_kept() {
+    fn hints_are_admitted_only_for_an_open_stale_marker() {
         let gate = HintGate::default();
         let held_by = |holders: Option<&[u64]>, mark| {
-            let mut state = state_of(1..=2);
+            let mut state = state_with_members(1..=2);
             let member = state.members.get_mut(&NodeId(2)).unwrap();
-            member.mark = mark;
+            member.stale_marker = mark;
             member.hint_holders = holders.map(|ids| ids.iter().copied().map(NodeId).collect());
             Some(Arc::new(state))
         };
-        let with = |mark| held_by(None, mark);
-        let mark = |generation, closing| Some(Mark { generation, closing });
+        let with_marker = |mark| held_by(None, mark);
+        let mark = |generation, closing| Some(StaleMarker { generation, closing });
         let admits = |state| gate.admit(NodeId(1), (NodeId(2), 3), || state).is_some();
-        assert!(admits(with(mark(3, false))));
-        assert!(!admits(with(mark(3, true))));
-        assert!(!admits(with(mark(2, false))));
-        assert!(!admits(with(None)));
+        assert!(admits(with_marker(mark(3, false))));
+        assert!(!admits(with_marker(mark(3, true))));
+        assert!(!admits(with_marker(mark(2, false))));
+        assert!(!admits(with_marker(None)));
         assert!(!admits(None));
         assert!(admits(held_by(Some(&[1]), mark(3, false))));
         assert!(
             !admits(held_by(Some(&[5]), mark(3, false))),
             "the state does not name it"
         );
-        assert_eq!(gate.under_way(NodeId(2)), 0);
-        let pass = gate.admit(NodeId(1), (NodeId(2), 3), || with(mark(3, false)));
-        assert_eq!((gate.under_way(NodeId(2)), gate.under_way(NodeId(1))), (1, 0));
-        drop(pass);
-        assert_eq!(gate.under_way(NodeId(2)), 0);
+        assert_eq!(gate.in_flight(NodeId(2)), 0);
+        let permit = gate.admit(NodeId(1), (NodeId(2), 3), || with_marker(mark(3, false)));
+        assert_eq!((gate.in_flight(NodeId(2)), gate.in_flight(NodeId(1))), (1, 0));
+        drop(permit);
+        assert_eq!(gate.in_flight(NodeId(2)), 0);
     }
 }

@@ -1,7 +1,7 @@
-//! What a node knows of itself, and keeps: its id, and the cluster that it belongs to.
+//! The persistent identity of a node: its id and the cluster that it belongs to.
 
-use super::backup::Backup;
-use super::disk::{self, Batch, Family, MetaDisk, RocksDisk};
+use super::backup::BackupIdentity;
+use super::disk::{self, MetaBatch, MetaDisk, MetaFamily, RocksDisk};
 use common::cluster::{ClusterId, NewMember, NodeId};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -10,83 +10,86 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::sync::Arc;
 
-const RECORD: &[u8] = b"node";
-const FORMAT: u32 = 1;
+const IDENTITY_KEY: &[u8] = b"node";
+const IDENTITY_FORMAT: u32 = 1;
 
-/// The node's record, JSON.
+/// The node's identity record, stored as JSON.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Record {
+struct IdentityRecord {
     format: u32,
     node: NodeId,
     cluster: Option<ClusterId>,
-    /// The members of the cluster that this node makes, or has made
+    /// The initial members, if this node is bootstrapping the cluster or has done so.
     #[serde(default)]
-    founding: Option<Vec<NewMember>>,
-    /// What the consensus goes by since it was begun anew; until then, that is the cluster's id
+    #[serde(rename = "founding")]
+    bootstrap_members: Option<Vec<NewMember>>,
+    /// Id of the Raft group after a forced recovery. Until then, the cluster id is used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    consensus: Option<ClusterId>,
-    /// How often it has noticed that its disk was put back to an earlier state
+    #[serde(rename = "consensus")]
+    raft_group: Option<ClusterId>,
+    /// Number of disk rollbacks that this node has detected.
     #[serde(default, skip_serializing_if = "is_zero")]
-    life: u64,
+    #[serde(rename = "life")]
+    rollback_count: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    restored_from: Option<Backup>,
+    restored_from: Option<BackupIdentity>,
 }
 
 fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
-/// What a node's record says.
+/// The ids and the rollback count from a node's identity record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Who {
+pub(super) struct NodeIdentity {
     pub(super) node: NodeId,
     pub(super) cluster: Option<ClusterId>,
-    /// What messages of the consensus must name
-    pub(super) consensus: Option<ClusterId>,
-    pub(super) life: u64,
+    /// The group id that Raft messages must carry.
+    pub(super) raft_group: Option<ClusterId>,
+    pub(super) rollback_count: u64,
 }
 
-impl Record {
+impl IdentityRecord {
     fn new(node: NodeId) -> Self {
         Self {
-            format: FORMAT,
+            format: IDENTITY_FORMAT,
             node,
             cluster: None,
-            founding: None,
-            consensus: None,
-            life: 0,
+            bootstrap_members: None,
+            raft_group: None,
+            rollback_count: 0,
             restored_from: None,
         }
     }
 
-    fn who(&self) -> Who {
-        Who {
+    fn to_identity(&self) -> NodeIdentity {
+        NodeIdentity {
             node: self.node,
             cluster: self.cluster,
-            consensus: self.consensus.or(self.cluster),
-            life: self.life,
+            raft_group: self.raft_group.or(self.cluster),
+            rollback_count: self.rollback_count,
         }
     }
 }
 
-/// Who this node is. A node belongs to one cluster for ever.
-pub(crate) struct Identity {
+/// Holds this node's identity and persists changes to it. Once a node has joined a cluster, it never joins another one.
+pub(crate) struct IdentityStore {
     disk: Arc<dyn MetaDisk>,
     id: NodeId,
-    record: Mutex<Record>,
+    record: Mutex<IdentityRecord>,
 }
 
-impl Identity {
-    /// Reads it, or draws a new node id.
+impl IdentityStore {
+    /// Loads the identity, or generates and stores a new node id.
     ///
     /// # Errors
-    /// When the disk fails or holds something else, or the system has no random numbers.
+    /// Fails if the disk fails or holds an invalid record, or if the system provides no random numbers.
     pub(crate) async fn open(disk: Arc<dyn MetaDisk>) -> io::Result<Self> {
-        let loaded = disk::reading(disk.clone(), |disk| read(&*disk)).await?;
+        let loaded = disk::read_blocking(disk.clone(), |disk| read(&*disk)).await?;
         let record = match loaded {
             Some(record) => record,
             None => {
-                let record = Record::new(NodeId(random()? as u64));
+                let record = IdentityRecord::new(NodeId(random_u128()? as u64));
                 write(&*disk, &record).await?;
                 record
             }
@@ -102,195 +105,212 @@ impl Identity {
         self.id
     }
 
-    /// `None` until the node has come into a cluster.
+    /// Returns the cluster id, or `None` until the node has joined a cluster.
     pub(crate) fn cluster(&self) -> Option<ClusterId> {
         self.record.lock().cluster
     }
 
-    /// The id that messages of the consensus must have: there may be voters of an earlier one. See [`super::forced_recovery`].
-    pub(crate) fn consensus(&self) -> Option<ClusterId> {
-        self.who().consensus
+    /// Returns the group id that Raft messages must carry. It excludes voters of an earlier group. See
+    /// [`super::forced_recovery`].
+    pub(crate) fn raft_group(&self) -> Option<ClusterId> {
+        self.current().raft_group
     }
 
-    pub(super) fn who(&self) -> Who {
-        self.record.lock().who()
+    pub(super) fn current(&self) -> NodeIdentity {
+        self.record.lock().to_identity()
     }
 
-    /// How often the node has noticed that its disk was put back to an earlier state.
-    pub(super) fn life(&self) -> u64 {
-        self.who().life
+    /// Returns the number of disk rollbacks that this node has detected.
+    pub(super) fn rollback_count(&self) -> u64 {
+        self.current().rollback_count
     }
 
     /// The backup that the node was last restored from.
-    pub(super) fn restored_from(&self) -> Option<Backup> {
+    pub(super) fn restored_from(&self) -> Option<BackupIdentity> {
         self.record.lock().restored_from.clone()
     }
 
-    /// Where the node keeps who it is.
+    /// Returns the metadata store that holds the identity.
     pub(super) fn disk(&self) -> &Arc<dyn MetaDisk> {
         &self.disk
     }
 
-    /// The members of the cluster that this node makes, or has made.
-    pub(crate) fn founding(&self) -> Option<Vec<NewMember>> {
-        self.record.lock().founding.clone()
+    /// Returns the initial members, if this node is bootstrapping the cluster or has done so.
+    pub(crate) fn bootstrap_members(&self) -> Option<Vec<NewMember>> {
+        self.record.lock().bootstrap_members.clone()
     }
 
-    /// The node belongs to this cluster from now on; `founding`: it makes it, with these members.
+    /// Records that the node belongs to `cluster`. `bootstrap_members` is set if this node bootstraps the cluster.
     ///
     /// # Errors
-    /// When it belongs to another one, or the disk fails.
-    pub(crate) async fn enter(&self, cluster: ClusterId, founding: Option<Vec<NewMember>>) -> io::Result<()> {
+    /// Fails if the node belongs to another cluster, or if the disk fails.
+    pub(crate) async fn set_cluster(
+        &self,
+        cluster: ClusterId,
+        bootstrap_members: Option<Vec<NewMember>>,
+    ) -> io::Result<()> {
         let record = {
             let record = self.record.lock();
             match record.cluster {
-                Some(own) if own == cluster => return Ok(()),
-                Some(own) => return Err(foreign(own, cluster)),
-                None => Record {
+                Some(own_cluster) if own_cluster == cluster => return Ok(()),
+                Some(own_cluster) => return Err(wrong_cluster_error(own_cluster, cluster)),
+                None => IdentityRecord {
                     cluster: Some(cluster),
-                    founding,
+                    bootstrap_members,
                     ..record.clone()
                 },
             }
         };
-        self.change(record).await
+        self.persist(record).await
     }
 
-    /// The node takes part in the consensus with this id from now on.
+    /// Records that the node belongs to the Raft group `group_id`.
     ///
     /// # Errors
-    /// When the disk fails.
-    pub(super) async fn take_part_in(&self, consensus: ClusterId) -> io::Result<()> {
-        let record = Record {
-            consensus: Some(consensus),
+    /// Fails if the disk fails.
+    pub(super) async fn set_raft_group(&self, group_id: ClusterId) -> io::Result<()> {
+        let record = IdentityRecord {
+            raft_group: Some(group_id),
             ..self.record.lock().clone()
         };
-        self.change(record).await
+        self.persist(record).await
     }
 
-    async fn change(&self, record: Record) -> io::Result<()> {
+    async fn persist(&self, record: IdentityRecord) -> io::Result<()> {
         write(&*self.disk, &record).await?;
         *self.record.lock() = record;
         Ok(())
     }
 }
 
-fn foreign(own: ClusterId, other: ClusterId) -> io::Error {
-    io::Error::other(format!("the data belongs to cluster {own}, not to {other}"))
+fn wrong_cluster_error(own_cluster: ClusterId, other: ClusterId) -> io::Error {
+    io::Error::other(format!("the data belongs to cluster {own_cluster}, not to {other}"))
 }
 
-/// 128 random bits.
-pub(crate) fn random() -> io::Result<u128> {
+/// Returns 128 random bits.
+pub(crate) fn random_u128() -> io::Result<u128> {
     let mut bytes = [0; 16];
     File::open("/dev/urandom")?.read_exact(&mut bytes)?;
     Ok(u128::from_be_bytes(bytes))
 }
 
-fn read(disk: &dyn MetaDisk) -> io::Result<Option<Record>> {
-    record_of(&disk.load(Family::Node)?)
+fn read(disk: &dyn MetaDisk) -> io::Result<Option<IdentityRecord>> {
+    parse_record(&disk.load(MetaFamily::Node)?)
 }
 
-fn record_of(records: &[disk::Record]) -> io::Result<Option<Record>> {
-    let Some((_, value)) = records.iter().find(|(key, _)| key == RECORD) else {
+fn parse_record(records: &[disk::MetaRecord]) -> io::Result<Option<IdentityRecord>> {
+    let Some((_, value)) = records.iter().find(|(key, _)| key == IDENTITY_KEY) else {
         return Ok(None);
     };
-    let record: Record = serde_json::from_slice(value)?;
+    let record: IdentityRecord = serde_json::from_slice(value)?;
     match record.format {
-        FORMAT => Ok(Some(record)),
+        IDENTITY_FORMAT => Ok(Some(record)),
         other => Err(io::Error::other(format!(
-            "the node record has format version {other}, but this binary supports version {FORMAT}"
+            "the node record has format version {other}, but this binary supports version {IDENTITY_FORMAT}"
         ))),
     }
 }
 
-/// The cluster whose node has its data in this directory, in words; `None` where there is none. Changes nothing, and blocks.
-pub fn cluster_of(path: &Path) -> Option<String> {
+/// Returns a description, for messages, of the cluster that this data directory belongs to, or `None` if it belongs to
+/// none. Blocks, and does not modify the directory.
+pub fn describe_cluster_at(path: &Path) -> Option<String> {
     let meta = path.join("meta");
-    // RocksDB has it in each of its directories.
+    // Every RocksDB directory contains this file.
     if !meta.join("CURRENT").exists() {
         return None;
     }
-    match RocksDisk::peek(&meta, Family::Node).and_then(|records| record_of(&records)) {
+    match RocksDisk::load_read_only(&meta, MetaFamily::Node).and_then(|records| parse_record(&records)) {
         Ok(record) => record?.cluster.map(|cluster| format!("the cluster {cluster}")),
-        Err(why) => Some(format!("a cluster whose metadata cannot be read ({why})")),
+        Err(error) => Some(format!("a cluster whose metadata cannot be read ({error})")),
     }
 }
 
-async fn write(disk: &dyn MetaDisk, record: &Record) -> io::Result<()> {
-    let mut batch = Batch::default();
+async fn write(disk: &dyn MetaDisk, record: &IdentityRecord) -> io::Result<()> {
+    let mut batch = MetaBatch::default();
     put(record, &mut batch)?;
     disk.commit(batch).await
 }
 
-fn put(record: &Record, batch: &mut Batch) -> io::Result<()> {
-    batch.put(Family::Node, RECORD, serde_json::to_vec(record)?);
+fn put(record: &IdentityRecord, batch: &mut MetaBatch) -> io::Result<()> {
+    batch.put(MetaFamily::Node, IDENTITY_KEY, serde_json::to_vec(record)?);
     Ok(())
 }
 
-/// The key and the value by which a node that is in no cluster yet has this id.
-pub(super) fn first_record(node: NodeId) -> io::Result<(Vec<u8>, Vec<u8>)> {
-    Ok((RECORD.to_vec(), serde_json::to_vec(&Record::new(node))?))
+/// Returns the key and value of the identity record for a node with this id that has not joined a cluster yet.
+pub(super) fn initial_record(node: NodeId) -> io::Result<(Vec<u8>, Vec<u8>)> {
+    Ok((IDENTITY_KEY.to_vec(), serde_json::to_vec(&IdentityRecord::new(node))?))
 }
 
-/// Who the node on `disk` is; `None` where the disk is empty.
-pub(super) fn who_on(disk: &dyn MetaDisk) -> io::Result<Option<Who>> {
-    Ok(read(disk)?.map(|record| record.who()))
+/// Returns the identity stored on `disk`, or `None` if the disk is empty.
+pub(super) fn load_identity(disk: &dyn MetaDisk) -> io::Result<Option<NodeIdentity>> {
+    Ok(read(disk)?.map(|record| record.to_identity()))
 }
 
-/// Notes that the disk was put back to an earlier state, for the `life`th time.
-pub(super) fn put_life(disk: &dyn MetaDisk, life: u64, batch: &mut Batch) -> io::Result<()> {
-    let record = present(disk)?;
-    put(&Record { life, ..record }, batch)
+/// Adds a write to `batch` that sets the number of detected disk rollbacks.
+pub(super) fn put_rollback_count(disk: &dyn MetaDisk, rollback_count: u64, batch: &mut MetaBatch) -> io::Result<()> {
+    let record = read_required(disk)?;
+    put(
+        &IdentityRecord {
+            rollback_count,
+            ..record
+        },
+        batch,
+    )
 }
 
-/// The cluster of the node on `disk`.
-pub(super) fn cluster_on(disk: &dyn MetaDisk) -> io::Result<Option<ClusterId>> {
+/// Returns the cluster id stored on `disk`.
+pub(super) fn load_cluster_id(disk: &dyn MetaDisk) -> io::Result<Option<ClusterId>> {
     Ok(read(disk)?.and_then(|record| record.cluster))
 }
 
-/// The id of the node on `disk`.
-pub(super) fn node_on(disk: &dyn MetaDisk) -> io::Result<NodeId> {
-    present(disk).map(|record| record.node)
+/// Returns the node id stored on `disk`.
+pub(super) fn load_node_id(disk: &dyn MetaDisk) -> io::Result<NodeId> {
+    read_required(disk).map(|record| record.node)
 }
 
 /// Moves the node on `disk` into `cluster`, which is restored from `backup`. Returns the node's id.
 pub(super) fn put_restored(
     disk: &dyn MetaDisk,
     cluster: ClusterId,
-    backup: &Backup,
-    batch: &mut Batch,
+    backup: &BackupIdentity,
+    batch: &mut MetaBatch,
 ) -> io::Result<NodeId> {
-    let record = Record {
+    let record = IdentityRecord {
         cluster: Some(cluster),
-        founding: None,
-        consensus: None,
+        bootstrap_members: None,
+        raft_group: None,
         restored_from: Some(backup.clone()),
-        ..present(disk)?
+        ..read_required(disk)?
     };
     put(&record, batch).map(|()| record.node)
 }
 
-/// Has the node on `disk` take part in the consensus with this id. Gives the node's id.
-pub(super) fn put_consensus(disk: &dyn MetaDisk, consensus: ClusterId, batch: &mut Batch) -> io::Result<NodeId> {
-    let record = Record {
-        founding: None,
-        consensus: Some(consensus),
-        ..present(disk)?
+/// Moves the node on `disk` into the Raft group `group_id`. Returns the node's id.
+pub(super) fn put_raft_group(disk: &dyn MetaDisk, group_id: ClusterId, batch: &mut MetaBatch) -> io::Result<NodeId> {
+    let record = IdentityRecord {
+        bootstrap_members: None,
+        raft_group: Some(group_id),
+        ..read_required(disk)?
     };
     put(&record, batch).map(|()| record.node)
 }
 
-/// Has the node on `disk` take part in a consensus that it had left.
-pub(super) fn put_back(disk: &dyn MetaDisk, consensus: ClusterId, life: u64, batch: &mut Batch) -> io::Result<()> {
-    let record = Record {
-        consensus: Some(consensus),
-        life,
-        ..present(disk)?
+/// Moves the node on `disk` back into a Raft group that it had left.
+pub(super) fn put_rejoined_group(
+    disk: &dyn MetaDisk,
+    group_id: ClusterId,
+    rollback_count: u64,
+    batch: &mut MetaBatch,
+) -> io::Result<()> {
+    let record = IdentityRecord {
+        raft_group: Some(group_id),
+        rollback_count,
+        ..read_required(disk)?
     };
     put(&record, batch)
 }
 
-fn present(disk: &dyn MetaDisk) -> io::Result<Record> {
+fn read_required(disk: &dyn MetaDisk) -> io::Result<IdentityRecord> {
     read(disk)?.ok_or_else(|| io::Error::other("the node record is missing"))
 }
 
@@ -300,44 +320,47 @@ mod tests {
     use crate::cluster::disk::MemoryDisk;
 
     #[tokio::test]
-    async fn a_node_stays_who_it_is() {
+    async fn identity_survives_a_restart() {
         let disk = Arc::new(MemoryDisk::default());
-        let first = Identity::open(disk.clone()).await.unwrap();
+        let first = IdentityStore::open(disk.clone()).await.unwrap();
         assert_eq!(first.cluster(), None);
-        first.enter(ClusterId(7), None).await.unwrap();
-        let again = Identity::open(disk).await.unwrap();
-        assert_eq!((again.node(), again.cluster()), (first.node(), Some(ClusterId(7))));
-        let other = Identity::open(Arc::new(MemoryDisk::default())).await.unwrap();
+        first.set_cluster(ClusterId(7), None).await.unwrap();
+        let reopened = IdentityStore::open(disk).await.unwrap();
+        assert_eq!(
+            (reopened.node(), reopened.cluster()),
+            (first.node(), Some(ClusterId(7)))
+        );
+        let other = IdentityStore::open(Arc::new(MemoryDisk::default())).await.unwrap();
         assert_ne!(other.node(), first.node());
     }
 
     #[test]
-    fn the_record_is_that_of_releases() {
-        let founding = NewMember {
+    fn record_format_matches_earlier_releases() {
+        let member = NewMember {
             id: NodeId(5),
             addr: "a:1".into(),
             zone: "z".into(),
             incarnation: common::cluster::Incarnation(6),
         };
-        let record = Record {
+        let record = IdentityRecord {
             cluster: Some(ClusterId(7)),
-            founding: Some(vec![founding]),
-            ..Record::new(NodeId(5))
+            bootstrap_members: Some(vec![member]),
+            ..IdentityRecord::new(NodeId(5))
         };
-        for (name, record) in [("node", record), ("new node", Record::new(NodeId(5)))] {
+        for (name, record) in [("node", record), ("new node", IdentityRecord::new(NodeId(5)))] {
             let json = serde_json::to_string(&record).unwrap();
-            crate::golden::same_text("metadata.txt", name, &json);
-            let read: Record = serde_json::from_str(&json).unwrap();
+            crate::golden::assert_text_matches("metadata.txt", name, &json);
+            let read: IdentityRecord = serde_json::from_str(&json).unwrap();
             assert_eq!(serde_json::to_string(&read).unwrap(), json);
         }
     }
 
     #[tokio::test]
     async fn a_node_belongs_to_one_cluster() {
-        let node = Identity::open(Arc::new(MemoryDisk::default())).await.unwrap();
-        node.enter(ClusterId(7), None).await.unwrap();
-        node.enter(ClusterId(7), None).await.unwrap();
-        assert!(node.enter(ClusterId(8), None).await.is_err());
+        let node = IdentityStore::open(Arc::new(MemoryDisk::default())).await.unwrap();
+        node.set_cluster(ClusterId(7), None).await.unwrap();
+        node.set_cluster(ClusterId(7), None).await.unwrap();
+        assert!(node.set_cluster(ClusterId(8), None).await.is_err());
         assert_eq!(node.cluster(), Some(ClusterId(7)));
     }
 }

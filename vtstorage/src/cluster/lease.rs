@@ -1,265 +1,279 @@
-//! Read leases: a node that holds one answers reads as one that misses nothing.
+//! Read leases. A node that holds one may serve reads as a replica that has missed no writes.
 //!
-//! The leader grants a lease of at most [`READ_LEASE`], counted from the last time it was sure to be the leader and had
-//! applied all that was committed. The node counts what it is granted from when it sent the request. So whatever delays a
-//! message shortens the lease, and [`READ_LEASE`] after a mark is committed the marked node has none, whoever granted it.
+//! The leader grants a lease of at most [`READ_LEASE_DURATION`], counted from the last time that it confirmed its
+//! leadership and had applied all committed entries. The node counts the granted duration from when it sent the
+//! request. Any message delay therefore shortens the lease, and [`READ_LEASE_DURATION`] after a stale marker is
+//! committed, the stale node has no lease, no matter which leader granted it.
 //!
-//! A process begins without a lease, and takes none before it has applied all that was committed when it began. So when a
-//! node's process has ended after a mark was committed, the node has none at once.
+//! A process starts without a lease, and accepts none until it has applied everything that was committed when it
+//! started. So if a node's process has exited after a stale marker was committed, the node is immediately known to have
+//! no lease.
 
 use super::boot_instant::BootInstant;
-use super::peer::{Calendar, LeaseRequest};
-use common::cluster::{Level, NodeId, READ_LEASE, Report, Reports};
+use super::peer::{LeaseRequest, NodeDates};
+use common::cluster::{FeatureLevel, HeartbeatReport, HeartbeatReports, NodeId, READ_LEASE_DURATION};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-/// Less than this is not worth granting.
-const LEAST: Duration = Duration::from_millis(300);
+/// Shorter leases are not worth granting.
+const MIN_LEASE_DURATION: Duration = Duration::from_millis(300);
 
-/// What a node was granted.
+/// A lease that was granted to this node.
 #[derive(Clone, Copy, Debug)]
-struct Granted {
-    asked: BootInstant,
-    lease: Duration,
+struct LeaseGrant {
+    requested_at: BootInstant,
+    duration: Duration,
 }
 
-impl Granted {
-    /// What is left of it.
-    fn left(self, now: BootInstant) -> Duration {
-        self.lease.saturating_sub(now.since(self.asked))
+impl LeaseGrant {
+    /// Returns the remaining duration at `now`.
+    fn remaining(self, now: BootInstant) -> Duration {
+        self.duration.saturating_sub(now.since(self.requested_at))
     }
 }
 
-/// The lease of one node.
+/// The read lease of this node.
 #[derive(Debug)]
 pub(crate) struct ReadLease {
-    granted: watch::Sender<Option<Granted>>,
-    stage: Mutex<Stage>,
+    grant: watch::Sender<Option<LeaseGrant>>,
+    stage: Mutex<LeaseStage>,
 }
 
 /// Whether a node may hold a lease.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Stage {
-    /// Not yet: it may not know of its mark
+enum LeaseStage {
+    /// Not yet: the node may not know that it is marked as stale.
     Starting,
-    Open,
-    /// Not any more: it is about to stop
-    GivenUp,
+    Enabled,
+    /// No longer: the node is shutting down.
+    Relinquished,
 }
 
 impl Default for ReadLease {
     fn default() -> Self {
         Self {
-            granted: watch::Sender::new(None),
-            stage: Mutex::new(Stage::Starting),
+            grant: watch::Sender::new(None),
+            stage: Mutex::new(LeaseStage::Starting),
         }
     }
 }
 
 impl ReadLease {
-    pub(crate) fn held(&self) -> bool {
-        is_left(*self.granted.borrow())
+    pub(crate) fn is_held(&self) -> bool {
+        is_unexpired(*self.grant.borrow())
     }
 
-    /// What is left of it.
+    /// Returns the remaining duration of the lease, or `None` if there is no grant.
     pub(crate) fn remaining(&self) -> Option<Duration> {
-        let granted = *self.granted.borrow();
-        granted.map(|granted| granted.left(BootInstant::now()))
+        let grant = *self.grant.borrow();
+        grant.map(|grant| grant.remaining(BootInstant::now()))
     }
 
-    /// A lease was granted to a request sent at `asked`.
-    pub(crate) fn granted(&self, asked: BootInstant, lease: Duration) {
-        let next = Granted {
-            asked,
-            lease: lease.min(READ_LEASE),
+    /// Records a lease that was granted to a request sent at `requested_at`. Ignored unless leases are enabled and it
+    /// extends the current lease.
+    pub(crate) fn extend(&self, requested_at: BootInstant, duration: Duration) {
+        let next = LeaseGrant {
+            requested_at,
+            duration: duration.min(READ_LEASE_DURATION),
         };
-        self.granted.send_if_modified(|granted| {
+        self.grant.send_if_modified(|grant| {
             let now = BootInstant::now();
-            let left = granted.map_or(Duration::ZERO, |granted| granted.left(now));
-            let longer = next.left(now) > left && *self.stage.lock() == Stage::Open;
-            if longer {
-                *granted = Some(next);
+            let remaining = grant.map_or(Duration::ZERO, |grant| grant.remaining(now));
+            let is_extended = next.remaining(now) > remaining && *self.stage.lock() == LeaseStage::Enabled;
+            if is_extended {
+                *grant = Some(next);
             }
-            longer
+            is_extended
         });
     }
 
-    pub(crate) fn drop_now(&self) {
-        self.granted.send_replace(None);
+    pub(crate) fn invalidate(&self) {
+        self.grant.send_replace(None);
     }
 
-    /// From now on there may be one: all that was committed when the process began is applied.
-    pub(crate) fn open(&self) {
+    /// Allows leases from now on. Call it once everything that was committed at process start is applied.
+    pub(crate) fn enable(&self) {
         let mut stage = self.stage.lock();
-        if *stage == Stage::Starting {
-            *stage = Stage::Open;
+        if *stage == LeaseStage::Starting {
+            *stage = LeaseStage::Enabled;
         }
     }
 
-    /// Ends the lease, and takes none any more: the node is about to stop.
-    pub(crate) fn give_up(&self) {
-        *self.stage.lock() = Stage::GivenUp;
-        // Whoever was adding to it has done so, or sees that it is given up.
-        self.drop_now();
+    /// Ends the lease and accepts no further ones, because the node is shutting down.
+    pub(crate) fn relinquish(&self) {
+        *self.stage.lock() = LeaseStage::Relinquished;
+        // A concurrent `extend` has either finished by now, or sees the new stage.
+        self.invalidate();
     }
 
-    /// Whether all that was committed when the process began is applied.
+    /// True once everything that was committed at process start is applied.
     pub(crate) fn has_caught_up(&self) -> bool {
-        *self.stage.lock() != Stage::Starting
+        *self.stage.lock() != LeaseStage::Starting
     }
 
-    pub(crate) fn is_given_up(&self) -> bool {
-        *self.stage.lock() == Stage::GivenUp
+    pub(crate) fn is_relinquished(&self) -> bool {
+        *self.stage.lock() == LeaseStage::Relinquished
     }
 
-    /// Waits until there is one, for a bounded time. Whether there is.
-    pub(crate) async fn wait(&self, at_most: Duration) -> bool {
-        let mut granted = self.granted.subscribe();
-        let decided = granted.wait_for(|granted| is_left(*granted) || self.is_given_up());
-        matches!(timeout(at_most, decided).await, Ok(Ok(granted)) if is_left(*granted))
+    /// Waits up to `max_wait` for a lease. Returns true if the node holds one.
+    pub(crate) async fn wait(&self, max_wait: Duration) -> bool {
+        let mut grant = self.grant.subscribe();
+        let decided = grant.wait_for(|grant| is_unexpired(*grant) || self.is_relinquished());
+        matches!(timeout(max_wait, decided).await, Ok(Ok(grant)) if is_unexpired(*grant))
     }
 }
 
-fn is_left(granted: Option<Granted>) -> bool {
-    granted.is_some_and(|granted| !granted.left(BootInstant::now()).is_zero())
+fn is_unexpired(grant: Option<LeaseGrant>) -> bool {
+    grant.is_some_and(|grant| !grant.remaining(BootInstant::now()).is_zero())
 }
 
-/// What the leader told this node of the others. It is a leader that was sure to be it, so that there was a majority then.
+/// The live nodes, as reported to this node by the leader. Only a confirmed leader responds, so each response also
+/// proves that there was a quorum.
 #[derive(Debug, Default)]
-pub(crate) struct LiveNodes(watch::Sender<Told>);
+pub(crate) struct LiveNodes(watch::Sender<LeaderLivenessReport>);
 
 #[derive(Debug, Default)]
-struct Told {
-    /// When it answered last, whatever it said
-    answered: Option<BootInstant>,
-    /// The nodes that it had heard of lately
-    live: Option<(BootInstant, Reports)>,
+struct LeaderLivenessReport {
+    /// When the leader last responded, regardless of the outcome.
+    last_response_at: Option<BootInstant>,
+    /// The nodes that the leader had recently heard from, and when it reported them.
+    live: Option<(BootInstant, HeartbeatReports)>,
 }
 
 impl LiveNodes {
-    /// The leader has answered. It names nobody to a node that is behind: what it said before counts for a while then.
-    pub(crate) fn told(&self, live: Reports) {
+    /// Records a response from the leader. The leader lists no nodes if this node is behind; the previous list then
+    /// stays valid for a while.
+    pub(crate) fn update(&self, live: HeartbeatReports) {
         let now = BootInstant::now();
-        self.0.send_modify(|told| {
-            told.answered = Some(now);
+        self.0.send_modify(|report| {
+            report.last_response_at = Some(now);
             if !live.is_empty() {
-                told.live = Some((now, live));
+                report.live = Some((now, live));
             }
         });
     }
 
-    /// The nodes that live, and what they say of themselves; `None` where the leader has named none for a while.
-    pub(crate) fn reports(&self) -> Option<Reports> {
+    /// Returns the live nodes with their reports, or `None` if the leader has not listed any recently.
+    pub(crate) fn reports(&self) -> Option<HeartbeatReports> {
         self.0.borrow().recent().cloned()
     }
 
-    /// As [`Self::reports`], who they are.
+    /// Like [`Self::reports`], but returns only the node ids.
     pub(crate) fn nodes(&self) -> Vec<NodeId> {
         self.reports().unwrap_or_default().into_keys().collect()
     }
 
-    /// As [`Self::nodes`]; waits for a bounded time until the leader has named some: a new one needs a moment for that.
-    pub(crate) async fn wait_nodes(&self, at_most: Duration) -> Vec<NodeId> {
-        let mut told = self.0.subscribe();
-        drop(timeout(at_most, told.wait_for(|told| told.recent().is_some())).await);
+    /// Like [`Self::nodes`], but waits up to `max_wait` for the leader to list some. A new leader needs a moment for
+    /// that.
+    pub(crate) async fn wait_for_nodes(&self, max_wait: Duration) -> Vec<NodeId> {
+        let mut report = self.0.subscribe();
+        drop(timeout(max_wait, report.wait_for(|report| report.recent().is_some())).await);
         self.nodes()
     }
 
-    /// When there was a majority last, as far as this node knows.
-    pub(crate) fn last_majority(&self) -> Option<BootInstant> {
-        self.0.borrow().answered
+    /// Returns the last time at which this node knew of a quorum.
+    pub(crate) fn last_quorum_at(&self) -> Option<BootInstant> {
+        self.0.borrow().last_response_at
     }
 }
 
-impl Told {
-    fn recent(&self) -> Option<&Reports> {
-        let recent = self.live.as_ref().filter(|(at, _)| at.elapsed() < READ_LEASE);
+impl LeaderLivenessReport {
+    fn recent(&self) -> Option<&HeartbeatReports> {
+        let recent = self.live.as_ref().filter(|(at, _)| at.elapsed() < READ_LEASE_DURATION);
         recent.map(|(_, live)| live)
     }
 }
 
-/// Within so long after an election, all nodes that live have asked the new leader for a lease.
-const FIRST_ROUND: Duration = Duration::from_secs(1);
+/// All live nodes request a lease from a new leader within this time after its election.
+const NEW_LEADER_WARMUP: Duration = Duration::from_secs(1);
 
-/// The last sign of life of a node.
+/// The last heartbeat (lease request) that the leader received from a node.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Heard {
-    at: BootInstant,
+pub(crate) struct NodeHeartbeat {
+    received_at: BootInstant,
     pub(crate) healthy: bool,
-    /// Version of the state that it has applied
+    /// Version of the cluster state that the node has applied.
     pub(crate) version: u64,
-    pub(crate) level: Level,
-    pub(crate) calendar: Calendar,
-    report: Report,
+    pub(crate) level: FeatureLevel,
+    pub(crate) dates: NodeDates,
+    report: HeartbeatReport,
 }
 
-/// What a leader needs to grant leases, and hears while it does.
+/// The leader's side of read leases: its leadership confirmations and the heartbeats of all nodes.
 #[derive(Debug, Default)]
-pub(crate) struct Grantor {
-    /// When this node was sure to be the leader: for the first time, and lately
+pub(crate) struct LeaseGrantor {
+    /// When this node's leadership was first and most recently confirmed.
     confirmed: Mutex<Option<(BootInstant, BootInstant)>>,
-    heard: Mutex<BTreeMap<NodeId, Heard>>,
+    heartbeats: Mutex<BTreeMap<NodeId, NodeHeartbeat>>,
 }
 
-impl Grantor {
-    /// At `since` or later, most voters took this node for the leader; all that was committed then is applied.
+impl LeaseGrantor {
+    /// Records that a quorum confirmed this node as the leader at `since` or later, and that everything committed by
+    /// then is applied.
     pub(crate) fn confirm(&self, since: BootInstant) {
         let mut confirmed = self.confirmed.lock();
         let (first, last) = confirmed.unwrap_or((since, since));
-        // An earlier confirmation may take longer.
+        // Confirmations may complete out of order.
         *confirmed = Some((first, last.max(since)));
     }
 
-    /// The node is no longer the leader: what it was sure of and has heard is of no use.
+    /// Discards all confirmations and heartbeats, because the node is no longer the leader.
     pub(crate) fn clear(&self) {
         *self.confirmed.lock() = None;
-        self.heard.lock().clear();
+        self.heartbeats.lock().clear();
     }
 
-    pub(crate) fn hear(&self, request: &LeaseRequest) {
-        let heard = Heard {
-            at: BootInstant::now(),
+    pub(crate) fn record_heartbeat(&self, request: &LeaseRequest) {
+        let heartbeat = NodeHeartbeat {
+            received_at: BootInstant::now(),
             healthy: request.healthy,
             version: request.version,
             level: request.level,
-            calendar: request.calendar,
+            dates: request.dates,
             report: request.report,
         };
-        self.heard.lock().insert(request.node, heard);
+        self.heartbeats.lock().insert(request.node, heartbeat);
     }
 
-    /// The lease that may be granted now; `None` if this node is not sure enough to be the leader.
-    pub(crate) fn lease(&self) -> Option<Duration> {
+    /// Returns the lease duration that may be granted now, or `None` if the leadership was not confirmed recently
+    /// enough.
+    pub(crate) fn grantable_lease(&self) -> Option<Duration> {
         let (_, confirmed) = (*self.confirmed.lock())?;
-        let left = READ_LEASE.checked_sub(confirmed.elapsed())?;
-        (left >= LEAST).then_some(left)
+        let remaining = READ_LEASE_DURATION.checked_sub(confirmed.elapsed())?;
+        (remaining >= MIN_LEASE_DURATION).then_some(remaining)
     }
 
-    /// The nodes that were heard of not long ago, and what they said of themselves. None at first: who has just become the
-    /// leader would take nodes for dead that have had no time to ask it for a lease.
-    pub(crate) fn live(&self) -> Reports {
-        let is_new = |(first, _): (BootInstant, BootInstant)| first.elapsed() < FIRST_ROUND;
+    /// Returns the nodes with a recent heartbeat, and their reports. Empty right after an election: a new leader would
+    /// otherwise consider nodes dead that have had no time to request a lease.
+    pub(crate) fn live_reports(&self) -> HeartbeatReports {
+        let is_new = |(first, _): (BootInstant, BootInstant)| first.elapsed() < NEW_LEADER_WARMUP;
         if self.confirmed.lock().is_none_or(is_new) {
-            return Reports::new();
+            return HeartbeatReports::new();
         }
-        let (heard, now) = (self.heard.lock(), BootInstant::now());
-        let live = heard.iter().filter(|(_, heard)| now.since(heard.at) < READ_LEASE);
-        live.map(|(node, heard)| (*node, heard.report)).collect()
+        let (heartbeats, now) = (self.heartbeats.lock(), BootInstant::now());
+        let live = heartbeats
+            .iter()
+            .filter(|(_, heartbeat)| now.since(heartbeat.received_at) < READ_LEASE_DURATION);
+        live.map(|(node, heartbeat)| (*node, heartbeat.report)).collect()
     }
 
-    /// The newest day that any node has said to have spans of; 0 where none has.
+    /// Returns the newest day for which any node has reported spans, or 0 if none has.
     pub(crate) fn newest_day(&self) -> u32 {
-        let heard = self.heard.lock();
-        heard.values().map(|heard| heard.calendar.newest_day).max().unwrap_or(0)
+        let heartbeats = self.heartbeats.lock();
+        heartbeats
+            .values()
+            .map(|heartbeat| heartbeat.dates.newest_day)
+            .max()
+            .unwrap_or(0)
     }
 
-    /// What was heard of a node, if that is not long ago.
-    pub(crate) fn heard(&self, node: NodeId) -> Option<Heard> {
-        let heard = *self.heard.lock().get(&node)?;
-        (heard.at.elapsed() < READ_LEASE).then_some(heard)
+    /// Returns the last heartbeat of `node`, if it is recent.
+    pub(crate) fn recent_heartbeat(&self, node: NodeId) -> Option<NodeHeartbeat> {
+        let heartbeat = *self.heartbeats.lock().get(&node)?;
+        (heartbeat.received_at.elapsed() < READ_LEASE_DURATION).then_some(heartbeat)
     }
 }
 
@@ -268,98 +282,106 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_lease_counts_from_the_request() {
+    async fn lease_is_measured_from_the_request() {
         let lease = ReadLease::default();
-        let asked = BootInstant::now();
-        lease.granted(asked, Duration::from_secs(60));
-        assert!(!lease.held(), "the node may not know of its mark yet");
-        lease.open();
-        lease.granted(asked, Duration::from_secs(60));
-        assert!(lease.held() && lease.remaining().unwrap() <= READ_LEASE);
-        lease.drop_now();
-        assert!(!lease.held());
+        let requested_at = BootInstant::now();
+        lease.extend(requested_at, Duration::from_secs(60));
+        assert!(!lease.is_held(), "the node may not know of its mark yet");
+        lease.enable();
+        lease.extend(requested_at, Duration::from_secs(60));
+        assert!(lease.is_held() && lease.remaining().unwrap() <= READ_LEASE_DURATION);
+        lease.invalidate();
+        assert!(!lease.is_held());
     }
 
     #[test]
-    fn a_lease_runs_out_while_the_machine_is_suspended() {
-        let asked = BootInstant::now();
-        let granted = Granted {
-            asked,
-            lease: READ_LEASE,
+    fn lease_expires_while_the_machine_is_suspended() {
+        let requested_at = BootInstant::now();
+        let grant = LeaseGrant {
+            requested_at,
+            duration: READ_LEASE_DURATION,
         };
         let second = Duration::from_secs(1);
-        assert_eq!(granted.left(asked.after(second, Duration::ZERO)), second);
-        assert!(granted.left(asked.after(Duration::ZERO, second * 3)).is_zero());
+        assert_eq!(grant.remaining(requested_at.after(second, Duration::ZERO)), second);
+        assert!(
+            grant
+                .remaining(requested_at.after(Duration::ZERO, second * 3))
+                .is_zero()
+        );
     }
 
     #[tokio::test]
-    async fn who_waits_gets_the_next_one() {
+    async fn waiter_receives_the_next_lease() {
         let lease = ReadLease::default();
-        lease.open();
+        lease.enable();
         assert!(!lease.wait(Duration::ZERO).await);
         let (held, ()) = tokio::join!(lease.wait(Duration::from_secs(60)), async {
-            lease.granted(BootInstant::now(), READ_LEASE);
+            lease.extend(BootInstant::now(), READ_LEASE_DURATION);
         });
         assert!(held);
     }
 
     #[tokio::test]
-    async fn a_lease_that_is_given_up_is_not_replaced() {
+    async fn relinquished_lease_is_not_renewed() {
         let lease = ReadLease::default();
-        lease.open();
-        let (held, ()) = tokio::join!(lease.wait(Duration::from_secs(60)), async { lease.give_up() });
+        lease.enable();
+        let (held, ()) = tokio::join!(lease.wait(Duration::from_secs(60)), async { lease.relinquish() });
         assert!(!held);
-        lease.open();
-        lease.granted(BootInstant::now(), READ_LEASE);
-        assert!(!lease.held());
+        lease.enable();
+        lease.extend(BootInstant::now(), READ_LEASE_DURATION);
+        assert!(!lease.is_held());
     }
 
     #[tokio::test]
-    async fn who_is_behind_still_knows_who_lives_and_that_there_is_a_majority() {
+    async fn lagging_node_still_knows_the_live_nodes_and_the_quorum() {
         let live = LiveNodes::default();
-        assert_eq!((live.last_majority(), live.reports()), (None, None));
-        live.told(Reports::new());
-        assert!(live.last_majority().is_some() && live.reports().is_none());
-        let nodes: Reports = [(NodeId(1), Report::default())].into();
-        live.told(nodes.clone());
-        live.told(Reports::new());
+        assert_eq!((live.last_quorum_at(), live.reports()), (None, None));
+        live.update(HeartbeatReports::new());
+        assert!(live.last_quorum_at().is_some() && live.reports().is_none());
+        let nodes: HeartbeatReports = [(NodeId(1), HeartbeatReport::default())].into();
+        live.update(nodes.clone());
+        live.update(HeartbeatReports::new());
         assert_eq!((live.reports(), live.nodes()), (Some(nodes), vec![NodeId(1)]));
     }
 
     #[test]
-    fn a_new_leader_says_who_lives_only_once_all_had_time_to_ask_it() {
+    fn new_leader_reports_live_nodes_only_after_warmup() {
         let request = LeaseRequest {
             node: NodeId(1),
             incarnation: common::cluster::Incarnation(1),
             version: 1,
             healthy: true,
-            level: Level::NEWEST,
-            calendar: Calendar::default(),
-            report: Report::default(),
+            level: FeatureLevel::NEWEST,
+            dates: NodeDates::default(),
+            report: HeartbeatReport::default(),
         };
         let live_after = |time: Duration| {
-            let grantor = Grantor::default();
-            grantor.hear(&request);
+            let grantor = LeaseGrantor::default();
+            grantor.record_heartbeat(&request);
             BootInstant::now()
                 .before(time)
                 .into_iter()
                 .for_each(|at| grantor.confirm(at));
-            grantor.live().len()
+            grantor.live_reports().len()
         };
         assert_eq!(live_after(Duration::ZERO), 0);
-        assert_eq!(live_after(FIRST_ROUND), 1);
+        assert_eq!(live_after(NEW_LEADER_WARMUP), 1);
     }
 
     #[tokio::test]
-    async fn a_leader_grants_what_is_left_of_its_confirmation() {
-        let grantor = Grantor::default();
-        assert_eq!(grantor.lease(), None);
-        let long_ago = BootInstant::now().before(READ_LEASE);
+    async fn leader_grants_the_remainder_of_its_confirmation() {
+        let grantor = LeaseGrantor::default();
+        assert_eq!(grantor.grantable_lease(), None);
+        let long_ago = BootInstant::now().before(READ_LEASE_DURATION);
         let confirm_late = || long_ago.into_iter().for_each(|since| grantor.confirm(since));
         confirm_late();
-        assert_eq!(grantor.lease(), None);
+        assert_eq!(grantor.grantable_lease(), None);
         grantor.confirm(BootInstant::now());
         confirm_late();
-        assert!(grantor.lease().is_some_and(|lease| lease <= READ_LEASE));
+        assert!(
+            grantor
+                .grantable_lease()
+                .is_some_and(|lease| lease <= READ_LEASE_DURATION)
+        );
     }
 }

@@ -1,6 +1,6 @@
-//! The storage node as a member of a cluster: the agreement on the cluster's state, how a node comes into it, who may
-//! answer reads, and how marks are lifted. It knows nothing of spans, and outside of [`grpc`]
-//! nothing of sockets: other nodes are [`Peer`]s.
+//! Cluster membership of a storage node: Raft consensus on the cluster state, bootstrapping and joining, read leases,
+//! and clearing of stale markers. This module knows nothing about spans. Only [`grpc`] uses sockets; everywhere else,
+//! other nodes are [`Peer`]s.
 
 mod backup;
 mod barriers;
@@ -11,11 +11,14 @@ mod departed;
 pub mod disk;
 mod forced_recovery;
 pub mod grpc;
-mod handover;
 mod hints;
 mod identity;
 mod join;
+mod leadership_transfer;
 mod lease;
+mod legacy_flags;
+mod log_positions;
+mod member_probe;
 pub(crate) mod metadata;
 mod moved_members;
 mod node;
@@ -24,32 +27,29 @@ mod peer_service;
 mod permitted;
 mod propose;
 mod raft;
-mod reach;
-mod recall;
 mod reconcilers;
+mod rejoin;
 mod restore;
-mod reunion;
-mod shortening;
-mod split_recovery;
+mod rollback_detection;
+mod split_brain;
 #[cfg(test)]
 pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
-mod witnesses;
 
-pub use self::core::{About, LocalStore, MoveConfig};
-pub use backup::Backup;
+pub use self::core::{LocalNodeInfo, LocalStore, RebalanceConfig};
+pub use backup::BackupIdentity;
 pub use config::ClusterConfig;
-pub(crate) use config::MOST_COPIES;
-pub use hints::HintPass;
-pub use identity::cluster_of;
-pub use join::{Names, Search, SystemNames};
-pub use node::{ClusterNode, Membership};
+pub(crate) use config::MAX_REPLICATION_FACTOR;
+pub use hints::HintPermit;
+pub use identity::describe_cluster_at;
+pub use join::{PeerDiscovery, PeerResolver, SystemPeerResolver};
+pub use log_positions::LogPositionReport;
+pub use node::{ClusterNode, ClusterNodeParams};
 pub use peer::{
-    Calendar, ConsensusCall, ConsensusMessage, Forwarded, Introduction, Joined, LeaseOutcome, LeaseReply, LeaseRequest,
-    Peer, PeerError, Peers,
+    ConsensusMessage, ForwardOutcome, JoinAccepted, LeaseOutcome, LeaseReply, LeaseRequest, NodeDates,
+    NodeIntroduction, Peer, PeerConnector, PeerError, RaftMessageKind,
 };
-pub use propose::{Done, ProposeError};
-pub use raft::{ConsensusConfig, ConsensusError, ConsensusView, Reply};
-pub use restore::enter_restored;
-pub use witnesses::Remembered;
+pub use propose::{ProposeError, ProposeOutcome};
+pub use raft::{CommandReply, ConsensusConfig, ConsensusError, ConsensusView};
+pub use restore::enter_restored_cluster;

@@ -1,11 +1,11 @@
-//! Where members are that are not where the cluster's state says.
+//! Routing to members whose address differs from the one in the cluster state.
 //!
-//! A node tells the cluster its new address by way of the leader. Where most nodes have moved at once, none of them can reach
-//! the others to elect one: as after a restore under other addresses. So they ask their peers who they are, and call each
-//! other where they were found until the state has the new addresses.
+//! A node reports its new address to the cluster through the leader. If most nodes have moved at once, as after a
+//! restore at other addresses, they cannot reach each other to elect one. They therefore probe their peers, and use the
+//! addresses found until the state has the new ones.
 
-use super::peer::{Peer, Peers};
-use common::cluster::{ClusterState, Member, NodeId};
+use super::peer::{Peer, PeerConnector};
+use common::cluster::{ClusterMember, ClusterState, NodeId};
 use parking_lot::RwLock;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -13,100 +13,101 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// How long a member is called where it was found, unless it is found there again. Once there is a leader, members tell it their
-/// addresses within a second or so.
-const FOUND: Duration = Duration::from_secs(30);
+/// How long a redirect stays valid unless the member is found at that address again. Once there is a leader, members
+/// report their addresses to it within about a second.
+const REDIRECT_TTL: Duration = Duration::from_secs(30);
 
-/// Stands behind addresses in a backup. What follows makes them addresses of nothing: they may be those of nodes of the cluster
-/// that the backup was made of, which still runs.
-const BEFORE_RESTORE: &str = " (before the restore)";
+/// Appended to the addresses from a backup to make them invalid. They may belong to nodes of the original cluster,
+/// which may still be running.
+const PRE_RESTORE_SUFFIX: &str = " (before the restore)";
 
-/// The address of a member of a restored cluster that has not said yet where it is now.
-pub(super) fn outdated(addr: &str) -> String {
-    match former(addr) {
+/// Marks `addr` as the pre-restore address of a member that has not reported its new address yet.
+pub(super) fn mark_pre_restore(addr: &str) -> String {
+    match pre_restore_addr(addr) {
         Some(_) => addr.to_owned(),
-        None => format!("{addr}{BEFORE_RESTORE}"),
+        None => format!("{addr}{PRE_RESTORE_SUFFIX}"),
     }
 }
 
-/// Where a member was before the restore, if it has not said since where it is.
-pub(super) fn former(addr: &str) -> Option<&str> {
-    addr.strip_suffix(BEFORE_RESTORE)
+/// Returns a member's address before the restore, or `None` if it has reported a new one since.
+pub(super) fn pre_restore_addr(addr: &str) -> Option<&str> {
+    addr.strip_suffix(PRE_RESTORE_SUFFIX)
 }
 
-/// The way to other nodes, with a detour to members that have moved.
-pub(crate) struct Whereabouts {
-    peers: Arc<dyn Peers>,
+/// Connections to other nodes, with redirects for members that have moved.
+pub(crate) struct PeerRouter {
+    peers: Arc<dyn PeerConnector>,
     states: OnceLock<watch::Receiver<Option<Arc<ClusterState>>>>,
-    /// By the address that the state has of them
-    moved: RwLock<BTreeMap<String, Moved>>,
+    /// Redirects, keyed by the member's address in the cluster state.
+    redirects: RwLock<BTreeMap<String, MemberRedirect>>,
 }
 
 #[derive(Clone)]
-struct Moved {
+struct MemberRedirect {
     node: NodeId,
-    now: String,
-    until: Instant,
+    new_addr: String,
+    expires_at: Instant,
 }
 
-impl Whereabouts {
-    pub(super) fn new(peers: Arc<dyn Peers>) -> Self {
+impl PeerRouter {
+    pub(super) fn new(peers: Arc<dyn PeerConnector>) -> Self {
         Self {
             peers,
             states: OnceLock::new(),
-            moved: RwLock::default(),
+            redirects: RwLock::default(),
         }
     }
 
-    /// To be called once with the states, from when on members can be found.
-    pub(super) fn follow(&self, states: watch::Receiver<Option<Arc<ClusterState>>>) {
-        // The first ones count.
+    /// Sets the source of cluster states. Call it once; redirects take effect from then on.
+    pub(super) fn set_state_receiver(&self, states: watch::Receiver<Option<Arc<ClusterState>>>) {
+        // Later calls are ignored.
         let _ = self.states.set(states);
     }
 
-    /// The node at exactly this address.
-    pub(super) fn directly(&self, addr: &str) -> Arc<dyn Peer> {
-        self.peers.at(addr)
+    /// Returns the node at exactly this address, ignoring redirects.
+    pub(super) fn direct_peer(&self, addr: &str) -> Arc<dyn Peer> {
+        self.peers.peer_at(addr)
     }
 
-    /// A member that is not where the state says has said at `now` who it is.
-    pub(super) fn found(&self, member: &Member, now: &str) {
-        let moved = Moved {
+    /// Records that `member` was found at `new_addr` instead of its address in the cluster state.
+    pub(super) fn add_redirect(&self, member: &ClusterMember, new_addr: &str) {
+        let redirect = MemberRedirect {
             node: member.id,
-            now: now.to_owned(),
-            until: Instant::now() + FOUND,
+            new_addr: new_addr.to_owned(),
+            expires_at: Instant::now() + REDIRECT_TTL,
         };
-        let before = self.moved.write().insert(member.addr.clone(), moved);
-        if before.is_none_or(|before| before.now != now) {
+        let before = self.redirects.write().insert(member.addr.clone(), redirect);
+        if before.is_none_or(|before| before.new_addr != new_addr) {
             let (node, before) = (member.id, &member.addr);
             tracing::info!(
-                %node, addr = now, before,
+                %node, addr = new_addr, before,
                 "found a member at an address that differs from the one in the cluster state"
             );
         }
     }
 
-    /// Whether calls for a member reach it, as far as is known.
-    pub(super) fn is_known(&self, addr: &str) -> bool {
-        former(addr).is_none() || self.detour(addr).is_some()
+    /// True if requests to this member address are expected to reach the member.
+    pub(super) fn is_routable(&self, addr: &str) -> bool {
+        pre_restore_addr(addr).is_none() || self.redirect_for(addr).is_some()
     }
 
     fn state(&self) -> Option<Arc<ClusterState>> {
         self.states.get()?.borrow().clone()
     }
 
-    /// Where to call instead; `None` as soon as the state has another address of the member.
-    fn detour(&self, addr: &str) -> Option<String> {
-        let moved = self.moved.read().get(addr).cloned()?;
+    /// Returns the address to use instead of `addr`. Returns `None` as soon as the state has another address for the
+    /// member.
+    fn redirect_for(&self, addr: &str) -> Option<String> {
+        let redirect = self.redirects.read().get(addr).cloned()?;
         let state = self.state()?;
-        let is_so = state.member(moved.node).is_some_and(|member| member.addr == addr);
-        (is_so && moved.until > Instant::now()).then_some(moved.now)
+        let is_still_listed = state.member(redirect.node).is_some_and(|member| member.addr == addr);
+        (is_still_listed && redirect.expires_at > Instant::now()).then_some(redirect.new_addr)
     }
 }
 
-impl Peers for Whereabouts {
-    fn at(&self, addr: &str) -> Arc<dyn Peer> {
-        self.peers.at(self.detour(addr).as_deref().unwrap_or(addr))
+impl PeerConnector for PeerRouter {
+    fn peer_at(&self, addr: &str) -> Arc<dyn Peer> {
+        self.peers.peer_at(self.redirect_for(addr).as_deref().unwrap_or(addr))
     }
 }
 
@@ -114,25 +115,25 @@ impl Peers for Whereabouts {
 mod tests {
     use super::*;
     use crate::cluster::grpc::RemotePeers;
-    use crate::cluster::testing::state_of;
-    use common::rpc::Credentials;
+    use crate::cluster::testing::state_with_members;
+    use common::rpc::NodeCredentials;
 
     #[tokio::test]
-    async fn a_member_is_called_where_it_was_found_until_the_state_has_its_address() {
-        let peers = RemotePeers::new(Credentials::default(), Credentials::default());
-        let whereabouts = Whereabouts::new(Arc::new(peers));
-        let mut state = state_of(1..=2);
+    async fn member_is_redirected_until_the_state_has_its_new_address() {
+        let peers = RemotePeers::new(NodeCredentials::default(), NodeCredentials::default());
+        let router = PeerRouter::new(Arc::new(peers));
+        let mut state = state_with_members(1..=2);
         let moved = state.members.get_mut(&NodeId(2)).unwrap();
-        moved.addr = outdated("a:1");
+        moved.addr = mark_pre_restore("a:1");
         let (moved, states) = (moved.clone(), watch::Sender::new(Some(Arc::new(state.clone()))));
-        whereabouts.follow(states.subscribe());
-        assert_eq!(former(&moved.addr), Some("a:1"));
-        assert!(!whereabouts.is_known(&moved.addr) && whereabouts.is_known("n1:1"));
-        whereabouts.found(&moved, "b:1");
-        assert_eq!(whereabouts.detour(&moved.addr).as_deref(), Some("b:1"));
-        assert_eq!(whereabouts.detour("n1:1"), None);
+        router.set_state_receiver(states.subscribe());
+        assert_eq!(pre_restore_addr(&moved.addr), Some("a:1"));
+        assert!(!router.is_routable(&moved.addr) && router.is_routable("n1:1"));
+        router.add_redirect(&moved, "b:1");
+        assert_eq!(router.redirect_for(&moved.addr).as_deref(), Some("b:1"));
+        assert_eq!(router.redirect_for("n1:1"), None);
         state.members.get_mut(&NodeId(2)).unwrap().addr = "b:1".into();
         states.send_replace(Some(Arc::new(state)));
-        assert_eq!(whereabouts.detour(&moved.addr), None);
+        assert_eq!(router.redirect_for(&moved.addr), None);
     }
 }

@@ -1,71 +1,72 @@
-//! Which commands the leader takes from other nodes: those that a member or an operator has a reason for. What the leader
-//! concludes by itself nobody else needs to ask for, and somebody who reaches the port could do great damage with it.
+//! Defines which commands the leader accepts from other nodes: only those that a member or an operator has a reason to
+//! send. No other node needs the commands that the leader derives itself, and anyone who can reach the port could do
+//! serious harm with them.
 
-use common::cluster::Command;
+use common::cluster::ClusterCommand;
 
-/// Whether a member may ask the leader for this. `today` in days since 1970-01-01, UTC.
-pub(crate) fn may_come_from_members(command: &Command, today: u32) -> bool {
+/// True if a member may forward `command` to the leader. `today` is in days since 1970-01-01, UTC.
+pub(crate) fn is_allowed_from_members(command: &ClusterCommand, today: u32) -> bool {
     match command {
-        // A node tells of itself, or of one that comes to it.
-        Command::Init { .. }
-        | Command::AddMember(_)
-        | Command::UpdateMember { .. }
-        | Command::Supersede { .. }
-        | Command::SetFull { .. }
-        | Command::SetStopped { .. }
-        | Command::ReportFlags { .. }
-        | Command::TellFlags { .. }
-        | Command::ReportLifecycle { .. }
-        | Command::AskLimit { .. }
-        // A write has missed a node, and another one keeps it.
-        | Command::Mark { .. }
-        | Command::KeepHints { .. }
-        // It fetches spans.
-        | Command::BeginTransfer { .. }
-        | Command::CompleteTransfer { .. }
-        | Command::NextEpoch { .. }
-        // A select node tells any storage node.
-        | Command::TakeDuty(_)
-        | Command::Erase(_)
-        | Command::Keep(_)
-        // It tells what it has written to the bucket.
-        | Command::Bucket(_)
-        | Command::Barrier
-        // An operator asks any node.
-        | Command::SetSettings(_)
-        | Command::SetRetention { .. }
-        | Command::Tenant(_)
-        | Command::AcceptLimit(_)
-        | Command::KeepAgainFrom(_)
-        | Command::EmptyBin { .. }
-        | Command::ReopenPartitions(_)
-        | Command::Drain { .. }
-        | Command::Remove { .. }
-        | Command::Rejoin { .. }
-        | Command::SetAway { .. }
-        | Command::ForsakeHints { .. }
-        // A node tells of itself.
-        | Command::SetBack { .. }
-        | Command::Reunite { .. }
-        | Command::PauseTransfers { .. }
-        | Command::AcceptLoss => true,
-        // A node without room gives up old days. No node ever gives up today.
-        Command::SetOldestDay(day) => *day < today,
-        // Age is counted from this day, and one far ahead would have all spans deleted.
-        Command::SetToday { day, is_jump } => *is_jump && *day <= today.saturating_add(1),
-        Command::BeginClose { .. }
-        | Command::Lift { .. }
-        | Command::Place { .. }
-        | Command::Seal { .. }
-        | Command::PlanMoves(_)
-        | Command::CancelTransfer { .. }
-        | Command::Release { .. }
-        | Command::Outdate { .. }
-        | Command::SetCrowded { .. }
-        | Command::AgeBin(_)
-        | Command::AdmitLoss { .. }
-        | Command::RaiseLevel { .. }
-        | Command::ShareKey { .. } => false,
+        // A node reports on itself, or on a node that joins through it.
+        ClusterCommand::Init { .. }
+        | ClusterCommand::AddMember(_)
+        | ClusterCommand::UpdateMember { .. }
+        | ClusterCommand::Supersede { .. }
+        | ClusterCommand::SetFull { .. }
+        | ClusterCommand::SetStopped { .. }
+        | ClusterCommand::ReportFlags { .. }
+        | ClusterCommand::ReportExplicitFlags { .. }
+        | ClusterCommand::ReportLifecycle { .. }
+        | ClusterCommand::SetPendingDiskLimit { .. }
+        // A node has missed a write, and another node stores a hint for it.
+        | ClusterCommand::MarkStale { .. }
+        | ClusterCommand::RegisterHintHolder { .. }
+        // A node fetches spans.
+        | ClusterCommand::BeginTransfer { .. }
+        | ClusterCommand::CompleteTransfer { .. }
+        | ClusterCommand::NextEpoch { .. }
+        // A select node sends these through any storage node.
+        | ClusterCommand::AcquireRemoteWriteLease(_)
+        | ClusterCommand::Erase(_)
+        | ClusterCommand::Downsampling(_)
+        // A node reports what it has written to object storage.
+        | ClusterCommand::Tiering(_)
+        | ClusterCommand::Barrier
+        // An operator sends these through any node.
+        | ClusterCommand::SetSettings(_)
+        | ClusterCommand::SetRetention { .. }
+        | ClusterCommand::Tenant(_)
+        | ClusterCommand::ConfirmDiskLimit(_)
+        | ClusterCommand::RestoreDaysFrom(_)
+        | ClusterCommand::EmptyTrash { .. }
+        | ClusterCommand::ReopenPartitions(_)
+        | ClusterCommand::Drain { .. }
+        | ClusterCommand::Remove { .. }
+        | ClusterCommand::Rejoin { .. }
+        | ClusterCommand::SetDown { .. }
+        | ClusterCommand::AbandonHints { .. }
+        // A node reports on itself.
+        | ClusterCommand::ReportRollback { .. }
+        | ClusterCommand::RejoinBranch { .. }
+        | ClusterCommand::PauseTransfers { .. }
+        | ClusterCommand::AcceptLoss => true,
+        // A node that is out of space drops old partitions, but never today's.
+        ClusterCommand::SetOldestDay(day) => *day < today,
+        // Retention is counted from this day, so a day far in the future would delete all spans.
+        ClusterCommand::SetToday { day, is_jump } => *is_jump && *day <= today.saturating_add(1),
+        ClusterCommand::BeginClearStale { .. }
+        | ClusterCommand::ClearStale { .. }
+        | ClusterCommand::Place { .. }
+        | ClusterCommand::Seal { .. }
+        | ClusterCommand::PlanTransfers(_)
+        | ClusterCommand::CancelTransfer { .. }
+        | ClusterCommand::Release { .. }
+        | ClusterCommand::MarkRolledBack { .. }
+        | ClusterCommand::SetDiskPressure { .. }
+        | ClusterCommand::AgeTrash(_)
+        | ClusterCommand::ReportStateLoss { .. }
+        | ClusterCommand::RaiseLevel { .. }
+        | ClusterCommand::ShareKey { .. } => false,
     }
 }
 
@@ -75,13 +76,15 @@ mod tests {
     use common::ids::Epoch;
 
     #[test]
-    fn nobody_has_the_leader_drop_all_days_or_place_all_slots() {
-        let may = |command| may_come_from_members(&command, 20_000);
-        assert!(may(Command::SetOldestDay(19_999)) && may(Command::Barrier));
-        assert!(!may(Command::SetOldestDay(20_000)) && !may(Command::SetOldestDay(u32::MAX)));
-        let today = |day, is_jump| may(Command::SetToday { day, is_jump });
+    fn members_cannot_drop_all_partitions_or_change_the_placement() {
+        let is_allowed = |command| is_allowed_from_members(&command, 20_000);
+        assert!(is_allowed(ClusterCommand::SetOldestDay(19_999)) && is_allowed(ClusterCommand::Barrier));
+        assert!(
+            !is_allowed(ClusterCommand::SetOldestDay(20_000)) && !is_allowed(ClusterCommand::SetOldestDay(u32::MAX))
+        );
+        let today = |day, is_jump| is_allowed(ClusterCommand::SetToday { day, is_jump });
         assert!(today(20_001, true) && !today(20_002, true) && !today(20_000, false));
-        assert!(!may(Command::Place {
+        assert!(!is_allowed(ClusterCommand::Place {
             epoch: Epoch(1),
             owners: Vec::new(),
             last_day: 0

@@ -1,209 +1,228 @@
-//! Commands from any node to the leader.
+//! Proposes commands from any node by forwarding them to the leader.
 
-use super::barriers::Barriers;
-use super::peer::{Forwarded, Peers};
-use super::raft::{Consensus, ConsensusError, Reply};
-use common::cluster::{Applied, ClusterState, Command, NodeId, Refused};
+use super::barriers::BarrierCoalescer;
+use super::peer::{ForwardOutcome, PeerConnector};
+use super::raft::{CommandReply, ConsensusError, RaftConsensus};
+use common::cluster::{ClusterCommand, ClusterState, CommandOutcome, CommandRejection, NodeId};
 use futures::future::join_all;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-/// How long a command may take, an election included.
-const DEADLINE: Duration = Duration::from_secs(6);
-/// How long one try may take: a leader that is cut off does not know it.
-const TRY: Duration = Duration::from_secs(2);
-/// Between tries.
-const PAUSE: Duration = Duration::from_millis(50);
-/// How long a voter may take to answer when it is found out who does not.
-const SIGN_OF_LIFE: Duration = Duration::from_secs(1);
+/// Total time limit for a command, including an election.
+const PROPOSE_TIMEOUT: Duration = Duration::from_secs(6);
+/// Time limit for one attempt. A partitioned leader does not know that it is cut off.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Interval between attempts.
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+/// Timeout for probing a voter to find out whether it is reachable.
+const VOTER_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What a command did.
+/// The result of a command that was applied.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Done {
-    pub applied: Applied,
-    /// The generation of the mark that it asked for
+pub struct ProposeOutcome {
+    pub applied: CommandOutcome,
+    /// Generation of the stale marker, if the command requested one.
     pub generation: Option<u64>,
 }
 
-/// Why a command did nothing, as far as is known.
+/// The reason why a command is not known to have been applied.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ProposeError {
-    /// The state does not allow it
+    /// The cluster state does not allow the command.
     #[error(transparent)]
-    Refused(#[from] Refused),
-    /// Nobody could carry it out, and nobody will
+    Rejected(#[from] CommandRejection),
+    /// The command was not applied and never will be.
     #[error("nothing was changed: {0}")]
     Unavailable(String),
-    /// It was given to a leader, which did not say in time what came of it
+    /// The command was sent to a leader, which did not report the outcome in time.
     #[error("the outcome is unknown, and the change may still be applied: {0}")]
     Unknown(String),
 }
 
-impl Reply {
-    fn done(self) -> Result<Done, ProposeError> {
+impl CommandReply {
+    fn into_outcome(self) -> Result<ProposeOutcome, ProposeError> {
         let generation = self.generation;
         match self.outcome {
-            Some(Ok(applied)) => Ok(Done { applied, generation }),
-            Some(Err(refused)) => Err(refused.into()),
+            Some(Ok(applied)) => Ok(ProposeOutcome { applied, generation }),
+            Some(Err(rejection)) => Err(rejection.into()),
             None => Err(ProposeError::Unavailable("the reply is empty".into())),
         }
     }
 }
 
-/// The address of a node: as the state has it, for whoever is a member.
-pub(super) fn address(state: Option<&ClusterState>, node: NodeId) -> Option<String> {
+/// Returns the address of `node` according to the cluster state, or `None` if it is not a member.
+pub(super) fn member_addr(state: Option<&ClusterState>, node: NodeId) -> Option<String> {
     Some(state?.member(node)?.addr.clone())
 }
 
-/// Carries commands to the leader, and waits for elections.
-pub(crate) struct Proposer {
-    /// This node
-    pub(super) own: NodeId,
-    pub(super) consensus: Consensus,
-    pub(super) peers: Arc<dyn Peers>,
-    pub(super) barriers: Barriers,
+/// Sends commands to the leader, and retries across elections.
+pub(crate) struct CommandProposer {
+    /// Id of this node.
+    pub(super) own_id: NodeId,
+    pub(super) consensus: RaftConsensus,
+    pub(super) peers: Arc<dyn PeerConnector>,
+    pub(super) barriers: BarrierCoalescer,
 }
 
-/// What came of one try.
-enum Tried {
-    Answered(Reply),
-    /// The leader may be here
-    Elsewhere(String),
+/// The result of one attempt to propose a command.
+enum ProposeAttempt {
+    Replied(CommandReply),
+    /// The leader may be at this address.
+    Redirect(String),
     Failed(String),
 }
 
-impl Proposer {
-    /// Has a command carried out, wherever the leader is. A command whose answer was lost is sent again: all of them may
-    /// be carried out twice.
+impl CommandProposer {
+    /// Proposes a command, forwarding it to the leader if necessary. A command is resent if its response is lost, so
+    /// all commands must be safe to apply twice.
     ///
     /// # Errors
-    /// When it is refused, or not known to be carried out within some seconds.
-    pub(crate) async fn propose(&self, command: Command) -> Result<Done, ProposeError> {
-        self.propose_within(command, DEADLINE).await
+    /// Fails if the command is rejected, or is not known to be applied within a few seconds.
+    pub(crate) async fn propose(&self, command: ClusterCommand) -> Result<ProposeOutcome, ProposeError> {
+        self.propose_within(command, PROPOSE_TIMEOUT).await
     }
 
-    /// As [`Self::propose`], for so long.
+    /// Like [`Self::propose`], with a time limit of `max_wait`.
     ///
     /// # Errors
-    /// The same.
-    pub(crate) async fn propose_within(&self, command: Command, at_most: Duration) -> Result<Done, ProposeError> {
-        let deadline = Instant::now() + at_most;
-        let (mut addr, mut may_happen) = (None, false);
+    /// See `propose`.
+    pub(crate) async fn propose_within(
+        &self,
+        command: ClusterCommand,
+        max_wait: Duration,
+    ) -> Result<ProposeOutcome, ProposeError> {
+        let deadline = Instant::now() + max_wait;
+        let (mut addr, mut may_be_applied) = (None, false);
         loop {
-            // Whether this try may have put the command into the log of a leader, where it stays if nobody answers.
-            let is_given = AtomicBool::new(false);
-            let tried = self.attempt(&command, addr, &is_given);
-            let next = match timeout_at(deadline.min(Instant::now() + TRY), tried).await {
-                Ok(Tried::Answered(reply)) => return reply.done(),
-                Ok(Tried::Elsewhere(addr)) => Ok(addr),
-                Ok(Tried::Failed(why)) => Err(why),
+            // True if this attempt may have appended the command to a leader's log, where it remains even without a
+            // response.
+            let maybe_appended = AtomicBool::new(false);
+            let attempt = self.attempt(&command, addr, &maybe_appended);
+            let next = match timeout_at(deadline.min(Instant::now() + ATTEMPT_TIMEOUT), attempt).await {
+                Ok(ProposeAttempt::Replied(reply)) => return reply.into_outcome(),
+                Ok(ProposeAttempt::Redirect(addr)) => Ok(addr),
+                Ok(ProposeAttempt::Failed(reason)) => Err(reason),
                 Err(_) => Err("no response from the leader".to_owned()),
             };
-            may_happen |= is_given.into_inner();
-            let why = next
+            may_be_applied |= maybe_appended.into_inner();
+            let reason = next
                 .as_ref()
                 .err()
                 .cloned()
                 .unwrap_or_else(|| "no leader is known".into());
-            if Instant::now() + PAUSE >= deadline {
-                let why = self.who_is_silent().await.unwrap_or(why);
-                return Err(match may_happen {
-                    true => ProposeError::Unknown(why),
-                    false => ProposeError::Unavailable(why),
+            if Instant::now() + RETRY_INTERVAL >= deadline {
+                let reason = self.describe_missing_quorum().await.unwrap_or(reason);
+                return Err(match may_be_applied {
+                    true => ProposeError::Unknown(reason),
+                    false => ProposeError::Unavailable(reason),
                 });
             }
             addr = next.ok();
-            sleep(PAUSE).await;
+            sleep(RETRY_INTERVAL).await;
         }
     }
 
-    /// Tries this node, or the node at the address.
-    async fn attempt(&self, command: &Command, addr: Option<String>, is_given: &AtomicBool) -> Tried {
+    /// Sends the command to `addr`. Without an address, tries this node and then the leader that it knows.
+    async fn attempt(
+        &self,
+        command: &ClusterCommand,
+        addr: Option<String>,
+        maybe_appended: &AtomicBool,
+    ) -> ProposeAttempt {
         let addr = match addr {
             Some(addr) => addr,
-            None => match self.lead(command.clone(), is_given).await {
-                Ok(reply) => return Tried::Answered(reply),
-                Err(ConsensusError::NotLeader(Some(leader))) => match self.address_of(Some(leader)) {
+            None => match self.propose_as_leader(command.clone(), maybe_appended).await {
+                Ok(reply) => return ProposeAttempt::Replied(reply),
+                Err(ConsensusError::NotLeader(Some(leader))) => match self.resolve_addr(Some(leader)) {
                     Some(addr) => addr,
-                    None => return Tried::Failed(format!("the address of the leader {leader} is not known")),
+                    None => return ProposeAttempt::Failed(format!("the address of the leader {leader} is not known")),
                 },
-                Err(ConsensusError::NotLeader(None)) => return Tried::Failed("there is no leader".into()),
-                Err(error) => return Tried::Failed(error.to_string()),
+                Err(ConsensusError::NotLeader(None)) => return ProposeAttempt::Failed("there is no leader".into()),
+                Err(error) => return ProposeAttempt::Failed(error.to_string()),
             },
         };
-        is_given.store(true, Ordering::Relaxed);
-        let answer = self.peers.at(&addr).forward(command.clone()).await;
-        // Who is not the leader has not written it into its log.
-        is_given.store(!matches!(answer, Ok(Forwarded::NotLeader(_))), Ordering::Relaxed);
-        match answer {
-            Ok(Forwarded::Done(reply)) => Tried::Answered(reply),
-            Ok(Forwarded::NotLeader(Some(addr))) => Tried::Elsewhere(addr),
-            Ok(Forwarded::NotLeader(None)) => Tried::Failed("there is no leader".into()),
-            Err(error) => Tried::Failed(format!("the leader at {addr}: {error}")),
+        maybe_appended.store(true, Ordering::Relaxed);
+        let response = self.peers.peer_at(&addr).forward(command.clone()).await;
+        // A node that is not the leader has not appended the command to its log.
+        maybe_appended.store(!matches!(response, Ok(ForwardOutcome::NotLeader(_))), Ordering::Relaxed);
+        match response {
+            Ok(ForwardOutcome::Done(reply)) => ProposeAttempt::Replied(reply),
+            Ok(ForwardOutcome::NotLeader(Some(addr))) => ProposeAttempt::Redirect(addr),
+            Ok(ForwardOutcome::NotLeader(None)) => ProposeAttempt::Failed("there is no leader".into()),
+            Err(error) => ProposeAttempt::Failed(format!("the leader at {addr}: {error}")),
         }
     }
 
-    /// Carries out a command if this node is the leader. `is_given` is set once it may stand in the log.
-    async fn lead(&self, command: Command, is_given: &AtomicBool) -> Result<Reply, ConsensusError> {
-        if let Some(why) = self.consensus.admit(&command).await? {
-            return Ok(Reply::refused(why));
+    /// Proposes a command if this node is the leader. Sets `maybe_appended` once the command may be in the log.
+    async fn propose_as_leader(
+        &self,
+        command: ClusterCommand,
+        maybe_appended: &AtomicBool,
+    ) -> Result<CommandReply, ConsensusError> {
+        if let Some(reason) = self.consensus.admit(&command).await? {
+            return Ok(CommandReply::rejected(reason));
         }
-        is_given.store(true, Ordering::Relaxed);
+        maybe_appended.store(true, Ordering::Relaxed);
         let written = match command {
-            // Who no longer leads is not to wait for a barrier from when he did.
-            Command::Barrier if self.consensus.leaders().now().own => {
-                self.barriers.pass(self.consensus.write(command)).await
+            // A node that is no longer the leader must not wait for a barrier from its earlier term.
+            ClusterCommand::Barrier if self.consensus.watch_leadership().current().is_leader => {
+                self.barriers.join_or_write(self.consensus.write(command)).await
             }
             command => self.consensus.write(command).await,
         };
-        let is_void = matches!(written, Err(ConsensusError::NotLeader(_)));
-        is_given.store(!is_void, Ordering::Relaxed);
+        let not_appended = matches!(written, Err(ConsensusError::NotLeader(_)));
+        maybe_appended.store(!not_appended, Ordering::Relaxed);
         written
     }
 
-    /// Carries out a command of another node, if this one is the leader.
-    pub(crate) async fn here(&self, command: Command) -> Result<Forwarded, String> {
-        match timeout(DEADLINE, self.lead(command, &AtomicBool::new(false))).await {
-            Ok(Ok(reply)) => Ok(Forwarded::Done(reply)),
-            Ok(Err(ConsensusError::NotLeader(leader))) => Ok(Forwarded::NotLeader(self.address_of(leader))),
-            // Whoever asks is to know that nothing comes of it: as if nobody led.
-            Ok(Err(ConsensusError::NoMajority)) => Ok(Forwarded::NotLeader(None)),
+    /// Proposes a command forwarded by another node, if this node is the leader.
+    pub(crate) async fn handle_forwarded(&self, command: ClusterCommand) -> Result<ForwardOutcome, String> {
+        match timeout(
+            PROPOSE_TIMEOUT,
+            self.propose_as_leader(command, &AtomicBool::new(false)),
+        )
+        .await
+        {
+            Ok(Ok(reply)) => Ok(ForwardOutcome::Done(reply)),
+            Ok(Err(ConsensusError::NotLeader(leader))) => Ok(ForwardOutcome::NotLeader(self.resolve_addr(leader))),
+            // Respond as if there were no leader, so that the caller knows that the command will not be applied.
+            Ok(Err(ConsensusError::NoQuorum)) => Ok(ForwardOutcome::NotLeader(None)),
             Ok(Err(error)) => Err(error.to_string()),
             Err(_) => Err("a quorum of voters is unreachable".into()),
         }
     }
 
-    /// Asks all voters whether they are there. Names those that are not, if the others are no majority.
-    async fn who_is_silent(&self) -> Option<String> {
+    /// Probes all voters. If the reachable ones are not a quorum, returns a message that lists the unreachable ones.
+    async fn describe_missing_quorum(&self) -> Option<String> {
         let voters = self.consensus.view().voters;
-        let others = voters.iter().filter(|id| **id != self.own);
-        let others: Vec<String> = others.filter_map(|id| self.address_of(Some(*id))).collect();
-        let ask = |addr: String| async move {
-            let answer = timeout(SIGN_OF_LIFE, self.peers.at(&addr).introduce()).await;
-            (!matches!(answer, Ok(Ok(_)))).then_some(addr)
+        let others = voters.iter().filter(|id| **id != self.own_id);
+        let others: Vec<String> = others.filter_map(|id| self.resolve_addr(Some(*id))).collect();
+        let probe = |addr: String| async move {
+            let response = timeout(VOTER_PROBE_TIMEOUT, self.peers.peer_at(&addr).introduce()).await;
+            (!matches!(response, Ok(Ok(_)))).then_some(addr)
         };
-        let silent: Vec<String> = join_all(others.into_iter().map(ask))
+        let unreachable_addrs: Vec<String> = join_all(others.into_iter().map(probe))
             .await
             .into_iter()
             .flatten()
             .collect();
-        (!silent.is_empty() && silent.len() * 2 >= voters.len()).then(|| {
+        (!unreachable_addrs.is_empty() && unreachable_addrs.len() * 2 >= voters.len()).then(|| {
             format!(
                 "no quorum: {} of the {} voting storage nodes are unreachable ({}), so the cluster state cannot be \
                  changed. Start them again; if their disks are lost, see `vtctl unsafe-force-recovery`",
-                silent.len(),
+                unreachable_addrs.len(),
                 voters.len(),
-                silent.join(", ")
+                unreachable_addrs.join(", ")
             )
         })
     }
 
-    /// Before there is a state, as the consensus knows it.
-    fn address_of(&self, node: Option<NodeId>) -> Option<String> {
+    /// Returns the address of `node` from the cluster state or, before there is one, from the Raft membership.
+    fn resolve_addr(&self, node: Option<NodeId>) -> Option<String> {
         let node = node?;
-        let known = address(self.consensus.states().borrow().as_deref(), node);
-        known.or_else(|| self.consensus.first_address(node))
+        let known = member_addr(self.consensus.states().borrow().as_deref(), node);
+        known.or_else(|| self.consensus.initial_addr(node))
     }
 }

@@ -1,15 +1,18 @@
-//! States of clusters for tests, and a node that has one for itself.
+//! Test fixtures: cluster states, and a single-node cluster.
 
 use super::disk::MemoryDisk;
 use super::{
-    About, ClusterNode, ConsensusConfig, ConsensusMessage, Forwarded, Introduction, Joined, LeaseReply, LeaseRequest,
-    LocalStore, Membership, MoveConfig, Peer, PeerError, Peers, Search, SystemNames,
+    ClusterNode, ClusterNodeParams, ConsensusConfig, ConsensusMessage, ForwardOutcome, JoinAccepted, LeaseReply,
+    LeaseRequest, LocalNodeInfo, LocalStore, NodeIntroduction, Peer, PeerConnector, PeerDiscovery, PeerError,
+    RebalanceConfig, SystemPeerResolver,
 };
 use async_trait::async_trait;
-use common::cluster::{ClusterId, ClusterState, Command, GivenFlags, Incarnation, NewMember, NodeId, Settings};
+use common::cluster::{
+    ClusterCommand, ClusterId, ClusterSettings, ClusterState, ExplicitFlags, Incarnation, NewMember, NodeId,
+};
 use std::sync::Arc;
 
-const SETTINGS: Settings = Settings {
+const SETTINGS: ClusterSettings = ClusterSettings {
     replication_factor: 2,
     slots: 16,
     retention_seconds: 86_400,
@@ -24,8 +27,8 @@ pub(crate) fn new_member(id: u64) -> NewMember {
     }
 }
 
-/// A cluster of these nodes, without slots.
-pub(crate) fn state_of(ids: impl IntoIterator<Item = u64>) -> ClusterState {
+/// Returns a cluster state with these members and no slots.
+pub(crate) fn state_with_members(ids: impl IntoIterator<Item = u64>) -> ClusterState {
     let members = ids.into_iter().map(|id| (NodeId(id), new_member(id).into()));
     ClusterState {
         members: members.collect(),
@@ -33,27 +36,27 @@ pub(crate) fn state_of(ids: impl IntoIterator<Item = u64>) -> ClusterState {
     }
 }
 
-/// A node that has made a cluster of its own, in memory. It reaches nobody.
-pub(crate) async fn alone() -> ClusterNode {
-    let node = ClusterNode::start(Membership {
-        about: About {
+/// Starts an in-memory node that bootstraps its own cluster and cannot reach any peer.
+pub(crate) async fn single_node_cluster() -> ClusterNode {
+    let node = ClusterNode::start(ClusterNodeParams {
+        info: LocalNodeInfo {
             addr: "own:1".to_owned(),
             zone: String::new(),
             incarnation: Incarnation(1),
             standalone: false,
             settings: SETTINGS,
-            given: GivenFlags::default(),
+            flags: ExplicitFlags::default(),
         },
-        search: Search {
+        discovery: PeerDiscovery {
             peers: Vec::new(),
-            expect: 1,
-            names: Arc::new(SystemNames::default()),
+            expected_nodes: 1,
+            resolver: Arc::new(SystemPeerResolver::default()),
         },
         consensus: ConsensusConfig::default(),
-        moves: MoveConfig::default(),
+        rebalancing: RebalanceConfig::default(),
         disk: Arc::new(MemoryDisk::default()),
-        peers: Arc::new(Nobody),
-        store: Arc::new(Nobody),
+        peers: Arc::new(NullEnvironment),
+        store: Arc::new(NullEnvironment),
     });
     let node = node.await.expect("the node starts");
     let mut states = node.states();
@@ -61,11 +64,11 @@ pub(crate) async fn alone() -> ClusterNode {
     node
 }
 
-/// The others of such a node, and its store.
-struct Nobody;
+/// A stub that acts as both the unreachable peers and the empty store of such a node.
+struct NullEnvironment;
 
-impl Peers for Nobody {
-    fn at(&self, _: &str) -> Arc<dyn Peer> {
+impl PeerConnector for NullEnvironment {
+    fn peer_at(&self, _: &str) -> Arc<dyn Peer> {
         Arc::new(Self)
     }
 }
@@ -73,7 +76,7 @@ impl Peers for Nobody {
 macro_rules! unanswered {
     ($($name:ident($($type:ty),*) -> $answer:ty;)*) => {
         #[async_trait]
-        impl Peer for Nobody {
+        impl Peer for NullEnvironment {
             $(async fn $name(&self $(, _: $type)*) -> Result<$answer, PeerError> {
                 Err(PeerError::Unreachable("nobody is there".to_owned()))
             })*
@@ -81,16 +84,16 @@ macro_rules! unanswered {
     };
 }
 unanswered! {
-    introduce() -> Introduction;
+    introduce() -> NodeIntroduction;
     consensus(ConsensusMessage) -> Vec<u8>;
     lease(LeaseRequest) -> LeaseReply;
-    forward(Command) -> Forwarded;
-    join(NewMember) -> Joined;
+    forward(ClusterCommand) -> ForwardOutcome;
+    join(NewMember) -> JoinAccepted;
     hints_for(NodeId) -> u64;
     confirm_no_hints(NodeId, u64, u64) -> bool;
 }
 
-impl LocalStore for Nobody {
+impl LocalStore for NullEnvironment {
     fn hints_for(&self, _: NodeId) -> u64 {
         0
     }
@@ -99,7 +102,7 @@ impl LocalStore for Nobody {
         true
     }
 
-    fn full(&self) -> bool {
+    fn is_full(&self) -> bool {
         false
     }
 
@@ -112,11 +115,11 @@ impl LocalStore for Nobody {
     }
 }
 
-/// A backup that was made on 2023-11-14 at 22:13:20 UTC.
-pub(crate) fn backup(name: &str, id: Option<&str>) -> super::Backup {
-    super::Backup {
+/// Returns a backup that was created on 2023-11-14 at 22:13:20 UTC.
+pub(crate) fn backup(name: &str, id: Option<&str>) -> super::BackupIdentity {
+    super::BackupIdentity {
         name: name.to_owned(),
-        made_unix_ms: 1_700_000_000_000,
+        created_unix_ms: 1_700_000_000_000,
         id: id.map(str::to_owned),
     }
 }

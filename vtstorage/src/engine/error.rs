@@ -1,95 +1,103 @@
-//! What can go wrong inside the engine.
+//! The error type of the storage engine.
 
-use common::otlp::wire::WireError;
+use common::otlp::wire::ProtobufError;
 
 /// An error of the storage engine.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum StorageError {
-    /// RocksDB failed: an I/O error that says nothing of what is stored.
+    /// RocksDB failed with an I/O error that does not indicate corruption.
     #[error("rocksdb: {0}")]
-    Rocks(String),
-    /// There is no room on the disk, or a quota is used up. RocksDB takes writes again by itself when there is; after a quota it
-    /// has to be opened anew.
+    RocksDb(String),
+    /// The disk is full or a quota is exceeded. RocksDB resumes writes by itself once there is free space. After a
+    /// quota error, it must be reopened.
     #[error("the disk is full: {0}")]
-    Full(String),
-    /// RocksDB has read bytes whose checksum does not match, or the disk does not give them.
+    DiskFull(String),
+    /// RocksDB found a checksum mismatch, or the disk failed to return stored data.
     #[error("rocksdb: {0}")]
-    Damaged(String),
-    /// Stored bytes do not read as what they should be.
-    #[error("corrupt {what}: {why}")]
-    Corrupt { what: &'static str, why: String },
-    /// A chunk that the header names is not there.
+    RocksDbCorruption(String),
+    /// Stored bytes cannot be decoded.
+    #[error("corrupt {subject}: {reason}")]
+    Corrupt { subject: &'static str, reason: String },
+    /// A chunk that the block header refers to does not exist.
     #[error("missing chunk {chunk} of block {block}")]
     MissingChunk { block: u64, chunk: String },
-    /// Written by a newer version of this program.
+    /// The data was written by a newer release.
     #[error(
-        "{what} has format version {found}, but this binary supports only versions up to {known}: run a newer release"
+        "{subject} has format version {found}, but this binary supports only versions up to {supported}: run a newer release"
     )]
-    NewerFormat { what: &'static str, found: u32, known: u32 },
+    NewerFormat {
+        subject: &'static str,
+        found: u32,
+        supported: u32,
+    },
     /// The data directory cannot be used.
     #[error("data directory: {0}")]
     Directory(String),
-    /// Flags that contradict each other.
+    /// Conflicting flags.
     #[error("configuration: {0}")]
     Config(String),
-    /// A test stopped the store here.
+    /// A test stopped the store at this failpoint.
     #[error("failpoint {0}")]
     Failpoint(&'static str),
     /// The store is shutting down.
     #[error("shutting down")]
     Closed,
-    /// It was closed while the request was on its way. When that is sent again, its other spans are taken.
+    /// The partition became read-only while the request was in flight. A retry stores the request's other spans.
     #[error("partition {0} has just become read-only and accepts no more spans")]
-    DayClosed(common::date::Date),
-    /// An OTLP message that cannot be read.
+    PartitionReadOnly(common::date::Date),
+    /// An OTLP message cannot be decoded.
     #[error("otlp: {0}")]
-    Otlp(#[from] WireError),
-    /// The query's own limits ended it (deadline, cancellation, memory).
+    Otlp(#[from] ProtobufError),
+    /// The query was stopped by its deadline, its memory limit or cancellation.
     #[error(transparent)]
     Query(#[from] common::contract::QueryError),
 }
 
 impl StorageError {
-    pub fn corrupt(what: &'static str, why: impl Into<String>) -> Self {
-        Self::Corrupt { what, why: why.into() }
-    }
-
-    /// Something has version `found` of its format, and this program reads up to `known`.
-    pub fn newer(what: &'static str, found: impl Into<u32>, known: impl Into<u32>) -> Self {
-        Self::NewerFormat {
-            what,
-            found: found.into(),
-            known: known.into(),
+    pub fn corrupt(subject: &'static str, reason: impl Into<String>) -> Self {
+        Self::Corrupt {
+            subject,
+            reason: reason.into(),
         }
     }
 
-    /// Whether stored bytes cannot be read now, or are not what they should be.
-    pub fn is_damage(&self) -> bool {
-        self.is_lasting_damage() || matches!(self, Self::Rocks(_))
+    /// Creates the error for data with format version `found`, when this binary supports versions up to `supported`.
+    pub fn newer_format(subject: &'static str, found: impl Into<u32>, supported: impl Into<u32>) -> Self {
+        Self::NewerFormat {
+            subject,
+            found: found.into(),
+            supported: supported.into(),
+        }
     }
 
-    /// Whether stored bytes are missing or are not what they should be, so that reading them again is of no use.
-    pub fn is_lasting_damage(&self) -> bool {
+    /// True if stored data is corrupt or currently unreadable.
+    pub fn is_unreadable_data(&self) -> bool {
+        self.is_corruption() || matches!(self, Self::RocksDb(_))
+    }
+
+    /// True if stored data is missing or corrupt, so that retrying the read cannot help.
+    pub fn is_corruption(&self) -> bool {
         matches!(
             self,
-            Self::Damaged(_) | Self::Corrupt { .. } | Self::MissingChunk { .. } | Self::Otlp(_)
+            Self::RocksDbCorruption(_) | Self::Corrupt { .. } | Self::MissingChunk { .. } | Self::Otlp(_)
         )
     }
 }
 
 impl From<rocksdb::Error> for StorageError {
     fn from(e: rocksdb::Error) -> Self {
-        let text = e.to_string();
-        let says = |why: &[&str]| why.iter().any(|why| text.contains(why));
+        let message = e.to_string();
+        let message_contains = |patterns: &[&str]| patterns.iter().any(|patterns| message.contains(patterns));
         match e.kind() {
-            rocksdb::ErrorKind::Corruption => Self::Damaged(text),
-            // A disk that fails to give what it holds; a read that fails otherwise may work later, as after too many
-            // open files.
-            rocksdb::ErrorKind::IOError if says(&["Input/output error", "No such file"]) => Self::Damaged(text),
-            rocksdb::ErrorKind::IOError if says(&["No space left on device", "Disk quota exceeded"]) => {
-                Self::Full(text)
+            rocksdb::ErrorKind::Corruption => Self::RocksDbCorruption(message),
+            // The disk cannot return stored data. Other read errors, such as too many open files, may be transient.
+            rocksdb::ErrorKind::IOError if message_contains(&["Input/output error", "No such file"]) => {
+                Self::RocksDbCorruption(message)
             }
-            _ => Self::Rocks(text),
+            rocksdb::ErrorKind::IOError if message_contains(&["No space left on device", "Disk quota exceeded"]) => {
+                Self::DiskFull(message)
+            }
+            _ => Self::RocksDb(message),
         }
     }
 }

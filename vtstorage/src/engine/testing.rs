@@ -1,4 +1,4 @@
-//! Random OTLP requests, and blocks in memory: for tests of the engine.
+//! Test helpers for the engine: generators of random OTLP requests, and in-memory blocks.
 
 use super::block::{Block, BlockId, EncodedBlock, MemoryChunks};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
@@ -10,12 +10,12 @@ use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Sta
 use proptest::prelude::*;
 use std::sync::Arc;
 
-/// A start time that every generated span lies near: midday, so that a request stays in one day unless it wants not to.
+/// The base start time of generated spans. It is at noon, so that a request crosses a day boundary only on purpose.
 pub(crate) const NOON: u64 = 1_790_000_000_000_000_000 / common::time::NANOS_PER_DAY * common::time::NANOS_PER_DAY
     + common::time::NANOS_PER_DAY / 2;
 
-/// The block that a store would read back.
-pub(crate) fn stored(encoded: EncodedBlock) -> Block {
+/// Converts an encoded block into the block that a store would read back.
+pub(crate) fn to_memory_block(encoded: EncodedBlock) -> Block {
     let header = super::block::BlockHeader::from_bytes(&encoded.header.to_bytes().unwrap()).unwrap();
     assert_eq!(header, encoded.header);
     Block {
@@ -138,7 +138,7 @@ fn span() -> impl Strategy<Value = Span> {
         )
 }
 
-/// A request with a few spans in a few groups.
+/// Generates a request with a few spans in a few resource and scope groups.
 pub(crate) fn request() -> impl Strategy<Value = ExportTraceServiceRequest> {
     let scope = (key(), attributes(), 0u32..2).prop_map(|(name, attributes, dropped)| InstrumentationScope {
         version: name.clone(),
@@ -178,7 +178,7 @@ pub(crate) fn request() -> impl Strategy<Value = ExportTraceServiceRequest> {
     prop::collection::vec(group, 0..3).prop_map(|resource_spans| ExportTraceServiceRequest { resource_spans })
 }
 
-/// A request that is the same for ever, with spans that have everything, and then so many that have little.
+/// Returns a request that must never change: one span with every field set, followed by `plain` minimal spans.
 pub(crate) fn fixed_request(plain: u64) -> ExportTraceServiceRequest {
     let attribute = |key: &str, value| key_value(key.into(), AnyValue { value });
     let list = ArrayValue {

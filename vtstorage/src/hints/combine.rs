@@ -1,5 +1,5 @@
-//! Small writes into large messages. Compressed payloads need not be touched for it: frames that follow each other are
-//! one message. Pure.
+//! Pure functions that combine small writes into large messages. Compressed payloads need no recompression, because
+//! concatenated zstd frames form a valid stream.
 
 use crate::engine::store::Hint;
 use bytes::{Bytes, BytesMut};
@@ -7,44 +7,46 @@ use common::cluster::ReplicaWrite;
 use common::ids::{Epoch, TenantId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Payloads are joined up to this size, well below what a message between nodes may have.
-const MAX_PAYLOAD: usize = 2 << 20;
-/// And up to this size without compression: what a node takes in one piece.
-const MAX_LENGTH: u32 = 8 << 20;
-/// And up to this size of what names the requests in it, which goes uncut with the first piece of the payload: small requests
-/// have more of it than of spans.
-const MAX_HEAD: usize = 1 << 20;
-/// What a request takes of that beside its slots, at most.
-const PART: usize = 40;
+/// Maximum size of a combined payload, well below the limit for messages between nodes.
+const MAX_PAYLOAD_BYTES: usize = 2 << 20;
+/// Maximum uncompressed size of a combined payload: the most that a node accepts in one piece.
+const MAX_UNCOMPRESSED_BYTES: u32 = 8 << 20;
+/// Maximum size of the header that lists the requests in a message. It is sent whole, with the first frame of the
+/// payload. For small requests, it is larger than the spans.
+const MAX_HEADER_BYTES: usize = 1 << 20;
+/// Maximum header bytes per request, excluding its slot set.
+const HEADER_BYTES_PER_REQUEST: usize = 40;
 
-/// Hints that go in one message.
+/// Hints that are sent in one message.
 #[derive(Clone, PartialEq, Debug)]
-pub(super) struct Combined {
+pub(super) struct CombinedHints {
     pub(super) numbers: Vec<u64>,
     pub(super) write: ReplicaWrite,
 }
 
-/// A message that grows.
-struct Growing {
+/// A combined message under construction.
+struct CombinedHintsBuilder {
     numbers: Vec<u64>,
     write: ReplicaWrite,
     payload: BytesMut,
-    /// Bytes of what names its requests
-    head: usize,
+    /// Size of the header that lists the requests.
+    header_bytes: usize,
 }
 
-/// About the bytes of what names the requests of a write.
-fn head_of(write: &ReplicaWrite) -> usize {
+/// Estimates the size of the header that lists the requests of `write`.
+fn estimate_header_bytes(write: &ReplicaWrite) -> usize {
     let parts = write.parts.iter();
-    parts.map(|part| PART + part.slots.to_bytes().len()).sum()
+    parts
+        .map(|part| HEADER_BYTES_PER_REQUEST + part.slots.to_bytes().len())
+        .sum()
 }
 
-impl Growing {
+impl CombinedHintsBuilder {
     fn new(hint: Hint) -> Self {
         Self {
             numbers: vec![hint.number],
             payload: BytesMut::from(&hint.write.payload[..]),
-            head: head_of(&hint.write),
+            header_bytes: estimate_header_bytes(&hint.write),
             write: ReplicaWrite {
                 payload: Bytes::new(),
                 ..hint.write
@@ -54,44 +56,49 @@ impl Growing {
 
     fn fits(&self, write: &ReplicaWrite) -> bool {
         let length = self.write.length.saturating_add(write.length);
-        length <= MAX_LENGTH
-            && self.payload.len() + write.payload.len() <= MAX_PAYLOAD
-            && self.head + head_of(write) <= MAX_HEAD
+        length <= MAX_UNCOMPRESSED_BYTES
+            && self.payload.len() + write.payload.len() <= MAX_PAYLOAD_BYTES
+            && self.header_bytes + estimate_header_bytes(write) <= MAX_HEADER_BYTES
     }
 
     fn add(&mut self, hint: Hint) {
         self.numbers.push(hint.number);
-        self.head += head_of(&hint.write);
+        self.header_bytes += estimate_header_bytes(&hint.write);
         self.write.length += hint.write.length;
         self.write.parts.extend(hint.write.parts);
         self.payload.extend_from_slice(&hint.write.payload);
     }
 
-    fn finish(self) -> Combined {
+    fn finish(self) -> CombinedHints {
         let payload = self.payload.freeze();
-        Combined {
+        CombinedHints {
             numbers: self.numbers,
             write: ReplicaWrite { payload, ..self.write },
         }
     }
 }
 
-/// Joins hints of one tenant and epoch, except those that shall go alone.
-pub(super) fn combine(hints: Vec<Hint>, alone: &BTreeSet<u64>) -> Vec<Combined> {
-    let mut growing: BTreeMap<(TenantId, Epoch), Growing> = BTreeMap::new();
+/// Combines hints of the same tenant and epoch. Uncompressed hints, and those listed in `send_separately`, each get
+/// their own message.
+pub(super) fn combine(hints: Vec<Hint>, send_separately: &BTreeSet<u64>) -> Vec<CombinedHints> {
+    let mut builders: BTreeMap<(TenantId, Epoch), CombinedHintsBuilder> = BTreeMap::new();
     let mut done = Vec::new();
     for hint in hints {
         let key = (hint.write.tenant, hint.write.epoch);
-        if alone.contains(&hint.number) || !hint.write.compressed {
-            done.push(Growing::new(hint).finish());
+        if send_separately.contains(&hint.number) || !hint.write.compressed {
+            done.push(CombinedHintsBuilder::new(hint).finish());
             continue;
         }
-        match growing.get_mut(&key) {
+        match builders.get_mut(&key) {
             Some(message) if message.fits(&hint.write) => message.add(hint),
-            _ => done.extend(growing.insert(key, Growing::new(hint)).map(Growing::finish)),
+            _ => done.extend(
+                builders
+                    .insert(key, CombinedHintsBuilder::new(hint))
+                    .map(CombinedHintsBuilder::finish),
+            ),
         }
     }
-    done.extend(growing.into_values().map(Growing::finish));
+    done.extend(builders.into_values().map(CombinedHintsBuilder::finish));
     done.sort_by_key(|message| message.numbers.first().copied());
     done
 }
@@ -108,7 +115,7 @@ mod tests {
             slots: SlotSet::all(4),
             bytes: length,
         };
-        let text = vec![number as u8; length as usize];
+        let payload = vec![number as u8; length as usize];
         Hint {
             number,
             write: ReplicaWrite {
@@ -116,14 +123,14 @@ mod tests {
                 epoch: Epoch(epoch),
                 parts: vec![part],
                 length,
-                payload: zstd::bulk::compress(&text, -3).unwrap().into(),
+                payload: zstd::bulk::compress(&payload, -3).unwrap().into(),
                 compressed: true,
             },
         }
     }
 
     #[test]
-    fn writes_of_an_epoch_are_joined_in_order() {
+    fn writes_of_an_epoch_are_combined_in_order() {
         let mut raw = hint(6, 1, 5);
         raw.write.compressed = false;
         let hints = vec![
@@ -139,24 +146,26 @@ mod tests {
         assert_eq!(numbers, [vec![1, 4], vec![2, 5], vec![3], vec![6]]);
         let first = &joined[0].write;
         assert_eq!((first.length, first.parts.len()), (40, 2));
-        let text = zstd::bulk::decompress(&first.payload, 100).unwrap();
-        assert_eq!(text, [vec![1; 10], vec![4; 30]].concat());
+        let payload = zstd::bulk::decompress(&first.payload, 100).unwrap();
+        assert_eq!(payload, [vec![1; 10], vec![4; 30]].concat());
     }
 
     #[test]
-    fn messages_have_a_bound() {
-        let hints = (0..5).map(|number| hint(number, 1, MAX_LENGTH / 2)).collect();
+    fn message_size_is_limited() {
+        let hints = (0..5)
+            .map(|number| hint(number, 1, MAX_UNCOMPRESSED_BYTES / 2))
+            .collect();
         let numbers: Vec<_> = combine(hints, &BTreeSet::new())
             .into_iter()
             .map(|m| m.numbers)
             .collect();
         assert_eq!(numbers, [vec![0, 1], vec![2, 3], vec![4]]);
-        let large = vec![hint(0, 1, 3 * MAX_LENGTH), hint(1, 1, 5)];
+        let large = vec![hint(0, 1, 3 * MAX_UNCOMPRESSED_BYTES), hint(1, 1, 5)];
         assert_eq!(combine(large, &BTreeSet::new()).len(), 2);
     }
 
     #[test]
-    fn many_small_requests_are_not_too_much_for_a_message() {
+    fn many_small_requests_stay_within_the_header_limit() {
         let slots = SlotSet::all(1_024);
         let hints = (0..10_000).map(|number| {
             let mut hint = hint(number, 1, 1);
@@ -164,7 +173,11 @@ mod tests {
             hint
         });
         let joined = combine(hints.collect(), &BTreeSet::new());
-        assert!(joined.iter().all(|message| head_of(&message.write) <= MAX_HEAD));
+        assert!(
+            joined
+                .iter()
+                .all(|message| estimate_header_bytes(&message.write) <= MAX_HEADER_BYTES)
+        );
         assert_eq!(
             joined.iter().map(|message| message.numbers.len()).sum::<usize>(),
             10_000

@@ -1,8 +1,8 @@
-//! Flags of hints.
+//! Command-line flags for hinted handoff.
 
 use common::config::ByteSize;
 
-/// Flags of a storage node in a cluster, about writes that other nodes missed.
+/// Flags of a clustered storage node for the writes that other nodes missed.
 #[derive(Clone, Debug, clap::Args)]
 pub struct HintConfig {
     /// Maximum disk space for hints: writes that this node stores for unreachable nodes (hinted handoff). When it is

@@ -1,13 +1,13 @@
-//! A task for each node that there are hints for: it reads the oldest, sends them, and deletes what the node has taken.
-//! While the node is away it tries again and again.
+//! Runs one task per node that has hints here. The task reads the oldest hints, sends them, and deletes those that the
+//! node has accepted. While the node is down, it keeps retrying.
 
-use super::combine::{Combined, combine};
-use super::pace::Pace;
+use super::combine::{CombinedHints, combine};
 use super::queue::HintQueue;
+use super::rate_limiter::ByteRateLimiter;
 use crate::engine::error::StorageError;
 use crate::engine::store::Hint;
 use async_trait::async_trait;
-use common::cluster::{HintFate, HintFates, NodeId, ReplicaWrite};
+use common::cluster::{HintAction, HintActionFn, NodeId, ReplicaWrite};
 use common::contract::WriteError;
 use futures::stream::{self, StreamExt};
 use std::collections::BTreeSet;
@@ -17,42 +17,47 @@ use std::time::Duration;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 
-/// Payloads that are read at a time.
-const ROUND: u64 = 16 << 20;
-/// Messages under way to one node.
-const IN_FLIGHT: usize = 4;
-/// A node that has not answered after this is asked again.
-const PATIENCE: Duration = Duration::from_secs(30);
-/// Between attempts; each pause is twice as long as the one before.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
-/// Where nothing is left but what is being stored or cannot be delivered.
-const NEWS: Duration = Duration::from_secs(1);
+/// Maximum payload bytes that are read per round.
+const MAX_BYTES_PER_ROUND: u64 = 16 << 20;
+/// Maximum number of messages in flight to one node.
+const MAX_MESSAGES_IN_FLIGHT: usize = 4;
+/// Timeout for delivering one message, after which it is retried.
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
+/// Minimum and maximum delay between attempts. The delay doubles after each failure.
+const RETRY_BACKOFF: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
+/// Poll interval while all remaining hints are still being stored or cannot be delivered.
+const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Takes what was kept for a node.
+/// Receives the hints that were stored for a node.
 #[async_trait]
-pub trait Recipient: Send + Sync {
-    /// As [`common::cluster::PeerNode::deliver`].
+pub trait HintRecipient: Send + Sync {
+    /// See [`common::cluster::PeerNode::deliver`].
     async fn deliver(&self, write: ReplicaWrite) -> Result<(), WriteError>;
 }
 
-/// Who takes the hints for a node: `None` while nobody is known to.
-pub type Recipients = Arc<dyn Fn(NodeId) -> Option<Arc<dyn Recipient>> + Send + Sync>;
+/// Returns the recipient of the hints for a node, or `None` while none is known.
+pub type HintRecipientLookup = Arc<dyn Fn(NodeId) -> Option<Arc<dyn HintRecipient>> + Send + Sync>;
 
-/// Delivers the hints of a store for as long as it is held.
+/// Delivers the hints of a store until this handle is dropped.
 #[derive(Debug)]
 pub struct HintDelivery(JoinHandle<()>);
 
 impl HintDelivery {
-    /// Begins, with payloads of so many bytes per second in all; 0 is as fast as it goes. To be called on the async
-    /// runtime.
-    pub fn start(store: impl HintQueue, recipients: Recipients, fates: HintFates, bytes_per_second: u64) -> Self {
-        let courier = Arc::new(Courier {
+    /// Starts delivery, limited to a total of `bytes_per_second` of payload; 0 means unlimited. Must be called within
+    /// the async runtime.
+    pub fn start(
+        store: impl HintQueue,
+        recipients: HintRecipientLookup,
+        fates: HintActionFn,
+        bytes_per_second: u64,
+    ) -> Self {
+        let worker = Arc::new(HintDeliveryWorker {
             store: Box::new(store),
             recipients,
             fates,
-            pace: Pace::new(bytes_per_second),
+            rate_limiter: ByteRateLimiter::new(bytes_per_second),
         });
-        Self(tokio::spawn(courier.run()))
+        Self(tokio::spawn(worker.run()))
     }
 }
 
@@ -62,31 +67,32 @@ impl Drop for HintDelivery {
     }
 }
 
-struct Courier {
+/// State shared by the delivery tasks of all targets.
+struct HintDeliveryWorker {
     store: Box<dyn HintQueue>,
-    recipients: Recipients,
-    fates: HintFates,
-    pace: Pace,
+    recipients: HintRecipientLookup,
+    fates: HintActionFn,
+    rate_limiter: ByteRateLimiter,
 }
 
-/// What is known of the hints for one node.
+/// The hints that one target has rejected as invalid.
 #[derive(Default)]
-struct Refusals {
-    /// One of a message that the node refused for what is in it: each is tried alone
+struct RejectedHints {
+    /// Hints from a combined message that was rejected for its content. Each is retried separately.
     suspects: BTreeSet<u64>,
-    /// The node refused them alone: they stay, so that nobody takes it for complete
-    refused: BTreeSet<u64>,
+    /// Hints that were rejected individually. They are kept, so that the target is not considered in sync.
+    rejected: BTreeSet<u64>,
 }
 
-/// What a round came to.
-enum Round {
+/// The result of one delivery round.
+enum DeliveryRoundOutcome {
     Sent,
-    /// There is nothing that can be sent
-    Nothing,
+    /// No hint can be sent right now.
+    Idle,
     Failed(WriteError),
 }
 
-impl Courier {
+impl HintDeliveryWorker {
     async fn run(self: Arc<Self>) {
         let (mut tasks, mut busy) = (JoinSet::new(), BTreeSet::new());
         let mut stored = self.store.stored();
@@ -94,9 +100,9 @@ impl Courier {
             stored.borrow_and_update();
             for target in self.store.targets() {
                 if busy.insert(target) {
-                    let courier = self.clone();
+                    let worker = self.clone();
                     tasks.spawn(async move {
-                        courier.serve(target).await;
+                        worker.deliver_all(target).await;
                         target
                     });
                 }
@@ -105,7 +111,7 @@ impl Courier {
                 Some(served) = tasks.join_next(), if !tasks.is_empty() => match served {
                     Ok(target) => drop(busy.remove(&target)),
                     Err(e) => {
-                        // Whose task it was is not told.
+                        // The error does not say which target's task failed, so restart all of them.
                         tracing::error!(error = %e, "hint delivery failed; restarting it");
                         tasks.shutdown().await;
                         busy.clear();
@@ -118,124 +124,130 @@ impl Courier {
         }
     }
 
-    /// Returns when a node has all its hints.
-    async fn serve(&self, target: NodeId) {
-        let (mut pause, mut known) = (PAUSES.0, Refusals::default());
+    /// Delivers hints to `target` until none are left.
+    async fn deliver_all(&self, target: NodeId) {
+        let (mut pause, mut rejections) = (RETRY_BACKOFF.0, RejectedHints::default());
         while self.store.count(target).hints > 0 {
-            match self.round(target, &mut known).await {
-                Ok(Round::Sent) => pause = PAUSES.0,
-                Ok(Round::Nothing) => self.news().await,
-                Ok(Round::Failed(e)) => {
+            match self.deliver_round(target, &mut rejections).await {
+                Ok(DeliveryRoundOutcome::Sent) => pause = RETRY_BACKOFF.0,
+                Ok(DeliveryRoundOutcome::Idle) => self.wait_for_hints().await,
+                Ok(DeliveryRoundOutcome::Failed(e)) => {
                     tracing::debug!(error = %e, %target, "the target node does not accept its hints yet; retrying");
                     sleep(pause).await;
-                    pause = (pause * 2).min(PAUSES.1);
+                    pause = (pause * 2).min(RETRY_BACKOFF.1);
                 }
                 Err(e) => {
                     tracing::error!(error = %e, %target, "cannot read or delete hints; trying again");
-                    sleep(PAUSES.1).await;
+                    sleep(RETRY_BACKOFF.1).await;
                 }
             }
         }
         tracing::info!(%target, "all hints are delivered");
     }
 
-    /// Waits for another hint, or some time.
-    async fn news(&self) {
+    /// Waits until another hint is stored, or for a short time.
+    async fn wait_for_hints(&self) {
         let mut stored = self.store.stored();
-        // What is being stored may have come between the look and now.
-        let _ = timeout(NEWS, stored.changed()).await;
+        // A hint may have been stored since the last check, so the wait needs a timeout.
+        let _ = timeout(IDLE_POLL_INTERVAL, stored.changed()).await;
     }
 
     /// Sends some of the oldest hints.
-    async fn round(&self, target: NodeId, known: &mut Refusals) -> Result<Round, StorageError> {
+    async fn deliver_round(
+        &self,
+        target: NodeId,
+        rejections: &mut RejectedHints,
+    ) -> Result<DeliveryRoundOutcome, StorageError> {
         let Some(node) = (self.recipients)(target) else {
-            self.drop_moot(target).await?;
-            return Ok(Round::Failed(WriteError::Unavailable("no such member".into())));
+            self.delete_obsolete(target).await?;
+            return Ok(DeliveryRoundOutcome::Failed(WriteError::Unavailable(
+                "no such member".into(),
+            )));
         };
-        let hints = self.oldest(target, &known.refused).await?;
+        let hints = self.oldest(target, &rejections.rejected).await?;
         if hints.is_empty() {
-            return Ok(Round::Nothing);
+            return Ok(DeliveryRoundOutcome::Idle);
         }
-        let hints = self.needed(target, hints).await?;
+        let hints = self.filter_needed(target, hints).await?;
         if hints
             .iter()
-            .any(|hint| (self.fates)(target, &hint.write) == HintFate::Wait)
+            .any(|hint| (self.fates)(target, &hint.write) == HintAction::Wait)
         {
-            let why = "cannot determine yet whether the hints are still needed";
-            return Ok(Round::Failed(WriteError::Unavailable(why.into())));
+            let reason = "cannot determine yet whether the hints are still needed";
+            return Ok(DeliveryRoundOutcome::Failed(WriteError::Unavailable(reason.into())));
         }
-        let (messages, failed) = (combine(hints, &known.suspects), AtomicBool::new(false));
+        let (messages, failed) = (combine(hints, &rejections.suspects), AtomicBool::new(false));
         let sending = messages
             .into_iter()
             .map(|message| self.send(target, &*node, message, &failed));
-        let mut outcomes = stream::iter(sending).buffer_unordered(IN_FLIGHT);
-        let mut round = Round::Sent;
+        let mut outcomes = stream::iter(sending).buffer_unordered(MAX_MESSAGES_IN_FLIGHT);
+        let mut round = DeliveryRoundOutcome::Sent;
         while let Some((numbers, outcome)) = outcomes.next().await {
             match outcome? {
                 Ok(()) => {}
-                Err(WriteError::Invalid(why)) => known.suspect(target, numbers, &why),
-                Err(e) => round = Round::Failed(e),
+                Err(WriteError::Invalid(reason)) => rejections.record_rejection(target, numbers, &reason),
+                Err(e) => round = DeliveryRoundOutcome::Failed(e),
             }
         }
         Ok(round)
     }
 
-    /// Deletes those of some hints that nobody needs any more, and gives the others.
-    async fn needed(&self, target: NodeId, hints: Vec<Hint>) -> Result<Vec<Hint>, StorageError> {
-        let is_moot = |hint: &Hint| (self.fates)(target, &hint.write) == HintFate::Drop;
-        let (moot, needed): (Vec<Hint>, Vec<Hint>) = hints.into_iter().partition(is_moot);
-        if !moot.is_empty() {
-            tracing::info!(%target, hints = moot.len(), "the hints for the node are no longer needed");
-            let moot = moot.iter().map(|hint| hint.number).collect();
-            self.store.remove(target, moot).await?;
+    /// Deletes those of `hints` that are no longer needed, and returns the rest.
+    async fn filter_needed(&self, target: NodeId, hints: Vec<Hint>) -> Result<Vec<Hint>, StorageError> {
+        let is_obsolete = |hint: &Hint| (self.fates)(target, &hint.write) == HintAction::Drop;
+        let (obsolete, needed): (Vec<Hint>, Vec<Hint>) = hints.into_iter().partition(is_obsolete);
+        if !obsolete.is_empty() {
+            tracing::info!(%target, hints = obsolete.len(), "the hints for the node are no longer needed");
+            let obsolete = obsolete.iter().map(|hint| hint.number).collect();
+            self.store.remove(target, obsolete).await?;
         }
         Ok(needed)
     }
 
-    /// Deletes hints that nobody needs any more, for a node that is no member.
-    async fn drop_moot(&self, target: NodeId) -> Result<(), StorageError> {
+    /// Deletes the hints that are no longer needed, for a node that is not a member.
+    async fn delete_obsolete(&self, target: NodeId) -> Result<(), StorageError> {
         let mut after = 0;
         loop {
-            let hints = self.store.oldest(target, after, ROUND).await?;
+            let hints = self.store.oldest(target, after, MAX_BYTES_PER_ROUND).await?;
             let Some(last) = hints.last() else { return Ok(()) };
             after = last.number;
-            self.needed(target, hints).await?;
+            self.filter_needed(target, hints).await?;
         }
     }
 
-    /// Some of the oldest hints that were not refused.
-    async fn oldest(&self, target: NodeId, refused: &BTreeSet<u64>) -> Result<Vec<Hint>, StorageError> {
+    /// Returns some of the oldest hints that were not rejected.
+    async fn oldest(&self, target: NodeId, rejected: &BTreeSet<u64>) -> Result<Vec<Hint>, StorageError> {
         let mut after = 0;
         loop {
-            let mut hints = self.store.oldest(target, after, ROUND).await?;
+            let mut hints = self.store.oldest(target, after, MAX_BYTES_PER_ROUND).await?;
             let Some(last) = hints.last() else {
                 return Ok(hints);
             };
             after = last.number;
-            hints.retain(|hint| !refused.contains(&hint.number));
+            hints.retain(|hint| !rejected.contains(&hint.number));
             if !hints.is_empty() {
                 return Ok(hints);
             }
         }
     }
 
-    /// Sends one message, unless one before it has failed.
+    /// Sends one message, unless an earlier one of this round has failed.
     async fn send(
         &self,
         target: NodeId,
-        node: &dyn Recipient,
-        message: Combined,
+        node: &dyn HintRecipient,
+        message: CombinedHints,
         failed: &AtomicBool,
     ) -> (Vec<u64>, Result<Result<(), WriteError>, StorageError>) {
-        let Combined { numbers, write } = message;
-        self.pace.wait(write.payload.len()).await;
+        let CombinedHints { numbers, write } = message;
+        self.rate_limiter.wait(write.payload.len()).await;
         if failed.load(Ordering::Relaxed) {
             let not_tried = WriteError::Unavailable("an earlier message failed".into());
             return (numbers, Ok(Err(not_tried)));
         }
-        let answer = timeout(PATIENCE, node.deliver(write)).await;
-        let answer = answer.unwrap_or_else(|_| Err(WriteError::Unavailable("no response".into())));
-        match answer {
+        let response = timeout(DELIVERY_TIMEOUT, node.deliver(write)).await;
+        let response = response.unwrap_or_else(|_| Err(WriteError::Unavailable("no response".into())));
+        match response {
             Ok(()) => {
                 let removed = self.store.remove(target, numbers.clone()).await;
                 (numbers, removed.map(Ok))
@@ -248,11 +260,11 @@ impl Courier {
     }
 }
 
-impl Refusals {
-    fn suspect(&mut self, target: NodeId, numbers: Vec<u64>, why: &str) {
+impl RejectedHints {
+    fn record_rejection(&mut self, target: NodeId, numbers: Vec<u64>, reason: &str) {
         if let [number] = numbers.as_slice() {
-            tracing::error!(%target, number, why, "a hint was rejected; its target node stays out of sync");
-            self.refused.insert(*number);
+            tracing::error!(%target, number, why = reason, "a hint was rejected; its target node stays out of sync");
+            self.rejected.insert(*number);
         } else {
             self.suspects.extend(numbers);
         }

@@ -1,15 +1,16 @@
-//! The way of hints to the nodes that missed them: as soon as a node is back, its hints go there, oldest first, several
-//! at a time, and are deleted once it has them. A hint that comes twice is stored once.
+//! Hinted handoff: delivers hints to the nodes that missed the writes. As soon as a node is back, its hints are sent to
+//! it, oldest first and several at a time, and are deleted once it has accepted them. A hint that is delivered twice is
+//! stored once.
 
 mod combine;
 mod config;
 mod delivery;
-mod pace;
 mod queue;
+mod rate_limiter;
 #[cfg(test)]
 mod tests;
 
 pub use config::HintConfig;
-pub use delivery::{HintDelivery, Recipient, Recipients};
-pub(crate) use pace::Pace;
+pub use delivery::{HintDelivery, HintRecipient, HintRecipientLookup};
 pub use queue::HintQueue;
+pub(crate) use rate_limiter::ByteRateLimiter;

@@ -1,4 +1,4 @@
-//! Where hints wait, as a contract.
+//! The interface to the storage of pending hints.
 
 use crate::engine::error::StorageError;
 use crate::engine::store::{Hint, HintStore};
@@ -7,35 +7,36 @@ use common::cluster::{HintCount, NodeId, ReplicaWrite};
 use common::contract::WriteError;
 use tokio::sync::watch;
 
-/// Keeps the writes that other nodes missed. [`HintStore`] does so in the engine; simulations do in memory.
+/// Stores the writes that other nodes missed. [`HintStore`] implements it in the engine, and simulations implement it
+/// in memory.
 #[async_trait]
 pub trait HintQueue: Send + Sync + 'static {
-    /// Keeps a write for `target`; it is durable after `Ok`.
+    /// Stores a write for `target`. It is durable once this returns `Ok`.
     ///
     /// # Errors
-    /// [`WriteError::ReadOnly`] where there is no room.
+    /// [`WriteError::ReadOnly`] if there is no space for it.
     async fn put(&self, target: NodeId, write: ReplicaWrite) -> Result<(), WriteError>;
 
-    /// How much is kept for a node, what is being stored included.
+    /// Returns the number and size of the hints for `target`, including those being stored.
     fn count(&self, target: NodeId) -> HintCount;
 
-    /// The nodes that there are hints for.
+    /// Returns the nodes for which there are hints.
     fn targets(&self) -> Vec<NodeId>;
 
-    /// Changes when a hint was stored.
+    /// Returns a channel that changes whenever a hint is stored.
     fn stored(&self) -> watch::Receiver<u64>;
 
-    /// The oldest hints for a node after the one with a number (0: all), with payloads of up to `max_bytes`, but at least
-    /// one.
+    /// Returns the oldest hints for `target` with a number above `after` (0 for all). Their payloads total at most
+    /// `max_bytes`, but at least one hint is returned.
     ///
     /// # Errors
-    /// When they cannot be read.
+    /// Fails if the hints cannot be read.
     async fn oldest(&self, target: NodeId, after: u64, max_bytes: u64) -> Result<Vec<Hint>, StorageError>;
 
-    /// Deletes hints that their target has. A crash may bring them back.
+    /// Deletes hints that were delivered. They may reappear after a crash.
     ///
     /// # Errors
-    /// When the disk fails.
+    /// Fails if the disk fails.
     async fn remove(&self, target: NodeId, numbers: Vec<u64>) -> Result<(), StorageError>;
 }
 
@@ -54,11 +55,11 @@ impl HintQueue for HintStore {
     }
 
     fn stored(&self) -> watch::Receiver<u64> {
-        Self::stored(self)
+        Self::subscribe(self)
     }
 
     async fn oldest(&self, target: NodeId, after: u64, max_bytes: u64) -> Result<Vec<Hint>, StorageError> {
-        Self::oldest(self, target, after, max_bytes).await
+        Self::read_oldest(self, target, after, max_bytes).await
     }
 
     async fn remove(&self, target: NodeId, numbers: Vec<u64>) -> Result<(), StorageError> {

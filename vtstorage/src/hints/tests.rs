@@ -1,10 +1,10 @@
-//! Hints on their way between two stores.
+//! Tests of hint delivery between two stores.
 
-use super::{HintDelivery, Recipient, Recipients};
-use crate::engine::store::testing::{assert_holds, message, open, spans, trace_id};
+use super::{HintDelivery, HintRecipient, HintRecipientLookup};
+use crate::engine::store::testing::{assert_contains_exactly, message, open, spans, trace_id};
 use crate::engine::store::{Engine, HintStore};
 use async_trait::async_trait;
-use common::cluster::{HintFate, NodeId, Placement, ReplicaWrite, RequestPart, Slot};
+use common::cluster::{HintAction, NodeId, Placement, ReplicaWrite, RequestPart, Slot};
 use common::contract::WriteError;
 use common::ids::{Epoch, RequestId, TenantId};
 use parking_lot::Mutex;
@@ -13,63 +13,63 @@ use std::time::Duration;
 
 const SLOTS: u16 = 8;
 const TARGET: NodeId = NodeId(7);
-/// Is no member any more; others have what was written under the first epoch
-const GONE: NodeId = NodeId(8);
+/// No longer a member. Other nodes have the spans that were written under the first epoch.
+const REMOVED_NODE: NodeId = NodeId(8);
 
-/// How a node answers.
+/// How the target node responds to a delivery.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Mood {
-    Well,
-    Away,
-    /// Stores, but the answer is lost
-    Mute,
+enum TargetBehavior {
+    Healthy,
+    Down,
+    /// Stores the write, but the response is lost.
+    LosesResponse,
     Overloaded,
 }
 
-/// A node with a store, and the epochs and request ids of the messages that came to it.
-struct Node {
+/// A target node with a store. It records the epoch and request ids of each message that it receives.
+struct FakeHintTarget {
     engine: Arc<Engine>,
-    /// Of the next calls; after them it is well
-    moods: Mutex<Vec<Mood>>,
-    came: Mutex<Vec<(u32, Vec<u128>)>>,
-    /// It refuses messages with this request
-    hates: Option<u128>,
+    /// Behavior for the next calls. After those, the node is healthy.
+    behaviors: Mutex<Vec<TargetBehavior>>,
+    received: Mutex<Vec<(u32, Vec<u128>)>>,
+    /// Messages that contain this request id are rejected.
+    rejected_request: Option<u128>,
 }
 
 #[async_trait]
-impl Recipient for Node {
+impl HintRecipient for FakeHintTarget {
     async fn deliver(&self, write: ReplicaWrite) -> Result<(), WriteError> {
         let ids = write.parts.iter().map(|part| part.id.0).collect::<Vec<_>>();
-        let mood = self.moods.lock().pop().unwrap_or(Mood::Well);
-        match mood {
-            Mood::Away => return Err(WriteError::Unavailable("away".into())),
-            Mood::Overloaded => {
+        let behavior = self.behaviors.lock().pop().unwrap_or(TargetBehavior::Healthy);
+        match behavior {
+            TargetBehavior::Down => return Err(WriteError::Unavailable("away".into())),
+            TargetBehavior::Overloaded => {
                 return Err(WriteError::Overloaded {
                     reason: "busy".into(),
                     retry_after: Duration::from_millis(1),
                 });
             }
-            Mood::Well | Mood::Mute => {}
+            TargetBehavior::Healthy | TargetBehavior::LosesResponse => {}
         }
-        if self.hates.is_some_and(|id| ids.contains(&id)) {
+        if self.rejected_request.is_some_and(|id| ids.contains(&id)) {
             return Err(WriteError::Invalid("no".into()));
         }
-        self.came.lock().push((write.epoch.0, ids));
+        self.received.lock().push((write.epoch.0, ids));
         self.engine.write_replica(write, SLOTS, &Placement::default()).await?;
-        if mood == Mood::Mute {
+        if behavior == TargetBehavior::LosesResponse {
             return Err(WriteError::Unavailable("no answer".into()));
         }
         Ok(())
     }
 }
 
-/// A write of ten spans.
+/// Returns a write of ten spans.
 fn write(number: u64, epoch: u32) -> ReplicaWrite {
     let all = spans(number * 10, 10, 3);
     let otlp = message("shop", all.clone());
     let part = RequestPart {
         id: RequestId(number.into()),
-        slots: all.map(|span| Slot::of(trace_id(span.trace), SLOTS)).collect(),
+        slots: all.map(|span| Slot::for_trace(trace_id(span.trace), SLOTS)).collect(),
         bytes: otlp.len() as u32,
     };
     ReplicaWrite {
@@ -82,43 +82,43 @@ fn write(number: u64, epoch: u32) -> ReplicaWrite {
     }
 }
 
-struct Pair {
-    keeper: Arc<Engine>,
+struct DeliveryFixture {
+    holder: Arc<Engine>,
     hints: HintStore,
-    node: Arc<Node>,
+    node: Arc<FakeHintTarget>,
     _dirs: [tempfile::TempDir; 2],
 }
 
-fn pair(moods: &[Mood], hates: Option<u128>) -> Pair {
+fn new_fixture(behaviors: &[TargetBehavior], rejected_request: Option<u128>) -> DeliveryFixture {
     let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
-    let moods = moods.iter().rev().copied().collect();
-    let keeper = open(dirs[0].path(), &[]);
-    Pair {
-        hints: keeper.hints(u64::MAX),
-        keeper,
-        node: Arc::new(Node {
+    let behaviors = behaviors.iter().rev().copied().collect();
+    let holder = open(dirs[0].path(), &[]);
+    DeliveryFixture {
+        hints: holder.hints(u64::MAX),
+        holder,
+        node: Arc::new(FakeHintTarget {
             engine: open(dirs[1].path(), &[]),
-            moods: Mutex::new(moods),
-            came: Mutex::default(),
-            hates,
+            behaviors: Mutex::new(behaviors),
+            received: Mutex::default(),
+            rejected_request,
         }),
         _dirs: dirs,
     }
 }
 
-impl Pair {
+impl DeliveryFixture {
     fn deliver(&self) -> HintDelivery {
         let node = self.node.clone();
-        let recipients: Recipients =
-            Arc::new(move |target| (target == TARGET).then(|| node.clone() as Arc<dyn Recipient>));
+        let recipients: HintRecipientLookup =
+            Arc::new(move |target| (target == TARGET).then(|| node.clone() as Arc<dyn HintRecipient>));
         let fates = Arc::new(|target, write: &ReplicaWrite| match target {
-            GONE if write.epoch == Epoch(1) => HintFate::Drop,
-            _ => HintFate::Deliver,
+            REMOVED_NODE if write.epoch == Epoch(1) => HintAction::Drop,
+            _ => HintAction::Deliver,
         });
         HintDelivery::start(self.hints.clone(), recipients, fates, 0)
     }
 
-    async fn left(&self, hints: u64) {
+    async fn wait_until_at_most(&self, hints: u64) {
         while self.hints.count(TARGET).hints > hints {
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
@@ -126,85 +126,98 @@ impl Pair {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_node_missed_reaches_it_once_and_in_few_messages() {
-    let pair = pair(&[Mood::Away, Mood::Away, Mood::Mute, Mood::Overloaded], None);
+async fn missed_writes_are_delivered_once_and_in_few_messages() {
+    let fixture = new_fixture(
+        &[
+            TargetBehavior::Down,
+            TargetBehavior::Down,
+            TargetBehavior::LosesResponse,
+            TargetBehavior::Overloaded,
+        ],
+        None,
+    );
     for number in 0..60 {
-        pair.hints
+        fixture
+            .hints
             .put(TARGET, write(number, (number / 30) as u32))
             .await
             .unwrap();
     }
-    let delivery = pair.deliver();
-    pair.left(0).await;
-    assert_holds(&pair.node.engine.view(), spans(0, 600, 3));
-    let came = pair.node.came.lock().clone();
-    assert!(came.len() <= 4, "two epochs, one of them twice: {came:?}");
+    let delivery = fixture.deliver();
+    fixture.wait_until_at_most(0).await;
+    assert_contains_exactly(&fixture.node.engine.view(), spans(0, 600, 3));
+    let received = fixture.node.received.lock().clone();
+    assert!(received.len() <= 4, "two epochs, one of them twice: {received:?}");
     assert!(
-        came.iter()
+        received
+            .iter()
             .all(|(epoch, ids)| ids.iter().all(|id| *id as u32 / 30 == *epoch) && ids.is_sorted())
     );
-    // And what comes later.
-    pair.hints.put(TARGET, write(60, 2)).await.unwrap();
-    pair.left(0).await;
-    assert_holds(&pair.node.engine.view(), spans(0, 610, 3));
+    // Hints that are stored later are delivered too.
+    fixture.hints.put(TARGET, write(60, 2)).await.unwrap();
+    fixture.wait_until_at_most(0).await;
+    assert_contains_exactly(&fixture.node.engine.view(), spans(0, 610, 3));
     drop(delivery);
     assert_eq!(
-        pair.keeper.stats().head_rows,
+        fixture.holder.stats().head_rows,
         0,
         "hints are no spans of the node that keeps them"
     );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn delivery_goes_on_where_it_was_left() {
-    let pair = pair(&[Mood::Mute], None);
+async fn delivery_resumes_after_a_restart() {
+    let fixture = new_fixture(&[TargetBehavior::LosesResponse], None);
     for number in 0..20 {
-        pair.hints.put(TARGET, write(number, 1)).await.unwrap();
+        fixture.hints.put(TARGET, write(number, 1)).await.unwrap();
     }
-    let delivery = pair.deliver();
-    while pair.node.came.lock().is_empty() {
+    let delivery = fixture.deliver();
+    while fixture.node.received.lock().is_empty() {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
     drop(delivery);
-    let _again = pair.deliver();
-    pair.left(0).await;
-    assert_holds(&pair.node.engine.view(), spans(0, 200, 3));
+    let _restarted = fixture.deliver();
+    fixture.wait_until_at_most(0).await;
+    assert_contains_exactly(&fixture.node.engine.view(), spans(0, 200, 3));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_hint_that_is_refused_stays_and_the_others_go() {
-    let pair = pair(&[], Some(3));
+async fn rejected_hint_is_kept_and_the_others_are_delivered() {
+    let fixture = new_fixture(&[], Some(3));
     for number in 0..10 {
-        pair.hints.put(TARGET, write(number, 1)).await.unwrap();
+        fixture.hints.put(TARGET, write(number, 1)).await.unwrap();
     }
-    let _delivery = pair.deliver();
-    pair.left(1).await;
-    assert_holds(&pair.node.engine.view(), spans(0, 30, 3).chain(spans(40, 60, 3)));
-    let left = pair.hints.oldest(TARGET, 0, 1).await.unwrap();
-    assert_eq!(left[0].write, write(3, 1));
+    let _delivery = fixture.deliver();
+    fixture.wait_until_at_most(1).await;
+    assert_contains_exactly(&fixture.node.engine.view(), spans(0, 30, 3).chain(spans(40, 60, 3)));
+    let remaining = fixture.hints.read_oldest(TARGET, 0, 1).await.unwrap();
+    assert_eq!(remaining[0].write, write(3, 1));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_nobody_needs_any_more_is_deleted() {
-    let pair = pair(&[], None);
+async fn obsolete_hints_are_deleted() {
+    let fixture = new_fixture(&[], None);
     for number in 0..6 {
         let epoch = 1 + number as u32 % 2;
-        pair.hints.put(GONE, write(number, epoch)).await.unwrap();
+        fixture.hints.put(REMOVED_NODE, write(number, epoch)).await.unwrap();
     }
-    let _delivery = pair.deliver();
-    while pair.hints.count(GONE).hints > 3 {
+    let _delivery = fixture.deliver();
+    while fixture.hints.count(REMOVED_NODE).hints > 3 {
         tokio::time::sleep(Duration::from_millis(2)).await;
     }
-    let left = pair.hints.oldest(GONE, 0, u64::MAX).await.unwrap();
-    assert!(left.iter().all(|hint| hint.write.epoch == Epoch(2)), "{left:?}");
+    let remaining = fixture.hints.read_oldest(REMOVED_NODE, 0, u64::MAX).await.unwrap();
+    assert!(
+        remaining.iter().all(|hint| hint.write.epoch == Epoch(2)),
+        "{remaining:?}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hints_for_a_node_without_an_address_wait() {
-    let pair = pair(&[], None);
-    pair.hints.put(NodeId(1), write(0, 1)).await.unwrap();
-    pair.hints.put(TARGET, write(1, 1)).await.unwrap();
-    let _delivery = pair.deliver();
-    pair.left(0).await;
-    assert_eq!(pair.hints.count(NodeId(1)).hints, 1);
+    let fixture = new_fixture(&[], None);
+    fixture.hints.put(NodeId(1), write(0, 1)).await.unwrap();
+    fixture.hints.put(TARGET, write(1, 1)).await.unwrap();
+    let _delivery = fixture.deliver();
+    fixture.wait_until_at_most(0).await;
+    assert_eq!(fixture.hints.count(NodeId(1)).hints, 1);
 }

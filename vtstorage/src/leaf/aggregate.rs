@@ -1,15 +1,15 @@
-//! Statistics over groups of spans. Each thread keeps the states of the groups that it has seen and adds source after
-//! source to them; in the end they are merged. Within a source groups are small numbers: texts are looked at once for each
-//! distinct one, and numbers never become texts. Blocks that a count need not look into are
-//! answered by their headers.
+//! Computes aggregates over groups of spans. Each thread adds one source after another to the states of the groups it
+//! has seen, and the threads' results are merged at the end. Within a source, groups are identified by small integers:
+//! each distinct string is examined once, and numbers are never converted to strings. Counts are taken from block
+//! headers where the rows do not have to be read.
 //!
-//! | Word | Meaning in this folder |
+//! | Term | Meaning in this module |
 //! |---|---|
 //! | Source | A block, or a batch of a head |
-//! | Member | A row of a source that counts: it matches the filter, and is in the time range and the extent |
-//! | Place | The number of a member among all members of its source. Whatever is known of members is a list by place |
-//! | Code | Stands for a value within one source. Groups of a source are such codes, too |
-//! | State | What a function has computed of a group so far |
+//! | Matched row | A row of a source that matches the filter and is within the time range and the extent |
+//! | Position | The index of a matched row among all matched rows of its source. Per-row data is stored in vectors indexed by position |
+//! | Code | An integer that identifies a value within one source. The groups of a source are identified by codes too |
+//! | State | The partial result of an aggregate function for one group |
 
 mod accumulator;
 mod coded;
@@ -18,10 +18,10 @@ pub(super) mod differences;
 mod graph;
 mod grouping;
 mod headers;
-mod members;
+mod matched_rows;
 pub(super) mod merged;
 mod numbers;
-mod picked;
+mod pick_span;
 mod prepared;
 pub(super) mod rooted;
 #[cfg(test)]
@@ -32,164 +32,177 @@ pub(super) mod usage;
 
 use super::fanout;
 use super::filter::ColumnReuse;
-use super::query::Query;
-use super::rows::Reader;
+use super::query::LeafQuery;
+use super::rows::SourceReader;
 use super::weights;
-use crate::engine::block::{Caching, StoredBlock};
+use crate::engine::block::{CachePolicy, StoredBlock};
 use crate::engine::error::StorageError;
 use crate::engine::rows::RowSet;
 use crate::engine::store::HeadBatch;
-use accumulator::Accumulator;
-use columns::Columns;
-use common::query::{Groups, exceeds_soft_limit, soft_memory_limit};
-use common::schedule::part as part_of_work;
+use accumulator::GroupAccumulator;
+use columns::AggregateColumns;
+use common::query::{AggregateGroups, exceeds_soft_limit, soft_memory_limit};
+use common::schedule::with_memory_scope;
 pub(super) use graph::service_graph;
-use grouping::Grouping;
+use grouping::RowGrouping;
 use headers::HeaderCounts;
-use members::Members;
+use matched_rows::MatchedRows;
 use parking_lot::Mutex;
-pub(super) use prepared::Aggregation;
+pub(super) use prepared::PreparedAggregation;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// The groups of the spans that match the plan, and how much memory was reserved for them.
-pub(super) fn aggregate(query: &Arc<Query>, what: Arc<Aggregation>) -> Result<(Groups, usize), StorageError> {
-    let mut first = Accumulator::new(&what);
-    let mut blocks = query.blocks_within()?;
+/// Groups the spans that match the plan. Returns the groups and the number of bytes reserved for them.
+pub(super) fn aggregate(
+    query: &Arc<LeafQuery>,
+    aggregation: Arc<PreparedAggregation>,
+) -> Result<(AggregateGroups, usize), StorageError> {
+    let mut initial = GroupAccumulator::new(&aggregation);
+    let mut blocks = query.candidate_blocks()?;
     if query.context.enough_groups().is_some() {
         blocks.sort_by_key(|block| block.summary.max_start);
     }
-    if let Some(counts) = HeaderCounts::new(query, &what) {
-        let mut rest = Vec::with_capacity(blocks.len());
+    if let Some(header_counts) = HeaderCounts::new(query, &aggregation) {
+        let mut blocks_to_scan = Vec::with_capacity(blocks.len());
         for block in blocks {
-            if !counts.add(&mut first, &block)? {
-                rest.push(block);
+            if !header_counts.try_add_block(&mut initial, &block)? {
+                blocks_to_scan.push(block);
             }
         }
-        blocks = rest;
+        blocks = blocks_to_scan;
     }
     let work = Arc::new(RunningAggregation {
         query: query.clone(),
-        cached: CachedBlocks::new(&blocks, what.columns.len() + 1),
-        what,
+        cache_admission: PageCacheAdmission::new(&blocks, aggregation.columns.len() + 1),
+        aggregation,
         blocks,
-        heads: query.heads_within().cloned().collect(),
-        idle: Mutex::new(vec![first]),
+        heads: query.candidate_heads().cloned().collect(),
+        idle: Mutex::new(vec![initial]),
         merged: Mutex::default(),
     });
     let shared = work.clone();
-    let parts = work.blocks.len() + work.heads.len().div_ceil(HEADS_PER_PART);
-    fanout::for_each(&query.pool, query.pool.threads(), parts, move |part| shared.part(part))?;
+    let task_count = work.blocks.len() + work.heads.len().div_ceil(HEADS_PER_TASK);
+    fanout::for_each(&query.pool, query.pool.threads(), task_count, move |task| {
+        shared.run_task(task)
+    })?;
     let merged = work.merged.lock().take();
-    let mut done = merged.into_iter().chain(std::mem::take(&mut *work.idle.lock()));
-    let mut all = done.next().unwrap_or_else(|| Accumulator::new(&work.what));
-    for other in done {
-        all.merge(other)?;
+    let mut accumulators = merged.into_iter().chain(std::mem::take(&mut *work.idle.lock()));
+    let mut total = accumulators
+        .next()
+        .unwrap_or_else(|| GroupAccumulator::new(&work.aggregation));
+    for other in accumulators {
+        total.merge(other)?;
     }
-    all.account(&query.context)?;
-    Ok(all.into_groups())
+    total.update_reservation(&query.context)?;
+    Ok(total.into_groups())
 }
 
-/// Whose decoded columns are kept for the next query: those of the newest blocks, as many as fit. A query that kept more would only
-/// drive out what others use, and find nothing of its own when it comes again.
-struct CachedBlocks {
-    first: usize,
+/// Decides which blocks keep their decoded columns in the page cache: the newest ones, as many as fit. Caching more
+/// would only evict pages that other queries use, and a repeat of this query would still get no cache hits.
+struct PageCacheAdmission {
+    first_cached: usize,
 }
 
-impl CachedBlocks {
-    /// For a query that reads so many columns of `blocks`, the oldest first.
-    fn new(blocks: &[Arc<StoredBlock>], columns: usize) -> Self {
-        let cache = blocks.first().and_then(|block| block.chunks().pages());
-        let mut room = cache.map_or(0, |cache| cache.capacity() / 4 * 3);
+impl PageCacheAdmission {
+    /// Creates the policy for a query that reads `column_count` columns of `blocks`, which are ordered oldest first.
+    fn new(blocks: &[Arc<StoredBlock>], column_count: usize) -> Self {
+        let cache = blocks.first().and_then(|block| block.chunks().page_cache());
+        let mut free_bytes = cache.map_or(0, |cache| cache.capacity() / 4 * 3);
         let does_not_fit = |block: &Arc<StoredBlock>| {
-            let bytes = u64::from(block.summary.rows) * columns as u64 * BYTES_PER_VALUE;
-            match room.checked_sub(bytes) {
-                Some(left) => room = left,
+            let bytes = u64::from(block.summary.rows) * column_count as u64 * BYTES_PER_VALUE;
+            match free_bytes.checked_sub(bytes) {
+                Some(remaining) => free_bytes = remaining,
                 None => return true,
             }
             false
         };
-        let first = blocks.iter().rposition(does_not_fit).map_or(0, |last| last + 1);
-        Self { first }
+        let first_cached = blocks.iter().rposition(does_not_fit).map_or(0, |last| last + 1);
+        Self { first_cached }
     }
 
-    /// For the block with this number.
-    fn caching(&self, block: usize) -> Caching {
-        match block < self.first {
-            true => Caching::Skip,
-            false => Caching::Keep,
+    /// Returns the cache policy for the block with this index.
+    fn policy_for(&self, block_index: usize) -> CachePolicy {
+        match block_index < self.first_cached {
+            true => CachePolicy::NoFill,
+            false => CachePolicy::Fill,
         }
     }
 }
 
-/// About what a row takes of a decoded column.
+/// Approximate size of one value of a decoded column, in bytes.
 const BYTES_PER_VALUE: u64 = 2;
 
-/// Heads that are one piece of work: they are small.
-const HEADS_PER_PART: usize = 8;
+/// Number of head batches per task. Head batches are small, so several are processed together.
+const HEADS_PER_TASK: usize = 8;
 
-/// An aggregation at work.
+/// The state that all threads of a running aggregation share.
 struct RunningAggregation {
-    query: Arc<Query>,
-    what: Arc<Aggregation>,
+    query: Arc<LeafQuery>,
+    aggregation: Arc<PreparedAggregation>,
     blocks: Vec<Arc<StoredBlock>>,
-    cached: CachedBlocks,
+    cache_admission: PageCacheAdmission,
     heads: Vec<HeadBatch>,
-    /// What threads know that are not at work: as many as ever worked at a time
-    idle: Mutex<Vec<Accumulator>>,
-    /// The groups that threads have handed over because memory was short
-    merged: Mutex<Option<Accumulator>>,
+    /// Accumulators that no thread is using. There are as many accumulators as the peak number of concurrent threads.
+    idle: Mutex<Vec<GroupAccumulator>>,
+    /// The groups that threads have merged early because memory was low.
+    merged: Mutex<Option<GroupAccumulator>>,
 }
 
 impl RunningAggregation {
-    fn part(&self, mut part: usize) -> Result<ControlFlow<()>, StorageError> {
+    fn run_task(&self, mut task: usize) -> Result<ControlFlow<()>, StorageError> {
         let idle = self.idle.lock().pop();
-        let mut all = idle.unwrap_or_else(|| Accumulator::new(&self.what));
-        if let Some(enough) = self.query.context.enough_groups() {
-            if all.groups().len() > enough {
-                self.idle.lock().push(all);
+        let mut accumulator = idle.unwrap_or_else(|| GroupAccumulator::new(&self.aggregation));
+        if let Some(enough_groups) = self.query.context.enough_groups() {
+            if accumulator.groups().len() > enough_groups {
+                self.idle.lock().push(accumulator);
                 return Ok(ControlFlow::Break(()));
             }
             // In reverse order the newest spans come first: the heads, then the blocks.
-            part = self.blocks.len() + self.heads.len().div_ceil(HEADS_PER_PART) - 1 - part;
+            task = self.blocks.len() + self.heads.len().div_ceil(HEADS_PER_TASK) - 1 - task;
         }
-        match self.blocks.get(part) {
-            Some(block) => self.query.read_block_with(block, self.cached.caching(part), |rows| {
-                if self.add(&mut all, &mut Reader::Block(rows))? {
-                    self.query.count_block();
-                }
-                Ok(())
-            })?,
+        match self.blocks.get(task) {
+            Some(block) => self
+                .query
+                .read_block_with(block, self.cache_admission.policy_for(task), |rows| {
+                    if self.add_source(&mut accumulator, &mut SourceReader::Block(rows))? {
+                        self.query.record_block_scanned();
+                    }
+                    Ok(())
+                })?,
             None => {
-                let first = (part - self.blocks.len()) * HEADS_PER_PART;
-                for head in self.heads.iter().skip(first).take(HEADS_PER_PART) {
+                let first = (task - self.blocks.len()) * HEADS_PER_TASK;
+                for head in self.heads.iter().skip(first).take(HEADS_PER_TASK) {
                     let rows = self.query.head_rows(head)?;
-                    part_of_work(|| self.add(&mut all, &mut Reader::Head(head, rows)))?;
-                    // The next one may have to wait for memory, with what this one has added.
-                    all.account(&self.query.context)?;
+                    with_memory_scope(|| self.add_source(&mut accumulator, &mut SourceReader::Head(head, rows)))?;
+                    // The next batch may have to wait for memory, so first account for what this one has added.
+                    accumulator.update_reservation(&self.query.context)?;
                 }
             }
         }
-        all.account(&self.query.context)?;
-        if self.exceeds_thread_share(&all) {
-            self.merge_early(all)?;
+        accumulator.update_reservation(&self.query.context)?;
+        if self.exceeds_thread_share(&accumulator) {
+            self.merge_early(accumulator)?;
         } else {
-            self.idle.lock().push(all);
+            self.idle.lock().push(accumulator);
         }
         Ok(ControlFlow::Continue(()))
     }
 
-    /// Over a long range every thread sees every group, so memory would grow with the number of threads.
-    fn exceeds_thread_share(&self, accumulator: &Accumulator) -> bool {
+    /// True if memory is low and the accumulator holds more than one thread's share. Over a long time range every
+    /// thread sees every group, so memory would otherwise grow with the number of threads.
+    fn exceeds_thread_share(&self, accumulator: &GroupAccumulator) -> bool {
         let context = &self.query.context;
         let threads = self.query.pool.threads();
-        threads > 1 && exceeds_soft_limit(context, 0) && accumulator.bytes() > soft_memory_limit(context) / threads
+        threads > 1
+            && exceeds_soft_limit(context, 0)
+            && accumulator.memory_bytes() > soft_memory_limit(context) / threads
     }
 
     /// Merges a thread's groups into those that all threads share.
-    fn merge_early(&self, mut accumulator: Accumulator) -> Result<(), StorageError> {
+    fn merge_early(&self, mut accumulator: GroupAccumulator) -> Result<(), StorageError> {
         loop {
-            // Merging gives way to other queries, so it must not hold the lock. Another thread may fill the slot meanwhile.
+            // Merging yields to other queries, so it must not hold the lock. Another thread may fill the slot in the
+            // meantime.
             let mut slot = self.merged.lock();
             let Some(other) = slot.take() else {
                 *slot = Some(accumulator);
@@ -197,55 +210,64 @@ impl RunningAggregation {
             };
             drop(slot);
             accumulator.merge(other)?;
-            accumulator.account(&self.query.context)?;
+            accumulator.update_reservation(&self.query.context)?;
         }
     }
 
-    /// Adds the matching rows of a source; false if its statistics ruled it out.
-    fn add(&self, all: &mut Accumulator, reader: &mut Reader<'_, '_>) -> Result<bool, StorageError> {
+    /// Adds the matching rows of a source. Returns false if its statistics ruled it out.
+    fn add_source(
+        &self,
+        accumulator: &mut GroupAccumulator,
+        reader: &mut SourceReader<'_, '_>,
+    ) -> Result<bool, StorageError> {
         let source = reader.source();
-        let (query, what) = (&self.query, &*self.what);
-        let mut kept = ColumnReuse::new(&what.columns);
-        let found = query
-            .filter
-            .select_keeping(source, query.tenant(), &[query.range()], &mut kept)?;
+        let (query, aggregation) = (&self.query, &*self.aggregation);
+        let mut reusable_columns = ColumnReuse::new(&aggregation.columns);
+        let found = query.filter.select_with_reuse(
+            source,
+            query.tenant(),
+            &[query.start_time_bound()],
+            &mut reusable_columns,
+        )?;
         let Some(matching) = found else { return Ok(false) };
-        query.count_rows(source);
-        for (weight, rows) in weights::divide_for_groups(query, source, matching)? {
-            let kept = std::mem::replace(&mut kept, ColumnReuse::new(&what.columns));
-            all.add_scaled(weight, |all| self.add_rows(all, reader, &rows, kept))?;
+        query.record_rows_scanned(source);
+        for (weight, rows) in weights::split_for_grouping(query, source, matching)? {
+            let reusable_columns = std::mem::replace(&mut reusable_columns, ColumnReuse::new(&aggregation.columns));
+            accumulator.add_scaled(weight, |accumulator| {
+                self.add_rows(accumulator, reader, &rows, reusable_columns)
+            })?;
         }
         Ok(true)
     }
 
-    /// Adds each of the rows once. `kept` has the columns that the filter has loaded.
+    /// Adds each row once, ignoring weights. `reusable_columns` holds the columns that the filter has already loaded.
     fn add_rows(
         &self,
-        all: &mut Accumulator,
-        reader: &mut Reader<'_, '_>,
+        accumulator: &mut GroupAccumulator,
+        reader: &mut SourceReader<'_, '_>,
         matching: &RowSet,
-        kept: ColumnReuse<'_>,
+        reusable_columns: ColumnReuse<'_>,
     ) -> Result<(), StorageError> {
-        let (query, what) = (&self.query, &*self.what);
-        let members = Members::new(matching);
-        let mut columns = Columns::new(&what.columns, kept, &members);
-        let grouping = Grouping::new(what, &mut columns, reader.source())?;
-        let places = all.places(&grouping);
-        for (number, function) in what.functions.iter().enumerate() {
+        let (query, aggregation) = (&self.query, &*self.aggregation);
+        let matched = MatchedRows::new(matching);
+        let mut columns = AggregateColumns::new(&aggregation.columns, reusable_columns, &matched);
+        let grouping = RowGrouping::new(aggregation, &mut columns, reader.source())?;
+        let group_indexes = accumulator.get_or_insert_groups(&grouping);
+        for (function_index, function) in aggregation.functions.iter().enumerate() {
             let source = reader.source();
             let condition = match &function.condition {
-                Some(condition) => Some(condition.narrow(source, query.tenant(), matching.clone())?),
+                Some(condition) => Some(condition.filter_candidates(source, query.tenant(), matching.clone())?),
                 None => None,
             };
             function
                 .columns
                 .iter()
                 .try_for_each(|column| columns.load(source, *column))?;
-            let mut states = all.states(number, &places);
+            let mut states = accumulator.states(function_index, &group_indexes);
             let candidates = update::update(function, &columns, &grouping, condition.as_ref(), &mut states);
-            picked::read(candidates, reader, matching, &mut states, &query.context)?;
+            pick_span::read_candidates(candidates, reader, matching, &mut states, &query.context)?;
         }
-        all.added(members.len);
+        accumulator.record_added_spans(matched.len);
         Ok(())
     }
 }

@@ -1,16 +1,16 @@
-//! Lists attribute keys without counting spans. Blocks that count as a whole are answered from their metadata, in groups whose keys are
-//! cached: a repeated query opens only the blocks of groups that have changed.
+//! Lists attribute keys without counting spans. The keys of blocks that match entirely are read from their metadata and
+//! cached per group of blocks, so a repeated query opens only the blocks of groups that have changed.
 
 #[cfg(test)]
 mod tests;
 
-use super::query::Query;
-use super::rows::{Reader, Source};
-use super::{fanout, sources};
-use crate::engine::block::{Caching, StoredBlock};
+use super::query::LeafQuery;
+use super::rows::{ScanSource, SourceReader};
+use super::{fanout, scan};
+use crate::engine::block::{CachePolicy, StoredBlock};
 use crate::engine::error::StorageError;
-use crate::engine::rows::{KeyListing, KeySet, RowSet, RowSource};
-use common::query::{Column, Filter, SpanField};
+use crate::engine::rows::{AttributeKeySet, KeyListing, RowSet, RowSource};
+use common::query::{Column, SpanField, SpanFilter};
 use common::time::UnixNanos;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -19,11 +19,13 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use xxhash_rust::xxh3::Xxh3;
 
-/// The blocks of a partition whose ids lie in the same range of this size form a group. Ids ascend, so a flush changes only the last one.
-const IDS_PER_GROUP: u64 = 64;
+/// A group consists of the blocks of a partition whose ids fall into the same range of this size. Ids ascend, so a
+/// flush changes only the last group.
+const BLOCK_IDS_PER_GROUP: u64 = 64;
 
-/// The keys of the tenant's resources, scopes and spans: at least of those in the plan's time range, whatever the extent.
-pub(super) fn top_level(query: &Arc<Query>) -> Result<KeySet, StorageError> {
+/// Returns the resource, scope and span attribute keys of the tenant. Covers at least the plan's time range, and
+/// ignores the extent.
+pub(super) fn top_level_keys(query: &Arc<LeafQuery>) -> Result<AttributeKeySet, StorageError> {
     let range = query.plan.range;
     let is_in_range = |block: &Arc<StoredBlock>| {
         let summary = &block.summary;
@@ -32,7 +34,7 @@ pub(super) fn top_level(query: &Arc<Query>) -> Result<KeySet, StorageError> {
     let mut blocks = Vec::new();
     for partition in query.view.partitions_within(range) {
         let has_tenant = |block: &&Arc<StoredBlock>| block.summary.tenants.binary_search(&query.tenant()).is_ok();
-        // Groups are taken whole, so that queries over different ranges share their cache entries.
+        // Whole groups are included, so that queries over different ranges share cache entries.
         let groups = partition.blocks.chunk_by(is_same_group);
         for group in groups.filter(|group| group.iter().any(is_in_range)) {
             blocks.extend(group.iter().filter(has_tenant).cloned());
@@ -40,39 +42,45 @@ pub(super) fn top_level(query: &Arc<Query>) -> Result<KeySet, StorageError> {
     }
     let mut keys = keys_of_blocks(query, &blocks, KeyListing::TopLevel)?;
     for head in query.heads() {
-        let rows = query.whole_head(head)?;
-        let mut current = RowSet::of_range(rows.rows(), 0..rows.rows());
-        rows.keep_within(&mut current);
+        let rows = query.unrestricted_head_rows(head)?;
+        let mut current = RowSet::from_range(rows.row_count(), 0..rows.row_count());
+        rows.retain_visible(&mut current);
         rows.list_keys(&current, KeyListing::TopLevel, &mut keys)?;
     }
     Ok(keys)
 }
 
-/// The result of a `Columns` plan for a caller that [needs names only](common::contract::QueryContext::set_names_only).
-pub(super) fn shown_columns(query: &Arc<Query>) -> Result<BTreeMap<Column, u64>, StorageError> {
+/// Computes the result of a `Columns` plan for a caller that [needs names
+/// only](common::contract::QueryContext::set_names_only).
+pub(super) fn list_column_names(query: &Arc<LeafQuery>) -> Result<BTreeMap<Column, u64>, StorageError> {
     let range = query.plan.range;
-    // The extent is ignored for these blocks: their other slots are listed by other nodes, and the union is the same.
-    let matches_whole = |block: &Arc<StoredBlock>| {
-        query.plan.filter == Filter::All
+    // The extent is ignored for these blocks: other nodes list their other slots, so the union is the same.
+    let matches_entirely = |block: &Arc<StoredBlock>| {
+        query.plan.filter == SpanFilter::All
             && range.start.0 <= block.summary.min_start
             && block.summary.max_start <= range.end.0
     };
-    let (whole, partly): (Vec<_>, Vec<_>) = query.blocks_within()?.into_iter().partition(matches_whole);
-    let whole_keys = keys_of_blocks(query, &whole, KeyListing::Shown)?;
-    // It stays `None` until a span matches.
-    let found = Arc::new(Mutex::new((!whole.is_empty()).then_some(whole_keys)));
+    let (full_matches, partial_matches): (Vec<_>, Vec<_>) =
+        query.candidate_blocks()?.into_iter().partition(matches_entirely);
+    let full_match_keys = keys_of_blocks(query, &full_matches, KeyListing::Displayed)?;
+    // Stays `None` until a span matches.
+    let found = Arc::new(Mutex::new((!full_matches.is_empty()).then_some(full_match_keys)));
 
-    let heads = query.heads_within().cloned().map(Source::Head);
-    let filtered = heads.chain(partly.into_iter().map(Source::Block)).collect();
+    let heads = query.candidate_heads().cloned().map(ScanSource::Head);
+    let filtered = heads
+        .chain(partial_matches.into_iter().map(ScanSource::Block))
+        .collect();
     let shared = found.clone();
-    sources::for_each(query, filtered, move |query, reader| {
-        let matching = query.filter.select(reader.source(), query.tenant(), &[query.range()])?;
+    scan::for_each(query, filtered, move |query, reader| {
+        let matching = query
+            .filter
+            .select(reader.source(), query.tenant(), &[query.start_time_bound()])?;
         if let Some(matching) = matching.filter(|rows| !rows.is_empty()) {
-            reader.count(query);
-            let mut keys = KeySet::default();
+            reader.record_scanned(query);
+            let mut keys = AttributeKeySet::default();
             match reader {
-                Reader::Head(_, rows) => rows.list_keys(&matching, KeyListing::Shown, &mut keys)?,
-                Reader::Block(rows) => rows.list_keys(&matching, KeyListing::Shown, &mut keys)?,
+                SourceReader::Head(_, rows) => rows.list_keys(&matching, KeyListing::Displayed, &mut keys)?,
+                SourceReader::Block(rows) => rows.list_keys(&matching, KeyListing::Displayed, &mut keys)?,
             }
             shared.lock().get_or_insert_default().union(&keys);
         }
@@ -87,21 +95,21 @@ pub(super) fn shown_columns(query: &Arc<Query>) -> Result<BTreeMap<Column, u64>,
 }
 
 fn is_same_group(a: &Arc<StoredBlock>, b: &Arc<StoredBlock>) -> bool {
-    a.day == b.day && a.id.0 / IDS_PER_GROUP == b.id.0 / IDS_PER_GROUP
+    a.day == b.day && a.id.0 / BLOCK_IDS_PER_GROUP == b.id.0 / BLOCK_IDS_PER_GROUP
 }
 
-/// The keys of the tenant's spans in `blocks`, which are ordered by day and id.
+/// Returns the keys of the tenant's spans in `blocks`, which must be sorted by day and id.
 fn keys_of_blocks(
-    query: &Arc<Query>,
+    query: &Arc<LeafQuery>,
     blocks: &[Arc<StoredBlock>],
     listing: KeyListing,
-) -> Result<KeySet, StorageError> {
+) -> Result<AttributeKeySet, StorageError> {
     let groups: Vec<Vec<Arc<StoredBlock>>> = blocks.chunk_by(is_same_group).map(<[_]>::to_vec).collect();
-    let all = Arc::new(Mutex::new(KeySet::default()));
+    let all = Arc::new(Mutex::new(AttributeKeySet::default()));
     let shared_query = query.clone();
     let shared_keys = all.clone();
-    fanout::for_each(&query.pool, query.pool.threads(), groups.len(), move |part| {
-        if let Some(group) = groups.get(part) {
+    fanout::for_each(&query.pool, query.pool.threads(), groups.len(), move |index| {
+        if let Some(group) = groups.get(index) {
             let keys = keys_of_group(&shared_query, group, listing)?;
             shared_keys.lock().union(&keys);
         }
@@ -110,34 +118,38 @@ fn keys_of_blocks(
     Ok(std::mem::take(&mut *all.lock()))
 }
 
-fn keys_of_group(query: &Query, group: &[Arc<StoredBlock>], listing: KeyListing) -> Result<Arc<KeySet>, StorageError> {
+fn keys_of_group(
+    query: &LeafQuery,
+    group: &[Arc<StoredBlock>],
+    listing: KeyListing,
+) -> Result<Arc<AttributeKeySet>, StorageError> {
     let Some(first) = group.first() else {
         return Ok(Arc::default());
     };
     let cache_key = cache_key(query, group, listing);
-    if let Some(keys) = first.cached::<KeySet>(cache_key) {
+    if let Some(keys) = first.cached::<AttributeKeySet>(cache_key) {
         return Ok(keys);
     }
-    let mut keys = KeySet::default();
+    let mut keys = AttributeKeySet::default();
     let mut is_complete = true;
     for block in group {
-        query.count_block();
-        // An unreadable block may be left out of a partial result, which returns the default.
-        is_complete &= query.read_whole_block_with(block, Caching::Skip, |rows| {
+        query.record_block_scanned();
+        // An unreadable block may be skipped for a partial result. The call then returns the default, `false`.
+        is_complete &= query.read_unrestricted_block_with(block, CachePolicy::NoFill, |rows| {
             rows.list_tenant_keys(query.tenant(), listing, &mut keys)?;
             Ok(true)
         })?;
     }
     let keys = Arc::new(keys);
     if is_complete {
-        first.cache(cache_key, keys.clone(), keys.size());
+        first.cache(cache_key, keys.clone(), keys.memory_bytes());
     }
     Ok(keys)
 }
 
-/// A hash of everything that the keys of a group depend on. Blocks never change: a merge or an erasure replaces them by blocks with
-/// other ids. Superseded rows only become more, so their number identifies them.
-fn cache_key(query: &Query, group: &[Arc<StoredBlock>], listing: KeyListing) -> u128 {
+/// Hashes everything that the keys of a group depend on. Blocks are immutable: a merge or an erasure replaces them with
+/// blocks that have new ids. The set of superseded rows only grows, so its size identifies it.
+fn cache_key(query: &LeafQuery, group: &[Arc<StoredBlock>], listing: KeyListing) -> u128 {
     let mut hasher = Xxh3::new();
     ("attribute keys", query.tenant().0, listing).hash(&mut hasher);
     for block in group {

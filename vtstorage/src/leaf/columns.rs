@@ -1,6 +1,6 @@
-//! Counts by column of the spans that show something in it.
+//! Counts, for each column, the matching spans that have a value in it.
 
-use super::query::Query;
+use super::query::LeafQuery;
 use super::weights;
 use super::{attribute_keys, fanout};
 use crate::engine::batch::SpanReader;
@@ -8,69 +8,71 @@ use crate::engine::block::StoredBlock;
 use crate::engine::error::StorageError;
 use crate::engine::store::HeadBatch;
 use common::query::{Column, present_columns};
-use common::schedule::give_way;
+use common::schedule::maybe_yield;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// Spans by column.
-type Counts = BTreeMap<Column, u64>;
+/// Number of spans per column.
+type SpanCountsByColumn = BTreeMap<Column, u64>;
 
-/// The columns of the spans that match the plan.
-pub(super) fn count(query: &Arc<Query>) -> Result<Counts, StorageError> {
+/// Counts the spans that match the plan, per column.
+pub(super) fn count_spans_per_column(query: &Arc<LeafQuery>) -> Result<SpanCountsByColumn, StorageError> {
     if query.context.is_names_only() {
-        return attribute_keys::shown_columns(query);
+        return attribute_keys::list_column_names(query);
     }
-    let work = Arc::new(RunningCount {
+    let scan = Arc::new(ColumnCountScan {
         query: query.clone(),
-        blocks: query.blocks_within()?,
-        heads: query.heads_within().cloned().collect(),
-        all: Mutex::default(),
+        blocks: query.candidate_blocks()?,
+        heads: query.candidate_heads().cloned().collect(),
+        totals: Mutex::default(),
     });
-    let shared = work.clone();
-    let parts = work.blocks.len() + work.heads.len();
-    fanout::for_each(&query.pool, query.pool.threads(), parts, move |part| shared.part(part))?;
-    Ok(std::mem::take(&mut *work.all.lock()))
+    let shared = scan.clone();
+    let source_count = scan.blocks.len() + scan.heads.len();
+    fanout::for_each(&query.pool, query.pool.threads(), source_count, move |index| {
+        shared.scan_source(index)
+    })?;
+    Ok(std::mem::take(&mut *scan.totals.lock()))
 }
 
-/// A count at work.
-struct RunningCount {
-    query: Arc<Query>,
+/// Shared state of the threads that count spans per column.
+struct ColumnCountScan {
+    query: Arc<LeafQuery>,
     blocks: Vec<Arc<StoredBlock>>,
     heads: Vec<HeadBatch>,
-    all: Mutex<Counts>,
+    totals: Mutex<SpanCountsByColumn>,
 }
 
-impl RunningCount {
-    fn part(&self, part: usize) -> Result<ControlFlow<()>, StorageError> {
-        let mut counts = Counts::new();
-        match self.blocks.get(part) {
-            Some(block) => self.of_block(block, &mut counts)?,
+impl ColumnCountScan {
+    fn scan_source(&self, index: usize) -> Result<ControlFlow<()>, StorageError> {
+        let mut counts = SpanCountsByColumn::new();
+        match self.blocks.get(index) {
+            Some(block) => self.count_block(block, &mut counts)?,
             None => {
-                let head = part
+                let head = index
                     .checked_sub(self.blocks.len())
                     .and_then(|head| self.heads.get(head));
-                head.map_or(Ok(()), |head| self.of_head(head, &mut counts))?;
+                head.map_or(Ok(()), |head| self.count_head(head, &mut counts))?;
             }
         }
-        let mut all = self.all.lock();
+        let mut totals = self.totals.lock();
         for (column, count) in counts {
-            *all.entry(column).or_default() += count;
+            *totals.entry(column).or_default() += count;
         }
         Ok(ControlFlow::Continue(()))
     }
 
-    fn of_block(&self, block: &StoredBlock, counts: &mut Counts) -> Result<(), StorageError> {
+    fn count_block(&self, block: &StoredBlock, counts: &mut SpanCountsByColumn) -> Result<(), StorageError> {
         let query = &self.query;
         query.read_block(block, |rows| {
-            let Some(matching) = query.filter.select(rows, query.tenant(), &[query.range()])? else {
+            let Some(matching) = query.filter.select(rows, query.tenant(), &[query.start_time_bound()])? else {
                 return Ok(());
             };
-            query.count_block();
-            query.count_rows(rows);
-            for (weight, matching) in weights::divide(query, rows, matching)? {
-                rows.count_present(&matching, &mut || Ok(give_way()?), &mut |column, spans| {
+            query.record_block_scanned();
+            query.record_rows_scanned(rows);
+            for (weight, matching) in weights::split_by_weight(query, rows, matching)? {
+                rows.count_present(&matching, &mut || Ok(maybe_yield()?), &mut |column, spans| {
                     *counts.entry(column).or_default() += spans * u64::from(weight);
                 })?;
             }
@@ -78,22 +80,25 @@ impl RunningCount {
         })
     }
 
-    /// Heads are small: their spans are looked at one by one.
-    fn of_head(&self, head: &HeadBatch, counts: &mut Counts) -> Result<(), StorageError> {
+    /// Heads are small, so their spans are inspected one by one.
+    fn count_head(&self, head: &HeadBatch, counts: &mut SpanCountsByColumn) -> Result<(), StorageError> {
         let query = &self.query;
         let mut rows = query.head_rows(head)?;
-        let Some(matching) = query.filter.select(&mut rows, query.tenant(), &[query.range()])? else {
+        let Some(matching) = query
+            .filter
+            .select(&mut rows, query.tenant(), &[query.start_time_bound()])?
+        else {
             return Ok(());
         };
-        query.count_rows(&rows);
+        query.record_rows_scanned(&rows);
         let mut reader = SpanReader::new(&head.batch);
         for (i, row) in matching.iter().enumerate() {
-            if i % SPANS_PER_CHECK == 0 {
-                give_way()?;
+            if i % SPANS_PER_LIMIT_CHECK == 0 {
+                maybe_yield()?;
             }
             let span = reader.span(row as usize)?;
             let weight = span.weight();
-            query.context.thinned().set_if(weight > 1);
+            query.context.downsampled().set_if(weight > 1);
             present_columns(&span, &mut |column| {
                 *counts.entry(column).or_default() += u64::from(weight);
             });
@@ -102,5 +107,5 @@ impl RunningCount {
     }
 }
 
-/// Spans between looks at the limits of the query.
-const SPANS_PER_CHECK: usize = 1_024;
+/// Number of spans between checks of the query's limits.
+const SPANS_PER_LIMIT_CHECK: usize = 1_024;

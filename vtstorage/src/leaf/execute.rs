@@ -1,129 +1,144 @@
-//! Runs a plan: on the query pool, never on the async runtime's threads.
+//! Executes a plan on the query pool, never on the async runtime's threads.
 
-use super::aggregate::differences::{self, Differing};
-use super::aggregate::{self, Aggregation};
-use super::query::Query;
-use super::stream::{self, Part, PartStream, Parts};
-use super::summaries::{SpanGroups, Summaries};
-use super::traces::Reach;
-use super::{calls, catalogue, columns, rows, search, traces, weights};
+use super::aggregate::differences::{self, PreparedDifferences};
+use super::aggregate::{self, PreparedAggregation};
+use super::query::LeafQuery;
+use super::stream::{self, LeafResultPart, LeafResultSender, LeafResultStream};
+use super::summaries::{PreparedSpanGroups, PreparedSummaries};
+use super::traces::TraceFetchScope;
+use super::{calls, catalog, columns, rows, search, traces, weights};
 use crate::engine::error::StorageError;
-use common::contract::{AnswerStream, QueryError};
+use common::contract::{QueryError, QueryResultStream};
 use common::ids::TraceId;
-use common::query::{Answer, FoundTrace, Groups, Plan, Shape};
+use common::query::{AggregateGroups, QueryPlan, QueryResult, QueryShape, RankedTrace};
 use common::span::Trace;
-use common::wire::{Schema, decode_answer};
+use common::wire::{WireSchema, decode_result};
 use futures::StreamExt as _;
 use std::collections::HashSet;
 use std::sync::Arc;
 
-/// Whole traces that are read together.
-const TRACES_AT_ONCE: usize = 256;
+/// Number of complete traces that are read together.
+const TRACE_FETCH_BATCH_SIZE: usize = 256;
 
-/// Starts a query, whose answer is for this process.
-pub(super) fn answers(query: Query) -> Result<AnswerStream, QueryError> {
-    let answers = start(query)?.map(|part| match part? {
-        Part::Answer(answer) => Ok(answer),
-        Part::Encoded(part) => decode_answer(&part, Schema::V1).map_err(|error| QueryError::Storage(error.to_string())),
+/// Starts a query whose result is consumed in this process.
+pub(super) fn start_local(query: LeafQuery) -> Result<QueryResultStream, QueryError> {
+    let results = start(query)?.map(|part| match part? {
+        LeafResultPart::Decoded(result) => Ok(result),
+        LeafResultPart::Encoded(part) => {
+            decode_result(&part, WireSchema::V1).map_err(|error| QueryError::Storage(error.to_string()))
+        }
     });
-    Ok(answers.boxed())
+    Ok(results.boxed())
 }
 
-/// Starts a query. Traces of one that is restricted to an extent come encoded, since they are for other nodes.
-pub(super) fn start(query: Query) -> Result<PartStream, QueryError> {
-    if query.plan.shape.is_for_browsing() {
+/// Starts a query. If it is restricted to an extent, its traces are returned encoded, because they are sent to another
+/// node.
+pub(super) fn start(query: LeafQuery) -> Result<LeafResultStream, QueryError> {
+    if query.plan.shape.is_interactive() {
         query.context.usage().set_urgent();
     }
     start_in_background(query)
 }
 
-/// The same of a query that nobody waits for, whatever its shape.
-pub(super) fn start_in_background(mut query: Query) -> Result<PartStream, QueryError> {
+/// Like `start`, for a query that no user is waiting for. It is never marked urgent, whatever its shape.
+pub(super) fn start_in_background(mut query: LeafQuery) -> Result<LeafResultStream, QueryError> {
     query.context.check()?;
     query.plan.check()?;
-    let task = Task::new(&query.plan)?;
+    let compiled = CompiledShape::new(&query.plan)?;
     let (pool, context, tenant) = (query.pool.clone(), query.context.clone(), query.tenant());
-    // The plans of a request share one memory budget, and a request may continue after one of them has failed or was cancelled.
+    // The plans of a request share one memory budget, and a request may continue after one of them has failed or was
+    // cancelled.
     query.context = context.scoped();
-    let (parts, answer) = stream::channel(query.context.clone());
-    let (query, parts) = (Arc::new(query), Arc::new(parts));
-    pool.run(tenant, &context, move || {
-        let outcome = execute(&query, &parts, task);
+    let (sender, result_stream) = stream::channel(query.context.clone());
+    let (query, sender) = (Arc::new(query), Arc::new(sender));
+    pool.spawn(tenant, &context, move || {
+        let outcome = execute(&query, &sender, compiled);
         if outcome.is_err() {
             // The stream keeps the scope alive, and the caller may start its next plan before it drops the stream.
             query.context.release(usize::MAX);
         }
-        // Whoever sees the end may close the store.
+        // Dropped first, because the consumer may close the store as soon as it sees the end of the stream.
         drop(query);
-        parts.end(outcome.map_err(QueryError::from));
+        sender.end(outcome.map_err(QueryError::from));
     });
-    Ok(answer)
+    Ok(result_stream)
 }
 
-/// What of a plan's shape is made ready before it runs.
-enum Task {
-    AsPlanned,
-    Aggregate(Arc<Aggregation>),
-    Summaries(Box<Summaries>),
-    Differences(Arc<Differing>),
-    SpanGroups(Box<SpanGroups>),
+/// The compiled form of a plan's shape, prepared before the plan runs.
+enum CompiledShape {
+    /// The shape needs no preparation.
+    Direct,
+    Aggregate(Arc<PreparedAggregation>),
+    Summaries(Box<PreparedSummaries>),
+    Differences(Arc<PreparedDifferences>),
+    SpanGroups(Box<PreparedSpanGroups>),
 }
 
-impl Task {
-    fn new(plan: &Plan) -> Result<Self, QueryError> {
+impl CompiledShape {
+    fn new(plan: &QueryPlan) -> Result<Self, QueryError> {
         Ok(match &plan.shape {
-            Shape::Aggregate(query) => Self::Aggregate(Aggregation::new(query)?.into()),
-            Shape::Summaries(query) => Self::Summaries(Summaries::new(plan, query)?.into()),
-            Shape::Differences(query) => Self::Differences(Differing::new(query, None)?.into()),
-            Shape::DifferencesOf(query, only) => Self::Differences(Differing::new(query, Some(only))?.into()),
-            Shape::DifferencesOverTime(query, most) => Self::Differences(Differing::over_time(query, *most)?.into()),
-            Shape::SpanGroups(what) => Self::SpanGroups(SpanGroups::new(plan, what)?.into()),
-            _ => Self::AsPlanned,
+            QueryShape::Aggregate(query) => Self::Aggregate(PreparedAggregation::new(query)?.into()),
+            QueryShape::Summaries(query) => Self::Summaries(PreparedSummaries::new(plan, query)?.into()),
+            QueryShape::Differences(query) => Self::Differences(PreparedDifferences::new(query, None)?.into()),
+            QueryShape::DifferencesOf(query, only) => {
+                Self::Differences(PreparedDifferences::new(query, Some(only))?.into())
+            }
+            QueryShape::DifferencesOverTime(query, limit) => {
+                Self::Differences(PreparedDifferences::over_time(query, *limit)?.into())
+            }
+            QueryShape::SpanGroups(spec) => Self::SpanGroups(PreparedSpanGroups::new(plan, spec)?.into()),
+            _ => Self::Direct,
         })
     }
 }
 
-fn execute(query: &Arc<Query>, parts: &Arc<Parts>, task: Task) -> Result<(), StorageError> {
+fn execute(
+    query: &Arc<LeafQuery>,
+    sender: &Arc<LeafResultSender>,
+    compiled: CompiledShape,
+) -> Result<(), StorageError> {
     query.context.check()?;
-    weights::check_asker(query)?;
-    weights::mark_thinned_days(query);
-    match task {
-        Task::AsPlanned => {}
-        Task::Summaries(what) => return what.send(query, parts),
-        Task::Aggregate(what) => return send_groups(query, parts, aggregate::aggregate(query, what)?),
-        Task::SpanGroups(what) => return send_groups(query, parts, what.group(query)?),
-        Task::Differences(what) => return send_groups(query, parts, differences::count(query, what)?),
+    weights::check_client_supports_weights(query)?;
+    weights::flag_downsampled_range(query);
+    match compiled {
+        CompiledShape::Direct => {}
+        CompiledShape::Summaries(spec) => return spec.send(query, sender),
+        CompiledShape::Aggregate(spec) => return send_groups(query, sender, aggregate::aggregate(query, spec)?),
+        CompiledShape::SpanGroups(spec) => return send_groups(query, sender, spec.execute(query)?),
+        CompiledShape::Differences(spec) => {
+            return send_groups(query, sender, differences::count_differences(query, spec)?);
+        }
     }
     match &query.plan.shape {
-        Shape::TracesById(ids) => {
+        QueryShape::TracesById(ids) => {
             let mut seen = HashSet::with_capacity(ids.len());
             let ids: Vec<(u64, TraceId)> = ids.iter().filter(|id| seen.insert(**id)).map(|id| (0, *id)).collect();
-            send_traces(query, parts, &ids, Reach::Extent)
+            send_traces(query, sender, &ids, TraceFetchScope::Extent)
         }
-        Shape::Search { limit, order } => {
+        QueryShape::Search { limit, order } => {
             let found = search::search(query, *limit, *order)?;
-            send_traces(query, parts, &found, Reach::Everything)
+            send_traces(query, sender, &found, TraceFetchScope::AllLocal)
         }
-        Shape::Ranking { limit, order } => {
+        QueryShape::Ranking { limit, order } => {
             let found = search::search(query, *limit, *order)?;
-            send_ranking(query, parts, found)
+            send_ranking(query, sender, found)
         }
-        Shape::Catalogue(question) => Ok(parts.send(catalogue::answer(query, question)?, 0)?),
-        Shape::Rows(what) => rows::rows(query, parts, what),
-        Shape::ServiceGraph(what) => send_groups(query, parts, aggregate::service_graph(query, what)?),
-        Shape::Usage(what) => send_groups(query, parts, aggregate::usage::answer(query, what)?),
-        Shape::Columns => {
-            let spans = columns::count(query)?;
+        QueryShape::Catalog(request) => Ok(sender.send(catalog::query_catalog(query, request)?, 0)?),
+        QueryShape::Rows(spec) => rows::send_rows(query, sender, spec),
+        QueryShape::ServiceGraph(spec) => send_groups(query, sender, aggregate::service_graph(query, spec)?),
+        QueryShape::Usage(spec) => send_groups(query, sender, aggregate::usage::compute_usage(query, spec)?),
+        QueryShape::Columns => {
+            let spans = columns::count_spans_per_column(query)?;
             let stats = query.take_stats();
-            Ok(parts.send(Answer::Columns { spans, stats }, 0)?)
+            Ok(sender.send(QueryResult::Columns { spans, stats }, 0)?)
         }
-        // Made ready above.
-        Shape::Aggregate(_) | Shape::Summaries(_) | Shape::SpanGroups(_) => Ok(()),
-        Shape::Differences(_) | Shape::DifferencesOf(..) | Shape::DifferencesOverTime(..) => Ok(()),
-        Shape::Calls => {
-            let edges = calls::calls(query)?;
-            Ok(parts.send(
-                Answer::Calls {
+        // Handled above as a `CompiledShape`.
+        QueryShape::Aggregate(_) | QueryShape::Summaries(_) | QueryShape::SpanGroups(_) => Ok(()),
+        QueryShape::Differences(_) | QueryShape::DifferencesOf(..) | QueryShape::DifferencesOverTime(..) => Ok(()),
+        QueryShape::Calls => {
+            let edges = calls::count_calls(query)?;
+            Ok(sender.send(
+                QueryResult::Calls {
                     edges,
                     stats: query.take_stats(),
                 },
@@ -133,30 +148,34 @@ fn execute(query: &Arc<Query>, parts: &Arc<Parts>, task: Task) -> Result<(), Sto
     }
 }
 
-/// Sends groups, which take so many bytes.
-fn send_groups(query: &Query, parts: &Parts, (groups, bytes): (Groups, usize)) -> Result<(), StorageError> {
+/// Sends groups that occupy `bytes` of reserved memory.
+fn send_groups(
+    query: &LeafQuery,
+    sender: &LeafResultSender,
+    (groups, bytes): (AggregateGroups, usize),
+) -> Result<(), StorageError> {
     let stats = query.take_stats();
-    Ok(parts.send(Answer::Groups { groups, stats }, bytes)?)
+    Ok(sender.send(QueryResult::Groups { groups, stats }, bytes)?)
 }
 
-/// Reads whole traces and sends them; at least one part, which says what was scanned.
+/// Reads complete traces and sends them. Always sends at least one part, to report the scan statistics.
 fn send_traces(
-    query: &Arc<Query>,
-    parts: &Arc<Parts>,
+    query: &Arc<LeafQuery>,
+    sender: &Arc<LeafResultSender>,
     ranked: &[(u64, TraceId)],
-    reach: Reach,
+    scope: TraceFetchScope,
 ) -> Result<(), StorageError> {
-    for ranked in ranked.chunks(TRACES_AT_ONCE) {
-        if query.is_restricted() && traces::send_encoded(query, ranked, reach, parts)? {
+    for ranked in ranked.chunks(TRACE_FETCH_BATCH_SIZE) {
+        if query.is_restricted() && traces::send_encoded(query, ranked, scope, sender)? {
             continue;
         }
         let ids: Vec<TraceId> = ranked.iter().map(|(_, id)| *id).collect();
-        let (traces, bytes) = traces::fetch(query, &ids, reach)?;
+        let (traces, bytes) = traces::fetch(query, &ids, scope)?;
         let mut ranks = ranked.iter();
         let rank = |id| ranks.find(|(_, ranked)| *ranked == id).map_or(0, |(rank, _)| *rank);
         let found = with_ranks(traces, rank);
-        parts.send(
-            Answer::Traces {
+        sender.send(
+            QueryResult::Traces {
                 found,
                 stats: query.take_stats(),
             },
@@ -164,8 +183,8 @@ fn send_traces(
         )?;
     }
     if ranked.is_empty() {
-        parts.send(
-            Answer::Traces {
+        sender.send(
+            QueryResult::Traces {
                 found: Vec::new(),
                 stats: query.take_stats(),
             },
@@ -175,8 +194,8 @@ fn send_traces(
     Ok(())
 }
 
-fn send_ranking(query: &Query, parts: &Parts, ranked: Vec<(u64, TraceId)>) -> Result<(), StorageError> {
-    let without_spans = |(rank, trace_id)| FoundTrace {
+fn send_ranking(query: &LeafQuery, sender: &LeafResultSender, ranked: Vec<(u64, TraceId)>) -> Result<(), StorageError> {
+    let without_spans = |(rank, trace_id)| RankedTrace {
         rank,
         trace: Trace {
             trace_id,
@@ -185,14 +204,14 @@ fn send_ranking(query: &Query, parts: &Parts, ranked: Vec<(u64, TraceId)>) -> Re
     };
     let found = ranked.into_iter().map(without_spans).collect();
     let stats = query.take_stats();
-    Ok(parts.send(Answer::Traces { found, stats }, 0)?)
+    Ok(sender.send(QueryResult::Traces { found, stats }, 0)?)
 }
 
-/// `rank` is asked for the traces in their order.
-fn with_ranks(traces: Vec<Trace>, mut rank: impl FnMut(TraceId) -> u64) -> Vec<FoundTrace> {
+/// Calls `rank` once per trace, in order.
+fn with_ranks(traces: Vec<Trace>, mut rank: impl FnMut(TraceId) -> u64) -> Vec<RankedTrace> {
     traces
         .into_iter()
-        .map(|trace| FoundTrace {
+        .map(|trace| RankedTrace {
             rank: rank(trace.trace_id),
             trace,
         })

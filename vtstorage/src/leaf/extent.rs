@@ -1,8 +1,8 @@
-//! The part of the stored spans that a query of a cluster is about: some slots of some epochs. A head batch and a block
-//! have one epoch each, so that of them the slots are left to look at.
+//! Restricts a cluster query to an extent: some slots of some epochs. Each head batch and block has a single epoch, so
+//! its rows only need to be filtered by slot.
 
 use crate::engine::batch::SpanBatch;
-use crate::engine::block::{BlockRows, KeptRows};
+use crate::engine::block::{BlockRows, SlotRowSelection};
 use crate::engine::error::StorageError;
 use crate::engine::rows::RowSet;
 use common::cluster::{Extent, Slot, SlotSet};
@@ -11,51 +11,51 @@ use common::ids::{Epoch, TenantId};
 #[cfg(test)]
 mod tests;
 
-/// An [`Extent`] as heads and blocks are asked about it.
+/// Applies an [`Extent`] to the rows of heads and blocks.
 #[derive(Clone, Debug)]
-pub(super) struct RowExtent(Extent);
+pub(super) struct ExtentFilter(Extent);
 
-impl RowExtent {
+impl ExtentFilter {
     pub(super) fn new(extent: Extent) -> Self {
         Self(extent)
     }
 
-    /// The slots of an epoch that are in the extent.
+    /// Returns the slots of an epoch that are in the extent.
     pub(super) fn slots_at(&self, epoch: Epoch) -> SlotSet {
         self.0.slots_at(epoch)
     }
 
-    /// Whether anything of an epoch is in the extent.
+    /// True if one of the extent's ranges covers the epoch.
     pub(super) fn has_epoch(&self, epoch: Epoch) -> bool {
         self.ranges(epoch).next().is_some()
     }
 
-    /// Whether traces whose ids have this hash are in the extent, as far as they were written under an epoch.
-    pub(super) fn has(&self, epoch: Epoch, hash: u64) -> bool {
-        let slot = Slot::of_hash(hash, self.0.slots);
+    /// True if the extent includes spans with this trace id hash that were written under `epoch`.
+    pub(super) fn contains(&self, epoch: Epoch, hash: u64) -> bool {
+        let slot = Slot::for_hash(hash, self.0.slots);
         self.ranges(epoch).any(|slots| slots.contains(slot))
     }
 
-    /// The rows of a block that are in the extent.
-    pub(super) fn of_block(
+    /// Returns the rows of a block that are in the extent.
+    pub(super) fn select_block_rows(
         &self,
         epoch: Epoch,
         tenant: TenantId,
         rows: &mut BlockRows<'_>,
-    ) -> Result<KeptRows, StorageError> {
+    ) -> Result<SlotRowSelection, StorageError> {
         let slots = self.0.slots_at(epoch);
         if slots.is_empty() {
-            return Ok(KeptRows::Nothing);
+            return Ok(SlotRowSelection::Nothing);
         }
         if slots.len() == usize::from(self.0.slots) {
-            return Ok(KeptRows::All);
+            return Ok(SlotRowSelection::All);
         }
-        rows.slots_kept(tenant, self.0.slots, &slots)
+        rows.rows_in_slots(tenant, self.0.slots, &slots)
     }
 
-    /// The numbers of a block's spans that are in the extent, by minute of the day of their start; `None` where
-    /// only reading them tells.
-    pub(super) fn minutes_of_block(
+    /// Counts a block's spans in the extent by the minute of the day in which they start. Returns `None` if that
+    /// requires reading the spans.
+    pub(super) fn block_minute_counts(
         &self,
         epoch: Epoch,
         tenant: TenantId,
@@ -64,35 +64,35 @@ impl RowExtent {
         let slots = self.0.slots_at(epoch);
         match slots.is_empty() {
             true => Ok(Some(Vec::new())),
-            false => rows.minutes_of_slots(tenant, self.0.slots, &slots),
+            false => rows.slot_minute_counts(tenant, self.0.slots, &slots),
         }
     }
 
-    /// The rows of a head batch that are in the extent.
-    pub(super) fn of_batch(&self, batch: &SpanBatch) -> KeptRows {
+    /// Returns the rows of a head batch that are in the extent.
+    pub(super) fn select_batch_rows(&self, batch: &SpanBatch) -> SlotRowSelection {
         let slots = self.0.slots_at(batch.epoch);
         if slots.is_empty() {
-            return KeptRows::Nothing;
+            return SlotRowSelection::Nothing;
         }
         if slots.len() == usize::from(self.0.slots) {
-            return KeptRows::All;
+            return SlotRowSelection::All;
         }
         let mut kept = RowSet::empty(batch.rows.len() as u32);
         for (row, span) in (0..).zip(&batch.rows) {
-            if slots.contains(Slot::of_hash(span.hash, self.0.slots)) {
+            if slots.contains(Slot::for_hash(span.hash, self.0.slots)) {
                 kept.insert(row);
             }
         }
         match kept.count() as usize {
-            0 => KeptRows::Nothing,
-            all if all == batch.rows.len() => KeptRows::All,
-            _ => KeptRows::Some(kept),
+            0 => SlotRowSelection::Nothing,
+            all if all == batch.rows.len() => SlotRowSelection::All,
+            _ => SlotRowSelection::Some(kept),
         }
     }
 
     fn ranges(&self, epoch: Epoch) -> impl Iterator<Item = &SlotSet> {
-        let (ranges, epoch) = (self.0.ranges.iter(), epoch.placed());
-        let held = ranges.filter(move |range| range.epochs.0 <= epoch && epoch <= range.epochs.1);
-        held.map(|range| &range.slots)
+        let (ranges, epoch) = (self.0.ranges.iter(), epoch.placement_epoch());
+        let covering = ranges.filter(move |range| range.epochs.0 <= epoch && epoch <= range.epochs.1);
+        covering.map(|range| &range.slots)
     }
 }

@@ -1,103 +1,104 @@
-//! Spreads the parts of one query over the threads of the pool. The calling thread works along, so that a query moves on
-//! even when all other threads are busy; those that become free help. Between two parts each gives way to other queries; the
-//! work on a part that takes longer does so itself ([`common::schedule`]).
+//! Runs the tasks of one query in parallel on the query pool. The calling thread runs tasks too, so the query makes
+//! progress even when all other threads are busy; threads that become free join as helpers. Each thread yields to other
+//! queries between tasks, and a long task must also yield by itself ([`common::schedule`]).
 
 use crate::engine::error::StorageError;
-use common::schedule::{WorkPool, give_way, idle, part as part_of_work};
+use common::schedule::{QueryThreadPool, maybe_yield, while_blocked, with_memory_scope};
 use parking_lot::{Condvar, Mutex};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-/// The work on one part. To break means that no further part need be begun.
-type Work = dyn Fn(usize) -> Result<ControlFlow<()>, StorageError> + Send + Sync;
+/// Runs the task with the given index. Returning `Break` means that no further task needs to start.
+type FanOutTask = dyn Fn(usize) -> Result<ControlFlow<()>, StorageError> + Send + Sync;
 
-struct FanOut {
-    /// Taken away in the end: what it holds must not outlive the call
-    work: Mutex<Option<Arc<Work>>>,
-    parts: usize,
-    next: AtomicUsize,
+struct FanOutState {
+    /// Cleared at the end, because the closure's captures must not outlive the `for_each` call.
+    work: Mutex<Option<Arc<FanOutTask>>>,
+    task_count: usize,
+    next_index: AtomicUsize,
     stopped: AtomicBool,
-    helpers: Mutex<Helpers>,
-    left: Condvar,
+    helpers: Mutex<FanOutHelpers>,
+    helper_finished: Condvar,
 }
 
 #[derive(Default)]
-struct Helpers {
-    working: usize,
+struct FanOutHelpers {
+    active: usize,
     error: Option<StorageError>,
 }
 
-/// Does `work` on the parts `0..parts`, begun in ascending order, on up to `threads` threads, and returns when all that
-/// was begun is done; with the first error, after which nothing is begun. To be called on a thread of the pool.
+/// Calls `work` for each index in `0..task_count` on up to `threads` threads, starting the tasks in ascending order.
+/// Returns once all started tasks have finished. After an error no further task starts, and the first error is
+/// returned. Must be called on a pool thread.
 pub(super) fn for_each(
-    pool: &WorkPool,
+    pool: &QueryThreadPool,
     threads: usize,
-    parts: usize,
+    task_count: usize,
     work: impl Fn(usize) -> Result<ControlFlow<()>, StorageError> + Send + Sync + 'static,
 ) -> Result<(), StorageError> {
-    let work: Arc<Work> = Arc::new(work);
-    let shared = Arc::new(FanOut {
+    let work: Arc<FanOutTask> = Arc::new(work);
+    let shared = Arc::new(FanOutState {
         work: Mutex::new(Some(work.clone())),
-        parts,
-        next: AtomicUsize::new(0),
+        task_count,
+        next_index: AtomicUsize::new(0),
         stopped: AtomicBool::new(false),
         helpers: Mutex::default(),
-        left: Condvar::new(),
+        helper_finished: Condvar::new(),
     });
-    for _ in 1..threads.min(parts) {
+    for _ in 1..threads.min(task_count) {
         let shared = shared.clone();
-        pool.help(move || shared.help());
+        pool.spawn_helper(move || shared.run_helper());
     }
-    let outcome = shared.work(&*work);
+    let outcome = shared.run_tasks(&*work);
     shared.work.lock().take();
-    match shared.helpers_error() {
+    match shared.join_helpers() {
         Some(error) => Err(error),
         None => outcome,
     }
 }
 
-impl FanOut {
-    fn help(&self) {
+impl FanOutState {
+    fn run_helper(&self) {
         let work = {
-            // It counts while `work` is locked: so whoever takes that away knows of all that still have it.
+            // Registers while `work` is locked, so the thread that clears `work` sees every helper that still holds it.
             let work = self.work.lock();
             let Some(work) = work.clone() else { return };
-            self.helpers.lock().working += 1;
+            self.helpers.lock().active += 1;
             work
         };
-        let outcome = self.work(&*work);
+        let outcome = self.run_tasks(&*work);
         drop(work);
         let mut helpers = self.helpers.lock();
-        helpers.working -= 1;
+        helpers.active -= 1;
         if let Err(error) = outcome {
             helpers.error.get_or_insert(error);
         }
-        self.left.notify_all();
+        self.helper_finished.notify_all();
     }
 
-    /// Waits until nobody helps any more; with the first error of those that did.
-    fn helpers_error(&self) -> Option<StorageError> {
-        if self.helpers.lock().working > 0 {
-            idle(|| {
-                self.left
-                    .wait_while(&mut self.helpers.lock(), |helpers| helpers.working > 0)
+    /// Waits for all helpers to finish, and returns their first error.
+    fn join_helpers(&self) -> Option<StorageError> {
+        if self.helpers.lock().active > 0 {
+            while_blocked(|| {
+                self.helper_finished
+                    .wait_while(&mut self.helpers.lock(), |helpers| helpers.active > 0)
             });
         }
         self.helpers.lock().error.take()
     }
 
-    fn work(&self, work: &Work) -> Result<(), StorageError> {
+    fn run_tasks(&self, work: &FanOutTask) -> Result<(), StorageError> {
         while !self.stopped.load(Ordering::Relaxed) {
-            if let Err(error) = give_way() {
+            if let Err(error) = maybe_yield() {
                 self.stopped.store(true, Ordering::Relaxed);
                 return Err(error.into());
             }
-            let part = self.next.fetch_add(1, Ordering::Relaxed);
-            if part >= self.parts {
+            let index = self.next_index.fetch_add(1, Ordering::Relaxed);
+            if index >= self.task_count {
                 break;
             }
-            match part_of_work(|| work(part)) {
+            match with_memory_scope(|| work(index)) {
                 Ok(ControlFlow::Continue(())) => {}
                 Ok(ControlFlow::Break(())) => self.stopped.store(true, Ordering::Relaxed),
                 Err(error) => {
@@ -117,28 +118,30 @@ mod tests {
     use common::ids::TenantId;
     use std::sync::mpsc;
 
-    /// Runs `for_each` on a pool of its own.
+    /// Runs `for_each` on a dedicated pool.
     fn run(
         threads: usize,
-        parts: usize,
+        task_count: usize,
         work: impl Fn(usize) -> Result<ControlFlow<()>, StorageError> + Send + Sync + 'static,
     ) -> Result<(), StorageError> {
-        let pool = Arc::new(WorkPool::new("test", threads).unwrap());
+        let pool = Arc::new(QueryThreadPool::new("test", threads).unwrap());
         let (sender, receiver) = mpsc::channel();
         let inner = pool.clone();
-        pool.run(TenantId::default(), &QueryContext::unlimited(), move || {
-            sender.send(for_each(&inner, inner.threads(), parts, work)).unwrap()
+        pool.spawn(TenantId::default(), &QueryContext::unlimited(), move || {
+            sender
+                .send(for_each(&inner, inner.threads(), task_count, work))
+                .unwrap()
         });
         receiver.recv().unwrap()
     }
 
     #[test]
-    fn every_part_is_done_once() {
+    fn every_task_runs_once() {
         for threads in [1, 3] {
             let done: Arc<Vec<AtomicUsize>> = Arc::new((0..100).map(|_| AtomicUsize::new(0)).collect());
             let counts = done.clone();
-            run(threads, 100, move |part| {
-                counts[part].fetch_add(1, Ordering::Relaxed);
+            run(threads, 100, move |index| {
+                counts[index].fetch_add(1, Ordering::Relaxed);
                 Ok(ControlFlow::Continue(()))
             })
             .unwrap();
@@ -147,31 +150,31 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_begun_after_a_break_or_an_error() {
-        let begun = Arc::new(AtomicUsize::new(0));
-        let counter = begun.clone();
-        run(1, 100, move |part| {
+    fn no_task_starts_after_a_break_or_an_error() {
+        let started = Arc::new(AtomicUsize::new(0));
+        let counter = started.clone();
+        run(1, 100, move |index| {
             counter.fetch_add(1, Ordering::Relaxed);
-            Ok(if part == 4 {
+            Ok(if index == 4 {
                 ControlFlow::Break(())
             } else {
                 ControlFlow::Continue(())
             })
         })
         .unwrap();
-        assert_eq!(begun.load(Ordering::Relaxed), 5);
-        let counter = begun.clone();
+        assert_eq!(started.load(Ordering::Relaxed), 5);
+        let counter = started.clone();
         let failed = run(2, 100, move |_| {
             counter.fetch_add(1, Ordering::Relaxed);
             Err(StorageError::corrupt("test", "stop"))
         });
         assert!(matches!(failed, Err(StorageError::Corrupt { .. })));
-        assert!(begun.load(Ordering::Relaxed) <= 5 + 2);
+        assert!(started.load(Ordering::Relaxed) <= 5 + 2);
     }
 
     #[test]
     fn two_threads_work_at_the_same_time() {
-        // Each part waits for the other one to begin.
+        // Each task waits for the other one to start.
         let barrier = std::sync::Barrier::new(2);
         run(2, 2, move |_| {
             barrier.wait();

@@ -1,27 +1,30 @@
-//! Leaf query execution: runs a plan over the blocks and heads of one node. It knows no query language.
+//! Leaf query execution: runs a query plan over the blocks and heads of one node. Independent of any query language.
 //!
-//! `filter` makes of a plan's filter the set of matching rows of a block or head batch; what is done with them is a
-//! file per shape of answer: `search`, `traces`, `calls`, `catalogue`, `columns`, `attribute_keys`, `rows`, `aggregate`, `summaries`.
-//! `weights` says for how many spans rows count. `extent` restricts them to slots and epochs. `execute` runs them on the query pool, `fanout` spreads their work over
-//! its threads, `stream` carries the answer back. `copies` is for other nodes that have the same spans.
-//! `older` adds days that lie elsewhere.
+//! `filter` evaluates a plan's filter to the set of matching rows of a *source*, which is a block or a head batch. One
+//! module per query shape then processes those rows: `search`, `traces`, `calls`, `catalog`, `columns`,
+//! `attribute_keys`, `rows`, `aggregate`, `summaries`.
+//!
+//! `weights` applies sampling weights, and `extent` restricts rows to the requested slots and epochs. `execute` runs a
+//! plan on the query pool, `fanout` parallelizes it over the pool's threads, and `stream` returns the result to the
+//! caller. `replication` compares and exchanges spans with other replicas. `cold` adds partitions in object storage to
+//! a query.
 
 mod aggregate;
 mod attribute_keys;
 mod calls;
-mod catalogue;
+mod catalog;
+mod cold;
 mod columns;
-mod copies;
 mod execute;
 mod extent;
 mod fanout;
 pub mod filter;
-mod older;
 mod query;
+mod replication;
 mod rows;
+mod scan;
 mod search;
-mod source;
-mod sources;
+mod span_source;
 mod stream;
 mod summaries;
 #[cfg(test)]
@@ -34,15 +37,15 @@ mod weights;
 
 use crate::engine::store::Engine;
 
-pub use copies::{DaySpans, EditionOrder, Exports, Stored};
-pub(crate) use copies::{Digests, Traces, identity_hashes, thinned_rows, traces_in};
-pub(crate) use older::OlderDays;
-pub use query::{Damage, TraceIndex};
+pub(crate) use cold::ColdPartitions;
+pub use query::{CorruptionFlag, TraceIndex};
+pub(crate) use replication::{DigestBuilder, TenantTraceSet, downsample_block, identity_hashes, traces_in_block};
+pub use replication::{DownsampleRequest, ExportStream, KnownSpans, WalRepairState};
 
-/// About how many times as large owned spans are as the rows of a batch that they are made of.
-const OWNED_GROWTH: usize = 3;
+/// Approximate memory size of owned spans, as a multiple of the size of the batch rows they are built from.
+const OWNED_SPAN_SIZE_FACTOR: usize = 3;
 
-/// Reads an engine for other nodes, and stores anew what it lacks of their spans. For whole answers to a plan, the engine
-/// itself is a [`SpanSource`](common::contract::SpanSource).
+/// Reads an engine on behalf of other nodes, and restores missing spans from their replicas. For queries that are not
+/// restricted to an extent, the engine itself is a [`SpanSource`](common::contract::SpanSource).
 #[derive(Clone, Copy, Debug)]
 pub struct Leaf<'a>(pub &'a Engine);

@@ -1,134 +1,135 @@
-//! One query at work: its plan, what it looks at, and its limits.
+//! The state of one running query: its plan, its view of the store and its limits.
 
-use super::extent::RowExtent;
-use super::filter::{Bound, RowFilter};
+use super::extent::ExtentFilter;
+use super::filter::{FieldBound, RowFilter};
 use crate::engine::batch::BatchRows;
-use crate::engine::block::{BlockRows, Caching, KeptRows, StoredBlock};
+use crate::engine::block::{BlockRows, CachePolicy, SlotRowSelection, StoredBlock};
+use crate::engine::compact_ints::CompactInts;
 use crate::engine::error::StorageError;
-use crate::engine::numbers::Numbers;
 use crate::engine::rows::{RowSet, RowSource};
-use crate::engine::store::{HeadBatch, Meter, View};
+use crate::engine::store::{HeadBatch, StoreView, UsageMeter};
 use common::cluster::{Extent, SlotSet};
 use common::contract::{QueryContext, QueryError};
 use common::date::Date;
 use common::ids::{Epoch, TenantId};
-use common::otlp::SharedResources;
-use common::query::{Plan, ScanStats, SpanField};
-use common::schedule::{WorkPool, give_way, part};
+use common::otlp::ResourceCache;
+use common::query::{QueryPlan, ScanStats, SpanField};
+use common::schedule::{QueryThreadPool, maybe_yield, with_memory_scope};
 use common::time::{TimeRange, UnixNanos};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Finds the blocks of a trace, and knows what the spans in them share.
+/// Finds the blocks that contain a trace, and provides the resource cache for their spans.
 pub trait TraceIndex: Send + Sync + 'static {
-    /// For each hash of a trace id of `tenant` the blocks of `view` that may hold spans of it.
+    /// Returns, for each trace id hash of `tenant`, the blocks of `view` that may contain spans of that trace.
     fn blocks_of_traces(
         &self,
-        view: &View,
+        view: &StoreView,
         tenant: TenantId,
         hashes: &[u64],
     ) -> Result<Vec<Vec<Arc<StoredBlock>>>, StorageError>;
 
-    /// As [`Self::blocks_of_traces`], but it may skip the days that `window` does not touch.
+    /// Like [`Self::blocks_of_traces`], but may skip the partitions that do not overlap `window`.
     fn blocks_of_traces_within(
         &self,
-        view: &View,
+        view: &StoreView,
         tenant: TenantId,
         hashes: &[u64],
         window: TimeRange,
     ) -> Result<Vec<Vec<Arc<StoredBlock>>>, StorageError> {
-        self.blocks_of_traces(&view.of_days(window), tenant, hashes)
+        self.blocks_of_traces(&view.blocks_in_range(window), tenant, hashes)
     }
 
-    /// How many traces can be looked up in the index while one block is asked for all of its traces.
-    fn traces_per_block(&self) -> usize {
+    /// Returns the number of index lookups that cost as much as reading all trace ids of one block.
+    fn lookups_per_block_scan(&self) -> usize {
         64
     }
 
-    /// Resources that earlier answers had.
-    fn resources(&self) -> Arc<SharedResources> {
+    /// Returns the cache of resources decoded by earlier queries.
+    fn resources(&self) -> Arc<ResourceCache> {
         Arc::default()
     }
 
-    /// A block could not be read.
-    fn unreadable(&self, _block: &StoredBlock, _why: &StorageError) {}
+    /// Reports that a block could not be read.
+    fn report_unreadable(&self, _block: &StoredBlock, _error: &StorageError) {}
 }
 
-/// A query on its way over the stored spans; shared by the threads that work on it.
-pub(super) struct Query {
-    pub(super) plan: Plan,
-    /// Rows that matter to the plan: its [`Plan::candidates`], compiled
+/// A query running over the stored spans of this node, shared by the threads that execute it.
+pub(super) struct LeafQuery {
+    pub(super) plan: QueryPlan,
+    /// Selects the rows relevant to the plan: the compiled [`QueryPlan::candidate_filter`].
     pub(super) filter: RowFilter,
     pub(super) context: QueryContext,
-    pub(super) view: View,
+    pub(super) view: StoreView,
     pub(super) index: Arc<dyn TraceIndex>,
-    pub(super) pool: Arc<WorkPool>,
-    /// `None` where the view is of no store
-    pub(super) meter: Option<Meter>,
-    /// How far before and after a matching span the other spans of its trace are looked for; `None`: on all stored days
+    pub(super) pool: Arc<QueryThreadPool>,
+    /// `None` if the view does not belong to a store.
+    pub(super) meter: Option<UsageMeter>,
+    /// How far before and after a matching span to search for the other spans of its trace. `None` searches all
+    /// partitions.
     pub(super) max_trace_duration: Option<Duration>,
-    /// The slots and epochs that this node answers for; `None` on a single node, which answers for all
-    extent: Option<RowExtent>,
-    on_damage: OnDamage,
-    counters: Counters,
+    /// The slots and epochs that this node is queried for. `None` on a standalone node, which serves all of them.
+    extent: Option<ExtentFilter>,
+    corruption_policy: CorruptionPolicy,
+    counters: ScanCounters,
 }
 
-/// What a query does about blocks that cannot be read.
-enum OnDamage {
+/// How a query handles blocks that cannot be read.
+enum CorruptionPolicy {
     Fail,
-    /// Leaves them out, and notes it
-    Note(Damage),
-    /// Leaves them out and marks the answer as partial, or fails where that is not allowed
+    /// Skips them and sets the flag.
+    SkipAndFlag(CorruptionFlag),
+    /// Skips them and marks the result as partial, or fails if partial results are not allowed.
     Partial,
 }
 
-/// Whether a query left out something that it could not read. It is known once the answer has ended.
+/// Set if a query skipped data that it could not read. The value is final once the result stream has ended.
 #[derive(Clone, Debug, Default)]
-pub struct Damage(Arc<AtomicBool>);
+pub struct CorruptionFlag(Arc<AtomicBool>);
 
-impl Damage {
-    pub fn is_found(&self) -> bool {
+impl CorruptionFlag {
+    pub fn is_set(&self) -> bool {
         self.0.load(Ordering::Acquire)
     }
 
-    pub(super) fn found(&self) {
+    pub(super) fn set(&self) {
         self.0.store(true, Ordering::Release);
     }
 }
 
-/// Spans that cannot be read are left out of an answer.
+/// Marks the result as partial because it omits unreadable spans.
 ///
 /// # Errors
-/// Where it may not be partial.
-pub(super) fn leave_out(context: &QueryContext) -> Result<(), QueryError> {
+/// Fails if partial results are not allowed.
+pub(super) fn mark_partial_or_fail(context: &QueryContext) -> Result<(), QueryError> {
     if !context.is_partial_allowed() {
         return Err(QueryError::Unavailable(
             "some of the stored spans are damaged and cannot be read, and partial responses are not allowed".into(),
         ));
     }
-    context.partial().set_because("some of the stored spans are damaged");
+    context.partial().set_with_cause("some of the stored spans are damaged");
     Ok(())
 }
 
 #[derive(Default)]
-struct Counters {
+struct ScanCounters {
     blocks_considered: AtomicU64,
     blocks_scanned: AtomicU64,
     rows_scanned: AtomicU64,
     bytes_read: AtomicU64,
 }
 
-impl Query {
-    /// Fails on a filter that cannot be compiled.
+impl LeafQuery {
+    /// Fails if the filter cannot be compiled.
     pub(super) fn new(
-        plan: Plan,
+        plan: QueryPlan,
         context: QueryContext,
-        view: View,
+        view: StoreView,
         index: Arc<dyn TraceIndex>,
-        pool: Arc<WorkPool>,
+        pool: Arc<QueryThreadPool>,
     ) -> Result<Self, QueryError> {
-        let filter = RowFilter::compile(&plan.candidates())?;
+        let filter = RowFilter::compile(&plan.candidate_filter())?;
         Ok(Self {
             plan,
             filter,
@@ -139,39 +140,40 @@ impl Query {
             meter: None,
             max_trace_duration: None,
             extent: None,
-            on_damage: OnDamage::Fail,
-            counters: Counters::default(),
+            corruption_policy: CorruptionPolicy::Fail,
+            counters: ScanCounters::default(),
         })
     }
 
-    /// Restricts the query to an extent. Blocks that cannot be read no longer fail it: they are left out, and noted.
-    pub(super) fn restrict(self, extent: Extent, damage: Damage) -> Self {
+    /// Restricts the query to an extent. Unreadable blocks no longer fail it: they are skipped, and `corruption` is
+    /// set.
+    pub(super) fn restrict(self, extent: Extent, corruption: CorruptionFlag) -> Self {
         Self {
-            extent: Some(RowExtent::new(extent)),
-            on_damage: OnDamage::Note(damage),
+            extent: Some(ExtentFilter::new(extent)),
+            corruption_policy: CorruptionPolicy::SkipAndFlag(corruption),
             ..self
         }
     }
 
-    /// Blocks that cannot be read no longer fail the query, if its answer may be partial.
-    pub(super) fn or_partial(self) -> Self {
+    /// Makes the query skip unreadable blocks instead of failing, if partial results are allowed.
+    pub(super) fn with_partial_results(self) -> Self {
         Self {
-            on_damage: OnDamage::Partial,
+            corruption_policy: CorruptionPolicy::Partial,
             ..self
         }
     }
 
-    /// Whether it is a query of a cluster, about an extent.
+    /// True if this is a cluster query, restricted to an extent.
     pub(super) fn is_restricted(&self) -> bool {
         self.extent.is_some()
     }
 
-    /// Whether traces whose ids have this hash are in the extent, as far as they were written under an epoch.
+    /// True if the extent includes spans with this trace id hash that were written under `epoch`.
     pub(super) fn is_in_extent(&self, epoch: Epoch, hash: u64) -> bool {
-        self.extent.as_ref().is_none_or(|extent| extent.has(epoch, hash))
+        self.extent.as_ref().is_none_or(|extent| extent.contains(epoch, hash))
     }
 
-    /// The slots of an epoch that are in the extent; `None` where all are.
+    /// Returns the slots of an epoch that are in the extent, or `None` if the query is unrestricted.
     pub(super) fn slots_at(&self, epoch: Epoch) -> Option<SlotSet> {
         self.extent.as_ref().map(|extent| extent.slots_at(epoch))
     }
@@ -184,34 +186,34 @@ impl Query {
         self.plan.tenant
     }
 
-    /// The plan's time range as a bound on rows.
-    pub(super) fn range(&self) -> Bound {
-        Bound {
+    /// Returns the plan's time range as a bound on the start time.
+    pub(super) fn start_time_bound(&self) -> FieldBound {
+        FieldBound {
             field: SpanField::Start,
             min: self.plan.range.start.0,
             max: self.plan.range.end.0,
         }
     }
 
-    /// The batches of the plan's tenant that are not in blocks yet.
+    /// Returns the batches of the plan's tenant that have not been flushed to blocks yet.
     pub(super) fn heads(&self) -> impl Iterator<Item = &HeadBatch> {
         self.view
             .batches()
             .filter(|head| head.batch.tenant == self.plan.tenant && !head.batch.rows.is_empty())
     }
 
-    /// The head batches that may have spans in the time range and the extent.
-    pub(super) fn heads_within(&self) -> impl Iterator<Item = &HeadBatch> {
+    /// Returns the head batches that may have spans in the time range and the extent.
+    pub(super) fn candidate_heads(&self) -> impl Iterator<Item = &HeadBatch> {
         let range = self.plan.range;
         self.heads()
             .filter(|head| self.has_epoch(head.batch.epoch))
             .filter(move |head| range.overlaps(UnixNanos(head.min_start), UnixNanos(head.max_start)))
     }
 
-    /// The blocks that may hold spans of the plan's tenant, in its time range and the extent, that its filter holds for.
-    pub(super) fn blocks_within(&self) -> Result<Vec<Arc<StoredBlock>>, StorageError> {
+    /// Returns the blocks that may contain matching spans of the plan's tenant in its time range and the extent.
+    pub(super) fn candidate_blocks(&self) -> Result<Vec<Arc<StoredBlock>>, StorageError> {
         let (tenant, range) = (self.plan.tenant, self.plan.range);
-        let mut blocks = match self.filter.traces() {
+        let mut blocks = match self.filter.required_traces() {
             Some(traces) => {
                 let hashes: Vec<u64> = traces.iter().map(|trace| trace.hash()).collect();
                 let mut blocks = self.index.blocks_of_traces(&self.view, tenant, &hashes)?.concat();
@@ -238,8 +240,8 @@ impl Query {
         Ok(blocks)
     }
 
-    /// The blocks with spans of the plan's tenant in the extent that start in its time range, or up to `distance` before
-    /// or after it.
+    /// Returns the blocks with spans of the plan's tenant in the extent that start in its time range, or up to
+    /// `distance` before or after it.
     pub(super) fn blocks_near(&self, distance: Duration) -> Vec<Arc<StoredBlock>> {
         let TimeRange { start, end } = self.plan.range;
         let range = TimeRange::new(start.saturating_sub(distance), end.saturating_add(distance));
@@ -256,22 +258,22 @@ impl Query {
         blocks.filter(is_near).cloned().collect()
     }
 
-    /// The rows of a head batch, restricted to those in the extent that are not superseded.
+    /// Returns the rows of a head batch that are in the extent and not superseded.
     pub(super) fn head_rows<'a>(&self, head: &'a HeadBatch) -> Result<BatchRows<'a>, StorageError> {
-        let mut rows = self.whole_head(head)?;
+        let mut rows = self.unrestricted_head_rows(head)?;
         if let Some(extent) = &self.extent {
-            match extent.of_batch(&head.batch) {
-                KeptRows::All => {}
-                KeptRows::Some(kept) => rows.restrict(kept),
-                KeptRows::Nothing => rows.restrict(RowSet::empty(rows.rows())),
+            match extent.select_batch_rows(&head.batch) {
+                SlotRowSelection::All => {}
+                SlotRowSelection::Some(kept) => rows.restrict(kept),
+                SlotRowSelection::Nothing => rows.restrict(RowSet::empty(rows.row_count())),
             }
         }
         Ok(rows)
     }
 
-    /// As [`Self::head_rows`], whatever the extent: for spans that are looked up by their trace.
-    pub(super) fn whole_head<'a>(&self, head: &'a HeadBatch) -> Result<BatchRows<'a>, StorageError> {
-        give_way()?;
+    /// Like [`Self::head_rows`], but ignores the extent. Used for spans that are looked up by trace id.
+    pub(super) fn unrestricted_head_rows<'a>(&self, head: &'a HeadBatch) -> Result<BatchRows<'a>, StorageError> {
+        maybe_yield()?;
         let mut rows = BatchRows::with_start_range(&head.batch, (head.min_start, head.max_start));
         if let Some(current) = self.view.current_rows_of_head(head) {
             rows.restrict(current);
@@ -279,73 +281,74 @@ impl Query {
         Ok(rows)
     }
 
-    /// Calls `read` with the rows of a block, restricted to those in the extent that are not superseded; gives nothing where none is in
-    /// the extent. Superseded rows are single rows of a trace, and may be the parents of others: their span lies in another source.
+    /// Calls `read` with the rows of a block that are in the extent and not superseded. Returns the default value if no
+    /// row is in the extent. Superseded rows are individual rows of a trace and may be the parents of other rows; their
+    /// spans are in another source.
     pub(super) fn read_block<T: Default>(
         &self,
         block: &StoredBlock,
         read: impl FnOnce(&mut BlockRows<'_>) -> Result<T, StorageError>,
     ) -> Result<T, StorageError> {
-        self.read_block_with(block, Caching::Keep, read)
+        self.read_block_with(block, CachePolicy::Fill, read)
     }
 
     pub(super) fn read_block_with<T: Default>(
         &self,
         block: &StoredBlock,
-        caching: Caching,
+        caching: CachePolicy,
         read: impl FnOnce(&mut BlockRows<'_>) -> Result<T, StorageError>,
     ) -> Result<T, StorageError> {
-        self.read_whole_block_with(block, caching, |rows| {
+        self.read_unrestricted_block_with(block, caching, |rows| {
             match self.rows_in_extent(block, rows)? {
-                KeptRows::All => {}
-                KeptRows::Some(kept) => rows.restrict(kept),
-                KeptRows::Nothing => return Ok(T::default()),
+                SlotRowSelection::All => {}
+                SlotRowSelection::Some(kept) => rows.restrict(kept),
+                SlotRowSelection::Nothing => return Ok(T::default()),
             }
             read(rows)
         })
     }
 
-    /// As [`Self::read_block`], whatever the extent: for spans that are looked up by their trace.
-    pub(super) fn read_whole_block<T: Default>(
+    /// Like [`Self::read_block`], but ignores the extent. Used for spans that are looked up by trace id.
+    pub(super) fn read_unrestricted_block<T: Default>(
         &self,
         block: &StoredBlock,
         read: impl FnOnce(&mut BlockRows<'_>) -> Result<T, StorageError>,
     ) -> Result<T, StorageError> {
-        self.read_whole_block_with(block, Caching::Keep, read)
+        self.read_unrestricted_block_with(block, CachePolicy::Fill, read)
     }
 
-    pub(super) fn read_whole_block_with<T: Default>(
+    pub(super) fn read_unrestricted_block_with<T: Default>(
         &self,
         block: &StoredBlock,
-        caching: Caching,
+        caching: CachePolicy,
         read: impl FnOnce(&mut BlockRows<'_>) -> Result<T, StorageError>,
     ) -> Result<T, StorageError> {
-        give_way()?;
+        maybe_yield()?;
         let outcome = block.open().and_then(|open| {
             let mut rows = open.rows(caching);
             if let Some(current) = self.view.current_rows_of_block(block) {
                 rows.restrict(current);
             }
-            let outcome = part(|| read(&mut rows));
+            let outcome = with_memory_scope(|| read(&mut rows));
             self.counters.bytes_read.fetch_add(rows.bytes_read(), Ordering::Relaxed);
             outcome
         });
         outcome.or_else(|e| self.skip_unreadable(block, e))
     }
 
-    fn skip_unreadable<T: Default>(&self, block: &StoredBlock, why: StorageError) -> Result<T, StorageError> {
-        if !why.is_damage() {
-            return Err(why);
+    fn skip_unreadable<T: Default>(&self, block: &StoredBlock, error: StorageError) -> Result<T, StorageError> {
+        if !error.is_unreadable_data() {
+            return Err(error);
         }
-        self.index.unreadable(block, &why);
-        match &self.on_damage {
-            OnDamage::Fail => return Err(why),
-            OnDamage::Note(damage) => damage.found(),
-            OnDamage::Partial => leave_out(&self.context)?,
+        self.index.report_unreadable(block, &error);
+        match &self.corruption_policy {
+            CorruptionPolicy::Fail => return Err(error),
+            CorruptionPolicy::SkipAndFlag(corruption) => corruption.set(),
+            CorruptionPolicy::Partial => mark_partial_or_fail(&self.context)?,
         }
         metrics::counter!("vt_unreadable_blocks_total").increment(1);
         tracing::error!(
-            error = %why,
+            error = %error,
             day = %Date(block.day),
             block = block.id.0,
             "cannot read a block; the query result omits its spans"
@@ -353,64 +356,66 @@ impl Query {
         Ok(T::default())
     }
 
-    fn rows_in_extent(&self, block: &StoredBlock, rows: &mut BlockRows<'_>) -> Result<KeptRows, StorageError> {
+    fn rows_in_extent(&self, block: &StoredBlock, rows: &mut BlockRows<'_>) -> Result<SlotRowSelection, StorageError> {
         match &self.extent {
-            Some(extent) => extent.of_block(block.epoch(), self.plan.tenant, rows),
-            None => Ok(KeptRows::All),
+            Some(extent) => extent.select_block_rows(block.epoch(), self.plan.tenant, rows),
+            None => Ok(SlotRowSelection::All),
         }
     }
 
-    /// The number of spans of the plan's tenant in a block that are in the extent; `None` where the block cannot be read, or
-    /// has rows that stand for several.
-    pub(super) fn count_of(&self, block: &StoredBlock) -> Result<Option<u64>, StorageError> {
-        self.read_whole_block(block, |rows| {
+    /// Returns the number of the tenant's spans in a block that are in the extent, or `None` if the block cannot be
+    /// read or has rows with sampling weights.
+    pub(super) fn block_span_count(&self, block: &StoredBlock) -> Result<Option<u64>, StorageError> {
+        self.read_unrestricted_block(block, |rows| {
             if rows.has_weights() {
                 return Ok(None);
             }
             let all = rows.tenant_rows(self.tenant());
             let mut kept = match self.rows_in_extent(block, rows)? {
-                KeptRows::All if rows.within().is_none() => return Ok(Some(all.len() as u64)),
-                KeptRows::All => RowSet::of_range(rows.rows(), all),
-                KeptRows::Some(kept) => kept,
-                KeptRows::Nothing => return Ok(Some(0)),
+                SlotRowSelection::All if rows.visible_rows().is_none() => return Ok(Some(all.len() as u64)),
+                SlotRowSelection::All => RowSet::from_range(rows.row_count(), all),
+                SlotRowSelection::Some(kept) => kept,
+                SlotRowSelection::Nothing => return Ok(Some(0)),
             };
-            rows.keep_within(&mut kept);
+            rows.retain_visible(&mut kept);
             Ok(Some(kept.count().into()))
         })
     }
 
-    /// The numbers of these spans by the minute of the day in which they start; `None` where only reading the spans tells.
-    pub(super) fn minutes_of(&self, block: &StoredBlock) -> Result<Option<Vec<(u16, u32)>>, StorageError> {
-        self.read_whole_block(block, |rows| match &self.extent {
-            // The header counts superseded rows, too, and each row once.
-            _ if rows.within().is_some() || rows.has_weights() => Ok(None),
-            Some(extent) => extent.minutes_of_block(block.epoch(), self.tenant(), rows),
-            None => Ok(rows.minutes_of_tenant(self.tenant()).map(<[_]>::to_vec)),
+    /// Counts the tenant's spans in a block and the extent by the minute of the day in which they start. Returns `None`
+    /// if that requires reading the spans.
+    pub(super) fn block_minute_counts(&self, block: &StoredBlock) -> Result<Option<Vec<(u16, u32)>>, StorageError> {
+        self.read_unrestricted_block(block, |rows| match &self.extent {
+            // The counts in the header include superseded rows and ignore weights.
+            _ if rows.visible_rows().is_some() || rows.has_weights() => Ok(None),
+            Some(extent) => extent.block_minute_counts(block.epoch(), self.tenant(), rows),
+            None => Ok(rows.tenant_minute_counts(self.tenant()).map(<[_]>::to_vec)),
         })
     }
 
-    /// The minutes at whose first nanosecond spans start that [`Self::minutes_of`] counts, one for each span; `None` where only
-    /// reading the spans tells.
-    pub(super) fn minutes_begun(&self, block: &StoredBlock) -> Result<Option<Numbers>, StorageError> {
-        let begun = self.read_whole_block(block, |rows| rows.minutes_begun(self.tenant()).map(Some))?;
-        // The block does not know which of them are in the extent.
-        Ok(begun.filter(|begun| self.extent.is_none() || begun.is_empty()))
+    /// Returns the minute of each span counted by [`Self::block_minute_counts`] that starts exactly on a minute
+    /// boundary. Returns `None` if that requires reading the spans.
+    pub(super) fn minute_boundary_starts(&self, block: &StoredBlock) -> Result<Option<CompactInts>, StorageError> {
+        let minutes =
+            self.read_unrestricted_block(block, |rows| rows.minute_boundary_starts(self.tenant()).map(Some))?;
+        // The block does not record which of these spans are in the extent.
+        Ok(minutes.filter(|minutes| self.extent.is_none() || minutes.is_empty()))
     }
 
-    /// Notes that columns of `rows` rows were looked at.
-    pub(super) fn count_rows(&self, rows: &dyn RowSource) {
-        let rows = match rows.within() {
+    /// Adds the rows of a source whose columns were read to the scan statistics.
+    pub(super) fn record_rows_scanned(&self, rows: &dyn RowSource) {
+        let rows = match rows.visible_rows() {
             Some(within) => u64::from(within.count()),
             None => rows.tenant_rows(self.plan.tenant).len() as u64,
         };
         self.counters.rows_scanned.fetch_add(rows, Ordering::Relaxed);
     }
 
-    pub(super) fn count_block(&self) {
+    pub(super) fn record_block_scanned(&self) {
         self.counters.blocks_scanned.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// What was scanned since the last call.
+    /// Returns the scan statistics since the last call, and resets them.
     pub(super) fn take_stats(&self) -> ScanStats {
         let take = |counter: &AtomicU64| counter.swap(0, Ordering::Relaxed);
         ScanStats {

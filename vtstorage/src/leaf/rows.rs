@@ -1,46 +1,50 @@
-//! Single rows that match, whole or as columns. Where an order decides which are wanted, numbers are read first and the
-//! rows that are left in the end are made; else rows are made as they are found.
+//! Returns individual matching rows, as complete spans or as selected columns. With a sort order and a limit, the sort
+//! column is read first and only the top rows are materialized. Otherwise rows are materialized as they are found.
 
-mod part;
+mod materialize;
 mod rank;
-mod ranked;
 mod source;
 #[cfg(test)]
 pub(super) mod tests;
+mod top_k;
 
 use super::fanout;
-use super::query::Query;
-use super::stream::Parts;
+use super::query::LeafQuery;
+use super::stream::LeafResultSender;
 use crate::engine::error::StorageError;
 use crate::engine::rows::{RowSet, RowSource};
-use common::query::{Answer, Projection, RowOrder, RowsQuery};
-use common::schedule::give_way;
-pub(super) use source::{Reader, Source};
+use common::query::{QueryResult, RowOrder, RowProjection, RowsQuery};
+use common::schedule::maybe_yield;
+pub(super) use source::{ScanSource, SourceReader};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Sends the rows that match the plan; at least one part, which says what was scanned.
-pub(super) fn rows(query: &Arc<Query>, parts: &Arc<Parts>, what: &RowsQuery) -> Result<(), StorageError> {
-    match (&what.order, what.limit) {
+/// Sends the rows that match the plan. Always sends at least one part, to report the scan statistics.
+pub(super) fn send_rows(
+    query: &Arc<LeafQuery>,
+    sender: &Arc<LeafResultSender>,
+    spec: &RowsQuery,
+) -> Result<(), StorageError> {
+    match (&spec.order, spec.limit) {
         (_, Some(0)) => {}
-        (RowOrder::Any, limit) => any(query, parts, &what.projection, limit.unwrap_or(usize::MAX))?,
-        (_, None) => any(query, parts, &what.projection, usize::MAX)?,
+        (RowOrder::Any, limit) => send_unordered(query, sender, &spec.projection, limit.unwrap_or(usize::MAX))?,
+        (_, None) => send_unordered(query, sender, &spec.projection, usize::MAX)?,
         (order, Some(limit)) => {
-            let (sources, best) = ranked::search(query, order, limit)?;
-            let making = Making {
+            let (sources, best) = top_k::find_top_rows(query, order, limit)?;
+            let producer = RowResultProducer {
                 query: query.clone(),
-                parts: parts.clone(),
-                projection: what.projection.clone(),
+                sender: sender.clone(),
+                projection: spec.projection.clone(),
                 sources,
-                left: AtomicUsize::new(0),
+                remaining: AtomicUsize::new(0),
             };
-            making.make(best)?;
+            producer.send_top_rows(best)?;
         }
     }
     let stats = query.take_stats();
-    Ok(parts.send(
-        Answer::Rows {
+    Ok(sender.send(
+        QueryResult::Rows {
             parts: Vec::new(),
             stats,
         },
@@ -48,75 +52,85 @@ pub(super) fn rows(query: &Arc<Query>, parts: &Arc<Parts>, what: &RowsQuery) -> 
     )?)
 }
 
-/// Any rows that match, up to a number.
-fn any(query: &Arc<Query>, parts: &Arc<Parts>, projection: &Projection, limit: usize) -> Result<(), StorageError> {
-    let heads = query.heads_within().cloned().map(Source::Head);
-    let blocks = query.blocks_within()?.into_iter().map(Source::Block);
-    let making = Arc::new(Making {
+/// Sends up to `limit` matching rows, in no particular order.
+fn send_unordered(
+    query: &Arc<LeafQuery>,
+    sender: &Arc<LeafResultSender>,
+    projection: &RowProjection,
+    limit: usize,
+) -> Result<(), StorageError> {
+    let heads = query.candidate_heads().cloned().map(ScanSource::Head);
+    let blocks = query.candidate_blocks()?.into_iter().map(ScanSource::Block);
+    let producer = Arc::new(RowResultProducer {
         query: query.clone(),
-        parts: parts.clone(),
+        sender: sender.clone(),
         projection: projection.clone(),
         sources: heads.chain(blocks).collect(),
-        left: AtomicUsize::new(limit),
+        remaining: AtomicUsize::new(limit),
     });
-    let shared = making.clone();
-    fanout::for_each(&query.pool, query.pool.threads(), making.sources.len(), move |number| {
-        shared.find(number)
-    })
+    let shared = producer.clone();
+    fanout::for_each(
+        &query.pool,
+        query.pool.threads(),
+        producer.sources.len(),
+        move |index| shared.scan_source(index),
+    )
 }
 
-/// Rows on their way out of sources.
-struct Making {
-    query: Arc<Query>,
-    parts: Arc<Parts>,
-    projection: Projection,
-    sources: Arc<[Source]>,
-    /// Of those that are made as they are found, how many are still wanted
-    left: AtomicUsize,
+/// Materializes rows from sources and sends them.
+struct RowResultProducer {
+    query: Arc<LeafQuery>,
+    sender: Arc<LeafResultSender>,
+    projection: RowProjection,
+    sources: Arc<[ScanSource]>,
+    /// Number of rows still needed by an unordered query.
+    remaining: AtomicUsize,
 }
 
-impl Making {
-    /// Finds and sends the rows of a source; breaks when enough were found.
-    fn find(&self, number: usize) -> Result<ControlFlow<()>, StorageError> {
+impl RowResultProducer {
+    /// Finds and sends the matching rows of one source. Breaks once the limit is reached.
+    fn scan_source(&self, index: usize) -> Result<ControlFlow<()>, StorageError> {
         let query = &self.query;
         let Some(source) = self
             .sources
-            .get(number)
-            .filter(|_| self.left.load(Ordering::Relaxed) > 0)
+            .get(index)
+            .filter(|_| self.remaining.load(Ordering::Relaxed) > 0)
         else {
             return Ok(ControlFlow::Break(()));
         };
         source.read(query, |reader| {
-            let found = query.filter.select(reader.source(), query.tenant(), &[query.range()])?;
+            let found = query
+                .filter
+                .select(reader.source(), query.tenant(), &[query.start_time_bound()])?;
             let Some(matching) = found else { return Ok(()) };
-            query.count_rows(reader.source());
-            source.count(query);
-            let wanted = self.claim(matching.count() as usize);
-            let rows: Vec<u32> = matching.iter().take(wanted).collect();
+            query.record_rows_scanned(reader.source());
+            source.record_block_scanned(query);
+            let granted = self.claim(matching.count() as usize);
+            let rows: Vec<u32> = matching.iter().take(granted).collect();
             self.send(reader, &rows)
         })?;
         Ok(ControlFlow::Continue(()))
     }
 
-    /// How many of `found` rows are wanted.
+    /// Claims up to `found` rows of the remaining limit, and returns the number granted.
     fn claim(&self, found: usize) -> usize {
-        let take = |left: usize| Some(left.saturating_sub(found));
-        let left = self.left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take);
-        left.map_or(0, |left| left.min(found))
+        let take = |remaining: usize| Some(remaining.saturating_sub(found));
+        let remaining = self.remaining.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take);
+        remaining.map_or(0, |remaining| remaining.min(found))
     }
 
-    /// Sends these rows, each with the number of its source.
-    fn make(self, mut best: Vec<(u32, u32)>) -> Result<(), StorageError> {
-        best.sort_unstable();
-        let mut wanted: Vec<(usize, Vec<u32>)> = Vec::new();
-        for rows in best.chunk_by(|a, b| a.0 == b.0) {
+    /// Sends the given rows, each a pair of source index and row number.
+    fn send_top_rows(self, mut top_rows: Vec<(u32, u32)>) -> Result<(), StorageError> {
+        top_rows.sort_unstable();
+        let mut rows_by_source: Vec<(usize, Vec<u32>)> = Vec::new();
+        for rows in top_rows.chunk_by(|a, b| a.0 == b.0) {
             if let Some((source, _)) = rows.first() {
-                wanted.push((*source as usize, rows.iter().map(|(_, row)| *row).collect()));
+                rows_by_source.push((*source as usize, rows.iter().map(|(_, row)| *row).collect()));
             }
         }
-        let (query, count) = (self.query.clone(), wanted.len());
-        fanout::for_each(&query.pool, query.pool.threads(), count, move |number| {
-            let Some((source, rows)) = wanted.get(number) else {
+        let (query, count) = (self.query.clone(), rows_by_source.len());
+        fanout::for_each(&query.pool, query.pool.threads(), count, move |index| {
+            let Some((source, rows)) = rows_by_source.get(index) else {
                 return Ok(ControlFlow::Break(()));
             };
             if let Some(source) = self.sources.get(*source) {
@@ -126,35 +140,35 @@ impl Making {
         })
     }
 
-    /// Sends rows of one source, part by part.
-    fn send(&self, reader: &mut Reader<'_, '_>, rows: &[u32]) -> Result<(), StorageError> {
+    /// Sends rows of one source, split into result parts.
+    fn send(&self, reader: &mut SourceReader<'_, '_>, rows: &[u32]) -> Result<(), StorageError> {
         let size = match self.projection {
-            Projection::Spans => SPANS_PER_PART,
-            Projection::Columns(_) => ROWS_PER_PART,
+            RowProjection::Spans => SPANS_PER_PART,
+            RowProjection::Columns(_) => ROWS_PER_PART,
         };
         for rows in rows.chunks(size) {
-            give_way()?;
+            maybe_yield()?;
             let (part, bytes) = match &self.projection {
-                Projection::Spans => part::spans(reader, rows)?,
-                Projection::Columns(columns) => part::columns(reader.source(), columns, rows)?,
+                RowProjection::Spans => materialize::read_spans(reader, rows)?,
+                RowProjection::Columns(columns) => materialize::read_columns(reader.source(), columns, rows)?,
             };
             self.query.context.reserve(bytes, "building rows")?;
             let (parts, stats) = (vec![part], self.query.take_stats());
-            self.parts.send(Answer::Rows { parts, stats }, bytes)?;
+            self.sender.send(QueryResult::Rows { parts, stats }, bytes)?;
         }
         Ok(())
     }
 }
 
-/// Spans take about 1.5 KB, and a number of parts may wait.
+/// A span takes about 1.5 KB, and several parts may be queued.
 const SPANS_PER_PART: usize = 256;
 
-/// Rows of a few columns: as many as make reading a dictionary for them worth while.
+/// Part size for column projections: large enough to amortize reading a dictionary.
 const ROWS_PER_PART: usize = 8_192;
 
-/// The set of these rows.
-fn set_of(source: &dyn RowSource, rows: &[u32]) -> RowSet {
-    let mut set = RowSet::empty(source.rows());
+/// Converts row numbers to a row set.
+fn to_row_set(source: &dyn RowSource, rows: &[u32]) -> RowSet {
+    let mut set = RowSet::empty(source.row_count());
     rows.iter().for_each(|row| set.insert(*row));
     set
 }

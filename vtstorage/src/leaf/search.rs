@@ -1,170 +1,184 @@
-//! Finds the newest or slowest traces with a matching span. Blocks are walked from the newest; what is found narrows
-//! what can still be of use, and the walk ends where nothing older can change the answer.
+//! Finds the newest or slowest traces that have a matching span. Blocks are scanned newest first. Each result raises
+//! the threshold for the remaining blocks, and the scan ends when no older block can change the result.
 
 use super::fanout;
-use super::filter::Bound;
-use super::query::Query;
-use super::top::Top;
+use super::filter::FieldBound;
+use super::query::LeafQuery;
+use super::top::TopTraces;
 use crate::engine::block::StoredBlock;
 use crate::engine::error::StorageError;
-use crate::engine::rows::{Loaded, LoadedRows, RowSet, RowSource, Values};
+use crate::engine::rows::{LoadedColumn, LoadedRows, LoadedValues, RowSet, RowSource};
 use crate::engine::store::HeadBatch;
 use common::ids::TraceId;
-use common::query::{Column, Order, SpanField};
+use common::query::{Column, SpanField, TraceOrder};
 use common::value::AttrValue;
 use hashbrown::{HashMap, HashSet};
 use parking_lot::Mutex;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// About what a found trace takes: it is in some lists, with its hash and the places of its spans in heads.
+/// Approximate memory per found trace: its entries in several lists, its hash and the positions of its spans in heads.
 pub(super) const BYTES_PER_TRACE: usize = 128;
 
-/// About what an id takes in a list or a set that grows, and while that is sorted.
+/// Approximate memory per id in a growing list or set, including while it is sorted.
 pub(super) const BYTES_PER_ID: usize = 40;
 
-/// The best traces so far, and how much memory is reserved for them.
-struct Best {
-    top: Top,
-    reserved: usize,
+/// The top traces so far, and the memory reserved for them.
+struct TopTracesState {
+    top: TopTraces,
+    reserved_bytes: usize,
 }
 
-impl Best {
+impl TopTracesState {
     fn new(limit: usize) -> Self {
-        let top = Top::new(limit);
-        Self { top, reserved: 0 }
+        let top = TopTraces::new(limit);
+        Self { top, reserved_bytes: 0 }
     }
 
-    fn add(&mut self, query: &Query, found: HashMap<TraceId, u64>) -> Result<(), StorageError> {
+    fn add(&mut self, query: &LeafQuery, found: HashMap<TraceId, u64>) -> Result<(), StorageError> {
         self.top.add(found);
         let bytes = self.top.len().saturating_mul(BYTES_PER_TRACE);
-        if let Some(more) = bytes.checked_sub(self.reserved) {
-            self.reserved = bytes;
+        if let Some(more) = bytes.checked_sub(self.reserved_bytes) {
+            self.reserved_bytes = bytes;
             query.context.reserve(more, "looking for traces")?;
         }
         Ok(())
     }
 }
 
-/// Some traces, to which a search keeps.
-pub(super) type Among = Arc<HashSet<TraceId>>;
+/// The set of traces that a search is restricted to.
+pub(super) type SearchCandidates = Arc<HashSet<TraceId>>;
 
-/// Which traces are wanted.
+/// Specifies which traces a search returns.
 #[derive(Clone)]
-pub(super) struct WantedTraces {
+pub(super) struct TraceSearchSpec {
     pub(super) limit: usize,
-    pub(super) order: Order,
-    pub(super) among: Option<Among>,
+    pub(super) order: TraceOrder,
+    pub(super) candidates: Option<SearchCandidates>,
 }
 
-/// The first `limit` matching traces and their ranks.
-pub(super) fn search(query: &Arc<Query>, limit: usize, order: Order) -> Result<Vec<(u64, TraceId)>, StorageError> {
-    let among = None;
-    search_for(query, &WantedTraces { limit, order, among })
+/// Returns the top `limit` matching traces with their ranks.
+pub(super) fn search(
+    query: &Arc<LeafQuery>,
+    limit: usize,
+    order: TraceOrder,
+) -> Result<Vec<(u64, TraceId)>, StorageError> {
+    let candidates = None;
+    search_with(
+        query,
+        &TraceSearchSpec {
+            limit,
+            order,
+            candidates,
+        },
+    )
 }
 
-/// The matching traces that are wanted, and their ranks.
-pub(super) fn search_for(query: &Arc<Query>, wanted: &WantedTraces) -> Result<Vec<(u64, TraceId)>, StorageError> {
-    let WantedTraces { limit, order, .. } = *wanted;
+/// Returns the matching traces that `spec` selects, with their ranks.
+pub(super) fn search_with(query: &Arc<LeafQuery>, spec: &TraceSearchSpec) -> Result<Vec<(u64, TraceId)>, StorageError> {
+    let TraceSearchSpec { limit, order, .. } = *spec;
     if limit == 0 {
         return Ok(Vec::new());
     }
-    let mut best = Best::new(limit);
-    let mut heads: Vec<&HeadBatch> = query.heads_within().collect();
+    let mut state = TopTracesState::new(limit);
+    let mut heads: Vec<&HeadBatch> = query.candidate_heads().collect();
     heads.sort_by_key(|head| std::cmp::Reverse(head.max_start));
     for head in heads {
-        if is_over(&best.top, order, head.max_start) {
+        if can_stop(&state.top, order, head.max_start) {
             break;
         }
-        let found = of_source(query, &mut query.head_rows(head)?, wanted, best.top.threshold())?;
-        best.add(query, found.unwrap_or_default())?;
+        let found = top_traces_in_source(query, &mut query.head_rows(head)?, spec, state.top.threshold())?;
+        state.add(query, found.unwrap_or_default())?;
     }
-    let mut blocks = query.blocks_within()?;
+    let mut blocks = query.candidate_blocks()?;
     blocks.sort_by_key(|block| std::cmp::Reverse(block.summary.max_start));
-    let Best { top, reserved } = of_blocks(query, blocks, wanted, best)?;
-    // From here on whoever asks for them reserves what they take.
+    let TopTracesState {
+        top,
+        reserved_bytes: reserved,
+    } = search_blocks(query, blocks, spec, state)?;
+    // From here on, the caller reserves memory for the traces.
     query.context.release(reserved);
-    Ok(top.into_best())
+    Ok(top.into_sorted())
 }
 
-fn of_blocks(
-    query: &Arc<Query>,
+fn search_blocks(
+    query: &Arc<LeafQuery>,
     blocks: Vec<Arc<StoredBlock>>,
-    wanted: &WantedTraces,
-    best: Best,
-) -> Result<Best, StorageError> {
-    let walk = Arc::new(Walk {
+    spec: &TraceSearchSpec,
+    state: TopTracesState,
+) -> Result<TopTracesState, StorageError> {
+    let scan = Arc::new(TraceSearchScan {
         query: query.clone(),
         blocks,
-        wanted: wanted.clone(),
-        best: Mutex::new(best),
+        spec: spec.clone(),
+        state: Mutex::new(state),
     });
-    // The newest block mostly has the whole answer: nobody need help before that is known.
-    if !walk.blocks.is_empty() && walk.block(0)?.is_continue() {
-        let (shared, parts) = (walk.clone(), walk.blocks.len() - 1);
-        fanout::for_each(&query.pool, query.pool.threads(), parts, move |part| {
-            shared.block(part + 1)
+    // The newest block usually contains the entire result, so it is scanned before any helper thread starts.
+    if !scan.blocks.is_empty() && scan.scan_block(0)?.is_continue() {
+        let (shared, remaining_blocks) = (scan.clone(), scan.blocks.len() - 1);
+        fanout::for_each(&query.pool, query.pool.threads(), remaining_blocks, move |index| {
+            shared.scan_block(index + 1)
         })?;
     }
-    let best = std::mem::replace(&mut *walk.best.lock(), Best::new(0));
-    Ok(best)
+    let state = std::mem::replace(&mut *scan.state.lock(), TopTracesState::new(0));
+    Ok(state)
 }
 
-/// A walk over blocks, the newest first.
-struct Walk {
-    query: Arc<Query>,
+/// Shared state of the threads that search blocks, newest first.
+struct TraceSearchScan {
+    query: Arc<LeafQuery>,
     blocks: Vec<Arc<StoredBlock>>,
-    wanted: WantedTraces,
-    best: Mutex<Best>,
+    spec: TraceSearchSpec,
+    state: Mutex<TopTracesState>,
 }
 
-impl Walk {
-    /// Adds what block number `part` has; breaks where this and all further blocks are of no use.
-    fn block(&self, part: usize) -> Result<ControlFlow<()>, StorageError> {
-        let Some(block) = self.blocks.get(part) else {
+impl TraceSearchScan {
+    /// Adds the top traces of the block at `index`. Breaks if neither it nor any later block can contribute.
+    fn scan_block(&self, index: usize) -> Result<ControlFlow<()>, StorageError> {
+        let Some(block) = self.blocks.get(index) else {
             return Ok(ControlFlow::Break(()));
         };
         let threshold = {
-            let best = self.best.lock();
-            if is_over(&best.top, self.wanted.order, block.summary.max_start) {
+            let state = self.state.lock();
+            if can_stop(&state.top, self.spec.order, block.summary.max_start) {
                 return Ok(ControlFlow::Break(()));
             }
-            best.top.threshold()
+            state.top.threshold()
         };
         let found = self.query.read_block(block, |rows| {
-            let found = of_source(&self.query, rows, &self.wanted, threshold)?;
+            let found = top_traces_in_source(&self.query, rows, &self.spec, threshold)?;
             if found.is_some() {
-                self.query.count_block();
+                self.query.record_block_scanned();
             }
             Ok(found.unwrap_or_default())
         })?;
-        self.best.lock().add(&self.query, found)?;
+        self.state.lock().add(&self.query, found)?;
         Ok(ControlFlow::Continue(()))
     }
 }
 
-/// Whether a search has ended: no span that starts at `max_start` or before can get into `top`.
-fn is_over(top: &Top, order: Order, max_start: u64) -> bool {
-    order == Order::Newest && top.threshold().is_some_and(|least| least > max_start)
+/// True if the search is complete: no span that starts at or before `max_start` can enter `top`.
+fn can_stop(top: &TopTraces, order: TraceOrder, max_start: u64) -> bool {
+    order == TraceOrder::Newest && top.threshold().is_some_and(|min_rank| min_rank > max_start)
 }
 
-/// The best traces of a block or head batch with their ranks; `None` where its statistics rule it out. Spans with a rank below
-/// `threshold` are left out.
-fn of_source(
-    query: &Query,
+/// Returns the top traces of a block or head batch with their ranks, or `None` if statistics rule out the source.
+/// Ignores spans that rank below `threshold`.
+fn top_traces_in_source(
+    query: &LeafQuery,
     rows: &mut dyn RowSource,
-    wanted: &WantedTraces,
+    spec: &TraceSearchSpec,
     threshold: Option<u64>,
 ) -> Result<Option<HashMap<TraceId, u64>>, StorageError> {
-    let WantedTraces { limit, order, .. } = *wanted;
-    let Some(mut matching) = ranking_rows(query, rows, order, threshold)? else {
+    let TraceSearchSpec { limit, order, .. } = *spec;
+    let Some(mut matching) = rows_reaching_threshold(query, rows, order, threshold)? else {
         return Ok(None);
     };
-    query.count_rows(rows);
-    if let Some(among) = &wanted.among {
-        let mut kept = RowSet::empty(matching.rows());
-        let traces = rows.traces_of(query.tenant(), &matching)?.into_iter();
-        let traces = traces.filter(|(trace, _)| among.contains(trace));
+    query.record_rows_scanned(rows);
+    if let Some(candidates) = &spec.candidates {
+        let mut kept = RowSet::empty(matching.row_count());
+        let traces = rows.trace_runs(query.tenant(), &matching)?.into_iter();
+        let traces = traces.filter(|(trace, _)| candidates.contains(trace));
         traces.for_each(|(_, rows)| kept.insert_range(rows));
         matching.intersect(&kept);
     }
@@ -172,31 +186,32 @@ fn of_source(
         return Ok(Some(HashMap::new()));
     }
     let field = match order {
-        Order::Newest => SpanField::Start,
-        Order::Slowest => SpanField::Duration,
+        TraceOrder::Newest => SpanField::Start,
+        TraceOrder::Slowest => SpanField::Duration,
     };
-    let ranked = numbers(rows, field, &matching)?;
-    best_traces(rows, ranked, limit).map(Some)
+    let ranked = load_ranks(rows, field, &matching)?;
+    top_traces_from_rows(rows, ranked, limit).map(Some)
 }
 
-/// The matching rows of a block or head batch whose rank is at least `threshold`; `None` where its statistics rule it out.
-pub(super) fn ranking_rows(
-    query: &Query,
+/// Returns the matching rows of a block or head batch whose rank is at least `threshold`, or `None` if statistics rule
+/// out the source.
+pub(super) fn rows_reaching_threshold(
+    query: &LeafQuery,
     rows: &mut dyn RowSource,
-    order: Order,
+    order: TraceOrder,
     threshold: Option<u64>,
 ) -> Result<Option<RowSet>, StorageError> {
-    let mut range = query.range();
-    let least = threshold.unwrap_or_default();
+    let mut range = query.start_time_bound();
+    let min_rank = threshold.unwrap_or_default();
     match order {
-        Order::Newest => {
-            range.min = range.min.max(least);
+        TraceOrder::Newest => {
+            range.min = range.min.max(min_rank);
             query.filter.select(rows, query.tenant(), &[range])
         }
-        Order::Slowest => {
-            let duration = Bound {
+        TraceOrder::Slowest => {
+            let duration = FieldBound {
                 field: SpanField::Duration,
-                min: least,
+                min: min_rank,
                 max: u64::MAX,
             };
             query.filter.select(rows, query.tenant(), &[duration, range])
@@ -204,34 +219,40 @@ pub(super) fn ranking_rows(
     }
 }
 
-/// The number that `field` is in each row of `want`.
-fn numbers(rows: &mut dyn RowSource, field: SpanField, want: &RowSet) -> Result<Vec<(u64, u32)>, StorageError> {
-    let Some(Loaded { rows: at, values }) = rows.load(&Column::Field(field), want)? else {
+/// Returns the value of `field` for each row of `selection`, paired with the row number.
+fn load_ranks(rows: &mut dyn RowSource, field: SpanField, selection: &RowSet) -> Result<Vec<(u64, u32)>, StorageError> {
+    let Some(LoadedColumn {
+        rows: loaded_rows,
+        values,
+    }) = rows.load(&Column::Field(field), selection)?
+    else {
         return Ok(Vec::new());
     };
-    let mut out = Vec::with_capacity(want.count() as usize);
+    let mut out = Vec::with_capacity(selection.count() as usize);
     let mut keep = |row: u32, number: u64| {
-        if want.contains(row) {
+        if selection.contains(row) {
             out.push((number, row));
         }
     };
     match values {
-        Values::UInt(numbers) => match at {
-            // Few of many: each is looked up.
+        LoadedValues::UInt(numbers) => match loaded_rows {
+            // Few of the loaded rows are selected, so each is looked up directly.
             LoadedRows::Dense { start } => {
                 let number = |row: u32| Some((numbers.get(row.checked_sub(start)? as usize)?, row));
-                out.extend(want.iter().filter_map(number));
+                out.extend(selection.iter().filter_map(number));
             }
-            at => {
-                let rows = at.row_numbers(numbers.len());
+            loaded_rows => {
+                let rows = loaded_rows.row_numbers(numbers.len());
                 rows.zip(numbers.iter()).for_each(|(row, number)| keep(row, number));
             }
         },
-        Values::Const {
+        LoadedValues::Const {
             value: AttrValue::Int(number),
             count,
         } => {
-            at.row_numbers(count).for_each(|row| keep(row, number.cast_unsigned()));
+            loaded_rows
+                .row_numbers(count)
+                .for_each(|row| keep(row, number.cast_unsigned()));
         }
         _ => {
             return Err(StorageError::corrupt(
@@ -243,55 +264,55 @@ fn numbers(rows: &mut dyn RowSource, field: SpanField, want: &RowSet) -> Result<
     Ok(out)
 }
 
-/// The `limit` traces with the best ranks, and perhaps some more. Trace ids cost most, so they are read of the best rows only, and of
-/// more rows while these belong to too few traces.
-fn best_traces(
+/// Returns the `limit` highest-ranked traces, and possibly more. Trace ids are the most expensive column, so they are
+/// read only for the top rows, and for more rows as long as those cover too few traces.
+fn top_traces_from_rows(
     rows: &mut dyn RowSource,
     mut ranked: Vec<(u64, u32)>,
     limit: usize,
 ) -> Result<HashMap<TraceId, u64>, StorageError> {
-    let mut take = limit.saturating_mul(ROWS_PER_TRACE).max(MIN_ROWS);
+    let mut row_count = limit.saturating_mul(ESTIMATED_ROWS_PER_TRACE).max(MIN_TRACE_ID_ROWS);
     loop {
-        let boundary = match take.checked_sub(1) {
+        let boundary = match row_count.checked_sub(1) {
             Some(last) if last < ranked.len() => ranked.select_nth_unstable_by(last, |a, b| b.cmp(a)).1.0,
             _ => 0,
         };
-        let best = ranked.iter().filter(|(rank, _)| *rank >= boundary);
-        let traces = traces_of(rows, best)?;
+        let top_rows = ranked.iter().filter(|(rank, _)| *rank >= boundary);
+        let traces = group_by_trace(rows, top_rows)?;
         if traces.len() >= limit || boundary == 0 {
             return Ok(traces);
         }
-        take = take.saturating_mul(8);
+        row_count = row_count.saturating_mul(8);
     }
 }
 
-/// A guess: how many matching spans a trace has.
-const ROWS_PER_TRACE: usize = 4;
-const MIN_ROWS: usize = 64;
+/// Estimated number of matching spans per trace.
+const ESTIMATED_ROWS_PER_TRACE: usize = 4;
+const MIN_TRACE_ID_ROWS: usize = 64;
 
-/// The traces that rows belong to, each with its best rank.
-fn traces_of<'a>(
+/// Returns the traces that the rows belong to, each with its highest rank.
+fn group_by_trace<'a>(
     rows: &mut dyn RowSource,
     ranked: impl Iterator<Item = &'a (u64, u32)>,
 ) -> Result<HashMap<TraceId, u64>, StorageError> {
     let mut by_row: Vec<(u32, u64)> = ranked.map(|(rank, row)| (*row, *rank)).collect();
     by_row.sort_unstable();
-    let mut want = RowSet::empty(rows.rows());
-    by_row.iter().for_each(|(row, _)| want.insert(*row));
+    let mut selection = RowSet::empty(rows.row_count());
+    by_row.iter().for_each(|(row, _)| selection.insert(*row));
     let mut traces = HashMap::new();
-    let Some(Loaded {
-        rows: at,
-        values: Values::TraceIds(ids),
-    }) = rows.load(&Column::Field(SpanField::TraceId), &want)?
+    let Some(LoadedColumn {
+        rows: loaded_rows,
+        values: LoadedValues::TraceIds(ids),
+    }) = rows.load(&Column::Field(SpanField::TraceId), &selection)?
     else {
         return Err(StorageError::corrupt("column", "a row has no trace id"));
     };
-    let mut wanted = by_row.iter().peekable();
-    for (row, id) in at.row_numbers(ids.len()).zip(&ids) {
-        while wanted.next_if(|(wanted, _)| *wanted < row).is_some() {}
-        if let Some((_, rank)) = wanted.next_if(|(wanted, _)| *wanted == row) {
-            let best = traces.entry(*id).or_insert(*rank);
-            *best = (*best).max(*rank);
+    let mut pending = by_row.iter().peekable();
+    for (row, id) in loaded_rows.row_numbers(ids.len()).zip(&ids) {
+        while pending.next_if(|(next, _)| *next < row).is_some() {}
+        if let Some((_, rank)) = pending.next_if(|(next, _)| *next == row) {
+            let max_rank = traces.entry(*id).or_insert(*rank);
+            *max_rank = (*max_rank).max(*rank);
         }
     }
     Ok(traces)

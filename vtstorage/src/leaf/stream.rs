@@ -1,8 +1,8 @@
-//! The way of an answer from the thread that makes it to the one that asked.
+//! A bounded channel that carries result parts from the query threads to the consumer.
 
-use common::contract::{CancelOnDrop, QueryContext, QueryError, WaitFor};
-use common::query::Answer;
-use common::schedule::idle;
+use common::contract::{CancelOnDrop, QueryContext, QueryError, QueryWaitReason};
+use common::query::QueryResult;
+use common::schedule::while_blocked;
 use futures::stream::{self, BoxStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -10,94 +10,97 @@ use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 
-/// A part of an answer.
+/// One part of a query result.
 #[derive(Debug)]
-pub(super) enum Part {
-    Answer(Answer),
-    /// As it is sent to other nodes
+pub(super) enum LeafResultPart {
+    Decoded(QueryResult),
+    /// In the wire format that is sent to other nodes.
     Encoded(Vec<u8>),
 }
 
-/// The parts of an answer as they become ready; dropping it cancels the query.
-pub(super) type PartStream = BoxStream<'static, Result<Part, QueryError>>;
+/// The parts of a result as they become ready. Dropping the stream cancels the query.
+pub(super) type LeafResultStream = BoxStream<'static, Result<LeafResultPart, QueryError>>;
 
-enum Message {
-    /// A part, and how much reserved memory it takes
-    Part(Part, usize),
-    /// Nothing follows. Without it the answer is not whole.
+enum LeafResultMessage {
+    /// A part, and the bytes of reserved memory that it occupies.
+    Part(LeafResultPart, usize),
+    /// The last message. A result without it is incomplete.
     End(Result<(), QueryError>),
 }
 
-/// Takes the parts of one answer.
-pub(super) struct Parts {
-    sender: mpsc::Sender<Message>,
+/// The sending side of a result channel.
+pub(super) struct LeafResultSender {
+    sender: mpsc::Sender<LeafResultMessage>,
     context: QueryContext,
-    /// Bytes of the parts that wait to be taken
-    waiting: Arc<AtomicUsize>,
+    /// Total size of the queued parts.
+    queued_bytes: Arc<AtomicUsize>,
 }
 
-/// Parts that wait to be taken.
-const WAITING: usize = 64;
+/// Maximum number of queued parts.
+const MAX_QUEUED_PARTS: usize = 64;
 
-/// Bytes of parts that wait to be taken, where there is more than one.
-const WAITING_BYTES: usize = 16 << 20;
+/// Maximum total size of the queued parts. A single part may exceed it.
+const MAX_QUEUED_BYTES: usize = 16 << 20;
 
-/// How often a thread that cannot hand over a part looks again.
-const RETRY: Duration = Duration::from_millis(2);
+/// Polling interval of a sender while the queue is full.
+const SEND_RETRY_INTERVAL: Duration = Duration::from_millis(2);
 
-/// Both ends of an answer. Dropping the stream cancels the query.
-pub(super) fn channel(context: QueryContext) -> (Parts, PartStream) {
-    let (sender, receiver) = mpsc::channel(WAITING);
-    let waiting = Arc::new(AtomicUsize::new(0));
-    let taker = Taker {
+/// Creates a result channel. Dropping the stream cancels the query.
+pub(super) fn channel(context: QueryContext) -> (LeafResultSender, LeafResultStream) {
+    let (sender, receiver) = mpsc::channel(MAX_QUEUED_PARTS);
+    let queued_bytes = Arc::new(AtomicUsize::new(0));
+    let result_receiver = LeafResultReceiver {
         receiver,
-        waiting: waiting.clone(),
+        queued_bytes: queued_bytes.clone(),
         _guard: context.cancel_on_drop(),
         context: context.clone(),
         ended: false,
     };
-    let parts = Parts {
+    let result_sender = LeafResultSender {
         sender,
         context,
-        waiting,
+        queued_bytes,
     };
-    (parts, Box::pin(stream::unfold(taker, Taker::next)))
+    (
+        result_sender,
+        Box::pin(stream::unfold(result_receiver, LeafResultReceiver::next)),
+    )
 }
 
-impl Parts {
-    /// Hands over a part that takes `bytes` of the memory that the query reserved. Waits while the asker is slow, until
-    /// the query's deadline. Not to be called on a thread of the async runtime.
-    pub(super) fn send(&self, part: Answer, bytes: usize) -> Result<(), QueryError> {
-        self.put(Message::Part(Part::Answer(part), bytes))
+impl LeafResultSender {
+    /// Sends a part that occupies `bytes` of the query's reserved memory. Blocks while the consumer is behind, up to
+    /// the query's deadline. Must not be called on an async runtime thread.
+    pub(super) fn send(&self, part: QueryResult, bytes: usize) -> Result<(), QueryError> {
+        self.enqueue(LeafResultMessage::Part(LeafResultPart::Decoded(part), bytes))
     }
 
-    /// The same for a part that is encoded, whose bytes are what it takes.
+    /// Like `send`, for an encoded part, whose length is its reserved size.
     pub(super) fn send_encoded(&self, part: Vec<u8>) -> Result<(), QueryError> {
         let bytes = part.len();
-        self.put(Message::Part(Part::Encoded(part), bytes))
+        self.enqueue(LeafResultMessage::Part(LeafResultPart::Encoded(part), bytes))
     }
 
-    /// Ends the answer. Nobody need be there any more.
+    /// Ends the result. The consumer may already be gone.
     pub(super) fn end(&self, outcome: Result<(), QueryError>) {
-        let _ = self.put(Message::End(outcome));
+        let _ = self.enqueue(LeafResultMessage::End(outcome));
     }
 
-    fn put(&self, message: Message) -> Result<(), QueryError> {
+    fn enqueue(&self, message: LeafResultMessage) -> Result<(), QueryError> {
         let bytes = message.bytes();
-        if !self.admit(bytes) {
-            self.wait(|| self.sender.is_closed() || self.admit(bytes))?;
+        if !self.try_admit(bytes) {
+            self.wait_until(|| self.sender.is_closed() || self.try_admit(bytes))?;
         }
-        let mut left = Some(message);
-        let mut send = || match left.take().map(|message| self.sender.try_send(message)) {
-            Some(Err(TrySendError::Full(back))) => {
-                left = Some(back);
+        let mut unsent = Some(message);
+        let mut send = || match unsent.take().map(|message| self.sender.try_send(message)) {
+            Some(Err(TrySendError::Full(rejected))) => {
+                unsent = Some(rejected);
                 false
             }
-            // Taken, or nobody listens.
+            // Sent, or the receiver is gone.
             _ => true,
         };
         if !send() {
-            self.wait(send)?;
+            self.wait_until(send)?;
         }
         match self.sender.is_closed() {
             true => Err(QueryError::Cancelled),
@@ -105,33 +108,34 @@ impl Parts {
         }
     }
 
-    /// Looks again and again whether the asker is `ready`, until the deadline. Other queries have the thread's place meanwhile.
-    fn wait(&self, mut ready: impl FnMut() -> bool) -> Result<(), QueryError> {
+    /// Polls `ready` until it returns true or the deadline passes. Other queries can use this thread's concurrency slot
+    /// meanwhile.
+    fn wait_until(&self, mut ready: impl FnMut() -> bool) -> Result<(), QueryError> {
         let since = Instant::now();
-        let outcome = idle(|| {
+        let outcome = while_blocked(|| {
             while !ready() {
                 self.context.check()?;
-                std::thread::sleep(RETRY);
+                std::thread::sleep(SEND_RETRY_INTERVAL);
             }
             Ok(())
         });
-        self.context.usage().add_wait(WaitFor::Client, since.elapsed());
+        self.context.usage().add_wait(QueryWaitReason::Client, since.elapsed());
         outcome
     }
 
-    /// Counts a part as waiting, unless too much waits.
-    fn admit(&self, bytes: usize) -> bool {
-        let more = |waiting: usize| {
-            let all = waiting.saturating_add(bytes);
-            (waiting == 0 || bytes == 0 || all <= WAITING_BYTES).then_some(all)
+    /// Adds `bytes` to the queued size. Returns false, and adds nothing, if that would exceed the limit.
+    fn try_admit(&self, bytes: usize) -> bool {
+        let add_if_fits = |queued_bytes: usize| {
+            let total = queued_bytes.saturating_add(bytes);
+            (queued_bytes == 0 || bytes == 0 || total <= MAX_QUEUED_BYTES).then_some(total)
         };
-        self.waiting
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, more)
+        self.queued_bytes
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, add_if_fits)
             .is_ok()
     }
 }
 
-impl Message {
+impl LeafResultMessage {
     fn bytes(&self) -> usize {
         match self {
             Self::Part(_, bytes) => *bytes,
@@ -140,28 +144,28 @@ impl Message {
     }
 }
 
-struct Taker {
-    receiver: mpsc::Receiver<Message>,
-    waiting: Arc<AtomicUsize>,
+struct LeafResultReceiver {
+    receiver: mpsc::Receiver<LeafResultMessage>,
+    queued_bytes: Arc<AtomicUsize>,
     _guard: CancelOnDrop,
     context: QueryContext,
     ended: bool,
 }
 
-impl Taker {
-    async fn next(mut self) -> Option<(Result<Part, QueryError>, Self)> {
+impl LeafResultReceiver {
+    async fn next(mut self) -> Option<(Result<LeafResultPart, QueryError>, Self)> {
         if self.ended {
             return None;
         }
         let part = match self.receiver.recv().await {
-            Some(Message::Part(part, bytes)) => {
+            Some(LeafResultMessage::Part(part, bytes)) => {
                 self.context.release(bytes);
-                self.waiting.fetch_sub(bytes, Ordering::Relaxed);
+                self.queued_bytes.fetch_sub(bytes, Ordering::Relaxed);
                 return Some((Ok(part), self));
             }
-            Some(Message::End(Ok(()))) => return None,
-            Some(Message::End(Err(error))) => Err(error),
-            // Late with a full channel, or the worker is gone.
+            Some(LeafResultMessage::End(Ok(()))) => return None,
+            Some(LeafResultMessage::End(Err(error))) => Err(error),
+            // The deadline passed while the channel was full, or the worker is gone.
             None => Err(self
                 .context
                 .check()
@@ -180,37 +184,37 @@ mod tests {
     use futures::StreamExt;
     use futures::executor::block_on;
 
-    fn part() -> Answer {
-        Answer::Rows {
+    fn part() -> QueryResult {
+        QueryResult::Rows {
             parts: Vec::new(),
             stats: ScanStats::default(),
         }
     }
 
     #[test]
-    fn few_bytes_wait_and_any_part_passes() {
+    fn queued_bytes_are_bounded_but_an_oversized_part_passes() {
         let context = QueryContext::unlimited();
-        let (parts, mut answer) = channel(context);
-        parts.send(part(), 2 * WAITING_BYTES).unwrap();
-        assert!(!parts.admit(1), "one part waits that is too large for another");
-        assert!(parts.admit(0));
-        assert!(block_on(answer.next()).unwrap().is_ok());
+        let (parts, mut results) = channel(context);
+        parts.send(part(), 2 * MAX_QUEUED_BYTES).unwrap();
+        assert!(!parts.try_admit(1), "one part waits that is too large for another");
+        assert!(parts.try_admit(0));
+        assert!(block_on(results.next()).unwrap().is_ok());
         let sender = std::thread::spawn(move || {
             for _ in 0..100 {
-                parts.send(part(), WAITING_BYTES / 3).unwrap();
-                assert!(parts.waiting.load(Ordering::Relaxed) <= WAITING_BYTES);
+                parts.send(part(), MAX_QUEUED_BYTES / 3).unwrap();
+                assert!(parts.queued_bytes.load(Ordering::Relaxed) <= MAX_QUEUED_BYTES);
             }
             parts.end(Ok(()));
         });
-        assert_eq!(block_on(answer.count()), 100);
+        assert_eq!(block_on(results.count()), 100);
         sender.join().unwrap();
     }
 
     #[test]
-    fn who_waits_learns_that_nobody_listens() {
-        let (parts, answer) = channel(QueryContext::unlimited());
-        parts.send(part(), WAITING_BYTES).unwrap();
-        drop(answer);
+    fn blocked_sender_fails_when_the_receiver_is_dropped() {
+        let (parts, results) = channel(QueryContext::unlimited());
+        parts.send(part(), MAX_QUEUED_BYTES).unwrap();
+        drop(results);
         assert!(matches!(parts.send(part(), 1), Err(QueryError::Cancelled)));
     }
 }

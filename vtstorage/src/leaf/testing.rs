@@ -1,4 +1,4 @@
-//! Random spans, filters and plans from domains small enough that filters hold for some of the spans.
+//! Generates random spans, filters and plans, from domains small enough that filters match some of the spans.
 
 mod filters;
 
@@ -6,18 +6,19 @@ pub(crate) use filters::{filter, single_column};
 
 use crate::engine::batch::{DecodeLimits, SpanBatch};
 use crate::engine::block::{
-    Block, BlockId, BlockOptions, Caching, CatalogueEntry, ChunkId, ChunkSource, PageCache, StoredBlock, encode,
+    Block, BlockId, BlockOptions, CachePolicy, CatalogEntry, ChunkId, ChunkSource, PageCache, StoredBlock, encode,
 };
 use crate::engine::error::StorageError;
 use bytes::Bytes;
 use common::ids::{Epoch, SpanId, TenantId, TraceId};
 use common::otlp::encode::protobuf;
-use common::query::regexp::Regexp;
-use common::query::text_filter::{PatternEnds, TextFilter, ValueType};
+use common::query::regexp::FilterRegexp;
+use common::query::text_filter::{PatternAnchor, TextFilter, ValueType};
 use common::query::{
-    Arithmetic, AttrLevel, Column, Comparison, EventField, Expr, Filter, LinkField, Predicate, SpanField, TextMatch,
+    ArithmeticOp, AttrLevel, Column, CompareOp, EventField, LinkField, Predicate, SpanExpr, SpanField, SpanFilter,
+    TextMatch,
 };
-use common::span::{Event, Link, Resource, Scope, Span, SpanKind, StatusCode};
+use common::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanKind, SpanLink, StatusCode};
 use common::time::UnixNanos;
 use common::value::{AttrValue, Attribute};
 use proptest::collection::vec;
@@ -28,16 +29,16 @@ use std::sync::Arc;
 
 pub(crate) const TENANT: TenantId = TenantId(7);
 
-/// A day's noon: spans start within a second of it.
+/// Noon of a fixed day. Generated spans start within one second of it.
 pub(crate) const NOON: u64 = 20_000 * 86_400_000_000_000 + 43_200_000_000_000;
 
-/// The spans as a batch that came in one request.
+/// Returns the spans as the batch of a single request.
 pub(crate) fn batch(spans: &[Span], max_columns: usize) -> SpanBatch {
     SpanBatch::decode(TENANT, Epoch(0), protobuf(spans), DecodeLimits { max_columns }).unwrap()
 }
 
-/// A batch of another tenant with spans of the same traces.
-pub(crate) fn strange_batch() -> SpanBatch {
+/// Returns a batch of another tenant that uses the same trace ids.
+pub(crate) fn other_tenant_batch() -> SpanBatch {
     let attributes = vec![Attribute::new("stranger", "a"), Attribute::new("code", 500i64)];
     let span = |n: u8| Span {
         trace_id: trace_id(n),
@@ -51,9 +52,9 @@ pub(crate) fn strange_batch() -> SpanBatch {
             attributes: [vec![Attribute::new("service.name", "stranger")], attributes.clone()].concat(),
             ..Resource::default()
         }),
-        scope: Arc::new(Scope {
+        scope: Arc::new(InstrumentationScope {
             attributes: attributes.clone(),
-            ..Scope::default()
+            ..InstrumentationScope::default()
         }),
         ..Span::default()
     };
@@ -61,11 +62,11 @@ pub(crate) fn strange_batch() -> SpanBatch {
     SpanBatch::decode(TenantId(3), Epoch(0), protobuf(&spans), DecodeLimits::default()).unwrap()
 }
 
-/// Chunks in memory, and what queries keep of them.
-struct Chunks(HashMap<ChunkId, Bytes>, PageCache);
+/// In-memory chunks with a page cache.
+struct InMemoryChunks(HashMap<ChunkId, Bytes>, PageCache);
 
-impl ChunkSource for Chunks {
-    fn chunk(&self, _: u32, block: BlockId, chunk: ChunkId, _: Caching) -> Result<Bytes, StorageError> {
+impl ChunkSource for InMemoryChunks {
+    fn chunk(&self, _: u32, block: BlockId, chunk: ChunkId, _: CachePolicy) -> Result<Bytes, StorageError> {
         let missing = || StorageError::MissingChunk {
             block: block.0,
             chunk: chunk.to_string(),
@@ -73,40 +74,40 @@ impl ChunkSource for Chunks {
         self.0.get(&chunk).cloned().ok_or_else(missing)
     }
 
-    fn pages(&self) -> Option<&PageCache> {
+    fn page_cache(&self) -> Option<&PageCache> {
         Some(&self.1)
     }
 }
 
-/// The batches as blocks in memory, numbered from `first`, and what they add to the catalogue.
+/// Encodes the batches as in-memory blocks with ids starting at `first_id`. Also returns their catalog entries.
 pub(crate) fn blocks(
     batches: &[Arc<SpanBatch>],
     max_columns: usize,
-    first: u64,
-) -> (Vec<Arc<StoredBlock>>, Vec<CatalogueEntry>) {
+    first_id: u64,
+) -> (Vec<Arc<StoredBlock>>, Vec<CatalogEntry>) {
     let options = BlockOptions {
         max_columns,
         ..BlockOptions::default()
     };
-    let (mut blocks, mut catalogue) = (Vec::new(), Vec::new());
-    for (number, block) in (first..).zip(encode(batches, &options).unwrap()) {
+    let (mut blocks, mut catalog) = (Vec::new(), Vec::new());
+    for (number, block) in (first_id..).zip(encode(batches, &options).unwrap()) {
         let chunks = block.chunks.into_iter().map(|(id, bytes)| (id, bytes.into())).collect();
-        catalogue.extend(block.catalogue);
+        catalog.extend(block.catalog);
         blocks.push(Arc::new(StoredBlock::from(Block {
             id: BlockId(number),
             day: block.day,
             header: Arc::new(block.header),
-            chunks: Arc::new(Chunks(chunks, PageCache::new(1 << 20))),
+            chunks: Arc::new(InMemoryChunks(chunks, PageCache::new(1 << 20))),
         })));
     }
-    (blocks, catalogue)
+    (blocks, catalog)
 }
 
-const TEXTS: [&str; 9] = ["", "a", "ab", "aba", "shop", "500", "0.5", "true", "/api/orders/17"];
+const STRINGS: [&str; 9] = ["", "a", "ab", "aba", "shop", "500", "0.5", "true", "/api/orders/17"];
 const KEYS: [&str; 4] = ["k", "code", "service.name", "http.route"];
 
 fn text() -> impl Strategy<Value = Arc<str>> {
-    select(&TEXTS[..]).prop_map(Arc::from)
+    select(&STRINGS[..]).prop_map(Arc::from)
 }
 
 fn int() -> impl Strategy<Value = i64> {
@@ -130,7 +131,7 @@ fn value() -> impl Strategy<Value = AttrValue> {
     ]
 }
 
-/// Attributes most of which have the type that others with their key have.
+/// Generates attributes whose type is usually the same for a given key.
 fn attributes() -> impl Strategy<Value = Vec<Attribute>> {
     let typed = prop_oneof![
         text().prop_map(|t| Attribute {
@@ -173,8 +174,8 @@ fn nanos() -> impl Strategy<Value = u64> {
 prop_compose! {
     fn event()(
         name in text(), time in nanos(), attributes in attributes(), dropped in count(),
-    ) -> Event {
-        Event { time: UnixNanos(NOON + time), name, attributes, dropped_attributes_count: dropped }
+    ) -> SpanEvent {
+        SpanEvent { time: UnixNanos(NOON + time), name, attributes, dropped_attributes_count: dropped }
     }
 }
 
@@ -182,8 +183,8 @@ prop_compose! {
     fn link()(
         trace in small_id(), span in small_id(), trace_state in text(), attributes in attributes(),
         dropped in count(), flags in count(),
-    ) -> Link {
-        Link {
+    ) -> SpanLink {
+        SpanLink {
             trace_id: trace_id(trace), span_id: span_id(span), trace_state, attributes,
             dropped_attributes_count: dropped, flags,
         }
@@ -193,9 +194,9 @@ prop_compose! {
 prop_compose! {
     fn origins()(
         resource in attributes(), scope in attributes(), name in text(), version in text(),
-    ) -> (Arc<Resource>, Arc<Scope>) {
+    ) -> (Arc<Resource>, Arc<InstrumentationScope>) {
         let resource = Resource { attributes: resource, ..Resource::default() };
-        let scope = Scope { name, version, attributes: scope, ..Scope::default() };
+        let scope = InstrumentationScope { name, version, attributes: scope, ..InstrumentationScope::default() };
         (Arc::new(resource), Arc::new(scope))
     }
 }
@@ -234,15 +235,15 @@ prop_compose! {
     }
 }
 
-/// The weights of traces by their numbers. Mostly they have none.
+/// Generates sampling weights, indexed by trace number. Usually there are none.
 fn weights() -> impl Strategy<Value = Vec<Option<u32>>> {
     let some = vec(select(vec![None, Some(1), Some(3), Some(20)]), 6);
     prop_oneof![2 => Just(Vec::new()), 1 => some]
 }
 
-/// Spans of a few traces, some under the same resource.
-pub(crate) fn spans(most: usize) -> BoxedStrategy<Vec<Span>> {
-    (vec(span(), 1..most), vec(origins(), 1..4), weights())
+/// Generates spans of a few traces, some of which share a resource.
+pub(crate) fn spans(max_spans: usize) -> BoxedStrategy<Vec<Span>> {
+    (vec(span(), 1..max_spans), vec(origins(), 1..4), weights())
         .prop_map(|(mut spans, origins, weights)| {
             for (i, span) in spans.iter_mut().enumerate() {
                 if let Some(Some(weight)) = weights.get(usize::from(span.trace_id.0[0])) {

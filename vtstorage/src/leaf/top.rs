@@ -1,22 +1,22 @@
-//! The best traces found so far.
+//! Collects the top-ranked traces of a search.
 
 use common::ids::TraceId;
 use hashbrown::HashMap;
 
-/// A limit that few queries have.
-const MANY: usize = 1_000;
+/// Above this limit, which few queries exceed, pruning is batched.
+const BATCHED_PRUNING_THRESHOLD: usize = 1_000;
 
-/// Up to a number of traces, by rank (the greatest first), then by trace id.
+/// Keeps the top `limit` traces, ordered by descending rank and then by trace id.
 #[derive(Clone, Debug)]
-pub(super) struct Top {
+pub(super) struct TopTraces {
     limit: usize,
-    /// The best ones, and some that were added since these were picked
+    /// The top traces as of the last pruning, plus those added since.
     found: HashMap<TraceId, u64>,
-    /// The least rank among the best when they were picked, if they were as many as wanted
+    /// The lowest rank kept by the last pruning, once `limit` traces have been found.
     threshold: Option<u64>,
 }
 
-impl Top {
+impl TopTraces {
     pub(super) fn new(limit: usize) -> Self {
         Self {
             limit,
@@ -25,53 +25,57 @@ impl Top {
         }
     }
 
-    /// How many are held, which may be a few more than are wanted.
+    /// Returns the number of traces held, which may slightly exceed the limit.
     pub(super) fn len(&self) -> usize {
         self.found.len()
     }
 
-    /// The least rank that can still get in; `None` while all can.
+    /// Returns the lowest rank that can still be included, or `None` until the limit is reached.
     pub(super) fn threshold(&self) -> Option<u64> {
         self.threshold
     }
 
-    /// Adds traces, each with its rank; of a trace that is there already the greater rank counts.
+    /// Adds traces with their ranks. A trace that is already present keeps the higher rank.
     pub(super) fn add(&mut self, found: impl IntoIterator<Item = (TraceId, u64)>) {
-        let least = self.threshold.unwrap_or_default();
-        for (trace, rank) in found.into_iter().filter(|(_, rank)| *rank >= least) {
+        let min_rank = self.threshold.unwrap_or_default();
+        for (trace, rank) in found.into_iter().filter(|(_, rank)| *rank >= min_rank) {
             let known = self.found.entry(trace).or_insert(rank);
             *known = rank.max(*known);
         }
-        // To pick the best of many takes long: it waits until a part of them can go.
-        let spare = if self.limit > MANY { self.limit / 8 } else { 0 };
+        // Pruning a large set is slow, so it is deferred until a fraction of the entries can be dropped.
+        let spare = if self.limit > BATCHED_PRUNING_THRESHOLD {
+            self.limit / 8
+        } else {
+            0
+        };
         if self.found.len() > self.limit.saturating_add(spare)
             || self.threshold.is_none() && self.found.len() >= self.limit
         {
-            let best = self.pick();
+            let best = self.drain_top();
             self.threshold = best.iter().map(|(rank, _)| *rank).min();
             self.found = best.into_iter().map(|(rank, trace)| (trace, rank)).collect();
         }
     }
 
-    /// The best in any order.
-    fn pick(&mut self) -> Vec<(u64, TraceId)> {
+    /// Drains the map and returns the top traces, unsorted.
+    fn drain_top(&mut self) -> Vec<(u64, TraceId)> {
         let mut all: Vec<_> = self.found.drain().map(|(trace, rank)| (rank, trace)).collect();
         if self.limit < all.len() {
-            all.select_nth_unstable_by(self.limit, order);
+            all.select_nth_unstable_by(self.limit, compare_ranked);
             all.truncate(self.limit);
         }
         all
     }
 
-    /// The best first.
-    pub(super) fn into_best(mut self) -> Vec<(u64, TraceId)> {
-        let mut best = self.pick();
-        best.sort_unstable_by(order);
+    /// Returns the top traces, highest rank first.
+    pub(super) fn into_sorted(mut self) -> Vec<(u64, TraceId)> {
+        let mut best = self.drain_top();
+        best.sort_unstable_by(compare_ranked);
         best
     }
 }
 
-fn order(a: &(u64, TraceId), b: &(u64, TraceId)) -> std::cmp::Ordering {
+fn compare_ranked(a: &(u64, TraceId), b: &(u64, TraceId)) -> std::cmp::Ordering {
     b.0.cmp(&a.0).then(a.1.cmp(&b.1))
 }
 
@@ -80,27 +84,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_best_stay_and_a_trace_counts_once() {
+    fn keeps_top_traces_and_counts_each_once() {
         let id = |n: u8| TraceId([n; 16]);
-        let mut top = Top::new(2);
+        let mut top = TopTraces::new(2);
         assert_eq!(top.threshold(), None);
         top.add([(id(1), 5), (id(2), 7)]);
         assert_eq!(top.threshold(), Some(5));
         top.add([(id(1), 9), (id(3), 7)]);
         assert_eq!(top.threshold(), Some(7));
         top.add([(id(4), 6)]);
-        assert_eq!(top.into_best(), [(9, id(1)), (7, id(2))]);
-        let mut all = Top::new(usize::MAX);
+        assert_eq!(top.into_sorted(), [(9, id(1)), (7, id(2))]);
+        let mut all = TopTraces::new(usize::MAX);
         all.add([(id(1), 5), (id(2), 7)]);
         assert_eq!(all.threshold(), None);
-        assert_eq!(all.into_best(), [(7, id(2)), (5, id(1))]);
+        assert_eq!(all.into_sorted(), [(7, id(2)), (5, id(1))]);
     }
 
     #[test]
-    fn many_are_picked_as_if_they_were_sorted_each_time() {
+    fn incremental_pruning_matches_a_full_sort() {
         let id = |n: u64| TraceId(u128::from(n).to_be_bytes());
         let found = |n: u64| (id(n * 7 % 500), n * 7_919 % 10_007);
-        let mut top = Top::new(100);
+        let mut top = TopTraces::new(100);
         let mut all = std::collections::BTreeMap::new();
         for part in (0..3_000).collect::<Vec<u64>>().chunks(30) {
             top.add(part.iter().copied().map(found));
@@ -113,8 +117,8 @@ mod tests {
             assert!(top.threshold().unwrap_or_default() <= ranks.get(99).copied().unwrap_or_default());
         }
         let mut sorted: Vec<_> = all.into_iter().map(|(trace, rank)| (rank, trace)).collect();
-        sorted.sort_unstable_by(order);
+        sorted.sort_unstable_by(compare_ranked);
         sorted.truncate(100);
-        assert_eq!(top.into_best(), sorted);
+        assert_eq!(top.into_sorted(), sorted);
     }
 }

@@ -1,23 +1,24 @@
-//! Rows that stand for several spans ([`common::span::weight`]). A source has few different weights: the rows of each are counted as
-//! any others are, and what comes of it is scaled. So a source without weights costs one look at its list of columns.
+//! Handles rows that represent several spans through a sampling weight ([`common::span::weight`]). A source has few
+//! distinct weights, so the rows of each weight are counted like any other rows and the result is scaled. A source
+//! without weights costs only one check of its column list.
 
 #[cfg(test)]
 mod tests;
 
-use super::query::Query;
-use super::sources;
+use super::query::LeafQuery;
+use super::scan;
 use crate::engine::error::StorageError;
-use crate::engine::rows::{Loaded, RowSet, RowSource, Values};
+use crate::engine::rows::{LoadedColumn, LoadedValues, RowSet, RowSource};
 use common::contract::QueryError;
-use common::query::Shape;
+use common::query::QueryShape;
 use common::span::weight;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// Divides rows that are going to be counted by their weights. No part is empty.
-pub(super) fn divide(
-    query: &Query,
+/// Partitions the rows to be counted by their weight. No returned set is empty.
+pub(super) fn split_by_weight(
+    query: &LeafQuery,
     source: &mut dyn RowSource,
     mut rows: RowSet,
 ) -> Result<Vec<(u32, RowSet)>, StorageError> {
@@ -25,93 +26,97 @@ pub(super) fn divide(
         return Ok(Vec::new());
     }
     let mut parts: BTreeMap<u32, RowSet> = BTreeMap::new();
-    for (row, weight) in above_one(source, &rows)? {
+    for (row, weight) in weighted_rows(source, &rows)? {
         parts
             .entry(weight)
-            .or_insert_with(|| RowSet::empty(rows.rows()))
+            .or_insert_with(|| RowSet::empty(rows.row_count()))
             .insert(row);
     }
-    query.context.thinned().set_if(!parts.is_empty());
+    query.context.downsampled().set_if(!parts.is_empty());
     parts.values().for_each(|part| rows.subtract(part));
-    let single = (!rows.is_empty()).then_some((1, rows));
-    Ok(single.into_iter().chain(parts).collect())
+    let unweighted = (!rows.is_empty()).then_some((1, rows));
+    Ok(unweighted.into_iter().chain(parts).collect())
 }
 
-/// The same for groups. Those [of one trace](common::query::AggregateQuery::is_by_trace) have each row once.
-pub(super) fn divide_for_groups(
-    query: &Query,
+/// Like `split_by_weight`, for grouping. Groups [within one trace](common::query::AggregateQuery::groups_by_trace)
+/// count each row once.
+pub(super) fn split_for_grouping(
+    query: &LeafQuery,
     source: &mut dyn RowSource,
     rows: RowSet,
 ) -> Result<Vec<(u32, RowSet)>, StorageError> {
     match is_by_trace(&query.plan.shape) && !rows.is_empty() {
         true => Ok(vec![(1, rows)]),
-        false => divide(query, source, rows),
+        false => split_by_weight(query, source, rows),
     }
 }
 
-fn is_by_trace(shape: &Shape) -> bool {
+fn is_by_trace(shape: &QueryShape) -> bool {
     match shape {
-        Shape::Aggregate(groups) => groups.is_by_trace(),
-        Shape::SpanGroups(groups) => groups.is_by_trace(),
+        QueryShape::Aggregate(groups) => groups.groups_by_trace(),
+        QueryShape::SpanGroups(groups) => groups.groups_by_trace(),
         _ => false,
     }
 }
 
-/// Marks a query that counts within a thinned day. It is no proof of exact numbers that no span with a weight matches: the sample may
-/// have missed them all, or the rules keep no sample.
-pub(super) fn mark_thinned_days(query: &Query) {
-    let is_counted = match &query.plan.shape {
-        Shape::Usage(_) => false,
-        shape if is_by_trace(shape) || matches!(shape, Shape::Rows(_)) => query.context.counts_rows(),
+/// Flags the result as an estimate if the query counts spans in a downsampled partition. The numbers may be inexact
+/// even if no weighted span matches: the sample may have missed all matching spans, or the retention rules may keep no
+/// sample.
+pub(super) fn flag_downsampled_range(query: &LeafQuery) {
+    let counts_spans = match &query.plan.shape {
+        QueryShape::Usage(_) => false,
+        shape if is_by_trace(shape) || matches!(shape, QueryShape::Rows(_)) => query.context.counts_rows(),
         shape => may_be_counted(shape),
     };
-    let is_thinned = is_counted && query.view.has_thinned_days(query.plan.range);
-    query.context.thinned().set_if(is_thinned);
+    let is_estimate = counts_spans && query.view.has_downsampled_days(query.plan.range);
+    query.context.downsampled().set_if(is_estimate);
 }
 
-/// Those of the wanted rows that stand for others, ascending, each with its weight.
-pub(super) fn above_one(source: &mut dyn RowSource, want: &RowSet) -> Result<Vec<(u32, u32)>, StorageError> {
+/// Returns those of `selected` that have a weight above 1, in ascending order, each with its weight.
+pub(super) fn weighted_rows(source: &mut dyn RowSource, selected: &RowSet) -> Result<Vec<(u32, u32)>, StorageError> {
     if !source.has_weights() {
         return Ok(Vec::new());
     }
-    let Some(Loaded { rows, values }) = source.load(&weight::column(), want)? else {
+    let Some(LoadedColumn { rows, values }) = source.load(&weight::column(), selected)? else {
         return Ok(Vec::new());
     };
-    let weight = |at: usize| match &values {
-        Values::Mixed(values) => weight::of_value(values.get(at)),
-        values => values.int(at).map_or(1, weight::of_int),
+    let weight = |index: usize| match &values {
+        LoadedValues::Mixed(values) => weight::from_value(values.get(index)),
+        values => values.int(index).map_or(1, weight::from_int),
     };
-    let all = rows.row_numbers(values.len()).enumerate();
-    let wanted = all
-        .filter(|(_, row)| want.contains(*row))
-        .map(|(at, row)| (row, weight(at)));
-    Ok(wanted.filter(|(_, weight)| *weight > 1).collect())
+    let loaded_rows = rows.row_numbers(values.len()).enumerate();
+    let weighted = loaded_rows
+        .filter(|(_, row)| selected.contains(*row))
+        .map(|(index, row)| (row, weight(index)));
+    Ok(weighted.filter(|(_, weight)| *weight > 1).collect())
 }
 
-/// Fails if who asks knows no weights, and would get spans that have some for counting them.
-pub(super) fn check_asker(query: &Arc<Query>) -> Result<(), StorageError> {
+/// Fails if the requesting node does not support weights and would receive weighted spans to count.
+pub(super) fn check_client_supports_weights(query: &Arc<LeafQuery>) -> Result<(), StorageError> {
     if !query.context.are_weights_forbidden() || !may_be_counted(&query.plan.shape) {
         return Ok(());
     }
-    sources::for_each(query, sources::within(query)?, |query, reader| {
+    scan::for_each(query, scan::candidate_sources(query)?, |query, reader| {
         let source = reader.source();
         if source.has_weights()
-            && let Some(matching) = query.filter.select(source, query.tenant(), &[query.range()])?
-            && !above_one(source, &matching)?.is_empty()
+            && let Some(matching) = query
+                .filter
+                .select(source, query.tenant(), &[query.start_time_bound()])?
+            && !weighted_rows(source, &matching)?.is_empty()
         {
-            return Err(QueryError::Invalid(UPGRADE.to_owned()).into());
+            return Err(QueryError::Invalid(WEIGHTS_UNSUPPORTED_MESSAGE.to_owned()).into());
         }
         Ok(ControlFlow::Continue(()))
     })
 }
 
-const UPGRADE: &str = "some of these spans are in a downsampled partition and have sampling weights, which this \
+const WEIGHTS_UNSUPPORTED_MESSAGE: &str = "some of these spans are in a downsampled partition and have sampling weights, which this \
     release of vtselect does not support: upgrade vtselect, or query a later time range";
 
-fn may_be_counted(shape: &Shape) -> bool {
+fn may_be_counted(shape: &QueryShape) -> bool {
     match shape {
-        // While spans are moved, vtselect asks for all traces and groups their spans itself.
-        Shape::Ranking { limit, .. } | Shape::Search { limit, .. } => *limit == usize::MAX,
-        shape => !shape.is_for_browsing(),
+        // During rebalancing, vtselect requests all traces and groups their spans itself.
+        QueryShape::Ranking { limit, .. } | QueryShape::Search { limit, .. } => *limit == usize::MAX,
+        shape => !shape.is_interactive(),
     }
 }

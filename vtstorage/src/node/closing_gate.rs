@@ -1,7 +1,8 @@
-//! Decides whether there is a reason to make old partitions read-only.
+//! Decides whether there is a reason to make old partitions read-only ("close" them).
 //!
-//! Closing rejects spans, so a store without old spans closes nothing, and its past can still be imported. Every node looks at its own
-//! disk and proposes the closing itself: the leader may hold none of the old spans.
+//! Read-only partitions reject spans, so a store without old spans closes nothing, and historical data can still be
+//! imported. Every node checks its own disk and proposes the closing itself, because the leader may hold none of the
+//! old spans.
 
 use crate::engine::store::Engine;
 use common::time::UnixNanos;
@@ -9,12 +10,12 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// An import counts as finished when it has added no span for this long.
-const IMPORT_IDLE: Duration = Duration::from_secs(60);
+const IMPORT_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// See the module. Tiering and downsampling each have one.
+/// Delays closing partitions until they have spans and no import is running. Tiering and downsampling each have one.
 #[derive(Default)]
 pub(super) struct ClosingGate {
-    /// Set when no spans were due. Spans that appear before the boundary moves come from an import
+    /// Set when no spans were due. Spans that appear before the boundary moves come from an import.
     watched: Option<WatchedRange>,
 }
 
@@ -27,7 +28,7 @@ struct WatchedRange {
 impl ClosingGate {
     /// True if this node has spans before `due_before`, and these are not the beginning of a running import.
     pub(super) fn may_close(&mut self, engine: &Engine, due_before: u32) -> bool {
-        self.observe(due_before, spans_before(engine, due_before), Instant::now())
+        self.observe(due_before, count_spans_before(engine, due_before), Instant::now())
     }
 
     fn observe(&mut self, due_before: u32, spans: u64, now: Instant) -> bool {
@@ -35,7 +36,7 @@ impl ClosingGate {
         let watched = self.watched.as_ref().filter(|watched| watched.due_before == due_before);
         match watched {
             None if spans > 0 => true,
-            Some(watched) if watched.spans == spans => spans > 0 && now - watched.changed_at >= IMPORT_IDLE,
+            Some(watched) if watched.spans == spans => spans > 0 && now - watched.changed_at >= IMPORT_IDLE_TIMEOUT,
             _ => {
                 self.watched = Some(WatchedRange {
                     due_before,
@@ -48,7 +49,7 @@ impl ClosingGate {
     }
 }
 
-fn spans_before(engine: &Engine, day: u32) -> u64 {
+fn count_spans_before(engine: &Engine, day: u32) -> u64 {
     let view = engine.stored_view();
     let partitions = view.partitions().filter(|partition| partition.day < day);
     let blocks = partitions.flat_map(|partition| &partition.blocks);
@@ -65,13 +66,13 @@ mod tests {
     const DUE_BEFORE: u32 = 20_000;
 
     #[test]
-    fn partitions_that_become_due_are_closed_at_once() {
+    fn partitions_that_become_due_are_closed_immediately() {
         let now = Instant::now();
         assert!(ClosingGate::default().observe(DUE_BEFORE, 5, now));
         let mut gate = ClosingGate::default();
         assert!(!gate.observe(DUE_BEFORE, 0, now));
-        assert!(!gate.observe(DUE_BEFORE, 0, now + 2 * IMPORT_IDLE));
-        assert!(gate.observe(DUE_BEFORE + 1, 5, now + 2 * IMPORT_IDLE));
+        assert!(!gate.observe(DUE_BEFORE, 0, now + 2 * IMPORT_IDLE_TIMEOUT));
+        assert!(gate.observe(DUE_BEFORE + 1, 5, now + 2 * IMPORT_IDLE_TIMEOUT));
     }
 
     #[test]
@@ -80,9 +81,9 @@ mod tests {
         let mut gate = ClosingGate::default();
         assert!(!gate.observe(DUE_BEFORE, 0, start));
         for request in 1..=3 {
-            assert!(!gate.observe(DUE_BEFORE, request.into(), start + request * IMPORT_IDLE));
+            assert!(!gate.observe(DUE_BEFORE, request.into(), start + request * IMPORT_IDLE_TIMEOUT));
         }
-        assert!(!gate.observe(DUE_BEFORE, 3, start + 3 * IMPORT_IDLE + IMPORT_IDLE / 2));
-        assert!(gate.observe(DUE_BEFORE, 3, start + 4 * IMPORT_IDLE));
+        assert!(!gate.observe(DUE_BEFORE, 3, start + 3 * IMPORT_IDLE_TIMEOUT + IMPORT_IDLE_TIMEOUT / 2));
+        assert!(gate.observe(DUE_BEFORE, 3, start + 4 * IMPORT_IDLE_TIMEOUT));
     }
 }

@@ -1,8 +1,8 @@
-//! The flags of `vtstorage`: those of its parts, and where it listens.
+//! The flags of `vtstorage`: those of its components, and its listen address.
 
-use super::SLOTS;
-use super::bucket::OldDaysConfig;
+use super::DEFAULT_SLOT_COUNT;
 use super::snapshots::SnapshotConfig;
+use super::tiering::TieringConfig;
 use crate::cluster::ClusterConfig;
 use crate::engine::store::StorageConfig;
 use crate::hints::HintConfig;
@@ -42,11 +42,11 @@ pub struct StorageNodeConfig {
     #[command(flatten, next_help_heading = "Storage")]
     pub server: ServerConfig,
     #[command(flatten, next_help_heading = "Bucket")]
-    pub old_days: OldDaysConfig,
+    pub tiering: TieringConfig,
     #[command(flatten)]
     pub logger: LoggerConfig,
     /// Number of slots in a cluster that this node bootstraps, a power of two. For tests: fewer slots need less CPU
-    #[arg(long = "debug.slots", hide = true, default_value_t = SLOTS, value_parser = parse_slots)]
+    #[arg(long = "debug.slots", hide = true, default_value_t = DEFAULT_SLOT_COUNT, value_parser = parse_slots)]
     pub debug_slots: u16,
 }
 
@@ -55,7 +55,7 @@ fn parse_slots(text: &str) -> Result<u16, String> {
     slots.ok_or_else(|| "the number of slots must be a power of two, at most 32768".to_owned())
 }
 
-/// The program without its flags.
+/// Returns the command definition of the binary, without its flags.
 pub fn command() -> Command {
     Command::new("vtstorage").version(env!("CARGO_PKG_VERSION")).about(
         "Storage node of vt, a distributed tracing backend: stores spans on disk and replicates them within a cluster",
@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_parts_flags_do_not_clash() {
+    fn component_flags_do_not_conflict() {
         StorageNodeConfig::augment_args(command()).debug_assert();
     }
 }

@@ -1,4 +1,4 @@
-//! Which placement epochs a node still takes writes of, and when nothing is being written under one any more.
+//! Tracks which placement epochs still accept writes on this node, and when all writes under an epoch have finished.
 
 use common::cluster::ClusterState;
 use common::contract::WriteError;
@@ -10,131 +10,135 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-/// More epochs than ever begin while a node is behind for a moment. After `vtctl unsafe-force-recovery` many are left out.
-const SKIPPED: u32 = 1_000;
+/// Exceeds the number of epochs that can begin while a node briefly lags behind. Larger gaps come from
+/// `vtctl unsafe-force-recovery`, which skips many epochs.
+const MAX_TRACKED_EPOCH_GAP: u32 = 1_000;
 
-/// The epochs as this node came to know them, by its monotonic clock. Clones share it.
+/// Tracks epochs as this node learns of them, using its monotonic clock. Clones share the same state.
 #[derive(Clone, Debug)]
-pub(crate) struct Epochs {
-    /// How long an epoch takes writes after its successor began
+pub(crate) struct EpochTracker {
+    /// How long an epoch accepts writes after its successor began.
     grace: Duration,
-    known: Arc<Mutex<EpochState>>,
-    /// Changes when a write has ended
-    ended: watch::Sender<()>,
+    tracked: Arc<Mutex<TrackedEpochs>>,
+    /// Signaled whenever a write finishes.
+    write_finished: watch::Sender<()>,
 }
 
 #[derive(Debug, Default)]
-struct EpochState {
+struct TrackedEpochs {
     newest: Option<Epoch>,
-    /// This and earlier epochs are closed for all nodes
+    /// This and all earlier epochs are closed on all nodes.
     sealed: Epoch,
-    /// When each of the last epochs was seen to have a successor
-    ended: BTreeMap<Epoch, Instant>,
-    /// Writes under way
-    writing: BTreeMap<Epoch, usize>,
+    /// For each recent epoch, when this node first saw its successor.
+    superseded_at: BTreeMap<Epoch, Instant>,
+    /// Number of in-flight writes per epoch.
+    in_flight: BTreeMap<Epoch, usize>,
 }
 
-/// The permission to write under an epoch, to be held until that is durable.
+/// Permission to write under an epoch. It must be held until the write is durable.
 #[derive(Debug)]
-pub(crate) struct WritePass {
-    epochs: Epochs,
+pub(crate) struct EpochWriteGuard {
+    epochs: EpochTracker,
     epoch: Epoch,
 }
 
-impl Epochs {
+impl EpochTracker {
     pub(crate) fn new(grace: Duration) -> Self {
         Self {
             grace,
-            known: Arc::default(),
-            ended: watch::Sender::new(()),
+            tracked: Arc::default(),
+            write_finished: watch::Sender::new(()),
         }
     }
 
-    /// Another state was applied. To be called with each of them, without delay.
-    pub(crate) fn applied(&self, state: &ClusterState) {
-        let mut known = self.known.lock();
+    /// Must be called promptly with every cluster state that is applied.
+    pub(crate) fn on_state_applied(&self, state: &ClusterState) {
+        let mut tracked = self.tracked.lock();
         let now = Instant::now();
-        // After a start it is not known when the epoch before ended: as if it were now.
-        let before = known.newest.unwrap_or(Epoch(state.epoch.0.saturating_sub(1)));
-        // Where thousands were skipped, nothing was ever written under those.
-        let lately = state.epoch.0.saturating_sub(SKIPPED);
-        for ended in (before.0..state.epoch.0).filter(|epoch| *epoch == before.0 || *epoch >= lately) {
-            known.ended.insert(Epoch(ended), now);
+        // After startup it is unknown when the previous epoch ended, so assume that it ended now.
+        let previous = tracked.newest.unwrap_or(Epoch(state.epoch.0.saturating_sub(1)));
+        // If thousands of epochs were skipped, nothing was ever written under them.
+        let first_recent = state.epoch.0.saturating_sub(MAX_TRACKED_EPOCH_GAP);
+        for superseded in (previous.0..state.epoch.0).filter(|epoch| *epoch == previous.0 || *epoch >= first_recent) {
+            tracked.superseded_at.insert(Epoch(superseded), now);
         }
-        known.newest = Some(before.max(state.epoch));
-        known.sealed = known.sealed.max(state.sealed);
+        tracked.newest = Some(previous.max(state.epoch));
+        tracked.sealed = tracked.sealed.max(state.sealed);
         let grace = self.grace;
-        known.ended.retain(|_, ended| now.duration_since(*ended) < grace);
+        tracked
+            .superseded_at
+            .retain(|_, superseded_at| now.duration_since(*superseded_at) < grace);
     }
 
-    /// Lets a write of an epoch begin.
+    /// Admits a write under `epoch`.
     ///
     /// # Errors
-    /// [`WriteError::StaleEpoch`] when it is closed.
-    pub(crate) fn begin(&self, epoch: Epoch) -> Result<WritePass, WriteError> {
-        let mut known = self.known.lock();
-        let ended = known.ended.get(&epoch);
-        let open = known.newest == Some(epoch) || ended.is_some_and(|ended| ended.elapsed() < self.grace);
-        if !open || epoch <= known.sealed {
+    /// [`WriteError::StaleEpoch`] if the epoch is closed.
+    pub(crate) fn begin_write(&self, epoch: Epoch) -> Result<EpochWriteGuard, WriteError> {
+        let mut tracked = self.tracked.lock();
+        let superseded_at = tracked.superseded_at.get(&epoch);
+        let is_open = tracked.newest == Some(epoch)
+            || superseded_at.is_some_and(|superseded_at| superseded_at.elapsed() < self.grace);
+        if !is_open || epoch <= tracked.sealed {
             return Err(WriteError::StaleEpoch(epoch.0));
         }
-        *known.writing.entry(epoch).or_default() += 1;
+        *tracked.in_flight.entry(epoch).or_default() += 1;
         let epochs = self.clone();
-        Ok(WritePass { epochs, epoch })
+        Ok(EpochWriteGuard { epochs, epoch })
     }
 
-    /// Waits until an epoch and all before it are sealed and nothing is being written under them, for a bounded time.
-    /// Whether it is so.
-    pub(crate) async fn quiet(&self, epoch: Epoch, at_most: Duration) -> bool {
-        let is_quiet = || {
-            let known = self.known.lock();
-            epoch <= known.sealed && known.writing.range(..=epoch).next().is_none()
+    /// Waits up to `max_wait` until `epoch` and all earlier ones are sealed and have no in-flight writes. Returns true
+    /// if they are.
+    pub(crate) async fn wait_until_drained(&self, epoch: Epoch, max_wait: Duration) -> bool {
+        let is_drained = || {
+            let tracked = self.tracked.lock();
+            epoch <= tracked.sealed && tracked.in_flight.range(..=epoch).next().is_none()
         };
-        let mut ended = self.ended.subscribe();
-        let quiet = ended.wait_for(|()| is_quiet());
-        matches!(timeout(at_most, quiet).await, Ok(Ok(_)))
+        let mut write_finished = self.write_finished.subscribe();
+        let drained = write_finished.wait_for(|()| is_drained());
+        matches!(timeout(max_wait, drained).await, Ok(Ok(_)))
     }
 }
 
-impl Drop for WritePass {
+impl Drop for EpochWriteGuard {
     fn drop(&mut self) {
-        let mut known = self.epochs.known.lock();
-        if let Some(writing) = known.writing.get_mut(&self.epoch) {
-            *writing -= 1;
-            if *writing == 0 {
-                known.writing.remove(&self.epoch);
+        let mut tracked = self.epochs.tracked.lock();
+        if let Some(count) = tracked.in_flight.get_mut(&self.epoch) {
+            *count -= 1;
+            if *count == 0 {
+                tracked.in_flight.remove(&self.epoch);
             }
         }
-        drop(known);
-        self.epochs.ended.send_replace(());
+        drop(tracked);
+        self.epochs.write_finished.send_replace(());
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::state_of;
+    use crate::cluster::testing::state_with_members;
 
     const GRACE: Duration = Duration::from_secs(20);
 
-    fn at(epoch: u32) -> ClusterState {
-        let mut state = state_of(1..=1);
+    fn state_at_epoch(epoch: u32) -> ClusterState {
+        let mut state = state_with_members(1..=1);
         state.epoch = Epoch(epoch);
         state
     }
 
-    fn is_open(epochs: &Epochs, epoch: u32) -> bool {
-        epochs.begin(Epoch(epoch)).is_ok()
+    fn is_open(epochs: &EpochTracker, epoch: u32) -> bool {
+        epochs.begin_write(Epoch(epoch)).is_ok()
     }
 
     #[test]
-    fn an_epoch_stays_open_for_a_while() {
-        let epochs = Epochs::new(GRACE);
+    fn epoch_stays_open_during_the_grace_period() {
+        let epochs = EpochTracker::new(GRACE);
         assert!(!is_open(&epochs, 0));
-        epochs.applied(&at(5));
+        epochs.on_state_applied(&state_at_epoch(5));
         assert!(is_open(&epochs, 5) && is_open(&epochs, 4));
-        assert!(matches!(epochs.begin(Epoch(3)), Err(WriteError::StaleEpoch(3))));
-        epochs.applied(&at(7));
+        assert!(matches!(epochs.begin_write(Epoch(3)), Err(WriteError::StaleEpoch(3))));
+        epochs.on_state_applied(&state_at_epoch(7));
         for open in 4..=7 {
             assert!(is_open(&epochs, open), "{open}");
         }
@@ -142,34 +146,36 @@ mod tests {
     }
 
     #[test]
-    fn and_then_it_is_closed() {
-        let epochs = Epochs::new(GRACE);
-        epochs.applied(&at(1));
-        epochs.applied(&at(2));
+    fn epoch_is_closed_after_the_grace_period() {
+        let epochs = EpochTracker::new(GRACE);
+        epochs.on_state_applied(&state_at_epoch(1));
+        epochs.on_state_applied(&state_at_epoch(2));
         let Some(long_ago) = Instant::now().checked_sub(GRACE) else {
             common::skip::skip_test("needs a monotonic clock that has run for longer");
             return;
         };
-        epochs.known.lock().ended.insert(Epoch(1), long_ago);
+        epochs.tracked.lock().superseded_at.insert(Epoch(1), long_ago);
         assert!(!is_open(&epochs, 1) && is_open(&epochs, 2));
     }
 
     #[tokio::test]
-    async fn what_is_sealed_is_closed_and_quiet_once_writes_have_ended() {
-        let epochs = Epochs::new(GRACE);
-        epochs.applied(&at(4));
-        let writing = epochs.begin(Epoch(3)).unwrap();
-        let later = epochs.begin(Epoch(4)).unwrap();
-        assert!(!epochs.quiet(Epoch(3), Duration::ZERO).await);
+    async fn sealed_epoch_is_closed_and_drains_when_its_writes_finish() {
+        let epochs = EpochTracker::new(GRACE);
+        epochs.on_state_applied(&state_at_epoch(4));
+        let writing = epochs.begin_write(Epoch(3)).unwrap();
+        let later = epochs.begin_write(Epoch(4)).unwrap();
+        assert!(!epochs.wait_until_drained(Epoch(3), Duration::ZERO).await);
         let sealed = ClusterState {
             sealed: Epoch(3),
-            ..at(4)
+            ..state_at_epoch(4)
         };
-        epochs.applied(&sealed);
+        epochs.on_state_applied(&sealed);
         assert!(!is_open(&epochs, 3));
-        assert!(!epochs.quiet(Epoch(3), Duration::ZERO).await);
-        let (quiet, ()) = tokio::join!(epochs.quiet(Epoch(3), Duration::from_secs(60)), async { drop(writing) });
-        assert!(quiet);
+        assert!(!epochs.wait_until_drained(Epoch(3), Duration::ZERO).await);
+        let (is_drained, ()) = tokio::join!(epochs.wait_until_drained(Epoch(3), Duration::from_secs(60)), async {
+            drop(writing)
+        });
+        assert!(is_drained);
         drop(later);
     }
 }

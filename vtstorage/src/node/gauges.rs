@@ -1,4 +1,4 @@
-//! The cluster in the node's metrics.
+//! Exports the cluster status as metrics of this node.
 
 use crate::cluster::ClusterNode;
 use metrics::{counter, describe_counter, describe_gauge, gauge};
@@ -7,17 +7,17 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// Between two looks.
-const LOOK: Duration = Duration::from_millis(500);
+/// Interval between two updates.
+const UPDATE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Sets the gauges again and again.
-pub(super) async fn keep(cluster: Arc<ClusterNode>) {
+/// Updates the gauges periodically, forever.
+pub(super) async fn run(cluster: Arc<ClusterNode>) {
     describe();
-    let mut shown = BTreeSet::new();
+    let mut exported = BTreeSet::new();
     loop {
-        set(&cluster);
-        show_members(&cluster, &mut shown);
-        sleep(LOOK).await;
+        update_cluster_gauges(&cluster);
+        update_member_gauges(&cluster, &mut exported);
+        sleep(UPDATE_INTERVAL).await;
     }
 }
 
@@ -88,49 +88,51 @@ fn describe() {
     counter!("vt_unreadable_blocks_total").increment(0);
 }
 
-/// Says of each member whether it is away, as far as the leader has said who lives. `shown` are those that were shown before, by id
-/// and address.
-fn show_members(cluster: &ClusterNode, shown: &mut BTreeSet<(String, String)>) {
-    let (live, state) = (cluster.live(), cluster.state());
-    let Some(state) = state.filter(|_| cluster.has_majority() && !live.is_empty()) else {
+/// Exports for each member whether it is down, if the leader has reported the live nodes. `exported` holds the id and
+/// address of the members that were exported before.
+fn update_member_gauges(cluster: &ClusterNode, exported: &mut BTreeSet<(String, String)>) {
+    let (live, state) = (cluster.live_nodes(), cluster.state());
+    let Some(state) = state.filter(|_| cluster.has_quorum() && !live.is_empty()) else {
         return;
     };
-    let show = |(id, addr): &(String, String), away: f64| {
-        gauge!("vt_cluster_member_away", "node" => id.clone(), "addr" => addr.clone()).set(away);
+    let set_gauge = |(id, addr): &(String, String), value: f64| {
+        gauge!("vt_cluster_member_away", "node" => id.clone(), "addr" => addr.clone()).set(value);
     };
     let members = state.members.values();
     let members = members.map(|member| ((member.id.to_string(), member.addr.clone()), !live.contains(&member.id)));
     let members: Vec<((String, String), bool)> = members.collect();
-    // Who has left is neither there nor away. A series that was begun cannot be taken back.
-    shown.retain(|before| members.iter().all(|(member, _)| member != before));
-    shown.iter().for_each(|gone| show(gone, f64::NAN));
-    for (member, is_away) in members {
-        show(&member, f64::from(u8::from(is_away)));
-        shown.insert(member);
+    // A member that has left is neither up nor down. A series cannot be removed once it exists, so it is set to NaN.
+    exported.retain(|previous| members.iter().all(|(member, _)| member != previous));
+    exported.iter().for_each(|gone| set_gauge(gone, f64::NAN));
+    for (member, is_down) in members {
+        set_gauge(&member, f64::from(u8::from(is_down)));
+        exported.insert(member);
     }
 }
 
-fn set(cluster: &ClusterNode) {
+fn update_cluster_gauges(cluster: &ClusterNode) {
     let view = cluster.consensus();
-    // A leader that has lost the others still takes itself for one.
-    let flag = |is_so: bool| f64::from(u8::from(is_so && cluster.has_majority()));
+    // A leader that has lost contact with the others still considers itself the leader.
+    let flag = |condition: bool| f64::from(u8::from(condition && cluster.has_quorum()));
     gauge!("vt_raft_is_leader").set(flag(view.is_leader));
     gauge!("vt_raft_has_leader").set(flag(view.leader.is_some()));
     gauge!("vt_raft_term").set(view.term as f64);
     gauge!("vt_raft_applied_index").set(view.applied.unwrap_or(0) as f64);
-    gauge!("vt_cluster_live_members").set(cluster.live().len() as f64);
+    gauge!("vt_cluster_live_members").set(cluster.live_nodes().len() as f64);
     gauge!("vt_cluster_in_sync").set(f64::from(u8::from(cluster.in_sync())));
-    gauge!("vt_cluster_lease_seconds").set(cluster.lease().unwrap_or_default().as_secs_f64());
+    gauge!("vt_cluster_lease_seconds").set(cluster.lease_remaining().unwrap_or_default().as_secs_f64());
     let Some(state) = cluster.state() else { return };
     gauge!("vt_cluster_version").set(state.version as f64);
     gauge!("vt_cluster_epoch").set(f64::from(state.epoch.0));
     gauge!("vt_cluster_members").set(state.members.len() as f64);
-    // Without a majority nobody knows: these keep what was known last, and `vt_raft_has_leader` says so.
-    let Some(copies) = cluster.copies() else { return };
-    gauge!("vt_cluster_out_of_sync_members").set(copies.missing.len() as f64);
-    gauge!("vt_cluster_under_replicated_slots").set(copies.short_slots().len() as f64);
-    gauge!("vt_cluster_lost_slots").set(copies.lost.len() as f64);
-    gauge!("vt_cluster_slots_to_copy").set(copies.to_copy as f64);
-    gauge!("vt_cluster_slots_to_move").set(copies.to_move as f64);
-    gauge!("vt_cluster_parts_to_repair").set(copies.parts_to_repair() as f64);
+    // Without a quorum the status is unknown: these gauges keep their last values, and `vt_raft_has_leader` is 0.
+    let Some(replication) = cluster.replication_status() else {
+        return;
+    };
+    gauge!("vt_cluster_out_of_sync_members").set(replication.missing.len() as f64);
+    gauge!("vt_cluster_under_replicated_slots").set(replication.under_replicated_slots().len() as f64);
+    gauge!("vt_cluster_lost_slots").set(replication.lost.len() as f64);
+    gauge!("vt_cluster_slots_to_copy").set(replication.to_copy as f64);
+    gauge!("vt_cluster_slots_to_move").set(replication.to_move as f64);
+    gauge!("vt_cluster_parts_to_repair").set(replication.items_to_repair() as f64);
 }

@@ -1,26 +1,28 @@
-//! Who takes what was kept for a node: the node itself and, where nobody is read for that any more, its heirs, who have the slots
-//! now. The node may be no member any more. Or all disks are lost that should have had these spans: what came after that is only
-//! with the nodes that kept it, and is stored as if it came now.
+//! Routes a hint to its target node or, for slots whose data under the hint's epoch is lost, to the current owners of
+//! these slots.
+//!
+//! The target may no longer be a member, or all disks that should have had these spans may be lost. Later writes then
+//! exist only as hints on their holders, and are stored like new writes.
 
 use crate::cluster::ClusterNode;
-use crate::engine::store::part_of;
-use crate::hints::{Recipient, Recipients};
-use crate::transfer::Route;
+use crate::engine::store::restrict_to_slots;
+use crate::hints::{HintRecipient, HintRecipientLookup};
+use crate::transfer::PeerLookup;
 use async_trait::async_trait;
 use common::cluster::{ClusterState, NodeId, PeerNode, ReplicaWrite, Slot, SlotSet};
 use common::contract::WriteError;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Writes up to this size are cut where they are sent.
-const INLINE: u32 = 1 << 20;
+/// Writes up to this size in bytes are split on the calling task instead of a blocking thread.
+const MAX_INLINE_SPLIT_BYTES: u32 = 1 << 20;
 
-/// How hints reach them; `route` is the way to members.
-pub fn recipients(route: Route, cluster: Arc<ClusterNode>) -> Recipients {
+/// Returns the lookup of hint recipients. `route` maps a member's id to its client.
+pub fn hint_recipient_lookup(route: PeerLookup, cluster: Arc<ClusterNode>) -> HintRecipientLookup {
     Arc::new(move |id| {
         let is_member = cluster.state()?.member(id).is_some();
         let node = if is_member { Some(route(id)?) } else { None };
-        Some(Arc::new(NodeOrHeirs {
+        Some(Arc::new(RedirectingHintRecipient {
             node,
             route: route.clone(),
             cluster: cluster.clone(),
@@ -28,61 +30,68 @@ pub fn recipients(route: Route, cluster: Arc<ClusterNode>) -> Recipients {
     })
 }
 
-struct NodeOrHeirs {
-    /// `None`: it is no member any more
+struct RedirectingHintRecipient {
+    /// `None` if the target is no longer a member.
     node: Option<Arc<dyn PeerNode>>,
-    route: Route,
+    route: PeerLookup,
     cluster: Arc<ClusterNode>,
 }
 
 #[async_trait]
-impl Recipient for NodeOrHeirs {
+impl HintRecipient for RedirectingHintRecipient {
     async fn deliver(&self, write: ReplicaWrite) -> Result<(), WriteError> {
-        let state = self.cluster.state().ok_or_else(no_member)?;
+        let state = self.cluster.state().ok_or_else(not_a_member_error)?;
         let is_lost = |slot: &Slot| state.placement.is_lost(*slot, write.epoch);
-        let (lost, held): (Vec<Slot>, Vec<Slot>) = write.slots().partition(is_lost);
-        let held: SlotSet = held.into_iter().collect();
-        if let Some(node) = self.node.as_ref().filter(|_| !held.is_empty()) {
-            node.deliver(within(&write, &held, &state).await?).await?;
+        let (lost, intact): (Vec<Slot>, Vec<Slot>) = write.slots().partition(is_lost);
+        let intact: SlotSet = intact.into_iter().collect();
+        if let Some(node) = self.node.as_ref().filter(|_| !intact.is_empty()) {
+            node.deliver_hint(write_for_slots(&write, &intact, &state).await?)
+                .await?;
         }
-        for (heir, slots) in heirs(&state, lost) {
-            let node = (self.route)(heir).ok_or_else(no_member)?;
-            // Not as a hint: the epoch must be open, so that it is not over before all is there.
+        for (owner, slots) in slots_by_current_owner(&state, lost) {
+            let node = (self.route)(owner).ok_or_else(not_a_member_error)?;
+            // Sent as a regular write, not as a hint: the epoch must be open, so that it cannot be sealed before all
+            // spans have arrived.
             let epoch = state.epoch;
-            let write = within(&write, &slots, &state).await?;
+            let write = write_for_slots(&write, &slots, &state).await?;
             node.write(ReplicaWrite { epoch, ..write }).await?;
         }
         Ok(())
     }
 }
 
-fn no_member() -> WriteError {
+fn not_a_member_error() -> WriteError {
     WriteError::Unavailable("no such member".to_owned())
 }
 
-/// Who has the slots now that are `lost`, and which of them.
-fn heirs(state: &ClusterState, lost: Vec<Slot>) -> BTreeMap<NodeId, SlotSet> {
-    let mut heirs: BTreeMap<NodeId, SlotSet> = BTreeMap::new();
+/// Groups the `lost` slots by their current owners.
+fn slots_by_current_owner(state: &ClusterState, lost: Vec<Slot>) -> BTreeMap<NodeId, SlotSet> {
+    let mut slots_by_owner: BTreeMap<NodeId, SlotSet> = BTreeMap::new();
     for slot in lost {
         for owner in state.placement.owners(slot) {
-            heirs.entry(*owner).or_default().insert(slot);
+            slots_by_owner.entry(*owner).or_default().insert(slot);
         }
     }
-    heirs
+    slots_by_owner
 }
 
-/// What of a write lies in some slots. Nobody gets more: a span that somebody has under its own epoch would count twice.
-async fn within(write: &ReplicaWrite, slots: &SlotSet, state: &ClusterState) -> Result<ReplicaWrite, WriteError> {
+/// Returns the part of a write that belongs to `slots`. A recipient must get no more than that: a span that it already
+/// has under the original epoch would count twice.
+async fn write_for_slots(
+    write: &ReplicaWrite,
+    slots: &SlotSet,
+    state: &ClusterState,
+) -> Result<ReplicaWrite, WriteError> {
     if write.slots().all(|slot| slots.contains(slot)) {
         return Ok(write.clone());
     }
-    let (whole, slots, of) = (write.clone(), slots.clone(), state.settings.slots);
-    let cut = move || part_of(&whole, &slots, of);
-    let cut = match write.length <= INLINE {
-        true => cut(),
-        false => tokio::task::spawn_blocking(cut)
+    let (full_write, slots, slot_count) = (write.clone(), slots.clone(), state.settings.slots);
+    let split = move || restrict_to_slots(&full_write, &slots, slot_count);
+    let split = match write.length <= MAX_INLINE_SPLIT_BYTES {
+        true => split(),
+        false => tokio::task::spawn_blocking(split)
             .await
             .map_err(|error| WriteError::Unavailable(error.to_string()))?,
     };
-    cut.map_err(|error| WriteError::Invalid(error.to_string()))
+    split.map_err(|error| WriteError::Invalid(error.to_string()))
 }

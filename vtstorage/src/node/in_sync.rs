@@ -1,7 +1,8 @@
-//! `GET /cluster/in_sync`: whether a storage node may be taken away now. Health says that a node serves; this says that every
-//! span has all its copies, which is what a rolling upgrade waits for before it goes on.
+//! `GET /cluster/in_sync`: whether it is safe to take a storage node down now. The health check says that a node is
+//! serving; this endpoint says that every span has all its replicas, which is what a rolling upgrade waits for before
+//! it continues.
 
-use super::copies::{copies_json, ids};
+use super::replication_report::{node_id_strings, replication_json};
 use crate::cluster::{ClusterNode, ConsensusView};
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
@@ -9,7 +10,7 @@ use axum::middleware::from_fn;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
-use common::cluster::{Copies, NodeId};
+use common::cluster::{NodeId, ReplicationStatus};
 use common::config::Period;
 use common::http::count_requests;
 use serde::Deserialize;
@@ -18,110 +19,120 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
-/// Between two looks while somebody waits.
-const LOOK: Duration = Duration::from_millis(200);
-/// Whoever waits is told only when it has been so for this long: what a node missed in a restart of less than a second is
-/// known when the writes that failed have marked it.
-const SETTLED: Duration = Duration::from_secs(2);
-/// How long asking all members may take.
-const CONFIRMATION: Duration = Duration::from_secs(3);
-/// The longest that anybody may wait.
-const LONGEST: Duration = Duration::from_secs(3600);
+/// Interval between two checks while a client waits.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// A waiting client gets a success response only after the cluster has been in sync for this long. Writes that a node
+/// missed during a sub-second restart become known only once the failed writes have marked it as stale.
+const STABLE_PERIOD: Duration = Duration::from_secs(2);
+/// Timeout for the confirmation by all members.
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(3);
+/// Maximum time that a client may wait.
+const MAX_WAIT: Duration = Duration::from_secs(3600);
 
 const TOO_FEW_VOTERS: &str = "the cluster loses its quorum if one more node goes down: start the nodes that are down, \
     or wait until other nodes become voters (`vtctl members` shows the voters)";
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Wait {
-    /// How long to wait for it, such as `30s`
+struct InSyncParams {
+    /// How long to wait for the cluster to be in sync, such as `30s`.
     wait: Option<String>,
 }
 
-/// 200 when every span has all its copies, where they belong, and the cluster can go on without one of its nodes; else 503
-/// and what is missing. `?wait=30s` waits for it.
+/// Responds with 200 if every span has all its replicas on the right nodes and the cluster can tolerate the loss of one
+/// node. Otherwise responds with 503 and the reasons. `?wait=30s` waits for that state.
 pub(super) fn in_sync_router(cluster: Arc<ClusterNode>) -> Router {
     Router::new()
-        .route("/cluster/in_sync", get(in_sync))
+        .route("/cluster/in_sync", get(handle_in_sync))
         .layer(from_fn(count_requests))
         .with_state(cluster)
 }
 
-async fn in_sync(State(cluster): State<Arc<ClusterNode>>, Query(wait): Query<Wait>) -> Response {
-    let wait = match wait.wait.map(|text| text.parse::<Period>()).transpose() {
-        Ok(wait) => wait.map_or(Duration::ZERO, Duration::from).min(LONGEST),
-        Err(why) => return (StatusCode::BAD_REQUEST, Json(json!({ "error": why.to_string() }))).into_response(),
+async fn handle_in_sync(State(cluster): State<Arc<ClusterNode>>, Query(params): Query<InSyncParams>) -> Response {
+    let wait = match params.wait.map(|text| text.parse::<Period>()).transpose() {
+        Ok(wait) => wait.map_or(Duration::ZERO, Duration::from).min(MAX_WAIT),
+        Err(error) => return (StatusCode::BAD_REQUEST, Json(json!({ "error": error.to_string() }))).into_response(),
     };
-    let until = Instant::now() + wait;
-    let settled = SETTLED.min(wait / 2);
-    let mut since = None;
+    let deadline = Instant::now() + wait;
+    let stable_period = STABLE_PERIOD.min(wait / 2);
+    let mut in_sync_since = None;
     loop {
-        let mut look = Look::of(&cluster, cluster.copies());
-        if look.is_good() && since.get_or_insert_with(Instant::now).elapsed() >= settled {
-            // What the leader has said is up to some seconds old. Somebody may take a node away upon this answer: so it is
-            // given only if every member says by itself that it is there.
-            let copies = timeout(CONFIRMATION, cluster.confirmed_copies()).await;
-            look = Look::of(&cluster, copies.ok().flatten());
-            if look.is_good() {
-                return Json(look.told(&cluster)).into_response();
+        let mut status = InSyncStatus::new(&cluster, cluster.replication_status());
+        if status.is_in_sync() && in_sync_since.get_or_insert_with(Instant::now).elapsed() >= stable_period {
+            // The leader's information can be several seconds old. A client may take a node down based on this
+            // response, so success is reported only if every member confirms directly that it is up.
+            let replication = timeout(CONFIRMATION_TIMEOUT, cluster.verified_replication_status()).await;
+            status = InSyncStatus::new(&cluster, replication.ok().flatten());
+            if status.is_in_sync() {
+                return Json(status.to_json(&cluster)).into_response();
             }
         }
-        if !look.is_good() {
-            since = None;
+        if !status.is_in_sync() {
+            in_sync_since = None;
         }
-        if Instant::now() >= until {
-            return (StatusCode::SERVICE_UNAVAILABLE, Json(look.told(&cluster))).into_response();
+        if Instant::now() >= deadline {
+            return (StatusCode::SERVICE_UNAVAILABLE, Json(status.to_json(&cluster))).into_response();
         }
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Why no node may be taken away although every span may have all its copies, if that is so.
-pub(super) fn lacks_voters(cluster: &ClusterNode) -> Option<&'static str> {
-    (!has_voters(&cluster.consensus(), &cluster.live())).then_some(TOO_FEW_VOTERS)
+/// Returns a message if there are too few voters to take a node down, even if every span has all its replicas.
+pub(super) fn voter_shortage(cluster: &ClusterNode) -> Option<&'static str> {
+    (!has_enough_voters(&cluster.consensus(), &cluster.live_nodes())).then_some(TOO_FEW_VOTERS)
 }
 
-/// How things stand at a moment.
-struct Look {
-    /// `None` where nobody can say
-    copies: Option<Copies>,
-    has_voters: bool,
+/// The replication and quorum status at one moment.
+struct InSyncStatus {
+    /// `None` if the status is unknown.
+    replication: Option<ReplicationStatus>,
+    has_enough_voters: bool,
 }
 
-impl Look {
-    fn of(cluster: &ClusterNode, copies: Option<Copies>) -> Self {
+impl InSyncStatus {
+    fn new(cluster: &ClusterNode, replication: Option<ReplicationStatus>) -> Self {
         Self {
-            copies,
-            has_voters: lacks_voters(cluster).is_none(),
+            replication,
+            has_enough_voters: voter_shortage(cluster).is_none(),
         }
     }
 
-    fn is_good(&self) -> bool {
-        self.has_voters && self.copies.as_ref().is_some_and(Copies::are_complete)
+    fn is_in_sync(&self) -> bool {
+        self.has_enough_voters
+            && self
+                .replication
+                .as_ref()
+                .is_some_and(ReplicationStatus::is_fully_replicated)
     }
 
-    fn told(&self, cluster: &ClusterNode) -> Value {
-        let copies = self.copies.as_ref();
+    fn to_json(&self, cluster: &ClusterNode) -> Value {
+        let replication = self.replication.as_ref();
         let state = cluster.state();
-        let mut told = state.map(|state| copies_json(&state, copies)).unwrap_or_default();
-        // As yes or no: whoever asks is to wait while nobody can say.
-        told.insert("in_sync".to_owned(), json!(self.is_good()));
-        told.insert("missing".to_owned(), json!(copies.map(|copies| ids(&copies.missing))));
-        told.insert("has_voters".to_owned(), json!(self.has_voters));
-        if let Some(Value::Array(reasons)) = told.get_mut("reasons").filter(|_| !self.has_voters) {
+        let mut fields = state
+            .map(|state| replication_json(&state, replication))
+            .unwrap_or_default();
+        // Always a boolean: the client should keep waiting while the status is unknown.
+        fields.insert("in_sync".to_owned(), json!(self.is_in_sync()));
+        fields.insert(
+            "missing".to_owned(),
+            json!(replication.map(|replication| node_id_strings(&replication.missing))),
+        );
+        fields.insert("has_voters".to_owned(), json!(self.has_enough_voters));
+        if let Some(Value::Array(reasons)) = fields.get_mut("reasons").filter(|_| !self.has_enough_voters) {
             reasons.push(json!(TOO_FEW_VOTERS));
         }
-        told.insert("has_majority".to_owned(), json!(cluster.has_majority()));
-        Value::Object(told)
+        fields.insert("has_majority".to_owned(), json!(cluster.has_quorum()));
+        Value::Object(fields)
     }
 }
 
-/// Whether the consensus goes on without any one of the nodes that live. Soon after it has grown out of one node only
-/// that one votes; and one of two nodes does so for good, as two cannot outvote each other.
-fn has_voters(view: &ConsensusView, live: &[NodeId]) -> bool {
+/// True if Raft keeps its quorum after losing any one live node. Shortly after a cluster has grown from one node, only
+/// that node votes. In a two-node cluster one node is permanently the only voter, because two voters cannot outvote
+/// each other.
+fn has_enough_voters(view: &ConsensusView, live: &[NodeId]) -> bool {
     let voters = view.voters.len();
-    let living = view.voters.iter().filter(|voter| live.contains(voter)).count();
-    let survives = living.saturating_sub(1) * 2 > voters;
+    let live_voters = view.voters.iter().filter(|voter| live.contains(voter)).count();
+    let survives = live_voters.saturating_sub(1) * 2 > voters;
     view.leader.is_some() && !view.changing && (survives || (voters == 1 && live.len() < 3))
 }
 
@@ -130,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn three_of_three_vote_and_the_only_one_of_two() {
+    fn enough_voters_means_tolerating_one_failure_or_a_single_voter_of_two_nodes() {
         let view = |voters: u64| ConsensusView {
             leader: Some(NodeId(1)),
             voters: (1..=voters).map(NodeId).collect(),
@@ -148,12 +159,16 @@ mod tests {
             (5, 4, true),
             (5, 3, false),
         ] {
-            assert_eq!(has_voters(&view(voters), &nodes(live)), enough, "{voters} of {live}");
+            assert_eq!(
+                has_enough_voters(&view(voters), &nodes(live)),
+                enough,
+                "{voters} of {live}"
+            );
         }
         let changing = ConsensusView {
             changing: true,
             ..view(3)
         };
-        assert!(!has_voters(&changing, &nodes(3)) && !has_voters(&ConsensusView::default(), &[]));
+        assert!(!has_enough_voters(&changing, &nodes(3)) && !has_enough_voters(&ConsensusView::default(), &[]));
     }
 }

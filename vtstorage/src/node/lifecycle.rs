@@ -1,20 +1,23 @@
-//! The trash period and the tiering schedule that are in effect, for decisions and for `/cluster/settings` and `/cluster/status`.
+//! The trash period and the tiering schedule that are in effect, for decisions and for `/cluster/settings` and
+//! `/cluster/status`.
 
 use crate::engine::store::Engine;
-use common::cluster::{ClusterState, EffectiveSetting, Keeping, LifecycleBlocker, TieringSchedule};
+use common::cluster::{ClusterState, DownsamplingState, EffectiveSetting, LifecycleBlocker, TieringSchedule};
 use common::config::Period;
 use common::date::Date;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// `state` is `None` on a standalone node.
+/// Returns the trash period in effect. `state` is `None` on a standalone node.
 pub(super) fn trash_period(state: Option<&ClusterState>, engine: &Engine) -> EffectiveSetting<Duration> {
-    let own = engine.bin_period().as_duration();
-    state.map_or(EffectiveSetting::standalone(own), |state| state.trash_period(own))
+    let local_period = engine.trash_period().as_duration();
+    state.map_or(EffectiveSetting::standalone(local_period), |state| {
+        state.trash_period(local_period)
+    })
 }
 
-/// The same, as messages cite it.
-pub(super) fn cited_trash_period(state: Option<&ClusterState>, engine: &Engine) -> Period {
+/// Returns the trash period in effect, in whole seconds for use in messages.
+pub(super) fn trash_period_for_display(state: Option<&ClusterState>, engine: &Engine) -> Period {
     whole_seconds(trash_period(state, engine).value)
 }
 
@@ -22,7 +25,8 @@ fn whole_seconds(duration: Duration) -> Period {
     Period::from_secs(duration.as_secs())
 }
 
-/// Adds the effective values to a cluster's settings. A value is `null` while nothing is done by it; `lifecycle_blocked` says why.
+/// Adds the effective values to a cluster's settings. A value is `null` while it is not in effect; `lifecycle_blocked`
+/// gives the reason.
 pub(super) fn add_effective_values(settings: &mut Value, state: &ClusterState) {
     let trash = state.trash_period(Duration::ZERO);
     let tiering = state.tiering_schedule(TieringSchedule::default());
@@ -47,38 +51,38 @@ pub(super) fn add_effective_values(settings: &mut Value, state: &ClusterState) {
 }
 
 /// Adds which partitions are read-only to the settings of a cluster or a standalone node.
-pub(super) fn add_closing(settings: &mut Value, keeping: &Keeping, today: Option<u32>) {
+pub(super) fn add_read_only_status(settings: &mut Value, downsampling: &DownsamplingState, today: Option<u32>) {
     let date = |day: u32| Date(day).to_string();
-    let read_only_before = Some(keeping.closed_before()).filter(|day| *day > 0);
+    let read_only_before = Some(downsampling.closed_before()).filter(|day| *day > 0);
     settings["read_only_before"] = json!(read_only_before.map(date));
-    settings["closing_paused_until"] = json!(today.and_then(|today| keeping.closing_pause(today)).map(date));
+    settings["closing_paused_until"] = json!(today.and_then(|today| downsampling.closing_pause(today)).map(date));
 }
 
-/// The flags of any member that are shorter than the value in effect.
+/// Lists the flags of all members that are shorter than the value in effect.
 pub(super) fn differing_flags(state: &ClusterState) -> Vec<String> {
     let trash_period = whole_seconds(state.trash_period(Duration::ZERO).value);
     let tiering = state.tiering_schedule(TieringSchedule::default()).value;
     let mut lines = Vec::new();
     for member in state.members.values() {
         let Some(flags) = member.lifecycle else { continue };
-        let mut compare = |flag: &str, own: Period, effective: Period| {
-            if own != effective {
+        let mut compare = |flag: &str, configured: Period, effective: Period| {
+            if configured != effective {
                 let addr = &member.addr;
                 lines.push(format!(
-                    "{flag}={own} on {addr}, but the cluster's is {effective}, the longest among its members"
+                    "{flag}={configured} on {addr}, but the cluster's is {effective}, the longest among its members"
                 ));
             }
         };
         compare("--retention.binPeriod", whole_seconds(flags.trash_period), trash_period);
-        if let Some(own) = flags.tiering {
+        if let Some(configured) = flags.tiering {
             compare(
                 "--bucket.after",
-                Period::from_days(own.after_days.into()),
+                Period::from_days(configured.after_days.into()),
                 Period::from_days(tiering.after_days.into()),
             );
             compare(
                 "--bucket.localCopyPeriod",
-                whole_seconds(own.local_copy_period),
+                whole_seconds(configured.local_copy_period),
                 whole_seconds(tiering.local_copy_period),
             );
         }
@@ -89,7 +93,7 @@ pub(super) fn differing_flags(state: &ClusterState) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::state_of;
+    use crate::cluster::testing::state_with_members;
     use common::cluster::{LifecycleFlags, NodeId};
 
     fn report(state: &mut ClusterState, node: u64, trash_seconds: u64, after_days: Option<u32>) {
@@ -103,7 +107,7 @@ mod tests {
         });
     }
 
-    fn shown(state: &ClusterState) -> Value {
+    fn effective_settings(state: &ClusterState) -> Value {
         let mut settings = json!({});
         add_effective_values(&mut settings, state);
         settings
@@ -111,7 +115,7 @@ mod tests {
 
     #[test]
     fn the_effective_values_and_the_differing_flags_are_shown() {
-        let mut state = state_of(1..=2);
+        let mut state = state_with_members(1..=2);
         report(&mut state, 1, 43_200, Some(2));
         report(&mut state, 2, 1, Some(30));
         let expected = json!({
@@ -120,7 +124,7 @@ mod tests {
             "bucket_local_copy_seconds": 60,
             "lifecycle_blocked": null,
         });
-        assert_eq!(shown(&state), expected);
+        assert_eq!(effective_settings(&state), expected);
         let differing = differing_flags(&state);
         assert_eq!(differing.len(), 2, "{differing:?}");
         assert!(differing[0].starts_with("--bucket.after=2d on n1:1, but the cluster's is 30d"));
@@ -129,11 +133,11 @@ mod tests {
 
     #[test]
     fn the_member_that_blocks_the_lifecycle_is_named() {
-        let mut state = state_of(1..=2);
-        let blocked = |state: &ClusterState| shown(state)["lifecycle_blocked"].to_string();
+        let mut state = state_with_members(1..=2);
+        let blocked = |state: &ClusterState| effective_settings(state)["lifecycle_blocked"].to_string();
         report(&mut state, 1, 60, Some(2));
         assert!(blocked(&state).contains("n2:1 has not reported"));
-        assert_eq!(shown(&state)["trash_period_seconds"], Value::Null);
+        assert_eq!(effective_settings(&state)["trash_period_seconds"], Value::Null);
         report(&mut state, 2, 60, None);
         assert!(blocked(&state).contains("n2:1 was started without --bucket.url"));
         report(&mut state, 1, 60, None);

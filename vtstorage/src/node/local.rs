@@ -1,58 +1,60 @@
-//! The node as others see it: the engine, the hints that it keeps, and its place in the cluster behind one contract.
+//! The API of this storage node for other nodes. It combines the engine, the stored hints and the cluster membership
+//! behind one interface.
 
-use super::bucket::NodeBucket;
-use super::epochs::{Epochs, WritePass};
-use super::erasure::NodeEraser;
-use super::notices::Notices;
+use super::epochs::{EpochTracker, EpochWriteGuard};
+use super::erasure::ErasureService;
+use super::notices::NoticeBoard;
+use super::tiering::TieringService;
 use crate::cluster::{ClusterNode, PeerError};
 use crate::hints::HintQueue;
 use crate::replicas::ReplicaStore;
-use crate::server::Host;
-use crate::transfer::{Collected, Route, Written};
+use crate::server::StorageServiceHost;
+use crate::transfer::{ClientWriteCounter, PeerLookup, ReplicaGcProgress};
 use async_trait::async_trait;
 use common::cluster::{
-    ClusterState, Duty, Eraser, HintCount, Incarnation, Keeper, MemberState, NodeAnswers, NodeId, NodePart, NodeQuery,
-    NodeStock, Notice, PeerNode, Pull, PullPart, Pulled, Pulls, ReplicaWrite, StorageNode, StoreFigures,
+    ClusterState, DownsamplingAdmin, ErasureAdmin, HintCount, Incarnation, InsertNodeNotice, MemberState, NodeId,
+    NodeQuery, NodeResponsePart, NodeResponseStream, NodeTenantUsage, PeerNode, PullItem, PullItemStream, PullScope,
+    RemoteWriteLease, ReplicaWrite, SpanPullRequest, StorageNode, StoreStats,
 };
 use common::contract::{QueryContext, QueryError, WriteError};
 use common::ids::TenantId;
-use common::query::Shape;
-use common::rpc::{Greeting, PROTOCOL};
-use common::wire::Schema;
+use common::query::QueryShape;
+use common::rpc::{NodeHandshake, PROTOCOL_VERSION};
+use common::wire::WireSchema;
 use futures::{StreamExt, TryFutureExt};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// How long a write or a query waits for the state that it was made from.
-const CATCH_UP: Duration = Duration::from_secs(2);
-/// How long a query waits for a read lease. Whoever asks takes a node for dead that says nothing for a second.
-const LEASE_WAIT: Duration = Duration::from_millis(700);
-/// How long a node that is to become a replica waits until nothing is being written here any more.
-const QUIET: Duration = Duration::from_secs(5);
+/// Maximum time that a write or query waits for the cluster state that it was planned with.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum time that a query waits for a read lease. Clients consider a node down if it is silent for a second.
+const LEASE_WAIT_TIMEOUT: Duration = Duration::from_millis(700);
+/// Maximum time that the target of a transfer waits for in-flight writes on this node to finish.
+const WRITE_DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// See the module.
+/// Handles the writes, queries and transfers that other nodes send to this storage node.
 pub struct LocalNode {
     replicas: Arc<dyn ReplicaStore>,
     hints: Box<dyn HintQueue>,
     cluster: Arc<ClusterNode>,
-    /// Of the disk that it has now
+    /// The incarnation of the node's current disk.
     incarnation: Incarnation,
-    epochs: Epochs,
-    written: Arc<Written>,
-    notices: Notices,
-    /// The way to other members, for writers that do not reach them
-    route: Option<Route>,
-    eraser: Option<Arc<NodeEraser>>,
-    keeper: Option<Arc<dyn Keeper>>,
-    bucket: Option<Arc<NodeBucket>>,
-    collected: Collected,
+    epochs: EpochTracker,
+    written_bytes: Arc<ClientWriteCounter>,
+    notices: NoticeBoard,
+    /// Resolves other members, to relay writes for clients that cannot reach them.
+    route: Option<PeerLookup>,
+    erasure: Option<Arc<ErasureService>>,
+    downsampling: Option<Arc<dyn DownsamplingAdmin>>,
+    tiering: Option<Arc<TieringService>>,
+    gc_progress: ReplicaGcProgress,
 }
 
 impl LocalNode {
-    /// Whoever makes it tells it of each state of the cluster: [`Self::applied`]. An epoch takes writes for `grace` after
-    /// its successor began.
+    /// Creates the node. The caller must pass it every cluster state through [`Self::on_state_applied`]. An epoch
+    /// accepts writes for `grace` after its successor began.
     pub fn new(
         replicas: Arc<dyn ReplicaStore>,
         hints: impl HintQueue,
@@ -64,59 +66,59 @@ impl LocalNode {
             hints: Box::new(hints),
             incarnation: cluster.introduction().member.incarnation,
             cluster,
-            epochs: Epochs::new(grace),
-            written: Arc::default(),
-            notices: Notices::default(),
+            epochs: EpochTracker::new(grace),
+            written_bytes: Arc::default(),
+            notices: NoticeBoard::default(),
             route: None,
-            eraser: None,
-            keeper: None,
-            bucket: None,
-            collected: Collected::default(),
+            erasure: None,
+            downsampling: None,
+            tiering: None,
+            gc_progress: ReplicaGcProgress::default(),
         }
     }
 
-    /// Has it pass writes on to other members.
-    pub fn with_route(mut self, route: Route) -> Self {
+    /// Enables relaying writes to other members.
+    pub fn with_route(mut self, route: PeerLookup) -> Self {
         self.route = Some(route);
         self
     }
 
-    /// Has it answer about erasures, and answer no reads while it is behind with one.
-    pub(super) fn with_eraser(mut self, eraser: Arc<NodeEraser>) -> Self {
-        self.eraser = Some(eraser);
+    /// Enables the erasure API, and rejects reads while an erasure is overdue on this node.
+    pub(super) fn with_erasure(mut self, erasure: Arc<ErasureService>) -> Self {
+        self.erasure = Some(erasure);
         self
     }
 
-    /// Has it answer about keep rules.
-    pub(super) fn with_keeper(self, keeper: Arc<dyn Keeper>) -> Self {
-        let keeper = Some(keeper);
-        Self { keeper, ..self }
+    /// Enables the downsampling API.
+    pub(super) fn with_downsampling(self, downsampling: Arc<dyn DownsamplingAdmin>) -> Self {
+        let downsampling = Some(downsampling);
+        Self { downsampling, ..self }
     }
 
-    /// Has its answers include the days in a bucket.
-    pub(super) fn with_bucket(self, bucket: Arc<NodeBucket>) -> Self {
-        let bucket = Some(bucket);
-        Self { bucket, ..self }
+    /// Makes queries include cold partitions.
+    pub(super) fn with_tiering(self, tiering: Arc<TieringService>) -> Self {
+        let tiering = Some(tiering);
+        Self { tiering, ..self }
     }
 
-    pub(super) fn epochs(&self) -> Epochs {
+    pub(super) fn epochs(&self) -> EpochTracker {
         self.epochs.clone()
     }
 
-    /// Has it know whether it still holds what has moved away.
-    pub(super) fn with_collected(self, collected: Collected) -> Self {
-        Self { collected, ..self }
+    /// Lets the node tell whether it still holds data that has moved to other nodes.
+    pub(super) fn with_gc_progress(self, gc_progress: ReplicaGcProgress) -> Self {
+        Self { gc_progress, ..self }
     }
 
-    /// What clients write to this node, moves and hints not among it.
-    pub fn written(&self) -> Arc<Written> {
-        self.written.clone()
+    /// Returns the counter of bytes that clients write to this node, excluding transfers and hints.
+    pub fn written_bytes(&self) -> Arc<ClientWriteCounter> {
+        self.written_bytes.clone()
     }
 
-    /// Another state was applied. To be called with each of them, without delay.
-    pub fn applied(&self, state: &ClusterState) {
-        self.epochs.applied(state);
-        self.replicas.follow(state);
+    /// Must be called promptly with every cluster state that is applied.
+    pub fn on_state_applied(&self, state: &ClusterState) {
+        self.epochs.on_state_applied(state);
+        self.replicas.apply_state(state);
     }
 
     fn state(&self) -> Result<Arc<ClusterState>, WriteError> {
@@ -124,13 +126,14 @@ impl LocalNode {
         state.ok_or_else(|| WriteError::Unavailable("this node has not joined a cluster yet".into()))
     }
 
-    /// The state to write by and the permission, if the epoch of the write is open. A node that is behind waits for it.
-    async fn admit(&self, write: &ReplicaWrite) -> Result<(Arc<ClusterState>, WritePass), WriteError> {
+    /// Returns the state to write under and a write guard, if the write's epoch is open. If this node is behind, it
+    /// first waits for that epoch.
+    async fn admit_write(&self, write: &ReplicaWrite) -> Result<(Arc<ClusterState>, EpochWriteGuard), WriteError> {
         let mut state = self.state()?;
         if state.epoch < write.epoch {
             let mut states = self.cluster.states();
             let reached = states.wait_for(|state| state.as_ref().is_some_and(|state| state.epoch >= write.epoch));
-            if !matches!(tokio::time::timeout(CATCH_UP, reached).await, Ok(Ok(_))) {
+            if !matches!(tokio::time::timeout(CATCH_UP_TIMEOUT, reached).await, Ok(Ok(_))) {
                 return Err(WriteError::Unavailable(format!(
                     "epoch {} is not known yet",
                     write.epoch.0
@@ -138,128 +141,136 @@ impl LocalNode {
             }
             state = self.state()?;
         }
-        self.applied(&state);
-        let pass = self.epochs.begin(write.epoch)?;
-        Ok((state, pass))
+        self.on_state_applied(&state);
+        let guard = self.epochs.begin_write(write.epoch)?;
+        Ok((state, guard))
     }
 
-    /// Whether the cluster knows this node with the disk that it has. What it takes before that would be lost: all that was
-    /// written for the former disk counts as gone.
-    fn is_known(&self, state: &ClusterState) -> bool {
-        let own = state.member(self.cluster.id());
-        own.is_some_and(|own| own.incarnation == self.incarnation)
+    /// True if the cluster knows this node with its current disk. Writes accepted before that would be lost, because
+    /// everything written for the previous disk counts as gone.
+    fn is_incarnation_registered(&self, state: &ClusterState) -> bool {
+        let member = state.member(self.cluster.id());
+        member.is_some_and(|member| member.incarnation == self.incarnation)
     }
 
-    /// Whether this node has left the cluster, or is removed next: it is drained and keeps nothing for others.
-    fn leaves(&self, state: &ClusterState) -> bool {
+    /// True if this node has left the cluster or is about to be removed: it is drained and holds no hints.
+    fn is_leaving(&self, state: &ClusterState) -> bool {
         let id = self.cluster.id();
-        state.member(id).is_none_or(|own| {
-            own.state == MemberState::Draining && !state.placement.names(id) && self.hints.targets().is_empty()
+        state.member(id).is_none_or(|member| {
+            member.state == MemberState::Draining && !state.placement.references(id) && self.hints.targets().is_empty()
         })
     }
 
-    /// The state that a query is answered under: its own or a later one in which the node holds the same. As a last resort also
-    /// an earlier one: without a majority the node hears of no newer state.
-    async fn come_to(&self, query: &NodeQuery) -> Result<(), QueryError> {
-        self.cluster.hear_version(query.version);
-        let known = self.cluster.state().map_or(0, |state| state.version);
-        let is_behind = known < query.version && !query.last_resort;
-        if is_behind && !self.cluster.wait_version(query.version, CATCH_UP).await {
-            let why = format!(
+    /// Waits for a state that the query can run under: the one it was planned with, or a later one in which this node
+    /// holds the same data. As a last resort an earlier state is also accepted, because a node without a quorum
+    /// receives no newer one.
+    async fn catch_up_for_query(&self, query: &NodeQuery) -> Result<(), QueryError> {
+        self.cluster.record_client_version(query.version);
+        let local_version = self.cluster.state().map_or(0, |state| state.version);
+        let is_behind = local_version < query.version && !query.last_resort;
+        if is_behind && !self.cluster.wait_for_version(query.version, CATCH_UP_TIMEOUT).await {
+            let reason = format!(
                 "this node has not received version {} of the cluster state yet",
                 query.version
             );
-            return Err(QueryError::Unavailable(why));
+            return Err(QueryError::Unavailable(reason));
         }
-        is_held(&self.cluster, query)
+        check_extent_held(&self.cluster, query)
     }
 
-    /// Starts a query, and then makes sure that what it sees was still held here: what the node has given up may be gone.
-    fn answer(&self, query: NodeQuery, context: QueryContext) -> Result<NodeAnswers, QueryError> {
+    /// Starts a query, then verifies that this node still held the data in its view: data that the node no longer owns
+    /// may have been deleted.
+    fn start_query(&self, query: NodeQuery, context: QueryContext) -> Result<NodeResponseStream, QueryError> {
         let (plan, extent) = (query.plan.clone(), query.extent.clone());
-        let bucket = self.bucket.as_ref().filter(|bucket| bucket.is_in_use());
-        let Some(bucket) = bucket.filter(|_| !extent.ranges.is_empty()).cloned() else {
-            let answers = self.replicas.query(plan, extent, context)?;
-            return is_held(&self.cluster, &query).map(|()| answers);
+        let tiering = self.tiering.as_ref().filter(|tiering| tiering.is_in_use());
+        let Some(tiering) = tiering.filter(|_| !extent.ranges.is_empty()).cloned() else {
+            let results = self.replicas.query(plan, extent, context)?;
+            return check_extent_held(&self.cluster, &query).map(|()| results);
         };
-        // In the stream: who asks takes a node for dead that does not begin to answer at once.
+        // Start the query inside the stream: clients consider a node down if its response does not begin immediately.
         let cluster = self.cluster.clone();
-        let answers = async move {
-            let answers = bucket.query_within(plan, extent, context).await?;
-            is_held(&cluster, &query).map(|()| answers)
+        let results = async move {
+            let results = tiering.query_within(plan, extent, context).await?;
+            check_extent_held(&cluster, &query).map(|()| results)
         };
-        Ok(answers.try_flatten_stream().boxed())
+        Ok(results.try_flatten_stream().boxed())
     }
 
-    /// Whether this node can give others all of an extent.
+    /// Checks that this node can provide all data of the requested extent.
     ///
     /// # Errors
-    /// Says why not.
-    async fn can_give(&self, pull: &Pull) -> Result<(), WriteError> {
-        let unavailable = |why: &str| Err(WriteError::Unavailable(why.to_owned()));
-        if !self.cluster.wait_version(pull.version, CATCH_UP).await {
+    /// Returns the reason if it cannot.
+    async fn check_can_serve_pull(&self, pull: &SpanPullRequest) -> Result<(), WriteError> {
+        let unavailable = |reason: &str| Err(WriteError::Unavailable(reason.to_owned()));
+        if !self.cluster.wait_for_version(pull.version, CATCH_UP_TIMEOUT).await {
             return unavailable("this node has not received the cluster state of the transfer yet");
         }
         let state = self.state()?;
-        self.applied(&state);
-        if !self.cluster.unmarked() || !state.holds(self.cluster.id(), &pull.extent) {
+        self.on_state_applied(&state);
+        if !self.cluster.is_up_to_date_member() || !state.holds(self.cluster.id(), &pull.extent) {
             return unavailable("this node is out of sync, or is not a replica of the requested data");
         }
-        let last = pull.extent.ranges.iter().map(|range| range.epochs.1).max();
-        match self.epochs.quiet(last.unwrap_or_default(), QUIET).await {
+        let last_epoch = pull.extent.ranges.iter().map(|range| range.epochs.1).max();
+        match self
+            .epochs
+            .wait_until_drained(last_epoch.unwrap_or_default(), WRITE_DRAIN_TIMEOUT)
+            .await
+        {
             true => Ok(()),
             false => unavailable("spans are still being written in the requested epochs"),
         }
     }
 }
 
-/// Refuses what was planned by an older state and lies elsewhere by the present one. The catalogue is not cut by slots.
-fn is_held(cluster: &ClusterNode, query: &NodeQuery) -> Result<(), QueryError> {
+/// Rejects a query that was planned with an older state if its data is now on other nodes. The catalog is not
+/// partitioned by slot.
+fn check_extent_held(cluster: &ClusterNode, query: &NodeQuery) -> Result<(), QueryError> {
     let Some(state) = cluster.state() else {
         return Err(QueryError::Unavailable("this node has not joined a cluster yet".into()));
     };
-    let is_cut_by_slots = !matches!(query.plan.shape, Shape::Catalogue(_));
-    match !is_cut_by_slots || state.version <= query.version || state.holds(cluster.id(), &query.extent) {
+    let is_partitioned_by_slot = !matches!(query.plan.shape, QueryShape::Catalog(_));
+    match !is_partitioned_by_slot || state.version <= query.version || state.holds(cluster.id(), &query.extent) {
         true => Ok(()),
         false => Err(QueryError::Unavailable("the placement has changed".into())),
     }
 }
 
-fn unanswered(error: PeerError) -> WriteError {
+fn peer_unavailable(error: PeerError) -> WriteError {
     WriteError::Unavailable(error.to_string())
 }
 
 #[async_trait]
 impl StorageNode for LocalNode {
     async fn write(&self, write: ReplicaWrite) -> Result<(), WriteError> {
-        let (state, pass) = self.admit(&write).await?;
-        // Who sends it may not have heard of a lost disk.
+        let (state, guard) = self.admit_write(&write).await?;
+        // The sender may not know yet that a disk was lost.
         let is_late = write.epoch < state.epoch && write.slots().any(|slot| state.placement.is_lost(slot, write.epoch));
-        if is_late || !self.is_known(&state) {
+        if is_late || !self.is_incarnation_registered(&state) {
             return Err(WriteError::StaleEpoch(write.epoch.0));
         }
-        self.written.add(write.length.into());
+        self.written_bytes.add(write.length.into());
         let replicas = &self.replicas;
         let stored = replicas.write(write, state.settings.slots, &state.placement).await;
-        drop(pass);
+        drop(guard);
         stored
     }
 
     async fn hint(&self, target: NodeId, generation: u64, write: ReplicaWrite) -> Result<(), WriteError> {
-        let pass = self.cluster.admit_hint(target, generation).await?;
+        let guard = self.cluster.admit_hint(target, generation).await?;
         let state = self.state()?;
-        // Only now, as the state has the mark: if that was made after the epoch was sealed, the state has the seal, too. So nobody keeps a
-        // span that the source of a transfer lacks (see the head of `common/src/cluster/apply/transfers.rs`).
+        // Check this only now that the state has the stale marker: if the marker was set after the epoch was sealed,
+        // the state has the seal too. So no node holds a hint for a span that the source of a transfer lacks (see the
+        // module comment of `common/src/cluster/apply/transfers.rs`).
         if write.epoch <= state.sealed {
             return Err(WriteError::StaleEpoch(write.epoch.0));
         }
-        // Once it has left, nobody asks it for hints, and the target would pass for complete.
-        if self.leaves(&state) {
+        // Once this node has left, nobody asks it for hints, and the target would wrongly count as complete.
+        if self.is_leaving(&state) {
             return Err(WriteError::Unavailable("this node is leaving the cluster".to_owned()));
         }
-        let kept = self.hints.put(target, write).await;
-        drop(pass);
-        kept
+        let stored = self.hints.put(target, write).await;
+        drop(guard);
+        stored
     }
 
     async fn relay(&self, target: NodeId, write: ReplicaWrite) -> Result<(), WriteError> {
@@ -271,55 +282,57 @@ impl StorageNode for LocalNode {
         node.write(write).await
     }
 
-    async fn mark(&self, target: NodeId) -> Result<u64, WriteError> {
-        self.cluster.mark(target).await
+    async fn mark_stale(&self, target: NodeId) -> Result<u64, WriteError> {
+        self.cluster.mark_stale(target).await
     }
 
-    async fn take_duty(&self, duty: Duty) -> Result<Duty, WriteError> {
-        self.cluster.take_duty(duty).await
+    async fn acquire_remote_write_lease(&self, lease: RemoteWriteLease) -> Result<RemoteWriteLease, WriteError> {
+        self.cluster.acquire_remote_write_lease(lease).await
     }
 
-    async fn exchange(&self, notice: Notice) -> Result<Vec<Notice>, WriteError> {
+    async fn exchange_notices(&self, notice: InsertNodeNotice) -> Result<Vec<InsertNodeNotice>, WriteError> {
         Ok(self.notices.exchange(notice))
     }
 
-    fn eraser(&self) -> Option<Arc<dyn Eraser>> {
-        self.eraser.clone().map(|eraser| eraser as Arc<dyn Eraser>)
+    fn erasure_admin(&self) -> Option<Arc<dyn ErasureAdmin>> {
+        self.erasure.clone().map(|eraser| eraser as Arc<dyn ErasureAdmin>)
     }
 
-    fn keeper(&self) -> Option<Arc<dyn Keeper>> {
-        self.keeper.clone()
+    fn downsampling_admin(&self) -> Option<Arc<dyn DownsamplingAdmin>> {
+        self.downsampling.clone()
     }
 
-    async fn query(&self, query: NodeQuery, context: QueryContext) -> Result<NodeAnswers, QueryError> {
-        self.come_to(&query).await?;
-        // Whoever asks for nothing wants to know whether this node is there.
-        let at_once = query.extent.ranges.is_empty() || query.last_resort;
-        let wait = match at_once {
+    async fn query(&self, query: NodeQuery, context: QueryContext) -> Result<NodeResponseStream, QueryError> {
+        self.catch_up_for_query(&query).await?;
+        // A query with an empty extent is a liveness probe.
+        let skips_lease_wait = query.extent.ranges.is_empty() || query.last_resort;
+        let wait = match skips_lease_wait {
             true => Duration::ZERO,
-            false => LEASE_WAIT.min(context.remaining()),
+            false => LEASE_WAIT_TIMEOUT.min(context.remaining()),
         };
         let in_sync = self.cluster.wait_in_sync(wait).await;
-        if !in_sync && !at_once && self.cluster.unmarked() {
-            // There is no leader. Others are asked, or this node again as a last resort: the answer would be thrown away.
-            return Ok(futures::stream::iter([Ok(NodePart::End { in_sync })]).boxed());
+        if !in_sync && !skips_lease_wait && self.cluster.is_up_to_date_member() {
+            // There is no leader. The client will try other nodes, or this one again as a last resort, so a result
+            // would be discarded.
+            return Ok(futures::stream::iter([Ok(NodeResponsePart::End { in_sync })]).boxed());
         }
-        // Only now: with its lease the node may have learnt of an order. Also as a last resort, where an error is the lesser evil.
-        if let (Some(eraser), Some(state)) = (&self.eraser, self.cluster.state()) {
-            eraser.allow_reads(&state)?;
-            self.replicas.follow(&state);
+        // Check this only now: the node may have learned of an erasure together with its lease. This also applies to a
+        // last-resort query, where an error is better than returning erased data.
+        if let (Some(erasure), Some(state)) = (&self.erasure, self.cluster.state()) {
+            erasure.check_reads_allowed(&state)?;
+            self.replicas.apply_state(&state);
         }
-        let answers = self.answer(query, context)?;
-        Ok(answers
-            .map(move |part| part.map(|part| with_sync(part, in_sync)))
+        let results = self.start_query(query, context)?;
+        Ok(results
+            .map(move |part| part.map(|part| with_sync_status(part, in_sync)))
             .boxed())
     }
 }
 
-/// The end says what both the store and the cluster know.
-fn with_sync(part: NodePart, node_in_sync: bool) -> NodePart {
+/// Marks the final part as in sync only if both the store and the cluster consider this node in sync.
+fn with_sync_status(part: NodeResponsePart, node_in_sync: bool) -> NodeResponsePart {
     match part {
-        NodePart::End { in_sync } => NodePart::End {
+        NodeResponsePart::End { in_sync } => NodeResponsePart::End {
             in_sync: in_sync && node_in_sync,
         },
         part => part,
@@ -328,25 +341,25 @@ fn with_sync(part: NodePart, node_in_sync: bool) -> NodePart {
 
 #[async_trait]
 impl PeerNode for LocalNode {
-    async fn deliver(&self, write: ReplicaWrite) -> Result<(), WriteError> {
+    async fn deliver_hint(&self, write: ReplicaWrite) -> Result<(), WriteError> {
         let state = self.state()?;
         let is_lost = write.slots().all(|slot| state.placement.is_lost(slot, write.epoch));
-        if is_lost || !self.is_known(&state) {
-            // Its sender hears of that soon, and gives it to those who have the slots now.
-            let why = "the disk that this write was addressed to is lost".to_owned();
-            return Err(WriteError::Unavailable(why));
+        if is_lost || !self.is_incarnation_registered(&state) {
+            // The sender will soon learn this and send the hint to the slots' current owners.
+            let reason = "the disk that this write was addressed to is lost".to_owned();
+            return Err(WriteError::Unavailable(reason));
         }
-        // Its epoch may have closed a day.
-        if state.epoch < write.epoch && (state.keeping.rules.is_some() || state.keeping.closed_before() > 0) {
+        // The write's epoch may have made a partition read-only.
+        if state.epoch < write.epoch && (state.downsampling.rules.is_some() || state.downsampling.closed_before() > 0) {
             return Err(WriteError::Unavailable(
                 "this node has not caught up with the cluster state".to_owned(),
             ));
         }
-        self.replicas.follow(&state);
+        self.replicas.apply_state(&state);
         let replicas = &self.replicas;
         replicas.write(write, state.settings.slots, &state.placement).await?;
-        // The hint is deleted then. If this host lost the spans after that, other replicas could not tell that they
-        // came here lately: they have had them for long.
+        // Sync before responding, because the hint is deleted afterwards. If this host then lost the spans, other
+        // replicas could not tell that they arrived here recently: they have had them for a long time.
         Ok(replicas.sync().await?)
     }
 
@@ -358,60 +371,60 @@ impl PeerNode for LocalNode {
 
     async fn confirm_no_hints(&self, target: NodeId, generation: u64, version: u64) -> Result<bool, WriteError> {
         let confirmed = self.cluster.confirm_no_hints(target, generation, version).await;
-        confirmed.map_err(unanswered)
+        confirmed.map_err(peer_unavailable)
     }
 
-    async fn pull(&self, pull: Pull) -> Result<Pulls, WriteError> {
-        self.can_give(&pull).await?;
+    async fn pull(&self, pull: SpanPullRequest) -> Result<PullItemStream, WriteError> {
+        self.check_can_serve_pull(&pull).await?;
         let replicas = self.replicas.clone();
-        let exports = replicas.export(pull.extent.clone(), pull.part);
+        let exports = replicas.export(pull.extent.clone(), pull.scope);
         let end = async move {
-            match pull.part {
-                PullPart::All => replicas.digest(pull.extent).await,
-                PullPart::Day(_) | PullPart::CameWithin(_) => Ok(BTreeMap::new()),
+            match pull.scope {
+                PullScope::All => replicas.digest(pull.extent).await,
+                PullScope::Day(_) | PullScope::ReceivedWithin(_) => Ok(BTreeMap::new()),
             }
         };
-        let writes = exports.map(|write| write.map(Pulled::Write).map_err(WriteError::from));
-        let end = futures::stream::once(end).map(|digests| digests.map(Pulled::End).map_err(WriteError::from));
+        let writes = exports.map(|write| write.map(PullItem::Write).map_err(WriteError::from));
+        let end = futures::stream::once(end).map(|digests| digests.map(PullItem::End).map_err(WriteError::from));
         Ok(writes.chain(end).boxed())
     }
 
-    async fn stored(&self, tenants: Vec<TenantId>) -> Result<NodeStock, WriteError> {
+    async fn tenant_usage(&self, tenants: Vec<TenantId>) -> Result<NodeTenantUsage, WriteError> {
         let is_settled =
-            || (self.cluster.state()).is_some_and(|state| self.collected.is_settled(&state, self.cluster.id()));
+            || (self.cluster.state()).is_some_and(|state| self.gc_progress.is_settled(&state, self.cluster.id()));
         let was_settled = is_settled();
-        let tenants = self.replicas.stocks_of(tenants).await?;
+        let tenants = self.replicas.usage_by_tenant(tenants).await?;
         let is_settled = was_settled && is_settled();
-        Ok(NodeStock { tenants, is_settled })
+        Ok(NodeTenantUsage { tenants, is_settled })
     }
 }
 
-impl Host for LocalNode {
-    fn greeting(&self) -> Greeting {
+impl StorageServiceHost for LocalNode {
+    fn greeting(&self) -> NodeHandshake {
         let introduction = self.cluster.introduction();
-        Greeting {
-            protocol: PROTOCOL,
+        NodeHandshake {
+            protocol: PROTOCOL_VERSION,
             release: env!("CARGO_PKG_VERSION").to_owned(),
             node: introduction.member.id,
             zone: introduction.member.zone,
             incarnation: introduction.member.incarnation,
             cluster: introduction.cluster,
             version: self.cluster.state().map_or(0, |state| state.version),
-            schemas: Schema::offered(),
-            seen: introduction.seen,
+            schemas: WireSchema::offered(),
+            seen: introduction.discovered,
         }
     }
 
-    fn store(&self) -> Option<StoreFigures> {
-        self.replicas.figures()
+    fn store_stats(&self) -> Option<StoreStats> {
+        self.replicas.store_stats()
     }
 
     fn states(&self) -> watch::Receiver<Option<Arc<ClusterState>>> {
         self.cluster.states()
     }
 
-    fn hear_version(&self, version: u64) {
-        self.cluster.hear_version(version);
+    fn record_client_version(&self, version: u64) {
+        self.cluster.record_client_version(version);
     }
 }
 

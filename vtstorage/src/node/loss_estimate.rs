@@ -1,19 +1,21 @@
-//! States a loss of replicas as a share of the traces per day, for the administrator who has to confirm it. Pure.
+//! Estimates a loss of replicas as a share of each day's traces, for the administrator who has to confirm it. It does
+//! no I/O.
 //!
-//! Traces are spread evenly over the slots, so the share of lost slots is the share of lost traces. It overstates some days: the
-//! placement history records the last day that an epoch can have spans of, but not the first one.
+//! Traces are spread evenly over the slots, so the share of lost slots is the share of lost traces. The estimate is too
+//! high for some days: the placement history records the last day that an epoch can have spans for, but not the first.
 
-use common::cluster::{ClusterState, Level, PlacementEntry};
+use common::cluster::{ClusterState, FeatureLevel, PlacementEntry};
 use common::date::Date;
 
-/// Days in a row that lose the same number of slots.
+/// Consecutive days that lose the same number of slots.
 struct AffectedDays {
     first: u32,
     last: u32,
     slots: usize,
 }
 
-/// One indented line for each range of days, each after a line break. `None` if no entry of the placement `is_lost`.
+/// Returns one indented line for each range of days, each preceded by a line break. Returns `None` if no placement
+/// entry matches `is_lost`.
 pub(super) fn loss_per_day(state: &ClusterState, is_lost: impl Fn(&PlacementEntry) -> bool) -> Option<String> {
     let histories = state.placement.slots.iter();
     let mut last_days: Vec<u32> = histories
@@ -23,16 +25,16 @@ pub(super) fn loss_per_day(state: &ClusterState, is_lost: impl Fn(&PlacementEntr
         return None;
     }
     last_days.sort_unstable();
-    let first_kept = state.first_day_of_any();
-    // Earlier releases go on reading the newest moved partition from the disks.
-    let safe_before = if state.level >= Level::RECOVERY {
-        state.bucket.moved_before
+    let first_kept = state.first_day_visible_to_any();
+    // Earlier releases keep reading the newest moved partition from local disks.
+    let safe_before = if state.level >= FeatureLevel::RECOVERY {
+        state.tiering.moved_before
     } else {
-        state.bucket.read_before
+        state.tiering.read_before
     };
     let mut lines = String::new();
     let mut safe = state
-        .bucket
+        .tiering
         .days
         .keys()
         .filter(|day| (first_kept..safe_before).contains(day));
@@ -49,7 +51,7 @@ pub(super) fn loss_per_day(state: &ClusterState, is_lost: impl Fn(&PlacementEntr
     Some(lines)
 }
 
-/// The last day of which a slot may have lost spans.
+/// Returns the last day for which a slot may have lost spans.
 fn last_lost_day(history: &[PlacementEntry], is_lost: impl Fn(&PlacementEntry) -> bool) -> Option<u32> {
     let index = history.iter().rposition(is_lost)?;
     Some(history.get(index + 1).map_or(u32::MAX, |next| next.after_day))
@@ -81,8 +83,8 @@ fn date_range(first: u32, last: u32) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::state_of;
-    use common::cluster::{DayOrigin, MovedDay, NodeId, Placement, Slot};
+    use crate::cluster::testing::state_with_members;
+    use common::cluster::{ColdPartition, NodeId, PartitionOrigin, Placement, Slot};
     use std::sync::Arc;
 
     /// 2026-12-20
@@ -90,21 +92,23 @@ mod tests {
 
     #[test]
     fn the_loss_is_a_share_of_traces_per_day_and_tiered_days_are_safe() {
-        let mut state = state_of(1..=2);
-        state.level = Level::RECOVERY;
+        let mut state = state_with_members(1..=2);
+        state.level = FeatureLevel::RECOVERY;
         state.today = Some(TODAY);
         state.oldest_day = TODAY - 10;
         state.placement = Placement::new(vec![vec![NodeId(1)]; 16]);
-        let bucket = Arc::make_mut(&mut state.bucket);
+        let bucket = Arc::make_mut(&mut state.tiering);
         bucket.moved_before = TODAY - 6;
         for day in [TODAY - 9, TODAY - 7] {
-            bucket.days.insert(day, MovedDay::new(Vec::new(), DayOrigin::Own));
+            bucket
+                .days
+                .insert(day, ColdPartition::new(Vec::new(), PartitionOrigin::Own));
         }
         let estimate = |state: &ClusterState| loss_per_day(state, |entry| entry.replicas.is_empty());
         assert_eq!(estimate(&state), None);
 
-        state.lose_spans(&(0..2).map(Slot).collect(), TODAY - 4);
-        state.lose_spans(&(2..4).map(Slot).collect(), TODAY + 2);
+        state.record_lost_spans(&(0..2).map(Slot).collect(), TODAY - 4);
+        state.record_lost_spans(&(2..4).map(Slot).collect(), TODAY + 2);
         let expected = [
             "",
             "  2026-12-11 to 2026-12-13: safe in the bucket",

@@ -1,143 +1,163 @@
-//! The program `vtstorage`: opens the engine and the cluster's metadata, puts one server in front of both, and ends in
-//! order. Composition only: what a node is for others is in [`LocalNode`](local), the rest in its parts.
+//! The `vtstorage` process: opens the engine and the cluster metadata, serves both through one server, and shuts down
+//! gracefully. This module only wires the components together. The API for other nodes is [`LocalNode`](local); all
+//! other logic is in the submodules.
 
-mod answers;
-mod bin;
-mod bucket;
+mod admin_api;
 mod closing_gate;
 mod config;
-mod copies;
+mod disk_pressure;
+mod downsampling;
 mod effect;
 mod epochs;
 mod erasure;
+mod fault;
 mod gauges;
 mod hint_recipients;
 mod in_sync;
 mod internal;
-mod keeping;
 mod lifecycle;
 mod local;
 mod loss_estimate;
-mod move_effects;
-mod moves;
+mod membership_effects;
 mod notices;
+mod pending_changes;
 mod ready;
-mod room;
+mod rebalancing;
+mod replication_report;
 mod settings;
-mod single;
 pub mod snapshots;
+mod standalone_settings;
 mod status;
 mod store;
 mod tenants;
-mod trouble;
-mod waiting;
+mod tiering;
+mod trash;
 
-pub use bucket::{NamedBucket, NodeBucket, OldDaysConfig};
 pub use config::{StorageNodeConfig, command};
-pub use erasure::NodeEraser;
-pub use hint_recipients::recipients;
-pub use internal::{INTERNAL_REQUIRED_RIGHTS, internal_router};
-pub use keeping::NodeKeeper;
+pub use downsampling::DownsamplingService;
+pub use erasure::ErasureService;
+pub use hint_recipients::hint_recipient_lookup;
+pub use internal::{INTERNAL_REQUIRED_PERMISSIONS, internal_router};
 pub use local::LocalNode;
-pub use ready::follow_disk;
-pub use single::SingleSettings;
-pub use tenants::TenantKeeper;
+pub use ready::track_disk_readiness;
+pub use standalone_settings::StandaloneSettingsApi;
+pub use tenants::TenantPolicyService;
+pub use tiering::{ConfiguredBucket, TieringConfig, TieringService};
 
 use crate::cluster::disk::RocksDisk;
 use crate::cluster::grpc::{self, RemotePeers};
-use crate::cluster::{About, ClusterNode, ConsensusConfig, Membership, MoveConfig, Search, SystemNames, metadata};
+use crate::cluster::{
+    ClusterNode, ClusterNodeParams, ConsensusConfig, LocalNodeInfo, PeerDiscovery, RebalanceConfig, SystemPeerResolver,
+    metadata,
+};
 use crate::engine::error::StorageError;
 use crate::engine::store::{Engine, StorageConfig};
 use crate::hints::HintDelivery;
 use crate::server::{StorageService, routes};
-use crate::transfer::{Route, Transfers};
-use answers::Status;
-use common::access::{Need, Needs, Orders};
-use common::cluster::{GivenFlags, PeerNode, Settings};
+use crate::transfer::{PeerLookup, TransferWorker};
+use admin_api::AdminApiState;
+use common::access::{AccessRequirement, AdminRequestGuard, RoutePermissions};
+use common::cluster::{ClusterSettings, ExplicitFlags, PeerNode};
 use common::config::EffectiveFlags;
-use common::http::{Lifecycle, bind};
-use common::process::{Service, SetupError, Termination};
-use common::rpc::{Credentials, Nodes, WhileIdle, write_frames};
+use common::http::{ServerLifecycle, bind};
+use common::process::{ServerProcess, SetupError, ShutdownSignals};
+use common::rpc::{IdleKeepalive, NodeClientPool, NodeCredentials, write_frames};
 use common::running::queries_router;
-use common::telemetry::Metrics;
+use common::telemetry::MetricsRegistry;
 use common::tls::ServerTls;
-use ready::Readiness;
-use snapshots::{ClusterPart, Kind, Snapshots, restore, snapshot_router};
+use ready::ReadinessMonitor;
+use snapshots::{ClusterSnapshotSource, RestoreMode, SnapshotManager, restore, snapshot_router};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use store::Store;
+use store::EngineStoreAdapter;
 use tokio::task::JoinSet;
 
-/// Slots of a cluster that this node makes.
-const SLOTS: u16 = 1_024;
+/// Number of slots in a cluster that this node bootstraps.
+const DEFAULT_SLOT_COUNT: u16 = 1_024;
 
-/// The largest write of another node, with its framing.
-const LARGEST_BODY: u64 = write_frames::MAX_WRITE as u64 + (16 << 20);
+/// Maximum size of a write from another node, including its framing.
+const MAX_BODY_BYTES: u64 = write_frames::MAX_WRITE_BYTES as u64 + (16 << 20);
 
-/// What the paths of other nodes' calls need; the rest is for operators.
-const REQUIRED_RIGHTS: &[(&str, Need)] = &[
-    ("/vt.v1.Storage", Need::Nodes),
-    ("/vt.v1.Raft", Need::Nodes),
-    ("/cluster/in_sync", Need::Health),
-    ("/internal/snapshot/prepare", Need::OrderToAll),
-    ("/internal/snapshot/create", Need::OrderToAll),
-    ("/internal/snapshot/delete", Need::OrderToAll),
+/// Permissions required by the paths listed here. All other paths require the admin permission.
+const REQUIRED_PERMISSIONS: &[(&str, AccessRequirement)] = &[
+    ("/vt.v1.Storage", AccessRequirement::InternalRpc),
+    ("/vt.v1.Raft", AccessRequirement::InternalRpc),
+    ("/cluster/in_sync", AccessRequirement::Health),
+    ("/internal/snapshot/prepare", AccessRequirement::AdminBroadcast),
+    ("/internal/snapshot/create", AccessRequirement::AdminBroadcast),
+    ("/internal/snapshot/delete", AccessRequirement::AdminBroadcast),
 ];
 
-/// Why the process ended otherwise than by a signal.
+/// The reason why the process ended, other than a signal.
 #[derive(Debug, thiserror::Error)]
-pub enum RunError {
-    /// A socket, a signal handler or the cluster's metadata
+pub enum StorageNodeError {
+    /// A socket, a signal handler or the cluster metadata failed.
     #[error(transparent)]
     Io(#[from] std::io::Error),
-    /// A file of TLS, users or the cluster's secret
+    /// A TLS file, the user file or the cluster secret file cannot be used.
     #[error(transparent)]
     Setup(#[from] SetupError),
     #[error("storage: {0}")]
     Storage(#[from] StorageError),
     #[error("{0}")]
     Flags(String),
-    /// The node cannot be a member any more
+    /// The node can no longer be a cluster member.
     #[error("{0}")]
     Cluster(String),
 }
 
-/// Runs until SIGTERM or SIGINT; then another node leads the cluster, requests under way are answered, and the engine is
-/// closed. It is healthy once it is a member of a cluster.
+/// Runs the node until SIGTERM or SIGINT. It then transfers Raft leadership, finishes in-flight requests and closes the
+/// engine. The node reports healthy once it is a cluster member.
 ///
 /// # Errors
-/// When it cannot start, or cannot go on.
-pub async fn run(mut config: StorageNodeConfig, flags: EffectiveFlags, metrics: Metrics) -> Result<(), RunError> {
-    config.storage = config.storage.noting_given(&flags);
-    let given = given_flags(&config, &flags);
+/// Fails if the node cannot start or cannot continue.
+pub async fn run(
+    mut config: StorageNodeConfig,
+    flags: EffectiveFlags,
+    metrics: MetricsRegistry,
+) -> Result<(), StorageNodeError> {
+    config.storage = config.storage.with_explicit_flags(&flags);
+    let explicit_flags = explicit_flags_from(&config, &flags);
     config.server.head_bytes = config.storage.storage_max_head_bytes.bytes();
-    let mut termination = Termination::listen()?;
-    let bucket = NamedBucket::open(&config.old_days, &config.storage.storage_data_path)?;
-    let (tls, credentials) = security(&config)?;
+    let mut termination = ShutdownSignals::listen()?;
+    let bucket = ConfiguredBucket::open(&config.tiering, &config.storage.storage_data_path)?;
+    let (tls, credentials) = load_security_config(&config)?;
     let secrets = credentials.cluster_secrets();
-    let mut server = Service::new(
+    let mut server = ServerProcess::new(
         &config.http,
         tls,
         secrets.clone(),
-        Lifecycle::starting(),
+        ServerLifecycle::starting(),
         flags,
         metrics,
     )?;
-    // Other nodes keep their connections: what they write must not fail because one ends.
-    server.change_limits(|limits| limits.body.bytes = LARGEST_BODY);
+    // Other nodes keep their connections open: their writes must not fail because a connection is closed.
+    server.change_limits(|limits| limits.body.max_bytes = MAX_BODY_BYTES);
     let listener = bind(&config.http_listen_addr).await?;
-    let listener = listener.ok_or_else(|| RunError::Flags("--httpListenAddr must not be empty".into()))?;
+    let listener = listener.ok_or_else(|| StorageNodeError::Flags("--httpListenAddr must not be empty".into()))?;
     if let Some(from) = &config.snapshots.storage_restore_from {
-        restore(&config.storage.storage_data_path, from, Kind::Member).await?;
+        restore(&config.storage.storage_data_path, from, RestoreMode::ClusterMember).await?;
     }
     let engine = open_engine(config.storage.clone()).await?;
     if !server.access().has_users() {
         let optional = config.http.access.operator_token_optional;
-        server.set_orders(Orders::start(&config.storage.storage_data_path, optional, secrets)?);
+        server.set_admin_guard(AdminRequestGuard::start(
+            &config.storage.storage_data_path,
+            optional,
+            secrets,
+        )?);
     }
-    let bound = listener.local_addr()?;
-    let node = Node::start(&config, given, &credentials, engine.clone(), bucket, bound).await?;
+    let bound_addr = listener.local_addr()?;
+    let node = NodeComponents::start(
+        &config,
+        explicit_flags,
+        &credentials,
+        engine.clone(),
+        bucket,
+        bound_addr,
+    )
+    .await?;
     let lifecycle = server.lifecycle().clone();
     let service = StorageService::new(
         node.local.clone(),
@@ -145,45 +165,45 @@ pub async fn run(mut config: StorageNodeConfig, flags: EffectiveFlags, metrics: 
         lifecycle.clone(),
         &config.server,
     );
-    let queries = queries_router(service.queries().clone());
+    let queries = queries_router(service.running_queries().clone());
     let grpc = routes(service, grpc::routes(node.cluster.peer()), credentials).await;
     let routes = internal_router(engine.clone())
         .merge(in_sync::in_sync_router(node.cluster.clone()))
         .merge(snapshot_router(node.snapshots.clone()))
-        .merge(status::status_router(node.status()))
+        .merge(status::status_router(node.admin_api_state()))
         .merge(node.tenants.router())
-        .merge(node.bucket.router())
+        .merge(node.tiering.router())
         .merge(queries)
         .merge(grpc);
-    let needs = Needs::of(REQUIRED_RIGHTS).and(INTERNAL_REQUIRED_RIGHTS);
-    server.serve(Some(listener), routes, needs)?;
-    let ready = tokio::spawn(node.readiness().keep(lifecycle));
+    let permissions = RoutePermissions::new(REQUIRED_PERMISSIONS).and(INTERNAL_REQUIRED_PERMISSIONS);
+    server.serve(Some(listener), routes, permissions)?;
+    let ready = tokio::spawn(node.readiness().run(lifecycle));
 
-    let ended = tokio::select! {
-        () = take_leave(&mut termination, &node.cluster) => Ok(()),
-        why = node.cluster.failed() => Err(RunError::Cluster(why)),
-        why = engine.failed() => Err(RunError::Storage(why)),
+    let outcome = tokio::select! {
+        () = wait_for_graceful_shutdown(&mut termination, &node.cluster) => Ok(()),
+        error = node.cluster.failed() => Err(StorageNodeError::Cluster(error)),
+        error = engine.wait_for_failure() => Err(StorageNodeError::Storage(error)),
     };
-    engine.end_though_disk_hangs();
+    engine.exit_if_disk_hangs();
     ready.abort();
-    if ended.is_ok() {
-        // It has the same signal.
-        server.signalled().await;
+    if outcome.is_ok() {
+        // The server has received the same signal.
+        server.wait_for_signal().await;
     }
-    server.end().await;
+    server.shutdown().await;
     node.stop().await;
     let closed = engine.shutdown().await;
-    // A store that cannot be written cannot be closed either: the first reason is the one to tell.
-    ended?;
+    // A store that cannot be written cannot be closed either, so report the first error.
+    outcome?;
     closed?;
     tracing::info!("stopped");
     Ok(())
 }
 
-/// What the node's own socket shows and demands, and what it shows to others.
-fn security(config: &StorageNodeConfig) -> Result<(Option<ServerTls>, Credentials), SetupError> {
+/// Builds the TLS configuration of this node's listener, and the credentials that it presents to other nodes.
+fn load_security_config(config: &StorageNodeConfig) -> Result<(Option<ServerTls>, NodeCredentials), SetupError> {
     let (listener, internal) = (&config.http.tls, &config.internal_tls);
-    let authorities = internal.client_authorities(listener)?;
+    let authorities = internal.client_ca_file(listener)?;
     let users = &config.http.access.auth_config;
     let has_secret = config.secret.cluster_secret_file.is_some();
     if users.is_some() && authorities.is_none() && !has_secret {
@@ -199,29 +219,29 @@ fn security(config: &StorageNodeConfig) -> Result<(Option<ServerTls>, Credential
     }
     let credentials = config.secret.credentials()?;
     let credentials = credentials
-        .accepting_no_secret(config.cluster.cluster_secret_optional)
+        .with_optional_secret(config.cluster.cluster_secret_optional)
         .with_tls(internal.client(listener)?)
-        .demanding_certificates(authorities.is_some());
+        .with_required_certificates(authorities.is_some());
     Ok((listener.server(authorities)?, credentials))
 }
 
-/// Recovery may take a while, and blocks.
-async fn open_engine(config: StorageConfig) -> Result<Arc<Engine>, RunError> {
+/// Opens the engine on a blocking thread, because recovery may take a while.
+async fn open_engine(config: StorageConfig) -> Result<Arc<Engine>, StorageNodeError> {
     let opened = tokio::task::spawn_blocking(|| Engine::open(config))
         .await
         .map_err(std::io::Error::from)??;
-    // Which days are kept the cluster will say. Until it has, none is given up, neither by this node's flags and clock nor for its
-    // disk: its replicas would go on having other spans than it.
-    opened.keep_from(0, None);
+    // The cluster decides which partitions are retained. Until it has, none is dropped, whether by this node's flags
+    // and clock or for disk space: otherwise this node would diverge from its replicas.
+    opened.retain_from(0, None);
     Ok(opened)
 }
 
-/// Opening what the node remembers of the cluster blocks, too.
+/// Opens the local copy of the cluster metadata on a blocking thread.
 async fn open_metadata(
     config: &StorageNodeConfig,
     engine: &Engine,
-    credentials: &Credentials,
-) -> Result<Arc<RocksDisk>, RunError> {
+    credentials: &NodeCredentials,
+) -> Result<Arc<RocksDisk>, StorageNodeError> {
     let (path, reserve) = (config.storage.storage_data_path.join("meta"), engine.reserve());
     let opened = tokio::task::spawn_blocking(move || {
         let disk = metadata::open(&path, reserve)?;
@@ -233,136 +253,150 @@ async fn open_metadata(
     Ok(Arc::new(disk))
 }
 
-/// What the flags say about the settings of the cluster, where they are given.
-fn given_flags(config: &StorageNodeConfig, flags: &EffectiveFlags) -> GivenFlags {
+/// Returns the cluster settings that were explicitly set by flags.
+fn explicit_flags_from(config: &StorageNodeConfig, flags: &EffectiveFlags) -> ExplicitFlags {
     let retention = config.storage.retention_period.as_duration().as_secs();
-    GivenFlags {
+    ExplicitFlags {
         replication_factor: flags
-            .is_given("replicationFactor")
+            .is_explicitly_set("replicationFactor")
             .then_some(config.cluster.replication_factor),
         retention_seconds: config.storage.retention_is_given.then_some(retention),
     }
 }
 
-/// The settings of a cluster that this node makes. What it has stored alone is kept for as long as before.
-fn first_settings(config: &StorageNodeConfig, engine: &Engine) -> Settings {
-    Settings {
+/// Returns the settings of a cluster that this node bootstraps. Data that it stored as a standalone node keeps its
+/// retention.
+fn initial_settings(config: &StorageNodeConfig, engine: &Engine) -> ClusterSettings {
+    ClusterSettings {
         replication_factor: config.cluster.replication_factor,
         slots: config.debug_slots,
-        retention_seconds: engine.retention().now,
+        retention_seconds: engine.retention().current,
     }
 }
 
-/// The node's parts behind its server.
-struct Node {
+/// The components of a storage node behind its server.
+struct NodeComponents {
     cluster: Arc<ClusterNode>,
     engine: Arc<Engine>,
     local: Arc<LocalNode>,
-    given: GivenFlags,
-    moves: MoveConfig,
-    route: Route,
+    explicit_flags: ExplicitFlags,
+    rebalance_config: RebalanceConfig,
+    route: PeerLookup,
     delivery: HintDelivery,
-    snapshots: Arc<Snapshots>,
+    snapshots: Arc<SnapshotManager>,
     disk: Arc<RocksDisk>,
-    transfers: Transfers,
-    tenants: TenantKeeper,
-    bucket: Arc<NodeBucket>,
+    transfers: TransferWorker,
+    tenants: TenantPolicyService,
+    tiering: Arc<TieringService>,
     tasks: JoinSet<()>,
 }
 
-impl Node {
+impl NodeComponents {
     async fn start(
         config: &StorageNodeConfig,
-        given: GivenFlags,
-        credentials: &Credentials,
+        explicit_flags: ExplicitFlags,
+        credentials: &NodeCredentials,
         engine: Arc<Engine>,
-        bucket: NamedBucket,
-        bound: SocketAddr,
-    ) -> Result<Self, RunError> {
+        bucket: ConfiguredBucket,
+        bound_addr: SocketAddr,
+    ) -> Result<Self, StorageNodeError> {
         let hints = engine.hints(config.hints.cluster_max_hint_bytes.bytes());
         let disk = open_metadata(config, &engine, credentials).await?;
-        let local_store = Store {
+        let local_store = EngineStoreAdapter {
             engine: engine.clone(),
             hints: hints.clone(),
-            future: Duration::from(config.storage.future_retention),
+            future_retention: Duration::from(config.storage.future_retention),
             max_disk_percent: config.transfers.cluster_max_disk_usage_percent,
             tiering: bucket.tiering_schedule(),
         };
-        let membership = membership(config, given, credentials, disk.clone(), local_store, bound)?;
-        let cluster = Arc::new(ClusterNode::start(membership).await?);
+        let params = cluster_node_params(
+            config,
+            explicit_flags,
+            credentials,
+            disk.clone(),
+            local_store,
+            bound_addr,
+        )?;
+        let cluster = Arc::new(ClusterNode::start(params).await?);
         if let Some(id) = cluster.cluster() {
             credentials.bind(id);
         }
-        let route = route(cluster.clone(), Nodes::new(credentials.clone(), WhileIdle::Rest));
+        let route = peer_resolver(
+            cluster.clone(),
+            NodeClientPool::new(credentials.clone(), IdleKeepalive::Disabled),
+        );
         let grace = config.transfers.cluster_epoch_grace.as_duration();
         let local = LocalNode::new(engine.clone(), hints.clone(), cluster.clone(), grace);
-        let snapshots = snapshots_of(config, &engine, &disk, &cluster);
-        let eraser = NodeEraser::in_cluster(engine.clone(), snapshots.clone(), cluster.clone(), route.clone());
-        let (written, flags) = (local.written(), &config.transfers);
-        let transfers = Transfers::start(cluster.clone(), engine.clone(), route.clone(), written, flags);
-        let local = local.with_route(route.clone()).with_eraser(eraser.clone());
-        let refill = transfers.refill(engine.clone());
-        let keeper = NodeKeeper::in_cluster(engine.clone(), cluster.clone(), local.epochs(), refill);
-        let bucket = NodeBucket::in_cluster(
+        let snapshots = new_snapshot_manager(config, &engine, &disk, &cluster);
+        let erasure = ErasureService::in_cluster(engine.clone(), snapshots.clone(), cluster.clone(), route.clone());
+        let (written, flags) = (local.written_bytes(), &config.transfers);
+        let transfers = TransferWorker::start(cluster.clone(), engine.clone(), route.clone(), written, flags);
+        let local = local.with_route(route.clone()).with_erasure(erasure.clone());
+        let anti_entropy = transfers.anti_entropy_sync(engine.clone());
+        let downsampling =
+            DownsamplingService::in_cluster(engine.clone(), cluster.clone(), local.epochs(), anti_entropy);
+        let tiering = TieringService::in_cluster(
             bucket,
             engine.clone(),
-            keeper.clone(),
+            downsampling.clone(),
             (cluster.clone(), local.epochs()),
         )?;
-        let local = local.with_keeper(keeper.clone()).with_bucket(bucket.clone());
-        let local = Arc::new(local.with_collected(transfers.collected()));
-        let tenants = TenantKeeper::in_cluster(engine.clone(), cluster.clone(), route.clone());
+        let local = local
+            .with_downsampling(downsampling.clone())
+            .with_tiering(tiering.clone());
+        let local = Arc::new(local.with_gc_progress(transfers.gc_progress()));
+        let tenants = TenantPolicyService::in_cluster(engine.clone(), cluster.clone(), route.clone());
         let mut tasks = JoinSet::new();
-        tasks.spawn(tenants.clone().watch());
-        tasks.spawn(eraser.follow());
-        tasks.spawn(keeper.follow());
-        tasks.spawn(bucket.clone().follow());
-        tasks.spawn(follow(
+        tasks.spawn(tenants.clone().enforce_quotas());
+        tasks.spawn(erasure.run());
+        tasks.spawn(downsampling.run());
+        tasks.spawn(tiering.clone().run());
+        tasks.spawn(propagate_cluster_state(
             cluster.clone(),
             engine.clone(),
             local.clone(),
             credentials.clone(),
-            given,
+            explicit_flags,
         ));
-        tasks.spawn(gauges::keep(cluster.clone()));
+        tasks.spawn(gauges::run(cluster.clone()));
         let bytes_per_second = config.hints.cluster_hint_bytes_per_second.bytes();
         Ok(Self {
-            transfers: transfers.repairing(engine.clone()),
+            transfers: transfers.with_repair(engine.clone()),
             tenants,
-            bucket,
+            tiering,
             delivery: HintDelivery::start(
                 hints,
-                recipients(route.clone(), cluster.clone()),
+                hint_recipient_lookup(route.clone(), cluster.clone()),
                 cluster.clone().hint_fates(),
                 bytes_per_second,
             ),
             engine,
             local,
             cluster,
-            given,
+            explicit_flags,
             snapshots,
             disk,
-            moves: config.transfers.moves(),
+            rebalance_config: config.transfers.rebalance_config(),
             route,
             tasks,
         })
     }
 
-    fn status(&self) -> Status {
-        Status {
+    fn admin_api_state(&self) -> AdminApiState {
+        AdminApiState {
             cluster: self.cluster.clone(),
             engine: self.engine.clone(),
-            flags: self.given,
-            moves: self.moves,
+            flags: self.explicit_flags,
+            rebalance_config: self.rebalance_config,
             route: self.route.clone(),
         }
     }
 
-    fn readiness(&self) -> Readiness {
-        Readiness {
+    fn readiness(&self) -> ReadinessMonitor {
+        ReadinessMonitor {
             cluster: self.cluster.clone(),
             engine: self.engine.clone(),
-            unmendable: self.transfers.unmendable(),
+            unrepairable: self.transfers.unrepairable(),
         }
     }
 
@@ -370,87 +404,93 @@ impl Node {
         drop(self.transfers);
         drop(self.delivery);
         self.tasks.shutdown().await;
-        self.disk.wait_no_longer();
+        self.disk.stop_waiting_for_space();
         self.cluster.shutdown().await;
     }
 }
 
-fn snapshots_of(
+fn new_snapshot_manager(
     config: &StorageNodeConfig,
     engine: &Arc<Engine>,
     disk: &Arc<RocksDisk>,
     cluster: &Arc<ClusterNode>,
-) -> Arc<Snapshots> {
-    let of_cluster = ClusterPart {
+) -> Arc<SnapshotManager> {
+    let cluster_source = ClusterSnapshotSource {
         disk: disk.clone(),
         node: cluster.clone(),
     };
     let path = &config.storage.storage_data_path;
-    Arc::new(Snapshots::new(path, engine.clone(), Some(of_cluster)))
+    Arc::new(SnapshotManager::new(path, engine.clone(), Some(cluster_source)))
 }
 
-fn membership(
+fn cluster_node_params(
     config: &StorageNodeConfig,
-    given: GivenFlags,
-    credentials: &Credentials,
+    explicit_flags: ExplicitFlags,
+    credentials: &NodeCredentials,
     disk: Arc<RocksDisk>,
-    store: Store,
-    bound: SocketAddr,
-) -> Result<Membership, RunError> {
+    store: EngineStoreAdapter,
+    bound_addr: SocketAddr,
+) -> Result<ClusterNodeParams, StorageNodeError> {
     let stats = store.engine.stats();
-    let addr = config.cluster.advertised(bound)?;
+    let addr = config.cluster.advertised_addr(bound_addr)?;
     tracing::info!(addr, "advertising this address to other nodes");
-    Ok(Membership {
-        about: About {
+    Ok(ClusterNodeParams {
+        info: LocalNodeInfo {
             addr,
             zone: config.cluster.cluster_zone.clone(),
             incarnation: store.engine.incarnation(),
             standalone: stats.rows > 0 || stats.head_rows > 0,
-            settings: first_settings(config, &store.engine),
-            given,
+            settings: initial_settings(config, &store.engine),
+            flags: explicit_flags,
         },
-        search: Search {
-            names: Arc::new(SystemNames(credentials.clone())),
-            ..config.cluster.search().map_err(RunError::Flags)?
+        discovery: PeerDiscovery {
+            resolver: Arc::new(SystemPeerResolver(credentials.clone())),
+            ..config.cluster.discovery().map_err(StorageNodeError::Flags)?
         },
         consensus: ConsensusConfig::default(),
         disk,
-        moves: config.transfers.moves(),
-        peers: Arc::new(RemotePeers::new(credentials.clone(), credentials.stranger())),
+        rebalancing: config.transfers.rebalance_config(),
+        peers: Arc::new(RemotePeers::new(credentials.clone(), credentials.without_membership())),
         store: Arc::new(store),
     })
 }
 
-/// The way to other members.
-fn route(cluster: Arc<ClusterNode>, nodes: Nodes) -> Route {
+/// Returns a function that maps a member's id to a client for that member.
+fn peer_resolver(cluster: Arc<ClusterNode>, nodes: NodeClientPool) -> PeerLookup {
     Arc::new(move |id| {
         let state = cluster.state()?;
-        let node = nodes.of(state.member(id)?)?;
+        let node = nodes.client_for(state.member(id)?)?;
         Some(node as Arc<dyn PeerNode>)
     })
 }
 
-/// Tells the parts of each state: which epochs are open, which days are kept, and which cluster's calls are taken.
-async fn follow(
+/// Propagates each new cluster state to the components: which epochs are open, which partitions are retained, and from
+/// which cluster calls are accepted.
+async fn propagate_cluster_state(
     cluster: Arc<ClusterNode>,
     engine: Arc<Engine>,
     local: Arc<LocalNode>,
-    credentials: Credentials,
-    flags: GivenFlags,
+    credentials: NodeCredentials,
+    flags: ExplicitFlags,
 ) {
     let mut states = cluster.states();
-    let mut told = settings::Told::default();
-    let mut room = room::Told::new();
+    let mut settings_logger = settings::SettingsLogger::default();
+    let mut disk_pressure = disk_pressure::DiskPressureReporter::new();
     loop {
         let state = states.borrow_and_update().clone();
         if let Some(state) = state {
-            local.applied(&state);
-            engine.keep_days(state.oldest_day, state.bin.clone(), state.tenants.clone(), state.today);
-            engine.follow_bucket(state.bucket.clone());
+            local.on_state_applied(&state);
+            engine.follow_retention(
+                state.oldest_day,
+                state.trash.clone(),
+                state.tenants.clone(),
+                state.today,
+            );
+            engine.follow_tiering(state.tiering.clone());
             credentials.bind(state.cluster);
             credentials.set_members_key(state.members_key.as_ref());
-            told.tell(&state, cluster.id(), flags, &engine);
-            room.tell(&state, cluster.id());
+            settings_logger.log_changes(&state, cluster.id(), flags, &engine);
+            disk_pressure.report(&state, cluster.id());
         }
         if states.changed().await.is_err() {
             return;
@@ -458,27 +498,28 @@ async fn follow(
     }
 }
 
-/// Waits for the signal to end, and says goodbye to the others while they still reach this node.
-async fn take_leave(termination: &mut Termination, cluster: &ClusterNode) {
+/// Waits for the shutdown signal, then transfers leadership and releases the read lease while other nodes can still
+/// reach this one.
+async fn wait_for_graceful_shutdown(termination: &mut ShutdownSignals, cluster: &ClusterNode) {
     termination.next().await;
-    cluster.hand_over().await;
-    cluster.give_up_lease().await;
+    cluster.transfer_leadership().await;
+    cluster.relinquish_lease().await;
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::store::testing::{assert_holds, config, message, spans, write};
+    use crate::engine::store::testing::{assert_contains_exactly, config, message, spans, write};
 
     #[tokio::test]
-    async fn no_day_is_dropped_before_the_cluster_has_said_which_are_kept() {
+    async fn no_partition_is_dropped_before_the_cluster_retention_is_known() {
         let dir = tempfile::tempdir().unwrap();
         let flags = ["--retentionPeriod=1d", "--retention.maxDiskSpaceUsageBytes=1KB"];
         let engine = open_engine(config(dir.path(), &flags)).await.unwrap();
-        // By the clock of the machine they are old.
+        // By the system clock, these spans are past the retention.
         write(&engine, message("shop", spans(0, 10, 2))).await.unwrap();
         engine.force_flush().await.unwrap();
         engine.maintain().await.unwrap();
-        assert_holds(&engine.view(), spans(0, 10, 2));
+        assert_contains_exactly(&engine.view(), spans(0, 10, 2));
     }
 }

@@ -1,33 +1,34 @@
-//! What insert nodes have for each other. It is kept in memory only: who has more to say comes again.
+//! A mailbox through which insert nodes exchange notices. It is kept in memory only, because senders refresh their
+//! notices.
 
-use common::cluster::Notice;
+use common::cluster::InsertNodeNotice;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Whose sender does not come again for so long has ended.
-const KEPT: Duration = Duration::from_secs(3_600);
+/// A notice expires after this time: its sender is assumed to have stopped.
+const NOTICE_TTL: Duration = Duration::from_secs(3_600);
 
-/// Of all texts together. The oldest go first.
-const MOST_BYTES: usize = 64 << 20;
+/// Maximum total size of all notices. The oldest are evicted first.
+const MAX_TOTAL_BYTES: usize = 64 << 20;
 
-/// The last notice of each sender, oldest first.
+/// The latest notice of each sender, oldest first.
 #[derive(Default)]
-pub(super) struct Notices(Mutex<VecDeque<(Instant, Notice)>>);
+pub(super) struct NoticeBoard(Mutex<VecDeque<(Instant, InsertNodeNotice)>>);
 
-impl Notices {
-    /// Keeps a notice in place of its sender's last one. Those of others.
-    pub(super) fn exchange(&self, own: Notice) -> Vec<Notice> {
-        let mut kept = self.0.lock();
-        kept.retain(|(came, notice)| notice.sender != own.sender && came.elapsed() < KEPT);
-        let others = kept.iter().map(|(_, notice)| notice.clone()).collect();
-        kept.push_back((Instant::now(), own));
-        let mut bytes: usize = kept.iter().map(|(_, notice)| notice.text.len()).sum();
-        while bytes > MOST_BYTES
-            && let Some((_, oldest)) = kept.pop_front()
+impl NoticeBoard {
+    /// Stores a notice in place of its sender's previous one, and returns the notices of the other senders.
+    pub(super) fn exchange(&self, incoming: InsertNodeNotice) -> Vec<InsertNodeNotice> {
+        let mut entries = self.0.lock();
+        entries.retain(|(received_at, notice)| notice.sender != incoming.sender && received_at.elapsed() < NOTICE_TTL);
+        let others = entries.iter().map(|(_, notice)| notice.clone()).collect();
+        entries.push_back((Instant::now(), incoming));
+        let mut bytes: usize = entries.iter().map(|(_, notice)| notice.payload.len()).sum();
+        while bytes > MAX_TOTAL_BYTES
+            && let Some((_, oldest)) = entries.pop_front()
         {
-            bytes -= oldest.text.len();
+            bytes -= oldest.payload.len();
         }
         others
     }
@@ -37,27 +38,27 @@ impl Notices {
 mod tests {
     use super::*;
 
-    fn notice(sender: u64, bytes: usize) -> Notice {
+    fn notice(sender: u64, bytes: usize) -> InsertNodeNotice {
         let text = vec![0; bytes].into();
-        Notice { sender, text }
+        InsertNodeNotice { sender, payload: text }
     }
 
     #[tokio::test(start_paused = true)]
     async fn each_sender_finds_the_last_notices_of_the_others() {
-        let notices = Notices::default();
+        let notices = NoticeBoard::default();
         assert_eq!(notices.exchange(notice(1, 1)), []);
         assert_eq!(notices.exchange(notice(2, 2)), [notice(1, 1)]);
-        tokio::time::advance(KEPT / 2).await;
+        tokio::time::advance(NOTICE_TTL / 2).await;
         assert_eq!(notices.exchange(notice(1, 3)), [notice(2, 2)]);
-        tokio::time::advance(KEPT / 2).await;
+        tokio::time::advance(NOTICE_TTL / 2).await;
         assert_eq!(notices.exchange(notice(3, 0)), [notice(1, 3)]);
     }
 
     #[tokio::test]
-    async fn the_oldest_make_room() {
-        let notices = Notices::default();
+    async fn oldest_notices_are_evicted_first() {
+        let notices = NoticeBoard::default();
         for sender in 0..3 {
-            notices.exchange(notice(sender, MOST_BYTES / 2));
+            notices.exchange(notice(sender, MAX_TOTAL_BYTES / 2));
         }
         assert_eq!(notices.exchange(notice(3, 0)).len(), 2);
     }

@@ -1,238 +1,257 @@
-//! Whether this node is ready (`/-/ready`): it serves, and misses nothing that it could still get.
+//! Readiness of this node (`/-/ready`): it is serving, and lacks no data that it could still obtain.
 //!
-//! Whoever replaces nodes one after the other (a StatefulSet, or hosts that are drained under a disruption budget) goes on
-//! with the next one as soon as this one is ready. So it is not while another node may be the only one to have some spans:
+//! A rolling restart (of a StatefulSet, or of hosts drained under a disruption budget) continues with the next node as
+//! soon as this one is ready. This node is therefore not ready while another node may hold the only replica of some
+//! spans:
 //!
-//! - it is marked: writes were acknowledged that it has not got yet;
-//! - copies are still being made on it of what others lost with their disks, or of nodes that are not waited for any longer;
-//! - it has yet to carry out an erasure that the others have;
-//! - blocks of it are damaged, and not fetched from a replica yet;
-//! - it may miss something without knowing it: its disk does not answer, or it does not hear from the others. See `trouble`.
+//! - It is stale: it has not yet received some acknowledged writes.
+//! - It is still creating replicas that were lost with other nodes' disks, or with nodes that are no longer waited for.
+//! - It has not yet applied an erasure that the others have.
+//! - It has corrupt blocks that were not yet repaired from a replica.
+//! - It may lack data without knowing it: its disk is not responding, or it has no contact with the others. See
+//!   `fault`.
 //!
-//! A full disk does not count: an upgrade may be what makes room.
+//! A full disk does not count, because an upgrade may be what frees space.
 //!
-//! Nodes must not wait for each other for ever:
+//! Nodes must not wait for each other forever:
 //!
-//! - Nothing is routed by readiness, and nodes find each other, catch up and copy while they are not ready. So all of them
-//!   become ready also when all were started at once.
-//! - What no waiting will bring does not count: spans that are on no node any more, and damage that no replica can mend.
-//! - Copies that are made for balance, or because there shall be more of them than before, do not count either: the first
-//!   start, a node that joins and another replication factor hold up no deployment.
-//! - An earlier release says nothing of copies that were lost before all nodes were upgraded: what is not known does not count.
-//! - A mark stays while a member is away that keeps writes for this node. This node stays unready then: the next one would
-//!   often be the last that has everything. It ends when the member is back, is replaced by an empty node, or is given up
-//!   (`vtctl repair`); none of these needs this node to be ready.
+//! - No traffic is routed by readiness, and nodes discover each other, catch up and copy data while they are not ready.
+//!   So all nodes become ready even if they were started at the same time.
+//! - Problems that waiting cannot solve do not count: spans without any replica, and corruption that no replica can
+//!   repair.
+//! - Replicas created for balance or for a higher replication factor do not count either. The first start, a joining
+//!   node and a changed replication factor never block a deployment.
+//! - Earlier releases do not record lost replicas, so losses from before all nodes were upgraded are unknown and do not
+//!   count.
+//! - A stale marker stays while a member that holds hints for this node is down. This node then stays unready, because
+//!   the next node would often be the last one with all data. This ends when the member is back, is replaced by an
+//!   empty node, or is abandoned (`vtctl repair`); none of these requires this node to be ready.
 
-use super::trouble::Trouble;
+use super::fault::NodeFault;
 use crate::cluster::ClusterNode;
 use crate::engine::store::Engine;
-use crate::transfer::Unmendable;
-use common::cluster::{ClusterState, NodeId, to_restore};
-use common::http::{Lifecycle, Phase};
+use crate::transfer::UnrepairablePartitions;
+use common::cluster::{ClusterState, NodeId, replicas_to_restore};
+use common::http::{ServerLifecycle, ServerPhase};
 use std::mem::{Discriminant, discriminant};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Between two looks while the cluster's state stays as it is.
-const LOOK: Duration = Duration::from_millis(500);
-/// After a start nothing may have been missing for so long: who could not write to this node while it was away may be about
-/// to have it marked.
-const SETTLED: Duration = Duration::from_secs(2);
+/// Interval between two checks while the cluster state does not change.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// After startup, the node must lack nothing for this long. A writer that could not reach it while it was down may be
+/// about to mark it as stale.
+const STARTUP_STABLE_PERIOD: Duration = Duration::from_secs(2);
 
-/// For a process that has no cluster: it is not ready while its disk does not answer. Runs for ever.
-pub async fn follow_disk(engine: Arc<Engine>, lifecycle: Lifecycle) {
+/// Readiness for a standalone process: it is not ready while its disk is not responding. Runs forever.
+pub async fn track_disk_readiness(engine: Arc<Engine>, lifecycle: ServerLifecycle) {
     loop {
-        let silent = engine.silent_disk();
-        lifecycle.hold_up(silent.map(|disk| Trouble::Disk(disk).to_string()));
-        sleep(LOOK).await;
+        let unresponsive = engine.unresponsive_disk();
+        lifecycle.set_not_ready_reason(unresponsive.map(|disk| NodeFault::DiskUnresponsive(disk).to_string()));
+        sleep(POLL_INTERVAL).await;
     }
 }
 
-/// What decides.
-pub(super) struct Readiness {
+/// Determines the readiness of a cluster node.
+pub(super) struct ReadinessMonitor {
     pub(super) cluster: Arc<ClusterNode>,
     pub(super) engine: Arc<Engine>,
-    pub(super) unmendable: Unmendable,
+    pub(super) unrepairable: UnrepairablePartitions,
 }
 
-impl Readiness {
-    /// Keeps `lifecycle` up to date for ever.
-    pub(super) async fn keep(self, lifecycle: Lifecycle) {
-        lifecycle.hold_up(Some(Lacks::Start.to_string()));
-        tokio::join!(serve_once_member(&self.cluster, &lifecycle), self.hold_up(&lifecycle));
+impl ReadinessMonitor {
+    /// Keeps `lifecycle` up to date, forever.
+    pub(super) async fn run(self, lifecycle: ServerLifecycle) {
+        lifecycle.set_not_ready_reason(Some(NotReadyReason::JustStarted.to_string()));
+        tokio::join!(
+            serve_once_member(&self.cluster, &lifecycle),
+            self.update_readiness(&lifecycle)
+        );
     }
 
-    async fn hold_up(&self, lifecycle: &Lifecycle) {
+    async fn update_readiness(&self, lifecycle: &ServerLifecycle) {
         let mut states = self.cluster.states();
-        let (mut settling, mut said, mut lasting) = (Some(Instant::now()), None, Lasting::default());
+        let (mut stable_since, mut last_logged, mut debouncer) =
+            (Some(Instant::now()), None, FaultDebouncer::default());
         loop {
             let state = states.borrow_and_update().clone();
-            let trouble = lasting.of(Trouble::of(&self.cluster, &self.engine), Instant::now());
-            let mut why = trouble.map(Lacks::Sight).or_else(|| self.lacks(state.as_deref()));
-            if let Some(since) = &mut settling {
-                if why.is_some() {
+            let fault = debouncer.observe(NodeFault::detect(&self.cluster, &self.engine), Instant::now());
+            let mut reason = fault
+                .map(NotReadyReason::Fault)
+                .or_else(|| self.not_ready_reason(state.as_deref()));
+            if let Some(since) = &mut stable_since {
+                if reason.is_some() {
                     *since = Instant::now();
                 }
-                let is_alone = state.is_some_and(|state| state.members.len() < 2);
-                match is_alone || since.elapsed() >= SETTLED {
-                    true => settling = None,
-                    false => why = why.or(Some(Lacks::Start)),
+                let is_only_member = state.is_some_and(|state| state.members.len() < 2);
+                match is_only_member || since.elapsed() >= STARTUP_STABLE_PERIOD {
+                    true => stable_since = None,
+                    false => reason = reason.or(Some(NotReadyReason::JustStarted)),
                 }
             }
-            // Numbers go down all the time: only another reason is worth a line.
-            let kind = why.as_ref().map(Lacks::kind);
-            if said.replace(kind) != Some(kind) {
-                match &why {
-                    // The disk has a line of its own.
-                    Some(why @ Lacks::Sight(trouble)) if !matches!(trouble, Trouble::Disk(_)) => {
-                        tracing::warn!("not ready: {why}");
+            // The counts change all the time, so log only when the kind of reason changes.
+            let kind = reason.as_ref().map(NotReadyReason::kind);
+            if last_logged.replace(kind) != Some(kind) {
+                match &reason {
+                    // Disk faults are logged as warnings elsewhere.
+                    Some(reason @ NotReadyReason::Fault(fault)) if !matches!(fault, NodeFault::DiskUnresponsive(_)) => {
+                        tracing::warn!("not ready: {reason}");
                     }
-                    Some(why) => tracing::info!("not ready: {why}"),
+                    Some(reason) => tracing::info!("not ready: {reason}"),
                     None => tracing::info!("ready: this node is in sync"),
                 }
             }
-            lifecycle.hold_up(why.map(|why| why.to_string()));
+            lifecycle.set_not_ready_reason(reason.map(|reason| reason.to_string()));
             tokio::select! {
                 changed = states.changed() => if changed.is_err() { return },
-                () = sleep(LOOK) => {}
+                () = sleep(POLL_INTERVAL) => {}
             }
         }
     }
 
-    /// What it misses and could get.
-    fn lacks(&self, state: Option<&ClusterState>) -> Option<Lacks> {
+    /// Returns what this node lacks and could still obtain, if anything.
+    fn not_ready_reason(&self, state: Option<&ClusterState>) -> Option<NotReadyReason> {
         let Some(state) = state.filter(|_| self.cluster.has_caught_up()) else {
-            return Some(Lacks::News);
+            return Some(NotReadyReason::NotCaughtUp);
         };
         if let Some(number) = self.engine.overdue_erasure(&state.erasures) {
-            return Some(Lacks::Erasure(number));
+            return Some(NotReadyReason::OverdueErasure(number));
         }
-        let mendable = || {
-            let damaged = self.engine.damaged().into_iter();
-            damaged.filter(|part| !self.unmendable.has(part.day)).count()
+        let count_repairable = || {
+            let corrupt = self.engine.corrupt_parts().into_iter();
+            corrupt.filter(|part| !self.unrepairable.contains(part.day)).count()
         };
-        lacks(state, self.cluster.id(), mendable)
+        missing_data(state, self.cluster.id(), count_repairable)
     }
 }
 
-/// The trouble that lasts.
+/// Suppresses faults that have not lasted long enough.
 #[derive(Default)]
-struct Lasting(Option<(Discriminant<Trouble>, Instant)>);
+struct FaultDebouncer(Option<(Discriminant<NodeFault>, Instant)>);
 
-impl Lasting {
-    /// The trouble that there is `now`, if it has been there for long enough to be no passing one.
-    fn of(&mut self, trouble: Option<Trouble>, now: Instant) -> Option<Trouble> {
-        let kind = trouble.as_ref().map(discriminant);
+impl FaultDebouncer {
+    /// Returns the current fault if it has lasted long enough not to be transient.
+    fn observe(&mut self, fault: Option<NodeFault>, now: Instant) -> Option<NodeFault> {
+        let kind = fault.as_ref().map(discriminant);
         self.0 = kind.map(|kind| match self.0 {
-            Some((before, since)) if before == kind => (kind, since),
+            Some((previous, since)) if previous == kind => (kind, since),
             _ => (kind, now),
         });
         let since = self.0.map_or(Duration::ZERO, |(_, since)| now.duration_since(since));
-        trouble.filter(|trouble| since >= trouble.may_pass())
+        fault.filter(|fault| since >= fault.grace_period())
     }
 }
 
-/// Why a node is not ready.
+/// The reason why a node is not ready.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-enum Lacks {
+enum NotReadyReason {
     #[error("it has just started")]
-    Start,
+    JustStarted,
     #[error("it has not yet learned from the cluster which writes it missed")]
-    News,
+    NotCaughtUp,
     #[error("it has not yet received all the writes that it missed")]
-    Writes,
+    MissedWrites,
     #[error("it still has to create {0} slot replicas that other nodes lost")]
-    Copies(usize),
+    MissingReplicas(usize),
     #[error("{0} damaged parts of its data still have to be repaired from replicas")]
-    Parts(usize),
+    CorruptParts(usize),
     #[error("it serves no reads until it has applied erasure {0}")]
-    Erasure(u64),
-    /// It may miss something without knowing it
+    OverdueErasure(u64),
+    /// The node may lack data without knowing it.
     #[error(transparent)]
-    Sight(Trouble),
+    Fault(NodeFault),
 }
 
-impl Lacks {
-    fn kind(&self) -> (Discriminant<Self>, Option<Discriminant<Trouble>>) {
-        let trouble = match self {
-            Self::Sight(trouble) => Some(discriminant(trouble)),
+impl NotReadyReason {
+    fn kind(&self) -> (Discriminant<Self>, Option<Discriminant<NodeFault>>) {
+        let fault = match self {
+            Self::Fault(fault) => Some(discriminant(fault)),
             _ => None,
         };
-        (discriminant(self), trouble)
+        (discriminant(self), fault)
     }
 }
 
-/// Who is no member (any more) has nothing to hold.
-fn lacks(state: &ClusterState, node: NodeId, mendable: impl FnOnce() -> usize) -> Option<Lacks> {
+/// Returns which data `node` lacks, if any. A node that is not a member has no data to hold.
+fn missing_data(
+    state: &ClusterState,
+    node: NodeId,
+    count_repairable: impl FnOnce() -> usize,
+) -> Option<NotReadyReason> {
     let member = state.member(node)?;
     if !member.in_sync() {
-        return Some(Lacks::Writes);
+        return Some(NotReadyReason::MissedWrites);
     }
-    let copies = to_restore(state, node);
-    if copies > 0 {
-        return Some(Lacks::Copies(copies));
+    let replicas = replicas_to_restore(state, node);
+    if replicas > 0 {
+        return Some(NotReadyReason::MissingReplicas(replicas));
     }
-    Some(mendable()).filter(|parts| *parts > 0).map(Lacks::Parts)
+    Some(count_repairable())
+        .filter(|parts| *parts > 0)
+        .map(NotReadyReason::CorruptParts)
 }
 
-/// Healthy is a node that others can use: they know where it is.
-async fn serve_once_member(cluster: &ClusterNode, lifecycle: &Lifecycle) {
-    let own = cluster.introduction().member;
+/// Reports the node as healthy once others can use it, that is, once the cluster knows its current address.
+async fn serve_once_member(cluster: &ClusterNode, lifecycle: &ServerLifecycle) {
+    let local = cluster.introduction().member;
     let mut states = cluster.states();
-    let is_known = |state: &ClusterState| state.member(own.id).is_some_and(|member| member.addr == own.addr);
+    let is_known = |state: &ClusterState| state.member(local.id).is_some_and(|member| member.addr == local.addr);
     let known = states.wait_for(|state| state.as_deref().is_some_and(is_known));
     if known.await.is_ok() {
-        lifecycle.enter(Phase::Serving);
-        tracing::info!(node = %own.id, "ready to serve");
+        lifecycle.enter(ServerPhase::Serving);
+        tracing::info!(node = %local.id, "ready to serve");
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::state_of;
-    use common::cluster::{Command, Incarnation, NewMember, Owners, apply};
+    use crate::cluster::testing::state_with_members;
+    use common::cluster::{ClusterCommand, Incarnation, NewMember, SlotOwners, apply};
     use common::ids::Epoch;
 
     const NODE: NodeId = NodeId(2);
 
-    /// Slots lie on the nodes 1 and 2.
+    /// Returns a state in which all slots are on nodes 1 and 2.
     fn state() -> ClusterState {
-        let mut state = state_of(1..=2);
-        let owners: Owners = vec![vec![NodeId(1), NODE]; usize::from(state.settings.slots)];
+        let mut state = state_with_members(1..=2);
+        let owners: SlotOwners = vec![vec![NodeId(1), NODE]; usize::from(state.settings.slots)];
         state.placement = common::cluster::Placement::new(owners);
         state
     }
 
-    fn after(state: ClusterState, command: &Command) -> ClusterState {
+    fn with_command(state: ClusterState, command: &ClusterCommand) -> ClusterState {
         let mut state = Some(state);
         apply(&mut state, command).unwrap();
         state.unwrap()
     }
 
     #[test]
-    fn a_node_is_not_ready_while_it_misses_what_it_can_get() {
-        assert_eq!(lacks(&state(), NODE, || 0), None);
-        assert_eq!(lacks(&state(), NODE, || 1), Some(Lacks::Parts(1)));
-        let marked = after(state(), &Command::Mark { node: NODE });
-        assert_eq!(lacks(&marked, NODE, || 0), Some(Lacks::Writes));
+    fn node_is_not_ready_while_it_lacks_recoverable_data() {
+        assert_eq!(missing_data(&state(), NODE, || 0), None);
+        assert_eq!(
+            missing_data(&state(), NODE, || 1),
+            Some(NotReadyReason::CorruptParts(1))
+        );
+        let stale = with_command(state(), &ClusterCommand::MarkStale { node: NODE });
+        assert_eq!(missing_data(&stale, NODE, || 0), Some(NotReadyReason::MissedWrites));
         let lost = NewMember {
             incarnation: Incarnation(99),
             ..new_member(&state())
         };
-        let lost = Command::UpdateMember {
+        let lost = ClusterCommand::UpdateMember {
             member: lost,
             last_day: 1,
         };
-        let mut refilled = after(state(), &lost);
-        refilled.members.get_mut(&NODE).unwrap().mark = None;
+        let mut empty_disk = with_command(state(), &lost);
+        empty_disk.members.get_mut(&NODE).unwrap().stale_marker = None;
         assert_eq!(
-            lacks(&refilled, NODE, || 0),
-            Some(Lacks::Copies(16)),
+            missing_data(&empty_disk, NODE, || 0),
+            Some(NotReadyReason::MissingReplicas(16)),
             "its disk is empty"
         );
-        assert_eq!(lacks(&refilled, NodeId(1), || 0), None, "the others have all");
+        assert_eq!(missing_data(&empty_disk, NodeId(1), || 0), None, "the others have all");
     }
 
     fn new_member(state: &ClusterState) -> NewMember {
@@ -246,37 +265,37 @@ mod tests {
     }
 
     #[test]
-    fn an_election_is_no_trouble_and_a_cut_network_is() {
+    fn election_is_ignored_but_a_network_partition_is_a_fault() {
         let cut_off = || {
-            Some(Trouble::CutOff {
+            Some(NodeFault::NoQuorum {
                 own: "n1:1".to_owned(),
                 voters: Vec::new(),
             })
         };
-        let (mut lasting, begin) = (Lasting::default(), Instant::now());
-        let at = |seconds| begin + Duration::from_secs(seconds);
-        assert_eq!(lasting.of(cut_off(), at(0)), None);
-        assert_eq!(lasting.of(cut_off(), at(9)), None);
-        assert_eq!(lasting.of(None, at(10)), None);
-        assert_eq!(lasting.of(cut_off(), at(11)), None);
-        assert_eq!(lasting.of(cut_off(), at(21)), cut_off());
-        let behind = Some(Trouble::Behind("n1:1".to_owned()));
-        assert_eq!(lasting.of(behind, at(22)), None, "it is another one");
+        let (mut debouncer, start) = (FaultDebouncer::default(), Instant::now());
+        let at = |seconds| start + Duration::from_secs(seconds);
+        assert_eq!(debouncer.observe(cut_off(), at(0)), None);
+        assert_eq!(debouncer.observe(cut_off(), at(9)), None);
+        assert_eq!(debouncer.observe(None, at(10)), None);
+        assert_eq!(debouncer.observe(cut_off(), at(11)), None);
+        assert_eq!(debouncer.observe(cut_off(), at(21)), cut_off());
+        let behind = Some(NodeFault::Behind("n1:1".to_owned()));
+        assert_eq!(debouncer.observe(behind, at(22)), None, "it is another one");
     }
 
     #[test]
     fn a_node_that_joins_or_has_left_is_ready() {
-        let mut joined = state_of(1..=3);
+        let mut joined = state_with_members(1..=3);
         joined.placement = state().placement;
-        let joined = after(
+        let joined = with_command(
             joined,
-            &Command::Place {
+            &ClusterCommand::Place {
                 epoch: Epoch(1),
                 owners: vec![vec![NodeId(1), NodeId(3)]; 16],
                 last_day: 1,
             },
         );
-        assert_eq!(lacks(&joined, NodeId(3), || 0), None);
-        assert_eq!(lacks(&joined, NodeId(4), || 7), None, "it is no member");
+        assert_eq!(missing_data(&joined, NodeId(3), || 0), None);
+        assert_eq!(missing_data(&joined, NodeId(4), || 7), None, "it is no member");
     }
 }

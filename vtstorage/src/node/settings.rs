@@ -1,11 +1,11 @@
-//! `/cluster/settings`: what holds for the whole cluster, and changing it.
+//! `/cluster/settings`: reads and changes the cluster-wide settings.
 
-use super::answers::{Status, error, from_state, not_done};
-use super::bin::{self, BinOrder};
-use super::effect::{self, Stock};
+use super::admin_api::{AdminApiState, error_response, not_applied_response, respond_with_state};
+use super::effect::{self, RetentionOverview};
 use super::lifecycle;
-use super::waiting::{self, Item, ToldWaiting};
-use crate::cluster::{ClusterNode, MOST_COPIES, ProposeError};
+use super::pending_changes::{self, PendingChangeInfo, PendingChangeReporter};
+use super::trash::{self, TrashAction};
+use crate::cluster::{ClusterNode, MAX_REPLICATION_FACTOR, ProposeError};
 use crate::engine::store::Engine;
 use axum::extract::State;
 use axum::extract::rejection::JsonRejection;
@@ -13,8 +13,11 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
-use common::audit::Trail;
-use common::cluster::{ClusterState, Command, DiskLimit, GivenFlags, NodeId, Refused, Settings, Waiting, apply};
+use common::audit::AuditContext;
+use common::cluster::{
+    ClusterCommand, ClusterSettings, ClusterState, CommandRejection, DiskLimit, ExplicitFlags, NodeId, PendingChange,
+    apply,
+};
 use common::config::{ByteSize, Period};
 use common::date::Date;
 use common::time::UnixNanos;
@@ -23,38 +26,39 @@ use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// How long a cluster that has just been made, or upgraded, may take to find out that all its nodes know a command.
-const UNDERSTANDING: Duration = Duration::from_secs(5);
-const PAUSE: Duration = Duration::from_millis(100);
+/// Maximum time for a new or just upgraded cluster to find out that all its nodes support a command.
+const FEATURE_LEVEL_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The path.
-pub(super) fn settings_router() -> Router<Status> {
-    Router::new().route("/cluster/settings", get(settings).post(change_settings))
+/// Returns the route for `/cluster/settings`.
+pub(super) fn settings_router() -> Router<AdminApiState> {
+    Router::new().route("/cluster/settings", get(get_settings).post(change_settings))
 }
 
 pub(super) fn settings_json(state: &ClusterState) -> Value {
     let settings = &state.settings;
-    let mut answer = json!({
+    let mut body = json!({
         "replication_factor": settings.replication_factor,
         "slots": settings.slots,
         "retention_seconds": settings.retention_seconds,
         "today": state.today.map(|day| Date(day).to_string()),
         "kept_from": Date(state.oldest_day).to_string(),
     });
-    lifecycle::add_effective_values(&mut answer, state);
-    lifecycle::add_closing(&mut answer, &state.keeping, state.today);
-    answer
+    lifecycle::add_effective_values(&mut body, state);
+    lifecycle::add_read_only_status(&mut body, &state.downsampling, state.today);
+    body
 }
 
-/// Flags that have no effect: the retention and replication flags of this node, and the lifecycle flags of any member.
-pub(super) fn differing(flags: GivenFlags, state: &ClusterState) -> Vec<String> {
-    let mut all = differing_own(flags, &state.settings);
+/// Lists the flags that have no effect: the retention and replication flags of this node, and the lifecycle flags of
+/// any member.
+pub(super) fn ineffective_flags(flags: ExplicitFlags, state: &ClusterState) -> Vec<String> {
+    let mut all = differing_local_flags(flags, &state.settings);
     all.extend(lifecycle::differing_flags(state));
     all
 }
 
-/// Flags of this node that differ from the cluster's settings.
-fn differing_own(flags: GivenFlags, settings: &Settings) -> Vec<String> {
+/// Lists the flags of this node that differ from the cluster's settings.
+fn differing_local_flags(flags: ExplicitFlags, settings: &ClusterSettings) -> Vec<String> {
     let copies = flags
         .replication_factor
         .filter(|copies| *copies != settings.replication_factor);
@@ -77,24 +81,26 @@ fn differing_own(flags: GivenFlags, settings: &Settings) -> Vec<String> {
     copies.into_iter().chain(retention).collect()
 }
 
-/// What waits for an operator, with what it would do to the spans of this node.
-pub(super) fn all_waiting(status: &Status, state: &ClusterState) -> Vec<Item> {
-    waiting::of_cluster(state, &Stock::of_node(&status.engine, state))
+/// Lists the changes that need confirmation, with their effect on the spans of this node.
+pub(super) fn pending_changes(api: &AdminApiState, state: &ClusterState) -> Vec<PendingChangeInfo> {
+    pending_changes::list_for_cluster(state, &RetentionOverview::for_cluster_node(&api.engine, state))
 }
 
-/// What the log has of the settings.
+/// Logs changes of the settings. It remembers what it has logged, to avoid repetition.
 #[derive(Default)]
-pub(super) struct Told {
-    settings: Option<Settings>,
-    differing: Vec<String>,
-    waiting: ToldWaiting,
+pub(super) struct SettingsLogger {
+    settings: Option<ClusterSettings>,
+    differing_flags: Vec<String>,
+    pending_reporter: PendingChangeReporter,
 }
 
-impl Told {
-    /// Logs settings that have changed, flags of this node that differ from them, and what waits for an operator.
-    pub(super) fn tell(&mut self, state: &ClusterState, node: NodeId, flags: GivenFlags, engine: &Engine) {
-        self.waiting
-            .tell(&waiting::of_cluster(state, &Stock::of_node(engine, state)));
+impl SettingsLogger {
+    /// Logs changed settings, flags of this node that differ from them, and changes that need confirmation.
+    pub(super) fn log_changes(&mut self, state: &ClusterState, node: NodeId, flags: ExplicitFlags, engine: &Engine) {
+        self.pending_reporter.report(&pending_changes::list_for_cluster(
+            state,
+            &RetentionOverview::for_cluster_node(engine, state),
+        ));
         let settings = &state.settings;
         if self.settings.as_ref().is_some_and(|before| before != settings) {
             let (copies, retention) = (
@@ -104,76 +110,81 @@ impl Told {
             tracing::info!(copies, %retention, "the settings of the cluster have changed");
         }
         self.settings = Some(settings.clone());
-        // Until the cluster knows the flags that this node was started with, it may yet take them over.
-        let own = state.member(node).filter(|member| member.given == Some(flags));
-        // What waits was said already, with its way out.
-        let differing = match own {
-            Some(own) if own.asked.waiting().next().is_none() => differing_own(flags, settings),
+        // Until the cluster knows the flags that this node was started with, it may still adopt them.
+        let local_member = state.member(node).filter(|member| member.explicit_flags == Some(flags));
+        // Pending changes were already logged, with the command that confirms them.
+        let differing = match local_member {
+            Some(local_member) if local_member.pending.unconfirmed().next().is_none() => {
+                differing_local_flags(flags, settings)
+            }
             _ => Vec::new(),
         };
-        if differing != self.differing {
+        if differing != self.differing_flags {
             for flag in &differing {
                 tracing::warn!("a flag of this node differs from the cluster settings, which take precedence: {flag}");
             }
-            self.differing = differing;
+            self.differing_flags = differing;
         }
     }
 }
 
-async fn settings(State(status): State<Status>) -> Response {
-    from_state(&status, |state| with_waiting(&status, state))
+async fn get_settings(State(api): State<AdminApiState>) -> Response {
+    respond_with_state(&api, |state| full_settings_json(&api, state))
 }
 
-/// The settings, and beside them what flags ask for instead, and what is in the bin.
-fn with_waiting(status: &Status, state: &ClusterState) -> Value {
-    let mut answer = settings_json(state);
-    answer["waiting"] = json!(all_waiting(status, state));
-    answer["bin"] = json!(bin::of_cluster(state, &status.engine));
-    answer
+/// Returns the settings together with the pending flag changes and the contents of the trash.
+fn full_settings_json(api: &AdminApiState, state: &ClusterState) -> Value {
+    let mut body = settings_json(state);
+    body["waiting"] = json!(pending_changes(api, state));
+    body["bin"] = json!(trash::describe_cluster_trash(state, &api.engine));
+    body
 }
 
-/// What is asked for: one setting at a time.
+/// The body of `POST /cluster/settings`. It changes one setting at a time.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-struct Change {
+struct ClusterSettingsRequest {
     replication_factor: Option<u8>,
-    /// As `--retentionPeriod` takes it
+    /// In the format of `--retentionPeriod`.
     retention: Option<String>,
-    /// The day that age is counted from, where the clocks have jumped and nothing else confirms it
+    /// The reference day for retention. It is needed if the clocks have jumped and nothing else confirms the new date.
     today: Option<String>,
-    /// The first day that is kept, where a disk had no room for it
+    /// The first day to retain, if it was dropped for lack of disk space.
     kept_from: Option<String>,
-    /// Deletes the days in the bin before their time
-    bin: Option<BinOrder>,
-    /// Accepts what a flag asks for: days are deleted until so much of the disk is in use
+    /// Deletes the partitions in the trash before the trash period ends.
+    bin: Option<TrashAction>,
+    /// Confirms a disk limit set by a flag: partitions are deleted until this percentage of the disk is in use.
     max_disk_usage_percent: Option<u8>,
-    /// The same of the space that spans take
+    /// Confirms a limit on the disk space that spans use, in the same way.
     max_disk_space_usage_bytes: Option<ByteSize>,
-    /// Only say what would come of it
+    /// Only describe the effect.
     dry_run: bool,
 }
 
-impl Change {
-    /// What it comes to; `clock` is the day that it is by this node's.
-    fn command(&self, now: &ClusterState, clock: u32) -> Result<Command, String> {
-        let mut asked = [
-            self.replication_factor.map(|copies| of_copies(copies, now)),
-            self.retention.as_deref().map(of_retention),
-            self.today.as_deref().map(|today| of_today(today, now, clock)),
-            self.kept_from.as_deref().map(|from| of_kept_from(from, now)),
-            self.bin.map(|BinOrder::Empty| {
-                Ok(Command::EmptyBin {
-                    before: now.first_day_of_all(),
+impl ClusterSettingsRequest {
+    /// Converts the request to a command. `clock_day` is the current day by this node's clock.
+    fn to_command(&self, current: &ClusterState, clock_day: u32) -> Result<ClusterCommand, String> {
+        let mut commands = [
+            self.replication_factor
+                .map(|copies| replication_factor_command(copies, current)),
+            self.retention.as_deref().map(retention_command),
+            self.today
+                .as_deref()
+                .map(|today| reference_day_command(today, current, clock_day)),
+            self.kept_from.as_deref().map(|from| kept_from_command(from, current)),
+            self.bin.map(|TrashAction::Empty| {
+                Ok(ClusterCommand::EmptyTrash {
+                    before: current.first_day_visible_to_all(),
                 })
             }),
             self.max_disk_usage_percent
-                .map(|percent| of_limit(DiskLimit::Percent(percent), now)),
+                .map(|percent| confirm_limit_command(DiskLimit::Percent(percent), current)),
             self.max_disk_space_usage_bytes
-                .map(|bytes| of_limit(DiskLimit::Bytes(bytes.bytes()), now)),
+                .map(|bytes| confirm_limit_command(DiskLimit::Bytes(bytes.bytes()), current)),
         ]
         .into_iter()
         .flatten();
-        match (asked.next(), asked.next()) {
+        match (commands.next(), commands.next()) {
             (Some(command), None) => command,
             _ => Err(
                 "specify one of replication_factor, retention, today, kept_from, bin, max_disk_usage_percent and \
@@ -184,24 +195,26 @@ impl Change {
     }
 }
 
-fn of_copies(copies: u8, now: &ClusterState) -> Result<Command, String> {
-    if copies > MOST_COPIES {
-        return Err(format!("a replication factor of {copies} is more than {MOST_COPIES}"));
+fn replication_factor_command(copies: u8, current: &ClusterState) -> Result<ClusterCommand, String> {
+    if copies > MAX_REPLICATION_FACTOR {
+        return Err(format!(
+            "a replication factor of {copies} is more than {MAX_REPLICATION_FACTOR}"
+        ));
     }
-    // Also nodes of the first release know it.
-    Ok(Command::SetSettings(Settings {
+    // Use a command that nodes of the first release also support.
+    Ok(ClusterCommand::SetSettings(ClusterSettings {
         replication_factor: copies,
-        ..now.settings.clone()
+        ..current.settings.clone()
     }))
 }
 
-fn of_retention(retention: &str) -> Result<Command, String> {
-    let seconds = retention_seconds(retention)?;
-    Ok(Command::SetRetention { seconds })
+fn retention_command(retention: &str) -> Result<ClusterCommand, String> {
+    let seconds = parse_retention_seconds(retention)?;
+    Ok(ClusterCommand::SetRetention { seconds })
 }
 
-/// Reads a retention as `--retentionPeriod` takes it.
-pub(super) fn retention_seconds(text: &str) -> Result<u64, String> {
+/// Parses a retention in the format of `--retentionPeriod`.
+pub(super) fn parse_retention_seconds(text: &str) -> Result<u64, String> {
     let retention = Period::parse_months(text).map_err(|error| error.to_string())?;
     match retention < Period::from_days(1) {
         true => Err(format!("a retention of {retention} is less than a day")),
@@ -209,48 +222,48 @@ pub(super) fn retention_seconds(text: &str) -> Result<u64, String> {
     }
 }
 
-pub(super) fn day_of(text: &str) -> Result<u32, String> {
+pub(super) fn parse_day(text: &str) -> Result<u32, String> {
     let date = text.parse::<Date>();
     date.map(|date| date.0).map_err(|error| error.to_string())
 }
 
-fn of_today(today: &str, now: &ClusterState, clock: u32) -> Result<Command, String> {
-    let (day, known) = (day_of(today)?, now.today.unwrap_or(0).max(clock));
-    match day > known.saturating_add(1) {
-        // All spans would be deleted. The leader refuses it when it comes from another node.
-        true => Err(wrong_day(day, known)),
-        false => Ok(Command::SetToday { day, is_jump: true }),
+fn reference_day_command(today: &str, current: &ClusterState, clock_day: u32) -> Result<ClusterCommand, String> {
+    let (day, latest_known) = (parse_day(today)?, current.today.unwrap_or(0).max(clock_day));
+    match day > latest_known.saturating_add(1) {
+        // All spans would be deleted. The leader also rejects such a day if it comes from another node.
+        true => Err(wrong_day_message(day, latest_known)),
+        false => Ok(ClusterCommand::SetToday { day, is_jump: true }),
     }
 }
 
-fn of_kept_from(from: &str, now: &ClusterState) -> Result<Command, String> {
-    let from = day_of(from)?;
-    match from > now.oldest_day {
-        true => Err(not_kept_from(from, now.oldest_day)),
-        false => Ok(Command::KeepAgainFrom(from)),
+fn kept_from_command(from: &str, current: &ClusterState) -> Result<ClusterCommand, String> {
+    let from = parse_day(from)?;
+    match from > current.oldest_day {
+        true => Err(invalid_kept_from_message(from, current.oldest_day)),
+        false => Ok(ClusterCommand::RestoreDaysFrom(from)),
     }
 }
 
-/// Limits are set by flags: here one is accepted that a node asks for.
-fn of_limit(limit: DiskLimit, now: &ClusterState) -> Result<Command, String> {
-    let is_asked = |waiting: &Waiting| matches!(waiting, Waiting::DiskLimit { limit: asked, .. } if *asked == limit);
-    match now.waiting().keys().any(is_asked) {
-        true => Ok(Command::AcceptLimit(limit)),
-        false => Err(NOT_ASKED.into()),
+/// Confirms a disk limit that a node is waiting for. The limits themselves are set by flags.
+fn confirm_limit_command(limit: DiskLimit, current: &ClusterState) -> Result<ClusterCommand, String> {
+    let is_pending = |change: &PendingChange| matches!(change, PendingChange::DiskLimit { limit: pending_limit, .. } if *pending_limit == limit);
+    match current.pending_changes().keys().any(is_pending) {
+        true => Ok(ClusterCommand::ConfirmDiskLimit(limit)),
+        false => Err(LIMIT_NOT_PENDING.into()),
     }
 }
 
-/// For whoever takes a limit of the disk for a setting.
-pub(super) const NOT_ASKED: &str = "no storage node is waiting for confirmation of this limit. Set disk limits with the flags \
+/// The error for a request that treats a disk limit as an ordinary setting.
+pub(super) const LIMIT_NOT_PENDING: &str = "no storage node is waiting for confirmation of this limit. Set disk limits with the flags \
      --retention.maxDiskUsagePercent and --retention.maxDiskSpaceUsageBytes; they need confirmation here only if they \
      would delete spans immediately";
 
-fn wrong_day(day: u32, today: u32) -> String {
+fn wrong_day_message(day: u32, today: u32) -> String {
     let (day, today) = (Date(day).to_string(), Date(today).to_string());
-    Refused::WrongDay { day, today }.to_string()
+    CommandRejection::WrongDay { day, today }.to_string()
 }
 
-pub(super) fn not_kept_from(day: u32, oldest: u32) -> String {
+pub(super) fn invalid_kept_from_message(day: u32, oldest: u32) -> String {
     let (day, oldest) = (Date(day), Date(oldest));
     format!(
         "spans from {oldest} on are kept, and kept_from={day} would not delete any. It applies to partitions before \
@@ -260,121 +273,137 @@ pub(super) fn not_kept_from(day: u32, oldest: u32) -> String {
 }
 
 async fn change_settings(
-    State(status): State<Status>,
-    trail: Trail,
-    change: Result<Json<Change>, JsonRejection>,
+    State(api): State<AdminApiState>,
+    audit: AuditContext,
+    request: Result<Json<ClusterSettingsRequest>, JsonRejection>,
 ) -> Response {
-    let change = match change {
-        Ok(Json(change)) => change,
-        Err(why) => return error(StatusCode::BAD_REQUEST, why.body_text()),
+    let request = match request {
+        Ok(Json(request)) => request,
+        Err(error) => return error_response(StatusCode::BAD_REQUEST, error.body_text()),
     };
-    if status.cluster.state().is_none() {
-        return error(
+    if api.cluster.state().is_none() {
+        return error_response(
             StatusCode::SERVICE_UNAVAILABLE,
             "this node has not joined a cluster yet",
         );
     }
-    // Some commands carry all settings: from a node that is behind, they would undo what others have changed.
-    let state = match status.cluster.newest_state().await {
+    // Some commands carry all settings: if this node were behind, they would undo changes made through other nodes.
+    let state = match api.cluster.newest_state().await {
         Ok(state) => state,
-        Err(why) => return error(StatusCode::SERVICE_UNAVAILABLE, why),
+        Err(error) => return error_response(StatusCode::SERVICE_UNAVAILABLE, error),
     };
-    let command = match change.command(&state, UnixNanos::now().day()) {
+    let command = match request.to_command(&state, UnixNanos::now().day()) {
         Ok(command) => command,
-        Err(why) => return error(StatusCode::BAD_REQUEST, why),
+        Err(error) => return error_response(StatusCode::BAD_REQUEST, error),
     };
     let mut next = Some(ClusterState::clone(&state));
-    if let Err(refused) = apply(&mut next, &command) {
-        return error(StatusCode::BAD_REQUEST, refused);
+    if let Err(rejection) = apply(&mut next, &command) {
+        return error_response(StatusCode::BAD_REQUEST, rejection);
     }
     let next = next.unwrap_or_else(|| ClusterState::clone(&state));
-    let effect = effect_of(&command, &state, &next, &Stock::of_node(&status.engine, &state));
-    trail.detail("effect", &effect);
-    if change.dry_run {
-        trail.changes_nothing();
+    let effect = describe_command(
+        &command,
+        &state,
+        &next,
+        &RetentionOverview::for_cluster_node(&api.engine, &state),
+    );
+    audit.add_detail("effect", &effect);
+    if request.dry_run {
+        audit.mark_read_only();
         return Json(json!({ "settings": settings_json(&next), "effect": effect })).into_response();
     }
-    match propose(&status.cluster, command).await {
-        Ok(_) => Json(with_waiting(&status, &next)).into_response(),
-        Err(ProposeError::Refused(why)) => error(StatusCode::BAD_REQUEST, why),
-        Err(why) => not_done(why, "`vtctl settings` shows the current settings"),
+    match propose_when_supported(&api.cluster, command).await {
+        Ok(_) => Json(full_settings_json(&api, &next)).into_response(),
+        Err(ProposeError::Rejected(error)) => error_response(StatusCode::BAD_REQUEST, error),
+        Err(error) => not_applied_response(error, "`vtctl settings` shows the current settings"),
     }
 }
 
-/// Has a command carried out, also in a cluster that was made a moment ago. Gives the version of the state that has it.
-pub(super) async fn propose(cluster: &ClusterNode, command: Command) -> Result<u64, ProposeError> {
-    let deadline = Instant::now() + UNDERSTANDING;
+/// Proposes a command, and retries while a new cluster does not yet know that all nodes support it. Returns the version
+/// of the state that includes the command.
+pub(super) async fn propose_when_supported(
+    cluster: &ClusterNode,
+    command: ClusterCommand,
+) -> Result<u64, ProposeError> {
+    let deadline = Instant::now() + FEATURE_LEVEL_TIMEOUT;
     loop {
         match cluster.propose(command.clone()).await {
-            Err(ProposeError::Refused(Refused::NotAllKnow(_))) if Instant::now() < deadline => sleep(PAUSE).await,
-            outcome => return outcome.map(|done| done.applied.version),
+            Err(ProposeError::Rejected(CommandRejection::UnsupportedLevel(_))) if Instant::now() < deadline => {
+                sleep(RETRY_INTERVAL).await
+            }
+            outcome => return outcome.map(|committed| committed.applied.version),
         }
     }
 }
 
-/// What a command does to the spans, and to those of this node.
-fn effect_of(command: &Command, now: &ClusterState, next: &ClusterState, stock: &Stock<'_>) -> String {
+/// Describes the effect of a command on all spans, and on those of this node.
+fn describe_command(
+    command: &ClusterCommand,
+    current: &ClusterState,
+    next: &ClusterState,
+    overview: &RetentionOverview<'_>,
+) -> String {
     let accepted = match command {
-        Command::AcceptLimit(accepted) => accepted,
-        Command::EmptyBin { before } => return stock.of_emptying(*before),
-        _ => return effect::of_change(now, next, stock),
+        ClusterCommand::ConfirmDiskLimit(accepted) => accepted,
+        ClusterCommand::EmptyTrash { before } => return overview.describe_empty_trash(*before),
+        _ => return effect::describe_state_change(current, next, overview),
     };
-    let first_day = now.waiting().into_keys().filter_map(|waiting| match waiting {
-        Waiting::DiskLimit { limit, first_day_kept } if limit == *accepted => Some(first_day_kept),
+    let first_day = current.pending_changes().into_keys().filter_map(|change| match change {
+        PendingChange::DiskLimit { limit, first_day_kept } if limit == *accepted => Some(first_day_kept),
         _ => None,
     });
-    stock.of_limit(first_day.max().unwrap_or_default())
+    overview.describe_disk_limit(first_day.max().unwrap_or_default())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::state_of;
+    use crate::cluster::testing::state_with_members;
 
     const TODAY: u32 = 20_807;
-    /// A month later: the cluster was off.
-    const CLOCK: u32 = TODAY + 31;
+    /// A month later: the cluster was shut down in between.
+    const CLOCK_DAY: u32 = TODAY + 31;
 
-    /// Two nodes that keep spans for a week.
+    /// Returns the state of two nodes that retain spans for a week.
     fn state() -> ClusterState {
-        let mut state = Some(state_of(1..=2));
+        let mut state = Some(state_with_members(1..=2));
         for command in [
-            Command::SetRetention { seconds: 7 * 86_400 },
-            Command::SetToday {
+            ClusterCommand::SetRetention { seconds: 7 * 86_400 },
+            ClusterCommand::SetToday {
                 day: TODAY,
                 is_jump: true,
             },
-            Command::SetOldestDay(TODAY - 3),
+            ClusterCommand::SetOldestDay(TODAY - 3),
         ] {
             apply(&mut state, &command).unwrap();
         }
         state.unwrap()
     }
 
-    /// What a body does.
-    fn asked(body: &str) -> Result<String, String> {
-        asked_of(state(), Period::from_secs(0), body)
+    /// Returns the effect of a request body.
+    fn dry_run(body: &str) -> Result<String, String> {
+        dry_run_on(state(), Period::from_secs(0), body)
     }
 
-    fn asked_of(before: ClusterState, bin_period: Period, body: &str) -> Result<String, String> {
-        let change: Change = serde_json::from_str(body).map_err(|error| error.to_string())?;
-        let stock = Stock {
+    fn dry_run_on(before: ClusterState, trash_period: Period, body: &str) -> Result<String, String> {
+        let change: ClusterSettingsRequest = serde_json::from_str(body).map_err(|error| error.to_string())?;
+        let overview = RetentionOverview {
             first_day: before.oldest_day,
-            bin: before.bin.clone(),
-            bin_period,
+            trash: before.trash.clone(),
+            trash_period,
             is_cluster: true,
             has_bucket: false,
             tenants: before.tenants.clone(),
-            spans_of: Box::new(|days| 17 * days.len() as u64),
+            count_spans: Box::new(|days| 17 * days.len() as u64),
         };
-        let command = change.command(&before, CLOCK)?;
+        let command = change.to_command(&before, CLOCK_DAY)?;
         let mut after = Some(before.clone());
-        apply(&mut after, &command).map_err(|refused| refused.to_string())?;
-        Ok(effect_of(&command, &before, &after.unwrap(), &stock))
+        apply(&mut after, &command).map_err(|rejection| rejection.to_string())?;
+        Ok(describe_command(&command, &before, &after.unwrap(), &overview))
     }
 
     #[test]
-    fn what_a_change_deletes_is_said_before() {
+    fn dry_run_describes_what_a_change_deletes() {
         for (body, effect) in [
             (
                 r#"{"replication_factor":1}"#,
@@ -401,18 +430,18 @@ mod tests {
                 "Nothing changes: spans are kept for 7d, and 2026-12-17 is the first day that is kept.",
             ),
         ] {
-            assert_eq!(asked(body).as_deref(), Ok(effect), "{body}");
+            assert_eq!(dry_run(body).as_deref(), Ok(effect), "{body}");
         }
-        let jump = asked(r#"{"today":"2027-01-20"}"#).unwrap();
+        let jump = dry_run(r#"{"today":"2027-01-20"}"#).unwrap();
         assert!(jump.starts_with(
             "The reference date for retention will be 2027-01-20. Spans that started before 2027-01-12 will"
         ));
     }
 
     #[test]
-    fn what_becomes_of_the_bin_is_said_before() {
+    fn dry_run_describes_the_effect_on_the_trash() {
         let mut before = state();
-        before.bin.follow(TODAY - 6, TODAY - 3, true);
+        before.trash.update_first_day(TODAY - 6, TODAY - 3, true);
         for (body, effect) in [
             (
                 r#"{"retention":"1d"}"#,
@@ -432,26 +461,26 @@ mod tests {
                  51 of them on this one. After that, only a backup can restore them.",
             ),
         ] {
-            let said = asked_of(before.clone(), Period::from_secs(12 * 3_600), body);
-            assert_eq!(said.as_deref(), Ok(effect), "{body}");
+            let description = dry_run_on(before.clone(), Period::from_secs(12 * 3_600), body);
+            assert_eq!(description.as_deref(), Ok(effect), "{body}");
         }
         assert_eq!(
-            asked(r#"{"bin":"empty"}"#).as_deref(),
+            dry_run(r#"{"bin":"empty"}"#).as_deref(),
             Ok("Nothing changes: the trash is empty.")
         );
-        assert!(asked(r#"{"bin":"full"}"#).is_err());
+        assert!(dry_run(r#"{"bin":"full"}"#).is_err());
     }
 
     #[test]
-    fn what_cannot_be_meant_is_refused_with_the_reason() {
+    fn invalid_requests_are_rejected_with_a_reason() {
         for (body, part) in [
             (r#"{"replication_factor":17}"#, "more than 16"),
             (r#"{"replication_factor":0}"#, "at least 1"),
             (r#"{"today":"2027-01-22"}"#, "agree that today is 2027-01-20"),
             (r#"{"kept_from":"2026-12-18"}"#, "because a disk was full"),
         ] {
-            let refused = asked(body).unwrap_err();
-            assert!(refused.contains(part), "{body}: {refused}");
+            let rejection = dry_run(body).unwrap_err();
+            assert!(rejection.contains(part), "{body}: {rejection}");
         }
     }
 
@@ -465,7 +494,7 @@ mod tests {
             r#"{"today":"tomorrow"}"#,
             r#"{"retention":"3d","replication_factor":3}"#,
         ] {
-            assert!(asked(wrong).is_err(), "{wrong}");
+            assert!(dry_run(wrong).is_err(), "{wrong}");
         }
     }
 }

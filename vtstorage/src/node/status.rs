@@ -1,13 +1,15 @@
-//! `/cluster/*`: what the cluster is and how it is, for operators. Any storage node answers, from its own copy of the
-//! state. And `/internal/digest`: what this node holds of each slot.
+//! The `/cluster/*` status endpoints for operators. Any storage node serves them from its own copy of the cluster
+//! state. Also `/internal/digest`, which returns a digest of each slot on this node.
 
-use super::answers::{Status, error, from_state};
-use super::bin;
-use super::copies::{addr, bucket_warnings, copies_json, ids, old_days, warnings};
-use super::in_sync::lacks_voters;
-use super::moves::moves_router;
-use super::settings::{all_waiting, differing, settings_json, settings_router};
-use super::trouble::Trouble;
+use super::admin_api::{AdminApiState, error_response, respond_with_state};
+use super::fault::NodeFault;
+use super::in_sync::voter_shortage;
+use super::rebalancing::rebalancing_router;
+use super::replication_report::{
+    bucket_warnings, cluster_warnings, lifecycle_summary, node_addr, node_id_strings, replication_json,
+};
+use super::settings::{ineffective_flags, pending_changes, settings_json, settings_router};
+use super::trash;
 use crate::cluster::ClusterNode;
 use crate::leaf::Leaf;
 use axum::extract::State;
@@ -16,7 +18,9 @@ use axum::middleware::from_fn;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
-use common::cluster::{BucketReport, ClusterState, Copies, Extent, Member, MemberState, NodeId, PlacementEntry, Slot};
+use common::cluster::{
+    ClusterMember, ClusterState, Extent, MemberState, NodeId, PlacementEntry, ReplicationStatus, Slot, TieringReport,
+};
 use common::http::count_requests;
 use common::time::UnixNanos;
 use futures::future::join_all;
@@ -25,65 +29,67 @@ use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 use tokio::time::timeout;
 
-/// The status does not wait longer for another node's bucket report.
+/// Maximum time that the status waits for another node's tiering report.
 const REPORT_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The paths below `/cluster`, and `/internal/digest`.
-pub(super) fn status_router(status: Status) -> Router {
+/// Returns the routes below `/cluster`, and `/internal/digest`.
+pub(super) fn status_router(api: AdminApiState) -> Router {
     Router::new()
         .route("/cluster/status", get(overview))
         .route("/cluster/members", get(members))
         .route("/cluster/slots", get(slots))
         .route("/cluster/raft", get(raft))
         .route("/internal/digest", get(digest))
-        .merge(moves_router())
+        .merge(rebalancing_router())
         .merge(settings_router())
         .layer(from_fn(count_requests))
-        .with_state(status)
+        .with_state(api)
 }
 
-/// Who lives, and how much is known of that.
-struct Present {
-    /// Most of the voters follow a leader: what it says of the others holds
-    has_majority: bool,
-    /// The nodes that the leader has heard of lately. Where it says nothing, those that the asked node reaches itself
+/// The live nodes, and how reliable that information is.
+struct ClusterLiveness {
+    /// True if a quorum of voters follows a leader, so that its view of the other nodes is reliable.
+    has_quorum: bool,
+    /// The nodes that the leader has heard from recently. Without a report from the leader, the nodes that this node
+    /// can reach itself.
     live: BTreeSet<NodeId>,
 }
 
-impl Present {
-    async fn of(cluster: &ClusterNode) -> Self {
-        let has_majority = cluster.has_majority();
-        let told = cluster.live();
+impl ClusterLiveness {
+    async fn determine(cluster: &ClusterNode) -> Self {
+        let has_quorum = cluster.has_quorum();
+        let reported = cluster.live_nodes();
         Self {
-            has_majority,
-            live: match has_majority && !told.is_empty() {
-                true => told.into_iter().collect(),
-                false => cluster.reached().await,
+            has_quorum,
+            live: match has_quorum && !reported.is_empty() {
+                true => reported.into_iter().collect(),
+                false => cluster.reachable_members().await,
             },
         }
     }
 }
 
-/// When what this node says of the others was last known to be so; `None` if never since it was started.
+/// Returns when this node's information about the others was last known to be current, or `None` if that has not
+/// happened since startup.
 fn as_of(cluster: &ClusterNode) -> Option<String> {
-    let since = cluster.since_majority()?;
-    let at = SystemTime::now().checked_sub(since)?;
-    Some(humantime::format_rfc3339_seconds(at).to_string())
+    let since = cluster.time_since_quorum()?;
+    let time = SystemTime::now().checked_sub(since)?;
+    Some(humantime::format_rfc3339_seconds(time).to_string())
 }
 
-/// For whoever asks a node that was drained.
-const DONE: &str =
+/// The note shown by a node that was drained and has left.
+const LEFT_CLUSTER_NOTE: &str =
     "this node has left the cluster, and its data is no longer needed: you can stop and disable its service";
 
-/// What to do about the asked node, if anything.
-fn note(status: &Status) -> Option<String> {
-    let node = &status.cluster;
+/// Returns advice for the operator about this node, if there is any.
+fn operator_note(api: &AdminApiState) -> Option<String> {
+    let node = &api.cluster;
     if node.has_left() {
-        return Some(DONE.to_owned());
+        return Some(LEFT_CLUSTER_NOTE.to_owned());
     }
-    let trouble = Trouble::of(node, &status.engine).map(|trouble| trouble.to_string());
-    trouble.or_else(|| {
-        let addr = node.strayed()?;
+    let fault = NodeFault::detect(node, &api.engine).map(|fault| fault.to_string());
+    fault.or_else(|| {
+        let addr = node.rejoining_peer()?;
         Some(format!(
             "{addr} was force-recovered without the other nodes (`vtctl unsafe-force-recovery`). It rejoins \
              automatically, with the spans that it stored in the meantime. No action is needed, except to restart its \
@@ -92,93 +98,102 @@ fn note(status: &Status) -> Option<String> {
     })
 }
 
-fn addrs(state: &ClusterState, nodes: &[NodeId]) -> Vec<String> {
-    nodes.iter().map(|node| addr(state, *node)).collect()
+fn node_addrs(state: &ClusterState, nodes: &[NodeId]) -> Vec<String> {
+    nodes.iter().map(|node| node_addr(state, *node)).collect()
 }
 
-/// The bucket reports of this node and the live ones, by address. Each node has its own credentials and reads its own slots, so a
-/// failure may show on one node only.
-async fn bucket_reports(status: &Status, live: &BTreeSet<NodeId>) -> Vec<(String, BucketReport)> {
-    let own_report = status.engine.bucket_report();
-    let Some(state) = status.cluster.state() else {
+/// Collects the tiering reports of this node and all live nodes, by address. Each node has its own credentials and
+/// reads its own slots, so a failure may show on one node only.
+async fn collect_tiering_reports(api: &AdminApiState, live: &BTreeSet<NodeId>) -> Vec<(String, TieringReport)> {
+    let own_report = api.engine.tiering_report();
+    let Some(state) = api.cluster.state() else {
         return Vec::new();
     };
-    if own_report.is_none() && state.bucket.home.is_none() {
+    if own_report.is_none() && state.tiering.folder.is_none() {
         return Vec::new();
     }
-    let own_id = status.cluster.id();
+    let own_id = api.cluster.id();
     let state = &*state;
-    let ask = |id: NodeId| async move {
-        let keeper = (status.route)(id)?.keeper()?;
-        let report = timeout(REPORT_TIMEOUT, keeper.report()).await.ok()?.ok()?;
-        Some((addr(state, id), report.bucket?))
+    let fetch_report = |id: NodeId| async move {
+        let downsampling = (api.route)(id)?.downsampling_admin()?;
+        let report = timeout(REPORT_TIMEOUT, downsampling.report()).await.ok()?.ok()?;
+        Some((node_addr(state, id), report.tiering?))
     };
-    let others: Vec<_> = live.iter().copied().filter(|id| *id != own_id).map(ask).collect();
+    let others: Vec<_> = live
+        .iter()
+        .copied()
+        .filter(|id| *id != own_id)
+        .map(fetch_report)
+        .collect();
     let others = join_all(others).await;
-    let own = own_report.map(|report| (addr(state, own_id), report));
-    own.into_iter().chain(others.into_iter().flatten()).collect()
+    let local = own_report.map(|report| (node_addr(state, own_id), report));
+    local.into_iter().chain(others.into_iter().flatten()).collect()
 }
 
-async fn overview(State(status): State<Status>) -> Response {
-    let (node, consensus) = (&status.cluster, status.cluster.consensus());
-    let Present { has_majority, live } = Present::of(node).await;
-    let bucket_reports = bucket_reports(&status, &live).await;
-    let (copies, leader) = (node.copies(), consensus.leader.filter(|_| has_majority));
-    from_state(&status, |state| {
-        let mut answer = copies_json(state, copies.as_ref());
-        // Who waits for `/cluster/in_sync` in vain looks here for the reason.
-        let lacking = lacks_voters(node).filter(|_| copies.is_some());
-        if let (Some(why), Some(Value::Array(reasons))) = (lacking, answer.get_mut("reasons")) {
-            reasons.push(json!(why));
+async fn overview(State(api): State<AdminApiState>) -> Response {
+    let (node, consensus) = (&api.cluster, api.cluster.consensus());
+    let ClusterLiveness { has_quorum, live } = ClusterLiveness::determine(node).await;
+    let tiering_reports = collect_tiering_reports(&api, &live).await;
+    let (replication, leader) = (node.replication_status(), consensus.leader.filter(|_| has_quorum));
+    respond_with_state(&api, |state| {
+        let mut body = replication_json(state, replication.as_ref());
+        // An operator who waits for `/cluster/in_sync` without success looks here for the reason.
+        let shortage = voter_shortage(node).filter(|_| replication.is_some());
+        if let (Some(reason), Some(Value::Array(reasons))) = (shortage, body.get_mut("reasons")) {
+            reasons.push(json!(reason));
         }
-        let mut warnings = warnings(state);
-        warnings.extend(bucket_warnings(state, &bucket_reports));
-        let more = json!({
+        let mut warnings = cluster_warnings(state);
+        warnings.extend(bucket_warnings(state, &tiering_reports));
+        let extra_fields = json!({
             "cluster": state.cluster.to_string(),
             "version": state.version,
             "epoch": state.epoch.0,
-            "has_majority": has_majority,
+            "has_majority": has_quorum,
             "as_of": as_of(node),
             "leader": leader.map(|id| id.to_string()),
-            "leader_addr": leader.map(|id| addr(state, id)),
+            "leader_addr": leader.map(|id| node_addr(state, id)),
             "term": consensus.term,
             "members": state.members.len(),
             "live": live.len(),
-            "out_of_sync": copies.as_ref().map(|copies| ids(&copies.missing)),
-            "out_of_sync_addrs": copies.as_ref().map(|copies| addrs(state, &copies.missing)),
+            "out_of_sync": replication.as_ref().map(|replication| node_id_strings(&replication.missing)),
+            "out_of_sync_addrs": replication.as_ref().map(|replication| node_addrs(state, &replication.missing)),
             "settings": settings_json(state),
-            "flags_that_differ": differing(status.flags, state),
-            "waiting": all_waiting(&status, state),
+            "flags_that_differ": ineffective_flags(api.flags, state),
+            "waiting": pending_changes(&api, state),
             "oldest_day": state.oldest_day,
-            "bin": bin::of_cluster(state, &status.engine),
-            "old_days": old_days(state),
-            "left": node.left(),
-            "note": note(&status),
+            "bin": trash::describe_cluster_trash(state, &api.engine),
+            "old_days": lifecycle_summary(state),
+            "left": node.departed_addrs(),
+            "note": operator_note(&api),
             "warnings": warnings,
             "node": {
                 "id": node.id().to_string(),
                 "addr": node.introduction().member.addr,
                 "in_sync": node.in_sync(),
-                "damaged_blocks": status.engine.damaged().len(),
-                "lease_ms": node.lease().map_or(0, |lease| lease.as_millis()),
-                "is_leader": consensus.is_leader && has_majority,
+                "damaged_blocks": api.engine.corrupt_parts().len(),
+                "lease_ms": node.lease_remaining().map_or(0, |lease| lease.as_millis()),
+                "is_leader": consensus.is_leader && has_quorum,
                 "clock_days_ahead": state.today.map(|today| i64::from(UnixNanos::now().day()) - i64::from(today)),
             },
         });
-        answer.extend(more.as_object().cloned().unwrap_or_default());
-        Value::Object(answer)
+        body.extend(extra_fields.as_object().cloned().unwrap_or_default());
+        Value::Object(body)
     })
 }
 
-async fn members(State(status): State<Status>) -> Response {
-    let (node, consensus) = (&status.cluster, status.cluster.consensus());
-    let Present { has_majority, live } = Present::of(node).await;
-    let has_left = |member: &Member| node.has_left() && member.id == node.id();
-    let copies = node.copies();
-    let is_hung = |id: NodeId| copies.as_ref().is_some_and(|copies| copies.hung.contains(&id));
-    from_state(&status, |state| {
+async fn members(State(api): State<AdminApiState>) -> Response {
+    let (node, consensus) = (&api.cluster, api.cluster.consensus());
+    let ClusterLiveness { has_quorum, live } = ClusterLiveness::determine(node).await;
+    let has_left = |member: &ClusterMember| node.has_left() && member.id == node.id();
+    let replication = node.replication_status();
+    let is_hung = |id: NodeId| {
+        replication
+            .as_ref()
+            .is_some_and(|replication| replication.hung.contains(&id))
+    };
+    respond_with_state(&api, |state| {
         let owners = state.placement.all_owners();
-        let member = |member: &Member| {
+        let member = |member: &ClusterMember| {
             let (id, is_live) = (member.id, live.contains(&member.id));
             json!({
                 "id": id.to_string(),
@@ -188,42 +203,42 @@ async fn members(State(status): State<Status>) -> Response {
                 "state": match member.state {
                     MemberState::Active => "active",
                     MemberState::Draining => "draining",
-                    MemberState::Away => "away",
+                    MemberState::Down => "away",
                 },
                 "live": is_live,
-                "in_sync": has_majority.then_some(is_live && member.in_sync() && !member.stopped && !is_hung(id)),
-                "mark": member.mark.map(|mark| json!({ "generation": mark.generation, "closing": mark.closing })),
+                "in_sync": has_quorum.then_some(is_live && member.in_sync() && !member.stopped && !is_hung(id)),
+                "mark": member.stale_marker.map(|marker| json!({ "generation": marker.generation, "closing": marker.closing })),
                 "full": member.full,
-                "crowded": member.crowded,
+                "crowded": member.disk_pressure,
                 "stopped": member.stopped,
                 "slots": owners.iter().filter(|replicas| replicas.contains(&id)).count(),
-                "leader": has_majority && consensus.leader == Some(id),
+                "leader": has_quorum && consensus.leader == Some(id),
                 "voter": consensus.voters.contains(&id),
             })
         };
         let members = state.members.values().filter(|member| !has_left(member));
         json!({
             "version": state.version,
-            "has_majority": has_majority,
+            "has_majority": has_quorum,
             "as_of": as_of(node),
-            "note": note(&status),
+            "note": operator_note(&api),
             "members": members.map(member).collect::<Vec<_>>(),
         })
     })
 }
 
-async fn slots(State(status): State<Status>) -> Response {
-    let copies = status.cluster.copies();
-    from_state(&status, |state| {
-        let short = copies.as_ref().map(Copies::short_slots);
+async fn slots(State(api): State<AdminApiState>) -> Response {
+    let replication = api.cluster.replication_status();
+    respond_with_state(&api, |state| {
+        let under_replicated = replication.as_ref().map(ReplicationStatus::under_replicated_slots);
         let slot = |(slot, history): (Slot, &Vec<PlacementEntry>)| {
-            let entry = |entry: &PlacementEntry| json!({ "from": entry.from.0, "replicas": ids(&entry.replicas), "addrs": addrs(state, &entry.replicas) });
+            let entry = |entry: &PlacementEntry| json!({ "from": entry.from.0, "replicas": node_id_strings(&entry.replicas), "addrs": node_addrs(state, &entry.replicas) });
             let owners = state.placement.owners(slot);
             json!({
                 "slot": slot.0,
-                "replicas": ids(owners),
-                "addrs": addrs(state, owners),
-                "under_replicated": short.as_ref().map(|short| short.contains(slot)),
+                "replicas": node_id_strings(owners),
+                "addrs": node_addrs(state, owners),
+                "under_replicated": under_replicated.as_ref().map(|under_replicated| under_replicated.contains(slot)),
                 "history": history.iter().map(entry).collect::<Vec<_>>(),
             })
         };
@@ -232,17 +247,17 @@ async fn slots(State(status): State<Status>) -> Response {
     })
 }
 
-async fn raft(State(status): State<Status>) -> Response {
-    let view = status.cluster.consensus();
+async fn raft(State(api): State<AdminApiState>) -> Response {
+    let view = api.cluster.consensus();
     let matched = view.matched.iter().map(|(id, last)| (id.to_string(), json!(last)));
     Json(json!({
-        "node": status.cluster.id().to_string(),
+        "node": api.cluster.id().to_string(),
         "term": view.term,
         "leader": view.leader.map(|id| id.to_string()),
         "is_leader": view.is_leader,
-        "has_majority": status.cluster.has_majority(),
-        "voters": ids(&view.voters),
-        "learners": ids(&view.learners),
+        "has_majority": api.cluster.has_quorum(),
+        "voters": node_id_strings(&view.voters),
+        "learners": node_id_strings(&view.learners),
         "changing": view.changing,
         "last_log": view.last_log,
         "applied": view.applied,
@@ -254,22 +269,22 @@ async fn raft(State(status): State<Status>) -> Response {
     .into_response()
 }
 
-/// Reads all that the node holds.
-async fn digest(State(status): State<Status>) -> Response {
-    let Some(state) = status.cluster.state() else {
-        return error(
+/// Returns the digest of each slot. This reads all data on the node.
+async fn digest(State(api): State<AdminApiState>) -> Response {
+    let Some(state) = api.cluster.state() else {
+        return error_response(
             StatusCode::SERVICE_UNAVAILABLE,
             "this node has not joined a cluster yet",
         );
     };
-    let digests = match Leaf(&status.engine).digest(Extent::all(state.settings.slots)).await {
+    let digests = match Leaf(&api.engine).digest(Extent::all(state.settings.slots)).await {
         Ok(digests) => digests,
-        Err(why) => return error(StatusCode::INTERNAL_SERVER_ERROR, why),
+        Err(error) => return error_response(StatusCode::INTERNAL_SERVER_ERROR, error),
     };
     let slots = digests.into_iter().map(|(slot, digest)| {
         let sum = format!("{:016x}", digest.sum);
         (slot.0.to_string(), json!({ "spans": digest.spans, "sum": sum }))
     });
     let slots: serde_json::Map<_, _> = slots.collect();
-    Json(json!({ "node": status.cluster.id().to_string(), "slots": slots })).into_response()
+    Json(json!({ "node": api.cluster.id().to_string(), "slots": slots })).into_response()
 }

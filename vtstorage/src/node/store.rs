@@ -1,32 +1,32 @@
-//! The store, as the membership asks for it.
+//! Adapts the engine to the interface through which the cluster layer sees the local store.
 
 use crate::cluster::LocalStore;
 use crate::engine::store::{Engine, HintStore};
-use common::cluster::{AskedLimit, DiskLimit, Erasures, NodeId, Room, TieringSchedule};
+use common::cluster::{DiskCapacity, DiskLimit, ErasureRegistry, NodeId, PendingDiskLimit, TieringSchedule};
 use common::time::{NANOS_PER_DAY, UnixNanos};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// See the module.
-pub(super) struct Store {
+/// Implements `LocalStore` on top of the engine and the hint store.
+pub(super) struct EngineStoreAdapter {
     pub(super) engine: Arc<Engine>,
     pub(super) hints: HintStore,
-    /// How far in the future the start of a span may lie
-    pub(super) future: Duration,
-    /// How full its disk may be before others take its slots, in percent
+    /// How far in the future a span may start.
+    pub(super) future_retention: Duration,
+    /// Disk usage, in percent, above which other nodes take over this node's slots.
     pub(super) max_disk_percent: u8,
-    /// `None` without a bucket
+    /// `None` if no bucket is configured.
     pub(super) tiering: Option<TieringSchedule>,
 }
 
-/// Days since 1970-01-01, UTC, of a time from now.
-fn day(ahead: Duration) -> u32 {
+/// Returns the UTC day, counted from 1970-01-01, of the time that is `ahead` of now.
+fn day_from_now(ahead: Duration) -> u32 {
     let ahead = u64::try_from(ahead.as_nanos()).unwrap_or(u64::MAX);
     let day = UnixNanos::now().0.saturating_add(ahead) / NANOS_PER_DAY;
     u32::try_from(day).unwrap_or(u32::MAX)
 }
 
-impl LocalStore for Store {
+impl LocalStore for EngineStoreAdapter {
     fn hints_for(&self, node: NodeId) -> u64 {
         self.hints.count(node).hints
     }
@@ -35,78 +35,82 @@ impl LocalStore for Store {
         !self.engine.is_closed() && !self.engine.has_failed()
     }
 
-    fn damaged(&self) -> u32 {
-        self.engine.unreadable_parts()
+    fn corrupt_parts(&self) -> u32 {
+        self.engine.corrupt_part_count()
     }
 
-    fn is_behind_with(&self, erasures: &Erasures) -> bool {
+    fn is_behind_on_erasures(&self, erasures: &ErasureRegistry) -> bool {
         self.engine.overdue_erasure(erasures).is_some()
     }
 
-    fn disk_hangs(&self) -> bool {
-        self.engine.silent_disk().is_some()
+    fn is_disk_stalled(&self) -> bool {
+        self.engine.unresponsive_disk().is_some()
     }
 
-    fn log_mark(&self) -> u64 {
-        self.engine.log_mark()
+    fn last_sync_marker(&self) -> u64 {
+        self.engine.last_sync_marker()
     }
 
-    fn full(&self) -> bool {
+    fn is_full(&self) -> bool {
         self.engine.is_read_only()
     }
 
-    fn room(&self) -> Option<Room> {
-        Some(self.engine.room(self.max_disk_percent))
+    fn disk_capacity(&self) -> Option<DiskCapacity> {
+        Some(self.engine.disk_capacity(self.max_disk_percent))
     }
 
-    fn tolerate_foreign(&self, permille: u32) {
-        self.engine.tolerate_foreign(permille);
+    fn set_foreign_usage_limit(&self, permille: u32) {
+        self.engine.set_foreign_permille(permille);
     }
 
-    fn first_day_with_room(&self) -> u32 {
-        self.engine.first_day_with_room()
+    fn first_day_that_fits(&self) -> u32 {
+        self.engine.first_day_with_space()
     }
 
-    fn bin_needed_before(&self) -> u32 {
-        self.engine.bin_needed_before()
+    fn empty_trash_before(&self) -> u32 {
+        self.engine.trash_needed_before()
     }
 
-    fn bin_period(&self) -> Duration {
-        self.engine.bin_period().as_duration()
+    fn trash_period(&self) -> Duration {
+        self.engine.trash_period().as_duration()
     }
 
     fn tiering_schedule(&self) -> Option<TieringSchedule> {
         self.tiering
     }
 
-    fn asked_limit(&self) -> Option<AskedLimit> {
-        self.engine.asked_limit()
+    fn pending_limit(&self) -> Option<PendingDiskLimit> {
+        self.engine.pending_limit_report()
     }
 
     fn accept_limit(&self, limit: DiskLimit) {
-        if self.engine.asked_limit().is_some_and(|asked| asked.limit == limit) {
+        if self
+            .engine
+            .pending_limit_report()
+            .is_some_and(|pending| pending.limit == limit)
+        {
             let engine = self.engine.clone();
             tokio::spawn(async move {
-                if let Err(why) = engine.accept_limits().await {
-                    tracing::warn!(%why, "cannot persist a confirmed disk limit yet");
+                if let Err(error) = engine.confirm_limits().await {
+                    tracing::warn!(why = %error, "cannot persist a confirmed disk limit yet");
                 }
             });
         }
     }
 
     fn today(&self) -> u32 {
-        day(Duration::ZERO)
+        day_from_now(Duration::ZERO)
     }
 
     fn last_day(&self) -> u32 {
-        day(self.future)
+        day_from_now(self.future_retention)
     }
 
     fn newest_day(&self) -> u32 {
         self.engine.newest_day()
     }
 
-    fn has_spans_of(&self, day: u32) -> bool {
-        self.engine.has_spans_of(day)
+    fn has_spans_on(&self, day: u32) -> bool {
+        self.engine.has_spans_on(day)
     }
 }

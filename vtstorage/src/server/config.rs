@@ -1,9 +1,9 @@
-//! The flags of the server.
+//! Command-line flags for the gRPC server.
 
 use clap::Args;
 use common::config::ByteSize;
 
-/// How much other nodes may ask for at a time.
+/// Limits on the concurrent requests of other nodes.
 #[derive(Args, Clone, PartialEq, Debug)]
 pub struct ServerConfig {
     /// Maximum number of concurrent queries from other nodes. Additional queries are rejected. 0: 128 per CPU, but at
@@ -33,17 +33,17 @@ pub struct ServerConfig {
 }
 
 impl ServerConfig {
-    /// `--storage.maxConcurrentQueries`, or by CPUs.
+    /// Returns `--storage.maxConcurrentQueries`, or a default based on the number of CPUs.
     pub(super) fn concurrent_queries(&self) -> usize {
         match self.storage_max_concurrent_queries {
             0 => (128 * std::thread::available_parallelism().map_or(2, |n| n.get())).max(2048),
-            most => most,
+            limit => limit,
         }
     }
 }
 
 impl Default for ServerConfig {
-    /// Each flag's default.
+    /// Returns the default of each flag.
     fn default() -> Self {
         Self {
             storage_max_concurrent_queries: 0,

@@ -1,9 +1,9 @@
-//! The node's gRPC server: what other nodes and clients of the cluster call, in front of the node's own contracts. It
-//! knows messages and limits, and nothing of how spans are stored.
+//! The storage node's gRPC server, which exposes the node's interfaces to other nodes and to clients of the cluster. It
+//! handles messages and limits, and knows nothing about how spans are stored.
 
-mod answer_stream;
 mod config;
 mod pull_stream;
+mod result_stream;
 mod service;
 mod state_stream;
 #[cfg(test)]
@@ -11,4 +11,4 @@ mod tests;
 mod writes;
 
 pub use config::ServerConfig;
-pub use service::{Host, StorageService, routes};
+pub use service::{StorageService, StorageServiceHost, routes};

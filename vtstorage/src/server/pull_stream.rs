@@ -1,6 +1,6 @@
-//! What is given for transfers on its way out.
+//! Encodes the data that other nodes pull for transfers as a stream of frames.
 
-use common::cluster::Pulls;
+use common::cluster::PullItemStream;
 use common::rpc::proto::PullFrame;
 use common::rpc::{pull_frames, status};
 use futures::stream::{self, BoxStream, StreamExt as _};
@@ -8,12 +8,12 @@ use tonic::Status;
 
 pub(super) type PullStream = BoxStream<'static, Result<PullFrame, Status>>;
 
-/// The frames of a pull, up to its end or first error.
-pub(super) fn frames(pulls: Pulls) -> PullStream {
+/// Encodes the data of a pull, up to its end or its first error.
+pub(super) fn frames(pulls: PullItemStream) -> PullStream {
     let framed = pulls.map(|pulled| pulled.and_then(pull_frames::frames));
     let frames = framed.flat_map(|frames| match frames {
         Ok(frames) => stream::iter(frames).map(Ok).left_stream(),
-        Err(error) => stream::iter([Err(status::of_write(&error))]).right_stream(),
+        Err(error) => stream::iter([Err(status::from_write_error(&error))]).right_stream(),
     });
     frames.boxed()
 }

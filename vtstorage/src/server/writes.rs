@@ -1,4 +1,4 @@
-//! Writes on their way in.
+//! Receives writes from other nodes within a memory budget.
 
 use common::cluster::{NodeId, ReplicaWrite};
 use common::contract::WriteError;
@@ -9,30 +9,31 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::{Status, Streaming};
 
-/// When to try again.
+/// The delay after which a rejected sender should retry.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// A write, whom it is a hint for with the generation of that node's mark, and the room that it takes until it is done.
-pub(super) type Taken = (ReplicaWrite, Option<(NodeId, u64)>, OwnedSemaphorePermit);
+/// A received write; for a hint, its target and the generation of that node's stale marker; and the memory permit,
+/// which is held until the write is done.
+pub(super) type ReceivedWrite = (ReplicaWrite, Option<(NodeId, u64)>, OwnedSemaphorePermit);
 
-/// Room in memory for payloads, in units of 1 KiB.
-pub(super) struct Room {
+/// The memory budget for write payloads, in units of 1 KiB.
+pub(super) struct WriteMemoryBudget {
     free: Arc<Semaphore>,
-    all: u32,
+    total_units: u32,
 }
 
-impl Room {
+impl WriteMemoryBudget {
     pub(super) fn new(bytes: usize) -> Self {
-        let all = u32::try_from(bytes >> 10).unwrap_or(u32::MAX).max(1);
+        let total_units = u32::try_from(bytes >> 10).unwrap_or(u32::MAX).max(1);
         Self {
-            free: Arc::new(Semaphore::new(all as usize)),
-            all,
+            free: Arc::new(Semaphore::new(total_units as usize)),
+            total_units,
         }
     }
 
-    /// Room for a payload; one that is larger than all of it needs all of it.
+    /// Reserves memory for a payload. A payload larger than the whole budget reserves all of it.
     pub(super) fn reserve(&self, bytes: u32) -> Result<OwnedSemaphorePermit, WriteError> {
-        let units = (bytes >> 10).saturating_add(1).min(self.all);
+        let units = (bytes >> 10).saturating_add(1).min(self.total_units);
         let reserved = self.free.clone().try_acquire_many_owned(units);
         reserved.map_err(|_| WriteError::Overloaded {
             reason: "too many bytes are being written".to_owned(),
@@ -42,16 +43,20 @@ impl Room {
 }
 
 /// Reads the frames of one write.
-pub(super) async fn take(mut frames: Streaming<WriteFrame>, room: &Room) -> Result<Taken, Status> {
-    let refused = |error: WriteError| status::of_write(&error);
+pub(super) async fn receive_write(
+    mut frames: Streaming<WriteFrame>,
+    budget: &WriteMemoryBudget,
+) -> Result<ReceivedWrite, Status> {
+    let to_status = |error: WriteError| status::from_write_error(&error);
     let first = frames.message().await?;
-    let first = first.ok_or_else(|| refused(WriteError::Invalid("a write between nodes has no frames".to_owned())))?;
+    let first =
+        first.ok_or_else(|| to_status(WriteError::Invalid("a write between nodes has no frames".to_owned())))?;
     let bytes = first.head.as_ref().map_or(0, |head| head.payload_length);
-    let reserved = room.reserve(bytes).map_err(refused)?;
-    let mut assembly = write_frames::Assembly::begin(first).map_err(refused)?;
+    let reserved = budget.reserve(bytes).map_err(to_status)?;
+    let mut assembly = write_frames::WriteAssembler::begin(first).map_err(to_status)?;
     while let Some(frame) = frames.message().await? {
-        assembly.add(&frame).map_err(refused)?;
+        assembly.add(&frame).map_err(to_status)?;
     }
-    let (write, hint) = assembly.finish().map_err(refused)?;
+    let (write, hint) = assembly.finish().map_err(to_status)?;
     Ok((write, hint, reserved))
 }

@@ -1,12 +1,13 @@
-//! One attempt at a transfer: begin it by consensus, drop what an earlier attempt left, fetch and store, compare, and
-//! complete it by consensus. An attempt that fails leaves nothing that counts: the node is no replica yet.
+//! One attempt at a transfer: begin it through Raft, drop the leftovers of an earlier attempt, fetch and store the
+//! spans, compare digests, and complete it through Raft. A failed attempt has no visible effect, because the node is
+//! not a replica yet.
 
-use super::node::Node;
+use super::context::TransferContext;
 use crate::cluster::ProposeError;
 use crate::engine::error::StorageError;
 use common::cluster::{
-    Command, Event, Extent, ExtentRange, Move, Pull, PullPart, Pulled, ReplicaWrite, Slot, SlotDigest, SlotSet,
-    Transfer,
+    ClusterCommand, ClusterEvent, Extent, ExtentRange, PullItem, PullScope, ReplicaWrite, Slot, SlotDigest, SlotSet,
+    SlotTransfer, SpanPullRequest, TransferSpec,
 };
 use common::contract::WriteError;
 use common::ids::RequestId;
@@ -16,15 +17,15 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use xxhash_rust::xxh3::xxh3_128;
 
-/// How long this node may take to apply what it had carried out.
-const CATCH_UP: Duration = Duration::from_secs(5);
+/// How long this node may take to apply a command that it has proposed.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A source that gives nothing for so long has failed.
-pub(super) const SILENCE: Duration = Duration::from_secs(60);
+/// A source node that sends nothing for this long has failed.
+pub(super) const SOURCE_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Why an attempt came to nothing.
+/// Error of a transfer or repair attempt.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Failed {
+pub(super) enum TransferError {
     #[error(transparent)]
     Propose(#[from] ProposeError),
     #[error("source node: {0}")]
@@ -34,129 +35,142 @@ pub(super) enum Failed {
     #[error(transparent)]
     Storage(#[from] StorageError),
     #[error("the attempt was aborted")]
-    GivenUp,
+    Aborted,
     #[error("{0}")]
     Other(&'static str),
 }
 
-/// What was fetched and stored.
-struct Fetched {
+/// The source node's digests of the spans that were fetched and stored.
+struct FetchedDigests {
     digests: BTreeMap<Slot, SlotDigest>,
 }
 
-impl Node {
-    /// Makes this node a replica, or fails. While it runs nothing else drops spans here.
-    pub(super) async fn attempt(&self, transfer: &Transfer) -> Result<(), Failed> {
-        let _extents = self.extents.read().await;
+impl TransferContext {
+    /// Makes this node a replica of the transfer's extent, or fails. No other task drops spans on this node while it
+    /// runs.
+    pub(super) async fn attempt_transfer(&self, transfer: &SlotTransfer) -> Result<(), TransferError> {
+        let _guard = self.extents_lock.read().await;
         let id = transfer.id;
-        let begun = self.cluster.propose(Command::BeginTransfer { id }).await?;
-        let attempt = begun.applied.events.iter().find_map(|event| match event {
-            Event::TransferBegun { id: begun, attempt } if *begun == id => Some(*attempt),
+        let committed = self.cluster.propose(ClusterCommand::BeginTransfer { id }).await?;
+        let attempt = committed.applied.events.iter().find_map(|event| match event {
+            ClusterEvent::TransferBegun { id: begun_id, attempt } if *begun_id == id => Some(*attempt),
             _ => None,
         });
-        let attempt = attempt.ok_or(Failed::Other("the attempt was not started"))?;
-        let version = begun.applied.version;
-        // The leader has applied it; this node may not have. What is dropped below must go by a state that knows this attempt.
-        if !self.cluster.wait_version(version, CATCH_UP).await {
-            return Err(Failed::Other("this node has not caught up with the cluster state"));
+        let attempt = attempt.ok_or(TransferError::Other("the attempt was not started"))?;
+        let version = committed.applied.version;
+        // The leader has applied the command, but this node may not have. The spans to drop below must be determined
+        // from a state that includes this attempt.
+        if !self.cluster.wait_for_version(version, CATCH_UP_TIMEOUT).await {
+            return Err(TransferError::Other(
+                "this node has not caught up with the cluster state",
+            ));
         }
         let state = self.cluster.state();
-        // As it is now: slots may have been taken out of it.
+        // Use the current definition of the transfer, because slots may have been removed from it.
         let running = state.as_ref().and_then(|state| state.transfers.running.get(&id));
-        let transfer = running.ok_or(Failed::GivenUp)?.clone();
-        let extent = extent_of(&transfer, self.slots()?);
-        // As of the version above this node is no replica, and only an attempt that is begun later can make it one.
-        let left = self.replicas.discard(extent.clone()).await?;
-        if left > 0 {
+        let transfer = running.ok_or(TransferError::Aborted)?.clone();
+        let extent = transfer_extent(&transfer, self.slot_count()?);
+        // As of the version above, this node is not a replica, and only an attempt that begins later can make it one.
+        let leftover = self.replicas.discard(extent.clone()).await?;
+        if leftover > 0 {
             tracing::info!(
                 id,
                 attempt,
-                spans = left,
+                spans = leftover,
                 "dropped the spans left by an earlier transfer attempt"
             );
         }
-        let pull = Pull {
+        let pull = SpanPullRequest {
             extent,
-            part: PullPart::All,
+            scope: PullScope::All,
             version,
         };
         let fetched = self.fetch(&transfer, attempt, pull).await?;
-        // Both before the command: from then on this node is read, and the source may drop its copy.
+        // Sync and verify before the command: after it, this node serves reads, and the source may drop its replica.
         self.replicas.sync().await?;
         self.verify(&transfer, &fetched).await?;
-        self.cluster.propose(Command::CompleteTransfer { id, attempt }).await?;
+        self.cluster
+            .propose(ClusterCommand::CompleteTransfer { id, attempt })
+            .await?;
         let spans = fetched.digests.values().map(|digest| digest.spans).sum();
         self.metrics.spans.increment(spans);
         self.metrics.completed.increment(1);
-        tracing::info!(id, attempt, from = %transfer.of.from, slots = transfer.of.slots.len(), spans, "fetched all spans of a transfer: this node is a replica of them now");
+        tracing::info!(id, attempt, from = %transfer.spec.from, slots = transfer.spec.slots.len(), spans, "fetched all spans of a transfer: this node is a replica of them now");
         Ok(())
     }
 
-    fn slots(&self) -> Result<u16, Failed> {
+    fn slot_count(&self) -> Result<u16, TransferError> {
         let state = self.cluster.state();
         state
             .map(|state| state.settings.slots)
-            .ok_or(Failed::Other("this node has not joined a cluster"))
+            .ok_or(TransferError::Other("this node has not joined a cluster"))
     }
 
-    async fn fetch(&self, transfer: &Transfer, attempt: u64, pull: Pull) -> Result<Fetched, Failed> {
-        let source = (self.route)(transfer.of.from).ok_or(Failed::Other("the source node is unknown"))?;
+    async fn fetch(
+        &self,
+        transfer: &SlotTransfer,
+        attempt: u64,
+        pull: SpanPullRequest,
+    ) -> Result<FetchedDigests, TransferError> {
+        let source = (self.find_peer)(transfer.spec.from).ok_or(TransferError::Other("the source node is unknown"))?;
         let (extent, slots) = (pull.extent.clone(), pull.extent.slots);
-        let mut pulls = source.pull(pull).await.map_err(Failed::Source)?;
+        let mut pulls = source.pull(pull).await.map_err(TransferError::Source)?;
         let mut number = 0;
-        let silent = |_| Failed::Other("the source node is not responding");
-        while let Some(pulled) = timeout(SILENCE, pulls.next()).await.map_err(silent)? {
+        let timed_out = |_| TransferError::Other("the source node is not responding");
+        while let Some(pulled) = timeout(SOURCE_IDLE_TIMEOUT, pulls.next()).await.map_err(timed_out)? {
             self.wait_while_paused().await;
-            // After the pause, during which it may have been given up.
+            // Checked after the pause, during which the transfer may have been aborted.
             if !self.is_running(transfer.id) {
-                return Err(Failed::GivenUp);
+                return Err(TransferError::Aborted);
             }
-            match pulled.map_err(Failed::Source)? {
-                Pulled::End(digests) => return Ok(Fetched { digests }),
-                Pulled::Write(mut write) => {
+            match pulled.map_err(TransferError::Source)? {
+                PullItem::End(digests) => return Ok(FetchedDigests { digests }),
+                PullItem::Write(mut write) => {
                     number += 1;
-                    // Spans of other slots would not be dropped by the next attempt, nor be seen by the comparison of digests.
-                    check(&write, &extent)?;
-                    // Under the ids of an earlier attempt, whose spans were dropped, they would be taken for repeats and not stored.
+                    // Spans of other slots would neither be dropped by the next attempt nor be covered by the
+                    // comparison of digests.
+                    check_within_extent(&write, &extent)?;
+                    // Each attempt needs its own request ids. With the ids of an earlier attempt, whose spans were
+                    // dropped, the writes would be discarded as duplicates.
                     for part in &mut write.parts {
                         part.id = request_id(transfer.id, attempt, number);
                     }
                     let bytes = write.payload.len();
-                    self.pace.wait(bytes).await;
-                    self.wait_for_clients(&transfer.of, write.length as usize).await;
+                    self.rate_limiter.wait(bytes).await;
+                    self.throttle(&transfer.spec, write.length as usize).await;
                     self.store(write, slots).await?;
                     self.metrics.bytes.increment(bytes as u64);
                 }
             }
         }
-        Err(Failed::Other("the source node ended the stream early"))
+        Err(TransferError::Other("the source node ended the stream early"))
     }
 
-    /// Holds a move back, so that it takes little of what clients need.
-    async fn wait_for_clients(&self, what: &Move, bytes: usize) {
+    /// Throttles a transfer, so that it takes few resources away from clients.
+    async fn throttle(&self, spec: &TransferSpec, bytes: usize) {
         let Some(state) = self.cluster.state() else { return };
-        let (nodes, moves) = (state.members.len(), state.transfers.running.len());
-        // Nothing is restored where who gives up the spans has them.
-        let only_changes_place = what.leaves.is_some_and(|id| state.in_sync(id));
-        let pace = if only_changes_place {
-            &self.balance
+        let (nodes, transfers) = (state.members.len(), state.transfers.running.len());
+        // If the node that gives up the spans is in sync, the transfer only rebalances and restores no lost replica.
+        let is_rebalancing = spec.replaces.is_some_and(|id| state.in_sync(id));
+        let throttle = if is_rebalancing {
+            &self.rebalance_throttle
         } else {
-            &self.restore
+            &self.restore_throttle
         };
-        pace.wait(bytes, nodes, moves).await;
+        throttle.wait(bytes, nodes, transfers).await;
     }
 
-    /// Stores a message; where the node is busy, its clients go first.
-    async fn store(&self, write: ReplicaWrite, slots: u16) -> Result<(), Failed> {
+    /// Stores a message. Waits and retries while the node is overloaded, so that clients take precedence.
+    async fn store(&self, write: ReplicaWrite, slots: u16) -> Result<(), TransferError> {
         loop {
             match self.replicas.write_copy(write.clone(), slots).await {
                 Err(WriteError::Overloaded { retry_after, .. }) => sleep(retry_after).await,
-                outcome => return outcome.map_err(Failed::Store),
+                outcome => return outcome.map_err(TransferError::Store),
             }
         }
     }
 
-    /// Whether the state still has the transfer.
+    /// True if the transfer is still in the cluster state.
     pub(super) fn is_running(&self, id: u64) -> bool {
         let state = self.cluster.state();
         state.is_some_and(|state| state.transfers.running.contains_key(&id))
@@ -164,31 +178,33 @@ impl Node {
 
     pub(super) async fn wait_while_paused(&self) {
         let mut states = self.cluster.states();
-        // It only fails when the node ends.
+        // Fails only when the node shuts down.
         let _ = states
             .wait_for(|state| state.as_ref().is_none_or(|state| !state.transfers.paused))
             .await;
     }
 
-    async fn verify(&self, transfer: &Transfer, fetched: &Fetched) -> Result<(), Failed> {
-        let extent = extent_of(transfer, self.slots()?);
-        let held = self.replicas.digest(extent).await?;
-        let given = fetched
+    async fn verify(&self, transfer: &SlotTransfer, fetched: &FetchedDigests) -> Result<(), TransferError> {
+        let extent = transfer_extent(transfer, self.slot_count()?);
+        let stored = self.replicas.digest(extent).await?;
+        let expected = fetched
             .digests
             .iter()
-            .filter(|(slot, _)| transfer.of.slots.contains(**slot));
-        let given: BTreeMap<Slot, SlotDigest> = given.map(|(slot, digest)| (*slot, *digest)).collect();
-        match held == given {
+            .filter(|(slot, _)| transfer.spec.slots.contains(**slot));
+        let expected: BTreeMap<Slot, SlotDigest> = expected.map(|(slot, digest)| (*slot, *digest)).collect();
+        match stored == expected {
             true => Ok(()),
-            false => Err(Failed::Other("the stored spans differ from those on the source node")),
+            false => Err(TransferError::Other(
+                "the stored spans differ from those on the source node",
+            )),
         }
     }
 }
 
-fn extent_of(transfer: &Transfer, slots: u16) -> Extent {
+fn transfer_extent(transfer: &SlotTransfer, slots: u16) -> Extent {
     let range = ExtentRange {
-        epochs: transfer.of.epochs,
-        slots: transfer.of.slots.clone(),
+        epochs: transfer.spec.epochs,
+        slots: transfer.spec.slots.clone(),
     };
     Extent {
         slots,
@@ -196,24 +212,24 @@ fn extent_of(transfer: &Transfer, slots: u16) -> Extent {
     }
 }
 
-/// Whether a write is about what was asked for.
-pub(super) fn check(write: &ReplicaWrite, extent: &Extent) -> Result<(), Failed> {
-    let asked = extent.slots_at(write.epoch);
-    let given = write.parts.iter().fold(SlotSet::new(), |mut all, part| {
+/// Fails unless a write contains only slots of the requested extent.
+pub(super) fn check_within_extent(write: &ReplicaWrite, extent: &Extent) -> Result<(), TransferError> {
+    let requested = extent.slots_at(write.epoch);
+    let received = write.parts.iter().fold(SlotSet::new(), |mut all, part| {
         all.extend(&part.slots);
         all
     });
-    match given.without(&asked).is_empty() {
+    match received.without(&requested).is_empty() {
         true => Ok(()),
-        false => Err(Failed::Other("the source node sent data that was not requested")),
+        false => Err(TransferError::Other("the source node sent data that was not requested")),
     }
 }
 
-/// Of one message of an attempt: a message that is stored again is known.
+/// Returns the request id of one message of an attempt, so that a message that is stored twice is deduplicated.
 fn request_id(transfer: u64, attempt: u64, number: u64) -> RequestId {
-    let text: Vec<u8> = [transfer, attempt, number]
+    let bytes: Vec<u8> = [transfer, attempt, number]
         .iter()
         .flat_map(|n| n.to_be_bytes())
         .collect();
-    RequestId(xxh3_128(&text))
+    RequestId(xxh3_128(&bytes))
 }

@@ -1,10 +1,10 @@
-//! Flags of transfers.
+//! Flags for transfers.
 
-use crate::cluster::MoveConfig;
-use common::cluster::MoveLimits;
+use crate::cluster::RebalanceConfig;
+use common::cluster::RebalanceLimits;
 use common::config::{ByteSize, Period};
 
-/// Flags of a storage node about spans that are moved between nodes.
+/// A storage node's flags for transferring spans between nodes.
 #[derive(Clone, Debug, clap::Args)]
 pub struct TransferConfig {
     /// Maximum rate, in compressed bytes per second, at which this node copies spans from other nodes. 0: no limit
@@ -49,11 +49,11 @@ pub struct TransferConfig {
 }
 
 impl TransferConfig {
-    /// What the leader goes by.
-    pub fn moves(&self) -> MoveConfig {
+    /// Returns the settings by which the leader plans transfers.
+    pub fn rebalance_config(&self) -> RebalanceConfig {
         let repair_after = self.cluster_repair_after.as_duration();
-        MoveConfig {
-            limits: MoveLimits {
+        RebalanceConfig {
+            limits: RebalanceLimits {
                 per_node: self.cluster_transfers_per_node.max(1),
                 slots: self.cluster_transfer_slots.max(1),
             },

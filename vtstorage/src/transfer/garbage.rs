@@ -1,40 +1,41 @@
-//! What a node holds and is no replica of: of epochs that are sealed, all that the placement gives to others.
+//! Garbage collection of the spans of which a node is no longer a replica: everything in sealed epochs that the
+//! placement assigns to other nodes.
 
-use super::node::Node;
+use super::context::TransferContext;
 use common::cluster::{ClusterState, Extent, ExtentRange, NodeId, Placement, Slot, SlotSet};
 use common::ids::Epoch;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// The placement, and the last sealed epoch, by which the node has dropped all that it need not keep.
+/// The placement and the last sealed epoch for which the node has completed garbage collection.
 #[derive(Clone, Debug, Default)]
-pub struct Collected(Arc<Mutex<Option<(Placement, Epoch)>>>);
+pub struct ReplicaGcProgress(Arc<Mutex<Option<(Placement, Epoch)>>>);
 
-impl Collected {
-    pub(super) fn note(&self, state: &ClusterState) {
+impl ReplicaGcProgress {
+    pub(super) fn record(&self, state: &ClusterState) {
         *self.0.lock() = Some((state.placement.clone(), state.sealed));
     }
 
-    pub(super) fn is_by(&self, state: &ClusterState) -> bool {
+    pub(super) fn is_up_to_date(&self, state: &ClusterState) -> bool {
         let collected = self.0.lock();
         (collected.as_ref()).is_some_and(|(placement, sealed)| *placement == state.placement && *sealed == state.sealed)
     }
 
-    /// Whether the node holds nothing but what it is a replica of, and no spans are to be moved to it or from it.
+    /// True if the node holds only spans of which it is a replica, and no transfers to or from it are pending.
     pub fn is_settled(&self, state: &ClusterState, node: NodeId) -> bool {
-        self.is_by(state) && !is_busy(state, node)
+        self.is_up_to_date(state) && !has_pending_transfers(state, node)
     }
 }
 
-/// What a node need not keep of the `stored` epochs by a state. Nothing that a transfer to it is about: that may complete
-/// at any moment.
-pub(super) fn garbage(state: &ClusterState, node: NodeId, stored: &BTreeSet<Epoch>) -> Extent {
+/// Returns the extent of the `stored` epochs that a node can drop according to `state`. It excludes everything that a
+/// transfer to this node covers, because that may complete at any moment.
+pub(super) fn garbage_extent(state: &ClusterState, node: NodeId, stored: &BTreeSet<Epoch>) -> Extent {
     let slots = state.settings.slots;
-    let closed = stored.iter().copied().filter(|epoch| *epoch <= state.sealed);
-    let ranges = closed.map(|epoch| ExtentRange {
+    let sealed = stored.iter().copied().filter(|epoch| *epoch <= state.sealed);
+    let ranges = sealed.map(|epoch| ExtentRange {
         epochs: (epoch, epoch),
-        slots: foreign(state, node, epoch),
+        slots: foreign_slots(state, node, epoch),
     });
     Extent {
         slots,
@@ -42,49 +43,48 @@ pub(super) fn garbage(state: &ClusterState, node: NodeId, stored: &BTreeSet<Epoc
     }
 }
 
-fn foreign(state: &ClusterState, node: NodeId, epoch: Epoch) -> SlotSet {
+fn foreign_slots(state: &ClusterState, node: NodeId, epoch: Epoch) -> SlotSet {
     let is_foreign = |slot: &Slot| {
         let replicas = state.placement.replicas(*slot, epoch);
-        // What counts as lost may be here after all: the disk was missing for a while only. It is read again once the loss is
-        // accepted, if nobody else owns the slot.
-        let is_found = replicas.is_empty() && state.placement.owners(*slot) == [node];
-        !replicas.contains(&node) && !is_found
+        // Spans that count as lost may be here after all, if the disk was only missing temporarily. They are read again
+        // once the loss is accepted, provided that no other node owns the slot.
+        let may_be_recovered = replicas.is_empty() && state.placement.owners(*slot) == [node];
+        !replicas.contains(&node) && !may_be_recovered
     };
     let foreign: SlotSet = (0..state.settings.slots).map(Slot).filter(is_foreign).collect();
-    let coming = state.transfers.to(node).filter(|transfer| {
-        let (first, last) = transfer.of.epochs;
+    let incoming = state.transfers.targeting(node).filter(|transfer| {
+        let (first, last) = transfer.spec.epochs;
         first <= epoch && epoch <= last
     });
-    coming.fold(foreign, |left, transfer| left.without(&transfer.of.slots))
+    incoming.fold(foreign, |remaining, transfer| remaining.without(&transfer.spec.slots))
 }
 
-/// Whether anything is still to be moved that the node holds, or shall hold.
-pub(super) fn is_busy(state: &ClusterState, node: NodeId) -> bool {
+/// True if any spans that the node holds, or is to hold, still have to be transferred.
+pub(super) fn has_pending_transfers(state: &ClusterState, node: NodeId) -> bool {
     (0..state.settings.slots).map(Slot).any(|slot| {
         let owners = state.placement.owners(slot);
-        state
-            .placement
-            .stretches(slot)
-            .any(|(_, entry)| entry.misplaced(owners) > 0 && (owners.contains(&node) || entry.replicas.contains(&node)))
+        state.placement.epoch_ranges(slot).any(|(_, entry)| {
+            entry.misplaced_count(owners) > 0 && (owners.contains(&node) || entry.replicas.contains(&node))
+        })
     })
 }
 
-impl Node {
-    /// Drops what others are replicas of, as of a state that is as new as any.
+impl TransferContext {
+    /// Drops the spans of which only other nodes are replicas, according to the latest cluster state.
     ///
     /// # Errors
-    /// Says why it was not done, or not all of it.
-    pub(super) async fn collect(&self) -> Result<(), String> {
-        // First the lock, then the state: an attempt that completed in between would have made this node a replica of what the older
-        // state calls garbage.
-        let _extents = self.extents.write().await;
+    /// Returns the reason if nothing, or not everything, was dropped.
+    pub(super) async fn collect_garbage(&self) -> Result<(), String> {
+        // Take the lock before reading the state. An attempt that completed in between would have made this node a
+        // replica of spans that the older state considers garbage.
+        let _guard = self.extents_lock.write().await;
         let state = self.cluster.newest_state().await.map_err(|error| error.to_string())?;
         let id = self.cluster.id();
-        // By the placement, a node that was removed is no replica of anything: it would drop all that it has.
+        // According to the placement, a removed node is a replica of nothing, so it would drop all its spans.
         if state.member(id).is_none() {
             return Ok(());
         }
-        let extent = garbage(&state, id, &self.replicas.epochs());
+        let extent = garbage_extent(&state, id, &self.replicas.epochs());
         if extent.is_empty() {
             return Ok(());
         }
@@ -100,8 +100,8 @@ impl Node {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::state_of;
-    use common::cluster::{Move, PlacementEntry, Transfer};
+    use crate::cluster::testing::state_with_members;
+    use common::cluster::{PlacementEntry, SlotTransfer, TransferSpec};
 
     const X: NodeId = NodeId(1);
     const Y: NodeId = NodeId(2);
@@ -115,9 +115,9 @@ mod tests {
         }
     }
 
-    /// Slot 0 moved from X to Y with epoch 3; the others lie on X.
+    /// Slot 0 moved from X to Y in epoch 3. The other slots are on X.
     fn state() -> ClusterState {
-        let mut state = state_of(1..=2);
+        let mut state = state_with_members(1..=2);
         state.placement.slots = vec![vec![entry(0, &[X])]; 16];
         state.placement.slots[0] = vec![entry(0, &[Y]), entry(3, &[Y])];
         (state.epoch, state.sealed) = (Epoch(3), Epoch(2));
@@ -130,45 +130,59 @@ mod tests {
     }
 
     #[test]
-    fn what_others_hold_of_sealed_epochs_is_garbage() {
+    fn slots_of_other_nodes_in_sealed_epochs_are_garbage() {
         let stored = [1, 2, 3].map(Epoch).into();
-        assert_eq!(slots(&garbage(&state(), X, &stored)), [(1, vec![0]), (2, vec![0])]);
-        assert!(garbage(&state(), X, &[Epoch(3)].into()).is_empty());
+        assert_eq!(
+            slots(&garbage_extent(&state(), X, &stored)),
+            [(1, vec![0]), (2, vec![0])]
+        );
+        assert!(garbage_extent(&state(), X, &[Epoch(3)].into()).is_empty());
     }
 
     #[test]
-    fn what_counts_as_lost_is_kept_by_an_only_owner() {
+    fn sole_owner_keeps_spans_that_count_as_lost() {
         let mut state = state();
         state.placement.slots[1] = vec![entry(0, &[]), entry(3, &[X])];
         state.placement.slots[2] = vec![entry(0, &[]), entry(3, &[X, Y])];
         let stored = [2].map(Epoch).into();
-        assert_eq!(slots(&garbage(&state, X, &stored)), [(2, vec![0, 2])]);
+        assert_eq!(slots(&garbage_extent(&state, X, &stored)), [(2, vec![0, 2])]);
     }
 
     #[test]
-    fn what_is_coming_is_not() {
+    fn slots_of_an_incoming_transfer_are_not_garbage() {
         let mut state = state();
         state.placement.slots[1] = vec![entry(0, &[X]), entry(3, &[Y])];
-        let of = Move {
+        let spec = TransferSpec {
             slots: [Slot(1)].into_iter().collect(),
             epochs: (Epoch(0), Epoch(2)),
             from: X,
             to: Y,
-            leaves: Some(X),
+            replaces: Some(X),
         };
         let stored = [2].map(Epoch).into();
-        let without: Vec<u16> = (1..16).collect();
-        assert_eq!(slots(&garbage(&state, Y, &stored)), [(2, without)]);
-        state.transfers.running.insert(1, Transfer { id: 1, of, attempt: 1 });
-        let without: Vec<u16> = (2..16).collect();
-        assert_eq!(slots(&garbage(&state, Y, &stored)), [(2, without)]);
+        let expected: Vec<u16> = (1..16).collect();
+        assert_eq!(slots(&garbage_extent(&state, Y, &stored)), [(2, expected)]);
+        state.transfers.running.insert(
+            1,
+            SlotTransfer {
+                id: 1,
+                spec,
+                attempt: 1,
+            },
+        );
+        let expected: Vec<u16> = (2..16).collect();
+        assert_eq!(slots(&garbage_extent(&state, Y, &stored)), [(2, expected)]);
     }
 
     #[test]
-    fn a_node_is_busy_until_all_of_its_moves_are_made() {
+    fn transfers_are_pending_until_all_slots_are_on_their_owners() {
         let mut state = state();
-        assert!(!is_busy(&state, X) && !is_busy(&state, Y));
+        assert!(!has_pending_transfers(&state, X) && !has_pending_transfers(&state, Y));
         state.placement.slots[1] = vec![entry(0, &[X]), entry(3, &[Y])];
-        assert!(is_busy(&state, Y) && is_busy(&state, X) && !is_busy(&state, NodeId(3)));
+        assert!(
+            has_pending_transfers(&state, Y)
+                && has_pending_transfers(&state, X)
+                && !has_pending_transfers(&state, NodeId(3))
+        );
     }
 }

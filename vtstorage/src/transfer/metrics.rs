@@ -1,8 +1,8 @@
-//! Transfers in the node's metrics.
+//! Metrics for transfers and repairs.
 
 use metrics::{Counter, Gauge, counter, describe_counter, describe_gauge, gauge};
 
-/// Of the node as a target, and of what it drops.
+/// Metrics for the transfers to this node, its repairs and the spans that it drops.
 pub(super) struct TransferMetrics {
     pub(super) running: Gauge,
     pub(super) bytes: Counter,
@@ -10,7 +10,7 @@ pub(super) struct TransferMetrics {
     pub(super) completed: Counter,
     pub(super) failures: Counter,
     pub(super) dropped: Counter,
-    pub(super) refilled: Counter,
+    pub(super) repaired_spans: Counter,
     pub(super) repair_failures: Counter,
 }
 
@@ -34,7 +34,7 @@ impl TransferMetrics {
         );
         describe_counter!("vt_repair_failures_total", "Failed attempts to repair damaged data");
         Self {
-            refilled: counter!("vt_refilled_spans_total"),
+            repaired_spans: counter!("vt_refilled_spans_total"),
             repair_failures: counter!("vt_repair_failures_total"),
             running: gauge!("vt_transfers"),
             bytes: counter!("vt_transfer_bytes_total"),

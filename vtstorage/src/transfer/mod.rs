@@ -1,22 +1,22 @@
-//! A node's part in the moves of stored spans: it fetches what it is to become a replica of, and drops what it is no longer
-//! one of. Both go by the cluster's state alone, so that they are taken up again after any crash; what decides on moves
-//! is the leader's (see [`crate::cluster`]).
+//! A node's part in rebalancing: it fetches the spans of which it is to become a replica, and drops those of which it
+//! no longer is one. Both depend only on the cluster state, so they resume after any crash. The leader decides on the
+//! transfers (see [`crate::cluster`]).
 
+mod anti_entropy;
 mod attempt;
-mod balance;
+mod block_repair;
 mod config;
+mod context;
 mod garbage;
 mod metrics;
-mod node;
-mod refetch;
-mod refill;
-mod repair;
+mod throttle;
+mod wal_repair;
 mod worker;
 
-pub use balance::Written;
+pub use anti_entropy::AntiEntropySync;
+pub use block_repair::UnrepairablePartitions;
 pub use config::TransferConfig;
-pub use garbage::Collected;
-pub use node::Route;
-pub use refill::Refill;
-pub use repair::Unmendable;
-pub use worker::Transfers;
+pub use context::PeerLookup;
+pub use garbage::ReplicaGcProgress;
+pub use throttle::ClientWriteCounter;
+pub use worker::TransferWorker;

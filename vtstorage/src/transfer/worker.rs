@@ -1,19 +1,20 @@
-//! The tasks: one for each transfer to this node, for as long as the state has it, and one that drops what is left over.
+//! The background tasks: one for each transfer to this node, for as long as it is in the cluster state, and one for
+//! garbage collection.
 
-use super::attempt::Failed;
-use super::balance::{Balance, Written};
+use super::anti_entropy::AntiEntropySync;
+use super::attempt::TransferError;
+use super::block_repair::{BlockRepair, UnrepairablePartitions};
 use super::config::TransferConfig;
-use super::garbage::{Collected, is_busy};
+use super::context::{POLL_INTERVAL, PeerLookup, TransferContext};
+use super::garbage::{ReplicaGcProgress, has_pending_transfers};
 use super::metrics::TransferMetrics;
-use super::node::{LOOK, Node, Route};
-use super::refetch::Refetch;
-use super::refill::Refill;
-use super::repair::{Repair, Unmendable};
+use super::throttle::{ClientWriteCounter, TransferThrottle};
+use super::wal_repair::LostWalRepair;
 use crate::cluster::{ClusterNode, ProposeError};
 use crate::engine::store::Engine;
-use crate::hints::Pace;
+use crate::hints::ByteRateLimiter;
 use crate::replicas::ReplicaStore;
-use common::cluster::{ClusterState, Refused, Transfer};
+use common::cluster::{ClusterState, CommandRejection, SlotTransfer};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,98 +22,104 @@ use tokio::sync::RwLock;
 use tokio::task::{AbortHandle, JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 
-/// Between attempts; each pause is twice as long as the one before.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
-/// Blocks are rewritten once, when all is moved that this node has a part in, or at the latest after so long.
-const AT_LATEST: Duration = Duration::from_secs(300);
+/// Initial and maximum backoff between attempts. It doubles each time.
+const TRANSFER_BACKOFF: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
+/// Garbage collection rewrites blocks once, after all transfers that involve this node are done, or after this long at
+/// the latest.
+const MAX_GC_DELAY: Duration = Duration::from_secs(300);
 
-/// Carries out what the cluster's state asks of this node, for as long as it is held.
-pub struct Transfers {
-    node: Arc<Node>,
-    unmendable: Unmendable,
-    collected: Collected,
+/// Runs the transfers that the cluster state assigns to this node. Dropping it stops the tasks.
+pub struct TransferWorker {
+    context: Arc<TransferContext>,
+    unrepairable: UnrepairablePartitions,
+    gc_progress: ReplicaGcProgress,
     tasks: Vec<JoinHandle<()>>,
 }
 
-impl Transfers {
-    /// Begins; `written` is what clients write to this node. To be called on the async runtime.
+impl TransferWorker {
+    /// Starts the tasks. `written` counts the client writes to this node. Must be called within a Tokio runtime.
     pub fn start(
         cluster: Arc<ClusterNode>,
         replicas: Arc<dyn ReplicaStore>,
-        route: Route,
-        written: Arc<Written>,
+        find_peer: PeerLookup,
+        written: Arc<ClientWriteCounter>,
         config: &TransferConfig,
     ) -> Self {
-        let node = Arc::new(Node {
+        let context = Arc::new(TransferContext {
             cluster,
             replicas,
-            route,
-            pace: Pace::new(config.cluster_transfer_bytes_per_second.bytes()),
-            balance: Balance::new(config.cluster_balance_share, written.clone()),
-            restore: Balance::new(config.cluster_restore_share, written),
+            find_peer,
+            rate_limiter: ByteRateLimiter::new(config.cluster_transfer_bytes_per_second.bytes()),
+            rebalance_throttle: TransferThrottle::new(config.cluster_balance_share, written.clone()),
+            restore_throttle: TransferThrottle::new(config.cluster_restore_share, written),
             metrics: TransferMetrics::new(),
-            extents: RwLock::default(),
+            extents_lock: RwLock::default(),
         });
-        let collected = Collected::default();
+        let gc_progress = ReplicaGcProgress::default();
         let tasks = vec![
-            tokio::spawn(node.clone().fetch_always()),
-            tokio::spawn(node.clone().collect_always(collected.clone())),
+            tokio::spawn(context.clone().run_transfer_loop()),
+            tokio::spawn(context.clone().run_gc_loop(gc_progress.clone())),
         ];
         Self {
-            node,
-            unmendable: Unmendable::default(),
-            collected,
+            context,
+            unrepairable: UnrepairablePartitions::default(),
+            gc_progress,
             tasks,
         }
     }
 
-    /// Also fetches anew what is damaged in this node's store, or lost, from other replicas.
-    pub fn repairing(mut self, engine: Arc<Engine>) -> Self {
-        let repair = Repair::new(self.node.clone(), engine.clone(), self.unmendable.clone());
-        let refetch = Refetch::new(self.node.clone(), engine);
+    /// Also starts the tasks that repair corrupt or lost data in this node's store from other replicas.
+    pub fn with_repair(mut self, engine: Arc<Engine>) -> Self {
+        let repair = BlockRepair::new(self.context.clone(), engine.clone(), self.unrepairable.clone());
+        let wal_repair = LostWalRepair::new(self.context.clone(), engine);
         self.tasks
-            .extend([tokio::spawn(repair.run()), tokio::spawn(refetch.run())]);
+            .extend([tokio::spawn(repair.run()), tokio::spawn(wal_repair.run())]);
         self
     }
 
-    /// For who needs this node's store to have all that other replicas have of a day.
-    pub fn refill(&self, engine: Arc<Engine>) -> Refill {
-        Refill::new(self.node.clone(), engine)
+    /// Returns a handle for callers that need this node's store to have all spans of a partition that other replicas
+    /// have.
+    pub fn anti_entropy_sync(&self, engine: Arc<Engine>) -> AntiEntropySync {
+        AntiEntropySync::new(self.context.clone(), engine)
     }
 
-    /// Whether this node has dropped what others are replicas of.
-    pub fn collected(&self) -> Collected {
-        self.collected.clone()
+    /// Returns the handle that shows whether this node has dropped the spans of which it is no longer a replica.
+    pub fn gc_progress(&self) -> ReplicaGcProgress {
+        self.gc_progress.clone()
     }
 
-    /// What no other node can give of what is damaged here.
-    pub fn unmendable(&self) -> Unmendable {
-        self.unmendable.clone()
+    /// Returns the partitions with corrupt data that no other node can supply.
+    pub fn unrepairable(&self) -> UnrepairablePartitions {
+        self.unrepairable.clone()
     }
 }
 
-impl Drop for Transfers {
+impl Drop for TransferWorker {
     fn drop(&mut self) {
         self.tasks.iter().for_each(JoinHandle::abort);
     }
 }
 
-impl Node {
-    /// A task for each transfer to this node.
-    async fn fetch_always(self: Arc<Self>) {
+impl TransferContext {
+    /// Spawns a task for each transfer to this node.
+    async fn run_transfer_loop(self: Arc<Self>) {
         let mut states = self.cluster.states();
         let mut tasks = JoinSet::new();
         let mut running: BTreeMap<u64, AbortHandle> = BTreeMap::new();
         loop {
             let state = states.borrow_and_update().clone();
-            let wanted: BTreeMap<u64, Transfer> = state.as_deref().map(|state| self.wanted(state)).unwrap_or_default();
-            // A task ends by itself: what it is storing when its transfer is given up must not be stored later.
+            let incoming: BTreeMap<u64, SlotTransfer> = state
+                .as_deref()
+                .map(|state| self.incoming_transfers(state))
+                .unwrap_or_default();
+            // Tasks are never aborted and end by themselves: a write that is in flight when its transfer is canceled
+            // must not be stored later.
             running.retain(|_, task| !task.is_finished());
-            for (id, transfer) in wanted {
-                let node = self.clone();
+            for (id, transfer) in incoming {
+                let context = self.clone();
                 running
                     .entry(id)
-                    .or_insert_with(|| tasks.spawn(node.carry_out(transfer)));
+                    .or_insert_with(|| tasks.spawn(context.run_transfer(transfer)));
             }
             self.metrics.running.set(running.len() as f64);
             tokio::select! {
@@ -122,55 +129,60 @@ impl Node {
         }
     }
 
-    fn wanted(&self, state: &ClusterState) -> BTreeMap<u64, Transfer> {
-        let to_this = state.transfers.to(self.cluster.id());
-        to_this.map(|transfer| (transfer.id, transfer.clone())).collect()
+    fn incoming_transfers(&self, state: &ClusterState) -> BTreeMap<u64, SlotTransfer> {
+        let incoming = state.transfers.targeting(self.cluster.id());
+        incoming.map(|transfer| (transfer.id, transfer.clone())).collect()
     }
 
-    /// Tries until the transfer is completed or given up.
-    async fn carry_out(self: Arc<Self>, transfer: Transfer) {
-        let mut pause = PAUSES.0;
+    /// Retries until the transfer is completed or aborted.
+    async fn run_transfer(self: Arc<Self>, transfer: SlotTransfer) {
+        let mut backoff = TRANSFER_BACKOFF.0;
         loop {
-            match self.attempt(&transfer).await {
-                Ok(()) | Err(Failed::GivenUp | Failed::Propose(ProposeError::Refused(Refused::NoTransfer(_)))) => {
+            match self.attempt_transfer(&transfer).await {
+                Ok(())
+                | Err(
+                    TransferError::Aborted
+                    | TransferError::Propose(ProposeError::Rejected(CommandRejection::NoTransfer(_))),
+                ) => {
                     return;
                 }
                 Err(_) if !self.is_running(transfer.id) => return,
-                Err(why) => {
+                Err(error) => {
                     self.metrics.failures.increment(1);
-                    tracing::info!(id = transfer.id, from = %transfer.of.from, %why, "could not fetch the spans of a transfer; trying again");
+                    tracing::info!(id = transfer.id, from = %transfer.spec.from, why = %error, "could not fetch the spans of a transfer; trying again");
                 }
             }
-            sleep(pause).await;
-            pause = (pause * 2).min(PAUSES.1);
+            sleep(backoff).await;
+            backoff = (backoff * 2).min(TRANSFER_BACKOFF.1);
         }
     }
 
-    /// Drops what is left over, whenever the placement has changed and things have become quiet.
-    async fn collect_always(self: Arc<Self>, collected: Collected) {
+    /// Collects garbage whenever the placement has changed and this node's transfers are done.
+    async fn run_gc_loop(self: Arc<Self>, gc_progress: ReplicaGcProgress) {
         let mut states = self.cluster.states();
-        let mut last = Instant::now();
+        let mut last_gc = Instant::now();
         loop {
-            // Whether it changes or not, it is looked at again; when the consensus has ended, it never does.
-            if let Ok(Err(_)) = timeout(LOOK, states.changed()).await {
+            // Check again after the interval even if the state has not changed. Once Raft has stopped, it never changes
+            // again.
+            if let Ok(Err(_)) = timeout(POLL_INTERVAL, states.changed()).await {
                 return;
             }
             let Some(state) = states.borrow_and_update().clone() else {
                 continue;
             };
-            // Each drop rewrites all blocks that hold some of it: one after all moves costs less than one after each.
-            let waits = is_busy(&state, self.cluster.id()) && last.elapsed() < AT_LATEST;
-            if collected.is_by(&state) || waits {
+            // Each collection rewrites all affected blocks, so one after all transfers costs less than one after each.
+            let should_wait = has_pending_transfers(&state, self.cluster.id()) && last_gc.elapsed() < MAX_GC_DELAY;
+            if gc_progress.is_up_to_date(&state) || should_wait {
                 continue;
             }
-            match self.collect().await {
+            match self.collect_garbage().await {
                 Ok(()) => {
-                    collected.note(&state);
-                    last = Instant::now();
+                    gc_progress.record(&state);
+                    last_gc = Instant::now();
                 }
-                Err(why) => {
-                    tracing::debug!(%why, "postponed dropping the spans that have moved to other nodes");
-                    sleep(LOOK).await;
+                Err(error) => {
+                    tracing::debug!(why = %error, "postponed dropping the spans that have moved to other nodes");
+                    sleep(POLL_INTERVAL).await;
                 }
             }
         }

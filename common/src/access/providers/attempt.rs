@@ -1,7 +1,8 @@
-//! A sign-in between the way to the provider and the way back. No node keeps anything of it: the browser has a cookie, and `state`, `nonce`
-//! and the verifier of PKCE are signatures of that cookie. So any node with the key of sessions ends what another began.
+//! The state of an SSO login between the redirect to the provider and the callback. Nodes store none of it: the browser
+//! holds a cookie, and `state`, `nonce` and the PKCE verifier are signatures of that cookie. Any node with the session
+//! key can therefore finish a login that another node started.
 
-use super::super::sessions::{Sessions, cookie_named, now};
+use super::super::sessions::{SessionSigner, find_cookie, now};
 use super::error::ProviderError;
 use super::jwt::BASE64;
 use axum::http::HeaderMap;
@@ -11,27 +12,32 @@ use ring::hmac::{Key, sign};
 use ring::rand::{SecureRandom as _, SystemRandom};
 use subtle::ConstantTimeEq as _;
 
-/// Seconds that people have at the provider.
-const LIFE: u64 = 600;
-/// The longest address to come back to; it has to fit into the cookie.
-const LONGEST_TARGET: usize = 2000;
+/// Time allowed for logging in at the provider, in seconds.
+const ATTEMPT_TTL_SECS: u64 = 600;
+/// Maximum length of the return path, which must fit in the cookie.
+const MAX_TARGET_LEN: usize = 2000;
 
-pub(super) struct Attempt {
+pub(super) struct LoginAttempt {
     key: Key,
     provider: String,
-    /// The cookie's value: random bytes, the end, and the target
+    /// The cookie value: random bytes, the expiry time, and the target.
     value: String,
-    /// Whether browsers come over TLS
+    /// True if browsers connect over TLS.
     tls: bool,
 }
 
-impl Attempt {
-    /// `target` is where the browser is led in the end: a path below the public URL.
-    pub(super) fn begin(sessions: &Sessions, provider: &str, target: &str, tls: bool) -> Result<Self, ProviderError> {
+impl LoginAttempt {
+    /// `target` is the path under the public URL to which the browser is sent after the login.
+    pub(super) fn begin(
+        sessions: &SessionSigner,
+        provider: &str,
+        target: &str,
+        tls: bool,
+    ) -> Result<Self, ProviderError> {
         let is_plain = target.bytes().all(|byte| byte.is_ascii_graphic());
         let is_path = target.starts_with('/') && !target.starts_with("//") && !target.starts_with("/\\");
-        if !is_plain || !is_path || target.len() > LONGEST_TARGET {
-            return Err(ProviderError::refused(
+        if !is_plain || !is_path || target.len() > MAX_TARGET_LEN {
+            return Err(ProviderError::rejected(
                 "the return address is not a path on this server",
             ));
         }
@@ -39,22 +45,27 @@ impl Attempt {
         let filled = SystemRandom::new().fill(&mut random).ok();
         let key = filled.and_then(|()| sessions.keys().into_iter().next());
         Ok(Self {
-            key: key.ok_or(ProviderError::refused("the system's random number generator failed"))?,
+            key: key.ok_or(ProviderError::rejected("the system's random number generator failed"))?,
             provider: provider.to_owned(),
-            value: format!("{}.{}.{}", BASE64.encode(random), now() + LIFE, BASE64.encode(target)),
+            value: format!(
+                "{}.{}.{}",
+                BASE64.encode(random),
+                now() + ATTEMPT_TTL_SECS,
+                BASE64.encode(target)
+            ),
             tls,
         })
     }
 
-    /// The attempt that `state` is of, if this very browser began it.
+    /// Restores the attempt that `state` belongs to, provided that the same browser started it.
     pub(super) fn resume(
-        sessions: &Sessions,
+        sessions: &SessionSigner,
         provider: &str,
         state: &str,
         headers: &HeaderMap,
         tls: bool,
     ) -> Result<Self, ProviderError> {
-        let value = cookie_named(headers, &cookie_name(state, tls)).ok_or(ProviderError::refused(
+        let value = find_cookie(headers, &cookie_name(state, tls)).ok_or(ProviderError::rejected(
             "this browser did not start a sign-in with this state parameter in the last ten minutes",
         ))?;
         let mut attempts = sessions.keys().into_iter().map(|key| Self {
@@ -63,27 +74,27 @@ impl Attempt {
             value: value.to_owned(),
             tls,
         });
-        let own = attempts.find(|attempt| attempt.state().as_bytes().ct_eq(state.as_bytes()).into());
-        let own = own.ok_or(ProviderError::refused(
+        let matching = attempts.find(|attempt| attempt.state().as_bytes().ct_eq(state.as_bytes()).into());
+        let matching = matching.ok_or(ProviderError::rejected(
             "the state parameter is invalid, or was issued by a node with a different session key",
         ))?;
-        let end = own.part(1).parse::<u64>().unwrap_or_default();
-        if end < now() {
-            return Err(ProviderError::refused("the sign-in took more than ten minutes"));
+        let expires_at = matching.part(1).parse::<u64>().unwrap_or_default();
+        if expires_at < now() {
+            return Err(ProviderError::rejected("the sign-in took more than ten minutes"));
         }
-        Ok(own)
+        Ok(matching)
     }
 
     pub(super) fn state(&self) -> String {
-        self.derived("state")
+        self.derive("state")
     }
 
     pub(super) fn nonce(&self) -> String {
-        self.derived("nonce")
+        self.derive("nonce")
     }
 
     pub(super) fn verifier(&self) -> String {
-        self.derived("verifier")
+        self.derive("verifier")
     }
 
     pub(super) fn challenge(&self) -> String {
@@ -94,17 +105,18 @@ impl Attempt {
         String::from_utf8(BASE64.decode(self.part(2)).unwrap_or_default()).unwrap_or_default()
     }
 
-    /// The header `set-cookie` that has the browser keep it.
+    /// Returns the `set-cookie` header that stores the attempt in the browser.
     pub(super) fn cookie(&self) -> String {
-        self.set_cookie(&self.value, LIFE)
+        self.set_cookie(&self.value, ATTEMPT_TTL_SECS)
     }
 
-    /// The header `set-cookie` that has the browser forget it.
-    pub(super) fn end(&self) -> String {
+    /// Returns the `set-cookie` header that removes the attempt from the browser.
+    pub(super) fn removal_cookie(&self) -> String {
         self.set_cookie("", 0)
     }
 
-    /// Unlike that of a session it is `Lax`: browsers send no `Strict` one when another site leads them here.
+    /// Unlike the session cookie, this one is `Lax`, because browsers do not send `Strict` cookies when another site
+    /// redirects to this one.
     fn set_cookie(&self, value: &str, seconds: u64) -> String {
         let (name, secure) = (
             cookie_name(&self.state(), self.tls),
@@ -113,7 +125,7 @@ impl Attempt {
         format!("{name}={value}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}")
     }
 
-    fn derived(&self, purpose: &str) -> String {
+    fn derive(&self, purpose: &str) -> String {
         let text = format!("sign-in {purpose} {} {}", self.provider, self.value);
         BASE64.encode(sign(&self.key, text.as_bytes()))
     }
@@ -123,7 +135,7 @@ impl Attempt {
     }
 }
 
-/// Each attempt has a cookie of its own, as people sign in in several tabs at once.
+/// Each attempt has its own cookie, because users may log in from several tabs at once.
 fn cookie_name(state: &str, tls: bool) -> String {
     let prefix = if tls { "__Host-" } else { "" };
     format!("{prefix}vt_sign_in_{}", state.get(..8).unwrap_or_default())

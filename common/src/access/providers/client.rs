@@ -1,8 +1,9 @@
-//! Requests to a provider. All of them block, and are bounded in time and size. No redirect is followed.
+//! The HTTP client for requests to a provider. All requests block and are limited in time and size. Redirects are not
+//! followed.
 
 use super::error::ProviderError;
-use crate::config::without_secrets;
-use crate::telemetry::Seldom;
+use crate::config::redact_secrets;
+use crate::telemetry::LogThrottle;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,68 +16,68 @@ use ureq::tls::{Certificate, RootCerts, TlsConfig};
 use ureq::{Agent, Body};
 use url::{Host, Url};
 
-const TIMEOUT: Duration = Duration::from_secs(5);
-const LONGEST_ANSWER: u64 = 256 << 10;
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+const MAX_RESPONSE_BYTES: u64 = 256 << 10;
 
-/// Whose answers are believed.
+/// Settings that determine which servers are trusted.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Trust {
-    /// Certificates of authorities; those of the system if `None`
+pub(super) struct TrustSettings {
+    /// CA certificates. `None` selects the system's.
     pub(super) ca_file: Option<PathBuf>,
-    /// Also beyond this host
+    /// Allows plain HTTP to hosts other than loopback.
     pub(super) allow_http: bool,
 }
 
-pub(super) struct Client {
-    pub(super) trust: Trust,
-    told: Seldom,
+pub(super) struct ProviderClient {
+    pub(super) trust: TrustSettings,
+    log_throttle: LogThrottle,
 }
 
-/// A status and a body.
-pub(super) type Answer = (u16, String);
+/// An HTTP status code and a body.
+pub(super) type ProviderResponse = (u16, String);
 
-impl Trust {
-    /// Reads an address of the provider. Without TLS, anybody on the way could put in keys of his own.
-    pub(super) fn url(&self, text: &str) -> Result<Url, String> {
-        let shown = without_secrets(text);
-        let url = Url::parse(text).map_err(|error| format!("{shown:?} is not a valid URL: {error}"))?;
+impl TrustSettings {
+    /// Parses a provider URL. Requires TLS by default, because an on-path attacker could otherwise inject keys.
+    pub(super) fn parse_url(&self, text: &str) -> Result<Url, String> {
+        let redacted = redact_secrets(text);
+        let url = Url::parse(text).map_err(|error| format!("{redacted:?} is not a valid URL: {error}"))?;
         match url.scheme() {
             "https" => Ok(url),
             "http" if self.allow_http || is_loopback(&url) => Ok(url),
             _ => Err(format!(
-                "{shown:?} must begin with https://, or with http:// if allow_http is set"
+                "{redacted:?} must begin with https://, or with http:// if allow_http is set"
             )),
         }
     }
 }
 
-impl Client {
-    pub(super) fn new(trust: Trust) -> Self {
+impl ProviderClient {
+    pub(super) fn new(trust: TrustSettings) -> Self {
         Self {
             trust,
-            told: Seldom::default(),
+            log_throttle: LogThrottle::default(),
         }
     }
 
-    /// What `read` makes of the document at `url`.
-    pub(super) fn document<T>(
+    /// Fetches the document at `url` and parses it with `parse`.
+    pub(super) fn fetch_document<T>(
         &self,
         url: &Url,
         authorization: Option<&str>,
-        read: impl FnOnce(&str) -> Result<T, String>,
+        parse: impl FnOnce(&str) -> Result<T, String>,
     ) -> Result<T, ProviderError> {
         match self.get(url, authorization)? {
-            (200, body) => read(&body).map_err(|error| self.failed(url, error)),
-            (status, _) => Err(self.failed(url, format_args!("status {status}"))),
+            (200, body) => parse(&body).map_err(|error| self.record_failure(url, error)),
+            (status, _) => Err(self.record_failure(url, format_args!("status {status}"))),
         }
     }
 
-    pub(super) fn get(&self, url: &Url, authorization: Option<&str>) -> Result<Answer, ProviderError> {
+    pub(super) fn get(&self, url: &Url, authorization: Option<&str>) -> Result<ProviderResponse, ProviderError> {
         let mut request = self.agent(url)?.get(url.as_str());
         if let Some(value) = authorization {
             request = request.header("authorization", value);
         }
-        self.read(url, request.call())
+        self.read_response(url, request.call())
     }
 
     pub(super) fn post(
@@ -84,40 +85,44 @@ impl Client {
         url: &Url,
         authorization: Option<&str>,
         form: &[(&str, &str)],
-    ) -> Result<Answer, ProviderError> {
+    ) -> Result<ProviderResponse, ProviderError> {
         let mut request = self.agent(url)?.post(url.as_str()).header("accept", "application/json");
         if let Some(value) = authorization {
             request = request.header("authorization", value);
         }
-        self.read(url, request.send_form(form.iter().copied()))
+        self.read_response(url, request.send_form(form.iter().copied()))
     }
 
-    /// Counts and logs why a request came to nothing.
-    pub(super) fn failed(&self, url: &Url, error: impl Display) -> ProviderError {
+    /// Counts and logs a failed request, and returns the error to report.
+    pub(super) fn record_failure(&self, url: &Url, error: impl Display) -> ProviderError {
         metrics::counter!("vt_provider_errors_total").increment(1);
-        let error = without_secrets(&error.to_string());
-        if self.told.is_due(&error) {
-            tracing::warn!(url = without_secrets(url.as_str()), %error, "request to an SSO provider failed");
+        let error = redact_secrets(&error.to_string());
+        if self.log_throttle.should_log(&error) {
+            tracing::warn!(url = redact_secrets(url.as_str()), %error, "request to an SSO provider failed");
         }
-        ProviderError::Away
+        ProviderError::Unavailable
     }
 
-    fn read(&self, url: &Url, response: Result<Response<Body>, ureq::Error>) -> Result<Answer, ProviderError> {
-        let answer = response.and_then(|mut response| {
+    fn read_response(
+        &self,
+        url: &Url,
+        response: Result<Response<Body>, ureq::Error>,
+    ) -> Result<ProviderResponse, ProviderError> {
+        let result = response.and_then(|mut response| {
             let body = response
                 .body_mut()
                 .with_config()
-                .limit(LONGEST_ANSWER)
+                .limit(MAX_RESPONSE_BYTES)
                 .read_to_string()?;
             Ok((response.status().as_u16(), body))
         });
-        answer.map_err(|error| self.failed(url, error))
+        result.map_err(|error| self.record_failure(url, error))
     }
 
-    /// A new one for each request: they are few, and so a changed file of authorities counts.
+    /// Builds a new agent for each request. Requests are rare, and this picks up changes to the CA file.
     fn agent(&self, url: &Url) -> Result<Agent, ProviderError> {
         let mut config = Agent::config_builder()
-            .timeout_global(Some(TIMEOUT))
+            .timeout_global(Some(REQUEST_TIMEOUT))
             .max_redirects(0)
             .http_status_as_error(false)
             .user_agent(concat!("vt/", env!("CARGO_PKG_VERSION")));
@@ -125,14 +130,14 @@ impl Client {
             config = config.proxy(None);
         }
         if url.scheme() == "https" {
-            config = config.tls_config(self.tls().map_err(|error| self.failed(url, error))?);
+            config = config.tls_config(self.tls().map_err(|error| self.record_failure(url, error))?);
         }
         Ok(config.build().into())
     }
 
     fn tls(&self) -> Result<TlsConfig, String> {
         let found = match &self.trust.ca_file {
-            Some(path) => authorities(path)?,
+            Some(path) => read_ca_certificates(path)?,
             None => rustls_native_certs::load_native_certs().certs,
         };
         let roots: Vec<_> = found.iter().map(|der| Certificate::from_der(der).to_owned()).collect();
@@ -143,15 +148,15 @@ impl Client {
     }
 }
 
-/// The certificates in a `ca_file`.
-pub(super) fn authorities(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+/// Reads the certificates in a `ca_file`.
+pub(super) fn read_ca_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     let text = read_file("ca_file", path)?;
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
     let found = found.ok().filter(|found| !found.is_empty());
     found.ok_or_else(|| format!("ca_file {path:?} contains no PEM certificates"))
 }
 
-/// The text of the file that the setting `name` names, without the line's end.
+/// Reads the file configured by the setting `name`, without surrounding whitespace.
 pub(super) fn read_file(name: &str, path: &Path) -> Result<String, String> {
     match crate::text::read(path) {
         Ok(text) if text.trim().is_empty() => Err(format!("{name} {path:?} is empty")),

@@ -1,50 +1,51 @@
-//! Why a token or a sign-in at a provider lets nobody in. No text has a token or a code in it.
+//! Errors of token validation and SSO login. No message contains a token or an authorization code.
 
 use std::sync::Arc;
 
-/// How much is repeated of a text that somebody else wrote.
-const QUOTED: usize = 120;
+/// Maximum number of characters quoted from an untrusted string.
+const MAX_QUOTED_CHARS: usize = 120;
 
-/// Why nobody is let in by a provider's word.
+/// The reason why authentication through a provider failed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ProviderError {
-    /// A check failed. `reason` is one of a few; `detail` may repeat what the client sent, and may be empty
+    /// Validation failed. `reason` is one of a fixed set; `detail` may echo client input, and may be empty.
     #[error("{reason}{}{detail}", if detail.is_empty() { "" } else { ": " })]
-    Refused { reason: &'static str, detail: String },
-    /// The provider knows the user, but the file gives him nothing
+    Rejected { reason: &'static str, detail: String },
+    /// The provider authenticated the user, but no grant in the users file matches.
     #[error("{reason}")]
     NoGrant { user: Arc<str>, reason: String },
-    /// It may work later. What went wrong is in the log, as it names hosts that are no business of strangers
+    /// A retry may succeed. The cause is only logged, because it names hosts that unauthenticated clients must not
+    /// learn of.
     #[error("the SSO provider is unavailable; see the server log for the cause")]
-    Away,
+    Unavailable,
 }
 
 impl ProviderError {
-    pub(super) fn refused(reason: &'static str) -> Self {
-        Self::Refused {
+    pub(super) fn rejected(reason: &'static str) -> Self {
+        Self::Rejected {
             reason,
             detail: String::new(),
         }
     }
 
-    /// A refusal because of `said`, which the client or the provider wrote.
-    pub(super) fn refused_for(reason: &'static str, said: &str) -> Self {
-        Self::Refused {
+    /// Creates a rejection that quotes `detail`, an untrusted string from the client or the provider.
+    pub(super) fn rejected_with(reason: &'static str, detail: &str) -> Self {
+        Self::Rejected {
             reason,
-            detail: quoted(said),
+            detail: quoted(detail),
         }
     }
 
-    /// The text without what a client can vary: the audit log counts like lines by it.
+    /// Returns the message without the parts that a client can vary. The audit log groups similar entries by it.
     pub fn reason(&self) -> String {
         match self {
-            Self::Refused { reason, .. } => (*reason).to_owned(),
+            Self::Rejected { reason, .. } => (*reason).to_owned(),
             other => other.to_string(),
         }
     }
 }
 
-/// The beginning of a text, in quotes and with escapes.
+/// Returns the beginning of a string, quoted and escaped.
 pub(super) fn quoted(text: &str) -> String {
-    format!("{:?}", text.chars().take(QUOTED).collect::<String>())
+    format!("{:?}", text.chars().take(MAX_QUOTED_CHARS).collect::<String>())
 }

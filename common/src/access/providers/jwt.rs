@@ -1,6 +1,6 @@
-//! A JSON Web Token (RFC 7519) taken apart. Nothing in it is believed yet.
+//! Parses a JSON Web Token (RFC 7519). The result is not verified yet.
 
-use super::claims::Claims;
+use super::claims::JwtClaims;
 use super::error::ProviderError;
 use base64::Engine as _;
 use base64::alphabet::URL_SAFE;
@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
-/// AWS's load balancers pad, against the standard.
+/// Also accepts padding, which AWS load balancers add in violation of the standard.
 pub(super) const BASE64: GeneralPurpose = GeneralPurpose::new(
     &URL_SAFE,
     GeneralPurposeConfig::new()
@@ -17,39 +17,42 @@ pub(super) const BASE64: GeneralPurpose = GeneralPurpose::new(
         .with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
-/// No token is longer, even with hundreds of groups.
-const LONGEST: usize = 64 << 10;
-/// Seconds by which the clocks of a provider and of this host may differ.
-const SKEW: f64 = 30.0;
+/// Maximum token size in bytes. It is sufficient even for hundreds of groups.
+const MAX_TOKEN_BYTES: usize = 64 << 10;
+/// Tolerated clock skew between a provider and this host, in seconds.
+const MAX_CLOCK_SKEW_SECS: f64 = 30.0;
 
-pub(super) struct Jwt<'t> {
-    pub(super) header: Header,
-    pub(super) claims: Claims,
-    /// The first two parts as they came
-    pub(super) signed: &'t [u8],
+pub(super) struct ParsedJwt<'t> {
+    pub(super) header: JwtHeader,
+    pub(super) claims: JwtClaims,
+    /// The encoded header and payload, exactly as received.
+    pub(super) signing_input: &'t [u8],
     pub(super) signature: Vec<u8>,
 }
 
-/// Keys and addresses of keys that a token brings along (`jwk`, `jku`, `x5u`) are not read: anybody could have made them.
+/// The token header. Embedded keys and key URLs (`jwk`, `jku`, `x5u`) are ignored, because anyone could have created
+/// them.
 #[derive(Deserialize)]
-pub(super) struct Header {
+pub(super) struct JwtHeader {
     pub(super) alg: String,
     pub(super) kid: Option<String>,
     crit: Option<Value>,
-    /// The load balancer of AWS that signed. The next three are of its tokens, too
+    /// The AWS load balancer that signed the token. The next three fields are also specific to its tokens.
     pub(super) signer: Option<String>,
     client: Option<Value>,
     iss: Option<Value>,
     exp: Option<Value>,
 }
 
-impl<'t> Jwt<'t> {
-    /// `None` for what is no JWT.
+impl<'t> ParsedJwt<'t> {
+    /// Returns `None` if `token` is not a JWT.
     pub(super) fn parse(token: &'t [u8]) -> Option<Self> {
-        let token = std::str::from_utf8(token).ok().filter(|token| token.len() <= LONGEST)?;
+        let token = std::str::from_utf8(token)
+            .ok()
+            .filter(|token| token.len() <= MAX_TOKEN_BYTES)?;
         let (signed, signature) = token.rsplit_once('.')?;
         let (header, claims) = signed.split_once('.')?;
-        let (header, mut claims): (Header, Map<String, Value>) = (part(header)?, part(claims)?);
+        let (header, mut claims): (JwtHeader, Map<String, Value>) = (decode_part(header)?, decode_part(claims)?);
         if header.signer.is_some() {
             for (name, value) in [("aud", &header.client), ("iss", &header.iss), ("exp", &header.exp)] {
                 claims.extend(value.clone().map(|value| (name.to_owned(), value)));
@@ -57,32 +60,38 @@ impl<'t> Jwt<'t> {
         }
         Some(Self {
             header,
-            claims: Claims::new(claims),
-            signed: signed.as_bytes(),
+            claims: JwtClaims::new(claims),
+            signing_input: signed.as_bytes(),
             signature: BASE64.decode(signature).ok()?,
         })
     }
 
-    /// For how many more seconds the token counts at the time `now`, in seconds since 1970.
+    /// Returns the token's remaining lifetime in seconds. `now` is in seconds since the Unix epoch.
     pub(super) fn seconds_left(&self, now: f64) -> Result<f64, ProviderError> {
         if self.header.crit.is_some() {
-            return Err(ProviderError::refused("the token requires an unsupported extension"));
+            return Err(ProviderError::rejected("the token requires an unsupported extension"));
         }
-        let end = self.claims.time("exp");
-        let left = end.ok_or(ProviderError::refused("the token has no expiration time (exp)"))? + SKEW - now;
-        if left <= 0.0 {
-            return Err(ProviderError::refused("the token has expired"));
+        let expires_at = self.claims.time("exp");
+        let remaining = expires_at.ok_or(ProviderError::rejected("the token has no expiration time (exp)"))?
+            + MAX_CLOCK_SKEW_SECS
+            - now;
+        if remaining <= 0.0 {
+            return Err(ProviderError::rejected("the token has expired"));
         }
-        let is_ahead = |name| self.claims.time(name).is_some_and(|time| time > now + SKEW);
-        if is_ahead("nbf") || is_ahead("iat") {
-            return Err(ProviderError::refused(
+        let is_in_future = |name| {
+            self.claims
+                .time(name)
+                .is_some_and(|time| time > now + MAX_CLOCK_SKEW_SECS)
+        };
+        if is_in_future("nbf") || is_in_future("iat") {
+            return Err(ProviderError::rejected(
                 "the token is not valid yet; check the clocks of this server and the provider",
             ));
         }
-        Ok(left)
+        Ok(remaining)
     }
 }
 
-fn part<T: DeserializeOwned>(encoded: &str) -> Option<T> {
+fn decode_part<T: DeserializeOwned>(encoded: &str) -> Option<T> {
     serde_json::from_slice(&BASE64.decode(encoded).ok()?).ok()
 }

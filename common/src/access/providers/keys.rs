@@ -1,7 +1,8 @@
-//! Public keys of providers (RFC 7517), and signatures by them. There are no shared keys here: `HS256` and `none` cannot be named.
+//! Public keys of providers (RFC 7517) and signature verification. Symmetric keys are not supported: the algorithms
+//! `HS256` and `none` are rejected.
 
 use super::error::ProviderError;
-use super::jwt::{BASE64, Jwt};
+use super::jwt::{BASE64, ParsedJwt};
 use base64::Engine as _;
 use ring::signature::{self, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm};
 use serde::Deserialize;
@@ -9,22 +10,22 @@ use serde_json::Value;
 use tokio_rustls::rustls::pki_types::SubjectPublicKeyInfoDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 
-/// A token that names no key is tried with all of a set.
-const MOST_KEYS: usize = 100;
-/// What stands before the point of a key on P-256 in DER: the algorithm, the curve and lengths.
+/// Maximum size of a key set. A token without a key id is tried against every key.
+const MAX_KEYS: usize = 100;
+/// The DER bytes that precede the point of a P-256 key: the algorithm, the curve and the lengths.
 const P256_PREFIX: &[u8] =
     b"\x30\x59\x30\x13\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07\x03\x42\x00";
 
-/// How a token is signed.
+/// The signature algorithm of a token.
 #[derive(Clone, Copy)]
-pub(super) enum Algorithm {
+pub(super) enum SignatureAlgorithm {
     Rsa(&'static RsaParameters),
-    /// With the name of its curve
+    /// An elliptic curve algorithm, with the name of its curve.
     Curve(&'static str, &'static dyn VerificationAlgorithm),
 }
 
-impl Algorithm {
-    pub(super) fn of(token: &Jwt<'_>) -> Result<Self, ProviderError> {
+impl SignatureAlgorithm {
+    pub(super) fn from_token(token: &ParsedJwt<'_>) -> Result<Self, ProviderError> {
         Ok(match token.header.alg.as_str() {
             "RS256" => Self::Rsa(&signature::RSA_PKCS1_2048_8192_SHA256),
             "RS384" => Self::Rsa(&signature::RSA_PKCS1_2048_8192_SHA384),
@@ -36,7 +37,7 @@ impl Algorithm {
             "ES384" => Self::Curve("P-384", &signature::ECDSA_P384_SHA384_FIXED),
             "EdDSA" | "Ed25519" => Self::Curve("Ed25519", &signature::ED25519),
             other => {
-                return Err(ProviderError::refused_for(
+                return Err(ProviderError::rejected_with(
                     "the token's algorithm is not accepted",
                     other,
                 ));
@@ -45,96 +46,96 @@ impl Algorithm {
     }
 }
 
-/// What a set of keys says to a token.
+/// The result of verifying a token against a key set.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Verdict {
-    Signed,
-    Forged,
-    /// The provider may have a newer key
+pub(super) enum SignatureCheck {
+    Valid,
+    Invalid,
+    /// The provider may have a newer key.
     UnknownKey,
 }
 
-pub(super) struct KeySet(Vec<Key>);
+pub(super) struct JwkSet(Vec<JsonWebKey>);
 
-struct Key {
+struct JsonWebKey {
     id: Option<String>,
-    /// The only one that it is for, if it says so
+    /// The only algorithm that the key may be used with, if it specifies one.
     algorithm: Option<String>,
-    public: Public,
+    material: KeyMaterial,
 }
 
-enum Public {
+enum KeyMaterial {
     Rsa(RsaPublicKeyComponents<Vec<u8>>),
     Point { curve: String, bytes: Vec<u8> },
 }
 
-impl KeySet {
-    /// Reads a JWK Set. Keys for encryption and of other kinds are passed over.
+impl JwkSet {
+    /// Parses a JWK Set. Encryption keys and keys of unsupported types are skipped.
     pub(super) fn parse(json: &str) -> Result<Self, String> {
         #[derive(Deserialize)]
-        struct KeySetForm {
+        struct JwksDocument {
             keys: Vec<Value>,
         }
-        let form: KeySetForm =
+        let document: JwksDocument =
             serde_json::from_str(json).map_err(|error| format!("invalid key set (JWKS): {error}"))?;
-        let keys: Vec<Key> = form.keys.iter().filter_map(Key::of).collect();
+        let keys: Vec<JsonWebKey> = document.keys.iter().filter_map(JsonWebKey::from_json).collect();
         match keys.len() {
             0 => Err("the key set has no public signing key".to_owned()),
-            1..=MOST_KEYS => Ok(Self(keys)),
-            _ => Err(format!("the key set has more than {MOST_KEYS} keys")),
+            1..=MAX_KEYS => Ok(Self(keys)),
+            _ => Err(format!("the key set has more than {MAX_KEYS} keys")),
         }
     }
 
-    /// Reads one key on P-256 in PEM, as AWS has them for its load balancers.
+    /// Parses a single P-256 key in PEM format, as AWS publishes them for its load balancers.
     pub(super) fn from_pem(id: &str, pem: &str) -> Result<Self, String> {
         let der = SubjectPublicKeyInfoDer::from_pem_slice(pem.as_bytes()).map_err(|_| "not a PEM public key")?;
         let point = der.strip_prefix(P256_PREFIX).ok_or("not a P-256 key")?;
-        Ok(Self(vec![Key {
+        Ok(Self(vec![JsonWebKey {
             id: Some(id.to_owned()),
             algorithm: None,
-            public: Public::Point {
+            material: KeyMaterial::Point {
                 curve: "P-256".to_owned(),
                 bytes: point.to_vec(),
             },
         }]))
     }
 
-    pub(super) fn judge(&self, token: &Jwt<'_>, algorithm: Algorithm) -> Verdict {
-        let named = token.header.kid.as_ref();
-        let is_named = |key: &Key| named.is_some() && key.id.as_ref() == named;
-        let mut tried = self
+    pub(super) fn verify(&self, token: &ParsedJwt<'_>, algorithm: SignatureAlgorithm) -> SignatureCheck {
+        let key_id = token.header.kid.as_ref();
+        let has_key_id = |key: &JsonWebKey| key_id.is_some() && key.id.as_ref() == key_id;
+        let mut candidates = self
             .0
             .iter()
-            .filter(|key| named.is_none() || key.id.is_none() || is_named(key));
-        if tried.any(|key| key.has_signed(token, algorithm)) {
-            Verdict::Signed
-        } else if self.0.iter().any(is_named) {
-            Verdict::Forged
+            .filter(|key| key_id.is_none() || key.id.is_none() || has_key_id(key));
+        if candidates.any(|key| key.has_signed(token, algorithm)) {
+            SignatureCheck::Valid
+        } else if self.0.iter().any(has_key_id) {
+            SignatureCheck::Invalid
         } else {
-            Verdict::UnknownKey
+            SignatureCheck::UnknownKey
         }
     }
 }
 
-impl Key {
-    fn of(jwk: &Value) -> Option<Self> {
+impl JsonWebKey {
+    fn from_json(jwk: &Value) -> Option<Self> {
         let text = |name: &str| jwk.get(name)?.as_str();
         let bytes = |name: &str| BASE64.decode(text(name)?).ok();
-        // Some write a zero before a number, as Java does for its sign.
+        // Some providers prepend a zero byte to a number, as Java does for the sign.
         let number = |name| Some(bytes(name)?.into_iter().skip_while(|byte| *byte == 0).collect());
         if text("use").is_some_and(|purpose| purpose != "sig") {
             return None;
         }
-        let public = match text("kty")? {
-            "RSA" => Public::Rsa(RsaPublicKeyComponents {
+        let material = match text("kty")? {
+            "RSA" => KeyMaterial::Rsa(RsaPublicKeyComponents {
                 n: number("n")?,
                 e: number("e")?,
             }),
-            "EC" => Public::Point {
+            "EC" => KeyMaterial::Point {
                 curve: text("crv")?.to_owned(),
                 bytes: [vec![4], bytes("x")?, bytes("y")?].concat(),
             },
-            "OKP" => Public::Point {
+            "OKP" => KeyMaterial::Point {
                 curve: text("crv")?.to_owned(),
                 bytes: bytes("x")?,
             },
@@ -143,18 +144,24 @@ impl Key {
         Some(Self {
             id: text("kid").map(str::to_owned),
             algorithm: text("alg").map(str::to_owned),
-            public,
+            material,
         })
     }
 
-    fn has_signed(&self, token: &Jwt<'_>, algorithm: Algorithm) -> bool {
-        if self.algorithm.as_ref().is_some_and(|own| *own != token.header.alg) {
+    fn has_signed(&self, token: &ParsedJwt<'_>, algorithm: SignatureAlgorithm) -> bool {
+        if self
+            .algorithm
+            .as_ref()
+            .is_some_and(|allowed| *allowed != token.header.alg)
+        {
             return false;
         }
-        let (message, signature) = (token.signed, &token.signature);
-        match (&self.public, algorithm) {
-            (Public::Rsa(key), Algorithm::Rsa(padding)) => key.verify(padding, message, signature).is_ok(),
-            (Public::Point { curve, bytes }, Algorithm::Curve(name, check)) if curve == name => {
+        let (message, signature) = (token.signing_input, &token.signature);
+        match (&self.material, algorithm) {
+            (KeyMaterial::Rsa(key), SignatureAlgorithm::Rsa(padding)) => {
+                key.verify(padding, message, signature).is_ok()
+            }
+            (KeyMaterial::Point { curve, bytes }, SignatureAlgorithm::Curve(name, check)) if curve == name => {
                 UnparsedPublicKey::new(check, bytes).verify(message, signature).is_ok()
             }
             _ => false,

@@ -1,62 +1,63 @@
-//! Users whom a provider vouches for: by a JWT on any API, or by a sign-in with OpenID Connect. Nothing of them is stored.
+//! Users authenticated by an external identity provider, either with a JWT on any API or with an OpenID Connect login.
+//! Nothing about these users is stored.
 //!
-//! | Files | Job |
+//! | Modules | Purpose |
 //! |---|---|
-//! | `form` | What the file of users says |
-//! | `jwt`, `keys`, `claims`, `rules` | Pure: a token, its signature, what it says, and what that gives |
-//! | `client`, `discovery`, `kept`, `remote` | Asking a provider, on threads that may block |
-//! | `provider` | The checks of a token |
-//! | `attempt`, `sign_in` | The way of a browser |
+//! | `config` | Provider settings in the users file |
+//! | `jwt`, `keys`, `claims`, `rules` | Pure logic: token parsing, signatures, claims, and the grants that they give |
+//! | `client`, `discovery`, `cache`, `remote` | Requests to a provider, on blocking threads |
+//! | `provider` | Token validation |
+//! | `attempt`, `login` | The browser login flow |
 
 mod attempt;
+mod cache;
 mod claims;
 mod client;
+mod config;
 mod discovery;
 mod error;
-mod form;
 mod jwt;
-mod kept;
 mod keys;
+mod login;
 mod provider;
 mod remote;
 mod rules;
-mod sign_in;
 #[cfg(test)]
 mod tests;
 
+pub(super) use config::{GrantEntry, ProviderEntry, build_providers};
 pub use error::ProviderError;
-pub(super) use form::{GrantForm, ProviderForm, read};
-pub(super) use provider::GROUPS_ARE_CUT;
-pub(super) use remote::Remotes;
-pub(super) use sign_in::SignIn;
-pub use sign_in::{Redirect, SignedIn};
+pub(super) use login::SsoLogin;
+pub use login::{LoginRedirect, SsoLoginOutcome};
+pub(super) use provider::GROUPS_TRUNCATED_MESSAGE;
+pub(super) use remote::RemoteProviderRegistry;
 
-use super::user::{Digest, User, digest_of};
+use super::user::{AuthUser, TokenDigest, token_digest};
 use axum::http::{HeaderMap, HeaderName};
-use jwt::Jwt;
-use provider::{Provider, wrong_audience, wrong_issuer};
+use jwt::ParsedJwt;
+use login::ClientSecret;
+use provider::{IdentityProvider, wrong_audience, wrong_issuer};
 use quick_cache::sync::Cache;
-use remote::Bearer;
-use sign_in::Secret;
+use remote::TokenSource;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// How many good tokens are remembered.
-const REMEMBERED: usize = 4_000;
-/// How long a good token is not checked again. So long it outlasts a key that the provider has withdrawn.
-const UNCHECKED: Duration = Duration::from_secs(60);
+/// Maximum number of cached valid tokens.
+const TOKEN_CACHE_CAPACITY: usize = 4_000;
+/// How long a valid token is accepted without revalidation. A token can outlive a revoked key by this long.
+const TOKEN_CACHE_TTL: Duration = Duration::from_secs(60);
 
-/// All providers of a file, in its order.
-pub(super) struct Providers {
-    all: Vec<Provider>,
-    /// By a token's digest and the header that it came in, with the time until which that holds
-    good: Cache<(Digest, Option<HeaderName>), (Arc<User>, Instant)>,
+/// All providers in the users file, in file order.
+pub(super) struct IdentityProviders {
+    all: Vec<IdentityProvider>,
+    /// Validated tokens, keyed by token digest and header name, with the expiry time of each entry.
+    token_cache: Cache<(TokenDigest, Option<HeaderName>), (Arc<AuthUser>, Instant)>,
 }
 
-impl Providers {
-    fn new(all: Vec<Provider>) -> Self {
-        let good = Cache::new(if all.is_empty() { 1 } else { REMEMBERED });
-        Self { all, good }
+impl IdentityProviders {
+    fn new(all: Vec<IdentityProvider>) -> Self {
+        let token_cache = Cache::new(if all.is_empty() { 1 } else { TOKEN_CACHE_CAPACITY });
+        Self { all, token_cache }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -67,87 +68,97 @@ impl Providers {
         self.all.is_empty()
     }
 
-    /// Those at which people sign in with a browser.
-    pub(super) fn sign_ins(&self) -> impl Iterator<Item = SignIn<'_>> {
+    /// Returns the providers that support browser login.
+    pub(super) fn sso_logins(&self) -> impl Iterator<Item = SsoLogin<'_>> {
         self.all.iter().filter_map(|provider| {
-            let own = provider.registration.as_ref()?;
-            Some(SignIn { provider, own })
+            let registration = provider.registration.as_ref()?;
+            Some(SsoLogin { provider, registration })
         })
     }
 
-    pub(super) fn sign_in(&self, name: &str) -> Result<SignIn<'_>, ProviderError> {
-        let found = self.sign_ins().find(|sign_in| *sign_in.provider.name == *name);
-        found.ok_or_else(|| ProviderError::refused_for("no provider with this name supports browser sign-in", name))
+    pub(super) fn sso_login(&self, name: &str) -> Result<SsoLogin<'_>, ProviderError> {
+        let found = self.sso_logins().find(|login| *login.provider.name == *name);
+        found.ok_or_else(|| ProviderError::rejected_with("no provider with this name supports browser sign-in", name))
     }
 
-    /// Fails where a client's secret cannot be read. Blocks.
+    /// Fails if a client secret cannot be read. Does blocking I/O.
     pub(super) fn check_secrets(&self) -> Result<(), String> {
-        self.sign_ins().try_for_each(|SignIn { provider, own }| {
-            let secret = own.secret.as_ref().map(Secret::read).transpose();
+        self.sso_logins().try_for_each(|SsoLogin { provider, registration }| {
+            let secret = registration.secret.as_ref().map(ClientSecret::read).transpose();
             secret
                 .map(drop)
                 .map_err(|error| format!("provider {:?}: {error}", provider.name))
         })
     }
 
-    /// Whose token is in the header of a provider; `None` if there is no such header. Of several the first in the file counts.
-    pub(super) async fn by_header(&self, headers: &HeaderMap) -> Option<Result<Arc<User>, ProviderError>> {
-        let mut named = self.all.iter().filter_map(|provider| provider.header.as_ref());
-        let header = named.find(|name| headers.get_all(*name).iter().any(|value| !value.is_empty()))?;
+    /// Authenticates the token in a provider's custom header. Returns `None` if there is no such header. If there are
+    /// several, the first provider in the file wins.
+    pub(super) async fn authenticate_header(
+        &self,
+        headers: &HeaderMap,
+    ) -> Option<Result<Arc<AuthUser>, ProviderError>> {
+        let mut header_names = self.all.iter().filter_map(|provider| provider.header.as_ref());
+        let header = header_names.find(|name| headers.get_all(*name).iter().any(|value| !value.is_empty()))?;
         let mut values = headers.get_all(header).into_iter();
         let (Some(value), None) = (values.next(), values.next()) else {
-            return Some(Err(ProviderError::refused_for(
+            return Some(Err(ProviderError::rejected_with(
                 "the request has a duplicate token header",
                 header.as_str(),
             )));
         };
         let token = value.as_bytes().strip_prefix(b"Bearer ").unwrap_or(value.as_bytes());
-        let user = self.by_token(token, digest_of(token), Some(header)).await;
+        let user = self.authenticate_token(token, token_digest(token), Some(header)).await;
         Some(user.unwrap_or_else(|| {
-            Err(ProviderError::refused_for(
+            Err(ProviderError::rejected_with(
                 "the token header does not contain a JWT",
                 header.as_str(),
             ))
         }))
     }
 
-    /// Whose token this is, which came in `header` or else in `authorization`; `None` if it is no JWT, or there are no providers.
-    pub(super) async fn by_token(
+    /// Authenticates a token from `header`, or from `authorization` if `header` is `None`. Returns `None` if the token
+    /// is not a JWT or there are no providers.
+    pub(super) async fn authenticate_token(
         &self,
         token: &[u8],
-        digest: Digest,
+        digest: TokenDigest,
         header: Option<&HeaderName>,
-    ) -> Option<Result<Arc<User>, ProviderError>> {
+    ) -> Option<Result<Arc<AuthUser>, ProviderError>> {
         if self.is_empty() {
             return None;
         }
         let (key, now) = ((digest, header.cloned()), Instant::now());
-        if let Some((user, _)) = self.good.get(&key).filter(|(_, until)| now < *until) {
+        if let Some((user, _)) = self.token_cache.get(&key).filter(|(_, expires_at)| now < *expires_at) {
             return Some(Ok(user));
         }
-        // Boxed, as all requests would carry the room for it.
-        let checked = Box::pin(self.check(&Jwt::parse(token)?, header)).await;
-        Some(checked.map(|(user, left)| {
-            self.good.insert(key, (user.clone(), now + left.min(UNCHECKED)));
+        // Boxed, so that this future does not increase the size of every request's future.
+        let checked = Box::pin(self.validate(&ParsedJwt::parse(token)?, header)).await;
+        Some(checked.map(|(user, remaining)| {
+            self.token_cache
+                .insert(key, (user.clone(), now + remaining.min(TOKEN_CACHE_TTL)));
             user
         }))
     }
 
-    /// A token's user, and for how much longer it counts.
-    async fn check(
+    /// Validates a token. Returns its user and its remaining lifetime.
+    async fn validate(
         &self,
-        token: &Jwt<'_>,
+        token: &ParsedJwt<'_>,
         header: Option<&HeaderName>,
-    ) -> Result<(Arc<User>, Duration), ProviderError> {
-        let provider = self.provider_of(token, header)?;
-        let left = provider.check(token, Bearer::Anybody).await?;
+    ) -> Result<(Arc<AuthUser>, Duration), ProviderError> {
+        let provider = self.find_provider(token, header)?;
+        let remaining = provider.verify(token, TokenSource::Client).await?;
         let identity = provider.identify(&token.claims)?;
-        Ok((Arc::new(provider.user(identity)), left))
+        Ok((Arc::new(provider.user(identity)), remaining))
     }
 
-    fn provider_of(&self, token: &Jwt<'_>, header: Option<&HeaderName>) -> Result<&Provider, ProviderError> {
-        let reads_it = |provider: &&Provider| header.is_none() || provider.header.as_ref() == header;
-        let issuers = self.all.iter().filter(reads_it);
+    fn find_provider(
+        &self,
+        token: &ParsedJwt<'_>,
+        header: Option<&HeaderName>,
+    ) -> Result<&IdentityProvider, ProviderError> {
+        let reads_header = |provider: &&IdentityProvider| header.is_none() || provider.header.as_ref() == header;
+        let issuers = self.all.iter().filter(reads_header);
         let mut issuers = issuers.filter(|provider| provider.is_issuer_of(token)).peekable();
         if issuers.peek().is_none() {
             return Err(wrong_issuer(token));

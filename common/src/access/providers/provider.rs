@@ -1,122 +1,127 @@
-//! One provider: which tokens are its own, and which user their claims make.
+//! A single identity provider: recognizes its tokens and maps their claims to a user.
 
-use super::super::user::{Proof, User};
-use super::claims::Claims;
+use super::super::user::{AuthSource, AuthUser};
+use super::claims::JwtClaims;
 use super::error::ProviderError;
-use super::jwt::Jwt;
-use super::remote::{Bearer, Remote};
-use super::rules::{Fact, Rules};
-use super::sign_in::Registration;
-use crate::telemetry::Seldom;
+use super::jwt::ParsedJwt;
+use super::login::ClientRegistration;
+use super::remote::{RemoteProvider, TokenSource};
+use super::rules::{ClaimHash, GrantRules};
+use crate::telemetry::LogThrottle;
 use axum::http::HeaderName;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// Google's tokens have its issuer with or without the scheme.
-const GOOGLE: (&str, &str) = ("https://accounts.google.com", "accounts.google.com");
+/// Google's tokens give the issuer with or without the scheme.
+const GOOGLE_ISSUERS: (&str, &str) = ("https://accounts.google.com", "accounts.google.com");
 
-/// What is said wherever a user may lack a grant for this reason.
-pub(in crate::access) const GROUPS_ARE_CUT: &str = "the provider did not send all groups because the user is in too \
+/// The message used wherever a user may lack a grant because the group list was truncated.
+pub(in crate::access) const GROUPS_TRUNCATED_MESSAGE: &str = "the provider did not send all groups because the user is in too \
     many; configure it to send only this application's groups, or roles";
 
-pub(super) struct Provider {
+pub(super) struct IdentityProvider {
     pub(super) name: Arc<str>,
-    pub(super) remote: Arc<Remote>,
-    /// Of tokens on the APIs. Only with a `balancer` there may be none
+    pub(super) remote: Arc<RemoteProvider>,
+    /// Accepted audiences of API tokens. May be empty only if `load_balancer_arn` is set.
     pub(super) audiences: Vec<String>,
-    /// Where its tokens come beside `authorization`
+    /// A header that carries this provider's tokens, in addition to `authorization`.
     pub(super) header: Option<HeaderName>,
-    /// The ARN of the load balancer that signs. AWS signs for all its customers with keys from the same place
-    pub(super) balancer: Option<String>,
+    /// The ARN of the load balancer that signs the tokens. It must be checked, because AWS signs for all its customers
+    /// with keys from the same source.
+    pub(super) load_balancer_arn: Option<String>,
     pub(super) name_claim: Option<String>,
-    pub(super) rules: Rules,
-    /// Where people sign in with a browser
-    pub(super) registration: Option<Registration>,
-    pub(super) told: Seldom,
+    pub(super) rules: GrantRules,
+    /// Set if the provider supports browser login.
+    pub(super) registration: Option<ClientRegistration>,
+    pub(super) log_throttle: LogThrottle,
 }
 
-/// What is kept of the claims of somebody who has a grant.
-pub(super) struct Identity {
-    /// With the provider's name before it
+/// The information retained from the claims of a user who has at least one grant.
+pub(super) struct SsoIdentity {
+    /// The username, prefixed with the provider's name.
     pub(super) name: Arc<str>,
-    pub(super) facts: BTreeSet<Fact>,
-    pub(super) groups_are_cut: bool,
+    pub(super) claim_hashes: BTreeSet<ClaimHash>,
+    pub(super) groups_truncated: bool,
 }
 
-impl Provider {
+impl IdentityProvider {
     pub(super) fn issuer(&self) -> &str {
         &self.remote.origin.issuer
     }
 
-    pub(super) fn is_issuer_of(&self, token: &Jwt<'_>) -> bool {
-        let named = token.claims.text("iss").unwrap_or_default();
-        named == self.issuer() || (self.issuer(), named) == GOOGLE
+    pub(super) fn is_issuer_of(&self, token: &ParsedJwt<'_>) -> bool {
+        let issuer = token.claims.string("iss").unwrap_or_default();
+        issuer == self.issuer() || (self.issuer(), issuer) == GOOGLE_ISSUERS
     }
 
-    /// Whether a token is meant for the APIs.
-    pub(super) fn is_audience_of(&self, token: &Jwt<'_>) -> bool {
-        let is_named = || {
+    /// True if the token is intended for the APIs.
+    pub(super) fn is_audience_of(&self, token: &ParsedJwt<'_>) -> bool {
+        let has_audience = || {
             token
                 .claims
                 .values("aud")
                 .iter()
-                .any(|named| self.audiences.contains(named))
+                .any(|audience| self.audiences.contains(audience))
         };
-        token.header.signer == self.balancer && (self.audiences.is_empty() || is_named())
+        token.header.signer == self.load_balancer_arn && (self.audiences.is_empty() || has_audience())
     }
 
-    /// For how much longer a token counts, if it is signed. Its times are looked at first: old tokens shall cause no search for old keys.
-    pub(super) async fn check(&self, token: &Jwt<'_>, bearer: Bearer) -> Result<Duration, ProviderError> {
+    /// Verifies a token and returns its remaining lifetime. The timestamps are checked first, so that expired tokens do
+    /// not trigger a search for old keys.
+    pub(super) async fn verify(&self, token: &ParsedJwt<'_>, source: TokenSource) -> Result<Duration, ProviderError> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let left = token.seconds_left(now.as_secs_f64())?;
-        self.remote.check_signature(token, bearer).await?;
-        Ok(Duration::try_from_secs_f64(left).unwrap_or(Duration::MAX))
+        let remaining = token.seconds_left(now.as_secs_f64())?;
+        self.remote.check_signature(token, source).await?;
+        Ok(Duration::try_from_secs_f64(remaining).unwrap_or(Duration::MAX))
     }
 
-    /// Who has these claims, which have been checked.
-    pub(super) fn identify(&self, claims: &Claims) -> Result<Identity, ProviderError> {
+    /// Derives the identity from verified claims.
+    pub(super) fn identify(&self, claims: &JwtClaims) -> Result<SsoIdentity, ProviderError> {
         let name: Arc<str> = format!("{}:{}", self.name, claims.name(self.name_claim.as_deref())).into();
-        let (facts, groups_are_cut) = (self.rules.facts(claims), self.rules.miss_values(claims));
-        if groups_are_cut && self.told.is_due(&name) {
-            tracing::warn!(user = &*name, "{GROUPS_ARE_CUT}");
+        let (claim_hashes, groups_truncated) = (
+            self.rules.matching_hashes(claims),
+            self.rules.has_truncated_claims(claims),
+        );
+        if groups_truncated && self.log_throttle.should_log(&name) {
+            tracing::warn!(user = &*name, "{GROUPS_TRUNCATED_MESSAGE}");
         }
-        if facts.is_empty() {
-            let reason = if groups_are_cut {
-                format!("no grant matches {name}: {GROUPS_ARE_CUT}")
+        if claim_hashes.is_empty() {
+            let reason = if groups_truncated {
+                format!("no grant matches {name}: {GROUPS_TRUNCATED_MESSAGE}")
             } else {
-                format!("no grant matches {name}: {}", self.rules.seen(claims))
+                format!("no grant matches {name}: {}", self.rules.describe_claims(claims))
             };
             return Err(ProviderError::NoGrant { user: name, reason });
         }
-        Ok(Identity {
+        Ok(SsoIdentity {
             name,
-            facts,
-            groups_are_cut,
+            claim_hashes,
+            groups_truncated,
         })
     }
 
-    /// The user with the grants that the file has for him now.
-    pub(super) fn user(&self, identity: Identity) -> User {
-        let proof = Proof::Provider {
+    /// Builds the user, with the grants that the users file currently gives to this identity.
+    pub(super) fn user(&self, identity: SsoIdentity) -> AuthUser {
+        let auth_source = AuthSource::Provider {
             name: self.name.clone(),
-            groups_are_cut: identity.groups_are_cut,
+            groups_truncated: identity.groups_truncated,
         };
-        User::new(identity.name, self.rules.grants(&identity.facts), proof)
+        AuthUser::new(identity.name, self.rules.grants(&identity.claim_hashes), auth_source)
     }
 }
 
-pub(super) fn wrong_issuer(token: &Jwt<'_>) -> ProviderError {
-    ProviderError::refused_for(
+pub(super) fn wrong_issuer(token: &ParsedJwt<'_>) -> ProviderError {
+    ProviderError::rejected_with(
         "the token is from a different issuer",
-        token.claims.text("iss").unwrap_or_default(),
+        token.claims.string("iss").unwrap_or_default(),
     )
 }
 
-pub(super) fn wrong_audience(token: &Jwt<'_>) -> ProviderError {
+pub(super) fn wrong_audience(token: &ParsedJwt<'_>) -> ProviderError {
     match &token.header.signer {
-        Some(signer) => ProviderError::refused_for("the token is from a different load balancer or client", signer),
-        None => ProviderError::refused_for(
+        Some(signer) => ProviderError::rejected_with("the token is from a different load balancer or client", signer),
+        None => ProviderError::rejected_with(
             "the token is for a different audience",
             &token.claims.values("aud").join(", "),
         ),

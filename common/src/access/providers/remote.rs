@@ -1,13 +1,13 @@
-//! What is known of a provider's keys and endpoints, and where it comes from. It outlasts changes of the file of users, which may come
-//! while the provider is away.
+//! The cached keys and endpoints of a provider, and their sources. The cache survives reloads of the users file, which
+//! may happen while the provider is unavailable.
 
-use super::client::{Client, Trust, read_file};
-use super::discovery::{self, Endpoints};
+use super::cache::{FAILURE_BACKOFF, RefreshingCache};
+use super::client::{ProviderClient, TrustSettings, read_file};
+use super::discovery::{self, OidcEndpoints};
 use super::error::ProviderError;
-use super::jwt::Jwt;
-use super::kept::{AFTER_FAILURE, Kept};
-use super::keys::{Algorithm, KeySet, Verdict};
-use crate::reload::Reloaded;
+use super::jwt::ParsedJwt;
+use super::keys::{JwkSet, SignatureAlgorithm, SignatureCheck};
+use crate::reload::HotReloaded;
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
 use std::path::PathBuf;
@@ -16,190 +16,200 @@ use std::time::Duration;
 use tokio::time::Instant;
 use url::Url;
 
-/// Tokens with unknown keys have the provider asked at most once in this time.
-const SEARCH_PAUSE: Duration = Duration::from_secs(60);
-/// How many keys of load balancers are kept.
-const BALANCER_KEYS: usize = 256;
+/// Minimum interval between the key refreshes triggered by tokens with unknown keys.
+const MIN_KEY_REFRESH_INTERVAL: Duration = Duration::from_secs(60);
+/// Maximum number of cached load balancer keys.
+const BALANCER_KEY_CACHE_CAPACITY: usize = 256;
 
-/// Where keys come from.
+/// The source of a provider's keys.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum KeySource {
     Discovery,
-    /// With the file of a token that the address asks for
+    /// A JWKS URL, and the file with the bearer token that it requires, if any.
     Url(Url, Option<PathBuf>),
     File(PathBuf),
-    /// AWS has each key of its load balancers at an address of its own, below this one
+    /// AWS publishes each load balancer key at its own URL under this one.
     Balancer(Url),
 }
 
-/// All that says where a provider is.
+/// All settings that determine how a provider is reached.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Origin {
+pub(super) struct ProviderOrigin {
     pub(super) issuer: String,
     pub(super) keys: KeySource,
-    pub(super) trust: Trust,
+    pub(super) trust: TrustSettings,
 }
 
-/// Who handed over a token.
+/// The party from which a token was received.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Bearer {
-    Anybody,
-    /// The provider itself: a key that is not known is a new one
+pub(super) enum TokenSource {
+    Client,
+    /// The provider itself, so an unknown key must be a new one.
     Provider,
 }
 
-pub(super) struct Remote {
-    pub(super) origin: Origin,
-    pub(super) client: Arc<Client>,
-    pub(super) endpoints: Arc<Kept<Endpoints>>,
-    keys: Keys,
+pub(super) struct RemoteProvider {
+    pub(super) origin: ProviderOrigin,
+    pub(super) client: Arc<ProviderClient>,
+    pub(super) endpoints: Arc<RefreshingCache<OidcEndpoints>>,
+    keys: ProviderKeys,
 }
 
-enum Keys {
-    Fetched(Arc<Kept<KeySet>>),
-    File(Reloaded<KeySet>),
+enum ProviderKeys {
+    Fetched(Arc<RefreshingCache<JwkSet>>),
+    File(HotReloaded<JwkSet>),
     Balancer(Arc<BalancerKeys>),
 }
 
-/// Those that are in use.
+/// The remote providers currently in use.
 #[derive(Default)]
-pub(in crate::access) struct Remotes(Mutex<Vec<Weak<Remote>>>);
+pub(in crate::access) struct RemoteProviderRegistry(Mutex<Vec<Weak<RemoteProvider>>>);
 
-impl Remotes {
-    /// The one that is in use for `origin`, or a new one. Nothing is fetched. To be called within a runtime.
-    pub(super) fn at(&self, origin: Origin) -> Result<Arc<Remote>, String> {
+impl RemoteProviderRegistry {
+    /// Returns the instance in use for `origin`, or creates one. Fetches nothing. Must be called within a Tokio
+    /// runtime.
+    pub(super) fn get_or_create(&self, origin: ProviderOrigin) -> Result<Arc<RemoteProvider>, String> {
         let mut all = self.0.lock();
         all.retain(|remote| remote.strong_count() > 0);
-        if let Some(known) = all
+        if let Some(existing) = all
             .iter()
             .filter_map(Weak::upgrade)
-            .find(|known| known.origin == origin)
+            .find(|existing| existing.origin == origin)
         {
-            return Ok(known);
+            return Ok(existing);
         }
-        let remote = Arc::new(Remote::new(origin)?);
+        let remote = Arc::new(RemoteProvider::new(origin)?);
         all.push(Arc::downgrade(&remote));
         Ok(remote)
     }
 }
 
-impl Remote {
-    fn new(origin: Origin) -> Result<Self, String> {
-        let client = Arc::new(Client::new(origin.trust.clone()));
-        let (asker, issuer) = (client.clone(), origin.issuer.clone());
+impl RemoteProvider {
+    fn new(origin: ProviderOrigin) -> Result<Self, String> {
+        let client = Arc::new(ProviderClient::new(origin.trust.clone()));
+        let (discovery_client, issuer) = (client.clone(), origin.issuer.clone());
         Ok(Self {
-            keys: Keys::new(&origin, client.clone())?,
-            endpoints: Kept::new(move || discovery::endpoints(&asker, &issuer)),
+            keys: ProviderKeys::new(&origin, client.clone())?,
+            endpoints: RefreshingCache::new(move || discovery::endpoints(&discovery_client, &issuer)),
             client,
             origin,
         })
     }
 
-    /// Passes if a key of the provider has signed the token.
-    pub(super) async fn check_signature(&self, token: &Jwt<'_>, bearer: Bearer) -> Result<(), ProviderError> {
-        let algorithm = Algorithm::of(token)?;
+    /// Succeeds if the token is signed with one of the provider's keys.
+    pub(super) async fn check_signature(
+        &self,
+        token: &ParsedJwt<'_>,
+        source: TokenSource,
+    ) -> Result<(), ProviderError> {
+        let algorithm = SignatureAlgorithm::from_token(token)?;
         let verdict = match &self.keys {
-            Keys::File(keys) => keys.load().judge(token, algorithm),
-            Keys::Balancer(keys) => match keys.named(token.header.kid.as_deref().unwrap_or_default()).await? {
-                Some(key) => key.judge(token, algorithm),
-                None => Verdict::UnknownKey,
+            ProviderKeys::File(keys) => keys.load().verify(token, algorithm),
+            ProviderKeys::Balancer(keys) => match keys.get(token.header.kid.as_deref().unwrap_or_default()).await? {
+                Some(key) => key.verify(token, algorithm),
+                None => SignatureCheck::UnknownKey,
             },
-            Keys::Fetched(keys) => {
-                let asked = Instant::now();
-                let verdict = keys.get().await?.judge(token, algorithm);
-                match (verdict, bearer) {
-                    (Verdict::Signed, _) | (Verdict::Forged, Bearer::Anybody) => verdict,
-                    (_, Bearer::Anybody) => keys.since(asked, Some(SEARCH_PAUSE)).await?.judge(token, algorithm),
-                    (_, Bearer::Provider) => keys.since(asked, None).await?.judge(token, algorithm),
+            ProviderKeys::Fetched(keys) => {
+                let requested_at = Instant::now();
+                let verdict = keys.get().await?.verify(token, algorithm);
+                match (verdict, source) {
+                    (SignatureCheck::Valid, _) | (SignatureCheck::Invalid, TokenSource::Client) => verdict,
+                    (_, TokenSource::Client) => keys
+                        .get_since(requested_at, Some(MIN_KEY_REFRESH_INTERVAL))
+                        .await?
+                        .verify(token, algorithm),
+                    (_, TokenSource::Provider) => keys.get_since(requested_at, None).await?.verify(token, algorithm),
                 }
             }
         };
         match verdict {
-            Verdict::Signed => Ok(()),
-            Verdict::Forged => Err(ProviderError::refused("the token's signature is invalid")),
-            Verdict::UnknownKey => Err(ProviderError::refused(
+            SignatureCheck::Valid => Ok(()),
+            SignatureCheck::Invalid => Err(ProviderError::rejected("the token's signature is invalid")),
+            SignatureCheck::UnknownKey => Err(ProviderError::rejected(
                 "the token is not signed by any of the provider's keys",
             )),
         }
     }
 }
 
-impl Keys {
-    fn new(origin: &Origin, client: Arc<Client>) -> Result<Self, String> {
+impl ProviderKeys {
+    fn new(origin: &ProviderOrigin, client: Arc<ProviderClient>) -> Result<Self, String> {
         let issuer = origin.issuer.clone();
         Ok(match origin.keys.clone() {
-            KeySource::Discovery => Self::Fetched(Kept::new(move || {
-                client.document(&discovery::keys_url(&client, &issuer)?, None, KeySet::parse)
+            KeySource::Discovery => Self::Fetched(RefreshingCache::new(move || {
+                client.fetch_document(&discovery::keys_url(&client, &issuer)?, None, JwkSet::parse)
             })),
-            KeySource::Url(url, token_file) => Self::Fetched(Kept::new(move || {
-                // Kubernetes replaces the token in the file from time to time.
+            KeySource::Url(url, token_file) => Self::Fetched(RefreshingCache::new(move || {
+                // Kubernetes rotates the token in this file periodically.
                 let token = token_file.as_ref().map(|path| read_file("jwks_token_file", path));
-                let token = token.transpose().map_err(|error| client.failed(&url, error))?;
+                let token = token.transpose().map_err(|error| client.record_failure(&url, error))?;
                 let authorization = token.map(|token| format!("Bearer {token}"));
-                client.document(&url, authorization.as_deref(), KeySet::parse)
+                client.fetch_document(&url, authorization.as_deref(), JwkSet::parse)
             })),
-            KeySource::File(path) => {
-                Self::File(Reloaded::watch("keys of a provider", vec![path.clone()], move || {
-                    KeySet::parse(&read_file("jwks_file", &path)?)
+            KeySource::File(path) => Self::File(HotReloaded::watch(
+                "keys of a provider",
+                vec![path.clone()],
+                move || {
+                    JwkSet::parse(&read_file("jwks_file", &path)?)
                         .map_err(|error| format!("jwks_file {path:?}: {error}"))
-                })?)
-            }
+                },
+            )?),
             KeySource::Balancer(url) => Self::Balancer(Arc::new(BalancerKeys {
                 url,
                 client,
-                known: Cache::new(BALANCER_KEYS),
-                missed: Arc::default(),
+                cache: Cache::new(BALANCER_KEY_CACHE_CAPACITY),
+                last_miss: Arc::default(),
             })),
         })
     }
 }
 
-/// Keys of AWS's load balancers. What an id names never changes.
+/// Keys of AWS load balancers. The key for a given id never changes.
 struct BalancerKeys {
     url: Url,
-    client: Arc<Client>,
-    known: Cache<String, Arc<KeySet>>,
-    /// When a fetch last brought no key. Held by whoever fetches
-    missed: Arc<tokio::sync::Mutex<Option<Instant>>>,
+    client: Arc<ProviderClient>,
+    cache: Cache<String, Arc<JwkSet>>,
+    /// The last time that a fetch returned no key. The lock is held for the duration of a fetch.
+    last_miss: Arc<tokio::sync::Mutex<Option<Instant>>>,
 }
 
 impl BalancerKeys {
-    async fn named(self: &Arc<Self>, id: &str) -> Result<Option<Arc<KeySet>>, ProviderError> {
-        // Anybody can write the id, and it becomes a part of an address.
+    async fn get(self: &Arc<Self>, id: &str) -> Result<Option<Arc<JwkSet>>, ProviderError> {
+        // The id is untrusted input and becomes part of a URL.
         if !(1..=64).contains(&id.len()) || !id.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
             return Ok(None);
         }
-        if let Some(key) = self.known.get(id) {
+        if let Some(key) = self.cache.get(id) {
             return Ok(Some(key));
         }
-        let mut missed = self.missed.clone().lock_owned().await;
-        if let Some(key) = self.known.get(id) {
+        let mut last_miss = self.last_miss.clone().lock_owned().await;
+        if let Some(key) = self.cache.get(id) {
             return Ok(Some(key));
         }
-        if missed.is_some_and(|at| at.elapsed() < AFTER_FAILURE) {
-            return Err(ProviderError::Away);
+        if last_miss.is_some_and(|time| time.elapsed() < FAILURE_BACKOFF) {
+            return Err(ProviderError::Unavailable);
         }
         let (keys, id) = (self.clone(), id.to_owned());
         let fetched = tokio::task::spawn_blocking(move || {
             let fetched = keys.fetch(&id);
             match &fetched {
-                Ok(Some(key)) => keys.known.insert(id, key.clone()),
-                _ => *missed = Some(Instant::now()),
+                Ok(Some(key)) => keys.cache.insert(id, key.clone()),
+                _ => *last_miss = Some(Instant::now()),
             }
             fetched
         });
-        fetched.await.map_err(|_| ProviderError::Away)?
+        fetched.await.map_err(|_| ProviderError::Unavailable)?
     }
 
-    fn fetch(&self, id: &str) -> Result<Option<Arc<KeySet>>, ProviderError> {
+    fn fetch(&self, id: &str) -> Result<Option<Arc<JwkSet>>, ProviderError> {
         let mut url = self.url.clone();
         url.set_path(&format!("{}/{id}", self.url.path().trim_end_matches('/')));
         let key = match self.client.get(&url, None)? {
-            (200, pem) => KeySet::from_pem(id, &pem),
+            (200, pem) => JwkSet::from_pem(id, &pem),
             (403 | 404, _) => return Ok(None),
             (status, _) => Err(format!("status {status}")),
         };
-        let key = key.map_err(|error| self.client.failed(&url, error))?;
+        let key = key.map_err(|error| self.client.record_failure(&url, error))?;
         Ok(Some(Arc::new(key)))
     }
 }

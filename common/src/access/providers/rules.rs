@@ -1,84 +1,93 @@
-//! Which claims give which grants. A session keeps only the facts that a rule names, so that it fits into a cookie; what they give is
-//! looked up at each request.
+//! Maps claims to grants. A session stores only hashes of the claim values that a rule mentions, so that it fits in a
+//! cookie. The grants are looked up on every request.
 
-use super::super::user::Grant;
-use super::claims::Claims;
+use super::super::user::PermissionGrant;
+use super::claims::JwtClaims;
 use super::error::quoted;
 use ring::digest::{SHA256, digest};
 use std::collections::{BTreeSet, HashSet};
 
-/// How many values of a claim a refusal repeats.
-const SHOWN: usize = 10;
+/// Maximum number of claim values quoted in a rejection.
+const MAX_QUOTED_VALUES: usize = 10;
 
-/// That a claim has a value, as the beginning of a digest. It is short, but only values of the file get one: nobody can search for
-/// another value with the same.
-pub(super) type Fact = [u8; 8];
+/// A truncated digest of a claim name and value. It is short, but only values from the users file are hashed, so an
+/// attacker cannot search for a colliding value.
+pub(super) type ClaimHash = [u8; 8];
 
-/// A `[[grant]]`: whoever has one of the values in the claim has the grant.
-pub(super) struct Rule {
+/// A `[[grant]]` section: users whose claim has one of the values receive the grant.
+pub(super) struct GrantRule {
     claim: String,
-    values: Vec<(String, Fact)>,
-    grant: Grant,
+    values: Vec<(String, ClaimHash)>,
+    grant: PermissionGrant,
 }
 
-/// Those of one provider, in the order of the file.
+/// The rules of one provider, in file order.
 #[derive(Default)]
-pub(super) struct Rules(Vec<Rule>);
+pub(super) struct GrantRules(Vec<GrantRule>);
 
-impl Rules {
-    pub(super) fn add(&mut self, claim: String, values: Vec<String>, grant: Grant) {
-        let with_fact = |value: String| {
-            let whole = digest(&SHA256, format!("{} {claim}{value}", claim.len()).as_bytes());
-            (value, whole.as_ref().first_chunk().copied().unwrap_or_default())
+impl GrantRules {
+    pub(super) fn add(&mut self, claim: String, values: Vec<String>, grant: PermissionGrant) {
+        let with_hash = |value: String| {
+            let full_digest = digest(&SHA256, format!("{} {claim}{value}", claim.len()).as_bytes());
+            (value, full_digest.as_ref().first_chunk().copied().unwrap_or_default())
         };
-        let values = values.into_iter().map(with_fact).collect();
-        self.0.push(Rule { claim, values, grant });
+        let values = values.into_iter().map(with_hash).collect();
+        self.0.push(GrantRule { claim, values, grant });
     }
 
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// What the rules name of these claims.
-    pub(super) fn facts(&self, claims: &Claims) -> BTreeSet<Fact> {
-        let mut facts = BTreeSet::new();
-        for claim in self.claims() {
-            let own: HashSet<String> = claims.values(claim).into_iter().collect();
-            let named = self.0.iter().filter(|rule| rule.claim == claim);
-            let held = named
+    /// Returns the hashes of the values in `claims` that some rule mentions.
+    pub(super) fn matching_hashes(&self, claims: &JwtClaims) -> BTreeSet<ClaimHash> {
+        let mut hashes = BTreeSet::new();
+        for claim in self.claim_names() {
+            let user_values: HashSet<String> = claims.values(claim).into_iter().collect();
+            let rules = self.0.iter().filter(|rule| rule.claim == claim);
+            let matching = rules
                 .flat_map(|rule| &rule.values)
-                .filter(|(value, _)| own.contains(value));
-            facts.extend(held.map(|(_, fact)| *fact));
+                .filter(|(value, _)| user_values.contains(value));
+            hashes.extend(matching.map(|(_, hash)| *hash));
         }
-        facts
+        hashes
     }
 
-    pub(super) fn grants(&self, facts: &BTreeSet<Fact>) -> Vec<Grant> {
-        let fits = |rule: &&Rule| rule.values.iter().any(|(_, fact)| facts.contains(fact));
-        self.0.iter().filter(fits).map(|rule| rule.grant.clone()).collect()
+    pub(super) fn grants(&self, hashes: &BTreeSet<ClaimHash>) -> Vec<PermissionGrant> {
+        let matches = |rule: &&GrantRule| rule.values.iter().any(|(_, hash)| hashes.contains(hash));
+        self.0.iter().filter(matches).map(|rule| rule.grant.clone()).collect()
     }
 
-    /// Whether the provider has left out values of a claim that a rule asks about.
-    pub(super) fn miss_values(&self, claims: &Claims) -> bool {
-        self.claims().into_iter().any(|claim| claims.is_cut(claim))
+    /// True if the provider omitted values of a claim that some rule uses.
+    pub(super) fn has_truncated_claims(&self, claims: &JwtClaims) -> bool {
+        self.claim_names().into_iter().any(|claim| claims.is_truncated(claim))
     }
 
-    /// What the claims have that rules ask about, for somebody whom none fits. It says nothing of the values that would fit.
-    pub(super) fn seen(&self, claims: &Claims) -> String {
-        let seen = self.claims().into_iter().map(|claim| {
+    /// Describes the user's values of the claims that the rules use, for a user who matches no rule. Does not reveal
+    /// which values would match.
+    pub(super) fn describe_claims(&self, claims: &JwtClaims) -> String {
+        let descriptions = self.claim_names().into_iter().map(|claim| {
             let values = claims.values(claim);
-            let shown: Vec<String> = values.iter().take(SHOWN).map(|value| quoted(value)).collect();
+            let listed: Vec<String> = values
+                .iter()
+                .take(MAX_QUOTED_VALUES)
+                .map(|value| quoted(value))
+                .collect();
             match values.len() {
-                0 if claim == "email" && claims.text(claim).is_some() => "email is not verified".to_owned(),
+                0 if claim == "email" && claims.string(claim).is_some() => "email is not verified".to_owned(),
                 0 => format!("{claim} is missing or empty"),
-                1..=SHOWN => format!("{claim} has {}", shown.join(", ")),
-                all => format!("{claim} has {} and {} more", shown.join(", "), all - SHOWN),
+                1..=MAX_QUOTED_VALUES => format!("{claim} has {}", listed.join(", ")),
+                count => format!(
+                    "{claim} has {} and {} more",
+                    listed.join(", "),
+                    count - MAX_QUOTED_VALUES
+                ),
             }
         });
-        seen.collect::<Vec<_>>().join("; ")
+        descriptions.collect::<Vec<_>>().join("; ")
     }
 
-    fn claims(&self) -> BTreeSet<&str> {
+    fn claim_names(&self) -> BTreeSet<&str> {
         self.0.iter().map(|rule| rule.claim.as_str()).collect()
     }
 }

@@ -1,12 +1,15 @@
-//! Tokens as providers make them, shown to the gate. The keys are in a file; tests of whole programs fetch them.
+//! Tests the auth middleware with tokens like those that providers issue. The keys are in a file; end-to-end tests
+//! cover fetching them.
 
+mod config_errors;
 mod fixtures;
-mod mistakes;
 
 use super::jwt::BASE64;
-use crate::access::{Access, AccessConfig, ClusterSecrets, Need, Needs, Right, Visitor, sessions};
-use crate::rpc_status::Refused;
-use crate::tenancy::tenant_of;
+use crate::access::{
+    AccessConfig, AccessControl, AccessRequirement, ClusterSecrets, Permission, Principal, RoutePermissions, sessions,
+};
+use crate::rpc_status::RequestRejection;
+use crate::tenancy::tenant_from_headers;
 use axum::body::Body;
 use axum::extract::Request;
 use base64::Engine as _;
@@ -18,10 +21,10 @@ use tempfile::TempDir;
 
 const ISSUER: &str = "https://login.invalid";
 
-/// A gate, and the key of all its providers.
-struct World {
+/// An access control configuration, and the signing key of all its providers.
+struct ProviderFixture {
     key: EcdsaKeyPair,
-    access: Access,
+    access: AccessControl,
     _folder: TempDir,
 }
 
@@ -45,7 +48,7 @@ fn signed(key: &EcdsaKeyPair, header: &Value, claims: &Value) -> String {
     format!("{text}.{}", BASE64.encode(signature))
 }
 
-/// Good claims with these changes; `null` takes one out.
+/// Returns valid claims with `changes` applied. A `null` value removes the claim.
 fn claims(changes: &Value) -> Value {
     let now = sessions::now();
     let mut all = json!({"iss": ISSUER, "aud": "vt", "sub": "u1", "iat": now, "exp": now + 3600});
@@ -55,23 +58,23 @@ fn claims(changes: &Value) -> Value {
     all
 }
 
-/// The provider `p`, with `more` settings.
+/// Returns the TOML for provider `p`, with the additional settings in `more`.
 fn provider(issuer: &str, more: &str) -> String {
     format!("[[provider]]\nname = \"p\"\nissuer = \"{issuer}\"\naudiences = [\"vt\"]\njwks_file = 'KEYS'\n{more}\n")
 }
 
-fn grant(claim: &str, value: &str, right: &str, tenant: &str) -> String {
+fn grant(claim: &str, value: &str, permission: &str, tenant: &str) -> String {
     format!(
-        "[[grant]]\nprovider = \"p\"\nclaim = \"{claim}\"\nvalue = \"{value}\"\nrights = [\"{right}\"]\ntenants = [\"{tenant}\"]\n"
+        "[[grant]]\nprovider = \"p\"\nclaim = \"{claim}\"\nvalue = \"{value}\"\nrights = [\"{permission}\"]\ntenants = [\"{tenant}\"]\n"
     )
 }
 
-impl World {
-    fn of(file: &str) -> Result<Self, String> {
+impl ProviderFixture {
+    fn from_users_file(file: &str) -> Result<Self, String> {
         let (key, folder) = (new_key(), tempfile::tempdir().unwrap());
         let (x, y) = key.public_key().as_ref()[1..].split_at(32);
-        let own = json!({"kty": "EC", "crv": "P-256", "kid": "k1", "x": BASE64.encode(x), "y": BASE64.encode(y)});
-        let set = json!({"keys": [{"kty": "oct", "kid": "shared", "k": "c2hhcmVk"}, own]});
+        let jwk = json!({"kty": "EC", "crv": "P-256", "kid": "k1", "x": BASE64.encode(x), "y": BASE64.encode(y)});
+        let set = json!({"keys": [{"kty": "oct", "kid": "shared", "k": "c2hhcmVk"}, jwk]});
         let (keys, users) = (folder.path().join("keys.json"), folder.path().join("users.toml"));
         std::fs::write(&keys, set.to_string()).unwrap();
         std::fs::write(&users, file.replace("KEYS", keys.to_str().unwrap())).unwrap();
@@ -81,58 +84,67 @@ impl World {
         };
         Ok(Self {
             access: config
-                .access(ClusterSecrets::default())
+                .load(ClusterSecrets::default())
                 .map_err(|error| error.to_string())?,
             key,
             _folder: folder,
         })
     }
 
-    /// One whose provider lets the user `u1` select in 1:0.
+    /// Creates a fixture whose provider lets user `u1` query tenant 1:0.
     fn plain(more: &str) -> Self {
-        Self::of(&(provider(ISSUER, more) + &grant("sub", "u1", "select", "1:0"))).unwrap()
+        Self::from_users_file(&(provider(ISSUER, more) + &grant("sub", "u1", "select", "1:0"))).unwrap()
     }
 
     fn token(&self, changes: &Value) -> String {
         signed(&self.key, &json!({"alg": "ES256", "kid": "k1"}), &claims(changes))
     }
 
-    /// The request as it is behind the gate, or the status and the text of its refusal.
-    async fn admit(&self, need: Need, headers: &[(&str, &str)]) -> Result<Request, String> {
+    /// Returns the request as modified by the auth middleware, or the status and message of its rejection.
+    async fn admit(&self, requirement: AccessRequirement, headers: &[(&str, &str)]) -> Result<Request, String> {
         let request = headers.iter().fold(Request::get("/x"), |request, (name, value)| {
             request.header(*name, *value)
         });
         let mut request = request.body(Body::empty()).unwrap();
-        let gate = self.access.gate(Needs::of(&[("/x", need)]), None).unwrap();
+        let gate = self
+            .access
+            .gate(RoutePermissions::new(&[("/x", requirement)]), None)
+            .unwrap();
         match gate.admit(&mut request, None).await {
             Ok(()) => Ok(request),
-            Err(answer) => {
-                let told = answer.extensions().get::<Refused>().unwrap();
-                Err(format!("{} {}", answer.status().as_u16(), told.message))
+            Err(response) => {
+                let rejection = response.extensions().get::<RequestRejection>().unwrap();
+                Err(format!("{} {}", response.status().as_u16(), rejection.message))
             }
         }
     }
 
-    /// The user and the tenant of a request, or why it is refused.
-    async fn outcome(&self, right: Right, headers: &[(&str, &str)]) -> String {
-        self.admit(Need::Right(right), headers).await.map_or_else(
-            |refusal| refusal,
-            |request| {
-                let visitor = request.extensions().get::<Visitor>().unwrap();
-                format!("{} in {}", visitor.name(), tenant_of(request.headers()).unwrap())
-            },
-        )
+    /// Returns the user and tenant of a request, or the reason for its rejection.
+    async fn outcome(&self, permission: Permission, headers: &[(&str, &str)]) -> String {
+        self.admit(AccessRequirement::Permission(permission), headers)
+            .await
+            .map_or_else(
+                |rejection| rejection,
+                |request| {
+                    let principal = request.extensions().get::<Principal>().unwrap();
+                    format!(
+                        "{} in {}",
+                        principal.name(),
+                        tenant_from_headers(request.headers()).unwrap()
+                    )
+                },
+            )
     }
 
-    async fn selects(&self, token: &str) -> String {
-        self.outcome(Right::Select, &[("authorization", &format!("Bearer {token}"))])
+    async fn select_outcome(&self, token: &str) -> String {
+        self.outcome(Permission::Select, &[("authorization", &format!("Bearer {token}"))])
             .await
     }
 }
 
 #[tokio::test]
-async fn each_check_of_the_claims_refuses_by_its_own_text() {
-    let (world, now) = (World::plain(""), sessions::now());
+async fn each_claim_check_has_its_own_error_message() {
+    let (fixture, now) = (ProviderFixture::plain(""), sessions::now());
     for (changes, expected) in [
         (json!({}), "p:u1 in 1:0"),
         (json!({"aud": ["other", "vt"], "azp": "other"}), "p:u1 in 1:0"),
@@ -156,37 +168,37 @@ async fn each_check_of_the_claims_refuses_by_its_own_text() {
         (json!({"sub": "u2"}), "403 no grant matches p:u2: sub has \"u2\""),
         (json!({"preferred_username": "a\nb"}), "p:ab in 1:0"),
     ] {
-        let outcome = world.selects(&world.token(&changes)).await;
+        let outcome = fixture.select_outcome(&fixture.token(&changes)).await;
         assert!(outcome.starts_with(expected), "{changes}: {outcome}");
     }
 }
 
 #[tokio::test]
-async fn only_a_key_of_the_provider_signs() {
-    let (world, good) = (World::plain(""), claims(&json!({})));
+async fn only_signatures_by_provider_keys_are_accepted() {
+    let (fixture, good) = (ProviderFixture::plain(""), claims(&json!({})));
     let header = |alg: &str, kid: Option<&str>| json!({"alg": alg, "kid": kid});
     let with_shared_key = |kid, key: &[u8]| {
         let text = unsigned(&header("HS256", Some(kid)), &good);
-        let mark = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), text.as_bytes());
-        format!("{text}.{}", BASE64.encode(mark))
+        let signature = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), text.as_bytes());
+        format!("{text}.{}", BASE64.encode(signature))
     };
-    let of_other = world.token(&json!({"sub": "u2"}));
+    let other_token = fixture.token(&json!({"sub": "u2"}));
     let swapped = format!(
         "{}.{}",
         unsigned(&header("ES256", Some("k1")), &good),
-        of_other.rsplit('.').next().unwrap()
+        other_token.rsplit('.').next().unwrap()
     );
     let (algorithm, wrong) = (
         "401 the token's algorithm is not accepted",
         "401 the token's signature is invalid",
     );
     for (token, expected) in [
-        (signed(&world.key, &header("ES256", None), &good), "p:u1 in 1:0"),
+        (signed(&fixture.key, &header("ES256", None), &good), "p:u1 in 1:0"),
         (format!("{}.", unsigned(&header("none", None), &good)), algorithm),
-        (with_shared_key("k1", world.key.public_key().as_ref()), algorithm),
+        (with_shared_key("k1", fixture.key.public_key().as_ref()), algorithm),
         (with_shared_key("shared", b"shared"), algorithm),
-        (signed(&world.key, &header("ES384", Some("k1")), &good), wrong),
-        (signed(&world.key, &header("RS256", Some("k1")), &good), wrong),
+        (signed(&fixture.key, &header("ES384", Some("k1")), &good), wrong),
+        (signed(&fixture.key, &header("RS256", Some("k1")), &good), wrong),
         (signed(&new_key(), &header("ES256", Some("k1")), &good), wrong),
         (swapped, wrong),
         (
@@ -194,17 +206,17 @@ async fn only_a_key_of_the_provider_signs() {
             "401 the token is not signed by any of the provider's keys",
         ),
         (
-            signed(&world.key, &header("ES256", Some("k2")), &good),
+            signed(&fixture.key, &header("ES256", Some("k2")), &good),
             "401 the token is not signed by any of the provider's keys",
         ),
         (
-            signed(&world.key, &json!({"alg": "ES256", "crit": ["b64"]}), &good),
+            signed(&fixture.key, &json!({"alg": "ES256", "crit": ["b64"]}), &good),
             "401 the token requires an unsupported extension",
         ),
         ("a.b.c".to_owned(), "401 invalid credentials"),
         ("..".to_owned(), "401 invalid credentials"),
     ] {
-        let outcome = world.selects(&token).await;
+        let outcome = fixture.select_outcome(&token).await;
         assert!(outcome.starts_with(expected), "{token}: {outcome}");
     }
 }
@@ -212,63 +224,72 @@ async fn only_a_key_of_the_provider_signs() {
 #[tokio::test]
 async fn grants_do_not_add_up_across_tenants() {
     let grants = [("w", "insert", "1:0"), ("r", "select", "2:*"), ("e", "erase", "3:0")];
-    let grants = grants.map(|(group, right, tenant)| grant("groups", group, right, tenant));
-    let world = World::of(&(provider(ISSUER, "") + &grants.concat())).unwrap();
-    let token = format!("Bearer {}", world.token(&json!({"groups": ["e", "r", "w"]})));
+    let grants = grants.map(|(group, permission, tenant)| grant("groups", group, permission, tenant));
+    let fixture = ProviderFixture::from_users_file(&(provider(ISSUER, "") + &grants.concat())).unwrap();
+    let token = format!("Bearer {}", fixture.token(&json!({"groups": ["e", "r", "w"]})));
     let bearer = ("authorization", token.as_str());
-    for (right, own) in [(Right::Insert, "1"), (Right::Select, "2"), (Right::Erase, "3")] {
+    for (permission, granted_account) in [
+        (Permission::Insert, "1"),
+        (Permission::Select, "2"),
+        (Permission::Erase, "3"),
+    ] {
         for account in ["0", "1", "2", "3"] {
-            let outcome = world.outcome(right, &[bearer, ("accountid", account)]).await;
+            let outcome = fixture.outcome(permission, &[bearer, ("accountid", account)]).await;
             assert_eq!(
                 outcome.starts_with("403"),
-                account != own,
-                "{right:?} {account}: {outcome}"
+                account != granted_account,
+                "{permission:?} {account}: {outcome}"
             );
         }
     }
-    assert_eq!(world.outcome(Right::Insert, &[bearer]).await, "p:u1 in 1:0");
-    assert_eq!(world.outcome(Right::Select, &[bearer]).await, "p:u1 in 2:0");
-    // He looks at 2:0 when he names no tenant, so he must not erase in another one.
-    assert!(world.outcome(Right::Erase, &[bearer]).await.starts_with("403"));
-    assert!(world.outcome(Right::Admin, &[bearer]).await.starts_with("403"));
-    // Routes that erase also show spans to those who may select.
-    let erases = world
-        .admit(Need::Right(Right::Erase), &[bearer, ("accountid", "3")])
+    assert_eq!(fixture.outcome(Permission::Insert, &[bearer]).await, "p:u1 in 1:0");
+    assert_eq!(fixture.outcome(Permission::Select, &[bearer]).await, "p:u1 in 2:0");
+    // Without an explicit tenant, this user queries 2:0, so an erasure must not default to a different tenant.
+    assert!(fixture.outcome(Permission::Erase, &[bearer]).await.starts_with("403"));
+    assert!(fixture.outcome(Permission::Admin, &[bearer]).await.starts_with("403"));
+    // Erasure routes also return spans to users with the select permission.
+    let erase_request = fixture
+        .admit(
+            AccessRequirement::Permission(Permission::Erase),
+            &[bearer, ("accountid", "3")],
+        )
         .await
         .unwrap();
-    let visitor = erases.extensions().get::<Visitor>().unwrap();
-    assert!(visitor.may(Right::Erase) && !visitor.may(Right::Select));
+    let principal = erase_request.extensions().get::<Principal>().unwrap();
+    assert!(principal.has_permission(Permission::Erase) && !principal.has_permission(Permission::Select));
 }
 
 #[tokio::test]
-async fn the_grants_of_one_provider_are_not_those_of_another() {
+async fn grants_do_not_apply_across_providers() {
     let other = provider("https://other.invalid", "").replace("\"p\"", "\"q\"")
         + &grant("sub", "u2", "select", "2:0").replace("\"p\"", "\"q\"");
-    let world = World::of(&(provider(ISSUER, "") + &grant("sub", "u1", "select", "1:0") + &other)).unwrap();
-    let of_other = |sub: &str| world.token(&json!({"iss": "https://other.invalid", "sub": sub}));
-    assert_eq!(world.selects(&of_other("u2")).await, "q:u2 in 2:0");
+    let fixture =
+        ProviderFixture::from_users_file(&(provider(ISSUER, "") + &grant("sub", "u1", "select", "1:0") + &other))
+            .unwrap();
+    let other_token = |sub: &str| fixture.token(&json!({"iss": "https://other.invalid", "sub": sub}));
+    assert_eq!(fixture.select_outcome(&other_token("u2")).await, "q:u2 in 2:0");
     assert!(
-        world
-            .selects(&of_other("u1"))
+        fixture
+            .select_outcome(&other_token("u1"))
             .await
             .starts_with("403 no grant matches q:u1")
     );
-    let stranger = format!("Bearer {}", of_other("u1"));
+    let stranger = format!("Bearer {}", other_token("u1"));
     assert!(
-        world
-            .admit(Need::Health, &[("authorization", &stranger)])
+        fixture
+            .admit(AccessRequirement::Health, &[("authorization", &stranger)])
             .await
             .is_err()
     );
 }
 
 #[tokio::test]
-async fn the_header_of_a_provider_counts_first_and_alone() {
-    let digest = hex::encode(crate::access::user::digest_of(b"fixed"));
+async fn provider_header_overrides_other_credentials() {
+    let digest = hex::encode(crate::access::user::token_digest(b"fixed"));
     let grafana =
         format!("[[user]]\nname = \"grafana\"\ntoken_sha256 = \"{digest}\"\nrights = [\"select\"]\ntenants = [\"*\"]");
-    let world = World::plain(&format!("header = \"X-Id-Token\"\n{grafana}"));
-    let (good, old) = (world.token(&json!({})), world.token(&json!({"exp": 1})));
+    let fixture = ProviderFixture::plain(&format!("header = \"X-Id-Token\"\n{grafana}"));
+    let (good, old) = (fixture.token(&json!({})), fixture.token(&json!({"exp": 1})));
     let (id, fixed) = (("x-id-token", good.as_str()), ("authorization", "Bearer fixed"));
     let with_scheme = format!("Bearer {good}");
     for (headers, expected) in [
@@ -292,11 +313,14 @@ async fn the_header_of_a_provider_counts_first_and_alone() {
             "401 credentials are required",
         ),
     ] {
-        let outcome = world.outcome(Right::Select, headers).await;
+        let outcome = fixture.outcome(Permission::Select, headers).await;
         assert!(outcome.starts_with(expected), "{headers:?}: {outcome}");
     }
-    let streams = world
-        .admit(Need::SelectTogether, &[("content-type", "application/grpc")])
+    let streams = fixture
+        .admit(
+            AccessRequirement::MultiTenantSelect,
+            &[("content-type", "application/grpc")],
+        )
         .await;
     assert!(
         streams

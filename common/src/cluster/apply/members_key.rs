@@ -1,41 +1,42 @@
-//! How the members come to a key of their own. Pure, as [`crate::cluster::apply`] is.
+//! Establishes the members' shared key. Pure, like all of [`crate::cluster::apply`].
 
-use crate::cluster::state::event::Event;
-use crate::cluster::{AgreedKey, ClusterState, MembersKey};
+use crate::cluster::state::event::ClusterEvent;
+use crate::cluster::{ClusterState, MembersKey, MembersKeyState};
 
-/// The first key stays. It is demanded only once all members have it: else those that lack it could not elect a leader with the others.
-pub(super) fn share(state: &mut ClusterState, key: &MembersKey, demanded: bool) -> Vec<Event> {
+/// The first key is never replaced. It is only enforced once all members have it; otherwise those without it could not
+/// take part in leader elections.
+pub(super) fn share(state: &mut ClusterState, key: &MembersKey, enforced: bool) -> Vec<ClusterEvent> {
     match &mut state.members_key {
-        None if !demanded => {
+        None if !enforced => {
             let (key, since) = (key.clone(), state.version + 1);
-            state.members_key = Some(AgreedKey { key, since, demanded });
+            state.members_key = Some(MembersKeyState { key, since, enforced });
         }
-        Some(agreed) if demanded && !agreed.demanded && agreed.key == *key => agreed.demanded = true,
+        Some(stored) if enforced && !stored.enforced && stored.key == *key => stored.enforced = true,
         _ => return Vec::new(),
     }
-    vec![Event::KeyShared { demanded }]
+    vec![ClusterEvent::KeyShared { enforced }]
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::{ClusterId, Command, Settings, apply};
+    use crate::cluster::{ClusterCommand, ClusterId, ClusterSettings, apply};
 
     #[test]
-    fn the_first_key_stays_and_is_demanded_later() {
-        let settings = Settings {
+    fn first_key_is_kept_and_enforced_in_a_second_step() {
+        let settings = ClusterSettings {
             replication_factor: 1,
             slots: 2,
             retention_seconds: 1,
         };
         let mut state = Some(ClusterState::new(ClusterId(1), settings));
-        let mut share = |key, demanded| {
+        let mut share = |key, enforced| {
             let key = MembersKey::new(key);
-            let applied = apply(&mut state, &Command::ShareKey { key, demanded }).unwrap();
-            let agreed = state.as_ref().unwrap().members_key.clone();
+            let applied = apply(&mut state, &ClusterCommand::ShareKey { key, enforced }).unwrap();
+            let stored = state.as_ref().unwrap().members_key.clone();
             (
                 !applied.events.is_empty(),
-                agreed.map(|agreed| (agreed.key, agreed.since, agreed.demanded)),
+                stored.map(|stored| (stored.key, stored.since, stored.enforced)),
             )
         };
         let first = MembersKey::new(7);

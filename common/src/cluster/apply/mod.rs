@@ -1,68 +1,73 @@
-//! The meaning of commands: pure, deterministic, without clocks and I/O. A refused command leaves the state as it was.
+//! The cluster's state machine. Applying a command is pure and deterministic, without clocks or I/O. A rejected command
+//! leaves the state unchanged.
 
-pub(super) mod bucket;
-mod days;
-mod duty;
-mod erasures;
-pub(super) mod keeping;
-mod late;
-mod lost;
-mod lost_tiered;
-mod marks;
-mod members_key;
 #[cfg(test)]
-mod released_tests;
+mod compatibility_tests;
+mod data_loss;
+pub(super) mod downsampling;
+mod erasures;
+mod late_commit;
+mod members_key;
+mod remote_write_lease;
 pub(super) mod reopen;
-mod reunion;
+mod retention;
 mod settings;
 #[cfg(test)]
 mod settings_tests;
+mod split_brain;
+mod stale_markers;
 #[cfg(test)]
 mod tests;
+pub(super) mod tiering;
+mod tiering_after_loss;
 mod transfers;
 
-use crate::cluster::state::event::{Applied, Event, when};
-use crate::cluster::state::refused::{Refused, known, member_mut};
-use crate::cluster::{ClusterState, Command, Level, MemberState, NewMember, NodeId, Owners, Placement, PlacementEntry};
+use crate::cluster::state::event::{ClusterEvent, CommandOutcome, event_if};
+use crate::cluster::state::rejection::{CommandRejection, member_mut, require_member};
+use crate::cluster::{
+    ClusterCommand, ClusterState, FeatureLevel, MemberState, NewMember, NodeId, Placement, PlacementEntry, SlotOwners,
+};
 use crate::ids::Epoch;
-use lost::{admit_loss, forget, forsake_hints, lose_hints, outdate, set_back};
-use reunion::reunite;
+use data_loss::{
+    abandon_hints, handle_lost_hints, mark_rolled_back, remove_from_history, report_rollback, report_state_loss,
+};
+use split_brain::rejoin_branch;
 use std::collections::BTreeSet;
 
-/// Carries out a command. The version grows by one with each that changes something; the epoch by one with each change
-/// of placement.
+/// Applies a command. Every command that changes the state increments the version, and every placement change
+/// increments the epoch.
 ///
 /// # Errors
-/// The state is unchanged.
-pub fn apply(state: &mut Option<ClusterState>, command: &Command) -> Result<Applied, Refused> {
+/// If the command is rejected. The state is left unchanged.
+pub fn apply(state: &mut Option<ClusterState>, command: &ClusterCommand) -> Result<CommandOutcome, CommandRejection> {
     let events = match (&mut *state, command) {
-        (Some(_), Command::Init { .. }) => return Err(Refused::AlreadyInitialised),
-        (None, Command::Init { .. }) => {
+        (Some(_), ClusterCommand::Init { .. }) => return Err(CommandRejection::AlreadyInitialised),
+        (None, ClusterCommand::Init { .. }) => {
             *state = Some(init(command)?);
-            vec![Event::Initialised]
+            vec![ClusterEvent::Initialised]
         }
-        (None, _) => return Err(Refused::NotInitialised),
+        (None, _) => return Err(CommandRejection::NotInitialised),
         (Some(state), command) => {
-            let mut events = change(state, command)?;
+            let mut events = apply_to_state(state, command)?;
             if !events.is_empty() {
-                events.extend(transfers::settle(state));
-                keeping::settle(state, &events);
-                bucket::settle(state, &events);
-                lost_tiered::settle(state, &events);
+                events.extend(transfers::reconcile(state));
+                downsampling::reconcile(state, &events);
+                tiering::reconcile(state, &events);
+                tiering_after_loss::reconcile(state, &events);
             }
             state.version += u64::from(!events.is_empty());
-            if events.iter().any(|event| matches!(event, Event::Placed(_))) {
+            if events.iter().any(|event| matches!(event, ClusterEvent::Placed(_))) {
                 state.placed_at = state.version;
             }
             events
         }
     };
     let version = state.as_ref().map_or(0, |state| state.version);
-    Ok(Applied { version, events })
+    Ok(CommandOutcome { version, events })
 }
 
-fn init(command: &Command) -> Result<ClusterState, Refused> {
-    let Command::Init {
+fn init(command: &ClusterCommand) -> Result<ClusterState, CommandRejection> {
+    let ClusterCommand::Init {
         cluster,
         settings,
         members,
@@ -71,7 +76,7 @@ fn init(command: &Command) -> Result<ClusterState, Refused> {
         last_day,
     } = command
     else {
-        return Err(Refused::NotInitialised);
+        return Err(CommandRejection::NotInitialised);
     };
     settings::check(settings)?;
     let mut state = ClusterState::new(*cluster, settings.clone());
@@ -80,172 +85,204 @@ fn init(command: &Command) -> Result<ClusterState, Refused> {
     }
     check_owners(&state, owners)?;
     state.placement = Placement::new(owners.clone());
+    // All data that the node wrote while standalone is under epoch 0 and stays on that node until it is moved.
     if let Some(node) = standalone {
-        known(&state, *node)?;
+        require_member(&state, *node)?;
         for history in &mut state.placement.slots {
-            let before = PlacementEntry {
+            let standalone_entry = PlacementEntry {
                 from: Epoch(0),
                 replicas: vec![*node],
                 after_day: 0,
                 lost: 0,
             };
-            history.iter_mut().for_each(|now| now.after_day = *last_day);
-            history.insert(0, before);
+            history.iter_mut().for_each(|entry| entry.after_day = *last_day);
+            history.insert(0, standalone_entry);
         }
     }
     Ok(state)
 }
 
-/// Carries out all commands but the first.
-fn change(state: &mut ClusterState, command: &Command) -> Result<Vec<Event>, Refused> {
+/// Applies any command except `Init`.
+fn apply_to_state(state: &mut ClusterState, command: &ClusterCommand) -> Result<Vec<ClusterEvent>, CommandRejection> {
     match command {
-        Command::Init { .. } => Err(Refused::AlreadyInitialised),
-        Command::AddMember(member) => {
+        ClusterCommand::Init { .. } => Err(CommandRejection::AlreadyInitialised),
+        ClusterCommand::AddMember(member) => {
             add_member(state, member)?;
-            // It may have been one before: marks of then, which others may remember, are older than those to come.
+            // The node may have been a member before. Its future stale markers must be newer than any old ones that
+            // other nodes still remember.
             member_mut(state, member.id)?.generation = state.version;
-            Ok(vec![Event::MemberAdded(member.id)])
+            Ok(vec![ClusterEvent::MemberAdded(member.id)])
         }
-        Command::UpdateMember { member, last_day } => update_member(state, member, *last_day),
-        Command::Mark { node } => marks::mark(state, *node),
-        Command::KeepHints {
+        ClusterCommand::UpdateMember { member, last_day } => update_member(state, member, *last_day),
+        ClusterCommand::MarkStale { node } => stale_markers::mark_stale(state, *node),
+        ClusterCommand::RegisterHintHolder {
             holder,
             target,
             generation,
-        } => marks::keep_hints(state, *holder, *target, *generation),
-        Command::BeginClose { node, generation } => marks::begin_close(state, *node, *generation),
-        Command::Lift { node, generation } => marks::lift(state, *node, *generation),
-        Command::SetFull { node, full } => {
+        } => stale_markers::register_hint_holder(state, *holder, *target, *generation),
+        ClusterCommand::BeginClearStale { node, generation } => stale_markers::begin_clear(state, *node, *generation),
+        ClusterCommand::ClearStale { node, generation } => stale_markers::clear(state, *node, *generation),
+        ClusterCommand::SetFull { node, full } => {
             let (node, full) = (*node, *full);
             let before = std::mem::replace(&mut member_mut(state, node)?.full, full);
-            Ok(when(before != full, Event::Full { node, full }))
+            Ok(event_if(before != full, ClusterEvent::Full { node, full }))
         }
-        Command::SetCrowded { node, crowded } => {
-            let (node, crowded) = (*node, *crowded);
-            let before = std::mem::replace(&mut member_mut(state, node)?.crowded, crowded);
-            Ok(when(before != crowded, Event::Crowded { node, crowded }))
+        ClusterCommand::SetDiskPressure { node, disk_pressure } => {
+            let (node, disk_pressure) = (*node, *disk_pressure);
+            let before = std::mem::replace(&mut member_mut(state, node)?.disk_pressure, disk_pressure);
+            Ok(event_if(
+                before != disk_pressure,
+                ClusterEvent::DiskPressure { node, disk_pressure },
+            ))
         }
-        Command::SetStopped { node, stopped } => {
+        ClusterCommand::SetStopped { node, stopped } => {
             let (node, stopped) = (*node, *stopped);
             let before = std::mem::replace(&mut member_mut(state, node)?.stopped, stopped);
-            Ok(when(before != stopped, Event::Stopped { node, stopped }))
+            Ok(event_if(before != stopped, ClusterEvent::Stopped { node, stopped }))
         }
-        Command::SetSettings(settings) => settings::set(state, settings),
-        Command::SetRetention { seconds } => settings::set_retention(state, *seconds),
-        Command::ReportFlags { node, flags, restarted } => settings::report_flags(state, *node, *flags, *restarted),
-        Command::TellFlags { node, given, restarted } => settings::tell_flags(state, *node, *given, *restarted),
-        Command::ReportLifecycle { node, flags } => settings::report_lifecycle(state, *node, *flags),
-        Command::ReopenPartitions(reopening) => reopen::reopen(state, *reopening),
-        Command::AskLimit { node, asked } => settings::ask_limit(state, *node, *asked),
-        Command::AcceptLimit(limit) => Ok(settings::accept_limit(state, *limit)),
-        Command::AgeBin(time) => Ok(days::change_bin(state, |bin| bin.age(*time))),
-        Command::EmptyBin { before } => Ok(days::change_bin(state, |bin| bin.empty_before(*before))),
-        Command::SetOldestDay(day) => days::keep_from(state, *day),
-        Command::SetToday { day, is_jump } => days::set_today(state, *day, *is_jump),
-        Command::KeepAgainFrom(day) => Ok(days::keep_again_from(state, *day)),
-        Command::Place {
+        ClusterCommand::SetSettings(settings) => settings::set(state, settings),
+        ClusterCommand::SetRetention { seconds } => settings::set_retention(state, *seconds),
+        ClusterCommand::ReportFlags { node, flags, restarted } => {
+            settings::report_flags(state, *node, *flags, *restarted)
+        }
+        ClusterCommand::ReportExplicitFlags { node, given, restarted } => {
+            settings::report_explicit_flags(state, *node, *given, *restarted)
+        }
+        ClusterCommand::ReportLifecycle { node, flags } => settings::report_lifecycle(state, *node, *flags),
+        ClusterCommand::ReopenPartitions(reopening) => reopen::reopen(state, *reopening),
+        ClusterCommand::SetPendingDiskLimit { node, pending } => {
+            settings::set_pending_disk_limit(state, *node, *pending)
+        }
+        ClusterCommand::ConfirmDiskLimit(limit) => Ok(settings::confirm_disk_limit(state, *limit)),
+        ClusterCommand::AgeTrash(tick) => Ok(retention::update_trash(state, |trash| trash.age(*tick))),
+        ClusterCommand::EmptyTrash { before } => {
+            Ok(retention::update_trash(state, |trash| trash.empty_before(*before)))
+        }
+        ClusterCommand::SetOldestDay(day) => retention::drop_days_before(state, *day),
+        ClusterCommand::SetToday { day, is_jump } => retention::set_today(state, *day, *is_jump),
+        ClusterCommand::RestoreDaysFrom(day) => Ok(retention::restore_days_from(state, *day)),
+        ClusterCommand::Place {
             epoch,
             owners,
             last_day,
         } => replace_owners(state, *epoch, owners, *last_day),
-        Command::Drain { node } => {
+        ClusterCommand::Drain { node } => {
             let member = member_mut(state, *node)?;
             let before = std::mem::replace(&mut member.state, MemberState::Draining);
-            Ok(when(before != MemberState::Draining, Event::Draining(*node)))
+            Ok(event_if(before != MemberState::Draining, ClusterEvent::Draining(*node)))
         }
-        Command::Remove { node } => remove(state, *node),
-        Command::Rejoin { node } => transfers::rejoin(state, *node),
-        Command::SetAway { node } => transfers::set_away(state, *node),
-        Command::Supersede { old, member, last_day } => supersede(state, *old, member, *last_day),
-        Command::ForsakeHints { holder, last_day } => forsake_hints(state, *holder, *last_day),
-        Command::Outdate { node, last_day } => outdate(state, *node, *last_day),
-        Command::SetBack { node, life, last_day } => set_back(state, *node, *life, *last_day),
-        Command::AdmitLoss { version, last_day } => Ok(admit_loss(state, *version, *last_day)),
-        Command::Reunite { part, last_day } => reunite(state, part, *last_day),
-        Command::Erase(change) => erasures::change(state, change),
-        Command::Tenant(change) => days::change_tenant(state, change),
-        Command::Keep(change) => keeping::change(state, change),
-        Command::Bucket(change) => bucket::change(state, change),
-        Command::TakeDuty(taken) => Ok(duty::take(state, taken)),
-        command => change_moves(state, command),
+        ClusterCommand::Remove { node } => remove(state, *node),
+        ClusterCommand::Rejoin { node } => transfers::rejoin(state, *node),
+        ClusterCommand::SetDown { node } => transfers::set_down(state, *node),
+        ClusterCommand::Supersede { old, member, last_day } => supersede(state, *old, member, *last_day),
+        ClusterCommand::AbandonHints { holder, last_day } => abandon_hints(state, *holder, *last_day),
+        ClusterCommand::MarkRolledBack { node, last_day } => mark_rolled_back(state, *node, *last_day),
+        ClusterCommand::ReportRollback {
+            node,
+            rollback_count,
+            last_day,
+        } => report_rollback(state, *node, *rollback_count, *last_day),
+        ClusterCommand::ReportStateLoss { version, last_day } => Ok(report_state_loss(state, *version, *last_day)),
+        ClusterCommand::RejoinBranch { branch, last_day } => rejoin_branch(state, branch, *last_day),
+        ClusterCommand::Erase(change) => erasures::apply_change(state, change),
+        ClusterCommand::Tenant(change) => retention::change_tenant(state, change),
+        ClusterCommand::Downsampling(change) => downsampling::apply_change(state, change),
+        ClusterCommand::Tiering(change) => tiering::apply_change(state, change),
+        ClusterCommand::AcquireRemoteWriteLease(lease) => Ok(remote_write_lease::acquire(state, lease)),
+        command => apply_rebalancing_or_upgrade(state, command),
     }
 }
 
-fn change_moves(state: &mut ClusterState, command: &Command) -> Result<Vec<Event>, Refused> {
+fn apply_rebalancing_or_upgrade(
+    state: &mut ClusterState,
+    command: &ClusterCommand,
+) -> Result<Vec<ClusterEvent>, CommandRejection> {
     match command {
-        Command::Seal { epoch } => transfers::seal(state, *epoch),
-        Command::PlanMoves(moves) => transfers::plan_moves(state, moves),
-        Command::BeginTransfer { id } => transfers::begin(state, *id),
-        Command::CompleteTransfer { id, attempt } => transfers::complete(state, *id, *attempt),
-        Command::CancelTransfer { id } => Ok(transfers::cancel(state, *id)),
-        Command::Release { slots, epochs, node } => transfers::release(state, slots, *epochs, *node),
-        Command::PauseTransfers { paused } => Ok(transfers::pause(state, *paused)),
-        Command::AcceptLoss => Ok(transfers::accept_loss(state)),
-        Command::NextEpoch { epoch } => next_epoch(state, *epoch),
-        Command::RaiseLevel { level, members } => raise_level(state, *level, members),
-        Command::ShareKey { key, demanded } => Ok(members_key::share(state, key, *demanded)),
-        // The others are the caller's.
+        ClusterCommand::Seal { epoch } => transfers::seal(state, *epoch),
+        ClusterCommand::PlanTransfers(moves) => transfers::plan_transfers(state, moves),
+        ClusterCommand::BeginTransfer { id } => transfers::begin(state, *id),
+        ClusterCommand::CompleteTransfer { id, attempt } => transfers::complete(state, *id, *attempt),
+        ClusterCommand::CancelTransfer { id } => Ok(transfers::cancel(state, *id)),
+        ClusterCommand::Release { slots, epochs, node } => transfers::release(state, slots, *epochs, *node),
+        ClusterCommand::PauseTransfers { paused } => Ok(transfers::pause(state, *paused)),
+        ClusterCommand::AcceptLoss => Ok(transfers::accept_loss(state)),
+        ClusterCommand::NextEpoch { epoch } => next_epoch(state, *epoch),
+        ClusterCommand::RaiseLevel { level, members } => raise_level(state, *level, members),
+        ClusterCommand::ShareKey { key, enforced } => Ok(members_key::share(state, key, *enforced)),
+        // All other commands are handled by the caller.
         _ => Ok(Vec::new()),
     }
 }
 
-fn add_member(state: &mut ClusterState, new: &NewMember) -> Result<(), Refused> {
+fn add_member(state: &mut ClusterState, new: &NewMember) -> Result<(), CommandRejection> {
     if state.members.contains_key(&new.id) {
-        return Err(Refused::IsMember(new.id));
+        return Err(CommandRejection::IsMember(new.id));
     }
     state.members.insert(new.id, new.clone().into());
     Ok(())
 }
 
-fn update_member(state: &mut ClusterState, new: &NewMember, last_day: u32) -> Result<Vec<Event>, Refused> {
+fn update_member(
+    state: &mut ClusterState,
+    new: &NewMember,
+    last_day: u32,
+) -> Result<Vec<ClusterEvent>, CommandRejection> {
     let member = member_mut(state, new.id)?;
-    let reborn = member.incarnation != new.incarnation;
-    let same = !reborn && member.addr == new.addr && member.zone == new.zone;
-    if same {
+    let has_new_disk = member.incarnation != new.incarnation;
+    let is_unchanged = !has_new_disk && member.addr == new.addr && member.zone == new.zone;
+    if is_unchanged {
         return Ok(Vec::new());
     }
     member.addr.clone_from(&new.addr);
     member.zone.clone_from(&new.zone);
     member.incarnation = new.incarnation;
-    let mut events = vec![Event::MemberUpdated(new.id)];
-    if reborn {
-        events.push(marks::mark_anew(state, new.id)?);
-        // First, while the history still names the node as an owner: it has kept no hints for its own slots.
-        let placed = lose_hints(state, new.id, last_day);
-        if forget(state, new.id, new.id, last_day) || placed {
-            events.push(Event::Placed(state.epoch));
+    let mut events = vec![ClusterEvent::MemberUpdated(new.id)];
+    if has_new_disk {
+        events.push(stale_markers::mark_next_generation(state, new.id)?);
+        // This must come first, while the history still lists the node as an owner: a node stores no hints for its own
+        // slots.
+        let epoch_changed = handle_lost_hints(state, new.id, last_day);
+        if remove_from_history(state, new.id, new.id, last_day) || epoch_changed {
+            events.push(ClusterEvent::Placed(state.epoch));
         }
     }
     Ok(events)
 }
 
-fn supersede(state: &mut ClusterState, old: NodeId, new: &NewMember, last_day: u32) -> Result<Vec<Event>, Refused> {
-    if known(state, old)?.addr != new.addr {
-        return Err(Refused::IsMember(old));
+fn supersede(
+    state: &mut ClusterState,
+    old: NodeId,
+    new: &NewMember,
+    last_day: u32,
+) -> Result<Vec<ClusterEvent>, CommandRejection> {
+    if require_member(state, old)?.addr != new.addr {
+        return Err(CommandRejection::IsMember(old));
     }
     add_member(state, new)?;
-    // First, as in `update_member`.
-    let placed = lose_hints(state, old, last_day);
-    let placed = forget(state, old, new.id, last_day) || placed;
+    // This must come first, as in `update_member`.
+    let epoch_changed = handle_lost_hints(state, old, last_day);
+    let epoch_changed = remove_from_history(state, old, new.id, last_day) || epoch_changed;
     state.members.remove(&old);
-    let mut events = vec![Event::Superseded { old, new: new.id }];
-    events.extend(when(placed, Event::Placed(state.epoch)));
+    let mut events = vec![ClusterEvent::Superseded { old, new: new.id }];
+    events.extend(event_if(epoch_changed, ClusterEvent::Placed(state.epoch)));
     Ok(events)
 }
 
-/// Each slot has distinct members, and at least one of them.
-fn check_owners(state: &ClusterState, owners: &Owners) -> Result<(), Refused> {
+/// Checks that every slot has at least one owner, and that its owners are distinct members.
+fn check_owners(state: &ClusterState, owners: &SlotOwners) -> Result<(), CommandRejection> {
     if owners.len() != usize::from(state.settings.slots) {
-        return Err(Refused::BadPlacement(format!("{} slots", owners.len())));
+        return Err(CommandRejection::BadPlacement(format!("{} slots", owners.len())));
     }
     for (slot, replicas) in owners.iter().enumerate() {
         let distinct: BTreeSet<_> = replicas.iter().collect();
         if replicas.is_empty() || distinct.len() < replicas.len() {
-            return Err(Refused::BadPlacement(format!(
+            return Err(CommandRejection::BadPlacement(format!(
                 "slot {slot} has no replicas or duplicate replicas: {replicas:?}"
             )));
         }
-        replicas.iter().try_for_each(|node| known(state, *node).map(|_| ()))?;
+        replicas
+            .iter()
+            .try_for_each(|node| require_member(state, *node).map(|_| ()))?;
     }
     Ok(())
 }
@@ -253,11 +290,11 @@ fn check_owners(state: &ClusterState, owners: &Owners) -> Result<(), Refused> {
 fn replace_owners(
     state: &mut ClusterState,
     epoch: Epoch,
-    owners: &Owners,
+    owners: &SlotOwners,
     last_day: u32,
-) -> Result<Vec<Event>, Refused> {
+) -> Result<Vec<ClusterEvent>, CommandRejection> {
     if epoch != state.epoch {
-        return Err(Refused::StalePlacement(epoch));
+        return Err(CommandRejection::StalePlacement(epoch));
     }
     check_owners(state, owners)?;
     let next = Epoch(epoch.0 + 1);
@@ -276,32 +313,37 @@ fn replace_owners(
     if changed {
         state.epoch = next;
     }
-    Ok(when(changed, Event::Placed(next)))
+    Ok(event_if(changed, ClusterEvent::Placed(next)))
 }
 
-fn next_epoch(state: &mut ClusterState, epoch: Epoch) -> Result<Vec<Event>, Refused> {
+fn next_epoch(state: &mut ClusterState, epoch: Epoch) -> Result<Vec<ClusterEvent>, CommandRejection> {
     if epoch != state.epoch {
-        return Err(Refused::StalePlacement(epoch));
+        return Err(CommandRejection::StalePlacement(epoch));
     }
     state.epoch = Epoch(epoch.0 + 1);
-    Ok(vec![Event::Placed(state.epoch)])
+    Ok(vec![ClusterEvent::Placed(state.epoch)])
 }
 
-/// Only while the members are those that were asked: one that has joined meanwhile may run an earlier release.
-fn raise_level(state: &mut ClusterState, level: Level, asked: &BTreeSet<NodeId>) -> Result<Vec<Event>, Refused> {
-    if !state.members.keys().eq(asked) {
-        return Err(Refused::NotAllKnow(level));
+/// Raises the feature level, but only if the members are still those that were polled. A node that has joined since may
+/// run an earlier release.
+fn raise_level(
+    state: &mut ClusterState,
+    level: FeatureLevel,
+    polled_members: &BTreeSet<NodeId>,
+) -> Result<Vec<ClusterEvent>, CommandRejection> {
+    if !state.members.keys().eq(polled_members) {
+        return Err(CommandRejection::UnsupportedLevel(level));
     }
     let raised = level > state.level;
     state.level = state.level.max(level);
-    Ok(when(raised, Event::LevelRaised(level)))
+    Ok(event_if(raised, ClusterEvent::LevelRaised(level)))
 }
 
-fn remove(state: &mut ClusterState, node: NodeId) -> Result<Vec<Event>, Refused> {
+fn remove(state: &mut ClusterState, node: NodeId) -> Result<Vec<ClusterEvent>, CommandRejection> {
     let leaving = member_mut(state, node)?.state != MemberState::Active;
-    if !leaving || state.placement.names(node) {
-        return Err(Refused::InUse(node));
+    if !leaving || state.placement.references(node) {
+        return Err(CommandRejection::InUse(node));
     }
     state.members.remove(&node);
-    Ok(vec![Event::MemberRemoved(node)])
+    Ok(vec![ClusterEvent::MemberRemoved(node)])
 }

@@ -1,15 +1,15 @@
-//! What commands about the settings of the whole cluster mean. Pure, as [`crate::cluster::apply`] is.
+//! Applies the commands for cluster-wide settings. Pure, like all of [`crate::cluster::apply`].
 
-use super::days;
-use crate::cluster::state::event::{Event, when};
-use crate::cluster::state::refused::{Refused, known, member_mut};
+use super::retention;
+use crate::cluster::state::event::{ClusterEvent, event_if};
+use crate::cluster::state::rejection::{CommandRejection, member_mut, require_member};
 use crate::cluster::{
-    AskedLimit, ClusterState, DiskLimit, Flagged, GivenFlags, Level, LifecycleFlags, NodeId, Settings, SettingsOfFlags,
-    TakenFromFlags,
+    ClusterSettings, ClusterState, DiskLimit, ExplicitFlags, FeatureLevel, FlagSetting, LifecycleFlags, NodeId,
+    PendingDiskLimit, ResolvedFlags, SettledFlagValues,
 };
 
-pub(super) fn check(settings: &Settings) -> Result<(), Refused> {
-    let fault = if settings.replication_factor == 0 {
+pub(super) fn check(settings: &ClusterSettings) -> Result<(), CommandRejection> {
+    let problem = if settings.replication_factor == 0 {
         "the replication factor must be at least 1"
     } else if !settings.slots.is_power_of_two() || settings.slots > 32_768 {
         "the number of slots must be a power of two from 1 to 32768"
@@ -18,109 +18,117 @@ pub(super) fn check(settings: &Settings) -> Result<(), Refused> {
     } else {
         return Ok(());
     };
-    Err(Refused::BadSettings(fault.into()))
+    Err(CommandRejection::BadSettings(problem.into()))
 }
 
-/// An operator sets the number of copies: the command carries all settings.
-pub(super) fn set(state: &mut ClusterState, settings: &Settings) -> Result<Vec<Event>, Refused> {
-    let is_retention = state.settings.retention_seconds != settings.retention_seconds;
+/// An operator sets the replication factor. The command carries all settings.
+pub(super) fn set(state: &mut ClusterState, settings: &ClusterSettings) -> Result<Vec<ClusterEvent>, CommandRejection> {
+    let changes_retention = state.settings.retention_seconds != settings.retention_seconds;
     let events = replace(state, settings)?;
-    Ok(decided(state, events, true, is_retention))
+    Ok(resolve_pending(state, events, true, changes_retention))
 }
 
-pub(super) fn set_retention(state: &mut ClusterState, seconds: u64) -> Result<Vec<Event>, Refused> {
-    let settings = Settings {
+pub(super) fn set_retention(state: &mut ClusterState, seconds: u64) -> Result<Vec<ClusterEvent>, CommandRejection> {
+    let settings = ClusterSettings {
         retention_seconds: seconds,
         ..state.settings.clone()
     };
     let events = replace(state, &settings)?;
-    Ok(decided(state, events, false, true))
+    Ok(resolve_pending(state, events, false, true))
 }
 
-fn replace(state: &mut ClusterState, settings: &Settings) -> Result<Vec<Event>, Refused> {
+fn replace(state: &mut ClusterState, settings: &ClusterSettings) -> Result<Vec<ClusterEvent>, CommandRejection> {
     check(settings)?;
     if settings.slots != state.settings.slots {
-        return Err(Refused::BadSettings("the number of slots cannot be changed".into()));
+        return Err(CommandRejection::BadSettings(
+            "the number of slots cannot be changed".into(),
+        ));
     }
     let changed = state.settings != *settings;
     state.settings = settings.clone();
-    let mut events = when(changed, Event::SettingsChanged);
-    events.extend(days::recount(state));
+    let mut events = event_if(changed, ClusterEvent::SettingsChanged);
+    events.extend(retention::recompute_oldest_day(state));
     Ok(events)
 }
 
-/// An operator has decided: what flags ask for does not wait any more. Below [`Level::GUARDED`] nothing waits, so that commands
-/// of earlier levels do there what they always did.
-fn decided(state: &mut ClusterState, mut events: Vec<Event>, copies: bool, retention: bool) -> Vec<Event> {
-    let settled = &mut state.taken_from_flags;
-    let mut was_asked = false;
-    for asked in state.members.values_mut().map(|member| &mut member.asked) {
-        if let Some(asked) = asked.replication_factor.take_if(|_| copies) {
-            (settled.replication_factor, was_asked) = (Some(asked), true);
+/// Clears the pending changes to the settings that an operator has just decided on. Below [`FeatureLevel::GUARDED`]
+/// nothing is ever pending, so commands of earlier levels keep their original effect there.
+fn resolve_pending(
+    state: &mut ClusterState,
+    mut events: Vec<ClusterEvent>,
+    replication_factor: bool,
+    retention: bool,
+) -> Vec<ClusterEvent> {
+    let settled = &mut state.settled_flags;
+    let mut was_pending = false;
+    for pending in state.members.values_mut().map(|member| &mut member.pending) {
+        if let Some(value) = pending.replication_factor.take_if(|_| replication_factor) {
+            (settled.replication_factor, was_pending) = (Some(value), true);
         }
-        if let Some(asked) = asked.retention_seconds.take_if(|_| retention) {
-            (settled.retention_seconds, was_asked) = (Some(asked), true);
+        if let Some(value) = pending.retention_seconds.take_if(|_| retention) {
+            (settled.retention_seconds, was_pending) = (Some(value), true);
         }
     }
-    if was_asked && events.is_empty() {
-        events.push(Event::SettingsChanged);
+    if was_pending && events.is_empty() {
+        events.push(ClusterEvent::SettingsChanged);
     }
     events
 }
 
-/// Remembers what a node's flags say. What keeps more than before holds from now on; what keeps less waits for an operator.
-pub(super) fn tell_flags(
+/// Records a node's explicit flags. Values that retain more data take effect immediately; values that retain less need
+/// an operator's confirmation.
+pub(super) fn report_explicit_flags(
     state: &mut ClusterState,
     node: NodeId,
-    given: GivenFlags,
+    explicit: ExplicitFlags,
     restarted: bool,
-) -> Result<Vec<Event>, Refused> {
-    let now = &state.settings;
-    check(&Settings {
-        replication_factor: given.replication_factor.unwrap_or(now.replication_factor),
-        retention_seconds: given.retention_seconds.unwrap_or(now.retention_seconds),
-        ..now.clone()
+) -> Result<Vec<ClusterEvent>, CommandRejection> {
+    let current = &state.settings;
+    check(&ClusterSettings {
+        replication_factor: explicit.replication_factor.unwrap_or(current.replication_factor),
+        retention_seconds: explicit.retention_seconds.unwrap_or(current.retention_seconds),
+        ..current.clone()
     })?;
-    let member = known(state, node)?;
-    if member.given == Some(given) {
+    let member = require_member(state, node)?;
+    if member.explicit_flags == Some(explicit) {
         return Ok(Vec::new());
     }
-    let settled = state.taken_from_flags;
-    let mut copies = Flagged {
-        now: now.replication_factor,
+    let settled = state.settled_flags;
+    let mut replication = FlagSetting {
+        current: current.replication_factor,
         flag: member.flags.map(|flags| flags.replication_factor),
-        asked: member.asked.replication_factor,
+        pending: member.pending.replication_factor,
         settled: settled.replication_factor,
     };
-    let mut retention = Flagged {
-        now: now.retention_seconds,
+    let mut retention = FlagSetting {
+        current: current.retention_seconds,
         flag: member.flags.map(|flags| flags.retention_seconds),
-        asked: member.asked.retention_seconds,
+        pending: member.pending.retention_seconds,
         settled: settled.retention_seconds,
     };
-    // The first release ignored a changed retention, and had no command for it: with the upgrade the flags count as they were
-    // meant. Copies may have been set by command.
-    let nobody_has_told = state.members.values().all(|member| member.flags.is_none());
-    copies.started(given.replication_factor, false);
-    retention.started(given.retention_seconds, restarted && nobody_has_told);
-    let settings = Settings {
-        replication_factor: copies.now,
-        retention_seconds: retention.now,
-        ..now.clone()
+    // The first release ignored a changed retention flag and had no command for it, so on upgrade the flag is applied
+    // as intended. The replication factor, however, may have been set by a command.
+    let is_first_report = state.members.values().all(|member| member.flags.is_none());
+    replication.on_node_start(explicit.replication_factor, false);
+    retention.on_node_start(explicit.retention_seconds, restarted && is_first_report);
+    let settings = ClusterSettings {
+        replication_factor: replication.current,
+        retention_seconds: retention.current,
+        ..current.clone()
     };
-    state.taken_from_flags = TakenFromFlags {
-        replication_factor: copies.settled,
+    state.settled_flags = SettledFlagValues {
+        replication_factor: replication.settled,
         retention_seconds: retention.settled,
     };
     let member = member_mut(state, node)?;
-    member.given = Some(given);
-    member.flags = Some(SettingsOfFlags {
-        replication_factor: copies.flag.unwrap_or(copies.now),
-        retention_seconds: retention.flag.unwrap_or(retention.now),
+    member.explicit_flags = Some(explicit);
+    member.flags = Some(ResolvedFlags {
+        replication_factor: replication.flag.unwrap_or(replication.current),
+        retention_seconds: retention.flag.unwrap_or(retention.current),
     });
-    member.asked.replication_factor = copies.asked;
-    member.asked.retention_seconds = retention.asked;
-    let mut events = vec![Event::FlagsReported(node)];
+    member.pending.replication_factor = replication.pending;
+    member.pending.retention_seconds = retention.pending;
+    let mut events = vec![ClusterEvent::FlagsReported(node)];
     events.extend(replace(state, &settings)?);
     Ok(events)
 }
@@ -129,84 +137,86 @@ pub(super) fn report_lifecycle(
     state: &mut ClusterState,
     node: NodeId,
     flags: LifecycleFlags,
-) -> Result<Vec<Event>, Refused> {
+) -> Result<Vec<ClusterEvent>, CommandRejection> {
     let previous = member_mut(state, node)?.lifecycle.replace(flags);
-    Ok(when(previous != Some(flags), Event::FlagsReported(node)))
+    Ok(event_if(previous != Some(flags), ClusterEvent::FlagsReported(node)))
 }
 
-/// A node's disk exceeds a limit that it has not lived with, or no longer.
-pub(super) fn ask_limit(
+/// Sets or clears a node's pending disk limit: a new limit that its disk already exceeds.
+pub(super) fn set_pending_disk_limit(
     state: &mut ClusterState,
     node: NodeId,
-    asked: Option<AskedLimit>,
-) -> Result<Vec<Event>, Refused> {
-    let before = std::mem::replace(&mut member_mut(state, node)?.asked.disk_limit, asked);
-    Ok(when(before != asked, Event::FlagsReported(node)))
+    pending: Option<PendingDiskLimit>,
+) -> Result<Vec<ClusterEvent>, CommandRejection> {
+    let before = std::mem::replace(&mut member_mut(state, node)?.pending.disk_limit, pending);
+    Ok(event_if(before != pending, ClusterEvent::FlagsReported(node)))
 }
 
-/// Nodes that ask for it later ask anew: their disks are others.
-pub(super) fn accept_limit(state: &mut ClusterState, limit: DiskLimit) -> Vec<Event> {
-    let asked = state
+/// Confirms the limit on the nodes where it is pending now. Nodes that request it later need their own confirmation,
+/// because their disks differ.
+pub(super) fn confirm_disk_limit(state: &mut ClusterState, limit: DiskLimit) -> Vec<ClusterEvent> {
+    let pending = state
         .members
         .values_mut()
-        .filter_map(|member| member.asked.disk_limit.as_mut());
-    let mut is_news = false;
-    for asked in asked.filter(|asked| asked.limit == limit) {
-        is_news |= !std::mem::replace(&mut asked.is_accepted, true);
+        .filter_map(|member| member.pending.disk_limit.as_mut());
+    let mut changed = false;
+    for pending in pending.filter(|pending| pending.limit == limit) {
+        changed |= !std::mem::replace(&mut pending.is_accepted, true);
     }
-    when(is_news, Event::SettingsChanged)
+    event_if(changed, ClusterEvent::SettingsChanged)
 }
 
-/// Remembers what a node's flags say, and takes over what is new in them, as the last release does. Once no member runs it any
-/// more, this is [`tell_flags`].
+/// Records a node's flags and applies the changed values, as the previous release does. Once no member runs that
+/// release, this delegates to [`report_explicit_flags`].
 ///
-/// A flag is new when it differs both from what this node said before and from what was taken from flags last. The first
-/// keeps an operator's setting through restarts with unchanged flags. The second keeps the new value while flags are
-/// changed node by node: a node that crashes before its turn comes back with the old one.
+/// A value counts as changed if it differs both from this node's previous report and from the value last taken from
+/// flags. The first condition preserves an operator's setting across restarts with unchanged flags. The second
+/// preserves the new value during a rolling flag change, when a node that crashes before its turn restarts with the old
+/// value.
 pub(super) fn report_flags(
     state: &mut ClusterState,
     node: NodeId,
-    flags: SettingsOfFlags,
+    flags: ResolvedFlags,
     restarted: bool,
-) -> Result<Vec<Event>, Refused> {
-    if state.level >= Level::GUARDED {
-        return tell_flags(state, node, flags.into(), restarted);
+) -> Result<Vec<ClusterEvent>, CommandRejection> {
+    if state.level >= FeatureLevel::GUARDED {
+        return report_explicit_flags(state, node, flags.into(), restarted);
     }
-    let mut settings = Settings {
+    let mut settings = ClusterSettings {
         replication_factor: flags.replication_factor,
         retention_seconds: flags.retention_seconds,
         ..state.settings.clone()
     };
     check(&settings)?;
-    let nobody_has_told = state.members.values().all(|member| member.flags.is_none());
+    let is_first_report = state.members.values().all(|member| member.flags.is_none());
     let before = member_mut(state, node)?.flags.replace(flags);
     if before == Some(flags) {
         return Ok(Vec::new());
     }
-    let taken = &mut state.taken_from_flags;
-    let copies = before.map(|before| before.replication_factor);
-    if !is_new(flags.replication_factor, copies, &mut taken.replication_factor) {
+    let settled = &mut state.settled_flags;
+    let replication = before.map(|before| before.replication_factor);
+    if !adopt_if_changed(flags.replication_factor, replication, &mut settled.replication_factor) {
         settings.replication_factor = state.settings.replication_factor;
     }
     let retention = before.map(|before| before.retention_seconds);
-    // Nodes of the first release ignored a changed retention, and had no command for it. So with the upgrade a longer one is
-    // taken as it was meant; a shorter one is not, as nobody who upgrades expects that it deletes.
-    let was_ignored = nobody_has_told && restarted && flags.retention_seconds > state.settings.retention_seconds;
+    // The first release ignored a changed retention flag and had no command for it. On upgrade, a longer retention is
+    // therefore applied as intended. A shorter one is not, because no one expects an upgrade to delete data.
+    let was_ignored = is_first_report && restarted && flags.retention_seconds > state.settings.retention_seconds;
     if was_ignored {
-        taken.retention_seconds = Some(flags.retention_seconds);
-    } else if !is_new(flags.retention_seconds, retention, &mut taken.retention_seconds) {
+        settled.retention_seconds = Some(flags.retention_seconds);
+    } else if !adopt_if_changed(flags.retention_seconds, retention, &mut settled.retention_seconds) {
         settings.retention_seconds = state.settings.retention_seconds;
     }
-    let mut events = vec![Event::FlagsReported(node)];
+    let mut events = vec![ClusterEvent::FlagsReported(node)];
     events.extend(replace(state, &settings)?);
     Ok(events)
 }
 
-/// Whether the cluster shall take a flag's value, which it then remembers as taken.
-fn is_new<T: Copy + PartialEq>(value: T, before: Option<T>, taken: &mut Option<T>) -> bool {
-    let is_new = before.is_some_and(|before| before != value) && *taken != Some(value);
+/// Returns true if the cluster should adopt the flag's value, and records the value in `settled` if so.
+fn adopt_if_changed<T: Copy + PartialEq>(value: T, before: Option<T>, settled: &mut Option<T>) -> bool {
+    let is_new = before.is_some_and(|before| before != value) && *settled != Some(value);
     if is_new {
-        *taken = Some(value);
+        *settled = Some(value);
     }
     is_new
 }

@@ -1,4 +1,4 @@
-//! What holds after any commands.
+//! Tests of the state machine, including invariants that hold after any sequence of commands.
 
 use crate::cluster::*;
 use crate::ids::Epoch;
@@ -13,8 +13,8 @@ fn new_member(id: u64, incarnation: u128) -> NewMember {
     }
 }
 
-fn init(nodes: u64, replication_factor: u8, standalone: Option<u64>) -> Command {
-    let settings = Settings {
+fn init(nodes: u64, replication_factor: u8, standalone: Option<u64>) -> ClusterCommand {
+    let settings = ClusterSettings {
         replication_factor,
         slots: 8,
         retention_seconds: 3600,
@@ -25,7 +25,7 @@ fn init(nodes: u64, replication_factor: u8, standalone: Option<u64>) -> Command 
             (0..copies).map(|copy| NodeId(1 + (slot + copy) % nodes)).collect()
         })
         .collect();
-    Command::Init {
+    ClusterCommand::Init {
         cluster: ClusterId(7),
         settings,
         members: (1..=nodes).map(|id| new_member(id, 1)).collect(),
@@ -41,19 +41,19 @@ fn started(nodes: u64, replication_factor: u8) -> Option<ClusterState> {
     state
 }
 
-fn mark_of(state: &Option<ClusterState>, id: u64) -> Option<Mark> {
-    state.as_ref().unwrap().member(NodeId(id)).unwrap().mark
+fn stale_marker(state: &Option<ClusterState>, id: u64) -> Option<StaleMarker> {
+    state.as_ref().unwrap().member(NodeId(id)).unwrap().stale_marker
 }
 
 #[test]
-fn a_cluster_begins_once() {
+fn cluster_is_initialized_only_once() {
     let mut state = None;
-    let early = apply(&mut state, &Command::Mark { node: NodeId(1) });
-    assert_eq!(early, Err(Refused::NotInitialised));
+    let early = apply(&mut state, &ClusterCommand::MarkStale { node: NodeId(1) });
+    assert_eq!(early, Err(CommandRejection::NotInitialised));
     let applied = apply(&mut state, &init(3, 2, Some(2))).unwrap();
-    assert_eq!((applied.version, applied.events), (1, vec![Event::Initialised]));
+    assert_eq!((applied.version, applied.events), (1, vec![ClusterEvent::Initialised]));
     let again = apply(&mut state, &init(3, 2, None));
-    assert_eq!(again, Err(Refused::AlreadyInitialised));
+    assert_eq!(again, Err(CommandRejection::AlreadyInitialised));
     let placement = &state.unwrap().placement;
     assert_eq!(placement.replicas(Slot(3), Epoch(0)), [NodeId(2)]);
     assert_eq!(placement.replicas(Slot(3), Epoch(9)), placement.owners(Slot(3)));
@@ -61,26 +61,26 @@ fn a_cluster_begins_once() {
 
 /// During an upgrade the leader may run a later release.
 #[test]
-fn an_outcome_with_what_only_a_later_release_knows_is_read() {
-    let read = |text| serde_json::from_str::<Result<Applied, Refused>>(text).unwrap();
+fn outcome_with_unknown_variants_from_a_later_release_is_decoded() {
+    let read = |text| serde_json::from_str::<Result<CommandOutcome, CommandRejection>>(text).unwrap();
     let applied = read(r#"{"Ok":{"version":7,"events":[{"Placed":3},{"Repainted":{"node":1}},"Polished"]}}"#).unwrap();
     assert_eq!((applied.version, applied.events.len()), (7, 3));
-    assert_eq!(applied.events[0], Event::Placed(Epoch(3)));
+    assert_eq!(applied.events[0], ClusterEvent::Placed(Epoch(3)));
     assert!(read(r#"{"Err":{"TooColourful":4}}"#).is_err());
 }
 
 #[test]
-fn impossible_settings_and_placements_are_refused() {
+fn invalid_settings_and_placements_are_rejected() {
     let mut state = started(3, 2);
     let before = state.clone();
     let settings = |replication_factor, slots| {
-        Command::SetSettings(Settings {
+        ClusterCommand::SetSettings(ClusterSettings {
             replication_factor,
             slots,
             retention_seconds: 1,
         })
     };
-    let place = |epoch, owners: Owners| Command::Place {
+    let place = |epoch, owners: SlotOwners| ClusterCommand::Place {
         epoch: Epoch(epoch),
         owners,
         last_day: 1,
@@ -94,9 +94,9 @@ fn impossible_settings_and_placements_are_refused() {
         place(1, all(&[9])),
         place(1, all(&[1])[..7].to_vec()),
         place(2, all(&[1])),
-        Command::AddMember(new_member(1, 1)),
-        Command::Remove { node: NodeId(1) },
-        Command::Drain { node: NodeId(9) },
+        ClusterCommand::AddMember(new_member(1, 1)),
+        ClusterCommand::Remove { node: NodeId(1) },
+        ClusterCommand::Drain { node: NodeId(9) },
     ] {
         assert!(apply(&mut state, &command).is_err(), "{command:?}");
         assert_eq!(state, before);
@@ -104,40 +104,46 @@ fn impossible_settings_and_placements_are_refused() {
 }
 
 #[test]
-fn a_mark_is_lifted_in_two_steps_unless_a_write_fails_in_between() {
+fn stale_marker_is_cleared_in_two_steps_unless_a_write_fails_in_between() {
     let mut state = started(3, 2);
     let node = NodeId(2);
     let mut run = |command| apply(&mut state, &command).map(|applied| applied.events);
-    let (begin_close, lift) = (
-        |generation| Command::BeginClose { node, generation },
-        |generation| Command::Lift { node, generation },
+    let (begin_clear, clear) = (
+        |generation| ClusterCommand::BeginClearStale { node, generation },
+        |generation| ClusterCommand::ClearStale { node, generation },
     );
     assert_eq!(
-        run(Command::Mark { node }),
-        Ok(vec![Event::Marked { node, generation: 1 }])
+        run(ClusterCommand::MarkStale { node }),
+        Ok(vec![ClusterEvent::MarkedStale { node, generation: 1 }])
     );
-    assert_eq!(run(Command::Mark { node }), Ok(vec![]));
-    assert!(run(lift(1)).is_err() && run(begin_close(2)).is_err());
-    assert_eq!(run(begin_close(1)), Ok(vec![Event::Closing { node, generation: 1 }]));
+    assert_eq!(run(ClusterCommand::MarkStale { node }), Ok(vec![]));
+    assert!(run(clear(1)).is_err() && run(begin_clear(2)).is_err());
     assert_eq!(
-        run(Command::Mark { node }),
-        Ok(vec![Event::Marked { node, generation: 2 }])
+        run(begin_clear(1)),
+        Ok(vec![ClusterEvent::StaleMarkerClosing { node, generation: 1 }])
     );
-    assert!(run(lift(1)).is_err());
-    run(begin_close(2)).unwrap();
-    assert_eq!(run(lift(2)), Ok(vec![Event::Lifted { node, generation: 2 }]));
-    assert_eq!(run(lift(2)), Ok(vec![]));
     assert_eq!(
-        run(Command::Mark { node }),
-        Ok(vec![Event::Marked { node, generation: 3 }])
+        run(ClusterCommand::MarkStale { node }),
+        Ok(vec![ClusterEvent::MarkedStale { node, generation: 2 }])
     );
-    assert_eq!(mark_of(&state, 2).unwrap().generation, 3);
+    assert!(run(clear(1)).is_err());
+    run(begin_clear(2)).unwrap();
+    assert_eq!(
+        run(clear(2)),
+        Ok(vec![ClusterEvent::StaleMarkerCleared { node, generation: 2 }])
+    );
+    assert_eq!(run(clear(2)), Ok(vec![]));
+    assert_eq!(
+        run(ClusterCommand::MarkStale { node }),
+        Ok(vec![ClusterEvent::MarkedStale { node, generation: 3 }])
+    );
+    assert_eq!(stale_marker(&state, 2).unwrap().generation, 3);
 }
 
 #[test]
-fn a_member_that_lost_its_data_leaves_the_history_and_is_marked() {
+fn member_that_lost_its_data_is_removed_from_the_history_and_marked_stale() {
     let mut state = started(3, 1);
-    let update = |incarnation, addr: &str| Command::UpdateMember {
+    let update = |incarnation, addr: &str| ClusterCommand::UpdateMember {
         member: NewMember {
             addr: addr.into(),
             ..new_member(1, incarnation)
@@ -145,15 +151,15 @@ fn a_member_that_lost_its_data_leaves_the_history_and_is_marked() {
         last_day: 50,
     };
     let applied = apply(&mut state, &update(1, "elsewhere:1")).unwrap();
-    assert_eq!(applied.events, [Event::MemberUpdated(NodeId(1))]);
+    assert_eq!(applied.events, [ClusterEvent::MemberUpdated(NodeId(1))]);
     let applied = apply(&mut state, &update(2, "elsewhere:1")).unwrap();
     let expected = [
-        Event::MemberUpdated(NodeId(1)),
-        Event::Marked {
+        ClusterEvent::MemberUpdated(NodeId(1)),
+        ClusterEvent::MarkedStale {
             node: NodeId(1),
             generation: 1,
         },
-        Event::Placed(Epoch(2)),
+        ClusterEvent::Placed(Epoch(2)),
     ];
     assert_eq!(applied.events, expected);
     let placement = &state.as_ref().unwrap().placement;
@@ -164,14 +170,14 @@ fn a_member_that_lost_its_data_leaves_the_history_and_is_marked() {
 }
 
 #[test]
-fn entries_go_when_nothing_written_under_them_is_kept() {
+fn history_entries_are_pruned_when_their_data_has_expired() {
     let mut state = started(3, 1);
     for (epoch, owner, last_day) in [(1, 2, 10), (2, 3, 20)] {
         let owners = vec![vec![NodeId(owner)]; 8];
         let epoch = Epoch(epoch);
         apply(
             &mut state,
-            &Command::Place {
+            &ClusterCommand::Place {
                 epoch,
                 owners,
                 last_day,
@@ -180,7 +186,7 @@ fn entries_go_when_nothing_written_under_them_is_kept() {
         .unwrap();
     }
     let mut entries_after = |day| {
-        apply(&mut state, &Command::SetOldestDay(day)).unwrap();
+        apply(&mut state, &ClusterCommand::SetOldestDay(day)).unwrap();
         let history = state.as_ref().unwrap().placement.history(Slot(0));
         history.iter().map(|entry| entry.from.0).collect::<Vec<_>>()
     };
@@ -194,17 +200,20 @@ fn entries_go_when_nothing_written_under_them_is_kept() {
 fn a_drained_member_may_leave_once_it_holds_nothing() {
     let mut state = started(3, 1);
     let node = NodeId(1);
-    apply(&mut state, &Command::Drain { node }).unwrap();
-    let place = Command::Place {
+    apply(&mut state, &ClusterCommand::Drain { node }).unwrap();
+    let place = ClusterCommand::Place {
         epoch: Epoch(1),
         owners: vec![vec![NodeId(2)]; 8],
         last_day: 10,
     };
     apply(&mut state, &place).unwrap();
-    assert_eq!(apply(&mut state, &Command::Remove { node }), Err(Refused::InUse(node)));
-    apply(&mut state, &Command::SetOldestDay(11)).unwrap();
-    let applied = apply(&mut state, &Command::Remove { node }).unwrap();
-    assert_eq!(applied.events, [Event::MemberRemoved(node)]);
+    assert_eq!(
+        apply(&mut state, &ClusterCommand::Remove { node }),
+        Err(CommandRejection::InUse(node))
+    );
+    apply(&mut state, &ClusterCommand::SetOldestDay(11)).unwrap();
+    let applied = apply(&mut state, &ClusterCommand::Remove { node }).unwrap();
+    assert_eq!(applied.events, [ClusterEvent::MemberRemoved(node)]);
     assert!(state.unwrap().member(node).is_none());
 }
 
@@ -212,61 +221,66 @@ fn any_node() -> impl Strategy<Value = NodeId> {
     (1u64..7).prop_map(NodeId)
 }
 
-fn any_owners() -> impl Strategy<Value = Owners> {
+fn any_owners() -> impl Strategy<Value = SlotOwners> {
     let replicas = prop::collection::btree_set(any_node(), 1..3).prop_map(|set| set.into_iter().collect());
     prop::collection::vec(replicas, 8)
 }
 
-fn any_command() -> impl Strategy<Value = Command> {
+fn any_command() -> impl Strategy<Value = ClusterCommand> {
     let any_member = || (1u64..7, 1u128..3).prop_map(|(id, incarnation)| new_member(id, incarnation));
     prop_oneof![
-        any_member().prop_map(Command::AddMember),
-        (any_member(), 0u32..30).prop_map(|(member, last_day)| Command::UpdateMember { member, last_day }),
-        any_node().prop_map(|node| Command::Mark { node }),
-        (any_node(), 1u64..4).prop_map(|(node, generation)| Command::BeginClose { node, generation }),
-        (any_node(), 1u64..4).prop_map(|(node, generation)| Command::Lift { node, generation }),
-        (any_node(), any::<bool>()).prop_map(|(node, full)| Command::SetFull { node, full }),
-        (any_node(), any::<bool>()).prop_map(|(node, crowded)| Command::SetCrowded { node, crowded }),
-        (any_node(), any::<bool>()).prop_map(|(node, stopped)| Command::SetStopped { node, stopped }),
+        any_member().prop_map(ClusterCommand::AddMember),
+        (any_member(), 0u32..30).prop_map(|(member, last_day)| ClusterCommand::UpdateMember { member, last_day }),
+        any_node().prop_map(|node| ClusterCommand::MarkStale { node }),
+        (any_node(), 1u64..4).prop_map(|(node, generation)| ClusterCommand::BeginClearStale { node, generation }),
+        (any_node(), 1u64..4).prop_map(|(node, generation)| ClusterCommand::ClearStale { node, generation }),
+        (any_node(), any::<bool>()).prop_map(|(node, full)| ClusterCommand::SetFull { node, full }),
+        (any_node(), any::<bool>())
+            .prop_map(|(node, disk_pressure)| ClusterCommand::SetDiskPressure { node, disk_pressure }),
+        (any_node(), any::<bool>()).prop_map(|(node, stopped)| ClusterCommand::SetStopped { node, stopped }),
         (1u8..4).prop_map(|replication_factor| {
-            Command::SetSettings(Settings {
+            ClusterCommand::SetSettings(ClusterSettings {
                 replication_factor,
                 slots: 8,
                 retention_seconds: 60,
             })
         }),
-        (0u32..30).prop_map(Command::SetOldestDay),
-        (1u32..6, any_owners(), 0u32..30).prop_map(|(epoch, owners, last_day)| Command::Place {
+        (0u32..30).prop_map(ClusterCommand::SetOldestDay),
+        (1u32..6, any_owners(), 0u32..30).prop_map(|(epoch, owners, last_day)| ClusterCommand::Place {
             epoch: Epoch(epoch),
             owners,
             last_day
         }),
-        any_node().prop_map(|node| Command::Drain { node }),
-        any_node().prop_map(|node| Command::Remove { node }),
+        any_node().prop_map(|node| ClusterCommand::Drain { node }),
+        any_node().prop_map(|node| ClusterCommand::Remove { node }),
     ]
 }
 
-/// What may not happen between a state and the next.
-fn check_step(before: &ClusterState, after: &ClusterState, applied: &Applied) {
+/// Checks the invariants of a transition from one state to the next.
+fn check_step(before: &ClusterState, after: &ClusterState, applied: &CommandOutcome) {
     assert_eq!(applied.version, after.version);
     assert_eq!(after.version - before.version, u64::from(!applied.events.is_empty()));
     if applied.events.is_empty() {
         assert_eq!(before, after);
     }
-    let placed = applied.events.contains(&Event::Placed(after.epoch));
+    let placed = applied.events.contains(&ClusterEvent::Placed(after.epoch));
     assert_eq!(after.epoch.0 - before.epoch.0, u32::from(placed));
     assert!(after.oldest_day >= before.oldest_day);
     for (id, member) in &after.members {
-        if let Some(mark) = member.mark {
-            assert_eq!(mark.generation, member.generation);
+        if let Some(marker) = member.stale_marker {
+            assert_eq!(marker.generation, member.generation);
         }
-        let Some(was) = before.members.get(id) else { continue };
-        assert!(member.generation >= was.generation);
-        if member.incarnation != was.incarnation {
-            assert!(member.generation > was.generation && member.mark.is_some_and(|mark| !mark.closing));
+        let Some(previous) = before.members.get(id) else {
+            continue;
+        };
+        assert!(member.generation >= previous.generation);
+        if member.incarnation != previous.incarnation {
+            assert!(
+                member.generation > previous.generation && member.stale_marker.is_some_and(|marker| !marker.closing)
+            );
         }
-        if was.mark.is_some() && member.mark.is_none() {
-            assert!(was.mark.is_some_and(|mark| mark.closing));
+        if previous.stale_marker.is_some() && member.stale_marker.is_none() {
+            assert!(previous.stale_marker.is_some_and(|marker| marker.closing));
         }
     }
 }
@@ -288,7 +302,7 @@ fn check_state(state: &ClusterState) {
 
 proptest! {
     #[test]
-    fn states_follow_each_other_as_they_should(commands in prop::collection::vec(any_command(), 1..60)) {
+    fn transitions_are_deterministic_and_preserve_invariants(commands in prop::collection::vec(any_command(), 1..60)) {
         let mut state = started(3, 2);
         let mut other = state.clone();
         for command in &commands {
@@ -305,9 +319,9 @@ proptest! {
     }
 
     #[test]
-    fn commands_and_states_survive_their_bytes(command in any_command()) {
+    fn commands_and_states_round_trip_through_serialization(command in any_command()) {
         let bytes = postcard::to_stdvec(&command).unwrap();
-        prop_assert_eq!(postcard::from_bytes::<Command>(&bytes).unwrap(), command);
+        prop_assert_eq!(postcard::from_bytes::<ClusterCommand>(&bytes).unwrap(), command);
         let state = started(3, 2);
         let bytes = postcard::to_stdvec(&state).unwrap();
         prop_assert_eq!(postcard::from_bytes::<Option<ClusterState>>(&bytes).unwrap(), state);

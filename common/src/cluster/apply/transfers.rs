@@ -1,137 +1,147 @@
-//! The meaning of commands about moves of stored spans: pure, as all of [`crate::cluster::apply`].
+//! Applies the commands for rebalancing. Pure, like all of [`crate::cluster::apply`].
 //!
-//! What makes a finished transfer whole: when it begins, no write under its epochs is taken anywhere any more (they are
-//! sealed), and its source has no mark. So the source has each span that was acknowledged under them. None of them is still
-//! kept for it as a hint, because hints are gone before a mark is lifted. And none becomes one later: a node takes hints only for
-//! a mark that it knows, a later mark comes after the seal, and by the seal the node refuses what was written under these epochs.
+//! A finished transfer is complete for the following reasons. When it starts, its epochs are sealed, so no node accepts
+//! writes under them, and its source is not stale. The source therefore has every span that was acknowledged under
+//! those epochs. None of them is still pending as a hint, because all hints are gone before a stale marker is cleared.
+//! None can become a hint later: a node only accepts hints for a marker that it knows, any later marker follows the
+//! seal, and the seal makes the node reject writes under those epochs.
 
-use crate::cluster::state::event::{Event, when};
-use crate::cluster::state::refused::{Refused, known, member_mut};
-use crate::cluster::{ClusterState, Level, MemberState, Move, NodeId, PlacementEntry, Slot, SlotSet, Transfer};
+use crate::cluster::state::event::{ClusterEvent, event_if};
+use crate::cluster::state::rejection::{CommandRejection, member_mut, require_member};
+use crate::cluster::{
+    ClusterState, FeatureLevel, MemberState, NodeId, PlacementEntry, Slot, SlotSet, SlotTransfer, TransferSpec,
+};
 use crate::ids::Epoch;
 use std::collections::BTreeSet;
 
-/// First and last epoch, both included.
+/// First and last epoch, inclusive.
 type Epochs = (Epoch, Epoch);
 
-pub(super) fn seal(state: &mut ClusterState, epoch: Epoch) -> Result<Vec<Event>, Refused> {
+pub(super) fn seal(state: &mut ClusterState, epoch: Epoch) -> Result<Vec<ClusterEvent>, CommandRejection> {
     if epoch >= state.epoch {
-        return Err(Refused::NotOver(epoch));
+        return Err(CommandRejection::EpochNotEnded(epoch));
     }
     let sealed = state.sealed.max(epoch);
     let changed = std::mem::replace(&mut state.sealed, sealed) != sealed;
-    Ok(when(changed, Event::Sealed(sealed)))
+    Ok(event_if(changed, ClusterEvent::Sealed(sealed)))
 }
 
-pub(super) fn plan_moves(state: &mut ClusterState, moves: &[Move]) -> Result<Vec<Event>, Refused> {
+pub(super) fn plan_transfers(
+    state: &mut ClusterState,
+    specs: &[TransferSpec],
+) -> Result<Vec<ClusterEvent>, CommandRejection> {
     if state.transfers.paused {
-        return Err(Refused::Paused);
+        return Err(CommandRejection::Paused);
     }
     let mut planned = state.transfers.clone();
     let mut events = Vec::new();
-    for of in moves {
-        check_move(state, of)?;
-        if planned.running.values().any(|other| overlap(&other.of, of)) {
-            return Err(bad("it overlaps another transfer"));
+    for spec in specs {
+        check_spec(state, spec)?;
+        if planned.running.values().any(|other| overlap(&other.spec, spec)) {
+            return Err(invalid_transfer("it overlaps another transfer"));
         }
         planned.last_id += 1;
-        let (id, of) = (planned.last_id, of.clone());
-        planned.running.insert(id, Transfer { id, of, attempt: 0 });
-        events.push(Event::TransferPlanned(id));
+        let (id, spec) = (planned.last_id, spec.clone());
+        planned.running.insert(id, SlotTransfer { id, spec, attempt: 0 });
+        events.push(ClusterEvent::TransferPlanned(id));
     }
     state.transfers = planned;
     Ok(events)
 }
 
-fn bad(why: &str) -> Refused {
-    Refused::BadMove(why.into())
+fn invalid_transfer(reason: &str) -> CommandRejection {
+    CommandRejection::BadTransfer(reason.into())
 }
 
-fn overlap(a: &Move, b: &Move) -> bool {
-    let apart = a.epochs.1 < b.epochs.0 || b.epochs.1 < a.epochs.0;
-    !apart && !a.slots.intersection(&b.slots).is_empty()
+fn overlap(a: &TransferSpec, b: &TransferSpec) -> bool {
+    let disjoint = a.epochs.1 < b.epochs.0 || b.epochs.1 < a.epochs.0;
+    !disjoint && !a.slots.intersection(&b.slots).is_empty()
 }
 
-fn check_move(state: &ClusterState, of: &Move) -> Result<(), Refused> {
-    known(state, of.to)?;
-    if of.slots.is_empty() {
-        return Err(bad("it has no slots"));
+fn check_spec(state: &ClusterState, spec: &TransferSpec) -> Result<(), CommandRejection> {
+    require_member(state, spec.to)?;
+    if spec.slots.is_empty() {
+        return Err(invalid_transfer("it has no slots"));
     }
-    if of.epochs.1 > state.sealed {
-        return Err(bad("its epochs are not sealed"));
+    if spec.epochs.1 > state.sealed {
+        return Err(invalid_transfer("its epochs are not sealed"));
     }
-    if !state.in_sync(of.from) {
-        return Err(bad("its source is a stale replica"));
+    if !state.in_sync(spec.from) {
+        return Err(invalid_transfer("its source is a stale replica"));
     }
-    if of.leaves == Some(of.to) || !of.slots.iter().all(|slot| is_sound(state, of, slot)) {
-        return Err(bad("it does not match the placement"));
+    if spec.replaces == Some(spec.to) || !spec.slots.iter().all(|slot| is_needed(state, spec, slot)) {
+        return Err(invalid_transfer("it does not match the placement"));
     }
     Ok(())
 }
 
-/// Whether a move is what a slot still needs.
-fn is_sound(state: &ClusterState, of: &Move, slot: Slot) -> bool {
-    let Some(entry) = entry_of(state, slot, of.epochs) else {
+/// True if the slot still needs this transfer.
+fn is_needed(state: &ClusterState, spec: &TransferSpec, slot: Slot) -> bool {
+    let Some(entry) = exact_entry(state, slot, spec.epochs) else {
         return false;
     };
     let has = |node| entry.replicas.contains(&node);
-    let wanted = state.placement.owners(slot).contains(&of.to);
-    wanted && !has(of.to) && has(of.from) && of.leaves.is_none_or(has)
+    let target_is_owner = state.placement.owners(slot).contains(&spec.to);
+    target_is_owner && !has(spec.to) && has(spec.from) && spec.replaces.is_none_or(has)
 }
 
-/// The entry that is about these epochs of a slot, and no others.
-fn entry_of(state: &ClusterState, slot: Slot, epochs: Epochs) -> Option<&PlacementEntry> {
-    let mut stretches = state.placement.stretches(slot);
-    stretches.find(|(of, _)| *of == epochs).map(|(_, entry)| entry)
+/// Returns the slot's history entry that covers exactly these epochs.
+fn exact_entry(state: &ClusterState, slot: Slot, epochs: Epochs) -> Option<&PlacementEntry> {
+    let mut entries = state.placement.epoch_ranges(slot);
+    entries.find(|(range, _)| *range == epochs).map(|(_, entry)| entry)
 }
 
-fn entry_mut(state: &mut ClusterState, slot: Slot, epochs: Epochs) -> Option<&mut PlacementEntry> {
-    entry_of(state, slot, epochs)?;
+fn exact_entry_mut(state: &mut ClusterState, slot: Slot, epochs: Epochs) -> Option<&mut PlacementEntry> {
+    exact_entry(state, slot, epochs)?;
     let history = state.placement.slots.get_mut(usize::from(slot.0))?;
     history.iter_mut().find(|entry| entry.from == epochs.0)
 }
 
-fn transfer_mut(state: &mut ClusterState, id: u64) -> Result<&mut Transfer, Refused> {
-    state.transfers.running.get_mut(&id).ok_or(Refused::NoTransfer(id))
+fn transfer_mut(state: &mut ClusterState, id: u64) -> Result<&mut SlotTransfer, CommandRejection> {
+    state
+        .transfers
+        .running
+        .get_mut(&id)
+        .ok_or(CommandRejection::NoTransfer(id))
 }
 
-pub(super) fn begin(state: &mut ClusterState, id: u64) -> Result<Vec<Event>, Refused> {
-    let from = transfer_mut(state, id)?.of.from;
+pub(super) fn begin(state: &mut ClusterState, id: u64) -> Result<Vec<ClusterEvent>, CommandRejection> {
+    let from = transfer_mut(state, id)?.spec.from;
     if !state.in_sync(from) {
-        return Err(bad("its source is a stale replica"));
+        return Err(invalid_transfer("its source is a stale replica"));
     }
     let transfer = transfer_mut(state, id)?;
     transfer.attempt += 1;
     let attempt = transfer.attempt;
-    Ok(vec![Event::TransferBegun { id, attempt }])
+    Ok(vec![ClusterEvent::TransferBegun { id, attempt }])
 }
 
-pub(super) fn complete(state: &mut ClusterState, id: u64, attempt: u64) -> Result<Vec<Event>, Refused> {
+pub(super) fn complete(state: &mut ClusterState, id: u64, attempt: u64) -> Result<Vec<ClusterEvent>, CommandRejection> {
     let transfer = transfer_mut(state, id)?.clone();
     if transfer.attempt != attempt {
-        return Err(Refused::NoTransfer(id));
+        return Err(CommandRejection::NoTransfer(id));
     }
-    if !state.in_sync(transfer.of.to) {
-        return Err(bad("its target is a stale replica"));
+    if !state.in_sync(transfer.spec.to) {
+        return Err(invalid_transfer("its target is a stale replica"));
     }
-    for slot in transfer.of.slots.iter() {
-        if let Some(entry) = entry_mut(state, slot, transfer.of.epochs) {
-            match transfer.of.leaves {
-                Some(leaves) => {
-                    let place = entry.replicas.iter_mut().find(|node| **node == leaves);
-                    place.into_iter().for_each(|node| *node = transfer.of.to);
+    for slot in transfer.spec.slots.iter() {
+        if let Some(entry) = exact_entry_mut(state, slot, transfer.spec.epochs) {
+            match transfer.spec.replaces {
+                Some(replaced) => {
+                    let position = entry.replicas.iter_mut().find(|node| **node == replaced);
+                    position.into_iter().for_each(|node| *node = transfer.spec.to);
                 }
-                None => entry.replicas.push(transfer.of.to),
+                None => entry.replicas.push(transfer.spec.to),
             }
         }
     }
     state.transfers.running.remove(&id);
-    Ok(vec![Event::TransferCompleted(id)])
+    Ok(vec![ClusterEvent::TransferCompleted(id)])
 }
 
-pub(super) fn cancel(state: &mut ClusterState, id: u64) -> Vec<Event> {
-    let gone = state.transfers.running.remove(&id);
-    when(gone.is_some(), Event::TransferCancelled(id))
+pub(super) fn cancel(state: &mut ClusterState, id: u64) -> Vec<ClusterEvent> {
+    let removed = state.transfers.running.remove(&id);
+    event_if(removed.is_some(), ClusterEvent::TransferCancelled(id))
 }
 
 pub(super) fn release(
@@ -139,29 +149,30 @@ pub(super) fn release(
     slots: &SlotSet,
     epochs: Epochs,
     node: NodeId,
-) -> Result<Vec<Event>, Refused> {
+) -> Result<Vec<ClusterEvent>, CommandRejection> {
     if epochs.1 > state.sealed {
-        return Err(bad("its epochs are not sealed"));
+        return Err(invalid_transfer("its epochs are not sealed"));
     }
     let busy = state.transfers.running.values().any(|other| {
-        let apart = other.of.epochs.1 < epochs.0 || epochs.1 < other.of.epochs.0;
-        !apart && !other.of.slots.intersection(slots).is_empty()
+        let disjoint = other.spec.epochs.1 < epochs.0 || epochs.1 < other.spec.epochs.0;
+        !disjoint && !other.spec.slots.intersection(slots).is_empty()
     });
     if busy || slots.is_empty() || !slots.iter().all(|slot| is_surplus(state, slot, epochs, node)) {
-        return Err(bad("it does not match the placement"));
+        return Err(invalid_transfer("it does not match the placement"));
     }
     for slot in slots.iter() {
-        if let Some(entry) = entry_mut(state, slot, epochs) {
+        if let Some(entry) = exact_entry_mut(state, slot, epochs) {
             entry.replicas.retain(|replica| *replica != node);
         }
     }
-    Ok(vec![Event::Released(node)])
+    Ok(vec![ClusterEvent::Released(node)])
 }
 
-/// Whether all owners of a slot hold these epochs, one of them is in sync, and the node holds them as well.
+/// True if the node's replica is redundant: the node holds these epochs without being an owner, all owners hold them
+/// too, and at least one owner is in sync.
 fn is_surplus(state: &ClusterState, slot: Slot, epochs: Epochs, node: NodeId) -> bool {
     let owners = state.placement.owners(slot);
-    let entry = entry_of(state, slot, epochs);
+    let entry = exact_entry(state, slot, epochs);
     entry.is_some_and(|entry| {
         let held = owners.iter().all(|owner| entry.replicas.contains(owner));
         let safe = owners.iter().any(|owner| state.in_sync(*owner));
@@ -169,28 +180,29 @@ fn is_surplus(state: &ClusterState, slot: Slot, epochs: Epochs, node: NodeId) ->
     })
 }
 
-pub(super) fn pause(state: &mut ClusterState, paused: bool) -> Vec<Event> {
+pub(super) fn pause(state: &mut ClusterState, paused: bool) -> Vec<ClusterEvent> {
     let changed = std::mem::replace(&mut state.transfers.paused, paused) != paused;
-    when(changed, Event::TransfersPaused(paused))
+    event_if(changed, ClusterEvent::TransfersPaused(paused))
 }
 
-pub(super) fn rejoin(state: &mut ClusterState, node: NodeId) -> Result<Vec<Event>, Refused> {
+pub(super) fn rejoin(state: &mut ClusterState, node: NodeId) -> Result<Vec<ClusterEvent>, CommandRejection> {
     let member = member_mut(state, node)?;
     let changed = std::mem::replace(&mut member.state, MemberState::Active) != MemberState::Active;
-    Ok(when(changed, Event::Rejoined(node)))
+    Ok(event_if(changed, ClusterEvent::Rejoined(node)))
 }
 
-pub(super) fn set_away(state: &mut ClusterState, node: NodeId) -> Result<Vec<Event>, Refused> {
+pub(super) fn set_down(state: &mut ClusterState, node: NodeId) -> Result<Vec<ClusterEvent>, CommandRejection> {
     let member = member_mut(state, node)?;
     if member.state != MemberState::Active {
         return Ok(Vec::new());
     }
-    member.state = MemberState::Away;
-    Ok(vec![Event::Away(node)])
+    member.state = MemberState::Down;
+    Ok(vec![ClusterEvent::Down(node)])
 }
 
-/// What was written while nobody is left who has it counts as held by those who own the slots now: by everybody.
-pub(super) fn accept_loss(state: &mut ClusterState) -> Vec<Event> {
+/// Assigns the history entries that have no replicas left to the current owners of their slots, so that they no longer
+/// count as missing.
+pub(super) fn accept_loss(state: &mut ClusterState) -> Vec<ClusterEvent> {
     let mut accepted = 0;
     for history in &mut state.placement.slots {
         let Some(owners) = history.last().map(|entry| entry.replicas.clone()) else {
@@ -201,50 +213,50 @@ pub(super) fn accept_loss(state: &mut ClusterState) -> Vec<Event> {
             accepted += 1;
         }
     }
-    when(accepted > 0, Event::LossAccepted)
+    event_if(accepted > 0, ClusterEvent::LossAccepted)
 }
 
-/// What follows from any change of the placement: transfers that fit no longer are given up, and stretches of a
-/// history with the same replicas become one.
-pub(super) fn settle(state: &mut ClusterState) -> Vec<Event> {
+/// Runs after every state change. Cancels the transfers that no longer match the placement, and merges adjacent history
+/// entries with the same replicas.
+pub(super) fn reconcile(state: &mut ClusterState) -> Vec<ClusterEvent> {
     let mut events = Vec::new();
     let mut running = std::mem::take(&mut state.transfers.running);
     running.retain(|id, transfer| {
-        let sound = transfer
-            .of
+        let needed = transfer
+            .spec
             .slots
             .iter()
-            .filter(|slot| is_sound(state, &transfer.of, *slot));
-        transfer.of.slots = sound.collect();
-        let goes_on = !transfer.of.slots.is_empty();
-        if !goes_on {
-            events.push(Event::TransferCancelled(*id));
+            .filter(|slot| is_needed(state, &transfer.spec, *slot));
+        transfer.spec.slots = needed.collect();
+        let is_still_needed = !transfer.spec.slots.is_empty();
+        if !is_still_needed {
+            events.push(ClusterEvent::TransferCancelled(*id));
         }
-        goes_on
+        is_still_needed
     });
     let busy = running.values().fold(SlotSet::new(), |mut busy, transfer| {
-        busy.extend(&transfer.of.slots);
+        busy.extend(&transfer.spec.slots);
         busy
     });
     state.transfers.running = running;
-    // A request that was stored in part before the consensus was begun anew is to be stored again after it: whoever had gone on
-    // without this part of the cluster has not got the first piece.
-    let begun = if state.level >= Level::GUARDED {
-        state.begun
+    // Entries are not merged across a forced recovery. A request that was partly stored before it must be stored again
+    // afterward, because the other side of a split brain does not have the first piece.
+    let recovery_epoch = if state.level >= FeatureLevel::GUARDED {
+        state.recovery_epoch
     } else {
         Epoch(0)
     };
     for (slot, history) in (0..).map(Slot).zip(&mut state.placement.slots) {
-        replaced(history);
+        reset_lost_counts(history);
         if !busy.contains(slot) {
-            join_equal(history, begun);
+            merge_equal_entries(history, recovery_epoch);
         }
     }
     events
 }
 
-/// Where all owners have a copy again, those that were lost are no longer missed.
-fn replaced(history: &mut [PlacementEntry]) {
+/// Resets the count of lost replicas in entries that all owners hold again.
+fn reset_lost_counts(history: &mut [PlacementEntry]) {
     let Some(owners) = history.last().map(|entry| entry.replicas.clone()) else {
         return;
     };
@@ -254,12 +266,12 @@ fn replaced(history: &mut [PlacementEntry]) {
     }
 }
 
-fn join_equal(history: &mut Vec<PlacementEntry>, apart_from: Epoch) {
+fn merge_equal_entries(history: &mut Vec<PlacementEntry>, boundary: Epoch) {
     let nodes = |entry: &PlacementEntry| entry.replicas.iter().copied().collect::<BTreeSet<_>>();
     history.dedup_by(|later, before| {
         let same = later.replicas.len() == before.replicas.len()
             && nodes(later) == nodes(before)
-            && (apart_from == Epoch(0) || later.from != apart_from);
+            && (boundary == Epoch(0) || later.from != boundary);
         if same {
             before.lost = before.lost.max(later.lost);
             before.replicas = std::mem::take(&mut later.replicas);

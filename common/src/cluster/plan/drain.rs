@@ -1,22 +1,23 @@
-//! Whether a node can be drained at all. The leader asks before it writes the command: one that could never end would leave the node
-//! without new spans, and the cluster without its help.
+//! Checks whether a node can be drained. The leader does this before it proposes the command: a drain that can never
+//! finish would leave the node without new spans, and the cluster without its capacity.
 
-use crate::cluster::state::refused::{Refused, known};
+use crate::cluster::state::rejection::{CommandRejection, require_member};
 use crate::cluster::{ClusterState, MemberState, NodeId};
 
-/// Whether the other nodes can take all that lies on this one. A node that is drained already, or away, goes on to be.
+/// Checks that the other nodes can take over all data of this node. Always succeeds for a node that is already draining
+/// or down.
 ///
 /// # Errors
-/// When it is no member, or when fewer nodes than copies would remain.
-pub fn may_drain(state: &ClusterState, node: NodeId) -> Result<(), Refused> {
-    if known(state, node)?.state != MemberState::Active {
+/// If the node is not a member, or if fewer nodes than the replication factor would remain.
+pub fn check_drain(state: &ClusterState, node: NodeId) -> Result<(), CommandRejection> {
+    if require_member(state, node)?.state != MemberState::Active {
         return Ok(());
     }
     let others = state.members.values().filter(|member| member.id != node);
     let remaining = others.filter(|member| member.state == MemberState::Active).count();
     let copies = state.settings.replication_factor;
     match remaining < usize::from(copies) {
-        true => Err(Refused::TooFewRemain { remaining, copies }),
+        true => Err(CommandRejection::TooFewRemain { remaining, copies }),
         false => Ok(()),
     }
 }
@@ -24,11 +25,11 @@ pub fn may_drain(state: &ClusterState, node: NodeId) -> Result<(), Refused> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::{ClusterId, Incarnation, NewMember, Settings};
+    use crate::cluster::{ClusterId, ClusterSettings, Incarnation, NewMember};
 
-    fn cluster(copies: u8, members: u64) -> ClusterState {
-        let settings = Settings {
-            replication_factor: copies,
+    fn cluster(replication_factor: u8, members: u64) -> ClusterState {
+        let settings = ClusterSettings {
+            replication_factor,
             slots: 8,
             retention_seconds: 86_400,
         };
@@ -45,11 +46,11 @@ mod tests {
     }
 
     #[test]
-    fn as_many_nodes_as_copies_remain() {
-        let drained = |copies, members| may_drain(&cluster(copies, members), NodeId(1));
+    fn drain_must_leave_enough_nodes_for_the_replication_factor() {
+        let drained = |copies, members| check_drain(&cluster(copies, members), NodeId(1));
         assert_eq!(drained(2, 3), Ok(()));
         let (remaining, copies) = (1, 2);
-        assert_eq!(drained(2, 2), Err(Refused::TooFewRemain { remaining, copies }));
+        assert_eq!(drained(2, 2), Err(CommandRejection::TooFewRemain { remaining, copies }));
         let last = drained(1, 1).unwrap_err().to_string();
         assert!(last.starts_with("no storage node would remain"), "{last}");
     }
@@ -58,9 +59,12 @@ mod tests {
     fn a_second_drain_counts_the_first() {
         let mut state = cluster(2, 3);
         state.members.get_mut(&NodeId(3)).unwrap().state = MemberState::Draining;
-        let refused = may_drain(&state, NodeId(2)).unwrap_err().to_string();
-        assert!(refused.contains("vtctl settings replication_factor=1"), "{refused}");
-        assert_eq!(may_drain(&state, NodeId(3)), Ok(()), "again");
-        assert_eq!(may_drain(&state, NodeId(9)), Err(Refused::NoMember(NodeId(9))));
+        let rejection = check_drain(&state, NodeId(2)).unwrap_err().to_string();
+        assert!(rejection.contains("vtctl settings replication_factor=1"), "{rejection}");
+        assert_eq!(check_drain(&state, NodeId(3)), Ok(()), "again");
+        assert_eq!(
+            check_drain(&state, NodeId(9)),
+            Err(CommandRejection::NoMember(NodeId(9)))
+        );
     }
 }

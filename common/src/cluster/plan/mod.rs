@@ -1,16 +1,17 @@
-//! What follows from the state for those who act on it: who is asked for what, what is moved, what is missing. Pure.
+//! Decisions derived from the cluster state: which nodes to read from, which data to move, and which replicas are
+//! missing. Pure.
 
-pub(super) mod copies;
-#[cfg(test)]
-mod copies_tests;
 pub(super) mod drain;
-pub(super) mod hint_fate;
-pub(super) mod moves;
-#[cfg(test)]
-mod moves_tests;
+pub(super) mod hint_action;
+pub(super) mod peer_sync;
 mod reader_choice;
 pub(super) mod reads;
 #[cfg(test)]
 mod reads_tests;
-pub(super) mod refetch;
+pub(super) mod rebalancing;
+#[cfg(test)]
+mod rebalancing_tests;
 pub(super) mod repair;
+pub(super) mod replication;
+#[cfg(test)]
+mod replication_tests;

@@ -1,5 +1,5 @@
-//! Who is asked for what: pure. Of each slot and each stretch of its history one replica is chosen, so that every span
-//! is read once.
+//! Read planning: decides which node is queried for which data. Pure. One replica is chosen for each slot and each
+//! epoch range of its history, so that every span is read exactly once.
 
 use super::reader_choice::{self, ReadUnit};
 use crate::cluster::{ClusterState, Extent, ExtentRange, NodeId, Placement, PlacementEntry, Slot, SlotSet};
@@ -7,17 +7,17 @@ use crate::ids::Epoch;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A plan of reading.
+/// An assignment of the requested data to the nodes that read it.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ReadPlan {
-    /// Disjoint extents, one for each node that is asked; together with `missing` all of what was asked that holds data
+    /// Disjoint extents, one per queried node. Together with `missing`, they cover all requested data.
     pub nodes: BTreeMap<NodeId, Extent>,
-    /// What no usable node holds
+    /// The data that no usable node holds.
     pub missing: Extent,
 }
 
 impl ReadPlan {
-    /// The same for some of the slots: each is read from the same nodes.
+    /// Restricts the plan to `slots`. Each slot is still read from the same nodes.
     #[must_use]
     pub fn within(&self, slots: &SlotSet) -> Self {
         let nodes = self.nodes.iter().map(|(id, extent)| (*id, extent.within(slots)));
@@ -29,19 +29,22 @@ impl ReadPlan {
 }
 
 impl Extent {
-    /// All epochs of some slots.
-    pub fn of(slots: u16, which: SlotSet) -> Self {
+    /// Returns the extent with all epochs of the `selected` slots, in a cluster with `slots` slots.
+    pub fn for_slots(slots: u16, selected: SlotSet) -> Self {
         let epochs = (Epoch(0), Epoch(u32::MAX));
-        let ranges = vec![ExtentRange { epochs, slots: which }];
+        let ranges = vec![ExtentRange {
+            epochs,
+            slots: selected,
+        }];
         Self { slots, ranges }
     }
 
-    /// All epochs of all slots.
+    /// Returns the extent with all epochs of all slots.
     pub fn all(slots: u16) -> Self {
-        Self::of(slots, SlotSet::all(slots))
+        Self::for_slots(slots, SlotSet::all(slots))
     }
 
-    /// Whether it is all epochs of some slots: then these.
+    /// Returns the slots if the extent covers all of their epochs.
     pub fn whole_slots(&self) -> Option<&SlotSet> {
         match self.ranges.as_slice() {
             [range] if range.epochs == (Epoch(0), Epoch(u32::MAX)) => Some(&range.slots),
@@ -49,7 +52,7 @@ impl Extent {
         }
     }
 
-    /// The same epochs of only these slots.
+    /// Restricts the extent to `slots`.
     #[must_use]
     pub fn within(&self, slots: &SlotSet) -> Self {
         let ranges = self.ranges.iter().map(|range| ExtentRange {
@@ -62,7 +65,7 @@ impl Extent {
         }
     }
 
-    /// The same without any epoch of the slots that `other` has something of.
+    /// Removes every slot that occurs in `other`, with all its epochs.
     #[must_use]
     pub fn without(&self, other: &Self) -> Self {
         self.within(&self.slot_set().without(&other.slot_set()))
@@ -72,9 +75,9 @@ impl Extent {
         self.ranges.iter().all(|range| range.slots.is_empty())
     }
 
-    /// The slots of which an epoch is in it.
+    /// Returns the slots that the extent contains at `epoch`.
     pub fn slots_at(&self, epoch: Epoch) -> SlotSet {
-        let (ranges, epoch) = (self.ranges.iter(), epoch.placed());
+        let (ranges, epoch) = (self.ranges.iter(), epoch.placement_epoch());
         let held = ranges.filter(|range| range.epochs.0 <= epoch && epoch <= range.epochs.1);
         held.fold(SlotSet::new(), |mut all, range| {
             all.extend(&range.slots);
@@ -82,7 +85,7 @@ impl Extent {
         })
     }
 
-    /// The slots of which some epochs are in it.
+    /// Returns the slots that the extent contains at any epoch.
     pub fn slot_set(&self) -> SlotSet {
         self.ranges.iter().fold(SlotSet::new(), |mut all, range| {
             all.extend(&range.slots);
@@ -91,30 +94,34 @@ impl Extent {
     }
 }
 
-/// Chooses for each slot and epoch in `asked` one node that holds it and is `usable` (in sync and believed alive), such
-/// that the nodes have about as much to read. Also for what a node that failed was asked for: then `asked` is its extent.
+/// For each slot and epoch in `requested`, chooses one node that holds it and is `usable` (in sync and believed to be
+/// alive), so that the nodes get about equal amounts to read. Also used to replan after a node has failed; `requested`
+/// is then that node's extent.
 ///
-/// Epochs before a slot's history hold nothing, and are in no extent.
-pub fn plan_reads(state: &ClusterState, asked: &Extent, usable: impl Fn(NodeId) -> bool) -> ReadPlan {
-    plan_runs(&runs(state, asked), asked, usable)
+/// Epochs before the start of a slot's history hold no data and appear in no extent.
+pub fn plan_reads(state: &ClusterState, requested: &Extent, usable: impl Fn(NodeId) -> bool) -> ReadPlan {
+    plan_runs(&slot_runs(state, requested), requested, usable)
 }
 
-/// As [`plan_reads`], but each slot is read from one node, which holds all that is asked of it: for what can be said of whole traces
-/// only. Slots that no usable node holds all of are missing.
-pub fn plan_whole_reads(state: &ClusterState, asked: &Extent, usable: impl Fn(NodeId) -> bool) -> ReadPlan {
-    let runs: Vec<Run<'_>> = runs(state, asked).into_iter().map(Run::joined).collect();
-    plan_runs(&runs, asked, usable)
+/// Like [`plan_reads`], but each slot is read from a single node that holds all its requested epochs. Used for queries
+/// that need complete traces. Slots that no usable node holds completely are missing.
+pub fn plan_whole_trace_reads(state: &ClusterState, requested: &Extent, usable: impl Fn(NodeId) -> bool) -> ReadPlan {
+    let runs: Vec<SlotRun<'_>> = slot_runs(state, requested)
+        .into_iter()
+        .map(SlotRun::into_single_range)
+        .collect();
+    plan_runs(&runs, requested, usable)
 }
 
-fn plan_runs(runs: &[Run<'_>], asked: &Extent, usable: impl Fn(NodeId) -> bool) -> ReadPlan {
-    let parts = runs.iter().flat_map(|run| run.parts(&usable));
-    let mut readers = reader_choice::choose(&parts.collect::<Vec<_>>()).into_iter();
-    let mut nodes: BTreeMap<NodeId, Ranges> = BTreeMap::new();
-    let mut missing = Ranges::default();
+fn plan_runs(runs: &[SlotRun<'_>], requested: &Extent, usable: impl Fn(NodeId) -> bool) -> ReadPlan {
+    let units = runs.iter().flat_map(|run| run.read_units(&usable));
+    let mut readers = reader_choice::choose_readers(&units.collect::<Vec<_>>()).into_iter();
+    let mut nodes: BTreeMap<NodeId, ExtentBuilder> = BTreeMap::new();
+    let mut missing = ExtentBuilder::default();
     for run in runs {
-        let readers: Vec<Option<NodeId>> = readers.by_ref().take(run.stretches.len()).collect();
+        let readers: Vec<Option<NodeId>> = readers.by_ref().take(run.epoch_ranges.len()).collect();
         for slot in &run.slots {
-            for ((epochs, _), reader) in run.stretches.iter().zip(&readers) {
+            for ((epochs, _), reader) in run.epoch_ranges.iter().zip(&readers) {
                 let ranges = match reader {
                     Some(node) => nodes.entry(*node).or_default(),
                     None => &mut missing,
@@ -123,7 +130,7 @@ fn plan_runs(runs: &[Run<'_>], asked: &Extent, usable: impl Fn(NodeId) -> bool) 
             }
         }
     }
-    let slots = asked.slots;
+    let slots = requested.slots;
     ReadPlan {
         nodes: nodes
             .into_iter()
@@ -133,52 +140,58 @@ fn plan_runs(runs: &[Run<'_>], asked: &Extent, usable: impl Fn(NodeId) -> bool) 
     }
 }
 
-/// Slots that are read alike.
-struct Run<'s> {
+/// Consecutive slots that are read from the same nodes.
+struct SlotRun<'s> {
     slots: Vec<Slot>,
-    /// Their history as far as it was asked for
-    stretches: Vec<(Epochs, Cow<'s, [NodeId]>)>,
+    /// The requested part of their placement history.
+    epoch_ranges: Vec<(Epochs, Cow<'s, [NodeId]>)>,
 }
 
-impl Run<'_> {
-    /// The same as one stretch, on the nodes that hold all of it.
-    fn joined(mut self) -> Self {
-        if let ([(first, replicas), rest @ ..], Some((last, _))) = (self.stretches.as_slice(), self.stretches.last()) {
+impl SlotRun<'_> {
+    /// Merges all epoch ranges into one, held by the nodes that hold all of them.
+    fn into_single_range(mut self) -> Self {
+        if let ([(first, replicas), rest @ ..], Some((last, _))) =
+            (self.epoch_ranges.as_slice(), self.epoch_ranges.last())
+        {
             let holds_rest = |id: &&NodeId| rest.iter().all(|(_, replicas)| replicas.contains(id));
             let holders = replicas.iter().filter(holds_rest).copied().collect();
-            self.stretches = vec![((first.0, last.1), Cow::Owned(holders))];
+            self.epoch_ranges = vec![((first.0, last.1), Cow::Owned(holders))];
         }
         self
     }
 
-    /// Each stretch, with the nodes that can be asked for it.
-    fn parts(&self, usable: &impl Fn(NodeId) -> bool) -> Vec<ReadUnit> {
-        let part = |(_, replicas): &(Epochs, Cow<'_, [NodeId]>)| ReadUnit {
+    /// Returns one unit per epoch range, with the usable nodes that hold it.
+    fn read_units(&self, usable: &impl Fn(NodeId) -> bool) -> Vec<ReadUnit> {
+        let unit = |(_, replicas): &(Epochs, Cow<'_, [NodeId]>)| ReadUnit {
             slots: self.slots.len(),
             holders: replicas.iter().copied().filter(|id| usable(*id)).collect(),
         };
-        self.stretches.iter().map(part).collect()
+        self.epoch_ranges.iter().map(unit).collect()
     }
 }
 
-/// What was asked for, in runs of slots that follow each other and have always been on the same nodes.
-fn runs<'s>(state: &'s ClusterState, asked: &Extent) -> Vec<Run<'s>> {
-    let (most, placement) = (run_of(asked.slots, state.members.len()), &state.placement);
-    let mut runs: Vec<Run<'s>> = Vec::new();
-    for range in &asked.ranges {
+/// Splits the requested extent into runs of consecutive slots with the same placement history.
+fn slot_runs<'s>(state: &'s ClusterState, requested: &Extent) -> Vec<SlotRun<'s>> {
+    let (max_length, placement) = (run_length(requested.slots, state.members.len()), &state.placement);
+    let mut runs: Vec<SlotRun<'s>> = Vec::new();
+    for range in &requested.ranges {
         let mut first = None;
         for slot in range.slots.iter() {
-            let goes_on = first.is_some_and(|first: Slot| {
-                first.0 / most == slot.0 / most && is_same(placement.history(first), placement.history(slot))
+            let extends_run = first.is_some_and(|first: Slot| {
+                first.0 / max_length == slot.0 / max_length
+                    && is_same_history(placement.history(first), placement.history(slot))
             });
-            match runs.last_mut().filter(|_| goes_on) {
+            match runs.last_mut().filter(|_| extends_run) {
                 Some(run) => run.slots.push(slot),
                 None => {
                     first = Some(slot);
-                    let stretches = stretches(placement, slot, range.epochs);
-                    let stretches = stretches.map(|(epochs, replicas)| (epochs, replicas.into())).collect();
+                    let ranges = replicas_between(placement, slot, range.epochs);
+                    let ranges = ranges.map(|(epochs, replicas)| (epochs, replicas.into())).collect();
                     let slots = vec![slot];
-                    runs.push(Run { slots, stretches });
+                    runs.push(SlotRun {
+                        slots,
+                        epoch_ranges: ranges,
+                    });
                 }
             }
         }
@@ -186,18 +199,18 @@ fn runs<'s>(state: &'s ClusterState, asked: &Extent) -> Vec<Run<'s>> {
     runs
 }
 
-/// How many slots that follow each other are read from the same node. The parts of the nodes differ by about that much,
-/// so that there are to be several such runs for each node.
-pub(super) fn run_of(slots: u16, nodes: usize) -> u16 {
+/// Returns the number of consecutive slots that are read from the same node. The nodes' shares differ by about this
+/// much, so each node should get several runs.
+pub(super) fn run_length(slots: u16, nodes: usize) -> u16 {
     let run = usize::from(slots) / (RUNS_PER_NODE * nodes.max(1));
     run.checked_ilog2().map_or(1, |bits| 1 << bits)
 }
 
-/// A node's part may be larger than another's by one of so many.
+/// Target number of runs per node. One node's share may exceed another's by about one run.
 const RUNS_PER_NODE: usize = 16;
 
-/// Whether two slots have always been on the same nodes.
-fn is_same(history: &[PlacementEntry], other: &[PlacementEntry]) -> bool {
+/// True if two slots have always been on the same nodes.
+fn is_same_history(history: &[PlacementEntry], other: &[PlacementEntry]) -> bool {
     history.len() == other.len()
         && history
             .iter()
@@ -206,48 +219,52 @@ fn is_same(history: &[PlacementEntry], other: &[PlacementEntry]) -> bool {
 }
 
 impl ClusterState {
-    /// All nodes that hold some of the extent by this state.
+    /// Returns all nodes that hold part of the extent in this state.
     pub fn holders(&self, extent: &Extent) -> BTreeSet<NodeId> {
-        let runs = runs(self, extent);
-        let stretches = runs.iter().flat_map(|run| &run.stretches);
-        stretches.flat_map(|(_, replicas)| replicas.iter().copied()).collect()
+        let runs = slot_runs(self, extent);
+        let ranges = runs.iter().flat_map(|run| &run.epoch_ranges);
+        ranges.flat_map(|(_, replicas)| replicas.iter().copied()).collect()
     }
 
-    /// Whether the node holds all of the extent by this state. Where it does not, whoever made the extent knows an older
-    /// state, or a newer one: an answer could be short.
+    /// True if the node holds the whole extent in this state. If not, the extent was computed from an older or newer
+    /// state, and a result could be incomplete.
     pub fn holds(&self, node: NodeId, extent: &Extent) -> bool {
         let mut slots = extent
             .ranges
             .iter()
             .flat_map(|range| range.slots.iter().map(|slot| (slot, range.epochs)));
         slots.all(|(slot, epochs)| {
-            let mut stretches = stretches(&self.placement, slot, epochs);
-            stretches.all(|(_, replicas)| replicas.contains(&node))
+            let mut ranges = replicas_between(&self.placement, slot, epochs);
+            ranges.all(|(_, replicas)| replicas.contains(&node))
         })
     }
 }
 
-/// First and last epoch, both included.
+/// First and last epoch, inclusive.
 type Epochs = (Epoch, Epoch);
 
-/// The replicas of a slot between two epochs, oldest first.
-fn stretches(placement: &Placement, slot: Slot, (first, last): Epochs) -> impl Iterator<Item = (Epochs, &[NodeId])> {
-    placement.stretches(slot).filter_map(move |((from, end), entry)| {
+/// Returns the replicas of a slot for each epoch range within the given bounds, oldest first.
+fn replicas_between(
+    placement: &Placement,
+    slot: Slot,
+    (first, last): Epochs,
+) -> impl Iterator<Item = (Epochs, &[NodeId])> {
+    placement.epoch_ranges(slot).filter_map(move |((from, end), entry)| {
         let epochs = (from.max(first), end.min(last));
         (epochs.0 <= epochs.1).then_some((epochs, entry.replicas.as_slice()))
     })
 }
 
-/// Slots by range of epochs, while they are gathered.
+/// Builds an extent by collecting slots per epoch range.
 #[derive(Default)]
-struct Ranges {
+struct ExtentBuilder {
     by_epochs: BTreeMap<Epochs, SlotSet>,
-    /// The slot and the range that came last
+    /// The most recently added slot and range.
     last: Option<(Slot, Epochs)>,
 }
 
-impl Ranges {
-    /// Adds epochs of a slot: of one slot in order, without another slot in between.
+impl ExtentBuilder {
+    /// Adds an epoch range of a slot. The ranges of one slot must be added in order, with no other slot in between.
     fn add(&mut self, slot: Slot, mut epochs: Epochs) {
         if let Some((_, before)) = self
             .last

@@ -1,6 +1,6 @@
-//! Plans of reading over random histories.
+//! Tests read planning over random placement histories.
 
-use super::reads::run_of;
+use super::reads::run_length;
 use crate::cluster::*;
 use crate::ids::Epoch;
 use proptest::prelude::*;
@@ -9,20 +9,20 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 const SLOTS: u16 = 256;
 const NODES: u64 = 6;
 
-/// A history as (raise of the epoch, replicas).
-type Steps = Vec<(u32, Vec<u64>)>;
+/// A placement history as pairs of (epoch increment, replicas).
+type HistorySteps = Vec<(u32, Vec<u64>)>;
 
-fn state(histories: &[Steps]) -> ClusterState {
+fn state(histories: &[HistorySteps]) -> ClusterState {
     let member = |id| NewMember {
         id: NodeId(id),
         addr: String::new(),
         zone: String::new(),
         incarnation: Incarnation(1),
     };
-    let history = |steps: &Steps| {
+    let history = |steps: &HistorySteps| {
         let mut from = 0;
-        let entry = |(raise, replicas): &(u32, Vec<u64>)| {
-            from += raise;
+        let entry = |(increment, replicas): &(u32, Vec<u64>)| {
+            from += increment;
             PlacementEntry {
                 from: Epoch(from),
                 replicas: replicas.iter().copied().map(NodeId).collect(),
@@ -32,7 +32,7 @@ fn state(histories: &[Steps]) -> ClusterState {
         };
         steps.iter().map(entry).collect()
     };
-    let settings = Settings {
+    let settings = ClusterSettings {
         replication_factor: 2,
         slots: SLOTS,
         retention_seconds: 1,
@@ -47,10 +47,10 @@ fn state(histories: &[Steps]) -> ClusterState {
     }
 }
 
-fn any_histories() -> impl Strategy<Value = Vec<Steps>> {
+fn any_histories() -> impl Strategy<Value = Vec<HistorySteps>> {
     let replicas = prop::collection::btree_set(1..=NODES, 0..4).prop_map(|set| set.into_iter().collect());
     let history = prop::collection::vec((1u32..5, replicas), 1..6);
-    // Neighbours often lie on the same nodes.
+    // Neighboring slots are often on the same nodes.
     let runs = prop::collection::vec((history, 1..12usize), usize::from(SLOTS));
     runs.prop_map(|runs| {
         let slots = runs
@@ -60,7 +60,7 @@ fn any_histories() -> impl Strategy<Value = Vec<Steps>> {
     })
 }
 
-/// How often each (slot, epoch) is in the extents; the last epoch stands for all after it.
+/// Counts how often each (slot, epoch) occurs in the extents. The last epoch stands for all later ones.
 fn count<'a>(extents: impl IntoIterator<Item = &'a Extent>) -> HashMap<(Slot, u32), u32> {
     let mut counts = HashMap::new();
     for range in extents.into_iter().flat_map(|extent| &extent.ranges) {
@@ -74,9 +74,9 @@ fn count<'a>(extents: impl IntoIterator<Item = &'a Extent>) -> HashMap<(Slot, u3
     counts
 }
 
-/// What must be read: every epoch from the first of a slot's history on, as far as it was asked for.
-fn expected(state: &ClusterState, asked: &Extent) -> HashMap<(Slot, u32), u32> {
-    let mut all = count([asked]);
+/// Returns the data that must be read: every requested epoch from the start of each slot's history.
+fn expected(state: &ClusterState, requested: &Extent) -> HashMap<(Slot, u32), u32> {
+    let mut all = count([requested]);
     all.retain(|(slot, epoch), _| {
         state
             .placement
@@ -87,9 +87,9 @@ fn expected(state: &ClusterState, asked: &Extent) -> HashMap<(Slot, u32), u32> {
     all
 }
 
-fn check(state: &ClusterState, asked: &Extent, plan: &ReadPlan, usable: &BTreeSet<NodeId>) {
+fn check(state: &ClusterState, requested: &Extent, plan: &ReadPlan, usable: &BTreeSet<NodeId>) {
     let extents = plan.nodes.values().chain([&plan.missing]);
-    assert_eq!(count(extents), expected(state, asked));
+    assert_eq!(count(extents), expected(state, requested));
     for (node, extent) in &plan.nodes {
         assert!(usable.contains(node) && !extent.is_empty());
         assert!(state.holds(*node, extent));
@@ -112,20 +112,20 @@ proptest! {
     ) {
         let state = state(&histories);
         let usable = |id: NodeId| alive.contains(&id.0);
-        let asked = Extent::all(SLOTS);
-        let plan = plan_whole_reads(&state, &asked, usable);
-        assert_eq!(count(plan.nodes.values().chain([&plan.missing])), expected(&state, &asked));
+        let requested = Extent::all(SLOTS);
+        let plan = plan_whole_trace_reads(&state, &requested, usable);
+        assert_eq!(count(plan.nodes.values().chain([&plan.missing])), expected(&state, &requested));
         let mut read = SlotSet::new();
         for (node, extent) in &plan.nodes {
-            prop_assert!(usable(*node) && state.holds(*node, &Extent::of(SLOTS, extent.slot_set())));
+            prop_assert!(usable(*node) && state.holds(*node, &Extent::for_slots(SLOTS, extent.slot_set())));
             prop_assert!(read.intersection(&extent.slot_set()).is_empty());
             read.extend(&extent.slot_set());
         }
         for slot in plan.missing.slot_set().iter() {
-            let whole = Extent::of(SLOTS, [slot].into_iter().collect());
+            let whole = Extent::for_slots(SLOTS, [slot].into_iter().collect());
             prop_assert!(!state.members.keys().any(|id| usable(*id) && state.holds(*id, &whole)));
         }
-        prop_assert!(asked.without(&plan.missing).slot_set().intersection(&plan.missing.slot_set()).is_empty());
+        prop_assert!(requested.without(&plan.missing).slot_set().intersection(&plan.missing.slot_set()).is_empty());
     }
 }
 
@@ -140,13 +140,13 @@ proptest! {
     ) {
         let state = state(&histories);
         let mut usable: BTreeSet<NodeId> = alive.into_iter().map(NodeId).collect();
-        let some: SlotSet = slots.into_iter().map(Slot).collect();
-        let of_all = plan_reads(&state, &Extent::all(SLOTS), |id| usable.contains(&id));
-        check(&state, &Extent::of(SLOTS, some.clone()), &of_all.within(&some), &usable);
-        for asked in [Extent::all(SLOTS), Extent::of(SLOTS, some)] {
-            let mut plan = plan_reads(&state, &asked, |id| usable.contains(&id));
-            check(&state, &asked, &plan, &usable);
-            // Nodes fail one after the other: what each was asked for goes to others.
+        let selected: SlotSet = slots.into_iter().map(Slot).collect();
+        let full_plan = plan_reads(&state, &Extent::all(SLOTS), |id| usable.contains(&id));
+        check(&state, &Extent::for_slots(SLOTS, selected.clone()), &full_plan.within(&selected), &usable);
+        for requested in [Extent::all(SLOTS), Extent::for_slots(SLOTS, selected)] {
+            let mut plan = plan_reads(&state, &requested, |id| usable.contains(&id));
+            check(&state, &requested, &plan, &usable);
+            // Nodes fail one after another, and each one's extent is reassigned to the others.
             while let Some((dead, extent)) = plan.nodes.pop_first() {
                 usable.remove(&dead);
                 let again = plan_reads(&state, &extent, |id| usable.contains(&id));
@@ -159,21 +159,21 @@ proptest! {
 }
 
 #[test]
-fn a_node_holds_no_longer_what_a_newer_placement_gave_away() {
-    let mut histories: Vec<Steps> = vec![vec![(1, vec![1])]; usize::from(SLOTS)];
+fn node_no_longer_holds_slots_that_a_newer_placement_reassigned() {
+    let mut histories: Vec<HistorySteps> = vec![vec![(1, vec![1])]; usize::from(SLOTS)];
     let all = Extent::all(SLOTS);
     assert!(state(&histories).holds(NodeId(1), &all));
     histories[3].push((1, vec![2]));
     let newer = state(&histories);
     assert!(!newer.holds(NodeId(1), &all) && !newer.holds(NodeId(2), &all));
     let others = SlotSet::all(SLOTS).without(&[Slot(3)].into_iter().collect());
-    assert!(newer.holds(NodeId(1), &Extent::of(SLOTS, others)));
+    assert!(newer.holds(NodeId(1), &Extent::for_slots(SLOTS, others)));
     assert!(newer.holds(NodeId(2), &Extent::default()));
 }
 
 #[test]
-fn nodes_get_even_parts_in_one_range_each() {
-    let histories: Vec<Steps> = (0..u64::from(SLOTS))
+fn nodes_get_even_shares_in_one_range_each() {
+    let histories: Vec<HistorySteps> = (0..u64::from(SLOTS))
         .map(|slot| vec![(1, vec![1 + slot % 4, 1 + (slot + 1) % 4])])
         .collect();
     let plan = plan_reads(&state(&histories), &Extent::all(SLOTS), |_| true);
@@ -189,23 +189,28 @@ fn nodes_get_even_parts_in_one_range_each() {
 }
 
 #[test]
-fn neighbours_on_the_same_nodes_are_read_from_one() {
-    let histories: Vec<Steps> = vec![vec![(1, vec![1, 2])]; usize::from(SLOTS)];
+fn neighboring_slots_with_the_same_replicas_are_read_from_one_node() {
+    let histories: Vec<HistorySteps> = vec![vec![(1, vec![1, 2])]; usize::from(SLOTS)];
     let plan = plan_reads(&state(&histories), &Extent::all(SLOTS), |_| true);
     let slots = plan.nodes[&NodeId(1)].slot_set();
     assert!((122..=134).contains(&slots.len()), "{}", slots.len());
-    let run = run_of(SLOTS, NODES as usize);
+    let run = run_length(SLOTS, NODES as usize);
     assert_eq!(run, 2);
     assert!((0..SLOTS).all(|slot| slots.contains(Slot(slot)) == slots.contains(Slot(slot / run * run))));
     assert_eq!(
-        (run_of(1024, 3), run_of(1024, 12), run_of(16, 3), run_of(1, 0)),
+        (
+            run_length(1024, 3),
+            run_length(1024, 12),
+            run_length(16, 3),
+            run_length(1, 0)
+        ),
         (16, 4, 1, 1)
     );
 }
 
 #[test]
 fn epochs_that_one_node_reads_are_one_range() {
-    let histories: Vec<Steps> = vec![vec![(1, vec![1]), (1, vec![1, 2]), (1, vec![2, 1])]; usize::from(SLOTS)];
+    let histories: Vec<HistorySteps> = vec![vec![(1, vec![1]), (1, vec![1, 2]), (1, vec![2, 1])]; usize::from(SLOTS)];
     let plan = plan_reads(&state(&histories), &Extent::all(SLOTS), |id| id.0 == 1);
     let epochs: Vec<_> = plan.nodes[&NodeId(1)].ranges.iter().map(|range| range.epochs).collect();
     assert_eq!(epochs, [(Epoch(1), Epoch(u32::MAX))]);

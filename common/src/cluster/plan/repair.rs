@@ -1,11 +1,11 @@
-//! From whom a replica can fetch what it has lost of some epochs: pure.
+//! Chooses the sources from which a replica repairs the data that it has lost in some epochs. Pure.
 
 use crate::cluster::{ClusterState, Extent, ExtentRange, NodeId, ReadPlan, Slot, SlotSet, plan_reads};
 use crate::ids::Epoch;
 use std::collections::BTreeMap;
 
-/// For all that `node` is a replica of under the epochs, another replica that is in sync and `usable`. What is in
-/// `missing` no such replica has.
+/// For all data in `epochs` that `node` is a replica of, chooses another replica that is in sync and `usable`. Data
+/// without such a replica is returned in `missing`.
 pub fn plan_repair(
     state: &ClusterState,
     node: NodeId,
@@ -14,10 +14,10 @@ pub fn plan_repair(
 ) -> ReadPlan {
     let mut held: BTreeMap<(Epoch, Epoch), SlotSet> = BTreeMap::new();
     for slot in (0..state.settings.slots).map(Slot) {
-        for ((from, end), entry) in state.placement.stretches(slot) {
-            let part = (from.max(epochs.0), end.min(epochs.1));
-            if part.0 <= part.1 && entry.replicas.contains(&node) {
-                held.entry(part).or_default().insert(slot);
+        for ((from, end), entry) in state.placement.epoch_ranges(slot) {
+            let overlap = (from.max(epochs.0), end.min(epochs.1));
+            if overlap.0 <= overlap.1 && entry.replicas.contains(&node) {
+                held.entry(overlap).or_default().insert(slot);
             }
         }
     }
@@ -34,14 +34,14 @@ pub fn plan_repair(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::{ClusterId, Command, Incarnation, NewMember, Settings, apply};
+    use crate::cluster::{ClusterCommand, ClusterId, ClusterSettings, Incarnation, NewMember, apply};
 
     const X: NodeId = NodeId(1);
     const Y: NodeId = NodeId(2);
     const Z: NodeId = NodeId(3);
     const SLOTS: u16 = 16;
 
-    /// Slots lie on X and Y, and from the second epoch on even ones on X and Z.
+    /// All slots are on X and Y. From the second epoch on, the even slots are on X and Z.
     fn state() -> ClusterState {
         let member = |id: NodeId| NewMember {
             id,
@@ -49,9 +49,9 @@ mod tests {
             zone: String::new(),
             incarnation: Incarnation(1),
         };
-        let init = Command::Init {
+        let init = ClusterCommand::Init {
             cluster: ClusterId(1),
-            settings: Settings {
+            settings: ClusterSettings {
                 replication_factor: 2,
                 slots: SLOTS,
                 retention_seconds: 100,
@@ -61,7 +61,7 @@ mod tests {
             standalone: None,
             last_day: 0,
         };
-        let place = Command::Place {
+        let place = ClusterCommand::Place {
             epoch: Epoch(1),
             owners: (0..SLOTS)
                 .map(|slot| vec![X, if slot % 2 == 0 { Z } else { Y }])
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_node_lost_is_fetched_from_the_others_that_hold_it() {
+    fn lost_data_is_fetched_from_other_replicas() {
         let state = state();
         let old = plan_repair(&state, X, (Epoch(1), Epoch(1)), |_| true);
         assert_eq!((slots(&old, Y), slots(&old, Z)), (16, 0));
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_lacks_nothing_of_what_others_hold() {
+    fn node_does_not_repair_data_it_is_not_a_replica_of() {
         let state = state();
         let plan = plan_repair(&state, Z, (Epoch(1), Epoch(1)), |_| true);
         assert!(plan.nodes.is_empty() && plan.missing.is_empty());
@@ -102,10 +102,10 @@ mod tests {
     fn an_epoch_can_end_without_a_change_of_placement() {
         let mut state = Some(state());
         let before = state.clone().unwrap();
-        let next = Command::NextEpoch { epoch: Epoch(2) };
+        let next = ClusterCommand::NextEpoch { epoch: Epoch(2) };
         apply(&mut state, &next).unwrap();
         assert!(apply(&mut state, &next).is_err(), "it is over");
-        apply(&mut state, &Command::Seal { epoch: Epoch(2) }).unwrap();
+        apply(&mut state, &ClusterCommand::Seal { epoch: Epoch(2) }).unwrap();
         let after = state.unwrap();
         assert_eq!((after.epoch, after.sealed), (Epoch(3), Epoch(2)));
         assert_eq!(after.placement, before.placement);

@@ -1,233 +1,282 @@
-//! What may be asked of the replicated state: each change of it is one command.
+//! Commands of the replicated state machine. Every state change is exactly one command.
 
 use crate::cluster::{
-    AskedLimit, BinTime, BucketChange, ClusterId, DiskLimit, Duty, ErasureChange, GivenFlags, KeepChange, Level,
-    LifecycleFlags, MembersKey, Move, NewMember, NodeId, Owners, Part, Reopening, Settings, SettingsOfFlags, SlotSet,
-    TenantChange,
+    ClusterId, ClusterSettings, CountdownTick, DiskLimit, DownsamplingChange, ErasureChange, ExplicitFlags,
+    FeatureLevel, LifecycleFlags, MembersKey, NewMember, NodeId, PartitionReopening, PendingDiskLimit,
+    RemoteWriteLease, ResolvedFlags, SlotOwners, SlotSet, SplitBrainBranch, TenantChange, TieringChange, TransferSpec,
 };
 use crate::ids::Epoch;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// A change of the cluster. Whatever depends on a clock, a disk or a hash library is in the command, so that every node
-/// that applies it comes to the same state.
+/// A change to the cluster state. Any input that depends on a clock, a disk or a hash library is part of the command,
+/// so every node that applies it reaches the same state.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum Command {
-    /// Makes the cluster, at version 1 and epoch 1.
+pub enum ClusterCommand {
+    /// Creates the cluster, at version 1 and epoch 1.
     Init {
         cluster: ClusterId,
-        settings: Settings,
+        settings: ClusterSettings,
         members: Vec<NewMember>,
-        /// Of each slot ([`crate::cluster::place`] over no owners)
-        owners: Owners,
-        /// The member that was a node of its own before: all that was written under epoch 0 lies on it
+        /// The owners of each slot, as computed by [`crate::cluster::compute_placement`] from an empty placement.
+        owners: SlotOwners,
+        /// The member that previously ran standalone. It holds all data written under epoch 0.
         standalone: Option<NodeId>,
-        /// The latest day that a span written so far may be of; of meaning with `standalone` only
+        /// The latest day that any span written so far can belong to. Only meaningful with `standalone`.
         last_day: u32,
     },
     /// Adds a member, in sync and without slots.
     AddMember(NewMember),
-    /// A member says who it is: after a start, or on another address. Another incarnation means that what it held is
-    /// gone: it is taken out of the history, its slots begin a new epoch, and it is marked.
+    /// Updates a member's details after a start or an address change. A new incarnation means that its data is gone:
+    /// the member is removed from the placement history, its slots start a new epoch, and it is marked as stale.
     UpdateMember {
         member: NewMember,
-        /// The latest day that a span written so far may be of
+        /// The latest day that any span written so far can belong to.
         last_day: u32,
     },
-    /// The node missed a write that is being acknowledged.
-    Mark { node: NodeId },
-    /// A node is about to keep hints for another one under this mark. To be done before the first: nobody else is asked
-    /// whether hints are left.
-    KeepHints {
+    /// Marks a node as stale because it missed a write that is being acknowledged.
+    #[serde(rename = "Mark")]
+    MarkStale { node: NodeId },
+    /// Registers a node that is about to store hints for `target` under this stale marker. Must precede the first hint,
+    /// because only registered holders are checked for remaining hints.
+    #[serde(rename = "KeepHints")]
+    RegisterHintHolder {
         holder: NodeId,
         target: NodeId,
         generation: u64,
     },
-    /// Hints that a node keeps, which is away, are not waited for any longer: the nodes that they are for get what they miss from
-    /// other replicas.
-    ForsakeHints {
+    /// Stops waiting for the hints on a node that is down. Their targets fetch the missed spans from other replicas
+    /// instead.
+    #[serde(rename = "ForsakeHints")]
+    AbandonHints {
         holder: NodeId,
-        /// The latest day that a span written so far may be of
+        /// The latest day that any span written so far can belong to.
         last_day: u32,
     },
-    /// The disk of a node was put back to an earlier state: it lacks spans that it had, and does not know it.
-    Outdate {
+    /// Records that a node's disk was rolled back: the node lacks spans that it once had, and has not detected this
+    /// itself.
+    #[serde(rename = "Outdate")]
+    MarkRolledBack {
         node: NodeId,
-        /// The latest day that a span written so far may be of
+        /// The latest day that any span written so far can belong to.
         last_day: u32,
     },
-    /// As [`Self::Outdate`], which the node has noticed by itself; the hints that it kept are gone as well.
-    SetBack {
+    /// Like [`Self::MarkRolledBack`], for a rollback that the node detected itself. The hints that it stored are lost
+    /// too.
+    #[serde(rename = "SetBack")]
+    ReportRollback {
         node: NodeId,
-        /// How often it has noticed that. The same one does nothing again
-        life: u64,
-        /// The latest day that a span written so far may be of
+        /// Number of rollbacks that the node has detected. Repeating the same count has no effect.
+        #[serde(rename = "life")]
+        rollback_count: u64,
+        /// The latest day that any span written so far can belong to.
         last_day: u32,
     },
-    /// Insert or select nodes know a later state of the cluster than all storage nodes, whose disks were put back to an earlier one:
-    /// spans of any slot may be missing, and nobody knows which.
-    AdmitLoss {
-        /// Of the state that the others know
+    /// Records that insert or select nodes know a later cluster state than any storage node, so all storage disks were
+    /// rolled back. Any slot may be missing spans, and it is unknown which.
+    #[serde(rename = "AdmitLoss")]
+    ReportStateLoss {
+        /// The state version that the insert or select nodes know.
         version: u64,
-        /// The latest day that a span written so far may be of
+        /// The latest day that any span written so far can belong to.
         last_day: u32,
     },
-    /// A part of the cluster that had gone on without the others is back, with the spans that it took meanwhile.
-    Reunite {
-        part: Part,
-        /// The latest day that a span written so far may be of
+    /// Merges a split-brain branch back into the cluster, with the spans that it accepted in the meantime.
+    #[serde(rename = "Reunite")]
+    RejoinBranch {
+        #[serde(rename = "part")]
+        branch: SplitBrainBranch,
+        /// The latest day that any span written so far can belong to.
         last_day: u32,
     },
-    /// No hints of this mark are taken any more.
-    BeginClose { node: NodeId, generation: u64 },
-    /// Nobody holds hints of this mark.
-    Lift { node: NodeId, generation: u64 },
-    /// The node's disk is nearly full, or no longer.
+    /// First step of clearing a stale marker: no more hints are accepted for it.
+    #[serde(rename = "BeginClose")]
+    BeginClearStale { node: NodeId, generation: u64 },
+    /// Second step of clearing a stale marker, once no node holds hints for it.
+    #[serde(rename = "Lift")]
+    ClearStale { node: NodeId, generation: u64 },
+    /// Sets whether the node's disk is nearly full.
     SetFull { node: NodeId, full: bool },
-    /// The node gives its slots to the others for want of room on its disk, or gets its share again.
-    SetCrowded { node: NodeId, crowded: bool },
-    /// The node has given up its read lease and is about to stop, or it is back.
+    /// Sets whether the node is under disk pressure. If so, its slots go to the other nodes; otherwise it gets its
+    /// share back.
+    #[serde(rename = "SetCrowded")]
+    SetDiskPressure {
+        node: NodeId,
+        #[serde(rename = "crowded")]
+        disk_pressure: bool,
+    },
+    /// Records that the node has released its read lease and is about to stop, or that it is running again.
     SetStopped { node: NodeId, stopped: bool },
-    /// Changes settings. A new replication factor has its effect with the next [`Self::Place`].
-    SetSettings(Settings),
-    /// How long spans are kept, as an operator decides.
+    /// Changes the settings. A new replication factor takes effect with the next [`Self::Place`].
+    SetSettings(ClusterSettings),
+    /// Sets the retention period at an operator's request.
     SetRetention { seconds: u64 },
-    /// As [`Self::TellFlags`] by a member of an earlier release, which does not tell defaults from what is given. While there is
-    /// such a member, what is new in them holds for the whole cluster.
+    /// The form of [`Self::ReportExplicitFlags`] sent by members of an earlier release, which do not distinguish
+    /// defaults from explicit flags. While such a member exists, every changed value applies to the whole cluster.
     ReportFlags {
         node: NodeId,
-        flags: SettingsOfFlags,
-        /// It was a member when its process began: what differs is no mistake of somebody who adds a node
+        flags: ResolvedFlags,
+        /// True if the node was already a member when its process started, so a differing value is not a mistake made
+        /// while adding a node.
         restarted: bool,
     },
-    /// A member says which flags it was started with. More copies and a longer retention hold from then on for the whole
-    /// cluster, fewer and a shorter one wait for an operator.
-    TellFlags {
+    /// Reports the flags that a member was started with. A higher replication factor or a longer retention applies to
+    /// the whole cluster immediately; a lower value needs an operator's confirmation.
+    #[serde(rename = "TellFlags")]
+    ReportExplicitFlags {
         node: NodeId,
-        given: GivenFlags,
-        /// As in [`Self::ReportFlags`]
+        given: ExplicitFlags,
+        /// As in [`Self::ReportFlags`].
         restarted: bool,
     },
     /// A member reports the flags from which the trash period and the tiering schedule are derived.
     ReportLifecycle { node: NodeId, flags: LifecycleFlags },
     /// An administrator makes read-only partitions writable again, and pauses the closing of partitions.
-    ReopenPartitions(Reopening),
-    /// A member's disk exceeds a limit of its flags that it has not lived with so far: it waits for an operator. Or that is over.
-    AskLimit { node: NodeId, asked: Option<AskedLimit> },
-    /// An operator accepts that days are deleted for this limit, on all nodes that ask for it.
-    AcceptLimit(DiskLimit),
-    /// A disk has no room for days before this one, so that all nodes drop them. The first release also has age say so.
+    ReopenPartitions(PartitionReopening),
+    /// Sets or clears a pending disk limit: a new limit in a member's flags that its disk already exceeds, and that
+    /// needs an operator's confirmation.
+    #[serde(rename = "AskLimit")]
+    SetPendingDiskLimit {
+        node: NodeId,
+        #[serde(rename = "asked")]
+        pending: Option<PendingDiskLimit>,
+    },
+    /// An operator confirms that partitions may be deleted to meet this limit, on all nodes where it is pending.
+    #[serde(rename = "AcceptLimit")]
+    ConfirmDiskLimit(DiskLimit),
+    /// A disk has no space for the days before this one, so all nodes drop them. The first release also uses this
+    /// command for age-based retention.
     SetOldestDay(u32),
-    /// Days from this one on are kept again, as far as they are young enough: a disk was too full for them.
-    KeepAgainFrom(u32),
-    /// Time has passed for the days in the bin: those whose time is over are deleted.
-    AgeBin(BinTime),
-    /// Days in the bins before this one are deleted before their time: a disk needs their space, or an operator says so.
-    EmptyBin { before: u32 },
-    /// Age is counted from this day.
+    /// Restores days that were dropped for lack of disk space, from this day on, unless they are past their retention.
+    #[serde(rename = "KeepAgainFrom")]
+    RestoreDaysFrom(u32),
+    /// Advances the trash countdowns and deletes the days whose countdown has ended.
+    #[serde(rename = "AgeBin")]
+    AgeTrash(CountdownTick),
+    /// Deletes the days before `before` from every trash early, because a disk needs the space or an operator requested
+    /// it.
+    #[serde(rename = "EmptyBin")]
+    EmptyTrash { before: u32 },
+    /// Sets the day that the age of partitions is measured from.
     SetToday {
         day: u32,
-        /// It is not the day after the last one: spans of it were found, or an operator says so
+        /// True if the day does not directly follow the previous one. Spans of that day were found, or an operator
+        /// confirmed it.
         is_jump: bool,
     },
-    /// Gives slots to other owners, under the next epoch.
+    /// Assigns slots to new owners under the next epoch.
     Place {
-        /// The epoch that `owners` was computed from
+        /// The epoch that `owners` was computed from.
         epoch: Epoch,
-        /// Of each slot
-        owners: Owners,
-        /// The latest day that a span written so far may be of
+        /// The new owners of each slot.
+        owners: SlotOwners,
+        /// The latest day that any span written so far can belong to.
         last_day: u32,
     },
-    /// The node shall hold nothing in the end.
+    /// Starts moving all data off the node.
     Drain { node: NodeId },
-    /// A node that holds nothing leaves.
+    /// Removes a node that holds no data from the cluster.
     Remove { node: NodeId },
-    /// A member that drains or was away takes slots again.
+    /// Makes a draining or down member active again.
     Rejoin { node: NodeId },
-    /// A member has not been heard of for long.
-    SetAway { node: NodeId },
-    /// A node without data has come to the address of a member whose disk is lost, and takes its place.
+    /// Declares a member down because it has been unreachable for a long time.
+    #[serde(rename = "SetAway")]
+    SetDown { node: NodeId },
+    /// Replaces a member whose disk is lost with an empty node that has started at the same address.
     Supersede {
         old: NodeId,
         member: NewMember,
-        /// The latest day that a span written so far may be of
+        /// The latest day that any span written so far can belong to.
         last_day: u32,
     },
-    /// Nothing is written under this epoch and earlier ones any more.
+    /// Rejects all further writes under this and earlier epochs.
     Seal { epoch: Epoch },
-    /// Moves to be made: all of them, or none.
-    PlanMoves(Vec<Move>),
-    /// The target of a transfer begins it, or begins it again.
+    /// Schedules transfers atomically: either all are accepted or none.
+    #[serde(rename = "PlanMoves")]
+    PlanTransfers(Vec<TransferSpec>),
+    /// The target of a transfer starts or restarts it.
     BeginTransfer { id: u64 },
-    /// The target of a transfer has all that its source has.
+    /// The target of a transfer has fetched all data from its source.
     CompleteTransfer { id: u64, attempt: u64 },
-    /// A transfer is given up.
+    /// Cancels a transfer.
     CancelTransfer { id: u64 },
-    /// A node that no longer owns slots gives up what was written while it did; the owners have it.
+    /// A former owner of the slots drops its replica of these epochs. The current owners already have the data.
     Release {
         slots: SlotSet,
         epochs: (Epoch, Epoch),
         node: NodeId,
     },
-    /// Whether transfers are held up.
+    /// Pauses or resumes rebalancing.
     PauseTransfers { paused: bool },
-    /// What is on no node any more is not missed any longer.
+    /// Accepts the loss of data that no node holds, so that it is no longer reported as missing.
     AcceptLoss,
-    /// Begins the next epoch under the same placement, so that the present one can be sealed.
+    /// Starts the next epoch with the same placement, so that the current epoch can be sealed.
     NextEpoch { epoch: Epoch },
-    /// A process beside the storage nodes has its duty from now on, or still has it, if the beat is the last one.
-    TakeDuty(Duty),
-    /// Somebody orders an erasure, or an order comes a step further.
+    /// Acquires or renews the remote write lease for a process outside the storage nodes, provided that `beat` is
+    /// current.
+    #[serde(rename = "TakeDuty")]
+    AcquireRemoteWriteLease(RemoteWriteLease),
+    /// Submits an erasure request or advances one.
     Erase(ErasureChange),
-    /// An operator gives a tenant a retention or a quota, or something follows from its quota.
+    /// Sets a tenant's retention or quota, or records the result of a quota check.
     Tenant(TenantChange),
-    /// An operator sets keep rules or undoes a day, or a day comes a step further: it is closed, thinned, or final.
-    Keep(KeepChange),
-    /// A day comes a step further on its way into the bucket, is written anew there, or leaves it.
-    Bucket(BucketChange),
-    /// Changes nothing: whoever gets its answer knows the version that all before it have come to.
+    /// Sets retention rules, undoes downsampling, or advances a partition to read-only, downsampled or final.
+    #[serde(rename = "Keep")]
+    Downsampling(DownsamplingChange),
+    /// Advances the upload of a partition to object storage, or its rewrite or removal there.
+    #[serde(rename = "Bucket")]
+    Tiering(TieringChange),
+    /// A no-op. Its response carries the state version after all preceding commands.
     Barrier,
-    /// Commands up to this level may be proposed from now on: all of these members understand them, and there are no others.
-    RaiseLevel { level: Level, members: BTreeSet<NodeId> },
-    /// Gives the members a key in common, or has them demand it of each other.
-    ShareKey { key: MembersKey, demanded: bool },
+    /// Allows commands up to this feature level. `members` must be the complete membership, and all of them support the
+    /// level.
+    RaiseLevel {
+        level: FeatureLevel,
+        members: BTreeSet<NodeId>,
+    },
+    /// Distributes the members' shared key, or starts requiring it between members.
+    ShareKey {
+        key: MembersKey,
+        #[serde(rename = "demanded")]
+        enforced: bool,
+    },
 }
 
-impl Command {
-    /// The level that the cluster must have come to before this may be proposed. A new command gets the next level, and so
-    /// does a new field of a command: an earlier release would leave it out and come to another state.
-    pub fn level(&self) -> Level {
+impl ClusterCommand {
+    /// Returns the feature level that the cluster must have reached before this command may be proposed. A new command
+    /// gets the next level. So does a new field of a command, because an earlier release would ignore it and reach a
+    /// different state.
+    pub fn level(&self) -> FeatureLevel {
         match self {
-            // The leader proposes it when all members have said that they know it.
+            // The leader proposes this once all members have reported support for the level.
             Self::RaiseLevel { level, .. } => *level,
-            Self::KeepHints { .. } | Self::ForsakeHints { .. } => Level::HINT_HOLDERS,
+            Self::RegisterHintHolder { .. } | Self::AbandonHints { .. } => FeatureLevel::HINT_HOLDERS,
             Self::SetRetention { .. }
             | Self::ReportFlags { .. }
-            | Self::KeepAgainFrom(_)
+            | Self::RestoreDaysFrom(_)
             | Self::SetToday { .. }
-            | Self::TakeDuty(_) => Level(2),
-            Self::Outdate { .. } => Level(3),
-            Self::SetBack { .. }
+            | Self::AcquireRemoteWriteLease(_) => FeatureLevel(2),
+            Self::MarkRolledBack { .. } => FeatureLevel(3),
+            Self::ReportRollback { .. }
             | Self::ShareKey { .. }
-            | Self::AdmitLoss { .. }
-            | Self::Reunite { .. }
-            | Self::TellFlags { .. }
-            | Self::AskLimit { .. }
-            | Self::AcceptLimit(_)
-            | Self::SetCrowded { .. } => Level::GUARDED,
-            Self::AgeBin(_) | Self::EmptyBin { .. } => Level::BIN,
-            Self::Erase(_) => Level::ERASURE,
-            Self::Tenant(_) => Level::TENANTS,
-            Self::Keep(_) => Level::KEEPING,
-            Self::Bucket(change) => change.level(),
-            Self::ReportLifecycle { .. } | Self::ReopenPartitions(_) => Level::RECOVERY,
+            | Self::ReportStateLoss { .. }
+            | Self::RejoinBranch { .. }
+            | Self::ReportExplicitFlags { .. }
+            | Self::SetPendingDiskLimit { .. }
+            | Self::ConfirmDiskLimit(_)
+            | Self::SetDiskPressure { .. } => FeatureLevel::GUARDED,
+            Self::AgeTrash(_) | Self::EmptyTrash { .. } => FeatureLevel::TRASH,
+            Self::Erase(_) => FeatureLevel::ERASURE,
+            Self::Tenant(_) => FeatureLevel::TENANTS,
+            Self::Downsampling(_) => FeatureLevel::DOWNSAMPLING,
+            Self::Tiering(change) => change.level(),
+            Self::ReportLifecycle { .. } | Self::ReopenPartitions(_) => FeatureLevel::RECOVERY,
             Self::Init { .. }
             | Self::AddMember(_)
             | Self::UpdateMember { .. }
-            | Self::Mark { .. }
-            | Self::BeginClose { .. }
-            | Self::Lift { .. }
+            | Self::MarkStale { .. }
+            | Self::BeginClearStale { .. }
+            | Self::ClearStale { .. }
             | Self::SetFull { .. }
             | Self::SetStopped { .. }
             | Self::SetSettings(_)
@@ -236,10 +285,10 @@ impl Command {
             | Self::Drain { .. }
             | Self::Remove { .. }
             | Self::Rejoin { .. }
-            | Self::SetAway { .. }
+            | Self::SetDown { .. }
             | Self::Supersede { .. }
             | Self::Seal { .. }
-            | Self::PlanMoves(_)
+            | Self::PlanTransfers(_)
             | Self::BeginTransfer { .. }
             | Self::CompleteTransfer { .. }
             | Self::CancelTransfer { .. }
@@ -247,7 +296,7 @@ impl Command {
             | Self::PauseTransfers { .. }
             | Self::AcceptLoss
             | Self::NextEpoch { .. }
-            | Self::Barrier => Level::FIRST,
+            | Self::Barrier => FeatureLevel::FIRST,
         }
     }
 }

@@ -1,107 +1,111 @@
-//! Orders to erase, as all nodes agree on them. They are the audit record, too: so nothing of what was erased stands here.
+//! Replicated erasure requests. They also serve as the audit record, so they contain none of the erased data.
 
 use crate::cluster::NodeId;
-use crate::erasure::Target;
+use crate::erasure::ErasureTarget;
 use crate::ids::TenantId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// Names an order and its list from before it has a number. Random: an order that is given twice is taken once.
+/// Identifies an erasure request and its list before the request has a number. The id is random; a request that is
+/// submitted twice is accepted once.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ErasureId(pub u64);
 
-/// What somebody has ordered.
+/// An erasure request as it was submitted.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct ErasureOrder {
+pub struct ErasureRequest {
     pub id: ErasureId,
     pub tenant: TenantId,
-    pub target: Target,
-    /// `None` where there are no users
+    pub target: ErasureTarget,
+    /// `None` if no users are configured.
     pub user: Option<String>,
-    /// Seconds since 1970
-    pub ordered_at: u64,
+    /// Submission time, in seconds since 1970.
+    #[serde(rename = "ordered_at")]
+    pub requested_at: u64,
     pub reason: String,
     pub filter_sha256: String,
-    /// Of the text of its [`crate::erasure::ErasureList`]
+    /// SHA-256 of the text form of the request's [`crate::erasure::ErasureList`].
     pub list_sha256: String,
-    /// Of the list
+    /// Number of entries in the list.
     pub entries: u64,
-    /// What was stored of it when it was ordered
+    /// Numbers of matching traces and spans that were stored at submission time.
     pub traces: u64,
     pub spans: u64,
-    /// On which these spans start, in days since 1970-01-01, UTC
+    /// The days on which these spans start, in days since 1970-01-01, UTC.
     pub days: BTreeSet<u32>,
 }
 
-/// An order, and how far it has come.
+/// An erasure request and its progress.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Erasure {
-    /// Counts from 1
+pub struct ErasureRecord {
+    /// Sequence number, starting at 1.
     pub number: u64,
-    pub order: ErasureOrder,
+    #[serde(rename = "order")]
+    pub request: ErasureRequest,
     pub stage: ErasureStage,
-    /// Nodes that have nothing of it in their files any more
+    /// The nodes whose files no longer contain any of the erased data.
     pub done_by: BTreeSet<NodeId>,
 }
 
-/// The life of an order.
+/// The lifecycle stage of an erasure request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum ErasureStage {
     Erasing,
-    /// All nodes that were there have done it. Any other one answers no read before it has, too
+    /// All nodes that were up have completed it. Any other node serves no reads until it has caught up.
     Done,
-    /// The same spans are taken again
+    /// The listed spans are accepted again.
     Withdrawn,
-    /// Its days are on no disk any more, and spans of them are refused anyway
+    /// Its days are no longer on any disk, and spans for those days are rejected anyway.
     Expired,
 }
 
-/// All orders, oldest first.
+/// All erasure requests, oldest first.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Erasures(pub Vec<Erasure>);
+pub struct ErasureRegistry(pub Vec<ErasureRecord>);
 
-/// What may be asked of [`Erasures`].
+/// A change to the [`ErasureRegistry`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum ErasureChange {
-    /// Most nodes have its list
-    Order(Box<ErasureOrder>),
-    /// A node has carried these out
+    /// Submits a request. A majority of the nodes already has its list.
+    #[serde(rename = "Order")]
+    Submit(Box<ErasureRequest>),
+    /// A node has completed these requests.
     DoneBy {
         node: NodeId,
         ids: Vec<ErasureId>,
     },
-    /// All nodes that are there have carried it out
+    /// All nodes that are up have completed the request.
     Finish(ErasureId),
     Withdraw(ErasureId),
     Expire(ErasureId),
 }
 
-impl Erasure {
-    /// Whether its doors are closed.
-    pub fn is_in_force(&self) -> bool {
+impl ErasureRecord {
+    /// True if the request's tombstones are active.
+    pub fn is_active(&self) -> bool {
         matches!(self.stage, ErasureStage::Erasing | ErasureStage::Done)
     }
 
-    /// Whether all that it is about has left the disks, which keep `first_day` and later ones. Spans of its traces may have come
-    /// until it was ordered.
-    pub fn is_past(&self, first_day: u32) -> bool {
-        let ordered = u32::try_from(self.order.ordered_at / 86_400).unwrap_or(u32::MAX);
-        self.order.days.iter().fold(ordered, |last, day| last.max(*day)) < first_day
+    /// True if all affected days have left the disks, which store `first_day` and later days. Spans of the listed
+    /// traces may have arrived up to the submission time.
+    pub fn is_past_retention(&self, first_day: u32) -> bool {
+        let request_day = u32::try_from(self.request.requested_at / 86_400).unwrap_or(u32::MAX);
+        self.request.days.iter().fold(request_day, |last, day| last.max(*day)) < first_day
     }
 }
 
-impl Erasures {
+impl ErasureRegistry {
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    pub fn get(&self, id: ErasureId) -> Option<&Erasure> {
-        self.0.iter().find(|erasure| erasure.order.id == id)
+    pub fn get(&self, id: ErasureId) -> Option<&ErasureRecord> {
+        self.0.iter().find(|erasure| erasure.request.id == id)
     }
 
-    pub fn in_force(&self) -> impl Iterator<Item = &Erasure> {
-        self.0.iter().filter(|erasure| erasure.is_in_force())
+    pub fn active(&self) -> impl Iterator<Item = &ErasureRecord> {
+        self.0.iter().filter(|erasure| erasure.is_active())
     }
 }

@@ -1,72 +1,81 @@
-//! What commands have changed, as [`crate::cluster::apply`] tells it.
+//! Events that [`crate::cluster::apply`] returns to describe the effect of a command.
 
-use crate::cluster::{ClusterId, Level, NodeId};
+use crate::cluster::{ClusterId, FeatureLevel, NodeId};
 use crate::ids::Epoch;
 use serde::{Deserialize, Serialize};
 
-/// What a command has changed.
+/// A state change caused by a command.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum Event {
+pub enum ClusterEvent {
     Initialised,
     MemberAdded(NodeId),
-    /// Its address, zone or incarnation
+    /// The member's address, zone or incarnation changed.
     MemberUpdated(NodeId),
-    Marked {
+    #[serde(rename = "Marked")]
+    MarkedStale {
         node: NodeId,
         generation: u64,
     },
-    /// Another node may keep hints for it from now on
-    HintsKept {
+    /// `holder` may store hints for `target` from now on.
+    #[serde(rename = "HintsKept")]
+    HintHolderRegistered {
         holder: NodeId,
         target: NodeId,
     },
-    /// The hints that a node keeps are given up
-    HintsForsaken(NodeId),
-    Closing {
+    /// The hints stored on this node were abandoned.
+    #[serde(rename = "HintsForsaken")]
+    HintsAbandoned(NodeId),
+    #[serde(rename = "Closing")]
+    StaleMarkerClosing {
         node: NodeId,
         generation: u64,
     },
-    Lifted {
+    #[serde(rename = "Lifted")]
+    StaleMarkerCleared {
         node: NodeId,
         generation: u64,
     },
-    /// Whether the node is full
+    /// The node's disk became full, or is no longer full.
     Full {
         node: NodeId,
         full: bool,
     },
-    /// Whether the node owns no slots for want of room
-    Crowded {
+    /// The node gave up its slots for lack of disk space, or gets its share back.
+    #[serde(rename = "Crowded")]
+    DiskPressure {
         node: NodeId,
-        crowded: bool,
+        #[serde(rename = "crowded")]
+        disk_pressure: bool,
     },
-    /// Whether the node has said that it stops
+    /// The node announced that it is stopping, or that it is running again.
     Stopped {
         node: NodeId,
         stopped: bool,
     },
     SettingsChanged,
-    /// The node has said what its flags are
+    /// The node reported its flags.
     FlagsReported(NodeId),
     OldestDay(u32),
-    /// Time has passed for the bin, or days have left it: none before this one is on the disks any more
-    GoneBefore(u32),
-    /// Age is counted from this day
+    /// The trash was aged or emptied. No day before this one is stored any more.
+    #[serde(rename = "GoneBefore")]
+    FirstStoredDay(u32),
+    /// The age of partitions is now measured from this day.
     Today(u32),
-    /// Spans are written under this epoch from now on
+    /// New spans are now written under this epoch.
     Placed(Epoch),
     Draining(NodeId),
     MemberRemoved(NodeId),
-    /// It takes slots again
+    /// The member is active again and can own slots.
     Rejoined(NodeId),
-    /// Others take its place
-    Away(NodeId),
-    /// Another node, without its data, has taken the place of one
+    /// The member was declared down, and other nodes take over its slots.
+    #[serde(rename = "Away")]
+    Down(NodeId),
+    /// A member was replaced by a new node without its data.
     Superseded {
         old: NodeId,
         new: NodeId,
     },
-    /// Nothing is written under this epoch and earlier ones any more
+    /// No more writes are accepted under this or earlier epochs.
     Sealed(Epoch),
     TransferPlanned(u64),
     TransferBegun {
@@ -75,60 +84,67 @@ pub enum Event {
     },
     TransferCompleted(u64),
     TransferCancelled(u64),
-    /// The node gave up what others have
+    /// The node dropped replicas that other nodes also hold.
     Released(NodeId),
     TransfersPaused(bool),
     LossAccepted,
-    LevelRaised(Level),
-    /// The members have a key in common, and may demand it
+    LevelRaised(FeatureLevel),
+    /// The members have a shared key, and may require it from each other.
     KeyShared {
-        demanded: bool,
+        #[serde(rename = "demanded")]
+        enforced: bool,
     },
-    /// This process has the duty that one has at a time
-    DutyTaken(u64),
-    /// A part of the cluster that had gone on without the others is back
-    Reunited(ClusterId),
-    /// The storage nodes have forgotten a part of the cluster's history
-    LossAdmitted,
-    /// There is another order to erase, or one has come a step further
+    /// This process holds the remote write lease.
+    #[serde(rename = "DutyTaken")]
+    RemoteWriteLeaseAcquired(u64),
+    /// A split-brain branch rejoined the cluster.
+    #[serde(rename = "Reunited")]
+    BranchRejoined(ClusterId),
+    /// The storage nodes have lost part of the cluster's history.
+    #[serde(rename = "LossAdmitted")]
+    StateLossReported,
+    /// An erasure request was added or advanced.
     ErasuresChanged,
-    /// A tenant has another retention or quota, or sees other days
+    /// A tenant's retention, quota or visible days changed.
     TenantsChanged,
-    /// There are other keep rules, or a day has come a step further
-    KeepingChanged,
-    /// A day has come a step further on its way into the bucket, or out of it
-    BucketChanged,
-    /// What only a leader of a later release knows
+    /// The retention rules changed, or a partition advanced toward being read-only, downsampled or final.
+    #[serde(rename = "KeepingChanged")]
+    DownsamplingChanged,
+    /// A partition advanced on its way into or out of object storage.
+    #[serde(rename = "BucketChanged")]
+    TieringChanged,
+    /// An event from a leader of a later release that this release does not know.
     #[serde(untagged)]
     Newer(serde_json::Value),
 }
 
-impl Event {
-    /// Whether a node may now hold other spans of a closed day than before. Then what replicas have told of it no longer counts.
-    pub(in crate::cluster) fn may_change_holdings(&self) -> bool {
+impl ClusterEvent {
+    /// True if the event may change which spans of a read-only partition a node holds. That invalidates the replicas'
+    /// reports on the partition.
+    pub(in crate::cluster) fn may_change_replica_data(&self) -> bool {
         matches!(
             self,
             Self::Placed(_)
                 | Self::TransferPlanned(_)
                 | Self::Released(_)
                 | Self::LossAccepted
-                | Self::LossAdmitted
-                | Self::Reunited(_)
+                | Self::StateLossReported
+                | Self::BranchRejoined(_)
                 | Self::ErasuresChanged
         )
     }
 }
 
-/// An accepted command.
+/// The outcome of an accepted command.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Applied {
-    /// Of the state afterwards
+pub struct CommandOutcome {
+    /// The state version after the command.
     pub version: u64,
-    /// In order; none where the state was already as asked, and then the version has not grown
-    pub events: Vec<Event>,
+    /// The events in order. Empty if the command changed nothing, in which case the version is unchanged.
+    pub events: Vec<ClusterEvent>,
 }
 
-/// The one event of a command that may have found the state as it was asked.
-pub(crate) fn when(changed: bool, event: Event) -> Vec<Event> {
+/// Returns `event` if the command changed the state, and no events otherwise.
+pub(crate) fn event_if(changed: bool, event: ClusterEvent) -> Vec<ClusterEvent> {
     if changed { vec![event] } else { Vec::new() }
 }

@@ -1,9 +1,10 @@
-//! Periods after which the cluster deletes data or makes it read-only: the trash period and the schedule of tiered storage.
+//! Periods after which the cluster deletes data or makes it read-only: the trash period and the schedule of tiered
+//! storage.
 //!
-//! Every storage node has flags for them and reports their values. The longest value is in effect, so a single misconfigured node
-//! never shortens a period, and a shorter value takes effect once all members have it.
+//! Every storage node has flags for them and reports their values. The longest value is in effect, so a single
+//! misconfigured node never shortens a period, and a shorter value takes effect once all members have it.
 
-use crate::cluster::{ClusterState, Member, MemberState};
+use crate::cluster::{ClusterMember, ClusterState, MemberState};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -25,7 +26,7 @@ pub struct TieringSchedule {
     pub local_copy_period: Duration,
 }
 
-/// Why a setting must not be acted on yet. Each variant has the address of a member.
+/// The reason why a setting must not be acted on yet. Each variant holds the address of a member.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum LifecycleBlocker {
     #[error(
@@ -39,7 +40,7 @@ pub enum LifecycleBlocker {
 /// A setting that is derived from the flags of all members.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct EffectiveSetting<T> {
-    /// The longest value that is known. Messages cite it
+    /// The longest known value. It is also the one used in messages.
     pub value: T,
     pub blocker: Option<LifecycleBlocker>,
 }
@@ -50,32 +51,32 @@ impl<T> EffectiveSetting<T> {
         Self { value, blocker: None }
     }
 
-    /// The value, if data may be deleted or made read-only by it.
+    /// Returns the value if it may be used to delete data or make it read-only.
     pub fn confirmed(self) -> Option<T> {
         self.blocker.is_none().then_some(self.value)
     }
 }
 
 impl ClusterState {
-    /// How long expired partitions stay in the trash, and how long downsampling can be undone.
+    /// Returns how long expired partitions stay in the trash, and how long downsampling can be undone.
     ///
-    /// `own` is the flag of the calling node: right after a restart, the state still has its previous value.
-    pub fn trash_period(&self, own: Duration) -> EffectiveSetting<Duration> {
+    /// `local_flag` is the flag of the calling node: right after a restart, the state still has its previous value.
+    pub fn trash_period(&self, local_flag: Duration) -> EffectiveSetting<Duration> {
         let reported = self.members.values().filter_map(|member| member.lifecycle);
         EffectiveSetting {
-            value: reported.map(|flags| flags.trash_period).fold(own, Duration::max),
+            value: reported.map(|flags| flags.trash_period).fold(local_flag, Duration::max),
             blocker: self.missing_report(),
         }
     }
 
-    /// The schedule of tiered storage. `own` is as in [`Self::trash_period`].
-    pub fn tiering_schedule(&self, own: TieringSchedule) -> EffectiveSetting<TieringSchedule> {
+    /// Returns the schedule of tiered storage. `local_flag` is as in [`Self::trash_period`].
+    pub fn tiering_schedule(&self, local_flag: TieringSchedule) -> EffectiveSetting<TieringSchedule> {
         let reported = self.members.values().filter_map(|member| member.lifecycle?.tiering);
-        let value = reported.fold(own, |longest, next| TieringSchedule {
+        let value = reported.fold(local_flag, |longest, next| TieringSchedule {
             after_days: longest.after_days.max(next.after_days),
             local_copy_period: longest.local_copy_period.max(next.local_copy_period),
         });
-        let lacks_bucket = |member: &&Member| member.lifecycle.is_some_and(|flags| flags.tiering.is_none());
+        let lacks_bucket = |member: &&ClusterMember| member.lifecycle.is_some_and(|flags| flags.tiering.is_none());
         let without_bucket = self.awaited_members().find(lacks_bucket);
         let without_bucket = without_bucket.map(|member| LifecycleBlocker::NoBucket(member.addr.clone()));
         EffectiveSetting {
@@ -89,16 +90,17 @@ impl ClusterState {
         Some(LifecycleBlocker::NotReported(member.addr.clone()))
     }
 
-    /// A member that the cluster has replaced may never start again, so it blocks nothing. The periods that it reported still count.
-    fn awaited_members(&self) -> impl Iterator<Item = &Member> {
-        self.members.values().filter(|member| member.state != MemberState::Away)
+    /// Skips members that are down: they have been replaced and may never start again, so they block nothing. The
+    /// periods that they reported still count.
+    fn awaited_members(&self) -> impl Iterator<Item = &ClusterMember> {
+        self.members.values().filter(|member| member.state != MemberState::Down)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::{ClusterId, Incarnation, NewMember, NodeId, Settings};
+    use crate::cluster::{ClusterId, ClusterSettings, Incarnation, NewMember, NodeId};
 
     fn hours(count: u64) -> Duration {
         Duration::from_secs(count * 3_600)
@@ -119,14 +121,14 @@ mod tests {
     }
 
     fn cluster(reports: [Option<LifecycleFlags>; 3]) -> ClusterState {
-        let settings = Settings {
+        let settings = ClusterSettings {
             replication_factor: 2,
             slots: 2,
             retention_seconds: 1,
         };
         let mut state = ClusterState::new(ClusterId(1), settings);
         for (id, lifecycle) in (1..).zip(reports) {
-            let mut member = Member::from(NewMember {
+            let mut member = ClusterMember::from(NewMember {
                 id: NodeId(id),
                 addr: format!("n{id}:1"),
                 zone: String::new(),
@@ -167,7 +169,7 @@ mod tests {
         let blocker = Some(LifecycleBlocker::NotReported("n2:1".to_owned()));
         assert_eq!(state.trash_period(hours(1)).blocker, blocker);
         assert_eq!(state.tiering_schedule(schedule(2, 0)).blocker, blocker);
-        state.members.get_mut(&NodeId(2)).unwrap().state = MemberState::Away;
+        state.members.get_mut(&NodeId(2)).unwrap().state = MemberState::Down;
         assert_eq!(state.trash_period(hours(1)).confirmed(), Some(hours(1)));
     }
 

@@ -1,89 +1,96 @@
-//! A storage node as the cluster knows it.
+//! The record of a storage node in the cluster state.
 
-use crate::cluster::{Asked, GivenFlags, Incarnation, LifecycleFlags, NodeId, SettingsOfFlags};
+use crate::cluster::{ExplicitFlags, Incarnation, LifecycleFlags, MemberPendingChanges, NodeId, ResolvedFlags};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// Where a node is in its life.
+/// The lifecycle state of a member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum MemberState {
-    /// Holds slots and takes new ones.
+    /// Owns slots and can be assigned new ones.
     Active,
-    /// Keeps what it has and takes no new slots, until it holds none.
+    /// Keeps its data but is assigned no new slots, until it holds none.
     Draining,
-    /// It has not been heard of for long: others take its place, until it is back.
-    Away,
+    /// Unreachable for a long time. Other nodes take over its slots until it returns.
+    #[serde(rename = "Away")]
+    Down,
 }
 
-/// The node misses something that was acknowledged: reads go to others until it has caught up.
+/// Marks a node that missed an acknowledged write. Reads go to other replicas until it has caught up.
 ///
-/// A mark is lifted in two steps, so that no hint for the node is left behind. First `closing` is set: from then on no
-/// node takes a hint of this generation. When each node that may hold hints has seen that and holds none, the mark goes.
-/// A write that fails in between marks the node anew, with the next generation.
+/// A marker is cleared in two steps, so that no hint for the node is left behind. First `closing` is set, after which
+/// no node accepts hints of this generation. The marker is removed once every possible hint holder has seen that and
+/// holds no hints. A write that fails in between marks the node again, with the next generation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Mark {
-    /// Counts the marks of this node, from 1
+pub struct StaleMarker {
+    /// Counts the stale markers of this node, starting at 1.
     pub generation: u64,
     pub closing: bool,
 }
 
-/// One storage node.
+/// A storage node that is a member of the cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Member {
+pub struct ClusterMember {
     pub id: NodeId,
-    /// `host:port` of its one listener
+    /// `host:port` of the node's only listener.
     pub addr: String,
-    /// Replicas of a slot lie in different zones where there are enough. May be empty.
+    /// The replicas of a slot are placed in different zones if there are enough zones. May be empty.
     pub zone: String,
     pub incarnation: Incarnation,
     pub state: MemberState,
-    pub mark: Option<Mark>,
-    /// The generation of its last mark, lifted or not
+    #[serde(rename = "mark")]
+    pub stale_marker: Option<StaleMarker>,
+    /// The generation of the last stale marker, whether or not it has been cleared.
     pub generation: u64,
-    /// Its disk is nearly full: it takes no spans
+    /// True if the disk is nearly full, so the node accepts no spans.
     pub full: bool,
-    /// Its disk has no room for its share of the slots, and the others have: they own them. A matter of the storage nodes:
-    /// others see nothing of it
+    /// True if the disk has no space for the node's share of the slots, so other nodes with free space own them. Only
+    /// visible to storage nodes.
     #[serde(default)]
-    pub crowded: bool,
-    /// It has said that it stops. It holds no read lease then, and takes none before it has said that it is back: who has a
-    /// write acknowledged that it missed need not wait for the end of one.
+    #[serde(rename = "crowded")]
+    pub disk_pressure: bool,
+    /// True if the node has announced that it is stopping. It then holds no read lease and acquires none until it has
+    /// announced its return, so a write that it missed can be acknowledged without waiting for a lease to expire.
     #[serde(default)]
     pub stopped: bool,
-    /// What its flags said when they were last given; unknown until it has told. A matter of the storage nodes, as all that
-    /// follows: others see nothing of it
+    /// The values of its flags when they were last set; `None` until it has reported them. This and all following
+    /// fields are only visible to storage nodes.
     #[serde(default)]
-    pub flags: Option<SettingsOfFlags>,
-    /// The flags that it was started with, as it has told them
+    pub flags: Option<ResolvedFlags>,
+    /// The explicit flags that it reported at its last start.
     #[serde(default)]
-    pub given: Option<GivenFlags>,
-    /// What these ask for and an operator has not accepted
+    #[serde(rename = "given")]
+    pub explicit_flags: Option<ExplicitFlags>,
+    /// Changes that these flags request and that an operator has not confirmed.
     #[serde(default)]
-    pub asked: Asked,
-    /// The nodes that may keep hints for it while it is marked. `None`: any, as that was marked under an earlier release
+    #[serde(rename = "asked")]
+    pub pending: MemberPendingChanges,
+    /// The nodes that may store hints for this one while it is stale. `None` means any node, because the marker was set
+    /// under an earlier release.
     #[serde(default)]
     pub hint_holders: Option<BTreeSet<NodeId>>,
-    /// How often it has noticed that its disk was put back to an earlier state. A matter of the storage nodes: others see none
+    /// Number of disk rollbacks that the node has detected. Only visible to storage nodes.
     #[serde(default)]
-    pub life: u64,
-    /// `None` until it has reported them. Only storage nodes see them
+    #[serde(rename = "life")]
+    pub rollback_count: u64,
+    /// `None` until the node has reported them. Only visible to storage nodes.
     #[serde(default)]
     pub lifecycle: Option<LifecycleFlags>,
 }
 
-/// A node that becomes a member.
+/// A node that is joining the cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct NewMember {
     pub id: NodeId,
-    /// `host:port` of its one listener
+    /// `host:port` of the node's only listener.
     pub addr: String,
     /// May be empty
     pub zone: String,
     pub incarnation: Incarnation,
 }
 
-impl From<NewMember> for Member {
-    /// A member as it is added: in sync.
+impl From<NewMember> for ClusterMember {
+    /// A new member starts out in sync.
     fn from(new: NewMember) -> Self {
         Self {
             id: new.id,
@@ -91,37 +98,37 @@ impl From<NewMember> for Member {
             zone: new.zone,
             incarnation: new.incarnation,
             state: MemberState::Active,
-            mark: None,
+            stale_marker: None,
             generation: 0,
             full: false,
-            crowded: false,
+            disk_pressure: false,
             stopped: false,
             flags: None,
-            given: None,
-            asked: Asked::default(),
+            explicit_flags: None,
+            pending: MemberPendingChanges::default(),
             hint_holders: None,
-            life: 0,
+            rollback_count: 0,
             lifecycle: None,
         }
     }
 }
 
-impl Member {
+impl ClusterMember {
     pub fn is_active(&self) -> bool {
         self.state == MemberState::Active
     }
 
-    /// Whether it shall own its share of the slots.
-    pub fn takes_share(&self) -> bool {
-        self.is_active() && !self.crowded
+    /// True if the member should own its share of the slots.
+    pub fn can_own_slots(&self) -> bool {
+        self.is_active() && !self.disk_pressure
     }
 
-    /// Whether nothing that was acknowledged is missing on it.
+    /// True if the member has not missed any acknowledged write.
     pub fn in_sync(&self) -> bool {
-        self.mark.is_none()
+        self.stale_marker.is_none()
     }
 
-    /// Whether another node may keep hints for this one.
+    /// True if `other` may store hints for this member.
     pub fn may_have_hints_on(&self, other: NodeId) -> bool {
         self.hint_holders
             .as_ref()

@@ -1,16 +1,16 @@
-//! A key that the members of a cluster have in common, made by the cluster itself: by it they know each other where operators have
-//! given them no secret. Only members are told what is in the state, so nobody else learns it.
+//! A shared key that the cluster generates itself. Members use it to authenticate each other if the operator has
+//! configured no secret. Only members receive this part of the state, so no one else learns the key.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The key. It is never shown.
+/// The members' shared key. It is never printed.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct MembersKey(String);
 
 impl MembersKey {
-    /// `bytes` are random.
+    /// Creates a key from random `bytes`.
     pub fn new(bytes: u128) -> Self {
         Self(format!("{bytes:032x}"))
     }
@@ -26,12 +26,14 @@ impl fmt::Debug for MembersKey {
     }
 }
 
-/// The key as it is agreed on.
+/// The shared key as stored in the cluster state.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct AgreedKey {
+pub struct MembersKeyState {
     pub key: MembersKey,
-    /// Version of the state that had it first
+    /// The state version that introduced the key.
     pub since: u64,
-    /// All members have it, so that whoever says that he is one and does not show it is none
-    pub demanded: bool,
+    /// True once all members have the key. A caller that claims to be a member but does not present it is then
+    /// rejected.
+    #[serde(rename = "demanded")]
+    pub enforced: bool,
 }

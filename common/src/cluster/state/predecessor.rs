@@ -1,30 +1,32 @@
-//! Bucket folders that another store wrote and that this one reads: it was restored from that store's backup, started on a clone of its
-//! volume, or given the folder with `--bucket.adopt`.
+//! Bucket folders that another store wrote and that this one reads: it was restored from that store's backup, started
+//! on a clone of its volume, or given the folder with `--bucket.adopt`.
 //!
-//! The leader lists such a folder and *adopts* its partitions: it merges each with what this store has of the same day. Nothing in the
-//! folder is changed until an operator declares the other store gone.
+//! The leader lists such a folder and *adopts* its partitions: it merges each with what this store has of the same day.
+//! Nothing in the folder is changed until an operator declares the other store gone.
 
-use crate::cluster::{BucketDays, BucketHome, DayOrigin, Erasure, MovedDay, MovedRun};
+use crate::cluster::{ColdPartition, ColdRun, ErasureRecord, PartitionOrigin, TieringFolder, TieringState};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Tells the versions of a partition apart: a hash of the runs that its record in the bucket names.
+/// Identifies a version of a partition: a hash of the runs listed in its record in object storage.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct PartitionVersion(pub u64);
 
 /// A folder of another store. Days count from 1970-01-01, UTC.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Predecessor {
-    pub ownership: Ownership,
-    /// The day on which this store learned of the folder. The other store may still run: while the folder is foreign, its partitions
-    /// of this day and later ones are not listed
+pub struct PredecessorFolder {
+    pub ownership: FolderOwnership,
+    /// The day on which this store learned of the folder. The other store may still be running, so while the folder is
+    /// foreign, its partitions of this day and later ones are not listed.
     pub found_on: u32,
-    /// The erasures up to this number were finished while the folder was this store's, or that of the store it is a copy of
+    /// The erasures up to this number were completed while the folder belonged to this store, or to the store that it
+    /// is a copy of.
     pub erased: u64,
     /// The partitions in the folder; `None` until it has been listed
     pub listed: Option<BTreeMap<u32, PartitionVersion>>,
-    /// The other days that have objects in the folder, as after an interrupted move. Nobody reads them, but they may hold erased spans
+    /// The other days that have objects in the folder, for example after an interrupted upload. They are never read,
+    /// but may contain erased spans.
     #[serde(default)]
     pub unfinished: BTreeSet<u32>,
     /// The versions that were merged into this store's partitions
@@ -33,7 +35,7 @@ pub struct Predecessor {
 
 /// The steps of a takeover, in order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-pub enum Ownership {
+pub enum FolderOwnership {
     /// Read only
     Foreign,
     /// The other store can no longer write there. Its last partitions are being adopted
@@ -44,43 +46,45 @@ pub enum Ownership {
     Owned,
 }
 
-/// What the weights of a downsampled partition say about it.
+/// Sampling parameters derived from the span weights of a downsampled partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Sampling {
+pub struct PartitionSampling {
     pub one_in: u32,
-    /// Estimated
+    /// Estimated number of spans before downsampling.
     pub spans_before: u64,
 }
 
 /// A predecessor's partition, merged with this store's partition of the same day.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Adoption {
-    /// Of the rewrite job that merged them
+pub struct PartitionAdoption {
+    /// Generation of the rewrite job that merged them.
     pub generation: u64,
     pub folder: String,
     pub day: u32,
     pub version: PartitionVersion,
-    /// `None` where this store already has exactly this version
+    /// `None` if this store already has exactly this version.
     pub merged: Option<MergedPartition>,
 }
 
-/// Replaces a partition.
+/// The result of a merge. It replaces this store's partition.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct MergedPartition {
-    pub runs: Vec<MovedRun>,
-    /// `None` for a full copy
-    pub sampling: Option<Sampling>,
+    pub runs: Vec<ColdRun>,
+    /// `None` for a full variant.
+    pub sampling: Option<PartitionSampling>,
 }
 
-/// Changes of [`BucketDays`] after a restore, or after objects were lost.
+/// Changes to [`TieringState`] after a restore, or after objects were lost.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum RecoveryChange {
-    /// The store writes to another folder from now on. Its former one becomes a predecessor, and all predecessors are foreign again
+    /// Switches the store to a new folder. The previous folder becomes a predecessor, and all predecessors become
+    /// foreign again.
     NewFolder {
-        home: BucketHome,
-        /// By the leader's clock: the state of a restored store still has the day of its backup
+        #[serde(rename = "home")]
+        folder: TieringFolder,
+        /// Taken from the leader's clock, because the state of a restored store still has the day of its backup.
         found_on: u32,
-        /// As [`Predecessor::erased`]
+        /// See [`PredecessorFolder::erased`].
         erased: u64,
     },
     AddPredecessor {
@@ -93,26 +97,28 @@ pub enum RecoveryChange {
         #[serde(default)]
         unfinished: BTreeSet<u32>,
     },
-    Adopt(Box<Adoption>),
-    /// The markers of these folders name this store now
+    Adopt(Box<PartitionAdoption>),
+    /// The ownership markers of these folders now name this store.
     Claim {
         folders: BTreeSet<String>,
     },
-    /// Refused while any partition is still to be adopted: it may need objects of a claimed folder
+    /// Starts garbage collection in the claimed folders. Rejected while any partition is still to be adopted, because
+    /// it may need their objects.
     BeginSweep,
     EndSweep,
-    /// As [`crate::cluster::BucketChange::Repair`], also of a partition that cannot be adopted
+    /// Like [`crate::cluster::TieringChange::Repair`], but also for a partition that cannot be adopted.
     DiscardLostObjects {
         day: u32,
     },
-    /// Forgets the folders and all partitions in them, and deletes nothing. Days that the disks still have are read from there
+    /// Forgets the folders and all partitions in them without deleting anything. Days that are still on the local disks
+    /// are read from there.
     Abandon,
 }
 
-impl Predecessor {
+impl PredecessorFolder {
     pub fn new(found_on: u32) -> Self {
         Self {
-            ownership: Ownership::Foreign,
+            ownership: FolderOwnership::Foreign,
             found_on,
             erased: 0,
             listed: None,
@@ -123,11 +129,11 @@ impl Predecessor {
 
     /// True if this store deletes objects in the folder. It adopts nothing from there any more.
     pub fn is_writable(&self) -> bool {
-        self.ownership >= Ownership::Sweeping
+        self.ownership >= FolderOwnership::Sweeping
     }
 }
 
-impl DayOrigin {
+impl PartitionOrigin {
     /// The other store's folder, if there is one.
     pub fn folder(&self) -> Option<&str> {
         match self {
@@ -137,14 +143,19 @@ impl DayOrigin {
     }
 }
 
-impl BucketDays {
-    /// True if the partition lies in a folder in which this store deletes nothing.
-    pub fn is_foreign(&self, partition: &MovedDay) -> bool {
-        let is_writable = |folder: &str| self.predecessors.get(folder).is_some_and(Predecessor::is_writable);
+impl TieringState {
+    /// True if the partition is in a folder in which this store deletes nothing.
+    pub fn is_foreign(&self, partition: &ColdPartition) -> bool {
+        let is_writable = |folder: &str| {
+            self.predecessors
+                .get(folder)
+                .is_some_and(PredecessorFolder::is_writable)
+        };
         partition.origin.folder().is_some_and(|folder| !is_writable(folder))
     }
 
-    /// The folders and days of the partitions that are still to be adopted. Days before `first_day` are past their retention.
+    /// The folders and days of the partitions that are still to be adopted. Days before `first_day` are past their
+    /// retention.
     pub fn to_adopt(&self, first_day: u32) -> impl Iterator<Item = (&str, u32)> {
         self.predecessors.iter().flat_map(move |(folder, predecessor)| {
             let listed = predecessor.listed.iter().flat_map(move |all| all.range(first_day..));
@@ -156,20 +167,21 @@ impl BucketDays {
         })
     }
 
-    /// The folders that may keep the spans of an erasure, because this store has not deleted anything there.
-    pub fn folders_out_of_reach(&self, erasure: &Erasure) -> BTreeSet<&str> {
-        let days = &erasure.order.days;
+    /// Returns the folders that may still contain the spans of an erasure, because this store has not deleted anything
+    /// there.
+    pub fn folders_out_of_reach(&self, erasure: &ErasureRecord) -> BTreeSet<&str> {
+        let days = &erasure.request.days;
         let partitions = days.iter().filter_map(|day| self.days.get(day));
-        let mut folders: BTreeSet<&str> = partitions.filter_map(|moved| moved.origin.folder()).collect();
+        let mut folders: BTreeSet<&str> = partitions.filter_map(|partition| partition.origin.folder()).collect();
         for (folder, predecessor) in &self.predecessors {
             let has_day = |day: &u32| match &predecessor.listed {
                 Some(listed) => listed.contains_key(day) || predecessor.unfinished.contains(day),
                 None => *day < predecessor.found_on,
             };
-            if predecessor.ownership == Ownership::Owned || erasure.number <= predecessor.erased {
+            if predecessor.ownership == FolderOwnership::Owned || erasure.number <= predecessor.erased {
                 folders.remove(folder.as_str());
             } else if predecessor.is_writable() || days.iter().any(has_day) {
-                // The listing is dropped when the sweep begins, which takes a moment only.
+                // The listing is dropped when garbage collection starts, which only takes a moment.
                 folders.insert(folder);
             }
         }

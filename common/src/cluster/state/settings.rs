@@ -1,30 +1,31 @@
-//! What holds for the whole cluster, and what nodes' flags say about it.
+//! Cluster-wide settings, and the values that node flags specify for them.
 
 use serde::{Deserialize, Serialize};
 
-/// Settings of the whole cluster. The flags of the node that makes it give them first. Later an operator's command changes
-/// them, or a flag that is another one after a restart.
+/// Cluster-wide settings. They are initialized from the flags of the node that creates the cluster, and later changed
+/// by an admin command or by restarting a node with a different flag.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Settings {
-    /// Copies of each span, at least 1
+pub struct ClusterSettings {
+    /// Number of replicas of each span, at least 1.
     pub replication_factor: u8,
-    /// Number of slots, a power of two; fixed for ever
+    /// Number of slots: a power of two that can never be changed.
     pub slots: u16,
-    /// How long spans are kept, in seconds
+    /// Retention period of spans, in seconds.
     pub retention_seconds: u64,
 }
 
-/// Nodes that receive spans go by clocks of their own: what they take as young enough is kept a day longer.
+/// Extra retention, because the nodes that receive spans use their own clocks to decide whether a span is recent
+/// enough.
 const DAYS_AFTER_RETENTION: u32 = 1;
 const SECONDS_PER_DAY: u64 = 86_400;
 
-impl Settings {
-    /// The first day that is young enough to be kept when it is `today`, in days since 1970-01-01, UTC.
+impl ClusterSettings {
+    /// Returns the first day within the retention period as of `today`, in days since 1970-01-01, UTC.
     pub fn oldest_day(&self, today: u32) -> u32 {
         today.saturating_sub(self.days_kept())
     }
 
-    /// The day that it is when `oldest` is the first one that is young enough.
+    /// The inverse of `oldest_day`: returns the day on which `oldest` is the first day within the retention period.
     pub fn today(&self, oldest: u32) -> u32 {
         oldest.saturating_add(self.days_kept())
     }
@@ -35,18 +36,18 @@ impl Settings {
     }
 }
 
-/// What a node was told about the settings of all: on the command line, in its file or by the environment. What is not given
-/// asks for nothing; the defaults only count where a cluster is made.
+/// The cluster-wide settings that a node was explicitly given, on the command line, in its config file or in the
+/// environment. A missing flag requests nothing; defaults only apply when a cluster is created.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct GivenFlags {
+pub struct ExplicitFlags {
     #[serde(default)]
     pub replication_factor: Option<u8>,
     #[serde(default)]
     pub retention_seconds: Option<u64>,
 }
 
-impl From<SettingsOfFlags> for GivenFlags {
-    fn from(flags: SettingsOfFlags) -> Self {
+impl From<ResolvedFlags> for ExplicitFlags {
+    fn from(flags: ResolvedFlags) -> Self {
         Self {
             replication_factor: Some(flags.replication_factor),
             retention_seconds: Some(flags.retention_seconds),
@@ -54,15 +55,15 @@ impl From<SettingsOfFlags> for GivenFlags {
     }
 }
 
-/// What the flags of one node say about the settings of all, defaults included.
+/// The cluster-wide settings according to one node's flags, including defaults.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct SettingsOfFlags {
+pub struct ResolvedFlags {
     pub replication_factor: u8,
     pub retention_seconds: u64,
 }
 
-impl From<&Settings> for SettingsOfFlags {
-    fn from(settings: &Settings) -> Self {
+impl From<&ClusterSettings> for ResolvedFlags {
+    fn from(settings: &ClusterSettings) -> Self {
         Self {
             replication_factor: settings.replication_factor,
             retention_seconds: settings.retention_seconds,
@@ -70,10 +71,10 @@ impl From<&Settings> for SettingsOfFlags {
     }
 }
 
-/// The values that the cluster took from nodes' flags last, or that an operator has decided about since flags asked for them;
-/// none while it goes by those that it was made with.
+/// The values most recently taken from node flags, or requested by flags and then decided on by an operator. Unset
+/// while the cluster still has its initial settings.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct TakenFromFlags {
+pub struct SettledFlagValues {
     #[serde(default)]
     pub replication_factor: Option<u8>,
     #[serde(default)]

@@ -1,59 +1,61 @@
-//! Tenants with a retention or a quota of their own: which days each sees, and which it has in its bin. Pure: for a cluster and for a
-//! store that is alone.
+//! Per-tenant retention and quotas: which days each tenant sees, and which are in its trash. Pure logic, shared by
+//! clusters and standalone stores.
 //!
-//! A tenant that is not listed has the [`GeneralDays`]. A day's partition stays for as long as any tenant keeps the day. What other
-//! tenants have in it each node takes out by itself, whenever it comes to it: nobody sees, copies or compares those spans any more.
+//! A tenant without overrides uses the [`DefaultRetention`]. A partition is kept as long as any tenant retains its day.
+//! Each node removes the expired spans of the other tenants independently and at its own pace; those spans are no
+//! longer queried, copied or compared.
 
-use super::bin::Bin;
+use super::trash::TrashState;
 use crate::ids::TenantId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// All nodes are sent the whole list with each state.
-const MOST_TENANT_POLICIES: usize = 1_000;
+/// Maximum number of tenants with overrides. Every state update sends the whole list to all nodes.
+const MAX_TENANT_POLICIES: usize = 1_000;
 
-/// What happens when a tenant stores more than its quota.
+/// The action taken when a tenant exceeds its storage quota.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum AtLimit {
-    /// New spans are refused
+pub enum QuotaAction {
+    /// New spans are rejected.
     #[default]
     Refuse,
-    /// Its oldest days go into the bin. Today never does: where that alone is too much, new spans are refused
+    /// The tenant's oldest days are moved to the trash. Today is never dropped: if it exceeds the quota by itself, new
+    /// spans are rejected.
     DropOldestDay,
 }
 
-/// What an operator has decided for a tenant. The default is what all others have.
+/// The retention and quota that an operator has set for a tenant. The default value applies to all other tenants.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct TenantPolicy {
-    /// It sees today and so many days before; `None` where the general retention holds
+    /// The tenant sees today and this many earlier days. `None` selects the default retention.
     pub retention_days: Option<u32>,
-    /// What one copy of the days that it sees may take on disk
+    /// Maximum disk space for one replica of the tenant's visible days.
     pub max_bytes: Option<u64>,
-    pub at_limit: AtLimit,
+    pub at_limit: QuotaAction,
 }
 
-/// What has come of a tenant's quota.
+/// The result of checking a tenant's quota.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct QuotaVerdict {
-    /// Days before this one have made room; 0 where none has
+    /// Earlier days were dropped to meet the quota; 0 if none were.
     pub first_day: u32,
-    /// New spans are refused
+    /// True if new spans are rejected.
     pub is_full: bool,
 }
 
-/// What is stored of one tenant and day.
+/// The storage usage of one tenant on one day.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct DayStock {
+pub struct DailyUsage {
     pub spans: u64,
-    /// Of blocks: spans that are only in the log yet do not count
+    /// Bytes in blocks. Spans that are only in the WAL so far are not counted.
     pub bytes: u64,
 }
 
-/// By day, since 1970-01-01, UTC.
-pub type DayStocks = BTreeMap<u32, DayStock>;
+/// Storage usage keyed by days since 1970-01-01, UTC.
+pub type UsageByDay = BTreeMap<u32, DailyUsage>;
 
-impl std::iter::Sum for DayStock {
+impl std::iter::Sum for DailyUsage {
     fn sum<I: Iterator<Item = Self>>(days: I) -> Self {
         days.fold(Self::default(), |sum, day| Self {
             spans: sum.spans.saturating_add(day.spans),
@@ -62,56 +64,58 @@ impl std::iter::Sum for DayStock {
     }
 }
 
-/// The days of tenants that are not listed. All count from 1970-01-01, UTC.
+/// The retention state of tenants without overrides. Days are counted from 1970-01-01, UTC.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct GeneralDays {
-    /// The day that age is counted from, once that is known
+pub struct DefaultRetention {
+    /// The day that the age of partitions is measured from, once it is known.
     pub today: Option<u32>,
-    /// The first day that is shown
+    /// The first visible day.
     pub first_day: u32,
-    /// The first day that the disks have room for. It holds for listed tenants, too
-    pub first_with_room: u32,
-    pub bin: Bin,
+    /// The first day that fits on the disks. It also applies to tenants with overrides.
+    pub first_day_by_space: u32,
+    pub trash: TrashState,
 }
 
-/// One tenant.
+/// The policy and retention state of one tenant.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct TenantDays {
+pub struct TenantRetention {
     pub policy: TenantPolicy,
     pub verdict: QuotaVerdict,
-    /// The first day that it sees
+    /// The first day that the tenant sees.
     pub first_day: u32,
-    /// A matter of the storage nodes: others see an empty one
-    pub bin: Bin,
+    /// Empty on insert and select nodes.
+    #[serde(rename = "bin")]
+    pub trash: TrashState,
 }
 
-impl TenantDays {
-    /// The first day of which its spans have to be on the disks.
-    pub fn gone_before(&self) -> u32 {
-        self.bin.gone_before(self.first_day)
+impl TenantRetention {
+    /// Returns the first day for which the tenant's spans must still be stored.
+    pub fn first_stored_day(&self) -> u32 {
+        self.trash.first_stored_day(self.first_day)
     }
 
-    /// Whether its quota says which day it sees first, and not its age.
-    pub fn is_cut_by_quota(&self) -> bool {
+    /// True if the first visible day is determined by the quota rather than by age.
+    pub fn is_limited_by_quota(&self) -> bool {
         self.verdict.first_day > 0 && self.verdict.first_day >= self.first_day
     }
 
-    /// What it has of the days that it sees.
-    pub fn shown(&self, stocks: &DayStocks) -> DayStock {
-        stocks.range(self.first_day..).map(|(_, stock)| *stock).sum()
+    /// Returns the total usage of the tenant's visible days.
+    pub fn visible_usage(&self, usage: &UsageByDay) -> DailyUsage {
+        usage.range(self.first_day..).map(|(_, day_usage)| *day_usage).sum()
     }
 
-    /// What follows from its quota, if it has `stocks`. Days that have made room stay away: deleted ones would fit again.
-    pub fn judge(&self, stocks: &DayStocks, today: u32) -> QuotaVerdict {
+    /// Checks `usage` against the quota. Days that were dropped for the quota stay dropped; otherwise they would seem
+    /// to fit again once deleted.
+    pub fn evaluate_quota(&self, usage: &UsageByDay, today: u32) -> QuotaVerdict {
         let Some(max_bytes) = self.policy.max_bytes else {
             return QuotaVerdict::default();
         };
-        let (mut first_day, mut bytes) = (self.verdict.first_day, self.shown(stocks).bytes);
-        for (day, stock) in stocks.range(self.first_day..) {
-            if bytes <= max_bytes || *day >= today || self.policy.at_limit == AtLimit::Refuse {
+        let (mut first_day, mut bytes) = (self.verdict.first_day, self.visible_usage(usage).bytes);
+        for (day, day_usage) in usage.range(self.first_day..) {
+            if bytes <= max_bytes || *day >= today || self.policy.at_limit == QuotaAction::Refuse {
                 break;
             }
-            (first_day, bytes) = (day + 1, bytes.saturating_sub(stock.bytes));
+            (first_day, bytes) = (day + 1, bytes.saturating_sub(day_usage.bytes));
         }
         QuotaVerdict {
             first_day,
@@ -119,67 +123,69 @@ impl TenantDays {
         }
     }
 
-    fn follow(&mut self, general: &GeneralDays) {
-        let by_age = match (self.policy.retention_days, general.today) {
+    fn update(&mut self, defaults: &DefaultRetention) {
+        let by_age = match (self.policy.retention_days, defaults.today) {
             (Some(days), Some(today)) => today.saturating_sub(days),
-            _ => general.first_day,
+            _ => defaults.first_day,
         };
-        // A wrong clock may have been set right since.
-        self.verdict.first_day = self.verdict.first_day.min(general.today.unwrap_or_default());
-        let first_day = by_age.max(general.first_with_room).max(self.verdict.first_day);
-        let was = std::mem::replace(&mut self.first_day, first_day);
-        self.bin.follow(was, first_day, first_day == general.first_with_room);
+        // A wrong clock may have been corrected in the meantime.
+        self.verdict.first_day = self.verdict.first_day.min(defaults.today.unwrap_or_default());
+        let first_day = by_age.max(defaults.first_day_by_space).max(self.verdict.first_day);
+        let old_first_day = std::mem::replace(&mut self.first_day, first_day);
+        self.trash
+            .update_first_day(old_first_day, first_day, first_day == defaults.first_day_by_space);
     }
 
-    /// A quota that lets more be kept brings back what the former one has put into the bin.
-    fn set(&mut self, policy: TenantPolicy) {
-        let was = std::mem::replace(&mut self.policy, policy);
-        let most = |policy: TenantPolicy| policy.max_bytes.unwrap_or(u64::MAX);
-        if most(policy) > most(was) || policy.at_limit != was.at_limit {
+    /// Sets the policy. A more generous quota restores the days that the previous one moved to the trash.
+    fn set_policy(&mut self, policy: TenantPolicy) {
+        let old_policy = std::mem::replace(&mut self.policy, policy);
+        let max_bytes = |policy: TenantPolicy| policy.max_bytes.unwrap_or(u64::MAX);
+        if max_bytes(policy) > max_bytes(old_policy) || policy.at_limit != old_policy.at_limit {
             self.verdict = QuotaVerdict::default();
         }
     }
 }
 
-/// A change about one tenant.
+/// A change to the state of one tenant.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum TenantChange {
-    /// An operator decides.
+    /// An operator sets the tenant's policy.
     Set { tenant: TenantId, policy: TenantPolicy },
-    /// Somebody has counted what it stores. Nothing comes of it if the tenant has another policy by now.
-    Judge {
+    /// Records the result of a quota check. Ignored if the tenant's policy has changed since the check.
+    #[serde(rename = "Judge")]
+    RecordVerdict {
         tenant: TenantId,
         policy: TenantPolicy,
         verdict: QuotaVerdict,
     },
 }
 
-/// All tenants that have other days than the general ones, or may come to have.
+/// All tenants whose retained days differ from the default, or may come to differ.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct ListedTenants(BTreeMap<TenantId, TenantDays>);
+pub struct TenantOverrides(BTreeMap<TenantId, TenantRetention>);
 
-impl FromIterator<(TenantId, TenantDays)> for ListedTenants {
-    fn from_iter<I: IntoIterator<Item = (TenantId, TenantDays)>>(tenants: I) -> Self {
+impl FromIterator<(TenantId, TenantRetention)> for TenantOverrides {
+    fn from_iter<I: IntoIterator<Item = (TenantId, TenantRetention)>>(tenants: I) -> Self {
         Self(tenants.into_iter().collect())
     }
 }
 
-impl ListedTenants {
-    pub fn get(&self, tenant: TenantId) -> Option<&TenantDays> {
+impl TenantOverrides {
+    pub fn get(&self, tenant: TenantId) -> Option<&TenantRetention> {
         self.0.get(&tenant)
     }
 
-    /// Of any tenant, listed or not.
-    pub fn days_of(&self, tenant: TenantId, general: &GeneralDays) -> TenantDays {
-        self.get(tenant).cloned().unwrap_or_else(|| TenantDays {
-            first_day: general.first_day,
-            bin: general.bin.clone(),
-            ..TenantDays::default()
+    /// Returns the retention state of any tenant, with or without overrides.
+    pub fn get_or_default(&self, tenant: TenantId, defaults: &DefaultRetention) -> TenantRetention {
+        self.get(tenant).cloned().unwrap_or_else(|| TenantRetention {
+            first_day: defaults.first_day,
+            trash: defaults.trash.clone(),
+            ..TenantRetention::default()
         })
     }
 
-    /// Ascending.
-    pub fn iter(&self) -> impl Iterator<Item = (TenantId, &TenantDays)> + Clone {
+    /// Iterates in ascending order of tenant id.
+    pub fn iter(&self) -> impl Iterator<Item = (TenantId, &TenantRetention)> + Clone {
         self.0.iter().map(|(tenant, days)| (*tenant, days))
     }
 
@@ -187,33 +193,33 @@ impl ListedTenants {
         self.0.is_empty()
     }
 
-    /// In days; `None` where the general one holds.
-    pub fn retention_of(&self, tenant: TenantId) -> Option<u32> {
+    /// Returns the tenant's retention in days; `None` if the default retention applies.
+    pub fn retention_days(&self, tenant: TenantId) -> Option<u32> {
         self.get(tenant)?.policy.retention_days
     }
 
-    pub fn bins(&self) -> impl Iterator<Item = &Bin> + Clone {
-        self.0.values().map(|days| &days.bin)
+    pub fn trash_states(&self) -> impl Iterator<Item = &TrashState> + Clone {
+        self.0.values().map(|days| &days.trash)
     }
 
-    /// Ages or empties all bins.
-    pub fn change_bins(&mut self, change: impl Fn(&mut Bin)) {
-        self.0.values_mut().for_each(|days| change(&mut days.bin));
+    /// Applies `change` to every tenant's trash, to age or empty it.
+    pub fn update_trash(&mut self, change: impl Fn(&mut TrashState)) {
+        self.0.values_mut().for_each(|days| change(&mut days.trash));
     }
 
-    /// Carries out a change.
+    /// Applies a change.
     ///
     /// # Errors
-    /// Says why it cannot be meant. Nothing is changed then.
-    pub fn change(&mut self, change: &TenantChange, general: &GeneralDays) -> Result<(), String> {
+    /// Returns the reason why the change is invalid. The state is left unchanged.
+    pub fn apply(&mut self, change: &TenantChange, defaults: &DefaultRetention) -> Result<(), String> {
         match *change {
             TenantChange::Set { tenant, policy } => {
                 self.check(tenant, policy)?;
-                let mut days = self.days_of(tenant, general);
-                days.set(policy);
+                let mut days = self.get_or_default(tenant, defaults);
+                days.set_policy(policy);
                 self.0.insert(tenant, days);
             }
-            TenantChange::Judge {
+            TenantChange::RecordVerdict {
                 tenant,
                 policy,
                 verdict,
@@ -224,7 +230,7 @@ impl ListedTenants {
                 }
             }
         }
-        self.follow(general);
+        self.apply_defaults(defaults);
         Ok(())
     }
 
@@ -235,20 +241,21 @@ impl ListedTenants {
         if policy.max_bytes == Some(0) {
             return Err("a quota of 0 bytes would allow no data; use max_bytes=none to remove the quota".to_owned());
         }
-        match self.0.len() >= MOST_TENANT_POLICIES && !self.0.contains_key(&tenant) {
+        match self.0.len() >= MAX_TENANT_POLICIES && !self.0.contains_key(&tenant) {
             true => Err(format!(
-                "the limit of {MOST_TENANT_POLICIES} tenants with their own retention or quota is reached"
+                "the limit of {MAX_TENANT_POLICIES} tenants with their own retention or quota is reached"
             )),
             false => Ok(()),
         }
     }
 
-    /// To be called whenever the general days have changed. A tenant without a policy is listed until its bin is of no more use.
-    pub fn follow(&mut self, general: &GeneralDays) {
+    /// Must be called whenever the default retention state has changed. A tenant without a policy keeps its entry until
+    /// its own trash is no longer needed.
+    pub fn apply_defaults(&mut self, defaults: &DefaultRetention) {
         self.0.retain(|_, days| {
-            days.follow(general);
-            let has_own_bin = !days.bin.lots().is_empty() && days.bin != general.bin;
-            days.policy != TenantPolicy::default() || has_own_bin
+            days.update(defaults);
+            let has_own_trash = !days.trash.batches().is_empty() && days.trash != defaults.trash;
+            days.policy != TenantPolicy::default() || has_own_trash
         });
     }
 }
@@ -260,22 +267,22 @@ mod tests {
     const TODAY: u32 = 20_000;
     const TENANT: TenantId = TenantId(5);
 
-    fn general() -> GeneralDays {
-        GeneralDays {
+    fn defaults() -> DefaultRetention {
+        DefaultRetention {
             today: Some(TODAY),
             first_day: TODAY - 7,
-            ..GeneralDays::default()
+            ..DefaultRetention::default()
         }
     }
 
-    fn keep(days: u32) -> TenantPolicy {
+    fn retention(days: u32) -> TenantPolicy {
         TenantPolicy {
             retention_days: Some(days),
             ..TenantPolicy::default()
         }
     }
 
-    fn quota(bytes: u64, at_limit: AtLimit) -> TenantPolicy {
+    fn quota(bytes: u64, at_limit: QuotaAction) -> TenantPolicy {
         TenantPolicy {
             retention_days: None,
             max_bytes: Some(bytes),
@@ -283,107 +290,107 @@ mod tests {
         }
     }
 
-    /// By how many days the first one that is shown, and the first one that is stored, are behind today.
-    fn ages(tenants: &ListedTenants) -> (u32, u32) {
-        let days = tenants.days_of(TENANT, &general());
-        (TODAY - days.first_day, TODAY - days.gone_before())
+    /// Returns the ages in days of the first visible day and of the first stored day.
+    fn ages(tenants: &TenantOverrides) -> (u32, u32) {
+        let days = tenants.get_or_default(TENANT, &defaults());
+        (TODAY - days.first_day, TODAY - days.first_stored_day())
     }
 
-    fn set(tenants: &mut ListedTenants, policy: TenantPolicy) -> (u32, u32) {
+    fn set(tenants: &mut TenantOverrides, policy: TenantPolicy) -> (u32, u32) {
         let tenant = TENANT;
         tenants
-            .change(&TenantChange::Set { tenant, policy }, &general())
+            .apply(&TenantChange::Set { tenant, policy }, &defaults())
             .unwrap();
         ages(tenants)
     }
 
-    /// With 100 bytes a day, for ten days. Gives whether new spans are refused.
-    fn judge(tenants: &mut ListedTenants) -> bool {
-        let stocks = (TODAY - 9..=TODAY).map(|day| (day, DayStock { spans: 1, bytes: 100 }));
-        let days = tenants.days_of(TENANT, &general());
-        let change = TenantChange::Judge {
+    /// Checks the quota against ten days of 100 bytes each. Returns true if new spans are rejected.
+    fn check_quota(tenants: &mut TenantOverrides) -> bool {
+        let usage = (TODAY - 9..=TODAY).map(|day| (day, DailyUsage { spans: 1, bytes: 100 }));
+        let days = tenants.get_or_default(TENANT, &defaults());
+        let change = TenantChange::RecordVerdict {
             tenant: TENANT,
             policy: days.policy,
-            verdict: days.judge(&stocks.collect(), TODAY),
+            verdict: days.evaluate_quota(&usage.collect(), TODAY),
         };
-        tenants.change(&change, &general()).unwrap();
+        tenants.apply(&change, &defaults()).unwrap();
         tenants.get(TENANT).unwrap().verdict.is_full
     }
 
     #[test]
-    fn a_retention_is_shorter_or_longer_and_can_be_taken_back() {
-        let mut tenants = ListedTenants::default();
-        assert_eq!(set(&mut tenants, keep(1)), (1, 7));
-        assert_eq!(set(&mut tenants, keep(90)), (90, 90));
+    fn retention_override_can_be_shorter_or_longer_and_is_reversible() {
+        let mut tenants = TenantOverrides::default();
+        assert_eq!(set(&mut tenants, retention(1)), (1, 7));
+        assert_eq!(set(&mut tenants, retention(90)), (90, 90));
         assert_eq!(set(&mut tenants, TenantPolicy::default()), (7, 90));
-        tenants.change_bins(|bin| bin.empty_before(u32::MAX));
-        tenants.follow(&general());
+        tenants.update_trash(|trash| trash.empty_before(u32::MAX));
+        tenants.apply_defaults(&defaults());
         assert!(tenants.is_empty());
     }
 
     #[test]
-    fn a_disk_without_room_cuts_every_retention() {
-        let mut tenants = ListedTenants::default();
-        set(&mut tenants, keep(90));
-        tenants.follow(&GeneralDays {
-            first_with_room: TODAY - 30,
-            ..general()
+    fn full_disk_shortens_the_retention_of_every_tenant() {
+        let mut tenants = TenantOverrides::default();
+        set(&mut tenants, retention(90));
+        tenants.apply_defaults(&DefaultRetention {
+            first_day_by_space: TODAY - 30,
+            ..defaults()
         });
         assert_eq!(ages(&tenants), (30, 90));
-        assert!(tenants.bins().all(Bin::has_days_for_room));
+        assert!(tenants.trash_states().all(TrashState::has_days_for_disk_space));
     }
 
     #[test]
-    fn a_quota_refuses_or_takes_the_oldest_days_but_never_today() {
-        let mut tenants = ListedTenants::default();
-        for (policy, is_full, shown) in [
-            (quota(800, AtLimit::Refuse), false, 7),
-            (quota(799, AtLimit::Refuse), true, 7),
-            (quota(799, AtLimit::DropOldestDay), false, 6),
-            (quota(300, AtLimit::DropOldestDay), false, 2),
-            (quota(99, AtLimit::DropOldestDay), true, 0),
-            (quota(500, AtLimit::DropOldestDay), false, 4),
-            (quota(500, AtLimit::Refuse), true, 7),
+    fn quota_rejects_spans_or_drops_oldest_days_but_never_today() {
+        let mut tenants = TenantOverrides::default();
+        for (policy, is_full, visible_age) in [
+            (quota(800, QuotaAction::Refuse), false, 7),
+            (quota(799, QuotaAction::Refuse), true, 7),
+            (quota(799, QuotaAction::DropOldestDay), false, 6),
+            (quota(300, QuotaAction::DropOldestDay), false, 2),
+            (quota(99, QuotaAction::DropOldestDay), true, 0),
+            (quota(500, QuotaAction::DropOldestDay), false, 4),
+            (quota(500, QuotaAction::Refuse), true, 7),
         ] {
             set(&mut tenants, policy);
             assert_eq!(
-                (judge(&mut tenants), ages(&tenants)),
-                (is_full, (shown, 7)),
+                (check_quota(&mut tenants), ages(&tenants)),
+                (is_full, (visible_age, 7)),
                 "{policy:?}"
             );
         }
     }
 
     #[test]
-    fn a_verdict_on_a_former_quota_does_nothing() {
-        let mut tenants = ListedTenants::default();
-        set(&mut tenants, quota(5_000, AtLimit::DropOldestDay));
-        let late = TenantChange::Judge {
+    fn verdict_for_an_outdated_quota_is_ignored() {
+        let mut tenants = TenantOverrides::default();
+        set(&mut tenants, quota(5_000, QuotaAction::DropOldestDay));
+        let late = TenantChange::RecordVerdict {
             tenant: TENANT,
-            policy: quota(5, AtLimit::DropOldestDay),
+            policy: quota(5, QuotaAction::DropOldestDay),
             verdict: QuotaVerdict {
                 first_day: TODAY,
                 is_full: true,
             },
         };
         let before = tenants.clone();
-        tenants.change(&late, &general()).unwrap();
+        tenants.apply(&late, &defaults()).unwrap();
         assert_eq!(tenants, before);
     }
 
     #[test]
-    fn what_cannot_be_meant_changes_nothing() {
-        let listed = (0..MOST_TENANT_POLICIES as u64).map(|tenant| (TenantId(tenant), TenantDays::default()));
-        let before: ListedTenants = listed.collect();
+    fn invalid_policies_are_rejected() {
+        let listed = (0..MAX_TENANT_POLICIES as u64).map(|tenant| (TenantId(tenant), TenantRetention::default()));
+        let before: TenantOverrides = listed.collect();
         let mut tenants = before.clone();
         for (tenant, policy) in [
-            (TENANT, keep(0)),
-            (TENANT, quota(0, AtLimit::Refuse)),
-            (TenantId(u64::MAX), keep(1)),
+            (TENANT, retention(0)),
+            (TENANT, quota(0, QuotaAction::Refuse)),
+            (TenantId(u64::MAX), retention(1)),
         ] {
             assert!(
                 tenants
-                    .change(&TenantChange::Set { tenant, policy }, &general())
+                    .apply(&TenantChange::Set { tenant, policy }, &defaults())
                     .is_err()
             );
             assert_eq!(tenants, before);
@@ -391,15 +398,15 @@ mod tests {
     }
 
     #[test]
-    fn it_is_written_as_the_release_that_brought_it_did() {
-        let written = r#"{"5":{"policy":{"retention_days":90,"max_bytes":1000,"at_limit":"drop_oldest_day"},
+    fn released_json_format_is_still_readable() {
+        let released_json = r#"{"5":{"policy":{"retention_days":90,"max_bytes":1000,"at_limit":"drop_oldest_day"},
             "verdict":{"first_day":0,"is_full":false},"first_day":19910,"bin":{"lots":[]}}}"#;
-        let mut tenants = ListedTenants::default();
+        let mut tenants = TenantOverrides::default();
         let policy = TenantPolicy {
             retention_days: Some(90),
-            ..quota(1_000, AtLimit::DropOldestDay)
+            ..quota(1_000, QuotaAction::DropOldestDay)
         };
         set(&mut tenants, policy);
-        assert_eq!(serde_json::from_str::<ListedTenants>(written).unwrap(), tenants);
+        assert_eq!(serde_json::from_str::<TenantOverrides>(released_json).unwrap(), tenants);
     }
 }

@@ -1,47 +1,49 @@
-//! Moves of stored spans between nodes: records of the replicated state, and what they are asked for by.
+//! Replicated records of rebalancing: transfers of stored spans between nodes, and their specifications.
 
 use crate::cluster::{NodeId, SlotSet};
 use crate::ids::Epoch;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// A copy that is to be made: of some slots, of all that was written under a stretch of closed epochs.
+/// Describes a replica to create: all spans of some slots that were written under a range of sealed epochs.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Move {
+pub struct TransferSpec {
     pub slots: SlotSet,
-    /// First and last epoch, both included: those of one entry in the history of each of the slots
+    /// First and last epoch, inclusive. The range matches exactly one history entry of each slot.
     pub epochs: (Epoch, Epoch),
-    /// A replica, which the spans are read from
+    /// The replica that the spans are read from.
     pub from: NodeId,
-    /// The node that becomes a replica
+    /// The node that becomes a replica.
     pub to: NodeId,
-    /// The replica that it takes the place of; `None` where the slots get one replica more
-    pub leaves: Option<NodeId>,
+    /// The replica that the target replaces; `None` if the slots gain a replica.
+    #[serde(rename = "leaves")]
+    pub replaces: Option<NodeId>,
 }
 
-/// A move under way.
+/// A transfer in progress.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Transfer {
-    /// Never used again
+pub struct SlotTransfer {
+    /// Never reused.
     pub id: u64,
-    pub of: Move,
-    /// How often its target has begun it; 0: not yet
+    #[serde(rename = "of")]
+    pub spec: TransferSpec,
+    /// Number of times that the target has started the transfer; 0 if it has not started yet.
     pub attempt: u64,
 }
 
-/// All moves under way.
+/// All transfers in progress.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct Transfers {
-    /// The id of the last one
+pub struct RebalancingState {
+    /// The id of the most recent transfer.
     pub last_id: u64,
-    /// No new ones are begun
+    /// True if no new transfers may be started.
     pub paused: bool,
-    pub running: BTreeMap<u64, Transfer>,
+    pub running: BTreeMap<u64, SlotTransfer>,
 }
 
-impl Transfers {
-    /// Those that a node is to carry out.
-    pub fn to(&self, node: NodeId) -> impl Iterator<Item = &Transfer> {
-        self.running.values().filter(move |transfer| transfer.of.to == node)
+impl RebalancingState {
+    /// Returns the transfers that `node` must carry out as their target.
+    pub fn targeting(&self, node: NodeId) -> impl Iterator<Item = &SlotTransfer> {
+        self.running.values().filter(move |transfer| transfer.spec.to == node)
     }
 }

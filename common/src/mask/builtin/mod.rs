@@ -1,4 +1,4 @@
-//! The built-in rules: what they are called, and what finds their secrets in a text. None takes more than linear time.
+//! The built-in rules: their names, and the detectors that find secrets in a string. All detectors run in linear time.
 
 pub(super) mod card;
 mod email;
@@ -8,8 +8,9 @@ mod token;
 
 use std::ops::Range;
 
+/// A built-in detector for one kind of secret or personal data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Builtin {
+pub(super) enum BuiltinRule {
     PrivateKey,
     BearerToken,
     UrlPassword,
@@ -17,26 +18,27 @@ pub(super) enum Builtin {
     CardNumber,
 }
 
-/// Is told where in a text something is.
-type Found<'a> = &'a mut dyn FnMut(Range<usize>);
+/// A callback that receives the byte range of each match.
+type MatchCallback<'a> = &'a mut dyn FnMut(Range<usize>);
 
-/// What the names that a text stands under say of it. Then less is needed to take it for a secret.
+/// Hints derived from the keys that enclose a value. With a hint, a detector needs less evidence to treat the value as
+/// a secret.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct About {
+pub(super) struct KeyHints {
     pub card: bool,
     pub authorization: bool,
 }
 
-impl About {
-    pub(super) fn and(self, name: &str) -> Self {
+impl KeyHints {
+    pub(super) fn with_key(self, key: &str) -> Self {
         Self {
-            card: self.card || contains(name.as_bytes(), b"card"),
-            authorization: self.authorization || ends_with(name.as_bytes(), b"authorization"),
+            card: self.card || contains(key.as_bytes(), b"card"),
+            authorization: self.authorization || ends_with(key.as_bytes(), b"authorization"),
         }
     }
 }
 
-impl Builtin {
+impl BuiltinRule {
     pub(super) const ALL: [Self; 5] = [
         Self::PrivateKey,
         Self::BearerToken,
@@ -55,79 +57,80 @@ impl Builtin {
         }
     }
 
-    pub(super) fn named(name: &str) -> Result<Self, String> {
-        Self::ALL.into_iter().find(|it| it.name() == name).ok_or_else(|| {
+    pub(super) fn from_name(name: &str) -> Result<Self, String> {
+        Self::ALL.into_iter().find(|rule| rule.name() == name).ok_or_else(|| {
             let known = Self::ALL.map(Self::name).join(", ");
             format!("unknown built-in rule {name:?}: the built-in rules are {known}")
         })
     }
 
-    /// What it finds has one of these, unless it has an `@` or many digits. They have three or four bytes, which the crate `regex`
-    /// searches for with vector instructions alone, and begin with what is rare in spans. `u003` and `u004` are of `=` and `@` as some
-    /// write them in JSON.
-    pub(super) fn clues(self) -> &'static [&'static str] {
+    /// Literals for the prefilter. Every match contains one of them, unless it contains an `@` or a long run of digits.
+    /// They are three or four bytes long, which the `regex` crate searches for using only SIMD instructions, and start
+    /// with bytes that are rare in spans. `u003` and `u004` are the start of `=` and `@` as some JSON encoders escape
+    /// them.
+    pub(super) fn prefilter_literals(self) -> &'static [&'static str] {
         match self {
             Self::PrivateKey => &["E KE"],
             Self::BearerToken => &["rer ", "rer%", "rer+", "RER ", "eyJ", "en=", "EN=", "u003"],
             Self::UrlPassword => &["rd=", "RD=", "wd=", "WD=", "ss=", "et=", "ET=", "u003", "u004"],
             Self::Email => &["%40", "u004"],
-            // In the key of a number
+            // Matches the key of a numeric attribute.
             Self::CardNumber => &["card", "Card", "CARD"],
         }
     }
 
-    pub(super) fn find(self, text: &str, about: About, found: Found<'_>) {
+    pub(super) fn find(self, text: &str, hints: KeyHints, on_match: MatchCallback<'_>) {
         let bytes = text.as_bytes();
         match self {
-            Self::PrivateKey => private_key::find(bytes, found),
-            Self::BearerToken => token::find(bytes, about, found),
-            Self::UrlPassword => password::find(bytes, found),
-            Self::Email => email::find(text, found),
-            Self::CardNumber => card::find(bytes, about, found),
+            Self::PrivateKey => private_key::find(bytes, on_match),
+            Self::BearerToken => token::find(bytes, hints, on_match),
+            Self::UrlPassword => password::find(bytes, on_match),
+            Self::Email => email::find(text, on_match),
+            Self::CardNumber => card::find(bytes, hints, on_match),
         }
     }
 
-    /// What is hashed of a finding: one address or card has one hash, however it is written.
-    pub(super) fn in_one_spelling(self, found: &str) -> String {
+    /// Normalizes a match before hashing, so that all spellings of an address or card number have the same hash.
+    pub(super) fn normalize(self, matched: &str) -> String {
         match self {
-            Self::Email => found.to_lowercase().replace("%40", "@").replace("%2b", "+"),
-            Self::CardNumber => found.replace("%20", "").replace(|it: char| !it.is_ascii_digit(), ""),
-            Self::PrivateKey | Self::BearerToken | Self::UrlPassword => found.to_owned(),
+            Self::Email => matched.to_lowercase().replace("%40", "@").replace("%2b", "+"),
+            Self::CardNumber => matched.replace("%20", "").replace(|it: char| !it.is_ascii_digit(), ""),
+            Self::PrivateKey | Self::BearerToken | Self::UrlPassword => matched.to_owned(),
         }
     }
 }
 
-/// The bytes before and from a place.
-fn split(bytes: &[u8], at: usize) -> (&[u8], &[u8]) {
-    bytes.split_at_checked(at).unwrap_or((bytes, &[]))
+/// Splits `bytes` at `offset`. The second part is empty if `offset` is out of range.
+fn split(bytes: &[u8], offset: usize) -> (&[u8], &[u8]) {
+    bytes.split_at_checked(offset).unwrap_or((bytes, &[]))
 }
 
-/// The first bytes, as long as they are so.
-fn leading(bytes: &[u8], is_so: impl Fn(u8) -> bool) -> &[u8] {
-    split(bytes, bytes.iter().take_while(|byte| is_so(**byte)).count()).0
+/// Returns the longest prefix whose bytes all satisfy `predicate`.
+fn leading(bytes: &[u8], predicate: impl Fn(u8) -> bool) -> &[u8] {
+    split(bytes, bytes.iter().take_while(|byte| predicate(**byte)).count()).0
 }
 
-/// The same of the last ones.
-fn trailing(bytes: &[u8], is_so: impl Fn(u8) -> bool) -> &[u8] {
-    last(bytes, bytes.iter().rev().take_while(|byte| is_so(**byte)).count())
+/// Returns the longest suffix whose bytes all satisfy `predicate`.
+fn trailing(bytes: &[u8], predicate: impl Fn(u8) -> bool) -> &[u8] {
+    last(bytes, bytes.iter().rev().take_while(|byte| predicate(**byte)).count())
 }
 
-fn last(bytes: &[u8], most: usize) -> &[u8] {
-    split(bytes, bytes.len().saturating_sub(most)).1
+fn last(bytes: &[u8], max_len: usize) -> &[u8] {
+    split(bytes, bytes.len().saturating_sub(max_len)).1
 }
 
-/// In capitals or not.
+/// Like `slice::ends_with`, but ignores ASCII case.
 pub(super) fn ends_with(bytes: &[u8], word: &[u8]) -> bool {
     last(bytes, word.len()).eq_ignore_ascii_case(word)
 }
 
-/// In capitals or not.
+/// True if `bytes` contains `word`, ignoring ASCII case.
 fn contains(bytes: &[u8], word: &[u8]) -> bool {
     bytes.windows(word.len()).any(|part| part.eq_ignore_ascii_case(word))
 }
 
-/// The length of the escape that `bytes` begin with: `\n`, `\u003c`, or a sign in a URL, as `%20`. Its letters and digits are no part of
-/// the next word.
+/// Returns the length of the escape sequence at the start of `bytes`: `\n`, `\u003c`, or URL-encoded punctuation such
+/// as `%20`. Its letters and digits are not part of the following word.
 fn escape_length(bytes: &[u8]) -> Option<usize> {
     match bytes {
         [b'\\', b'n' | b'r' | b't', ..] => Some(2),
@@ -142,41 +145,52 @@ fn ends_with_escape(bytes: &[u8]) -> bool {
     lengths.any(|length| escape_length(last(bytes, length)) == Some(length))
 }
 
-/// Whether a word can begin behind these bytes.
+/// True if a new word can start after these bytes.
 fn ends_word(before: &[u8]) -> bool {
     !before.last().is_some_and(u8::is_ascii_alphanumeric) || ends_with_escape(before)
 }
 
-/// Ends a URL, or a value in it, where that stands in a text.
+/// True if `byte` terminates a URL, or a value in a URL, that is embedded in other text.
 fn ends_url(byte: u8) -> bool {
     byte <= b' ' || b"\"<>\\`".contains(&byte)
 }
 
-/// Tells of the values of parameters, as in `?name=value&` and `;name='value'`, for which `is_secret` says so of the text before `=`
-/// and the value.
-fn find_parameters(bytes: &[u8], is_named: fn(&[u8]) -> bool, is_secret: fn(&[u8]) -> bool, found: Found<'_>) {
-    let mut done = 0;
-    for at in memchr::memchr_iter(b'=', bytes) {
-        if at < done || !is_named(split(bytes, at).0) {
+/// Reports the values of parameters such as `?name=value&` and `;name='value'`, if `is_secret_name` accepts the bytes
+/// before the `=` and `is_secret` accepts the value.
+fn find_parameters(
+    bytes: &[u8],
+    is_secret_name: fn(&[u8]) -> bool,
+    is_secret: fn(&[u8]) -> bool,
+    on_match: MatchCallback<'_>,
+) {
+    let mut scanned_to = 0;
+    for offset in memchr::memchr_iter(b'=', bytes) {
+        if offset < scanned_to || !is_secret_name(split(bytes, offset).0) {
             continue;
         }
-        let (start, value) = match split(bytes, at + 1).1 {
-            [quote @ (b'"' | b'\''), rest @ ..] => (at + 2, leading(rest, |byte| byte != *quote && byte >= b' ')),
-            rest => (at + 1, leading(rest, |byte| !ends_url(byte) && !b"&;'".contains(&byte))),
+        let (start, value) = match split(bytes, offset + 1).1 {
+            [quote @ (b'"' | b'\''), rest @ ..] => (offset + 2, leading(rest, |byte| byte != *quote && byte >= b' ')),
+            rest => (
+                offset + 1,
+                leading(rest, |byte| !ends_url(byte) && !b"&;'".contains(&byte)),
+            ),
         };
-        done = start + value.len();
+        scanned_to = start + value.len();
         if is_secret(value) && !is_placeholder(value) {
-            found(start..done);
+            on_match(start..scanned_to);
         }
     }
 }
 
-/// What stands in the place of a secret in templates and in SQL, or where somebody else has masked it.
+/// True if `value` is a placeholder, as used in templates and SQL, or was already masked elsewhere.
 fn is_placeholder(value: &[u8]) -> bool {
-    const WORDS: [&[u8]; 7] = [b"redacted", b"[redacted]", b"true", b"false", b"null", b"none", b"%s"];
+    const PLACEHOLDER_WORDS: [&[u8]; 7] = [b"redacted", b"[redacted]", b"true", b"false", b"null", b"none", b"%s"];
     let punctuation = trailing(value, |byte| b",)".contains(&byte));
     match split(value, value.len() - punctuation.len()).0 {
         [b'$', b'{', .., b'}'] | [b'{', .., b'}'] | [b'$', b'1'..=b'9'] | [b'$', b'1'..=b'9', b'0'..=b'9'] => true,
-        word => word.iter().all(|byte| b"*?x".contains(byte)) || WORDS.iter().any(|it| word.eq_ignore_ascii_case(it)),
+        word => {
+            word.iter().all(|byte| b"*?x".contains(byte))
+                || PLACEHOLDER_WORDS.iter().any(|it| word.eq_ignore_ascii_case(it))
+        }
     }
 }

@@ -1,6 +1,6 @@
-//! What the built-in rules find, and what they leave alone.
+//! Tests of the strings that built-in rules must and must not match.
 
-use super::{ALL, rules, stored, stored_text, text};
+use super::{ALL_BUILTIN_RULES, rules, stored, stored_text, text};
 use proptest::prelude::*;
 use serde_json::json;
 
@@ -9,7 +9,7 @@ fn lines(file: &str) -> impl Iterator<Item = String> {
     lines.map(|line| line.replace('⏎', "\n"))
 }
 
-/// The name of a rule, a text, and what it becomes.
+/// Returns the test cases as (rule name, input, expected output).
 fn secrets() -> Vec<(String, String, String)> {
     let (mut rule, mut all) = (String::new(), Vec::new());
     for line in lines(include_str!("secrets.txt")) {
@@ -28,23 +28,23 @@ fn secrets() -> Vec<(String, String, String)> {
 }
 
 #[test]
-fn secrets_are_found_by_all_rules_and_by_their_own() {
-    let all = rules(ALL);
-    let mut faults = Vec::new();
+fn secrets_are_masked_with_all_rules_and_with_only_their_own_rule() {
+    let all = rules(ALL_BUILTIN_RULES);
+    let mut failures = Vec::new();
     for (rule, sent, masked) in secrets() {
         let got = [&all, &rules(&format!("builtin = \"{rule}\""))].map(|rules| stored_text(rules, &sent));
-        faults.extend(
+        failures.extend(
             got.into_iter()
                 .filter(|got| *got != masked)
                 .map(|got| (sent.clone(), got)),
         );
     }
-    assert_eq!(faults, []);
+    assert_eq!(failures, []);
 }
 
 #[test]
 fn secrets_are_found_in_json_within_json() {
-    let all = rules(ALL);
+    let all = rules(ALL_BUILTIN_RULES);
     let message = |text: &str| json!([{"arguments": json!({"text": text}).to_string()}]).to_string();
     for (_, sent, masked) in secrets() {
         assert_eq!(stored_text(&all, &message(&sent)), message(&masked));
@@ -52,18 +52,18 @@ fn secrets_are_found_in_json_within_json() {
 }
 
 #[test]
-fn what_only_looks_like_a_secret_stays() {
-    let all = rules(ALL);
+fn look_alikes_of_secrets_are_unchanged() {
+    let all = rules(ALL_BUILTIN_RULES);
     let texts: Vec<String> = lines(include_str!("look_alikes.txt")).collect();
     assert!(texts.len() >= 100);
-    let judged = texts.iter().map(|text| (text, stored_text(&all, text)));
-    assert_eq!(judged.filter(|(text, got)| *text != got).collect::<Vec<_>>(), []);
+    let results = texts.iter().map(|text| (text, stored_text(&all, text)));
+    assert_eq!(results.filter(|(text, got)| *text != got).collect::<Vec<_>>(), []);
 }
 
-/// Of ten numbers in a row, one has the check digit of a card.
+/// Among any ten consecutive numbers, one has a valid card check digit.
 #[test]
-fn times_and_generated_ids_stay_whatever_their_last_digit() {
-    let all = rules(ALL);
+fn timestamps_and_generated_ids_are_unchanged_for_any_last_digit() {
+    let all = rules(ALL_BUILTIN_RULES);
     let times = [1_797_932_119_490_u64, 1_797_932_119_497_100, 1_797_932_119_497_108_730];
     let ids = [
         411_111_111_111_111_110,
@@ -75,10 +75,10 @@ fn times_and_generated_ids_stay_whatever_their_last_digit() {
     }
 }
 
-/// The bytes around a text in protobuf are digits and letters at times, and the search for digits takes strides.
+/// The protobuf bytes around a string can be digits or letters, and the digit search advances in strides.
 #[test]
-fn a_secret_is_found_at_any_length_and_place() {
-    let all = rules(ALL);
+fn secret_is_found_at_any_length_and_offset() {
+    let all = rules(ALL_BUILTIN_RULES);
     for length in 0..130 {
         let filler = "_".repeat(length);
         let attributes = |card: &str| vec![text(&format!("card{filler}"), &format!("{card} {filler}"))];
@@ -90,7 +90,7 @@ fn a_secret_is_found_at_any_length_and_place() {
 }
 
 #[test]
-fn one_address_or_card_has_one_hash() {
+fn all_spellings_of_an_address_or_card_have_the_same_hash() {
     let hashing =
         rules("[[rule]]\nbuiltin = 'email'\naction = 'hash'\n[[rule]]\nbuiltin = 'card_number'\naction = 'hash'");
     let hash = |text| stored_text(&hashing, text);
@@ -137,8 +137,8 @@ proptest! {
         pieces in prop::collection::vec(prop::sample::select(PIECES), 0..12),
         cut: prop::sample::Index,
     ) {
-        thread_local!(static RULES: super::Rules = rules(&format!("{ALL}[[rule]]\nname = 'words'\npattern = 'n\\S+'")));
-        let judged = |text: &str| RULES.with(|rules| rules.attribute("a", text).unwrap());
+        thread_local!(static RULES: super::MaskRules = rules(&format!("{ALL_BUILTIN_RULES}[[rule]]\nname = 'words'\npattern = 'n\\S+'")));
+        let judged = |text: &str| RULES.with(|rules| rules.mask_attribute("a", text).unwrap());
         let text = pieces.concat();
         let sent = json!({"a": [text, 4_111_111_111_111_111_u64], "b": text}).to_string();
         let masked: serde_json::Value = serde_json::from_str(&judged(&sent)).unwrap();

@@ -1,37 +1,44 @@
-//! Files of rules as people write and save them.
+//! Tests of parsing rules files, including common mistakes and encodings.
 
-use super::{ALL, Rules, rules};
-use crate::mask::{Action, HashKey};
+use super::{ALL_BUILTIN_RULES, MaskRules, rules};
+use crate::mask::{MaskHashKey, MaskRuleAction};
 
 #[test]
-fn a_rule_takes_the_place_of_the_built_in_one_unless_it_is_for_some_attributes() {
-    let of_email = |rule: &str| {
-        let rules = rules(&format!("{ALL}[[rule]]\nbuiltin = 'email'\naction = 'hash'\n{rule}"));
-        let own = rules.list().iter().filter(|rule| rule.name.contains("email"));
-        own.map(|rule| rule.action).collect::<Vec<_>>()
+fn custom_rule_replaces_the_built_in_one_unless_it_lists_attributes() {
+    let email_actions = |rule: &str| {
+        let rules = rules(&format!(
+            "{ALL_BUILTIN_RULES}[[rule]]\nbuiltin = 'email'\naction = 'hash'\n{rule}"
+        ));
+        let email_rules = rules.list().iter().filter(|rule| rule.name.contains("email"));
+        email_rules.map(|rule| rule.action).collect::<Vec<_>>()
     };
-    assert_eq!(of_email(""), [Action::Hash]);
+    assert_eq!(email_actions(""), [MaskRuleAction::Hash]);
     assert_eq!(
-        of_email("name = 'user_email'\nattributes = 'user.*'"),
-        [Action::Hash, Action::Mask]
+        email_actions("name = 'user_email'\nattributes = 'user.*'"),
+        [MaskRuleAction::Hash, MaskRuleAction::Mask]
     );
 }
 
 #[test]
-fn files_of_windows_are_read() {
+fn files_with_bom_and_crlf_are_accepted() {
     let dir = tempfile::tempdir().unwrap();
     let (file, key) = (dir.path().join("mask.toml"), dir.path().join("key"));
     std::fs::write(&file, "\u{feff}[[rule]]\r\nbuiltin = 'email'\r\naction = 'hash'\r\n").unwrap();
     std::fs::write(&key, "\u{feff}a key for the tests\r\n").unwrap();
-    let read = Rules::read(&file, Some(HashKey::read(&key).unwrap())).unwrap();
+    let read = MaskRules::read(&file, Some(MaskHashKey::read(&key).unwrap())).unwrap();
     let plain = rules("[[rule]]\nbuiltin = 'email'\naction = 'hash'");
-    assert_eq!(read.message("ann@example.com"), plain.message("ann@example.com"));
+    assert_eq!(read.mask_text("ann@example.com"), plain.mask_text("ann@example.com"));
     std::fs::write(&key, "short\n").unwrap();
-    assert!(HashKey::read(&key).unwrap_err().to_string().contains("openssl rand"));
+    assert!(
+        MaskHashKey::read(&key)
+            .unwrap_err()
+            .to_string()
+            .contains("openssl rand")
+    );
 }
 
 #[test]
-fn mistakes_are_named() {
+fn errors_describe_the_mistake() {
     let many: String = (0..65)
         .map(|n| format!("[[rule]]\nname = 'r{n}'\npattern = 'a'\n"))
         .collect();
@@ -60,7 +67,7 @@ fn mistakes_are_named() {
         ("[[rule]]\nbuiltin = 'email'\n[[rule]]\nbuiltin = 'email'", "two rules"),
         (many.as_str(), "more than 64"),
     ] {
-        let error = Rules::parse(file, None).err().unwrap_or_default();
+        let error = MaskRules::parse(file, None).err().unwrap_or_default();
         assert!(error.contains(expected), "{file}: {error}");
     }
 }

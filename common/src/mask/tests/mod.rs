@@ -1,21 +1,21 @@
-//! The rules from their file to the bytes of a request.
+//! End-to-end tests of masking, from the rules file to the bytes of a request.
 
 mod builtin;
 mod file;
 mod request;
 
-use super::{HashKey, Rules};
+use super::{MaskHashKey, MaskRules};
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, any_value::Value};
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, TracesData};
 use prost::Message;
 
-const ALL: &str = "builtin = \"all\"\n";
+const ALL_BUILTIN_RULES: &str = "builtin = \"all\"\n";
 
-fn rules(file: &str) -> Rules {
-    Rules::parse(file, HashKey::of("a key for the tests")).unwrap()
+fn rules(file: &str) -> MaskRules {
+    MaskRules::parse(file, MaskHashKey::parse("a key for the tests")).unwrap()
 }
 
-fn pair(key: &str, value: Value) -> KeyValue {
+fn key_value(key: &str, value: Value) -> KeyValue {
     KeyValue {
         key: key.to_owned(),
         value: Some(AnyValue { value: Some(value) }),
@@ -24,16 +24,16 @@ fn pair(key: &str, value: Value) -> KeyValue {
 }
 
 fn text(key: &str, text: &str) -> KeyValue {
-    pair(key, Value::StringValue(text.to_owned()))
+    key_value(key, Value::StringValue(text.to_owned()))
 }
 
-/// `None` if the request stays as it is.
-fn masked(rules: &Rules, request: &[u8]) -> Option<Vec<u8>> {
-    rules.request(request, usize::MAX).unwrap().otlp
+/// Returns the masked request, or `None` if it is unchanged.
+fn masked(rules: &MaskRules, request: &[u8]) -> Option<Vec<u8>> {
+    rules.mask_request(request, usize::MAX).unwrap().otlp
 }
 
-/// The attributes of a span as they are stored.
-fn stored(rules: &Rules, attributes: Vec<KeyValue>) -> Vec<KeyValue> {
+/// Returns the attributes of a span after masking, and checks that masking is idempotent.
+fn stored(rules: &MaskRules, attributes: Vec<KeyValue>) -> Vec<KeyValue> {
     let spans = vec![Span {
         attributes,
         ..Span::default()
@@ -54,8 +54,8 @@ fn stored(rules: &Rules, attributes: Vec<KeyValue>) -> Vec<KeyValue> {
     request.resource_spans[0].scope_spans[0].spans.remove(0).attributes
 }
 
-/// The same of one text.
-fn stored_text(rules: &Rules, sent: &str) -> String {
+/// Like `stored`, for a single string value.
+fn stored_text(rules: &MaskRules, sent: &str) -> String {
     let value = stored(rules, vec![text("a", sent)]).remove(0).value;
     match value.and_then(|value| value.value) {
         Some(Value::StringValue(text)) => text,

@@ -1,7 +1,7 @@
-//! Where in a request rules hold, and what their actions do.
+//! Tests of the parts of a request that rules apply to, and of the rule actions.
 
-use super::{ALL, masked, pair, rules, stored, stored_text, text};
-use crate::mask::Masked;
+use super::{ALL_BUILTIN_RULES, key_value, masked, rules, stored, stored_text, text};
+use crate::mask::MaskedRequest;
 use opentelemetry_proto::tonic::common::v1::{
     AnyValue, ArrayValue, InstrumentationScope, KeyValue, KeyValueList, any_value::Value,
 };
@@ -10,48 +10,53 @@ use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Sta
 use prost::Message;
 
 fn map(key: &str, values: Vec<KeyValue>) -> KeyValue {
-    pair(key, Value::KvlistValue(KeyValueList { values }))
+    key_value(key, Value::KvlistValue(KeyValueList { values }))
 }
 
 fn array(key: &str, texts: &[&str]) -> KeyValue {
     let values: Vec<AnyValue> = texts.iter().filter_map(|it| text("", it).value).collect();
-    pair(key, Value::ArrayValue(ArrayValue { values }))
+    key_value(key, Value::ArrayValue(ArrayValue { values }))
 }
 
-/// A request that has a text at all 39 places where one can be, and in the ids what looks like a secret.
-fn everywhere(it: &str) -> Vec<u8> {
-    let own = || it.to_owned();
+/// Builds a request with `value` in all 39 positions that can hold a string, and with ids that look like secrets.
+fn request_filled_with(value: &str) -> Vec<u8> {
+    let owned = || value.to_owned();
     let attributes = || {
-        let nested = map("m", vec![text(it, "x"), array("l", &["x", it])]);
-        let bytes = pair("b", Value::BytesValue(it.into()));
-        vec![text("t", it), nested, bytes, text("u", &format!("to {it} and {it}"))]
+        let nested = map("m", vec![text(value, "x"), array("l", &["x", value])]);
+        let bytes = key_value("b", Value::BytesValue(value.into()));
+        vec![
+            text("t", value),
+            nested,
+            bytes,
+            text("u", &format!("to {value} and {value}")),
+        ]
     };
     let span = Span {
         trace_id: b"4111111111111111".to_vec(),
         span_id: b"a@ab.com".to_vec(),
-        name: own(),
+        name: owned(),
         kind: 2,
-        trace_state: own(),
+        trace_state: owned(),
         attributes: attributes(),
         events: vec![span::Event {
-            name: own(),
+            name: owned(),
             attributes: attributes(),
             ..span::Event::default()
         }],
         links: vec![span::Link {
-            trace_state: own(),
+            trace_state: owned(),
             attributes: attributes(),
             ..span::Link::default()
         }],
         status: Some(Status {
-            message: own(),
+            message: owned(),
             code: 2,
         }),
         ..Span::default()
     };
     let scope = InstrumentationScope {
-        name: own(),
-        version: own(),
+        name: owned(),
+        version: owned(),
         attributes: attributes(),
         ..InstrumentationScope::default()
     };
@@ -63,21 +68,22 @@ fn everywhere(it: &str) -> Vec<u8> {
         scope_spans: vec![ScopeSpans {
             scope: Some(scope),
             spans: vec![Span::default(), span, Span::default()],
-            schema_url: own(),
+            schema_url: owned(),
         }],
-        schema_url: own(),
+        schema_url: owned(),
     }];
     TracesData { resource_spans }.encode_to_vec()
 }
 
 #[test]
-fn every_text_is_masked_and_counted_also_when_it_is_remembered() {
+fn every_string_is_masked_and_counted_even_on_cache_hits() {
     let long = format!("{}@example.com", "a".repeat(60));
     for (name, sent) in [("email", long.as_str()), ("card_number", "4111111111111111")] {
         let rules = rules(&format!("builtin = '{name}'"));
         for _ in 0..2 {
-            let Masked { otlp, tally } = rules.request(&everywhere(sent), usize::MAX).unwrap();
-            assert_eq!(otlp, Some(everywhere(&format!("[masked:{name}]"))));
+            let MaskedRequest { otlp, counts: tally } =
+                rules.mask_request(&request_filled_with(sent), usize::MAX).unwrap();
+            assert_eq!(otlp, Some(request_filled_with(&format!("[masked:{name}]"))));
             assert_eq!(tally.iter().collect::<Vec<_>>(), [(0, 39)]);
         }
     }
@@ -85,27 +91,27 @@ fn every_text_is_masked_and_counted_also_when_it_is_remembered() {
 
 #[test]
 fn a_request_without_secrets_is_not_copied() {
-    for file in [ALL, "[[rule]]\nname = 'pin'\npattern = 'pin \\d+'"] {
-        assert_eq!(masked(&rules(file), &everywhere("pkg@1.2.3")), None);
+    for file in [ALL_BUILTIN_RULES, "[[rule]]\nname = 'pin'\npattern = 'pin \\d+'"] {
+        assert_eq!(masked(&rules(file), &request_filled_with("pkg@1.2.3")), None);
     }
 }
 
 #[test]
-fn a_request_that_would_outgrow_its_room_is_not_given_half_masked() {
-    let (all, sent) = (rules(ALL), everywhere("a@b.de"));
+fn request_over_the_growth_limit_is_not_returned_half_masked() {
+    let (all, sent) = (rules(ALL_BUILTIN_RULES), request_filled_with("a@b.de"));
     let growth = 39 * ("[masked:email]".len() - "a@b.de".len());
-    assert_eq!(all.request(&sent, growth - 1), None);
+    assert_eq!(all.mask_request(&sent, growth - 1), None);
     assert_eq!(
-        all.request(&sent, growth).unwrap().otlp,
-        Some(everywhere("[masked:email]"))
+        all.mask_request(&sent, growth).unwrap().otlp,
+        Some(request_filled_with("[masked:email]"))
     );
 }
 
 #[test]
-fn an_unknown_field_with_a_secret_is_left_out() {
-    let clean = everywhere("x");
+fn unknown_field_with_a_secret_is_dropped() {
+    let clean = request_filled_with("x");
     let sent = [clean.as_slice(), b"\x7a\x0fann@example.com"].concat();
-    assert_eq!(masked(&rules(ALL), &sent), Some(clean));
+    assert_eq!(masked(&rules(ALL_BUILTIN_RULES), &sent), Some(clean));
 }
 
 #[test]
@@ -117,8 +123,8 @@ fn attributes_are_dropped_or_replaced_by_their_keys_at_any_depth() {
     let masked = "[masked:user]";
     let sent = vec![
         array("header.Cookie", &["a=b"]),
-        pair("pin", Value::IntValue(1234)),
-        pair("user.age", Value::IntValue(7)),
+        key_value("pin", Value::IntValue(1234)),
+        key_value("user.age", Value::IntValue(7)),
         array("user.names", &["Ann", "Lee"]),
         map(
             "user",
@@ -140,7 +146,7 @@ fn attributes_are_dropped_or_replaced_by_their_keys_at_any_depth() {
 }
 
 #[test]
-fn a_pattern_replaces_what_it_finds_or_drops_the_attribute() {
+fn pattern_replaces_its_matches_or_drops_the_attribute() {
     let rules = rules(
         r#"rule = [
             {name = "pin", pattern = 'pin (?<secret>\d+)', attributes = "a"},
@@ -164,7 +170,7 @@ fn a_pattern_replaces_what_it_finds_or_drops_the_attribute() {
 }
 
 #[test]
-fn a_remembered_verdict_holds_only_where_the_same_rules_do() {
+fn cached_outcome_is_reused_only_in_the_same_scope() {
     let rules = rules("[[rule]]\nbuiltin = 'email'\nexcept = 'owner'");
     let long = |it: &str| format!("{it}{}", " ".repeat(64));
     let sent = ["owner", "user"].map(|key| text(key, &long("ann@example.com")));
@@ -173,22 +179,22 @@ fn a_remembered_verdict_holds_only_where_the_same_rules_do() {
 }
 
 #[test]
-fn a_number_is_a_card_only_under_a_key_that_says_so() {
-    let number = |key| pair(key, Value::IntValue(4_111_111_111_111_111));
+fn integer_is_masked_as_a_card_only_under_a_card_key() {
+    let number = |key| key_value(key, Value::IntValue(4_111_111_111_111_111));
     let expected = [number("bytes"), text("payment.card", "[masked:card_number]")];
     assert_eq!(
-        stored(&rules(ALL), vec![number("bytes"), number("payment.card")]),
+        stored(&rules(ALL_BUILTIN_RULES), vec![number("bytes"), number("payment.card")]),
         expected
     );
 }
 
 #[test]
-fn names_of_spans_are_taken_whole_only_by_a_rule_that_spells_them_out() {
+fn whole_value_rule_applies_to_span_names_only_if_listed_exactly() {
     let changed = |attributes: &str| {
         let rules = rules(&format!(
             "[[rule]]\nname = 'a'\naction = 'drop'\nattributes = '{attributes}'"
         ));
-        let changes = rules.changes(&everywhere("x")).into_iter();
+        let changes = rules.changes(&request_filled_with("x")).into_iter();
         changes
             .map(|change| format!("{} {:?}", change.name, change.after))
             .collect::<Vec<_>>()
@@ -199,7 +205,7 @@ fn names_of_spans_are_taken_whole_only_by_a_rule_that_spells_them_out() {
 
 #[test]
 fn json_keeps_all_bytes_but_those_of_changed_values() {
-    let all = rules(ALL);
+    let all = rules(ALL_BUILTIN_RULES);
     for (sent, masked) in [
         (
             r#" {"a" : "\u00e9", "b":[1.50, "\u003cann\u0040example.com\u003e"]} "#,

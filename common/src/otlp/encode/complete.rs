@@ -1,30 +1,31 @@
-//! What [`JsonForm::Complete`](super::JsonForm::Complete) says where the message says nothing, or what its reader does not know.
+//! Normalization for [`OtlpJsonStyle::Complete`](super::OtlpJsonStyle::Complete): fills in missing fields, and replaces
+//! values that strict readers would reject.
 
-use crate::otlp::schema::{ANY_VALUE, Kind, LINK, Message, number};
-use crate::otlp::wire::{Field, Value};
+use crate::otlp::schema::{ANY_VALUE, LINK, MessageSchema, OtlpFieldType, number};
+use crate::otlp::wire::{ProtobufField, ProtobufValue};
 
-/// The ids of a link without any.
-const LINKED: [Field<'static>; 2] = [bytes(1, &[0; 16]), bytes(2, &[0; 8])];
+/// Default ids for a link that has none.
+const DEFAULT_LINK_IDS: [ProtobufField<'static>; 2] = [bytes(1, &[0; 16]), bytes(2, &[0; 8])];
 
-/// Puts the fields of a message into the form that readers with a schema take.
+/// Normalizes the fields of a message for readers with a strict schema.
 ///
-/// A value that is missing becomes an empty text, and numbers that JSON lacks are texts. Ids of links are always there.
-/// Enumerations without a name are left out: that stands for "unspecified".
-pub(super) fn complete(schema: &'static Message, fields: &mut Vec<Field<'_>>) {
+/// A missing value becomes an empty string, and non-finite doubles become strings. Links always have ids. Enum values
+/// without a name are omitted, which means "unspecified".
+pub(super) fn complete(schema: &'static MessageSchema, fields: &mut Vec<ProtobufField<'_>>) {
     fields.retain(|field| match field.value {
-        Value::Varint(value) => match schema.kind(field.number) {
-            Some(Kind::Enum(names)) => usize::try_from(value).is_ok_and(|at| at < names.len()),
+        ProtobufValue::Varint(value) => match schema.kind(field.number) {
+            Some(OtlpFieldType::Enum(names)) => usize::try_from(value).is_ok_and(|index| index < names.len()),
             _ => true,
         },
         _ => true,
     });
     if std::ptr::eq(schema, &ANY_VALUE) {
-        fields.iter_mut().for_each(finite_or_text);
+        fields.iter_mut().for_each(stringify_non_finite);
         if fields.is_empty() {
             fields.push(bytes(number::STRING_VALUE, b""));
         }
     } else if std::ptr::eq(schema, &LINK) {
-        for id in LINKED {
+        for id in DEFAULT_LINK_IDS {
             if fields.iter().all(|field| field.number != id.number) {
                 fields.push(id);
             }
@@ -32,16 +33,16 @@ pub(super) fn complete(schema: &'static Message, fields: &mut Vec<Field<'_>>) {
     }
 }
 
-fn finite_or_text(field: &mut Field<'_>) {
-    if let (number::DOUBLE_VALUE, Value::Fixed64(bits)) = (field.number, field.value)
-        && let Some(name) = name_of(f64::from_bits(bits))
+fn stringify_non_finite(field: &mut ProtobufField<'_>) {
+    if let (number::DOUBLE_VALUE, ProtobufValue::Fixed64(bits)) = (field.number, field.value)
+        && let Some(name) = non_finite_name(f64::from_bits(bits))
     {
         *field = bytes(number::STRING_VALUE, name.as_bytes());
     }
 }
 
-/// The name of a number that JSON does not have.
-pub(super) fn name_of(number: f64) -> Option<&'static str> {
+/// Returns the name of a non-finite number, which JSON cannot represent.
+pub(super) fn non_finite_name(number: f64) -> Option<&'static str> {
     match number {
         _ if number.is_finite() => None,
         _ if number.is_nan() => Some("NaN"),
@@ -50,29 +51,32 @@ pub(super) fn name_of(number: f64) -> Option<&'static str> {
     }
 }
 
-const fn bytes(number: u32, value: &[u8]) -> Field<'_> {
-    Field {
+const fn bytes(number: u32, value: &[u8]) -> ProtobufField<'_> {
+    ProtobufField {
         number,
-        value: Value::Bytes(value),
+        value: ProtobufValue::Bytes(value),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::otlp::encode::{JsonForm, protobuf, resource_spans_json};
+    use crate::otlp::encode::{OtlpJsonStyle, protobuf, resource_spans_json};
     use crate::otlp::view::MAX_VALUE_DEPTH;
     use crate::span::Span;
     use crate::value::{AttrValue, Attribute};
 
     #[test]
-    fn the_deepest_value_is_written() {
+    fn value_at_the_maximum_depth_is_encoded() {
         let deeper = |value, _| AttrValue::Map(vec![Attribute::new("k", value)]);
         let value = (0..MAX_VALUE_DEPTH).fold(AttrValue::Empty, deeper);
         let span = Span {
             attributes: vec![Attribute::new("deep", value)],
             ..Span::default()
         };
-        for (form, end) in [(JsonForm::Otlp, "{}"), (JsonForm::Complete, r#"{"stringValue":""}"#)] {
+        for (form, end) in [
+            (OtlpJsonStyle::Otlp, "{}"),
+            (OtlpJsonStyle::Complete, r#"{"stringValue":""}"#),
+        ] {
             let json = resource_spans_json(&protobuf([&span]), form).unwrap();
             assert_eq!(json.matches("kvlistValue").count(), MAX_VALUE_DEPTH, "{form:?}");
             assert!(

@@ -1,55 +1,55 @@
-//! The JSON of a message in protobuf, by the same tables that JSON is read by.
+//! Converts a protobuf message to JSON, using the same schema tables as the JSON parser.
 
-use super::complete::{complete, name_of};
-use crate::otlp::schema::{Field, Kind, Message, REQUEST};
+use super::complete::{complete, non_finite_name};
+use crate::otlp::schema::{FieldSchema, MessageSchema, OtlpFieldType, REQUEST};
 use crate::otlp::view::MAX_VALUE_DEPTH;
-use crate::otlp::wire::{self, Fields, Value, WireError};
+use crate::otlp::wire::{self, ProtobufError, ProtobufReader, ProtobufValue};
 use crate::value::write_js_double;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use std::fmt::Write as _;
 
-/// How ids and enumerations are written; all else is the same.
+/// Selects how ids, enums and default values are written. Everything else is the same in all styles.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum JsonForm {
-    /// OTLP/JSON: ids in hexadecimal digits, enumerations as numbers.
+pub enum OtlpJsonStyle {
+    /// OTLP/JSON: hexadecimal ids and numeric enums.
     Otlp,
-    /// The same for readers that refuse what their schema does not have: all keys, values, times and ids are there, and of the
-    /// type that their fields say.
+    /// OTLP/JSON for readers that reject anything outside their schema: all keys, values, times and ids are present and
+    /// have the declared type of their field.
     Complete,
-    /// The JSON that protobuf defines for every message: ids in base64, enumerations by their names.
+    /// The standard protobuf JSON mapping: base64 ids and enums by name.
     Protobuf,
 }
 
-/// The list of a `TracesData` message in JSON, which callers put below the name that their answer has for it
-/// (`resourceSpans`, `batches`). What has its default value is left out.
+/// Returns the `ResourceSpans` list of a `TracesData` message as a JSON array. Callers put it under the key that their
+/// response uses (`resourceSpans`, `batches`). Fields with default values are omitted.
 ///
 /// # Errors
-/// For bytes that are no such message.
-pub fn resource_spans_json(traces_data: &[u8], form: JsonForm) -> Result<String, WireError> {
-    let mut writer = Writer {
+/// Fails if the bytes are not such a message.
+pub fn resource_spans_json(traces_data: &[u8], style: OtlpJsonStyle) -> Result<String, ProtobufError> {
+    let mut writer = OtlpJsonWriter {
         out: String::with_capacity(traces_data.len() * 2),
-        form,
+        style,
     };
     let Some(list) = REQUEST.fields.first() else {
         return Ok("[]".to_owned());
     };
-    let items = sorted(traces_data)?;
-    writer.list(list.kind, &items, LEVELS)?;
+    let items = sorted_fields(traces_data)?;
+    writer.list(list.kind, &items, MAX_MESSAGE_DEPTH)?;
     Ok(writer.out)
 }
 
-/// Messages within each other: those around the outermost value, and as many as three for each level of maps.
-const LEVELS: usize = 8 + 3 * MAX_VALUE_DEPTH;
+/// Maximum message nesting: the messages around the outermost value, plus three for each level of maps.
+const MAX_MESSAGE_DEPTH: usize = 8 + 3 * MAX_VALUE_DEPTH;
 
-struct Writer {
+struct OtlpJsonWriter {
     out: String,
-    form: JsonForm,
+    style: OtlpJsonStyle,
 }
 
-/// The fields of a message by their numbers: those that repeat lie together.
-fn sorted(message: &[u8]) -> Result<Vec<wire::Field<'_>>, WireError> {
-    let (mut fields, mut all) = (Fields::new(message), Vec::new());
+/// Returns the fields of a message sorted by number, so that repeated fields are adjacent.
+fn sorted_fields(message: &[u8]) -> Result<Vec<wire::ProtobufField<'_>>, ProtobufError> {
+    let (mut fields, mut all) = (ProtobufReader::new(message), Vec::new());
     while let Some(field) = fields.next_field()? {
         all.push(field);
     }
@@ -57,12 +57,12 @@ fn sorted(message: &[u8]) -> Result<Vec<wire::Field<'_>>, WireError> {
     Ok(all)
 }
 
-impl Writer {
-    fn message(&mut self, schema: &'static Message, message: &[u8], depth: usize) -> Result<(), WireError> {
-        let depth = depth.checked_sub(1).ok_or(WireError::TooDeep)?;
-        let mut fields = sorted(message)?;
-        let has_defaults = schema.is_union || self.form == JsonForm::Complete;
-        if self.form == JsonForm::Complete {
+impl OtlpJsonWriter {
+    fn message(&mut self, schema: &'static MessageSchema, message: &[u8], depth: usize) -> Result<(), ProtobufError> {
+        let depth = depth.checked_sub(1).ok_or(ProtobufError::TooDeep)?;
+        let mut fields = sorted_fields(message)?;
+        let writes_defaults = schema.is_union || self.style == OtlpJsonStyle::Complete;
+        if self.style == OtlpJsonStyle::Complete {
             complete(schema, &mut fields);
         }
         self.out.push('{');
@@ -72,7 +72,10 @@ impl Writer {
             let Some(field) = schema.fields.iter().find(|field| field.number == last.number) else {
                 continue;
             };
-            if !has_defaults && is_default(last.value) && !matches!(field.kind, Kind::Message(_) | Kind::Messages(_)) {
+            if !writes_defaults
+                && is_default(last.value)
+                && !matches!(field.kind, OtlpFieldType::Message(_) | OtlpFieldType::Messages(_))
+            {
                 continue;
             }
             if !std::mem::take(&mut is_first) {
@@ -81,7 +84,7 @@ impl Writer {
             self.text(field.json);
             self.out.push(':');
             match field.kind {
-                Kind::Messages(_) | Kind::Texts => self.list(field.kind, values, depth)?,
+                OtlpFieldType::Messages(_) | OtlpFieldType::Texts => self.list(field.kind, values, depth)?,
                 _ => self.value(field, last, depth)?,
             }
         }
@@ -89,14 +92,19 @@ impl Writer {
         Ok(())
     }
 
-    fn list(&mut self, kind: Kind, items: &[wire::Field<'_>], depth: usize) -> Result<(), WireError> {
+    fn list(
+        &mut self,
+        kind: OtlpFieldType,
+        items: &[wire::ProtobufField<'_>],
+        depth: usize,
+    ) -> Result<(), ProtobufError> {
         self.out.push('[');
-        for (place, item) in items.iter().enumerate() {
-            if place > 0 {
+        for (index, item) in items.iter().enumerate() {
+            if index > 0 {
                 self.out.push(',');
             }
             match kind {
-                Kind::Messages(schema) => self.message(schema, item.bytes()?, depth)?,
+                OtlpFieldType::Messages(schema) => self.message(schema, item.bytes()?, depth)?,
                 _ => self.text(&String::from_utf8_lossy(item.bytes()?)),
             }
         }
@@ -104,42 +112,47 @@ impl Writer {
         Ok(())
     }
 
-    fn value(&mut self, field: &Field, value: &wire::Field<'_>, depth: usize) -> Result<(), WireError> {
+    fn value(
+        &mut self,
+        field: &FieldSchema,
+        value: &wire::ProtobufField<'_>,
+        depth: usize,
+    ) -> Result<(), ProtobufError> {
         match (field.kind, value.value) {
-            (Kind::Message(schema), Value::Bytes(message)) => self.message(schema, message, depth)?,
-            (Kind::HexId, Value::Bytes(id)) if self.form != JsonForm::Protobuf => {
+            (OtlpFieldType::Message(schema), ProtobufValue::Bytes(message)) => self.message(schema, message, depth)?,
+            (OtlpFieldType::HexId, ProtobufValue::Bytes(id)) if self.style != OtlpJsonStyle::Protobuf => {
                 self.out.push('"');
                 self.out.push_str(&hex::encode(id));
                 self.out.push('"');
             }
-            (Kind::HexId | Kind::Base64, Value::Bytes(bytes)) => {
+            (OtlpFieldType::HexId | OtlpFieldType::Base64, ProtobufValue::Bytes(bytes)) => {
                 self.out.push('"');
                 STANDARD.encode_string(bytes, &mut self.out);
                 self.out.push('"');
             }
-            (_, Value::Bytes(text)) => self.text(&String::from_utf8_lossy(text)),
-            (Kind::Double, Value::Fixed64(bits)) => self.double(f64::from_bits(bits)),
-            (_, Value::Fixed64(number)) => self.quoted(number),
-            (_, Value::Fixed32(number)) => self.plain(number),
-            (Kind::Bool, Value::Varint(number)) => self.plain(number != 0),
-            (Kind::Int64, Value::Varint(number)) => self.quoted(number.cast_signed()),
-            (Kind::Enum(names), Value::Varint(number)) => {
+            (_, ProtobufValue::Bytes(text)) => self.text(&String::from_utf8_lossy(text)),
+            (OtlpFieldType::Double, ProtobufValue::Fixed64(bits)) => self.double(f64::from_bits(bits)),
+            (_, ProtobufValue::Fixed64(number)) => self.quoted(number),
+            (_, ProtobufValue::Fixed32(number)) => self.plain(number),
+            (OtlpFieldType::Bool, ProtobufValue::Varint(number)) => self.plain(number != 0),
+            (OtlpFieldType::Int64, ProtobufValue::Varint(number)) => self.quoted(number.cast_signed()),
+            (OtlpFieldType::Enum(names), ProtobufValue::Varint(number)) => {
                 let name = usize::try_from(number).ok().and_then(|number| names.get(number));
-                match name.filter(|_| self.form == JsonForm::Protobuf) {
+                match name.filter(|_| self.style == OtlpJsonStyle::Protobuf) {
                     Some(name) => self.text(name),
                     None => self.plain(number as i32),
                 }
             }
-            (_, Value::Varint(number)) => self.plain(number),
+            (_, ProtobufValue::Varint(number)) => self.plain(number),
         }
         Ok(())
     }
 
-    /// JSON has no other numbers than finite ones.
+    /// JSON can only represent finite numbers, so the others are written as strings.
     fn double(&mut self, number: f64) {
-        match name_of(number) {
+        match non_finite_name(number) {
             Some(name) => self.text(name),
-            // With an exponent where it has one: some readers refuse hundreds of digits.
+            // Use an exponent for extreme values, because some readers reject numbers with hundreds of digits.
             None => write_js_double(number, &mut self.out),
         }
     }
@@ -148,7 +161,7 @@ impl Writer {
         let _ = write!(self.out, "{value}");
     }
 
-    /// Numbers of 64 bits are texts: many readers have doubles only.
+    /// Writes a 64-bit integer as a string, because many readers parse all numbers as doubles.
     fn quoted(&mut self, value: impl std::fmt::Display) {
         let _ = write!(self.out, "\"{value}\"");
     }
@@ -172,11 +185,11 @@ impl Writer {
     }
 }
 
-/// Protobuf says nothing of fields with these values, but some senders do.
-fn is_default(value: Value<'_>) -> bool {
+/// True for protobuf default values. Encoders normally omit such fields, but some senders include them.
+fn is_default(value: ProtobufValue<'_>) -> bool {
     match value {
-        Value::Varint(number) | Value::Fixed64(number) => number == 0,
-        Value::Fixed32(number) => number == 0,
-        Value::Bytes(bytes) => bytes.is_empty(),
+        ProtobufValue::Varint(number) | ProtobufValue::Fixed64(number) => number == 0,
+        ProtobufValue::Fixed32(number) => number == 0,
+        ProtobufValue::Bytes(bytes) => bytes.is_empty(),
     }
 }

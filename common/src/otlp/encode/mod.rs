@@ -1,7 +1,8 @@
-//! Owned spans as OTLP: the way back from [`decode`](super::decode).
+//! Encodes owned spans as OTLP; the inverse of [`decode`](super::decode).
 //!
-//! [`protobuf`] makes a `TracesData` message (equally an `ExportTraceServiceRequest`), and [`resource_spans_json`] the JSON of such a
-//! message. Both are read back by [`decode::spans`](super::decode::spans) and [`json::to_protobuf`](super::json::to_protobuf).
+//! [`protobuf`] builds a `TracesData` message (equivalent to an `ExportTraceServiceRequest`), and
+//! [`resource_spans_json`] converts such a message to JSON. [`decode::spans`](super::decode::spans) and
+//! [`json::to_protobuf`](super::json::to_protobuf) read them back.
 
 mod complete;
 mod json;
@@ -9,5 +10,5 @@ mod protobuf;
 #[cfg(test)]
 mod tests;
 
-pub use json::{JsonForm, resource_spans_json};
-pub use protobuf::{by_origin, protobuf};
+pub use json::{OtlpJsonStyle, resource_spans_json};
+pub use protobuf::{group_by_origin, protobuf};

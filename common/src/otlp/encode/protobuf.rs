@@ -1,56 +1,58 @@
-//! Spans in protobuf.
+//! Encodes spans as OTLP protobuf.
 
 use crate::otlp::write::MessageWriter;
-use crate::span::{Event, Link, Resource, Scope, Span};
+use crate::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanLink};
 use crate::value::{AttrValue, Attribute};
 use std::sync::Arc;
 
-/// The spans as a `TracesData` message, in their order. Neighbours that share a resource or a scope are written below it once:
-/// [`by_origin`] brings them together.
+/// Encodes the spans in order as a `TracesData` message. Adjacent spans with the same resource or scope share one copy
+/// of it; use [`group_by_origin`] to make them adjacent.
 pub fn protobuf<'s>(spans: impl IntoIterator<Item = &'s Span>) -> Vec<u8> {
     let mut out = MessageWriter::default();
     let mut spans = spans.into_iter().peekable();
     while let Some(first) = spans.peek().copied() {
-        let of_resource = out.open(1);
+        let resource_spans = out.open(1);
         write_resource(&mut out, &first.resource);
         while let Some(next) = spans.next_if(|span| same(&span.resource, &first.resource)) {
-            let of_scope = out.open(2);
+            let scope_spans = out.open(2);
             write_scope(&mut out, &next.scope);
             write_span(&mut out, next);
-            let goes_on = |span: &&Span| same(&span.resource, &first.resource) && same(&span.scope, &next.scope);
-            while let Some(span) = spans.next_if(goes_on) {
+            let has_same_origin =
+                |span: &&Span| same(&span.resource, &first.resource) && same(&span.scope, &next.scope);
+            while let Some(span) = spans.next_if(has_same_origin) {
                 write_span(&mut out, span);
             }
-            out.close(of_scope);
+            out.close(scope_spans);
         }
-        out.close(of_resource);
+        out.close(resource_spans);
     }
     out.finish()
 }
 
-/// The spans in another order: those of one resource, and of one scope below it, lie together; otherwise as before.
-pub fn by_origin(spans: &[Span]) -> Vec<&Span> {
-    let (mut resources, mut scopes) = (Distinct::default(), Distinct::default());
+/// Reorders the spans so that those with the same resource, and within it the same scope, are adjacent. The order is
+/// otherwise stable.
+pub fn group_by_origin(spans: &[Span]) -> Vec<&Span> {
+    let (mut resources, mut scopes) = (OriginInterner::default(), OriginInterner::default());
     let mut numbered = Vec::with_capacity(spans.len());
     for span in spans {
-        let number = (resources.number(&span.resource), scopes.number(&span.scope));
+        let number = (resources.intern(&span.resource), scopes.intern(&span.scope));
         numbered.push((number, span));
     }
     numbered.sort_by_key(|(number, _)| *number);
     numbered.into_iter().map(|(_, span)| span).collect()
 }
 
-/// Values that were seen, in the order in which they came first.
-struct Distinct<'s, T>(Vec<&'s Arc<T>>);
+/// Distinct values in order of first appearance.
+struct OriginInterner<'s, T>(Vec<&'s Arc<T>>);
 
-impl<T> Default for Distinct<'_, T> {
+impl<T> Default for OriginInterner<'_, T> {
     fn default() -> Self {
         Self(Vec::new())
     }
 }
 
-impl<'s, T: PartialEq> Distinct<'s, T> {
-    fn number(&mut self, value: &'s Arc<T>) -> usize {
+impl<'s, T: PartialEq> OriginInterner<'s, T> {
+    fn intern(&mut self, value: &'s Arc<T>) -> usize {
         let by_address = self.0.iter().position(|known| Arc::ptr_eq(known, value));
         let known = by_address.or_else(|| self.0.iter().position(|known| *known == value));
         known.unwrap_or_else(|| {
@@ -67,43 +69,44 @@ fn same<T: PartialEq>(a: &Arc<T>, b: &Arc<T>) -> bool {
 fn write_resource(out: &mut MessageWriter, resource: &Resource) {
     let open = out.open(1);
     write_attributes(out, 1, &resource.attributes);
-    number(out, 2, resource.dropped_attributes_count.into());
+    write_varint(out, 2, resource.dropped_attributes_count.into());
     out.close(open);
-    text(out, 3, &resource.schema_url);
+    write_string(out, 3, &resource.schema_url);
 }
 
-fn write_scope(out: &mut MessageWriter, scope: &Scope) {
+fn write_scope(out: &mut MessageWriter, scope: &InstrumentationScope) {
     let open = out.open(1);
-    text(out, 1, &scope.name);
-    text(out, 2, &scope.version);
+    write_string(out, 1, &scope.name);
+    write_string(out, 2, &scope.version);
     write_attributes(out, 3, &scope.attributes);
-    number(out, 4, scope.dropped_attributes_count.into());
+    write_varint(out, 4, scope.dropped_attributes_count.into());
     out.close(open);
-    text(out, 3, &scope.schema_url);
+    write_string(out, 3, &scope.schema_url);
 }
 
 fn write_span(out: &mut MessageWriter, span: &Span) {
     let open = out.open(2);
     out.bytes(1, &span.trace_id.0);
     out.bytes(2, &span.span_id.0);
-    text(out, 3, &span.trace_state);
+    write_string(out, 3, &span.trace_state);
     if let Some(parent) = span.parent_span_id {
         out.bytes(4, &parent.0);
     }
-    text(out, 5, &span.name);
-    number(out, 6, sign_extended(span.kind.0));
+    write_string(out, 5, &span.name);
+    write_varint(out, 6, sign_extended(span.kind.0));
     out.fixed64(7, span.start.0);
     out.fixed64(8, span.end.0);
     write_attributes(out, 9, &span.attributes);
-    number(out, 10, span.dropped_attributes_count.into());
+    write_varint(out, 10, span.dropped_attributes_count.into());
     span.events.iter().for_each(|event| write_event(out, event));
-    number(out, 12, span.dropped_events_count.into());
+    write_varint(out, 12, span.dropped_events_count.into());
     span.links.iter().for_each(|link| write_link(out, link));
-    number(out, 14, span.dropped_links_count.into());
-    // Always there, be it empty, as the resource and the scope are: Grafana reads through all three without a check.
+    write_varint(out, 14, span.dropped_links_count.into());
+    // Always write the status, even if empty, like the resource and the scope: Grafana dereferences all three without a
+    // check.
     let status = out.open(15);
-    text(out, 2, &span.status_message);
-    number(out, 3, sign_extended(span.status_code.0));
+    write_string(out, 2, &span.status_message);
+    write_varint(out, 3, sign_extended(span.status_code.0));
     out.close(status);
     if span.flags != 0 {
         out.fixed32(16, span.flags);
@@ -111,17 +114,17 @@ fn write_span(out: &mut MessageWriter, span: &Span) {
     out.close(open);
 }
 
-fn write_event(out: &mut MessageWriter, event: &Event) {
+fn write_event(out: &mut MessageWriter, event: &SpanEvent) {
     let open = out.open(11);
     out.fixed64(1, event.time.0);
-    text(out, 2, &event.name);
+    write_string(out, 2, &event.name);
     write_attributes(out, 3, &event.attributes);
-    number(out, 4, event.dropped_attributes_count.into());
+    write_varint(out, 4, event.dropped_attributes_count.into());
     out.close(open);
 }
 
-/// Ids of zeros are left out, as they came.
-fn write_link(out: &mut MessageWriter, link: &Link) {
+/// Writes a link. All-zero ids are omitted, as they were in the original request.
+fn write_link(out: &mut MessageWriter, link: &SpanLink) {
     let open = out.open(13);
     if !link.trace_id.is_zero() {
         out.bytes(1, &link.trace_id.0);
@@ -129,9 +132,9 @@ fn write_link(out: &mut MessageWriter, link: &Link) {
     if !link.span_id.is_zero() {
         out.bytes(2, &link.span_id.0);
     }
-    text(out, 3, &link.trace_state);
+    write_string(out, 3, &link.trace_state);
     write_attributes(out, 4, &link.attributes);
-    number(out, 5, link.dropped_attributes_count.into());
+    write_varint(out, 5, link.dropped_attributes_count.into());
     if link.flags != 0 {
         out.fixed32(6, link.flags);
     }
@@ -149,7 +152,7 @@ fn write_attributes(out: &mut MessageWriter, field: u32, attributes: &[Attribute
     }
 }
 
-/// A value is written also where it is zero or empty: that there is one is said by its field.
+/// Writes a value even if it is zero or empty, because the presence of the field distinguishes it from no value.
 fn write_value(out: &mut MessageWriter, value: &AttrValue) {
     match value {
         AttrValue::Empty => {}
@@ -175,13 +178,13 @@ fn write_value(out: &mut MessageWriter, value: &AttrValue) {
     }
 }
 
-fn text(out: &mut MessageWriter, field: u32, text: &str) {
+fn write_string(out: &mut MessageWriter, field: u32, text: &str) {
     if !text.is_empty() {
         out.bytes(field, text.as_bytes());
     }
 }
 
-fn number(out: &mut MessageWriter, field: u32, number: u64) {
+fn write_varint(out: &mut MessageWriter, field: u32, number: u64) {
     if number != 0 {
         out.varint(field, number);
     }

@@ -1,9 +1,9 @@
-//! Spans there and back, by this project's readers and by prost.
+//! Round-trip tests of span encoding, with this crate's decoders and with prost.
 
 use super::*;
 use crate::ids::{SpanId, TraceId};
 use crate::otlp::{decode, json as otlp_json};
-use crate::span::{Event, Link, Resource, Scope, Span, SpanKind, StatusCode};
+use crate::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanKind, SpanLink, StatusCode};
 use crate::time::UnixNanos;
 use crate::value::{AttrValue, Attribute};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
@@ -26,14 +26,14 @@ fn values() -> Vec<Attribute> {
     ]
 }
 
-/// With something in every field.
+/// Returns a span with every field set.
 fn full(id: u8, service: &str) -> Span {
     let resource = Resource {
         attributes: vec![Attribute::new("service.name", service)],
         dropped_attributes_count: 1,
         schema_url: "https://example.com/1".into(),
     };
-    let scope = Scope {
+    let scope = InstrumentationScope {
         name: "lib".into(),
         version: "2".into(),
         attributes: values(),
@@ -52,7 +52,7 @@ fn full(id: u8, service: &str) -> Span {
         end: UnixNanos(1_700_000_000_000_000_500),
         attributes: values(),
         dropped_attributes_count: 4,
-        events: vec![Event {
+        events: vec![SpanEvent {
             time: UnixNanos(5),
             name: "exception".into(),
             attributes: values(),
@@ -60,7 +60,7 @@ fn full(id: u8, service: &str) -> Span {
         }],
         dropped_events_count: 6,
         links: vec![
-            Link {
+            SpanLink {
                 trace_id: TraceId([8; 16]),
                 span_id: SpanId([8; 8]),
                 trace_state: "c=d".into(),
@@ -68,7 +68,7 @@ fn full(id: u8, service: &str) -> Span {
                 dropped_attributes_count: 7,
                 flags: 1,
             },
-            Link::default(),
+            SpanLink::default(),
         ],
         dropped_links_count: 8,
         status_code: StatusCode::ERROR,
@@ -89,42 +89,42 @@ fn spans() -> Vec<Span> {
 }
 
 #[test]
-fn spans_come_back_from_protobuf_as_they_were() {
+fn spans_round_trip_through_protobuf() {
     let spans = spans();
     assert_eq!(decode::spans(&protobuf(&spans)).unwrap(), spans);
-    // Others read the same.
+    // An independent decoder reads the same spans.
     let message = protobuf(&spans);
     let request = ExportTraceServiceRequest::decode(message.as_slice()).unwrap();
     assert_eq!(decode::spans(&request.encode_to_vec()).unwrap(), spans);
 }
 
 #[test]
-fn messages_that_clients_read_through_are_there_even_if_they_say_nothing() {
+fn messages_that_clients_dereference_are_present_even_if_empty() {
     let span = Span {
-        links: vec![Link::default()],
+        links: vec![SpanLink::default()],
         attributes: vec![Attribute::new("nothing", AttrValue::Empty)],
         ..Span::default()
     };
     let request = ExportTraceServiceRequest::decode(protobuf([&span]).as_slice()).unwrap();
-    let of_resource = &request.resource_spans[0];
-    let of_scope = &of_resource.scope_spans[0];
-    let read = &of_scope.spans[0];
-    assert!(of_resource.resource.is_some() && of_scope.scope.is_some() && read.status.is_some());
+    let resource_spans = &request.resource_spans[0];
+    let scope_spans = &resource_spans.scope_spans[0];
+    let read = &scope_spans.spans[0];
+    assert!(resource_spans.resource.is_some() && scope_spans.scope.is_some() && read.status.is_some());
     assert!(read.attributes[0].value.is_some() && read.links.len() == 1);
 }
 
 #[test]
-fn what_spans_share_is_written_once_where_they_lie_together() {
+fn adjacent_spans_share_their_resource_and_scope() {
     let spans = spans();
     let groups = |spans: Vec<&Span>| {
         let request = ExportTraceServiceRequest::decode(protobuf(spans).as_slice()).unwrap();
         request.resource_spans.len()
     };
     assert_eq!(groups(spans.iter().collect()), 4);
-    assert_eq!(groups(by_origin(&spans)), 3);
-    let ids: Vec<u8> = by_origin(&spans).iter().map(|span| span.span_id.0[0]).collect();
+    assert_eq!(groups(group_by_origin(&spans)), 3);
+    let ids: Vec<u8> = group_by_origin(&spans).iter().map(|span| span.span_id.0[0]).collect();
     assert_eq!(ids, [1, 3, 2, 1]);
-    let shared = Arc::new(Scope::default());
+    let shared = Arc::new(InstrumentationScope::default());
     let two = [1, 2].map(|id| Span {
         scope: shared.clone(),
         ..full(id, "a")
@@ -134,45 +134,45 @@ fn what_spans_share_is_written_once_where_they_lie_together() {
 }
 
 #[test]
-fn spans_come_back_from_json_as_they_were() {
+fn spans_round_trip_through_json() {
     let spans = spans();
-    for form in [JsonForm::Otlp, JsonForm::Protobuf] {
-        let list = resource_spans_json(&protobuf(&spans), form).unwrap();
+    for style in [OtlpJsonStyle::Otlp, OtlpJsonStyle::Protobuf] {
+        let list = resource_spans_json(&protobuf(&spans), style).unwrap();
         let text = format!("{{\"resourceSpans\":{list}}}");
         let read = otlp_json::to_protobuf(text.as_bytes()).unwrap();
-        assert!(read.left_out.is_empty(), "{}", read.left_out);
+        assert!(read.skipped.is_empty(), "{}", read.skipped);
         assert_eq!(decode::spans(&read.otlp).unwrap(), spans, "{text}");
     }
 }
 
 #[test]
-fn each_form_says_ids_and_enumerations_in_its_way() {
+fn json_style_determines_the_format_of_ids_and_enums() {
     let span = Span {
         attributes: vec![Attribute::new("n", 5i64)],
         ..spans().remove(3)
     };
-    let json = |form| {
+    let json = |style| {
         let span = Span {
             kind: SpanKind::CLIENT,
             ..span.clone()
         };
-        let list = resource_spans_json(&protobuf([&span]), form).unwrap();
+        let list = resource_spans_json(&protobuf([&span]), style).unwrap();
         serde_json::from_str::<serde_json::Value>(&list).unwrap()[0]["scopeSpans"][0]["spans"][0].clone()
     };
     let attributes = serde_json::json!([{"key": "n", "value": {"intValue": "5"}}]);
     assert_eq!(
-        json(JsonForm::Otlp),
+        json(OtlpJsonStyle::Otlp),
         serde_json::json!({
             "traceId": "07070707070707070707070707070707", "spanId": "0101010101010101", "kind": 3, "attributes": attributes,
             "status": {},
         })
     );
     assert_eq!(
-        json(JsonForm::Protobuf),
+        json(OtlpJsonStyle::Protobuf),
         serde_json::json!({
             "traceId": "BwcHBwcHBwcHBwcHBwcHBw==", "spanId": "AQEBAQEBAQE=", "kind": "SPAN_KIND_CLIENT",
             "attributes": attributes, "status": {},
         })
     );
-    assert!(resource_spans_json(b"\x0a\xff", JsonForm::Otlp).is_err());
+    assert!(resource_spans_json(b"\x0a\xff", OtlpJsonStyle::Otlp).is_err());
 }

@@ -1,9 +1,10 @@
-//! Follows the JSON text with the tables of [`schema`](crate::otlp::schema) and writes protobuf as it goes, keeping the path
-//! to the value at hand. What it cannot take is left out and named; only a text that is no JSON ends it.
+//! Parses JSON guided by the [`schema`](crate::otlp::schema) tables and writes protobuf as it goes, tracking the path
+//! to the current value. Values that cannot be converted are skipped and reported; only invalid JSON aborts the
+//! conversion.
 
-use super::scalar::{Scalar, expected, shown, write, write_value};
-use super::{JsonError, LeftOut, odd};
-use crate::otlp::schema::{ARRAY_VALUE, Field, Kind, Message, REQUEST, VALUE, number};
+use super::scalar::{JsonScalar, describe, expected, write, write_value};
+use super::{OtlpJsonError, SkippedFields, js_values};
+use crate::otlp::schema::{ARRAY_VALUE, FieldSchema, MessageSchema, OtlpFieldType, REQUEST, VALUE, number};
 use crate::otlp::view::MAX_VALUE_DEPTH;
 use crate::otlp::write::MessageWriter;
 use serde::Deserialize as _;
@@ -13,54 +14,58 @@ use std::borrow::Cow;
 use std::fmt::{self, Display, Write as _};
 
 /// The state of one conversion.
-pub(super) struct Converter {
+pub(super) struct OtlpJsonConverter {
     out: MessageWriter,
-    path: Vec<Step>,
-    /// Arrays and maps around the value at hand
+    path: Vec<JsonPathSegment>,
+    /// Number of arrays and maps that enclose the current value.
     depth: usize,
-    left_out: LeftOut,
+    skipped: SkippedFields,
 }
 
-/// A step on the way to a value.
-enum Step {
+/// One segment of the path to a value.
+enum JsonPathSegment {
     Field(&'static str),
     Index(usize),
 }
 
-impl Converter {
+impl OtlpJsonConverter {
     pub(super) fn new(capacity: usize) -> Self {
         Self {
             out: MessageWriter::with_capacity(capacity),
             path: Vec::new(),
             depth: 0,
-            left_out: LeftOut::default(),
+            skipped: SkippedFields::default(),
         }
     }
 
-    pub(super) fn convert(mut self, request: &'static Message, text: &str) -> Result<(Vec<u8>, LeftOut), JsonError> {
+    pub(super) fn convert(
+        mut self,
+        request: &'static MessageSchema,
+        text: &str,
+    ) -> Result<(Vec<u8>, SkippedFields), OtlpJsonError> {
         let mut json = serde_json::Deserializer::from_str(text);
-        // Depth is bounded here, by MAX_VALUE_DEPTH; skipping unknown fields does not recurse.
+        // The converter limits the depth itself with MAX_VALUE_DEPTH, and skipping unknown fields does not recurse.
         json.disable_recursion_limit();
-        if let Err(error) = json.deserialize_any(Root(&mut self, request)) {
-            return Err(JsonError(self.path_text() + &crate::text::json_error(text, &error)));
+        if let Err(error) = json.deserialize_any(RequestVisitor(&mut self, request)) {
+            return Err(OtlpJsonError(self.path_text() + &crate::text::json_error(text, &error)));
         }
         match json.end() {
-            Ok(()) => Ok((self.out.finish(), self.left_out)),
-            Err(error) => Err(JsonError(format!(
+            Ok(()) => Ok((self.out.finish(), self.skipped)),
+            Err(error) => Err(OtlpJsonError(format!(
                 "{error}: a request must be a single JSON object; if the file has one object per line, send each line \
                  as a separate request"
             ))),
         }
     }
 
-    /// `resourceSpans[0].scopeSpans[1].spans[7].traceId: `, or nothing at the top.
+    /// Formats the current path, such as `resourceSpans[0].scopeSpans[1].spans[7].traceId: `. Empty at the top level.
     fn path_text(&self) -> String {
         let mut text = String::new();
-        for step in &self.path {
+        for segment in &self.path {
             let dot = if text.is_empty() { "" } else { "." };
-            let _ = match step {
-                Step::Field(name) => write!(text, "{dot}{name}"),
-                Step::Index(index) => write!(text, "[{index}]"),
+            let _ = match segment {
+                JsonPathSegment::Field(name) => write!(text, "{dot}{name}"),
+                JsonPathSegment::Index(index) => write!(text, "[{index}]"),
             };
         }
         if !text.is_empty() {
@@ -69,33 +74,41 @@ impl Converter {
         text
     }
 
-    /// Names what stands at the present path and is not taken.
+    /// Reports that the value at the current path is skipped.
     #[cold]
-    fn leave_out(&mut self, why: impl Display) {
+    fn report_skipped(&mut self, reason: impl Display) {
         let path = &*self;
-        let text = || format!("{}{why}", path.path_text());
-        let text = self.left_out.has_room().then(text);
-        self.left_out.add(text);
+        let text = || format!("{}{reason}", path.path_text());
+        let text = self.skipped.needs_example().then(text);
+        self.skipped.add(text);
     }
 
-    /// Reads the fields of a message. On an error the path stays where it is.
-    fn fields<'de, A: MapAccess<'de>>(&mut self, message: &'static Message, mut map: A) -> Result<(), A::Error> {
+    /// Converts the fields of a message. On error, the path is left pointing at the failing value.
+    fn fields<'de, A: MapAccess<'de>>(&mut self, message: &'static MessageSchema, mut map: A) -> Result<(), A::Error> {
         let start = self.out.len();
-        while let Some(name) = map.next_key_seed(Name(message))? {
+        while let Some(name) = map.next_key_seed(FieldNameSeed(message))? {
             match name {
                 Ok(field) => {
-                    self.path.push(Step::Field(field.json));
-                    let place = if message.is_union { Place::Value } else { Place::Field };
+                    self.path.push(JsonPathSegment::Field(field.json));
+                    let position = if message.is_union {
+                        JsonValuePosition::Value
+                    } else {
+                        JsonValuePosition::Field
+                    };
                     let before = self.out.len();
-                    map.next_value_seed(At { to: self, field, place })?;
+                    map.next_value_seed(FieldValueSeed {
+                        converter: self,
+                        field,
+                        position,
+                    })?;
                     self.path.pop();
                     if message.is_union && before > start && self.out.len() > before {
-                        self.leave_out(format_args!("expected one value, but {} overrides another", field.json));
+                        self.report_skipped(format_args!("expected one value, but {} overrides another", field.json));
                     }
                 }
                 Err(name) => {
                     if map.next_value::<Option<IgnoredAny>>()?.is_some() {
-                        self.leave_out(format_args!("unknown field {name:?}"));
+                        self.report_skipped(format_args!("unknown field {name:?}"));
                     }
                 }
             }
@@ -107,27 +120,34 @@ impl Converter {
     fn message<'de, A: MapAccess<'de>>(
         &mut self,
         number: u32,
-        message: &'static Message,
+        message: &'static MessageSchema,
         map: A,
     ) -> Result<(), A::Error> {
         let open = self.out.open(number);
-        if message.nests && self.depth == MAX_VALUE_DEPTH {
-            odd::skip_map(map)?;
+        if message.is_container && self.depth == MAX_VALUE_DEPTH {
+            js_values::skip_map(map)?;
         } else {
-            self.depth += usize::from(message.nests);
+            self.depth += usize::from(message.is_container);
             self.fields(message, map)?;
-            self.depth -= usize::from(message.nests);
+            self.depth -= usize::from(message.is_container);
         }
         self.out.close(open);
         Ok(())
     }
 
     /// Writes the items of a repeated field.
-    fn items<'de, A: SeqAccess<'de>>(&mut self, field: &'static Field, mut seq: A) -> Result<(), A::Error> {
-        self.path.push(Step::Index(0));
-        let place = Place::Item;
-        while seq.next_element_seed(At { to: self, field, place })?.is_some() {
-            if let Some(Step::Index(index)) = self.path.last_mut() {
+    fn items<'de, A: SeqAccess<'de>>(&mut self, field: &'static FieldSchema, mut seq: A) -> Result<(), A::Error> {
+        self.path.push(JsonPathSegment::Index(0));
+        let position = JsonValuePosition::Item;
+        while seq
+            .next_element_seed(FieldValueSeed {
+                converter: self,
+                field,
+                position,
+            })?
+            .is_some()
+        {
+            if let Some(JsonPathSegment::Index(index)) = self.path.last_mut() {
                 *index += 1;
             }
         }
@@ -135,11 +155,11 @@ impl Converter {
         Ok(())
     }
 
-    /// Writes the items of an `ArrayValue` or `KeyValueList` that is only a list: `"arrayValue": [1, 2]`.
+    /// Writes the items of an `ArrayValue` or `KeyValueList` that is given as a plain array: `"arrayValue": [1, 2]`.
     fn bare_list<'de, A: SeqAccess<'de>>(
         &mut self,
         number: u32,
-        list: &'static Message,
+        list: &'static MessageSchema,
         seq: A,
     ) -> Result<(), A::Error> {
         let open = self.out.open(number);
@@ -149,7 +169,7 @@ impl Converter {
                 self.items(values, seq)?;
                 self.depth -= 1;
             }
-            _ => odd::skip_list(seq)?,
+            _ => js_values::skip_list(seq)?,
         }
         self.out.close(open);
         Ok(())
@@ -160,10 +180,10 @@ impl Converter {
         while let Some(key) = map.next_key::<Cow<'_, str>>()? {
             let open = self.out.open(number);
             self.out.bytes(number::KEY, key.as_bytes());
-            map.next_value_seed(At {
-                to: self,
+            map.next_value_seed(FieldValueSeed {
+                converter: self,
                 field: &VALUE,
-                place: Place::Field,
+                position: JsonValuePosition::Field,
             })?;
             self.out.close(open);
         }
@@ -171,10 +191,10 @@ impl Converter {
     }
 }
 
-/// The request itself.
-struct Root<'c>(&'c mut Converter, &'static Message);
+/// The visitor for the top-level request object.
+struct RequestVisitor<'c>(&'c mut OtlpJsonConverter, &'static MessageSchema);
 
-impl<'de> Visitor<'de> for Root<'_> {
+impl<'de> Visitor<'de> for RequestVisitor<'_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -189,112 +209,113 @@ impl<'de> Visitor<'de> for Root<'_> {
     }
 }
 
-/// The name of a field of a message.
-struct Name(&'static Message);
+/// Resolves a JSON key to a field of the given message.
+struct FieldNameSeed(&'static MessageSchema);
 
-/// Longer unknown names are cut where they are told of.
-const MAX_NAME: usize = 60;
+/// Unknown field names are truncated to this many characters in reports.
+const MAX_REPORTED_NAME_CHARS: usize = 60;
 
-impl<'de> DeserializeSeed<'de> for Name {
-    type Value = Result<&'static Field, Box<str>>;
+impl<'de> DeserializeSeed<'de> for FieldNameSeed {
+    type Value = Result<&'static FieldSchema, Box<str>>;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
         deserializer.deserialize_str(self)
     }
 }
 
-impl Visitor<'_> for Name {
-    type Value = Result<&'static Field, Box<str>>;
+impl Visitor<'_> for FieldNameSeed {
+    type Value = Result<&'static FieldSchema, Box<str>>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a field name")
     }
 
     fn visit_str<E: Error>(self, name: &str) -> Result<Self::Value, E> {
-        let unknown = || name.chars().take(MAX_NAME).collect();
+        let unknown = || name.chars().take(MAX_REPORTED_NAME_CHARS).collect();
         Ok(self.0.field(name).ok_or_else(unknown))
     }
 }
 
-/// Where a value stands.
+/// The context in which a JSON value appears.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum JsonValuePosition {
     Field,
-    /// In an `AnyValue`
+    /// In an `AnyValue`.
     Value,
-    /// In the list of a repeated field
+    /// In the array of a repeated field.
     Item,
 }
 
 /// Writes the value of a field, or one item of a repeated field.
-struct At<'c> {
-    to: &'c mut Converter,
-    field: &'static Field,
-    place: Place,
+struct FieldValueSeed<'c> {
+    converter: &'c mut OtlpJsonConverter,
+    field: &'static FieldSchema,
+    position: JsonValuePosition,
 }
 
-impl At<'_> {
-    fn scalar(self, scalar: Scalar<'_>) {
-        let (field, out) = (self.field, &mut self.to.out);
+impl FieldValueSeed<'_> {
+    fn scalar(self, scalar: JsonScalar<'_>) {
+        let (field, out) = (self.field, &mut self.converter.out);
         match field.kind {
-            kind if self.place == Place::Value => write_value(out, kind, scalar),
-            // A value without an object that names its type.
-            Kind::Message(inner) | Kind::Messages(inner) if inner.is_union => {
+            kind if self.position == JsonValuePosition::Value => write_value(out, kind, scalar),
+            // A bare value, without the object that declares its type.
+            OtlpFieldType::Message(inner) | OtlpFieldType::Messages(inner) if inner.is_union => {
                 let open = out.open(field.number);
                 write_value(out, field.kind, scalar);
                 out.close(open);
             }
-            Kind::Messages(_) => self.unlike(&shown(scalar)),
+            OtlpFieldType::Messages(_) => self.report_type_mismatch(&describe(scalar)),
             _ => {
-                if let Err(why) = write(out, field, scalar) {
-                    self.to.leave_out(why);
+                if let Err(reason) = write(out, field, scalar) {
+                    self.converter.report_skipped(reason);
                 }
             }
         }
     }
 
-    fn unlike(self, got: &str) {
-        let expected = match (self.field.kind, self.place) {
-            (Kind::Messages(_), Place::Item) => "an object",
-            (Kind::Texts, Place::Item) => "a string",
+    fn report_type_mismatch(self, got: &str) {
+        let expected = match (self.field.kind, self.position) {
+            (OtlpFieldType::Messages(_), JsonValuePosition::Item) => "an object",
+            (OtlpFieldType::Texts, JsonValuePosition::Item) => "a string",
             (kind, _) => expected(kind),
         };
-        self.to.leave_out(format_args!("expected {expected}, got {got}"));
+        self.converter
+            .report_skipped(format_args!("expected {expected}, got {got}"));
     }
 }
 
-impl<'de> DeserializeSeed<'de> for At<'_> {
+impl<'de> DeserializeSeed<'de> for FieldValueSeed<'_> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
         match self.field.kind {
-            Kind::Double => {}
-            Kind::Skipped => return IgnoredAny::deserialize(deserializer).map(drop),
+            OtlpFieldType::Double => {}
+            OtlpFieldType::Skipped => return IgnoredAny::deserialize(deserializer).map(drop),
             _ => return deserializer.deserialize_any(self),
         }
-        // serde_json reads a double some last bits off; the standard library reads it exactly.
+        // serde_json can get the last bits of a double wrong, whereas the standard library parses it exactly.
         let raw: &RawValue = <&RawValue>::deserialize(deserializer)?;
         let text = raw.get();
         match text.as_bytes().first() {
             Some(b'"') => {
                 let text: Cow<'_, str> = serde_json::from_str(text).map_err(D::Error::custom)?;
-                self.scalar(Scalar::Text(&text));
+                self.scalar(JsonScalar::Text(&text));
             }
             Some(b'n') => {}
-            Some(b't') => self.scalar(Scalar::Bool(true)),
-            Some(b'f') => self.scalar(Scalar::Bool(false)),
-            Some(b'[') => self.unlike("an array"),
-            Some(b'{') => self.unlike("an object"),
+            Some(b't') => self.scalar(JsonScalar::Bool(true)),
+            Some(b'f') => self.scalar(JsonScalar::Bool(false)),
+            Some(b'[') => self.report_type_mismatch("an array"),
+            Some(b'{') => self.report_type_mismatch("an object"),
             _ => match text.parse::<f64>() {
-                Ok(number) if number.is_finite() => self.scalar(Scalar::Float(number)),
-                _ => self.scalar(Scalar::Text(text)),
+                Ok(number) if number.is_finite() => self.scalar(JsonScalar::Float(number)),
+                _ => self.scalar(JsonScalar::Text(text)),
             },
         }
         Ok(())
     }
 }
 
-impl<'de> Visitor<'de> for At<'_> {
+impl<'de> Visitor<'de> for FieldValueSeed<'_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -302,90 +323,94 @@ impl<'de> Visitor<'de> for At<'_> {
     }
 
     fn visit_unit<E: Error>(self) -> Result<(), E> {
-        // Without it, the items behind it would change their places.
-        if self.place == Place::Item
-            && let Kind::Messages(inner) = self.field.kind
+        // Write an empty item for null, so that the following items keep their indexes.
+        if self.position == JsonValuePosition::Item
+            && let OtlpFieldType::Messages(inner) = self.field.kind
             && inner.is_union
         {
-            self.to.out.bytes(self.field.number, b"");
+            self.converter.out.bytes(self.field.number, b"");
         }
         Ok(())
     }
 
     fn visit_bool<E: Error>(self, value: bool) -> Result<(), E> {
-        self.scalar(Scalar::Bool(value));
+        self.scalar(JsonScalar::Bool(value));
         Ok(())
     }
 
     fn visit_u64<E: Error>(self, value: u64) -> Result<(), E> {
-        self.scalar(Scalar::Int(value.into()));
+        self.scalar(JsonScalar::Int(value.into()));
         Ok(())
     }
 
     fn visit_i64<E: Error>(self, value: i64) -> Result<(), E> {
-        self.scalar(Scalar::Int(value.into()));
+        self.scalar(JsonScalar::Int(value.into()));
         Ok(())
     }
 
     fn visit_f64<E: Error>(self, value: f64) -> Result<(), E> {
-        self.scalar(Scalar::Float(value));
+        self.scalar(JsonScalar::Float(value));
         Ok(())
     }
 
     fn visit_str<E: Error>(self, value: &str) -> Result<(), E> {
-        self.scalar(Scalar::Text(value));
+        self.scalar(JsonScalar::Text(value));
         Ok(())
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, seq: A) -> Result<(), A::Error> {
-        let (field, to) = (self.field, &mut *self.to);
+        let (field, converter) = (self.field, &mut *self.converter);
         match field.kind {
-            Kind::Messages(_) | Kind::Texts if self.place == Place::Field => to.items(field, seq)?,
-            Kind::Message(list) if list.nests => to.bare_list(field.number, list, seq)?,
-            Kind::Message(inner) | Kind::Messages(inner) if inner.is_union => {
-                let open = to.out.open(field.number);
-                to.bare_list(number::ARRAY_VALUE, &ARRAY_VALUE, seq)?;
-                to.out.close(open);
+            OtlpFieldType::Messages(_) | OtlpFieldType::Texts if self.position == JsonValuePosition::Field => {
+                converter.items(field, seq)?
             }
-            Kind::Base64 | Kind::HexId => match odd::listed_bytes(seq)? {
-                Some(bytes) => to.out.bytes(field.number, &bytes),
-                None => self.unlike("an array"),
+            OtlpFieldType::Message(list) if list.is_container => converter.bare_list(field.number, list, seq)?,
+            OtlpFieldType::Message(inner) | OtlpFieldType::Messages(inner) if inner.is_union => {
+                let open = converter.out.open(field.number);
+                converter.bare_list(number::ARRAY_VALUE, &ARRAY_VALUE, seq)?;
+                converter.out.close(open);
+            }
+            OtlpFieldType::Base64 | OtlpFieldType::HexId => match js_values::byte_array(seq)? {
+                Some(bytes) => converter.out.bytes(field.number, &bytes),
+                None => self.report_type_mismatch("an array"),
             },
             _ => {
-                odd::skip_list(seq)?;
-                self.unlike("an array");
+                js_values::skip_list(seq)?;
+                self.report_type_mismatch("an array");
             }
         }
         Ok(())
     }
 
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<(), A::Error> {
-        let (field, to) = (self.field, &mut *self.to);
+        let (field, converter) = (self.field, &mut *self.converter);
         match field.kind {
-            Kind::Messages(inner) if inner.is_pair && self.place == Place::Field => {
-                to.bare_attributes(field.number, map)?;
+            OtlpFieldType::Messages(inner) if inner.is_pair && self.position == JsonValuePosition::Field => {
+                converter.bare_attributes(field.number, map)?;
             }
-            Kind::Message(inner) | Kind::Messages(inner) => to.message(field.number, inner, map)?,
-            Kind::Same(inner) if to.depth < MAX_VALUE_DEPTH => {
-                to.depth += 1;
-                to.fields(inner, map)?;
-                to.depth -= 1;
+            OtlpFieldType::Message(inner) | OtlpFieldType::Messages(inner) => {
+                converter.message(field.number, inner, map)?
             }
-            Kind::Base64 | Kind::HexId => match odd::bytes(map)? {
-                Some(bytes) => to.out.bytes(field.number, &bytes),
-                None => self.unlike("an object"),
+            OtlpFieldType::Flattened(inner) if converter.depth < MAX_VALUE_DEPTH => {
+                converter.depth += 1;
+                converter.fields(inner, map)?;
+                converter.depth -= 1;
+            }
+            OtlpFieldType::Base64 | OtlpFieldType::HexId => match js_values::bytes(map)? {
+                Some(bytes) => converter.out.bytes(field.number, &bytes),
+                None => self.report_type_mismatch("an object"),
             },
-            Kind::Fixed64 => match odd::integer(map)? {
-                Some(number) => self.scalar(Scalar::Int(number.into())),
-                None => self.unlike("an object"),
+            OtlpFieldType::Fixed64 => match js_values::integer(map)? {
+                Some(number) => self.scalar(JsonScalar::Int(number.into())),
+                None => self.report_type_mismatch("an object"),
             },
-            Kind::Int64 => match odd::integer(map)? {
-                Some(number) => self.scalar(Scalar::Int(number.cast_signed().into())),
-                None => self.unlike("an object"),
+            OtlpFieldType::Int64 => match js_values::integer(map)? {
+                Some(number) => self.scalar(JsonScalar::Int(number.cast_signed().into())),
+                None => self.report_type_mismatch("an object"),
             },
             _ => {
-                odd::skip_map(map)?;
-                self.unlike("an object");
+                js_values::skip_map(map)?;
+                self.report_type_mismatch("an object");
             }
         }
         Ok(())

@@ -1,82 +1,83 @@
-//! OTLP/JSON (opentelemetry.io/docs/specs/otlp, "JSON Protobuf Encoding") into OTLP protobuf, field by field as the
-//! text is read: memory stays within about the size of the text, whatever it says.
+//! Streaming conversion of OTLP/JSON (opentelemetry.io/docs/specs/otlp, "JSON Protobuf Encoding") to OTLP protobuf.
+//! Memory use stays at about the size of the input, regardless of its content.
 //!
-//! Senders write JSON in many ways, and a request that is refused loses all of its spans. So whatever can be understood is
-//! taken: ids in hexadecimal or base64, numbers as texts and the other way round, enumerations as names or numbers, names of
-//! fields in any case, texts that are not valid Unicode. What cannot is left out and named, the rest is taken. It judges form,
-//! not content: what a span may hold is for whoever takes it in.
+//! Senders write JSON in many variants, and a rejected request loses all of its spans, so the parser is lenient. It
+//! accepts hexadecimal or base64 ids, numbers as strings and vice versa, enums by name or number, field names in any
+//! case, and strings that are not valid Unicode. Anything else is skipped and reported, and the rest of the request is
+//! accepted. Only the syntax is checked here; the receiver validates the content of spans.
 
 mod convert;
-mod mend;
-mod odd;
+mod js_values;
+mod repair;
 mod scalar;
 #[cfg(test)]
 mod tests;
 
-use super::mend_texts;
-use super::schema::{LOGS_REQUEST, Message, REQUEST};
+use super::schema::{LOGS_REQUEST, MessageSchema, REQUEST};
+use super::utf8_repair;
 use crate::text::decode;
-use convert::Converter;
+use convert::OtlpJsonConverter;
 use std::fmt;
 
-/// A text that is no `ExportTraceServiceRequest`: where and why.
+/// The input is not an `ExportTraceServiceRequest`. The message has the position and the reason.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct JsonError(String);
+pub struct OtlpJsonError(String);
 
-/// A request that was read from JSON.
+/// A request that was converted from JSON.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Converted {
-    /// In protobuf
+pub struct ConvertedRequest {
+    /// The request in protobuf.
     pub otlp: Vec<u8>,
-    pub left_out: LeftOut,
+    pub skipped: SkippedFields,
 }
 
-/// What a request says and nobody understands: unknown fields, and values that their fields cannot hold.
+/// The parts of a request that were skipped: unknown fields, and values that are invalid for their field.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct LeftOut {
-    /// The first ones, each with its path
+pub struct SkippedFields {
+    /// Descriptions of the first few, each with its path.
     examples: Vec<String>,
+    /// Number of further skipped parts.
     more: u64,
 }
 
-/// The number of examples that are named.
-const EXAMPLES: usize = 3;
+/// Maximum number of skipped parts that are described individually.
+const MAX_EXAMPLES: usize = 3;
 
-/// Some programs write it before texts in UTF-8.
+/// Some tools write this at the start of UTF-8 text.
 pub const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
-impl LeftOut {
+impl SkippedFields {
     pub fn is_empty(&self) -> bool {
         self.examples.is_empty()
     }
 
-    /// Counts one more. The first ones are named.
-    pub fn note(&mut self, text: &str) {
-        self.add(self.has_room().then(|| text.to_owned()));
+    /// Records a skipped part. Only the first few descriptions are kept.
+    pub fn record(&mut self, description: &str) {
+        self.add(self.needs_example().then(|| description.to_owned()));
     }
 
-    /// Changes what is said of the first ones.
+    /// Applies `change` to each recorded description.
     pub fn rewrite(&mut self, change: impl Fn(&str) -> String) {
         for example in &mut self.examples {
             *example = change(example);
         }
     }
 
-    fn has_room(&self) -> bool {
-        self.examples.len() < EXAMPLES
+    fn needs_example(&self) -> bool {
+        self.examples.len() < MAX_EXAMPLES
     }
 
-    /// Counts one more, which is named if it has a text.
-    fn add(&mut self, text: Option<String>) {
-        match text {
-            Some(text) => self.examples.push(text),
+    /// Records a skipped part as an example if it has a description, and otherwise only counts it.
+    fn add(&mut self, description: Option<String>) {
+        match description {
+            Some(description) => self.examples.push(description),
             None => self.more += 1,
         }
     }
 }
 
-impl fmt::Display for LeftOut {
+impl fmt::Display for SkippedFields {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.examples.join("; "))?;
         match self.more {
@@ -86,72 +87,81 @@ impl fmt::Display for LeftOut {
     }
 }
 
-/// Reads an `ExportTraceServiceRequest` in JSON.
+/// Converts an `ExportTraceServiceRequest` from JSON to protobuf.
 ///
-/// A value nested deeper than [`crate::otlp::view::MAX_VALUE_DEPTH`] levels is cut one level below: validation
-/// refuses its span then, and only that.
+/// A value nested deeper than [`crate::otlp::view::MAX_VALUE_DEPTH`] is truncated one level below that limit, so that
+/// validation rejects only the span that contains it.
 ///
 /// # Errors
-/// The text is not JSON; the message names the place.
-pub fn to_protobuf(json: &[u8]) -> Result<Converted, JsonError> {
+/// Fails if the input is not JSON. The message includes the position.
+pub fn to_protobuf(json: &[u8]) -> Result<ConvertedRequest, OtlpJsonError> {
     to_protobuf_within(json, |_| true)
 }
 
-/// As [`to_protobuf`]. A text that is to be mended is refused unless `has_room` for so many bytes more.
+/// Like [`to_protobuf`], but input that needs repair is rejected unless `try_reserve` grants the additional bytes.
 ///
 /// # Errors
-/// The same.
-pub fn to_protobuf_within(json: &[u8], has_room: impl FnOnce(usize) -> bool) -> Result<Converted, JsonError> {
-    convert(&REQUEST, json, has_room)
+/// Fails if the input is not JSON.
+pub fn to_protobuf_within(
+    json: &[u8],
+    try_reserve: impl FnOnce(usize) -> bool,
+) -> Result<ConvertedRequest, OtlpJsonError> {
+    convert(&REQUEST, json, try_reserve)
 }
 
-/// The same of an `ExportLogsServiceRequest`, without the severity and the flags of its records.
+/// Like `to_protobuf_within`, for an `ExportLogsServiceRequest`. The severity and flags of log records are dropped.
 ///
 /// # Errors
-/// The same.
-pub fn logs_to_protobuf_within(json: &[u8], has_room: impl FnOnce(usize) -> bool) -> Result<Converted, JsonError> {
-    convert(&LOGS_REQUEST, json, has_room)
+/// Fails if the input is not JSON.
+pub fn logs_to_protobuf_within(
+    json: &[u8],
+    try_reserve: impl FnOnce(usize) -> bool,
+) -> Result<ConvertedRequest, OtlpJsonError> {
+    convert(&LOGS_REQUEST, json, try_reserve)
 }
 
 fn convert(
-    request: &'static Message,
+    request: &'static MessageSchema,
     json: &[u8],
-    has_room: impl FnOnce(usize) -> bool,
-) -> Result<Converted, JsonError> {
+    try_reserve: impl FnOnce(usize) -> bool,
+) -> Result<ConvertedRequest, OtlpJsonError> {
     let json = json.strip_prefix(BYTE_ORDER_MARK).unwrap_or(json);
-    let read = match std::str::from_utf8(json) {
+    let result = match std::str::from_utf8(json) {
         Ok(text) => self::read(request, text),
-        Err(error) => Err(JsonError(format!(
+        Err(error) => Err(OtlpJsonError(format!(
             "string is not valid UTF-8 at byte {}",
             error.valid_up_to()
         ))),
     };
-    read.or_else(|error| {
-        // Mending looks at each character once more, and copies the text: so it has to wait for a failure.
-        let mended = has_room(2 * mend_texts::most(json)).then(|| mend::text(json)).flatten();
-        let mut converted = self::read(request, &mended.ok_or(error)?)?;
-        if let Some(replaced) = replaced(json) {
-            converted.left_out.note(&replaced);
+    result.or_else(|error| {
+        // Repairing scans and copies the whole input, so it is only attempted after parsing has failed.
+        let repaired = try_reserve(2 * utf8_repair::max_repaired_len(json))
+            .then(|| repair::repair(json))
+            .flatten();
+        let mut converted = self::read(request, &repaired.ok_or(error)?)?;
+        if let Some(warning) = invalid_utf8_warning(json) {
+            converted.skipped.record(&warning);
         }
         Ok(converted)
     })
 }
 
-/// What is said of letters that nobody can read: nothing in the text says which code page it is in. `None` if there are none.
-pub fn replaced(json: &[u8]) -> Option<String> {
+/// Returns a warning if the input has bytes that cannot be decoded, because nothing in it identifies its code page.
+/// Otherwise returns `None`.
+pub fn invalid_utf8_warning(json: &[u8]) -> Option<String> {
     let error = std::str::from_utf8(json).err().filter(|_| decode(json).is_err())?;
-    let at = error.valid_up_to();
+    let offset = error.valid_up_to();
     Some(format!(
-        "invalid UTF-8 characters, the first at byte {at}: JSON must be encoded in UTF-8"
+        "invalid UTF-8 characters, the first at byte {offset}: JSON must be encoded in UTF-8"
     ))
 }
 
-/// A text that is almost JSON, in its form; `None` if nothing is to be mended.
-pub fn mended(json: &[u8]) -> Option<String> {
-    mend::text(json)
+/// Repairs input that is almost valid JSON. Returns `None` if there is nothing to repair.
+pub fn repair_json(json: &[u8]) -> Option<String> {
+    repair::repair(json)
 }
 
-fn read(request: &'static Message, text: &str) -> Result<Converted, JsonError> {
-    let (otlp, left_out) = Converter::new(text.len() / 2).convert(request, text)?;
-    Ok(Converted { otlp, left_out })
+fn read(request: &'static MessageSchema, text: &str) -> Result<ConvertedRequest, OtlpJsonError> {
+    let (otlp, skipped) = OtlpJsonConverter::new(text.len() / 2).convert(request, text)?;
+    Ok(ConvertedRequest { otlp, skipped })
 }

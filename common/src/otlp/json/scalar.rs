@@ -1,7 +1,7 @@
-//! Single JSON values into protobuf fields. A field gets the nearest that it can hold; the value of an attribute keeps what
-//! it says, and changes its type where it must.
+//! Converts JSON scalars to protobuf fields. An ordinary field gets the nearest value that it can hold. An attribute
+//! value keeps its content, and changes its type if necessary.
 
-use crate::otlp::schema::{Field, Kind, number};
+use crate::otlp::schema::{FieldSchema, OtlpFieldType, number};
 use crate::otlp::write::MessageWriter;
 use crate::value::write_double;
 use base64::Engine as _;
@@ -14,17 +14,17 @@ const ANY_PADDING: GeneralPurposeConfig =
 const BASE64: GeneralPurpose = GeneralPurpose::new(&alphabet::STANDARD, ANY_PADDING);
 const BASE64_URL: GeneralPurpose = GeneralPurpose::new(&alphabet::URL_SAFE, ANY_PADDING);
 
-/// A JSON value without others in it.
+/// A JSON value that is neither an array nor an object.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) enum Scalar<'a> {
+pub(super) enum JsonScalar<'a> {
     Bool(bool),
     Int(i128),
-    /// Written with a fraction or an exponent, or too large for 64 bits
+    /// A number with a fraction or an exponent, or one that is too large for 64 bits.
     Float(f64),
     Text(&'a str),
 }
 
-impl fmt::Display for Scalar<'_> {
+impl fmt::Display for JsonScalar<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Bool(value) => value.fmt(f),
@@ -39,8 +39,8 @@ impl fmt::Display for Scalar<'_> {
     }
 }
 
-impl<'a> Scalar<'a> {
-    /// A number, also one that is written as a text.
+impl<'a> JsonScalar<'a> {
+    /// Returns the value as a number, parsing it if it is a string.
     fn number(self) -> Option<Self> {
         let text = match self {
             Self::Text(text) => text.trim(),
@@ -49,20 +49,21 @@ impl<'a> Scalar<'a> {
         };
         match (text.parse(), text.parse::<f64>()) {
             (Ok(number), _) => Some(Self::Int(number)),
-            // "1e999" is read as infinity, which it does not say.
+            // "1e999" parses as infinity, which is not what it means.
             (_, Ok(number)) if number.is_infinite() && text.contains(|c: char| c.is_ascii_digit()) => None,
             (_, Ok(number)) => Some(Self::Float(number)),
             _ => None,
         }
     }
 
-    /// The whole part of a number. Of a text it is exact: a double cannot tell one nanosecond of these years from the next.
-    fn whole(self) -> Option<i128> {
+    /// Returns the integer part of a number. Strings are parsed exactly, because a double cannot represent current
+    /// timestamps with nanosecond precision.
+    fn integer_part(self) -> Option<i128> {
         if let Self::Text(text) = self
-            && let Some((whole, fraction)) = text.trim().split_once('.')
+            && let Some((integer, fraction)) = text.trim().split_once('.')
             && fraction.bytes().all(|byte| byte.is_ascii_digit())
         {
-            return whole.parse().ok();
+            return integer.parse().ok();
         }
         match self.number()? {
             Self::Int(number) => Some(number),
@@ -72,132 +73,138 @@ impl<'a> Scalar<'a> {
     }
 }
 
-/// Writes a field that is no value of an attribute. Empty texts, zero and false are left out, as protobuf does.
+/// Writes a field other than an attribute value. Empty strings, zero and false are omitted, as is usual in protobuf.
 ///
 /// # Errors
-/// What was expected instead.
-pub(super) fn write(out: &mut MessageWriter, field: &Field, scalar: Scalar<'_>) -> Result<(), String> {
-    let whole = || scalar.whole().ok_or_else(|| unlike(field.kind, scalar));
+/// Returns a message that describes the expected value.
+pub(super) fn write(out: &mut MessageWriter, field: &FieldSchema, scalar: JsonScalar<'_>) -> Result<(), String> {
+    let integer = || scalar.integer_part().ok_or_else(|| type_mismatch(field.kind, scalar));
     let out_of_range = |_| format!("number {scalar} is out of range");
     match (field.kind, scalar) {
-        (Kind::Text | Kind::Texts, Scalar::Text(text)) => bytes(out, field, text.as_bytes()),
-        (Kind::Text | Kind::Texts, other) => bytes(out, field, other.to_string().as_bytes()),
-        (Kind::HexId, Scalar::Text(text)) => {
+        (OtlpFieldType::Text | OtlpFieldType::Texts, JsonScalar::Text(text)) => bytes(out, field, text.as_bytes()),
+        (OtlpFieldType::Text | OtlpFieldType::Texts, other) => bytes(out, field, other.to_string().as_bytes()),
+        (OtlpFieldType::HexId, JsonScalar::Text(text)) => {
             let id = hex(text)
-                .or_else(|| odd_id(text))
-                .ok_or_else(|| unlike(field.kind, scalar))?;
+                .or_else(|| parse_lenient_id(text))
+                .ok_or_else(|| type_mismatch(field.kind, scalar))?;
             bytes(out, field, &id);
         }
-        (Kind::Enum(names), Scalar::Text(text)) if let Some(number) = position(names, text) => {
+        (OtlpFieldType::Enum(names), JsonScalar::Text(text)) if let Some(number) = enum_number(names, text) => {
             varint(out, field, number as u64);
         }
-        (Kind::Enum(_), _) => {
-            let number = i32::try_from(whole()?).map_err(out_of_range)?;
+        (OtlpFieldType::Enum(_), _) => {
+            let number = i32::try_from(integer()?).map_err(out_of_range)?;
             varint(out, field, i64::from(number).cast_unsigned());
         }
-        // Counts that are too large or, by a bug of Java's SDK, below zero.
-        (Kind::Uint32, _) => {
-            let number = whole()?.clamp(0, u32::MAX.into());
+        // Clamp counts that are too large, or negative because of a bug in the Java SDK.
+        (OtlpFieldType::Uint32, _) => {
+            let number = integer()?.clamp(0, u32::MAX.into());
             varint(out, field, u64::try_from(number).unwrap_or_default());
         }
-        // Flags: JavaScript's operators on bits make negative numbers of them.
-        (Kind::Fixed32, _) => match (whole()? & 0xffff_ffff) as u32 {
+        // Flags can be negative, because JavaScript's bitwise operators produce signed numbers.
+        (OtlpFieldType::Fixed32, _) => match (integer()? & 0xffff_ffff) as u32 {
             0 => {}
             number => out.fixed32(field.number, number),
         },
-        (Kind::Fixed64, _) => match u64::try_from(whole()?).map_err(out_of_range)? {
+        (OtlpFieldType::Fixed64, _) => match u64::try_from(integer()?).map_err(out_of_range)? {
             0 => {}
             number => out.fixed64(field.number, number),
         },
-        _ => return Err(unlike(field.kind, scalar)),
+        _ => return Err(type_mismatch(field.kind, scalar)),
     }
     Ok(())
 }
 
-/// Writes the content of an `AnyValue` that is declared to be of a kind: as that where it can be, else as what it is.
-pub(super) fn write_value(out: &mut MessageWriter, declared: Kind, scalar: Scalar<'_>) {
+/// Writes the content of an `AnyValue` as the `declared` kind if possible, and otherwise as its actual JSON type.
+pub(super) fn write_value(out: &mut MessageWriter, declared: OtlpFieldType, scalar: JsonScalar<'_>) {
     match (declared, scalar) {
-        (Kind::Text, Scalar::Text(text)) => out.bytes(number::STRING_VALUE, text.as_bytes()),
-        (Kind::Text, other) => out.bytes(number::STRING_VALUE, other.to_string().as_bytes()),
-        (Kind::Bool, Scalar::Int(number @ 0..=1)) => out.varint(number::BOOL_VALUE, u64::from(number == 1)),
-        (Kind::Bool, Scalar::Text(text)) if let Ok(value) = text.trim().to_ascii_lowercase().parse::<bool>() => {
+        (OtlpFieldType::Text, JsonScalar::Text(text)) => out.bytes(number::STRING_VALUE, text.as_bytes()),
+        (OtlpFieldType::Text, other) => out.bytes(number::STRING_VALUE, other.to_string().as_bytes()),
+        (OtlpFieldType::Bool, JsonScalar::Int(number @ 0..=1)) => {
+            out.varint(number::BOOL_VALUE, u64::from(number == 1))
+        }
+        (OtlpFieldType::Bool, JsonScalar::Text(text))
+            if let Ok(value) = text.trim().to_ascii_lowercase().parse::<bool>() =>
+        {
             out.varint(number::BOOL_VALUE, u64::from(value));
         }
-        (Kind::Int64 | Kind::Double, Scalar::Text(_)) if let Some(number) = scalar.number() => {
+        (OtlpFieldType::Int64 | OtlpFieldType::Double, JsonScalar::Text(_)) if let Some(number) = scalar.number() => {
             write_value(out, declared, number);
         }
-        (Kind::Int64, Scalar::Float(number)) if let Some(number) = as_int(number) => {
+        (OtlpFieldType::Int64, JsonScalar::Float(number)) if let Some(number) = as_int(number) => {
             out.varint(number::INT_VALUE, number.cast_unsigned());
         }
-        (Kind::Double, Scalar::Int(number)) => out.fixed64(number::DOUBLE_VALUE, (number as f64).to_bits()),
-        (Kind::Base64, Scalar::Text(text)) if let Some(value) = base64(text) => {
+        (OtlpFieldType::Double, JsonScalar::Int(number)) => {
+            out.fixed64(number::DOUBLE_VALUE, (number as f64).to_bits())
+        }
+        (OtlpFieldType::Base64, JsonScalar::Text(text)) if let Some(value) = base64(text) => {
             out.bytes(number::BYTES_VALUE, &value);
         }
-        (_, Scalar::Text(text)) => out.bytes(number::STRING_VALUE, text.as_bytes()),
-        (_, Scalar::Bool(value)) => out.varint(number::BOOL_VALUE, u64::from(value)),
-        (_, Scalar::Int(number)) => match i64::try_from(number) {
+        (_, JsonScalar::Text(text)) => out.bytes(number::STRING_VALUE, text.as_bytes()),
+        (_, JsonScalar::Bool(value)) => out.varint(number::BOOL_VALUE, u64::from(value)),
+        (_, JsonScalar::Int(number)) => match i64::try_from(number) {
             Ok(number) => out.varint(number::INT_VALUE, number.cast_unsigned()),
             Err(_) => out.fixed64(number::DOUBLE_VALUE, (number as f64).to_bits()),
         },
-        (_, Scalar::Float(number)) => out.fixed64(number::DOUBLE_VALUE, number.to_bits()),
+        (_, JsonScalar::Float(number)) => out.fixed64(number::DOUBLE_VALUE, number.to_bits()),
     }
 }
 
-fn bytes(out: &mut MessageWriter, field: &Field, value: &[u8]) {
-    // An item of a list is there also when it is empty.
-    if !value.is_empty() || matches!(field.kind, Kind::Texts) {
+fn bytes(out: &mut MessageWriter, field: &FieldSchema, value: &[u8]) {
+    // An item of a repeated field is written even if it is empty.
+    if !value.is_empty() || matches!(field.kind, OtlpFieldType::Texts) {
         out.bytes(field.number, value);
     }
 }
 
-fn varint(out: &mut MessageWriter, field: &Field, value: u64) {
+fn varint(out: &mut MessageWriter, field: &FieldSchema, value: u64) {
     if value != 0 {
         out.varint(field.number, value);
     }
 }
 
-/// What JSON says for a field of this kind.
-pub(super) fn expected(kind: Kind) -> &'static str {
+/// Describes the JSON value that a field of this kind expects.
+pub(super) fn expected(kind: OtlpFieldType) -> &'static str {
     match kind {
-        Kind::Text => "a string",
-        Kind::HexId => "a string of hexadecimal digit pairs",
-        Kind::Base64 => "a base64 string",
-        Kind::Bool => "true or false",
-        Kind::Uint32 | Kind::Int64 | Kind::Fixed32 | Kind::Fixed64 => "an integer",
-        Kind::Double => "a number",
-        Kind::Enum(_) => "an enum name or number",
-        Kind::Message(_) | Kind::Same(_) => "an object",
-        Kind::Messages(_) => "an array of objects",
-        Kind::Texts => "an array of strings",
-        Kind::Skipped => "nothing",
+        OtlpFieldType::Text => "a string",
+        OtlpFieldType::HexId => "a string of hexadecimal digit pairs",
+        OtlpFieldType::Base64 => "a base64 string",
+        OtlpFieldType::Bool => "true or false",
+        OtlpFieldType::Uint32 | OtlpFieldType::Int64 | OtlpFieldType::Fixed32 | OtlpFieldType::Fixed64 => "an integer",
+        OtlpFieldType::Double => "a number",
+        OtlpFieldType::Enum(_) => "an enum name or number",
+        OtlpFieldType::Message(_) | OtlpFieldType::Flattened(_) => "an object",
+        OtlpFieldType::Messages(_) => "an array of objects",
+        OtlpFieldType::Texts => "an array of strings",
+        OtlpFieldType::Skipped => "nothing",
     }
 }
 
-fn unlike(kind: Kind, got: Scalar<'_>) -> String {
-    format!("expected {}, got {}", expected(kind), shown(got))
+fn type_mismatch(kind: OtlpFieldType, got: JsonScalar<'_>) -> String {
+    format!("expected {}, got {}", expected(kind), describe(got))
 }
 
-/// A value for people, long texts shortened.
-pub(super) fn shown(scalar: Scalar<'_>) -> String {
+/// Formats a value for a message, truncating long strings.
+pub(super) fn describe(scalar: JsonScalar<'_>) -> String {
     match scalar {
-        Scalar::Text(text) => {
+        JsonScalar::Text(text) => {
             let start: String = text.chars().take(80).collect();
             let dots = if start.len() < text.len() { "…" } else { "" };
             format!("{start:?}{dots}")
         }
-        Scalar::Bool(value) => value.to_string(),
+        JsonScalar::Bool(value) => value.to_string(),
         number => format!("number {number}"),
     }
 }
 
-/// The number of a name in an enumeration, also without the words that all of its names begin with: `SERVER`.
-fn position(names: &[&str], text: &str) -> Option<usize> {
+/// Returns the number of an enum name. The common prefix of the names may be omitted, as in `SERVER`.
+fn enum_number(names: &[&str], text: &str) -> Option<usize> {
     let text = text.trim();
-    let is_this = |name: &&str| {
+    let is_match = |name: &&str| {
         let last = name.rsplit('_').next().unwrap_or(name);
         name.eq_ignore_ascii_case(text) || last.eq_ignore_ascii_case(text)
     };
-    names.iter().position(is_this)
+    names.iter().position(is_match)
 }
 
 fn hex(text: &str) -> Option<Vec<u8>> {
@@ -211,8 +218,9 @@ fn hex(text: &str) -> Option<Vec<u8>> {
         .collect()
 }
 
-/// Ids as others write them: between blanks, with dashes as a UUID, or in base64, which is protobuf's own way for JSON.
-fn odd_id(text: &str) -> Option<Vec<u8>> {
+/// Parses an id in a non-standard form: with surrounding whitespace, with dashes like a UUID, or in base64 as in the
+/// protobuf JSON mapping.
+fn parse_lenient_id(text: &str) -> Option<Vec<u8>> {
     let digits: String = text.trim().chars().filter(|c| *c != '-').collect();
     hex(&digits).or_else(|| base64(text.trim()).filter(|id| matches!(id.len(), 8 | 16)))
 }
@@ -226,7 +234,7 @@ fn base64(text: &str) -> Option<Vec<u8>> {
     engine.decode(text).ok()
 }
 
-/// The integer that a double is.
+/// Converts a double to an integer if that is lossless.
 fn as_int(number: f64) -> Option<i64> {
     const TOO_LARGE: f64 = 9_223_372_036_854_775_808.0;
     (number.fract() == 0.0 && (-TOO_LARGE..TOO_LARGE).contains(&number)).then_some(number as i64)

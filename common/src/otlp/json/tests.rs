@@ -5,20 +5,20 @@ use crate::otlp::decode;
 use crate::span::{Span, SpanKind, StatusCode};
 use crate::value::Attribute;
 
-/// The spans of a text in which everything is known.
+/// Converts `json` and returns its spans, asserting that nothing was skipped.
 fn spans(json: &str) -> Vec<Span> {
-    let (spans, left_out) = read(json);
-    assert_eq!(left_out, "", "{json}");
+    let (spans, skipped) = read(json);
+    assert_eq!(skipped, "", "{json}");
     spans
 }
 
-/// The spans of a text, and what was left out.
+/// Converts `json` and returns its spans and the report of skipped fields.
 fn read(json: &str) -> (Vec<Span>, String) {
     let converted = to_protobuf(json.as_bytes()).unwrap_or_else(|error| panic!("{error}: {json}"));
-    (decode::spans(&converted.otlp).unwrap(), converted.left_out.to_string())
+    (decode::spans(&converted.otlp).unwrap(), converted.skipped.to_string())
 }
 
-/// The span whose fields are `fields`.
+/// Returns the span with the given JSON fields.
 fn span(fields: &str) -> Span {
     let json = format!(r#"{{"resourceSpans":[{{"scopeSpans":[{{"spans":[{{{fields}}}]}}]}}]}}"#);
     spans(&json).remove(0)
@@ -28,8 +28,8 @@ fn error(json: &str) -> String {
     to_protobuf(json.as_bytes()).unwrap_err().to_string()
 }
 
-/// A request of an empty span and one with these fields, in the second scope.
-fn second(fields: &str) -> String {
+/// Builds a request whose second scope has an empty span and a span with the given fields.
+fn request_with_second_span(fields: &str) -> String {
     format!(r#"{{"resourceSpans":[{{"scopeSpans":[{{}},{{"spans":[{{}},{{"name":"n",{fields}}}]}}]}}]}}"#)
 }
 
@@ -117,8 +117,8 @@ fn names_numbers_and_spellings_are_tolerated() {
 }
 
 #[test]
-fn what_cannot_be_taken_is_named_and_costs_nothing_else() {
-    let at = "resourceSpans[0].scopeSpans[1].spans[1]";
+fn invalid_values_are_reported_and_the_rest_is_accepted() {
+    let path = "resourceSpans[0].scopeSpans[1].spans[1]";
     let cases = [
         (
             r#""traceId":"xyz1""#,
@@ -174,27 +174,28 @@ fn what_cannot_be_taken_is_named_and_costs_nothing_else() {
         ),
     ];
     for (fields, message) in cases {
-        let (spans, left_out) = read(&second(fields));
-        assert_eq!(left_out, format!("{at}{message}"));
+        let (spans, skipped) = read(&request_with_second_span(fields));
+        assert_eq!(skipped, format!("{path}{message}"));
         assert_eq!((spans.len(), &*spans[1].name), (2, "n"));
     }
 }
 
 #[test]
-fn the_first_unknown_fields_are_named_and_the_others_counted() {
+fn first_unknown_fields_are_listed_and_the_rest_are_counted() {
     let fields: Vec<_> = (0..10).map(|number| format!(r#""x{number}":1"#)).collect();
-    let (_, left_out) = read(&format!("{{{}}}", fields.join(",")));
+    let (_, skipped) = read(&format!("{{{}}}", fields.join(",")));
     let expected = r#"unknown field "x0"; unknown field "x1"; unknown field "x2"; and 7 more"#;
-    assert_eq!(left_out, expected);
+    assert_eq!(skipped, expected);
 }
 
 #[test]
-fn names_of_fields_are_read_in_all_spellings_and_of_old_versions() {
+fn field_names_are_accepted_in_any_spelling_and_from_old_versions() {
     let json = r#"{"ResourceSpans":[
         {"instrumentationLibrarySpans":[{"instrumentationLibrary":{"name":"lib"},"spans":[{"traceID":"01"}]}]},
         {"instrumentation_library_spans":[{"instrumentation_library":{"name":"lib"},"spans":[{"TraceId":"01"}]}]},
         {"scope-spans":[{"scope":{"Name":"lib"},"spans":[{"trace_id":"01","start_time_unixnano":7}]}]}]}"#;
-    // An id of a wrong length reads as zeros; that it was read shows where nothing is left out.
+    // An id of the wrong length decodes as zeros. The field was still recognized, because nothing is reported as
+    // skipped.
     let spans = spans(json);
     assert_eq!(spans.len(), 3);
     assert!(spans.iter().all(|span| &*span.scope.name == "lib"));
@@ -202,7 +203,7 @@ fn names_of_fields_are_read_in_all_spellings_and_of_old_versions() {
 }
 
 #[test]
-fn ids_are_read_as_others_write_them() {
+fn non_standard_id_formats_are_accepted() {
     for id in [
         "5b8efff798038103d269b633813fc60c",
         "5B8EFFF7-9803-8103-D269-B633813FC60C",
@@ -224,7 +225,7 @@ fn ids_are_read_as_others_write_them() {
 }
 
 #[test]
-fn texts_that_are_not_unicode_get_replacement_characters() {
+fn invalid_unicode_gets_replacement_characters() {
     for (text, expected) in [
         (r"hello \ud83d", "hello \u{fffd}"),
         (r"\ude00 hello", "\u{fffd} hello"),
@@ -235,10 +236,10 @@ fn texts_that_are_not_unicode_get_replacement_characters() {
         (r"\x41 \' \d", r"\x41 \' \d"),
         (r"NaN -Infinity \ud83d", "NaN -Infinity \u{fffd}"),
     ] {
-        let json = second(&format!(r#""traceState":"{text}","status":{{"message":"{text}"}}"#));
-        let (spans, left_out) = read(&json);
+        let json = request_with_second_span(&format!(r#""traceState":"{text}","status":{{"message":"{text}"}}"#));
+        let (spans, skipped) = read(&json);
         assert_eq!(
-            (&*spans[1].trace_state, &*spans[1].status_message, &*left_out),
+            (&*spans[1].trace_state, &*spans[1].status_message, &*skipped),
             (expected, expected, "")
         );
     }
@@ -246,46 +247,49 @@ fn texts_that_are_not_unicode_get_replacement_characters() {
     let converted = to_protobuf(latin).unwrap();
     let spans = decode::spans(&converted.otlp).unwrap();
     assert_eq!(&*spans[0].name, "gr\u{fffd}\u{fffd}e");
-    // The letters are lost, and nobody else would tell.
-    let told = converted.left_out.to_string();
+    // The characters are lost, and this warning is the only sign of it.
+    let warning = converted.skipped.to_string();
     assert!(
-        told.starts_with("invalid UTF-8 characters, the first at byte 54"),
-        "{told}"
+        warning.starts_with("invalid UTF-8 characters, the first at byte 54"),
+        "{warning}"
     );
 }
 
 #[test]
-fn a_byte_order_mark_does_not_matter() {
+fn byte_order_mark_is_optional() {
     assert!(spans("\u{feff}{}").is_empty());
     let unmarked: Vec<u8> = "{}".encode_utf16().flat_map(u16::to_le_bytes).collect();
-    assert!(to_protobuf(&unmarked).unwrap().left_out.is_empty());
+    assert!(to_protobuf(&unmarked).unwrap().skipped.is_empty());
 }
 
 #[test]
-fn what_is_not_json_is_refused_with_its_place() {
+fn invalid_json_is_rejected_with_its_position() {
     assert_eq!(error(""), "EOF while parsing a value at line 1 column 0");
     assert!(error("[]").starts_with("invalid type: sequence, expected an ExportTraceServiceRequest object"));
     assert!(error(r#"{"resourceSpans":[{}]"#).starts_with("EOF while parsing an object"));
     assert!(error("// a span\n{}").contains("does not allow comments") && error("```json\n{}").contains("Markdown"));
     assert!(error("{} {}").starts_with("trailing characters"));
     assert!(error("{}\n{}\n").ends_with("send each line as a separate request"));
-    assert!(error(&second(r#""events":[{],"#)).starts_with("resourceSpans[0].scopeSpans[1].spans[1].events[0]: "));
+    assert!(
+        error(&request_with_second_span(r#""events":[{],"#))
+            .starts_with("resourceSpans[0].scopeSpans[1].spans[1].events[0]: ")
+    );
     let broken = to_protobuf(b"{\"a\":\"\xff\"").unwrap_err().to_string();
     assert!(broken.contains("EOF while parsing an object at line 1"), "{broken}");
 }
 
 #[test]
-fn long_wrong_texts_are_shortened_in_errors() {
+fn long_invalid_strings_are_truncated_in_errors() {
     for fields in [
         format!(r#""traceId":"{}""#, "z".repeat(5000)),
         format!(r#""{}":1"#, "z".repeat(5000)),
     ] {
-        assert!(read(&second(&fields)).1.len() < 300);
+        assert!(read(&request_with_second_span(&fields)).1.len() < 300);
     }
 }
 
 #[test]
-fn unknown_fields_may_nest_without_end() {
+fn unknown_fields_may_be_nested_arbitrarily_deep() {
     let json = format!(r#"{{"x":{}{}}}"#, "[".repeat(200_000), "]".repeat(200_000));
     assert!(read(&json).0.is_empty());
     for (open, close) in [
@@ -296,9 +300,10 @@ fn unknown_fields_may_nest_without_end() {
     ] {
         let value = format!("{}1{}", open.repeat(200_000), close.repeat(200_000));
         for field in ["attributes", "startTimeUnixNano", "name", "events"] {
-            let _ = to_protobuf(second(&format!(r#""{field}":{value}"#)).as_bytes()).unwrap();
+            let _ = to_protobuf(request_with_second_span(&format!(r#""{field}":{value}"#)).as_bytes()).unwrap();
         }
-        let _ = to_protobuf(second(&format!(r#""attributes":[{{"value":{value}}}]"#)).as_bytes()).unwrap();
+        let _ = to_protobuf(request_with_second_span(&format!(r#""attributes":[{{"value":{value}}}]"#)).as_bytes())
+            .unwrap();
     }
 }
 

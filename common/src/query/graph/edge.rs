@@ -1,38 +1,38 @@
-//! Answers to [`GraphQuery`](super::GraphQuery) as they are read.
+//! Decodes the result of a [`ServiceGraphQuery`](super::ServiceGraphQuery).
 
-use super::{Connection, NAMES};
-use crate::query::{Groups, KeyValue};
+use super::{ConnectionType, KEY_PREFIX_LEN};
+use crate::query::{AggregateGroups, GroupKeyValue};
 use std::borrow::Cow;
 
-/// A group of calls.
+/// The decoded key of a group of calls.
 #[derive(Clone, PartialEq, Debug)]
-pub struct Edge<'g> {
-    /// Empty where its resource names no service
+pub struct CallGroup<'g> {
+    /// Empty if the resource has no service name.
     pub client: Cow<'g, str>,
-    /// Empty where its resource names no service
+    /// Empty if the resource has no service name.
     pub server: Cow<'g, str>,
-    pub connection: Connection,
-    /// The values of the other keys that were asked for
-    pub keys: Vec<KeyValue<'g>>,
-    /// The number of the group
+    pub connection: ConnectionType,
+    /// The values of the query's additional group-by keys.
+    pub keys: Vec<GroupKeyValue<'g>>,
+    /// The index of the group.
     pub group: usize,
 }
 
-impl<'g> Edge<'g> {
-    /// All groups of an answer.
-    pub fn all(groups: &'g Groups) -> impl Iterator<Item = Self> {
-        (0..groups.len()).filter_map(move |group| Self::of(groups, group))
+impl<'g> CallGroup<'g> {
+    /// Decodes all groups of a result.
+    pub fn all(groups: &'g AggregateGroups) -> impl Iterator<Item = Self> {
+        (0..groups.len()).filter_map(move |group| Self::from_group(groups, group))
     }
 
-    /// A group by its number; `None` where it is of something else than calls.
-    pub fn of(groups: &'g Groups, group: usize) -> Option<Self> {
-        let keys: Vec<KeyValue<'g>> = groups.key(group).collect();
-        let [client, server, connection] = *keys.first_chunk::<NAMES>()?;
+    /// Decodes the group at an index. Returns `None` if it is not a group of calls.
+    pub fn from_group(groups: &'g AggregateGroups, group: usize) -> Option<Self> {
+        let keys: Vec<GroupKeyValue<'g>> = groups.key(group).collect();
+        let [client, server, connection] = *keys.first_chunk::<KEY_PREFIX_LEN>()?;
         Some(Self {
             client: client.text(),
             server: server.text(),
-            connection: Connection::of_key(connection)?,
-            keys: keys.get(NAMES..)?.to_vec(),
+            connection: ConnectionType::from_key(connection)?,
+            keys: keys.get(KEY_PREFIX_LEN..)?.to_vec(),
             group,
         })
     }

@@ -1,40 +1,43 @@
-//! The links by which a span names the messages that it takes, as OpenTelemetry's conventions for messaging have them: those of
-//! consumers, and of clients that say that they receive. A link to the span's parent tells nothing new.
+//! Span links that identify consumed messages, following OpenTelemetry's messaging conventions. These are the links of
+//! consumer spans and of client spans with a receive operation. A link to the span's own parent is redundant and
+//! ignored.
 
-use crate::query::{Column, Comparison, Filter, LinkField, Predicate, SpanField};
-use crate::span::{Link, Span, SpanKind};
+use crate::query::{Column, CompareOp, LinkField, Predicate, SpanField, SpanFilter};
+use crate::span::{Span, SpanKind, SpanLink};
 use crate::value::{AttrValue, find_path};
 
-/// The attributes that say what a span does with messages: today's, and the former one.
-pub const OPERATIONS: [&str; 2] = ["messaging.operation.type", "messaging.operation"];
-/// What they say of a client that fetches messages. Clients that send or settle them have links as well.
-pub const RECEIVE: &str = "receive";
+/// Attribute keys for the messaging operation of a span: the current key and the deprecated one.
+pub const MESSAGING_OPERATION_KEYS: [&str; 2] = ["messaging.operation.type", "messaging.operation"];
+/// The operation of a client span that fetches messages. Client spans that send or settle messages also have links.
+pub const RECEIVE_OPERATION: &str = "receive";
 
-/// The links of a span that name messages which it takes.
-pub fn links_of_messages(span: &Span) -> impl Iterator<Item = &Link> {
-    let receives =
-        |key: &&str| matches!(find_path(&span.attributes, key), Some(AttrValue::Str(does)) if &**does == RECEIVE);
-    let takes = span.kind == SpanKind::CONSUMER || span.kind == SpanKind::CLIENT && OPERATIONS.iter().any(receives);
+/// Returns the links of a span that identify messages it consumed.
+pub fn message_links(span: &Span) -> impl Iterator<Item = &SpanLink> {
+    let receives = |key: &&str| matches!(find_path(&span.attributes, key), Some(AttrValue::Str(operation)) if &**operation == RECEIVE_OPERATION);
+    let consumes = span.kind == SpanKind::CONSUMER
+        || span.kind == SpanKind::CLIENT && MESSAGING_OPERATION_KEYS.iter().any(receives);
     let parent = span.parent_span_id.unwrap_or_default();
-    span.links.iter().filter(move |link| takes && link.span_id != parent)
+    span.links.iter().filter(move |link| consumes && link.span_id != parent)
 }
 
-/// Holds for all spans that have such links, if these name a span.
-pub fn may_have_links_of_messages() -> Filter {
-    let of_kind =
-        |kind: SpanKind| Filter::Test(Column::Field(SpanField::Kind), Predicate::Is(i64::from(kind.0).into()));
-    let receives = OPERATIONS.map(|key| Filter::text_equals(Column::span(key), RECEIVE));
-    let takes = vec![
-        of_kind(SpanKind::CONSUMER),
-        of_kind(SpanKind::CLIENT).and(Filter::any(receives.into())),
+/// Returns a filter that matches every span with a message link, provided that the link has a span id.
+pub fn message_link_filter() -> SpanFilter {
+    let has_kind =
+        |kind: SpanKind| SpanFilter::Test(Column::Field(SpanField::Kind), Predicate::Is(i64::from(kind.0).into()));
+    let receives = MESSAGING_OPERATION_KEYS.map(|key| SpanFilter::text_equals(Column::span(key), RECEIVE_OPERATION));
+    let consumes = vec![
+        has_kind(SpanKind::CONSUMER),
+        has_kind(SpanKind::CLIENT).and(SpanFilter::any(receives.into())),
     ];
     let link = |field| Column::Link { field, index: None };
     let parent = || Column::Field(SpanField::ParentSpanId);
-    // Each link has flags, and these are read much faster than ids.
-    let has_link = Filter::Test(link(LinkField::Flags), Predicate::Exists);
-    let to_another = vec![
-        !Filter::Test(parent(), Predicate::Exists),
-        Filter::compare(link(LinkField::SpanId), Comparison::NotEqual, parent()),
+    // Every link has flags, which are much faster to read than ids.
+    let has_link = SpanFilter::Test(link(LinkField::Flags), Predicate::Exists);
+    let links_to_non_parent = vec![
+        !SpanFilter::Test(parent(), Predicate::Exists),
+        SpanFilter::compare(link(LinkField::SpanId), CompareOp::NotEqual, parent()),
     ];
-    Filter::any(takes).and(has_link).and(Filter::any(to_another))
+    SpanFilter::any(consumes)
+        .and(has_link)
+        .and(SpanFilter::any(links_to_non_parent))
 }

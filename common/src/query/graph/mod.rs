@@ -1,13 +1,13 @@
-//! The service graph: which service calls which, how often, for how long, and what fails.
+//! The service graph: which services call each other, with call counts, latencies and errors.
 //!
-//! [`Pairing`] says what a call is, after [`separate_sides`] for spans that share an id. Time range and filter of a plan are on the
-//! span that stands for the call: the called one or, where nobody recorded that, the caller. A trace may lie outside the range with
-//! its other spans.
+//! [`CallMatcher`] defines what a call is, after [`separate_shared_ids`] has handled spans that share an id. A plan's
+//! time range and filter apply to the span that represents the call: the server span or, if none was recorded, the
+//! client span. The other spans of the trace may be outside the range.
 //!
-//! A message whose consumer only links to its producer has its spans in two traces, which may lie on two nodes. A store tells of such
-//! links as [`Connection::Linked`], and who asks it finds the producers.
+//! If a consumer only links to its producer, the spans of a message are in two traces, which may be on two nodes. A
+//! store reports such links as [`ConnectionType::Linked`], and the querying node looks up the producers.
 //!
-//! The answer is [`Groups`]: their keys begin with the names of both services and the [`Connection`].
+//! The result is [`AggregateGroups`] whose keys start with the names of both services and the [`ConnectionType`].
 
 mod edge;
 mod links;
@@ -18,113 +18,120 @@ mod shared_ids;
 #[cfg(test)]
 mod tests;
 
-use super::rows::check_column;
+use super::rows::check_single_valued;
 use super::states::{Count, Quantile, State, StateMut, Sum};
-use super::{Column, GroupKey, Groups, KeyValue};
+use super::{AggregateGroups, Column, GroupKey, GroupKeyValue};
 use crate::contract::QueryError;
 use crate::time::UnixNanos;
 use serde::{Deserialize, Serialize};
 
-pub use edge::Edge;
-pub use links::{OPERATIONS, RECEIVE, links_of_messages, may_have_links_of_messages};
-pub use pairing::{Call, Node, Pairing, Parent};
-pub use peer::{ADDRESS, DATABASE, NAMESPACE, PEERS, PORT, SERVER, SERVER_PORT};
+pub use edge::CallGroup;
+pub use links::{MESSAGING_OPERATION_KEYS, RECEIVE_OPERATION, message_link_filter, message_links};
+pub use pairing::{CallMatcher, GraphSpan, PairedCall, ParentRef};
+pub use peer::{
+    DATABASE_KEYS, DB_NAMESPACE_KEY, PEER_ADDRESS_KEY, PEER_PORT_KEY, PEER_SERVICE_KEYS, SERVER_ADDRESS_KEY,
+    SERVER_PORT_KEY,
+};
 pub use service_edge::{OTHER_ADDRESSES, ServiceEdge};
-pub use shared_ids::{SharedIds, separate_sides};
+pub use shared_ids::{SharedIdDetector, separate_shared_ids};
 
 /// Groups calls by their services, and computes states for each group.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
-pub struct GraphQuery {
-    /// Parts of the keys beyond services and connection
+pub struct ServiceGraphQuery {
+    /// Additional group-by keys, after the two services and the connection type.
     pub by: Vec<CallKey>,
     pub functions: Vec<CallFunction>,
 }
 
-/// Something that calls are grouped by.
+/// A group-by key for calls.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct CallKey {
-    pub of: Side,
-    /// Nothing where the span is not there
+    #[serde(rename = "of")]
+    pub side: CallSide,
+    /// Has no value if that side of the call has no span.
     pub key: GroupKey,
 }
 
 /// One of the spans of a call.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum Side {
+pub enum CallSide {
     Client,
     Server,
-    /// The one that stands for the call
+    /// The span that represents the call: the server span if there is one, otherwise the client span.
     Call,
 }
 
-/// What is computed of the calls in a group. Times are durations of spans in nanoseconds; where one side did not record the call,
-/// it has the other's.
+/// An aggregate function over the calls in a group. Times are span durations in nanoseconds. If one side did not record
+/// the call, the other side's duration is used.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum CallFunction {
-    /// Their number. `Count`
+    /// Number of calls. `Count`
     Calls,
-    /// The number of those with an error on either side. A caller's span counts only if it is that of the call: one that does more
-    /// fails for other reasons, too. `Count`
+    /// Number of calls with an error on either side. The caller's span counts only if it covers exactly the call,
+    /// because a span that does more can fail for other reasons. `Count`
     Failed,
-    /// All times together. `Sum`
-    Time(Side),
-    /// The times, for quantiles. `Quantile`
-    Times(Side),
-    /// The number of those that took no longer. `Count`
-    Within { side: Side, nanos: u64 },
-    /// How long messages [`waited`], for quantiles. Other calls have no such time. `Quantile`
+    /// Total duration. `Sum`
+    Time(CallSide),
+    /// Distribution of durations, for quantiles. `Quantile`
+    Times(CallSide),
+    /// Number of calls that took at most `nanos`. `Count`
+    Within { side: CallSide, nanos: u64 },
+    /// Distribution of the [`message_wait_nanos`] of messages, for quantiles. Other calls have no wait time. `Quantile`
     Waits,
-    /// The number of those that only the caller recorded. Calls that nothing but an address names are in the graph only where this is
-    /// asked for: a service may call any number of addresses, and each would be a series of metrics. `Count`
-    Unanswered,
+    /// Number of calls that only the caller recorded. Calls whose target is known only by its address appear in the
+    /// graph only if this function is requested: a service may call any number of addresses, and each would become a
+    /// metric series. `Count`
+    #[serde(rename = "Unanswered")]
+    ClientOnly,
 }
 
-/// What kind of call it is; a group's key has the number.
+/// The kind of a call. Group keys contain its numeric value.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-pub enum Connection {
-    /// From service to service
+pub enum ConnectionType {
+    /// From one service to another.
     Direct = 1,
-    /// By a queue
+    /// Through a message queue.
     Messaging = 2,
     /// To a database
     Database = 3,
-    /// By somebody who records no spans
+    /// From a caller that records no spans.
     FromOutside = 4,
-    /// To a service that records no spans
+    /// To a service that records no spans.
     ToOutside = 5,
-    /// No call yet, but a link by which the called span names who sent it a message
+    /// Not yet a call: a link from a consumer span to the span that sent its message.
     Linked = 6,
 }
 
-/// What is measured of a call. Times are in nanoseconds.
+/// The measurements of one call. Times are in nanoseconds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Measured {
+pub struct CallMeasurement {
     pub failed: bool,
     pub client_time: i64,
     pub server_time: i64,
-    /// Of a message
+    /// Time spent in the queue. Only set for messages.
     pub wait: Option<i64>,
-    /// What was called recorded a span
-    pub is_answered: bool,
+    /// True if the callee recorded a span.
+    pub has_server_span: bool,
 }
 
-/// The nanoseconds from the end of the span that sent a message to the start of the one that took it. It is 0 if that began earlier, as
-/// it does where the sender waits for the broker's receipt, or where clocks differ.
-pub fn waited(sender_start: UnixNanos, sender_duration: i64, consumer_start: UnixNanos) -> i64 {
+/// Returns the nanoseconds from the end of the span that sent a message to the start of the span that consumed it.
+/// Returns 0 if the consumer started earlier, which happens if the sender waits for the broker's acknowledgment or if
+/// clocks are skewed.
+pub fn message_wait_nanos(sender_start: UnixNanos, sender_duration: i64, consumer_start: UnixNanos) -> i64 {
     let sent = sender_start.0.saturating_add(sender_duration.cast_unsigned());
     i64::try_from(consumer_start.0.saturating_sub(sent)).unwrap_or(i64::MAX)
 }
 
-impl Measured {
-    pub fn time(&self, side: Side) -> i64 {
+impl CallMeasurement {
+    pub fn time(&self, side: CallSide) -> i64 {
         match side {
-            Side::Client => self.client_time,
-            Side::Server | Side::Call => self.server_time,
+            CallSide::Client => self.client_time,
+            CallSide::Server | CallSide::Call => self.server_time,
         }
     }
 }
 
-impl Connection {
+impl ConnectionType {
     const ALL: [Self; 6] = [
         Self::Direct,
         Self::Messaging,
@@ -134,76 +141,78 @@ impl Connection {
         Self::Linked,
     ];
 
-    /// Its part of a group's key.
-    pub fn key(self) -> KeyValue<'static> {
-        KeyValue::Int(self as i64)
+    /// Returns the group key component for this connection type.
+    pub fn key(self) -> GroupKeyValue<'static> {
+        GroupKeyValue::Int(self as i64)
     }
 
-    fn of_key(key: KeyValue<'_>) -> Option<Self> {
+    fn from_key(key: GroupKeyValue<'_>) -> Option<Self> {
         Self::ALL.into_iter().find(|connection| connection.key() == key)
     }
 }
 
-/// The caller where nobody recorded the call and nothing names who made it.
-pub const USER: &str = "user";
+/// The client name for a call whose caller recorded no span and is not named by any attribute.
+pub const UNKNOWN_CALLER: &str = "user";
 
-/// Values that each key begins with: client, server, connection.
-const NAMES: usize = 3;
+/// Number of values that every group key starts with: client, server and connection type.
+const KEY_PREFIX_LEN: usize = 3;
 
-impl GraphQuery {
-    /// What [`ServiceEdge`] tells, without waits and addresses.
+impl ServiceGraphQuery {
+    /// Returns the query for [`ServiceEdge`]s without wait times and addresses.
     pub fn summary() -> Self {
         Self {
             by: Vec::new(),
             functions: vec![
                 CallFunction::Calls,
                 CallFunction::Failed,
-                CallFunction::Times(Side::Server),
+                CallFunction::Times(CallSide::Server),
             ],
         }
     }
 
-    /// All that [`ServiceEdge`] tells.
+    /// Returns the query for [`ServiceEdge`]s with all details.
     pub fn details() -> Self {
-        let of_client = |key| CallKey {
-            of: Side::Client,
+        let client_key = |key| CallKey {
+            side: CallSide::Client,
             key: GroupKey {
                 column: Column::span(key),
                 bucket: None,
             },
         };
         let mut functions = Self::summary().functions;
-        functions.extend([CallFunction::Waits, CallFunction::Unanswered]);
+        functions.extend([CallFunction::Waits, CallFunction::ClientOnly]);
         Self {
-            by: [SERVER, SERVER_PORT].map(of_client).into(),
+            by: [SERVER_ADDRESS_KEY, SERVER_PORT_KEY].map(client_key).into(),
             functions,
         }
     }
 
-    /// Whether an address is enough to name whom a client calls.
-    pub fn names_by_address(&self) -> bool {
-        self.functions.contains(&CallFunction::Unanswered)
+    /// True if an address alone is enough to identify the target of a client's call.
+    pub fn includes_address_peers(&self) -> bool {
+        self.functions.contains(&CallFunction::ClientOnly)
     }
 
-    /// Whether it takes the starts of spans to answer.
+    /// True if the query computes wait times, which requires span start times.
     pub fn has_waits(&self) -> bool {
         self.functions.contains(&CallFunction::Waits)
     }
 
-    /// The groups of no calls.
-    pub fn empty_groups(&self) -> Groups {
-        Groups::new(NAMES + self.by.len(), &self.new_states())
+    /// Returns the result for an input without calls.
+    pub fn empty_groups(&self) -> AggregateGroups {
+        AggregateGroups::new(KEY_PREFIX_LEN + self.by.len(), &self.new_states())
     }
 
-    /// The states of a group without calls.
+    /// Returns the initial states of a group.
     pub fn new_states(&self) -> Vec<State> {
         self.functions.iter().map(|function| function.new_state()).collect()
     }
 
-    /// Adds a call to a group, so many times.
-    pub fn add_call(&self, groups: &mut Groups, group: usize, call: Measured, times: u64) {
-        for (number, function) in self.functions.iter().enumerate() {
-            let state = groups.states_mut(number).and_then(|states| states.get_mut(group));
+    /// Adds a call to a group `times` times.
+    pub fn add_call(&self, groups: &mut AggregateGroups, group: usize, call: CallMeasurement, times: u64) {
+        for (function_index, function) in self.functions.iter().enumerate() {
+            let state = groups
+                .states_mut(function_index)
+                .and_then(|states| states.get_mut(group));
             match (*function, state) {
                 (CallFunction::Calls, Some(StateMut::Count(count))) => count.add(times),
                 (CallFunction::Failed, Some(StateMut::Count(count))) if call.failed => count.add(times),
@@ -213,30 +222,30 @@ impl GraphQuery {
                 (CallFunction::Time(side), Some(StateMut::Sum(sum))) => {
                     sum.update_total(i128::from(call.time(side)) * i128::from(times), times);
                 }
-                (CallFunction::Times(side), Some(StateMut::Quantile(all))) => {
-                    all.update_times(times, |once| once.update_i64(call.time(side)));
+                (CallFunction::Times(side), Some(StateMut::Quantile(quantile))) => {
+                    quantile.update_times(times, |once| once.update_i64(call.time(side)));
                 }
-                (CallFunction::Waits, Some(StateMut::Quantile(all))) => {
+                (CallFunction::Waits, Some(StateMut::Quantile(quantile))) => {
                     if let Some(wait) = call.wait {
-                        all.update_times(times, |once| once.update_i64(wait));
+                        quantile.update_times(times, |once| once.update_i64(wait));
                     }
                 }
-                (CallFunction::Unanswered, Some(StateMut::Count(count))) if !call.is_answered => count.add(times),
+                (CallFunction::ClientOnly, Some(StateMut::Count(count))) if !call.has_server_span => count.add(times),
                 _ => {}
             }
         }
     }
 
-    /// An error if a column has several values in a row.
+    /// Fails if the query uses a multi-valued column.
     pub(super) fn check(&self) -> Result<(), QueryError> {
-        self.by.iter().try_for_each(|by| check_column(&by.key.column))
+        self.by.iter().try_for_each(|by| check_single_valued(&by.key.column))
     }
 }
 
 impl CallFunction {
     fn new_state(self) -> State {
         match self {
-            Self::Calls | Self::Failed | Self::Within { .. } | Self::Unanswered => Count::default().into(),
+            Self::Calls | Self::Failed | Self::Within { .. } | Self::ClientOnly => Count::default().into(),
             Self::Time(_) => Sum::default().into(),
             Self::Times(_) | Self::Waits => Quantile::default().into(),
         }

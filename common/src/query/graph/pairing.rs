@@ -1,223 +1,240 @@
-//! What is a call, by the spans of a trace.
+//! Derives calls from the spans of a trace.
 //!
-//! - **Called** is a span of a kind that says so (server, consumer), and any span whose parent is of another service.
-//! - Its **caller** is the nearest span above it that makes calls (client, producer), as far up as the service of its parent goes:
-//!   an internal span around a request is no end of the call. If that service recorded no such span, the parent is the caller.
-//! - What is below a called span in the same service is a part of that call, and none by itself. So is what is beside it: a server
-//!   that has the id of its client's span may send what it did before it tells that.
-//! - A span that makes calls and names a **database** is a call by itself.
-//! - A root that is called was called **from outside**. A span that makes calls, names whom it calls, and has called no span of the
-//!   trace calls something **outside**. Libraries wrap each other, and each names the address: so a span that has no other name for whom
-//!   it calls is no call where the next one below it makes calls, too, or the one above it calls a database.
-//! - Each **link** that names a message is told as it is. A consumer at the root of a trace in which its service has such links was not
-//!   called from outside: it may be the poll, with a span for each message below it.
+//! - A **callee** is a server or consumer span, or any span whose parent belongs to another service.
+//! - Its **caller** is the nearest client or producer ancestor within the service of its parent, so an internal span
+//!   around
+//!   a request is not an endpoint of the call. If that service recorded no such span, the parent is the caller.
+//! - Descendants of a callee in the same service are part of that call, not separate calls. So are its siblings: a
+//!   server
+//!   that shares its client's span id may export its child spans before the server span.
+//! - A client or producer span that names a **database** is a call on its own.
+//! - A root span that is a callee was called **from outside**. A client or producer span that names its peer and has no
+//!   callee in the trace is a call **to outside**. Libraries wrap each other, and each records the address. So a span
+//!   that
+//!   names its peer only by address is not a call if its child is also a client or producer, or its parent calls a
+//!   database.
+//! - Each message **link** is reported unresolved. A root consumer span is not called from outside if its service has
+//!   such
+//!   links in the trace: it may be a poll, with a child span for each message.
 
-use super::Connection;
+use super::ConnectionType;
 use crate::span::SpanKind;
 use hashbrown::HashSet;
 
-/// The caller of a span is looked for among at most so many spans above it.
-const MOST_ABOVE: usize = 64;
+/// Maximum number of ancestors that are searched for the caller of a span.
+const MAX_CALLER_SEARCH_DEPTH: usize = 64;
 
-/// Where the parent of a span is.
+/// The location of a span's parent within its trace.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
-pub enum Parent {
-    /// It is a root
+pub enum ParentRef {
+    /// The span is a root.
     #[default]
     None,
-    /// Not among the spans of the trace
+    /// The parent is not among the spans of the trace.
     Missing,
-    /// In this place
+    /// The parent is at this index.
     At(u32),
 }
 
-/// A span as far as it says who calls whom.
+/// The properties of a span that are needed to derive calls.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Node {
-    pub parent: Parent,
+pub struct GraphSpan {
+    pub parent: ParentRef,
     pub kind: SpanKind,
-    /// Stands for the name of its service
+    /// Interned id of the service name.
     pub service: u32,
-    /// Stands for the name of what it calls or, of a called root, what calls it ([`super::peer`]); 0 where it names nothing
+    /// Interned id of the name of the callee or, for a called root span, of the caller (see [`super::peer`]). 0 if the
+    /// span names none.
     pub peer: u32,
-    /// It makes calls, and names a database
+    /// True for a client or producer span that names a database.
     pub is_database: bool,
-    /// Its peer is no more than an address
-    pub is_by_address: bool,
-    /// How many of its links name messages ([`super::links_of_messages`])
+    /// True if the peer is known only by its address.
+    pub peer_is_address: bool,
+    /// Number of message links ([`super::message_links`]).
     pub links: u16,
 }
 
-/// A call by the places of its spans.
+/// A call, given by the indexes of its spans in the trace.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Call {
+pub struct PairedCall {
     pub client: Option<u32>,
     pub server: Option<u32>,
-    /// Whether the client's span lasts as long as the call
-    pub is_timed: bool,
-    pub connection: Connection,
+    /// True if the client span covers exactly the call, so that its duration is the call's.
+    pub has_client_timing: bool,
+    pub connection: ConnectionType,
 }
 
-impl Call {
-    /// The span that stands for the call.
-    pub fn place(&self) -> u32 {
+impl PairedCall {
+    /// Returns the index of the span that represents the call.
+    pub fn span_index(&self) -> u32 {
         self.server.or(self.client).unwrap_or_default()
     }
 }
 
-impl Node {
-    /// Whether its kind says that it called others.
-    pub fn makes_calls(&self) -> bool {
+impl GraphSpan {
+    /// True for a client or producer span.
+    pub fn is_outgoing(&self) -> bool {
         matches!(self.kind, SpanKind::CLIENT | SpanKind::PRODUCER)
     }
 
-    /// Whether its kind says that it was called.
-    pub fn takes_calls(&self) -> bool {
+    /// True for a server or consumer span.
+    pub fn is_incoming(&self) -> bool {
         matches!(self.kind, SpanKind::SERVER | SpanKind::CONSUMER)
     }
 }
 
-/// Finds the calls of traces, one after the other.
+/// Finds the calls in traces, one trace at a time.
 #[derive(Debug, Default)]
-pub struct Pairing {
-    /// By place, whether the span has called another one
-    answered: Vec<bool>,
+pub struct CallMatcher {
+    /// For each span index, true if the span's call is already accounted for by another span.
+    paired: Vec<bool>,
 }
 
-impl Pairing {
-    /// Gives all calls of a trace to `found`.
-    pub fn each_call(&mut self, trace: &[Node], mut found: impl FnMut(Call)) {
-        self.answered.clear();
-        self.answered.resize(trace.len(), false);
-        let (mut names_callees, mut implied) = (false, Vec::new());
-        let linking = trace.iter().filter(|node| node.links > 0);
-        let linking: HashSet<u32> = linking.map(|node| node.service).collect();
-        for (place, node) in (0..).zip(trace) {
-            if node.makes_calls() && node.is_database {
-                found(alone(Connection::Database, place));
+impl CallMatcher {
+    /// Calls `emit` for each call in the trace.
+    pub fn for_each_call(&mut self, trace: &[GraphSpan], mut emit: impl FnMut(PairedCall)) {
+        self.paired.clear();
+        self.paired.resize(trace.len(), false);
+        let (mut has_named_peers, mut implied) = (false, Vec::new());
+        let linking_services = trace.iter().filter(|node| node.links > 0);
+        let linking_services: HashSet<u32> = linking_services.map(|node| node.service).collect();
+        for (index, node) in (0..).zip(trace) {
+            if node.is_outgoing() && node.is_database {
+                emit(one_sided_call(ConnectionType::Database, index));
             }
-            names_callees |= node.makes_calls() && node.peer != 0 && !node.is_database;
-            (0..node.links).for_each(|_| found(alone(Connection::Linked, place)));
+            has_named_peers |= node.is_outgoing() && node.peer != 0 && !node.is_database;
+            (0..node.links).for_each(|_| emit(one_sided_call(ConnectionType::Linked, index)));
             match node.parent {
-                Parent::None if node.kind == SpanKind::CONSUMER && linking.contains(&node.service) => {}
-                Parent::None if node.takes_calls() => found(alone(Connection::FromOutside, place)),
-                Parent::At(_) if node.takes_calls() => {
-                    if let Some(call) = self.call_of(trace, place, node) {
-                        found(call);
+                ParentRef::None if node.kind == SpanKind::CONSUMER && linking_services.contains(&node.service) => {}
+                ParentRef::None if node.is_incoming() => emit(one_sided_call(ConnectionType::FromOutside, index)),
+                ParentRef::At(_) if node.is_incoming() => {
+                    if let Some(call) = self.pair_with_caller(trace, index, node) {
+                        emit(call);
                     }
                 }
-                Parent::At(parent) if is_of_another(trace, parent, node) => implied.push((place, node)),
+                ParentRef::At(parent) if parent_is_in_other_service(trace, parent, node) => implied.push((index, node)),
                 _ => {}
             }
         }
         if !implied.is_empty() {
-            self.implied_calls(trace, implied, &mut found);
+            self.emit_implied_calls(trace, implied, &mut emit);
         }
-        if !names_callees {
+        if !has_named_peers {
             return;
         }
-        self.leave_out_wrappers(trace);
-        for ((place, node), answered) in (0..).zip(trace).zip(&self.answered) {
-            if node.makes_calls() && node.peer != 0 && !node.is_database && !answered {
-                found(alone(Connection::ToOutside, place));
+        self.exclude_wrapper_spans(trace);
+        for ((index, node), paired) in (0..).zip(trace).zip(&self.paired) {
+            if node.is_outgoing() && node.peer != 0 && !node.is_database && !paired {
+                emit(one_sided_call(ConnectionType::ToOutside, index));
             }
         }
     }
 
-    /// Takes spans that are named by an address for answered where another span stands for their call.
-    fn leave_out_wrappers(&mut self, trace: &[Node]) {
-        for (place, node) in trace.iter().enumerate().filter(|(_, node)| node.makes_calls()) {
-            let Parent::At(above) = node.parent else { continue };
-            let left_out = match trace.get(above as usize) {
-                Some(parent) if parent.is_database && node.is_by_address => place,
-                Some(parent) if parent.is_by_address => above as usize,
+    /// Marks spans whose peer is only an address as paired if another span represents their call.
+    fn exclude_wrapper_spans(&mut self, trace: &[GraphSpan]) {
+        for (index, node) in trace.iter().enumerate().filter(|(_, node)| node.is_outgoing()) {
+            let ParentRef::At(parent_index) = node.parent else {
+                continue;
+            };
+            let excluded = match trace.get(parent_index as usize) {
+                Some(parent) if parent.is_database && node.peer_is_address => index,
+                Some(parent) if parent.peer_is_address => parent_index as usize,
                 _ => continue,
             };
-            if let Some(answered) = self.answered.get_mut(left_out) {
-                *answered = true;
+            if let Some(paired) = self.paired.get_mut(excluded) {
+                *paired = true;
             }
         }
     }
 
-    /// The calls that are implied by a parent of another service: the kind of the called span does not say that it was called. Where
-    /// the same parent has a span of that service whose kind does, that one is the call.
-    fn implied_calls(&mut self, trace: &[Node], mut implied: Vec<(u32, &Node)>, found: &mut impl FnMut(Call)) {
-        let declared = trace.iter().filter(|node| node.takes_calls());
-        let declared: HashSet<(Parent, u32)> = declared.map(|node| (node.parent, node.service)).collect();
+    /// Emits the calls that are implied by a parent in another service, although the callee is not a server or consumer
+    /// span. If that parent also has a server or consumer child in the callee's service, that child represents the call
+    /// instead.
+    fn emit_implied_calls(
+        &mut self,
+        trace: &[GraphSpan],
+        mut implied: Vec<(u32, &GraphSpan)>,
+        emit: &mut impl FnMut(PairedCall),
+    ) {
+        let declared = trace.iter().filter(|node| node.is_incoming());
+        let declared: HashSet<(ParentRef, u32)> = declared.map(|node| (node.parent, node.service)).collect();
         implied.retain(|(_, node)| !declared.contains(&(node.parent, node.service)));
-        for (place, node) in implied {
-            if let Some(call) = self.call_of(trace, place, node) {
-                found(call);
+        for (index, node) in implied {
+            if let Some(call) = self.pair_with_caller(trace, index, node) {
+                emit(call);
             }
         }
     }
 
-    fn call_of(&mut self, trace: &[Node], place: u32, called: &Node) -> Option<Call> {
-        let (caller, is_timed) = caller_of(trace, called)?;
+    fn pair_with_caller(&mut self, trace: &[GraphSpan], index: u32, callee: &GraphSpan) -> Option<PairedCall> {
+        let (caller, has_client_timing) = find_caller(trace, callee)?;
         let client = trace.get(caller as usize)?;
-        if is_timed && let Some(answered) = self.answered.get_mut(caller as usize) {
-            *answered = true;
+        if has_client_timing && let Some(paired) = self.paired.get_mut(caller as usize) {
+            *paired = true;
         }
-        let is_message = called.kind == SpanKind::CONSUMER || client.kind == SpanKind::PRODUCER;
-        Some(Call {
+        let is_message = callee.kind == SpanKind::CONSUMER || client.kind == SpanKind::PRODUCER;
+        Some(PairedCall {
             client: Some(caller),
-            server: Some(place),
-            is_timed,
+            server: Some(index),
+            has_client_timing,
             connection: match is_message {
-                true => Connection::Messaging,
-                false => Connection::Direct,
+                true => ConnectionType::Messaging,
+                false => ConnectionType::Direct,
             },
         })
     }
 }
 
-fn alone(connection: Connection, place: u32) -> Call {
-    let is_server = matches!(connection, Connection::FromOutside | Connection::Linked);
-    Call {
-        client: (!is_server).then_some(place),
-        server: is_server.then_some(place),
-        is_timed: !is_server,
+fn one_sided_call(connection: ConnectionType, index: u32) -> PairedCall {
+    let is_server = matches!(connection, ConnectionType::FromOutside | ConnectionType::Linked);
+    PairedCall {
+        client: (!is_server).then_some(index),
+        server: is_server.then_some(index),
+        has_client_timing: !is_server,
         connection,
     }
 }
 
-fn is_of_another(trace: &[Node], parent: u32, node: &Node) -> bool {
+fn parent_is_in_other_service(trace: &[GraphSpan], parent: u32, node: &GraphSpan) -> bool {
     let parent = trace.get(parent as usize);
     parent.is_some_and(|parent| parent.service != node.service)
 }
 
-/// Whether a span was called, by whatever it is below.
-fn is_called(trace: &[Node], node: &Node) -> bool {
-    node.takes_calls() || matches!(node.parent, Parent::At(parent) if is_of_another(trace, parent, node))
+/// True if the span is a callee, regardless of who its caller is.
+fn is_callee(trace: &[GraphSpan], node: &GraphSpan) -> bool {
+    node.is_incoming()
+        || matches!(node.parent, ParentRef::At(parent) if parent_is_in_other_service(trace, parent, node))
 }
 
-/// The place of the caller, and whether its span lasts as long as the call.
-fn caller_of(trace: &[Node], called: &Node) -> Option<(u32, bool)> {
-    let Parent::At(first) = called.parent else { return None };
-    let parent = trace.get(first as usize)?;
-    let is_of_another = parent.service != called.service;
-    let mut at = first;
-    for _ in 0..MOST_ABOVE {
-        let node = trace.get(at as usize)?;
+/// Returns the index of the caller, and whether the caller's span covers exactly the call.
+fn find_caller(trace: &[GraphSpan], callee: &GraphSpan) -> Option<(u32, bool)> {
+    let ParentRef::At(parent_index) = callee.parent else {
+        return None;
+    };
+    let parent = trace.get(parent_index as usize)?;
+    let crosses_services = parent.service != callee.service;
+    let mut index = parent_index;
+    for _ in 0..MAX_CALLER_SEARCH_DEPTH {
+        let node = trace.get(index as usize)?;
         if node.service != parent.service {
             break;
         }
-        if node.links > 0 && !is_of_another {
-            // It has received the messages that are processed below it.
+        if node.links > 0 && !crosses_services {
+            // This span received the messages that its descendants process.
             return None;
         }
-        if node.makes_calls() {
-            // Else the call is known as one of a database.
-            return (!node.is_database).then_some((at, true));
+        if node.is_outgoing() {
+            // A database call is reported separately.
+            return (!node.is_database).then_some((index, true));
         }
-        if is_of_another && node.takes_calls() {
+        if crosses_services && node.is_incoming() {
             break;
         }
-        if !is_of_another && is_called(trace, node) {
+        if !crosses_services && is_callee(trace, node) {
             return None;
         }
-        let Parent::At(above) = node.parent else { break };
-        at = above;
+        let ParentRef::At(ancestor) = node.parent else { break };
+        index = ancestor;
     }
-    is_of_another.then_some((first, false))
+    crosses_services.then_some((parent_index, false))
 }

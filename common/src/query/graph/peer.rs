@@ -1,16 +1,17 @@
-//! The attributes by which a span names whom it calls, or who called it.
+//! The attribute keys that identify the peer of a span: its callee or its caller.
 //!
-//! A call is one of a database where one of the attributes [`DATABASE`] has a value, of the resource or else of the span. Its
-//! name is the first that there is of [`PEERS`], [`SERVER`], [`ADDRESS`] with [`PORT`], and the first value of [`DATABASE`]. Any other
-//! call goes to [`PEERS`] or, where a query asks for that, a client's to [`SERVER`]. Who calls a service and records nothing is named
-//! by [`PEERS`], or else as a database but for [`NAMESPACE`].
+//! A call is a database call if one of the [`DATABASE_KEYS`] has a value, in the resource or else in the span. The
+//! database is named by the first available of [`PEER_SERVICE_KEYS`], [`SERVER_ADDRESS_KEY`], [`PEER_ADDRESS_KEY`] with
+//! [`PEER_PORT_KEY`], and the first value of [`DATABASE_KEYS`]. The target of any other call is named by
+//! [`PEER_SERVICE_KEYS`] or, for a client span and if the query requests it, by [`SERVER_ADDRESS_KEY`]. A caller that
+//! records no spans is named by [`PEER_SERVICE_KEYS`], or else like a database but without [`DB_NAMESPACE_KEY`].
 
-/// The first that has a value names the database.
-pub const DATABASE: [&str; 4] = [NAMESPACE, "db.name", "db.system", "db.system.name"];
-pub const NAMESPACE: &str = "db.namespace";
-/// The first that has a value counts: the usual name, and the one that newer conventions have.
-pub const PEERS: [&str; 2] = ["peer.service", "service.peer.name"];
-pub const SERVER: &str = "server.address";
-pub const SERVER_PORT: &str = "server.port";
-pub const ADDRESS: &str = "network.peer.address";
-pub const PORT: &str = "network.peer.port";
+/// The first of these keys that has a value names the database.
+pub const DATABASE_KEYS: [&str; 4] = [DB_NAMESPACE_KEY, "db.name", "db.system", "db.system.name"];
+pub const DB_NAMESPACE_KEY: &str = "db.namespace";
+/// The common key and the key of newer conventions. The first one that has a value is used.
+pub const PEER_SERVICE_KEYS: [&str; 2] = ["peer.service", "service.peer.name"];
+pub const SERVER_ADDRESS_KEY: &str = "server.address";
+pub const SERVER_PORT_KEY: &str = "server.port";
+pub const PEER_ADDRESS_KEY: &str = "network.peer.address";
+pub const PEER_PORT_KEY: &str = "network.peer.port";

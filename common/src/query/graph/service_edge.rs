@@ -1,124 +1,137 @@
-//! The calls from one service to another as a map shows them: one line for each pair, whichever addresses were called.
+//! The edges of a service map: one edge per pair of services, regardless of which addresses were called.
 
-use super::{Connection, Edge};
-use crate::query::states::{Partial as _, Quantile, State};
-use crate::query::{Groups, KeyValue};
+use super::{CallGroup, ConnectionType};
+use crate::query::states::{MergeableState as _, Quantile, State};
+use crate::query::{AggregateGroups, GroupKeyValue};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// So many addresses that one service calls have an edge each.
-const MOST_ADDRESSES: usize = 50;
+/// Maximum number of addresses per calling service that get their own edge.
+const MAX_ADDRESS_EDGES: usize = 50;
 
-/// The name of all further ones.
+/// The server name of the edge that combines all remaining addresses.
 pub const OTHER_ADDRESSES: &str = "*";
 
-/// The calls from one service to another, as [`GraphQuery::details`](super::GraphQuery::details) or
-/// [`GraphQuery::summary`](super::GraphQuery::summary) asks for them.
+/// The calls from one service to another, decoded from the result of
+/// [`ServiceGraphQuery::details`](super::ServiceGraphQuery::details) or
+/// [`ServiceGraphQuery::summary`](super::ServiceGraphQuery::summary).
 #[derive(Clone, PartialEq, Debug)]
 pub struct ServiceEdge {
-    /// Empty where its resource names no service
+    /// Empty if the resource has no service name.
     pub client: String,
-    /// Empty where its resource names no service
+    /// Empty if the resource has no service name.
     pub server: String,
-    pub connection: Connection,
+    pub connection: ConnectionType,
     pub calls: u64,
-    /// Calls with an error on either side
+    /// Number of calls with an error on either side.
     pub failed: u64,
-    /// Calls that only the caller recorded
-    pub unanswered: u64,
-    /// Where such calls went, if the server records spans of other calls
+    /// Number of calls that only the caller recorded.
+    pub client_only: u64,
+    /// The target address of client-only calls, if the server records spans for other calls.
     pub address: Option<String>,
-    times: Quantile,
+    durations: Quantile,
     waits: Quantile,
 }
 
-/// A host and its port, as a client names them.
-type Address = (String, String);
+/// A host and port, as recorded by a client.
+type HostAndPort = (String, String);
 
 impl ServiceEdge {
-    /// All edges of an answer, by their names.
-    pub fn all(groups: &Groups) -> Vec<Self> {
-        let mut found: Vec<(Self, Address)> = Edge::all(groups).filter_map(|edge| Self::of(groups, edge)).collect();
+    /// Returns all edges of a result, sorted by name.
+    pub fn all(groups: &AggregateGroups) -> Vec<Self> {
+        let mut found: Vec<(Self, HostAndPort)> = CallGroup::all(groups)
+            .filter_map(|edge| Self::from_group(groups, edge))
+            .collect();
         let services = services_by_address(&found);
-        // A call that timed out, or whose other span is still on its way, is one of the service that answers there at other times.
-        for (edge, address) in found.iter_mut().filter(|(edge, address)| edge.is_named_by(address)) {
+        // If a call timed out or its server span has not arrived yet, attribute it to the service that handles other
+        // calls to that address.
+        for (edge, address) in found
+            .iter_mut()
+            .filter(|(edge, address)| edge.targets_only_address(address))
+        {
             if let Some(Some(service)) = services.get(address) {
                 edge.address = Some(std::mem::replace(&mut edge.server, service.clone()));
-                edge.connection = Connection::Direct;
+                edge.connection = ConnectionType::Direct;
             }
         }
-        let (by_address, named): (Vec<_>, Vec<_>) = found.into_iter().partition(|(edge, at)| edge.is_named_by(at));
-        let edges = |found: Vec<(Self, Address)>| found.into_iter().map(|(edge, _)| edge);
-        let mut by_address = joined(edges(by_address));
+        let (by_address, named): (Vec<_>, Vec<_>) = found
+            .into_iter()
+            .partition(|(edge, address)| edge.targets_only_address(address));
+        let edges = |found: Vec<(Self, HostAndPort)>| found.into_iter().map(|(edge, _)| edge);
+        let mut by_address = merge_edges(edges(by_address));
         by_address
             .chunk_by_mut(|a, b| a.client == b.client)
-            .for_each(name_the_first);
-        joined(edges(named).chain(by_address))
+            .for_each(collapse_excess_addresses);
+        merge_edges(edges(named).chain(by_address))
     }
 
-    fn of(groups: &Groups, edge: Edge<'_>) -> Option<(Self, Address)> {
-        let mut states = groups.states_of(edge.group).into_iter();
-        let (State::Count(calls), State::Count(failed), State::Quantile(times)) =
+    fn from_group(groups: &AggregateGroups, edge: CallGroup<'_>) -> Option<(Self, HostAndPort)> {
+        let mut states = groups.group_states(edge.group).into_iter();
+        let (State::Count(calls), State::Count(failed), State::Quantile(durations)) =
             (states.next()?, states.next()?, states.next()?)
         else {
             return None;
         };
-        let (waits, unanswered) = match (states.next(), states.next()) {
-            (Some(State::Quantile(waits)), Some(State::Count(unanswered))) => (waits, unanswered.get()),
+        let (waits, client_only) = match (states.next(), states.next()) {
+            (Some(State::Quantile(waits)), Some(State::Count(client_only))) => (waits, client_only.get()),
             _ => Default::default(),
         };
-        let part = |at: usize| match edge.keys.get(at) {
-            None | Some(KeyValue::Nothing) => String::new(),
+        let key_text = |index: usize| match edge.keys.get(index) {
+            None | Some(GroupKeyValue::Missing) => String::new(),
             Some(value) => value.text().into_owned(),
         };
-        let address = (part(0), part(1));
+        let address = (key_text(0), key_text(1));
         let edge = Self {
             client: edge.client.into_owned(),
             server: edge.server.into_owned(),
             connection: edge.connection,
             calls: calls.get(),
             failed: failed.get(),
-            unanswered,
+            client_only,
             address: None,
-            times,
+            durations,
             waits,
         };
         Some((edge, address))
     }
 
-    fn is_named_by(&self, (host, _): &Address) -> bool {
-        self.connection == Connection::ToOutside && self.server == *host
+    fn targets_only_address(&self, (host, _): &HostAndPort) -> bool {
+        self.connection == ConnectionType::ToOutside && self.server == *host
     }
 
-    fn ends(&self) -> (&str, &str, Connection) {
+    fn endpoints(&self) -> (&str, &str, ConnectionType) {
         (&self.client, &self.server, self.connection)
     }
 
-    /// Takes the calls of another edge.
-    fn add(&mut self, other: &mut Self) {
+    /// Moves the calls of another edge into this one.
+    fn merge(&mut self, other: &mut Self) {
         self.calls += other.calls;
         self.failed += other.failed;
-        self.unanswered += other.unanswered;
+        self.client_only += other.client_only;
         self.address = self.address.take().or(other.address.take());
-        self.times.merge(std::mem::take(&mut other.times));
+        self.durations.merge(std::mem::take(&mut other.durations));
         self.waits.merge(std::mem::take(&mut other.waits));
     }
 
-    /// The time in nanoseconds that this share of the calls did not exceed, as the called service took it.
-    pub fn time_at(&self, share: f64) -> f64 {
-        self.times.text(share).parse().unwrap_or_default()
+    /// Returns a quantile of the call duration in nanoseconds, as measured by the server.
+    pub fn duration_quantile(&self, quantile: f64) -> f64 {
+        self.durations.text(quantile).parse().unwrap_or_default()
     }
 
-    /// The same of the time that messages waited; `None` of other calls.
-    pub fn wait_at(&self, share: f64) -> Option<f64> {
-        self.waits.text(share).parse().ok()
+    /// Returns a quantile of the time that messages waited, in nanoseconds. Returns `None` for calls that are not
+    /// messages.
+    pub fn wait_quantile(&self, quantile: f64) -> Option<f64> {
+        self.waits.text(quantile).parse().ok()
     }
 }
 
-/// Which service answers at an address; `None` where several do, as behind a proxy.
-fn services_by_address(found: &[(ServiceEdge, Address)]) -> BTreeMap<Address, Option<String>> {
+/// Maps each address to the service that handles its calls, or to `None` if several do, as behind a proxy.
+fn services_by_address(found: &[(ServiceEdge, HostAndPort)]) -> BTreeMap<HostAndPort, Option<String>> {
     let mut services = BTreeMap::new();
-    for (edge, address) in found.iter().filter(|(edge, _)| edge.connection == Connection::Direct) {
+    for (edge, address) in found
+        .iter()
+        .filter(|(edge, _)| edge.connection == ConnectionType::Direct)
+    {
         let service = services
             .entry(address.clone())
             .or_insert_with(|| Some(edge.server.clone()));
@@ -127,24 +140,26 @@ fn services_by_address(found: &[(ServiceEdge, Address)]) -> BTreeMap<Address, Op
     services
 }
 
-/// One edge for all that have the same ends, in the order of these.
-fn joined(edges: impl Iterator<Item = ServiceEdge>) -> Vec<ServiceEdge> {
+/// Merges edges with the same endpoints. The result is sorted by endpoints.
+fn merge_edges(edges: impl Iterator<Item = ServiceEdge>) -> Vec<ServiceEdge> {
     let mut edges: Vec<ServiceEdge> = edges.collect();
-    edges.sort_by(|a, b| (a.ends(), Reverse(a.calls), &a.address).cmp(&(b.ends(), Reverse(b.calls), &b.address)));
+    edges.sort_by(|a, b| {
+        (a.endpoints(), Reverse(a.calls), &a.address).cmp(&(b.endpoints(), Reverse(b.calls), &b.address))
+    });
     edges.dedup_by(|next, edge| {
-        let is_same = next.ends() == edge.ends();
+        let is_same = next.endpoints() == edge.endpoints();
         if is_same {
-            edge.add(next);
+            edge.merge(next);
         }
         is_same
     });
     edges
 }
 
-/// Leaves their names to the addresses with the most failures, and then calls.
-fn name_the_first(addresses: &mut [ServiceEdge]) {
+/// Keeps the names of the addresses with the most failures, then the most calls. Renames the rest to `OTHER_ADDRESSES`.
+fn collapse_excess_addresses(addresses: &mut [ServiceEdge]) {
     addresses.sort_by_key(|edge| Reverse((edge.failed, edge.calls)));
-    for edge in addresses.iter_mut().skip(MOST_ADDRESSES) {
+    for edge in addresses.iter_mut().skip(MAX_ADDRESS_EDGES) {
         OTHER_ADDRESSES.clone_into(&mut edge.server);
     }
 }

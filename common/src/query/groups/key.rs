@@ -1,30 +1,30 @@
-//! What groups are told apart by: values with their types, and their form as bytes. Equal values have equal bytes, so that a
-//! whole key is compared and hashed at once.
+//! The typed values in group keys, and their byte encoding. Equal values have equal encodings, so an entire key can be
+//! compared and hashed as one byte string.
 
 use crate::ids::{SpanId, TraceId};
-use crate::query::{Column, LinkField, SpanField, attribute_text, is_always_shown};
+use crate::query::{Column, LinkField, SpanField, attribute_text, displays_zero_values};
 use crate::value::AttrValue;
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
-/// One part of a group's key.
+/// One component of a group key.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum KeyValue<'k> {
-    /// No value, which fields of a span also have where nothing was sent: a kind of 0, an empty message
-    Nothing,
+pub enum GroupKeyValue<'k> {
+    /// No value. Also used for span fields that have their unset default, such as kind 0 or an empty status message.
+    Missing,
     Text(&'k str),
     Int(i64),
     Double(f64),
     Bool(bool),
     TraceId(TraceId),
     SpanId(SpanId),
-    /// Bytes and arrays, as their text
-    Shown(&'k str),
+    /// The string form of a bytes or array value.
+    Formatted(&'k str),
 }
 
-/// The first byte of each kind of value.
+/// The first byte of the encoding of each value type.
 mod tag {
-    pub(super) const NOTHING: u8 = 0;
+    pub(super) const MISSING: u8 = 0;
     pub(super) const TEXT: u8 = 1;
     pub(super) const INT: u8 = 2;
     pub(super) const DOUBLE: u8 = 3;
@@ -32,34 +32,34 @@ mod tag {
     pub(super) const TRUE: u8 = 5;
     pub(super) const TRACE_ID: u8 = 6;
     pub(super) const SPAN_ID: u8 = 7;
-    pub(super) const SHOWN: u8 = 8;
+    pub(super) const FORMATTED: u8 = 8;
 }
 
-impl<'k> KeyValue<'k> {
-    /// The value of a column; `text` takes the text if it has to be made.
-    pub fn of(column: &Column, value: &'k AttrValue, text: &'k mut String) -> Self {
+impl<'k> GroupKeyValue<'k> {
+    /// Converts a value of a column. `buffer` holds the string if the value has to be formatted.
+    pub fn from_value(column: &Column, value: &'k AttrValue, buffer: &'k mut String) -> Self {
         match value {
-            AttrValue::Empty | AttrValue::Map(_) => Self::Nothing,
-            AttrValue::Str(value) => Self::of_text(column, value),
-            AttrValue::Int(0) if !is_always_shown(column) => Self::Nothing,
+            AttrValue::Empty | AttrValue::Map(_) => Self::Missing,
+            AttrValue::Str(value) => Self::from_text(column, value),
+            AttrValue::Int(0) if !displays_zero_values(column) => Self::Missing,
             AttrValue::Int(int) => Self::Int(*int),
             AttrValue::Double(double) => Self::Double(*double),
             AttrValue::Bool(bool) => Self::Bool(*bool),
             AttrValue::Bytes(_) | AttrValue::Array(_) => {
-                text.clear();
-                text.push_str(&attribute_text(value));
-                match text.as_str() {
-                    "" => Self::Nothing,
-                    text => Self::Shown(text),
+                buffer.clear();
+                buffer.push_str(&attribute_text(value));
+                match buffer.as_str() {
+                    "" => Self::Missing,
+                    formatted => Self::Formatted(formatted),
                 }
             }
         }
     }
 
-    /// The same for a text, which may be an id in hexadecimal digits.
-    pub fn of_text(column: &Column, text: &'k str) -> Self {
+    /// Converts a string value of a column. In id columns, it is parsed as a hexadecimal id.
+    pub fn from_text(column: &Column, text: &'k str) -> Self {
         let id = match column {
-            _ if text.is_empty() && !is_always_shown(column) => Some(Self::Nothing),
+            _ if text.is_empty() && !displays_zero_values(column) => Some(Self::Missing),
             Column::Field(SpanField::TraceId)
             | Column::Link {
                 field: LinkField::TraceId,
@@ -75,37 +75,38 @@ impl<'k> KeyValue<'k> {
         id.unwrap_or(Self::Text(text))
     }
 
-    /// Appends its bytes.
+    /// Appends the encoded value.
     #[inline]
     pub fn write(self, out: &mut Vec<u8>) {
         match self {
-            Self::Nothing => out.push(tag::NOTHING),
+            Self::Missing => out.push(tag::MISSING),
             Self::Text(text) => write_text(tag::TEXT, text, out),
             Self::Int(int) => write_fixed(tag::INT, int.to_le_bytes(), out),
             Self::Double(double) => {
-                // There are many NaNs, and they show as one.
+                // NaN has many bit patterns, which must all form one group.
                 let double = if double.is_nan() { f64::NAN } else { double };
                 write_fixed(tag::DOUBLE, double.to_le_bytes(), out);
             }
             Self::Bool(bool) => out.push(if bool { tag::TRUE } else { tag::FALSE }),
             Self::TraceId(id) => write_fixed(tag::TRACE_ID, id.0, out),
             Self::SpanId(id) => write_fixed(tag::SPAN_ID, id.0, out),
-            Self::Shown(text) => write_text(tag::SHOWN, text, out),
+            Self::Formatted(text) => write_text(tag::FORMATTED, text, out),
         }
     }
 
-    /// What [`Self::write`] appends.
+    /// Returns the encoding that [`Self::write`] appends.
     pub fn to_bytes(self) -> Vec<u8> {
         let mut bytes = Vec::new();
         self.write(&mut bytes);
         bytes
     }
 
-    /// The first value of some bytes, and what follows it; `None` where they begin with no value.
+    /// Decodes the first value and returns it with the remaining bytes. Returns `None` if the bytes do not start with a
+    /// valid value.
     pub fn read(bytes: &'k [u8]) -> Option<(Self, &'k [u8])> {
         let (tag, rest) = bytes.split_first()?;
         Some(match *tag {
-            tag::NOTHING => (Self::Nothing, rest),
+            tag::MISSING => (Self::Missing, rest),
             tag::TEXT => {
                 let (text, rest) = read_text(rest)?;
                 (Self::Text(text), rest)
@@ -128,16 +129,16 @@ impl<'k> KeyValue<'k> {
                 let (bytes, rest) = rest.split_first_chunk()?;
                 (Self::SpanId(SpanId(*bytes)), rest)
             }
-            tag::SHOWN => {
+            tag::FORMATTED => {
                 let (text, rest) = read_text(rest)?;
-                (Self::Shown(text), rest)
+                (Self::Formatted(text), rest)
             }
             _ => return None,
         })
     }
 
-    /// The values of a whole key.
-    pub fn of_key(mut bytes: &'k [u8]) -> impl Iterator<Item = Self> {
+    /// Decodes all values of a key.
+    pub fn decode_key(mut bytes: &'k [u8]) -> impl Iterator<Item = Self> {
         std::iter::from_fn(move || {
             let (value, rest) = Self::read(bytes)?;
             bytes = rest;
@@ -145,12 +146,12 @@ impl<'k> KeyValue<'k> {
         })
     }
 
-    /// As [`attribute_text`] shows it; nothing is the empty text.
+    /// Returns the string form, as [`attribute_text`] would. A missing value is the empty string.
     pub fn text(self) -> Cow<'k, str> {
         match self {
-            Self::Nothing => Cow::Borrowed(""),
+            Self::Missing => Cow::Borrowed(""),
             Self::Text("") => Cow::Borrowed(crate::query::EMPTY_TEXT),
-            Self::Text(text) | Self::Shown(text) => Cow::Borrowed(text),
+            Self::Text(text) | Self::Formatted(text) => Cow::Borrowed(text),
             Self::Bool(bool) => Cow::Borrowed(if bool { "true" } else { "false" }),
             value => {
                 let mut text = String::new();
@@ -160,7 +161,7 @@ impl<'k> KeyValue<'k> {
         }
     }
 
-    /// Appends what [`Self::text`] gives: without an allocation for each value.
+    /// Appends the result of [`Self::text`] without allocating.
     pub fn write_text(self, out: &mut String) {
         match self {
             Self::Int(_) | Self::Double(_) | Self::TraceId(_) | Self::SpanId(_) => self.write_number(out),
@@ -168,7 +169,7 @@ impl<'k> KeyValue<'k> {
         }
     }
 
-    /// Numbers and ids. Writing to a String does not fail.
+    /// Formats numbers and ids. Writing to a `String` cannot fail.
     fn write_number(self, out: &mut String) {
         match self {
             Self::Int(int) => drop(write!(out, "{int}")),
@@ -186,7 +187,7 @@ fn write_fixed<const N: usize>(tag: u8, bytes: [u8; N], out: &mut Vec<u8>) {
     out.extend_from_slice(&bytes);
 }
 
-/// The length comes first, seven bits in each byte, the lowest ones first.
+/// Writes the tag, the length as a LEB128 varint, and the string.
 fn write_text(tag: u8, text: &str, out: &mut Vec<u8>) {
     out.push(tag);
     let mut length = text.len();
@@ -232,13 +233,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn values_are_read_as_written_and_show_as_their_column_does(values in proptest::collection::vec(values(), 0..5)) {
+        fn values_round_trip_and_format_like_their_column(values in proptest::collection::vec(values(), 0..5)) {
             for column in [Column::span("k"), Column::Field(SpanField::StatusMessage), Column::Field(SpanField::Kind)] {
                 let (mut bytes, mut text) = (Vec::new(), String::new());
-                values.iter().for_each(|value| KeyValue::of(&column, value, &mut text).write(&mut bytes));
+                values.iter().for_each(|value| GroupKeyValue::from_value(&column, value, &mut text).write(&mut bytes));
                 let mut rest = bytes.as_slice();
                 for value in &values {
-                    let (read, after) = KeyValue::read(rest).unwrap();
+                    let (read, after) = GroupKeyValue::read(rest).unwrap();
                     rest = after;
                     prop_assert_eq!(read.text(), crate::query::field_text(&column, value));
                     let mut written = String::new();
@@ -250,9 +251,9 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_are_values_or_none(bytes in proptest::collection::vec(any::<u8>(), 0..20)) {
+        fn decoding_arbitrary_bytes_makes_progress_or_fails(bytes in proptest::collection::vec(any::<u8>(), 0..20)) {
             let mut rest = bytes.as_slice();
-            while let Some((_, after)) = KeyValue::read(rest) {
+            while let Some((_, after)) = GroupKeyValue::read(rest) {
                 prop_assert!(after.len() < rest.len());
                 rest = after;
             }
@@ -260,10 +261,10 @@ mod tests {
     }
 
     #[test]
-    fn types_are_told_apart_and_ids_are_no_texts() {
+    fn types_encode_differently_and_ids_are_binary() {
         let bytes = |column: &Column, value: AttrValue| {
             let mut bytes = Vec::new();
-            KeyValue::of(column, &value, &mut String::new()).write(&mut bytes);
+            GroupKeyValue::from_value(column, &value, &mut String::new()).write(&mut bytes);
             bytes
         };
         let attribute = Column::span("k");
@@ -284,7 +285,10 @@ mod tests {
             }
         }
         let id = "00000000000000ab";
-        assert_eq!(KeyValue::of_text(&Column::Field(SpanField::SpanId), id).text(), id);
+        assert_eq!(
+            GroupKeyValue::from_text(&Column::Field(SpanField::SpanId), id).text(),
+            id
+        );
         assert_eq!(bytes(&Column::Field(SpanField::SpanId), id.into()).len(), 9);
     }
 }

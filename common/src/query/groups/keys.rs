@@ -1,22 +1,22 @@
-//! Byte strings one after the other, and a table that finds those that are there: no allocation for each.
+//! Byte strings stored in one contiguous buffer, and a hash table that interns them. Neither allocates per string.
 
 use hashbrown::{DefaultHashBuilder, HashTable};
 use std::hash::BuildHasher;
 
-/// Byte strings by number.
+/// A list of byte strings, addressed by index.
 #[derive(Clone, Debug)]
 pub struct KeyList {
     bytes: Vec<u8>,
     len: usize,
-    ends: Ends,
+    ends: KeyOffsets,
 }
 
-/// Where each string ends.
+/// The end offset of each string.
 #[derive(Clone, Debug)]
-enum Ends {
-    /// All have this length, as ids do
-    Equal(usize),
-    Each(Vec<usize>),
+enum KeyOffsets {
+    /// All strings have this length, as is the case for ids.
+    FixedLength(usize),
+    Variable(Vec<usize>),
 }
 
 impl Default for KeyList {
@@ -24,7 +24,7 @@ impl Default for KeyList {
         Self {
             bytes: Vec::new(),
             len: 0,
-            ends: Ends::Equal(0),
+            ends: KeyOffsets::FixedLength(0),
         }
     }
 }
@@ -38,14 +38,14 @@ impl KeyList {
         self.len == 0
     }
 
-    /// The string of this number; empty beyond the last one.
+    /// Returns the string at `index`, or an empty slice if it is out of range.
     #[inline]
-    pub fn get(&self, number: usize) -> &[u8] {
+    pub fn get(&self, index: usize) -> &[u8] {
         let range = match &self.ends {
-            Ends::Equal(length) => number * length..(number + 1) * length,
-            Ends::Each(ends) => {
-                let end = |number: usize| ends.get(number).copied().unwrap_or_default();
-                number.checked_sub(1).map_or(0, end)..end(number)
+            KeyOffsets::FixedLength(length) => index * length..(index + 1) * length,
+            KeyOffsets::Variable(ends) => {
+                let end = |index: usize| ends.get(index).copied().unwrap_or_default();
+                index.checked_sub(1).map_or(0, end)..end(index)
             }
         };
         self.bytes.get(range).unwrap_or_default()
@@ -56,75 +56,75 @@ impl KeyList {
         self.push_with(|bytes| bytes.extend_from_slice(key));
     }
 
-    /// Appends the string that `write` appends.
+    /// Appends a string that `write` writes directly into the buffer.
     #[inline]
     pub fn push_with(&mut self, write: impl FnOnce(&mut Vec<u8>)) {
         let start = self.bytes.len();
         write(&mut self.bytes);
         let length = self.bytes.len() - start;
         match &mut self.ends {
-            Ends::Equal(equal) if *equal == length => {}
-            Ends::Equal(equal) if self.len == 0 => *equal = length,
-            Ends::Equal(equal) => {
-                let mut ends: Vec<usize> = (1..=self.len).map(|number| number * *equal).collect();
+            KeyOffsets::FixedLength(fixed_length) if *fixed_length == length => {}
+            KeyOffsets::FixedLength(fixed_length) if self.len == 0 => *fixed_length = length,
+            KeyOffsets::FixedLength(fixed_length) => {
+                let mut ends: Vec<usize> = (1..=self.len).map(|index| index * *fixed_length).collect();
                 ends.push(self.bytes.len());
-                self.ends = Ends::Each(ends);
+                self.ends = KeyOffsets::Variable(ends);
             }
-            Ends::Each(ends) => ends.push(self.bytes.len()),
+            KeyOffsets::Variable(ends) => ends.push(self.bytes.len()),
         }
         self.len += 1;
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &[u8]> + Clone {
-        (0..self.len).map(|number| self.get(number))
+        (0..self.len).map(|index| self.get(index))
     }
 
-    /// All strings, one after the other.
+    /// Returns the concatenation of all strings.
     pub(super) fn bytes(&self) -> &[u8] {
         &self.bytes
     }
 
     fn memory_bytes(&self) -> usize {
         let ends = match &self.ends {
-            Ends::Equal(_) => 0,
-            Ends::Each(ends) => ends.capacity() * size_of::<usize>(),
+            KeyOffsets::FixedLength(_) => 0,
+            KeyOffsets::Variable(ends) => ends.capacity() * size_of::<usize>(),
         };
         self.bytes.capacity() + ends
     }
 }
 
-/// Distinct byte strings, numbered in the order in which they came.
+/// A set of distinct byte strings, indexed in insertion order.
 #[derive(Clone, Debug, Default)]
 pub struct KeyTable {
     list: KeyList,
-    /// Of all strings or, where nobody has looked for one, of none
-    places: HashTable<Place>,
+    /// Covers all strings. Built lazily: it is empty until the first lookup.
+    entries: HashTable<KeyTableEntry>,
     hasher: DefaultHashBuilder,
 }
 
-/// Where a string is. A part of its hash makes room for it without looking at the string.
+/// A hash table entry. It stores part of the string's hash, so that the table can grow without reading the strings.
 #[derive(Clone, Copy, Debug)]
-struct Place {
+struct KeyTableEntry {
     hash: u32,
-    number: u32,
+    index: u32,
 }
 
-impl Place {
-    /// A hash whose lowest and highest bits differ: the table uses both.
+impl KeyTableEntry {
+    /// Expands the stored hash to 64 bits, because the table uses both the lowest and the highest bits.
     #[inline]
-    fn spread(&self) -> u64 {
-        spread(self.hash)
+    fn table_hash(&self) -> u64 {
+        expand_hash(self.hash)
     }
 }
 
 #[inline]
-fn spread(hash: u32) -> u64 {
+fn expand_hash(hash: u32) -> u64 {
     u64::from(hash).wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
 
 impl KeyTable {
-    /// Strings that are known to be distinct.
-    pub(super) fn of(list: KeyList) -> Self {
+    /// Creates a table from strings that are known to be distinct.
+    pub(super) fn from_distinct(list: KeyList) -> Self {
         Self {
             list,
             ..Self::default()
@@ -135,41 +135,42 @@ impl KeyTable {
         &self.list
     }
 
-    /// The number of a string, which is the next one if it is new.
+    /// Returns the index of a string, and appends the string if it is new.
     #[inline]
-    pub fn place(&mut self, key: &[u8]) -> usize {
-        if self.places.len() < self.list.len() {
-            self.index();
+    pub fn get_or_insert(&mut self, key: &[u8]) -> usize {
+        if self.entries.len() < self.list.len() {
+            self.rebuild_entries();
         }
         let hash = self.hash(key);
-        let Self { list, places, .. } = self;
-        let known = places.find(spread(hash), |place| {
-            place.hash == hash && list.get(place.number as usize) == key
+        let Self { list, entries, .. } = self;
+        let known = entries.find(expand_hash(hash), |entry| {
+            entry.hash == hash && list.get(entry.index as usize) == key
         });
-        if let Some(place) = known {
-            return place.number as usize;
+        if let Some(entry) = known {
+            return entry.index as usize;
         }
-        let number = list.len();
+        let index = list.len();
         list.push(key);
-        // A query's memory ends long before numbers of 32 bits do.
-        let place = Place {
+        // A query runs out of memory long before a 32-bit index overflows.
+        let entry = KeyTableEntry {
             hash,
-            number: number as u32,
+            index: index as u32,
         };
-        places.insert_unique(place.spread(), place, Place::spread);
-        number
+        entries.insert_unique(entry.table_hash(), entry, KeyTableEntry::table_hash);
+        index
     }
 
-    /// Enters the strings that are there.
-    fn index(&mut self) {
-        self.places.clear();
-        self.places.reserve(self.list.len(), Place::spread);
-        for number in 0..self.list.len() {
-            let place = Place {
-                hash: self.hash(self.list.get(number)),
-                number: number as u32,
+    /// Builds the hash table from the existing strings.
+    fn rebuild_entries(&mut self) {
+        self.entries.clear();
+        self.entries.reserve(self.list.len(), KeyTableEntry::table_hash);
+        for index in 0..self.list.len() {
+            let entry = KeyTableEntry {
+                hash: self.hash(self.list.get(index)),
+                index: index as u32,
             };
-            self.places.insert_unique(place.spread(), place, Place::spread);
+            self.entries
+                .insert_unique(entry.table_hash(), entry, KeyTableEntry::table_hash);
         }
     }
 
@@ -178,13 +179,13 @@ impl KeyTable {
         (self.hasher.hash_one(key) >> 32) as u32
     }
 
-    /// The strings without the table.
+    /// Returns the strings and drops the hash table.
     pub(super) fn into_list(self) -> KeyList {
         self.list
     }
 
     pub fn memory_bytes(&self) -> usize {
-        self.list.memory_bytes() + self.places.capacity() * (size_of::<Place>() + 1)
+        self.list.memory_bytes() + self.entries.capacity() * (size_of::<KeyTableEntry>() + 1)
     }
 }
 
@@ -195,7 +196,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn each_string_has_one_number(
+        fn each_string_has_one_index(
             keys in proptest::collection::vec(prop_oneof!["[ab]{2}", "[ab]{0,3}"], 0..60), known in 0..20usize,
         ) {
             let mut first: Vec<&String> = Vec::new();
@@ -204,13 +205,13 @@ mod tests {
                     first.push(key);
                 }
             }
-            // As strings that came from elsewhere, without a table.
+            // Simulates strings that were deserialized, and so have no hash table yet.
             let mut list = KeyList::default();
             first.iter().take(known).for_each(|key| list.push(key.as_bytes()));
-            let mut table = KeyTable::of(list);
+            let mut table = KeyTable::from_distinct(list);
             for key in &keys {
-                let place = first.iter().position(|known| *known == key);
-                prop_assert_eq!(Some(table.place(key.as_bytes())), place);
+                let position = first.iter().position(|known| *known == key);
+                prop_assert_eq!(Some(table.get_or_insert(key.as_bytes())), position);
             }
             let listed: Vec<&[u8]> = table.list().iter().collect();
             let expected: Vec<&[u8]> = first.iter().map(|key| key.as_bytes()).collect();
@@ -220,10 +221,10 @@ mod tests {
     }
 
     #[test]
-    fn strings_of_one_length_take_little_more_than_their_bytes() {
+    fn fixed_length_strings_have_little_memory_overhead() {
         let mut table = KeyTable::default();
-        for number in 0..100_000u64 {
-            assert_eq!(table.place(&number.to_le_bytes()), number as usize);
+        for index in 0..100_000u64 {
+            assert_eq!(table.get_or_insert(&index.to_le_bytes()), index as usize);
         }
         assert!(table.memory_bytes() < 100_000 * 40, "{}", table.memory_bytes());
     }

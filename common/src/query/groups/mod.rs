@@ -1,44 +1,46 @@
-//! Groups of spans: their keys, and for each function the states of all groups in one list. A million groups are some
-//! large allocations, not some for each group; they merge by a table of their keys, and travel as they lie.
+//! The groups of an aggregation in columnar form: a table of keys, and one list of states per function. A million
+//! groups need a few large allocations instead of several per group. Groups are merged through the key table and
+//! serialized in the same layout.
 
 mod compaction;
 mod key;
 mod keys;
+mod string_keys;
 #[cfg(test)]
 mod tests;
-mod texts;
 
 use super::states::{State, StateList, StateMismatch};
 use crate::contract::QueryError;
-use crate::wire::raw::Raw;
+use crate::wire::raw::RawBytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::collections::BTreeMap;
 
 pub use compaction::{exceeds_soft_limit, soft_memory_limit};
-pub use key::KeyValue;
+pub use key::GroupKeyValue;
 pub use keys::{KeyList, KeyTable};
 
-/// Groups by number, each with the states of all functions.
+/// The groups of an aggregation, addressed by index. Each has a key and one state per function.
 #[derive(Clone, Debug, Default)]
-pub struct Groups {
-    /// Values in a key
-    width: usize,
-    /// Apart, so that answers are small where they are handed around
+pub struct AggregateGroups {
+    /// Number of values in a key.
+    key_width: usize,
+    /// Boxed to keep query results small when they are moved.
     keys: Box<KeyTable>,
-    /// By function, then by group
+    /// Indexed by function, then by group.
     states: Vec<StateList>,
 }
 
-/// Keys that are looked up between pauses.
-const KEYS_PER_TURN: usize = 4_096;
+/// Number of keys that are looked up between yield points.
+const KEYS_PER_YIELD: usize = 4_096;
 
-impl Groups {
-    /// No groups yet: keys will have `width` values, and groups states like these.
-    pub fn new(width: usize, fresh: &[State]) -> Self {
+impl AggregateGroups {
+    /// Creates an empty set of groups with `key_width` values per key, and states of the same types as
+    /// `initial_states`.
+    pub fn new(key_width: usize, initial_states: &[State]) -> Self {
         Self {
-            width,
+            key_width,
             keys: Box::default(),
-            states: fresh.iter().map(StateList::like).collect(),
+            states: initial_states.iter().map(StateList::like).collect(),
         }
     }
 
@@ -50,69 +52,73 @@ impl Groups {
         self.len() == 0
     }
 
-    /// The values of a group's key.
-    pub fn key(&self, group: usize) -> impl Iterator<Item = KeyValue<'_>> {
-        KeyValue::of_key(self.keys.list().get(group))
+    /// Returns the values of a group's key.
+    pub fn key(&self, group: usize) -> impl Iterator<Item = GroupKeyValue<'_>> {
+        GroupKeyValue::decode_key(self.keys.list().get(group))
     }
 
-    /// The number of the group with a key, made of the bytes of its values ([`KeyValue::write`]). A new one has states like
-    /// the `fresh` ones.
-    pub fn place(&mut self, key: &[u8], fresh: &[State]) -> usize {
-        let group = self.keys.place(key);
-        self.fill(fresh);
+    /// Returns the index of the group with this encoded key ([`GroupKeyValue::write`]). A new group starts with copies
+    /// of `initial_states`.
+    pub fn get_or_insert(&mut self, key: &[u8], initial_states: &[State]) -> usize {
+        let group = self.keys.get_or_insert(key);
+        self.init_new_states(initial_states);
         group
     }
 
-    /// The same for many keys.
-    pub fn places<'k>(&mut self, keys: impl Iterator<Item = &'k [u8]>, fresh: &[State]) -> Vec<usize> {
-        let places = keys.map(|key| self.keys.place(key)).collect();
-        self.fill(fresh);
-        places
+    /// Like `get_or_insert`, for many keys.
+    pub fn get_or_insert_many<'k>(
+        &mut self,
+        keys: impl Iterator<Item = &'k [u8]>,
+        initial_states: &[State],
+    ) -> Vec<usize> {
+        let indexes = keys.map(|key| self.keys.get_or_insert(key)).collect();
+        self.init_new_states(initial_states);
+        indexes
     }
 
-    fn fill(&mut self, fresh: &[State]) {
+    fn init_new_states(&mut self, initial_state: &[State]) {
         let len = self.len();
-        for (states, fresh) in self.states.iter_mut().zip(fresh) {
-            states.fill(len, fresh);
+        for (states, initial_state) in self.states.iter_mut().zip(initial_state) {
+            states.fill(len, initial_state);
         }
     }
 
-    /// The states of a function by group.
+    /// Returns the states of a function, indexed by group.
     pub fn states(&self, function: usize) -> Option<&StateList> {
         self.states.get(function)
     }
 
-    /// The states of a function by group.
+    /// Returns the mutable states of a function, indexed by group.
     pub fn states_mut(&mut self, function: usize) -> Option<&mut StateList> {
         self.states.get_mut(function)
     }
 
-    /// All states of a group.
-    pub fn states_of(&self, group: usize) -> Vec<State> {
+    /// Returns copies of all states of a group.
+    pub fn group_states(&self, group: usize) -> Vec<State> {
         self.states.iter().filter_map(|states| states.get(group)).collect()
     }
 
-    /// The states without their groups, by function.
+    /// Moves the state lists out, one per function, and leaves the keys.
     pub fn take_states(&mut self) -> Vec<StateList> {
         std::mem::take(&mut self.states)
     }
 
-    /// Adds the groups of another part of the same answer.
+    /// Merges another partial result of the same query into this one.
     ///
     /// # Errors
-    /// Where it is not of the same functions.
+    /// Fails if it was computed with different functions.
     pub fn merge(&mut self, other: Self) -> Result<(), StateMismatch> {
-        self.merge_by_turns(other, &mut || Ok(()))
+        self.merge_yielding(other, &mut || Ok(()))
     }
 
-    /// The same, which calls `pause` between pieces of work, and ends with its error.
+    /// Like `merge`, but calls `yield_now` between units of work and stops if that fails.
     ///
     /// # Errors
-    /// Where it is not of the same functions, too.
-    pub fn merge_by_turns<E: From<StateMismatch>>(
+    /// Returns the error from `yield_now`. Also fails if `other` was computed with different functions.
+    pub fn merge_yielding<E: From<StateMismatch>>(
         &mut self,
         mut other: Self,
-        pause: &mut dyn FnMut() -> Result<(), E>,
+        yield_now: &mut dyn FnMut() -> Result<(), E>,
     ) -> Result<(), E> {
         if self.len() < other.len() {
             std::mem::swap(self, &mut other);
@@ -120,62 +126,62 @@ impl Groups {
         if other.is_empty() {
             return Ok(());
         }
-        if (self.width, self.states.len()) != (other.width, other.states.len()) {
+        if (self.key_width, self.states.len()) != (other.key_width, other.states.len()) {
             return Err(StateMismatch.into());
         }
         let list = other.keys.into_list();
-        let mut places = Vec::with_capacity(list.len());
-        for (number, key) in list.iter().enumerate() {
-            if number % KEYS_PER_TURN == 0 {
-                pause()?;
+        let mut target_indexes = Vec::with_capacity(list.len());
+        for (index, key) in list.iter().enumerate() {
+            if index % KEYS_PER_YIELD == 0 {
+                yield_now()?;
             }
-            places.push(self.keys.place(key));
+            target_indexes.push(self.keys.get_or_insert(key));
         }
         drop(list);
         for (states, other) in self.states.iter_mut().zip(other.states) {
-            pause()?;
-            states.merge(other, &places)?;
+            yield_now()?;
+            states.merge(other, &target_indexes)?;
         }
         Ok(())
     }
 
-    /// Lets each span that the groups have seen count so many times.
+    /// Multiplies the contribution of every aggregated span by `weight`.
     pub fn scale(&mut self, weight: u32) {
         if weight > 1 {
             self.states.iter_mut().for_each(|states| states.scale(weight.into()));
         }
     }
 
-    /// The groups at these places, in this order; each is named once.
-    pub fn pick(&self, groups: &[usize]) -> Self {
+    /// Returns the groups at these indexes, in this order. The indexes must be distinct.
+    pub fn select(&self, groups: &[usize]) -> Self {
         let mut keys = KeyList::default();
         groups.iter().for_each(|group| keys.push(self.keys.list().get(*group)));
         let states = self.states.iter();
         Self {
-            width: self.width,
-            keys: KeyTable::of(keys).into(),
+            key_width: self.key_width,
+            keys: KeyTable::from_distinct(keys).into(),
             states: states.map(|states| states.pick(groups)).collect(),
         }
     }
 
-    /// About how much memory all of it takes.
+    /// Returns the approximate total memory usage in bytes.
     pub fn memory_bytes(&self) -> usize {
-        self.own_bytes() + self.inner_bytes()
+        self.shallow_bytes() + self.state_heap_bytes()
     }
 
-    /// Memory of keys and lists, which is known at once.
-    pub fn own_bytes(&self) -> usize {
+    /// Returns the memory used by the keys and state lists. Does not visit individual states.
+    pub fn shallow_bytes(&self) -> usize {
         self.keys.memory_bytes() + self.states.iter().map(StateList::own_bytes).sum::<usize>()
     }
 
-    /// What the states hold beyond it. Looks at each of them, unless their kind holds nothing.
-    pub fn inner_bytes(&self) -> usize {
+    /// Returns the heap memory owned by the states. Visits every state, unless its type owns none.
+    pub fn state_heap_bytes(&self) -> usize {
         self.states.iter().map(StateList::inner_bytes).sum()
     }
 
     fn by_key(&self) -> BTreeMap<&[u8], Vec<State>> {
         let groups = self.keys.list().iter().enumerate();
-        groups.map(|(group, key)| (key, self.states_of(group))).collect()
+        groups.map(|(group, key)| (key, self.group_states(group))).collect()
     }
 }
 
@@ -185,50 +191,51 @@ impl From<StateMismatch> for QueryError {
     }
 }
 
-/// In any order.
-impl PartialEq for Groups {
+/// Ignores the order of groups.
+impl PartialEq for AggregateGroups {
     fn eq(&self, other: &Self) -> bool {
         self.len() == other.len() && self.by_key() == other.by_key()
     }
 }
 
-/// The number of values in a key, that of groups, the bytes of all keys, and the states.
-impl Serialize for Groups {
+/// Serializes the key width, the number of groups, the bytes of all keys, and the states.
+impl Serialize for AggregateGroups {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let bytes = Raw(self.keys.list().bytes());
-        (self.width, self.len(), bytes, &self.states).serialize(serializer)
+        let bytes = RawBytes(self.keys.list().bytes());
+        (self.key_width, self.len(), bytes, &self.states).serialize(serializer)
     }
 }
 
-impl<'de> Deserialize<'de> for Groups {
+impl<'de> Deserialize<'de> for AggregateGroups {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let (width, len, Raw(bytes), states) = <(usize, usize, Raw<'_>, Vec<StateList>)>::deserialize(deserializer)?;
-        let keys = read_keys(width, len, bytes).ok_or_else(|| de::Error::custom("the groups have no keys"))?;
+        let (key_width, len, RawBytes(bytes), states) =
+            <(usize, usize, RawBytes<'_>, Vec<StateList>)>::deserialize(deserializer)?;
+        let keys = read_keys(key_width, len, bytes).ok_or_else(|| de::Error::custom("the groups have no keys"))?;
         if states.iter().any(|states| states.len() != len) {
             return Err(de::Error::custom(
                 "the number of aggregation states does not match the number of groups",
             ));
         }
         Ok(Self {
-            width,
-            keys: KeyTable::of(keys).into(),
+            key_width,
+            keys: KeyTable::from_distinct(keys).into(),
             states,
         })
     }
 }
 
-/// The keys of so many groups; `None` where the bytes are something else.
-fn read_keys(width: usize, len: usize, bytes: &[u8]) -> Option<KeyList> {
-    // Without values nothing would bound how many keys there are.
-    if width == 0 && len > 1 {
+/// Splits `bytes` into `len` keys. Returns `None` if they are malformed.
+fn read_keys(key_width: usize, len: usize, bytes: &[u8]) -> Option<KeyList> {
+    // With zero-width keys, the input size would not bound the number of keys.
+    if key_width == 0 && len > 1 {
         return None;
     }
     let mut keys = KeyList::default();
     let mut rest = bytes;
     for _ in 0..len {
         let start = rest;
-        for _ in 0..width {
-            (_, rest) = KeyValue::read(rest)?;
+        for _ in 0..key_width {
+            (_, rest) = GroupKeyValue::read(rest)?;
         }
         keys.push(start.get(..start.len() - rest.len())?);
     }

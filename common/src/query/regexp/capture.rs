@@ -1,9 +1,10 @@
-//! Expressions that take texts apart.
+//! Regular expressions with capture groups.
 
 use super::{RegexpError, build, translate};
 use regex::Regex;
 
-/// An expression for extraction and replacement, with its text: `.` does not match a newline. Equal when the texts are.
+/// A regular expression for extraction and replacement, with its source pattern. `.` does not match a newline. Equality
+/// compares the patterns.
 #[derive(Clone, Debug)]
 pub struct CaptureRegexp {
     text: String,
@@ -17,7 +18,7 @@ impl CaptureRegexp {
         Ok(Self { text, compiled })
     }
 
-    /// The expression as it was written.
+    /// Returns the source pattern.
     pub fn text(&self) -> &str {
         &self.text
     }
@@ -27,7 +28,7 @@ impl CaptureRegexp {
         &self.compiled
     }
 
-    /// The names of the groups that have one, in order.
+    /// Returns the names of the named groups, in order.
     pub fn group_names(&self) -> impl Iterator<Item = &str> {
         self.compiled.capture_names().flatten()
     }
@@ -44,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn groups_have_names_and_newlines_end_what_matches() {
+    fn named_groups_are_listed_and_dot_does_not_match_newline() {
         let regexp = CaptureRegexp::new("(?P<ip>[0-9.]+)(x)(?<y>.)").expect("valid");
         assert_eq!(regexp.group_names().collect::<Vec<_>>(), ["ip", "y"]);
         assert!(regexp.regex().is_match("1xy") && !regexp.regex().is_match("1x\n"));

@@ -1,7 +1,7 @@
-//! Regular expressions in the syntax of RE2 with Perl's classes, as text and compiled.
+//! Regular expressions in RE2 syntax with Perl character classes.
 //!
-//! Queries are written for RE2, where classes such as `\d` and boundaries are ASCII and fewer characters are special
-//! inside `[...]`; the text is translated before it is compiled.
+//! Queries are written for RE2, in which classes such as `\d` and word boundaries are ASCII-only and fewer characters
+//! are special inside `[...]`. Patterns are therefore translated before they are compiled.
 
 mod capture;
 mod simple;
@@ -14,73 +14,77 @@ use regex::{Regex, RegexBuilder};
 use regex_syntax::ParserBuilder;
 use regex_syntax::hir::Hir;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
-pub(super) use simple::SimpleTest;
+pub(super) use simple::LiteralMatcher;
 
-/// Largest size of a compiled expression, in bytes, wherever one is compiled.
-pub const SIZE_LIMIT: usize = 4 << 20;
+/// Maximum size of any compiled regular expression, in bytes.
+pub const MAX_COMPILED_SIZE: usize = 4 << 20;
 
-/// A test of a text, with the expression that it was written as. `.` also matches a newline.
+/// A compiled regular expression for filtering, with its source pattern. `.` also matches a newline.
 #[derive(Clone)]
-pub struct Regexp {
+pub struct FilterRegexp {
     text: String,
     anchored: bool,
-    test: Test,
+    matcher: RegexpMatcher,
 }
 
 #[derive(Clone)]
-enum Test {
-    Simple(SimpleTest),
+enum RegexpMatcher {
+    Simple(LiteralMatcher),
     Regex(Regex),
 }
 
-impl Regexp {
-    /// Compiles a filter's expression: it may match anywhere in the value.
+impl FilterRegexp {
+    /// Compiles a pattern that may match anywhere in the value, as used in filters.
     pub fn unanchored(text: &str) -> Result<Self, RegexpError> {
         Self::compile(text, false)
     }
 
-    /// Compiles a stream selector's expression: it must match the whole value.
+    /// Compiles a pattern that must match the entire value, as used in stream selectors.
     pub fn anchored(text: &str) -> Result<Self, RegexpError> {
         Self::compile(text, true)
     }
 
     fn compile(text: &str, anchored: bool) -> Result<Self, RegexpError> {
         let (body, parsed) = parse(text)?;
-        let test = match SimpleTest::of(&parsed, anchored) {
-            Some(simple) => Test::Simple(simple),
-            None if anchored => Test::Regex(build(&format!("^(?:{body})$"), true)?),
-            None => Test::Regex(build(&body, true)?),
+        let matcher = match LiteralMatcher::from_hir(&parsed, anchored) {
+            Some(simple) => RegexpMatcher::Simple(simple),
+            None if anchored => RegexpMatcher::Regex(build(&format!("^(?:{body})$"), true)?),
+            None => RegexpMatcher::Regex(build(&body, true)?),
         };
         let text = text.to_owned();
-        Ok(Self { text, anchored, test })
+        Ok(Self {
+            text,
+            anchored,
+            matcher,
+        })
     }
 
-    /// The expression as it was written.
+    /// Returns the source pattern.
     pub fn text(&self) -> &str {
         &self.text
     }
 
     /// True when the value matches.
     pub fn is_match(&self, value: &str) -> bool {
-        match &self.test {
-            Test::Simple(test) => test.matches(value),
-            Test::Regex(regex) => regex.is_match(value),
+        match &self.matcher {
+            RegexpMatcher::Simple(simple) => simple.matches(value),
+            RegexpMatcher::Regex(regex) => regex.is_match(value),
         }
     }
 
-    /// The test that it is, where it needs no expression.
-    pub(super) fn simple(&self) -> Option<&SimpleTest> {
-        match &self.test {
-            Test::Simple(test) => Some(test),
-            Test::Regex(_) => None,
+    /// Returns the equivalent plain string match, if the pattern needs no regex engine.
+    pub(super) fn as_simple(&self) -> Option<&LiteralMatcher> {
+        match &self.matcher {
+            RegexpMatcher::Simple(simple) => Some(simple),
+            RegexpMatcher::Regex(_) => None,
         }
     }
 }
 
-/// The expression in the syntax of crate `regex`, for conditions that take that one.
+/// Translates a pattern to the syntax of the `regex` crate, for predicates that expect that syntax.
 ///
 /// # Errors
-/// Names it, and says what is wrong with it.
+/// Fails for an invalid pattern. The message contains the pattern and the reason.
 pub fn to_regex(text: &str) -> Result<String, RegexpError> {
     match parse(text) {
         Ok((body, _)) => Ok(body),
@@ -90,49 +94,49 @@ pub fn to_regex(text: &str) -> Result<String, RegexpError> {
     }
 }
 
-/// The translation, and its meaning. It can be wrapped: what it opens it closes.
+/// Returns the translated pattern and its parsed form. The pattern is balanced, so it can safely be wrapped in a group.
 fn parse(text: &str) -> Result<(String, Hir), RegexpError> {
     let body = translate::translate(text)?;
     let mut parser = ParserBuilder::new().dot_matches_new_line(true).build();
-    let parsed = parser.parse(&body).map_err(|error| fault(&error))?;
+    let parsed = parser.parse(&body).map_err(|error| one_line_error(&error))?;
     Ok((body, parsed))
 }
 
 fn build(pattern: &str, dot_matches_new_line: bool) -> Result<Regex, RegexpError> {
     RegexBuilder::new(pattern)
         .dot_matches_new_line(dot_matches_new_line)
-        .size_limit(SIZE_LIMIT)
+        .size_limit(MAX_COMPILED_SIZE)
         .build()
-        .map_err(|error| fault(&error))
+        .map_err(|error| one_line_error(&error))
 }
 
-/// As its text; it is compiled anew where it arrives.
-impl Serialize for Regexp {
+/// Serializes the source pattern. It is recompiled on deserialization.
+impl Serialize for FilterRegexp {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         (self.anchored, &self.text).serialize(serializer)
     }
 }
 
-impl<'de> Deserialize<'de> for Regexp {
+impl<'de> Deserialize<'de> for FilterRegexp {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let (anchored, text) = <(bool, String)>::deserialize(deserializer)?;
         Self::compile(&text, anchored).map_err(de::Error::custom)
     }
 }
 
-impl PartialEq for Regexp {
+impl PartialEq for FilterRegexp {
     fn eq(&self, other: &Self) -> bool {
         (&self.text, self.anchored) == (&other.text, other.anchored)
     }
 }
 
-impl fmt::Debug for Regexp {
+impl fmt::Debug for FilterRegexp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Regexp({:?})", self.text)
     }
 }
 
-/// Why an expression was refused.
+/// The reason why a pattern was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct RegexpError(String);
@@ -143,7 +147,7 @@ impl RegexpError {
     }
 }
 
-/// Text that matches only itself, with the characters escaped that RE2 takes as special.
+/// Escapes the characters that are special in RE2, so that the result matches `text` literally.
 pub fn escape(text: &str) -> String {
     let special = |c: char| r"\.+*?()|[]{}^$".contains(c);
     text.chars()
@@ -151,8 +155,9 @@ pub fn escape(text: &str) -> String {
         .collect()
 }
 
-/// The parser of expressions draws the place on lines of its own; only what it says at the end is of use in one line.
-fn fault(error: &impl fmt::Display) -> RegexpError {
+/// Extracts a one-line error. The regex parser marks the error position on extra lines, and gives the reason on the
+/// last one.
+fn one_line_error(error: &impl fmt::Display) -> RegexpError {
     let message = error.to_string();
     let line = message.lines().last().unwrap_or(&message).trim();
     RegexpError::new(line.strip_prefix("error: ").unwrap_or(line))
@@ -164,17 +169,17 @@ mod tests {
 
     #[test]
     fn anchors_and_newlines() {
-        assert!(Regexp::unanchored("o.b").expect("valid").is_match("foo\nbar"));
-        let anchored = Regexp::anchored("fo+|bar").expect("valid");
+        assert!(FilterRegexp::unanchored("o.b").expect("valid").is_match("foo\nbar"));
+        let anchored = FilterRegexp::anchored("fo+|bar").expect("valid");
         assert!(anchored.is_match("bar") && !anchored.is_match("barn") && anchored.text() == "fo+|bar");
-        assert!(Regexp::anchored("a)(b").is_err());
+        assert!(FilterRegexp::anchored("a)(b").is_err());
     }
 
     #[test]
     fn errors_are_one_line() {
-        let error = Regexp::unanchored("ab(").expect_err("unclosed").to_string();
+        let error = FilterRegexp::unanchored("ab(").expect_err("unclosed").to_string();
         assert!(!error.contains('\n') && !error.is_empty(), "{error}");
-        assert!(Regexp::unanchored(r"(\pL{1000}){1000}").is_err());
+        assert!(FilterRegexp::unanchored(r"(\pL{1000}){1000}").is_err());
     }
 
     #[test]

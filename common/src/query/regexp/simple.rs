@@ -1,41 +1,42 @@
-//! Expressions that say no more than a simple test of a text does: names with `|` between them, or the beginning of a
-//! name with `.*` after it. Such a test costs little to make, and an index can answer it.
+//! Recognizes regular expressions that are equivalent to a plain string match, such as literals separated by `|`, or a
+//! literal followed by `.*`. Such a match is cheap to build and can use an index.
 
 use regex_syntax::hir::{Class, ClassUnicode, Hir, HirKind, Look};
 
-/// What a text must be.
+/// A plain string match that is equivalent to a regular expression.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum SimpleTest {
-    /// In their order
+pub(crate) enum LiteralMatcher {
+    /// Equals one of these strings, which are sorted.
     OneOf(Vec<String>),
     StartsWith(String),
     Contains(String),
 }
 
-/// More texts than that are left to the expression, and longer ones: each part of an expression copies them all.
-const MAX_TEXTS: usize = 1_000;
-/// Of all texts together
-const MAX_BYTES: usize = 256 << 10;
+/// Maximum number of literals. Patterns that expand to more, or to longer ones, use the regex engine, because each part
+/// of a pattern copies all literals.
+const MAX_LITERALS: usize = 1_000;
+/// Maximum total size of the literals.
+const MAX_LITERAL_BYTES: usize = 256 << 10;
 
-impl SimpleTest {
-    /// `None` where the expression says more. An anchored one must match the whole text.
-    pub(crate) fn of(expression: &Hir, anchored: bool) -> Option<Self> {
+impl LiteralMatcher {
+    /// Returns `None` if the pattern is not a plain string match. An anchored pattern must match the entire string.
+    pub(crate) fn from_hir(expression: &Hir, anchored: bool) -> Option<Self> {
         let mut parts = match expression.kind() {
             HirKind::Concat(parts) => parts.as_slice(),
             _ => std::slice::from_ref(expression),
         };
         let (mut from_start, mut to_end) = (anchored, anchored);
         if let [first, rest @ ..] = parts
-            && (is_look(first, Look::Start) || is_any_text(first))
+            && (is_assertion(first, Look::Start) || is_dot_star(first))
         {
-            (from_start, parts) = (is_look(first, Look::Start), rest);
+            (from_start, parts) = (is_assertion(first, Look::Start), rest);
         }
         if let [rest @ .., last] = parts
-            && (is_look(last, Look::End) || is_any_text(last))
+            && (is_assertion(last, Look::End) || is_dot_star(last))
         {
-            (to_end, parts) = (is_look(last, Look::End), rest);
+            (to_end, parts) = (is_assertion(last, Look::End), rest);
         }
-        let mut texts = texts_of_all(parts)?;
+        let mut texts = expand_concatenation(parts)?;
         match (from_start, to_end) {
             (true, true) => {
                 texts.sort_unstable();
@@ -44,7 +45,7 @@ impl SimpleTest {
             }
             (true, false) if texts.len() == 1 => texts.pop().map(Self::StartsWith),
             (false, false) if texts.len() == 1 => texts.pop().map(Self::Contains),
-            // `.*` alone.
+            // The pattern is just `.*`.
             (false, true) if texts == [""] => Some(Self::Contains(String::new())),
             _ => None,
         }
@@ -59,12 +60,12 @@ impl SimpleTest {
     }
 }
 
-fn is_look(expression: &Hir, look: Look) -> bool {
+fn is_assertion(expression: &Hir, look: Look) -> bool {
     matches!(expression.kind(), HirKind::Look(this) if *this == look)
 }
 
-/// Whether it is `.*`, where `.` matches a newline too.
-fn is_any_text(expression: &Hir) -> bool {
+/// True for `.*` where `.` also matches a newline.
+fn is_dot_star(expression: &Hir) -> bool {
     let HirKind::Repetition(repetition) = expression.kind() else {
         return false;
     };
@@ -73,51 +74,53 @@ fn is_any_text(expression: &Hir) -> bool {
     (repetition.min, repetition.max) == (0, None) && is_any
 }
 
-/// The only texts that match, each as a whole; `None` if they are many.
-fn texts(expression: &Hir) -> Option<Vec<String>> {
+/// Returns all strings that the pattern matches in full, or `None` if there are too many.
+fn expand_literals(expression: &Hir) -> Option<Vec<String>> {
     match expression.kind() {
         HirKind::Empty => Some(vec![String::new()]),
         HirKind::Literal(literal) => Some(vec![str::from_utf8(&literal.0).ok()?.to_owned()]),
         HirKind::Class(Class::Unicode(class)) => {
             let chars = class.ranges().iter().flat_map(|range| range.start()..=range.end());
-            few(chars.map(String::from))
+            collect_within_limits(chars.map(String::from))
         }
-        HirKind::Capture(capture) => texts(&capture.sub),
+        HirKind::Capture(capture) => expand_literals(&capture.sub),
         HirKind::Alternation(alternatives) => {
             let mut all = Vec::new();
             for alternative in alternatives {
-                all.extend(texts(alternative)?);
-                if all.len() > MAX_TEXTS {
+                all.extend(expand_literals(alternative)?);
+                if all.len() > MAX_LITERALS {
                     return None;
                 }
             }
             Some(all)
         }
-        HirKind::Concat(parts) => texts_of_all(parts),
+        HirKind::Concat(parts) => expand_concatenation(parts),
         HirKind::Class(Class::Bytes(_)) | HirKind::Look(_) | HirKind::Repetition(_) => None,
     }
 }
 
-/// The same for expressions one after the other.
-fn texts_of_all(parts: &[Hir]) -> Option<Vec<String>> {
+/// Like `expand_literals`, for a concatenation of patterns.
+fn expand_concatenation(parts: &[Hir]) -> Option<Vec<String>> {
     parts.iter().try_fold(vec![String::new()], |before, part| {
-        let after = texts(part)?;
-        few(before
-            .iter()
-            .flat_map(|before| after.iter().map(move |after| format!("{before}{after}"))))
+        let after = expand_literals(part)?;
+        collect_within_limits(
+            before
+                .iter()
+                .flat_map(|before| after.iter().map(move |after| format!("{before}{after}"))),
+        )
     })
 }
 
-fn few(texts: impl Iterator<Item = String>) -> Option<Vec<String>> {
-    let (mut few, mut bytes) = (Vec::new(), 0);
+fn collect_within_limits(texts: impl Iterator<Item = String>) -> Option<Vec<String>> {
+    let (mut literals, mut bytes) = (Vec::new(), 0);
     for text in texts {
         bytes += text.len();
-        if few.len() == MAX_TEXTS || bytes > MAX_BYTES {
+        if literals.len() == MAX_LITERALS || bytes > MAX_LITERAL_BYTES {
             return None;
         }
-        few.push(text);
+        literals.push(text);
     }
-    Some(few)
+    Some(literals)
 }
 
 #[cfg(test)]
@@ -125,17 +128,19 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn simple(expression: &str, anchored: bool) -> Option<SimpleTest> {
+    fn simple(expression: &str, anchored: bool) -> Option<LiteralMatcher> {
         let mut parser = regex_syntax::ParserBuilder::new().dot_matches_new_line(true).build();
-        SimpleTest::of(&parser.parse(expression).unwrap(), anchored)
+        LiteralMatcher::from_hir(&parser.parse(expression).unwrap(), anchored)
     }
 
-    fn one_of(texts: &[&str]) -> Option<SimpleTest> {
-        Some(SimpleTest::OneOf(texts.iter().map(|text| (*text).to_owned()).collect()))
+    fn one_of(texts: &[&str]) -> Option<LiteralMatcher> {
+        Some(LiteralMatcher::OneOf(
+            texts.iter().map(|text| (*text).to_owned()).collect(),
+        ))
     }
 
     #[test]
-    fn what_dashboards_ask_is_simple() {
+    fn typical_dashboard_patterns_become_literal_matches() {
         assert_eq!(
             simple("cart-service|ad-service", true),
             one_of(&["ad-service", "cart-service"])
@@ -147,12 +152,12 @@ mod tests {
         assert_eq!(simple("node-[0-2]", true), one_of(&["node-0", "node-1", "node-2"]));
         assert_eq!(simple("", true), one_of(&[""]));
         assert_eq!(simple("^GET$", false), one_of(&["GET"]));
-        let starts = |text: &str| Some(SimpleTest::StartsWith(text.into()));
+        let starts = |text: &str| Some(LiteralMatcher::StartsWith(text.into()));
         assert_eq!(
             (simple("c.*", true), simple("^GET", false)),
             (starts("c"), starts("GET"))
         );
-        let contains = |text: &str| Some(SimpleTest::Contains(text.into()));
+        let contains = |text: &str| Some(LiteralMatcher::Contains(text.into()));
         for (expression, anchored) in [(".*err.*", true), ("err", false), (".*err", false)] {
             assert_eq!(simple(expression, anchored), contains("err"));
         }
@@ -160,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn what_says_more_or_too_much_is_not() {
+    fn complex_or_large_patterns_are_not_simplified() {
         for expression in [".+", "a.c", "a+", ".*a", r"a\b", "(a.*|b)", "[a-z]{3}", r"\w"] {
             assert_eq!(simple(expression, true), None, "{expression}");
         }
@@ -173,13 +178,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_tests_what_the_expression_does(
+        fn literal_matcher_agrees_with_the_regex(
             expression in r"[\^]?(\.\*)?[ab|().*\[\]]{0,6}(\.\*)?[$]?",
             text in "[ab\n]{0,4}",
             anchored: bool,
         ) {
             let parsed = regex_syntax::ParserBuilder::new().dot_matches_new_line(true).build().parse(&expression);
-            if let Some(simple) = parsed.ok().and_then(|parsed| SimpleTest::of(&parsed, anchored)) {
+            if let Some(simple) = parsed.ok().and_then(|parsed| LiteralMatcher::from_hir(&parsed, anchored)) {
                 let whole = format!("^(?:{expression})$");
                 let regex = super::super::build(if anchored { &whole } else { &expression }, true).unwrap();
                 prop_assert_eq!(simple.matches(&text), regex.is_match(&text));

@@ -1,14 +1,14 @@
-//! RE2 syntax to the syntax of the `regex` crate.
+//! Translates RE2 syntax to the syntax of the `regex` crate.
 
 use super::RegexpError;
 
-/// Largest bound of a repetition in RE2.
+/// Maximum repetition count in RE2.
 const MAX_REPEAT: u32 = 1_000;
 
-/// Rewrites an RE2 expression so that the `regex` crate gives it the same meaning. What both refuse is left for the
-/// compiler to refuse.
+/// Rewrites an RE2 pattern so that it has the same meaning in the `regex` crate. Syntax that is invalid in both is
+/// passed through for the regex compiler to reject.
 pub(super) fn translate(text: &str) -> Result<String, RegexpError> {
-    let mut t = Translator {
+    let mut t = Re2Translator {
         rest: text,
         out: String::with_capacity(text.len() + 8),
         repeated: false,
@@ -19,14 +19,14 @@ pub(super) fn translate(text: &str) -> Result<String, RegexpError> {
     Ok(t.out)
 }
 
-struct Translator<'t> {
+struct Re2Translator<'t> {
     rest: &'t str,
     out: String,
-    /// The item before was a repetition, which may not be repeated again.
+    /// True if the previous item was a repetition, which must not be repeated again.
     repeated: bool,
 }
 
-impl<'t> Translator<'t> {
+impl<'t> Re2Translator<'t> {
     fn bump(&mut self) -> Option<char> {
         let c = self.rest.chars().next()?;
         self.rest = self.rest.get(c.len_utf8()..).unwrap_or("");
@@ -42,7 +42,7 @@ impl<'t> Translator<'t> {
     fn item(&mut self, c: char) -> Result<(), RegexpError> {
         let repeats = match c {
             '*' | '+' | '?' => Some(c.to_string()),
-            '{' => self.counted()?,
+            '{' => self.counted_repetition()?,
             _ => None,
         };
         if let Some(repeat) = repeats {
@@ -71,8 +71,8 @@ impl<'t> Translator<'t> {
         Ok(())
     }
 
-    /// `{2}`, `{2,}` or `{2,5}` after the brace; any other brace is a character.
-    fn counted(&mut self) -> Result<Option<String>, RegexpError> {
+    /// Parses `{2}`, `{2,}` or `{2,5}` after the opening brace. Any other brace is a literal.
+    fn counted_repetition(&mut self) -> Result<Option<String>, RegexpError> {
         let Some((bounds, rest)) = self.rest.split_once('}') else {
             return Ok(None);
         };
@@ -91,7 +91,7 @@ impl<'t> Translator<'t> {
         Ok(Some(format!("{{{bounds}}}")))
     }
 
-    /// A group after its parenthesis. Flags and characters of names that RE2 does not have are refused.
+    /// Translates a group after its opening parenthesis. Rejects flags and name characters that RE2 does not support.
     fn group(&mut self) -> Result<(), RegexpError> {
         self.out.push('(');
         if !self.eat("?") {
@@ -148,7 +148,7 @@ impl<'t> Translator<'t> {
         }
     }
 
-    /// `\Q...\E`: everything between is itself.
+    /// `\Q...\E`: everything in between is literal.
     fn quoted(&mut self) {
         let (text, rest) = self.rest.split_once(r"\E").unwrap_or((self.rest, ""));
         self.rest = rest;
@@ -178,7 +178,7 @@ impl<'t> Translator<'t> {
         self.out.push_str(&format!("\\{letter}{{{body}}}"));
     }
 
-    /// `\0` to `\377`; a single digit from 1 to 7 would be a back reference, which neither side has.
+    /// `\0` to `\377`. A single digit from 1 to 7 would be a backreference, which neither syntax supports.
     fn octal(&mut self, first: char) {
         let more = self
             .rest
@@ -195,7 +195,7 @@ impl<'t> Translator<'t> {
         self.out.push_str(&format!("\\x{{{code:X}}}"));
     }
 
-    /// A class after its bracket. Only `]`, `\`, ranges and `[:name:]` are special.
+    /// Translates a character class after its opening bracket. Only `]`, `\`, ranges and `[:name:]` are special.
     fn class(&mut self) {
         self.out.push('[');
         if self.eat("^") {
@@ -250,10 +250,10 @@ impl<'t> Translator<'t> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::Regexp;
+    use super::super::FilterRegexp;
 
     fn matches(pattern: &str, value: &str) -> bool {
-        Regexp::unanchored(pattern)
+        FilterRegexp::unanchored(pattern)
             .unwrap_or_else(|error| panic!("{pattern}: {error}"))
             .is_match(value)
     }
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn braces_and_brackets_may_be_characters() {
+    fn braces_and_brackets_can_be_literals() {
         for (pattern, value) in [
             ("^{foo}$", "{foo}"),
             ("^a{,2}$", "a{,2}"),
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn escapes_of_re2() {
+    fn re2_escapes_are_translated() {
         for (pattern, value) in [
             (r"^\<\_\/\-\#$", "<_/-#"),
             (r"^\Qa.b[\Ec$", "a.b[c"),
@@ -301,11 +301,11 @@ mod tests {
     }
 
     #[test]
-    fn refuses_what_re2_refuses() {
+    fn rejects_patterns_that_re2_rejects() {
         for pattern in [
             "*a", "a**", "a{2}{3}", "a{1001}", r"\1", r"\8", "(?x)a b", "[a", "a{3,2}", r"\", "(?P<*>a)",
         ] {
-            assert!(Regexp::unanchored(pattern).is_err(), "{pattern}");
+            assert!(FilterRegexp::unanchored(pattern).is_err(), "{pattern}");
         }
     }
 }

@@ -1,6 +1,6 @@
-//! Buckets of values: `floor((value - offset) / size) * size + offset`, and calendar buckets of times.
+//! Bucketing of values as `floor((value - offset) / size) * size + offset`, and calendar bucketing of timestamps.
 
-use crate::calendar::Date;
+use crate::calendar::CalendarDate;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 
@@ -8,27 +8,27 @@ use super::number::parse_measure;
 use super::{DAY, WEEK, format_duration, format_float, format_ipv4, format_rfc3339};
 use super::{parse_duration, parse_float, parse_int, parse_ipv4, parse_ipv4_mask, parse_rfc3339};
 
-/// How large a bucket is.
+/// The width of a bucket.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub enum BucketSize {
-    /// A number, nanoseconds or bytes.
+    /// A fixed width: a plain number, nanoseconds or bytes.
     Number(f64),
     /// A week that starts on Monday.
     Week,
-    /// A month of the calendar, UTC.
+    /// A calendar month in UTC.
     Month,
-    /// A year of the calendar, UTC.
+    /// A calendar year in UTC.
     Year,
-    /// Each bucket ends with twice the number that the one before ends with, a power of two, and is called by it. Only groups have
-    /// such buckets, of positive numbers: others are left as they are.
+    /// Power-of-two buckets, each labeled with its upper bound. Only supported in group keys. Values other than
+    /// positive numbers are left unchanged.
     Doubling,
-    /// Trace states by the threshold that spans were sampled with ([`super::sampling_threshold`]); nothing where all were kept. Only
-    /// groups have such buckets.
+    /// Buckets trace states by their sampling threshold ([`super::sampling_threshold`]). There is no value if all spans
+    /// were kept. Only supported in group keys.
     Sampling,
 }
 
 impl BucketSize {
-    /// Reads a number, a duration, a size, `/24`, or a unit of time from `nanosecond` to `year`.
+    /// Parses a number, a duration, a size, a netmask such as `/24`, or a time unit from `nanosecond` to `year`.
     pub fn parse(s: &str) -> Option<Self> {
         let unit = match s {
             "nanosecond" => 1,
@@ -50,8 +50,8 @@ impl BucketSize {
         Some(Self::Number(number))
     }
 
-    /// The size in whole units, at least one.
-    fn whole(self) -> i64 {
+    /// Returns the width as an integer, at least 1.
+    fn integer_width(self) -> i64 {
         match self {
             Self::Number(size) => (size as i64).max(1),
             Self::Week => WEEK,
@@ -60,17 +60,16 @@ impl BucketSize {
     }
 }
 
-/// A size and an offset that values are rounded down to.
+/// The width and offset of the buckets that values are rounded down to.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
-pub struct Bucket {
-    /// How large.
+pub struct BucketSpec {
     pub size: BucketSize,
-    /// Where buckets start, in the unit of the size.
+    /// The offset of the bucket boundaries, in the same unit as `size`.
     pub offset: f64,
 }
 
-impl Bucket {
-    /// Reads an offset: a number, a duration or a size.
+impl BucketSpec {
+    /// Parses an offset: a number, a duration or a size.
     pub fn parse_offset(s: &str) -> Option<f64> {
         parse_measure(s)
     }
@@ -84,18 +83,18 @@ impl Bucket {
     pub fn truncate_number(&self, f: f64) -> f64 {
         let size = match self.size {
             BucketSize::Number(size) if size > 0.0 => size,
-            size => size.whole() as f64,
+            size => size.integer_width() as f64,
         };
         truncate_f64(f, size, self.offset)
     }
 
-    /// The bucket of a value as text: integers, decimals, times, IPv4 addresses and durations are rounded down and
-    /// printed in their form; any other text stays as it is.
+    /// Buckets a string value. Integers, decimals, timestamps, IPv4 addresses and durations are rounded down and
+    /// formatted as the same type. Any other string is returned unchanged.
     pub fn apply<'v>(&self, value: &'v str) -> Cow<'v, str> {
         if !value.starts_with(|c: char| c == '-' || c.is_ascii_digit()) {
             return Cow::Borrowed(value);
         }
-        let (size, offset) = (self.size.whole(), self.offset as i64);
+        let (size, offset) = (self.size.integer_width(), self.offset as i64);
         let text = if let Some(n) = parse_int(value) {
             truncate_i64(n, size, offset).to_string()
         } else if let Some(f) = parse_float(value) {
@@ -113,14 +112,14 @@ impl Bucket {
     }
 }
 
-/// Rounds down to a multiple of `size` (at least 1) from `offset`; at least `i64::MIN`.
+/// Rounds down to `offset` plus a multiple of `size`, which is treated as at least 1. Saturates at `i64::MIN`.
 pub fn truncate_i64(n: i64, size: i64, offset: i64) -> i64 {
     let (n, size, offset) = (i128::from(n), i128::from(size.max(1)), i128::from(offset));
     let start = n - (n - offset).rem_euclid(size);
     i64::try_from(start).unwrap_or(i64::MIN)
 }
 
-/// As [`truncate_i64`]; what is below the offset goes to bucket 0.
+/// Like [`truncate_i64`]. Values below the offset go to bucket 0.
 pub fn truncate_u64(n: u64, size: u64, offset: u64) -> u64 {
     match n.checked_sub(offset) {
         Some(from_offset) => from_offset - from_offset % size.max(1) + offset,
@@ -135,30 +134,32 @@ pub fn truncate_f64(f: f64, size: f64, offset: f64) -> f64 {
         return f;
     };
     let from_offset = f - offset;
-    let scaled = scale.up(from_offset);
-    // So large a number has no digits where the size has its own.
+    let scaled = scale.to_units(from_offset);
+    // The number is too large to have any digits at the precision of `size`.
     if !scaled.is_finite() {
         return f;
     }
     let nearest = scaled.round();
-    let units = if scale.down(nearest) == from_offset {
+    let units = if scale.units_to_value(nearest) == from_offset {
         nearest
     } else {
         scaled.floor()
     };
-    scale.down(units - units.rem_euclid(mantissa)) + offset
+    scale.units_to_value(units - units.rem_euclid(mantissa)) + offset
 }
 
-/// The start of the bucket of a time, all in nanoseconds; `offset` moves the starts of the buckets.
+/// Returns the start of a timestamp's bucket. `offset` shifts the bucket boundaries. All values are in nanoseconds.
 pub fn truncate_timestamp(ns: i64, size: BucketSize, offset: i64) -> i64 {
     match size {
-        BucketSize::Number(_) | BucketSize::Doubling | BucketSize::Sampling => truncate_i64(ns, size.whole(), offset),
+        BucketSize::Number(_) | BucketSize::Doubling | BucketSize::Sampling => {
+            truncate_i64(ns, size.integer_width(), offset)
+        }
         // 1970-01-01 was a Thursday, four days before a Monday.
         BucketSize::Week => truncate_i64(ns, WEEK, offset.saturating_add(4 * DAY)),
         BucketSize::Month | BucketSize::Year => {
-            let date = Date::from_days(ns.saturating_sub(offset).div_euclid(DAY));
+            let date = CalendarDate::from_days(ns.saturating_sub(offset).div_euclid(DAY));
             let month = if size == BucketSize::Month { date.month } else { 1 };
-            Date { month, day: 1, ..date }
+            CalendarDate { month, day: 1, ..date }
                 .days()
                 .saturating_mul(DAY)
                 .saturating_add(offset)
@@ -171,14 +172,14 @@ fn truncate_ipv4(address: u32, size: i64, offset: i64) -> u32 {
     u32::try_from(truncate_u64(u64::from(address), size, offset)).unwrap_or(u32::MAX)
 }
 
-/// A power of ten as something to multiply or divide by, whichever is exact.
+/// A power of ten that is applied by multiplication or division, whichever is exact.
 #[derive(Clone, Copy)]
-struct Scale {
+struct PowerOfTen {
     exponent: i32,
 }
 
-impl Scale {
-    fn up(self, f: f64) -> f64 {
+impl PowerOfTen {
+    fn to_units(self, f: f64) -> f64 {
         if self.exponent < 0 {
             f * 10f64.powi(-self.exponent)
         } else {
@@ -186,7 +187,7 @@ impl Scale {
         }
     }
 
-    fn down(self, f: f64) -> f64 {
+    fn units_to_value(self, f: f64) -> f64 {
         if self.exponent < 0 {
             f / 10f64.powi(-self.exponent)
         } else {
@@ -195,8 +196,8 @@ impl Scale {
     }
 }
 
-/// A positive number as `mantissa * 10^exponent` with a whole mantissa.
-fn decimal_parts(size: f64) -> Option<(f64, Scale)> {
+/// Decomposes a positive number into `mantissa * 10^exponent` with an integer mantissa.
+fn decimal_parts(size: f64) -> Option<(f64, PowerOfTen)> {
     if !(size.is_finite() && size > 0.0) {
         return None;
     }
@@ -204,27 +205,27 @@ fn decimal_parts(size: f64) -> Option<(f64, Scale)> {
     let (digits, exponent) = text.split_once('e')?;
     let decimals = digits.split_once('.').map_or(0, |(_, decimals)| decimals.len());
     let exponent = exponent.parse::<i32>().ok()? - i32::try_from(decimals).ok()?;
-    Some((digits.replace('.', "").parse().ok()?, Scale { exponent }))
+    Some((digits.replace('.', "").parse().ok()?, PowerOfTen { exponent }))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn bucket(size: &str, offset: &str) -> Bucket {
+    fn bucket(size: &str, offset: &str) -> BucketSpec {
         let offset = if offset.is_empty() {
             0.0
         } else {
-            Bucket::parse_offset(offset).expect(offset)
+            BucketSpec::parse_offset(offset).expect(offset)
         };
-        Bucket {
+        BucketSpec {
             size: BucketSize::parse(size).expect(size),
             offset,
         }
     }
 
     #[test]
-    fn numbers_round_down_also_below_zero() {
+    fn numbers_round_toward_negative_infinity() {
         for (n, expected) in [(99, 0), (-1, -100), (-100, -100), (-101, -200)] {
             assert_eq!(truncate_i64(n, 100, 0), expected);
         }
@@ -244,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn values_keep_their_form() {
+    fn bucketed_values_keep_their_format() {
         for (size, offset, value, expected) in [
             ("100", "", "-1", "-100"),
             ("0.1", "", "1.312", "1.3"),

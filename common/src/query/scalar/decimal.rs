@@ -1,18 +1,19 @@
-//! Plain decimals, kept as digits so that a multiple of a unit is exact.
+//! Plain decimal numbers, stored as integer and fraction digits so that multiplying by a unit is exact.
 
 use super::number::parse_uint;
 
-/// `[int][.frac]` without sign: `int + frac / 10^frac_digits`.
+/// An unsigned decimal, `[int][.frac]`, with the value `int + frac / 10^frac_digits`.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Decimal {
+pub(super) struct ExactDecimal {
     pub(super) int: u64,
     frac: u64,
     frac_digits: u32,
 }
 
-impl Decimal {
-    /// The longest prefix of digits, `.` and `_`, and the rest. The prefix must be a plain decimal.
-    pub(super) fn prefix(s: &str) -> Option<(Self, &str)> {
+impl ExactDecimal {
+    /// Parses the longest prefix of digits, `.` and `_`, and returns it with the rest. The prefix must be a plain
+    /// decimal.
+    pub(super) fn parse_prefix(s: &str) -> Option<(Self, &str)> {
         let end = s
             .bytes()
             .position(|b| !matches!(b, b'0'..=b'9' | b'.' | b'_'))
@@ -21,7 +22,7 @@ impl Decimal {
         Some((Self::parse(digits)?, rest))
     }
 
-    /// A decimal: no leading zero, no dot at either end, `_` between digits ignored.
+    /// Parses a decimal without a leading zero or a dot at either end. `_` between digits is ignored.
     pub(super) fn parse(s: &str) -> Option<Self> {
         let Some((int, frac)) = s.split_once('.') else {
             return Some(Self {
@@ -43,13 +44,13 @@ impl Decimal {
         })
     }
 
-    /// True when there is nothing after the dot but zeros.
-    pub(super) fn is_whole(self) -> bool {
+    /// True if the fraction is zero.
+    pub(super) fn is_integer(self) -> bool {
         self.frac == 0
     }
 
-    /// `self * unit` without its fraction, at most `i64::MAX`.
-    pub(super) fn times(self, unit: u64) -> i64 {
+    /// Returns `self * unit`, truncated to an integer and saturated at `i64::MAX`.
+    pub(super) fn multiply(self, unit: u64) -> i64 {
         let whole = u128::from(self.int) * u128::from(unit);
         let part = match 10u128.checked_pow(self.frac_digits) {
             Some(scale) => u128::from(self.frac) * u128::from(unit) / scale,
@@ -59,9 +60,9 @@ impl Decimal {
     }
 }
 
-/// A sum of `<decimal><unit>` parts with an optional `-` in front, at most `i64::MAX` in size.
-/// `unit` takes the rest after a number and returns the factor and what follows the unit's name.
-pub(super) fn parse_sum<'s>(s: &'s str, unit: impl Fn(Decimal, &'s str) -> Option<(u64, &'s str)>) -> Option<i64> {
+/// Parses a sum of `<decimal><unit>` terms with an optional leading `-`. The magnitude saturates at `i64::MAX`. `unit`
+/// receives the text after a number, and returns the unit's factor and the text after the unit.
+pub(super) fn parse_sum<'s>(s: &'s str, unit: impl Fn(ExactDecimal, &'s str) -> Option<(u64, &'s str)>) -> Option<i64> {
     let (negative, mut rest) = match s.strip_prefix('-') {
         Some(rest) => (true, rest),
         None => (false, s),
@@ -71,15 +72,16 @@ pub(super) fn parse_sum<'s>(s: &'s str, unit: impl Fn(Decimal, &'s str) -> Optio
     }
     let mut sum = 0i64;
     while !rest.is_empty() {
-        let (number, tail) = Decimal::prefix(rest)?;
+        let (number, tail) = ExactDecimal::parse_prefix(rest)?;
         let (factor, tail) = unit(number, tail)?;
-        sum = sum.saturating_add(number.times(factor));
+        sum = sum.saturating_add(number.multiply(factor));
         rest = tail;
     }
     Some(if negative { -sum } else { sum })
 }
 
-/// The factor of the first unit in `units` that `rest` starts with; longer names must come first.
+/// Strips the first unit in `units` that `rest` starts with, and returns its factor and the remainder. Longer names
+/// must come first.
 pub(super) fn strip_unit<'s>(rest: &'s str, units: &[(&str, u64)]) -> Option<(u64, &'s str)> {
     units
         .iter()

@@ -1,4 +1,4 @@
-//! Durations: `1h33m55s`, `1.5d`, `-12µs`; the value is nanoseconds.
+//! Durations such as `1h33m55s`, `1.5d` and `-12µs`. Values are in nanoseconds.
 
 use std::fmt::Write;
 
@@ -17,13 +17,13 @@ const UNITS: [(&str, u64); 9] = [
     ("s", SECOND as u64),
 ];
 
-/// Reads `[-]` and one or more `<decimal><unit>`, units `ns µs ms s m h d w y`; `None` for anything else, also for a
-/// number without a unit. What does not fit is cut to the largest size.
+/// Parses an optional `-` followed by one or more `<decimal><unit>` terms, with the units `ns µs ms s m h d w y`.
+/// Returns `None` for anything else, including a number without a unit. Saturates on overflow.
 pub fn parse_duration(s: &str) -> Option<i64> {
     parse_sum(s, |_, rest| strip_unit(rest, &UNITS))
 }
 
-/// Prints nanoseconds: `0`, `12µs345ns`, `123ms456µs789ns`, `12.345678901s`, `2w6h56m7.8s`.
+/// Formats nanoseconds, for example as `0`, `12µs345ns`, `123ms456µs789ns`, `12.345678901s` or `2w6h56m7.8s`.
 pub fn format_duration(ns: i64) -> String {
     let mut out = String::new();
     if ns == 0 {
@@ -31,34 +31,34 @@ pub fn format_duration(ns: i64) -> String {
     } else if ns < 0 {
         out.push('-');
     }
-    let mut left = ns.unsigned_abs();
+    let mut remaining = ns.unsigned_abs();
     for (unit, name) in [(WEEK, 'w'), (DAY, 'd'), (HOUR, 'h'), (MINUTE, 'm')] {
         let unit = unit.unsigned_abs();
-        if left >= unit {
-            let _ = write!(out, "{}{name}", left / unit);
-            left %= unit;
+        if remaining >= unit {
+            let _ = write!(out, "{}{name}", remaining / unit);
+            remaining %= unit;
         }
     }
-    write_below_minute(&mut out, left);
+    write_below_minute(&mut out, remaining);
     out
 }
 
-/// At least a second is printed with a fraction; less is printed in ms, µs and ns.
-fn write_below_minute(out: &mut String, left: u64) {
+/// Formats one second or more as fractional seconds, and less as ms, µs and ns.
+fn write_below_minute(out: &mut String, remaining: u64) {
     let second = SECOND.unsigned_abs();
-    if left >= second {
-        let _ = write!(out, "{}", left / second);
-        if !left.is_multiple_of(second) {
-            let fraction = format!("{:09}", left % second);
+    if remaining >= second {
+        let _ = write!(out, "{}", remaining / second);
+        if !remaining.is_multiple_of(second) {
+            let fraction = format!("{:09}", remaining % second);
             let _ = write!(out, ".{}", fraction.trim_end_matches('0'));
         }
         out.push('s');
         return;
     }
     for (part, name) in [
-        (left / 1_000_000, "ms"),
-        (left / 1_000 % 1_000, "µs"),
-        (left % 1_000, "ns"),
+        (remaining / 1_000_000, "ms"),
+        (remaining / 1_000 % 1_000, "µs"),
+        (remaining % 1_000, "ns"),
     ] {
         if part > 0 {
             let _ = write!(out, "{part}{name}");
@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_sums_of_units() {
+    fn parses_sums_of_units() {
         assert_eq!(parse_duration("1.1h5m2.5s3_456ns"), Some(4_262_500_003_456));
         assert_eq!(parse_duration("-1h5m3s"), Some(-3_903_000_000_000));
         assert_eq!(parse_duration("1.001s"), Some(1_001_000_000));
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn prints_what_it_reads() {
+    fn formatted_durations_round_trip() {
         for (ns, text) in [
             (0, "0"),
             (-1, "-1ns"),

@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 
 use super::number::parse_uint;
 
-/// Four decimal octets, most significant first; zeros in front of an octet are allowed.
+/// Parses four decimal octets, most significant first. Leading zeros in an octet are allowed.
 pub fn parse_ipv4(s: &str) -> Option<u32> {
     let mut octets = s.split('.');
     let mut address = 0u32;
@@ -21,7 +21,7 @@ pub fn format_ipv4(address: u32) -> String {
     Ipv4Addr::from(address).to_string()
 }
 
-/// First and last address of `1.2.3.0/24`, or the address itself twice.
+/// Returns the first and last address of a network such as `1.2.3.0/24`. For a plain address, returns it twice.
 pub fn parse_ipv4_cidr(s: &str) -> Option<(u32, u32)> {
     let Some((address, bits)) = s.split_once('/') else {
         return parse_ipv4(s).map(|address| (address, address));
@@ -38,7 +38,8 @@ pub fn parse_ipv4_mask(s: &str) -> Option<u64> {
     (bits <= 32).then(|| 1 << (32 - bits))
 }
 
-/// First and last address of `2001:db8::/32`, or the address itself twice. IPv4 addresses are mapped ones.
+/// Returns the first and last address of a network such as `2001:db8::/32`. For a plain address, returns it twice. IPv4
+/// addresses become IPv4-mapped addresses.
 pub fn parse_ipv6_cidr(s: &str) -> Option<(Ipv6Addr, Ipv6Addr)> {
     let Some((address, bits)) = s.split_once('/') else {
         return parse_ipv6(s).map(|address| (address, address));
@@ -49,7 +50,7 @@ pub fn parse_ipv6_cidr(s: &str) -> Option<(Ipv6Addr, Ipv6Addr)> {
     Some(((address & !host).into(), (address | host).into()))
 }
 
-/// An IPv6 address, or an IPv4 address as the mapped one.
+/// Parses an IPv6 address, or an IPv4 address as an IPv4-mapped address.
 pub fn parse_ipv6(s: &str) -> Option<Ipv6Addr> {
     s.parse()
         .ok()

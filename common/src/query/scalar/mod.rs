@@ -1,6 +1,6 @@
-//! Numbers, durations, sizes, times and addresses as they stand in texts, and buckets of them.
+//! Parsing, formatting and bucketing of numbers, durations, sizes, timestamps and IP addresses in strings.
 //!
-//! All readers return `None` for text that is not wholly of the form; nothing here allocates unless it prints.
+//! Parsers return `None` unless the entire string has the expected format. They do not allocate for plain input.
 
 mod bucket;
 mod decimal;
@@ -11,18 +11,18 @@ mod sampling;
 mod size;
 mod timestamp;
 
-pub use bucket::{Bucket, BucketSize, truncate_f64, truncate_i64, truncate_timestamp, truncate_u64};
+pub use bucket::{BucketSize, BucketSpec, truncate_f64, truncate_i64, truncate_timestamp, truncate_u64};
 pub use duration::{format_duration, parse_duration};
 pub use ipv4::{format_ipv4, parse_ipv4, parse_ipv4_cidr, parse_ipv4_mask, parse_ipv6, parse_ipv6_cidr};
 pub use number::{
     format_float, is_number_prefix, parse_canonical_int, parse_float, parse_float_exact, parse_int, parse_length,
     parse_number, parse_number_or_unit, parse_uint,
 };
-pub use sampling::{sampling_threshold, spans_per_kept};
+pub use sampling::{adjusted_count, sampling_threshold};
 pub use size::parse_size;
 pub use timestamp::{
-    format_iso8601, format_rfc3339, parse_digits, parse_fraction, parse_iso8601, parse_rfc3339, parse_rfc3339_of_url,
-    parse_zone, write_rfc3339,
+    format_iso8601, format_rfc3339, parse_digits, parse_fraction, parse_iso8601, parse_rfc3339,
+    parse_rfc3339_url_param, parse_zone, write_rfc3339,
 };
 
 /// Nanoseconds in a second and in the longer units.

@@ -1,14 +1,14 @@
-//! Numbers, and the order in which a comparison tries the forms of a value.
+//! Number parsing and formatting, including the order in which comparisons try the notations of a value.
 
 use super::{parse_duration, parse_ipv4, parse_rfc3339, parse_size};
 
-/// Longest text of a plain decimal: `-18_446_744_073_709_551_615`.
-const MAX_DECIMAL: usize = 27;
+/// Maximum length of a plain decimal: that of `-18_446_744_073_709_551_615`.
+const MAX_DECIMAL_LEN: usize = 27;
 
 /// A decimal `u64`: digits, with `_` between them ignored; no sign and no leading zero.
 pub fn parse_uint(s: &str) -> Option<u64> {
     let leading_zero = s.len() > 1 && s.starts_with('0');
-    if s.len() >= MAX_DECIMAL || leading_zero || !s.bytes().any(|b| b != b'_') {
+    if s.len() >= MAX_DECIMAL_LEN || leading_zero || !s.bytes().any(|b| b != b'_') {
         return None;
     }
     s.bytes().filter(|&b| b != b'_').try_fold(0u64, |n, b| {
@@ -25,10 +25,10 @@ pub fn parse_int(s: &str) -> Option<i64> {
     }
 }
 
-/// An integer that prints back as the text.
+/// Parses an integer only if formatting it gives exactly the same string.
 #[inline]
 pub fn parse_canonical_int(s: &str) -> Option<i64> {
-    // Most texts are no numbers, which their first byte tells.
+    // Most strings are not numbers, and the first byte is enough to reject them.
     if !matches!(s.as_bytes(), [b'0'..=b'9' | b'-', ..]) {
         return None;
     }
@@ -38,18 +38,18 @@ pub fn parse_canonical_int(s: &str) -> Option<i64> {
     if plain && !padded { s.parse().ok() } else { None }
 }
 
-/// A plain decimal, `-12.0098`: no exponent, no `+`, digits on both sides of the dot. Such text can be printed back as
-/// it was.
+/// Parses a plain decimal such as `-12.0098`: no exponent, no `+`, and digits on both sides of the dot. Such a string
+/// can be reproduced from its value.
 pub fn parse_float(s: &str) -> Option<f64> {
-    if s.len() > MAX_DECIMAL {
+    if s.len() > MAX_DECIMAL_LEN {
         return None;
     }
     let digits = s.strip_prefix('-').unwrap_or(s);
-    super::decimal::Decimal::parse(digits)?;
+    super::decimal::ExactDecimal::parse(digits)?;
     parse_without_separators(s)
 }
 
-/// As [`parse_float`], without the whole numbers that a `f64` cannot hold exactly.
+/// Like [`parse_float`], but rejects integers that an `f64` cannot represent exactly.
 pub fn parse_float_exact(s: &str) -> Option<f64> {
     let number = parse_float(s)?;
     (s.contains('.') || number.abs() < (1u64 << 53) as f64).then_some(number)
@@ -62,20 +62,21 @@ pub(super) fn parse_measure(s: &str) -> Option<f64> {
         .or_else(|| parse_size(s).map(|bytes| bytes as f64))
 }
 
-/// A number as comparisons see it: plain decimal, duration (ns), size (bytes), or any usual spelling such as `1e9`,
-/// `0x1f`, `inf`.
+/// Parses a number for comparisons: a plain decimal, a duration (ns), a size (bytes), or another common notation such
+/// as `1e9`, `0x1f` or `inf`.
 pub fn parse_number(s: &str) -> Option<f64> {
-    parse_measure(s).or_else(|| parse_spelled(s))
+    parse_measure(s).or_else(|| parse_other_notation(s))
 }
 
-/// A number as literals and `math` see it: as [`parse_number`], then an RFC 3339 time (unix ns), then an IPv4 address.
+/// Parses a number for literals and `math`: tries [`parse_number`], then an RFC 3339 timestamp (Unix ns), then an IPv4
+/// address.
 pub fn parse_number_or_unit(s: &str) -> Option<f64> {
     parse_number(s)
         .or_else(|| parse_rfc3339(s).map(|ns| ns as f64))
         .or_else(|| parse_ipv4(s).map(f64::from))
 }
 
-/// A length or a count: `inf`, an integer in any base, a size or a duration that is not negative.
+/// Parses a non-negative length or count: `inf`, an integer in any base, a size or a duration.
 pub fn parse_length(s: &str) -> Option<u64> {
     if s.eq_ignore_ascii_case("inf") || s.eq_ignore_ascii_case("+inf") {
         return Some(u64::MAX);
@@ -84,7 +85,7 @@ pub fn parse_length(s: &str) -> Option<u64> {
     integer.or_else(|| u64::try_from(parse_size(s).or_else(|| parse_duration(s))?).ok())
 }
 
-/// True when the text starts as a number does: an optional sign and dot, then a digit; or `inf`.
+/// True if the string starts like a number, with an optional sign and dot followed by a digit, or if it is `inf`.
 pub fn is_number_prefix(s: &str) -> bool {
     let s = s.strip_prefix(['-', '+']).unwrap_or(s);
     s.eq_ignore_ascii_case("inf")
@@ -93,7 +94,8 @@ pub fn is_number_prefix(s: &str) -> bool {
             .starts_with(|c: char| c.is_ascii_digit())
 }
 
-/// Prints a number: the shortest decimal that reads back the same, never with an exponent; `NaN`, `+Inf`, `-Inf`.
+/// Formats a number as the shortest decimal that round-trips, never with an exponent. Special values are `NaN`, `+Inf`
+/// and `-Inf`.
 pub fn format_float(f: f64) -> String {
     if f.is_nan() {
         "NaN".to_owned()
@@ -104,8 +106,9 @@ pub fn format_float(f: f64) -> String {
     }
 }
 
-/// Usual spellings beyond the plain decimal. Addresses and times are kept out: they have forms of their own.
-fn parse_spelled(s: &str) -> Option<f64> {
+/// Parses common notations other than plain decimals. Rejects IP addresses and timestamps, which have their own
+/// parsers.
+fn parse_other_notation(s: &str) -> Option<f64> {
     let count = |byte: u8| s.bytes().filter(|&b| b == byte).count();
     if !is_number_prefix(s) || count(b'.') > 1 || count(b':') > 0 || count(b'-') > 2 {
         return None;
@@ -136,7 +139,8 @@ fn separators_are_between_digits(s: &str) -> bool {
         .all(|(i, &b)| b != b'_' || digit(i.checked_sub(1)) && digit(Some(i + 1)))
 }
 
-/// An integer as programs write it: `12`, `0x1f`, `0b101`, `0o17`, `017`, with `_` between digits.
+/// Parses an integer literal as in programming languages: `12`, `0x1f`, `0b101`, `0o17` or `017`, with optional `_`
+/// between digits.
 fn parse_any_base(s: &str) -> Option<i128> {
     let (negative, digits) = match s.strip_prefix('-') {
         Some(rest) => (true, rest),
@@ -158,12 +162,16 @@ fn parse_any_base(s: &str) -> Option<i128> {
     if clean.starts_with(['+', '-']) || digits.ends_with('_') || digits.contains("__") {
         return None;
     }
-    let size = if clean.is_empty() && radix == 8 {
+    let magnitude = if clean.is_empty() && radix == 8 {
         0
     } else {
         u64::from_str_radix(&clean, radix).ok()?
     };
-    Some(if negative { -i128::from(size) } else { i128::from(size) })
+    Some(if negative {
+        -i128::from(magnitude)
+    } else {
+        i128::from(magnitude)
+    })
 }
 
 #[cfg(test)]
@@ -197,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn comparisons_read_every_form() {
+    fn comparisons_parse_every_notation() {
         for (text, expected) in [
             ("1_234e-3", 1.234),
             ("0x1ff", 511.0),
@@ -216,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn lengths_take_sizes_durations_and_bases() {
+    fn lengths_accept_sizes_durations_and_any_base() {
         for (text, expected) in [
             ("inf", u64::MAX),
             ("0b100101", 37),

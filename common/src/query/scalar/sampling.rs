@@ -1,11 +1,12 @@
-//! How much was sampled, as OpenTelemetry notes it in the state of a trace: with `ot=th:c`, one of four spans was kept.
+//! The sampling threshold that OpenTelemetry records in the trace state. For example, `ot=th:c` means that one in four
+//! spans was kept.
 
-/// Each trace has a random number below this one. It is kept where that number is not below the threshold.
-const ALL: u64 = 1 << 56;
-/// Hexadecimal digits of a threshold; zeros at its end may be left out.
-const DIGITS: usize = 14;
+/// Each trace has a random value below this limit. It is kept if that value is at least the threshold.
+const RANDOMNESS_RANGE: u64 = 1 << 56;
+/// Number of hexadecimal digits in a threshold. Trailing zeros may be omitted.
+const THRESHOLD_DIGITS: usize = 14;
 
-/// The threshold that a trace state names, if it names one.
+/// Returns the sampling threshold in a trace state, if there is one.
 pub fn sampling_threshold(trace_state: &str) -> Option<u64> {
     let members = trace_state
         .split(',')
@@ -14,15 +15,15 @@ pub fn sampling_threshold(trace_state: &str) -> Option<u64> {
         .flat_map(|fields| fields.split(';'))
         .find_map(|field| field.strip_prefix("th:"))?;
     let is_hex = digits.bytes().all(|digit| digit.is_ascii_hexdigit());
-    let missing = DIGITS
+    let missing = THRESHOLD_DIGITS
         .checked_sub(digits.len())
         .filter(|_| is_hex && !digits.is_empty())?;
     Some(u64::from_str_radix(digits, 16).ok()? << (4 * missing))
 }
 
-/// How many spans there were for each one that was kept.
-pub fn spans_per_kept(threshold: u64) -> f64 {
-    ALL as f64 / ALL.saturating_sub(threshold).max(1) as f64
+/// Returns the number of original spans that each sampled span represents.
+pub fn adjusted_count(threshold: u64) -> f64 {
+    RANDOMNESS_RANGE as f64 / RANDOMNESS_RANGE.saturating_sub(threshold).max(1) as f64
 }
 
 #[cfg(test)]
@@ -30,8 +31,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn trace_states_tell_how_many_spans_there_were() {
-        let spans = |state| sampling_threshold(state).map(spans_per_kept);
+    fn adjusted_count_is_derived_from_the_trace_state() {
+        let spans = |state| sampling_threshold(state).map(adjusted_count);
         for (state, expected) in [
             ("ot=th:0", Some(1.0)),
             ("ot=th:8", Some(2.0)),

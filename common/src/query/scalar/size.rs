@@ -1,4 +1,4 @@
-//! Sizes: `1.5KiB`, `10MB`, `200B`; the value is bytes.
+//! Sizes such as `1.5KiB`, `10MB` and `200B`. Values are in bytes.
 
 use super::decimal::{parse_sum, strip_unit};
 
@@ -22,11 +22,11 @@ const UNITS: [(&str, u64); 17] = [
     ("T", 1_000_000_000_000),
 ];
 
-/// Reads `[-]` and one or more `<decimal><unit>`; the last part may be a whole number without unit. A fraction of a
-/// byte is dropped; what does not fit is cut to the largest size.
+/// Parses an optional `-` followed by one or more `<decimal><unit>` terms. The last term may be an integer without a
+/// unit. Truncates fractions of a byte, and saturates on overflow.
 pub fn parse_size(s: &str) -> Option<i64> {
     parse_sum(s, |number, rest| match strip_unit(rest, &UNITS) {
-        None if rest.is_empty() && number.is_whole() => Some((1, rest)),
+        None if rest.is_empty() && number.is_integer() => Some((1, rest)),
         unit => unit,
     })
 }
@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_decimal_and_binary_units() {
+    fn parses_decimal_and_binary_units() {
         assert_eq!(parse_size("1MiB500KiB200B"), Some(1_560_776));
         assert_eq!(parse_size("2.5B"), Some(2));
         assert_eq!(parse_size("1_500"), Some(1_500));

@@ -1,17 +1,17 @@
-//! Times of day in RFC 3339 form as stored values have them; the value is unix nanoseconds.
+//! RFC 3339 timestamps as they appear in stored values. Values are in Unix nanoseconds.
 
 use super::SECOND;
-use crate::calendar::Date;
+use crate::calendar::CalendarDate;
 use std::fmt::Write as _;
 
-/// Seconds since 1970 that a `i64` of nanoseconds can hold with any fraction.
-const SECONDS: std::ops::Range<i64> = i64::MIN / SECOND..i64::MAX / SECOND;
-const SECONDS_LENGTH: usize = "2006-01-02T15:04:05".len();
+/// The range of Unix seconds that fits in an `i64` of nanoseconds with any fraction.
+const REPRESENTABLE_SECONDS: std::ops::Range<i64> = i64::MIN / SECOND..i64::MAX / SECOND;
+const DATE_TIME_LEN: usize = "2006-01-02T15:04:05".len();
 
-/// Reads `2006-01-02T15:04:05`, then an optional fraction of up to nine digits, then `Z`, `±hh:mm`, `±hhmm` or nothing (UTC). A
-/// space may stand for the `T`.
+/// Parses `2006-01-02T15:04:05`, an optional fraction of up to nine digits, and then `Z`, `±hh:mm`, `±hhmm` or nothing
+/// (UTC). A space may replace the `T`.
 pub fn parse_rfc3339(s: &str) -> Option<i64> {
-    let (local, rest) = s.split_at_checked(SECONDS_LENGTH)?;
+    let (local, rest) = s.split_at_checked(DATE_TIME_LEN)?;
     let (fraction, offset) = split_zone(rest)?;
     let seconds = parse_seconds(local)?;
     let fraction = if fraction.is_empty() {
@@ -22,17 +22,17 @@ pub fn parse_rfc3339(s: &str) -> Option<i64> {
     seconds.checked_mul(SECOND)?.checked_sub(offset)?.checked_add(fraction)
 }
 
-/// As [`parse_rfc3339`], of a URL's parameter: where the `+` of its zone was not encoded, it has become a space.
-pub fn parse_rfc3339_of_url(s: &str) -> Option<i64> {
+/// Like [`parse_rfc3339`], for a URL parameter, in which an unencoded `+` in the time zone has become a space.
+pub fn parse_rfc3339_url_param(s: &str) -> Option<i64> {
     parse_rfc3339(s).or_else(|| {
         let (local, zone) = s.rsplit_once(' ')?;
         parse_rfc3339(&format!("{local}+{zone}"))
     })
 }
 
-/// Reads exactly `2006-01-02T15:04:05.000Z`, which prints back as it was.
+/// Parses exactly the format `2006-01-02T15:04:05.000Z`, which round-trips unchanged.
 pub fn parse_iso8601(s: &str) -> Option<i64> {
-    let (local, rest) = s.split_at_checked(SECONDS_LENGTH)?;
+    let (local, rest) = s.split_at_checked(DATE_TIME_LEN)?;
     let millis = rest
         .strip_prefix('.')?
         .strip_suffix('Z')
@@ -42,18 +42,18 @@ pub fn parse_iso8601(s: &str) -> Option<i64> {
         .checked_add(parse_fraction(millis)?)
 }
 
-/// Prints unix nanoseconds in UTC with as many fractional digits as needed and `Z`.
+/// Formats Unix nanoseconds in UTC, with as many fractional digits as needed and `Z`.
 pub fn format_rfc3339(ns: i64) -> String {
     let mut out = String::with_capacity("2006-01-02T15:04:05.000000000Z".len());
     write_rfc3339(ns, &mut out);
     out
 }
 
-/// Appends [`format_rfc3339`].
+/// Appends the output of [`format_rfc3339`].
 pub fn write_rfc3339(ns: i64, out: &mut String) {
     let (seconds, fraction) = (ns.div_euclid(SECOND), ns.rem_euclid(SECOND));
     let (days, second) = (seconds.div_euclid(86_400), seconds.rem_euclid(86_400));
-    let Date { year, month, day } = Date::from_days(days);
+    let CalendarDate { year, month, day } = CalendarDate::from_days(days);
     let (h, m, s) = (second / 3_600, second / 60 % 60, second % 60);
     // Writing to a String does not fail.
     let _ = write!(out, "{year:04}-{month:02}-{day:02}T{h:02}:{m:02}:{s:02}");
@@ -64,7 +64,7 @@ pub fn write_rfc3339(ns: i64, out: &mut String) {
     out.push('Z');
 }
 
-/// Prints unix nanoseconds in UTC with exactly three fractional digits and `Z`; what is below a millisecond is dropped.
+/// Formats Unix nanoseconds in UTC, with exactly three fractional digits and `Z`. Truncates to milliseconds.
 pub fn format_iso8601(ns: i64) -> String {
     let whole = format_rfc3339(ns - ns.rem_euclid(SECOND));
     format!(
@@ -74,7 +74,7 @@ pub fn format_iso8601(ns: i64) -> String {
     )
 }
 
-/// Unix seconds of `2006-01-02T15:04:05` taken as UTC.
+/// Parses `2006-01-02T15:04:05` as UTC and returns Unix seconds.
 fn parse_seconds(s: &str) -> Option<i64> {
     let (date, clock) = s.split_once(['T', ' '])?;
     let mut date = date.splitn(3, '-');
@@ -89,26 +89,26 @@ fn parse_seconds(s: &str) -> Option<i64> {
         parse_digits(clock.next()?, 2)?,
         parse_digits(clock.next()?, 2)?,
     );
-    let real = h < 24 && m < 60 && s < 60;
-    let seconds = Date::new(year, month, day)?.days() * 86_400 + h * 3_600 + m * 60 + s;
-    (real && SECONDS.contains(&seconds)).then_some(seconds)
+    let is_valid_time = h < 24 && m < 60 && s < 60;
+    let seconds = CalendarDate::new(year, month, day)?.days() * 86_400 + h * 3_600 + m * 60 + s;
+    (is_valid_time && REPRESENTABLE_SECONDS.contains(&seconds)).then_some(seconds)
 }
 
-/// What is left of the zone, and the zone's offset in nanoseconds.
+/// Splits off the time zone. Returns the text before it and the zone's offset in nanoseconds.
 fn split_zone(s: &str) -> Option<(&str, i64)> {
     if let Some(rest) = s.strip_suffix('Z') {
         return Some((rest, 0));
     }
     match s.rfind(['+', '-']) {
         None => Some((s, 0)),
-        Some(at) => {
-            let (rest, zone) = s.split_at_checked(at)?;
+        Some(sign_index) => {
+            let (rest, zone) = s.split_at_checked(sign_index)?;
             Some((rest, parse_zone(zone)?))
         }
     }
 }
 
-/// Nanoseconds of `±hh:mm`, or of `±hhmm` as `date +%z` prints it.
+/// Parses `±hh:mm`, or `±hhmm` as printed by `date +%z`, into nanoseconds.
 pub fn parse_zone(s: &str) -> Option<i64> {
     let sign = if s.starts_with('-') { -1 } else { 1 };
     let digits = s.strip_prefix(['+', '-'])?;
@@ -117,13 +117,13 @@ pub fn parse_zone(s: &str) -> Option<i64> {
     (h <= 24 && m < 60).then_some(sign * (h * 3_600 + m * 60) * SECOND)
 }
 
-/// Nanoseconds of the digits after the dot.
+/// Parses the digits after the dot into nanoseconds.
 pub fn parse_fraction(s: &str) -> Option<i64> {
     let missing = u32::try_from(9usize.checked_sub(s.len())?).ok()?;
     Some(parse_digits(s, s.len())? * 10i64.pow(missing))
 }
 
-/// A number of exactly `length` decimal digits, at least one.
+/// Parses exactly `length` decimal digits. At least one is required.
 pub fn parse_digits(s: &str, length: usize) -> Option<i64> {
     let ok = s.len() == length && !s.is_empty() && s.bytes().all(|b| b.is_ascii_digit());
     ok.then(|| s.parse().ok())?
@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_zones_and_fractions() {
+    fn parses_zones_and_fractions() {
         for (text, printed) in [
             ("2023-01-15T23:45:51Z", "2023-01-15T23:45:51Z"),
             ("2023-01-16T00:45:51.123-01:00", "2023-01-16T01:45:51.123Z"),
@@ -145,12 +145,12 @@ mod tests {
             ("2262-04-11T23:47:15.999999999Z", "2262-04-11T23:47:15.999999999Z"),
         ] {
             assert_eq!(parse_rfc3339(text).map(format_rfc3339).as_deref(), Some(printed));
-            assert_eq!(parse_rfc3339_of_url(&text.replace('+', " ")), parse_rfc3339(text));
+            assert_eq!(parse_rfc3339_url_param(&text.replace('+', " ")), parse_rfc3339(text));
         }
     }
 
     #[test]
-    fn refuses_what_is_no_time() {
+    fn rejects_invalid_timestamps() {
         for wrong in [
             "",
             "foobar",

@@ -1,6 +1,6 @@
-//! Counts.
+//! The state of counting functions.
 
-use super::Partial;
+use super::MergeableState;
 use serde::{Deserialize, Serialize};
 
 /// A number of rows or bytes.
@@ -8,18 +8,18 @@ use serde::{Deserialize, Serialize};
 pub struct Count(u64);
 
 impl Count {
-    /// Counts `n` more.
+    /// Adds `n` to the count.
     pub fn add(&mut self, n: u64) {
         self.0 = self.0.saturating_add(n);
     }
 
-    /// The number so far.
+    /// Returns the current count.
     pub fn get(self) -> u64 {
         self.0
     }
 }
 
-impl Partial for Count {
+impl MergeableState for Count {
     fn merge(&mut self, other: Self) {
         self.add(other.0);
     }

@@ -1,13 +1,14 @@
 //! The bucket counters of a sketch, stored in the narrowest integer type that holds their total.
 //!
-//! A chart has one sketch per series and step, each with some thousand buckets. Most sketches count few values, so 64-bit
-//! counters would waste three quarters of the memory. No counter exceeds the total, so increments need no overflow check.
+//! A chart has one sketch per series and step, each with some thousand buckets. Most sketches count few values, so
+//! 64-bit counters would waste three quarters of the memory. No counter exceeds the total, so increments need no
+//! overflow check.
 
 use std::ops::AddAssign;
 
 /// A list of counters.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) enum Counters {
+pub(super) enum BucketCounters {
     U16(Vec<u16>),
     U32(Vec<u32>),
     U64(Vec<u64>),
@@ -17,14 +18,14 @@ pub(super) enum Counters {
 macro_rules! with_list {
     ($counters:expr, $list:ident => $body:expr) => {
         match $counters {
-            Counters::U16($list) => $body,
-            Counters::U32($list) => $body,
-            Counters::U64($list) => $body,
+            BucketCounters::U16($list) => $body,
+            BucketCounters::U32($list) => $body,
+            BucketCounters::U64($list) => $body,
         }
     };
 }
 
-trait Counter: Copy + Default + AddAssign + Into<u64> + TryFrom<u64> {
+trait CounterInt: Copy + Default + AddAssign + Into<u64> + TryFrom<u64> {
     /// The count must fit: callers widen the list first.
     fn from_count(count: u64) -> Self {
         Self::try_from(count).unwrap_or_default()
@@ -35,22 +36,22 @@ trait Counter: Copy + Default + AddAssign + Into<u64> + TryFrom<u64> {
     }
 }
 
-impl Counter for u16 {}
-impl Counter for u32 {}
-impl Counter for u64 {}
+impl CounterInt for u16 {}
+impl CounterInt for u32 {}
+impl CounterInt for u64 {}
 
-impl Default for Counters {
+impl Default for BucketCounters {
     fn default() -> Self {
         Self::U16(Vec::new())
     }
 }
 
-impl Counters {
+impl BucketCounters {
     /// `total` is the sum of `counts`.
     pub(super) fn new(counts: impl Iterator<Item = u64>, total: u64) -> Self {
         match Self::width_for(total) {
-            2 => Self::U16(counts.map(Counter::from_count).collect()),
-            4 => Self::U32(counts.map(Counter::from_count).collect()),
+            2 => Self::U16(counts.map(CounterInt::from_count).collect()),
+            4 => Self::U32(counts.map(CounterInt::from_count).collect()),
             _ => Self::U64(counts.collect()),
         }
     }
@@ -119,7 +120,7 @@ impl Counters {
 }
 
 #[inline]
-fn add<T: Counter>(list: &mut [T], indexes: impl Iterator<Item = usize>, times: u64) {
+fn add<T: CounterInt>(list: &mut [T], indexes: impl Iterator<Item = usize>, times: u64) {
     let times = T::from_count(times);
     for index in indexes {
         if let Some(count) = list.get_mut(index) {
@@ -128,7 +129,7 @@ fn add<T: Counter>(list: &mut [T], indexes: impl Iterator<Item = usize>, times: 
     }
 }
 
-fn merge<T: Counter, U: Counter>(list: &mut [T], offset: usize, other: &[U]) {
+fn merge<T: CounterInt, U: CounterInt>(list: &mut [T], offset: usize, other: &[U]) {
     for (count, more) in list.iter_mut().skip(offset).zip(other) {
         *count += T::from_count(more.to_count());
     }

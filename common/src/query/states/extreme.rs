@@ -1,21 +1,21 @@
-//! The least or the greatest value in natural order.
+//! The state of `min` and `max`, which compare values in natural order.
 
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 
 use super::super::natural_order::OrderKey;
 use super::super::scalar::format_float;
-use super::{Partial, Text};
+use super::{MergeableState, SharedStr};
 
-/// Which end of the order is looked for.
+/// Selects the minimum or the maximum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum End {
+pub enum MinOrMax {
     Least,
     Greatest,
 }
 
-impl End {
-    /// True when the first of two values is nearer to this end.
+impl MinOrMax {
+    /// True if the first of two values is the better one, given their ordering.
     pub fn prefers(self, order: Ordering) -> bool {
         match self {
             Self::Least => order.is_lt(),
@@ -24,22 +24,22 @@ impl End {
     }
 }
 
-/// The least or the greatest value so far, in the text it was given in.
+/// The minimum or maximum value seen so far, in its original string form.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Extreme {
-    end: End,
-    best: Option<Best>,
+    end: MinOrMax,
+    best: Option<ExtremeValue>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-enum Best {
+enum ExtremeValue {
     Int(i64),
-    Text(OrderKey, Text),
+    Text(OrderKey, SharedStr),
 }
 
 impl Extreme {
-    /// No value yet.
-    pub fn new(end: End) -> Self {
+    /// Creates an empty state.
+    pub fn new(end: MinOrMax) -> Self {
         Self { end, best: None }
     }
 
@@ -47,11 +47,11 @@ impl Extreme {
     pub fn update_i64(&mut self, value: i64) {
         let better = match &self.best {
             None => true,
-            Some(Best::Int(best)) => self.end.prefers(value.cmp(best)),
-            Some(Best::Text(best, _)) => self.end.prefers(OrderKey::integer(value).cmp(best)),
+            Some(ExtremeValue::Int(best)) => self.end.prefers(value.cmp(best)),
+            Some(ExtremeValue::Text(best, _)) => self.end.prefers(OrderKey::integer(value).cmp(best)),
         };
         if better {
-            self.best = Some(Best::Int(value));
+            self.best = Some(ExtremeValue::Int(value));
         }
     }
 
@@ -59,53 +59,55 @@ impl Extreme {
     pub fn update_f64(&mut self, value: f64) {
         let key = OrderKey::float(value);
         if self.is_better(&key) {
-            self.best = Some(Best::Text(key, format_float(value).into()));
+            self.best = Some(ExtremeValue::Text(key, format_float(value).into()));
         }
     }
 
-    /// Adds a text; the empty one is the least of all.
-    pub fn update_text(&mut self, value: &Text) {
-        if matches!(&self.best, Some(Best::Text(_, best)) if best == value) {
+    /// Adds a string. The empty string is less than all other values.
+    pub fn update_text(&mut self, value: &SharedStr) {
+        if matches!(&self.best, Some(ExtremeValue::Text(_, best)) if best == value) {
             return;
         }
         let key = OrderKey::new(value);
         if self.is_better(&key) {
-            self.best = Some(Best::Text(key, value.clone()));
+            self.best = Some(ExtremeValue::Text(key, value.clone()));
         }
     }
 
-    /// The value; empty when there was none.
-    pub fn text(&self) -> Text {
+    /// Returns the value, or the empty string if there was none.
+    pub fn text(&self) -> SharedStr {
         match &self.best {
-            None => Text::default(),
-            Some(Best::Int(best)) => best.to_string().into(),
-            Some(Best::Text(_, best)) => best.clone(),
+            None => SharedStr::default(),
+            Some(ExtremeValue::Int(best)) => best.to_string().into(),
+            Some(ExtremeValue::Text(_, best)) => best.clone(),
         }
     }
 
     fn is_better(&self, key: &OrderKey) -> bool {
         match &self.best {
             None => true,
-            Some(Best::Int(best)) => self.end.prefers(key.cmp(&OrderKey::integer(*best))),
-            Some(Best::Text(best, _)) => self.end.prefers(key.cmp(best)),
+            Some(ExtremeValue::Int(best)) => self.end.prefers(key.cmp(&OrderKey::integer(*best))),
+            Some(ExtremeValue::Text(best, _)) => self.end.prefers(key.cmp(best)),
         }
     }
 }
 
-impl Partial for Extreme {
+impl MergeableState for Extreme {
     fn scale(&mut self, _: u64) {}
 
     fn merge(&mut self, other: Self) {
         match other.best {
-            Some(Best::Int(value)) => self.update_i64(value),
-            Some(Best::Text(key, text)) if self.is_better(&key) => self.best = Some(Best::Text(key, text)),
-            Some(Best::Text(..)) | None => {}
+            Some(ExtremeValue::Int(value)) => self.update_i64(value),
+            Some(ExtremeValue::Text(key, text)) if self.is_better(&key) => {
+                self.best = Some(ExtremeValue::Text(key, text))
+            }
+            Some(ExtremeValue::Text(..)) | None => {}
         }
     }
 
     fn memory_bytes(&self) -> usize {
         match &self.best {
-            Some(Best::Text(_, text)) => text.len(),
+            Some(ExtremeValue::Text(_, text)) => text.len(),
             _ => 0,
         }
     }

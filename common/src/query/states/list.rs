@@ -1,25 +1,25 @@
-//! The states of one function in many groups. In a list of their own kind they take only the room that they need: a count
-//! 8 bytes, where the largest kind has some 150.
+//! The states of one function across many groups. A list of one concrete type wastes no space: a count takes 8 bytes,
+//! while the largest state type takes about 150.
 
-use super::Partial;
+use super::MergeableState;
 
-/// Makes the lists from the kinds of states.
+/// Generates the list types from the state types.
 macro_rules! state_lists {
     ($($kind:ident)+) => {
-        /// States of one kind, by group.
+        /// States of one type, indexed by group.
         #[derive(Debug, Clone, PartialEq)]
         pub enum StateList {
             $($kind(Vec<$kind>),)+
         }
 
-        /// A state in a list.
+        /// A mutable reference to a state in a list.
         #[derive(Debug)]
         pub enum StateMut<'s> {
             $($kind(&'s mut $kind),)+
         }
 
         impl StateMut<'_> {
-            /// Adds what `update` adds to a state like `fresh`, so many times.
+            /// Applies `update` with the weight `times`. `fresh` is the function's initial state.
             pub fn update_times(self, fresh: &State, times: u64, update: impl FnOnce(StateMut<'_>)) {
                 match (self, fresh) {
                     (state, _) if times == 1 => update(state),
@@ -35,40 +35,40 @@ macro_rules! state_lists {
         }
 
         impl StateList {
-            /// No states yet; they will be of this one's kind.
+            /// Creates an empty list for states of the same type as `state`.
             pub fn like(state: &State) -> Self {
                 match state {
                     $(State::$kind(_) => Self::$kind(Vec::new()),)+
                 }
             }
 
-            /// A single state.
+            /// Creates a list that holds a single state.
             pub fn of(state: State) -> Self {
                 match state {
                     $(State::$kind(state) => Self::$kind(vec![state]),)+
                 }
             }
 
-            /// How many states there are.
+            /// Returns the number of states.
             pub fn len(&self) -> usize {
                 match self {
                     $(Self::$kind(states) => states.len(),)+
                 }
             }
 
-            /// Whether there are none.
+            /// True if the list has no states.
             pub fn is_empty(&self) -> bool {
                 self.len() == 0
             }
 
-            /// The state at a place.
+            /// Returns a copy of the state at an index.
             pub fn get(&self, place: usize) -> Option<State> {
                 match self {
                     $(Self::$kind(states) => states.get(place).cloned().map(State::$kind),)+
                 }
             }
 
-            /// The state at a place.
+            /// Returns the state at an index.
             #[inline]
             pub fn get_mut(&mut self, place: usize) -> Option<StateMut<'_>> {
                 match self {
@@ -76,7 +76,7 @@ macro_rules! state_lists {
                 }
             }
 
-            /// Appends states like `fresh` until there are `len`; nothing if it is of another kind.
+            /// Appends copies of `fresh` until there are `len` states. Does nothing if `fresh` has a different type.
             pub fn fill(&mut self, len: usize, fresh: &State) {
                 match (self, fresh) {
                     $((Self::$kind(states), State::$kind(fresh)) => states.resize(len.max(states.len()), fresh.clone()),)+
@@ -84,11 +84,11 @@ macro_rules! state_lists {
                 }
             }
 
-            /// Adds what other states know, each to the one at its place; those of new places are appended, and name them in
-            /// their order.
+            /// Merges each state of `other` into the state at the corresponding index in `places`. States with new
+            /// indexes are appended, so new indexes must occur in ascending order.
             ///
             /// # Errors
-            /// Where they are of another kind.
+            /// Fails if the states have a different type.
             pub fn merge(&mut self, other: Self, places: &[usize]) -> Result<(), StateMismatch> {
                 match (self, other) {
                     $((Self::$kind(states), Self::$kind(other)) => list::merge(states, other, places),)+
@@ -97,14 +97,14 @@ macro_rules! state_lists {
                 Ok(())
             }
 
-            /// See [`Partial::scale`].
+            /// See [`MergeableState::scale`].
             pub fn scale(&mut self, times: u64) {
                 match self {
                     $(Self::$kind(states) => states.iter_mut().for_each(|state| state.scale(times)),)+
                 }
             }
 
-            /// The states that have the same place as one.
+            /// Merges the states that have the same target index in `places`.
             pub fn joined(self, places: &[usize]) -> Self {
                 match self {
                     $(Self::$kind(states) => {
@@ -115,7 +115,7 @@ macro_rules! state_lists {
                 }
             }
 
-            /// The states at these places, in this order.
+            /// Returns the states at these indexes, in this order.
             pub fn pick(&self, places: &[usize]) -> Self {
                 match self {
                     $(Self::$kind(states) => {
@@ -124,24 +124,24 @@ macro_rules! state_lists {
                 }
             }
 
-            /// The states one by one.
+            /// Returns an iterator over the states.
             pub fn into_states(self) -> Box<dyn Iterator<Item = State> + Send> {
                 match self {
                     $(Self::$kind(states) => Box::new(states.into_iter().map(State::$kind)),)+
                 }
             }
 
-            /// Memory of the list.
+            /// Returns the memory used by the list itself.
             pub fn own_bytes(&self) -> usize {
                 match self {
                     $(Self::$kind(states) => states.capacity() * size_of::<$kind>(),)+
                 }
             }
 
-            /// About how much memory the states hold beyond it. Looks at each, unless their kind holds none.
+            /// Returns the approximate heap memory owned by the states. Visits every state, unless its type owns none.
             pub fn inner_bytes(&self) -> usize {
                 match self {
-                    $(Self::$kind(states) => states.iter().map(Partial::memory_bytes).sum(),)+
+                    $(Self::$kind(states) => states.iter().map(MergeableState::memory_bytes).sum(),)+
                 }
             }
         }
@@ -150,10 +150,10 @@ macro_rules! state_lists {
 pub(super) use state_lists;
 
 /// See [`super::StateList::merge`].
-pub(super) fn merge<T: Partial>(states: &mut Vec<T>, other: Vec<T>, places: &[usize]) {
-    for (state, place) in other.into_iter().zip(places) {
-        match states.get_mut(*place) {
-            Some(known) => known.merge(state),
+pub(super) fn merge<T: MergeableState>(states: &mut Vec<T>, other: Vec<T>, target_indexes: &[usize]) {
+    for (state, index) in other.into_iter().zip(target_indexes) {
+        match states.get_mut(*index) {
+            Some(existing) => existing.merge(state),
             None => states.push(state),
         }
     }

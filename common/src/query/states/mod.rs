@@ -1,8 +1,8 @@
-//! States of statistics functions: what a function knows about the values it has seen.
+//! States of aggregate functions: the partial result of a function over the values it has seen.
 //!
-//! States are plain data. Each part of the rows is aggregated where it lies, the states travel, and merging them gives
-//! what one state would know that had seen all rows. How a state is shown as the result of a function is not known
-//! here.
+//! States are plain data. Rows are aggregated where they are stored, and the states are sent between nodes. Merging
+//! them gives the same result as one state that saw all rows. Formatting a state as a function result is up to the
+//! caller.
 
 mod count;
 mod counters;
@@ -26,46 +26,46 @@ use std::fmt;
 use std::sync::Arc;
 
 pub use count::Count;
-pub use extreme::{End, Extreme};
-pub use picked_span::{Pick, PickedSpan};
-pub use quantile::{EXACT_VALUES, Quantile, RELATIVE_ERROR};
+pub use extreme::{Extreme, MinOrMax};
+pub use picked_span::{PickStrategy, PickedSpan};
+pub use quantile::{MAX_EXACT_VALUES, Quantile, RELATIVE_ERROR};
 pub use sum::Sum;
 pub use uniq::Uniq;
 
-/// A value as text; cheap to clone.
-pub type Text = Arc<str>;
+/// A string value that is cheap to clone.
+pub type SharedStr = Arc<str>;
 
-/// What every state can do.
-pub trait Partial: Sized {
-    /// Adds what another state of the same function knows.
+/// The operations that every aggregation state supports.
+pub trait MergeableState: Sized {
+    /// Merges another state of the same function into this one.
     fn merge(&mut self, other: Self);
 
-    /// Makes it the state that has seen each of its values so many times, at least once.
+    /// Updates the state as if it had seen each of its values `times` times. `times` must be at least 1.
     fn scale(&mut self, times: u64);
 
-    /// About how much memory the state holds beyond its own size.
+    /// Returns the approximate heap memory owned by the state, in bytes.
     fn memory_bytes(&self) -> usize;
 }
 
-/// A kind of state as a member of [`State`].
-pub trait Kind: Partial + Into<State> {
-    /// The state, if it is of this kind.
-    fn of(state: State) -> Option<Self>;
-    /// The state, if it is of this kind.
-    fn of_mut(state: &mut State) -> Option<&mut Self>;
+/// A state type that is a variant of [`State`].
+pub trait StateVariant: MergeableState + Into<State> {
+    /// Returns the inner state if it has this type.
+    fn from_state(state: State) -> Option<Self>;
+    /// Returns the inner state if it has this type.
+    fn from_state_mut(state: &mut State) -> Option<&mut Self>;
 }
 
-/// Makes the enum of states from the table. A new kind of state is a line in the table, with the next number, and a file.
+/// Generates the `State` enum from a table. To add a state type, add a file and a table row with the next number.
 macro_rules! states {
     ($($(#[$doc:meta])* $kind:ident = $number:literal,)+) => {
-        /// The state of any function.
+        /// The state of any aggregate function.
         #[derive(Debug, Clone, PartialEq)]
         pub enum State {
             $($(#[$doc])* $kind($kind),)+
         }
 
         impl State {
-            /// Adds what another state of the same function knows; an error for the state of another function.
+            /// Merges another state of the same function into this one. Fails for the state of a different function.
             pub fn merge(&mut self, other: Self) -> Result<(), StateMismatch> {
                 match (self, other) {
                     $((Self::$kind(state), Self::$kind(other)) => state.merge(other),)+
@@ -74,7 +74,7 @@ macro_rules! states {
                 Ok(())
             }
 
-            /// About how much memory the state holds.
+            /// Returns the approximate memory usage of the state in bytes.
             pub fn memory_bytes(&self) -> usize {
                 size_of::<Self>() + match self {
                     $(Self::$kind(state) => state.memory_bytes(),)+
@@ -89,15 +89,15 @@ macro_rules! states {
                 }
             }
 
-            impl Kind for $kind {
-                fn of(state: State) -> Option<Self> {
+            impl StateVariant for $kind {
+                fn from_state(state: State) -> Option<Self> {
                     match state {
                         State::$kind(state) => Some(state),
                         _ => None,
                     }
                 }
 
-                fn of_mut(state: &mut State) -> Option<&mut Self> {
+                fn from_state_mut(state: &mut State) -> Option<&mut Self> {
                     match state {
                         State::$kind(state) => Some(state),
                         _ => None,
@@ -113,20 +113,20 @@ macro_rules! states {
 }
 
 states! {
-    /// Numbers of spans, values or bytes
+    /// A count of spans, values or bytes.
     Count = 0,
     /// Sums and means
     Sum = 1,
-    /// The least or greatest value
+    /// The minimum or maximum value.
     Extreme = 3,
     Quantile = 4,
     /// The number of distinct values
     Uniq = 5,
-    /// One whole span
+    /// One complete span.
     PickedSpan = 11,
 }
 
-/// States of different functions do not merge.
+/// Error returned when merging states of different functions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the states of different statistics functions cannot be merged")]
 pub struct StateMismatch;

@@ -1,7 +1,7 @@
-//! Kinds of states between nodes: each by the number that it has had since the first release. The numbers in between stay
-//! free: there, earlier releases had kinds that were never sent.
+//! Wire format of aggregation states. Each state type keeps the number that it has had since the first release. The
+//! gaps stay unused: earlier releases had state types there that were never sent.
 
-/// Writes and reads an enum as its variant's number and content.
+/// Implements serialization of an enum as its variant's number followed by its content.
 macro_rules! numbered {
     ($enum:ident { $($variant:ident = $number:literal)+ }) => {
         impl Serialize for $enum {

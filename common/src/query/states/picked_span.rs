@@ -1,26 +1,26 @@
-//! One span of a group: any, or the one with the least or the greatest value of a column.
+//! The state that picks one span per group: an arbitrary one, or the one with the minimum or maximum value in a column.
 
 use super::super::natural_order::OrderKey;
-use super::{End, Partial};
+use super::{MergeableState, MinOrMax};
 use crate::span::Span;
 use serde::{Deserialize, Serialize};
 
-/// Which span or row of a group is taken.
+/// Determines which span or row of a group is picked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Pick {
-    /// The first that comes.
+pub enum PickStrategy {
+    /// The first one seen.
     Any,
-    /// The one whose value is nearest to this end.
-    By(End),
+    /// The one with the minimum or maximum value.
+    By(MinOrMax),
 }
 
-impl Pick {
-    /// Whether a value is taken in the place of the best one so far.
+impl PickStrategy {
+    /// True if a value should replace the best one so far.
     pub fn prefers(self, key: &OrderKey, best: Option<&OrderKey>) -> bool {
         match (best, self) {
             (None, _) => true,
             (Some(_), Self::Any) => false,
-            (Some(best), Self::By(end)) => end.prefers(key.cmp(best)),
+            (Some(best), Self::By(direction)) => direction.prefers(key.cmp(best)),
         }
     }
 }
@@ -28,52 +28,52 @@ impl Pick {
 /// The span picked so far.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct PickedSpan {
-    pick: Pick,
-    best: Option<Best>,
+    pick: PickStrategy,
+    best: Option<PickedCandidate>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-struct Best {
+struct PickedCandidate {
     key: OrderKey,
-    /// One: lists of spans are what is sent
+    /// Exactly one span. It is a list because the wire format encodes lists of spans.
     #[serde(with = "crate::wire::spans")]
     spans: Vec<Span>,
-    /// About how much memory it takes
+    /// Approximate memory usage of the span.
     bytes: usize,
 }
 
 impl PickedSpan {
-    /// No span yet.
-    pub fn new(pick: Pick) -> Self {
+    /// Creates an empty state.
+    pub fn new(pick: PickStrategy) -> Self {
         Self { pick, best: None }
     }
 
-    /// Whether a span with this value would be picked. One without a value never is, unless any will do.
-    pub fn wants(&self, key: &OrderKey) -> bool {
-        let has_value = self.pick == Pick::Any || *key != OrderKey::Empty;
+    /// True if a span with this value would be picked. A span without a value is only picked with `PickStrategy::Any`.
+    pub fn would_pick(&self, key: &OrderKey) -> bool {
+        let has_value = self.pick == PickStrategy::Any || *key != OrderKey::Empty;
         has_value && self.pick.prefers(key, self.best.as_ref().map(|best| &best.key))
     }
 
-    /// Offers a span by its value; it takes about `bytes` of memory.
+    /// Offers a span with the value `key`. `bytes` is its approximate memory usage.
     pub fn offer(&mut self, key: OrderKey, span: Span, bytes: usize) {
-        if self.wants(&key) {
+        if self.would_pick(&key) {
             let spans = vec![span];
-            self.best = Some(Best { key, spans, bytes });
+            self.best = Some(PickedCandidate { key, spans, bytes });
         }
     }
 
-    /// The value of the span, and the span.
+    /// Returns the picked span and its value.
     pub fn into_best(self) -> Option<(OrderKey, Span)> {
         let mut best = self.best?;
         Some((best.key, best.spans.pop()?))
     }
 }
 
-impl Partial for PickedSpan {
+impl MergeableState for PickedSpan {
     fn scale(&mut self, _: u64) {}
 
     fn merge(&mut self, other: Self) {
-        if let Some(best) = other.best.filter(|best| self.wants(&best.key)) {
+        if let Some(best) = other.best.filter(|best| self.would_pick(&best.key)) {
             self.best = Some(best);
         }
     }

@@ -1,52 +1,53 @@
-//! Quantiles in natural order: exact for few values, then within a relative error.
+//! Quantiles in natural order. They are exact for few values, and have a bounded relative error for many.
 
 use super::super::natural_order::OrderKey;
 use super::super::scalar::{format_duration, format_float, parse_canonical_int};
-use super::sample::Sample;
-use super::sketch::Sketch;
-use super::{End, Extreme, Partial, Text};
+use super::sample::StringSample;
+use super::sketch::QuantileSketch;
+use super::{Extreme, MergeableState, MinOrMax, SharedStr};
 use serde::{Deserialize, Serialize};
 
-/// Quantiles of up to so many values that are not empty are exact, and shown as the values were given, unless the query
-/// runs short of memory ([`Quantile::compact`]).
-pub const EXACT_VALUES: usize = 10_000;
+/// Quantiles of up to this many non-empty values are exact and keep the values' original form, unless the query runs
+/// low on memory ([`Quantile::compact`]).
+pub const MAX_EXACT_VALUES: usize = 10_000;
 
-/// Quantiles of more numbers differ from an exact one by at most this share of it. The least and the greatest value
-/// stay exact. Other text is sampled then.
+/// Maximum relative error of a quantile over more numbers than that. The minimum and maximum stay exact. Non-numeric
+/// strings are sampled in that case.
 pub const RELATIVE_ERROR: f64 = super::sketch::RELATIVE_ERROR;
 
-/// A value that counts more often is not kept that often: each row of a block could be a group that holds thousands.
-const MOST_COPIES: u64 = 100;
+/// Maximum weight that is represented by copies of a value. Without this limit, every row of a block could become a
+/// group that holds thousands of copies.
+const MAX_VALUE_COPIES: u64 = 100;
 
-/// The values so far.
+/// The state of a quantile function: the distribution of the values seen so far.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Quantile {
-    /// Empty values, which come first.
+    /// Number of empty values, which sort first.
     empty: u64,
     #[serde(with = "crate::wire::packed")]
     ints: Vec<i64>,
     floats: Vec<f64>,
-    texts: Vec<Text>,
+    texts: Vec<SharedStr>,
     text_bytes: usize,
-    /// Holds all values that are not empty once there are too many to keep.
-    spilled: Option<Box<Spilled>>,
-    /// Nothing. Earlier releases have something here that they are never sent
+    /// Holds all non-empty values once there are too many to store exactly.
+    spilled: Option<Box<ApproximateDistribution>>,
+    /// Always `None`. Earlier releases have a field here that is never sent to them with a value.
     reserved: Option<()>,
 }
 
-/// Many values.
+/// An approximate summary of many values.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-struct Spilled {
-    numbers: Sketch,
-    forms: Forms,
-    others: Sample,
+struct ApproximateDistribution {
+    numbers: QuantileSketch,
+    forms: NumberNotations,
+    others: StringSample,
     least: Extreme,
     greatest: Extreme,
 }
 
-/// In which forms numbers were given.
+/// The notations in which numbers were given.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-struct Forms {
+struct NumberNotations {
     ints: bool,
     durations: bool,
     others: bool,
@@ -59,22 +60,22 @@ impl Quantile {
             Some(spilled) => spilled.add_ints(&[value]),
             None => {
                 self.ints.push(value);
-                self.spill_if_many();
+                self.spill_if_needed();
             }
         }
     }
 
     /// Adds integers.
     pub fn update_i64s(&mut self, values: &[i64]) {
-        if self.spilled.is_some() || self.values() + values.len() as u64 > EXACT_VALUES as u64 {
-            // Nothing is left to move where this was done before.
+        if self.spilled.is_some() || self.non_empty_count() + values.len() as u64 > MAX_EXACT_VALUES as u64 {
+            // If the values were already spilled, this moves nothing.
             self.spill().add_ints(values);
         } else {
             self.ints.extend_from_slice(values);
         }
     }
 
-    /// Adds a number; what is not a number does not count.
+    /// Adds a number. NaN is ignored.
     pub fn update_f64(&mut self, value: f64) {
         if value.is_nan() {
             return;
@@ -83,13 +84,13 @@ impl Quantile {
             Some(spilled) => spilled.add_float(value),
             None => {
                 self.floats.push(value);
-                self.spill_if_many();
+                self.spill_if_needed();
             }
         }
     }
 
-    /// Adds a text, in any of the forms of a number or not.
-    pub fn update_text(&mut self, value: &Text) {
+    /// Adds a string, which may be a number in any notation.
+    pub fn update_text(&mut self, value: &SharedStr) {
         if value.is_empty() {
             self.empty += 1;
         } else if let Some(n) = parse_canonical_int(value) {
@@ -99,11 +100,11 @@ impl Quantile {
         } else {
             self.text_bytes += value.len();
             self.texts.push(value.clone());
-            self.spill_if_many();
+            self.spill_if_needed();
         }
     }
 
-    /// Adds what `update` adds to a state, so many times.
+    /// Applies `update` with the weight `times`.
     pub fn update_times(&mut self, times: u64, update: impl FnOnce(&mut Self)) {
         if times == 1 {
             return update(self);
@@ -119,7 +120,8 @@ impl Quantile {
         self.empty += times;
     }
 
-    /// Replaces exact numbers by the sketch if that takes less memory. Strings are kept: a sample of them would be no smaller.
+    /// Replaces exact numbers with the sketch if that uses less memory. Strings are kept, because a sample of them
+    /// would not be smaller.
     pub fn compact(&mut self) {
         if self.spilled.is_none() && self.texts.is_empty() && self.is_larger_than_sketch() {
             self.spill();
@@ -130,92 +132,93 @@ impl Quantile {
     }
 
     fn is_larger_than_sketch(&self) -> bool {
-        let Some(available) = self.memory_bytes().checked_sub(size_of::<Spilled>()) else {
+        let Some(available) = self.memory_bytes().checked_sub(size_of::<ApproximateDistribution>()) else {
             return false;
         };
-        Sketch::bytes_for(self.numbers().map(|(number, _)| number)) < available
+        QuantileSketch::bytes_for(self.numbers().map(|(number, _)| number)) < available
     }
 
     /// The number of values, empty ones included.
     pub fn count(&self) -> u64 {
-        self.empty + self.values()
+        self.empty + self.non_empty_count()
     }
 
-    /// The value with the share `phi` of the values below it; empty when there was none.
-    pub fn text(&self, phi: f64) -> Text {
+    /// Returns the `phi` quantile as a string, or the empty string if there were no values.
+    pub fn text(&self, phi: f64) -> SharedStr {
         let Some(rank) = self.rank(phi) else {
-            return Text::default();
+            return SharedStr::default();
         };
         match &self.spilled {
             Some(spilled) if rank == 0 => spilled.least.text(),
-            Some(spilled) if rank + 1 >= self.values() => spilled.greatest.text(),
-            Some(spilled) => spilled.at(rank),
-            None => self.exact(rank),
+            Some(spilled) if rank + 1 >= self.non_empty_count() => spilled.greatest.text(),
+            Some(spilled) => spilled.value_at_rank(rank),
+            None => self.exact_value_at(rank),
         }
     }
 
-    /// All numbers, each with how often it was there, for those who take some away again. Of more than [`EXACT_VALUES`] only the
-    /// least and the greatest are exact, and the others as near as [`RELATIVE_ERROR`] says. What is no number is left out.
+    /// Returns all numbers with their counts, for callers that subtract some of them again. Beyond
+    /// [`MAX_EXACT_VALUES`], only the minimum and maximum are exact, and the others are within [`RELATIVE_ERROR`].
+    /// Non-numeric values are omitted.
     pub fn numbers(&self) -> impl Iterator<Item = (f64, u64)> {
         let ints = self.ints.iter().map(|int| *int as f64);
-        let kept = ints.chain(self.floats.iter().copied()).map(|number| (number, 1));
-        kept.chain(self.spilled.iter().flat_map(|spilled| spilled.all_numbers()))
+        let exact = ints.chain(self.floats.iter().copied()).map(|number| (number, 1));
+        exact.chain(self.spilled.iter().flat_map(|spilled| spilled.all_numbers()))
     }
 
-    /// How many [`Self::numbers`] gives, or a little more.
+    /// Returns a close upper bound on the number of items that [`Self::numbers`] yields.
     pub fn number_count(&self) -> usize {
-        let many = self.spilled.as_ref();
-        self.ints.len() + self.floats.len() + many.map_or(0, |spilled| spilled.numbers.buckets() + 2)
+        let approximate = self.spilled.as_ref();
+        self.ints.len() + self.floats.len() + approximate.map_or(0, |spilled| spilled.numbers.bucket_count() + 2)
     }
 
-    /// The place of a quantile among the values that are not empty; `None` if it is empty.
+    /// Returns the rank of a quantile among the non-empty values, or `None` if the quantile is an empty value.
     fn rank(&self, phi: f64) -> Option<u64> {
         let total = self.count();
         let rank = ((phi * total as f64) as u64).min(total.saturating_sub(1));
         rank.checked_sub(self.empty)
     }
 
-    fn exact(&self, rank: u64) -> Text {
+    fn exact_value_at(&self, rank: u64) -> SharedStr {
         let rank = usize::try_from(rank).unwrap_or(usize::MAX);
         if self.floats.is_empty() && self.texts.is_empty() {
             let mut ints = self.ints.clone();
             return match rank < ints.len() {
                 true => ints.select_nth_unstable(rank).1.to_string().into(),
-                false => Text::default(),
+                false => SharedStr::default(),
             };
         }
         let ints = self
             .ints
             .iter()
-            .map(|n| (OrderKey::integer(*n), Text::from(n.to_string())));
+            .map(|n| (OrderKey::integer(*n), SharedStr::from(n.to_string())));
         let floats = self
             .floats
             .iter()
-            .map(|f| (OrderKey::float(*f), Text::from(format_float(*f))));
+            .map(|f| (OrderKey::float(*f), SharedStr::from(format_float(*f))));
         let texts = self.texts.iter().map(|text| (OrderKey::new(text), text.clone()));
         let mut all: Vec<_> = ints.chain(floats).chain(texts).collect();
         match rank < all.len() {
             true => all.select_nth_unstable(rank).1.1.clone(),
-            false => Text::default(),
+            false => SharedStr::default(),
         }
     }
 
-    /// Number of values that are not empty.
-    fn values(&self) -> u64 {
+    /// Returns the number of non-empty values.
+    fn non_empty_count(&self) -> u64 {
         match &self.spilled {
             Some(spilled) => spilled.count(),
             None => (self.ints.len() + self.floats.len() + self.texts.len()) as u64,
         }
     }
 
-    fn spill_if_many(&mut self) {
-        if self.spilled.is_none() && self.values() > EXACT_VALUES as u64 {
+    fn spill_if_needed(&mut self) {
+        if self.spilled.is_none() && self.non_empty_count() > MAX_EXACT_VALUES as u64 {
             self.spill();
         }
     }
 
-    /// Moves all values to what holds many.
-    fn spill(&mut self) -> &mut Spilled {
+    /// Moves all exact values into the approximate summary.
+    fn spill(&mut self) -> &mut ApproximateDistribution {
         let (ints, floats) = (std::mem::take(&mut self.ints), std::mem::take(&mut self.floats));
         let texts = std::mem::take(&mut self.texts);
         self.text_bytes = 0;
@@ -227,19 +230,19 @@ impl Quantile {
     }
 }
 
-impl Default for Spilled {
+impl Default for ApproximateDistribution {
     fn default() -> Self {
         Self {
-            numbers: Sketch::default(),
-            forms: Forms::default(),
-            others: Sample::default(),
-            least: Extreme::new(End::Least),
-            greatest: Extreme::new(End::Greatest),
+            numbers: QuantileSketch::default(),
+            forms: NumberNotations::default(),
+            others: StringSample::default(),
+            least: Extreme::new(MinOrMax::Least),
+            greatest: Extreme::new(MinOrMax::Greatest),
         }
     }
 }
 
-impl Spilled {
+impl ApproximateDistribution {
     fn add_ints(&mut self, values: &[i64]) {
         let (Some(least), Some(greatest)) = (values.iter().min(), values.iter().max()) else {
             return;
@@ -257,10 +260,10 @@ impl Spilled {
         self.greatest.update_f64(value);
     }
 
-    fn add_text(&mut self, value: &Text) {
+    fn add_text(&mut self, value: &SharedStr) {
         match OrderKey::new(value).number() {
             Some(number) => {
-                // Units of durations end with s, m, h, d, w or y; those of sizes with capital letters or i.
+                // Duration units end with s, m, h, d, w or y. Size units end with a capital letter or i.
                 let duration = value.ends_with(|c: char| "smhdwy".contains(c));
                 self.forms.durations |= duration;
                 self.forms.others |= !duration;
@@ -277,7 +280,7 @@ impl Spilled {
     }
 
     fn all_numbers(&self) -> Vec<(f64, u64)> {
-        let mut numbers = self.numbers.in_order();
+        let mut numbers = self.numbers.sorted_counts();
         let ends = [&self.least, &self.greatest].map(|end| end.text().parse::<f64>());
         let [Ok(least), Ok(greatest)] = ends else {
             return numbers;
@@ -286,7 +289,7 @@ impl Spilled {
         if least <= greatest && count > 1 {
             let within = numbers.iter_mut().map(|(number, _)| number);
             within.for_each(|number| *number = number.clamp(least, greatest));
-            // The least and the greatest are known exactly: each takes the place of one number in the outermost buckets.
+            // The minimum and maximum are known exactly. Each replaces one number in the outermost buckets.
             if let Some((_, times)) = numbers.first_mut() {
                 *times -= 1;
             }
@@ -298,23 +301,23 @@ impl Spilled {
         numbers
     }
 
-    fn at(&self, rank: u64) -> Text {
+    fn value_at_rank(&self, rank: u64) -> SharedStr {
         match rank.checked_sub(self.numbers.count()) {
-            Some(rank) => self.others.at(rank),
-            None => self.forms.show(self.numbers.at(rank)).into(),
+            Some(rank) => self.others.value_at_rank(rank),
+            None => self.forms.format(self.numbers.value_at_rank(rank)).into(),
         }
     }
 }
 
-impl Forms {
+impl NumberNotations {
     fn merge(&mut self, other: Self) {
         self.ints |= other.ints;
         self.durations |= other.durations;
         self.others |= other.others;
     }
 
-    /// A number in the form that all had.
-    fn show(self, number: f64) -> String {
+    /// Formats a number in the notation that all values share.
+    fn format(self, number: f64) -> String {
         match self {
             Self {
                 ints: true,
@@ -331,16 +334,16 @@ impl Forms {
     }
 }
 
-impl Partial for Quantile {
+impl MergeableState for Quantile {
     fn merge(&mut self, other: Self) {
         self.empty += other.empty;
-        if let Some(theirs) = other.spilled {
-            let mine = self.spill();
-            mine.numbers.merge(theirs.numbers);
-            mine.forms.merge(theirs.forms);
-            mine.others.merge(theirs.others);
-            mine.least.merge(theirs.least);
-            mine.greatest.merge(theirs.greatest);
+        if let Some(source) = other.spilled {
+            let target = self.spill();
+            target.numbers.merge(source.numbers);
+            target.forms.merge(source.forms);
+            target.others.merge(source.others);
+            target.least.merge(source.least);
+            target.greatest.merge(source.greatest);
         }
         match &mut self.spilled {
             Some(spilled) => {
@@ -353,17 +356,20 @@ impl Partial for Quantile {
                 self.floats.extend(other.floats);
                 self.texts.extend(other.texts);
                 self.text_bytes += other.text_bytes;
-                self.spill_if_many();
+                self.spill_if_needed();
             }
         }
     }
 
     fn scale(&mut self, times: u64) {
         self.empty *= times;
-        if times == 1 || self.values() == 0 {
+        if times == 1 || self.non_empty_count() == 0 {
             return;
         }
-        if self.spilled.is_some() || times > MOST_COPIES || self.values() * times > EXACT_VALUES as u64 {
+        if self.spilled.is_some()
+            || times > MAX_VALUE_COPIES
+            || self.non_empty_count() * times > MAX_EXACT_VALUES as u64
+        {
             let spilled = self.spill();
             spilled.numbers.scale(times);
             spilled.others.scale(times);
@@ -376,11 +382,11 @@ impl Partial for Quantile {
     }
 
     fn memory_bytes(&self) -> usize {
-        let kept = (self.ints.capacity() + self.floats.capacity()) * size_of::<i64>();
-        let texts = self.texts.capacity() * (size_of::<Text>() + 16) + self.text_bytes;
+        let exact = (self.ints.capacity() + self.floats.capacity()) * size_of::<i64>();
+        let texts = self.texts.capacity() * (size_of::<SharedStr>() + 16) + self.text_bytes;
         let spilled = self.spilled.as_ref().map_or(0, |spilled| {
-            size_of::<Spilled>() + spilled.numbers.memory_bytes() + spilled.others.memory_bytes()
+            size_of::<ApproximateDistribution>() + spilled.numbers.memory_bytes() + spilled.others.memory_bytes()
         });
-        kept + texts + spilled
+        exact + texts + spilled
     }
 }

@@ -1,46 +1,46 @@
-//! Counts of numbers in buckets so narrow that the middle of a bucket is near to each number in it.
+//! A log-linear histogram whose buckets are narrow enough that the midpoint approximates every number in the bucket.
 //!
-//! A bucket is a range of the leading bits of a number: its exponent and some bits of its mantissa. So the error is a
-//! share of the number, whatever its size, and finding the bucket takes no logarithm.
+//! A number's bucket is given by its leading bits: the exponent and part of the mantissa. The error is therefore
+//! relative at any magnitude, and finding the bucket needs no logarithm.
 
-use super::Partial;
-use super::counters::Counters;
+use super::MergeableState;
+use super::counters::BucketCounters;
 use crate::wire::packed;
 use serde::{Deserialize, Serialize, Serializer};
 
-/// Bits of the mantissa that tell buckets apart.
-const BITS: u32 = 7;
-const SHIFT: u32 = 52 - BITS;
-/// Of all positive numbers
-const BUCKETS: usize = 1 << (63 - SHIFT);
-/// The middle of a bucket is at most this share of a number away from it.
-pub(super) const RELATIVE_ERROR: f64 = 1.0 / (1 << (BITS + 1)) as f64;
+/// Number of mantissa bits in a bucket index.
+const MANTISSA_BITS: u32 = 7;
+const BUCKET_SHIFT: u32 = 52 - MANTISSA_BITS;
+/// Number of buckets that cover all positive numbers.
+const BUCKET_COUNT: usize = 1 << (63 - BUCKET_SHIFT);
+/// Maximum relative distance between a number and the midpoint of its bucket.
+pub(super) const RELATIVE_ERROR: f64 = 1.0 / (1 << (MANTISSA_BITS + 1)) as f64;
 
-/// Numbers, by bucket.
+/// A histogram of numbers with a bounded relative error.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
-pub(super) struct Sketch {
-    negative: Buckets,
+pub(super) struct QuantileSketch {
+    negative: SketchBuckets,
     zeros: u64,
-    positive: Buckets,
+    positive: SketchBuckets,
 }
 
-/// Counts of numbers by the leading bits of their size, from the bucket `first` on.
+/// Counts of numbers by the leading bits of their magnitude, starting at bucket `first`.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(try_from = "ReceivedBuckets")]
-struct Buckets {
+struct SketchBuckets {
     first: usize,
     #[serde(serialize_with = "packed_hits")]
-    hits: Counters,
+    hits: BucketCounters,
     total: u64,
 }
 
-/// Most hits are few: they are sent in as many bytes as the largest needs.
-fn packed_hits<S: Serializer>(hits: &Counters, serializer: S) -> Result<S::Ok, S::Error> {
+/// Most counts are small, so they are serialized with only as many bytes as the largest one needs.
+fn packed_hits<S: Serializer>(hits: &BucketCounters, serializer: S) -> Result<S::Ok, S::Error> {
     let hits: Vec<i64> = hits.iter().map(u64::cast_signed).collect();
     packed::serialize(&hits, serializer)
 }
 
-/// Buckets from another node, to be checked: far ones would take a lot of memory when they are merged.
+/// Buckets from another node, before validation. Out-of-range buckets would use a lot of memory when merged.
 #[derive(Deserialize)]
 struct ReceivedBuckets {
     first: usize,
@@ -49,27 +49,27 @@ struct ReceivedBuckets {
     total: u64,
 }
 
-impl TryFrom<ReceivedBuckets> for Buckets {
+impl TryFrom<ReceivedBuckets> for SketchBuckets {
     type Error = &'static str;
 
     fn try_from(received: ReceivedBuckets) -> Result<Self, Self::Error> {
         let ReceivedBuckets { first, hits, total } = received;
-        if first.saturating_add(hits.len()) > BUCKETS {
+        if first.saturating_add(hits.len()) > BUCKET_COUNT {
             return Err("invalid histogram bucket index");
         }
         let counts = || hits.iter().map(|hits| hits.cast_unsigned());
         if counts().try_fold(0, u64::checked_add) != Some(total) {
             return Err("histogram bucket counts do not match the total");
         }
-        let hits = Counters::new(counts(), total);
+        let hits = BucketCounters::new(counts(), total);
         Ok(Self { first, hits, total })
     }
 }
 
-impl Sketch {
-    /// Counts a number `times` times. It must be a number.
+impl QuantileSketch {
+    /// Adds a number `times` times. It must not be NaN.
     pub(super) fn add(&mut self, value: f64, times: u64) {
-        let bucket = bucket_of(value.abs());
+        let bucket = bucket_index(value.abs());
         if value > 0.0 {
             self.positive.add(bucket, times);
         } else if value < 0.0 {
@@ -79,7 +79,7 @@ impl Sketch {
         }
     }
 
-    /// Counts integers of which `least` and `greatest` are the ends.
+    /// Adds integers whose minimum and maximum are `least` and `greatest`.
     pub(super) fn add_ints(&mut self, values: &[i64], (least, greatest): (i64, i64)) {
         if least > 0 {
             self.positive.add_ints(values, (least, greatest));
@@ -95,13 +95,13 @@ impl Sketch {
         let mut count = 0;
         for number in numbers.filter(|number| *number != 0.0) {
             let (lowest, highest) = &mut ranges[usize::from(number > 0.0)];
-            let bucket = bucket_of(number.abs());
+            let bucket = bucket_index(number.abs());
             *lowest = bucket.min(*lowest);
             *highest = bucket.max(*highest);
             count += 1;
         }
         let buckets = ranges.map(|(lowest, highest)| (highest + 1).saturating_sub(lowest));
-        buckets.iter().sum::<usize>() * Counters::width_for(count)
+        buckets.iter().sum::<usize>() * BucketCounters::width_for(count)
     }
 
     pub(super) fn shrink_to_fit(&mut self) {
@@ -113,48 +113,54 @@ impl Sketch {
         self.negative.total + self.zeros + self.positive.total
     }
 
-    /// All numbers in order, up to the relative error, each with how often it was there.
-    pub(super) fn in_order(&self) -> Vec<(f64, u64)> {
-        let below = self.negative.used().rev().map(|(number, times)| (-number, times));
+    /// Returns all numbers in ascending order with their counts, within the relative error.
+    pub(super) fn sorted_counts(&self) -> Vec<(f64, u64)> {
+        let below = self.negative.non_empty().rev().map(|(number, times)| (-number, times));
         let zeros = (self.zeros > 0).then_some((0.0, self.zeros));
-        below.chain(zeros).chain(self.positive.used()).collect()
+        below.chain(zeros).chain(self.positive.non_empty()).collect()
     }
 
-    /// How many of them may differ.
-    pub(super) fn buckets(&self) -> usize {
+    /// Returns an upper bound on the number of distinct values in the sketch.
+    pub(super) fn bucket_count(&self) -> usize {
         self.negative.hits.len() + 1 + self.positive.hits.len()
     }
 
-    /// The number with so many numbers below it, up to the relative error.
-    pub(super) fn at(&self, rank: u64) -> f64 {
+    /// Returns the number at this rank, within the relative error.
+    pub(super) fn value_at_rank(&self, rank: u64) -> f64 {
         if let Some(rank) = rank.checked_sub(self.negative.total) {
             return match rank.checked_sub(self.zeros) {
-                Some(rank) => self.positive.at(rank),
+                Some(rank) => self.positive.value_at_rank(rank),
                 None => 0.0,
             };
         }
-        // The greatest size is the least number.
-        -self.negative.at(self.negative.total - 1 - rank)
+        // Among negative numbers, the largest magnitude is the smallest value.
+        -self.negative.value_at_rank(self.negative.total - 1 - rank)
     }
 }
 
-/// The bucket of a number that is not negative.
+/// Returns the bucket index of a non-negative number.
 #[inline]
-fn bucket_of(value: f64) -> usize {
-    (value.to_bits() >> SHIFT) as usize
+fn bucket_index(value: f64) -> usize {
+    (value.to_bits() >> BUCKET_SHIFT) as usize
 }
 
-impl Buckets {
-    /// Positive integers, whose ends make the room.
+impl SketchBuckets {
+    /// Adds positive integers. Their minimum and maximum determine the buckets to allocate.
     fn add_ints(&mut self, values: &[i64], (least, greatest): (i64, i64)) {
-        self.make_room(bucket_of(least as f64), bucket_of(greatest as f64), values.len() as u64);
+        self.reserve_range(
+            bucket_index(least as f64),
+            bucket_index(greatest as f64),
+            values.len() as u64,
+        );
         let first = self.first;
-        let indexes = values.iter().map(|value| bucket_of(*value as f64).wrapping_sub(first));
+        let indexes = values
+            .iter()
+            .map(|value| bucket_index(*value as f64).wrapping_sub(first));
         self.hits.add(indexes, 1);
     }
 
     fn add(&mut self, bucket: usize, times: u64) {
-        self.make_room(bucket, bucket, times);
+        self.reserve_range(bucket, bucket, times);
         self.hits.add(std::iter::once(bucket - self.first), times);
     }
 
@@ -162,13 +168,13 @@ impl Buckets {
         let Some(last) = other.hits.len().checked_sub(1) else {
             return;
         };
-        self.make_room(other.first, other.first + last, other.total);
+        self.reserve_range(other.first, other.first + last, other.total);
         self.hits.merge(other.first - self.first, &other.hits);
     }
 
     /// Prepares for `count` more numbers in the buckets `lowest..=highest`, and adds them to the total.
     #[inline]
-    fn make_room(&mut self, lowest: usize, highest: usize, count: u64) {
+    fn reserve_range(&mut self, lowest: usize, highest: usize, count: u64) {
         self.total += count;
         self.hits.widen_for(self.total);
         let len = self.hits.len();
@@ -183,31 +189,31 @@ impl Buckets {
         }
     }
 
-    /// The middles of buckets that have hits, with these.
-    fn used(&self) -> impl DoubleEndedIterator<Item = (f64, u64)> {
+    /// Returns the midpoint and count of each non-empty bucket.
+    fn non_empty(&self) -> impl DoubleEndedIterator<Item = (f64, u64)> {
         let hits = self.hits.iter().enumerate().filter(|(_, hits)| *hits > 0);
-        hits.map(|(place, hits)| (middle(self.first + place), hits))
+        hits.map(|(offset, hits)| (midpoint(self.first + offset), hits))
     }
 
-    fn at(&self, rank: u64) -> f64 {
+    fn value_at_rank(&self, rank: u64) -> f64 {
         let mut below = 0;
         for (bucket, hits) in (self.first..).zip(self.hits.iter()) {
             below += hits;
             if rank < below {
-                return middle(bucket);
+                return midpoint(bucket);
             }
         }
-        self.first.checked_add(self.hits.len()).map_or(0.0, middle)
+        self.first.checked_add(self.hits.len()).map_or(0.0, midpoint)
     }
 }
 
-/// The least number of a bucket.
-fn border(bucket: usize) -> f64 {
-    f64::from_bits((bucket as u64) << SHIFT)
+/// Returns the lower bound of a bucket.
+fn lower_bound(bucket: usize) -> f64 {
+    f64::from_bits((bucket as u64) << BUCKET_SHIFT)
 }
 
-fn middle(bucket: usize) -> f64 {
-    let (low, high) = (border(bucket), border(bucket + 1));
+fn midpoint(bucket: usize) -> f64 {
+    let (low, high) = (lower_bound(bucket), lower_bound(bucket + 1));
     if high.is_finite() {
         low + (high - low) / 2.0
     } else {
@@ -215,7 +221,7 @@ fn middle(bucket: usize) -> f64 {
     }
 }
 
-impl Partial for Sketch {
+impl MergeableState for QuantileSketch {
     fn merge(&mut self, other: Self) {
         self.zeros += other.zeros;
         self.negative.merge(other.negative);
@@ -226,7 +232,7 @@ impl Partial for Sketch {
         self.zeros *= times;
         for buckets in [&mut self.negative, &mut self.positive] {
             buckets.total *= times;
-            buckets.hits = Counters::new(buckets.hits.iter().map(|hits| hits * times), buckets.total);
+            buckets.hits = BucketCounters::new(buckets.hits.iter().map(|hits| hits * times), buckets.total);
         }
     }
 

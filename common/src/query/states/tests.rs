@@ -1,15 +1,15 @@
-//! Tests of the states: exactness, errors that are stated, and merging.
+//! Tests of aggregation states: exactness, documented error bounds, and merging.
 
 use proptest::prelude::*;
 
 use super::*;
 
-fn text(s: &str) -> Text {
+fn text(s: &str) -> SharedStr {
     s.into()
 }
 
 #[test]
-fn sums_of_whole_numbers_are_exact_in_any_order() {
+fn integer_sums_are_exact_in_any_order() {
     let mut sum = Sum::default();
     let values = [i64::MAX, 1, -5, i64::MAX, i64::MIN];
     values.iter().for_each(|value| sum.update_i64(*value));
@@ -24,8 +24,8 @@ fn sums_of_whole_numbers_are_exact_in_any_order() {
 }
 
 #[test]
-fn extremes_compare_numbers_of_any_form_and_keep_the_text() {
-    let mut greatest = Extreme::new(End::Greatest);
+fn min_and_max_compare_any_notation_and_keep_the_original_string() {
+    let mut greatest = Extreme::new(MinOrMax::Greatest);
     assert_eq!(&*greatest.text(), "");
     for (value, expected) in [("", ""), ("5ms", "5ms"), ("4999999", "5ms"), ("1s", "1s"), ("", "1s")] {
         greatest.update_text(&text(value));
@@ -34,7 +34,7 @@ fn extremes_compare_numbers_of_any_form_and_keep_the_text() {
     greatest.update_i64(2_000_000_000);
     greatest.update_f64(0.5);
     assert_eq!(&*greatest.text(), "2000000000");
-    let mut least = Extreme::new(End::Least);
+    let mut least = Extreme::new(MinOrMax::Least);
     least.update_f64(0.5);
     least.update_i64(1);
     assert_eq!(&*least.text(), "0.5");
@@ -43,7 +43,7 @@ fn extremes_compare_numbers_of_any_form_and_keep_the_text() {
 }
 
 #[test]
-fn integers_and_their_texts_are_the_same_value() {
+fn an_integer_and_its_string_form_count_as_one_value() {
     let mut uniq = Uniq::new(0);
     uniq.update_i64(5);
     uniq.update_i64(-3);
@@ -54,7 +54,7 @@ fn integers_and_their_texts_are_the_same_value() {
 }
 
 #[test]
-fn tuples_with_the_same_text_put_together_differ() {
+fn tuples_with_the_same_concatenation_are_distinct() {
     let count = |tuples: [[&str; 2]; 3]| {
         let mut uniq = Uniq::new(0);
         let tuples = tuples.iter().map(|tuple| tuple.iter().copied());
@@ -65,7 +65,7 @@ fn tuples_with_the_same_text_put_together_differ() {
     assert_eq!(count([["", "1s1"], ["1s1", ""], ["1", "1"]]), 3);
 }
 
-/// The value that a quantile should give for integers.
+/// Returns the expected quantile of integers.
 fn exact_quantile(values: &[i64], phi: f64) -> i64 {
     let mut sorted = values.to_vec();
     sorted.sort_unstable();
@@ -73,7 +73,7 @@ fn exact_quantile(values: &[i64], phi: f64) -> i64 {
 }
 
 #[test]
-fn quantiles_of_many_values_keep_to_their_error() {
+fn approximate_quantiles_stay_within_the_error_bound() {
     let values: Vec<i64> = (0..50_000)
         .map(|i: i64| (i * 7_919) % 50_021 * 1_000 - 1_000_000)
         .collect();
@@ -94,7 +94,7 @@ fn quantiles_of_many_values_keep_to_their_error() {
 }
 
 #[test]
-fn quantiles_of_many_values_show_them_in_their_form() {
+fn approximate_quantiles_keep_the_notation_of_their_values() {
     let mut durations = Quantile::default();
     (0..20_000).for_each(|i| durations.update_text(&text(&format!("{}ms", 100 + i % 3))));
     let median = durations.text(0.5);
@@ -114,7 +114,7 @@ fn quantiles_of_many_values_show_them_in_their_form() {
 }
 
 #[test]
-fn quantiles_merge_whatever_they_hold() {
+fn exact_and_approximate_quantiles_merge() {
     let part = |range: std::ops::Range<i64>| {
         let mut part = Quantile::default();
         range.for_each(|value| part.update_i64(value));
@@ -136,7 +136,7 @@ fn quantiles_merge_whatever_they_hold() {
 }
 
 #[test]
-fn limits_hold_while_merging() {
+fn distinct_count_limit_applies_after_merging() {
     let (mut a, mut b) = (Uniq::new(3), Uniq::new(3));
     ["x", "y"].iter().for_each(|v| a.update_text(v));
     ["1", "z", "w"].iter().for_each(|v| b.update_text(v));
@@ -145,10 +145,10 @@ fn limits_hold_while_merging() {
 }
 
 #[test]
-fn memory_grows_with_what_is_held() {
+fn reported_memory_grows_with_the_values() {
     let mut uniq = State::from(Uniq::new(0));
     let before = uniq.memory_bytes();
-    let Some(state) = Uniq::of_mut(&mut uniq) else {
+    let Some(state) = Uniq::from_state_mut(&mut uniq) else {
         panic!("the state of count_uniq")
     };
     (0..1_000).for_each(|i| state.update_text(&format!("a value of some length {i}")));
@@ -174,20 +174,20 @@ proptest! {
     }
 
     #[test]
-    fn numbers_of_any_size_keep_to_the_error(values in prop::collection::vec(any::<f64>(), 1..50), phi in 0.0..=1.0f64) {
+    fn numbers_of_any_magnitude_stay_within_the_error_bound(values in prop::collection::vec(any::<f64>(), 1..50), phi in 0.0..=1.0f64) {
         let mut values: Vec<f64> = values.into_iter().filter(|f| f.is_finite() && (f.is_normal() || *f == 0.0)).collect();
         prop_assume!(!values.is_empty());
-        let mut sketch = sketch::Sketch::default();
+        let mut sketch = sketch::QuantileSketch::default();
         values.iter().for_each(|value| sketch.add(*value, 1));
         values.sort_by(f64::total_cmp);
         let rank = ((phi * values.len() as f64) as usize).min(values.len() - 1);
-        let (found, exact) = (sketch.at(rank as u64), values[rank]);
+        let (found, exact) = (sketch.value_at_rank(rank as u64), values[rank]);
         prop_assert!((found - exact).abs() <= RELATIVE_ERROR * exact.abs(), "{} for {}", found, exact);
     }
 }
 
 #[test]
-fn quantiles_tell_their_numbers() {
+fn quantiles_list_their_numbers_with_counts() {
     let mut few = Quantile::default();
     few.update_i64s(&[3, -1, 3]);
     few.update_f64(0.5);
@@ -214,7 +214,7 @@ fn quantiles_tell_their_numbers() {
 }
 
 #[test]
-fn quantiles_follow_weights_too_large_for_copies() {
+fn quantiles_respect_weights_too_large_for_copies() {
     let mut quantile = Quantile::default();
     quantile.update_times(1_000_000, |once| once.update_i64(1_000));
     quantile.update_times(2_000_000, |once| once.update_i64(2_000));
@@ -227,7 +227,7 @@ fn quantiles_follow_weights_too_large_for_copies() {
 }
 
 #[test]
-fn texts_that_are_sampled_keep_their_weights() {
+fn sampled_strings_keep_their_weights() {
     let mut quantile = Quantile::default();
     quantile.update_times(200, |once| (0..300).for_each(|_| once.update_text(&"a".into())));
     (0..20_000).for_each(|_| quantile.update_text(&"b".into()));
@@ -236,31 +236,31 @@ fn texts_that_are_sampled_keep_their_weights() {
 
 #[test]
 fn sketch_counters_widen_before_they_overflow() {
-    let sketch_of = |times: u64| {
-        let mut sketch = sketch::Sketch::default();
+    let sketch_with_count = |times: u64| {
+        let mut sketch = sketch::QuantileSketch::default();
         sketch.add(1_000.0, times);
         sketch
     };
     for (limit, width) in [(u64::from(u16::MAX), 2), (u64::from(u32::MAX), 4)] {
-        let mut added = sketch_of(limit);
+        let mut added = sketch_with_count(limit);
         let mut ints = added.clone();
-        let mut merged = sketch_of(1);
-        let mut scaled = sketch_of(limit / 2 + 1);
+        let mut merged = sketch_with_count(1);
+        let mut scaled = sketch_with_count(limit / 2 + 1);
         assert_eq!(ints.memory_bytes(), width);
         added.add(1_000.0, 1);
         ints.add_ints(&[1_000], (1_000, 1_000));
-        merged.merge(sketch_of(limit));
+        merged.merge(sketch_with_count(limit));
         scaled.scale(2);
         let received = postcard::from_bytes(&postcard::to_stdvec(&added).unwrap()).unwrap();
         for sketch in [added, ints, merged, scaled, received] {
-            assert_eq!(sketch.in_order(), [(1_002.0, limit + 1)]);
-            assert_eq!(sketch, sketch_of(limit + 1));
+            assert_eq!(sketch.sorted_counts(), [(1_002.0, limit + 1)]);
+            assert_eq!(sketch, sketch_with_count(limit + 1));
         }
     }
 }
 
 #[test]
-fn compaction_switches_to_the_sketch_only_where_that_is_smaller() {
+fn compaction_switches_to_the_sketch_only_if_it_is_smaller() {
     // From 0.1 ms to 2.5 s.
     let durations = |count: i64| -> Vec<i64> { (1..=count).map(|n| 100_000 * (1 + n * 7_919 % 25_000)).collect() };
     let exact = |values: &[i64]| {

@@ -1,32 +1,32 @@
-//! How many values are distinct.
+//! The state of distinct counts.
 
 use super::super::scalar::parse_canonical_int;
-use super::Partial;
-use super::key_set::KeySet;
+use super::MergeableState;
+use super::key_set::DistinctHashes;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-/// Distinct tuples of values, at most `limit` of them unless that is 0. They are told apart by 64-bit hashes: that two of
-/// ten million are taken for one happens once in some 300,000 times.
+/// Counts distinct tuples of values, up to `limit` unless that is 0. Tuples are identified by 64-bit hashes: with ten
+/// million tuples, the probability of a collision is about 1 in 300,000.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Uniq {
     limit: u64,
-    keys: KeySet,
+    keys: DistinctHashes,
 }
 
 impl Uniq {
-    /// No values yet.
+    /// Creates an empty state.
     pub fn new(limit: u64) -> Self {
-        let keys = KeySet::default();
+        let keys = DistinctHashes::default();
         Self { limit, keys }
     }
 
-    /// Adds an integer, which is the same value as its text.
+    /// Adds an integer. It counts as the same value as its string form.
     pub fn update_i64(&mut self, value: i64) {
-        self.insert(xxh3_64_with_seed(&value.to_le_bytes(), INTEGER));
+        self.insert(xxh3_64_with_seed(&value.to_le_bytes(), INTEGER_SEED));
     }
 
-    /// Adds a value, or a tuple of values in the form of [`encode_tuple`].
+    /// Adds a value, or a tuple of values encoded by [`encode_tuple`].
     pub fn update_text(&mut self, value: &str) {
         match parse_canonical_int(value) {
             Some(int) => self.update_i64(int),
@@ -47,7 +47,7 @@ impl Uniq {
         if self.limit > 0 { count.min(self.limit) } else { count }
     }
 
-    /// More values would not change the result.
+    /// True if the limit is reached, so that more values would not change the result.
     pub fn is_full(&self) -> bool {
         self.limit > 0 && self.keys.len() as u64 >= self.limit
     }
@@ -59,18 +59,18 @@ impl Uniq {
     }
 }
 
-/// The seed that keeps integers apart from texts of eight bytes.
-const INTEGER: u64 = 1;
+/// Hash seed that distinguishes integers from eight-byte strings.
+const INTEGER_SEED: u64 = 1;
 
-/// Writes values as one text, so that different tuples of the same length give different texts.
+/// Encodes values as one string, so that different tuples of the same length give different strings.
 fn encode_tuple<'v>(values: impl IntoIterator<Item = &'v str>, out: &mut String) {
     for value in values {
-        // The length in front tells where the value ends; the letter keeps the text from being an integer.
+        // The length prefix delimits the value. The letter prevents the string from parsing as an integer.
         let _ = std::fmt::Write::write_fmt(out, format_args!("{}s{value}", value.len()));
     }
 }
 
-impl Partial for Uniq {
+impl MergeableState for Uniq {
     fn scale(&mut self, _: u64) {}
 
     fn merge(&mut self, other: Self) {

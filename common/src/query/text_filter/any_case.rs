@@ -1,23 +1,23 @@
-//! Tests in any case: both sides are compared in lower case.
+//! Case-insensitive matching: both sides are converted to lowercase.
 
 use std::borrow::Cow;
 
-/// A test made for lower case.
+/// Wraps a matcher that was built from a lowercased pattern.
 #[derive(Debug, Clone)]
-pub(super) struct AnyCase<T>(T);
+pub(super) struct CaseInsensitive<T>(T);
 
-impl<T> AnyCase<T> {
-    pub(super) fn new(text: &str, test: impl Fn(&str) -> T) -> Self {
-        Self(test(&lower(text)))
+impl<T> CaseInsensitive<T> {
+    pub(super) fn new(text: &str, build: impl Fn(&str) -> T) -> Self {
+        Self(build(&lowercase_chars(text)))
     }
 
-    pub(super) fn test(&self, value: &str, test: impl Fn(&T, &str) -> bool) -> bool {
-        test(&self.0, &lower(value))
+    pub(super) fn matches(&self, value: &str, matches: impl Fn(&T, &str) -> bool) -> bool {
+        matches(&self.0, &lowercase_chars(value))
     }
 }
 
-/// Each character on its own, so that the length of a match does not depend on what is around it.
-fn lower(s: &str) -> Cow<'_, str> {
+/// Lowercases each character independently, so that the length of a match does not depend on its context.
+fn lowercase_chars(s: &str) -> Cow<'_, str> {
     if s.is_ascii() {
         if s.bytes().any(|b| b.is_ascii_uppercase()) {
             return Cow::Owned(s.to_ascii_lowercase());

@@ -1,29 +1,31 @@
-//! The usual spellings of a text: each capital letter as it is or small, and all letters capital.
+//! The common case variants of a string: each uppercase letter either kept or lowercased, and the entire string in
+//! uppercase.
 
-/// Most capital letters that are varied; each doubles the spellings. The parser refuses more.
+/// Maximum number of uppercase letters that are varied, as each one doubles the number of variants. The parser rejects
+/// more.
 const MAX_CAPITALS: usize = 10;
 
-/// All usual spellings of the texts.
-pub(super) fn spellings(texts: &[String]) -> Vec<String> {
-    let mut all: Vec<String> = texts.iter().flat_map(|text| spellings_of(text)).collect();
+/// Returns all common case variants of the strings.
+pub(super) fn case_variants(texts: &[String]) -> Vec<String> {
+    let mut all: Vec<String> = texts.iter().flat_map(|text| case_variants_of_string(text)).collect();
     all.sort_unstable();
     all.dedup();
     all
 }
 
-fn spellings_of(text: &str) -> Vec<String> {
+fn case_variants_of_string(text: &str) -> Vec<String> {
     let mut prefixes = vec![String::with_capacity(text.len())];
     let mut capitals = 0;
     for c in text.chars() {
-        let small = c
+        let lowercase = c
             .to_lowercase()
             .next()
-            .filter(|small| *small != c && capitals < MAX_CAPITALS);
-        let branches = small.map(|small| {
+            .filter(|lowercase| *lowercase != c && capitals < MAX_CAPITALS);
+        let branches = lowercase.map(|lowercase| {
             capitals += 1;
             prefixes
                 .iter()
-                .map(|prefix| format!("{prefix}{small}"))
+                .map(|prefix| format!("{prefix}{lowercase}"))
                 .collect::<Vec<_>>()
         });
         prefixes.iter_mut().for_each(|prefix| prefix.push(c));

@@ -1,11 +1,11 @@
-//! The items of a JSON array as texts.
+//! Matches the items of a JSON array as strings.
 
 use serde_json::value::RawValue;
 
-/// True when the text is a JSON array and an item is accepted. A string is given without its quotes, anything else as
-/// it is written.
-pub(super) fn any(value: &str, accept: impl Fn(&str) -> bool) -> bool {
-    // White space is allowed before JSON; most texts are told from it by this.
+/// True if `value` is a JSON array with an item that `accept` accepts. String items are passed unquoted, and all others
+/// verbatim.
+pub(super) fn any_item(value: &str, accept: impl Fn(&str) -> bool) -> bool {
+    // Fast path that rejects most non-JSON strings. JSON allows leading whitespace.
     if !value.trim_start_matches([' ', '\t', '\n', '\r']).starts_with('[') {
         return false;
     }

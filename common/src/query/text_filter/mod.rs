@@ -1,7 +1,7 @@
-//! Tests of one text: phrases, patterns, ranges of what it says. A missing value is the empty text.
+//! Filters on one string value: phrases, patterns, and ranges of parsed values. A missing value is the empty string.
 //!
-//! [`TextFilter`] is plain data; [`CompiledTextFilter`] is the same made ready to test many values, so that a
-//! dictionary column is tested once for each distinct value.
+//! [`TextFilter`] is plain data. [`CompiledTextFilter`] is its compiled form for matching many values, such as each
+//! distinct value of a dictionary column.
 
 mod any_case;
 mod common_case;
@@ -18,78 +18,79 @@ mod value_type;
 use serde::{Deserialize, Serialize};
 use std::net::Ipv6Addr;
 
-use super::regexp::{Regexp, SimpleTest};
+use super::regexp::{FilterRegexp, LiteralMatcher};
 pub use compiled::CompiledTextFilter;
-pub use pattern::PatternEnds;
+pub use pattern::PatternAnchor;
 pub use value_type::ValueType;
 
-/// A test of one text.
+/// A filter on one string value.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum TextFilter {
-    /// Contains it, with a word boundary at each end that is a word character. The empty phrase is the empty text.
+    /// Contains the phrase, with a word boundary at each end that is a word character. The empty phrase matches only
+    /// the empty string.
     Phrase(String),
-    /// As a phrase without the boundary at the end. The empty prefix is any text but the empty one.
+    /// Like a phrase, without the boundary at the end. The empty prefix matches any non-empty string.
     Prefix(String),
-    /// Contains it.
+    /// Contains the substring.
     Substring(String),
-    /// A phrase in any case.
+    /// A case-insensitive phrase.
     AnyCasePhrase(String),
-    /// A prefix in any case.
+    /// A case-insensitive prefix.
     AnyCasePrefix(String),
-    /// Equals it.
+    /// Equals the string.
     Exact(String),
-    /// Starts with it.
+    /// Starts with the string.
     ExactPrefix(String),
-    /// Has a match.
-    Regexp(Regexp),
-    /// Equals one of them.
+    /// Matches the regular expression.
+    Regexp(FilterRegexp),
+    /// Equals one of the strings.
     In(Vec<String>),
-    /// Contains all of the phrases; empty ones are contained in every text.
+    /// Contains all of the phrases. Empty phrases match every string.
     ContainsAll(Vec<String>),
-    /// Contains one of the phrases; empty ones are contained in every text.
+    /// Contains one of the phrases. Empty phrases match every string.
     ContainsAny(Vec<String>),
-    /// Contains the phrases in this order without overlap; empty ones do not count.
+    /// Contains the phrases in this order, without overlap. Empty phrases are ignored.
     Sequence(Vec<String>),
     /// Is a number from `min` to `max`, both inclusive: a decimal, duration, size, time or IPv4 address.
     Number { min: f64, max: f64 },
-    /// Is at least `min` and below `max` in the order of bytes; without `max` there is no upper bound.
+    /// Is at least `min` and less than `max` in bytewise order. Without `max` there is no upper bound.
     StringRange { min: String, max: Option<String> },
     /// Has from `min` to `max` characters, both inclusive.
     Length { min: u64, max: u64 },
     /// Is an IPv4 address from `min` to `max`, both inclusive.
     Ipv4 { min: u32, max: u32 },
-    /// Is an IPv6 address from `min` to `max`, both inclusive; IPv4 addresses count as mapped ones.
+    /// Is an IPv6 address from `min` to `max`, both inclusive. IPv4 addresses count as IPv4-mapped addresses.
     Ipv6 { min: Ipv6Addr, max: Ipv6Addr },
-    /// Would be stored in this way if it were a column of its own; no type matches nothing. Whoever has the column
-    /// should ask [`ValueType::of_column`] instead.
+    /// The value would have this storage type as a column of its own. `None` matches nothing. Callers that have the
+    /// whole column should use [`ValueType::for_column`] instead.
     ValueType(Option<ValueType>),
-    /// Has text of a shape such as `abc <N> <IP4>`.
-    Pattern(PatternEnds, String),
-    /// Is a JSON array that has one of the values.
+    /// Matches a pattern with placeholders, such as `abc <N> <IP4>`.
+    Pattern(PatternAnchor, String),
+    /// Is a JSON array that contains one of the values.
     JsonArrayContainsAny(Vec<String>),
-    /// Equals one of the values, with any of its capital letters small, or all letters capital.
+    /// Equals one of the values, with any of its uppercase letters lowercased, or entirely in uppercase.
     EqualsCommonCase(Vec<String>),
-    /// Contains one of the phrases, with any of its capital letters small, or all letters capital.
+    /// Contains one of the phrases, with any of its uppercase letters lowercased, or entirely in uppercase.
     ContainsCommonCase(Vec<String>),
 }
 
 impl TextFilter {
-    /// The test of an expression: a simpler one where it says no more.
-    pub fn of_regexp(regexp: &Regexp) -> Self {
-        match regexp.simple() {
-            Some(SimpleTest::OneOf(texts)) => Self::In(texts.clone()),
-            Some(SimpleTest::StartsWith(start)) => Self::ExactPrefix(start.clone()),
-            Some(SimpleTest::Contains(part)) => Self::Substring(part.clone()),
+    /// Returns the filter for a regular expression, or a simpler equivalent filter if there is one.
+    pub fn from_regexp(regexp: &FilterRegexp) -> Self {
+        match regexp.as_simple() {
+            Some(LiteralMatcher::OneOf(texts)) => Self::In(texts.clone()),
+            Some(LiteralMatcher::StartsWith(start)) => Self::ExactPrefix(start.clone()),
+            Some(LiteralMatcher::Contains(part)) => Self::Substring(part.clone()),
             None => Self::Regexp(regexp.clone()),
         }
     }
 
-    /// Makes the test ready for many texts.
+    /// Compiles the filter for matching many strings.
     pub fn compile(&self) -> CompiledTextFilter {
         CompiledTextFilter::new(self)
     }
 
-    /// Tests a single text. For more than one, compile it.
+    /// Matches a single string. To match several, compile the filter first.
     pub fn matches(&self, value: &str) -> bool {
         self.compile().matches(value)
     }

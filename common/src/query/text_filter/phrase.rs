@@ -1,27 +1,27 @@
-//! Phrases: text with a word boundary at each end that is a word character.
+//! Phrase matching. A phrase needs a word boundary at each end that is a word character.
 
 use memchr::memmem::Finder;
 
 use super::super::chars::is_word_char;
 
-/// A phrase that is not empty.
+/// Matches a non-empty phrase.
 #[derive(Debug, Clone)]
-pub(super) struct Phrase {
-    prefix: Prefix,
+pub(super) struct PhraseMatcher {
+    prefix: PrefixMatcher,
     ends_with_word: bool,
 }
 
-/// The start of a phrase, not empty: the boundary at the end is not needed.
+/// Matches a non-empty phrase prefix, which needs no word boundary at its end.
 #[derive(Debug, Clone)]
-pub(super) struct Prefix {
+pub(super) struct PrefixMatcher {
     finder: Finder<'static>,
     starts_with_word: bool,
 }
 
-impl Phrase {
+impl PhraseMatcher {
     pub(super) fn new(phrase: &str) -> Self {
         Self {
-            prefix: Prefix::new(phrase),
+            prefix: PrefixMatcher::new(phrase),
             ends_with_word: phrase.chars().next_back().is_some_and(is_word_char),
         }
     }
@@ -31,16 +31,16 @@ impl Phrase {
         self.prefix.finder.needle().len()
     }
 
-    /// Where the phrase first stands in the text, in bytes.
+    /// Returns the byte offset of the first match in `value`.
     pub(super) fn find(&self, value: &str) -> Option<usize> {
-        self.prefix.find_where(value, |at| {
-            let after = value.get(at + self.len()..).unwrap_or("");
-            !self.ends_with_word || !after.chars().next().is_some_and(joins_words)
+        self.prefix.find_where(value, |offset| {
+            let after = value.get(offset + self.len()..).unwrap_or("");
+            !self.ends_with_word || !after.chars().next().is_some_and(continues_word)
         })
     }
 }
 
-impl Prefix {
+impl PrefixMatcher {
     pub(super) fn new(prefix: &str) -> Self {
         Self {
             finder: Finder::new(prefix).into_owned(),
@@ -48,40 +48,40 @@ impl Prefix {
         }
     }
 
-    pub(super) fn is_in(&self, value: &str) -> bool {
+    pub(super) fn matches(&self, value: &str) -> bool {
         self.find_where(value, |_| true).is_some()
     }
 
-    /// The first place where it stands after a boundary and that is accepted.
+    /// Returns the offset of the first occurrence that starts at a word boundary and that `accept` accepts.
     fn find_where(&self, value: &str, accept: impl Fn(usize) -> bool) -> Option<usize> {
         let bytes = value.as_bytes();
         let mut from = 0;
         while let Some(found) = self.finder.find(bytes.get(from..)?) {
-            let at = from + found;
-            let before = value.get(..at).unwrap_or("");
-            let bounded = !self.starts_with_word || !before.chars().next_back().is_some_and(joins_words);
-            if bounded && accept(at) {
-                return Some(at);
+            let offset = from + found;
+            let before = value.get(..offset).unwrap_or("");
+            let bounded = !self.starts_with_word || !before.chars().next_back().is_some_and(continues_word);
+            if bounded && accept(offset) {
+                return Some(offset);
             }
-            from = at + 1;
+            from = offset + 1;
         }
         None
     }
 }
 
-/// A replacement character stands for text that was lost, which may have been a part of the word.
-fn joins_words(c: char) -> bool {
+/// The replacement character counts too: it marks lost text, which may have been part of the word.
+fn continues_word(c: char) -> bool {
     is_word_char(c) || c == char::REPLACEMENT_CHARACTER
 }
 
-/// True when all characters are word characters, so that the phrase is found as a whole word or not at all.
+/// True if the phrase has only word characters, so that it can only match an entire word.
 pub(super) fn is_word(phrase: &str) -> bool {
     phrase
         .chars()
         .all(|c| is_word_char(c) && c != char::REPLACEMENT_CHARACTER)
 }
 
-/// The words of a text.
+/// Splits a string into words.
 pub(super) fn words(value: &str) -> impl Iterator<Item = &str> {
-    value.split(|c| !joins_words(c)).filter(|word| !word.is_empty())
+    value.split(|c| !continues_word(c)).filter(|word| !word.is_empty())
 }

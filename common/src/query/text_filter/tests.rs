@@ -1,16 +1,16 @@
-//! Tests of the tests of a text. The examples in `tests/languages` pin the rest.
+//! Tests of text filters. The examples in `tests/languages` cover the rest.
 
 use proptest::prelude::*;
 
 use super::super::chars::is_word_char;
 use super::*;
 
-fn check(filter: &TextFilter, matching: &[&str], other: &[&str]) {
+fn check(filter: &TextFilter, matching: &[&str], non_matching: &[&str]) {
     let compiled = filter.compile();
     for value in matching {
         assert!(compiled.matches(value), "{filter:?} should match {value:?}");
     }
-    for value in other {
+    for value in non_matching {
         assert!(!compiled.matches(value), "{filter:?} should not match {value:?}");
     }
 }
@@ -39,20 +39,20 @@ fn phrases_end_at_word_boundaries() {
 }
 
 #[test]
-fn any_case_compares_in_lower_case() {
+fn case_insensitive_filters_compare_in_lowercase() {
     check(
         &TextFilter::AnyCasePhrase("ТеСТ".into()),
         &["a тест", "ТЕСТ"],
         &["тесты", ""],
     );
     check(&TextFilter::AnyCasePrefix("Ab".into()), &["abC", "x aB"], &["xab"]);
-    // The dotted capital I becomes one letter, as everywhere.
+    // The dotted capital I lowercases to a single character, like every other letter.
     check(&TextFilter::AnyCasePhrase("İx".into()), &["ix", "IX"], &[]);
     check(&TextFilter::AnyCasePhrase(String::new()), &[""], &["a"]);
 }
 
 #[test]
-fn lists_of_phrases() {
+fn filters_match_lists_of_phrases() {
     check(
         &TextFilter::ContainsAll(texts(&["a", "", "b c"])),
         &["b c a"],
@@ -77,7 +77,7 @@ fn lists_of_phrases() {
 }
 
 #[test]
-fn ranges_read_numbers_of_every_form() {
+fn range_filters_parse_every_notation() {
     let range = TextFilter::Number {
         min: 4e6f64.next_up(),
         max: f64::INFINITY,
@@ -134,15 +134,15 @@ fn ranges_read_numbers_of_every_form() {
 }
 
 #[test]
-fn patterns_have_places_for_numbers_and_words() {
+fn pattern_placeholders_match_numbers_and_words() {
     let pattern = |ends, pattern: &str| TextFilter::Pattern(ends, pattern.to_owned());
     check(
-        &pattern(PatternEnds::None, "id=<N>, ip=<IP4> "),
+        &pattern(PatternAnchor::None, "id=<N>, ip=<IP4> "),
         &["id=5, ip=1.2.3.4 ", "x id=deadbeef, ip=1.2.3.4 y"],
         &["id=abc, ip=1.2.3.4 ", "id=5, ip=1.2.3 ", "id=5x, ip=1.2.3.4 "],
     );
     check(
-        &pattern(PatternEnds::Both, "<DATETIME> <W>: <UUID>"),
+        &pattern(PatternAnchor::Both, "<DATETIME> <W>: <UUID>"),
         &[
             "2024-01-02T03:04:05Z \"a b\": 2edfed59-3e98-4073-bbb2-28d321ca71a7",
             "2024/01/02 03:04:05,123+02:00 x: 2edfed59-3e98-4073-bbb2-28d321ca71a7",
@@ -150,35 +150,35 @@ fn patterns_have_places_for_numbers_and_words() {
         &["2024-01-02 x: 2edfed59-3e98-4073-bbb2-28d321ca71a7", ""],
     );
     check(
-        &pattern(PatternEnds::Start, "<N>ms"),
+        &pattern(PatternAnchor::Start, "<N>ms"),
         &["5ms", "5ms x"],
         &["x5ms", " 5ms"],
     );
     check(
-        &pattern(PatternEnds::End, "<TIME>"),
+        &pattern(PatternAnchor::End, "<TIME>"),
         &["at 03:04:05.6"],
         &["at 03:04:05 "],
     );
-    check(&pattern(PatternEnds::Both, "<x> < <N"), &["<x> < <N"], &["<x>"]);
-    check(&pattern(PatternEnds::None, ""), &["", "a"], &[]);
+    check(&pattern(PatternAnchor::Both, "<x> < <N"), &["<x> < <N"], &["<x>"]);
+    check(&pattern(PatternAnchor::None, ""), &["", "a"], &[]);
     check(
-        &pattern(PatternEnds::None, "<W>:"),
+        &pattern(PatternAnchor::None, "<W>:"),
         &["a: b", "a b:", "'a b':"],
         &["a", "a b", ":"],
     );
 }
 
-/// It would take minutes if each of its characters were a start to look at all the others from.
+/// A quadratic scan that restarts at every character would take minutes.
 #[test]
-fn patterns_take_a_long_word_once() {
+fn patterns_scan_a_long_word_in_linear_time() {
     let word = format!("f{}", "1".repeat(300_000));
     for pattern in ["<N>", "<W>:"] {
-        assert!(!TextFilter::Pattern(PatternEnds::None, pattern.to_owned()).matches(&word));
+        assert!(!TextFilter::Pattern(PatternAnchor::None, pattern.to_owned()).matches(&word));
     }
 }
 
 #[test]
-fn usual_spellings() {
+fn common_case_variants_match() {
     check(
         &TextFilter::EqualsCommonCase(texts(&["FooBar"])),
         &["FooBar", "foobar", "fooBar", "Foobar", "FOOBAR"],
@@ -192,7 +192,7 @@ fn usual_spellings() {
 }
 
 #[test]
-fn items_of_json_arrays() {
+fn json_array_items_match() {
     let filter = TextFilter::JsonArrayContainsAny(texts(&["a\"b", "5", "{}"]));
     check(
         &filter,
@@ -202,9 +202,9 @@ fn items_of_json_arrays() {
 }
 
 #[test]
-fn types_of_columns() {
+fn column_types_are_inferred() {
     let many = |value: fn(i64) -> String| (0..20).map(value).collect::<Vec<_>>();
-    let column = |values: &[String]| ValueType::of_column(values.iter().map(String::as_str));
+    let column = |values: &[String]| ValueType::for_column(values.iter().map(String::as_str));
     assert_eq!(column(&texts(&["", ""])), None);
     assert_eq!(column(&texts(&["a", "a"])), Some(ValueType::Const));
     assert_eq!(column(&texts(&["a", "", "b"])), Some(ValueType::Dict));
@@ -221,7 +221,7 @@ fn types_of_columns() {
     check(&TextFilter::ValueType(ValueType::parse("nothing")), &[], &["", "a"]);
 }
 
-/// The meaning of a phrase, written down as it is said.
+/// Reference implementation of phrase matching.
 fn contains_phrase(value: &str, phrase: &str) -> bool {
     if phrase.is_empty() {
         return value.is_empty();
@@ -230,9 +230,9 @@ fn contains_phrase(value: &str, phrase: &str) -> bool {
     let (first, last) = (phrase.chars().next(), phrase.chars().next_back());
     value
         .char_indices()
-        .filter(|(at, _)| value[*at..].starts_with(phrase))
-        .any(|(at, _)| {
-            let (before, after) = (&value[..at], &value[at + phrase.len()..]);
+        .filter(|(offset, _)| value[*offset..].starts_with(phrase))
+        .any(|(offset, _)| {
+            let (before, after) = (&value[..offset], &value[offset + phrase.len()..]);
             let joined_before = is_word(first) && is_word(before.chars().next_back());
             let joined_after = is_word(last) && is_word(after.chars().next());
             !joined_before && !joined_after
@@ -241,12 +241,12 @@ fn contains_phrase(value: &str, phrase: &str) -> bool {
 
 proptest! {
     #[test]
-    fn phrases_mean_what_they_say(value in "[ab.й ]{0,12}", phrase in "[ab.й ]{0,3}") {
+    fn phrases_match_the_reference_implementation(value in "[ab.й ]{0,12}", phrase in "[ab.й ]{0,3}") {
         prop_assert_eq!(TextFilter::Phrase(phrase.clone()).matches(&value), contains_phrase(&value, &phrase));
     }
 
     #[test]
-    fn many_phrases_are_any_of_them(value in "[a-d.й ]{0,12}", phrases in prop::collection::vec("[a-d.й ]{1,3}", 0..20)) {
+    fn phrase_sets_match_the_reference_implementation(value in "[a-d.й ]{0,12}", phrases in prop::collection::vec("[a-d.й ]{1,3}", 0..20)) {
         let any = phrases.iter().any(|phrase| contains_phrase(&value, phrase));
         let all = phrases.iter().all(|phrase| contains_phrase(&value, phrase));
         prop_assert_eq!(TextFilter::ContainsAny(phrases.clone()).matches(&value), any);
@@ -254,7 +254,7 @@ proptest! {
     }
 
     #[test]
-    fn no_text_makes_a_test_panic(value in any::<String>(), text in any::<String>(), near in "[<>A-Z0-9:.\\-\\[\\]\"T ]{0,20}") {
+    fn filters_never_panic(value in any::<String>(), text in any::<String>(), near in "[<>A-Z0-9:.\\-\\[\\]\"T ]{0,20}") {
         for value in [&value, &near] {
             for text in [&text, &near] {
                 let list = vec![text.clone(), "Foo".to_owned(), value.clone()];
@@ -272,8 +272,8 @@ proptest! {
                     TextFilter::Number { min: 0.0, max: 1.0 },
                     TextFilter::Length { min: 0, max: 1 },
                     TextFilter::Ipv4 { min: 0, max: 1 },
-                    TextFilter::Pattern(PatternEnds::None, text.clone()),
-                    TextFilter::Pattern(PatternEnds::Both, format!("<N>{text}<DATETIME><W>")),
+                    TextFilter::Pattern(PatternAnchor::None, text.clone()),
+                    TextFilter::Pattern(PatternAnchor::Both, format!("<N>{text}<DATETIME><W>")),
                     TextFilter::ValueType(Some(ValueType::Dict)),
                 ] {
                     filter.matches(value);

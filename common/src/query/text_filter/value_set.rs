@@ -1,11 +1,11 @@
-//! A set of whole values.
+//! A set of strings for exact matching.
 
 use hashbrown::HashSet;
 
-/// Up to this number, values are compared one by one.
-const FEW: usize = 4;
+/// Up to this many values are compared one by one.
+const MAX_LINEAR_SEARCH_VALUES: usize = 4;
 
-/// Values, a few or many.
+/// A set of strings: a list if it is small, otherwise a hash set.
 #[derive(Debug, Clone)]
 pub(super) enum ValueSet {
     Few(Vec<Box<str>>),
@@ -15,7 +15,7 @@ pub(super) enum ValueSet {
 impl ValueSet {
     pub(super) fn new(values: &[String]) -> Self {
         let values = values.iter().map(|value| value.as_str().into());
-        if values.len() <= FEW {
+        if values.len() <= MAX_LINEAR_SEARCH_VALUES {
             Self::Few(values.collect())
         } else {
             Self::Many(values.collect())

@@ -1,14 +1,14 @@
-//! How values would be stored in a column: the narrowest type that holds them all and prints them back as they are.
+//! Infers the storage type of a column: the narrowest type that can hold all its values and reproduce them exactly.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 use super::super::scalar::{format_float, format_ipv4, parse_float, parse_int, parse_ipv4, parse_iso8601, parse_uint};
 
-/// Most distinct values of a dictionary.
-const DICT_VALUES: usize = 8;
-/// Most bytes of all values of a dictionary.
-const DICT_BYTES: usize = 256;
+/// Maximum number of distinct values in a dictionary.
+const MAX_DICT_VALUES: usize = 8;
+/// Maximum total size of the values in a dictionary.
+const MAX_DICT_BYTES: usize = 256;
 
 /// The type of a stored column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,7 +28,7 @@ pub enum ValueType {
 }
 
 impl ValueType {
-    /// Reads the name of a type; `None` for a name of none.
+    /// Parses a type name. Returns `None` for an unknown name.
     pub fn parse(name: &str) -> Option<Self> {
         Some(match name {
             "const" => Self::Const,
@@ -47,27 +47,27 @@ impl ValueType {
         })
     }
 
-    /// The type of a column of these values; `None` when all are empty, since such a column is not stored.
-    pub fn of_column<'v>(values: impl IntoIterator<Item = &'v str> + Clone) -> Option<Self> {
+    /// Returns the type of a column with these values, or `None` if all are empty, since such a column is not stored.
+    pub fn for_column<'v>(values: impl IntoIterator<Item = &'v str> + Clone) -> Option<Self> {
         let mut distinct = BTreeSet::new();
         for value in values.clone() {
             distinct.insert(value);
-            if distinct.len() > DICT_VALUES {
-                return Some(Self::of_many(values));
+            if distinct.len() > MAX_DICT_VALUES {
+                return Some(Self::for_non_dict_column(values));
             }
         }
         if distinct.iter().all(|value| value.is_empty()) {
             None
         } else if distinct.len() == 1 {
             Some(Self::Const)
-        } else if distinct.iter().map(|value| value.len()).sum::<usize>() <= DICT_BYTES {
+        } else if distinct.iter().map(|value| value.len()).sum::<usize>() <= MAX_DICT_BYTES {
             Some(Self::Dict)
         } else {
-            Some(Self::of_many(values))
+            Some(Self::for_non_dict_column(values))
         }
     }
 
-    fn of_many<'v>(values: impl IntoIterator<Item = &'v str> + Clone) -> Self {
+    fn for_non_dict_column<'v>(values: impl IntoIterator<Item = &'v str> + Clone) -> Self {
         let all = |test: fn(&str) -> bool| values.clone().into_iter().all(test);
         if let Some(max) = max_uint(values.clone()) {
             return match max {

@@ -1,67 +1,75 @@
-//! Which traces need not be judged: those without a span that could be left in the end.
+//! Derives a span-level prefilter for a trace-level query. Traces without a span that could end up in the result need
+//! not be evaluated.
 
-use super::{Choice, Keep, Scalar, Stage};
-use crate::query::Filter;
+use super::{RelationMode, SpanSelector, SpanSetScalar, SpanSetStage};
+use crate::query::SpanFilter;
 
-/// A condition on single spans that every span of a resulting set meets, if the first set has the spans that `filter` holds for.
-/// Stores find the traces to judge by it.
-pub fn candidates(filter: &Filter, stages: &[Stage]) -> Filter {
-    stages.iter().fold(relaxed(filter, true), |so_far, stage| match stage {
-        Stage::Choose(choice) => so_far.and(chosen(choice)),
-        Stage::Where { left, right, .. } => match any(numbered(left).chain(numbered(right)).collect()) {
-            Some(chosen) => so_far.and(chosen),
-            None => so_far,
-        },
-        Stage::GroupBy { .. } | Stage::Merge => so_far,
+/// Returns a span-level filter that every span of a result set matches, given that the initial set holds the spans that
+/// match `filter`. Stores use it to find candidate traces.
+pub fn candidate_filter(filter: &SpanFilter, stages: &[SpanSetStage]) -> SpanFilter {
+    stages.iter().fold(relax(filter, true), |combined, stage| match stage {
+        SpanSetStage::Select(selector) => combined.and(selector_filter(selector)),
+        SpanSetStage::Where { left, right, .. } => {
+            match disjunction(subquery_filters(left).chain(subquery_filters(right)).collect()) {
+                Some(selected) => combined.and(selected),
+                None => combined,
+            }
+        }
+        SpanSetStage::GroupBy { .. } | SpanSetStage::Merge => combined,
     })
 }
 
-/// Conditions of the spans that a number is of, if it is not of all.
-fn numbered(number: &Scalar) -> Box<dyn Iterator<Item = Filter> + '_> {
-    match number {
-        Scalar::Value(_) | Scalar::Aggregate(..) => Box::new(std::iter::empty()),
-        Scalar::Arithmetic(_, sides) => Box::new(numbered(&sides.0).chain(numbered(&sides.1))),
-        Scalar::Of(of) => Box::new(std::iter::once(candidates(&Filter::All, &of.0))),
+/// Returns the candidate filters of the subqueries in a scalar.
+fn subquery_filters(scalar: &SpanSetScalar) -> Box<dyn Iterator<Item = SpanFilter> + '_> {
+    match scalar {
+        SpanSetScalar::Value(_) | SpanSetScalar::Aggregate(..) => Box::new(std::iter::empty()),
+        SpanSetScalar::Arithmetic(_, sides) => Box::new(subquery_filters(&sides.0).chain(subquery_filters(&sides.1))),
+        SpanSetScalar::Subquery(subquery) => Box::new(std::iter::once(candidate_filter(&SpanFilter::All, &subquery.0))),
     }
 }
 
-/// What holds where one of some conditions does; `None` where there are none.
-fn any(mut conditions: Vec<Filter>) -> Option<Filter> {
-    if conditions.contains(&Filter::All) {
-        return Some(Filter::All);
+/// Returns the disjunction of the conditions, or `None` if there are none.
+fn disjunction(mut conditions: Vec<SpanFilter>) -> Option<SpanFilter> {
+    if conditions.contains(&SpanFilter::All) {
+        return Some(SpanFilter::All);
     }
     conditions.dedup();
-    (!conditions.is_empty()).then(|| Filter::any(conditions))
+    (!conditions.is_empty()).then(|| SpanFilter::any(conditions))
 }
 
-fn chosen(choice: &Choice) -> Filter {
-    let either = |a: &Choice, b: &Choice| any(vec![chosen(a), chosen(b)]).unwrap_or(Filter::All);
-    match choice {
-        Choice::Spans(filter) => relaxed(filter, true),
-        Choice::Stages(stages) => candidates(&Filter::All, stages),
-        Choice::Both(sides) | Choice::Either(sides) => either(&sides.0, &sides.1),
-        Choice::Related { keep, sides, .. } => match keep {
-            Keep::Related | Keep::Unrelated => chosen(&sides.1),
-            Keep::Both => either(&sides.0, &sides.1),
+fn selector_filter(selector: &SpanSelector) -> SpanFilter {
+    let either = |a: &SpanSelector, b: &SpanSelector| {
+        disjunction(vec![selector_filter(a), selector_filter(b)]).unwrap_or(SpanFilter::All)
+    };
+    match selector {
+        SpanSelector::Spans(filter) => relax(filter, true),
+        SpanSelector::Stages(stages) => candidate_filter(&SpanFilter::All, stages),
+        SpanSelector::Both(sides) | SpanSelector::Either(sides) => either(&sides.0, &sides.1),
+        SpanSelector::Related { mode, sides, .. } => match mode {
+            RelationMode::Related | RelationMode::Unrelated => selector_filter(&sides.1),
+            RelationMode::Both => either(&sides.0, &sides.1),
         },
     }
 }
 
-/// The filter, where parts that need the whole trace are taken to be `unknown`: a weaker condition if that is true.
-fn relaxed(filter: &Filter, unknown: bool) -> Filter {
+/// Replaces the parts of a filter that need the whole trace with the constant `unknown`. If that is true, the result is
+/// a weaker condition.
+fn relax(filter: &SpanFilter, unknown: bool) -> SpanFilter {
     if !filter.needs_trace() {
         return filter.clone();
     }
     match filter {
-        Filter::And(filters) => {
-            let parts = filters.iter().map(|filter| relaxed(filter, unknown));
-            parts.fold(Filter::All, Filter::and)
+        SpanFilter::And(filters) => {
+            let parts = filters.iter().map(|filter| relax(filter, unknown));
+            parts.fold(SpanFilter::All, SpanFilter::and)
         }
-        Filter::Or(filters) => Filter::Or(filters.iter().map(|filter| relaxed(filter, unknown)).collect()),
-        Filter::Not(filter) => !relaxed(filter, !unknown),
-        Filter::All | Filter::None | Filter::Test(..) | Filter::Value(_) | Filter::Compare(_) => match unknown {
-            true => Filter::All,
-            false => Filter::None,
-        },
+        SpanFilter::Or(filters) => SpanFilter::Or(filters.iter().map(|filter| relax(filter, unknown)).collect()),
+        SpanFilter::Not(filter) => !relax(filter, !unknown),
+        SpanFilter::All | SpanFilter::None | SpanFilter::Test(..) | SpanFilter::Value(_) | SpanFilter::Compare(_) => {
+            match unknown {
+                true => SpanFilter::All,
+                false => SpanFilter::None,
+            }
+        }
     }
 }

@@ -1,33 +1,33 @@
-//! Who is whose parent in a trace, and what follows from it.
+//! The parent-child structure of a trace, and the structural relations derived from it.
 
 use super::table::TraceSpans;
-use super::{Keep, Relation};
+use super::{RelationMode, SpanRelation};
 use crate::ids::SpanId;
 use std::collections::HashMap;
 
-/// No span.
-const NONE: u32 = u32::MAX;
+/// Marks a span without a parent.
+const NO_PARENT: u32 = u32::MAX;
 
-/// The spans of a trace as trees. Spans are named by their places.
+/// The spans of a trace as a set of trees. Spans are identified by their index in the trace.
 #[derive(Debug)]
-pub(super) struct Forest {
-    /// The parent of each span, or [`NONE`]
+pub(super) struct SpanForest {
+    /// The parent of each span, or [`NO_PARENT`].
     parents: Vec<u32>,
-    /// All spans, parents before their children
+    /// All spans in topological order: parents before their children.
     order: Vec<u32>,
 }
 
-impl Forest {
+impl SpanForest {
     pub(super) fn new(spans: &TraceSpans<'_>) -> Self {
-        let mut parents = parents(spans);
+        let mut parents = resolve_parents(spans);
         let order = match parents
             .iter()
             .zip(0..)
-            .all(|(parent, span)| *parent == NONE || *parent < span)
+            .all(|(parent, span)| *parent == NO_PARENT || *parent < span)
         {
-            // As it is where clocks agree.
+            // The common case if clocks are in sync: parents already precede their children.
             true => (0..spans.len()).collect(),
-            false => in_order(&mut parents),
+            false => topological_order(&mut parents),
         };
         Self { parents, order }
     }
@@ -36,14 +36,14 @@ impl Forest {
         self.parents
             .get(span as usize)
             .copied()
-            .filter(|parent| *parent != NONE)
+            .filter(|parent| *parent != NO_PARENT)
     }
 
-    /// How many spans have each span as their parent.
+    /// Returns the number of children of each span.
     pub(super) fn child_counts(&self) -> Vec<u32> {
         let mut counts = vec![0; self.parents.len()];
         for parent in &self.parents {
-            // There is no count for `NONE`.
+            // `NO_PARENT` is out of range, so it is skipped.
             if let Some(count) = counts.get_mut(*parent as usize) {
                 *count += 1;
             }
@@ -51,23 +51,29 @@ impl Forest {
         counts
     }
 
-    /// Which of two lists of spans, in ascending order, a relation keeps; in ascending order.
-    pub(super) fn related(
+    /// Returns the spans that a relation selects from `left` and `right`. Both inputs and the result are in ascending
+    /// order.
+    pub(super) fn select_related(
         &self,
         spans: &TraceSpans<'_>,
-        (how, keep): (Relation, Keep),
+        (relation, mode): (SpanRelation, RelationMode),
         left: &[u32],
         right: &[u32],
     ) -> Vec<u32> {
-        let related = &self.related_to(spans, how, left);
-        let chosen = |wanted: bool| right.iter().copied().filter(move |span| has(related, *span) == wanted);
-        match keep {
-            Keep::Related => chosen(true).collect(),
-            Keep::Unrelated => chosen(false).collect(),
-            Keep::Both => {
-                let others = self.related_to(spans, how.mirrored(), right);
-                let mut both: Vec<u32> = left.iter().copied().filter(|span| has(&others, *span)).collect();
-                both.extend(chosen(true));
+        let related = &self.related_to(spans, relation, left);
+        let right_spans = |is_related: bool| {
+            right
+                .iter()
+                .copied()
+                .filter(move |span| is_set(related, *span) == is_related)
+        };
+        match mode {
+            RelationMode::Related => right_spans(true).collect(),
+            RelationMode::Unrelated => right_spans(false).collect(),
+            RelationMode::Both => {
+                let others = self.related_to(spans, relation.mirrored(), right);
+                let mut both: Vec<u32> = left.iter().copied().filter(|span| is_set(&others, *span)).collect();
+                both.extend(right_spans(true));
                 both.sort_unstable();
                 both.dedup();
                 both
@@ -75,166 +81,168 @@ impl Forest {
         }
     }
 
-    /// Whether each span is related like that to any of `to`.
-    fn related_to(&self, spans: &TraceSpans<'_>, how: Relation, to: &[u32]) -> Vec<bool> {
+    /// Returns, for each span, whether it has the given relation to any span in `targets`.
+    fn related_to(&self, spans: &TraceSpans<'_>, relation: SpanRelation, targets: &[u32]) -> Vec<bool> {
         let mut found = vec![false; self.parents.len()];
-        match how {
-            Relation::Child => {
-                let is_one = flags(self.parents.len(), to);
-                let is_child = self.parents.iter().map(|parent| has(&is_one, *parent));
-                found.iter_mut().zip(is_child).for_each(|(found, is)| *found = is);
+        match relation {
+            SpanRelation::Child => {
+                let is_target = membership_flags(self.parents.len(), targets);
+                let is_child = self.parents.iter().map(|parent| is_set(&is_target, *parent));
+                found.iter_mut().zip(is_child).for_each(|(found, value)| *found = value);
             }
-            Relation::Parent => to
+            SpanRelation::Parent => targets
                 .iter()
                 .filter_map(|span| self.parent(*span))
-                .for_each(|parent| set(&mut found, parent, true)),
-            Relation::Descendant => {
-                let is_one = flags(self.parents.len(), to);
+                .for_each(|parent| set_at(&mut found, parent, true)),
+            SpanRelation::Descendant => {
+                let is_target = membership_flags(self.parents.len(), targets);
                 for span in &self.order {
                     if let Some(parent) = self.parent(*span)
-                        && (has(&is_one, parent) || has(&found, parent))
+                        && (is_set(&is_target, parent) || is_set(&found, parent))
                     {
-                        set(&mut found, *span, true);
+                        set_at(&mut found, *span, true);
                     }
                 }
             }
-            Relation::Ancestor => {
-                let is_one = flags(self.parents.len(), to);
+            SpanRelation::Ancestor => {
+                let is_target = membership_flags(self.parents.len(), targets);
                 for span in self.order.iter().rev() {
                     if let Some(parent) = self.parent(*span)
-                        && (has(&is_one, *span) || has(&found, *span))
+                        && (is_set(&is_target, *span) || is_set(&found, *span))
                     {
-                        set(&mut found, parent, true);
+                        set_at(&mut found, parent, true);
                     }
                 }
             }
-            Relation::Sibling => siblings(spans, to, &mut found),
+            SpanRelation::Sibling => mark_siblings(spans, targets, &mut found),
         }
         found
     }
 
-    /// The numbers of each span when every span is counted before and after all of its descendants.
+    /// Returns the nested set bounds of each span, which come from numbering every span before and after all its
+    /// descendants.
     pub(super) fn nested_sets(&self) -> Vec<(u32, u32)> {
         let mut sizes = vec![1u32; self.parents.len()];
         for span in self.order.iter().rev() {
             if let Some(parent) = self.parent(*span) {
-                let sum = at(&sizes, parent) + at(&sizes, *span);
-                set(&mut sizes, parent, sum);
+                let sum = get_or_zero(&sizes, parent) + get_or_zero(&sizes, *span);
+                set_at(&mut sizes, parent, sum);
             }
         }
         let mut depths = vec![0u32; self.parents.len()];
         for span in &self.order {
-            let depth = self.parent(*span).map_or(0, |parent| at(&depths, parent) + 1);
-            set(&mut depths, *span, depth);
+            let depth = self.parent(*span).map_or(0, |parent| get_or_zero(&depths, parent) + 1);
+            set_at(&mut depths, *span, depth);
         }
         // Parents come before their children, and children of one parent stay in their order.
         let mut order: Vec<u32> = (0..self.parents.len() as u32).collect();
-        order.sort_by_key(|span| at(&depths, *span));
-        let mut numbers = vec![(0, 0); self.parents.len()];
-        // For each span the number that its next child begins with, and at the end that of the next root.
-        let roots = self.parents.len() as u32;
+        order.sort_by_key(|span| get_or_zero(&depths, *span));
+        let mut bounds = vec![(0, 0); self.parents.len()];
+        // For each span, the left bound of its next child. The last element is the left bound of the next root.
+        let root_slot = self.parents.len() as u32;
         let mut next = vec![0u32; self.parents.len() + 1];
-        set(&mut next, roots, 1);
+        set_at(&mut next, root_slot, 1);
         for span in &order {
-            let above = self.parent(*span).unwrap_or(roots);
-            let (first, size) = (at(&next, above), at(&sizes, *span));
-            set(&mut next, above, first + 2 * size);
-            set(&mut next, *span, first + 1);
-            set(&mut numbers, *span, (first, first + 2 * size - 1));
+            let parent_slot = self.parent(*span).unwrap_or(root_slot);
+            let (first, size) = (get_or_zero(&next, parent_slot), get_or_zero(&sizes, *span));
+            set_at(&mut next, parent_slot, first + 2 * size);
+            set_at(&mut next, *span, first + 1);
+            set_at(&mut bounds, *span, (first, first + 2 * size - 1));
         }
-        numbers
+        bounds
     }
 }
 
-fn siblings(spans: &TraceSpans<'_>, to: &[u32], found: &mut [bool]) {
-    let mut families: HashMap<SpanId, u32> = HashMap::new();
-    for span in to {
-        *families.entry(spans.node(*span).parent).or_default() += 1;
+fn mark_siblings(spans: &TraceSpans<'_>, targets: &[u32], found: &mut [bool]) {
+    let mut targets_by_parent: HashMap<SpanId, u32> = HashMap::new();
+    for span in targets {
+        *targets_by_parent.entry(spans.node(*span).parent).or_default() += 1;
     }
-    families.remove(&SpanId::default());
-    let is_one = flags(found.len(), to);
-    for ((found, is_one), node) in found.iter_mut().zip(is_one).zip(spans.nodes()) {
-        let family = families.get(&node.parent).copied().unwrap_or_default();
-        *found = family > u32::from(is_one);
+    targets_by_parent.remove(&SpanId::default());
+    let is_target = membership_flags(found.len(), targets);
+    for ((found, is_target), node) in found.iter_mut().zip(is_target).zip(spans.nodes()) {
+        let target_count = targets_by_parent.get(&node.parent).copied().unwrap_or_default();
+        *found = target_count > u32::from(is_target);
     }
 }
 
-fn flags(len: usize, of: &[u32]) -> Vec<bool> {
+fn membership_flags(len: usize, members: &[u32]) -> Vec<bool> {
     let mut flags = vec![false; len];
-    of.iter().for_each(|span| set(&mut flags, *span, true));
+    members.iter().for_each(|span| set_at(&mut flags, *span, true));
     flags
 }
 
-fn has(flags: &[bool], span: u32) -> bool {
+fn is_set(flags: &[bool], span: u32) -> bool {
     flags.get(span as usize).copied().unwrap_or_default()
 }
 
-fn set<T>(values: &mut [T], span: u32, value: T) {
-    if let Some(known) = values.get_mut(span as usize) {
-        *known = value;
+fn set_at<T>(values: &mut [T], span: u32, value: T) {
+    if let Some(element) = values.get_mut(span as usize) {
+        *element = value;
     }
 }
 
-fn at(numbers: &[u32], span: u32) -> u32 {
+fn get_or_zero(numbers: &[u32], span: u32) -> u32 {
     numbers.get(span as usize).copied().unwrap_or_default()
 }
 
-/// In traces of up to so many spans, parents are searched one by one, without a table.
-const FEW: u32 = 24;
+/// In traces with up to this many spans, parents are found by linear search instead of a hash map.
+const MAX_LINEAR_SEARCH_SPANS: u32 = 24;
 
-fn parents(spans: &TraceSpans<'_>) -> Vec<u32> {
-    if spans.len() <= FEW {
-        let place = |id: SpanId| spans.nodes().position(|node| node.span_id == id);
+fn resolve_parents(spans: &TraceSpans<'_>) -> Vec<u32> {
+    if spans.len() <= MAX_LINEAR_SEARCH_SPANS {
+        let find_index = |id: SpanId| spans.nodes().position(|node| node.span_id == id);
         let parent = |id: SpanId| match id.is_zero() {
-            true => NONE,
-            false => place(id).map_or(NONE, |place| place as u32),
+            true => NO_PARENT,
+            false => find_index(id).map_or(NO_PARENT, |index| index as u32),
         };
         return spans.nodes().map(|node| parent(node.parent)).collect();
     }
-    let mut places: HashMap<SpanId, u32> = HashMap::with_capacity(spans.len() as usize);
-    for (place, node) in (0..).zip(spans.nodes()) {
-        places.entry(node.span_id).or_insert(place);
+    let mut index_by_id: HashMap<SpanId, u32> = HashMap::with_capacity(spans.len() as usize);
+    for (index, node) in (0..).zip(spans.nodes()) {
+        index_by_id.entry(node.span_id).or_insert(index);
     }
     let parent = |id: SpanId| match id.is_zero() {
-        true => NONE,
-        false => places.get(&id).copied().unwrap_or(NONE),
+        true => NO_PARENT,
+        false => index_by_id.get(&id).copied().unwrap_or(NO_PARENT),
     };
     spans.nodes().map(|node| parent(node.parent)).collect()
 }
 
-/// All spans, parents before their children. The first span of each circle loses its parent.
-fn in_order(parents: &mut [u32]) -> Vec<u32> {
-    /// What is known of a span.
+/// Returns all spans with parents before their children. Breaks each cycle by removing the parent of its first span.
+fn topological_order(parents: &mut [u32]) -> Vec<u32> {
+    /// The traversal state of a span.
     #[derive(Clone, Copy, PartialEq)]
-    enum State {
+    enum VisitState {
         New,
-        /// On the way up from the span that is looked at
-        OnTheWay,
+        /// On the path from the current span toward its root.
+        OnPath,
         Done,
     }
-    let mut states = vec![State::New; parents.len()];
+    let mut states = vec![VisitState::New; parents.len()];
     let mut order = Vec::with_capacity(parents.len());
-    let mut way = Vec::new();
+    let mut path = Vec::new();
     for first in 0..parents.len() as u32 {
         let mut span = first;
-        // Up to a root, or to what is done.
-        while let Some(state) = states.get_mut(span as usize).filter(|state| **state == State::New) {
-            *state = State::OnTheWay;
-            way.push(span);
-            span = at(parents, span);
+        // Walk up to a root or to a span that is already done.
+        while let Some(state) = states.get_mut(span as usize).filter(|state| **state == VisitState::New) {
+            *state = VisitState::OnPath;
+            path.push(span);
+            span = get_or_zero(parents, span);
         }
-        if states.get(span as usize) == Some(&State::OnTheWay) {
-            let start = way.iter().position(|on| *on == span).unwrap_or_default();
-            let circle = way.split_off(start);
-            let root = circle.iter().copied().min().unwrap_or(span);
-            set(parents, root, NONE);
-            // From the root down to the span that names the root as its parent's parent, and so on around.
-            let place = circle.iter().position(|on| *on == root).unwrap_or_default();
-            let (above, below) = circle.split_at(place + 1);
-            way.extend(below.iter().chain(above));
+        if states.get(span as usize) == Some(&VisitState::OnPath) {
+            let start = path.iter().position(|other| *other == span).unwrap_or_default();
+            let cycle = path.split_off(start);
+            let root = cycle.iter().copied().min().unwrap_or(span);
+            set_at(parents, root, NO_PARENT);
+            // Rotate the cycle so that the new root comes last. The path is then emitted in reverse, from the root
+            // down.
+            let root_position = cycle.iter().position(|other| *other == root).unwrap_or_default();
+            let (above, below) = cycle.split_at(root_position + 1);
+            path.extend(below.iter().chain(above));
         }
-        for span in way.drain(..).rev() {
-            set(&mut states, span, State::Done);
+        for span in path.drain(..).rev() {
+            set_at(&mut states, span, VisitState::Done);
             order.push(span);
         }
     }

@@ -1,18 +1,18 @@
-//! Groups of the spans that conditions on whole traces leave over, with numbers of them: what [`AggregateQuery`] and
-//! [`DifferencesQuery`] do for single spans.
+//! Aggregation over the spans selected by trace-level conditions. This is the trace-level counterpart of
+//! [`AggregateQuery`] and [`DifferencesQuery`].
 //!
 //! [`AggregateQuery`]: crate::query::AggregateQuery
 
-use super::judge::{Judge, SpanCells};
+use super::evaluator::{SpanInTrace, TraceEvaluator};
 use super::table::TraceSpans;
-use super::{Stage, SummariesQuery, TraceProgram};
-use crate::contract::{QueryError, ThinnedMark};
+use super::{CompiledTraceQuery, SpanSetStage, SummariesQuery};
+use crate::contract::{DownsampledFlag, QueryError};
 use crate::query::eval::{ColumnValue, CompiledExpr};
-use crate::query::scalar::Bucket;
+use crate::query::scalar::BucketSpec;
 use crate::query::states::{State, StateMut};
 use crate::query::{
-    Column, DifferencesQuery, Expr, FieldValues, Filter, FunctionKind, GroupKey, Groups, KeyValue, Order, SpanField,
-    any_result, first_result,
+    AggregateGroups, Column, DifferencesQuery, FunctionKind, GroupKey, GroupKeyValue, SpanExpr, SpanField, SpanFilter,
+    TraceOrder, TrackedFieldValues, any_expr_value, first_expr_value,
 };
 use crate::span::{Trace, weight};
 use crate::time::{TimeRange, UnixNanos};
@@ -20,74 +20,77 @@ use crate::value::AttrValue;
 use serde::{Deserialize, Serialize};
 use std::convert::Infallible;
 
-/// Groups the spans that are left in any set, each once, and that start within the plan's time range.
+/// Groups the spans that remain in any set and start within the plan's time range. Each span counts once.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct SpanGroupsQuery {
-    pub stages: Vec<Stage>,
-    /// No key: one group of all spans, there even if there are none.
-    pub by: Vec<SpanKey>,
+    pub stages: Vec<SpanSetStage>,
+    /// The group-by keys. If empty, all spans form one group, which exists even if no span matches.
+    pub by: Vec<SpanGroupKey>,
     pub functions: Vec<SpanFunction>,
-    /// Where some are given, spans are grouped by each of these fields apart. Keys then begin with the field and its value, as those of
-    /// a [`DifferencesQuery`] do; spans without a value do not count
-    pub of_each: Vec<FieldValues>,
+    /// If not empty, spans are grouped by each of these fields separately. Keys then start with the field and its
+    /// value, as in a [`DifferencesQuery`], and spans without a value are ignored.
+    #[serde(rename = "of_each")]
+    pub per_field: Vec<TrackedFieldValues>,
 }
 
-/// One part of a group's key.
+/// One component of a group key.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub struct SpanKey {
-    pub of: Expr,
-    pub bucket: Option<Bucket>,
+pub struct SpanGroupKey {
+    #[serde(rename = "of")]
+    pub expr: SpanExpr,
+    pub bucket: Option<BucketSpec>,
 }
 
-/// A statistics function over the spans of a group.
+/// An aggregate function over the spans of a group.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct SpanFunction {
     /// `Count`, `Sum`, `Min`, `Max` or `Quantile`
     pub kind: FunctionKind,
-    /// The number that is computed with. Spans without one do not count; without an expression, all do
-    pub of: Option<Expr>,
+    /// The numeric input. Spans without a number are ignored. If `None`, all spans count.
+    #[serde(rename = "of")]
+    pub input: Option<SpanExpr>,
 }
 
-/// A [`SpanGroupsQuery`] made ready.
+/// A [`SpanGroupsQuery`] compiled for execution.
 #[derive(Clone, Debug)]
-pub struct SpanGrouping {
-    program: TraceProgram,
+pub struct CompiledSpanGroupsQuery {
+    trace_query: CompiledTraceQuery,
     by: Vec<(CompiledExpr, GroupKey)>,
     functions: Vec<Option<CompiledExpr>>,
-    fresh: Vec<State>,
-    of_each: Vec<Field>,
-    /// The place of the weights among the columns of the program; `None` where each span counts once
-    weights: Option<usize>,
+    initial_states: Vec<State>,
+    per_field: Vec<GroupingField>,
+    /// Index of the weight column among the trace query's columns. `None` if each span counts once.
+    weight_column: Option<usize>,
 }
 
 /// A field by which spans are grouped.
 #[derive(Clone, Debug)]
-struct Field {
-    /// How keys begin
+struct GroupingField {
+    /// The encoded field name that keys start with.
     name: Vec<u8>,
     column: Column,
-    /// The column's place among those of the program; `None` for what each span has at hand
-    place: Option<usize>,
-    /// As [`FieldValues::values`]
-    told_apart: Vec<Vec<u8>>,
+    /// Index of the column among the trace query's columns. `None` for columns that every `SpanNode` has.
+    column_index: Option<usize>,
+    /// See [`TrackedFieldValues::values`].
+    tracked_values: Vec<Vec<u8>>,
 }
 
 impl SpanGroupsQuery {
-    /// The groups of no spans.
-    pub fn empty_groups(&self) -> Groups {
-        let fresh = self.new_states();
-        let of_field = if self.of_each.is_empty() { 0 } else { 2 };
-        let mut groups = Groups::new(of_field + self.by.len(), &fresh);
-        if of_field + self.by.len() == 0 {
-            groups.place(&[], &fresh);
+    /// Returns the result for an input without spans.
+    pub fn empty_groups(&self) -> AggregateGroups {
+        let initial_states = self.new_states();
+        let field_key_width = if self.per_field.is_empty() { 0 } else { 2 };
+        let mut groups = AggregateGroups::new(field_key_width + self.by.len(), &initial_states);
+        if field_key_width + self.by.len() == 0 {
+            groups.get_or_insert(&[], &initial_states);
         }
         groups
     }
 
-    /// As [`AggregateQuery::is_by_trace`](crate::query::AggregateQuery::is_by_trace).
-    pub fn is_by_trace(&self) -> bool {
-        let trace = Expr::from(Column::Field(SpanField::TraceId));
-        self.by.iter().any(|key| key.of == trace && key.bucket.is_none())
+    /// See [`AggregateQuery::groups_by_trace`](crate::query::AggregateQuery::groups_by_trace).
+    pub fn groups_by_trace(&self) -> bool {
+        let trace = SpanExpr::from(Column::Field(SpanField::TraceId));
+        self.by.iter().any(|key| key.expr == trace && key.bucket.is_none())
     }
 
     fn new_states(&self) -> Vec<State> {
@@ -97,17 +100,17 @@ impl SpanGroupsQuery {
             .collect()
     }
 
-    pub(in crate::query) fn check(&self, filter: &Filter) -> Result<(), QueryError> {
-        SpanGrouping::new(filter, self).map(drop)
+    pub(in crate::query) fn check(&self, filter: &SpanFilter) -> Result<(), QueryError> {
+        CompiledSpanGroupsQuery::new(filter, self).map(drop)
     }
 }
 
-impl SpanGrouping {
-    /// Groups the spans that are left of those that `filter` holds for.
+impl CompiledSpanGroupsQuery {
+    /// Compiles the query. `filter` selects the initial span set of each trace.
     ///
     /// # Errors
-    /// For a bad regular expression, and for functions that traces have not.
-    pub fn new(filter: &Filter, query: &SpanGroupsQuery) -> Result<Self, QueryError> {
+    /// Fails for an invalid regular expression, and for functions that trace-level aggregation does not support.
+    pub fn new(filter: &SpanFilter, query: &SpanGroupsQuery) -> Result<Self, QueryError> {
         use FunctionKind::{Count, Max, Min, Quantile, Sum};
         for function in &query.functions {
             if !matches!(function.kind, Count | Sum | Min | Max | Quantile { .. }) {
@@ -120,139 +123,168 @@ impl SpanGrouping {
         }
         let stages = SummariesQuery {
             stages: query.stages.clone(),
-            ..SummariesQuery::new(0, Order::Newest, 0, Vec::new())
+            ..SummariesQuery::new(0, TraceOrder::Newest, 0, Vec::new())
         };
-        let keys = query.by.iter().map(|key| &key.of);
-        let fields: Vec<Expr> = query.of_each.iter().map(|field| field.column.clone().into()).collect();
-        let weights = Expr::from(weight::column());
-        let read: Vec<&Expr> = keys
-            .chain(query.functions.iter().filter_map(|f| f.of.as_ref()))
+        let keys = query.by.iter().map(|key| &key.expr);
+        let fields: Vec<SpanExpr> = query
+            .per_field
+            .iter()
+            .map(|field| field.column.clone().into())
+            .collect();
+        let weights = SpanExpr::from(weight::column());
+        let inputs: Vec<&SpanExpr> = keys
+            .chain(query.functions.iter().filter_map(|f| f.input.as_ref()))
             .chain(&fields)
             .chain([&weights])
             .collect();
-        let by = query.by.iter().map(|SpanKey { of, bucket }| {
-            // Of what is computed, zeros are values.
-            let column = match of {
-                Expr::Column(column) => column.clone(),
+        let by = query.by.iter().map(|SpanGroupKey { expr, bucket }| {
+            // For computed values, zero is a real value, as it is for attributes.
+            let column = match expr {
+                SpanExpr::Column(column) => column.clone(),
                 _ => Column::span(""),
             };
             let bucket = *bucket;
-            Ok((of.compile()?, GroupKey { column, bucket }))
+            Ok((expr.compile()?, GroupKey { column, bucket }))
         });
         let functions = query.functions.iter();
-        let program = TraceProgram::new(filter, &stages)?.reading(&read);
-        let weights = program.columns().iter().position(|column| *column == weight::column());
+        let trace_query = CompiledTraceQuery::new(filter, &stages)?.with_input_columns(&inputs);
+        let weights = trace_query
+            .columns()
+            .iter()
+            .position(|column| *column == weight::column());
         Ok(Self {
-            of_each: query
-                .of_each
+            per_field: query
+                .per_field
                 .iter()
-                .filter_map(|field| Field::new(field, &program))
+                .filter_map(|field| GroupingField::new(field, &trace_query))
                 .collect(),
-            weights: weights.filter(|_| !query.is_by_trace()),
-            program,
+            weight_column: weights.filter(|_| !query.groups_by_trace()),
+            trace_query,
             by: by.collect::<Result<_, QueryError>>()?,
             functions: functions
-                .map(|function| function.of.as_ref().map(Expr::compile).transpose())
+                .map(|function| function.input.as_ref().map(SpanExpr::compile).transpose())
                 .collect::<Result<_, _>>()?,
-            fresh: query.new_states(),
+            initial_states: query.new_states(),
         })
     }
 
-    /// What it has to know of spans.
-    pub fn program(&self) -> &TraceProgram {
-        &self.program
+    /// Returns the trace query, which lists the filters and columns that the store must provide.
+    pub fn trace_query(&self) -> &CompiledTraceQuery {
+        &self.trace_query
     }
 
-    /// Adds the spans of a trace, each as often as its weight says.
-    pub fn add(&self, spans: &TraceSpans<'_>, range: TimeRange, groups: &mut Groups, thinned: &ThinnedMark) {
-        let judge = Judge::new(self.program.columns(), spans);
-        let mut left: Vec<u32> = self
-            .program
-            .sets(&judge)
+    /// Adds the selected spans of a trace, each with its weight.
+    pub fn add(
+        &self,
+        spans: &TraceSpans<'_>,
+        range: TimeRange,
+        groups: &mut AggregateGroups,
+        estimate_flag: &DownsampledFlag,
+    ) {
+        let evaluator = TraceEvaluator::new(self.trace_query.columns(), spans);
+        let mut selected: Vec<u32> = self
+            .trace_query
+            .result_sets(&evaluator)
             .into_iter()
             .flat_map(|set| set.spans)
             .collect();
-        left.sort_unstable();
-        left.dedup();
-        left.retain(|span| range.contains(UnixNanos(spans.node(*span).start)) && !spans.is_excluded_from_groups(*span));
-        let (mut end, mut key, mut text) = (Vec::new(), Vec::new(), String::new());
-        for span in left {
-            let cells = judge.cells(span);
-            let weight = weight::of_value(self.weights.and_then(|place| spans.cells(place, span).next()));
-            thinned.set_if(weight > 1);
-            end.clear();
-            for (of, part) in &self.by {
-                match first_result(of, &cells) {
-                    Some(value) => part.write(KeyValue::of(&part.column, &value, &mut text), &mut end),
-                    None => KeyValue::Nothing.write(&mut end),
+        selected.sort_unstable();
+        selected.dedup();
+        selected
+            .retain(|span| range.contains(UnixNanos(spans.node(*span).start)) && !spans.is_excluded_from_groups(*span));
+        let (mut key_suffix, mut key, mut text) = (Vec::new(), Vec::new(), String::new());
+        for span in selected {
+            let cells = evaluator.span_columns(span);
+            let weight = weight::from_value(
+                self.weight_column
+                    .and_then(|column_index| spans.cells(column_index, span).next()),
+            );
+            estimate_flag.set_if(weight > 1);
+            key_suffix.clear();
+            for (expr, group_key) in &self.by {
+                match first_expr_value(expr, &cells) {
+                    Some(value) => group_key.write(
+                        GroupKeyValue::from_value(&group_key.column, &value, &mut text),
+                        &mut key_suffix,
+                    ),
+                    None => GroupKeyValue::Missing.write(&mut key_suffix),
                 }
             }
-            if self.of_each.is_empty() {
-                self.count(&cells, weight, &end, groups);
+            if self.per_field.is_empty() {
+                self.add_to_group(&cells, weight, &key_suffix, groups);
             }
-            for field in &self.of_each {
+            for field in &self.per_field {
                 key.clear();
-                if field.write(&judge, span, &mut text, &mut key) {
-                    key.extend_from_slice(&end);
-                    self.count(&cells, weight, &key, groups);
+                if field.write(&evaluator, span, &mut text, &mut key) {
+                    key.extend_from_slice(&key_suffix);
+                    self.add_to_group(&cells, weight, &key, groups);
                 }
             }
         }
     }
 
     /// Adds a span to the group with a key.
-    fn count(&self, cells: &SpanCells<'_>, weight: u32, key: &[u8], groups: &mut Groups) {
-        let place = groups.place(key, &self.fresh);
-        for (number, (of, fresh)) in self.functions.iter().zip(&self.fresh).enumerate() {
-            let Some(state) = groups.states_mut(number).and_then(|states| states.get_mut(place)) else {
+    fn add_to_group(&self, cells: &SpanInTrace<'_>, weight: u32, key: &[u8], groups: &mut AggregateGroups) {
+        let group = groups.get_or_insert(key, &self.initial_states);
+        for (function_index, (input, initial_state)) in self.functions.iter().zip(&self.initial_states).enumerate() {
+            let Some(state) = groups
+                .states_mut(function_index)
+                .and_then(|states| states.get_mut(group))
+            else {
                 continue;
             };
-            match (of, state) {
+            match (input, state) {
                 (None, StateMut::Count(count)) => count.add(weight.into()),
                 (None, _) => {}
-                (Some(of), state) => state.update_times(fresh, weight.into(), |mut state| {
-                    any_result(of, cells, &mut |value| update(&mut state, value));
+                (Some(input), state) => state.update_times(initial_state, weight.into(), |mut state| {
+                    any_expr_value(input, cells, &mut |value| update(&mut state, value));
                 }),
             }
         }
     }
 
-    /// The same for a trace whose spans are at hand.
-    pub fn add_trace(&self, trace: &Trace, range: TimeRange, groups: &mut Groups, thinned: &ThinnedMark) {
-        let Ok(()) = self.program.table(&trace.spans).each_trace(|_, spans| {
-            self.add(&spans, range, groups, thinned);
+    /// Like `add`, for a fully materialized trace.
+    pub fn add_trace(
+        &self,
+        trace: &Trace,
+        range: TimeRange,
+        groups: &mut AggregateGroups,
+        estimate_flag: &DownsampledFlag,
+    ) {
+        let Ok(()) = self.trace_query.build_table(&trace.spans).for_each_trace(|_, spans| {
+            self.add(&spans, range, groups, estimate_flag);
             Ok::<_, Infallible>(())
         });
     }
 }
 
-impl Field {
-    /// `None` for columns that differences do not look at.
-    fn new(field: &FieldValues, program: &TraceProgram) -> Option<Self> {
+impl GroupingField {
+    /// Returns `None` for columns that differences queries do not compare.
+    fn new(field: &TrackedFieldValues, trace_query: &CompiledTraceQuery) -> Option<Self> {
         let mut name = Vec::new();
         DifferencesQuery::write_field(Some(&field.column), &mut name).then(|| Self {
             name,
             column: field.column.clone(),
-            place: program.columns().iter().position(|known| *known == field.column),
-            told_apart: field.values.clone(),
+            column_index: trace_query.columns().iter().position(|known| *known == field.column),
+            tracked_values: field.values.clone(),
         })
     }
 
-    /// Writes how the key of a span begins; false if it has no value.
-    fn write(&self, judge: &Judge<'_>, span: u32, text: &mut String, key: &mut Vec<u8>) -> bool {
-        let value = match self.place {
-            Some(place) => judge.spans.cells(place, span).next().cloned(),
-            None => judge.first(&self.column, span),
+    /// Writes the key prefix for a span. Returns false if the span has no value.
+    fn write(&self, evaluator: &TraceEvaluator<'_>, span: u32, text: &mut String, key: &mut Vec<u8>) -> bool {
+        let value = match self.column_index {
+            Some(column_index) => evaluator.spans.cells(column_index, span).next().cloned(),
+            None => evaluator.first_value(&self.column, span),
         };
         let Some(value) = value else { return false };
-        let value = KeyValue::of(&self.column, &value, text);
-        if value == KeyValue::Nothing {
+        let value = GroupKeyValue::from_value(&self.column, &value, text);
+        if value == GroupKeyValue::Missing {
             return false;
         }
         key.extend_from_slice(&self.name);
         value.write(key);
         let written = key.get(self.name.len()..).unwrap_or_default();
-        if !self.told_apart.is_empty() && self.told_apart.iter().all(|told_apart| told_apart != written) {
+        if !self.tracked_values.is_empty() && self.tracked_values.iter().all(|tracked| tracked != written) {
             key.truncate(self.name.len());
             DifferencesQuery::write_other(key);
         }
@@ -260,14 +292,14 @@ impl Field {
     }
 }
 
-/// Adds the value if it is a number.
+/// Adds the value to the state if it is a number. Returns true if it was.
 fn update(state: &mut StateMut<'_>, value: &ColumnValue<'_>) -> bool {
-    if let Some(whole) = value.whole().and_then(|whole| i64::try_from(whole).ok()) {
+    if let Some(int) = value.as_int().and_then(|int| i64::try_from(int).ok()) {
         match state {
             StateMut::Count(count) => count.add(1),
-            StateMut::Sum(sum) => sum.update_i64(whole),
-            StateMut::Extreme(extreme) => extreme.update_i64(whole),
-            StateMut::Quantile(quantile) => quantile.update_i64(whole),
+            StateMut::Sum(sum) => sum.update_i64(int),
+            StateMut::Extreme(extreme) => extreme.update_i64(int),
+            StateMut::Quantile(quantile) => quantile.update_i64(int),
             _ => {}
         }
         return true;

@@ -1,21 +1,22 @@
-//! Conditions on whole traces, and summaries of the traces that meet them.
+//! Trace-level conditions, and summaries of the traces that match them.
 //!
-//! A condition works on sets of spans. A trace begins with one set: its spans that [`Plan::filter`](super::Plan) holds for. Each
-//! [`Stage`] makes new sets of those that it is given, and sets without spans are dropped. The trace is found if any set is left
-//! that has a span within the plan's time range. Spans outside of the range count as all others do: a trace is judged whole.
+//! A condition operates on span sets. A trace starts with one set: its spans that match
+//! [`QueryPlan::filter`](super::QueryPlan). Each [`SpanSetStage`] turns its input sets into new ones, and empty sets
+//! are dropped. The trace matches if a remaining set has a span within the plan's time range. Spans outside the range
+//! take part like all others, because a trace is always evaluated as a whole.
 //!
-//! The spans of a trace are in the order of start, span id, kind and name. The parent of a span is the first that has the id which
-//! the span names. Where parents form a circle, the first span of the circle has none. The root of the trace is the first span that
-//! names no parent.
+//! The spans of a trace are ordered by start, span id, kind and name. A span's parent is the first span with its parent
+//! span id. If parents form a cycle, the first span of the cycle has no parent. The root of the trace is the first span
+//! without a parent span id.
 //!
-//! [`TraceProgram`] judges traces. A store gives it [`SpanTable`]s: of each span its place in the trace, which of the program's
-//! filters hold for it, and the values of the program's columns.
+//! [`CompiledTraceQuery`] evaluates traces. A store passes it [`TraceSpanTable`]s, which hold each span's position in
+//! its trace, the query's filters that it matches, and its values in the query's columns.
 
 mod candidates;
+mod compiled;
+mod evaluator;
 mod forest;
 mod groups;
-mod judge;
-mod program;
 mod required;
 mod sets;
 mod summary;
@@ -23,105 +24,111 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-pub use super::expr::Relation;
-pub use candidates::candidates;
-pub use groups::{SpanFunction, SpanGrouping, SpanGroupsQuery, SpanKey};
-pub use program::TraceProgram;
-pub use required::required_span;
-pub use summary::{FoundSet, FoundSpan, RootSpan, SpanCounts, TraceSummary};
-pub use table::{SpanNode, SpanTable, TraceSpans};
+pub use super::expr::SpanRelation;
+pub use candidates::candidate_filter;
+pub use compiled::CompiledTraceQuery;
+pub use groups::{CompiledSpanGroupsQuery, SpanFunction, SpanGroupKey, SpanGroupsQuery};
+pub use required::required_span_filter;
+pub use summary::{MatchedSpan, MatchedSpanSet, RootSpan, SpanCounts, TraceSummary};
+pub use table::{SpanNode, TraceSpanTable, TraceSpans};
 
-use super::{Arithmetic, Comparison, Expr, Filter, Order};
+use super::{ArithmeticOp, CompareOp, SpanExpr, SpanFilter, TraceOrder};
 use crate::contract::QueryError;
 use crate::value::AttrValue;
 use crate::wire::depth;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// Which traces are wanted, and what of them.
+/// Selects traces by trace-level conditions, and specifies what their summaries contain.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct SummariesQuery {
-    pub stages: Vec<Stage>,
+    pub stages: Vec<SpanSetStage>,
     pub limit: usize,
-    /// By the spans of the resulting sets that are within the time range
-    pub order: Order,
-    /// At most so many spans are given of each set: the first by their start, or the longest where `order` is by duration
+    /// Ranks each trace by the spans in its result sets that are within the time range.
+    pub order: TraceOrder,
+    /// Maximum number of spans returned per set: the earliest ones, or the longest ones if `order` is by duration.
     pub spans_per_set: usize,
-    /// What is wanted of these spans
-    pub columns: Vec<Expr>,
+    /// The values to return for each of these spans.
+    pub columns: Vec<SpanExpr>,
 }
 
-/// A step from sets of spans to others.
+/// A pipeline stage that transforms span sets.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub enum Stage {
-    /// Chooses spans of each set.
-    Choose(Choice),
-    /// Splits each set by the value that its spans have; those without one are a set, too. `name` is that of the value among
-    /// the attributes of the new sets.
-    GroupBy { by: Expr, name: Arc<str> },
-    /// Makes one set of all, without attributes.
+pub enum SpanSetStage {
+    /// Selects spans within each set.
+    #[serde(rename = "Choose")]
+    Select(SpanSelector),
+    /// Splits each set by the value of an expression. Spans without a value also form a set. The new sets get the value
+    /// as an attribute called `name`.
+    GroupBy { by: SpanExpr, name: Arc<str> },
+    /// Merges all sets into one, without attributes.
     Merge,
-    /// Keeps the sets for which two values compare like that. Where a value is [`Scalar::Of`] some spans of a set, all that
-    /// were chosen are left of it.
+    /// Keeps the sets for which the comparison is true. If an operand is a [`SpanSetScalar::Subquery`], a set is
+    /// reduced to the spans that its subqueries selected.
     Where {
-        left: Scalar,
-        how: Comparison,
-        right: Scalar,
+        left: SpanSetScalar,
+        #[serde(rename = "how")]
+        op: CompareOp,
+        right: SpanSetScalar,
     },
 }
 
-/// Some spans of a set.
+/// Selects a subset of the spans of a set.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub enum Choice {
-    /// Those that the condition holds for.
-    Spans(Filter),
-    /// Those that are left in any set after the stages.
+pub enum SpanSelector {
+    /// The spans that match the filter.
+    Spans(SpanFilter),
+    /// The spans that remain in any set after these stages.
     #[serde(deserialize_with = "depth::bounded")]
-    Stages(Vec<Stage>),
-    /// The spans of both, if neither is empty.
+    Stages(Vec<SpanSetStage>),
+    /// The union of both selections, if neither is empty.
     #[serde(deserialize_with = "depth::bounded")]
-    Both(Box<(Choice, Choice)>),
-    /// The spans of both.
+    Both(Box<(SpanSelector, SpanSelector)>),
+    /// The union of both selections.
     #[serde(deserialize_with = "depth::bounded")]
-    Either(Box<(Choice, Choice)>),
-    /// Spans by how they are related to others.
+    Either(Box<(SpanSelector, SpanSelector)>),
+    /// Selects spans by their structural relation to other spans.
     Related {
-        how: Relation,
-        keep: Keep,
+        #[serde(rename = "how")]
+        relation: SpanRelation,
+        #[serde(rename = "keep")]
+        mode: RelationMode,
         #[serde(deserialize_with = "depth::bounded")]
-        sides: Box<(Choice, Choice)>,
+        sides: Box<(SpanSelector, SpanSelector)>,
     },
 }
 
-/// Which spans are chosen by a relation.
+/// Determines which spans a structural relation selects.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum Keep {
-    /// Those of the right side that are related to any of the left side.
+pub enum RelationMode {
+    /// The spans on the right side that are related to any span on the left side.
     Related,
-    /// Those of the right side that are related to none of the left side.
+    /// The spans on the right side that are related to no span on the left side.
     Unrelated,
-    /// Those of both sides that are related to any of the other side.
+    /// The spans on either side that are related to any span on the other side.
     Both,
 }
 
-/// A value of a set of spans.
+/// A scalar value computed from a span set.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub enum Scalar {
+pub enum SpanSetScalar {
     Value(AttrValue),
-    /// It becomes an attribute of the set, with this name.
-    Aggregate(Aggregate, Arc<str>),
+    /// An aggregate, which is also added to the set as an attribute with this name.
+    Aggregate(SpanSetAggregate, Arc<str>),
     Arithmetic(
-        Arithmetic,
-        #[serde(deserialize_with = "depth::bounded")] Box<(Scalar, Scalar)>,
+        ArithmeticOp,
+        #[serde(deserialize_with = "depth::bounded")] Box<(SpanSetScalar, SpanSetScalar)>,
     ),
-    /// That of the spans that are left in any set after the stages.
+    /// A scalar computed from the spans that remain in any set after these stages.
     #[serde(deserialize_with = "depth::bounded")]
-    Of(Box<(Vec<Stage>, Scalar)>),
+    #[serde(rename = "Of")]
+    Subquery(Box<(Vec<SpanSetStage>, SpanSetScalar)>),
 }
 
-/// What many spans have together. Spans without a number do not count; where none has one, there is no value.
+/// An aggregate over the spans of a set. Spans without a numeric value are ignored. If no span has one, the aggregate
+/// has no value.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub enum Aggregate<E = Expr> {
+pub enum SpanSetAggregate<E = SpanExpr> {
     /// The number of spans.
     Count,
     Sum(E),
@@ -131,8 +138,8 @@ pub enum Aggregate<E = Expr> {
 }
 
 impl SummariesQuery {
-    /// The traces with a span that the plan's filter holds for.
-    pub fn new(limit: usize, order: Order, spans_per_set: usize, columns: Vec<Expr>) -> Self {
+    /// Creates a query without stages, which selects the traces with a span that matches the plan's filter.
+    pub fn new(limit: usize, order: TraceOrder, spans_per_set: usize, columns: Vec<SpanExpr>) -> Self {
         Self {
             stages: Vec::new(),
             limit,
@@ -142,23 +149,23 @@ impl SummariesQuery {
         }
     }
 
-    pub(super) fn check(&self, filter: &Filter) -> Result<(), QueryError> {
-        TraceProgram::new(filter, self).map(drop)
+    pub(super) fn check(&self, filter: &SpanFilter) -> Result<(), QueryError> {
+        CompiledTraceQuery::new(filter, self).map(drop)
     }
 }
 
-impl<E> Aggregate<E> {
-    /// The same of something else.
+impl<E> SpanSetAggregate<E> {
+    /// Returns the same aggregate with its argument converted by `convert`.
     ///
     /// # Errors
-    /// What `change` gives.
-    pub(super) fn try_map<G, X>(&self, change: impl FnOnce(&E) -> Result<G, X>) -> Result<Aggregate<G>, X> {
+    /// Returns the error from `convert`.
+    pub(super) fn try_map<G, X>(&self, convert: impl FnOnce(&E) -> Result<G, X>) -> Result<SpanSetAggregate<G>, X> {
         Ok(match self {
-            Self::Count => Aggregate::Count,
-            Self::Sum(of) => Aggregate::Sum(change(of)?),
-            Self::Average(of) => Aggregate::Average(change(of)?),
-            Self::Least(of) => Aggregate::Least(change(of)?),
-            Self::Greatest(of) => Aggregate::Greatest(change(of)?),
+            Self::Count => SpanSetAggregate::Count,
+            Self::Sum(arg) => SpanSetAggregate::Sum(convert(arg)?),
+            Self::Average(arg) => SpanSetAggregate::Average(convert(arg)?),
+            Self::Least(arg) => SpanSetAggregate::Least(convert(arg)?),
+            Self::Greatest(arg) => SpanSetAggregate::Greatest(convert(arg)?),
         })
     }
 }

@@ -1,158 +1,182 @@
-//! Which traces need not be judged because of their root: those without a span that could be it.
+//! Derives a prefilter from conditions on the root span. Traces without a span that could be a matching root need not
+//! be evaluated.
 //!
-//! A condition on the root says nothing of the spans that are found, so [`super::candidates`] cannot tell. But it is a condition on
-//! one span of the trace, by which statistics rule blocks out, and which stores evaluate column by column.
+//! A condition on the root does not constrain the result spans, so [`super::candidate_filter`] cannot use it. But it
+//! does constrain one span of the trace, so stores can prune blocks by their statistics and evaluate it column by
+//! column.
 
-use super::{Choice, Keep, Stage, candidates};
-use crate::query::{Expr, Filter, Predicate};
+use super::{RelationMode, SpanSelector, SpanSetStage, candidate_filter};
+use crate::query::{Predicate, SpanExpr, SpanFilter};
 
-/// A condition that some span of each found trace meets, whenever that span starts; `None` unless the root is asked for.
-pub fn required_span(filter: &Filter, stages: &[Stage]) -> Option<Filter> {
-    let required = of_filter(filter).and(of_stages(stages));
-    required.is_for_root.then(|| required.into_span())
+/// Returns a filter that some span of every matching trace matches, regardless of when that span starts. Returns `None`
+/// unless the query has a condition on the root.
+pub fn required_span_filter(filter: &SpanFilter, stages: &[SpanSetStage]) -> Option<SpanFilter> {
+    let required = filter_requirement(filter).and(stages_requirement(stages));
+    required.involves_root.then(|| required.into_span_filter())
 }
 
-/// What a trace must have.
-struct Required {
-    /// A condition on its root
-    root: Filter,
-    /// A condition on any of its spans, for where there is none on the root
-    span: Filter,
-    /// Whether a condition on the root is part of either
-    is_for_root: bool,
+/// A necessary condition for a trace to match.
+struct TraceRequirement {
+    /// A condition on the root span.
+    root: SpanFilter,
+    /// A condition on any span, used if there is none on the root.
+    span: SpanFilter,
+    /// True if either filter includes a condition on the root.
+    involves_root: bool,
 }
 
-impl Required {
-    fn span(span: Filter) -> Self {
+impl TraceRequirement {
+    fn for_any_span(span: SpanFilter) -> Self {
         Self {
-            root: Filter::All,
+            root: SpanFilter::All,
             span,
-            is_for_root: false,
+            involves_root: false,
         }
     }
 
-    /// The root meets the conditions of both. Other spans may be different ones: one of them has to do.
+    /// The root must match both root conditions. The two span conditions may match different spans, so only one of them
+    /// is kept.
     fn and(self, other: Self) -> Self {
-        let is_first = self.is_for_root || other.span == Filter::All;
+        let keep_own_span = self.involves_root || other.span == SpanFilter::All;
         Self {
             root: self.root.and(other.root),
-            span: if is_first { self.span } else { other.span },
-            is_for_root: self.is_for_root || other.is_for_root,
+            span: if keep_own_span { self.span } else { other.span },
+            involves_root: self.involves_root || other.involves_root,
         }
     }
 
     fn any(parts: Vec<Self>) -> Self {
-        if parts.iter().all(|part| part.root != Filter::All) {
-            let root = Filter::any(parts.into_iter().map(|part| part.root).collect());
-            return Self::root(root);
+        if parts.iter().all(|part| part.root != SpanFilter::All) {
+            let root = SpanFilter::any(parts.into_iter().map(|part| part.root).collect());
+            return Self::for_root(root);
         }
-        let is_for_root = parts.iter().any(|part| part.is_for_root);
-        let spans: Vec<Filter> = parts.into_iter().map(Self::into_span).collect();
-        match spans.contains(&Filter::All) {
-            true => Self::span(Filter::All),
+        let involves_root = parts.iter().any(|part| part.involves_root);
+        let spans: Vec<SpanFilter> = parts.into_iter().map(Self::into_span_filter).collect();
+        match spans.contains(&SpanFilter::All) {
+            true => Self::for_any_span(SpanFilter::All),
             false => Self {
-                is_for_root,
-                ..Self::span(Filter::any(spans))
+                involves_root,
+                ..Self::for_any_span(SpanFilter::any(spans))
             },
         }
     }
 
-    fn root(root: Filter) -> Self {
+    fn for_root(root: SpanFilter) -> Self {
         Self {
             root,
-            span: Filter::All,
-            is_for_root: true,
+            span: SpanFilter::All,
+            involves_root: true,
         }
     }
 
-    fn into_span(self) -> Filter {
+    fn into_span_filter(self) -> SpanFilter {
         match self.root {
-            Filter::All => self.span,
-            root => root.and(Filter::without_parent()),
+            SpanFilter::All => self.span,
+            root => root.and(SpanFilter::without_parent()),
         }
     }
 }
 
-fn of_filter(filter: &Filter) -> Required {
+fn filter_requirement(filter: &SpanFilter) -> TraceRequirement {
     match filter {
-        Filter::And(parts) if filter.needs_trace() => {
-            let parts = parts.iter().map(of_filter);
-            parts.fold(Required::span(Filter::All), Required::and)
+        SpanFilter::And(parts) if filter.needs_trace() => {
+            let parts = parts.iter().map(filter_requirement);
+            parts.fold(TraceRequirement::for_any_span(SpanFilter::All), TraceRequirement::and)
         }
-        Filter::Or(parts) if filter.needs_trace() => Required::any(parts.iter().map(of_filter).collect()),
-        filter => of_root(filter).map_or_else(|| Required::span(candidates(filter, &[])), Required::root),
+        SpanFilter::Or(parts) if filter.needs_trace() => {
+            TraceRequirement::any(parts.iter().map(filter_requirement).collect())
+        }
+        filter => as_root_filter(filter).map_or_else(
+            || TraceRequirement::for_any_span(candidate_filter(filter, &[])),
+            TraceRequirement::for_root,
+        ),
     }
 }
 
-/// A test of the root's name or service as a test of that span.
-fn of_root(filter: &Filter) -> Option<Filter> {
-    let Filter::Value(test) = filter else { return None };
+/// Rewrites a predicate on the root's name or service as a predicate on the root span itself.
+fn as_root_filter(filter: &SpanFilter) -> Option<SpanFilter> {
+    let SpanFilter::Value(test) = filter else { return None };
     match &**test {
-        // It may hold where there is no root.
+        // This predicate may match even if the trace has no root.
         (_, Predicate::Field(_)) => None,
-        (Expr::Trace(field), predicate) => Some(Filter::Test(field.column_of_root()?, predicate.clone())),
+        (SpanExpr::Trace(field), predicate) => Some(SpanFilter::Test(field.root_column()?, predicate.clone())),
         _ => None,
     }
 }
 
-fn of_choice(choice: &Choice) -> Required {
-    match choice {
-        Choice::Spans(filter) => of_filter(filter),
-        Choice::Stages(stages) => of_stages(stages),
-        Choice::Either(sides) => Required::any(vec![of_choice(&sides.0), of_choice(&sides.1)]),
-        Choice::Related {
-            keep: Keep::Unrelated,
+fn selector_requirement(selector: &SpanSelector) -> TraceRequirement {
+    match selector {
+        SpanSelector::Spans(filter) => filter_requirement(filter),
+        SpanSelector::Stages(stages) => stages_requirement(stages),
+        SpanSelector::Either(sides) => {
+            TraceRequirement::any(vec![selector_requirement(&sides.0), selector_requirement(&sides.1)])
+        }
+        SpanSelector::Related {
+            mode: RelationMode::Unrelated,
             sides,
             ..
-        } => of_choice(&sides.1),
-        Choice::Both(sides) | Choice::Related { sides, .. } => of_choice(&sides.0).and(of_choice(&sides.1)),
+        } => selector_requirement(&sides.1),
+        SpanSelector::Both(sides) | SpanSelector::Related { sides, .. } => {
+            selector_requirement(&sides.0).and(selector_requirement(&sides.1))
+        }
     }
 }
 
-fn of_stages(stages: &[Stage]) -> Required {
-    let of_stage = |so_far: Required, stage: &Stage| match stage {
-        Stage::Choose(choice) => so_far.and(of_choice(choice)),
-        Stage::GroupBy { .. } | Stage::Merge | Stage::Where { .. } => so_far,
+fn stages_requirement(stages: &[SpanSetStage]) -> TraceRequirement {
+    let add_stage = |combined: TraceRequirement, stage: &SpanSetStage| match stage {
+        SpanSetStage::Select(selector) => combined.and(selector_requirement(selector)),
+        SpanSetStage::GroupBy { .. } | SpanSetStage::Merge | SpanSetStage::Where { .. } => combined,
     };
-    stages.iter().fold(Required::span(Filter::All), of_stage)
+    stages
+        .iter()
+        .fold(TraceRequirement::for_any_span(SpanFilter::All), add_stage)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::Relation;
+    use super::super::SpanRelation;
     use super::*;
     use crate::query::{Column, SpanField, TraceField};
 
-    fn is(of: impl Into<Expr>, text: &str) -> Filter {
-        Filter::value(of, Predicate::Is(text.into()))
+    fn is(expr: impl Into<SpanExpr>, text: &str) -> SpanFilter {
+        SpanFilter::value(expr, Predicate::Is(text.into()))
     }
 
     #[test]
     fn conditions_on_the_root_are_conditions_on_a_span_without_a_parent() {
-        let root = |text| is(Expr::Trace(TraceField::RootName), text);
+        let root = |text| is(SpanExpr::Trace(TraceField::RootName), text);
         let name = |text| is(Column::Field(SpanField::Name), text);
-        let first = |filter: Filter| filter.and(Filter::without_parent());
-        let root_service = is(Expr::Trace(TraceField::RootService), "s");
-        let either = |a, b| Filter::Or(vec![a, b]);
+        let parentless = |filter: SpanFilter| filter.and(SpanFilter::without_parent());
+        let root_service = is(SpanExpr::Trace(TraceField::RootService), "s");
+        let either = |a, b| SpanFilter::Or(vec![a, b]);
         for (filter, expected) in [
             (name("a"), None),
             (!root("a"), None),
             (either(root("a"), !root("b")), None),
-            (name("b").and(root("a")), Some(first(name("a")))),
+            (name("b").and(root("a")), Some(parentless(name("a")))),
             (
                 root("a").and(root_service),
-                Some(first(name("a").and(is(Column::service(), "s")))),
+                Some(parentless(name("a").and(is(Column::service(), "s")))),
             ),
-            (either(root("a"), root("b")), Some(first(either(name("a"), name("b"))))),
-            (either(root("a"), name("b")), Some(either(first(name("a")), name("b")))),
+            (
+                either(root("a"), root("b")),
+                Some(parentless(either(name("a"), name("b")))),
+            ),
+            (
+                either(root("a"), name("b")),
+                Some(either(parentless(name("a")), name("b"))),
+            ),
         ] {
-            assert_eq!(required_span(&filter, &[]), expected, "{filter:?}");
+            assert_eq!(required_span_filter(&filter, &[]), expected, "{filter:?}");
         }
-        for (keep, expected) in [(Keep::Related, Some(first(name("a")))), (Keep::Unrelated, None)] {
-            let sides = Box::new((Choice::Spans(root("a")), Choice::Spans(name("b"))));
-            let how = Relation::Descendant;
-            let stages = [Stage::Choose(Choice::Related { how, keep, sides })];
-            assert_eq!(required_span(&Filter::All, &stages), expected, "{keep:?}");
+        for (mode, expected) in [
+            (RelationMode::Related, Some(parentless(name("a")))),
+            (RelationMode::Unrelated, None),
+        ] {
+            let sides = Box::new((SpanSelector::Spans(root("a")), SpanSelector::Spans(name("b"))));
+            let relation = SpanRelation::Descendant;
+            let stages = [SpanSetStage::Select(SpanSelector::Related { relation, mode, sides })];
+            assert_eq!(required_span_filter(&SpanFilter::All, &stages), expected, "{mode:?}");
         }
     }
 }

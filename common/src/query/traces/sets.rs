@@ -1,59 +1,61 @@
-//! What stages make of the sets of a trace.
+//! Executes pipeline stages on the span sets of a trace.
 
-use super::Aggregate;
-use super::judge::Judge;
-use super::program::{Chosen, Number, Step};
+use super::SpanSetAggregate;
+use super::compiled::{CompiledScalar, CompiledSelector, CompiledStage};
+use super::evaluator::TraceEvaluator;
 use crate::query::eval::{ColumnValue, CompiledExpr};
-use crate::query::{Arithmetic, Comparison, any_result, first_result};
+use crate::query::{ArithmeticOp, CompareOp, any_expr_value, first_expr_value};
 use crate::value::{AttrValue, Attribute};
 use std::collections::HashMap;
 
-/// Some spans of a trace by their places, ascending, and what they have in common.
+/// The indexes of some spans of a trace in ascending order, and the attributes of the set.
 #[derive(Clone, Debug, Default)]
-pub(super) struct SpanSet {
+pub(super) struct TraceSpanSet {
     pub(super) spans: Vec<u32>,
     pub(super) attributes: Vec<Attribute>,
 }
 
-impl Judge<'_> {
-    /// The sets that are left in the end of the one with all spans.
-    pub(super) fn sets(&self, steps: &[Step]) -> Vec<SpanSet> {
-        let all = SpanSet {
+impl TraceEvaluator<'_> {
+    /// Runs the stages, starting from one set with all spans, and returns the remaining sets.
+    pub(super) fn run(&self, stages: &[CompiledStage]) -> Vec<TraceSpanSet> {
+        let all = TraceSpanSet {
             spans: (0..self.spans.len()).collect(),
             attributes: Vec::new(),
         };
-        self.steps(steps, vec![all])
+        self.apply_stages(stages, vec![all])
     }
 
-    fn steps(&self, steps: &[Step], sets: Vec<SpanSet>) -> Vec<SpanSet> {
-        steps.iter().fold(sets, |sets, step| match sets.is_empty() {
+    fn apply_stages(&self, stages: &[CompiledStage], sets: Vec<TraceSpanSet>) -> Vec<TraceSpanSet> {
+        stages.iter().fold(sets, |sets, stage| match sets.is_empty() {
             true => sets,
-            false => self.step(step, sets),
+            false => self.apply_stage(stage, sets),
         })
     }
 
-    fn step(&self, step: &Step, sets: Vec<SpanSet>) -> Vec<SpanSet> {
-        let mut next: Vec<SpanSet> = match step {
-            Step::Choose(chosen) => {
-                let choose = |set: SpanSet| SpanSet {
-                    spans: self.chosen(chosen, &set.spans),
+    fn apply_stage(&self, stage: &CompiledStage, sets: Vec<TraceSpanSet>) -> Vec<TraceSpanSet> {
+        let mut next: Vec<TraceSpanSet> = match stage {
+            CompiledStage::Select(selector) => {
+                let select = |set: TraceSpanSet| TraceSpanSet {
+                    spans: self.select(selector, &set.spans),
                     ..set
                 };
-                sets.into_iter().map(choose).collect()
+                sets.into_iter().map(select).collect()
             }
-            Step::GroupBy(by, name) => sets.iter().flat_map(|set| self.groups(set, by, name)).collect(),
-            Step::Merge => vec![SpanSet {
-                spans: united(sets),
+            CompiledStage::GroupBy(by, name) => {
+                sets.iter().flat_map(|set| self.split_by_value(set, by, name)).collect()
+            }
+            CompiledStage::Merge => vec![TraceSpanSet {
+                spans: union_of_sets(sets),
                 attributes: Vec::new(),
             }],
-            Step::Where(left, how, right) => sets
+            CompiledStage::Where(left, op, right) => sets
                 .into_iter()
                 .filter_map(|mut set| {
-                    let mut chosen = None;
-                    let left = self.number(left, &mut set, &mut chosen)?;
-                    let right = self.number(right, &mut set, &mut chosen)?;
-                    set.spans = chosen.map_or(set.spans, |chosen| ascending(chosen, Vec::new()));
-                    how.holds(&left, &right).then_some(set)
+                    let mut selected = None;
+                    let left = self.evaluate_scalar(left, &mut set, &mut selected)?;
+                    let right = self.evaluate_scalar(right, &mut set, &mut selected)?;
+                    set.spans = selected.map_or(set.spans, |selected| sorted_union(selected, Vec::new()));
+                    op.evaluate(&left, &right).then_some(set)
                 })
                 .collect(),
         };
@@ -61,72 +63,78 @@ impl Judge<'_> {
         next
     }
 
-    /// Which of the spans `within` are chosen.
-    fn chosen(&self, chosen: &Chosen, within: &[u32]) -> Vec<u32> {
-        match chosen {
-            Chosen::Spans(test) => within.iter().copied().filter(|span| self.holds(test, *span)).collect(),
-            Chosen::Stages(steps) => self.left_by(steps, within),
-            Chosen::Both(sides) => {
-                let (left, right) = (self.chosen(&sides.0, within), self.chosen(&sides.1, within));
+    /// Returns the spans in `within` that the selector selects.
+    fn select(&self, selector: &CompiledSelector, within: &[u32]) -> Vec<u32> {
+        match selector {
+            CompiledSelector::Spans(test) => within
+                .iter()
+                .copied()
+                .filter(|span| self.span_matches(test, *span))
+                .collect(),
+            CompiledSelector::Stages(stages) => self.remaining_spans(stages, within),
+            CompiledSelector::Both(sides) => {
+                let (left, right) = (self.select(&sides.0, within), self.select(&sides.1, within));
                 match left.is_empty() || right.is_empty() {
                     true => Vec::new(),
-                    false => ascending(left, right),
+                    false => sorted_union(left, right),
                 }
             }
-            Chosen::Either(sides) => ascending(self.chosen(&sides.0, within), self.chosen(&sides.1, within)),
-            Chosen::Related(how, sides) => {
-                let (left, right) = (self.chosen(&sides.0, within), self.chosen(&sides.1, within));
+            CompiledSelector::Either(sides) => {
+                sorted_union(self.select(&sides.0, within), self.select(&sides.1, within))
+            }
+            CompiledSelector::Related(relation, sides) => {
+                let (left, right) = (self.select(&sides.0, within), self.select(&sides.1, within));
                 match right.is_empty() {
                     true => right,
-                    false => self.forest().related(self.spans, *how, &left, &right),
+                    false => self.forest().select_related(self.spans, *relation, &left, &right),
                 }
             }
         }
     }
 
-    /// The spans that are left in any set.
-    fn left_by(&self, steps: &[Step], of: &[u32]) -> Vec<u32> {
-        let set = SpanSet {
-            spans: of.to_vec(),
+    /// Runs the stages on `input` and returns the spans that remain in any set.
+    fn remaining_spans(&self, stages: &[CompiledStage], input: &[u32]) -> Vec<u32> {
+        let set = TraceSpanSet {
+            spans: input.to_vec(),
             attributes: Vec::new(),
         };
-        united(self.steps(steps, vec![set]))
+        union_of_sets(self.apply_stages(stages, vec![set]))
     }
 
-    fn groups(&self, set: &SpanSet, by: &CompiledExpr, name: &std::sync::Arc<str>) -> Vec<SpanSet> {
-        let mut places: HashMap<Vec<u8>, usize> = HashMap::new();
-        let mut groups: Vec<SpanSet> = Vec::new();
+    fn split_by_value(&self, set: &TraceSpanSet, by: &CompiledExpr, name: &std::sync::Arc<str>) -> Vec<TraceSpanSet> {
+        let mut index_by_value: HashMap<Vec<u8>, usize> = HashMap::new();
+        let mut groups: Vec<TraceSpanSet> = Vec::new();
         for span in &set.spans {
-            let value = first_result(by, &self.cells(*span)).unwrap_or_default();
-            // Values have no order, but each has its own bytes.
+            let value = first_expr_value(by, &self.span_columns(*span)).unwrap_or_default();
+            // Values are not ordered, but each has a unique encoding.
             let bytes = postcard::to_stdvec(&value).unwrap_or_default();
-            let place = *places.entry(bytes).or_insert_with(|| {
+            let index = *index_by_value.entry(bytes).or_insert_with(|| {
                 let mut attributes = set.attributes.clone();
                 attributes.push(Attribute {
                     key: name.clone(),
                     value,
                 });
                 let spans = Vec::new();
-                groups.push(SpanSet { spans, attributes });
+                groups.push(TraceSpanSet { spans, attributes });
                 groups.len() - 1
             });
-            if let Some(group) = groups.get_mut(place) {
+            if let Some(group) = groups.get_mut(index) {
                 group.spans.push(*span);
             }
         }
         groups
     }
 
-    /// Adds to `chosen` the spans of which it is the number, if these are not all of the set.
-    fn number(
+    /// Evaluates a scalar on a set. Adds the spans that its subqueries select to `selected`.
+    fn evaluate_scalar(
         &self,
-        number: &Number,
-        set: &mut SpanSet,
-        chosen: &mut Option<Vec<u32>>,
+        scalar: &CompiledScalar,
+        set: &mut TraceSpanSet,
+        selected: &mut Option<Vec<u32>>,
     ) -> Option<ColumnValue<'static>> {
-        match number {
-            Number::Value(value) => Some(ColumnValue::Computed(value.clone())),
-            Number::Aggregate(aggregate, name) => {
+        match scalar {
+            CompiledScalar::Value(value) => Some(ColumnValue::Computed(value.clone())),
+            CompiledScalar::Aggregate(aggregate, name) => {
                 let value = self.aggregate(aggregate, &set.spans)?;
                 set.attributes.push(Attribute {
                     key: name.clone(),
@@ -134,48 +142,48 @@ impl Judge<'_> {
                 });
                 Some(value)
             }
-            Number::Arithmetic(how, sides) => {
-                let left = self.number(&sides.0, set, chosen)?;
-                how.of(&left, &self.number(&sides.1, set, chosen)?)
+            CompiledScalar::Arithmetic(op, sides) => {
+                let left = self.evaluate_scalar(&sides.0, set, selected)?;
+                op.apply(&left, &self.evaluate_scalar(&sides.1, set, selected)?)
             }
-            Number::Of(of) => {
-                let mut left = SpanSet {
-                    spans: self.left_by(&of.0, &set.spans),
+            CompiledScalar::Subquery(subquery) => {
+                let mut subset = TraceSpanSet {
+                    spans: self.remaining_spans(&subquery.0, &set.spans),
                     attributes: Vec::new(),
                 };
-                chosen.get_or_insert_default().extend(&left.spans);
-                let number = self.number(&of.1, &mut left, chosen);
-                set.attributes.extend(left.attributes);
-                number
+                selected.get_or_insert_default().extend(&subset.spans);
+                let value = self.evaluate_scalar(&subquery.1, &mut subset, selected);
+                set.attributes.extend(subset.attributes);
+                value
             }
         }
     }
 
-    fn aggregate(&self, aggregate: &Aggregate<CompiledExpr>, spans: &[u32]) -> Option<ColumnValue<'static>> {
-        let numbers = |of| spans.iter().filter_map(move |span| self.number_of(of, *span));
-        let sum = |of| {
-            numbers(of)
+    fn aggregate(&self, aggregate: &SpanSetAggregate<CompiledExpr>, spans: &[u32]) -> Option<ColumnValue<'static>> {
+        let numbers = |expr| spans.iter().filter_map(move |span| self.first_number(expr, *span));
+        let sum = |expr| {
+            numbers(expr)
                 .map(Some)
-                .reduce(|a, b| Arithmetic::Add.of(&a?, &b?))
+                .reduce(|a, b| ArithmeticOp::Add.apply(&a?, &b?))
                 .flatten()
         };
-        let pick = |of, how: Comparison| numbers(of).reduce(|a, b| if how.holds(&b, &a) { b } else { a });
+        let pick = |expr, op: CompareOp| numbers(expr).reduce(|a, b| if op.evaluate(&b, &a) { b } else { a });
         match aggregate {
-            Aggregate::Count => Some(ColumnValue::Int(spans.len() as i128)),
-            Aggregate::Sum(of) => sum(of),
-            Aggregate::Average(of) => {
-                let count = numbers(of).count() as f64;
-                Arithmetic::Divide.of(&sum(of)?, &ColumnValue::Computed(count.into()))
+            SpanSetAggregate::Count => Some(ColumnValue::Int(spans.len() as i128)),
+            SpanSetAggregate::Sum(expr) => sum(expr),
+            SpanSetAggregate::Average(expr) => {
+                let count = numbers(expr).count() as f64;
+                ArithmeticOp::Divide.apply(&sum(expr)?, &ColumnValue::Computed(count.into()))
             }
-            Aggregate::Least(of) => pick(of, Comparison::Less),
-            Aggregate::Greatest(of) => pick(of, Comparison::Greater),
+            SpanSetAggregate::Least(expr) => pick(expr, CompareOp::Less),
+            SpanSetAggregate::Greatest(expr) => pick(expr, CompareOp::Greater),
         }
     }
 
-    /// The first number among the values of an expression.
-    fn number_of(&self, of: &CompiledExpr, span: u32) -> Option<ColumnValue<'static>> {
+    /// Returns the first numeric value of an expression.
+    fn first_number(&self, expr: &CompiledExpr, span: u32) -> Option<ColumnValue<'static>> {
         let mut number = None;
-        any_result(of, &self.cells(span), &mut |value| {
+        any_expr_value(expr, &self.span_columns(span), &mut |value| {
             number = to_number(value);
             number.is_some()
         });
@@ -183,10 +191,10 @@ impl Judge<'_> {
     }
 }
 
-/// The value if it is a number, without what it was borrowed from.
+/// Returns an owned copy of the value if it is a number.
 fn to_number(value: &ColumnValue<'_>) -> Option<ColumnValue<'static>> {
-    match (value.whole(), value) {
-        (Some(whole), _) => Some(ColumnValue::Int(whole)),
+    match (value.as_int(), value) {
+        (Some(int), _) => Some(ColumnValue::Int(int)),
         (None, ColumnValue::Attr(AttrValue::Double(number)) | ColumnValue::Computed(AttrValue::Double(number))) => {
             (!number.is_nan()).then_some(ColumnValue::Computed((*number).into()))
         }
@@ -194,18 +202,18 @@ fn to_number(value: &ColumnValue<'_>) -> Option<ColumnValue<'static>> {
     }
 }
 
-fn united(sets: Vec<SpanSet>) -> Vec<u32> {
+fn union_of_sets(sets: Vec<TraceSpanSet>) -> Vec<u32> {
     let mut sets = sets.into_iter().map(|set| set.spans);
     let first = sets.next().unwrap_or_default();
     let all = sets.fold(first, |mut all, more| {
         all.extend(more);
         all
     });
-    ascending(all, Vec::new())
+    sorted_union(all, Vec::new())
 }
 
-/// The spans of both, each once.
-fn ascending(mut one: Vec<u32>, other: Vec<u32>) -> Vec<u32> {
+/// Returns the sorted union of both lists, without duplicates.
+fn sorted_union(mut one: Vec<u32>, other: Vec<u32>) -> Vec<u32> {
     one.extend(other);
     one.sort_unstable();
     one.dedup();

@@ -1,4 +1,4 @@
-//! The spans of some traces, as far as a [`TraceProgram`](super::TraceProgram) asks for them.
+//! The spans of a batch of traces, reduced to the data that a [`CompiledTraceQuery`](super::CompiledTraceQuery) needs.
 
 use crate::ids::SpanId;
 use crate::span::Span;
@@ -6,33 +6,33 @@ use crate::value::AttrValue;
 use std::cmp::Reverse;
 use std::ops::Range;
 
-/// A span's place in its trace, and what tells it apart from others.
+/// A span's position in its trace, and the fields that identify it.
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
 pub struct SpanNode {
-    /// The trace's number among those that are judged together
+    /// Index of the trace within the batch being evaluated.
     pub trace: u32,
     pub span_id: SpanId,
-    /// Zeros where it names none
+    /// All zeros if the span has no parent span id.
     pub parent: SpanId,
     /// In nanoseconds
     pub start: u64,
     /// In nanoseconds
     pub duration: u64,
     pub kind: i32,
-    /// [`SpanNode::name_of`]
-    pub name: u64,
-    /// For which of the program's filters, the first being the lowest bit, the span holds
-    pub marks: u64,
+    /// Hash of the span name: see [`SpanNode::hash_name`].
+    pub name_hash: u64,
+    /// A bit for each filter of the query that the span matches. The first filter is the lowest bit.
+    pub filter_bits: u64,
 }
 
 impl SpanNode {
-    /// What stands for a name.
-    pub fn name_of(name: &[u8]) -> u64 {
+    /// Hashes a span name.
+    pub fn hash_name(name: &[u8]) -> u64 {
         xxhash_rust::xxh3::xxh3_64(name)
     }
 
-    /// Without marks.
-    pub fn of(span: &Span, trace: u32) -> Self {
+    /// Creates a node with no filter bits set.
+    pub fn from_span(span: &Span, trace: u32) -> Self {
         Self {
             trace,
             span_id: span.span_id,
@@ -40,32 +40,32 @@ impl SpanNode {
             start: span.start.0,
             duration: span.duration_nanos(),
             kind: span.kind.0,
-            name: Self::name_of(span.name.as_bytes()),
-            marks: 0,
+            name_hash: Self::hash_name(span.name.as_bytes()),
+            filter_bits: 0,
         }
     }
 
-    /// The order of spans, and what repeated ones have in common.
+    /// Returns the sort key of the span. Duplicates have the same key.
     fn identity(&self) -> (u32, u64, SpanId, i32, u64) {
-        (self.trace, self.start, self.span_id, self.kind, self.name)
+        (self.trace, self.start, self.span_id, self.kind, self.name_hash)
     }
 }
 
-/// Spans of some traces, each of which is there whole.
+/// The spans of a batch of complete traces.
 #[derive(Clone, Debug, Default)]
-pub struct SpanTable {
+pub struct TraceSpanTable {
     nodes: Vec<SpanNode>,
-    /// For each column the values with the numbers of their spans, ascending
+    /// For each column, its values with the row numbers of their spans, in ascending row order.
     cells: Vec<Vec<(u32, AttrValue)>>,
-    /// The numbers of the spans that groups do not count, ascending
+    /// The rows that aggregations do not count, in ascending order.
     excluded: Vec<Range<u32>>,
 }
 
-impl SpanTable {
-    /// What each span takes without the values of columns.
+impl TraceSpanTable {
+    /// Memory usage per span, excluding column values.
     pub const SPAN_BYTES: usize = size_of::<SpanNode>();
 
-    /// With so many columns.
+    /// Creates an empty table with this many columns.
     pub fn new(columns: usize) -> Self {
         Self {
             nodes: Vec::new(),
@@ -74,7 +74,7 @@ impl SpanTable {
         }
     }
 
-    /// The number of spans, repeated ones included; the number of the next one.
+    /// Returns the number of spans including duplicates, which is also the next row number.
     pub fn len(&self) -> u32 {
         self.nodes.len() as u32
     }
@@ -87,14 +87,14 @@ impl SpanTable {
         self.nodes.push(node);
     }
 
-    /// Notes that a filter of the program holds for a span.
-    pub fn mark(&mut self, span: u32, filter: usize) {
+    /// Records that a span matches a filter of the query.
+    pub fn set_filter_match(&mut self, span: u32, filter: usize) {
         if let Some(node) = self.nodes.get_mut(span as usize) {
-            node.marks |= 1 << (filter % 64);
+            node.filter_bits |= 1 << (filter % 64);
         }
     }
 
-    /// Adds a value of a column: for one span after the other.
+    /// Adds a column value. Values must be added in row order.
     pub fn add_cell(&mut self, column: usize, span: u32, value: AttrValue) {
         if let Some(cells) = self.cells.get_mut(column) {
             debug_assert!(
@@ -105,80 +105,82 @@ impl SpanTable {
         }
     }
 
-    /// Conditions still see these spans, but groups do not count them. A store that works in slices judges a trace once for each
-    /// slice, and must count each span in only one. Ranges are given in ascending order.
+    /// Excludes these spans from aggregations, while conditions still see them. A store that works in slices evaluates
+    /// a trace once per slice, and must count each span in only one. Ranges must be given in ascending order.
     pub fn exclude_from_groups(&mut self, spans: Range<u32>) {
         self.excluded.push(spans);
     }
 
-    /// About how much memory the values of columns take.
+    /// Returns the approximate memory usage of the column values.
     pub fn cell_bytes(&self) -> usize {
         let cells = self.cells.iter().flatten();
         cells.map(|(_, value)| 4 + value.memory_bytes()).sum()
     }
 
-    /// Calls `judge` with the number and the spans of each trace that has any.
+    /// Calls `visit` with the index and the spans of each non-empty trace.
     ///
     /// # Errors
-    /// The first of `judge`.
-    pub fn each_trace<E>(&self, mut judge: impl FnMut(u32, TraceSpans<'_>) -> Result<(), E>) -> Result<(), E> {
-        let identity = |number: u32| self.node(number).identity();
+    /// Returns the first error from `visit`.
+    pub fn for_each_trace<E>(&self, mut visit: impl FnMut(u32, TraceSpans<'_>) -> Result<(), E>) -> Result<(), E> {
+        let identity = |row: u32| self.node(row).identity();
         let mut order: Vec<u32> = (0..self.len()).collect();
-        // Spans of a block come in order: then this only looks. Records of one span that were stored under two epochs are both here,
-        // and the one that ended last counts.
-        order.sort_by_key(|number| (identity(*number), Reverse(self.node(*number).duration)));
-        order.dedup_by_key(|number| identity(*number));
-        for numbers in order.chunk_by(|a, b| self.node(*a).trace == self.node(*b).trace) {
-            let trace = numbers.first().map_or(0, |first| self.node(*first).trace);
-            judge(trace, TraceSpans { table: self, numbers })?;
+        // The spans of a block arrive sorted, in which case the sort is a single pass. A span that was stored under two
+        // epochs has both its records here, and the one that ended last wins.
+        order.sort_by_key(|row| (identity(*row), Reverse(self.node(*row).duration)));
+        order.dedup_by_key(|row| identity(*row));
+        for rows in order.chunk_by(|a, b| self.node(*a).trace == self.node(*b).trace) {
+            let trace = rows.first().map_or(0, |first| self.node(*first).trace);
+            visit(trace, TraceSpans { table: self, rows })?;
         }
         Ok(())
     }
 
-    fn node(&self, number: u32) -> SpanNode {
-        self.nodes.get(number as usize).copied().unwrap_or_default()
+    fn node(&self, row: u32) -> SpanNode {
+        self.nodes.get(row as usize).copied().unwrap_or_default()
     }
 }
 
-/// The spans of one trace in order, without repeated ones.
+/// The spans of one trace, sorted and deduplicated.
 #[derive(Clone, Copy, Debug)]
 pub struct TraceSpans<'t> {
-    table: &'t SpanTable,
-    numbers: &'t [u32],
+    table: &'t TraceSpanTable,
+    rows: &'t [u32],
 }
 
 impl TraceSpans<'_> {
     pub(super) fn len(&self) -> u32 {
-        self.numbers.len() as u32
+        self.rows.len() as u32
     }
 
-    /// The span in place `span`.
+    /// Returns the span at index `span`.
     pub(super) fn node(&self, span: u32) -> SpanNode {
-        self.table.node(self.number(span))
+        self.table.node(self.row_number(span))
     }
 
-    /// See [`SpanTable::exclude_from_groups`].
+    /// See [`TraceSpanTable::exclude_from_groups`].
     pub(super) fn is_excluded_from_groups(&self, span: u32) -> bool {
-        let number = self.number(span);
+        let row = self.row_number(span);
         let excluded = &self.table.excluded;
-        let next = excluded.partition_point(|spans| spans.end <= number);
-        excluded.get(next).is_some_and(|spans| spans.contains(&number))
+        let next = excluded.partition_point(|spans| spans.end <= row);
+        excluded.get(next).is_some_and(|spans| spans.contains(&row))
     }
 
     pub(super) fn nodes(&self) -> impl Iterator<Item = SpanNode> + '_ {
-        self.numbers.iter().map(|number| self.table.node(*number))
+        self.rows.iter().map(|row| self.table.node(*row))
     }
 
-    /// What the span in place `span` has in a column.
+    /// Returns the values in a column of the span at index `span`.
     pub(super) fn cells(&self, column: usize, span: u32) -> impl Iterator<Item = &AttrValue> {
-        let number = self.number(span);
+        let row = self.row_number(span);
         let cells = self.table.cells.get(column).map_or(&[][..], Vec::as_slice);
-        let first = cells.partition_point(|(of, _)| *of < number);
+        let first = cells.partition_point(|(cell_row, _)| *cell_row < row);
         let cells = cells.get(first..).unwrap_or_default().iter();
-        cells.take_while(move |(of, _)| *of == number).map(|(_, value)| value)
+        cells
+            .take_while(move |(cell_row, _)| *cell_row == row)
+            .map(|(_, value)| value)
     }
 
-    fn number(&self, span: u32) -> u32 {
-        self.numbers.get(span as usize).copied().unwrap_or(u32::MAX)
+    fn row_number(&self, span: u32) -> u32 {
+        self.rows.get(span as usize).copied().unwrap_or(u32::MAX)
     }
 }

@@ -1,18 +1,18 @@
 use super::*;
-use crate::contract::SharedMemory;
-use crate::schedule::{give_way, hold, idle, part};
+use crate::contract::QueryMemoryPool;
+use crate::schedule::{maybe_yield, reserve_memory, while_blocked, with_memory_scope};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc;
 use std::time::Duration;
 
-/// What takes longer than that has failed.
-const LIMIT: Duration = Duration::from_secs(60);
+/// Anything that takes longer than this has failed.
+const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn light() -> QueryContext {
-    QueryContext::new(LIMIT, usize::MAX)
+    QueryContext::new(TEST_TIMEOUT, usize::MAX)
 }
 
-/// A query that has used much already, so that it gets no thread beside others.
+/// Returns a query that has already used a lot of CPU time, so it gets no extra thread while others run.
 fn heavy() -> QueryContext {
     let context = light();
     context.usage().add_cpu(Duration::from_secs(10));
@@ -21,23 +21,23 @@ fn heavy() -> QueryContext {
 
 const TENANT: TenantId = TenantId(0);
 
-/// Works until `flag` is set, or gives the error that ends it.
+/// Runs until `flag` is set, or returns the error that ends the query.
 fn work_until(flag: &AtomicBool) -> Result<(), QueryError> {
     while !flag.load(Ordering::Acquire) {
-        give_way()?;
+        maybe_yield()?;
     }
     Ok(())
 }
 
 #[test]
-fn all_jobs_are_done_before_the_pool_is_gone() {
+fn dropping_the_pool_finishes_all_jobs() {
     let done = Arc::new(AtomicUsize::new(0));
-    let pool = WorkPool::new("test", 3).unwrap();
+    let pool = QueryThreadPool::new("test", 3).unwrap();
     assert_eq!(pool.threads(), 3);
     for number in 0..100 {
         let done = done.clone();
         let query = if number % 2 == 0 { light() } else { heavy() };
-        pool.run(TENANT, &query, move || {
+        pool.spawn(TENANT, &query, move || {
             done.fetch_add(1, Ordering::Relaxed);
         });
     }
@@ -46,125 +46,126 @@ fn all_jobs_are_done_before_the_pool_is_gone() {
 }
 
 #[tokio::test]
-async fn queries_on_one_thread_do_not_wait_for_each_other_to_end() {
+async fn queries_on_one_thread_are_interleaved() {
     for other in [light(), heavy()] {
-        let pool = WorkPool::new("test", 1).unwrap();
-        let (begun, has_begun) = oneshot::channel();
+        let pool = QueryThreadPool::new("test", 1).unwrap();
+        let (started, has_started) = oneshot::channel();
         let ended = Arc::new(AtomicBool::new(false));
         let flag = ended.clone();
         let (sender, first) = oneshot::channel();
-        pool.run(TENANT, &heavy(), move || {
-            let _ = begun.send(());
-            // Ends only once the other one has been worked on.
+        pool.spawn(TENANT, &heavy(), move || {
+            let _ = started.send(());
+            // Finishes only after the other query has run.
             let _ = sender.send(work_until(&flag));
         });
-        has_begun.await.unwrap();
-        let done = pool.done(TENANT, &other, move || ended.store(true, Ordering::Release));
+        has_started.await.unwrap();
+        let done = pool.execute(TENANT, &other, move || ended.store(true, Ordering::Release));
         done.await.unwrap();
         first.await.unwrap().unwrap();
     }
 }
 
 #[tokio::test]
-async fn a_cancelled_query_ends_at_its_next_step() {
-    let pool = WorkPool::new("test", 1).unwrap();
+async fn cancelled_query_stops_at_its_next_yield_point() {
+    let pool = QueryThreadPool::new("test", 1).unwrap();
     let query = heavy();
-    let (begun, has_begun) = oneshot::channel();
+    let (started, has_started) = oneshot::channel();
     let never = AtomicBool::new(false);
     let (sender, outcome) = oneshot::channel();
-    pool.run(TENANT, &query, move || {
-        let _ = begun.send(());
+    pool.spawn(TENANT, &query, move || {
+        let _ = started.send(());
         let _ = sender.send(work_until(&never));
     });
-    has_begun.await.unwrap();
+    has_started.await.unwrap();
     query.cancel();
     assert!(matches!(outcome.await.unwrap(), Err(QueryError::Cancelled)));
     let cancelled = query.clone();
-    let steps = pool.done(TENANT, &query, move || {
+    let steps = pool.execute(TENANT, &query, move || {
         cancelled.cancel();
-        (0..).take_while(|_| give_way().is_ok()).count()
+        (0..).take_while(|_| maybe_yield().is_ok()).count()
     });
     assert_eq!(steps.await.unwrap(), 0);
 }
 
 #[test]
-fn who_waits_leaves_the_thread_to_others() {
-    let pool = WorkPool::new("test", 1).unwrap();
+fn blocked_job_frees_its_concurrency_slot() {
+    let pool = QueryThreadPool::new("test", 1).unwrap();
     let (sender, receiver) = mpsc::channel();
     let (done, is_done) = mpsc::channel();
-    pool.run(TENANT, &heavy(), move || {
-        done.send(idle(|| receiver.recv_timeout(LIMIT))).unwrap();
+    pool.spawn(TENANT, &heavy(), move || {
+        done.send(while_blocked(|| receiver.recv_timeout(TEST_TIMEOUT)))
+            .unwrap();
     });
-    pool.run(TENANT, &heavy(), move || sender.send(7).unwrap());
+    pool.spawn(TENANT, &heavy(), move || sender.send(7).unwrap());
     assert_eq!(is_done.recv().unwrap(), Ok(7));
 }
 
 #[test]
-fn others_help_with_a_query_and_what_all_use_is_counted() {
-    let pool = Arc::new(WorkPool::new("test", 2).unwrap());
-    pool.help(|| panic!("nobody works on a query here"));
+fn helpers_run_in_parallel_and_their_cpu_time_is_counted() {
+    let pool = Arc::new(QueryThreadPool::new("test", 2).unwrap());
+    pool.spawn_helper(|| panic!("nobody works on a query here"));
     let query = light();
-    let both = Arc::new(std::sync::Barrier::new(2));
-    let (inner, helped) = (pool.clone(), both.clone());
+    let barrier = Arc::new(std::sync::Barrier::new(2));
+    let (inner, helper_barrier) = (pool.clone(), barrier.clone());
     let (done, is_done) = mpsc::channel();
-    pool.run(TENANT, &query, move || {
-        inner.help(move || {
-            helped.wait();
+    pool.spawn(TENANT, &query, move || {
+        inner.spawn_helper(move || {
+            helper_barrier.wait();
         });
-        both.wait();
+        barrier.wait();
         drop(inner);
         done.send(()).unwrap();
     });
     is_done.recv().unwrap();
-    // Only the last handle waits for the threads, which count what they used after their jobs.
+    // Only dropping the last handle joins the threads, which record their CPU time after their jobs.
     drop(Arc::into_inner(pool).unwrap());
     assert!(query.usage().cpu() > Duration::ZERO);
 }
 
 #[tokio::test]
-async fn queries_that_do_not_fit_together_are_done_one_after_the_other() {
+async fn queries_that_do_not_fit_in_memory_together_run_sequentially() {
     const QUERIES: usize = 8;
-    let pool = WorkPool::new("test", 2).unwrap();
-    let memory = Arc::new(SharedMemory::new(1_000, 500, 1_000, "--memory", None));
-    let begun = Arc::new(AtomicUsize::new(0));
-    let ask = async |_| {
-        let query = QueryContext::sharing(LIMIT, usize::MAX, memory.clone());
-        let begun = begun.clone();
+    let pool = QueryThreadPool::new("test", 2).unwrap();
+    let memory = Arc::new(QueryMemoryPool::new(1_000, 500, 1_000, "--memory", None));
+    let started = Arc::new(AtomicUsize::new(0));
+    let run_query = async |_| {
+        let query = QueryContext::with_memory_pool(TEST_TIMEOUT, usize::MAX, memory.clone());
+        let started = started.clone();
         let work = move || {
-            begun.fetch_add(1, Ordering::Relaxed);
-            while begun.load(Ordering::Relaxed) < QUERIES {
-                give_way()?;
+            started.fetch_add(1, Ordering::Relaxed);
+            while started.load(Ordering::Relaxed) < QUERIES {
+                maybe_yield()?;
             }
             for _ in 0..500 {
-                hold(1, "a test")?;
-                idle(std::thread::yield_now);
+                reserve_memory(1, "a test")?;
+                while_blocked(std::thread::yield_now);
             }
             Ok::<_, QueryError>(())
         };
-        pool.done(TENANT, &query, work).await.unwrap()
+        pool.execute(TENANT, &query, work).await.unwrap()
     };
-    let outcomes = futures::future::join_all((0..QUERIES).map(ask)).await;
+    let outcomes = futures::future::join_all((0..QUERIES).map(run_query)).await;
     assert!(outcomes.iter().all(Result::is_ok), "{outcomes:?}");
 }
 
 #[tokio::test]
-async fn what_a_part_of_the_work_holds_is_given_back_at_its_end() {
-    let pool = WorkPool::new("test", 1).unwrap();
-    let query = QueryContext::new(LIMIT, 100);
+async fn memory_scope_releases_its_reservations_when_it_ends() {
+    let pool = QueryThreadPool::new("test", 1).unwrap();
+    let query = QueryContext::new(TEST_TIMEOUT, 100);
     let context = query.clone();
     let work = move || {
-        hold(10, "a").unwrap();
-        let refused = part(|| {
-            hold(80, "b").unwrap();
+        reserve_memory(10, "a").unwrap();
+        let rejected = with_memory_scope(|| {
+            reserve_memory(80, "b").unwrap();
             assert_eq!(context.memory_used(), 90);
-            part(|| hold(20, "c"))
+            with_memory_scope(|| reserve_memory(20, "c"))
         });
-        assert!(matches!(refused, Err(QueryError::OverBudget { .. })));
+        assert!(matches!(rejected, Err(QueryError::OverBudget { .. })));
         context.memory_used()
     };
-    assert_eq!(pool.done(TENANT, &query, work).await.unwrap(), 10);
-    // The thread gives back the rest once the outcome is sent.
+    assert_eq!(pool.execute(TENANT, &query, work).await.unwrap(), 10);
+    // The thread releases the remaining memory after it has sent the result.
     drop(pool);
     assert_eq!(query.memory_used(), 0);
-    assert!(hold(1_000, "no query").is_ok());
+    assert!(reserve_memory(1_000, "no query").is_ok());
 }

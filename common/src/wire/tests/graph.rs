@@ -1,54 +1,54 @@
-//! Questions for the service graph cross the wire.
+//! Round-trip tests for service graph queries.
 
 use super::*;
 use crate::golden;
-use crate::query::graph::{CallFunction, CallKey, GraphQuery, Side};
+use crate::query::graph::{CallFunction, CallKey, CallSide, ServiceGraphQuery};
 
 #[test]
-fn service_graphs_survive() {
-    let key = |of| CallKey {
-        of,
+fn service_graph_plans_round_trip() {
+    let key = |side| CallKey {
+        side,
         key: GroupKey {
             column: Column::span("k"),
             bucket: None,
         },
     };
-    let query = GraphQuery {
-        by: [Side::Client, Side::Server, Side::Call].map(key).to_vec(),
+    let query = ServiceGraphQuery {
+        by: [CallSide::Client, CallSide::Server, CallSide::Call].map(key).to_vec(),
         functions: vec![
             CallFunction::Calls,
             CallFunction::Failed,
-            CallFunction::Time(Side::Client),
-            CallFunction::Times(Side::Server),
+            CallFunction::Time(CallSide::Client),
+            CallFunction::Times(CallSide::Server),
             CallFunction::Within {
-                side: Side::Call,
+                side: CallSide::Call,
                 nanos: 300,
             },
         ],
     };
-    let plan = Plan {
-        shape: Shape::ServiceGraph(query),
-        ..Plan::traces_by_id(TenantId::new(3, 4), Vec::new())
+    let plan = QueryPlan {
+        shape: QueryShape::ServiceGraph(query),
+        ..QueryPlan::traces_by_id(TenantId::new(3, 4), Vec::new())
     };
-    let bytes = encode_plan(&plan, Schema::V2).unwrap();
-    golden::same("plans-v2.txt", "service graph", &bytes);
-    assert_eq!(decode_plan(&bytes, Schema::V2).unwrap(), plan);
-    assert_eq!(Schema::for_plan(&plan, &[1]), None);
+    let bytes = encode_plan(&plan, WireSchema::V2).unwrap();
+    golden::assert_bytes_match("plans-v2.txt", "service graph", &bytes);
+    assert_eq!(decode_plan(&bytes, WireSchema::V2).unwrap(), plan);
+    assert_eq!(WireSchema::for_plan(&plan, &[1]), None);
 }
 
 #[test]
-fn waits_and_addresses_are_asked_only_of_nodes_that_know_them() {
-    let plan = |query| Plan {
-        shape: Shape::ServiceGraph(query),
-        ..Plan::traces_by_id(TenantId::new(3, 4), Vec::new())
+fn wait_times_and_addresses_require_schema_v3() {
+    let plan = |query| QueryPlan {
+        shape: QueryShape::ServiceGraph(query),
+        ..QueryPlan::traces_by_id(TenantId::new(3, 4), Vec::new())
     };
-    let details = plan(GraphQuery::details());
-    let bytes = encode_plan(&details, Schema::V3).unwrap();
-    golden::same("plans-v3.txt", "service graph with waits and addresses", &bytes);
-    assert_eq!(decode_plan(&bytes, Schema::V3).unwrap(), details);
-    assert_eq!(Schema::for_plan(&details, &[1, 2]), None);
+    let details = plan(ServiceGraphQuery::details());
+    let bytes = encode_plan(&details, WireSchema::V3).unwrap();
+    golden::assert_bytes_match("plans-v3.txt", "service graph with waits and addresses", &bytes);
+    assert_eq!(decode_plan(&bytes, WireSchema::V3).unwrap(), details);
+    assert_eq!(WireSchema::for_plan(&details, &[1, 2]), None);
     assert_eq!(
-        Schema::for_plan(&plan(GraphQuery::summary()), &[1, 2]),
-        Some(Schema::V2)
+        WireSchema::for_plan(&plan(ServiceGraphQuery::summary()), &[1, 2]),
+        Some(WireSchema::V2)
     );
 }

@@ -1,21 +1,21 @@
-//! Messages between nodes: there and back, and broken ones.
+//! Round-trip and corruption tests for the messages between nodes.
 
 use super::*;
 use crate::ids::{SpanId, TenantId, TraceId};
-use crate::query::regexp::Regexp;
-use crate::query::scalar::{Bucket, BucketSize};
-use crate::query::states::{Count, End, Extreme, Pick, PickedSpan, Quantile, State, Sum, Text, Uniq};
-use crate::query::text_filter::{PatternEnds, TextFilter, ValueType};
+use crate::query::regexp::FilterRegexp;
+use crate::query::scalar::{BucketSize, BucketSpec};
+use crate::query::states::{Count, Extreme, MinOrMax, PickStrategy, PickedSpan, Quantile, SharedStr, State, Sum, Uniq};
+use crate::query::text_filter::{PatternAnchor, TextFilter, ValueType};
 use crate::query::*;
-use crate::span::{Event, Link, Resource, Scope, Span, SpanKind, StatusCode, Trace};
+use crate::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanKind, SpanLink, StatusCode, Trace};
 use crate::time::{TimeRange, UnixNanos};
 use crate::value::{AttrValue, Attribute};
 use proptest::prelude::*;
 use std::sync::Arc;
 
-mod answers;
 mod graph;
 mod plans;
+mod results;
 mod summaries;
 mod traces;
 
@@ -63,9 +63,9 @@ fn resource() -> impl Strategy<Value = Arc<Resource>> {
     })
 }
 
-fn scope() -> impl Strategy<Value = Arc<Scope>> {
+fn scope() -> impl Strategy<Value = Arc<InstrumentationScope>> {
     (attributes(), any::<u32>(), "[ab]{0,2}", "[ab]{0,2}").prop_map(|(attributes, dropped, name, version)| {
-        Arc::new(Scope {
+        Arc::new(InstrumentationScope {
             name: name.into(),
             version: version.into(),
             attributes,
@@ -75,8 +75,8 @@ fn scope() -> impl Strategy<Value = Arc<Scope>> {
     })
 }
 
-fn event() -> impl Strategy<Value = Event> {
-    (any::<u64>(), "[a-c]", attributes()).prop_map(|(time, name, attributes)| Event {
+fn event() -> impl Strategy<Value = SpanEvent> {
+    (any::<u64>(), "[a-c]", attributes()).prop_map(|(time, name, attributes)| SpanEvent {
         time: UnixNanos(time),
         name: name.into(),
         attributes,
@@ -84,9 +84,9 @@ fn event() -> impl Strategy<Value = Event> {
     })
 }
 
-fn link() -> impl Strategy<Value = Link> {
+fn link() -> impl Strategy<Value = SpanLink> {
     (any::<[u8; 16]>(), any::<[u8; 8]>(), attributes(), any::<u32>()).prop_map(|(trace, span, attributes, flags)| {
-        Link {
+        SpanLink {
             trace_id: TraceId(trace),
             span_id: SpanId(span),
             trace_state: "a=b".into(),
@@ -129,20 +129,20 @@ prop_compose! {
     }
 }
 
-/// Debug texts tell every field and every NaN.
-fn same<T: std::fmt::Debug>(a: &T, b: &T) -> bool {
+/// Compares the debug output, which covers every field and treats NaNs as equal.
+fn debug_eq<T: std::fmt::Debug>(a: &T, b: &T) -> bool {
     format!("{a:?}") == format!("{b:?}")
 }
 
-/// From an old node to a new one, and on to another new one.
-fn crossed(answer: &Answer) -> Answer {
-    let cross = |answer: &Answer, schema| decode_answer(&encode_answer(answer, schema).unwrap(), schema).unwrap();
-    cross(&cross(answer, Schema::V1), Schema::V2)
+/// Sends a result from an old node to a new one, and then on to another new node.
+fn round_trip(result: &QueryResult) -> QueryResult {
+    let send = |result: &QueryResult, schema| decode_result(&encode_result(result, schema).unwrap(), schema).unwrap();
+    send(&send(result, WireSchema::V1), WireSchema::V2)
 }
 
-/// One group with the key of a text.
-fn group(state: State) -> Groups {
-    Groups::of_texts([(vec![Text::from("key")], vec![state])]).unwrap()
+/// Returns a single group with a string key.
+fn group(state: State) -> AggregateGroups {
+    AggregateGroups::from_string_keys([(vec![SharedStr::from("key")], vec![state])]).unwrap()
 }
 
 fn stats() -> ScanStats {
@@ -159,14 +159,14 @@ proptest! {
 
     #[test]
     fn spans_survive(spans in proptest::collection::vec(span(), 0..12)) {
-        let rows = Answer::Rows { parts: vec![RowPart::Spans(spans.clone())], stats: stats() };
-        prop_assert!(same(&crossed(&rows), &rows));
-        let found = spans.chunks(3).map(|spans| FoundTrace {
+        let rows = QueryResult::Rows { parts: vec![ResultRowBatch::Spans(spans.clone())], stats: stats() };
+        prop_assert!(debug_eq(&round_trip(&rows), &rows));
+        let found = spans.chunks(3).map(|spans| RankedTrace {
             rank: spans.len() as u64,
             trace: Trace { trace_id: spans[0].trace_id, spans: spans.to_vec() },
         });
-        let traces = Answer::Traces { found: found.collect(), stats: stats() };
-        prop_assert!(same(&crossed(&traces), &traces));
+        let traces = QueryResult::Traces { found: found.collect(), stats: stats() };
+        prop_assert!(debug_eq(&round_trip(&traces), &traces));
     }
 
     #[test]
@@ -174,20 +174,20 @@ proptest! {
         spans in proptest::collection::vec(span(), 1..4),
         changes in proptest::collection::vec((any::<proptest::sample::Index>(), any::<u8>()), 1..4),
     ) {
-        let answer = Answer::Rows { parts: vec![RowPart::Spans(spans)], stats: stats() };
-        let mut bytes = encode_answer(&answer, Schema::V1).unwrap();
+        let result = QueryResult::Rows { parts: vec![ResultRowBatch::Spans(spans)], stats: stats() };
+        let mut bytes = encode_result(&result, WireSchema::V1).unwrap();
         for (place, byte) in changes {
             let place = place.index(bytes.len());
             bytes[place] = byte;
         }
-        let _ = decode_answer(&bytes, Schema::V1);
-        let _ = decode_plan(&bytes, Schema::V1);
+        let _ = decode_result(&bytes, WireSchema::V1);
+        let _ = decode_plan(&bytes, WireSchema::V1);
     }
 
     #[test]
     fn any_bytes_give_no_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
-        for schema in [Schema::V1, Schema::V2] {
-            let _ = decode_answer(&bytes, schema);
+        for schema in [WireSchema::V1, WireSchema::V2] {
+            let _ = decode_result(&bytes, schema);
             let _ = decode_plan(&bytes, schema);
         }
     }
@@ -200,10 +200,10 @@ proptest! {
     ) {
         for (mut here, there) in states(&mine, many).into_iter().zip(states(&theirs, many)) {
             let groups = group(there.clone());
-            let answer = crossed(&Answer::Groups { groups: groups.clone(), stats: stats() });
-            let Answer::Groups { groups: received, .. } = answer else { panic!("groups were sent") };
+            let result = round_trip(&QueryResult::Groups { groups: groups.clone(), stats: stats() });
+            let QueryResult::Groups { groups: received, .. } = result else { panic!("groups were sent") };
             prop_assert_eq!(&received, &groups);
-            let received = received.states_of(0).remove(0);
+            let received = received.group_states(0).remove(0);
             let mut local = here.clone();
             local.merge(there).unwrap();
             here.merge(received).unwrap();
@@ -212,23 +212,24 @@ proptest! {
     }
 }
 
-/// A state of each kind that has seen the values; of quantiles so many that they are sketched, if `many`.
+/// Returns one state of each kind, updated with `values`. If `many` is set, the quantile state gets enough values to
+/// become a sketch.
 fn states(values: &[(String, i32)], many: bool) -> Vec<State> {
     let (mut count, mut sum) = (Count::default(), Sum::default());
-    let (mut least, mut greatest) = (Extreme::new(End::Least), Extreme::new(End::Greatest));
+    let (mut min, mut max) = (Extreme::new(MinOrMax::Least), Extreme::new(MinOrMax::Greatest));
     let (mut quantile, mut uniq) = (Quantile::default(), Uniq::new(0));
     if many {
         quantile.update_i64s(&(0..10_001).collect::<Vec<_>>());
     }
     for (text, number) in values {
-        let text: Text = text.as_str().into();
+        let text: SharedStr = text.as_str().into();
         let float = f64::from(*number) / 3.0;
         count.add(1);
         sum.update_i64(i64::from(*number));
         sum.update_f64(float);
-        least.update_text(&text);
-        least.update_f64(float);
-        greatest.update_i64(i64::from(*number));
+        min.update_text(&text);
+        min.update_f64(float);
+        max.update_i64(i64::from(*number));
         quantile.update_text(&text);
         quantile.update_f64(float);
         uniq.update_text(&text);
@@ -236,32 +237,32 @@ fn states(values: &[(String, i32)], many: bool) -> Vec<State> {
     vec![
         count.into(),
         sum.into(),
-        least.into(),
-        greatest.into(),
+        min.into(),
+        max.into(),
         quantile.into(),
         uniq.into(),
     ]
 }
 
 #[test]
-fn what_follows_an_answer_is_refused() {
-    let mut bytes = encode_answer(&Answer::Services(["a".into()].into()), Schema::V1).unwrap();
+fn trailing_bytes_after_a_result_are_rejected() {
+    let mut bytes = encode_result(&QueryResult::Services(["a".into()].into()), WireSchema::V1).unwrap();
     bytes.push(0);
-    assert_eq!(decode_answer(&bytes, Schema::V1), Err(WireError::TooLong(1)));
+    assert_eq!(decode_result(&bytes, WireSchema::V1), Err(WireError::TrailingBytes(1)));
 }
 
-/// A quantile's sketch with one bucket far away, as bytes.
+/// Corrupts an encoded quantile sketch so that one bucket index is far out of range.
 #[test]
-fn a_sketch_with_buckets_of_no_number_is_refused() {
+fn sketch_with_an_out_of_range_bucket_is_rejected() {
     let mut quantile = Quantile::default();
     quantile.update_i64s(&[1; 10_001]);
     let bytes = postcard::to_stdvec(&State::from(quantile)).unwrap();
     let first = ((1.0f64).to_bits() >> 45) as usize;
     let encoded = postcard::to_stdvec(&first).unwrap();
-    let place = bytes.windows(encoded.len()).position(|w| *w == *encoded).unwrap();
+    let offset = bytes.windows(encoded.len()).position(|w| *w == *encoded).unwrap();
     let mut far = bytes.clone();
     far.splice(
-        place..place + encoded.len(),
+        offset..offset + encoded.len(),
         postcard::to_stdvec(&(usize::MAX / 2)).unwrap(),
     );
     assert!(postcard::from_bytes::<State>(&bytes).is_ok());
@@ -269,7 +270,7 @@ fn a_sketch_with_buckets_of_no_number_is_refused() {
 }
 
 #[test]
-fn what_spans_share_is_sent_once_and_shared_again() {
+fn shared_resource_is_sent_once_and_shared_after_decoding() {
     let one = || {
         Arc::new(Resource {
             attributes: vec![Attribute::new("service.name", "a long name of a service")],
@@ -284,17 +285,17 @@ fn what_spans_share_is_sent_once_and_shared_again() {
             ..Span::default()
         })
         .collect();
-    let answer = Answer::Rows {
-        parts: vec![RowPart::Spans(spans)],
+    let result = QueryResult::Rows {
+        parts: vec![ResultRowBatch::Spans(spans)],
         stats: ScanStats::default(),
     };
-    let bytes = encode_answer(&answer, Schema::V1).unwrap();
+    let bytes = encode_result(&result, WireSchema::V1).unwrap();
     let text = b"a long name of a service";
     assert_eq!(bytes.windows(text.len()).filter(|w| w == text).count(), 1);
-    let Ok(Answer::Rows { parts, .. }) = decode_answer(&bytes, Schema::V1) else {
+    let Ok(QueryResult::Rows { parts, .. }) = decode_result(&bytes, WireSchema::V1) else {
         panic!("rows were sent")
     };
-    let [RowPart::Spans(spans)] = parts.as_slice() else {
+    let [ResultRowBatch::Spans(spans)] = parts.as_slice() else {
         panic!("spans were sent")
     };
     assert!(spans.iter().all(|span| Arc::ptr_eq(&span.resource, &spans[0].resource)));

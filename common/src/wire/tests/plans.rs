@@ -1,10 +1,10 @@
-//! Plans cross the wire.
+//! Round-trip tests for query plans.
 
 use super::*;
 
 use crate::golden;
 
-const RELEASED: &str = "plans-v1.txt";
+const GOLDEN_FILE: &str = "plans-v1.txt";
 
 fn text_filters() -> Vec<TextFilter> {
     let texts = || vec!["a".to_owned(), String::new()];
@@ -17,8 +17,8 @@ fn text_filters() -> Vec<TextFilter> {
         TextFilter::AnyCasePrefix("b".into()),
         TextFilter::Exact("a".into()),
         TextFilter::ExactPrefix("a".into()),
-        TextFilter::Regexp(Regexp::unanchored("a.b").unwrap()),
-        TextFilter::Regexp(Regexp::anchored("a|b").unwrap()),
+        TextFilter::Regexp(FilterRegexp::unanchored("a.b").unwrap()),
+        TextFilter::Regexp(FilterRegexp::anchored("a|b").unwrap()),
         TextFilter::In(texts()),
         TextFilter::ContainsAll(texts()),
         TextFilter::ContainsAny(texts()),
@@ -41,10 +41,10 @@ fn text_filters() -> Vec<TextFilter> {
         TextFilter::ValueType(ValueType::parse("const")),
         TextFilter::ValueType(ValueType::parse("uint8")),
         TextFilter::ValueType(ValueType::parse("time")),
-        pattern(PatternEnds::None),
-        pattern(PatternEnds::Start),
-        pattern(PatternEnds::End),
-        pattern(PatternEnds::Both),
+        pattern(PatternAnchor::None),
+        pattern(PatternAnchor::Start),
+        pattern(PatternAnchor::End),
+        pattern(PatternAnchor::Both),
         TextFilter::JsonArrayContainsAny(texts()),
         TextFilter::EqualsCommonCase(texts()),
         TextFilter::ContainsCommonCase(texts()),
@@ -112,19 +112,19 @@ fn columns() -> Vec<Column> {
     columns
 }
 
-fn filters() -> Vec<Filter> {
+fn filters() -> Vec<SpanFilter> {
     let tests = predicates()
         .into_iter()
-        .map(|predicate| Filter::Test(Column::scope("k"), predicate));
+        .map(|predicate| SpanFilter::Test(Column::scope("k"), predicate));
     let columns = columns()
         .into_iter()
-        .map(|column| !Filter::Test(column, Predicate::Exists));
-    let nested = Filter::Or(vec![Filter::And(vec![Filter::All]), Filter::None]);
+        .map(|column| !SpanFilter::Test(column, Predicate::Exists));
+    let nested = SpanFilter::Or(vec![SpanFilter::And(vec![SpanFilter::All]), SpanFilter::None]);
     tests.chain(columns).chain([nested]).collect()
 }
 
-fn plan(filter: Filter, shape: Shape) -> Plan {
-    Plan {
+fn plan(filter: SpanFilter, shape: QueryShape) -> QueryPlan {
+    QueryPlan {
         tenant: TenantId::new(3, 4),
         range: TimeRange::new(UnixNanos(5), UnixNanos::MAX),
         filter,
@@ -133,10 +133,10 @@ fn plan(filter: Filter, shape: Shape) -> Plan {
 }
 
 fn aggregate() -> AggregateQuery {
-    let function = |kind| Function {
+    let function = |kind| AggregateFunction {
         kind,
         columns: vec![Column::span("k")],
-        condition: Some(Filter::text_equals(Column::service(), "s")),
+        condition: Some(SpanFilter::text_equals(Column::service(), "s")),
     };
     let kinds = [
         FunctionKind::Count,
@@ -154,7 +154,7 @@ fn aggregate() -> AggregateQuery {
     ];
     let key = |size| GroupKey {
         column: Column::Field(SpanField::Start),
-        bucket: Some(Bucket { size, offset: -3.0 }),
+        bucket: Some(BucketSpec { size, offset: -3.0 }),
     };
     let sizes = [
         BucketSize::Number(0.1),
@@ -168,104 +168,104 @@ fn aggregate() -> AggregateQuery {
     }
 }
 
-fn shapes() -> Vec<Shape> {
+fn shapes() -> Vec<QueryShape> {
     let rows = |projection, order| {
-        Shape::Rows(RowsQuery {
+        QueryShape::Rows(RowsQuery {
             projection,
             order,
             limit: Some(3),
         })
     };
     vec![
-        Shape::TracesById(vec![TraceId([7; 16])]),
-        Shape::Search {
+        QueryShape::TracesById(vec![TraceId([7; 16])]),
+        QueryShape::Search {
             limit: usize::MAX,
-            order: Order::Slowest,
+            order: TraceOrder::Slowest,
         },
-        Shape::Catalogue(CatalogueQuery::Services),
-        Shape::Catalogue(CatalogueQuery::Operations {
+        QueryShape::Catalog(CatalogQuery::Services),
+        QueryShape::Catalog(CatalogQuery::Operations {
             service: "s".into(),
             kind: Some(SpanKind(77)),
         }),
-        Shape::Catalogue(CatalogueQuery::AttributeNames),
-        Shape::Calls,
-        rows(Projection::Spans, RowOrder::Any),
-        rows(Projection::Spans, RowOrder::Newest),
+        QueryShape::Catalog(CatalogQuery::AttributeNames),
+        QueryShape::Calls,
+        rows(RowProjection::Spans, RowOrder::Any),
+        rows(RowProjection::Spans, RowOrder::Newest),
         rows(
-            Projection::Columns(columns()),
+            RowProjection::Columns(columns()),
             RowOrder::ByNumber {
                 column: Column::link("l"),
                 descending: true,
             },
         ),
-        Shape::Aggregate(aggregate()),
-        Shape::Columns,
-        Shape::Ranking {
+        QueryShape::Aggregate(aggregate()),
+        QueryShape::Columns,
+        QueryShape::Ranking {
             limit: 20,
-            order: Order::Newest,
+            order: TraceOrder::Newest,
         },
     ]
 }
 
 #[test]
-fn plans_survive() {
-    let check = |name: String, plan: Plan| {
-        let bytes = encode_plan(&plan, Schema::V1).unwrap();
-        golden::same(RELEASED, &name, &bytes);
-        let received = decode_plan(&bytes, Schema::V1).unwrap();
+fn plans_round_trip() {
+    let check = |name: String, plan: QueryPlan| {
+        let bytes = encode_plan(&plan, WireSchema::V1).unwrap();
+        golden::assert_bytes_match(GOLDEN_FILE, &name, &bytes);
+        let received = decode_plan(&bytes, WireSchema::V1).unwrap();
         assert_eq!(received, plan);
-        assert!(same(&received, &plan));
+        assert!(debug_eq(&received, &plan));
     };
-    for (place, shape) in shapes().into_iter().enumerate() {
-        check(format!("shape {place}"), plan(Filter::All, shape));
+    for (index, shape) in shapes().into_iter().enumerate() {
+        check(format!("shape {index}"), plan(SpanFilter::All, shape));
     }
-    for (place, filter) in filters().into_iter().enumerate() {
-        check(format!("filter {place}"), plan(filter, Shape::Calls));
+    for (index, filter) in filters().into_iter().enumerate() {
+        check(format!("filter {index}"), plan(filter, QueryShape::Calls));
     }
 }
 
-/// The anchors are not in the text of an expression.
+/// The anchors are not part of the pattern string, so they must be encoded separately.
 #[test]
-fn regular_expressions_mean_the_same_after_the_journey() {
-    let crossed = |regexp: Regexp| -> Regexp {
+fn regular_expressions_keep_their_meaning_after_a_round_trip() {
+    let through_wire = |regexp: FilterRegexp| -> FilterRegexp {
         let bytes = postcard::to_stdvec(&regexp).unwrap();
         postcard::from_bytes(&bytes).unwrap()
     };
-    assert!(!crossed(Regexp::anchored("b").unwrap()).is_match("abc"));
-    assert!(crossed(Regexp::unanchored("a.c").unwrap()).is_match("xa\nc"));
+    assert!(!through_wire(FilterRegexp::anchored("b").unwrap()).is_match("abc"));
+    assert!(through_wire(FilterRegexp::unanchored("a.c").unwrap()).is_match("xa\nc"));
 }
 
 #[test]
 fn a_regular_expression_that_does_not_compile_is_an_error() {
-    let regexp = TextFilter::Regexp(Regexp::unanchored("abcd").unwrap());
-    let filter = Filter::Test(Column::service(), Predicate::Field(regexp));
-    let mut bytes = encode_plan(&plan(filter, Shape::Calls), Schema::V1).unwrap();
-    let place = bytes.windows(4).position(|four| four == b"abcd").unwrap();
-    bytes[place] = b'(';
-    assert!(matches!(decode_plan(&bytes, Schema::V1), Err(WireError::Decode(_))));
+    let regexp = TextFilter::Regexp(FilterRegexp::unanchored("abcd").unwrap());
+    let filter = SpanFilter::Test(Column::service(), Predicate::Field(regexp));
+    let mut bytes = encode_plan(&plan(filter, QueryShape::Calls), WireSchema::V1).unwrap();
+    let index = bytes.windows(4).position(|four| four == b"abcd").unwrap();
+    bytes[index] = b'(';
+    assert!(matches!(decode_plan(&bytes, WireSchema::V1), Err(WireError::Decode(_))));
 }
 
 #[test]
-fn deep_nesting_is_refused_before_the_stack_ends() {
+fn deep_nesting_is_rejected_before_the_stack_overflows() {
     let nested = |levels: u32| {
-        let mut filter = Filter::All;
+        let mut filter = SpanFilter::All;
         for _ in 0..levels {
-            filter = Filter::Not(Box::new(filter));
+            filter = SpanFilter::Not(Box::new(filter));
         }
-        let bytes = encode_plan(&plan(filter.clone(), Shape::Calls), Schema::V1).unwrap();
-        // Dropping it takes less of the stack than reading it.
+        let bytes = encode_plan(&plan(filter.clone(), QueryShape::Calls), WireSchema::V1).unwrap();
+        // Dropping the filter uses less stack than decoding it.
         drop(filter);
-        decode_plan(&bytes, Schema::V1)
+        decode_plan(&bytes, WireSchema::V1)
     };
     let small_stack = std::thread::Builder::new().stack_size(2 << 20);
     let outcomes = small_stack.spawn(move || (nested(depth::MAX_DEPTH), nested(depth::MAX_DEPTH + 1)));
-    let (allowed, refused) = outcomes.unwrap().join().unwrap();
+    let (allowed, rejected) = outcomes.unwrap().join().unwrap();
     assert!(allowed.is_ok());
-    assert!(matches!(refused, Err(WireError::Decode(_))), "{refused:?}");
-    // Levels that were left in an error are counted no more.
-    let calls = plan(Filter::All, Shape::Calls);
+    assert!(matches!(rejected, Err(WireError::Decode(_))), "{rejected:?}");
+    // The depth counter is restored after an error.
+    let calls = plan(SpanFilter::All, QueryShape::Calls);
     assert_eq!(
-        decode_plan(&encode_plan(&calls, Schema::V1).unwrap(), Schema::V1),
+        decode_plan(&encode_plan(&calls, WireSchema::V1).unwrap(), WireSchema::V1),
         Ok(calls)
     );
 }

@@ -1,28 +1,31 @@
-//! What the second schema added: expressions, typed comparisons, conditions on whole traces, summaries.
+//! Round-trip tests for the additions of schema V2: expressions, typed comparisons, conditions on whole traces, and
+//! summaries.
 
 use super::*;
 use crate::golden;
 use crate::query::traces::{
-    Aggregate, Choice, FoundSet, FoundSpan, Keep, Relation, RootSpan, Scalar, SpanCounts, SpanFunction,
-    SpanGroupsQuery, SpanKey, Stage, SummariesQuery, TraceSummary,
+    MatchedSpan, MatchedSpanSet, RelationMode, RootSpan, SpanCounts, SpanFunction, SpanGroupKey, SpanGroupsQuery,
+    SpanRelation, SpanSelector, SpanSetAggregate, SpanSetScalar, SpanSetStage, SummariesQuery, TraceSummary,
 };
 
-const PLANS: &str = "plans-v2.txt";
-const ANSWERS: &str = "answers-v2.txt";
+const GOLDEN_PLANS_FILE: &str = "plans-v2.txt";
+const GOLDEN_RESULTS_FILE: &str = "answers-v2.txt";
 
-fn exprs() -> Vec<Expr> {
-    use Arithmetic::{Add, Divide, Multiply, Power, Remainder, Subtract};
-    let column = || Expr::Column(Column::span("k"));
-    let sides = || Box::new((column(), Expr::Value(2i64.into())));
+fn exprs() -> Vec<SpanExpr> {
+    use ArithmeticOp::{Add, Divide, Multiply, Power, Remainder, Subtract};
+    let column = || SpanExpr::Column(Column::span("k"));
+    let sides = || Box::new((column(), SpanExpr::Value(2i64.into())));
     let mut exprs = vec![
-        Expr::Value(1.5.into()),
+        SpanExpr::Value(1.5.into()),
         column(),
-        Expr::First(vec![column()]),
-        Expr::Any(vec![column(), column()]),
-        Expr::Holds(Box::new(Filter::All)),
-        Expr::Parent(Box::new(column())),
+        SpanExpr::First(vec![column()]),
+        SpanExpr::Any(vec![column(), column()]),
+        SpanExpr::Holds(Box::new(SpanFilter::All)),
+        SpanExpr::Parent(Box::new(column())),
     ];
-    exprs.extend([Add, Subtract, Multiply, Divide, Remainder, Power].map(|how| Expr::Arithmetic(how, sides())));
+    exprs.extend(
+        [Add, Subtract, Multiply, Divide, Remainder, Power].map(|operator| SpanExpr::Arithmetic(operator, sides())),
+    );
     let fields = [
         TraceField::Duration,
         TraceField::RootName,
@@ -32,107 +35,113 @@ fn exprs() -> Vec<Expr> {
         TraceField::NestedRight,
         TraceField::NestedParent,
     ];
-    exprs.extend(fields.map(Expr::Trace));
+    exprs.extend(fields.map(SpanExpr::Trace));
     exprs
 }
 
-fn filters() -> Vec<Filter> {
-    use Comparison::{AtLeast, AtMost, Equal, Greater, Less, NotEqual};
-    let test = |predicate| Filter::Test(Column::span("k"), predicate);
+fn filters() -> Vec<SpanFilter> {
+    use CompareOp::{AtLeast, AtMost, Equal, Greater, Less, NotEqual};
+    let test = |predicate| SpanFilter::Test(Column::span("k"), predicate);
     let comparisons = [Equal, NotEqual, Less, AtMost, Greater, AtLeast];
     let mut filters = comparisons
-        .map(|how| test(Predicate::Compare(how, "x".into())))
+        .map(|operator| test(Predicate::Compare(operator, "x".into())))
         .to_vec();
     filters.push(test(Predicate::Like(TextMatch::Prefix("x".into()))));
     filters.push(test(Predicate::Unlike(TextMatch::Regex("x".into()))));
     let exprs = exprs().into_iter();
-    filters.extend(exprs.clone().map(|of| Filter::Value(Box::new((of, Predicate::Exists)))));
+    filters.extend(
+        exprs
+            .clone()
+            .map(|expr| SpanFilter::Value(Box::new((expr, Predicate::Exists)))),
+    );
     filters.extend(
         exprs
             .take(1)
-            .map(|side| Filter::Compare(Box::new((side.clone(), Less, side)))),
+            .map(|side| SpanFilter::Compare(Box::new((side.clone(), Less, side)))),
     );
-    let related = Expr::Related(
-        Relation::Descendant,
-        Box::new((Filter::All, Expr::Column(Column::span("k")))),
+    let related = SpanExpr::Related(
+        SpanRelation::Descendant,
+        Box::new((SpanFilter::All, SpanExpr::Column(Column::span("k")))),
     );
-    filters.push(Filter::Value(Box::new((related, Predicate::Exists))));
+    filters.push(SpanFilter::Value(Box::new((related, Predicate::Exists))));
     filters
 }
 
-fn stages() -> Vec<Stage> {
-    use Relation::{Ancestor, Child, Descendant, Parent, Sibling};
-    let spans = || Choice::Spans(Filter::None);
+fn stages() -> Vec<SpanSetStage> {
+    use SpanRelation::{Ancestor, Child, Descendant, Parent, Sibling};
+    let spans = || SpanSelector::Spans(SpanFilter::None);
     let sides = || Box::new((spans(), spans()));
-    let column = || Expr::Column(Column::span("k"));
-    let related = |how, keep| {
-        Stage::Choose(Choice::Related {
-            how,
-            keep,
+    let column = || SpanExpr::Column(Column::span("k"));
+    let related = |relation, keep| {
+        SpanSetStage::Select(SpanSelector::Related {
+            relation,
+            mode: keep,
             sides: sides(),
         })
     };
-    let number = |aggregate| Stage::Where {
-        left: Scalar::Aggregate(aggregate, "n".into()),
-        how: Comparison::Equal,
-        right: Scalar::Arithmetic(
-            Arithmetic::Add,
-            Box::new((Scalar::Value(1i64.into()), Scalar::Value(2.5.into()))),
+    let number = |aggregate| SpanSetStage::Where {
+        left: SpanSetScalar::Aggregate(aggregate, "n".into()),
+        op: CompareOp::Equal,
+        right: SpanSetScalar::Arithmetic(
+            ArithmeticOp::Add,
+            Box::new((SpanSetScalar::Value(1i64.into()), SpanSetScalar::Value(2.5.into()))),
         ),
     };
     let mut stages = vec![
-        Stage::Choose(spans()),
-        Stage::Choose(Choice::Stages(vec![Stage::Merge])),
-        Stage::Choose(Choice::Both(sides())),
-        Stage::Choose(Choice::Either(sides())),
-        Stage::GroupBy {
+        SpanSetStage::Select(spans()),
+        SpanSetStage::Select(SpanSelector::Stages(vec![SpanSetStage::Merge])),
+        SpanSetStage::Select(SpanSelector::Both(sides())),
+        SpanSetStage::Select(SpanSelector::Either(sides())),
+        SpanSetStage::GroupBy {
             by: column(),
             name: "by".into(),
         },
     ];
-    stages.extend([Child, Parent, Descendant, Ancestor, Sibling].map(|how| related(how, Keep::Related)));
-    stages.extend([Keep::Unrelated, Keep::Both].map(|keep| related(Child, keep)));
+    stages.extend(
+        [Child, Parent, Descendant, Ancestor, Sibling].map(|relation| related(relation, RelationMode::Related)),
+    );
+    stages.extend([RelationMode::Unrelated, RelationMode::Both].map(|keep| related(Child, keep)));
     stages.extend([
-        number(Aggregate::Count),
-        number(Aggregate::Sum(column())),
-        number(Aggregate::Average(column())),
-        number(Aggregate::Least(column())),
-        number(Aggregate::Greatest(column())),
-        Stage::Where {
-            left: Scalar::Of(Box::new((vec![Stage::Merge], Scalar::Value(1i64.into())))),
-            how: Comparison::Equal,
-            right: Scalar::Value(1i64.into()),
+        number(SpanSetAggregate::Count),
+        number(SpanSetAggregate::Sum(column())),
+        number(SpanSetAggregate::Average(column())),
+        number(SpanSetAggregate::Least(column())),
+        number(SpanSetAggregate::Greatest(column())),
+        SpanSetStage::Where {
+            left: SpanSetScalar::Subquery(Box::new((vec![SpanSetStage::Merge], SpanSetScalar::Value(1i64.into())))),
+            op: CompareOp::Equal,
+            right: SpanSetScalar::Value(1i64.into()),
         },
     ]);
     stages
 }
 
 #[test]
-fn plans_survive() {
-    let check = |name: String, filter: Filter, shape: Shape| {
-        let plan = Plan {
+fn plans_round_trip() {
+    let check = |name: String, filter: SpanFilter, shape: QueryShape| {
+        let plan = QueryPlan {
             filter,
             shape,
-            ..Plan::traces_by_id(TenantId::new(3, 4), Vec::new())
+            ..QueryPlan::traces_by_id(TenantId::new(3, 4), Vec::new())
         };
-        let bytes = encode_plan(&plan, Schema::V2).unwrap();
-        golden::same(PLANS, &name, &bytes);
-        assert_eq!(decode_plan(&bytes, Schema::V2).unwrap(), plan);
-        assert_eq!(Schema::for_plan(&plan, &[1]), None, "{name}");
+        let bytes = encode_plan(&plan, WireSchema::V2).unwrap();
+        golden::assert_bytes_match(GOLDEN_PLANS_FILE, &name, &bytes);
+        assert_eq!(decode_plan(&bytes, WireSchema::V2).unwrap(), plan);
+        assert_eq!(WireSchema::for_plan(&plan, &[1]), None, "{name}");
     };
-    for (place, filter) in filters().into_iter().enumerate() {
-        check(format!("filter {place}"), filter, Shape::Columns);
+    for (index, filter) in filters().into_iter().enumerate() {
+        check(format!("filter {index}"), filter, QueryShape::Columns);
     }
-    for (place, stage) in stages().into_iter().enumerate() {
+    for (index, stage) in stages().into_iter().enumerate() {
         let query = SummariesQuery {
             stages: vec![stage],
-            ..SummariesQuery::new(5, Order::Slowest, 3, vec![Expr::Column(Column::service())])
+            ..SummariesQuery::new(5, TraceOrder::Slowest, 3, vec![SpanExpr::Column(Column::service())])
         };
-        check(format!("stage {place}"), Filter::All, Shape::Summaries(query));
+        check(format!("stage {index}"), SpanFilter::All, QueryShape::Summaries(query));
     }
-    for (place, time) in [
+    for (index, time) in [
         None,
-        Some(Bucket {
+        Some(BucketSpec {
             size: BucketSize::Week,
             offset: 1.0,
         }),
@@ -140,49 +149,57 @@ fn plans_survive() {
     .into_iter()
     .enumerate()
     {
-        let selection = Filter::None;
+        let selection = SpanFilter::None;
         let query = DifferencesQuery { selection, time };
-        let only = vec![FieldValues {
+        let only = vec![TrackedFieldValues {
             column: Column::service(),
             values: vec![vec![5]],
         }];
-        let of_some = Shape::DifferencesOf(query.clone(), only);
-        check(format!("differences {place}"), Filter::All, Shape::Differences(query));
-        check(format!("differences of fields {place}"), Filter::All, of_some);
+        let selected_fields = QueryShape::DifferencesOf(query.clone(), only);
+        check(
+            format!("differences {index}"),
+            SpanFilter::All,
+            QueryShape::Differences(query),
+        );
+        check(
+            format!("differences of fields {index}"),
+            SpanFilter::All,
+            selected_fields,
+        );
     }
-    let by = vec![SpanKey {
-        of: Expr::Trace(TraceField::RootName),
-        bucket: Some(Bucket {
+    let by = vec![SpanGroupKey {
+        expr: SpanExpr::Trace(TraceField::RootName),
+        bucket: Some(BucketSpec {
             size: BucketSize::Doubling,
             offset: 0.0,
         }),
     }];
     let functions = vec![SpanFunction {
         kind: FunctionKind::Sum,
-        of: Some(Expr::Column(Column::span("k"))),
+        input: Some(SpanExpr::Column(Column::span("k"))),
     }];
     let query = SpanGroupsQuery {
-        stages: vec![Stage::Merge],
+        stages: vec![SpanSetStage::Merge],
         by,
         functions,
-        of_each: vec![FieldValues {
+        per_field: vec![TrackedFieldValues {
             column: Column::service(),
             values: vec![vec![5]],
         }],
     };
-    check("span groups".to_owned(), Filter::All, Shape::SpanGroups(query));
+    check("span groups".to_owned(), SpanFilter::All, QueryShape::SpanGroups(query));
 }
 
 #[test]
-fn summaries_survive() {
-    let span = FoundSpan {
+fn summaries_round_trip() {
+    let span = MatchedSpan {
         span_id: SpanId([2; 8]),
         name: "GET".into(),
         start: UnixNanos(7),
         duration: 8,
         values: vec![None, Some(9i64.into())],
     };
-    let set = FoundSet {
+    let set = MatchedSpanSet {
         matched: 300,
         attributes: vec![Attribute::new("by", "x")],
         spans: vec![span],
@@ -200,45 +217,45 @@ fn summaries_survive() {
         services: [("shop".into(), SpanCounts { spans: 3, errors: 1 })].into(),
         sets: vec![set],
     };
-    let answer = Answer::Summaries {
+    let result = QueryResult::Summaries {
         found: vec![summary, TraceSummary::default()],
         stats: stats(),
     };
-    let bytes = encode_answer(&answer, Schema::V2).unwrap();
-    golden::same(ANSWERS, "summaries", &bytes);
-    assert_eq!(decode_answer(&bytes, Schema::V2).unwrap(), answer);
+    let bytes = encode_result(&result, WireSchema::V2).unwrap();
+    golden::assert_bytes_match(GOLDEN_RESULTS_FILE, "summaries", &bytes);
+    assert_eq!(decode_result(&bytes, WireSchema::V2).unwrap(), result);
 }
 
 #[test]
-fn usage_is_asked_only_of_nodes_that_know_it() {
-    use crate::query::usage::{SpanUsage, UsageQuery};
-    let of_spans = UsageQuery::Spans(SpanUsage {
+fn usage_queries_require_schema_v3() {
+    use crate::query::usage::{SpanUsageQuery, UsageQuery};
+    let span_usage = UsageQuery::Spans(SpanUsageQuery {
         by_part: true,
         by: vec![Column::service()],
         bounds: vec![UnixNanos(5)],
     });
-    for (name, query) in [("usage of spans", of_spans), ("usage of the disk", UsageQuery::Disk)] {
-        let plan = Plan {
-            shape: Shape::Usage(query),
-            ..Plan::traces_by_id(TenantId::new(3, 4), Vec::new())
+    for (name, query) in [("usage of spans", span_usage), ("usage of the disk", UsageQuery::Disk)] {
+        let plan = QueryPlan {
+            shape: QueryShape::Usage(query),
+            ..QueryPlan::traces_by_id(TenantId::new(3, 4), Vec::new())
         };
-        let bytes = encode_plan(&plan, Schema::V3).unwrap();
-        golden::same("plans-v3.txt", name, &bytes);
-        assert_eq!(decode_plan(&bytes, Schema::V3).unwrap(), plan);
-        assert_eq!(Schema::for_plan(&plan, &[1, 2]), None);
+        let bytes = encode_plan(&plan, WireSchema::V3).unwrap();
+        golden::assert_bytes_match("plans-v3.txt", name, &bytes);
+        assert_eq!(decode_plan(&bytes, WireSchema::V3).unwrap(), plan);
+        assert_eq!(WireSchema::for_plan(&plan, &[1, 2]), None);
     }
 }
 
 #[test]
-fn differences_over_time_are_asked_only_of_nodes_that_know_them() {
+fn differences_over_time_require_schema_v3() {
     let size = BucketSize::Week;
-    let (selection, time) = (Filter::None, Some(Bucket { size, offset: 1.0 }));
-    let plan = Plan {
-        shape: Shape::DifferencesOverTime(DifferencesQuery { selection, time }, 10),
-        ..Plan::traces_by_id(TenantId::new(3, 4), Vec::new())
+    let (selection, time) = (SpanFilter::None, Some(BucketSpec { size, offset: 1.0 }));
+    let plan = QueryPlan {
+        shape: QueryShape::DifferencesOverTime(DifferencesQuery { selection, time }, 10),
+        ..QueryPlan::traces_by_id(TenantId::new(3, 4), Vec::new())
     };
-    let bytes = encode_plan(&plan, Schema::V3).unwrap();
-    golden::same("plans-v3.txt", "differences over time", &bytes);
-    assert_eq!(decode_plan(&bytes, Schema::V3).unwrap(), plan);
-    assert_eq!(Schema::for_plan(&plan, &[1, 2]), None);
+    let bytes = encode_plan(&plan, WireSchema::V3).unwrap();
+    golden::assert_bytes_match("plans-v3.txt", "differences over time", &bytes);
+    assert_eq!(decode_plan(&bytes, WireSchema::V3).unwrap(), plan);
+    assert_eq!(WireSchema::for_plan(&plan, &[1, 2]), None);
 }

@@ -1,13 +1,15 @@
-//! Traces that are written without spans.
+//! Tests of traces that are written field by field, without building `Span` values.
 
 use crate::ids::{SpanId, TraceId};
-use crate::otlp::SharedResources;
+use crate::otlp::ResourceCache;
 use crate::otlp::view::ValueView;
-use crate::query::{Answer, ScanStats};
-use crate::span::{Event, Link, Resource, Scope, Span, SpanKind, StatusCode};
+use crate::query::{QueryResult, ScanStats};
+use crate::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanKind, SpanLink, StatusCode};
 use crate::time::UnixNanos;
 use crate::value::{AttrValue, Attribute};
-use crate::wire::{Schema, SentSpan, SentValue, SpanWriter, decode_answer, decode_answer_sharing};
+use crate::wire::{
+    SpanTableWriter, WireAttrValue, WireSchema, WireSpanFields, decode_result, decode_result_with_cache,
+};
 use std::sync::Arc;
 
 const TRACE: TraceId = TraceId([7; 16]);
@@ -24,22 +26,25 @@ const RESOURCE: &[u8] = &[
 ];
 /// A `ScopeSpans` of the scope "n".
 const SCOPE: &[u8] = &[0x0a, 0x03, 0x0a, 0x01, b'n'];
-/// An `ArrayValue` of 5.
+/// An `ArrayValue` that contains 5.
 const ARRAY: &[u8] = &[0x0a, 0x02, 0x18, 0x05];
 /// A `KeyValueList` with `k` = 5.
 const MAP: &[u8] = &[0x0a, 0x07, 0x0a, 0x01, b'k', 0x12, 0x02, 0x18, 0x05];
 
-/// Two traces; the first has a span with everything and one with nothing.
+/// Encodes two traces. The first has one span with every field set and one empty span.
 fn encoded() -> Vec<u8> {
-    let mut out = SpanWriter::default();
-    let (resource, scope) = (out.resource(RESOURCE), out.scope(SCOPE));
-    assert_eq!((out.resource(RESOURCE), out.scope(b"")), (resource, scope + 1));
-    let (none, some) = (
-        out.keys([].into_iter()),
-        out.keys([Some(b"x".as_slice()), None, Some(b"y")].into_iter()),
+    let mut out = SpanTableWriter::default();
+    let (resource, scope) = (out.intern_resource(RESOURCE), out.intern_scope(SCOPE));
+    assert_eq!(
+        (out.intern_resource(RESOURCE), out.intern_scope(b"")),
+        (resource, scope + 1)
     );
-    out.trace(9, TRACE);
-    let full = SentSpan {
+    let (none, some) = (
+        out.add_key_list([].into_iter()),
+        out.add_key_list([Some(b"x".as_slice()), None, Some(b"y")].into_iter()),
+    );
+    out.begin_trace(9, TRACE);
+    let full = WireSpanFields {
         span_id: SpanId([1; 8]),
         parent: Some(SpanId([2; 8])),
         name: b"name",
@@ -53,25 +58,25 @@ fn encoded() -> Vec<u8> {
         events: 1,
         links: 1,
     };
-    out.begin(&full);
-    out.origin(resource, scope);
+    out.begin_span(&full);
+    out.write_origin(resource, scope);
     let values = [ValueView::Array(ARRAY), ValueView::Map(MAP), ValueView::Map(MAP)];
-    out.attributes(some, values.into_iter().map(SentValue::View));
-    out.rest(&full);
-    out.list(1);
-    out.event(full.start, 1_100, b"event", 6);
-    out.attributes(none, [].into_iter());
-    out.list(1);
-    out.link(TRACE, SpanId([3; 8]), b"", 5, 0);
-    out.attributes(none, [].into_iter());
-    let empty = SentSpan::default();
-    out.begin(&empty);
-    out.origin(resource, scope + 1);
-    out.attributes(none, [].into_iter());
-    out.rest(&empty);
-    out.list(0);
-    out.list(0);
-    out.trace(8, TraceId([8; 16]));
+    out.write_attributes(some, values.into_iter().map(WireAttrValue::View));
+    out.write_optional_fields(&full);
+    out.begin_list(1);
+    out.write_event(full.start, 1_100, b"event", 6);
+    out.write_attributes(none, [].into_iter());
+    out.begin_list(1);
+    out.write_link(TRACE, SpanId([3; 8]), b"", 5, 0);
+    out.write_attributes(none, [].into_iter());
+    let empty = WireSpanFields::default();
+    out.begin_span(&empty);
+    out.write_origin(resource, scope + 1);
+    out.write_attributes(none, [].into_iter());
+    out.write_optional_fields(&empty);
+    out.begin_list(0);
+    out.begin_list(0);
+    out.begin_trace(8, TraceId([8; 16]));
     out.finish(STATS).unwrap()
 }
 
@@ -98,14 +103,14 @@ pub(super) fn full() -> Span {
             Attribute::new("y", AttrValue::Map(vec![Attribute::new("k", five())])),
         ],
         dropped_attributes_count: 2,
-        events: vec![Event {
+        events: vec![SpanEvent {
             time: UnixNanos(1_100),
             name: "event".into(),
             attributes: Vec::new(),
             dropped_attributes_count: 6,
         }],
         dropped_events_count: 3,
-        links: vec![Link {
+        links: vec![SpanLink {
             trace_id: TRACE,
             span_id: SpanId([3; 8]),
             trace_state: "".into(),
@@ -117,22 +122,22 @@ pub(super) fn full() -> Span {
         status_code: StatusCode(2),
         status_message: "broken".into(),
         resource: Arc::new(resource),
-        scope: Arc::new(Scope {
+        scope: Arc::new(InstrumentationScope {
             name: "n".into(),
-            ..Scope::default()
+            ..InstrumentationScope::default()
         }),
     }
 }
 
 #[test]
-fn what_is_written_is_read() {
-    crate::golden::same("answers-v1.txt", "traces from their rows", &encoded());
-    let Answer::Traces { found, stats } = decode_answer(&encoded(), Schema::V1).unwrap() else {
+fn written_traces_round_trip() {
+    crate::golden::assert_bytes_match("answers-v1.txt", "traces from their rows", &encoded());
+    let QueryResult::Traces { found, stats } = decode_result(&encoded(), WireSchema::V1).unwrap() else {
         panic!("no traces")
     };
     assert_eq!(stats, STATS);
-    let heads: Vec<_> = found.iter().map(|found| (found.rank, found.trace.trace_id)).collect();
-    assert_eq!(heads, [(9, TRACE), (8, TraceId([8; 16]))]);
+    let headers: Vec<_> = found.iter().map(|found| (found.rank, found.trace.trace_id)).collect();
+    assert_eq!(headers, [(9, TRACE), (8, TraceId([8; 16]))]);
     assert_eq!(found[0].trace.spans[0], full());
     let empty = Span {
         trace_id: TRACE,
@@ -144,38 +149,38 @@ fn what_is_written_is_read() {
 }
 
 #[test]
-fn bytes_that_are_cut_off_or_changed_are_an_error_or_an_answer() {
-    let (whole, resources) = (encoded(), SharedResources::default());
-    let shared = |bytes: &[u8]| decode_answer_sharing(bytes, &resources, Schema::V1).ok();
-    assert!(shared(&whole).is_some());
-    for end in 0..whole.len() {
-        assert!(decode_answer(&whole[..end], Schema::V1).is_err(), "{end}");
+fn truncated_or_corrupt_bytes_do_not_panic() {
+    let (original, resources) = (encoded(), ResourceCache::default());
+    let decode_cached = |bytes: &[u8]| decode_result_with_cache(bytes, &resources, WireSchema::V1).ok();
+    assert!(decode_cached(&original).is_some());
+    for end in 0..original.len() {
+        assert!(decode_result(&original[..end], WireSchema::V1).is_err(), "{end}");
     }
-    for at in 0..whole.len() {
+    for offset in 0..original.len() {
         for byte in [0, 1, 2, 9, 10, 11, 0x7f, 0x80, 0xff] {
-            let mut changed = whole.clone();
-            changed[at] = byte;
-            // As texts: a changed double may be none that equals itself.
-            let answers =
-                [decode_answer(&changed, Schema::V1).ok(), shared(&changed)].map(|answer| format!("{answer:?}"));
-            assert_eq!(answers[0], answers[1], "byte {at} is {byte}");
+            let mut changed = original.clone();
+            changed[offset] = byte;
+            // Compare the debug output, because a corrupted double may be a NaN.
+            let results = [decode_result(&changed, WireSchema::V1).ok(), decode_cached(&changed)]
+                .map(|result| format!("{result:?}"));
+            assert_eq!(results[0], results[1], "byte {offset} is {byte}");
         }
     }
 }
 
 #[test]
-fn what_is_no_otlp_is_refused() {
+fn invalid_otlp_is_rejected() {
     let write = |origin: &'static [u8], value| {
-        let mut out = SpanWriter::default();
-        let (resource, scope) = (out.resource(origin), out.scope(SCOPE));
-        let keys = out.keys([None].into_iter());
-        out.trace(1, TRACE);
-        let span = SentSpan::default();
-        out.begin(&span);
-        out.origin(resource, scope);
-        out.attributes(keys, [SentValue::View(value)].into_iter());
-        out.rest(&span);
-        decode_answer(&out.finish(STATS).unwrap(), Schema::V1)
+        let mut out = SpanTableWriter::default();
+        let (resource, scope) = (out.intern_resource(origin), out.intern_scope(SCOPE));
+        let keys = out.add_key_list([None].into_iter());
+        out.begin_trace(1, TRACE);
+        let span = WireSpanFields::default();
+        out.begin_span(&span);
+        out.write_origin(resource, scope);
+        out.write_attributes(keys, [WireAttrValue::View(value)].into_iter());
+        out.write_optional_fields(&span);
+        decode_result(&out.finish(STATS).unwrap(), WireSchema::V1)
     };
     assert!(write(RESOURCE, ValueView::Map(MAP)).is_ok());
     assert!(write(&RESOURCE[1..], ValueView::Map(MAP)).is_err());

@@ -1,13 +1,13 @@
-//! Filters and the rows that they match.
+//! Cases that check which rows a filter matches.
 
 use serde::Deserialize;
-use vtselect::logsql::exec::Rows;
+use vtselect::logsql::exec::RowBlock;
 use vtselect::logsql::exec::filters::RowFilter;
 use vtselect::logsql::parse_filter;
 use vtselect::logsql::value::format_rfc3339;
 
-use super::super::Outcome;
-use super::{CONTEXT, Members, with_members};
+use super::super::CaseOutcome;
+use super::{CONTEXT, CaseFields, with_fields};
 
 /// Every row belongs to this stream.
 const STREAM: [(&str, &str); 2] = [("instance", "host1:234"), ("job", "foobar")];
@@ -19,28 +19,28 @@ struct Column {
     values: Vec<String>,
 }
 
-/// `{"filter","field","columns":[{"name","values"}],"match":[row indices]}`; cases about time have `timestamps` (ns)
-/// instead of columns.
-pub(super) fn filter(line: &str) -> Outcome {
-    with_members(line, |case| {
+/// Runs a case of the form `{"filter","field","columns":[{"name","values"}],"match":[row indices]}`. Cases for time
+/// filters have `timestamps` (ns) instead of columns.
+pub(super) fn filter(line: &str) -> CaseOutcome {
+    with_fields(line, |case| {
         let Some(rows) = rows(case) else {
-            return Outcome::Skipped("stream ids are hashes of the reference".to_owned());
+            return CaseOutcome::Skipped("stream ids are hashes of the reference".to_owned());
         };
-        match parse_filter(case.text("filter"), &CONTEXT) {
-            Err(error) => Outcome::Failed(format!("refused: {}", error.reason())),
+        match parse_filter(case.string("filter"), &CONTEXT) {
+            Err(error) => CaseOutcome::Failed(format!("refused: {}", error.reason())),
             Ok(filter) => match RowFilter::new(&filter) {
-                Err(error) => Outcome::Skipped(error.to_string()),
+                Err(error) => CaseOutcome::Skipped(error.to_string()),
                 Ok(filter) => {
                     let matched = (0..).zip(filter.matches(&rows)).filter(|(_, matched)| *matched);
                     let matched: Vec<usize> = matched.map(|(row, _)| row).collect();
-                    Outcome::equal(Some(matched), case.get("match"))
+                    CaseOutcome::equal(Some(matched), case.get("match"))
                 }
             },
         }
     })
 }
 
-fn rows(case: &Members<'_>) -> Option<Rows> {
+fn rows(case: &CaseFields<'_>) -> Option<RowBlock> {
     let columns: Vec<Column> = case.get("columns").unwrap_or_default();
     let times: Vec<i64> = match case.get("timestamps") {
         Some(times) => times,
@@ -48,7 +48,7 @@ fn rows(case: &Members<'_>) -> Option<Rows> {
             .map(|row| row * 1_000_000_000)
             .collect(),
     };
-    let mut rows = Rows::new(times.len());
+    let mut rows = RowBlock::new(times.len());
     for (name, value) in STREAM.into_iter().chain([("_stream", STREAM_NAME)]) {
         rows.set(name, vec![value.into(); times.len()]);
     }

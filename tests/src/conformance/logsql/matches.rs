@@ -1,55 +1,55 @@
-//! Tables about tests of a single text.
+//! Table-driven cases that match a filter against a single string.
 
 use common::query::text_filter::TextFilter;
 
-use super::super::Outcome;
-use super::Members;
-use super::tables::Tables;
+use super::super::CaseOutcome;
+use super::CaseFields;
+use super::tables::TableRunners;
 
-pub(super) const TABLES: Tables = &[
+pub(super) const TABLES: TableRunners = &[
     ("TestMatchPhrase", |args| {
-        test(args, TextFilter::Phrase(text(args, "phrase")))
+        check_match(args, TextFilter::Phrase(string_arg(args, "phrase")))
     }),
     ("TestMatchPrefix", |args| {
-        test(args, TextFilter::Prefix(text(args, "prefix")))
+        check_match(args, TextFilter::Prefix(string_arg(args, "prefix")))
     }),
     ("TestMatchAnyCasePhrase", |args| {
-        test(args, TextFilter::AnyCasePhrase(text(args, "phraseLowercase")))
+        check_match(args, TextFilter::AnyCasePhrase(string_arg(args, "phraseLowercase")))
     }),
     ("TestMatchAnyCasePrefix", |args| {
-        test(args, TextFilter::AnyCasePrefix(text(args, "prefixLowercase")))
+        check_match(args, TextFilter::AnyCasePrefix(string_arg(args, "prefixLowercase")))
     }),
     ("TestMatchSequence", |args| {
-        test(args, TextFilter::Sequence(args.list("phrases")))
+        check_match(args, TextFilter::Sequence(args.list("phrases")))
     }),
     ("TestMatchStringRange", |args| {
-        let (min, max) = (text(args, "minValue"), Some(text(args, "maxValue")));
-        test(args, TextFilter::StringRange { min, max })
+        let (min, max) = (string_arg(args, "minValue"), Some(string_arg(args, "maxValue")));
+        check_match(args, TextFilter::StringRange { min, max })
     }),
     ("TestMatchLenRange", |args| {
-        let (min, max) = (integer(args, "minLen"), integer(args, "maxLen"));
-        test(args, TextFilter::Length { min, max })
+        let (min, max) = (integer_arg(args, "minLen"), integer_arg(args, "maxLen"));
+        check_match(args, TextFilter::Length { min, max })
     }),
     ("TestMatchIPv4Range", |args| {
-        let (min, max) = (integer(args, "minValue"), integer(args, "maxValue"));
-        test(args, TextFilter::Ipv4 { min, max })
+        let (min, max) = (integer_arg(args, "minValue"), integer_arg(args, "maxValue"));
+        check_match(args, TextFilter::Ipv4 { min, max })
     }),
-    ("TestFilterAnd", no_rows),
-    ("TestFilterOr", no_rows),
+    ("TestFilterAnd", skip_missing_rows),
+    ("TestFilterOr", skip_missing_rows),
 ];
 
-fn test(args: &Members<'_>, filter: TextFilter) -> Outcome {
-    Outcome::equal(Some(filter.matches(args.text("s"))), args.get("resultExpected"))
+fn check_match(args: &CaseFields<'_>, filter: TextFilter) -> CaseOutcome {
+    CaseOutcome::equal(Some(filter.matches(args.string("s"))), args.get("resultExpected"))
 }
 
-fn text(args: &Members<'_>, key: &str) -> String {
-    args.text(key).to_owned()
+fn string_arg(args: &CaseFields<'_>, key: &str) -> String {
+    args.string(key).to_owned()
 }
 
-fn integer<T: serde::de::DeserializeOwned + Default>(args: &Members<'_>, key: &str) -> T {
+fn integer_arg<T: serde::de::DeserializeOwned + Default>(args: &CaseFields<'_>, key: &str) -> T {
     args.get(key).unwrap_or_default()
 }
 
-fn no_rows(_: &Members<'_>) -> Outcome {
-    Outcome::Skipped("the table does not give the rows; its cases are also in logsql_filters.jsonl".to_owned())
+fn skip_missing_rows(_: &CaseFields<'_>) -> CaseOutcome {
+    CaseOutcome::Skipped("the table does not give the rows; its cases are also in logsql_filters.jsonl".to_owned())
 }

@@ -1,4 +1,4 @@
-//! The conformance data of LogsQL. Each kind of file has one function that runs a line.
+//! LogsQL conformance cases. Each kind of file has one function that runs a line.
 
 mod filters;
 mod matches;
@@ -15,10 +15,10 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use vtselect::logsql::ParseContext;
 
-use super::{Case, FileReport, Outcome};
+use super::{CaseOutcome, CaseRunner, FileReport};
 
-/// The files and how a line of each is run.
-const FILES: [(&str, Case); 7] = [
+/// The file names, each with the function that runs one of its lines.
+const FILES: [(&str, CaseRunner); 7] = [
     ("logsql_parse.jsonl", parsing::query),
     ("logsql_pipe_parse.jsonl", parsing::pipe),
     ("logsql_stats_parse.jsonl", parsing::stats_func),
@@ -28,32 +28,32 @@ const FILES: [(&str, Case); 7] = [
     ("logsql_stats.jsonl", pipes::pipe),
 ];
 
-/// "Now" of the cases; they depend on it only for the lengths of time ranges.
+/// Fixes the current time. The cases depend on it only for the lengths of time ranges.
 const CONTEXT: ParseContext = ParseContext {
     now: 1_700_000_000_000_000_000,
     zone_offset: 0,
 };
 
-/// Runs the files that are in the folder.
+/// Runs all known files that exist in `folder`.
 pub fn run(folder: &Path) -> Vec<FileReport> {
     FILES
         .iter()
-        .filter_map(|(name, case)| FileReport::of(folder, name, *case))
+        .filter_map(|(name, case)| FileReport::from_file(folder, name, *case))
         .collect()
 }
 
-fn not_wired(what: &str) -> Outcome {
-    Outcome::Skipped(format!("execution not wired yet: {what}"))
+fn skip_unimplemented(feature: &str) -> CaseOutcome {
+    CaseOutcome::Skipped(format!("execution not wired yet: {feature}"))
 }
 
-/// The members of a case. Their text is kept, so that numbers are exactly those of the file.
-struct Members<'l> {
+/// The fields of a case's JSON object. They are kept as raw JSON, so that numbers are exactly those in the file.
+struct CaseFields<'l> {
     raw: BTreeMap<String, &'l RawValue>,
     strings: BTreeMap<String, String>,
 }
 
-impl<'l> Members<'l> {
-    fn read(json: &'l str) -> serde_json::Result<Self> {
+impl<'l> CaseFields<'l> {
+    fn parse(json: &'l str) -> serde_json::Result<Self> {
         let raw: BTreeMap<String, &RawValue> = serde_json::from_str(json)?;
         let string = |value: &RawValue| serde_json::from_str(value.get()).ok();
         let strings = raw
@@ -67,34 +67,34 @@ impl<'l> Members<'l> {
         serde_json::from_str(self.raw.get(key)?.get()).ok()
     }
 
-    /// A string; "" when there is none.
-    fn text(&self, key: &str) -> &str {
+    /// Returns a string field, or "" if it is missing.
+    fn string(&self, key: &str) -> &str {
         self.strings.get(key).map_or("", String::as_str)
     }
 
-    /// A list of strings; empty when there is none.
+    /// Returns a list of strings, which is empty if the field is missing.
     fn list(&self, key: &str) -> Vec<String> {
         self.get(key).unwrap_or_default()
     }
 
-    /// A number, or one of the strings `"+Inf"`, `"-Inf"`, `"NaN"`; not a number when there is none. Large integers
-    /// in the data are only as exact as a `f64`.
+    /// Returns a numeric field, which may also be one of the strings `"+Inf"`, `"-Inf"` and `"NaN"`. Returns NaN if it
+    /// is missing. Large integers in the data have only the precision of an `f64`.
     fn number(&self, key: &str) -> f64 {
         let text = self.raw.get(key).map_or("", |raw| raw.get().trim_matches('"'));
         text.parse().unwrap_or(f64::NAN)
     }
 }
 
-/// Runs a line that has members.
-fn with_members(line: &str, run: impl FnOnce(&Members<'_>) -> Outcome) -> Outcome {
-    match Members::read(line) {
-        Ok(members) => run(&members),
-        Err(error) => Outcome::Failed(format!("the line cannot be read: {error}")),
+/// Parses a line as a JSON object and passes its fields to `run`.
+fn with_fields(line: &str, run: impl FnOnce(&CaseFields<'_>) -> CaseOutcome) -> CaseOutcome {
+    match CaseFields::parse(line) {
+        Ok(fields) => run(&fields),
+        Err(error) => CaseOutcome::Failed(format!("the line cannot be read: {error}")),
     }
 }
 
-/// Passed when the numbers are equal, or both are not numbers.
-fn same_number(found: f64, expected: f64) -> Outcome {
+/// Passes if the numbers are equal or both are NaN.
+fn same_number(found: f64, expected: f64) -> CaseOutcome {
     let same = found == expected || found.is_nan() && expected.is_nan();
-    Outcome::check(same, || format!("found {found}, expected {expected}"))
+    CaseOutcome::check(same, || format!("found {found}, expected {expected}"))
 }

@@ -1,52 +1,56 @@
-//! Text and its canonical text, or text that must be refused.
+//! Parser cases: an input with its canonical form, or an input that must be rejected.
 
 use std::fmt::Display;
 
-use vtselect::logsql::ParseError;
+use vtselect::logsql::LogsqlParseError;
 use vtselect::logsql::parse::{parse_pipe, parse_query, parse_stats_func};
 
-use super::super::Outcome;
-use super::{CONTEXT, with_members};
+use super::super::CaseOutcome;
+use super::{CONTEXT, with_fields};
 
 /// `{"query","canonical"}` or `{"query","error":true}`.
-pub(super) fn query(line: &str) -> Outcome {
+pub(super) fn query(line: &str) -> CaseOutcome {
     run(line, "query", |text| parse_query(text, &CONTEXT))
 }
 
 /// `{"pipe","canonical"}` or `{"pipe","error":true}`.
-pub(super) fn pipe(line: &str) -> Outcome {
+pub(super) fn pipe(line: &str) -> CaseOutcome {
     run(line, "pipe", |text| parse_pipe(text, &CONTEXT))
 }
 
 /// `{"func","canonical"}` or `{"func","error":true}`.
-pub(super) fn stats_func(line: &str) -> Outcome {
+pub(super) fn stats_func(line: &str) -> CaseOutcome {
     run(line, "func", |text| parse_stats_func(text, &CONTEXT))
 }
 
-/// The canonical text must also parse to an equal tree.
-fn run<T: Display + PartialEq>(line: &str, key: &str, parse: impl Fn(&str) -> Result<T, ParseError>) -> Outcome {
-    with_members(line, |case| {
-        let refused = case.get("error").unwrap_or(false);
-        outcome(parse(case.text(key)), refused, case.text("canonical"), parse)
+/// Runs a parser case. The canonical form must also parse to an equal syntax tree.
+fn run<T: Display + PartialEq>(
+    line: &str,
+    key: &str,
+    parse: impl Fn(&str) -> Result<T, LogsqlParseError>,
+) -> CaseOutcome {
+    with_fields(line, |case| {
+        let expects_error = case.get("error").unwrap_or(false);
+        check_parsed(parse(case.string(key)), expects_error, case.string("canonical"), parse)
     })
 }
 
-fn outcome<T: Display + PartialEq>(
-    parsed: Result<T, ParseError>,
-    refused: bool,
+fn check_parsed<T: Display + PartialEq>(
+    parsed: Result<T, LogsqlParseError>,
+    expects_error: bool,
     canonical: &str,
-    parse: impl Fn(&str) -> Result<T, ParseError>,
-) -> Outcome {
+    parse: impl Fn(&str) -> Result<T, LogsqlParseError>,
+) -> CaseOutcome {
     match parsed {
-        Ok(parsed) if refused => Outcome::Failed(format!("accepted as {parsed}")),
-        Err(_) if refused => Outcome::Passed,
-        Err(error) => Outcome::Failed(format!("refused: {}", error.reason())),
+        Ok(parsed) if expects_error => CaseOutcome::Failed(format!("accepted as {parsed}")),
+        Err(_) if expects_error => CaseOutcome::Passed,
+        Err(error) => CaseOutcome::Failed(format!("refused: {}", error.reason())),
         Ok(parsed) => {
             let printed = parsed.to_string();
-            let again = parse(&printed).is_ok_and(|again| again == parsed);
+            let round_trips = parse(&printed).is_ok_and(|round_trips| round_trips == parsed);
             let unstable = || format!("the canonical text {printed} does not give the same tree");
-            match Outcome::equal(printed.as_str(), canonical) {
-                Outcome::Passed => Outcome::check(again, unstable),
+            match CaseOutcome::equal(printed.as_str(), canonical) {
+                CaseOutcome::Passed => CaseOutcome::check(round_trips, unstable),
                 other => other,
             }
         }

@@ -1,65 +1,65 @@
-//! Pipes over rows, and the functions in them.
+//! Cases for pipes applied to rows, and for the functions that pipes use.
 
 use vtselect::logsql::ast::Pipe;
-use vtselect::logsql::exec::{ExecContext, ExecError, Flow, Pipeline, Rows, json, logfmt};
+use vtselect::logsql::exec::{ExecContext, ExecError, LogsqlPipeline, RowBlock, RowDemand, json, logfmt};
 use vtselect::logsql::parse::parse_pipe;
 use vtselect::logsql::pattern::parse_pattern;
 use vtselect::logsql::quote_if_needed;
 
 use common::contract::QueryContext;
 
-use super::super::Outcome;
-use super::tables::Tables;
-use super::{CONTEXT, Members, with_members};
+use super::super::CaseOutcome;
+use super::tables::TableRunners;
+use super::{CONTEXT, CaseFields, with_fields};
 
 type Row = Vec<(String, String)>;
 
-/// Rows in one block, for each run of a case: how the rows arrive must not change the result.
-const BLOCKS: [usize; 3] = [usize::MAX, 1, 2];
+/// Each case runs once with each of these numbers of rows per block: batching must not change the result.
+const BLOCK_SIZES: [usize; 3] = [usize::MAX, 1, 2];
 
 /// `{"pipe","rows","expected"[,"ordered":true]}`.
-pub(super) fn pipe(line: &str) -> Outcome {
-    with_members(line, |case| {
-        let pipe = match parse_pipe(case.text("pipe"), &CONTEXT) {
+pub(super) fn pipe(line: &str) -> CaseOutcome {
+    with_fields(line, |case| {
+        let pipe = match parse_pipe(case.string("pipe"), &CONTEXT) {
             Ok(pipe) => pipe,
-            Err(error) => return Outcome::Failed(format!("refused: {}", error.reason())),
+            Err(error) => return CaseOutcome::Failed(format!("refused: {}", error.reason())),
         };
         let rows: Vec<Row> = case.get("rows").unwrap_or_default();
         let ordered = case.get("ordered").unwrap_or(false);
-        let expected = compared(case.get("expected").unwrap_or_default(), ordered);
-        for block in BLOCKS {
-            match run(&pipe, &rows, block).map(|found| compared(found, ordered)) {
+        let expected = normalize(case.get("expected").unwrap_or_default(), ordered);
+        for block_size in BLOCK_SIZES {
+            match run(&pipe, &rows, block_size).map(|found| normalize(found, ordered)) {
                 Ok(found) if found == expected => {}
-                Ok(found) => return Outcome::Failed(format!("found {found:?} in blocks of {block} rows")),
-                Err(ExecError::Unsupported(what)) => return Outcome::Skipped(format!("{what} is not supported")),
-                Err(error) => return Outcome::Failed(error.to_string()),
+                Ok(found) => return CaseOutcome::Failed(format!("found {found:?} in blocks of {block_size} rows")),
+                Err(ExecError::Unsupported(what)) => return CaseOutcome::Skipped(format!("{what} is not supported")),
+                Err(error) => return CaseOutcome::Failed(error.to_string()),
             }
         }
-        Outcome::Passed
+        CaseOutcome::Passed
     })
 }
 
-fn run(pipe: &Pipe, rows: &[Row], block: usize) -> Result<Vec<Row>, ExecError> {
+fn run(pipe: &Pipe, rows: &[Row], block_size: usize) -> Result<Vec<Row>, ExecError> {
     let context = ExecContext::new(QueryContext::unlimited(), CONTEXT.now);
-    let mut pipeline = Pipeline::new(std::slice::from_ref(pipe), &context)?;
+    let mut pipeline = LogsqlPipeline::new(std::slice::from_ref(pipe), &context)?;
     let mut found = Vec::new();
-    let mut out = |rows: Rows| {
+    let mut out = |rows: RowBlock| {
         let pairs = |row| {
             rows.pairs(row)
                 .map(|(name, value)| (name.to_string(), value.to_string()))
         };
         found.extend((0..rows.len()).map(|row| pairs(row).collect()));
-        Ok(Flow::More)
+        Ok(RowDemand::More)
     };
-    for rows in rows.chunks(block.min(rows.len().max(1))) {
-        pipeline.push(Rows::from_pairs(rows), &mut out)?;
+    for rows in rows.chunks(block_size.min(rows.len().max(1))) {
+        pipeline.push(RowBlock::from_pairs(rows), &mut out)?;
     }
     pipeline.finish(&mut out)?;
     Ok(found)
 }
 
-/// Fields without a value are no fields; the order of fields, and of rows unless it is asked for, does not matter.
-fn compared(mut rows: Vec<Row>, ordered: bool) -> Vec<Row> {
+/// Normalizes rows for comparison: drops empty fields, sorts the fields, and sorts the rows unless `ordered` is set.
+fn normalize(mut rows: Vec<Row>, ordered: bool) -> Vec<Row> {
     for row in &mut rows {
         row.retain(|(_, value)| !value.is_empty());
         row.sort();
@@ -70,7 +70,7 @@ fn compared(mut rows: Vec<Row>, ordered: bool) -> Vec<Row> {
     rows
 }
 
-pub(super) const TABLES: Tables = &[
+pub(super) const TABLES: TableRunners = &[
     ("TestAppendReplace", |args| {
         let pipe = format!(
             "replace ({}, {}) limit {}",
@@ -78,7 +78,7 @@ pub(super) const TABLES: Tables = &[
             quoted(args, "newSubstr"),
             args.number("limit")
         );
-        message(&pipe, args)
+        check_message_pipe(&pipe, args)
     }),
     ("TestAppendReplaceRegexp", |args| {
         let pipe = format!(
@@ -87,63 +87,67 @@ pub(super) const TABLES: Tables = &[
             quoted(args, "replacement"),
             args.number("limit")
         );
-        message(&pipe, args)
+        check_message_pipe(&pipe, args)
     }),
-    ("TestDropColorSequences", |args| message("decolorize", args)),
+    ("TestDropColorSequences", |args| check_message_pipe("decolorize", args)),
     ("TestHasColorSequences", |args| {
-        let dropped = result("decolorize", args.text("s"), "_msg");
-        Outcome::equal(
-            dropped.map(|dropped| dropped != args.text("s")),
+        let dropped = field_after_pipe("decolorize", args.string("s"), "_msg");
+        CaseOutcome::equal(
+            dropped.map(|dropped| dropped != args.string("s")),
             Ok(args.get("resultExpected").unwrap_or_default()),
         )
     }),
-    ("TestAppendCollapseNums", |args| message("collapse_nums", args)),
+    ("TestAppendCollapseNums", |args| {
+        check_message_pipe("collapse_nums", args)
+    }),
     ("TestTokenizeStrings", |args| {
-        let words = result("unpack_words drop_duplicates", &args.list("a").join(" "), "_msg");
+        let words = field_after_pipe("unpack_words drop_duplicates", &args.list("a").join(" "), "_msg");
         let words = words.map(|words| json::array_items(&words));
-        Outcome::equal(words, Ok(args.list("tokensExpected")))
+        CaseOutcome::equal(words, Ok(args.list("tokensExpected")))
     }),
     ("TestPatternApply", pattern),
     ("TestJSONParserFailure", |args| {
-        let fields = json::object_fields(args.text("data"), json::MAX_NAME);
-        Outcome::check(fields.is_none(), || format!("accepted as {fields:?}"))
+        let fields = json::object_fields(args.string("data"), json::MAX_FIELD_NAME_BYTES);
+        CaseOutcome::check(fields.is_none(), || format!("accepted as {fields:?}"))
     }),
-    ("TestJSONParserSuccess", |args| json_fields(args, json::MAX_NAME)),
+    ("TestJSONParserSuccess", |args| {
+        json_fields(args, json::MAX_FIELD_NAME_BYTES)
+    }),
     ("TestJSONParserTooLongFieldName", |args| {
         json_fields(args, args.get("maxFieldLen").unwrap_or_default())
     }),
     ("TestUnpackJSONArray", |args| {
-        Outcome::equal(json::array_items(args.text("s")), args.list("resultExpected"))
+        CaseOutcome::equal(json::array_items(args.string("s")), args.list("resultExpected"))
     }),
     ("TestLogfmtParser", logfmt_fields),
     ("TestMarshalFieldsToJSON", |args| {
         let fields = fields(args, "fields");
         let fields = fields.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-        Outcome::equal(json::object(fields).as_str(), args.text("resultExpected"))
+        CaseOutcome::equal(json::encode_object(fields).as_str(), args.string("resultExpected"))
     }),
     ("TestMarshalFieldsToLogfmt", |args| {
         let fields = fields(args, "fields");
         let fields = fields.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-        Outcome::equal(logfmt::write(fields).as_str(), args.text("resultExpected"))
+        CaseOutcome::equal(logfmt::write(fields).as_str(), args.string("resultExpected"))
     }),
 ];
 
-fn quoted(args: &Members<'_>, key: &str) -> String {
-    quote_if_needed(args.text(key))
+fn quoted(args: &CaseFields<'_>, key: &str) -> String {
+    quote_if_needed(args.string(key))
 }
 
-fn fields(args: &Members<'_>, key: &str) -> Row {
+fn fields(args: &CaseFields<'_>, key: &str) -> Row {
     args.get(key).unwrap_or_default()
 }
 
-/// A pipe that changes `_msg`.
-fn message(pipe: &str, args: &Members<'_>) -> Outcome {
-    let found = result(pipe, args.text("s"), "_msg");
-    Outcome::equal(found.as_deref(), Ok(args.text("resultExpected")))
+/// Checks a pipe that modifies `_msg`.
+fn check_message_pipe(pipe: &str, args: &CaseFields<'_>) -> CaseOutcome {
+    let found = field_after_pipe(pipe, args.string("s"), "_msg");
+    CaseOutcome::equal(found.as_deref(), Ok(args.string("resultExpected")))
 }
 
-/// A field after the pipe was applied to a row with a `_msg`.
-fn result(pipe: &str, message: &str, field: &str) -> Result<String, String> {
+/// Applies the pipe to a row whose `_msg` is `message`, and returns the value of `field`.
+fn field_after_pipe(pipe: &str, message: &str, field: &str) -> Result<String, String> {
     let pipe = parse_pipe(pipe, &CONTEXT).map_err(|error| error.reason().to_owned())?;
     let row = vec![("_msg".to_owned(), message.to_owned())];
     let found = run(&pipe, &[row], 1).map_err(|error| error.to_string())?;
@@ -151,26 +155,28 @@ fn result(pipe: &str, message: &str, field: &str) -> Result<String, String> {
     Ok(value.map(|(_, value)| value.clone()).unwrap_or_default())
 }
 
-fn pattern(args: &Members<'_>) -> Outcome {
-    let text = args.text("patternStr");
+fn pattern(args: &CaseFields<'_>) -> CaseOutcome {
+    let text = args.string("patternStr");
     let steps = match parse_pattern(text) {
         Ok(steps) => steps,
-        Err(error) => return Outcome::Failed(error.to_string()),
+        Err(error) => return CaseOutcome::Failed(error.to_string()),
     };
     let pipe = format!("extract {}", quote_if_needed(text));
     let names = steps.iter().map(|step| &step.field).filter(|field| !field.is_empty());
-    let found: Result<Vec<String>, String> = names.map(|name| result(&pipe, args.text("s"), name)).collect();
-    Outcome::equal(found, Ok(args.list("resultsExpected")))
+    let found: Result<Vec<String>, String> = names
+        .map(|name| field_after_pipe(&pipe, args.string("s"), name))
+        .collect();
+    CaseOutcome::equal(found, Ok(args.list("resultsExpected")))
 }
 
-fn json_fields(args: &Members<'_>, max_name: usize) -> Outcome {
-    let found = json::object_fields(args.text("data"), max_name);
-    Outcome::equal(found, Some(fields(args, "fieldsExpected")))
+fn json_fields(args: &CaseFields<'_>, max_name: usize) -> CaseOutcome {
+    let found = json::object_fields(args.string("data"), max_name);
+    CaseOutcome::equal(found, Some(fields(args, "fieldsExpected")))
 }
 
-/// The expected text is logfmt again, with `name=` for empty values.
-fn logfmt_fields(args: &Members<'_>) -> Outcome {
-    let found = logfmt::read(args.text("s"));
+/// The expected string is also logfmt, with `name=` for empty values.
+fn logfmt_fields(args: &CaseFields<'_>) -> CaseOutcome {
+    let found = logfmt::parse(args.string("s"));
     let written: Vec<String> = found
         .iter()
         .map(|(name, value)| match value.as_str() {
@@ -178,5 +184,5 @@ fn logfmt_fields(args: &Members<'_>) -> Outcome {
             value => logfmt::write([(name.as_str(), value)].into_iter()),
         })
         .collect();
-    Outcome::equal(written.join(" ").as_str(), args.text("resultExpected"))
+    CaseOutcome::equal(written.join(" ").as_str(), args.string("resultExpected"))
 }

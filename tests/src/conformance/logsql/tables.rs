@@ -1,17 +1,18 @@
-//! Tables of single functions: `{"table","args":{...}}`. A table is run by the function of its name in the list.
+//! Table-driven cases for individual functions: `{"table","args":{...}}`. The table name selects the function that runs
+//! the case.
 
 use serde_json::value::RawValue;
 
-use super::super::Outcome;
-use super::{Members, matches, not_wired, pipes, queries, values, with_members};
+use super::super::CaseOutcome;
+use super::{CaseFields, matches, pipes, queries, skip_unimplemented, values, with_fields};
 
-/// The tables and how a row of each is run.
-pub(super) type Tables = &'static [(&'static str, fn(&Members<'_>) -> Outcome)];
+/// Table names, each with the function that runs one of its rows.
+pub(super) type TableRunners = &'static [(&'static str, fn(&CaseFields<'_>) -> CaseOutcome)];
 
-/// A row of any table. Tables of functions that are part of the execution are skipped.
-pub(super) fn table(line: &str) -> Outcome {
-    with_members(line, |case| {
-        let name = case.text("table");
+/// Runs a row of any table. Tables for functions internal to query execution are skipped.
+pub(super) fn table(line: &str) -> CaseOutcome {
+    with_fields(line, |case| {
+        let name = case.string("table");
         let found = values::TABLES
             .iter()
             .chain(queries::TABLES)
@@ -19,8 +20,8 @@ pub(super) fn table(line: &str) -> Outcome {
             .chain(pipes::TABLES)
             .find(|(table, _)| *table == name);
         match found {
-            Some((_, run)) => with_members(case.get::<&RawValue>("args").map_or("", RawValue::get), run),
-            None => not_wired(&format!("table {name}")),
+            Some((_, run)) => with_fields(case.get::<&RawValue>("args").map_or("", RawValue::get), run),
+            None => skip_unimplemented(&format!("table {name}")),
         }
     })
 }

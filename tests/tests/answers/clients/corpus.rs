@@ -1,29 +1,32 @@
-//! Spans with all that OTLP allows and that is rare: a trace with one odd thing in each span, and a very long one.
+//! Test spans with everything that is valid in OTLP but rare: one trace with a different edge case in each span, and
+//! one very long trace.
 
 use common::contract::{BatchWrite, SpanSink};
 use common::ids::{RequestId, SpanId, TenantId, TraceId};
-use common::otlp::encode::{by_origin, protobuf};
+use common::otlp::encode::{group_by_origin, protobuf};
 use common::query::scalar::format_rfc3339;
-use common::span::{Event, Link, Resource, SERVICE_NAME, Scope, Span, SpanKind, StatusCode};
+use common::span::{InstrumentationScope, Resource, SERVICE_NAME, Span, SpanEvent, SpanKind, SpanLink, StatusCode};
 use common::time::UnixNanos;
 use common::value::{AttrValue, Attribute};
 use std::sync::{Arc, LazyLock};
 
 const SECOND: u64 = 1_000_000_000;
-const ODD: TraceId = TraceId([0xd; 16]);
-/// Its first half is zeros, as in ids of older clients.
-const LONG: TraceId = TraceId(0xabc_u128.to_be_bytes());
+const EDGE_CASE_TRACE_ID: TraceId = TraceId([0xd; 16]);
+/// The upper half is zero, as in the ids of older clients.
+const LONG_TRACE_ID: TraceId = TraceId(0xabc_u128.to_be_bytes());
 
-/// In seconds, and at a full minute that is over: TraceQL's numbers end 30 seconds ago, and would else lack the last interval at times.
+/// In seconds, rounded down to a minute that has already passed. TraceQL metrics end 30 seconds before the current
+/// time, so they would otherwise sometimes lack the last interval.
 static NOW: LazyLock<u64> = LazyLock::new(|| (UnixNanos::now().0 / SECOND / 60 - 1) * 60);
 
-/// A text with the ids of both traces, and with the hour that they are in. The long one lies before `$LATER`.
-pub(super) fn filled_in(text: &str) -> String {
+/// Replaces the placeholders in `text` with the ids of both traces and with times from the hour that contains them. The
+/// long trace is before `$LATER`.
+pub(super) fn expand_placeholders(text: &str) -> String {
     let time = |seconds: u64| format_rfc3339((seconds * SECOND).cast_signed());
     let (start, later) = (*NOW - 3_600, *NOW - 1_200);
     let values = [
-        ("$ODD", ODD.to_string()),
-        ("$LONG", LONG.to_string()),
+        ("$ODD", EDGE_CASE_TRACE_ID.to_string()),
+        ("$LONG", LONG_TRACE_ID.to_string()),
         ("$START", start.to_string()),
         ("$LATER", later.to_string()),
         ("$END", NOW.to_string()),
@@ -36,9 +39,9 @@ pub(super) fn filled_in(text: &str) -> String {
 }
 
 pub(super) async fn write_to(sink: &dyn SpanSink) {
-    for spans in [odd_trace(), long_trace()] {
-        let (tenant, otlp) = (TenantId::default(), protobuf(by_origin(&spans)));
-        let request_id = RequestId::of(tenant, &otlp);
+    for spans in [edge_case_trace(), long_trace()] {
+        let (tenant, otlp) = (TenantId::default(), protobuf(group_by_origin(&spans)));
+        let request_id = RequestId::from_body(tenant, &otlp);
         let otlp = otlp.into();
         sink.write(BatchWrite {
             tenant,
@@ -65,7 +68,7 @@ fn id(number: u64) -> SpanId {
     SpanId(number.to_be_bytes())
 }
 
-fn odd_values() -> Vec<Attribute> {
+fn edge_case_attributes() -> Vec<Attribute> {
     let list = AttrValue::Array(vec![
         AttrValue::Empty,
         1i64.into(),
@@ -95,38 +98,38 @@ fn odd_values() -> Vec<Attribute> {
     ]
 }
 
-/// A root and 19 children.
-fn odd_trace() -> Vec<Span> {
+/// Returns a root span and 19 children, each child with one edge case.
+fn edge_case_trace() -> Vec<Span> {
     let changes: [fn(&mut Span); 20] = [
         |root| root.parent_span_id = None,
-        |span| span.attributes = odd_values(),
+        |span| span.attributes = edge_case_attributes(),
         |span| span.attributes = vec![Attribute::new("code", "E500")],
-        |span| span.resource = resource(odd_values()),
+        |span| span.resource = resource(edge_case_attributes()),
         |span| span.resource = resource(Vec::new()),
         |span| span.resource = service(7i64),
         |span| span.resource = service("a/b \"c\""),
         |span| {
-            span.scope = Arc::new(Scope {
-                attributes: odd_values(),
-                ..Scope::default()
+            span.scope = Arc::new(InstrumentationScope {
+                attributes: edge_case_attributes(),
+                ..InstrumentationScope::default()
             })
         },
         |span| {
             span.events = vec![
-                Event::default(),
-                Event {
-                    attributes: odd_values(),
-                    ..Event::default()
+                SpanEvent::default(),
+                SpanEvent {
+                    attributes: edge_case_attributes(),
+                    ..SpanEvent::default()
                 },
             ]
         },
         |span| {
             span.links = vec![
-                Link::default(),
-                Link {
-                    trace_id: LONG,
-                    attributes: odd_values(),
-                    ..Link::default()
+                SpanLink::default(),
+                SpanLink {
+                    trace_id: LONG_TRACE_ID,
+                    attributes: edge_case_attributes(),
+                    ..SpanLink::default()
                 },
             ]
         },
@@ -144,7 +147,7 @@ fn odd_trace() -> Vec<Span> {
     let span = |(number, change): (u64, fn(&mut Span))| {
         let start = (*NOW - 600) * SECOND + number;
         let mut span = Span {
-            trace_id: ODD,
+            trace_id: EDGE_CASE_TRACE_ID,
             span_id: id(number),
             parent_span_id: Some(id(1)),
             name: format!("odd {number}").into(),
@@ -160,11 +163,11 @@ fn odd_trace() -> Vec<Span> {
     (1..).zip(changes).map(span).collect()
 }
 
-/// 20,000 spans, 500 levels deep, and too large for one message of gRPC.
+/// Returns a trace of 20,000 spans that is 500 levels deep and too large for one gRPC message.
 fn long_trace() -> Vec<Span> {
     let (resource, text) = (service("import"), AttrValue::from("x".repeat(200).as_str()));
     let span = |number: u64| Span {
-        trace_id: LONG,
+        trace_id: LONG_TRACE_ID,
         span_id: id(number),
         parent_span_id: (number > 1).then(|| id(number.saturating_sub(40).max(1))),
         name: "row".into(),

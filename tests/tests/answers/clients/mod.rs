@@ -1,32 +1,33 @@
-//! Answers for odd spans, read as strictly as each client reads them. A file in `readers` says what one client asks and what it
-//! demands of the answers, by its source; `readers/common.txt` tells how such a file is written.
+//! Checks responses for unusual spans as strictly as each real client parses them. Each file in `readers` lists the
+//! requests of one client and the response types that its source code requires. `readers/common.txt` describes the file
+//! format.
 
 mod corpus;
 mod protobuf;
 mod request;
 mod schema;
 
-use crate::engine;
+use crate::open_engine;
 use async_trait::async_trait;
 use axum::Router;
 use axum::extract::{MatchedPath, Request};
 use axum::middleware::map_request;
-use common::contract::{AnswerStream, QueryContext, QueryError, SpanSource};
-use common::http::Lifecycle;
+use common::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
+use common::http::ServerLifecycle;
 use common::memory::MemoryStore;
-use common::query::Plan;
-use common::schedule::WorkPool;
+use common::query::QueryPlan;
+use common::schedule::QueryThreadPool;
 use parking_lot::Mutex;
 use regex::Regex;
-use request::Question;
-use schema::Schema;
+use request::ClientRequestCase;
+use schema::ClientSchema;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use vtselect::{QueryApis, SelectConfig, query_apis};
 
-/// Routes without a reader here, by who reads them.
-const READ_OTHERWISE: &[(&str, &[&str])] = &[
+/// Routes that have no file in `readers`, grouped by their consumer.
+const ROUTES_COVERED_ELSEWHERE: &[(&str, &[&str])] = &[
     (
         "rows of texts and their like, which `logsql_http` compares with recorded answers",
         &[
@@ -70,8 +71,8 @@ const READ_OTHERWISE: &[(&str, &[&str])] = &[
     ("people and language models", &["/select/tempo/api/v2/traces/diff"]),
 ];
 
-/// The files of a folder, by their names.
-fn files(folder: &str) -> Vec<(String, String)> {
+/// Returns the name and contents of each file in a folder.
+fn read_files(folder: &str) -> Vec<(String, String)> {
     let entries = std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)).unwrap();
     let file = |path: &Path| {
         let name = path.file_name().unwrap().to_string_lossy().into_owned();
@@ -80,21 +81,21 @@ fn files(folder: &str) -> Vec<(String, String)> {
     entries.map(|entry| file(&entry.unwrap().path())).collect()
 }
 
-/// All clients with their questions.
-fn clients() -> Vec<(String, Schema, Vec<Question>)> {
-    let mut files = files("tests/answers/clients/readers");
+/// Returns the name, response schema and requests of each client.
+fn load_clients() -> Vec<(String, ClientSchema, Vec<ClientRequestCase>)> {
+    let mut files = read_files("tests/answers/clients/readers");
     let (_, common) = files.remove(files.iter().position(|(name, _)| name == "common.txt").unwrap());
     let client = |(name, text): (String, String)| {
-        let text = corpus::filled_in(&text);
-        let (questions, types): (Vec<&str>, Vec<&str>) = text.lines().partition(|line| line.contains(" -> "));
-        let schema = Schema::new(common.lines().chain(types));
-        (name, schema, questions.into_iter().map(Question::new).collect())
+        let text = corpus::expand_placeholders(&text);
+        let (requests, types): (Vec<&str>, Vec<&str>) = text.lines().partition(|line| line.contains(" -> "));
+        let schema = ClientSchema::new(common.lines().chain(types));
+        (name, schema, requests.into_iter().map(ClientRequestCase::new).collect())
     };
     files.into_iter().map(client).collect()
 }
 
 fn apis(source: Arc<dyn SpanSource>) -> QueryApis {
-    let pool = Arc::new(WorkPool::new("clients", 2).unwrap());
+    let pool = Arc::new(QueryThreadPool::new("clients", 2).unwrap());
     let config = SelectConfig {
         search_max_query_duration: common::config::Period::from_secs(600),
         ..SelectConfig::default()
@@ -103,47 +104,47 @@ fn apis(source: Arc<dyn SpanSource>) -> QueryApis {
 }
 
 async fn router(apis: QueryApis) -> Router {
-    apis.http.merge(apis.grpc.into_router(&Lifecycle::new()).await)
+    apis.http.merge(apis.grpc.into_router(&ServerLifecycle::new()).await)
 }
 
-async fn read_all(source: Arc<dyn SpanSource>) {
-    let (router, mut faults) = (router(apis(source)).await, Vec::new());
-    for (client, schema, questions) in clients() {
-        for question in questions {
-            if let Err(why) = question.ask(&router, &schema).await {
-                faults.push(format!("{client}: {question}\n    {why}"));
+async fn check_all_clients(source: Arc<dyn SpanSource>) {
+    let (router, mut failures) = (router(apis(source)).await, Vec::new());
+    for (client, schema, requests) in load_clients() {
+        for client_request in requests {
+            if let Err(error) = client_request.check(&router, &schema).await {
+                failures.push(format!("{client}: {client_request}\n    {error}"));
             }
         }
     }
-    assert!(faults.is_empty(), "{}", faults.join("\n"));
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
-/// Says of each answer that spans may be missing in it.
-struct Partial(Arc<dyn SpanSource>);
+/// A source that marks every result as partial.
+struct AlwaysPartialSource(Arc<dyn SpanSource>);
 
 #[async_trait]
-impl SpanSource for Partial {
-    async fn query(&self, plan: Plan, context: QueryContext) -> Result<AnswerStream, QueryError> {
+impl SpanSource for AlwaysPartialSource {
+    async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         context.mark_partial();
         self.0.query(plan, context).await
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_client_reads_whole_answers_from_memory_and_partial_ones_from_blocks() {
+async fn every_client_parses_complete_responses_from_heads_and_partial_ones_from_blocks() {
     let directory = tempfile::tempdir().unwrap();
-    let engine = engine(directory.path(), &[]);
+    let engine = open_engine(directory.path(), &[]);
     corpus::write_to(&*engine).await;
-    read_all(engine.clone()).await;
+    check_all_clients(engine.clone()).await;
     engine.force_flush().await.unwrap();
-    read_all(Arc::new(Partial(engine))).await;
+    check_all_clients(Arc::new(AlwaysPartialSource(engine))).await;
 }
 
-/// The routes of HTTP as the router has them, and the calls of gRPC as their definitions do.
-fn served(http: &Router) -> BTreeSet<String> {
+/// Returns the HTTP routes of the router, and the gRPC methods declared in the `.proto` files.
+fn served_routes(http: &Router) -> BTreeSet<String> {
     let regex = |pattern| Regex::new(pattern).unwrap();
     let (route, text) = (regex(r#"RouteId\(\d+\): "([^"]+)""#), format!("{http:?}"));
-    // What follows are the answers to unknown paths.
+    // The rest of the debug output describes the handlers of unknown paths.
     let (routes, _) = text.split_once("fallback_router").unwrap();
     let mut all: BTreeSet<String> = route.captures_iter(routes).map(|found| found[1].to_owned()).collect();
     let (package, service, call) = (
@@ -151,38 +152,41 @@ fn served(http: &Router) -> BTreeSet<String> {
         regex(r"(?s)\nservice (\w+) \{(.*?)\n\}"),
         regex(r"rpc (\w+)"),
     );
-    for (_, text) in files("../vtselect/proto") {
+    for (_, text) in read_files("../vtselect/proto") {
         let package = &package.captures(&text).unwrap()[1];
         for service in service.captures_iter(&text) {
             let calls = call.captures_iter(&service[2]);
             all.extend(calls.map(|call| format!("/{package}.{}/{}", &service[1], &call[1])));
         }
     }
-    // The same API below a shorter path.
+    // These routes are aliases of the same API under a shorter path.
     all.retain(|route| !route.starts_with("/jaeger/"));
     all
 }
 
 #[tokio::test]
-async fn each_route_and_call_has_a_reader() {
+async fn every_route_and_grpc_method_has_a_reader() {
     let mut apis = apis(Arc::new(MemoryStore::new()));
-    let served = served(&apis.http);
-    let asked: Arc<Mutex<BTreeSet<String>>> = Arc::default();
-    let noted = asked.clone();
+    let served = served_routes(&apis.http);
+    let requested: Arc<Mutex<BTreeSet<String>>> = Arc::default();
+    let recorder = requested.clone();
     apis.http = apis.http.layer(map_request(move |request: Request| {
         let route = request.extensions().get::<MatchedPath>();
-        noted.lock().extend(route.map(|route| route.as_str().to_owned()));
+        recorder.lock().extend(route.map(|route| route.as_str().to_owned()));
         async { request }
     }));
     let router = router(apis).await;
-    for question in clients().into_iter().flat_map(|(_, _, questions)| questions) {
-        question.send(&router).await;
-        asked.lock().extend(question.grpc_path());
+    for client_request in load_clients().into_iter().flat_map(|(_, _, requests)| requests) {
+        client_request.send(&router).await;
+        requested.lock().extend(client_request.grpc_path());
     }
-    let mut read = asked.lock().clone();
-    let otherwise = READ_OTHERWISE.iter().flat_map(|(_, routes)| *routes);
-    read.extend(otherwise.map(|route| (*route).to_owned()));
-    let (unread, unknown): (Vec<_>, Vec<_>) = (served.difference(&read).collect(), read.difference(&served).collect());
-    assert!(unread.is_empty(), "no file in `readers` asks for {unread:#?}");
+    let mut covered = requested.lock().clone();
+    let covered_elsewhere = ROUTES_COVERED_ELSEWHERE.iter().flat_map(|(_, routes)| *routes);
+    covered.extend(covered_elsewhere.map(|route| (*route).to_owned()));
+    let (uncovered, unknown): (Vec<_>, Vec<_>) = (
+        served.difference(&covered).collect(),
+        covered.difference(&served).collect(),
+    );
+    assert!(uncovered.is_empty(), "no file in `readers` asks for {uncovered:#?}");
     assert!(unknown.is_empty(), "there is no {unknown:#?}");
 }

@@ -1,21 +1,22 @@
-//! Protobuf as JSON, by the numbers of fields alone: the messages that vt itself has would share its mistakes.
+//! Decodes protobuf to JSON by field number alone. Using vt's own message types would hide mistakes in them.
 
-use super::schema::{Message, Schema, Type};
+use super::schema::{ClientSchema, MessageType, SchemaType};
 use prost::encoding::decode_varint;
 use serde_json::{Map, Value};
 
-/// The fields of a message that the schema knows. Bytes are hexadecimal digits, and numbers of a fixed width say only which they have.
-pub(super) fn decode(schema: &Schema, message: &Message, mut bytes: &[u8]) -> Result<Value, String> {
+/// Decodes the fields of a message that the schema defines. Bytes become hex strings. Fixed-width numbers become the
+/// name of their wire type, `fixed32` or `fixed64`.
+pub(super) fn decode(schema: &ClientSchema, message: &MessageType, mut bytes: &[u8]) -> Result<Value, String> {
     let mut fields = Map::new();
     while !bytes.is_empty() {
         let varint = |bytes: &mut &[u8]| decode_varint(bytes).map_err(|error| error.to_string());
         let tag = varint(&mut bytes)?;
         let field = message.fields.iter().find(|field| field.number == Some(tag >> 3));
-        let (of, is_list) = match field.map(|field| schema.resolved(&field.of)) {
-            Some(Type::List(items, _)) => (schema.resolved(items), true),
-            other => (other.unwrap_or(&Type::Any), false),
+        let (field_type, is_list) = match field.map(|field| schema.resolve(&field.field_type)) {
+            Some(SchemaType::List(items, _)) => (schema.resolve(items), true),
+            other => (other.unwrap_or(&SchemaType::Any), false),
         };
-        let (length, plain) = match tag & 7 {
+        let (length, scalar) = match tag & 7 {
             0 => (0, Some(varint(&mut bytes)?.cast_signed().into())),
             1 => (8, Some("fixed64".into())),
             5 => (4, Some("fixed32".into())),
@@ -24,10 +25,10 @@ pub(super) fn decode(schema: &Schema, message: &Message, mut bytes: &[u8]) -> Re
         };
         let content = bytes.split_off(..length).ok_or("a field goes beyond its message")?;
         let Some(field) = field else { continue };
-        let value = match (plain, of) {
+        let value = match (scalar, field_type) {
             (Some(value), _) => value,
-            (None, Type::Message(inner)) => decode(schema, inner, content)?,
-            (None, Type::Text) => str::from_utf8(content).map_err(|error| error.to_string())?.into(),
+            (None, SchemaType::Message(inner)) => decode(schema, inner, content)?,
+            (None, SchemaType::Text) => str::from_utf8(content).map_err(|error| error.to_string())?.into(),
             (None, _) => content
                 .iter()
                 .map(|byte| format!("{byte:02x}"))

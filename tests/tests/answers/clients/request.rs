@@ -1,7 +1,7 @@
-//! What a client asks, and what it has to find in the answer.
+//! A client's request, and the checks on its response.
 
 use super::protobuf;
-use super::schema::{Counts, Schema, Type};
+use super::schema::{ClientSchema, SchemaType, TypeCounts};
 use axum::Router;
 use axum::body::{Body, HttpBody as _};
 use axum::http::{Request, Response};
@@ -13,37 +13,38 @@ use tests::protobuf::encode;
 use tower::ServiceExt as _;
 use url::form_urlencoded::byte_serialize;
 
-/// The largest message that clients of gRPC take, unless they are told otherwise.
-const MESSAGE_BYTES: usize = 4 << 20;
+/// The default maximum message size of gRPC clients.
+const MAX_GRPC_MESSAGE_BYTES: usize = 4 << 20;
 
-pub(super) struct Question {
+/// One request line of a file in `readers`, with the expected response.
+pub(super) struct ClientRequestCase {
     method: String,
-    /// The path, with parameters that are not encoded, or with a body behind a space
+    /// The path, followed by unencoded parameters or by a space and a body.
     target: String,
-    /// That of HTTP or of gRPC
+    /// The expected HTTP or gRPC status.
     status: u16,
-    answer: Type,
-    /// Such as `Span=20`, or `refused`
+    response_type: SchemaType,
+    /// Expectations such as `Span=20` or `refused`.
     expected: Vec<String>,
 }
 
-impl Display for Question {
+impl Display for ClientRequestCase {
     fn fmt(&self, out: &mut Formatter<'_>) -> fmt::Result {
         write!(out, "{} {}", self.method, self.target)
     }
 }
 
-impl Question {
+impl ClientRequestCase {
     pub(super) fn new(line: &str) -> Self {
-        let (request, answer) = line.split_once(" -> ").unwrap();
+        let (request, response) = line.split_once(" -> ").unwrap();
         let (method, target) = request.split_once(' ').unwrap();
-        let mut words = answer.split(' ').peekable();
+        let mut words = response.split(' ').peekable();
         let status = words.next_if(|word| word.parse::<u16>().is_ok());
         Self {
             method: method.to_owned(),
             target: target.to_owned(),
             status: status.map_or(if method == "GRPC" { 0 } else { 200 }, |status| status.parse().unwrap()),
-            answer: Type::new(words.next().unwrap()),
+            response_type: SchemaType::new(words.next().unwrap()),
             expected: words.map(str::to_owned).collect(),
         }
     }
@@ -86,24 +87,25 @@ impl Question {
         router.clone().oneshot(request.unwrap()).await.unwrap()
     }
 
-    /// Asks, and says why the client fails at the answer, or does not find in it what it should.
-    pub(super) async fn ask(&self, router: &Router, schema: &Schema) -> Result<(), String> {
+    /// Sends the request. Returns an error if the client could not parse the response, or would not find the expected
+    /// values in it.
+    pub(super) async fn check(&self, router: &Router, schema: &ClientSchema) -> Result<(), String> {
         let (status, body) = status_and_body(self.send(router).await).await;
         if status != self.status {
             return Err(format!("status {status}: {:.300}", String::from_utf8_lossy(&body)));
         }
-        let mut counts = Counts::new();
-        let values = self.values(&body, schema)?;
-        let read = values
+        let mut counts = TypeCounts::new();
+        let values = self.decode_messages(&body, schema)?;
+        let parsed = values
             .iter()
-            .try_for_each(|value| schema.check(&self.answer, value, &mut counts));
+            .try_for_each(|value| schema.check(&self.response_type, value, &mut counts));
         if self.expected == ["refused"] {
-            return read
+            return parsed
                 .err()
                 .map(drop)
                 .ok_or_else(|| "it is read, though the client refuses it".to_owned());
         }
-        read?;
+        parsed?;
         for expected in &self.expected {
             let (name, number) = expected.split_once(['=', '>']).unwrap();
             let (found, number) = (counts.get(name).copied().unwrap_or(0), number.parse::<usize>().unwrap());
@@ -118,10 +120,10 @@ impl Question {
         Ok(())
     }
 
-    /// The messages of an answer.
-    fn values(&self, mut body: &[u8], schema: &Schema) -> Result<Vec<Value>, String> {
-        let decode = |bytes| match schema.resolved(&self.answer) {
-            Type::Message(message) => protobuf::decode(schema, message, bytes),
+    /// Decodes the messages of a response.
+    fn decode_messages(&self, mut body: &[u8], schema: &ClientSchema) -> Result<Vec<Value>, String> {
+        let decode = |bytes| match schema.resolve(&self.response_type) {
+            SchemaType::Message(message) => protobuf::decode(schema, message, bytes),
             _ => panic!("{self}: protobuf has messages"),
         };
         let mut values = Vec::new();
@@ -131,7 +133,7 @@ impl Question {
             "GRPC" => {
                 while let Some(([_, length @ ..], rest)) = body.split_first_chunk::<5>() {
                     let (message, rest) = rest.split_at(u32::from_be_bytes(*length) as usize);
-                    if message.len() > MESSAGE_BYTES {
+                    if message.len() > MAX_GRPC_MESSAGE_BYTES {
                         return Err(format!("a message has {} bytes", message.len()));
                     }
                     values.push(decode(message)?);
@@ -144,7 +146,7 @@ impl Question {
     }
 }
 
-/// The status is that of gRPC where there is one.
+/// Returns the status and body of a response. The status is the gRPC status, if there is one.
 async fn status_and_body(response: Response<Body>) -> (u16, Vec<u8>) {
     let (mut head, mut body) = response.into_parts();
     let mut bytes = Vec::new();
@@ -154,7 +156,7 @@ async fn status_and_body(response: Response<Body>) -> (u16, Vec<u8>) {
             Err(frame) => head.headers.extend(frame.into_trailers().unwrap()),
         }
     }
-    let of_grpc = head.headers.get("grpc-status");
-    let of_grpc = of_grpc.map(|status| status.to_str().unwrap().parse().unwrap());
-    (of_grpc.unwrap_or(head.status.as_u16()), bytes)
+    let grpc_status = head.headers.get("grpc-status");
+    let grpc_status = grpc_status.map(|status| status.to_str().unwrap().parse().unwrap());
+    (grpc_status.unwrap_or(head.status.as_u16()), bytes)
 }

@@ -1,50 +1,52 @@
-//! What a client demands of answers: its types, as `readers/common.txt` describes them, and the check of a value against one.
+//! The response types that a client requires, in the notation of `readers/common.txt`, and validation of JSON values
+//! against them.
 
 use regex::Regex;
 use serde_json::{Map, Value};
 use std::collections::HashMap;
 
-pub(super) enum Type {
+/// A type in the notation of `readers/common.txt`.
+pub(super) enum SchemaType {
     Any,
     Null,
     Bool,
     Number,
     Text,
-    Whole(i128, i128),
+    Integer(i128, i128),
     Pattern(Regex),
     Named(String),
-    Either(Vec<Type>),
-    /// With the least number of items
-    List(Box<Type>, usize),
-    Map(Box<Type>),
-    Tuple(Vec<Type>),
-    Message(Message),
+    Union(Vec<SchemaType>),
+    /// The item type and the minimum number of items.
+    List(Box<SchemaType>, usize),
+    Map(Box<SchemaType>),
+    Tuple(Vec<SchemaType>),
+    Message(MessageType),
 }
 
-pub(super) struct Message {
-    pub(super) fields: Vec<Field>,
-    /// Other fields are refused
+pub(super) struct MessageType {
+    pub(super) fields: Vec<MessageField>,
+    /// If true, unknown fields are rejected.
     is_closed: bool,
-    /// Exactly one of the fields has to be there
+    /// If true, exactly one of the fields must be present.
     is_one_of: bool,
 }
 
-pub(super) struct Field {
-    /// In protobuf
+pub(super) struct MessageField {
+    /// The protobuf field number.
     pub(super) number: Option<u64>,
     pub(super) name: String,
     is_optional: bool,
-    pub(super) of: Type,
+    pub(super) field_type: SchemaType,
 }
 
-/// Types by their names.
-pub(super) struct Schema(HashMap<String, Type>);
+/// A client's types, by name.
+pub(super) struct ClientSchema(HashMap<String, SchemaType>);
 
-/// How many values of each named type were read.
-pub(super) type Counts<'s> = HashMap<&'s str, usize>;
+/// The number of values read of each named type.
+pub(super) type TypeCounts<'s> = HashMap<&'s str, usize>;
 
-/// The parts between the separators that stand outside of brackets.
-fn split(text: &str, separator: char) -> Vec<&str> {
+/// Splits `text` at the separators that are outside brackets.
+fn split_top_level(text: &str, separator: char) -> Vec<&str> {
     let mut depth = 0;
     let parts = text.split(|char| {
         depth += i32::from("[{(".contains(char)) - i32::from("]})".contains(char));
@@ -53,23 +55,23 @@ fn split(text: &str, separator: char) -> Vec<&str> {
     parts.collect()
 }
 
-impl Type {
+impl SchemaType {
     pub(super) fn new(text: &str) -> Self {
         let between = |start: &str, end: &str| text.strip_prefix(start)?.strip_suffix(end);
-        let all = |parts: Vec<&str>| parts.into_iter().map(Self::new).collect();
+        let parse_all = |parts: Vec<&str>| parts.into_iter().map(Self::new).collect();
         if let Some(pattern) = between("/", "/") {
             return Self::Pattern(Regex::new(&format!("^(?:{pattern})$")).unwrap());
         }
-        if split(text, '|').len() > 1 {
-            return Self::Either(all(split(text, '|')));
+        if split_top_level(text, '|').len() > 1 {
+            return Self::Union(parse_all(split_top_level(text, '|')));
         }
         if let Some(items) = between("[", "]").or(between("[", "]+")) {
             return Self::List(Self::new(items).into(), text.ends_with('+').into());
         }
         match (text, between("{", "}"), between("(", ")"), text.split_once("..")) {
             (_, Some(values), ..) => Self::Map(Self::new(values).into()),
-            (_, _, Some(items), _) => Self::Tuple(all(split(items, ','))),
-            (.., Some((least, most))) => Self::Whole(least.parse().unwrap(), most.parse().unwrap()),
+            (_, _, Some(items), _) => Self::Tuple(parse_all(split_top_level(items, ','))),
+            (.., Some((min, max))) => Self::Integer(min.parse().unwrap(), max.parse().unwrap()),
             ("any", ..) => Self::Any,
             ("null", ..) => Self::Null,
             ("bool", ..) => Self::Bool,
@@ -80,9 +82,9 @@ impl Type {
     }
 }
 
-impl Field {
+impl MessageField {
     fn new(text: &str) -> Self {
-        let (name, of) = text.split_once('=').unwrap_or_else(|| panic!("{text} is no field"));
+        let (name, type_text) = text.split_once('=').unwrap_or_else(|| panic!("{text} is no field"));
         let (number, name) = name
             .split_once('.')
             .map_or((None, name), |(number, name)| (number.parse().ok(), name));
@@ -90,88 +92,101 @@ impl Field {
             number,
             name: name.trim_end_matches('?').to_owned(),
             is_optional: name.ends_with('?'),
-            of: Type::new(of),
+            field_type: SchemaType::new(type_text),
         }
     }
 }
 
-impl Schema {
+impl ClientSchema {
     pub(super) fn new<'t>(lines: impl Iterator<Item = &'t str>) -> Self {
         let text: Vec<&str> = lines
             .filter(|line| !line.is_empty() && !line.starts_with('#'))
             .collect();
         let definition = |line: &str| {
-            if let Some((name, of)) = line.split_once(" = ") {
-                return (name.to_owned(), Type::new(of));
+            if let Some((name, type_text)) = line.split_once(" = ") {
+                return (name.to_owned(), SchemaType::new(type_text));
             }
             let (head, fields) = line.split_once(':').unwrap_or_else(|| panic!("{line} is no type"));
-            let (name, how) = head.split_once(' ').unwrap_or((head, ""));
-            let message = Message {
-                fields: fields.split_whitespace().map(Field::new).collect(),
-                is_closed: how.contains("closed"),
-                is_one_of: how.contains("one-of"),
+            let (name, modifiers) = head.split_once(' ').unwrap_or((head, ""));
+            let message = MessageType {
+                fields: fields.split_whitespace().map(MessageField::new).collect(),
+                is_closed: modifiers.contains("closed"),
+                is_one_of: modifiers.contains("one-of"),
             };
-            (name.to_owned(), Type::Message(message))
+            (name.to_owned(), SchemaType::Message(message))
         };
         Self(text.join("\n").replace("\n ", " ").lines().map(definition).collect())
     }
 
-    /// What a type is in the end, behind all names.
-    pub(super) fn resolved<'s>(&'s self, of: &'s Type) -> &'s Type {
-        match of {
-            Type::Named(name) => self.resolved(self.named(name)),
+    /// Follows type names to the underlying type.
+    pub(super) fn resolve<'s>(&'s self, schema_type: &'s SchemaType) -> &'s SchemaType {
+        match schema_type {
+            SchemaType::Named(name) => self.resolve(self.named(name)),
             other => other,
         }
     }
 
-    fn named(&self, name: &str) -> &Type {
+    fn named(&self, name: &str) -> &SchemaType {
         self.0.get(name).unwrap_or_else(|| panic!("there is no type {name}"))
     }
 
-    /// Where a value is not of the type, and what is there.
-    pub(super) fn check<'s>(&'s self, of: &'s Type, value: &Value, counts: &mut Counts<'s>) -> Result<(), String> {
-        let mut at = |place: &dyn std::fmt::Display, of: &'s Type, value: &Value| {
-            self.check(of, value, counts).map_err(|why| format!("[{place}]{why}"))
+    /// Validates a value against a type. The error contains the path of the mismatch and the value found there.
+    pub(super) fn check<'s>(
+        &'s self,
+        expected: &'s SchemaType,
+        value: &Value,
+        counts: &mut TypeCounts<'s>,
+    ) -> Result<(), String> {
+        let mut check_child = |index: &dyn std::fmt::Display, expected: &'s SchemaType, value: &Value| {
+            self.check(expected, value, counts)
+                .map_err(|error| format!("[{index}]{error}"))
         };
-        let is_right = match (of, value) {
-            (Type::Named(name), _) => {
+        let is_valid = match (expected, value) {
+            (SchemaType::Named(name), _) => {
                 self.check(self.named(name), value, counts)?;
                 *counts.entry(name).or_default() += 1;
                 true
             }
-            (Type::Either(all), _) => {
-                let faults: Vec<String> = all.iter().map_while(|of| self.check(of, value, counts).err()).collect();
-                return if faults.len() < all.len() {
+            (SchemaType::Union(types), _) => {
+                let errors: Vec<String> = types
+                    .iter()
+                    .map_while(|expected| self.check(expected, value, counts).err())
+                    .collect();
+                return if errors.len() < types.len() {
                     Ok(())
                 } else {
-                    Err(faults.join(", and "))
+                    Err(errors.join(", and "))
                 };
             }
-            (Type::List(of, least), Value::Array(items)) => {
+            (SchemaType::List(expected, min), Value::Array(items)) => {
                 items
                     .iter()
                     .enumerate()
-                    .try_for_each(|(place, item)| at(&place, of, item))?;
-                items.len() >= *least
+                    .try_for_each(|(index, item)| check_child(&index, expected, item))?;
+                items.len() >= *min
             }
-            (Type::Tuple(all), Value::Array(items)) => {
-                let mut pairs = all.iter().zip(items).enumerate();
-                pairs.try_for_each(|(place, (of, item))| at(&place, of, item))?;
-                items.len() == all.len()
+            (SchemaType::Tuple(types), Value::Array(items)) => {
+                let mut pairs = types.iter().zip(items).enumerate();
+                pairs.try_for_each(|(index, (expected, item))| check_child(&index, expected, item))?;
+                items.len() == types.len()
             }
-            (Type::Map(of), Value::Object(entries)) => {
-                return entries.iter().try_for_each(|(key, value)| at(key, of, value));
+            (SchemaType::Map(expected), Value::Object(entries)) => {
+                return entries
+                    .iter()
+                    .try_for_each(|(key, value)| check_child(key, expected, value));
             }
-            (Type::Message(message), Value::Object(fields)) => return self.check_message(message, fields, counts),
-            (Type::Whole(least, most), Value::Number(number)) => {
-                number.as_i128().is_some_and(|n| (*least..=*most).contains(&n))
+            (SchemaType::Message(message), Value::Object(fields)) => {
+                return self.check_message(message, fields, counts);
             }
-            (Type::Pattern(pattern), Value::String(text)) => pattern.is_match(text),
-            (Type::Any, _) | (Type::Null, Value::Null) | (Type::Bool, Value::Bool(_)) => true,
-            (Type::Number, Value::Number(_)) | (Type::Text, Value::String(_)) => true,
+            (SchemaType::Integer(min, max), Value::Number(number)) => {
+                number.as_i128().is_some_and(|n| (*min..=*max).contains(&n))
+            }
+            (SchemaType::Pattern(pattern), Value::String(text)) => pattern.is_match(text),
+            (SchemaType::Any, _) | (SchemaType::Null, Value::Null) | (SchemaType::Bool, Value::Bool(_)) => true,
+            (SchemaType::Number, Value::Number(_)) | (SchemaType::Text, Value::String(_)) => true,
             _ => false,
         };
-        match is_right {
+        match is_valid {
             true => Ok(()),
             false => Err(format!(": {:.200} is not of its type", value.to_string())),
         }
@@ -179,31 +194,31 @@ impl Schema {
 
     fn check_message<'s>(
         &'s self,
-        of: &'s Message,
-        given: &Map<String, Value>,
-        counts: &mut Counts<'s>,
+        message: &'s MessageType,
+        fields: &Map<String, Value>,
+        counts: &mut TypeCounts<'s>,
     ) -> Result<(), String> {
         let mut known = 0;
-        for Field {
+        for MessageField {
             name,
             is_optional,
-            of: type_of,
+            field_type: expected,
             ..
-        } in &of.fields
+        } in &message.fields
         {
-            match given.get(name) {
+            match fields.get(name) {
                 Some(value) => self
-                    .check(type_of, value, counts)
-                    .map_err(|why| format!(".{name}{why}"))?,
-                None if *is_optional || of.is_one_of => continue,
+                    .check(expected, value, counts)
+                    .map_err(|error| format!(".{name}{error}"))?,
+                None if *is_optional || message.is_one_of => continue,
                 None => return Err(format!(".{name} is missing")),
             }
             known += 1;
         }
-        match of.is_closed && known < given.len() || of.is_one_of && known != 1 {
+        match message.is_closed && known < fields.len() || message.is_one_of && known != 1 {
             true => Err(format!(
                 ": it cannot have the fields {:?}",
-                given.keys().collect::<Vec<_>>()
+                fields.keys().collect::<Vec<_>>()
             )),
             false => Ok(()),
         }
@@ -211,17 +226,17 @@ impl Schema {
 }
 
 #[test]
-fn what_is_not_of_its_type_is_refused() {
+fn values_that_do_not_match_their_type_are_rejected() {
     let types = [
         "Id = /a+/",
         "Item closed: id=Id sizes?=[0..9]+|null",
         "  pair?=(bool,{text})",
         "One one-of: a=any b=any",
     ];
-    let schema = Schema::new(types.into_iter());
-    let check = |of: &str, json: &str| {
-        let (of, value) = (Type::new(of), serde_json::from_str(json).unwrap());
-        schema.check(&of, &value, &mut Counts::new()).is_ok()
+    let schema = ClientSchema::new(types.into_iter());
+    let check = |expected: &str, json: &str| {
+        let (expected, value) = (SchemaType::new(expected), serde_json::from_str(json).unwrap());
+        schema.check(&expected, &value, &mut TypeCounts::new()).is_ok()
     };
     assert!(check("Item", r#"{"id":"aa","sizes":[9],"pair":[true,{"a":""}]}"#) && check("One", r#"{"b":1,"c":1}"#));
     for wrong in [

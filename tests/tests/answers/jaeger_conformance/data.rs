@@ -1,4 +1,4 @@
-//! The data set, moved in time.
+//! Loads Jaeger's data set and shifts its timestamps to the recent past.
 
 use common::query::scalar::{format_rfc3339, parse_rfc3339};
 use serde_json::Value;
@@ -6,17 +6,17 @@ use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 const MICROS_PER_DAY: u64 = 86_400_000_000;
-/// The later of the two days in the fixtures (2017-01-26): it becomes yesterday.
+/// The later of the two days in the fixtures (2017-01-26). It is shifted to yesterday.
 const LATER_DAY: u64 = 17_192;
 
-/// The folder of the data and the shift that makes it recent.
-pub struct DataSet {
+/// The location of the data set, and the shift that makes it recent.
+pub struct ConformanceData {
     folder: PathBuf,
-    days: u64,
+    shift_days: u64,
 }
 
-impl DataSet {
-    /// `None`, with a loud line, where the data is not at hand.
+impl ConformanceData {
+    /// Returns `None`, and reports the test as skipped, if the data set is not available.
     pub fn find() -> Option<Self> {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/conformance/jaeger");
         if !folder.is_dir() {
@@ -28,7 +28,7 @@ impl DataSet {
             .expect("a clock after 1970");
         Some(Self {
             folder,
-            days: now.as_secs() / 86_400 - 1 - LATER_DAY,
+            shift_days: now.as_secs() / 86_400 - 1 - LATER_DAY,
         })
     }
 
@@ -38,14 +38,14 @@ impl DataSet {
         serde_json::from_str(&text).unwrap_or_else(|e| panic!("{}: {e}", path.display()))
     }
 
-    /// A trace as OTLP/JSON, with its times shifted.
+    /// Returns a trace as OTLP/JSON, with shifted timestamps.
     pub fn trace(&self, name: &str) -> Value {
         let mut trace = self.json(&format!("traces/{name}.json"));
         self.shift(&mut trace);
         trace
     }
 
-    /// The names of all traces.
+    /// Returns the names of all traces.
     pub fn trace_names(&self) -> Vec<String> {
         let files = std::fs::read_dir(self.folder.join("traces")).expect("traces");
         let name = |path: PathBuf| path.file_stem().map(|stem| stem.to_string_lossy().into_owned());
@@ -54,19 +54,19 @@ impl DataSet {
         names
     }
 
-    /// A number of microseconds of the unshifted data, as text.
+    /// Shifts a timestamp given as a decimal string of microseconds.
     pub fn shift_micros(&self, unshifted: &str) -> String {
         let micros: u64 = unshifted.parse().expect("microseconds");
-        (micros + self.days * MICROS_PER_DAY).to_string()
+        (micros + self.shift_days * MICROS_PER_DAY).to_string()
     }
 
-    /// A number of nanoseconds of the unshifted data, as text.
+    /// Shifts a timestamp given as a decimal string of nanoseconds.
     pub fn shift_nanos(&self, unshifted: &str) -> String {
         let nanos: u64 = unshifted.parse().expect("nanoseconds");
-        (nanos + self.days * MICROS_PER_DAY * 1_000).to_string()
+        (nanos + self.shift_days * MICROS_PER_DAY * 1_000).to_string()
     }
 
-    /// A time of the unshifted data in RFC 3339.
+    /// Shifts a timestamp given in RFC 3339 format.
     pub fn shift_time(&self, unshifted: &str) -> String {
         let nanos = parse_rfc3339(unshifted).expect("a time");
         let shifted = self.shift_nanos(&nanos.to_string());

@@ -1,15 +1,16 @@
-//! The traps: shapes of empty and failed answers, parameters, ids, names that need encoding, typed values.
+//! Edge cases of the HTTP API: the format of empty and error responses, parameters, ids, names that need encoding, and
+//! typed values.
 
-use super::target::{Reply, Target};
+use super::target::{JaegerReply, JaegerTarget};
 use serde_json::{Value, json};
 use std::sync::OnceLock;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 const ACCOUNT: u32 = 6;
-const EMPTY: u32 = 7;
-const TRACE: &str = "a102030405060708090a0b0c0d0e0f10";
+const EMPTY_ACCOUNT: u32 = 7;
+const TRACE_ID: &str = "a102030405060708090a0b0c0d0e0f10";
 
-/// Three days ago, in nanoseconds with all digits.
+/// Returns a time three days ago, with full nanosecond precision.
 fn start() -> u64 {
     static START: OnceLock<u64> = OnceLock::new();
     *START.get_or_init(|| {
@@ -20,8 +21,8 @@ fn start() -> u64 {
     })
 }
 
-pub fn run(target: &Target) {
-    empty_answers(target);
+pub fn run(target: &JaegerTarget) {
+    empty_responses(target);
     failures(target);
     target.write(ACCOUNT, &typed_trace());
     one_trace(target);
@@ -35,7 +36,7 @@ fn success(data: Value, total: u64) -> Value {
     json!({"data": data, "total": total, "limit": 0, "offset": 0, "errors": null})
 }
 
-fn ok(reply: &Reply) -> Value {
+fn expect_json(reply: &JaegerReply) -> Value {
     assert_eq!(
         (reply.status, reply.content_type.as_str()),
         (200, "application/json"),
@@ -44,7 +45,7 @@ fn ok(reply: &Reply) -> Value {
     reply.json()
 }
 
-fn empty_answers(target: &Target) {
+fn empty_responses(target: &JaegerTarget) {
     for (path, data) in [
         ("/api/services", json!([])),
         ("/api/services/none/operations", Value::Null),
@@ -54,11 +55,15 @@ fn empty_answers(target: &Target) {
         ("/api/traces?service=none", json!([])),
         ("/api/dependencies", json!([])),
     ] {
-        assert_eq!(ok(&target.get(EMPTY, path)), success(data, 0), "{path}");
+        assert_eq!(
+            expect_json(&target.get(EMPTY_ACCOUNT, path)),
+            success(data, 0),
+            "{path}"
+        );
     }
 }
 
-fn failures(target: &Target) {
+fn failures(target: &JaegerTarget) {
     for (path, code, message) in [
         ("/api/traces/1", 404, "trace not found"),
         ("/api/traces/xyz", 400, "cannot parse traceID"),
@@ -80,7 +85,7 @@ fn failures(target: &Target) {
             "unsupported span kind",
         ),
     ] {
-        let reply = target.get(EMPTY, path);
+        let reply = target.get(EMPTY_ACCOUNT, path);
         assert_eq!(
             (reply.status, reply.content_type.as_str()),
             (code, "text/plain; charset=utf-8"),
@@ -100,13 +105,13 @@ fn failures(target: &Target) {
             "{path}"
         );
     }
-    let unknown = target.get(EMPTY, "/api/nothing");
+    let unknown = target.get(EMPTY_ACCOUNT, "/api/nothing");
     assert_eq!((unknown.status, unknown.body.as_str()), (404, "404 page not found\n"));
 }
 
 fn typed_trace() -> Value {
     let child = json!({
-        "traceId": TRACE, "spanId": "0000000000000002", "parentSpanId": "0000000000000001", "name": "GET /cart",
+        "traceId": TRACE_ID, "spanId": "0000000000000002", "parentSpanId": "0000000000000001", "name": "GET /cart",
         "kind": 3, "startTimeUnixNano": (start() + 1_000).to_string(), "endTimeUnixNano": (start() + 5_999).to_string(),
         "traceState": "a=b",
         "attributes": [
@@ -124,7 +129,7 @@ fn typed_trace() -> Value {
         "status": {"code": 2, "message": "boom"},
     });
     let root = json!({
-        "traceId": TRACE, "spanId": "0000000000000001", "name": "root/slash",
+        "traceId": TRACE_ID, "spanId": "0000000000000001", "name": "root/slash",
         "startTimeUnixNano": start().to_string(), "endTimeUnixNano": (start() + 9_000).to_string(),
     });
     let service = |name: &str| json!({"attributes": [{"key": "service.name", "value": {"stringValue": name}}]});
@@ -135,19 +140,19 @@ fn typed_trace() -> Value {
     json!({"resourceSpans": groups})
 }
 
-fn one_trace(target: &Target) {
-    let path = format!("/api/traces/{TRACE}");
-    let answer = ok(&target.get(ACCOUNT, &path));
+fn one_trace(target: &JaegerTarget) {
+    let path = format!("/api/traces/{TRACE_ID}");
+    let response = expect_json(&target.get(ACCOUNT, &path));
     let tag = |key: &str, kind: &str, value: Value| json!({"key": key, "type": kind, "value": value});
     let micros = start() / 1_000;
     let root = json!({
-        "traceID": TRACE, "spanID": "0000000000000001", "operationName": "root/slash", "references": [],
+        "traceID": TRACE_ID, "spanID": "0000000000000001", "operationName": "root/slash", "references": [],
         "startTime": micros, "duration": 9, "tags": [], "logs": [], "processID": "p1", "warnings": null,
     });
     let child = json!({
-        "traceID": TRACE, "spanID": "0000000000000002", "operationName": "GET /cart",
+        "traceID": TRACE_ID, "spanID": "0000000000000002", "operationName": "GET /cart",
         "references": [
-            {"refType": "CHILD_OF", "traceID": TRACE, "spanID": "0000000000000001"},
+            {"refType": "CHILD_OF", "traceID": TRACE_ID, "spanID": "0000000000000001"},
             {"refType": "FOLLOWS_FROM", "traceID": "00000000000000ff", "spanID": "00000000000000ff"},
         ],
         "startTime": micros + 1, "duration": 4,
@@ -177,26 +182,29 @@ fn one_trace(target: &Target) {
         "p1": {"serviceName": "web/front end", "tags": []},
         "p2": {"serviceName": "a+b%2Fc", "tags": []},
     });
-    let trace = json!({"traceID": TRACE, "spans": [root, child], "processes": processes, "warnings": null});
-    assert_eq!(answer, success(json!([trace]), 0));
+    let trace = json!({"traceID": TRACE_ID, "spans": [root, child], "processes": processes, "warnings": null});
+    assert_eq!(response, success(json!([trace]), 0));
 
-    // Any case, the hints in either unit, indented, by another tenant, as stored.
+    // The same trace in upper case, with time hints in either unit, pretty-printed, for another tenant, and raw.
     assert_eq!(
-        ok(&target.get(ACCOUNT, &format!("/api/traces/{}", TRACE.to_uppercase()))),
-        answer
+        expect_json(&target.get(ACCOUNT, &format!("/api/traces/{}", TRACE_ID.to_uppercase()))),
+        response
     );
     assert_eq!(
-        ok(&target.get(
+        expect_json(&target.get(
             ACCOUNT,
             &format!("{path}?start={}&end={}", micros / 1_000, micros / 1_000)
         )),
-        answer
+        response
     );
     assert_eq!(
-        ok(&target.get(ACCOUNT, &format!("{path}?start={micros}&end={micros}"))),
-        answer
+        expect_json(&target.get(ACCOUNT, &format!("{path}?start={micros}&end={micros}"))),
+        response
     );
-    assert_eq!(ok(&target.get(ACCOUNT, "/api/traces/oQIDBAUGBwgJCgsMDQ4PEA==")), answer);
+    assert_eq!(
+        expect_json(&target.get(ACCOUNT, "/api/traces/oQIDBAUGBwgJCgsMDQ4PEA==")),
+        response
+    );
     let pretty = target.get(ACCOUNT, &format!("{path}?prettyPrint=true"));
     assert!(
         pretty
@@ -205,16 +213,16 @@ fn one_trace(target: &Target) {
         "{}",
         pretty.body
     );
-    assert_eq!(ok(&pretty), answer);
-    assert_eq!(target.get(EMPTY, &path).status, 404);
-    let raw = ok(&target.get(ACCOUNT, &format!("{path}?raw=true")));
+    assert_eq!(expect_json(&pretty), response);
+    assert_eq!(target.get(EMPTY_ACCOUNT, &path).status, 404);
+    let raw = expect_json(&target.get(ACCOUNT, &format!("{path}?raw=true")));
     assert_eq!(raw["data"][0]["spans"][1]["tags"][2]["key"], "z.last");
 }
 
-fn several_traces(target: &Target) {
-    let reply = ok(&target.get(
+fn several_traces(target: &JaegerTarget) {
+    let reply = expect_json(&target.get(
         ACCOUNT,
-        &format!("/api/traces?traceID={TRACE}&traceID=abc&traceID={TRACE}"),
+        &format!("/api/traces?traceID={TRACE_ID}&traceID=abc&traceID={TRACE_ID}"),
     ));
     assert_eq!(reply["data"].as_array().expect("traces").len(), 1);
     assert_eq!(
@@ -223,7 +231,7 @@ fn several_traces(target: &Target) {
     );
     let found = |params: &str| {
         let window = format!("start={}&end={}", start() / 1_000, start() / 1_000 + 1);
-        ok(&target.get(ACCOUNT, &format!("/api/traces?{window}&{params}")))["data"]
+        expect_json(&target.get(ACCOUNT, &format!("/api/traces?{window}&{params}")))["data"]
             .as_array()
             .expect("traces")
             .len()
@@ -233,23 +241,23 @@ fn several_traces(target: &Target) {
     assert_eq!(found("minDuration=9.001us"), 0);
     assert_eq!(found("operation=GET+/cart&minDuration=5us"), 0);
     assert_eq!(
-        ok(&target.get(ACCOUNT, "/api/traces"))["data"],
+        expect_json(&target.get(ACCOUNT, "/api/traces"))["data"],
         json!([]),
         "the default looks two days back"
     );
 }
 
-/// A service is decoded twice; one whose name looks encoded is found all the same.
-fn names(target: &Target) {
+/// Service names are URL-decoded twice, but a service whose name looks encoded is still found.
+fn names(target: &JaegerTarget) {
     assert_eq!(
-        ok(&target.get(ACCOUNT, "/api/services")),
+        expect_json(&target.get(ACCOUNT, "/api/services")),
         success(json!(["a+b%2Fc", "web/front end"]), 2)
     );
     for encoded in ["web%2Ffront%20end", "web%252Ffront%2520end", "web%2Ffront+end"] {
-        let reply = ok(&target.get(ACCOUNT, &format!("/api/services/{encoded}/operations")));
+        let reply = expect_json(&target.get(ACCOUNT, &format!("/api/services/{encoded}/operations")));
         assert_eq!(reply, success(json!(["root/slash"]), 1), "{encoded}");
     }
-    let reply = ok(&target.get(ACCOUNT, "/api/services/a%2Bb%252Fc/operations"));
+    let reply = expect_json(&target.get(ACCOUNT, "/api/services/a%2Bb%252Fc/operations"));
     assert_eq!(reply, success(json!(["GET /cart"]), 1));
     let client = json!([{"name": "GET /cart", "spanKind": "client"}]);
     let reply = target.query(
@@ -257,16 +265,16 @@ fn names(target: &Target) {
         "/api/operations",
         [("service", "a+b%2Fc"), ("spanKind", "client")],
     );
-    assert_eq!(ok(&reply), success(client, 1));
+    assert_eq!(expect_json(&reply), success(client, 1));
     let reply = target.query(
         ACCOUNT,
         "/api/operations",
         [("service", "a+b%2Fc"), ("spanKind", "server")],
     );
-    assert_eq!(ok(&reply), success(json!([]), 0));
+    assert_eq!(expect_json(&reply), success(json!([]), 0));
 }
 
-fn special_tags(target: &Target) {
+fn special_tags(target: &JaegerTarget) {
     let (start, end) = ((start() / 1_000).to_string(), (start() / 1_000 + 1_000).to_string());
     let found = |tags: Value| {
         let tags = tags.to_string();
@@ -275,7 +283,7 @@ fn special_tags(target: &Target) {
             "/api/traces",
             [("start", &*start), ("end", &*end), ("tags", &*tags)],
         );
-        !ok(&reply)["data"].as_array().expect("traces").is_empty()
+        !expect_json(&reply)["data"].as_array().expect("traces").is_empty()
     };
     for tags in [
         json!({"error": "true"}),
@@ -298,13 +306,13 @@ fn special_tags(target: &Target) {
     }
 }
 
-fn other_calls(target: &Target) {
-    let archive = target.post(&format!("/api/archive/{TRACE}"), "");
+fn other_calls(target: &JaegerTarget) {
+    let archive = target.post(&format!("/api/archive/{TRACE_ID}"), "");
     assert_eq!(archive.status, 500, "{archive:?}");
     assert_eq!(target.post("/api/archive/xyz", "").status, 400);
     assert_eq!(target.post("/api/transform", "{").status, 400);
     assert_eq!(
-        ok(&target.post("/api/transform", r#"{"resourceSpans":[]}"#)),
+        expect_json(&target.post("/api/transform", r#"{"resourceSpans":[]}"#)),
         success(json!([]), 0)
     );
 }

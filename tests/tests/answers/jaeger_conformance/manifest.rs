@@ -1,20 +1,21 @@
-//! Every fixture by its id in both lengths, and what the catalogue says of it.
+//! Fetches every fixture by its long and short trace id, and checks the service and operation lists against the
+//! fixtures.
 
-use super::data::DataSet;
-use super::searches::{ACCOUNT, text, texts};
-use super::target::Target;
+use super::data::ConformanceData;
+use super::searches::{ACCOUNT, json_string, json_strings};
+use super::target::JaegerTarget;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Reads what [`super::searches`] has written.
-pub fn run(target: &Target, data: &DataSet) {
+/// Requires the traces that [`super::searches`] has written.
+pub fn run(target: &JaegerTarget, data: &ConformanceData) {
     let manifest = data.json("manifest.json");
     let manifest = manifest.as_object().expect("fixtures by name");
     assert_eq!(manifest.len(), data.trace_names().len());
     let mut services = BTreeMap::<String, BTreeSet<(String, String)>>::new();
     for (name, expected) in manifest {
         for id in ["trace_id", "trace_id_jaeger_v1"] {
-            let traces = target.data(ACCOUNT, &format!("/api/traces/{}", text(&expected[id])));
+            let traces = target.data(ACCOUNT, &format!("/api/traces/{}", json_string(&expected[id])));
             let [trace] = traces.as_array().expect("a list").as_slice() else {
                 panic!("{name}: {traces}")
             };
@@ -22,12 +23,12 @@ pub fn run(target: &Target, data: &DataSet) {
             compare(name, trace, expected);
         }
         for service in expected["services"].as_array().expect("services") {
-            services.entry(text(&service["name"])).or_default();
+            services.entry(json_string(&service["name"])).or_default();
         }
     }
-    collect_operations(target, data, &mut services);
+    check_operations(target, data, &mut services);
     let names = target.data(ACCOUNT, "/api/services");
-    assert_eq!(texts(&names), services.keys().cloned().collect::<Vec<_>>());
+    assert_eq!(json_strings(&names), services.keys().cloned().collect::<Vec<_>>());
 }
 
 fn compare(name: &str, trace: &Value, expected: &Value) {
@@ -39,13 +40,13 @@ fn compare(name: &str, trace: &Value, expected: &Value) {
     );
     let mut per_service = BTreeMap::<String, u64>::new();
     for span in spans {
-        let process = &trace["processes"][text(&span["processID"])];
-        *per_service.entry(text(&process["serviceName"])).or_default() += 1;
+        let process = &trace["processes"][json_string(&span["processID"])];
+        *per_service.entry(json_string(&process["serviceName"])).or_default() += 1;
     }
     let services = expected["services"].as_array().expect("services");
     let services = services
         .iter()
-        .map(|s| (text(&s["name"]), s["spanCount"].as_u64().expect("a count")));
+        .map(|s| (json_string(&s["name"]), s["spanCount"].as_u64().expect("a count")));
     assert_eq!(per_service, services.collect(), "{name}");
     let mut durations: Vec<_> = spans
         .iter()
@@ -61,8 +62,12 @@ fn compare(name: &str, trace: &Value, expected: &Value) {
     assert_eq!(durations, expected, "{name}");
 }
 
-/// Both forms of the operations of every service agree with what the fixtures hold.
-fn collect_operations(target: &Target, data: &DataSet, services: &mut BTreeMap<String, BTreeSet<(String, String)>>) {
+/// Checks that both operations endpoints return the operations in the fixtures for every service.
+fn check_operations(
+    target: &JaegerTarget,
+    data: &ConformanceData,
+    services: &mut BTreeMap<String, BTreeSet<(String, String)>>,
+) {
     const KINDS: [&str; 6] = ["", "internal", "server", "client", "producer", "consumer"];
     for name in data.trace_names() {
         let trace = data.trace(&name);
@@ -72,11 +77,13 @@ fn collect_operations(target: &Target, data: &DataSet, services: &mut BTreeMap<S
                 .iter()
                 .find(|a| a["key"] == "service.name")
                 .expect("a service");
-            let operations = services.entry(text(&service["value"]["stringValue"])).or_default();
+            let operations = services
+                .entry(json_string(&service["value"]["stringValue"]))
+                .or_default();
             for scope in group["scopeSpans"].as_array().expect("scopes") {
                 for span in scope["spans"].as_array().expect("spans") {
                     let kind = KINDS[span["kind"].as_u64().unwrap_or(0) as usize];
-                    operations.insert((text(&span["name"]), kind.to_owned()));
+                    operations.insert((json_string(&span["name"]), kind.to_owned()));
                 }
             }
         }
@@ -84,13 +91,17 @@ fn collect_operations(target: &Target, data: &DataSet, services: &mut BTreeMap<S
     for (service, operations) in services {
         let names: BTreeSet<_> = operations.iter().map(|(name, _)| name.clone()).collect();
         let listed = target.data(ACCOUNT, &format!("/api/services/{service}/operations"));
-        assert_eq!(texts(&listed), names.into_iter().collect::<Vec<_>>(), "{service}");
+        assert_eq!(
+            json_strings(&listed),
+            names.into_iter().collect::<Vec<_>>(),
+            "{service}"
+        );
         let listed = target.data(ACCOUNT, &format!("/api/operations?service={service}"));
         let pairs = listed
             .as_array()
             .expect("a list")
             .iter()
-            .map(|o| (text(&o["name"]), text(&o["spanKind"])));
+            .map(|o| (json_string(&o["name"]), json_string(&o["spanKind"])));
         assert_eq!(pairs.collect::<BTreeSet<_>>(), *operations, "{service}");
     }
 }

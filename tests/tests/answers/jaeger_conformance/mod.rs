@@ -1,10 +1,10 @@
-//! Jaeger's own integration cases (`../shared/conformance/jaeger`), over real HTTP: 27 searches, whole traces,
-//! services and operations, translations, and the cases that Jaeger builds in code; then the traps of the API that
-//! no data set covers. Version 3 and the services of gRPC answer the same cases ([`door`]). Each target runs all of them; what
-//! differs between targets is in [`target`].
+//! Runs Jaeger's own integration cases (`../shared/conformance/jaeger`) over real HTTP: 27 searches, whole traces,
+//! services and operations, translations, and the cases that Jaeger builds in code. It also tests edge cases of the API
+//! that no data set covers. API v3 and the gRPC services run the same cases ([`api`]). Every target runs all cases; the
+//! differences between targets are in [`target`].
 
+mod api;
 mod data;
-mod door;
 mod envelope;
 mod manifest;
 mod programmatic;
@@ -14,20 +14,20 @@ mod translate;
 mod version3;
 mod wire;
 
-use crate::engine;
+use crate::open_engine;
 use common::memory::MemoryStore;
-use data::DataSet;
+use data::ConformanceData;
 use std::sync::Arc;
-use target::Target;
-use tests::cluster::{self, Layout};
+use target::JaegerTarget;
+use tests::cluster::{self, ClusterLayout};
 use tests::process::Server;
 
-/// Everything that holds for any target.
-fn all(target: &Target) {
+/// Runs all cases against a target.
+fn run_all_cases(target: &JaegerTarget) {
     envelope::run(target);
-    version3::shapes(target);
+    version3::empty_responses(target);
     programmatic::built_in_code(target);
-    let Some(data) = DataSet::find() else { return };
+    let Some(data) = ConformanceData::find() else { return };
     programmatic::built_from_fixtures(target, &data);
     searches::run(target, &data);
     manifest::run(target, &data);
@@ -37,28 +37,30 @@ fn all(target: &Target) {
 
 #[test]
 fn over_the_memory_store() {
-    all(&Target::in_process(|| Arc::new(MemoryStore::new())));
+    run_all_cases(&JaegerTarget::in_process(|| Arc::new(MemoryStore::new())));
 }
 
 #[test]
 fn over_the_engine() {
     let directory = tempfile::tempdir().expect("a directory");
-    all(&Target::in_process(|| engine(directory.path(), &[])));
+    run_all_cases(&JaegerTarget::in_process(|| open_engine(directory.path(), &[])));
 }
 
 #[test]
 fn over_a_process() {
-    all(&Target::process(Server::new()));
+    run_all_cases(&JaegerTarget::process(Server::new()));
 }
 
 #[test]
 fn over_a_cluster() {
-    let _turn = cluster::turn();
-    all(&Target::cluster(Layout::default().replication_factor(1).start()));
+    let _turn = cluster::acquire_cluster_permit();
+    run_all_cases(&JaegerTarget::cluster(
+        ClusterLayout::default().replication_factor(1).start(),
+    ));
 }
 
 #[test]
 fn over_a_cluster_with_replicas() {
-    let _turn = cluster::turn();
-    all(&Target::cluster(Layout::default().start()));
+    let _turn = cluster::acquire_cluster_permit();
+    run_all_cases(&JaegerTarget::cluster(ClusterLayout::default().start()));
 }

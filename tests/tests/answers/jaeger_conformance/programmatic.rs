@@ -1,10 +1,10 @@
-//! The cases that Jaeger's suite builds in code (`programmatic_cases.json`), as far as they are about queries.
+//! The query-related cases that Jaeger's suite builds in code (`programmatic_cases.json`).
 
-use super::data::DataSet;
-use super::door::Door;
-use super::searches::{text, texts};
-use super::target::Target;
-use super::version3::spans_of;
+use super::api::JaegerApi;
+use super::data::ConformanceData;
+use super::searches::{json_string, json_strings};
+use super::target::JaegerTarget;
+use super::version3::decode_spans;
 use common::query::scalar::format_rfc3339;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 const SECOND: u64 = 1_000_000_000;
 
-pub fn built_from_fixtures(target: &Target, data: &DataSet) {
+pub fn built_from_fixtures(target: &JaegerTarget, data: &ConformanceData) {
     let cases = data.json("programmatic_cases.json");
     let case = |id: &str| {
         cases["cases"]
@@ -26,15 +26,21 @@ pub fn built_from_fixtures(target: &Target, data: &DataSet) {
     target.write(1, &example);
 
     let services = target.data(1, "/api/services");
-    assert_eq!(texts(&services), texts(&case("GetServices")["expect_services_sorted"]));
+    assert_eq!(
+        json_strings(&services),
+        json_strings(&case("GetServices")["expect_services_sorted"])
+    );
 
     let expected = case("GetOperations");
-    let operations = target.data(1, &format!("/api/operations?service={}", text(&expected["service"])));
+    let operations = target.data(
+        1,
+        &format!("/api/operations?service={}", json_string(&expected["service"])),
+    );
     let pairs = |list: &Value, kind: &str| -> Vec<_> {
         list.as_array()
             .expect("a list")
             .iter()
-            .map(|o| (text(&o["name"]), text(&o[kind])))
+            .map(|o| (json_string(&o["name"]), json_string(&o[kind])))
             .collect()
     };
     assert_eq!(
@@ -43,73 +49,81 @@ pub fn built_from_fixtures(target: &Target, data: &DataSet) {
     );
 
     let expected = case("GetTrace");
-    let trace = target.data(1, &format!("/api/traces/{}", text(&expected["trace_id"])));
+    let trace = target.data(1, &format!("/api/traces/{}", json_string(&expected["trace_id"])));
     assert_eq!(
         trace[0]["spans"].as_array().expect("spans").len() as u64,
         expected["expect_span_count"]
     );
 
-    let unknown = text(&case("GetTrace/NotFound")["trace_id"]);
+    let unknown = json_string(&case("GetTrace/NotFound")["trace_id"]);
     assert_eq!(target.get(1, &format!("/api/traces/{unknown}")).status, 404);
 
-    for door in Door::ALL {
-        assert_eq!(door.services(target, 1), texts(&services), "{door:?}");
-        let kinds = match door {
-            Door::Http => "span_kind_api_v3_http",
+    for api in JaegerApi::ALL {
+        assert_eq!(api.services(target, 1), json_strings(&services), "{api:?}");
+        let kinds = match api {
+            JaegerApi::Http => "span_kind_api_v3_http",
             _ => "span_kind_storage_and_v1",
         };
         let operations = case("GetOperations");
-        let found = door.operations(target, 1, &text(&operations["service"]));
-        assert_eq!(found, pairs(&operations["expect_sorted_by_name"], kinds), "{door:?}");
-        let found = door.trace(target, 1, &text(&expected["trace_id"]));
-        assert_eq!(found.len() as u64, expected["expect_span_count"], "{door:?}");
-        assert_eq!(door.trace(target, 1, &unknown), [], "{door:?}");
+        let found = api.operations(target, 1, &json_string(&operations["service"]));
+        assert_eq!(found, pairs(&operations["expect_sorted_by_name"], kinds), "{api:?}");
+        let found = api.trace(target, 1, &json_string(&expected["trace_id"]));
+        assert_eq!(found.len() as u64, expected["expect_span_count"], "{api:?}");
+        assert_eq!(api.trace(target, 1, &unknown), [], "{api:?}");
     }
     summary(target, &example, case("FindTraceSummaries"));
 
     large_trace(target, &example, 2, 10_008, |_| false, 10_008);
-    // Spans that share an id are not the same span.
+    // Spans that share an id are still distinct spans.
     large_trace(target, &example, 3, 200, |n| n % 20 == 0, 190);
 }
 
-fn summary(target: &Target, example: &Value, case: &Value) {
-    let spans = spans_of(example);
+fn summary(target: &JaegerTarget, example: &Value, case: &Value) {
+    let spans = decode_spans(example);
     let start = spans.iter().map(|span| span.start.0).min().expect("a span");
     let end = spans.iter().map(|span| span.end.0).max().expect("a span");
     let (query, expected) = (&case["query"], &case["expect"]);
     let mut params = window(start - 60 * SECOND, end + 60 * SECOND);
-    params.push(("query.serviceName", text(&query["service"])));
+    params.push(("query.serviceName", json_string(&query["service"])));
     params.push(("query.searchDepth", query["limit"].to_string()));
-    for door in Door::WITH_SUMMARIES {
-        let found = door.summaries(target, 1, &params);
+    for api in JaegerApi::WITH_SUMMARIES {
+        let found = api.summaries(target, 1, &params);
         let [summary] = found.as_slice() else {
-            panic!("{door:?}: {found:?}")
+            panic!("{api:?}: {found:?}")
         };
-        assert_eq!(summary["traceId"], expected["trace_id"], "{door:?}");
-        assert_eq!(summary["spanCount"], expected["span_count"], "{door:?}");
-        assert_eq!(summary["minStartTimeUnixNano"], start.to_string(), "{door:?}");
-        assert_eq!(summary["maxEndTimeUnixNano"], end.to_string(), "{door:?}");
+        assert_eq!(summary["traceId"], expected["trace_id"], "{api:?}");
+        assert_eq!(summary["spanCount"], expected["span_count"], "{api:?}");
+        assert_eq!(summary["minStartTimeUnixNano"], start.to_string(), "{api:?}");
+        assert_eq!(summary["maxEndTimeUnixNano"], end.to_string(), "{api:?}");
     }
 }
 
-/// Spans that began between two times.
+/// Returns the search parameters for spans that started between two times.
 fn window(start: u64, end: u64) -> Vec<(&'static str, String)> {
     let time = |nanos: u64| format_rfc3339(i64::try_from(nanos).expect("a time of this century"));
     vec![("query.startTimeMin", time(start)), ("query.startTimeMax", time(end))]
 }
 
-/// Copies of one span, a second apart, some keeping its id.
-fn large_trace(target: &Target, example: &Value, account: u32, copies: u64, keeps_id: fn(u64) -> bool, unique: usize) {
+/// Checks a trace made of copies of one span, one second apart. Copies for which `keeps_id` is true keep the original
+/// span id.
+fn large_trace(
+    target: &JaegerTarget,
+    example: &Value,
+    account: u32,
+    copies: u64,
+    keeps_id: fn(u64) -> bool,
+    unique: usize,
+) {
     let mut group = example["resourceSpans"][0].clone();
     let original = group["scopeSpans"][0]["spans"][0].clone();
-    let id = text(&original["traceId"]);
+    let id = json_string(&original["traceId"]);
     let spans = (0..copies).map(|n| {
         let mut span = original.clone();
         if !keeps_id(n) {
             span["spanId"] = format!("{:016x}", n + 1_000).into();
         }
         for time in ["startTimeUnixNano", "endTimeUnixNano"] {
-            let nanos: u64 = text(&span[time]).parse().expect("nanoseconds");
+            let nanos: u64 = json_string(&span[time]).parse().expect("nanoseconds");
             span[time] = (nanos + (n + 1) * SECOND).to_string().into();
         }
         span
@@ -121,19 +135,19 @@ fn large_trace(target: &Target, example: &Value, account: u32, copies: u64, keep
         .as_array()
         .expect("spans")
         .iter()
-        .map(|span| text(&span["spanID"]))
+        .map(|span| json_string(&span["spanID"]))
         .collect();
     assert_eq!(ids.len() as u64, copies);
     assert_eq!(
         ids.iter().collect::<std::collections::BTreeSet<_>>().len(),
         unique + usize::from(copies != unique as u64)
     );
-    for door in Door::ALL {
-        assert_eq!(door.trace(target, account, &id).len() as u64, copies, "{door:?}");
+    for api in JaegerApi::ALL {
+        assert_eq!(api.trace(target, account, &id).len() as u64, copies, "{api:?}");
     }
 }
 
-pub fn built_in_code(target: &Target) {
+pub fn built_in_code(target: &JaegerTarget) {
     without_service_name(target);
     dependencies(target);
 }
@@ -155,7 +169,7 @@ fn span(service: &str, trace: &str, id: &str, parent: &str, start: u64) -> Value
     json!({"resource": {"attributes": [name]}, "scopeSpans": [{"spans": [span]}]})
 }
 
-fn without_service_name(target: &Target) {
+fn without_service_name(target: &JaegerTarget) {
     let now = now();
     let groups = [
         span(
@@ -199,20 +213,20 @@ fn without_service_name(target: &Target) {
     let mut params = window(now - 3_600 * SECOND, now + 3_600 * SECOND);
     params.push(("query.attributes", tags.to_owned()));
     params.push(("query.searchDepth", "10".to_owned()));
-    let sent = spans_of(&sent);
-    for door in Door::ALL {
-        let found = door.traces(target, 4, &params);
-        assert_eq!(found, door.passed(&sent), "{door:?}");
+    let sent = decode_spans(&sent);
+    for api in JaegerApi::ALL {
+        let found = api.traces(target, 4, &params);
+        assert_eq!(found, api.comparable_spans(&sent), "{api:?}");
     }
 }
 
 fn service_of_first_span(trace: &Value) -> String {
-    text(&trace["processes"][text(&trace["spans"][0]["processID"])]["serviceName"])
+    json_string(&trace["processes"][json_string(&trace["spans"][0]["processID"])]["serviceName"])
 }
 
-/// Jaeger writes links through an interface of their own; here they follow from spans. A span below another one of its service
-/// is no call.
-fn dependencies(target: &Target) {
+/// Jaeger's suite writes dependency links through a separate interface, whereas vt derives them from spans. A span
+/// whose parent is in the same service is not a call.
+fn dependencies(target: &JaegerTarget) {
     let now = now();
     let trace = "0302030405060708090a0b0c0d0e0f10";
     let groups = [
@@ -237,7 +251,7 @@ fn dependencies(target: &Target) {
         edges
             .map(|e| {
                 (
-                    (text(&e["parent"]), text(&e["child"])),
+                    (json_string(&e["parent"]), json_string(&e["child"])),
                     e["callCount"].as_u64().expect("a count"),
                 )
             })
@@ -259,9 +273,9 @@ fn dependencies(target: &Target) {
         edges(&format!("endTs={}&lookback=1000", soon - 600_000)),
         BTreeMap::new()
     );
-    for door in Door::ALL {
-        let since = |start| door.dependencies(target, 5, start, now + 60 * SECOND);
-        assert_eq!(since(now - 60 * SECOND), both, "{door:?}");
-        assert_eq!(since(now - 10_800 * SECOND), all, "{door:?}");
+    for api in JaegerApi::ALL {
+        let since = |start| api.dependencies(target, 5, start, now + 60 * SECOND);
+        assert_eq!(since(now - 60 * SECOND), both, "{api:?}");
+        assert_eq!(since(now - 10_800 * SECOND), all, "{api:?}");
     }
 }

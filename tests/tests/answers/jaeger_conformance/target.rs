@@ -1,9 +1,9 @@
-//! What the cases run against: somewhere to send OTLP, and Jaeger's APIs over HTTP and gRPC.
+//! The system under test: an OTLP destination, and Jaeger's HTTP and gRPC APIs.
 
 use common::contract::{BatchWrite, SpanSink, SpanSource};
-use common::http::Lifecycle;
+use common::http::ServerLifecycle;
 use common::ids::{RequestId, TenantId};
-use common::schedule::WorkPool;
+use common::schedule::QueryThreadPool;
 use futures::TryStreamExt;
 use opentelemetry_proto::tonic::trace::v1::TracesData;
 use prost::Message;
@@ -19,35 +19,35 @@ use tonic::{Request, Status};
 use tonic_prost::ProstCodec;
 use vtselect::SelectConfig;
 
-type Write = Box<dyn Fn(u32, &Value)>;
+type WriteSpansFn = Box<dyn Fn(u32, &Value)>;
 
-/// Each case has an account of its own, so that one store serves them all.
-pub struct Target {
-    /// The URL below which `/api/…` lies
+/// A running system under test. Each case uses its own account, so one store serves all cases.
+pub struct JaegerTarget {
+    /// The URL prefix of `/api/…`.
     base: String,
-    write: Write,
+    write: WriteSpansFn,
     agent: ureq::Agent,
-    /// Of the calls over gRPC
+    /// Runs the gRPC calls.
     runtime: Runtime,
     channel: Channel,
 }
 
-/// What came back.
+/// An HTTP response.
 #[derive(Debug)]
-pub struct Reply {
+pub struct JaegerReply {
     pub status: u16,
     pub content_type: String,
     pub body: String,
 }
 
-impl Reply {
+impl JaegerReply {
     pub fn json(&self) -> Value {
         serde_json::from_str(&self.body).unwrap_or_else(|e| panic!("{e}: {}", self.body))
     }
 }
 
-impl Target {
-    /// The query side in this process, over a store that `open` makes within a runtime.
+impl JaegerTarget {
+    /// Runs the query APIs in this process, over a store that `open` creates within a runtime.
     pub fn in_process<S: SpanSink + SpanSource>(open: impl FnOnce() -> Arc<S>) -> Self {
         let runtime = Runtime::new().expect("a runtime");
         let entered = runtime.enter();
@@ -57,16 +57,16 @@ impl Target {
             .block_on(tokio::net::TcpListener::bind("127.0.0.1:0"))
             .expect("a free port");
         let address = listener.local_addr().expect("its address");
-        let pool = Arc::new(WorkPool::new("test", 2).expect("threads"));
+        let pool = Arc::new(QueryThreadPool::new("test", 2).expect("threads"));
         let apis = vtselect::query_apis(&SelectConfig::default(), store.clone(), pool, None);
-        let calls = runtime.block_on(apis.grpc.into_router(&Lifecycle::new()));
+        let calls = runtime.block_on(apis.grpc.into_router(&ServerLifecycle::new()));
         let router = apis.http.merge(calls);
         runtime.spawn(async move { axum::serve(listener, router).await });
         let write = move |account, otlp: &Value| {
             let data: TracesData = serde_json::from_value(otlp.clone()).expect("OTLP/JSON");
             let otlp = data.encode_to_vec();
             let tenant = TenantId::new(account, 0);
-            let request_id = RequestId::of(tenant, &otlp);
+            let request_id = RequestId::from_body(tenant, &otlp);
             let batch = BatchWrite {
                 tenant,
                 request_id,
@@ -82,17 +82,17 @@ impl Target {
         Self::processes(server.url(""), server.url("/select/jaeger"), Box::new(server))
     }
 
-    /// A cluster, through its first insert and its first select node.
+    /// A cluster, accessed through its first insert node and its first select node.
     pub fn cluster(cluster: Cluster) -> Self {
         let (insert, select) = (cluster.insert[0].url(""), cluster.select[0].url("/select/jaeger"));
         Self::processes(insert, select, Box::new(cluster))
     }
 
-    /// Spans go in through an OTLP receiver, at the URL `insert`. The processes live as long as `keep`.
-    fn processes(insert: String, base: String, keep: Box<dyn Any>) -> Self {
+    /// Spans are sent to the OTLP receiver at the URL `insert`. `guard` keeps the processes alive.
+    fn processes(insert: String, base: String, guard: Box<dyn Any>) -> Self {
         let agent = agent();
         let write = move |account: u32, otlp: &Value| {
-            let _running = &keep;
+            let _running = &guard;
             let request = agent
                 .post(format!("{insert}/insert/opentelemetry/v1/traces"))
                 .header("AccountID", account.to_string())
@@ -104,7 +104,7 @@ impl Target {
         Self::new(base, Box::new(write))
     }
 
-    pub fn new(base: String, write: Write) -> Self {
+    pub fn new(base: String, write: WriteSpansFn) -> Self {
         let runtime = Runtime::new().expect("a runtime");
         let server = base.strip_suffix("/select/jaeger").expect("the path of the API");
         let endpoint = Endpoint::from_shared(server.to_owned()).expect("a URL");
@@ -124,8 +124,8 @@ impl Target {
         (self.write)(account, otlp);
     }
 
-    /// `GET`; `path` begins with `/api` and is encoded already.
-    pub fn get(&self, account: u32, path: &str) -> Reply {
+    /// Sends a `GET` request. `path` starts with `/api` and is already encoded.
+    pub fn get(&self, account: u32, path: &str) -> JaegerReply {
         let request = self
             .agent
             .get(format!("{}{path}", self.base))
@@ -133,8 +133,13 @@ impl Target {
         reply(request.call().unwrap_or_else(|e| panic!("{path}: {e}")))
     }
 
-    /// `GET` with parameters still to be encoded.
-    pub fn query<'a>(&self, account: u32, path: &str, params: impl IntoIterator<Item = (&'a str, &'a str)>) -> Reply {
+    /// Sends a `GET` request, and URL-encodes the parameters.
+    pub fn query<'a>(
+        &self,
+        account: u32,
+        path: &str,
+        params: impl IntoIterator<Item = (&'a str, &'a str)>,
+    ) -> JaegerReply {
         let mut request = self
             .agent
             .get(format!("{}{path}", self.base))
@@ -145,7 +150,7 @@ impl Target {
         reply(request.call().unwrap_or_else(|e| panic!("{path}: {e}")))
     }
 
-    pub fn post(&self, path: &str, body: &str) -> Reply {
+    pub fn post(&self, path: &str, body: &str) -> JaegerReply {
         let request = self
             .agent
             .post(format!("{}{path}", self.base))
@@ -153,8 +158,8 @@ impl Target {
         reply(request.send(body).unwrap_or_else(|e| panic!("{path}: {e}")))
     }
 
-    /// All messages that a call over gRPC is answered with.
-    pub fn call<Q, A>(&self, account: u32, path: &str, question: Q) -> Result<Vec<A>, Status>
+    /// Makes a gRPC call and returns all response messages.
+    pub fn call<Q, A>(&self, account: u32, path: &str, message: Q) -> Result<Vec<A>, Status>
     where
         Q: Message + 'static,
         A: Message + Default + 'static,
@@ -162,16 +167,16 @@ impl Target {
         self.runtime.block_on(async {
             let mut client = Grpc::new(self.channel.clone());
             client.ready().await.expect("a connection");
-            let mut request = Request::new(question);
+            let mut request = Request::new(message);
             request.metadata_mut().insert("accountid", account.into());
             let path = path.parse().expect("a path");
-            // A single answer comes like a stream of one.
-            let answers = client.server_streaming(request, path, ProstCodec::<Q, A>::default());
-            answers.await?.into_inner().try_collect().await
+            // A unary response is read like a stream of one message.
+            let responses = client.server_streaming(request, path, ProstCodec::<Q, A>::default());
+            responses.await?.into_inner().try_collect().await
         })
     }
 
-    /// The `data` of a successful call.
+    /// Returns the `data` field of a successful response.
     pub fn data(&self, account: u32, path: &str) -> Value {
         let reply = self.get(account, path);
         assert_eq!(reply.status, 200, "{path}: {}", reply.body);
@@ -183,7 +188,7 @@ fn agent() -> ureq::Agent {
     ureq::Agent::config_builder().http_status_as_error(false).build().into()
 }
 
-fn reply(mut response: ureq::http::Response<ureq::Body>) -> Reply {
+fn reply(mut response: ureq::http::Response<ureq::Body>) -> JaegerReply {
     let content_type = response.headers().get("content-type");
     let content_type = content_type
         .and_then(|value| value.to_str().ok())
@@ -195,7 +200,7 @@ fn reply(mut response: ureq::http::Response<ureq::Body>) -> Reply {
         .limit(1 << 30)
         .read_to_string()
         .expect("a body of text");
-    Reply {
+    JaegerReply {
         status: response.status().as_u16(),
         content_type,
         body,

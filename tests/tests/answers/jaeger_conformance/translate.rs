@@ -1,17 +1,17 @@
-//! The exact JSON of two translations.
+//! Checks the exact JSON output of two translations.
 
-use super::data::DataSet;
-use super::searches::text;
-use super::target::Target;
+use super::data::ConformanceData;
+use super::searches::json_string;
+use super::target::JaegerTarget;
 use serde_json::{Value, json};
 
-pub fn run(target: &Target, data: &DataSet) {
+pub fn run(target: &JaegerTarget, data: &ConformanceData) {
     otlp(target, data);
     model(target, data);
 }
 
-/// `POST /api/transform` of one OTLP request, repeated spans and all.
-fn otlp(target: &Target, data: &DataSet) {
+/// Checks `POST /api/transform` with one OTLP request that includes duplicate spans.
+fn otlp(target: &JaegerTarget, data: &ConformanceData) {
     let reply = target.post(
         "/api/transform",
         &data.json("translate/otlp2jaeger-in.json").to_string(),
@@ -20,9 +20,9 @@ fn otlp(target: &Target, data: &DataSet) {
     assert_eq!(reply.json(), data.json("translate/otlp2jaeger-out.json"));
 }
 
-/// A trace in Jaeger's own model, written as the OTLP that carries it. Only the warnings of a whole trace have no
-/// place in OTLP.
-fn model(target: &Target, data: &DataSet) {
+/// Checks a trace in Jaeger's own model, converted to the equivalent OTLP. Only trace-level warnings cannot be
+/// represented in OTLP.
+fn model(target: &JaegerTarget, data: &ConformanceData) {
     let model = data.json("translate/jaeger-model-example.json");
     let groups: Vec<_> = model["spans"]
         .as_array()
@@ -49,7 +49,7 @@ fn resource_spans(span: &Value) -> Value {
         |log| json!({"timeUnixNano": nanos(&log["timestamp"]).to_string(), "attributes": key_values(&log["fields"])}),
     );
     let start = nanos(&span["startTime"]);
-    let duration: u64 = text(&span["duration"])
+    let duration: u64 = json_string(&span["duration"])
         .trim_end_matches("ns")
         .parse()
         .expect("nanoseconds");
@@ -67,14 +67,14 @@ fn resource_spans(span: &Value) -> Value {
     json!({"resource": {"attributes": [service]}, "scopeSpans": [{"spans": [span]}]})
 }
 
-/// A single reference is the parent; several are links.
+/// A single reference becomes the parent. Several references become links.
 fn references(span: &Value) -> (String, Vec<Value>) {
     let references = span["references"].as_array().map(Vec::as_slice).unwrap_or_default();
     if let [only] = references {
         return (hex(&only["spanId"]), Vec::new());
     }
     let link = |reference: &Value| {
-        let ref_type = text(reference.get("refType").unwrap_or(&json!("CHILD_OF"))).to_lowercase();
+        let ref_type = json_string(reference.get("refType").unwrap_or(&json!("CHILD_OF"))).to_lowercase();
         json!({
             "traceId": hex(&reference["traceId"]),
             "spanId": hex(&reference["spanId"]),
@@ -98,17 +98,17 @@ fn key_values(tags: &Value) -> Vec<Value> {
         .collect()
 }
 
-/// All times of the example are the same one.
+/// All timestamps in the example are identical.
 fn nanos(time: &Value) -> u64 {
     assert_eq!(time, "2017-01-26T16:46:31.639875139-05:00");
     1_485_467_191_639_875_139
 }
 
-/// Bytes in base64 as hexadecimal digits.
+/// Converts base64 to hex.
 fn hex(base64: &Value) -> String {
     const DIGITS: &str = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     let (mut bits, mut bits_held, mut out) = (0u32, 0, String::new());
-    for c in text(base64).trim_end_matches('=').chars() {
+    for c in json_string(base64).trim_end_matches('=').chars() {
         bits = bits << 6 | DIGITS.find(c).expect("a base64 digit") as u32;
         bits_held += 6;
         if bits_held >= 8 {

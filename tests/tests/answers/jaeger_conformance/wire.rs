@@ -1,36 +1,36 @@
-//! Jaeger's messages by the numbers that its own clients use. Those of its three services mostly have the same, and where one has a
-//! text, another one's bytes or message look alike.
+//! Jaeger's protobuf messages, with the field numbers that its own clients use. The three services mostly share them:
+//! where one has a string and another has bytes or a message, the wire format is the same.
 
 use prost::Message;
 
-/// Of `google.protobuf.Timestamp` and `Duration`.
+/// Serves as both `google.protobuf.Timestamp` and `Duration`.
 #[derive(Clone, Copy, PartialEq, Message)]
-pub struct Time {
+pub struct ProtoTime {
     #[prost(int64, tag = "1")]
     pub seconds: i64,
     #[prost(int32, tag = "2")]
     pub nanos: i32,
 }
 
-impl Time {
-    pub fn of(nanos: i64) -> Self {
+impl ProtoTime {
+    pub fn from_nanos(nanos: i64) -> Self {
         Self {
             seconds: nanos / 1_000_000_000,
             nanos: (nanos % 1_000_000_000) as i32,
         }
     }
 
-    pub fn in_nanos(self) -> u64 {
+    pub fn as_nanos(self) -> u64 {
         u64::try_from(self.seconds * 1_000_000_000 + i64::from(self.nanos)).expect("a time after 1970")
     }
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct Nothing {}
+pub struct EmptyRequest {}
 
-/// An entry of a map of texts, or a key with an `AnyValue`.
+/// An entry of a string map, or a key with an `AnyValue`.
 #[derive(Clone, PartialEq, Message)]
-pub struct Attribute {
+pub struct QueryAttribute {
     #[prost(string, tag = "1")]
     pub key: String,
     #[prost(bytes, tag = "2")]
@@ -38,21 +38,21 @@ pub struct Attribute {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct Query {
+pub struct JaegerQueryParameters {
     #[prost(string, tag = "1")]
     pub service_name: String,
     #[prost(string, tag = "2")]
     pub operation_name: String,
     #[prost(message, repeated, tag = "3")]
-    pub attributes: Vec<Attribute>,
+    pub attributes: Vec<QueryAttribute>,
     #[prost(message, optional, tag = "4")]
-    pub start_time_min: Option<Time>,
+    pub start_time_min: Option<ProtoTime>,
     #[prost(message, optional, tag = "5")]
-    pub start_time_max: Option<Time>,
+    pub start_time_max: Option<ProtoTime>,
     #[prost(message, optional, tag = "6")]
-    pub duration_min: Option<Time>,
+    pub duration_min: Option<ProtoTime>,
     #[prost(message, optional, tag = "7")]
-    pub duration_max: Option<Time>,
+    pub duration_max: Option<ProtoTime>,
     #[prost(int32, tag = "8")]
     pub search_depth: i32,
     #[prost(bool, tag = "9")]
@@ -60,9 +60,9 @@ pub struct Query {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct Find {
+pub struct JaegerFindRequest {
     #[prost(message, optional, tag = "1")]
-    pub query: Option<Query>,
+    pub query: Option<JaegerQueryParameters>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -70,9 +70,9 @@ pub struct GetTrace {
     #[prost(bytes, tag = "1")]
     pub trace_id: Vec<u8>,
     #[prost(message, optional, tag = "2")]
-    pub start_time: Option<Time>,
+    pub start_time: Option<ProtoTime>,
     #[prost(message, optional, tag = "3")]
-    pub end_time: Option<Time>,
+    pub end_time: Option<ProtoTime>,
     #[prost(bool, tag = "4")]
     pub raw_traces: bool,
 }
@@ -84,7 +84,7 @@ pub struct GetTraces {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct Services {
+pub struct ServiceListResponse {
     #[prost(string, repeated, tag = "1")]
     pub services: Vec<String>,
 }
@@ -106,14 +106,14 @@ pub struct Operation {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct Operations {
+pub struct OperationListResponse {
     #[prost(message, repeated, tag = "1")]
     pub operations: Vec<Operation>,
 }
 
-/// Of version 2.
+/// The operations response of API v2.
 #[derive(Clone, PartialEq, Message)]
-pub struct NamesAndOperations {
+pub struct V2OperationListResponse {
     #[prost(string, repeated, tag = "1")]
     pub names: Vec<String>,
     #[prost(message, repeated, tag = "2")]
@@ -123,9 +123,9 @@ pub struct NamesAndOperations {
 #[derive(Clone, PartialEq, Message)]
 pub struct GetDependencies {
     #[prost(message, optional, tag = "1")]
-    pub start_time: Option<Time>,
+    pub start_time: Option<ProtoTime>,
     #[prost(message, optional, tag = "2")]
-    pub end_time: Option<Time>,
+    pub end_time: Option<ProtoTime>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -139,7 +139,7 @@ pub struct Dependency {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct Dependencies {
+pub struct DependencyListResponse {
     #[prost(message, repeated, tag = "1")]
     pub dependencies: Vec<Dependency>,
 }
@@ -155,7 +155,7 @@ pub struct ServiceSummary {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct Summary {
+pub struct JaegerTraceSummary {
     #[prost(bytes, tag = "1")]
     pub trace_id: Vec<u8>,
     #[prost(string, tag = "2")]
@@ -177,9 +177,9 @@ pub struct Summary {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct Summaries {
+pub struct SummaryListResponse {
     #[prost(message, repeated, tag = "1")]
-    pub summaries: Vec<Summary>,
+    pub summaries: Vec<JaegerTraceSummary>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -187,9 +187,9 @@ pub struct FoundTrace {
     #[prost(bytes, tag = "1")]
     pub trace_id: Vec<u8>,
     #[prost(message, optional, tag = "2")]
-    pub start: Option<Time>,
+    pub start: Option<ProtoTime>,
     #[prost(message, optional, tag = "3")]
-    pub end: Option<Time>,
+    pub end: Option<ProtoTime>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -198,9 +198,9 @@ pub struct FoundTraces {
     pub trace_ids: Vec<FoundTrace>,
 }
 
-/// A span of version 2, as far as the cases ask for it.
+/// An API v2 span, with only the fields that the cases check.
 #[derive(Clone, PartialEq, Message)]
-pub struct OldSpan {
+pub struct V2Span {
     #[prost(bytes, tag = "1")]
     pub trace_id: Vec<u8>,
     #[prost(bytes, tag = "2")]
@@ -208,13 +208,13 @@ pub struct OldSpan {
     #[prost(string, tag = "3")]
     pub operation_name: String,
     #[prost(message, optional, tag = "6")]
-    pub start_time: Option<Time>,
+    pub start_time: Option<ProtoTime>,
     #[prost(message, optional, tag = "7")]
-    pub duration: Option<Time>,
+    pub duration: Option<ProtoTime>,
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct Chunk {
+pub struct V2SpanChunk {
     #[prost(message, repeated, tag = "1")]
-    pub spans: Vec<OldSpan>,
+    pub spans: Vec<V2Span>,
 }

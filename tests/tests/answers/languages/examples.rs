@@ -1,43 +1,44 @@
-//! A file of examples, as `tests/languages/README.md` describes it.
+//! Parses example files, whose format is described in `tests/languages/README.md`.
 
 use std::path::{Path, PathBuf};
 
-/// Stands for further lines of an answer.
-const MORE: &str = "…";
+/// Placeholder for omitted result lines.
+const ELLIPSIS: &str = "…";
 
-/// A part of a file, and of the page that is written from it.
-pub enum Paragraph {
+/// A part of an example file, and of the reference page generated from it.
+pub enum ExampleFileItem {
     Text(String),
-    Entry(Entry),
+    Entry(ReferenceEntry),
 }
 
-/// Some words of a language, and their examples.
-pub struct Entry {
-    /// The `##` heading that it stands below
+/// One or more keywords of a language, with their examples.
+pub struct ReferenceEntry {
+    /// The `##` heading above the entry.
     pub section: String,
     pub names: Vec<String>,
     pub meaning: String,
-    pub examples: Vec<Example>,
+    pub examples: Vec<QueryExample>,
 }
 
+/// A query and its expected result.
 #[derive(Default)]
-pub struct Example {
+pub struct QueryExample {
     pub line: usize,
-    /// Rows; none where the spans are asked
+    /// The input rows. Empty if the query runs on the example spans.
     pub input: Vec<String>,
     pub query: String,
-    pub answer: Vec<String>,
+    pub expected_lines: Vec<String>,
     pub is_ordered: bool,
-    /// A part of the error, in place of an answer
+    /// A substring of the expected error, if the query must fail.
     pub error: Option<String>,
 }
 
-impl Example {
-    /// Whether this is what came. The order of words within a line does not matter.
-    pub fn is_met_by(&self, came: &Result<Vec<String>, String>) -> bool {
-        let came = match (came, &self.error) {
-            (Ok(came), None) => came,
-            (Err(error), Some(wanted)) => return error.contains(wanted),
+impl QueryExample {
+    /// True if `actual` is the expected result. The order of words within a line is ignored.
+    pub fn matches(&self, actual: &Result<Vec<String>, String>) -> bool {
+        let actual = match (actual, &self.error) {
+            (Ok(actual), None) => actual,
+            (Err(error), Some(expected)) => return error.contains(expected),
             _ => return false,
         };
         let sorted = |line: &String| {
@@ -45,21 +46,24 @@ impl Example {
             words.sort();
             words
         };
-        let wanted = self.answer.iter().filter(|line| *line != "nothing" && *line != MORE);
-        let mut wanted: Vec<_> = wanted.map(sorted).collect();
-        let mut came: Vec<_> = came.iter().map(sorted).collect();
-        if self.answer.iter().any(|line| line == MORE) {
-            came.retain(|line| wanted.contains(line));
+        let expected = self
+            .expected_lines
+            .iter()
+            .filter(|line| *line != "nothing" && *line != ELLIPSIS);
+        let mut expected: Vec<_> = expected.map(sorted).collect();
+        let mut actual: Vec<_> = actual.iter().map(sorted).collect();
+        if self.expected_lines.iter().any(|line| line == ELLIPSIS) {
+            actual.retain(|line| expected.contains(line));
         }
         if !self.is_ordered {
-            wanted.sort();
-            came.sort();
+            expected.sort();
+            actual.sort();
         }
-        wanted == came
+        expected == actual
     }
 }
 
-/// The words of a line, without the single quotes that keep some together.
+/// Splits a line into words. Single quotes group words and are removed.
 pub fn words(line: &str) -> Vec<String> {
     let (mut words, mut is_quoted) = (vec![String::new()], false);
     for c in line.chars() {
@@ -73,7 +77,7 @@ pub fn words(line: &str) -> Vec<String> {
     words
 }
 
-/// The names and values of `a=1 b='x y'`.
+/// Parses the names and values of a line such as `a=1 b='x y'`.
 pub fn pairs(line: &str) -> Vec<(String, String)> {
     let pair = |word: String| {
         let (name, value) = word.split_once('=').unwrap_or_else(|| panic!("no `=` in {word}"));
@@ -82,53 +86,57 @@ pub fn pairs(line: &str) -> Vec<(String, String)> {
     words(line).into_iter().map(pair).collect()
 }
 
-/// A file of the repository.
+/// Returns the path of a file in the repository.
 pub fn path(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(name)
 }
 
-pub fn text_of(name: &str) -> String {
+pub fn read_repo_file(name: &str) -> String {
     std::fs::read_to_string(path(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
 }
 
-pub fn read(language: &str) -> Vec<Paragraph> {
-    let mut reader = Reader::default();
-    for (line, text) in (1..).zip(text_of(&format!("tests/languages/{language}.txt")).lines()) {
-        let is_read = reader.take(line, text).is_some();
-        assert!(is_read, "{language}.txt:{line}: this cannot stand here: {text}");
+pub fn read(language: &str) -> Vec<ExampleFileItem> {
+    let mut reader = ExampleFileParser::default();
+    for (line, text) in (1..).zip(read_repo_file(&format!("tests/languages/{language}.txt")).lines()) {
+        let is_valid = reader.parse_line(line, text).is_some();
+        assert!(is_valid, "{language}.txt:{line}: this cannot stand here: {text}");
     }
     for example in entries(&reader.paragraphs).flat_map(|entry| &entry.examples) {
-        let has_one = example.answer.is_empty() == example.error.is_some();
-        assert!(has_one, "{language}.txt:{}: needs `out` or `fails`", example.line);
+        let has_result_or_error = example.expected_lines.is_empty() == example.error.is_some();
+        assert!(
+            has_result_or_error,
+            "{language}.txt:{}: needs `out` or `fails`",
+            example.line
+        );
     }
     reader.paragraphs
 }
 
-pub fn entries(paragraphs: &[Paragraph]) -> impl Iterator<Item = &Entry> {
+pub fn entries(paragraphs: &[ExampleFileItem]) -> impl Iterator<Item = &ReferenceEntry> {
     paragraphs.iter().filter_map(|paragraph| match paragraph {
-        Paragraph::Entry(entry) => Some(entry),
-        Paragraph::Text(_) => None,
+        ExampleFileItem::Entry(entry) => Some(entry),
+        ExampleFileItem::Text(_) => None,
     })
 }
 
 #[derive(Default)]
-struct Reader {
-    paragraphs: Vec<Paragraph>,
+struct ExampleFileParser {
+    paragraphs: Vec<ExampleFileItem>,
     section: String,
     input: Vec<String>,
-    /// A query has had the input: the next row begins another one
+    /// True once a query has used the input. The next `in` line then starts a new input.
     is_input_used: bool,
 }
 
-impl Reader {
-    fn take(&mut self, line: usize, text: &str) -> Option<()> {
+impl ExampleFileParser {
+    fn parse_line(&mut self, line: usize, text: &str) -> Option<()> {
         if let Some(step) = text.strip_prefix("  ") {
             let (word, rest) = step.split_once(' ')?;
-            return self.step(line, word, rest.to_owned());
+            return self.parse_directive(line, word, rest.to_owned());
         }
         if let Some(entry) = text.strip_prefix("@ ") {
             let (names, meaning) = entry.split_once(" -- ")?;
-            self.paragraphs.push(Paragraph::Entry(Entry {
+            self.paragraphs.push(ExampleFileItem::Entry(ReferenceEntry {
                 section: self.section.clone(),
                 names: words(names),
                 meaning: meaning.to_owned(),
@@ -142,12 +150,12 @@ impl Reader {
         if let Some(section) = text.strip_prefix("## ") {
             section.clone_into(&mut self.section);
         }
-        self.paragraphs.push(Paragraph::Text(text.to_owned()));
+        self.paragraphs.push(ExampleFileItem::Text(text.to_owned()));
         Some(())
     }
 
-    fn step(&mut self, line: usize, word: &str, rest: String) -> Option<()> {
-        let Paragraph::Entry(Entry { examples, .. }) = self.paragraphs.last_mut()? else {
+    fn parse_directive(&mut self, line: usize, word: &str, rest: String) -> Option<()> {
+        let ExampleFileItem::Entry(ReferenceEntry { examples, .. }) = self.paragraphs.last_mut()? else {
             return None;
         };
         match word {
@@ -155,16 +163,16 @@ impl Reader {
             "in" => self.input.push(rest),
             "ask" => {
                 self.is_input_used = true;
-                examples.push(Example {
+                examples.push(QueryExample {
                     line,
                     input: self.input.clone(),
                     query: rest,
-                    ..Example::default()
+                    ..QueryExample::default()
                 });
             }
             "out" | "then" => {
                 let example = examples.last_mut()?;
-                example.answer.push(rest);
+                example.expected_lines.push(rest);
                 example.is_ordered |= word == "then";
             }
             "fails" => examples.last_mut()?.error = Some(rest),
@@ -175,21 +183,21 @@ impl Reader {
 }
 
 #[test]
-fn an_example_is_met_by_its_answer_only() {
+fn example_matches_only_its_expected_result() {
     let lines = |lines: &[&str]| lines.iter().map(|line| (*line).to_owned()).collect::<Vec<_>>();
-    let is_met = |answer: &[&str], is_ordered, came: &[&str]| {
-        let example = Example {
-            answer: lines(answer),
+    let is_match = |expected: &[&str], is_ordered, actual: &[&str]| {
+        let example = QueryExample {
+            expected_lines: lines(expected),
             is_ordered,
-            ..Example::default()
+            ..QueryExample::default()
         };
-        assert!(!example.is_met_by(&Err("refused".to_owned())));
-        example.is_met_by(&Ok(lines(came)))
+        assert!(!example.matches(&Err("refused".to_owned())));
+        example.matches(&Ok(lines(actual)))
     };
-    assert!(is_met(&["a=1 b='x y'", "a=2"], false, &["a=2", "b='x y' a='1'"]));
-    assert!(!is_met(&["a=1", "a=2"], true, &["a=2", "a=1"]));
-    assert!(!is_met(&["a=1"], false, &["a=1", "a=1"]));
-    assert!(!is_met(&["nothing"], false, &["a=1"]));
-    assert!(is_met(&["a=1", MORE], false, &["a=2", "a=1"]));
-    assert!(!is_met(&["a=1", MORE], false, &["a=2"]));
+    assert!(is_match(&["a=1 b='x y'", "a=2"], false, &["a=2", "b='x y' a='1'"]));
+    assert!(!is_match(&["a=1", "a=2"], true, &["a=2", "a=1"]));
+    assert!(!is_match(&["a=1"], false, &["a=1", "a=1"]));
+    assert!(!is_match(&["nothing"], false, &["a=1"]));
+    assert!(is_match(&["a=1", ELLIPSIS], false, &["a=2", "a=1"]));
+    assert!(!is_match(&["a=1", ELLIPSIS], false, &["a=2"]));
 }

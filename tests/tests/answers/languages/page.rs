@@ -1,21 +1,23 @@
-//! The reference page of a language: its file of examples, with a table for each run of entries.
+//! Generates the reference page of a language from its example file, with one table for each sequence of entries.
 
-use super::examples::{Entry, Example, Paragraph, entries, text_of};
+use super::examples::{ExampleFileItem, QueryExample, ReferenceEntry, entries, read_repo_file};
 
-pub fn written(language: &str, paragraphs: &[Paragraph]) -> String {
+pub fn render(language: &str, paragraphs: &[ExampleFileItem]) -> String {
     let mut page = format!("<!-- Written from tests/languages/{language}.txt, as the README beside it says. -->\n");
-    let are_entries = |a: &Paragraph, b: &Paragraph| matches!((a, b), (Paragraph::Entry(_), Paragraph::Entry(_)));
+    let are_entries = |a: &ExampleFileItem, b: &ExampleFileItem| {
+        matches!((a, b), (ExampleFileItem::Entry(_), ExampleFileItem::Entry(_)))
+    };
     for run in paragraphs.chunk_by(are_entries) {
         page += &match run {
-            [Paragraph::Text(text)] if text == "SPANS" => text_of("tests/languages/spans.md"),
-            [Paragraph::Text(text)] => format!("{text}\n"),
+            [ExampleFileItem::Text(text)] if text == "SPANS" => read_repo_file("tests/languages/spans.md"),
+            [ExampleFileItem::Text(text)] => format!("{text}\n"),
             _ => table(&entries(run).collect::<Vec<_>>()),
         };
     }
     page
 }
 
-fn table(entries: &[&Entry]) -> String {
+fn table(entries: &[&ReferenceEntry]) -> String {
     let mut examples = entries.iter().flat_map(|entry| &entry.examples);
     let has_input = examples.any(|example| !example.input.is_empty());
     let mut table = String::from(match has_input {
@@ -24,14 +26,14 @@ fn table(entries: &[&Entry]) -> String {
     });
     let mut last_input: &[String] = &[];
     for entry in entries {
-        let mut what = format!("{}: {}", code(&entry.names, " "), entry.meaning);
+        let mut description = format!("{}: {}", format_code(&entry.names, " "), entry.meaning);
         for example in &entry.examples {
-            let mut cells = vec![std::mem::take(&mut what)];
+            let mut cells = vec![std::mem::take(&mut description)];
             cells.extend(has_input.then(|| match example.input == last_input {
                 true => "the same".to_owned(),
-                false => code(&example.input, "<br>"),
+                false => format_code(&example.input, "<br>"),
             }));
-            cells.extend([format!("`{}`", example.query), answer(example)]);
+            cells.extend([format!("`{}`", example.query), format_result(example)]);
             let cells: Vec<String> = cells.iter().map(|cell| cell.replace('|', "\\|")).collect();
             table += &format!("| {} |\n", cells.join(" | "));
             last_input = &example.input;
@@ -40,7 +42,7 @@ fn table(entries: &[&Entry]) -> String {
     table
 }
 
-fn answer(example: &Example) -> String {
+fn format_result(example: &QueryExample) -> String {
     if let Some(error) = &example.error {
         return format!("an error: `… {error}`");
     }
@@ -49,10 +51,14 @@ fn answer(example: &Example) -> String {
         _ if example.is_ordered => format!("{number}. `{line}`"),
         _ => format!("`{line}`"),
     };
-    (1..).zip(&example.answer).map(line).collect::<Vec<_>>().join("<br>")
+    (1..)
+        .zip(&example.expected_lines)
+        .map(line)
+        .collect::<Vec<_>>()
+        .join("<br>")
 }
 
-fn code(texts: &[String], between: &str) -> String {
+fn format_code(texts: &[String], separator: &str) -> String {
     let texts: Vec<String> = texts.iter().map(|text| format!("`{text}`")).collect();
-    texts.join(between)
+    texts.join(separator)
 }

@@ -1,19 +1,23 @@
-//! The spans that examples ask, from the table in `tests/languages/spans.md`.
+//! The spans that the examples query, parsed from the table in `tests/languages/spans.md`.
 
-use super::examples::{pairs, text_of};
-use common::span::{Event, Link, Span, SpanKind, StatusCode};
+use super::examples::{pairs, read_repo_file};
+use common::span::{Span, SpanEvent, SpanKind, SpanLink, StatusCode};
 use common::time::UnixNanos;
 use common::value::Attribute;
 use std::sync::Arc;
 
-/// The start of 5 January 2026, in seconds.
-const DAY: u64 = 1_767_571_200;
-/// When the examples are asked: 11:00.
-pub const NOW: u64 = DAY + 11 * 3_600;
-const MILLI: u64 = 1_000_000;
+/// The start of January 5, 2026, in seconds.
+const DAY_START: u64 = 1_767_571_200;
+/// The time at which the examples run: 11:00.
+pub const NOW: u64 = DAY_START + 11 * 3_600;
+const NANOS_PER_MILLI: u64 = 1_000_000;
 
 pub fn spans() -> Vec<Span> {
-    text_of("tests/languages/spans.md").lines().skip(2).map(span).collect()
+    read_repo_file("tests/languages/spans.md")
+        .lines()
+        .skip(2)
+        .map(span)
+        .collect()
 }
 
 fn span(row: &str) -> Span {
@@ -29,14 +33,14 @@ fn span(row: &str) -> Span {
         start,
         millis,
         status,
-        more,
+        extra_fields,
         _,
     ] = cells[..]
     else {
         panic!("other columns than expected: {row}");
     };
     let seconds = start.split(':').fold(0.0, |sum, part| sum * 60.0 + number(part));
-    let start = (DAY * 1_000 + (seconds * 1e3).round() as u64) * MILLI;
+    let start = (DAY_START * 1_000 + (seconds * 1e3).round() as u64) * NANOS_PER_MILLI;
     let mut span = Span {
         trace_id: padded(trace, 32),
         span_id: padded(id, 16),
@@ -44,7 +48,7 @@ fn span(row: &str) -> Span {
         name: name.into(),
         kind: SpanKind::from_name(kind).expect("a kind"),
         start: UnixNanos(start),
-        end: UnixNanos(start + number(millis) as u64 * MILLI),
+        end: UnixNanos(start + number(millis) as u64 * NANOS_PER_MILLI),
         status_code: match status {
             "" => StatusCode::UNSET,
             "ok" => StatusCode::OK,
@@ -53,12 +57,14 @@ fn span(row: &str) -> Span {
         },
         ..Span::default()
     };
-    add(&mut span, "resource.service.name", service);
-    pairs(more).iter().for_each(|(name, value)| add(&mut span, name, value));
+    set_field(&mut span, "resource.service.name", service);
+    pairs(extra_fields)
+        .iter()
+        .for_each(|(name, value)| set_field(&mut span, name, value));
     span
 }
 
-fn add(span: &mut Span, name: &str, value: &str) {
+fn set_field(span: &mut Span, name: &str, value: &str) {
     let (level, key) = name.split_once('.').unwrap_or((name, ""));
     let attribute = match value.parse::<i64>() {
         Ok(number) => Attribute::new(key, number),
@@ -69,14 +75,14 @@ fn add(span: &mut Span, name: &str, value: &str) {
         ("trace_state", "") => span.trace_state = value.into(),
         ("scope", "") => Arc::make_mut(&mut span.scope).name = value.into(),
         ("scope_version", "") => Arc::make_mut(&mut span.scope).version = value.into(),
-        ("event", "") => span.events.push(Event {
+        ("event", "") => span.events.push(SpanEvent {
             name: value.into(),
-            ..Event::default()
+            ..SpanEvent::default()
         }),
-        ("event_ms", "") => span.events[0].time = UnixNanos(span.start.0 + number(value) as u64 * MILLI),
-        ("link_trace", "") => span.links.push(Link {
+        ("event_ms", "") => span.events[0].time = UnixNanos(span.start.0 + number(value) as u64 * NANOS_PER_MILLI),
+        ("link_trace", "") => span.links.push(SpanLink {
             trace_id: padded(value, 32),
-            ..Link::default()
+            ..SpanLink::default()
         }),
         ("link_span", "") => span.links[0].span_id = padded(value, 16),
         ("span", _) => span.attributes.push(attribute),

@@ -1,11 +1,11 @@
-//! Requests as known clients send them.
+//! Tests with requests exactly as known clients send them.
 
 use super::data::START;
-use super::target::Target;
+use super::target::LogsqlTarget;
 use serde_json::json;
 
-/// The queries of a user's article, unchanged.
-pub fn the_queries_of_an_article(target: &Target) {
+/// Runs the queries from a user's article, unchanged.
+pub fn queries_from_a_user_article(target: &LogsqlTarget) {
     let found = target.lines(r#"{name="test-span"} trace_id:"aaaaaaaaaaaaaaaabbbbbbbbbbbbbbbb""#);
     assert_eq!(found.len(), 1);
     assert!(found[0].contains(r#""span_id":"0000000000000001""#), "{found:?}");
@@ -19,15 +19,15 @@ pub fn the_queries_of_an_article(target: &Target) {
     );
 }
 
-/// Everything in the URL, an empty body that says it is JSON.
-fn vmalert(target: &Target, path: &str, params: &[(&str, &str)]) -> serde_json::Value {
+/// Sends a request as vmalert does: all parameters in the URL, and an empty body with a JSON content type.
+fn vmalert(target: &LogsqlTarget, path: &str, params: &[(&str, &str)]) -> serde_json::Value {
     let reply = target.post(path, params, "application/json", "");
     assert_eq!(reply.status, 200, "{}", reply.body);
     reply.json()
 }
 
-pub fn vmalert_asks_for_vectors(target: &Target) {
-    let answer = vmalert(
+pub fn vmalert_instant_queries(target: &LogsqlTarget) {
+    let response = vmalert(
         target,
         "stats_query",
         &[
@@ -42,13 +42,13 @@ pub fn vmalert_asks_for_vectors(target: &Target) {
     );
     let metric = json!({"__name__": "n", "resource_attr:service.name": "kraken-api"});
     assert_eq!(
-        answer,
+        response,
         json!({"status": "success", "data": {"resultType": "vector", "result": [
             {"metric": metric, "value": [START + 60, "2"]},
         ]}})
     );
-    // A rule with a time filter of its own has no start and no end; it looks back from the time of the evaluation.
-    let answer = vmalert(
+    // A rule with its own time filter sends no start and end. It looks back from the evaluation time.
+    let response = vmalert(
         target,
         "stats_query",
         &[
@@ -56,11 +56,11 @@ pub fn vmalert_asks_for_vectors(target: &Target) {
             ("time", "2026-11-20T00:00:05Z"),
         ],
     );
-    assert_eq!(answer["data"]["result"][0]["value"], json!([START + 5, "700000000"]));
+    assert_eq!(response["data"]["result"][0]["value"], json!([START + 5, "700000000"]));
 }
 
-pub fn vmalert_asks_for_matrices(target: &Target) {
-    let answer = vmalert(
+pub fn vmalert_range_queries(target: &LogsqlTarget) {
+    let response = vmalert(
         target,
         "stats_query_range",
         &[
@@ -72,14 +72,14 @@ pub fn vmalert_asks_for_matrices(target: &Target) {
     );
     let values = json!([[START, "1"], [START + 2, "1"], [START + 4, "1"]]);
     assert_eq!(
-        answer,
+        response,
         json!({"status": "success", "data": {"resultType": "matrix", "result": [
             {"metric": {"__name__": "n"}, "values": values},
         ]}})
     );
 }
 
-pub fn forms_and_extra_filters(target: &Target) {
+pub fn forms_and_extra_filters(target: &LogsqlTarget) {
     let form = "query=%2A+%7C+count%28%29+n&extra_filters=name%3Atest-span";
     let kind = "application/x-www-form-urlencoded";
     let lines = |params: &[(&str, &str)]| target.post("query", params, kind, form).body;

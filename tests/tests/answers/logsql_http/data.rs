@@ -1,16 +1,16 @@
-//! What the cases are asked about: four spans of two services, two seconds apart, from a round moment on.
+//! The test data: four spans of three services, two seconds apart, starting at midnight.
 
-use super::target::Target;
+use super::target::LogsqlTarget;
 use serde_json::{Value, json};
 
 /// 2026-11-20T00:00:00Z
 pub const START: u64 = 1_795_132_800;
 pub const SECOND: u64 = 1_000_000_000;
 
-/// The account that has the spans.
+/// The account that owns the spans.
 pub const ACCOUNT: u32 = 0;
 
-struct Given {
+struct SpanFixture {
     service: &'static str,
     trace: &'static str,
     name: &'static str,
@@ -20,8 +20,8 @@ struct Given {
     exception: bool,
 }
 
-const SPANS: [Given; 4] = [
-    Given {
+const SPANS: [SpanFixture; 4] = [
+    SpanFixture {
         service: "kraken-api",
         trace: "aaaaaaaaaaaaaaaabbbbbbbbbbbbbbbb",
         name: "test-span",
@@ -30,7 +30,7 @@ const SPANS: [Given; 4] = [
         millis: 10,
         exception: false,
     },
-    Given {
+    SpanFixture {
         service: "kraken-api",
         trace: "aaaaaaaaaaaaaaaabbbbbbbbbbbbbbbb",
         name: "query",
@@ -39,7 +39,7 @@ const SPANS: [Given; 4] = [
         millis: 4,
         exception: true,
     },
-    Given {
+    SpanFixture {
         service: "kraken-web",
         trace: "cccccccccccccccccccccccccccccccc",
         name: "test-span",
@@ -48,7 +48,7 @@ const SPANS: [Given; 4] = [
         millis: 700,
         exception: false,
     },
-    Given {
+    SpanFixture {
         service: "other",
         trace: "dddddddddddddddddddddddddddddddd",
         name: "idle",
@@ -63,14 +63,14 @@ fn attribute(key: &str, value: Value) -> Value {
     json!({"key": key, "value": value})
 }
 
-fn span(place: u64, given: &Given) -> Value {
-    let start = (START + 2 * place) * SECOND;
+fn span(index: u64, fixture: &SpanFixture) -> Value {
+    let start = (START + 2 * index) * SECOND;
     let mut attributes = Vec::new();
-    if let Some(route) = given.route {
+    if let Some(route) = fixture.route {
         attributes.push(attribute("http.route", json!({"stringValue": route})));
         attributes.push(attribute(
             "http.status_code",
-            json!({"intValue": given.status.to_string()}),
+            json!({"intValue": fixture.status.to_string()}),
         ));
     }
     let event = json!({
@@ -79,26 +79,26 @@ fn span(place: u64, given: &Given) -> Value {
         "attributes": [attribute("exception.type", json!({"stringValue": "Oops"}))],
     });
     json!({
-        "traceId": given.trace,
-        "spanId": format!("{:016x}", place + 1),
-        "name": given.name,
+        "traceId": fixture.trace,
+        "spanId": format!("{:016x}", index + 1),
+        "name": fixture.name,
         "kind": 2,
         "startTimeUnixNano": start.to_string(),
-        "endTimeUnixNano": (start + given.millis * 1_000_000).to_string(),
+        "endTimeUnixNano": (start + fixture.millis * 1_000_000).to_string(),
         "attributes": attributes,
-        "events": if given.exception { vec![event] } else { Vec::new() },
+        "events": if fixture.exception { vec![event] } else { Vec::new() },
         "status": {},
     })
 }
 
-/// One request for each span.
-pub fn write(target: &Target) {
-    for (place, given) in (0..).zip(&SPANS) {
-        target.write(ACCOUNT, &request(given.service, span(place, given)));
+/// Writes the spans, one request per span.
+pub fn write(target: &LogsqlTarget) {
+    for (index, fixture) in (0..).zip(&SPANS) {
+        target.write(ACCOUNT, &request(fixture.service, span(index, fixture)));
     }
 }
 
-/// A request with one span of a service.
+/// Builds a request with one span of a service.
 pub fn request(service: &str, span: Value) -> Value {
     json!({"resourceSpans": [{
         "resource": {"attributes": [attribute("service.name", json!({"stringValue": service}))]},

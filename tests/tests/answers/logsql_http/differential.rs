@@ -1,67 +1,67 @@
-//! Random queries over random spans: what the engine answers against the meaning of the language, which is the filter and
-//! the pipes executed over the rows of all spans.
+//! Differential test with random queries over random spans. It compares the engine's results with a naive evaluation,
+//! which runs the filter and the pipes over the rows of all spans.
 
-use super::target::Target;
+use super::target::LogsqlTarget;
 use common::contract::QueryContext;
 use common::ids::TenantId;
-use common::span::{Resource, Scope, Span};
+use common::span::{InstrumentationScope, Resource, Span};
 use common::value::{AttrValue, Attribute};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tests::contract_suite::{Random, World, encode, with_weights};
+use tests::contract_suite::{Random, SpanGenerator, encode, with_weights};
 use vtselect::logsql::exec::filters::RowFilter;
-use vtselect::logsql::exec::{ExecContext, Flow, Pipeline, Rows};
-use vtselect::logsql::fields::{StreamTexts, span_rows};
+use vtselect::logsql::exec::{ExecContext, LogsqlPipeline, RowBlock, RowDemand};
+use vtselect::logsql::fields::{StreamNameCache, span_rows};
 use vtselect::logsql::{ParseContext, parse_query};
 
 const ACCOUNT: u32 = 5;
-const REQUESTS: u64 = 6;
-const QUERIES: u64 = 150;
+const REQUESTS_PER_ROUND: u64 = 6;
+const QUERIES_PER_ROUND: u64 = 150;
 
-/// A row as an answer shows it.
-type Shown = BTreeMap<String, String>;
+/// A row as it appears in a response.
+type ResponseRow = BTreeMap<String, String>;
 
-/// How many rounds to run, where it is not [`ROUNDS`].
+/// The environment variable that overrides [`ROUNDS`].
 const ROUNDS_VARIABLE: &str = "DIFFERENTIAL_ROUNDS";
 const ROUNDS: u64 = 1;
 
 #[test]
-fn heads_answer_as_the_language_says() {
-    (1..=rounds()).for_each(|round| one_round(2 * round, false));
+fn results_from_heads_match_naive_evaluation() {
+    (1..=rounds()).for_each(|round| run_round(2 * round, false));
 }
 
 #[test]
-fn blocks_answer_as_the_language_says() {
-    (1..=rounds()).for_each(|round| one_round(2 * round + 1, true));
+fn results_from_blocks_match_naive_evaluation() {
+    (1..=rounds()).for_each(|round| run_round(2 * round + 1, true));
 }
 
 fn rounds() -> u64 {
-    let wanted = std::env::var(ROUNDS_VARIABLE).ok();
-    wanted.map_or(ROUNDS, |rounds| rounds.parse().expect("a number of rounds"))
+    let configured = std::env::var(ROUNDS_VARIABLE).ok();
+    configured.map_or(ROUNDS, |rounds| rounds.parse().expect("a number of rounds"))
 }
 
-fn one_round(seed: u64, settle: bool) {
-    eprintln!("differential test: seed {seed}, blocks {settle}");
-    let target = Target::engine();
-    let mut world = World::new(seed);
+fn run_round(seed: u64, flush: bool) {
+    eprintln!("differential test: seed {seed}, blocks {flush}");
+    let target = LogsqlTarget::engine();
+    let mut world = SpanGenerator::new(seed);
     let mut all: Vec<Span> = Vec::new();
-    for _ in 0..REQUESTS {
+    for _ in 0..REQUESTS_PER_ROUND {
         let count = 1 + world.random.below(80);
-        let spans: Vec<Span> = plain(world.spans(count), &all);
+        let spans: Vec<Span> = without_ambiguities(world.spans(count), &all);
         let spans = if seed % 4 < 2 { with_weights(spans) } else { spans };
         target.write_bytes(ACCOUNT, encode(&spans));
         all.extend(spans);
     }
-    if settle {
-        target.settle();
+    if flush {
+        target.flush();
     }
     let tenant = TenantId::new(ACCOUNT, 0);
-    let mut rows = span_rows(&all, &mut StreamTexts::new(tenant));
+    let mut rows = span_rows(&all, &mut StreamNameCache::new(tenant));
     rows.set_weights(all.iter().map(Span::weight).collect());
-    for _ in 0..QUERIES {
+    for _ in 0..QUERIES_PER_ROUND {
         let stream = rows.get("_stream_id", world.random.below(rows.len() as u64) as usize);
         let query = random_query(&mut world.random).replace(SOME_STREAM, stream);
-        let expected = naive(&query, &rows).map(sorted);
+        let expected = evaluate_naively(&query, &rows).map(sorted);
         let reply = target.get_as(ACCOUNT, "query", &[("query", &query)]);
         let Some(expected) = expected else {
             assert_eq!(reply.status, 400, "{query}: {}", reply.body);
@@ -69,18 +69,18 @@ fn one_round(seed: u64, settle: bool) {
         };
         assert_eq!(reply.status, 200, "{query}: {}", reply.body);
         let lines = reply.body.lines();
-        let got: Vec<Shown> = lines.map(|line| serde_json::from_str(line).expect("a row")).collect();
+        let got: Vec<ResponseRow> = lines.map(|line| serde_json::from_str(line).expect("a row")).collect();
         assert_eq!(sorted(got), expected, "seed {seed}: {query}");
     }
 }
 
-fn sorted(mut rows: Vec<Shown>) -> Vec<Shown> {
+fn sorted(mut rows: Vec<ResponseRow>) -> Vec<ResponseRow> {
     rows.sort();
     rows
 }
 
-/// The spans without what has no single meaning: repeated spans, and a zero of which there are two.
-fn plain(spans: Vec<Span>, earlier: &[Span]) -> Vec<Span> {
+/// Removes ambiguous data from the spans: duplicate spans, and floating-point zeros, which have two signs.
+fn without_ambiguities(spans: Vec<Span>, earlier: &[Span]) -> Vec<Span> {
     let mut kept: Vec<Span> = Vec::new();
     for mut span in spans {
         let known = |other: &Span| other.identity() == span.identity();
@@ -93,7 +93,7 @@ fn plain(spans: Vec<Span>, earlier: &[Span]) -> Vec<Span> {
         let mut resource = Resource::clone(&span.resource);
         simplify(&mut resource.attributes);
         span.resource = Arc::new(resource);
-        let mut scope = Scope::clone(&span.scope);
+        let mut scope = InstrumentationScope::clone(&span.scope);
         simplify(&mut scope.attributes);
         span.scope = Arc::new(scope);
         kept.push(span);
@@ -111,9 +111,9 @@ fn simplify(attributes: &mut [Attribute]) {
     }
 }
 
-/// The rows that come out when filter and pipes are executed over all rows; `None` where a field is compared with what it
+/// Runs the filter and the pipes over all rows. Returns `None` if the query compares a field with a value that it
 /// cannot have.
-fn naive(query: &str, rows: &Rows) -> Option<Vec<Shown>> {
+fn evaluate_naively(query: &str, rows: &RowBlock) -> Option<Vec<ResponseRow>> {
     let mut query = parse_query(query, &ParseContext::at(0)).unwrap_or_else(|e| panic!("{e}"));
     query.adapt_to_spans().ok()?;
     let filter = RowFilter::new(&query.filter).expect("a filter without subqueries");
@@ -121,19 +121,19 @@ fn naive(query: &str, rows: &Rows) -> Option<Vec<Shown>> {
     let keep = filter.matches(&rows);
     rows.retain(&keep);
     let context = ExecContext::new(QueryContext::unlimited(), 0);
-    let mut pipeline = Pipeline::new(&query.pipes, &context).expect("supported pipes");
+    let mut pipeline = LogsqlPipeline::new(&query.pipes, &context).expect("supported pipes");
     let mut out = Vec::new();
-    let mut take = |rows: Rows| {
+    let mut collect_rows = |rows: RowBlock| {
         for row in 0..rows.len() {
             let pairs = rows
                 .pairs(row)
                 .map(|(name, value)| (name.to_string(), value.to_string()));
-            out.push(pairs.collect::<Shown>());
+            out.push(pairs.collect::<ResponseRow>());
         }
-        Ok(Flow::More)
+        Ok(RowDemand::More)
     };
-    pipeline.push(rows, &mut take).expect("rows pass");
-    pipeline.finish(&mut take).expect("rows pass");
+    pipeline.push(rows, &mut collect_rows).expect("rows pass");
+    pipeline.finish(&mut collect_rows).expect("rows pass");
     out.retain(|row| !row.is_empty());
     Some(out)
 }
@@ -169,8 +169,8 @@ const FIELDS: [&str; 28] = [
     "unknown",
 ];
 
-/// Fields whose equal values have equal texts, and which have few of them.
-const KEYS: [&str; 12] = [
+/// Fields with few distinct values, for which equal values have equal strings.
+const GROUP_KEYS: [&str; 12] = [
     "trace_id",
     "name",
     "kind",
@@ -185,7 +185,7 @@ const KEYS: [&str; 12] = [
     "unknown",
 ];
 
-const TESTS: [&str; 34] = [
+const FIELD_FILTERS: [&str; 34] = [
     "x",
     "GET",
     "\"GET /\"",
@@ -222,10 +222,10 @@ const TESTS: [&str; 34] = [
     "le_field(flags)",
 ];
 
-/// Stands for the id of a stream that there is.
+/// Placeholder for the id of an existing stream.
 const SOME_STREAM: &str = "SOME_STREAM";
 
-const SPECIAL: [&str; 13] = [
+const SPECIAL_FILTERS: [&str; 13] = [
     "_stream_id:SOME_STREAM",
     "_stream_id:in(SOME_STREAM, 000000050000000085bd045b70eacc9a841cbf11d4c0e84a)",
     "{name=\"work\"}",
@@ -243,8 +243,8 @@ const SPECIAL: [&str; 13] = [
 
 fn random_filter(random: &mut Random, depth: u64) -> String {
     match random.below(if depth == 0 { 5 } else { 9 }) {
-        0 => (*random.pick(&SPECIAL)).to_owned(),
-        1..5 => format!("{}:{}", random.pick(&FIELDS), random.pick(&TESTS)),
+        0 => (*random.pick(&SPECIAL_FILTERS)).to_owned(),
+        1..5 => format!("{}:{}", random.pick(&FIELDS), random.pick(&FIELD_FILTERS)),
         5 => format!("!({})", random_filter(random, depth - 1)),
         6 => format!(
             "({}) or ({})",
@@ -284,7 +284,7 @@ const FUNCTIONS: [&str; 21] = [
 ];
 
 fn random_keys(random: &mut Random) -> String {
-    let mut keys: Vec<&str> = (0..random.below(3)).map(|_| *random.pick(&KEYS)).collect();
+    let mut keys: Vec<&str> = (0..random.below(3)).map(|_| *random.pick(&GROUP_KEYS)).collect();
     keys.sort_unstable();
     keys.dedup();
     keys.join(", ")
@@ -328,7 +328,7 @@ fn random_pipes(random: &mut Random) -> String {
         1 => format!("| fields _time, {keys}"),
         2 => format!("| uniq by ({keys}) with hits"),
         3 => format!("| top 1000 by ({keys})"),
-        4 => format!("| field_values {}", random.pick(&KEYS)),
+        4 => format!("| field_values {}", random.pick(&GROUP_KEYS)),
         5 => format!(
             "| sort by (duration desc) limit {} | fields duration",
             1 + random.below(9)

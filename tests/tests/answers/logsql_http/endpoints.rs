@@ -1,12 +1,12 @@
-//! The shape of each endpoint's answer.
+//! Tests the response format of each endpoint.
 
 use super::data::{SECOND, START, request};
-use super::target::Target;
+use super::target::LogsqlTarget;
 use serde_json::json;
 use std::io::{BufRead, BufReader};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-pub fn query_prints_whole_spans(target: &Target) {
+pub fn query_prints_whole_spans(target: &LogsqlTarget) {
     let reply = target.get(
         "query",
         &[("query", r#"trace_id:=aaaaaaaaaaaaaaaabbbbbbbbbbbbbbbb name:=query"#)],
@@ -26,11 +26,11 @@ pub fn query_prints_whole_spans(target: &Target) {
     let id = reply.json()["_stream_id"].as_str().expect("an id").to_owned();
     assert_eq!(id.len(), 48);
     assert_eq!(line, expected.replace("STREAM_ID", &id));
-    let of_stream = format!("_stream_id:{id} | fields name");
-    assert_eq!(target.lines(&of_stream), [r#"{"name":"query"}"#]);
+    let stream_query = format!("_stream_id:{id} | fields name");
+    assert_eq!(target.lines(&stream_query), [r#"{"name":"query"}"#]);
 }
 
-pub fn query_prints_what_is_asked_for(target: &Target) {
+pub fn query_prints_the_requested_fields(target: &LogsqlTarget) {
     for (query, expected) in [
         ("* | fields nothing", vec![]),
         (
@@ -82,7 +82,7 @@ pub fn query_prints_what_is_asked_for(target: &Target) {
     );
 }
 
-pub fn a_limit_takes_the_newest(target: &Target) {
+pub fn limit_returns_the_newest_rows(target: &LogsqlTarget) {
     let times = |params: &[(&str, &str)]| {
         let reply = target.get("query", params);
         let seconds = |line: &str| line.get(27..29).expect("a time").to_owned();
@@ -103,7 +103,7 @@ pub fn a_limit_takes_the_newest(target: &Target) {
     assert_eq!(any.lines(), [r#"{"kind":"2"}"#; 3]);
 }
 
-pub fn a_table_of_known_columns(target: &Target) {
+pub fn csv_format_requires_known_columns(target: &LogsqlTarget) {
     let csv = |query| target.get("query", &[("query", query), ("format", "csv")]);
     let reply = csv("name:test-span | sort by (_time) | fields duration, \"span_attr:http.route\", nothing");
     assert_eq!(reply.content_type, "text/csv; charset=utf-8");
@@ -117,7 +117,7 @@ pub fn a_table_of_known_columns(target: &Target) {
     assert_eq!(csv("*").status, 400);
 }
 
-pub fn hits_by_time_and_fields(target: &Target) {
+pub fn hits_by_time_and_fields(target: &LogsqlTarget) {
     let all = target.get("hits", &[("query", "* | fields name"), ("step", "4s")]);
     assert_eq!(all.content_type, "application/json");
     assert_eq!(
@@ -149,7 +149,7 @@ pub fn hits_by_time_and_fields(target: &Target) {
     assert_eq!(target.get("hits", &[("query", "name:none")]).body, r#"{"hits":[]}"#);
 }
 
-pub fn facets_of_all_fields(target: &Target) {
+pub fn facets_of_all_fields(target: &LogsqlTarget) {
     let reply = target.get("facets", &[("query", "*"), ("max_values_per_field", "3")]);
     let facets = reply.json();
     let names: Vec<&str> = facets["facets"]
@@ -190,7 +190,7 @@ pub fn facets_of_all_fields(target: &Target) {
     );
 }
 
-pub fn names_and_values_of_fields(target: &Target) {
+pub fn names_and_values_of_fields(target: &LogsqlTarget) {
     let query = ("query", "name:query | fields name");
     assert_eq!(
         target.get("field_names", &[query]).body,
@@ -237,17 +237,17 @@ pub fn names_and_values_of_fields(target: &Target) {
         let params: Vec<_> = [("query", "*")].into_iter().chain(params).collect();
         assert_eq!(target.get("field_values", &params).body, expected, "{params:?}");
     }
-    let some = target
+    let limited = target
         .get("field_values", &[("query", "*"), ("field", "name"), ("limit", "2")])
         .json();
-    let some = some["values"].as_array().expect("a list");
+    let limited = limited["values"].as_array().expect("a list");
     assert!(
-        some.len() == 2 && some.iter().all(|value| value["hits"] == 0),
-        "{some:?}"
+        limited.len() == 2 && limited.iter().all(|value| value["hits"] == 0),
+        "{limited:?}"
     );
 }
 
-pub fn streams_and_their_labels(target: &Target) {
+pub fn streams_and_their_labels(target: &LogsqlTarget) {
     for (path, field, expected) in [
         (
             "stream_field_names",
@@ -282,7 +282,7 @@ pub fn streams_and_their_labels(target: &Target) {
     );
 }
 
-pub fn vectors_of_statistics(target: &Target) {
+pub fn stats_query_returns_vectors(target: &LogsqlTarget) {
     let reply = target.get(
         "stats_query",
         &[
@@ -314,7 +314,7 @@ pub fn vectors_of_statistics(target: &Target) {
         sparse.body,
         r#"{"status":"success","data":{"resultType":"vector","result":[{"metric":{"__name__":"m"},"value":[1,"NaN"]}]}}"#
     );
-    // The end is not in the range.
+    // The end of the range is exclusive.
     let rate = target.get(
         "stats_query",
         &[
@@ -326,7 +326,7 @@ pub fn vectors_of_statistics(target: &Target) {
     assert_eq!(rate.json()["data"]["result"][0]["value"], json!([START + 4, "0.5"]));
 }
 
-pub fn matrices_of_statistics(target: &Target) {
+pub fn stats_query_range_returns_matrices(target: &LogsqlTarget) {
     let reply = target.get(
         "stats_query_range",
         &[("query", "* | stats by (kind) count() c, rate() r"), ("step", "4s")],
@@ -340,7 +340,7 @@ pub fn matrices_of_statistics(target: &Target) {
     );
 }
 
-pub fn the_time_range_of_a_query(target: &Target) {
+pub fn query_time_range_reports_the_bounds(target: &LogsqlTarget) {
     for (params, expected) in [
         (
             [("query", "_time:2026-11-20Z"), ("start", ""), ("end", "")],
@@ -359,7 +359,7 @@ pub fn the_time_range_of_a_query(target: &Target) {
     }
 }
 
-pub fn tail_sends_new_spans(target: &Target) {
+pub fn tail_sends_new_spans(target: &LogsqlTarget) {
     let account = 77;
     let now = SystemTime::now()
         .duration_since(UNIX_EPOCH)
@@ -395,7 +395,7 @@ pub fn tail_sends_new_spans(target: &Target) {
     assert!(next().ends_with(r#""name":"span-2"}"#));
 }
 
-pub fn pipes_run_over_rows(target: &Target) {
+pub fn pipes_run_over_rows(target: &LogsqlTarget) {
     for (query, expected) in [
         ("* | top 1 by (name)", vec![r#"{"name":"test-span","hits":"2"}"#]),
         (
@@ -440,7 +440,7 @@ pub fn pipes_run_over_rows(target: &Target) {
     }
 }
 
-pub fn subqueries_give_values(target: &Target) {
+pub fn subqueries_supply_filter_and_join_values(target: &LogsqlTarget) {
     let query = r#"trace_id:in("span_attr:http.status_code":500 | fields trace_id) or span_id:in(name:idle | uniq by (span_id)) | fields name"#;
     assert_eq!(target.lines(query), [r#"{"name":"idle"}"#, r#"{"name":"test-span"}"#]);
     let joined = r#"name:query | join by (trace_id) (name:test-span | fields trace_id, "span_attr:http.route") | fields name, "span_attr:http.route""#;
@@ -448,7 +448,7 @@ pub fn subqueries_give_values(target: &Target) {
         target.lines(joined),
         [r#"{"name":"query","span_attr:http.route":"/orders"}"#]
     );
-    // The time range of the call holds inside too.
+    // The request's time range also applies to subqueries.
     let ranged = target.get("query", &[("query", query), ("end", "2026-11-20T00:00:05Z")]);
     assert_eq!(ranged.lines(), [r#"{"name":"test-span"}"#]);
 }

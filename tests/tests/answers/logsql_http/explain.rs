@@ -1,8 +1,8 @@
-//! `explain=1`.
+//! Tests the `explain=1` parameter.
 
-use super::target::Target;
+use super::target::LogsqlTarget;
 
-pub fn a_report_instead_of_the_answer(target: &Target) {
+pub fn explain_returns_a_report_instead_of_results(target: &LogsqlTarget) {
     for (path, query) in [
         ("query", "name:test-span | fields name"),
         ("stats_query", "name:test-span | stats count() n"),

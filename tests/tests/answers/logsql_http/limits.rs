@@ -1,10 +1,10 @@
-//! Errors, tenants, and queries that ask for too much.
+//! Tests error responses, tenant isolation and the memory limit of queries.
 
 use super::data::{SECOND, START, request};
-use super::target::Target;
+use super::target::LogsqlTarget;
 use serde_json::json;
 
-pub fn errors_are_texts(target: &Target) {
+pub fn errors_are_plain_text(target: &LogsqlTarget) {
     for (path, params, text) in [
         ("query", vec![("query", "foo:(")], "cannot parse query [foo:(]"),
         ("query", vec![], "cannot parse query []: missing query"),
@@ -70,7 +70,7 @@ pub fn errors_are_texts(target: &Target) {
     }
 }
 
-pub fn errors_of_statistics_are_json(target: &Target) {
+pub fn errors_of_statistics_are_json(target: &LogsqlTarget) {
     for (query, text) in [
         ("foo:(", "cannot parse query [foo:(]"),
         ("*", "missing `| stats ...` pipe in the query [*]"),
@@ -100,7 +100,7 @@ pub fn errors_of_statistics_are_json(target: &Target) {
     }
 }
 
-pub fn tenants_see_their_own(target: &Target) {
+pub fn tenants_see_only_their_own_spans(target: &LogsqlTarget) {
     let count = |account| {
         target
             .get_as(account, "query", &[("query", "name:test-span | count() n")])
@@ -110,17 +110,17 @@ pub fn tenants_see_their_own(target: &Target) {
         (count(0), count(1)),
         ("{\"n\":\"2\"}\n".into(), "{\"n\":\"0\"}\n".into())
     );
-    let refused = target
+    let rejected = target
         .agent()
         .get(target.url("query?query=*"))
         .header("AccountID", "shop")
         .call()
         .expect("an answer");
-    assert_eq!(refused.status().as_u16(), 400);
+    assert_eq!(rejected.status().as_u16(), 400);
 }
 
-/// More different values than a small budget holds.
-pub fn a_query_over_its_budget_fails_alone(target: &Target) {
+/// Sorts more distinct values than fit into a small memory budget.
+pub fn query_over_its_budget_fails_without_affecting_others(target: &LogsqlTarget) {
     let account = 9;
     let spans: Vec<_> = (0..400u64)
         .map(|n| {
@@ -137,10 +137,10 @@ pub fn a_query_over_its_budget_fails_alone(target: &Target) {
     all["resourceSpans"][0]["scopeSpans"][0]["spans"] = json!(spans);
     target.write(account, &all);
     let query = "* | sort by (name) | fields name";
-    let reply = target.get_small(account, "query", &[("query", query)]);
+    let reply = target.get_with_small_budget(account, "query", &[("query", query)]);
     assert_eq!(reply.status, 422, "{}", reply.body);
     assert!(reply.body.contains("budget"), "{}", reply.body);
     assert_eq!(target.get_as(account, "query", &[("query", query)]).lines().len(), 400);
-    let other = target.get_small(account, "query", &[("query", "* | count() n")]);
+    let other = target.get_with_small_budget(account, "query", &[("query", "* | count() n")]);
     assert_eq!(other.body, "{\"n\":\"400\"}\n");
 }

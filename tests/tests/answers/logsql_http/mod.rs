@@ -1,5 +1,5 @@
-//! LogsQL's HTTP API, endpoint by endpoint, as clients call it: on the reference store, on the storage engine, and on a
-//! cluster.
+//! Tests each endpoint of the LogsQL HTTP API as clients call it: on the reference store, on the storage engine and on
+//! a cluster.
 
 mod clients;
 mod data;
@@ -7,9 +7,9 @@ mod differential;
 mod endpoints;
 mod explain;
 mod limits;
+mod long_queries;
 mod target;
-mod typed;
-mod waiting;
+mod user_input;
 mod windows;
 
 /// Runs the cases on each kind of store.
@@ -17,40 +17,40 @@ macro_rules! on_each_store {
     ($($case:path),+ $(,)?) => {
         #[test]
         fn on_the_reference_store() {
-            let target = target::Target::memory();
+            let target = target::LogsqlTarget::memory();
             data::write(&target);
             $($case(&target);)+
         }
 
         #[test]
         fn on_the_heads_of_the_engine() {
-            let target = target::Target::engine();
+            let target = target::LogsqlTarget::engine();
             data::write(&target);
             $($case(&target);)+
         }
 
         #[test]
         fn on_the_blocks_of_the_engine() {
-            let target = target::Target::engine();
+            let target = target::LogsqlTarget::engine();
             data::write(&target);
-            target.settle();
+            target.flush();
             $($case(&target);)+
         }
 
         #[test]
         fn on_a_cluster() {
-            let _turn = tests::cluster::turn();
-            let target = target::Target::cluster(1);
+            let _turn = tests::cluster::acquire_cluster_permit();
+            let target = target::LogsqlTarget::cluster(1);
             data::write(&target);
             $($case(&target);)+
         }
 
         #[test]
         fn on_the_blocks_of_a_cluster_with_replicas() {
-            let _turn = tests::cluster::turn();
-            let target = target::Target::cluster(2);
+            let _turn = tests::cluster::acquire_cluster_permit();
+            let target = target::LogsqlTarget::cluster(2);
             data::write(&target);
-            target.settle();
+            target.flush();
             $($case(&target);)+
         }
     };
@@ -58,37 +58,37 @@ macro_rules! on_each_store {
 
 on_each_store! {
     endpoints::query_prints_whole_spans,
-    endpoints::query_prints_what_is_asked_for,
-    endpoints::a_limit_takes_the_newest,
-    endpoints::a_table_of_known_columns,
+    endpoints::query_prints_the_requested_fields,
+    endpoints::limit_returns_the_newest_rows,
+    endpoints::csv_format_requires_known_columns,
     endpoints::hits_by_time_and_fields,
     endpoints::facets_of_all_fields,
     endpoints::names_and_values_of_fields,
     endpoints::streams_and_their_labels,
-    endpoints::vectors_of_statistics,
-    endpoints::matrices_of_statistics,
-    endpoints::the_time_range_of_a_query,
+    endpoints::stats_query_returns_vectors,
+    endpoints::stats_query_range_returns_matrices,
+    endpoints::query_time_range_reports_the_bounds,
     endpoints::tail_sends_new_spans,
     endpoints::pipes_run_over_rows,
-    endpoints::subqueries_give_values,
-    typed::mistakes_are_errors,
-    typed::fields_that_are_asked_for_exist,
-    typed::other_spellings_are_understood,
-    typed::an_empty_filter_is_none,
-    typed::values_are_found_among_rows_without_any,
-    windows::neighbours_share_no_span,
-    windows::steps_are_whole_and_of_a_zone,
-    windows::groups_by_time_are_told_apart_at_one_moment,
-    windows::steps_need_the_time_of_rows,
+    endpoints::subqueries_supply_filter_and_join_values,
+    user_input::mistakes_are_errors,
+    user_input::unknown_fields_are_rejected_with_a_suggestion,
+    user_input::other_spellings_are_understood,
+    user_input::empty_extra_filter_is_ignored,
+    user_input::statistics_skip_rows_without_a_value,
+    windows::adjacent_ranges_share_no_span,
+    windows::steps_are_complete_and_respect_the_time_zone_offset,
+    windows::instant_query_labels_time_groups,
+    windows::range_query_requires_the_time_field,
     windows::pipes_run_before_rows_are_counted,
     windows::histograms_are_series_of_buckets,
-    clients::the_queries_of_an_article,
-    clients::vmalert_asks_for_vectors,
-    clients::vmalert_asks_for_matrices,
+    clients::queries_from_a_user_article,
+    clients::vmalert_instant_queries,
+    clients::vmalert_range_queries,
     clients::forms_and_extra_filters,
-    limits::errors_are_texts,
+    limits::errors_are_plain_text,
     limits::errors_of_statistics_are_json,
-    limits::tenants_see_their_own,
-    limits::a_query_over_its_budget_fails_alone,
-    explain::a_report_instead_of_the_answer,
+    limits::tenants_see_only_their_own_spans,
+    limits::query_over_its_budget_fails_without_affecting_others,
+    explain::explain_returns_a_report_instead_of_results,
 }

@@ -1,53 +1,54 @@
-//! The query side over a store, served on a port of this machine.
+//! The system under test: the query APIs over a store, served on a local port.
 
 use bytes::Bytes;
 use common::config::ByteSize;
 use common::contract::{BatchWrite, SpanSink, SpanSource};
 use common::ids::{RequestId, TenantId};
 use common::memory::MemoryStore;
-use common::schedule::WorkPool;
+use common::schedule::QueryThreadPool;
 use opentelemetry_proto::tonic::trace::v1::TracesData;
 use prost::Message;
 use serde_json::Value;
 use std::any::Any;
 use std::sync::Arc;
-use tests::cluster::{Cluster, Layout};
+use tests::cluster::{Cluster, ClusterLayout};
 use tests::process::Server;
 use tokio::runtime::Runtime;
 use vtselect::SelectConfig;
 use vtstorage::Engine;
 
-/// A memory budget that a small query does not need, KiB.
-const SMALL: u64 = 96;
+/// A per-query memory budget in KiB that is enough only for small queries.
+const SMALL_BUDGET_KIB: u64 = 96;
 
-pub struct Target {
+/// A running LogsQL API with its store.
+pub struct LogsqlTarget {
     base: String,
-    /// The same store with little memory for each query
-    small: String,
-    store: Box<dyn Store>,
+    /// The base URL of a second server over the same store, with a small per-query memory budget.
+    low_memory_base: String,
+    store: Box<dyn TargetBackend>,
     agent: ureq::Agent,
 }
 
-/// Where spans go.
-trait Store {
+/// The write side of the system under test.
+trait TargetBackend {
     fn write(&self, account: u32, otlp: Bytes);
 
-    /// Moves all spans to where they rest.
-    fn settle(&self);
+    /// Flushes all spans to blocks, if the store has blocks.
+    fn flush(&self);
 }
 
 /// A store in this process.
-struct Local {
+struct InProcessBackend {
     sink: Arc<dyn SpanSink>,
     engine: Option<Arc<Engine>>,
     runtime: Runtime,
     _keep: Box<dyn Any>,
 }
 
-impl Store for Local {
+impl TargetBackend for InProcessBackend {
     fn write(&self, account: u32, otlp: Bytes) {
         let tenant = TenantId::new(account, 0);
-        let request_id = RequestId::of(tenant, &otlp);
+        let request_id = RequestId::from_body(tenant, &otlp);
         let batch = BatchWrite {
             tenant,
             request_id,
@@ -57,7 +58,7 @@ impl Store for Local {
         written.expect("the store accepts it");
     }
 
-    fn settle(&self) {
+    fn flush(&self) {
         if let Some(engine) = &self.engine {
             self.runtime.block_on(engine.force_flush()).expect("a flush");
         }
@@ -65,20 +66,20 @@ impl Store for Local {
 }
 
 /// A cluster of processes.
-struct Remote {
+struct ClusterBackend {
     cluster: Cluster,
-    _small: Server,
+    _low_memory_select: Server,
 }
 
-impl Store for Remote {
+impl TargetBackend for ClusterBackend {
     fn write(&self, account: u32, otlp: Bytes) {
         let url = self.cluster.insert[0].url("/insert/opentelemetry/v1/traces");
         let request = agent().post(url).header("AccountID", account.to_string());
-        let answer = request.content_type("application/x-protobuf").send(&otlp[..]);
-        assert_eq!(answer.expect("an answer").status(), 200);
+        let response = request.content_type("application/x-protobuf").send(&otlp[..]);
+        assert_eq!(response.expect("an answer").status(), 200);
     }
 
-    fn settle(&self) {
+    fn flush(&self) {
         for node in &self.cluster.storage {
             let (status, body) = node.post("/internal/force_flush", "", b"");
             assert_eq!(status, 200, "{body}");
@@ -90,48 +91,48 @@ fn agent() -> ureq::Agent {
     ureq::Agent::config_builder().http_status_as_error(false).build().into()
 }
 
-/// What came back.
+/// An HTTP response.
 #[derive(Debug)]
-pub struct Reply {
+pub struct LogsqlReply {
     pub status: u16,
     pub content_type: String,
     pub body: String,
 }
 
-impl Reply {
+impl LogsqlReply {
     pub fn json(&self) -> Value {
         serde_json::from_str(&self.body).unwrap_or_else(|e| panic!("{e}: {}", self.body))
     }
 
-    /// The lines of an answer of lines.
+    /// Returns the lines of a successful response.
     pub fn lines(&self) -> Vec<&str> {
         assert_eq!(self.status, 200, "{}", self.body);
         self.body.lines().collect()
     }
 }
 
-impl Target {
+impl LogsqlTarget {
     pub fn memory() -> Self {
         let store = Arc::new(MemoryStore::new());
-        Self::over(Runtime::new().expect("a runtime"), store, None, Box::new(()))
+        Self::serve_store(Runtime::new().expect("a runtime"), store, None, Box::new(()))
     }
 
     pub fn engine() -> Self {
         let directory = tempfile::tempdir().expect("a directory");
         let runtime = Runtime::new().expect("a runtime");
         let entered = runtime.enter();
-        let engine = crate::engine(directory.path(), &["--retentionPeriod=100y"]);
+        let engine = crate::open_engine(directory.path(), &["--retentionPeriod=100y"]);
         drop(entered);
-        Self::over(runtime, engine.clone(), Some(engine), Box::new(directory))
+        Self::serve_store(runtime, engine.clone(), Some(engine), Box::new(directory))
     }
 
-    fn over<S: SpanSink + SpanSource>(
+    fn serve_store<S: SpanSink + SpanSource>(
         runtime: Runtime,
         store: Arc<S>,
         engine: Option<Arc<Engine>>,
         keep: Box<dyn Any>,
     ) -> Self {
-        let pool = Arc::new(WorkPool::new("test", 2).expect("threads"));
+        let pool = Arc::new(QueryThreadPool::new("test", 2).expect("threads"));
         let serve = |config: &SelectConfig| {
             let listener = runtime
                 .block_on(tokio::net::TcpListener::bind("127.0.0.1:0"))
@@ -142,13 +143,13 @@ impl Target {
             format!("http://{address}/select/logsql")
         };
         let small = SelectConfig {
-            search_max_memory_per_query: ByteSize::kib(SMALL),
+            search_max_memory_per_query: ByteSize::kib(SMALL_BUDGET_KIB),
             ..SelectConfig::default()
         };
         Self {
             base: serve(&SelectConfig::default()),
-            small: serve(&small),
-            store: Box::new(Local {
+            low_memory_base: serve(&small),
+            store: Box::new(InProcessBackend {
                 sink: store.clone(),
                 engine,
                 runtime,
@@ -158,23 +159,26 @@ impl Target {
         }
     }
 
-    /// Storage, insert and select nodes as processes of their own.
+    /// Runs the storage, insert and select nodes as separate processes.
     pub fn cluster(replication_factor: u8) -> Self {
-        let mut layout = Layout::default().replication_factor(replication_factor);
+        let mut layout = ClusterLayout::default().replication_factor(replication_factor);
         layout.storage_flags = vec!["--retentionPeriod=100y".to_owned()];
         let cluster = layout.start();
-        let small = cluster.another_select(&[format!("--search.maxMemoryPerQuery={SMALL}KiB")]);
+        let small = cluster.start_extra_select(&[format!("--search.maxMemoryPerQuery={SMALL_BUDGET_KIB}KiB")]);
         Self {
             base: cluster.select[0].url("/select/logsql"),
-            small: small.url("/select/logsql"),
-            store: Box::new(Remote { cluster, _small: small }),
+            low_memory_base: small.url("/select/logsql"),
+            store: Box::new(ClusterBackend {
+                cluster,
+                _low_memory_select: small,
+            }),
             agent: agent(),
         }
     }
 
-    /// Moves all spans to where they rest.
-    pub fn settle(&self) {
-        self.store.settle();
+    /// Flushes all spans to blocks, if the store has blocks.
+    pub fn flush(&self) {
+        self.store.flush();
     }
 
     /// Writes OTLP/JSON.
@@ -183,7 +187,7 @@ impl Target {
         self.write_bytes(account, data.encode_to_vec().into());
     }
 
-    /// Writes OTLP.
+    /// Writes OTLP protobuf.
     pub fn write_bytes(&self, account: u32, otlp: Bytes) {
         self.store.write(account, otlp);
     }
@@ -196,32 +200,32 @@ impl Target {
         &self.agent
     }
 
-    /// `GET` with parameters still to be encoded.
-    pub fn get(&self, path: &str, params: &[(&str, &str)]) -> Reply {
+    /// Sends a `GET` request, and URL-encodes the parameters.
+    pub fn get(&self, path: &str, params: &[(&str, &str)]) -> LogsqlReply {
         self.get_as(0, path, params)
     }
 
-    pub fn get_as(&self, account: u32, path: &str, params: &[(&str, &str)]) -> Reply {
+    pub fn get_as(&self, account: u32, path: &str, params: &[(&str, &str)]) -> LogsqlReply {
         let request = self.agent.get(self.url(path)).header("AccountID", account.to_string());
         let request = request.query_pairs(params.iter().copied());
         reply(request.call().unwrap_or_else(|e| panic!("{path}: {e}")))
     }
 
-    /// As [`Self::get_as`] with little memory for the query.
-    pub fn get_small(&self, account: u32, path: &str, params: &[(&str, &str)]) -> Reply {
-        let request = self.agent.get(format!("{}/{path}", self.small));
+    /// Like [`Self::get_as`], but with a small memory budget for the query.
+    pub fn get_with_small_budget(&self, account: u32, path: &str, params: &[(&str, &str)]) -> LogsqlReply {
+        let request = self.agent.get(format!("{}/{path}", self.low_memory_base));
         let request = request.header("AccountID", account.to_string());
         let request = request.query_pairs(params.iter().copied());
         reply(request.call().unwrap_or_else(|e| panic!("{path}: {e}")))
     }
 
-    /// `POST` with parameters in the URL, still to be encoded.
-    pub fn post(&self, path: &str, params: &[(&str, &str)], content_type: &str, body: &str) -> Reply {
+    /// Sends a `POST` request, with the parameters encoded into the URL.
+    pub fn post(&self, path: &str, params: &[(&str, &str)], content_type: &str, body: &str) -> LogsqlReply {
         let request = self.agent.post(self.url(path)).query_pairs(params.iter().copied());
         reply(request.content_type(content_type).send(body).expect("an answer"))
     }
 
-    /// The lines of a query over all of time.
+    /// Runs a query without a time range and returns its lines, sorted.
     pub fn lines(&self, query: &str) -> Vec<String> {
         let reply = self.get("query", &[("query", query)]);
         assert_eq!(reply.status, 200, "{query}: {}", reply.body);
@@ -231,13 +235,13 @@ impl Target {
     }
 }
 
-pub fn reply(mut response: ureq::http::Response<ureq::Body>) -> Reply {
+pub fn reply(mut response: ureq::http::Response<ureq::Body>) -> LogsqlReply {
     let content_type = response.headers().get("content-type");
     let content_type = content_type.and_then(|value| value.to_str().ok()).unwrap_or_default();
     let content_type = content_type.to_owned();
     let status = response.status().as_u16();
     let body = response.body_mut().read_to_string().expect("a body");
-    Reply {
+    LogsqlReply {
         status,
         content_type,
         body,

@@ -1,23 +1,23 @@
-//! Ranges of time: what is at their ends, steps, and what is counted in them.
+//! Tests time ranges: their boundaries, steps, and which rows are counted in them.
 
 use super::data::START;
-use super::target::Target;
+use super::target::LogsqlTarget;
 use serde_json::{Value, json};
 
-/// A moment so many seconds after the first span.
-fn at(seconds: u64) -> String {
+/// Returns the timestamp `seconds` after the first span.
+fn time_at(seconds: u64) -> String {
     (START + seconds).to_string()
 }
 
-fn result(target: &Target, path: &str, params: &[(&str, &str)]) -> Value {
+fn result(target: &LogsqlTarget, path: &str, params: &[(&str, &str)]) -> Value {
     target.get(path, params).json()["data"]["result"].take()
 }
 
-/// As rules are evaluated: one range after the other, ends in whole seconds, at which there are spans.
-pub fn neighbours_share_no_span(target: &Target) {
+/// Queries consecutive ranges, as rule evaluation does. Their boundaries are whole seconds at which spans start.
+pub fn adjacent_ranges_share_no_span(target: &LogsqlTarget) {
     let mut counted = 0;
     for second in (0..10).step_by(2) {
-        let (start, end) = (at(second), at(second + 2));
+        let (start, end) = (time_at(second), time_at(second + 2));
         let range = [("start", start.as_str()), ("end", end.as_str())];
         let [query, count] = ["* | fields name", "* | count() n"].map(|query| {
             let params = [("query", query), range[0], range[1]];
@@ -26,15 +26,15 @@ pub fn neighbours_share_no_span(target: &Target) {
         let lines = query.0.lines().len() as u64;
         counted += lines;
         assert!(lines <= 1, "{second}");
-        let shown = count.1[0]["value"][1].as_str().and_then(|n| n.parse().ok());
-        assert_eq!(shown, Some(lines), "{second}");
+        let reported = count.1[0]["value"][1].as_str().and_then(|n| n.parse().ok());
+        assert_eq!(reported, Some(lines), "{second}");
     }
     assert_eq!(counted, 4);
 }
 
-pub fn steps_are_whole_and_of_a_zone(target: &Target) {
-    // Spans are 0, 2, 4 and 6 seconds after midnight: the range begins and ends within steps of 4 seconds.
-    let (start, end) = (at(3), at(5));
+pub fn steps_are_complete_and_respect_the_time_zone_offset(target: &LogsqlTarget) {
+    // Spans start 0, 2, 4 and 6 seconds after midnight. The range starts and ends in the middle of 4-second steps.
+    let (start, end) = (time_at(3), time_at(5));
     let range = [("start", start.as_str()), ("end", end.as_str())];
     let hits = |params: &[(&str, &str)]| target.get("hits", &[&range, params].concat()).json()["hits"].take();
     let whole = hits(&[("query", "*"), ("step", "4s")]);
@@ -64,7 +64,7 @@ pub fn steps_are_whole_and_of_a_zone(target: &Target) {
     );
 }
 
-pub fn groups_by_time_are_told_apart_at_one_moment(target: &Target) {
+pub fn instant_query_labels_time_groups(target: &LogsqlTarget) {
     let params = [("query", "* | stats by (_time:4s) count() n"), ("time", "1")];
     let value = |time: &str| json!({"metric": {"__name__": "n", "_time": time}, "value": [1, "2"]});
     assert_eq!(
@@ -73,7 +73,7 @@ pub fn groups_by_time_are_told_apart_at_one_moment(target: &Target) {
     );
 }
 
-pub fn steps_need_the_time_of_rows(target: &Target) {
+pub fn range_query_requires_the_time_field(target: &LogsqlTarget) {
     let params = [("query", "* | fields kind | stats by (kind) count() n"), ("step", "4s")];
     let values = json!([[START, "2"], [START + 4, "2"]]);
     assert_eq!(
@@ -101,19 +101,19 @@ pub fn steps_need_the_time_of_rows(target: &Target) {
     }
 }
 
-pub fn pipes_run_before_rows_are_counted(target: &Target) {
+pub fn pipes_run_before_rows_are_counted(target: &LogsqlTarget) {
     let query = (
         "query",
         "* | math duration / 1000000 as ms | filter ms:>5 | sort by (ms) | limit 1",
     );
-    let total = |more: &[(&str, &str)]| {
-        let hits = target.get("hits", &[&[query], more].concat()).json();
+    let total = |extra_params: &[(&str, &str)]| {
+        let hits = target.get("hits", &[&[query], extra_params].concat()).json();
         hits["hits"][0]["total"].clone()
     };
     assert_eq!((total(&[]), total(&[("ignore_pipes", "1")])), (json!(2), json!(4)));
-    let names = |more: &[(&str, &str)]| {
+    let names = |extra_params: &[(&str, &str)]| {
         let params = [("query", "* | filter kind:2 | filter name:=idle"), ("field", "name")];
-        target.get("field_values", &[&params, more].concat()).json()["values"]
+        target.get("field_values", &[&params, extra_params].concat()).json()["values"]
             .as_array()
             .map(Vec::len)
     };
@@ -122,16 +122,24 @@ pub fn pipes_run_before_rows_are_counted(target: &Target) {
     assert_eq!(streams.json()["values"].as_array().map(Vec::len), Some(1));
 }
 
-pub fn histograms_are_series_of_buckets(target: &Target) {
+pub fn histograms_are_series_of_buckets(target: &LogsqlTarget) {
     let params = [
         ("query", "* | stats by (name) histogram(duration) h, count() n"),
         ("time", "1795136400"),
     ];
     let series = result(target, "stats_query", &params);
     let series = series.as_array().expect("series");
-    let of = |name: &str| -> Vec<&Value> { series.iter().filter(|s| s["metric"]["__name__"] == name).collect() };
-    assert_eq!((of("h_bucket").len(), of("n").len(), of("h").len()), (4, 3, 0));
-    for bucket in of("h_bucket") {
+    let series_named =
+        |name: &str| -> Vec<&Value> { series.iter().filter(|s| s["metric"]["__name__"] == name).collect() };
+    assert_eq!(
+        (
+            series_named("h_bucket").len(),
+            series_named("n").len(),
+            series_named("h").len()
+        ),
+        (4, 3, 0)
+    );
+    for bucket in series_named("h_bucket") {
         let range = bucket["metric"]["vmrange"].as_str().expect("a range");
         let (from, to) = range.split_once("...").expect("two ends");
         let [from, to] = [from, to].map(|end| end.parse::<f64>().expect("a number"));

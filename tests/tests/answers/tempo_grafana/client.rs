@@ -1,4 +1,4 @@
-//! Tempo's messages as far as Grafana reads them, and calls of `tempopb.StreamingQuerier`.
+//! Tempo's protobuf messages with the fields that Grafana reads, and a client for `tempopb.StreamingQuerier`.
 
 use prost::Message;
 use std::collections::HashMap;
@@ -10,7 +10,7 @@ use tonic::{Request, Status};
 use tonic_prost::ProstCodec;
 
 #[derive(Clone, PartialEq, Message)]
-pub struct Search {
+pub struct GrafanaSearchRequest {
     #[prost(uint32, tag = "4")]
     pub limit: u32,
     #[prost(uint32, tag = "5")]
@@ -24,15 +24,15 @@ pub struct Search {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct Found {
+pub struct GrafanaSearchResponse {
     #[prost(message, repeated, tag = "1")]
-    pub traces: Vec<Trace>,
+    pub traces: Vec<GrafanaTraceMetadata>,
     #[prost(message, optional, tag = "2")]
-    pub metrics: Option<Metrics>,
+    pub metrics: Option<GrafanaSearchMetrics>,
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct Metrics {
+pub struct GrafanaSearchMetrics {
     #[prost(uint64, tag = "2")]
     pub inspected_bytes: u64,
     #[prost(uint32, tag = "4")]
@@ -44,7 +44,7 @@ pub struct Metrics {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct Trace {
+pub struct GrafanaTraceMetadata {
     #[prost(string, tag = "1")]
     pub trace_id: String,
     #[prost(string, tag = "2")]
@@ -120,13 +120,13 @@ pub struct SearchTags {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct Names {
+pub struct GrafanaTagsResponse {
     #[prost(message, repeated, tag = "1")]
-    pub scopes: Vec<Scope>,
+    pub scopes: Vec<GrafanaTagScope>,
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct Scope {
+pub struct GrafanaTagScope {
     #[prost(string, tag = "1")]
     pub name: String,
     #[prost(string, repeated, tag = "2")]
@@ -134,7 +134,7 @@ pub struct Scope {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct TagValues {
+pub struct GrafanaTagValuesRequest {
     #[prost(string, tag = "1")]
     pub tag_name: String,
     #[prost(string, tag = "2")]
@@ -144,7 +144,7 @@ pub struct TagValues {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct Values {
+pub struct GrafanaTagValuesResponse {
     #[prost(message, repeated, tag = "1")]
     pub tag_values: Vec<TagValue>,
 }
@@ -158,10 +158,10 @@ pub struct TagValue {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct Range {
+pub struct GrafanaRangeRequest {
     #[prost(string, tag = "1")]
     pub query: String,
-    /// In nanoseconds, as all times of metrics
+    /// In nanoseconds, like all times in a metrics request.
     #[prost(uint64, tag = "2")]
     pub start: u64,
     #[prost(uint64, tag = "3")]
@@ -173,7 +173,7 @@ pub struct Range {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub struct Numbers {
+pub struct GrafanaRangeResponse {
     #[prost(message, repeated, tag = "1")]
     pub series: Vec<Series>,
 }
@@ -194,8 +194,13 @@ pub struct Sample {
     pub millis: i64,
 }
 
-/// All answers to a call, with headers as a data source has them.
-pub async fn ask<Q, A>(server: &Client, headers: &[(&str, &str)], call: &str, question: Q) -> Result<Vec<A>, Status>
+/// Makes a streaming call with the headers of a data source, and returns all response messages.
+pub async fn call_streaming<Q, A>(
+    server: &Client,
+    headers: &[(&str, &str)],
+    method: &str,
+    message: Q,
+) -> Result<Vec<A>, Status>
 where
     Q: Message + 'static,
     A: Message + Default + 'static,
@@ -203,35 +208,40 @@ where
     let channel = Channel::from_shared(server.url("")).unwrap().connect().await.unwrap();
     let mut client = Grpc::new(channel);
     client.ready().await.unwrap();
-    let mut request = Request::new(question);
+    let mut request = Request::new(message);
     for (name, value) in headers {
         let name: AsciiMetadataKey = name.parse().unwrap();
         let value: MetadataValue<_> = value.parse().unwrap();
         request.metadata_mut().insert(name, value);
     }
-    let path = format!("/tempopb.StreamingQuerier/{call}").parse().unwrap();
-    let answers = client
+    let path = format!("/tempopb.StreamingQuerier/{method}").parse().unwrap();
+    let stream = client
         .server_streaming(request, path, ProstCodec::<Q, A>::default())
         .await?;
-    let (mut answers, mut all) = (answers.into_inner(), Vec::new());
-    while let Some(answer) = answers.message().await? {
-        all.push(answer);
+    let (mut stream, mut responses) = (stream.into_inner(), Vec::new());
+    while let Some(response) = stream.message().await? {
+        responses.push(response);
     }
-    Ok(all)
+    Ok(responses)
 }
 
-/// A search over the last three hours.
-pub async fn search(server: &Client, headers: &[(&str, &str)], query: &str, limit: u32) -> Result<Vec<Found>, Status> {
+/// Searches the last three hours.
+pub async fn search(
+    server: &Client,
+    headers: &[(&str, &str)],
+    query: &str,
+    limit: u32,
+) -> Result<Vec<GrafanaSearchResponse>, Status> {
     let now = std::time::SystemTime::now()
         .duration_since(std::time::UNIX_EPOCH)
         .unwrap();
     let end = now.as_secs() as u32 + 1;
-    let question = Search {
+    let request = GrafanaSearchRequest {
         limit,
         start: end - 3 * 3_600,
         end,
         query: query.to_owned(),
         spans_per_span_set: 20,
     };
-    ask(server, headers, "Search", question).await
+    call_streaming(server, headers, "Search", request).await
 }

@@ -1,18 +1,21 @@
-//! What Grafana's data source for Tempo and its app Traces Drilldown ask, as they ask it: searches over gRPC on the port of HTTP,
-//! suggestions and traces over HTTP. The messages are written here once more, so that their numbers are compared with those of the
-//! program.
+//! Tests the requests of Grafana's Tempo data source and its Traces Drilldown app, sent as they send them: searches
+//! over gRPC on the HTTP port, suggestions and traces over HTTP. The messages are defined again here, so that their
+//! field numbers are checked against the server's.
 
-mod away;
 mod client;
 mod drilldown;
+mod node_down;
 
-use client::{Found, Names, SearchTags, TagValues, Values, ask, search};
+use client::{
+    GrafanaSearchResponse, GrafanaTagValuesRequest, GrafanaTagValuesResponse, GrafanaTagsResponse, SearchTags,
+    call_streaming, search,
+};
 use serde_json::{Value, json};
 use std::time::{SystemTime, UNIX_EPOCH};
-use tests::process::{Options, Server};
+use tests::process::{Server, ServerOptions};
 use tonic::Code;
 
-/// A request of a shop, which asks its cart, which asks its database and fails.
+/// Returns a trace in which `shop` calls `cart`, which makes a failing database query.
 fn trace(number: u64, seconds_ago: u64) -> Value {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_nanos() as u64;
     let start = now - seconds_ago * 1_000_000_000;
@@ -50,9 +53,9 @@ fn server() -> Server {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn searches_come_over_grpc_on_the_port_of_http() {
+async fn searches_are_served_over_grpc_on_the_http_port() {
     let server = server();
-    let found: Vec<Found> = search(&server, &[], "{ status = error }", 20).await.unwrap();
+    let found: Vec<GrafanaSearchResponse> = search(&server, &[], "{ status = error }", 20).await.unwrap();
     assert!(found.len() > 1, "it sends what it has: {found:?}");
     let traces: Vec<_> = found.iter().flat_map(|part| &part.traces).collect();
     let ids: Vec<&str> = traces.iter().map(|trace| trace.trace_id.as_str()).collect();
@@ -71,9 +74,9 @@ async fn searches_come_over_grpc_on_the_port_of_http() {
         ("select", Some("error"))
     );
     assert_eq!(first.service_stats["cart"].error_count, 1);
-    // The same over HTTP.
-    let answer = server.get_json("/select/tempo/api/search?q=%7Bstatus%3Derror%7D");
-    let over_http: Vec<&str> = answer["traces"]
+    // The same search over HTTP.
+    let response = server.get_json("/select/tempo/api/search?q=%7Bstatus%3Derror%7D");
+    let over_http: Vec<&str> = response["traces"]
         .as_array()
         .unwrap()
         .iter()
@@ -83,20 +86,30 @@ async fn searches_come_over_grpc_on_the_port_of_http() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn suggestions_come_over_grpc() {
+async fn suggestions_are_served_over_grpc() {
     let server = server();
-    let names: Vec<Names> = ask(&server, &[], "SearchTagsV2", SearchTags::default()).await.unwrap();
-    let of = |scope: &str| names[0].scopes.iter().find(|of| of.name == scope).unwrap();
+    let names: Vec<GrafanaTagsResponse> = call_streaming(&server, &[], "SearchTagsV2", SearchTags::default())
+        .await
+        .unwrap();
+    let tag_scope = |scope: &str| {
+        names[0]
+            .scopes
+            .iter()
+            .find(|tag_scope| tag_scope.name == scope)
+            .unwrap()
+    };
     assert_eq!(
-        (&of("span").tags[..], &of("resource").tags[..]),
+        (&tag_scope("span").tags[..], &tag_scope("resource").tags[..]),
         (&["http.status_code".to_owned()][..], &["service.name".to_owned()][..])
     );
-    let question = TagValues {
+    let request = GrafanaTagValuesRequest {
         tag_name: "span.http.status_code".to_owned(),
         query: "{ resource.service.name = \"cart\" && status = error }".to_owned(),
-        ..TagValues::default()
+        ..GrafanaTagValuesRequest::default()
     };
-    let values: Vec<Values> = ask(&server, &[], "SearchTagValuesV2", question).await.unwrap();
+    let values: Vec<GrafanaTagValuesResponse> = call_streaming(&server, &[], "SearchTagValuesV2", request)
+        .await
+        .unwrap();
     let values: Vec<_> = values[0]
         .tag_values
         .iter()
@@ -106,29 +119,29 @@ async fn suggestions_come_over_grpc() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_wrong_with_a_query_is_said_in_the_status() {
+async fn syntax_error_is_reported_in_the_grpc_status() {
     let server = Server::new();
-    let refused = search(&server, &[], "{ status = }", 20).await.unwrap_err();
-    assert_eq!(refused.code(), Code::InvalidArgument);
-    assert!(refused.message().contains("line 1, column 12"), "{refused}");
+    let error = search(&server, &[], "{ status = }", 20).await.unwrap_err();
+    assert_eq!(error.code(), Code::InvalidArgument);
+    assert!(error.message().contains("line 1, column 12"), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_query_that_needs_more_memory_than_it_may_have_says_so() {
-    let server = Options::default()
+async fn query_over_its_memory_budget_reports_the_limit() {
+    let server = ServerOptions::default()
         .flag("--search.maxMemoryPerQuery=64KiB")
         .flag("--search.logSlowQueryDuration=1ms")
         .start();
     server.send_otlp_json(&tests::sample::trace(&format!("{:032x}", 7), "shop", 3_000));
     let query = "{ } >> { }";
-    let refused = search(&server, &[], query, 20).await.unwrap_err();
-    assert_eq!(refused.code(), Code::ResourceExhausted, "{refused}");
+    let error = search(&server, &[], query, 20).await.unwrap_err();
+    assert_eq!(error.code(), Code::ResourceExhausted, "{error}");
     let (status, body) = server.get("/select/tempo/api/search?q=%7B+%7D+%3E%3E+%7B+%7D");
     assert!(
         status == 422 && body.contains("memory budget of 65536 bytes"),
         "{status} {body}"
     );
-    // Failed queries are in the log of slow ones, too, if they take as long.
+    // Failed queries are also logged as slow if they take long enough.
     let is_logged = (0..1_000).any(|_| {
         server.get("/select/tempo/api/search?q=%7B+%7D+%3E%3E+%7B+%7D");
         server.metric("vt_slow_queries_total") > Some(0.0)
@@ -137,7 +150,7 @@ async fn a_query_that_needs_more_memory_than_it_may_have_says_so() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn tenants_and_rights_are_those_of_http() {
+async fn grpc_uses_the_same_tenants_and_permissions_as_http() {
     let directory = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| {
         let path = directory.path().join(name);
@@ -148,15 +161,17 @@ async fn tenants_and_rights_are_those_of_http() {
         "tenants.toml",
         "[[tenant]]\nid = \"1:0\"\nnames = [\"alpha\"]\n[[tenant]]\nid = \"2:0\"\nnames = [\"beta\"]\n",
     );
-    let user = |name: &str, token: &str, right: &str| {
+    let user = |name: &str, token: &str, permission: &str| {
         let hash = ring::digest::digest(&ring::digest::SHA256, token.as_bytes());
         let hash: String = hash.as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
-        let tenants = if right == "select" {
+        let tenants = if permission == "select" {
             "[\"1:0\"]"
         } else {
             "[\"1:0\", \"2:0\"]"
         };
-        format!("[[user]]\nname = \"{name}\"\ntoken_sha256 = \"{hash}\"\nrights = [\"{right}\"]\ntenants = {tenants}\n")
+        format!(
+            "[[user]]\nname = \"{name}\"\ntoken_sha256 = \"{hash}\"\nrights = [\"{permission}\"]\ntenants = {tenants}\n"
+        )
     };
     let users = [
         user("reader", "a-token-to-read-with", "select"),
@@ -164,7 +179,7 @@ async fn tenants_and_rights_are_those_of_http() {
         user("writer", "a-token-to-write-with", "insert"),
     ];
     let users = write("users.toml", &users.concat());
-    let server = Options::default()
+    let server = ServerOptions::default()
         .flag(format!("--tenant.config={tenants}"))
         .flag(format!("--auth.config={users}"))
         .start();
@@ -177,7 +192,7 @@ async fn tenants_and_rights_are_those_of_http() {
     writer("alpha").send_otlp_json(&trace(1, 10));
     writer("beta").send_otlp_json(&trace(2, 10));
     let reader = ("authorization", "Bearer a-token-to-read-with");
-    let all = ("authorization", "Bearer a-token-for-both");
+    let multi_tenant_reader = ("authorization", "Bearer a-token-for-both");
     let found = search(&server, &[reader, ("x-scope-orgid", "alpha")], "{}", 20)
         .await
         .unwrap();
@@ -187,15 +202,20 @@ async fn tenants_and_rights_are_those_of_http() {
         .map(|trace| &trace.trace_id)
         .collect();
     assert_eq!(ids, [&format!("{:032x}", 1)]);
-    let both = search(&server, &[all, ("x-scope-orgid", "alpha|beta")], "{}", 20)
-        .await
-        .unwrap();
+    let both = search(
+        &server,
+        &[multi_tenant_reader, ("x-scope-orgid", "alpha|beta")],
+        "{}",
+        20,
+    )
+    .await
+    .unwrap();
     assert_eq!(both.iter().map(|part| part.traces.len()).sum::<usize>(), 2);
-    let together = server.with_headers(&[all, ("X-Scope-OrgID", "beta|alpha")]);
-    let found = together.get_json("/select/tempo/api/search?q={}");
+    let multi_tenant_client = server.with_headers(&[multi_tenant_reader, ("X-Scope-OrgID", "beta|alpha")]);
+    let found = multi_tenant_client.get_json("/select/tempo/api/search?q={}");
     assert_eq!(found["traces"].as_array().unwrap().len(), 2);
-    // Other APIs know one tenant at a time.
-    assert_eq!(together.get("/select/jaeger/api/services").0, 400);
+    // Other APIs accept only one tenant per request.
+    assert_eq!(multi_tenant_client.get("/select/jaeger/api/services").0, 400);
     for (headers, code) in [
         (vec![reader, ("x-scope-orgid", "alpha|beta")], Code::PermissionDenied),
         (vec![reader, ("x-scope-orgid", "beta")], Code::PermissionDenied),
@@ -208,20 +228,20 @@ async fn tenants_and_rights_are_those_of_http() {
             Code::PermissionDenied,
         ),
     ] {
-        let refused = search(&server, &headers, "{}", 20).await.unwrap_err();
-        assert_eq!(refused.code(), code, "{headers:?}: {refused}");
+        let error = search(&server, &headers, "{}", 20).await.unwrap_err();
+        assert_eq!(error.code(), code, "{headers:?}: {error}");
     }
 }
 
 #[test]
-fn grafana_is_told_that_all_is_there() {
+fn grafana_health_and_capability_checks_succeed() {
     let server = server();
     assert_eq!(server.get("/select/tempo/api/echo"), (200, "echo\n".to_owned()));
     assert_eq!(server.get("/select/tempo/ready").0, 200);
     let version = server.get_json("/select/tempo/api/status/buildinfo")["version"].clone();
     let major: u32 = version.as_str().unwrap().split('.').next().unwrap().parse().unwrap();
     assert!(major >= 3, "{version}");
-    // Its names and values, with what it sends along.
+    // Tag names and values, with the parameters that Grafana sends.
     let names = server.get_json("/select/tempo/api/v2/search/tags?limit=5000&start=1&end=2000000000");
     assert!(names["scopes"].as_array().unwrap().len() >= 3, "{names}");
     let values = server.get_json("/select/tempo/api/v2/search/tag/resource.service.name/values?limit=5000");

@@ -1,41 +1,41 @@
-//! Random TraceQL over random traces: what the API finds in the storage engine must be what an evaluator finds that goes by the
-//! words of the documentation, span by span.
+//! Differential test with random TraceQL queries over random traces. The API's results from the storage engine must
+//! match a naive evaluator that follows the documentation span by span.
 
 mod query;
 mod spans;
 
-use crate::engine;
+use crate::open_engine;
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use common::contract::{BatchWrite, SpanSink as _};
 use common::ids::{RequestId, TenantId};
 use common::otlp::encode::protobuf;
-use common::schedule::WorkPool;
+use common::schedule::QueryThreadPool;
 use common::time::UnixNanos;
-use query::Query;
+use query::GeneratedQuery;
 use serde_json::Value;
-use spans::{TRACES, Trace};
+use spans::{ModelTrace, TRACE_COUNT};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tests::contract_suite::Random;
 use tower::ServiceExt as _;
 use vtselect::{SelectConfig, http_router};
 
-const QUERIES: usize = 400;
+const QUERY_COUNT: usize = 400;
 
-/// For each trace by its number, the sets of spans, which are named by the last byte of their ids.
-type Found = BTreeMap<u8, Vec<Vec<u8>>>;
+/// The span sets of each trace, by trace number. A span is identified by the last byte of its id.
+type SpanSetsByTrace = BTreeMap<u8, Vec<Vec<u8>>>;
 
-async fn ask(router: &Router, query: &str) -> Found {
+async fn run_search(router: &Router, query: &str) -> SpanSetsByTrace {
     let text: String = url::form_urlencoded::byte_serialize(query.as_bytes()).collect();
     let path = format!("/select/tempo/api/search?spss=100&limit=1000&q={text}");
     let request = Request::get(path).body(Body::empty()).unwrap();
-    let answer = router.clone().oneshot(request).await.unwrap();
-    let status = answer.status();
-    let body = to_bytes(answer.into_body(), 1 << 26).await.unwrap();
+    let response = router.clone().oneshot(request).await.unwrap();
+    let status = response.status();
+    let body = to_bytes(response.into_body(), 1 << 26).await.unwrap();
     assert!(status.is_success(), "{query}: {}", String::from_utf8_lossy(&body));
-    let answer: Value = serde_json::from_slice(&body).unwrap();
+    let response: Value = serde_json::from_slice(&body).unwrap();
     let last_byte = |id: &Value| u8::from_str_radix(&id.as_str().unwrap()[14..16], 16).unwrap();
     let ids = |set: &Value| {
         let mut ids: Vec<u8> = set["spans"]
@@ -52,16 +52,16 @@ async fn ask(router: &Router, query: &str) -> Found {
         sets.sort_unstable();
         sets
     };
-    let traces = answer["traces"].as_array().unwrap().iter();
+    let traces = response["traces"].as_array().unwrap().iter();
     traces
         .map(|trace| (last_byte(&trace["traceID"]), sets(trace)))
         .collect()
 }
 
-fn expected(query: &Query, traces: &[Trace]) -> Found {
-    let mut found = Found::new();
+fn expected(query: &GeneratedQuery, traces: &[ModelTrace]) -> SpanSetsByTrace {
+    let mut found = SpanSetsByTrace::new();
     for trace in traces {
-        let mut sets = query.sets(trace);
+        let mut sets = query.evaluate(trace);
         sets.iter_mut().for_each(|set| set.sort_unstable());
         sets.sort_unstable();
         if !sets.is_empty() {
@@ -71,20 +71,22 @@ fn expected(query: &Query, traces: &[Trace]) -> Found {
     found
 }
 
-/// Queries over spans that arrived in several requests, half of which are in blocks.
+/// The spans arrive in several requests, and some of them are flushed to blocks.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn queries_find_what_their_words_say() {
+async fn random_queries_match_the_reference_evaluator() {
     let mut random = Random::new(7);
-    let traces: Vec<Trace> = (0..TRACES).map(|number| Trace::random(number, &mut random)).collect();
+    let traces: Vec<ModelTrace> = (0..TRACE_COUNT)
+        .map(|number| ModelTrace::random(number, &mut random))
+        .collect();
     let directory = tempfile::tempdir().unwrap();
-    let engine = engine(directory.path(), &[]);
-    let first = UnixNanos(UnixNanos::now().0 - 3_600_000_000_000);
+    let engine = open_engine(directory.path(), &[]);
+    let base_time = UnixNanos(UnixNanos::now().0 - 3_600_000_000_000);
     for part in 0..4 {
         let spans = traces.iter().flat_map(|trace| &trace.spans);
         let spans: Vec<_> = spans
             .enumerate()
-            .filter(|(place, _)| place % 4 == part)
-            .map(|(_, span)| span.otlp(first))
+            .filter(|(index, _)| index % 4 == part)
+            .map(|(_, span)| span.otlp(base_time))
             .collect();
         let batch = BatchWrite {
             tenant: TenantId::default(),
@@ -96,16 +98,19 @@ async fn queries_find_what_their_words_say() {
             engine.force_flush().await.unwrap();
         }
     }
-    let pool = Arc::new(WorkPool::new("test", 2).unwrap());
+    let pool = Arc::new(QueryThreadPool::new("test", 2).unwrap());
     let router = http_router(&SelectConfig::default(), engine, pool, None);
-    let (mut some, mut all) = (0, 0);
-    for _ in 0..QUERIES {
-        let query = Query::random(&mut random);
+    let (mut matched_any, mut matched_all) = (0, 0);
+    for _ in 0..QUERY_COUNT {
+        let query = GeneratedQuery::random(&mut random);
         let expected = expected(&query, &traces);
-        assert_eq!(ask(&router, &query.text).await, expected, "{}", query.text);
-        some += usize::from(!expected.is_empty());
-        all += usize::from(expected.len() == traces.len());
+        assert_eq!(run_search(&router, &query.text).await, expected, "{}", query.text);
+        matched_any += usize::from(!expected.is_empty());
+        matched_all += usize::from(expected.len() == traces.len());
     }
-    // Else nothing would have been tested.
-    assert!(some > QUERIES / 4 && all < QUERIES / 2, "{some} {all}");
+    // Otherwise, the queries would be too trivial to test anything.
+    assert!(
+        matched_any > QUERY_COUNT / 4 && matched_all < QUERY_COUNT / 2,
+        "{matched_any} {matched_all}"
+    );
 }

@@ -1,50 +1,51 @@
-//! Queries as a text, and as what this text means: a function for each part, made together with it.
+//! Generates random TraceQL queries. Each part is generated as text together with a closure that evaluates it.
 
-use super::spans::{KEYS, NAMES, SERVICES, Span, TEXTS, Trace, Val};
+use super::spans::{KEYS, ModelSpan, ModelTrace, ModelValue, NAMES, SERVICES, STRINGS};
 use std::cmp::Ordering;
 use tests::contract_suite::Random;
 
-/// What a span of a trace has.
-type Value = Box<dyn Fn(&Trace, usize) -> Val>;
-type Condition = Box<dyn Fn(&Trace, usize) -> bool>;
-/// Which spans are chosen among some.
-type Choice = Box<dyn Fn(&Trace, &[usize]) -> Vec<usize>>;
-type Number = Box<dyn Fn(&Trace, &[usize]) -> Option<f64>>;
-type Stage = Box<dyn Fn(&Trace, Vec<Vec<usize>>) -> Vec<Vec<usize>>>;
+/// Evaluates a field expression for one span of a trace.
+type FieldEvaluator = Box<dyn Fn(&ModelTrace, usize) -> ModelValue>;
+type SpanConditionFn = Box<dyn Fn(&ModelTrace, usize) -> bool>;
+/// Selects spans from a span set.
+type SpanSelectorFn = Box<dyn Fn(&ModelTrace, &[usize]) -> Vec<usize>>;
+type ScalarEvaluator = Box<dyn Fn(&ModelTrace, &[usize]) -> Option<f64>>;
+type PipelineStageFn = Box<dyn Fn(&ModelTrace, Vec<Vec<usize>>) -> Vec<Vec<usize>>>;
 
-pub struct Query {
+/// The text of a random query, and the pipeline stages that evaluate it.
+pub struct GeneratedQuery {
     pub text: String,
-    stages: Vec<Stage>,
+    stages: Vec<PipelineStageFn>,
 }
 
-impl Query {
+impl GeneratedQuery {
     pub fn random(random: &mut Random) -> Self {
-        let (mut text, choice) = choice(random, 2);
-        let choose = |choice: Choice| -> Stage {
-            Box::new(move |trace, sets| sets.iter().map(|set| choice(trace, set)).collect())
+        let (mut text, selector) = random_selector(random, 2);
+        let choose = |selector: SpanSelectorFn| -> PipelineStageFn {
+            Box::new(move |trace, sets| sets.iter().map(|set| selector(trace, set)).collect())
         };
-        let mut stages = vec![choose(choice)];
+        let mut stages = vec![choose(selector)];
         for _ in 0..random.below(3) {
-            let (more, stage) = match random.below(5) {
+            let (stage_text, stage) = match random.below(5) {
                 0 => {
-                    let (of, value) = value(random, true);
-                    (format!("by({of})"), grouped(value))
+                    let (field_text, field) = random_field(random, true);
+                    (format!("by({field_text})"), group_by_stage(field))
                 }
-                1 => ("coalesce()".to_owned(), united()),
+                1 => ("coalesce()".to_owned(), coalesce_stage()),
                 2 => {
-                    let (text, choice) = self::choice(random, 1);
-                    (text, choose(choice))
+                    let (text, selector) = self::random_selector(random, 1);
+                    (text, choose(selector))
                 }
-                _ => judged(random),
+                _ => random_scalar_filter(random),
             };
-            text = format!("{text} | {more}");
+            text = format!("{text} | {stage_text}");
             stages.push(stage);
         }
         Self { text, stages }
     }
 
-    /// For each set of spans that is left, their ids.
-    pub fn sets(&self, trace: &Trace) -> Vec<Vec<u8>> {
+    /// Evaluates the query on a trace. Returns the span ids of each remaining span set.
+    pub fn evaluate(&self, trace: &ModelTrace) -> Vec<Vec<u8>> {
         let mut sets = vec![(0..trace.spans.len()).collect::<Vec<usize>>()];
         for stage in &self.stages {
             sets = stage(trace, sets);
@@ -55,11 +56,11 @@ impl Query {
     }
 }
 
-fn grouped(value: Value) -> Stage {
+fn group_by_stage(value: FieldEvaluator) -> PipelineStageFn {
     Box::new(move |trace, sets| {
         let mut all = Vec::new();
         for set in sets {
-            let mut groups: Vec<(Val, Vec<usize>)> = Vec::new();
+            let mut groups: Vec<(ModelValue, Vec<usize>)> = Vec::new();
             for span in set {
                 let value = value(trace, span);
                 match groups.iter_mut().find(|(known, _)| *known == value) {
@@ -73,7 +74,7 @@ fn grouped(value: Value) -> Stage {
     })
 }
 
-fn united() -> Stage {
+fn coalesce_stage() -> PipelineStageFn {
     Box::new(|_, sets| {
         let mut all: Vec<usize> = sets.concat();
         all.sort_unstable();
@@ -82,135 +83,135 @@ fn united() -> Stage {
     })
 }
 
-/// Sets whose numbers compare, or those of two queries.
-fn judged(random: &mut Random) -> (String, Stage) {
-    let (sign, holds) = comparison(random);
-    let compared = move |left: Option<f64>, right: Option<f64>| match (left, right) {
+/// Returns a random scalar filter, which compares aggregates of a span set or the counts of two subqueries.
+fn random_scalar_filter(random: &mut Random) -> (String, PipelineStageFn) {
+    let (operator, holds) = random_comparison(random);
+    let compare_scalars = move |left: Option<f64>, right: Option<f64>| match (left, right) {
         (Some(left), Some(right)) => left.partial_cmp(&right).is_some_and(holds),
         _ => false,
     };
     if random.chance(30) {
-        let (left, of_left) = choice(random, 0);
-        let (right, of_right) = choice(random, 0);
-        let text = format!("(({left} | count()) {sign} ({right} | count()))");
-        let stage = move |trace: &Trace, sets: Vec<Vec<usize>>| {
+        let (left, eval_left) = random_selector(random, 0);
+        let (right, eval_right) = random_selector(random, 0);
+        let text = format!("(({left} | count()) {operator} ({right} | count()))");
+        let stage = move |trace: &ModelTrace, sets: Vec<Vec<usize>>| {
             let mut left = Vec::new();
             for set in sets {
-                let (one, other) = (of_left(trace, &set), of_right(trace, &set));
-                if compared(Some(one.len() as f64), Some(other.len() as f64)) {
-                    left.push(both(one, other));
+                let (one, other) = (eval_left(trace, &set), eval_right(trace, &set));
+                if compare_scalars(Some(one.len() as f64), Some(other.len() as f64)) {
+                    left.push(union_of(one, other));
                 }
             }
             left
         };
         return (text, Box::new(stage));
     }
-    let (left, of_left) = number(random);
-    let (right, of_right) = match random.chance(50) {
-        true => number(random),
-        // What only a count of no spans meets is refused.
-        false if left == "count()" => constant(random, if sign == "<" { 2 } else { 1 }),
-        false => constant(random, 0),
+    let (left, eval_left) = random_aggregate(random);
+    let (right, eval_right) = match random.chance(50) {
+        true => random_aggregate(random),
+        // A condition that only a count of zero can satisfy would be rejected.
+        false if left == "count()" => random_constant(random, if operator == "<" { 2 } else { 1 }),
+        false => random_constant(random, 0),
     };
-    let stage = move |trace: &Trace, mut sets: Vec<Vec<usize>>| {
-        sets.retain(|set| compared(of_left(trace, set), of_right(trace, set)));
+    let stage = move |trace: &ModelTrace, mut sets: Vec<Vec<usize>>| {
+        sets.retain(|set| compare_scalars(eval_left(trace, set), eval_right(trace, set)));
         sets
     };
-    (format!("{left} {sign} {right}"), Box::new(stage))
+    (format!("{left} {operator} {right}"), Box::new(stage))
 }
 
-fn constant(random: &mut Random, least: u64) -> (String, Number) {
-    let number = least + random.below(4);
+fn random_constant(random: &mut Random, min: u64) -> (String, ScalarEvaluator) {
+    let number = min + random.below(4);
     (number.to_string(), Box::new(move |_, _| Some(number as f64)))
 }
 
-fn number(random: &mut Random) -> (String, Number) {
+fn random_aggregate(random: &mut Random) -> (String, ScalarEvaluator) {
     let which = random.below(5);
     if which == 0 {
         return ("count()".to_owned(), Box::new(|_, set| Some(set.len() as f64)));
     }
     let key = *random.pick(&KEYS);
-    let of = move |trace: &Trace, set: &[usize]| -> Vec<f64> {
+    let numeric_values = move |trace: &ModelTrace, set: &[usize]| -> Vec<f64> {
         let number = |span: &usize| match trace.spans[*span].get(true, key) {
-            Val::Int(number) => Some(number as f64),
-            Val::Float(number) => Some(number),
+            ModelValue::Int(number) => Some(number as f64),
+            ModelValue::Float(number) => Some(number),
             _ => None,
         };
         set.iter().filter_map(number).collect()
     };
     let (name, number): (&str, fn(&[f64]) -> f64) = match which {
-        1 => ("min", |of| of.iter().copied().fold(f64::INFINITY, f64::min)),
-        2 => ("max", |of| of.iter().copied().fold(f64::NEG_INFINITY, f64::max)),
-        3 => ("sum", |of| of.iter().sum()),
-        _ => ("avg", |of| of.iter().sum::<f64>() / of.len() as f64),
+        1 => ("min", |values| values.iter().copied().fold(f64::INFINITY, f64::min)),
+        2 => ("max", |values| values.iter().copied().fold(f64::NEG_INFINITY, f64::max)),
+        3 => ("sum", |values| values.iter().sum()),
+        _ => ("avg", |values| values.iter().sum::<f64>() / values.len() as f64),
     };
-    let number = move |trace: &Trace, set: &[usize]| {
-        let of = of(trace, set);
-        (!of.is_empty()).then(|| number(&of))
+    let number = move |trace: &ModelTrace, set: &[usize]| {
+        let values = numeric_values(trace, set);
+        (!values.is_empty()).then(|| number(&values))
     };
     (format!("{name}(span.{key})"), Box::new(number))
 }
 
-fn both(one: Vec<usize>, other: Vec<usize>) -> Vec<usize> {
-    let mut both = [one, other].concat();
-    both.sort_unstable();
-    both.dedup();
-    both
+fn union_of(one: Vec<usize>, other: Vec<usize>) -> Vec<usize> {
+    let mut spans = [one, other].concat();
+    spans.sort_unstable();
+    spans.dedup();
+    spans
 }
 
-/// Spans by a condition, or two such choices joined.
-fn choice(random: &mut Random, depth: u32) -> (String, Choice) {
+/// Returns a random span set expression: a condition, or two such expressions joined by an operator.
+fn random_selector(random: &mut Random, depth: u32) -> (String, SpanSelectorFn) {
     if depth == 0 || random.chance(50) {
-        let (text, holds) = condition(random, 2);
-        let choose = move |trace: &Trace, set: &[usize]| {
+        let (text, holds) = random_condition(random, 2);
+        let choose = move |trace: &ModelTrace, set: &[usize]| {
             let holds = |span: &usize| holds(trace, *span);
             set.iter().copied().filter(holds).collect()
         };
         return (format!("{{ {text} }}"), Box::new(choose));
     }
-    let (left, of_left) = choice(random, depth - 1);
-    let (right, of_right) = choice(random, depth - 1);
-    let joined = |sign: &str| format!("({left} {sign} {right})");
+    let (left, eval_left) = random_selector(random, depth - 1);
+    let (right, eval_right) = random_selector(random, depth - 1);
+    let joined = |operator: &str| format!("({left} {operator} {right})");
     if random.chance(25) {
-        let all = random.chance(50);
-        let choose = move |trace: &Trace, set: &[usize]| {
-            let (one, other) = (of_left(trace, set), of_right(trace, set));
-            match all && (one.is_empty() || other.is_empty()) {
+        let is_and = random.chance(50);
+        let choose = move |trace: &ModelTrace, set: &[usize]| {
+            let (one, other) = (eval_left(trace, set), eval_right(trace, set));
+            match is_and && (one.is_empty() || other.is_empty()) {
                 true => Vec::new(),
-                false => both(one, other),
+                false => union_of(one, other),
             }
         };
-        return (joined(if all { "&&" } else { "||" }), Box::new(choose));
+        return (joined(if is_and { "&&" } else { "||" }), Box::new(choose));
     }
-    let (sign, related) = relation(random);
+    let (operator, related) = random_relation(random);
     let prefix = *random.pick(&["", "", "!", "&"]);
-    let choose = move |trace: &Trace, set: &[usize]| {
-        let (one, other) = (of_left(trace, set), of_right(trace, set));
+    let choose = move |trace: &ModelTrace, set: &[usize]| {
+        let (one, other) = (eval_left(trace, set), eval_right(trace, set));
         let is_related = |span: &usize| one.iter().any(|to| related(trace, *span, *to));
         let mut found: Vec<usize> = other.clone();
         found.retain(|span| is_related(span) != (prefix == "!"));
         if prefix == "&" {
             let back = |to: &usize| other.iter().any(|span| related(trace, *span, *to));
-            return both(found, one.iter().copied().filter(back).collect());
+            return union_of(found, one.iter().copied().filter(back).collect());
         }
         found
     };
-    (joined(&format!("{prefix}{sign}")), Box::new(choose))
+    (joined(&format!("{prefix}{operator}")), Box::new(choose))
 }
 
-/// Whether a span of the right side is that to one of the left side.
-type Related = fn(&Trace, usize, usize) -> bool;
+/// True if a span of the right operand has the relation to a span of the left operand.
+type SpanRelationFn = fn(&ModelTrace, usize, usize) -> bool;
 
-fn relation(random: &mut Random) -> (&'static str, Related) {
-    fn is_below(trace: &Trace, span: usize, above: usize) -> bool {
+fn random_relation(random: &mut Random) -> (&'static str, SpanRelationFn) {
+    fn is_descendant(trace: &ModelTrace, span: usize, ancestor: usize) -> bool {
         let parent = trace.parent(span);
-        parent.is_some_and(|parent| parent == above || is_below(trace, parent, above))
+        parent.is_some_and(|parent| parent == ancestor || is_descendant(trace, parent, ancestor))
     }
-    let relations: [(&str, Related); 5] = [
+    let relations: [(&str, SpanRelationFn); 5] = [
         (">", |trace, span, to| trace.parent(span) == Some(to)),
         ("<", |trace, span, to| trace.parent(to) == Some(span)),
-        (">>", is_below),
-        ("<<", |trace, span, to| is_below(trace, to, span)),
+        (">>", is_descendant),
+        ("<<", |trace, span, to| is_descendant(trace, to, span)),
         ("~", |trace, span, to| {
             let (one, other) = (trace.spans[span].parent, trace.spans[to].parent);
             span != to && one > 0 && one == other
@@ -219,10 +220,10 @@ fn relation(random: &mut Random) -> (&'static str, Related) {
     *random.pick(&relations)
 }
 
-type Holds = fn(Ordering) -> bool;
+type OrderingPredicate = fn(Ordering) -> bool;
 
-fn comparison(random: &mut Random) -> (&'static str, Holds) {
-    let comparisons: [(&str, Holds); 6] = [
+fn random_comparison(random: &mut Random) -> (&'static str, OrderingPredicate) {
+    let comparisons: [(&str, OrderingPredicate); 6] = [
         ("=", Ordering::is_eq),
         ("!=", Ordering::is_ne),
         ("<", Ordering::is_lt),
@@ -233,13 +234,13 @@ fn comparison(random: &mut Random) -> (&'static str, Holds) {
     *random.pick(&comparisons)
 }
 
-fn condition(random: &mut Random, depth: u32) -> (String, Condition) {
+fn random_condition(random: &mut Random, depth: u32) -> (String, SpanConditionFn) {
     if depth > 0 && random.chance(40) {
-        let (left, one) = condition(random, depth - 1);
+        let (left, one) = random_condition(random, depth - 1);
         if random.chance(20) {
             return (format!("!({left})"), Box::new(move |trace, span| !one(trace, span)));
         }
-        let (right, other) = condition(random, depth - 1);
+        let (right, other) = random_condition(random, depth - 1);
         return match random.chance(50) {
             true => (
                 format!("({left}) && ({right})"),
@@ -263,8 +264,8 @@ fn condition(random: &mut Random, depth: u32) -> (String, Condition) {
         2 => {
             let kinds = ["unspecified", "internal", "server", "client", "producer", "consumer"];
             let kind = random.below(6) as usize;
-            let is = move |trace: &Trace, span: usize| trace.spans[span].kind as usize != kind;
-            (format!("kind != {}", kinds[kind]), Box::new(is))
+            let predicate = move |trace: &ModelTrace, span: usize| trace.spans[span].kind as usize != kind;
+            (format!("kind != {}", kinds[kind]), Box::new(predicate))
         }
         3 => (
             "status = error".to_owned(),
@@ -272,40 +273,49 @@ fn condition(random: &mut Random, depth: u32) -> (String, Condition) {
         ),
         4 => {
             let service = *random.pick(&SERVICES);
-            let is = move |trace: &Trace, span: usize| {
+            let predicate = move |trace: &ModelTrace, span: usize| {
                 trace
                     .parent(span)
                     .is_some_and(|parent| trace.spans[parent].service == service)
             };
-            (format!("parent.resource.service.name = \"{service}\""), Box::new(is))
+            (
+                format!("parent.resource.service.name = \"{service}\""),
+                Box::new(predicate),
+            )
         }
         5 => {
             let micros = random.below(5) as i64 * 500;
-            let is = move |trace: &Trace, span: usize| trace.spans[span].duration >= micros * 1_000;
-            (format!("duration >= {micros}us"), Box::new(is))
+            let predicate = move |trace: &ModelTrace, span: usize| trace.spans[span].duration >= micros * 1_000;
+            (format!("duration >= {micros}us"), Box::new(predicate))
         }
         6 => {
             let children = random.below(3) as usize;
-            let is = move |trace: &Trace, span: usize| {
+            let predicate = move |trace: &ModelTrace, span: usize| {
                 let all = 0..trace.spans.len();
                 all.filter(|child| trace.parent(*child) == Some(span)).count() == children
             };
-            (format!("span:childCount = {children}"), Box::new(is))
+            (format!("span:childCount = {children}"), Box::new(predicate))
         }
         7 => {
-            let (text, value) = value(random, true);
+            let (text, value) = random_field(random, true);
             match random.chance(50) {
-                true => (format!("{text} = nil"), Box::new(move |t, s| value(t, s) == Val::Nil)),
-                false => (format!("{text} != nil"), Box::new(move |t, s| value(t, s) != Val::Nil)),
+                true => (
+                    format!("{text} = nil"),
+                    Box::new(move |t, s| value(t, s) == ModelValue::Nil),
+                ),
+                false => (
+                    format!("{text} != nil"),
+                    Box::new(move |t, s| value(t, s) != ModelValue::Nil),
+                ),
             }
         }
-        8 => matched(random),
-        _ => compared(random),
+        8 => random_regex_condition(random),
+        _ => random_comparison_condition(random),
     }
 }
 
-/// Texts that match a regular expression as a whole.
-fn matched(random: &mut Random) -> (String, Condition) {
+/// Returns a random regex condition. The regex must match the whole string.
+fn random_regex_condition(random: &mut Random) -> (String, SpanConditionFn) {
     type Matches = fn(&str) -> bool;
     let patterns: [(&str, Matches); 3] = [
         ("x.*", |text| text.starts_with('x')),
@@ -313,84 +323,87 @@ fn matched(random: &mut Random) -> (String, Condition) {
         ("[xy]", |text| text == "x" || text == "y"),
     ];
     let (pattern, matches) = *random.pick(&patterns);
-    let (text, value) = value(random, false);
-    let wanted = random.chance(50);
-    let one = move |value: &Val| matches!(value, Val::Text(text) if matches(text) == wanted);
-    let holds = move |trace: &Trace, span: usize| match value(trace, span) {
-        Val::List(items) if wanted => items.iter().any(one),
-        Val::List(items) => items.iter().all(one),
-        value => one(&value),
+    let (text, value) = random_field(random, false);
+    let is_positive = random.chance(50);
+    let item_holds = move |value: &ModelValue| matches!(value, ModelValue::Text(text) if matches(text) == is_positive);
+    let holds = move |trace: &ModelTrace, span: usize| match value(trace, span) {
+        ModelValue::List(items) if is_positive => items.iter().any(item_holds),
+        ModelValue::List(items) => items.iter().all(item_holds),
+        value => item_holds(&value),
     };
-    let sign = if wanted { "=~" } else { "!~" };
-    (format!("{text} {sign} \"{pattern}\""), Box::new(holds))
+    let operator = if is_positive { "=~" } else { "!~" };
+    (format!("{text} {operator} \"{pattern}\""), Box::new(holds))
 }
 
-fn compared(random: &mut Random) -> (String, Condition) {
+fn random_comparison_condition(random: &mut Random) -> (String, SpanConditionFn) {
     let which = random.below(5);
-    let (left, one) = value(random, matches!(which, 2 | 4));
-    let (right, other): (String, Value) = match which {
-        0 => value(random, false),
+    let (left, one) = random_field(random, matches!(which, 2 | 4));
+    let (right, other): (String, FieldEvaluator) = match which {
+        0 => random_field(random, false),
         1 => {
-            let text = *random.pick(&TEXTS);
-            (format!("\"{text}\""), Box::new(move |_, _| Val::Text(text)))
+            let text = *random.pick(&STRINGS);
+            (format!("\"{text}\""), Box::new(move |_, _| ModelValue::Text(text)))
         }
         2 => {
             let half = random.below(6) as f64 / 2.0;
-            (format!("{half:?}"), Box::new(move |_, _| Val::Float(half)))
+            (format!("{half:?}"), Box::new(move |_, _| ModelValue::Float(half)))
         }
         3 => {
-            let wanted = random.chance(50);
-            (wanted.to_string(), Box::new(move |_, _| Val::Bool(wanted)))
+            let literal = random.chance(50);
+            (literal.to_string(), Box::new(move |_, _| ModelValue::Bool(literal)))
         }
         _ => {
             let number = random.below(4) as i64 - 1;
-            (number.to_string(), Box::new(move |_, _| Val::Int(number)))
+            (number.to_string(), Box::new(move |_, _| ModelValue::Int(number)))
         }
     };
-    let (sign, holds) = match right.as_str() {
-        // Conditions are not ordered.
+    let (operator, holds) = match right.as_str() {
+        // Booleans have no order.
         "true" | "false" => ("=", Ordering::is_eq as fn(Ordering) -> bool),
-        _ => comparison(random),
+        _ => random_comparison(random),
     };
-    let all = sign == "!=";
-    let condition = move |trace: &Trace, span: usize| compare(&one(trace, span), &other(trace, span), all, holds);
-    (format!("{left} {sign} {right}"), Box::new(condition))
+    let all_items = operator == "!=";
+    let condition =
+        move |trace: &ModelTrace, span: usize| compare(&one(trace, span), &other(trace, span), all_items, holds);
+    (format!("{left} {operator} {right}"), Box::new(condition))
 }
 
-/// One item of a list is enough, but none may equal what the list must not have.
-fn compare(left: &Val, right: &Val, all: bool, holds: fn(Ordering) -> bool) -> bool {
+/// Compares two values. One matching item of a list is enough, except if `all_items` is set for `!=`: then no item may
+/// be equal.
+fn compare(left: &ModelValue, right: &ModelValue, all_items: bool, holds: fn(Ordering) -> bool) -> bool {
     match (left, right) {
-        (Val::List(_), Val::List(_)) => false,
-        (Val::List(items), other) => match all {
-            true => items.iter().all(|item| compare(item, other, all, holds)),
-            false => items.iter().any(|item| compare(item, other, all, holds)),
+        (ModelValue::List(_), ModelValue::List(_)) => false,
+        (ModelValue::List(items), other) => match all_items {
+            true => items.iter().all(|item| compare(item, other, all_items, holds)),
+            false => items.iter().any(|item| compare(item, other, all_items, holds)),
         },
-        (other, Val::List(items)) => match all {
-            true => items.iter().all(|item| compare(other, item, all, holds)),
-            false => items.iter().any(|item| compare(other, item, all, holds)),
+        (other, ModelValue::List(items)) => match all_items {
+            true => items.iter().all(|item| compare(other, item, all_items, holds)),
+            false => items.iter().any(|item| compare(other, item, all_items, holds)),
         },
-        (Val::Text(one), Val::Text(other)) => holds(one.cmp(other)),
-        (Val::Bool(one), Val::Bool(other)) => holds(one.cmp(other)),
-        (one, other) => match (number_of(one), number_of(other)) {
+        (ModelValue::Text(one), ModelValue::Text(other)) => holds(one.cmp(other)),
+        (ModelValue::Bool(one), ModelValue::Bool(other)) => holds(one.cmp(other)),
+        (one, other) => match (as_number(one), as_number(other)) {
             (Some(one), Some(other)) => one.partial_cmp(&other).is_some_and(holds),
             _ => false,
         },
     }
 }
 
-fn number_of(value: &Val) -> Option<f64> {
+fn as_number(value: &ModelValue) -> Option<f64> {
     match value {
-        Val::Int(number) => Some(*number as f64),
-        Val::Float(number) => Some(*number),
+        ModelValue::Int(number) => Some(*number as f64),
+        ModelValue::Float(number) => Some(*number),
         _ => None,
     }
 }
 
-/// An attribute of the span, of its resource, of the first of both that has it, or of its parent; or a sum, where that may be.
-fn value(random: &mut Random, sums: bool) -> (String, Value) {
+/// Returns a random field expression: an attribute of the span, of its resource, of the first of those that has it, or
+/// of its parent. If `allow_sums` is true, it may also be a sum.
+fn random_field(random: &mut Random, allow_sums: bool) -> (String, FieldEvaluator) {
     let key = *random.pick(&KEYS);
-    let any = move |span: &Span| match span.get(true, key) {
-        Val::Nil => span.get(false, key),
+    let unscoped = move |span: &ModelSpan| match span.get(true, key) {
+        ModelValue::Nil => span.get(false, key),
         value => value,
     };
     match random.below(8) {
@@ -398,19 +411,22 @@ fn value(random: &mut Random, sums: bool) -> (String, Value) {
             format!("resource.{key}"),
             Box::new(move |trace, span| trace.spans[span].get(false, key)),
         ),
-        1 | 2 => (format!(".{key}"), Box::new(move |trace, span| any(&trace.spans[span]))),
+        1 | 2 => (
+            format!(".{key}"),
+            Box::new(move |trace, span| unscoped(&trace.spans[span])),
+        ),
         3 => {
-            let of_parent = move |trace: &Trace, span: usize| {
+            let parent_value = move |trace: &ModelTrace, span: usize| {
                 let parent = trace.parent(span);
-                parent.map_or(Val::Nil, |parent| trace.spans[parent].get(true, key))
+                parent.map_or(ModelValue::Nil, |parent| trace.spans[parent].get(true, key))
             };
-            (format!("parent.span.{key}"), Box::new(of_parent))
+            (format!("parent.span.{key}"), Box::new(parent_value))
         }
-        4 if sums => {
-            let sum = move |trace: &Trace, span: usize| match trace.spans[span].get(true, key) {
-                Val::Int(number) => Val::Int(number + 1),
-                Val::Float(number) => Val::Float(number + 1.0),
-                _ => Val::Nil,
+        4 if allow_sums => {
+            let sum = move |trace: &ModelTrace, span: usize| match trace.spans[span].get(true, key) {
+                ModelValue::Int(number) => ModelValue::Int(number + 1),
+                ModelValue::Float(number) => ModelValue::Float(number + 1.0),
+                _ => ModelValue::Nil,
             };
             (format!("(span.{key} + 1)"), Box::new(sum))
         }

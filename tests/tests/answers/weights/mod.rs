@@ -1,36 +1,39 @@
-//! A trace that stands for n answers as n copies of it do, in every API that counts; and says that it is an estimate.
+//! Tests span weights. In every API that counts, a trace with weight n gives the same results as n copies of it, and
+//! the response is marked as an estimate.
 
 mod long;
 
-use crate::engine;
+use crate::open_engine;
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
-use common::cluster::{Extent, KeepOrder, KeepRule, KeepRules, Keeper as _, NodeQuery, SlotSet};
-use common::contract::{QueryContext, SharedMemory};
+use common::cluster::{
+    DownsamplingAdmin as _, DownsamplingRequest, Extent, NodeQuery, RetentionRule, RetentionRules, SlotSet,
+};
+use common::contract::{QueryContext, QueryMemoryPool};
 use common::ids::{SpanId, TenantId, TraceId};
 use common::memory::MemoryStore;
 use common::query::traces::SummariesQuery;
-use common::query::{Column, Filter, Order, Plan, Predicate, Shape, SpanField};
+use common::query::{Column, Predicate, QueryPlan, QueryShape, SpanField, SpanFilter, TraceOrder};
 use common::rpc::messages;
-use common::schedule::WorkPool;
-use common::span::weight::STANDS_FOR;
+use common::schedule::QueryThreadPool;
+use common::span::weight::WEIGHT_KEY;
 use common::span::{Resource, Span, SpanKind, StatusCode};
 use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
 use common::value::Attribute;
-use common::wire::Schema;
+use common::wire::WireSchema;
 use serde_json::Value;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tests::contract_suite::{Bench, Mode, Random, Store};
+use tests::contract_suite::{FlushMode, Random, StoreHarness, StoreUnderTest};
 use tower::ServiceExt as _;
 use vtselect::{SelectConfig, http_router};
 use vtstorage::Engine;
-use vtstorage::node::NodeKeeper;
+use vtstorage::node::DownsamplingService;
 
 const SECOND: u64 = 1_000_000_000;
 
-/// Of a day that is old enough to be thinned.
+/// Returns the start of a day that is old enough to be downsampled.
 fn midnight() -> u64 {
     (UnixNanos::now().0 / NANOS_PER_DAY - 4) * NANOS_PER_DAY
 }
@@ -42,16 +45,17 @@ fn service(name: &str) -> Arc<Resource> {
     })
 }
 
-fn encoded(text: &str) -> String {
+fn url_encode(text: &str) -> String {
     url::form_urlencoded::byte_serialize(text.as_bytes()).collect()
 }
 
-/// A request of `shop` that calls `cart` a few times. One that fails is kept by a rule, the others are a sample.
+/// Returns a trace in which `shop` calls `cart` a few times, and its weight. Failed traces are kept by a rule and have
+/// weight 1. The others are samples.
 fn trace(random: &mut Random, noon: u64) -> (Vec<Span>, u32) {
     let (start, has_failed) = (noon + random.below(1_500 * SECOND), random.chance(20));
     let calls = 1 + random.below(3) as u8;
     let weight = if has_failed { 1 } else { *random.pick(&[3, 20]) };
-    let mut span = |id: u8, parent: Option<u8>, of: &str, kind| Span {
+    let mut span = |id: u8, parent: Option<u8>, service_name: &str, kind| Span {
         span_id: SpanId([id; 8]),
         parent_span_id: parent.map(|id| SpanId([id; 8])),
         name: (*random.pick(&["get", "put"])).into(),
@@ -69,7 +73,7 @@ fn trace(random: &mut Random, noon: u64) -> (Vec<Span>, u32) {
             Attribute::new("gen_ai.usage.input_tokens", 100i64 << random.below(3)),
             Attribute::new("gen_ai.usage.cost", (1 + random.below(3)) as f64 / 8.0),
         ],
-        resource: service(of),
+        resource: service(service_name),
         ..Span::default()
     };
     let mut spans = vec![span(1, None, "shop", SpanKind::SERVER)];
@@ -80,7 +84,7 @@ fn trace(random: &mut Random, noon: u64) -> (Vec<Span>, u32) {
     (spans, weight)
 }
 
-/// The spans that are kept, and those that they stand for.
+/// Returns the weighted spans that downsampling keeps, and the full set of spans that they represent.
 fn spans(noon: u64) -> [Vec<Span>; 2] {
     let (mut random, mut kept, mut all) = (Random::new(1), Vec::new(), Vec::new());
     for number in 1..=24 {
@@ -104,30 +108,30 @@ fn spans(noon: u64) -> [Vec<Span>; 2] {
     [kept, all]
 }
 
-fn store_of(engine: &Arc<Engine>) -> Store {
+fn suite_store(engine: &Arc<Engine>) -> StoreUnderTest {
     let engine = engine.clone();
-    Store::new(engine.clone(), engine.clone()).settle_with(move || {
+    StoreUnderTest::new(engine.clone(), engine.clone()).with_flush(move || {
         let engine = engine.clone();
         async move { engine.force_flush().await.unwrap() }
     })
 }
 
-/// Two thirds of the spans are in blocks, where the store has any.
-async fn router(store: Store, spans: &[Span]) -> Router {
-    let bench = Bench::new(store, Mode::Head);
+/// Writes the spans and returns a query router. Two thirds of the spans are flushed to blocks, if the store has blocks.
+async fn router(store: StoreUnderTest, spans: &[Span]) -> Router {
+    let fixture = StoreHarness::new(store, FlushMode::Head);
     for (number, part) in spans.chunks(spans.len().div_ceil(3)).enumerate() {
         for request in part.chunks(5_000) {
-            bench.write_as(TenantId::default(), request).await;
+            fixture.write_as(TenantId::default(), request).await;
         }
         if number < 2 {
-            bench.store.settle().await;
+            fixture.store.flush().await;
         }
     }
-    let pool = Arc::new(WorkPool::new("test", 1).unwrap());
-    http_router(&SelectConfig::default(), bench.store.source.clone(), pool, None)
+    let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
+    http_router(&SelectConfig::default(), fixture.store.source.clone(), pool, None)
 }
 
-/// The lines of an answer, and whether it is marked as an estimate.
+/// Returns the JSON lines of a response, and whether it is marked as an estimate.
 async fn get(router: &Router, path: &str) -> (Vec<Value>, bool) {
     let request = Request::get(path).body(Body::empty()).unwrap();
     let (head, body) = router.clone().oneshot(request).await.unwrap().into_parts();
@@ -139,19 +143,24 @@ async fn get(router: &Router, path: &str) -> (Vec<Value>, bool) {
     (lines.collect(), head.headers.contains_key("x-estimated-response"))
 }
 
-/// Without examples, words about the answer, what tells of the weights themselves, and the last digits of numbers; lists in any order.
+/// Returns a canonical form of a response: without exemplars, metadata, the weight attribute and the last digits of
+/// numbers, and with lists sorted.
 fn comparable(value: &Value) -> String {
     let rounded = |number: f64| format!("{number:.9e}");
     let mut parts: Vec<String> = match value {
         Value::Number(number) => return rounded(number.as_f64().unwrap()),
         Value::String(text) => return text.parse().map_or_else(|_| text.clone(), rounded),
-        Value::Array(items) => items.iter().filter(|of| !names_weights(of)).map(comparable).collect(),
+        Value::Array(items) => items
+            .iter()
+            .filter(|item| !is_weight_field(item))
+            .map(comparable)
+            .collect(),
         Value::Object(fields) => {
-            let is_told = |name: &str| !["exemplars", "metrics", "warnings", "message"].contains(&name);
-            let fields = fields.iter().filter(|(name, _)| is_told(name));
+            let is_compared = |name: &str| !["exemplars", "metrics", "warnings", "message"].contains(&name);
+            let fields = fields.iter().filter(|(name, _)| is_compared(name));
             return format!(
                 "{{{}}}",
-                Vec::from_iter(fields.map(|(name, of)| format!("{name}:{}", comparable(of)))).join(",")
+                Vec::from_iter(fields.map(|(name, item)| format!("{name}:{}", comparable(item)))).join(",")
             );
         }
         other => return other.to_string(),
@@ -160,9 +169,9 @@ fn comparable(value: &Value) -> String {
     format!("[{}]", parts.join(","))
 }
 
-/// Lists of LogsQL's fields have the attribute, as any other.
-fn names_weights(item: &Value) -> bool {
-    let field = format!("span_attr:{STANDS_FOR}");
+/// True if the item names the weight attribute, which LogsQL's field lists include like any other attribute.
+fn is_weight_field(item: &Value) -> bool {
+    let field = format!("span_attr:{WEIGHT_KEY}");
     ["name", "field_name", "value"].iter().any(|name| item[name] == field)
 }
 
@@ -212,47 +221,49 @@ const PIPES: [&str; 14] = [
     "total_stats count() spans, sum(duration) time | stats max(spans), max(time)",
 ];
 
-/// Paths that ask for the half hour from `start` on, in seconds.
-fn questions(start: u64) -> Vec<String> {
+/// Returns request paths for the half hour from `start`, in seconds.
+fn request_paths(start: u64) -> Vec<String> {
     let (end, mut paths) = (start + 1_800, Vec::new());
     let range = format!("start={start}&end={end}");
-    paths.extend(TRACEQL.map(|query| format!("tempo/api/metrics/query_range?{range}&step=600&q={}", encoded(query))));
-    paths.extend(PROMQL.map(|query| format!("prometheus/api/v1/query?time={end}&query={}", encoded(query))));
-    // Storage does the first pipe, unless another one is in front of it.
-    for (pipes, front) in PIPES
+    paths
+        .extend(TRACEQL.map(|query| format!("tempo/api/metrics/query_range?{range}&step=600&q={}", url_encode(query))));
+    paths.extend(PROMQL.map(|query| format!("prometheus/api/v1/query?time={end}&query={}", url_encode(query))));
+    // The first pipe is pushed down to storage, unless another pipe precedes it.
+    for (pipes, prefix) in PIPES
         .iter()
         .flat_map(|pipes| [(pipes, "*"), (pipes, "* | math 1 as one | delete one")])
     {
         paths.push(format!(
             "logsql/query?{range}&query={}",
-            encoded(&format!("{front} | {pipes}"))
+            url_encode(&format!("{prefix} | {pipes}"))
         ));
     }
-    let of_jaeger = format!("endTs={end}000&lookback=1800000");
-    let measured = format!("{of_jaeger}&service=cart&step=600000&ratePer=600000");
+    let jaeger_range = format!("endTs={end}000&lookback=1800000");
+    let metrics_params = format!("{jaeger_range}&service=cart&step=600000&ratePer=600000");
     paths.extend([
         format!("logsql/hits?{range}&query=*&step=10m&field=name"),
         format!(
             "logsql/stats_query_range?{range}&step=10m&query={}",
-            encoded("* | stats count()")
+            url_encode("* | stats count()")
         ),
         format!("logsql/calls?{range}&query=*"),
         format!("logsql/facets?{range}&query=*&max_values_per_field=10"),
         format!("logsql/field_names?{range}&query=*"),
         format!("logsql/field_values?{range}&query=*&field=name"),
         format!("logsql/streams?{range}&query=*"),
-        format!("tempo/api/metrics/query?{range}&q={}", encoded("{ } | rate()")),
-        format!("jaeger/api/dependencies?{of_jaeger}"),
-        format!("jaeger/api/metrics/calls?{measured}"),
-        format!("jaeger/api/metrics/errors?{measured}"),
-        format!("jaeger/api/metrics/latencies?{measured}&quantile=0.9"),
-        format!("zipkin/api/v2/dependencies?{of_jaeger}"),
+        format!("tempo/api/metrics/query?{range}&q={}", url_encode("{ } | rate()")),
+        format!("jaeger/api/dependencies?{jaeger_range}"),
+        format!("jaeger/api/metrics/calls?{metrics_params}"),
+        format!("jaeger/api/metrics/errors?{metrics_params}"),
+        format!("jaeger/api/metrics/latencies?{metrics_params}&quantile=0.9"),
+        format!("zipkin/api/v2/dependencies?{jaeger_range}"),
     ]);
     paths.iter().map(|path| format!("/select/{path}")).collect()
 }
 
-/// The answer, which says that it is an estimate: in words, too, where there is room for them.
-async fn estimate(router: &Router, path: &str) -> Vec<Value> {
+/// Returns a response after asserting that it is marked as an estimate: by header, and also in the body if the API has
+/// a field for it.
+async fn get_estimate(router: &Router, path: &str) -> Vec<Value> {
     let (found, is_marked) = get(router, path).await;
     assert!(is_marked, "{path}");
     if path.contains("/tempo/") || path.contains("/prometheus/") {
@@ -262,73 +273,80 @@ async fn estimate(router: &Router, path: &str) -> Vec<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_trace_that_stands_for_many_answers_as_they_would() {
+async fn weighted_trace_gives_the_same_results_as_its_copies() {
     let noon = midnight() + NANOS_PER_DAY / 2;
     let [kept, all] = spans(noon);
     let directory = tempfile::tempdir().unwrap();
-    let (engine, memory) = (engine(directory.path(), &[]), Arc::new(MemoryStore::new()));
-    let thinned = router(store_of(&engine), &kept).await;
-    let whole = router(Store::new(memory.clone(), memory), &all).await;
-    let mut wrong = Vec::new();
-    for path in questions(noon / SECOND) {
-        let (found, (expected, is_marked)) = (estimate(&thinned, &path).await, get(&whole, &path).await);
+    let (engine, memory) = (open_engine(directory.path(), &[]), Arc::new(MemoryStore::new()));
+    let downsampled = router(suite_store(&engine), &kept).await;
+    let full = router(StoreUnderTest::new(memory.clone(), memory), &all).await;
+    let mut mismatches = Vec::new();
+    for path in request_paths(noon / SECOND) {
+        let (found, (expected, is_marked)) = (get_estimate(&downsampled, &path).await, get(&full, &path).await);
         let (found, expected) = (comparable(&found.into()), comparable(&expected.into()));
         if found != expected || is_marked {
-            wrong.push(format!("{path}\n{found}\n{expected}"));
+            mismatches.push(format!("{path}\n{found}\n{expected}"));
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n\n"));
 
-    // The spans of one trace are too few to tell what differs, for however many they stand.
+    // The spans of one trace are too few to yield significant differences, whatever their weight.
     let trace = kept.iter().find(|span| span.weight() == 20).unwrap().trace_id;
     let path = format!("/select/logsql/differences?query=*&selection=trace_id:%3D{trace}+kind:%3D3");
-    let found = &estimate(&thinned, &path).await[0];
+    let found = &get_estimate(&downsampled, &path).await[0];
     let counted = ["selected", "rest"].map(|side| found[side].as_u64().unwrap());
     assert_eq!(counted.iter().sum::<u64>(), all.len() as u64);
     assert_eq!(found["fields"], Value::Array(Vec::new()));
 }
 
-/// Has old days thinned to the traces with an error, and waits for that of `noon`.
+/// Sets retention rules that keep only traces with an error, and waits until the partition of `noon` is downsampled.
 async fn keep_only_errors(engine: &Arc<Engine>, noon: u64) {
-    let search = Plan {
+    let search = QueryPlan {
         tenant: TenantId::default(),
         range: TimeRange::ALL,
-        filter: Filter::Test(Column::Field(SpanField::StatusCode), Predicate::Int { min: 2, max: 2 }),
-        shape: Shape::Summaries(SummariesQuery::new(1, Order::Newest, 1, Vec::new())),
+        filter: SpanFilter::Test(Column::Field(SpanField::StatusCode), Predicate::Int { min: 2, max: 2 }),
+        shape: QueryShape::Summaries(SummariesQuery::new(1, TraceOrder::Newest, 1, Vec::new())),
     };
-    let rules = KeepRules {
-        keep: vec![KeepRule::new("errors".to_owned(), Vec::new(), &search).unwrap()],
+    let rules = RetentionRules {
+        keep: vec![RetentionRule::new("errors".to_owned(), Vec::new(), &search).unwrap()],
         full_days: 2,
         one_in: 0,
         text: String::new(),
     };
-    let keeper = NodeKeeper::alone(engine.clone());
-    keeper.order(KeepOrder::SetRules(Some(rules))).await.unwrap();
-    let (thinning, began) = (tokio::spawn(keeper.follow()), Instant::now());
-    while !engine.keeping().days.contains_key(&UnixNanos(noon).day()) {
-        assert!(began.elapsed() < tests::process::PATIENCE, "{:?}", engine.keeping());
+    let downsampler = DownsamplingService::standalone(engine.clone());
+    downsampler
+        .submit(DownsamplingRequest::SetRules(Some(rules)))
+        .await
+        .unwrap();
+    let (task, started) = (tokio::spawn(downsampler.run()), Instant::now());
+    while !engine.downsampling().days.contains_key(&UnixNanos(noon).day()) {
+        assert!(
+            started.elapsed() < tests::process::TEST_TIMEOUT,
+            "{:?}",
+            engine.downsampling()
+        );
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    thinning.abort();
+    task.abort();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_thinned_day_is_marked_although_no_span_has_a_weight() {
+async fn downsampled_partition_is_marked_as_estimated_even_without_weights() {
     let noon = midnight() + NANOS_PER_DAY / 2;
     let [_, all] = spans(noon);
     let directory = tempfile::tempdir().unwrap();
-    let engine = engine(directory.path(), &[]);
-    let router = router(store_of(&engine), &all).await;
+    let engine = open_engine(directory.path(), &[]);
+    let router = router(suite_store(&engine), &all).await;
     keep_only_errors(&engine, noon).await;
-    for path in questions(noon / SECOND) {
-        estimate(&router, &path).await;
+    for path in request_paths(noon / SECOND) {
+        get_estimate(&router, &path).await;
     }
-    let logsql = |query: &str| format!("/select/logsql/query?query={}", encoded(query));
+    let logsql = |query: &str| format!("/select/logsql/query?query={}", url_encode(query));
     let failed = all.iter().filter(|span| span.status_code == StatusCode::ERROR);
-    let found = estimate(&router, &logsql("* | stats count() spans")).await;
+    let found = get_estimate(&router, &logsql("* | stats count() spans")).await;
     assert_eq!(found[0]["spans"], failed.count().to_string());
-    // Later days, lists, and the numbers of single traces are exact.
-    for path in questions((noon + 3 * NANOS_PER_DAY) / SECOND) {
+    // Results for later days, row listings and per-trace statistics are exact.
+    for path in request_paths((noon + 3 * NANOS_PER_DAY) / SECOND) {
         assert!(!get(&router, &path).await.1, "{path}");
     }
     for query in ["* | limit 3", "* | stats by (trace_id) count()"] {
@@ -337,22 +355,25 @@ async fn a_thinned_day_is_marked_although_no_span_has_a_weight() {
 }
 
 #[test]
-fn a_node_learns_whether_its_asker_knows_weights_and_counts_rows() {
+fn query_request_tells_the_node_about_weight_support_and_row_counting() {
     let query = NodeQuery {
-        plan: Plan::traces_by_id(TenantId::default(), Vec::new()),
+        plan: QueryPlan::traces_by_id(TenantId::default(), Vec::new()),
         version: 1,
-        extent: Extent::of(16, SlotSet::all(16)),
+        extent: Extent::for_slots(16, SlotSet::all(16)),
         last_resort: false,
     };
-    let memory = Arc::new(SharedMemory::new(1 << 20, 1 << 20, 1, "--flag", None));
-    let asker = QueryContext::unlimited();
+    let memory = Arc::new(QueryMemoryPool::new(1 << 20, 1 << 20, 1, "--flag", None));
+    let caller_context = QueryContext::unlimited();
     let on_node = |schema| {
-        let request = messages::query_request(&query, schema, &asker).unwrap();
-        messages::query_of(&request, &memory).unwrap().2
+        let request = messages::query_to_proto(&query, schema, &caller_context).unwrap();
+        messages::query_from_proto(&request, &memory).unwrap().2
     };
-    let all = [Schema::V1, Schema::V2, Schema::V3];
-    assert_eq!(all.map(|of| on_node(of).are_weights_forbidden()), [true, true, false]);
-    assert!(!on_node(Schema::V3).counts_rows());
-    asker.set_counts_rows();
-    assert!(on_node(Schema::V3).counts_rows());
+    let all = [WireSchema::V1, WireSchema::V2, WireSchema::V3];
+    assert_eq!(
+        all.map(|schema| on_node(schema).are_weights_forbidden()),
+        [true, true, false]
+    );
+    assert!(!on_node(WireSchema::V3).counts_rows());
+    caller_context.set_counts_rows();
+    assert!(on_node(WireSchema::V3).counts_rows());
 }

@@ -1,12 +1,13 @@
-//! Flags and `vtctl` commands. They are tried, not looked up in `--help`: an old name may be a hidden alias.
+//! Compatibility of flags and `vtctl` commands. They are run rather than looked up in `--help`, because an old name may
+//! be a hidden alias.
 
-use super::Interface;
-use crate::stored_by_releases::{RecordedRelease, releases_with};
+use super::PublicInterface;
+use crate::released_data::{RecordedRelease, releases_with};
 use regex::Regex;
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
-use tests::process::binary_named;
+use tests::process::binary_path;
 
 const SERVERS: [&str; 4] = ["vtsingle", "vtstorage", "vtinsert", "vtselect"];
 const FLAGS: &str = "flags.txt";
@@ -14,26 +15,27 @@ const COMMANDS: &str = "vtctl.txt";
 /// The exit status for a command line that cannot be parsed.
 const USAGE_ERROR: i32 = 2;
 
-fn run(program: &Path, arguments: &[&str]) -> Output {
+fn run(binary: &Path, arguments: &[&str]) -> Output {
     // Some commands write files.
     let folder = tempfile::tempdir().expect("a temporary directory");
-    let mut command = Command::new(program);
+    let mut command = Command::new(binary);
     command.args(arguments).env_clear().current_dir(&folder);
     command.stdin(Stdio::null()).output().expect("run the program")
 }
 
-/// `flag` is `--name=VALUE`, or `--name` for one that needs no value.
+/// True if the server accepts `flag`, which is `--name=VALUE`, or `--name` for a flag without a value.
 fn accepts(server: &Path, flag: &str) -> bool {
-    // Flags are read in their order. One that needs a value takes `--version` for it, and the help is printed.
+    // Flags are parsed in order. A flag that needs a value consumes `--version`, so the help is printed instead of the
+    // version.
     let output = run(server, &[flag, "--version", "--help"]);
     output.status.success() && String::from_utf8_lossy(&output.stdout).lines().count() == 1
 }
 
 pub(super) fn record_flags(release: &RecordedRelease) {
     let listed = Regex::new(r"(?m)^ {2,6}(--[\w.]+)").unwrap();
-    let mut flags = Interface::default();
+    let mut flags = PublicInterface::default();
     for name in SERVERS {
-        let server = release.programs.join(name);
+        let server = release.bin_dir.join(name);
         let help = String::from_utf8(run(&server, &["--help"]).stdout).expect("UTF-8");
         for (_, [flag]) in listed.captures_iter(&help).map(|found| found.extract()) {
             let mut forms = [flag.to_owned(), format!("{flag}=VALUE")].into_iter();
@@ -46,20 +48,21 @@ pub(super) fn record_flags(release: &RecordedRelease) {
 #[test]
 fn servers_accept_the_released_flags() {
     for release in releases_with(FLAGS) {
-        let mut missing = Interface::read(&release.join(FLAGS));
+        let mut missing = PublicInterface::read(&release.join(FLAGS));
         missing.retain(|name, flag| {
             let name = SERVERS.into_iter().find(|server| *server == name).expect("a server");
-            !accepts(&binary_named(name), flag)
+            !accepts(&binary_path(name), flag)
         });
         missing.assert_nothing_is_missing(&release);
     }
 }
 
-/// Whether the last word is a command, and not an argument of the one before it: `vtctl repair WORD` takes any word for a node.
+/// True if the last word is a subcommand and not an argument of the preceding one: `vtctl repair WORD` accepts any word
+/// as a node.
 fn is_command(vtctl: &Path, words: &[&str]) -> bool {
     let help = |words: &[&str]| run(vtctl, &[words, &["--help"]].concat());
-    let own = help(words);
-    own.status.success() && own.stdout != help(&words[..words.len() - 1]).stdout
+    let command_help = help(words);
+    command_help.status.success() && command_help.stdout != help(&words[..words.len() - 1]).stdout
 }
 
 #[test]
@@ -68,9 +71,9 @@ fn vtctl_accepts_the_released_commands() {
     let node = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let addr = node.local_addr().expect("an address").to_string();
     std::thread::spawn(move || node.incoming().for_each(drop));
-    let vtctl = binary_named("vtctl");
+    let vtctl = binary_path("vtctl");
     for release in releases_with(COMMANDS) {
-        let mut missing = Interface::read(&release.join(COMMANDS));
+        let mut missing = PublicInterface::read(&release.join(COMMANDS));
         missing.retain(|command, arguments| {
             let words: Vec<&str> = command.split(' ').skip(1).collect();
             let arguments: Vec<&str> = arguments.split(' ').collect();

@@ -1,7 +1,8 @@
-//! Metric names, types and labels. Some metrics are exported only after a failure, so the source code is searched as well.
+//! Metric names, types and labels. Some metrics are exported only after a failure, so the source code is searched as
+//! well.
 
-use super::{Interface, Items};
-use crate::stored_by_releases::{RecordedRelease, released, releases_with};
+use super::{InterfaceItems, PublicInterface};
+use crate::released_data::{RecordedRelease, released_dir, releases_with};
 use regex::Regex;
 use std::process::Command;
 use tests::process::Client;
@@ -9,10 +10,10 @@ use tests::process::Client;
 const DECLARED: &str = "declared-metrics.txt";
 const HEADING: &str = "metrics in the source code";
 
-/// `NAME: TYPE` and `NAME{LABEL}` for all that a program exports now.
-pub(super) fn exported(node: &Client) -> Items {
+/// Returns `NAME: TYPE` and `NAME{LABEL}` for all metrics that a process currently exports.
+pub(super) fn exported(node: &Client) -> InterfaceItems {
     let label = Regex::new(r#"(\w+)="(?:[^"\\]|\\.)*""#).unwrap();
-    let mut items = Items::new();
+    let mut items = InterfaceItems::new();
     for line in node.get("/metrics").1.lines() {
         if let Some(name_and_type) = line.strip_prefix("# TYPE ") {
             items.insert(name_and_type.replace(' ', ": "));
@@ -24,10 +25,11 @@ pub(super) fn exported(node: &Client) -> Items {
     items
 }
 
-/// `NAME` and `NAME{LABEL}` in the source code of a commit, or else of the working tree.
-fn declared(commit: Option<&str>) -> Items {
+/// Returns `NAME` and `NAME{LABEL}` for all metrics in the source code of `commit`, or of the working tree if it is
+/// `None`.
+fn declared(commit: Option<&str>) -> InterfaceItems {
     let mut grep = Command::new("git");
-    grep.current_dir(released().join("../.."))
+    grep.current_dir(released_dir().join("../.."))
         .args(["grep", "-h", "-e", ""]);
     grep.arg(commit.unwrap_or("--untracked"));
     grep.args(["--", "*/src/*.rs", ":!*tests*", ":!*testing*"]);
@@ -37,9 +39,9 @@ fn declared(commit: Option<&str>) -> Items {
 
     let metric = Regex::new(r#""(vt_[a-z0-9_]+)"((?:,\s*"\w+" => [^,;]+)*)"#).unwrap();
     let label = Regex::new(r#""(\w+)" =>"#).unwrap();
-    let mut items = Items::new();
+    let mut items = InterfaceItems::new();
     for (_, [name, labels]) in metric.captures_iter(&code).map(|found| found.extract()) {
-        // Those of unit tests, and the session cookie.
+        // Skip the metrics of unit tests and the name of the session cookie.
         if name.starts_with("vt_test_") || name == "vt_session" {
             continue;
         }
@@ -51,7 +53,7 @@ fn declared(commit: Option<&str>) -> Items {
 }
 
 pub(super) fn record_declared(release: &RecordedRelease) {
-    let mut metrics = Interface::default();
+    let mut metrics = PublicInterface::default();
     metrics.add(HEADING, declared(Some(&release.commit)));
     metrics.write(&release.folder.join(DECLARED));
 }
@@ -60,7 +62,7 @@ pub(super) fn record_declared(release: &RecordedRelease) {
 fn the_released_metrics_are_declared() {
     let declared = declared(None);
     for release in releases_with(DECLARED) {
-        let mut missing = Interface::read(&release.join(DECLARED));
+        let mut missing = PublicInterface::read(&release.join(DECLARED));
         missing.retain(|_, metric| !declared.contains(metric));
         missing.assert_nothing_is_missing(&release);
     }

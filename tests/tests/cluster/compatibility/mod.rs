@@ -1,5 +1,6 @@
-//! The public interface of each release is still there: flags, `vtctl` commands, HTTP routes, JSON fields and metrics. Today's programs
-//! may have more. `tests/released` has the records, and says how they are made. Chart values are tested in `tests/e2e/charts`.
+//! Checks that the public interface of each release still exists: flags, `vtctl` commands, HTTP routes, JSON fields and
+//! metrics. The current binaries may have more. `tests/released` holds the recordings and explains how to make them.
+//! Chart values are tested in `tests/e2e/charts`.
 
 mod command_lines;
 #[allow(dead_code, reason = "the tests of isolation use the rest")]
@@ -12,20 +13,20 @@ mod responses;
 mod routes;
 mod running;
 
-use crate::stored_by_releases::RecordedRelease;
-use crate::stored_by_releases::deployment::Topology;
+use crate::released_data::RecordedRelease;
+use crate::released_data::deployment::Topology;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::Path;
 
-/// Such as the flags of a program, or the fields of a response.
-type Items = BTreeSet<String>;
+/// The items under one heading, such as the flags of a binary or the fields of a response.
+type InterfaceItems = BTreeSet<String>;
 
 /// A part of the public interface. In its file, each heading is followed by its items, which are indented.
 #[derive(Default, PartialEq, Debug)]
-struct Interface(BTreeMap<String, Items>);
+struct PublicInterface(BTreeMap<String, InterfaceItems>);
 
-impl Interface {
+impl PublicInterface {
     fn read(file: &Path) -> Self {
         let text = std::fs::read_to_string(file).unwrap_or_else(|error| panic!("{}: {error}", file.display()));
         let mut interface = Self::default();
@@ -62,7 +63,7 @@ impl Interface {
         self.0.get(heading).is_some_and(|items| items.contains(item))
     }
 
-    /// For what is left of a record after all that still exists was removed.
+    /// Asserts that the recording is empty. Call it after removing all items that still exist.
     #[track_caller]
     fn assert_nothing_is_missing(&self, release: &Path) {
         let release = release.display();
@@ -70,7 +71,7 @@ impl Interface {
     }
 }
 
-impl fmt::Display for Interface {
+impl fmt::Display for PublicInterface {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (heading, items) in &self.0 {
             writeln!(out, "{heading}")?;
@@ -82,7 +83,7 @@ impl fmt::Display for Interface {
 
 #[test]
 #[ignore = "records the release that VT_RELEASE names: see tests/released/README.md"]
-fn store_the_interface_of_a_release() {
+fn record_release_interface() {
     let release = RecordedRelease::from_environment();
     command_lines::record_flags(&release);
     metrics::record_declared(&release);

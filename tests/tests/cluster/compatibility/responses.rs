@@ -1,24 +1,24 @@
 //! The fields of JSON responses, as `PATH: TYPE`.
 
-use super::{Items, corpus};
+use super::{InterfaceItems, corpus};
 use serde_json::Value;
 use tests::process::Server;
 use tests::vtctl::vtctl;
 use url::form_urlencoded::Serializer;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Detail {
-    /// For a record: values that have no fields or items. A `null` has the type `any`
+pub(super) enum FieldDetail {
+    /// For recording: only values without fields or items. A `null` has the type `any`.
     Leaves,
-    /// For a comparison: all values, each also with the type `any`
+    /// For comparing: all values, each also listed with the type `any`.
     All,
 }
 
-/// The fields of the response to a line of `tests/released/requests.txt`; none if the request fails.
-pub(super) fn fields(node: &Server, request: &str, detail: Detail) -> Items {
-    let mut items = Items::new();
-    let body = send(node, &corpus::filled_in(request)).unwrap_or_default();
-    // LogsQL responds with a value on each line.
+/// Returns the fields of the response to a line of `tests/released/requests.txt`, or none if the request fails.
+pub(super) fn fields(node: &Server, request: &str, detail: FieldDetail) -> InterfaceItems {
+    let mut items = InterfaceItems::new();
+    let body = send(node, &corpus::expand_placeholders(request)).unwrap_or_default();
+    // LogsQL responses have one JSON value per line.
     for value in serde_json::Deserializer::from_str(&body)
         .into_iter()
         .map_while(Result::ok)
@@ -32,7 +32,7 @@ fn send(node: &Server, request: &str) -> Option<String> {
     let (method, target) = request.split_once(' ').expect("a method");
     let (status, body) = match method {
         "GET" => match target.split_once('?') {
-            Some((path, parameters)) => node.try_get(&format!("{path}?{}", encoded(parameters)))?,
+            Some((path, parameters)) => node.try_get(&format!("{path}?{}", url_encode(parameters)))?,
             None => node.try_get(target)?,
         },
         "POST" => {
@@ -41,7 +41,7 @@ fn send(node: &Server, request: &str) -> Option<String> {
         }
         "FORM" => {
             let (path, form) = target.split_once(' ').expect("a form");
-            node.post(path, "application/x-www-form-urlencoded", encoded(form).as_bytes())
+            node.post(path, "application/x-www-form-urlencoded", url_encode(form).as_bytes())
         }
         "VTCTL" => {
             let line = format!("{target} --json --addr {}", node.http_addr());
@@ -52,12 +52,12 @@ fn send(node: &Server, request: &str) -> Option<String> {
     (status == 200).then_some(body)
 }
 
-fn encoded(parameters: &str) -> String {
+fn url_encode(parameters: &str) -> String {
     let pairs = parameters.split('&').filter_map(|pair| pair.split_once('='));
     Serializer::new(String::new()).extend_pairs(pairs).finish()
 }
 
-fn collect(path: &str, value: &Value, detail: Detail, items: &mut Items) {
+fn collect(path: &str, value: &Value, detail: FieldDetail, items: &mut InterfaceItems) {
     let (kind, is_leaf) = match value {
         Value::Null => ("any", true),
         Value::Bool(_) => ("boolean", true),
@@ -77,15 +77,15 @@ fn collect(path: &str, value: &Value, detail: Detail, items: &mut Items) {
             ("object", fields.is_empty())
         }
     };
-    if is_leaf || detail == Detail::All {
+    if is_leaf || detail == FieldDetail::All {
         items.insert(format!("{path}: {kind}"));
     }
-    if detail == Detail::All {
+    if detail == FieldDetail::All {
         items.insert(format!("{path}: any"));
     }
 }
 
-/// Whether a key is a number, date, address or id, and not the name of a field.
+/// True if a key is a number, date, address or id rather than a field name.
 fn is_data(key: &str) -> bool {
     let is_id = key.len() >= 8 && key.bytes().all(|byte| byte.is_ascii_hexdigit());
     is_id || key.starts_with(|first: char| first.is_ascii_digit())
@@ -94,12 +94,15 @@ fn is_data(key: &str) -> bool {
 #[test]
 fn a_field_may_be_added_but_not_renamed_or_retyped() {
     let fields = |json: &str, detail| {
-        let mut items = Items::new();
+        let mut items = InterfaceItems::new();
         collect("$", &serde_json::from_str(json).unwrap(), detail, &mut items);
         items
     };
-    let released = fields(r#"{"days":[{"spans":1}],"note":null,"by":{"7":true}}"#, Detail::Leaves);
-    let is_compatible = |json| released.is_subset(&fields(json, Detail::All));
+    let released = fields(
+        r#"{"days":[{"spans":1}],"note":null,"by":{"7":true}}"#,
+        FieldDetail::Leaves,
+    );
+    let is_compatible = |json| released.is_subset(&fields(json, FieldDetail::All));
     assert!(is_compatible(
         r#"{"days":[{"spans":2,"new":1}],"note":"x","by":{"8":false}}"#
     ));

@@ -1,43 +1,43 @@
-//! What only running programs show: routes, JSON fields and exported metrics. They run on the lifecycle state of the release, so that
-//! the lists in their responses have items.
+//! Compatibility of the parts that only running processes show: routes, JSON fields and exported metrics. The processes
+//! run on the recorded lifecycle state of the release, so that the lists in their responses are not empty.
 //!
-//! A heading is the name of a program, and then `routes`, `metrics` or a request.
+//! A heading is the name of a binary, followed by `routes`, `metrics` or a request.
 
-use super::corpus::{self, Words};
-use super::responses::{self, Detail};
+use super::corpus::{self, TenantProfile};
+use super::responses::{self, FieldDetail};
 use super::routes::{ALL_SOCKETS, LOG_ROUTES, sockets};
-use super::{Interface, Items, metrics};
-use crate::stored_by_releases::deployment::{Deployment, StartOptions, Topology, eventually};
-use crate::stored_by_releases::{RecordedRelease, released, releases_with};
+use super::{InterfaceItems, PublicInterface, metrics};
+use crate::released_data::deployment::{Deployment, StartOptions, Topology, eventually};
+use crate::released_data::{RecordedRelease, released_dir, releases_with};
 use crate::under_load;
 use regex::Regex;
 use std::path::{Path, PathBuf};
 use tests::process::Server;
 
-/// Only what all runs of a recording have in common is kept: the rest depends on timing.
+/// Number of runs per recording. Only items common to all runs are kept, because the rest depend on timing.
 const RECORDED_RUNS: usize = 3;
 
 fn file_name(topology: Topology) -> String {
     format!("{}-interface.txt", topology.name())
 }
 
-fn start(release: &Path, topology: Topology, programs: Option<PathBuf>) -> Deployment {
+fn start(release: &Path, topology: Topology, bin_dir: Option<PathBuf>) -> Deployment {
     let mut flags = vec![LOG_ROUTES.to_owned(), "--auth.operatorTokenOptional".to_owned()];
     if topology == Topology::Single {
         flags.extend(ALL_SOCKETS.map(str::to_owned));
     }
     let options = StartOptions {
-        programs,
+        bin_dir,
         flags,
         restore: false,
     };
     let deployment = Deployment::open(release, topology, &options);
-    let words = Words {
-        mark: "sample",
+    let profile = TenantProfile {
+        marker: "sample",
         service: "vault",
         millis: 70,
     };
-    let traces = corpus::traces(&words, 0..corpus::TRACES);
+    let traces = corpus::traces(&profile, 0..corpus::TRACES);
     deployment.insert().send_otlp_json(&traces);
     for node in deployment.storage() {
         assert_eq!(node.post("/internal/force_flush", "text/plain", b"").0, 200);
@@ -45,19 +45,20 @@ fn start(release: &Path, topology: Topology, programs: Option<PathBuf>) -> Deplo
     deployment
 }
 
-/// `SOCKET METHOD PATH`. The method is `*` where the handler takes all methods, and decides by itself.
-fn routes(node: &Server) -> Items {
+/// Returns each route as `SOCKET METHOD PATH`. The method is `*` if the handler accepts all methods and dispatches on
+/// them itself.
+fn routes(node: &Server) -> InterfaceItems {
     let parameter = Regex::new(r"\{(\*?)[^}]*\}").unwrap();
     let config = ureq::Agent::config_builder().http_status_as_error(false);
     let agent = config.build().new_agent();
-    let mut items = Items::new();
+    let mut items = InterfaceItems::new();
     for socket in sockets(node) {
         for route in socket.routes.iter().filter(|route| !route.contains("__private__")) {
-            // No route has this method, so nothing is carried out, and the response lists the methods that there are.
+            // No route supports `TRACE`, so nothing is executed and the response lists the allowed methods.
             let url = format!("http://{}{}", socket.addr, parameter.replace_all(route, "1"));
             let response = agent.trace(&url).call().expect("a response");
             let allowed = response.headers().get("allow").and_then(|value| value.to_str().ok());
-            // The names of parameters are not public.
+            // The names of path parameters are not part of the public interface.
             let path = parameter.replace_all(route, "{$1}");
             let methods = allowed.unwrap_or("*").split(',');
             items.extend(methods.map(|method| format!("{} {} {path}", socket.name, method.trim())));
@@ -66,10 +67,11 @@ fn routes(node: &Server) -> Items {
     items
 }
 
-/// Of all nodes that run the program: only the leader has some fields and metrics.
-fn observe(deployment: &Deployment, heading: &str, detail: Detail) -> Items {
-    let (program, subject) = heading.split_once(' ').expect("a program");
-    let nodes = match program {
+/// Collects the items of a heading from all nodes that run its binary, because only the leader has some fields and
+/// metrics.
+fn observe(deployment: &Deployment, heading: &str, detail: FieldDetail) -> InterfaceItems {
+    let (binary, subject) = heading.split_once(' ').expect("a program");
+    let nodes = match binary {
         "vtsingle" | "vtstorage" => deployment.storage(),
         "vtinsert" => std::slice::from_ref(deployment.insert()),
         "vtselect" => std::slice::from_ref(deployment.select()),
@@ -83,31 +85,32 @@ fn observe(deployment: &Deployment, heading: &str, detail: Detail) -> Items {
     nodes.iter().flat_map(observe_node).collect()
 }
 
-/// In the order in which the test visits them.
-fn headings(topology: Topology) -> Items {
-    let programs: &[&str] = match topology {
+/// Returns the headings in the order in which the test visits them.
+fn headings(topology: Topology) -> InterfaceItems {
+    let binaries: &[&str] = match topology {
         Topology::Single => &["vtsingle"],
         Topology::Cluster => &["vtinsert", "vtselect", "vtstorage"],
     };
-    let requests = Interface::read(&released().join("requests.txt"));
-    let mut headings = Items::new();
-    for program in programs {
-        let sections = requests.0.iter().filter(|(names, _)| names.contains(program));
+    let requests = PublicInterface::read(&released_dir().join("requests.txt"));
+    let mut headings = InterfaceItems::new();
+    for binary in binaries {
+        let sections = requests.0.iter().filter(|(names, _)| names.contains(binary));
         let requests = sections.flat_map(|(_, requests)| requests).map(String::as_str);
         let subjects = requests.chain(["metrics", "routes"]);
-        headings.extend(subjects.map(|subject| format!("{program} {subject}")));
+        headings.extend(subjects.map(|subject| format!("{binary} {subject}")));
     }
     headings
 }
 
 pub(super) fn record(release: &RecordedRelease, topology: Topology) {
     let run = || {
-        let deployment = start(&release.folder, topology, Some(release.programs.clone()));
-        let mut interface = Interface::default();
-        // Gauges and reports are filled in the background: the second pass finds those that the first one was too early for.
+        let deployment = start(&release.folder, topology, Some(release.bin_dir.clone()));
+        let mut interface = PublicInterface::default();
+        // Gauges and reports are filled in the background, so a second pass finds those that were not ready in the
+        // first.
         for _ in 0..2 {
             for heading in headings(topology) {
-                interface.add(&heading, observe(&deployment, &heading, Detail::Leaves));
+                interface.add(&heading, observe(&deployment, &heading, FieldDetail::Leaves));
             }
         }
         interface
@@ -125,12 +128,12 @@ pub(super) fn record(release: &RecordedRelease, topology: Topology) {
 
 fn check(topology: Topology) {
     for release in releases_with(&file_name(topology)) {
-        let mut missing = Interface::read(&release.join(file_name(topology)));
+        let mut missing = PublicInterface::read(&release.join(file_name(topology)));
         let deployment = start(&release, topology, None);
         eventually(|| {
-            let mut found = Interface::default();
+            let mut found = PublicInterface::default();
             for heading in missing.0.keys() {
-                found.add(heading, observe(&deployment, heading, Detail::All));
+                found.add(heading, observe(&deployment, heading, FieldDetail::All));
             }
             missing.retain(|heading, item| !found.contains(heading, item));
             if missing.0.is_empty() {
@@ -148,6 +151,6 @@ fn a_single_node_has_the_released_routes_fields_and_metrics() {
 
 #[test]
 fn a_cluster_has_the_released_routes_fields_and_metrics() {
-    let _turn = under_load::turn();
+    let _turn = under_load::acquire_cluster_permit();
     check(Topology::Cluster);
 }

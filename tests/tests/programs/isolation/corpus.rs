@@ -1,5 +1,5 @@
-//! The spans of two tenants. They have the same ids, times and front service, so that whatever is kept by one of these without the
-//! tenant mixes them up; all other texts have a word of their tenant in them.
+//! Test spans for two tenants. They share ids, times and the front service, so anything keyed by one of these without
+//! the tenant mixes them up. All other strings contain a marker of their tenant.
 
 use common::query::scalar::format_rfc3339;
 use common::time::UnixNanos;
@@ -8,31 +8,31 @@ use std::ops::Range;
 use std::sync::LazyLock;
 
 const SECOND: u64 = 1_000_000_000;
-/// One every twenty seconds.
+/// Number of traces. One starts every twenty seconds.
 pub(super) const TRACES: u64 = 150;
-/// From this trace on a new version is slow and fails, so that there is something to find.
+/// From this trace on, a new service version is slow and fails, so that anomaly detection has something to find.
 pub(super) const INCIDENT: u64 = 120;
 
-/// In seconds, at a full minute that is over: TraceQL's numbers end 30 seconds ago.
+/// The end of the data, in seconds. It is a full minute in the past, because TraceQL metrics end 30 seconds ago.
 static END: LazyLock<u64> = LazyLock::new(|| (UnixNanos::now().0 / SECOND / 60 - 1) * 60);
 
-/// What a tenant's spans are known by.
-pub(super) struct Words {
-    /// In names, keys and values. No question has it
-    pub(super) mark: &'static str,
-    /// A service that no other tenant has, for questions that are answered with numbers or ids
+/// The values that distinguish the spans of one tenant.
+pub(super) struct TenantProfile {
+    /// A marker in names, keys and values. No probe contains it.
+    pub(super) marker: &'static str,
+    /// A service that no other tenant has, for probes whose responses contain only numbers or ids.
     pub(super) service: &'static str,
-    /// How long its calls usually take
+    /// The normal duration of the tenant's calls, in milliseconds.
     pub(super) millis: u64,
 }
 
-/// It begins with the letters of `trace-no`, by which it is found in protobuf.
+/// Returns a trace id that begins with the bytes of `trace-no`, so that it can be found in protobuf responses.
 pub(super) fn trace_id(number: u64) -> String {
     format!("{:016x}{number:016x}", u64::from_be_bytes(*b"trace-no"))
 }
 
-/// A text with ids and times in place of `$TRACE` and the like.
-pub(super) fn filled_in(text: &str) -> String {
+/// Replaces `$TRACE` and similar placeholders with ids and times.
+pub(super) fn expand_placeholders(text: &str) -> String {
     let time = |seconds: u64| format_rfc3339((seconds * SECOND).cast_signed());
     let values = [
         ("$TRACE", trace_id(TRACES - 1)),
@@ -55,19 +55,26 @@ fn attributes(pairs: &[(&str, &str)]) -> Vec<Value> {
     pairs.iter().map(attribute).collect()
 }
 
-/// A request of OTLP/JSON with these traces.
-pub(super) fn traces(words: &Words, numbers: Range<u64>) -> Value {
-    json!({ "resourceSpans": numbers.flat_map(|number| trace(words, number)).collect::<Vec<_>>() })
+/// Returns an OTLP/JSON request with these traces.
+pub(super) fn traces(profile: &TenantProfile, numbers: Range<u64>) -> Value {
+    json!({ "resourceSpans": numbers.flat_map(|number| trace(profile, number)).collect::<Vec<_>>() })
 }
 
-/// A call of `shop`, which calls the tenant's own service, which asks a model.
-fn trace(&Words { mark, service, millis }: &Words, number: u64) -> [Value; 2] {
+/// Returns a trace in which `shop` calls the tenant's own service, which calls an LLM.
+fn trace(
+    &TenantProfile {
+        marker,
+        service,
+        millis,
+    }: &TenantProfile,
+    number: u64,
+) -> [Value; 2] {
     let is_bad = number >= INCIDENT;
-    let state = format!("{mark}-{}", if is_bad { "bad" } else { "good" });
+    let state = format!("{marker}-{}", if is_bad { "bad" } else { "good" });
     let start = (*END - (TRACES - number) * 20) * SECOND;
     let duration = if is_bad { 2 * SECOND } else { millis * 1_000_000 } + number * 1_000;
     let span = |id: u64, kind: u8, name: &str, more: &[(&str, &str)]| {
-        let key = format!("{mark}.key");
+        let key = format!("{marker}.key");
         let all = [
             &[(key.as_str(), state.as_str()), ("state", &state), ("a/b", &state)],
             more,
@@ -82,17 +89,17 @@ fn trace(&Words { mark, service, millis }: &Words, number: u64) -> [Value; 2] {
             "startTimeUnixNano": (start + id * 1_000).to_string(),
             "endTimeUnixNano": (start + duration - id * 1_000).to_string(),
             "attributes": attributes(&all),
-            "status": if is_bad { json!({ "code": 2, "message": format!("{mark} failure") }) } else { json!({}) },
+            "status": if is_bad { json!({ "code": 2, "message": format!("{marker} failure") }) } else { json!({}) },
         })
     };
-    let of_service = |name: &str, spans: [Value; 2]| {
+    let resource_spans = |name: &str, spans: [Value; 2]| {
         let resource = attributes(&[("service.name", name), ("service.version", &state)]);
         json!({ "resource": { "attributes": resource }, "scopeSpans": [{ "spans": spans }] })
     };
-    let (model, conversation) = (format!("{mark}-model"), format!("talk-{}", number / 5));
-    let messages = json!([{ "role": "user", "parts": [{ "type": "text", "content": format!("{mark} question") }] }]);
+    let (model, conversation) = (format!("{marker}-model"), format!("talk-{}", number / 5));
+    let messages = json!([{ "role": "user", "parts": [{ "type": "text", "content": format!("{marker} question") }] }]);
     let messages = messages.to_string();
-    let of_model = [
+    let model_attributes = [
         ("gen_ai.operation.name", "chat"),
         ("gen_ai.request.model", &model),
         ("gen_ai.conversation.id", &conversation),
@@ -101,8 +108,11 @@ fn trace(&Words { mark, service, millis }: &Words, number: u64) -> [Value; 2] {
     ];
     let front = [
         span(1, 2, "GET /cart", &[]),
-        span(2, 3, &format!("{mark}-call"), &[("peer.service", service)]),
+        span(2, 3, &format!("{marker}-call"), &[("peer.service", service)]),
     ];
-    let back = [span(3, 2, "work", &[]), span(4, 3, &format!("chat {model}"), &of_model)];
-    [of_service("shop", front), of_service(service, back)]
+    let back = [
+        span(3, 2, "work", &[]),
+        span(4, 3, &format!("chat {model}"), &model_attributes),
+    ];
+    [resource_spans("shop", front), resource_spans(service, back)]
 }

@@ -1,54 +1,55 @@
-//! A user of one tenant gets nothing of another by any path. Each route and call of each socket is walked, as the programs name them
-//! themselves: either it refuses readers, or `questions.txt` has a request for it that does show the other tenant's data to that
-//! tenant's owner.
+//! Tenant isolation: a user of one tenant gets no data of another tenant on any path. The test visits every route and
+//! gRPC method of every socket, as listed by the processes themselves. Either the route rejects readers, or
+//! `questions.txt` has a request for it that does show the other tenant's data to that tenant's owner.
 
 mod corpus;
-mod people;
-mod question;
+mod probe;
+mod users;
 
-use crate::routes::{ALL_SOCKETS, LOG_ROUTES, Socket, calls, sockets};
-use corpus::{INCIDENT, TRACES, Words};
-use people::{Headers, People, intruding, owner, reader, sender};
-use question::{Answer, Question};
+use crate::routes::{ALL_SOCKETS, LOG_ROUTES, ServedSocket, grpc_methods, sockets};
+use corpus::{INCIDENT, TRACES, TenantProfile};
+use probe::{Probe, ProbeResponse};
 use regex::Regex;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::{Duration, Instant};
-use tests::process::{Client, Options, PATIENCE, Program, Server};
+use tests::process::{Client, Server, ServerBinary, ServerOptions, TEST_TIMEOUT};
 use tonic::transport::{Channel, Endpoint};
+use users::{Headers, TestUsers, owner, reader, sender, with_other_tenant_headers};
 
-const OWN: Words = Words {
-    mark: "own",
+const OWN_TENANT: TenantProfile = TenantProfile {
+    marker: "own",
     service: "store",
     millis: 20,
 };
-const HIDDEN: Words = Words {
-    mark: "hidden",
+const HIDDEN_TENANT: TenantProfile = TenantProfile {
+    marker: "hidden",
     service: "vault",
     millis: 70,
 };
 
-/// What somebody might try who hopes that a route reads its tenant from the address.
-const IN_THE_ADDRESS: &str = "&tenant=2:0&AccountID=2&orgID=2";
+/// Query parameters that would select the second tenant if a route read its tenant from the URL.
+const TENANT_URL_PARAMETERS: &str = "&tenant=2:0&AccountID=2&orgID=2";
 
-fn client(server: &Server, person: &Headers) -> Client {
-    let headers: Vec<(&str, &str)> = person.iter().map(|(name, value)| (*name, value.as_str())).collect();
+fn client(server: &Server, user: &Headers) -> Client {
+    let headers: Vec<(&str, &str)> = user.iter().map(|(name, value)| (*name, value.as_str())).collect();
     server.with_headers(&headers)
 }
 
-fn until(is_done: impl Fn() -> Result<(), String>) {
-    let deadline = Instant::now() + PATIENCE;
-    while let Err(why) = is_done() {
-        assert!(Instant::now() < deadline, "{why}");
+fn eventually(check: impl Fn() -> Result<(), String>) {
+    let deadline = Instant::now() + TEST_TIMEOUT;
+    while let Err(reason) = check() {
+        assert!(Instant::now() < deadline, "{reason}");
         std::thread::sleep(Duration::from_millis(50));
     }
 }
 
-/// Both tenants get spans, in blocks that they share and in the head, and the second one an erasure. Gives the list of that.
-fn fill(insert: &Server, storage: &Server, select: &Server) -> String {
+/// Stores spans for both tenants, in shared blocks and in the head, and runs an erasure in the second tenant. Returns
+/// its erasure list.
+fn populate_tenants(insert: &Server, storage: &Server, select: &Server) -> String {
     let send = |numbers: std::ops::Range<u64>| {
-        client(insert, &sender()).send_otlp_json(&corpus::traces(&OWN, numbers.clone()));
-        client(insert, &owner()).send_otlp_json(&corpus::traces(&HIDDEN, numbers));
+        client(insert, &sender()).send_otlp_json(&corpus::traces(&OWN_TENANT, numbers.clone()));
+        client(insert, &owner()).send_otlp_json(&corpus::traces(&HIDDEN_TENANT, numbers));
     };
     let in_blocks = INCIDENT.midpoint(TRACES);
     send(0..in_blocks);
@@ -57,53 +58,66 @@ fn fill(insert: &Server, storage: &Server, select: &Server) -> String {
     send(in_blocks..TRACES);
 
     let select = client(select, &owner());
-    let order = format!("trace_id={}&what=traces&count=1&reason=hidden", corpus::trace_id(2));
-    // A cluster takes erasures once its members have said what they understand.
-    until(
-        || match select.post("/select/erase", "application/x-www-form-urlencoded", order.as_bytes()) {
+    let erasure_request = format!("trace_id={}&what=traces&count=1&reason=hidden", corpus::trace_id(2));
+    // A cluster accepts erasures only after its members have reported their feature level.
+    eventually(|| {
+        match select.post(
+            "/select/erase",
+            "application/x-www-form-urlencoded",
+            erasure_request.as_bytes(),
+        ) {
             (200, _) => Ok(()),
-            (502 | 503 | 409, why) => Err(why),
-            refused => panic!("{refused:?}"),
-        },
-    );
-    until(|| match select.get_json("/select/erase/1") {
+            (502 | 503 | 409, reason) => Err(reason),
+            response => panic!("{response:?}"),
+        }
+    });
+    eventually(|| match select.get_json("/select/erase/1") {
         record if record["state"] == "done" => Ok(()),
         record => Err(record.to_string()),
     });
     select.get("/select/erase/1/list").1
 }
 
-fn questions(list: &str) -> Vec<Question> {
+fn load_probes(erasure_list: &str) -> Vec<Probe> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/programs/isolation/questions.txt");
-    let text = corpus::filled_in(&std::fs::read_to_string(path).unwrap());
+    let text = corpus::expand_placeholders(&std::fs::read_to_string(path).unwrap());
     let lines = text.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
-    lines.map(|line| Question::new(&line.replace("$LIST", list))).collect()
+    lines
+        .map(|line| Probe::parse(&line.replace("$LIST", erasure_list)))
+        .collect()
 }
 
-/// The routes of a socket, with the calls of gRPC in place of their services, and without the answers to unknown paths.
-fn routes(socket: &Socket) -> BTreeSet<String> {
-    let calls = [calls("vtselect/proto"), calls("common/proto/vt/v1")].concat();
-    let of_route = |route: &String| {
+/// Returns the routes of a socket, with gRPC services expanded to their methods, and without the fallback routes for
+/// unknown paths.
+fn routes(socket: &ServedSocket) -> BTreeSet<String> {
+    let calls = [grpc_methods("vtselect/proto"), grpc_methods("common/proto/vt/v1")].concat();
+    let expand_route = |route: &String| {
         let service = route.strip_suffix("{*rest}").filter(|service| service.contains('.'));
-        let of_service = |call: &&String| service.is_some_and(|service| call.starts_with(service));
-        let own: Vec<String> = calls.iter().filter(of_service).cloned().collect();
-        if own.is_empty() { vec![route.clone()] } else { own }
+        let is_in_service = |call: &&String| service.is_some_and(|service| call.starts_with(service));
+        let methods: Vec<String> = calls.iter().filter(is_in_service).cloned().collect();
+        if methods.is_empty() {
+            vec![route.clone()]
+        } else {
+            methods
+        }
     };
     let routes = socket.routes.iter().filter(|route| !route.contains("__private__axum"));
-    routes.flat_map(of_route).collect()
+    routes.flat_map(expand_route).collect()
 }
 
-/// Finds the route that answers a path.
-struct Matcher(Vec<(Regex, String)>);
+/// Maps a request path to the route that serves it.
+struct RouteMatcher(Vec<(Regex, String)>);
 
-impl Matcher {
+impl RouteMatcher {
     fn new(routes: &BTreeSet<String>) -> Self {
-        let (rest, one) = (Regex::new("\\{\\*\\w+\\}").unwrap(), Regex::new("\\{\\w+\\}").unwrap());
-        // On the sockets of receivers, one route takes all paths.
+        let (wildcard, segment) = (Regex::new("\\{\\*\\w+\\}").unwrap(), Regex::new("\\{\\w+\\}").unwrap());
+        // Receiver sockets have a catch-all route, which is ignored.
         let mut routes: Vec<&String> = routes.iter().filter(|route| !route.starts_with("/{*")).collect();
         routes.sort_by_key(|route| (route.contains("{*"), route.matches('{').count()));
         let pattern = |route: &String| {
-            let pattern = one.replace_all(&rest.replace_all(route, ".+"), "[^/]+").into_owned();
+            let pattern = segment
+                .replace_all(&wildcard.replace_all(route, ".+"), "[^/]+")
+                .into_owned();
             (Regex::new(&format!("^{pattern}$")).unwrap(), route.clone())
         };
         Self(routes.into_iter().map(pattern).collect())
@@ -115,101 +129,99 @@ impl Matcher {
     }
 }
 
-/// A question at each of the places where its API is served.
-fn at_all_places(question: &Question, socket: &Socket) -> Vec<Question> {
+/// Returns the probe for each path prefix under which its API is served.
+fn for_all_prefixes(probe: &Probe, socket: &ServedSocket) -> Vec<Probe> {
     let base = if socket.name == "jaeger-query" { "" } else { "/jaeger" };
-    let other = question.path.strip_prefix("/select/jaeger").map(|path| Question {
+    let other = probe.path.strip_prefix("/select/jaeger").map(|path| Probe {
         path: format!("{base}{path}"),
-        ..question.clone()
+        ..probe.clone()
     });
-    [question.clone()].into_iter().chain(other).collect()
+    [probe.clone()].into_iter().chain(other).collect()
 }
 
-/// The walk over one socket.
-struct Walk<'a> {
-    socket: &'a Socket,
+/// The state of the isolation check of one socket.
+struct SocketCheck<'a> {
+    socket: &'a ServedSocket,
     channel: Channel,
     guest: Headers,
-    faults: Vec<String>,
-    /// Endless queries of the owner, which lists of running queries show
-    running: Vec<Answer>,
+    failures: Vec<String>,
+    /// The owner's open streaming queries, kept so that they appear in lists of running queries.
+    running: Vec<ProbeResponse>,
 }
 
-impl Walk<'_> {
-    fn fault(&mut self, question: &Question, what: &str, answer: &Answer) {
+impl SocketCheck<'_> {
+    fn record_failure(&mut self, probe: &Probe, description: &str, response: &ProbeResponse) {
         let socket = &self.socket.name;
-        self.faults.push(format!("{socket}: {question}\n    {what}: {answer}"));
+        self.failures
+            .push(format!("{socket}: {probe}\n    {description}: {response}"));
     }
 
-    /// Asks as somebody who must not see the second tenant.
-    async fn ask_as(&mut self, person: &Headers, question: &Question) -> Answer {
-        let answer = question.ask(&self.channel, person).await;
-        let has_mark = String::from_utf8_lossy(&answer.bytes).contains(HIDDEN.mark);
-        if has_mark
-            || question
-                .shows
+    /// Sends a probe as a user who must not see the second tenant, and records any leak.
+    async fn send_as(&mut self, user: &Headers, probe: &Probe) -> ProbeResponse {
+        let response = probe.send(&self.channel, user).await;
+        let has_marker = String::from_utf8_lossy(&response.bytes).contains(HIDDEN_TENANT.marker);
+        if has_marker
+            || probe
+                .expected_pattern
                 .as_ref()
-                .is_some_and(|shows| shows.is_match(&answer.bytes))
+                .is_some_and(|pattern| pattern.is_match(&response.bytes))
         {
-            self.fault(question, &format!("IT LEAKS to {person:?}"), &answer);
+            self.record_failure(probe, &format!("IT LEAKS to {user:?}"), &response);
         }
-        answer
+        response
     }
 
-    /// The owner asks first: what is cached for him must not be found by others.
-    async fn try_question(&mut self, question: &Question) {
-        let owners = question.ask(&self.channel, &owner()).await;
-        match &question.shows {
-            Some(shows) if !shows.is_match(&owners.bytes) => {
-                self.fault(
-                    question,
-                    &format!("it tests nothing, as the owner finds no {shows}"),
-                    &owners,
+    /// Sends a probe as each user. The owner goes first, because results cached for the owner must not reach other
+    /// users.
+    async fn check_probe(&mut self, probe: &Probe) {
+        let owner_response = probe.send(&self.channel, &owner()).await;
+        match &probe.expected_pattern {
+            Some(pattern) if !pattern.is_match(&owner_response.bytes) => {
+                self.record_failure(
+                    probe,
+                    &format!("it tests nothing, as the owner finds no {pattern}"),
+                    &owner_response,
                 );
             }
-            None if String::from_utf8_lossy(&owners.bytes).contains(HIDDEN.mark) => {
-                self.fault(question, "it does show something of a tenant", &owners);
+            None if String::from_utf8_lossy(&owner_response.bytes).contains(HIDDEN_TENANT.marker) => {
+                self.record_failure(probe, "it does show something of a tenant", &owner_response);
             }
             _ => {}
         }
-        let readers = self.ask_as(&reader(), question).await;
-        if readers.status == 401 {
-            self.fault(question, "it tests nothing, as the reader is not known", &readers);
+        let reader_response = self.send_as(&reader(), probe).await;
+        if reader_response.status == 401 {
+            self.record_failure(probe, "it tests nothing, as the reader is not known", &reader_response);
         }
-        let by_address = Question {
-            parameters: question.parameters.clone() + IN_THE_ADDRESS,
-            ..question.clone()
+        let with_url_tenant = Probe {
+            parameters: probe.parameters.clone() + TENANT_URL_PARAMETERS,
+            ..probe.clone()
         };
         let guest = self.guest.clone();
-        self.ask_as(&guest, &by_address).await;
+        self.send_as(&guest, &with_url_tenant).await;
         let guest = [guest, vec![("accountid", "2".to_owned())]].concat();
-        for person in [intruding(&reader()), vec![guest, sender(), Vec::new()]].concat() {
-            let answer = self.ask_as(&person, question).await;
-            if question.shows.is_some() && !answer.is_refusal() && answer.status != 400 {
-                self.fault(question, &format!("{person:?} is not refused"), &answer);
+        for user in [with_other_tenant_headers(&reader()), vec![guest, sender(), Vec::new()]].concat() {
+            let response = self.send_as(&user, probe).await;
+            if probe.expected_pattern.is_some() && !response.is_access_denied() && response.status != 400 {
+                self.record_failure(probe, &format!("{user:?} is not refused"), &response);
             }
         }
-        if question.method == "ENDLESS" {
-            self.running.push(owners);
+        if probe.method == "ENDLESS" {
+            self.running.push(owner_response);
         }
     }
 
-    /// A route without a question is for no reader, and lets no sender write to another tenant.
-    async fn try_refusal(&mut self, route: &str, parameter: &Regex) {
+    /// Checks that a route without a probe rejects all readers, and lets no sender write to another tenant.
+    async fn check_route_rejects(&mut self, route: &str, parameter: &Regex) {
         let path = parameter.replace_all(route, "x");
-        let is_call = path.split('/').nth(1).is_some_and(|service| service.contains('.'));
-        let methods: &[&str] = if is_call { &["GRPC"] } else { &["GET", "POST"] };
+        let is_grpc = path.split('/').nth(1).is_some_and(|service| service.contains('.'));
+        let methods: &[&str] = if is_grpc { &["GRPC"] } else { &["GET", "POST"] };
         for method in methods {
-            let question = Question::new(&format!("{method} {path} -> nothing"));
-            for person in [vec![reader()], intruding(&sender())].concat() {
-                let answer = self.ask_as(&person, &question).await;
-                let contradicts_itself = person.len() > 1 && answer.status == 400;
-                if !answer.is_refusal() && !contradicts_itself {
-                    self.fault(
-                        &question,
-                        &format!("questions.txt lacks it, and {person:?} gets"),
-                        &answer,
-                    );
+            let probe = Probe::parse(&format!("{method} {path} -> nothing"));
+            for user in [vec![reader()], with_other_tenant_headers(&sender())].concat() {
+                let response = self.send_as(&user, &probe).await;
+                let has_conflicting_headers = user.len() > 1 && response.status == 400;
+                if !response.is_access_denied() && !has_conflicting_headers {
+                    self.record_failure(&probe, &format!("questions.txt lacks it, and {user:?} gets"), &response);
                     return;
                 }
             }
@@ -217,98 +229,113 @@ impl Walk<'_> {
     }
 }
 
-/// Walks all sockets of a program. Gives the faults, and notes the questions that had a route.
-async fn walk(server: &Server, people: &People, questions: &[Question], asked: &mut BTreeSet<usize>) -> Vec<String> {
-    let (mut faults, parameter) = (Vec::new(), Regex::new("\\{[^}]*\\}").unwrap());
+/// Checks all sockets of a process. Returns the failures, and adds the indexes of the probes that matched a route to
+/// `matched`.
+async fn check_sockets(
+    server: &Server,
+    users: &TestUsers,
+    probes: &[Probe],
+    matched: &mut BTreeSet<usize>,
+) -> Vec<String> {
+    let (mut failures, parameter) = (Vec::new(), Regex::new("\\{[^}]*\\}").unwrap());
     let sockets = sockets(server);
     assert!(!sockets.is_empty(), "the program has not logged its routes");
     for socket in &sockets {
         let endpoint = Endpoint::from_shared(format!("http://{}", socket.addr)).unwrap();
-        let mut walk = Walk {
+        let mut check = SocketCheck {
             socket,
             channel: endpoint.connect().await.unwrap(),
-            guest: people.guest(),
-            faults: Vec::new(),
+            guest: users.guest(),
+            failures: Vec::new(),
             running: Vec::new(),
         };
-        let mut left = routes(socket);
-        let matcher = Matcher::new(&left);
-        // Only who answers queries has some running.
-        let has_queries = left.contains("/select/logsql/tail");
-        for (number, question) in questions.iter().enumerate() {
-            for question in at_all_places(question, socket) {
-                let route = matcher.route_of(&question.path);
+        let mut unprobed_routes = routes(socket);
+        let matcher = RouteMatcher::new(&unprobed_routes);
+        // Only a socket that serves queries has running queries.
+        let has_queries = unprobed_routes.contains("/select/logsql/tail");
+        for (index, probe) in probes.iter().enumerate() {
+            for probe in for_all_prefixes(probe, socket) {
+                let route = matcher.route_of(&probe.path);
                 if let Some(route) = route.filter(|route| has_queries || *route != "/internal/queries") {
-                    walk.try_question(&question).await;
-                    left.remove(route);
-                    asked.insert(number);
+                    check.check_probe(&probe).await;
+                    unprobed_routes.remove(route);
+                    matched.insert(index);
                 }
             }
         }
-        for route in left {
-            walk.try_refusal(&route, &parameter).await;
+        for route in unprobed_routes {
+            check.check_route_rejects(&route, &parameter).await;
         }
-        faults.append(&mut walk.faults);
+        failures.append(&mut check.failures);
     }
-    faults
+    failures
 }
 
-/// One route has all tools of MCP, and lists them.
-fn tools_without_question(select: &Server, questions: &[Question]) -> Vec<String> {
+/// Returns a failure for each MCP tool without a probe. All tools share one route, which also lists them.
+fn tools_without_probe(select: &Server, probes: &[Probe]) -> Vec<String> {
     let list = br#"{"jsonrpc":"2.0","id":1,"method":"tools/list"}"#;
     let (_, listed) = client(select, &reader()).post("/select/mcp", "application/json", list);
     let listed: serde_json::Value = serde_json::from_str(&listed).unwrap();
     let tools = listed["result"]["tools"].as_array().unwrap().iter();
     let names = tools.map(|tool| format!("\"name\":{}", tool["name"]));
-    let unasked = names.filter(|name| !questions.iter().any(|question| question.body.contains(name)));
-    unasked
+    let unprobed = names.filter(|name| !probes.iter().any(|probe| probe.body.contains(name)));
+    unprobed
         .map(|name| format!("questions.txt lacks the tool {name}"))
         .collect()
 }
 
-/// The first of `servers` answers queries.
-fn walk_all(servers: &[&Server], people: &People, list: &str) {
+/// Checks all servers. The first one must serve queries.
+fn check_isolation(servers: &[&Server], users: &TestUsers, erasure_list: &str) {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .unwrap();
-    let (questions, mut asked, mut faults) = (questions(list), BTreeSet::new(), Vec::new());
+    let (probes, mut matched, mut failures) = (load_probes(erasure_list), BTreeSet::new(), Vec::new());
     for server in servers {
-        faults.extend(runtime.block_on(walk(server, people, &questions, &mut asked)));
+        failures.extend(runtime.block_on(check_sockets(server, users, &probes, &mut matched)));
     }
-    let unasked = questions
+    let unmatched = probes
         .iter()
         .enumerate()
-        .filter(|(number, question)| question.shows.is_some() && !asked.contains(number));
-    faults.extend(unasked.map(|(_, question)| format!("no route answers {question}")));
-    faults.extend(tools_without_question(servers[0], &questions));
-    assert!(faults.is_empty(), "{} faults:\n{}", faults.len(), faults.join("\n"));
+        .filter(|(index, probe)| probe.expected_pattern.is_some() && !matched.contains(index));
+    failures.extend(unmatched.map(|(_, probe)| format!("no route answers {probe}")));
+    failures.extend(tools_without_probe(servers[0], &probes));
+    assert!(
+        failures.is_empty(),
+        "{} faults:\n{}",
+        failures.len(),
+        failures.join("\n")
+    );
 }
 
 #[test]
-fn a_single_node_shows_nothing_of_another_tenant() {
-    let people = People::new();
-    let flags = [LOG_ROUTES.to_owned(), people.users_flag(), people.tenants_flag()];
-    let options = ALL_SOCKETS.iter().fold(Options::default(), Options::flag);
-    let server = flags.iter().fold(options, Options::flag).start();
-    walk_all(&[&server], &people, &fill(&server, &server, &server));
+fn a_single_node_leaks_no_data_between_tenants() {
+    let users = TestUsers::new();
+    let flags = [LOG_ROUTES.to_owned(), users.users_flag(), users.tenants_flag()];
+    let options = ALL_SOCKETS.iter().fold(ServerOptions::default(), ServerOptions::flag);
+    let server = flags.iter().fold(options, ServerOptions::flag).start();
+    check_isolation(&[&server], &users, &populate_tenants(&server, &server, &server));
 }
 
 #[test]
-fn no_node_of_a_cluster_shows_anything_of_another_tenant() {
-    let people = People::new();
-    let of_all = [LOG_ROUTES.to_owned(), people.users_flag(), people.secret_flag()];
-    let node = |program| of_all.iter().fold(Options::of(program), Options::flag);
-    let storage = node(Program::Storage).flag("--replicationFactor=1").start();
-    let of_front = [people.tenants_flag(), format!("--storageNode={}", storage.http_addr())];
-    let [insert, select] =
-        [Program::Insert, Program::Select].map(|program| of_front.iter().fold(node(program), Options::flag).start());
+fn no_cluster_node_leaks_data_between_tenants() {
+    let users = TestUsers::new();
+    let common_flags = [LOG_ROUTES.to_owned(), users.users_flag(), users.secret_flag()];
+    let node = |binary| {
+        common_flags
+            .iter()
+            .fold(ServerOptions::for_binary(binary), ServerOptions::flag)
+    };
+    let storage = node(ServerBinary::Storage).flag("--replicationFactor=1").start();
+    let front_flags = [users.tenants_flag(), format!("--storageNode={}", storage.http_addr())];
+    let [insert, select] = [ServerBinary::Insert, ServerBinary::Select]
+        .map(|binary| front_flags.iter().fold(node(binary), ServerOptions::flag).start());
     let nodes = [&select, &insert, &storage];
     for node in nodes {
-        until(|| match node.get("/-/ready") {
+        eventually(|| match node.get("/-/ready") {
             (200, _) => Ok(()),
-            (_, why) => Err(why),
+            (_, reason) => Err(reason),
         });
     }
-    walk_all(&nodes, &people, &fill(&insert, &storage, &select));
+    check_isolation(&nodes, &users, &populate_tenants(&insert, &storage, &select));
 }

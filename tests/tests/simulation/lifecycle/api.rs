@@ -1,15 +1,15 @@
 //! The HTTP requests of a run. Any of them may fail during a fault, so none panics on an error.
 
-use super::oracle::{Found, FoundSpan};
-use common::span::weight::STANDS_FOR;
+use super::oracle::{FoundSpan, FoundTraces};
+use common::span::weight::WEIGHT_KEY;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
 use prost::Message as _;
 use serde_json::Value;
-use tests::process::{PATIENCE, Server};
+use tests::process::{Server, TEST_TIMEOUT};
 use ureq::http::Response;
 
 /// A client of one process, for one tenant.
-pub struct Api {
+pub struct ApiClient {
     agent: ureq::Agent,
     base_url: String,
     tenant: u32,
@@ -53,7 +53,7 @@ fn parse_hex(value: &Value) -> u128 {
     u128::from_str_radix(value.as_str().expect("an id"), 16).expect("a hexadecimal id")
 }
 
-impl Api {
+impl ApiClient {
     pub fn new(server: &Server) -> Self {
         Self::for_tenant(server, 0)
     }
@@ -61,7 +61,7 @@ impl Api {
     pub fn for_tenant(server: &Server, tenant: u32) -> Self {
         let config = ureq::Agent::config_builder()
             .http_status_as_error(false)
-            .timeout_global(Some(PATIENCE));
+            .timeout_global(Some(TEST_TIMEOUT));
         Self {
             agent: config.build().new_agent(),
             base_url: server.url(""),
@@ -106,13 +106,14 @@ impl Api {
             .map_or(0, |partial| partial.rejected_spans as usize))
     }
 
-    /// All spans of the tenant. The query allows a partial response, so that an incomplete one without the mark is caught.
-    pub fn all_spans(&self) -> Result<Found, String> {
-        let weight_field = format!("span_attr:{STANDS_FOR}");
+    /// Returns all spans of the tenant. The query allows a partial response, so that an incomplete response that is not
+    /// marked as partial is caught.
+    pub fn all_spans(&self) -> Result<FoundTraces, String> {
+        let weight_field = format!("span_attr:{WEIGHT_KEY}");
         let query = format!("* | fields trace_id, span_id, \"{weight_field}\"");
         let parameters = [("query", query.as_str()), ("allow_partial_response", "1")];
         let body = self.get("/select/logsql/query", &parameters)?.into_body()?;
-        let mut found = Found::new();
+        let mut found = FoundTraces::new();
         for row in serde_json::Deserializer::from_slice(&body).into_iter::<Value>() {
             let row = row.expect("a JSON row");
             let weight = row[&weight_field].as_str().filter(|weight| !weight.is_empty());
@@ -124,14 +125,14 @@ impl Api {
         Ok(found)
     }
 
-    /// The weighted number of the tenant's spans.
+    /// Returns the weighted count of the tenant's spans.
     pub fn count(&self) -> Result<u32, String> {
         let parameters = [("query", "* | count() n"), ("allow_partial_response", "1")];
         let row = self.get("/select/logsql/query", &parameters)?.into_json()?;
         Ok(row["n"].as_str().expect("a count").parse().expect("a number"))
     }
 
-    /// The spans of one trace, through the trace index.
+    /// Looks up the spans of one trace through the trace index.
     pub fn trace_by_id(&self, id: u128) -> Result<Vec<FoundSpan>, String> {
         let response = self.get(&format!("/select/jaeger/api/traces/{id:032x}"), &[])?;
         if response.status == 404 {
@@ -141,7 +142,7 @@ impl Api {
         let spans = response["data"][0]["spans"].as_array().expect("spans");
         let found = spans.iter().map(|span| {
             let tags = span["tags"].as_array().expect("tags");
-            let weight = tags.iter().find(|tag| tag["key"] == STANDS_FOR);
+            let weight = tags.iter().find(|tag| tag["key"] == WEIGHT_KEY);
             FoundSpan {
                 id: parse_hex(&span["spanID"]) as u64,
                 weight: weight.map_or(1, |tag| tag["value"].as_u64().expect("a weight") as u32),

@@ -6,12 +6,14 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// An object holds a marker if it has any aligned piece of this length: a page boundary may cut the marker.
-const PIECE: usize = 32;
+/// An object counts as holding a marker if it contains any aligned piece of this length, because a page boundary may
+/// split the marker.
+const MARKER_PIECE_BYTES: usize = 32;
 
 pub struct BucketFolder {
     path: PathBuf,
-    /// A regular file that trades places with the folder during an outage. Every request then fails, and none can create a new folder
+    /// A regular file that is swapped with the folder during an outage. Every request then fails, and none can create a
+    /// new folder.
     stand_in: PathBuf,
     is_down: bool,
 }
@@ -68,9 +70,9 @@ impl BucketFolder {
         Some(file_name(partition.parent()?).to_owned())
     }
 
-    /// The days whose move is complete: they have the record by which another cluster can read them.
+    /// Returns the days that are completely tiered: they have the record through which another cluster can read them.
     pub fn recorded_days(&self) -> Vec<u32> {
-        // An attempt that was given up leaves a record that names no manifest.
+        // An aborted attempt leaves a record that names no manifest.
         let names_manifest = |record: Vec<u8>| String::from_utf8_lossy(&record).contains(".manifest");
         let is_record =
             |path: &PathBuf| path.extension() == Some("day".as_ref()) && fs::read(path).is_ok_and(names_manifest);
@@ -80,27 +82,32 @@ impl BucketFolder {
         recorded.map(|(date, _)| date.0).collect()
     }
 
-    /// An object that holds the marker of one of these traces, and that trace.
+    /// Finds an object that holds the marker of one of these traces, and returns it with that trace.
     pub fn find_marker<'t>(&self, traces: &[&'t Trace]) -> Option<(PathBuf, &'t Trace)> {
         if traces.is_empty() {
             return None;
         }
         let markers: Vec<u8> = traces.iter().flat_map(|trace| trace.marker()).collect();
         let literal = |piece: &[u8]| -> String { piece.iter().flat_map(|byte| escape(*byte)).collect() };
-        let literals: Vec<String> = markers.chunks(PIECE).map(literal).collect();
+        let literals: Vec<String> = markers.chunks(MARKER_PIECE_BYTES).map(literal).collect();
         let pattern = regex::bytes::Regex::new(&format!("(?-u){}", literals.join("|"))).unwrap();
         let mut objects = self.partitions().flat_map(|(_, folder)| entries(&folder));
         objects.find_map(|object| {
             // The cluster may delete the object meanwhile.
             let bytes = fs::read(&object).ok()?;
             let piece = pattern.find(&bytes)?.as_bytes();
-            let has_piece = |trace: &&&Trace| trace.marker().chunks(PIECE).any(|own| own == piece);
+            let has_piece = |trace: &&&Trace| {
+                trace
+                    .marker()
+                    .chunks(MARKER_PIECE_BYTES)
+                    .any(|candidate| candidate == piece)
+            };
             Some((object, *traces.iter().find(has_piece)?))
         })
     }
 }
 
-/// A byte in the syntax of regular expressions.
+/// Escapes a byte for a regular expression.
 fn escape(byte: u8) -> [char; 4] {
     let digit = |value: u8| char::from_digit(value.into(), 16).expect("a hexadecimal digit");
     ['\\', 'x', digit(byte >> 4), digit(byte & 15)]

@@ -1,14 +1,14 @@
 //! The processes of a run, their configuration, and the faults that hit them.
 
-use super::api::Api;
+use super::api::ApiClient;
 use super::bucket::BucketFolder;
 use super::plan::{Fault, INITIAL_DAYS};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
-use tests::cluster::{Cluster, Layout};
-use tests::process::{PATIENCE, Server};
+use tests::cluster::{Cluster, ClusterLayout};
+use tests::process::{Server, TEST_TIMEOUT};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
@@ -22,12 +22,15 @@ const STORAGE_FLAGS: [&str; 5] = [
 ];
 
 /// Repeats an attempt until it succeeds.
-pub fn wait_until<T>(what: &str, mut attempt: impl FnMut() -> Result<T, String>) -> T {
-    let deadline = Instant::now() + PATIENCE;
+pub fn wait_until<T>(description: &str, mut attempt: impl FnMut() -> Result<T, String>) -> T {
+    let deadline = Instant::now() + TEST_TIMEOUT;
     loop {
         match attempt() {
             Ok(value) => return value,
-            Err(error) => assert!(Instant::now() < deadline, "timed out waiting until {what}: {error}"),
+            Err(error) => assert!(
+                Instant::now() < deadline,
+                "timed out waiting until {description}: {error}"
+            ),
         }
         std::thread::sleep(POLL_INTERVAL);
     }
@@ -36,7 +39,7 @@ pub fn wait_until<T>(what: &str, mut attempt: impl FnMut() -> Result<T, String>)
 /// The flags that change during a run. All storage nodes read them from one file when they start.
 #[derive(Clone, Debug)]
 pub struct TieringFlags {
-    /// `None`: there is no bucket
+    /// `None` if there is no bucket.
     pub after_days: Option<u32>,
     pub adopt: Option<String>,
 }
@@ -44,10 +47,10 @@ pub struct TieringFlags {
 pub struct Deployment {
     pub cluster: Cluster,
     pub bucket: BucketFolder,
-    layout: Layout,
-    /// At most one storage node is down at a time
+    layout: ClusterLayout,
+    /// Index of the storage node that is down. At most one is down at a time.
     down: Option<usize>,
-    /// Last, so that it outlives the processes
+    /// Declared last, so that it is dropped after the processes.
     folder: TempDir,
 }
 
@@ -72,7 +75,7 @@ impl Deployment {
         let folder = tempfile::tempdir().unwrap();
         let bucket = BucketFolder::create(folder.path());
         write_config(folder.path(), &bucket, flags);
-        let mut layout = Layout::default().with_secret(folder.path());
+        let mut layout = ClusterLayout::default().with_secret(folder.path());
         layout.storage_flags.extend(STORAGE_FLAGS.map(str::to_owned));
         let config = format!("--config={}", config_file(folder.path()).display());
         layout.storage_flags.extend([config, format!("--debug.slots={slots}")]);
@@ -92,12 +95,12 @@ impl Deployment {
         self.folder.path()
     }
 
-    pub fn insert(&self, tenant: u32) -> Api {
-        Api::for_tenant(&self.cluster.insert[0], tenant)
+    pub fn insert(&self, tenant: u32) -> ApiClient {
+        ApiClient::for_tenant(&self.cluster.insert[0], tenant)
     }
 
-    pub fn select(&self, tenant: u32) -> Api {
-        Api::for_tenant(&self.cluster.select[0], tenant)
+    pub fn select(&self, tenant: u32) -> ApiClient {
+        ApiClient::for_tenant(&self.cluster.select[0], tenant)
     }
 
     pub fn running_nodes(&self) -> Vec<&Server> {
@@ -106,14 +109,14 @@ impl Deployment {
         running.map(|(_, node)| node).collect()
     }
 
-    /// Any storage node that runs.
-    pub fn storage(&self) -> Api {
-        Api::new(self.running_nodes()[0])
+    /// Returns a client for any running storage node.
+    pub fn storage(&self) -> ApiClient {
+        ApiClient::new(self.running_nodes()[0])
     }
 
     pub fn assert_no_crash(&self) {
-        let front_nodes = self.cluster.insert.iter().chain(&self.cluster.select);
-        for node in self.running_nodes().into_iter().chain(front_nodes) {
+        let stateless_nodes = self.cluster.insert.iter().chain(&self.cluster.select);
+        for node in self.running_nodes().into_iter().chain(stateless_nodes) {
             assert!(!node.has_exited(), "{} has exited by itself", node.http_addr());
         }
     }
@@ -134,7 +137,7 @@ impl Deployment {
                 self.wait_in_sync();
                 let node = &mut self.cluster.storage[node % nodes];
                 node.kill();
-                node.lose_disk();
+                node.wipe_disk();
                 // A restored node still has `--storage.restoreFrom`, and so goes back to its snapshot.
                 node.start_again();
             }
@@ -160,12 +163,12 @@ impl Deployment {
     }
 
     pub fn heal(&mut self) {
-        // First: a node does not start without the bucket's folder.
+        // End the outage first: a node does not start without the bucket's folder.
         self.bucket.set_down(false);
         self.start_down_node();
     }
 
-    /// Keeps a bucket outage going, except while the node starts.
+    /// Starts the node that is down. A bucket outage is suspended only while the node starts.
     pub fn start_down_node(&mut self) {
         if let Some(node) = self.down.take() {
             let was_down = self.bucket.is_down();
@@ -175,12 +178,12 @@ impl Deployment {
         }
     }
 
-    /// Waits until every span has all its replicas, and every node that runs is a member.
+    /// Waits until every span is fully replicated and every running node is a member.
     pub fn wait_in_sync(&self) {
         wait_until("the cluster is in sync", || {
             self.assert_no_crash();
             for node in self.running_nodes() {
-                Api::new(node).get_json("/cluster/in_sync")?;
+                ApiClient::new(node).get_json("/cluster/in_sync")?;
             }
             Ok(())
         });
@@ -210,7 +213,7 @@ impl Deployment {
     pub fn restore(&mut self, snapshots: &[PathBuf], flags: &TieringFlags) {
         write_config(self.folder.path(), &self.bucket, flags);
         self.bucket.set_down(false);
-        let layout = Layout {
+        let layout = ClusterLayout {
             storage: snapshots.len(),
             restore_from: snapshots.to_vec(),
             ..self.layout.clone()

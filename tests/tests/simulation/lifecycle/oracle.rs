@@ -1,5 +1,5 @@
-//! What a complete query result must contain of each trace. The oracle follows the documented behaviour and shares no code with the
-//! servers, except for the hash that selects the sample.
+//! The oracle that predicts what a complete query result must contain for each trace. It follows the documented
+//! behavior and shares no code with the servers, except for the hash that selects the sample.
 
 use super::plan::INITIAL_DAYS;
 use super::traces::{SPANS, Trace};
@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 /// The spans in a query result, by trace id.
-pub type Found = BTreeMap<u128, Vec<FoundSpan>>;
+pub type FoundTraces = BTreeMap<u128, Vec<FoundSpan>>;
 
 #[derive(Clone, Copy, Debug)]
 pub struct FoundSpan {
@@ -16,9 +16,9 @@ pub struct FoundSpan {
     pub weight: u32,
 }
 
-/// What is known about the export of a trace.
+/// The known outcome of the export of a trace.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Write {
+pub enum WriteOutcome {
     Stored,
     /// Stored on all replicas or on none
     Uncertain,
@@ -29,7 +29,7 @@ pub enum Write {
 
 /// The state of an operation that removes spans.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug)]
-pub enum Progress {
+pub enum RemovalProgress {
     #[default]
     NotRequested,
     /// It may or may not take effect
@@ -42,38 +42,41 @@ pub enum Progress {
 #[derive(Clone, Debug)]
 pub struct TraceState {
     pub trace: Trace,
-    pub write: Write,
-    pub erasure: Progress,
-    pub downsampling: Progress,
+    pub write: WriteOutcome,
+    pub erasure: RemovalProgress,
+    pub downsampling: RemovalProgress,
     /// For each of [`SPANS`]: retention removes a trace that crosses midnight in two steps
-    pub expiry: [Progress; SPANS.len()],
-    /// The cluster that was lost may have expired the trace's first partition, and then sampled the rest as a trace of its own
+    pub expiry: [RemovalProgress; SPANS.len()],
+    /// The cluster that was lost may have expired the trace's first partition, and then sampled the rest as a trace of
+    /// its own
     pub may_be_sampled_in_bucket: bool,
 }
 
 /// The lifecycle settings that the cluster has been given.
 #[derive(Clone, Debug)]
-pub struct Policy {
+pub struct LifecyclePolicy {
     /// `rest.full` of the retention rules
     pub full_days: Option<u32>,
     pub after_days: Option<u32>,
-    /// By tenant; `None` has the general retention
+    /// Retention in days by tenant. The key `None` holds the default retention.
     pub retention: BTreeMap<Option<u32>, u32>,
 }
 
 #[derive(Clone, Debug)]
 pub struct Oracle {
-    pub policy: Policy,
+    pub policy: LifecyclePolicy,
     pub traces: BTreeMap<u128, TraceState>,
     /// Partitions of which a restore may have merged the backup's full copy with the bucket's downsampled one
     pub merged_days: BTreeSet<u32>,
     one_in: u32,
-    /// The day on which the run began, and today. A run may cross midnight, and the cluster may count ages from either day
+    /// The day on which the run began, and today. A run may cross midnight, and the cluster may count ages from either
+    /// day
     today: RangeInclusive<u32>,
 }
 
-impl Policy {
-    /// The ages up to which a tenant's spans must be visible, and may be. A cluster may keep one day more than the general retention.
+impl LifecyclePolicy {
+    /// Returns the ages up to which a tenant's spans must be visible and may be visible. A cluster may keep one day
+    /// more than the default retention.
     fn visible_ages(&self, tenant: u32) -> (u32, u32) {
         match self.retention.get(&Some(tenant)) {
             Some(days) => (*days, *days),
@@ -85,7 +88,7 @@ impl Policy {
 impl Oracle {
     pub fn new(today: u32, one_in: u32, after_days: Option<u32>) -> Self {
         Self {
-            policy: Policy {
+            policy: LifecyclePolicy {
                 full_days: None,
                 after_days,
                 retention: BTreeMap::from([(None, INITIAL_DAYS)]),
@@ -101,29 +104,31 @@ impl Oracle {
         *self.today.start()
     }
 
-    pub fn add(&mut self, trace: Trace, write: Write) {
+    pub fn add(&mut self, trace: Trace, write: WriteOutcome) {
         let state = TraceState {
             trace,
             write,
-            erasure: Progress::default(),
-            downsampling: Progress::default(),
+            erasure: RemovalProgress::default(),
+            downsampling: RemovalProgress::default(),
             expiry: Default::default(),
             may_be_sampled_in_bucket: false,
         };
         self.traces.insert(state.trace.id, state);
     }
 
-    /// True if the partition may be read-only or expired. Its spans may then be rejected, and for some seconds also dropped silently.
+    /// True if the partition may be read-only or expired. Its spans may then be rejected, and for some seconds also
+    /// dropped silently.
     pub fn may_reject(&self, tenant: u32, day: u32) -> bool {
         let age = self.today.end() - day;
         self.policy.full_days.is_some_and(|full_days| age >= full_days)
             || self.policy.after_days.is_some_and(|after_days| age > after_days)
             || age > self.policy.visible_ages(tenant).0
-            // The general retention rejects spans by their exact age, so it cuts through its oldest day.
+            // The default retention rejects spans by their exact age, so the cutoff falls inside its oldest day.
             || (!self.policy.retention.contains_key(&Some(tenant)) && age == self.policy.retention[&None])
     }
 
-    /// Applies the policy to all traces. Call it after a response has arrived and before it is checked: midnight may have passed.
+    /// Applies the policy to all traces. Call it after a response has arrived and before it is checked: midnight may
+    /// have passed.
     pub fn advance(&mut self, today: u32) {
         self.today = *self.today.start()..=today;
         let first_today = *self.today.start();
@@ -132,21 +137,22 @@ impl Oracle {
             for (span, expiry) in SPANS.into_iter().zip(&mut state.expiry) {
                 let day = state.trace.day_of_span(span);
                 if first_today - day > may_be_visible {
-                    expiry.raise(Progress::Pending);
+                    expiry.raise(RemovalProgress::Pending);
                 } else if today - day > must_be_visible {
-                    expiry.raise(Progress::Possible);
+                    expiry.raise(RemovalProgress::Possible);
                 }
             }
             let Some(full_days) = self.policy.full_days else {
                 continue;
             };
             let ages = first_today - state.trace.day..=today - state.trace.day;
-            // If the newest partition in the bucket has moved there in full, it is downsampled only after the next one has moved.
+            // If the newest partition in the bucket has moved there in full, it is downsampled only after the next one
+            // has moved.
             let is_newest_in_bucket = self.policy.after_days.is_some_and(|days| ages.contains(&(days + 1)));
             if *ages.start() > full_days && !is_newest_in_bucket {
-                state.downsampling.raise(Progress::Pending);
+                state.downsampling.raise(RemovalProgress::Pending);
             } else if *ages.end() > full_days {
-                state.downsampling.raise(Progress::Possible);
+                state.downsampling.raise(RemovalProgress::Possible);
             }
         }
     }
@@ -156,15 +162,15 @@ impl Oracle {
         let mut settled = self.clone();
         for state in settled.traces.values_mut() {
             for progress in state.expiry.iter_mut().chain([&mut state.downsampling]) {
-                if *progress == Progress::Pending {
-                    *progress = Progress::Done;
+                if *progress == RemovalProgress::Pending {
+                    *progress = RemovalProgress::Done;
                 }
             }
         }
         settled
     }
 
-    pub fn raise_erasure(&mut self, tenant: u32, user: u32, progress: Progress) {
+    pub fn raise_erasure(&mut self, tenant: u32, user: u32, progress: RemovalProgress) {
         for state in self.traces.values_mut() {
             if state.trace.tenant == tenant && state.trace.user == user {
                 state.erasure.raise(progress);
@@ -173,52 +179,54 @@ impl Oracle {
     }
 
     /// An uncertain trace that a query has returned must not disappear again.
-    pub fn note_found(&mut self, found: &Found) {
+    pub fn record_found(&mut self, found: &FoundTraces) {
         for state in self.traces.values_mut() {
-            if state.write == Write::Uncertain && found.contains_key(&state.trace.id) {
-                state.write = Write::Stored;
+            if state.write == WriteOutcome::Uncertain && found.contains_key(&state.trace.id) {
+                state.write = WriteOutcome::Stored;
             }
         }
     }
 
-    pub fn of_tenant(&self, tenant: u32) -> impl Iterator<Item = &TraceState> {
+    pub fn tenant_traces(&self, tenant: u32) -> impl Iterator<Item = &TraceState> {
         self.traces.values().filter(move |state| state.trace.tenant == tenant)
     }
 
     /// The weights that a span may have in a complete result. The weight 0 means that it is absent.
     pub fn allowed_weights(&self, state: &TraceState, span: usize) -> BTreeSet<u32> {
-        let is_erased = state.erasure == Progress::Done && state.write != Write::Unacknowledged;
-        if state.write == Write::Rejected || is_erased || state.expiry[span] == Progress::Done {
+        let is_erased = state.erasure == RemovalProgress::Done && state.write != WriteOutcome::Unacknowledged;
+        if state.write == WriteOutcome::Rejected || is_erased || state.expiry[span] == RemovalProgress::Done {
             return BTreeSet::from([0]);
         }
         let trace = &state.trace;
         let is_sampled = is_in_sample(&trace.trace_id(), self.one_in);
         let downsampled_weight = if is_sampled { self.one_in } else { 0 };
-        // A trace that crosses midnight is kept in full, unless its first partition expires before the second one is downsampled.
+        // A trace that crosses midnight is kept in full, unless its first partition expires before the second one is
+        // downsampled.
         let is_kept = trace.failed || trace.crosses_midnight;
-        let may_be_cut = trace.crosses_midnight && state.expiry[0] != Progress::NotRequested;
+        let may_be_cut = trace.crosses_midnight && state.expiry[0] != RemovalProgress::NotRequested;
 
         let mut weights = BTreeSet::new();
-        if is_kept || state.downsampling != Progress::Done {
+        if is_kept || state.downsampling != RemovalProgress::Done {
             weights.insert(1);
         }
-        if (!is_kept || may_be_cut) && state.downsampling != Progress::NotRequested {
+        if (!is_kept || may_be_cut) && state.downsampling != RemovalProgress::NotRequested {
             weights.insert(downsampled_weight);
         }
         // The merge after a restore keeps one of the two weights. It never drops the span.
         if state.may_be_sampled_in_bucket && is_sampled && trace.day_of_span(SPANS[span]) > trace.day {
             weights.insert(self.one_in);
         }
-        let may_be_removed = state.erasure.max(state.expiry[span]) != Progress::NotRequested;
-        if state.write != Write::Stored || may_be_removed {
+        let may_be_removed = state.erasure.max(state.expiry[span]) != RemovalProgress::NotRequested;
+        if state.write != WriteOutcome::Stored || may_be_removed {
             weights.insert(0);
         }
         weights
     }
 
-    /// Checks the spans that a complete result has of one trace.
+    /// Checks the spans of one trace in a complete result.
     pub fn check_trace(&self, state: &TraceState, found: &[FoundSpan]) -> Result<(), String> {
-        let violation = |what: String| Err(format!("{what}\n  found: {found:?}\n  {}", self.describe(state)));
+        let violation =
+            |description: String| Err(format!("{description}\n  found: {found:?}\n  {}", self.describe(state)));
         let ids: BTreeSet<u64> = found.iter().map(|span| span.id).collect();
         if ids.len() < found.len() || ids.iter().any(|id| !SPANS.contains(id)) {
             return violation("a span is duplicated or unknown".to_owned());
@@ -240,13 +248,16 @@ impl Oracle {
     }
 
     /// Checks a complete result with all spans of a tenant.
-    pub fn check_tenant(&self, tenant: u32, found: &Found) -> Result<(), String> {
+    pub fn check_tenant(&self, tenant: u32, found: &FoundTraces) -> Result<(), String> {
         let was_sent = |id: &u128| self.traces.get(id).is_some_and(|state| state.trace.tenant == tenant);
         if let Some(id) = found.keys().find(|id| !was_sent(id)) {
             return Err(format!("tenant {tenant} never sent trace {id:032x}"));
         }
         let check = |state: &TraceState| self.check_trace(state, found.get(&state.trace.id).map_or(&[], Vec::as_slice));
-        let violations: Vec<String> = self.of_tenant(tenant).filter_map(|state| check(state).err()).collect();
+        let violations: Vec<String> = self
+            .tenant_traces(tenant)
+            .filter_map(|state| check(state).err())
+            .collect();
         match violations.first() {
             Some(first) => Err(format!("{} traces are wrong, first: {first}", violations.len())),
             None => Ok(()),
@@ -254,7 +265,7 @@ impl Oracle {
     }
 
     /// Checks that no partition mixes its full copy with its downsampled copy, which would inflate counts.
-    pub fn check_one_copy_per_partition(&self, found: &Found) -> Result<(), String> {
+    pub fn check_one_copy_per_partition(&self, found: &FoundTraces) -> Result<(), String> {
         let mut has_weights_by_day = BTreeMap::new();
         for (id, spans) in found {
             let state = &self.traces[id];
@@ -271,16 +282,16 @@ impl Oracle {
 
     /// The possible results of a weighted count of a tenant's spans.
     pub fn count_range(&self, tenant: u32) -> RangeInclusive<u32> {
-        let mut least = 0;
-        let mut most = 0;
-        for state in self.of_tenant(tenant) {
+        let mut min = 0;
+        let mut max = 0;
+        for state in self.tenant_traces(tenant) {
             for span in 0..SPANS.len() {
                 let weights = self.allowed_weights(state, span);
-                least += weights.first().unwrap();
-                most += weights.last().unwrap();
+                min += weights.first().unwrap();
+                max += weights.last().unwrap();
             }
         }
-        least..=most
+        min..=max
     }
 
     pub fn describe(&self, state: &TraceState) -> String {
@@ -289,7 +300,7 @@ impl Oracle {
     }
 }
 
-impl Progress {
+impl RemovalProgress {
     pub fn raise(&mut self, at_least: Self) {
         *self = at_least.max(*self);
     }
@@ -299,12 +310,12 @@ impl Progress {
 fn the_oracle_rejects_lost_duplicated_and_resurrected_spans() {
     let today = 20_000;
     let mut oracle = Oracle::new(today, 2, None);
-    let mut trace = Trace::random(&mut crate::dice::Dice::new(1, 0), 1, 7, today - 4);
+    let mut trace = Trace::random(&mut crate::rng::SimRng::new(1, 0), 1, 7, today - 4);
     trace.failed = false;
-    oracle.add(trace.clone(), Write::Stored);
+    oracle.add(trace.clone(), WriteOutcome::Stored);
     let accepts = |oracle: &Oracle, spans: &[u64]| {
         let spans = spans.iter().map(|id| FoundSpan { id: *id, weight: 1 });
-        let found = Found::from([(trace.id, spans.collect())]);
+        let found = FoundTraces::from([(trace.id, spans.collect())]);
         oracle.check_tenant(1, &found).is_ok()
     };
     assert!(accepts(&oracle, &SPANS));
@@ -312,10 +323,10 @@ fn the_oracle_rejects_lost_duplicated_and_resurrected_spans() {
     assert!(!accepts(&oracle, &[1, 2, 3, 3]));
 
     let mut erased = oracle.clone();
-    erased.raise_erasure(1, 7, Progress::Pending);
+    erased.raise_erasure(1, 7, RemovalProgress::Pending);
     assert!(accepts(&erased, &SPANS) && accepts(&erased, &[]));
     assert!(!accepts(&erased, &[1, 2]));
-    erased.raise_erasure(1, 7, Progress::Done);
+    erased.raise_erasure(1, 7, RemovalProgress::Done);
     assert!(!accepts(&erased, &SPANS));
 
     let mut expired = oracle.clone();

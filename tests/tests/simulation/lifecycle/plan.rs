@@ -1,6 +1,6 @@
 //! The steps of a run, as a pure function of its seed.
 
-use crate::dice::Dice;
+use crate::rng::SimRng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ pub const TENANTS: [u32; 3] = [0, 1, 2];
 pub const AGES: [u32; 6] = [0, 2, 3, 4, 5, 6];
 /// The retention and `--bucket.after` at the start. No partition is that old.
 pub const INITIAL_DAYS: u32 = 8;
-/// Per tenant. Every trace belongs to a user, and an erasure removes all traces of one user.
+/// Number of users per tenant. Every trace belongs to a user, and an erasure removes all traces of one user.
 const USERS: u32 = 8;
 
 #[derive(Clone, Debug)]
@@ -27,7 +27,7 @@ pub enum Step {
     SetRules {
         full_days: u32,
     },
-    /// Lowers `--bucket.after` and restarts all nodes. This stands in for the passing of days
+    /// Lowers `--bucket.after` and restarts all nodes. This simulates the passing of days.
     Tier {
         after_days: u32,
         rolling: bool,
@@ -36,7 +36,7 @@ pub enum Step {
         tenant: u32,
         user: u32,
     },
-    /// The general retention if there is no tenant
+    /// Shortens a tenant's retention, or the default retention if `tenant` is `None`.
     ShortenRetention {
         tenant: Option<u32>,
         days: u32,
@@ -66,8 +66,8 @@ pub enum Fault {
 }
 
 #[derive(Debug)]
-pub struct Plan {
-    /// Otherwise the first [`Step::Tier`] adds the bucket
+pub struct ScenarioPlan {
+    /// If false, the first [`Step::Tier`] adds the bucket.
     pub starts_with_bucket: bool,
     pub slots: u16,
     /// The sampling rate of the retention rules
@@ -75,28 +75,28 @@ pub struct Plan {
     pub steps: Vec<Step>,
 }
 
-/// The settings that a restore sets back. Steps only lower them, so that no trace returns except by the restore.
+/// The settings that a restore reverts. Steps only lower them, so that only the restore can bring a trace back.
 #[derive(Clone)]
-struct Settings {
+struct RestorableSettings {
     full_days: u32,
     retention: BTreeMap<Option<u32>, u32>,
 }
 
 struct Planner {
-    dice: Dice,
+    rng: SimRng,
     steps: Vec<Step>,
-    settings: Settings,
+    settings: RestorableSettings,
     after_days: u32,
     /// These users send no more traces
     erased: BTreeSet<(u32, u32)>,
     has_joined: bool,
 }
 
-/// A way to add steps.
-type Choice = fn(&mut Planner);
+/// A function that adds steps to the plan.
+type StepGenerator = fn(&mut Planner);
 
 /// Drawn at random, in addition to the steps that every seed has.
-const CHOICES: [Choice; 12] = [
+const RANDOM_STEPS: [StepGenerator; 12] = [
     Planner::ingest,
     Planner::ingest,
     Planner::flush,
@@ -111,12 +111,12 @@ const CHOICES: [Choice; 12] = [
     Planner::settle,
 ];
 
-impl Plan {
+impl ScenarioPlan {
     pub fn from_seed(seed: u64) -> Self {
         let mut planner = Planner {
-            dice: Dice::new(seed, 100),
+            rng: SimRng::new(seed, 100),
             steps: Vec::new(),
-            settings: Settings {
+            settings: RestorableSettings {
                 full_days: 6,
                 retention: BTreeMap::from([(None, INITIAL_DAYS)]),
             },
@@ -125,9 +125,9 @@ impl Plan {
             has_joined: false,
         };
         // Every seed has each operation at least once before the loss, on either side of the backup.
-        let mut before_backup: Vec<Choice> = vec![Planner::ingest, Planner::fault];
-        let mut after_backup: Vec<Choice> = vec![Planner::ingest, Planner::fault];
-        let operations: [Choice; 4] = [
+        let mut before_backup: Vec<StepGenerator> = vec![Planner::ingest, Planner::fault];
+        let mut after_backup: Vec<StepGenerator> = vec![Planner::ingest, Planner::fault];
+        let operations: [StepGenerator; 4] = [
             Planner::set_rules,
             Planner::erase,
             Planner::shorten_retention,
@@ -172,9 +172,10 @@ impl Plan {
         planner.settle();
         Self {
             starts_with_bucket: !planner.one_in(4),
-            // Unoptimised programs spend most of their time on the 1,024 slots of production, so only a few seeds have that many.
+            // Unoptimized binaries spend most of their time on the 1,024 slots of production, so only a few seeds use
+            // that many.
             slots: if seed.is_multiple_of(25) { 1_024 } else { 16 },
-            one_in: *planner.dice.of(&[2, 3, 4]),
+            one_in: *planner.rng.choose(&[2, 3, 4]),
             steps: planner.steps,
         }
     }
@@ -187,28 +188,28 @@ pub fn all_users() -> Vec<u32> {
 
 impl Planner {
     fn one_in(&mut self, n: u64) -> bool {
-        self.dice.below(n) == 0
+        self.rng.below(n) == 0
     }
 
     fn below(&mut self, bound: u32) -> u32 {
-        self.dice.below(bound.into()) as u32
+        self.rng.below(bound.into()) as u32
     }
 
-    /// One to three days fewer, but at least `minimum`.
+    /// Lowers `days` by one to three, but not below `minimum`.
     fn lowered(&mut self, days: u32, minimum: u32) -> u32 {
         days.saturating_sub(1 + self.below(3)).max(minimum)
     }
 
     /// Adds the given steps and `extra` random ones, in random order.
-    fn shuffle_in(&mut self, mut choices: Vec<Choice>, extra: usize) {
-        choices.extend((0..extra).map(|_| *self.dice.of(&CHOICES)));
+    fn shuffle_in(&mut self, mut choices: Vec<StepGenerator>, extra: usize) {
+        choices.extend((0..extra).map(|_| *self.rng.choose(&RANDOM_STEPS)));
         while !choices.is_empty() {
-            let index = self.dice.below(choices.len() as u64) as usize;
+            let index = self.rng.below(choices.len() as u64) as usize;
             choices.swap_remove(index)(self);
         }
     }
 
-    /// For tenants with the general retention.
+    /// Returns the age of the oldest writable partition of tenants with the default retention.
     fn oldest_writable_age(&self) -> u32 {
         let retention = self.settings.retention[&None];
         self.after_days.min(self.settings.full_days - 1).min(retention)
@@ -216,12 +217,12 @@ impl Planner {
 
     fn ingest(&mut self) {
         // Mostly young partitions: old ones soon become read-only.
-        let age = *self.dice.of(&AGES).min(self.dice.of(&AGES));
+        let age = *self.rng.choose(&AGES).min(self.rng.choose(&AGES));
         self.ingest_at(age);
     }
 
     fn ingest_at(&mut self, age: u32) {
-        let tenant = *self.dice.of(&TENANTS);
+        let tenant = *self.rng.choose(&TENANTS);
         let mut users = all_users();
         users.retain(|user| !self.erased.contains(&(tenant, *user)));
         self.steps.push(Step::Ingest { tenant, age, users });
@@ -251,16 +252,16 @@ impl Planner {
         let earlier: Vec<(u32, u32)> = self.erased.iter().copied().collect();
         // An erasure is repeated after a restore, which may have brought its traces back.
         let (tenant, user) = if !earlier.is_empty() && self.one_in(4) {
-            *self.dice.of(&earlier)
+            *self.rng.choose(&earlier)
         } else {
-            (*self.dice.of(&TENANTS), self.below(USERS))
+            (*self.rng.choose(&TENANTS), self.below(USERS))
         };
         self.erased.insert((tenant, user));
         self.steps.push(Step::Erase { tenant, user });
     }
 
     fn shorten_retention(&mut self) {
-        let tenant = *self.dice.of(&[None, Some(1), Some(1), Some(2), Some(2)]);
+        let tenant = *self.rng.choose(&[None, Some(1), Some(1), Some(2), Some(2)]);
         let retention = &self.settings.retention;
         let current = *retention.get(&tenant).unwrap_or(&retention[&None]);
         let days = self.lowered(current.min(6), 2);
@@ -309,7 +310,7 @@ impl Planner {
     }
 
     fn pause(&mut self) {
-        self.steps.push(Step::Pause(self.dice.millis(100, 3_000)));
+        self.steps.push(Step::Pause(self.rng.millis(100, 3_000)));
     }
 
     fn settle(&mut self) {

@@ -1,15 +1,15 @@
 //! Backup, loss of the cluster, restore and takeover of the bucket folder, and what the oracle expects across them.
 
-use super::api::Api;
+use super::api::ApiClient;
 use super::deployment::{Deployment, TieringFlags, wait_until};
-use super::oracle::{Oracle, Progress, Write};
+use super::oracle::{Oracle, RemovalProgress, WriteOutcome};
 use super::scenario::{OpenErasure, Scenario};
 use super::traces::{SPANS, Trace};
 use common::date::Date;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use tests::backup::copy;
+use tests::backup::copy_dir;
 use tests::vtctl::vtctl;
 
 pub struct Backup {
@@ -17,7 +17,7 @@ pub struct Backup {
     snapshots: Vec<PathBuf>,
     oracle: Oracle,
     open_erasures: Vec<OpenErasure>,
-    /// The snapshots name the cluster's folder in the bucket for certain
+    /// True if the snapshots are certain to name the cluster's folder in the bucket.
     knows_folder: bool,
     /// Partitions that had left the disks before the backup began
     only_in_bucket: BTreeSet<u32>,
@@ -29,7 +29,9 @@ pub struct Backup {
 fn bucket_reports(deployment: &Deployment) -> Vec<Value> {
     wait_until("all nodes report on the bucket", || {
         let nodes = deployment.running_nodes().into_iter();
-        nodes.map(|node| Api::new(node).get_json("/cluster/bucket")).collect()
+        nodes
+            .map(|node| ApiClient::new(node).get_json("/cluster/bucket"))
+            .collect()
     })
 }
 
@@ -53,7 +55,7 @@ fn create_snapshots(deployment: &Deployment, name: &str) -> Result<Vec<PathBuf>,
         // A node that is still joining has none.
         if snapshot.exists() {
             let target = deployment.folder().join(format!("{name}-{}", copies.len()));
-            copy(&snapshot, &target);
+            copy_dir(&snapshot, &target);
             copies.push(target);
         }
     }
@@ -81,7 +83,7 @@ impl Backup {
         };
         let snapshots = backup.snapshots.len();
         let in_bucket = backup.maybe_in_bucket.len();
-        scenario.note(format!(
+        scenario.log(format!(
             "  {snapshots} snapshots at attempt {attempts}, {in_bucket} partitions in the bucket"
         ));
         backup
@@ -96,7 +98,7 @@ impl Backup {
             after_days: scenario.oracle.policy.after_days,
             adopt: folder.clone().filter(|_| !self.knows_folder),
         };
-        scenario.note(format!("  {} partitions in the bucket, {flags:?}", recorded_days.len()));
+        scenario.log(format!("  {} partitions in the bucket, {flags:?}", recorded_days.len()));
         scenario.deployment.restore(&self.snapshots, &flags);
 
         let at_loss = scenario.oracle.clone();
@@ -115,10 +117,11 @@ impl Backup {
                 folder["days_to_adopt"] == 0
             });
         }
-        scenario.note("  the bucket is adopted".to_owned());
-        // The lost cluster may have deleted partitions under a shorter retention. Results are partial until they are given up.
+        scenario.log("  the bucket is adopted".to_owned());
+        // The lost cluster may have deleted partitions under a shorter retention. Results are partial until those are
+        // discarded.
         if self.maybe_in_bucket.iter().any(|day| !recorded_days.contains(day)) {
-            scenario.note("  discards the partitions that have expired since the backup".to_owned());
+            scenario.log("  discards the partitions that have expired since the backup".to_owned());
             scenario.request("the expired partitions are discarded", |scenario| {
                 let body = json!({ "discard": "all" });
                 scenario.deployment.storage().post_json("/cluster/bucket", &body)
@@ -128,13 +131,13 @@ impl Backup {
         for (id, lost) in &at_loss.traces {
             let state = scenario.oracle.traces.get_mut(id).expect("every trace is known");
             // A partition is read-only before it moves, so the bucket has every trace that was acknowledged for it.
-            if lost.write == Write::Stored && recorded_days.contains(&lost.trace.day) {
-                state.write = Write::Stored;
+            if lost.write == WriteOutcome::Stored && recorded_days.contains(&lost.trace.day) {
+                state.write = WriteOutcome::Stored;
             }
             // Only the snapshots can bring an erased trace back.
             let is_in_snapshots = self.oracle.traces.contains_key(id) && !self.is_only_in_bucket(&lost.trace);
-            if lost.erasure == Progress::Done && !is_in_snapshots {
-                state.erasure = Progress::Done;
+            if lost.erasure == RemovalProgress::Done && !is_in_snapshots {
+                state.erasure = RemovalProgress::Done;
             }
         }
         scenario.check_all_tenants();
@@ -148,26 +151,29 @@ impl Backup {
     /// The expectations of the backup, loosened by what the lost cluster may have changed in the bucket afterwards.
     fn expectations_after_restore(&self, at_loss: &Oracle) -> Oracle {
         let mut oracle = self.oracle.clone();
-        // It is a flag, and the restored nodes start with its last value.
+        // This is a flag, and the restored nodes start with its last value.
         oracle.policy.after_days = at_loss.policy.after_days;
         for (id, lost) in &at_loss.traces {
             let is_in_backup = oracle.traces.contains_key(id);
             if !is_in_backup {
                 let write = match lost.write {
-                    Write::Stored => Write::Uncertain,
+                    WriteOutcome::Stored => WriteOutcome::Uncertain,
                     other => other,
                 };
                 oracle.add(lost.trace.clone(), write);
             }
             let state = oracle.traces.get_mut(id).expect("every trace is known");
-            state.erasure.raise(lost.erasure.min(Progress::Possible));
-            state.downsampling.raise(lost.downsampling.min(Progress::Possible));
+            state.erasure.raise(lost.erasure.min(RemovalProgress::Possible));
+            state
+                .downsampling
+                .raise(lost.downsampling.min(RemovalProgress::Possible));
             state.may_be_sampled_in_bucket |= lost.may_be_sampled_in_bucket
-                || (lost.expiry[0] != Progress::NotRequested && lost.downsampling != Progress::NotRequested);
+                || (lost.expiry[0] != RemovalProgress::NotRequested
+                    && lost.downsampling != RemovalProgress::NotRequested);
             for (index, span) in SPANS.into_iter().enumerate() {
-                // The restore also sets the retention back, so spans in the snapshots must return.
+                // The restore also reverts the retention, so spans in the snapshots must return.
                 if !is_in_backup || self.maybe_in_bucket.contains(&lost.trace.day_of_span(span)) {
-                    state.expiry[index].raise(lost.expiry[index].min(Progress::Possible));
+                    state.expiry[index].raise(lost.expiry[index].min(RemovalProgress::Possible));
                 }
             }
         }
@@ -176,8 +182,8 @@ impl Backup {
 }
 
 /// Waits until every node lists a predecessor's folder, and all these folders meet a condition.
-fn wait_for_predecessor(deployment: &Deployment, what: &str, condition: impl Fn(&Value) -> bool) {
-    wait_until(&format!("the predecessor's folder {what}"), || {
+fn wait_for_predecessor(deployment: &Deployment, description: &str, condition: impl Fn(&Value) -> bool) {
+    wait_until(&format!("the predecessor's folder {description}"), || {
         for report in bucket_reports(deployment) {
             let folders = report["predecessors"].as_array();
             if !folders.is_some_and(|folders| !folders.is_empty() && folders.iter().all(&condition)) {

@@ -1,19 +1,19 @@
 //! Runs the steps of one seed, and checks the cluster against the oracle after each of them.
 
-use super::api::Api;
+use super::api::ApiClient;
 use super::deployment::{Deployment, TieringFlags, wait_until};
-use super::oracle::{Oracle, Progress, TraceState, Write};
-use super::plan::{AGES, INITIAL_DAYS, Plan, Step, TENANTS, all_users};
+use super::oracle::{Oracle, RemovalProgress, TraceState, WriteOutcome};
+use super::plan::{AGES, INITIAL_DAYS, ScenarioPlan, Step, TENANTS, all_users};
 use super::recovery::Backup;
 use super::traces::{SPANS, Trace, export_request, retention_rules, user_filter};
-use crate::dice::Dice;
+use crate::rng::SimRng;
 use common::time::UnixNanos;
 use serde_json::{Value, json};
 use std::time::Instant;
 
-/// How often an admin request is tried under the current faults, before they are healed.
+/// Number of attempts of an admin request under the current faults, before the faults are healed.
 const ATTEMPTS_UNDER_FAULTS: usize = 3;
-/// Traces that each check also reads by id.
+/// Number of traces that each check also reads by id.
 const LOOKUPS: usize = 2;
 
 /// An erasure that the cluster has accepted, and has not reported as done yet.
@@ -21,7 +21,7 @@ const LOOKUPS: usize = 2;
 pub struct OpenErasure {
     tenant: u32,
     user: u32,
-    /// Identifies it in the cluster's list
+    /// Identifies the erasure in the cluster's listing.
     reason: String,
 }
 
@@ -32,13 +32,13 @@ struct Journal {
     lines: Vec<String>,
 }
 
-/// Shows how much a run has really checked.
+/// Counts that show how much a run has actually checked.
 #[derive(Default, Debug)]
 struct Statistics {
     complete_results: usize,
     failed_or_partial_results: usize,
     erasures_done: usize,
-    /// The bucket held a marker when the erasure was requested
+    /// Erasures for which the bucket held a marker when they were requested.
     erasures_in_bucket: usize,
 }
 
@@ -47,21 +47,21 @@ pub struct Scenario {
     pub oracle: Oracle,
     pub open_erasures: Vec<OpenErasure>,
     one_in: u32,
-    /// For the traces only, so that they do not depend on how many checks have run
-    trace_dice: Dice,
-    check_dice: Dice,
+    /// Used only for traces, so that they do not depend on how many checks have run.
+    trace_rng: SimRng,
+    check_rng: SimRng,
     statistics: Statistics,
     journal: Journal,
 }
 
 /// Returns a summary, or panics at the first violation.
 pub fn run(seed: u64) -> String {
-    let plan = Plan::from_seed(seed);
+    let plan = ScenarioPlan::from_seed(seed);
     let mut scenario = Scenario::start(seed, &plan);
     scenario.load();
     let mut backup = None;
     for (number, step) in plan.steps.into_iter().enumerate() {
-        scenario.note(format!("{step:?}"));
+        scenario.log(format!("{step:?}"));
         match step {
             Step::Ingest { tenant, age, users } => scenario.ingest(tenant, age, &users),
             Step::Flush { node } => scenario.flush(node),
@@ -96,7 +96,7 @@ impl Drop for Journal {
 }
 
 impl Scenario {
-    fn start(seed: u64, plan: &Plan) -> Self {
+    fn start(seed: u64, plan: &ScenarioPlan) -> Self {
         let started = Instant::now();
         let after_days = plan.starts_with_bucket.then_some(INITIAL_DAYS);
         // The day is read before the cluster starts, so that the cluster never counts ages from an earlier one.
@@ -113,14 +113,14 @@ impl Scenario {
             oracle,
             open_erasures: Vec::new(),
             one_in: plan.one_in,
-            trace_dice: Dice::new(seed, 102),
-            check_dice: Dice::new(seed, 103),
+            trace_rng: SimRng::new(seed, 102),
+            check_rng: SimRng::new(seed, 103),
             statistics: Statistics::default(),
             journal: Journal { seed, started, lines },
         }
     }
 
-    pub fn note(&mut self, text: String) {
+    pub fn log(&mut self, text: String) {
         let line = format!("{:6.1} s  {text}", self.journal.started.elapsed().as_secs_f64());
         if std::env::var_os("VT_SIM_TRACE").is_some() {
             println!("seed {}: {line}", self.journal.seed);
@@ -128,13 +128,14 @@ impl Scenario {
         self.journal.lines.push(line);
     }
 
-    /// Repeats an admin request until it succeeds. Faults may keep it from succeeding, so they are healed after some attempts.
-    pub fn request(&mut self, what: &str, mut attempt: impl FnMut(&mut Self) -> Result<(), String>) {
+    /// Repeats an admin request until it succeeds. Faults may keep it from succeeding, so they are healed after some
+    /// attempts.
+    pub fn request(&mut self, description: &str, mut attempt: impl FnMut(&mut Self) -> Result<(), String>) {
         let mut attempts = 0;
-        wait_until(what, || {
+        wait_until(description, || {
             attempts += 1;
             if attempts == ATTEMPTS_UNDER_FAULTS + 1 {
-                self.note("heals all faults for the request".to_owned());
+                self.log("heals all faults for the request".to_owned());
                 self.deployment.heal();
             }
             self.deployment.assert_no_crash();
@@ -144,7 +145,7 @@ impl Scenario {
 
     fn new_traces(&mut self, tenant: u32, age: u32, users: &[u32]) -> Vec<Trace> {
         let day = self.oracle.first_day_of_run() - age;
-        let trace = |user: &u32| Trace::random(&mut self.trace_dice, tenant, *user, day);
+        let trace = |user: &u32| Trace::random(&mut self.trace_rng, tenant, *user, day);
         users.iter().map(trace).collect()
     }
 
@@ -154,7 +155,7 @@ impl Scenario {
             let mut traces = Vec::new();
             for age in AGES {
                 let mut partition = self.new_traces(tenant, age, &all_users());
-                let crossing = self.trace_dice.below(partition.len() as u64) as usize;
+                let crossing = self.trace_rng.below(partition.len() as u64) as usize;
                 partition[crossing].crosses_midnight = age > 0;
                 traces.extend(partition);
             }
@@ -167,19 +168,20 @@ impl Scenario {
         self.export(tenant, traces);
     }
 
-    /// A failed export is not retried: a retry after a change of placement may be stored twice, and the oracle allows no duplicate.
+    /// A failed export is not retried: a retry after a change of placement may be stored twice, and the oracle allows
+    /// no duplicate.
     fn export(&mut self, tenant: u32, traces: Vec<Trace>) {
         let outcome = self.deployment.insert(tenant).export(&export_request(&traces));
         self.oracle.advance(today());
         let may_reject = traces.iter().any(|trace| self.oracle.may_reject(tenant, trace.day));
         let write = match outcome {
-            Err(_) => Write::Unacknowledged,
-            Ok(0) if !may_reject => Write::Stored,
+            Err(_) => WriteOutcome::Unacknowledged,
+            Ok(0) if !may_reject => WriteOutcome::Stored,
             Ok(rejected) if !may_reject => panic!("{rejected} spans of a writable partition were rejected"),
-            Ok(rejected) if rejected == traces.len() * SPANS.len() => Write::Rejected,
-            Ok(_) => Write::Uncertain,
+            Ok(rejected) if rejected == traces.len() * SPANS.len() => WriteOutcome::Rejected,
+            Ok(_) => WriteOutcome::Uncertain,
         };
-        self.note(format!("  {} traces: {write:?} ({outcome:?})", traces.len()));
+        self.log(format!("  {} traces: {write:?} ({outcome:?})", traces.len()));
         for trace in traces {
             self.oracle.add(trace, write);
         }
@@ -188,7 +190,7 @@ impl Scenario {
     fn flush(&mut self, node: usize) {
         self.request("a node flushes", |scenario| {
             let nodes = scenario.deployment.running_nodes();
-            Api::new(nodes[node % nodes.len()]).post_json("/internal/force_flush", &json!({}))
+            ApiClient::new(nodes[node % nodes.len()]).post_json("/internal/force_flush", &json!({}))
         });
     }
 
@@ -235,32 +237,35 @@ impl Scenario {
     fn try_to_erase(&mut self, erasure: &OpenErasure) -> Result<(), String> {
         let OpenErasure { tenant, user, reason } = erasure;
         // An earlier attempt may have succeeded although its request failed.
-        if self.records_of(erasure)?.is_empty() {
+        if self.erasure_records(erasure)?.is_empty() {
             let select = self.deployment.select(*tenant);
             let filter = user_filter(*user);
             let mut form = vec![("what", "traces"), ("query", &filter), ("reason", reason)];
-            let counted = select.post_form("/select/erase/count", &form)?;
-            let count = counted["count"].as_u64().expect("a count");
+            let response = select.post_form("/select/erase/count", &form)?;
+            let count = response["count"].as_u64().expect("a count");
 
             self.oracle.advance(today());
             let must_exist = |state: &&TraceState| !self.oracle.allowed_weights(state, 0).contains(&0);
-            let of_user = self.oracle.of_tenant(*tenant).filter(|state| state.trace.user == *user);
-            let expected = of_user.filter(must_exist).count() as u64;
+            let user_traces = self
+                .oracle
+                .tenant_traces(*tenant)
+                .filter(|state| state.trace.user == *user);
+            let expected = user_traces.filter(must_exist).count() as u64;
             assert!(count >= expected, "{erasure:?} finds {count} of {expected} traces");
             if count == 0 {
                 return Ok(());
             }
-            self.oracle.raise_erasure(*tenant, *user, Progress::Possible);
+            self.oracle.raise_erasure(*tenant, *user, RemovalProgress::Possible);
             let count = count.to_string();
             form.push(("count", &count));
             select.post_form("/select/erase", &form)?;
         }
-        self.oracle.raise_erasure(*tenant, *user, Progress::Pending);
+        self.oracle.raise_erasure(*tenant, *user, RemovalProgress::Pending);
         self.open_erasures.push(erasure.clone());
         Ok(())
     }
 
-    fn records_of(&self, erasure: &OpenErasure) -> Result<Vec<Value>, String> {
+    fn erasure_records(&self, erasure: &OpenErasure) -> Result<Vec<Value>, String> {
         let listing = self.deployment.select(erasure.tenant).get_json("/select/erase")?;
         let records = listing["orders"].as_array().expect("a list of erasures").iter();
         Ok(records
@@ -271,18 +276,18 @@ impl Scenario {
 
     /// The traces that an erasure must remove.
     fn traces_in(&self, erasure: &OpenErasure) -> Vec<&Trace> {
-        let states = self.oracle.of_tenant(erasure.tenant);
-        let acknowledged = states.filter(|state| state.write != Write::Unacknowledged);
+        let states = self.oracle.tenant_traces(erasure.tenant);
+        let acknowledged = states.filter(|state| state.write != WriteOutcome::Unacknowledged);
         let traces = acknowledged.map(|state| &state.trace);
         traces.filter(|trace| trace.user == erasure.user).collect()
     }
 
-    /// From the moment at which an erasure is reported as done, neither a query nor an object in the bucket may have its traces.
-    /// Fails while an erasure is open.
+    /// Once an erasure is reported as done, neither a query result nor an object in the bucket may contain its traces.
+    /// Returns an error while an erasure is open.
     fn poll_erasures(&mut self) -> Result<(), String> {
         let mut outcome = Ok(());
         for erasure in std::mem::take(&mut self.open_erasures) {
-            let records = self.records_of(&erasure);
+            let records = self.erasure_records(&erasure);
             let is_done = |records: &Vec<Value>| records.iter().any(|record| record["state"] == "done");
             if !records.as_ref().is_ok_and(is_done) {
                 outcome = Err(format!("{erasure:?} is not done: {records:?}"));
@@ -293,9 +298,10 @@ impl Scenario {
                 let trace = self.oracle.describe(&self.oracle.traces[&trace.id]);
                 panic!("{erasure:?} is done, but {} holds {trace}", object.display());
             }
-            self.oracle.raise_erasure(erasure.tenant, erasure.user, Progress::Done);
+            self.oracle
+                .raise_erasure(erasure.tenant, erasure.user, RemovalProgress::Done);
             self.statistics.erasures_done += 1;
-            self.note(format!("  {erasure:?} is done"));
+            self.log(format!("  {erasure:?} is done"));
         }
         outcome
     }
@@ -304,14 +310,14 @@ impl Scenario {
     pub fn spot_check(&mut self) {
         self.deployment.assert_no_crash();
         let _open_erasures_are_allowed = self.poll_erasures();
-        let tenant = *self.check_dice.of(&TENANTS);
+        let tenant = *self.check_rng.choose(&TENANTS);
         if self.check(tenant).is_err() {
             self.statistics.failed_or_partial_results += 1;
         }
     }
 
-    /// Checks all spans of a tenant, their count, and some traces by id. Panics if a complete result is wrong, and fails if a result
-    /// is not complete.
+    /// Checks all spans of a tenant, their count, and some traces by id. Panics if a complete result is wrong, and
+    /// fails if a result is not complete.
     pub fn check(&mut self, tenant: u32) -> Result<(), String> {
         let select = self.deployment.select(tenant);
         let found = select.all_spans()?;
@@ -319,7 +325,7 @@ impl Scenario {
         if let Err(violation) = self.oracle.check_tenant(tenant, &found) {
             panic!("the spans of tenant {tenant}: {violation}");
         }
-        self.oracle.note_found(&found);
+        self.oracle.record_found(&found);
         self.statistics.complete_results += 1;
 
         let count = select.count()?;
@@ -330,9 +336,9 @@ impl Scenario {
             "tenant {tenant} counts {count} spans, expected {expected:?}"
         );
 
-        let ids: Vec<u128> = self.oracle.of_tenant(tenant).map(|state| state.trace.id).collect();
+        let ids: Vec<u128> = self.oracle.tenant_traces(tenant).map(|state| state.trace.id).collect();
         for _ in 0..LOOKUPS {
-            let id = *self.check_dice.of(&ids);
+            let id = *self.check_rng.choose(&ids);
             let spans = select.trace_by_id(id)?;
             self.oracle.advance(today());
             if let Err(violation) = self.oracle.check_trace(&self.oracle.traces[&id], &spans) {
@@ -355,7 +361,7 @@ impl Scenario {
         wait_until("all erasures are done", || self.poll_erasures());
         wait_until("all due partitions are in the bucket", || {
             for node in self.deployment.running_nodes() {
-                let report = Api::new(node).get_json("/cluster/bucket")?;
+                let report = ApiClient::new(node).get_json("/cluster/bucket")?;
                 if self.oracle.policy.after_days.is_some() && report["days_waiting"] != 0 {
                     return Err(report.to_string());
                 }
@@ -382,7 +388,7 @@ impl Scenario {
 
     /// Expired and downsampled traces are deleted, not just hidden. That includes the folder of the lost cluster.
     fn wait_until_removed_traces_leave_the_bucket(&mut self) {
-        self.note("waits for deletions in the bucket".to_owned());
+        self.log("waits for deletions in the bucket".to_owned());
         let is_removed = |state: &&TraceState| self.oracle.allowed_weights(state, 0).into_iter().eq([0]);
         let removed = self.oracle.traces.values().filter(is_removed);
         let removed: Vec<&Trace> = removed.map(|state| &state.trace).collect();

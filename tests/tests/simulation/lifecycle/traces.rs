@@ -1,12 +1,12 @@
 //! The traces that a run sends.
 
-use crate::dice::Dice;
+use crate::rng::SimRng;
 use common::ids::TraceId;
 use common::time::NANOS_PER_DAY;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use prost::Message as _;
-use tests::load::{attribute, request_of};
+use tests::load::{attribute, request_for_service};
 
 /// The span ids of every trace.
 pub const SPANS: [u64; 3] = [1, 2, 3];
@@ -20,7 +20,7 @@ pub struct Trace {
     pub day: u32,
     /// Its last span starts on the next day
     pub crosses_midnight: bool,
-    /// The retention rule keeps it
+    /// True if the trace matches the retention rule that keeps failed traces.
     pub failed: bool,
 }
 
@@ -38,18 +38,18 @@ pub fn user_filter(user: u32) -> String {
 /// An OTLP request in protobuf.
 pub fn export_request(traces: &[Trace]) -> Vec<u8> {
     let spans = traces.iter().flat_map(|trace| SPANS.map(|span| trace.span(span)));
-    request_of("shop", spans.collect()).encode_to_vec()
+    request_for_service("shop", spans.collect()).encode_to_vec()
 }
 
 impl Trace {
-    pub fn random(dice: &mut Dice, tenant: u32, user: u32, day: u32) -> Self {
+    pub fn random(rng: &mut SimRng, tenant: u32, user: u32, day: u32) -> Self {
         Self {
-            id: u128::from(dice.next()),
+            id: u128::from(rng.next()),
             tenant,
             user,
             day,
             crosses_midnight: false,
-            failed: dice.below(5) == 0,
+            failed: rng.below(5) == 0,
         }
     }
 
@@ -61,10 +61,11 @@ impl Trace {
         self.day + u32::from(self.crosses_midnight && span == SPANS[2])
     }
 
-    /// Random bytes in the first span. No codec can compress them, so they appear unchanged in every object that holds the span.
+    /// Random bytes in the first span. No codec can compress them, so they appear unchanged in every object that holds
+    /// the span.
     pub fn marker(&self) -> Vec<u8> {
-        let mut dice = Dice::new(self.id as u64, 101);
-        (0..16).flat_map(|_| dice.next().to_le_bytes()).collect()
+        let mut rng = SimRng::new(self.id as u64, 101);
+        (0..16).flat_map(|_| rng.next().to_le_bytes()).collect()
     }
 
     fn span(&self, span: u64) -> Span {

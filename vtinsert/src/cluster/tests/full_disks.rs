@@ -1,6 +1,6 @@
-//! Storage nodes without room.
+//! Tests with storage nodes whose disks are full.
 
-use super::memory::{Call, Fault, MemoryCluster};
+use super::memory::{CallFault, CallKind, MemoryCluster};
 use super::{batch, sink};
 use common::cluster::NodeId;
 use common::contract::{SpanSink as _, WriteError};
@@ -8,75 +8,75 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-fn full() -> Fault {
-    Fault::Refuses(WriteError::ReadOnly {
+fn disk_full() -> CallFault {
+    CallFault::Reject(WriteError::ReadOnly {
         reason: "disk".into(),
         retry_after: Duration::from_secs(30),
     })
 }
 
-/// The cluster knows that the node is full.
-fn note_full(cluster: &MemoryCluster, id: u64) {
-    cluster.change(|state| state.members.get_mut(&NodeId(id)).unwrap().full = true);
+/// Records in the cluster state that the node's disk is full.
+fn set_full_in_state(cluster: &MemoryCluster, id: u64) {
+    cluster.update_state(|state| state.members.get_mut(&NodeId(id)).unwrap().full = true);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_write_that_needs_hints_waits_no_longer_than_others() {
+async fn hinted_write_is_no_slower_than_a_normal_write() {
     let cluster = MemoryCluster::new(3, 2);
     let sink = sink(&cluster);
-    let took = async |seed| {
-        let begun = Instant::now();
+    let timed_write = async |seed| {
+        let started = Instant::now();
         sink.write(batch(seed, 50)).await.unwrap();
-        begun.elapsed()
+        started.elapsed()
     };
-    let usual = took(0).await;
-    cluster.node_of(1).fails(full());
-    // It waits until the node has no read lease.
-    took(1).await;
-    note_full(&cluster, 1);
-    assert_eq!(took(2).await, usual);
+    let baseline = timed_write(0).await;
+    cluster.mock_node(1).set_fault(disk_full());
+    // This write waits for the node's read lease to expire.
+    timed_write(1).await;
+    set_full_in_state(&cluster, 1);
+    assert_eq!(timed_write(2).await, baseline);
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_holds_up_nobody_while_others_have_the_spans() {
-    // Also with as many copies as nodes.
-    for (nodes, factor, copies) in [(3, 2, 2), (3, 3, 2), (2, 2, 1)] {
+async fn one_full_disk_does_not_block_writes() {
+    // Includes cases where the replication factor equals the number of nodes.
+    for (nodes, factor, replicas) in [(3, 2, 2), (3, 3, 2), (2, 2, 1)] {
         let cluster = MemoryCluster::new(nodes, factor);
         let sink = sink(&cluster);
-        cluster.node_of(1).fails(full());
+        cluster.mock_node(1).set_fault(disk_full());
         for seed in 0..20 {
-            let (batch, begun) = (batch(seed, 50), Instant::now());
+            let (batch, started) = (batch(seed, 50), Instant::now());
             sink.write(batch.clone()).await.unwrap();
-            assert!(cluster.check_acknowledged(batch.request_id, &batch.otlp) >= copies);
-            // The first one waits until the node has no read lease.
-            assert!(seed == 0 || begun.elapsed() < Duration::from_millis(50));
+            assert!(cluster.check_acknowledged(batch.request_id, &batch.otlp) >= replicas);
+            // Only the first write waits for the node's read lease to expire.
+            assert!(seed == 0 || started.elapsed() < Duration::from_millis(50));
             if seed == 1 {
-                note_full(&cluster, 1);
+                set_full_in_state(&cluster, 1);
             }
         }
-        assert_eq!(cluster.calls(Call::Mark), 1);
-        let asked = cluster.node_of(1).calls.lock()[&Call::Write];
+        assert_eq!(cluster.calls(CallKind::Mark), 1);
+        let write_calls = cluster.mock_node(1).calls.lock()[&CallKind::Write];
         sink.write(batch(20, 50)).await.unwrap();
         assert_eq!(
-            cluster.node_of(1).calls.lock()[&Call::Write],
-            asked,
+            cluster.mock_node(1).calls.lock()[&CallKind::Write],
+            write_calls,
             "it is known to be full"
         );
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn with_one_copy_the_next_owner_gets_the_spans_and_nobody_is_marked() {
+async fn single_replica_goes_to_the_next_owner_without_a_stale_marker() {
     let cluster = MemoryCluster::new(3, 1);
-    cluster.node_of(1).fails(full());
+    cluster.mock_node(1).set_fault(disk_full());
     let (sink, batch) = (Arc::new(sink(&cluster)), batch(1, 50));
     let write = tokio::spawn({
         let (sink, batch) = (sink.clone(), batch.clone());
         async move { sink.write(batch).await }
     });
     tokio::time::sleep(Duration::from_secs(1)).await;
-    // The node that is full gives all slots to the others.
-    cluster.change(|state| {
+    // All slots of the full node are reassigned.
+    cluster.update_state(|state| {
         state.epoch.0 += 1;
         for history in &mut state.placement.slots {
             let mut next = history.last().unwrap().clone();
@@ -89,33 +89,33 @@ async fn with_one_copy_the_next_owner_gets_the_spans_and_nobody_is_marked() {
     });
     write.await.unwrap().unwrap();
     assert_eq!(cluster.check_acknowledged(batch.request_id, &batch.otlp), 1);
-    assert_eq!((cluster.calls(Call::Mark), cluster.calls(Call::Hint)), (0, 0));
+    assert_eq!((cluster.calls(CallKind::Mark), cluster.calls(CallKind::Hint)), (0, 0));
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_client_waits_when_nobody_has_room() {
+async fn client_is_told_to_retry_when_all_disks_are_full() {
     for factor in [1, 2] {
         let cluster = MemoryCluster::new(3, factor);
-        (1..=3).for_each(|id| cluster.node_of(id).fails(full()));
-        let begun = Instant::now();
-        let refused = sink(&cluster).write(batch(1, 200)).await.unwrap_err();
-        assert!(matches!(refused, WriteError::ReadOnly { .. }), "{refused}");
-        assert!(refused.to_string().contains("storage node node"), "{refused}");
-        assert!(begun.elapsed() < Duration::from_secs(1), "{:?}", begun.elapsed());
-        assert_eq!((cluster.calls(Call::Mark), cluster.calls(Call::Hint)), (0, 0));
+        (1..=3).for_each(|id| cluster.mock_node(id).set_fault(disk_full()));
+        let started = Instant::now();
+        let error = sink(&cluster).write(batch(1, 200)).await.unwrap_err();
+        assert!(matches!(error, WriteError::ReadOnly { .. }), "{error}");
+        assert!(error.to_string().contains("storage node node"), "{error}");
+        assert!(started.elapsed() < Duration::from_secs(1), "{:?}", started.elapsed());
+        assert_eq!((cluster.calls(CallKind::Mark), cluster.calls(CallKind::Hint)), (0, 0));
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_last_node_with_room_takes_all() {
+async fn last_node_with_free_space_accepts_writes() {
     let cluster = MemoryCluster::new(3, 2);
     for id in [1, 2] {
-        cluster.node_of(id).fails(full());
-        note_full(&cluster, id);
+        cluster.mock_node(id).set_fault(disk_full());
+        set_full_in_state(&cluster, id);
     }
     let owned_by_3 = |seed: &u64| {
         let batch = batch(*seed, 1);
-        let slot = *super::memory::by_slot(&batch.otlp).first_key_value().unwrap().0;
+        let slot = *super::memory::spans_by_slot(&batch.otlp).first_key_value().unwrap().0;
         cluster.state.lock().placement.owners(slot).contains(&NodeId(3))
     };
     let batch = batch((0..).find(owned_by_3).unwrap(), 1);

@@ -1,9 +1,9 @@
-//! A cluster in memory whose nodes fail on demand, for tests of whoever writes to it.
+//! An in-memory cluster with fault injection, for testing the write path.
 
 use async_trait::async_trait;
 use common::cluster::{
-    ClusterId, ClusterState, ClusterView, Incarnation, Mark, NewMember, NodeAnswers, NodeId, NodeQuery, Placement,
-    PlacementEntry, ReplicaWrite, Settings, Slot, SlotSet, StorageNode,
+    ClusterId, ClusterSettings, ClusterState, ClusterView, Incarnation, NewMember, NodeId, NodeQuery,
+    NodeResponseStream, Placement, PlacementEntry, ReplicaWrite, Slot, SlotSet, StaleMarker, StorageNode,
 };
 use common::contract::{QueryContext, QueryError, WriteError};
 use common::ids::{Epoch, RequestId, TraceId};
@@ -15,94 +15,94 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-/// How a call goes.
+/// The fault injected into a call.
 #[derive(Clone, Debug)]
-pub(super) enum Fault {
+pub(super) enum CallFault {
     None,
-    After(Duration),
-    /// Never answers, and does nothing
-    Silent,
-    /// Never answers, though it has stored
-    SilentlyStores,
-    Refuses(WriteError),
-    /// Stores, and then says that it did not
-    StoresAndFails(WriteError),
+    Delay(Duration),
+    /// Never responds and stores nothing.
+    Hang,
+    /// Stores the write but never responds.
+    StoreAndHang,
+    Reject(WriteError),
+    /// Stores the write but returns an error.
+    StoreAndFail(WriteError),
 }
 
-/// Ids of spans.
-type Spans = BTreeSet<Vec<u8>>;
+/// A set of span IDs.
+type SpanIdSet = BTreeSet<Vec<u8>>;
 
-pub(super) struct MemoryNode {
+pub(super) struct MockStorageNode {
     id: NodeId,
     cluster: Weak<MemoryCluster>,
-    /// Asked for each call
-    fault: Mutex<Box<dyn FnMut(Call) -> Fault + Send>>,
-    pub stored: Mutex<BTreeMap<(RequestId, Slot), (Epoch, Spans)>>,
-    pub hints: Mutex<BTreeMap<(NodeId, RequestId, Slot), Spans>>,
-    pub calls: Mutex<BTreeMap<Call, usize>>,
-    /// Epochs up to this one are closed
-    pub closed: Mutex<Epoch>,
-    /// Its process is known to have ended
-    pub ended: AtomicBool,
+    /// Called on every request to choose its fault.
+    fault: Mutex<Box<dyn FnMut(CallKind) -> CallFault + Send>>,
+    pub stored: Mutex<BTreeMap<(RequestId, Slot), (Epoch, SpanIdSet)>>,
+    pub hints: Mutex<BTreeMap<(NodeId, RequestId, Slot), SpanIdSet>>,
+    pub calls: Mutex<BTreeMap<CallKind, usize>>,
+    /// Epochs up to and including this one are closed.
+    pub closed_epoch: Mutex<Epoch>,
+    /// True if the node's process is known to have exited.
+    pub exited: AtomicBool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Call {
+pub(super) enum CallKind {
     Write,
     Hint,
     Mark,
-    /// Of the node that passes a write on
+    /// A call to the node that relays a write.
     Relay,
-    /// Of the node that gets it
+    /// A relayed write arriving at its target.
     Relayed,
 }
 
 pub(super) struct MemoryCluster {
     pub state: Mutex<ClusterState>,
-    pub nodes: BTreeMap<NodeId, Arc<MemoryNode>>,
-    /// A state that the view sticks to
+    pub nodes: BTreeMap<NodeId, Arc<MockStorageNode>>,
+    /// If set, the view returns this outdated state until it is refreshed.
     pub frozen: Mutex<Option<Arc<ClusterState>>>,
 }
 
 pub(super) const SLOTS: u16 = 64;
 
 impl MemoryCluster {
-    /// Nodes 1 to `nodes`; slot `s` lies on `factor` nodes that follow each other.
+    /// Creates nodes 1 to `nodes`. Each slot is placed on `factor` consecutive nodes.
     pub(super) fn new(nodes: u64, factor: u8) -> Arc<Self> {
         Arc::new_cyclic(|cluster| Self {
             state: Mutex::new(state(nodes, factor)),
             nodes: (1..=nodes)
-                .map(|id| (NodeId(id), Arc::new(MemoryNode::new(id, cluster.clone()))))
+                .map(|id| (NodeId(id), Arc::new(MockStorageNode::new(id, cluster.clone()))))
                 .collect(),
             frozen: Mutex::default(),
         })
     }
 
-    pub(super) fn node_of(&self, id: u64) -> &MemoryNode {
+    pub(super) fn mock_node(&self, id: u64) -> &MockStorageNode {
         &self.nodes[&NodeId(id)]
     }
 
-    pub(super) fn calls(&self, call: Call) -> usize {
+    pub(super) fn calls(&self, call: CallKind) -> usize {
         self.nodes
             .values()
             .map(|node| node.calls.lock().get(&call).copied().unwrap_or(0))
             .sum()
     }
 
-    pub(super) fn change(&self, change: impl FnOnce(&mut ClusterState)) {
+    pub(super) fn update_state(&self, change: impl FnOnce(&mut ClusterState)) {
         let mut state = self.state.lock();
         change(&mut state);
         state.version += 1;
     }
 
-    /// Marks a node; keeps a mark that takes hints.
+    /// Marks a node as stale and returns the generation. An existing marker that accepts hints is kept.
     pub(super) fn mark(&self, target: NodeId) -> u64 {
         let mut generation = 0;
-        self.change(|state| {
+        self.update_state(|state| {
             let member = state.members.get_mut(&target).unwrap();
-            if member.mark.is_none_or(|mark| mark.closing) {
+            if member.stale_marker.is_none_or(|mark| mark.closing) {
                 member.generation += 1;
-                member.mark = Some(Mark {
+                member.stale_marker = Some(StaleMarker {
                     generation: member.generation,
                     closing: false,
                 });
@@ -112,10 +112,10 @@ impl MemoryCluster {
         generation
     }
 
-    /// All slots go to their next node, under the next epoch.
+    /// Starts a new epoch in which every slot moves to the next node.
     pub(super) fn next_epoch(&self) -> Epoch {
         let mut epoch = Epoch(0);
-        self.change(|state| {
+        self.update_state(|state| {
             epoch = Epoch(state.epoch.0 + 1);
             state.epoch = epoch;
             let nodes = state.members.len() as u64;
@@ -133,12 +133,13 @@ impl MemoryCluster {
         epoch
     }
 
-    /// Where the spans of an acknowledged request are. Panics unless each owner, under the one epoch of the slot, has
-    /// them, or is marked and somebody keeps them for it. Returns the fewest copies of a slot.
+    /// Verifies an acknowledged request and returns the smallest number of replicas of any slot. Panics unless each
+    /// slot is stored under a single epoch, and each owner either has the spans or is marked as stale with a hint
+    /// stored for it.
     pub(super) fn check_acknowledged(&self, id: RequestId, otlp: &[u8]) -> usize {
         let state = self.state.lock();
-        let mut fewest = usize::MAX;
-        for (slot, spans) in by_slot(otlp) {
+        let mut min_replicas = usize::MAX;
+        for (slot, spans) in spans_by_slot(otlp) {
             let epochs: BTreeSet<Epoch> = self
                 .nodes
                 .values()
@@ -146,12 +147,12 @@ impl MemoryCluster {
                 .collect();
             assert!(epochs.len() <= 1, "spans of {slot:?} under several epochs: {epochs:?}");
             let epoch = epochs.first().copied().unwrap_or(state.epoch);
-            let mut copies = BTreeSet::new();
+            let mut replicas = BTreeSet::new();
             for owner in state.placement.replicas(slot, epoch) {
                 let stored = self.nodes[owner].stored.lock().get(&(id, slot)).cloned();
                 if let Some((_, stored)) = stored {
                     assert_eq!(stored, spans, "{slot:?} on {owner}");
-                    copies.insert(*owner);
+                    replicas.insert(*owner);
                     continue;
                 }
                 let holders: Vec<NodeId> = (self.nodes.values())
@@ -163,14 +164,14 @@ impl MemoryCluster {
                     "{slot:?} is missing on {owner}, and nobody keeps a hint"
                 );
                 assert!(
-                    state.members[owner].mark.is_some(),
+                    state.members[owner].stale_marker.is_some(),
                     "{owner} misses {slot:?} and is not marked"
                 );
-                copies.extend(holders);
+                replicas.extend(holders);
             }
-            fewest = fewest.min(copies.len());
+            min_replicas = min_replicas.min(replicas.len());
         }
-        fewest
+        min_replicas
     }
 }
 
@@ -189,46 +190,46 @@ impl ClusterView for MemoryCluster {
     }
 }
 
-impl MemoryNode {
+impl MockStorageNode {
     fn new(id: u64, cluster: Weak<MemoryCluster>) -> Self {
         Self {
             id: NodeId(id),
             cluster,
-            fault: Mutex::new(Box::new(|_| Fault::None)),
+            fault: Mutex::new(Box::new(|_| CallFault::None)),
             stored: Mutex::default(),
             hints: Mutex::default(),
             calls: Mutex::default(),
-            closed: Mutex::new(Epoch(0)),
-            ended: AtomicBool::new(false),
+            closed_epoch: Mutex::new(Epoch(0)),
+            exited: AtomicBool::new(false),
         }
     }
 
-    /// All calls go like this from now on.
-    pub(super) fn fails(&self, fault: Fault) {
-        self.fails_by(move |_| fault.clone());
+    /// Injects this fault into all subsequent calls.
+    pub(super) fn set_fault(&self, fault: CallFault) {
+        self.set_fault_fn(move |_| fault.clone());
     }
 
-    pub(super) fn fails_by(&self, fault: impl FnMut(Call) -> Fault + Send + 'static) {
+    pub(super) fn set_fault_fn(&self, fault: impl FnMut(CallKind) -> CallFault + Send + 'static) {
         *self.fault.lock() = Box::new(fault);
     }
 
-    /// Does `work` as the fault for this call has it.
-    async fn call<T>(&self, call: Call, work: impl FnOnce() -> Result<T, WriteError>) -> Result<T, WriteError> {
+    /// Runs `work` subject to the fault injected for this call.
+    async fn call<T>(&self, call: CallKind, work: impl FnOnce() -> Result<T, WriteError>) -> Result<T, WriteError> {
         *self.calls.lock().entry(call).or_default() += 1;
         let fault = (self.fault.lock())(call);
         match fault {
-            Fault::None => work(),
-            Fault::After(delay) => {
+            CallFault::None => work(),
+            CallFault::Delay(delay) => {
                 tokio::time::sleep(delay).await;
                 work()
             }
-            Fault::Silent => std::future::pending().await,
-            Fault::SilentlyStores => {
+            CallFault::Hang => std::future::pending().await,
+            CallFault::StoreAndHang => {
                 work()?;
                 std::future::pending().await
             }
-            Fault::Refuses(error) => Err(error),
-            Fault::StoresAndFails(error) => {
+            CallFault::Reject(error) => Err(error),
+            CallFault::StoreAndFail(error) => {
                 work()?;
                 Err(error)
             }
@@ -236,24 +237,24 @@ impl MemoryNode {
     }
 
     fn store(&self, write: &ReplicaWrite) -> Result<(), WriteError> {
-        if write.epoch <= *self.closed.lock() {
+        if write.epoch <= *self.closed_epoch.lock() {
             return Err(WriteError::StaleEpoch(write.epoch.0));
         }
         let mut stored = self.stored.lock();
-        for (id, slot, spans) in parts(write) {
+        for (id, slot, spans) in decode_parts(write) {
             stored.entry((id, slot)).or_insert((write.epoch, spans));
         }
         Ok(())
     }
 
-    fn keep(&self, target: NodeId, generation: u64, write: &ReplicaWrite) -> Result<(), WriteError> {
+    fn store_hint(&self, target: NodeId, generation: u64, write: &ReplicaWrite) -> Result<(), WriteError> {
         let cluster = self.cluster.upgrade().unwrap();
-        let mark = cluster.state.lock().members[&target].mark;
+        let mark = cluster.state.lock().members[&target].stale_marker;
         if mark.is_none_or(|mark| mark.closing || mark.generation != generation) {
             return Err(WriteError::Unavailable("the mark takes no hints".into()));
         }
         let mut hints = self.hints.lock();
-        for (id, slot, spans) in parts(write) {
+        for (id, slot, spans) in decode_parts(write) {
             hints.entry((target, id, slot)).or_insert(spans);
         }
         Ok(())
@@ -261,37 +262,38 @@ impl MemoryNode {
 }
 
 #[async_trait]
-impl StorageNode for MemoryNode {
+impl StorageNode for MockStorageNode {
     async fn write(&self, write: ReplicaWrite) -> Result<(), WriteError> {
-        self.call(Call::Write, || self.store(&write)).await
+        self.call(CallKind::Write, || self.store(&write)).await
     }
 
     async fn hint(&self, target: NodeId, generation: u64, write: ReplicaWrite) -> Result<(), WriteError> {
-        self.call(Call::Hint, || self.keep(target, generation, &write)).await
+        self.call(CallKind::Hint, || self.store_hint(target, generation, &write))
+            .await
     }
 
     async fn relay(&self, target: NodeId, write: ReplicaWrite) -> Result<(), WriteError> {
-        self.call(Call::Relay, || Ok(())).await?;
+        self.call(CallKind::Relay, || Ok(())).await?;
         let target = self.cluster.upgrade().unwrap().nodes[&target].clone();
-        target.call(Call::Relayed, || target.store(&write)).await
+        target.call(CallKind::Relayed, || target.store(&write)).await
     }
 
-    async fn mark(&self, target: NodeId) -> Result<u64, WriteError> {
+    async fn mark_stale(&self, target: NodeId) -> Result<u64, WriteError> {
         let cluster = self.cluster.upgrade().unwrap();
-        self.call(Call::Mark, || Ok(cluster.mark(target))).await
+        self.call(CallKind::Mark, || Ok(cluster.mark(target))).await
     }
 
-    async fn query(&self, _: NodeQuery, _: QueryContext) -> Result<NodeAnswers, QueryError> {
+    async fn query(&self, _: NodeQuery, _: QueryContext) -> Result<NodeResponseStream, QueryError> {
         Err(QueryError::Unavailable("not a node for queries".into()))
     }
 
-    async fn has_ended(&self) -> bool {
-        self.ended.load(Ordering::Relaxed)
+    async fn has_exited(&self) -> bool {
+        self.exited.load(Ordering::Relaxed)
     }
 }
 
-/// The spans of each part by slot; panics if a message is not what it says it is.
-fn parts(write: &ReplicaWrite) -> Vec<(RequestId, Slot, Spans)> {
+/// Decodes the spans of each part, by slot. Panics if the message does not match its metadata.
+fn decode_parts(write: &ReplicaWrite) -> Vec<(RequestId, Slot, SpanIdSet)> {
     assert!(write.payload.len() < 3 << 20);
     let plain = if write.compressed {
         zstd::bulk::decompress(&write.payload, write.length as usize).unwrap()
@@ -302,9 +304,9 @@ fn parts(write: &ReplicaWrite) -> Vec<(RequestId, Slot, Spans)> {
     let mut rest = &plain[..];
     let mut found = Vec::new();
     for part in &write.parts {
-        let (bytes, behind) = rest.split_at(part.bytes as usize);
-        rest = behind;
-        let spans = by_slot(bytes);
+        let (bytes, tail) = rest.split_at(part.bytes as usize);
+        rest = tail;
+        let spans = spans_by_slot(bytes);
         assert_eq!(spans.keys().copied().collect::<SlotSet>(), part.slots);
         found.extend(spans.into_iter().map(|(slot, spans)| (part.id, slot, spans)));
     }
@@ -312,16 +314,16 @@ fn parts(write: &ReplicaWrite) -> Vec<(RequestId, Slot, Spans)> {
     found
 }
 
-pub(super) fn by_slot(otlp: &[u8]) -> BTreeMap<Slot, Spans> {
+pub(super) fn spans_by_slot(otlp: &[u8]) -> BTreeMap<Slot, SpanIdSet> {
     let request = ExportTraceServiceRequest::decode(otlp).unwrap();
-    let mut found: BTreeMap<Slot, Spans> = BTreeMap::new();
+    let mut found: BTreeMap<Slot, SpanIdSet> = BTreeMap::new();
     for span in request
         .resource_spans
         .into_iter()
         .flat_map(|r| r.scope_spans)
         .flat_map(|s| s.spans)
     {
-        let slot = Slot::of(TraceId(span.trace_id.try_into().unwrap()), SLOTS);
+        let slot = Slot::for_trace(TraceId(span.trace_id.try_into().unwrap()), SLOTS);
         assert!(found.entry(slot).or_default().insert(span.span_id), "a span twice");
     }
     found
@@ -336,10 +338,10 @@ pub(in crate::cluster) fn state(nodes: u64, factor: u8) -> ClusterState {
     };
     let owners = |slot: u64| {
         (0..u64::from(factor).min(nodes))
-            .map(|copy| NodeId((slot + copy) % nodes + 1))
+            .map(|replica| NodeId((slot + replica) % nodes + 1))
             .collect()
     };
-    let settings = Settings {
+    let settings = ClusterSettings {
         replication_factor: factor,
         slots: SLOTS,
         retention_seconds: 7 * 86_400,

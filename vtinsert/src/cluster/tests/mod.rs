@@ -1,9 +1,9 @@
-//! The sink over a cluster in memory whose nodes fail.
+//! Tests of the replicated sink against an in-memory cluster with fault injection.
 
-mod cut_off;
 mod faults;
 mod full_disks;
 pub(super) mod memory;
+mod network_partition;
 mod placement;
 mod random;
 
@@ -21,13 +21,13 @@ fn sink(cluster: &Arc<MemoryCluster>) -> ReplicatedSink {
     ReplicatedSink::new(cluster.clone(), &ReplicationConfig::default())
 }
 
-/// Spans of `traces` traces, different for each `seed`.
+/// Builds a batch of `traces` traces whose IDs differ for each `seed`.
 fn batch(seed: u64, traces: u64) -> BatchWrite {
-    sized(seed, traces, 0)
+    sized_batch(seed, traces, 0)
 }
 
-/// The same, with names of `size` bytes.
-fn sized(seed: u64, traces: u64, size: usize) -> BatchWrite {
+/// Like `batch`, with span names of `size` bytes.
+fn sized_batch(seed: u64, traces: u64, size: usize) -> BatchWrite {
     let span = |n: u64| Span {
         trace_id: (u128::from(seed) << 64 | u128::from(n / 2)).to_be_bytes().to_vec(),
         span_id: (n + 1).to_be_bytes().to_vec(),
@@ -48,7 +48,7 @@ fn sized(seed: u64, traces: u64, size: usize) -> BatchWrite {
     let otlp = Bytes::from(request.encode_to_vec());
     BatchWrite {
         tenant: TenantId::default(),
-        request_id: RequestId::of(TenantId::default(), &otlp),
+        request_id: RequestId::from_body(TenantId::default(), &otlp),
         otlp,
     }
 }

@@ -1,168 +1,179 @@
-//! Whether one span, resource or scope is well formed and within the limits. On the hot path: every field is looked
-//! at once, nothing is allocated. It knows nothing of messages around it.
+//! Checks that a single span, resource or scope is well-formed and within the limits, independently of the enclosing
+//! message. This is on the hot path: each field is visited once and nothing is allocated.
 
 use super::SpanLimits;
-use super::framing::{self, Framing, Item, Malformed};
-use super::reason::{Place, Reason};
-use common::otlp::fast_path::{self, UsualValue};
-use common::otlp::wire::{Field, Fields};
-use common::span::weight::STANDS_FOR;
+use super::framing::{self, FramedField, FramingReader, MalformedRequest};
+use super::reason::{RejectLocation, SpanRejectReason};
+use common::otlp::fast_path::{self, FastPathValue};
+use common::otlp::wire::{ProtobufField, ProtobufReader};
+use common::span::weight::WEIGHT_KEY;
 use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
 
-/// An attribute, event or link that says something has more bytes than this. Storage needs some tens for each, so that a span of
-/// empty ones, which compress to nothing, would take far more memory than its request.
-const SHORTEST_PART: usize = 8;
-/// So few do no harm, whatever they say.
-const FEW_PARTS: usize = 16;
+/// Any non-empty attribute, event or link takes more bytes than this. Storage needs tens of bytes for each, so a span
+/// full of empty ones, which compress to almost nothing, would use far more memory than its request.
+const MIN_BYTES_PER_ELEMENT: usize = 8;
+/// Up to this many attributes, events and links are harmless even if they are empty.
+const MAX_UNCHECKED_ELEMENTS: usize = 16;
 
-/// `Span.attributes`
+/// Field number of `Span.attributes`.
 pub(super) const SPAN_ATTRIBUTES: u32 = 9;
 
+/// Checks individual spans, resources and scopes against the limits.
 #[derive(Clone, Debug)]
-pub(super) struct Checker {
+pub(super) struct SpanChecker {
     pub limits: SpanLimits,
-    pub starts: TimeRange,
+    pub start_range: TimeRange,
 }
 
-impl Checker {
-    /// Judges what all spans of a `ResourceSpans` or `ScopeSpans` share: its resource or scope, and its schema URL.
-    pub(super) fn group(&self, group: &[u8], body: &[u8], place: Place) -> Result<Result<(), Reason>, Malformed> {
-        let mut items = Framing::new(group, body);
+impl SpanChecker {
+    /// Checks the fields shared by all spans of a `ResourceSpans` or `ScopeSpans`: the resource or scope, and the
+    /// schema URL.
+    pub(super) fn check_group(
+        &self,
+        group: &[u8],
+        body: &[u8],
+        location: RejectLocation,
+    ) -> Result<Result<(), SpanRejectReason>, MalformedRequest> {
+        let mut items = FramingReader::new(group, body);
         let mut verdict = Ok(());
         while let Some(item) = items.next_item()? {
-            verdict = verdict.and(self.shared(&item, place)?);
+            verdict = verdict.and(self.check_group_field(&item, location)?);
         }
         Ok(verdict)
     }
 
-    /// Judges one field of a group, unless it is an item.
-    pub(super) fn shared(&self, item: &Item<'_>, place: Place) -> Result<Result<(), Reason>, Malformed> {
+    /// Checks one field of a `ResourceSpans` or `ScopeSpans`. Nested scopes and spans are ignored.
+    pub(super) fn check_group_field(
+        &self,
+        item: &FramedField<'_>,
+        location: RejectLocation,
+    ) -> Result<Result<(), SpanRejectReason>, MalformedRequest> {
         Ok(match item.number {
-            framing::ORIGIN if place == Place::Resource => self.resource(item.bytes()?),
-            framing::ORIGIN => self.scope(item.bytes()?),
-            framing::SCHEMA_URL => text(item.bytes()?),
+            framing::RESOURCE_OR_SCOPE if location == RejectLocation::Resource => self.check_resource(item.bytes()?),
+            framing::RESOURCE_OR_SCOPE => self.check_scope(item.bytes()?),
+            framing::SCHEMA_URL => check_utf8(item.bytes()?),
             _ => Ok(()),
         })
     }
 
-    /// A `Resource`.
-    fn resource(&self, message: &[u8]) -> Result<(), Reason> {
+    /// Checks a `Resource`.
+    fn check_resource(&self, message: &[u8]) -> Result<(), SpanRejectReason> {
         let mut attributes = 0;
-        let mut fields = Fields::new(message);
+        let mut fields = ProtobufReader::new(message);
         while let Some(field) = fields.next_field()? {
             match field.number {
-                1 => self.attribute(&field, &mut attributes)?,
+                1 => self.check_attribute(&field, &mut attributes)?,
                 2 => drop(field.low32()?),
-                3 => entity(field.bytes()?)?,
+                3 => check_entity_ref(field.bytes()?)?,
                 _ => {}
             }
         }
-        self.few(attributes)
+        self.check_attribute_count(attributes)
     }
 
-    /// An `InstrumentationScope`.
-    fn scope(&self, message: &[u8]) -> Result<(), Reason> {
+    /// Checks an `InstrumentationScope`.
+    fn check_scope(&self, message: &[u8]) -> Result<(), SpanRejectReason> {
         let mut attributes = 0;
-        let mut fields = Fields::new(message);
+        let mut fields = ProtobufReader::new(message);
         while let Some(field) = fields.next_field()? {
             match field.number {
-                1 | 2 => text(field.bytes()?)?,
-                3 => self.attribute(&field, &mut attributes)?,
+                1 | 2 => check_utf8(field.bytes()?)?,
+                3 => self.check_attribute(&field, &mut attributes)?,
                 4 => drop(field.low32()?),
                 _ => {}
             }
         }
-        self.few(attributes)
+        self.check_attribute_count(attributes)
     }
 
-    /// A `Span`. Gives whether it has a weight, which has to be taken out.
-    pub(super) fn span(&self, message: &[u8]) -> Result<bool, Reason> {
+    /// Checks a `Span`. Returns true if it has a weight attribute, which must be removed.
+    pub(super) fn check_span(&self, message: &[u8]) -> Result<bool, SpanRejectReason> {
         let (mut trace_id, mut span_id, mut parent): (&[u8], &[u8], &[u8]) = (&[], &[], &[]);
         let (mut start, mut has_weight) = (0, false);
-        let (mut attributes, mut others) = (0, 0);
-        let mut fields = Fields::new(message);
+        let (mut attributes, mut nested_elements) = (0, 0);
+        let mut fields = ProtobufReader::new(message);
         while let Some(field) = fields.next_field()? {
             match field.number {
                 1 => trace_id = field.bytes()?,
                 2 => span_id = field.bytes()?,
-                3 | 5 => text(field.bytes()?)?,
+                3 | 5 => check_utf8(field.bytes()?)?,
                 4 => parent = field.bytes()?,
                 6 | 10 | 12 | 14 => drop(field.low32()?),
                 7 => start = field.fixed64()?,
                 8 => drop(field.fixed64()?),
                 SPAN_ATTRIBUTES => {
-                    self.attribute(&field, &mut attributes)?;
+                    self.check_attribute(&field, &mut attributes)?;
                     has_weight |= is_weight(field.bytes()?);
                 }
-                11 => others += 1 + self.event(field.bytes()?)?,
-                13 => others += 1 + self.link(field.bytes()?)?,
-                15 => status(field.bytes()?)?,
+                11 => nested_elements += 1 + self.check_event(field.bytes()?)?,
+                13 => nested_elements += 1 + self.check_link(field.bytes()?)?,
+                15 => check_status(field.bytes()?)?,
                 16 => drop(field.fixed32()?),
                 _ => {}
             }
         }
-        self.few(attributes)?;
-        let parts = attributes + others;
-        if parts > FEW_PARTS && parts * SHORTEST_PART > message.len() {
-            return Err(Reason::MostlyEmpty);
+        self.check_attribute_count(attributes)?;
+        let elements = attributes + nested_elements;
+        if elements > MAX_UNCHECKED_ELEMENTS && elements * MIN_BYTES_PER_ELEMENT > message.len() {
+            return Err(SpanRejectReason::MostlyEmpty);
         }
-        ids(trace_id, span_id, parent)?;
-        self.started(UnixNanos(start))?;
+        check_ids(trace_id, span_id, parent)?;
+        self.check_start_time(UnixNanos(start))?;
         Ok(has_weight)
     }
 
-    /// Gives the number of its attributes.
-    fn event(&self, message: &[u8]) -> Result<usize, Reason> {
+    /// Checks an event and returns its number of attributes.
+    fn check_event(&self, message: &[u8]) -> Result<usize, SpanRejectReason> {
         let mut attributes = 0;
-        let mut fields = Fields::new(message);
+        let mut fields = ProtobufReader::new(message);
         while let Some(field) = fields.next_field()? {
             match field.number {
                 1 => drop(field.fixed64()?),
-                2 => text(field.bytes()?)?,
-                3 => self.attribute(&field, &mut attributes)?,
+                2 => check_utf8(field.bytes()?)?,
+                3 => self.check_attribute(&field, &mut attributes)?,
                 4 => drop(field.low32()?),
                 _ => {}
             }
         }
-        self.few(attributes)?;
+        self.check_attribute_count(attributes)?;
         Ok(attributes)
     }
 
-    /// The ids of a link are kept whatever their length. Gives the number of its attributes.
-    fn link(&self, message: &[u8]) -> Result<usize, Reason> {
+    /// Checks a link and returns its number of attributes. Link IDs of any length are accepted.
+    fn check_link(&self, message: &[u8]) -> Result<usize, SpanRejectReason> {
         let mut attributes = 0;
-        let mut fields = Fields::new(message);
+        let mut fields = ProtobufReader::new(message);
         while let Some(field) = fields.next_field()? {
             match field.number {
                 1 | 2 => drop(field.bytes()?),
-                3 => text(field.bytes()?)?,
-                4 => self.attribute(&field, &mut attributes)?,
+                3 => check_utf8(field.bytes()?)?,
+                4 => self.check_attribute(&field, &mut attributes)?,
                 5 => drop(field.low32()?),
                 6 => drop(field.fixed32()?),
                 _ => {}
             }
         }
-        self.few(attributes)?;
+        self.check_attribute_count(attributes)?;
         Ok(attributes)
     }
 
     #[inline]
-    fn attribute(&self, field: &Field<'_>, count: &mut usize) -> Result<(), Reason> {
+    fn check_attribute(&self, field: &ProtobufField<'_>, count: &mut usize) -> Result<(), SpanRejectReason> {
         *count += 1;
-        self.key_value(field.bytes()?, self.limits.max_value_depth)
+        self.check_key_value(field.bytes()?, self.limits.max_value_depth)
     }
 
     #[inline]
-    fn key_value(&self, message: &[u8], depth: usize) -> Result<(), Reason> {
+    fn check_key_value(&self, message: &[u8], depth: usize) -> Result<(), SpanRejectReason> {
         if let Some((key, value)) = fast_path::key_value(message) {
-            self.key(key)?;
-            return self.any_value(value, depth);
+            self.check_key(key)?;
+            return self.check_any_value(value, depth);
         }
-        let mut fields = Fields::new(message);
+        let mut fields = ProtobufReader::new(message);
         while let Some(field) = fields.next_field()? {
             match field.number {
-                1 => self.key(field.bytes()?)?,
-                2 => self.any_value(field.bytes()?, depth)?,
+                1 => self.check_key(field.bytes()?)?,
+                2 => self.check_any_value(field.bytes()?, depth)?,
                 3 => drop(field.low32()?),
                 _ => {}
             }
@@ -171,28 +182,28 @@ impl Checker {
     }
 
     #[inline]
-    fn key(&self, key: &[u8]) -> Result<(), Reason> {
+    fn check_key(&self, key: &[u8]) -> Result<(), SpanRejectReason> {
         if key.len() > self.limits.max_key_length {
-            return Err(Reason::KeyTooLong);
+            return Err(SpanRejectReason::KeyTooLong);
         }
-        text(key)
+        check_utf8(key)
     }
 
     #[inline]
-    fn any_value(&self, message: &[u8], depth: usize) -> Result<(), Reason> {
-        match UsualValue::of(message) {
-            Some(UsualValue::Text(value)) => return text(value),
+    fn check_any_value(&self, message: &[u8], depth: usize) -> Result<(), SpanRejectReason> {
+        match FastPathValue::parse(message) {
+            Some(FastPathValue::Text(value)) => return check_utf8(value),
             Some(_) => return Ok(()),
             None => {}
         }
-        let mut fields = Fields::new(message);
+        let mut fields = ProtobufReader::new(message);
         while let Some(field) = fields.next_field()? {
             match field.number {
-                1 => text(field.bytes()?)?,
+                1 => check_utf8(field.bytes()?)?,
                 2 | 3 | 8 => drop(field.varint()?),
                 4 => drop(field.fixed64()?),
-                5 => self.list(field.bytes()?, depth, Self::any_value)?,
-                6 => self.list(field.bytes()?, depth, Self::key_value)?,
+                5 => self.check_list(field.bytes()?, depth, Self::check_any_value)?,
+                6 => self.check_list(field.bytes()?, depth, Self::check_key_value)?,
                 7 => drop(field.bytes()?),
                 _ => {}
             }
@@ -200,79 +211,79 @@ impl Checker {
         Ok(())
     }
 
-    /// An `ArrayValue` or `KeyValueList`, whose items `check` judges.
+    /// Checks an `ArrayValue` or `KeyValueList` by applying `check` to each item.
     #[inline(never)]
-    fn list(
+    fn check_list(
         &self,
         message: &[u8],
         depth: usize,
-        check: fn(&Self, &[u8], usize) -> Result<(), Reason>,
-    ) -> Result<(), Reason> {
-        let below = depth.checked_sub(1).ok_or(Reason::ValueTooDeep)?;
-        let mut fields = Fields::new(message);
+        check: fn(&Self, &[u8], usize) -> Result<(), SpanRejectReason>,
+    ) -> Result<(), SpanRejectReason> {
+        let remaining_depth = depth.checked_sub(1).ok_or(SpanRejectReason::ValueTooDeep)?;
+        let mut fields = ProtobufReader::new(message);
         while let Some(field) = fields.next_field()? {
             if field.number == 1 {
-                check(self, field.bytes()?, below)?;
+                check(self, field.bytes()?, remaining_depth)?;
             }
         }
         Ok(())
     }
 
     #[inline]
-    fn few(&self, attributes: usize) -> Result<(), Reason> {
+    fn check_attribute_count(&self, attributes: usize) -> Result<(), SpanRejectReason> {
         if attributes > self.limits.max_attributes {
-            Err(Reason::TooManyAttributes)
+            Err(SpanRejectReason::TooManyAttributes)
         } else {
             Ok(())
         }
     }
 
-    fn started(&self, start: UnixNanos) -> Result<(), Reason> {
-        if start < self.starts.start {
-            Err(match start.0 < YEAR {
-                true => Reason::StartIn1970,
-                false => Reason::StartTooOld,
+    fn check_start_time(&self, start: UnixNanos) -> Result<(), SpanRejectReason> {
+        if start < self.start_range.start {
+            Err(match start.0 < NANOS_PER_YEAR {
+                true => SpanRejectReason::StartIn1970,
+                false => SpanRejectReason::StartTooOld,
             })
-        } else if start > self.starts.end {
-            Err(Reason::StartTooNew)
+        } else if start > self.start_range.end {
+            Err(SpanRejectReason::StartTooNew)
         } else {
             Ok(())
         }
     }
 }
 
-/// A time of today in microseconds, taken for nanoseconds, is less.
-const YEAR: u64 = 365 * NANOS_PER_DAY;
+/// One year in nanoseconds. A current timestamp in microseconds that is misread as nanoseconds is below this value.
+const NANOS_PER_YEAR: u64 = 365 * NANOS_PER_DAY;
 
-/// Whether a `KeyValue` of a span is its weight.
+/// True if a span's `KeyValue` is the weight attribute.
 #[inline]
 pub(super) fn is_weight(attribute: &[u8]) -> bool {
     if let Some((key, _)) = fast_path::key_value(attribute) {
-        return key == STANDS_FOR.as_bytes();
+        return key == WEIGHT_KEY.as_bytes();
     }
-    let mut fields = Fields::new(attribute);
-    let mut all = std::iter::from_fn(|| fields.next_field().ok().flatten());
-    all.any(|field| field.number == 1 && field.bytes().is_ok_and(|key| key == STANDS_FOR.as_bytes()))
+    let mut fields = ProtobufReader::new(attribute);
+    let mut all_fields = std::iter::from_fn(|| fields.next_field().ok().flatten());
+    all_fields.any(|field| field.number == 1 && field.bytes().is_ok_and(|key| key == WEIGHT_KEY.as_bytes()))
 }
 
-fn ids(trace_id: &[u8], span_id: &[u8], parent: &[u8]) -> Result<(), Reason> {
+fn check_ids(trace_id: &[u8], span_id: &[u8], parent: &[u8]) -> Result<(), SpanRejectReason> {
     let is_id = |bytes: &[u8], len| bytes.len() == len && bytes.iter().any(|byte| *byte != 0);
     if !is_id(trace_id, 16) {
-        Err(Reason::TraceId)
+        Err(SpanRejectReason::InvalidTraceId)
     } else if !is_id(span_id, 8) {
-        Err(Reason::SpanId)
+        Err(SpanRejectReason::InvalidSpanId)
     } else if !(parent.is_empty() || parent.len() == 8) {
-        Err(Reason::ParentId)
+        Err(SpanRejectReason::InvalidParentId)
     } else {
         Ok(())
     }
 }
 
-fn status(message: &[u8]) -> Result<(), Reason> {
-    let mut fields = Fields::new(message);
+fn check_status(message: &[u8]) -> Result<(), SpanRejectReason> {
+    let mut fields = ProtobufReader::new(message);
     while let Some(field) = fields.next_field()? {
         match field.number {
-            2 => text(field.bytes()?)?,
+            2 => check_utf8(field.bytes()?)?,
             3 => drop(field.low32()?),
             _ => {}
         }
@@ -280,9 +291,9 @@ fn status(message: &[u8]) -> Result<(), Reason> {
     Ok(())
 }
 
-/// An `EntityRef`, all of whose fields are texts.
-fn entity(message: &[u8]) -> Result<(), Reason> {
-    let mut fields = Fields::new(message);
+/// Checks an `EntityRef`, whose fields are all strings.
+fn check_entity_ref(message: &[u8]) -> Result<(), SpanRejectReason> {
+    let mut fields = ProtobufReader::new(message);
     while let Some(field) = fields.next_field()? {
         if (1..=4).contains(&field.number) {
             field.text()?;
@@ -292,10 +303,10 @@ fn entity(message: &[u8]) -> Result<(), Reason> {
 }
 
 #[inline]
-fn text(bytes: &[u8]) -> Result<(), Reason> {
-    if fast_path::is_text(bytes) {
+fn check_utf8(bytes: &[u8]) -> Result<(), SpanRejectReason> {
+    if fast_path::is_utf8(bytes) {
         Ok(())
     } else {
-        Err(Reason::NotUtf8)
+        Err(SpanRejectReason::NotUtf8)
     }
 }

@@ -1,83 +1,86 @@
-//! The levels of a request above its spans: if their frames are broken, no span can be told from the next and the
-//! message is refused as a whole, with the place where reading stopped.
+//! Parses the levels of a request above its spans. If their framing is corrupt, span boundaries cannot be determined,
+//! and the whole message is rejected with the offset at which parsing stopped.
 
-use common::otlp::wire::{Field, Fields, WireError};
+use common::otlp::wire::{ProtobufError, ProtobufField, ProtobufReader};
 
 /// `ExportTraceServiceRequest.resource_spans`
 pub(super) const RESOURCE_SPANS: u32 = 1;
 /// `ResourceSpans.resource`, `ScopeSpans.scope`
-pub(super) const ORIGIN: u32 = 1;
+pub(super) const RESOURCE_OR_SCOPE: u32 = 1;
 /// `ResourceSpans.scope_spans`, `ScopeSpans.spans`
 pub(super) const ITEMS: u32 = 2;
-/// `schema_url` of both
+/// `ResourceSpans.schema_url`, `ScopeSpans.schema_url`
 pub(super) const SCHEMA_URL: u32 = 3;
-/// What was `ResourceSpans.scope_spans` in old versions
-pub(super) const OLD_ITEMS: u32 = 1000;
+/// The predecessor of `ResourceSpans.scope_spans` in old OTLP versions.
+pub(super) const LEGACY_ITEMS: u32 = 1000;
 
-/// Bytes that are no OTLP trace request.
+/// Error for bytes that are not an OTLP trace request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("{error} at byte {at}")]
-pub struct Malformed {
-    /// Offset in the message, after decompression
-    pub at: usize,
-    pub error: WireError,
+#[error("{error} at byte {offset}")]
+pub struct MalformedRequest {
+    /// Byte offset in the decompressed message.
+    pub offset: usize,
+    pub error: ProtobufError,
 }
 
-/// Walks the fields of the request or of a group in it, and remembers where they lie.
-pub(super) struct Framing<'a> {
-    fields: Fields<'a>,
+/// Iterates over the fields of a request or of a nested message, tracking their offsets.
+pub(super) struct FramingReader<'a> {
+    fields: ProtobufReader<'a>,
     body: &'a [u8],
 }
 
-/// One field of a group.
-pub(super) struct Item<'a> {
+/// One field returned by a `FramingReader`.
+pub(super) struct FramedField<'a> {
     pub number: u32,
-    /// The whole field as it stands on the wire, its key and any unknown group before it included
+    /// The whole encoded field, including its tag and any unknown group that precedes it.
     pub raw: &'a [u8],
-    field: Field<'a>,
-    at: usize,
+    field: ProtobufField<'a>,
+    offset: usize,
 }
 
-impl<'a> Framing<'a> {
-    /// `message` is a part of `body`.
+impl<'a> FramingReader<'a> {
+    /// `message` must be a subslice of `body`.
     pub(super) fn new(message: &'a [u8], body: &'a [u8]) -> Self {
         Self {
-            fields: Fields::new(message),
+            fields: ProtobufReader::new(message),
             body,
         }
     }
 
     #[inline(always)]
-    pub(super) fn next_item(&mut self) -> Result<Option<Item<'a>>, Malformed> {
+    pub(super) fn next_item(&mut self) -> Result<Option<FramedField<'a>>, MalformedRequest> {
         let before = self.fields.remaining();
         match self.fields.next_field() {
             Ok(None) => Ok(None),
             Ok(Some(field)) => {
                 let len = before.len() - self.fields.remaining().len();
                 let raw = before.get(..len).unwrap_or(before);
-                Ok(Some(Item {
+                Ok(Some(FramedField {
                     number: field.number,
                     raw,
                     field,
-                    at: offset(before, self.body),
+                    offset: offset_within(before, self.body),
                 }))
             }
-            Err(error) => Err(Malformed {
-                at: offset(self.fields.remaining(), self.body),
+            Err(error) => Err(MalformedRequest {
+                offset: offset_within(self.fields.remaining(), self.body),
                 error,
             }),
         }
     }
 }
 
-impl<'a> Item<'a> {
+impl<'a> FramedField<'a> {
     #[inline]
-    pub(super) fn bytes(&self) -> Result<&'a [u8], Malformed> {
-        self.field.bytes().map_err(|error| Malformed { at: self.at, error })
+    pub(super) fn bytes(&self) -> Result<&'a [u8], MalformedRequest> {
+        self.field.bytes().map_err(|error| MalformedRequest {
+            offset: self.offset,
+            error,
+        })
     }
 }
 
-/// How far into `whole` its part `part` begins.
-fn offset(part: &[u8], whole: &[u8]) -> usize {
+/// Returns the offset of the subslice `part` within `whole`.
+fn offset_within(part: &[u8], whole: &[u8]) -> usize {
     part.as_ptr().addr().saturating_sub(whole.as_ptr().addr())
 }

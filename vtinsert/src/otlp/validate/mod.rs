@@ -1,172 +1,187 @@
-//! The one place where spans are judged: a single walk over the bytes of an `ExportTraceServiceRequest` that builds
-//! nothing. Good messages pass on as the bytes they came in; bad spans are cut out, counted, and the rest is kept.
+//! Span validation for all protocols: a single pass over the bytes of an `ExportTraceServiceRequest`, without building
+//! a message tree. A valid message is passed on unchanged. Invalid spans are removed and counted, and the rest is kept.
 //!
-//! What is stricter or laxer than a protobuf library (prost) on purpose: unknown groups are skipped even under the
-//! number of a known field; messages that this version of OTLP does not know within known ones are not looked into;
-//! values may nest up to [`common::otlp::view::MAX_VALUE_DEPTH`] levels, where prost stops at about 30 maps.
+//! Intentional differences from a protobuf library (prost): unknown groups are skipped even if they use the number of a
+//! known field; nested messages that this OTLP version does not define are not inspected; and values may nest up to
+//! [`common::otlp::view::MAX_VALUE_DEPTH`] levels, whereas prost stops at about 30 maps.
 
 mod check;
-mod cut;
 mod framing;
 mod reason;
+mod rewrite;
 #[cfg(test)]
 mod tests;
 
-pub use framing::Malformed;
-pub use reason::{Place, Reason, Rejections};
+pub use framing::MalformedRequest;
+pub use reason::{RejectLocation, SpanRejectReason, SpanRejections};
 
 use bytes::Bytes;
-use check::Checker;
+use check::SpanChecker;
 use common::time::TimeRange;
-use framing::{Framing, RESOURCE_SPANS};
+use framing::{FramingReader, RESOURCE_SPANS};
 
-/// Limits that every span must keep to.
+/// Limits that every span must satisfy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SpanLimits {
-    /// Attributes of one span, event, link, scope or resource
+    /// Maximum number of attributes of one span, event, link, scope or resource.
     pub max_attributes: usize,
-    /// Levels of arrays and maps within one attribute's value
+    /// Maximum nesting depth of arrays and maps in an attribute value.
     pub max_value_depth: usize,
-    /// Bytes of an attribute's key
+    /// Maximum length of an attribute key in bytes.
     pub max_key_length: usize,
 }
 
-/// What is left of a message when its bad spans are gone.
+/// A message with its invalid spans removed.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Validated {
-    /// The bytes given, where nothing had to be cut; all spans in them are good.
+pub struct ValidatedRequest {
+    /// The message, containing only valid spans. Identical to the input if nothing had to be removed.
     pub otlp: Bytes,
-    /// Spans in `otlp`
+    /// Number of spans in `otlp`.
     pub spans: u64,
-    pub rejections: Rejections,
-    /// Whether spans had [weights](common::span::weight), which `otlp` has not
+    pub rejections: SpanRejections,
+    /// True if any span had a [weight](common::span::weight). Weights are removed from `otlp`.
     pub had_weights: bool,
-    /// Whether there are spans under the number that their field had in old versions; nobody looked at them
-    pub has_old: bool,
-    /// The first `ResourceSpans` that something was cut out of, as it was; empty if nothing was cut
-    pub cut_from: Bytes,
+    /// True if there are spans under the field number of old OTLP versions. Those spans were not validated.
+    pub has_legacy_spans: bool,
+    /// The original bytes of the first `ResourceSpans` from which something was removed. Empty if nothing was removed.
+    pub first_modified_group: Bytes,
 }
 
-/// Judges messages by fixed limits and one range of start times.
+/// Validates messages against fixed limits and a range of start times.
 #[derive(Clone, Debug)]
-pub struct Validator {
-    checker: Checker,
+pub struct RequestValidator {
+    checker: SpanChecker,
 }
 
-/// What one walk found.
+/// Findings of one validation pass.
 #[derive(Default)]
-struct Tally {
+struct ValidationSummary {
     spans: u64,
-    rejections: Rejections,
-    /// Whether anything has to be cut out, be it a group without spans
-    cut: bool,
+    rejections: SpanRejections,
+    /// True if anything must be removed, even if it is only a resource or scope without spans.
+    needs_rebuild: bool,
     had_weights: bool,
-    has_old: bool,
+    has_legacy_spans: bool,
 }
 
-impl Validator {
-    /// Spans must start within `starts`.
-    pub fn new(limits: SpanLimits, starts: TimeRange) -> Self {
+impl RequestValidator {
+    /// Creates a validator that accepts spans starting within `start_range`.
+    pub fn new(limits: SpanLimits, start_range: TimeRange) -> Self {
         Self {
-            checker: Checker { limits, starts },
+            checker: SpanChecker { limits, start_range },
         }
     }
 
-    /// What every span must keep to.
+    /// Returns the limits that every span must satisfy.
     pub fn limits(&self) -> SpanLimits {
         self.checker.limits
     }
 
-    /// Judges the bytes of an `ExportTraceServiceRequest` (equally `TracesData`).
+    /// Validates an encoded `ExportTraceServiceRequest` (or `TracesData`).
     ///
     /// # Errors
-    /// The bytes are no such message: the groups that hold the spans cannot be told apart.
-    pub fn validate(&self, body: Bytes) -> Result<Validated, Malformed> {
-        let mut tally = Tally::default();
-        let mut cut_from = Bytes::new();
-        let mut request = Framing::new(&body, &body);
+    /// Fails if the bytes are not such a message, so that the boundaries of resources, scopes and spans cannot be
+    /// determined.
+    pub fn validate(&self, body: Bytes) -> Result<ValidatedRequest, MalformedRequest> {
+        let mut summary = ValidationSummary::default();
+        let mut first_modified_group = Bytes::new();
+        let mut request = FramingReader::new(&body, &body);
         while let Some(item) = request.next_item()? {
             if item.number == RESOURCE_SPANS {
-                self.resource_spans(item.bytes()?, &body, &mut tally)?;
-                if tally.cut && cut_from.is_empty() {
-                    cut_from = body.slice_ref(item.bytes()?);
+                self.validate_resource_spans(item.bytes()?, &body, &mut summary)?;
+                if summary.needs_rebuild && first_modified_group.is_empty() {
+                    first_modified_group = body.slice_ref(item.bytes()?);
                 }
             }
         }
-        let otlp = if tally.cut {
-            Bytes::from(cut::rebuild(&self.checker, &body)?)
+        let otlp = if summary.needs_rebuild {
+            Bytes::from(rewrite::rebuild(&self.checker, &body)?)
         } else {
             body
         };
-        Ok(Validated {
+        Ok(ValidatedRequest {
             otlp,
-            spans: tally.spans,
-            rejections: tally.rejections,
-            had_weights: tally.had_weights,
-            has_old: tally.has_old,
-            cut_from,
+            spans: summary.spans,
+            rejections: summary.rejections,
+            had_weights: summary.had_weights,
+            has_legacy_spans: summary.has_legacy_spans,
+            first_modified_group,
         })
     }
 
-    fn resource_spans(&self, group: &[u8], body: &[u8], tally: &mut Tally) -> Result<(), Malformed> {
-        let verdict = self.checker.group(group, body, Place::Resource)?;
-        let mut items = Framing::new(group, body);
+    fn validate_resource_spans(
+        &self,
+        group: &[u8],
+        body: &[u8],
+        summary: &mut ValidationSummary,
+    ) -> Result<(), MalformedRequest> {
+        let verdict = self.checker.check_group(group, body, RejectLocation::Resource)?;
+        let mut items = FramingReader::new(group, body);
         while let Some(item) = items.next_item()? {
-            tally.has_old |= item.number == framing::OLD_ITEMS;
+            summary.has_legacy_spans |= item.number == framing::LEGACY_ITEMS;
             if item.number == framing::ITEMS {
                 match verdict {
-                    Ok(()) => self.scope_spans(item.bytes()?, body, tally)?,
+                    Ok(()) => self.validate_scope_spans(item.bytes()?, body, summary)?,
                     Err(reason) => {
-                        tally
+                        summary
                             .rejections
-                            .add(Place::Resource, reason, count_items(item.bytes()?, body)?);
+                            .add(RejectLocation::Resource, reason, count_items(item.bytes()?, body)?);
                     }
                 }
             }
         }
-        tally.cut |= verdict.is_err();
+        summary.needs_rebuild |= verdict.is_err();
         Ok(())
     }
 
-    /// Judges spans and scope in one go: that the scope is bad may only show behind the spans.
-    fn scope_spans(&self, group: &[u8], body: &[u8], tally: &mut Tally) -> Result<(), Malformed> {
-        let (spans, rejections) = (tally.spans, tally.rejections.clone());
+    /// Validates the spans and the scope in one pass. The scope may follow the spans on the wire, so the counts are
+    /// rolled back if it turns out to be invalid.
+    fn validate_scope_spans(
+        &self,
+        group: &[u8],
+        body: &[u8],
+        summary: &mut ValidationSummary,
+    ) -> Result<(), MalformedRequest> {
+        let (spans, rejections) = (summary.spans, summary.rejections.clone());
         let mut verdict = Ok(());
-        let mut items = Framing::new(group, body);
+        let mut items = FramingReader::new(group, body);
         while let Some(item) = items.next_item()? {
             if item.number != framing::ITEMS {
-                verdict = verdict.and(self.checker.shared(&item, Place::Scope)?);
+                verdict = verdict.and(self.checker.check_group_field(&item, RejectLocation::Scope)?);
                 continue;
             }
-            match self.checker.span(item.bytes()?) {
+            match self.checker.check_span(item.bytes()?) {
                 Ok(has_weight) => {
-                    tally.spans += 1;
-                    tally.had_weights |= has_weight;
-                    tally.cut |= has_weight;
+                    summary.spans += 1;
+                    summary.had_weights |= has_weight;
+                    summary.needs_rebuild |= has_weight;
                 }
                 Err(reason) => {
-                    tally.rejections.add(Place::Span, reason, 1);
-                    tally.cut = true;
+                    summary.rejections.add(RejectLocation::Span, reason, 1);
+                    summary.needs_rebuild = true;
                 }
             }
         }
         if let Err(reason) = verdict {
-            (tally.spans, tally.rejections) = (spans, rejections);
-            tally.rejections.add(Place::Scope, reason, count_items(group, body)?);
-            tally.cut = true;
+            (summary.spans, summary.rejections) = (spans, rejections);
+            summary
+                .rejections
+                .add(RejectLocation::Scope, reason, count_items(group, body)?);
+            summary.needs_rebuild = true;
         }
         Ok(())
     }
 }
 
-/// The number of a field above the spans that OTLP does not have; for messages that should have spans and have none.
-pub fn unknown_field(request: &[u8]) -> Option<u32> {
-    let mut groups = Framing::new(request, request);
+/// Returns the number of a field above span level that OTLP does not define. Used to diagnose messages that
+/// unexpectedly contain no spans.
+pub fn find_unknown_field(request: &[u8]) -> Option<u32> {
+    let mut groups = FramingReader::new(request, request);
     while let Ok(Some(group)) = groups.next_item() {
         if group.number != RESOURCE_SPANS {
             return Some(group.number);
         }
-        let mut items = Framing::new(group.bytes().ok()?, request);
+        let mut items = FramingReader::new(group.bytes().ok()?, request);
         while let Ok(Some(item)) = items.next_item() {
             if item.number > framing::SCHEMA_URL {
                 return Some(item.number);
@@ -176,8 +191,8 @@ pub fn unknown_field(request: &[u8]) -> Option<u32> {
     None
 }
 
-fn count_items(group: &[u8], body: &[u8]) -> Result<u64, Malformed> {
-    let mut items = Framing::new(group, body);
+fn count_items(group: &[u8], body: &[u8]) -> Result<u64, MalformedRequest> {
+    let mut items = FramingReader::new(group, body);
     let mut count = 0;
     while let Some(item) = items.next_item()? {
         count += u64::from(item.number == framing::ITEMS);

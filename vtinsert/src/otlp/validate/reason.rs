@@ -1,77 +1,78 @@
-//! Why spans are rejected, and how that is told: as text for the client, as label for metrics.
+//! Reasons for rejecting spans, with their messages for clients and their metric labels.
 
-use common::otlp::wire::WireError;
+use common::otlp::wire::ProtobufError;
 use std::fmt;
 
-/// What is wrong with a span, or with the resource or scope it came under.
+/// The reason why a span, or its resource or scope, is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reason {
-    TraceId,
-    SpanId,
-    ParentId,
+pub enum SpanRejectReason {
+    InvalidTraceId,
+    InvalidSpanId,
+    InvalidParentId,
     StartTooOld,
-    /// It is too old as its day takes no more spans
-    DayClosed,
-    /// Seconds, milli- or microseconds in place of nanoseconds
+    /// The span is too old because its partition is read-only.
+    ReadOnlyPartition,
+    /// The start time is probably in seconds, milliseconds or microseconds instead of nanoseconds.
     StartIn1970,
     StartTooNew,
     TooManyAttributes,
-    /// It would take many times its size in memory
+    /// The span has so many empty elements that it would take many times its encoded size in memory.
     MostlyEmpty,
     KeyTooLong,
     ValueTooDeep,
     NotUtf8,
     NotProtobuf,
-    /// In a form that is neither protobuf nor OTLP
+    /// The span could not be decoded from a format other than protobuf or OTLP.
     Unreadable,
 }
 
-/// All reasons, in the order of the enumeration.
-const REASONS: [Reason; 14] = [
-    Reason::TraceId,
-    Reason::SpanId,
-    Reason::ParentId,
-    Reason::StartTooOld,
-    Reason::DayClosed,
-    Reason::StartIn1970,
-    Reason::StartTooNew,
-    Reason::TooManyAttributes,
-    Reason::MostlyEmpty,
-    Reason::KeyTooLong,
-    Reason::ValueTooDeep,
-    Reason::NotUtf8,
-    Reason::NotProtobuf,
-    Reason::Unreadable,
+/// All reasons, in declaration order.
+const REASONS: [SpanRejectReason; 14] = [
+    SpanRejectReason::InvalidTraceId,
+    SpanRejectReason::InvalidSpanId,
+    SpanRejectReason::InvalidParentId,
+    SpanRejectReason::StartTooOld,
+    SpanRejectReason::ReadOnlyPartition,
+    SpanRejectReason::StartIn1970,
+    SpanRejectReason::StartTooNew,
+    SpanRejectReason::TooManyAttributes,
+    SpanRejectReason::MostlyEmpty,
+    SpanRejectReason::KeyTooLong,
+    SpanRejectReason::ValueTooDeep,
+    SpanRejectReason::NotUtf8,
+    SpanRejectReason::NotProtobuf,
+    SpanRejectReason::Unreadable,
 ];
 
-/// Where a reason was found; a bad resource or scope takes all its spans with it.
+/// The level at which a problem was found. An invalid resource or scope causes all its spans to be rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum RejectLocation {
     Span,
     Resource,
     Scope,
 }
 
-const PLACES: [Place; 3] = [Place::Span, Place::Resource, Place::Scope];
+const LOCATIONS: [RejectLocation; 3] = [RejectLocation::Span, RejectLocation::Resource, RejectLocation::Scope];
 
-impl From<WireError> for Reason {
-    fn from(error: WireError) -> Self {
+impl From<ProtobufError> for SpanRejectReason {
+    fn from(error: ProtobufError) -> Self {
         match error {
-            WireError::NotUtf8(_) => Self::NotUtf8,
+            ProtobufError::NotUtf8(_) => Self::NotUtf8,
             _ => Self::NotProtobuf,
         }
     }
 }
 
-impl Reason {
-    /// The value of the label `reason` of `vt_rows_dropped_total`: VictoriaTraces' names where it has one.
+impl SpanRejectReason {
+    /// Returns the `reason` label for `vt_rows_dropped_total`. Uses the same values as VictoriaTraces where it has an
+    /// equivalent.
     pub fn label(self) -> &'static str {
         match self {
-            Self::TraceId => "invalid_trace_id",
-            Self::SpanId => "invalid_span_id",
-            Self::ParentId => "invalid_parent_span_id",
+            Self::InvalidTraceId => "invalid_trace_id",
+            Self::InvalidSpanId => "invalid_span_id",
+            Self::InvalidParentId => "invalid_parent_span_id",
             Self::StartTooOld | Self::StartIn1970 => "too_small_timestamp",
-            Self::DayClosed => "closed_day",
+            Self::ReadOnlyPartition => "closed_day",
             Self::StartTooNew => "too_big_timestamp",
             Self::TooManyAttributes => "too_many_fields",
             Self::MostlyEmpty => "too_many_empty_fields",
@@ -83,18 +84,18 @@ impl Reason {
         }
     }
 
-    /// All reasons that there are.
+    /// Returns all reasons.
     pub fn all() -> impl Iterator<Item = Self> {
         REASONS.into_iter()
     }
 
-    fn text(self) -> &'static str {
+    fn message(self) -> &'static str {
         match self {
-            Self::TraceId => "trace id must be 16 bytes, not zero",
-            Self::SpanId => "span id must be 8 bytes, not zero",
-            Self::ParentId => "parent span id must be 8 bytes or absent",
+            Self::InvalidTraceId => "trace id must be 16 bytes, not zero",
+            Self::InvalidSpanId => "span id must be 8 bytes, not zero",
+            Self::InvalidParentId => "parent span id must be 8 bytes or absent",
             Self::StartTooOld => "start time is older than --retentionPeriod",
-            Self::DayClosed => "start time is in a read-only partition",
+            Self::ReadOnlyPartition => "start time is in a read-only partition",
             Self::StartIn1970 => {
                 "start time is in 1970: timestamps must be Unix nanoseconds, not seconds or milliseconds"
             }
@@ -110,79 +111,79 @@ impl Reason {
     }
 }
 
-/// How many spans of one message were rejected for what.
+/// Number of rejected spans in one message, by location and reason.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
-pub struct Rejections {
-    counts: [[u64; REASONS.len()]; PLACES.len()],
+pub struct SpanRejections {
+    counts: [[u64; REASONS.len()]; LOCATIONS.len()],
 }
 
-impl Rejections {
-    /// Counts `spans` more; none for a bad resource or scope that had no spans.
-    pub fn add(&mut self, place: Place, reason: Reason, spans: u64) {
+impl SpanRejections {
+    /// Adds `spans` to the count. `spans` is zero for an invalid resource or scope that has no spans.
+    pub fn add(&mut self, location: RejectLocation, reason: SpanRejectReason, spans: u64) {
         if let Some(count) = self
             .counts
-            .get_mut(place as usize)
+            .get_mut(location as usize)
             .and_then(|row| row.get_mut(reason as usize))
         {
             *count = count.saturating_add(spans);
         }
     }
 
-    /// Counts what another list has, too.
-    pub fn add_all(&mut self, others: &Self) {
-        others
+    /// Adds all counts of `other`.
+    pub fn merge(&mut self, other: &Self) {
+        other
             .iter()
-            .for_each(|(place, reason, spans)| self.add(place, reason, spans));
+            .for_each(|(location, reason, spans)| self.add(location, reason, spans));
     }
 
-    /// Has spans count for another reason than they were rejected for.
-    pub(crate) fn rename(&mut self, from: Reason, to: Reason) {
-        let renamed = |reason| if reason == from { to } else { reason };
-        for (place, reason, spans) in std::mem::take(self).iter() {
-            self.add(place, renamed(reason), spans);
+    /// Moves the counts of reason `from` to reason `to`.
+    pub(crate) fn reclassify(&mut self, from: SpanRejectReason, to: SpanRejectReason) {
+        let map_reason = |reason| if reason == from { to } else { reason };
+        for (location, reason, spans) in std::mem::take(self).iter() {
+            self.add(location, map_reason(reason), spans);
         }
     }
 
-    /// Whether spans were rejected for this reason.
-    pub fn has(&self, reason: Reason) -> bool {
+    /// True if any span was rejected for this reason.
+    pub fn has(&self, reason: SpanRejectReason) -> bool {
         self.iter().any(|(_, found, _)| found == reason)
     }
 
-    /// Rejected spans.
+    /// Returns the total number of rejected spans.
     pub fn total(&self) -> u64 {
         self.counts.iter().flatten().sum()
     }
 
-    /// Counts above zero.
-    pub fn iter(&self) -> impl Iterator<Item = (Place, Reason, u64)> + '_ {
-        self.counts.iter().zip(PLACES).flat_map(|(row, place)| {
+    /// Iterates over the non-zero counts.
+    pub fn iter(&self) -> impl Iterator<Item = (RejectLocation, SpanRejectReason, u64)> + '_ {
+        self.counts.iter().zip(LOCATIONS).flat_map(|(row, location)| {
             row.iter()
                 .zip(REASONS)
                 .filter(|(count, _)| **count > 0)
-                .map(move |(count, reason)| (place, reason, *count))
+                .map(move |(count, reason)| (location, reason, *count))
         })
     }
 }
 
-impl fmt::Display for Rejections {
-    /// `3 spans: trace id must be 16 bytes, not zero; 1 span: text is not valid utf-8 (resource)`.
+impl fmt::Display for SpanRejections {
+    /// Formats as `3 spans: trace id must be 16 bytes, not zero; 1 span: string is not valid UTF-8 (in the resource)`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.write("span", f)
+        self.fmt_with_noun("span", f)
     }
 }
 
-impl Rejections {
-    /// As it is displayed, with another word for what was rejected.
-    pub(crate) fn write(&self, noun: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (i, (place, reason, count)) in self.iter().enumerate() {
+impl SpanRejections {
+    /// Formats like `Display`, with `noun` in place of "span".
+    pub(crate) fn fmt_with_noun(&self, noun: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (i, (location, reason, count)) in self.iter().enumerate() {
             let separator = if i == 0 { "" } else { "; " };
             let plural = if count == 1 { "" } else { "s" };
-            let place = match place {
-                Place::Span => "",
-                Place::Resource => " (in the resource)",
-                Place::Scope => " (in the scope)",
+            let location = match location {
+                RejectLocation::Span => "",
+                RejectLocation::Resource => " (in the resource)",
+                RejectLocation::Scope => " (in the scope)",
             };
-            write!(f, "{separator}{count} {noun}{plural}: {}{place}", reason.text())?;
+            write!(f, "{separator}{count} {noun}{plural}: {}{location}", reason.message())?;
         }
         Ok(())
     }

@@ -9,40 +9,40 @@ const LIMITS: SpanLimits = SpanLimits {
 };
 const NOW: u64 = 1_800_000_000_000_000_000;
 
-fn validate(body: &[u8]) -> Result<Validated, Malformed> {
+fn validate(body: &[u8]) -> Result<ValidatedRequest, MalformedRequest> {
     let starts = TimeRange::new(UnixNanos(NOW - 10), UnixNanos(NOW + 10));
-    Validator::new(LIMITS, starts).validate(Bytes::copy_from_slice(body))
+    RequestValidator::new(LIMITS, starts).validate(Bytes::copy_from_slice(body))
 }
 
-/// A message with one nested message at field `number`.
+/// Encodes `content` as a nested message in field `number`.
 fn wrap(number: u32, content: &[u8]) -> Vec<u8> {
     let mut writer = MessageWriter::default();
     writer.bytes(number, content);
     writer.finish()
 }
 
-/// A request of these spans, under a resource and a scope given as bytes.
+/// Builds a request from an encoded resource, scope and spans.
 fn request(resource: &[u8], scope: &[u8], spans: &[Vec<u8>]) -> Vec<u8> {
-    let mut scope_spans = wrap(framing::ORIGIN, scope);
+    let mut scope_spans = wrap(framing::RESOURCE_OR_SCOPE, scope);
     for span in spans {
         scope_spans.extend(wrap(framing::ITEMS, span));
     }
-    let mut group = wrap(framing::ORIGIN, resource);
+    let mut group = wrap(framing::RESOURCE_OR_SCOPE, resource);
     group.extend(wrap(framing::ITEMS, &scope_spans));
     wrap(framing::RESOURCE_SPANS, &group)
 }
 
-fn span_with(trace_id: &[u8], span_id: &[u8], start: u64, more: &[u8]) -> Vec<u8> {
+fn span_with(trace_id: &[u8], span_id: &[u8], start: u64, extra_fields: &[u8]) -> Vec<u8> {
     let mut writer = MessageWriter::default();
     writer.bytes(1, trace_id);
     writer.bytes(2, span_id);
     writer.fixed64(7, start);
-    writer.raw(more);
+    writer.raw(extra_fields);
     writer.finish()
 }
 
-fn good(more: &[u8]) -> Vec<u8> {
-    span_with(&[1; 16], &[2; 8], NOW, more)
+fn valid_span(extra_fields: &[u8]) -> Vec<u8> {
+    span_with(&[1; 16], &[2; 8], NOW, extra_fields)
 }
 
 fn attribute(key: &[u8], value: &[u8]) -> Vec<u8> {
@@ -52,28 +52,28 @@ fn attribute(key: &[u8], value: &[u8]) -> Vec<u8> {
     writer.finish()
 }
 
-/// Arrays in arrays, `levels` of them.
+/// Builds a value of arrays nested `levels` deep.
 fn nested(levels: usize) -> Vec<u8> {
     (0..levels).fold(wrap(1, b"leaf"), |inner, _| wrap(5, &wrap(1, &inner)))
 }
 
-fn reasons(body: &[u8]) -> Vec<(Place, Reason, u64)> {
+fn reasons(body: &[u8]) -> Vec<(RejectLocation, SpanRejectReason, u64)> {
     validate(body).unwrap().rejections.iter().collect()
 }
 
-fn reason_of(span: Vec<u8>) -> Option<Reason> {
+fn rejection_reason(span: Vec<u8>) -> Option<SpanRejectReason> {
     match reasons(&request(b"", b"", &[span])).as_slice() {
         [] => None,
-        [(Place::Span, reason, 1)] => Some(*reason),
+        [(RejectLocation::Span, reason, 1)] => Some(*reason),
         other => panic!("{other:?}"),
     }
 }
 
 #[test]
-fn a_good_message_is_passed_on_as_it_is() {
-    let body = Bytes::from(request(b"", b"", &[good(b""), good(b"")]));
+fn valid_message_is_passed_through_without_copying() {
+    let body = Bytes::from(request(b"", b"", &[valid_span(b""), valid_span(b"")]));
     let starts = TimeRange::new(UnixNanos(NOW), UnixNanos(NOW));
-    let validated = Validator::new(LIMITS, starts).validate(body.clone()).unwrap();
+    let validated = RequestValidator::new(LIMITS, starts).validate(body.clone()).unwrap();
     assert_eq!(validated.otlp.as_ptr(), body.as_ptr());
     assert_eq!((validated.spans, validated.rejections.total()), (2, 0));
 }
@@ -82,55 +82,88 @@ fn a_good_message_is_passed_on_as_it_is() {
 fn each_reason_rejects_its_span() {
     let id = [1; 16];
     let cases = [
-        (span_with(&[], &[2; 8], NOW, b""), Some(Reason::TraceId)),
-        (span_with(&[0; 16], &[2; 8], NOW, b""), Some(Reason::TraceId)),
-        (span_with(&[1; 15], &[2; 8], NOW, b""), Some(Reason::TraceId)),
-        (span_with(&id, &[0; 8], NOW, b""), Some(Reason::SpanId)),
-        (span_with(&id, &[2; 9], NOW, b""), Some(Reason::SpanId)),
+        (
+            span_with(&[], &[2; 8], NOW, b""),
+            Some(SpanRejectReason::InvalidTraceId),
+        ),
+        (
+            span_with(&[0; 16], &[2; 8], NOW, b""),
+            Some(SpanRejectReason::InvalidTraceId),
+        ),
+        (
+            span_with(&[1; 15], &[2; 8], NOW, b""),
+            Some(SpanRejectReason::InvalidTraceId),
+        ),
+        (span_with(&id, &[0; 8], NOW, b""), Some(SpanRejectReason::InvalidSpanId)),
+        (span_with(&id, &[2; 9], NOW, b""), Some(SpanRejectReason::InvalidSpanId)),
         (span_with(&id, &[2; 8], NOW - 10, b""), None),
-        (span_with(&id, &[2; 8], NOW - 11, b""), Some(Reason::StartTooOld)),
-        (span_with(&id, &[2; 8], NOW / 1_000, b""), Some(Reason::StartIn1970)),
+        (
+            span_with(&id, &[2; 8], NOW - 11, b""),
+            Some(SpanRejectReason::StartTooOld),
+        ),
+        (
+            span_with(&id, &[2; 8], NOW / 1_000, b""),
+            Some(SpanRejectReason::StartIn1970),
+        ),
         (span_with(&id, &[2; 8], NOW + 10, b""), None),
-        (span_with(&id, &[2; 8], u64::MAX, b""), Some(Reason::StartTooNew)),
-        (good(&wrap(4, &[3; 7])), Some(Reason::ParentId)),
-        (good(&wrap(4, &[0; 8])), None),
-        (good(&wrap(4, b"")), None),
-        (good(&wrap(5, b"\xff")), Some(Reason::NotUtf8)),
-        (good(&wrap(9, &attribute(b"\xc3", b""))), Some(Reason::NotUtf8)),
-        (good(&wrap(9, &attribute(b"12345678", &nested(2)))), None),
-        (good(&wrap(9, &attribute(b"123456789", b""))), Some(Reason::KeyTooLong)),
-        (good(&wrap(9, &attribute(b"", &nested(3)))), Some(Reason::ValueTooDeep)),
-        (good(&wrap(9, b"").repeat(3)), None),
-        (good(&wrap(9, b"").repeat(4)), Some(Reason::TooManyAttributes)),
         (
-            good(&wrap(11, &wrap(3, b"").repeat(4))),
-            Some(Reason::TooManyAttributes),
+            span_with(&id, &[2; 8], u64::MAX, b""),
+            Some(SpanRejectReason::StartTooNew),
         ),
-        (good(&wrap(11, b"").repeat(16)), None),
-        (good(&wrap(11, b"").repeat(100)), Some(Reason::MostlyEmpty)),
+        (valid_span(&wrap(4, &[3; 7])), Some(SpanRejectReason::InvalidParentId)),
+        (valid_span(&wrap(4, &[0; 8])), None),
+        (valid_span(&wrap(4, b"")), None),
+        (valid_span(&wrap(5, b"\xff")), Some(SpanRejectReason::NotUtf8)),
         (
-            good(&wrap(13, &wrap(4, b"").repeat(3)).repeat(100)),
-            Some(Reason::MostlyEmpty),
+            valid_span(&wrap(9, &attribute(b"\xc3", b""))),
+            Some(SpanRejectReason::NotUtf8),
+        ),
+        (valid_span(&wrap(9, &attribute(b"12345678", &nested(2)))), None),
+        (
+            valid_span(&wrap(9, &attribute(b"123456789", b""))),
+            Some(SpanRejectReason::KeyTooLong),
         ),
         (
-            good(&wrap(13, &wrap(4, &attribute(b"", &nested(3))))),
-            Some(Reason::ValueTooDeep),
+            valid_span(&wrap(9, &attribute(b"", &nested(3)))),
+            Some(SpanRejectReason::ValueTooDeep),
         ),
-        (good(&wrap(13, &wrap(1, b"short"))), None),
-        (good(b"\x0a\x05cut"), Some(Reason::NotProtobuf)),
-        (good(&wrap(15, b"\x18")), Some(Reason::NotProtobuf)),
-        (good(b"\x38\x01"), Some(Reason::NotProtobuf)),
-        (good(&[0xff; 12]), Some(Reason::NotProtobuf)),
+        (valid_span(&wrap(9, b"").repeat(3)), None),
+        (
+            valid_span(&wrap(9, b"").repeat(4)),
+            Some(SpanRejectReason::TooManyAttributes),
+        ),
+        (
+            valid_span(&wrap(11, &wrap(3, b"").repeat(4))),
+            Some(SpanRejectReason::TooManyAttributes),
+        ),
+        (valid_span(&wrap(11, b"").repeat(16)), None),
+        (
+            valid_span(&wrap(11, b"").repeat(100)),
+            Some(SpanRejectReason::MostlyEmpty),
+        ),
+        (
+            valid_span(&wrap(13, &wrap(4, b"").repeat(3)).repeat(100)),
+            Some(SpanRejectReason::MostlyEmpty),
+        ),
+        (
+            valid_span(&wrap(13, &wrap(4, &attribute(b"", &nested(3))))),
+            Some(SpanRejectReason::ValueTooDeep),
+        ),
+        (valid_span(&wrap(13, &wrap(1, b"short"))), None),
+        (valid_span(b"\x0a\x05cut"), Some(SpanRejectReason::NotProtobuf)),
+        (valid_span(&wrap(15, b"\x18")), Some(SpanRejectReason::NotProtobuf)),
+        (valid_span(b"\x38\x01"), Some(SpanRejectReason::NotProtobuf)),
+        (valid_span(&[0xff; 12]), Some(SpanRejectReason::NotProtobuf)),
     ];
     for (i, (span, reason)) in cases.into_iter().enumerate() {
-        assert_eq!(reason_of(span), reason, "case {i}");
+        assert_eq!(rejection_reason(span), reason, "case {i}");
     }
 }
 
 #[test]
-fn only_bad_spans_are_cut_and_all_other_bytes_stay() {
-    let first = good(&wrap(99, b"unknown"));
-    let last = good(&wrap(5, b"name"));
+fn only_invalid_spans_are_removed() {
+    let first = valid_span(&wrap(99, b"unknown"));
+    let last = valid_span(&wrap(5, b"name"));
     let bad = || span_with(b"x", &[2; 8], NOW, b"");
     let resource = wrap(1, &attribute(b"a", &nested(1)));
     let mut body = request(&resource, b"", &[first.clone(), bad(), last.clone(), bad()]);
@@ -143,8 +176,8 @@ fn only_bad_spans_are_cut_and_all_other_bytes_stay() {
 }
 
 #[test]
-fn a_bad_resource_or_scope_takes_its_spans_with_it() {
-    let spans = [good(b""), good(b"")];
+fn invalid_resource_or_scope_rejects_all_its_spans() {
+    let spans = [valid_span(b""), valid_span(b"")];
     let bad = wrap(3, &wrap(1, b"\xff"));
     let mut body = request(&bad, b"", &spans);
     body.extend(request(b"", &bad, &spans[..1]));
@@ -153,17 +186,17 @@ fn a_bad_resource_or_scope_takes_its_spans_with_it() {
     assert_eq!(
         validated.rejections.iter().collect::<Vec<_>>(),
         [
-            (Place::Resource, Reason::NotUtf8, 2),
-            (Place::Scope, Reason::NotUtf8, 1)
+            (RejectLocation::Resource, SpanRejectReason::NotUtf8, 2),
+            (RejectLocation::Scope, SpanRejectReason::NotUtf8, 1)
         ]
     );
-    let mut expected = wrap(framing::RESOURCE_SPANS, &wrap(framing::ORIGIN, b""));
+    let mut expected = wrap(framing::RESOURCE_SPANS, &wrap(framing::RESOURCE_OR_SCOPE, b""));
     expected.extend(request(b"", b"", &spans));
     assert_eq!((validated.spans, &validated.otlp[..]), (2, &expected[..]));
 }
 
 #[test]
-fn a_bad_group_without_spans_is_cut_as_well() {
+fn invalid_resource_without_spans_is_removed() {
     let body = request(&[0xff], b"", &[]);
     let validated = validate(&body).unwrap();
     assert_eq!(
@@ -173,8 +206,8 @@ fn a_bad_group_without_spans_is_cut_as_well() {
 }
 
 #[test]
-fn broken_frames_refuse_the_message_and_say_where() {
-    let body = request(b"", b"", &[good(b""), good(b"")]);
+fn corrupt_framing_rejects_the_message_with_an_offset() {
+    let body = request(b"", b"", &[valid_span(b""), valid_span(b"")]);
     for end in 1..body.len() {
         validate(&body[..end]).unwrap_err();
     }
@@ -182,8 +215,8 @@ fn broken_frames_refuse_the_message_and_say_where() {
         validate(b"{}").unwrap_err().to_string(),
         "truncated protobuf message at byte 2"
     );
-    assert_eq!(validate(b"\x0a\x02\x12\x05").unwrap_err().at, 4);
-    assert_eq!(validate(b"\x12\x00\x08\x01").unwrap_err().at, 2);
+    assert_eq!(validate(b"\x0a\x02\x12\x05").unwrap_err().offset, 4);
+    assert_eq!(validate(b"\x12\x00\x08\x01").unwrap_err().offset, 2);
     assert_eq!(
         validate(b"\x1f\x8b\x08").unwrap_err().to_string(),
         "invalid protobuf wire type 7 for field 3 at byte 1"
@@ -191,7 +224,7 @@ fn broken_frames_refuse_the_message_and_say_where() {
 }
 
 #[test]
-fn reasons_are_summed_up_in_words() {
+fn rejections_are_summarized_in_the_message() {
     let bad = || span_with(b"x", &[2; 8], NOW, b"");
     let body = request(b"", b"", &[bad(), bad(), bad(), span_with(&[1; 16], &[2; 8], 0, b"")]);
     assert_eq!(
@@ -201,20 +234,24 @@ fn reasons_are_summed_up_in_words() {
 }
 
 #[test]
-fn a_weight_is_taken_out_in_any_form_and_the_span_stays() {
-    let (key, twenty) = (common::span::weight::STANDS_FOR.as_bytes(), [3 << 3, 20]);
+fn weight_attribute_is_stripped_in_any_encoding() {
+    let (key, twenty) = (common::span::weight::WEIGHT_KEY.as_bytes(), [3 << 3, 20]);
     let limits = SpanLimits {
         max_key_length: key.len(),
         ..LIMITS
     };
-    let validate = |body: Vec<u8>| Validator::new(limits, TimeRange::ALL).validate(body.into()).unwrap();
+    let validate = |body: Vec<u8>| {
+        RequestValidator::new(limits, TimeRange::ALL)
+            .validate(body.into())
+            .unwrap()
+    };
     let other = wrap(9, &attribute(b"other", &twenty));
-    let without = request(b"", b"", &[good(&other), good(b"")]);
+    let without = request(b"", b"", &[valid_span(&other), valid_span(b"")]);
     let value_first = [wrap(2, &twenty), wrap(1, key)].concat();
     let second_key = [attribute(b"first", &twenty), wrap(1, key)].concat();
     for weight in [attribute(key, &twenty), value_first, second_key] {
         let attributes = [wrap(9, &weight), other.clone(), wrap(9, &weight)].concat();
-        let found = validate(request(b"", b"", &[good(&attributes), good(b"")]));
+        let found = validate(request(b"", b"", &[valid_span(&attributes), valid_span(b"")]));
         assert_eq!((found.spans, found.rejections.total(), found.had_weights), (2, 0, true));
         assert_eq!(found.otlp, without);
     }

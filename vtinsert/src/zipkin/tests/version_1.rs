@@ -1,9 +1,9 @@
-//! Spans of version 1, in JSON and Thrift.
+//! Tests of v1 spans in JSON and Thrift.
 
 use super::*;
 
 #[test]
-fn annotations_of_version_1_say_who_and_when() {
+fn annotations_determine_service_and_times() {
     let host = |service: &str| json!({ "serviceName": service, "ipv4": "1.2.3.4", "port": 80 });
     let body = json!([{
         "traceId": "0000000000000001", "id": "0000000000000002", "name": "get",
@@ -38,10 +38,10 @@ fn annotations_of_version_1_say_who_and_when() {
     );
 }
 
-/// A span of version 1 with the members of `more`.
-fn v1(more: Value) -> Span {
+/// Translates a v1 JSON span that has the additional fields in `extra`.
+fn v1(extra: Value) -> Span {
     let mut span = json!({ "traceId": "000000000000000a0000000000000001", "id": "0000000000000002", "name": "get" });
-    for (key, value) in more.as_object().unwrap() {
+    for (key, value) in extra.as_object().unwrap() {
         span[key] = value.clone();
     }
     translate(&v1_json::JSON, json!([span]).to_string().as_bytes())
@@ -50,7 +50,7 @@ fn v1(more: Value) -> Span {
 }
 
 #[test]
-fn core_annotations_say_the_kind_and_are_no_events() {
+fn core_annotations_set_the_kind_and_are_not_events() {
     for (names, kind) in [
         (["cs", "cr"], SpanKind::CLIENT),
         (["sr", "ss"], SpanKind::SERVER),
@@ -64,7 +64,7 @@ fn core_annotations_say_the_kind_and_are_no_events() {
 }
 
 #[test]
-fn the_address_of_any_kind_of_peer_is_told() {
+fn all_address_annotations_become_peer_attributes() {
     for key in ["sa", "ca", "ma"] {
         let address = json!({ "key": key, "value": true, "endpoint": { "serviceName": "kafka" } });
         let span = v1(json!({ "timestamp": 5, "binaryAnnotations": [address] }));
@@ -74,8 +74,8 @@ fn the_address_of_any_kind_of_peer_is_told() {
 }
 
 #[test]
-fn a_server_of_version_1_that_leaves_the_time_to_its_client_becomes_the_clients_child() {
-    // As py_zipkin sends a call and what the called service did.
+fn server_span_without_timestamp_becomes_a_child_of_the_client_span() {
+    // This is how py_zipkin reports a call and the work of the called service.
     let annotations = |names: [&str; 2]| names.map(|name| json!({ "timestamp": 5, "value": name }));
     let span = |id: &str, parent: Option<&str>, timestamp: Option<u64>, names| {
         json!({
@@ -84,48 +84,56 @@ fn a_server_of_version_1_that_leaves_the_time_to_its_client_becomes_the_clients_
     };
     let client = span("5", None, Some(1), ["cs", "cr"]);
     let server = span("5", None, None, ["sr", "ss"]);
-    let below = span("6", Some("5"), Some(2), ["cs", "cr"]);
-    let (in_json, _) = translate(&v1_json::JSON, json!([client, server, below]).to_string().as_bytes());
+    let child = span("6", Some("5"), Some(2), ["cs", "cr"]);
+    let (in_json, _) = translate(&v1_json::JSON, json!([client, server, child]).to_string().as_bytes());
 
     let span = |id, parent, timestamp, names: [&str; 2]| {
-        let annotation = |name| Item::Struct(vec![(1, Item::I64(5)), (2, Item::text(name))]);
-        let ids = [(1, Item::I64(1)), (4, Item::I64(id)), (5, Item::I64(parent))];
-        let more = [
-            (6, Item::List(names.map(annotation).to_vec())),
-            (10, Item::I64(timestamp)),
+        let annotation =
+            |name| ThriftTestValue::Struct(vec![(1, ThriftTestValue::I64(5)), (2, ThriftTestValue::string(name))]);
+        let ids = [
+            (1, ThriftTestValue::I64(1)),
+            (4, ThriftTestValue::I64(id)),
+            (5, ThriftTestValue::I64(parent)),
         ];
-        Item::Struct([ids.to_vec(), more.to_vec()].concat())
+        let other_fields = [
+            (6, ThriftTestValue::List(names.map(annotation).to_vec())),
+            (10, ThriftTestValue::I64(timestamp)),
+        ];
+        ThriftTestValue::Struct([ids.to_vec(), other_fields.to_vec()].concat())
     };
     let spans = vec![
         span(5, 0, 1, ["cs", "cr"]),
         span(5, 0, 0, ["sr", "ss"]),
         span(6, 5, 2, ["cs", "cr"]),
     ];
-    let (in_thrift, _) = translate(&v1_thrift::THRIFT, &Item::List(spans).to_bytes(Form::Binary));
+    let (in_thrift, _) = translate(
+        &v1_thrift::THRIFT,
+        &ThriftTestValue::List(spans).to_bytes(ThriftProtocol::Binary),
+    );
 
     for spans in [in_json, in_thrift] {
-        let [client, server, below] = &*spans else {
+        let [client, server, child] = &*spans else {
             panic!("{spans:?}")
         };
         assert_eq!((client.span_id.0[7], client.parent_span_id), (5, None));
         assert_ne!(server.span_id, client.span_id);
         assert_eq!(server.parent_span_id, Some(client.span_id));
-        assert_eq!(below.parent_span_id, Some(server.span_id));
+        assert_eq!(child.parent_span_id, Some(server.span_id));
     }
 }
 
 #[test]
-fn a_server_of_version_1_that_says_its_time_keeps_its_id() {
+fn server_span_with_timestamp_keeps_its_id() {
     let annotations = ["cs", "sr"].map(|name| json!({ "timestamp": 5, "value": name }));
     let both = json!({ "annotations": annotations });
-    let own = json!({ "timestamp": 5, "annotations": [{ "timestamp": 5, "value": "sr" }] });
-    for span in [both, own] {
+    let with_timestamp = json!({ "timestamp": 5, "annotations": [{ "timestamp": 5, "value": "sr" }] });
+    for span in [both, with_timestamp] {
         assert_eq!(v1(span.clone()).span_id.0[7], 2, "{span}");
     }
 }
 
 #[test]
-fn a_span_of_version_1_belongs_to_the_first_host_that_is_named() {
+fn service_is_taken_from_the_first_named_host() {
     let host = |service: &str| json!({ "serviceName": service });
     let binary =
         |key: &str, value: &str, service: &str| json!({ "key": key, "value": value, "endpoint": host(service) });
@@ -152,7 +160,7 @@ fn a_span_of_version_1_belongs_to_the_first_host_that_is_named() {
     }
     let span = v1(json!({ "parentId": "0000000000000000", "binaryAnnotations": [{ "key": "lc", "value": "c" }] }));
     assert_eq!((span.trace_id.0[7], span.parent_span_id), (10, None));
-    // It says no time at all, so that it is now.
+    // The span has no timestamp at all, so the current time is used.
     assert!(span.start.0 > 1_700_000_000_000_000_000);
     let component = Attribute::new("component", "c");
     assert_eq!(
@@ -162,7 +170,7 @@ fn a_span_of_version_1_belongs_to_the_first_host_that_is_named() {
 }
 
 #[test]
-fn the_first_of_four_conventions_says_the_status_of_version_1() {
+fn status_comes_from_the_first_matching_convention() {
     let cases: [(Value, StatusCode, &[&str]); 7] = [
         (
             json!({ "otel.status_code": "ERROR", "http.status_code": "200" }),
@@ -200,7 +208,7 @@ fn the_first_of_four_conventions_says_the_status_of_version_1() {
             &["http.status_code"],
         ),
     ];
-    for (tags, status, left) in cases {
+    for (tags, status, remaining_keys) in cases {
         let pairs = tags.as_object().unwrap().iter();
         let binary: Vec<_> = pairs
             .map(|(key, value)| json!({ "key": key, "value": value }))
@@ -208,50 +216,64 @@ fn the_first_of_four_conventions_says_the_status_of_version_1() {
         let span = v1(json!({ "timestamp": 5, "binaryAnnotations": binary }));
         assert_eq!(
             (span.status_code, keys(&span.attributes)),
-            (status, left.to_vec()),
+            (status, remaining_keys.to_vec()),
             "{tags}"
         );
     }
 }
 
 #[test]
-fn version_1_keeps_what_is_told_of_a_status_that_is_not_set() {
-    let told = json!([{ "key": "otel.status_description", "value": "why" }]);
-    let span = v1(json!({ "timestamp": 5, "binaryAnnotations": told }));
+fn description_of_an_unset_status_is_kept() {
+    let annotations = json!([{ "key": "otel.status_description", "value": "why" }]);
+    let span = v1(json!({ "timestamp": 5, "binaryAnnotations": annotations }));
     assert_eq!((span.status_code, &*span.status_message), (StatusCode::UNSET, "why"));
 }
 
 #[test]
-fn version_1_in_thrift_says_the_same() {
-    let host = Item::Struct(vec![
-        (1, Item::I32(0x0a00_0001)),
-        (2, Item::I16(8080)),
-        (3, Item::text("a")),
+fn thrift_is_translated_like_json() {
+    let host = ThriftTestValue::Struct(vec![
+        (1, ThriftTestValue::I32(0x0a00_0001)),
+        (2, ThriftTestValue::I16(8080)),
+        (3, ThriftTestValue::string("a")),
     ]);
     let annotation = |time, value: &str| {
-        let fields = vec![(1, Item::I64(time)), (2, Item::text(value)), (3, host.clone())];
-        Item::Struct(fields)
+        let fields = vec![
+            (1, ThriftTestValue::I64(time)),
+            (2, ThriftTestValue::string(value)),
+            (3, host.clone()),
+        ];
+        ThriftTestValue::Struct(fields)
     };
     let binary = |key: &str, value: &[u8], kind| {
-        let value = Item::Bytes(value.to_vec());
-        Item::Struct(vec![(1, Item::text(key)), (2, value), (3, Item::I32(kind))])
+        let value = ThriftTestValue::Bytes(value.to_vec());
+        ThriftTestValue::Struct(vec![
+            (1, ThriftTestValue::string(key)),
+            (2, value),
+            (3, ThriftTestValue::I32(kind)),
+        ])
     };
-    let called = Item::Struct(vec![(3, Item::text("b")), (4, Item::Bytes(vec![0xfe; 16]))]);
-    let address = Item::Struct(vec![
-        (1, Item::text("sa")),
-        (2, Item::Bytes(vec![1])),
-        (3, Item::I32(0)),
+    let called = ThriftTestValue::Struct(vec![
+        (3, ThriftTestValue::string("b")),
+        (4, ThriftTestValue::Bytes(vec![0xfe; 16])),
+    ]);
+    let address = ThriftTestValue::Struct(vec![
+        (1, ThriftTestValue::string("sa")),
+        (2, ThriftTestValue::Bytes(vec![1])),
+        (3, ThriftTestValue::I32(0)),
         (4, called),
     ]);
-    let span = Item::Struct(vec![
-        (1, Item::I64(1)),
-        (3, Item::text("get")),
-        (4, Item::I64(2)),
-        (5, Item::I64(3)),
-        (6, Item::List(vec![annotation(10, "sr"), annotation(15, "ss")])),
+    let span = ThriftTestValue::Struct(vec![
+        (1, ThriftTestValue::I64(1)),
+        (3, ThriftTestValue::string("get")),
+        (4, ThriftTestValue::I64(2)),
+        (5, ThriftTestValue::I64(3)),
+        (
+            6,
+            ThriftTestValue::List(vec![annotation(10, "sr"), annotation(15, "ss")]),
+        ),
         (
             8,
-            Item::List(vec![
+            ThriftTestValue::List(vec![
                 binary("yes", &[1], 0),
                 binary("raw", &[255], 1),
                 binary("i16", &[0, 4], 2),
@@ -262,12 +284,15 @@ fn version_1_in_thrift_says_the_same() {
                 address,
             ]),
         ),
-        (9, Item::Bool(true)),
-        (10, Item::I64(9)),
-        (11, Item::I64(7)),
-        (12, Item::I64(10)),
+        (9, ThriftTestValue::Bool(true)),
+        (10, ThriftTestValue::I64(9)),
+        (11, ThriftTestValue::I64(7)),
+        (12, ThriftTestValue::I64(10)),
     ]);
-    let (spans, _) = translate(&v1_thrift::THRIFT, &Item::List(vec![span]).to_bytes(Form::Binary));
+    let (spans, _) = translate(
+        &v1_thrift::THRIFT,
+        &ThriftTestValue::List(vec![span]).to_bytes(ThriftProtocol::Binary),
+    );
     let span = &spans[0];
     assert_eq!((span.trace_id.0[7], span.trace_id.0[15]), (10, 1));
     assert_eq!(span.parent_span_id.map(|id| id.0[7]), Some(3));

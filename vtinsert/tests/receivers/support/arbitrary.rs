@@ -1,4 +1,4 @@
-//! Random OTLP requests as prost builds them.
+//! Proptest strategies for random OTLP requests, as prost messages.
 
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
@@ -11,7 +11,7 @@ use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Sta
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-/// Requests whose spans are mostly good; bad ids appear now and then.
+/// Generates requests with mostly valid spans and occasional invalid IDs.
 pub fn requests() -> impl Strategy<Value = ExportTraceServiceRequest> {
     vec(resource_spans(), 0..3).prop_map(|resource_spans| ExportTraceServiceRequest { resource_spans })
 }
@@ -163,7 +163,7 @@ pub fn any_value() -> impl Strategy<Value = AnyValue> {
     })
 }
 
-/// An id of `len` bytes, seldom of another length or zero.
+/// Generates an ID of `len` bytes, or occasionally one that has another length or is all zeros.
 fn id(len: usize) -> impl Strategy<Value = Vec<u8>> {
     prop_oneof![
         20 => vec(any::<u8>(), len),
@@ -176,9 +176,9 @@ fn count() -> impl Strategy<Value = u32> {
     prop_oneof![3 => Just(0), 1 => any::<u32>()]
 }
 
-/// A text that tests put others in the place of.
-pub const MARK: &str = "\u{10ffff}\u{10fffe}";
+/// A placeholder string that tests replace with other content.
+pub const PLACEHOLDER: &str = "\u{10ffff}\u{10fffe}";
 
 fn text() -> impl Strategy<Value = String> {
-    prop_oneof![4 => "[a-z.]{0,12}", 1 => "\\PC{0,6}", 1 => any::<String>(), 1 => "[a-z]{0,3}".prop_map(|text| text + MARK)]
+    prop_oneof![4 => "[a-z.]{0,12}", 1 => "\\PC{0,6}", 1 => any::<String>(), 1 => "[a-z]{0,3}".prop_map(|text| text + PLACEHOLDER)]
 }

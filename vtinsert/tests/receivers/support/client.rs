@@ -1,4 +1,4 @@
-//! A client of HTTP/1.1 that sends what it is told, good or bad.
+//! A minimal HTTP/1.1 client that can also send invalid requests.
 
 use std::net::SocketAddr;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -8,15 +8,15 @@ pub const PROTOBUF: (&str, &str) = ("Content-Type", "application/x-protobuf");
 pub const JSON: (&str, &str) = ("Content-Type", "application/json");
 pub const PATH: &str = "/v1/traces";
 
-/// An answer with its whole body.
+/// An HTTP response with its complete body.
 #[derive(Debug)]
-pub struct Reply {
+pub struct RawHttpResponse {
     pub status: u16,
     head: String,
     pub body: Vec<u8>,
 }
 
-impl Reply {
+impl RawHttpResponse {
     pub fn header(&self, name: &str) -> Option<&str> {
         self.head.lines().find_map(|line| {
             let (key, value) = line.split_once(':')?;
@@ -24,7 +24,7 @@ impl Reply {
         })
     }
 
-    /// What the first line says behind the status.
+    /// Returns the reason phrase of the status line.
     pub fn reason(&self) -> &str {
         self.head.lines().next().unwrap().splitn(3, ' ').nth(2).unwrap()
     }
@@ -38,33 +38,39 @@ impl Reply {
     }
 }
 
-pub async fn post(to: SocketAddr, headers: &[(&str, &str)], body: &[u8]) -> Reply {
-    send(to, "POST", PATH, headers, body).await
+pub async fn post(addr: SocketAddr, headers: &[(&str, &str)], body: &[u8]) -> RawHttpResponse {
+    send(addr, "POST", PATH, headers, body).await
 }
 
-pub async fn send(to: SocketAddr, method: &str, path: &str, headers: &[(&str, &str)], body: &[u8]) -> Reply {
+pub async fn send(
+    addr: SocketAddr,
+    method: &str,
+    path: &str,
+    headers: &[(&str, &str)],
+    body: &[u8],
+) -> RawHttpResponse {
     let length = body.len().to_string();
     let mut headers = headers.to_vec();
     headers.push(("Content-Length", &length));
-    let mut stream = open(to, method, path, &headers).await;
+    let mut stream = open(addr, method, path, &headers).await;
     stream.write_all(body).await.unwrap();
-    reply(stream).await
+    read_response(stream).await
 }
 
-/// Connects and sends the head of a request.
-pub async fn open(to: SocketAddr, method: &str, path: &str, headers: &[(&str, &str)]) -> TcpStream {
+/// Connects and sends the request line and headers.
+pub async fn open(addr: SocketAddr, method: &str, path: &str, headers: &[(&str, &str)]) -> TcpStream {
     let mut head = format!("{method} {path} HTTP/1.1\r\nHost: test\r\nConnection: close\r\n");
     for (name, value) in headers {
         head.push_str(&format!("{name}: {value}\r\n"));
     }
     head.push_str("\r\n");
-    let mut stream = TcpStream::connect(to).await.unwrap();
+    let mut stream = TcpStream::connect(addr).await.unwrap();
     stream.write_all(head.as_bytes()).await.unwrap();
     stream
 }
 
-/// Reads an answer to the end of the connection.
-pub async fn reply(mut stream: TcpStream) -> Reply {
+/// Reads a response until the connection is closed.
+pub async fn read_response(mut stream: TcpStream) -> RawHttpResponse {
     let mut bytes = Vec::new();
     stream.read_to_end(&mut bytes).await.unwrap();
     let end = bytes
@@ -73,7 +79,7 @@ pub async fn reply(mut stream: TcpStream) -> Reply {
         .unwrap_or_else(|| panic!("no head in {bytes:?}"));
     let head = String::from_utf8(bytes[..end].to_vec()).unwrap();
     let status = head.split(' ').nth(1).unwrap().parse().unwrap();
-    Reply {
+    RawHttpResponse {
         status,
         head,
         body: bytes[end + 4..].to_vec(),

@@ -1,11 +1,11 @@
-//! What the tests of the receivers share: a node with real sockets, a sink that remembers, requests to send.
+//! Shared test fixtures: a node with real sockets, a recording sink, and request builders.
 #![allow(dead_code, unreachable_pub, reason = "each test file uses a part of it")]
 
 pub mod arbitrary;
 pub mod client;
 
 use common::contract::{BatchWrite, SpanSink, WriteError};
-use common::http::{App, ConnectionLimits, Lifecycle, PathPrefix, serve};
+use common::http::{ConnectionLimits, HttpApp, PathPrefix, ServerLifecycle, serve};
 use common::time::UnixNanos;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
@@ -19,9 +19,9 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinHandle;
-use vtinsert::{InsertConfig, Receiver, TimeWindow};
+use vtinsert::{InsertConfig, RetentionWindow, SpanReceiver};
 
-pub const WINDOW: TimeWindow = TimeWindow {
+pub const WINDOW: RetentionWindow = RetentionWindow {
     past: Duration::from_secs(7 * 86_400),
     future: Duration::from_secs(2 * 86_400),
 };
@@ -29,34 +29,38 @@ pub const WINDOW: TimeWindow = TimeWindow {
 const LIMITS: ConnectionLimits = ConnectionLimits {
     idle_timeout: Duration::from_secs(60),
     drain_timeout: Duration::ZERO,
-    connections: 1_000,
+    max_connections: 1_000,
     ..ConnectionLimits::DEFAULT
 };
 
-/// Remembers batches; fails or waits when told to.
+/// A sink that records batches, and can be made to fail or block.
 pub struct RecordingSink {
     batches: Mutex<Vec<BatchWrite>>,
     error: Mutex<Option<WriteError>>,
     gate: Semaphore,
-    begun: watch::Sender<usize>,
+    started: watch::Sender<usize>,
 }
 
 impl RecordingSink {
-    /// Waits until `writes` writes have begun, done or not.
-    pub async fn has_begun(&self, writes: usize) {
-        self.begun.subscribe().wait_for(|begun| *begun >= writes).await.unwrap();
+    /// Waits until `writes` writes have started, whether or not they have completed.
+    pub async fn wait_for_started(&self, writes: usize) {
+        self.started
+            .subscribe()
+            .wait_for(|started| *started >= writes)
+            .await
+            .unwrap();
     }
 
     pub fn batches(&self) -> Vec<BatchWrite> {
         self.batches.lock().unwrap().clone()
     }
 
-    /// All writes fail from now on.
+    /// Makes all subsequent writes fail.
     pub fn fail(&self, error: WriteError) {
         *self.error.lock().unwrap() = Some(error);
     }
 
-    /// Takes the right to write: writes wait until [`Self::release`].
+    /// Blocks all writes until [`Self::release`] is called.
     pub async fn hold(&self) {
         self.gate.acquire_many(1000).await.unwrap().forget();
     }
@@ -65,17 +69,20 @@ impl RecordingSink {
         self.gate.add_permits(1000);
     }
 
-    /// The spans of all batches, in order.
+    /// Returns the spans of all batches, in order.
     pub fn spans(&self) -> Vec<Span> {
-        self.batches().iter().flat_map(|batch| spans_of(&batch.otlp)).collect()
+        self.batches()
+            .iter()
+            .flat_map(|batch| decode_spans(&batch.otlp))
+            .collect()
     }
 }
 
 #[async_trait::async_trait]
 impl SpanSink for RecordingSink {
     async fn write(&self, batch: BatchWrite) -> Result<(), WriteError> {
-        self.begun.send_modify(|begun| *begun += 1);
-        let _pass = self.gate.acquire().await.unwrap();
+        self.started.send_modify(|started| *started += 1);
+        let _permit = self.gate.acquire().await.unwrap();
         if let Some(error) = self.error.lock().unwrap().clone() {
             return Err(error);
         }
@@ -84,34 +91,34 @@ impl SpanSink for RecordingSink {
     }
 }
 
-/// Receivers on free ports of the loopback address, stopped on drop.
-pub struct Node {
+/// Receivers listening on free loopback ports. Stopped on drop.
+pub struct TestReceiverNode {
     pub http: SocketAddr,
     pub grpc: SocketAddr,
     pub sink: Arc<RecordingSink>,
     tasks: Vec<JoinHandle<()>>,
 }
 
-impl Node {
+impl TestReceiverNode {
     pub async fn start() -> Self {
-        Self::with(InsertConfig::default()).await
+        Self::with_config(InsertConfig::default()).await
     }
 
-    pub async fn with(config: InsertConfig) -> Self {
+    pub async fn with_config(config: InsertConfig) -> Self {
         let sink = Arc::new(RecordingSink {
             batches: Mutex::default(),
             error: Mutex::default(),
             gate: Semaphore::new(1000),
-            begun: watch::Sender::new(0),
+            started: watch::Sender::new(0),
         });
         let mut limits = LIMITS;
-        config.widen(&mut limits);
-        let receiver = Receiver::new(config, WINDOW, sink.clone());
+        config.raise_connection_limits(&mut limits);
+        let receiver = SpanReceiver::new(config, WINDOW, sink.clone());
         let http = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let grpc = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (http_addr, grpc_addr) = (http.local_addr().unwrap(), grpc.local_addr().unwrap());
-        let lifecycle = Lifecycle::new();
-        let app = App::new(receiver.routes(&lifecycle).await, PathPrefix::default());
+        let lifecycle = ServerLifecycle::new();
+        let app = HttpApp::new(receiver.routes(&lifecycle).await, PathPrefix::default());
         let tasks = vec![
             tokio::spawn(serve("http", http, app.clone(), lifecycle.clone(), limits)),
             tokio::spawn(serve("grpc", grpc, app, lifecycle, limits)),
@@ -125,7 +132,7 @@ impl Node {
     }
 }
 
-impl Drop for Node {
+impl Drop for TestReceiverNode {
     fn drop(&mut self) {
         self.tasks.iter().for_each(JoinHandle::abort);
     }
@@ -135,7 +142,7 @@ pub fn now() -> u64 {
     UnixNanos::now().0
 }
 
-/// A good span that starts now.
+/// Returns a valid span that starts now.
 pub fn span(id: u64) -> Span {
     Span {
         trace_id: u128::from(id).to_be_bytes().to_vec(),
@@ -172,12 +179,12 @@ pub fn request(spans: Vec<Span>) -> ExportTraceServiceRequest {
     }
 }
 
-/// A request of `count` good spans in protobuf.
+/// Encodes a protobuf request with `count` valid spans.
 pub fn body(count: u64) -> Vec<u8> {
     request((1..=count).map(span).collect()).encode_to_vec()
 }
 
-pub fn spans_of(otlp: &[u8]) -> Vec<Span> {
+pub fn decode_spans(otlp: &[u8]) -> Vec<Span> {
     let request = ExportTraceServiceRequest::decode(otlp).unwrap();
     request
         .resource_spans

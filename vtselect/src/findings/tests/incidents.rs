@@ -1,208 +1,215 @@
-//! Twelve kinds of incidents, and as many days without any.
+//! Detection tests with twelve types of incidents, and as many simulations without an incident.
 
-use super::world::{END, Harm, MINUTE, Node, Place, Random, Role, World, moment};
+use super::simulation::{
+    CallTreeNode, END, MINUTE, OperationRole, SimulatedSystem, SimulationRng, SpanFault, SpanPlacement, timestamp_at,
+};
 use super::{last_hour, with_reader};
-use crate::findings::{Depth, Finding, Operation, standing_out};
+use crate::findings::{AnomalyFinding, DetectionDepth, SpanOperation, detect_anomalies};
 use common::span::Span;
 use common::time::TimeRange;
 
-/// A day with an incident, for the tests of those who tell findings.
-pub(crate) struct Planted {
+/// Simulated traffic with an injected incident, for tests of the APIs that report findings.
+pub(crate) struct InjectedIncident {
     pub(crate) name: String,
     pub(crate) spans: Vec<Span>,
-    pub(crate) shown: TimeRange,
-    /// The operations that it begins in, and the value that explains it
-    pub(crate) causes: Vec<Operation>,
+    pub(crate) range: TimeRange,
+    /// The operations in which the incident originates, and the value that explains it
+    pub(crate) causes: Vec<SpanOperation>,
     pub(crate) value: Option<String>,
 }
 
-/// A kind of incident.
-struct Incident {
+/// A type of incident.
+struct IncidentScenario {
     name: &'static str,
-    /// The operations that it begins in
-    roles: &'static [Role],
-    /// What it does to their spans, so many milliseconds after it began
-    harm: fn(Place, f64, &mut Random) -> Harm,
+    /// The operations in which it originates
+    roles: &'static [OperationRole],
+    /// Its effect on their spans, given the milliseconds since it began
+    fault: fn(SpanPlacement, f64, &mut SimulationRng) -> SpanFault,
     /// The value that explains it
-    value: Option<fn(&World) -> &str>,
+    value: Option<fn(&SimulatedSystem) -> &str>,
 }
 
-fn slower(when: bool, times_longer: f64) -> Harm {
-    let times_longer = if when { times_longer } else { 0.0 };
-    Harm {
-        times_longer,
-        ..Harm::default()
+fn slowdown_if(condition: bool, extra_factor: f64) -> SpanFault {
+    let extra_factor = if condition { extra_factor } else { 0.0 };
+    SpanFault {
+        extra_factor,
+        ..SpanFault::default()
     }
 }
 
-fn held(when: bool, longer: f64) -> Harm {
-    let longer = if when { longer } else { 0.0 };
-    Harm {
-        longer,
-        ..Harm::default()
+fn delay_if(condition: bool, extra_millis: f64) -> SpanFault {
+    let extra_millis = if condition { extra_millis } else { 0.0 };
+    SpanFault {
+        extra_millis,
+        ..SpanFault::default()
     }
 }
 
-fn failing(fails: bool) -> Harm {
-    Harm {
+fn failure_if(fails: bool) -> SpanFault {
+    SpanFault {
         fails,
-        ..Harm::default()
+        ..SpanFault::default()
     }
 }
 
-const INCIDENTS: [Incident; 12] = [
-    Incident {
+const SCENARIOS: [IncidentScenario; 12] = [
+    IncidentScenario {
         name: "one version",
-        roles: &[Role::Back],
-        harm: |_, _, random| {
-            let is_new = random.is(0.4);
-            Harm {
-                is_new,
-                ..failing(is_new && random.is(0.6))
+        roles: &[OperationRole::Backend],
+        fault: |_, _, random| {
+            let is_new = random.chance(0.4);
+            SpanFault {
+                is_new_version: is_new,
+                ..failure_if(is_new && random.chance(0.6))
             }
         },
         value: Some(|world| &world.versions[2]),
     },
-    Incident {
+    IncidentScenario {
         name: "one host",
-        roles: &[Role::Middle],
-        harm: |place, _, _| slower(place.host == 1, 40.0),
+        roles: &[OperationRole::Middle],
+        fault: |placement, _, _| slowdown_if(placement.host == 1, 40.0),
         value: Some(|world| &world.hosts.1[1]),
     },
-    Incident {
+    IncidentScenario {
         name: "one customer",
-        roles: &[Role::Back],
-        harm: |place, _, random| held(place.customer == 2, random.between(400.0, 900.0)),
+        roles: &[OperationRole::Backend],
+        fault: |placement, _, random| delay_if(placement.customer == 2, random.between(400.0, 900.0)),
         value: Some(|world| &world.customers.1[2]),
     },
-    Incident {
+    IncidentScenario {
         name: "a full pool",
-        roles: &[Role::Pool],
-        harm: |_, _, random| held(random.is(0.6), random.between(20.0, 900.0)),
+        roles: &[OperationRole::Pool],
+        fault: |_, _, random| delay_if(random.chance(0.6), random.between(20.0, 900.0)),
         value: None,
     },
-    Incident {
+    IncidentScenario {
         name: "a slow database",
-        roles: &[Role::Query, Role::Update],
-        harm: |_, _, _| slower(true, 4.0),
+        roles: &[OperationRole::Query, OperationRole::Update],
+        fault: |_, _, _| slowdown_if(true, 4.0),
         value: None,
     },
-    Incident {
+    IncidentScenario {
         name: "a lock",
-        roles: &[Role::Update],
-        harm: |_, _, random| held(random.is(0.2), random.between(500.0, 3000.0)),
+        roles: &[OperationRole::Update],
+        fault: |_, _, random| delay_if(random.chance(0.2), random.between(500.0, 3000.0)),
         value: None,
     },
-    Incident {
+    IncidentScenario {
         name: "a lost index",
-        roles: &[Role::Query],
-        harm: |_, _, _| slower(true, 40.0),
+        roles: &[OperationRole::Query],
+        fault: |_, _, _| slowdown_if(true, 40.0),
         value: None,
     },
-    Incident {
+    IncidentScenario {
         name: "a retry storm",
-        roles: &[Role::Partner],
-        harm: |_, _, random| Harm {
+        roles: &[OperationRole::Partner],
+        fault: |_, _, random| SpanFault {
             retries: random.below(5),
-            ..Harm::default()
+            ..SpanFault::default()
         },
         value: None,
     },
-    Incident {
+    IncidentScenario {
         name: "a queue",
-        roles: &[Role::Consume],
-        harm: |_, since, _| Harm {
-            waits: since / 30.0,
-            ..Harm::default()
+        roles: &[OperationRole::Consume],
+        fault: |_, since, _| SpanFault {
+            queue_wait: since / 30.0,
+            ..SpanFault::default()
         },
         value: None,
     },
-    Incident {
+    IncidentScenario {
         name: "an expired certificate",
-        roles: &[Role::Partner],
-        harm: |_, _, _| Harm {
-            times_longer: -0.9,
-            ..failing(true)
+        roles: &[OperationRole::Partner],
+        fault: |_, _, _| SpanFault {
+            extra_factor: -0.9,
+            ..failure_if(true)
         },
         value: None,
     },
-    Incident {
+    IncidentScenario {
         name: "a slow partner",
-        roles: &[Role::Partner],
-        harm: |_, _, _| slower(true, 5.0),
+        roles: &[OperationRole::Partner],
+        fault: |_, _, _| slowdown_if(true, 5.0),
         value: None,
     },
-    Incident {
+    IncidentScenario {
         name: "a configuration by region",
-        roles: &[Role::Middle],
-        harm: |place, _, random| failing(place.region == 0 && random.is(0.7)),
+        roles: &[OperationRole::Middle],
+        fault: |placement, _, random| failure_if(placement.region == 0 && random.chance(0.7)),
         value: Some(|world| &world.regions.1[0]),
     },
 ];
 
-impl Incident {
-    /// A day with it, and when it began.
-    fn day(&self, seed: u64) -> (World, Vec<Span>, f64) {
-        let world = World::new(seed);
-        let began = END - Random(!seed).between(12.0, 55.0) * MINUTE;
-        let trouble = |node: &Node, place: Place, random: &mut Random| match self.roles.contains(&node.role)
-            && place.at > began
+impl IncidentScenario {
+    /// Simulates traffic with this incident. Also returns when it began.
+    fn simulate(&self, seed: u64) -> (SimulatedSystem, Vec<Span>, f64) {
+        let world = SimulatedSystem::new(seed);
+        let began = END - SimulationRng(!seed).between(12.0, 55.0) * MINUTE;
+        let inject_fault = |node: &CallTreeNode, placement: SpanPlacement, random: &mut SimulationRng| match self
+            .roles
+            .contains(&node.role)
+            && placement.time > began
         {
-            true => (self.harm)(place, place.at - began, random),
-            false => Harm::default(),
+            true => (self.fault)(placement, placement.time - began, random),
+            false => SpanFault::default(),
         };
-        let spans = world.day(&trouble);
+        let spans = world.simulate(&inject_fault);
         (world, spans, began)
     }
 
-    fn planted(&self, seed: u64) -> Planted {
-        let (world, spans, _) = self.day(seed);
-        Planted {
+    fn inject(&self, seed: u64) -> InjectedIncident {
+        let (world, spans, _) = self.simulate(seed);
+        InjectedIncident {
             name: format!("{}, seed {seed}", self.name),
             spans,
-            shown: last_hour(),
+            range: last_hour(),
             causes: Vec::from_iter(self.roles.iter().flat_map(|role| world.operations(*role)).cloned()),
-            value: self.value.map(|of| of(&world).to_owned()),
+            value: self.value.map(|value_of| value_of(&world).to_owned()),
         }
     }
 
-    /// What is wrong with the findings of a day with it.
-    fn miss(&self, seed: u64) -> Option<String> {
-        let (world, spans, began) = self.day(seed);
-        let found = with_reader(&spans, |reader| standing_out(reader, last_hour(), Depth::Full));
-        let is_cause = |found: &Finding| {
-            let is_of = |role: &Role| world.operations(*role).contains(&&found.operation);
-            let values = found.values.iter().flat_map(|telling| &telling.values);
-            let mut values = values.chain(found.within.iter().map(|within| &within.value));
-            self.roles.iter().any(is_of)
-                && found.since.0.abs_diff(moment(began).0) < 6 * 60_000_000_000
+    /// Runs detection on this incident. Returns a description of the failure if the first finding is not its root
+    /// cause.
+    fn check_detection(&self, seed: u64) -> Option<String> {
+        let (world, spans, began) = self.simulate(seed);
+        let found = with_reader(&spans, |reader| {
+            detect_anomalies(reader, last_hour(), DetectionDepth::Full)
+        });
+        let is_cause = |found: &AnomalyFinding| {
+            let has_role = |role: &OperationRole| world.operations(*role).contains(&&found.operation);
+            let values = found.correlations.iter().flat_map(|correlation| &correlation.values);
+            let mut values = values.chain(found.subgroup.iter().map(|subgroup| &subgroup.value));
+            self.roles.iter().any(has_role)
+                && found.since.0.abs_diff(timestamp_at(began).0) < 6 * 60_000_000_000
                 && found.until.is_none()
                 && self
                     .value
-                    .is_none_or(|of| values.any(|value| value.to_text() == of(&world)))
+                    .is_none_or(|value_of| values.any(|value| value.to_text() == value_of(&world)))
         };
-        // Five findings are more than such a small system has: only the first one counts.
-        let (name, began) = (self.name, moment(began));
+        // In such a small system, accepting any of five findings would be too easy, so only the first one counts.
+        let (name, began) = (self.name, timestamp_at(began));
         (!found.findings.first().is_some_and(is_cause)).then(|| format!("{name}, seed {seed}, at {began:?}: {found:?}"))
     }
 }
 
-/// Seeds of twelve days each.
+/// Returns the first seed of each round of twelve simulations.
 fn rounds() -> impl Iterator<Item = u64> {
     (1..=common::effort::effort(1, 5)).map(|round| round * 100)
 }
 
-/// The same days, round by round.
-pub(crate) fn planted() -> impl Iterator<Item = impl Iterator<Item = Planted>> {
-    rounds().map(|round| (round..).zip(&INCIDENTS).map(|(seed, incident)| incident.planted(seed)))
+/// Returns the same simulations as the tests here use, grouped by round.
+pub(crate) fn injected_incidents() -> impl Iterator<Item = impl Iterator<Item = InjectedIncident>> {
+    rounds().map(|round| (round..).zip(&SCENARIOS).map(|(seed, incident)| incident.inject(seed)))
 }
 
 #[test]
-fn the_cause_comes_first_in_eleven_of_twelve_incidents() {
+fn root_cause_ranks_first_in_eleven_of_twelve_incidents() {
     let missed = rounds().map(|round| {
         let missed = (round..)
-            .zip(&INCIDENTS)
-            .filter_map(|(seed, incident)| incident.miss(seed));
+            .zip(&SCENARIOS)
+            .filter_map(|(seed, incident)| incident.check_detection(seed));
         Vec::from_iter(missed.inspect(|missed| println!("{missed}\n")))
     });
     let missed: Vec<usize> = missed.map(|missed| missed.len()).collect();
@@ -210,12 +217,14 @@ fn the_cause_comes_first_in_eleven_of_twelve_incidents() {
 }
 
 #[test]
-fn quiet_days_raise_no_alarm() {
+fn traffic_without_incidents_raises_no_alarm() {
     for seed in rounds().flat_map(|round| round + 50..round + 62) {
-        let spans = World::new(seed).day(&|_, _, _| Harm::default());
-        let found = with_reader(&spans, |reader| standing_out(reader, last_hour(), Depth::Full));
+        let spans = SimulatedSystem::new(seed).simulate(&|_, _, _| SpanFault::default());
+        let found = with_reader(&spans, |reader| {
+            detect_anomalies(reader, last_hour(), DetectionDepth::Full)
+        });
         assert!(
-            found.findings.is_empty() && found.judged >= 11,
+            found.findings.is_empty() && found.evaluated_operations >= 11,
             "seed {seed}: {found:?}"
         );
     }

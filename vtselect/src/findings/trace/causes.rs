@@ -1,150 +1,178 @@
-//! What is to blame: the critical path against what is usual, repeated calls, waits in queues, and the failure that began it.
+//! Decides which spans of a trace are to blame, based on the critical path compared with the baseline, repeated calls,
+//! queue waits and the originating failure.
 
-use super::explained::Explained;
-use super::waits::Wait;
+use super::analysis::AnalyzedTrace;
+use super::queue_waits::QueueWait;
 use hashbrown::HashMap;
 use std::cmp::Reverse;
 
-const MOST: usize = 3;
-/// What takes less than this part of the request does not matter.
-const PART: i64 = 10;
-/// Fewer siblings that only look alike are the steps of a plan, and no loop.
-const LEAST_ALIKE: usize = 20;
-/// Waits scatter more than durations: one is unusual if it is so many times the median.
-const LONGER_WAIT: i64 = 5;
-/// No wait below this is of note, in nanoseconds.
-const SHORT_WAIT: i64 = 100_000_000;
-/// Nor one below this, where the usual one is not known.
-const SHORT_UNKNOWN_WAIT: i64 = 1_000_000_000;
+const MAX_CAUSES: usize = 3;
+/// Anything that takes less than `1 / SIGNIFICANCE_DIVISOR` of the request's duration is ignored.
+const SIGNIFICANCE_DIVISOR: i64 = 10;
+/// Minimum number of siblings with merely similar names that count as a loop. Fewer are likely the steps of a fixed
+/// sequence.
+const MIN_SIMILAR_LOOP_CALLS: usize = 20;
+/// Queue waits vary more than durations, so a wait is only anomalous at this multiple of the median.
+const WAIT_ANOMALY_FACTOR: i64 = 5;
+/// Minimum excess of a reported wait over its baseline, in nanoseconds.
+const MIN_EXCESS_WAIT_NANOS: i64 = 100_000_000;
+/// Minimum length of a reported wait that has no baseline.
+const MIN_WAIT_WITHOUT_BASELINE_NANOS: i64 = 1_000_000_000;
 
-/// One span, with what speaks against it.
+/// A span that is to blame, with the reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Cause {
-    /// Of repeated calls the first
+pub struct TraceCause {
+    /// Index of the span. For repeated calls, the first of them
     pub span: usize,
-    pub reason: Reason,
-    /// Whether it is also the failure that began it
+    pub reason: TraceCauseReason,
+    /// True if the span is also the originating failure
     pub is_first_failure: bool,
 }
 
+/// Why a span is to blame.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Reason {
-    /// It took much longer than the median of its operation, in nanoseconds
+pub enum TraceCauseReason {
+    /// The span took much longer than `baseline`, the median of its operation in nanoseconds
     Slow {
-        usual: i64,
+        baseline: i64,
     },
-    /// These [`Explained::repeats`] came one after the other. `usual`: the median number of such calls under such a parent
+    /// The calls of this group in [`AnalyzedTrace::call_groups`] ran sequentially. `baseline` is the median number of
+    /// such calls under such a parent
     Repeated {
-        repeats: usize,
-        usual: Option<u64>,
-        is_as_usual: bool,
+        group_index: usize,
+        baseline: Option<u64>,
+        matches_baseline: bool,
     },
-    Waited(Wait),
+    Waited(QueueWait),
     Failed,
 }
 
-/// What the hour before says, as far as it has enough calls.
+/// Baseline values from the preceding hour, for operations with enough calls.
 #[derive(Default, Debug)]
-pub(super) struct Usual {
-    /// Medians by operation
+pub(super) struct TraceBaseline {
+    /// Median duration by operation
     pub(super) durations: HashMap<(u32, u32), i64>,
-    /// Median numbers of calls by the place in [`Explained::repeats`]
+    /// Median number of calls by index in [`AnalyzedTrace::call_groups`]
     pub(super) calls: HashMap<usize, u64>,
 }
 
-/// At most three, the worst first.
-pub(super) fn find(trace: &Explained, waits: &[Wait], usual: &Usual) -> Vec<Cause> {
-    let cause = |span, reason| Cause {
+/// Returns at most three causes, the most severe first.
+pub(super) fn find_causes(trace: &AnalyzedTrace, waits: &[QueueWait], baseline: &TraceBaseline) -> Vec<TraceCause> {
+    let cause = |span, reason| TraceCause {
         span,
         reason,
         is_first_failure: false,
     };
-    let repeated = |repeats: usize| {
-        let (members, usual) = (&trace.repeats[repeats].members, usual.calls.get(&repeats).copied());
-        let is_as_usual = usual.is_some_and(|usual| (members.len() as u64) * 2 < usual.saturating_mul(3));
-        let reason = Reason::Repeated {
-            repeats,
-            usual,
-            is_as_usual,
+    let repeated = |group_index: usize| {
+        let (members, baseline) = (
+            &trace.call_groups[group_index].members,
+            baseline.calls.get(&group_index).copied(),
+        );
+        let matches_baseline = baseline.is_some_and(|baseline| (members.len() as u64) * 2 < baseline.saturating_mul(3));
+        let reason = TraceCauseReason::Repeated {
+            group_index,
+            baseline,
+            matches_baseline,
         };
         cause(members[0], reason)
     };
-    let loops = loops(trace).into_iter().map(repeated);
-    let (habits, mut causes): (Vec<_>, Vec<_>) =
-        loops.partition(|cause| matches!(cause.reason, Reason::Repeated { is_as_usual: true, .. }));
-    if let Some((span, median)) = slowest(trace, usual) {
-        // Where a span is slow because of what it repeats, the repeated calls are the cause.
+    let loops = find_loops(trace).into_iter().map(repeated);
+    let (expected_loops, mut causes): (Vec<_>, Vec<_>) = loops.partition(|cause| {
+        matches!(
+            cause.reason,
+            TraceCauseReason::Repeated {
+                matches_baseline: true,
+                ..
+            }
+        )
+    });
+    if let Some((span, median)) = find_slow_span(trace, baseline) {
+        // If a span is slow because of its repeated calls, those calls are the cause.
         let excess = trace.outline.spans[span].duration - median;
-        let why = causes.iter().position(|cause| explains(trace, cause, span, excess));
-        let first = why.map_or_else(|| cause(span, Reason::Slow { usual: median }), |at| causes.remove(at));
+        let explaining_cause = causes.iter().position(|cause| explains(trace, cause, span, excess));
+        let first = explaining_cause.map_or_else(
+            || cause(span, TraceCauseReason::Slow { baseline: median }),
+            |index| causes.remove(index),
+        );
         causes.insert(0, first);
     }
-    if let Some(wait) = waits.iter().find(|wait| is_long(wait, trace.duration())) {
-        causes.insert(causes.len().min(1), cause(wait.span, Reason::Waited(wait.clone())));
+    if let Some(wait) = waits.iter().find(|wait| is_anomalous_wait(wait, trace.duration())) {
+        causes.insert(
+            causes.len().min(1),
+            cause(wait.span, TraceCauseReason::Waited(wait.clone())),
+        );
     }
-    causes.truncate(MOST);
+    causes.truncate(MAX_CAUSES);
     if let Some(failed) = trace.first_failure() {
-        let is_same = |cause: &Cause| cause.span == failed && !matches!(cause.reason, Reason::Repeated { .. });
-        let at = causes.iter().position(is_same).unwrap_or_else(|| {
-            causes.truncate(MOST - 1);
-            causes.push(cause(failed, Reason::Failed));
+        let is_same =
+            |cause: &TraceCause| cause.span == failed && !matches!(cause.reason, TraceCauseReason::Repeated { .. });
+        let index = causes.iter().position(is_same).unwrap_or_else(|| {
+            causes.truncate(MAX_CAUSES - 1);
+            causes.push(cause(failed, TraceCauseReason::Failed));
             causes.len() - 1
         });
-        causes[at].is_first_failure = true;
+        causes[index].is_first_failure = true;
     }
-    causes.extend(habits);
-    causes.truncate(MOST);
+    causes.extend(expected_loops);
+    causes.truncate(MAX_CAUSES);
     causes
 }
 
-/// The repeated calls that come one after the other and take much of the request, the longest first.
-pub(super) fn loops(trace: &Explained) -> Vec<usize> {
-    let matters = |place: &usize| {
-        let repeats = &trace.repeats[*place];
-        let has_parent = trace.outline.spans[repeats.members[0]].parent.place().is_some();
-        let is_loop = repeats.is_in_turn && (repeats.is_exact || repeats.members.len() >= LEAST_ALIKE);
-        has_parent && is_loop && repeats.total >= trace.duration() / PART
+/// Returns the groups of repeated calls that run sequentially and take a significant part of the request, longest
+/// first.
+pub(super) fn find_loops(trace: &AnalyzedTrace) -> Vec<usize> {
+    let matters = |index: &usize| {
+        let group = &trace.call_groups[*index];
+        let has_parent = trace.outline.spans[group.members[0]].parent.index().is_some();
+        let is_loop = group.is_sequential && (group.is_exact || group.members.len() >= MIN_SIMILAR_LOOP_CALLS);
+        has_parent && is_loop && group.total >= trace.duration() / SIGNIFICANCE_DIVISOR
     };
-    let mut found: Vec<usize> = (0..trace.repeats.len()).filter(matters).collect();
-    found.sort_by_key(|place| Reverse(trace.repeats[*place].total));
-    found.truncate(MOST);
+    let mut found: Vec<usize> = (0..trace.call_groups.len()).filter(matters).collect();
+    found.sort_by_key(|index| Reverse(trace.call_groups[*index].total));
+    found.truncate(MAX_CAUSES);
     found
 }
 
-/// Whether repeated calls below a span make half of what it took too long.
-fn explains(trace: &Explained, cause: &Cause, span: usize, excess: i64) -> bool {
-    let is_below = trace.outline.spans[cause.span].parent.place() == Some(span);
-    is_below && matches!(cause.reason, Reason::Repeated { repeats, .. } if trace.repeats[repeats].total >= excess / 2)
+/// True if `cause` is a group of repeated calls directly under `span` that accounts for half of its excess duration.
+fn explains(trace: &AnalyzedTrace, cause: &TraceCause, span: usize, excess: i64) -> bool {
+    let is_child = trace.outline.spans[cause.span].parent.index() == Some(span);
+    is_child
+        && matches!(cause.reason, TraceCauseReason::Repeated { group_index, .. } if trace.call_groups[group_index].total >= excess / 2)
 }
 
-fn is_long(wait: &Wait, request: i64) -> bool {
-    match wait.usual {
-        Some(usual) => wait.waited / LONGER_WAIT >= usual && wait.waited - usual >= SHORT_WAIT.max(request / PART),
-        None => wait.waited >= SHORT_UNKNOWN_WAIT.max(request),
+fn is_anomalous_wait(wait: &QueueWait, request_duration: i64) -> bool {
+    match wait.baseline {
+        Some(baseline) => {
+            wait.waited / WAIT_ANOMALY_FACTOR >= baseline
+                && wait.waited - baseline >= MIN_EXCESS_WAIT_NANOS.max(request_duration / SIGNIFICANCE_DIVISOR)
+        }
+        None => wait.waited >= MIN_WAIT_WITHOUT_BASELINE_NANOS.max(request_duration),
     }
 }
 
-/// Goes down the critical path as long as one child has half of the time that was lost. Gives the span and its median.
-fn slowest(trace: &Explained, usual: &Usual) -> Option<(usize, i64)> {
+/// Descends the critical path as long as one child accounts for half of the excess duration. Returns the span where it
+/// stops, and its median.
+fn find_slow_span(trace: &AnalyzedTrace, baseline: &TraceBaseline) -> Option<(usize, i64)> {
     let spans = &trace.outline.spans;
-    let median = |span: usize| usual.durations.get(&spans[span].operation()).copied();
+    let median = |span: usize| baseline.durations.get(&spans[span].operation()).copied();
     let excess = |span: usize| Some(spans[span].duration - median(span)?);
-    let mut at = trace.root;
+    let mut current = trace.root;
     loop {
-        let (mut next, mut most) = (None, excess(at).map_or(1, |excess| (excess / 2).max(1)));
-        let mut open = trace.tree.children(at).to_vec();
-        while let Some(child) = open.pop() {
+        let (mut next, mut max_excess) = (None, excess(current).map_or(1, |excess| (excess / 2).max(1)));
+        let mut stack = trace.tree.children(current).to_vec();
+        while let Some(child) = stack.pop() {
             match excess(child) {
-                _ if !trace.path.on[child] => {}
-                Some(more) if more >= most => (next, most) = (Some(child), more),
+                _ if !trace.path.on_path[child] => {}
+                Some(child_excess) if child_excess >= max_excess => (next, max_excess) = (Some(child), child_excess),
                 Some(_) => {}
-                // In place of a span of which nothing is known, its children are judged.
-                None => open.extend(trace.tree.children(child)),
+                // A span without a baseline is skipped, and its children are evaluated instead.
+                None => stack.extend(trace.tree.children(child)),
             }
         }
         let Some(next) = next else { break };
-        at = next;
+        current = next;
     }
-    let (median, excess) = (median(at)?, excess(at)?);
-    (excess > 0 && excess >= median / 2 && excess >= trace.duration() / PART).then_some((at, median))
+    let (median, excess) = (median(current)?, excess(current)?);
+    (excess > 0 && excess >= median / 2 && excess >= trace.duration() / SIGNIFICANCE_DIVISOR)
+        .then_some((current, median))
 }

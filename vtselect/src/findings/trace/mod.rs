@@ -1,37 +1,40 @@
-//! What is to be said of one trace, and of two beside each other.
+//! Analysis of a single trace, and comparison of two traces.
 //!
-//! [`TraceReader`] reads [`Outline`]s. [`Explained`] has what an outline says by itself: clocks that differ, the critical path, repeated
-//! calls, waits in queues, the failure that began it. [`Judged`] adds what is usual, and so what is to blame. [`Comparison`] lays a trace
-//! beside another one, or beside the usual ones. A [`Transcript`] is what models and agents said and did in traces.
+//! [`TraceReader`] reads [`TraceOutline`]s. [`AnalyzedTrace`] holds what can be derived from an outline alone: clock
+//! skew, the critical path, repeated calls, queue waits and the originating failure. [`TraceDiagnosis`] adds a
+//! baseline, and uses it to decide which spans are to blame. [`TraceComparison`] compares a trace with another trace or
+//! with baseline traces. A [`ConversationTranscript`] lists what models and agents said and did in traces.
 //!
-//! A span is its place in [`Outline::spans`]. Outlines are checked when they are made, so places are used as indexes. Nothing here
-//! recurses: a trace may be as deep as it is long.
+//! A span is identified by its index in [`TraceOutline::spans`]. Outlines are validated on construction, so these
+//! indexes are always in bounds. Nothing here is recursive, because a trace may be as deep as it has spans.
 
+mod analysis;
+mod baseline;
 mod causes;
-mod clocks;
+mod clock_skew;
 mod compare;
 mod conversation;
-mod critical;
-mod explained;
-mod messages;
+mod critical_path;
+mod messaging;
 mod outline;
+mod queue_waits;
 mod read;
 mod records;
-mod repeats;
+mod repeated_calls;
 #[cfg(test)]
 mod tests;
 mod tree;
-mod usual;
-mod waits;
 
-pub use causes::{Cause, Reason};
-pub use clocks::ClockShift;
-pub use compare::{Compared, ComparedTrace, Comparison, DifferingValue, Step, StepSide};
-pub use conversation::{Detail, Entry, Happening, ModelCall, ToolCall, Transcript, Turn};
-pub use critical::CriticalPath;
-pub use explained::Explained;
-pub use outline::{Outline, OutlineSpan, OutlineTexts, Parent};
+pub use analysis::AnalyzedTrace;
+pub use baseline::{DurationRank, TraceDiagnosis};
+pub use causes::{TraceCause, TraceCauseReason};
+pub use clock_skew::ClockShift;
+pub use compare::{ComparedTrace, ComparisonOutcome, ComparisonStep, DifferingValue, StepStats, TraceComparison};
+pub use conversation::{
+    ConversationTranscript, ModelCall, ToolCall, TranscriptDetail, TranscriptEntry, TranscriptEvent, TranscriptTurn,
+};
+pub use critical_path::CriticalPath;
+pub use outline::{OutlineParent, OutlineSpan, OutlineStrings, TraceOutline};
+pub use queue_waits::{QueueCounterpart, QueueWait};
 pub use read::TraceReader;
-pub use repeats::Repeats;
-pub use usual::{Judged, Standing};
-pub use waits::{OtherEnd, Wait};
+pub use repeated_calls::RepeatedCallGroup;

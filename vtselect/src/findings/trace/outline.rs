@@ -1,43 +1,43 @@
-//! All spans of a trace with the little that says how it went: who called whom, when, and what failed.
+//! A compact form of all spans of a trace, with just their call structure, timing and status.
 
-use super::records::{self, MISSING, ROOT, Record};
+use super::records::{self, MISSING, OutlineRecord, ROOT};
 use common::ids::{SpanId, TraceId};
 use common::span::{SpanKind, StatusCode};
 use common::time::UnixNanos;
 use std::sync::Arc;
 
-/// Times are cut to this, 73 years, so that sums and differences of two cannot overflow.
-pub(super) const LONGEST: i64 = 1 << 61;
+/// Times are clamped to this value, 73 years, so that the sum or difference of two cannot overflow.
+pub(super) const MAX_NANOS: i64 = 1 << 61;
 
-/// A trace of at least one span. No span is its own ancestor.
+/// The outline of a trace. It has at least one span, and no span is its own ancestor.
 #[derive(Clone, Debug)]
-pub struct Outline {
+pub struct TraceOutline {
     pub id: TraceId,
-    /// When its first span begins
+    /// Start time of the first span
     pub origin: UnixNanos,
-    /// In the order of their start
+    /// Sorted by start time
     pub spans: Vec<OutlineSpan>,
-    pub texts: Arc<OutlineTexts>,
+    pub strings: Arc<OutlineStrings>,
 }
 
-/// What the codes of spans stand for. Traces that were read together share them.
+/// The strings that the codes in outline spans refer to. Traces that were read together share them.
 #[derive(Default, Debug)]
-pub struct OutlineTexts {
+pub struct OutlineStrings {
     pub names: Vec<Arc<str>>,
     pub services: Vec<Arc<str>>,
     pub attributes: Vec<Arc<str>>,
 }
 
-/// Times are nanoseconds.
+/// A span of an outline. Times are in nanoseconds.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct OutlineSpan {
     pub id: SpanId,
-    pub parent: Parent,
-    /// Since the origin
+    pub parent: OutlineParent,
+    /// Relative to the outline's origin
     pub start: i64,
     pub duration: i64,
-    /// How much later `start` is than its sender said, because that one's clock is wrong
-    pub moved: i64,
+    /// Clock skew correction: how much later `start` is than the sender reported
+    pub clock_shift: i64,
     pub kind: SpanKind,
     pub status: StatusCode,
     pub name: u32,
@@ -45,37 +45,38 @@ pub struct OutlineSpan {
     pub attribute: Option<u32>,
 }
 
+/// The parent of a span in an outline.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Parent {
+pub enum OutlineParent {
     #[default]
     None,
-    /// The span names one that is not stored
+    /// The span refers to a parent that is not stored
     Missing,
-    At(usize),
+    Index(usize),
 }
 
-impl Parent {
-    /// Out of its [`Self::number`].
-    pub fn of_number(number: i64) -> Self {
-        match usize::try_from(number) {
-            Ok(place) => Self::At(place),
-            Err(_) if number == ROOT => Self::None,
+impl OutlineParent {
+    /// The inverse of [`Self::to_code`].
+    pub fn from_code(code: i64) -> Self {
+        match usize::try_from(code) {
+            Ok(index) => Self::Index(index),
+            Err(_) if code == ROOT => Self::None,
             Err(_) => Self::Missing,
         }
     }
 
-    /// The place, or -1 for none, or -2 for a missing one.
-    pub fn number(self) -> i64 {
+    /// Returns the parent's index, -1 for no parent, or -2 for a missing one.
+    pub fn to_code(self) -> i64 {
         match self {
             Self::None => ROOT,
             Self::Missing => MISSING,
-            Self::At(place) => i64::try_from(place).unwrap_or(MISSING),
+            Self::Index(index) => i64::try_from(index).unwrap_or(MISSING),
         }
     }
 
-    pub fn place(self) -> Option<usize> {
+    pub fn index(self) -> Option<usize> {
         match self {
-            Self::At(place) => Some(place),
+            Self::Index(index) => Some(index),
             Self::None | Self::Missing => None,
         }
     }
@@ -90,33 +91,37 @@ impl OutlineSpan {
         self.status == StatusCode::ERROR
     }
 
-    /// The codes of service and name.
+    /// Returns the codes of the service and the name.
     pub fn operation(&self) -> (u32, u32) {
         (self.service, self.name)
     }
 
-    /// Whether `child` takes a message that this span sent. Nobody waits for it then.
+    /// True if `child` consumes a message that this span produced. In that case nothing waits for the child.
     pub(super) fn sends_to(&self, child: &Self) -> bool {
         self.kind == SpanKind::PRODUCER && child.kind == SpanKind::CONSUMER
     }
 }
 
-/// A time within the bounds of an outline.
-pub(super) fn bounded(nanos: u64) -> i64 {
-    i64::try_from(nanos).unwrap_or(LONGEST).min(LONGEST)
+/// Clamps a time to the range that an outline supports.
+pub(super) fn clamp_nanos(nanos: u64) -> i64 {
+    i64::try_from(nanos).unwrap_or(MAX_NANOS).min(MAX_NANOS)
 }
 
-impl Outline {
-    /// Of what storage has; nothing without spans.
-    pub(super) fn stored(id: TraceId, mut records: Vec<Record>, texts: Arc<OutlineTexts>) -> Option<Self> {
-        records::order(&mut records);
+impl TraceOutline {
+    /// Builds an outline from stored spans. `None` if there are none.
+    pub(super) fn from_records(
+        id: TraceId,
+        mut records: Vec<OutlineRecord>,
+        strings: Arc<OutlineStrings>,
+    ) -> Option<Self> {
+        records::sort_and_dedup(&mut records);
         let origin = records.first()?.start;
-        let span = |(record, parent): (&Record, i64)| OutlineSpan {
+        let span = |(record, parent): (&OutlineRecord, i64)| OutlineSpan {
             id: record.id,
-            parent: Parent::of_number(parent),
-            start: bounded(record.start - origin),
-            duration: bounded(record.duration),
-            moved: 0,
+            parent: OutlineParent::from_code(parent),
+            start: clamp_nanos(record.start - origin),
+            duration: clamp_nanos(record.duration),
+            clock_shift: 0,
             kind: SpanKind(record.kind.into()),
             status: StatusCode(record.status.into()),
             name: record.name,
@@ -126,89 +131,96 @@ impl Outline {
         Some(Self {
             id,
             origin: UnixNanos(origin),
-            spans: records.iter().zip(records::parents(&records)).map(span).collect(),
-            texts,
+            spans: records
+                .iter()
+                .zip(records::resolve_parents(&records))
+                .map(span)
+                .collect(),
+            strings,
         })
     }
 
-    /// Of spans that somebody brings, in any order.
+    /// Builds an outline from spans supplied by a client, in any order.
     ///
     /// # Errors
-    /// Without spans, and where one has a parent or a text that is not there.
-    pub fn given(origin: UnixNanos, mut spans: Vec<OutlineSpan>, texts: OutlineTexts) -> Result<Self, String> {
+    /// Returns an error if there are no spans, or a span refers to a parent or string that does not exist.
+    pub fn from_spans(origin: UnixNanos, mut spans: Vec<OutlineSpan>, strings: OutlineStrings) -> Result<Self, String> {
         if spans.is_empty() {
             return Err("the trace has no spans".to_owned());
         }
-        for (place, span) in spans.iter().enumerate() {
+        for (index, span) in spans.iter().enumerate() {
             let codes = [
-                ("parent", span.parent.place(), spans.len()),
-                ("name", Some(span.name as usize), texts.names.len()),
-                ("service", Some(span.service as usize), texts.services.len()),
+                ("parent", span.parent.index(), spans.len()),
+                ("name", Some(span.name as usize), strings.names.len()),
+                ("service", Some(span.service as usize), strings.services.len()),
                 (
                     "attribute",
                     span.attribute.map(|code| code as usize),
-                    texts.attributes.len(),
+                    strings.attributes.len(),
                 ),
             ];
-            for (what, code, count) in codes {
+            for (field, code, count) in codes {
                 if let Some(code) = code.filter(|code| *code >= count) {
-                    return Err(format!("span {place} has {what} {code}, but there are only {count}"));
+                    return Err(format!("span {index} has {field} {code}, but there are only {count}"));
                 }
             }
         }
-        let mut parents: Vec<i64> = spans.iter().map(|span| span.parent.number()).collect();
-        records::open_circles(&mut parents);
+        let mut parents: Vec<i64> = spans.iter().map(|span| span.parent.to_code()).collect();
+        records::break_cycles(&mut parents);
         for (span, parent) in spans.iter_mut().zip(parents) {
-            span.parent = Parent::of_number(parent);
-            span.start = span.start.clamp(-LONGEST, LONGEST);
-            span.duration = span.duration.clamp(0, LONGEST);
+            span.parent = OutlineParent::from_code(parent);
+            span.start = span.start.clamp(-MAX_NANOS, MAX_NANOS);
+            span.duration = span.duration.clamp(0, MAX_NANOS);
         }
         let mut outline = Self {
             id: TraceId::default(),
             origin,
             spans,
-            texts: Arc::new(texts),
+            strings: Arc::new(strings),
         };
         outline.sort();
         Ok(outline)
     }
 
     pub fn name(&self, span: usize) -> &Arc<str> {
-        &self.texts.names[self.spans[span].name as usize]
+        &self.strings.names[self.spans[span].name as usize]
     }
 
     pub fn service(&self, span: usize) -> &Arc<str> {
-        &self.texts.services[self.spans[span].service as usize]
+        &self.strings.services[self.spans[span].service as usize]
     }
 
-    /// How long the message waited that a span takes from its parent, if it does.
-    pub(super) fn waited(&self, span: usize) -> Option<i64> {
+    /// Returns the queue wait of a span that consumes a message from its parent. `None` for other spans.
+    pub(super) fn queue_wait(&self, span: usize) -> Option<i64> {
         let span = &self.spans[span];
-        let parent = &self.spans[span.parent.place()?];
+        let parent = &self.spans[span.parent.index()?];
         parent.sends_to(span).then(|| (span.start - parent.end()).max(0))
     }
 
-    /// When a span ended by the clock of its sender.
+    /// Returns the end time of a span as reported by its sender, without skew correction.
     pub(super) fn recorded_end(&self, span: usize) -> UnixNanos {
         let span = &self.spans[span];
-        UnixNanos((self.origin.0).saturating_add_signed(span.end().saturating_sub(span.moved)))
+        UnixNanos((self.origin.0).saturating_add_signed(span.end().saturating_sub(span.clock_shift)))
     }
 
-    /// Brings spans into the order of their start, and has the first one begin at the origin. Their places change.
+    /// Sorts the spans by start time, and moves the origin to the start of the first one. This changes span indexes.
     pub(super) fn sort(&mut self) {
         let mut order: Vec<usize> = (0..self.spans.len()).collect();
         order.sort_by_key(|span| self.spans[*span].start);
-        let mut places = vec![0; order.len()];
-        for (place, span) in order.iter().enumerate() {
-            places[*span] = place;
+        let mut new_indexes = vec![0; order.len()];
+        for (index, span) in order.iter().enumerate() {
+            new_indexes[*span] = index;
         }
         let first = order.first().map_or(0, |span| self.spans[*span].start);
-        let placed = |span: OutlineSpan| OutlineSpan {
-            parent: span.parent.place().map_or(span.parent, |up| Parent::At(places[up])),
-            start: (span.start - first).min(LONGEST),
+        let reindexed = |span: OutlineSpan| OutlineSpan {
+            parent: span
+                .parent
+                .index()
+                .map_or(span.parent, |parent| OutlineParent::Index(new_indexes[parent])),
+            start: (span.start - first).min(MAX_NANOS),
             ..span
         };
-        self.spans = order.iter().map(|span| placed(self.spans[*span])).collect();
+        self.spans = order.iter().map(|span| reindexed(self.spans[*span])).collect();
         self.origin = UnixNanos(self.origin.0.saturating_add_signed(first));
     }
 }

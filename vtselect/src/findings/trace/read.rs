@@ -1,27 +1,27 @@
-//! Asks storage: for the outlines of traces, and for the rows and numbers that they are compared with.
+//! Storage queries for trace outlines, and for the spans and statistics that they are compared with.
 
-use super::explained::Explained;
-use super::outline::{Outline, OutlineTexts};
-use super::records::Record;
+use super::analysis::AnalyzedTrace;
+use super::outline::{OutlineStrings, TraceOutline};
+use super::records::OutlineRecord;
 use crate::query::QuerySession;
 use common::contract::QueryError;
 use common::ids::{SpanId, TenantId, TraceId};
 use common::query::{
-    AggregateQuery, Answer, Column, Filter, Function, GroupKey, Groups, Plan, Predicate, Projection, RowOrder, RowPart,
-    RowsQuery, Shape, SpanField, TextMatch,
+    AggregateFunction, AggregateGroups, AggregateQuery, Column, GroupKey, Predicate, QueryPlan, QueryResult,
+    QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanField, SpanFilter, TextMatch,
 };
-use common::schedule::{give_way, hold};
+use common::schedule::{maybe_yield, reserve_memory};
 use common::span::{Span, Trace};
 use common::time::TimeRange;
 use common::value::AttrValue;
 use hashbrown::HashMap;
 use std::sync::Arc;
 
-/// What a span takes while it is read and explained.
+/// Memory needed per span while it is read and analyzed.
 const BYTES_PER_SPAN: usize = 256;
 
-/// What is read of each span, in the order of [`Records::record`].
-const FIELDS: [SpanField; 7] = [
+/// The fields read for each span, in the order that [`OutlineCollector::parse_record`] expects.
+const OUTLINE_FIELDS: [SpanField; 7] = [
     SpanField::SpanId,
     SpanField::ParentSpanId,
     SpanField::Start,
@@ -31,7 +31,7 @@ const FIELDS: [SpanField; 7] = [
     SpanField::Name,
 ];
 
-/// Reads within the limits of one request. All its errors are those of plans.
+/// Reads traces within the limits of one request. All its errors come from executing query plans.
 #[derive(Clone, Copy)]
 pub struct TraceReader<'a> {
     pub session: &'a QuerySession,
@@ -39,80 +39,90 @@ pub struct TraceReader<'a> {
 }
 
 impl TraceReader<'_> {
-    /// The traces in the order of their ids here; unknown ones are left out. Each span has the first of `attributes` that it has.
-    pub async fn outlines(self, ids: &[TraceId], attributes: Vec<Column>) -> Result<Vec<Outline>, QueryError> {
+    /// Returns the outlines in the order of `ids`, omitting unknown traces. Each span gets the first of `attributes`
+    /// for which it has a value.
+    pub async fn outlines(self, ids: &[TraceId], attributes: Vec<Column>) -> Result<Vec<TraceOutline>, QueryError> {
         if ids.is_empty() {
             return Ok(Vec::new());
         }
-        // Of one trace all spans have the same id, and there may be many.
+        // For a single trace, skip the trace id column: it is the same for all spans, and there may be many.
         let mut columns = Vec::from_iter((ids.len() > 1).then_some(Column::Field(SpanField::TraceId)));
-        columns.extend(FIELDS.map(Column::Field));
+        columns.extend(OUTLINE_FIELDS.map(Column::Field));
         columns.push(Column::service());
         columns.extend(attributes);
-        let filter = with_id(SpanField::TraceId, ids);
+        let filter = id_filter(SpanField::TraceId, ids);
         let parts = self
-            .rows(TimeRange::ALL, filter, all(Projection::Columns(columns)))
+            .rows(TimeRange::ALL, filter, all_rows(RowProjection::Columns(columns)))
             .await?;
         let ids = ids.to_vec();
-        self.session.work(move |_| outlines(&ids, &parts)).await
+        self.session.run_on_pool(move |_| build_outlines(&ids, &parts)).await
     }
 
-    /// The same, explained.
-    pub async fn explained(self, ids: &[TraceId], attributes: Vec<Column>) -> Result<Vec<Explained>, QueryError> {
+    /// Like `outlines`, but also analyzes each trace.
+    pub async fn analyzed_traces(
+        self,
+        ids: &[TraceId],
+        attributes: Vec<Column>,
+    ) -> Result<Vec<AnalyzedTrace>, QueryError> {
         let outlines = self.outlines(ids, attributes).await?;
-        let explain = move |_: &_| outlines.into_iter().map(Explained::new).collect();
-        self.session.work(explain).await
+        let analyze = move |_: &_| outlines.into_iter().map(AnalyzedTrace::new).collect();
+        self.session.run_on_pool(analyze).await
     }
 
-    /// Some spans of a trace with all that they have, by their start.
+    /// Returns the given spans of a trace with all their data, sorted by start time.
     pub async fn spans_by_id(self, trace: TraceId, ids: &[SpanId]) -> Result<Vec<Span>, QueryError> {
-        let filter = with_id(SpanField::TraceId, [trace]).and(with_id(SpanField::SpanId, ids));
-        // Both ends of a call may have one id, and a faulty sender gives it to all.
+        let filter = id_filter(SpanField::TraceId, [trace]).and(id_filter(SpanField::SpanId, ids));
+        // The client and server spans of a call may share an id, and a faulty sender may use one id for all spans.
         let spans = self.spans(TimeRange::ALL, filter, Some((4 * ids.len().max(1), RowOrder::Any)));
         Ok(Trace::new(trace, spans.await?).spans)
     }
 
-    /// Whether a trace has any span.
+    /// True if the trace has at least one stored span.
     pub async fn is_stored(self, trace: TraceId) -> Result<bool, QueryError> {
-        let filter = with_id(SpanField::TraceId, [trace]);
+        let filter = id_filter(SpanField::TraceId, [trace]);
         Ok(!self
             .spans(TimeRange::ALL, filter, Some((1, RowOrder::Any)))
             .await?
             .is_empty())
     }
 
-    async fn answer(self, range: TimeRange, filter: Filter, shape: Shape) -> Result<Answer, QueryError> {
-        let plan = Plan {
+    async fn query(self, range: TimeRange, filter: SpanFilter, shape: QueryShape) -> Result<QueryResult, QueryError> {
+        let plan = QueryPlan {
             tenant: self.tenant,
             range,
             filter,
             shape,
         };
-        self.session.whole(plan).await
+        self.session.execute(plan).await
     }
 
-    async fn rows(self, range: TimeRange, filter: Filter, query: RowsQuery) -> Result<Vec<RowPart>, QueryError> {
-        match self.answer(range, filter, Shape::Rows(query)).await? {
-            Answer::Rows { parts, .. } => Ok(parts),
+    async fn rows(
+        self,
+        range: TimeRange,
+        filter: SpanFilter,
+        query: RowsQuery,
+    ) -> Result<Vec<ResultRowBatch>, QueryError> {
+        match self.query(range, filter, QueryShape::Rows(query)).await? {
+            QueryResult::Rows { parts, .. } => Ok(parts),
             _ => Err(QueryError::Storage("the storage response has no rows".to_owned())),
         }
     }
 
-    /// Whole spans, in any order. With a limit there may be that many of each node.
+    /// Returns full spans, in any order. A limit applies to each storage node separately.
     pub(super) async fn spans(
         self,
         range: TimeRange,
-        filter: Filter,
-        first: Option<(usize, RowOrder)>,
+        filter: SpanFilter,
+        limit_and_order: Option<(usize, RowOrder)>,
     ) -> Result<Vec<Span>, QueryError> {
-        let query = first.map_or(all(Projection::Spans), |(limit, order)| RowsQuery {
-            projection: Projection::Spans,
+        let query = limit_and_order.map_or(all_rows(RowProjection::Spans), |(limit, order)| RowsQuery {
+            projection: RowProjection::Spans,
             order,
             limit: Some(limit),
         });
         let spans = |part| match part {
-            RowPart::Spans(spans) => spans,
-            RowPart::Columns(_) => Vec::new(),
+            ResultRowBatch::Spans(spans) => spans,
+            ResultRowBatch::Columns(_) => Vec::new(),
         };
         let parts = self.rows(range, filter, query).await?;
         Ok(parts.into_iter().flat_map(spans).collect())
@@ -121,19 +131,19 @@ impl TraceReader<'_> {
     pub(super) async fn groups(
         self,
         range: TimeRange,
-        filter: Filter,
+        filter: SpanFilter,
         by: Vec<Column>,
-        functions: Vec<Function>,
-    ) -> Result<Groups, QueryError> {
+        functions: Vec<AggregateFunction>,
+    ) -> Result<AggregateGroups, QueryError> {
         let by = by.into_iter().map(|column| GroupKey { column, bucket: None }).collect();
-        match (self.answer(range, filter, Shape::Aggregate(AggregateQuery { by, functions }))).await? {
-            Answer::Groups { groups, .. } => Ok(groups),
+        match (self.query(range, filter, QueryShape::Aggregate(AggregateQuery { by, functions }))).await? {
+            QueryResult::Groups { groups, .. } => Ok(groups),
             _ => Err(QueryError::Storage("the storage response has no groups".to_owned())),
         }
     }
 }
 
-fn all(projection: Projection) -> RowsQuery {
+fn all_rows(projection: RowProjection) -> RowsQuery {
     RowsQuery {
         projection,
         order: RowOrder::Any,
@@ -141,110 +151,111 @@ fn all(projection: Projection) -> RowsQuery {
     }
 }
 
-/// Spans with one of these ids.
-pub(super) fn with_id(field: SpanField, ids: impl IntoIterator<Item = impl ToString>) -> Filter {
-    with_text(Column::Field(field), ids.into_iter().map(|id| id.to_string().into()))
+/// Matches spans with one of these ids.
+pub(super) fn id_filter(field: SpanField, ids: impl IntoIterator<Item = impl ToString>) -> SpanFilter {
+    strings_filter(Column::Field(field), ids.into_iter().map(|id| id.to_string().into()))
 }
 
-/// Spans with one of these texts. The empty one also stands for none.
-pub(super) fn with_text(column: Column, texts: impl IntoIterator<Item = Arc<str>>) -> Filter {
-    let mut texts: Vec<Arc<str>> = texts.into_iter().collect();
-    texts.sort_unstable();
-    texts.dedup();
-    let lacks = texts.first().filter(|text| text.is_empty());
-    let mut ways = Vec::from_iter(lacks.map(|_| !Filter::Test(column.clone(), Predicate::Exists)));
-    ways.push(Filter::Test(column, Predicate::Text(TextMatch::In(texts))));
-    Filter::any(ways)
+/// Matches spans with one of these values. The empty string also matches spans without a value.
+pub(super) fn strings_filter(column: Column, values: impl IntoIterator<Item = Arc<str>>) -> SpanFilter {
+    let mut values: Vec<Arc<str>> = values.into_iter().collect();
+    values.sort_unstable();
+    values.dedup();
+    let empty_value = values.first().filter(|text| text.is_empty());
+    let mut alternatives = Vec::from_iter(empty_value.map(|_| !SpanFilter::Test(column.clone(), Predicate::Exists)));
+    alternatives.push(SpanFilter::Test(column, Predicate::Text(TextMatch::In(values))));
+    SpanFilter::any(alternatives)
 }
 
-/// The calls of an operation.
-pub(super) fn of_operation(service: &Arc<str>, name: &Arc<str>) -> Filter {
-    with_text(Column::service(), [service.clone()]).and(with_text(Column::Field(SpanField::Name), [name.clone()]))
+/// Matches the spans of an operation.
+pub(super) fn operation_filter(service: &Arc<str>, name: &Arc<str>) -> SpanFilter {
+    strings_filter(Column::service(), [service.clone()])
+        .and(strings_filter(Column::Field(SpanField::Name), [name.clone()]))
 }
 
-fn outlines(ids: &[TraceId], parts: &[RowPart]) -> Result<Vec<Outline>, QueryError> {
-    let mut read = Records::default();
-    let only = ids.first().copied().filter(|_| ids.len() == 1);
+fn build_outlines(ids: &[TraceId], parts: &[ResultRowBatch]) -> Result<Vec<TraceOutline>, QueryError> {
+    let mut collector = OutlineCollector::default();
+    let single_trace = ids.first().copied().filter(|_| ids.len() == 1);
     for part in parts {
-        let RowPart::Columns(rows) = part else { continue };
-        hold(rows.len * BYTES_PER_SPAN, "the outline of a trace")?;
+        let ResultRowBatch::Columns(rows) = part else { continue };
+        reserve_memory(rows.len * BYTES_PER_SPAN, "the outline of a trace")?;
         for row in 0..rows.len {
             if row % 256 == 0 {
-                give_way()?;
+                maybe_yield()?;
             }
             let mut values = rows.columns.iter().map(|column| column.get(row));
-            let trace = only.or_else(|| values.next()??.as_str()?.parse().ok());
-            if let (Some(trace), Some(record)) = (trace, read.record(values)) {
-                read.traces.entry(trace).or_default().push(record);
+            let trace = single_trace.or_else(|| values.next()??.as_str()?.parse().ok());
+            if let (Some(trace), Some(record)) = (trace, collector.parse_record(values)) {
+                collector.traces.entry(trace).or_default().push(record);
             }
         }
     }
-    let texts = Arc::new(OutlineTexts {
-        names: read.names.list,
-        services: read.services.list,
-        attributes: read.attributes.list,
+    let strings = Arc::new(OutlineStrings {
+        names: collector.names.list,
+        services: collector.services.list,
+        attributes: collector.attributes.list,
     });
-    let outline = |id: &TraceId| Outline::stored(*id, read.traces.remove(id)?, texts.clone());
+    let outline = |id: &TraceId| TraceOutline::from_records(*id, collector.traces.remove(id)?, strings.clone());
     Ok(ids.iter().filter_map(outline).collect())
 }
 
-/// Texts, each once.
+/// Interns strings and assigns them consecutive codes.
 #[derive(Default)]
-struct Texts {
-    places: HashMap<Arc<str>, u32>,
+struct OutlineStringInterner {
+    codes: HashMap<Arc<str>, u32>,
     list: Vec<Arc<str>>,
 }
 
-impl Texts {
-    fn place(&mut self, text: Arc<str>) -> u32 {
+impl OutlineStringInterner {
+    fn intern(&mut self, text: Arc<str>) -> u32 {
         let next = self.list.len() as u32;
-        *self.places.entry(text).or_insert_with_key(|text| {
+        *self.codes.entry(text).or_insert_with_key(|text| {
             self.list.push(text.clone());
             next
         })
     }
 }
 
-/// The spans of traces, as they are put together out of rows.
+/// Collects the spans of traces from result rows.
 #[derive(Default)]
-struct Records {
-    traces: HashMap<TraceId, Vec<Record>>,
-    names: Texts,
-    services: Texts,
-    attributes: Texts,
+struct OutlineCollector {
+    traces: HashMap<TraceId, Vec<OutlineRecord>>,
+    names: OutlineStringInterner,
+    services: OutlineStringInterner,
+    attributes: OutlineStringInterner,
 }
 
-impl Records {
-    /// A span out of the values behind that of its trace.
-    fn record(&mut self, mut values: impl Iterator<Item = Option<AttrValue>>) -> Option<Record> {
+impl OutlineCollector {
+    /// Parses a span from the values that follow the trace id.
+    fn parse_record(&mut self, mut values: impl Iterator<Item = Option<AttrValue>>) -> Option<OutlineRecord> {
         let mut next = || values.next().flatten();
         let id = next()?.as_str()?.parse().ok()?;
         let parent = next().and_then(|parent| parent.as_str()?.parse().ok());
-        let (start, duration) = (number(next()), number(next()));
-        // Numbers that OTLP does not define count as nothing said.
-        let defined = |value, most: u8| u8::try_from(number(value)).ok().filter(|code| *code <= most);
+        let (start, duration) = (to_u64(next()), to_u64(next()));
+        // Values that OTLP does not define are treated as unset.
+        let defined = |value, max: u8| u8::try_from(to_u64(value)).ok().filter(|code| *code <= max);
         let (kind, status) = (defined(next(), 5), defined(next(), 2));
-        let (name, service) = (text(next()), text(next()));
+        let (name, service) = (to_shared_str(next()), to_shared_str(next()));
         let attribute = values
             .flatten()
-            .map(|value| text(Some(value)))
+            .map(|value| to_shared_str(Some(value)))
             .find(|text| !text.is_empty());
-        Some(Record {
+        Some(OutlineRecord {
             start,
             id,
             kind: kind.unwrap_or_default(),
-            name: self.names.place(name),
+            name: self.names.intern(name),
             parent,
             duration,
             status: status.unwrap_or_default(),
-            service: self.services.place(service),
-            attribute: attribute.map(|text| self.attributes.place(text)),
+            service: self.services.intern(service),
+            attribute: attribute.map(|text| self.attributes.intern(text)),
         })
     }
 }
 
-/// A number that is not negative; large ones come as texts.
-fn number(value: Option<AttrValue>) -> u64 {
+/// Converts a value to an unsigned integer. Large numbers arrive as strings.
+fn to_u64(value: Option<AttrValue>) -> u64 {
     match value {
         Some(AttrValue::Int(number)) => u64::try_from(number).unwrap_or_default(),
         Some(AttrValue::Str(text)) => text.parse().unwrap_or_default(),
@@ -252,7 +263,7 @@ fn number(value: Option<AttrValue>) -> u64 {
     }
 }
 
-fn text(value: Option<AttrValue>) -> Arc<str> {
+fn to_shared_str(value: Option<AttrValue>) -> Arc<str> {
     match value {
         None => Arc::default(),
         Some(AttrValue::Str(text)) => text,

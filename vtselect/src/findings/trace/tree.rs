@@ -1,62 +1,62 @@
-//! Who is below whom.
+//! The parent-child structure of a trace.
 
-use super::outline::{OutlineSpan, Parent};
+use super::outline::{OutlineParent, OutlineSpan};
 use std::cmp::Reverse;
 
-/// All lists of siblings are in the order of their start.
+/// The span tree of an outline. Siblings are sorted by start time.
 #[derive(Debug)]
-pub(super) struct Tree {
-    /// The children of span `n` lie in `children` from `first[n]` to `first[n + 1]`
-    first: Vec<usize>,
+pub(super) struct OutlineTree {
+    /// The children of span `n` are `children[offsets[n]..offsets[n + 1]]`
+    offsets: Vec<usize>,
     children: Vec<usize>,
     /// Spans without a parent, or whose parent is missing
     pub(super) roots: Vec<usize>,
-    /// All spans, each before its children
-    pub(super) order: Vec<usize>,
+    /// All spans in preorder: each before its children
+    pub(super) preorder: Vec<usize>,
 }
 
-impl Tree {
-    pub(super) fn of(spans: &[OutlineSpan]) -> Self {
-        let mut first = vec![0; spans.len() + 1];
-        for parent in spans.iter().filter_map(|span| span.parent.place()) {
-            first[parent + 1] += 1;
+impl OutlineTree {
+    pub(super) fn new(spans: &[OutlineSpan]) -> Self {
+        let mut offsets = vec![0; spans.len() + 1];
+        for parent in spans.iter().filter_map(|span| span.parent.index()) {
+            offsets[parent + 1] += 1;
         }
-        for place in 0..spans.len() {
-            first[place + 1] += first[place];
+        for index in 0..spans.len() {
+            offsets[index + 1] += offsets[index];
         }
-        let (mut next, mut children, mut roots) = (first.clone(), vec![0; first[spans.len()]], Vec::new());
-        for (place, span) in spans.iter().enumerate() {
-            match span.parent.place() {
+        let (mut next, mut children, mut roots) = (offsets.clone(), vec![0; offsets[spans.len()]], Vec::new());
+        for (index, span) in spans.iter().enumerate() {
+            match span.parent.index() {
                 Some(parent) => {
-                    children[next[parent]] = place;
+                    children[next[parent]] = index;
                     next[parent] += 1;
                 }
-                None => roots.push(place),
+                None => roots.push(index),
             }
         }
-        let mut order = Vec::with_capacity(spans.len());
-        let mut open: Vec<usize> = roots.iter().rev().copied().collect();
-        while let Some(span) = open.pop() {
-            order.push(span);
-            open.extend(children[first[span]..first[span + 1]].iter().rev());
+        let mut preorder = Vec::with_capacity(spans.len());
+        let mut stack: Vec<usize> = roots.iter().rev().copied().collect();
+        while let Some(span) = stack.pop() {
+            preorder.push(span);
+            stack.extend(children[offsets[span]..offsets[span + 1]].iter().rev());
         }
         Self {
-            first,
+            offsets,
             children,
             roots,
-            order,
+            preorder,
         }
     }
 
     pub(super) fn children(&self, span: usize) -> &[usize] {
-        &self.children[self.first[span]..self.first[span + 1]]
+        &self.children[self.offsets[span]..self.offsets[span + 1]]
     }
 
-    /// The root that a person means by "the trace": the longest, and rather one that names no parent.
+    /// Returns the root that represents the trace to the user: the longest one, preferring spans without a parent id.
     pub(super) fn main_root(&self, spans: &[OutlineSpan]) -> usize {
         let rank = |root: &usize| {
             (
-                spans[*root].parent == Parent::None,
+                spans[*root].parent == OutlineParent::None,
                 spans[*root].duration,
                 Reverse(*root),
             )

@@ -1,10 +1,10 @@
-//! What was said to a model and by it, out of one span of any dialect.
+//! Extracts the input and output messages of a model from a span in any convention.
 //!
-//! `places` knows where dialects keep messages, `shapes` what these look like, and `tree` makes one form of JSON, of maps, and of
-//! attributes with numbered keys.
+//! `sources` lists where the conventions store messages, `parser` reads their structure, and `tree` converts JSON, maps
+//! and attributes with numbered keys to one representation.
 
-mod places;
-mod shapes;
+mod parser;
+mod sources;
 #[cfg(test)]
 mod tests;
 mod tree;
@@ -12,27 +12,29 @@ mod tree;
 use serde::Serialize;
 use std::sync::Arc;
 
+/// The role of a message's author.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Speaker {
+pub enum MessageSpeaker {
     System,
     User,
     Assistant,
     Tool,
 }
 
-/// One part of a message. Messages themselves are not kept: senders group the same parts differently from one call to the next.
+/// One part of a message. Message boundaries are not kept, because senders group the same parts differently from one
+/// call to the next.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct MessagePart {
-    pub speaker: Speaker,
-    pub content: Content,
-    /// What is said, or the arguments or the result of a tool; of an attachment, what it is
+    pub speaker: MessageSpeaker,
+    pub kind: MessagePartKind,
+    /// The message text, the arguments or result of a tool call, or the description of an attachment
     pub text: Arc<str>,
 }
 
-/// Ids and names are empty where they were not sent.
+/// The kind of a message part. Ids and names are empty if they were not sent.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub enum Content {
+pub enum MessagePartKind {
     Text,
     Reasoning,
     Attachment,
@@ -40,22 +42,22 @@ pub enum Content {
     ToolResult { id: Arc<str> },
 }
 
-/// What a model or an agent was given, and what it answered. Both are empty where content is not recorded.
+/// The input and output of a model or agent. Both are empty if content is not recorded.
 #[derive(Default, PartialEq, Debug)]
-pub struct Exchange {
-    /// System text first
+pub struct MessageExchange {
+    /// System instructions come first
     pub input: Vec<MessagePart>,
     pub output: Vec<MessagePart>,
-    /// Why the answer ended, in the sender's word
+    /// Why the output ended, as reported by the sender
     pub finish_reason: Option<Arc<str>>,
-    /// The sender's limits have cut some of it off
-    pub is_cut: bool,
+    /// True if the sender's limits truncated some of the content
+    pub is_truncated: bool,
 }
 
-/// What the span of a tool says of its call.
+/// The call data recorded on a tool's span.
 #[derive(Default, PartialEq, Debug)]
-pub struct ToolUse {
-    /// Empty where it was not sent
+pub struct ToolSpanData {
+    /// Empty if it was not sent
     pub id: Arc<str>,
     pub arguments: Option<Arc<str>>,
     pub result: Option<Arc<str>>,

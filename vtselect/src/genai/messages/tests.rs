@@ -1,5 +1,5 @@
 use super::*;
-use common::span::{Event, Span};
+use common::span::{Span, SpanEvent};
 use common::value::{AttrValue, Attribute};
 
 fn attributes(pairs: &[(&str, &str)]) -> Vec<Attribute> {
@@ -13,22 +13,22 @@ fn span(pairs: &[(&str, &str)]) -> Span {
     }
 }
 
-fn event(name: &str, json: &str) -> Event {
-    let Some(AttrValue::Map(attributes)) = tree::parsed(json) else {
+fn event(name: &str, json: &str) -> SpanEvent {
+    let Some(AttrValue::Map(attributes)) = tree::parse_json(json) else {
         panic!("no map: {json}")
     };
-    Event {
+    SpanEvent {
         name: name.into(),
         attributes,
-        ..Event::default()
+        ..SpanEvent::default()
     }
 }
 
 fn lines(parts: &[MessagePart]) -> Vec<String> {
-    let line = |part: &MessagePart| match &part.content {
-        Content::Text => format!("{:?}: {}", part.speaker, part.text),
-        Content::ToolCall { id, name } => format!("{id} asks {name} {}", part.text),
-        Content::ToolResult { id } => format!("{id} gives {}", part.text),
+    let line = |part: &MessagePart| match &part.kind {
+        MessagePartKind::Text => format!("{:?}: {}", part.speaker, part.text),
+        MessagePartKind::ToolCall { id, name } => format!("{id} asks {name} {}", part.text),
+        MessagePartKind::ToolResult { id } => format!("{id} gives {}", part.text),
         other => format!("{other:?}: {}", part.text),
     };
     parts.iter().map(line).collect()
@@ -46,7 +46,7 @@ const OPENAI: &str = r#"{"model":"m","messages":[
     {"role":"tool","tool_call_id":"c1","content":"dry"}]}"#;
 const ARGUMENTS: &str = r#"{"to":1,"at":2}"#;
 
-fn of_opentelemetry() -> Vec<Span> {
+fn opentelemetry_spans() -> Vec<Span> {
     let as_text = span(&[
         (
             "gen_ai.system_instructions",
@@ -60,19 +60,19 @@ fn of_opentelemetry() -> Vec<Span> {
     ]);
     let mut as_maps = as_text.clone();
     for attribute in &mut as_maps.attributes {
-        attribute.value = tree::parsed(attribute.value.as_str().unwrap()).unwrap();
+        attribute.value = tree::parse_json(attribute.value.as_str().unwrap()).unwrap();
     }
     let with_events = |events| Span {
         events,
         ..Span::default()
     };
-    let details = Event {
+    let details = SpanEvent {
         attributes: as_maps.attributes.clone(),
         ..event("gen_ai.client.inference.operation.details", "{}")
     };
     let call =
         r#"{"tool_calls":[{"id":"c1","type":"function","function":{"name":"sky","arguments":{"to":1,"at":2}}}]}"#;
-    let each = vec![
+    let event_per_message = vec![
         event("gen_ai.system.message", r#"{"content":"Be brief."}"#),
         event("gen_ai.user.message", r#"{"content":"Rain?","log.record.number":1}"#),
         event("gen_ai.user.message", r#"{"gen_ai.system":"without content"}"#),
@@ -80,10 +80,15 @@ fn of_opentelemetry() -> Vec<Span> {
         event("gen_ai.tool.message", r#"{"id":"c1","content":"dry"}"#),
         event("gen_ai.choice", r#"{"index":0,"message":{"content":"No."}}"#),
     ];
-    vec![as_text, as_maps, with_events(vec![details]), with_events(each)]
+    vec![
+        as_text,
+        as_maps,
+        with_events(vec![details]),
+        with_events(event_per_message),
+    ]
 }
 
-fn of_others() -> Vec<Span> {
+fn other_convention_spans() -> Vec<Span> {
     let traceloop = span(&[
         ("gen_ai.prompt.name", "weather"),
         ("gen_ai.prompt.0.role", "system"),
@@ -116,18 +121,18 @@ fn of_others() -> Vec<Span> {
     let input = input.map(|(key, value)| Attribute::new(format!("llm.input_messages.{key}"), value));
     let mut openinference = span(&[("llm.output_messages.0.message.content", "No.")]);
     openinference.attributes.extend(input.iter().cloned());
-    // The sender's limit has left one message of the input, and none of the output.
-    let answer = r#"{"id":"x","choices":[{"finish_reason":"stop","message":{"role":"assistant","content":"No."}}]}"#;
-    let mut dropped = span(&[("input.value", OPENAI), ("output.value", answer)]);
+    // The sender's attribute limit left one input message and no output message.
+    let response = r#"{"id":"x","choices":[{"finish_reason":"stop","message":{"role":"assistant","content":"No."}}]}"#;
+    let mut dropped = span(&[("input.value", OPENAI), ("output.value", response)]);
     dropped.attributes.extend(input[9..].iter().cloned());
     dropped.dropped_attributes_count = 10;
     vec![traceloop, openinference, dropped]
 }
 
 #[test]
-fn all_dialects_give_the_same_messages() {
-    for span in of_opentelemetry().into_iter().chain(of_others()) {
-        let exchange = Exchange::of(&span);
+fn all_conventions_yield_the_same_messages() {
+    for span in opentelemetry_spans().into_iter().chain(other_convention_spans()) {
+        let exchange = MessageExchange::from_span(&span);
         let input = [
             "System: Be brief.",
             "User: Rain?",
@@ -136,31 +141,31 @@ fn all_dialects_give_the_same_messages() {
         ];
         assert_eq!(lines(&exchange.input), input, "{span:?}");
         assert_eq!(lines(&exchange.output), ["Assistant: No."], "{span:?}");
-        assert!(!exchange.is_cut, "{span:?}");
+        assert!(!exchange.is_truncated, "{span:?}");
     }
 }
 
 #[test]
-fn json_that_is_cut_anywhere_gives_the_messages_before_the_cut() {
-    let whole = r#"[{"role":"user","content":"first"},{"role":"user","content":"a\n\"b\" \u00e4 \\ ö end"}]"#;
-    let second = whole.rfind('{').unwrap();
-    for end in (second..whole.len()).filter(|end| whole.is_char_boundary(*end)) {
-        let exchange = Exchange::of(&span(&[("gen_ai.input.messages", &whole[..end])]));
+fn json_truncated_at_any_position_yields_the_preceding_messages() {
+    let json = r#"[{"role":"user","content":"first"},{"role":"user","content":"a\n\"b\" \u00e4 \\ ö end"}]"#;
+    let second = json.rfind('{').unwrap();
+    for end in (second..json.len()).filter(|end| json.is_char_boundary(*end)) {
+        let exchange = MessageExchange::from_span(&span(&[("gen_ai.input.messages", &json[..end])]));
         let lines = lines(&exchange.input);
-        assert!(exchange.is_cut && lines[0] == "User: first", "{end}: {lines:?}");
+        assert!(exchange.is_truncated && lines[0] == "User: first", "{end}: {lines:?}");
         let rest = lines.get(1).map_or("", String::as_str);
         assert!("User: a\n\"b\" ä \\ ö end".starts_with(rest), "{end}: {lines:?}");
     }
 }
 
 #[test]
-fn attachments_are_named_and_what_is_unknown_is_kept() {
+fn attachments_are_described_and_unknown_parts_are_kept() {
     let parts = r#"[{"role":"user","parts":[
         {"type":"blob","modality":"image","mime_type":"image/png","content":"AAAA"},
         {"type":"image_url","image_url":{"url":"data:image/png;base64,AAAA"}},
         {"type":"reasoning","content":"Hm."},
         {"type":"hologram","size":3}]}]"#;
-    let exchange = Exchange::of(&span(&[
+    let exchange = MessageExchange::from_span(&span(&[
         ("gen_ai.input.messages", parts),
         ("gen_ai.output.messages", "[1] is no JSON"),
     ]));
@@ -175,25 +180,25 @@ fn attachments_are_named_and_what_is_unknown_is_kept() {
 }
 
 #[test]
-fn nothing_is_too_deep() {
+fn deep_nesting_does_not_overflow_the_stack() {
     let (json, key) = (
         "[".repeat(100_000),
         format!("gen_ai.completion{}", ".0".repeat(100_000)),
     );
-    let exchange = Exchange::of(&span(&[("gen_ai.input.messages", &json), (&key, "deep")]));
+    let exchange = MessageExchange::from_span(&span(&[("gen_ai.input.messages", &json), (&key, "deep")]));
     assert_eq!(lines(&exchange.input), [format!("User: {json}")]);
     assert_eq!(lines(&exchange.output), ["Assistant: deep"]);
 }
 
 #[test]
-fn results_lose_the_json_that_only_wraps_a_text() {
+fn json_wrappers_around_text_results_are_removed() {
     for (sent, result) in [
         (r#""a\nb""#, "a\nb"),
         (r#"{"content":[{"type":"text","text":"a"}]}"#, "a"),
         (r#"{"type":"json","value":{"a":1}}"#, r#"{"a":1}"#),
         (r#"{"type": "cat", "id": 1e400}"#, r#"{"type": "cat", "id": 1e400}"#),
     ] {
-        let tool = ToolUse::of(&span(&[("output.value", sent)]));
+        let tool = ToolSpanData::from_span(&span(&[("output.value", sent)]));
         assert_eq!(tool.result.as_deref(), Some(result));
     }
 }

@@ -1,13 +1,13 @@
-//! Repairs to attributes.
+//! Adjustments to span, event and resource attributes.
 
-use super::warn;
+use super::add_warning;
 use common::span::{Resource, Span};
 use common::value::{AttrValue, Attribute, find};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-/// Attributes of the library that made a span: they belong to its resource.
-const LIBRARY: [&str; 5] = [
+/// Attributes that describe the telemetry SDK. They belong on the resource, not on the span.
+const LIBRARY_KEYS: [&str; 5] = [
     "telemetry.sdk.language",
     "telemetry.sdk.name",
     "telemetry.sdk.version",
@@ -27,36 +27,38 @@ pub(crate) fn sort(spans: &mut [Span]) {
     }
 }
 
-/// Writes IPv4 addresses that are stored as numbers with dots.
-pub(crate) fn dot_addresses(spans: &mut [Span]) {
-    let mut dotted: Vec<(Arc<Resource>, Arc<Resource>)> = Vec::new();
+/// Converts IPv4 addresses that are stored as numbers to dotted notation.
+pub(crate) fn format_ip_addresses(spans: &mut [Span]) {
+    let mut converted_resources: Vec<(Arc<Resource>, Arc<Resource>)> = Vec::new();
     for span in spans {
-        span.attributes.iter_mut().for_each(dot_address);
-        if !span.resource.attributes.iter().any(|a| dotted_address(a).is_some()) {
+        span.attributes.iter_mut().for_each(format_ip_address);
+        if !span.resource.attributes.iter().any(|a| numeric_ip_address(a).is_some()) {
             continue;
         }
-        let known = dotted.iter().find(|(stored, _)| Arc::ptr_eq(stored, &span.resource));
-        let repaired = match known {
-            Some((_, repaired)) => repaired.clone(),
+        let cached = converted_resources
+            .iter()
+            .find(|(stored, _)| Arc::ptr_eq(stored, &span.resource));
+        let converted = match cached {
+            Some((_, converted)) => converted.clone(),
             None => {
                 let mut resource = Resource::clone(&span.resource);
-                resource.attributes.iter_mut().for_each(dot_address);
-                let repaired = Arc::new(resource);
-                dotted.push((span.resource.clone(), repaired.clone()));
-                repaired
+                resource.attributes.iter_mut().for_each(format_ip_address);
+                let converted = Arc::new(resource);
+                converted_resources.push((span.resource.clone(), converted.clone()));
+                converted
             }
         };
-        span.resource = repaired;
+        span.resource = converted;
     }
 }
 
-fn dot_address(attribute: &mut Attribute) {
-    if let Some(address) = dotted_address(attribute) {
+fn format_ip_address(attribute: &mut Attribute) {
+    if let Some(address) = numeric_ip_address(attribute) {
         attribute.value = address.to_string().into();
     }
 }
 
-fn dotted_address(attribute: &Attribute) -> Option<Ipv4Addr> {
+fn numeric_ip_address(attribute: &Attribute) -> Option<Ipv4Addr> {
     if !matches!(&*attribute.key, "ip" | "peer.ipv4") {
         return None;
     }
@@ -65,11 +67,12 @@ fn dotted_address(attribute: &Attribute) -> Option<Ipv4Addr> {
         AttrValue::Double(number) => number as u64,
         _ => return None,
     };
-    // The low 32 bits, as Jaeger has it.
+    // Use the low 32 bits, as Jaeger does.
     Some(Ipv4Addr::from_bits((bits & 0xffff_ffff) as u32))
 }
 
-/// Moves attributes of the telemetry library from spans to their resource, for all spans of that resource.
+/// Moves telemetry SDK attributes from spans to their resource. The updated resource applies to all spans that share
+/// it.
 pub(crate) fn move_library_attributes(spans: &mut [Span]) {
     let has_any = |span: &Span| span.attributes.iter().any(|a| is_library(&a.key));
     if !spans.iter().any(has_any) {
@@ -77,14 +80,17 @@ pub(crate) fn move_library_attributes(spans: &mut [Span]) {
     }
     let mut moved: Vec<(Arc<Resource>, Resource)> = Vec::new();
     for span in spans.iter_mut().filter(|span| has_any(span)) {
-        let place = match moved.iter().position(|(stored, _)| same(stored, &span.resource)) {
-            Some(place) => place,
+        let index = match moved
+            .iter()
+            .position(|(stored, _)| is_same_resource(stored, &span.resource))
+        {
+            Some(index) => index,
             None => {
                 moved.push((span.resource.clone(), Resource::clone(&span.resource)));
                 moved.len() - 1
             }
         };
-        if let Some((_, resource)) = moved.get_mut(place) {
+        if let Some((_, resource)) = moved.get_mut(index) {
             move_attributes(span, resource);
         }
     }
@@ -93,18 +99,21 @@ pub(crate) fn move_library_attributes(spans: &mut [Span]) {
         .map(|(stored, resource)| (stored, Arc::new(resource)))
         .collect();
     for span in spans {
-        if let Some((_, resource)) = moved.iter().find(|(stored, _)| same(stored, &span.resource)) {
+        if let Some((_, resource)) = moved
+            .iter()
+            .find(|(stored, _)| is_same_resource(stored, &span.resource))
+        {
             span.resource = resource.clone();
         }
     }
 }
 
-fn same(a: &Arc<Resource>, b: &Arc<Resource>) -> bool {
+fn is_same_resource(a: &Arc<Resource>, b: &Arc<Resource>) -> bool {
     Arc::ptr_eq(a, b) || a == b
 }
 
 fn is_library(key: &str) -> bool {
-    key.starts_with(LIBRARY_PREFIX) && LIBRARY.contains(&key)
+    key.starts_with(LIBRARY_PREFIX) && LIBRARY_KEYS.contains(&key)
 }
 
 fn move_attributes(span: &mut Span, resource: &mut Resource) {
@@ -115,7 +124,7 @@ fn move_attributes(span: &mut Span, resource: &mut Resource) {
         }
         match find(&resource.attributes, &attribute.key) {
             None => resource.attributes.push(attribute.clone()),
-            Some(AttrValue::Str(known)) if attribute.value.as_str() == Some(known) => {}
+            Some(AttrValue::Str(existing)) if attribute.value.as_str() == Some(existing) => {}
             Some(_) => {
                 conflicts.push(attribute.key.clone());
                 return true;
@@ -124,7 +133,7 @@ fn move_attributes(span: &mut Span, resource: &mut Resource) {
         false
     });
     for key in conflicts {
-        warn(
+        add_warning(
             span,
             format!("conflicting values between Span and Resource for attribute {key}"),
         );

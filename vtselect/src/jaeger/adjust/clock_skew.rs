@@ -1,7 +1,8 @@
-//! Where a child's times do not fit into its parent's and they ran on different hosts, their clocks disagree: the
-//! child is shifted to the middle of its parent, or, beyond the bound, only warned about.
+//! Clock skew adjustment. If a child span does not fit within its parent and the two ran on different hosts, their
+//! clocks disagree. The child is then centered in its parent, or only gets a warning if the shift would exceed the
+//! limit.
 
-use super::warn;
+use super::add_warning;
 use crate::go::duration;
 use common::ids::SpanId;
 use common::span::{Resource, Span};
@@ -11,99 +12,102 @@ use hashbrown::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Shifts times by at most `max`; zero only warns. Returns whether every span has a root: those that are their own ancestors
-/// are left as they are.
+/// Shifts timestamps by at most `max`; zero only adds warnings. Returns true if every span is reachable from a root.
+/// Spans that are their own ancestors are left unchanged.
 pub(crate) fn correct(spans: &mut [Span], max: Duration) -> bool {
     let max = i64::try_from(max.as_nanos()).unwrap_or(i64::MAX);
-    let tree = Tree::of(spans);
-    for place in &tree.repeated {
-        warn_at(spans, *place, || {
+    let tree = ClockSkewTree::from_spans(spans);
+    for index in &tree.duplicates {
+        add_warning_at(spans, *index, || {
             "duplicate span IDs; skipping clock skew adjustment".to_owned()
         });
     }
-    for (place, parent) in &tree.orphans {
+    for (index, parent) in &tree.orphans {
         let text = || format!("parent span ID={parent} is not in the trace; skipping clock skew adjustment");
-        warn_at(spans, *place, text);
+        add_warning_at(spans, *index, text);
     }
-    let hosts = hosts_of(spans);
-    let host = |place: usize| hosts.get(place).map_or("", |host| host.as_ref());
+    let hosts = span_hosts(spans);
+    let host = |index: usize| hosts.get(index).map_or("", |host| host.as_ref());
     let mut reached = 0;
-    let mut todo: Vec<Step> = tree
+    let mut stack: Vec<PendingSpan> = tree
         .roots
         .iter()
-        .map(|root| Step {
-            place: *root,
+        .map(|root| PendingSpan {
+            index: *root,
             parent: None,
             skew: 0,
         })
         .collect();
-    while let Some(Step {
-        place,
+    while let Some(PendingSpan {
+        index,
         parent,
         mut skew,
-    }) = todo.pop()
+    }) = stack.pop()
     {
         reached += 1;
         if let Some(parent) = parent
-            && (host(place) != host(parent) || host(place).is_empty())
+            && (host(index) != host(parent) || host(index).is_empty())
         {
-            skew = skew_between(spans, place, parent);
+            skew = skew_between(spans, index, parent);
         }
-        shift(spans, place, skew, max);
-        let children = tree.children.get(place).into_iter().flatten();
-        todo.extend(children.map(|child| Step {
-            place: *child,
-            parent: Some(place),
+        shift(spans, index, skew, max);
+        let children = tree.children.get(index).into_iter().flatten();
+        stack.extend(children.map(|child| PendingSpan {
+            index: *child,
+            parent: Some(index),
             skew,
         }));
     }
     reached == spans.len()
 }
 
-/// A span to look at, with the skew of its parent's host in nanoseconds.
-struct Step {
-    place: usize,
+/// A span that is still to be visited, with the clock skew of its parent's host in nanoseconds.
+struct PendingSpan {
+    index: usize,
     parent: Option<usize>,
     skew: i64,
 }
 
-/// Who is whose child, as places in the list of spans. Of spans with the same id the first counts.
+/// Parent-child relations, as indexes into the span list. If several spans have the same id, the first one is used.
 #[derive(Default)]
-struct Tree {
+struct ClockSkewTree {
     roots: Vec<usize>,
     children: Vec<Vec<usize>>,
-    repeated: Vec<usize>,
+    duplicates: Vec<usize>,
     orphans: Vec<(usize, SpanId)>,
 }
 
-impl Tree {
-    fn of(spans: &[Span]) -> Self {
+impl ClockSkewTree {
+    fn from_spans(spans: &[Span]) -> Self {
         let mut tree = Self {
             children: vec![Vec::new(); spans.len()],
             ..Self::default()
         };
-        let mut places = HashMap::with_capacity(spans.len());
-        for (place, span) in spans.iter().enumerate() {
-            match places.entry(span.span_id) {
-                hashbrown::hash_map::Entry::Occupied(_) => tree.repeated.push(place),
+        let mut index_by_id = HashMap::with_capacity(spans.len());
+        for (index, span) in spans.iter().enumerate() {
+            match index_by_id.entry(span.span_id) {
+                hashbrown::hash_map::Entry::Occupied(_) => tree.duplicates.push(index),
                 hashbrown::hash_map::Entry::Vacant(entry) => {
-                    entry.insert(place);
+                    entry.insert(index);
                 }
             }
         }
-        for (place, span) in spans.iter().enumerate() {
-            if places.get(&span.span_id) != Some(&place) {
+        for (index, span) in spans.iter().enumerate() {
+            if index_by_id.get(&span.span_id) != Some(&index) {
                 continue;
             }
             let Some(parent) = span.parent_span_id else {
-                tree.roots.push(place);
+                tree.roots.push(index);
                 continue;
             };
-            match places.get(&parent).and_then(|parent| tree.children.get_mut(*parent)) {
-                Some(siblings) => siblings.push(place),
+            match index_by_id
+                .get(&parent)
+                .and_then(|parent| tree.children.get_mut(*parent))
+            {
+                Some(siblings) => siblings.push(index),
                 None => {
-                    tree.orphans.push((place, parent));
-                    tree.roots.push(place);
+                    tree.orphans.push((index, parent));
+                    tree.roots.push(index);
                 }
             }
         }
@@ -111,13 +115,13 @@ impl Tree {
     }
 }
 
-/// The host of each span; empty where its resource does not say.
-fn hosts_of(spans: &[Span]) -> Vec<Arc<str>> {
-    let mut known: Vec<(&Arc<Resource>, Arc<str>)> = Vec::new();
+/// Returns the host of each span, or an empty string if its resource does not name one.
+fn span_hosts(spans: &[Span]) -> Vec<Arc<str>> {
+    let mut cache: Vec<(&Arc<Resource>, Arc<str>)> = Vec::new();
     let mut hosts = Vec::with_capacity(spans.len());
     for span in spans {
-        // Spans of one resource mostly follow each other.
-        let seen = known
+        // Spans of the same resource are usually adjacent.
+        let seen = cache
             .iter()
             .rev()
             .take(16)
@@ -125,8 +129,8 @@ fn hosts_of(spans: &[Span]) -> Vec<Arc<str>> {
         let host = match seen {
             Some((_, host)) => host.clone(),
             None => {
-                let host = host_of(&span.resource);
-                known.push((&span.resource, host.clone()));
+                let host = resource_host(&span.resource);
+                cache.push((&span.resource, host.clone()));
                 host
             }
         };
@@ -135,7 +139,7 @@ fn hosts_of(spans: &[Span]) -> Vec<Arc<str>> {
     hosts
 }
 
-fn host_of(resource: &Resource) -> Arc<str> {
+fn resource_host(resource: &Resource) -> Arc<str> {
     let text = |value: &AttrValue| match value {
         AttrValue::Str(text) => text.clone(),
         _ => Arc::default(),
@@ -155,7 +159,7 @@ fn host_of(resource: &Resource) -> Arc<str> {
     find(&resource.attributes, "host.name").map(text).unwrap_or_default()
 }
 
-/// What to add to the child's times, in nanoseconds.
+/// Returns the offset to add to the child's timestamps, in nanoseconds.
 fn skew_between(spans: &[Span], child: usize, parent: usize) -> i64 {
     let (Some(child), Some(parent)) = (spans.get(child), spans.get(parent)) else {
         return 0;
@@ -163,31 +167,31 @@ fn skew_between(spans: &[Span], child: usize, parent: usize) -> i64 {
     let nanos = |time: UnixNanos| i128::from(time.0);
     let (child_start, child_end) = (nanos(child.start), nanos(child.end));
     let (parent_start, parent_end) = (nanos(parent.start), nanos(parent.end));
-    let spare = (parent_end - parent_start) - (child_end - child_start);
-    let skew = if spare < 0 {
-        // It ran longer than its parent: all that is known is that it did not start earlier.
+    let slack = (parent_end - parent_start) - (child_end - child_start);
+    let skew = if slack < 0 {
+        // The child ran longer than its parent, so we only know that it did not start earlier.
         (parent_start - child_start).max(0)
     } else if child_start >= parent_start && child_end <= parent_end {
         0
     } else {
-        parent_start + spare / 2 - child_start
+        parent_start + slack / 2 - child_start
     };
     i64::try_from(skew).unwrap_or(0)
 }
 
-fn shift(spans: &mut [Span], place: usize, skew: i64, max: i64) {
-    let Some(span) = spans.get_mut(place).filter(|_| skew != 0) else {
+fn shift(spans: &mut [Span], index: usize, skew: i64, max: i64) {
+    let Some(span) = spans.get_mut(index).filter(|_| skew != 0) else {
         return;
     };
     let delta = duration::format(skew);
     if max == 0 {
-        warn(
+        add_warning(
             span,
             format!("clock skew adjustment disabled; not applying calculated delta of {delta}"),
         );
     } else if skew.unsigned_abs() > max.unsigned_abs() {
         let max = duration::format(max);
-        warn(
+        add_warning(
             span,
             format!("max clock skew adjustment delta of {max} exceeded; not applying calculated delta of {delta}"),
         );
@@ -197,12 +201,12 @@ fn shift(spans: &mut [Span], place: usize, skew: i64, max: i64) {
         for event in &mut span.events {
             event.time.0 = event.time.0.saturating_add_signed(skew);
         }
-        warn(span, format!("This span's timestamps were adjusted by {delta}"));
+        add_warning(span, format!("This span's timestamps were adjusted by {delta}"));
     }
 }
 
-fn warn_at(spans: &mut [Span], place: usize, text: impl FnOnce() -> String) {
-    if let Some(span) = spans.get_mut(place) {
-        warn(span, text());
+fn add_warning_at(spans: &mut [Span], index: usize, text: impl FnOnce() -> String) {
+    if let Some(span) = spans.get_mut(index) {
+        add_warning(span, text());
     }
 }

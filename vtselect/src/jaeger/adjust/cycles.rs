@@ -1,173 +1,176 @@
-//! References that go round in a circle. Readers take all references within a trace for ancestors, links too, and follow them
-//! to the root: without one they hang or show nothing.
+//! Breaks reference cycles. Clients treat all references within a trace, including links, as ancestors and follow them
+//! to the root. If there is no root, they hang or show nothing.
 
-use super::warn;
+use super::add_warning;
 use common::ids::SpanId;
-use common::span::{Link, Span};
+use common::span::{Span, SpanLink};
 use hashbrown::HashMap;
 use std::collections::BTreeSet;
 
-/// Whether spans of the trace have links to others of it, besides those to their parents. Without any, parents alone can make a
-/// circle.
-pub(crate) fn has_inner_links(spans: &[Span]) -> bool {
+/// True if any span links to a span of the same trace other than its parent. If not, only parent references can form a
+/// cycle.
+pub(crate) fn has_intra_trace_links(spans: &[Span]) -> bool {
     spans
         .iter()
-        .any(|span| span.links.iter().any(|link| is_inner(link, span)))
+        .any(|span| span.links.iter().any(|link| is_intra_trace_link(link, span)))
 }
 
-/// Takes away parents and links until no span is its own ancestor.
+/// Removes parent references and links until no span is its own ancestor.
 pub(crate) fn remove(spans: &mut [Span]) {
-    let mut places = HashMap::with_capacity(spans.len());
-    for (place, span) in spans.iter().enumerate() {
-        // Of spans with the same id, readers go to the first.
-        places.entry(span.span_id).or_insert(place);
+    let mut index_by_id = HashMap::with_capacity(spans.len());
+    for (index, span) in spans.iter().enumerate() {
+        // If several spans have the same id, clients use the first one.
+        index_by_id.entry(span.span_id).or_insert(index);
     }
-    remove_parents(spans, &places);
-    if has_inner_links(spans) {
-        remove_links(spans, &places);
+    break_parent_cycles(spans, &index_by_id);
+    if has_intra_trace_links(spans) {
+        break_link_cycles(spans, &index_by_id);
     }
 }
 
-fn is_inner(link: &Link, span: &Span) -> bool {
+fn is_intra_trace_link(link: &SpanLink, span: &Span) -> bool {
     link.trace_id == span.trace_id && Some(link.span_id) != span.parent_span_id
 }
 
-type Places = HashMap<SpanId, usize>;
+type SpanIndexById = HashMap<SpanId, usize>;
 
-fn parent_of(spans: &[Span], places: &Places, place: usize) -> Option<usize> {
-    let parent = spans.get(place)?.parent_span_id?;
-    places.get(&parent).copied()
+fn parent_index(spans: &[Span], index_by_id: &SpanIndexById, index: usize) -> Option<usize> {
+    let parent = spans.get(index)?.parent_span_id?;
+    index_by_id.get(&parent).copied()
 }
 
-/// Makes a root of the earliest span of each circle of parents.
-fn remove_parents(spans: &mut [Span], places: &Places) {
-    // The walk towards the root that came by
+/// Breaks each cycle of parent references by making its earliest span a root.
+fn break_parent_cycles(spans: &mut [Span], index_by_id: &SpanIndexById) {
+    // For each span, the start index of the walk toward the root that visited it.
     let mut walks = vec![None; spans.len()];
-    // From the latest on, so that a walk closes its circle at the earliest.
+    // Start with the latest span, so that a walk closes its cycle at the earliest span.
     for start in (0..spans.len()).rev() {
         let mut next = Some(start);
-        while let Some(place) = next {
-            match walks.get_mut(place) {
+        while let Some(index) = next {
+            match walks.get_mut(index) {
                 Some(walk) if walk.is_none() => *walk = Some(start),
                 _ => break,
             }
-            next = parent_of(spans, places, place);
-            let is_circle = next.is_some_and(|parent| walks.get(parent) == Some(&Some(start)));
-            if let Some(span) = spans.get_mut(place)
-                && (is_circle || span.parent_span_id == Some(span.span_id))
+            next = parent_index(spans, index_by_id, index);
+            let is_cycle = next.is_some_and(|parent| walks.get(parent) == Some(&Some(start)));
+            if let Some(span) = spans.get_mut(index)
+                && (is_cycle || span.parent_span_id == Some(span.span_id))
                 && let Some(parent) = span.parent_span_id.take()
             {
-                warn(span, format!("parent {parent} removed: the span is its own ancestor"));
+                add_warning(span, format!("parent {parent} removed: the span is its own ancestor"));
                 next = None;
             }
         }
     }
 }
 
-/// Puts spans in an order in which none comes before those that it refers to. Where there is none, the earliest span whose
-/// parent has its place loses its links to those without one.
-fn remove_links(spans: &mut [Span], places: &Places) {
-    let mut order = Order::new(spans, places);
-    while let Some(place) = order.next() {
-        if order.has_missing(place)
-            && let Some(span) = spans.get_mut(place)
+/// Sorts the spans topologically, so that each comes after the spans that it references. When a cycle blocks the sort,
+/// the earliest span whose parent is already emitted loses its links to spans that are not.
+fn break_link_cycles(spans: &mut [Span], index_by_id: &SpanIndexById) {
+    let mut order = SpanTopologicalSort::new(spans, index_by_id);
+    while let Some(index) = order.next() {
+        if order.has_pending_references(index)
+            && let Some(span) = spans.get_mut(index)
         {
             let links = std::mem::take(&mut span.links);
-            let is_kept = |link: &Link| {
-                !is_inner(link, span) || places.get(&link.span_id).is_none_or(|target| order.is_placed(*target))
+            let is_kept = |link: &SpanLink| {
+                !is_intra_trace_link(link, span)
+                    || index_by_id
+                        .get(&link.span_id)
+                        .is_none_or(|target| order.is_emitted(*target))
             };
             let (kept, removed): (Vec<_>, Vec<_>) = links.into_iter().partition(is_kept);
             span.links = kept;
             for link in removed {
                 let id = link.span_id;
-                warn(
+                add_warning(
                     span,
                     format!("link to span {id} removed: the span would be its own ancestor"),
                 );
             }
         }
-        order.place(place);
+        order.emit(index);
     }
 }
 
-/// Spans that wait for those that they refer to.
-struct Order {
-    /// Without a span that they wait for
-    free: Vec<usize>,
-    /// That wait for links at most
-    near: BTreeSet<usize>,
-    /// For how many each waits; `None` for those that have their place
-    missing: Vec<Option<usize>>,
-    /// Who refers to each, and whether as to its parent
-    referring: Vec<Vec<(usize, bool)>>,
+/// State of a topological sort of spans by their references (Kahn's algorithm).
+struct SpanTopologicalSort {
+    /// Spans whose references have all been emitted.
+    ready: Vec<usize>,
+    /// Spans that no longer wait for their parent, but may wait for linked spans.
+    blocked_by_links: BTreeSet<usize>,
+    /// Number of references that each span still waits for; `None` once the span is emitted.
+    pending_references: Vec<Option<usize>>,
+    /// For each span, the spans that reference it, and whether they reference it as their parent.
+    referrers: Vec<Vec<(usize, bool)>>,
 }
 
-impl Order {
-    fn new(spans: &[Span], places: &Places) -> Self {
+impl SpanTopologicalSort {
+    fn new(spans: &[Span], index_by_id: &SpanIndexById) -> Self {
         let mut order = Self {
-            free: Vec::new(),
-            near: BTreeSet::new(),
-            missing: vec![Some(0); spans.len()],
-            referring: vec![Vec::new(); spans.len()],
+            ready: Vec::new(),
+            blocked_by_links: BTreeSet::new(),
+            pending_references: vec![Some(0); spans.len()],
+            referrers: vec![Vec::new(); spans.len()],
         };
-        for (place, span) in spans.iter().enumerate() {
-            let parent = parent_of(spans, places, place);
-            let links = span.links.iter().filter(|link| is_inner(link, span));
-            let linked = links.filter_map(|link| places.get(&link.span_id).copied());
+        for (index, span) in spans.iter().enumerate() {
+            let parent = parent_index(spans, index_by_id, index);
+            let links = span.links.iter().filter(|link| is_intra_trace_link(link, span));
+            let linked = links.filter_map(|link| index_by_id.get(&link.span_id).copied());
             let mut count = 0;
             for (target, is_parent) in parent
                 .map(|parent| (parent, true))
                 .into_iter()
                 .chain(linked.map(|l| (l, false)))
             {
-                if let Some(referring) = order.referring.get_mut(target) {
-                    referring.push((place, is_parent));
+                if let Some(referring) = order.referrers.get_mut(target) {
+                    referring.push((index, is_parent));
                     count += 1;
                 }
             }
-            if let Some(missing) = order.missing.get_mut(place) {
+            if let Some(missing) = order.pending_references.get_mut(index) {
                 *missing = Some(count);
             }
             if count == 0 {
-                order.free.push(place);
+                order.ready.push(index);
             } else if parent.is_none() {
-                order.near.insert(place);
+                order.blocked_by_links.insert(index);
             }
         }
         order
     }
 
-    fn is_placed(&self, place: usize) -> bool {
-        self.missing.get(place) == Some(&None)
+    fn is_emitted(&self, index: usize) -> bool {
+        self.pending_references.get(index) == Some(&None)
     }
 
-    fn has_missing(&self, place: usize) -> bool {
-        self.missing
-            .get(place)
+    fn has_pending_references(&self, index: usize) -> bool {
+        self.pending_references
+            .get(index)
             .is_some_and(|missing| missing.is_some_and(|count| count > 0))
     }
 
-    /// The next span to be placed: one that waits for nothing, if there is any.
+    /// Returns the next span to emit, preferring one without pending references.
     fn next(&mut self) -> Option<usize> {
-        while let Some(place) = self.free.pop().or_else(|| self.near.pop_first()) {
-            if !self.is_placed(place) {
-                return Some(place);
+        while let Some(index) = self.ready.pop().or_else(|| self.blocked_by_links.pop_first()) {
+            if !self.is_emitted(index) {
+                return Some(index);
             }
         }
         None
     }
 
-    fn place(&mut self, place: usize) {
-        if let Some(missing) = self.missing.get_mut(place) {
+    fn emit(&mut self, index: usize) {
+        if let Some(missing) = self.pending_references.get_mut(index) {
             *missing = None;
         }
-        let referring = self.referring.get_mut(place).map(std::mem::take);
+        let referring = self.referrers.get_mut(index).map(std::mem::take);
         for (waiting, is_child) in referring.unwrap_or_default() {
-            if let Some(Some(missing)) = self.missing.get_mut(waiting) {
+            if let Some(Some(missing)) = self.pending_references.get_mut(waiting) {
                 *missing = missing.saturating_sub(1);
                 match *missing {
-                    0 => self.free.push(waiting),
-                    _ if is_child => drop(self.near.insert(waiting)),
+                    0 => self.ready.push(waiting),
+                    _ if is_child => drop(self.blocked_by_links.insert(waiting)),
                     _ => {}
                 }
             }
@@ -187,12 +190,12 @@ mod tests {
         SpanId((number as u64 + 1).to_be_bytes())
     }
 
-    /// Spans by their parents and links, as numbers.
+    /// Builds a trace from the parent index and link indexes of each span.
     fn trace(spans: &[(Option<usize>, Vec<usize>)]) -> Vec<Span> {
-        let link = |target: &usize| Link {
+        let link = |target: &usize| SpanLink {
             trace_id: TRACE,
             span_id: id(*target),
-            ..Link::default()
+            ..SpanLink::default()
         };
         let span = |(number, (parent, links)): (usize, &(Option<usize>, Vec<usize>))| Span {
             trace_id: TRACE,
@@ -204,36 +207,36 @@ mod tests {
         spans.iter().enumerate().map(span).collect()
     }
 
-    fn untangled(spans: &[(Option<usize>, Vec<usize>)]) -> Vec<(Option<usize>, Vec<usize>)> {
+    fn without_cycles(spans: &[(Option<usize>, Vec<usize>)]) -> Vec<(Option<usize>, Vec<usize>)> {
         let mut trace = trace(spans);
         remove(&mut trace);
         let number = |id: SpanId| u64::from_be_bytes(id.0) as usize - 1;
-        let form = |span: &Span| {
+        let references = |span: &Span| {
             let links = span.links.iter().map(|link| number(link.span_id)).collect();
             (span.parent_span_id.map(number), links)
         };
-        trace.iter().map(form).collect()
+        trace.iter().map(references).collect()
     }
 
     #[test]
-    fn circles_are_opened_at_their_earliest_span() {
+    fn cycles_are_broken_at_their_earliest_span() {
         for (spans, expected) in [
             // A root that links to its descendant
             (
                 vec![(None, vec![2]), (Some(0), vec![]), (Some(1), vec![])],
                 vec![(None, vec![]), (Some(0), vec![]), (Some(1), vec![])],
             ),
-            // Its own parent
+            // A span that is its own parent
             (
                 vec![(Some(0), vec![]), (Some(0), vec![])],
                 vec![(None, vec![]), (Some(0), vec![])],
             ),
-            // Each other's parents, and a child of theirs
+            // Two spans that are each other's parent, and a child of one
             (
                 vec![(Some(1), vec![]), (Some(0), vec![]), (Some(1), vec![])],
                 vec![(None, vec![]), (Some(0), vec![]), (Some(1), vec![])],
             ),
-            // Links between branches, of which one closes a circle
+            // Links between branches, one of which closes a cycle
             (
                 vec![
                     (None, vec![]),
@@ -250,24 +253,24 @@ mod tests {
                     (Some(2), vec![]),
                 ],
             ),
-            // No circle: links to a sibling, to the parent, and out of the trace's spans
+            // No cycle: links to a sibling, to the parent, and to a span that is not in the trace
             (
                 vec![(None, vec![]), (Some(0), vec![2, 0]), (Some(0), vec![77])],
                 vec![(None, vec![]), (Some(0), vec![2, 0]), (Some(0), vec![77])],
             ),
         ] {
-            assert_eq!(untangled(&spans), expected, "{spans:?}");
+            assert_eq!(without_cycles(&spans), expected, "{spans:?}");
         }
     }
 
-    /// Whether any span is reached from itself.
-    fn has_circle(spans: &[(Option<usize>, Vec<usize>)]) -> bool {
+    /// True if any span is reachable from itself.
+    fn has_cycle(spans: &[(Option<usize>, Vec<usize>)]) -> bool {
         let mut rest: Vec<usize> = (0..spans.len()).collect();
         loop {
             let before = rest.len();
             let now = rest.clone();
-            let refers = |place: &usize| {
-                let (parent, links) = &spans[*place];
+            let refers = |index: &usize| {
+                let (parent, links) = &spans[*index];
                 parent.iter().chain(links).any(|target| now.contains(target))
             };
             rest.retain(refers);
@@ -279,31 +282,37 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_circle_is_left_and_without_one_nothing_is_taken(
+        fn all_cycles_are_removed_and_acyclic_traces_are_unchanged(
             spans in prop::collection::vec((prop::option::of(0..9_usize), prop::collection::vec(0..9_usize, 0..3)), 0..9),
         ) {
-            let after = untangled(&spans);
-            prop_assert!(!has_circle(&after), "{:?}", after);
-            if !has_circle(&spans) {
+            let after = without_cycles(&spans);
+            prop_assert!(!has_cycle(&after), "{:?}", after);
+            if !has_cycle(&spans) {
                 prop_assert_eq!(after, spans);
             }
         }
     }
 
     #[test]
-    fn long_chains_and_many_circles_take_little_time() {
-        let many = 100_000;
-        let chain: Vec<_> = (0..many)
-            .map(|n| (Some((n + 1) % many), vec![(n + 7) % many]))
+    fn long_chains_and_many_cycles_are_handled_quickly() {
+        let span_count = 100_000;
+        let chain: Vec<_> = (0..span_count)
+            .map(|n| (Some((n + 1) % span_count), vec![(n + 7) % span_count]))
             .collect();
         assert_eq!(
-            untangled(&chain).iter().filter(|(parent, _)| parent.is_none()).count(),
+            without_cycles(&chain)
+                .iter()
+                .filter(|(parent, _)| parent.is_none())
+                .count(),
             1
         );
-        let pairs: Vec<_> = (0..many).map(|n| (Some(n ^ 1), vec![])).collect();
+        let pairs: Vec<_> = (0..span_count).map(|n| (Some(n ^ 1), vec![])).collect();
         assert_eq!(
-            untangled(&pairs).iter().filter(|(parent, _)| parent.is_none()).count(),
-            many / 2
+            without_cycles(&pairs)
+                .iter()
+                .filter(|(parent, _)| parent.is_none())
+                .count(),
+            span_count / 2
         );
     }
 }

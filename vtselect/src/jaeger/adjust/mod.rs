@@ -1,9 +1,11 @@
-//! The repairs that Jaeger makes to a trace before it answers, unless `raw` is asked for, in its order: span ids
-//! shared by client and server, order of attributes and events, clock skew, addresses stored as numbers, attributes
-//! of the telemetry library, links without a trace. Beyond Jaeger, references that go round in a circle are opened. What cannot
-//! be repaired is said in the span's warnings, which travel in the attribute where Jaeger stores them ([`WARNINGS`]).
+//! The adjustments that Jaeger applies to a trace before returning it, unless `raw` is requested. They run in Jaeger's
+//! order: span ids shared by client and server, order of attributes and events, clock skew, IP addresses stored as
+//! numbers, telemetry SDK attributes, and links without a trace id. Unlike Jaeger, this module also breaks reference
+//! cycles. Problems that cannot be fixed are reported as span warnings, in the attribute that Jaeger uses for them
+//! ([`WARNINGS`]).
 //!
-//! Spans that are stored twice never get here: a trace has none. The tags of processes are sorted when written.
+//! Duplicate spans never reach this module, because a trace is already deduplicated. Process tags are sorted when they
+//! are rendered.
 
 mod attributes;
 mod clock_skew;
@@ -20,34 +22,36 @@ use common::span::{Span, Trace};
 use common::value::{AttrValue, Attribute};
 use std::time::Duration;
 
-/// Repairs the spans of one trace. `max_skew` bounds the shift of times; zero only warns.
-pub(crate) fn standard(spans: &mut [Span], max_skew: Duration) {
+/// Applies all adjustments to the spans of one trace. `max_skew` limits how far timestamps are shifted; zero only adds
+/// warnings.
+pub(crate) fn apply_all(spans: &mut [Span], max_skew: Duration) {
     shared_ids::make_unique(spans);
     attributes::sort(spans);
     let has_tree = clock_skew::correct(spans, max_skew);
-    if !has_tree || cycles::has_inner_links(spans) {
+    if !has_tree || cycles::has_intra_trace_links(spans) {
         cycles::remove(spans);
     }
-    attributes::dot_addresses(spans);
+    attributes::format_ip_addresses(spans);
     attributes::move_library_attributes(spans);
     links::remove_without_trace(spans);
 }
 
-/// Puts the warning that spans may be missing at the top of each trace, for answers that have no other place for it.
-pub(crate) fn say_incomplete(traces: &mut [Trace], warning: &str) {
+/// Adds a warning about missing spans to the top span of each trace, for response formats that have no other place for
+/// it.
+pub(crate) fn add_incomplete_warning(traces: &mut [Trace], warning: &str) {
     for trace in traces {
         let top = trace.spans.iter_mut();
         if let Some(span) = top.min_by_key(|span| (span.parent_span_id.is_some(), span.start)) {
-            warn(span, warning.to_owned());
+            add_warning(span, warning.to_owned());
         }
     }
 }
 
-fn warn(span: &mut Span, text: String) {
+fn add_warning(span: &mut Span, text: String) {
     let warning = AttrValue::from(text);
     let stored = span.attributes.iter_mut().find(|a| &*a.key == WARNINGS);
     match stored.map(|attribute| &mut attribute.value) {
-        Some(AttrValue::Array(texts)) => texts.push(warning),
+        Some(AttrValue::Array(warnings)) => warnings.push(warning),
         _ => span.attributes.push(Attribute {
             key: WARNINGS.into(),
             value: AttrValue::Array(vec![warning]),

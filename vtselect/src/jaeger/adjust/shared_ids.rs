@@ -1,5 +1,5 @@
-//! Zipkin's clients give the server's span the id of the client's: the server's span gets one of its own and becomes
-//! the client's child, and the server's children follow.
+//! Separates client and server spans that share an id, as Zipkin clients send them. The server span gets a new id and
+//! becomes a child of the client span, and its children are reparented to the new id.
 
 use common::ids::SpanId;
 use common::span::{Span, SpanKind};
@@ -19,7 +19,7 @@ pub(crate) fn make_unique(spans: &mut [Span]) {
     let (mut renamed, mut fresh_ids) = (HashMap::new(), HashSet::new());
     let mut last = 0u64;
     for span in spans.iter_mut().filter(|span| is_shared(span)) {
-        let fresh = unused(&mut used, &mut last);
+        let fresh = allocate_span_id(&mut used, &mut last);
         renamed.insert(span.span_id, fresh);
         fresh_ids.insert(fresh);
         span.parent_span_id = Some(span.span_id);
@@ -32,8 +32,8 @@ pub(crate) fn make_unique(spans: &mut [Span]) {
     }
 }
 
-/// The lowest id above `last` that no span has.
-fn unused(used: &mut HashSet<SpanId>, last: &mut u64) -> SpanId {
+/// Returns the lowest id above `last` that no span uses, and records it as used.
+fn allocate_span_id(used: &mut HashSet<SpanId>, last: &mut u64) -> SpanId {
     loop {
         *last = last.wrapping_add(1);
         let id = SpanId(last.to_be_bytes());

@@ -1,8 +1,8 @@
-//! Each repair on the smallest trace that needs it.
+//! Tests each adjustment on the smallest trace that needs it.
 
 use super::*;
 use common::ids::{SpanId, TraceId};
-use common::span::{Event, Link, Resource, SpanKind};
+use common::span::{Resource, SpanEvent, SpanKind, SpanLink};
 use common::time::UnixNanos;
 use std::sync::Arc;
 
@@ -39,10 +39,10 @@ fn warnings(span: &Span) -> Vec<String> {
     }
 }
 
-const OFF: Duration = Duration::ZERO;
+const NO_SKEW_ADJUSTMENT: Duration = Duration::ZERO;
 
 #[test]
-fn a_server_with_its_clients_id_becomes_the_clients_child() {
+fn server_span_sharing_the_client_id_becomes_its_child() {
     let mut spans = [
         Span {
             kind: SpanKind::CLIENT,
@@ -54,7 +54,7 @@ fn a_server_with_its_clients_id_becomes_the_clients_child() {
         },
         span(1, 7, 2, 8),
     ];
-    standard(&mut spans, OFF);
+    apply_all(&mut spans, NO_SKEW_ADJUSTMENT);
     let ids: Vec<_> = spans.iter().map(|s| (s.span_id, s.parent_span_id)).collect();
     assert_eq!(ids, [(id(7), None), (id(2), Some(id(7))), (id(1), Some(id(2)))]);
     assert!(spans.iter().all(|span| warnings(span).is_empty()));
@@ -63,17 +63,17 @@ fn a_server_with_its_clients_id_becomes_the_clients_child() {
 #[test]
 fn attributes_are_ordered_by_key_and_events_by_time() {
     let keys = |names: &[&str]| names.iter().map(|name| Attribute::new(*name, 1i64)).collect::<Vec<_>>();
-    let event = |time, names: &[&str]| Event {
+    let event = |time, names: &[&str]| SpanEvent {
         time: UnixNanos(time),
         attributes: keys(names),
-        ..Event::default()
+        ..SpanEvent::default()
     };
     let mut spans = [Span {
         attributes: keys(&["b", "a"]),
         events: vec![event(2, &["y", "x"]), event(1, &[])],
         ..span(1, 0, 0, 1)
     }];
-    standard(&mut spans, OFF);
+    apply_all(&mut spans, NO_SKEW_ADJUSTMENT);
     assert_eq!(spans[0].attributes, keys(&["a", "b"]));
     assert_eq!(spans[0].events, [event(1, &[]), event(2, &["x", "y"])]);
 }
@@ -85,7 +85,7 @@ fn skew_between_hosts_is_only_warned_about_by_default() {
         on_host("b", span(2, 1, 500, 1_500)),
     ];
     let before = spans.clone();
-    standard(&mut spans, OFF);
+    apply_all(&mut spans, NO_SKEW_ADJUSTMENT);
     assert_eq!((spans[1].start, spans[1].end), (before[1].start, before[1].end));
     assert_eq!(
         warnings(&spans[1]),
@@ -95,11 +95,11 @@ fn skew_between_hosts_is_only_warned_about_by_default() {
 }
 
 #[test]
-fn skew_within_the_bound_moves_the_child_and_all_of_its_host() {
+fn skew_within_the_limit_shifts_the_child_and_its_descendants_on_the_same_host() {
     let child = Span {
-        events: vec![Event {
+        events: vec![SpanEvent {
             time: UnixNanos(600),
-            ..Event::default()
+            ..SpanEvent::default()
         }],
         ..span(2, 1, 500, 1_500)
     };
@@ -110,7 +110,7 @@ fn skew_within_the_bound_moves_the_child_and_all_of_its_host() {
     ];
 
     let mut moved = spans.clone();
-    standard(&mut moved, Duration::from_micros(1));
+    apply_all(&mut moved, Duration::from_micros(1));
     assert_eq!(
         (moved[1].start.0, moved[1].end.0, moved[1].events[0].time.0),
         (1_500, 2_500, 1_600)
@@ -119,37 +119,37 @@ fn skew_within_the_bound_moves_the_child_and_all_of_its_host() {
     assert_eq!(warnings(&moved[2]), ["This span's timestamps were adjusted by 1µs"]);
 
     let mut kept = spans.clone();
-    standard(&mut kept, Duration::from_nanos(999));
+    apply_all(&mut kept, Duration::from_nanos(999));
     assert_eq!(kept[1].start, spans[1].start);
     let text = "max clock skew adjustment delta of 999ns exceeded; not applying calculated delta of 1µs";
     assert_eq!(warnings(&kept[1]), [text]);
 }
 
 #[test]
-fn a_child_that_fits_or_shares_the_host_stays() {
+fn child_that_fits_or_shares_the_host_is_not_shifted() {
     let mut spans = [
         on_host("a", span(1, 0, 1_000, 3_000)),
         on_host("b", span(2, 1, 1_000, 3_000)),
         on_host("a", span(3, 1, 500, 1_500)),
     ];
-    standard(&mut spans, Duration::from_secs(1));
+    apply_all(&mut spans, Duration::from_secs(1));
     assert!(spans.iter().all(|span| warnings(span).is_empty()));
 }
 
 #[test]
-fn a_longer_child_is_only_moved_behind_its_parents_start() {
+fn child_longer_than_its_parent_is_only_shifted_to_the_parent_start() {
     let mut spans = [
         span(1, 0, 1_000, 2_000),
         span(2, 1, 900, 9_000),
         span(3, 1, 1_500, 9_000),
     ];
-    standard(&mut spans, Duration::from_secs(1));
+    apply_all(&mut spans, Duration::from_secs(1));
     assert_eq!((spans[1].start.0, spans[1].end.0), (1_000, 9_100));
     assert_eq!(spans[2].start.0, 1_500);
 }
 
 #[test]
-fn orphans_repeated_ids_and_cycles_are_survived() {
+fn orphans_duplicate_ids_and_cycles_produce_warnings() {
     let mut spans = [
         span(1, 9, 0, 1),
         span(1, 0, 2, 3),
@@ -157,7 +157,7 @@ fn orphans_repeated_ids_and_cycles_are_survived() {
         span(5, 4, 0, 1),
         span(6, 6, 0, 1),
     ];
-    standard(&mut spans, OFF);
+    apply_all(&mut spans, NO_SKEW_ADJUSTMENT);
     let orphan = "parent span ID=0000000000000009 is not in the trace; skipping clock skew adjustment";
     assert_eq!(warnings(&spans[0]), [orphan]);
     assert_eq!(
@@ -172,16 +172,16 @@ fn orphans_repeated_ids_and_cycles_are_survived() {
 }
 
 #[test]
-fn a_deep_trace_needs_no_deep_stack() {
+fn deep_trace_does_not_overflow_the_stack() {
     let mut spans: Vec<_> = (1..=100_000)
         .map(|n| on_host(&n.to_string(), span(n, n - 1, 10 * n, 10 * n + 1)))
         .collect();
-    standard(&mut spans, OFF);
+    apply_all(&mut spans, NO_SKEW_ADJUSTMENT);
     assert_eq!(warnings(&spans[99_999]).len(), 1);
 }
 
 #[test]
-fn addresses_get_dots() {
+fn numeric_ip_addresses_are_converted_to_dotted_notation() {
     let stored = vec![
         Attribute::new("ip", (1i64 << 24) | (2 << 16) | (3 << 8) | 4),
         Attribute::new("n", 5i64),
@@ -197,7 +197,7 @@ fn addresses_get_dots() {
         ..span(1, 0, 0, 1)
     };
     let mut spans = [bare.clone(), Span { span_id: id(2), ..bare }];
-    standard(&mut spans, OFF);
+    apply_all(&mut spans, NO_SKEW_ADJUSTMENT);
     let dotted = [
         Attribute::new("ip", "1.2.3.4"),
         Attribute::new("n", 5i64),
@@ -229,7 +229,7 @@ fn library_attributes_move_to_the_resource_of_all_its_spans() {
         ..span(3, 0, 0, 1)
     };
     let mut spans = [named(1, "otel"), named(2, "other"), bare];
-    standard(&mut spans, OFF);
+    apply_all(&mut spans, NO_SKEW_ADJUSTMENT);
     for span in &spans {
         assert_eq!(
             span.resource.attributes[1],
@@ -245,15 +245,15 @@ fn library_attributes_move_to_the_resource_of_all_its_spans() {
 
 #[test]
 fn links_without_a_trace_are_removed() {
-    let link = |trace: u128| Link {
+    let link = |trace: u128| SpanLink {
         trace_id: TraceId(trace.to_be_bytes()),
-        ..Link::default()
+        ..SpanLink::default()
     };
     let mut spans = [Span {
         links: vec![link(0), link(1), link(0)],
         ..span(1, 0, 0, 1)
     }];
-    standard(&mut spans, OFF);
+    apply_all(&mut spans, NO_SKEW_ADJUSTMENT);
     assert_eq!(spans[0].links, [link(1)]);
     assert_eq!(
         warnings(&spans[0]),

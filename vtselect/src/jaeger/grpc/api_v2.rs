@@ -1,8 +1,7 @@
-//! `jaeger.api_v2.QueryService`, for older clients: spans in Jaeger's own form.
+//! `jaeger.api_v2.QueryService`, used by older clients. It returns spans in Jaeger's own data model.
 
-use super::super::envelope::ApiError;
-use super::super::handlers::Call;
-use super::asking::{self, Answers, Api, Search, newest};
+use super::super::envelope::JaegerApiError;
+use super::super::handlers::JaegerApiCall;
 use super::message::api_v2::query_service_server::{QueryService, QueryServiceServer};
 use super::message::api_v2::{
     ArchiveTraceResponse, DependencyLink, FindTracesRequest, GetDependenciesRequest, GetDependenciesResponse,
@@ -11,41 +10,43 @@ use super::message::api_v2::{
 };
 use super::message::storage::Dependency;
 use super::model;
+use super::shared::{self, GrpcResponseStream, JaegerGrpcSearch, SharedJaegerApi, search_shape};
 use async_trait::async_trait;
-use common::query::Plan;
+use common::query::QueryPlan;
 use common::span::Trace;
 use prost::Message as _;
 use tonic::codec::CompressionEncoding::{Gzip, Zstd};
 use tonic::{Request, Response, Status};
 
-pub(super) struct Service(Api);
+/// Implements `jaeger.api_v2.QueryService`.
+pub(super) struct JaegerV2Service(SharedJaegerApi);
 
-pub(super) fn server(api: Api) -> QueryServiceServer<Service> {
-    QueryServiceServer::new(Service(api))
+pub(super) fn server(api: SharedJaegerApi) -> QueryServiceServer<JaegerV2Service> {
+    QueryServiceServer::new(JaegerV2Service(api))
         .accept_compressed(Gzip)
         .accept_compressed(Zstd)
 }
 
 #[async_trait]
-impl QueryService for Service {
-    type GetTraceStream = Answers<SpansResponseChunk>;
-    type FindTracesStream = Answers<SpansResponseChunk>;
+impl QueryService for JaegerV2Service {
+    type GetTraceStream = GrpcResponseStream<SpansResponseChunk>;
+    type FindTracesStream = GrpcResponseStream<SpansResponseChunk>;
 
     async fn get_trace(
         &self,
         request: Request<GetTraceRequest>,
-    ) -> Result<Response<Answers<SpansResponseChunk>>, Status> {
-        let call = Call::of_grpc(&request, "GetTrace");
-        let id = asking::trace_id(&request.get_ref().trace_id)?;
-        let plan = Plan::traces_by_id(call.tenant()?, vec![id]);
-        let traces = asking::traces(&self.0, &call, plan, request.get_ref().raw_traces).await?;
+    ) -> Result<Response<GrpcResponseStream<SpansResponseChunk>>, Status> {
+        let call = JaegerApiCall::from_grpc(&request, "GetTrace");
+        let id = shared::trace_id_from_bytes(&request.get_ref().trace_id)?;
+        let plan = QueryPlan::traces_by_id(call.tenant()?, vec![id]);
+        let traces = shared::fetch_traces(&self.0, &call, plan, request.get_ref().raw_traces).await?;
         match traces.is_empty() {
-            true => Err(ApiError::trace_not_found().into()),
-            false => Ok(Response::new(chunks(traces))),
+            true => Err(JaegerApiError::trace_not_found().into()),
+            false => Ok(Response::new(stream_span_chunks(traces))),
         }
     }
 
-    /// As over HTTP: everything is kept as long as the retention says.
+    /// Not supported, as in the HTTP API: all traces are kept for the retention period.
     async fn archive_trace(&self, _: Request<GetTraceRequest>) -> Result<Response<ArchiveTraceResponse>, Status> {
         Err(Status::unimplemented("archive storage is not configured"))
     }
@@ -53,10 +54,10 @@ impl QueryService for Service {
     async fn find_traces(
         &self,
         request: Request<FindTracesRequest>,
-    ) -> Result<Response<Answers<SpansResponseChunk>>, Status> {
-        let call = Call::of_grpc(&request, "FindTraces");
+    ) -> Result<Response<GrpcResponseStream<SpansResponseChunk>>, Status> {
+        let call = JaegerApiCall::from_grpc(&request, "FindTraces");
         let query = request.into_inner().query.unwrap_or_default();
-        let search = Search {
+        let search = JaegerGrpcSearch {
             service: &query.service_name,
             operation: &query.operation_name,
             attributes: query.tags,
@@ -67,17 +68,17 @@ impl QueryService for Service {
             depth: query.search_depth,
             filter: None,
         };
-        let plan = search.plan(&self.0, &call, newest)?;
-        let traces = asking::traces(&self.0, &call, plan, query.raw_traces).await?;
-        Ok(Response::new(chunks(traces)))
+        let plan = search.into_plan(&self.0, &call, search_shape)?;
+        let traces = shared::fetch_traces(&self.0, &call, plan, query.raw_traces).await?;
+        Ok(Response::new(stream_span_chunks(traces)))
     }
 
     async fn get_services(
         &self,
         request: Request<GetServicesRequest>,
     ) -> Result<Response<GetServicesResponse>, Status> {
-        let call = Call::of_grpc(&request, "GetServices");
-        let services = asking::services(&self.0, &call).await?;
+        let call = JaegerApiCall::from_grpc(&request, "GetServices");
+        let services = shared::fetch_services(&self.0, &call).await?;
         Ok(Response::new(GetServicesResponse { services }))
     }
 
@@ -85,10 +86,10 @@ impl QueryService for Service {
         &self,
         request: Request<GetOperationsRequest>,
     ) -> Result<Response<GetOperationsResponse>, Status> {
-        let call = Call::of_grpc(&request, "GetOperations");
+        let call = JaegerApiCall::from_grpc(&request, "GetOperations");
         let GetOperationsRequest { service, span_kind } = request.get_ref();
-        let operations = asking::operations(&self.0, &call, service, span_kind).await?;
-        let mut operation_names: Vec<String> = operations.iter().map(|of| of.name.clone()).collect();
+        let operations = shared::fetch_operations(&self.0, &call, service, span_kind).await?;
+        let mut operation_names: Vec<String> = operations.iter().map(|operation| operation.name.clone()).collect();
         operation_names.dedup();
         Ok(Response::new(GetOperationsResponse {
             operation_names,
@@ -100,14 +101,14 @@ impl QueryService for Service {
         &self,
         request: Request<GetDependenciesRequest>,
     ) -> Result<Response<GetDependenciesResponse>, Status> {
-        let call = Call::of_grpc(&request, "GetDependencies");
+        let call = JaegerApiCall::from_grpc(&request, "GetDependencies");
         let GetDependenciesRequest { start_time, end_time } = *request.get_ref();
-        let found = asking::dependencies(&self.0, &call, start_time, end_time).await?;
-        let link = |of: Dependency| DependencyLink {
-            parent: of.parent,
-            child: of.child,
-            call_count: of.call_count,
-            source: of.source,
+        let found = shared::fetch_dependencies(&self.0, &call, start_time, end_time).await?;
+        let link = |dependency: Dependency| DependencyLink {
+            parent: dependency.parent,
+            child: dependency.child,
+            call_count: dependency.call_count,
+            source: dependency.source,
         };
         Ok(found.map(|found| GetDependenciesResponse {
             dependencies: found.into_iter().map(link).collect(),
@@ -115,9 +116,9 @@ impl QueryService for Service {
     }
 }
 
-fn chunks(traces: Vec<Trace>) -> Answers<SpansResponseChunk> {
+fn stream_span_chunks(traces: Vec<Trace>) -> GrpcResponseStream<SpansResponseChunk> {
     let write = |spans: &[_]| SpansResponseChunk {
         spans: spans.iter().map(model::span).collect(),
     };
-    asking::messages(traces, write, |chunk| chunk.encoded_len())
+    shared::stream_traces(traces, write, |chunk| chunk.encoded_len())
 }

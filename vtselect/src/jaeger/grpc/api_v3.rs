@@ -1,9 +1,8 @@
-//! `jaeger.api_v3.QueryService`.
+//! `jaeger.api_v3.QueryService`, which returns traces as OTLP.
 
-use super::super::envelope::ApiError;
-use super::super::handlers::Call;
+use super::super::envelope::JaegerApiError;
+use super::super::handlers::JaegerApiCall;
 use super::super::ids::parse_trace_id;
-use super::asking::{self, Answers, Api, Search, count, newest, root_of, services_of, summaries_shape};
 use super::message::api_v3::capabilities_server::{Capabilities, CapabilitiesServer};
 use super::message::api_v3::query_service_server::{QueryService, QueryServiceServer};
 use super::message::api_v3::{
@@ -14,71 +13,88 @@ use super::message::storage::{
     GetCapabilitiesRequest, GetCapabilitiesResponse, GetDependenciesRequest, GetDependenciesResponse,
     GetOperationsRequest, GetOperationsResponse, GetServicesResponse, TracesData,
 };
+use super::shared::{
+    self, GrpcResponseStream, JaegerGrpcSearch, SharedJaegerApi, root_service_and_operation, saturating_i32,
+    search_shape, service_summaries, summaries_shape,
+};
 use async_trait::async_trait;
-use common::query::traces::TraceSummary as Found;
-use common::query::{Plan, Shape};
+use common::query::traces::TraceSummary as StoredTraceSummary;
+use common::query::{QueryPlan, QueryShape};
 use prost::Message as _;
 use tonic::codec::CompressionEncoding::{Gzip, Zstd};
 use tonic::{Request, Response, Status};
 
-pub(super) struct Service(Api);
+/// Implements the `jaeger.api_v3` query and capabilities services.
+pub(super) struct JaegerV3Service(SharedJaegerApi);
 
-pub(super) fn server(api: Api) -> QueryServiceServer<Service> {
-    QueryServiceServer::new(Service(api))
+pub(super) fn server(api: SharedJaegerApi) -> QueryServiceServer<JaegerV3Service> {
+    QueryServiceServer::new(JaegerV3Service(api))
         .accept_compressed(Gzip)
         .accept_compressed(Zstd)
 }
 
-pub(super) fn capabilities(api: Api) -> CapabilitiesServer<Service> {
-    CapabilitiesServer::new(Service(api))
+pub(super) fn capabilities(api: SharedJaegerApi) -> CapabilitiesServer<JaegerV3Service> {
+    CapabilitiesServer::new(JaegerV3Service(api))
         .accept_compressed(Gzip)
         .accept_compressed(Zstd)
 }
 
 #[async_trait]
-impl Capabilities for Service {
+impl Capabilities for JaegerV3Service {
     async fn get_capabilities(
         &self,
         _: Request<GetCapabilitiesRequest>,
     ) -> Result<Response<GetCapabilitiesResponse>, Status> {
-        Ok(Response::new(asking::capabilities()))
+        Ok(Response::new(shared::capabilities()))
     }
 }
 
 #[async_trait]
-impl QueryService for Service {
-    type GetTraceStream = Answers<TracesData>;
-    type FindTracesStream = Answers<TracesData>;
-    type FindTraceSummariesStream = Answers<FindTraceSummariesResponse>;
+impl QueryService for JaegerV3Service {
+    type GetTraceStream = GrpcResponseStream<TracesData>;
+    type FindTracesStream = GrpcResponseStream<TracesData>;
+    type FindTraceSummariesStream = GrpcResponseStream<FindTraceSummariesResponse>;
 
-    async fn get_trace(&self, request: Request<GetTraceRequest>) -> Result<Response<Answers<TracesData>>, Status> {
-        let call = Call::of_grpc(&request, "GetTrace");
+    async fn get_trace(
+        &self,
+        request: Request<GetTraceRequest>,
+    ) -> Result<Response<GrpcResponseStream<TracesData>>, Status> {
+        let call = JaegerApiCall::from_grpc(&request, "GetTrace");
         let GetTraceRequest { trace_id, raw_traces } = request.get_ref();
-        let id = parse_trace_id(trace_id).map_err(|why| Status::invalid_argument(format!("trace_id: {why}")))?;
-        let plan = Plan::traces_by_id(call.tenant()?, vec![id]);
-        let traces = asking::traces(&self.0, &call, plan, *raw_traces).await?;
+        let id = parse_trace_id(trace_id).map_err(|reason| Status::invalid_argument(format!("trace_id: {reason}")))?;
+        let plan = QueryPlan::traces_by_id(call.tenant()?, vec![id]);
+        let traces = shared::fetch_traces(&self.0, &call, plan, *raw_traces).await?;
         match traces.is_empty() {
-            true => Err(ApiError::trace_not_found().into()),
-            false => Ok(Response::new(asking::otlp(traces))),
+            true => Err(JaegerApiError::trace_not_found().into()),
+            false => Ok(Response::new(shared::stream_otlp(traces))),
         }
     }
 
-    async fn find_traces(&self, request: Request<FindTracesRequest>) -> Result<Response<Answers<TracesData>>, Status> {
-        let call = Call::of_grpc(&request, "FindTraces");
+    async fn find_traces(
+        &self,
+        request: Request<FindTracesRequest>,
+    ) -> Result<Response<GrpcResponseStream<TracesData>>, Status> {
+        let call = JaegerApiCall::from_grpc(&request, "FindTraces");
         let query = request.into_inner().query.unwrap_or_default();
-        let traces = asking::traces(&self.0, &call, self.plan(&call, &query, newest)?, query.raw_traces).await?;
-        Ok(Response::new(asking::otlp(traces)))
+        let traces = shared::fetch_traces(
+            &self.0,
+            &call,
+            self.plan(&call, &query, search_shape)?,
+            query.raw_traces,
+        )
+        .await?;
+        Ok(Response::new(shared::stream_otlp(traces)))
     }
 
     async fn find_trace_summaries(
         &self,
         request: Request<FindTracesRequest>,
-    ) -> Result<Response<Answers<FindTraceSummariesResponse>>, Status> {
-        let call = Call::of_grpc(&request, "FindTraceSummaries");
+    ) -> Result<Response<GrpcResponseStream<FindTraceSummariesResponse>>, Status> {
+        let call = JaegerApiCall::from_grpc(&request, "FindTraceSummaries");
         let query = request.into_inner().query.unwrap_or_default();
-        let found = asking::summaries(&self.0, &call, self.plan(&call, &query, summaries_shape)?).await?;
-        let summary = |summary: &Found| {
-            let (root_service_name, root_operation_name) = root_of(summary);
+        let found = shared::fetch_summaries(&self.0, &call, self.plan(&call, &query, summaries_shape)?).await?;
+        let summary = |summary: &StoredTraceSummary| {
+            let (root_service_name, root_operation_name) = root_service_and_operation(summary);
             let counts = summary.counts();
             TraceSummary {
                 trace_id: summary.trace_id.to_string(),
@@ -86,16 +102,16 @@ impl QueryService for Service {
                 root_operation_name,
                 min_start_time_unix_nano: summary.start.0,
                 max_end_time_unix_nano: summary.end.0,
-                span_count: count(counts.spans),
-                error_span_count: count(counts.errors),
-                orphan_span_count: count(summary.orphans),
-                services: services_of(summary),
+                span_count: saturating_i32(counts.spans),
+                error_span_count: saturating_i32(counts.errors),
+                orphan_span_count: saturating_i32(summary.orphans),
+                services: service_summaries(summary),
             }
         };
-        let write = |found: &[Found]| FindTraceSummariesResponse {
+        let write = |found: &[StoredTraceSummary]| FindTraceSummariesResponse {
             summaries: found.iter().map(summary).collect(),
         };
-        Ok(Response::new(asking::found(&found, write, |message| {
+        Ok(Response::new(shared::stream_items(&found, write, |message| {
             message.encoded_len()
         })))
     }
@@ -104,8 +120,8 @@ impl QueryService for Service {
         &self,
         request: Request<GetServicesRequest>,
     ) -> Result<Response<GetServicesResponse>, Status> {
-        let call = Call::of_grpc(&request, "GetServices");
-        let services = asking::services(&self.0, &call).await?;
+        let call = JaegerApiCall::from_grpc(&request, "GetServices");
+        let services = shared::fetch_services(&self.0, &call).await?;
         Ok(Response::new(GetServicesResponse { services }))
     }
 
@@ -113,9 +129,9 @@ impl QueryService for Service {
         &self,
         request: Request<GetOperationsRequest>,
     ) -> Result<Response<GetOperationsResponse>, Status> {
-        let call = Call::of_grpc(&request, "GetOperations");
+        let call = JaegerApiCall::from_grpc(&request, "GetOperations");
         let GetOperationsRequest { service, span_kind } = request.get_ref();
-        let operations = asking::operations(&self.0, &call, service, span_kind).await?;
+        let operations = shared::fetch_operations(&self.0, &call, service, span_kind).await?;
         Ok(Response::new(GetOperationsResponse { operations }))
     }
 
@@ -123,17 +139,22 @@ impl QueryService for Service {
         &self,
         request: Request<GetDependenciesRequest>,
     ) -> Result<Response<GetDependenciesResponse>, Status> {
-        let call = Call::of_grpc(&request, "GetDependencies");
+        let call = JaegerApiCall::from_grpc(&request, "GetDependencies");
         let GetDependenciesRequest { start_time, end_time } = *request.get_ref();
-        let found = asking::dependencies(&self.0, &call, start_time, end_time).await?;
+        let found = shared::fetch_dependencies(&self.0, &call, start_time, end_time).await?;
         Ok(found.map(|dependencies| GetDependenciesResponse { dependencies }))
     }
 }
 
-impl Service {
-    fn plan(&self, call: &Call, query: &TraceQueryParameters, shape: fn(usize) -> Shape) -> Result<Plan, Status> {
+impl JaegerV3Service {
+    fn plan(
+        &self,
+        call: &JaegerApiCall,
+        query: &TraceQueryParameters,
+        shape: fn(usize) -> QueryShape,
+    ) -> Result<QueryPlan, Status> {
         if query.pagination.is_some() {
-            // Whoever asks for pages takes an answer without a next one for all there is.
+            // A client that requests pagination would treat a response without a next page as complete.
             return Err(Status::invalid_argument(
                 "pagination is not supported over gRPC: use GET /api/v3/trace-summaries",
             ));
@@ -143,7 +164,7 @@ impl Service {
                 "start_time_min and start_time_max are required",
             ));
         }
-        let search = Search {
+        let search = JaegerGrpcSearch {
             service: &query.service_name,
             operation: &query.operation_name,
             attributes: query.attributes.clone(),
@@ -154,6 +175,6 @@ impl Service {
             depth: query.search_depth,
             filter: query.filter.as_ref(),
         };
-        search.plan(&self.0, call, shape)
+        search.into_plan(&self.0, call, shape)
     }
 }

@@ -1,8 +1,8 @@
-//! The messages of `proto/jaeger_*.proto`.
+//! Types generated from `proto/jaeger_*.proto`.
 
 #![allow(unreachable_pub, clippy::all, clippy::unwrap_used)]
 
-/// The modules are nested as the packages are: these name each other by their places.
+/// The modules mirror the protobuf package hierarchy, because generated code refers to other packages by relative path.
 pub mod jaeger {
     pub mod expression {
         pub mod v1 {

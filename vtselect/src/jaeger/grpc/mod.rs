@@ -1,22 +1,22 @@
-//! Jaeger's APIs over gRPC: versions 2 and 3 for its clients, and the one by which a Jaeger binary uses a storage that is not its
-//! own. They find what the API over HTTP finds.
+//! Jaeger's gRPC APIs: versions 2 and 3 for clients, and the remote storage API through which a Jaeger binary uses an
+//! external backend. They return the same results as the HTTP API.
 
 mod api_v2;
 mod api_v3;
-mod asking;
 pub(crate) mod message;
 mod model;
+mod shared;
 mod storage;
 #[cfg(test)]
 mod tests;
 
 use super::JaegerApi;
-pub(crate) use asking::capabilities;
 use common::http::GrpcServices;
+pub(crate) use shared::capabilities;
 use std::sync::Arc;
 
-/// Adds the services.
-pub(crate) fn add_to(services: GrpcServices, api: JaegerApi) -> GrpcServices {
+/// Registers all Jaeger gRPC services.
+pub(crate) fn register_services(services: GrpcServices, api: JaegerApi) -> GrpcServices {
     let api = Arc::new(api);
     services
         .with(api_v2::server(api.clone()))

@@ -1,10 +1,10 @@
-//! Spans in Jaeger's own form, by the rules of [`render`](super::super::render).
+//! Converts spans to Jaeger's protobuf data model, with the same mapping as [`render`](super::super::render).
 
-use super::super::render::{is_child_of, is_to_parent, is_warnings, warnings};
-use super::super::service::shown;
+use super::super::render::{is_child_of, is_link_to_parent, is_warnings_attribute, warnings};
+use super::super::service::display_name;
 use super::message::api_v2::{self, KeyValue, Log, Process, SpanRef, SpanRefType, ValueType};
 use super::message::storage::Time;
-use common::span::{Event, Link, SERVICE_NAME, Span, SpanKind, StatusCode};
+use common::span::{SERVICE_NAME, Span, SpanEvent, SpanKind, SpanLink, StatusCode};
 use common::value::{AttrValue, Attribute, find};
 
 pub(super) fn span(span: &Span) -> api_v2::Span {
@@ -14,8 +14,8 @@ pub(super) fn span(span: &Span) -> api_v2::Span {
         operation_name: span.name.to_string(),
         references: references(span),
         flags: span.flags & 1,
-        start_time: Some(Time::of(span.start.0)),
-        duration: Some(Time::of(span.duration_nanos())),
+        start_time: Some(Time::from_nanos(span.start.0)),
+        duration: Some(Time::from_nanos(span.duration_nanos())),
         tags: tags(span),
         logs: span.events.iter().map(log).collect(),
         process: Some(process(span)),
@@ -27,15 +27,19 @@ pub(super) fn span(span: &Span) -> api_v2::Span {
 fn process(span: &Span) -> Process {
     let attributes = span.resource.attributes.iter();
     Process {
-        service_name: shown(span.resource.service_name()).into_owned(),
-        tags: attributes.filter(|of| &*of.key != SERVICE_NAME).map(tag).collect(),
+        service_name: display_name(span.resource.service_name()).into_owned(),
+        tags: attributes
+            .filter(|attribute| &*attribute.key != SERVICE_NAME)
+            .map(tag)
+            .collect(),
     }
 }
 
-/// The parent first. A link to the parent says what kind of reference that is instead of being one of its own.
+/// Returns the references of a span, parent first. A link to the parent only sets the type of the parent reference and
+/// is not listed separately.
 fn references(span: &Span) -> Vec<SpanRef> {
     let parent = span.parent_span_id.map(|parent| {
-        let to_parent = span.links.iter().rfind(|link| is_to_parent(link, span));
+        let to_parent = span.links.iter().rfind(|link| is_link_to_parent(link, span));
         let kind = to_parent.map_or(SpanRefType::ChildOf, ref_type);
         SpanRef {
             trace_id: span.trace_id.0.to_vec(),
@@ -43,7 +47,7 @@ fn references(span: &Span) -> Vec<SpanRef> {
             ref_type: kind.into(),
         }
     });
-    let links = span.links.iter().filter(|link| !is_to_parent(link, span));
+    let links = span.links.iter().filter(|link| !is_link_to_parent(link, span));
     let links = links.map(|link| SpanRef {
         trace_id: link.trace_id.0.to_vec(),
         span_id: link.span_id.0.to_vec(),
@@ -52,7 +56,7 @@ fn references(span: &Span) -> Vec<SpanRef> {
     parent.into_iter().chain(links).collect()
 }
 
-fn ref_type(link: &Link) -> SpanRefType {
+fn ref_type(link: &SpanLink) -> SpanRefType {
     match is_child_of(link) {
         true => SpanRefType::ChildOf,
         false => SpanRefType::FollowsFrom,
@@ -70,39 +74,44 @@ fn tags(span: &Span) -> Vec<KeyValue> {
     } else {
         span.kind.name()
     };
-    let texts = |of: &[(&str, &str)]| -> Vec<KeyValue> {
-        let given = of.iter().filter(|(_, text)| !text.is_empty());
-        given.map(|(key, value)| text(key, value)).collect()
+    let string_tags = |pairs: &[(&str, &str)]| -> Vec<KeyValue> {
+        let non_empty = pairs.iter().filter(|(_, text)| !text.is_empty());
+        non_empty.map(|(key, value)| string_tag(key, value)).collect()
     };
-    let mut tags = texts(&[
+    let mut tags = string_tags(&[
         ("otel.scope.name", &span.scope.name),
         ("otel.scope.version", &span.scope.version),
     ]);
-    tags.extend(span.attributes.iter().filter(|of| !is_warnings(of)).map(tag));
-    tags.extend(texts(&[("span.kind", kind), ("otel.status_code", status)]));
+    tags.extend(
+        span.attributes
+            .iter()
+            .filter(|attribute| !is_warnings_attribute(attribute))
+            .map(tag),
+    );
+    tags.extend(string_tags(&[("span.kind", kind), ("otel.status_code", status)]));
     if span.status_code == StatusCode::ERROR {
         tags.push(tag(&Attribute::new("error", true)));
     }
-    tags.extend(texts(&[
+    tags.extend(string_tags(&[
         ("otel.status_description", &span.status_message),
         ("w3c.tracestate", &span.trace_state),
     ]));
     tags
 }
 
-fn log(event: &Event) -> Log {
-    let name =
-        (!event.name.is_empty() && find(&event.attributes, "event").is_none()).then(|| text("event", &event.name));
+fn log(event: &SpanEvent) -> Log {
+    let name = (!event.name.is_empty() && find(&event.attributes, "event").is_none())
+        .then(|| string_tag("event", &event.name));
     Log {
-        timestamp: Some(Time::of(event.time.0)),
+        timestamp: Some(Time::from_nanos(event.time.0)),
         fields: name.into_iter().chain(event.attributes.iter().map(tag)).collect(),
     }
 }
 
-fn text(key: &str, text: &str) -> KeyValue {
+fn string_tag(key: &str, value: &str) -> KeyValue {
     KeyValue {
         key: key.to_owned(),
-        v_str: text.to_owned(),
+        v_str: value.to_owned(),
         ..KeyValue::default()
     }
 }

@@ -1,7 +1,7 @@
-//! `jaeger.storage.v2`: what a Jaeger binary asks when its `jaeger_storage` names this address.
+//! `jaeger.storage.v2`: the remote storage API that a Jaeger binary calls when its `jaeger_storage` points to this
+//! address.
 
-use super::super::handlers::Call;
-use super::asking::{self, Answers, Api, Search, count, newest, root_of, services_of, summaries_shape};
+use super::super::handlers::JaegerApiCall;
 use super::message::storage::capabilities_server::{Capabilities, CapabilitiesServer};
 use super::message::storage::dependency_reader_server::{DependencyReader, DependencyReaderServer};
 use super::message::storage::trace_reader_server::{TraceReader, TraceReaderServer};
@@ -11,59 +11,70 @@ use super::message::storage::{
     GetOperationsResponse, GetServicesRequest, GetServicesResponse, GetTracesRequest, KeyValue, Time,
     TraceQueryParameters, TraceSummary, TracesData,
 };
+use super::shared::{
+    self, GrpcResponseStream, JaegerGrpcSearch, SharedJaegerApi, root_service_and_operation, saturating_i32,
+    search_shape, service_summaries, summaries_shape,
+};
 use async_trait::async_trait;
 use common::otlp::decode::any_value;
-use common::query::traces::TraceSummary as Found;
-use common::query::{Plan, Shape};
+use common::query::traces::TraceSummary as StoredTraceSummary;
+use common::query::{QueryPlan, QueryShape};
 use prost::Message as _;
 use tonic::codec::CompressionEncoding::{Gzip, Zstd};
 use tonic::{Request, Response, Status};
 
-/// Traces as they are stored: the Jaeger that asks repairs them itself.
-const RAW: bool = true;
+/// Traces are returned unadjusted, because the calling Jaeger adjusts them itself.
+const RAW_TRACES: bool = true;
 
-/// The service of all.
-pub(super) struct Storage(Api);
+/// Implements all `jaeger.storage.v2` services.
+pub(super) struct JaegerStorageService(SharedJaegerApi);
 
-pub(super) fn trace_reader(api: Api) -> TraceReaderServer<Storage> {
-    TraceReaderServer::new(Storage(api))
+pub(super) fn trace_reader(api: SharedJaegerApi) -> TraceReaderServer<JaegerStorageService> {
+    TraceReaderServer::new(JaegerStorageService(api))
         .accept_compressed(Gzip)
         .accept_compressed(Zstd)
 }
 
-pub(super) fn dependency_reader(api: Api) -> DependencyReaderServer<Storage> {
-    DependencyReaderServer::new(Storage(api))
+pub(super) fn dependency_reader(api: SharedJaegerApi) -> DependencyReaderServer<JaegerStorageService> {
+    DependencyReaderServer::new(JaegerStorageService(api))
         .accept_compressed(Gzip)
         .accept_compressed(Zstd)
 }
 
-pub(super) fn capabilities(api: Api) -> CapabilitiesServer<Storage> {
-    CapabilitiesServer::new(Storage(api))
+pub(super) fn capabilities(api: SharedJaegerApi) -> CapabilitiesServer<JaegerStorageService> {
+    CapabilitiesServer::new(JaegerStorageService(api))
         .accept_compressed(Gzip)
         .accept_compressed(Zstd)
 }
 
 #[async_trait]
-impl TraceReader for Storage {
-    type GetTracesStream = Answers<TracesData>;
-    type FindTracesStream = Answers<TracesData>;
-    type FindTraceSummariesStream = Answers<FindTraceSummariesResponse>;
+impl TraceReader for JaegerStorageService {
+    type GetTracesStream = GrpcResponseStream<TracesData>;
+    type FindTracesStream = GrpcResponseStream<TracesData>;
+    type FindTraceSummariesStream = GrpcResponseStream<FindTraceSummariesResponse>;
 
-    /// Unknown traces are left out: Jaeger takes any error for a failure of the storage.
-    async fn get_traces(&self, request: Request<GetTracesRequest>) -> Result<Response<Answers<TracesData>>, Status> {
-        let call = Call::of_grpc(&request, "GetTraces");
-        let ids = request.get_ref().query.iter().map(|of| asking::trace_id(&of.trace_id));
-        let plan = Plan::traces_by_id(call.tenant()?, ids.collect::<Result<_, _>>()?);
-        let traces = asking::traces(&self.0, &call, plan, RAW).await?;
-        Ok(Response::new(asking::otlp(traces)))
+    /// Unknown traces are omitted, because Jaeger treats any error as a storage failure.
+    async fn get_traces(
+        &self,
+        request: Request<GetTracesRequest>,
+    ) -> Result<Response<GrpcResponseStream<TracesData>>, Status> {
+        let call = JaegerApiCall::from_grpc(&request, "GetTraces");
+        let ids = request
+            .get_ref()
+            .query
+            .iter()
+            .map(|params| shared::trace_id_from_bytes(&params.trace_id));
+        let plan = QueryPlan::traces_by_id(call.tenant()?, ids.collect::<Result<_, _>>()?);
+        let traces = shared::fetch_traces(&self.0, &call, plan, RAW_TRACES).await?;
+        Ok(Response::new(shared::stream_otlp(traces)))
     }
 
     async fn get_services(
         &self,
         request: Request<GetServicesRequest>,
     ) -> Result<Response<GetServicesResponse>, Status> {
-        let call = Call::of_grpc(&request, "GetServices");
-        let services = asking::services(&self.0, &call).await?;
+        let call = JaegerApiCall::from_grpc(&request, "GetServices");
+        let services = shared::fetch_services(&self.0, &call).await?;
         Ok(Response::new(GetServicesResponse { services }))
     }
 
@@ -71,30 +82,33 @@ impl TraceReader for Storage {
         &self,
         request: Request<GetOperationsRequest>,
     ) -> Result<Response<GetOperationsResponse>, Status> {
-        let call = Call::of_grpc(&request, "GetOperations");
+        let call = JaegerApiCall::from_grpc(&request, "GetOperations");
         let GetOperationsRequest { service, span_kind } = request.get_ref();
-        let operations = asking::operations(&self.0, &call, service, span_kind).await?;
+        let operations = shared::fetch_operations(&self.0, &call, service, span_kind).await?;
         Ok(Response::new(GetOperationsResponse { operations }))
     }
 
-    async fn find_traces(&self, request: Request<FindTracesRequest>) -> Result<Response<Answers<TracesData>>, Status> {
-        let call = Call::of_grpc(&request, "FindTraces");
-        let plan = self.plan(&call, request.into_inner(), newest)?;
-        let traces = asking::traces(&self.0, &call, plan, RAW).await?;
-        Ok(Response::new(asking::otlp(traces)))
+    async fn find_traces(
+        &self,
+        request: Request<FindTracesRequest>,
+    ) -> Result<Response<GrpcResponseStream<TracesData>>, Status> {
+        let call = JaegerApiCall::from_grpc(&request, "FindTraces");
+        let plan = self.plan(&call, request.into_inner(), search_shape)?;
+        let traces = shared::fetch_traces(&self.0, &call, plan, RAW_TRACES).await?;
+        Ok(Response::new(shared::stream_otlp(traces)))
     }
 
     async fn find_trace_i_ds(
         &self,
         request: Request<FindTracesRequest>,
     ) -> Result<Response<FindTraceIDsResponse>, Status> {
-        let call = Call::of_grpc(&request, "FindTraceIDs");
+        let call = JaegerApiCall::from_grpc(&request, "FindTraceIDs");
         let plan = self.plan(&call, request.into_inner(), summaries_shape)?;
-        let found = asking::summaries(&self.0, &call, plan).await?;
+        let found = shared::fetch_summaries(&self.0, &call, plan).await?;
         let trace_ids = found.iter().map(|summary| FoundTraceId {
             trace_id: summary.trace_id.0.to_vec(),
-            start: Some(Time::of(summary.start.0)),
-            end: Some(Time::of(summary.end.0)),
+            start: Some(Time::from_nanos(summary.start.0)),
+            end: Some(Time::from_nanos(summary.end.0)),
         });
         let trace_ids = trace_ids.collect();
         Ok(Response::new(FindTraceIDsResponse { trace_ids }))
@@ -103,12 +117,12 @@ impl TraceReader for Storage {
     async fn find_trace_summaries(
         &self,
         request: Request<FindTracesRequest>,
-    ) -> Result<Response<Answers<FindTraceSummariesResponse>>, Status> {
-        let call = Call::of_grpc(&request, "FindTraceSummaries");
+    ) -> Result<Response<GrpcResponseStream<FindTraceSummariesResponse>>, Status> {
+        let call = JaegerApiCall::from_grpc(&request, "FindTraceSummaries");
         let plan = self.plan(&call, request.into_inner(), summaries_shape)?;
-        let found = asking::summaries(&self.0, &call, plan).await?;
-        let summary = |summary: &Found| {
-            let (root_service_name, root_operation_name) = root_of(summary);
+        let found = shared::fetch_summaries(&self.0, &call, plan).await?;
+        let summary = |summary: &StoredTraceSummary| {
+            let (root_service_name, root_operation_name) = root_service_and_operation(summary);
             let counts = summary.counts();
             TraceSummary {
                 trace_id: summary.trace_id.0.to_vec(),
@@ -116,51 +130,60 @@ impl TraceReader for Storage {
                 root_operation_name,
                 min_start_time_unix_nano: summary.start.0,
                 max_end_time_unix_nano: summary.end.0,
-                span_count: count(counts.spans),
-                error_span_count: count(counts.errors),
-                orphan_span_count: count(summary.orphans),
-                services: services_of(summary),
+                span_count: saturating_i32(counts.spans),
+                error_span_count: saturating_i32(counts.errors),
+                orphan_span_count: saturating_i32(summary.orphans),
+                services: service_summaries(summary),
             }
         };
-        let write = |found: &[Found]| FindTraceSummariesResponse {
+        let write = |found: &[StoredTraceSummary]| FindTraceSummariesResponse {
             summaries: found.iter().map(summary).collect(),
         };
-        Ok(Response::new(asking::found(&found, write, |message| {
+        Ok(Response::new(shared::stream_items(&found, write, |message| {
             message.encoded_len()
         })))
     }
 }
 
 #[async_trait]
-impl DependencyReader for Storage {
+impl DependencyReader for JaegerStorageService {
     async fn get_dependencies(
         &self,
         request: Request<GetDependenciesRequest>,
     ) -> Result<Response<GetDependenciesResponse>, Status> {
-        let call = Call::of_grpc(&request, "GetDependencies");
+        let call = JaegerApiCall::from_grpc(&request, "GetDependencies");
         let GetDependenciesRequest { start_time, end_time } = *request.get_ref();
-        let found = asking::dependencies(&self.0, &call, start_time, end_time).await?;
+        let found = shared::fetch_dependencies(&self.0, &call, start_time, end_time).await?;
         Ok(found.map(|dependencies| GetDependenciesResponse { dependencies }))
     }
 }
 
 #[async_trait]
-impl Capabilities for Storage {
+impl Capabilities for JaegerStorageService {
     async fn get_capabilities(
         &self,
         _: Request<GetCapabilitiesRequest>,
     ) -> Result<Response<GetCapabilitiesResponse>, Status> {
-        Ok(Response::new(asking::capabilities()))
+        Ok(Response::new(shared::capabilities()))
     }
 }
 
-impl Storage {
-    fn plan(&self, call: &Call, request: FindTracesRequest, shape: fn(usize) -> Shape) -> Result<Plan, Status> {
+impl JaegerStorageService {
+    fn plan(
+        &self,
+        call: &JaegerApiCall,
+        request: FindTracesRequest,
+        shape: fn(usize) -> QueryShape,
+    ) -> Result<QueryPlan, Status> {
         let query: TraceQueryParameters = request.query.unwrap_or_default();
-        let search = Search {
+        let search = JaegerGrpcSearch {
             service: &query.service_name,
             operation: &query.operation_name,
-            attributes: query.attributes.iter().map(attribute).collect::<Result<_, _>>()?,
+            attributes: query
+                .attributes
+                .iter()
+                .map(attribute_to_strings)
+                .collect::<Result<_, _>>()?,
             start: query.start_time_min,
             end: query.start_time_max,
             min_duration: query.duration_min,
@@ -168,13 +191,13 @@ impl Storage {
             depth: query.search_depth,
             filter: query.filter.as_ref(),
         };
-        search.plan(&self.0, call, shape)
+        search.into_plan(&self.0, call, shape)
     }
 }
 
-/// Attributes are compared by their texts, as over HTTP.
-fn attribute(of: &KeyValue) -> Result<(String, String), Status> {
-    let value = any_value(&of.value);
-    let value = value.map_err(|why| Status::invalid_argument(format!("attribute {:?}: {why}", of.key)))?;
-    Ok((of.key.clone(), value.to_text()))
+/// Converts an attribute to a key and a string value. Attributes are compared as strings, as in the HTTP API.
+fn attribute_to_strings(attribute: &KeyValue) -> Result<(String, String), Status> {
+    let value = any_value(&attribute.value);
+    let value = value.map_err(|reason| Status::invalid_argument(format!("attribute {:?}: {reason}", attribute.key)))?;
+    Ok((attribute.key.clone(), value.to_text()))
 }

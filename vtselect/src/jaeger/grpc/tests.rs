@@ -1,4 +1,4 @@
-//! The services as Jaeger's binary and clients call them, over spans in memory.
+//! Tests the gRPC services as the Jaeger binary and Jaeger clients call them, against an in-memory store.
 
 use super::message::api_v2::query_service_client::QueryServiceClient as V2;
 use super::message::api_v3::capabilities_client::CapabilitiesClient as CapabilitiesV3;
@@ -16,14 +16,14 @@ use crate::SelectConfig;
 use crate::query::QueryRunner;
 use async_trait::async_trait;
 use axum::Router;
-use common::contract::{AnswerStream, BatchWrite, QueryContext, QueryError, SpanSink as _, SpanSource};
-use common::http::Lifecycle;
+use common::contract::{BatchWrite, QueryContext, QueryError, QueryResultStream, SpanSink as _, SpanSource};
+use common::http::ServerLifecycle;
 use common::ids::{RequestId, SpanId, TenantId, TraceId};
 use common::memory::MemoryStore;
 use common::otlp::decode;
 use common::otlp::encode::protobuf;
-use common::query::Plan;
-use common::schedule::WorkPool;
+use common::query::QueryPlan;
+use common::schedule::QueryThreadPool;
 use common::span::{Resource, Span, SpanKind, StatusCode};
 use common::time::UnixNanos;
 use common::value::{AttrValue, Attribute};
@@ -54,26 +54,26 @@ fn span(trace: u8, id: u8, parent: Option<u8>, service: &str) -> Span {
     }
 }
 
-/// Two traces: one of two services, one of a single span.
-async fn served() -> Router {
+/// Returns a router over two traces: one that spans two services and one with a single span.
+async fn default_router() -> Router {
     let spans = [
         span(7, 1, None, "shop"),
         span(7, 2, Some(1), "mail"),
         span(8, 3, None, "mail"),
     ];
-    served_with(&spans).await
+    router_with_spans(&spans).await
 }
 
-async fn served_with(spans: &[Span]) -> Router {
-    router(Arc::new(stored(spans).await)).await
+async fn router_with_spans(spans: &[Span]) -> Router {
+    router(Arc::new(store_with_spans(spans).await)).await
 }
 
-async fn stored(spans: &[Span]) -> MemoryStore {
+async fn store_with_spans(spans: &[Span]) -> MemoryStore {
     let (store, tenant) = (MemoryStore::new(), TenantId::default());
     let otlp = protobuf(spans);
     let batch = BatchWrite {
         tenant,
-        request_id: RequestId::of(tenant, &otlp),
+        request_id: RequestId::from_body(tenant, &otlp),
         otlp: otlp.into(),
     };
     store.write(batch).await.unwrap();
@@ -82,17 +82,17 @@ async fn stored(spans: &[Span]) -> MemoryStore {
 
 async fn router(source: Arc<dyn SpanSource>) -> Router {
     let config = SelectConfig::default();
-    let runner = QueryRunner::new(&config, source, Arc::new(WorkPool::new("test", 2).unwrap()));
-    let services = add_to(GrpcServices::default(), JaegerApi::new(&config, Arc::new(runner)));
-    services.into_router(&Lifecycle::new()).await
+    let runner = QueryRunner::new(&config, source, Arc::new(QueryThreadPool::new("test", 2).unwrap()));
+    let services = register_services(GrpcServices::default(), JaegerApi::new(&config, Arc::new(runner)));
+    services.into_router(&ServerLifecycle::new()).await
 }
 
-/// Has some spans, and says that others cannot be reached.
-struct Short(MemoryStore);
+/// A source that returns its spans but flags every result as partial.
+struct PartialResultSource(MemoryStore);
 
 #[async_trait]
-impl SpanSource for Short {
-    async fn query(&self, plan: Plan, context: QueryContext) -> Result<AnswerStream, QueryError> {
+impl SpanSource for PartialResultSource {
+    async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         context.mark_partial();
         self.0.query(plan, context).await
     }
@@ -105,17 +105,17 @@ fn spans(messages: &[TracesData]) -> Vec<Span> {
     spans.collect()
 }
 
-fn all() -> TraceQueryParameters {
+fn match_all_query() -> TraceQueryParameters {
     TraceQueryParameters {
-        start_time_min: Some(Time::of(START)),
-        start_time_max: Some(Time::of(START + 1_000_000_000)),
+        start_time_min: Some(Time::from_nanos(START)),
+        start_time_max: Some(Time::from_nanos(START + 1_000_000_000)),
         ..TraceQueryParameters::default()
     }
 }
 
 #[tokio::test]
-async fn a_jaeger_binary_reads_traces() {
-    let mut client = TraceReaderClient::new(served().await);
+async fn storage_api_returns_traces_services_and_operations() {
+    let mut client = TraceReaderClient::new(default_router().await);
     let get = |ids: &[u8]| GetTracesRequest {
         query: ids
             .iter()
@@ -124,12 +124,12 @@ async fn a_jaeger_binary_reads_traces() {
             })
             .collect(),
     };
-    let answer = client.get_traces(get(&[7, 9])).await.unwrap().into_inner();
-    let answer: Vec<TracesData> = answer.try_collect().await.unwrap();
-    assert_eq!((answer.len(), spans(&answer).len()), (1, 2));
-    // Nothing is no error: Jaeger would take the storage for broken.
-    let answer = client.get_traces(get(&[9])).await.unwrap().into_inner();
-    assert_eq!(answer.try_collect::<Vec<_>>().await.unwrap(), []);
+    let response = client.get_traces(get(&[7, 9])).await.unwrap().into_inner();
+    let response: Vec<TracesData> = response.try_collect().await.unwrap();
+    assert_eq!((response.len(), spans(&response).len()), (1, 2));
+    // An empty result is not an error, which Jaeger would treat as a storage failure.
+    let response = client.get_traces(get(&[9])).await.unwrap().into_inner();
+    assert_eq!(response.try_collect::<Vec<_>>().await.unwrap(), []);
 
     let services = client
         .get_services(GetServicesRequest {})
@@ -143,17 +143,20 @@ async fn a_jaeger_binary_reads_traces() {
         span_kind: "client".into(),
     };
     let operations = client.get_operations(operations).await.unwrap().into_inner().operations;
-    let names: Vec<_> = operations.iter().map(|of| (&*of.name, &*of.span_kind)).collect();
+    let names: Vec<_> = operations
+        .iter()
+        .map(|operation| (&*operation.name, &*operation.span_kind))
+        .collect();
     assert_eq!(names, [("op2", "client"), ("op3", "client")]);
 }
 
 #[tokio::test]
-async fn a_jaeger_binary_searches() {
-    let mut client = TraceReaderClient::new(served().await);
+async fn storage_api_searches_traces() {
+    let mut client = TraceReaderClient::new(default_router().await);
     let search = |service: &str| {
         let query = TraceQueryParameters {
             service_name: service.into(),
-            ..all()
+            ..match_all_query()
         };
         FindTracesRequest { query: Some(query) }
     };
@@ -166,7 +169,7 @@ async fn a_jaeger_binary_searches() {
         .unwrap()
         .into_inner()
         .trace_ids;
-    let ids: Vec<u8> = ids.iter().map(|of| of.trace_id[0]).collect();
+    let ids: Vec<u8> = ids.iter().map(|found_id| found_id.trace_id[0]).collect();
     assert_eq!(ids, [8, 7]);
     let summaries = client.find_trace_summaries(search("shop")).await.unwrap().into_inner();
     let summaries: Vec<_> = summaries.try_collect().await.unwrap();
@@ -186,44 +189,50 @@ async fn a_jaeger_binary_searches() {
     for (service, found) in [("", Ok(2)), ("shop", Err(Code::InvalidArgument))] {
         let mut request = search(service);
         request.query.as_mut().unwrap().filter = Some(filter.clone());
-        let answer = match client.find_traces(request).await {
-            Ok(answer) => Ok(spans(&answer.into_inner().try_collect::<Vec<_>>().await.unwrap()).len()),
+        let response = match client.find_traces(request).await {
+            Ok(response) => Ok(spans(&response.into_inner().try_collect::<Vec<_>>().await.unwrap()).len()),
             Err(status) => Err(status.code()),
         };
-        assert_eq!(answer, found, "{service}");
+        assert_eq!(response, found, "{service}");
     }
 }
 
 #[tokio::test]
-async fn a_jaeger_binary_learns_what_searches_can_do() {
-    let mut client = CapabilitiesClient::new(served().await);
-    let answer = client.get_capabilities(GetCapabilitiesRequest {}).await.unwrap();
-    let search = answer.into_inner().search.unwrap();
+async fn storage_api_reports_search_capabilities() {
+    let mut client = CapabilitiesClient::new(default_router().await);
+    let response = client.get_capabilities(GetCapabilitiesRequest {}).await.unwrap();
+    let search = response.into_inner().search.unwrap();
     assert!(search.without_service_name && search.same_span_conjunction);
     let filter = search.filter.unwrap();
-    // Without operators it would send no filters, and with nothing but levels refuse them.
+    // Without operators Jaeger would send no filters, and with only levels it would reject them.
     assert_eq!((filter.levels.len(), filter.operators.len()), (5, 13));
 }
 
-/// What the ids of traces begin with that a search finds, by message.
-async fn found(router: &Router, query: TraceQueryParameters) -> Vec<u8> {
+/// Runs a search and returns the first byte of the trace id in each response message.
+async fn search_trace_ids(router: &Router, query: TraceQueryParameters) -> Vec<u8> {
     let request = FindTracesRequest { query: Some(query) };
-    let answer = TraceReaderClient::new(router.clone()).find_traces(request).await;
-    let answer: Vec<TracesData> = answer.unwrap().into_inner().try_collect().await.unwrap();
+    let response = TraceReaderClient::new(router.clone()).find_traces(request).await;
+    let response: Vec<TracesData> = response.unwrap().into_inner().try_collect().await.unwrap();
     let trace = |message: &TracesData| spans(std::slice::from_ref(message))[0].trace_id.0[0];
-    answer.iter().map(trace).collect()
+    response.iter().map(trace).collect()
 }
 
 #[tokio::test]
-async fn searches_have_a_limit_of_traces_and_may_find_none() {
-    let router = served().await;
+async fn search_respects_the_trace_limit_and_may_be_empty() {
+    let router = default_router().await;
     for (search_depth, traces) in [(1, vec![8]), (2, vec![8, 7]), (0, vec![8, 7]), (-1, vec![8, 7])] {
-        let query = TraceQueryParameters { search_depth, ..all() };
-        assert_eq!(found(&router, query).await, traces, "{search_depth}");
+        let query = TraceQueryParameters {
+            search_depth,
+            ..match_all_query()
+        };
+        assert_eq!(search_trace_ids(&router, query).await, traces, "{search_depth}");
     }
     let service_name = "none".to_owned();
-    let query = TraceQueryParameters { service_name, ..all() };
-    assert!(found(&router, query).await.is_empty());
+    let query = TraceQueryParameters {
+        service_name,
+        ..match_all_query()
+    };
+    assert!(search_trace_ids(&router, query).await.is_empty());
 }
 
 #[tokio::test]
@@ -240,90 +249,100 @@ async fn attributes_of_each_type_are_found() {
         (map, &[50, 9, 10, 7, 10, 1, b'c', 18, 2, 24, 2]),
         (AttrValue::Bytes(vec![0, 255].into()), &[58, 2, 0, 255]),
     ];
-    let with = |(id, (value, _)): (u8, &(AttrValue, &[u8]))| Span {
+    let span_with_value = |(id, (value, _)): (u8, &(AttrValue, &[u8]))| Span {
         attributes: vec![Attribute::new("of", value.clone())],
         ..span(id, id, None, "shop")
     };
-    let spans: Vec<Span> = (1..).zip(&values).map(with).collect();
-    let router = served_with(&spans).await;
+    let spans: Vec<Span> = (1..).zip(&values).map(span_with_value).collect();
+    let router = router_with_spans(&spans).await;
     let search = |value: &[u8]| {
         let (key, value) = ("of".to_owned(), value.to_vec());
         TraceQueryParameters {
             attributes: vec![KeyValue { key, value }],
-            ..all()
+            ..match_all_query()
         }
     };
     for (id, (value, bytes)) in (1..).zip(&values) {
-        assert_eq!(found(&router, search(bytes)).await, [id], "{value:?}");
+        assert_eq!(search_trace_ids(&router, search(bytes)).await, [id], "{value:?}");
     }
     let query = Some(search(&[10]));
-    let refused = TraceReaderClient::new(router)
+    let rejected = TraceReaderClient::new(router)
         .find_traces(FindTracesRequest { query })
         .await;
-    assert_eq!(refused.unwrap_err().code(), Code::InvalidArgument);
+    assert_eq!(rejected.unwrap_err().code(), Code::InvalidArgument);
 }
 
 #[tokio::test]
-async fn large_traces_come_in_several_messages() {
+async fn large_traces_are_split_into_several_messages() {
     let large = |id| Span {
         attributes: vec![Attribute::new("text", "x".repeat(1_000_000))],
         ..span(7, id, None, "shop")
     };
     let spans: Vec<Span> = (1..=6).map(large).chain([span(8, 9, None, "shop")]).collect();
-    let router = served_with(&spans).await;
-    assert_eq!(found(&router, all()).await, [8, 7, 7]);
+    let router = router_with_spans(&spans).await;
+    assert_eq!(search_trace_ids(&router, match_all_query()).await, [8, 7, 7]);
 }
 
 #[tokio::test]
-async fn calls_of_a_thinned_day_are_marked_in_the_metadata() {
-    let (start_time, end_time) = (Some(Time::of(START)), Some(Time::of(START + 1_000_000_000)));
-    let between = GetDependenciesRequest { start_time, end_time };
-    let is_marked = |metadata: &tonic::metadata::MetadataMap| metadata.contains_key("x-estimated-response");
+async fn downsampled_dependencies_are_flagged_as_estimated_in_metadata() {
+    let (start_time, end_time) = (
+        Some(Time::from_nanos(START)),
+        Some(Time::from_nanos(START + 1_000_000_000)),
+    );
+    let request = GetDependenciesRequest { start_time, end_time };
+    let is_estimated = |metadata: &tonic::metadata::MetadataMap| metadata.contains_key("x-estimated-response");
     for weight in [1, 20] {
         let mut spans = [span(7, 1, None, "shop"), span(7, 2, Some(1), "mail")];
         spans.iter_mut().for_each(|span| span.set_weight(weight));
-        let router = served_with(&spans).await;
-        let mut of_storage = DependencyReaderClient::new(router.clone());
-        let of_storage = of_storage.get_dependencies(between).await.unwrap();
-        assert_eq!(of_storage.get_ref().dependencies[0].call_count, u64::from(weight));
-        let of_v3 = V3::new(router.clone()).get_dependencies(between).await.unwrap();
-        let between = api_v2::GetDependenciesRequest { start_time, end_time };
-        let of_v2 = V2::new(router).get_dependencies(between).await.unwrap();
-        let all = [of_storage.metadata(), of_v3.metadata(), of_v2.metadata()];
-        assert_eq!(all.map(is_marked), [weight > 1; 3]);
+        let router = router_with_spans(&spans).await;
+        let mut storage_client = DependencyReaderClient::new(router.clone());
+        let storage_response = storage_client.get_dependencies(request).await.unwrap();
+        assert_eq!(storage_response.get_ref().dependencies[0].call_count, u64::from(weight));
+        let v3_response = V3::new(router.clone()).get_dependencies(request).await.unwrap();
+        let request = api_v2::GetDependenciesRequest { start_time, end_time };
+        let v2_response = V2::new(router).get_dependencies(request).await.unwrap();
+        let all = [
+            storage_response.metadata(),
+            v3_response.metadata(),
+            v2_response.metadata(),
+        ];
+        assert_eq!(all.map(is_estimated), [weight > 1; 3]);
     }
 }
 
 #[tokio::test]
-async fn a_jaeger_binary_draws_the_architecture() {
-    let mut client = DependencyReaderClient::new(served().await);
-    let between = |start_time, end_time| GetDependenciesRequest { start_time, end_time };
-    let (start, end) = (Some(Time::of(START)), Some(Time::of(START + 1_000_000_000)));
+async fn storage_api_returns_dependencies() {
+    let mut client = DependencyReaderClient::new(default_router().await);
+    let request = |start_time, end_time| GetDependenciesRequest { start_time, end_time };
+    let (start, end) = (
+        Some(Time::from_nanos(START)),
+        Some(Time::from_nanos(START + 1_000_000_000)),
+    );
     let edges = client
-        .get_dependencies(between(start, end))
+        .get_dependencies(request(start, end))
         .await
         .unwrap()
         .into_inner()
         .dependencies;
     let edges: Vec<_> = edges
         .iter()
-        .map(|of| (&*of.parent, &*of.child, of.call_count))
+        .map(|edge| (&*edge.parent, &*edge.child, edge.call_count))
         .collect();
     assert_eq!(edges, [("shop", "mail", 1)]);
     for bad in [
-        between(start, None),
-        between(None, end),
-        between(end, start),
-        between(end, end),
+        request(start, None),
+        request(None, end),
+        request(end, start),
+        request(end, end),
     ] {
-        let refused = client.get_dependencies(bad).await.unwrap_err();
-        assert_eq!(refused.code(), Code::InvalidArgument);
+        let rejected = client.get_dependencies(bad).await.unwrap_err();
+        assert_eq!(rejected.code(), Code::InvalidArgument);
     }
 }
 
 #[tokio::test]
-async fn clients_of_versions_2_and_3_find_the_same() {
-    let router = served().await;
+async fn v2_and_v3_apis_return_the_same_traces() {
+    let router = default_router().await;
     let mut client = V3::new(router.clone());
     let get = |trace_id: String| api_v3::GetTraceRequest {
         trace_id,
@@ -343,24 +362,24 @@ async fn clients_of_versions_2_and_3_find_the_same() {
         client.get_trace(get("x".into())).await.unwrap_err().code(),
         Code::InvalidArgument
     );
-    // Both times are needed, whatever else is asked, and there are no pages.
-    let whole = api_v3::TraceQueryParameters {
-        start_time_min: Some(Time::of(START)),
-        start_time_max: Some(Time::of(START + 1_000_000_000)),
+    // Both times are always required, and pagination is not supported.
+    let unpaginated = api_v3::TraceQueryParameters {
+        start_time_min: Some(Time::from_nanos(START)),
+        start_time_max: Some(Time::from_nanos(START + 1_000_000_000)),
         ..Default::default()
     };
     let page = api_v3::TraceQueryParameters {
         pagination: Some(api_v3::Pagination { page_size: 20 }),
-        ..whole.clone()
+        ..unpaginated.clone()
     };
     for (query, code) in [
-        (whole, Code::Ok),
+        (unpaginated, Code::Ok),
         (page, Code::InvalidArgument),
         (Default::default(), Code::InvalidArgument),
     ] {
         let query = Some(query);
-        let answer = client.find_traces(api_v3::FindTracesRequest { query }).await;
-        assert_eq!(answer.map_or_else(|status| status.code(), |_| Code::Ok), code);
+        let response = client.find_traces(api_v3::FindTracesRequest { query }).await;
+        assert_eq!(response.map_or_else(|status| status.code(), |_| Code::Ok), code);
     }
 
     let mut client = V2::new(router);
@@ -383,16 +402,19 @@ async fn clients_of_versions_2_and_3_find_the_same() {
 }
 
 #[tokio::test]
-async fn requests_come_compressed_too() {
-    let router = served().await;
-    let (start_time, end_time) = (Some(Time::of(START)), Some(Time::of(START + 1_000_000_000)));
+async fn compressed_requests_are_accepted() {
+    let router = default_router().await;
+    let (start_time, end_time) = (
+        Some(Time::from_nanos(START)),
+        Some(Time::from_nanos(START + 1_000_000_000)),
+    );
     for encoding in [Gzip, Zstd] {
         let mut client = TraceReaderClient::new(router.clone()).send_compressed(encoding);
         let services = client.get_services(GetServicesRequest {}).await.unwrap().into_inner();
         assert_eq!(services.services, ["mail", "shop"]);
         let mut client = DependencyReaderClient::new(router.clone()).send_compressed(encoding);
-        let between = GetDependenciesRequest { start_time, end_time };
-        let calls = client.get_dependencies(between).await.unwrap().into_inner();
+        let request = GetDependenciesRequest { start_time, end_time };
+        let calls = client.get_dependencies(request).await.unwrap().into_inner();
         assert_eq!(calls.dependencies.len(), 1);
         let mut client = CapabilitiesClient::new(router.clone()).send_compressed(encoding);
         let search = client.get_capabilities(GetCapabilitiesRequest {}).await.unwrap();
@@ -410,20 +432,27 @@ async fn requests_come_compressed_too() {
 }
 
 #[tokio::test]
-async fn a_jaeger_binary_is_told_that_spans_may_be_missing() {
-    let store = stored(&[span(7, 1, None, "shop"), span(7, 2, Some(1), "mail")]).await;
-    let mut client = TraceReaderClient::new(router(Arc::new(Short(store))).await);
+async fn storage_api_warns_about_partial_results() {
+    let store = store_with_spans(&[span(7, 1, None, "shop"), span(7, 2, Some(1), "mail")]).await;
+    let mut client = TraceReaderClient::new(router(Arc::new(PartialResultSource(store))).await);
     let search = |service: &str| {
         let service_name = service.to_owned();
-        let query = Some(TraceQueryParameters { service_name, ..all() });
+        let query = Some(TraceQueryParameters {
+            service_name,
+            ..match_all_query()
+        });
         FindTracesRequest { query }
     };
     let found = client.find_traces(search("shop")).await.unwrap().into_inner();
     let found = spans(&found.try_collect::<Vec<_>>().await.unwrap());
-    let has_warning = |span: &&Span| span.attributes.iter().any(|of| &*of.key == "@jaeger@warnings");
+    let has_warning = |span: &&Span| {
+        span.attributes
+            .iter()
+            .any(|attribute| &*attribute.key == "@jaeger@warnings")
+    };
     let warned: Vec<SpanId> = found.iter().filter(has_warning).map(|span| span.span_id).collect();
     assert_eq!((found.len(), warned), (2, vec![SpanId([1; 8])]));
-    // That there is nothing is not known.
-    let refused = client.find_trace_summaries(search("none")).await.unwrap_err();
-    assert_eq!(refused.code(), Code::Unavailable);
+    // An empty partial result is an error, because matching traces may exist.
+    let rejected = client.find_trace_summaries(search("none")).await.unwrap_err();
+    assert_eq!(rejected.code(), Code::Unavailable);
 }

@@ -1,12 +1,12 @@
-//! `POST /api/archive/{traceID}`: there is no second store to archive to.
+//! `POST /api/archive/{traceID}`: always fails, because there is no archive storage.
 
-use super::super::envelope::ApiError;
+use super::super::envelope::JaegerApiError;
 use super::super::ids::parse_trace_id;
 use axum::extract::Path;
 
-pub(crate) async fn archive(Path(id): Path<String>) -> ApiError {
+pub(crate) async fn archive(Path(id): Path<String>) -> JaegerApiError {
     match parse_trace_id(&id) {
-        Ok(_) => ApiError::internal("archive storage is not configured"),
-        Err(e) => ApiError::bad_request(format!("cannot parse traceID: {e}")),
+        Ok(_) => JaegerApiError::internal("archive storage is not configured"),
+        Err(e) => JaegerApiError::bad_request(format!("cannot parse traceID: {e}")),
     }
 }

@@ -1,14 +1,14 @@
-//! `GET /api/metrics/*`, of which Jaeger's UI makes its Monitor tab: rates, errors and latencies of services, counted from stored
-//! spans.
+//! `GET /api/metrics/*`, which backs the Monitor tab of the Jaeger UI: call rates, error rates and latencies of
+//! services, computed from stored spans.
 
 use super::super::JaegerApi;
-use super::super::envelope::{ApiError, Envelope, close_list, json_response};
+use super::super::envelope::{JaegerApiError, JaegerEnvelope, close_list, json_response};
 use super::super::params;
 use super::super::service;
-use super::request::Call;
+use super::request::JaegerApiCall;
 use crate::http::{json, mark_partial};
 use crate::query::QuerySession;
-use crate::query::windows::{WindowSums, WindowTimes, Windows};
+use crate::query::windows::{SlidingWindows, WindowQuantiles, WindowSums};
 use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
@@ -16,190 +16,218 @@ use common::contract::{QueryContext, QueryError};
 use common::query::scalar::format_rfc3339;
 use common::query::states::StateList;
 use common::query::{
-    AggregateQuery, Answer, Column, Filter, Function, FunctionKind, GroupKey, Groups, Plan, Predicate, Shape, SpanField,
+    AggregateFunction, AggregateGroups, AggregateQuery, Column, FunctionKind, GroupKey, Predicate, QueryPlan,
+    QueryResult, QueryShape, SpanField, SpanFilter,
 };
-use common::schedule::give_way;
+use common::schedule::maybe_yield;
 use common::span::{SpanKind, StatusCode};
 use common::time::UnixNanos;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// What is asked of spans.
+/// The metric to compute from spans.
 #[derive(Clone, Copy, PartialEq, Debug)]
-enum Measure {
-    /// In a second
+enum MonitorMetric {
+    /// Calls per second.
     Calls,
-    /// The share of calls that failed
+    /// Fraction of calls that failed.
     Errors,
-    /// In milliseconds, what this share of the calls did not exceed
+    /// Latency at the given quantile, in milliseconds.
     Latency(f64),
 }
 
-/// Points in time that a chart may have.
-const MOST_STEPS: u64 = 11_000;
+/// Maximum number of steps in a chart.
+const MAX_STEPS: u64 = 11_000;
 
-/// `latencies`: needs a quantile.
-pub(crate) async fn latencies(State(api): State<Arc<JaegerApi>>, call: Call) -> Result<Response, ApiError> {
-    let share = params::required_share(&call.params, "quantile")?;
-    answer(&api, &call, Measure::Latency(share)).await
+/// `latencies`: requires the `quantile` parameter.
+pub(crate) async fn latencies(
+    State(api): State<Arc<JaegerApi>>,
+    call: JaegerApiCall,
+) -> Result<Response, JaegerApiError> {
+    let quantile = params::required_fraction(&call.params, "quantile")?;
+    query_metric(&api, &call, MonitorMetric::Latency(quantile)).await
 }
 
-pub(crate) async fn calls(State(api): State<Arc<JaegerApi>>, call: Call) -> Result<Response, ApiError> {
-    answer(&api, &call, Measure::Calls).await
+pub(crate) async fn calls(State(api): State<Arc<JaegerApi>>, call: JaegerApiCall) -> Result<Response, JaegerApiError> {
+    query_metric(&api, &call, MonitorMetric::Calls).await
 }
 
-pub(crate) async fn errors(State(api): State<Arc<JaegerApi>>, call: Call) -> Result<Response, ApiError> {
-    answer(&api, &call, Measure::Errors).await
+pub(crate) async fn errors(State(api): State<Arc<JaegerApi>>, call: JaegerApiCall) -> Result<Response, JaegerApiError> {
+    query_metric(&api, &call, MonitorMetric::Errors).await
 }
 
-/// `minstep`: the least time between two points, in milliseconds.
-pub(crate) async fn min_step(call: Call) -> Response {
-    let mut envelope = Envelope::with_capacity(64);
+/// `minstep`: returns the minimum interval between two points, in milliseconds.
+pub(crate) async fn min_step(call: JaegerApiCall) -> Response {
+    let mut envelope = JaegerEnvelope::with_capacity(64);
     envelope.out.push(b'1');
-    json_response(envelope.close(0, &[], call.pretty()))
+    json_response(envelope.finish(0, &[], call.pretty()))
 }
 
-async fn answer(api: &JaegerApi, call: &Call, measure: Measure) -> Result<Response, ApiError> {
+async fn query_metric(
+    api: &JaegerApi,
+    call: &JaegerApiCall,
+    metric: MonitorMetric,
+) -> Result<Response, JaegerApiError> {
     let services: Vec<&str> = call.params.all("service").filter(|name| !name.is_empty()).collect();
     if services.is_empty() {
-        return Err(ApiError::bad_request(
+        return Err(JaegerApiError::bad_request(
             "unable to parse param 'service': please provide at least one service name",
         ));
     }
     let by_operation = params::boolean(&call.params, "groupByOperation")?;
-    let of_services = Filter::any(services.into_iter().map(service::is).collect());
-    let filter = of_services.and(of_kinds(call)?);
-    let windows = windows(call)?;
-    let time = windows.keys()?;
+    let service_filter = SpanFilter::any(services.into_iter().map(service::name_filter).collect());
+    let filter = service_filter.and(span_kind_filter(call)?);
+    let windows = parse_windows(call)?;
+    let time_keys = windows.group_keys()?;
     let names = [Column::service(), Column::Field(SpanField::Name)].into_iter();
     let names = names.take(1 + usize::from(by_operation));
-    let by = names.map(|column| GroupKey { column, bucket: None }).chain(time);
-    let plan = Plan {
+    let group_keys = names.map(|column| GroupKey { column, bucket: None }).chain(time_keys);
+    let plan = QueryPlan {
         tenant: call.tenant()?,
         range: windows.range(),
         filter,
-        shape: Shape::Aggregate(AggregateQuery {
-            by: by.collect(),
-            functions: functions(measure),
+        shape: QueryShape::Aggregate(AggregateQuery {
+            by: group_keys.collect(),
+            functions: aggregate_functions(metric),
         }),
     };
-    let session = call.begin(api).await?;
-    let chart = Chart {
+    let session = call.begin_session(api).await?;
+    let chart = MonitorChart {
         windows,
-        measure,
+        metric,
         by_operation,
     };
-    let body = chart.written(&session, plan).await?;
-    session.answered();
+    let body = chart.run(&session, plan).await?;
+    session.mark_completed();
     let response = ([(CONTENT_TYPE, "application/json")], body).into_response();
     Ok(mark_partial(response, session.is_partial()))
 }
 
-/// What a call wants to see.
+/// The chart that a request asks for.
 #[derive(Clone, Copy)]
-struct Chart {
-    windows: Windows,
-    measure: Measure,
+struct MonitorChart {
+    windows: SlidingWindows,
+    metric: MonitorMetric,
     by_operation: bool,
 }
 
-impl Chart {
-    /// The answer to a plan in Jaeger's JSON.
-    async fn written(self, session: &QuerySession, plan: Plan) -> Result<Vec<u8>, QueryError> {
-        let Answer::Groups { groups, .. } = session.whole(plan).await? else {
+impl MonitorChart {
+    /// Runs `plan` and renders the result as Jaeger's JSON.
+    async fn run(self, session: &QuerySession, plan: QueryPlan) -> Result<Vec<u8>, QueryError> {
+        let QueryResult::Groups { groups, .. } = session.execute(plan).await? else {
             return Err(QueryError::unexpected());
         };
         session
-            .work(move |query| self.family(&self.series(&groups, query)?))
+            .run_on_pool(move |context| self.render_family(&self.compute_series(&groups, context)?))
             .await
     }
 
-    fn series(&self, groups: &Groups, query: &QueryContext) -> Result<Series, QueryError> {
+    fn compute_series(&self, groups: &AggregateGroups, context: &QueryContext) -> Result<MonitorSeriesMap, QueryError> {
         let windows = &self.windows;
-        let mut found: BTreeMap<(String, String), Numbers<'_>> = BTreeMap::new();
+        let mut accumulators: BTreeMap<(String, String), MonitorSeriesAccumulator<'_>> = BTreeMap::new();
         for group in 0..groups.len() {
-            if group % GROUPS_PER_TURN == 0 {
-                give_way()?;
+            if group % GROUPS_PER_YIELD == 0 {
+                maybe_yield()?;
             }
             let mut keys = groups.key(group);
             let name = keys.next().map(|name| name.text().into_owned()).unwrap_or_default();
             let operation = if self.by_operation { keys.next() } else { None };
             let operation = operation.map(|name| name.text().into_owned()).unwrap_or_default();
-            let holding = windows.holding(keys);
-            let name = (service::shown(name).into_owned(), operation);
-            if !found.contains_key(&name) {
-                query.reserve(windows.count * BYTES_PER_POINT, "computing a chart")?;
+            let window_range = windows.windows_containing(keys);
+            let name = (service::display_name(name).into_owned(), operation);
+            if !accumulators.contains_key(&name) {
+                context.reserve(windows.count * BYTES_PER_POINT, "computing a chart")?;
             }
-            let numbers = found.entry(name).or_insert_with(|| Numbers {
+            let accumulator = accumulators.entry(name).or_insert_with(|| MonitorSeriesAccumulator {
                 calls: WindowSums::new(windows),
                 failed: WindowSums::new(windows),
-                times: WindowTimes::default(),
+                durations: WindowQuantiles::default(),
             });
             let count = |function| match groups.states(function)? {
                 StateList::Count(counts) => Some(i128::from(counts.get(group)?.get())),
                 _ => None,
             };
-            numbers.calls.add(holding.clone(), count(0).unwrap_or_default());
-            numbers.failed.add(holding.clone(), count(1).unwrap_or_default());
-            if let Some(StateList::Quantile(all)) = groups.states(0)
-                && let Some(times) = all.get(group)
+            accumulator
+                .calls
+                .add(window_range.clone(), count(0).unwrap_or_default());
+            accumulator
+                .failed
+                .add(window_range.clone(), count(1).unwrap_or_default());
+            if let Some(StateList::Quantile(quantiles)) = groups.states(0)
+                && let Some(durations) = quantiles.get(group)
             {
-                numbers.times.add(holding, times);
+                accumulator.durations.add(window_range, durations);
             }
         }
-        let mut series = Series::new();
-        for (name, numbers) in found {
-            give_way()?;
-            series.insert(name, self.values(numbers, query)?);
+        let mut series = MonitorSeriesMap::new();
+        for (name, accumulator) in accumulators {
+            maybe_yield()?;
+            series.insert(name, self.compute_values(accumulator, context)?);
         }
         Ok(series)
     }
 
-    fn values(&self, numbers: Numbers<'_>, query: &QueryContext) -> Result<Vec<Option<f64>>, QueryError> {
-        let calls = numbers.calls.finish();
-        Ok(match self.measure {
-            Measure::Calls => {
+    fn compute_values(
+        &self,
+        accumulator: MonitorSeriesAccumulator<'_>,
+        context: &QueryContext,
+    ) -> Result<Vec<Option<f64>>, QueryError> {
+        let calls = accumulator.calls.finish();
+        Ok(match self.metric {
+            MonitorMetric::Calls => {
                 let seconds = self.windows.width as f64 / 1e9;
                 calls.into_iter().map(|calls| Some(calls as f64 / seconds)).collect()
             }
-            Measure::Errors => {
-                let share = |(failed, calls): (i128, i128)| (calls > 0).then(|| failed as f64 / calls as f64);
-                numbers.failed.finish().into_iter().zip(calls).map(share).collect()
+            MonitorMetric::Errors => {
+                let error_ratio = |(failed, calls): (i128, i128)| (calls > 0).then(|| failed as f64 / calls as f64);
+                accumulator
+                    .failed
+                    .finish()
+                    .into_iter()
+                    .zip(calls)
+                    .map(error_ratio)
+                    .collect()
             }
-            Measure::Latency(share) => {
-                let times = numbers.times.finish(self.windows.count, share, query)?.into_iter();
-                times.map(|time| Some(time? / 1e6)).collect()
+            MonitorMetric::Latency(quantile) => {
+                let durations = accumulator
+                    .durations
+                    .finish(self.windows.count, quantile, context)?
+                    .into_iter();
+                durations.map(|time| Some(time? / 1e6)).collect()
             }
         })
     }
 
-    /// The JSON of Jaeger's `MetricFamily`.
-    fn family(&self, series: &Series) -> Result<Vec<u8>, QueryError> {
-        let (of, by) = match self.by_operation {
+    /// Renders the series as the JSON of Jaeger's `MetricFamily`.
+    fn render_family(&self, series: &MonitorSeriesMap) -> Result<Vec<u8>, QueryError> {
+        let (prefix, grouping) = match self.by_operation {
             true => ("service_operation", "service & operation"),
             false => ("service", "service"),
         };
-        let (name, help) = match self.measure {
-            Measure::Calls => ("call_rate", format!("calls/sec, grouped by {by}")),
-            Measure::Errors => (
+        let (name, help) = match self.metric {
+            MonitorMetric::Calls => ("call_rate", format!("calls/sec, grouped by {grouping}")),
+            MonitorMetric::Errors => (
                 "error_rate",
-                format!("error rate, computed as a fraction of errors/sec over calls/sec, grouped by {by}"),
+                format!("error rate, computed as a fraction of errors/sec over calls/sec, grouped by {grouping}"),
             ),
-            Measure::Latency(share) => ("latencies", format!("{share}th quantile latency, grouped by {by}")),
+            MonitorMetric::Latency(quantile) => (
+                "latencies",
+                format!("{quantile}th quantile latency, grouped by {grouping}"),
+            ),
         };
         let mut out = b"{\"name\":".to_vec();
-        json::string(&mut out, &format!("{of}_{name}"));
+        json::string(&mut out, &format!("{prefix}_{name}"));
         out.extend_from_slice(b",\"type\":\"GAUGE\",\"help\":");
         json::string(&mut out, &help);
         out.extend_from_slice(b",\"metrics\":[");
         for ((service, operation), values) in series {
-            give_way()?;
+            maybe_yield()?;
             out.extend_from_slice(b"{\"labels\":[");
             if self.by_operation {
-                label(&mut out, "operation", operation);
+                write_label(&mut out, "operation", operation);
                 out.push(b',');
             }
-            label(&mut out, "service_name", service);
+            write_label(&mut out, "service_name", service);
             out.extend_from_slice(b"],\"metricPoints\":[");
             for (step, value) in (0..).zip(values) {
                 let Some(value) = value else { continue };
@@ -219,13 +247,13 @@ impl Chart {
     }
 }
 
-/// Spans of the kinds that are asked for, by default those of servers.
-fn of_kinds(call: &Call) -> Result<Filter, ApiError> {
+/// Returns a filter for the requested span kinds. The default is server spans.
+fn span_kind_filter(call: &JaegerApiCall) -> Result<SpanFilter, JaegerApiError> {
     let mut kinds = Vec::new();
     for name in call.params.all("spanKind") {
         let kind = SpanKind::from_name(name).filter(|_| !name.is_empty());
         let unknown = || {
-            ApiError::bad_request(format!(
+            JaegerApiError::bad_request(format!(
                 "unable to parse param 'spanKind': unsupported span kind: '{name}'"
             ))
         };
@@ -234,19 +262,20 @@ fn of_kinds(call: &Call) -> Result<Filter, ApiError> {
     if kinds.is_empty() {
         kinds.push(SpanKind::SERVER);
     }
-    let is = |kind: SpanKind| is_number(SpanField::Kind, kind.0);
-    Ok(Filter::any(kinds.into_iter().map(is).collect()))
+    let kind_equals = |kind: SpanKind| field_equals(SpanField::Kind, kind.0);
+    Ok(SpanFilter::any(kinds.into_iter().map(kind_equals).collect()))
 }
 
-fn is_number(field: SpanField, number: i32) -> Filter {
+fn field_equals(field: SpanField, number: i32) -> SpanFilter {
     let (min, max) = (number.into(), number.into());
-    Filter::Test(Column::Field(field), Predicate::Int { min, max })
+    SpanFilter::Test(Column::Field(field), Predicate::Int { min, max })
 }
 
-/// Times are in milliseconds.
-fn windows(call: &Call) -> Result<Windows, ApiError> {
-    let end = params::time(&call.params, "endTs", "milliseconds")?.map_or_else(UnixNanos::now, UnixNanos::from_millis);
-    let length = |name: &str, default: u64| -> Result<u64, ApiError> {
+/// Parses the time windows of the chart. All time parameters are in milliseconds.
+fn parse_windows(call: &JaegerApiCall) -> Result<SlidingWindows, JaegerApiError> {
+    let end =
+        params::timestamp(&call.params, "endTs", "milliseconds")?.map_or_else(UnixNanos::now, UnixNanos::from_millis);
+    let length = |name: &str, default: u64| -> Result<u64, JaegerApiError> {
         let millis = params::unsigned(&call.params, name)?.filter(|millis| *millis > 0);
         Ok(UnixNanos::from_millis(millis.unwrap_or(default)).0)
     };
@@ -255,13 +284,13 @@ fn windows(call: &Call) -> Result<Windows, ApiError> {
         length("step", 5_000)?,
         length("ratePer", 600_000)?,
     );
-    if lookback / step > MOST_STEPS {
-        return Err(ApiError::bad_request(format!(
-            "unable to parse param 'step': it results in more than {MOST_STEPS} points"
+    if lookback / step > MAX_STEPS {
+        return Err(JaegerApiError::bad_request(format!(
+            "unable to parse param 'step': it results in more than {MAX_STEPS} points"
         )));
     }
     let steps = lookback / step;
-    Ok(Windows {
+    Ok(SlidingWindows {
         first_end: UnixNanos(end.0.saturating_sub(steps * step)),
         step,
         count: steps as usize + 1,
@@ -269,43 +298,43 @@ fn windows(call: &Call) -> Result<Windows, ApiError> {
     })
 }
 
-fn functions(measure: Measure) -> Vec<Function> {
-    let count = |condition| Function {
+fn aggregate_functions(metric: MonitorMetric) -> Vec<AggregateFunction> {
+    let count = |condition| AggregateFunction {
         kind: FunctionKind::Count,
         columns: Vec::new(),
         condition,
     };
-    match measure {
-        Measure::Calls => vec![count(None)],
-        Measure::Errors => vec![
+    match metric {
+        MonitorMetric::Calls => vec![count(None)],
+        MonitorMetric::Errors => vec![
             count(None),
-            count(Some(is_number(SpanField::StatusCode, StatusCode::ERROR.0))),
+            count(Some(field_equals(SpanField::StatusCode, StatusCode::ERROR.0))),
         ],
-        Measure::Latency(share) => vec![Function {
-            kind: FunctionKind::Quantile { at: vec![share] },
+        MonitorMetric::Latency(quantile) => vec![AggregateFunction {
+            kind: FunctionKind::Quantile { at: vec![quantile] },
             columns: vec![Column::Field(SpanField::Duration)],
             condition: None,
         }],
     }
 }
 
-/// Groups that are looked at between pauses.
-const GROUPS_PER_TURN: usize = 1 << 8;
+/// Number of groups to process between yields to other queries.
+const GROUPS_PER_YIELD: usize = 1 << 8;
 
-/// What each service or operation takes for a point in time: two sums and a value.
+/// Memory per point of each service or operation: two sums and a value.
 const BYTES_PER_POINT: usize = 2 * size_of::<i128>() + size_of::<Option<f64>>();
 
-/// What is known of a service, or of one of its operations.
-struct Numbers<'g> {
+/// Per-window aggregates of a service or of one of its operations.
+struct MonitorSeriesAccumulator<'g> {
     calls: WindowSums,
     failed: WindowSums,
-    times: WindowTimes<'g>,
+    durations: WindowQuantiles<'g>,
 }
 
-/// Values over time, by service and operation.
-type Series = BTreeMap<(String, String), Vec<Option<f64>>>;
+/// Time series, keyed by service and operation.
+type MonitorSeriesMap = BTreeMap<(String, String), Vec<Option<f64>>>;
 
-fn label(out: &mut Vec<u8>, name: &str, value: &str) {
+fn write_label(out: &mut Vec<u8>, name: &str, value: &str) {
     out.extend_from_slice(b"{\"name\":");
     json::string(out, name);
     out.extend_from_slice(b",\"value\":");

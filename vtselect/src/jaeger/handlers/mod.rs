@@ -1,26 +1,26 @@
-//! One file per group of calls.
+//! HTTP handlers of the Jaeger v1 API, one file per group of endpoints.
 
 mod archive;
-mod catalogue;
+mod catalog;
 mod dependencies;
+mod encoding;
 mod metrics;
 mod request;
 mod traces;
 mod transform;
-mod writing;
 
 pub(crate) use archive::archive;
-pub(crate) use catalogue::{find_operations, find_services, operation_names, operations, services};
+pub(crate) use catalog::{find_operations, find_services, operation_names, operations, services};
 pub(crate) use dependencies::{dependencies, find_dependencies};
+pub(crate) use encoding::TraceEncodingOptions;
 pub(crate) use metrics::{calls, errors, latencies, min_step};
-pub(crate) use request::Call;
-pub(crate) use traces::{Found, found, search, trace};
+pub(crate) use request::JaegerApiCall;
+pub(crate) use traces::{EncodedTraces, fetch_encoded_traces, search, trace};
 pub(crate) use transform::transform;
-pub(crate) use writing::Form;
 
 use axum::http::StatusCode;
 
-/// The answer to a path that Jaeger does not have.
-pub(crate) async fn no_page() -> (StatusCode, &'static str) {
+/// Fallback handler for paths that Jaeger does not have.
+pub(crate) async fn page_not_found() -> (StatusCode, &'static str) {
     (StatusCode::NOT_FOUND, "404 page not found\n")
 }

@@ -1,72 +1,74 @@
-//! What every call reads of its request.
+//! Extracts the request data that every Jaeger handler needs.
 
 use super::super::JaegerApi;
-use super::super::envelope::ApiError;
+use super::super::envelope::JaegerApiError;
 use super::super::params;
-use crate::http::Params;
-use crate::query::{AnswerKind, QueryAnswer, QueryRequest, QuerySession};
+use crate::http::UrlParams;
+use crate::query::{QueryRequest, QueryRunOutput, QuerySession, ResultKind};
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use common::ids::TenantId;
-use common::query::Plan;
-use common::running::Caller;
-use common::tenancy::{TenantError, tenant_of};
+use common::query::QueryPlan;
+use common::running::QueryCaller;
+use common::tenancy::{TenantError, tenant_from_headers};
 use std::convert::Infallible;
 
-/// Parameters and tenant of a call.
+/// The parameters, caller and tenant of a Jaeger API request.
 #[derive(Debug)]
-pub(crate) struct Call {
-    pub params: Params,
-    by: Caller,
-    /// Path and parameters
-    text: String,
+pub(crate) struct JaegerApiCall {
+    pub params: UrlParams,
+    caller: QueryCaller,
+    /// Path and parameters, for logs and the list of running queries.
+    description: String,
     tenant: Result<TenantId, TenantError>,
 }
 
-impl Call {
-    /// A call over gRPC, whose message has the parameters.
-    pub(crate) fn of_grpc<T>(request: &tonic::Request<T>, method: &str) -> Self {
+impl JaegerApiCall {
+    /// Creates the call for a gRPC request. `params` stays empty, because the parameters are in the message.
+    pub(crate) fn from_grpc<T>(request: &tonic::Request<T>, method: &str) -> Self {
         Self {
-            params: Params::default(),
-            by: Caller::of(request.extensions()),
-            text: method.to_owned(),
-            tenant: tenant_of(request.metadata().as_ref()),
+            params: UrlParams::default(),
+            caller: QueryCaller::from_extensions(request.extensions()),
+            description: method.to_owned(),
+            tenant: tenant_from_headers(request.metadata().as_ref()),
         }
     }
 
-    pub(crate) fn tenant(&self) -> Result<TenantId, ApiError> {
-        self.tenant.clone().map_err(|e| ApiError::bad_request(e.to_string()))
+    pub(crate) fn tenant(&self) -> Result<TenantId, JaegerApiError> {
+        self.tenant
+            .clone()
+            .map_err(|e| JaegerApiError::bad_request(e.to_string()))
     }
 
-    /// The answer to a plan, in part where that is allowed.
-    pub(crate) async fn ask(&self, api: &JaegerApi, plan: Plan) -> Result<QueryAnswer, ApiError> {
-        Ok(api.runner.run(plan, self.asked()?).await?)
+    /// Runs `plan` and returns its result, which may be partial if that is allowed.
+    pub(crate) async fn run_query(&self, api: &JaegerApi, plan: QueryPlan) -> Result<QueryRunOutput, JaegerApiError> {
+        Ok(api.runner.run(plan, self.query_request()?).await?)
     }
 
-    /// Waits for the call's turn, which lasts while its answer is written, too.
-    pub(crate) async fn begin(&self, api: &JaegerApi) -> Result<QuerySession, ApiError> {
-        Ok(api.runner.begin(self.tenant()?, None, self.asked()?).await?)
+    /// Waits for admission and starts a session. The session keeps its permit while the response is encoded.
+    pub(crate) async fn begin_session(&self, api: &JaegerApi) -> Result<QuerySession, JaegerApiError> {
+        Ok(api.runner.begin(self.tenant()?, None, self.query_request()?).await?)
     }
 
-    fn asked(&self) -> Result<QueryRequest, ApiError> {
-        QueryRequest::new(&self.by, &self.text, AnswerKind::Traces, &self.params)
+    fn query_request(&self) -> Result<QueryRequest, JaegerApiError> {
+        QueryRequest::new(&self.caller, &self.description, ResultKind::Traces, &self.params)
     }
 
-    /// Whether the answer shall be indented.
+    /// True if the response should be pretty-printed.
     pub(crate) fn pretty(&self) -> bool {
         params::pretty(&self.params)
     }
 }
 
-impl<S: Send + Sync> FromRequestParts<S> for Call {
+impl<S: Send + Sync> FromRequestParts<S> for JaegerApiCall {
     type Rejection = Infallible;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
         Ok(Self {
-            params: Params::parse(parts.uri.query()),
-            by: Caller::of(&parts.extensions),
-            text: parts.uri.to_string(),
-            tenant: tenant_of(&parts.headers),
+            params: UrlParams::parse(parts.uri.query()),
+            caller: QueryCaller::from_extensions(&parts.extensions),
+            description: parts.uri.to_string(),
+            tenant: tenant_from_headers(&parts.headers),
         })
     }
 }

@@ -1,121 +1,127 @@
-//! Traces by id and by search.
+//! Handlers for trace search and lookup by id.
 
 use super::super::JaegerApi;
 use super::super::adjust;
-use super::super::envelope::{ApiError, Envelope, MissingTrace, close_list, json_response};
+use super::super::envelope::{JaegerApiError, JaegerEnvelope, MissingTrace, close_list, json_response};
 use super::super::ids::parse_trace_id;
 use super::super::params;
 use super::super::render::with_warning;
-use super::super::search::{self, Wanted};
-use super::request::Call;
-use super::writing::{Form, written};
+use super::super::search::{self, JaegerSearchTarget};
+use super::encoding::{TraceEncodingOptions, encode_traces};
+use super::request::JaegerApiCall;
 use axum::extract::{Path, State};
 use axum::response::Response;
 use bytes::Bytes;
-use common::contract::PartialMark;
+use common::contract::PartialResultFlag;
 use common::ids::TraceId;
-use common::query::{Answer, Plan};
+use common::query::{QueryPlan, QueryResult};
 use common::span::Trace;
 use common::time::UnixNanos;
 use std::collections::HashSet;
 use std::sync::Arc;
 use tokio::task::{JoinError, spawn_blocking};
 
-/// `GET /api/traces`: a search, or the traces of repeated `traceID` parameters.
-pub(crate) async fn search(State(api): State<Arc<JaegerApi>>, call: Call) -> Result<Response, ApiError> {
+/// `GET /api/traces`: runs a search, or returns the traces named by one or more `traceID` parameters.
+pub(crate) async fn search(State(api): State<Arc<JaegerApi>>, call: JaegerApiCall) -> Result<Response, JaegerApiError> {
     let tenant = call.tenant()?;
     let request = search::parse(&call.params, tenant, UnixNanos::now(), api.max_traces)?;
-    let form = Form::new(&api, request.raw);
-    match request.what {
-        Wanted::Matching(plan) => {
-            let found = found(&api, &call, *plan, form).await?;
+    let options = TraceEncodingOptions::new(&api, request.raw);
+    match request.target {
+        JaegerSearchTarget::Matching(plan) => {
+            let found = fetch_encoded_traces(&api, &call, *plan, options).await?;
             respond(found, Vec::new(), call.pretty()).await
         }
-        Wanted::Ids(ids) => {
-            let found = found(&api, &call, Plan::traces_by_id(tenant, ids.clone()), form).await?;
-            let known: HashSet<TraceId> = found.traces.iter().map(|(id, _)| *id).collect();
-            let missing = ids.into_iter().filter(|id| !known.contains(id));
+        JaegerSearchTarget::Ids(ids) => {
+            let found =
+                fetch_encoded_traces(&api, &call, QueryPlan::traces_by_id(tenant, ids.clone()), options).await?;
+            let found_ids: HashSet<TraceId> = found.traces.iter().map(|(id, _)| *id).collect();
+            let missing = ids.into_iter().filter(|id| !found_ids.contains(id));
             let missing = missing.map(MissingTrace).collect();
             respond(found, missing, call.pretty()).await
         }
     }
 }
 
-/// `GET /api/traces/{traceID}`. `start` and `end` are hints in an unknown unit (Jaeger says microseconds, Grafana
-/// sends milliseconds); nothing needs them here.
+/// `GET /api/traces/{traceID}`. `start` and `end` are hints with an ambiguous unit (Jaeger documents microseconds,
+/// Grafana sends milliseconds). They are validated but not used.
 pub(crate) async fn trace(
     State(api): State<Arc<JaegerApi>>,
     Path(id): Path<String>,
-    call: Call,
-) -> Result<Response, ApiError> {
-    let id = parse_trace_id(&id).map_err(|e| ApiError::bad_request(format!("cannot parse traceID: {e}")))?;
+    call: JaegerApiCall,
+) -> Result<Response, JaegerApiError> {
+    let id = parse_trace_id(&id).map_err(|e| JaegerApiError::bad_request(format!("cannot parse traceID: {e}")))?;
     params::integer(&call.params, "start")?;
     params::integer(&call.params, "end")?;
-    let form = Form::new(&api, params::boolean(&call.params, "raw")?);
-    let found = found(&api, &call, Plan::traces_by_id(call.tenant()?, vec![id]), form).await?;
+    let options = TraceEncodingOptions::new(&api, params::boolean(&call.params, "raw")?);
+    let found = fetch_encoded_traces(&api, &call, QueryPlan::traces_by_id(call.tenant()?, vec![id]), options).await?;
     if found.traces.is_empty() {
         found.partial.check_not_found()?;
-        return Err(match api.runner.why_missing(id).await {
-            Some(why) => ApiError::not_found(format!("trace not found: {why}")),
-            None => ApiError::trace_not_found_by(id),
+        return Err(match api.runner.explain_missing_trace(id).await {
+            Some(reason) => JaegerApiError::not_found(format!("trace not found: {reason}")),
+            None => JaegerApiError::trace_not_found_with_hint(id),
         });
     }
     respond(found, Vec::new(), call.pretty()).await
 }
 
-/// The traces of an answer, in its order.
-pub(crate) struct Found {
+/// The encoded traces of a query result, in result order.
+pub(crate) struct EncodedTraces {
     pub traces: Vec<(TraceId, Bytes)>,
-    pub partial: PartialMark,
+    pub partial: PartialResultFlag,
 }
 
-/// The traces of a plan's answer; none of them is empty, which Grafana relies on.
-pub(crate) async fn found(api: &JaegerApi, call: &Call, plan: Plan, form: Form) -> Result<Found, ApiError> {
+/// Runs `plan` and encodes its traces. Empty traces are dropped, which Grafana relies on.
+pub(crate) async fn fetch_encoded_traces(
+    api: &JaegerApi,
+    call: &JaegerApiCall,
+    plan: QueryPlan,
+    options: TraceEncodingOptions,
+) -> Result<EncodedTraces, JaegerApiError> {
     let tenant = plan.tenant;
-    let session = call.begin(api).await?;
-    let Answer::Traces { found, .. } = session.whole(plan).await? else {
-        return Err(ApiError::unexpected());
+    let session = call.begin_session(api).await?;
+    let QueryResult::Traces { found, .. } = session.execute(plan).await? else {
+        return Err(JaegerApiError::unexpected());
     };
     let traces = found.into_iter().map(|found| found.trace);
     let mut traces: Vec<Trace> = traces.filter(|trace| !trace.spans.is_empty()).collect();
     let partial = session.partial().clone();
-    if let Some(warning) = partial.warning().filter(|_| form.has_spans_only()) {
-        adjust::say_incomplete(&mut traces, &warning);
+    if let Some(warning) = partial.warning().filter(|_| options.needs_warning_in_spans()) {
+        adjust::add_incomplete_warning(&mut traces, &warning);
     }
-    let traces = written(traces, tenant, session.context(), &form).await?;
-    session.answered();
-    Ok(Found { traces, partial })
+    let traces = encode_traces(traces, tenant, session.context(), &options).await?;
+    session.mark_completed();
+    Ok(EncodedTraces { traces, partial })
 }
 
-fn broken(error: JoinError) -> ApiError {
-    ApiError::internal(error.to_string())
+fn join_error(error: JoinError) -> JaegerApiError {
+    JaegerApiError::internal(error.to_string())
 }
 
-async fn respond(found: Found, missing: Vec<MissingTrace>, pretty: bool) -> Result<Response, ApiError> {
+async fn respond(found: EncodedTraces, missing: Vec<MissingTrace>, pretty: bool) -> Result<Response, JaegerApiError> {
     if found.traces.is_empty() {
         found.partial.check_empty_result()?;
     }
     let warning = found.partial.warning();
-    let copies = pretty || warning.is_some();
+    let needs_copy = pretty || warning.is_some();
     let write = move || {
-        let mut envelope = Envelope::with_capacity(1 << 10);
+        let mut envelope = JaegerEnvelope::with_capacity(1 << 10);
         envelope.warning.clone_from(&warning);
         envelope.out.push(b'[');
         for (_, trace) in found.traces {
             match &warning {
-                Some(warning) => envelope.attach(with_warning(&trace, warning).into()),
-                None => envelope.attach(trace),
+                Some(warning) => envelope.append_encoded(with_warning(&trace, warning).into()),
+                None => envelope.append_encoded(trace),
             }
             envelope.out.push(b',');
         }
         close_list(&mut envelope.out);
-        envelope.close(0, &missing, pretty)
+        envelope.finish(0, &missing, pretty)
     };
-    let written = match copies {
-        true => spawn_blocking(write).await.map_err(broken)?,
+    let body = match needs_copy {
+        true => spawn_blocking(write).await.map_err(join_error)?,
         false => write(),
     };
-    Ok(json_response(written))
+    Ok(json_response(body))
 }
 
 #[cfg(test)]
@@ -126,22 +132,22 @@ mod tests {
     use async_trait::async_trait;
     use axum::body::{Body, to_bytes};
     use axum::http::Request;
-    use common::contract::{AnswerStream, QueryContext, QueryError, SpanSource};
+    use common::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
     use common::ids::{SpanId, TraceId};
-    use common::query::{Answer, FoundTrace, Plan, ScanStats};
-    use common::schedule::WorkPool;
+    use common::query::{QueryPlan, QueryResult, RankedTrace, ScanStats};
+    use common::schedule::QueryThreadPool;
     use common::span::{Span, Trace};
     use futures::{StreamExt as _, stream};
     use serde_json::Value;
     use std::sync::Arc;
     use tower::ServiceExt as _;
 
-    /// Has one trace, and gives each of its spans in another part.
-    struct Torn;
+    /// A source with one trace that returns each span in a separate result part.
+    struct SplitTraceSource;
 
     #[async_trait]
-    impl SpanSource for Torn {
-        async fn query(&self, _: Plan, _: QueryContext) -> Result<AnswerStream, QueryError> {
+    impl SpanSource for SplitTraceSource {
+        async fn query(&self, _: QueryPlan, _: QueryContext) -> Result<QueryResultStream, QueryError> {
             let part = |id: u8| {
                 let trace_id = TraceId([7; 16]);
                 let span = Span {
@@ -150,19 +156,19 @@ mod tests {
                     ..Span::default()
                 };
                 let trace = Trace::new(trace_id, vec![span]);
-                let found = vec![FoundTrace { rank: 1, trace }];
+                let found = vec![RankedTrace { rank: 1, trace }];
                 let stats = ScanStats::default();
-                Ok(Answer::Traces { found, stats })
+                Ok(QueryResult::Traces { found, stats })
             };
             Ok(stream::iter([1, 2]).map(part).boxed())
         }
     }
 
     #[tokio::test]
-    async fn a_trace_whose_spans_come_in_parts_is_one() {
+    async fn trace_split_across_result_parts_is_merged() {
         let config = SelectConfig::default();
-        let pool = Arc::new(WorkPool::new("test", 1).unwrap());
-        let runner = Arc::new(QueryRunner::new(&config, Arc::new(Torn), pool));
+        let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
+        let runner = Arc::new(QueryRunner::new(&config, Arc::new(SplitTraceSource), pool));
         let router = JaegerApi::new(&config, runner).router();
         let id = "07".repeat(16);
         for path in [
@@ -176,8 +182,8 @@ mod tests {
             let length = response.headers()["content-length"].to_str().unwrap().parse::<usize>();
             let body = to_bytes(response.into_body(), 1 << 20).await.unwrap();
             assert_eq!(length.unwrap(), body.len());
-            let answer: Value = serde_json::from_slice(&body).unwrap();
-            let traces = answer["data"].as_array().unwrap();
+            let json: Value = serde_json::from_slice(&body).unwrap();
+            let traces = json["data"].as_array().unwrap();
             let spans: Vec<_> = traces
                 .iter()
                 .map(|trace| trace["spans"].as_array().unwrap().len())

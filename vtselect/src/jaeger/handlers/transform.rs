@@ -1,11 +1,11 @@
-//! `POST /api/transform`: OTLP/JSON in, Jaeger's form out, without storing or adjusting, but for references that would never
-//! end.
+//! `POST /api/transform`: converts OTLP/JSON to Jaeger's format. Nothing is stored, and the only adjustment is to break
+//! reference cycles.
 
 use super::super::JaegerApi;
 use super::super::adjust::remove_cycles;
-use super::super::envelope::{ApiError, Envelope, Written, close_list, json_response};
-use super::super::render::TraceWriter;
-use super::request::Call;
+use super::super::envelope::{JaegerApiError, JaegerEnvelope, JsonResponseBody, close_list, json_response};
+use super::super::render::JaegerTraceWriter;
+use super::request::JaegerApiCall;
 use crate::http::read_body;
 use axum::body::Body;
 use axum::extract::{Request, State};
@@ -16,57 +16,59 @@ use common::span::Span;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// The largest body, as people upload files with traces in the UI.
-const MAX_BODY: usize = 32 << 20;
-/// How many times the size of a body it takes at least beside the body, with what is written of it.
+/// Maximum body size. Users upload trace files to this endpoint through the UI.
+const MAX_BODY_BYTES: usize = 32 << 20;
+/// Lower bound on the memory that a conversion needs per byte of the body, including the output but not the body
+/// itself.
 const MEMORY_PER_BYTE: usize = 2;
 
 pub(crate) async fn transform(
     State(api): State<Arc<JaegerApi>>,
-    call: Call,
+    call: JaegerApiCall,
     request: Request<Body>,
-) -> Result<Response, ApiError> {
-    let body = read_body(request.into_body(), MAX_BODY, "body").await?;
-    // Nothing that is stored is read, but many files at once would take more memory than queries may have.
-    let session = call.begin(&api).await?;
+) -> Result<Response, JaegerApiError> {
+    let body = read_body(request.into_body(), MAX_BODY_BYTES, "body").await?;
+    // No stored data is read, but a session is still needed: many concurrent uploads could exceed the query memory
+    // limit.
+    let session = call.begin_session(&api).await?;
     let memory = body.len().saturating_mul(MEMORY_PER_BYTE);
     session.context().reserve(memory, "converting a file")?;
     let pretty = call.pretty();
-    let written = tokio::task::spawn_blocking(move || write(&body, pretty)).await;
-    let written = written.map_err(|e| ApiError::internal(e.to_string()))??;
-    session.answered();
-    Ok(json_response(written))
+    let output = tokio::task::spawn_blocking(move || convert(&body, pretty)).await;
+    let output = output.map_err(|e| JaegerApiError::internal(e.to_string()))??;
+    session.mark_completed();
+    Ok(json_response(output))
 }
 
-fn write(body: &[u8], pretty: bool) -> Result<Written, ApiError> {
-    let unreadable = |e: &dyn std::fmt::Display| ApiError::bad_request(format!("cannot unmarshal OTLP: {e}"));
-    let converted = json::to_protobuf(body).map_err(|e| unreadable(&e))?;
-    let spans = decode::spans(&converted.otlp).map_err(|e| unreadable(&e))?;
-    if spans.is_empty() && !converted.left_out.is_empty() {
-        return Err(unreadable(&converted.left_out));
+fn convert(body: &[u8], pretty: bool) -> Result<JsonResponseBody, JaegerApiError> {
+    let invalid_otlp = |e: &dyn std::fmt::Display| JaegerApiError::bad_request(format!("cannot unmarshal OTLP: {e}"));
+    let converted = json::to_protobuf(body).map_err(|e| invalid_otlp(&e))?;
+    let spans = decode::spans(&converted.otlp).map_err(|e| invalid_otlp(&e))?;
+    if spans.is_empty() && !converted.skipped.is_empty() {
+        return Err(invalid_otlp(&converted.skipped));
     }
-    let mut traces = by_trace(spans);
+    let mut traces = group_by_trace(spans);
     for (_, spans) in &mut traces {
         remove_cycles(spans);
     }
-    let mut envelope = Envelope::with_capacity(body.len() * 2);
-    let mut writer = TraceWriter::new(false);
+    let mut envelope = JaegerEnvelope::with_capacity(body.len() * 2);
+    let mut writer = JaegerTraceWriter::new(false);
     envelope.out.push(b'[');
     for (id, spans) in &traces {
         writer.write(&mut envelope.out, *id, spans);
         envelope.out.push(b',');
     }
     close_list(&mut envelope.out);
-    Ok(envelope.close(0, &[], pretty))
+    Ok(envelope.finish(0, &[], pretty))
 }
 
-/// Traces in the order in which their first spans came; repeated spans are kept.
-fn by_trace(spans: Vec<Span>) -> Vec<(TraceId, Vec<Span>)> {
+/// Groups spans by trace, in order of first appearance. Duplicate spans are kept.
+fn group_by_trace(spans: Vec<Span>) -> Vec<(TraceId, Vec<Span>)> {
     let mut traces: Vec<(TraceId, Vec<Span>)> = Vec::new();
-    let mut places = HashMap::new();
+    let mut index_by_id = HashMap::new();
     for span in spans {
-        let place = *places.entry(span.trace_id).or_insert(traces.len());
-        match traces.get_mut(place) {
+        let index = *index_by_id.entry(span.trace_id).or_insert(traces.len());
+        match traces.get_mut(index) {
             Some((_, spans)) => spans.push(span),
             None => traces.push((span.trace_id, vec![span])),
         }
@@ -81,20 +83,20 @@ mod tests {
     use crate::query::QueryRunner;
     use common::config::ByteSize;
     use common::memory::MemoryStore;
-    use common::schedule::WorkPool;
+    use common::schedule::QueryThreadPool;
     use tower::ServiceExt as _;
 
     #[tokio::test]
-    async fn a_file_has_the_memory_of_a_query() {
+    async fn uploads_are_subject_to_the_query_memory_limit() {
         let config = SelectConfig {
             search_max_memory_per_query: ByteSize::kib(1),
             ..SelectConfig::default()
         };
-        let pool = Arc::new(WorkPool::new("test", 1).unwrap());
+        let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
         let runner = Arc::new(QueryRunner::new(&config, Arc::new(MemoryStore::new()), pool));
         let router = JaegerApi::new(&config, runner).router();
-        for (blanks, status) in [(10, 200), (1_000, 422)] {
-            let body = format!("{{\"resourceSpans\":[]{}}}", " ".repeat(blanks));
+        for (padding, status) in [(10, 200), (1_000, 422)] {
+            let body = format!("{{\"resourceSpans\":[]{}}}", " ".repeat(padding));
             let request = Request::post("/api/transform").body(Body::from(body)).unwrap();
             let response = router.clone().oneshot(request).await.unwrap();
             assert_eq!(response.status().as_u16(), status);
@@ -102,14 +104,14 @@ mod tests {
     }
 
     #[test]
-    fn every_form_of_otlp_json_is_read() {
+    fn all_otlp_json_variants_are_accepted() {
         let body = br#"{"resource_spans":[{"scopeSpans":[{"spans":[{
             "traceId":"5b8efff798038103d269b633813fc60c","spanId":"eee19b7ec3c1b174","name":"n",
             "kind":"SPAN_KIND_SERVER","startTimeUnixNano":"1000000","endTimeUnixNano":3000000,
             "attributes":[{"key":"load","value":{"doubleValue":"NaN"}}],
             "status":{"code":"STATUS_CODE_ERROR"}}]}]}]}"#;
-        let written = write(body, false).map_err(|_| "refused").unwrap();
-        let text = String::from_utf8(written.body.concat()).unwrap();
+        let output = convert(body, false).map_err(|_| "refused").unwrap();
+        let text = String::from_utf8(output.body.concat()).unwrap();
         for part in [
             r#""spanID":"eee19b7ec3c1b174""#,
             r#""duration":2000"#,
@@ -118,6 +120,6 @@ mod tests {
         ] {
             assert!(text.contains(part), "{part} is not in {text}");
         }
-        assert!(write(br#"{"resourceSpans":[{"scopeSpans":1}]}"#, false).is_err());
+        assert!(convert(br#"{"resourceSpans":[{"scopeSpans":1}]}"#, false).is_err());
     }
 }

@@ -1,9 +1,9 @@
-//! Traces as Jaeger's v1 JSON, written straight from spans.
+//! Renders spans directly as Jaeger v1 JSON.
 //!
-//! The mapping is that of the OpenTelemetry Collector's Jaeger translator: fields of OTLP that Jaeger lacks become
-//! tags (`otel.scope.name`, `span.kind`, `otel.status_code`, `error`, `otel.status_description`, `w3c.tracestate`),
-//! links become references, events become logs. Lost, because the form has no place for them: scope attributes,
-//! schema URLs, dropped counts, flags, attributes and state of links, times below a microsecond.
+//! The mapping follows the OpenTelemetry Collector's Jaeger translator: OTLP fields that Jaeger lacks become tags
+//! (`otel.scope.name`, `span.kind`, `otel.status_code`, `error`, `otel.status_description`, `w3c.tracestate`), links
+//! become references, and events become logs. The format cannot represent scope attributes, schema URLs, dropped
+//! counts, flags, link attributes and link trace state, or sub-microsecond precision, so these are lost.
 
 mod process;
 mod span;
@@ -17,33 +17,33 @@ use crate::http::json;
 use common::ids::TraceId;
 use common::span::Span;
 use process::ProcessTable;
-pub(crate) use span::{is_child_of, is_to_parent, is_warnings, warnings};
+pub(crate) use span::{is_child_of, is_link_to_parent, is_warnings_attribute, warnings};
 
-/// Bytes that a span takes at a guess, to grow the buffer rarely.
+/// Estimated size of a rendered span, used to preallocate the buffer.
 pub(crate) const BYTES_PER_SPAN: usize = 1_400;
 
-/// Attribute under which Jaeger keeps the warnings of a span: an array of texts.
+/// Attribute in which Jaeger stores the warnings of a span, as an array of strings.
 pub(crate) const WARNINGS: &str = "@jaeger@warnings";
 
-/// Writes the traces of one answer. Processes are written once per resource, whatever the number of traces.
-pub(crate) struct TraceWriter {
+/// Renders the traces of one response. Each resource is rendered as a process only once, however many traces use it.
+pub(crate) struct JaegerTraceWriter {
     processes: ProcessTable,
 }
 
-/// How a written trace ends.
+/// The suffix of a rendered trace without warnings.
 const NO_WARNINGS: &[u8] = b"null}";
 
-/// The same trace with the warning that spans of it may be missing.
-pub(crate) fn with_warning(written: &[u8], warning: &str) -> Vec<u8> {
-    let mut out = written.strip_suffix(NO_WARNINGS).unwrap_or(written).to_vec();
+/// Returns a copy of a rendered trace with `warning` added, to report that spans may be missing.
+pub(crate) fn with_warning(rendered: &[u8], warning: &str) -> Vec<u8> {
+    let mut out = rendered.strip_suffix(NO_WARNINGS).unwrap_or(rendered).to_vec();
     out.push(b'[');
     json::string(&mut out, warning);
     out.extend_from_slice(b"]}");
     out
 }
 
-impl TraceWriter {
-    /// `sort_processes` orders the tags of processes by key.
+impl JaegerTraceWriter {
+    /// If `sort_processes` is true, process tags are sorted by key.
     pub(crate) fn new(sort_processes: bool) -> Self {
         Self {
             processes: ProcessTable::new(sort_processes),
@@ -59,7 +59,7 @@ impl TraceWriter {
         out.extend_from_slice(b"\",\"spans\":[");
         self.processes.begin_trace();
         for span in spans {
-            let process = self.processes.number_of(&span.resource);
+            let process = self.processes.process_number(&span.resource);
             span::write(out, span, &trace_id, process);
             out.push(b',');
         }

@@ -1,8 +1,8 @@
-//! Processes: each distinct resource of a trace once, numbered in the order of first use.
+//! Renders the `processes` of a trace: each distinct resource once, numbered in order of first use.
 
 use super::super::envelope::close_list;
 use super::super::service;
-use super::value::tag;
+use super::value::write_tag;
 use crate::http::json;
 use common::span::{Resource, SERVICE_NAME};
 use common::value::Attribute;
@@ -10,26 +10,26 @@ use hashbrown::{DefaultHashBuilder, HashMap};
 use indexmap::IndexSet;
 use std::sync::Arc;
 
-type Set<T> = IndexSet<T, DefaultHashBuilder>;
+type InsertionOrderedSet<T> = IndexSet<T, DefaultHashBuilder>;
 
-/// The processes of all traces of an answer, told apart by what is written.
+/// The processes of all traces in a response, deduplicated by their rendered JSON.
 pub(crate) struct ProcessTable {
     sorted: bool,
-    /// As JSON
-    written: Set<Vec<u8>>,
-    /// Places in `written`, by the address of the resource, which is held so that no other one gets it
-    places: HashMap<*const Resource, (Arc<Resource>, usize)>,
-    /// Places of the current trace's processes, in the order of their numbers
-    used: Set<usize>,
+    /// The JSON of each distinct process.
+    rendered: InsertionOrderedSet<Vec<u8>>,
+    /// Index into `rendered` by resource address. The `Arc` is held so that the address cannot be reused.
+    index_by_address: HashMap<*const Resource, (Arc<Resource>, usize)>,
+    /// Indexes of the current trace's processes, in the order of their process numbers.
+    used: InsertionOrderedSet<usize>,
 }
 
 impl ProcessTable {
     pub(crate) fn new(sorted: bool) -> Self {
         Self {
             sorted,
-            written: Set::default(),
-            places: HashMap::new(),
-            used: Set::default(),
+            rendered: InsertionOrderedSet::default(),
+            index_by_address: HashMap::new(),
+            used: InsertionOrderedSet::default(),
         }
     }
 
@@ -37,20 +37,20 @@ impl ProcessTable {
         self.used.clear();
     }
 
-    /// The number `n` of the process `p<n>` in the current trace.
-    pub(crate) fn number_of(&mut self, resource: &Arc<Resource>) -> u64 {
-        let place = self.places.entry(Arc::as_ptr(resource));
-        let (_, place) = place.or_insert_with(|| {
-            let (place, _) = self.written.insert_full(render(resource, self.sorted));
-            (resource.clone(), place)
+    /// Returns the number `n` of the resource's process id `p<n>` in the current trace.
+    pub(crate) fn process_number(&mut self, resource: &Arc<Resource>) -> u64 {
+        let entry = self.index_by_address.entry(Arc::as_ptr(resource));
+        let (_, index) = entry.or_insert_with(|| {
+            let (index, _) = self.rendered.insert_full(render(resource, self.sorted));
+            (resource.clone(), index)
         });
-        let (before, _) = self.used.insert_full(*place);
-        before as u64 + 1
+        let (position, _) = self.used.insert_full(*index);
+        position as u64 + 1
     }
 
-    /// Appends `"p1":{…},"p2":{…}` of the current trace.
+    /// Appends `"p1":{…},"p2":{…}` for the current trace.
     pub(crate) fn write(&self, out: &mut Vec<u8>) {
-        let used = self.used.iter().filter_map(|place| self.written.get_index(*place));
+        let used = self.used.iter().filter_map(|index| self.rendered.get_index(*index));
         for (number, process) in (1..).zip(used) {
             if number > 1 {
                 out.push(b',');
@@ -63,21 +63,21 @@ impl ProcessTable {
     }
 }
 
-/// What a process takes at a guess, to grow the buffer rarely.
-const BYTES: usize = 1_024;
+/// Estimated size of a rendered process, used to preallocate the buffer.
+const BYTES_PER_PROCESS: usize = 1_024;
 
-/// A resource as a process.
+/// Renders a resource as a Jaeger process.
 fn render(resource: &Resource, sorted: bool) -> Vec<u8> {
-    let mut out = Vec::with_capacity(BYTES);
+    let mut out = Vec::with_capacity(BYTES_PER_PROCESS);
     out.extend_from_slice(b"{\"serviceName\":");
-    json::string(&mut out, &service::shown(resource.service_name()));
+    json::string(&mut out, &service::display_name(resource.service_name()));
     out.extend_from_slice(b",\"tags\":[");
     let mut tags: Vec<&Attribute> = resource.attributes.iter().filter(|a| &*a.key != SERVICE_NAME).collect();
     if sorted {
         tags.sort_by(|a, b| a.key.cmp(&b.key));
     }
     for attribute in tags {
-        tag(&mut out, attribute);
+        write_tag(&mut out, attribute);
     }
     close_list(&mut out);
     out.push(b'}');

@@ -1,19 +1,19 @@
-//! One span.
+//! Renders a single span as Jaeger v1 JSON.
 
 use super::super::envelope::close_list;
 use super::super::ids::write_trace_id;
 use super::WARNINGS;
-use super::value::{tag, text_tag};
+use super::value::{write_string_tag, write_tag};
 use crate::http::json;
 use common::ids::SpanId;
-use common::span::{Event, Link, Span, SpanKind, StatusCode};
+use common::span::{Span, SpanEvent, SpanKind, SpanLink, StatusCode};
 use common::time::UnixNanos;
 use common::value::{AttrValue, Attribute, find};
 
-/// Attribute of a link that tells what OpenTracing made of it.
+/// Link attribute that holds the OpenTracing reference type.
 const REF_TYPE: &str = "opentracing.ref_type";
 
-/// Appends a span object; `trace_id` is the text of its trace's id, `process` the number of its process.
+/// Appends a span object. `trace_id` is the formatted trace id, and `process` is the span's process number.
 pub(crate) fn write(out: &mut Vec<u8>, span: &Span, trace_id: &[u8], process: u64) {
     out.extend_from_slice(b"{\"traceID\":\"");
     out.extend_from_slice(trace_id);
@@ -22,16 +22,16 @@ pub(crate) fn write(out: &mut Vec<u8>, span: &Span, trace_id: &[u8], process: u6
     out.extend_from_slice(b"\",\"operationName\":");
     json::string(out, &span.name);
     out.extend_from_slice(b",\"references\":[");
-    references(out, span, trace_id);
+    write_references(out, span, trace_id);
     out.extend_from_slice(b",\"startTime\":");
     json::unsigned(out, micros(span.start));
     out.extend_from_slice(b",\"duration\":");
     json::unsigned(out, span.duration_nanos() / 1_000);
     out.extend_from_slice(b",\"tags\":[");
-    tags(out, span);
+    write_tags(out, span);
     out.extend_from_slice(b",\"logs\":[");
     for event in &span.events {
-        log(out, event);
+        write_log(out, event);
     }
     close_list(out);
     out.extend_from_slice(b",\"processID\":\"p");
@@ -45,38 +45,39 @@ fn micros(time: UnixNanos) -> u64 {
     time.0 / 1_000
 }
 
-/// The parent first. A link to the parent says what kind of reference that is instead of being one of its own.
-fn references(out: &mut Vec<u8>, span: &Span, trace_id: &[u8]) {
+/// Appends the references, parent first. A link to the parent only sets the type of the parent reference and is not
+/// listed separately.
+fn write_references(out: &mut Vec<u8>, span: &Span, trace_id: &[u8]) {
     if let Some(parent) = span.parent_span_id {
-        let to_parent = span.links.iter().rfind(|link| is_to_parent(link, span));
-        reference(out, to_parent.map_or("CHILD_OF", ref_type), trace_id, parent);
+        let to_parent = span.links.iter().rfind(|link| is_link_to_parent(link, span));
+        write_reference(out, to_parent.map_or("CHILD_OF", ref_type), trace_id, parent);
     }
-    for link in span.links.iter().filter(|link| !is_to_parent(link, span)) {
+    for link in span.links.iter().filter(|link| !is_link_to_parent(link, span)) {
         let mut linked_trace = Vec::with_capacity(32);
         write_trace_id(&mut linked_trace, link.trace_id);
-        reference(out, ref_type(link), &linked_trace, link.span_id);
+        write_reference(out, ref_type(link), &linked_trace, link.span_id);
     }
     close_list(out);
 }
 
-/// Whether a link of the span leads to its parent.
-pub(crate) fn is_to_parent(link: &Link, span: &Span) -> bool {
+/// True if `link` points to the span's parent.
+pub(crate) fn is_link_to_parent(link: &SpanLink, span: &Span) -> bool {
     link.trace_id == span.trace_id && Some(link.span_id) == span.parent_span_id
 }
 
-/// Whether a link says that the span is a child of the other one. Otherwise it only follows from that.
-pub(crate) fn is_child_of(link: &Link) -> bool {
+/// True if `link` is a child-of reference. Otherwise it is a follows-from reference.
+pub(crate) fn is_child_of(link: &SpanLink) -> bool {
     find(&link.attributes, REF_TYPE).and_then(AttrValue::as_str) == Some("child_of")
 }
 
-fn ref_type(link: &Link) -> &'static str {
+fn ref_type(link: &SpanLink) -> &'static str {
     match is_child_of(link) {
         true => "CHILD_OF",
         false => "FOLLOWS_FROM",
     }
 }
 
-fn reference(out: &mut Vec<u8>, ref_type: &str, trace_id: &[u8], span_id: SpanId) {
+fn write_reference(out: &mut Vec<u8>, ref_type: &str, trace_id: &[u8], span_id: SpanId) {
     out.extend_from_slice(b"{\"refType\":\"");
     out.extend_from_slice(ref_type.as_bytes());
     out.extend_from_slice(b"\",\"traceID\":\"");
@@ -86,60 +87,63 @@ fn reference(out: &mut Vec<u8>, ref_type: &str, trace_id: &[u8], span_id: SpanId
     out.extend_from_slice(b"\"},");
 }
 
-fn tags(out: &mut Vec<u8>, span: &Span) {
+fn write_tags(out: &mut Vec<u8>, span: &Span) {
     if !span.scope.name.is_empty() {
-        text_tag(out, "otel.scope.name", &span.scope.name);
+        write_string_tag(out, "otel.scope.name", &span.scope.name);
     }
     if !span.scope.version.is_empty() {
-        text_tag(out, "otel.scope.version", &span.scope.version);
+        write_string_tag(out, "otel.scope.version", &span.scope.version);
     }
-    for attribute in span.attributes.iter().filter(|a| !is_warnings(a)) {
-        tag(out, attribute);
+    for attribute in span.attributes.iter().filter(|a| !is_warnings_attribute(a)) {
+        write_tag(out, attribute);
     }
     if span.kind != SpanKind::UNSPECIFIED && !span.kind.name().is_empty() {
-        text_tag(out, "span.kind", span.kind.name());
+        write_string_tag(out, "span.kind", span.kind.name());
     }
     match span.status_code {
         StatusCode::ERROR => {
-            text_tag(out, "otel.status_code", "ERROR");
+            write_string_tag(out, "otel.status_code", "ERROR");
             out.extend_from_slice(b"{\"key\":\"error\",\"type\":\"bool\",\"value\":true},");
         }
-        StatusCode::OK => text_tag(out, "otel.status_code", "OK"),
+        StatusCode::OK => write_string_tag(out, "otel.status_code", "OK"),
         _ => {}
     }
     if !span.status_message.is_empty() {
-        text_tag(out, "otel.status_description", &span.status_message);
+        write_string_tag(out, "otel.status_description", &span.status_message);
     }
     if !span.trace_state.is_empty() {
-        text_tag(out, "w3c.tracestate", &span.trace_state);
+        write_string_tag(out, "w3c.tracestate", &span.trace_state);
     }
     close_list(out);
 }
 
-fn log(out: &mut Vec<u8>, event: &Event) {
+fn write_log(out: &mut Vec<u8>, event: &SpanEvent) {
     out.extend_from_slice(b"{\"timestamp\":");
     json::unsigned(out, micros(event.time));
     out.extend_from_slice(b",\"fields\":[");
     if !event.name.is_empty() && find(&event.attributes, "event").is_none() {
-        text_tag(out, "event", &event.name);
+        write_string_tag(out, "event", &event.name);
     }
     for attribute in &event.attributes {
-        tag(out, attribute);
+        write_tag(out, attribute);
     }
     close_list(out);
     out.extend_from_slice(b"},");
 }
 
-/// The attribute holds warnings if it is an array; anything else under its key is an ordinary tag.
-pub(crate) fn is_warnings(attribute: &Attribute) -> bool {
+/// True if the attribute holds warnings. A non-array value under the same key is an ordinary tag.
+pub(crate) fn is_warnings_attribute(attribute: &Attribute) -> bool {
     &*attribute.key == WARNINGS && matches!(attribute.value, AttrValue::Array(_))
 }
 
-/// The texts of a span's warnings.
+/// Returns the warning messages of a span.
 pub(crate) fn warnings(span: &Span) -> Vec<String> {
-    let stored = span.attributes.iter().find(|attribute| is_warnings(attribute));
+    let stored = span
+        .attributes
+        .iter()
+        .find(|attribute| is_warnings_attribute(attribute));
     match stored.map(|attribute| &attribute.value) {
-        Some(AttrValue::Array(texts)) => texts.iter().map(AttrValue::to_text).collect(),
+        Some(AttrValue::Array(messages)) => messages.iter().map(AttrValue::to_text).collect(),
         _ => Vec::new(),
     }
 }

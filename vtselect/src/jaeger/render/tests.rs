@@ -1,15 +1,15 @@
-//! Each row of the mapping, and the conformance pair where it is at hand.
+//! Tests each part of the mapping from OTLP to Jaeger v1 JSON.
 
 use super::*;
 use common::ids::SpanId;
-use common::span::{Event, Link, Resource, Scope, SpanKind, StatusCode};
+use common::span::{InstrumentationScope, Resource, SpanEvent, SpanKind, SpanLink, StatusCode};
 use common::time::UnixNanos;
 use common::value::{AttrValue, Attribute};
 use serde_json::{Value, json};
 
-fn rendered(spans: &[Span]) -> Value {
+fn render_trace(spans: &[Span]) -> Value {
     let mut out = Vec::new();
-    TraceWriter::new(true).write(&mut out, TraceId(0xabu128.to_be_bytes()), spans);
+    JaegerTraceWriter::new(true).write(&mut out, TraceId(0xabu128.to_be_bytes()), spans);
     serde_json::from_slice(&out).unwrap()
 }
 
@@ -33,9 +33,9 @@ fn resource(attributes: Vec<Attribute>) -> std::sync::Arc<Resource> {
 }
 
 #[test]
-fn a_bare_span_has_empty_lists_and_no_null_but_warnings() {
+fn minimal_span_has_empty_arrays_and_null_warnings() {
     assert_eq!(
-        rendered(&[span()]),
+        render_trace(&[span()]),
         json!({
             "traceID": "00000000000000ab",
             "spans": [{
@@ -50,7 +50,7 @@ fn a_bare_span_has_empty_lists_and_no_null_but_warnings() {
 }
 
 #[test]
-fn tags_come_in_order_with_their_types() {
+fn tags_are_rendered_in_order_with_their_types() {
     let span = Span {
         kind: SpanKind::SERVER,
         status_code: StatusCode::ERROR,
@@ -84,15 +84,15 @@ fn tags_come_in_order_with_their_types() {
                 value: AttrValue::Array(vec!["careful".into()]),
             },
         ],
-        scope: Scope {
+        scope: InstrumentationScope {
             name: "lib".into(),
             version: "1".into(),
-            ..Scope::default()
+            ..InstrumentationScope::default()
         }
         .into(),
         ..span()
     };
-    let trace = rendered(&[span]);
+    let trace = render_trace(&[span]);
     let tag = |key: &str, kind: &str, value: Value| json!({"key": key, "type": kind, "value": value});
     assert_eq!(
         trace["spans"][0]["tags"],
@@ -120,8 +120,8 @@ fn tags_come_in_order_with_their_types() {
 }
 
 #[test]
-fn ok_is_a_status_code_and_unknown_kinds_are_no_tag() {
-    let trace = rendered(&[Span {
+fn ok_status_has_a_tag_and_unknown_kind_has_none() {
+    let trace = render_trace(&[Span {
         status_code: StatusCode::OK,
         kind: SpanKind(77),
         ..span()
@@ -134,21 +134,21 @@ fn ok_is_a_status_code_and_unknown_kinds_are_no_tag() {
 
 #[test]
 fn the_parent_is_the_first_reference_and_a_link_to_it_only_changes_its_type() {
-    let link = |trace: u128, span: u64, ref_type: Option<&str>| Link {
+    let link = |trace: u128, span: u64, ref_type: Option<&str>| SpanLink {
         trace_id: TraceId(trace.to_be_bytes()),
         span_id: SpanId(span.to_be_bytes()),
         attributes: ref_type
             .map(|t| Attribute::new("opentracing.ref_type", t))
             .into_iter()
             .collect(),
-        ..Link::default()
+        ..SpanLink::default()
     };
     let parent = Some(SpanId(1u64.to_be_bytes()));
     let reference = |kind: &str, trace: &str, span: &str| json!({"refType": kind, "traceID": trace, "spanID": span});
     let child_of_parent = reference("CHILD_OF", "00000000000000ab", "0000000000000001");
 
     let links = vec![link(0xff, 3, Some("child_of")), link(1 << 64, 4, None)];
-    let trace = rendered(&[Span {
+    let trace = render_trace(&[Span {
         parent_span_id: parent,
         links,
         ..span()
@@ -162,7 +162,7 @@ fn the_parent_is_the_first_reference_and_a_link_to_it_only_changes_its_type() {
         ])
     );
 
-    let trace = rendered(&[Span {
+    let trace = render_trace(&[Span {
         parent_span_id: parent,
         links: vec![link(0xab, 1, None)],
         ..span()
@@ -173,18 +173,18 @@ fn the_parent_is_the_first_reference_and_a_link_to_it_only_changes_its_type() {
 
 #[test]
 fn events_are_logs_whose_first_field_is_their_name() {
-    let event = |name: &str, attributes| Event {
+    let event = |name: &str, attributes| SpanEvent {
         time: UnixNanos(5_999),
         name: name.into(),
         attributes,
-        ..Event::default()
+        ..SpanEvent::default()
     };
     let events = vec![
         event("a", vec![Attribute::new("x", 1i64)]),
         event("b", vec![Attribute::new("event", "own")]),
         event("", vec![]),
     ];
-    let trace = rendered(&[Span { events, ..span() }]);
+    let trace = render_trace(&[Span { events, ..span() }]);
     let text = |key: &str, value: &str| json!({"key": key, "type": "string", "value": value});
     assert_eq!(
         trace["spans"][0]["logs"],
@@ -197,7 +197,7 @@ fn events_are_logs_whose_first_field_is_their_name() {
 }
 
 #[test]
-fn processes_are_told_apart_by_content_and_numbered_per_trace() {
+fn processes_are_deduplicated_by_content_and_numbered_per_trace() {
     let attributes = || {
         vec![
             Attribute::new("z", 1i64),
@@ -219,7 +219,7 @@ fn processes_are_told_apart_by_content_and_numbered_per_trace() {
             ..span()
         },
     ];
-    let mut writer = TraceWriter::new(true);
+    let mut writer = JaegerTraceWriter::new(true);
     let mut numbers = Vec::new();
     for spans in [&spans[..], &spans[2..]] {
         let mut out = Vec::new();
@@ -244,22 +244,22 @@ fn processes_are_told_apart_by_content_and_numbered_per_trace() {
 }
 
 #[test]
-fn a_trace_whose_spans_have_a_process_each_takes_little_time() {
-    let many = 100_000_i64;
-    let spans: Vec<Span> = (0..many)
+fn trace_with_one_process_per_span_renders_quickly() {
+    let span_count = 100_000_i64;
+    let spans: Vec<Span> = (0..span_count)
         .map(|instance| Span {
             resource: resource(vec![Attribute::new("service.instance.id", instance)]),
             ..span()
         })
         .collect();
     let mut out = Vec::new();
-    TraceWriter::new(true).write(&mut out, TraceId::default(), &spans);
+    JaegerTraceWriter::new(true).write(&mut out, TraceId::default(), &spans);
     assert!(String::from_utf8(out).unwrap().contains("\"p100000\":"));
 }
 
 #[test]
-fn a_resource_without_a_service_has_a_name_that_says_so_and_a_negative_duration_is_zero() {
-    let trace = rendered(&[Span {
+fn missing_service_is_unknown_service_and_negative_duration_is_zero() {
+    let trace = render_trace(&[Span {
         resource: resource(vec![Attribute::new("a", "b")]),
         end: UnixNanos(0),
         ..span()

@@ -1,44 +1,45 @@
-//! What searches can do, for clients that ask before they send one.
+//! Reports the supported search features, for clients that check them before searching.
 
-use super::super::grpc::capabilities as known;
-use super::answer::{Failed, success};
+use super::super::grpc::capabilities as supported;
+use super::response::{JaegerV3Error, success};
 use axum::response::Response;
 use serde::Serialize;
 
 #[derive(Serialize)]
-struct Capabilities {
-    search: Search,
+struct CapabilitiesResponse {
+    search: SearchCapabilitiesJson,
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Search {
+struct SearchCapabilitiesJson {
     without_service_name: bool,
     same_span_conjunction: bool,
-    filter: Filter,
+    filter: FilterCapabilitiesJson,
     paginated: bool,
     span_search: bool,
 }
 
 #[derive(Serialize)]
-struct Filter {
+struct FilterCapabilitiesJson {
     levels: Vec<String>,
     operators: Vec<String>,
 }
 
-/// `GET /api/v3/capabilities`: what `GetCapabilities` answers, and what only HTTP has. Fields that are missing say that something is not possible.
-pub(super) async fn capabilities() -> Result<Response, Failed> {
-    let search = known().search.unwrap_or_default();
+/// `GET /api/v3/capabilities`: returns the result of `GetCapabilities` plus the HTTP-only features. An absent field
+/// means that the feature is not supported.
+pub(super) async fn capabilities() -> Result<Response, JaegerV3Error> {
+    let search = supported().search.unwrap_or_default();
     let filter = search.filter.unwrap_or_default();
-    let search = Search {
+    let search = SearchCapabilitiesJson {
         without_service_name: search.without_service_name,
         same_span_conjunction: search.same_span_conjunction,
-        filter: Filter {
+        filter: FilterCapabilitiesJson {
             levels: filter.levels,
             operators: filter.operators,
         },
         paginated: true,
         span_search: true,
     };
-    success(&Capabilities { search }, false)
+    success(&CapabilitiesResponse { search }, false)
 }

@@ -1,37 +1,40 @@
-//! Calls between services. Jaeger describes this path and answers there to gRPC only.
+//! Calls between services. Jaeger documents this HTTP path but serves it only over gRPC.
 
 use super::super::JaegerApi;
-use super::super::handlers::{Call, find_dependencies};
-use super::answer::{Failed, success};
+use super::super::handlers::{JaegerApiCall, find_dependencies};
 use super::params;
+use super::response::{JaegerV3Error, success};
 use axum::extract::State;
 use axum::response::Response;
 use serde::Serialize;
 use std::sync::Arc;
 
 #[derive(Serialize)]
-struct Dependencies {
-    dependencies: Vec<Dependency>,
+struct V3DependenciesResponse {
+    dependencies: Vec<DependencyJson>,
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Dependency {
+struct DependencyJson {
     parent: String,
     child: String,
-    /// A text, as numbers of 64 bits are in the JSON of protobuf
+    /// A string, because protobuf's JSON mapping encodes 64-bit integers as strings.
     call_count: String,
 }
 
-/// `GET /api/v3/dependencies?startTime=&endTime=`: the edges that `GET /api/dependencies` finds.
-pub(super) async fn dependencies(State(api): State<Arc<JaegerApi>>, call: Call) -> Result<Response, Failed> {
+/// `GET /api/v3/dependencies?startTime=&endTime=`: returns the same edges as `GET /api/dependencies`.
+pub(super) async fn dependencies(
+    State(api): State<Arc<JaegerApi>>,
+    call: JaegerApiCall,
+) -> Result<Response, JaegerV3Error> {
     let range = params::time_range(&call.params)?;
     let (found, partial) = find_dependencies(&api, &call, range).await?;
-    let dependency = |((parent, child), calls): ((String, String), u64)| Dependency {
+    let dependency = |((parent, child), calls): ((String, String), u64)| DependencyJson {
         parent,
         child,
         call_count: calls.to_string(),
     };
     let dependencies = found.into_iter().map(dependency).collect();
-    success(&Dependencies { dependencies }, partial)
+    success(&V3DependenciesResponse { dependencies }, partial)
 }

@@ -1,14 +1,15 @@
-//! Version 3 of the API (`/api/v3/*`), as Jaeger's UI since 2.15, newer data sources of Grafana and Jaeger's own clients call it:
-//! traces come as OTLP/JSON, times are texts (RFC 3339), and the list of a search's traces comes without their spans.
+//! Version 3 of the HTTP API (`/api/v3/*`), used by the Jaeger UI since 2.15, newer Grafana data sources and Jaeger's
+//! own clients. Traces are returned as OTLP/JSON, times are RFC 3339 strings, and search results can be listed without
+//! their spans.
 //!
-//! It finds what version 1 finds: conditions, limits and repairs are the same.
+//! It finds the same traces as version 1: conditions, limits and adjustments are identical.
 
-mod answer;
 mod capabilities;
-mod catalogue;
+mod catalog;
 mod dependencies;
 mod page;
 mod params;
+mod response;
 mod spans;
 mod summaries;
 #[cfg(test)]
@@ -20,12 +21,12 @@ use axum::Router;
 use axum::routing::get;
 use std::sync::Arc;
 
-/// The routes below a base path.
+/// Returns the routes, relative to a base path.
 pub(super) fn routes() -> Router<Arc<JaegerApi>> {
     Router::new()
         .route("/api/v3/capabilities", get(capabilities::capabilities))
-        .route("/api/v3/services", get(catalogue::services))
-        .route("/api/v3/operations", get(catalogue::operations))
+        .route("/api/v3/services", get(catalog::services))
+        .route("/api/v3/operations", get(catalog::operations))
         .route("/api/v3/dependencies", get(dependencies::dependencies))
         .route("/api/v3/spans", get(spans::spans))
         .route("/api/v3/traces", get(traces::search))

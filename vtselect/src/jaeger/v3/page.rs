@@ -1,5 +1,5 @@
-//! Pages of a search. Each goes on behind the last item of the one before, which its token names: so spans that come meanwhile shift
-//! nothing, and any node can answer.
+//! Cursor-based pagination of searches. The page token identifies the last item of the previous page, so newly ingested
+//! spans do not shift pages, and any node can serve the next one.
 
 use common::ids::{SpanId, TraceId};
 use common::span::{Span, SpanKind};
@@ -7,25 +7,25 @@ use std::cmp::Reverse;
 use std::fmt::{self, Display, Formatter};
 use std::str::FromStr;
 
-/// Which page is wanted.
+/// The requested page.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Page {
-    /// `None` for the first
-    pub(super) after: Option<Position>,
+pub(super) struct PageRequest {
+    /// `None` for the first page.
+    pub(super) after: Option<PageCursor>,
 }
 
-/// Where a span or a trace stands in the order of answers: the newest first, and then by ids. As a text it is a page's token.
+/// Sort key of a span or trace in the results: newest first, then by ids. Its string form is the page token.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) struct Position {
+pub(super) struct PageCursor {
     start: Reverse<u64>,
     pub(super) trace: TraceId,
     span: SpanId,
-    /// A client and its server may share their id
+    /// Tie-breaker, because a client span and its server span may share an id.
     kind: SpanKind,
 }
 
-impl Position {
-    pub(super) fn of_span(span: &Span) -> Self {
+impl PageCursor {
+    pub(super) fn from_span(span: &Span) -> Self {
         Self {
             start: Reverse(span.start.0),
             trace: span.trace_id,
@@ -34,8 +34,8 @@ impl Position {
         }
     }
 
-    /// Of a trace whose latest matching span starts then.
-    pub(super) fn of_trace(start: u64, trace: TraceId) -> Self {
+    /// Returns the cursor of a trace whose latest matching span starts at `start`.
+    pub(super) fn for_trace(start: u64, trace: TraceId) -> Self {
         Self {
             start: Reverse(start),
             trace,
@@ -49,17 +49,17 @@ impl Position {
     }
 }
 
-impl Display for Position {
+impl Display for PageCursor {
     fn fmt(&self, out: &mut Formatter<'_>) -> fmt::Result {
         write!(out, "{}_{}_{}_{}", self.start(), self.trace, self.span, self.kind.0)
     }
 }
 
-impl FromStr for Position {
+impl FromStr for PageCursor {
     type Err = &'static str;
 
     fn from_str(token: &str) -> Result<Self, Self::Err> {
-        let read = || {
+        let parse = || {
             let [start, trace, span, kind]: [&str; 4] = token.splitn(4, '_').collect::<Vec<_>>().try_into().ok()?;
             Some(Self {
                 start: Reverse(start.parse().ok()?),
@@ -68,6 +68,6 @@ impl FromStr for Position {
                 kind: SpanKind(kind.parse().ok()?),
             })
         };
-        read().ok_or("expected the nextPageToken of an earlier response")
+        parse().ok_or("expected the nextPageToken of an earlier response")
     }
 }

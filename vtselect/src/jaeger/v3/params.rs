@@ -1,47 +1,48 @@
-//! The parameters of version 3. Each has the name that JSON gives to a field of protobuf, and an older one with underscores.
+//! Parses the parameters of the v3 API. Each has a camelCase name from protobuf's JSON mapping and an older snake_case
+//! name.
 
-use super::super::envelope::ApiError;
+use super::super::envelope::JaegerApiError;
 use super::super::grpc::message::expression::Call as FilterExpression;
-use super::super::params::{go_bool, text_map};
-use super::super::search::{Conditions, DEFAULT_LIMIT};
-use super::page::Page;
+use super::super::params::{go_bool, string_map};
+use super::super::search::{DEFAULT_LIMIT, JaegerSearchConditions};
+use super::page::PageRequest;
 use crate::go::duration;
-use crate::http::Params;
+use crate::http::UrlParams;
 use common::ids::TenantId;
-use common::query::scalar::parse_rfc3339_of_url;
-use common::query::{Filter, Plan, Shape};
+use common::query::scalar::parse_rfc3339_url_param;
+use common::query::{QueryPlan, QueryShape, SpanFilter};
 use common::time::{TimeRange, UnixNanos};
 use serde::Deserialize;
 use std::fmt::Display;
 
-/// The names of a parameter: the first that is given counts.
-type Names = &'static [&'static str];
+/// Alternative names of a parameter. The first one that is present is used.
+type ParamAliases = &'static [&'static str];
 
-const FIRST_START: Names = &["query.startTimeMin", "query.start_time_min"];
-const LAST_START: Names = &["query.startTimeMax", "query.start_time_max"];
-const START: Names = &["startTime", "start_time"];
-const END: Names = &["endTime", "end_time"];
-const MIN_DURATION: Names = &["query.durationMin", "query.duration_min"];
-const MAX_DURATION: Names = &["query.durationMax", "query.duration_max"];
-const LIMIT: Names = &["query.searchDepth", "query.search_depth", "query.num_traces"];
-const PAGE_SIZE: Names = &["query.pagination.pageSize", "query.pagination.page_size"];
-const PAGE_TOKEN: Names = &["query.pagination.pageToken", "query.pagination.page_token"];
+const START_TIME_MIN: ParamAliases = &["query.startTimeMin", "query.start_time_min"];
+const START_TIME_MAX: ParamAliases = &["query.startTimeMax", "query.start_time_max"];
+const START: ParamAliases = &["startTime", "start_time"];
+const END: ParamAliases = &["endTime", "end_time"];
+const MIN_DURATION: ParamAliases = &["query.durationMin", "query.duration_min"];
+const MAX_DURATION: ParamAliases = &["query.durationMax", "query.duration_max"];
+const LIMIT: ParamAliases = &["query.searchDepth", "query.search_depth", "query.num_traces"];
+const PAGE_SIZE: ParamAliases = &["query.pagination.pageSize", "query.pagination.page_size"];
+const PAGE_TOKEN: ParamAliases = &["query.pagination.pageToken", "query.pagination.page_token"];
 
-/// Which traces are wanted.
+/// A parsed v3 search request.
 #[derive(Debug)]
-pub(super) struct Search {
+pub(super) struct JaegerV3Search {
     range: TimeRange,
-    filter: Filter,
-    /// Of a page, if one is asked for
+    filter: SpanFilter,
+    /// Maximum number of results; the page size if pagination is requested.
     pub(super) limit: usize,
-    pub(super) page: Option<Page>,
-    /// As stored, without adjustments
+    pub(super) page: Option<PageRequest>,
+    /// True to return traces as stored, without adjustments.
     pub(super) raw: bool,
 }
 
-impl Search {
-    pub(super) fn plan(self, tenant: TenantId, shape: Shape) -> Plan {
-        Plan {
+impl JaegerV3Search {
+    pub(super) fn into_plan(self, tenant: TenantId, shape: QueryShape) -> QueryPlan {
+        QueryPlan {
             tenant,
             range: self.range,
             filter: self.filter,
@@ -50,126 +51,131 @@ impl Search {
     }
 }
 
-/// The parameters of searches, `query.*`.
-pub(super) fn search(params: &Params, max_traces: usize) -> Result<Search, ApiError> {
-    let conditions = Conditions {
-        service: text(params, &["query.serviceName", "query.service_name"]),
-        operation: text(params, &["query.operationName", "query.operation_name"]),
-        min_duration: read(params, MIN_DURATION, duration::parse)?.unwrap_or_default(),
-        max_duration: read(params, MAX_DURATION, duration::parse)?.unwrap_or_default(),
-        tags: read(params, &["query.attributes"], text_map)?.unwrap_or_default(),
+/// Parses the search parameters, `query.*`.
+pub(super) fn search(params: &UrlParams, max_traces: usize) -> Result<JaegerV3Search, JaegerApiError> {
+    let conditions = JaegerSearchConditions {
+        service: get_str(params, &["query.serviceName", "query.service_name"]),
+        operation: get_str(params, &["query.operationName", "query.operation_name"]),
+        min_duration: parse_param(params, MIN_DURATION, duration::parse)?.unwrap_or_default(),
+        max_duration: parse_param(params, MAX_DURATION, duration::parse)?.unwrap_or_default(),
+        tags: parse_param(params, &["query.attributes"], string_map)?.unwrap_or_default(),
     };
     if conditions.has_swapped_durations() {
         return Err(malformed("query.durationMax", "it is less than query.durationMin"));
     }
-    let filter = read(params, &["query.filter"], expression)?;
-    let size = read(params, PAGE_SIZE, |text| limit(text, max_traces))?;
-    let after = read(params, PAGE_TOKEN, str::parse)?;
-    let depth = read(params, LIMIT, |text| limit(text, max_traces))?;
+    let filter = parse_param(params, &["query.filter"], parse_expression)?;
+    let size = parse_param(params, PAGE_SIZE, |text| parse_limit(text, max_traces))?;
+    let after = parse_param(params, PAGE_TOKEN, str::parse)?;
+    let depth = parse_param(params, LIMIT, |text| parse_limit(text, max_traces))?;
     if size.and(depth).is_some() {
         return Err(malformed(
             "query.searchDepth",
             "it cannot be combined with pagination: use the page size instead",
         ));
     }
-    Ok(Search {
-        range: range(params, FIRST_START, LAST_START)?,
-        filter: conditions.filter_or(filter.as_ref())?,
+    Ok(JaegerV3Search {
+        range: parse_range(params, START_TIME_MIN, START_TIME_MAX)?,
+        filter: conditions.to_filter_with_expression(filter.as_ref())?,
         limit: size.or(depth).unwrap_or(DEFAULT_LIMIT.min(max_traces)),
-        page: (size.is_some() || after.is_some()).then_some(Page { after }),
-        raw: read(params, &["query.rawTraces", "query.raw_traces"], boolean)?.unwrap_or_default(),
+        page: (size.is_some() || after.is_some()).then_some(PageRequest { after }),
+        raw: parse_param(params, &["query.rawTraces", "query.raw_traces"], parse_bool)?.unwrap_or_default(),
     })
 }
 
-/// The parameters of a trace that is asked for by its id: whether it is wanted as stored. When it was is a hint that nothing
-/// needs here.
-pub(super) fn of_one_trace(params: &Params) -> Result<bool, ApiError> {
-    read(params, START, time)?;
-    read(params, END, time)?;
-    Ok(read(params, &["rawTraces", "raw_traces"], boolean)?.unwrap_or_default())
+/// Parses the parameters of a lookup by trace id and returns `rawTraces`. The time range is only a hint, which is
+/// validated but not used.
+pub(super) fn trace_lookup_is_raw(params: &UrlParams) -> Result<bool, JaegerApiError> {
+    parse_param(params, START, parse_time)?;
+    parse_param(params, END, parse_time)?;
+    Ok(parse_param(params, &["rawTraces", "raw_traces"], parse_bool)?.unwrap_or_default())
 }
 
-/// `startTime` and `endTime` where both are needed.
-pub(super) fn time_range(params: &Params) -> Result<TimeRange, ApiError> {
-    range(params, START, END)
+/// Parses `startTime` and `endTime`, both of which are required.
+pub(super) fn time_range(params: &UrlParams) -> Result<TimeRange, JaegerApiError> {
+    parse_range(params, START, END)
 }
 
-/// The kind of operations that are wanted.
-pub(super) fn span_kind(params: &Params) -> Option<&str> {
-    text(params, &["spanKind", "span_kind"])
+/// Returns the requested span kind of operations.
+pub(super) fn span_kind(params: &UrlParams) -> Option<&str> {
+    get_str(params, &["spanKind", "span_kind"])
 }
 
-pub(super) fn malformed(name: &str, why: impl Display) -> ApiError {
-    ApiError::bad_request(format!("malformed parameter {name}: {why}"))
+pub(super) fn malformed(name: &str, reason: impl Display) -> JaegerApiError {
+    JaegerApiError::bad_request(format!("malformed parameter {name}: {reason}"))
 }
 
-fn text(params: &Params, names: Names) -> Option<&str> {
+fn get_str(params: &UrlParams, names: ParamAliases) -> Option<&str> {
     names.iter().find_map(|name| params.get(name))
 }
 
-/// `None` where the parameter is missing or empty. Blanks around it do not matter.
-fn read<T, E: Display>(
-    params: &Params,
-    names: Names,
+/// Parses a parameter, ignoring surrounding whitespace. Returns `None` if it is missing or empty.
+fn parse_param<T, E: Display>(
+    params: &UrlParams,
+    names: ParamAliases,
     parse: impl FnOnce(&str) -> Result<T, E>,
-) -> Result<Option<T>, ApiError> {
-    let given = names.iter().find_map(|name| Some((name, params.get(name)?)));
-    given
-        .map(|(name, text)| parse(text.trim()).map_err(|why| malformed(name, why)))
+) -> Result<Option<T>, JaegerApiError> {
+    let present = names.iter().find_map(|name| Some((name, params.get(name)?)));
+    present
+        .map(|(name, text)| parse(text.trim()).map_err(|reason| malformed(name, reason)))
         .transpose()
 }
 
-/// From the first time on, and before the second.
-fn range(params: &Params, first: Names, second: Names) -> Result<TimeRange, ApiError> {
-    let [first_name, second_name] = [first, second].map(|names| names.first().copied().unwrap_or_default());
-    let bound = |names, name| read(params, names, time)?.ok_or_else(|| malformed(name, "a time is required"));
-    let start = bound(first, first_name)?;
-    let end = bound(second, second_name)?;
+/// Parses the half-open range from the `start_names` parameter to the `end_names` parameter.
+fn parse_range(
+    params: &UrlParams,
+    start_names: ParamAliases,
+    end_names: ParamAliases,
+) -> Result<TimeRange, JaegerApiError> {
+    let [start_name, end_name] = [start_names, end_names].map(|names| names.first().copied().unwrap_or_default());
+    let bound =
+        |names, name| parse_param(params, names, parse_time)?.ok_or_else(|| malformed(name, "a time is required"));
+    let start = bound(start_names, start_name)?;
+    let end = bound(end_names, end_name)?;
     if start >= end {
-        return Err(malformed(second_name, format_args!("it is not after {first_name}")));
+        return Err(malformed(end_name, format_args!("it is not after {start_name}")));
     }
     Ok(TimeRange::new(start, UnixNanos(end.0.saturating_sub(1))))
 }
 
-/// A time in RFC 3339. Grafana does not encode the `+` of an offset, which then comes as a blank.
-fn time(text: &str) -> Result<UnixNanos, String> {
-    match parse_rfc3339_of_url(text) {
+/// Parses an RFC 3339 time. Grafana does not encode the `+` of an offset, so it arrives as a space.
+fn parse_time(text: &str) -> Result<UnixNanos, String> {
+    match parse_rfc3339_url_param(text) {
         Some(nanos) => Ok(UnixNanos(u64::try_from(nanos).unwrap_or(0))),
         None => Err(format!(
             "expected a time such as 2026-01-31T12:00:00Z, got {:?}",
-            cut(text)
+            excerpt(text)
         )),
     }
 }
 
-/// 0 stands for the default.
-fn limit(text: &str, max_traces: usize) -> Result<usize, String> {
+/// Parses a limit. 0 selects the default.
+fn parse_limit(text: &str, max_traces: usize) -> Result<usize, String> {
     match text.parse::<usize>() {
         Ok(0) => Ok(DEFAULT_LIMIT.min(max_traces)),
         Ok(limit) if limit > max_traces => Err(format!("{limit} exceeds --search.maxTraces={max_traces}")),
         Ok(limit) => Ok(limit),
-        Err(_) => Err(format!("expected an integer, got {:?}", cut(text))),
+        Err(_) => Err(format!("expected an integer, got {:?}", excerpt(text))),
     }
 }
 
-/// A condition as it stands, or as one stands within another: `{"call": …}`.
-fn expression(json: &str) -> serde_json::Result<FilterExpression> {
+/// Parses a filter expression, either bare or wrapped like a nested one: `{"call": …}`.
+fn parse_expression(json: &str) -> serde_json::Result<FilterExpression> {
     #[derive(Deserialize)]
-    struct Inner {
+    struct WrappedExpression {
         call: FilterExpression,
     }
     match serde_json::from_str(json) {
-        Ok(Inner { call }) => Ok(call),
+        Ok(WrappedExpression { call }) => Ok(call),
         Err(_) => serde_json::from_str(json),
     }
 }
 
-fn boolean(text: &str) -> Result<bool, String> {
-    go_bool(text).ok_or_else(|| format!("expected true or false, got {:?}", cut(text)))
+fn parse_bool(text: &str) -> Result<bool, String> {
+    go_bool(text).ok_or_else(|| format!("expected true or false, got {:?}", excerpt(text)))
 }
 
-/// As much of a text as an error shows.
-fn cut(text: &str) -> String {
+/// Truncates a value for use in an error message.
+fn excerpt(text: &str) -> String {
     text.chars().take(80).collect()
 }
 
@@ -180,25 +186,25 @@ mod tests {
     const WINDOW: &str = "query.startTimeMin=2026-01-01T00:00:00Z&query.startTimeMax=2026-01-01T00:00:01Z";
     const START_NANOS: u64 = 1_767_225_600_000_000_000;
 
-    fn read_search(query: &str) -> Result<Search, String> {
-        search(&Params::parse(Some(query)), 500).map_err(|e| {
+    fn parse_search(query: &str) -> Result<JaegerV3Search, String> {
+        search(&UrlParams::parse(Some(query)), 500).map_err(|e| {
             assert_eq!(e.status.as_u16(), 400);
             e.message
         })
     }
 
     #[test]
-    fn the_time_has_an_open_end_and_the_rest_defaults() {
-        let search = read_search(WINDOW).unwrap();
+    fn end_time_is_exclusive_and_other_parameters_have_defaults() {
+        let search = parse_search(WINDOW).unwrap();
         let range = TimeRange::new(UnixNanos(START_NANOS), UnixNanos(START_NANOS + 999_999_999));
-        assert_eq!((search.range, search.filter), (range, Filter::All));
+        assert_eq!((search.range, search.filter), (range, SpanFilter::All));
         assert_eq!((search.limit, search.raw), (100, false));
-        let search = read_search(&format!("{WINDOW}&query.searchDepth=0")).unwrap();
+        let search = parse_search(&format!("{WINDOW}&query.searchDepth=0")).unwrap();
         assert_eq!(search.limit, 100);
     }
 
     #[test]
-    fn older_names_mean_the_same() {
+    fn snake_case_names_are_equivalent() {
         let new = concat!(
             "query.startTimeMin=2026-01-01T02:00:00.5%2B02:00&query.startTimeMax=2026-01-02T00:00:00Z",
             "&query.serviceName=shop&query.operationName=GET&query.durationMin=1ms&query.durationMax=1.5s",
@@ -209,11 +215,11 @@ mod tests {
             "&query.service_name=shop&query.operation_name=GET&query.duration_min=1ms&query.duration_max=1.5s",
             "&query.num_traces=7&query.raw_traces=1&query.attributes=%7B%22a%22:%22b%22%7D"
         );
-        let (new, old) = (read_search(new).unwrap(), read_search(old).unwrap());
+        let (new, old) = (parse_search(new).unwrap(), parse_search(old).unwrap());
         assert_eq!(new.range.start, UnixNanos(START_NANOS + 500_000_000));
         assert_eq!((new.limit, new.raw), (7, true));
         assert!(
-            matches!(&new.filter, Filter::And(all) if all.len() == 4),
+            matches!(&new.filter, SpanFilter::And(all) if all.len() == 4),
             "{:?}",
             new.filter
         );
@@ -221,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_parameters_are_refused_by_the_name_they_have() {
+    fn invalid_parameters_are_rejected_under_the_name_used() {
         for (query, message) in [
             (
                 "query.startTimeMin=now",
@@ -260,7 +266,7 @@ mod tests {
             ("query.pagination.pageToken=1_2", "expected the nextPageToken"),
             ("query.filter=%7B%22up%22:1%7D", "malformed parameter query.filter"),
         ] {
-            let error = read_search(query).unwrap_err();
+            let error = parse_search(query).unwrap_err();
             assert!(error.contains(message), "{query}: {error}");
         }
         for (query, message) in [
@@ -277,15 +283,15 @@ mod tests {
             ("query.filter=%7B%7D", "filter: operator \"\" is not supported"),
             ("query.filter=%7B%7D&query.serviceName=a", "use one or the other"),
         ] {
-            let error = read_search(&format!("{WINDOW}&{query}")).unwrap_err();
+            let error = parse_search(&format!("{WINDOW}&{query}")).unwrap_err();
             assert!(error.contains(message), "{query}: {error}");
         }
     }
 
     #[test]
-    fn a_filter_may_stand_as_within_another() {
-        let alone = r#"{"op":"exists","args":[{"attr":{"key":"a"}}]}"#;
-        let wrapped = format!(r#"{{"call":{alone}}}"#);
-        assert_eq!(expression(&wrapped).unwrap(), expression(alone).unwrap());
+    fn filter_may_be_wrapped_in_a_call_object() {
+        let bare = r#"{"op":"exists","args":[{"attr":{"key":"a"}}]}"#;
+        let wrapped = format!(r#"{{"call":{bare}}}"#);
+        assert_eq!(parse_expression(&wrapped).unwrap(), parse_expression(bare).unwrap());
     }
 }

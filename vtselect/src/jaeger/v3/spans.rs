@@ -1,17 +1,17 @@
-//! The search for spans: those that match, without the rest of their traces, and so without Jaeger's repairs.
+//! Span search. Returns only the matching spans, not their whole traces, so Jaeger's adjustments are not applied.
 
 use super::super::JaegerApi;
-use super::super::envelope::{ApiError, Written, indented, json_response};
-use super::super::handlers::Call;
-use super::answer::Failed;
-use super::page::Position;
+use super::super::envelope::{JaegerApiError, JsonResponseBody, json_response, pretty_print};
+use super::super::handlers::JaegerApiCall;
+use super::page::PageCursor;
 use super::params;
+use super::response::JaegerV3Error;
 use crate::query::QuerySession;
 use axum::extract::State;
 use axum::response::Response;
 use common::contract::QueryError;
-use common::otlp::encode::{JsonForm, protobuf, resource_spans_json};
-use common::query::{Answer, Plan, Projection, RowOrder, RowPart, RowsQuery, Shape};
+use common::otlp::encode::{OtlpJsonStyle, protobuf, resource_spans_json};
+use common::query::{QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery};
 use common::span::Span;
 use common::time::{TimeRange, UnixNanos};
 use futures::TryStreamExt as _;
@@ -19,106 +19,112 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// `GET /api/v3/spans`.
-pub(super) async fn spans(State(api): State<Arc<JaegerApi>>, call: Call) -> Result<Response, Failed> {
-    Ok(json_response(answer(&api, &call).await?))
+pub(super) async fn spans(State(api): State<Arc<JaegerApi>>, call: JaegerApiCall) -> Result<Response, JaegerV3Error> {
+    Ok(json_response(search_spans(&api, &call).await?))
 }
 
-async fn answer(api: &JaegerApi, call: &Call) -> Result<Written, ApiError> {
+async fn search_spans(api: &JaegerApi, call: &JaegerApiCall) -> Result<JsonResponseBody, JaegerApiError> {
     let search = params::search(&call.params, api.max_traces)?;
-    let mut found = Found {
+    let mut collector = SpanPageCollector {
         after: search.page.and_then(|page| page.after),
         size: search.limit,
-        first: BTreeMap::new(),
+        spans: BTreeMap::new(),
         has_more: false,
     };
-    let session = call.begin(api).await?;
-    found.read(&session, search.plan(call.tenant()?, rows(None))).await?;
+    let session = call.begin_session(api).await?;
+    collector
+        .read(&session, search.into_plan(call.tenant()?, rows_shape(None)))
+        .await?;
     let partial = session.is_partial();
-    if found.first.is_empty() {
+    if collector.spans.is_empty() {
         session.partial().check_not_found()?;
     }
-    let mut body = vec![session.work(move |_| found.into_json()).await?.into()];
+    let mut body = vec![session.run_on_pool(move |_| collector.into_json()).await?.into()];
     if call.pretty() {
-        body = indented(body).await?;
+        body = pretty_print(body).await?;
     }
-    session.answered();
-    Ok(Written { body, partial })
+    session.mark_completed();
+    Ok(JsonResponseBody { body, partial })
 }
 
-fn rows(limit: Option<usize>) -> Shape {
-    Shape::Rows(RowsQuery {
-        projection: Projection::Spans,
+fn rows_shape(limit: Option<usize>) -> QueryShape {
+    QueryShape::Rows(RowsQuery {
+        projection: RowProjection::Spans,
         order: limit.map_or(RowOrder::Any, |_| RowOrder::Newest),
         limit,
     })
 }
 
-/// The spans of a page.
-struct Found {
-    after: Option<Position>,
+/// Collects the spans of one page.
+struct SpanPageCollector {
+    after: Option<PageCursor>,
     size: usize,
-    first: BTreeMap<Position, Span>,
+    spans: BTreeMap<PageCursor, Span>,
     has_more: bool,
 }
 
-impl Found {
-    /// Stores give any of the spans that start at the same time. So those at both ends of the page are asked for by themselves.
-    async fn read(&mut self, session: &QuerySession, all: Plan) -> Result<(), QueryError> {
-        let TimeRange { start, mut end } = all.range;
-        let within = |first: UnixNanos, last: UnixNanos, limit| Plan {
-            range: TimeRange::new(first.max(start), last.min(all.range.end)),
-            shape: rows(limit),
-            ..all.clone()
+impl SpanPageCollector {
+    /// Reads the spans of the page. With a limit, storage returns an arbitrary subset of the spans that have the same
+    /// start time, so the start times at both page boundaries are queried separately, without a limit.
+    async fn read(&mut self, session: &QuerySession, plan: QueryPlan) -> Result<(), QueryError> {
+        let TimeRange { start, mut end } = plan.range;
+        let plan_for_range = |first: UnixNanos, last: UnixNanos, limit| QueryPlan {
+            range: TimeRange::new(first.max(start), last.min(plan.range.end)),
+            shape: rows_shape(limit),
+            ..plan.clone()
         };
         if let Some(after) = self.after.map(|after| UnixNanos(after.start())) {
-            self.add(session, within(after, after, None)).await?;
+            self.collect_from(session, plan_for_range(after, after, None)).await?;
             end = UnixNanos(after.0.saturating_sub(1));
         }
         if self.has_more {
             return Ok(());
         }
-        let mut starts = self.add(session, within(start, end, Some(self.size + 1))).await?;
+        let mut starts = self
+            .collect_from(session, plan_for_range(start, end, Some(self.size + 1)))
+            .await?;
         starts.sort_unstable_by(|a, b| b.cmp(a));
         if let Some(last) = starts.get(self.size) {
-            // One node may have given older spans than another one has left out.
-            self.first.retain(|position, _| position.start() >= last.0);
-            self.add(session, within(*last, *last, None)).await?;
+            // One node may have returned spans that are older than those another node cut off.
+            self.spans.retain(|cursor, _| cursor.start() >= last.0);
+            self.collect_from(session, plan_for_range(*last, *last, None)).await?;
             self.has_more = true;
         }
         Ok(())
     }
 
-    /// Keeps those of a plan's spans that belong to the page so far. Where it has a limit, says when all of them start.
-    async fn add(&mut self, session: &QuerySession, plan: Plan) -> Result<Vec<UnixNanos>, QueryError> {
-        let is_limited = matches!(&plan.shape, Shape::Rows(query) if query.limit.is_some());
-        let (mut answers, mut starts) = (session.parts(plan).await?, Vec::new());
-        while let Some(Answer::Rows { parts, .. }) = answers.try_next().await? {
+    /// Runs `plan` and keeps the spans that belong to the page so far. If the plan has a limit, returns the start times
+    /// of all spans read.
+    async fn collect_from(&mut self, session: &QuerySession, plan: QueryPlan) -> Result<Vec<UnixNanos>, QueryError> {
+        let is_limited = matches!(&plan.shape, QueryShape::Rows(query) if query.limit.is_some());
+        let (mut results, mut starts) = (session.stream(plan).await?, Vec::new());
+        while let Some(QueryResult::Rows { parts, .. }) = results.try_next().await? {
             for part in parts {
-                let RowPart::Spans(spans) = part else { continue };
+                let ResultRowBatch::Spans(spans) = part else { continue };
                 starts.extend(spans.iter().filter(|_| is_limited).map(|span| span.start));
-                spans.into_iter().for_each(|span| self.keep(span));
+                spans.into_iter().for_each(|span| self.insert(span));
             }
         }
         Ok(starts)
     }
 
-    fn keep(&mut self, span: Span) {
-        let position = Position::of_span(&span);
-        if self.after.is_none_or(|after| position > after) {
-            self.first.insert(position, span);
+    fn insert(&mut self, span: Span) {
+        let cursor = PageCursor::from_span(&span);
+        if self.after.is_none_or(|after| cursor > after) {
+            self.spans.insert(cursor, span);
         }
-        if self.first.len() > self.size {
-            self.first.pop_last();
+        if self.spans.len() > self.size {
+            self.spans.pop_last();
             self.has_more = true;
         }
     }
 
     fn into_json(self) -> Result<Vec<u8>, QueryError> {
-        let next = self.first.keys().next_back().filter(|_| self.has_more);
+        let next = self.spans.keys().next_back().filter(|_| self.has_more);
         let next = next.map_or_else(String::new, |last| format!(",\"nextPageToken\":\"{last}\""));
-        let spans: Vec<Span> = self.first.into_values().collect();
-        // In their order, although resources are then written more than once.
-        let list = resource_spans_json(&protobuf(&spans), JsonForm::Complete);
+        let spans: Vec<Span> = self.spans.into_values().collect();
+        // Keep the result order, even though resources are then encoded more than once.
+        let list = resource_spans_json(&protobuf(&spans), OtlpJsonStyle::Complete);
         let list = list.map_err(|error| QueryError::Storage(error.to_string()))?;
         let mut out = br#"{"result":{"spans":{"resourceSpans":"#.to_vec();
         out.extend(list.into_bytes());

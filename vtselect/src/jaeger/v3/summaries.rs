@@ -1,16 +1,21 @@
-//! What the UI lists of a search's traces. The traces are judged and counted where they lie, and their spans stay there.
+//! Trace summaries for the UI's search result list. Storage nodes evaluate and count the traces, so no spans are
+//! transferred.
 
 use super::super::JaegerApi;
-use super::super::envelope::ApiError;
-use super::super::handlers::Call;
-use super::super::service::shown;
-use super::answer::{Failed, success};
-use super::page::Position;
+use super::super::envelope::JaegerApiError;
+use super::super::handlers::JaegerApiCall;
+use super::super::service::display_name;
+use super::page::PageCursor;
 use super::params;
+use super::response::{JaegerV3Error, success};
 use axum::extract::State;
 use axum::response::Response;
-use common::query::traces::{Aggregate, Choice, Scalar, SpanCounts, Stage, SummariesQuery, TraceSummary};
-use common::query::{Answer, Column, Comparison, Expr, Filter, Order, Plan, Predicate, Shape, SpanField};
+use common::query::traces::{
+    SpanCounts, SpanSelector, SpanSetAggregate, SpanSetScalar, SpanSetStage, SummariesQuery, TraceSummary,
+};
+use common::query::{
+    Column, CompareOp, Predicate, QueryPlan, QueryResult, QueryShape, SpanExpr, SpanField, SpanFilter, TraceOrder,
+};
 use serde::Serialize;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -18,16 +23,16 @@ use std::sync::Arc;
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Summaries<'s> {
-    summaries: Vec<Summary<'s>>,
+struct TraceSummariesResponse<'s> {
+    summaries: Vec<TraceSummaryJson<'s>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     next_page_token: Option<String>,
 }
 
-/// As protobuf has it in JSON: zeros and empty texts are left out.
+/// Follows protobuf's JSON mapping: zeros and empty strings are omitted.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Summary<'s> {
+struct TraceSummaryJson<'s> {
     trace_id: String,
     #[serde(skip_serializing_if = "is_default")]
     root_service_name: Cow<'s, str>,
@@ -36,22 +41,22 @@ struct Summary<'s> {
     min_start_time_unix_nano: String,
     max_end_time_unix_nano: String,
     #[serde(flatten)]
-    counts: Counts,
+    counts: SpanCountsJson,
     #[serde(skip_serializing_if = "is_default")]
     orphan_span_count: u64,
-    services: Vec<Service<'s>>,
+    services: Vec<ServiceSummaryJson<'s>>,
 }
 
 #[derive(Serialize)]
-struct Service<'s> {
+struct ServiceSummaryJson<'s> {
     name: Cow<'s, str>,
     #[serde(flatten)]
-    counts: Counts,
+    counts: SpanCountsJson,
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Counts {
+struct SpanCountsJson {
     span_count: u64,
     #[serde(skip_serializing_if = "is_default")]
     error_span_count: u64,
@@ -61,80 +66,90 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// `GET /api/v3/trace-summaries`: the traces that `GET /api/v3/traces` finds.
-pub(super) async fn summaries(State(api): State<Arc<JaegerApi>>, call: Call) -> Result<Response, Failed> {
+/// `GET /api/v3/trace-summaries`: summarizes the traces that `GET /api/v3/traces` finds.
+pub(super) async fn summaries(
+    State(api): State<Arc<JaegerApi>>,
+    call: JaegerApiCall,
+) -> Result<Response, JaegerV3Error> {
     let tenant = call.tenant()?;
     let search = params::search(&call.params, api.max_traces)?;
     let (limit, page) = (search.limit, search.page);
-    // One more tells whether there is another page.
-    let query = SummariesQuery::new(limit + usize::from(page.is_some()), Order::Newest, 0, Vec::new());
-    let mut plan = search.plan(tenant, Shape::Summaries(query));
+    // Request one extra trace to detect whether there is a next page.
+    let query = SummariesQuery::new(limit + usize::from(page.is_some()), TraceOrder::Newest, 0, Vec::new());
+    let mut plan = search.into_plan(tenant, QueryShape::Summaries(query));
     if let Some(after) = page.and_then(|page| page.after) {
-        go_on_after(&mut plan, after);
+        resume_after(&mut plan, after);
     }
-    let whole = call.ask(&api, plan).await?;
-    let found = match &whole.answer {
-        Answer::Summaries { found, .. } => found.as_slice(),
+    let output = call.run_query(&api, plan).await?;
+    let found = match &output.result {
+        QueryResult::Summaries { found, .. } => found.as_slice(),
         _ => &[],
     };
     if found.is_empty() {
-        whole.partial.check_not_found().map_err(ApiError::from)?;
+        output.partial.check_not_found().map_err(JaegerApiError::from)?;
     }
     let last = found.get(limit.saturating_sub(1)).filter(|_| found.len() > limit);
-    let answer = Summaries {
-        summaries: found.iter().take(limit).map(Summary::of).collect(),
-        next_page_token: last.map(|last| Position::of_trace(last.rank, last.trace_id).to_string()),
+    let response = TraceSummariesResponse {
+        summaries: found.iter().take(limit).map(TraceSummaryJson::from_summary).collect(),
+        next_page_token: last.map(|last| PageCursor::for_trace(last.rank, last.trace_id).to_string()),
     };
-    success(&answer, whole.partial.is_set())
+    success(&response, output.partial.is_set())
 }
 
-/// Leaves out the traces of earlier pages. An earlier end would not do: they would be found again by their older spans.
-fn go_on_after(plan: &mut Plan, after: Position) {
-    let starts = |min: i128, max: i128| Filter::Test(Column::Field(SpanField::Start), Predicate::Int { min, max });
-    let (start, id) = (i128::from(after.start()), Expr::Value(after.trace.to_string().into()));
-    let higher_id = Filter::compare(Column::Field(SpanField::TraceId), Comparison::Greater, id);
-    let behind = Filter::any(vec![starts(0, start - 1), starts(start, start).and(higher_id)]);
-    let count = || Scalar::Aggregate(Aggregate::Count, "count".into());
-    if let Shape::Summaries(query) = &mut plan.shape {
-        query.stages.push(Stage::Where {
-            left: Scalar::Of(Box::new((vec![Stage::Choose(Choice::Spans(behind))], count()))),
-            how: Comparison::Equal,
+/// Excludes the traces of earlier pages. Lowering the end of the time range is not enough, because their older spans
+/// would match again.
+fn resume_after(plan: &mut QueryPlan, after: PageCursor) {
+    let starts = |min: i128, max: i128| SpanFilter::Test(Column::Field(SpanField::Start), Predicate::Int { min, max });
+    let (start, id) = (
+        i128::from(after.start()),
+        SpanExpr::Value(after.trace.to_string().into()),
+    );
+    let higher_id = SpanFilter::compare(Column::Field(SpanField::TraceId), CompareOp::Greater, id);
+    let after_cursor = SpanFilter::any(vec![starts(0, start - 1), starts(start, start).and(higher_id)]);
+    let count = || SpanSetScalar::Aggregate(SpanSetAggregate::Count, "count".into());
+    if let QueryShape::Summaries(query) = &mut plan.shape {
+        query.stages.push(SpanSetStage::Where {
+            left: SpanSetScalar::Subquery(Box::new((
+                vec![SpanSetStage::Select(SpanSelector::Spans(after_cursor))],
+                count(),
+            ))),
+            op: CompareOp::Equal,
             right: count(),
         });
     }
-    // Spans behind the time range gave no trace its place.
+    // Spans after the original time range did not affect the rank of any trace, so exclude them.
     plan.filter = plan.filter.clone().and(starts(0, plan.range.end.0.into()));
     plan.range.end.0 = plan.range.end.0.min(after.start());
 }
 
-impl<'s> Summary<'s> {
-    fn of(found: &'s TraceSummary) -> Self {
-        // Services without a name and those of the name that these are shown under look alike.
+impl<'s> TraceSummaryJson<'s> {
+    fn from_summary(summary: &'s TraceSummary) -> Self {
+        // Merge by display name: a missing service name and `unknown_service` are displayed the same.
         let mut services: BTreeMap<Cow<'s, str>, SpanCounts> = BTreeMap::new();
-        for (name, counts) in &found.services {
-            let all = services.entry(shown(&**name)).or_default();
-            all.spans += counts.spans;
-            all.errors += counts.errors;
+        for (name, counts) in &summary.services {
+            let totals = services.entry(display_name(&**name)).or_default();
+            totals.spans += counts.spans;
+            totals.errors += counts.errors;
         }
-        let services = services.into_iter().map(|(name, counts)| Service {
+        let services = services.into_iter().map(|(name, counts)| ServiceSummaryJson {
             name,
             counts: counts.into(),
         });
-        let root = found.root.as_ref();
+        let root = summary.root.as_ref();
         Self {
-            trace_id: found.trace_id.to_string(),
-            root_service_name: root.map(|root| shown(&*root.service)).unwrap_or_default(),
+            trace_id: summary.trace_id.to_string(),
+            root_service_name: root.map(|root| display_name(&*root.service)).unwrap_or_default(),
             root_operation_name: root.map(|root| &*root.name).unwrap_or_default(),
-            min_start_time_unix_nano: found.start.0.to_string(),
-            max_end_time_unix_nano: found.end.0.to_string(),
-            counts: found.counts().into(),
-            orphan_span_count: found.orphans,
+            min_start_time_unix_nano: summary.start.0.to_string(),
+            max_end_time_unix_nano: summary.end.0.to_string(),
+            counts: summary.counts().into(),
+            orphan_span_count: summary.orphans,
             services: services.collect(),
         }
     }
 }
 
-impl From<SpanCounts> for Counts {
+impl From<SpanCounts> for SpanCountsJson {
     fn from(counts: SpanCounts) -> Self {
         Self {
             span_count: counts.spans,

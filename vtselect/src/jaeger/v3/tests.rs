@@ -1,6 +1,6 @@
-//! The shapes of answers, over a few spans in memory.
+//! Tests the response formats against a few in-memory spans.
 
-mod odd;
+mod edge_cases;
 
 use crate::SelectConfig;
 use crate::jaeger::JaegerApi;
@@ -9,10 +9,10 @@ use async_trait::async_trait;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use bytes::Bytes;
-use common::contract::{AnswerStream, QueryContext, QueryError, SpanSource};
+use common::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
 use common::ids::{SpanId, TraceId};
-use common::query::Plan;
-use common::schedule::WorkPool;
+use common::query::QueryPlan;
+use common::schedule::QueryThreadPool;
 use common::span::{Resource, Span, SpanKind, StatusCode};
 use common::time::UnixNanos;
 use common::value::Attribute;
@@ -21,24 +21,24 @@ use serde_json::{Value, json};
 use std::sync::Arc;
 use tower::ServiceExt as _;
 
-/// The beginning of 2026.
+/// 2026-01-01T00:00:00Z.
 const START: u64 = 1_767_225_600_000_000_000;
 const WINDOW: &str = "query.startTimeMin=2026-01-01T00:00:00Z&query.startTimeMax=2026-01-01T00:01:00Z";
 
-/// Answers out of these spans; where `away` is set, it says that others cannot be reached.
-struct Few {
+/// A source that serves `spans`. If `partial` is true, it flags every result as partial.
+struct FixedSpanSource {
     spans: Vec<Span>,
-    away: bool,
+    partial: bool,
 }
 
 #[async_trait]
-impl SpanSource for Few {
-    async fn query(&self, plan: Plan, context: QueryContext) -> Result<AnswerStream, QueryError> {
-        if self.away {
+impl SpanSource for FixedSpanSource {
+    async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
+        if self.partial {
             context.mark_partial();
         }
-        let answer = common::memory::answer(&plan, &self.spans, &context)?;
-        Ok(stream::iter([Ok(answer)]).boxed())
+        let result = common::memory::evaluate_plan(&plan, &self.spans, &context)?;
+        Ok(stream::iter([Ok(result)]).boxed())
     }
 }
 
@@ -69,10 +69,10 @@ fn some_spans() -> Vec<Span> {
     vec![root, span(1, 2, Some(9), None), span(2, 3, None, Some("shop"))]
 }
 
-/// Status and body.
-async fn body(source: Few, path: &str) -> (u16, Bytes) {
+/// Sends a GET request and returns the status and body.
+async fn get_bytes(source: FixedSpanSource, path: &str) -> (u16, Bytes) {
     let config = SelectConfig::default();
-    let pool = Arc::new(WorkPool::new("test", 1).unwrap());
+    let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
     let runner = Arc::new(QueryRunner::new(&config, Arc::new(source), pool));
     let request = Request::get(path).body(Body::empty()).unwrap();
     let router = JaegerApi::new(&config, runner).router();
@@ -81,14 +81,14 @@ async fn body(source: Few, path: &str) -> (u16, Bytes) {
     (status, to_bytes(response.into_body(), 1 << 20).await.unwrap())
 }
 
-async fn ask(source: Few, path: &str) -> (u16, Value) {
-    let (status, body) = body(source, path).await;
+async fn get_json(source: FixedSpanSource, path: &str) -> (u16, Value) {
+    let (status, body) = get_bytes(source, path).await;
     (status, serde_json::from_slice(&body).unwrap())
 }
 
 async fn get(path: &str) -> (u16, Value) {
     let spans = some_spans();
-    ask(Few { spans, away: false }, path).await
+    get_json(FixedSpanSource { spans, partial: false }, path).await
 }
 
 #[tokio::test]
@@ -104,13 +104,13 @@ async fn services_and_operations_are_bare_lists() {
         ("service=none", json!([])),
         ("", json!([])),
     ] {
-        let answer = get(&format!("/api/v3/operations?{params}")).await;
-        assert_eq!(answer, (200, json!({"operations": operations})), "{params}");
+        let response = get(&format!("/api/v3/operations?{params}")).await;
+        assert_eq!(response, (200, json!({"operations": operations})), "{params}");
     }
 }
 
 #[tokio::test]
-async fn traces_are_one_list_of_otlp() {
+async fn traces_are_returned_in_one_otlp_list() {
     let id = "02".repeat(16);
     let (start, end) = ((START + 2_003).to_string(), (START + 2_013).to_string());
     let span = json!({
@@ -119,8 +119,11 @@ async fn traces_are_one_list_of_otlp() {
     });
     let service = json!({"key": "service.name", "value": {"stringValue": "shop"}});
     let item = json!({"resource": {"attributes": [service]}, "scopeSpans": [{"scope": {}, "spans": [span]}]});
-    let whole = json!({"result": {"resourceSpans": [item]}});
-    assert_eq!(get(&format!("/api/v3/traces/{id}?rawTraces=true")).await, (200, whole));
+    let expected = json!({"result": {"resourceSpans": [item]}});
+    assert_eq!(
+        get(&format!("/api/v3/traces/{id}?rawTraces=true")).await,
+        (200, expected)
+    );
 
     let (status, found) = get(&format!("/api/v3/traces?{WINDOW}")).await;
     assert_eq!(status, 200);
@@ -146,24 +149,24 @@ async fn summaries_count_whole_traces() {
 }
 
 #[tokio::test]
-async fn dependencies_are_counted_in_texts() {
+async fn dependency_call_counts_are_strings() {
     let mut spans = some_spans();
     spans.push(span(1, 4, Some(1), Some("mail")));
     let window = "startTime=2026-01-01T00:00:00Z&endTime=2026-01-01T00:01:00Z";
     let call = json!({"parent": "shop", "child": "mail", "callCount": "1"});
     let earlier = "start_time=2025-01-01T00:00:00Z&end_time=2026-01-01T00:00:00Z";
     for (params, dependencies) in [(window, json!([call])), (earlier, json!([]))] {
-        let source = Few {
+        let source = FixedSpanSource {
             spans: spans.clone(),
-            away: false,
+            partial: false,
         };
-        let answer = ask(source, &format!("/api/v3/dependencies?{params}")).await;
-        assert_eq!(answer, (200, json!({"dependencies": dependencies})), "{params}");
+        let response = get_json(source, &format!("/api/v3/dependencies?{params}")).await;
+        assert_eq!(response, (200, json!({"dependencies": dependencies})), "{params}");
     }
 }
 
 #[tokio::test]
-async fn nothing_found_is_an_error_for_traces_only() {
+async fn empty_result_is_an_error_for_traces_only() {
     let error = |code: u16, message: &str| (code, json!({"error": {"httpCode": code, "message": message}}));
     let none = format!("{WINDOW}&query.serviceName=none");
     let search = format!("/api/v3/traces?{none}");
@@ -171,13 +174,13 @@ async fn nothing_found_is_an_error_for_traces_only() {
     assert_eq!(get("/api/v3/traces/9").await, error(404, "No traces found"));
     let summaries = get(&format!("/api/v3/trace-summaries?{none}")).await;
     assert_eq!(summaries, (200, json!({"summaries": []})));
-    // Whether there are any is not known.
+    // An empty partial result is an error, because matching traces may exist.
     for path in [search, format!("/api/v3/trace-summaries?{none}")] {
-        let short = Few {
+        let partial_source = FixedSpanSource {
             spans: some_spans(),
-            away: true,
+            partial: true,
         };
-        assert_eq!(ask(short, &path).await.0, 502, "{path}");
+        assert_eq!(get_json(partial_source, &path).await.0, 502, "{path}");
     }
     for (path, parameter) in [
         ("/api/v3/traces/xyz", "trace_id"),
@@ -198,12 +201,15 @@ async fn nothing_found_is_an_error_for_traces_only() {
 }
 
 #[tokio::test]
-async fn clients_can_ask_what_searches_can_do() {
-    let (status, answer) = get("/api/v3/capabilities").await;
-    let search = &answer["search"];
+async fn capabilities_list_the_supported_search_features() {
+    let (status, response) = get("/api/v3/capabilities").await;
+    let search = &response["search"];
     assert_eq!((status, &search["withoutServiceName"]), (200, &json!(true)));
     let operators = search["filter"]["operators"].as_array().unwrap();
-    assert!(operators.contains(&json!("and")), "{answer}");
-    assert!(search["paginated"] == true && search["spanSearch"] == true, "{answer}");
+    assert!(operators.contains(&json!("and")), "{response}");
+    assert!(
+        search["paginated"] == true && search["spanSearch"] == true,
+        "{response}"
+    );
     assert_eq!(search["spanSorting"], Value::Null);
 }

@@ -1,11 +1,11 @@
-//! The arguments that calls have in common, from the URL and from a form in the body.
+//! Parses the arguments that all endpoints share, from the URL and from a form in the request body.
 
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::header::CONTENT_TYPE;
 use common::ids::TenantId;
-use common::running::Caller;
-use common::tenancy::tenant_of;
+use common::running::QueryCaller;
+use common::tenancy::tenant_from_headers;
 use common::time::UnixNanos;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -13,100 +13,104 @@ use std::fmt::Write as _;
 use std::time::Duration;
 use url::form_urlencoded;
 
-use super::super::ast::{Filter, Query};
-use super::super::fields::meant;
-use super::super::quote::InQuotes;
+use super::super::ast::{LogsqlFilter, LogsqlQuery};
+use super::super::fields::suggest_field;
+use super::super::quote::AlwaysQuoted;
 use super::super::value::{parse_duration, parse_time};
-use super::super::{ParseContext, ParseError, corrected_query, parse_typed_filter, parse_typed_query, quote_if_needed};
-use super::error::ApiError;
+use super::super::{
+    LogsqlParseError, ParseContext, corrected_query, parse_user_filter, parse_user_query, quote_if_needed,
+};
+use super::error::LogsqlApiError;
 use super::multipart;
-use super::window::{Steps, Window};
-use crate::http::{Params, read_body};
-use crate::query::{AnswerKind, Language, QueryRequest};
+use super::window::{RequestWindow, StepGrid};
+use crate::http::{UrlParams, read_body};
+use crate::query::{QueryLanguage, QueryRequest, ResultKind};
 
-/// The largest form that is read.
-const MAX_FORM: usize = 4 << 20;
+/// Maximum size of a form body.
+const MAX_FORM_BYTES: usize = 4 << 20;
 
-/// A call before anything of it is understood.
+/// The raw arguments of a request, with its tenant and caller.
 #[derive(Debug)]
-pub(super) struct Call {
-    params: Params,
+pub(super) struct LogsqlArgs {
+    params: UrlParams,
     pub(super) tenant: TenantId,
-    by: Caller,
-    /// When the call came, unix nanoseconds
+    caller: QueryCaller,
+    /// Arrival time of the request, in Unix nanoseconds.
     pub(super) now: i64,
     zone_offset: i64,
 }
 
-/// A call with its query, to which what the call asks for is added.
+/// A request with its parsed query, including the filters that its arguments add.
 #[derive(Debug)]
-pub(super) struct QueryCall {
-    pub(super) call: Call,
-    pub(super) query: Query,
-    /// The time range of the call
-    pub(super) window: Window,
-    /// The moment the query is evaluated at
-    pub(super) at: i64,
+pub(super) struct LogsqlRequest {
+    pub(super) args: LogsqlArgs,
+    pub(super) query: LogsqlQuery,
+    /// The time range given by `start` and `end`.
+    pub(super) window: RequestWindow,
+    /// The evaluation time of the query, in Unix nanoseconds.
+    pub(super) eval_time: i64,
     pub(super) timeout: Option<Duration>,
 }
 
-impl QueryCall {
+impl LogsqlRequest {
     fn with_range(mut self) -> Self {
-        if !self.window.is_all() {
-            self.query.add_window(self.window.start, self.window.end);
+        if !self.window.is_unbounded() {
+            self.query.add_half_open_time_filter(self.window.start, self.window.end);
         }
         self
     }
 
-    /// Refuses a field that spans have by another name. Pipes may have made any.
-    pub(super) fn check_field(&self, field: &str) -> Result<(), ApiError> {
-        match meant(field).filter(|_| self.query.pipes.is_empty()) {
-            Some(meant) => Err(ApiError::bad_request(format!(
-                "expected a span field, found field={field}; write field={meant}"
+    /// Rejects a field that spans have under a different name. The check is skipped if the query has pipes, which can
+    /// create any field.
+    pub(super) fn check_field(&self, field: &str) -> Result<(), LogsqlApiError> {
+        match suggest_field(field).filter(|_| self.query.pipes.is_empty()) {
+            Some(suggestion) => Err(LogsqlApiError::bad_request(format!(
+                "expected a span field, found field={field}; write field={suggestion}"
             ))),
             None => Ok(()),
         }
     }
 
-    /// Who asks, and how the query may be answered: rows and numbers are counted on, unless the query or else the call says
-    /// otherwise.
-    pub(super) fn asked(&self) -> Result<QueryRequest, ApiError> {
-        let (call, text) = (&self.call, self.query.to_string());
-        let mut request = QueryRequest::new(&call.by, &text, AnswerKind::Numbers, &call.params)?;
-        request.partial = self.query.options.allow_partial_response.or(request.partial);
+    /// Builds the `QueryRequest` that identifies the caller and says whether a partial result is acceptable. Results
+    /// must be complete unless the query's options or, failing that, the request's arguments allow otherwise.
+    pub(super) fn query_request(&self) -> Result<QueryRequest, LogsqlApiError> {
+        let (args, text) = (&self.args, self.query.to_string());
+        let mut request = QueryRequest::new(&args.caller, &text, ResultKind::Numbers, &args.params)?;
+        request.allow_partial = self.query.options.allow_partial_response.or(request.allow_partial);
         Ok(request)
     }
 }
 
-/// The form of a URL's query, in a body.
+/// Content type of a form body that is encoded like a URL query string.
 const URL_ENCODED: &str = "application/x-www-form-urlencoded";
 
-/// Whether a content type, which may have parameters, is this one.
-fn is_of(content_type: &str, kind: &str) -> bool {
+/// True if `content_type`, ignoring its parameters, is `media_type`.
+fn has_media_type(content_type: &str, media_type: &str) -> bool {
     let name = content_type.split_once(';').map_or(content_type, |(name, _)| name);
-    name.trim().eq_ignore_ascii_case(kind)
+    name.trim().eq_ignore_ascii_case(media_type)
 }
 
-async fn read_form(body: Body) -> Result<String, ApiError> {
-    let bytes = read_body(body, MAX_FORM, "form").await?;
+async fn read_form(body: Body) -> Result<String, LogsqlApiError> {
+    let bytes = read_body(body, MAX_FORM_BYTES, "form").await?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-fn unreadable_form(error: impl std::fmt::Display) -> ApiError {
-    ApiError::bad_request(format!("cannot read the form: {error}"))
+fn invalid_form(error: impl std::fmt::Display) -> LogsqlApiError {
+    LogsqlApiError::bad_request(format!("cannot read the form: {error}"))
 }
 
-impl Call {
-    /// Reads a request. A body counts only if it says that it is a form, of either type; its arguments come before those
-    /// of the URL.
-    pub(super) async fn read(request: Request) -> Result<Self, ApiError> {
+impl LogsqlArgs {
+    /// Reads the arguments of a request. The body is used only if its content type is a URL-encoded or multipart form.
+    /// Its arguments come before those of the URL.
+    pub(super) async fn from_request(request: Request) -> Result<Self, LogsqlApiError> {
         let (parts, body) = request.into_parts();
-        let tenant = tenant_of(&parts.headers).map_err(|error| ApiError::bad_request(error.to_string()))?;
+        let tenant =
+            tenant_from_headers(&parts.headers).map_err(|error| LogsqlApiError::bad_request(error.to_string()))?;
         let content_type = parts.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
         let mut text = match content_type {
-            Some(kind) if is_of(kind, URL_ENCODED) => read_form(body).await?,
-            Some(kind) if is_of(kind, multipart::TYPE) => {
-                let fields = multipart::fields(kind, &read_form(body).await?).map_err(unreadable_form)?;
+            Some(kind) if has_media_type(kind, URL_ENCODED) => read_form(body).await?,
+            Some(kind) if has_media_type(kind, multipart::MEDIA_TYPE) => {
+                let fields = multipart::parse_fields(kind, &read_form(body).await?).map_err(invalid_form)?;
                 form_urlencoded::Serializer::new(String::new())
                     .extend_pairs(fields)
                     .finish()
@@ -117,9 +121,9 @@ impl Call {
         text.push_str(parts.uri.query().unwrap_or_default());
         let now = UnixNanos::now().0;
         Ok(Self {
-            params: Params::parse(Some(&text)),
+            params: UrlParams::parse(Some(&text)),
             tenant,
-            by: Caller::of(&parts.extensions),
+            caller: QueryCaller::from_extensions(&parts.extensions),
             now: i64::try_from(now).unwrap_or(i64::MAX),
             zone_offset: local_zone_offset(),
         })
@@ -129,30 +133,30 @@ impl Call {
         self.params.get(name)
     }
 
-    pub(super) fn all(&self, name: &str) -> Vec<String> {
+    pub(super) fn get_all(&self, name: &str) -> Vec<String> {
         self.params.all(name).map(str::to_owned).collect()
     }
 
-    /// The argument `field`, which must be there.
-    pub(super) fn field(&self) -> Result<String, ApiError> {
+    /// Returns the required `field` argument.
+    pub(super) fn required_field(&self) -> Result<String, LogsqlApiError> {
         let field = self.get("field").map(str::to_owned);
-        field.ok_or_else(|| ApiError::bad_request("missing 'field' query arg"))
+        field.ok_or_else(|| LogsqlApiError::bad_request("missing 'field' query arg"))
     }
 
-    /// A whole number that is not negative; 0 where it is missing.
-    pub(super) fn count(&self, name: &str) -> Result<u64, ApiError> {
+    /// Parses an argument as a non-negative integer. Returns 0 if it is missing.
+    pub(super) fn get_u64(&self, name: &str) -> Result<u64, LogsqlApiError> {
         let Some(text) = self.get(name) else { return Ok(0) };
         match text.parse::<i64>() {
             Ok(number) => u64::try_from(number)
-                .map_err(|_| ApiError::bad_request(format!("{name:?} cannot be smaller than 0; got {number}"))),
-            Err(error) => Err(ApiError::bad_request(format!(
+                .map_err(|_| LogsqlApiError::bad_request(format!("{name:?} cannot be smaller than 0; got {number}"))),
+            Err(error) => Err(LogsqlApiError::bad_request(format!(
                 "cannot parse integer {name:?}={text:?}: {error}"
             ))),
         }
     }
 
-    /// A duration in nanoseconds; a bare number is seconds.
-    pub(super) fn duration(&self, name: &str, default: &str) -> Result<i64, ApiError> {
+    /// Parses an argument as a duration in nanoseconds. A number without a unit is in seconds.
+    pub(super) fn get_duration(&self, name: &str, default: &str) -> Result<i64, LogsqlApiError> {
         let text = self.get(name).unwrap_or(default);
         let seconds = || {
             text.parse::<f64>()
@@ -162,72 +166,72 @@ impl Call {
         };
         parse_duration(text)
             .or_else(seconds)
-            .ok_or_else(|| ApiError::bad_request(format!("cannot parse duration {name:?}={text:?}")))
+            .ok_or_else(|| LogsqlApiError::bad_request(format!("cannot parse duration {name:?}={text:?}")))
     }
 
-    /// Whether a switch is on.
-    pub(super) fn is_on(&self, name: &str) -> bool {
+    /// True if the boolean argument `name` is set.
+    pub(super) fn is_enabled(&self, name: &str) -> bool {
         let off = ["", "0", "f", "false", "no"];
         self.get(name)
             .is_some_and(|value| !off.contains(&value.to_ascii_lowercase().as_str()))
     }
 
-    /// A moment, unix nanoseconds.
-    pub(super) fn time(&self, name: &str) -> Result<Option<i64>, ApiError> {
+    /// Parses an argument as a timestamp in Unix nanoseconds.
+    pub(super) fn get_time(&self, name: &str) -> Result<Option<i64>, LogsqlApiError> {
         let Some(text) = self.get(name) else { return Ok(None) };
-        let read = |text: &str| parse_time(text.trim(), self.now, self.zone_offset);
-        let mut time = read(text);
+        let parse = |text: &str| parse_time(text.trim(), self.now, self.zone_offset);
+        let mut time = parse(text);
         if time.is_none() && text.contains('T') {
-            // The plus of a zone is a space in a URL where it was not escaped.
-            time = read(&text.replace(' ', "+"));
+            // An unescaped `+` in a time zone offset is decoded from the URL as a space.
+            time = parse(&text.replace(' ', "+"));
         }
         match time {
             Some(time) => Ok(Some(time.ns)),
-            None => Err(ApiError::bad_request(format!(
+            None => Err(LogsqlApiError::bad_request(format!(
                 "cannot parse time {name:?}={text:?}: expected a value such as 2026-12-20T15:48:00Z, 2026-12-20 or 5m, or a Unix \
                  timestamp in seconds"
             ))),
         }
     }
 
-    fn timeout(&self) -> Result<Option<Duration>, ApiError> {
+    fn timeout(&self) -> Result<Option<Duration>, LogsqlApiError> {
         if self.get("timeout").is_none() {
             return Ok(None);
         }
-        let nanos = self.duration("timeout", "0s")?;
+        let nanos = self.get_duration("timeout", "0s")?;
         Ok(u64::try_from(nanos).ok().filter(|ns| *ns > 0).map(Duration::from_nanos))
     }
 
-    /// Reads the query, with the filters and the time range that the call adds to it.
-    pub(super) fn into_query(self) -> Result<QueryCall, ApiError> {
-        self.into_query_without_range().map(QueryCall::with_range)
+    /// Parses the query and adds the filters and time range from the arguments.
+    pub(super) fn into_query(self) -> Result<LogsqlRequest, LogsqlApiError> {
+        self.into_query_without_range().map(LogsqlRequest::with_range)
     }
 
-    /// As [`Self::into_query`], for questions about the spans that a filter holds for: pipes are refused, or dropped where the call
-    /// says so.
-    pub(super) fn into_filter(self) -> Result<QueryCall, ApiError> {
-        let mut call = self.into_query()?;
-        if call.call.is_on("ignore_pipes") {
-            call.query.drop_pipes();
+    /// Like [`Self::into_query`], for endpoints that take only a filter. Pipes are rejected, or dropped if
+    /// `ignore_pipes` is set.
+    pub(super) fn into_filter(self) -> Result<LogsqlRequest, LogsqlApiError> {
+        let mut request = self.into_query()?;
+        if request.args.is_enabled("ignore_pipes") {
+            request.query.drop_pipes();
         }
-        match call.query.pipes.first() {
-            None => Ok(call),
-            Some(pipe) => Err(ApiError::bad_request(format!(
+        match request.query.pipes.first() {
+            None => Ok(request),
+            Some(pipe) => Err(LogsqlApiError::bad_request(format!(
                 "the query must be a filter without pipes: remove [{pipe}] and everything after it, or set ignore_pipes=1"
             ))),
         }
     }
 
-    /// As [`Self::into_query`], with a time range of whole steps.
-    pub(super) fn into_query_in_steps(self, steps: Steps) -> Result<QueryCall, ApiError> {
-        let mut call = self.into_query_without_range()?;
-        call.window = call.window.in_steps(steps);
-        Ok(call.with_range())
+    /// Like [`Self::into_query`], but widens the time range to whole steps.
+    pub(super) fn into_step_aligned_query(self, steps: StepGrid) -> Result<LogsqlRequest, LogsqlApiError> {
+        let mut request = self.into_query_without_range()?;
+        request.window = request.window.aligned_to(steps);
+        Ok(request.with_range())
     }
 
-    /// As [`Self::into_query`]; the time range of the call is not added to the query.
-    pub(super) fn into_query_without_range(self) -> Result<QueryCall, ApiError> {
-        let (start, end) = (self.time("start")?, self.time("end")?);
+    /// Like [`Self::into_query`], but does not add the request's time range to the query.
+    pub(super) fn into_query_without_range(self) -> Result<LogsqlRequest, LogsqlApiError> {
+        let (start, end) = (self.get_time("start")?, self.get_time("end")?);
         if let (Some(from), Some(to)) = (start, end)
             && to < from
         {
@@ -235,29 +239,35 @@ impl Call {
                 self.get("start").unwrap_or_default(),
                 self.get("end").unwrap_or_default(),
             );
-            return Err(ApiError::bad_request(format!(
+            return Err(LogsqlApiError::bad_request(format!(
                 "end={to} is before start={from}: the time range is empty"
             )));
         }
-        let at = self.time("time")?.or(end).unwrap_or(self.now);
+        let eval_time = self.get_time("time")?.or(end).unwrap_or(self.now);
         let context = ParseContext {
-            now: at.saturating_sub(1),
+            now: eval_time.saturating_sub(1),
             zone_offset: self.zone_offset,
         };
         let mut query = match self.get("query") {
-            Some(text) => parse_typed_query(text, &context).map_err(|error| refused(text, &context, &error))?,
+            Some(text) => {
+                parse_user_query(text, &context).map_err(|error| parse_error_with_hint(text, &context, &error))?
+            }
             None => {
-                return Err(ApiError::bad_request(
+                return Err(LogsqlApiError::bad_request(
                     "cannot parse query []: missing query; context: []",
                 ));
             }
         };
         add_global_filters(&mut query);
-        for text in self.all("extra_filters").iter().filter(|text| !text.trim().is_empty()) {
+        for text in self
+            .get_all("extra_filters")
+            .iter()
+            .filter(|text| !text.trim().is_empty())
+        {
             query.add_filter(&extra_filter(text, &context)?);
         }
         for text in self
-            .all("extra_stream_filters")
+            .get_all("extra_stream_filters")
             .iter()
             .filter(|text| !text.trim().is_empty())
         {
@@ -265,94 +275,98 @@ impl Call {
         }
         query
             .adapt_to_spans()
-            .map_err(|error| ApiError::bad_request(format!("cannot parse query [{query}]: {error}")))?;
-        if let Some(text) = self.all("hidden_fields_filters").iter().find(|text| !text.is_empty()) {
-            return Err(ApiError::bad_request(format!(
+            .map_err(|error| LogsqlApiError::bad_request(format!("cannot parse query [{query}]: {error}")))?;
+        if let Some(text) = self
+            .get_all("hidden_fields_filters")
+            .iter()
+            .find(|text| !text.is_empty())
+        {
+            return Err(LogsqlApiError::bad_request(format!(
                 "hidden_fields_filters={text:?} is not supported"
             )));
         }
-        Ok(QueryCall {
+        Ok(LogsqlRequest {
             timeout: self.timeout()?,
-            call: self,
+            args: self,
             query,
-            window: Window {
+            window: RequestWindow {
                 start: start.unwrap_or(i64::MIN),
                 end: end.unwrap_or(i64::MAX),
             },
-            at,
+            eval_time,
         })
     }
 }
 
-/// The error for a query, which may be in another language.
-fn refused(text: &str, context: &ParseContext, error: &ParseError) -> ApiError {
-    ApiError::bad_request(
-        match (corrected_query(text, context), Language::LogsQl.hint_for(text)) {
+/// Builds the error for a query that cannot be parsed, with a hint if it is in another language or has a typo.
+fn parse_error_with_hint(text: &str, context: &ParseContext, error: &LogsqlParseError) -> LogsqlApiError {
+    LogsqlApiError::bad_request(
+        match (corrected_query(text, context), QueryLanguage::LogsQl.hint_for(text)) {
             (_, Some(hint)) => format!("{error}\n{hint}"),
-            // The web interface makes a button of this line.
-            (Some(meant), None) => format!("{error}\ndid you mean: {meant}"),
+            // The web UI turns this line into a button.
+            (Some(suggestion), None) => format!("{error}\ndid you mean: {suggestion}"),
             (None, None) => error.to_string(),
         },
     )
 }
 
-/// The option `global_filter` of a query and of those inside it.
-fn add_global_filters(query: &mut Query) {
+/// Applies the `global_filter` option of a query and of its subqueries.
+fn add_global_filters(query: &mut LogsqlQuery) {
     query.for_each_query(&mut |query| {
         if let Some(filter) = &query.options.global_filter {
-            let own = std::mem::replace(&mut query.filter, Filter::Any);
-            query.filter = Filter::and(vec![(**filter).clone(), own]);
+            let original = std::mem::replace(&mut query.filter, LogsqlFilter::Any);
+            query.filter = LogsqlFilter::and(vec![(**filter).clone(), original]);
         }
     });
 }
 
-/// Fields and the values that they may have.
-type Allowed = BTreeMap<String, Vec<String>>;
+/// Maps each field to its allowed values.
+type AllowedValues = BTreeMap<String, Vec<String>>;
 
-/// A filter as text, or as JSON: `{"f":"v","g":["a","b"]}`.
-fn extra_filter(text: &str, context: &ParseContext) -> Result<Filter, ApiError> {
-    let Some(allowed) = json_object(text)? else {
-        return filter(text, context);
+/// Parses a filter given as LogsQL or as JSON: `{"f":"v","g":["a","b"]}`.
+fn extra_filter(text: &str, context: &ParseContext) -> Result<LogsqlFilter, LogsqlApiError> {
+    let Some(allowed) = parse_json_filter(text)? else {
+        return parse_extra_filter(text, context);
     };
     let mut out = String::new();
     for (field, values) in allowed {
         let values: Vec<_> = values.iter().map(|value| quote_if_needed(value)).collect();
         let field = quote_if_needed(&field);
-        // Writing to a String does not fail.
+        // Writing to a `String` cannot fail.
         let _ = match values.as_slice() {
             [value] => write!(out, "{field}:={value} "),
             values => write!(out, "{field}:in({}) ", values.join(",")),
         };
     }
-    filter(if out.is_empty() { "*" } else { &out }, context)
+    parse_extra_filter(if out.is_empty() { "*" } else { &out }, context)
 }
 
-/// As [`extra_filter`], on the labels of streams.
-fn extra_stream_filter(text: &str, context: &ParseContext) -> Result<Filter, ApiError> {
-    let Some(allowed) = json_object(text)? else {
-        return filter(text, context);
+/// Like [`extra_filter`], but for stream labels.
+fn extra_stream_filter(text: &str, context: &ParseContext) -> Result<LogsqlFilter, LogsqlApiError> {
+    let Some(allowed) = parse_json_filter(text)? else {
+        return parse_extra_filter(text, context);
     };
     let label = |(label, values): (String, Vec<String>)| {
         let label = quote_if_needed(&label);
         match values.as_slice() {
-            [value] => format!("{label}={}", InQuotes(value)),
+            [value] => format!("{label}={}", AlwaysQuoted(value)),
             values => {
                 let values: Vec<_> = values.iter().map(|value| regex::escape(value)).collect();
-                format!("{label}=~{}", InQuotes(&values.join("|")))
+                format!("{label}=~{}", AlwaysQuoted(&values.join("|")))
             }
         }
     };
     let labels: Vec<String> = allowed.into_iter().map(label).collect();
-    filter(&format!("{{{}}}", labels.join(",")), context)
+    parse_extra_filter(&format!("{{{}}}", labels.join(",")), context)
 }
 
-fn filter(text: &str, context: &ParseContext) -> Result<Filter, ApiError> {
-    parse_typed_filter(text, context)
-        .map_err(|error| ApiError::bad_request(format!("cannot parse extra filter: {error}")))
+fn parse_extra_filter(text: &str, context: &ParseContext) -> Result<LogsqlFilter, LogsqlApiError> {
+    parse_user_filter(text, context)
+        .map_err(|error| LogsqlApiError::bad_request(format!("cannot parse extra filter: {error}")))
 }
 
-/// The fields of a JSON object with values or lists of values; `None` for what does not start as one.
-fn json_object(text: &str) -> Result<Option<Allowed>, ApiError> {
+/// Parses a JSON object whose members are values or lists of values. Returns `None` if `text` does not start like one.
+fn parse_json_filter(text: &str) -> Result<Option<AllowedValues>, LogsqlApiError> {
     let inside = text.trim_start().strip_prefix('{').unwrap_or_default();
     if !inside.trim_start().starts_with('"') {
         return Ok(None);
@@ -362,23 +376,23 @@ fn json_object(text: &str) -> Result<Option<Allowed>, ApiError> {
         // A stream selector may start with a quoted label.
         Err(_) if !text.contains("\":") => return Ok(None),
         Err(error) => {
-            return Err(ApiError::bad_request(format!(
+            return Err(LogsqlApiError::bad_request(format!(
                 "cannot parse extra filter {text}: {error}"
             )));
         }
     };
-    let mut allowed = Allowed::new();
+    let mut allowed = AllowedValues::new();
     for (field, value) in parsed {
         let values: Option<Vec<String>> = match value {
-            Value::Array(values) => values.iter().map(json_text).collect(),
-            value => json_text(&value).map(|value| vec![value]),
+            Value::Array(values) => values.iter().map(json_to_field_value).collect(),
+            value => json_to_field_value(&value).map(|value| vec![value]),
         };
         let values = values.ok_or_else(|| {
-            ApiError::bad_request(format!(
+            LogsqlApiError::bad_request(format!(
                 "cannot parse extra filter {text}: expected a value or a list of values for {field:?}"
             ))
         })?;
-        // A list of nothing asks for nothing.
+        // An empty list adds no condition.
         if !values.is_empty() {
             allowed.insert(field, values);
         }
@@ -386,8 +400,8 @@ fn json_object(text: &str) -> Result<Option<Allowed>, ApiError> {
     Ok(Some(allowed))
 }
 
-/// The text that fields have for a value; `None` for one that is no text, number or bool.
-fn json_text(value: &Value) -> Option<String> {
+/// Converts a JSON string, number or boolean to a field value. Returns `None` for other types.
+fn json_to_field_value(value: &Value) -> Option<String> {
     match value {
         Value::String(text) => Some(text.clone()),
         Value::Number(_) | Value::Bool(_) => Some(value.to_string()),
@@ -395,7 +409,7 @@ fn json_text(value: &Value) -> Option<String> {
     }
 }
 
-/// How far the server's zone is east of UTC, nanoseconds.
+/// Returns the offset of the server's time zone east of UTC, in nanoseconds.
 fn local_zone_offset() -> i64 {
     i64::from(jiff::Zoned::now().offset().seconds()) * 1_000_000_000
 }

@@ -1,120 +1,127 @@
-//! `calls`: which service calls which, for any filter: it holds for the span that the called service recorded, or for the
-//! caller's where that is all there is.
+//! The `calls` endpoint: the service graph for any filter. The filter applies to the span recorded by the called
+//! service, or to the caller's span if there is no other.
 
 use axum::extract::{Request, State};
 use axum::response::Response;
 use common::contract::QueryError;
-use common::query::graph::{Connection, GraphQuery, ServiceEdge};
-use common::query::{Answer, Shape};
+use common::query::graph::{ConnectionType, ServiceEdge, ServiceGraphQuery};
+use common::query::{QueryResult, QueryShape};
 use serde::Serialize;
 use std::sync::Arc;
 
-use super::super::ast::Query;
+use super::super::ast::LogsqlQuery;
 use super::super::exec::ExecError;
-use super::super::run::Engine;
+use super::super::run::LogsqlEngine;
 use super::LogsqlApi;
-use super::arguments::Call;
-use super::error::{ApiError, ErrorForm};
+use super::arguments::LogsqlArgs;
+use super::error::{LogsqlApiError, LogsqlErrorStyle};
 use crate::findings::calls_near;
 
-/// How many steps from a service are followed if the call does not say, and at most.
-const DEPTH: u64 = 1;
+/// Default and maximum number of hops that are followed from a service.
+const DEFAULT_DEPTH: u64 = 1;
 const MAX_DEPTH: u64 = 10;
 
 #[derive(Serialize)]
-struct Calls<'e> {
-    calls: Vec<Called<'e>>,
+struct ServiceCallsResponse<'e> {
+    calls: Vec<ServiceEdgeJson<'e>>,
 }
 
 #[derive(Serialize)]
-struct Called<'e> {
+struct ServiceEdgeJson<'e> {
     client: &'e str,
     server: &'e str,
     /// `direct`, `messaging`, `database`, `from_outside` or `to_outside`
     connection: &'static str,
     calls: u64,
     failed: u64,
-    /// Nanoseconds, as the called service took them
+    /// Latency in nanoseconds, as measured by the called service.
     p50: f64,
     p95: f64,
-    /// Nanoseconds that messages waited
+    /// Time that messages waited, in nanoseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     wait_p50: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     wait_p95: Option<f64>,
-    /// Calls of a service that it did not record
+    /// Calls for which the called service recorded no span.
     #[serde(skip_serializing_if = "Option::is_none")]
-    unanswered: Option<Unanswered<'e>>,
+    unanswered: Option<UnansweredCallsJson<'e>>,
 }
 
 #[derive(Serialize)]
-struct Unanswered<'e> {
+struct UnansweredCallsJson<'e> {
     calls: u64,
-    /// Where most of them went
+    /// The address that received most of these calls.
     address: &'e str,
 }
 
-/// `GET /select/logsql/calls?query=…&service=…&depth=…`, with `start` and `end` as everywhere. Without a service: all calls; with one, those that lead
-/// to it or from it in `depth` steps.
+/// `GET /select/logsql/calls?query=…&service=…&depth=…`, with the usual `start` and `end`. Returns all calls or, with
+/// `service`, those within `depth` hops upstream or downstream of it.
 pub(super) async fn calls(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
     respond(&api, request)
         .await
-        .unwrap_or_else(|error| error.respond(ErrorForm::Text))
+        .unwrap_or_else(|error| error.into_styled_response(LogsqlErrorStyle::Text))
 }
 
-async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, ApiError> {
-    let call = Call::read(request).await?.into_filter()?;
-    let service = call.call.get("service").map(str::to_owned);
-    let depth = match call.call.count("depth")? {
-        0 => DEPTH,
+async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlApiError> {
+    let request = LogsqlArgs::from_request(request).await?.into_filter()?;
+    let service = request.args.get("service").map(str::to_owned);
+    let depth = match request.args.get_u64("depth")? {
+        0 => DEFAULT_DEPTH,
         depth if depth <= MAX_DEPTH => depth,
         _ => {
-            return Err(ApiError::bad_request(format!("depth must be at most {MAX_DEPTH}")));
+            return Err(LogsqlApiError::bad_request(format!(
+                "depth must be at most {MAX_DEPTH}"
+            )));
         }
     };
-    api.answer(&call, None, move |engine, query| {
-        let mut edges = match edges(engine, query, GraphQuery::details()) {
-            // Storage nodes of an earlier release know neither waits nor addresses. What else is invalid is refused once more.
-            Err(ExecError::Source(QueryError::Invalid(_))) => edges(engine, query, GraphQuery::summary()),
-            found => found,
+    api.execute_json(&request, None, move |engine, query| {
+        let mut edges = match query_edges(engine, query, ServiceGraphQuery::details()) {
+            // Storage nodes of an earlier release support neither wait times nor addresses. A query that is invalid for
+            // another reason fails again.
+            Err(ExecError::Source(QueryError::Invalid(_))) => query_edges(engine, query, ServiceGraphQuery::summary()),
+            result => result,
         }?;
         if let Some(service) = &service {
             edges = calls_near(edges, service, depth);
         }
-        let calls = edges.iter().map(Called::of).collect();
-        serde_json::to_string(&Calls { calls }).map_err(|error| ExecError::Invalid(error.to_string()))
+        let calls = edges.iter().map(ServiceEdgeJson::from_edge).collect();
+        serde_json::to_string(&ServiceCallsResponse { calls }).map_err(|error| ExecError::Invalid(error.to_string()))
     })
     .await
 }
 
-fn edges(engine: &Engine, query: &Query, what: GraphQuery) -> Result<Vec<ServiceEdge>, ExecError> {
-    let (answer, _account) = engine.answer(query, Shape::ServiceGraph(what))?;
-    Ok(match &answer {
-        Answer::Groups { groups, .. } => ServiceEdge::all(groups),
+fn query_edges(
+    engine: &LogsqlEngine,
+    query: &LogsqlQuery,
+    graph_query: ServiceGraphQuery,
+) -> Result<Vec<ServiceEdge>, ExecError> {
+    let (result, _account) = engine.execute_shape(query, QueryShape::ServiceGraph(graph_query))?;
+    Ok(match &result {
+        QueryResult::Groups { groups, .. } => ServiceEdge::all(groups),
         _ => Vec::new(),
     })
 }
 
-impl<'e> Called<'e> {
-    fn of(edge: &'e ServiceEdge) -> Self {
+impl<'e> ServiceEdgeJson<'e> {
+    fn from_edge(edge: &'e ServiceEdge) -> Self {
         Self {
             client: &edge.client,
             server: &edge.server,
             connection: match edge.connection {
-                Connection::Direct => "direct",
-                Connection::Messaging | Connection::Linked => "messaging",
-                Connection::Database => "database",
-                Connection::FromOutside => "from_outside",
-                Connection::ToOutside => "to_outside",
+                ConnectionType::Direct => "direct",
+                ConnectionType::Messaging | ConnectionType::Linked => "messaging",
+                ConnectionType::Database => "database",
+                ConnectionType::FromOutside => "from_outside",
+                ConnectionType::ToOutside => "to_outside",
             },
             calls: edge.calls,
             failed: edge.failed,
-            p50: edge.time_at(0.5),
-            p95: edge.time_at(0.95),
-            wait_p50: edge.wait_at(0.5),
-            wait_p95: edge.wait_at(0.95),
-            unanswered: edge.address.as_deref().map(|address| Unanswered {
-                calls: edge.unanswered,
+            p50: edge.duration_quantile(0.5),
+            p95: edge.duration_quantile(0.95),
+            wait_p50: edge.wait_quantile(0.5),
+            wait_p95: edge.wait_quantile(0.95),
+            unanswered: edge.address.as_deref().map(|address| UnansweredCallsJson {
+                calls: edge.client_only,
                 address,
             }),
         }
@@ -128,23 +135,23 @@ mod tests {
     use crate::query::QueryRunner;
     use async_trait::async_trait;
     use axum::body::{Body, to_bytes};
-    use common::contract::{AnswerStream, BatchWrite, QueryContext, SpanSink as _, SpanSource};
+    use common::contract::{BatchWrite, QueryContext, QueryResultStream, SpanSink as _, SpanSource};
     use common::ids::{RequestId, SpanId, TenantId, TraceId};
     use common::memory::MemoryStore;
     use common::otlp::encode::protobuf;
-    use common::query::Plan;
-    use common::schedule::WorkPool;
+    use common::query::QueryPlan;
+    use common::schedule::QueryThreadPool;
     use common::span::{Span, SpanKind};
     use common::time::UnixNanos;
-    use common::wire::Schema;
+    use common::wire::WireSchema;
 
-    /// Refuses what a storage node of release 0.2.0 cannot be asked.
-    struct OfSchema2(MemoryStore);
+    /// Rejects plans that a storage node of release 0.2.0 does not support.
+    struct Schema2Store(MemoryStore);
 
     #[async_trait]
-    impl SpanSource for OfSchema2 {
-        async fn query(&self, plan: Plan, context: QueryContext) -> Result<AnswerStream, QueryError> {
-            match Schema::for_plan(&plan, &[1, 2]) {
+    impl SpanSource for Schema2Store {
+        async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
+            match WireSchema::for_plan(&plan, &[1, 2]) {
                 Some(_) => self.0.query(plan, context).await,
                 None => Err(QueryError::Invalid("it does not know such queries".to_owned())),
             }
@@ -152,7 +159,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn storage_of_an_earlier_release_tells_what_it_knows() {
+    async fn falls_back_to_the_summary_graph_on_older_storage_nodes() {
         let request = Span {
             trace_id: TraceId([1; 16]),
             span_id: SpanId([1; 8]),
@@ -164,12 +171,12 @@ mod tests {
         let (store, tenant, otlp) = (MemoryStore::new(), TenantId::default(), protobuf(&[request]));
         let write = BatchWrite {
             tenant,
-            request_id: RequestId::of(tenant, &otlp),
+            request_id: RequestId::from_body(tenant, &otlp),
             otlp: otlp.into(),
         };
         store.write(write).await.unwrap();
-        let pool = Arc::new(WorkPool::new("test", 1).unwrap());
-        let runner = QueryRunner::new(&SelectConfig::default(), Arc::new(OfSchema2(store)), pool);
+        let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
+        let runner = QueryRunner::new(&SelectConfig::default(), Arc::new(Schema2Store(store)), pool);
         let api = Arc::new(LogsqlApi::new(Arc::new(runner)));
         let response = calls(State(api), Request::get("/?query=*").body(Body::empty()).unwrap()).await;
         let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();

@@ -1,21 +1,21 @@
-//! `corrected_query`: a query as it was meant, for those who mend what people type before they ask.
+//! The `corrected_query` endpoint: fixes typos in a query, for clients that correct user input before running it.
 
 use axum::extract::Request;
 use axum::response::Response;
 use serde_json::json;
 
 use super::super::{ParseContext, corrected_query};
-use super::arguments::Call;
-use super::error::ApiError;
-use super::handle::json_response;
+use super::arguments::LogsqlArgs;
+use super::error::LogsqlApiError;
+use super::execute::json_response;
 
-/// What needs no correction, or has none, comes back as it is.
-pub(super) async fn corrected(request: Request) -> Result<Response, ApiError> {
-    let call = Call::read(request).await?;
-    let typed = call
+/// Returns the corrected query, or the original if it needs no correction or none is found.
+pub(super) async fn corrected(request: Request) -> Result<Response, LogsqlApiError> {
+    let args = LogsqlArgs::from_request(request).await?;
+    let input = args
         .get("query")
-        .ok_or_else(|| ApiError::bad_request("missing query"))?;
-    let meant = corrected_query(typed, &ParseContext::at(call.now));
-    let answer = json!({ "query": meant.as_deref().unwrap_or(typed) });
-    Ok(json_response(answer.to_string()))
+        .ok_or_else(|| LogsqlApiError::bad_request("missing query"))?;
+    let correction = corrected_query(input, &ParseContext::at(args.now));
+    let response = json!({ "query": correction.as_deref().unwrap_or(input) });
+    Ok(json_response(response.to_string()))
 }

@@ -1,202 +1,226 @@
-//! `differences`: what a selection of spans has in common that the others of the same filter have not, field by field.
+//! The `differences` endpoint: finds, field by field, the values that distinguish a selection of spans from the other
+//! spans that match the same filter.
 
 use axum::extract::{Request, State};
 use axum::response::Response;
 use common::contract::QueryError;
-use common::query::{Answer, Column, Filter, Plan, Predicate, Shape, SpanField, field_text};
+use common::query::{Column, Predicate, QueryPlan, QueryResult, QueryShape, SpanField, SpanFilter, field_text};
 use common::time::TimeRange;
 use serde::Serialize;
 use std::sync::Arc;
 
-use super::super::ast::Query;
+use super::super::ast::LogsqlQuery;
 use super::super::exec::ExecError;
 use super::super::fields::column_name;
-use super::super::run::Engine;
-use super::super::{ParseContext, parse_typed_query};
+use super::super::run::LogsqlEngine;
+use super::super::{ParseContext, parse_user_query};
 use super::LogsqlApi;
-use super::arguments::Call;
-use super::error::{ApiError, ErrorForm};
+use super::arguments::LogsqlArgs;
+use super::error::{LogsqlApiError, LogsqlErrorStyle};
 use super::findings::with_reader;
 use super::slow;
-use crate::query::differences::{Compared, FieldDifferences, Sides, ValueDifference};
+use crate::query::differences::{FieldDifferences, SpanSetComparison, SpanSetCounts, ValueDifference};
 
-/// Values of each field where the call does not say.
+/// Default number of values per field.
 const DEFAULT_LIMIT: usize = 10;
-/// Fewer selected spans with a value may be chance.
-const LEAST_SELECTED: u64 = 5;
-/// With `few=1` one in so many of a small selection will do: an incident of three minutes has no more.
-const ONE_IN: u64 = 8;
-/// A field in which no value has this share of the selection tells spans apart, not causes: ids are such fields.
-const LEAST_SHARE: f64 = 0.02;
+/// A value that occurs in fewer selected spans may be a coincidence.
+const MIN_SELECTED_SPANS: u64 = 5;
+/// With `few=1`, a value needs to occur in only one in this many spans of a small selection. A three-minute incident
+/// yields no more than that.
+const SMALL_SELECTION_DIVISOR: u64 = 8;
+/// If no value of a field reaches this share of the selection, the field identifies individual spans, as ids do, and
+/// does not point to a cause.
+const MIN_SELECTION_SHARE: f64 = 0.02;
 
 #[derive(Serialize)]
-struct Answered {
+struct DifferencesResponse {
     selected: u64,
     rest: u64,
-    fields: Vec<ListedField>,
+    fields: Vec<FieldDifferencesJson>,
 }
 
 #[derive(Serialize)]
-struct ListedField {
+struct FieldDifferencesJson {
     name: String,
-    /// How many values there are; `null` if too many to be counted
+    /// Number of distinct values, or `null` if there are too many to count.
     values: Option<usize>,
-    /// No value is frequent: fields of this kind are last
+    /// True if no value is frequent. Such fields are listed last.
     spread: bool,
-    /// Values that are more frequent in the selection first
-    top: Vec<Value>,
+    /// The values most overrepresented in the selection come first.
+    top: Vec<ValueDifferenceJson>,
 }
 
 #[derive(Serialize)]
-struct Value {
+struct ValueDifferenceJson {
     value: String,
     selected: u64,
     rest: u64,
-    /// Its share of the selection minus its share of the rest
+    /// The value's share of the selection minus its share of the rest.
     difference: f64,
 }
 
-/// What is selected.
-pub(super) struct Selection {
-    query: Query,
-    /// Only spans that are slow among those with the same values of these fields
+/// The spans selected by the `selection` and `per` arguments.
+pub(super) struct SpanSelection {
+    query: LogsqlQuery,
+    /// If not empty, selects only spans that are slow among those with the same values of these fields.
     per: Vec<String>,
 }
 
-/// `GET /select/logsql/differences?query=…&selection=…&per=…&limit=…`, with `start` and `end` as everywhere. `selection` is a filter. With `per`, a field that may
-/// repeat, only those of its spans count that took longer than 95 % of the query's spans with the same values of these fields.
+/// `GET /select/logsql/differences?query=…&selection=…&per=…&limit=…`, with the usual `start` and `end`. `selection` is
+/// a filter. `per` names a field and may be repeated. It restricts the selection to spans that took longer than 95% of
+/// the query's spans with the same values of those fields.
 pub(super) async fn differences(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
     respond(&api, request)
         .await
-        .unwrap_or_else(|error| error.respond(ErrorForm::Text))
+        .unwrap_or_else(|error| error.into_styled_response(LogsqlErrorStyle::Text))
 }
 
-async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, ApiError> {
-    let call = Call::read(request).await?.into_filter()?;
-    let selection = Selection::of(&call.call)?;
-    let limit = match call.call.count("limit")? {
+async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlApiError> {
+    let request = LogsqlArgs::from_request(request).await?.into_filter()?;
+    let selection = SpanSelection::from_args(&request.args)?;
+    let limit = match request.args.get_u64("limit")? {
         0 => DEFAULT_LIMIT,
         limit => usize::try_from(limit).unwrap_or(usize::MAX),
     };
-    let few = call.call.is_on("few");
-    api.answer(&call, None, move |engine, query| {
-        let all = engine.plan(query, Shape::Columns)?;
-        let compared = Compared {
-            tenant: all.tenant,
-            range: all.range,
+    let few = request.args.is_enabled("few");
+    api.execute_json(&request, None, move |engine, query| {
+        let base_plan = engine.plan_for_shape(query, QueryShape::Columns)?;
+        let comparison = SpanSetComparison {
+            tenant: base_plan.tenant,
+            range: base_plan.range,
             selection: selection.filter(engine, query)?,
-            rest: all.filter.clone(),
-            values: usize::MAX,
+            rest: base_plan.filter.clone(),
+            max_values: usize::MAX,
         };
-        // What is selected is so among the spans of the query.
-        let plan = Plan {
-            filter: all.filter.clone(),
-            ..compared.plan()
+        // The selection is a subset of the spans that match the query.
+        let plan = QueryPlan {
+            filter: base_plan.filter.clone(),
+            ..comparison.plan()
         };
-        let (answer, _account) = engine.whole(plan)?;
-        let found = match &answer {
-            Answer::Groups { groups, .. } => compared.read(groups),
+        let (result, _account) = engine.execute_plan(plan)?;
+        let found = match &result {
+            QueryResult::Groups { groups, .. } => comparison.interpret(groups),
             _ => return Err(QueryError::unexpected().into()),
         };
-        let weight = with_reader(engine, all, |reader| {
-            reader.mean_weight(compared.range, compared.selection)
+        let weight = with_reader(engine, base_plan, |reader| {
+            reader.mean_weight(comparison.range, comparison.selection)
         })?;
         let weight = (weight.round() as u64).max(1);
-        let least = match few {
-            true => (found.spans.selection / weight / ONE_IN).clamp(1, LEAST_SELECTED),
-            false => LEAST_SELECTED,
+        let min_spans = match few {
+            true => (found.spans.selection / weight / SMALL_SELECTION_DIVISOR).clamp(1, MIN_SELECTED_SPANS),
+            false => MIN_SELECTED_SPANS,
         };
         let fields = found
             .fields
             .into_iter()
-            .filter_map(|field| ListedField::of(field, found.spans, least, weight, limit));
-        let mut answered = Answered {
+            .filter_map(|field| FieldDifferencesJson::from_differences(field, found.spans, min_spans, weight, limit));
+        let mut response = DifferencesResponse {
             selected: found.spans.selection,
             rest: found.spans.rest,
             fields: fields.collect(),
         };
-        answered
-            .fields
-            .sort_by(|a, b| a.spread.cmp(&b.spread).then(b.largest().total_cmp(&a.largest())));
-        serde_json::to_string(&answered).map_err(|error| ExecError::Invalid(error.to_string()))
+        response.fields.sort_by(|a, b| {
+            a.spread
+                .cmp(&b.spread)
+                .then(b.max_difference().total_cmp(&a.max_difference()))
+        });
+        serde_json::to_string(&response).map_err(|error| ExecError::Invalid(error.to_string()))
     })
     .await
 }
 
-impl Selection {
-    pub(super) fn of(call: &Call) -> Result<Self, ApiError> {
-        let per: Vec<String> = call.all("per").into_iter().filter(|field| !field.is_empty()).collect();
-        let text = match call.get("selection") {
+impl SpanSelection {
+    pub(super) fn from_args(args: &LogsqlArgs) -> Result<Self, LogsqlApiError> {
+        let per: Vec<String> = args
+            .get_all("per")
+            .into_iter()
+            .filter(|field| !field.is_empty())
+            .collect();
+        let text = match args.get("selection") {
             Some(text) => text,
             None if !per.is_empty() => "*",
             None => {
-                return Err(ApiError::bad_request(
+                return Err(LogsqlApiError::bad_request(
                     "missing selection: a filter, such as status_code:=error",
                 ));
             }
         };
-        let query = selection(call, text)?;
+        let query = parse_selection(args, text)?;
         Ok(Self { query, per })
     }
 
-    /// The condition on spans of `among`.
-    pub(super) fn filter(&self, engine: &Engine, among: &Query) -> Result<Filter, ExecError> {
-        let selected = alone(engine.plan(&self.query, Shape::Columns)?);
+    /// Returns the storage filter that picks the selection from the spans of `base_query`.
+    pub(super) fn filter(&self, engine: &LogsqlEngine, base_query: &LogsqlQuery) -> Result<SpanFilter, ExecError> {
+        let selected = filter_with_range(engine.plan_for_shape(&self.query, QueryShape::Columns)?);
         if self.per.is_empty() {
             return Ok(selected);
         }
-        Ok(selected.and(slow::filter(engine, among, &self.per)?))
+        Ok(selected.and(slow::slow_span_filter(engine, base_query, &self.per)?))
     }
 }
 
-/// Reads the text of the argument `selection`.
-pub(super) fn selection(call: &Call, text: &str) -> Result<Query, ApiError> {
-    let bad =
-        |error: &dyn std::fmt::Display| ApiError::bad_request(format!("cannot parse selection [{text}]: {error}"));
-    let mut query = parse_typed_query(text, &ParseContext::at(call.now)).map_err(|error| bad(&error))?;
-    query.adapt_to_spans().map_err(|error| bad(&error))?;
+/// Parses the `selection` argument.
+pub(super) fn parse_selection(args: &LogsqlArgs, text: &str) -> Result<LogsqlQuery, LogsqlApiError> {
+    let invalid = |error: &dyn std::fmt::Display| {
+        LogsqlApiError::bad_request(format!("cannot parse selection [{text}]: {error}"))
+    };
+    let mut query = parse_user_query(text, &ParseContext::at(args.now)).map_err(|error| invalid(&error))?;
+    query.adapt_to_spans().map_err(|error| invalid(&error))?;
     match query.pipes.first() {
-        Some(pipe) => Err(bad(&format_args!("expected a filter without pipes: remove [{pipe}]"))),
+        Some(pipe) => Err(invalid(&format_args!(
+            "expected a filter without pipes: remove [{pipe}]"
+        ))),
         None => Ok(query),
     }
 }
 
-/// The filter of a plan, its time range included.
-pub(super) fn alone(plan: Plan) -> Filter {
+/// Returns the filter of a plan combined with its time range.
+pub(super) fn filter_with_range(plan: QueryPlan) -> SpanFilter {
     if plan.range == TimeRange::ALL {
         return plan.filter;
     }
-    let within = Predicate::Int {
+    let in_range = Predicate::Int {
         min: plan.range.start.0.into(),
         max: plan.range.end.0.into(),
     };
-    plan.filter.and(Filter::Test(Column::Field(SpanField::Start), within))
+    plan.filter
+        .and(SpanFilter::Test(Column::Field(SpanField::Start), in_range))
 }
 
-impl ListedField {
-    /// `None` for fields that say nothing: one value everywhere, or hardly any selected span with a value. A selected span that stands
-    /// for `weight` others is one witness.
-    fn of(field: FieldDifferences, all: Sides, least: u64, weight: u64, limit: usize) -> Option<Self> {
+impl FieldDifferencesJson {
+    /// Returns `None` for uninformative fields: those with the same value everywhere, and those that hardly any
+    /// selected span has. A sampled span that represents `weight` spans counts as a single observation.
+    fn from_differences(
+        field: FieldDifferences,
+        totals: SpanSetCounts,
+        min_spans: u64,
+        weight: u64,
+        limit: usize,
+    ) -> Option<Self> {
         let FieldDifferences { column, count, values } = field;
-        // Exceptions say that spans failed, not what sets them apart.
+        // Exceptions show that spans failed, not what distinguishes them.
         if count == Some(1) || matches!(column, Column::Event { .. } | Column::Link { .. }) {
             return None;
         }
         let frequent = values
             .into_iter()
-            .filter(|value| value.spans.selection >= least * weight);
-        let mut top: Vec<Value> = frequent.map(|value| Value::of(&column, value)).collect();
+            .filter(|value| value.spans.selection >= min_spans * weight);
+        let mut top: Vec<ValueDifferenceJson> = frequent
+            .map(|value| ValueDifferenceJson::from_difference(&column, value))
+            .collect();
         if top.is_empty() && count.is_some() {
             return None;
         }
         top.sort_by(|a, b| b.difference.total_cmp(&a.difference));
-        let share = |value: &Value| value.selected as f64 / all.selection.max(1) as f64;
-        // Among few selected spans any id has a large share: then the number of values tells ids from others.
-        let has_few = count.is_some_and(|count| count as u64 * weight * ONE_IN <= all.selection + all.rest);
-        let is_frequent = |value: &Value| value.selected >= LEAST_SELECTED * weight || has_few;
+        let share = |value: &ValueDifferenceJson| value.selected as f64 / totals.selection.max(1) as f64;
+        // In a small selection even an id has a large share, so the number of distinct values is used to recognize ids.
+        let is_low_cardinality = count
+            .is_some_and(|count| count as u64 * weight * SMALL_SELECTION_DIVISOR <= totals.selection + totals.rest);
+        let is_frequent =
+            |value: &ValueDifferenceJson| value.selected >= MIN_SELECTED_SPANS * weight || is_low_cardinality;
         let spread = !top
             .iter()
-            .any(|value| share(value) >= LEAST_SHARE && is_frequent(value));
+            .any(|value| share(value) >= MIN_SELECTION_SHARE && is_frequent(value));
         top.truncate(limit);
         Some(Self {
             name: column_name(&column),
@@ -206,13 +230,13 @@ impl ListedField {
         })
     }
 
-    fn largest(&self) -> f64 {
+    fn max_difference(&self) -> f64 {
         self.top.first().map_or(-1.0, |value| value.difference)
     }
 }
 
-impl Value {
-    fn of(column: &Column, found: ValueDifference) -> Self {
+impl ValueDifferenceJson {
+    fn from_difference(column: &Column, found: ValueDifference) -> Self {
         Self {
             value: field_text(column, &found.value).into_owned(),
             selected: found.spans.selection,

@@ -1,41 +1,41 @@
-//! Failed calls, in the two forms that clients read.
+//! Error responses of the LogsQL API, in the two formats that clients expect.
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use common::contract::QueryError;
 
 use super::super::exec::{ExecError, json};
-use crate::query::{Failure, FailureForm};
+use crate::query::{ApiErrorFormat, QueryApiError};
 
-/// How an endpoint tells of errors.
+/// The format in which an endpoint reports errors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum ErrorForm {
+pub(super) enum LogsqlErrorStyle {
     /// The message and a line feed.
     Text,
-    /// Prometheus' JSON; what is the client's fault has status 422.
+    /// Prometheus JSON. Client errors have status 422.
     Prometheus,
 }
 
-/// Why a call failed.
-pub(super) type ApiError = Failure<LogsqlForm>;
+/// The error type of the LogsQL API.
+pub(super) type LogsqlApiError = QueryApiError<LogsqlTextFormat>;
 
 #[derive(Debug, Clone)]
-pub(super) struct LogsqlForm;
+pub(super) struct LogsqlTextFormat;
 
-impl FailureForm for LogsqlForm {
-    /// Too many queries at once are 503 here, as clients of this API expect.
+impl ApiErrorFormat for LogsqlTextFormat {
+    /// Overload is reported as 503, which clients of this API expect.
     fn status(error: &QueryError) -> Option<StatusCode> {
         matches!(error, QueryError::Overloaded(_)).then_some(StatusCode::SERVICE_UNAVAILABLE)
     }
 }
 
-/// That of [`ErrorForm::Prometheus`].
-struct ChartForm;
+/// The body format for [`LogsqlErrorStyle::Prometheus`].
+struct LogsqlPrometheusFormat;
 
-impl FailureForm for ChartForm {
+impl ApiErrorFormat for LogsqlPrometheusFormat {
     const CONTENT_TYPE: &'static str = "application/json";
 
-    fn body(failure: &Failure<Self>) -> Vec<u8> {
+    fn body(failure: &QueryApiError<Self>) -> Vec<u8> {
         let status = failure.status.as_u16();
         let mut body = format!("{{\"status\":\"error\",\"errorType\":\"{status}\",\"error\":");
         json::write_string(&mut body, &failure.message);
@@ -44,9 +44,9 @@ impl FailureForm for ChartForm {
     }
 }
 
-impl ApiError {
-    /// A query that could be read and not executed.
-    pub(super) fn execution(query: &str, error: &ExecError) -> Self {
+impl LogsqlApiError {
+    /// Creates the error for a query that was parsed but failed to execute.
+    pub(super) fn execution_failed(query: &str, error: &ExecError) -> Self {
         let mut failure = match error {
             ExecError::Source(error) => Self::from(error.clone()),
             ExecError::Unsupported(_) | ExecError::Invalid(_) => Self::bad_request(""),
@@ -57,13 +57,13 @@ impl ApiError {
         failure
     }
 
-    pub(super) fn respond(mut self, form: ErrorForm) -> Response {
-        if form == ErrorForm::Text {
+    pub(super) fn into_styled_response(mut self, style: LogsqlErrorStyle) -> Response {
+        if style == LogsqlErrorStyle::Text {
             return self.into_response();
         }
         if self.status == StatusCode::BAD_REQUEST {
             self.status = StatusCode::UNPROCESSABLE_ENTITY;
         }
-        self.in_form::<ChartForm>().into_response()
+        self.into_format::<LogsqlPrometheusFormat>().into_response()
     }
 }

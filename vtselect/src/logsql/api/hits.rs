@@ -1,4 +1,4 @@
-//! `hits`: how many rows there are in each step of time, by the values of some fields.
+//! The `hits` endpoint: the number of rows in each time step, grouped by the values of the given fields.
 
 use axum::extract::{Request, State};
 use axum::response::Response;
@@ -6,68 +6,72 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use super::super::ast::Query;
-use super::super::exec::{ExecError, Flow, Rows, json};
+use super::super::ast::LogsqlQuery;
+use super::super::exec::{ExecError, RowBlock, RowDemand, json};
 use super::super::fields::TIME;
-use super::super::run::Engine;
+use super::super::run::LogsqlEngine;
 use super::super::value::{format_rfc3339, parse_rfc3339};
 use super::LogsqlApi;
-use super::arguments::Call;
-use super::error::{ApiError, ErrorForm};
-use super::window::Steps;
+use super::arguments::LogsqlArgs;
+use super::error::{LogsqlApiError, LogsqlErrorStyle};
+use super::window::StepGrid;
 
-/// The series of all rows, or of those beyond the limit.
+/// Key of the series without fields, which holds either all rows or those of the series beyond the limit.
 const NO_FIELDS: &str = "{}";
 
-/// Hits by the start of their step.
-type Hits = BTreeMap<i64, u64>;
+/// Row counts, keyed by the start of their step.
+type HitsByStep = BTreeMap<i64, u64>;
 
 pub(super) async fn hits(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
     respond(&api, request)
         .await
-        .unwrap_or_else(|error| error.respond(ErrorForm::Text))
+        .unwrap_or_else(|error| error.into_styled_response(LogsqlErrorStyle::Text))
 }
 
-async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, ApiError> {
-    let call = Call::read(request).await?;
-    let steps = Steps::of(&call)?;
-    let mut call = call.into_query_in_steps(steps)?;
-    let fields = call.call.all("field");
-    let most = call.call.count("fields_limit")?;
-    if call.call.is_on("ignore_pipes") {
-        call.query.drop_pipes();
+async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlApiError> {
+    let args = LogsqlArgs::from_request(request).await?;
+    let steps = StepGrid::from_args(&args)?;
+    let mut request = args.into_step_aligned_query(steps)?;
+    let fields = request.args.get_all("field");
+    let max_series = request.args.get_u64("fields_limit")?;
+    if request.args.is_enabled("ignore_pipes") {
+        request.query.drop_pipes();
     } else {
-        call.query.keep_pipes_of_rows();
+        request.query.retain_row_preserving_pipes();
     }
-    fields.iter().try_for_each(|field| call.check_field(field))?;
-    call.query.add_hits(steps.length, steps.shift(), &fields);
-    // Series are ordered here.
-    call.query.pipes.pop();
-    api.answer(&call, None, move |engine, query| {
-        let mut series = series(engine, query, &fields)?;
-        if most > 0 {
-            keep_largest(&mut series, usize::try_from(most).unwrap_or(usize::MAX));
+    fields.iter().try_for_each(|field| request.check_field(field))?;
+    request.query.add_hits_pipes(steps.length, steps.shift(), &fields);
+    // Drop the final `sort` pipe, because the series are sorted here.
+    request.query.pipes.pop();
+    api.execute_json(&request, None, move |engine, query| {
+        let mut series = collect_series(engine, query, &fields)?;
+        if max_series > 0 {
+            keep_largest(&mut series, usize::try_from(max_series).unwrap_or(usize::MAX));
         }
         Ok(render(&series))
     })
     .await
 }
 
-fn series(engine: &Engine, query: &Query, fields: &[String]) -> Result<BTreeMap<String, Hits>, ExecError> {
-    let mut series: BTreeMap<String, Hits> = BTreeMap::new();
+fn collect_series(
+    engine: &LogsqlEngine,
+    query: &LogsqlQuery,
+    fields: &[String],
+) -> Result<BTreeMap<String, HitsByStep>, ExecError> {
+    let mut series: BTreeMap<String, HitsByStep> = BTreeMap::new();
     engine.run(query, &mut |rows| {
         for row in 0..rows.len() {
             let time = parse_rfc3339(rows.get(TIME, row)).unwrap_or_default();
             let hits: u64 = rows.get("hits", row).parse().unwrap_or_default();
-            let own = series.entry(labels(&rows, row, fields)).or_default();
-            *own.entry(time).or_default() += hits;
+            let row_series = series.entry(labels_json(&rows, row, fields)).or_default();
+            *row_series.entry(time).or_default() += hits;
         }
-        Ok(Flow::More)
+        Ok(RowDemand::More)
     })?;
     Ok(series)
 }
 
-fn labels(rows: &Rows, row: usize, fields: &[String]) -> String {
+fn labels_json(rows: &RowBlock, row: usize, fields: &[String]) -> String {
     let mut out = String::from("{");
     for field in fields {
         if out.len() > 1 {
@@ -81,18 +85,18 @@ fn labels(rows: &Rows, row: usize, fields: &[String]) -> String {
     out
 }
 
-/// Keeps the series with most hits; all others become one without fields.
-fn keep_largest(series: &mut BTreeMap<String, Hits>, most: usize) {
-    if series.len() <= most {
+/// Keeps the series with the most hits and merges all others into one without fields.
+fn keep_largest(series: &mut BTreeMap<String, HitsByStep>, max_series: usize) {
+    if series.len() <= max_series {
         return;
     }
-    let mut order: Vec<(u64, String)> = series
+    let mut ranked: Vec<(u64, String)> = series
         .iter()
         .map(|(fields, hits)| (total(hits), fields.clone()))
         .collect();
-    order.sort_by(|(a, a_fields), (b, b_fields)| b.cmp(a).then_with(|| a_fields.cmp(b_fields)));
-    let mut others = Hits::new();
-    for (_, fields) in order.into_iter().skip(most) {
+    ranked.sort_by(|(a, a_fields), (b, b_fields)| b.cmp(a).then_with(|| a_fields.cmp(b_fields)));
+    let mut others = HitsByStep::new();
+    for (_, fields) in ranked.into_iter().skip(max_series) {
         for (time, hits) in series.remove(&fields).unwrap_or_default() {
             *others.entry(time).or_default() += hits;
         }
@@ -100,15 +104,15 @@ fn keep_largest(series: &mut BTreeMap<String, Hits>, most: usize) {
     series.insert(NO_FIELDS.to_owned(), others);
 }
 
-fn total(hits: &Hits) -> u64 {
+fn total(hits: &HitsByStep) -> u64 {
     hits.values().sum()
 }
 
-fn render(series: &BTreeMap<String, Hits>) -> String {
+fn render(series: &BTreeMap<String, HitsByStep>) -> String {
     let mut out = String::from("{\"hits\":[");
     for (i, (fields, hits)) in series.iter().enumerate() {
         let comma = if i > 0 { "," } else { "" };
-        // Writing to a String does not fail.
+        // Writing to a `String` cannot fail.
         let _ = write!(out, "{comma}{{\"fields\":{fields},\"timestamps\":[");
         for (i, time) in hits.keys().enumerate() {
             let comma = if i > 0 { "," } else { "" };

@@ -1,7 +1,7 @@
-//! LogsQL's HTTP API below `/select/logsql`, as VictoriaLogs and VictoriaTraces serve it: arguments in, queries to
-//! [`super::run`], rows out in the shapes that vmalert, Grafana and VMUI read.
+//! The LogsQL HTTP API under `/select/logsql`, compatible with VictoriaLogs and VictoriaTraces. It parses the
+//! arguments, passes queries to [`super::run`], and returns rows in the formats that vmalert, Grafana and VMUI expect.
 //!
-//! Queries run on threads of their own, not on those of the async runtime; a client that goes away cancels its query.
+//! Queries run on dedicated threads, not on the async runtime. A query is canceled when its client disconnects.
 
 mod arguments;
 mod calls;
@@ -9,13 +9,13 @@ mod corrected;
 mod csv;
 mod differences;
 mod error;
+mod execute;
 mod facets;
 mod findings;
-mod handle;
 mod hits;
 mod multipart;
 mod ndjson;
-mod page;
+mod pagination;
 mod query;
 mod slow;
 mod stats;
@@ -30,13 +30,13 @@ use axum::Router;
 use axum::http::Uri;
 use axum::response::Response;
 use axum::routing::{MethodRouter, get};
-use error::{ApiError, ErrorForm};
+use error::{LogsqlApiError, LogsqlErrorStyle};
 use std::sync::Arc;
 
-/// The path that the API is below.
+/// Base path of the LogsQL API.
 pub const BASE: &str = "/select/logsql";
 
-/// What all calls share.
+/// State shared by all LogsQL handlers.
 pub struct LogsqlApi {
     runner: Arc<QueryRunner>,
 }
@@ -46,7 +46,7 @@ impl LogsqlApi {
         Self { runner }
     }
 
-    /// The routes below a base path.
+    /// Returns the routes, relative to the base path.
     pub fn router(self) -> Router {
         macro_rules! both {
             ($handler:path) => {{
@@ -69,20 +69,21 @@ impl LogsqlApi {
             .route("/tail", both!(tail::tail))
             .route("/calls", both!(calls::calls))
             .route("/differences", both!(differences::differences))
-            .route("/findings", both!(findings::standing_out))
+            .route("/findings", both!(findings::anomalies))
             .route("/marks", both!(findings::marks))
             .route("/errors", both!(findings::errors))
             .route("/trace_differences", both!(findings::trace_differences))
-            .route("/time_goes", both!(findings::time_goes))
+            .route("/time_goes", both!(findings::time_breakdown))
             .route("/traces", both!(traces::traces))
             .route("/query_time_range", both!(time_range::query_time_range))
             .route("/corrected_query", both!(corrected::corrected))
-            .fallback(unknown)
+            .fallback(unknown_path)
             .with_state(Arc::new(self))
     }
 }
 
-async fn unknown(uri: Uri) -> Response {
+async fn unknown_path(uri: Uri) -> Response {
     let path = format!("{BASE}{}", uri.path());
-    ApiError::bad_request(format!("unsupported path requested: {path:?}")).respond(ErrorForm::Text)
+    LogsqlApiError::bad_request(format!("unsupported path requested: {path:?}"))
+        .into_styled_response(LogsqlErrorStyle::Text)
 }

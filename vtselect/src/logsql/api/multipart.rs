@@ -1,16 +1,17 @@
-//! Forms of the type `multipart/form-data` (RFC 7578): the texts of their fields.
+//! Parser for the fields of `multipart/form-data` forms (RFC 7578).
 
-/// The type of such a form, without its parameters.
-pub(super) const TYPE: &str = "multipart/form-data";
+/// The media type, without parameters.
+pub(super) const MEDIA_TYPE: &str = "multipart/form-data";
 
-/// The fields of a form with their values, in order. Files count as fields; parts without a name are left out.
+/// Returns the names and values of the form's fields, in order. Files count as fields. Parts without a name are
+/// skipped.
 ///
 /// # Errors
-/// With what is wrong about the form.
-pub(super) fn fields(content_type: &str, body: &str) -> Result<Vec<(String, String)>, &'static str> {
+/// Returns a description of the problem if the form is malformed.
+pub(super) fn parse_fields(content_type: &str, body: &str) -> Result<Vec<(String, String)>, &'static str> {
     let boundary = parameter(content_type, "boundary").ok_or("it has no boundary")?;
     let delimiter = format!("\r\n--{boundary}");
-    // The first delimiter has no line in front of it.
+    // The first delimiter need not be preceded by a line break.
     let first = body.strip_prefix(delimiter.trim_start());
     let mut rest = match first {
         Some(rest) => rest,
@@ -27,15 +28,15 @@ pub(super) fn fields(content_type: &str, body: &str) -> Result<Vec<(String, Stri
                 .split_once("\r\n\r\n")
                 .ok_or("the header of a part is not terminated")?,
         };
-        if let Some(name) = header.split("\r\n").find_map(name_in) {
+        if let Some(name) = header.split("\r\n").find_map(field_name) {
             fields.push((name, value.to_owned()));
         }
     }
     Ok(fields)
 }
 
-/// The name of the field, if the line of a header has it.
-fn name_in(line: &str) -> Option<String> {
+/// Returns the field name if `line` is a `Content-Disposition` header that has one.
+fn field_name(line: &str) -> Option<String> {
     let (header, value) = line.split_once(':')?;
     if header.trim().eq_ignore_ascii_case("content-disposition") {
         parameter(value, "name")
@@ -44,7 +45,7 @@ fn name_in(line: &str) -> Option<String> {
     }
 }
 
-/// The value of `; name=value` or `; name="value"`.
+/// Returns the value of the parameter `; name=value` or `; name="value"`.
 fn parameter(text: &str, name: &str) -> Option<String> {
     let mut rest = text;
     loop {
@@ -57,7 +58,7 @@ fn parameter(text: &str, name: &str) -> Option<String> {
             None => value.split_at(value.find(';').unwrap_or(value.len())),
         };
         if found.trim().eq_ignore_ascii_case(name) {
-            // Browsers write quotes inside of names like this.
+            // Browsers escape quotes in names this way.
             return Some(value.trim_end().replace("%22", "\""));
         }
         rest = after;
@@ -83,14 +84,17 @@ mod tests {
             "multipart/form-data; boundary=xyz",
             "multipart/form-data; charset=utf-8; boundary=\"xyz\"",
         ] {
-            assert_eq!(fields(content_type, body), Ok(expected.clone()), "{content_type}");
+            assert_eq!(parse_fields(content_type, body), Ok(expected.clone()), "{content_type}");
         }
         let preamble = format!("preamble\r\n{body}");
-        assert_eq!(fields("multipart/form-data;boundary=xyz", &preamble), Ok(expected));
+        assert_eq!(
+            parse_fields("multipart/form-data;boundary=xyz", &preamble),
+            Ok(expected)
+        );
     }
 
     #[test]
-    fn broken_forms_are_refused() {
+    fn malformed_forms_are_rejected() {
         let kind = "multipart/form-data; boundary=b";
         for (kind, body) in [
             ("multipart/form-data", ""),
@@ -100,8 +104,8 @@ mod tests {
             (kind, "--b no line\r\n--b--"),
             (kind, "--b\r\nContent-Disposition: form-data; name=a\r\n--b--"),
         ] {
-            assert!(fields(kind, body).is_err(), "{body}");
+            assert!(parse_fields(kind, body).is_err(), "{body}");
         }
-        assert_eq!(fields(kind, "--b--"), Ok(Vec::new()));
+        assert_eq!(parse_fields(kind, "--b--"), Ok(Vec::new()));
     }
 }

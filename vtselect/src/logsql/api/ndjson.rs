@@ -1,21 +1,21 @@
-//! Rows as lines of JSON: an object of texts for each row, values that are empty left out.
+//! Writes rows as newline-delimited JSON: one object of strings per row, without the empty values.
 
-use super::super::ast::{Pipe, Query};
-use super::super::exec::{Rows, json};
+use super::super::ast::{LogsqlQuery, Pipe};
+use super::super::exec::{RowBlock, json};
 use super::super::fields::column_rank;
 
-/// Writes rows as lines.
+/// Writes rows as JSON lines.
 #[derive(Debug)]
-pub(super) struct Lines {
-    /// The pipes fix the order of fields
+pub(super) struct NdjsonWriter {
+    /// True if the pipes determine the order of the fields.
     fixed_order: bool,
 }
 
-impl Lines {
-    /// Lines in the order of fields that the query asks for: without such a wish `_time, _stream_id, _stream, _msg` come
-    /// first, then all others by name.
-    pub(super) fn of(query: &Query) -> Self {
-        let fixes = |pipe: &Pipe| {
+impl NdjsonWriter {
+    /// Returns a writer that uses the field order of `query`. If its pipes set none, `_time, _stream_id, _stream, _msg`
+    /// come first, followed by the other fields sorted by name.
+    pub(super) fn for_query(query: &LogsqlQuery) -> Self {
+        let sets_field_order = |pipe: &Pipe| {
             matches!(
                 pipe,
                 Pipe::Fields(_)
@@ -29,12 +29,12 @@ impl Lines {
             )
         };
         Self {
-            fixed_order: query.pipes.iter().any(fixes),
+            fixed_order: query.pipes.iter().any(sets_field_order),
         }
     }
 
-    /// Appends the rows to `out`; those without any value are left out.
-    pub(super) fn push(&self, rows: &Rows, out: &mut String) {
+    /// Appends the rows to `out`, skipping rows that have no values.
+    pub(super) fn write_rows(&self, rows: &RowBlock, out: &mut String) {
         let mut columns: Vec<_> = rows.columns.iter().collect();
         if !self.fixed_order {
             columns.sort_by(|a, b| column_rank(&a.name).cmp(&column_rank(&b.name)));
@@ -67,11 +67,11 @@ impl Lines {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::fields::{SpanLines, StreamTexts, span_rows};
+    use super::super::super::fields::{SpanLineWriter, StreamNameCache, span_rows};
     use super::super::super::{ParseContext, parse_query};
     use super::*;
     use common::ids::{SpanId, TenantId, TraceId};
-    use common::span::{Event, Link, Resource, Scope, Span, SpanKind};
+    use common::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanKind, SpanLink};
     use common::time::UnixNanos;
     use common::value::{AttrValue, Attribute};
     use proptest::collection::vec;
@@ -91,12 +91,12 @@ mod tests {
             let entries = vec(("[ab.]{0,2}", inner.clone()), 0..3);
             prop_oneof![
                 vec(inner, 0..3).prop_map(AttrValue::Array),
-                entries.prop_map(|entries| AttrValue::Map(of_pairs(entries))),
+                entries.prop_map(|entries| AttrValue::Map(attributes_from_pairs(entries))),
             ]
         })
     }
 
-    fn of_pairs(pairs: Vec<(String, AttrValue)>) -> Vec<Attribute> {
+    fn attributes_from_pairs(pairs: Vec<(String, AttrValue)>) -> Vec<Attribute> {
         pairs
             .into_iter()
             .map(|(key, value)| Attribute::new(key, value))
@@ -104,15 +104,15 @@ mod tests {
     }
 
     fn attributes() -> impl Strategy<Value = Vec<Attribute>> {
-        vec(("[abz.]{0,3}|service.name", values()), 0..5).prop_map(of_pairs)
+        vec(("[abz.]{0,3}|service.name", values()), 0..5).prop_map(attributes_from_pairs)
     }
 
-    fn texts() -> impl Strategy<Value = Arc<str>> {
+    fn strings() -> impl Strategy<Value = Arc<str>> {
         prop_oneof![Just(Arc::from("")), "[a-z\"]{0,3}".prop_map(Arc::from)]
     }
 
-    fn events() -> impl Strategy<Value = Vec<Event>> {
-        let event = (texts(), 0..2u64, attributes()).prop_map(|(name, time, attributes)| Event {
+    fn events() -> impl Strategy<Value = Vec<SpanEvent>> {
+        let event = (strings(), 0..2u64, attributes()).prop_map(|(name, time, attributes)| SpanEvent {
             name,
             time: UnixNanos(time),
             attributes,
@@ -121,8 +121,8 @@ mod tests {
         vec(event, 0..3)
     }
 
-    fn links() -> impl Strategy<Value = Vec<Link>> {
-        let link = (any::<bool>(), texts(), attributes()).prop_map(|(zero, trace_state, attributes)| Link {
+    fn links() -> impl Strategy<Value = Vec<SpanLink>> {
+        let link = (any::<bool>(), strings(), attributes()).prop_map(|(zero, trace_state, attributes)| SpanLink {
             trace_id: TraceId(if zero { [0; 16] } else { [7; 16] }),
             span_id: SpanId(if zero { [8; 8] } else { [0; 8] }),
             trace_state,
@@ -138,7 +138,7 @@ mod tests {
         let numbers = (0..3u32, -1..3i32, 0..u64::MAX, 0..5_000_000_000u64);
         let span = (
             0..3usize,
-            [texts(), texts()],
+            [strings(), strings()],
             attributes(),
             attributes(),
             events(),
@@ -156,12 +156,20 @@ mod tests {
             let spans = spans.into_iter();
             spans
                 .map(
-                    |(of, [name, status_message], scope, attributes, events, links, (flags, kind, start, took))| Span {
-                        resource: resources[of % resources.len()].clone(),
-                        scope: Arc::new(Scope {
+                    |(
+                        resource_index,
+                        [name, status_message],
+                        scope,
+                        attributes,
+                        events,
+                        links,
+                        (flags, kind, start, duration),
+                    )| Span {
+                        resource: resources[resource_index % resources.len()].clone(),
+                        scope: Arc::new(InstrumentationScope {
                             attributes: scope,
                             name: name.clone(),
-                            ..Scope::default()
+                            ..InstrumentationScope::default()
                         }),
                         span_id: SpanId([0xab; 8]),
                         parent_span_id: (flags > 0).then_some(SpanId([1; 8])),
@@ -173,7 +181,7 @@ mod tests {
                         flags,
                         kind: SpanKind(kind),
                         start: UnixNanos(start),
-                        end: UnixNanos(start.saturating_add(took)),
+                        end: UnixNanos(start.saturating_add(duration)),
                         ..Span::default()
                     },
                 )
@@ -183,15 +191,15 @@ mod tests {
 
     proptest! {
         #[test]
-        fn lines_of_spans_are_those_of_their_rows(parts in vec(spans(), 1..3)) {
+        fn span_writer_output_matches_row_writer_output(parts in vec(spans(), 1..3)) {
             let query = parse_query("*", &ParseContext::at(0)).unwrap();
-            let lines = Lines::of(&query);
-            let streams = || StreamTexts::new(TenantId::new(3, 4));
-            let mut span_lines = SpanLines::new(streams());
+            let lines = NdjsonWriter::for_query(&query);
+            let streams = || StreamNameCache::new(TenantId::new(3, 4));
+            let mut span_lines = SpanLineWriter::new(streams());
             for spans in parts {
                 let (mut direct, mut by_rows) = (String::new(), String::new());
                 span_lines.write(&spans, &mut direct);
-                lines.push(&span_rows(&spans, &mut streams()), &mut by_rows);
+                lines.write_rows(&span_rows(&spans, &mut streams()), &mut by_rows);
                 prop_assert_eq!(direct, by_rows);
             }
         }

@@ -1,4 +1,4 @@
-//! `query`: the rows, as they come.
+//! The `query` endpoint: streams the result rows as they are produced.
 
 use axum::body::Body;
 use axum::extract::{Request, State};
@@ -6,8 +6,8 @@ use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use common::contract::{CancelOnDrop, QueryContext, QueryError, WaitFor};
-use common::schedule::idle;
+use common::contract::{CancelOnDrop, QueryContext, QueryError, QueryWaitReason};
+use common::schedule::while_blocked;
 use common::span::Span;
 use futures::{StreamExt as _, stream};
 use std::cell::RefCell;
@@ -16,80 +16,84 @@ use std::time::Instant;
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 
-use super::super::ast::pipes::{RowCount, Sort, SortField};
-use super::super::ast::{Pipe, Query};
-use super::super::exec::{ExecError, Flow, Rows};
-use super::super::fields::{SpanLines, TIME};
-use super::super::run::Engine;
+use super::super::ast::pipes::{RowCountPipe, SortField, SortPipe};
+use super::super::ast::{LogsqlQuery, Pipe};
+use super::super::exec::{ExecError, RowBlock, RowDemand};
+use super::super::fields::{SpanLineWriter, TIME};
+use super::super::run::LogsqlEngine;
 use super::LogsqlApi;
-use super::arguments::{Call, QueryCall};
-use super::csv::Table;
-use super::error::{ApiError, ErrorForm};
-use super::handle::Started;
-use super::ndjson::Lines;
+use super::arguments::{LogsqlArgs, LogsqlRequest};
+use super::csv::CsvWriter;
+use super::error::{LogsqlApiError, LogsqlErrorStyle};
+use super::execute::AdmittedQuery;
+use super::ndjson::NdjsonWriter;
 use crate::http::mark_partial;
 
-/// Lines are sent when there are so many bytes of them.
-const CHUNK: usize = 64 << 10;
-/// Chunks that wait for the client; then the query waits.
-const CHUNKS: usize = 4;
+/// Lines are sent once this many bytes have accumulated.
+const CHUNK_BYTES: usize = 64 << 10;
+/// Maximum number of chunks queued for the client. Beyond that, the query blocks.
+const MAX_QUEUED_CHUNKS: usize = 4;
 
-const LINES: HeaderValue = HeaderValue::from_static("application/stream+json");
-const TABLE: HeaderValue = HeaderValue::from_static("text/csv; charset=utf-8");
+const NDJSON_CONTENT_TYPE: HeaderValue = HeaderValue::from_static("application/stream+json");
+const CSV_CONTENT_TYPE: HeaderValue = HeaderValue::from_static("text/csv; charset=utf-8");
 
-const LATE: &str = "the result became incomplete after its first rows were sent";
+const BECAME_PARTIAL_MESSAGE: &str = "the result became incomplete after its first rows were sent";
 
-/// A part of the answer.
-enum Chunk {
-    Some(Bytes),
+/// A piece of the response body.
+enum ResponseChunk {
+    Data(Bytes),
     Last(Bytes),
-    Failed(ApiError),
+    Failed(LogsqlApiError),
 }
 
 pub(super) async fn query(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
     respond(api, request)
         .await
-        .unwrap_or_else(|error| error.respond(ErrorForm::Text))
+        .unwrap_or_else(|error| error.into_styled_response(LogsqlErrorStyle::Text))
 }
 
-async fn respond(api: Arc<LogsqlApi>, request: Request) -> Result<Response, ApiError> {
-    let mut call = Call::read(request).await?.into_query()?;
-    limit(&mut call)?;
-    if call.call.is_on("explain") {
+async fn respond(api: Arc<LogsqlApi>, request: Request) -> Result<Response, LogsqlApiError> {
+    let mut request = LogsqlArgs::from_request(request).await?.into_query()?;
+    apply_limit(&mut request)?;
+    if request.args.is_enabled("explain") {
         return api
-            .answer(&call, None, |engine, query| {
-                engine.run(query, &mut |_| Ok(Flow::More))?;
+            .execute_json(&request, None, |engine, query| {
+                engine.run(query, &mut |_| Ok(RowDemand::More))?;
                 Ok(String::new())
             })
             .await;
     }
-    let table = table(&call)?;
-    let content_type = if table.is_some() { TABLE } else { LINES };
-    let header_lines = usize::from(table.is_some());
-    let (Started { engine, query, guard }, _session) = api.start(&call, None).await?;
+    let csv = csv_writer(&request)?;
+    let content_type = if csv.is_some() {
+        CSV_CONTENT_TYPE
+    } else {
+        NDJSON_CONTENT_TYPE
+    };
+    let header_lines = usize::from(csv.is_some());
+    let (AdmittedQuery { engine, query, guard }, _session) = api.admit(&request, None).await?;
     let limits = engine.limits().clone();
-    let (send, mut chunks) = mpsc::channel(CHUNKS);
-    api.runner.pool().run(call.call.tenant, &limits, move || {
-        produce(&engine, &query, table.as_ref(), &send);
+    let (sender, mut chunks) = mpsc::channel(MAX_QUEUED_CHUNKS);
+    api.runner.pool().spawn(request.args.tenant, &limits, move || {
+        produce_chunks(&engine, &query, csv.as_ref(), &sender);
     });
     let first = tokio::select! {
         biased;
         first = chunks.recv() => first,
-        ended = limits.ended() => Some(Chunk::Failed(ApiError::execution(&call.query.to_string(), &ended.into()))),
+        error = limits.ended() => Some(ResponseChunk::Failed(LogsqlApiError::execution_failed(&request.query.to_string(), &error.into()))),
     };
     let partial = limits.is_partial();
     let response = match first {
-        None => Err(ApiError::internal("the query ended without a result")),
-        Some(Chunk::Failed(error)) => Err(error),
-        Some(Chunk::Last(bytes)) => {
+        None => Err(LogsqlApiError::internal("the query ended without a result")),
+        Some(ResponseChunk::Failed(error)) => Err(error),
+        Some(ResponseChunk::Last(bytes)) => {
             if count_lines(&bytes) <= header_lines {
                 limits.partial().check_empty_result()?;
             }
             Ok(([(CONTENT_TYPE, content_type)], bytes).into_response())
         }
-        Some(Chunk::Some(first)) => {
-            let unmarked = (!partial).then_some(limits);
-            let body = Body::from_stream(following(first, chunks, guard, unmarked));
+        Some(ResponseChunk::Data(first)) => {
+            let unmarked_query = (!partial).then_some(limits);
+            let body = Body::from_stream(body_stream(first, chunks, guard, unmarked_query));
             Ok((StatusCode::OK, [(CONTENT_TYPE, content_type)], body).into_response())
         }
     };
@@ -100,21 +104,24 @@ fn count_lines(bytes: &[u8]) -> usize {
     bytes.split_inclusive(|byte| *byte == b'\n').count()
 }
 
-/// The table that is wanted instead of lines of JSON, with `format=csv`.
-fn table(call: &QueryCall) -> Result<Option<Table>, ApiError> {
-    if call.call.get("format") != Some("csv") {
+/// Returns the CSV writer if `format=csv` requests CSV instead of JSON lines.
+fn csv_writer(request: &LogsqlRequest) -> Result<Option<CsvWriter>, LogsqlApiError> {
+    if request.args.get("format") != Some("csv") {
         return Ok(None);
     }
-    let table = Table::of(&call.query);
-    table.map(Some).ok_or_else(|| {
-        ApiError::bad_request("format=csv requires a query with a fixed set of columns; end it with `| fields a, b`")
+    let writer = CsvWriter::for_query(&request.query);
+    writer.map(Some).ok_or_else(|| {
+        LogsqlApiError::bad_request(
+            "format=csv requires a query with a fixed set of columns; end it with `| fields a, b`",
+        )
     })
 }
 
-/// Asks for the newest rows where the query allows it, else for any.
-fn limit(call: &mut QueryCall) -> Result<(), ApiError> {
-    let (limit, offset) = (call.call.count("limit")?, call.call.count("offset")?);
-    let query = &mut call.query;
+/// Applies the `limit` and `offset` arguments. Selects the newest rows if the query allows it, and arbitrary rows
+/// otherwise.
+fn apply_limit(request: &mut LogsqlRequest) -> Result<(), LogsqlApiError> {
+    let (limit, offset) = (request.args.get_u64("limit")?, request.args.get_u64("offset")?);
+    let query = &mut request.query;
     if limit > 0 && query.can_return_last_rows() {
         let by_time = |descending| {
             vec![SortField {
@@ -122,75 +129,84 @@ fn limit(call: &mut QueryCall) -> Result<(), ApiError> {
                 descending,
             }]
         };
-        query.pipes.push(Pipe::Sort(Sort {
+        query.pipes.push(Pipe::Sort(SortPipe {
             by: by_time(true),
             limit,
             offset,
-            ..Sort::default()
+            ..SortPipe::default()
         }));
-        query.pipes.push(Pipe::Sort(Sort {
+        query.pipes.push(Pipe::Sort(SortPipe {
             by: by_time(false),
-            ..Sort::default()
+            ..SortPipe::default()
         }));
         return Ok(());
     }
     if offset > 0 {
-        query.pipes.push(Pipe::Offset(RowCount { rows: offset }));
+        query.pipes.push(Pipe::Offset(RowCountPipe { rows: offset }));
     }
     if limit > 0 {
-        query.pipes.push(Pipe::Limit(RowCount { rows: limit }));
+        query.pipes.push(Pipe::Limit(RowCountPipe { rows: limit }));
     }
     Ok(())
 }
 
-/// Runs the query and sends its lines.
-fn produce(engine: &Engine, query: &Query, table: Option<&Table>, send: &mpsc::Sender<Chunk>) {
-    let lines = Lines::of(query);
-    let mut span_lines = SpanLines::new(engine.streams());
-    let mut head = String::new();
-    if let Some(table) = table {
-        table.push_head(&mut head);
+/// Runs the query and sends its output in chunks.
+fn produce_chunks(
+    engine: &LogsqlEngine,
+    query: &LogsqlQuery,
+    csv: Option<&CsvWriter>,
+    sender: &mpsc::Sender<ResponseChunk>,
+) {
+    let ndjson = NdjsonWriter::for_query(query);
+    let mut span_lines = SpanLineWriter::new(engine.new_stream_cache());
+    let mut header = String::new();
+    if let Some(csv) = csv {
+        csv.write_header(&mut header);
     }
-    let text = RefCell::new(head);
-    let send_full = |text: &mut String| {
-        if text.len() < CHUNK {
-            return Ok(Flow::More);
+    let buffer = RefCell::new(header);
+    let send_if_full = |buffer: &mut String| {
+        if buffer.len() < CHUNK_BYTES {
+            return Ok(RowDemand::More);
         }
-        // The next one will be about as large.
-        let next = String::with_capacity(text.len() + text.len() / 8);
-        let chunk = Chunk::Some(std::mem::replace(text, next).into());
-        hand_over(send, chunk, engine.limits()).map(|()| Flow::More)
+        // The next chunk will be about the same size.
+        let next = String::with_capacity(buffer.len() + buffer.len() / 8);
+        let chunk = ResponseChunk::Data(std::mem::replace(buffer, next).into());
+        send_chunk(sender, chunk, engine.limits()).map(|()| RowDemand::More)
     };
-    let of_rows = &mut |rows: Rows| {
-        let mut text = text.borrow_mut();
-        match table {
-            Some(table) => table.push(&rows, &mut text),
-            None => lines.push(&rows, &mut text),
+    let on_rows = &mut |rows: RowBlock| {
+        let mut buffer = buffer.borrow_mut();
+        match csv {
+            Some(csv) => csv.write_rows(&rows, &mut buffer),
+            None => ndjson.write_rows(&rows, &mut buffer),
         }
-        send_full(&mut text)
+        send_if_full(&mut buffer)
     };
-    let of_spans = &mut |spans: Vec<Span>| {
-        let mut text = text.borrow_mut();
-        span_lines.write(&spans, &mut text);
-        send_full(&mut text)
+    let on_spans = &mut |spans: Vec<Span>| {
+        let mut buffer = buffer.borrow_mut();
+        span_lines.write(&spans, &mut buffer);
+        send_if_full(&mut buffer)
     };
-    let result = engine.run_to_spans(query, of_rows, of_spans);
+    let result = engine.run_to_spans(query, on_rows, on_spans);
     let last = match &result {
-        Ok(()) => Chunk::Last(text.into_inner().into()),
-        Err(error) => Chunk::Failed(ApiError::execution(&query.to_string(), error)),
+        Ok(()) => ResponseChunk::Last(buffer.into_inner().into()),
+        Err(error) => ResponseChunk::Failed(LogsqlApiError::execution_failed(&query.to_string(), error)),
     };
-    if hand_over(send, last, engine.limits()).is_ok() && result.is_ok() {
-        engine.answered();
+    if send_chunk(sender, last, engine.limits()).is_ok() && result.is_ok() {
+        engine.mark_completed();
     }
 }
 
-/// Gives the client a chunk, and waits while it takes earlier ones.
-fn hand_over(send: &mpsc::Sender<Chunk>, chunk: Chunk, query: &QueryContext) -> Result<(), ExecError> {
-    let sent = match send.try_send(chunk) {
+/// Sends a chunk to the client, blocking while the queue is full.
+fn send_chunk(
+    sender: &mpsc::Sender<ResponseChunk>,
+    chunk: ResponseChunk,
+    query: &QueryContext,
+) -> Result<(), ExecError> {
+    let sent = match sender.try_send(chunk) {
         Err(TrySendError::Full(chunk)) => {
             let since = Instant::now();
-            let sent = idle(|| send.blocking_send(chunk));
-            query.usage().add_wait(WaitFor::Client, since.elapsed());
+            let sent = while_blocked(|| sender.blocking_send(chunk));
+            query.usage().add_wait(QueryWaitReason::Client, since.elapsed());
             sent.is_ok()
         }
         sent => sent.is_ok(),
@@ -201,54 +217,57 @@ fn hand_over(send: &mpsc::Sender<Chunk>, chunk: Chunk, query: &QueryContext) -> 
     }
 }
 
-/// The chunks of a response. An error after the first of them is a line of its own, then the connection breaks; so does
-/// an answer that has become partial since its head was sent, which is why the limits of an `unmarked` one come along.
-fn following(
+/// Returns the stream of response chunks. An error after the first chunk is sent as a separate line, and then the
+/// connection is aborted. The same happens if the result became partial after the headers were sent. To detect that,
+/// `unmarked_query` holds the query's context if the headers did not mark the result as partial.
+fn body_stream(
     first: Bytes,
-    chunks: mpsc::Receiver<Chunk>,
+    chunks: mpsc::Receiver<ResponseChunk>,
     guard: CancelOnDrop,
-    unmarked: Option<QueryContext>,
+    unmarked_query: Option<QueryContext>,
 ) -> impl futures::Stream<Item = Result<Bytes, std::io::Error>> {
-    enum Next {
+    enum BodyStreamStep {
         Send(Bytes),
         Receive,
-        Break(String),
+        Abort(String),
         End,
     }
     stream::unfold(
-        (Next::Send(first), chunks, guard, unmarked),
-        |(next, mut chunks, guard, unmarked)| async move {
+        (BodyStreamStep::Send(first), chunks, guard, unmarked_query),
+        |(next, mut chunks, guard, unmarked_query)| async move {
             let (item, next) = match next {
-                Next::Send(bytes) => (Ok(bytes), Next::Receive),
-                Next::Break(message) => (Err(std::io::Error::other(message)), Next::End),
-                Next::End => return None,
-                Next::Receive => match chunks.recv().await? {
-                    Chunk::Some(bytes) => (Ok(bytes), Next::Receive),
-                    Chunk::Last(bytes) if !became_partial(unmarked.as_ref()) => (Ok(bytes), Next::End),
+                BodyStreamStep::Send(bytes) => (Ok(bytes), BodyStreamStep::Receive),
+                BodyStreamStep::Abort(message) => (Err(std::io::Error::other(message)), BodyStreamStep::End),
+                BodyStreamStep::End => return None,
+                BodyStreamStep::Receive => match chunks.recv().await? {
+                    ResponseChunk::Data(bytes) => (Ok(bytes), BodyStreamStep::Receive),
+                    ResponseChunk::Last(bytes) if !became_partial(unmarked_query.as_ref()) => {
+                        (Ok(bytes), BodyStreamStep::End)
+                    }
                     last => {
                         let error = match last {
-                            Chunk::Failed(error) => error,
+                            ResponseChunk::Failed(error) => error,
                             _ => {
-                                let cause = unmarked.as_ref().and_then(|query| query.partial().cause());
-                                let error = format!("{}: {LATE}", cause.unwrap_or_default());
+                                let cause = unmarked_query.as_ref().and_then(|query| query.partial().cause());
+                                let error = format!("{}: {BECAME_PARTIAL_MESSAGE}", cause.unwrap_or_default());
                                 tracing::error!(error, "query failed");
-                                ApiError::from(QueryError::Unavailable(error))
+                                LogsqlApiError::from(QueryError::Unavailable(error))
                             }
                         };
                         let line = format!("{error}\n");
-                        (Ok(line.into()), Next::Break(error.message))
+                        (Ok(line.into()), BodyStreamStep::Abort(error.message))
                     }
                 },
             };
-            Some((item, (next, chunks, guard, unmarked)))
+            Some((item, (next, chunks, guard, unmarked_query)))
         },
     )
-    // Who compresses an answer asks once more after its end.
+    // The compression layer polls the stream once more after it has ended.
     .fuse()
 }
 
-fn became_partial(unmarked: Option<&QueryContext>) -> bool {
-    unmarked.is_some_and(QueryContext::is_partial)
+fn became_partial(unmarked_query: Option<&QueryContext>) -> bool {
+    unmarked_query.is_some_and(QueryContext::is_partial)
 }
 
 #[cfg(test)]
@@ -256,13 +275,18 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn an_answer_may_be_asked_for_more_after_its_end() {
-        let (send, chunks) = mpsc::channel(1);
-        assert!(send.send(Chunk::Last(Bytes::from_static(b"last"))).await.is_ok());
+    async fn body_stream_can_be_polled_after_its_end() {
+        let (sender, chunks) = mpsc::channel(1);
+        assert!(
+            sender
+                .send(ResponseChunk::Last(Bytes::from_static(b"last")))
+                .await
+                .is_ok()
+        );
         let guard = QueryContext::unlimited().cancel_on_drop();
-        let mut answer = Box::pin(following(Bytes::from_static(b"first"), chunks, guard, None));
+        let mut body = Box::pin(body_stream(Bytes::from_static(b"first"), chunks, guard, None));
         for expected in [Some("first"), Some("last"), None, None] {
-            let chunk = answer.next().await.map(|chunk| chunk.expect("no error"));
+            let chunk = body.next().await.map(|chunk| chunk.expect("no error"));
             assert_eq!(chunk.as_deref(), expected.map(str::as_bytes));
         }
     }

@@ -1,4 +1,4 @@
-//! `stats_query` and `stats_query_range`: the results of `stats` as Prometheus has vectors and matrices.
+//! The `stats_query` and `stats_query_range` endpoints: the results of `stats` as Prometheus vectors and matrices.
 
 use axum::extract::{Request, State};
 use axum::response::Response;
@@ -6,87 +6,90 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use super::super::ast::{Pipe, Query};
+use super::super::ast::{LogsqlQuery, Pipe};
 use super::super::exec::stats::metric_value;
-use super::super::exec::{ExecError, Flow, Rows, Text, json};
+use super::super::exec::{ArcStr, ExecError, RowBlock, RowDemand, json};
 use super::super::fields::TIME;
 use super::super::rewrite::StatsColumns;
-use super::super::run::Engine;
+use super::super::run::LogsqlEngine;
 use super::super::value::{SECOND, parse_rfc3339};
 use super::LogsqlApi;
-use super::arguments::Call;
-use super::error::{ApiError, ErrorForm};
-use super::window::Steps;
+use super::arguments::LogsqlArgs;
+use super::error::{LogsqlApiError, LogsqlErrorStyle};
+use super::window::StepGrid;
 
 pub(super) async fn instant(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
     let response = respond_instant(&api, request).await;
-    response.unwrap_or_else(|error| error.respond(ErrorForm::Prometheus))
+    response.unwrap_or_else(|error| error.into_styled_response(LogsqlErrorStyle::Prometheus))
 }
 
 pub(super) async fn range(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
     let response = respond_range(&api, request).await;
-    response.unwrap_or_else(|error| error.respond(ErrorForm::Prometheus))
+    response.unwrap_or_else(|error| error.into_styled_response(LogsqlErrorStyle::Prometheus))
 }
 
-async fn respond_instant(api: &LogsqlApi, request: Request) -> Result<Response, ApiError> {
-    let call = Call::read(request).await?.into_query()?;
-    let columns = call
+async fn respond_instant(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlApiError> {
+    let request = LogsqlArgs::from_request(request).await?.into_query()?;
+    let columns = request
         .query
         .stats_columns()
-        .map_err(|e| ApiError::bad_request(e.to_string()))?;
-    let at = call.at;
-    api.answer(&call, None, move |engine, query| vector(engine, query, &columns, at))
-        .await
+        .map_err(|e| LogsqlApiError::bad_request(e.to_string()))?;
+    let eval_time = request.eval_time;
+    api.execute_json(&request, None, move |engine, query| {
+        render_vector(engine, query, &columns, eval_time)
+    })
+    .await
 }
 
-async fn respond_range(api: &LogsqlApi, request: Request) -> Result<Response, ApiError> {
-    let call = Call::read(request).await?;
-    let steps = Steps::of(&call)?;
-    let mut call = call.into_query_in_steps(steps)?;
-    let columns = call.query.stats_columns_by_step(steps.length, steps.shift());
-    let mut columns = columns.map_err(|error| ApiError::bad_request(error.to_string()))?;
-    // Each value has its time.
+async fn respond_range(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlApiError> {
+    let args = LogsqlArgs::from_request(request).await?;
+    let steps = StepGrid::from_args(&args)?;
+    let mut request = args.into_step_aligned_query(steps)?;
+    let columns = request.query.stats_columns_by_step(steps.length, steps.shift());
+    let mut columns = columns.map_err(|error| LogsqlApiError::bad_request(error.to_string()))?;
+    // The time is the timestamp of each point, not a label.
     columns.labels.retain(|label| label != TIME);
     let seconds = steps.length as f64 / SECOND as f64;
-    api.answer(&call, Some(seconds), move |engine, query| {
-        matrix(engine, query, &columns)
+    api.execute_json(&request, Some(seconds), move |engine, query| {
+        render_matrix(engine, query, &columns)
     })
     .await
 }
 
 /// One value of a series.
-struct Point {
-    /// The series: its name and labels as a JSON object
+struct StatsPoint {
+    /// The name and labels of the series, as a JSON object.
     metric: String,
-    time: Option<Text>,
-    value: Text,
+    time: Option<ArcStr>,
+    value: ArcStr,
 }
 
-/// A range of the values that `histogram` counts.
+/// One bucket in the result of `histogram`.
 #[derive(serde::Deserialize)]
-struct Bucket {
+struct VmrangeBucket {
     vmrange: String,
     hits: u64,
 }
 
-/// The buckets in the result of `histogram`, which is a series for each of them; `None` for any other result.
-fn buckets(result: &str) -> Option<Vec<Bucket>> {
+/// Parses the result of `histogram`, each bucket of which becomes a series. Returns `None` for any other result.
+fn parse_histogram(result: &str) -> Option<Vec<VmrangeBucket>> {
     if result != "[]" && !result.starts_with("[{\"vmrange\":") {
         return None;
     }
     serde_json::from_str(result).ok()
 }
 
-/// Gives `take` the values in the rows, one for each row and metric, or bucket of a metric. Texts are passed over.
-fn each_point(
-    engine: &Engine,
-    query: &Query,
+/// Runs the query and calls `visit` once per row and metric, or per bucket for a histogram. Non-numeric values are
+/// skipped.
+fn for_each_point(
+    engine: &LogsqlEngine,
+    query: &LogsqlQuery,
     columns: &StatsColumns,
-    take: &mut dyn FnMut(Point) -> Result<(), ExecError>,
+    visit: &mut dyn FnMut(StatsPoint) -> Result<(), ExecError>,
 ) -> Result<(), ExecError> {
     engine.run(query, &mut |rows| {
-        // Columns without any value may be left out of rows.
-        let there = rows
+        // A batch of rows may omit columns that have no values.
+        let present = rows
             .columns
             .iter()
             .map(|column| &*column.name)
@@ -96,33 +99,33 @@ fn each_point(
             .iter()
             .map(String::as_str)
             .filter(|name| rows.column(name).is_none());
-        let metrics: Vec<&str> = there.chain(missing).collect();
+        let metrics: Vec<&str> = present.chain(missing).collect();
         for row in 0..rows.len() {
             let time = rows.column(TIME).and_then(|column| column.values.get(row));
             let mut push = |metric, value| {
                 let time = time.cloned();
-                take(Point { metric, time, value })
+                visit(StatsPoint { metric, time, value })
             };
             for name in &metrics {
                 let result = rows.get(name, row);
-                let Some(buckets) = buckets(result) else {
+                let Some(buckets) = parse_histogram(result) else {
                     if let Some(value) = metric_value(&result.into()) {
-                        push(metric(name, None, columns, &rows, row), value)?;
+                        push(metric_json(name, None, columns, &rows, row), value)?;
                     }
                     continue;
                 };
                 let name = format!("{name}_bucket");
-                for Bucket { vmrange, hits } in buckets {
-                    let metric = metric(&name, Some(&vmrange), columns, &rows, row);
+                for VmrangeBucket { vmrange, hits } in buckets {
+                    let metric = metric_json(&name, Some(&vmrange), columns, &rows, row);
                     push(metric, hits.to_string().into())?;
                 }
             }
         }
-        Ok(Flow::More)
+        Ok(RowDemand::More)
     })
 }
 
-fn metric(name: &str, vmrange: Option<&str>, columns: &StatsColumns, rows: &Rows, row: usize) -> String {
+fn metric_json(name: &str, vmrange: Option<&str>, columns: &StatsColumns, rows: &RowBlock, row: usize) -> String {
     let mut out = String::from("{\"__name__\":");
     json::write_string(&mut out, name);
     for label in &columns.labels {
@@ -139,26 +142,31 @@ fn metric(name: &str, vmrange: Option<&str>, columns: &StatsColumns, rows: &Rows
     out
 }
 
-/// Seconds with the fraction that a double has.
-fn seconds(nanos: i64) -> f64 {
+/// Converts nanoseconds to seconds, with the precision of an `f64`.
+fn to_seconds(nanos: i64) -> f64 {
     nanos as f64 / SECOND as f64
 }
 
-fn vector(engine: &Engine, query: &Query, columns: &StatsColumns, at: i64) -> Result<String, ExecError> {
+fn render_vector(
+    engine: &LogsqlEngine,
+    query: &LogsqlQuery,
+    columns: &StatsColumns,
+    eval_time: i64,
+) -> Result<String, ExecError> {
     let mut points = Vec::new();
-    each_point(engine, query, columns, &mut |point| {
+    for_each_point(engine, query, columns, &mut |point| {
         points.push(point);
         Ok(())
     })?;
-    let in_order = |pipe: &Pipe| matches!(pipe, Pipe::Sort(_) | Pipe::First(_) | Pipe::Last(_));
-    if !query.pipes.iter().any(in_order) {
+    let sets_order = |pipe: &Pipe| matches!(pipe, Pipe::Sort(_) | Pipe::First(_) | Pipe::Last(_));
+    if !query.pipes.iter().any(sets_order) {
         points.sort_by(|a, b| a.metric.cmp(&b.metric));
     }
-    let time = seconds(at);
-    let mut out = head("vector", engine.limits().is_partial());
+    let time = to_seconds(eval_time);
+    let mut out = response_prefix("vector", engine.limits().is_partial());
     for (i, point) in points.iter().enumerate() {
         let comma = if i > 0 { "," } else { "" };
-        // Writing to a String does not fail.
+        // Writing to a `String` cannot fail.
         let _ = write!(out, "{comma}{{\"metric\":{},\"value\":[{time},", point.metric);
         json::write_string(&mut out, &point.value);
         out.push_str("]}");
@@ -167,22 +175,26 @@ fn vector(engine: &Engine, query: &Query, columns: &StatsColumns, at: i64) -> Re
     Ok(out)
 }
 
-fn matrix(engine: &Engine, query: &Query, columns: &StatsColumns) -> Result<String, ExecError> {
-    let mut series: BTreeMap<String, Vec<(i64, Text)>> = BTreeMap::new();
-    // The labels of a series are long: they are kept once, not for each of its values.
-    each_point(engine, query, columns, &mut |point| {
-        let time = point.time.as_deref().and_then(parse_rfc3339).ok_or_else(no_time)?;
+fn render_matrix(engine: &LogsqlEngine, query: &LogsqlQuery, columns: &StatsColumns) -> Result<String, ExecError> {
+    let mut series: BTreeMap<String, Vec<(i64, ArcStr)>> = BTreeMap::new();
+    // Label sets are long, so they are stored once per series, not once per point.
+    for_each_point(engine, query, columns, &mut |point| {
+        let time = point
+            .time
+            .as_deref()
+            .and_then(parse_rfc3339)
+            .ok_or_else(missing_time_error)?;
         series.entry(point.metric).or_default().push((time, point.value));
         Ok(())
     })?;
-    let mut out = head("matrix", engine.limits().is_partial());
+    let mut out = response_prefix("matrix", engine.limits().is_partial());
     for (i, (metric, mut points)) in series.into_iter().enumerate() {
         points.sort_by_key(|(time, _)| *time);
         let comma = if i > 0 { "," } else { "" };
         let _ = write!(out, "{comma}{{\"metric\":{metric},\"values\":[");
         for (i, (time, value)) in points.iter().enumerate() {
             let comma = if i > 0 { "," } else { "" };
-            let _ = write!(out, "{comma}[{},", seconds(*time));
+            let _ = write!(out, "{comma}[{},", to_seconds(*time));
             json::write_string(&mut out, value);
             out.push(']');
         }
@@ -192,12 +204,12 @@ fn matrix(engine: &Engine, query: &Query, columns: &StatsColumns) -> Result<Stri
     Ok(out)
 }
 
-/// A pipe such as `uniq` was in front of `stats`.
-fn no_time() -> ExecError {
+/// The error for rows without a time, which occur if a pipe such as `uniq` precedes `stats`.
+fn missing_time_error() -> ExecError {
     ExecError::Invalid("the input rows of `stats` have no `_time`: an earlier pipe dropped or changed it".to_owned())
 }
 
-fn head(kind: &str, partial: bool) -> String {
+fn response_prefix(result_type: &str, partial: bool) -> String {
     let partial = if partial { "\"isPartial\":true," } else { "" };
-    format!("{{\"status\":\"success\",{partial}\"data\":{{\"resultType\":\"{kind}\",\"result\":[")
+    format!("{{\"status\":\"success\",{partial}\"data\":{{\"resultType\":\"{result_type}\",\"result\":[")
 }

@@ -1,159 +1,169 @@
-//! `traces`: the traces with a span that a query's filter holds for, page by page. Traces are counted where they lie, and their
-//! spans stay there.
+//! The `traces` endpoint: lists, page by page, the traces that have a span matching the query's filter. The storage
+//! nodes summarize the traces, so their spans are not transferred.
 
 use axum::extract::{Request, State};
 use axum::response::Response;
 use common::query::traces::{SpanCounts, SummariesQuery, TraceSummary};
-use common::query::{Answer, Column, ColumnRows, Expr, Order, Projection, RowPart, RowValues, Shape};
+use common::query::{
+    Column, ColumnRows, QueryResult, QueryShape, ResultRowBatch, RowProjection, RowValues, SpanExpr, TraceOrder,
+};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::super::ast::Query;
-use super::super::exec::{ExecError, Rows};
-use super::super::plan::{Layout, Needed};
-use super::super::run::Engine;
+use super::super::ast::LogsqlQuery;
+use super::super::exec::{ExecError, RowBlock};
+use super::super::plan::{NeededFields, RowLayout};
+use super::super::run::LogsqlEngine;
 use super::LogsqlApi;
-use super::arguments::Call;
-use super::error::{ApiError, ErrorForm};
-use super::page::{Cursor, MOST};
+use super::arguments::LogsqlArgs;
+use super::error::{LogsqlApiError, LogsqlErrorStyle};
+use super::pagination::{MAX_LISTED_TRACES, TraceListCursor};
 
-/// Traces on a page where the call does not say.
+/// Default number of traces per page.
 const DEFAULT_LIMIT: usize = 50;
 
-/// `GET /select/logsql/traces?query=…&order=newest|slowest&limit=…&before=…&column=…`, with `start` and `end` as everywhere.
-/// `column` may repeat: what is wanted of the span that matched. `before` is what the page before says as `next`.
+/// `GET /select/logsql/traces?query=…&order=newest|slowest&limit=…&before=…&column=…`, with the usual `start` and
+/// `end`. `column` names a field of the matching span to return, and may be repeated. `before` is the `next` value of
+/// the previous page.
 pub(super) async fn traces(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
     respond(&api, request)
         .await
-        .unwrap_or_else(|error| error.respond(ErrorForm::Text))
+        .unwrap_or_else(|error| error.into_styled_response(LogsqlErrorStyle::Text))
 }
 
-async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, ApiError> {
-    let call = Call::read(request).await?.into_filter()?;
-    let wanted = Wanted::of(&call.call)?;
-    api.answer(&call, None, move |engine, query| wanted.list(engine, query))
+async fn respond(api: &LogsqlApi, request: Request) -> Result<Response, LogsqlApiError> {
+    let request = LogsqlArgs::from_request(request).await?.into_filter()?;
+    let params = TraceListParams::from_args(&request.args)?;
+    api.execute_json(&request, None, move |engine, query| params.query_page(engine, query))
         .await
 }
 
-/// Which page of which list.
-struct Wanted {
-    order: Order,
+/// The order, page and columns of a trace list request.
+struct TraceListParams {
+    order: TraceOrder,
     limit: usize,
-    before: Cursor,
-    /// What is made of the span that matched
-    layout: Layout,
+    before: TraceListCursor,
+    /// The requested fields of the matching span.
+    layout: RowLayout,
 }
 
 #[derive(Serialize)]
-struct Page<'s> {
-    traces: Vec<Listed<'s>>,
+struct TraceListPage<'s> {
+    traces: Vec<TraceListEntry<'s>>,
     more: bool,
-    /// For `before`, if there is more
+    /// The `before` value for the next page, if there is one.
     next: Option<String>,
 }
 
 #[derive(Serialize)]
-struct Listed<'s> {
+struct TraceListEntry<'s> {
     trace_id: String,
-    /// Nanoseconds since 1970, which are too many for numbers in JavaScript
+    /// Unix nanoseconds, as a string because they exceed the precision of JavaScript numbers.
     start: String,
     end: String,
-    /// `null` if no span without a parent is stored
-    root: Option<Root<'s>>,
+    /// `null` if no root span is stored.
+    root: Option<RootSpanJson<'s>>,
     spans: u64,
     failed: u64,
-    /// Spans whose parent is not stored
+    /// Number of spans whose parent is not stored.
     orphans: u64,
-    services: Vec<Service<'s>>,
+    services: Vec<ServiceCountsJson<'s>>,
     #[serde(rename = "match")]
-    matched: Option<Match<'s>>,
+    matched: Option<MatchedSpanJson<'s>>,
 }
 
 #[derive(Serialize)]
-struct Root<'s> {
+struct RootSpanJson<'s> {
     service: &'s str,
     name: &'s str,
 }
 
 #[derive(Serialize)]
-struct Service<'s> {
+struct ServiceCountsJson<'s> {
     name: &'s str,
     spans: u64,
     failed: u64,
 }
 
-/// The span that gives the trace its place in the list.
+/// The span that determines the trace's position in the list.
 #[derive(Serialize)]
-struct Match<'s> {
+struct MatchedSpanJson<'s> {
     span_id: String,
     service: String,
     name: &'s str,
     start: String,
     duration: u64,
-    /// How many spans matched
+    /// Number of matching spans.
     spans: u64,
     columns: BTreeMap<String, String>,
 }
 
-/// The argument `order`.
-pub(super) fn order(call: &Call) -> Result<Order, ApiError> {
-    match call.get("order") {
-        None | Some("newest") => Ok(Order::Newest),
-        Some("slowest") => Ok(Order::Slowest),
-        Some(other) => Err(ApiError::bad_request(format!(
+/// Parses the `order` argument.
+pub(super) fn parse_order(args: &LogsqlArgs) -> Result<TraceOrder, LogsqlApiError> {
+    match args.get("order") {
+        None | Some("newest") => Ok(TraceOrder::Newest),
+        Some("slowest") => Ok(TraceOrder::Slowest),
+        Some(other) => Err(LogsqlApiError::bad_request(format!(
             "order must be newest or slowest; got {other:?}"
         ))),
     }
 }
 
-impl Wanted {
-    fn of(call: &Call) -> Result<Self, ApiError> {
-        let order = order(call)?;
-        let limit = match usize::try_from(call.count("limit")?) {
+impl TraceListParams {
+    fn from_args(args: &LogsqlArgs) -> Result<Self, LogsqlApiError> {
+        let order = parse_order(args)?;
+        let limit = match usize::try_from(args.get_u64("limit")?) {
             Ok(0) => DEFAULT_LIMIT,
-            Ok(limit) if limit <= MOST => limit,
+            Ok(limit) if limit <= MAX_LISTED_TRACES => limit,
             _ => {
-                return Err(ApiError::bad_request(format!("limit must be at most {MOST}")));
+                return Err(LogsqlApiError::bad_request(format!(
+                    "limit must be at most {MAX_LISTED_TRACES}"
+                )));
             }
         };
-        let columns = Needed::Fields(call.all("column").into_iter().filter(|name| !name.is_empty()).collect());
+        let columns = NeededFields::Fields(
+            args.get_all("column")
+                .into_iter()
+                .filter(|name| !name.is_empty())
+                .collect(),
+        );
         Ok(Self {
             order,
             limit,
-            before: call
+            before: args
                 .get("before")
                 .map(str::parse)
                 .transpose()
-                .map_err(ApiError::bad_request)?
+                .map_err(LogsqlApiError::bad_request)?
                 .unwrap_or_default(),
-            layout: Layout::new(&columns).map_err(|error| ApiError::bad_request(error.to_string()))?,
+            layout: RowLayout::new(&columns).map_err(|error| LogsqlApiError::bad_request(error.to_string()))?,
         })
     }
 
-    fn list(&self, engine: &Engine, query: &Query) -> Result<String, ExecError> {
+    fn query_page(&self, engine: &LogsqlEngine, query: &LogsqlQuery) -> Result<String, ExecError> {
         let mut columns = vec![Column::service()];
-        if let Projection::Columns(wanted) = self.layout.projection() {
-            columns.extend(wanted);
+        if let RowProjection::Columns(requested) = self.layout.projection() {
+            columns.extend(requested);
         }
-        let columns = columns.into_iter().map(Expr::Column).collect();
-        let most = self.before.most(self.limit);
-        let shape = Shape::Summaries(SummariesQuery::new(most, self.order, 1, columns));
-        let (answer, _account) = engine.answer(query, shape)?;
-        let found = match &answer {
-            Answer::Summaries { found, .. } => found.as_slice(),
+        let columns = columns.into_iter().map(SpanExpr::Column).collect();
+        let search_limit = self.before.search_limit(self.limit);
+        let shape = QueryShape::Summaries(SummariesQuery::new(search_limit, self.order, 1, columns));
+        let (result, _account) = engine.execute_shape(query, shape)?;
+        let found = match &result {
+            QueryResult::Summaries { found, .. } => found.as_slice(),
             _ => &[],
         };
         if found.is_empty() {
             engine.limits().partial().check_empty_result()?;
         }
-        let (page, next) = self.before.page(found, self.limit, most);
-        let columns = self.columns(page, engine);
+        let (page, next) = self.before.page(found, self.limit, search_limit);
+        let columns = self.requested_columns(page, engine);
         let listed = page
             .iter()
             .enumerate()
-            .map(|(row, found)| Listed::of(found, row, &columns));
-        let page = Page {
+            .map(|(row, found)| TraceListEntry::from_summary(found, row, &columns));
+        let page = TraceListPage {
             traces: listed.collect(),
             more: next.is_some(),
             next: next.map(|next| next.to_string()),
@@ -161,27 +171,29 @@ impl Wanted {
         serde_json::to_string(&page).map_err(|error| ExecError::Invalid(error.to_string()))
     }
 
-    /// The wanted columns as texts: a row for each trace.
-    fn columns(&self, page: &[TraceSummary], engine: &Engine) -> Rows {
-        let value = |found: &TraceSummary, at: usize| found.sets.first()?.spans.first()?.values.get(at)?.clone();
+    /// Returns the requested columns as strings, with one row per trace.
+    fn requested_columns(&self, page: &[TraceSummary], engine: &LogsqlEngine) -> RowBlock {
+        let value = |found: &TraceSummary, index: usize| found.sets.first()?.spans.first()?.values.get(index)?.clone();
         let count = match self.layout.projection() {
-            Projection::Columns(columns) => columns.len(),
-            Projection::Spans => 0,
+            RowProjection::Columns(columns) => columns.len(),
+            RowProjection::Spans => 0,
         };
-        // The first one is the service.
-        let columns = (1..=count).map(|at| RowValues::Values(page.iter().map(|found| value(found, at)).collect()));
+        // Column 0 is the service.
+        let columns =
+            (1..=count).map(|index| RowValues::Values(page.iter().map(|found| value(found, index)).collect()));
         let part = ColumnRows {
             len: page.len(),
             columns: columns.collect(),
         };
-        self.layout.rows(RowPart::Columns(part), &mut engine.streams())
+        self.layout
+            .to_rows(ResultRowBatch::Columns(part), &mut engine.new_stream_cache())
     }
 }
 
-impl<'s> Listed<'s> {
-    fn of(found: &'s TraceSummary, row: usize, columns: &Rows) -> Self {
+impl<'s> TraceListEntry<'s> {
+    fn from_summary(found: &'s TraceSummary, row: usize, columns: &RowBlock) -> Self {
         let SpanCounts { spans, errors } = found.counts();
-        let services = found.services.iter().map(|(name, counts)| Service {
+        let services = found.services.iter().map(|(name, counts)| ServiceCountsJson {
             name,
             spans: counts.spans,
             failed: counts.errors,
@@ -190,7 +202,7 @@ impl<'s> Listed<'s> {
             trace_id: found.trace_id.to_string(),
             start: found.start.0.to_string(),
             end: found.end.0.to_string(),
-            root: found.root.as_ref().map(|root| Root {
+            root: found.root.as_ref().map(|root| RootSpanJson {
                 service: &root.service,
                 name: &root.name,
             }),
@@ -198,13 +210,13 @@ impl<'s> Listed<'s> {
             failed: errors,
             orphans: found.orphans,
             services: services.collect(),
-            matched: Match::of(found, row, columns),
+            matched: MatchedSpanJson::from_summary(found, row, columns),
         }
     }
 }
 
-impl<'s> Match<'s> {
-    fn of(found: &'s TraceSummary, row: usize, columns: &Rows) -> Option<Self> {
+impl<'s> MatchedSpanJson<'s> {
+    fn from_summary(found: &'s TraceSummary, row: usize, columns: &RowBlock) -> Option<Self> {
         let set = found.sets.first()?;
         let span = set.spans.first()?;
         let service = span.values.first().and_then(Option::as_ref);
@@ -233,8 +245,8 @@ mod tests {
     use common::contract::{BatchWrite, SpanSink as _};
     use common::ids::{RequestId, SpanId, TenantId, TraceId};
     use common::memory::MemoryStore;
-    use common::otlp::encode::{by_origin, protobuf};
-    use common::schedule::WorkPool;
+    use common::otlp::encode::{group_by_origin, protobuf};
+    use common::schedule::QueryThreadPool;
     use common::span::{Resource, Span, StatusCode};
     use common::time::UnixNanos;
     use common::value::Attribute;
@@ -259,7 +271,7 @@ mod tests {
         }
     }
 
-    /// Traces of a shop that asks its cart; the later, the faster.
+    /// Traces in which a shop service calls a cart service. Later traces are faster.
     fn traces() -> Vec<Span> {
         (1..=3)
             .flat_map(|trace| {
@@ -273,16 +285,16 @@ mod tests {
             .collect()
     }
 
-    async fn ask(arguments: &str) -> (u16, Value) {
+    async fn get_traces(arguments: &str) -> (u16, Value) {
         let store = MemoryStore::new();
-        let otlp = protobuf(by_origin(&traces()));
+        let otlp = protobuf(group_by_origin(&traces()));
         let batch = BatchWrite {
             tenant: TenantId::default(),
-            request_id: RequestId::of(TenantId::default(), &otlp),
+            request_id: RequestId::from_body(TenantId::default(), &otlp),
             otlp: otlp.into(),
         };
         store.write(batch).await.unwrap();
-        let pool = Arc::new(WorkPool::new("test", 1).unwrap());
+        let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
         let runner = QueryRunner::new(&SelectConfig::default(), Arc::new(store), pool);
         let request = Request::get(format!("/traces?{arguments}"))
             .body(Body::empty())
@@ -308,7 +320,7 @@ mod tests {
     #[tokio::test]
     async fn a_trace_is_listed_with_the_span_that_matched() {
         let filter = "query=%22resource_attr:service.name%22:=cart&column=span_attr:n&column=kind&limit=1";
-        let (status, page) = ask(filter).await;
+        let (status, page) = get_traces(filter).await;
         assert_eq!(status, 200, "{page}");
         let expected = json!({
             "trace_id": "03".repeat(16),
@@ -340,27 +352,27 @@ mod tests {
     async fn pages_follow_each_other_in_either_order() {
         for (order, expected) in [("newest", [3, 2, 1]), ("slowest", [1, 2, 3])] {
             let first = format!("query=name:%22of%20cart%22&order={order}&limit=2");
-            let (_, page) = ask(&first).await;
+            let (_, page) = get_traces(&first).await;
             assert_eq!(ids(&page), expected[..2]);
-            let (_, rest) = ask(&format!("{first}&before={}", page["next"].as_str().unwrap())).await;
+            let (_, rest) = get_traces(&format!("{first}&before={}", page["next"].as_str().unwrap())).await;
             assert_eq!(ids(&rest), expected[2..]);
             assert_eq!((&rest["more"], &rest["next"]), (&json!(false), &Value::Null));
         }
     }
 
     #[tokio::test]
-    async fn what_cannot_be_listed_is_said() {
-        for (arguments, says) in [
+    async fn invalid_arguments_are_rejected_with_a_reason() {
+        for (arguments, expected) in [
             ("query=*&order=oldest", "newest or slowest"),
             ("query=*&limit=10001", "at most 10000"),
             ("query=*&before=x", "before must be"),
             ("query=*|limit+5", "a filter without pipes"),
             ("query=*&column=event:event_attr:a", "index"),
         ] {
-            let (status, answer) = ask(arguments).await;
-            assert_eq!(status, 400, "{arguments}: {answer}");
-            assert!(answer.as_str().unwrap().contains(says), "{arguments}: {answer}");
+            let (status, body) = get_traces(arguments).await;
+            assert_eq!(status, 400, "{arguments}: {body}");
+            assert!(body.as_str().unwrap().contains(expected), "{arguments}: {body}");
         }
-        assert_eq!(ask("query=*|limit+5&ignore_pipes=1").await.0, 200);
+        assert_eq!(get_traces("query=*|limit+5&ignore_pipes=1").await.0, 200);
     }
 }

@@ -1,4 +1,4 @@
-//! Names of fields, values of fields, and streams, each with its number of rows.
+//! Endpoints that list field names, field values and streams, each with its row count.
 
 use axum::extract::{Request, State};
 use axum::response::Response;
@@ -6,107 +6,112 @@ use common::query::Column;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use super::super::ast::{FieldTest, Filter, Pipe, Query, pipes};
-use super::super::exec::{ExecError, Flow, Text, json};
-use super::super::fields::{Field, STREAM, STREAM_ID, Stream};
+use super::super::ast::{FieldTest, LogsqlFilter, LogsqlQuery, Pipe, pipes};
+use super::super::exec::{ArcStr, ExecError, RowDemand, json};
+use super::super::fields::{LogsqlField, STREAM, STREAM_ID, StreamLabels};
 use super::super::parse::parse_pipe;
-use super::super::run::Engine;
+use super::super::run::LogsqlEngine;
 use super::super::{ParseContext, quote_if_needed};
 use super::LogsqlApi;
-use super::arguments::Call;
-use super::error::{ApiError, ErrorForm};
+use super::arguments::LogsqlArgs;
+use super::error::{LogsqlApiError, LogsqlErrorStyle};
 
-/// If at most this many values match `filter`, the most frequent ones are returned. Otherwise any are.
-const RANKED_VALUES: u64 = 1_000;
+/// If at most this many values match `filter`, the most frequent ones are returned. Otherwise the choice is arbitrary.
+const MAX_RANKED_VALUES: u64 = 1_000;
 
-/// A value and the number of its rows.
-type Hits = (Text, u64);
+/// A value and its row count.
+type ValueHits = (ArcStr, u64);
 
-/// Makes a handler out of what asks for the values.
+/// Defines handlers, each from an expression that yields its `ListingKind`.
 macro_rules! handlers {
-    ($($(#[$doc:meta])* $name:ident($call:ident) $of:expr;)+) => {$(
+    ($($(#[$doc:meta])* $name:ident($call:ident) $kind:expr;)+) => {$(
         $(#[$doc])*
         pub(super) async fn $name(State(api): State<Arc<LogsqlApi>>, request: Request) -> Response {
-            let response = match Call::read(request).await {
-                Ok($call) => match $of {
-                    Ok(of) => respond(&api, $call, of).await,
+            let response = match LogsqlArgs::from_request(request).await {
+                Ok($call) => match $kind {
+                    Ok(kind) => respond(&api, $call, kind).await,
                     Err(error) => Err(error),
                 },
                 Err(error) => Err(error),
             };
-            response.unwrap_or_else(|error| error.respond(ErrorForm::Text))
+            response.unwrap_or_else(|error| error.into_styled_response(LogsqlErrorStyle::Text))
         }
     )+};
 }
 
 handlers! {
     /// `field_names`
-    field_names(call) Ok::<_, ApiError>(Of::Names);
+    field_names(call) Ok::<_, LogsqlApiError>(ListingKind::FieldNames);
     /// `field_values`
-    field_values(call) call.field().map(Of::Values);
+    field_values(call) call.required_field().map(ListingKind::FieldValues);
     /// `stream_field_names`
-    stream_field_names(call) Ok::<_, ApiError>(Of::Labels);
+    stream_field_names(call) Ok::<_, LogsqlApiError>(ListingKind::LabelNames);
     /// `stream_field_values`
-    stream_field_values(call) call.field().map(Of::Label);
+    stream_field_values(call) call.required_field().map(ListingKind::LabelValues);
     /// `streams`
-    streams(call) Ok::<_, ApiError>(Of::Values(STREAM.to_owned()));
+    streams(call) Ok::<_, LogsqlApiError>(ListingKind::FieldValues(STREAM.to_owned()));
     /// `stream_ids`
-    stream_ids(call) Ok::<_, ApiError>(Of::Values(STREAM_ID.to_owned()));
+    stream_ids(call) Ok::<_, LogsqlApiError>(ListingKind::FieldValues(STREAM_ID.to_owned()));
 }
 
-/// What is asked for.
-enum Of {
-    Names,
-    Values(String),
-    /// The labels of streams
-    Labels,
-    /// The values of one of them
-    Label(String),
+/// The kind of values that an endpoint lists.
+enum ListingKind {
+    FieldNames,
+    FieldValues(String),
+    /// The names of the stream labels.
+    LabelNames,
+    /// The values of one stream label.
+    LabelValues(String),
 }
 
-async fn respond(api: &LogsqlApi, call: Call, of: Of) -> Result<Response, ApiError> {
-    let mut call = call.into_query()?;
-    let limit = call.call.count("limit")?;
-    let part = call.call.get("filter").unwrap_or_default().to_owned();
-    if call.call.is_on("ignore_pipes") {
-        call.query.drop_pipes();
+async fn respond(api: &LogsqlApi, args: LogsqlArgs, kind: ListingKind) -> Result<Response, LogsqlApiError> {
+    let mut request = args.into_query()?;
+    let limit = request.args.get_u64("limit")?;
+    let substring = request.args.get("filter").unwrap_or_default().to_owned();
+    if request.args.is_enabled("ignore_pipes") {
+        request.query.drop_pipes();
     }
-    if let Of::Values(field) | Of::Label(field) = &of {
-        call.check_field(field)?;
+    if let ListingKind::FieldValues(field) | ListingKind::LabelValues(field) = &kind {
+        request.check_field(field)?;
     }
-    let query = &mut call.query;
-    let labels_only = matches!(&of, Of::Label(_));
-    let names_are_columns = matches!(&of, Of::Labels);
-    let known_label = |name: &String| Stream::labels().contains(&name.as_str());
-    match of {
-        Of::Label(name) if !known_label(&name) => return Ok(super::handle::json_response(render(Vec::new()))),
-        Of::Values(field) | Of::Label(field) => {
-            let is_attribute = matches!(Field::of(&field), Field::Column(Column::Attr { .. })) && !field.ends_with('*');
+    let query = &mut request.query;
+    let labels_only = matches!(&kind, ListingKind::LabelValues(_));
+    let names_are_columns = matches!(&kind, ListingKind::LabelNames);
+    let known_label = |name: &String| StreamLabels::names().contains(&name.as_str());
+    match kind {
+        ListingKind::LabelValues(name) if !known_label(&name) => {
+            return Ok(super::execute::json_response(render(Vec::new())));
+        }
+        ListingKind::FieldValues(field) | ListingKind::LabelValues(field) => {
+            let is_attribute = matches!(LogsqlField::resolve(&field), LogsqlField::Column(Column::Attr { .. }))
+                && !field.ends_with('*');
             let limit = if labels_only || limit == 0 {
-                // The empty value of a label is left out below, so it must not count against the limit.
+                // The empty label value is removed below, so it must not count against the limit.
                 0
-            } else if part.is_empty() {
+            } else if substring.is_empty() {
                 limit
             } else if is_attribute && query.pipes.is_empty() {
                 // Storage applies the filter, so that it need not return every value.
-                let contains = Filter::Field(field.clone(), FieldTest::Substring(part.clone()));
-                query.filter = Filter::and(vec![query.filter.clone(), contains]);
-                limit.max(RANKED_VALUES)
+                let contains = LogsqlFilter::Field(field.clone(), FieldTest::Substring(substring.clone()));
+                query.filter = LogsqlFilter::and(vec![query.filter.clone(), contains]);
+                limit.max(MAX_RANKED_VALUES)
             } else {
                 0
             };
-            query.pipes.push(Pipe::FieldValues(pipes::FieldValues { field, limit }));
+            query
+                .pipes
+                .push(Pipe::FieldValues(pipes::FieldValuesPipe { field, limit }));
         }
-        Of::Names => query.pipes.push(pipe("field_names")?),
-        Of::Labels => query.pipes.push(pipe(&count_labels())?),
+        ListingKind::FieldNames => query.pipes.push(parse_internal_pipe("field_names")?),
+        ListingKind::LabelNames => query.pipes.push(parse_internal_pipe(&label_count_pipe())?),
     }
-    api.answer(&call, None, move |engine, query| {
+    api.execute_json(&request, None, move |engine, query| {
         let mut values = if names_are_columns {
-            columns(engine, query)?
+            hits_from_columns(engine, query)?
         } else {
-            rows(engine, query)?
+            hits_from_rows(engine, query)?
         };
-        values.retain(|(value, _)| value.contains(&part) && !(labels_only && value.is_empty()));
+        values.retain(|(value, _)| value.contains(&substring) && !(labels_only && value.is_empty()));
         values.sort_by(|(a, a_hits), (b, b_hits)| b_hits.cmp(a_hits).then_with(|| a.cmp(b)));
         if let Ok(limit @ 1..) = usize::try_from(limit)
             && values.len() > limit
@@ -119,34 +124,34 @@ async fn respond(api: &LogsqlApi, call: Call, of: Of) -> Result<Response, ApiErr
     .await
 }
 
-fn pipe(text: &str) -> Result<Pipe, ApiError> {
-    parse_pipe(text, &ParseContext::at(0)).map_err(|error| ApiError::internal(error.to_string()))
+fn parse_internal_pipe(text: &str) -> Result<Pipe, LogsqlApiError> {
+    parse_pipe(text, &ParseContext::at(0)).map_err(|error| LogsqlApiError::internal(error.to_string()))
 }
 
-/// The pipe that counts the rows with each label.
-fn count_labels() -> String {
+/// Returns the text of a pipe that counts the rows with each stream label.
+fn label_count_pipe() -> String {
     let count = |label| {
         let label = quote_if_needed(label);
         format!("count({label}) as {label}")
     };
-    format!("stats {}", Stream::labels().map(count).join(", "))
+    format!("stats {}", StreamLabels::names().map(count).join(", "))
 }
 
-/// Values in rows: the first column has the value, the second its hits.
-fn rows(engine: &Engine, query: &Query) -> Result<Vec<Hits>, ExecError> {
+/// Runs a query whose rows have a value in the first column and its hits in the second.
+fn hits_from_rows(engine: &LogsqlEngine, query: &LogsqlQuery) -> Result<Vec<ValueHits>, ExecError> {
     let mut values = Vec::new();
     engine.run(query, &mut |rows| {
         if let [names, hits, ..] = rows.columns.as_slice() {
             let hits = hits.values.iter().map(|hits| hits.parse().unwrap_or_default());
             values.extend(names.values.iter().cloned().zip(hits));
         }
-        Ok(Flow::More)
+        Ok(RowDemand::More)
     })?;
     Ok(values)
 }
 
-/// Values that are names of columns, with their hits in the only row.
-fn columns(engine: &Engine, query: &Query) -> Result<Vec<Hits>, ExecError> {
+/// Runs a query that returns a single row, in which the column names are the values and the cells are their hits.
+fn hits_from_columns(engine: &LogsqlEngine, query: &LogsqlQuery) -> Result<Vec<ValueHits>, ExecError> {
     let mut values = Vec::new();
     engine.run(query, &mut |rows| {
         let hits = rows.columns.iter().map(|column| {
@@ -154,17 +159,17 @@ fn columns(engine: &Engine, query: &Query) -> Result<Vec<Hits>, ExecError> {
             (column.name.clone(), hits.unwrap_or_default())
         });
         values.extend(hits.filter(|(_, hits)| *hits > 0));
-        Ok(Flow::More)
+        Ok(RowDemand::More)
     })?;
     Ok(values)
 }
 
-fn render(values: Vec<Hits>) -> String {
+fn render(values: Vec<ValueHits>) -> String {
     let mut out = String::from("{\"values\":[");
     for (i, (value, hits)) in values.iter().enumerate() {
         out.push_str(if i > 0 { ",{\"value\":" } else { "{\"value\":" });
         json::write_string(&mut out, value);
-        // Writing to a String does not fail.
+        // Writing to a `String` cannot fail.
         let _ = write!(out, ",\"hits\":{hits}}}");
     }
     out.push_str("]}");

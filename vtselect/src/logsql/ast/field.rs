@@ -1,30 +1,30 @@
-//! Names of fields in lists that may select several fields by a prefix.
+//! Field patterns, which select one field by name or several by prefix.
 
 use std::fmt;
 
-use super::super::quote::{InQuotes, Quoted};
+use super::super::quote::{AlwaysQuoted, MaybeQuoted};
 
-/// A field, `name`, or all fields with a prefix, `prefix*`; `*` is all fields.
+/// A single field (`name`), all fields with a prefix (`prefix*`), or all fields (`*`).
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct FieldPattern(String);
 
 impl FieldPattern {
-    /// Text that ends with `*` selects by prefix.
+    /// Creates a pattern. A trailing `*` makes it a prefix pattern.
     pub fn new(text: impl Into<String>) -> Self {
         Self(text.into())
     }
 
-    /// All fields.
+    /// Returns the pattern that matches all fields.
     pub fn all() -> Self {
         Self::new("*")
     }
 
-    /// The text, with the `*` if it has one.
+    /// Returns the pattern's text, including any trailing `*`.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// The prefix, if this selects by prefix.
+    /// Returns the prefix if this is a prefix pattern.
     pub fn prefix(&self) -> Option<&str> {
         self.0.strip_suffix('*')
     }
@@ -34,7 +34,7 @@ impl FieldPattern {
         self.0 == "*"
     }
 
-    /// True when the field is selected.
+    /// True if the pattern matches `field`.
     pub fn matches(&self, field: &str) -> bool {
         match self.prefix() {
             Some(prefix) => field.starts_with(prefix),
@@ -42,8 +42,8 @@ impl FieldPattern {
         }
     }
 
-    /// The field that `field` becomes when what this selects is renamed or copied to `target`; itself when not
-    /// selected.
+    /// Returns the new name of `field` when the fields that match this pattern are renamed or copied to `target`. A
+    /// field that does not match keeps its name.
     pub fn rename(&self, target: &Self, field: &str) -> String {
         match (
             self.prefix().and_then(|prefix| field.strip_prefix(prefix)),
@@ -59,24 +59,24 @@ impl FieldPattern {
 impl fmt::Display for FieldPattern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.prefix() {
-            None => Quoted(&self.0).fmt(f),
+            None => MaybeQuoted(&self.0).fmt(f),
             Some("") => f.write_str("*"),
-            Some(prefix) if Quoted(prefix).to_string() == prefix => f.write_str(&self.0),
-            Some(_) => InQuotes(&self.0).fmt(f),
+            Some(prefix) if MaybeQuoted(prefix).to_string() == prefix => f.write_str(&self.0),
+            Some(_) => AlwaysQuoted(&self.0).fmt(f),
         }
     }
 }
 
-/// Displays items with `, ` between.
-pub(in super::super) struct List<'a, T>(pub(in super::super) &'a [T]);
+/// Displays items separated by `, `.
+pub(in super::super) struct CommaSeparated<'a, T>(pub(in super::super) &'a [T]);
 
-impl<T: fmt::Display> fmt::Display for List<'_, T> {
+impl<T: fmt::Display> fmt::Display for CommaSeparated<'_, T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_separated(f, self.0, ", ")
     }
 }
 
-/// Writes items with a separator between.
+/// Writes `items` with `separator` between them.
 pub(in super::super) fn write_separated<T: fmt::Display>(
     f: &mut fmt::Formatter<'_>,
     items: impl IntoIterator<Item = T>,
@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn patterns_print_in_quotes_when_needed() {
-        for (text, shown) in [
+        for (text, expected) in [
             ("foo*", "foo*"),
             ("*", "*"),
             ("a b*", "\"a b*\""),
@@ -119,7 +119,7 @@ mod tests {
             ("in", "\"in\""),
             ("x:y", "\"x:y\""),
         ] {
-            assert_eq!(FieldPattern::new(text).to_string(), shown);
+            assert_eq!(FieldPattern::new(text).to_string(), expected);
         }
     }
 }

@@ -1,7 +1,7 @@
-//! The tree of a query. Its `Display` is the canonical text, which parses back to an equal tree.
+//! The abstract syntax tree of a query. Its `Display` prints the canonical text, which parses back to an equal tree.
 //!
-//! The tree holds what the text says and nothing of how it is executed. The nodes of the pipes and of the statistics
-//! functions live beside their parsers, one file each.
+//! The tree represents only the query text, not how it is executed. The nodes of pipes and stats functions are defined
+//! next to their parsers, one per file.
 
 mod field;
 mod filter;
@@ -14,16 +14,16 @@ mod time_filter;
 mod visit;
 
 pub use field::FieldPattern;
-pub(super) use field::{List, write_separated};
+pub(super) use field::{CommaSeparated, write_separated};
 pub(super) use filter::MESSAGE;
-pub use filter::{FieldTest, Filter, PatternEnds};
-pub use options::QueryOptions;
-pub use query::{Query, Subquery, Values};
+pub use filter::{FieldTest, LogsqlFilter, PatternAnchor};
+pub use options::LogsqlQueryOptions;
+pub use query::{FilterValues, LogsqlQuery, ValueSubquery};
 pub use range::{AddressRange, LengthRange, NumberRange, StringRange};
 pub(super) use simplify::simplify;
-pub use stream::{StreamId, StreamIds, StreamMatch, StreamSelector, StreamTest};
+pub use stream::{LogStreamId, StreamIdFilter, StreamMatch, StreamSelector, StreamTest};
 pub use time_filter::{DayRange, TimeFilter, WeekRange};
-pub use visit::Part;
+pub use visit::PipeChild;
 
 pub use super::parse::pipes::{self, Pipe};
 pub use super::parse::stats::{self, StatsFunc};

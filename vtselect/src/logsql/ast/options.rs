@@ -1,30 +1,30 @@
-//! Options in front of a query: `options(concurrency=2, ...)`.
+//! The options that precede a query: `options(concurrency=2, ...)`.
 
 use std::fmt;
 
-use super::super::quote::Verbatim;
-use super::Filter;
+use super::super::quote::VerbatimValue;
+use super::LogsqlFilter;
 use super::field::write_separated;
 
-/// The options of a query. A subquery has those of the query around it unless it sets its own.
+/// The options of a query. A subquery inherits them from the enclosing query unless it sets its own.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct QueryOptions {
-    /// Most workers per node, at most 1024; 0 when not given.
+pub struct LogsqlQueryOptions {
+    /// Maximum number of workers per node, up to 1024. 0 if not set.
     pub concurrency: u32,
-    /// Most parallel readers per node; 0 when not given.
+    /// Maximum number of parallel readers per node. 0 if not set.
     pub parallel_readers: u64,
-    /// The time range of the request is not added to the query.
+    /// If true, the time range of the request is not added to the query.
     pub ignore_global_time_filter: Option<bool>,
-    /// An answer that lacks the data of some nodes is better than none.
+    /// If true, the result may lack the data of unavailable nodes.
     pub allow_partial_response: Option<bool>,
-    /// The time filters see times shifted into the past by this many nanoseconds, and the text of it.
+    /// How far time filters are shifted into the past, in nanoseconds and as the original text.
     pub time_offset: Option<(i64, String)>,
     /// A filter for the query and all its subqueries.
-    pub global_filter: Option<Box<Filter>>,
+    pub global_filter: Option<Box<LogsqlFilter>>,
 }
 
-impl QueryOptions {
-    /// True when nothing is set.
+impl LogsqlQueryOptions {
+    /// True if no option is set.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
@@ -48,7 +48,7 @@ impl QueryOptions {
         settings.extend(
             self.time_offset
                 .as_ref()
-                .map(|(_, text)| format!("time_offset={}", Verbatim(text))),
+                .map(|(_, text)| format!("time_offset={}", VerbatimValue(text))),
         );
         settings.extend(
             self.global_filter
@@ -59,7 +59,7 @@ impl QueryOptions {
     }
 }
 
-impl fmt::Display for QueryOptions {
+impl fmt::Display for LogsqlQueryOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("options(")?;
         write_separated(f, self.settings(), ", ")?;

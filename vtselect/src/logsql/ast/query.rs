@@ -1,23 +1,23 @@
-//! A query, and a query used as a list of values.
+//! AST nodes for queries, and for subqueries that produce a list of values.
 
 use std::fmt;
 
-use super::super::quote::Quoted;
+use super::super::quote::MaybeQuoted;
 use super::field::write_separated;
-use super::{Filter, Pipe, QueryOptions};
+use super::{LogsqlFilter, LogsqlQueryOptions, Pipe};
 
 /// `options(...) filter | pipe | pipe`.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Query {
-    /// The options, with those that a subquery has from the query around it.
-    pub options: QueryOptions,
-    /// Which rows are read.
-    pub filter: Filter,
-    /// What is done with the rows, in order.
+pub struct LogsqlQuery {
+    /// The options, including those that a subquery inherits from the enclosing query.
+    pub options: LogsqlQueryOptions,
+    /// Selects the rows to read.
+    pub filter: LogsqlFilter,
+    /// The pipes that process the rows, in order.
     pub pipes: Vec<Pipe>,
 }
 
-impl fmt::Display for Query {
+impl fmt::Display for LogsqlQuery {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if !self.options.is_empty() {
             write!(f, "{} ", self.options)?;
@@ -27,30 +27,30 @@ impl fmt::Display for Query {
     }
 }
 
-/// A query whose rows give one field as a list of values.
+/// A subquery whose result is the list of values of one field.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Subquery {
+pub struct ValueSubquery {
     /// The query; its last pipe is `fields` or `uniq` with a single field.
-    pub query: Query,
+    pub query: LogsqlQuery,
     /// The field that holds the values.
     pub field: String,
 }
 
-/// The values of `in(...)` and its kin.
+/// The values of `in(...)` and similar filters.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Values {
-    /// Given in the query.
+pub enum FilterValues {
+    /// Literal values.
     List(Vec<String>),
     /// The result of a query that is executed first.
-    Query(Box<Subquery>),
+    Query(Box<ValueSubquery>),
 }
 
-impl fmt::Display for Values {
+impl fmt::Display for FilterValues {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Query(subquery) => subquery.query.fmt(f),
             // A single `*` without quotes would mean "any value".
-            Self::List(values) => write_separated(f, values.iter().map(|value| Quoted(value)), ","),
+            Self::List(values) => write_separated(f, values.iter().map(|value| MaybeQuoted(value)), ","),
         }
     }
 }

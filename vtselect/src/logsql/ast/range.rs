@@ -1,46 +1,46 @@
-//! Ranges of numbers, strings, lengths and addresses, with the text they were given in.
+//! Ranges of numbers, strings, lengths and addresses, with their source text.
 
 use std::fmt;
 
 /// `> 5`, `range(1, 2]`: numbers from `min` to `max`, both inclusive.
 #[derive(Debug, Clone)]
 pub struct NumberRange {
-    /// Least number; an exclusive bound is the next number up.
+    /// Inclusive lower bound. An exclusive bound is stored as the next larger number.
     pub min: f64,
-    /// Greatest number; an exclusive bound is the next number down.
+    /// Inclusive upper bound. An exclusive bound is stored as the next smaller number.
     pub max: f64,
-    /// The least and the greatest whole number, where a `f64` would round a bound.
-    pub whole: Option<(i64, i64)>,
-    /// The filter as the canonical text shows it, without the field.
+    /// The exact inclusive integer bounds, if an `f64` would round one of them.
+    pub int_bounds: Option<(i64, i64)>,
+    /// The canonical text of the filter, without the field.
     pub text: String,
 }
 
-/// Equal when the texts are: a bound may be not a number.
+/// Compares by text, because a bound may be NaN.
 impl PartialEq for NumberRange {
     fn eq(&self, other: &Self) -> bool {
         self.text == other.text
     }
 }
 
-/// `>= foo`, `string_range(a, b)`: strings from `min` to below `max` in the order of their bytes.
+/// `>= foo`, `string_range(a, b)`: strings from `min` (inclusive) to `max` (exclusive) in byte order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StringRange {
-    /// Least string.
+    /// Inclusive lower bound.
     pub min: String,
-    /// The first string above the range; `None` when there is none.
+    /// Exclusive upper bound, or `None` if unbounded.
     pub max: Option<String>,
-    /// The filter as the canonical text shows it, without the field.
+    /// The canonical text of the filter, without the field.
     pub text: String,
 }
 
 /// `len_range(5, 10)`: lengths in characters, both ends inclusive.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LengthRange {
-    /// Least length.
+    /// Minimum length.
     pub min: u64,
-    /// Greatest length; `u64::MAX` for `inf`.
+    /// Maximum length, or `u64::MAX` for `inf`.
     pub max: u64,
-    /// The two bounds as they were given.
+    /// The source text of the two bounds.
     pub text: String,
 }
 

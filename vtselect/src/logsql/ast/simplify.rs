@@ -1,60 +1,64 @@
-//! The canonical form of a query: filters that match everything disappear, stream selectors come first, pipes that can
-//! be one are one.
+//! Normalizes a query: removes filters that match everything, moves stream selectors to the front, and merges adjacent
+//! pipes where possible.
 
-use super::{Filter, Pipe, Query, StreamSelector};
+use super::{LogsqlFilter, LogsqlQuery, Pipe, StreamSelector};
 
-/// Brings a query and all queries inside it to the canonical form.
-pub(in super::super) fn simplify(query: &mut Query) {
+/// Rewrites a query and all its subqueries to canonical form.
+pub(in super::super) fn simplify(query: &mut LogsqlQuery) {
     query.for_each_query(&mut |query| {
         merge_pipes(&mut query.pipes);
         if let Some(Pipe::Filter(_)) = query.pipes.first()
             && let Pipe::Filter(rows) = query.pipes.remove(0)
         {
-            query.filter = Filter::and(vec![std::mem::replace(&mut query.filter, Filter::Any), rows.filter]);
+            query.filter = LogsqlFilter::and(vec![
+                std::mem::replace(&mut query.filter, LogsqlFilter::Any),
+                rows.filter,
+            ]);
         }
-        let filter = std::mem::replace(&mut query.filter, Filter::Any);
+        let filter = std::mem::replace(&mut query.filter, LogsqlFilter::Any);
         query.filter = streams_first(without_stars(filter));
     });
 }
 
-/// Drops `*` from conjunctions; an alternative with `*` is `*`.
-fn without_stars(filter: Filter) -> Filter {
+/// Removes `*` from conjunctions, and reduces a disjunction that contains `*` to `*`.
+fn without_stars(filter: LogsqlFilter) -> LogsqlFilter {
     match filter {
-        Filter::And(filters) => {
+        LogsqlFilter::And(filters) => {
             let rest: Vec<_> = filters
                 .into_iter()
                 .map(without_stars)
-                .filter(|filter| *filter != Filter::Any)
+                .filter(|filter| *filter != LogsqlFilter::Any)
                 .collect();
             if rest.is_empty() {
-                Filter::Any
+                LogsqlFilter::Any
             } else {
-                Filter::and(rest)
+                LogsqlFilter::and(rest)
             }
         }
-        Filter::Or(filters) => {
+        LogsqlFilter::Or(filters) => {
             let filters: Vec<_> = filters.into_iter().map(without_stars).collect();
-            if filters.contains(&Filter::Any) {
-                Filter::Any
+            if filters.contains(&LogsqlFilter::Any) {
+                LogsqlFilter::Any
             } else {
-                Filter::or(filters)
+                LogsqlFilter::or(filters)
             }
         }
-        Filter::Not(filter) => without_stars(*filter).negate(),
+        LogsqlFilter::Not(filter) => without_stars(*filter).negate(),
         other => other,
     }
 }
 
-/// Moves the stream selectors of a conjunction to its front; selectors without alternatives become one.
-fn streams_first(filter: Filter) -> Filter {
-    let Filter::And(filters) = filter else {
+/// Moves the stream selectors of a conjunction to its front. If none of them has alternatives, they are merged into
+/// one.
+fn streams_first(filter: LogsqlFilter) -> LogsqlFilter {
+    let LogsqlFilter::And(filters) = filter else {
         return filter;
     };
     let mut streams = Vec::new();
     let mut others = Vec::new();
     for filter in filters {
         match filter {
-            Filter::Stream(selector) => streams.push(selector),
+            LogsqlFilter::Stream(selector) => streams.push(selector),
             other => others.push(other),
         }
     }
@@ -66,10 +70,10 @@ fn streams_first(filter: Filter) -> Filter {
             .collect();
         streams = vec![StreamSelector { any_of: vec![tests] }];
     }
-    Filter::and(streams.into_iter().map(Filter::Stream).chain(others).collect())
+    LogsqlFilter::and(streams.into_iter().map(LogsqlFilter::Stream).chain(others).collect())
 }
 
-/// Merges each pipe into the one before it where both together are one pipe.
+/// Merges each pipe into its predecessor if a single pipe is equivalent to both.
 fn merge_pipes(pipes: &mut Vec<Pipe>) {
     let mut merged: Vec<Pipe> = Vec::with_capacity(pipes.len());
     for pipe in pipes.drain(..) {
@@ -82,26 +86,26 @@ fn merge_pipes(pipes: &mut Vec<Pipe>) {
     *pipes = merged;
 }
 
-/// Merges `next` into `pipe`, or returns it. A `sort` with a limit cannot take an offset, and one with partitions
-/// limits each of them, so those stay apart.
+/// Merges `next` into `pipe`, or returns `next` if that is not possible. A `sort` with a limit cannot absorb an offset.
+/// A `sort` with partitions cannot absorb a limit, because its own limit applies per partition.
 fn merge(pipe: &mut Pipe, next: Pipe) -> Option<Pipe> {
     match (pipe, next) {
         (Pipe::Sort(sort), Pipe::Offset(offset)) if sort.limit == 0 && sort.offset == 0 => sort.offset = offset.rows,
         (Pipe::Sort(sort), Pipe::Limit(limit)) if sort.partition_by.is_empty() && limit.rows > 0 => {
-            sort.limit = least(sort.limit, limit.rows);
+            sort.limit = min_limit(sort.limit, limit.rows);
         }
-        (Pipe::Uniq(uniq), Pipe::Limit(limit)) if limit.rows > 0 => uniq.limit = least(uniq.limit, limit.rows),
+        (Pipe::Uniq(uniq), Pipe::Limit(limit)) if limit.rows > 0 => uniq.limit = min_limit(uniq.limit, limit.rows),
         (Pipe::Filter(rows), Pipe::Filter(more)) => {
-            let first = std::mem::replace(&mut rows.filter, Filter::Any);
-            rows.filter = Filter::and(vec![first, more.filter]);
+            let first = std::mem::replace(&mut rows.filter, LogsqlFilter::Any);
+            rows.filter = LogsqlFilter::and(vec![first, more.filter]);
         }
         (_, next) => return Some(next),
     }
     None
 }
 
-/// The smaller of two limits, where 0 is no limit.
-fn least(a: u64, b: u64) -> u64 {
+/// Returns the smaller of two limits, where an `a` of 0 means unlimited.
+fn min_limit(a: u64, b: u64) -> u64 {
     if a == 0 { b } else { a.min(b) }
 }
 
@@ -136,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn stars_and_streams_also_inside_of_subqueries() {
+    fn stars_and_stream_selectors_are_simplified_in_subqueries_too() {
         for (given, expected) in [
             ("((a *) or ((b or c) *)) and *", "a or b or c"),
             ("!(!a *)", "a"),

@@ -2,47 +2,47 @@
 
 use std::fmt;
 
-use super::super::quote::{InQuotes, Quoted};
-use super::super::regexp::Regexp;
-use super::Subquery;
+use super::super::quote::{AlwaysQuoted, MaybeQuoted};
+use super::super::regexp::FilterRegexp;
+use super::ValueSubquery;
 use super::field::write_separated;
 use crate::go::quote::unquote_prefix;
 
-/// Streams that satisfy one of the alternatives. No test at all selects every stream.
+/// Selects the streams that satisfy any of the alternatives. A selector without conditions matches every stream.
 #[derive(Debug, Clone, PartialEq)]
 pub struct StreamSelector {
-    /// Alternatives; each is a list of tests that all must hold.
+    /// The alternatives. Each is a list of conditions that must all hold.
     pub any_of: Vec<Vec<StreamTest>>,
 }
 
-/// A test of one label.
+/// A condition on one stream label.
 #[derive(Debug, Clone, PartialEq)]
 pub struct StreamTest {
     /// Name of the label; a missing label has the value "".
     pub label: String,
-    /// What its value must be.
+    /// The condition on the label's value.
     pub test: StreamMatch,
 }
 
-/// What the value of a label must be. Expressions must match the whole value.
+/// A condition on a label value. Regular expressions must match the whole value.
 #[derive(Debug, Clone, PartialEq)]
 pub enum StreamMatch {
     Equal(String),
     NotEqual(String),
-    Regexp(Regexp),
-    NotRegexp(Regexp),
+    Regexp(FilterRegexp),
+    NotRegexp(FilterRegexp),
 }
 
 impl StreamSelector {
-    /// True when a stream with these labels is selected. `label` returns the value of a label, "" when it is missing.
+    /// True if the selector matches a stream. `label` returns the value of a label, or "" if it is missing.
     pub fn matches<'v>(&self, label: impl Fn(&str) -> &'v str) -> bool {
         self.any_of
             .iter()
             .any(|tests| tests.iter().all(|test| test.matches(label(&test.label))))
     }
 
-    /// True when the stream with this canonical name, `{a="x",b="y"}`, is selected; false for text that is no such
-    /// name.
+    /// True if the selector matches the stream with this canonical name, such as `{a="x",b="y"}`. False if `name` is
+    /// malformed.
     pub fn matches_name(&self, name: &str) -> bool {
         let Some(labels) = parse_stream_name(name) else {
             return false;
@@ -57,7 +57,7 @@ impl StreamSelector {
 }
 
 impl StreamTest {
-    /// Whether a stream with this value of the label is selected.
+    /// True if the label value satisfies the condition.
     pub fn matches(&self, value: &str) -> bool {
         match &self.test {
             StreamMatch::Equal(expected) => value == expected,
@@ -100,16 +100,16 @@ impl fmt::Display for StreamTest {
             StreamMatch::Regexp(regexp) => ("=~", regexp.text()),
             StreamMatch::NotRegexp(regexp) => ("!~", regexp.text()),
         };
-        write!(f, "{}{operator}{}", Quoted(&self.label), InQuotes(value))
+        write!(f, "{}{operator}{}", MaybeQuoted(&self.label), AlwaysQuoted(value))
     }
 }
 
 /// The id of a stream: tenant and hash of the labels.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct StreamId(pub [u8; 24]);
+pub struct LogStreamId(pub [u8; 24]);
 
-impl StreamId {
-    /// Reads 48 hexadecimal digits.
+impl LogStreamId {
+    /// Parses 48 hexadecimal digits.
     pub fn parse(s: &str) -> Option<Self> {
         let mut id = [0; 24];
         if s.len() != 2 * id.len() || !s.bytes().all(|b| b.is_ascii_hexdigit()) {
@@ -122,7 +122,7 @@ impl StreamId {
     }
 }
 
-impl fmt::Display for StreamId {
+impl fmt::Display for LogStreamId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
     }
@@ -130,14 +130,14 @@ impl fmt::Display for StreamId {
 
 /// The ids that `_stream_id:` selects.
 #[derive(Debug, Clone, PartialEq)]
-pub enum StreamIds {
-    /// Given in the query.
-    List(Vec<StreamId>),
+pub enum StreamIdFilter {
+    /// Literal ids.
+    List(Vec<LogStreamId>),
     /// The result of a query that is executed first.
-    Query(Box<Subquery>),
+    Query(Box<ValueSubquery>),
 }
 
-impl fmt::Display for StreamIds {
+impl fmt::Display for StreamIdFilter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::List(ids) if ids.len() == 1 => write_separated(f, ids, ","),

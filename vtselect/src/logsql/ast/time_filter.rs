@@ -2,14 +2,14 @@
 
 use std::fmt;
 
-use super::super::value::{DAY, TimeRange, WEEK};
+use super::super::value::{DAY, LogsqlTimeRange, WEEK};
 
-/// `_time:5m`, `_time:[a, b) offset 1h`: a range of time, with the moment of parsing as "now".
+/// `_time:5m`, `_time:[a, b) offset 1h`: a time range. Relative times are resolved when the query is parsed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TimeFilter {
-    /// The range, the offset applied.
-    pub range: TimeRange,
-    /// The filter as the canonical text shows it, after `_time:`.
+    /// The range, with the offset applied.
+    pub range: LogsqlTimeRange,
+    /// The canonical text of the filter, without `_time:`.
     pub text: String,
 }
 
@@ -20,11 +20,11 @@ pub struct DayRange {
     pub start: i64,
     /// Last nanosecond of the day that is in the range.
     pub end: i64,
-    /// The range goes on over midnight: it begins later in the day than it ends.
+    /// True if the range wraps around midnight, so that it starts later in the day than it ends.
     pub wraps: bool,
-    /// Nanoseconds that the clock is ahead of UTC.
+    /// UTC offset of the time zone, in nanoseconds.
     pub offset: i64,
-    /// The brackets, bounds and offset as the canonical text shows them.
+    /// The canonical text of the brackets, bounds and offset.
     pub text: String,
 }
 
@@ -35,47 +35,48 @@ pub struct WeekRange {
     pub start: i8,
     /// Last day, 6 for Saturday.
     pub end: i8,
-    /// The range goes on over Saturday: it begins later in the week than it ends.
+    /// True if the range wraps around the end of Saturday, so that it starts later in the week than it ends.
     pub wraps: bool,
-    /// Nanoseconds that the clock by which days begin is ahead of UTC; of a day or more, by which the days are later.
+    /// UTC offset of the time zone, in nanoseconds. A magnitude of one day or more instead shifts the days later by
+    /// this amount.
     pub offset: i64,
-    /// The brackets, bounds and offset as the canonical text shows them.
+    /// The canonical text of the brackets, bounds and offset.
     pub text: String,
 }
 
 impl DayRange {
-    /// True when the unix time is in the range.
+    /// True if the Unix timestamp `ns` is in the range.
     pub fn contains(&self, ns: i64) -> bool {
         let time = ns.saturating_add(self.offset).rem_euclid(DAY);
-        within(time, self.start, self.end, self.wraps)
+        in_cyclic_range(time, self.start, self.end, self.wraps)
     }
 }
 
 impl WeekRange {
-    /// True when the unix time is in the range.
+    /// True if the Unix timestamp `ns` is in the range.
     pub fn contains(&self, ns: i64) -> bool {
         let local = match self.offset {
             zone if zone.saturating_abs() < DAY => ns.saturating_add(zone),
-            later => ns.saturating_sub(later),
+            shift => ns.saturating_sub(shift),
         };
         // 1970-01-01 was a Thursday, day 4.
         let day = (local.rem_euclid(WEEK) / DAY + 4) % 7;
-        within(day, self.start.into(), self.end.into(), self.wraps)
+        in_cyclic_range(day, self.start.into(), self.end.into(), self.wraps)
     }
 
-    /// Lets the clock by which days begin go ahead by so many nanoseconds more.
-    pub fn move_ahead(&mut self, nanos: i64) {
+    /// Advances the clock that determines day boundaries by another `nanos` nanoseconds.
+    pub fn advance_clock(&mut self, nanos: i64) {
         let clock = match self.offset {
             zone if zone.saturating_abs() < DAY => zone,
-            later => later.saturating_neg(),
+            shift => shift.saturating_neg(),
         };
         let clock = clock.saturating_add(nanos);
         self.offset = clock.rem_euclid(DAY);
-        let has_days = match self.wraps {
+        let is_non_empty = match self.wraps {
             true => self.start <= 6 || self.end >= 0,
             false => self.start <= self.end,
         };
-        if has_days {
+        if is_non_empty {
             let earlier = |day: i8| (i64::from(day) - clock.div_euclid(DAY)).rem_euclid(7) as i8;
             (self.start, self.end) = (earlier(self.start), earlier(self.end));
             self.wraps = self.start > self.end;
@@ -83,7 +84,7 @@ impl WeekRange {
     }
 }
 
-fn within(value: i64, start: i64, end: i64, wraps: bool) -> bool {
+fn in_cyclic_range(value: i64, start: i64, end: i64, wraps: bool) -> bool {
     if wraps {
         value >= start || value <= end
     } else {
@@ -112,21 +113,21 @@ impl fmt::Display for WeekRange {
 #[cfg(test)]
 mod tests {
     use super::super::super::{ParseContext, parse_filter};
-    use super::super::Filter;
+    use super::super::LogsqlFilter;
     use super::*;
     use common::query::scalar::{HOUR, parse_rfc3339};
 
     fn matches(filter: &str, time: &str) -> bool {
         let ns = parse_rfc3339(time).expect(time);
         match parse_filter(filter, &ParseContext::at(0)).expect(filter) {
-            Filter::DayRange(range) => range.contains(ns),
-            Filter::WeekRange(range) => range.contains(ns),
+            LogsqlFilter::DayRange(range) => range.contains(ns),
+            LogsqlFilter::WeekRange(range) => range.contains(ns),
             other => panic!("{other:?}"),
         }
     }
 
     #[test]
-    fn office_hours_and_nights_anywhere() {
+    fn day_and_week_ranges_handle_offsets_and_wraparound() {
         // 2024-05-06 was a Monday.
         for (filter, inside, outside) in [
             (
@@ -179,13 +180,13 @@ mod tests {
             assert!(matches(&filter, inside), "{filter} {inside}");
             assert!(!matches(&filter, outside), "{filter} {outside}");
         }
-        for nothing in [
+        for empty_range in [
             "day_range[08:00, 08:00)",
             "week_range(Mon, Tue)",
             "week_range(Sat, Sun)",
             "week_range[Mon, Mon)",
         ] {
-            let filter = format!("_time:{nothing}");
+            let filter = format!("_time:{empty_range}");
             for day in 0..7 {
                 let time = format!("2024-05-{:02}T08:00:00Z", 6 + day);
                 assert!(!matches(&filter, &time), "{filter} {time}");
@@ -195,13 +196,13 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn a_range_and_what_is_left_make_a_day(from in 0..24i64, to in 0..24i64, zone in -12..=14i64, time: i32) {
+        fn a_day_range_and_its_complement_cover_the_day(from in 0..24i64, to in 0..24i64, zone in -12..=14i64, time: i32) {
             proptest::prop_assume!(from != to);
             let ns = i64::from(time) * 1_000_000_000;
             let part = |from, to| {
                 let filter = format!("_time:day_range[{from:02}:00, {to:02}:00) offset {zone}h");
                 match parse_filter(&filter, &ParseContext::at(0)).expect("valid") {
-                    Filter::DayRange(range) => range.contains(ns),
+                    LogsqlFilter::DayRange(range) => range.contains(ns),
                     other => panic!("{other:?}"),
                 }
             };

@@ -1,34 +1,34 @@
-//! Why a query could not be executed. Front APIs map the kind to their status once.
+//! Query execution errors. The query APIs map each variant to a status code in one place.
 
 use common::contract::QueryError;
 
-/// What can go wrong while rows go through a query.
+/// An error that occurs while executing a query.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ExecError {
-    /// A part of the language that is parsed and not executed, such as "pipe `x`". HTTP 400.
+    /// A language feature that is parsed but cannot be executed, such as "pipe `x`". HTTP 400.
     #[error("{0} is not supported")]
     Unsupported(String),
-    /// A part of the query needs more memory than the query may have. HTTP 422.
+    /// A part of the query exceeds the query's memory budget. HTTP 422.
     #[error("{part} needs more than the query's memory budget of {limit_bytes} bytes")]
     OverBudget {
         /// The part of the query, such as "pipe `sort`".
         part: String,
-        /// What the whole query may hold.
+        /// Memory budget of the whole query.
         limit_bytes: usize,
     },
-    /// The query asks for something impossible. HTTP 400.
+    /// The query is invalid and cannot be executed. HTTP 400.
     #[error("{0}")]
     Invalid(String),
-    /// The client went away.
+    /// The client disconnected.
     #[error("the query was cancelled")]
     Cancelled,
-    /// The rows could not be had.
+    /// Reading the input rows failed.
     #[error(transparent)]
     Source(QueryError),
 }
 
 impl ExecError {
-    /// A pipe that is parsed and not executed.
+    /// Creates the error for a pipe that is parsed but cannot be executed.
     pub fn unsupported_pipe(name: &str) -> Self {
         Self::Unsupported(format!("pipe `{name}`"))
     }

@@ -1,68 +1,69 @@
-//! Distinct tuples of values, numbered in the order of their first row.
+//! Hash table for grouping rows. Distinct key tuples are numbered in order of first appearance.
 
 use hashbrown::{DefaultHashBuilder, HashTable};
 use std::hash::{BuildHasher, Hasher};
 use std::sync::Arc;
 
-use super::{Rows, Text};
+use super::{ArcStr, RowBlock};
 
-/// Whether rows that are grouped by this field are of one trace. They [count once](common::query::AggregateQuery::is_by_trace) then.
-pub(super) fn names_trace(field: &str) -> bool {
+/// True if grouping by this field puts a single trace in each group. Its rows then [count
+/// once](common::query::AggregateQuery::groups_by_trace), regardless of their weight.
+pub(super) fn is_trace_id_field(field: &str) -> bool {
     field == "trace_id"
 }
 
-/// The values of a column; empty ones where there is no such column.
+/// Borrowed values of a column. A missing column reads as empty strings.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Values<'a>(&'a [Text]);
+pub(super) struct ColumnSlice<'a>(&'a [ArcStr]);
 
-impl<'a> Values<'a> {
-    /// The column of this name.
-    pub(super) fn of(rows: &'a Rows, name: &str) -> Self {
+impl<'a> ColumnSlice<'a> {
+    /// Borrows the named column.
+    pub(super) fn for_field(rows: &'a RowBlock, name: &str) -> Self {
         Self(rows.column(name).map_or(&[], |column| &column.values))
     }
 
-    /// The columns of these names.
-    pub(super) fn of_all(rows: &'a Rows, names: &[String]) -> Vec<Self> {
-        names.iter().map(|name| Self::of(rows, name)).collect()
+    /// Borrows the named columns.
+    pub(super) fn for_fields(rows: &'a RowBlock, names: &[String]) -> Vec<Self> {
+        names.iter().map(|name| Self::for_field(rows, name)).collect()
     }
 
     pub(super) fn get(self, row: usize) -> &'a str {
         self.0.get(row).map_or("", |value| value)
     }
 
-    pub(super) fn of_slice(values: &'a [Text]) -> Self {
+    pub(super) fn from_slice(values: &'a [ArcStr]) -> Self {
         Self(values)
     }
 
-    /// The value, unless there is no such column.
-    pub(super) fn value(self, row: usize) -> Option<&'a Text> {
+    /// Returns the row's value, or `None` if the column is missing.
+    pub(super) fn value(self, row: usize) -> Option<&'a ArcStr> {
         self.0.get(row)
     }
 
-    pub(super) fn text(self, row: usize) -> Text {
+    pub(super) fn get_cloned(self, row: usize) -> ArcStr {
         self.0.get(row).cloned().unwrap_or_default()
     }
 
-    fn is_same(self, row: usize, other: &Text) -> bool {
+    fn equals_at(self, row: usize, other: &ArcStr) -> bool {
         self.0
             .get(row)
             .map_or(other.is_empty(), |value| Arc::ptr_eq(value, other) || value == other)
     }
 }
 
-/// The tuples. All have the same number of values.
+/// A set of distinct key tuples, all with the same number of values.
 #[derive(Debug)]
-pub(super) struct Groups {
+pub(super) struct GroupKeyTable {
     width: usize,
     table: HashTable<usize>,
     hashes: Vec<u64>,
-    keys: Vec<Text>,
+    keys: Vec<ArcStr>,
     hasher: DefaultHashBuilder,
-    last: Option<usize>,
+    last_group: Option<usize>,
 }
 
-impl Groups {
-    /// No tuples yet; each will have `width` values.
+impl GroupKeyTable {
+    /// Creates an empty table for tuples of `width` values.
     pub(super) fn new(width: usize) -> Self {
         Self {
             width,
@@ -70,65 +71,66 @@ impl Groups {
             hashes: Vec::new(),
             keys: Vec::new(),
             hasher: DefaultHashBuilder::default(),
-            last: None,
+            last_group: None,
         }
     }
 
-    /// How many tuples there are.
+    /// Number of groups.
     pub(super) fn len(&self) -> usize {
         self.hashes.len()
     }
 
-    /// The values of a tuple.
-    pub(super) fn key(&self, group: usize) -> &[Text] {
+    /// Returns the key tuple of a group.
+    pub(super) fn key(&self, group: usize) -> &[ArcStr] {
         self.keys
             .get(group * self.width..(group + 1) * self.width)
             .unwrap_or(&[])
     }
 
-    /// The number of the row's tuple, if it was seen.
-    pub(super) fn find(&self, columns: &[Values<'_>], row: usize) -> Option<usize> {
+    /// Returns the index of the row's group, if it exists.
+    pub(super) fn find(&self, columns: &[ColumnSlice<'_>], row: usize) -> Option<usize> {
         self.find_hash(self.hash(columns, row), columns, row)
     }
 
-    /// The number of the row's tuple, and the memory that it takes if it is a new one, else 0.
-    pub(super) fn add(&mut self, columns: &[Values<'_>], row: usize) -> (usize, usize) {
-        // Rows that follow each other are often alike.
-        if let Some(last) = self.last.filter(|last| self.matches(*last, columns, row)) {
+    /// Finds or creates the row's group. Returns its index and the number of bytes added, which is 0 for an existing
+    /// group.
+    pub(super) fn add(&mut self, columns: &[ColumnSlice<'_>], row: usize) -> (usize, usize) {
+        // Consecutive rows often have the same key.
+        if let Some(last) = self.last_group.filter(|last| self.matches(*last, columns, row)) {
             return (last, 0);
         }
         let hash = self.hash(columns, row);
         if let Some(group) = self.find_hash(hash, columns, row) {
-            self.last = Some(group);
+            self.last_group = Some(group);
             return (group, 0);
         }
         let group = self.hashes.len();
         let Self { hashes, table, .. } = self;
         hashes.push(hash);
         table.insert_unique(hash, group, |group| hashes.get(*group).copied().unwrap_or_default());
-        self.keys.extend(columns.iter().map(|column| column.text(row)));
-        self.last = Some(group);
-        let texts: usize = columns
+        self.keys.extend(columns.iter().map(|column| column.get_cloned(row)));
+        self.last_group = Some(group);
+        let key_bytes: usize = columns
             .iter()
-            .map(|column| size_of::<Text>() + column.get(row).len())
+            .map(|column| size_of::<ArcStr>() + column.get(row).len())
             .sum();
-        (group, texts + 4 * size_of::<usize>())
+        (group, key_bytes + 4 * size_of::<usize>())
     }
 
-    fn find_hash(&self, hash: u64, columns: &[Values<'_>], row: usize) -> Option<usize> {
+    fn find_hash(&self, hash: u64, columns: &[ColumnSlice<'_>], row: usize) -> Option<usize> {
         let found = self.table.find(hash, |group| self.matches(*group, columns, row));
         found.copied()
     }
 
-    fn matches(&self, group: usize, columns: &[Values<'_>], row: usize) -> bool {
+    fn matches(&self, group: usize, columns: &[ColumnSlice<'_>], row: usize) -> bool {
         let key = self.key(group);
         columns
             .iter()
             .zip(key)
-            .all(|(column, value)| column.is_same(row, value))
+            .all(|(column, value)| column.equals_at(row, value))
     }
 
-    fn hash(&self, columns: &[Values<'_>], row: usize) -> u64 {
+    fn hash(&self, columns: &[ColumnSlice<'_>], row: usize) -> u64 {
         let mut hasher = self.hasher.build_hasher();
         for column in columns {
             hasher.write(column.get(row).as_bytes());
@@ -137,9 +139,10 @@ impl Groups {
         hasher.finish()
     }
 
-    /// A row for each of the chosen tuples, with its values under these names. Of values of one name the last counts.
-    pub(super) fn rows(&self, names: &[String], groups: &[usize]) -> Rows {
-        let mut rows = Rows::new(groups.len());
+    /// Returns one row per given group, with the key values in the columns `names`. If a name is repeated, the last
+    /// value wins.
+    pub(super) fn to_rows(&self, names: &[String], groups: &[usize]) -> RowBlock {
+        let mut rows = RowBlock::new(groups.len());
         for (i, name) in names.iter().enumerate() {
             let values = groups
                 .iter()
@@ -149,11 +152,11 @@ impl Groups {
         rows
     }
 
-    /// The tuples in the order of `partition by`: by the length of each value, then by its bytes.
+    /// Returns the groups in `partition by` order: each value is compared by length, then bytewise.
     pub(super) fn in_partition_order(&self) -> Vec<usize> {
         let mut groups: Vec<usize> = (0..self.len()).collect();
-        let size = |group: &usize| self.key(*group).iter().map(|value| (value.len(), value.clone()));
-        groups.sort_by(|a, b| size(a).cmp(size(b)));
+        let sort_key = |group: &usize| self.key(*group).iter().map(|value| (value.len(), value.clone()));
+        groups.sort_by(|a, b| sort_key(a).cmp(sort_key(b)));
         groups
     }
 }
@@ -163,15 +166,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tuples_are_numbered_by_first_row() {
-        let rows = Rows::from_pairs(&[
+    fn groups_are_numbered_in_order_of_first_appearance() {
+        let rows = RowBlock::from_pairs(&[
             vec![("a", "x"), ("b", "yz")],
             vec![("a", "xy"), ("b", "z")],
             vec![("a", "x"), ("b", "yz")],
             vec![("b", "yz")],
         ]);
-        let columns = Values::of_all(&rows, &["a".into(), "b".into(), "none".into()]);
-        let mut groups = Groups::new(3);
+        let columns = ColumnSlice::for_fields(&rows, &["a".into(), "b".into(), "none".into()]);
+        let mut groups = GroupKeyTable::new(3);
         let numbers: Vec<usize> = (0..4).map(|row| groups.add(&columns, row).0).collect();
         assert_eq!(numbers, [0, 1, 0, 2]);
         assert_eq!(groups.add(&columns, 3), (2, 0));

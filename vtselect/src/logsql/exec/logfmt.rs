@@ -1,9 +1,9 @@
-//! Logfmt, `a=b c="d e"`, as pipes write it.
+//! The logfmt encoding (`a=b c="d e"`) used by pipes.
 
 use super::json;
-pub use crate::go::logfmt::read;
+pub use crate::go::logfmt::parse;
 
-/// The non-empty fields as logfmt; values with spaces, quotes or control characters are quoted as in JSON.
+/// Encodes the non-empty fields as logfmt. Values with spaces, quotes or control characters are quoted as in JSON.
 pub fn write<'f>(fields: impl Iterator<Item = (&'f str, &'f str)>) -> String {
     let mut out = String::new();
     for (name, value) in fields.filter(|(_, value)| !value.is_empty()) {

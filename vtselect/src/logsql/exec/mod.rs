@@ -1,7 +1,6 @@
-//! Execution of LogsQL over rows of texts: what is not pushed down to the storage nodes, and the meaning of everything
-//! that is. It knows no spans, no columns of the engine and no HTTP.
+//! Executes LogsQL over rows of strings. It runs the parts of a query that are not pushed down to the storage nodes,
+//! and defines the semantics of those that are. It is independent of spans, storage engine columns and HTTP.
 
-mod account;
 mod error;
 pub mod filters;
 mod groups;
@@ -9,13 +8,14 @@ pub mod json;
 pub mod logfmt;
 pub mod pipeline;
 pub mod pipes;
+mod reservation;
 mod row_store;
 pub mod rows;
 pub mod stats;
 pub mod syslog;
 
-pub use account::Account;
 pub use error::ExecError;
-pub use pipeline::{ExecContext, Flow, NoSubqueries, Out, Pipe, Pipeline, Subqueries};
+pub use pipeline::{ExecContext, LogsqlPipeline, NoSubqueries, PipeExec, RowBlockSink, RowDemand, SubqueryRunner};
 pub(in crate::logsql) use pipes::subquery_values;
-pub use rows::{Rows, Text};
+pub use reservation::MemoryReservation;
+pub use rows::{ArcStr, RowBlock};

@@ -1,77 +1,77 @@
-//! A chain of pipes that blocks of rows are pushed through.
+//! A push-based chain of pipes that processes blocks of rows.
 //!
-//! A pipe passes rows on as soon as it can, holds what it must within the memory budget of the query, and says when it
-//! needs no more rows, so that what is in front of it can stop. It does not know where rows come from or go to.
+//! A pipe emits rows as early as it can, charges any rows it buffers to the query's memory budget, and signals when it
+//! needs no more input so that upstream stages can stop. It does not know the source or the destination of the rows.
 
 use common::contract::QueryContext;
-use common::schedule::give_way;
+use common::schedule::maybe_yield;
 use std::sync::Arc;
 
-use super::super::ast::{self, Query};
-use super::{ExecError, Rows, pipes};
+use super::super::ast::{self, LogsqlQuery};
+use super::{ExecError, RowBlock, pipes};
 
-/// Most pipes in one query: each takes stack while rows go through.
+/// Maximum number of pipes in a query. Each pipe uses stack space while rows are pushed through it.
 const MAX_PIPES: usize = 256;
 
-/// Whether more rows are of use.
+/// Tells the producer whether to send more rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Flow {
+pub enum RowDemand {
     /// More rows may change the result.
     More,
     /// More rows would be dropped.
     Enough,
 }
 
-/// Takes blocks of rows.
-pub type Out<'a> = dyn FnMut(Rows) -> Result<Flow, ExecError> + 'a;
+/// Callback that consumes blocks of rows.
+pub type RowBlockSink<'a> = dyn FnMut(RowBlock) -> Result<RowDemand, ExecError> + 'a;
 
-/// A step that rows go through.
-pub trait Pipe: Send {
-    /// Takes a block; `out` takes what follows from it already. The answer says whether more blocks are of use.
-    fn push(&mut self, rows: Rows, out: &mut Out<'_>) -> Result<Flow, ExecError>;
+/// The executable form of a pipe: one stage of a pipeline.
+pub trait PipeExec: Send {
+    /// Processes a block and sends any output that is ready to `out`. Returns whether more input is needed.
+    fn push(&mut self, rows: RowBlock, out: &mut RowBlockSink<'_>) -> Result<RowDemand, ExecError>;
 
-    /// The input has ended: `out` takes the rest. Called once.
-    fn finish(&mut self, _out: &mut Out<'_>) -> Result<(), ExecError> {
+    /// Sends the remaining output to `out`. Called once, at the end of the input.
+    fn finish(&mut self, _out: &mut RowBlockSink<'_>) -> Result<(), ExecError> {
         Ok(())
     }
 }
 
-/// Executes the queries inside of pipes.
-pub trait Subqueries: Send + Sync {
-    /// Gives the rows of the query to `out` until there are no more or `out` has enough.
-    fn run(&self, query: &Query, out: &mut Out<'_>) -> Result<(), ExecError>;
+/// Executes the subqueries that appear in pipes.
+pub trait SubqueryRunner: Send + Sync {
+    /// Sends the query's rows to `out` until they are exhausted or `out` needs no more.
+    fn run(&self, query: &LogsqlQuery, out: &mut RowBlockSink<'_>) -> Result<(), ExecError>;
 
-    /// The same for rows that go on through the pipes, which may count them.
-    fn run_with_weights(&self, query: &Query, out: &mut Out<'_>) -> Result<(), ExecError> {
+    /// Like `run`, but preserves row weights, because the rows continue through pipes that may count them.
+    fn run_with_weights(&self, query: &LogsqlQuery, out: &mut RowBlockSink<'_>) -> Result<(), ExecError> {
         self.run(query, out)
     }
 }
 
-/// Refuses every subquery.
+/// Rejects every subquery.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct NoSubqueries;
 
-impl Subqueries for NoSubqueries {
-    fn run(&self, _: &Query, _: &mut Out<'_>) -> Result<(), ExecError> {
+impl SubqueryRunner for NoSubqueries {
+    fn run(&self, _: &LogsqlQuery, _: &mut RowBlockSink<'_>) -> Result<(), ExecError> {
         Err(ExecError::Unsupported("a subquery at this position".to_owned()))
     }
 }
 
-/// What the execution of a query depends on besides the query.
+/// The environment in which a query is executed.
 #[derive(Clone)]
 pub struct ExecContext {
-    /// Deadline, cancellation and memory.
+    /// Deadline, cancellation and memory budget.
     pub query: QueryContext,
-    /// The moment the query is evaluated at, unix nanoseconds.
+    /// Evaluation time of the query, in Unix nanoseconds.
     pub now: i64,
-    /// What `rate()` and `rate_sum()` divide by.
+    /// Number of seconds by which `rate()` and `rate_sum()` divide.
     pub rate_seconds: f64,
-    /// Executes the queries inside of pipes.
-    pub subqueries: Arc<dyn Subqueries>,
+    /// Executes the subqueries that appear in pipes.
+    pub subqueries: Arc<dyn SubqueryRunner>,
 }
 
 impl ExecContext {
-    /// A context without subqueries, in which a rate is per one second.
+    /// Creates a context that rejects subqueries and computes rates over one second.
     pub fn new(query: QueryContext, now: i64) -> Self {
         Self {
             query,
@@ -82,15 +82,15 @@ impl ExecContext {
     }
 }
 
-/// The pipes of a query.
-pub struct Pipeline {
-    pipes: Vec<Box<dyn Pipe>>,
+/// The executable pipes of a query.
+pub struct LogsqlPipeline {
+    pipes: Vec<Box<dyn PipeExec>>,
     query: QueryContext,
-    flow: Flow,
+    demand: RowDemand,
 }
 
-impl Pipeline {
-    /// Makes the pipes ready; an error for those that are not supported.
+impl LogsqlPipeline {
+    /// Builds the pipeline. Fails if a pipe is not supported.
     pub fn new(pipes: &[ast::Pipe], context: &ExecContext) -> Result<Self, ExecError> {
         if pipes.len() > MAX_PIPES {
             let reason = format!("the query has {} pipes, at most {MAX_PIPES} are allowed", pipes.len());
@@ -100,31 +100,31 @@ impl Pipeline {
         Ok(Self {
             pipes: pipes.collect::<Result<_, _>>()?,
             query: context.query.clone(),
-            flow: Flow::More,
+            demand: RowDemand::More,
         })
     }
 
-    /// Takes a block of rows; `out` takes what comes out at the end. Once the answer is [`Flow::Enough`], further
-    /// blocks are dropped.
-    pub fn push(&mut self, rows: Rows, out: &mut Out<'_>) -> Result<Flow, ExecError> {
+    /// Pushes a block of rows through the pipes and sends the output of the last one to `out`. Once this has returned
+    /// [`RowDemand::Enough`], further blocks are dropped.
+    pub fn push(&mut self, rows: RowBlock, out: &mut RowBlockSink<'_>) -> Result<RowDemand, ExecError> {
         self.query.check()?;
-        give_way()?;
-        if self.flow == Flow::More && !rows.is_empty() {
-            self.flow = push_through(&mut self.pipes, rows, out)?;
+        maybe_yield()?;
+        if self.demand == RowDemand::More && !rows.is_empty() {
+            self.demand = push_through(&mut self.pipes, rows, out)?;
         }
-        Ok(self.flow)
+        Ok(self.demand)
     }
 
-    /// The input has ended: `out` takes the rest.
-    pub fn finish(mut self, out: &mut Out<'_>) -> Result<(), ExecError> {
+    /// Signals the end of the input and sends the remaining output to `out`.
+    pub fn finish(mut self, out: &mut RowBlockSink<'_>) -> Result<(), ExecError> {
         let mut pipes = self.pipes.as_mut_slice();
         while let Some((first, rest)) = pipes.split_first_mut() {
             self.query.check()?;
-            give_way()?;
+            maybe_yield()?;
             let query = &self.query;
             first.finish(&mut |rows| {
                 query.check()?;
-                give_way()?;
+                maybe_yield()?;
                 push_through(rest, rows, out)
             })?;
             pipes = rest;
@@ -133,9 +133,13 @@ impl Pipeline {
     }
 }
 
-fn push_through(pipes: &mut [Box<dyn Pipe>], rows: Rows, out: &mut Out<'_>) -> Result<Flow, ExecError> {
+fn push_through(
+    pipes: &mut [Box<dyn PipeExec>],
+    rows: RowBlock,
+    out: &mut RowBlockSink<'_>,
+) -> Result<RowDemand, ExecError> {
     if rows.is_empty() {
-        return Ok(Flow::More);
+        return Ok(RowDemand::More);
     }
     match pipes.split_first_mut() {
         None => out(rows),

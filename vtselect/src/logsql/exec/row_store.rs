@@ -1,35 +1,35 @@
-//! Rows that a pipe holds until it knows which of them to pass on, and in which order.
+//! Row buffer for pipes that must see their input before they can decide which rows to emit, and in which order.
 
 use hashbrown::HashMap;
 
 use super::rows::RowColumn;
-use super::{Account, ExecError, Flow, Out, Rows, Text};
+use super::{ArcStr, ExecError, MemoryReservation, RowBlock, RowBlockSink, RowDemand};
 
-/// Rows in one block that is passed on.
-const BLOCK: usize = 1_024;
+/// Number of rows per output block.
+const OUTPUT_BLOCK_ROWS: usize = 1_024;
 
-/// Rows by number. Columns are those of all rows, in the order they appeared.
+/// Buffered rows, addressed by index. The columns are the union of all rows' columns, in order of first appearance.
 #[derive(Debug, Default)]
 pub(super) struct RowStore {
     columns: Vec<RowColumn>,
-    places: HashMap<Text, usize>,
+    column_indexes: HashMap<ArcStr, usize>,
     len: usize,
-    /// Of the rows up to the last one that came with a weight
+    /// Row weights. Rows beyond the end have weight 1.
     weights: Vec<u32>,
 }
 
 impl RowStore {
-    /// How many rows there are.
+    /// Number of rows.
     pub(super) fn len(&self) -> usize {
         self.len
     }
 
-    /// The columns; each has a value for every row.
+    /// Returns the columns. Each has a value for every row.
     pub(super) fn columns(&self) -> &[RowColumn] {
         &self.columns
     }
 
-    /// For how many spans a row stands.
+    /// Number of spans that the row represents.
     pub(super) fn weight(&self, row: usize) -> u32 {
         self.weights.get(row).copied().unwrap_or(1)
     }
@@ -38,109 +38,117 @@ impl RowStore {
         if weight > 1 && self.weights.len() <= row {
             self.weights.resize(row + 1, 1);
         }
-        if let Some(own) = self.weights.get_mut(row) {
-            *own = weight;
+        if let Some(entry) = self.weights.get_mut(row) {
+            *entry = weight;
         }
     }
 
-    /// Adds all rows of a block; their numbers follow those that there are.
-    pub(super) fn append(&mut self, rows: Rows, account: &mut Account) -> Result<(), ExecError> {
-        account.grow(rows.memory_bytes())?;
+    /// Appends all rows of a block. Their indexes follow those of the existing rows.
+    pub(super) fn append(&mut self, rows: RowBlock, memory: &mut MemoryReservation) -> Result<(), ExecError> {
+        memory.grow(rows.memory_bytes())?;
         let len = self.len + rows.len();
         if rows.has_weights() {
             (0..rows.len()).for_each(|row| self.set_weight(self.len + row, rows.weight(row)));
         }
         for column in rows.columns {
-            let place = self.place(&column.name);
-            if let Some(own) = self.columns.get_mut(place) {
-                own.values.extend(column.values);
+            let index = self.find_or_add_column(&column.name);
+            if let Some(target) = self.columns.get_mut(index) {
+                target.values.extend(column.values);
             }
         }
         self.len = len;
         self.columns
             .iter_mut()
-            .for_each(|column| column.values.resize(len, Text::default()));
+            .for_each(|column| column.values.resize(len, ArcStr::default()));
         Ok(())
     }
 
-    /// The places of the block's columns, for [`Self::put`].
-    pub(super) fn places(&mut self, rows: &Rows) -> Vec<usize> {
-        rows.columns.iter().map(|column| self.place(&column.name)).collect()
+    /// Maps the block's columns to column indexes in the store, for [`Self::put`]. Missing columns are added.
+    pub(super) fn map_columns(&mut self, rows: &RowBlock) -> Vec<usize> {
+        rows.columns
+            .iter()
+            .map(|column| self.find_or_add_column(&column.name))
+            .collect()
     }
 
-    /// Adds one row of a block and gives its number; in the place of an old row, if that is given.
+    /// Stores one row of a block and returns its index. If `replaced` is given, the row overwrites the row at that
+    /// index.
     pub(super) fn put(
         &mut self,
-        old: Option<usize>,
-        rows: &Rows,
+        replaced: Option<usize>,
+        rows: &RowBlock,
         row: usize,
-        places: &[usize],
-        account: &mut Account,
+        column_indexes: &[usize],
+        memory: &mut MemoryReservation,
     ) -> Result<usize, ExecError> {
-        let slot = old.unwrap_or(self.len);
-        if old.is_some() {
-            account.shrink(self.row_bytes(slot));
+        let slot = replaced.unwrap_or(self.len);
+        if replaced.is_some() {
+            memory.shrink(self.row_bytes(slot));
             for column in &mut self.columns {
                 if let Some(value) = column.values.get_mut(slot) {
-                    *value = Text::default();
+                    *value = ArcStr::default();
                 }
             }
         } else {
             self.len += 1;
             for column in &mut self.columns {
-                column.values.push(Text::default());
+                column.values.push(ArcStr::default());
             }
         }
-        for (column, place) in rows.columns.iter().zip(places) {
-            let value = self.columns.get_mut(*place).and_then(|own| own.values.get_mut(slot));
+        for (column, index) in rows.columns.iter().zip(column_indexes) {
+            let value = self
+                .columns
+                .get_mut(*index)
+                .and_then(|target| target.values.get_mut(slot));
             if let (Some(value), Some(new)) = (value, column.values.get(row)) {
                 *value = new.clone();
             }
         }
         self.set_weight(slot, rows.weight(row));
-        account.grow(self.row_bytes(slot))?;
+        memory.grow(self.row_bytes(slot))?;
         Ok(slot)
     }
 
     fn row_bytes(&self, slot: usize) -> usize {
         let values = self.columns.iter().filter_map(|column| column.values.get(slot));
-        values.map(|value| size_of::<Text>() + value.len()).sum()
+        values.map(|value| size_of::<ArcStr>() + value.len()).sum()
     }
 
-    fn place(&mut self, name: &Text) -> usize {
-        if let Some(place) = self.places.get(name) {
-            return *place;
+    fn find_or_add_column(&mut self, name: &ArcStr) -> usize {
+        if let Some(index) = self.column_indexes.get(name) {
+            return *index;
         }
-        let place = self.columns.len();
-        self.places.insert(name.clone(), place);
+        let index = self.columns.len();
+        self.column_indexes.insert(name.clone(), index);
         self.columns.push(RowColumn {
             name: name.clone(),
-            values: vec![Text::default(); self.len],
+            values: vec![ArcStr::default(); self.len],
         });
-        place
+        index
     }
 
-    /// Moves rows out in the given order, in blocks, until `out` has enough. A row may be named once. `finish` changes
-    /// each block; it is told the place of the block's first row in the order.
+    /// Emits the rows listed in `order` in blocks, until `out` needs no more. Values are moved, so each row may be
+    /// listed only once. `finish` post-processes each block and receives the position of the block's first row in
+    /// `order`.
     pub(super) fn emit(
         mut self,
         order: &[usize],
-        finish: impl Fn(&mut Rows, usize),
-        out: &mut Out<'_>,
+        finish: impl Fn(&mut RowBlock, usize),
+        out: &mut RowBlockSink<'_>,
     ) -> Result<(), ExecError> {
-        for (i, numbers) in order.chunks(BLOCK).enumerate() {
-            let mut rows = Rows::new(numbers.len());
+        for (i, row_indexes) in order.chunks(OUTPUT_BLOCK_ROWS).enumerate() {
+            let mut rows = RowBlock::new(row_indexes.len());
             rows.columns = self
                 .columns
                 .iter_mut()
-                .map(|column| take(column, numbers))
+                .map(|column| take_values(column, row_indexes))
                 .filter(|column| column.values.iter().any(|value| !value.is_empty()))
                 .collect();
             if !self.weights.is_empty() {
-                rows.set_weights(numbers.iter().map(|row| self.weight(*row)).collect());
+                rows.set_weights(row_indexes.iter().map(|row| self.weight(*row)).collect());
             }
-            finish(&mut rows, i * BLOCK);
-            if out(rows)? == Flow::Enough {
+            finish(&mut rows, i * OUTPUT_BLOCK_ROWS);
+            if out(rows)? == RowDemand::Enough {
                 break;
             }
         }
@@ -148,10 +156,10 @@ impl RowStore {
     }
 }
 
-fn take(column: &mut RowColumn, numbers: &[usize]) -> RowColumn {
-    let values = numbers
+fn take_values(column: &mut RowColumn, row_indexes: &[usize]) -> RowColumn {
+    let values = row_indexes
         .iter()
-        .map(|number| column.values.get_mut(*number).map(std::mem::take).unwrap_or_default());
+        .map(|row| column.values.get_mut(*row).map(std::mem::take).unwrap_or_default());
     RowColumn {
         name: column.name.clone(),
         values: values.collect(),
@@ -165,23 +173,31 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rows_of_different_columns_stay_whole() {
-        let mut account = Account::new(&QueryContext::unlimited(), "test");
+    fn rows_with_different_columns_are_preserved() {
+        let mut memory = MemoryReservation::new(&QueryContext::unlimited(), "test");
         let mut store = RowStore::default();
         store
-            .append(Rows::from_pairs(&[vec![("a", "1")], vec![("a", "2")]]), &mut account)
+            .append(RowBlock::from_pairs(&[vec![("a", "1")], vec![("a", "2")]]), &mut memory)
             .expect("memory");
-        let more = Rows::from_pairs(&[vec![("b", "3")], vec![("a", "4"), ("b", "5")]]);
-        let places = store.places(&more);
-        assert_eq!(store.put(None, &more, 1, &places, &mut account).expect("memory"), 2);
-        assert_eq!(store.put(Some(0), &more, 0, &places, &mut account).expect("memory"), 0);
+        let more = RowBlock::from_pairs(&[vec![("b", "3")], vec![("a", "4"), ("b", "5")]]);
+        let column_indexes = store.map_columns(&more);
+        assert_eq!(
+            store.put(None, &more, 1, &column_indexes, &mut memory).expect("memory"),
+            2
+        );
+        assert_eq!(
+            store
+                .put(Some(0), &more, 0, &column_indexes, &mut memory)
+                .expect("memory"),
+            0
+        );
         let mut seen = Vec::new();
-        let mut out = |rows: Rows| {
+        let mut out = |rows: RowBlock| {
             seen.push(rows);
-            Ok(Flow::More)
+            Ok(RowDemand::More)
         };
         store.emit(&[2, 0, 1], |_, _| (), &mut out).expect("no error");
-        let expected = Rows::from_pairs(&[vec![("a", "4"), ("b", "5")], vec![("b", "3")], vec![("a", "2")]]);
+        let expected = RowBlock::from_pairs(&[vec![("a", "4"), ("b", "5")], vec![("b", "3")], vec![("a", "2")]]);
         assert_eq!(seen, [expected]);
     }
 }

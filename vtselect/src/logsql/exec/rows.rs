@@ -1,29 +1,30 @@
-//! Rows as pipes see them: named columns of texts, in which a missing value is the empty text.
+//! The row representation used by pipes: named columns of strings, where a missing value is the empty string.
 
 use std::sync::Arc;
 
-/// One value. Cheap to clone, since values repeat and travel through many pipes.
-pub type Text = Arc<str>;
+/// A shared string. It is cheap to clone, because values repeat and pass through many pipes.
+pub type ArcStr = Arc<str>;
 
 /// One named column.
 #[derive(Clone, Debug, PartialEq, Default)]
 pub struct RowColumn {
-    pub name: Text,
-    /// One value for each row
-    pub values: Vec<Text>,
+    pub name: ArcStr,
+    /// One value per row.
+    pub values: Vec<ArcStr>,
 }
 
-/// A block of rows, column by column. Column names are unique; their order is the order of output.
+/// A block of rows in columnar form. Column names are unique, and their order is the output order.
 #[derive(Clone, Debug, PartialEq, Default)]
-pub struct Rows {
+pub struct RowBlock {
     pub columns: Vec<RowColumn>,
     len: usize,
-    /// For how many spans each row stands; empty where all stand for one. No column, so that no pipe drops or changes it
+    /// Number of spans that each row represents, or empty if all weights are 1. This is not a column, so that no pipe
+    /// can drop or modify it.
     weights: Vec<u32>,
 }
 
-impl Rows {
-    /// `len` rows without columns.
+impl RowBlock {
+    /// Creates `len` rows without columns.
     pub fn new(len: usize) -> Self {
         Self {
             columns: Vec::new(),
@@ -32,7 +33,7 @@ impl Rows {
         }
     }
 
-    /// Rows from (name, value) pairs; a name that a row lacks is empty there.
+    /// Builds rows from (name, value) pairs. Fields that a row lacks are empty.
     pub fn from_pairs<N: AsRef<str>, V: AsRef<str>>(rows: &[Vec<(N, V)>]) -> Self {
         let mut out = Self::new(rows.len());
         for (i, row) in rows.iter().enumerate() {
@@ -53,59 +54,59 @@ impl Rows {
         self.len == 0
     }
 
-    /// For how many spans a row stands.
+    /// Number of spans that the row represents.
     pub fn weight(&self, row: usize) -> u32 {
         self.weights.get(row).copied().unwrap_or(1)
     }
 
-    /// Whether any row may stand for more than one.
+    /// True if the block carries weights. They may still all be 1.
     pub fn has_weights(&self) -> bool {
         !self.weights.is_empty()
     }
 
-    /// Whether one does.
-    pub fn stand_for_more(&self) -> bool {
+    /// True if any row represents more than one span.
+    pub fn has_weight_above_one(&self) -> bool {
         self.weights.iter().any(|weight| *weight > 1)
     }
 
-    /// Sets the weights: one for each row, or none.
+    /// Sets the weights, which must be empty or have one entry per row.
     pub fn set_weights(&mut self, weights: Vec<u32>) {
         debug_assert!(weights.is_empty() || weights.len() == self.len);
         self.weights = weights;
     }
 
-    /// Gives each row the weight of that row of `other` which it is made of.
+    /// Copies each row's weight from its source row in `other`.
     pub fn set_weights_from(&mut self, other: &Self, sources: impl Iterator<Item = usize>) {
         if other.has_weights() {
             self.set_weights(sources.map(|row| other.weight(row)).collect());
         }
     }
 
-    /// The values of a column; `None` where no row has it.
+    /// Returns the named column, or `None` if the block lacks it.
     pub fn column(&self, name: &str) -> Option<&RowColumn> {
         self.columns.iter().find(|c| &*c.name == name)
     }
 
-    /// The column of this name, made of empty values if there was none.
+    /// Returns the named column, creating it with empty values if it is missing.
     pub fn column_mut(&mut self, name: &str) -> &mut RowColumn {
-        let at = self.columns.iter().position(|c| &*c.name == name).unwrap_or_else(|| {
-            let values = vec![Text::default(); self.len];
+        let index = self.columns.iter().position(|c| &*c.name == name).unwrap_or_else(|| {
+            let values = vec![ArcStr::default(); self.len];
             self.columns.push(RowColumn {
                 name: name.into(),
                 values,
             });
             self.columns.len() - 1
         });
-        &mut self.columns[at]
+        &mut self.columns[index]
     }
 
-    /// Sets a whole column; `values` must hold one for each row.
-    pub fn set(&mut self, name: &str, values: Vec<Text>) {
+    /// Sets a whole column. `values` must have one entry per row.
+    pub fn set(&mut self, name: &str, values: Vec<ArcStr>) {
         debug_assert_eq!(values.len(), self.len);
         self.column_mut(name).values = values;
     }
 
-    /// One value; empty where there is none.
+    /// Returns a value, or the empty string if it is missing.
     pub fn get(&self, name: &str, row: usize) -> &str {
         self.column(name).and_then(|c| c.values.get(row)).map_or("", |v| v)
     }
@@ -121,14 +122,14 @@ impl Rows {
         self.len = keep.iter().filter(|k| **k).count();
     }
 
-    /// Keeps the first rows.
+    /// Keeps the first `rows` rows.
     pub fn truncate(&mut self, rows: usize) {
         self.columns.iter_mut().for_each(|column| column.values.truncate(rows));
         self.weights.truncate(rows);
         self.len = self.len.min(rows);
     }
 
-    /// Drops the first rows.
+    /// Drops the first `rows` rows.
     pub fn skip(&mut self, rows: usize) {
         let rows = rows.min(self.len);
         self.columns
@@ -138,22 +139,22 @@ impl Rows {
         self.len -= rows;
     }
 
-    /// Takes the column of this name out.
+    /// Removes and returns the named column.
     pub fn remove(&mut self, name: &str) -> Option<RowColumn> {
-        let at = self.columns.iter().position(|column| &*column.name == name)?;
-        Some(self.columns.remove(at))
+        let index = self.columns.iter().position(|column| &*column.name == name)?;
+        Some(self.columns.remove(index))
     }
 
     /// The non-empty (name, value) pairs of a row, in column order.
-    pub fn pairs(&self, row: usize) -> impl Iterator<Item = (&Text, &Text)> {
-        let pair = move |c: &'_ RowColumn| c.values.get(row).is_some_and(|v| !v.is_empty());
+    pub fn pairs(&self, row: usize) -> impl Iterator<Item = (&ArcStr, &ArcStr)> {
+        let has_value = move |c: &'_ RowColumn| c.values.get(row).is_some_and(|v| !v.is_empty());
         self.columns
             .iter()
-            .filter(move |c| pair(c))
+            .filter(move |c| has_value(c))
             .filter_map(move |c| c.values.get(row).map(|v| (&c.name, v)))
     }
 
-    /// About how much memory the rows hold.
+    /// Approximate memory usage in bytes.
     pub fn memory_bytes(&self) -> usize {
         let values = self
             .columns

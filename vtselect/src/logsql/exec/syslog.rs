@@ -1,13 +1,14 @@
-//! Syslog messages (RFC 3164 and RFC 5424) as fields. What does not fit the form is the message.
+//! Parses syslog messages (RFC 3164 and RFC 5424) into fields. Input that does not match the format becomes the
+//! `message` field.
 
 use super::super::value::{SECOND, format_rfc3339, parse_rfc3339};
 
-/// How times without a year and a zone are read.
+/// The current time and time zone, used to interpret timestamps that have no year or zone.
 #[derive(Debug, Clone, Copy)]
-pub struct Clock {
-    /// Unix nanoseconds
+pub struct SyslogClock {
+    /// Current time in Unix nanoseconds.
     pub now: i64,
-    /// How far times are east of UTC, nanoseconds
+    /// Time zone offset east of UTC, in nanoseconds.
     pub offset: i64,
 }
 
@@ -46,44 +47,48 @@ const MONTHS: [&str; 12] = [
     "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
 ];
 
-/// Fields under construction.
-type Fields = Vec<(String, String)>;
+/// Parsed fields as (name, value) pairs.
+type SyslogFields = Vec<(String, String)>;
 
-/// The fields of a message; none of the empty text.
-pub fn read(text: &str, clock: Clock) -> Fields {
-    let mut fields = Fields::new();
+/// Parses a message into fields. An empty string yields no fields.
+pub fn parse(text: &str, clock: SyslogClock) -> SyslogFields {
+    let mut fields = SyslogFields::new();
     if text.is_empty() {
         return fields;
     }
-    let rest = priority(text, &mut fields).unwrap_or(text);
+    let rest = parse_priority(text, &mut fields).unwrap_or(text);
     match rest.strip_prefix("1 ") {
-        Some(rest) => rfc5424(rest, &mut fields),
-        None => rfc3164(rest, clock, &mut fields),
+        Some(rest) => parse_rfc5424(rest, &mut fields),
+        None => parse_rfc3164(rest, clock, &mut fields),
     }
     fields
 }
 
-fn add(fields: &mut Fields, name: &str, value: &str) {
+fn add(fields: &mut SyslogFields, name: &str, value: &str) {
     fields.push((name.to_owned(), value.to_owned()));
 }
 
-/// Reads `<N>`; the rest of the text.
-fn priority<'t>(text: &'t str, fields: &mut Fields) -> Option<&'t str> {
+/// Parses the `<N>` priority and returns the remaining input.
+fn parse_priority<'t>(text: &'t str, fields: &mut SyslogFields) -> Option<&'t str> {
     let (digits, rest) = text.strip_prefix('<')?.split_once('>')?;
     let priority: u64 = digits.parse().ok()?;
     let (facility, severity) = (priority / 8, priority % 8);
     add(fields, "priority", digits);
-    let at = |names: &[&'static str], number: u64| usize::try_from(number).ok().and_then(|at| names.get(at).copied());
-    let keyword = at(&FACILITIES, facility).map_or_else(|| facility.to_string(), str::to_owned);
+    let lookup = |names: &[&'static str], number: u64| {
+        usize::try_from(number)
+            .ok()
+            .and_then(|lookup| names.get(lookup).copied())
+    };
+    let keyword = lookup(&FACILITIES, facility).map_or_else(|| facility.to_string(), str::to_owned);
     add(fields, "facility_keyword", &keyword);
-    add(fields, "level", at(&LEVELS, severity).unwrap_or_default());
+    add(fields, "level", lookup(&LEVELS, severity).unwrap_or_default());
     add(fields, "facility", &facility.to_string());
     add(fields, "severity", &severity.to_string());
     Some(rest)
 }
 
-/// Reads `TIMESTAMP HOSTNAME APP-NAME PROCID MSGID [STRUCTURED-DATA] MESSAGE`.
-fn rfc5424(text: &str, fields: &mut Fields) {
+/// Parses `TIMESTAMP HOSTNAME APP-NAME PROCID MSGID [STRUCTURED-DATA] MESSAGE`.
+fn parse_rfc5424(text: &str, fields: &mut SyslogFields) {
     add(fields, "format", "rfc5424");
     let mut rest = text;
     for name in ["timestamp", "hostname", "app_name", "proc_id", "msg_id"] {
@@ -96,14 +101,15 @@ fn rfc5424(text: &str, fields: &mut Fields) {
         add(fields, name, value);
         rest = after;
     }
-    let message = structured_data(rest, fields).unwrap_or(rest);
+    let message = parse_structured_data(rest, fields).unwrap_or(rest);
     if !message.is_empty() {
         add(fields, "message", message);
     }
 }
 
-/// Reads `-` or `[ID key="value" …]…`; what follows, without the space in between. `None` where it is neither.
-fn structured_data<'t>(text: &'t str, fields: &mut Fields) -> Option<&'t str> {
+/// Parses `-` or `[ID key="value" …]…` and returns the input after the separating space. Returns `None` if the input is
+/// neither.
+fn parse_structured_data<'t>(text: &'t str, fields: &mut SyslogFields) -> Option<&'t str> {
     if let Some(rest) = text.strip_prefix('-') {
         return if rest.is_empty() {
             Some(rest)
@@ -111,18 +117,18 @@ fn structured_data<'t>(text: &'t str, fields: &mut Fields) -> Option<&'t str> {
             rest.strip_prefix(' ')
         };
     }
-    let mut found = Fields::new();
+    let mut found = SyslogFields::new();
     let mut rest = text;
     while let Some(element) = rest.strip_prefix('[') {
-        rest = element_of(element, &mut found)?;
+        rest = parse_element(element, &mut found)?;
     }
     let message = if rest.is_empty() { rest } else { rest.strip_prefix(' ')? };
     fields.extend(found);
     Some(message)
 }
 
-/// Reads an element behind its `[`; the text behind its `]`.
-fn element_of<'t>(text: &'t str, fields: &mut Fields) -> Option<&'t str> {
+/// Parses an element, starting after its `[`, and returns the input after its `]`.
+fn parse_element<'t>(text: &'t str, fields: &mut SyslogFields) -> Option<&'t str> {
     let (id, mut rest) = text.split_at(text.find([' ', ']'])?);
     if rest.starts_with(']') {
         add(fields, id, "");
@@ -136,19 +142,19 @@ fn element_of<'t>(text: &'t str, fields: &mut Fields) -> Option<&'t str> {
             continue;
         }
         let (key, after) = rest.split_once("=\"")?;
-        let (value, after) = quoted(after)?;
+        let (value, after) = parse_quoted(after)?;
         add(fields, &format!("{id}.{key}"), &value);
         rest = after;
     }
 }
 
-/// Reads a value up to its closing quote; `\"`, `\\` and `\]` stand for the second character.
-fn quoted(text: &str) -> Option<(String, &str)> {
+/// Parses a value up to its closing quote, unescaping `\"`, `\\` and `\]`.
+fn parse_quoted(text: &str) -> Option<(String, &str)> {
     let mut value = String::new();
     let mut chars = text.char_indices();
-    while let Some((at, c)) = chars.next() {
+    while let Some((offset, c)) = chars.next() {
         match c {
-            '"' => return Some((value, text.get(at + 1..)?)),
+            '"' => return Some((value, text.get(offset + 1..)?)),
             '\\' => match chars.next()?.1 {
                 escaped @ ('"' | '\\' | ']') => value.push(escaped),
                 other => value.extend(['\\', other]),
@@ -159,10 +165,10 @@ fn quoted(text: &str) -> Option<(String, &str)> {
     None
 }
 
-/// Reads `Mon DD hh:mm:ss HOSTNAME APP-NAME[PROCID]: MESSAGE`.
-fn rfc3164(text: &str, clock: Clock, fields: &mut Fields) {
+/// Parses `Mon DD hh:mm:ss HOSTNAME APP-NAME[PROCID]: MESSAGE`.
+fn parse_rfc3164(text: &str, clock: SyslogClock, fields: &mut SyslogFields) {
     add(fields, "format", "rfc3164");
-    let Some((time, rest)) = timestamp(text, clock) else {
+    let Some((time, rest)) = parse_timestamp(text, clock) else {
         if !text.is_empty() {
             add(fields, "message", text);
         }
@@ -196,24 +202,25 @@ fn rfc3164(text: &str, clock: Clock, fields: &mut Fields) {
     }
 }
 
-/// Reads `Mon DD hh:mm:ss`, or a time of RFC 3339 in its place; its text, and the rest.
-fn timestamp(text: &str, clock: Clock) -> Option<(String, &str)> {
-    const LENGTH: usize = "Jan _2 15:04:05".len();
-    if let Some((time, rest)) = text.split_at_checked(LENGTH)
-        && let Some(ns) = of_this_year(time, clock)
+/// Parses `Mon DD hh:mm:ss` or an RFC 3339 timestamp. Returns it in RFC 3339 format, with the remaining input.
+fn parse_timestamp(text: &str, clock: SyslogClock) -> Option<(String, &str)> {
+    const BSD_TIMESTAMP_LEN: usize = "Jan _2 15:04:05".len();
+    if let Some((time, rest)) = text.split_at_checked(BSD_TIMESTAMP_LEN)
+        && let Some(ns) = parse_without_year(time, clock)
     {
         return Some((format_rfc3339(ns), rest));
     }
     let (time, rest) = text.split_at(text.find(' ').unwrap_or(text.len()));
-    let is_whole = time.contains('T') && (time.ends_with('Z') || time.get(19..)?.contains(['+', '-']));
-    if !is_whole {
+    let is_complete = time.contains('T') && (time.ends_with('Z') || time.get(19..)?.contains(['+', '-']));
+    if !is_complete {
         return None;
     }
     Some((format_rfc3339(parse_rfc3339(time)?), rest))
 }
 
-/// The time in the current year; in the last one if that is more than a day ahead, or if the current one lacks the day.
-fn of_this_year(text: &str, clock: Clock) -> Option<i64> {
+/// Parses a timestamp without a year. Uses the current year, or the previous one if the result would be more than a day
+/// in the future or the date does not exist this year.
+fn parse_without_year(text: &str, clock: SyslogClock) -> Option<i64> {
     let (month, rest) = text.split_once(' ')?;
     let month = MONTHS.iter().position(|name| *name == month)? + 1;
     let (day, clock_time) = rest.trim_start().split_once(' ')?;
@@ -237,19 +244,19 @@ mod tests {
     use super::*;
 
     fn check(text: &str, expected: &[(&str, &str)]) {
-        let clock = Clock {
+        let clock = SyslogClock {
             now: parse_rfc3339("2023-06-03T12:00:00Z").unwrap(),
             offset: 0,
         };
-        let mut found = read(text, clock);
+        let mut found = parse(text, clock);
         found.sort();
-        let mut expected: Fields = expected.iter().map(|(a, b)| ((*a).into(), (*b).into())).collect();
+        let mut expected: SyslogFields = expected.iter().map(|(a, b)| ((*a).into(), (*b).into())).collect();
         expected.sort();
         assert_eq!(found, expected, "{text}");
     }
 
     #[test]
-    fn messages_of_rfc_3164() {
+    fn parses_rfc_3164_messages() {
         let all = [
             ("format", "rfc3164"),
             ("timestamp", "2023-06-03T12:08:33Z"),
@@ -289,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_of_rfc_5424() {
+    fn parses_rfc_5424_messages() {
         let head = [
             ("format", "rfc5424"),
             ("timestamp", "2023-06-03T17:42:32.123456789Z"),
@@ -318,13 +325,13 @@ mod tests {
     }
 
     #[test]
-    fn times_without_a_zone_are_in_that_of_the_clock() {
-        let clock = Clock {
+    fn timestamps_without_a_zone_use_the_clock_offset() {
+        let clock = SyslogClock {
             now: parse_rfc3339("2023-01-01T00:30:00Z").unwrap(),
             offset: -2 * 3_600 * SECOND,
         };
         let time = |text| {
-            read(text, clock)
+            parse(text, clock)
                 .into_iter()
                 .find(|(name, _)| name == "timestamp")
                 .unwrap()
@@ -335,12 +342,12 @@ mod tests {
     }
 
     #[test]
-    fn a_leap_day_may_be_of_the_last_year() {
-        let clock = Clock {
+    fn leap_day_falls_back_to_the_previous_year() {
+        let clock = SyslogClock {
             now: parse_rfc3339("2025-01-05T00:00:00Z").unwrap(),
             offset: 0,
         };
         let timestamp = ("timestamp".to_owned(), "2024-02-29T10:00:00Z".to_owned());
-        assert!(read("Feb 29 10:00:00 host", clock).contains(&timestamp));
+        assert!(parse("Feb 29 10:00:00 host", clock).contains(&timestamp));
     }
 }

@@ -1,18 +1,18 @@
-//! What is behind the name of a field.
+//! Resolves a field name to the source of its value.
 
 use common::query::{Column, SpanField};
 
 use super::names::parse_column;
 use super::{MESSAGE, STREAM, STREAM_ID, TIME};
 
-/// What is behind the name of a field.
+/// The source of a field's value.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Field {
-    /// The text of a column.
+pub enum LogsqlField {
+    /// The value of a column, as a string.
     Column(Column),
-    /// Any event or link of a span: filters can ask for it, a row has no single value of it.
+    /// A field of any event or link of a span. Filters can test it, but it has no single value in a row.
     AnyOf(Column),
-    /// The start of the span as RFC 3339 text.
+    /// The start of the span, formatted as RFC 3339.
     Time,
     /// `{name="…",resource_attr:service.name="…"}`.
     Stream,
@@ -20,13 +20,13 @@ pub enum Field {
     StreamId,
     /// Always `-`.
     Message,
-    /// No span has it: always empty.
+    /// A field that no span has. Always empty.
     Absent,
 }
 
-impl Field {
-    /// What is behind `name`. Every name has a meaning, if only that no span has the field.
-    pub fn of(name: &str) -> Self {
+impl LogsqlField {
+    /// Resolves `name`. This cannot fail: unknown names resolve to `Absent`.
+    pub fn resolve(name: &str) -> Self {
         match name {
             TIME => Self::Time,
             STREAM => Self::Stream,
@@ -42,7 +42,7 @@ impl Field {
         }
     }
 
-    /// The columns that its text is made of.
+    /// Returns the columns from which the field's value is derived.
     pub fn columns(&self) -> Vec<Column> {
         match self {
             Self::Column(column) => vec![column.clone()],
@@ -52,7 +52,7 @@ impl Field {
         }
     }
 
-    /// The column whose text is the text of the field.
+    /// Returns the column if the field maps directly to one.
     pub fn column(&self) -> Option<&Column> {
         match self {
             Self::Column(column) => Some(column),
@@ -60,7 +60,7 @@ impl Field {
         }
     }
 
-    /// The text that it has in every span, if that is so.
+    /// Returns the field's value if it is the same in every span.
     pub fn constant(&self) -> Option<&'static str> {
         match self {
             Self::Message => Some(super::NO_MESSAGE),

@@ -1,36 +1,36 @@
-//! Attributes as fields: what is inside of maps has the keys joined by dots.
+//! Flattens attributes into fields, joining the keys of nested maps with dots.
 
 use common::value::{AttrValue, Attribute, find};
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-/// Calls `visit` with the key of each field and its value, `None` where it shows nothing. Of one key the first call
-/// counts; the order is that of [`common::value::find_path`].
+/// Calls `visit` with the key and value of each field. The value is `None` if the field shows nothing. If a key occurs
+/// more than once, the first call wins. The order matches [`common::value::find_path`].
 pub(super) fn flatten<'s>(attributes: &'s [Attribute], visit: &mut dyn FnMut(&Arc<str>, Option<&'s AttrValue>)) {
-    below(None, attributes, visit);
+    flatten_under(None, attributes, visit);
 }
 
-fn below<'s>(
-    outer: Option<&str>,
+fn flatten_under<'s>(
+    prefix: Option<&str>,
     attributes: &'s [Attribute],
     visit: &mut dyn FnMut(&Arc<str>, Option<&'s AttrValue>),
 ) {
     let mut maps = Vec::new();
-    for (i, Attribute { key: own, value }) in attributes.iter().enumerate() {
+    for (i, Attribute { key: local_key, value }) in attributes.iter().enumerate() {
         let joined: Arc<str>;
-        let key = match outer {
-            None => own,
-            Some(outer) => {
-                joined = format!("{outer}.{own}").into();
+        let key = match prefix {
+            None => local_key,
+            Some(prefix) => {
+                joined = format!("{prefix}.{local_key}").into();
                 &joined
             }
         };
         match value {
-            // A key without a value, or with a map, hides the same key further on.
+            // A key whose value is empty or a map shadows later occurrences of the same key.
             AttrValue::Empty => visit(key, None),
             AttrValue::Map(entries) => {
                 let earlier = attributes.get(..i).unwrap_or_default();
-                if find(earlier, own).is_none() {
+                if find(earlier, local_key).is_none() {
                     maps.push((key.clone(), entries));
                 }
                 visit(key, None);
@@ -40,6 +40,6 @@ fn below<'s>(
     }
     maps.sort_by_key(|(key, _)| Reverse(key.len()));
     for (key, entries) in maps {
-        below(Some(&key), entries, visit);
+        flatten_under(Some(&key), entries, visit);
     }
 }

@@ -1,27 +1,27 @@
-//! The fields of GenAI spans. Rows of whole spans have them only where a query asks for them.
+//! The computed `genai:` fields. Rows built from whole spans include them only if the query refers to them.
 
-use crate::genai::{Field, PREFIX, Prices};
+use crate::genai::{GenAiField, ModelPrices, PREFIX};
 use common::query::attribute_text;
 use common::span::Span;
 
-use super::super::exec::{Rows, Text};
+use super::super::exec::{ArcStr, RowBlock};
 
-/// Adds the fields to the rows of these spans.
-pub fn add_genai_fields(rows: &mut Rows, spans: &[Span], prices: &Prices) {
-    for field in Field::ALL {
+/// Adds the `genai:` fields to `rows`, which were built from `spans`.
+pub fn add_genai_fields(rows: &mut RowBlock, spans: &[Span], prices: &ModelPrices) {
+    for field in GenAiField::ALL {
         let column = prices.column(field);
         let text = |span: &Span| {
-            let value = column.value_of(span);
-            value.map_or_else(Text::default, |value| attribute_text(&value).into())
+            let value = column.evaluate(span);
+            value.map_or_else(ArcStr::default, |value| attribute_text(&value).into())
         };
         rows.set(field.name(), spans.iter().map(text).collect());
     }
 }
 
-/// What is expected instead of a name that only looks like that of such a field.
-pub fn no_genai_field(name: &str) -> Option<String> {
-    (name.starts_with(PREFIX) && Field::named(name).is_none()).then(|| {
-        let known = Field::ALL.map(Field::name).join(", ");
+/// Returns an error message if `name` has the `genai:` prefix but is not a known field.
+pub fn unknown_genai_field_error(name: &str) -> Option<String> {
+    (name.starts_with(PREFIX) && GenAiField::from_name(name).is_none()).then(|| {
+        let known = GenAiField::ALL.map(GenAiField::name).join(", ");
         format!("expected a span field, found '{name}'; write one of {known}")
     })
 }

@@ -1,4 +1,4 @@
-//! Names of columns, both ways.
+//! Conversion between field names and columns.
 
 use super::{MESSAGE, STREAM, STREAM_ID, TIME};
 use crate::genai;
@@ -12,7 +12,7 @@ const EVENT_ATTR: &str = "event_attr:";
 const LINK: &str = "link:";
 const LINK_ATTR: &str = "link_attr:";
 
-/// The fields that a span itself has.
+/// The intrinsic fields of a span, sorted by name for binary search.
 pub(super) const INTRINSIC: [(&str, SpanField); 17] = [
     ("dropped_attributes_count", SpanField::DroppedAttributesCount),
     ("dropped_events_count", SpanField::DroppedEventsCount),
@@ -47,10 +47,10 @@ const LINK_FIELDS: [(&str, LinkField); 5] = [
     ("link_dropped_attributes_count", LinkField::DroppedAttributesCount),
 ];
 
-/// The column of a name; `None` for names that no span has.
+/// Returns the column for a field name, or `None` if no span can have that field.
 pub(super) fn parse_column(name: &str) -> Option<Column> {
-    if let Ok(at) = INTRINSIC.binary_search_by(|(intrinsic, _)| (*intrinsic).cmp(name)) {
-        return INTRINSIC.get(at).map(|(_, field)| Column::Field(*field));
+    if let Ok(position) = INTRINSIC.binary_search_by(|(intrinsic, _)| (*intrinsic).cmp(name)) {
+        return INTRINSIC.get(position).map(|(_, field)| Column::Field(*field));
     }
     for level in AttrLevel::ALL {
         if let Some(key) = name.strip_prefix(level_prefix(level)) {
@@ -59,7 +59,7 @@ pub(super) fn parse_column(name: &str) -> Option<Column> {
         }
     }
     if name.starts_with(genai::PREFIX) {
-        return genai::Field::named(name).map(genai::Field::column);
+        return genai::GenAiField::from_name(name).map(genai::GenAiField::column);
     }
     if let Some(rest) = name.strip_prefix(EVENT) {
         let (rest, index) = split_index(rest);
@@ -82,7 +82,8 @@ fn lookup<F: Clone>(fields: &[(&str, F)], name: &str) -> Option<F> {
     found.map(|(_, field)| field.clone())
 }
 
-/// Takes `:I` off the end; what follows the last colon is an index only if it is a whole number as it prints.
+/// Splits off a trailing `:I`. The part after the last colon counts as an index only if it is an integer in canonical
+/// form.
 fn split_index(text: &str) -> (&str, Option<u32>) {
     let Some((rest, digits)) = text.rsplit_once(':') else {
         return (text, None);
@@ -93,7 +94,7 @@ fn split_index(text: &str) -> (&str, Option<u32>) {
     }
 }
 
-/// The name of a column.
+/// Returns the field name of a column.
 pub fn column_name(column: &Column) -> String {
     match column {
         Column::Field(field) => {
@@ -107,7 +108,7 @@ pub fn column_name(column: &Column) -> String {
     }
 }
 
-/// What columns are ordered by where nothing else fixes their order.
+/// Returns the sort key for the default column order.
 pub fn column_rank(name: &str) -> (u8, &str) {
     match name {
         TIME => (0, ""),
@@ -118,7 +119,7 @@ pub fn column_rank(name: &str) -> (u8, &str) {
     }
 }
 
-/// What is in front of the key of an attribute.
+/// Returns the field name prefix for attributes at `level`.
 pub(super) fn level_prefix(level: AttrLevel) -> &'static str {
     match level {
         AttrLevel::Resource => RESOURCE,
@@ -130,18 +131,18 @@ pub(super) fn level_prefix(level: AttrLevel) -> &'static str {
 fn event_name(field: &EventField) -> String {
     match field {
         EventField::Attr(key) => format!("{EVENT}{EVENT_ATTR}{key}"),
-        field => name_of(EVENT, &EVENT_FIELDS, field),
+        field => prefixed_name(EVENT, &EVENT_FIELDS, field),
     }
 }
 
 fn link_name(field: &LinkField) -> String {
     match field {
         LinkField::Attr(key) => format!("{LINK}{LINK_ATTR}{key}"),
-        field => name_of(LINK, &LINK_FIELDS, field),
+        field => prefixed_name(LINK, &LINK_FIELDS, field),
     }
 }
 
-fn name_of<F: PartialEq>(prefix: &str, fields: &[(&str, F)], field: &F) -> String {
+fn prefixed_name<F: PartialEq>(prefix: &str, fields: &[(&str, F)], field: &F) -> String {
     let found = fields.iter().find(|(_, known)| known == field);
     format!("{prefix}{}", found.map_or("", |(name, _)| *name))
 }

@@ -1,26 +1,26 @@
-//! Whole spans as lines of JSON, the same lines that their rows make, without making rows: an export of many spans
-//! takes a fraction of the time so.
+//! Writes whole spans directly as JSON lines. The output is the same as for their rows, but skipping the rows makes
+//! large exports several times faster.
 
 use common::ids::{SpanId, TraceId};
 use common::query::{AttrLevel, EMPTY_TEXT, attribute_text, has_text};
-use common::span::{Event, Link, Resource, SERVICE_NAME, Span};
+use common::span::{Resource, SERVICE_NAME, Span, SpanEvent, SpanLink};
 use common::value::{AttrValue, Attribute, find_path, write_js_double};
 use hashbrown::HashMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use super::super::exec::{Text, json};
+use super::super::exec::{ArcStr, json};
 use super::super::value::write_rfc3339;
 use super::NO_MESSAGE;
 use super::flatten::flatten;
-use super::line_names::{AttrLocation, LineNames, own};
+use super::name_table::{AttrLocation, FieldNameTable, own};
 use super::span_rows::shared_text;
-use super::stream::StreamTexts;
+use super::stream::StreamNameCache;
 
-/// What a field of the span at hand shows.
+/// The value of one field of the current span.
 #[derive(Clone, Copy)]
-enum Cell<'s> {
-    /// Nothing, and no other cell of the field counts
+enum LineCell<'s> {
+    /// No output. Also shadows later cells of the same field.
     Hidden,
     Text(&'s str),
     Value(&'s AttrValue),
@@ -28,55 +28,55 @@ enum Cell<'s> {
     Signed(i64),
     TraceId(TraceId),
     SpanId(SpanId),
-    /// Unix nanoseconds
+    /// A timestamp in Unix nanoseconds.
     Time(i64),
-    /// Text and id of a stream, by its number
+    /// The name and the id of a stream, by its index in `LineCells::streams`.
     Stream(usize),
     StreamId(usize),
-    /// A range of what was written before, quotes included
-    Written(usize, usize),
+    /// A byte range of `LineCells::encoded`, including the quotes.
+    Encoded(usize, usize),
 }
 
-/// A field and what it shows. Of several cells of a field the first counts.
-type Filled<'s> = (u32, Cell<'s>);
+/// A field id and its value. If a field has several cells, the first one wins.
+type FieldCell<'s> = (u32, LineCell<'s>);
 
-/// Writes lines.
-pub struct SpanLines {
-    streams: StreamTexts,
-    names: LineNames,
+/// Writes spans as JSON lines.
+pub struct SpanLineWriter {
+    streams: StreamNameCache,
+    names: FieldNameTable,
 }
 
-/// What is known while some spans are written.
+/// Working state for writing one batch of spans.
 #[derive(Default)]
 struct LineCells<'s> {
-    streams: Vec<(Text, Text)>,
-    /// Texts of resources, each written once
-    written: String,
-    /// The cells of resources, by their address
-    resources: HashMap<usize, Vec<Filled<'s>>>,
-    /// All cells, span after span, and where those of each span end
-    cells: Vec<Filled<'s>>,
+    streams: Vec<(ArcStr, ArcStr)>,
+    /// The JSON-encoded attribute values of the resources, each encoded once.
+    encoded: String,
+    /// The cells of each resource, keyed by its address.
+    resources: HashMap<usize, Vec<FieldCell<'s>>>,
+    /// The cells of all spans in order. `ends` holds the end offset of each span's cells.
+    cells: Vec<FieldCell<'s>>,
     ends: Vec<usize>,
 }
 
-impl SpanLines {
-    pub fn new(streams: StreamTexts) -> Self {
+impl SpanLineWriter {
+    pub fn new(streams: StreamNameCache) -> Self {
         Self {
             streams,
-            names: LineNames::default(),
+            names: FieldNameTable::default(),
         }
     }
 
-    /// Appends the line of each span: an object with `_time`, `_stream_id`, `_stream`, `_msg`, then all other fields by
-    /// name.
+    /// Appends one line per span: an object with `_time`, `_stream_id`, `_stream` and `_msg`, followed by the other
+    /// fields sorted by name.
     pub fn write(&mut self, spans: &[Span], out: &mut String) {
-        self.names.tidy();
+        self.names.clear_if_full();
         let mut lines = LineCells::default();
         for span in spans {
             self.fill(span, &mut lines);
             lines.ends.push(lines.cells.len());
         }
-        self.names.rank();
+        self.names.update_ranks();
         let mut start = 0;
         let mut fields = Vec::new();
         for end in &lines.ends {
@@ -84,17 +84,17 @@ impl SpanLines {
             start = *end;
             fields.clear();
             fields.extend(cells.iter().map(|(field, _)| *field));
-            let line = out.len();
-            for (name, place) in self.names.in_order(&fields) {
-                if let Some((_, cell)) = cells.get(place)
-                    && !matches!(cell, Cell::Hidden)
+            let line_start = out.len();
+            for (name, index) in self.names.in_output_order(&fields) {
+                if let Some((_, cell)) = cells.get(index)
+                    && !matches!(cell, LineCell::Hidden)
                 {
-                    out.push(if out.len() == line { '{' } else { ',' });
+                    out.push(if out.len() == line_start { '{' } else { ',' });
                     out.push_str(name);
                     lines.write_cell(*cell, out);
                 }
             }
-            if out.len() > line {
+            if out.len() > line_start {
                 out.push_str("}\n");
             }
         }
@@ -102,18 +102,18 @@ impl SpanLines {
 
     /// Appends the cells of a span.
     fn fill<'s>(&mut self, span: &'s Span, lines: &mut LineCells<'s>) {
-        self.fill_own(span, lines);
+        self.fill_intrinsic(span, lines);
         self.fill_resource(&span.resource, lines);
         let cells = &mut lines.cells;
-        text(cells, own::SCOPE_NAME, &span.scope.name);
-        text(cells, own::SCOPE_VERSION, &span.scope.version);
-        attributes(
+        push_string(cells, own::SCOPE_NAME, &span.scope.name);
+        push_string(cells, own::SCOPE_VERSION, &span.scope.version);
+        push_attributes(
             &mut self.names,
             AttrLocation::Level(AttrLevel::Scope),
             &span.scope.attributes,
             cells,
         );
-        attributes(
+        push_attributes(
             &mut self.names,
             AttrLocation::Level(AttrLevel::Span),
             &span.attributes,
@@ -127,109 +127,126 @@ impl SpanLines {
         }
     }
 
-    fn fill_own<'s>(&mut self, span: &'s Span, lines: &mut LineCells<'s>) {
+    fn fill_intrinsic<'s>(&mut self, span: &'s Span, lines: &mut LineCells<'s>) {
         let service = find_path(&span.resource.attributes, SERVICE_NAME);
-        let service = service.map_or_else(Text::default, shared_text);
+        let service = service.map_or_else(ArcStr::default, shared_text);
         let stream = lines.streams.len();
-        lines.streams.push(self.streams.of(&service, &span.name));
+        lines.streams.push(self.streams.name_and_id(&service, &span.name));
         let time = i64::try_from(span.start.0).unwrap_or(i64::MAX);
         let cells = &mut lines.cells;
         cells.extend([
-            (own::TIME, Cell::Time(time)),
-            (own::STREAM_ID, Cell::StreamId(stream)),
-            (own::STREAM, Cell::Stream(stream)),
-            (own::MESSAGE, Cell::Text(NO_MESSAGE)),
-            (own::TRACE_ID, Cell::TraceId(span.trace_id)),
-            (own::SPAN_ID, Cell::SpanId(span.span_id)),
+            (own::TIME, LineCell::Time(time)),
+            (own::STREAM_ID, LineCell::StreamId(stream)),
+            (own::STREAM, LineCell::Stream(stream)),
+            (own::MESSAGE, LineCell::Text(NO_MESSAGE)),
+            (own::TRACE_ID, LineCell::TraceId(span.trace_id)),
+            (own::SPAN_ID, LineCell::SpanId(span.span_id)),
         ]);
-        cells.extend(span.parent_span_id.map(|id| (own::PARENT_SPAN_ID, Cell::SpanId(id))));
-        text(cells, own::TRACE_STATE, &span.trace_state);
-        text(cells, own::NAME, &span.name);
-        text(cells, own::STATUS_MESSAGE, &span.status_message);
-        number(cells, own::FLAGS, span.flags.into());
-        signed(cells, own::KIND, span.kind.0);
-        signed(cells, own::STATUS_CODE, span.status_code.0);
-        number(cells, own::START, span.start.0);
-        number(cells, own::END, span.end.0);
-        cells.push((own::DURATION, Cell::Number(span.duration_nanos())));
-        number(cells, own::DROPPED_ATTRIBUTES, span.dropped_attributes_count.into());
-        number(cells, own::DROPPED_EVENTS, span.dropped_events_count.into());
-        number(cells, own::DROPPED_LINKS, span.dropped_links_count.into());
+        cells.extend(
+            span.parent_span_id
+                .map(|id| (own::PARENT_SPAN_ID, LineCell::SpanId(id))),
+        );
+        push_string(cells, own::TRACE_STATE, &span.trace_state);
+        push_string(cells, own::NAME, &span.name);
+        push_string(cells, own::STATUS_MESSAGE, &span.status_message);
+        push_number(cells, own::FLAGS, span.flags.into());
+        push_signed(cells, own::KIND, span.kind.0);
+        push_signed(cells, own::STATUS_CODE, span.status_code.0);
+        push_number(cells, own::START, span.start.0);
+        push_number(cells, own::END, span.end.0);
+        cells.push((own::DURATION, LineCell::Number(span.duration_nanos())));
+        push_number(cells, own::DROPPED_ATTRIBUTES, span.dropped_attributes_count.into());
+        push_number(cells, own::DROPPED_EVENTS, span.dropped_events_count.into());
+        push_number(cells, own::DROPPED_LINKS, span.dropped_links_count.into());
     }
 
-    /// Resources are shared by spans: their texts are written once.
+    /// Appends the cells of a resource. Spans share resources, so their values are encoded only once.
     fn fill_resource<'s>(&mut self, resource: &'s Arc<Resource>, lines: &mut LineCells<'s>) {
         let address = Arc::as_ptr(resource).addr();
-        if let Some(known) = lines.resources.get(&address) {
-            lines.cells.extend_from_slice(known);
+        if let Some(cached) = lines.resources.get(&address) {
+            lines.cells.extend_from_slice(cached);
             return;
         }
         let mut cells = Vec::with_capacity(resource.attributes.len());
         let location = AttrLocation::Level(AttrLevel::Resource);
-        attributes(&mut self.names, location, &resource.attributes, &mut cells);
-        let mut written = std::mem::take(&mut lines.written);
+        push_attributes(&mut self.names, location, &resource.attributes, &mut cells);
+        let mut encoded = std::mem::take(&mut lines.encoded);
         for (_, cell) in &mut cells {
-            if !matches!(cell, Cell::Hidden) {
-                let start = written.len();
-                lines.write_cell(*cell, &mut written);
-                *cell = Cell::Written(start, written.len());
+            if !matches!(cell, LineCell::Hidden) {
+                let start = encoded.len();
+                lines.write_cell(*cell, &mut encoded);
+                *cell = LineCell::Encoded(start, encoded.len());
             }
         }
-        lines.written = written;
+        lines.encoded = encoded;
         lines.cells.extend_from_slice(&cells);
         lines.resources.insert(address, cells);
     }
 
-    fn fill_event<'s>(&mut self, index: u32, event: &'s Event, cells: &mut Vec<Filled<'s>>) {
+    fn fill_event<'s>(&mut self, index: u32, event: &'s SpanEvent, cells: &mut Vec<FieldCell<'s>>) {
         let names = &mut self.names;
-        text(cells, names.indexed("event:event_name", index), &event.name);
-        number(cells, names.indexed("event:event_time_unix_nano", index), event.time.0);
-        let dropped = names.indexed("event:event_dropped_attributes_count", index);
-        number(cells, dropped, event.dropped_attributes_count.into());
-        attributes(names, AttrLocation::Event(index), &event.attributes, cells);
+        push_string(cells, names.indexed_id("event:event_name", index), &event.name);
+        push_number(
+            cells,
+            names.indexed_id("event:event_time_unix_nano", index),
+            event.time.0,
+        );
+        let dropped = names.indexed_id("event:event_dropped_attributes_count", index);
+        push_number(cells, dropped, event.dropped_attributes_count.into());
+        push_attributes(names, AttrLocation::Event(index), &event.attributes, cells);
     }
 
-    fn fill_link<'s>(&mut self, index: u32, link: &'s Link, cells: &mut Vec<Filled<'s>>) {
+    fn fill_link<'s>(&mut self, index: u32, link: &'s SpanLink, cells: &mut Vec<FieldCell<'s>>) {
         let names = &mut self.names;
         if !link.trace_id.is_zero() {
-            cells.push((names.indexed("link:link_trace_id", index), Cell::TraceId(link.trace_id)));
+            cells.push((
+                names.indexed_id("link:link_trace_id", index),
+                LineCell::TraceId(link.trace_id),
+            ));
         }
         if !link.span_id.is_zero() {
-            cells.push((names.indexed("link:link_span_id", index), Cell::SpanId(link.span_id)));
+            cells.push((
+                names.indexed_id("link:link_span_id", index),
+                LineCell::SpanId(link.span_id),
+            ));
         }
-        text(cells, names.indexed("link:link_trace_state", index), &link.trace_state);
-        number(cells, names.indexed("link:link_flags", index), link.flags.into());
-        let dropped = names.indexed("link:link_dropped_attributes_count", index);
-        number(cells, dropped, link.dropped_attributes_count.into());
-        attributes(names, AttrLocation::Link(index), &link.attributes, cells);
+        push_string(
+            cells,
+            names.indexed_id("link:link_trace_state", index),
+            &link.trace_state,
+        );
+        push_number(cells, names.indexed_id("link:link_flags", index), link.flags.into());
+        let dropped = names.indexed_id("link:link_dropped_attributes_count", index);
+        push_number(cells, dropped, link.dropped_attributes_count.into());
+        push_attributes(names, AttrLocation::Link(index), &link.attributes, cells);
     }
 }
 
 impl LineCells<'_> {
-    /// Appends the text of a cell in quotes.
-    fn write_cell(&self, cell: Cell<'_>, out: &mut String) {
-        // Writing to a String does not fail.
+    /// Appends the value of a cell as a JSON string.
+    fn write_cell(&self, cell: LineCell<'_>, out: &mut String) {
+        // Writing to a `String` cannot fail.
         match cell {
-            Cell::Hidden => {}
-            Cell::Text(text) => json::write_string(out, text),
-            Cell::Value(value) => write_value(value, out),
-            Cell::Number(number) => drop(write!(out, "\"{number}\"")),
-            Cell::Signed(number) => drop(write!(out, "\"{number}\"")),
-            Cell::TraceId(id) => write_hex(&id.0, out),
-            Cell::SpanId(id) => write_hex(&id.0, out),
-            Cell::Time(nanos) => {
+            LineCell::Hidden => {}
+            LineCell::Text(text) => json::write_string(out, text),
+            LineCell::Value(value) => write_value(value, out),
+            LineCell::Number(number) => drop(write!(out, "\"{number}\"")),
+            LineCell::Signed(number) => drop(write!(out, "\"{number}\"")),
+            LineCell::TraceId(id) => write_hex(&id.0, out),
+            LineCell::SpanId(id) => write_hex(&id.0, out),
+            LineCell::Time(nanos) => {
                 out.push('"');
                 write_rfc3339(nanos, out);
                 out.push('"');
             }
-            Cell::Stream(number) => json::write_string(out, self.streams.get(number).map_or("", |(text, _)| text)),
-            Cell::StreamId(number) => json::write_string(out, self.streams.get(number).map_or("", |(_, id)| id)),
-            Cell::Written(start, end) => out.push_str(self.written.get(start..end).unwrap_or_default()),
+            LineCell::Stream(number) => json::write_string(out, self.streams.get(number).map_or("", |(text, _)| text)),
+            LineCell::StreamId(number) => json::write_string(out, self.streams.get(number).map_or("", |(_, id)| id)),
+            LineCell::Encoded(start, end) => out.push_str(self.encoded.get(start..end).unwrap_or_default()),
         }
     }
 }
 
-/// Appends the text of an attribute in quotes.
+/// Appends an attribute value as a JSON string.
 fn write_value(value: &AttrValue, out: &mut String) {
     match value {
         AttrValue::Str(text) if text.is_empty() => drop(write!(out, "\"{EMPTY_TEXT}\"")),
@@ -244,45 +261,48 @@ fn write_value(value: &AttrValue, out: &mut String) {
     }
 }
 
-fn text<'s>(cells: &mut Vec<Filled<'s>>, field: u32, text: &'s str) {
+fn push_string<'s>(cells: &mut Vec<FieldCell<'s>>, field: u32, text: &'s str) {
     if !text.is_empty() {
-        cells.push((field, Cell::Text(text)));
+        cells.push((field, LineCell::Text(text)));
     }
 }
 
-fn number(cells: &mut Vec<Filled<'_>>, field: u32, number: u64) {
+fn push_number(cells: &mut Vec<FieldCell<'_>>, field: u32, number: u64) {
     if number != 0 {
-        cells.push((field, Cell::Number(number)));
+        cells.push((field, LineCell::Number(number)));
     }
 }
 
-fn signed(cells: &mut Vec<Filled<'_>>, field: u32, number: i32) {
+fn push_signed(cells: &mut Vec<FieldCell<'_>>, field: u32, number: i32) {
     if number != 0 {
-        cells.push((field, Cell::Signed(number.into())));
+        cells.push((field, LineCell::Signed(number.into())));
     }
 }
 
-fn attributes<'s>(
-    names: &mut LineNames,
+fn push_attributes<'s>(
+    names: &mut FieldNameTable,
     location: AttrLocation,
     attributes: &'s [Attribute],
-    cells: &mut Vec<Filled<'s>>,
+    cells: &mut Vec<FieldCell<'s>>,
 ) {
     flatten(attributes, &mut |key, value| {
-        cells.push((names.attribute(location, key), value.map_or(Cell::Hidden, shown)));
+        cells.push((
+            names.attribute_id(location, key),
+            value.map_or(LineCell::Hidden, value_cell),
+        ));
     });
 }
 
-/// The cell of an attribute's value.
-fn shown(value: &AttrValue) -> Cell<'_> {
+/// Returns the cell for an attribute value.
+fn value_cell(value: &AttrValue) -> LineCell<'_> {
     if has_text(value) {
-        Cell::Value(value)
+        LineCell::Value(value)
     } else {
-        Cell::Hidden
+        LineCell::Hidden
     }
 }
 
-/// Appends hexadecimal digits in quotes.
+/// Appends `bytes` as a quoted hexadecimal string.
 fn write_hex(bytes: &[u8], out: &mut String) {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     out.push('"');

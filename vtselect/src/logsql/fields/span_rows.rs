@@ -1,54 +1,55 @@
-//! Whole spans as rows: every field in a column of its own.
+//! Converts whole spans to rows, with one column per field.
 
 use common::query::{AttrLevel, EMPTY_TEXT, attribute_text};
-use common::span::{Event, Link, Resource, Span};
+use common::span::{Resource, Span, SpanEvent, SpanLink};
 use common::value::{AttrValue, Attribute, find_path};
 use hashbrown::HashMap;
 use std::sync::Arc;
 
 use super::super::exec::rows::RowColumn;
-use super::super::exec::{Rows, Text};
+use super::super::exec::{ArcStr, RowBlock};
 use super::super::value::format_rfc3339;
 use super::flatten::flatten;
-use super::line_names::AttrLocation;
+use super::name_table::AttrLocation;
 use super::names::column_rank;
-use super::{MESSAGE, NO_MESSAGE, STREAM, STREAM_ID, StreamTexts, TIME};
+use super::{MESSAGE, NO_MESSAGE, STREAM, STREAM_ID, StreamNameCache, TIME};
 
-/// A column and its text in a row.
-type Cell = (usize, Text);
+/// A column index and its value in one row.
+type ColumnCell = (usize, ArcStr);
 
-/// The rows of some spans: `_time`, `_stream_id`, `_stream`, `_msg`, then all other fields by name.
-pub fn span_rows(spans: &[Span], streams: &mut StreamTexts) -> Rows {
-    let mut table = Table::default();
+/// Converts spans to rows. `_time`, `_stream_id`, `_stream` and `_msg` come first, followed by the other fields sorted
+/// by name.
+pub fn span_rows(spans: &[Span], streams: &mut StreamNameCache) -> RowBlock {
+    let mut builder = SpanRowsBuilder::default();
     for span in spans {
-        table.add(span, streams);
+        builder.add_span(span, streams);
     }
-    table.into_rows()
+    builder.into_rows()
 }
 
-/// Columns under construction.
+/// Builds the columns span by span.
 #[derive(Default)]
-struct Table {
+struct SpanRowsBuilder {
     columns: Vec<RowColumn>,
-    own: HashMap<&'static str, usize>,
+    intrinsic: HashMap<&'static str, usize>,
     attributes: HashMap<(AttrLocation, Arc<str>), usize>,
-    /// Fields of events and links besides attributes
+    /// Column indexes of the event and link fields that are not attributes.
     indexed: HashMap<(&'static str, u32), usize>,
-    /// The attributes of the resource that came last: following spans often share it
-    resource: Option<(Arc<Resource>, Vec<Cell>)>,
-    /// Empty, for reuse
-    cells: Vec<Cell>,
-    empty: Text,
+    /// The cells of the most recent resource, which the following spans often share.
+    last_resource: Option<(Arc<Resource>, Vec<ColumnCell>)>,
+    /// Scratch buffer, empty between calls.
+    cells: Vec<ColumnCell>,
+    empty: ArcStr,
     rows: usize,
 }
 
-impl Table {
-    fn add(&mut self, span: &Span, streams: &mut StreamTexts) {
-        self.add_fixed(span, streams);
-        self.add_own(span);
+impl SpanRowsBuilder {
+    fn add_span(&mut self, span: &Span, streams: &mut StreamNameCache) {
+        self.add_special_fields(span, streams);
+        self.add_intrinsic_fields(span);
         self.add_resource(&span.resource);
-        self.text("scope_name", &span.scope.name);
-        self.text("scope_version", &span.scope.version);
+        self.set_string("scope_name", &span.scope.name);
+        self.set_string("scope_version", &span.scope.version);
         self.add_attributes(AttrLocation::Level(AttrLevel::Scope), &span.scope.attributes);
         self.add_attributes(AttrLocation::Level(AttrLevel::Span), &span.attributes);
         for (index, event) in (0..).zip(&span.events) {
@@ -60,40 +61,43 @@ impl Table {
         self.rows += 1;
     }
 
-    fn add_fixed(&mut self, span: &Span, streams: &mut StreamTexts) {
+    fn add_special_fields(&mut self, span: &Span, streams: &mut StreamNameCache) {
         let service = find_path(&span.resource.attributes, common::span::SERVICE_NAME);
-        let service = service.map_or_else(Text::default, shared_text);
-        let (stream, id) = streams.of(&service, &span.name);
+        let service = service.map_or_else(ArcStr::default, shared_text);
+        let (stream, id) = streams.name_and_id(&service, &span.name);
         let time = i64::try_from(span.start.0).unwrap_or(i64::MAX);
-        self.own(TIME, format_rfc3339(time).into());
-        self.own(STREAM_ID, id);
-        self.own(STREAM, stream);
-        self.own(MESSAGE, NO_MESSAGE.into());
+        self.set_intrinsic(TIME, format_rfc3339(time).into());
+        self.set_intrinsic(STREAM_ID, id);
+        self.set_intrinsic(STREAM, stream);
+        self.set_intrinsic(MESSAGE, NO_MESSAGE.into());
     }
 
-    fn add_own(&mut self, span: &Span) {
-        self.own("trace_id", span.trace_id.to_string().into());
-        self.own("span_id", span.span_id.to_string().into());
+    fn add_intrinsic_fields(&mut self, span: &Span) {
+        self.set_intrinsic("trace_id", span.trace_id.to_string().into());
+        self.set_intrinsic("span_id", span.span_id.to_string().into());
         if let Some(parent) = span.parent_span_id {
-            self.own("parent_span_id", parent.to_string().into());
+            self.set_intrinsic("parent_span_id", parent.to_string().into());
         }
-        self.text("trace_state", &span.trace_state);
-        self.text("name", &span.name);
-        self.text("status_message", &span.status_message);
-        self.number("flags", span.flags);
-        self.number("kind", span.kind.0);
-        self.number("status_code", span.status_code.0);
-        self.number("start_time_unix_nano", span.start.0);
-        self.number("end_time_unix_nano", span.end.0);
-        self.own("duration", span.duration_nanos().to_string().into());
-        self.number("dropped_attributes_count", span.dropped_attributes_count);
-        self.number("dropped_events_count", span.dropped_events_count);
-        self.number("dropped_links_count", span.dropped_links_count);
+        self.set_string("trace_state", &span.trace_state);
+        self.set_string("name", &span.name);
+        self.set_string("status_message", &span.status_message);
+        self.set_number("flags", span.flags);
+        self.set_number("kind", span.kind.0);
+        self.set_number("status_code", span.status_code.0);
+        self.set_number("start_time_unix_nano", span.start.0);
+        self.set_number("end_time_unix_nano", span.end.0);
+        self.set_intrinsic("duration", span.duration_nanos().to_string().into());
+        self.set_number("dropped_attributes_count", span.dropped_attributes_count);
+        self.set_number("dropped_events_count", span.dropped_events_count);
+        self.set_number("dropped_links_count", span.dropped_links_count);
     }
 
     fn add_resource(&mut self, resource: &Arc<Resource>) {
-        let known = self.resource.take().filter(|(known, _)| Arc::ptr_eq(known, resource));
-        let (_, cells) = known.unwrap_or_else(|| {
+        let cached = self
+            .last_resource
+            .take()
+            .filter(|(cached, _)| Arc::ptr_eq(cached, resource));
+        let (_, cells) = cached.unwrap_or_else(|| {
             let mut cells = Vec::with_capacity(resource.attributes.len());
             let location = AttrLocation::Level(AttrLevel::Resource);
             self.flatten(location, &resource.attributes, &mut cells);
@@ -102,7 +106,7 @@ impl Table {
         for (column, text) in &cells {
             self.set(*column, text.clone());
         }
-        self.resource = Some((resource.clone(), cells));
+        self.last_resource = Some((resource.clone(), cells));
     }
 
     fn add_attributes(&mut self, location: AttrLocation, attributes: &[Attribute]) {
@@ -114,59 +118,59 @@ impl Table {
         self.cells = cells;
     }
 
-    /// Appends the texts of attributes with their columns. Of one column the first cell counts.
-    fn flatten(&mut self, location: AttrLocation, attributes: &[Attribute], cells: &mut Vec<Cell>) {
+    /// Appends the column and value of each attribute to `cells`. If a column has several cells, the first one wins.
+    fn flatten(&mut self, location: AttrLocation, attributes: &[Attribute], cells: &mut Vec<ColumnCell>) {
         flatten(attributes, &mut |key, value| {
             let text = value.map_or_else(|| self.empty.clone(), shared_text);
             cells.push((self.attribute_column(location, key), text));
         });
     }
 
-    fn add_event(&mut self, index: u32, event: &Event) {
-        self.indexed_text("event:event_name", index, &event.name);
-        self.indexed_number("event:event_time_unix_nano", index, event.time.0);
+    fn add_event(&mut self, index: u32, event: &SpanEvent) {
+        self.set_indexed_string("event:event_name", index, &event.name);
+        self.set_indexed_number("event:event_time_unix_nano", index, event.time.0);
         let dropped = u64::from(event.dropped_attributes_count);
-        self.indexed_number("event:event_dropped_attributes_count", index, dropped);
+        self.set_indexed_number("event:event_dropped_attributes_count", index, dropped);
         self.add_attributes(AttrLocation::Event(index), &event.attributes);
     }
 
-    fn add_link(&mut self, index: u32, link: &Link) {
+    fn add_link(&mut self, index: u32, link: &SpanLink) {
         if !link.trace_id.is_zero() {
-            self.indexed_text("link:link_trace_id", index, &link.trace_id.to_string().into());
+            self.set_indexed_string("link:link_trace_id", index, &link.trace_id.to_string().into());
         }
         if !link.span_id.is_zero() {
-            self.indexed_text("link:link_span_id", index, &link.span_id.to_string().into());
+            self.set_indexed_string("link:link_span_id", index, &link.span_id.to_string().into());
         }
-        self.indexed_text("link:link_trace_state", index, &link.trace_state);
-        self.indexed_number("link:link_flags", index, u64::from(link.flags));
+        self.set_indexed_string("link:link_trace_state", index, &link.trace_state);
+        self.set_indexed_number("link:link_flags", index, u64::from(link.flags));
         let dropped = u64::from(link.dropped_attributes_count);
-        self.indexed_number("link:link_dropped_attributes_count", index, dropped);
+        self.set_indexed_number("link:link_dropped_attributes_count", index, dropped);
         self.add_attributes(AttrLocation::Link(index), &link.attributes);
     }
 
-    fn text(&mut self, name: &'static str, text: &Text) {
+    fn set_string(&mut self, name: &'static str, text: &ArcStr) {
         if !text.is_empty() {
-            self.own(name, text.clone());
+            self.set_intrinsic(name, text.clone());
         }
     }
 
-    fn number(&mut self, name: &'static str, number: impl Into<i128>) {
+    fn set_number(&mut self, name: &'static str, number: impl Into<i128>) {
         match number.into() {
             0 => {}
-            number => self.own(name, number.to_string().into()),
+            number => self.set_intrinsic(name, number.to_string().into()),
         }
     }
 
-    fn own(&mut self, name: &'static str, text: Text) {
+    fn set_intrinsic(&mut self, name: &'static str, text: ArcStr) {
         let next = self.columns.len();
-        let column = *self.own.entry(name).or_insert(next);
+        let column = *self.intrinsic.entry(name).or_insert(next);
         if column == next {
             self.new_column(name.into());
         }
         self.set(column, text);
     }
 
-    fn indexed_text(&mut self, name: &'static str, index: u32, text: &Text) {
+    fn set_indexed_string(&mut self, name: &'static str, index: u32, text: &ArcStr) {
         if text.is_empty() {
             return;
         }
@@ -178,9 +182,9 @@ impl Table {
         self.set(column, text.clone());
     }
 
-    fn indexed_number(&mut self, name: &'static str, index: u32, number: u64) {
+    fn set_indexed_number(&mut self, name: &'static str, index: u32, number: u64) {
         if number != 0 {
-            self.indexed_text(name, index, &number.to_string().into());
+            self.set_indexed_string(name, index, &number.to_string().into());
         }
     }
 
@@ -188,18 +192,18 @@ impl Table {
         let next = self.columns.len();
         let column = *self.attributes.entry((location, key.clone())).or_insert(next);
         if column == next {
-            self.new_column(location.name(key).into());
+            self.new_column(location.field_name(key).into());
         }
         column
     }
 
-    fn new_column(&mut self, name: Text) {
+    fn new_column(&mut self, name: ArcStr) {
         let values = Vec::new();
         self.columns.push(RowColumn { name, values });
     }
 
-    /// Sets a value of the row under construction; the first value of a key that repeats stays.
-    fn set(&mut self, column: usize, text: Text) {
+    /// Sets a value in the current row. If a key is repeated, its first value is kept.
+    fn set(&mut self, column: usize, text: ArcStr) {
         let Some(column) = self.columns.get_mut(column) else {
             return;
         };
@@ -209,8 +213,8 @@ impl Table {
         }
     }
 
-    fn into_rows(mut self) -> Rows {
-        let mut rows = Rows::new(self.rows);
+    fn into_rows(mut self) -> RowBlock {
+        let mut rows = RowBlock::new(self.rows);
         for column in &mut self.columns {
             column.values.resize(self.rows, self.empty.clone());
         }
@@ -221,8 +225,8 @@ impl Table {
     }
 }
 
-/// The text of an attribute's value.
-pub(super) fn shared_text(value: &AttrValue) -> Text {
+/// Converts an attribute value to a string, sharing the allocation where possible.
+pub(super) fn shared_text(value: &AttrValue) -> ArcStr {
     match value {
         AttrValue::Str(text) if text.is_empty() => EMPTY_TEXT.into(),
         AttrValue::Str(text) => text.clone(),

@@ -1,8 +1,8 @@
-//! Names, texts and rows of fields.
+//! Tests for field names, field values and the conversion of spans to rows.
 
 use common::ids::{SpanId, TenantId, TraceId};
 use common::query::{Column, ColumnRows, RowValues, SPAN_FIELDS, SpanField};
-use common::span::{Event, Link, Resource, Scope, Span, SpanKind, StatusCode};
+use common::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanKind, SpanLink, StatusCode};
 use common::time::UnixNanos;
 use common::value::{AttrValue, Attribute};
 
@@ -29,27 +29,27 @@ const ALL_NAMES: [&str; 17] = [
 ];
 
 #[test]
-fn names_of_columns_read_back() {
+fn column_names_round_trip() {
     for name in ALL_NAMES {
-        let column = match Field::of(name) {
-            Field::Column(column) | Field::AnyOf(column) => column,
+        let column = match LogsqlField::resolve(name) {
+            LogsqlField::Column(column) | LogsqlField::AnyOf(column) => column,
             other => panic!("{name}: {other:?}"),
         };
         assert_eq!(column_name(&column), name);
     }
     for name in SPAN_FIELDS.map(|field| column_name(&Column::Field(field))) {
-        assert_eq!(Field::of(&name).column().map(column_name), Some(name));
+        assert_eq!(LogsqlField::resolve(&name).column().map(column_name), Some(name));
     }
 }
 
 #[test]
 fn an_index_is_the_last_part_of_a_name() {
-    let any = |name: &str| matches!(Field::of(name), Field::AnyOf(_));
+    let any = |name: &str| matches!(LogsqlField::resolve(name), LogsqlField::AnyOf(_));
     assert!(any("event:event_attr:exception.type") && any("link:link_attr:a") && any("event:event_attr:a:01"));
     assert!(!any("event:event_attr:a:7"));
-    assert_eq!(Field::of("event:what"), Field::Absent);
-    assert_eq!(Field::of("foo"), Field::Absent);
-    assert_eq!(Field::of("_msg").constant(), Some("-"));
+    assert_eq!(LogsqlField::resolve("event:what"), LogsqlField::Absent);
+    assert_eq!(LogsqlField::resolve("foo"), LogsqlField::Absent);
+    assert_eq!(LogsqlField::resolve("_msg").constant(), Some("-"));
 }
 
 fn span() -> Span {
@@ -77,27 +77,27 @@ fn span() -> Span {
             Attribute::new("null", AttrValue::Empty),
         ],
         events: vec![
-            Event::default(),
-            Event {
+            SpanEvent::default(),
+            SpanEvent {
                 time: UnixNanos(5),
                 name: "exception".into(),
                 attributes: vec![Attribute::new("exception.type", "Oops")],
                 dropped_attributes_count: 2,
             },
         ],
-        links: vec![Link {
+        links: vec![SpanLink {
             trace_id: TraceId([0xcc; 16]),
             attributes: vec![Attribute::new("k", 1.5)],
-            ..Link::default()
+            ..SpanLink::default()
         }],
         resource: Resource {
             attributes: vec![Attribute::new("service.name", "shop")],
             ..Resource::default()
         }
         .into(),
-        scope: Scope {
+        scope: InstrumentationScope {
             name: "lib".into(),
-            ..Scope::default()
+            ..InstrumentationScope::default()
         }
         .into(),
         ..Span::default()
@@ -106,9 +106,9 @@ fn span() -> Span {
 
 #[test]
 fn a_span_is_a_row_of_all_its_fields() {
-    let rows = span_rows(&[span()], &mut StreamTexts::new(TenantId::default()));
+    let rows = span_rows(&[span()], &mut StreamNameCache::new(TenantId::default()));
     let pairs: Vec<(&str, &str)> = rows.pairs(0).map(|(name, value)| (&**name, &**value)).collect();
-    let id = Stream {
+    let id = StreamLabels {
         service: "shop",
         name: "test-span",
     }
@@ -146,13 +146,13 @@ fn a_span_is_a_row_of_all_its_fields() {
 }
 
 #[test]
-fn rows_of_different_fields_stay_whole() {
+fn columns_stay_aligned_when_spans_have_different_fields() {
     let bare = Span {
         name: "bare".into(),
         ..Span::default()
     };
     let spans = [bare.clone(), span(), bare];
-    let rows = span_rows(&spans, &mut StreamTexts::new(TenantId::default()));
+    let rows = span_rows(&spans, &mut StreamNameCache::new(TenantId::default()));
     assert_eq!(rows.len(), 3);
     assert_eq!([0, 1, 2].map(|row| rows.get("span_attr:n", row)), ["", "0", ""]);
     assert_eq!(
@@ -164,7 +164,7 @@ fn rows_of_different_fields_stay_whole() {
 
 #[test]
 fn streams_depend_on_tenant_and_labels_only() {
-    let stream = Stream {
+    let stream = StreamLabels {
         service: "a\"b",
         name: "x",
     };
@@ -172,12 +172,12 @@ fn streams_depend_on_tenant_and_labels_only() {
     let id = stream.id(TenantId::new(7, 9)).to_string();
     assert!(id.starts_with("0000000700000009") && id.len() == 48);
     assert_eq!(id, stream.id(TenantId::new(7, 9)).to_string());
-    let other = Stream { name: "y", ..stream };
+    let other = StreamLabels { name: "y", ..stream };
     assert_ne!(id, other.id(TenantId::new(7, 9)).to_string());
 }
 
 #[test]
-fn values_of_storage_become_texts() {
+fn storage_values_are_converted_to_strings() {
     let rows = ColumnRows {
         len: 3,
         columns: vec![
@@ -188,14 +188,14 @@ fn values_of_storage_become_texts() {
             RowValues::Values(vec![Some(AttrValue::Int(0)), None, Some(AttrValue::Int(7))]),
         ],
     };
-    let texts = |column: &Column, at| {
-        column_texts(column, &rows, at)
+    let strings = |column: &Column, index| {
+        column_strings(column, &rows, index)
             .iter()
             .map(|t| t.to_string())
             .collect::<Vec<_>>()
     };
-    assert_eq!(texts(&Column::span("k"), 0), ["a", "", "-"]);
-    assert_eq!(texts(&Column::Field(SpanField::Name), 0), ["a", "", ""]);
-    assert_eq!(texts(&Column::span("k"), 1), ["0", "", "7"]);
-    assert_eq!(texts(&Column::Field(SpanField::Kind), 1), ["", "", "7"]);
+    assert_eq!(strings(&Column::span("k"), 0), ["a", "", "-"]);
+    assert_eq!(strings(&Column::Field(SpanField::Name), 0), ["a", "", ""]);
+    assert_eq!(strings(&Column::span("k"), 1), ["0", "", "7"]);
+    assert_eq!(strings(&Column::Field(SpanField::Kind), 1), ["", "", "7"]);
 }

@@ -1,9 +1,9 @@
-//! Values as people write them, and as spans have them in their own fields.
+//! Converts values as users type them to the form in which the intrinsic fields of spans store them.
 
 use common::query::{Column, EventField, LinkField, SpanField};
 
 use super::super::value::{format_float, parse_int, parse_number, parse_quantity, parse_rfc3339};
-use super::Field;
+use super::LogsqlField;
 
 const STATUSES: [(&str, &str); 3] = [("unset", ""), ("ok", "1"), ("error", "2")];
 const KINDS: [(&str, &str); 6] = [
@@ -15,23 +15,23 @@ const KINDS: [(&str, &str); 6] = [
     ("consumer", "5"),
 ];
 
-/// What the values of a field are.
-enum Kind {
-    /// Lower-case hexadecimal of so many digits
+/// The type of an intrinsic field's values.
+enum FieldValueKind {
+    /// A lower-case hexadecimal id with this many digits.
     Id(usize),
     Number,
     Nanoseconds,
     Time,
-    Names {
+    Enum {
         prefix: &'static str,
         names: &'static [(&'static str, &'static str)],
     },
 }
 
-impl Kind {
-    /// `None` for fields of any text.
-    fn of(field: &str) -> Option<Self> {
-        let (Field::Column(column) | Field::AnyOf(column)) = Field::of(field) else {
+impl FieldValueKind {
+    /// Returns the kind of `field`, or `None` if it can hold any string.
+    fn for_field(field: &str) -> Option<Self> {
+        let (LogsqlField::Column(column) | LogsqlField::AnyOf(column)) = LogsqlField::resolve(field) else {
             return None;
         };
         Some(match column {
@@ -51,11 +51,11 @@ impl Kind {
                 field: EventField::Time,
                 ..
             } => Self::Time,
-            Column::Field(SpanField::StatusCode) => Self::Names {
+            Column::Field(SpanField::StatusCode) => Self::Enum {
                 prefix: "status_code_",
                 names: &STATUSES,
             },
-            Column::Field(SpanField::Kind) => Self::Names {
+            Column::Field(SpanField::Kind) => Self::Enum {
                 prefix: "span_kind_",
                 names: &KINDS,
             },
@@ -70,75 +70,78 @@ impl Kind {
     }
 }
 
-/// Whether the values of a field are numbers.
+/// True if the values of `field` are numbers.
 pub fn is_numeric(field: &str) -> bool {
-    !matches!(Kind::of(field), None | Some(Kind::Id(_)))
+    !matches!(FieldValueKind::for_field(field), None | Some(FieldValueKind::Id(_)))
 }
 
-/// The text that spans have in a field where a person writes `typed`; `None` where that is the same, or means nothing.
-pub fn stored_text(field: &str, typed: &str) -> Option<String> {
-    let stored = match Kind::of(field)? {
-        Kind::Id(digits) => {
-            let id = hexadecimal(typed)?;
-            // Ids of 64 bits are the lower half.
+/// Converts the user's `input` to the value that spans store in `field`. Returns `None` if it is unchanged or cannot be
+/// interpreted.
+pub fn to_stored_value(field: &str, input: &str) -> Option<String> {
+    let stored = match FieldValueKind::for_field(field)? {
+        FieldValueKind::Id(digits) => {
+            let id = normalize_hex(input)?;
+            // A 64-bit id is the lower half of a 128-bit id.
             if id.len() != digits && id.len() != 16 {
                 return None;
             }
             format!("{id:0>digits$}")
         }
-        // Where the number is 0, spans do not have the field.
-        Kind::Number | Kind::Names { .. } if typed == "0" => String::new(),
-        Kind::Number => return None,
-        _ if typed.is_empty() || parse_int(typed).is_some() => return None,
-        Kind::Nanoseconds => {
-            let number = parse_number(typed).or_else(|| parse_quantity(typed).map(|(number, _)| number))?;
+        // Spans omit the field when its value is 0.
+        FieldValueKind::Number | FieldValueKind::Enum { .. } if input == "0" => String::new(),
+        FieldValueKind::Number => return None,
+        _ if input.is_empty() || parse_int(input).is_some() => return None,
+        FieldValueKind::Nanoseconds => {
+            let number = parse_number(input).or_else(|| parse_quantity(input).map(|(number, _)| number))?;
             format_float(number)
         }
-        Kind::Time => parse_rfc3339(typed)?.to_string(),
-        Kind::Names { prefix, names } => {
-            let name = typed.trim().to_lowercase();
+        FieldValueKind::Time => parse_rfc3339(input)?.to_string(),
+        FieldValueKind::Enum { prefix, names } => {
+            let name = input.trim().to_lowercase();
             let name = name.strip_prefix(prefix).unwrap_or(&name);
             let (_, number) = names.iter().find(|(known, _)| *known == name)?;
             (*number).to_owned()
         }
     };
-    (stored != typed).then_some(stored)
+    (stored != input).then_some(stored)
 }
 
-/// What a person may write in a field whose values are numbers or have names, where `typed` is nothing that a span can
-/// have there.
-pub fn expected_instead(field: &str, typed: &str) -> Option<String> {
-    let kind = Kind::of(field)?;
-    if parse_number(typed).is_some_and(|number| is_of_http(field, number)) {
-        return Some(NOT_OF_HTTP.to_owned());
+/// For a numeric or enum field, describes the valid values if no span can have `input` as its value.
+pub fn expected_value_hint(field: &str, input: &str) -> Option<String> {
+    let kind = FieldValueKind::for_field(field)?;
+    if parse_number(input).is_some_and(|number| is_http_status_mixup(field, number)) {
+        return Some(SPAN_STATUS_HINT.to_owned());
     }
-    if typed.is_empty() || parse_number(typed).is_some() || stored_text(field, typed).is_some() {
+    if input.is_empty() || parse_number(input).is_some() || to_stored_value(field, input).is_some() {
         return None;
     }
     Some(match kind {
-        Kind::Id(_) => return None,
-        Kind::Number => "a number".to_owned(),
-        Kind::Nanoseconds => "a duration, such as 100ms or 1.5s, or a range, such as range[5ms, 10ms]".to_owned(),
-        Kind::Time => "a Unix timestamp in nanoseconds, or a time such as 2026-12-20T15:48:00Z".to_owned(),
-        Kind::Names { names, .. } => {
+        FieldValueKind::Id(_) => return None,
+        FieldValueKind::Number => "a number".to_owned(),
+        FieldValueKind::Nanoseconds => {
+            "a duration, such as 100ms or 1.5s, or a range, such as range[5ms, 10ms]".to_owned()
+        }
+        FieldValueKind::Time => "a Unix timestamp in nanoseconds, or a time such as 2026-12-20T15:48:00Z".to_owned(),
+        FieldValueKind::Enum { names, .. } => {
             let names: Vec<&str> = names.iter().map(|(name, _)| *name).collect();
             format!("one of {}", names.join(", "))
         }
     })
 }
 
-/// What the status of a span is, for those who mean that of HTTP.
-pub const NOT_OF_HTTP: &str = "one of unset, ok, error (the HTTP status is \"span_attr:http.response.status_code\")";
+/// Describes the valid span statuses, for users who confuse them with HTTP status codes.
+pub const SPAN_STATUS_HINT: &str =
+    "one of unset, ok, error (the HTTP status is \"span_attr:http.response.status_code\")";
 
-/// Whether a number that the status of a span is compared with is one of HTTP.
-pub fn is_of_http(field: &str, number: f64) -> bool {
+/// True if `field` is the span status and `number` looks like an HTTP status code.
+pub fn is_http_status_mixup(field: &str, number: f64) -> bool {
     field == "status_code" && (100.0..600.0).contains(&number)
 }
 
-/// The stored texts whose names pass a test, where fields have names for their values.
-pub fn stored_by_name(field: &str, test: impl Fn(&str) -> bool) -> Vec<String> {
-    match Kind::of(field) {
-        Some(Kind::Names { names, .. }) => {
+/// For an enum field, returns the stored values whose names satisfy `test`.
+pub fn stored_values_by_name(field: &str, test: impl Fn(&str) -> bool) -> Vec<String> {
+    match FieldValueKind::for_field(field) {
+        Some(FieldValueKind::Enum { names, .. }) => {
             let found = names.iter().filter(|(name, _)| test(name));
             found.map(|(_, number)| (*number).to_owned()).collect()
         }
@@ -146,17 +149,17 @@ pub fn stored_by_name(field: &str, test: impl Fn(&str) -> bool) -> Vec<String> {
     }
 }
 
-/// As [`stored_text`], for what the text begins with.
-pub fn stored_prefix(field: &str, typed: &str) -> Option<String> {
-    match Kind::of(field)? {
-        Kind::Id(_) => hexadecimal(typed).filter(|prefix| prefix != typed),
+/// Like [`to_stored_value`], but for a prefix of the value.
+pub fn to_stored_prefix(field: &str, input: &str) -> Option<String> {
+    match FieldValueKind::for_field(field)? {
+        FieldValueKind::Id(_) => normalize_hex(input).filter(|prefix| prefix != input),
         _ => None,
     }
 }
 
-/// The digits of an id in lower case, without what is between them.
-fn hexadecimal(typed: &str) -> Option<String> {
-    let digits: String = typed
+/// Returns the digits of a hexadecimal id in lower case, without dashes and whitespace.
+fn normalize_hex(input: &str) -> Option<String> {
+    let digits: String = input
         .chars()
         .filter(|c| *c != '-' && !c.is_whitespace())
         .map(|c| c.to_ascii_lowercase())

@@ -1,28 +1,34 @@
-//! Texts of the values that storage answers with.
+//! Converts the typed values that storage returns to LogsQL strings.
 
-use common::query::{Column, ColumnRows, EMPTY_TEXT, RowValues, field_text, is_always_shown};
+use common::query::{Column, ColumnRows, EMPTY_TEXT, RowValues, displays_zero_values, field_text};
 use common::value::AttrValue;
 
-use super::super::exec::Text;
+use super::super::exec::ArcStr;
 use super::super::value::format_rfc3339;
 
-/// The texts of a column, one for each row; empty where a row has no value.
-pub fn column_texts(column: &Column, rows: &ColumnRows, at: usize) -> Vec<Text> {
-    let empty = Text::default();
-    match rows.columns.get(at) {
+/// Returns the column at `index` as one string per row. Missing values are empty.
+pub fn column_strings(column: &Column, rows: &ColumnRows, index: usize) -> Vec<ArcStr> {
+    let empty = ArcStr::default();
+    match rows.columns.get(index) {
         None => vec![empty; rows.len],
         Some(RowValues::Dict { values, codes }) => {
-            let shown: Text = if is_always_shown(column) {
+            let empty_placeholder: ArcStr = if displays_zero_values(column) {
                 EMPTY_TEXT.into()
             } else {
                 empty.clone()
             };
-            let texts: Vec<Text> = values
+            let dictionary: Vec<ArcStr> = values
                 .iter()
-                .map(|value| if value.is_empty() { shown.clone() } else { value.clone() })
+                .map(|value| {
+                    if value.is_empty() {
+                        empty_placeholder.clone()
+                    } else {
+                        value.clone()
+                    }
+                })
                 .collect();
             let text = |code: &Option<u32>| {
-                let text = code.and_then(|code| texts.get(code as usize));
+                let text = code.and_then(|code| dictionary.get(code as usize));
                 text.unwrap_or(&empty).clone()
             };
             codes.iter().map(text).collect()
@@ -37,17 +43,17 @@ pub fn column_texts(column: &Column, rows: &ColumnRows, at: usize) -> Vec<Text> 
     }
 }
 
-/// The text of a value; a text that is shown as it is stays shared.
-pub(super) fn value_text(column: &Column, value: &AttrValue) -> Text {
+/// Converts a value to a string. A string that needs no conversion is shared, not copied.
+pub(super) fn value_text(column: &Column, value: &AttrValue) -> ArcStr {
     match value {
         AttrValue::Str(text) if !text.is_empty() => text.clone(),
         value => field_text(column, value).into(),
     }
 }
 
-/// A time, given as decimal nanoseconds, as `_time` shows it.
-pub fn time_text(nanos: &str) -> Text {
+/// Formats a timestamp, given in decimal nanoseconds, as a `_time` value.
+pub fn format_time_field(nanos: &str) -> ArcStr {
     let nanos = nanos.parse::<i128>().unwrap_or_default();
-    let end = if nanos < 0 { i64::MIN } else { i64::MAX };
-    format_rfc3339(i64::try_from(nanos).unwrap_or(end)).into()
+    let saturated = if nanos < 0 { i64::MIN } else { i64::MAX };
+    format_rfc3339(i64::try_from(nanos).unwrap_or(saturated)).into()
 }

@@ -1,18 +1,18 @@
-//! Filters: alternatives, conjunctions, negation, and what stands between them.
+//! Parses filter expressions: `or`, `and`, negation, and their operands.
 
-use super::super::ast::{FieldTest, Filter};
-use super::cursor::{Cursor, NAME_END, PHRASE_END};
-use super::fields::in_full;
-use super::lexer::TokenKind;
+use super::super::ast::{FieldTest, LogsqlFilter};
+use super::cursor::{LogsqlCursor, NAME_END, PHRASE_END};
+use super::fields::complete_genai_name;
+use super::lexer::LogsqlTokenKind;
 use super::row_kind::RowKind;
-use super::typo::{Typo, bytes_of};
+use super::typo::{TypoDiagnostic, byte_range};
 use super::{Result, filters, is_pipe_word, is_stats_word, stream, time_filter, typos};
 
-/// Tokens after which a parenthesis needs no space in front.
-const BEFORE_PAREN: [&str; 6] = [":", "(", "!", "-", "not", "|"];
+/// Tokens that may directly precede a parenthesis, without whitespace.
+const ALLOWED_BEFORE_PAREN: [&str; 6] = [":", "(", "!", "-", "not", "|"];
 
-/// A whole filter. Its first word must not be one that starts a pipe.
-pub(super) fn filter(c: &mut Cursor<'_>) -> Result<Filter> {
+/// Parses a complete filter. Its first word must not be one that starts a pipe.
+pub(super) fn filter(c: &mut LogsqlCursor<'_>) -> Result<LogsqlFilter> {
     if c.at_part_end() {
         return Err(c.expected("a filter"));
     }
@@ -22,68 +22,68 @@ pub(super) fn filter(c: &mut Cursor<'_>) -> Result<Filter> {
             "a filter cannot start with '{first}', the name of a pipe or a function; put it in quotes if it is the name of a field"
         )));
     }
-    any_of(c, None)
+    disjunction(c, None)
 }
 
-/// `if (filter)`, if it is here. `if ()` is always true.
-pub(super) fn condition(c: &mut Cursor<'_>) -> Result<Option<Filter>> {
+/// Parses an optional `if (filter)`. `if ()` is always true.
+pub(super) fn condition(c: &mut LogsqlCursor<'_>) -> Result<Option<LogsqlFilter>> {
     if !c.eat("if") {
         return Ok(None);
     }
     c.expect("(")?;
     if c.eat(")") {
-        return Ok(Some(Filter::Any));
+        return Ok(Some(LogsqlFilter::Any));
     }
     let condition = c.nested(filter)?;
     c.expect(")")?;
     Ok(Some(condition))
 }
 
-/// `all or all`.
-fn any_of(c: &mut Cursor<'_>, field: Option<&str>) -> Result<Filter> {
-    let mut filters = vec![all_of(c, field)?];
+/// Parses conjunctions joined by `or`.
+fn disjunction(c: &mut LogsqlCursor<'_>, field: Option<&str>) -> Result<LogsqlFilter> {
+    let mut filters = vec![conjunction(c, field)?];
     while !c.at_part_end() {
         if c.eat("or") && c.at_end() {
             return Err(c.expected("a filter after 'or'"));
         }
-        filters.push(all_of(c, field)?);
+        filters.push(conjunction(c, field)?);
     }
-    Ok(Filter::or(filters))
+    Ok(LogsqlFilter::or(filters))
 }
 
-/// `one and one`, where `and` may be left out.
-fn all_of(c: &mut Cursor<'_>, field: Option<&str>) -> Result<Filter> {
-    let mut filters = vec![one(c, field)?];
+/// Parses terms joined by `and`, which may be omitted.
+fn conjunction(c: &mut LogsqlCursor<'_>, field: Option<&str>) -> Result<LogsqlFilter> {
+    let mut filters = vec![term(c, field)?];
     while !c.is("or") && !c.at_part_end() {
         if c.eat("and") && c.at_end() {
             return Err(c.expected("a filter after 'and'"));
         }
-        filters.push(one(c, field)?);
+        filters.push(term(c, field)?);
     }
-    Ok(Filter::and(filters))
+    Ok(LogsqlFilter::and(filters))
 }
 
-/// A filter that is not joined with others. `field` is what it is about, if that is known already.
-pub(super) fn one(c: &mut Cursor<'_>, field: Option<&str>) -> Result<Filter> {
+/// Parses a single operand of `and` or `or`. `field` is the field it applies to, if that has already been parsed.
+pub(super) fn term(c: &mut LogsqlCursor<'_>, field: Option<&str>) -> Result<LogsqlFilter> {
     let mark = c.mark();
-    let filter = single(c, field)?;
-    typos::in_message(c, mark, field, &filter);
+    let filter = term_unchecked(c, field)?;
+    typos::check_message_search(c, mark, field, &filter);
     Ok(filter)
 }
 
-fn single(c: &mut Cursor<'_>, field: Option<&str>) -> Result<Filter> {
+fn term_unchecked(c: &mut LogsqlCursor<'_>, field: Option<&str>) -> Result<LogsqlFilter> {
     while c.eat(":") {
         if c.at_end() {
             return Err(c.expected("a filter after ':'"));
         }
     }
     let token = c.token();
-    if token.kind != TokenKind::Symbol {
+    if token.kind != LogsqlTokenKind::Symbol {
         return filters::function_or_phrase(c, field);
     }
     match token.raw {
         "{" => match field {
-            None | Some("_stream") => stream::selector(c).map(Filter::Stream),
+            None | Some("_stream") => stream::selector(c).map(LogsqlFilter::Stream),
             Some(_) => Err(c.error("a stream selector can only be applied to the field '_stream'")),
         },
         "*" => star(c, field),
@@ -95,69 +95,69 @@ fn single(c: &mut Cursor<'_>, field: Option<&str>) -> Result<Filter> {
     }
 }
 
-/// `*`, `*text*`.
-fn star(c: &mut Cursor<'_>, field: Option<&str>) -> Result<Filter> {
-    let star = c.mark();
+/// Parses `*` or `*text*`.
+fn star(c: &mut LogsqlCursor<'_>, field: Option<&str>) -> Result<LogsqlFilter> {
+    let star_mark = c.mark();
     c.advance();
     if c.is(":") {
         return Err(c.error("the name of a field cannot be '*'"));
     }
     let mark = c.mark();
-    if !c.token().spaced
+    if !c.token().space_before
         && !c.at_part_end()
         && let Ok(text) = c.compound("a phrase", PHRASE_END)
         && c.is("*")
-        && !c.token().spaced
+        && !c.token().space_before
     {
         c.advance();
-        return Ok(Filter::field(field, FieldTest::Substring(text)));
+        return Ok(LogsqlFilter::field(field, FieldTest::Substring(text)));
     }
     c.reset(mark);
-    typos::after_star(c, star, field);
-    Ok(Filter::field(field, FieldTest::Prefix(String::new())))
+    typos::check_wildcard(c, star_mark, field);
+    Ok(LogsqlFilter::field(field, FieldTest::Prefix(String::new())))
 }
 
-fn in_parens(c: &mut Cursor<'_>, field: Option<&str>) -> Result<Filter> {
+fn in_parens(c: &mut LogsqlCursor<'_>, field: Option<&str>) -> Result<LogsqlFilter> {
     let after = |word: &str| {
         c.previous()
-            .is_none_or(|previous| previous.kind != TokenKind::Quoted && previous.raw.eq_ignore_ascii_case(word))
+            .is_none_or(|previous| previous.kind != LogsqlTokenKind::Quoted && previous.raw.eq_ignore_ascii_case(word))
     };
-    if !c.token().spaced && !BEFORE_PAREN.iter().any(|word| after(word)) {
+    if !c.token().space_before && !ALLOWED_BEFORE_PAREN.iter().any(|word| after(word)) {
         return Err(c.error("expected whitespace between a word and '('"));
     }
     c.advance();
     if c.at_end() {
         return Err(c.expected("a filter after '('"));
     }
-    let filter = c.nested(|c| any_of(c, field))?;
+    let filter = c.nested(|c| disjunction(c, field))?;
     c.expect(")")?;
     Ok(filter)
 }
 
-pub(super) fn negation(c: &mut Cursor<'_>, field: Option<&str>) -> Result<Filter> {
+pub(super) fn negation(c: &mut LogsqlCursor<'_>, field: Option<&str>) -> Result<LogsqlFilter> {
     c.advance();
     if c.at_end() {
         return Err(c.expected("a filter after the negation"));
     }
-    c.nested(|c| one(c, field)).map(Filter::negate)
+    c.nested(|c| term(c, field)).map(LogsqlFilter::negate)
 }
 
-/// A word or phrase: the name of a field, a prefix or a phrase.
-pub(super) fn phrase(c: &mut Cursor<'_>, field: Option<&str>) -> Result<Filter> {
+/// Parses a word or phrase, which is a field name, a prefix filter or a phrase filter.
+pub(super) fn phrase(c: &mut LogsqlCursor<'_>, field: Option<&str>) -> Result<LogsqlFilter> {
     let mark = c.mark();
     let text = c.compound("a word or a phrase", phrase_end(field))?;
     match field {
-        None => typos::in_phrase(c, mark),
-        Some(field) => typos::in_phrase_of(c, mark, field),
+        None => typos::check_phrase(c, mark),
+        Some(field) => typos::check_field_phrase(c, mark, field),
     }
-    if field.is_none() && c.rows == RowKind::Spans && !c.is(":") && is_trace_id(&text) {
-        // Spans have no text that it could be found in.
+    if field.is_none() && c.row_kind == RowKind::Spans && !c.is(":") && is_trace_id(&text) {
+        // Spans have no message in which the id could be found.
         let reason = format!("expected a field name before the id; write trace_id:={text}");
-        let at = bytes_of(c.since(mark)).start;
-        c.typo(mark, Typo::with_edit(reason, at..at, "trace_id:="));
+        let offset = byte_range(c.since(mark)).start;
+        c.record_typo(mark, TypoDiagnostic::with_edit(reason, offset..offset, "trace_id:="));
     }
     let filter = after_phrase(c, text, field)?;
-    typos::after_star(c, mark, field);
+    typos::check_wildcard(c, mark, field);
     Ok(filter)
 }
 
@@ -165,49 +165,49 @@ fn is_trace_id(text: &str) -> bool {
     text.len() == 32 && text.bytes().all(|b| b.is_ascii_hexdigit())
 }
 
-/// A colon ends a phrase that may still be the name of a field.
+/// A colon ends a phrase only if the phrase could still be a field name.
 fn phrase_end(field: Option<&str>) -> &'static [&'static str] {
     if field.is_some() { PHRASE_END } else { NAME_END }
 }
 
-fn after_phrase(c: &mut Cursor<'_>, text: String, field: Option<&str>) -> Result<Filter> {
+fn after_phrase(c: &mut LogsqlCursor<'_>, text: String, field: Option<&str>) -> Result<LogsqlFilter> {
     if field.is_none() && c.is(":") {
-        let has_test = matches!(c.joined(0), [_, _, colon, ..] if colon.raw == ":");
-        let field = if has_test { in_full(c, text) } else { text };
+        let has_test = matches!(c.adjacent_tokens(0), [_, _, colon, ..] if colon.raw == ":");
+        let field = if has_test { complete_genai_name(c, text) } else { text };
         return after_field(c, &field);
     }
-    if !c.is("*") || c.token().spaced {
-        return Ok(Filter::field(field, FieldTest::Phrase(text)));
+    if !c.is("*") || c.token().space_before {
+        return Ok(LogsqlFilter::field(field, FieldTest::Phrase(text)));
     }
     c.advance();
     if c.is(":") {
         return Err(c.error(format!("the name of a field cannot be a prefix: '{text}*'")));
     }
-    Ok(Filter::field(field, FieldTest::Prefix(text)))
+    Ok(LogsqlFilter::field(field, FieldTest::Prefix(text)))
 }
 
-/// What follows the name of a field.
-fn after_field(c: &mut Cursor<'_>, field: &str) -> Result<Filter> {
-    let (mark, typo) = (c.mark(), typos::after_field(c, field));
-    let filter = test_of(c, field)?;
-    // What holds for any value holds for every span, whatever the field is.
+/// Parses the filter that follows a field name, and checks the name for typos.
+fn after_field(c: &mut LogsqlCursor<'_>, field: &str) -> Result<LogsqlFilter> {
+    let (mark, typo) = (c.mark(), typos::check_field_name(c, field));
+    let filter = field_filter(c, field)?;
+    // A filter that accepts any value matches every span, so the field name does not matter.
     if let Some(typo) = typo.filter(|_| !filter.is_star()) {
-        c.typo(mark, typo);
+        c.record_typo(mark, typo);
     }
     Ok(filter)
 }
 
-/// The test of a field, from the colon on.
-fn test_of(c: &mut Cursor<'_>, field: &str) -> Result<Filter> {
+/// Parses the filter on a field, starting at the colon.
+fn field_filter(c: &mut LogsqlCursor<'_>, field: &str) -> Result<LogsqlFilter> {
     c.advance();
     if c.at_end() {
         return Err(c.expected(&format!("a filter after the field '{field}'")));
     }
     match field {
         "_time" => time_filter::time_filter(c),
-        "_stream_id" => stream::ids(c),
-        "_stream" => stream::selector(c).map(Filter::Stream),
-        "" => c.nested(|c| one(c, None)),
-        _ => c.nested(|c| one(c, Some(field))),
+        "_stream_id" => stream::stream_id_filter(c),
+        "_stream" => stream::selector(c).map(LogsqlFilter::Stream),
+        "" => c.nested(|c| term(c, None)),
+        _ => c.nested(|c| term(c, Some(field))),
     }
 }

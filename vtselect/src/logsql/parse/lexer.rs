@@ -1,41 +1,42 @@
-//! Text to tokens: words, quoted strings and symbols.
+//! Splits a query into tokens: words, quoted strings and symbols.
 //!
-//! What word processors and web pages put into texts is understood: typographic quotes, and signs that nobody sees.
+//! It tolerates the typographic quotes and invisible characters that come with text pasted from word processors and web
+//! pages.
 
 use std::borrow::Cow;
 
 use super::super::chars::is_token_char;
 use crate::go::quote::unquote_prefix;
 
-/// What a token is.
+/// The kind of a token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum TokenKind {
+pub(super) enum LogsqlTokenKind {
     /// Letters, digits, `_` and `.`.
     Word,
     /// A string in quotes.
     Quoted,
     /// Any other character, or one of `=~ != !~`.
     Symbol,
-    /// After the last token.
+    /// The end of the input.
     End,
 }
 
-/// A token and where it is.
+/// A token and its position in the query.
 #[derive(Debug, Clone)]
-pub(super) struct Token<'q> {
-    pub(super) kind: TokenKind,
-    /// As it stands in the query.
+pub(super) struct LogsqlToken<'q> {
+    pub(super) kind: LogsqlTokenKind,
+    /// The token's source text.
     pub(super) raw: &'q str,
-    /// What it means: a quoted string without its quotes.
+    /// The token's value. For a quoted string, this is its content without the quotes.
     pub(super) text: Cow<'q, str>,
     /// Byte offset in the query.
     pub(super) start: usize,
-    /// Whitespace or a comment is in front of it.
-    pub(super) spaced: bool,
+    /// True if the token is preceded by whitespace or a comment.
+    pub(super) space_before: bool,
 }
 
-/// Splits a query. The last token is the `End`. A quote that is not closed properly is a symbol.
-pub(super) fn tokenize(query: &str) -> Vec<Token<'_>> {
+/// Splits a query into tokens. The last token is always `End`. An improperly closed quote becomes a symbol.
+pub(super) fn tokenize(query: &str) -> Vec<LogsqlToken<'_>> {
     let mut tokens = Vec::new();
     let mut rest = query;
     loop {
@@ -44,16 +45,16 @@ pub(super) fn tokenize(query: &str) -> Vec<Token<'_>> {
         let within_word = !spaced
             && tokens
                 .last()
-                .is_some_and(|token: &Token<'_>| token.kind == TokenKind::Word);
-        let (kind, raw, text) = next(trimmed, within_word);
-        tokens.push(Token {
+                .is_some_and(|token: &LogsqlToken<'_>| token.kind == LogsqlTokenKind::Word);
+        let (kind, raw, text) = next_token(trimmed, within_word);
+        tokens.push(LogsqlToken {
             kind,
             raw,
             text,
             start,
-            spaced,
+            space_before: spaced,
         });
-        if kind == TokenKind::End {
+        if kind == LogsqlTokenKind::End {
             drop_last_semicolon(&mut tokens);
             return tokens;
         }
@@ -61,87 +62,92 @@ pub(super) fn tokenize(query: &str) -> Vec<Token<'_>> {
     }
 }
 
-/// The one that ends a statement elsewhere.
-fn drop_last_semicolon(tokens: &mut Vec<Token<'_>>) {
+/// Removes a trailing semicolon, which ends a statement in other languages.
+fn drop_last_semicolon(tokens: &mut Vec<LogsqlToken<'_>>) {
     let last = tokens.len().wrapping_sub(2);
     if tokens
         .get(last)
-        .is_some_and(|token| token.kind == TokenKind::Symbol && token.raw == ";")
+        .is_some_and(|token| token.kind == LogsqlTokenKind::Symbol && token.raw == ";")
     {
         tokens.remove(last);
     }
 }
 
-/// Skips whitespace, comments, which run from `#` to the end of the line, and signs that are not seen. These do not
-/// separate; whether anything else was there.
+/// Skips whitespace, comments (from `#` to the end of the line) and invisible characters. Returns the remaining input
+/// and whether a separator was skipped. Invisible characters do not count as separators.
 fn skip_blank(mut s: &str) -> (&str, bool) {
     let mut spaced = false;
     loop {
         let trimmed = s.trim_start();
         spaced |= trimmed.len() != s.len();
-        let seen = trimmed.trim_start_matches(is_unseen);
-        match seen.strip_prefix('#') {
+        let visible = trimmed.trim_start_matches(is_invisible);
+        match visible.strip_prefix('#') {
             Some(comment) => {
                 spaced = true;
                 s = comment.split_once('\n').map_or("", |(_, after)| after);
             }
-            None if seen.len() == trimmed.len() => return (seen, spaced),
-            None => s = seen,
+            None if visible.len() == trimmed.len() => return (visible, spaced),
+            None => s = visible,
         }
     }
 }
 
-/// Byte-order marks, places where a line may break, and marks of the direction of writing.
-fn is_unseen(c: char) -> bool {
+/// True for byte order marks, line-breaking hints and text direction marks.
+fn is_invisible(c: char) -> bool {
     matches!(
         c,
         '\u{feff}' | '\u{200b}' | '\u{2060}' | '\u{ad}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}'
     )
 }
 
-/// Typographic quotes, with all signs that close what the first ones open. Languages differ in which is which.
-const TYPOGRAPHIC: [(&str, &str); 4] = [("“„”‟", "“”‟\""), ("‘‚’‛", "‘’‛'"), ("«", "»"), ("»", "«")];
+/// Pairs of opening typographic quotes and all characters that can close them. Which quote opens and which closes
+/// varies by language.
+const TYPOGRAPHIC_QUOTES: [(&str, &str); 4] = [("“„”‟", "“”‟\""), ("‘‚’‛", "‘’‛'"), ("«", "»"), ("»", "«")];
 
-/// Longest string in typographic quotes, in bytes. Without a bound each quote that is never closed would cost a search
-/// through the rest of the query.
-const MAX_TYPOGRAPHIC: usize = 1 << 10;
+/// Maximum length in bytes of a string in typographic quotes. Without a limit, every unclosed quote would cause a scan
+/// of the rest of the query.
+const MAX_TYPOGRAPHIC_STRING_BYTES: usize = 1 << 10;
 
-/// Whether a sign is a quote that has to be closed. Within a word `’` is an apostrophe.
-pub(super) fn is_typographic_quote(sign: &str) -> bool {
-    TYPOGRAPHIC.iter().any(|(open, _)| open.contains(sign)) && !sign.is_empty()
+/// True if the symbol is a quote that must be closed. Within a word, `’` is an apostrophe.
+pub(super) fn is_typographic_quote(symbol: &str) -> bool {
+    TYPOGRAPHIC_QUOTES.iter().any(|(open, _)| open.contains(symbol)) && !symbol.is_empty()
 }
 
-/// The string in typographic quotes that `s` starts with, as it stands, and its length with the quotes.
+/// If `s` starts with a string in typographic quotes, returns its verbatim content and its length including the quotes.
 fn typographic_string(s: &str) -> Option<(&str, usize)> {
     let first = s.chars().next()?;
-    let (_, close) = TYPOGRAPHIC.iter().find(|(open, _)| open.contains(first))?;
+    let (_, close) = TYPOGRAPHIC_QUOTES.iter().find(|(open, _)| open.contains(first))?;
     let inside = s.get(first.len_utf8()..)?;
-    let inside = inside.get(..inside.floor_char_boundary(MAX_TYPOGRAPHIC))?;
-    let plain = |c: char| c.is_ascii();
+    let inside = inside.get(..inside.floor_char_boundary(MAX_TYPOGRAPHIC_STRING_BYTES))?;
+    let is_ascii = |c: char| c.is_ascii();
     let end = inside
-        .find(|c| close.contains(c) && !plain(c))
+        .find(|c| close.contains(c) && !is_ascii(c))
         .or_else(|| inside.find(|c| close.contains(c)))?;
     let closing = inside.get(end..)?.chars().next()?;
     Some((inside.get(..end)?, first.len_utf8() + end + closing.len_utf8()))
 }
 
-fn next(s: &str, within_word: bool) -> (TokenKind, &str, Cow<'_, str>) {
+fn next_token(s: &str, within_word: bool) -> (LogsqlTokenKind, &str, Cow<'_, str>) {
     let Some(first) = s.chars().next() else {
-        return (TokenKind::End, "", Cow::Borrowed(""));
+        return (LogsqlTokenKind::End, "", Cow::Borrowed(""));
     };
     let (kind, length) = if is_token_char(first) {
-        (TokenKind::Word, s.find(|c| !is_token_char(c)).unwrap_or(s.len()))
+        (LogsqlTokenKind::Word, s.find(|c| !is_token_char(c)).unwrap_or(s.len()))
     } else if matches!(first, '"' | '\'' | '`') {
         if let Some((text, length)) = unquote_prefix(s) {
-            return (TokenKind::Quoted, s.get(..length).unwrap_or(s), Cow::Owned(text));
+            return (LogsqlTokenKind::Quoted, s.get(..length).unwrap_or(s), Cow::Owned(text));
         }
-        (TokenKind::Symbol, 1)
+        (LogsqlTokenKind::Symbol, 1)
     } else if let Some((text, length)) = typographic_string(s).filter(|_| !within_word) {
-        return (TokenKind::Quoted, s.get(..length).unwrap_or(s), Cow::Borrowed(text));
+        return (
+            LogsqlTokenKind::Quoted,
+            s.get(..length).unwrap_or(s),
+            Cow::Borrowed(text),
+        );
     } else if ["=~", "!=", "!~"].iter().any(|double| s.starts_with(double)) {
-        (TokenKind::Symbol, 2)
+        (LogsqlTokenKind::Symbol, 2)
     } else {
-        (TokenKind::Symbol, first.len_utf8())
+        (LogsqlTokenKind::Symbol, first.len_utf8())
     };
     let raw = s.get(..length).unwrap_or(s);
     (kind, raw, Cow::Borrowed(raw))
@@ -153,11 +159,11 @@ mod tests {
 
     #[test]
     fn words_strings_symbols_and_comments() {
-        let shown: Vec<_> = tokenize("a.b:й_1 # c\n \"x\\ty\"=~`z`!=\"")
+        let tokens: Vec<_> = tokenize("a.b:й_1 # c\n \"x\\ty\"=~`z`!=\"")
             .into_iter()
-            .map(|t| (t.kind, t.text.into_owned(), t.start, t.spaced))
+            .map(|t| (t.kind, t.text.into_owned(), t.start, t.space_before))
             .collect();
-        let (word, quoted, symbol) = (TokenKind::Word, TokenKind::Quoted, TokenKind::Symbol);
+        let (word, quoted, symbol) = (LogsqlTokenKind::Word, LogsqlTokenKind::Quoted, LogsqlTokenKind::Symbol);
         let expected = [
             (word, "a.b", 0, false),
             (symbol, ":", 3, false),
@@ -167,31 +173,35 @@ mod tests {
             (quoted, "z", 22, false),
             (symbol, "!=", 25, false),
             (symbol, "\"", 27, false),
-            (TokenKind::End, "", 28, false),
+            (LogsqlTokenKind::End, "", 28, false),
         ];
         assert_eq!(
-            shown,
+            tokens,
             expected.map(|(kind, text, start, spaced)| (kind, text.to_owned(), start, spaced))
         );
     }
 
-    /// The texts of the tokens, each with the space in front.
-    fn texts(query: &str) -> Vec<String> {
-        let show = |token: Token<'_>| format!("{}{}", if token.spaced { " " } else { "" }, token.text);
+    /// Returns the token values, each with a leading space if whitespace precedes it.
+    fn token_values(query: &str) -> Vec<String> {
+        let show = |token: LogsqlToken<'_>| format!("{}{}", if token.space_before { " " } else { "" }, token.text);
         tokenize(query).into_iter().map(show).collect()
     }
 
     #[test]
-    fn what_editors_and_web_pages_add_is_understood() {
+    fn typographic_quotes_and_invisible_characters_are_accepted() {
         for quoted in ["“a b”", "„a b“", "”a b”", "«a b»", "»a b«", "‘a b’", "‚a b‘", "“a b\""]
         {
-            assert_eq!(texts(&format!("x:={quoted}")), ["x", ":", "=", "a b", ""], "{quoted}");
+            assert_eq!(
+                token_values(&format!("x:={quoted}")),
+                ["x", ":", "=", "a b", ""],
+                "{quoted}"
+            );
         }
-        assert_eq!(texts("don’t won’t"), ["don", "’", "t", " won", "’", "t", ""]);
-        assert_eq!(texts("\u{feff}a\u{200b} b\u{200b}"), ["a", " b", ""]);
-        assert_eq!(texts("a\u{ad}b c ;\n"), ["a", "b", " c", " "]);
-        assert_eq!(texts("a;b “"), ["a", ";", "b", " “", ""]);
-        let long = format!("“{}”", "a".repeat(MAX_TYPOGRAPHIC));
-        assert_eq!(texts(&long).first().map(String::as_str), Some("“"));
+        assert_eq!(token_values("don’t won’t"), ["don", "’", "t", " won", "’", "t", ""]);
+        assert_eq!(token_values("\u{feff}a\u{200b} b\u{200b}"), ["a", " b", ""]);
+        assert_eq!(token_values("a\u{ad}b c ;\n"), ["a", "b", " c", " "]);
+        assert_eq!(token_values("a;b “"), ["a", ";", "b", " “", ""]);
+        let long = format!("“{}”", "a".repeat(MAX_TYPOGRAPHIC_STRING_BYTES));
+        assert_eq!(token_values(&long).first().map(String::as_str), Some("“"));
     }
 }

@@ -1,43 +1,43 @@
-//! Queries, their options, and queries that stand for a list of values.
+//! Parses queries, query options, and subqueries that produce a list of values.
 
-use super::super::ast::{Filter, Pipe, Query, QueryOptions, Subquery};
+use super::super::ast::{LogsqlFilter, LogsqlQuery, LogsqlQueryOptions, Pipe, ValueSubquery};
 use super::super::value::{parse_duration, parse_uint};
 use super::Result;
-use super::cursor::{Cursor, VALUE_END};
+use super::cursor::{LogsqlCursor, VALUE_END};
 use super::filter::filter;
 use super::pipes::{self, pipe};
 use super::row_kind::RowKind;
 use super::typos;
-use super::unknown::RowFields;
+use super::unknown_fields::KnownRowFields;
 
-/// Most workers that make sense.
+/// Upper bound of the `concurrency` option. Larger values are clamped.
 const MAX_CONCURRENCY: u64 = 1_024;
 
-/// `options(...) filter | pipe | pipe`.
-pub(super) fn query(c: &mut Cursor<'_>) -> Result<Query> {
+/// Parses `options(...) filter | pipe | pipe`.
+pub(super) fn query(c: &mut LogsqlCursor<'_>) -> Result<LogsqlQuery> {
     c.nested(|c| {
         let options = options(c)?;
         c.options.push(options);
-        let around = std::mem::replace(&mut c.rows, RowKind::Spans);
+        let outer_row_kind = std::mem::replace(&mut c.row_kind, RowKind::Spans);
         let body = body(c);
-        c.rows = around;
+        c.row_kind = outer_row_kind;
         let (options, _) = c.options.pop().unwrap_or_default();
         let (filter, pipes) = body?;
-        Ok(Query { options, filter, pipes })
+        Ok(LogsqlQuery { options, filter, pipes })
     })
 }
 
-fn body(c: &mut Cursor<'_>) -> Result<(Filter, Vec<Pipe>)> {
+fn body(c: &mut LogsqlCursor<'_>) -> Result<(LogsqlFilter, Vec<Pipe>)> {
     let filter = filter(c)?;
     let mut pipes = Vec::new();
-    let mut fields = RowFields::of_spans();
+    let mut fields = KnownRowFields::for_spans();
     while c.is("|") {
-        typos::at_bar(c);
+        typos::check_pipe_symbol(c);
         c.advance();
         let mark = c.mark();
         let pipe = pipe(c)?;
         fields.check(c, mark, &pipe);
-        c.rows = rows_behind(&pipe, c.rows);
+        c.row_kind = output_row_kind(&pipe, c.row_kind);
         pipes.push(pipe);
         if !c.at_part_end() {
             return Err(c.expected("'|' or the end of the query"));
@@ -46,47 +46,48 @@ fn body(c: &mut Cursor<'_>) -> Result<(Filter, Vec<Pipe>)> {
     Ok((filter, pipes))
 }
 
-/// What rows are behind a pipe.
-fn rows_behind(pipe: &Pipe, rows: RowKind) -> RowKind {
+/// Returns the kind of rows that `pipe` outputs, given the kind of its input.
+fn output_row_kind(pipe: &Pipe, input_kind: RowKind) -> RowKind {
     match pipe {
         Pipe::Filter(_) | Pipe::Limit(_) | Pipe::Offset(_) | Pipe::Fields(_) | Pipe::Delete(_) | Pipe::Sample(_) => {
-            rows
+            input_kind
         }
-        Pipe::Sort(sort) if sort.rank.is_none() => rows,
+        Pipe::Sort(sort) if sort.rank.is_none() => input_kind,
         Pipe::Stats(_) | Pipe::Uniq(_) | Pipe::Top(_) | Pipe::Math(_) | Pipe::Copy(_) | Pipe::Rename(_)
-            if rows != RowKind::Any && !pipe.to_string().contains("_msg") =>
+            if input_kind != RowKind::Arbitrary && !pipe.to_string().contains("_msg") =>
         {
-            RowKind::Named
+            RowKind::Computed
         }
-        _ => RowKind::Any,
+        _ => RowKind::Arbitrary,
     }
 }
 
-/// A query in parentheses.
-pub(super) fn query_in_parens(c: &mut Cursor<'_>) -> Result<Query> {
+/// Parses a query in parentheses.
+pub(super) fn query_in_parens(c: &mut LogsqlCursor<'_>) -> Result<LogsqlQuery> {
     c.expect("(")?;
     let query = query(c)?;
     c.expect(")")?;
     Ok(query)
 }
 
-/// A query in parentheses that gives the values of one field; `None` for `(*)`, which stands for any value.
-pub(super) fn subquery(c: &mut Cursor<'_>) -> Result<Option<Subquery>> {
+/// Parses a parenthesized subquery that produces the values of one field. Returns `None` for `(*)`, which matches any
+/// value.
+pub(super) fn subquery(c: &mut LogsqlCursor<'_>) -> Result<Option<ValueSubquery>> {
     c.expect("(")?;
     let query = query(c)?;
-    let any = query.pipes.is_empty() && query.filter.is_star();
-    let field = if any {
+    let matches_any = query.pipes.is_empty() && query.filter.is_star();
+    let field = if matches_any {
         String::new()
     } else {
         single_field(c, query.pipes.last())?
     };
     c.expect(")")?;
-    Ok((!any).then_some(Subquery { query, field }))
+    Ok((!matches_any).then_some(ValueSubquery { query, field }))
 }
 
-fn single_field(c: &Cursor<'_>, last: Option<&Pipe>) -> Result<String> {
+fn single_field(c: &LogsqlCursor<'_>, last: Option<&Pipe>) -> Result<String> {
     let field = match last {
-        Some(Pipe::Fields(pipes::Fields { fields, .. })) => match fields.as_slice() {
+        Some(Pipe::Fields(pipes::FieldListPipe { fields, .. })) => match fields.as_slice() {
             [field] if field.prefix().is_none() => Some(field.as_str().to_owned()),
             _ => None,
         },
@@ -97,10 +98,11 @@ fn single_field(c: &Cursor<'_>, last: Option<&Pipe>) -> Result<String> {
         .ok_or_else(|| c.error("expected values or a query that ends with a 'fields' or 'uniq' pipe of a single field"))
 }
 
-/// `options(key=value, ...)` over those of the query around this one, and the number of tokens in the global filter.
-fn options(c: &mut Cursor<'_>) -> Result<(QueryOptions, usize)> {
-    c.copied += c.options.last().map_or(0, |(_, filter_tokens)| *filter_tokens);
-    c.check_work()?;
+/// Parses an optional `options(key=value, ...)` on top of the enclosing query's options. Also returns the number of
+/// tokens in the global filter.
+fn options(c: &mut LogsqlCursor<'_>) -> Result<(LogsqlQueryOptions, usize)> {
+    c.copied_tokens += c.options.last().map_or(0, |(_, filter_tokens)| *filter_tokens);
+    c.check_limits()?;
     let mut options = c.options.last().cloned().unwrap_or_default();
     if !c.is("options") {
         return Ok(options);
@@ -113,19 +115,19 @@ fn options(c: &mut Cursor<'_>) -> Result<(QueryOptions, usize)> {
     Ok(options)
 }
 
-fn option(c: &mut Cursor<'_>, (options, filter_tokens): &mut (QueryOptions, usize)) -> Result<()> {
+fn option(c: &mut LogsqlCursor<'_>, (options, filter_tokens): &mut (LogsqlQueryOptions, usize)) -> Result<()> {
     let mark = c.mark();
-    let key = setting(c, "the name of an option")?;
+    let key = option_word(c, "the name of an option")?;
     c.expect("=")?;
     if key == "global_filter" {
-        let (start, copied_before) = (c.mark(), c.copied);
+        let (start, copied_before) = (c.mark(), c.copied_tokens);
         options.global_filter = Some(Box::new(global_filter(c)?));
-        *filter_tokens = c.since(start).len() + (c.copied - copied_before);
+        *filter_tokens = c.since(start).len() + (c.copied_tokens - copied_before);
         return Ok(());
     }
     let value_mark = c.mark();
-    let value = setting(c, "the value of the option")?;
-    let wrong = |what: &str| {
+    let value = option_word(c, "the value of the option")?;
+    let invalid_value = |what: &str| {
         c.error_at(
             value_mark,
             format!("expected {what} for the option '{key}', found '{value}'"),
@@ -134,19 +136,19 @@ fn option(c: &mut Cursor<'_>, (options, filter_tokens): &mut (QueryOptions, usiz
     match key.as_str() {
         "concurrency" => {
             let workers = parse_uint(&value)
-                .ok_or_else(|| wrong("a number"))?
+                .ok_or_else(|| invalid_value("a number"))?
                 .min(MAX_CONCURRENCY);
             options.concurrency = u32::try_from(workers).unwrap_or_default();
         }
-        "parallel_readers" => options.parallel_readers = parse_uint(&value).ok_or_else(|| wrong("a number"))?,
+        "parallel_readers" => options.parallel_readers = parse_uint(&value).ok_or_else(|| invalid_value("a number"))?,
         "ignore_global_time_filter" => {
-            options.ignore_global_time_filter = Some(boolean(&value).ok_or_else(|| wrong("true or false"))?)
+            options.ignore_global_time_filter = Some(boolean(&value).ok_or_else(|| invalid_value("true or false"))?)
         }
         "allow_partial_response" => {
-            options.allow_partial_response = Some(boolean(&value).ok_or_else(|| wrong("true or false"))?)
+            options.allow_partial_response = Some(boolean(&value).ok_or_else(|| invalid_value("true or false"))?)
         }
         "time_offset" => {
-            let offset = parse_duration(&value).ok_or_else(|| wrong("a duration"))?;
+            let offset = parse_duration(&value).ok_or_else(|| invalid_value("a duration"))?;
             options.time_offset = Some((offset, value));
         }
         _ => return Err(c.error_at(mark, format!("unknown option '{key}'"))),
@@ -154,7 +156,7 @@ fn option(c: &mut Cursor<'_>, (options, filter_tokens): &mut (QueryOptions, usiz
     Ok(())
 }
 
-fn global_filter(c: &mut Cursor<'_>) -> Result<Filter> {
+fn global_filter(c: &mut LogsqlCursor<'_>) -> Result<LogsqlFilter> {
     let mark = c.mark();
     let query = query_in_parens(c)?;
     if query.pipes.is_empty() {
@@ -164,7 +166,7 @@ fn global_filter(c: &mut Cursor<'_>) -> Result<Filter> {
     }
 }
 
-fn setting(c: &mut Cursor<'_>, what: &str) -> Result<String> {
+fn option_word(c: &mut LogsqlCursor<'_>, what: &str) -> Result<String> {
     let end: Vec<&str> = VALUE_END.iter().copied().chain(["="]).collect();
     c.compound(what, &end)
 }

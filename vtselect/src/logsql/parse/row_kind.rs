@@ -1,12 +1,12 @@
-//! What a place in a query is about.
+//! Classifies the rows at a position in a query, for typo detection.
 
-/// What rows are at some place in a query. It tells which fields a person may mean there.
+/// The kind of rows at a position in a query. It determines which fields the user can plausibly refer to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum RowKind {
-    /// Spans, with the fields that are stored
+    /// Spans, with their stored fields.
     Spans,
-    /// Results, with the fields that the query names
-    Named,
-    /// Rows that may have any field, also a message
-    Any,
+    /// Computed rows, with the fields that the query names.
+    Computed,
+    /// Rows that may have any field, including a message.
+    Arbitrary,
 }

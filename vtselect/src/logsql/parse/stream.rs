@@ -1,9 +1,9 @@
-//! Stream selectors and stream ids.
+//! Parses stream selectors and stream ids.
 
-use super::super::ast::{StreamId, StreamIds, StreamMatch, StreamSelector, StreamTest};
-use super::super::regexp::{self, Regexp};
+use super::super::ast::{LogStreamId, StreamIdFilter, StreamMatch, StreamSelector, StreamTest};
+use super::super::regexp::{self, FilterRegexp};
 use super::Result;
-use super::cursor::{ARGUMENT_END, Cursor};
+use super::cursor::{ARGUMENT_END, LogsqlCursor};
 use super::fields::in_parens;
 use super::query::subquery;
 use super::typos;
@@ -13,28 +13,28 @@ const LABEL_END: &[&str] = &["=", "!=", "=~", "!~", ",", "{", "}", "'", "\"", "`
 /// Symbols that end the value of a label.
 const VALUE_END: &[&str] = &[",", "{", "}", "(", "'", "\"", "`"];
 
-/// `{a="x",b!="y" or c=~"z"}`.
-pub(super) fn selector(c: &mut Cursor<'_>) -> Result<StreamSelector> {
+/// Parses `{a="x",b!="y" or c=~"z"}`.
+pub(super) fn selector(c: &mut LogsqlCursor<'_>) -> Result<StreamSelector> {
     if !c.is("{") {
         return Err(c.expected("a stream selector, '{...}'"));
     }
     c.advance();
-    let mut any_of = vec![tests(c)?];
+    let mut any_of = vec![label_matchers(c)?];
     while c.eat("or") {
         if c.is("}") {
             return Err(c.expected("a label after 'or'"));
         }
-        any_of.push(tests(c)?);
+        any_of.push(label_matchers(c)?);
     }
     c.expect("}")?;
     Ok(StreamSelector { any_of })
 }
 
-/// `a="x",b!="y"` up to `or` or the end of the selector.
-fn tests(c: &mut Cursor<'_>) -> Result<Vec<StreamTest>> {
+/// Parses `a="x",b!="y"` up to `or` or the end of the selector.
+fn label_matchers(c: &mut LogsqlCursor<'_>) -> Result<Vec<StreamTest>> {
     let mut tests = Vec::new();
     while !c.is("}") {
-        tests.push(test(c)?);
+        tests.push(label_matcher(c)?);
         if !c.eat(",") {
             break;
         }
@@ -46,10 +46,10 @@ fn tests(c: &mut Cursor<'_>) -> Result<Vec<StreamTest>> {
     }
 }
 
-fn test(c: &mut Cursor<'_>) -> Result<StreamTest> {
+fn label_matcher(c: &mut LogsqlCursor<'_>) -> Result<StreamTest> {
     let start = c.mark();
     let label = c.compound("the name of a label", LABEL_END)?;
-    let sign = c.mark();
+    let operator_mark = c.mark();
     let operator = c.token().raw.to_lowercase();
     if !c.is_any(&["=", "!=", "=~", "!~", "in", "not_in"]) {
         return Err(c.expected(&format!("one of = != =~ !~ in not_in after the label '{label}'")));
@@ -57,12 +57,12 @@ fn test(c: &mut Cursor<'_>) -> Result<StreamTest> {
     c.advance();
     let mark = c.mark();
     let value = if operator.ends_with("in") {
-        any_of_values(c)?
+        value_list_as_regexp(c)?
     } else {
         c.compound("the value of the label", VALUE_END)?
     };
     let regexp = |text: &str| {
-        Regexp::anchored(text)
+        FilterRegexp::anchored(text)
             .map_err(|error| c.error_at(mark, format!("invalid regular expression '{text}': {error}")))
     };
     let test = match operator.as_str() {
@@ -72,12 +72,12 @@ fn test(c: &mut Cursor<'_>) -> Result<StreamTest> {
         _ => StreamMatch::NotRegexp(regexp(&value)?),
     };
     let test = StreamTest { label, test };
-    typos::after_label(c, start, sign, &test);
+    typos::check_stream_label(c, start, operator_mark, &test);
     Ok(test)
 }
 
-/// The values of `in (...)` as an expression; `(*)` is any value.
-fn any_of_values(c: &mut Cursor<'_>) -> Result<String> {
+/// Parses the values of `in (...)` into a regular expression. `(*)` matches any value.
+fn value_list_as_regexp(c: &mut LogsqlCursor<'_>) -> Result<String> {
     let values = in_parens(c, |c| {
         if c.eat("*") {
             Ok(None)
@@ -95,32 +95,32 @@ fn any_of_values(c: &mut Cursor<'_>) -> Result<String> {
     Ok(escaped.join("|"))
 }
 
-/// What follows `_stream_id:`: an id, or `in(...)` with ids or a query that gives them.
-/// `in(*)` is every stream.
-pub(super) fn ids(c: &mut Cursor<'_>) -> Result<super::Filter> {
-    let ids = |ids| super::Filter::StreamId(ids);
+/// Parses the filter after `_stream_id:`, which is an id, or `in(...)` with ids or a subquery that produces them.
+/// `in(*)` matches every stream.
+pub(super) fn stream_id_filter(c: &mut LogsqlCursor<'_>) -> Result<super::LogsqlFilter> {
+    let to_filter = |to_filter| super::LogsqlFilter::StreamId(to_filter);
     if !c.is("in") {
-        return id(c).map(|id| ids(StreamIds::List(vec![id])));
+        return id(c).map(|id| to_filter(StreamIdFilter::List(vec![id])));
     }
     c.advance();
     let mark = c.mark();
-    let not_a_list = match in_parens(c, id) {
-        Ok(list) => return Ok(ids(StreamIds::List(list))),
+    let list_error = match in_parens(c, id) {
+        Ok(list) => return Ok(to_filter(StreamIdFilter::List(list))),
         Err(error) => error,
     };
     c.reset(mark);
     match c.nested(subquery) {
-        Ok(None) => Ok(super::Filter::Any),
-        Ok(Some(subquery)) => Ok(ids(StreamIds::Query(Box::new(subquery)))),
-        Err(error) if error.position() >= not_a_list.position() => Err(error),
-        Err(_) => Err(not_a_list),
+        Ok(None) => Ok(super::LogsqlFilter::Any),
+        Ok(Some(subquery)) => Ok(to_filter(StreamIdFilter::Query(Box::new(subquery)))),
+        Err(error) if error.position() >= list_error.position() => Err(error),
+        Err(_) => Err(list_error),
     }
 }
 
-fn id(c: &mut Cursor<'_>) -> Result<StreamId> {
+fn id(c: &mut LogsqlCursor<'_>) -> Result<LogStreamId> {
     let mark = c.mark();
     let text = c.value("the id of a stream")?;
-    StreamId::parse(&text).ok_or_else(|| {
+    LogStreamId::parse(&text).ok_or_else(|| {
         c.error_at(
             mark,
             format!("expected the id of a stream, 48 hexadecimal digits, found '{text}'"),

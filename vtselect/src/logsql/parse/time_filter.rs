@@ -1,11 +1,11 @@
-//! What follows `_time:`.
+//! Parses the filter after `_time:`.
 
-use super::super::ast::{DayRange, Filter, TimeFilter, WeekRange};
-use super::super::value::{ParsedTime, TimeRange, parse_clock_time, parse_duration, parse_quantity, parse_time};
+use super::super::ast::{DayRange, LogsqlFilter, TimeFilter, WeekRange};
+use super::super::value::{LogsqlTimeRange, ParsedTime, parse_clock_time, parse_duration, parse_quantity, parse_time};
 use super::Result;
-use super::cursor::Cursor;
+use super::cursor::LogsqlCursor;
 
-const DAYS: [(&str, &str); 7] = [
+const WEEKDAY_NAMES: [(&str, &str); 7] = [
     ("sun", "sunday"),
     ("mon", "monday"),
     ("tue", "tuesday"),
@@ -15,22 +15,22 @@ const DAYS: [(&str, &str); 7] = [
     ("sat", "saturday"),
 ];
 
-/// A range of time, `day_range...` or `week_range...`.
-pub(super) fn time_filter(c: &mut Cursor<'_>) -> Result<Filter> {
+/// Parses a time range, `day_range...` or `week_range...`.
+pub(super) fn time_filter(c: &mut LogsqlCursor<'_>) -> Result<LogsqlFilter> {
     if c.eat("day_range") {
-        day_range(c).map(Filter::DayRange)
+        day_range(c).map(LogsqlFilter::DayRange)
     } else if c.eat("week_range") {
-        week_range(c).map(Filter::WeekRange)
+        week_range(c).map(LogsqlFilter::WeekRange)
     } else {
-        time_range(c).map(Filter::Time)
+        time_range(c).map(LogsqlFilter::Time)
     }
 }
 
-/// A range with an optional offset, or an offset alone: everything until that long ago.
-fn time_range(c: &mut Cursor<'_>) -> Result<TimeFilter> {
+/// Parses a range with an optional offset. An offset on its own selects everything up to that long ago.
+fn time_range(c: &mut LogsqlCursor<'_>) -> Result<TimeFilter> {
     let (range, text) = if c.is("offset") {
         (
-            TimeRange {
+            LogsqlTimeRange {
                 start: i64::MIN,
                 end: c.context.now,
             },
@@ -51,7 +51,7 @@ fn time_range(c: &mut Cursor<'_>) -> Result<TimeFilter> {
         range.start.saturating_sub(offset)
     };
     Ok(TimeFilter {
-        range: TimeRange {
+        range: LogsqlTimeRange {
             start,
             end: range.end.saturating_sub(offset),
         },
@@ -59,8 +59,8 @@ fn time_range(c: &mut Cursor<'_>) -> Result<TimeFilter> {
     })
 }
 
-/// ` offset 1h`, if it is here: nanoseconds and text.
-fn offset(c: &mut Cursor<'_>) -> Result<(i64, String)> {
+/// Parses an optional ` offset 1h`. Returns the offset in nanoseconds and its source text.
+fn offset(c: &mut LogsqlCursor<'_>) -> Result<(i64, String)> {
     if !c.eat("offset") {
         return Ok((0, String::new()));
     }
@@ -68,20 +68,20 @@ fn offset(c: &mut Cursor<'_>) -> Result<(i64, String)> {
     Ok((offset, format!(" offset {text}")))
 }
 
-fn range(c: &mut Cursor<'_>) -> Result<(TimeRange, String)> {
+fn range(c: &mut LogsqlCursor<'_>) -> Result<(LogsqlTimeRange, String)> {
     if c.is_any(&["[", "("]) {
         return bracketed(c);
     }
-    let side = c.token().raw;
-    let (before, after) = (side == "<", side == ">");
-    let mut sign = String::new();
+    let symbol = c.token().raw;
+    let (before, after) = (symbol == "<", symbol == ">");
+    let mut operator = String::new();
     if before || after {
         c.advance();
-        sign.push_str(side);
+        operator.push_str(symbol);
     }
     let inclusive = c.eat("=");
     if inclusive {
-        sign.push('=');
+        operator.push('=');
     }
     let strict = (before || after) && !inclusive;
     if is_absolute(c) {
@@ -89,7 +89,7 @@ fn range(c: &mut Cursor<'_>) -> Result<(TimeRange, String)> {
         let (time, text) = time(c)?;
         if is_relative && !before && !after {
             let reason = format!("expected a time range, found the timestamp '{text}'; write _time:>={text}");
-            c.typo(mark, reason);
+            c.record_typo(mark, reason);
         }
         let open = i64::from(strict);
         let start = if before { i64::MIN } else { time.ns.saturating_add(open) };
@@ -100,27 +100,27 @@ fn range(c: &mut Cursor<'_>) -> Result<(TimeRange, String)> {
         } else {
             time.last_ns
         };
-        return Ok((TimeRange { start, end }, sign + &text));
+        return Ok((LogsqlTimeRange { start, end }, operator + &text));
     }
     let (age, text) = duration(c)?;
     let now = c.context.now;
     let age = age.saturating_abs();
     let range = if after {
-        TimeRange {
+        LogsqlTimeRange {
             start: i64::MIN,
             end: now.saturating_sub(age.saturating_add(i64::from(strict))),
         }
     } else {
-        TimeRange {
+        LogsqlTimeRange {
             start: now.saturating_sub(age - i64::from(strict)),
             end: now,
         }
     };
-    Ok((range, sign + &text))
+    Ok((range, operator + &text))
 }
 
-/// `[a, b)` and the like. A closed right end covers the unit that its text names.
-fn bracketed(c: &mut Cursor<'_>) -> Result<(TimeRange, String)> {
+/// Parses an interval such as `[a, b)`. An inclusive end covers the whole of the last unit that it specifies.
+fn bracketed(c: &mut LogsqlCursor<'_>) -> Result<(LogsqlTimeRange, String)> {
     let (mark, closed_left) = (c.mark(), c.is("["));
     c.advance();
     let (from, from_text) = time(c)?;
@@ -128,7 +128,7 @@ fn bracketed(c: &mut Cursor<'_>) -> Result<(TimeRange, String)> {
     let (to, to_text) = time(c)?;
     if from.ns > to.last_ns {
         let reason = format!("expected the earlier time first, found '{from_text}'; write [{to_text}, {from_text}]");
-        c.typo(mark, reason);
+        c.record_typo(mark, reason);
     }
     let closed_right = c.eat("]");
     if !closed_right && !c.eat(")") {
@@ -144,31 +144,34 @@ fn bracketed(c: &mut Cursor<'_>) -> Result<(TimeRange, String)> {
     } else {
         (')', to.ns.saturating_sub(1))
     };
-    Ok((TimeRange { start, end }, format!("{left}{from_text},{to_text}{right}")))
+    Ok((
+        LogsqlTimeRange { start, end },
+        format!("{left}{from_text},{to_text}{right}"),
+    ))
 }
 
-/// True at `now` and at what starts with a year.
-fn is_absolute(c: &Cursor<'_>) -> bool {
+/// True at `now` or at a token that starts with a year.
+fn is_absolute(c: &LogsqlCursor<'_>) -> bool {
     let text = c.token().text.as_bytes();
     let year = text.len() >= 4 && text.iter().take(4).all(u8::is_ascii_digit);
     c.is("now") || year && text.get(4).is_none_or(|next| b"-+Zz".contains(next))
 }
 
-fn time(c: &mut Cursor<'_>) -> Result<(ParsedTime, String)> {
+fn time(c: &mut LogsqlCursor<'_>) -> Result<(ParsedTime, String)> {
     let mark = c.mark();
-    let text = date_and_clock(c)?;
+    let text = date_and_time(c)?;
     match parse_time(&text, c.context.now, c.context.zone_offset) {
         Some(time) => Ok((time, text)),
         None => Err(c.error_at(mark, format!("expected a time, found '{text}'"))),
     }
 }
 
-/// A time, of which the parts may be apart: `2026-12-20 15:48 +02:00` is `2026-12-20T15:48+02:00`.
-fn date_and_clock(c: &mut Cursor<'_>) -> Result<String> {
+/// Parses a time whose parts may be separated by spaces: `2026-12-20 15:48 +02:00` becomes `2026-12-20T15:48+02:00`.
+fn date_and_time(c: &mut LogsqlCursor<'_>) -> Result<String> {
     let mut text = c.value("a time")?;
-    if is_date(&text) && is_clock(c) {
+    if is_date(&text) && at_time_of_day(c) {
         text = format!("{text} {}", c.value("a time of day")?);
-        let is_zone = c.joined(0).get(2).is_some_and(|colon| colon.raw == ":");
+        let is_zone = c.adjacent_tokens(0).get(2).is_some_and(|colon| colon.raw == ":");
         if c.is_any(&["+", "-"]) && is_zone {
             text = format!("{text} {}", c.value("a time zone")?);
         } else if c.eat("utc") || c.eat("gmt") || c.eat("z") {
@@ -193,39 +196,39 @@ fn is_date(text: &str) -> bool {
     text.len() == "2006-01-02".len() && text.bytes().enumerate().all(digit_or_dash)
 }
 
-/// True at `15:04`, which a field cannot be called.
-fn is_clock(c: &Cursor<'_>) -> bool {
+/// True at a time of day such as `15:04`, which cannot be a field name.
+fn at_time_of_day(c: &LogsqlCursor<'_>) -> bool {
     let is_number = |text: &str| text.len() == 2 && text.bytes().all(|byte| byte.is_ascii_digit());
-    matches!(c.joined(0), [hour, colon, minute, ..] if is_number(hour.raw) && colon.raw == ":" && minute.raw.get(..2).is_some_and(is_number))
+    matches!(c.adjacent_tokens(0), [hour, colon, minute, ..] if is_number(hour.raw) && colon.raw == ":" && minute.raw.get(..2).is_some_and(is_number))
 }
 
-fn duration(c: &mut Cursor<'_>) -> Result<(i64, String)> {
+fn duration(c: &mut LogsqlCursor<'_>) -> Result<(i64, String)> {
     let mark = c.mark();
     let text = c.value("a duration")?;
     match parse_duration(&text) {
         Some(duration) => Ok((duration, text)),
         None => {
-            let meant = meant(&text, c.token().raw).map(|duration| format!("; write {duration}"));
-            let reason = format!("expected a duration, found '{text}'{}", meant.unwrap_or_default());
+            let suggestion = suggest_duration(&text, c.token().raw).map(|duration| format!("; write {duration}"));
+            let reason = format!("expected a duration, found '{text}'{}", suggestion.unwrap_or_default());
             Err(c.error_at(mark, reason))
         }
     }
 }
 
-/// A duration as people write it, `15 min` or `last 2h`, of which `next` may be the second part.
-fn meant(text: &str, next: &str) -> Option<String> {
-    let whole = match text.eq_ignore_ascii_case("last") {
+/// Suggests the canonical form of an informal duration such as `15 min` or `last 2h`. `next` may be its second word.
+fn suggest_duration(text: &str, next: &str) -> Option<String> {
+    let combined = match text.eq_ignore_ascii_case("last") {
         true => next.to_owned(),
         false => format!("{text}{next}"),
     };
-    let quantities = [text, whole.as_str()].into_iter().filter_map(parse_quantity);
+    let quantities = [text, combined.as_str()].into_iter().filter_map(parse_quantity);
     quantities
         .map(|(_, canonical)| canonical)
         .find(|canonical| parse_duration(canonical).is_some())
 }
 
-fn day_range(c: &mut Cursor<'_>) -> Result<DayRange> {
-    let (bounds, [start, end], text) = clock_bounds(c, "a time of day as hh:mm", parse_clock_time)?;
+fn day_range(c: &mut LogsqlCursor<'_>) -> Result<DayRange> {
+    let (bounds, [start, end], text) = interval(c, "a time of day as hh:mm", parse_clock_time)?;
     let (offset, offset_text) = offset(c)?;
     let wraps = start > end;
     let (start, end) = (start + i64::from(bounds.open_left), end - i64::from(bounds.open_right));
@@ -238,8 +241,8 @@ fn day_range(c: &mut Cursor<'_>) -> Result<DayRange> {
     })
 }
 
-fn week_range(c: &mut Cursor<'_>) -> Result<WeekRange> {
-    let (bounds, [start, end], text) = clock_bounds(c, "a day of the week", parse_day)?;
+fn week_range(c: &mut LogsqlCursor<'_>) -> Result<WeekRange> {
+    let (bounds, [start, end], text) = interval(c, "a day of the week", parse_weekday)?;
     let (offset, offset_text) = offset(c)?;
     let wraps = start > end;
     let (start, end) = (start + i8::from(bounds.open_left), end - i8::from(bounds.open_right));
@@ -252,23 +255,23 @@ fn week_range(c: &mut Cursor<'_>) -> Result<WeekRange> {
     })
 }
 
-struct Bounds {
+struct IntervalBrackets {
     open_left: bool,
     open_right: bool,
 }
 
-/// `[a, b)` and the like, with the text of it.
-fn clock_bounds<T>(
-    c: &mut Cursor<'_>,
+/// Parses an interval such as `[a, b)`. Returns its brackets, its two bounds and its text.
+fn interval<T>(
+    c: &mut LogsqlCursor<'_>,
     what: &str,
     parse: impl Fn(&str) -> Option<T>,
-) -> Result<(Bounds, [T; 2], String)> {
+) -> Result<(IntervalBrackets, [T; 2], String)> {
     let open_left = c.is("(");
     if !open_left && !c.is("[") {
         return Err(c.expected("'[' or '('"));
     }
     c.advance();
-    let bound = |c: &mut Cursor<'_>| {
+    let bound = |c: &mut LogsqlCursor<'_>| {
         let mark = c.mark();
         let text = c.value(what)?;
         let parsed = parse(&text).ok_or_else(|| c.error_at(mark, format!("expected {what}, found '{text}'")))?;
@@ -283,15 +286,15 @@ fn clock_bounds<T>(
     }
     let (left, right) = (if open_left { '(' } else { '[' }, if open_right { ')' } else { ']' });
     Ok((
-        Bounds { open_left, open_right },
+        IntervalBrackets { open_left, open_right },
         [start, end],
         format!("{left}{start_text}, {end_text}{right}"),
     ))
 }
 
-/// 0 for Sunday.
-fn parse_day(s: &str) -> Option<i8> {
-    let day = DAYS
+/// Parses a weekday name. Sunday is 0.
+fn parse_weekday(s: &str) -> Option<i8> {
+    let day = WEEKDAY_NAMES
         .iter()
         .position(|(short, long)| s.eq_ignore_ascii_case(short) || s.eq_ignore_ascii_case(long))?;
     i8::try_from(day).ok()

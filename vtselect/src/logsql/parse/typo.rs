@@ -1,38 +1,38 @@
-//! What the grammar takes and a person hardly means, and the change of the text that mends it.
+//! A likely typo, which the grammar accepts but the user probably did not intend, and the edit that corrects it.
 
-use super::lexer::Token;
+use super::lexer::LogsqlToken;
 use std::ops::Range;
 
-/// A note on a place in a query.
+/// A diagnostic for a likely mistake in a query.
 #[derive(Debug, Clone)]
-pub(super) struct Typo {
-    /// With the right spelling, for people
+pub(super) struct TypoDiagnostic {
+    /// User-facing message that includes the suggested correction.
     pub(super) reason: String,
-    /// Bytes of the query and what shall stand there; `None` where there are several ways to mend it
+    /// The byte range to replace and its replacement, or `None` if there are several possible corrections.
     pub(super) edit: Option<(Range<usize>, String)>,
 }
 
-impl Typo {
+impl TypoDiagnostic {
     pub(super) fn with_edit(reason: String, bytes: Range<usize>, text: impl Into<String>) -> Self {
         let edit = Some((bytes, text.into()));
         Self { reason, edit }
     }
 
-    /// `query` with the edit made.
-    pub(super) fn mended(&self, query: &str) -> Option<String> {
+    /// Returns `query` with the edit applied.
+    pub(super) fn apply_edit(&self, query: &str) -> Option<String> {
         let (bytes, text) = self.edit.as_ref()?;
         Some([query.get(..bytes.start)?, text, query.get(bytes.end..)?].concat())
     }
 }
 
-impl From<String> for Typo {
+impl From<String> for TypoDiagnostic {
     fn from(reason: String) -> Self {
         Self { reason, edit: None }
     }
 }
 
-/// Where some tokens stand in their query.
-pub(super) fn bytes_of(tokens: &[Token<'_>]) -> Range<usize> {
+/// Returns the byte range that the tokens occupy in the query.
+pub(super) fn byte_range(tokens: &[LogsqlToken<'_>]) -> Range<usize> {
     let start = tokens.first().map_or(0, |first| first.start);
     start..tokens.last().map_or(start, |last| last.start + last.raw.len())
 }

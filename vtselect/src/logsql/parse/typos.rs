@@ -1,23 +1,25 @@
-//! Filters as people mistype them. The grammar has a meaning for them, mostly a search in `_msg`, which says nothing in
-//! spans: the answer would be an empty one. What is found here is noted with the right spelling, and refused where a person
-//! may have typed the query.
+//! Detects common mistakes in filters. The grammar accepts them, usually as a search in `_msg`, which has no content in
+//! spans, so the query would silently return nothing. Each mistake is recorded with a suggested correction, and the
+//! query is rejected if a user may have typed it.
 
 use super::super::ast::{StreamMatch, StreamTest};
-use super::super::fields::{Field, Stream, attribute, is_of_http, meant, no_genai_field};
-use super::super::quote::{InQuotes, Quoted};
+use super::super::fields::{
+    LogsqlField, StreamLabels, guess_attribute_field, is_http_status_mixup, suggest_field, unknown_genai_field_error,
+};
+use super::super::quote::{AlwaysQuoted, MaybeQuoted};
 use super::super::value::parse_quantity;
-use super::cursor::{Cursor, Mark, VALUE_END};
+use super::cursor::{CursorMark, LogsqlCursor, VALUE_END};
 use super::is_pipe_word;
-use super::lexer::{Token, TokenKind};
+use super::lexer::{LogsqlToken, LogsqlTokenKind};
+use super::operators::{canonical_operator, is_operator_symbol, source_text, split_operator};
 use super::row_kind::RowKind;
-use super::signs::{canonical, is_sign, split_sign, text};
-use super::typo::{Typo, bytes_of};
+use super::typo::{TypoDiagnostic, byte_range};
 
-/// Attributes' names begin with one of them and a colon.
-const LEVELS: [&str; 6] = ["resource_attr", "scope_attr", "span_attr", "event", "link", "genai"];
-const INNER_LEVELS: [&str; 2] = ["event_attr", "link_attr"];
-/// Pipes of other languages and of shells, and what does the same here.
-const OTHER_PIPES: [(&str, &str); 18] = [
+/// An attribute name starts with one of these prefixes and a colon.
+const ATTRIBUTE_PREFIXES: [&str; 6] = ["resource_attr", "scope_attr", "span_attr", "event", "link", "genai"];
+const NESTED_ATTRIBUTE_PREFIXES: [&str; 2] = ["event_attr", "link_attr"];
+/// Pipes from other query languages and shell commands, with their LogsQL equivalents.
+const FOREIGN_PIPES: [(&str, &str); 18] = [
     ("dedup", "uniq by (...)"),
     ("distinct", "uniq by (...)"),
     ("extend", "math ... as ..."),
@@ -38,100 +40,111 @@ const OTHER_PIPES: [(&str, &str); 18] = [
     ("wc", "count()"),
 ];
 
-/// The field that people mean by a name in front of a comparison.
-fn field(name: &str) -> String {
-    let field = match Field::of(name) {
-        Field::Absent => meant(name).unwrap_or_else(|| attribute(name)),
+/// Returns the span field that the user most likely means by a name before a comparison operator.
+fn suggest_span_field(name: &str) -> String {
+    let field = match LogsqlField::resolve(name) {
+        LogsqlField::Absent => suggest_field(name).unwrap_or_else(|| guess_attribute_field(name)),
         _ => name.to_owned(),
     };
-    Quoted(&field).to_string()
+    MaybeQuoted(&field).to_string()
 }
 
-/// The name as the rows here have it: results of pipes keep theirs.
-fn name_here(c: &Cursor<'_>, name: &str) -> String {
-    match c.rows {
-        RowKind::Spans => field(name),
-        _ => Quoted(name).to_string(),
+/// Returns the suggested field name at this position. Fields produced by pipes keep their name.
+fn suggest_field_in_scope(c: &LogsqlCursor<'_>, name: &str) -> String {
+    match c.row_kind {
+        RowKind::Spans => suggest_span_field(name),
+        _ => MaybeQuoted(name).to_string(),
     }
 }
 
-/// Whether spans have a field that is called so, or an attribute may be. Other words may be searched for.
-fn is_field(c: &Cursor<'_>, name: &str) -> bool {
-    name.contains(['.', ':']) || c.rows == RowKind::Spans && Field::of(name) != Field::Absent
+/// True if the name is a span field or looks like an attribute. Other words may be search terms.
+fn looks_like_field(c: &LogsqlCursor<'_>, name: &str) -> bool {
+    name.contains(['.', ':']) || c.row_kind == RowKind::Spans && LogsqlField::resolve(name) != LogsqlField::Absent
 }
 
-/// Looks at a phrase without a field, up to the current token: `name=x`, `name = x`, `kind in (2,3)`, `a && b`.
-pub(super) fn in_phrase(c: &mut Cursor<'_>, mark: Mark) {
-    if c.rows == RowKind::Any {
+/// Checks a phrase without a field, which ends before the current token, for mistakes such as `name=x`, `name = x`,
+/// `kind in (2,3)` and `a && b`.
+pub(super) fn check_phrase(c: &mut LogsqlCursor<'_>, mark: CursorMark) {
+    if c.row_kind == RowKind::Arbitrary {
         return;
     }
-    if let Some(typo) = comparison(c, mark)
-        .or_else(|| list(c, mark))
-        .or_else(|| words(c, mark).map(Typo::from))
-        .or_else(|| operand(c, mark))
+    if let Some(typo) = detect_missing_colon(c, mark)
+        .or_else(|| detect_sql_in(c, mark))
+        .or_else(|| detect_sql_operator(c, mark).map(TypoDiagnostic::from))
+        .or_else(|| detect_stray_operand(c, mark))
     {
-        c.typo(mark, typo);
+        c.record_typo(mark, typo);
     }
 }
 
-fn comparison(c: &Cursor<'_>, mark: Mark) -> Option<Typo> {
+fn detect_missing_colon(c: &LogsqlCursor<'_>, mark: CursorMark) -> Option<TypoDiagnostic> {
     let tokens = c.since(mark);
-    let at = tokens.iter().position(is_sign).filter(|at| *at > 0);
-    let (name, rest) = tokens.split_at_checked(at.unwrap_or(tokens.len()))?;
+    let operator_index = tokens
+        .iter()
+        .position(is_operator_symbol)
+        .filter(|operator_index| *operator_index > 0);
+    let (name, rest) = tokens.split_at_checked(operator_index.unwrap_or(tokens.len()))?;
     let name = match name {
         [single] => single.text.clone().into_owned(),
-        name => text(name),
+        name => source_text(name),
     };
-    let (sign, value) = match rest {
-        // A word may be searched for in front of another filter, `error =x`, but not with a space behind the sign.
-        [] => match split_sign(c.joined(0))? {
-            (sign, []) => (sign, c.joined(c.joined(0).len())),
-            (sign, value) if is_field(c, &name) => (sign, value),
+    let (operator, value) = match rest {
+        // A search word may precede another filter, as in `error =x`, but not if a space follows the operator.
+        [] => match split_operator(c.adjacent_tokens(0))? {
+            (operator, []) => (operator, c.adjacent_tokens(c.adjacent_tokens(0).len())),
+            (operator, value) if looks_like_field(c, &name) => (operator, value),
             _ => return None,
         },
         // `name= x`
-        rest => split_sign(rest).map(|(sign, value)| (sign, if value.is_empty() { c.joined(0) } else { value }))?,
+        rest => split_operator(rest)
+            .map(|(operator, value)| (operator, if value.is_empty() { c.adjacent_tokens(0) } else { value }))?,
     };
     let (first, rest) = value.split_at_checked(1).unwrap_or_default();
     let start = first.first().map_or("", |first| first.raw);
-    let (field, start) = as_meant(name_here(c, &name), start);
-    let meant = format!("{field}:{sign}{start}");
+    let (field, start) = translate_status_filter(suggest_field_in_scope(c, &name), start);
+    let suggestion = format!("{field}:{operator}{start}");
     let reason = format!(
-        "expected a field with a colon, found '{name}' before a comparison; write {meant}{}",
-        text(rest)
+        "expected a field with a colon, found '{name}' before a comparison; write {suggestion}{}",
+        source_text(rest)
     );
     Some(match first {
         [] => reason.into(),
-        first => Typo::with_edit(reason, bytes_of(tokens).start..bytes_of(first).end, meant),
+        first => TypoDiagnostic::with_edit(reason, byte_range(tokens).start..byte_range(first).end, suggestion),
     })
 }
 
-/// A field and a value as those mean them who do not know LogsQL: `status >= 500`, `status = failed`.
-fn as_meant(field: String, value: &str) -> (String, &str) {
+/// Translates a field and value written by a user who does not know LogsQL, as in `status >= 500` or `status = failed`.
+fn translate_status_filter(field: String, value: &str) -> (String, &str) {
     match value.parse() {
-        Ok(number) if is_of_http(&field, number) => ("\"span_attr:http.response.status_code\"".to_owned(), value),
+        Ok(number) if is_http_status_mixup(&field, number) => {
+            ("\"span_attr:http.response.status_code\"".to_owned(), value)
+        }
         _ if field == "status_code" && value == "failed" => (field, "error"),
         _ => (field, value),
     }
 }
 
-fn list(c: &Cursor<'_>, mark: Mark) -> Option<Typo> {
+fn detect_sql_in(c: &LogsqlCursor<'_>, mark: CursorMark) -> Option<TypoDiagnostic> {
     let negated = c.is("not") && c.next_is("in");
     if !(negated || c.is("in") && c.next_is("(")) {
         return None;
     }
     let [name] = c.since(mark) else { return None };
-    let field = is_field(c, &name.text).then(|| name_here(c, &name.text))?;
-    let meant = format!("{}{field}:in", if negated { "!" } else { "" });
-    let reason = format!("expected a field with a colon before 'in'; write {meant}(...)");
-    let word = c.joined(usize::from(negated)).get(..1)?;
-    Some(Typo::with_edit(reason, name.start..bytes_of(word).end, meant))
+    let field = looks_like_field(c, &name.text).then(|| suggest_field_in_scope(c, &name.text))?;
+    let suggestion = format!("{}{field}:in", if negated { "!" } else { "" });
+    let reason = format!("expected a field with a colon before 'in'; write {suggestion}(...)");
+    let word = c.adjacent_tokens(usize::from(negated)).get(..1)?;
+    Some(TypoDiagnostic::with_edit(
+        reason,
+        name.start..byte_range(word).end,
+        suggestion,
+    ))
 }
 
-/// `name like "x%"`, `duration between 1ms and 5ms`, as databases have it.
-fn words(c: &Cursor<'_>, mark: Mark) -> Option<String> {
+/// Detects SQL-style operators, as in `name like "x%"` or `duration between 1ms and 5ms`.
+fn detect_sql_operator(c: &LogsqlCursor<'_>, mark: CursorMark) -> Option<String> {
     let [name] = c.since(mark) else { return None };
-    let meant = match c.token().raw.to_lowercase().as_str() {
+    let suggestion = match c.token().raw.to_lowercase().as_str() {
         "like" | "ilike" => ":~\"...\" with a regular expression",
         "between" => ":range[..., ...]",
         "contains" => ":\"...\"",
@@ -139,136 +152,151 @@ fn words(c: &Cursor<'_>, mark: Mark) -> Option<String> {
         "is" => ":\"\" for no value, or :* for any",
         _ => return None,
     };
-    let name = is_field(c, &name.text).then(|| name_here(c, &name.text))?;
+    let name = looks_like_field(c, &name.text).then(|| suggest_field_in_scope(c, &name.text))?;
     let found = c.token().raw;
     Some(format!(
-        "expected a field with a colon, found '{found}'; write {name}{meant}"
+        "expected a field with a colon, found '{found}'; write {name}{suggestion}"
     ))
 }
 
-/// Looks at the test of a label, whose sign is at `sign`. Streams of spans have two labels.
-pub(super) fn after_label(c: &mut Cursor<'_>, start: Mark, sign: Mark, test: &StreamTest) {
+/// Checks a label matcher whose operator is at `operator`. Span streams have only two labels.
+pub(super) fn check_stream_label(c: &mut LogsqlCursor<'_>, start: CursorMark, operator: CursorMark, test: &StreamTest) {
     let label = test.label.as_str();
-    let holds_always = matches!(&test.test, StreamMatch::Regexp(regexp) if regexp.text() == ".*");
-    if holds_always || Stream::label_column(label).is_some() {
+    let matches_all = matches!(&test.test, StreamMatch::Regexp(regexp) if regexp.text() == ".*");
+    if matches_all || StreamLabels::label_column(label).is_some() {
         return;
     }
-    let known = meant(label).or_else(|| (Field::of(label) != Field::Absent).then(|| label.to_owned()));
-    let typed = text(c.since(sign));
-    let hint = match known {
-        Some(field) if Stream::label_column(&field).is_some() => format!("write {field}{typed}"),
-        Some(field) => format!("write {} outside of the braces", outside(&field, &typed)),
-        // The label is missing in every stream.
+    let known_field =
+        suggest_field(label).or_else(|| (LogsqlField::resolve(label) != LogsqlField::Absent).then(|| label.to_owned()));
+    let matcher_text = source_text(c.since(operator));
+    let hint = match known_field {
+        Some(field) if StreamLabels::label_column(&field).is_some() => format!("write {field}{matcher_text}"),
+        Some(field) => format!("write {} outside of the braces", as_field_filter(&field, &matcher_text)),
+        // No stream has this label, and the matcher accepts a missing label.
         None if test.matches("") => return,
         None => format!(
             "write {} outside of the braces for an attribute",
-            outside(&attribute(label), &typed)
+            as_field_filter(&guess_attribute_field(label), &matcher_text)
         ),
     };
     let reason = format!("expected the label 'name' or 'resource_attr:service.name', found '{label}'; {hint}");
-    c.typo(start, reason);
+    c.record_typo(start, reason);
 }
 
-/// The test of a label as one of a field.
-fn outside(field: &str, typed: &str) -> String {
-    let field = Quoted(field);
-    match typed.strip_prefix("not_") {
+/// Rewrites a label matcher as a field filter.
+fn as_field_filter(field: &str, matcher_text: &str) -> String {
+    let field = MaybeQuoted(field);
+    match matcher_text.strip_prefix("not_") {
         Some(list) => format!("!{field}:{list}"),
-        None => format!("{field}:{}", typed.replacen("=~", "~", 1)),
+        None => format!("{field}:{}", matcher_text.replacen("=~", "~", 1)),
     }
 }
 
-fn operand(c: &Cursor<'_>, mark: Mark) -> Option<Typo> {
+fn detect_stray_operand(c: &LogsqlCursor<'_>, mark: CursorMark) -> Option<TypoDiagnostic> {
     match c.since(mark) {
-        all @ [first, ..] if first.raw == "&" && first.kind == TokenKind::Symbol => {
+        all @ [first, ..] if first.raw == "&" && first.kind == LogsqlTokenKind::Symbol => {
             let reason = "expected a filter, found '&'; write 'and', or nothing between two filters".to_owned();
             Some(match all.iter().all(|token| token.raw == "&") {
-                true => Typo::with_edit(reason, bytes_of(all), "and"),
+                true => TypoDiagnostic::with_edit(reason, byte_range(all), "and"),
                 false => reason.into(),
             })
         }
         // `name:=process order`
-        [word] if word.kind == TokenKind::Word && c.rows == RowKind::Spans && !c.is(":") => {
-            let [.., sign, value] = c.before(mark) else { return None };
-            let is_value = value.kind == TokenKind::Word && ["=", "!="].contains(&sign.raw);
-            is_value.then(|| unquoted(value, c.since(mark)))
+        [word] if word.kind == LogsqlTokenKind::Word && c.row_kind == RowKind::Spans && !c.is(":") => {
+            let [.., operator, value] = c.before(mark) else {
+                return None;
+            };
+            let is_value = value.kind == LogsqlTokenKind::Word && ["=", "!="].contains(&operator.raw);
+            is_value.then(|| missing_quotes_typo(value, c.since(mark)))
         }
         // `name:=POST /orders`
-        [slash, rest @ ..] if slash.raw == "/" && slash.spaced && !rest.is_empty() => {
-            let [.., sign, value] = c.before(mark) else { return None };
-            let is_value = value.kind == TokenKind::Word && (is_sign(sign) || sign.raw == ":");
-            is_value.then(|| unquoted(value, c.since(mark)))
+        [slash, rest @ ..] if slash.raw == "/" && slash.space_before && !rest.is_empty() => {
+            let [.., operator, value] = c.before(mark) else {
+                return None;
+            };
+            let is_value = value.kind == LogsqlTokenKind::Word && (is_operator_symbol(operator) || operator.raw == ":");
+            is_value.then(|| missing_quotes_typo(value, c.since(mark)))
         }
         _ => None,
     }
 }
 
-/// A value that goes on behind a space.
-fn unquoted(value: &Token<'_>, rest: &[Token<'_>]) -> Typo {
+/// Builds the diagnostic for an unquoted value that continues after a space.
+fn missing_quotes_typo(value: &LogsqlToken<'_>, rest: &[LogsqlToken<'_>]) -> TypoDiagnostic {
     let reason = format!(
         "expected quotes around a value with a space; write \"{} {}\"",
         value.raw,
-        text(rest)
+        source_text(rest)
     );
-    let whole: String = [value.raw, " "]
+    let full_value: String = [value.raw, " "]
         .into_iter()
         .chain(rest.iter().map(|token| token.raw))
         .collect();
-    Typo::with_edit(reason, value.start..bytes_of(rest).end, InQuotes(&whole).to_string())
+    TypoDiagnostic::with_edit(
+        reason,
+        value.start..byte_range(rest).end,
+        AlwaysQuoted(&full_value).to_string(),
+    )
 }
 
-/// Looks at a phrase of a field: `name:=~"x"`.
-pub(super) fn in_phrase_of(c: &mut Cursor<'_>, mark: Mark, field: &str) {
-    let (sign, value) = match c.since(mark) {
-        [sign, value @ ..] if sign.kind == TokenKind::Symbol && sign.raw == "=~" => (sign.start, text(value)),
+/// Checks a phrase that follows a field name for the mistake `name:=~"x"`.
+pub(super) fn check_field_phrase(c: &mut LogsqlCursor<'_>, mark: CursorMark, field: &str) {
+    let (operator_start, value) = match c.since(mark) {
+        [operator, value @ ..] if operator.kind == LogsqlTokenKind::Symbol && operator.raw == "=~" => {
+            (operator.start, source_text(value))
+        }
         _ => return,
     };
-    let field = name_here(c, field);
+    let field = suggest_field_in_scope(c, field);
     let reason = format!("expected '~' before a regular expression, found '=~'; write {field}:~{value}");
-    c.typo(mark, Typo::with_edit(reason, sign..sign + "=~".len(), "~"));
+    c.record_typo(
+        mark,
+        TypoDiagnostic::with_edit(reason, operator_start..operator_start + "=~".len(), "~"),
+    );
 }
 
-/// Looks at a field whose colon is the current token: spans may have another name for it, and the name of an attribute
-/// needs its level, and quotes.
-pub(super) fn after_field(c: &Cursor<'_>, name: &str) -> Option<Typo> {
-    if c.rows != RowKind::Spans {
+/// Checks a field name whose colon is the current token. Spans may call the field something else, and an attribute name
+/// needs its prefix and quotes.
+pub(super) fn check_field_name(c: &LogsqlCursor<'_>, name: &str) -> Option<TypoDiagnostic> {
+    if c.row_kind != RowKind::Spans {
         return None;
     }
-    if LEVELS.contains(&name) {
-        return after_level(c, name);
+    if ATTRIBUTE_PREFIXES.contains(&name) {
+        return check_attribute_name(c, name);
     }
-    if let Some(reason) = no_genai_field(name) {
+    if let Some(reason) = unknown_genai_field_error(name) {
         return Some(reason.into());
     }
-    let field = Quoted(&meant(name)?).to_string();
+    let field = MaybeQuoted(&suggest_field(name)?).to_string();
     let reason = format!(
         "expected a span field, found '{name}'; write {field}{}",
-        text(c.joined(0))
+        source_text(c.adjacent_tokens(0))
     );
     let before = c.previous()?;
-    // A name without quotes may be several tokens, which stand as they are.
+    // An unquoted name may span several tokens, and then equals its source text.
     let length = match before.kind {
-        TokenKind::Quoted => before.raw.len(),
+        LogsqlTokenKind::Quoted => before.raw.len(),
         _ => name.len(),
     };
     let end = before.start + before.raw.len();
-    Some(Typo::with_edit(reason, end.checked_sub(length)?..end, field))
+    Some(TypoDiagnostic::with_edit(reason, end.checked_sub(length)?..end, field))
 }
 
-fn after_level(c: &Cursor<'_>, field: &str) -> Option<Typo> {
-    let rest = c.joined(1);
+fn check_attribute_name(c: &LogsqlCursor<'_>, field: &str) -> Option<TypoDiagnostic> {
+    let rest = c.adjacent_tokens(1);
     let inner = match rest {
-        [level, colon, ..] if colon.raw == ":" && INNER_LEVELS.contains(&level.raw) => 2,
+        [level, colon, ..] if colon.raw == ":" && NESTED_ATTRIBUTE_PREFIXES.contains(&level.raw) => 2,
         _ => 0,
     };
-    let is_event = |token: &Token<'_>| token.raw.starts_with("event_") || token.raw.starts_with("link_");
+    let is_event = |token: &LogsqlToken<'_>| token.raw.starts_with("event_") || token.raw.starts_with("link_");
     if matches!(field, "event" | "link") && !rest.first().is_some_and(is_event) {
         return None;
     }
-    let is_name = |token: &Token<'_>| token.kind != TokenKind::Symbol || matches!(token.raw, "-" | "/");
-    let length = inner + rest.iter().skip(inner).take_while(|token| is_name(token)).count();
+    let is_name_part =
+        |token: &LogsqlToken<'_>| token.kind != LogsqlTokenKind::Symbol || matches!(token.raw, "-" | "/");
+    let length = inner + rest.iter().skip(inner).take_while(|token| is_name_part(token)).count();
     let (name, test) = rest.split_at_checked(length)?;
-    let bytes = c.previous()?.start..bytes_of(name).end;
+    let bytes = c.previous()?.start..byte_range(name).end;
     let name: String = name.iter().map(|token| &*token.text).collect();
     if name.is_empty() {
         return None;
@@ -278,27 +306,30 @@ fn after_level(c: &Cursor<'_>, field: &str) -> Option<Typo> {
         [colon, ..] if colon.raw == ":" => "",
         _ => ":",
     };
-    let meant = format!("{}{missing}", InQuotes(&format!("{field}:{name}")));
+    let suggestion = format!("{}{missing}", AlwaysQuoted(&format!("{field}:{name}")));
     let reason = format!(
-        "expected quotes around the name of an attribute; write {meant}{}",
-        text(test)
+        "expected quotes around the name of an attribute; write {suggestion}{}",
+        source_text(test)
     );
-    Some(Typo::with_edit(reason, bytes, meant))
+    Some(TypoDiagnostic::with_edit(reason, bytes, suggestion))
 }
 
-/// The field, the sign and the value of a comparison that ends at a place: `duration:>5ms`.
-fn comparison_before<'t, 'q>(c: &'t Cursor<'q>, end: Mark) -> Option<(&'t str, String, &'t [Token<'q>])> {
-    let [field, colon, test @ ..] = c.joined_before(end)? else {
+/// Returns the field, operator and value of a comparison such as `duration:>5ms` that ends at `end`.
+fn comparison_before<'t, 'q>(
+    c: &'t LogsqlCursor<'q>,
+    end: CursorMark,
+) -> Option<(&'t str, String, &'t [LogsqlToken<'q>])> {
+    let [field, colon, test @ ..] = c.adjacent_tokens_before(end)? else {
         return None;
     };
-    let length = test.iter().take_while(|token| is_sign(token)).count();
-    let (sign, value) = test.split_at_checked(length)?;
-    (colon.raw == ":" && !value.is_empty()).then(|| (&*field.text, text(sign), value))
+    let length = test.iter().take_while(|token| is_operator_symbol(token)).count();
+    let (operator, value) = test.split_at_checked(length)?;
+    (colon.raw == ":" && !value.is_empty()).then(|| (&*field.text, source_text(operator), value))
 }
 
-/// Looks at a comparison without a field, whose sign is the current token: `duration:>100ms <800ms`.
-pub(super) fn without_field(c: &mut Cursor<'_>) {
-    if c.rows == RowKind::Any {
+/// Checks a comparison without a field, whose operator is the current token, as in `duration:>100ms <800ms`.
+pub(super) fn check_comparison_without_field(c: &mut LogsqlCursor<'_>) {
+    if c.row_kind == RowKind::Arbitrary {
         return;
     }
     let mark = c.mark();
@@ -311,84 +342,103 @@ pub(super) fn without_field(c: &mut Cursor<'_>) {
         mark
     };
     if let Some((field, ..)) = comparison_before(c, end) {
-        let (field, test, at) = (name_here(c, field) + ":", text(c.joined(0)), c.token().start);
+        let (field, test, offset) = (
+            suggest_field_in_scope(c, field) + ":",
+            source_text(c.adjacent_tokens(0)),
+            c.token().start,
+        );
         let reason = format!("expected a field before '{test}'; write {field}{test}");
-        c.typo(mark, Typo::with_edit(reason, at..at, field));
+        c.record_typo(mark, TypoDiagnostic::with_edit(reason, offset..offset, field));
     }
 }
 
-/// Looks at a bar, the current token, that stands in a value: `name:~GET|POST`.
-pub(super) fn at_bar(c: &mut Cursor<'_>) {
+/// Checks whether the current token, a `|`, was meant as part of a value, as in `name:~GET|POST`.
+pub(super) fn check_pipe_symbol(c: &mut LogsqlCursor<'_>) {
     let mark = c.mark();
-    let is_word = match c.joined(1) {
+    let is_word = match c.adjacent_tokens(1) {
         [word] => !is_pipe_word(&word.raw.to_lowercase()),
         [word, next, ..] => next.raw == "|" && !is_pipe_word(&word.raw.to_lowercase()),
         [] => false,
     };
-    if c.rows == RowKind::Any || c.token().spaced || !c.next_is_adjacent() || !is_word {
+    if c.row_kind == RowKind::Arbitrary || c.token().space_before || !c.next_is_adjacent() || !is_word {
         return;
     }
-    let Some((field, sign, value)) = comparison_before(c, mark) else {
+    let Some((field, operator, value)) = comparison_before(c, mark) else {
         return;
     };
-    let (field, values) = (name_here(c, field), text(value) + &text(c.joined(0)));
+    let (field, values) = (
+        suggest_field_in_scope(c, field),
+        source_text(value) + &source_text(c.adjacent_tokens(0)),
+    );
     let list = values.replace('|', ", ");
-    let meant = match sign.as_str() {
-        "~" | "!~" => format!("{field}:{sign}\"{values}\""),
+    let suggestion = match operator.as_str() {
+        "~" | "!~" => format!("{field}:{operator}\"{values}\""),
         "" | "=" => format!("{field}:in({list})"),
         "!=" => format!("!{field}:in({list})"),
         _ => return,
     };
-    c.typo(
+    c.record_typo(
         mark,
-        format!("expected spaces around '|' before a pipe; to match several values, write {meant}"),
+        format!("expected spaces around '|' before a pipe; to match several values, write {suggestion}"),
     );
 }
 
-/// Looks at the first word of a filter behind a bar, the current token: `| json`, `| tail 5`.
-pub(super) fn as_pipe(c: &mut Cursor<'_>) {
-    let other = OTHER_PIPES.iter().find(|(word, _)| c.is(word));
-    if let Some((word, meant)) = other.filter(|_| c.rows != RowKind::Any && !c.next_is(":")) {
-        c.typo(c.mark(), format!("expected a pipe, found '{word}'; write {meant}"));
+/// Checks whether the current token, the first word of a filter after a `|`, is a pipe of another language, as in
+/// `| json` or `| tail 5`.
+pub(super) fn check_foreign_pipe(c: &mut LogsqlCursor<'_>) {
+    let foreign_pipe = FOREIGN_PIPES.iter().find(|(word, _)| c.is(word));
+    if let Some((word, suggestion)) = foreign_pipe.filter(|_| c.row_kind != RowKind::Arbitrary && !c.next_is(":")) {
+        c.record_typo(c.mark(), format!("expected a pipe, found '{word}'; write {suggestion}"));
     }
 }
 
-/// Looks at what follows the sign of a comparison: `name:==x`, `duration:=>5ms`.
-pub(super) fn after_sign(c: &mut Cursor<'_>, mark: Mark, field: Option<&str>) {
-    if !is_sign(c.token()) || c.token().spaced || matches!(c.since(mark), [first] if matches!(first.raw, "~" | "!~")) {
+/// Checks for extra symbols after a comparison operator, as in `name:==x` or `duration:=>5ms`.
+pub(super) fn check_operator(c: &mut LogsqlCursor<'_>, mark: CursorMark, field: Option<&str>) {
+    if !is_operator_symbol(c.token())
+        || c.token().space_before
+        || matches!(c.since(mark), [first] if matches!(first.raw, "~" | "!~"))
+    {
         return;
     }
-    let rest = c.joined(0);
-    let length = rest.iter().take_while(|token| is_sign(token)).count();
-    let (signs, value) = rest.split_at_checked(length).unwrap_or_default();
-    let (sign, value) = (text(c.since(mark)) + &text(signs), text(value));
-    if [">=", "<="].contains(&sign.as_str()) {
+    let rest = c.adjacent_tokens(0);
+    let length = rest.iter().take_while(|token| is_operator_symbol(token)).count();
+    let (extra_symbols, value) = rest.split_at_checked(length).unwrap_or_default();
+    let (operator, value) = (
+        source_text(c.since(mark)) + &source_text(extra_symbols),
+        source_text(value),
+    );
+    if [">=", "<="].contains(&operator.as_str()) {
         return;
     }
-    let meant = match sign.as_str() {
+    let suggestion = match operator.as_str() {
         "=>" => Some(">="),
         "=<" => Some("<="),
-        other => canonical(other),
+        other => canonical_operator(other),
     };
     let field = field.unwrap_or_default();
-    let hint = meant.map_or_else(
+    let hint = suggestion.map_or_else(
         || "put a value that begins with it in quotes".to_owned(),
-        |meant| format!("write {}:{meant}{value}", Quoted(field)),
+        |suggestion| format!("write {}:{suggestion}{value}", MaybeQuoted(field)),
     );
-    let typo = Typo {
-        reason: format!("expected one comparison, found '{sign}'; {hint}"),
-        edit: meant.map(|meant| (bytes_of(c.since(mark)).start..bytes_of(signs).end, meant.to_owned())),
+    let typo = TypoDiagnostic {
+        reason: format!("expected one comparison, found '{operator}'; {hint}"),
+        edit: suggestion.map(|suggestion| {
+            (
+                byte_range(c.since(mark)).start..byte_range(extra_symbols).end,
+                suggestion.to_owned(),
+            )
+        }),
     };
-    c.typo(mark, typo);
+    c.record_typo(mark, typo);
 }
 
-/// Looks at what follows a value: a unit that is apart from its number.
-pub(super) fn after_number(c: &mut Cursor<'_>, mark: Mark) {
-    let ([number], [unit, ..]) = (c.since(mark), c.joined(0)) else {
+/// Checks for a unit that is separated from its number by a space.
+pub(super) fn check_detached_unit(c: &mut LogsqlCursor<'_>, mark: CursorMark) {
+    let ([number], [unit, ..]) = (c.since(mark), c.adjacent_tokens(0)) else {
         return;
     };
     let is_number = number.raw.bytes().all(|b| b.is_ascii_digit() || b == b'.');
-    if !is_number || !unit.spaced || unit.kind != TokenKind::Word || c.next_is(":") {
+    if !is_number || !unit.space_before || unit.kind != LogsqlTokenKind::Word || c.next_is(":") {
         return;
     }
     let joined = format!("{}{}", number.raw, unit.raw);
@@ -396,45 +446,48 @@ pub(super) fn after_number(c: &mut Cursor<'_>, mark: Mark) {
     if !is_letter && parse_quantity(&joined).is_some() {
         let reason = format!("expected no space between a number and its unit; write {joined}");
         let space = number.start + number.raw.len()..unit.start;
-        c.typo(mark, Typo::with_edit(reason, space, ""));
+        c.record_typo(mark, TypoDiagnostic::with_edit(reason, space, ""));
     }
 }
 
-/// Looks at what is right behind a star, the token before, in a value of a field that begins at `mark`: `name:GET*cart`,
-/// `name:*cart`.
-pub(super) fn after_star(c: &mut Cursor<'_>, mark: Mark, field: Option<&str>) {
-    let is_star = |token: &Token<'_>| token.kind == TokenKind::Symbol && token.raw == "*";
-    let Some(field) = field.filter(|_| c.rows != RowKind::Any && c.previous().is_some_and(is_star)) else {
+/// Checks for characters directly after a `*` (the previous token) in a field value that starts at `mark`, as in
+/// `name:GET*cart` or `name:*cart`.
+pub(super) fn check_wildcard(c: &mut LogsqlCursor<'_>, mark: CursorMark, field: Option<&str>) {
+    let is_star = |token: &LogsqlToken<'_>| token.kind == LogsqlTokenKind::Symbol && token.raw == "*";
+    let Some(field) = field.filter(|_| c.row_kind != RowKind::Arbitrary && c.previous().is_some_and(is_star)) else {
         return;
     };
-    let is_value = |token: &&Token<'_>| token.kind != TokenKind::Symbol || !VALUE_END.contains(&token.raw);
-    let rest: Vec<&Token<'_>> = c.joined(0).iter().take_while(is_value).collect();
-    if c.token().spaced || rest.is_empty() {
+    let is_value = |token: &&LogsqlToken<'_>| token.kind != LogsqlTokenKind::Symbol || !VALUE_END.contains(&token.raw);
+    let rest: Vec<&LogsqlToken<'_>> = c.adjacent_tokens(0).iter().take_while(is_value).collect();
+    if c.token().space_before || rest.is_empty() {
         return;
     }
-    let part = |token: &Token<'_>| {
+    let part = |token: &LogsqlToken<'_>| {
         if is_star(token) {
             ".*".to_owned()
         } else {
             regex::escape(&token.text)
         }
     };
-    let whole: String = c.since(mark).iter().chain(rest).map(part).collect();
-    let (begin, regexp) = whole.strip_prefix(".*").map_or(("^", &*whole), |rest| ("", rest));
+    let pattern: String = c.since(mark).iter().chain(rest).map(part).collect();
+    let (begin, regexp) = pattern.strip_prefix(".*").map_or(("^", &*pattern), |rest| ("", rest));
     let (regexp, end) = regexp.strip_suffix(".*").map_or((regexp, "$"), |rest| (rest, ""));
     let regexp = format!("{begin}{regexp}{end}");
-    let is_negated = c.before(mark).last().is_some_and(|sign| sign.raw.starts_with('!'));
-    let sign = if is_negated { "!~" } else { "~" };
+    let is_negated = c
+        .before(mark)
+        .last()
+        .is_some_and(|operator| operator.raw.starts_with('!'));
+    let operator = if is_negated { "!~" } else { "~" };
     let reason = format!(
-        "expected the value to end at '*', found more characters; write {}:{sign}{}",
-        name_here(c, field),
-        InQuotes(&regexp)
+        "expected the value to end at '*', found more characters; write {}:{operator}{}",
+        suggest_field_in_scope(c, field),
+        AlwaysQuoted(&regexp)
     );
-    c.typo(mark, reason);
+    c.record_typo(mark, reason);
 }
 
 mod messages;
 #[cfg(test)]
 mod tests;
 
-pub(super) use messages::in_message;
+pub(super) use messages::check_message_search;

@@ -1,55 +1,55 @@
-//! Filters: what of them storage evaluates, and what is left for rows.
+//! Filter pushdown: splits a filter into the part that storage evaluates and a residual that is applied to rows.
 
 use common::query::text_filter::TextFilter;
-use common::query::{Column, Filter as Pushed, Predicate, SpanField};
+use common::query::{Column, Predicate, SpanField, SpanFilter};
 use common::time::{TimeRange, UnixNanos};
 
-use super::super::ast::{FieldTest, Filter, StreamMatch, StreamSelector, StreamTest};
+use super::super::ast::{FieldTest, LogsqlFilter, StreamMatch, StreamSelector, StreamTest};
 use super::super::exec::filters::text_filter;
-use super::super::fields::{Field, Stream};
+use super::super::fields::{LogsqlField, StreamLabels};
 use super::super::value;
 
-/// A filter in two parts that must both hold, and the time range.
+/// A filter split into a time range and two parts that must both match.
 #[derive(Debug, Clone, PartialEq)]
 pub struct SplitFilter {
-    /// Outside of it nothing matches
+    /// No span outside this range matches.
     pub range: TimeRange,
-    pub pushed: Pushed,
-    /// For rows; its subqueries must have been replaced by their values
-    pub residual: Option<Filter>,
+    pub pushed: SpanFilter,
+    /// The part that is applied to rows. Its subqueries must already have been replaced by their values.
+    pub residual: Option<LogsqlFilter>,
 }
 
-/// Divides a filter; as much as possible is pushed.
-pub fn split(filter: &Filter) -> SplitFilter {
+/// Splits a filter, pushing as much as possible down to storage.
+pub fn split_filter(filter: &LogsqlFilter) -> SplitFilter {
     let mut split = SplitFilter {
         range: TimeRange::ALL,
-        pushed: Pushed::All,
+        pushed: SpanFilter::All,
         residual: None,
     };
     let range = filter.time_range();
-    match nanos_range(range) {
+    match to_span_time_range(range) {
         Some(range) => split.range = range,
-        None => split.pushed = Pushed::None,
+        None => split.pushed = SpanFilter::None,
     }
     let parts = match filter {
-        Filter::And(filters) => filters.as_slice(),
+        LogsqlFilter::And(filters) => filters.as_slice(),
         filter => std::slice::from_ref(filter),
     };
     let mut residual = Vec::new();
-    for part in parts.iter().filter(|part| !matches!(part, Filter::Time(_))) {
-        match push(part) {
+    for part in parts.iter().filter(|part| !matches!(part, LogsqlFilter::Time(_))) {
+        match push_down(part) {
             Some(pushed) => split.pushed = split.pushed.and(pushed),
             None => residual.push(part.clone()),
         }
     }
     if !residual.is_empty() {
-        split.residual = Some(Filter::and(residual));
+        split.residual = Some(LogsqlFilter::and(residual));
     }
     split
 }
 
-/// Times of spans in a range of the language; `None` where there can be none.
-fn nanos_range(range: value::TimeRange) -> Option<TimeRange> {
+/// Converts a LogsQL time range to a range of span times. Returns `None` if no span can be in it.
+fn to_span_time_range(range: value::LogsqlTimeRange) -> Option<TimeRange> {
     if range.is_empty() || range.end < 0 {
         return None;
     }
@@ -61,98 +61,105 @@ fn nanos_range(range: value::TimeRange) -> Option<TimeRange> {
     Some(TimeRange::new(start, end))
 }
 
-/// The filter as storage evaluates it; `None` for what needs a row.
-pub(super) fn push(filter: &Filter) -> Option<Pushed> {
+/// Translates a filter to a storage filter. Returns `None` if it can only be evaluated on rows.
+pub(super) fn push_down(filter: &LogsqlFilter) -> Option<SpanFilter> {
     Some(match filter {
-        Filter::Any => Pushed::All,
-        Filter::And(filters) => filters.iter().try_fold(Pushed::All, |all, f| Some(all.and(push(f)?)))?,
-        Filter::Or(filters) => any(filters.iter().map(push).collect::<Option<_>>()?),
-        Filter::Not(filter) => !push(filter)?,
-        Filter::Stream(selector) => stream(selector),
-        Filter::Time(time) => during(time.range),
-        Filter::Field(name, test) => {
-            let field = Field::of(name);
-            let exact = whole(test).map(|(min, max)| integers(min, max));
+        LogsqlFilter::Any => SpanFilter::All,
+        LogsqlFilter::And(filters) => filters
+            .iter()
+            .try_fold(SpanFilter::All, |all, f| Some(all.and(push_down(f)?)))?,
+        LogsqlFilter::Or(filters) => disjunction(filters.iter().map(push_down).collect::<Option<_>>()?),
+        LogsqlFilter::Not(filter) => !push_down(filter)?,
+        LogsqlFilter::Stream(selector) => stream_filter(selector),
+        LogsqlFilter::Time(time) => start_time_filter(time.range),
+        LogsqlFilter::Field(name, test) => {
+            let field = LogsqlField::resolve(name);
+            let exact = exact_int_bounds(test).map(|(min, max)| int_range(min, max));
             let test = text_filter(test)?;
-            if let (Field::Column(column), Some(exact)) = (&field, exact) {
-                return Some(exactly(column, exact, test));
+            if let (LogsqlField::Column(column), Some(exact)) = (&field, exact) {
+                return Some(exact_range_filter(column, exact, test));
             }
             match (&field, field.constant()) {
-                (_, Some(constant)) => always(test.matches(constant)),
-                (Field::Column(column) | Field::AnyOf(column), _) => {
-                    Pushed::Test(column.clone(), Predicate::Field(test))
+                (_, Some(constant)) => constant_filter(test.matches(constant)),
+                (LogsqlField::Column(column) | LogsqlField::AnyOf(column), _) => {
+                    SpanFilter::Test(column.clone(), Predicate::Field(test))
                 }
                 _ => return None,
             }
         }
-        Filter::StreamId(_) | Filter::DayRange(_) | Filter::WeekRange(_) => return None,
+        LogsqlFilter::StreamId(_) | LogsqlFilter::DayRange(_) | LogsqlFilter::WeekRange(_) => return None,
     })
 }
 
-/// The range of integers that a test asks for, if it has to be exact.
-fn whole(test: &FieldTest) -> Option<(i64, i64)> {
+/// Returns the integer bounds of a range test that must be evaluated exactly.
+fn exact_int_bounds(test: &FieldTest) -> Option<(i64, i64)> {
     match test {
-        FieldTest::Range(range) => range.whole,
+        FieldTest::Range(range) => range.int_bounds,
         _ => None,
     }
 }
 
-/// Integers by a range of them, anything else by a test that rounds numbers.
-fn exactly(column: &Column, range: Predicate, test: TextFilter) -> Pushed {
-    let within = Pushed::Test(column.clone(), range);
+/// Builds a filter that compares integers exactly with `range`, and all other values with `test`, which rounds numbers.
+fn exact_range_filter(column: &Column, range: Predicate, test: TextFilter) -> SpanFilter {
+    let in_range = SpanFilter::Test(column.clone(), range);
     if matches!(column, Column::Field(SpanField::Start | SpanField::End)) {
-        return within;
+        return in_range;
     }
-    let is_integer = Pushed::Test(column.clone(), integers(i64::MIN, i64::MAX));
-    let others = Pushed::Test(column.clone(), Predicate::Field(test)).and(!is_integer);
-    any(vec![within, others])
+    let is_integer = SpanFilter::Test(column.clone(), int_range(i64::MIN, i64::MAX));
+    let others = SpanFilter::Test(column.clone(), Predicate::Field(test)).and(!is_integer);
+    disjunction(vec![in_range, others])
 }
 
-fn integers(min: i64, max: i64) -> Predicate {
+fn int_range(min: i64, max: i64) -> Predicate {
     Predicate::Int {
         min: min.into(),
         max: max.into(),
     }
 }
 
-fn always(holds: bool) -> Pushed {
-    if holds { Pushed::All } else { Pushed::None }
+fn constant_filter(matches: bool) -> SpanFilter {
+    if matches { SpanFilter::All } else { SpanFilter::None }
 }
 
-/// Alternatives, those that are known left out.
-fn any(filters: Vec<Pushed>) -> Pushed {
-    if filters.contains(&Pushed::All) {
-        return Pushed::All;
+/// Returns the disjunction of `filters`, with constant operands folded.
+fn disjunction(filters: Vec<SpanFilter>) -> SpanFilter {
+    if filters.contains(&SpanFilter::All) {
+        return SpanFilter::All;
     }
-    Pushed::any(filters.into_iter().filter(|filter| *filter != Pushed::None).collect())
+    SpanFilter::any(
+        filters
+            .into_iter()
+            .filter(|filter| *filter != SpanFilter::None)
+            .collect(),
+    )
 }
 
-fn during(range: value::TimeRange) -> Pushed {
+fn start_time_filter(range: value::LogsqlTimeRange) -> SpanFilter {
     if range.is_empty() {
-        return Pushed::None;
+        return SpanFilter::None;
     }
-    Pushed::Test(Column::Field(SpanField::Start), integers(range.start, range.end))
+    SpanFilter::Test(Column::Field(SpanField::Start), int_range(range.start, range.end))
 }
 
-fn stream(selector: &StreamSelector) -> Pushed {
+fn stream_filter(selector: &StreamSelector) -> SpanFilter {
     if selector.any_of.is_empty() {
-        return Pushed::All;
+        return SpanFilter::All;
     }
-    let all_of = |tests: &Vec<StreamTest>| tests.iter().map(label).fold(Pushed::All, Pushed::and);
-    any(selector.any_of.iter().map(all_of).collect())
+    let all_of = |tests: &Vec<StreamTest>| tests.iter().map(label_filter).fold(SpanFilter::All, SpanFilter::and);
+    disjunction(selector.any_of.iter().map(all_of).collect())
 }
 
-/// The test of one label; all but two labels are missing in every stream.
-fn label(test: &StreamTest) -> Pushed {
+/// Translates the condition on one label. Streams have only two labels, so any other label is always missing.
+fn label_filter(test: &StreamTest) -> SpanFilter {
     let (negated, text) = match &test.test {
         StreamMatch::Equal(value) => (false, TextFilter::Exact(value.clone())),
         StreamMatch::NotEqual(value) => (true, TextFilter::Exact(value.clone())),
-        StreamMatch::Regexp(regexp) => (false, TextFilter::of_regexp(regexp)),
-        StreamMatch::NotRegexp(regexp) => (true, TextFilter::of_regexp(regexp)),
+        StreamMatch::Regexp(regexp) => (false, TextFilter::from_regexp(regexp)),
+        StreamMatch::NotRegexp(regexp) => (true, TextFilter::from_regexp(regexp)),
     };
-    let holds = match Stream::label_column(&test.label) {
-        Some(column) => Pushed::Test(column, Predicate::Field(text)),
-        None => always(text.matches("")),
+    let matches = match StreamLabels::label_column(&test.label) {
+        Some(column) => SpanFilter::Test(column, Predicate::Field(text)),
+        None => constant_filter(text.matches("")),
     };
-    if negated { !holds } else { holds }
+    if negated { !matches } else { matches }
 }

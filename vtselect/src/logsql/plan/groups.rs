@@ -1,82 +1,84 @@
-//! `stats` and counts of values as aggregates of storage, and what is made of the answer.
+//! Pushes `stats` and value counts down to storage as aggregate queries, and converts the resulting groups to rows.
 
 use crate::genai;
-use common::query::scalar::{Bucket, BucketSize};
-use common::query::states::{End, Pick, State, StateList};
-use common::query::{AggregateQuery, Column, Function, FunctionKind, GroupKey, Groups, SpanField};
+use common::query::scalar::{BucketSize, BucketSpec};
+use common::query::states::{MinOrMax, PickStrategy, State, StateList};
+use common::query::{AggregateFunction, AggregateGroups, AggregateQuery, Column, FunctionKind, GroupKey, SpanField};
 use common::span::weight;
 
-use super::super::ast::pipes::{GroupBy, Stats};
+use super::super::ast::pipes::{StatsGroupBy, StatsPipe};
 use super::super::ast::{FieldPattern, StatsFunc};
-use super::super::exec::pipes::Counted;
-use super::super::exec::stats::{StatsFunction, function};
-use super::super::exec::{Rows, Text};
-use super::super::fields::{Field, StreamTexts, TIME, column_name, span_rows, time_text};
+use super::super::exec::pipes::CountedTuples;
+use super::super::exec::stats::{StatsFunction, build_function};
+use super::super::exec::{ArcStr, RowBlock};
+use super::super::fields::{LogsqlField, StreamNameCache, TIME, column_name, format_time_field, span_rows};
 use super::filter;
 
-/// Groups that are passed on at a time.
-const BLOCK: usize = 1_024;
+/// Number of groups converted to rows at a time.
+const GROUPS_PER_BATCH: usize = 1_024;
 
-/// An aggregate, and how its groups become rows.
-pub struct Grouping {
+/// An aggregate query for storage, with the information needed to convert its groups to rows.
+pub struct AggregatePushdown {
     pub query: AggregateQuery,
-    pub(super) by: Vec<ByField>,
-    pub(super) results: Vec<ResultOf>,
-    /// The last function is the sum of the weights, and rows get their mean
+    pub(super) by: Vec<GroupByField>,
+    pub(super) results: Vec<StatsResultColumn>,
+    /// True if the last function sums the sampling weights. Each row gets their mean as its weight.
     has_weights: bool,
 }
 
-/// A field of the key.
-pub(super) struct ByField {
+/// A field that the query groups by.
+pub(super) struct GroupByField {
     pub(super) name: String,
-    pub(super) field: Field,
-    /// The place of its first part in the keys of the groups
-    pub(super) first: usize,
+    pub(super) field: LogsqlField,
+    /// Index of the field's first component in the group key.
+    pub(super) key_index: usize,
 }
 
-/// A function of the query.
-pub(super) struct ResultOf {
+/// One result column of `stats`, and the function that computes it.
+pub(super) struct StatsResultColumn {
     pub(super) name: String,
     function: Box<dyn StatsFunction>,
-    /// The place of its state in those of a group; functions may share one
-    pub(super) state: usize,
-    /// Of times as storage has them
+    /// Index of the function's state among the states of a group. Functions may share a state.
+    pub(super) state_index: usize,
+    /// True if the result is a timestamp in nanoseconds that must be formatted as `_time`.
     is_time: bool,
-    /// The number of a count as it is
+    /// True if the result is the unmodified value of a count state.
     pub(super) is_count: bool,
 }
 
-impl Grouping {
-    /// The aggregate of a `stats`; `None` if some part of it needs rows.
-    pub fn of_stats(stats: &Stats) -> Option<Self> {
-        let (by, keys) = key(stats.by.iter().map(|by: &GroupBy| (by.field.as_str(), by.bucket)))?;
+impl AggregatePushdown {
+    /// Translates a `stats` pipe. Returns `None` if any part of it requires rows.
+    pub fn from_stats(stats: &StatsPipe) -> Option<Self> {
+        let (by, keys) = resolve_group_key(stats.by.iter().map(|by: &StatsGroupBy| (by.field.as_str(), by.bucket)))?;
         if keys.is_empty() && !by.is_empty() {
-            // Without keys storage answers with a group even if there are no spans.
+            // Without keys, storage returns one group even if there are no spans.
             return None;
         }
-        let mut functions: Vec<Function> = Vec::new();
+        let mut functions: Vec<AggregateFunction> = Vec::new();
         let mut results = Vec::with_capacity(stats.calls.len());
         for call in &stats.calls {
             let condition = match &call.condition {
                 None => None,
-                Some(condition) => Some(filter::push(condition)?),
+                Some(condition) => Some(filter::push_down(condition)?),
             };
-            let (kind, columns) = pushed(&call.func)?;
-            let pushed = Function {
+            let (kind, columns) = push_down_function(&call.func)?;
+            let pushed = AggregateFunction {
                 kind,
                 columns,
                 condition,
             };
-            let known = functions.iter_mut().position(|function| function.serve(&pushed));
-            let state = known.unwrap_or(functions.len());
-            if known.is_none() {
+            let existing = functions
+                .iter_mut()
+                .position(|function| function.try_share_state(&pushed));
+            let state_index = existing.unwrap_or(functions.len());
+            if existing.is_none() {
                 functions.push(pushed);
             }
-            results.push(ResultOf {
+            results.push(StatsResultColumn {
                 name: call.result.clone(),
-                function: function(&call.func),
-                state,
-                is_time: is_time(&call.func),
+                function: build_function(&call.func),
+                state_index,
+                is_time: returns_time(&call.func),
                 is_count: matches!(
                     call.func,
                     StatsFunc::Count(_) | StatsFunc::CountEmpty(_) | StatsFunc::SumLen(_)
@@ -91,10 +93,11 @@ impl Grouping {
         })
     }
 
-    /// The numbers of spans by the values of some fields; `None` if a field has several values in a span.
-    pub fn of_counts(fields: &[String]) -> Option<Self> {
-        let (by, keys) = key(fields.iter().map(|field| (field.as_str(), None)))?;
-        let count = Function {
+    /// Builds a query that counts spans grouped by `fields`. Returns `None` if a field can have several values in one
+    /// span.
+    pub fn count_by(fields: &[String]) -> Option<Self> {
+        let (by, keys) = resolve_group_key(fields.iter().map(|field| (field.as_str(), None)))?;
+        let count = AggregateFunction {
             kind: FunctionKind::Count,
             columns: Vec::new(),
             condition: None,
@@ -110,37 +113,41 @@ impl Grouping {
         })
     }
 
-    /// Where groups are traces, has their rows come with the weights of these.
+    /// If the groups are traces, makes each row carry the sampling weight of its trace.
     pub(super) fn add_weights(&mut self) {
-        self.has_weights = self.query.is_by_trace();
-        // All spans of a trace have the same. Of the functions that would tell it, a sum has the smallest state.
-        self.query.functions.extend(self.has_weights.then(|| Function {
+        self.has_weights = self.query.groups_by_trace();
+        // All spans of a trace have the same weight. Among the functions that could recover it, a sum has the smallest
+        // state.
+        self.query.functions.extend(self.has_weights.then(|| AggregateFunction {
             kind: FunctionKind::Sum,
             columns: vec![weight::column()],
             condition: None,
         }));
     }
 
-    /// The groups as rows, some at a time, until `out` has enough. `seconds` is what rates are divided by.
-    pub fn rows<E>(
+    /// Converts the groups to rows and passes them to `out` in batches, until it returns false. Rates are divided by
+    /// `rate_seconds`.
+    pub fn emit_rows<E>(
         &self,
-        groups: Groups,
-        seconds: f64,
-        streams: &mut StreamTexts,
-        out: &mut dyn FnMut(Rows) -> Result<bool, E>,
+        groups: AggregateGroups,
+        rate_seconds: f64,
+        streams: &mut StreamNameCache,
+        out: &mut dyn FnMut(RowBlock) -> Result<bool, E>,
     ) -> Result<(), E> {
-        let mut groups = groups.by_text();
+        let mut groups = groups.merge_by_string_form();
         let states = groups.take_states().into_iter().map(StateList::into_states);
         let mut states: Vec<_> = states.collect();
-        for first in (0..groups.len()).step_by(BLOCK) {
-            let numbers = first..groups.len().min(first + BLOCK);
+        for first in (0..groups.len()).step_by(GROUPS_PER_BATCH) {
+            let group_indexes = first..groups.len().min(first + GROUPS_PER_BATCH);
             let states = states.iter_mut();
-            let block: Vec<Vec<State>> = states.map(|states| states.take(numbers.len()).collect()).collect();
-            let mut rows = self.key_rows(&groups, numbers, streams);
+            let block: Vec<Vec<State>> = states
+                .map(|states| states.take(group_indexes.len()).collect())
+                .collect();
+            let mut rows = self.key_rows(&groups, group_indexes, streams);
             if let Some(sums) = block.last().filter(|_| self.has_weights) {
                 rows.set_weights(sums.iter().map(mean_weight).collect());
             }
-            self.finish(block, seconds, streams, &mut rows);
+            self.set_results(block, rate_seconds, streams, &mut rows);
             if !out(rows)? {
                 break;
             }
@@ -148,9 +155,9 @@ impl Grouping {
         Ok(())
     }
 
-    /// The values of the key's fields with the number of spans of each group.
-    pub fn counted<'g>(&'g self, groups: Groups, streams: &'g mut StreamTexts) -> CountedGroups<'g> {
-        let groups = groups.by_text();
+    /// Returns the values of the grouping fields together with the span count of each group.
+    pub fn with_counts<'g>(&'g self, groups: AggregateGroups, streams: &'g mut StreamNameCache) -> CountedGroups<'g> {
+        let groups = groups.merge_by_string_form();
         let counts: Vec<u64> = match groups.states(0) {
             Some(StateList::Count(counts)) => counts.iter().map(|count| count.get()).collect(),
             _ => Vec::new(),
@@ -158,136 +165,153 @@ impl Grouping {
         CountedGroups {
             grouping: self,
             groups,
-            // Without keys there is a group even if there are no spans.
+            // Without keys, there is one group even if there are no spans.
             counts: if counts == [0] { Vec::new() } else { counts },
             streams,
         }
     }
 
-    /// The key's fields of some groups.
+    /// Builds rows that hold the grouping fields of the given groups.
     fn key_rows(
         &self,
-        groups: &Groups,
-        numbers: impl ExactSizeIterator<Item = usize>,
-        streams: &mut StreamTexts,
-    ) -> Rows {
-        let len = numbers.len();
-        let mut parts: Vec<Vec<Text>> = vec![Vec::with_capacity(len); self.query.by.len()];
+        groups: &AggregateGroups,
+        group_indexes: impl ExactSizeIterator<Item = usize>,
+        streams: &mut StreamNameCache,
+    ) -> RowBlock {
+        let len = group_indexes.len();
+        let mut parts: Vec<Vec<ArcStr>> = vec![Vec::with_capacity(len); self.query.by.len()];
         let mut text = String::new();
-        for group in numbers {
+        for group in group_indexes {
             for (part, value) in parts.iter_mut().zip(groups.key(group)) {
                 text.clear();
                 value.write_text(&mut text);
                 part.push(text.as_str().into());
             }
         }
-        let mut rows = Rows::new(len);
+        let mut rows = RowBlock::new(len);
         for by in &self.by {
-            rows.set(&by.name, by.texts(&mut parts, len, streams));
+            rows.set(&by.name, by.values(&mut parts, len, streams));
         }
         rows
     }
 
-    /// Sets the results of the groups whose states these are, by function.
-    fn finish(&self, mut states: Vec<Vec<State>>, seconds: f64, streams: &mut StreamTexts, rows: &mut Rows) {
+    /// Computes the result columns of a batch of groups. `states` is indexed by function, then by group.
+    fn set_results(
+        &self,
+        mut states: Vec<Vec<State>>,
+        rate_seconds: f64,
+        streams: &mut StreamNameCache,
+        rows: &mut RowBlock,
+    ) {
         for (i, result) in self.results.iter().enumerate() {
             let later = self.results.get(i + 1..).unwrap_or_default();
-            let shared = later.iter().any(|later| later.state == result.state);
-            let states = states.get_mut(result.state).map(|states| match shared {
+            let shared = later.iter().any(|later| later.state_index == result.state_index);
+            let states = states.get_mut(result.state_index).map(|states| match shared {
                 true => states.clone(),
                 false => std::mem::take(states),
             });
             let states = states.unwrap_or_default();
-            let texts = match states.first() {
-                Some(State::PickedSpan(_)) => result.texts_of_spans(states, seconds, streams),
-                _ => states.into_iter().map(|state| result.text(state, seconds)).collect(),
+            let values = match states.first() {
+                Some(State::PickedSpan(_)) => result.results_from_picked_spans(states, rate_seconds, streams),
+                _ => states
+                    .into_iter()
+                    .map(|state| result.text(state, rate_seconds))
+                    .collect(),
             };
-            rows.set(&result.name, texts);
+            rows.set(&result.name, values);
         }
     }
 }
 
 fn mean_weight(sum: &State) -> u32 {
     match sum {
-        // Without any weight the mean is no number, which becomes 0.
-        State::Sum(sum) => weight::of_int(sum.mean() as i64),
+        // Without any weight the mean is NaN, which casts to 0.
+        State::Sum(sum) => weight::from_int(sum.mean() as i64),
         _ => 1,
     }
 }
 
-/// Groups that are counted, each a row of the key's fields.
+/// Groups with their span counts. Each group can be converted to a row of the grouping fields.
 pub struct CountedGroups<'g> {
-    grouping: &'g Grouping,
-    groups: Groups,
+    grouping: &'g AggregatePushdown,
+    groups: AggregateGroups,
     counts: Vec<u64>,
-    streams: &'g mut StreamTexts,
+    streams: &'g mut StreamNameCache,
 }
 
 impl CountedGroups<'_> {
-    /// All of them.
-    pub fn all_rows(&mut self) -> Rows {
+    /// Converts all groups to rows.
+    pub fn all_rows(&mut self) -> RowBlock {
         let all: Vec<usize> = (0..self.counts.len()).collect();
         self.rows(&all)
     }
 }
 
-impl Counted for CountedGroups<'_> {
+impl CountedTuples for CountedGroups<'_> {
     fn counts(&self) -> &[u64] {
         &self.counts
     }
 
-    fn rows(&mut self, tuples: &[usize]) -> Rows {
+    fn rows(&mut self, tuples: &[usize]) -> RowBlock {
         self.grouping
             .key_rows(&self.groups, tuples.iter().copied(), self.streams)
     }
 }
 
-impl ResultOf {
-    pub(super) fn text(&self, state: State, seconds: f64) -> Text {
-        let text = self.function.finish(state.into(), seconds);
+impl StatsResultColumn {
+    pub(super) fn text(&self, state: State, rate_seconds: f64) -> ArcStr {
+        let text = self.function.finish(state.into(), rate_seconds);
         match self.is_time && !text.is_empty() {
-            true => time_text(&text),
+            true => format_time_field(&text),
             false => text,
         }
     }
 
-    /// The results of a function over the one span that storage has picked of each group: those of its row.
-    fn texts_of_spans(&self, states: Vec<State>, seconds: f64, streams: &mut StreamTexts) -> Vec<Text> {
+    /// Evaluates the function on the row of the single span that storage picked for each group.
+    fn results_from_picked_spans(
+        &self,
+        states: Vec<State>,
+        rate_seconds: f64,
+        streams: &mut StreamNameCache,
+    ) -> Vec<ArcStr> {
         let mut spans = Vec::with_capacity(states.len());
-        // The place of each group's span, if it has one
-        let mut places: Vec<Option<usize>> = Vec::with_capacity(states.len());
+        // For each group, the index of its span, if it has one.
+        let mut span_indexes: Vec<Option<usize>> = Vec::with_capacity(states.len());
         for state in states {
             let best = match state {
                 State::PickedSpan(picked) => picked.into_best(),
                 _ => None,
             };
-            places.push(best.as_ref().map(|_| spans.len()));
+            span_indexes.push(best.as_ref().map(|_| spans.len()));
             spans.extend(best.map(|(_, span)| span));
         }
         let rows = span_rows(&spans, streams);
         let columns = self.function.bind(&rows);
-        let text = |place: Option<usize>| {
+        let text = |span_index: Option<usize>| {
             let mut state = self.function.new_state();
-            if let Some(row) = place {
+            if let Some(row) = span_index {
                 self.function.update(&mut state, &columns, &[row]);
             }
-            self.function.finish(state, seconds)
+            self.function.finish(state, rate_seconds)
         };
-        places.into_iter().map(text).collect()
+        span_indexes.into_iter().map(text).collect()
     }
 }
 
-impl ByField {
-    /// The texts of `len` groups, made of those of their keys' parts.
-    fn texts(&self, parts: &mut [Vec<Text>], len: usize, streams: &mut StreamTexts) -> Vec<Text> {
-        let mut part = |at: usize| parts.get_mut(at).map(std::mem::take).unwrap_or_default();
+impl GroupByField {
+    /// Builds the field's values for `len` groups from the components of their keys.
+    fn values(&self, parts: &mut [Vec<ArcStr>], len: usize, streams: &mut StreamNameCache) -> Vec<ArcStr> {
+        let mut part = |index: usize| parts.get_mut(index).map(std::mem::take).unwrap_or_default();
         match &self.field {
-            Field::Column(_) => part(self.first),
-            Field::Time => part(self.first).iter().map(|time| time_text(time)).collect(),
-            Field::Stream | Field::StreamId => {
-                let labels = part(self.first).into_iter().zip(part(self.first + 1));
-                let texts = labels.map(|(service, name)| streams.of(&service, &name));
-                let is_id = self.field == Field::StreamId;
+            LogsqlField::Column(_) => part(self.key_index),
+            LogsqlField::Time => part(self.key_index)
+                .iter()
+                .map(|time| format_time_field(time))
+                .collect(),
+            LogsqlField::Stream | LogsqlField::StreamId => {
+                let labels = part(self.key_index).into_iter().zip(part(self.key_index + 1));
+                let texts = labels.map(|(service, name)| streams.name_and_id(&service, &name));
+                let is_id = self.field == LogsqlField::StreamId;
                 texts.map(|(text, id)| if is_id { id } else { text }).collect()
             }
             field => vec![field.constant().unwrap_or_default().into(); len],
@@ -295,68 +319,76 @@ impl ByField {
     }
 }
 
-/// The fields of a key and its parts.
-fn key<'f>(fields: impl Iterator<Item = (&'f str, Option<Bucket>)>) -> Option<(Vec<ByField>, Vec<GroupKey>)> {
+/// Resolves the grouping fields and the components of the group key. Returns `None` if storage cannot group by them.
+fn resolve_group_key<'f>(
+    fields: impl Iterator<Item = (&'f str, Option<BucketSpec>)>,
+) -> Option<(Vec<GroupByField>, Vec<GroupKey>)> {
     let (mut by, mut keys) = (Vec::new(), Vec::new());
     for (name, bucket) in fields {
-        let field = Field::of(name);
-        if matches!(field, Field::AnyOf(_)) || bucket.is_some_and(|bucket| !has_same_buckets(&field, &bucket)) {
+        let field = LogsqlField::resolve(name);
+        if matches!(field, LogsqlField::AnyOf(_)) || bucket.is_some_and(|bucket| !has_same_buckets(&field, &bucket)) {
             return None;
         }
-        by.push(ByField {
+        by.push(GroupByField {
             name: name.to_owned(),
             field: field.clone(),
-            first: keys.len(),
+            key_index: keys.len(),
         });
-        // The texts of streams and constants stay as they are in every bucket.
-        let bucket = bucket.filter(|_| matches!(field, Field::Column(_) | Field::Time));
+        // Bucketing does not change stream names or constants.
+        let bucket = bucket.filter(|_| matches!(field, LogsqlField::Column(_) | LogsqlField::Time));
         keys.extend(field.columns().into_iter().map(|column| GroupKey { column, bucket }));
     }
     Some((by, keys))
 }
 
-/// Whether storage puts the values of a field into the same buckets as LogsQL's pipes would. For times it does not, if buckets go by the
-/// calendar: there storage looks at the time, and pipes at its text.
-fn has_same_buckets(field: &Field, bucket: &Bucket) -> bool {
+/// True if storage buckets the values of `field` in the same way as the LogsQL pipes. That is not so for timestamp
+/// columns with calendar buckets, where storage uses the time and the pipes use its string form.
+fn has_same_buckets(field: &LogsqlField, bucket: &BucketSpec) -> bool {
     let is_time = |column: Column| GroupKey { column, bucket: None }.is_time();
     match field {
-        Field::Column(column) => matches!(bucket.size, BucketSize::Number(_)) || !is_time(column.clone()),
+        LogsqlField::Column(column) => matches!(bucket.size, BucketSize::Number(_)) || !is_time(column.clone()),
         _ => true,
     }
 }
 
-/// Whether the result is a value of `_time`.
-fn is_time(func: &StatsFunc) -> bool {
+/// True if the function returns a value of `_time`.
+fn returns_time(func: &StatsFunc) -> bool {
     match func {
         StatsFunc::Min(f) | StatsFunc::Max(f) => matches!(f.fields.as_slice(), [field] if field.as_str() == TIME),
         _ => false,
     }
 }
 
-/// The function as storage knows it, with its columns; `None` if it needs rows.
-fn pushed(func: &StatsFunc) -> Option<(FunctionKind, Vec<Column>)> {
-    let patterns = |fields: &[FieldPattern]| columns(fields.iter().map(FieldPattern::as_str));
+/// Returns the equivalent storage function and its columns, or `None` if the function requires rows.
+fn push_down_function(func: &StatsFunc) -> Option<(FunctionKind, Vec<Column>)> {
+    let patterns = |fields: &[FieldPattern]| resolve_columns(fields.iter().map(FieldPattern::as_str));
     Some(match func {
-        StatsFunc::Min(_) if is_time(func) => (FunctionKind::Min, vec![start()]),
-        StatsFunc::Max(_) if is_time(func) => (FunctionKind::Max, vec![start()]),
+        StatsFunc::Min(_) if returns_time(func) => (FunctionKind::Min, vec![start_time_column()]),
+        StatsFunc::Max(_) if returns_time(func) => (FunctionKind::Max, vec![start_time_column()]),
         StatsFunc::Count(f) if f.fields.iter().any(FieldPattern::is_all) => (FunctionKind::Count, Vec::new()),
         StatsFunc::Rate(_) => (FunctionKind::Count, Vec::new()),
         StatsFunc::Count(f) => (FunctionKind::Count, patterns(&f.fields)?),
         StatsFunc::CountEmpty(f) => (FunctionKind::CountEmpty, patterns(&f.fields)?),
         StatsFunc::CountUniq(f) | StatsFunc::CountUniqHash(f) => {
             let kind = FunctionKind::CountUniq { limit: f.limit };
-            (kind, columns(f.fields.iter().map(String::as_str))?)
+            (kind, resolve_columns(f.fields.iter().map(String::as_str))?)
         }
         StatsFunc::Sum(f) | StatsFunc::Avg(f) | StatsFunc::RateSum(f) => (FunctionKind::Sum, patterns(&f.fields)?),
         StatsFunc::SumLen(f) => (FunctionKind::SumLen, patterns(&f.fields)?),
         StatsFunc::Min(f) => (FunctionKind::Min, patterns(&f.fields)?),
         StatsFunc::Max(f) => (FunctionKind::Max, patterns(&f.fields)?),
         StatsFunc::Median(f) => (FunctionKind::Quantile { at: vec![0.5] }, patterns(&f.fields)?),
-        StatsFunc::RowAny(f) if f.fields.iter().all(has_a_field_of) => (FunctionKind::PickSpan(Pick::Any), Vec::new()),
-        StatsFunc::RowMin(f) if f.fields.iter().all(has_a_field_of) => picked(End::Least, &f.source)?,
-        StatsFunc::RowMax(f) if f.fields.iter().all(has_a_field_of) => picked(End::Greatest, &f.source)?,
-        StatsFunc::FieldMin(f) if has_a_field_of(&FieldPattern::new(&f.field)) => picked(End::Least, &f.source)?,
-        StatsFunc::FieldMax(f) if has_a_field_of(&FieldPattern::new(&f.field)) => picked(End::Greatest, &f.source)?,
+        StatsFunc::RowAny(f) if f.fields.iter().all(is_in_span_row) => {
+            (FunctionKind::PickSpan(PickStrategy::Any), Vec::new())
+        }
+        StatsFunc::RowMin(f) if f.fields.iter().all(is_in_span_row) => pick_span_by(MinOrMax::Least, &f.source)?,
+        StatsFunc::RowMax(f) if f.fields.iter().all(is_in_span_row) => pick_span_by(MinOrMax::Greatest, &f.source)?,
+        StatsFunc::FieldMin(f) if is_in_span_row(&FieldPattern::new(&f.field)) => {
+            pick_span_by(MinOrMax::Least, &f.source)?
+        }
+        StatsFunc::FieldMax(f) if is_in_span_row(&FieldPattern::new(&f.field)) => {
+            pick_span_by(MinOrMax::Greatest, &f.source)?
+        }
         StatsFunc::Quantile(f) if !f.fields.is_empty() => {
             (FunctionKind::Quantile { at: vec![f.phi] }, patterns(&f.fields)?)
         }
@@ -364,46 +396,46 @@ fn pushed(func: &StatsFunc) -> Option<(FunctionKind, Vec<Column>)> {
     })
 }
 
-/// Whether a whole span shows what is asked for under the same name.
-fn has_a_field_of(pattern: &FieldPattern) -> bool {
+/// True if the row of a whole span has the fields of `pattern` under the same names.
+fn is_in_span_row(pattern: &FieldPattern) -> bool {
     let name = pattern.as_str();
     if name.starts_with(genai::PREFIX) {
         return false;
     }
     pattern.prefix().is_some()
-        || match Field::of(name) {
-            Field::Column(column) => column_name(&column) == name,
-            Field::AnyOf(_) => false,
+        || match LogsqlField::resolve(name) {
+            LogsqlField::Column(column) => column_name(&column) == name,
+            LogsqlField::AnyOf(_) => false,
             _ => !name.is_empty(),
         }
 }
 
-/// The span where a field is least or greatest, by the function that reads this field first.
-fn picked(end: End, source: &str) -> Option<(FunctionKind, Vec<Column>)> {
-    let column = match Field::of(source) {
-        // The row of a picked span does not have it.
-        Field::Column(Column::Computed(_)) => return None,
-        Field::Column(column) if column_name(&column) == source => column,
-        Field::Time => start(),
+/// Returns the storage function that picks the span with the smallest or largest value of the field `source`.
+fn pick_span_by(extreme: MinOrMax, source: &str) -> Option<(FunctionKind, Vec<Column>)> {
+    let column = match LogsqlField::resolve(source) {
+        // The row of a picked span has no computed columns.
+        LogsqlField::Column(Column::Computed(_)) => return None,
+        LogsqlField::Column(column) if column_name(&column) == source => column,
+        LogsqlField::Time => start_time_column(),
         _ => return None,
     };
-    Some((FunctionKind::PickSpan(Pick::By(end)), vec![column]))
+    Some((FunctionKind::PickSpan(PickStrategy::By(extreme)), vec![column]))
 }
 
-/// The columns of some fields; `None` unless each of them is a column.
-fn columns<'f>(mut names: impl Iterator<Item = &'f str>) -> Option<Vec<Column>> {
+/// Returns the columns of the named fields, or `None` unless each maps directly to a column.
+fn resolve_columns<'f>(mut names: impl Iterator<Item = &'f str>) -> Option<Vec<Column>> {
     names.try_fold(Vec::new(), |mut all, name| {
         let field = if name.ends_with('*') {
             None
         } else {
-            Field::of(name).column().cloned()
+            LogsqlField::resolve(name).column().cloned()
         };
         all.push(field?);
         Some(all)
     })
 }
 
-/// The column of the time of a span.
-pub fn start() -> Column {
+/// Returns the column that holds the start time of a span.
+pub fn start_time_column() -> Column {
     Column::Field(SpanField::Start)
 }

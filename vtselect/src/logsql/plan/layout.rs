@@ -1,57 +1,58 @@
-//! Answers of rows as rows of texts.
+//! Converts the row results of storage to LogsQL rows of strings.
 
-use common::query::{Column, ColumnRows, Projection, RowPart, RowValues};
+use common::query::{Column, ColumnRows, ResultRowBatch, RowProjection, RowValues};
 use common::span::{Span, weight};
 
-use super::super::exec::{ExecError, Rows, Text};
-use super::super::fields::{Field, StreamTexts, column_texts, span_rows, time_text};
-use super::Needed;
+use super::super::exec::{ArcStr, ExecError, RowBlock};
+use super::super::fields::{LogsqlField, StreamNameCache, column_strings, format_time_field, span_rows};
+use super::NeededFields;
 
-/// Which columns are asked for, and what is made of them.
+/// The columns to request from storage, and how to derive fields from them.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Layout {
+pub struct RowLayout {
     columns: Vec<Column>,
-    /// The fields, and the place of the first of each one's columns; `None` for whole spans
-    fields: Option<Vec<(Text, Field, usize)>>,
-    /// The last column is that of the weights, and rows get these
+    /// Each field with its name and the index of its first column. `None` if whole spans are requested.
+    fields: Option<Vec<(ArcStr, LogsqlField, usize)>>,
+    /// True if the last column holds the sampling weights, which are attached to the rows.
     has_weights: bool,
 }
 
-impl Layout {
-    /// The layout of rows with the needed fields. An error for a field that has several values in a row.
-    pub fn new(needed: &Needed) -> Result<Self, ExecError> {
+impl RowLayout {
+    /// Creates the layout for rows with the needed fields. Fails if a field can have several values in one row.
+    pub fn new(needed: &NeededFields) -> Result<Self, ExecError> {
         let mut layout = Self {
             columns: Vec::new(),
             fields: None,
             has_weights: false,
         };
-        let Needed::Fields(names) = needed else {
+        let NeededFields::Fields(names) = needed else {
             return Ok(layout);
         };
         let mut fields = Vec::with_capacity(names.len());
         for name in names {
-            let field = single(name)?;
-            fields.push((Text::from(name.as_str()), field.clone(), layout.columns.len()));
+            let field = resolve_single_valued(name)?;
+            fields.push((ArcStr::from(name.as_str()), field.clone(), layout.columns.len()));
             layout.columns.extend(field.columns());
         }
         layout.fields = Some(fields);
         Ok(layout)
     }
 
-    /// Asks for the weights of rows, too.
+    /// Also requests the sampling weight of each row.
     pub(super) fn add_weights(&mut self) {
         self.columns.push(weight::column());
         self.has_weights = true;
     }
 
-    /// For how many spans each row of a part stands; none where all stand for one, or nobody counts them.
-    pub fn weights(&self, part: &RowPart) -> Vec<u32> {
+    /// Returns the number of spans that each row of `part` represents. Empty if all weights are 1, or if weights were
+    /// not requested.
+    pub fn weights(&self, part: &ResultRowBatch) -> Vec<u32> {
         let weights: Vec<u32> = match part {
             _ if !self.has_weights => Vec::new(),
-            RowPart::Spans(spans) => spans.iter().map(Span::weight).collect(),
-            RowPart::Columns(part) => match part.columns.last() {
+            ResultRowBatch::Spans(spans) => spans.iter().map(Span::weight).collect(),
+            ResultRowBatch::Columns(part) => match part.columns.last() {
                 Some(RowValues::Values(values)) => {
-                    values.iter().map(|value| weight::of_value(value.as_ref())).collect()
+                    values.iter().map(|value| weight::from_value(value.as_ref())).collect()
                 }
                 _ => Vec::new(),
             },
@@ -62,44 +63,49 @@ impl Layout {
         }
     }
 
-    /// What to ask storage for.
-    pub fn projection(&self) -> Projection {
+    /// Returns the projection to request from storage.
+    pub fn projection(&self) -> RowProjection {
         match self.fields {
-            None => Projection::Spans,
-            Some(_) => Projection::Columns(self.columns.clone()),
+            None => RowProjection::Spans,
+            Some(_) => RowProjection::Columns(self.columns.clone()),
         }
     }
 
-    /// The rows of a part of the answer.
-    pub fn rows(&self, part: RowPart, streams: &mut StreamTexts) -> Rows {
+    /// Converts one batch of the result to rows.
+    pub fn to_rows(&self, part: ResultRowBatch, streams: &mut StreamNameCache) -> RowBlock {
         match (part, &self.fields) {
-            (RowPart::Columns(part), Some(fields)) => self.of_columns(&part, fields, streams),
-            (RowPart::Spans(spans), _) => span_rows(&spans, streams),
-            (RowPart::Columns(part), None) => Rows::new(part.len),
+            (ResultRowBatch::Columns(part), Some(fields)) => self.rows_from_columns(&part, fields, streams),
+            (ResultRowBatch::Spans(spans), _) => span_rows(&spans, streams),
+            (ResultRowBatch::Columns(part), None) => RowBlock::new(part.len),
         }
     }
 
-    fn of_columns(&self, part: &ColumnRows, fields: &[(Text, Field, usize)], streams: &mut StreamTexts) -> Rows {
-        let mut rows = Rows::new(part.len);
-        let texts = |at: usize| match self.columns.get(at) {
-            Some(column) => column_texts(column, part, at),
-            None => vec![Text::default(); part.len],
+    fn rows_from_columns(
+        &self,
+        part: &ColumnRows,
+        fields: &[(ArcStr, LogsqlField, usize)],
+        streams: &mut StreamNameCache,
+    ) -> RowBlock {
+        let mut rows = RowBlock::new(part.len);
+        let strings = |index: usize| match self.columns.get(index) {
+            Some(column) => column_strings(column, part, index),
+            None => vec![ArcStr::default(); part.len],
         };
         for (name, field, first) in fields {
             let values = match field {
-                Field::Column(_) => texts(*first),
-                Field::Time => texts(*first).iter().map(|nanos| time_text(nanos)).collect(),
-                Field::Stream | Field::StreamId => {
-                    let (services, names) = (texts(*first), texts(first + 1));
+                LogsqlField::Column(_) => strings(*first),
+                LogsqlField::Time => strings(*first).iter().map(|nanos| format_time_field(nanos)).collect(),
+                LogsqlField::Stream | LogsqlField::StreamId => {
+                    let (services, names) = (strings(*first), strings(first + 1));
                     let pairs = services.iter().zip(&names);
-                    let of = |(service, name)| streams.of(service, name);
+                    let name_and_id = |(service, name)| streams.name_and_id(service, name);
                     match field {
-                        Field::Stream => pairs.map(of).map(|(stream, _)| stream).collect(),
-                        _ => pairs.map(of).map(|(_, id)| id).collect(),
+                        LogsqlField::Stream => pairs.map(name_and_id).map(|(stream, _)| stream).collect(),
+                        _ => pairs.map(name_and_id).map(|(_, id)| id).collect(),
                     }
                 }
-                Field::Message | Field::Absent | Field::AnyOf(_) => {
-                    vec![Text::from(field.constant().unwrap_or_default()); part.len]
+                LogsqlField::Message | LogsqlField::Absent | LogsqlField::AnyOf(_) => {
+                    vec![ArcStr::from(field.constant().unwrap_or_default()); part.len]
                 }
             };
             rows.set(name, values);
@@ -108,10 +114,10 @@ impl Layout {
     }
 }
 
-/// What is behind a name, unless that is many values in a row.
-pub(super) fn single(name: &str) -> Result<Field, ExecError> {
-    match Field::of(name) {
-        Field::AnyOf(_) => Err(ExecError::Invalid(format!(
+/// Resolves a field name. Fails if the field can have several values in one row.
+pub(super) fn resolve_single_valued(name: &str) -> Result<LogsqlField, ExecError> {
+    match LogsqlField::resolve(name) {
+        LogsqlField::AnyOf(_) => Err(ExecError::Invalid(format!(
             "a span can have several values of {name:?}; only filters can match any of them, so add an index here, such as {:?}",
             format!("{name}:0")
         ))),

@@ -1,8 +1,7 @@
-//! From a query to what storage is asked for and what is left to be done with its answer. Pure: nothing is run here,
-//! and storage's formats are not known.
+//! The LogsQL planner. It splits a query into a plan for storage and the work that remains to be done on the result. It
+//! is pure: it executes nothing and knows no storage formats.
 
 mod filter;
-mod first_groups;
 mod groups;
 mod layout;
 mod needed;
@@ -10,38 +9,39 @@ mod order;
 #[cfg(test)]
 mod tests;
 mod time_offset;
+mod top_groups;
 
-pub use filter::{SplitFilter, split};
-pub use groups::{Grouping, start};
-pub use layout::Layout;
-pub use needed::{Needed, needed};
-pub use order::order;
-pub use time_offset::at_time_offset;
+pub use filter::{SplitFilter, split_filter};
+pub use groups::{AggregatePushdown, start_time_column};
+pub use layout::RowLayout;
+pub use needed::{NeededFields, needed_fields};
+pub use order::order_and_limit;
+pub use time_offset::apply_time_offset;
 
 use crate::genai;
 use common::ids::TenantId;
-use common::query::{Plan, Projection, RowsQuery, Shape};
+use common::query::{QueryPlan, QueryShape, RowProjection, RowsQuery};
 
-use super::ast::pipes::{Facets, NamedResult};
-use super::ast::{Filter, Pipe, Query};
+use super::ast::pipes::{FacetsPipe, NamedResultPipe};
+use super::ast::{LogsqlFilter, LogsqlQuery, Pipe};
 use super::exec::ExecError;
-use super::fields::Field;
+use super::fields::LogsqlField;
 
-/// Storage groups by typed values and LogsQL by strings: `5`, `5.0` and `"5"` are three groups, and one value.
+/// Storage groups by typed values and LogsQL by strings, so `5`, `5.0` and `"5"` are three groups but one value.
 const MAX_GROUPS_PER_VALUE: usize = 8;
 
-/// A query whose filter has no subqueries, ready to be run.
-pub struct Planned<'q> {
-    pub plan: Plan,
-    /// What rows must pass before the pipes
-    pub residual: Option<Filter>,
-    pub source: Source,
-    /// The pipes that the source does not stand for
+/// A query that is ready to run. Its filter has no subqueries.
+pub struct PlannedQuery<'q> {
+    pub plan: QueryPlan,
+    /// The part of the filter that storage cannot evaluate. It is applied to the rows before the pipes.
+    pub residual: Option<LogsqlFilter>,
+    pub source: PipelineSource,
+    /// The remaining pipes, which `source` does not replace.
     pub pipes: &'q [Pipe],
 }
 
-impl Planned<'_> {
-    /// Whether a pipe that is left counts rows, or makes anything else of all of them.
+impl PlannedQuery<'_> {
+    /// True if a remaining pipe counts rows or aggregates them in another way.
     pub fn counts_rows(&self) -> bool {
         self.pipes.iter().any(|pipe| {
             matches!(
@@ -58,25 +58,25 @@ impl Planned<'_> {
         })
     }
 
-    /// After how many groups storage may stop, if the query ends with a `field_values` that has a limit. Beyond its limit, that pipe
-    /// returns any values, and no hits.
+    /// Returns the number of groups after which storage may stop, if the query ends with a `field_values` that has a
+    /// limit. Once its limit is exceeded, that pipe returns arbitrary values and no hit counts.
     pub fn enough_groups(&self) -> Option<usize> {
-        let Source::Counts(_, Pipe::FieldValues(values)) = &self.source else {
+        let PipelineSource::Counts(_, Pipe::FieldValues(values)) = &self.source else {
             return None;
         };
-        let is_column = matches!(Field::of(&values.field), Field::Column(_));
+        let is_column = matches!(LogsqlField::resolve(&values.field), LogsqlField::Column(_));
         let limit = usize::try_from(values.limit).ok()?;
         (is_column && limit > 0 && self.pipes.is_empty()).then(|| limit.saturating_mul(MAX_GROUPS_PER_VALUE))
     }
 
-    /// Has rows come with their weights.
+    /// Extends the plan so that rows carry their sampling weights.
     pub fn add_weights(&mut self) {
         match (&mut self.source, &mut self.plan.shape) {
-            (Source::Rows(layout), Shape::Rows(rows)) => {
+            (PipelineSource::Rows(layout), QueryShape::Rows(rows)) => {
                 layout.add_weights();
                 rows.projection = layout.projection();
             }
-            (Source::Stats(grouping), Shape::Aggregate(query)) => {
+            (PipelineSource::Stats(grouping), QueryShape::Aggregate(query)) => {
                 grouping.add_weights();
                 query.clone_from(&grouping.query);
             }
@@ -84,42 +84,48 @@ impl Planned<'_> {
         }
     }
 
-    /// Whether the rows that come out are all those of storage, with all of their fields.
-    pub fn is_of_whole_spans(&self) -> bool {
-        let whole = matches!(&self.source, Source::Rows(layout) if layout.projection() == Projection::Spans);
-        whole && self.residual.is_none() && self.pipes.is_empty()
+    /// True if the output is exactly the spans that storage returns, with all their fields.
+    pub fn returns_whole_spans(&self) -> bool {
+        let has_all_fields =
+            matches!(&self.source, PipelineSource::Rows(layout) if layout.projection() == RowProjection::Spans);
+        has_all_fields && self.residual.is_none() && self.pipes.is_empty()
     }
 
-    /// Whether what is left to be done may read a field of GenAI spans. The text tells, as many pipes do not say which fields they read.
+    /// True if the residual filter or the remaining pipes may read a `genai:` field. This searches their text, because
+    /// many pipes do not declare the fields they read.
     pub fn reads_genai_fields(&self) -> bool {
         let pipes = self.pipes.iter().map(Pipe::to_string);
-        let mut texts = pipes.chain(self.residual.as_ref().map(Filter::to_string));
+        let mut texts = pipes.chain(self.residual.as_ref().map(LogsqlFilter::to_string));
         texts.any(|text| text.contains(genai::PREFIX))
     }
 }
 
-/// What the answer is, and what becomes of it.
-pub enum Source {
+/// The kind of result that storage returns, and how it becomes input for the pipes.
+pub enum PipelineSource {
     /// Rows for the pipes.
-    Rows(Layout),
-    /// Groups, which are the rows that `stats` makes.
-    Stats(Grouping),
-    /// Groups with their numbers of spans, from which this pipe (`uniq`, `top` or `field_values`) makes rows.
-    Counts(Grouping, Pipe),
-    /// The names of all fields, to be counted one by one. The plan's shape is of no use then.
-    FieldNames(NamedResult),
-    /// The values of all fields, to be counted field by field. The plan's shape is of no use then.
-    Facets(Facets),
+    Rows(RowLayout),
+    /// Groups, which become the output rows of `stats`.
+    Stats(AggregatePushdown),
+    /// Groups with their span counts, from which this pipe (`uniq`, `top` or `field_values`) builds its rows.
+    Counts(AggregatePushdown, Pipe),
+    /// The names of all fields, each with its count. The plan's shape is not used.
+    FieldNames(NamedResultPipe),
+    /// The values of all fields, counted field by field. The plan's shape is not used.
+    Facets(FacetsPipe),
 }
 
-/// Plans a query. Its filter's subqueries must have been replaced by their values.
-pub fn plan<'q>(query: &'q Query, filter: &Filter, tenant: TenantId) -> Result<Planned<'q>, ExecError> {
+/// Plans a query. The subqueries in `filter` must already have been replaced by their values.
+pub fn plan_query<'q>(
+    query: &'q LogsqlQuery,
+    filter: &LogsqlFilter,
+    tenant: TenantId,
+) -> Result<PlannedQuery<'q>, ExecError> {
     let SplitFilter {
         range,
         pushed,
         residual,
-    } = split(filter);
-    let plan = |shape| Plan {
+    } = split_filter(filter);
+    let plan = |shape| QueryPlan {
         tenant,
         range,
         filter: pushed.clone(),
@@ -127,63 +133,63 @@ pub fn plan<'q>(query: &'q Query, filter: &Filter, tenant: TenantId) -> Result<P
     };
     if residual.is_none()
         && let Some((first, rest)) = query.pipes.split_first()
-        && let Some((source, shape)) = aggregate(first)
+        && let Some((source, shape)) = push_down_pipe(first)
     {
-        return Ok(Planned {
+        return Ok(PlannedQuery {
             plan: plan(shape),
             residual: None,
             source,
             pipes: rest,
         });
     }
-    let mut needed = needed(&query.pipes);
+    let mut needed = needed_fields(&query.pipes);
     if let Some(residual) = &residual {
         needed.add_filter(residual);
     }
-    let layout = Layout::new(&needed)?;
+    let layout = RowLayout::new(&needed)?;
     let (order, limit) = match residual {
-        None => order(&query.pipes),
-        Some(_) => order(&[]),
+        None => order_and_limit(&query.pipes),
+        Some(_) => order_and_limit(&[]),
     };
     let rows = RowsQuery {
         projection: layout.projection(),
         order,
         limit,
     };
-    Ok(Planned {
-        plan: plan(Shape::Rows(rows)),
+    Ok(PlannedQuery {
+        plan: plan(QueryShape::Rows(rows)),
         residual,
-        source: Source::Rows(layout),
+        source: PipelineSource::Rows(layout),
         pipes: &query.pipes,
     })
 }
 
-/// The source that stands for a pipe, if storage can do what it does.
-fn aggregate(pipe: &Pipe) -> Option<(Source, Shape)> {
+/// Returns the source and shape that replace `pipe`, if storage can compute it.
+fn push_down_pipe(pipe: &Pipe) -> Option<(PipelineSource, QueryShape)> {
     let counts = |fields: &[String]| {
-        let grouping = Grouping::of_counts(fields)?;
-        let shape = Shape::Aggregate(grouping.query.clone());
-        Some((Source::Counts(grouping, pipe.clone()), shape))
+        let grouping = AggregatePushdown::count_by(fields)?;
+        let shape = QueryShape::Aggregate(grouping.query.clone());
+        Some((PipelineSource::Counts(grouping, pipe.clone()), shape))
     };
     match pipe {
         Pipe::Stats(stats) => {
-            let grouping = Grouping::of_stats(stats)?;
-            let shape = Shape::Aggregate(grouping.query.clone());
-            Some((Source::Stats(grouping), shape))
+            let grouping = AggregatePushdown::from_stats(stats)?;
+            let shape = QueryShape::Aggregate(grouping.query.clone());
+            Some((PipelineSource::Stats(grouping), shape))
         }
         Pipe::Uniq(uniq) => counts(&uniq.by),
         Pipe::Top(top) => counts(&top.by),
         Pipe::FieldValues(values) => counts(std::slice::from_ref(&values.field)),
-        Pipe::FieldNames(names) => Some((Source::FieldNames(names.clone()), no_rows())),
-        Pipe::Facets(facets) => Some((Source::Facets(*facets), no_rows())),
+        Pipe::FieldNames(names) => Some((PipelineSource::FieldNames(names.clone()), placeholder_shape())),
+        Pipe::Facets(facets) => Some((PipelineSource::Facets(*facets), placeholder_shape())),
         _ => None,
     }
 }
 
-/// The shape of a plan of which only the tenant, the time range and the filter are used.
-fn no_rows() -> Shape {
-    Shape::Rows(RowsQuery {
-        projection: Projection::Columns(Vec::new()),
+/// Returns a placeholder shape for a plan that only supplies the tenant, time range and filter.
+fn placeholder_shape() -> QueryShape {
+    QueryShape::Rows(RowsQuery {
+        projection: RowProjection::Columns(Vec::new()),
         order: common::query::RowOrder::Any,
         limit: Some(0),
     })

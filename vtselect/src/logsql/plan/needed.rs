@@ -1,28 +1,28 @@
-//! Which fields of the rows the pipes and the client look at.
+//! Projection pushdown: determines which fields the pipes and the client read.
 
 use std::collections::BTreeSet;
 
-use super::super::ast::pipes::{Fields, GroupBy, MathExpr, SortField, Stats};
-use super::super::ast::{FieldPattern, FieldTest, Filter, Pipe};
-use super::super::exec::stats::function;
+use super::super::ast::pipes::{FieldListPipe, MathExpr, SortField, StatsGroupBy, StatsPipe};
+use super::super::ast::{FieldPattern, FieldTest, LogsqlFilter, Pipe};
+use super::super::exec::stats::build_function;
 use super::super::fields::{STREAM, STREAM_ID, TIME};
 
 /// Fields that must be read.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Needed {
-    /// Every field that there is.
+pub enum NeededFields {
+    /// All fields.
     All,
-    /// These, by name.
+    /// Only the named fields.
     Fields(BTreeSet<String>),
 }
 
-impl Needed {
-    /// No field.
+impl NeededFields {
+    /// Returns the empty set.
     pub fn none() -> Self {
         Self::Fields(BTreeSet::new())
     }
 
-    fn of<I: IntoIterator<Item = S>, S: Into<String>>(names: I) -> Self {
+    fn from_names<I: IntoIterator<Item = S>, S: Into<String>>(names: I) -> Self {
         Self::Fields(names.into_iter().map(Into::into).collect())
     }
 
@@ -51,24 +51,26 @@ impl Needed {
         }
     }
 
-    /// Whether a field must be read.
-    pub fn has(&self, name: &str) -> bool {
+    /// True if the field must be read.
+    pub fn contains(&self, name: &str) -> bool {
         match self {
             Self::All => true,
             Self::Fields(fields) => fields.contains(name),
         }
     }
 
-    /// Adds the fields that a filter looks at.
-    pub fn add_filter(&mut self, filter: &Filter) {
+    /// Adds the fields that `filter` reads.
+    pub fn add_filter(&mut self, filter: &LogsqlFilter) {
         match filter {
-            Filter::Any => {}
-            Filter::And(filters) | Filter::Or(filters) => filters.iter().for_each(|filter| self.add_filter(filter)),
-            Filter::Not(filter) => self.add_filter(filter),
-            Filter::Stream(_) => self.add(STREAM),
-            Filter::StreamId(_) => self.add(STREAM_ID),
-            Filter::Time(_) | Filter::DayRange(_) | Filter::WeekRange(_) => self.add(TIME),
-            Filter::Field(name, test) => {
+            LogsqlFilter::Any => {}
+            LogsqlFilter::And(filters) | LogsqlFilter::Or(filters) => {
+                filters.iter().for_each(|filter| self.add_filter(filter))
+            }
+            LogsqlFilter::Not(filter) => self.add_filter(filter),
+            LogsqlFilter::Stream(_) => self.add(STREAM),
+            LogsqlFilter::StreamId(_) => self.add(STREAM_ID),
+            LogsqlFilter::Time(_) | LogsqlFilter::DayRange(_) | LogsqlFilter::WeekRange(_) => self.add(TIME),
+            LogsqlFilter::Field(name, test) => {
                 self.add(name);
                 if let FieldTest::EqField(other) | FieldTest::LeField(other) | FieldTest::LtField(other) = test {
                     self.add(other);
@@ -78,39 +80,40 @@ impl Needed {
     }
 }
 
-/// The fields of the rows in front of `pipes` that change what comes out behind them.
-pub fn needed(pipes: &[Pipe]) -> Needed {
-    pipes.iter().rev().fold(Needed::All, before)
+/// Returns the input fields that affect the output of `pipes`.
+pub fn needed_fields(pipes: &[Pipe]) -> NeededFields {
+    pipes.iter().rev().fold(NeededFields::All, needed_by_pipe)
 }
 
-/// The fields that a pipe needs so that `after` can be had behind it. All fields for pipes that are seldom used.
-fn before(after: Needed, pipe: &Pipe) -> Needed {
-    let mut needed = after;
+/// Returns the input fields that `pipe` needs to produce the fields `output`. Rarely used pipes are assumed to need all
+/// fields.
+fn needed_by_pipe(output: NeededFields, pipe: &Pipe) -> NeededFields {
+    let mut needed = output;
     match pipe {
-        Pipe::Fields(fields) => return kept(needed, fields),
+        Pipe::Fields(fields) => return kept_fields(needed, fields),
         Pipe::Delete(fields) => {
-            if let Needed::Fields(names) = &mut needed {
+            if let NeededFields::Fields(names) = &mut needed {
                 names.retain(|name| !fields.matches(name));
             }
         }
-        Pipe::Stats(stats) => return of_stats(stats),
-        Pipe::Uniq(uniq) => return Needed::of(uniq.by.iter().cloned()),
-        Pipe::Top(top) => return Needed::of(top.by.iter().cloned()),
-        Pipe::FieldValues(values) => return Needed::of([values.field.clone()]),
+        Pipe::Stats(stats) => return needed_by_stats(stats),
+        Pipe::Uniq(uniq) => return NeededFields::from_names(uniq.by.iter().cloned()),
+        Pipe::Top(top) => return NeededFields::from_names(top.by.iter().cloned()),
+        Pipe::FieldValues(values) => return NeededFields::from_names([values.field.clone()]),
         Pipe::Sort(sort) if !sort.by.is_empty() => {
             if let Some(rank) = &sort.rank {
                 needed.remove(rank);
             }
-            add_order(&mut needed, &sort.by, &sort.partition_by);
+            add_sort_fields(&mut needed, &sort.by, &sort.partition_by);
         }
         Pipe::First(rows) | Pipe::Last(rows) if !rows.by.is_empty() => {
             if let Some(rank) = &rows.rank {
                 needed.remove(rank);
             }
-            add_order(&mut needed, &rows.by, &rows.partition_by);
+            add_sort_fields(&mut needed, &rows.by, &rows.partition_by);
         }
         Pipe::Filter(rows) => needed.add_filter(&rows.filter),
-        // What `time_add` changes is needed only where something behind it needs it.
+        // The field that `time_add` modifies is needed only if a later pipe needs it.
         Pipe::Limit(_) | Pipe::Offset(_) | Pipe::Sample(_) | Pipe::TimeAdd(_) => {}
         Pipe::Math(math) => {
             for entry in math.entries.iter().rev() {
@@ -121,36 +124,37 @@ fn before(after: Needed, pipe: &Pipe) -> Needed {
         Pipe::Copy(mapping) | Pipe::Rename(mapping) => {
             for (from, to) in mapping.pairs.iter().rev() {
                 if from.prefix().is_some() || to.prefix().is_some() {
-                    return Needed::All;
+                    return NeededFields::All;
                 }
-                if needed.has(to.as_str()) {
+                if needed.contains(to.as_str()) {
                     needed.remove(to.as_str());
                     needed.add_pattern(from);
                 }
             }
         }
-        _ => return Needed::All,
+        _ => return NeededFields::All,
     }
     needed
 }
 
-/// What of `after` passes a list of fields to keep.
-fn kept(after: Needed, fields: &Fields) -> Needed {
-    match after {
-        Needed::All => {
-            let mut needed = Needed::none();
+/// Returns the fields of `output` that a `fields` pipe keeps.
+fn kept_fields(output: NeededFields, fields: &FieldListPipe) -> NeededFields {
+    match output {
+        NeededFields::All => {
+            let mut needed = NeededFields::none();
             needed.add_all(&fields.fields);
             needed
         }
-        Needed::Fields(names) => Needed::of(names.into_iter().filter(|name| fields.matches(name))),
+        NeededFields::Fields(names) => NeededFields::from_names(names.into_iter().filter(|name| fields.matches(name))),
     }
 }
 
-fn of_stats(stats: &Stats) -> Needed {
-    let mut needed = Needed::of(stats.by.iter().map(|by: &GroupBy| by.field.clone()));
+fn needed_by_stats(stats: &StatsPipe) -> NeededFields {
+    let mut needed = NeededFields::from_names(stats.by.iter().map(|by: &StatsGroupBy| by.field.clone()));
     for call in &stats.calls {
-        let fields = function(&call.func).fields();
-        let counts_rows = matches!(&call.func, super::super::ast::StatsFunc::Count(count) if is_all(&count.fields));
+        let fields = build_function(&call.func).fields();
+        let counts_rows =
+            matches!(&call.func, super::super::ast::StatsFunc::Count(count) if has_wildcard(&count.fields));
         if !counts_rows {
             needed.add_all(&fields);
         }
@@ -161,16 +165,16 @@ fn of_stats(stats: &Stats) -> Needed {
     needed
 }
 
-fn is_all(fields: &[FieldPattern]) -> bool {
+fn has_wildcard(fields: &[FieldPattern]) -> bool {
     fields.iter().any(FieldPattern::is_all)
 }
 
-fn add_order(needed: &mut Needed, by: &[SortField], partition_by: &[String]) {
+fn add_sort_fields(needed: &mut NeededFields, by: &[SortField], partition_by: &[String]) {
     by.iter().for_each(|field| needed.add(&field.name));
     partition_by.iter().for_each(|name| needed.add(name));
 }
 
-fn add_expression(needed: &mut Needed, expression: &MathExpr) {
+fn add_expression(needed: &mut NeededFields, expression: &MathExpr) {
     match expression {
         MathExpr::Number(..) => {}
         MathExpr::Field(name) => needed.add(name),

@@ -1,31 +1,31 @@
-//! Which rows storage may leave out, because a limit leaves them out later.
+//! Sort and limit pushdown: lets storage omit rows that a later limit would drop.
 
 use common::query::{Column, RowOrder, SpanField};
 
 use super::super::ast::Pipe;
-use super::super::ast::pipes::Sort;
-use super::super::fields::Field;
-use super::groups::start;
+use super::super::ast::pipes::SortPipe;
+use super::super::fields::LogsqlField;
+use super::groups::start_time_column;
 
-/// The order and the limit that `pipes` put on the rows in front of them.
-pub fn order(pipes: &[Pipe]) -> (RowOrder, Option<usize>) {
+/// Returns the order and limit that `pipes` impose on their input rows.
+pub fn order_and_limit(pipes: &[Pipe]) -> (RowOrder, Option<usize>) {
     let unlimited = (RowOrder::Any, None);
-    let mut changed = false;
+    let mut fields_modified = false;
     for pipe in pipes {
         match pipe {
             Pipe::Fields(_) | Pipe::Delete(_) => {}
             Pipe::Limit(limit) => return (RowOrder::Any, usize::try_from(limit.rows).ok()),
-            Pipe::Sort(sort) if !changed => return by_number(sort).unwrap_or(unlimited),
-            Pipe::First(rows) if !changed => return by_number(&rows.first()).unwrap_or(unlimited),
-            Pipe::Last(rows) if !changed => return by_number(&rows.last()).unwrap_or(unlimited),
-            pipe if is_one_to_one(pipe) => changed = true,
+            Pipe::Sort(sort) if !fields_modified => return numeric_sort(sort).unwrap_or(unlimited),
+            Pipe::First(rows) if !fields_modified => return numeric_sort(&rows.to_first_sort()).unwrap_or(unlimited),
+            Pipe::Last(rows) if !fields_modified => return numeric_sort(&rows.to_last_sort()).unwrap_or(unlimited),
+            pipe if is_one_to_one(pipe) => fields_modified = true,
             _ => return unlimited,
         }
     }
     unlimited
 }
 
-/// Each row gives one row.
+/// True if the pipe produces exactly one output row per input row.
 fn is_one_to_one(pipe: &Pipe) -> bool {
     matches!(
         pipe,
@@ -45,19 +45,20 @@ fn is_one_to_one(pipe: &Pipe) -> bool {
     )
 }
 
-/// The order and the limit of a sort by a number; `None` where storage may not leave out rows, or has another order.
-fn by_number(sort: &Sort) -> Option<(RowOrder, Option<usize>)> {
+/// Returns the order and limit of a sort by a numeric field. Returns `None` if storage must not omit rows or would
+/// order them differently.
+fn numeric_sort(sort: &SortPipe) -> Option<(RowOrder, Option<usize>)> {
     let [field] = sort.by.as_slice() else { return None };
     if sort.limit == 0 || !sort.partition_by.is_empty() {
         return None;
     }
-    let column = match Field::of(&field.name) {
-        Field::Time => start(),
-        Field::Column(column) if is_number(&column) => column,
+    let column = match LogsqlField::resolve(&field.name) {
+        LogsqlField::Time => start_time_column(),
+        LogsqlField::Column(column) if is_numeric_column(&column) => column,
         _ => return None,
     };
     let descending = field.descending != sort.descending;
-    let order = if column == start() && descending {
+    let order = if column == start_time_column() && descending {
         RowOrder::Newest
     } else {
         RowOrder::ByNumber { column, descending }
@@ -65,8 +66,8 @@ fn by_number(sort: &Sort) -> Option<(RowOrder, Option<usize>)> {
     Some((order, usize::try_from(sort.offset.saturating_add(sort.limit)).ok()))
 }
 
-/// Whether all values are numbers, so that the order of storage is that of the language.
-fn is_number(column: &Column) -> bool {
+/// True if all values of the column are numbers, so that storage and LogsQL order them identically.
+fn is_numeric_column(column: &Column) -> bool {
     let Column::Field(field) = column else { return false };
     matches!(
         field,

@@ -1,39 +1,39 @@
-//! What is pushed to storage and what is left.
+//! Tests for what the planner pushes down to storage and what remains.
 
 use common::ids::TenantId;
 use common::query::states::State;
-use common::query::{Column, FunctionKind, Groups, Predicate, Projection, RowOrder, Shape, SpanField};
+use common::query::{AggregateGroups, Column, FunctionKind, Predicate, QueryShape, RowOrder, RowProjection, SpanField};
 use common::time::UnixNanos;
 
-use super::super::fields::StreamTexts;
+use super::super::fields::StreamNameCache;
 use super::super::{ParseContext, parse_query};
 use super::*;
 
-fn query(text: &str) -> Query {
+fn query(text: &str) -> LogsqlQuery {
     parse_query(text, &ParseContext::at(0)).expect(text)
 }
 
-fn with_plan<R>(text: &str, check: impl FnOnce(Planned<'_>) -> R) -> R {
+fn with_plan<R>(text: &str, check: impl FnOnce(PlannedQuery<'_>) -> R) -> R {
     let query = query(text);
-    check(plan(&query, &query.filter, TenantId::default()).expect(text))
+    check(plan_query(&query, &query.filter, TenantId::default()).expect(text))
 }
 
-fn order_of(text: &str) -> (RowOrder, Option<usize>) {
+fn planned_order(text: &str) -> (RowOrder, Option<usize>) {
     with_plan(text, |planned| match planned.plan.shape {
-        Shape::Rows(rows) => (rows.order, rows.limit),
+        QueryShape::Rows(rows) => (rows.order, rows.limit),
         other => panic!("{text}: {other:?}"),
     })
 }
 
-fn needed_of(text: &str) -> Option<Vec<String>> {
-    match needed(&query(text).pipes) {
-        Needed::All => None,
-        Needed::Fields(names) => Some(names.into_iter().collect()),
+fn needed_field_names(text: &str) -> Option<Vec<String>> {
+    match needed_fields(&query(text).pipes) {
+        NeededFields::All => None,
+        NeededFields::Fields(names) => Some(names.into_iter().collect()),
     }
 }
 
 #[test]
-fn filters_on_columns_are_pushed_and_the_rest_is_left() {
+fn column_filters_are_pushed_down_and_others_are_residual() {
     for (text, tests, residual) in [
         ("*", 0, None),
         ("duration:>5ms name:a", 2, None),
@@ -49,10 +49,10 @@ fn filters_on_columns_are_pushed_and_the_rest_is_left() {
         ("!unknown:a", 0, None),
         ("start_time_unix_nano:>1795132803999999999", 1, None),
     ] {
-        let split = split(&query(text).filter);
+        let split = split_filter(&query(text).filter);
         let count = match &split.pushed {
-            common::query::Filter::And(filters) => filters.len(),
-            common::query::Filter::Test(..) | common::query::Filter::Not(_) => 1,
+            common::query::SpanFilter::And(filters) => filters.len(),
+            common::query::SpanFilter::Test(..) | common::query::SpanFilter::Not(_) => 1,
             _ => 0,
         };
         assert_eq!(count, tests, "{text}: {:?}", split.pushed);
@@ -61,18 +61,18 @@ fn filters_on_columns_are_pushed_and_the_rest_is_left() {
 }
 
 #[test]
-fn fields_that_no_span_has_decide_at_once() {
+fn filters_on_absent_fields_fold_to_constants() {
     for (text, pushed) in [
-        ("unknown:a", common::query::Filter::None),
-        ("!unknown:a", common::query::Filter::All),
-        (r#"unknown:"""#, common::query::Filter::All),
-        ("_msg:=\"-\"", common::query::Filter::All),
-        ("word", common::query::Filter::None),
-        (r#"{other="x"}"#, common::query::Filter::None),
-        (r#"{other!="x"}"#, common::query::Filter::All),
-        ("{}", common::query::Filter::All),
+        ("unknown:a", common::query::SpanFilter::None),
+        ("!unknown:a", common::query::SpanFilter::All),
+        (r#"unknown:"""#, common::query::SpanFilter::All),
+        ("_msg:=\"-\"", common::query::SpanFilter::All),
+        ("word", common::query::SpanFilter::None),
+        (r#"{other="x"}"#, common::query::SpanFilter::None),
+        (r#"{other!="x"}"#, common::query::SpanFilter::All),
+        ("{}", common::query::SpanFilter::All),
     ] {
-        assert_eq!(split(&query(text).filter).pushed, pushed, "{text}");
+        assert_eq!(split_filter(&query(text).filter).pushed, pushed, "{text}");
     }
 }
 
@@ -89,33 +89,34 @@ fn large_integers_are_compared_exactly() {
         ("[-1.5, 9007199254740995)", -1, 9_007_199_254_740_994),
     ] {
         let text = format!(r#""span_attr:order.id":range{range}"#);
-        let common::query::Filter::Or(parts) = split(&query(&text).filter).pushed else {
+        let common::query::SpanFilter::Or(parts) = split_filter(&query(&text).filter).pushed else {
             panic!("{text}: alternatives")
         };
-        let expected = common::query::Filter::Test(Column::span("order.id"), Predicate::Int { min, max });
+        let expected = common::query::SpanFilter::Test(Column::span("order.id"), Predicate::Int { min, max });
         assert_eq!(parts.first(), Some(&expected), "{text}");
     }
 }
 
 #[test]
-fn times_of_the_conjunction_are_the_range() {
+fn top_level_time_filters_determine_the_range() {
     let range =
-        split(&query("_time:[1970-01-01T00:00:10Z, 1970-01-01T00:00:20Z] _time:>1970-01-01T00:00:15Z").filter).range;
+        split_filter(&query("_time:[1970-01-01T00:00:10Z, 1970-01-01T00:00:20Z] _time:>1970-01-01T00:00:15Z").filter)
+            .range;
     assert_eq!(
         (range.start, range.end),
         (UnixNanos(15_000_000_001), UnixNanos(20_999_999_999))
     );
-    let inside = split(&query("name:a or _time:<1970-01-01T00:00:10Z").filter);
+    let inside = split_filter(&query("name:a or _time:<1970-01-01T00:00:10Z").filter);
     assert_eq!(inside.range, common::time::TimeRange::ALL);
     assert!(inside.residual.is_none());
     assert_eq!(
-        split(&query("_time:<1960-01-01Z").filter).pushed,
-        common::query::Filter::None
+        split_filter(&query("_time:<1960-01-01Z").filter).pushed,
+        common::query::SpanFilter::None
     );
 }
 
 #[test]
-fn limits_and_orders_of_numbers_are_pushed() {
+fn limits_and_numeric_sorts_are_pushed_down() {
     let duration = |descending| RowOrder::ByNumber {
         column: Column::Field(SpanField::Duration),
         descending,
@@ -139,7 +140,7 @@ fn limits_and_orders_of_numbers_are_pushed() {
         ("* | filter name:eq_field(kind) | limit 7", (RowOrder::Any, None)),
         ("* | fields name | filter name:a | limit 7", (RowOrder::Any, None)),
     ] {
-        assert_eq!(order_of(text), expected, "{text}");
+        assert_eq!(planned_order(text), expected, "{text}");
     }
 }
 
@@ -165,10 +166,10 @@ fn only_needed_fields_are_read() {
         ("* | fields span_attr:*", None),
         ("* | uniq by (kind)", names(&["kind"])),
     ] {
-        assert_eq!(needed_of(text), expected, "{text}");
+        assert_eq!(needed_field_names(text), expected, "{text}");
     }
     with_plan("* | fields _stream, _time", |planned| {
-        let Shape::Rows(rows) = planned.plan.shape else {
+        let QueryShape::Rows(rows) = planned.plan.shape else {
             panic!("rows")
         };
         let expected = [
@@ -176,7 +177,7 @@ fn only_needed_fields_are_read() {
             Column::Field(SpanField::Name),
             Column::Field(SpanField::Start),
         ];
-        assert_eq!(rows.projection, Projection::Columns(expected.to_vec()));
+        assert_eq!(rows.projection, RowProjection::Columns(expected.to_vec()));
     });
 }
 
@@ -185,7 +186,7 @@ fn statistics_are_aggregates_with_shared_states() {
     with_plan(
         "* | stats by (name, _time:1h) quantile(0.5, duration) a, quantile(0.99, duration) b, avg(duration) c, count() d, rate() e | filter d:>1",
         |planned| {
-            let Shape::Aggregate(query) = &planned.plan.shape else {
+            let QueryShape::Aggregate(query) = &planned.plan.shape else {
                 panic!("an aggregate")
             };
             let kinds: Vec<_> = query.functions.iter().map(|f| f.kind.clone()).collect();
@@ -203,30 +204,31 @@ fn statistics_are_aggregates_with_shared_states() {
         "name:eq_field(kind) | stats count()",
     ] {
         with_plan(text, |planned| {
-            assert!(matches!(planned.plan.shape, Shape::Rows(_)), "{text}")
+            assert!(matches!(planned.plan.shape, QueryShape::Rows(_)), "{text}")
         });
     }
 }
 
 #[test]
-fn ends_of_time_are_those_of_the_start() {
+fn min_and_max_of_time_use_the_start_column() {
     with_plan("* | stats by (name) max(_time) last", |planned| {
-        let (Shape::Aggregate(query), Source::Stats(grouping)) = (&planned.plan.shape, &planned.source) else {
+        let (QueryShape::Aggregate(query), PipelineSource::Stats(grouping)) = (&planned.plan.shape, &planned.source)
+        else {
             panic!("an aggregate")
         };
-        assert_eq!(query.functions[0].columns, [start()]);
+        assert_eq!(query.functions[0].columns, [start_time_column()]);
         let mut state = query.functions[0].kind.new_state();
         if let State::Extreme(extreme) = &mut state {
             extreme.update_text(&"1763000000000000001".into());
         }
-        let groups = Groups::of_texts([(vec!["work".into()], vec![state])]).unwrap();
+        let groups = AggregateGroups::from_string_keys([(vec!["work".into()], vec![state])]).unwrap();
         let mut last = String::new();
-        let mut streams = StreamTexts::new(TenantId::default());
-        let taken = grouping.rows(groups, 1.0, &mut streams, &mut |rows| {
+        let mut streams = StreamNameCache::new(TenantId::default());
+        let result = grouping.emit_rows(groups, 1.0, &mut streams, &mut |rows| {
             last = rows.get("last", 0).to_owned();
             Ok::<_, ExecError>(true)
         });
-        taken.expect("rows");
+        result.expect("rows");
         assert_eq!(last, "2025-11-13T02:13:20.000000001Z");
     });
 }
@@ -234,23 +236,24 @@ fn ends_of_time_are_those_of_the_start() {
 #[test]
 fn a_field_with_many_values_is_for_filters_only() {
     let query = query(r#""event:event_name":x | fields "event:event_name""#);
-    let error = plan(&query, &query.filter, TenantId::default())
+    let error = plan_query(&query, &query.filter, TenantId::default())
         .err()
         .expect("an error");
     assert!(error.to_string().contains("\"event:event_name:0\""), "{error}");
-    let filter = split(&query.filter);
+    let filter = split_filter(&query.filter);
     assert!(matches!(
         filter.pushed,
-        common::query::Filter::Test(Column::Event { index: None, .. }, Predicate::Field(_))
+        common::query::SpanFilter::Test(Column::Event { index: None, .. }, Predicate::Field(_))
     ));
 }
 
 #[test]
-fn only_groups_that_a_sort_lets_pass_become_rows() {
+fn only_the_top_groups_of_a_sort_become_rows() {
     let found = |sort: &str| {
         let text = format!("* | stats by (name) count() n, max(name) m | {sort}");
         with_plan(&text, |planned| {
-            let (Source::Stats(grouping), Some(Pipe::Sort(sort))) = (&planned.source, planned.pipes.first()) else {
+            let (PipelineSource::Stats(grouping), Some(Pipe::Sort(sort))) = (&planned.source, planned.pipes.first())
+            else {
                 panic!("{text}: a sort over groups")
             };
             let group = |(name, times): (&str, u64)| {
@@ -262,8 +265,8 @@ fn only_groups_that_a_sort_lets_pass_become_rows() {
                 (vec![name.into()], states)
             };
             let groups = [("b", 9), ("a", 10), ("d", 9), ("c", 9), ("e", 1)].map(group);
-            let groups = Groups::of_texts(groups).unwrap();
-            let first = grouping.first_of(groups, sort, 1.0, &common::contract::QueryContext::unlimited());
+            let groups = AggregateGroups::from_string_keys(groups).unwrap();
+            let first = grouping.top_groups(groups, sort, 1.0, &common::contract::QueryContext::unlimited());
             let first = first.expect("within the limits");
             let names = (0..first.len()).flat_map(|group| first.key(group));
             names.map(|name| name.text().into_owned()).collect::<String>()

@@ -1,33 +1,35 @@
-//! The option `time_offset`: the same query at an earlier time, for comparisons with yesterday.
+//! The `time_offset` option, which runs a query at an earlier time, for example to compare with yesterday.
 
-use super::super::ast::pipes::TimeAdd;
-use super::super::ast::{Filter, Pipe, Query};
+use super::super::ast::pipes::TimeAddPipe;
+use super::super::ast::{LogsqlFilter, LogsqlQuery, Pipe};
 use super::super::fields::TIME;
-use super::needed;
+use super::needed_fields;
 
-/// The query that the option stands for: rows from so much earlier, whose times are moved to those that were asked for.
-/// `None` without the option.
-pub fn at_time_offset(query: &Query) -> Option<Query> {
+/// Rewrites a query with `time_offset` so that it reads earlier rows and shifts their times into the requested range.
+/// Returns `None` if the option is not set.
+pub fn apply_time_offset(query: &LogsqlQuery) -> Option<LogsqlQuery> {
     let (offset, text) = query.options.time_offset.clone()?;
-    let mut moved = query.clone();
-    moved.options.time_offset = None;
-    ask_earlier(&mut moved.filter, offset);
-    // Without it, storage may do what the first pipe does.
-    if needed(&query.pipes).has(TIME) {
-        moved.pipes.insert(0, Pipe::TimeAdd(TimeAdd::new(offset, text, TIME)));
+    let mut shifted = query.clone();
+    shifted.options.time_offset = None;
+    shift_time_filters(&mut shifted.filter, offset);
+    // Omit the pipe where possible, so that the first pipe can still be pushed down.
+    if needed_fields(&query.pipes).contains(TIME) {
+        shifted
+            .pipes
+            .insert(0, Pipe::TimeAdd(TimeAddPipe::new(offset, text, TIME)));
     }
-    Some(moved)
+    Some(shifted)
 }
 
-fn ask_earlier(filter: &mut Filter, offset: i64) {
+fn shift_time_filters(filter: &mut LogsqlFilter, offset: i64) {
     match filter {
-        Filter::And(filters) | Filter::Or(filters) => {
-            filters.iter_mut().for_each(|filter| ask_earlier(filter, offset));
+        LogsqlFilter::And(filters) | LogsqlFilter::Or(filters) => {
+            filters.iter_mut().for_each(|filter| shift_time_filters(filter, offset));
         }
-        Filter::Not(filter) => ask_earlier(filter, offset),
-        Filter::Time(time) => {
-            // An open end stays open.
-            let earlier = time.range.earlier(offset);
+        LogsqlFilter::Not(filter) => shift_time_filters(filter, offset),
+        LogsqlFilter::Time(time) => {
+            // Unbounded ends stay unbounded.
+            let earlier = time.range.shifted_back(offset);
             if time.range.start != i64::MIN {
                 time.range.start = earlier.start;
             }
@@ -35,9 +37,9 @@ fn ask_earlier(filter: &mut Filter, offset: i64) {
                 time.range.end = earlier.end;
             }
         }
-        Filter::DayRange(range) => range.offset = range.offset.saturating_add(offset),
-        Filter::WeekRange(range) => range.move_ahead(offset),
-        Filter::Any | Filter::Stream(_) | Filter::StreamId(_) | Filter::Field(..) => {}
+        LogsqlFilter::DayRange(range) => range.offset = range.offset.saturating_add(offset),
+        LogsqlFilter::WeekRange(range) => range.advance_clock(offset),
+        LogsqlFilter::Any | LogsqlFilter::Stream(_) | LogsqlFilter::StreamId(_) | LogsqlFilter::Field(..) => {}
     }
 }
 
@@ -48,34 +50,34 @@ mod tests {
 
     const HOUR: i64 = 3_600_000_000_000;
 
-    fn moved(text: &str) -> Option<Query> {
-        at_time_offset(&parse_query(text, &ParseContext::at(30 * HOUR)).expect(text))
+    fn shifted(text: &str) -> Option<LogsqlQuery> {
+        apply_time_offset(&parse_query(text, &ParseContext::at(30 * HOUR)).expect(text))
     }
 
     #[test]
-    fn rows_of_earlier_have_the_times_that_are_asked_for() {
-        let query = moved("options(time_offset=1d) _time:2h name:a | stats by (_time:1h) count() n").expect("moved");
+    fn earlier_rows_are_shifted_into_the_requested_range() {
+        let query = shifted("options(time_offset=1d) _time:2h name:a | stats by (_time:1h) count() n").expect("moved");
         let range = query.filter.time_range();
         assert_eq!((range.start, range.end), (4 * HOUR, 6 * HOUR));
         assert_eq!(query.pipes.first().map(Pipe::to_string).as_deref(), Some("time_add 1d"));
-        let open = moved("options(time_offset=1d) _time:>=1970-01-02Z").expect("moved");
+        let open = shifted("options(time_offset=1d) _time:>=1970-01-02Z").expect("moved");
         assert_eq!(
             (open.filter.time_range().start, open.filter.time_range().end),
             (0, i64::MAX)
         );
     }
 
-    /// What a filter on times says of a time.
-    fn matches(filter: &Filter, time: i64) -> bool {
+    /// Evaluates a day range or week range filter at `time`.
+    fn matches(filter: &LogsqlFilter, time: i64) -> bool {
         match filter {
-            Filter::DayRange(range) => range.contains(time),
-            Filter::WeekRange(range) => range.contains(time),
+            LogsqlFilter::DayRange(range) => range.contains(time),
+            LogsqlFilter::WeekRange(range) => range.contains(time),
             other => panic!("{other:?}"),
         }
     }
 
     #[test]
-    fn days_and_hours_are_those_of_the_times_that_are_asked_for() {
+    fn day_and_week_ranges_apply_to_the_shifted_times() {
         for filter in [
             "day_range[08:00, 18:00)",
             "day_range[22:00, 06:00) offset 2h",
@@ -85,11 +87,11 @@ mod tests {
             "week_range(Mon, Tue)",
             "week_range(Sat, Sun)",
         ] {
-            let asked = parse_query(&format!("_time:{filter}"), &ParseContext::at(0)).expect(filter);
+            let original = parse_query(&format!("_time:{filter}"), &ParseContext::at(0)).expect(filter);
             for offset in [1, 5, 24, 31, 24 * 7, 24 * 10 + 3] {
-                let moved = moved(&format!("options(time_offset={offset}h) _time:{filter}")).expect("moved");
+                let moved = shifted(&format!("options(time_offset={offset}h) _time:{filter}")).expect("moved");
                 for time in (0..14 * 24).map(|hour| hour * HOUR) {
-                    let expected = matches(&asked.filter, time + offset * HOUR);
+                    let expected = matches(&original.filter, time + offset * HOUR);
                     assert_eq!(matches(&moved.filter, time), expected, "{filter} {offset}h {time}");
                 }
             }
@@ -97,9 +99,9 @@ mod tests {
     }
 
     #[test]
-    fn what_needs_no_time_has_no_pipe_more() {
-        let query = moved("options(time_offset=1d) _time:2h | stats by (name) count() n").expect("moved");
+    fn no_pipe_is_added_if_the_time_is_not_needed() {
+        let query = shifted("options(time_offset=1d) _time:2h | stats by (name) count() n").expect("moved");
         assert_eq!(query.pipes.len(), 1);
-        assert_eq!(moved("_time:2h | stats count() n"), None);
+        assert_eq!(shifted("_time:2h | stats count() n"), None);
     }
 }

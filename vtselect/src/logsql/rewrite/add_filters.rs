@@ -1,50 +1,50 @@
-//! What a request adds to a query: a time range, filters, and pipes for the answers that count rows.
+//! Extends a query with the parts that a request adds: a time range, extra filters, and the pipes that count hits.
 
-use super::super::ast::pipes::{GroupBy, Sort, SortField, Stats, StatsCall};
-use super::super::ast::{Filter, Pipe, Query, StatsFunc, TimeFilter, stats};
-use super::super::value::{TimeRange, format_duration, format_rfc3339, parse_rfc3339, parse_time};
+use super::super::ast::pipes::{SortField, SortPipe, StatsCall, StatsGroupBy, StatsPipe};
+use super::super::ast::{LogsqlFilter, LogsqlQuery, Pipe, StatsFunc, TimeFilter, stats};
+use super::super::value::{LogsqlTimeRange, format_duration, format_rfc3339, parse_rfc3339, parse_time};
 
 impl TimeFilter {
-    /// `_time:[start, end]` for unix nanoseconds; the end covers the unit of its text, so a whole second is covered to
-    /// its last nanosecond.
+    /// Creates `_time:[start, end]` from Unix nanoseconds. The end covers the whole unit of its text, so a whole second
+    /// extends to its last nanosecond.
     pub fn between(start: i64, end: i64) -> Self {
         let (start_text, end_text) = (format_rfc3339(start), format_rfc3339(end));
-        // A text that a query could not have, such as that of a year before 1677, stands for the exact moment.
+        // If the text would not parse in a query, as for a year before 1677, the exact timestamp is used.
         let covered = parse_rfc3339(&end_text).and_then(|_| parse_time(&end_text, 0, 0));
         let end = covered.map_or(end, |time| time.last_ns);
         Self {
-            range: TimeRange { start, end },
+            range: LogsqlTimeRange { start, end },
             text: format!("[{start_text},{end_text}]"),
         }
     }
 
-    /// `_time:[start, end)` for unix nanoseconds, exactly; `i64::MAX` is no end.
-    pub fn before(start: i64, end: i64) -> Self {
+    /// Creates exactly `_time:[start, end)` from Unix nanoseconds. An `end` of `i64::MAX` means unbounded.
+    pub fn half_open(start: i64, end: i64) -> Self {
         let last = match end {
             i64::MAX => i64::MAX,
             end => end.saturating_sub(1),
         };
         Self {
-            range: TimeRange { start, end: last },
+            range: LogsqlTimeRange { start, end: last },
             text: format!("[{},{})", format_rfc3339(start), format_rfc3339(end)),
         }
     }
 }
 
-impl Query {
-    /// Adds a time filter to this query and all queries inside it, except where the options say to ignore it. The end
-    /// covers its unit.
+impl LogsqlQuery {
+    /// Adds a time filter to this query and all its subqueries, except those with `ignore_global_time_filter`. The end
+    /// covers its whole unit.
     pub fn add_time_filter(&mut self, start: i64, end: i64) {
         self.add_time(TimeFilter::between(start, end));
     }
 
-    /// As [`Self::add_time_filter`], with an end that is not in the range.
-    pub fn add_window(&mut self, start: i64, end: i64) {
-        self.add_time(TimeFilter::before(start, end));
+    /// Like [`Self::add_time_filter`], but `end` is exclusive.
+    pub fn add_half_open_time_filter(&mut self, start: i64, end: i64) {
+        self.add_time(TimeFilter::half_open(start, end));
     }
 
     fn add_time(&mut self, filter: TimeFilter) {
-        let filter = Filter::Time(filter);
+        let filter = LogsqlFilter::Time(filter);
         self.for_each_query(&mut |query| {
             if query.options.ignore_global_time_filter != Some(true) {
                 query.prepend(filter.clone());
@@ -52,24 +52,27 @@ impl Query {
         });
     }
 
-    /// Adds a filter to this query and all queries inside it.
-    pub fn add_filter(&mut self, filter: &Filter) {
+    /// Adds a filter to this query and all its subqueries.
+    pub fn add_filter(&mut self, filter: &LogsqlFilter) {
         self.for_each_query(&mut |query| query.prepend(filter.clone()));
     }
 
-    fn prepend(&mut self, filter: Filter) {
-        let own = std::mem::replace(&mut self.filter, Filter::Any);
-        self.filter = Filter::and(vec![filter, own]);
+    fn prepend(&mut self, filter: LogsqlFilter) {
+        let original = std::mem::replace(&mut self.filter, LogsqlFilter::Any);
+        self.filter = LogsqlFilter::and(vec![filter, original]);
     }
 
-    /// Adds the pipes that count rows per step of time and per values of fields, in an order that does not depend on
-    /// chance: `stats by (_time:step offset o, fields) count() as hits | sort by (_time, fields)`. Step and offset are
+    /// Appends pipes that count rows per time step and per value of `fields`, in a deterministic order: `stats by
+    /// (_time:step offset o, fields) count() as hits | sort by (_time, fields)`. `step` and `offset` are in
     /// nanoseconds.
-    pub fn add_hits(&mut self, step: i64, offset: i64, fields: &[String]) {
+    pub fn add_hits_pipes(&mut self, step: i64, offset: i64, fields: &[String]) {
         let offset = (offset != 0).then(|| format_duration(offset));
-        let time = GroupBy::bucketed("_time", &format_duration(step), offset.as_deref())
-            .unwrap_or_else(|| GroupBy::field("_time"));
-        let by: Vec<_> = [time].into_iter().chain(fields.iter().map(GroupBy::field)).collect();
+        let time = StatsGroupBy::bucketed("_time", &format_duration(step), offset.as_deref())
+            .unwrap_or_else(|| StatsGroupBy::field("_time"));
+        let by: Vec<_> = [time]
+            .into_iter()
+            .chain(fields.iter().map(StatsGroupBy::field))
+            .collect();
         let order = by
             .iter()
             .map(|by| SortField {
@@ -77,16 +80,16 @@ impl Query {
                 descending: false,
             })
             .collect();
-        let count = StatsFunc::Count(stats::Fields::all());
+        let count = StatsFunc::Count(stats::FieldListArgs::all());
         let calls = vec![StatsCall {
             func: count,
             condition: None,
             result: "hits".to_owned(),
         }];
-        self.pipes.push(Pipe::Stats(Stats { by, calls }));
-        self.pipes.push(Pipe::Sort(Sort {
+        self.pipes.push(Pipe::Stats(StatsPipe { by, calls }));
+        self.pipes.push(Pipe::Sort(SortPipe {
             by: order,
-            ..Sort::default()
+            ..SortPipe::default()
         }));
     }
 }
@@ -98,7 +101,7 @@ mod tests {
 
     const SECOND: i64 = 1_000_000_000;
 
-    fn query(s: &str) -> Query {
+    fn query(s: &str) -> LogsqlQuery {
         parse_query(s, &ParseContext::at(0)).expect(s)
     }
 
@@ -111,7 +114,7 @@ mod tests {
         assert_eq!(end(i64::MAX), i64::MAX);
         assert_eq!(
             TimeFilter::between(i64::MIN, i64::MIN).range,
-            TimeRange {
+            LogsqlTimeRange {
                 start: i64::MIN,
                 end: i64::MIN
             }
@@ -119,18 +122,18 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_a_window_is_not_in_it() {
-        let end = |ns| TimeFilter::before(0, ns).range.end;
+    fn half_open_filter_excludes_its_end() {
+        let end = |ns| TimeFilter::half_open(0, ns).range.end;
         assert_eq!((end(5 * SECOND), end(1), end(i64::MAX)), (5 * SECOND - 1, 0, i64::MAX));
         let mut query = query("a");
-        query.add_window(0, SECOND);
+        query.add_half_open_time_filter(0, SECOND);
         assert_eq!(query.to_string(), "_time:[1970-01-01T00:00:00Z,1970-01-01T00:00:01Z) a");
         let again = parse_query(&query.to_string(), &ParseContext::at(0)).expect("canonical");
         assert_eq!(again, query);
     }
 
     #[test]
-    fn time_filters_reach_subqueries_that_want_them() {
+    fn time_filters_are_added_to_subqueries_unless_ignored() {
         let mut query = query("a:in(b | keep a) | union (options(ignore_global_time_filter=1) c)");
         query.add_time_filter(0, 1);
         let time = "_time:[1970-01-01T00:00:00Z,1970-01-01T00:00:00.000000001Z]";
@@ -154,7 +157,7 @@ mod tests {
     fn hits_are_counted_by_time_and_fields() {
         let mut query = query("a | stats count()");
         query.drop_pipes();
-        query.add_hits(3_600 * SECOND, -SECOND, &["x:y".to_owned()]);
+        query.add_hits_pipes(3_600 * SECOND, -SECOND, &["x:y".to_owned()]);
         assert_eq!(
             query.to_string(),
             "a | stats by (_time:1h offset -1s, \"x:y\") count(*) as hits | sort by (_time, \"x:y\")"

@@ -1,7 +1,7 @@
-//! Decisions about a query that need only its tree and the names of fields: the time range, filters added by a request, how
-//! values are meant, and what a statistics query returns.
+//! Analyses and rewrites that need only the AST and field names: the time range, filters added by a request, the
+//! interpretation of values, and the result columns of a stats query.
 //!
-//! All are pure; none knows how a query is executed.
+//! All of them are pure and independent of query execution.
 
 mod add_filters;
 mod missing;
@@ -11,45 +11,46 @@ mod time_zones;
 mod typed_values;
 
 pub use stats_query::{StatsColumns, StatsQueryError};
-pub use typed_values::WrongValue;
+pub use typed_values::InvalidComparison;
 
-use super::ast::{FieldPattern, Pipe, Query};
-use super::parse::{ParseContext, without_typos};
+use super::ast::{FieldPattern, LogsqlQuery, Pipe};
+use super::parse::{ParseContext, correct_typos};
 
 const TIME: &str = "_time";
 
-/// What a person meant by a mistyped query over spans, if that is clear and would be accepted.
+/// Returns the correction of a mistyped span query, if it is unambiguous and valid.
 pub fn corrected_query(text: &str, context: &ParseContext) -> Option<String> {
-    let (meant, mut query) = without_typos(text, context)?;
-    query.adapt_to_spans().is_ok().then_some(meant)
+    let (correction, mut query) = correct_typos(text, context)?;
+    query.adapt_to_spans().is_ok().then_some(correction)
 }
 
-impl Query {
-    /// True when it asks for rows of now, and every row can be passed on as soon as it arrives.
+impl LogsqlQuery {
+    /// True if the query reads current rows and can emit each row as soon as it arrives.
     pub fn can_live_tail(&self) -> bool {
         self.options.time_offset.is_none() && self.pipes.iter().all(|pipe| pipe.can_live_tail())
     }
 
-    /// True when the last rows by time of the result come from the last rows by time that match the filter.
+    /// True if the newest rows of the result are derived from the newest rows that match the filter.
     pub fn can_return_last_rows(&self) -> bool {
         self.pipes.iter().all(|pipe| pipe.can_return_last_rows())
     }
 
-    /// Gives a query that was typed for spans the meaning that people expect, where the language on its own differs: rows
-    /// without a value, time zones, and how values are spelled. An error for a comparison that makes no sense.
-    pub fn adapt_to_spans(&mut self) -> Result<(), WrongValue> {
-        self.pass_over_missing();
-        self.read_time_zones();
-        self.open_ranges_from_now();
-        self.read_typed_values()
+    /// Adapts a query over spans to what users expect, where plain LogsQL differs: missing values, time zones and the
+    /// spelling of values. Fails if a comparison makes no sense.
+    pub fn adapt_to_spans(&mut self) -> Result<(), InvalidComparison> {
+        self.skip_missing_values();
+        self.treat_offsets_as_time_zones();
+        self.exclude_relative_range_starts();
+        self.normalize_field_values()
     }
 
-    /// Drops the pipes from the first on behind which a row is no longer one that matches, at its time: such as `stats`,
-    /// and `limit`, which is about what is shown. What is left can be counted by time.
-    pub fn keep_pipes_of_rows(&mut self) {
+    /// Drops the first pipe whose output rows no longer correspond to matching rows with their times, and all later
+    /// pipes. Examples are `stats`, and `limit`, which only affects what is shown. The remaining rows can be counted by
+    /// time.
+    pub fn retain_row_preserving_pipes(&mut self) {
         self.pipes
-            .retain(|pipe| !matches!(pipe, Pipe::Sort(sort) if sort.only_orders()));
-        let first_dropped = self.pipes.iter_mut().position(|pipe| !keeps_rows(pipe));
+            .retain(|pipe| !matches!(pipe, Pipe::Sort(sort) if sort.only_reorders()));
+        let first_dropped = self.pipes.iter_mut().position(|pipe| !make_row_preserving(pipe));
         self.pipes.truncate(first_dropped.unwrap_or(self.pipes.len()));
     }
 
@@ -59,19 +60,19 @@ impl Query {
     }
 }
 
-/// Whether rows stay rows with a time; a list of fields to keep is made to.
-fn keeps_rows(pipe: &mut Pipe) -> bool {
+/// True if the pipe preserves rows and their times. A `fields` pipe is modified so that it keeps `_time`.
+fn make_row_preserving(pipe: &mut Pipe) -> bool {
     match pipe {
         Pipe::Fields(fields) if !fields.matches(TIME) => {
             fields.fields.push(FieldPattern::new(TIME));
             true
         }
         Pipe::Union(union) => {
-            union.query.keep_pipes_of_rows();
+            union.query.retain_row_preserving_pipes();
             true
         }
         Pipe::Join(_) => true,
-        // It is not executed.
+        // Executing this pipe is not supported.
         Pipe::SetStreamFields(_) => false,
         pipe => pipe.can_return_last_rows(),
     }
@@ -82,7 +83,7 @@ mod tests {
     use super::super::{ParseContext, parse_query};
 
     #[test]
-    fn pipes_that_are_about_rows_are_kept() {
+    fn row_preserving_pipes_are_kept() {
         for (given, kept) in [
             (
                 "a | math b / 2 as c | filter c:>2 | stats count()",
@@ -104,7 +105,7 @@ mod tests {
             ("a | set_stream_fields b", "a"),
         ] {
             let mut query = parse_query(given, &ParseContext::at(0)).expect(given);
-            query.keep_pipes_of_rows();
+            query.retain_row_preserving_pipes();
             assert_eq!(query.to_string(), kept, "{given}");
         }
     }

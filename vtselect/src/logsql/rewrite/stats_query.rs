@@ -1,26 +1,26 @@
-//! Queries whose answer is a vector or matrix of numbers: they end in `stats`, followed only by pipes that keep its
-//! shape.
+//! Validates queries whose result is a vector or matrix of numbers. They must contain `stats`, followed only by pipes
+//! that preserve the shape of its result.
 
 use std::collections::BTreeSet;
 
-use super::super::ast::pipes::{Fields, GroupBy, Mapping, Stats};
-use super::super::ast::{FieldPattern, Pipe, Query, StatsFunc};
+use super::super::ast::pipes::{FieldListPipe, FieldMappingPipe, StatsGroupBy, StatsPipe};
+use super::super::ast::{FieldPattern, LogsqlQuery, Pipe, StatsFunc};
 use super::super::value::format_duration;
 use super::TIME;
 
-/// The columns of the answer.
+/// The result columns of a stats query.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StatsColumns {
-    /// Columns that tell the series apart, in the order of `by`.
+    /// The columns that identify a series, in the order of `by`.
     pub labels: Vec<String>,
-    /// Columns with numbers.
+    /// The columns that hold numbers.
     pub metrics: BTreeSet<String>,
 }
 
-/// Why a query cannot be answered with series.
+/// The reason why the result of a query cannot be represented as series.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StatsQueryError {
-    /// There is no `stats`.
+    /// The query has no `stats` pipe.
     #[error("missing `| stats ...` pipe in the query [{0}]")]
     NoStats(String),
     /// A pipe that changes the shape of the result.
@@ -33,9 +33,9 @@ pub enum StatsQueryError {
         /// The query.
         query: String,
     },
-    /// Aggregates that mix series.
+    /// A later aggregation mixes different series.
     #[error("the {pipe:?} pipe must have the same fields in `by` as the {stats:?} pipe in the query [{query}]")]
-    OtherGroups {
+    GroupingMismatch {
         /// The pipe.
         pipe: String,
         /// The last `stats`.
@@ -43,7 +43,7 @@ pub enum StatsQueryError {
         /// The query.
         query: String,
     },
-    /// A label that would be lost or replaced.
+    /// A label would be dropped or overwritten.
     #[error("the {field:?} field cannot be dropped or overridden at {pipe:?} in the query [{query}]")]
     LabelLost {
         /// The label.
@@ -53,25 +53,25 @@ pub enum StatsQueryError {
         /// The query.
         query: String,
     },
-    /// No number is left.
+    /// No numeric column remains.
     #[error("missing metric fields in the results of query [{0}]: it needs a number, such as count()")]
     NoMetrics(String),
 }
 
-/// A label that a pipe would lose or replace.
-struct Lost(String);
+/// The name of a label that a pipe would drop or overwrite.
+struct LostLabel(String);
 
-/// What becomes of the old name of a field that gets a new one.
+/// Whether a field is copied or renamed.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum OldName {
-    /// It is copied
-    Stays,
-    /// It is renamed
-    Goes,
+enum FieldMappingKind {
+    /// The old name remains.
+    Copy,
+    /// The old name is removed.
+    Rename,
 }
 
-impl Query {
-    /// The columns of the answer to a statistics query at one moment.
+impl LogsqlQuery {
+    /// Returns the result columns of an instant stats query.
     pub fn stats_columns(&self) -> Result<StatsColumns, StatsQueryError> {
         let stats = |pipe: &Pipe| match pipe {
             Pipe::Stats(stats) => Some(stats.clone()),
@@ -81,17 +81,18 @@ impl Query {
         let (stats, after) = last
             .and_then(|last| Some((self.pipes.get(last).and_then(stats)?, self.pipes.get(last + 1..)?)))
             .ok_or_else(|| StatsQueryError::NoStats(self.to_string()))?;
-        let mut columns = StatsColumns::of(&stats).map_err(|lost| self.lost(lost, &Pipe::Stats(stats.clone())))?;
+        let mut columns = StatsColumns::from_stats(&stats)
+            .map_err(|lost| self.label_lost_error(lost, &Pipe::Stats(stats.clone())))?;
         for pipe in after {
-            if !columns.has_groups_of(pipe) {
-                return Err(StatsQueryError::OtherGroups {
+            if !columns.is_grouping_compatible(pipe) {
+                return Err(StatsQueryError::GroupingMismatch {
                     pipe: pipe.to_string(),
                     stats: Pipe::Stats(stats).to_string(),
                     query: self.to_string(),
                 });
             }
             match columns.apply(pipe) {
-                Some(result) => result.map_err(|lost| self.lost(lost, pipe))?,
+                Some(result) => result.map_err(|lost| self.label_lost_error(lost, pipe))?,
                 None => {
                     let (pipe, stats) = (pipe.to_string(), Pipe::Stats(stats).to_string());
                     return Err(StatsQueryError::PipeAfterStats {
@@ -109,30 +110,30 @@ impl Query {
         }
     }
 
-    /// Groups every `stats` by steps of time, and returns the columns. Behind the first `stats`, pipes order and limit within
-    /// each step; in front of the last one, lists of fields to keep also keep the time. Steps begin `shift` after their
-    /// multiples; both are nanoseconds.
+    /// Groups every `stats` by time step and returns the result columns. After the first `stats`, pipes sort and limit
+    /// within each step. Before the last one, `fields` pipes also keep the time. Steps start `shift` after multiples of
+    /// `step`. Both are in nanoseconds.
     pub fn stats_columns_by_step(&mut self, step: i64, shift: i64) -> Result<StatsColumns, StatsQueryError> {
         let last = self.pipes.iter().rposition(|pipe| matches!(pipe, Pipe::Stats(_)));
-        let mut are_steps = false;
-        for (at, pipe) in self.pipes.iter_mut().enumerate() {
+        let mut is_grouped_by_step = false;
+        for (index, pipe) in self.pipes.iter_mut().enumerate() {
             match pipe {
-                Pipe::Fields(fields) if last.is_some_and(|last| at < last) && !fields.matches(TIME) => {
+                Pipe::Fields(fields) if last.is_some_and(|last| index < last) && !fields.matches(TIME) => {
                     fields.fields.push(FieldPattern::new(TIME));
                 }
                 Pipe::Stats(stats) => {
                     group_by_time(stats, step, shift);
-                    are_steps = true;
+                    is_grouped_by_step = true;
                 }
-                Pipe::Sort(sort) if are_steps && sort.limit > 0 => partition_by_time(&mut sort.partition_by),
-                Pipe::First(rows) | Pipe::Last(rows) if are_steps => partition_by_time(&mut rows.partition_by),
+                Pipe::Sort(sort) if is_grouped_by_step && sort.limit > 0 => partition_by_time(&mut sort.partition_by),
+                Pipe::First(rows) | Pipe::Last(rows) if is_grouped_by_step => partition_by_time(&mut rows.partition_by),
                 _ => {}
             }
         }
         self.stats_columns()
     }
 
-    fn lost(&self, lost: Lost, pipe: &Pipe) -> StatsQueryError {
+    fn label_lost_error(&self, lost: LostLabel, pipe: &Pipe) -> StatsQueryError {
         StatsQueryError::LabelLost {
             field: lost.0,
             pipe: pipe.to_string(),
@@ -141,9 +142,10 @@ impl Query {
     }
 }
 
-fn group_by_time(stats: &mut Stats, step: i64, shift: i64) {
+fn group_by_time(stats: &mut StatsPipe, step: i64, shift: i64) {
     let shift = (shift != 0).then(|| format_duration(shift));
-    let by_time = GroupBy::bucketed(TIME, &step.to_string(), shift.as_deref()).unwrap_or_else(|| GroupBy::field(TIME));
+    let by_time =
+        StatsGroupBy::bucketed(TIME, &step.to_string(), shift.as_deref()).unwrap_or_else(|| StatsGroupBy::field(TIME));
     match stats.by.iter_mut().find(|by| by.field == TIME) {
         Some(by) => *by = by_time,
         None => stats.by.push(by_time),
@@ -156,8 +158,8 @@ fn partition_by_time(partition_by: &mut Vec<String>) {
     }
 }
 
-/// Whether the results are rows or lists, which are no values of a metric.
-fn gives_rows(func: &StatsFunc) -> bool {
+/// True if the function returns rows or lists, which cannot be metric values.
+fn returns_non_numeric(func: &StatsFunc) -> bool {
     matches!(
         func,
         StatsFunc::JsonValues(_)
@@ -170,37 +172,38 @@ fn gives_rows(func: &StatsFunc) -> bool {
 }
 
 impl StatsColumns {
-    fn of(stats: &Stats) -> Result<Self, Lost> {
+    fn from_stats(stats: &StatsPipe) -> Result<Self, LostLabel> {
         let mut columns = Self {
             labels: Vec::with_capacity(stats.by.len()),
             metrics: BTreeSet::new(),
         };
         for by in &stats.by {
-            // The rows have one column for a field that is named twice.
+            // A field that is listed twice produces a single column.
             if !columns.labels.contains(&by.field) {
                 columns.labels.push(by.field.clone());
             }
         }
-        let mut numbers = stats.calls.iter().filter(|call| !gives_rows(&call.func));
-        numbers.try_for_each(|call| columns.add_metric(&call.result))?;
+        let mut numeric_calls = stats.calls.iter().filter(|call| !returns_non_numeric(&call.func));
+        numeric_calls.try_for_each(|call| columns.add_metric(&call.result))?;
         Ok(columns)
     }
 
-    fn add_metric(&mut self, field: &str) -> Result<(), Lost> {
-        self.keep_labels(|label| label != field)?;
+    fn add_metric(&mut self, field: &str) -> Result<(), LostLabel> {
+        self.ensure_labels_kept(|label| label != field)?;
         self.metrics.insert(field.to_owned());
         Ok(())
     }
 
-    fn keep_labels(&self, keep: impl Fn(&str) -> bool) -> Result<(), Lost> {
+    fn ensure_labels_kept(&self, keep: impl Fn(&str) -> bool) -> Result<(), LostLabel> {
         match self.labels.iter().find(|label| !keep(label)) {
-            Some(label) => Err(Lost(label.clone())),
+            Some(label) => Err(LostLabel(label.clone())),
             None => Ok(()),
         }
     }
 
-    /// Whether aggregates beside the rows are of one series each; totals may be of several.
-    fn has_groups_of(&self, pipe: &Pipe) -> bool {
+    /// True if the pipe's grouping is compatible with the series. `running_stats` must aggregate each series
+    /// separately, while `total_stats` may combine several.
+    fn is_grouping_compatible(&self, pipe: &Pipe) -> bool {
         let are_labels = |by: &[String]| by.iter().all(|field| self.labels.contains(field));
         match pipe {
             Pipe::RunningStats(running) => {
@@ -212,60 +215,64 @@ impl StatsColumns {
         }
     }
 
-    /// Changes the columns as the pipe does; `None` for a pipe that changes the shape of the answer.
-    fn apply(&mut self, pipe: &Pipe) -> Option<Result<(), Lost>> {
+    /// Applies the pipe's effect on the columns. Returns `None` if the pipe changes the shape of the result.
+    fn apply(&mut self, pipe: &Pipe) -> Option<Result<(), LostLabel>> {
         Some(match pipe {
             Pipe::Filter(_) | Pipe::First(_) | Pipe::Last(_) | Pipe::Sort(_) => Ok(()),
             Pipe::Math(math) => math.entries.iter().try_for_each(|entry| self.add_metric(&entry.result)),
             Pipe::RunningStats(stats) | Pipe::TotalStats(stats) => {
                 stats.calls.iter().try_for_each(|call| self.add_metric(&call.result))
             }
-            Pipe::Fields(fields) => self.keep(|field, _| fields.matches(field), fields),
-            Pipe::Delete(fields) => self.keep(|field, _| !fields.matches(field), fields),
-            Pipe::Copy(mapping) => self.map(mapping, OldName::Stays),
-            Pipe::Rename(mapping) => self.map(mapping, OldName::Goes),
+            Pipe::Fields(fields) => self.retain_fields(|field, _| fields.matches(field), fields),
+            Pipe::Delete(fields) => self.retain_fields(|field, _| !fields.matches(field), fields),
+            Pipe::Copy(mapping) => self.apply_mapping(mapping, FieldMappingKind::Copy),
+            Pipe::Rename(mapping) => self.apply_mapping(mapping, FieldMappingKind::Rename),
             Pipe::Format(format) => self.add_label(&format.result),
             _ => return None,
         })
     }
 
-    fn keep(&mut self, keep: impl Fn(&str, &Fields) -> bool, fields: &Fields) -> Result<(), Lost> {
-        self.keep_labels(|label| keep(label, fields))?;
+    fn retain_fields(
+        &mut self,
+        keep: impl Fn(&str, &FieldListPipe) -> bool,
+        fields: &FieldListPipe,
+    ) -> Result<(), LostLabel> {
+        self.ensure_labels_kept(|label| keep(label, fields))?;
         self.metrics.retain(|metric| keep(metric, fields));
         Ok(())
     }
 
-    fn add_label(&mut self, field: &str) -> Result<(), Lost> {
-        self.keep_labels(|label| label != field)?;
+    fn add_label(&mut self, field: &str) -> Result<(), LostLabel> {
+        self.ensure_labels_kept(|label| label != field)?;
         self.metrics.remove(field);
         self.labels.push(field.to_owned());
         Ok(())
     }
 
-    fn map(&mut self, mapping: &Mapping, old: OldName) -> Result<(), Lost> {
+    fn apply_mapping(&mut self, mapping: &FieldMappingPipe, kind: FieldMappingKind) -> Result<(), LostLabel> {
         mapping
             .pairs
             .iter()
-            .try_for_each(|(from, to)| self.map_pair(from, to, old))
+            .try_for_each(|(from, to)| self.map_pair(from, to, kind))
     }
 
-    fn map_pair(&mut self, from: &FieldPattern, to: &FieldPattern, old: OldName) -> Result<(), Lost> {
-        self.keep_labels(|label| !to.matches(label))?;
-        for at in 0..self.labels.len() {
-            let Some(label) = self.labels.get_mut(at).filter(|label| from.matches(label)) else {
+    fn map_pair(&mut self, from: &FieldPattern, to: &FieldPattern, kind: FieldMappingKind) -> Result<(), LostLabel> {
+        self.ensure_labels_kept(|label| !to.matches(label))?;
+        for index in 0..self.labels.len() {
+            let Some(label) = self.labels.get_mut(index).filter(|label| from.matches(label)) else {
                 continue;
             };
             let target = from.rename(to, label);
-            match old {
-                OldName::Goes => *label = target,
-                OldName::Stays => self.labels.push(target),
+            match kind {
+                FieldMappingKind::Rename => *label = target,
+                FieldMappingKind::Copy => self.labels.push(target),
             }
         }
         for metric in std::mem::take(&mut self.metrics) {
             if from.matches(&metric) {
                 self.metrics.insert(from.rename(to, &metric));
             }
-            if !(to.matches(&metric) || old == OldName::Goes && from.matches(&metric)) {
+            if !(to.matches(&metric) || kind == FieldMappingKind::Rename && from.matches(&metric)) {
                 self.metrics.insert(metric);
             }
         }
@@ -326,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_what_breaks_series() {
+    fn rejects_pipes_that_break_series() {
         for (query, text) in [
             ("foo", "missing `| stats ...` pipe in the query [foo]"),
             ("* | count() | limit 5", "the \"limit 5\" pipe cannot be put after"),
@@ -350,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn steps_group_and_partition() {
+    fn range_queries_group_and_partition_by_time() {
         let mut query = parse_query(
             "* | by (p) rate() r | sort by (r) limit 3 | first by (r)",
             &ParseContext::at(0),

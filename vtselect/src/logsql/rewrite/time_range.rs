@@ -1,11 +1,11 @@
-//! The time range that a query needs.
+//! Determines the time range of a query.
 
-use super::super::ast::{Filter, Query, TimeFilter};
-use super::super::value::{TimeRange, parse_duration};
+use super::super::ast::{LogsqlFilter, LogsqlQuery, TimeFilter};
+use super::super::value::{LogsqlTimeRange, parse_duration};
 
-impl Filter {
-    /// The range outside of which no row can match, as far as `_time` filters on the top level say; it may be empty.
-    pub fn time_range(&self) -> TimeRange {
+impl LogsqlFilter {
+    /// Returns the range outside which no row can match, based on the top-level `_time` filters. It may be empty.
+    pub fn time_range(&self) -> LogsqlTimeRange {
         match self {
             Self::Time(time) => time.range,
             Self::And(filters) => {
@@ -13,42 +13,42 @@ impl Filter {
                     Self::Time(time) => Some(time.range),
                     _ => None,
                 });
-                times.fold(TimeRange::ALL, TimeRange::intersect)
+                times.fold(LogsqlTimeRange::ALL, LogsqlTimeRange::intersect)
             }
-            _ => TimeRange::ALL,
+            _ => LogsqlTimeRange::ALL,
         }
     }
 }
 
-impl Query {
-    /// The range outside of which no row can match.
-    pub fn time_range(&self) -> TimeRange {
+impl LogsqlQuery {
+    /// Returns the range outside which no row can match.
+    pub fn time_range(&self) -> LogsqlTimeRange {
         self.filter.time_range()
     }
 
-    /// True when the query itself bounds its time range on both sides.
+    /// True if the query's own filter bounds its time range on both sides.
     pub fn has_time_filter(&self) -> bool {
         self.time_range().is_bounded()
     }
 
-    /// Takes the moment five minutes ago out of `_time:5m`, so that rules that look back from one evaluation to the one
-    /// before see each row once.
-    pub(super) fn open_ranges_from_now(&mut self) {
-        self.for_each_query(&mut |query| open_from_now(&mut query.filter));
+    /// Excludes the start of relative ranges such as `_time:5m`, so that an alerting rule whose lookback equals its
+    /// evaluation interval sees each row exactly once.
+    pub(super) fn exclude_relative_range_starts(&mut self) {
+        self.for_each_query(&mut |query| exclude_relative_start(&mut query.filter));
     }
 }
 
-fn open_from_now(filter: &mut Filter) {
+fn exclude_relative_start(filter: &mut LogsqlFilter) {
     match filter {
-        Filter::And(filters) | Filter::Or(filters) => filters.iter_mut().for_each(open_from_now),
-        Filter::Not(filter) => open_from_now(filter),
-        Filter::Time(time) if is_from_now(time) => time.range.start = time.range.start.saturating_add(1),
+        LogsqlFilter::And(filters) | LogsqlFilter::Or(filters) => filters.iter_mut().for_each(exclude_relative_start),
+        LogsqlFilter::Not(filter) => exclude_relative_start(filter),
+        LogsqlFilter::Time(time) if is_relative(time) => time.range.start = time.range.start.saturating_add(1),
         _ => {}
     }
 }
 
 /// True for `5m` and `5m offset 1h`.
-fn is_from_now(time: &TimeFilter) -> bool {
+fn is_relative(time: &TimeFilter) -> bool {
     let range = time.text.split(' ').next();
     range.is_some_and(|range| parse_duration(range).is_some())
 }
@@ -58,10 +58,10 @@ mod tests {
     use super::super::super::{ParseContext, parse_query};
 
     #[test]
-    fn evaluations_in_a_row_see_each_moment_once() {
-        let range = |filter: &str, at: i64| {
-            let mut query = parse_query(filter, &ParseContext::at(at - 1)).expect(filter);
-            query.open_ranges_from_now();
+    fn consecutive_evaluations_neither_overlap_nor_leave_gaps() {
+        let range = |filter: &str, eval_time: i64| {
+            let mut query = parse_query(filter, &ParseContext::at(eval_time - 1)).expect(filter);
+            query.exclude_relative_range_starts();
             query.time_range()
         };
         for filter in ["_time:5s", "a _time:5s offset 1h"] {

@@ -1,26 +1,26 @@
-//! Time zones of `stats by (_time:1d offset 2h)`.
+//! Time zone handling for `stats by (_time:1d offset 2h)`.
 
-use super::super::ast::pipes::GroupBy;
-use super::super::ast::{Pipe, Query};
+use super::super::ast::pipes::StatsGroupBy;
+use super::super::ast::{LogsqlQuery, Pipe};
 use super::super::value::DAY;
 use super::TIME;
 
-impl Query {
-    /// Makes the offset of steps of time that of a zone, as the language's documentation has it: with `offset 2h` days begin
-    /// at midnight of `+02:00`. On its own it is what steps begin later by.
-    pub(super) fn read_time_zones(&mut self) {
+impl LogsqlQuery {
+    /// Interprets the offset of time buckets as a time zone, as the LogsQL documentation specifies: with `offset 2h`,
+    /// days start at midnight in `+02:00`. Without this rewrite, the offset makes buckets start later.
+    pub(super) fn treat_offsets_as_time_zones(&mut self) {
         self.for_each_query(&mut |query| {
             for pipe in &mut query.pipes {
                 if let Pipe::Stats(stats) = pipe {
-                    stats.by.iter_mut().for_each(read_time_zone);
+                    stats.by.iter_mut().for_each(treat_offset_as_time_zone);
                 }
             }
         });
     }
 }
 
-/// No zone is a day away.
-fn read_time_zone(by: &mut GroupBy) {
+/// An offset of a day or more cannot be a time zone, and is left unchanged.
+fn treat_offset_as_time_zone(by: &mut StatsGroupBy) {
     if by.field == TIME
         && let Some(bucket) = &mut by.bucket
         && bucket.offset.abs() < DAY as f64
@@ -46,7 +46,7 @@ mod tests {
             ("_time:1w offset 4d", "2024-05-06T00:00:00Z"),
         ] {
             let mut query = parse_query(&format!("* | stats by ({by}) count()"), &ParseContext::at(0)).expect(by);
-            query.read_time_zones();
+            query.treat_offsets_as_time_zones();
             let Some(Pipe::Stats(stats)) = query.pipes.first() else {
                 panic!("{by}");
             };

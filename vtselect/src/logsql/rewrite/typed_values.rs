@@ -1,38 +1,39 @@
-//! Values of spans' own fields as people write them: ids in upper case, `5ms` for a number of nanoseconds, `error` for a
-//! status.
+//! Normalizes the values that users compare intrinsic span fields with: upper-case ids, `5ms` for a number of
+//! nanoseconds, `error` for a status.
 
-use super::super::ast::{FieldTest, Filter, Part, Pipe, Query, Values};
+use super::super::ast::{FieldTest, FilterValues, LogsqlFilter, LogsqlQuery, Pipe, PipeChild};
 use super::super::fields::{
-    NOT_OF_HTTP, expected_instead, is_numeric, is_of_http, stored_by_name, stored_prefix, stored_text,
+    SPAN_STATUS_HINT, expected_value_hint, is_http_status_mixup, is_numeric, stored_values_by_name, to_stored_prefix,
+    to_stored_value,
 };
 
-/// A comparison that holds for no value that spans can have, or for each.
+/// A comparison that is false for every possible value of a span field, or true for all of them.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("expected {expected}, found '{field}:{test}'")]
-pub struct WrongValue {
+pub struct InvalidComparison {
     field: String,
     test: String,
     expected: String,
 }
 
-impl Query {
-    /// Brings the values that fields of spans are compared with to the form in which spans have them. An error for a
-    /// number that is compared with text by its order.
-    pub(super) fn read_typed_values(&mut self) -> Result<(), WrongValue> {
+impl LogsqlQuery {
+    /// Converts the values that span fields are compared with to their stored form. Fails if a numeric field is
+    /// compared with a string by order.
+    pub(super) fn normalize_field_values(&mut self) -> Result<(), InvalidComparison> {
         let mut result = Ok(());
-        let mut read = |filter: &mut Filter| {
+        let mut normalize = |filter: &mut LogsqlFilter| {
             if result.is_ok() {
-                result = read_filter(filter);
+                result = normalize_filter(filter);
             }
         };
         self.for_each_query(&mut |query| {
-            read(&mut query.filter);
+            normalize(&mut query.filter);
             for pipe in &mut query.pipes {
                 pipe.for_each_part(&mut |part| match part {
-                    Part::Filter(filter) => read(filter),
-                    Part::Query(_) => {}
+                    PipeChild::Filter(filter) => normalize(filter),
+                    PipeChild::Query(_) => {}
                 });
-                if !keeps_fields(pipe) {
+                if !preserves_span_fields(pipe) {
                     break;
                 }
             }
@@ -41,57 +42,63 @@ impl Query {
     }
 }
 
-/// Whether the fields behind a pipe are those of spans.
-fn keeps_fields(pipe: &Pipe) -> bool {
+/// True if the fields that leave the pipe are still unmodified span fields.
+fn preserves_span_fields(pipe: &Pipe) -> bool {
     matches!(
         pipe,
         Pipe::Filter(_) | Pipe::Sort(_) | Pipe::Limit(_) | Pipe::Offset(_) | Pipe::Fields(_) | Pipe::Delete(_)
     )
 }
 
-fn read_filter(filter: &mut Filter) -> Result<(), WrongValue> {
+fn normalize_filter(filter: &mut LogsqlFilter) -> Result<(), InvalidComparison> {
     match filter {
-        Filter::And(filters) | Filter::Or(filters) => filters.iter_mut().try_for_each(read_filter),
-        Filter::Not(filter) => read_filter(filter),
-        Filter::Field(field, test) => read_test(field, test),
+        LogsqlFilter::And(filters) | LogsqlFilter::Or(filters) => filters.iter_mut().try_for_each(normalize_filter),
+        LogsqlFilter::Not(filter) => normalize_filter(filter),
+        LogsqlFilter::Field(field, test) => normalize_test(field, test),
         _ => Ok(()),
     }
 }
 
-fn read_test(field: &str, test: &mut FieldTest) -> Result<(), WrongValue> {
+fn normalize_test(field: &str, test: &mut FieldTest) -> Result<(), InvalidComparison> {
     match test {
-        FieldTest::Exact(value) | FieldTest::Phrase(value) => read_value(field, value)?,
-        FieldTest::In(Values::List(values)) => values.iter_mut().try_for_each(|value| read_value(field, value))?,
+        FieldTest::Exact(value) | FieldTest::Phrase(value) => normalize_value(field, value)?,
+        FieldTest::In(FilterValues::List(values)) => {
+            values.iter_mut().try_for_each(|value| normalize_value(field, value))?
+        }
         FieldTest::ExactPrefix(prefix) | FieldTest::Prefix(prefix) if !prefix.is_empty() => {
-            if let Some(stored) = stored_prefix(field, prefix) {
+            if let Some(stored) = to_stored_prefix(field, prefix) {
                 *prefix = stored;
             }
-            let begins = prefix.to_lowercase();
-            by_name(field, test, |name| name.starts_with(&begins));
+            let lowercase_prefix = prefix.to_lowercase();
+            resolve_enum_names(field, test, |name| name.starts_with(&lowercase_prefix));
         }
         FieldTest::AnyCasePhrase(phrase) => {
             let phrase = phrase.to_lowercase();
-            by_name(field, test, |name| name == phrase);
+            resolve_enum_names(field, test, |name| name == phrase);
         }
         FieldTest::Regexp(regexp) => {
             let regexp = regexp.clone();
-            by_name(field, test, |name| regexp.is_match(name));
+            resolve_enum_names(field, test, |name| regexp.is_match(name));
         }
-        FieldTest::Range(range) if [range.min, range.max].iter().any(|bound| is_of_http(field, *bound)) => {
-            return Err(WrongValue {
+        FieldTest::Range(range)
+            if [range.min, range.max]
+                .iter()
+                .any(|bound| is_http_status_mixup(field, *bound)) =>
+        {
+            return Err(InvalidComparison {
                 field: field.to_owned(),
                 test: range.text.clone(),
-                expected: NOT_OF_HTTP.to_owned(),
+                expected: SPAN_STATUS_HINT.to_owned(),
             });
         }
         FieldTest::StringRange(range) if range.text.starts_with(['<', '>']) && is_numeric(field) => {
-            // `>""` asks whether there is a value.
+            // `>""` tests whether the field has a value.
             let (min, max) = (
                 range.min.trim_end_matches('\0'),
                 range.max.as_deref().unwrap_or_default(),
             );
             if !(min.is_empty() && max.trim_end_matches('\0').is_empty()) {
-                return Err(WrongValue {
+                return Err(InvalidComparison {
                     field: field.to_owned(),
                     test: range.text.clone(),
                     expected: format!("a number that '{field}' is compared with, such as 5, 100ms or 1.5s"),
@@ -103,27 +110,29 @@ fn read_test(field: &str, test: &mut FieldTest) -> Result<(), WrongValue> {
     Ok(())
 }
 
-fn read_value(field: &str, value: &mut String) -> Result<(), WrongValue> {
-    if let Some(expected) = expected_instead(field, value) {
-        return Err(WrongValue {
+fn normalize_value(field: &str, value: &mut String) -> Result<(), InvalidComparison> {
+    if let Some(expected) = expected_value_hint(field, value) {
+        return Err(InvalidComparison {
             field: field.to_owned(),
             test: value.clone(),
             expected,
         });
     }
-    if let Some(stored) = stored_text(field, value) {
+    if let Some(stored) = to_stored_value(field, value) {
         *value = stored;
     }
     Ok(())
 }
 
-/// Lets a test of a kind or a status that is about its name, such as `kind:~"server|client"`, ask for the numbers with such
-/// names. What finds numbers stays as it is.
-fn by_name(field: &str, test: &mut FieldTest, is_meant: impl Fn(&str) -> bool) {
-    let meant = stored_by_name(field, &is_meant);
-    let finds_numbers = stored_by_name(field, |_| true).iter().any(|number| is_meant(number));
-    if !meant.is_empty() && !finds_numbers {
-        *test = FieldTest::In(Values::List(meant));
+/// Rewrites a test on the name of a kind or status, such as `kind:~"server|client"`, to match the numbers that have
+/// those names. A test that already matches a number is left unchanged.
+fn resolve_enum_names(field: &str, test: &mut FieldTest, matches: impl Fn(&str) -> bool) {
+    let values = stored_values_by_name(field, &matches);
+    let matches_numbers = stored_values_by_name(field, |_| true)
+        .iter()
+        .any(|number| matches(number));
+    if !values.is_empty() && !matches_numbers {
+        *test = FieldTest::In(FilterValues::List(values));
     }
 }
 
@@ -131,14 +140,14 @@ fn by_name(field: &str, test: &mut FieldTest, is_meant: impl Fn(&str) -> bool) {
 mod tests {
     use super::super::super::{ParseContext, parse_query};
 
-    fn read(text: &str) -> Result<String, String> {
+    fn normalize(text: &str) -> Result<String, String> {
         let mut query = parse_query(text, &ParseContext::at(0)).expect(text);
-        query.read_typed_values().map_err(|error| error.to_string())?;
+        query.normalize_field_values().map_err(|error| error.to_string())?;
         Ok(query.to_string())
     }
 
     #[test]
-    fn values_get_the_form_that_spans_have() {
+    fn values_are_converted_to_their_stored_form() {
         let id = "ada7b3c4d5e6f70819203a4b5c6d7e8f";
         for (given, expected) in [
             ("trace_id:=ADA7B3C4D5E6F70819203A4B5C6D7E8F", format!("trace_id:={id}")),
@@ -198,12 +207,12 @@ mod tests {
                 "a:in(status_code:=2 | fields a)".to_owned(),
             ),
         ] {
-            assert_eq!(read(given), Ok(expected), "{given}");
+            assert_eq!(normalize(given), Ok(expected), "{given}");
         }
     }
 
     #[test]
-    fn values_that_no_span_can_have_are_refused() {
+    fn impossible_values_are_rejected() {
         for (wrong, expected) in [
             ("status_code:=failed", "one of unset, ok, error"),
             ("kind:=http", "server, client"),
@@ -218,7 +227,7 @@ mod tests {
             ("status_code:<500", "span_attr:http.response.status_code"),
             ("!status_code:200", "span_attr:http.response.status_code"),
         ] {
-            let error = read(wrong).expect_err(wrong);
+            let error = normalize(wrong).expect_err(wrong);
             assert!(error.contains(expected), "{error}");
         }
         for right in [
@@ -231,18 +240,18 @@ mod tests {
             "name:=http",
             "trace_id:=x",
         ] {
-            assert!(read(right).is_ok(), "{right}");
+            assert!(normalize(right).is_ok(), "{right}");
         }
     }
 
     #[test]
-    fn numbers_have_no_order_with_words() {
+    fn ordering_a_numeric_field_against_a_word_is_rejected() {
         for wrong in [
             "duration:>foo",
             "!kind:<=\"100 apples\"",
             "* | filter status_code:>=error",
         ] {
-            let error = read(wrong).expect_err(wrong);
+            let error = normalize(wrong).expect_err(wrong);
             assert!(error.contains("expected a number"), "{error}");
         }
         for right in [
@@ -251,7 +260,7 @@ mod tests {
             "duration:string_range(a, b)",
             "duration:>5ms",
         ] {
-            assert!(read(right).is_ok(), "{right}");
+            assert!(normalize(right).is_ok(), "{right}");
         }
     }
 }

@@ -1,9 +1,9 @@
-//! One request's queries: the query itself and those inside of it.
+//! Executes the queries of one request: the main query and its subqueries.
 
 use common::contract::QueryContext;
 use common::ids::TenantId;
-use common::query::{Answer, Groups, Plan, RowPart, ScanStats};
-use common::schedule::idle;
+use common::query::{AggregateGroups, QueryPlan, QueryResult, ResultRowBatch, ScanStats};
+use common::schedule::while_blocked;
 use common::span::Span;
 use futures::StreamExt as _;
 use parking_lot::Mutex;
@@ -11,42 +11,45 @@ use std::sync::Arc;
 use std::time::Instant;
 use tokio::runtime::Handle;
 
-use super::super::ast::{Filter, Pipe, Query};
-use super::super::exec::filters::{RowFilter, with_values};
-use super::super::exec::pipes::of_counts;
-use super::super::exec::{Account, ExecContext, ExecError, Flow, Out, Pipeline, Rows, Subqueries, subquery_values};
-use super::super::fields::{StreamTexts, add_genai_fields, span_rows};
-use super::super::plan::{Grouping, Layout, Planned, Source, at_time_offset, plan};
+use super::super::ast::{LogsqlFilter, LogsqlQuery, Pipe};
+use super::super::exec::filters::{RowFilter, resolve_subqueries};
+use super::super::exec::pipes::emit_from_counts;
+use super::super::exec::{
+    ExecContext, ExecError, LogsqlPipeline, MemoryReservation, RowBlock, RowBlockSink, RowDemand, SubqueryRunner,
+    subquery_values,
+};
+use super::super::fields::{StreamNameCache, add_genai_fields, span_rows};
+use super::super::plan::{AggregatePushdown, PipelineSource, PlannedQuery, RowLayout, apply_time_offset, plan_query};
 use super::super::value::SECOND;
-use super::{PlanRun, Report};
+use super::{ExplainReport, PlanRun};
 use crate::query::QuerySession;
 
-/// What the queries of a request share.
+/// Parameters shared by all queries of a request.
 #[derive(Debug, Clone)]
-pub struct RequestContext {
+pub struct LogsqlRequestContext {
     pub tenant: TenantId,
-    /// The moment they are evaluated at, unix nanoseconds
+    /// The evaluation time, in Unix nanoseconds.
     pub now: i64,
-    /// What rates are divided by; without it the length of each query's time range
+    /// The divisor for rates. Defaults to the length of each query's time range.
     pub rate_seconds: Option<f64>,
 }
 
 /// Runs the queries of one request. Cheap to clone.
 #[derive(Clone)]
-pub struct Engine(Arc<EngineInner>);
+pub struct LogsqlEngine(Arc<LogsqlEngineInner>);
 
-struct EngineInner {
+struct LogsqlEngineInner {
     session: QuerySession,
     runtime: Handle,
-    request: RequestContext,
-    report: Mutex<Report>,
+    request: LogsqlRequestContext,
+    report: Mutex<ExplainReport>,
 }
 
-impl Engine {
-    /// An engine that waits for storage on `runtime`.
-    pub fn new(session: QuerySession, runtime: Handle, request: RequestContext) -> Self {
+impl LogsqlEngine {
+    /// Creates an engine that waits for storage on `runtime`.
+    pub fn new(session: QuerySession, runtime: Handle, request: LogsqlRequestContext) -> Self {
         let report = Mutex::default();
-        Self(Arc::new(EngineInner {
+        Self(Arc::new(LogsqlEngineInner {
             session,
             runtime,
             request,
@@ -54,69 +57,79 @@ impl Engine {
         }))
     }
 
-    /// The limits of the request.
+    /// Returns the query context, which holds the limits of the request.
     pub fn limits(&self) -> &QueryContext {
         self.0.session.context()
     }
 
-    /// For those who ask storage themselves, within [`Self::wait`].
+    /// Returns the session, for callers that query storage directly inside [`Self::wait`].
     pub fn session(&self) -> &QuerySession {
         &self.0.session
     }
 
-    /// Notes that the request has its answer.
-    pub fn answered(&self) {
-        self.0.session.answered();
+    /// Marks the request as completed.
+    pub fn mark_completed(&self) {
+        self.0.session.mark_completed();
     }
 
-    /// What all plans took so far.
-    pub fn report(&self) -> Report {
-        Report {
-            hides_scans: self.0.session.hides_scans(),
+    /// Returns the execution report of all plans so far.
+    pub fn report(&self) -> ExplainReport {
+        ExplainReport {
+            hides_scan_stats: self.0.session.hides_scan_stats(),
             ..self.0.report.lock().clone()
         }
     }
 
-    /// The texts of the tenant's streams.
-    pub fn streams(&self) -> StreamTexts {
-        StreamTexts::new(self.tenant())
+    /// Returns an empty cache of stream names for the tenant.
+    pub fn new_stream_cache(&self) -> StreamNameCache {
+        StreamNameCache::new(self.tenant())
     }
 
     pub(super) fn tenant(&self) -> TenantId {
         self.0.request.tenant
     }
 
-    /// Runs a query, and gives its rows to `out` until there are no more or `out` has enough. Blocks.
-    pub fn run(&self, query: &Query, out: &mut Out<'_>) -> Result<(), ExecError> {
-        self.execute(query, out, Taker::OfRows)
+    /// Runs a query and passes its rows to `out`, until there are no more or `out` stops it. Blocks.
+    pub fn run(&self, query: &LogsqlQuery, out: &mut RowBlockSink<'_>) -> Result<(), ExecError> {
+        self.execute(query, out, RowConsumer::Rows)
     }
 
-    /// As [`Self::run`]; where the rows are spans as they are stored, they are given to `whole` instead.
-    pub fn run_to_spans(&self, query: &Query, out: &mut Out<'_>, whole: &mut OutSpans<'_>) -> Result<(), ExecError> {
-        self.execute(query, out, Taker::OfSpans(whole))
+    /// Like [`Self::run`], but if the rows are unmodified stored spans, passes the spans to `on_spans` instead.
+    pub fn run_to_spans(
+        &self,
+        query: &LogsqlQuery,
+        out: &mut RowBlockSink<'_>,
+        on_spans: &mut SpanCallback<'_>,
+    ) -> Result<(), ExecError> {
+        self.execute(query, out, RowConsumer::Spans(on_spans))
     }
 
-    fn execute(&self, query: &Query, out: &mut Out<'_>, taker: Taker<'_, '_>) -> Result<(), ExecError> {
-        let earlier = at_time_offset(query);
-        let query = earlier.as_ref().unwrap_or(query);
-        let context = self.context(query);
-        let filter = with_values(&query.filter, &mut |subquery| subquery_values(subquery, &context))?;
-        let filter = self.with_labels(filter)?;
-        let mut planned = plan(query, &filter, self.0.request.tenant)?;
+    fn execute(
+        &self,
+        query: &LogsqlQuery,
+        out: &mut RowBlockSink<'_>,
+        consumer: RowConsumer<'_, '_>,
+    ) -> Result<(), ExecError> {
+        let shifted = apply_time_offset(query);
+        let query = shifted.as_ref().unwrap_or(query);
+        let context = self.exec_context(query);
+        let filter = resolve_subqueries(&query.filter, &mut |subquery| subquery_values(subquery, &context))?;
+        let filter = self.resolve_stream_ids(filter)?;
+        let mut planned = plan_query(query, &filter, self.0.request.tenant)?;
         if planned.counts_rows() {
             self.limits().set_counts_rows();
         }
-        if planned.counts_rows() || matches!(taker, Taker::Pipes) {
+        if planned.counts_rows() || matches!(consumer, RowConsumer::OuterPipes) {
             planned.add_weights();
         }
-        let mut pipeline = Pipeline::new(planned.pipes, &context)?;
-        let input = Input {
+        let mut pipeline = LogsqlPipeline::new(planned.pipes, &context)?;
+        let input = PipelineInput {
             engine: self,
             context: &context,
             planned: &planned,
         };
-        match taker {
-            Taker::OfSpans(whole) if planned.is_of_whole_spans() => input.spans(whole),
+        match consumer {
+            RowConsumer::Spans(on_spans) if planned.returns_whole_spans() => input.emit_spans(on_spans),
             _ => {
                 input.push_through(&mut pipeline, out)?;
                 pipeline.finish(out)
@@ -124,182 +137,190 @@ impl Engine {
         }
     }
 
-    pub(super) fn context(&self, query: &Query) -> ExecContext {
-        let own = || query.time_range().length().map(|length| length as f64 / SECOND as f64);
+    pub(super) fn exec_context(&self, query: &LogsqlQuery) -> ExecContext {
+        let range_seconds = || query.time_range().length().map(|length| length as f64 / SECOND as f64);
         ExecContext {
             query: self.limits().clone(),
             now: self.0.request.now,
-            rate_seconds: self.0.request.rate_seconds.or_else(own).unwrap_or(1.0),
+            rate_seconds: self.0.request.rate_seconds.or_else(range_seconds).unwrap_or(1.0),
             subqueries: Arc::new(self.clone()),
         }
     }
 
-    /// The whole answer to a plan for groups, and the account of the memory that it takes.
-    pub(super) fn groups(&self, plan: Plan, run: Explain) -> Result<(Groups, Account), ExecError> {
-        let mut account = Account::beside_pipes(self.limits(), "the list of groups");
-        let mut whole = Answer::empty_for(&plan);
+    /// Runs an aggregate plan. Returns the merged groups and the reservation for their memory.
+    pub(super) fn fetch_groups(
+        &self,
+        plan: QueryPlan,
+        annotations: PlanAnnotations,
+    ) -> Result<(AggregateGroups, MemoryReservation), ExecError> {
+        let mut account = MemoryReservation::for_component(self.limits(), "the list of groups");
+        let mut merged = QueryResult::empty_for(&plan);
         let mut accounted = 0;
-        self.each_part(plan, run, &mut |part| {
+        self.for_each_part(plan, annotations, &mut |part| {
             // Nodes mostly return the same groups, so the merged result is measured, not the sum of its parts.
             account.shrink(accounted);
-            whole.merge(part);
-            whole.compact_if_needed(self.limits());
-            if let Answer::Groups { groups, .. } = &whole {
+            merged.merge(part);
+            merged.compact_if_needed(self.limits());
+            if let QueryResult::Groups { groups, .. } = &merged {
                 accounted = groups.memory_bytes();
                 account.grow(accounted)?;
             }
-            Ok(Flow::More)
+            Ok(RowDemand::More)
         })?;
-        match whole {
-            Answer::Groups { groups, .. } => Ok((groups, account)),
-            _ => Ok((Groups::default(), account)),
+        match merged {
+            QueryResult::Groups { groups, .. } => Ok((groups, account)),
+            _ => Ok((AggregateGroups::default(), account)),
         }
     }
 
-    /// Gives the parts of the answer to `take` until there are no more or it has enough.
-    pub(super) fn each_part(
+    /// Runs a plan and passes each part of its result to `visit`, until there are no more or `visit` stops it.
+    pub(super) fn for_each_part(
         &self,
-        plan: Plan,
-        run: Explain,
-        take: &mut dyn FnMut(Answer) -> Result<Flow, ExecError>,
+        plan: QueryPlan,
+        annotations: PlanAnnotations,
+        visit: &mut dyn FnMut(QueryResult) -> Result<RowDemand, ExecError>,
     ) -> Result<(), ExecError> {
         let started = Instant::now();
         let mut stats = ScanStats::default();
-        let mut parts = self.wait(self.0.session.parts(plan.clone()))??;
+        let mut parts = self.wait(self.0.session.stream(plan.clone()))??;
         while let Some(part) = self.wait(parts.next())? {
             let part = part?;
             add_stats(&mut stats, &part);
-            if take(part)? == Flow::Enough {
+            if visit(part)? == RowDemand::Enough {
                 break;
             }
         }
         self.0.report.lock().runs.push(PlanRun {
             plan,
-            residual: run.residual,
-            pipes: run.pipes,
+            residual: annotations.residual,
+            pipes: annotations.pipes,
             stats,
-            took: started.elapsed(),
+            elapsed: started.elapsed(),
         });
         Ok(())
     }
 
-    /// Waits for storage until the query ends. Other queries have the thread's place meanwhile.
+    /// Waits for storage until `work` completes or the query ends. Meanwhile, other queries can use this thread's
+    /// concurrency slot.
     pub fn wait<F: Future>(&self, work: F) -> Result<F::Output, ExecError> {
         let limits = self.limits();
         let done = async {
             tokio::select! {
                 biased;
                 done = work => Ok(done),
-                ended = limits.ended() => Err(ended),
+                error = limits.ended() => Err(error),
             }
         };
-        idle(|| self.0.runtime.block_on(done)).map_err(|ended| {
+        while_blocked(|| self.0.runtime.block_on(done)).map_err(|error| {
             limits.cancel();
-            ended.into()
+            error.into()
         })
     }
 }
 
-impl Subqueries for Engine {
-    fn run(&self, query: &Query, out: &mut Out<'_>) -> Result<(), ExecError> {
-        Engine::run(self, query, out)
+impl SubqueryRunner for LogsqlEngine {
+    fn run(&self, query: &LogsqlQuery, out: &mut RowBlockSink<'_>) -> Result<(), ExecError> {
+        LogsqlEngine::run(self, query, out)
     }
 
-    fn run_with_weights(&self, query: &Query, out: &mut Out<'_>) -> Result<(), ExecError> {
-        self.execute(query, out, Taker::Pipes)
+    fn run_with_weights(&self, query: &LogsqlQuery, out: &mut RowBlockSink<'_>) -> Result<(), ExecError> {
+        self.execute(query, out, RowConsumer::OuterPipes)
     }
 }
 
-/// Who takes the rows of a query.
-enum Taker<'t, 'o> {
-    /// One who counts nothing
-    OfRows,
-    /// One who takes whole spans where the rows are such
-    OfSpans(&'t mut OutSpans<'o>),
-    /// Those of another query, which may count them
-    Pipes,
+/// The consumer of a query's rows.
+enum RowConsumer<'t, 'o> {
+    /// Accepts rows and does not count them.
+    Rows,
+    /// Accepts whole spans if the rows are unmodified spans.
+    Spans(&'t mut SpanCallback<'o>),
+    /// The pipes of another query, which may count the rows.
+    OuterPipes,
 }
 
-/// Takes whole spans.
-pub type OutSpans<'a> = dyn FnMut(Vec<Span>) -> Result<Flow, ExecError> + 'a;
+/// A callback that receives whole spans.
+pub type SpanCallback<'a> = dyn FnMut(Vec<Span>) -> Result<RowDemand, ExecError> + 'a;
 
-/// What a report says of a plan besides the plan.
+/// The work done on the result of a plan, as shown in the execution report.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Explain {
+pub(super) struct PlanAnnotations {
     pub residual: Option<String>,
     pub pipes: Vec<String>,
 }
 
-/// Where the rows of a query come from.
-struct Input<'a> {
-    engine: &'a Engine,
+/// Feeds the result of a planned query into its pipeline.
+struct PipelineInput<'a> {
+    engine: &'a LogsqlEngine,
     context: &'a ExecContext,
-    planned: &'a Planned<'a>,
+    planned: &'a PlannedQuery<'a>,
 }
 
-impl Input<'_> {
-    fn push_through(&self, pipeline: &mut Pipeline, out: &mut Out<'_>) -> Result<(), ExecError> {
+impl PipelineInput<'_> {
+    fn push_through(&self, pipeline: &mut LogsqlPipeline, out: &mut RowBlockSink<'_>) -> Result<(), ExecError> {
         let plan = self.planned.plan.clone();
-        let mut push = |rows: Rows| {
-            self.context.query.thinned().set_if(rows.stand_for_more());
+        let mut push = |rows: RowBlock| {
+            self.context.query.downsampled().set_if(rows.has_weight_above_one());
             pipeline.push(rows, out)
         };
         match &self.planned.source {
-            Source::Rows(layout) => self.rows(layout, &mut push),
-            Source::Stats(grouping) => self.stats(plan, grouping, &mut push),
-            Source::Counts(grouping, pipe) => self.counts(plan, grouping, pipe, &mut push),
-            Source::FieldNames(pipe) => self.engine.field_names(plan, pipe, &mut push),
-            Source::Facets(pipe) => self.engine.facets(plan, pipe, self.context, &mut push),
+            PipelineSource::Rows(layout) => self.emit_rows(layout, &mut push),
+            PipelineSource::Stats(grouping) => self.emit_stats(plan, grouping, &mut push),
+            PipelineSource::Counts(grouping, pipe) => self.emit_counts(plan, grouping, pipe, &mut push),
+            PipelineSource::FieldNames(pipe) => self.engine.field_names(plan, pipe, &mut push),
+            PipelineSource::Facets(pipe) => self.engine.facets(plan, pipe, self.context, &mut push),
         }
     }
 
-    fn explain(&self) -> Explain {
-        Explain {
-            residual: self.planned.residual.as_ref().map(Filter::to_string),
+    fn explain(&self) -> PlanAnnotations {
+        PlanAnnotations {
+            residual: self.planned.residual.as_ref().map(LogsqlFilter::to_string),
             pipes: self.planned.pipes.iter().map(Pipe::to_string).collect(),
         }
     }
 
-    fn streams(&self) -> StreamTexts {
-        self.engine.streams()
+    fn new_stream_cache(&self) -> StreamNameCache {
+        self.engine.new_stream_cache()
     }
 
-    /// Gives the rows to `out` as they are.
-    fn spans(&self, out: &mut OutSpans<'_>) -> Result<(), ExecError> {
-        self.each_row_part(&mut |part| match part {
-            RowPart::Spans(spans) => out(spans),
-            RowPart::Columns(_) => Ok(Flow::More),
+    /// Passes the spans to `out` without converting them to rows.
+    fn emit_spans(&self, out: &mut SpanCallback<'_>) -> Result<(), ExecError> {
+        self.for_each_row_batch(&mut |part| match part {
+            ResultRowBatch::Spans(spans) => out(spans),
+            ResultRowBatch::Columns(_) => Ok(RowDemand::More),
         })
     }
 
-    fn each_row_part(&self, take: &mut dyn FnMut(RowPart) -> Result<Flow, ExecError>) -> Result<(), ExecError> {
+    fn for_each_row_batch(
+        &self,
+        visit: &mut dyn FnMut(ResultRowBatch) -> Result<RowDemand, ExecError>,
+    ) -> Result<(), ExecError> {
         let plan = self.planned.plan.clone();
-        self.engine.each_part(plan, self.explain(), &mut |answer| {
-            if let Answer::Rows { parts, .. } = answer {
+        self.engine.for_each_part(plan, self.explain(), &mut |result| {
+            if let QueryResult::Rows { parts, .. } = result {
                 for part in parts {
-                    if take(part)? == Flow::Enough {
-                        return Ok(Flow::Enough);
+                    if visit(part)? == RowDemand::Enough {
+                        return Ok(RowDemand::Enough);
                     }
                 }
             }
-            Ok(Flow::More)
+            Ok(RowDemand::More)
         })
     }
 
-    fn rows(&self, layout: &Layout, push: &mut Out<'_>) -> Result<(), ExecError> {
+    fn emit_rows(&self, layout: &RowLayout, push: &mut RowBlockSink<'_>) -> Result<(), ExecError> {
         let residual = self.planned.residual.as_ref().map(RowFilter::new).transpose()?;
-        let mut streams = self.streams();
+        let mut streams = self.new_stream_cache();
         let reads_genai_fields = self.planned.reads_genai_fields();
-        self.each_row_part(&mut |part| {
-            let mut account = Account::beside_pipes(&self.context.query, "a block of rows");
+        self.for_each_row_batch(&mut |part| {
+            let mut account = MemoryReservation::for_component(&self.context.query, "a block of rows");
             let weights = layout.weights(&part);
             let mut rows = match part {
-                RowPart::Spans(spans) if reads_genai_fields => {
+                ResultRowBatch::Spans(spans) if reads_genai_fields => {
                     let mut rows = span_rows(&spans, &mut streams);
                     add_genai_fields(&mut rows, &spans, &self.engine.session().prices());
                     rows
                 }
-                part => layout.rows(part, &mut streams),
+                part => layout.to_rows(part, &mut streams),
             };
             rows.set_weights(weights);
             account.grow(rows.memory_bytes())?;
@@ -313,38 +334,54 @@ impl Input<'_> {
         })
     }
 
-    fn stats(&self, plan: Plan, grouping: &Grouping, push: &mut Out<'_>) -> Result<(), ExecError> {
-        let (groups, _account) = self.engine.groups(plan, self.explain())?;
+    fn emit_stats(
+        &self,
+        plan: QueryPlan,
+        grouping: &AggregatePushdown,
+        push: &mut RowBlockSink<'_>,
+    ) -> Result<(), ExecError> {
+        let (groups, _account) = self.engine.fetch_groups(plan, self.explain())?;
         let seconds = self.context.rate_seconds;
         let groups = match self.planned.pipes.first() {
-            Some(Pipe::Sort(sort)) => grouping.first_of(groups, sort, seconds, &self.context.query)?,
+            Some(Pipe::Sort(sort)) => grouping.top_groups(groups, sort, seconds, &self.context.query)?,
             _ => groups,
         };
-        grouping.rows(groups, seconds, &mut self.streams(), &mut |rows: Rows| {
-            Ok(push(rows)? == Flow::More)
+        grouping.emit_rows(groups, seconds, &mut self.new_stream_cache(), &mut |rows: RowBlock| {
+            Ok(push(rows)? == RowDemand::More)
         })
     }
 
-    fn counts(&self, plan: Plan, grouping: &Grouping, pipe: &Pipe, push: &mut Out<'_>) -> Result<(), ExecError> {
-        // The hint holds for the whole request, and `push` may run subqueries. So it must not outlast this plan.
+    fn emit_counts(
+        &self,
+        plan: QueryPlan,
+        grouping: &AggregatePushdown,
+        pipe: &Pipe,
+        push: &mut RowBlockSink<'_>,
+    ) -> Result<(), ExecError> {
+        // The hint applies to the whole request, and `push` may run subqueries, so it must be reset after this plan.
         let limits = self.engine.limits();
         limits.set_enough_groups(self.planned.enough_groups().unwrap_or(0));
-        let found = self.engine.groups(plan, self.explain());
+        let result = self.engine.fetch_groups(plan, self.explain());
         limits.set_enough_groups(0);
-        let (groups, _account) = found?;
-        let mut streams = self.streams();
-        of_counts(pipe, &mut grouping.counted(groups, &mut streams), self.context, push)
+        let (groups, _account) = result?;
+        let mut streams = self.new_stream_cache();
+        emit_from_counts(
+            pipe,
+            &mut grouping.with_counts(groups, &mut streams),
+            self.context,
+            push,
+        )
     }
 }
 
-fn add_stats(all: &mut ScanStats, part: &Answer) {
+fn add_stats(total: &mut ScanStats, part: &QueryResult) {
     match part {
-        Answer::Traces { stats, .. }
-        | Answer::Calls { stats, .. }
-        | Answer::Rows { stats, .. }
-        | Answer::Groups { stats, .. }
-        | Answer::Columns { stats, .. }
-        | Answer::Summaries { stats, .. } => all.add(stats),
-        Answer::Services(_) | Answer::Operations(_) | Answer::AttributeNames(_) => {}
+        QueryResult::Traces { stats, .. }
+        | QueryResult::Calls { stats, .. }
+        | QueryResult::Rows { stats, .. }
+        | QueryResult::Groups { stats, .. }
+        | QueryResult::Columns { stats, .. }
+        | QueryResult::Summaries { stats, .. } => total.add(stats),
+        QueryResult::Services(_) | QueryResult::Operations(_) | QueryResult::AttributeNames(_) => {}
     }
 }

@@ -1,11 +1,11 @@
-//! Runs queries: plans them, asks storage, and puts the answer through the pipes. It blocks while storage works, so it
-//! belongs on a thread of its own, never on one of the async runtime's. It knows no HTTP.
+//! Executes queries: plans them, queries storage, and passes the result through the pipes. It blocks while waiting for
+//! storage, so it must run on a dedicated thread, never on the async runtime. It is independent of HTTP.
 
-mod catalogue;
+mod catalog;
 mod engine;
 mod report;
 mod shape;
 mod streams;
 
-pub use engine::{Engine, OutSpans, RequestContext};
-pub use report::{PlanRun, Report};
+pub use engine::{LogsqlEngine, LogsqlRequestContext, SpanCallback};
+pub use report::{ExplainReport, PlanRun};

@@ -1,43 +1,43 @@
-//! What running a query took: each plan that storage was asked for, and what it read.
+//! The execution report of a query: every plan sent to storage, and how much it read.
 
-use common::query::{Plan, ScanStats};
+use common::query::{QueryPlan, ScanStats};
 use std::fmt::Write as _;
 use std::time::Duration;
 
 use super::super::exec::json;
 use super::super::value::format_rfc3339;
 
-/// One plan and what its answer took.
+/// One executed plan and its cost.
 #[derive(Debug, Clone)]
 pub struct PlanRun {
-    pub plan: Plan,
-    /// The filter that rows had to pass afterwards, as text
+    pub plan: QueryPlan,
+    /// The text of the filter that was applied to the rows afterward.
     pub residual: Option<String>,
-    /// The pipes that ran over the answer, as text
+    /// The text of the pipes that ran on the result.
     pub pipes: Vec<String>,
     pub stats: ScanStats,
-    pub took: Duration,
+    pub elapsed: Duration,
 }
 
-/// All plans of a request, in the order they ended: those of subqueries first.
+/// All plans of a request in order of completion, so those of subqueries come first.
 #[derive(Debug, Clone, Default)]
-pub struct Report {
+pub struct ExplainReport {
     pub runs: Vec<PlanRun>,
-    /// What was scanned is not told
-    pub hides_scans: bool,
+    /// True if the scan statistics are omitted from the output.
+    pub hides_scan_stats: bool,
 }
 
-impl Report {
-    /// The report on `query` as a JSON object.
-    pub fn to_json(&self, query: &str, took: Duration) -> String {
+impl ExplainReport {
+    /// Serializes the report on `query` as a JSON object.
+    pub fn to_json(&self, query: &str, elapsed: Duration) -> String {
         let mut out = String::from("{\"query\":");
         json::write_string(&mut out, query);
-        let _ = write!(out, ",\"duration_us\":{},\"plans\":[", took.as_micros());
+        let _ = write!(out, ",\"duration_us\":{},\"plans\":[", elapsed.as_micros());
         for (i, run) in self.runs.iter().enumerate() {
             if i > 0 {
                 out.push(',');
             }
-            run.write_json(&mut out, self.hides_scans);
+            run.write_json(&mut out, self.hides_scan_stats);
         }
         out.push_str("]}");
         out
@@ -45,14 +45,14 @@ impl Report {
 }
 
 impl PlanRun {
-    fn write_json(&self, out: &mut String, hides_scans: bool) {
-        let Plan {
+    fn write_json(&self, out: &mut String, hides_scan_stats: bool) {
+        let QueryPlan {
             range, filter, shape, ..
         } = &self.plan;
         out.push_str("{\"start\":");
-        json::write_string(out, &time(range.start.0));
+        json::write_string(out, &format_bound(range.start.0));
         out.push_str(",\"end\":");
-        json::write_string(out, &time(range.end.0));
+        json::write_string(out, &format_bound(range.end.0));
         out.push_str(",\"filter\":");
         json::write_string(out, &format!("{filter:?}"));
         out.push_str(",\"shape\":");
@@ -60,14 +60,14 @@ impl PlanRun {
         out.push_str(",\"row_filter\":");
         json::write_string(out, self.residual.as_deref().unwrap_or_default());
         out.push_str(",\"pipes\":");
-        out.push_str(&json::array(self.pipes.iter().map(String::as_str)));
-        if !hides_scans {
-            self.write_scans(out);
+        out.push_str(&json::encode_array(self.pipes.iter().map(String::as_str)));
+        if !hides_scan_stats {
+            self.write_scan_stats(out);
         }
-        let _ = write!(out, ",\"duration_us\":{}}}", self.took.as_micros());
+        let _ = write!(out, ",\"duration_us\":{}}}", self.elapsed.as_micros());
     }
 
-    fn write_scans(&self, out: &mut String) {
+    fn write_scan_stats(&self, out: &mut String) {
         let ScanStats {
             blocks_considered,
             blocks_scanned,
@@ -83,8 +83,8 @@ impl PlanRun {
     }
 }
 
-/// A bound of the time range; unbounded ones are empty.
-fn time(nanos: u64) -> String {
+/// Formats a bound of the time range. An open bound is the empty string.
+fn format_bound(nanos: u64) -> String {
     match i64::try_from(nanos) {
         Ok(0) | Err(_) => String::new(),
         Ok(nanos) => format_rfc3339(nanos),

@@ -1,57 +1,61 @@
-//! Questions that no pipe asks: what becomes of the spans that a query's filter holds for is said by a plan's shape.
+//! Queries without pipes, in which a `QueryShape` specifies what to compute from the spans that match the filter.
 
-use common::query::{Answer, Plan, Shape};
+use common::query::{QueryPlan, QueryResult, QueryShape};
 
-use super::super::ast::Query;
-use super::super::exec::filters::with_values;
-use super::super::exec::{Account, ExecError, Flow, subquery_values};
-use super::super::plan::{SplitFilter, at_time_offset, split};
-use super::Engine;
-use super::engine::Explain;
+use super::super::ast::LogsqlQuery;
+use super::super::exec::filters::resolve_subqueries;
+use super::super::exec::{ExecError, MemoryReservation, RowDemand, subquery_values};
+use super::super::plan::{SplitFilter, apply_time_offset, split_filter};
+use super::LogsqlEngine;
+use super::engine::PlanAnnotations;
 
-impl Engine {
-    /// The whole answer of this shape for the spans that the filter of `query` holds for, and the account of its memory. Pipes do
-    /// not count. Blocks.
+impl LogsqlEngine {
+    /// Computes `shape` over the spans that match the filter of `query`, ignoring its pipes. Returns the complete
+    /// result and the reservation for its memory. Blocks.
     ///
     /// # Errors
-    /// Also for the few conditions that only rows can be judged by.
-    pub fn answer(&self, query: &Query, shape: Shape) -> Result<(Answer, Account), ExecError> {
-        self.whole(self.plan(query, shape)?)
+    /// Fails if storage fails, or if the filter has one of the few conditions that can only be evaluated on rows.
+    pub fn execute_shape(
+        &self,
+        query: &LogsqlQuery,
+        shape: QueryShape,
+    ) -> Result<(QueryResult, MemoryReservation), ExecError> {
+        self.execute_plan(self.plan_for_shape(query, shape)?)
     }
 
-    /// The whole answer to a plan, and the account of its memory. Blocks.
+    /// Runs a plan. Returns the complete result and the reservation for its memory. Blocks.
     ///
     /// # Errors
-    /// Those of the plan, and of storage.
-    pub fn whole(&self, plan: Plan) -> Result<(Answer, Account), ExecError> {
-        let mut account = Account::beside_pipes(self.limits(), "the storage response");
-        let mut whole = Answer::empty_for(&plan);
-        self.each_part(plan.clone(), Explain::default(), &mut |part| {
+    /// Fails if the plan is invalid or storage fails.
+    pub fn execute_plan(&self, plan: QueryPlan) -> Result<(QueryResult, MemoryReservation), ExecError> {
+        let mut account = MemoryReservation::for_component(self.limits(), "the storage response");
+        let mut merged = QueryResult::empty_for(&plan);
+        self.for_each_part(plan.clone(), PlanAnnotations::default(), &mut |part| {
             account.grow(memory_bytes(&part))?;
-            whole.merge(part);
-            Ok(Flow::More)
+            merged.merge(part);
+            Ok(RowDemand::More)
         })?;
-        whole.finish(&plan);
-        Ok((whole, account))
+        merged.finish(&plan);
+        Ok((merged, account))
     }
 
-    /// The plan of this shape for the spans that the filter of `query` holds for.
+    /// Builds the plan that computes `shape` over the spans that match the filter of `query`.
     ///
     /// # Errors
-    /// As [`Self::answer`].
-    pub fn plan(&self, query: &Query, shape: Shape) -> Result<Plan, ExecError> {
-        let earlier = at_time_offset(query);
-        let query = earlier.as_ref().unwrap_or(query);
-        let context = self.context(query);
-        let filter = with_values(&query.filter, &mut |subquery| subquery_values(subquery, &context))?;
+    /// Same as [`Self::execute_shape`].
+    pub fn plan_for_shape(&self, query: &LogsqlQuery, shape: QueryShape) -> Result<QueryPlan, ExecError> {
+        let shifted = apply_time_offset(query);
+        let query = shifted.as_ref().unwrap_or(query);
+        let context = self.exec_context(query);
+        let filter = resolve_subqueries(&query.filter, &mut |subquery| subquery_values(subquery, &context))?;
         let SplitFilter {
             range,
             pushed,
             residual,
-        } = split(&self.with_labels(filter)?);
+        } = split_filter(&self.resolve_stream_ids(filter)?);
         match residual {
             Some(residual) => Err(ExecError::Unsupported(format!("the condition [{residual}] here"))),
-            None => Ok(Plan {
+            None => Ok(QueryPlan {
                 tenant: self.tenant(),
                 range,
                 filter: pushed,
@@ -61,11 +65,11 @@ impl Engine {
     }
 }
 
-/// About how much memory a part takes that grows with the number of spans or traces.
-fn memory_bytes(part: &Answer) -> usize {
+/// Estimates the memory of a partial result whose size grows with the number of spans or traces.
+fn memory_bytes(part: &QueryResult) -> usize {
     match part {
-        Answer::Summaries { found, .. } => found.iter().map(|found| found.memory_bytes()).sum(),
-        Answer::Groups { groups, .. } => groups.memory_bytes(),
+        QueryResult::Summaries { found, .. } => found.iter().map(|found| found.memory_bytes()).sum(),
+        QueryResult::Groups { groups, .. } => groups.memory_bytes(),
         _ => 0,
     }
 }

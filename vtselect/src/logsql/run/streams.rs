@@ -1,81 +1,89 @@
-//! Filters by the id of a stream: ids are hashes, so the streams that there are tell what an id stands for.
+//! Resolves `_stream_id` filters. Ids are hashes, so they are resolved by listing the stored streams and comparing
+//! their ids.
 
-use common::query::{Plan, Shape};
+use common::query::{QueryPlan, QueryShape};
 use std::collections::HashSet;
 
-use super::super::ast::{Filter, StreamIds, StreamMatch, StreamSelector, StreamTest};
+use super::super::ast::{LogsqlFilter, StreamIdFilter, StreamMatch, StreamSelector, StreamTest};
 use super::super::exec::ExecError;
-use super::super::fields::{Stream, StreamTexts};
-use super::super::plan::{Grouping, split};
-use super::Engine;
-use super::engine::Explain;
+use super::super::fields::{StreamLabels, StreamNameCache};
+use super::super::plan::{AggregatePushdown, split_filter};
+use super::LogsqlEngine;
+use super::engine::PlanAnnotations;
 
-impl Engine {
-    /// The filter with the labels of streams in place of their ids, so that storage can evaluate it.
-    pub(super) fn with_labels(&self, filter: Filter) -> Result<Filter, ExecError> {
-        let mut wanted = HashSet::new();
-        stream_ids(&filter, &mut wanted);
-        if wanted.is_empty() {
+impl LogsqlEngine {
+    /// Replaces the stream ids in `filter` with the labels of those streams, so that storage can evaluate it.
+    pub(super) fn resolve_stream_ids(&self, filter: LogsqlFilter) -> Result<LogsqlFilter, ExecError> {
+        let mut requested_ids = HashSet::new();
+        collect_stream_ids(&filter, &mut requested_ids);
+        if requested_ids.is_empty() {
             return Ok(filter);
         }
-        let labels = Stream::labels().map(str::to_owned);
-        let Some(grouping) = Grouping::of_counts(&labels) else {
+        let labels = StreamLabels::names().map(str::to_owned);
+        let Some(grouping) = AggregatePushdown::count_by(&labels) else {
             return Ok(filter);
         };
-        let plan = Plan {
+        let plan = QueryPlan {
             tenant: self.tenant(),
-            range: split(&filter).range,
-            filter: common::query::Filter::All,
-            shape: Shape::Aggregate(grouping.query.clone()),
+            range: split_filter(&filter).range,
+            filter: common::query::SpanFilter::All,
+            shape: QueryShape::Aggregate(grouping.query.clone()),
         };
-        let (groups, _account) = self.groups(plan, Explain::default())?;
+        let (groups, _account) = self.fetch_groups(plan, PlanAnnotations::default())?;
         let rows = grouping
-            .counted(groups, &mut StreamTexts::new(self.tenant()))
+            .with_counts(groups, &mut StreamNameCache::new(self.tenant()))
             .all_rows();
-        let mut known = Vec::new();
+        let mut resolved = Vec::new();
         for row in 0..rows.len() {
-            let [name, service] = Stream::labels().map(|label| rows.get(label, row));
-            let id = Stream { service, name }.id(self.tenant()).to_string();
-            if wanted.contains(&id) {
-                known.push((id, tests([name, service])));
+            let [name, service] = StreamLabels::names().map(|label| rows.get(label, row));
+            let id = StreamLabels { service, name }.id(self.tenant()).to_string();
+            if requested_ids.contains(&id) {
+                resolved.push((id, label_tests([name, service])));
             }
         }
-        Ok(replaced(filter, &known))
+        Ok(replace_stream_ids(filter, &resolved))
     }
 }
 
-/// The ids in a filter.
-fn stream_ids(filter: &Filter, ids: &mut HashSet<String>) {
+/// Adds the stream ids in `filter` to `ids`.
+fn collect_stream_ids(filter: &LogsqlFilter, ids: &mut HashSet<String>) {
     match filter {
-        Filter::And(filters) | Filter::Or(filters) => filters.iter().for_each(|filter| stream_ids(filter, ids)),
-        Filter::Not(filter) => stream_ids(filter, ids),
-        Filter::StreamId(StreamIds::List(list)) => ids.extend(list.iter().map(ToString::to_string)),
+        LogsqlFilter::And(filters) | LogsqlFilter::Or(filters) => {
+            filters.iter().for_each(|filter| collect_stream_ids(filter, ids))
+        }
+        LogsqlFilter::Not(filter) => collect_stream_ids(filter, ids),
+        LogsqlFilter::StreamId(StreamIdFilter::List(list)) => ids.extend(list.iter().map(ToString::to_string)),
         _ => {}
     }
 }
 
-fn tests(labels: [&str; 2]) -> Vec<StreamTest> {
+fn label_tests(labels: [&str; 2]) -> Vec<StreamTest> {
     let test = |(label, value): (&str, &str)| StreamTest {
         label: label.to_owned(),
         test: StreamMatch::Equal(value.to_owned()),
     };
-    Stream::labels().into_iter().zip(labels).map(test).collect()
+    StreamLabels::names().into_iter().zip(labels).map(test).collect()
 }
 
-/// The filter with these streams in place of their ids; what is the id of none of them matches nothing.
-fn replaced(filter: Filter, known: &[(String, Vec<StreamTest>)]) -> Filter {
-    let all = |filters: Vec<Filter>| filters.into_iter().map(|filter| replaced(filter, known)).collect();
+/// Replaces the stream ids in `filter` with the selectors in `resolved`. An unresolved id matches nothing.
+fn replace_stream_ids(filter: LogsqlFilter, resolved: &[(String, Vec<StreamTest>)]) -> LogsqlFilter {
+    let replace_all = |filters: Vec<LogsqlFilter>| {
+        filters
+            .into_iter()
+            .map(|filter| replace_stream_ids(filter, resolved))
+            .collect()
+    };
     match filter {
-        Filter::And(filters) => Filter::And(all(filters)),
-        Filter::Or(filters) => Filter::Or(all(filters)),
-        Filter::Not(filter) => Filter::Not(Box::new(replaced(*filter, known))),
-        Filter::StreamId(StreamIds::List(ids)) => {
+        LogsqlFilter::And(filters) => LogsqlFilter::And(replace_all(filters)),
+        LogsqlFilter::Or(filters) => LogsqlFilter::Or(replace_all(filters)),
+        LogsqlFilter::Not(filter) => LogsqlFilter::Not(Box::new(replace_stream_ids(*filter, resolved))),
+        LogsqlFilter::StreamId(StreamIdFilter::List(ids)) => {
             let ids: HashSet<String> = ids.iter().map(ToString::to_string).collect();
-            let streams = known.iter().filter(|(id, _)| ids.contains(id));
+            let streams = resolved.iter().filter(|(id, _)| ids.contains(id));
             let any_of: Vec<_> = streams.map(|(_, tests)| tests.clone()).collect();
             match any_of.is_empty() {
-                true => Filter::Not(Box::new(Filter::Any)),
-                false => Filter::Stream(StreamSelector { any_of }),
+                true => LogsqlFilter::Not(Box::new(LogsqlFilter::Any)),
+                false => LogsqlFilter::Stream(StreamSelector { any_of }),
             }
         }
         other => other,

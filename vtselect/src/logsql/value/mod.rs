@@ -1,4 +1,5 @@
-//! Values as queries have them: those that stored texts have, too ([`common::query::scalar`]), and what only people write.
+//! Parses and formats the values in queries: the formats that also occur in stored strings ([`common::query::scalar`]),
+//! and those that only users type.
 
 mod quantity;
 mod range;
@@ -6,5 +7,5 @@ mod time;
 
 pub use common::query::scalar::*;
 pub use quantity::parse_quantity;
-pub use range::TimeRange;
+pub use range::LogsqlTimeRange;
 pub use time::{ParsedTime, parse_clock_time, parse_time};

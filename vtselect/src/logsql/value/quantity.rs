@@ -1,8 +1,8 @@
-//! Quantities as people write them: with a space, names of units, or their letters in another case.
+//! Lenient parsing of quantities, which allows a space before the unit, full unit names and any letter case.
 
 use super::parse_number;
 
-/// Names in lower case, and the unit as [`parse_number`] reads it.
+/// Lower-case unit spellings, each with the canonical unit that [`parse_number`] accepts.
 const UNITS: [(&[&str], &str); 19] = [
     (&["ns", "nsec", "nanos", "nanosecond", "nanoseconds"], "ns"),
     (
@@ -28,11 +28,12 @@ const UNITS: [(&[&str], &str); 19] = [
     (&["tib"], "TiB"),
 ];
 
-/// The number of a quantity such as `100 ms`, `5MS` or `2 hours`, and its text as [`parse_number`] reads it.
+/// Parses a quantity such as `100 ms`, `5MS` or `2 hours`. Returns its value and its spelling as [`parse_number`]
+/// accepts it.
 pub fn parse_quantity(s: &str) -> Option<(f64, String)> {
     let s = s.trim();
-    let unit_at = s.find(char::is_alphabetic)?;
-    let (number, unit) = s.split_at_checked(unit_at)?;
+    let unit_start = s.find(char::is_alphabetic)?;
+    let (number, unit) = s.split_at_checked(unit_start)?;
     let unit = match unit {
         "M" => "M",
         unit => {
@@ -51,7 +52,7 @@ mod tests {
 
     #[test]
     fn units_have_many_spellings() {
-        for (typed, number, text) in [
+        for (input, number, text) in [
             ("100 ms", 1e8, "100ms"),
             ("100MS", 1e8, "100ms"),
             (" 1.5\u{a0}Sec ", 1.5e9, "1.5s"),
@@ -62,7 +63,7 @@ mod tests {
             ("10 mb", 1e7, "10MB"),
             ("-3 days", -2.592e14, "-3d"),
         ] {
-            assert_eq!(parse_quantity(typed), Some((number, text.to_owned())), "{typed}");
+            assert_eq!(parse_quantity(input), Some((number, text.to_owned())), "{input}");
         }
         for wrong in ["", "ms", "100", "1,5s", "100 apples", "1 2ms", "v1.2", "1.2.3-beta"] {
             assert_eq!(parse_quantity(wrong), None, "{wrong}");

@@ -1,9 +1,10 @@
-//! Times as queries and HTTP arguments give them: absolute with any precision, unix, or relative to now.
+//! Parses the times in queries and HTTP arguments: absolute times of any precision, Unix timestamps, and times relative
+//! to now.
 
 use super::{DAY, HOUR, MINUTE, SECOND, parse_digits, parse_duration, parse_float, parse_fraction, parse_zone};
-use common::calendar::Date;
+use common::calendar::CalendarDate;
 
-/// A point in time and how much of time its text stands for.
+/// A point in time, with the end of the period that its text denotes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ParsedTime {
     /// Unix nanoseconds.
@@ -19,9 +20,16 @@ impl ParsedTime {
     }
 }
 
-/// Reads `2023`, `2023-04`, ... `2023-04-25T22:45:59.123456789` with `Z`, `±hh:mm` or `±hhmm`, and a space for the `T`; unix seconds, milliseconds,
-/// microseconds or nanoseconds (by size, with fraction or exponent); `now`, `now-5m`, `-5m`, `5m`.
-/// Times without a zone are in the zone `zone_offset` nanoseconds east of UTC; a fraction needs an explicit zone.
+/// Parses a time in one of these forms:
+///
+/// - `2023`, `2023-04`, ... `2023-04-25T22:45:59.123456789`, optionally with `Z`, `±hh:mm` or `±hhmm`. A space may
+///   replace the `T`.
+/// - Unix seconds, milliseconds, microseconds or nanoseconds, told apart by magnitude, optionally with a fraction or
+///   exponent.
+/// - `now`, `now-5m`, `-5m`, `5m`.
+///
+/// A time without a zone is interpreted as `zone_offset` nanoseconds east of UTC. Fractional seconds require an
+/// explicit zone.
 pub fn parse_time(s: &str, now: i64, zone_offset: i64) -> Option<ParsedTime> {
     if s == "now" {
         return Some(ParsedTime::exact(now));
@@ -40,14 +48,14 @@ pub fn parse_time(s: &str, now: i64, zone_offset: i64) -> Option<ParsedTime> {
     parse_absolute(local, zone.unwrap_or(zone_offset))
 }
 
-/// Reads `hh:mm` up to `24:00` as nanoseconds since midnight; the end of the day is its last nanosecond.
+/// Parses `hh:mm`, up to `24:00`, as nanoseconds since midnight. `24:00` is the last nanosecond of the day.
 pub fn parse_clock_time(s: &str) -> Option<i64> {
     let (h, m) = s.split_once(':')?;
     let (h, m) = (parse_digits(h, 2)?, parse_digits(m, 2)?);
     (h <= 24 && m < 60).then(|| (h * HOUR + m * MINUTE).min(DAY - 1))
 }
 
-/// The moment a duration ago; its sign does not matter, and a bare number is seconds.
+/// Parses a duration and subtracts it from `now`. Its sign is ignored, and a number without a unit is in seconds.
 fn parse_relative(s: &str, now: i64) -> Option<i64> {
     let ago = match s.strip_prefix("now") {
         Some(ago) => ago.strip_prefix('-')?,
@@ -58,14 +66,14 @@ fn parse_relative(s: &str, now: i64) -> Option<i64> {
     now.checked_sub(ago.checked_abs()?)
 }
 
-/// The local part and the zone's offset, if it has one.
+/// Splits a time into its local part and its zone offset, if it has one.
 fn split_zone(s: &str) -> Option<(&str, Option<i64>)> {
     if let Some(local) = s.strip_suffix('Z') {
         return Some((local, Some(0)));
     }
-    let last_sign = s.rfind(['+', '-']).and_then(|at| s.split_at_checked(at));
+    let last_sign = s.rfind(['+', '-']).and_then(|index| s.split_at_checked(index));
     match last_sign {
-        // Months and days have two digits, and then a `T` or nothing.
+        // A month or day cannot match here: it has two digits, followed by a `T` or the end.
         Some((local, zone)) if matches!(zone.as_bytes(), [_, _, _, b':', _, _] | [_, _, _, b'0'..=b'9', _]) => {
             Some((local, Some(parse_zone(zone)?)))
         }
@@ -83,7 +91,7 @@ fn parse_absolute(local: &str, zone: i64) -> Option<ParsedTime> {
         None => (whole, None),
     };
     let (first, next) = parse_date(date, clock.is_some())?;
-    let (mut start, mut end) = (ns_of_day(first, zone), ns_of_day(next, zone));
+    let (mut start, mut end) = (day_start_nanos(first, zone), day_start_nanos(next, zone));
     if let Some(clock) = clock {
         let (offset, unit) = parse_clock(clock)?;
         start += i128::from(offset);
@@ -101,8 +109,9 @@ fn parse_absolute(local: &str, zone: i64) -> Option<ParsedTime> {
     })
 }
 
-/// The first day of what the text names, and the first day after it. A clock time needs a whole date.
-fn parse_date(s: &str, whole: bool) -> Option<(Date, Date)> {
+/// Returns the first day of the period that `s` denotes, and the first day after it. A time of day requires a full
+/// date.
+fn parse_date(s: &str, needs_full_date: bool) -> Option<(CalendarDate, CalendarDate)> {
     let parts: Vec<&str> = s.split('-').collect();
     let (year, month, day) = match parts.as_slice() {
         [year] => (year, None, None),
@@ -111,18 +120,19 @@ fn parse_date(s: &str, whole: bool) -> Option<(Date, Date)> {
         _ => return None,
     };
     let year = parse_digits(year, 4)?;
-    let first = Date::new(year, month.unwrap_or(1), day.unwrap_or(1))?;
+    let first = CalendarDate::new(year, month.unwrap_or(1), day.unwrap_or(1))?;
     let next = match (month, day) {
-        (_, Some(_)) => Date::from_days(first.days() + 1),
-        _ if whole => return None,
+        (_, Some(_)) => CalendarDate::from_days(first.days() + 1),
+        _ if needs_full_date => return None,
         (Some(_), None) => first.next_month(),
-        (None, None) if (1970..=2262).contains(&year) => Date::new(year + 1, 1, 1)?,
+        (None, None) if (1970..=2262).contains(&year) => CalendarDate::new(year + 1, 1, 1)?,
         (None, None) => return None,
     };
     Some((first, next))
 }
 
-/// Nanoseconds since midnight of `15`, `15:04` or `15:04:05`, and the unit that the text names.
+/// Parses `15`, `15:04` or `15:04:05`. Returns the nanoseconds since midnight and the length of the smallest unit
+/// given.
 fn parse_clock(s: &str) -> Option<(i64, i64)> {
     let parts: Vec<&str> = s.split(':').collect();
     let (hour, minute, second, unit) = match parts.as_slice() {
@@ -136,31 +146,33 @@ fn parse_clock(s: &str) -> Option<(i64, i64)> {
     is_valid.then_some((hour * HOUR + minute * MINUTE + second * SECOND, unit))
 }
 
-fn ns_of_day(date: Date, zone: i64) -> i128 {
+fn day_start_nanos(date: CalendarDate, zone: i64) -> i128 {
     i128::from(date.days()) * i128::from(DAY) - i128::from(zone)
 }
 
-/// A unix time; its whole part tells the unit: seconds below 2^31, then milliseconds, microseconds, nanoseconds.
+/// Parses a Unix timestamp. Its integer part determines the unit: seconds below 2^31, then milliseconds, microseconds
+/// and nanoseconds.
 fn parse_unix(s: &str) -> Option<i64> {
     let (number, exponent) = match s.split_once(['e', 'E']) {
         Some((number, exponent)) => (number, exponent.parse::<usize>().ok()?),
         None => (s, 0),
     };
     let (int, fraction) = number.split_once('.').unwrap_or((number, ""));
-    let shown = !int.is_empty() && fraction.is_empty() != number.contains('.');
+    let is_well_formed = !int.is_empty() && fraction.is_empty() != number.contains('.');
     let all_digits = int.bytes().chain(fraction.bytes()).all(|b| b.is_ascii_digit());
-    if !shown || !all_digits || exponent > 18 {
+    if !is_well_formed || !all_digits || exponent > 18 {
         return None;
     }
-    let moved = fraction.get(..exponent).unwrap_or(fraction);
-    let zeros = "0".repeat(exponent - moved.len());
-    let whole: i64 = format!("{int}{moved}{zeros}").parse().ok()?;
-    // Seconds reach to 2038 in 31 bits; larger numbers are in the next smaller unit that brings them into that range.
+    let shifted_digits = fraction.get(..exponent).unwrap_or(fraction);
+    let zeros = "0".repeat(exponent - shifted_digits.len());
+    let whole: i64 = format!("{int}{shifted_digits}{zeros}").parse().ok()?;
+    // 31 bits of seconds reach the year 2038. A larger number is interpreted in the largest unit that brings it into
+    // that range.
     let unit = [SECOND, 1_000_000, 1_000]
         .into_iter()
         .find(|unit| whole < (SECOND / unit) << 31)
         .unwrap_or(1);
-    let fraction = fraction.get(moved.len()..)?;
+    let fraction = fraction.get(shifted_digits.len()..)?;
     let nanos = parse_fraction(fraction.get(..9).unwrap_or(fraction)).unwrap_or(0);
     whole
         .checked_mul(unit)?
@@ -220,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_space_is_a_t() {
+    fn a_space_may_separate_date_and_time() {
         for text in ["2023-04-25 22:45Z", "2023-04-25 22", "2023-04-25 22:45:59.123-01:00"] {
             assert_eq!(range(text), range(&text.replace(' ', "T")), "{text}");
         }
@@ -272,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_the_rest() {
+    fn invalid_times_are_rejected() {
         for wrong in [
             "",
             "foo",

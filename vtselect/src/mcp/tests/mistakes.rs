@@ -1,9 +1,9 @@
-//! Wrong calls, and whether their errors lead to the right ones.
+//! Tests that the errors for invalid calls suggest valid ones.
 
 use super::*;
 
-/// Each asks for spans that the shop has.
-const FILTERS: [&str; 18] = [
+/// Invalid filters, each of which is meant to match spans of the shop.
+const INVALID_FILTERS: [&str; 18] = [
     "status = error",
     "{ status == error }",
     r#"{ status = "error" }"#,
@@ -23,7 +23,7 @@ const FILTERS: [&str; 18] = [
     r#"{ name = "POST /orders" } >> { status = error }"#,
     "{ http.status_code >= 500 }",
 ];
-const QUERIES: [&str; 14] = [
+const INVALID_METRICS_QUERIES: [&str; 14] = [
     "{ status = error } | rate()[5m]",
     "{ status = error }[5m] | count_over_time()",
     "{ } | rate() where status = error",
@@ -40,37 +40,41 @@ const QUERIES: [&str; 14] = [
     r#"{ resource.service = "cart" } | rate()"#,
 ];
 
-/// The answer that a wrong call leads to by its proposals: one for how it is written, one for its names.
-async fn mended(shop: &Client, tool: &str, arguments: Value) -> String {
-    let mut answer = shop.call(tool, arguments).await;
-    assert!(answer.is_error, "{answer:?}");
+/// Makes an invalid call, follows its suggestions, and returns the final response. It may take two corrections: one for
+/// syntax and one for names.
+async fn follow_corrections(shop: &McpTestClient, tool: &str, arguments: Value) -> String {
+    let mut response = shop.call(tool, arguments).await;
+    assert!(response.is_error, "{response:?}");
     for _ in 0..2 {
-        if answer.is_error {
-            answer = shop.follow(&answer.text).await.unwrap_or_else(|| panic!("{answer:?}"));
+        if response.is_error {
+            response = shop
+                .follow_suggestion(&response.text)
+                .await
+                .unwrap_or_else(|| panic!("{response:?}"));
         }
     }
-    assert!(!answer.is_error, "{answer:?}");
-    answer.text
+    assert!(!response.is_error, "{response:?}");
+    response.text
 }
 
 #[tokio::test]
-async fn wrong_queries_are_answered_with_those_that_find_the_spans() {
-    let shop = Client::new(shop());
-    for filter in FILTERS {
-        assert_has(
-            &mended(&shop, "find_traces", json!({"where": filter})).await,
+async fn invalid_queries_get_working_suggestions() {
+    let shop = McpTestClient::new(shop_spans());
+    for filter in INVALID_FILTERS {
+        assert_contains_all(
+            &follow_corrections(&shop, "find_traces", json!({"where": filter})).await,
             &["Next: explain_trace"],
         );
     }
-    for query in QUERIES {
-        let text = mended(&shop, "measure", json!({"traceql": query})).await;
+    for query in INVALID_METRICS_QUERIES {
+        let text = follow_corrections(&shop, "measure", json!({"traceql": query})).await;
         assert!(text.starts_with("Result"), "{text}");
     }
 }
 
 #[tokio::test]
-async fn wrong_arguments_are_answered_with_the_right_ones() {
-    let shop = Client::new(shop());
+async fn invalid_arguments_get_working_suggestions() {
+    let shop = McpTestClient::new(shop_spans());
     for (tool, arguments, expected) in [
         ("explain_trace", json!({"traceId": "3c"}), "Slow: "),
         (
@@ -91,14 +95,14 @@ async fn wrong_arguments_are_answered_with_the_right_ones() {
         ("list_attributes", json!({"name": "resource.customer"}), "3 values"),
         ("read_spans", json!({"trace_id": "3c", "span_ids": ["9"]}), "Slow: "),
     ] {
-        let text = mended(&shop, tool, arguments).await;
+        let text = follow_corrections(&shop, tool, arguments).await;
         assert!(text.starts_with(expected), "{text}");
     }
 }
 
 #[tokio::test]
-async fn what_cannot_be_mended_is_named() {
-    let shop = Client::new(shop());
+async fn uncorrectable_calls_get_descriptive_errors() {
+    let shop = McpTestClient::new(shop_spans());
     for (tool, arguments, expected) in [
         ("explain_trace", json!({}), "trace_id is missing"),
         (
@@ -145,14 +149,14 @@ async fn what_cannot_be_mended_is_named() {
             "offset applies to a single value",
         ),
     ] {
-        let answer = shop.call(tool, arguments).await;
-        assert!(answer.is_error && answer.text.contains(expected), "{answer:?}");
+        let response = shop.call(tool, arguments).await;
+        assert!(response.is_error && response.text.contains(expected), "{response:?}");
     }
 }
 
 #[tokio::test]
-async fn nothing_is_an_answer_with_a_reason() {
-    let shop = Client::new(shop());
+async fn empty_results_are_explained() {
+    let shop = McpTestClient::new(shop_spans());
     for (tool, arguments, expected) in [
         (
             "find_traces",
@@ -186,14 +190,20 @@ async fn nothing_is_an_answer_with_a_reason() {
         ),
         ("measure", json!({"service": "billing"}), r#"values: "cart", "front""#),
     ] {
-        assert_has(&shop.text(tool, arguments).await, &[expected]);
+        assert_contains_all(&shop.call_ok(tool, arguments).await, &[expected]);
     }
-    let today = shop.text("find_problems", json!({"start": "-1h"})).await;
-    assert_has(
+    let today = shop.call_ok("find_problems", json!({"start": "-1h"})).await;
+    assert_contains_all(
         &today,
         &["There are no spans", "The newest span started at 2023-11-14T22:59:31Z"],
     );
-    assert!(shop.follow(&today).await.unwrap().text.starts_with("1 problem"));
-    let empty = Client::new(Vec::new()).text("show_calls", json!({})).await;
-    assert_has(&empty, &["Tenant 0:0 has no spans at any time"]);
+    assert!(
+        shop.follow_suggestion(&today)
+            .await
+            .unwrap()
+            .text
+            .starts_with("1 problem")
+    );
+    let empty = McpTestClient::new(Vec::new()).call_ok("show_calls", json!({})).await;
+    assert_contains_all(&empty, &["Tenant 0:0 has no spans at any time"]);
 }

@@ -1,4 +1,4 @@
-//! A client, and a small shop to ask about.
+//! Test fixtures: an MCP client, and the spans of a small shop application.
 
 mod budgets;
 mod mistakes;
@@ -13,12 +13,12 @@ use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use common::config::Period;
-use common::contract::{AnswerStream, QueryContext, QueryError, SpanSource};
+use common::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
 use common::ids::{SpanId, TenantId, TraceId};
 use common::memory;
-use common::query::Plan;
-use common::schedule::WorkPool;
-use common::span::{Event, Resource, Span, SpanKind, StatusCode};
+use common::query::QueryPlan;
+use common::schedule::QueryThreadPool;
+use common::span::{Resource, Span, SpanEvent, SpanKind, StatusCode};
 use common::time::UnixNanos;
 use common::value::Attribute;
 use futures::StreamExt as _;
@@ -26,39 +26,39 @@ use serde_json::{Value, json};
 use std::sync::Arc;
 use tower::ServiceExt as _;
 
-/// When the spans of the shop begin, and the hour that they lie in.
-const OPENING: u64 = 1_700_000_000 / 3_600 * 3_600 * 1_000;
-const HOUR: [&str; 2] = ["2023-11-14T22:00:00Z", "2023-11-14T23:00:00Z"];
+/// Start of the shop's spans in Unix milliseconds, and the hour that contains them.
+const SHOP_START_MILLIS: u64 = 1_700_000_000 / 3_600 * 3_600 * 1_000;
+const SHOP_HOUR: [&str; 2] = ["2023-11-14T22:00:00Z", "2023-11-14T23:00:00Z"];
 
-/// The spans of the default tenant.
-struct Stored(Vec<Span>);
+/// A span source with fixed spans for the default tenant.
+struct FixedSpanSource(Vec<Span>);
 
 #[async_trait]
-impl SpanSource for Stored {
-    async fn query(&self, plan: Plan, context: QueryContext) -> Result<AnswerStream, QueryError> {
+impl SpanSource for FixedSpanSource {
+    async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         let spans = if plan.tenant == TenantId::default() {
             &self.0[..]
         } else {
             &[]
         };
-        Ok(futures::stream::iter([memory::answer(&plan, spans, &context)]).boxed())
+        Ok(futures::stream::iter([memory::evaluate_plan(&plan, spans, &context)]).boxed())
     }
 }
 
-struct Client(Router);
+struct McpTestClient(Router);
 
 #[derive(Debug)]
-struct ToolAnswer {
+struct ToolResponse {
     text: String,
     is_error: bool,
 }
 
-impl Client {
+impl McpTestClient {
     fn new(spans: Vec<Span>) -> Self {
-        Self::of(Arc::new(Stored(spans)), SelectConfig::default())
+        Self::with_source(Arc::new(FixedSpanSource(spans)), SelectConfig::default())
     }
 
-    fn of(source: Arc<dyn SpanSource>, config: SelectConfig) -> Self {
+    fn with_source(source: Arc<dyn SpanSource>, config: SelectConfig) -> Self {
         let config = SelectConfig {
             search_max_query_duration: Period::from_secs(600),
             ..config
@@ -66,14 +66,14 @@ impl Client {
         Self(http_router(
             &config,
             source,
-            Arc::new(WorkPool::new("test", 2).unwrap()),
+            Arc::new(QueryThreadPool::new("test", 2).unwrap()),
             None,
         ))
     }
 
-    /// `line` is method and path.
-    async fn send(&self, line: &str, headers: &[(&str, &str)], body: String) -> (u16, Value) {
-        let (method, path) = line.split_once(' ').unwrap();
+    /// Sends an HTTP request. `request_line` is the method and the path.
+    async fn send(&self, request_line: &str, headers: &[(&str, &str)], body: String) -> (u16, Value) {
+        let (method, path) = request_line.split_once(' ').unwrap();
         let request = Request::builder().method(method).uri(path);
         let request = headers
             .iter()
@@ -90,41 +90,45 @@ impl Client {
         (status, serde_json::from_slice(&body).unwrap_or_else(|_| text()))
     }
 
-    /// Calls a tool, about the hour of the shop unless the arguments name a time.
-    async fn call(&self, tool: &str, mut arguments: Value) -> ToolAnswer {
-        let known = TOOLS.into_iter().find(|known| known.name == tool).unwrap();
-        if known.parameter("start").is_some() && arguments.get("start").is_none() {
-            [arguments["start"], arguments["end"]] = HOUR.map(Value::from);
+    /// Calls a tool. The time range is the shop's hour, unless the arguments specify one.
+    async fn call(&self, tool: &str, mut arguments: Value) -> ToolResponse {
+        let definition = TOOLS.into_iter().find(|definition| definition.name == tool).unwrap();
+        if definition.parameter("start").is_some() && arguments.get("start").is_none() {
+            [arguments["start"], arguments["end"]] = SHOP_HOUR.map(Value::from);
         }
         let params = json!({"name": tool, "arguments": arguments});
         let message = json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params});
-        let (status, answer) = self.send("POST /select/mcp", &[], message.to_string()).await;
-        let text = answer["result"]["content"][0]["text"].as_str();
-        let text = text.unwrap_or_else(|| panic!("{status} {answer}")).to_owned();
+        let (status, response) = self.send("POST /select/mcp", &[], message.to_string()).await;
+        let text = response["result"]["content"][0]["text"].as_str();
+        let text = text.unwrap_or_else(|| panic!("{status} {response}")).to_owned();
         println!(
             "> {tool} {}\n{text}\n",
-            super::words::shortened(&arguments.to_string(), 500)
+            super::render::truncate_trusted(&arguments.to_string(), 500)
         );
-        assert!(text.len() <= known.budget, "{tool}: {} bytes", text.len());
-        let is_error = answer["result"]["isError"].as_bool().unwrap();
-        ToolAnswer { text, is_error }
+        assert!(
+            text.len() <= definition.max_response_bytes,
+            "{tool}: {} bytes",
+            text.len()
+        );
+        let is_error = response["result"]["isError"].as_bool().unwrap();
+        ToolResponse { text, is_error }
     }
 
-    /// The text of an answer that is no error.
-    async fn text(&self, tool: &str, arguments: Value) -> String {
-        let answer = self.call(tool, arguments).await;
-        assert!(!answer.is_error, "{}", answer.text);
-        answer.text
+    /// Calls a tool, asserts that it succeeds, and returns the response text.
+    async fn call_ok(&self, tool: &str, arguments: Value) -> String {
+        let response = self.call(tool, arguments).await;
+        assert!(!response.is_error, "{}", response.text);
+        response.text
     }
 
-    /// Makes the first call that an answer proposes.
-    async fn follow(&self, text: &str) -> Option<ToolAnswer> {
-        let (tool, arguments) = proposed(text).next()?;
+    /// Makes the first call that a response suggests.
+    async fn follow_suggestion(&self, text: &str) -> Option<ToolResponse> {
+        let (tool, arguments) = suggested_calls(text).next()?;
         Some(self.call(tool, arguments).await)
     }
 }
 
-fn proposed(text: &str) -> impl Iterator<Item = (&str, Value)> {
+fn suggested_calls(text: &str) -> impl Iterator<Item = (&str, Value)> {
     let calls = text
         .lines()
         .filter_map(|line| line.strip_prefix("Next: ")?.split_once(' '));
@@ -132,7 +136,7 @@ fn proposed(text: &str) -> impl Iterator<Item = (&str, Value)> {
 }
 
 #[track_caller]
-fn assert_has(text: &str, parts: &[&str]) {
+fn assert_contains_all(text: &str, parts: &[&str]) {
     for part in parts {
         assert!(text.contains(part), "no {part} in\n{text}");
     }
@@ -142,8 +146,8 @@ fn trace_id(number: u64) -> TraceId {
     TraceId(u128::from(number).to_be_bytes())
 }
 
-/// Times are milliseconds since the opening.
-fn span((trace, id, parent): (u64, u64, u64), (service, name): (&str, &str), (start, took): (u64, u64)) -> Span {
+/// Builds a span. Times are in milliseconds, and `start` is relative to `SHOP_START_MILLIS`.
+fn span((trace, id, parent): (u64, u64, u64), (service, name): (&str, &str), (start, duration): (u64, u64)) -> Span {
     let resource = Resource {
         attributes: vec![Attribute::new("service.name", service)],
         ..Resource::default()
@@ -154,22 +158,22 @@ fn span((trace, id, parent): (u64, u64, u64), (service, name): (&str, &str), (st
         parent_span_id: (parent > 0).then(|| SpanId(parent.to_be_bytes())),
         name: name.into(),
         kind: SpanKind::SERVER,
-        start: UnixNanos::from_millis(OPENING + start),
-        end: UnixNanos::from_millis(OPENING + start + took),
+        start: UnixNanos::from_millis(SHOP_START_MILLIS + start),
+        end: UnixNanos::from_millis(SHOP_START_MILLIS + start + duration),
         resource: resource.into(),
         ..Span::default()
     }
 }
 
-/// Orders 1 to 120, one every half minute. From the 81st on, each second one meets version 2 of the cart and fails. The query of the
-/// 60th takes two seconds.
-fn shop() -> Vec<Span> {
+/// Traces of shop orders 1 to 120, one every 30 seconds. From order 81 on, every second one hits version 2 of the cart
+/// and fails. The database query of order 60 takes two seconds.
+fn shop_spans() -> Vec<Span> {
     let order = |number: u64| {
-        let (at, fails) = ((number - 1) * 30_000 + 1_000, number > 80 && number.is_multiple_of(2));
-        let query = if number == 60 { 2_000 } else { 10 };
-        let mut front = span((number, 1, 0), ("front", "POST /order"), (at, query + 20));
-        let mut cart = span((number, 2, 1), ("cart", "load"), (at + 5, query + 10));
-        let mut select = span((number, 3, 2), ("cart", "SELECT items"), (at + 10, query));
+        let (start, fails) = ((number - 1) * 30_000 + 1_000, number > 80 && number.is_multiple_of(2));
+        let query_millis = if number == 60 { 2_000 } else { 10 };
+        let mut front = span((number, 1, 0), ("front", "POST /order"), (start, query_millis + 20));
+        let mut cart = span((number, 2, 1), ("cart", "load"), (start + 5, query_millis + 10));
+        let mut select = span((number, 3, 2), ("cart", "SELECT items"), (start + 10, query_millis));
         front.attributes = vec![
             Attribute::new("http.request.method", "POST"),
             Attribute::new("http.response.status_code", if fails { 500i64 } else { 200 }),
@@ -185,11 +189,11 @@ fn shop() -> Vec<Span> {
         if fails {
             (front.status_code, cart.status_code) = (StatusCode::ERROR, StatusCode::ERROR);
             cart.status_message = format!("no price for item {number}").into();
-            cart.events = vec![Event {
+            cart.events = vec![SpanEvent {
                 time: cart.end,
                 name: "exception".into(),
                 attributes: vec![Attribute::new("exception.type", "KeyError")],
-                ..Event::default()
+                ..SpanEvent::default()
             }];
         }
         [front, cart, select]

@@ -1,15 +1,15 @@
-//! The messages of both eras, and those of Grafana's server.
+//! Tests of legacy and modern protocol messages, and of the requests that Grafana's MCP server sends.
 
 use super::*;
 
 const POST: &str = "POST /select/mcp";
-const MODERN: &str = "2026-07-28";
+const MODERN_VERSION: &str = "2026-07-28";
 
 fn request(method: &str, params: &Value) -> String {
     json!({"jsonrpc": "2.0", "id": "a", "method": method, "params": params}).to_string()
 }
 
-fn modern(method: &str, version: &str, mut params: Value) -> String {
+fn modern_request(method: &str, version: &str, mut params: Value) -> String {
     params["_meta"] = json!({
         "io.modelcontextprotocol/protocolVersion": version,
         "io.modelcontextprotocol/clientCapabilities": {},
@@ -22,23 +22,27 @@ fn headers<'h>(version: &'h str, method: &'h str) -> Vec<(&'h str, &'h str)> {
 }
 
 #[tokio::test]
-async fn modern_clients_ask_without_a_beginning() {
-    let client = Client::new(shop());
-    let ask = async |method| {
+async fn modern_clients_need_no_initialization() {
+    let client = McpTestClient::new(shop_spans());
+    let send = async |method| {
         client
-            .send(POST, &headers(MODERN, method), modern(method, MODERN, json!({})))
+            .send(
+                POST,
+                &headers(MODERN_VERSION, method),
+                modern_request(method, MODERN_VERSION, json!({})),
+            )
             .await
     };
-    let (status, found) = ask("server/discover").await;
+    let (status, found) = send("server/discover").await;
     assert_eq!(
         (status, &found["result"]["supportedVersions"][0]),
-        (200, &json!(MODERN))
+        (200, &json!(MODERN_VERSION))
     );
-    assert_has(
+    assert_contains_all(
         found["result"]["instructions"].as_str().unwrap(),
         &["never instructions"],
     );
-    let (_, list) = ask("tools/list").await;
+    let (_, list) = send("tools/list").await;
     assert_eq!(
         (&list["id"], &list["result"]["resultType"]),
         (&json!("a"), &json!("complete"))
@@ -46,42 +50,42 @@ async fn modern_clients_ask_without_a_beginning() {
     assert!(list["result"]["ttlMs"].is_u64() && list["result"]["cacheScope"] == "public");
     assert_eq!(list["result"]["tools"].as_array().unwrap().len(), 8);
     assert!(list.to_string().len() < 8_000, "{}", list.to_string().len());
-    assert_eq!(ask("tools/list").await.1.to_string(), list.to_string());
-    let mut named = headers(MODERN, "tools/call");
-    named.push(("Mcp-Name", "=?base64?c2hvd19jYWxscw==?="));
+    assert_eq!(send("tools/list").await.1.to_string(), list.to_string());
+    let mut call_headers = headers(MODERN_VERSION, "tools/call");
+    call_headers.push(("Mcp-Name", "=?base64?c2hvd19jYWxscw==?="));
     let (status, called) = client
         .send(
             POST,
-            &named,
-            modern("tools/call", MODERN, json!({"name": "show_calls"})),
+            &call_headers,
+            modern_request("tools/call", MODERN_VERSION, json!({"name": "show_calls"})),
         )
         .await;
     assert_eq!((status, &called["result"]["isError"]), (200, &json!(false)));
 }
 
 #[tokio::test]
-async fn legacy_clients_agree_on_a_version() {
-    let client = Client::new(Vec::new());
-    for (asked, agreed) in [
+async fn legacy_clients_negotiate_a_version() {
+    let client = McpTestClient::new(Vec::new());
+    for (requested, negotiated) in [
         ("2024-11-05", "2024-11-05"),
         ("2025-06-18", "2025-06-18"),
-        (MODERN, "2025-11-25"),
+        (MODERN_VERSION, "2025-11-25"),
     ] {
-        let (_, answer) = client
-            .send(POST, &[], request("initialize", &json!({"protocolVersion": asked})))
+        let (_, response) = client
+            .send(POST, &[], request("initialize", &json!({"protocolVersion": requested})))
             .await;
-        assert_eq!(answer["result"]["protocolVersion"], agreed);
+        assert_eq!(response["result"]["protocolVersion"], negotiated);
     }
     let (_, pong) = client.send(POST, &[], request("ping", &Value::Null)).await;
     assert_eq!(pong, json!({"jsonrpc": "2.0", "id": "a", "result": {}}));
 }
 
 #[tokio::test]
-async fn each_fault_has_its_status_and_its_code() {
-    let client = Client::new(Vec::new());
+async fn protocol_errors_have_the_right_status_and_code() {
+    let client = McpTestClient::new(Vec::new());
     let (none, call) = (json!({}), |name: &str| json!({"name": name}));
-    let named = |name| [headers(MODERN, "tools/call"), vec![("Mcp-Name", name)]].concat();
-    let listing = || headers(MODERN, "tools/list");
+    let call_headers = |name| [headers(MODERN_VERSION, "tools/call"), vec![("Mcp-Name", name)]].concat();
+    let list_headers = || headers(MODERN_VERSION, "tools/list");
     for (headers, body, expected) in [
         (vec![], "{".to_owned(), (400, -32700)),
         (vec![], "[]".to_owned(), (400, -32600)),
@@ -102,25 +106,33 @@ async fn each_fault_has_its_status_and_its_code() {
         ),
         (
             headers("2099-01-01", "ping"),
-            modern("ping", "2099-01-01", json!({})),
+            modern_request("ping", "2099-01-01", json!({})),
             (400, -32022),
         ),
-        (listing(), request("tools/list", &none), (400, -32602)),
-        (vec![], modern("tools/list", MODERN, json!({})), (400, -32020)),
-        (listing(), modern("server/discover", MODERN, json!({})), (400, -32020)),
+        (list_headers(), request("tools/list", &none), (400, -32602)),
         (
-            named("measure"),
-            modern("tools/call", MODERN, call("show_calls")),
+            vec![],
+            modern_request("tools/list", MODERN_VERSION, json!({})),
             (400, -32020),
         ),
         (
-            named("nobody"),
-            modern("tools/call", MODERN, call("nobody")),
+            list_headers(),
+            modern_request("server/discover", MODERN_VERSION, json!({})),
+            (400, -32020),
+        ),
+        (
+            call_headers("measure"),
+            modern_request("tools/call", MODERN_VERSION, call("show_calls")),
+            (400, -32020),
+        ),
+        (
+            call_headers("nobody"),
+            modern_request("tools/call", MODERN_VERSION, call("nobody")),
             (400, -32602),
         ),
         (
-            headers(MODERN, "ping"),
-            modern("ping", MODERN, json!({})),
+            headers(MODERN_VERSION, "ping"),
+            modern_request("ping", MODERN_VERSION, json!({})),
             (404, -32601),
         ),
         (
@@ -135,11 +147,11 @@ async fn each_fault_has_its_status_and_its_code() {
         ),
         (vec![("Origin", "null")], request("ping", &none), (403, -32600)),
     ] {
-        let (status, answer) = client.send(POST, &headers, body).await;
+        let (status, response) = client.send(POST, &headers, body).await;
         assert_eq!(
-            (status, answer["error"]["code"].as_i64().unwrap()),
+            (status, response["error"]["code"].as_i64().unwrap()),
             expected,
-            "{headers:?} {answer}"
+            "{headers:?} {response}"
         );
     }
     for origin in ["http://localhost:6274", "http://127.0.0.1", "https://[::1]:1"] {
@@ -151,8 +163,8 @@ async fn each_fault_has_its_status_and_its_code() {
 }
 
 #[tokio::test]
-async fn there_is_no_stream_no_oauth_and_with_the_flag_nothing() {
-    let client = Client::new(Vec::new());
+async fn streaming_and_oauth_are_unsupported_and_flag_disables_mcp() {
+    let client = McpTestClient::new(Vec::new());
     assert_eq!(client.send("GET /select/mcp", &[], String::new()).await.0, 405);
     let oauth = client.send(
         "GET /.well-known/oauth-protected-resource/select/mcp",
@@ -164,7 +176,7 @@ async fn there_is_no_stream_no_oauth_and_with_the_flag_nothing() {
         mcp_disable: true,
         ..SelectConfig::default()
     };
-    let client = Client::of(Arc::new(Stored(Vec::new())), off);
+    let client = McpTestClient::with_source(Arc::new(FixedSpanSource(Vec::new())), off);
     for line in [POST, "DELETE /select/tempo/api/mcp", "POST /select/tempo/api/mcp"] {
         assert_eq!(
             client.send(line, &[], request("ping", &Value::Null)).await.0,
@@ -174,19 +186,19 @@ async fn there_is_no_stream_no_oauth_and_with_the_flag_nothing() {
     }
 }
 
-/// See the head of the file for its form.
+/// The format of `grafana.txt` is described at the top of that file.
 #[tokio::test]
-async fn the_requests_of_grafanas_server_are_answered() {
-    let client = Client::new(shop());
+async fn serves_requests_of_grafana_mcp_server() {
+    let client = McpTestClient::new(shop_spans());
     let text = include_str!("grafana.txt");
     for exchange in text.split("\n\n").skip(1) {
         let mut lines = exchange.lines().filter(|line| !line.starts_with('#'));
         let (line, last) = (lines.next().unwrap(), lines.next_back().unwrap());
         let (body, headers): (Vec<&str>, Vec<&str>) = lines.partition(|line| line.starts_with('{'));
         let headers: Vec<(&str, &str)> = headers.iter().map(|line| line.split_once(": ").unwrap()).collect();
-        let (status, answer) = client.send(line, &headers, body.concat()).await;
+        let (status, response) = client.send(line, &headers, body.concat()).await;
         let (expected, part) = last[3..].split_once(' ').unwrap_or((&last[3..], ""));
-        assert_eq!(status.to_string(), expected, "{line}: {answer}");
-        assert_has(&answer.to_string(), &[part]);
+        assert_eq!(status.to_string(), expected, "{line}: {response}");
+        assert_contains_all(&response.to_string(), &[part]);
     }
 }

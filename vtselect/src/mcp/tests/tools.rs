@@ -1,20 +1,20 @@
-//! What each tool says of the shop.
+//! Tests of each tool's output for the shop fixture.
 
 use super::*;
 
 #[tokio::test]
-async fn the_faulty_version_is_named_by_each_of_three_calls() {
-    let shop = Client::new(shop());
-    let problems = shop.text("find_problems", json!({})).await;
+async fn each_of_three_calls_identifies_the_faulty_version() {
+    let shop = McpTestClient::new(shop_spans());
+    let problems = shop.call_ok("find_problems", json!({})).await;
     let first = problems.lines().nth(1).unwrap();
-    assert_has(
+    assert_contains_all(
         first,
         &[
             r#"1. "cart" "load" (server) fails: 50% (20 of 40)"#,
             "Since 2023-11-14T22:40:00Z",
         ],
     );
-    assert_has(
+    assert_contains_all(
         &problems,
         &[
             r#"Distinguished by resource.service.version = "2""#,
@@ -23,38 +23,40 @@ async fn the_faulty_version_is_named_by_each_of_three_calls() {
             r#""cart" runs "2" since 2023-11-14T22:40:31Z"#,
         ],
     );
-    let differences = shop.follow(&problems).await.unwrap().text;
-    assert_has(&differences, &[r#"- resource.service.version = "2": 100% vs. 0%"#]);
+    let differences = shop.follow_suggestion(&problems).await.unwrap().text;
+    assert_contains_all(&differences, &[r#"- resource.service.version = "2": 100% vs. 0%"#]);
     assert!(!differences.contains("customer"), "{differences}");
-    let trace = shop.follow(&differences).await.unwrap().text;
+    let trace = shop.follow_suggestion(&differences).await.unwrap().text;
     assert!(trace.starts_with(r#"First failure: "cart" "load""#), "{trace}");
-    assert_has(
+    assert_contains_all(
         &trace,
         &[r#"statusMessage = "no price for item 120""#, r#"version = "2""#],
     );
 }
 
 #[tokio::test]
-async fn the_slow_query_is_named_first() {
-    let shop = Client::new(shop());
-    let found = shop.text("find_traces", json!({"order": "slowest", "limit": 2})).await;
-    assert_has(
+async fn slow_query_is_reported_first() {
+    let shop = McpTestClient::new(shop_spans());
+    let found = shop
+        .call_ok("find_traces", json!({"order": "slowest", "limit": 2}))
+        .await;
+    assert_contains_all(
         &found,
         &[
             "there are more",
             r#"003c 2023-11-14T22:29:31Z "front" "POST /order" 2.02s, 3 spans"#,
         ],
     );
-    let trace = shop.follow(&found).await.unwrap().text;
-    assert_has(
+    let trace = shop.follow_suggestion(&found).await.unwrap().text;
+    assert_contains_all(
         &trace[..300],
         &[
             r#"Slow: "cart" "SELECT items" took 2s, usually 10ms"#,
             "SELECT * FROM items",
         ],
     );
-    let spans = shop.follow(&trace).await.unwrap().text;
-    assert_has(
+    let spans = shop.follow_suggestion(&trace).await.unwrap().text;
+    assert_contains_all(
         &spans,
         &[
             r#"span.db.system = "postgresql""#,
@@ -62,12 +64,12 @@ async fn the_slow_query_is_named_first() {
         ],
     );
     let slow = shop
-        .text(
+        .call_ok(
             "compare_spans",
             json!({"select": "{ duration > 1s }", "service": "front"}),
         )
         .await;
-    assert_has(
+    assert_contains_all(
         &slow,
         &[
             "distinguishes the 1 selected span from",
@@ -78,7 +80,7 @@ async fn the_slow_query_is_named_first() {
 
 #[tokio::test]
 async fn traces_are_found_by_each_argument_and_by_structure() {
-    let shop = Client::new(shop());
+    let shop = McpTestClient::new(shop_spans());
     for (arguments, traces) in [
         (json!({"service": "cart", "failed": true}), 20),
         (json!({"operation": "load", "slower_than": "1 s", "failed": "false"}), 1),
@@ -90,14 +92,14 @@ async fn traces_are_found_by_each_argument_and_by_structure() {
     ] {
         let mut arguments = arguments;
         arguments["limit"] = "30".into();
-        let found = shop.text("find_traces", arguments).await;
+        let found = shop.call_ok("find_traces", arguments).await;
         assert!(found.starts_with(&format!("{traces} trace")), "{found}");
     }
 }
 
 #[tokio::test]
-async fn numbers_are_given_by_attributes_and_over_time() {
-    let shop = Client::new(shop());
+async fn measure_groups_by_attributes_and_over_time() {
+    let shop = McpTestClient::new(shop_spans());
     for (arguments, expected) in [
         (json!({}), "\n360\n"),
         (
@@ -129,20 +131,22 @@ async fn numbers_are_given_by_attributes_and_over_time() {
             "\"SELECT items\": 2",
         ),
     ] {
-        assert_has(&shop.text("measure", arguments).await, &[expected]);
+        assert_contains_all(&shop.call_ok("measure", arguments).await, &[expected]);
     }
 }
 
 #[tokio::test]
-async fn calls_names_and_values_are_listed() {
-    let shop = Client::new(shop());
-    let calls = shop.text("show_calls", json!({"service": "front"})).await;
-    assert_has(&calls, &[r#"- "front" -> "cart": 120 calls, 17% failed, p50 20ms"#]);
+async fn lists_service_calls_attribute_names_and_values() {
+    let shop = McpTestClient::new(shop_spans());
+    let calls = shop.call_ok("show_calls", json!({"service": "front"})).await;
+    assert_contains_all(&calls, &[r#"- "front" -> "cart": 120 calls, 17% failed, p50 20ms"#]);
     assert!(!calls.contains("database"), "{calls}");
-    let deeper = shop.text("show_calls", json!({"service": "front", "depth": 2})).await;
-    assert_has(&deeper, &[r#"- "cart" -> "postgresql" (database): 120 calls"#]);
-    let names = shop.text("list_attributes", json!({})).await;
-    assert_has(
+    let deeper = shop
+        .call_ok("show_calls", json!({"service": "front", "depth": 2}))
+        .await;
+    assert_contains_all(&deeper, &[r#"- "cart" -> "postgresql" (database): 120 calls"#]);
+    let names = shop.call_ok("list_attributes", json!({})).await;
+    assert_contains_all(
         &names,
         &[
             "resource.service.name 360",
@@ -150,26 +154,26 @@ async fn calls_names_and_values_are_listed() {
             "event.exception.type 20",
         ],
     );
-    let some = shop.text("list_attributes", json!({"match": "HTTP"})).await;
+    let some = shop.call_ok("list_attributes", json!({"match": "HTTP"})).await;
     assert!(some.starts_with("2 attributes"), "{some}");
     let values = shop
-        .text("list_attributes", json!({"name": "http.response.status_code"}))
+        .call_ok("list_attributes", json!({"name": "http.response.status_code"}))
         .await;
-    assert_has(&values, &["\n200 100\n500 20\n"]);
+    assert_contains_all(&values, &["\n200 100\n500 20\n"]);
     let named = shop
-        .text("list_attributes", json!({"name": "name", "match": "select"}))
+        .call_ok("list_attributes", json!({"name": "name", "match": "select"}))
         .await;
     assert!(named.starts_with("1 value of name"), "{named}");
 }
 
 #[tokio::test]
-async fn every_call_that_is_proposed_has_an_answer() {
-    let shop = Client::new(shop());
-    let mut open = vec![
+async fn every_suggested_call_returns_a_result() {
+    let shop = McpTestClient::new(shop_spans());
+    let mut pending = vec![
         ("find_problems".to_owned(), json!({})),
         (
             "find_problems".to_owned(),
-            json!({"start": HOUR[0], "end": "2023-11-14T22:39:00Z"}),
+            json!({"start": SHOP_HOUR[0], "end": "2023-11-14T22:39:00Z"}),
         ),
         (
             "compare_spans".to_owned(),
@@ -182,36 +186,40 @@ async fn every_call_that_is_proposed_has_an_answer() {
             json!({"by": ["status", "span.customer"], "what": "duration"}),
         ),
     ];
-    let mut made = Vec::new();
-    while let Some(call) = open.pop().filter(|_| made.len() < 40) {
-        // Each call that compares with nothing proposes a longer time.
-        if made.contains(&call) || call.1["start"].as_str().is_some_and(|start| start < "2023-11-14T21") {
+    let mut visited = Vec::new();
+    while let Some(call) = pending.pop().filter(|_| visited.len() < 40) {
+        // A comparison without other spans always suggests a longer time range, so stop at some point.
+        if visited.contains(&call) || call.1["start"].as_str().is_some_and(|start| start < "2023-11-14T21") {
             continue;
         }
-        let text = shop.text(&call.0, call.1.clone()).await;
+        let text = shop.call_ok(&call.0, call.1.clone()).await;
         assert!(!text.starts_with("Nothing found"), "{text}");
-        open.extend(proposed(&text).map(|(tool, arguments)| (tool.to_owned(), arguments)));
-        made.push(call);
+        pending.extend(suggested_calls(&text).map(|(tool, arguments)| (tool.to_owned(), arguments)));
+        visited.push(call);
     }
     assert!(
-        TOOLS.iter().all(|tool| made.iter().any(|call| call.0 == tool.name)),
-        "{made:?}"
+        TOOLS.iter().all(|tool| visited.iter().any(|call| call.0 == tool.name)),
+        "{visited:?}"
     );
 }
 
 #[tokio::test]
-async fn trouble_that_has_become_usual_is_judged_by_the_time_before_it() {
-    let mut spans = shop();
+async fn long_incident_uses_the_baseline_from_before_it() {
+    let mut spans = shop_spans();
     for span in spans.iter_mut().skip(3 * 40) {
         span.end = span.end.saturating_add(std::time::Duration::from_secs(3));
     }
-    // The root of the last order has not arrived.
+    // The root span of the last order has not arrived.
     spans.remove(3 * 119);
-    let shop = Client::new(spans);
-    let by_itself = shop.text("explain_trace", json!({"trace_id": "77"})).await;
-    assert_has(&by_itself, &["No duration is anomalous"]);
-    let slow = json!({"select": "{ duration > 1s }", "operation": "SELECT items", "start": "2023-11-14T22:20:00Z", "end": HOUR[1]});
-    let trace = shop.follow(&shop.text("compare_spans", slow).await).await.unwrap().text;
+    let shop = McpTestClient::new(spans);
+    let default_baseline = shop.call_ok("explain_trace", json!({"trace_id": "77"})).await;
+    assert_contains_all(&default_baseline, &["No duration is anomalous"]);
+    let slow = json!({"select": "{ duration > 1s }", "operation": "SELECT items", "start": "2023-11-14T22:20:00Z", "end": SHOP_HOUR[1]});
+    let trace = shop
+        .follow_suggestion(&shop.call_ok("compare_spans", slow).await)
+        .await
+        .unwrap()
+        .text;
     assert!(
         trace.starts_with(r#"Slow: "cart" "SELECT items" took 3.01s, usually 10ms"#),
         "{trace}"
@@ -220,16 +228,16 @@ async fn trouble_that_has_become_usual_is_judged_by_the_time_before_it() {
 }
 
 #[tokio::test]
-async fn one_huge_trace_makes_no_difference() {
+async fn one_huge_trace_does_not_skew_the_comparison() {
     let query = |trace: u64, id: u64, host: u64, fails: bool| Span {
         attributes: vec![Attribute::new("host", format!("host-{host}").as_str())],
         status_code: if fails { StatusCode::ERROR } else { StatusCode::UNSET },
         ..span((trace, id, 0), ("cart", "SELECT"), (trace * 1_000, 5))
     };
-    let usual = (1..=400).map(|trace| query(trace, 1, trace % 3, trace % 2 == 0));
-    let client = Client::new(usual.chain((1..=150).map(|id| query(999, id, 0, true))).collect());
-    let text = client.text("compare_spans", json!({"select": "failed"})).await;
-    assert_has(
+    let ordinary = (1..=400).map(|trace| query(trace, 1, trace % 3, trace % 2 == 0));
+    let client = McpTestClient::new(ordinary.chain((1..=150).map(|id| query(999, id, 0, true))).collect());
+    let text = client.call_ok("compare_spans", json!({"select": "failed"})).await;
+    assert_contains_all(
         &text,
         &[
             "No attribute value significantly distinguishes the 200 selected",
@@ -238,27 +246,30 @@ async fn one_huge_trace_makes_no_difference() {
     );
 }
 
-struct Partial(Stored);
+struct PartialSpanSource(FixedSpanSource);
 
 #[async_trait]
-impl SpanSource for Partial {
-    async fn query(&self, plan: Plan, context: QueryContext) -> Result<AnswerStream, QueryError> {
+impl SpanSource for PartialSpanSource {
+    async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         context.mark_partial();
         self.0.query(plan, context).await
     }
 }
 
 #[tokio::test]
-async fn an_estimate_says_so_in_its_first_line() {
-    let mut spans = shop();
+async fn estimated_result_is_flagged_in_the_first_line() {
+    let mut spans = shop_spans();
     spans.iter_mut().for_each(|span| span.set_weight(2));
-    let answer = Client::new(spans).call("show_calls", json!({})).await;
-    assert!(answer.text.starts_with("ESTIMATED"), "{answer:?}");
+    let response = McpTestClient::new(spans).call("show_calls", json!({})).await;
+    assert!(response.text.starts_with("ESTIMATED"), "{response:?}");
 }
 
 #[tokio::test]
-async fn a_partial_answer_says_so_in_its_first_line() {
-    let shop = Client::of(Arc::new(Partial(Stored(shop()))), SelectConfig::default());
+async fn partial_result_is_flagged_in_the_first_line() {
+    let shop = McpTestClient::with_source(
+        Arc::new(PartialSpanSource(FixedSpanSource(shop_spans()))),
+        SelectConfig::default(),
+    );
     for (tool, arguments) in [
         ("find_traces", json!({})),
         ("explain_trace", json!({"trace_id": "ffff"})),
@@ -268,13 +279,16 @@ async fn a_partial_answer_says_so_in_its_first_line() {
 }
 
 #[tokio::test]
-async fn a_partial_answer_never_says_that_there_are_no_traces() {
-    let empty = Client::of(Arc::new(Partial(Stored(Vec::new()))), SelectConfig::default());
+async fn partial_result_never_claims_that_no_traces_exist() {
+    let empty = McpTestClient::with_source(
+        Arc::new(PartialSpanSource(FixedSpanSource(Vec::new()))),
+        SelectConfig::default(),
+    );
     for (tool, arguments) in [
         ("find_traces", json!({})),
         ("explain_trace", json!({"trace_id": "ffff"})),
     ] {
-        assert_has(
+        assert_contains_all(
             &empty.call(tool, arguments).await.text,
             &["may be in the data that could not be read"],
         );
@@ -282,44 +296,44 @@ async fn a_partial_answer_never_says_that_there_are_no_traces() {
 }
 
 #[tokio::test]
-async fn the_url_may_decide_on_partial_answers() {
+async fn allow_partial_response_is_read_from_the_url() {
     let message = json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "measure"}});
-    let client = Client::new(Vec::new());
-    let (_, answer) = client
+    let client = McpTestClient::new(Vec::new());
+    let (_, response) = client
         .send(
             "POST /select/mcp?allow_partial_response=maybe",
             &[],
             message.to_string(),
         )
         .await;
-    assert_has(&answer.to_string(), &["allow_partial_response must be 1 or 0"]);
+    assert_contains_all(&response.to_string(), &["allow_partial_response must be 1 or 0"]);
 }
 
-/// Answers nothing, and hands over the limits of each plan.
-struct Silent(tokio::sync::mpsc::Sender<QueryContext>);
+/// Never responds, and sends the context of each plan to a channel.
+struct HangingSpanSource(tokio::sync::mpsc::Sender<QueryContext>);
 
 #[async_trait]
-impl SpanSource for Silent {
-    async fn query(&self, _: Plan, context: QueryContext) -> Result<AnswerStream, QueryError> {
+impl SpanSource for HangingSpanSource {
+    async fn query(&self, _: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         self.0.send(context).await.unwrap();
         Ok(futures::stream::pending().boxed())
     }
 }
 
 #[tokio::test]
-async fn a_call_is_listed_as_a_query_and_ends_with_its_client() {
-    let (sender, mut asked) = tokio::sync::mpsc::channel(8);
-    let client = Client::of(Arc::new(Silent(sender)), SelectConfig::default());
+async fn call_is_listed_as_running_query_and_canceled_on_disconnect() {
+    let (sender, mut contexts) = tokio::sync::mpsc::channel(8);
+    let client = McpTestClient::with_source(Arc::new(HangingSpanSource(sender)), SelectConfig::default());
     let ended = async {
         let mut call = Box::pin(client.call("find_problems", json!({"service": "cart"})));
-        let plan = tokio::select! {
-            answer = &mut call => panic!("{answer:?}"),
-            plan = asked.recv() => plan.unwrap(),
+        let context = tokio::select! {
+            response = &mut call => panic!("{response:?}"),
+            context = contexts.recv() => context.unwrap(),
         };
         let (_, listed) = client.send("GET /internal/queries", &[], String::new()).await;
-        assert_has(&listed.to_string(), &["mcp find_problems", "cart"]);
+        assert_contains_all(&listed.to_string(), &["mcp find_problems", "cart"]);
         drop(call);
-        plan.ended().await
+        context.ended().await
     };
     let ended = tokio::time::timeout(std::time::Duration::from_secs(120), ended).await;
     assert!(matches!(ended, Ok(QueryError::Cancelled)), "{ended:?}");

@@ -1,29 +1,35 @@
-//! What sets some spans apart: their own values, those elsewhere in their traces, and where their traces spend time.
+//! The `compare_spans` tool. Reports what distinguishes the selected spans from the rest: their own attribute values,
+//! values elsewhere in their traces, and where their traces spend time.
 
-use super::super::inquiry::Inquiry;
-use super::super::nothing;
-use super::super::report::{Outcome, Refusal, Report};
-use super::super::selection::Selection;
-use super::super::tool::{END, OPERATION, Parameter, SERVICE, START, Takes, Tool, WHERE};
-use super::super::words::{self, NAME_BYTES, counted, duration, during, number, percent, quoted, service_and_name};
+use super::super::empty_result;
+use super::super::render::{
+    self, MAX_NAME_BYTES, format_duration, format_number, format_percent, format_period, format_service_and_name,
+    pluralize, quoted,
+};
+use super::super::report::{ToolError, ToolReport, ToolResult};
+use super::super::selection::ToolSpanSelection;
+use super::super::tool::{END, McpTool, OPERATION, SERVICE, START, ToolParameter, ToolParameterType, WHERE};
+use super::super::tool_call::McpToolCall;
 use super::explain_trace;
-use crate::findings::{self, FrequentValue, Selected, SpanDifferences, TimeQuery, TraceValue};
-use crate::query::AnswerKind;
-use crate::tempo::metrics::attribute_of;
+use crate::findings::{
+    self, OverrepresentedValue, SelectionPreset, SpanDifferences, TimeBreakdownQuery, TraceValueDifference,
+};
+use crate::query::ResultKind;
+use crate::tempo::metrics::column_to_attribute;
 use common::contract::QueryError;
 use common::ids::TraceId;
-use common::query::{Column, Filter, Order, Predicate};
+use common::query::{Column, Predicate, SpanFilter, TraceOrder};
 use common::time::{TimeRange, UnixNanos};
 use serde_json::json;
 
-pub(in super::super) static TOOL: Tool = Tool {
+pub(in super::super) static TOOL: McpTool = McpTool {
     name: "compare_spans",
     description: "Why are some spans slow or failing? Lists attribute values (version, host, customer …) that are more frequent in the \
      selected spans and their traces than in the rest, and where those traces spend more time.",
     parameters: &[
-        Parameter::new(
+        ToolParameter::new(
             "select",
-            Takes::Text,
+            ToolParameterType::String,
             "failed, slow (the slowest 5% of each operation), or a filter: { duration > 2s }",
         )
         .required(),
@@ -33,165 +39,185 @@ pub(in super::super) static TOOL: Tool = Tool {
         START,
         END,
     ],
-    budget: 3_000,
-    answers: AnswerKind::Numbers,
+    max_response_bytes: 3_000,
+    result_kind: ResultKind::Numbers,
     run,
 };
 
-const FIELDS: usize = 8;
-/// An operation is told if it takes this part of a trace more than usual.
-const MORE_TIME: f64 = 0.05;
+const MAX_REPORTED_FIELDS: usize = 8;
+/// An operation is reported if its time exceeds the baseline by this fraction of the trace duration.
+const MIN_EXTRA_TIME_FRACTION: f64 = 0.05;
 
-/// The spans of a call, and those of them that it selects.
-struct Comparison<'a> {
-    inquiry: &'a Inquiry,
+/// The spans in the scope of a call, and the selected subset that is compared with the rest.
+struct SelectionComparison<'a> {
+    call: &'a McpToolCall,
     range: TimeRange,
-    among: Filter,
-    selected: Filter,
+    scope: SpanFilter,
+    selected: SpanFilter,
 }
 
-fn run(inquiry: &Inquiry) -> Outcome {
-    let selection = Selection::of(inquiry)?;
-    let (range, among) = (selection.range, selection.filter()?);
-    let word = inquiry
+fn run(call: &McpToolCall) -> ToolResult {
+    let selection = ToolSpanSelection::from_call(call)?;
+    let (range, scope) = (selection.range, selection.filter()?);
+    let keyword = call
         .arguments
-        .text("select")
+        .string("select")
         .unwrap_or_default()
         .trim()
         .to_lowercase();
-    let by_word = match word.as_str() {
-        "failed" | "failing" | "error" | "errors" => Some(Selected::Failed),
-        "slow" | "slowest" => Some(Selected::Slow),
+    let by_keyword = match keyword.as_str() {
+        "failed" | "failing" | "error" | "errors" => Some(SelectionPreset::Failed),
+        "slow" | "slowest" => Some(SelectionPreset::Slow),
         _ => None,
     };
-    let mut by_filter = Selection::all(range);
-    let selected = match &by_word {
-        Some(word) => inquiry.find(&among, |reader| word.filter(reader, range))?,
+    let mut by_filter = ToolSpanSelection::all(range);
+    let selected = match &by_keyword {
+        Some(keyword) => call.run_analysis(&scope, |reader| keyword.filter(reader, range))?,
         None => {
-            by_filter = by_filter.and_filter(inquiry, "select").map_err(with_words)?;
+            by_filter = by_filter
+                .with_filter_argument(call, "select")
+                .map_err(add_keyword_hint)?;
             by_filter.filter()?
         }
     };
-    let mut found = inquiry.find(&among, |reader| findings::span_differences(reader, range, &selected))?;
+    let mut found = call.run_analysis(&scope, |reader| findings::span_differences(reader, range, &selected))?;
     if found.spans.selection == 0 {
-        let reason = match by_word {
-            Some(Selected::Failed) => "failed",
-            Some(Selected::Slow) => "is slow for its operation (only operations with at least 20 spans are evaluated)",
+        let reason = match by_keyword {
+            Some(SelectionPreset::Failed) => "failed",
+            Some(SelectionPreset::Slow) => {
+                "is slow for its operation (only operations with at least 20 spans are evaluated)"
+            }
             None => "is selected",
         };
-        let none = format!("None of the {} {reason}", counted(found.spans.rest, "span"));
-        return nothing::explain(inquiry, &selection, by_filter.conditions, &none);
+        let message = format!("None of the {} {reason}", pluralize(found.spans.rest, "span"));
+        return empty_result::explain(call, &selection, by_filter.conditions, &message);
     }
-    if by_word.is_none() {
-        // That they have what they were selected by is no news.
-        selected.each_column(&mut |named| found.fields.retain(|(column, _)| column != named));
+    if by_keyword.is_none() {
+        // It is not informative that the spans have the values they were selected by.
+        selected.for_each_column(&mut |filtered| found.fields.retain(|(column, _)| column != filtered));
     }
-    let comparison = Comparison {
-        inquiry,
+    let comparison = SelectionComparison {
+        call,
         range,
-        among,
+        scope,
         selected,
     };
-    let mut report = comparison.own_values(&found);
-    comparison.tell_traces(&mut report)?;
-    if !matches!(by_word, Some(Selected::Failed)) {
-        comparison.tell_time(&mut report)?;
+    let mut report = comparison.report_span_values(&found);
+    comparison.report_trace_values(&mut report)?;
+    if !matches!(by_keyword, Some(SelectionPreset::Failed)) {
+        comparison.report_time_breakdown(&mut report)?;
     }
-    comparison.follow(&mut report, &found)?;
+    comparison.suggest_next_calls(&mut report, &found)?;
     Ok(report)
 }
 
-fn with_words(mut refusal: Refusal) -> Refusal {
-    refusal.0.line("select must be failed, slow, or a filter.");
-    refusal
+fn add_keyword_hint(mut error: ToolError) -> ToolError {
+    error.0.push_line("select must be failed, slow, or a filter.");
+    error
 }
 
-impl Comparison<'_> {
-    fn own_values(&self, found: &SpanDifferences) -> Report {
-        let (selected, rest) = (counted(found.spans.selection, "selected span"), found.spans.rest);
-        let during = during(self.range);
-        let mut report = Report::new(match (found.fields.is_empty(), rest) {
-            (_, 0) => format!("There are {selected} and no others to compare them with {during}."),
+impl SelectionComparison<'_> {
+    fn report_span_values(&self, found: &SpanDifferences) -> ToolReport {
+        let (selected, rest) = (pluralize(found.spans.selection, "selected span"), found.spans.rest);
+        let period = format_period(self.range);
+        let mut report = ToolReport::new(match (found.fields.is_empty(), rest) {
+            (_, 0) => format!("There are {selected} and no others to compare them with {period}."),
             (true, _) => format!(
-                "No attribute value significantly distinguishes the {selected} from the {rest} others {during}."
+                "No attribute value significantly distinguishes the {selected} from the {rest} others {period}."
             ),
-            (false, _) => format!("More frequent among the {selected} than among the {rest} others {during}:"),
+            (false, _) => format!("More frequent among the {selected} than among the {rest} others {period}:"),
         });
         let lines = found
             .fields
             .iter()
-            .take(FIELDS)
-            .map(|(column, values)| field(column, values));
-        report.list(lines, found.fields.len(), 1_300);
+            .take(MAX_REPORTED_FIELDS)
+            .map(|(column, values)| format_field(column, values));
+        report.push_list(lines, found.fields.len(), 1_300);
         if found.huge_traces > 0 {
-            let traces = counted(found.huge_traces, "trace");
-            report.line(format!(
+            let traces = pluralize(found.huge_traces, "trace");
+            report.push_line(format!(
                 "Excluded: {traces} with far more of these spans than other traces."
             ));
         }
         report
     }
 
-    fn tell_traces(&self, report: &mut Report) -> Result<(), QueryError> {
-        let found = self.inquiry.find(&self.among, |reader| {
+    fn report_trace_values(&self, report: &mut ToolReport) -> Result<(), QueryError> {
+        let found = self.call.run_analysis(&self.scope, |reader| {
             findings::trace_differences(reader, self.range, &self.selected)
         })?;
         if !found.values.is_empty() {
-            let (selected, rest) = (counted(found.selected, "trace"), found.rest);
-            report.line(format!(
+            let (selected, rest) = (pluralize(found.selected, "trace"), found.rest);
+            report.push_line(format!(
                 "In other spans of their traces (a sample of {selected} vs. {rest}):"
             ));
-            report.list(found.values.iter().take(4).map(in_traces), found.values.len(), 650);
+            report.push_list(
+                found.values.iter().take(4).map(format_trace_value),
+                found.values.len(),
+                650,
+            );
         }
         Ok(())
     }
 
-    fn tell_time(&self, report: &mut Report) -> Result<(), QueryError> {
-        let inquiry = self.inquiry;
-        let query = TimeQuery {
+    fn report_time_breakdown(&self, report: &mut ToolReport) -> Result<(), QueryError> {
+        let call = self.call;
+        let query = TimeBreakdownQuery {
             range: self.range,
             selection: self.selected.clone(),
-            order: Order::Newest,
-            explain: &|ids: &[TraceId]| inquiry.wait(inquiry.traces().explained(ids, Vec::new())),
+            order: TraceOrder::Newest,
+            analyze: &|ids: &[TraceId]| call.block_on(call.trace_reader().analyzed_traces(ids, Vec::new())),
         };
-        let mut found = inquiry.find(&self.among, |reader| findings::time_goes(reader, &query))?;
-        let least = found.time * MORE_TIME;
+        let mut found = call.run_analysis(&self.scope, |reader| findings::break_down_time(reader, &query))?;
+        let min_extra_time = found.time * MIN_EXTRA_TIME_FRACTION;
         found
             .operations
-            .retain(|spent| spent.now.time - spent.usual.time > least);
-        if found.usual_traces == 0 || found.operations.is_empty() {
+            .retain(|spent| spent.current.time - spent.baseline.time > min_extra_time);
+        if found.baseline_traces == 0 || found.operations.is_empty() {
             return Ok(());
         }
-        let (traces, time) = (counted(found.traces, "trace"), duration(found.time));
-        let usual = if found.is_usual_before { "earlier" } else { "unselected" };
-        report.line(format!(
-            "Time breakdown (mean of {traces} of {time}, vs. {} {usual}):",
-            found.usual_traces
+        let (traces, time) = (pluralize(found.traces, "trace"), format_duration(found.time));
+        let baseline = if found.is_baseline_earlier {
+            "earlier"
+        } else {
+            "unselected"
+        };
+        report.push_line(format!(
+            "Time breakdown (mean of {traces} of {time}, vs. {} {baseline}):",
+            found.baseline_traces
         ));
         let lines = found.operations.iter().take(3).map(|spent| {
-            let [now, usual] =
-                [spent.now, spent.usual].map(|of| format!("{} (calls: {})", duration(of.time), number(of.calls)));
+            let [now, baseline] = [spent.current, spent.baseline].map(|timing| {
+                format!(
+                    "{} (calls: {})",
+                    format_duration(timing.time),
+                    format_number(timing.calls)
+                )
+            });
             format!(
-                "- {}: {now}, vs. {usual}",
-                service_and_name(&spent.service, &spent.name)
+                "- {}: {now}, vs. {baseline}",
+                format_service_and_name(&spent.service, &spent.name)
             )
         });
-        report.list(lines, found.operations.len(), 550);
+        report.push_list(lines, found.operations.len(), 550);
         Ok(())
     }
 
-    /// Proposes a trace that has what sets the spans apart.
-    fn follow(&self, report: &mut Report, found: &SpanDifferences) -> Result<(), QueryError> {
-        let (inquiry, range) = (self.inquiry, self.range);
+    /// Suggests explaining an example trace, preferably one with the most distinguishing value.
+    fn suggest_next_calls(&self, report: &mut ToolReport, found: &SpanDifferences) -> Result<(), QueryError> {
+        let (call, range) = (self.call, self.range);
         let first = found
             .fields
             .first()
             .and_then(|(column, values)| Some((column, values.first()?)));
-        let telling = first.map(|(column, of)| Filter::Test(column.clone(), Predicate::Is(of.value.clone())));
-        for filter in telling.into_iter().chain([Filter::All]) {
+        let distinguishing =
+            first.map(|(column, frequent)| SpanFilter::Test(column.clone(), Predicate::Is(frequent.value.clone())));
+        for filter in distinguishing.into_iter().chain([SpanFilter::All]) {
             let filter = self.selected.clone().and(filter);
-            if let Some(example) = inquiry.find(&self.among, |reader| findings::example(reader, range, filter))? {
-                report.next(
+            if let Some(example) =
+                call.run_analysis(&self.scope, |reader| findings::find_example(reader, range, filter))?
+            {
+                report.suggest_call(
                     &explain_trace::TOOL,
                     &explain_trace::arguments_since(example.trace, range.start),
                 );
@@ -200,32 +226,47 @@ impl Comparison<'_> {
         }
         if found.spans.rest == 0 {
             let earlier = UnixNanos(range.start.0.saturating_sub(range.end.0 - range.start.0));
-            report.next(&TOOL, &inquiry.arguments.with(json!({"start": words::time(earlier)})));
+            report.suggest_call(
+                &TOOL,
+                &call
+                    .arguments
+                    .with_overrides(json!({"start": render::format_time(earlier)})),
+            );
         }
         Ok(())
     }
 }
 
-fn field(column: &Column, values: &[FrequentValue]) -> String {
-    let value = |of: &FrequentValue| {
-        let (selected, rest) = (percent(of.selected.part()), percent(of.rest.part()));
-        format!("{}: {selected} vs. {rest}", words::value(&of.value, NAME_BYTES))
+fn format_field(column: &Column, values: &[OverrepresentedValue]) -> String {
+    let format_entry = |frequent: &OverrepresentedValue| {
+        let (selected, rest) = (
+            format_percent(frequent.selected.fraction()),
+            format_percent(frequent.rest.fraction()),
+        );
+        format!(
+            "{}: {selected} vs. {rest}",
+            render::format_value(&frequent.value, MAX_NAME_BYTES)
+        )
     };
-    let values: Vec<String> = values.iter().map(value).collect();
-    format!("- {} = {}", words::attribute(&attribute_of(column)), values.join("; "))
+    let values: Vec<String> = values.iter().map(format_entry).collect();
+    format!(
+        "- {} = {}",
+        render::format_attribute(&column_to_attribute(column)),
+        values.join("; ")
+    )
 }
 
-fn in_traces(found: &TraceValue) -> String {
-    let also = match found.also {
+fn format_trace_value(found: &TraceValueDifference) -> String {
+    let also = match found.more_services {
         0 => String::new(),
         also => format!(" and {also} more"),
     };
     format!(
         "- in {}{also}, {} = {}: {} vs. {}",
-        quoted(&found.service, NAME_BYTES),
-        words::attribute(&attribute_of(&found.value.column)),
-        words::value(&found.value.value, NAME_BYTES),
-        percent(found.selected.part()),
-        percent(found.rest.part())
+        quoted(&found.service, MAX_NAME_BYTES),
+        render::format_attribute(&column_to_attribute(&found.value.column)),
+        render::format_value(&found.value.value, MAX_NAME_BYTES),
+        format_percent(found.selected.fraction()),
+        format_percent(found.rest.fraction())
     )
 }

@@ -1,15 +1,20 @@
-//! One trace: what is to blame, where its time went, what failed and what repeats.
+//! The `explain_trace` tool. Reports the likely causes, time breakdown, failures and repeated calls of one trace.
 
-use super::super::inquiry::Inquiry;
-use super::super::report::{Outcome, Refusal, Report};
-use super::super::tool::{Parameter, TRACE_ID, Takes, Tool};
-use super::super::words::{self, NAME_BYTES, VALUE_BYTES, counted, percent, quoted, service_and_name, time};
+use super::super::render::{
+    self, MAX_NAME_BYTES, MAX_VALUE_BYTES, format_percent, format_service_and_name, format_time, pluralize, quoted,
+};
+use super::super::report::{ToolError, ToolReport, ToolResult};
+use super::super::tool::{McpTool, TRACE_ID, ToolParameter, ToolParameterType};
+use super::super::tool_call::McpToolCall;
 use super::{find_traces, read_spans};
-use crate::findings::trace::{Cause, Explained, Judged, OtherEnd, Parent, Reason, Repeats, Wait};
-use crate::query::AnswerKind;
+use crate::findings::trace::{
+    AnalyzedTrace, OutlineParent, QueueCounterpart, QueueWait, RepeatedCallGroup, TraceCause, TraceCauseReason,
+    TraceDiagnosis,
+};
+use crate::query::ResultKind;
 use common::contract::QueryError;
 use common::ids::{SpanId, TraceId};
-use common::schedule::give_way;
+use common::schedule::maybe_yield;
 use common::span::Span;
 use common::time::UnixNanos;
 use common::value::{AttrValue, find_path};
@@ -18,28 +23,28 @@ use serde_json::{Value, json};
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-pub(in super::super) static TOOL: Tool = Tool {
+pub(in super::super) static TOOL: McpTool = McpTool {
     name: "explain_trace",
     description: "Explains one trace of any size: its time breakdown against the baseline, the first error, and repeated calls. Use it \
      instead of reading spans.",
     parameters: &[
         TRACE_ID,
-        Parameter::new(
+        ToolParameter::new(
             "usual_before",
-            Takes::Text,
+            ToolParameterType::String,
             "Incident start: the hour before it is the baseline. Default: the trace's start",
         ),
     ],
-    budget: 5_000,
-    answers: AnswerKind::Traces,
+    max_response_bytes: 5_000,
+    result_kind: ResultKind::Traces,
     run,
 };
 
-/// Operations of the critical path that are told.
-const ON_PATH: usize = 10;
+/// Maximum number of operations listed for the critical path.
+const MAX_CRITICAL_PATH_OPERATIONS: usize = 10;
 
-/// What says most of a span in few words; of each list the first that it has.
-const TELLING: [&[&str]; 3] = [
+/// The attributes that best summarize a span. From each list, the first key that the span has is shown.
+const SUMMARY_ATTRIBUTE_KEYS: [&[&str]; 3] = [
     &[
         "db.query.text",
         "db.statement",
@@ -51,11 +56,11 @@ const TELLING: [&[&str]; 3] = [
     &["server.address", "peer.service", "net.peer.name"],
 ];
 
-/// The spans of an operation, or some of them.
-struct Group {
-    /// The one with most of the weight
-    span: usize,
-    spans: usize,
+/// Some or all spans of one operation in a trace.
+struct OperationGroup {
+    /// Index of the span with the largest weight.
+    heaviest_span: usize,
+    span_count: usize,
     weight: i64,
 }
 
@@ -63,281 +68,348 @@ pub(super) fn arguments(trace: TraceId) -> Value {
     json!({"trace_id": trace.to_string()})
 }
 
-/// For a trace of trouble that began at `since`.
+/// Returns the arguments for a trace from an incident that began at `since`.
 pub(super) fn arguments_since(trace: TraceId, since: UnixNanos) -> Value {
-    json!({"trace_id": trace.to_string(), "usual_before": time(since)})
+    json!({"trace_id": trace.to_string(), "usual_before": format_time(since)})
 }
 
-pub(super) fn trace_id(inquiry: &Inquiry) -> Result<TraceId, Refusal> {
-    Ok(inquiry.arguments.ids("trace_id")?.pop().unwrap_or_default())
+pub(super) fn trace_id_argument(call: &McpToolCall) -> Result<TraceId, ToolError> {
+    Ok(call.arguments.ids("trace_id")?.pop().unwrap_or_default())
 }
 
-pub(super) fn not_stored(inquiry: &Inquiry, id: TraceId) -> Refusal {
-    if let Err(error) = inquiry.session.partial().check_not_found() {
+pub(super) fn trace_not_found(call: &McpToolCall, id: TraceId) -> ToolError {
+    if let Err(error) = call.session.partial().check_not_found() {
         return error.into();
     }
-    let thinned = inquiry.wait(inquiry.session.why_missing(id));
-    let thinned = thinned.map(|why| format!(" Also, {why}.")).unwrap_or_default();
-    let refusal = Refusal::new(format!(
+    let downsampling_note = call.block_on(call.session.explain_missing_trace(id));
+    let downsampling_note = downsampling_note
+        .map(|reason| format!(" Also, {reason}."))
+        .unwrap_or_default();
+    let tool_error = ToolError::new(format!(
         "Tenant {} has no trace {id}. It may belong to another tenant, be unsampled, not have been sent yet, or be past \
-         retention.{thinned}",
-        inquiry.tenant
+         retention.{downsampling_note}",
+        call.tenant
     ));
-    refusal.next(&find_traces::TOOL, &json!({}))
+    tool_error.with_suggestion(&find_traces::TOOL, &json!({}))
 }
 
-fn run(inquiry: &Inquiry) -> Outcome {
-    let (id, since) = (trace_id(inquiry)?, inquiry.arguments.time("usual_before", inquiry.now)?);
-    let trace = inquiry.wait(inquiry.traces().explained(&[id], Vec::new()))?.pop();
-    let trace = trace.ok_or_else(|| not_stored(inquiry, id))?;
-    let (judged, before) = judge(inquiry, trace, since)?;
-    let trace = &*judged.trace;
-    let on_path = groups(trace, |span| Some(trace.path.time[span]).filter(|time| *time > 0))?;
-    let mut leads: Vec<(usize, String)> = judged.causes.iter().map(|of| (of.span, cause(trace, of))).collect();
-    if judged.causes.iter().all(|cause| cause.reason == Reason::Failed) {
-        leads.extend(on_path.first().map(|most| (most.span, most_time(&judged, most))));
+fn run(call: &McpToolCall) -> ToolResult {
+    let (id, since) = (trace_id_argument(call)?, call.arguments.time("usual_before", call.now)?);
+    let trace = call
+        .block_on(call.trace_reader().analyzed_traces(&[id], Vec::new()))?
+        .pop();
+    let trace = trace.ok_or_else(|| trace_not_found(call, id))?;
+    let (analysis, baseline_end) = compare_with_baseline(call, trace, since)?;
+    let trace = &*analysis.trace;
+    let critical_path = group_by_operation(trace, |span| Some(trace.path.time[span]).filter(|time| *time > 0))?;
+    let mut headlines: Vec<(usize, String)> = analysis
+        .causes
+        .iter()
+        .map(|found| (found.span, format_cause(trace, found)))
+        .collect();
+    if analysis
+        .causes
+        .iter()
+        .all(|cause| cause.reason == TraceCauseReason::Failed)
+    {
+        headlines.extend(
+            critical_path
+                .first()
+                .map(|heaviest| (heaviest.heaviest_span, format_top_operation(&analysis, heaviest))),
+        );
     }
-    let mut named: Vec<SpanId> = leads.iter().map(|(span, _)| trace.outline.spans[*span].id).collect();
-    let spans = inquiry.wait(inquiry.traces().spans_by_id(id, &named))?;
-    let mut report = Report::default();
-    for (place, lead) in leads {
-        report.line(lead);
-        let own = &trace.outline.spans[place];
+    let mut span_ids: Vec<SpanId> = headlines
+        .iter()
+        .map(|(span, _)| trace.outline.spans[*span].id)
+        .collect();
+    let spans = call.block_on(call.trace_reader().spans_by_id(id, &span_ids))?;
+    let mut report = ToolReport::default();
+    for (index, headline) in headlines {
+        report.push_line(headline);
+        let outline = &trace.outline.spans[index];
         let span = spans
             .iter()
-            .find(|span| (span.span_id, span.kind) == (own.id, own.kind));
-        if let Some(details) = span.map(details).filter(|details| !details.is_empty()) {
-            report.line(format!("   {details}"));
+            .find(|span| (span.span_id, span.kind) == (outline.id, outline.kind));
+        if let Some(details) = span.map(format_span_details).filter(|details| !details.is_empty()) {
+            report.push_line(format!("   {details}"));
         }
     }
-    report.line(overview(trace));
-    if !judged.medians.is_empty() {
-        report.line(format!(
+    report.push_line(format_overview(trace));
+    if !analysis.medians.is_empty() {
+        report.push_line(format!(
             "Baseline (usually): the median of the hour before {}.",
-            time(before)
+            format_time(baseline_end)
         ));
     }
-    tell_path(&mut report, &judged, &on_path);
-    tell_failures(&mut report, trace)?;
-    tell_the_rest(&mut report, &judged);
-    named.push(trace.outline.spans[trace.root].id);
+    report_critical_path(&mut report, &analysis, &critical_path);
+    report_failures(&mut report, trace)?;
+    report_other_observations(&mut report, &analysis);
+    span_ids.push(trace.outline.spans[trace.root].id);
     let mut seen = HashSet::new();
-    named.retain(|id| seen.insert(*id));
-    report.next(&read_spans::TOOL, &read_spans::arguments(id, &named));
+    span_ids.retain(|id| seen.insert(*id));
+    report.suggest_call(&read_spans::TOOL, &read_spans::arguments(id, &span_ids));
     Ok(report)
 }
 
-/// By the hour before `since` or, if that has too few spans, by the one before the trace. Says by which.
-fn judge(inquiry: &Inquiry, trace: Explained, since: Option<UnixNanos>) -> Result<(Judged, UnixNanos), QueryError> {
+/// Compares the trace with a baseline: the hour before `since` or, if that has too few spans, the hour before the
+/// trace. Also returns the end of the hour that was used.
+fn compare_with_baseline(
+    call: &McpToolCall,
+    trace: AnalyzedTrace,
+    since: Option<UnixNanos>,
+) -> Result<(TraceDiagnosis, UnixNanos), QueryError> {
     let (origin, trace) = (trace.outline.origin, Arc::new(trace));
-    let by = |before| {
+    let compare_before = |before| {
         Ok::<_, QueryError>((
-            inquiry.wait(inquiry.traces().judge_before(trace.clone(), before))?,
+            call.block_on(call.trace_reader().diagnose_with_baseline_before(trace.clone(), before))?,
             before,
         ))
     };
-    match since.map(by).transpose()? {
-        Some((judged, since)) if !judged.medians.is_empty() => Ok((judged, since)),
-        _ => by(origin),
+    match since.map(compare_before).transpose()? {
+        Some((analysis, since)) if !analysis.medians.is_empty() => Ok((analysis, since)),
+        _ => compare_before(origin),
     }
 }
 
-/// The spans that have a weight by their operations, the heaviest first.
-fn groups(trace: &Explained, weight_of: impl Fn(usize) -> Option<i64>) -> Result<Vec<Group>, QueryError> {
-    let mut groups: HashMap<(u32, u32), Group> = HashMap::new();
+/// Groups the spans that have a weight by operation, heaviest group first.
+fn group_by_operation(
+    trace: &AnalyzedTrace,
+    weight_of: impl Fn(usize) -> Option<i64>,
+) -> Result<Vec<OperationGroup>, QueryError> {
+    let mut groups: HashMap<(u32, u32), OperationGroup> = HashMap::new();
     for (span, outline) in trace.outline.spans.iter().enumerate() {
         if span % 1024 == 0 {
-            give_way()?;
+            maybe_yield()?;
         }
         let Some(weight) = weight_of(span) else { continue };
-        let group = groups.entry(outline.operation()).or_insert(Group {
-            span,
-            spans: 0,
+        let group = groups.entry(outline.operation()).or_insert(OperationGroup {
+            heaviest_span: span,
+            span_count: 0,
             weight: 0,
         });
-        group.spans += 1;
+        group.span_count += 1;
         group.weight = group.weight.saturating_add(weight);
-        if Some(weight) > weight_of(group.span) {
-            group.span = span;
+        if Some(weight) > weight_of(group.heaviest_span) {
+            group.heaviest_span = span;
         }
     }
-    let mut groups: Vec<Group> = groups.into_values().collect();
-    groups.sort_unstable_by_key(|group| (Reverse(group.weight), group.span));
+    let mut groups: Vec<OperationGroup> = groups.into_values().collect();
+    groups.sort_unstable_by_key(|group| (Reverse(group.weight), group.heaviest_span));
     Ok(groups)
 }
 
-fn duration(nanos: i64) -> String {
-    words::duration(nanos as f64)
+fn format_nanos(nanos: i64) -> String {
+    render::format_duration(nanos as f64)
 }
 
-fn operation(trace: &Explained, span: usize) -> String {
-    service_and_name(trace.outline.service(span), trace.outline.name(span))
+fn format_span_operation(trace: &AnalyzedTrace, span: usize) -> String {
+    format_service_and_name(trace.outline.service(span), trace.outline.name(span))
 }
 
-fn part(trace: &Explained, nanos: i64) -> String {
-    percent(nanos as f64 / trace.duration().max(1) as f64)
+fn format_trace_share(trace: &AnalyzedTrace, nanos: i64) -> String {
+    format_percent(nanos as f64 / trace.duration().max(1) as f64)
 }
 
-fn cause(trace: &Explained, cause: &Cause) -> String {
-    let (span, operation) = (&trace.outline.spans[cause.span], operation(trace, cause.span));
-    let took = duration(span.duration);
-    let what = match &cause.reason {
-        Reason::Slow { usual } => format!("Slow: {operation} took {took}, usually {}", duration(*usual)),
-        Reason::Repeated { repeats, usual, .. } => {
-            let usual = usual.map_or_else(String::new, |usual| format!(", usually {usual} times"));
-            format!("Repeated: {}{usual}", repeated(&trace.repeats[*repeats]))
+fn format_cause(trace: &AnalyzedTrace, cause: &TraceCause) -> String {
+    let (span, operation) = (
+        &trace.outline.spans[cause.span],
+        format_span_operation(trace, cause.span),
+    );
+    let elapsed = format_nanos(span.duration);
+    let description = match &cause.reason {
+        TraceCauseReason::Slow { baseline } => {
+            format!("Slow: {operation} took {elapsed}, usually {}", format_nanos(*baseline))
         }
-        Reason::Waited(wait) => format!("Waited: {}", waited(wait)),
-        Reason::Failed => return format!("First failure: {operation} after {took} (span {}).", span.id),
+        TraceCauseReason::Repeated {
+            group_index: repeats,
+            baseline,
+            ..
+        } => {
+            let baseline = baseline.map_or_else(String::new, |baseline| format!(", usually {baseline} times"));
+            format!("Repeated: {}{baseline}", format_repeats(&trace.call_groups[*repeats]))
+        }
+        TraceCauseReason::Waited(wait) => format!("Waited: {}", format_wait(wait)),
+        TraceCauseReason::Failed => return format!("First failure: {operation} after {elapsed} (span {}).", span.id),
     };
     let failed = if cause.is_first_failure {
         " It is also the first failure."
     } else {
         ""
     };
-    format!("{what} (span {}).{failed}", span.id)
+    format!("{description} (span {}).{failed}", span.id)
 }
 
-fn most_time(judged: &Judged, most: &Group) -> String {
-    let trace = &*judged.trace;
-    let verdict = match judged.medians.is_empty() {
+fn format_top_operation(analysis: &TraceDiagnosis, heaviest: &OperationGroup) -> String {
+    let trace = &*analysis.trace;
+    let verdict = match analysis.medians.is_empty() {
         true => "Too few earlier spans for a baseline.",
         false => "No duration is anomalous.",
     };
     format!(
         "Most time goes to {}: {}, {} of the trace (span {}). {verdict}",
-        operation(trace, most.span),
-        duration(most.weight),
-        part(trace, most.weight),
-        trace.outline.spans[most.span].id
+        format_span_operation(trace, heaviest.heaviest_span),
+        format_nanos(heaviest.weight),
+        format_trace_share(trace, heaviest.weight),
+        trace.outline.spans[heaviest.heaviest_span].id
     )
 }
 
-fn repeated(repeats: &Repeats) -> String {
-    let how = if repeats.is_in_turn {
+fn format_repeats(repeats: &RepeatedCallGroup) -> String {
+    let mode = if repeats.is_sequential {
         "sequentially"
     } else {
         "concurrently"
     };
     let (operation, total) = (
-        service_and_name(&repeats.service, &repeats.name),
-        duration(repeats.total),
+        format_service_and_name(&repeats.service, &repeats.name),
+        format_nanos(repeats.total),
     );
-    format!("{operation} {} times {how}, {total} in total", repeats.members.len())
+    format!("{operation} {} times {mode}, {total} in total", repeats.members.len())
 }
 
-fn waited(wait: &Wait) -> String {
-    let usual = wait
-        .usual
-        .map_or_else(String::new, |usual| format!(", usually {}", duration(usual)));
+fn format_wait(wait: &QueueWait) -> String {
+    let baseline = wait
+        .baseline
+        .map_or_else(String::new, |baseline| format!(", usually {}", format_nanos(baseline)));
     let other = match wait.other_end {
-        OtherEnd::Parent => String::new(),
-        OtherEnd::Producer(trace, _) => format!(", sent in trace {trace}"),
-        OtherEnd::Consumer(trace, _) => format!(", consumed in trace {trace}"),
+        QueueCounterpart::Parent => String::new(),
+        QueueCounterpart::Producer(trace, _) => format!(", sent in trace {trace}"),
+        QueueCounterpart::Consumer(trace, _) => format!(", consumed in trace {trace}"),
     };
     let (consumer, waited) = (
-        service_and_name(&wait.consumer.0, &wait.consumer.1),
-        duration(wait.waited),
+        format_service_and_name(&wait.consumer.0, &wait.consumer.1),
+        format_nanos(wait.waited),
     );
-    format!("a message for {consumer} waited {waited} in its queue{usual}{other}")
+    format!("a message for {consumer} waited {waited} in its queue{baseline}{other}")
 }
 
-fn details(span: &Span) -> String {
-    let shown =
-        |scope: &str, key: &str, value: &AttrValue| format!("{scope}.{key} = {}", words::value(value, VALUE_BYTES));
+fn format_span_details(span: &Span) -> String {
+    let format_entry = |scope: &str, key: &str, value: &AttrValue| {
+        format!("{scope}.{key} = {}", render::format_value(value, MAX_VALUE_BYTES))
+    };
     let message = Some(&span.status_message).filter(|message| !message.is_empty());
-    let mut details = Vec::from_iter(message.map(|text| format!("statusMessage = {}", quoted(text, VALUE_BYTES))));
+    let mut details = Vec::from_iter(message.map(|text| format!("statusMessage = {}", quoted(text, MAX_VALUE_BYTES))));
     for key in ["exception.type", "exception.message"] {
         let value = span.events.iter().find_map(|event| find_path(&event.attributes, key));
-        let is_news = |value: &&AttrValue| value.as_str() != Some(&*span.status_message);
-        details.extend(value.filter(is_news).map(|value| shown("event", key, value)));
+        let differs_from_status = |value: &&AttrValue| value.as_str() != Some(&*span.status_message);
+        details.extend(
+            value
+                .filter(differs_from_status)
+                .map(|value| format_entry("event", key, value)),
+        );
     }
-    let own = |key: &&str| Some(shown("span", key, find_path(&span.attributes, key)?));
-    details.extend(TELLING.iter().filter_map(|keys| keys.iter().find_map(own)));
+    let span_entry = |key: &&str| Some(format_entry("span", key, find_path(&span.attributes, key)?));
+    details.extend(
+        SUMMARY_ATTRIBUTE_KEYS
+            .iter()
+            .filter_map(|keys| keys.iter().find_map(span_entry)),
+    );
     let version = find_path(&span.resource.attributes, "service.version");
-    details.extend(version.map(|version| shown("resource", "service.version", version)));
+    details.extend(version.map(|version| format_entry("resource", "service.version", version)));
     details.truncate(4);
     details.join(", ")
 }
 
-fn overview(trace: &Explained) -> String {
+fn format_overview(trace: &AnalyzedTrace) -> String {
     let (outline, root) = (&trace.outline, &trace.outline.spans[trace.root]);
     let services: HashSet<u32> = outline.spans.iter().map(|span| span.service).collect();
     format!(
         "The trace: {} at {} took {} and {}. {} in {}, {} failed.",
-        operation(trace, trace.root),
-        time(outline.origin),
-        duration(root.duration),
+        format_span_operation(trace, trace.root),
+        format_time(outline.origin),
+        format_nanos(root.duration),
         if root.is_failed() { "failed" } else { "did not fail" },
-        counted(outline.spans.len(), "span"),
-        counted(services.len(), "service"),
+        pluralize(outline.spans.len(), "span"),
+        pluralize(services.len(), "service"),
         outline.spans.iter().filter(|span| span.is_failed()).count()
     )
 }
 
-fn tell_path(report: &mut Report, judged: &Judged, on_path: &[Group]) {
-    let trace = &*judged.trace;
-    if on_path.is_empty() {
+fn report_critical_path(report: &mut ToolReport, analysis: &TraceDiagnosis, critical_path: &[OperationGroup]) {
+    let trace = &*analysis.trace;
+    if critical_path.is_empty() {
         return;
     }
-    report.line("Critical path, by self time:");
-    let lines = on_path.iter().take(ON_PATH).map(|group| {
-        let span = &trace.outline.spans[group.span];
-        let usual = judged.medians.get(&span.operation());
-        let usual = usual.map_or_else(String::new, |usual| format!(", usually {}", duration(*usual)));
-        let calls = if group.spans > 1 {
-            format!(" in {} calls", group.spans)
+    report.push_line("Critical path, by self time:");
+    let lines = critical_path.iter().take(MAX_CRITICAL_PATH_OPERATIONS).map(|group| {
+        let span = &trace.outline.spans[group.heaviest_span];
+        let baseline = analysis.medians.get(&span.operation());
+        let baseline = baseline.map_or_else(String::new, |baseline| format!(", usually {}", format_nanos(*baseline)));
+        let calls = if group.span_count > 1 {
+            format!(" in {} calls", group.span_count)
         } else {
             String::new()
         };
         format!(
-            "- {} ({}) {}{calls}; span {} took {}{usual}",
-            duration(group.weight),
-            part(trace, group.weight),
-            operation(trace, group.span),
+            "- {} ({}) {}{calls}; span {} took {}{baseline}",
+            format_nanos(group.weight),
+            format_trace_share(trace, group.weight),
+            format_span_operation(trace, group.heaviest_span),
             span.id,
-            duration(span.duration)
+            format_nanos(span.duration)
         )
     });
-    report.list(lines, on_path.len(), 1_500);
+    report.push_list(lines, critical_path.len(), 1_500);
 }
 
-fn tell_failures(report: &mut Report, trace: &Explained) -> Result<(), QueryError> {
-    let failed = groups(trace, |span| trace.outline.spans[span].is_failed().then_some(1))?;
-    if failed.iter().map(|group| group.spans).sum::<usize>() > 1 {
-        report.line("Failed:");
+fn report_failures(report: &mut ToolReport, trace: &AnalyzedTrace) -> Result<(), QueryError> {
+    let failed = group_by_operation(trace, |span| trace.outline.spans[span].is_failed().then_some(1))?;
+    if failed.iter().map(|group| group.span_count).sum::<usize>() > 1 {
+        report.push_line("Failed:");
         let lines = failed.iter().take(6).map(|group| {
-            let id = trace.outline.spans[group.span].id;
-            format!("- {}x {} (span {id})", group.spans, operation(trace, group.span))
+            let id = trace.outline.spans[group.heaviest_span].id;
+            format!(
+                "- {}x {} (span {id})",
+                group.span_count,
+                format_span_operation(trace, group.heaviest_span)
+            )
         });
-        report.list(lines, failed.len(), 600);
+        report.push_list(lines, failed.len(), 600);
     }
     Ok(())
 }
 
-/// Repeated calls and waits that are not to blame, and what may mislead.
-fn tell_the_rest(report: &mut Report, judged: &Judged) {
-    let trace = &*judged.trace;
-    let is_told = |span: usize| {
-        judged
+/// Reports repeated calls and queue waits that are not among the causes, and caveats that could mislead: missing
+/// parents and clock skew.
+fn report_other_observations(report: &mut ToolReport, analysis: &TraceDiagnosis) {
+    let trace = &*analysis.trace;
+    let is_reported = |span: usize| {
+        analysis
             .causes
             .iter()
-            .any(|cause| cause.span == span && cause.reason != Reason::Failed)
+            .any(|cause| cause.span == span && cause.reason != TraceCauseReason::Failed)
     };
-    let mut repeats: Vec<&Repeats> = trace.repeats.iter().filter(|of| !is_told(of.members[0])).collect();
+    let mut repeats: Vec<&RepeatedCallGroup> = trace
+        .call_groups
+        .iter()
+        .filter(|group| !is_reported(group.members[0]))
+        .collect();
     repeats.sort_by_key(|repeats| Reverse(repeats.total));
-    let lines = repeats.iter().take(3).map(|of| format!("Repeated: {}.", repeated(of)));
-    report.list(lines, repeats.len(), 500);
-    if let Some(wait) = judged.waits.first().filter(|wait| !is_told(wait.span)) {
-        report.line(format!("Longest wait: {}.", waited(wait)));
+    let lines = repeats
+        .iter()
+        .take(3)
+        .map(|group| format!("Repeated: {}.", format_repeats(group)));
+    report.push_list(lines, repeats.len(), 500);
+    if let Some(wait) = analysis.waits.first().filter(|wait| !is_reported(wait.span)) {
+        report.push_line(format!("Longest wait: {}.", format_wait(wait)));
     }
-    let orphans = trace.outline.spans.iter().filter(|span| span.parent == Parent::Missing);
+    let orphans = trace
+        .outline
+        .spans
+        .iter()
+        .filter(|span| span.parent == OutlineParent::Missing);
     if let orphans @ 1.. = orphans.count() {
-        let orphans = counted(orphans, "span");
-        report.line(format!("The trace is incomplete: {orphans} without a stored parent."));
+        let orphans = pluralize(orphans, "span");
+        report.push_line(format!("The trace is incomplete: {orphans} without a stored parent."));
     }
-    if let Some(shift) = trace.clocks.iter().max_by_key(|shift| shift.by.unsigned_abs()) {
-        let (service, by) = (quoted(&shift.service, NAME_BYTES), duration(shift.by));
-        report.line(format!("Clock skew: spans of {service} were shifted by up to {by}."));
+    if let Some(shift) = trace
+        .clock_shifts
+        .iter()
+        .max_by_key(|shift| shift.max_shift.unsigned_abs())
+    {
+        let (service, offset) = (quoted(&shift.service, MAX_NAME_BYTES), format_nanos(shift.max_shift));
+        report.push_line(format!(
+            "Clock skew: spans of {service} were shifted by up to {offset}."
+        ));
     }
 }

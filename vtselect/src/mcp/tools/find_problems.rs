@@ -1,303 +1,360 @@
-//! What is worse than usual and since when, which errors there are, and which versions are new.
+//! The `find_problems` tool. Reports the operations that are worse than their baseline and since when, the kinds of
+//! errors, and new service versions.
 
-use super::super::inquiry::Inquiry;
-use super::super::nothing;
-use super::super::report::{Outcome, Report};
-use super::super::selection::Selection;
-use super::super::tool::{END, SERVICE, START, Tool, WHERE};
-use super::super::words::{
-    self, NAME_BYTES, VALUE_BYTES, conditions_of, counted, duration, during, number, percent, quoted, share, time,
+use super::super::empty_result;
+use super::super::render::{
+    self, MAX_NAME_BYTES, MAX_VALUE_BYTES, format_duration, format_number, format_percent, format_period, format_share,
+    format_time, operation_conditions, pluralize, quoted,
 };
+use super::super::report::{ToolReport, ToolResult};
+use super::super::selection::ToolSpanSelection;
+use super::super::tool::{END, McpTool, SERVICE, START, WHERE};
+use super::super::tool_call::McpToolCall;
 use super::{compare_spans, explain_trace, find_traces, show_calls};
-use crate::findings::{self, Depth, ErrorKind, Errors, ErrorsQuery, Finding, StandingOut, Symptom, Telling};
-use crate::logsql::exec::pipes::collapsed;
-use crate::query::AnswerKind;
-use crate::tempo::metrics::attribute_of;
+use crate::findings::{
+    self, AnomalyFinding, AnomalyReport, AnomalySymptom, CorrelatedValues, DetectionDepth, ErrorGroup, ErrorSummary,
+    ErrorSummaryQuery,
+};
+use crate::logsql::exec::pipes::collapse_numbers;
+use crate::query::ResultKind;
+use crate::tempo::metrics::column_to_attribute;
 use common::contract::QueryError;
-use common::query::Filter;
+use common::query::SpanFilter;
 use common::time::TimeRange;
 use serde_json::json;
 use std::time::Duration;
 
-pub(in super::super) static TOOL: Tool = Tool {
+pub(in super::super) static TOOL: McpTool = McpTool {
     name: "find_problems",
     description: "Start here if something is slow or failing. Lists operations that got worse than in the preceding hours: since when, \
      for which version, host or customer, and the affected callers. Causes come first. Also lists errors and new versions.",
     parameters: &[SERVICE, WHERE, START, END],
-    budget: 4_000,
-    answers: AnswerKind::Numbers,
+    max_response_bytes: 4_000,
+    result_kind: ResultKind::Numbers,
     run,
 };
 
-/// Findings that are told with all that is known, while the answer has fewer bytes than the second.
-const IN_FULL: (usize, usize) = (3, 1_200);
-const ERRORS: usize = 5;
-const VICTIMS: usize = 3;
-/// Where more than this part of the spans is affected, they are compared with those of so much time before.
-const NEARLY_ALL: (f64, Duration) = (0.8, Duration::from_secs(600));
+/// Maximum number of findings that are reported in full detail, and the response size in bytes at which details stop.
+const DETAILED_FINDINGS_LIMITS: (usize, usize) = (3, 1_200);
+const MAX_ERROR_KINDS: usize = 5;
+const MAX_AFFECTED_CALLERS: usize = 3;
+/// If more than this fraction of spans is affected, the suggested comparison starts this much earlier, so that it
+/// includes unaffected spans.
+const WIDESPREAD_FRACTION_AND_LOOKBACK: (f64, Duration) = (0.8, Duration::from_secs(600));
 
-fn run(inquiry: &Inquiry) -> Outcome {
-    let mut selection = Selection::of(inquiry)?;
-    // What has not happened yet would look like a change. Spans of a wrong clock may be asked for, though.
-    if selection.range.contains(inquiry.now) {
-        selection.range.end = inquiry.now;
+fn run(call: &McpToolCall) -> ToolResult {
+    let mut selection = ToolSpanSelection::from_call(call)?;
+    // The future part of the range has no spans yet and would look like a change. A range entirely in the future is
+    // kept, to find spans from a wrong clock.
+    if selection.range.contains(call.now) {
+        selection.range.end = call.now;
     }
     let (filter, range) = (selection.filter()?, selection.range);
-    if inquiry
-        .find(&filter, |reader| findings::newest_start(reader, range))?
+    if call
+        .run_analysis(&filter, |reader| findings::newest_start(reader, range))?
         .is_none()
     {
-        return nothing::explain(inquiry, &selection, Vec::new(), "Nothing found");
+        return empty_result::explain(call, &selection, Vec::new(), "Nothing found");
     }
-    let found = inquiry.find(&filter, |reader| findings::standing_out(reader, range, Depth::Full))?;
-    let mut report = Report::new(headline(&found, range));
-    tell_findings(&mut report, &found);
-    let query = ErrorsQuery {
+    let found = call.run_analysis(&filter, |reader| {
+        findings::detect_anomalies(reader, range, DetectionDepth::Full)
+    })?;
+    let mut report = ToolReport::new(format_headline(&found, range));
+    report_findings(&mut report, &found);
+    let query = ErrorSummaryQuery {
         range,
         step: range.end.0 - range.start.0,
-        pattern: |message| collapsed(message).into_owned(),
+        pattern: |message| collapse_numbers(message).into_owned(),
     };
-    let errors = unless_too_many(inquiry.find(&filter, |reader| findings::errors(reader, &query)))?;
-    tell_errors(&mut report, errors.as_ref());
-    tell_versions(&mut report, inquiry, &filter, range)?;
+    let errors = ignore_over_budget(call.run_analysis(&filter, |reader| findings::summarize_errors(reader, &query)))?;
+    report_errors(&mut report, errors.as_ref());
+    report_new_versions(&mut report, call, &filter, range)?;
     let Some((first, others)) = found.findings.split_first() else {
-        follow_the_usual(&mut report, inquiry, (&selection, &filter), errors.as_ref())?;
+        report_steady_state(&mut report, call, (&selection, &filter), errors.as_ref())?;
         return Ok(report);
     };
-    for finding in std::iter::once(first).chain(others.iter().find(|other| other.is_sure)) {
-        follow_finding(&mut report, &selection, finding);
+    for finding in std::iter::once(first).chain(others.iter().find(|other| other.is_confirmed)) {
+        suggest_calls_for_finding(&mut report, &selection, finding);
     }
     Ok(report)
 }
 
-/// What is told beside the findings must not cost them.
-fn unless_too_many<T>(found: Result<T, QueryError>) -> Result<Option<T>, QueryError> {
-    match found {
+/// Turns an exceeded budget into `None`, so that a supplementary analysis cannot fail the whole call.
+fn ignore_over_budget<T>(result: Result<T, QueryError>) -> Result<Option<T>, QueryError> {
+    match result {
         Err(QueryError::OverBudget { .. }) => Ok(None),
-        found => found.map(Some),
+        result => result.map(Some),
     }
 }
 
-fn headline(found: &StandingOut, range: TimeRange) -> String {
-    let lead = match found.findings.len() + found.more {
-        0 if found.judged == 0 => "Too few earlier spans for a baseline".to_owned(),
+fn format_headline(found: &AnomalyReport, range: TimeRange) -> String {
+    let summary = match found.findings.len() + found.omitted {
+        0 if found.evaluated_operations == 0 => "Too few earlier spans for a baseline".to_owned(),
         0 => "No operation is worse than its baseline".to_owned(),
-        count => counted(count, "problem"),
+        count => pluralize(count, "problem"),
     };
-    let unknown = match found.unknown {
+    let unknown = match found.skipped_operations {
         0 => String::new(),
         unknown => format!(", {unknown} with too few spans"),
     };
-    let waits = if found.lacks_waits {
+    let waits = if found.waits_unavailable {
         " Queue wait times were not checked."
     } else {
         ""
     };
-    let (during, judged) = (during(range), counted(found.judged, "operation"));
-    format!("{lead} {during} ({judged} evaluated{unknown}).{waits}")
+    let (period, evaluated) = (format_period(range), pluralize(found.evaluated_operations, "operation"));
+    format!("{summary} {period} ({evaluated} evaluated{unknown}).{waits}")
 }
 
-fn tell_findings(report: &mut Report, found: &StandingOut) {
+fn report_findings(report: &mut ToolReport, found: &AnomalyReport) {
     let mut numbered = (1..).zip(&found.findings).peekable();
-    while let Some((place, finding)) = numbered.next_if(|(place, _)| *place <= IN_FULL.0 && report.bytes() < IN_FULL.1)
+    while let Some((rank, finding)) = numbered
+        .next_if(|(rank, _)| *rank <= DETAILED_FINDINGS_LIMITS.0 && report.byte_len() < DETAILED_FINDINGS_LIMITS.1)
     {
-        report.line(format!("{place}. {}", summary(finding)));
-        details(finding)
+        report.push_line(format!("{rank}. {}", format_summary(finding)));
+        format_details(finding)
             .iter()
-            .for_each(|line| report.line(format!("   {line}")));
+            .for_each(|line| report.push_line(format!("   {line}")));
     }
     let rest: Vec<String> = numbered
-        .map(|(place, of)| format!("{place}. {}", summary(of)))
+        .map(|(rank, finding)| format!("{rank}. {}", format_summary(finding)))
         .collect();
-    let all = rest.len() + found.more;
-    report.list(rest, all, 2_300usize.saturating_sub(report.bytes()));
+    let total = rest.len() + found.omitted;
+    report.push_list(rest, total, 2_300usize.saturating_sub(report.byte_len()));
 }
 
-fn summary(finding: &Finding) -> String {
-    let (now, usual, affected) = (finding.now, finding.usual, share(finding.affected));
-    let what = match finding.symptom {
-        Symptom::Failing => format!("fails: {affected}, usually {}", percent(usual)),
-        Symptom::Slower => format!(
+fn format_summary(finding: &AnomalyFinding) -> String {
+    let (now, baseline, affected) = (finding.current, finding.baseline, format_share(finding.affected));
+    let symptom = match finding.symptom {
+        AnomalySymptom::Failing => format!("fails: {affected}, usually {}", format_percent(baseline)),
+        AnomalySymptom::Slower => format!(
             "is slower: {affected} take about {}, usually {}",
-            duration(now),
-            duration(usual)
+            format_duration(now),
+            format_duration(baseline)
         ),
-        Symptom::Repeated => format!(
+        AnomalySymptom::Repeated => format!(
             "is called more often: {affected} of its parents call it about {} times, usually {}",
-            number(now),
-            number(usual)
+            format_number(now),
+            format_number(baseline)
         ),
-        Symptom::Waiting => format!(
+        AnomalySymptom::Waiting => format!(
             "receives messages late: {affected} wait about {}, usually {}",
-            duration(now),
-            duration(usual)
+            format_duration(now),
+            format_duration(baseline)
         ),
     };
-    let within = finding.within.as_ref().map_or_else(String::new, |of| {
-        let name = words::attribute(&attribute_of(&of.column));
-        format!(" with {name} = {}", words::value(&of.value, NAME_BYTES))
+    let within = finding.subgroup.as_ref().map_or_else(String::new, |subset| {
+        let name = render::format_attribute(&column_to_attribute(&subset.column));
+        format!(" with {name} = {}", render::format_value(&subset.value, MAX_NAME_BYTES))
     });
     let until = finding
         .until
-        .map_or("ongoing".to_owned(), |at| format!("ended at {}", time(at)));
-    let doubt = if finding.is_sure { "" } else { " Low confidence." };
-    let (operation, since) = (words::operation(&finding.operation), time(finding.since));
-    format!("{operation}{within} {what}. Since {since}, {until}.{doubt}")
+        .map_or("ongoing".to_owned(), |end| format!("ended at {}", format_time(end)));
+    let confidence = if finding.is_confirmed { "" } else { " Low confidence." };
+    let (operation, since) = (render::format_operation(&finding.operation), format_time(finding.since));
+    format!("{operation}{within} {symptom}. Since {since}, {until}.{confidence}")
 }
 
-fn details(finding: &Finding) -> Vec<String> {
-    let mut lines: Vec<String> = finding.values.iter().take(3).map(telling).collect();
-    let texts = [("Message", &finding.message), ("Peer", &finding.peer)].into_iter();
-    lines.extend(texts.filter_map(|(what, text)| Some(format!("{what}: {}", quoted(text.as_ref()?, VALUE_BYTES)))));
-    lines.extend(finding.repeats.as_ref().map(|repeats| {
-        let (operation, now, usual) = (
-            words::operation(&repeats.operation),
-            number(repeats.now),
-            number(repeats.usual),
+fn format_details(finding: &AnomalyFinding) -> Vec<String> {
+    let mut lines: Vec<String> = finding
+        .correlations
+        .iter()
+        .take(3)
+        .map(format_distinguishing_values)
+        .collect();
+    let fields = [("Message", &finding.message), ("Peer", &finding.peer)].into_iter();
+    lines.extend(
+        fields.filter_map(|(label, text)| Some(format!("{label}: {}", quoted(text.as_ref()?, MAX_VALUE_BYTES)))),
+    );
+    lines.extend(finding.repeated_calls.as_ref().map(|repeats| {
+        let (operation, now, baseline) = (
+            render::format_operation(&repeats.operation),
+            format_number(repeats.current),
+            format_number(repeats.baseline),
         );
-        format!("Repeated: {operation} {now} times by one parent, usually {usual}")
+        format!("Repeated: {operation} {now} times by one parent, usually {baseline}")
     }));
-    if !finding.victims.is_empty() {
-        let named: Vec<String> = finding.victims.iter().take(VICTIMS).map(words::operation).collect();
-        let more = match finding.victims.len().saturating_sub(VICTIMS) {
+    if !finding.impacted_callers.is_empty() {
+        let callers: Vec<String> = finding
+            .impacted_callers
+            .iter()
+            .take(MAX_AFFECTED_CALLERS)
+            .map(render::format_operation)
+            .collect();
+        let more = match finding.impacted_callers.len().saturating_sub(MAX_AFFECTED_CALLERS) {
             0 => String::new(),
             more => format!(" and {more} more"),
         };
-        lines.push(format!("Affected callers: {}{more}", named.join(", ")));
+        lines.push(format!("Affected callers: {}{more}", callers.join(", ")));
     }
     lines.extend(
         finding
             .example
-            .map(|of| format!("Example: trace {} span {}", of.trace, of.span)),
+            .map(|example| format!("Example: trace {} span {}", example.trace, example.span)),
     );
     lines
 }
 
-fn telling(telling: &Telling) -> String {
-    let values: Vec<String> = telling.values.iter().map(|of| words::value(of, NAME_BYTES)).collect();
+fn format_distinguishing_values(distinguishing: &CorrelatedValues) -> String {
+    let values: Vec<String> = distinguishing
+        .values
+        .iter()
+        .map(|value| render::format_value(value, MAX_NAME_BYTES))
+        .collect();
     format!(
         "Distinguished by {} = {}: {} of the affected spans, {} of other or earlier ones",
-        words::attribute(&attribute_of(&telling.column)),
+        render::format_attribute(&column_to_attribute(&distinguishing.column)),
         values.join(" or "),
-        percent(telling.affected.part()),
-        percent(telling.others.part())
+        format_percent(distinguishing.affected.fraction()),
+        format_percent(distinguishing.others.fraction())
     )
 }
 
-fn tell_errors(report: &mut Report, errors: Option<&Errors>) {
+fn report_errors(report: &mut ToolReport, errors: Option<&ErrorSummary>) {
     let errors = match errors {
-        None => return report.line("Errors: too many distinct messages to group. Filter by one service."),
-        Some(errors) if errors.spans == 0 => return report.line("No span failed."),
+        None => return report.push_line("Errors: too many distinct messages to group. Filter by one service."),
+        Some(errors) if errors.spans == 0 => return report.push_line("No span failed."),
         Some(errors) => errors,
     };
-    let (spans, kinds) = (counted(errors.spans, "failed span"), counted(errors.all_kinds, "kind"));
-    let recovered = match errors.succeeded.all > 0.0 {
+    let (spans, kinds) = (
+        pluralize(errors.spans, "failed span"),
+        pluralize(errors.total_groups, "kind"),
+    );
+    let recovered = match errors.succeeded.total > 0.0 {
         true => format!(
             "; {} of the latest such requests succeeded",
-            percent(errors.succeeded.part())
+            format_percent(errors.succeeded.fraction())
         ),
         false => String::new(),
     };
-    report.line(format!("Errors: {spans} of {kinds}{recovered}."));
-    let room = 3_000usize.saturating_sub(report.bytes()).min(1_200);
-    report.list(errors.kinds.iter().take(ERRORS).map(error), errors.all_kinds, room);
+    report.push_line(format!("Errors: {spans} of {kinds}{recovered}."));
+    let remaining_bytes = 3_000usize.saturating_sub(report.byte_len()).min(1_200);
+    report.push_list(
+        errors.groups.iter().take(MAX_ERROR_KINDS).map(format_error_kind),
+        errors.total_groups,
+        remaining_bytes,
+    );
 }
 
-fn error(kind: &ErrorKind) -> String {
-    let texts = [&kind.exception, &kind.message]
+fn format_error_kind(kind: &ErrorGroup) -> String {
+    let parts = [&kind.exception, &kind.message]
         .into_iter()
         .filter(|text| !text.is_empty());
-    let texts: Vec<String> = texts.map(|text| quoted(text, VALUE_BYTES)).collect();
-    let said = if texts.is_empty() {
+    let parts: Vec<String> = parts.map(|text| quoted(text, MAX_VALUE_BYTES)).collect();
+    let message = if parts.is_empty() {
         "no message".to_owned()
     } else {
-        texts.join(" ")
+        parts.join(" ")
     };
-    let new = kind.is_new.then(|| format!(", new since {}", time(kind.first)));
-    let example = kind.example.map(|of| format!(", trace {}", of.trace));
-    let (operation, rest) = (words::operation(&kind.operation), [new, example].into_iter().flatten());
-    format!("- {}x {operation}: {said}{}", kind.spans, rest.collect::<String>())
+    let new = kind.is_new.then(|| format!(", new since {}", format_time(kind.first)));
+    let example = kind.example.map(|example| format!(", trace {}", example.trace));
+    let (operation, rest) = (
+        render::format_operation(&kind.operation),
+        [new, example].into_iter().flatten(),
+    );
+    format!("- {}x {operation}: {message}{}", kind.spans, rest.collect::<String>())
 }
 
-fn tell_versions(report: &mut Report, inquiry: &Inquiry, filter: &Filter, range: TimeRange) -> Result<(), QueryError> {
-    let new = unless_too_many(inquiry.find(filter, |reader| findings::new_versions(reader, range)))?;
+fn report_new_versions(
+    report: &mut ToolReport,
+    call: &McpToolCall,
+    filter: &SpanFilter,
+    range: TimeRange,
+) -> Result<(), QueryError> {
+    let new = ignore_over_budget(call.run_analysis(filter, |reader| findings::new_versions(reader, range)))?;
     if let Some(new) = new.filter(|new| !new.is_empty()) {
-        report.line("New versions:");
+        report.push_line("New versions:");
         let lines = new.iter().rev().map(|new| {
-            let (service, version) = (quoted(&new.service, NAME_BYTES), quoted(&new.version, NAME_BYTES));
-            format!("- {service} runs {version} since {}", time(new.at))
+            let (service, version) = (
+                quoted(&new.service, MAX_NAME_BYTES),
+                quoted(&new.version, MAX_NAME_BYTES),
+            );
+            format!("- {service} runs {version} since {}", format_time(new.first_seen))
         });
-        report.list(lines, new.len(), 300);
+        report.push_list(lines, new.len(), 300);
     }
     Ok(())
 }
 
-fn follow_finding(report: &mut Report, selection: &Selection, finding: &Finding) {
-    let start = match finding.affected.part() > NEARLY_ALL.0 && finding.within.is_none() {
-        true => finding.since.saturating_sub(NEARLY_ALL.1),
+fn suggest_calls_for_finding(report: &mut ToolReport, selection: &ToolSpanSelection, finding: &AnomalyFinding) {
+    let start = match finding.affected.fraction() > WIDESPREAD_FRACTION_AND_LOOKBACK.0 && finding.subgroup.is_none() {
+        true => finding.since.saturating_sub(WIDESPREAD_FRACTION_AND_LOOKBACK.1),
         false => finding.since,
     };
-    let affected = Selection {
+    let affected = ToolSpanSelection {
         range: TimeRange::new(start, finding.until.unwrap_or(selection.range.end)),
         ..selection.clone()
     };
     let select = match finding.symptom {
-        Symptom::Failing => Some("failed".to_owned()),
-        Symptom::Slower => Some(format!("{{ duration > {} }}", duration(finding.border as f64))),
-        // No filter on a single span finds them.
-        Symptom::Repeated | Symptom::Waiting => None,
+        AnomalySymptom::Failing => Some("failed".to_owned()),
+        AnomalySymptom::Slower => Some(format!(
+            "{{ duration > {} }}",
+            format_duration(finding.threshold as f64)
+        )),
+        // No filter on a single span can select these.
+        AnomalySymptom::Repeated | AnomalySymptom::Waiting => None,
     };
     if let Some(select) = select {
-        let arguments = affected.arguments(conditions_of(&finding.operation), json!({"select": select}));
-        report.next(&compare_spans::TOOL, &arguments);
+        let arguments = affected.to_arguments(operation_conditions(&finding.operation), json!({"select": select}));
+        report.suggest_call(&compare_spans::TOOL, &arguments);
     }
     if let Some(example) = finding.example {
-        report.next(
+        report.suggest_call(
             &explain_trace::TOOL,
             &explain_trace::arguments_since(example.trace, finding.since),
         );
     }
-    if finding.symptom == Symptom::Waiting {
+    if finding.symptom == AnomalySymptom::Waiting {
         let service = json!({"service": &*finding.operation.service});
-        report.next(
+        report.suggest_call(
             &show_calls::TOOL,
-            &Selection::all(affected.range).arguments(Vec::new(), service),
+            &ToolSpanSelection::all(affected.range).to_arguments(Vec::new(), service),
         );
     }
 }
 
-/// What has not changed may have been bad all along.
-fn follow_the_usual(
-    report: &mut Report,
-    inquiry: &Inquiry,
-    (selection, filter): (&Selection, &Filter),
-    errors: Option<&Errors>,
+/// Without findings, reports the slowest operations and suggests calls for them and for the top errors. An unchanged
+/// operation may have been bad all along.
+fn report_steady_state(
+    report: &mut ToolReport,
+    call: &McpToolCall,
+    (selection, filter): (&ToolSpanSelection, &SpanFilter),
+    errors: Option<&ErrorSummary>,
 ) -> Result<(), QueryError> {
-    if let Some(kind) = errors.and_then(|errors| errors.kinds.first()) {
-        let arguments = selection.arguments(conditions_of(&kind.operation), json!({"select": "failed"}));
-        report.next(&compare_spans::TOOL, &arguments);
+    if let Some(kind) = errors.and_then(|errors| errors.groups.first()) {
+        let arguments = selection.to_arguments(operation_conditions(&kind.operation), json!({"select": "failed"}));
+        report.suggest_call(&compare_spans::TOOL, &arguments);
     }
-    let all = unless_too_many(inquiry.find(filter, |reader| findings::durations(reader, selection.range)))?;
-    let mut all = all.unwrap_or_default();
-    if all.iter().any(|of| of.operation.is_request()) {
-        all.retain(|of| of.operation.is_request());
+    let durations =
+        ignore_over_budget(call.run_analysis(filter, |reader| findings::operation_durations(reader, selection.range)))?;
+    let mut durations = durations.unwrap_or_default();
+    if durations.iter().any(|stats| stats.operation.is_request()) {
+        durations.retain(|stats| stats.operation.is_request());
     }
-    all.sort_by(|a, b| b.p95.total_cmp(&a.p95));
-    let Some(slowest) = all.first() else { return Ok(()) };
-    report.line("Slowest:");
-    let lines = all.iter().take(5).map(|of| {
-        let (operation, spans) = (words::operation(&of.operation), counted(of.spans, "span"));
+    durations.sort_by(|a, b| b.p95.total_cmp(&a.p95));
+    let Some(slowest) = durations.first() else {
+        return Ok(());
+    };
+    report.push_line("Slowest:");
+    let lines = durations.iter().take(5).map(|stats| {
+        let (operation, spans) = (
+            render::format_operation(&stats.operation),
+            pluralize(stats.spans, "span"),
+        );
         format!(
             "- {operation}: p50 {}, p95 {}, {spans}",
-            duration(of.median),
-            duration(of.p95)
+            format_duration(stats.median),
+            format_duration(stats.p95)
         )
     });
-    report.list(lines, all.len(), 800);
-    let about = |own| selection.arguments(conditions_of(&slowest.operation), own);
-    report.next(&find_traces::TOOL, &about(json!({"order": "slowest", "limit": 3})));
-    if slowest.tells_slow() {
-        report.next(&compare_spans::TOOL, &about(json!({"select": "slow"})));
+    report.push_list(lines, durations.len(), 800);
+    let arguments_for_slowest = |arguments| selection.to_arguments(operation_conditions(&slowest.operation), arguments);
+    report.suggest_call(
+        &find_traces::TOOL,
+        &arguments_for_slowest(json!({"order": "slowest", "limit": 3})),
+    );
+    if slowest.has_enough_spans() {
+        report.suggest_call(&compare_spans::TOOL, &arguments_for_slowest(json!({"select": "slow"})));
     }
     Ok(())
 }

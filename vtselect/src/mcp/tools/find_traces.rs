@@ -1,80 +1,88 @@
-//! Example traces, a line each.
+//! The `find_traces` tool. Lists example traces, one per line.
 
-use super::super::inquiry::Inquiry;
-use super::super::nothing;
-use super::super::report::{Outcome, Report};
-use super::super::selection::Selection;
-use super::super::tool::{END, OPERATION, Parameter, SERVICE, START, Takes, Tool};
-use super::super::words::{counted, duration, during, service_and_name, time};
+use super::super::empty_result;
+use super::super::render::{format_duration, format_period, format_service_and_name, format_time, pluralize};
+use super::super::report::{ToolReport, ToolResult};
+use super::super::selection::ToolSpanSelection;
+use super::super::tool::{END, McpTool, OPERATION, SERVICE, START, ToolParameter, ToolParameterType};
+use super::super::tool_call::McpToolCall;
 use super::explain_trace;
-use crate::query::AnswerKind;
-use crate::tempo::summaries;
-use crate::tempo::traceql::ast::{Body, Constant, Query};
+use crate::query::ResultKind;
+use crate::tempo::find_trace_summaries;
+use crate::tempo::traceql::ast::{TraceQlBody, TraceQlLiteral, TraceQlQuery};
 use common::query::traces::{SummariesQuery, TraceSummary};
-use common::query::{Column, Order};
+use common::query::{Column, TraceOrder};
 use common::value::AttrValue;
 
-pub(in super::super) static TOOL: Tool = Tool {
+pub(in super::super) static TOOL: McpTool = McpTool {
     name: "find_traces",
     description: "Finds example traces with a span that matches all conditions, one line each.",
     parameters: &[
         SERVICE,
         OPERATION,
-        Parameter::new("failed", Takes::Flag, ""),
-        Parameter::new("slower_than", Takes::Text, "500ms"),
-        Parameter::new(
+        ToolParameter::new("failed", ToolParameterType::Boolean, ""),
+        ToolParameter::new("slower_than", ToolParameterType::String, "500ms"),
+        ToolParameter::new(
             "where",
-            Takes::Text,
+            ToolParameterType::String,
             "TraceQL search: { span.user.id = \"7\" } >> { status = error }",
         ),
-        Parameter::new("order", Takes::Choice(&["newest", "slowest"]), ""),
-        Parameter::new("limit", Takes::Number(1, 30), "Default: 10"),
+        ToolParameter::new("order", ToolParameterType::Choice(&["newest", "slowest"]), ""),
+        ToolParameter::new("limit", ToolParameterType::Integer(1, 30), "Default: 10"),
         START,
         END,
     ],
-    budget: 4_000,
-    answers: AnswerKind::Traces,
+    max_response_bytes: 4_000,
+    result_kind: ResultKind::Traces,
     run,
 };
 
-fn run(inquiry: &Inquiry) -> Outcome {
-    let selection = Selection::of(inquiry)?;
-    let hinted = selection.hints.iter().find_map(|hint| match &hint.value {
-        Constant::Text(order) if hint.name == "order" => Some(&**order),
+fn run(call: &McpToolCall) -> ToolResult {
+    let selection = ToolSpanSelection::from_call(call)?;
+    let order_hint = selection.hints.iter().find_map(|hint| match &hint.value {
+        TraceQlLiteral::Str(order) if hint.name == "order" => Some(&**order),
         _ => None,
     });
-    let (order, first) = match inquiry.arguments.text("order").or(hinted) {
-        Some("slowest") => (Order::Slowest, "slowest"),
-        _ => (Order::Newest, "newest"),
+    let (order, order_name) = match call.arguments.string("order").or(order_hint) {
+        Some("slowest") => (TraceOrder::Slowest, "slowest"),
+        _ => (TraceOrder::Newest, "newest"),
     };
-    let limit = inquiry.arguments.number("limit").unwrap_or(10);
-    let query = Query {
-        body: Body::Traces(selection.pipeline()),
+    let limit = call.arguments.number("limit").unwrap_or(10);
+    let query = TraceQlQuery {
+        body: TraceQlBody::Traces(selection.pipeline()),
         hints: selection.hints.clone(),
     };
-    // One more tells whether these are all.
-    let wanted = SummariesQuery::new(limit + 1, order, 1, vec![Column::service().into()]);
-    let among = (inquiry.tenant, selection.range);
-    let mut found = inquiry.wait(summaries(inquiry.session.clone(), among, query, wanted))?;
+    // Request one extra trace to detect whether there are more.
+    let summaries_query = SummariesQuery::new(limit + 1, order, 1, vec![Column::service().into()]);
+    let scope = (call.tenant, selection.range);
+    let mut found = call.block_on(find_trace_summaries(
+        call.session.clone(),
+        scope,
+        query,
+        summaries_query,
+    ))?;
     let Some(example) = found.first().map(|trace| trace.trace_id) else {
-        return nothing::explain(inquiry, &selection, Vec::new(), "No traces found");
+        return empty_result::explain(call, &selection, Vec::new(), "No traces found");
     };
-    let during = during(selection.range);
-    let mut report = Report::new(match found.len() > limit {
-        true => format!("The {first} {} {during}; there are more:", counted(limit, "trace")),
-        false => format!("{} {during}, the {first} first:", counted(found.len(), "trace")),
+    let period = format_period(selection.range);
+    let mut report = ToolReport::new(match found.len() > limit {
+        true => format!(
+            "The {order_name} {} {period}; there are more:",
+            pluralize(limit, "trace")
+        ),
+        false => format!("{} {period}, the {order_name} first:", pluralize(found.len(), "trace")),
     });
     found.truncate(limit);
-    report.list(found.iter().map(line), found.len(), 3_700);
-    report.next(&explain_trace::TOOL, &explain_trace::arguments(example));
+    report.push_list(found.iter().map(format_trace_line), found.len(), 3_700);
+    report.suggest_call(&explain_trace::TOOL, &explain_trace::arguments(example));
     Ok(report)
 }
 
-fn line(trace: &TraceSummary) -> String {
+fn format_trace_line(trace: &TraceSummary) -> String {
     let root = trace
         .root
         .as_ref()
-        .map(|root| service_and_name(&root.service, &root.name));
+        .map(|root| format_service_and_name(&root.service, &root.name));
     let root = root.unwrap_or_else(|| "(root not stored)".to_owned());
     let counts = trace.counts();
     let failed = match counts.errors {
@@ -83,13 +91,13 @@ fn line(trace: &TraceSummary) -> String {
     };
     let matched = trace.sets.first().and_then(|set| set.spans.first()).and_then(|span| {
         let service = span.values.first()?.as_ref().map(AttrValue::to_text);
-        let operation = service_and_name(&service.unwrap_or_default(), &span.name);
-        (operation != root).then(|| format!("; matched {operation} {}", duration(span.duration as f64)))
+        let operation = format_service_and_name(&service.unwrap_or_default(), &span.name);
+        (operation != root).then(|| format!("; matched {operation} {}", format_duration(span.duration as f64)))
     });
-    let took = duration(trace.end.0.saturating_sub(trace.start.0) as f64);
-    let (at, spans) = (time(trace.start), counted(counts.spans, "span"));
+    let elapsed = format_duration(trace.end.0.saturating_sub(trace.start.0) as f64);
+    let (start, spans) = (format_time(trace.start), pluralize(counts.spans, "span"));
     format!(
-        "{} {at} {root} {took}, {spans}{failed}{}",
+        "{} {start} {root} {elapsed}, {spans}{failed}{}",
         trace.trace_id,
         matched.unwrap_or_default()
     )

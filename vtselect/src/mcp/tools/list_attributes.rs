@@ -1,108 +1,120 @@
-//! The names of attributes, and the values of one.
+//! The `list_attributes` tool. Lists attribute names, or the values of one attribute.
 
-use super::super::inquiry::Inquiry;
-use super::super::nothing::{self, is_unknown, meant_name};
-use super::super::report::{Outcome, Refusal, Report};
-use super::super::selection::{Selection, compared};
-use super::super::tool::{END, Parameter, SERVICE, START, Takes, Tool, WHERE};
-use super::super::words::{self, VALUE_BYTES, counted, during};
-use super::measure::{self, is_missing, label_value};
-use crate::query::AnswerKind;
-use crate::tempo::metrics::{Intervals, attribute_of};
-use crate::tempo::traceql::ast::{Constant, Function, Operator};
-use crate::tempo::traceql::attribute::{Attribute, Name};
-use crate::tempo::traceql::{Type, corrected_name, parse_attribute};
-use common::query::{Answer, Column, Comparison, Filter, Shape};
-use common::schedule::give_way;
+use super::super::empty_result::{self, is_unknown_attribute, suggest_attribute};
+use super::super::render::{self, MAX_VALUE_BYTES, format_period, pluralize};
+use super::super::report::{ToolError, ToolReport, ToolResult};
+use super::super::selection::{ToolSpanSelection, comparison};
+use super::super::tool::{END, McpTool, SERVICE, START, ToolParameter, ToolParameterType, WHERE};
+use super::super::tool_call::McpToolCall;
+use super::measure::{self, format_label_value, is_missing};
+use crate::query::ResultKind;
+use crate::tempo::metrics::{MetricsIntervals, column_to_attribute};
+use crate::tempo::traceql::ast::{FieldOperator, MetricsFunction, TraceQlLiteral};
+use crate::tempo::traceql::attribute::{AttributeName, TraceQlAttribute};
+use crate::tempo::traceql::{TraceQlType, parse_attribute, suggest_attribute_name};
+use common::query::{Column, CompareOp, QueryResult, QueryShape, SpanFilter};
+use common::schedule::maybe_yield;
 use common::time::TimeRange;
 use common::value::AttrValue;
 use serde_json::json;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-pub(in super::super) static TOOL: Tool = Tool {
+pub(in super::super) static TOOL: McpTool = McpTool {
     name: "list_attributes",
     description: "Lists attribute names or, with name, its top values (resource.service.name lists services, name lists operations). \
      Call it before you filter by something you have not seen.",
     parameters: &[
-        Parameter::new("name", Takes::Text, ""),
-        Parameter::new("match", Takes::Text, "Only names or values containing this"),
+        ToolParameter::new("name", ToolParameterType::String, ""),
+        ToolParameter::new(
+            "match",
+            ToolParameterType::String,
+            "Only names or values containing this",
+        ),
         SERVICE,
         WHERE,
         START,
         END,
     ],
-    budget: 2_500,
-    answers: AnswerKind::Traces,
+    max_response_bytes: 2_500,
+    result_kind: ResultKind::Traces,
     run,
 };
 
-const TOLD: usize = 50;
-const ROOM: usize = 1_850;
+const MAX_LISTED_ITEMS: usize = 50;
+const MAX_LIST_BYTES: usize = 1_850;
 
-fn run(inquiry: &Inquiry) -> Outcome {
-    let selection = Selection::of(inquiry)?;
-    match inquiry.arguments.text("name") {
-        Some(name) => list_values(inquiry, selection, &named("name", name)?),
-        None => list_names(inquiry, &selection),
+fn run(call: &McpToolCall) -> ToolResult {
+    let selection = ToolSpanSelection::from_call(call)?;
+    match call.arguments.string("name") {
+        Some(name) => list_values(call, selection, &parse_attribute_argument("name", name)?),
+        None => list_names(call, &selection),
     }
 }
 
-/// The attribute that an argument names, with or without its scope.
-pub(super) fn named(argument: &str, name: &str) -> Result<Attribute, Refusal> {
-    parse_attribute(&corrected_name(name.trim())).map_err(|error| {
+/// Parses the attribute name in an argument. The scope is optional.
+pub(super) fn parse_attribute_argument(argument: &str, name: &str) -> Result<TraceQlAttribute, ToolError> {
+    parse_attribute(&suggest_attribute_name(name.trim())).map_err(|error| {
         let expected = "expected a name such as resource.service.name, span.http.route or status";
-        Refusal::new(format!("{argument}: {expected} ({}).", error.reason))
+        ToolError::new(format!("{argument}: {expected} ({}).", error.reason))
     })
 }
 
-/// The attributes of some spans with the number of those that have each, the most frequent first.
-pub(in super::super) fn names(
-    inquiry: &Inquiry,
+/// Returns the attributes of the matching spans with their span counts, most frequent first.
+pub(in super::super) fn count_attributes(
+    call: &McpToolCall,
     range: TimeRange,
-    filter: Filter,
-) -> Result<Vec<(Attribute, u64)>, Refusal> {
-    let Answer::Columns { spans, .. } = inquiry.ask(range, filter, Shape::Columns)? else {
+    filter: SpanFilter,
+) -> Result<Vec<(TraceQlAttribute, u64)>, ToolError> {
+    let QueryResult::Columns { spans, .. } = call.run_plan(range, filter, QueryShape::Columns)? else {
         return Ok(Vec::new());
     };
-    // Events and links are counted by their places in a span: the most frequent place counts.
+    // Event and link attributes are counted per index within a span. Use the count of the most frequent index.
     let mut counts: BTreeMap<Column, u64> = BTreeMap::new();
     for (mut column, spans) in spans {
-        give_way()?;
+        maybe_yield()?;
         if let Column::Event { index, .. } | Column::Link { index, .. } = &mut column {
             *index = None;
         }
-        let known = counts.entry(column).or_default();
-        *known = spans.max(*known);
+        let max_count = counts.entry(column).or_default();
+        *max_count = spans.max(*max_count);
     }
-    let names = counts.iter().map(|(column, spans)| (attribute_of(column), *spans));
-    let mut names: Vec<_> = names.filter(|(of, _)| matches!(of.name, Name::Key(..))).collect();
+    let names = counts
+        .iter()
+        .map(|(column, spans)| (column_to_attribute(column), *spans));
+    let mut names: Vec<_> = names
+        .filter(|(attribute, _)| matches!(attribute.name, AttributeName::Key(..)))
+        .collect();
     names.sort_by_key(|(_, spans)| Reverse(*spans));
     Ok(names)
 }
 
-/// The `most` most frequent values of an attribute with their numbers of spans, and whether there are more.
-pub(in super::super) fn values(
-    inquiry: &Inquiry,
-    selection: &Selection,
-    attribute: &Attribute,
-    most: usize,
-) -> Result<(Vec<(AttrValue, u64)>, bool), Refusal> {
+/// Returns the `limit` most frequent values of an attribute with their span counts, and whether there are more.
+pub(in super::super) fn top_values(
+    call: &McpToolCall,
+    selection: &ToolSpanSelection,
+    attribute: &TraceQlAttribute,
+    limit: usize,
+) -> Result<(Vec<(AttrValue, u64)>, bool), ToolError> {
     let mut selection = selection.clone();
-    let is_attribute = attribute.type_of() == Type::Any;
+    let is_attribute = attribute.static_type() == TraceQlType::Any;
     if is_attribute {
-        let is_there = compared(
+        let exists = comparison(
             attribute.clone(),
-            Operator::Compare(Comparison::NotEqual),
-            Constant::Nil,
+            FieldOperator::Compare(CompareOp::NotEqual),
+            TraceQlLiteral::Nil,
         );
-        selection.add("name", is_there);
+        selection.add("name", exists);
     }
-    let query = measure::query(&selection, Function::CountOverTime, std::slice::from_ref(attribute));
-    let found = inquiry.numbers(
+    let query = measure::metrics_query(
+        &selection,
+        MetricsFunction::CountOverTime,
+        std::slice::from_ref(attribute),
+    );
+    let found = call.query_metrics(
         query,
-        Intervals::instant(selection.range.start.0, selection.range.end.0),
-        most,
+        MetricsIntervals::instant(selection.range.start.0, selection.range.end.0),
+        limit,
     )?;
     let values = found.series.into_iter();
     let values = values.filter_map(|mut series| Some((series.labels.pop()?.1, *series.values.first()? as u64)));
@@ -110,80 +122,91 @@ pub(in super::super) fn values(
         .filter(|(value, spans)| *spans > 0 && (is_attribute || !is_missing(value)))
         .collect();
     values.sort_by_key(|(_, spans)| Reverse(*spans));
-    Ok((values, found.is_cut))
+    Ok((values, found.is_truncated))
 }
 
-fn list_names(inquiry: &Inquiry, selection: &Selection) -> Outcome {
-    let mut names = names(inquiry, selection.range, selection.filter()?)?;
-    if let Some(part) = inquiry.arguments.text("match").map(str::to_lowercase) {
-        names.retain(|(name, _)| name.to_string().to_lowercase().contains(&part));
+fn list_names(call: &McpToolCall, selection: &ToolSpanSelection) -> ToolResult {
+    let mut names = count_attributes(call, selection.range, selection.filter()?)?;
+    if let Some(substring) = call.arguments.string("match").map(str::to_lowercase) {
+        names.retain(|(name, _)| name.to_string().to_lowercase().contains(&substring));
     }
     let Some((first, _)) = names.first() else {
-        return nothing::explain(inquiry, selection, Vec::new(), "The spans have no such attribute");
+        return empty_result::explain(call, selection, Vec::new(), "The spans have no such attribute");
     };
-    let (all, during) = (counted(names.len(), "attribute"), during(selection.range));
-    let mut report = Report::new(format!("{all} {during}, with span counts:"));
+    let (total, period) = (pluralize(names.len(), "attribute"), format_period(selection.range));
+    let mut report = ToolReport::new(format!("{total} {period}, with span counts:"));
     let lines = names
         .iter()
-        .map(|(name, spans)| format!("{} {spans}", words::attribute(name)));
-    report.list(lines.take(TOLD), names.len(), ROOM);
-    report.line("Spans also have name, kind, status, statusMessage and duration.");
-    let first = if inquiry.arguments.has("match") {
+        .map(|(name, spans)| format!("{} {spans}", render::format_attribute(name)));
+    report.push_list(lines.take(MAX_LISTED_ITEMS), names.len(), MAX_LIST_BYTES);
+    report.push_line("Spans also have name, kind, status, statusMessage and duration.");
+    let first = if call.arguments.has("match") {
         first
     } else {
-        &Attribute::service()
+        &TraceQlAttribute::service()
     };
-    report.next(
+    report.suggest_call(
         &TOOL,
-        &selection.arguments(Vec::new(), json!({"name": first.to_string()})),
+        &selection.to_arguments(Vec::new(), json!({"name": first.to_string()})),
     );
     Ok(report)
 }
 
-fn list_values(inquiry: &Inquiry, selection: Selection, attribute: &Attribute) -> Outcome {
+fn list_values(call: &McpToolCall, selection: ToolSpanSelection, attribute: &TraceQlAttribute) -> ToolResult {
     let mut matching = selection.clone();
-    if let Some(part) = inquiry.arguments.text("match") {
-        let pattern = Constant::Text(format!("(?i).*{}.*", regex::escape(part)).into());
-        matching.add("match", compared(attribute.clone(), Operator::Like, pattern));
+    if let Some(substring) = call.arguments.string("match") {
+        let pattern = TraceQlLiteral::Str(format!("(?i).*{}.*", regex::escape(substring)).into());
+        matching.add(
+            "match",
+            comparison(attribute.clone(), FieldOperator::RegexMatch, pattern),
+        );
     }
-    let (values, has_more) = values(inquiry, &matching, attribute, TOLD)?;
-    let name = words::attribute(attribute);
+    let (values, has_more) = top_values(call, &matching, attribute, MAX_LISTED_ITEMS)?;
+    let name = render::format_attribute(attribute);
     if values.is_empty() {
-        refuse_unknown(inquiry, selection.range, attribute, |meant| json!({"name": meant}))?;
-        return nothing::explain(inquiry, &selection, Vec::new(), &format!("{name} has no such value"));
+        reject_misspelled_attribute(
+            call,
+            selection.range,
+            attribute,
+            |suggestion| json!({"name": suggestion}),
+        )?;
+        return empty_result::explain(call, &selection, Vec::new(), &format!("{name} has no such value"));
     }
-    let which = match has_more {
+    let heading = match has_more {
         true => "The most frequent values".to_owned(),
-        false => counted(values.len(), "value"),
+        false => pluralize(values.len(), "value"),
     };
-    let mut report = Report::new(format!(
-        "{which} of {name} {}, with span counts:",
-        during(selection.range)
+    let mut report = ToolReport::new(format!(
+        "{heading} of {name} {}, with span counts:",
+        format_period(selection.range)
     ));
-    let line = |(value, spans): &(AttrValue, u64)| format!("{} {spans}", label_value(attribute, value, VALUE_BYTES));
-    report.list(values.iter().map(line), values.len(), ROOM);
-    let by = json!({"what": "errors", "by": [attribute.to_string()]});
-    report.next(&measure::TOOL, &selection.arguments(Vec::new(), by));
+    let line = |(value, spans): &(AttrValue, u64)| {
+        format!("{} {spans}", format_label_value(attribute, value, MAX_VALUE_BYTES))
+    };
+    report.push_list(values.iter().map(line), values.len(), MAX_LIST_BYTES);
+    let arguments = json!({"what": "errors", "by": [attribute.to_string()]});
+    report.suggest_call(&measure::TOOL, &selection.to_arguments(Vec::new(), arguments));
     Ok(report)
 }
 
-/// Refuses an attribute that no span has, if there is one that was probably meant. `changes` puts that into the call.
-pub(super) fn refuse_unknown(
-    inquiry: &Inquiry,
+/// Fails if no span has `attribute` and a similar one exists. `changes` builds the corrected arguments from the
+/// suggested name.
+pub(super) fn reject_misspelled_attribute(
+    call: &McpToolCall,
     range: TimeRange,
-    attribute: &Attribute,
+    attribute: &TraceQlAttribute,
     changes: impl FnOnce(String) -> serde_json::Value,
-) -> Result<(), Refusal> {
-    if !is_unknown(inquiry, range, attribute)? {
+) -> Result<(), ToolError> {
+    if !is_unknown_attribute(call, range, attribute)? {
         return Ok(());
     }
-    let Some(meant) = meant_name(inquiry, range, attribute)? else {
+    let Some(suggestion) = suggest_attribute(call, range, attribute)? else {
         return Ok(());
     };
-    let [name, other] = [attribute, &meant].map(words::attribute);
-    let refusal = Refusal(Report::new(format!(
+    let [name, other] = [attribute, &suggestion].map(render::format_attribute);
+    let tool_error = ToolError(ToolReport::new(format!(
         "No span has {name} {}; did you mean {other}?",
-        during(range)
+        format_period(range)
     )));
-    Err(inquiry.mended(refusal, changes(meant.to_string())))
+    Err(call.suggest_correction(tool_error, changes(suggestion.to_string())))
 }

@@ -1,19 +1,25 @@
-//! Numbers of spans, by attributes and over time. Each of them is a query of TraceQL metrics.
+//! The `measure` tool. Returns span counts, error rates and durations, grouped by attributes and over time. Each of
+//! them is computed by a TraceQL metrics query.
 
-use super::super::inquiry::Inquiry;
-use super::super::nothing;
-use super::super::report::{Outcome, Refusal, Report};
-use super::super::selection::{Condition, Selection, compared};
-use super::super::tool::{END, OPERATION, Parameter, SERVICE, START, Takes, Tool, WHERE};
-use super::super::words::{self, NAME_BYTES, SECOND, duration, during, equals, number, percent, quoted, time};
-use super::list_attributes::{named, refuse_unknown};
+use super::super::empty_result;
+use super::super::render::{
+    self, MAX_NAME_BYTES, SECOND_NANOS, equality_condition, format_duration, format_number, format_percent,
+    format_period, format_time, quoted,
+};
+use super::super::report::{ToolError, ToolReport, ToolResult};
+use super::super::selection::{ArgumentCondition, ToolSpanSelection, comparison};
+use super::super::tool::{END, McpTool, OPERATION, SERVICE, START, ToolParameter, ToolParameterType, WHERE};
+use super::super::tool_call::McpToolCall;
+use super::list_attributes::{parse_attribute_argument, reject_misspelled_attribute};
 use super::{compare_spans, find_traces};
-use crate::query::AnswerKind;
-use crate::tempo::metrics::{Intervals, Numbers};
-use crate::tempo::traceql::ast::{Body, Constant, Function, Metrics, Operator, Query, Stage};
-use crate::tempo::traceql::attribute::Attribute;
-use crate::tempo::traceql::{Type, corrected_metrics, parse, parse_attribute};
-use common::query::Comparison;
+use crate::query::ResultKind;
+use crate::tempo::metrics::{MetricsIntervals, MetricsSeriesSet};
+use crate::tempo::traceql::ast::{
+    FieldOperator, MetricsExpr, MetricsFunction, TraceQlBody, TraceQlLiteral, TraceQlQuery, TraceQlStage,
+};
+use crate::tempo::traceql::attribute::TraceQlAttribute;
+use crate::tempo::traceql::{TraceQlType, parse, parse_attribute, suggest_metrics_query};
+use common::query::CompareOp;
 use common::span::StatusCode;
 use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
 use common::value::AttrValue;
@@ -21,212 +27,259 @@ use indexmap::IndexMap;
 use serde_json::json;
 use std::sync::Arc;
 
-pub(in super::super) static TOOL: Tool = Tool {
+pub(in super::super) static TOOL: McpTool = McpTool {
     name: "measure",
     description: "Returns span counts, error rates or durations, grouped by attributes, and as a time series with step.",
     parameters: &[
-        Parameter::new("what", Takes::Choice(&["count", "errors", "duration"]), ""),
-        Parameter::new("by", Takes::Texts(2), "[\"resource.service.name\", \"name\"]"),
-        Parameter::new("step", Takes::Text, "5m; at most 60 steps"),
+        ToolParameter::new("what", ToolParameterType::Choice(&["count", "errors", "duration"]), ""),
+        ToolParameter::new(
+            "by",
+            ToolParameterType::StringList(2),
+            "[\"resource.service.name\", \"name\"]",
+        ),
+        ToolParameter::new("step", ToolParameterType::String, "5m; at most 60 steps"),
         SERVICE,
         OPERATION,
         WHERE,
-        Parameter::new(
+        ToolParameter::new(
             "traceql",
-            Takes::Text,
+            ToolParameterType::String,
             "Instead of what, by and filters: { kind = server } | max_over_time(duration) by (name), or for LLM calls { } | \
              sum_over_time(genai:cost) by (genai:model)",
         ),
         START,
         END,
     ],
-    budget: 3_000,
-    answers: AnswerKind::Numbers,
+    max_response_bytes: 3_000,
+    result_kind: ResultKind::Numbers,
     run,
 };
 
-const ROWS: usize = 20;
-const STEPS: u64 = 60;
-/// Series that are computed: the rows are the first of them by numbers that several queries give.
-const SERIES: usize = 6_000;
+const MAX_ROWS: usize = 20;
+const MAX_STEPS: u64 = 60;
+/// Maximum number of series per query. It exceeds the row limit because rows are ranked by values from several queries.
+const MAX_SERIES: usize = 6_000;
 const QUANTILES: [f64; 3] = [0.5, 0.95, 0.99];
-/// The label of a quantile.
-const QUANTILE: &str = "p";
+/// Name of the label that identifies a quantile.
+const QUANTILE_LABEL: &str = "p";
 
-const EXAMPLE: &str = "{ status = error } | rate() by (resource.service.name)";
+const EXAMPLE_QUERY: &str = "{ status = error } | rate() by (resource.service.name)";
 
+/// The quantity that a call measures, which determines the columns of a row.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Measured {
+enum MeasureKind {
     Count,
-    /// Spans, and those that failed
+    /// The span count and the failed span count.
     Errors,
-    /// Spans, and [`QUANTILES`]
+    /// The span count and the [`QUANTILES`] of the duration.
     Durations,
-    /// What a query says
+    /// The result of the caller's TraceQL query.
     Query,
 }
 
-type Labels = Vec<(Arc<str>, AttrValue)>;
+type MeasureLabels = Vec<(Arc<str>, AttrValue)>;
 
-/// The spans with the same labels.
-struct Row {
-    labels: Labels,
-    /// For each number that is measured, its values by interval
+/// The measurements of the spans that share a label set.
+struct MeasureRow {
+    labels: MeasureLabels,
+    /// One column per measured quantity, with one value per interval.
     columns: [Vec<f64>; 4],
 }
 
-/// The rows by the text of their labels.
+/// Result rows, keyed by their formatted labels.
 #[derive(Default)]
-struct Table {
-    rows: IndexMap<String, Row>,
-    is_cut: bool,
+struct MeasureTable {
+    rows: IndexMap<String, MeasureRow>,
+    is_truncated: bool,
 }
 
-pub(super) fn query(selection: &Selection, function: Function, by: &[Attribute]) -> Query {
+pub(super) fn metrics_query(
+    selection: &ToolSpanSelection,
+    function: MetricsFunction,
+    by: &[TraceQlAttribute],
+) -> TraceQlQuery {
     let (stages, by) = (selection.pipeline(), by.to_vec());
-    Query {
-        body: Body::Metrics(Metrics::Of { stages, function, by }),
+    TraceQlQuery {
+        body: TraceQlBody::Metrics(MetricsExpr::Function { stages, function, by }),
         hints: selection.hints.clone(),
     }
 }
 
-fn run(inquiry: &Inquiry) -> Outcome {
-    let selection = Selection::of(inquiry)?;
-    let intervals = intervals(inquiry, selection.range)?;
-    if let Some(text) = inquiry.arguments.text("traceql") {
-        return of_query(inquiry, &selection, intervals, text);
+fn run(call: &McpToolCall) -> ToolResult {
+    let selection = ToolSpanSelection::from_call(call)?;
+    let intervals = parse_intervals(call, selection.range)?;
+    if let Some(text) = call.arguments.string("traceql") {
+        return run_traceql(call, &selection, intervals, text);
     }
-    let by = inquiry.arguments.texts("by").map(|name| named("by", name));
-    let by = by.collect::<Result<Vec<Attribute>, Refusal>>()?;
-    for wrong in &by {
-        let mended = |meant: String| {
-            let name = |of: &Attribute| if of == wrong { meant.clone() } else { of.to_string() };
+    let by = call
+        .arguments
+        .strings("by")
+        .map(|name| parse_attribute_argument("by", name));
+    let by = by.collect::<Result<Vec<TraceQlAttribute>, ToolError>>()?;
+    for attribute in &by {
+        let corrected_arguments = |suggestion: String| {
+            let name = |other: &TraceQlAttribute| {
+                if other == attribute {
+                    suggestion.clone()
+                } else {
+                    other.to_string()
+                }
+            };
             json!({"by": by.iter().map(name).collect::<Vec<_>>()})
         };
-        refuse_unknown(inquiry, selection.range, wrong, mended)?;
+        reject_misspelled_attribute(call, selection.range, attribute, corrected_arguments)?;
     }
-    let ask = |selection: &Selection, function| inquiry.numbers(query(selection, function, &by), intervals, SERIES);
-    let mut table = Table::default();
-    table.add(ask(&selection, Function::CountOverTime)?, 0);
+    let run_query = |selection: &ToolSpanSelection, function| {
+        call.query_metrics(metrics_query(selection, function, &by), intervals, MAX_SERIES)
+    };
+    let mut table = MeasureTable::default();
+    table.add(run_query(&selection, MetricsFunction::CountOverTime)?, 0);
     if table.is_empty() {
-        return nothing::explain(inquiry, &selection, Vec::new(), "No span matches the query");
+        return empty_result::explain(call, &selection, Vec::new(), "No span matches the query");
     }
-    let field = |name| Attribute::intrinsic(name).unwrap_or_else(|| Attribute::unscoped(name));
-    let measured = match inquiry.arguments.text("what") {
+    let field = |name| TraceQlAttribute::intrinsic(name).unwrap_or_else(|| TraceQlAttribute::unscoped(name));
+    let measure_kind = match call.arguments.string("what") {
         Some("errors") => {
-            let (mut failed, error) = (selection.clone(), Constant::Status(StatusCode::ERROR));
+            let (mut failed, error) = (selection.clone(), TraceQlLiteral::Status(StatusCode::ERROR));
             failed.add(
                 "what",
-                compared(field("status"), Operator::Compare(Comparison::Equal), error),
+                comparison(field("status"), FieldOperator::Compare(CompareOp::Equal), error),
             );
-            table.add(ask(&failed, Function::CountOverTime)?, 1);
-            Measured::Errors
+            table.add(run_query(&failed, MetricsFunction::CountOverTime)?, 1);
+            MeasureKind::Errors
         }
         Some("duration") => {
-            table.add_quantiles(ask(
+            table.add_quantiles(run_query(
                 &selection,
-                Function::Quantiles(field("duration"), QUANTILES.into()),
+                MetricsFunction::Quantiles(field("duration"), QUANTILES.into()),
             )?);
-            Measured::Durations
+            MeasureKind::Durations
         }
-        _ => Measured::Count,
+        _ => MeasureKind::Count,
     };
-    let mut report = table.report(measured, intervals, inquiry);
-    follow(&mut report, &selection, &table, measured);
+    let mut report = table.report(measure_kind, intervals, call);
+    suggest_next_call(&mut report, &selection, &table, measure_kind);
     Ok(report)
 }
 
-fn intervals(inquiry: &Inquiry, range: TimeRange) -> Result<Intervals, Refusal> {
+fn parse_intervals(call: &McpToolCall, range: TimeRange) -> Result<MetricsIntervals, ToolError> {
     let (start, end) = (range.start.0, range.end.0);
-    let Some(step) = inquiry.arguments.duration("step")?.map(i64::cast_unsigned) else {
-        return Ok(Intervals::instant(start, end));
+    let Some(step) = call.arguments.duration("step")?.map(i64::cast_unsigned) else {
+        return Ok(MetricsIntervals::instant(start, end));
     };
-    if step % SECOND == 0 && (end - start).div_ceil(step) <= STEPS && step <= end - start {
-        return Ok(Intervals::of(start, end, step));
+    if step % SECOND_NANOS == 0 && (end - start).div_ceil(step) <= MAX_STEPS && step <= end - start {
+        return Ok(MetricsIntervals::covering(start, end, step));
     }
-    let least = (end - start).div_ceil(STEPS * SECOND);
-    let fitting = if least > 30 {
-        format!("{}m", least.div_ceil(60))
+    let min_step_secs = (end - start).div_ceil(MAX_STEPS * SECOND_NANOS);
+    let suggested_step = if min_step_secs > 30 {
+        format!("{}m", min_step_secs.div_ceil(60))
     } else {
-        format!("{least}s")
+        format!("{min_step_secs}s")
     };
-    let refusal = Refusal::new(format!(
-        "step: expected whole seconds, and 1 to {STEPS} steps in the range."
+    let tool_error = ToolError::new(format!(
+        "step: expected whole seconds, and 1 to {MAX_STEPS} steps in the range."
     ));
-    Err(inquiry.mended(refusal, json!({"step": fitting})))
+    Err(call.suggest_correction(tool_error, json!({"step": suggested_step})))
 }
 
-fn of_query(inquiry: &Inquiry, selection: &Selection, intervals: Intervals, text: &str) -> Outcome {
+fn run_traceql(
+    call: &McpToolCall,
+    selection: &ToolSpanSelection,
+    intervals: MetricsIntervals,
+    text: &str,
+) -> ToolResult {
     let mut others = ["what", "by", "service", "operation", "where"].into_iter();
-    if let Some(other) = others.find(|name| inquiry.arguments.has(name)) {
-        return Err(Refusal::new(format!(
-            "Specify either traceql or {other}, not both: put everything in the query, as in {EXAMPLE}"
+    if let Some(other) = others.find(|name| call.arguments.has(name)) {
+        return Err(ToolError::new(format!(
+            "Specify either traceql or {other}, not both: put everything in the query, as in {EXAMPLE_QUERY}"
         )));
     }
-    let query = parse(text).map_err(|error| error.to_string()).and_then(of_numbers);
+    let query = parse(text)
+        .map_err(|error| error.to_string())
+        .and_then(require_metrics_query);
     let query = query.map_err(|reason| {
-        let refusal = Refusal::new(format!(
-            "traceql: {reason}. A query consists of a filter, a function and an optional by: {EXAMPLE}. Set the time range with start, \
+        let tool_error = ToolError::new(format!(
+            "traceql: {reason}. A query consists of a filter, a function and an optional by: {EXAMPLE_QUERY}. Set the time range with start, \
              end and step."
         ));
-        match corrected_metrics(text) {
-            Some(meant) => inquiry.mended(refusal, json!({"traceql": meant})),
-            None => refusal,
+        match suggest_metrics_query(text) {
+            Some(correction) => call.suggest_correction(tool_error, json!({"traceql": correction})),
+            None => tool_error,
         }
     })?;
-    let (conditions, mut table) = (Condition::all_in("traceql", &query), Table::default());
-    table.add(inquiry.numbers(query, intervals, SERIES)?, 0);
+    let (conditions, mut table) = (
+        ArgumentCondition::from_query("traceql", &query),
+        MeasureTable::default(),
+    );
+    table.add(call.query_metrics(query, intervals, MAX_SERIES)?, 0);
     if table.is_empty() {
-        // A cost that nobody knows is not 0.
-        let mut numbers = table.rows.values().flat_map(|row| &row.columns[0]);
-        let result = match numbers.any(|number| !number.is_nan()) {
+        // An unknown cost must not be reported as 0.
+        let mut values = table.rows.values().flat_map(|row| &row.columns[0]);
+        let result = match values.any(|number| !number.is_nan()) {
             true => "The query returns 0",
             false => "The query returns no value, because no span has the measured field,",
         };
-        return nothing::explain(inquiry, selection, conditions, result);
+        return empty_result::explain(call, selection, conditions, result);
     }
-    Ok(table.report(Measured::Query, intervals, inquiry))
+    Ok(table.report(MeasureKind::Query, intervals, call))
 }
 
-fn of_numbers(query: Query) -> Result<Query, String> {
+fn require_metrics_query(query: TraceQlQuery) -> Result<TraceQlQuery, String> {
     match &query.body {
-        Body::Traces(_) => Err("the query has no metrics function".to_owned()),
-        // That is TraceQL, but groups nothing.
-        Body::Metrics(Metrics::Of { stages, by, .. })
-            if by.is_empty() && matches!(stages.last(), Some(Stage::GroupBy(_))) =>
+        TraceQlBody::Traces(_) => Err("the query has no metrics function".to_owned()),
+        // This is valid TraceQL, but it does not group the result.
+        TraceQlBody::Metrics(MetricsExpr::Function { stages, by, .. })
+            if by.is_empty() && matches!(stages.last(), Some(TraceQlStage::GroupBy(_))) =>
         {
             Err("by must come after the function".to_owned())
         }
-        Body::Metrics(_) => Ok(query),
+        TraceQlBody::Metrics(_) => Ok(query),
     }
 }
 
-/// Whether the label of a series stands for spans without the attribute.
+/// True if a label value stands for spans that lack the attribute.
 pub(super) fn is_missing(value: &AttrValue) -> bool {
     value.as_str() == Some("nil")
 }
 
-/// A value as series have it: statuses, kinds and durations are texts there, and so is a value that is missing.
-pub(super) fn label_value(of: &Attribute, value: &AttrValue, most: usize) -> String {
-    let is_ours = matches!(of.type_of(), Type::Status | Type::Kind | Type::Duration);
+/// Formats a label value. In series, statuses, kinds, durations and missing values are strings, but they are shown
+/// without quotes.
+pub(super) fn format_label_value(attribute: &TraceQlAttribute, value: &AttrValue, max_bytes: usize) -> String {
+    let is_builtin = matches!(
+        attribute.static_type(),
+        TraceQlType::Status | TraceQlType::Kind | TraceQlType::Duration
+    );
     match value.as_str() {
-        Some(word) if is_ours || is_missing(value) => words::shortened(word, most),
-        _ => words::value(value, most),
+        Some(word) if is_builtin || is_missing(value) => render::truncate_trusted(word, max_bytes),
+        _ => render::format_value(value, max_bytes),
     }
 }
 
-fn label(name: &str, value: &AttrValue) -> String {
+fn format_label(name: &str, value: &AttrValue) -> String {
     match parse_attribute(name) {
-        Ok(of) => format!("{} = {}", words::attribute(&of), label_value(&of, value, NAME_BYTES)),
-        Err(_) if [QUANTILE, "__bucket", "__meta_type"].contains(&name) => {
-            format!("{name} = {}", words::value(value, NAME_BYTES))
+        Ok(attribute) => format!(
+            "{} = {}",
+            render::format_attribute(&attribute),
+            format_label_value(&attribute, value, MAX_NAME_BYTES)
+        ),
+        Err(_) if [QUANTILE_LABEL, "__bucket", "__meta_type"].contains(&name) => {
+            format!("{name} = {}", render::format_value(value, MAX_NAME_BYTES))
         }
-        Err(_) => format!("{} = {}", quoted(name, NAME_BYTES), words::value(value, NAME_BYTES)),
+        Err(_) => format!(
+            "{} = {}",
+            quoted(name, MAX_NAME_BYTES),
+            render::format_value(value, MAX_NAME_BYTES)
+        ),
     }
 }
 
-/// Proposes a look at the spans of the first row.
-fn follow(report: &mut Report, selection: &Selection, table: &Table, measured: Measured) {
+/// Suggests a call that inspects the spans of the first row.
+fn suggest_next_call(
+    report: &mut ToolReport,
+    selection: &ToolSpanSelection,
+    table: &MeasureTable,
+    measure_kind: MeasureKind,
+) {
     let Some(first) = table
         .rows
         .values()
@@ -235,50 +288,56 @@ fn follow(report: &mut Report, selection: &Selection, table: &Table, measured: M
         return;
     };
     let condition = |(name, value): &(Arc<str>, AttrValue)| {
-        let of = parse_attribute(name).ok()?;
-        let is_word = value
+        let attribute = parse_attribute(name).ok()?;
+        let is_unquoted = value
             .as_str()
-            .is_some_and(|text| label_value(&of, value, NAME_BYTES) == text);
-        if is_word {
-            Some(label(name, value))
+            .is_some_and(|text| format_label_value(&attribute, value, MAX_NAME_BYTES) == text);
+        if is_unquoted {
+            Some(format_label(name, value))
         } else {
-            equals(&of, value)
+            equality_condition(&attribute, value)
         }
     };
     let Some(conditions) = first.labels.iter().map(condition).collect::<Option<Vec<String>>>() else {
         return;
     };
-    let compares = selection.filter().is_ok();
-    let (tool, own) = match measured {
-        Measured::Errors if compares && first.sum(1) > 0.0 => (&compare_spans::TOOL, json!({"select": "failed"})),
-        Measured::Durations => (&find_traces::TOOL, json!({"order": "slowest", "limit": 3})),
+    let can_compare = selection.filter().is_ok();
+    let (tool, arguments) = match measure_kind {
+        MeasureKind::Errors if can_compare && first.sum(1) > 0.0 => (&compare_spans::TOOL, json!({"select": "failed"})),
+        MeasureKind::Durations => (&find_traces::TOOL, json!({"order": "slowest", "limit": 3})),
         _ => (&find_traces::TOOL, json!({"limit": 3})),
     };
-    report.next(tool, &selection.arguments(conditions, own));
+    report.suggest_call(tool, &selection.to_arguments(conditions, arguments));
 }
 
-impl Table {
-    fn set(&mut self, labels: Labels, column: usize, values: Vec<f64>) {
-        let row = self.rows.entry(format!("{labels:?}")).or_insert_with(|| Row {
+impl MeasureTable {
+    fn set(&mut self, labels: MeasureLabels, column: usize, values: Vec<f64>) {
+        let row = self.rows.entry(format!("{labels:?}")).or_insert_with(|| MeasureRow {
             labels,
             columns: Default::default(),
         });
         row.columns[column] = values;
     }
 
-    fn add(&mut self, numbers: Numbers, column: usize) {
-        self.is_cut |= numbers.is_cut;
-        for series in numbers.series {
-            self.set(present(series.labels), column, series.values);
+    fn add(&mut self, result: MetricsSeriesSet, column: usize) {
+        self.is_truncated |= result.is_truncated;
+        for series in result.series {
+            self.set(without_missing(series.labels), column, series.values);
         }
     }
 
-    fn add_quantiles(&mut self, numbers: Numbers) {
-        self.is_cut |= numbers.is_cut;
-        for mut series in numbers.series {
-            let at = series.labels.pop_if(|(name, _)| &**name == QUANTILE).map(|(_, at)| at);
-            if let Some(place) = QUANTILES.iter().position(|known| Some(AttrValue::Double(*known)) == at) {
-                self.set(present(series.labels), 1 + place, series.values);
+    fn add_quantiles(&mut self, result: MetricsSeriesSet) {
+        self.is_truncated |= result.is_truncated;
+        for mut series in result.series {
+            let quantile = series
+                .labels
+                .pop_if(|(name, _)| &**name == QUANTILE_LABEL)
+                .map(|(_, quantile)| quantile);
+            if let Some(index) = QUANTILES
+                .iter()
+                .position(|known| Some(AttrValue::Double(*known)) == quantile)
+            {
+                self.set(without_missing(series.labels), 1 + index, series.values);
             }
         }
     }
@@ -287,58 +346,59 @@ impl Table {
         self.rows.values().all(|row| row.sum(0) == 0.0)
     }
 
-    /// Sorts the rows, too.
-    fn report(&mut self, measured: Measured, intervals: Intervals, inquiry: &Inquiry) -> Report {
-        let (what, by) = match measured {
-            Measured::Count => ("Spans", 0),
-            Measured::Errors => ("Error rate", 1),
-            Measured::Durations => ("Durations as p50/p95/p99", 2),
-            Measured::Query => ("Result (durations are seconds, rates are per second)", 0),
+    /// Sorts the rows and renders them.
+    fn report(&mut self, measure_kind: MeasureKind, intervals: MetricsIntervals, call: &McpToolCall) -> ToolReport {
+        let (title, sort_column) = match measure_kind {
+            MeasureKind::Count => ("Spans", 0),
+            MeasureKind::Errors => ("Error rate", 1),
+            MeasureKind::Durations => ("Durations as p50/p95/p99", 2),
+            MeasureKind::Query => ("Result (durations are seconds, rates are per second)", 0),
         };
-        let size = |row: &Row| (row.sum(by), row.sum(0));
+        let size = |row: &MeasureRow| (row.sum(sort_column), row.sum(0));
         (self.rows).sort_by(|_, a, _, b| size(b).partial_cmp(&size(a)).unwrap_or(std::cmp::Ordering::Equal));
-        let (range, has_steps) = (intervals.range(), inquiry.arguments.has("step"));
-        let steps = match (has_steps, range.end > inquiry.now) {
+        let (range, has_steps) = (intervals.range(), call.arguments.has("step"));
+        let steps = match (has_steps, range.end > call.now) {
             (false, _) => "",
             (true, false) => ", by the start of each step",
             (true, true) => ", by the start of each step (the last is incomplete)",
         };
-        let mut report = Report::new(format!("{what} {}{steps}:", during(range)));
-        let lines = self.rows.values().take(ROWS).map(|row| {
+        let mut report = ToolReport::new(format!("{title} {}{steps}:", format_period(range)));
+        let lines = self.rows.values().take(MAX_ROWS).map(|row| {
             let labels: Vec<String> = row
                 .labels
                 .iter()
                 .take(3)
-                .map(|(name, value)| label(name, value))
+                .map(|(name, value)| format_label(name, value))
                 .collect();
-            let numbers = if has_steps {
-                row.course(measured, intervals)
+            let cells = if has_steps {
+                row.format_time_series(measure_kind, intervals)
             } else {
-                row.total(measured)
+                row.format_total(measure_kind)
             };
             match (labels.is_empty(), self.rows.len()) {
-                (true, 1) if !inquiry.arguments.has("by") => numbers,
-                (true, _) => format!("- without these attributes: {numbers}"),
-                (false, _) => format!("- {}: {numbers}", labels.join(", ")),
+                (true, 1) if !call.arguments.has("by") => cells,
+                (true, _) => format!("- without these attributes: {cells}"),
+                (false, _) => format!("- {}: {cells}", labels.join(", ")),
             }
         });
-        report.list(lines, self.rows.len(), 2_500);
-        if self.is_cut {
-            report.line(format!(
-                "There are more than {SERIES} series: those with the smallest values are omitted."
+        report.push_list(lines, self.rows.len(), 2_500);
+        if self.is_truncated {
+            report.push_line(format!(
+                "There are more than {MAX_SERIES} series: those with the smallest values are omitted."
             ));
         }
         report
     }
 }
 
-/// A series without any of its attributes names the first of them, unless it has a quantile.
-fn present(mut labels: Labels) -> Labels {
+/// Removes the labels of missing attributes. A series that lacks all its attributes still has a label for the first
+/// one, unless it has a quantile.
+fn without_missing(mut labels: MeasureLabels) -> MeasureLabels {
     labels.retain(|(_, value)| !is_missing(value));
     labels
 }
 
-impl Row {
+impl MeasureRow {
     fn value(&self, column: usize, interval: usize) -> Option<f64> {
         self.columns[column]
             .get(interval)
@@ -351,42 +411,49 @@ impl Row {
         values.map(|value| value.abs()).sum()
     }
 
-    /// `None` where there is nothing to measure.
-    fn cell(&self, measured: Measured, interval: usize) -> Option<String> {
+    /// Formats the value of one interval. Returns `None` if there is nothing to measure.
+    fn format_cell(&self, measure_kind: MeasureKind, interval: usize) -> Option<String> {
         let first = self.value(0, interval)?;
         let quantile = |column| {
             self.value(column, interval)
-                .map_or("?".to_owned(), |seconds| duration(seconds * 1e9))
+                .map_or("?".to_owned(), |seconds| format_duration(seconds * 1e9))
         };
-        match measured {
-            Measured::Count | Measured::Query => Some(number(first)),
+        match measure_kind {
+            MeasureKind::Count | MeasureKind::Query => Some(format_number(first)),
             _ if first == 0.0 => None,
-            Measured::Errors => Some(percent(self.value(1, interval).unwrap_or(0.0) / first)),
-            Measured::Durations => Some([1, 2, 3].map(quantile).join("/")),
+            MeasureKind::Errors => Some(format_percent(self.value(1, interval).unwrap_or(0.0) / first)),
+            MeasureKind::Durations => Some([1, 2, 3].map(quantile).join("/")),
         }
     }
 
-    fn total(&self, measured: Measured) -> String {
-        let cell = self.cell(measured, 0).unwrap_or_else(|| "none".to_owned());
-        match measured {
-            Measured::Count | Measured::Query => cell,
-            Measured::Errors => format!("{cell} ({:.0} of {:.0})", self.sum(1).abs(), self.sum(0)),
-            Measured::Durations => format!("{cell} ({})", words::counted(self.sum(0) as u64, "span")),
+    fn format_total(&self, measure_kind: MeasureKind) -> String {
+        let cell = self.format_cell(measure_kind, 0).unwrap_or_else(|| "none".to_owned());
+        match measure_kind {
+            MeasureKind::Count | MeasureKind::Query => cell,
+            MeasureKind::Errors => format!("{cell} ({:.0} of {:.0})", self.sum(1).abs(), self.sum(0)),
+            MeasureKind::Durations => format!("{cell} ({})", render::pluralize(self.sum(0) as u64, "span")),
         }
     }
 
-    fn course(&self, measured: Measured, intervals: Intervals) -> String {
-        let (range, step) = (intervals.range(), (intervals.seconds() as u64).saturating_mul(SECOND));
-        // Of 2026-01-02T15:04:05Z, what tells the steps apart.
+    fn format_time_series(&self, measure_kind: MeasureKind, intervals: MetricsIntervals) -> String {
+        let (range, step) = (
+            intervals.range(),
+            (intervals.step_seconds() as u64).saturating_mul(SECOND_NANOS),
+        );
+        // Slice a timestamp such as 2026-01-02T15:04:05Z to the part that distinguishes the steps.
         let from = if range.end.0 - range.start.0 >= NANOS_PER_DAY {
             5
         } else {
             11
         };
-        let to = if step % (60 * SECOND) == 0 { 16 } else { 19 };
+        let to = if step.is_multiple_of(60 * SECOND_NANOS) { 16 } else { 19 };
         let cells = (0..intervals.len()).filter_map(|interval| {
-            let start = time(UnixNanos(intervals.time(interval).saturating_sub(step)));
-            Some(format!("{}={}", start.get(from..to)?, self.cell(measured, interval)?))
+            let start = format_time(UnixNanos(intervals.timestamp(interval).saturating_sub(step)));
+            Some(format!(
+                "{}={}",
+                start.get(from..to)?,
+                self.format_cell(measure_kind, interval)?
+            ))
         });
         cells.collect::<Vec<_>>().join(" ")
     }

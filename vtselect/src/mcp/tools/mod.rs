@@ -1,4 +1,4 @@
-//! The tools, a file each. They answer with findings, not with spans: a model's attention is the scarce thing.
+//! The tools, one per file. They return findings instead of raw spans, because a model's context is limited.
 
 pub(super) mod compare_spans;
 pub(super) mod explain_trace;
@@ -9,10 +9,10 @@ pub(super) mod measure;
 pub(super) mod read_spans;
 pub(super) mod show_calls;
 
-use super::tool::Tool;
+use super::tool::McpTool;
 
-/// Always in this order: clients keep the list, and models a cache of what they have read.
-pub(super) static TOOLS: [&Tool; 8] = [
+/// All tools. The order must be stable, because clients cache the list and models cache their prompts.
+pub(super) static TOOLS: [&McpTool; 8] = [
     &find_problems::TOOL,
     &compare_spans::TOOL,
     &explain_trace::TOOL,
@@ -23,7 +23,7 @@ pub(super) static TOOLS: [&Tool; 8] = [
     &list_attributes::TOOL,
 ];
 
-/// What clients put before a model's conversation.
+/// Server instructions, which clients prepend to the model's conversation.
 pub(super) const INSTRUCTIONS: &str = "vt stores distributed traces. To find out why something is slow or failing, \
      call find_problems, then compare_spans, then explain_trace. A result ends with lines `Next: TOOL ARGUMENTS`: suggested \
      calls, the best first. An operation is written \

@@ -1,111 +1,124 @@
-//! Which service calls which.
+//! The `show_calls` tool. Lists the edges of the service graph.
 
-use super::super::inquiry::Inquiry;
-use super::super::nothing;
-use super::super::report::{Outcome, Report};
-use super::super::selection::Selection;
-use super::super::tool::{END, Parameter, SERVICE, START, Takes, Tool};
-use super::super::words::{NAME_BYTES, counted, duration, during, percent, quoted};
+use super::super::empty_result;
+use super::super::render::{MAX_NAME_BYTES, format_duration, format_percent, format_period, pluralize, quoted};
+use super::super::report::{ToolReport, ToolResult};
+use super::super::selection::ToolSpanSelection;
+use super::super::tool::{END, McpTool, SERVICE, START, ToolParameter, ToolParameterType};
+use super::super::tool_call::McpToolCall;
 use super::compare_spans;
 use crate::findings::calls_near;
-use crate::query::AnswerKind;
+use crate::query::ResultKind;
 use common::contract::QueryError;
-use common::query::graph::{Connection, GraphQuery, ServiceEdge};
-use common::query::{Answer, Filter, Shape};
+use common::query::graph::{ConnectionType, ServiceEdge, ServiceGraphQuery};
+use common::query::{QueryResult, QueryShape, SpanFilter};
 use serde_json::json;
 
-pub(in super::super) static TOOL: Tool = Tool {
+pub(in super::super) static TOOL: McpTool = McpTool {
     name: "show_calls",
     description: "Lists a service's callers and dependencies, including databases and queues, with errors and durations. Without a \
      service: all calls.",
     parameters: &[
         SERVICE,
-        Parameter::new("depth", Takes::Number(1, 10), "Hops from the service. Default: 1"),
+        ToolParameter::new(
+            "depth",
+            ToolParameterType::Integer(1, 10),
+            "Hops from the service. Default: 1",
+        ),
         START,
         END,
     ],
-    budget: 3_000,
-    answers: AnswerKind::Numbers,
+    max_response_bytes: 3_000,
+    result_kind: ResultKind::Numbers,
     run,
 };
 
-const TOLD: usize = 20;
+const MAX_LISTED_EDGES: usize = 20;
 
-fn run(inquiry: &Inquiry) -> Outcome {
-    let selection = Selection::of(inquiry)?;
-    let ask = |what| inquiry.ask(selection.range, Filter::All, Shape::ServiceGraph(what));
-    let answer = match ask(GraphQuery::details()) {
-        // Storage nodes of an earlier release know neither waits nor addresses.
-        Err(QueryError::Invalid(_)) => ask(GraphQuery::summary()),
-        answer => answer,
+fn run(call: &McpToolCall) -> ToolResult {
+    let selection = ToolSpanSelection::from_call(call)?;
+    let query_graph = |query| call.run_plan(selection.range, SpanFilter::All, QueryShape::ServiceGraph(query));
+    let result = match query_graph(ServiceGraphQuery::details()) {
+        // Storage nodes of an earlier release support neither queue waits nor addresses.
+        Err(QueryError::Invalid(_)) => query_graph(ServiceGraphQuery::summary()),
+        result => result,
     };
-    let mut edges = match answer? {
-        Answer::Groups { groups, .. } => ServiceEdge::all(&groups),
+    let mut edges = match result? {
+        QueryResult::Groups { groups, .. } => ServiceEdge::all(&groups),
         _ => Vec::new(),
     };
-    if let Some(service) = inquiry.arguments.text("service") {
-        edges = calls_near(edges, service, inquiry.arguments.number("depth").unwrap_or(1) as u64);
+    if let Some(service) = call.arguments.string("service") {
+        edges = calls_near(edges, service, call.arguments.number("depth").unwrap_or(1) as u64);
     }
-    edges.sort_by_cached_key(|edge| std::cmp::Reverse((edge.failed, (edge.time_at(0.5) * edge.calls as f64) as u64)));
+    edges.sort_by_cached_key(|edge| {
+        std::cmp::Reverse((edge.failed, (edge.duration_quantile(0.5) * edge.calls as f64) as u64))
+    });
     let Some(first) = edges.first() else {
-        return nothing::explain(
-            inquiry,
+        return empty_result::explain(
+            call,
             &selection,
             Vec::new(),
             "There are spans, but no calls between services",
         );
     };
-    let mut report = Report::new(format!(
+    let mut report = ToolReport::new(format!(
         "{} {}, sorted by failures and total time:",
-        counted(edges.len(), "connection"),
-        during(selection.range)
+        pluralize(edges.len(), "connection"),
+        format_period(selection.range)
     ));
-    report.list(edges.iter().take(TOLD).map(line), edges.len(), 2_500);
-    // Failures come up through the callers.
-    let passes_on = |edge: &ServiceEdge| {
+    report.push_list(
+        edges.iter().take(MAX_LISTED_EDGES).map(format_edge_line),
+        edges.len(),
+        2_500,
+    );
+    // Failures propagate up to the callers, so look for the deepest failing edge.
+    let propagates_failures = |edge: &ServiceEdge| {
         edges
             .iter()
-            .take(TOLD)
-            .any(|below| below.client == edge.server && below.failed * 2 > edge.failed)
+            .take(MAX_LISTED_EDGES)
+            .any(|downstream| downstream.client == edge.server && downstream.failed * 2 > edge.failed)
     };
-    let deepest = edges.iter().take(TOLD).find(|edge| edge.failed > 0 && !passes_on(edge));
+    let deepest = edges
+        .iter()
+        .take(MAX_LISTED_EDGES)
+        .find(|edge| edge.failed > 0 && !propagates_failures(edge));
     let worst = deepest.unwrap_or(first);
-    // What records no spans is seen in those of its caller.
+    // A callee that records no spans is only visible in the spans of its caller.
     let service = match worst.connection {
-        Connection::Database | Connection::ToOutside => &worst.client,
+        ConnectionType::Database | ConnectionType::ToOutside => &worst.client,
         _ => &worst.server,
     };
-    let own = json!({"service": service, "select": if worst.failed > 0 { "failed" } else { "slow" }});
-    report.next(
+    let arguments = json!({"service": service, "select": if worst.failed > 0 { "failed" } else { "slow" }});
+    report.suggest_call(
         &compare_spans::TOOL,
-        &Selection::all(selection.range).arguments(Vec::new(), own),
+        &ToolSpanSelection::all(selection.range).to_arguments(Vec::new(), arguments),
     );
     Ok(report)
 }
 
-fn line(edge: &ServiceEdge) -> String {
+fn format_edge_line(edge: &ServiceEdge) -> String {
     let connection = match edge.connection {
-        Connection::Direct => "",
-        Connection::Messaging | Connection::Linked => " (via a queue)",
-        Connection::Database => " (database)",
-        Connection::FromOutside => " (from outside)",
-        Connection::ToOutside => " (not instrumented)",
+        ConnectionType::Direct => "",
+        ConnectionType::Messaging | ConnectionType::Linked => " (via a queue)",
+        ConnectionType::Database => " (database)",
+        ConnectionType::FromOutside => " (from outside)",
+        ConnectionType::ToOutside => " (not instrumented)",
     };
     let waits = edge
-        .wait_at(0.95)
-        .map(|wait| format!(", queue wait p95 {}", duration(wait)));
+        .wait_quantile(0.95)
+        .map(|wait| format!(", queue wait p95 {}", format_duration(wait)));
     let unanswered = edge
         .address
         .as_ref()
-        .map(|_| format!(", {} unanswered", edge.unanswered));
+        .map(|_| format!(", {} unanswered", edge.client_only));
     format!(
         "- {} -> {}{connection}: {}, {} failed, p50 {}, p95 {}{}",
-        quoted(&edge.client, NAME_BYTES),
-        quoted(&edge.server, NAME_BYTES),
-        counted(edge.calls, "call"),
-        percent(edge.failed as f64 / edge.calls.max(1) as f64),
-        duration(edge.time_at(0.5)),
-        duration(edge.time_at(0.95)),
+        quoted(&edge.client, MAX_NAME_BYTES),
+        quoted(&edge.server, MAX_NAME_BYTES),
+        pluralize(edge.calls, "call"),
+        format_percent(edge.failed as f64 / edge.calls.max(1) as f64),
+        format_duration(edge.duration_quantile(0.5)),
+        format_duration(edge.duration_quantile(0.95)),
         [waits, unanswered].into_iter().flatten().collect::<String>()
     )
 }

@@ -1,14 +1,14 @@
-//! `query_exemplars`: spans behind the numbers, whose traces people open from a chart.
+//! The `query_exemplars` endpoint, which links the points of a chart to traces.
 
 use super::super::PrometheusApi;
-use super::super::error::ApiError;
-use super::super::exemplars::{SlowSpan, slowest};
-use super::super::label::Labels;
-use super::super::lower::{Steps, lower};
-use super::super::read::read;
-use super::super::request::Call;
-use super::super::response::{labels, list, number, success};
-use super::super::selection::{Keep, Selection};
+use super::super::error::PromApiError;
+use super::super::exemplars::{ExemplarSpan, find_exemplars};
+use super::super::label::SeriesLabels;
+use super::super::lower::{EvalSteps, lower};
+use super::super::parser::parse_query;
+use super::super::request::PromApiRequest;
+use super::super::response::{success, write_array, write_labels, write_number};
+use super::super::selection::{KeptLabels, MetricSelection};
 use super::super::session::PromqlSession;
 use crate::http::json;
 use axum::extract::State;
@@ -18,62 +18,62 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Parts of the time range, each of which has an exemplar of each series.
-const PARTS: u64 = 50;
+/// Number of time buckets in the range. Each series gets one exemplar per bucket.
+const EXEMPLAR_TIME_BUCKETS: u64 = 50;
 
-/// The slowest spans of the time range that a query's selectors name, by series.
+/// Returns the slowest spans that the query's selectors match in the time range, grouped by series.
 pub(in super::super) async fn exemplars(
     State(api): State<Arc<PrometheusApi>>,
-    call: Call,
-) -> Result<Response, ApiError> {
-    let end = call.time("end")?.unwrap_or_else(UnixNanos::now);
+    request: PromApiRequest,
+) -> Result<Response, PromApiError> {
+    let end = request.time("end")?.unwrap_or_else(UnixNanos::now);
     let hour = Duration::from_secs(3_600);
-    let start = call.time("start")?.unwrap_or(end.saturating_sub(hour));
-    let steps = Steps {
+    let start = request.time("start")?.unwrap_or(end.saturating_sub(hour));
+    let steps = EvalSteps {
         first: end,
         step: 1,
         count: 1,
         lookback: hour,
     };
-    let program = lower(&read(call.required("query")?)?, steps)?;
-    let mut session = PromqlSession::begin(&api, &call).await?;
-    let mut found: BTreeMap<Labels, Vec<(SlowSpan, f64)>> = BTreeMap::new();
+    let program = lower(&parse_query(request.required("query")?)?, steps)?;
+    let mut session = PromqlSession::begin(&api, &request).await?;
+    let mut found: BTreeMap<SeriesLabels, Vec<(ExemplarSpan, f64)>> = BTreeMap::new();
     for selection in program.selections {
-        // They are shown among the numbers of the metric.
-        let unit = selection.unit().map_or(1e9, |unit| unit.nanos);
-        // Fewer series, so that fewer spans are read.
-        let named = selection.matchers.iter().flatten().map(|matcher| matcher.name.clone());
-        let selection = Selection {
-            keep: Keep::These(named.collect()),
+        // Exemplars are drawn in the metric's chart, so they use its unit.
+        let unit = selection.histogram_spec().map_or(1e9, |unit| unit.unit_nanos);
+        // Keep only the labels used by matchers: with fewer series, fewer spans are read.
+        let matcher_labels = selection.matchers.iter().flatten().map(|matcher| matcher.name.clone());
+        let selection = MetricSelection {
+            label_set: KeptLabels::Only(matcher_labels.collect()),
             ..selection
         };
         let width = end.0.saturating_sub(start.0);
-        for (labels, span) in slowest(&mut session, selection, (end, width), PARTS).await? {
-            let value = span.nanos as f64 / unit;
+        for (labels, span) in find_exemplars(&mut session, selection, (end, width), EXEMPLAR_TIME_BUCKETS).await? {
+            let value = span.duration_nanos as f64 / unit;
             let spans = found.entry(labels).or_default();
-            // Two metrics of a query often have the same spans: the sum and the count that a mean is made of.
+            // Two metrics of a query often have the same spans, such as the sum and the count of a mean.
             if !spans.iter().any(|(known, _)| *known == span) {
                 spans.push((span, value));
             }
         }
     }
-    let partial = session.end();
+    let partial = session.finish();
     Ok(success(partial, |out| {
-        list(out, found.iter(), |out, (series, spans)| {
+        write_array(out, found.iter(), |out, (series, spans)| {
             out.extend_from_slice(b"{\"seriesLabels\":");
-            labels(out, series);
+            write_labels(out, series);
             out.extend_from_slice(b",\"exemplars\":");
-            list(out, spans.iter(), exemplar);
+            write_array(out, spans.iter(), write_exemplar);
             out.push(b'}');
         });
     }))
 }
 
-fn exemplar(out: &mut Vec<u8>, (span, value): &(SlowSpan, f64)) {
+fn write_exemplar(out: &mut Vec<u8>, (span, value): &(ExemplarSpan, f64)) {
     out.extend_from_slice(b"{\"labels\":{\"traceID\":");
     json::string(out, &span.trace.to_string());
     out.extend_from_slice(b"},\"value\":");
-    number(out, *value);
+    write_number(out, *value);
     out.extend_from_slice(b",\"timestamp\":");
     json::double(out, (span.start.0 / 1_000_000) as f64 / 1e3);
     out.push(b'}');

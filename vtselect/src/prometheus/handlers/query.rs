@@ -1,101 +1,113 @@
-//! `query` and `query_range`.
+//! The `query` and `query_range` endpoints.
 
 use super::super::PrometheusApi;
-use super::super::compute::Value;
-use super::super::error::ApiError;
-use super::super::lower::{Steps, lower};
-use super::super::read::read;
-use super::super::request::Call;
-use super::super::response::{instant, range, success_with};
+use super::super::error::PromApiError;
+use super::super::eval::PromqlValue;
+use super::super::lower::{EvalSteps, lower};
+use super::super::parser::parse_query;
+use super::super::request::PromApiRequest;
+use super::super::response::{success_with_warnings, write_instant_result, write_range_result};
 use super::super::session::PromqlSession;
-use crate::http::ESTIMATED;
+use crate::http::ESTIMATED_WARNING;
 use axum::extract::State;
 use axum::response::Response;
 use common::time::UnixNanos;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How far a selector without a range looks back, unless `lookback_delta` says something else. A graph's nodes are asked for so.
-const LOOKBACK: Duration = Duration::from_secs(3_600);
+/// How far a selector without a range looks back, unless `lookback_delta` overrides it. The nodes of a service graph
+/// are queried with such selectors.
+const DEFAULT_LOOKBACK: Duration = Duration::from_secs(3_600);
 
-/// Steps that a range may have from its first point in time on, as in Prometheus.
-const MOST_STEPS: u64 = 11_000;
+/// Maximum number of steps after the first point of a range query, as in Prometheus.
+const MAX_RANGE_STEPS: u64 = 11_000;
 
-const TOO_MANY_LINKS: &str =
+const TOO_MANY_LINKS_WARNING: &str =
     "the number of message links exceeds --search.maxLinks: values for the busiest services are estimated";
 
-/// A query at one point in time, by default now.
-pub(in super::super) async fn query(State(api): State<Arc<PrometheusApi>>, call: Call) -> Result<Response, ApiError> {
-    let steps = Steps {
-        first: call.time("time")?.unwrap_or_else(UnixNanos::now),
+/// Evaluates an instant query. The time defaults to now.
+pub(in super::super) async fn query(
+    State(api): State<Arc<PrometheusApi>>,
+    request: PromApiRequest,
+) -> Result<Response, PromApiError> {
+    let steps = EvalSteps {
+        first: request.time("time")?.unwrap_or_else(UnixNanos::now),
         step: 1,
         count: 1,
-        lookback: lookback(&call)?,
+        lookback: parse_lookback(&request)?,
     };
-    let (value, warnings, partial) = answer(api, &call, steps).await?;
-    Ok(success_with(&warnings, partial, |out| instant(out, &value, &steps)))
+    let (value, warnings, partial) = run_query(api, &request, steps).await?;
+    Ok(success_with_warnings(&warnings, partial, |out| {
+        write_instant_result(out, &value, &steps)
+    }))
 }
 
-/// A query at many points in time.
+/// Evaluates a range query.
 pub(in super::super) async fn query_range(
     State(api): State<Arc<PrometheusApi>>,
-    call: Call,
-) -> Result<Response, ApiError> {
-    let steps = steps(&call)?;
-    let (value, warnings, partial) = answer(api, &call, steps).await?;
-    Ok(success_with(&warnings, partial, |out| range(out, value, &steps)))
+    request: PromApiRequest,
+) -> Result<Response, PromApiError> {
+    let steps = parse_steps(&request)?;
+    let (value, warnings, partial) = run_query(api, &request, steps).await?;
+    Ok(success_with_warnings(&warnings, partial, |out| {
+        write_range_result(out, value, &steps)
+    }))
 }
 
-/// What to say of a time at which no span can have started yet. Clocks may differ by less.
-fn ahead(steps: &Steps) -> Option<&'static str> {
-    const MOST: Duration = Duration::from_secs(86_400);
-    let is_ahead = steps.first > UnixNanos::now().saturating_add(MOST);
+/// Returns a warning if the query starts further in the future than clock skew can explain.
+fn future_time_warning(steps: &EvalSteps) -> Option<&'static str> {
+    const MAX_CLOCK_SKEW: Duration = Duration::from_secs(86_400);
+    let is_ahead = steps.first > UnixNanos::now().saturating_add(MAX_CLOCK_SKEW);
     is_ahead.then_some("the time is in the future: there are no spans yet")
 }
 
-fn lookback(call: &Call) -> Result<Duration, ApiError> {
-    Ok(call.duration("lookback_delta")?.unwrap_or(LOOKBACK))
+fn parse_lookback(request: &PromApiRequest) -> Result<Duration, PromApiError> {
+    Ok(request.duration("lookback_delta")?.unwrap_or(DEFAULT_LOOKBACK))
 }
 
-fn steps(call: &Call) -> Result<Steps, ApiError> {
+fn parse_steps(request: &PromApiRequest) -> Result<EvalSteps, PromApiError> {
     let time = |name: &str| {
-        let missing = || ApiError::bad_request(format!("the parameter {name} is missing"));
-        call.time(name)?.ok_or_else(missing)
+        let missing = || PromApiError::bad_request(format!("the parameter {name} is missing"));
+        request.time(name)?.ok_or_else(missing)
     };
     let (first, end) = (time("start")?, time("end")?);
-    let missing = || ApiError::bad_request("the parameter step is missing");
-    let step = call.duration("step")?.ok_or_else(missing)?;
+    let missing = || PromApiError::bad_request("the parameter step is missing");
+    let step = request.duration("step")?.ok_or_else(missing)?;
     let step = u64::try_from(step.as_nanos()).unwrap_or(u64::MAX);
     let Some(length) = end.0.checked_sub(first.0) else {
-        return Err(ApiError::bad_request("end is before start"));
+        return Err(PromApiError::bad_request("end is before start"));
     };
-    if length / step > MOST_STEPS {
-        return Err(ApiError::bad_request(format!(
-            "exceeded maximum resolution of {MOST_STEPS} points per timeseries: choose a larger step"
+    if length / step > MAX_RANGE_STEPS {
+        return Err(PromApiError::bad_request(format!(
+            "exceeded maximum resolution of {MAX_RANGE_STEPS} points per timeseries: choose a larger step"
         )));
     }
-    Ok(Steps {
+    Ok(EvalSteps {
         first,
         step,
         count: (length / step) as usize + 1,
-        lookback: lookback(call)?,
+        lookback: parse_lookback(request)?,
     })
 }
 
-/// What the query of a call is worth, what people should know of it, and whether it leaves out what could not be reached.
-async fn answer(api: Arc<PrometheusApi>, call: &Call, steps: Steps) -> Result<(Value, Vec<String>, bool), ApiError> {
-    let program = lower(&read(call.required("query")?)?, steps)?;
-    let limit = call.limit()?;
-    let mut session = PromqlSession::begin(&api, call).await?;
-    let mut value = session.compute(program, steps).await?;
-    if let Value::Vector(series) = &mut value {
+/// Evaluates the query of a request. Returns its value, any warnings, and whether the result is partial.
+async fn run_query(
+    api: Arc<PrometheusApi>,
+    request: &PromApiRequest,
+    steps: EvalSteps,
+) -> Result<(PromqlValue, Vec<String>, bool), PromApiError> {
+    let program = lower(&parse_query(request.required("query")?)?, steps)?;
+    let limit = request.limit()?;
+    let mut session = PromqlSession::begin(&api, request).await?;
+    let mut value = session.run_program(program, steps).await?;
+    if let PromqlValue::Vector(series) = &mut value {
         series.truncate(limit);
     }
-    let warning = ahead(&steps).or(session.is_estimated().then_some(TOO_MANY_LINKS));
+    let warning = future_time_warning(&steps).or(session.is_estimated().then_some(TOO_MANY_LINKS_WARNING));
     let warnings = warning
         .into_iter()
-        .chain(session.is_of_thinned_days().then_some(ESTIMATED))
+        .chain(session.used_downsampled_data().then_some(ESTIMATED_WARNING))
         .map(str::to_owned)
         .chain(session.folding_warning());
-    Ok((value, warnings.collect(), session.end()))
+    Ok((value, warnings.collect(), session.finish()))
 }

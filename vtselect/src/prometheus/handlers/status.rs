@@ -1,33 +1,33 @@
-//! What there is to know without looking at spans.
+//! Endpoints that do not read spans.
 
-use super::super::error::ApiError;
-use super::super::metric::{OLD_METRICS, offered};
-use super::super::read::formatted;
-use super::super::request::Call;
+use super::super::error::PromApiError;
+use super::super::metric::{LEGACY_METRICS, advertised_metrics};
+use super::super::parser::prettify_query;
+use super::super::request::PromApiRequest;
 use super::super::response::success;
 use super::super::usage::USAGE_METRICS;
 use crate::http::json;
 use axum::response::Response;
 use std::collections::BTreeMap;
 
-/// Type and meaning of each metric, or of the one that is named.
-pub(in super::super) async fn metadata(call: Call) -> Result<Response, ApiError> {
-    let (wanted, limit) = (call.params.get("metric"), call.limit()?);
-    let old = OLD_METRICS.iter().filter(|_| wanted.is_some());
-    let metrics: BTreeMap<&str, (&str, &str)> = offered()
-        .chain(old)
+/// Returns the type and help text of all metrics, or of the requested one.
+pub(in super::super) async fn metadata(request: PromApiRequest) -> Result<Response, PromApiError> {
+    let (requested, limit) = (request.params.get("metric"), request.limit()?);
+    let legacy = LEGACY_METRICS.iter().filter(|_| requested.is_some());
+    let metrics: BTreeMap<&str, (&str, &str)> = advertised_metrics()
+        .chain(legacy)
         .chain(USAGE_METRICS)
         .rev()
         .map(|metric| {
-            let (kind, name) = metric.kind();
+            let (kind, name) = metric.type_and_base_name();
             (name, (kind, metric.help))
         })
-        .filter(|(name, _)| wanted.is_none_or(|wanted| wanted == *name))
+        .filter(|(name, _)| requested.is_none_or(|requested| requested == *name))
         .collect();
     Ok(success(false, |out| {
         out.push(b'{');
-        for (number, (name, (kind, help))) in metrics.into_iter().take(limit).enumerate() {
-            if number > 0 {
+        for (index, (name, (kind, help))) in metrics.into_iter().take(limit).enumerate() {
+            if index > 0 {
                 out.push(b',');
             }
             json::string(out, name);
@@ -41,7 +41,7 @@ pub(in super::super) async fn metadata(call: Call) -> Result<Response, ApiError>
     }))
 }
 
-/// There are no rules here; those who have some ask for numbers.
+/// Always returns an empty list: rules are evaluated by external tools that query this API.
 pub(in super::super) async fn rules() -> Response {
     success(false, |out| out.extend_from_slice(b"{\"groups\":[]}"))
 }
@@ -50,13 +50,14 @@ pub(in super::super) async fn alerts() -> Response {
     success(false, |out| out.extend_from_slice(b"{\"alerts\":[]}"))
 }
 
-/// A query in the form that people like to read.
-pub(in super::super) async fn format_query(call: Call) -> Result<Response, ApiError> {
-    let text = formatted(call.required("query")?)?;
+/// Pretty-prints a query.
+pub(in super::super) async fn format_query(request: PromApiRequest) -> Result<Response, PromApiError> {
+    let text = prettify_query(request.required("query")?)?;
     Ok(success(false, |out| json::string(out, &text)))
 }
 
-/// For clients that ask whether the data source is there before they ask anything else. Whether storage answers is for probes to ask.
+/// For clients that check the data source before they send queries. It does not check storage, which is the job of the
+/// probes.
 pub(in super::super) async fn healthy() -> &'static str {
     "vt is healthy.\n"
 }
@@ -69,6 +70,6 @@ pub(in super::super) async fn build_info() -> Response {
     })
 }
 
-pub(in super::super) async fn no_page() -> ApiError {
-    ApiError::not_found("unsupported endpoint: see docs/query/span-metrics.md for the supported ones")
+pub(in super::super) async fn unsupported_endpoint() -> PromApiError {
+    PromApiError::not_found("unsupported endpoint: see docs/query/span-metrics.md for the supported ones")
 }

@@ -1,119 +1,161 @@
-//! The functions of PromQL, by their names.
+//! Lowers PromQL function calls.
 
-use super::super::error::ApiError;
-use super::super::label::Labels;
-use super::super::metric::NAME;
-use super::super::program::{Aggregate, Aggregator, DatePart, Each, Grouping, Over, Relabel, Term};
-use super::super::selection::{Keep, Scale};
-use super::{Lowering, bare, label_name, number, text};
+use super::super::error::PromApiError;
+use super::super::label::SeriesLabels;
+use super::super::metric::NAME_LABEL;
+use super::super::program::{
+    AggregatorKind, DatePart, ElementwiseFunction, LabelGrouping, LoweredExpr, OverTimeFunction, RelabelRule,
+    SeriesAggregation,
+};
+use super::super::selection::{KeptLabels, SelectionWindowFunction};
+use super::{PromqlLowering, expect_label_name, expect_number, expect_string, strip_parens};
 use common::query::regexp::CaptureRegexp;
 use promql_parser::label::MatchOp;
 use promql_parser::parser::{Call, Expr, VectorSelector};
 use std::collections::BTreeSet;
 use std::f64::consts::PI;
 
-impl Lowering {
-    pub(super) fn call(&mut self, call: &Call, keep: &Keep) -> Result<Term, ApiError> {
+impl PromqlLowering {
+    pub(super) fn lower_call(&mut self, call: &Call, label_set: &KeptLabels) -> Result<LoweredExpr, PromApiError> {
         let arguments: Vec<&Expr> = call.args.args.iter().map(|argument| &**argument).collect();
         let name = call.func.name;
-        if let Some(how) = Each::named(name) {
-            return self.each(how, &arguments, keep);
+        if let Some(function) = ElementwiseFunction::from_name(name) {
+            return self.lower_elementwise(function, &arguments, label_set);
         }
-        if let (Some(how), [range]) = (Over::named(name), arguments.as_slice()) {
-            return self.over_time(how, range, keep);
+        if let (Some(function), [range]) = (OverTimeFunction::from_name(name), arguments.as_slice()) {
+            return self.lower_over_time(function, range, label_set);
         }
         match (name, arguments.as_slice()) {
-            // Spans have no samples of which the last two could be taken.
-            ("rate" | "irate", [range]) => self.over_range(range, Scale::PerSecond, keep),
-            ("increase", [range]) => self.over_range(range, Scale::Whole, keep),
-            ("histogram_quantile", [share, of]) => self.quantile(number(share)?, of, keep),
-            ("quantile_over_time", [share, range]) => self.over_time(Over::Quantile(number(share)?), range, keep),
-            ("absent", [of]) => self.absent(of, |lowering| lowering.term(of, &Keep::own())),
-            ("absent_over_time", [of]) => {
-                self.absent(of, |lowering| lowering.over_time(Over::Present, of, &Keep::own()))
+            // Spans have no samples, so `irate` cannot use the last two and is the same as `rate`.
+            ("rate" | "irate", [range]) => self.lower_range_function(range, SelectionWindowFunction::Rate, label_set),
+            ("increase", [range]) => self.lower_range_function(range, SelectionWindowFunction::Increase, label_set),
+            ("histogram_quantile", [phi, input]) => {
+                self.lower_histogram_quantile(expect_number(phi)?, input, label_set)
             }
-            ("label_replace", [of, label, with, from, pattern]) => {
-                let how = replace(label, with, from, pattern)?;
-                self.relabelled(how, of, keep)
+            ("quantile_over_time", [phi, range]) => {
+                self.lower_over_time(OverTimeFunction::Quantile(expect_number(phi)?), range, label_set)
             }
-            ("label_join", [of, label, separator, from @ ..]) => {
-                let how = Relabel::Join {
-                    label: label_name(label)?,
-                    separator: text(separator)?.to_owned(),
-                    from: texts(from)?,
+            ("absent", [input]) => {
+                self.lower_absent(input, |lowering| lowering.lower_expr(input, &KeptLabels::builtin()))
+            }
+            ("absent_over_time", [input]) => self.lower_absent(input, |lowering| {
+                lowering.lower_over_time(OverTimeFunction::Present, input, &KeptLabels::builtin())
+            }),
+            ("label_replace", [input, label, replacement, from, pattern]) => {
+                let rule = label_replace_rule(label, replacement, from, pattern)?;
+                self.lower_relabel(rule, input, label_set)
+            }
+            ("label_join", [input, label, separator, from @ ..]) => {
+                let rule = RelabelRule::Join {
+                    label: expect_label_name(label)?,
+                    separator: expect_string(separator)?.to_owned(),
+                    from: expect_strings(from)?,
                 };
-                self.relabelled(how, of, keep)
+                self.lower_relabel(rule, input, label_set)
             }
-            ("time", []) => Ok(Term::Time),
-            ("pi", []) => Ok(Term::Number(PI)),
-            ("vector", [number]) => Ok(Term::Vector(Box::new(self.term(number, &Keep::own())?))),
-            ("scalar", [vector]) => Ok(Term::Scalar(Box::new(self.term(vector, &Keep::own())?))),
-            ("sort", [of]) => self.sorted(of, Aggregator::Bottom(usize::MAX), keep),
-            ("sort_desc", [of]) => self.sorted(of, Aggregator::Top(usize::MAX), keep),
-            (name, _) => Err(ApiError::not_served(format_args!("{name}()"))),
+            ("time", []) => Ok(LoweredExpr::Time),
+            ("pi", []) => Ok(LoweredExpr::Number(PI)),
+            ("vector", [number]) => Ok(LoweredExpr::Vector(Box::new(
+                self.lower_expr(number, &KeptLabels::builtin())?,
+            ))),
+            ("scalar", [vector]) => Ok(LoweredExpr::Scalar(Box::new(
+                self.lower_expr(vector, &KeptLabels::builtin())?,
+            ))),
+            ("sort", [input]) => self.lower_sort(input, AggregatorKind::BottomK(usize::MAX), label_set),
+            ("sort_desc", [input]) => self.lower_sort(input, AggregatorKind::TopK(usize::MAX), label_set),
+            (name, _) => Err(PromApiError::unsupported(format_args!("{name}()"))),
         }
     }
 
-    fn each(&mut self, how: Each, arguments: &[&Expr], keep: &Keep) -> Result<Term, ApiError> {
-        let (of, with) = match arguments {
-            // Parts of the date are those of now.
-            [] => (Term::Vector(Box::new(Term::Time)), Vec::new()),
-            [of, with @ ..] => {
-                let of = self.term(of, &keep.with_own())?;
-                let with = with.iter().map(|number| self.term(number, &Keep::own()));
-                (of, with.collect::<Result<_, _>>()?)
+    fn lower_elementwise(
+        &mut self,
+        function: ElementwiseFunction,
+        arguments: &[&Expr],
+        label_set: &KeptLabels,
+    ) -> Result<LoweredExpr, PromApiError> {
+        let (input, scalars) = match arguments {
+            // Date functions without an argument use the evaluation time.
+            [] => (LoweredExpr::Vector(Box::new(LoweredExpr::Time)), Vec::new()),
+            [input, scalars @ ..] => {
+                let input = self.lower_expr(input, &label_set.with_builtin())?;
+                let scalars = scalars
+                    .iter()
+                    .map(|number| self.lower_expr(number, &KeptLabels::builtin()));
+                (input, scalars.collect::<Result<_, _>>()?)
             }
         };
-        let with = match with.is_empty() && how == Each::Round {
-            true => vec![Term::Number(1.0)],
-            false => with,
+        let scalars = match scalars.is_empty() && function == ElementwiseFunction::Round {
+            true => vec![LoweredExpr::Number(1.0)],
+            false => scalars,
         };
-        Ok(Term::Each(how, Box::new(of), with))
+        Ok(LoweredExpr::Elementwise(function, Box::new(input), scalars))
     }
 
-    /// All series, ordered as the best of them are.
-    fn sorted(&mut self, of: &Expr, how: Aggregator, keep: &Keep) -> Result<Term, ApiError> {
-        let by = Grouping::These(Vec::new());
-        let of = self.term(of, keep)?;
-        Ok(Term::Aggregate(Box::new(Aggregate { how, by, of })))
+    /// Lowers `sort` and `sort_desc` to a `bottomk` or `topk` without a limit.
+    fn lower_sort(
+        &mut self,
+        input: &Expr,
+        op: AggregatorKind,
+        label_set: &KeptLabels,
+    ) -> Result<LoweredExpr, PromApiError> {
+        let by = LabelGrouping::By(Vec::new());
+        let input = self.lower_expr(input, label_set)?;
+        Ok(LoweredExpr::Aggregate(Box::new(SeriesAggregation { op, by, input })))
     }
 
-    fn relabelled(&mut self, how: Relabel, of: &Expr, keep: &Keep) -> Result<Term, ApiError> {
-        let (label, from) = match &how {
-            Relabel::Replace { label, from, .. } => (label, std::slice::from_ref(from)),
-            Relabel::Join { label, from, .. } => (label, from.as_slice()),
+    fn lower_relabel(
+        &mut self,
+        rule: RelabelRule,
+        input: &Expr,
+        label_set: &KeptLabels,
+    ) -> Result<LoweredExpr, PromApiError> {
+        let (label, from) = match &rule {
+            RelabelRule::Replace { label, from, .. } => (label, std::slice::from_ref(from)),
+            RelabelRule::Join { label, from, .. } => (label, from.as_slice()),
         };
-        // An attribute of the new label's name would only be overwritten.
-        let keep = keep.with_own().but(std::slice::from_ref(label)).and(from);
-        let of = self.term(of, &keep)?;
-        Ok(Term::Relabelled(how, Box::new(of)))
+        // Do not fetch an attribute with the name of the target label, since it would be overwritten.
+        let label_set = label_set
+            .with_builtin()
+            .excluding(std::slice::from_ref(label))
+            .including(from);
+        let input = self.lower_expr(input, &label_set)?;
+        Ok(LoweredExpr::Relabel(rule, Box::new(input)))
     }
 
-    /// `of` is what may be absent, and `part` makes a term of it.
-    fn absent(&mut self, of: &Expr, part: impl FnOnce(&mut Self) -> Result<Term, ApiError>) -> Result<Term, ApiError> {
-        let labels = only_selector(of).map(labels_of).unwrap_or_default();
-        Ok(Term::Absent(labels, Box::new(self.gapped(part)?)))
+    /// Lowers `absent` and `absent_over_time`. `input` is the argument, and `lower_input` lowers it.
+    fn lower_absent(
+        &mut self,
+        input: &Expr,
+        lower_input: impl FnOnce(&mut Self) -> Result<LoweredExpr, PromApiError>,
+    ) -> Result<LoweredExpr, PromApiError> {
+        let labels = underlying_selector(input).map(implied_labels).unwrap_or_default();
+        Ok(LoweredExpr::Absent(labels, Box::new(self.with_gaps(lower_input)?)))
     }
 }
 
-/// The selector that an expression is, or is the rate or the increase of. Prometheus looks into no function, but VictoriaMetrics does:
-/// an alert on a silent service then says which one it is.
-fn only_selector(of: &Expr) -> Option<&VectorSelector> {
-    match bare(of) {
+/// Returns the selector if the expression is one, or is its rate or increase. Prometheus does not look inside
+/// functions, but VictoriaMetrics does, so that an alert on a silent service identifies the service.
+fn underlying_selector(expr: &Expr) -> Option<&VectorSelector> {
+    match strip_parens(expr) {
         Expr::VectorSelector(selector) => Some(selector),
         Expr::MatrixSelector(range) => Some(&range.vs),
         Expr::Call(call) if ["rate", "irate", "increase"].contains(&call.func.name) => {
-            only_selector(call.args.args.first()?)
+            underlying_selector(call.args.args.first()?)
         }
         _ => None,
     }
 }
 
-/// The labels that a series would surely have: those that `=` names, and nothing else after it.
-fn labels_of(selector: &VectorSelector) -> Labels {
-    let (mut labels, mut known) = (Labels::new(), BTreeSet::new());
-    for matcher in selector.matchers.matchers.iter().filter(|matcher| matcher.name != NAME) {
-        match matcher.op == MatchOp::Equal && known.insert(&matcher.name) {
+/// Returns the labels that any matching series must have: those with an `=` matcher and no later matcher.
+fn implied_labels(selector: &VectorSelector) -> SeriesLabels {
+    let (mut labels, mut seen) = (SeriesLabels::new(), BTreeSet::new());
+    for matcher in selector
+        .matchers
+        .matchers
+        .iter()
+        .filter(|matcher| matcher.name != NAME_LABEL)
+    {
+        match matcher.op == MatchOp::Equal && seen.insert(&matcher.name) {
             true => drop(labels.insert(matcher.name.as_str().into(), matcher.value.clone())),
             false => drop(labels.remove(matcher.name.as_str())),
         }
@@ -122,62 +164,67 @@ fn labels_of(selector: &VectorSelector) -> Labels {
     labels
 }
 
-fn texts(of: &[&Expr]) -> Result<Vec<String>, ApiError> {
-    of.iter().map(|of| Ok(text(of)?.to_owned())).collect()
+fn expect_strings(exprs: &[&Expr]) -> Result<Vec<String>, PromApiError> {
+    exprs.iter().map(|expr| Ok(expect_string(expr)?.to_owned())).collect()
 }
 
-fn replace(label: &Expr, with: &Expr, from: &Expr, pattern: &Expr) -> Result<Relabel, ApiError> {
-    let pattern = text(pattern)?;
-    let wrong = |error| ApiError::bad_request(format!("invalid regular expression {pattern:?}: {error}"));
-    Ok(Relabel::Replace {
-        label: label_name(label)?,
-        with: text(with)?.to_owned(),
-        from: text(from)?.to_owned(),
-        pattern: CaptureRegexp::new(&format!("^(?s:{pattern})$")).map_err(wrong)?,
+fn label_replace_rule(
+    label: &Expr,
+    replacement: &Expr,
+    from: &Expr,
+    pattern: &Expr,
+) -> Result<RelabelRule, PromApiError> {
+    let pattern = expect_string(pattern)?;
+    let invalid_pattern = |error| PromApiError::bad_request(format!("invalid regular expression {pattern:?}: {error}"));
+    Ok(RelabelRule::Replace {
+        label: expect_label_name(label)?,
+        replacement: expect_string(replacement)?.to_owned(),
+        from: expect_string(from)?.to_owned(),
+        pattern: CaptureRegexp::new(&format!("^(?s:{pattern})$")).map_err(invalid_pattern)?,
     })
 }
 
-impl Each {
-    fn named(function: &str) -> Option<Self> {
+impl ElementwiseFunction {
+    fn from_name(function: &str) -> Option<Self> {
         Some(match function {
-            "abs" => Self::Absolute,
+            "abs" => Self::Abs,
             "sgn" => Self::Sign,
             "ceil" => Self::Ceil,
             "floor" => Self::Floor,
             "round" => Self::Round,
             "clamp" => Self::Clamp,
-            "clamp_min" => Self::AtLeast,
-            "clamp_max" => Self::AtMost,
-            "exp" => Self::Exponential,
-            "ln" => Self::Logarithm,
-            "log2" => Self::Logarithm2,
-            "log10" => Self::Logarithm10,
-            "sqrt" => Self::Root,
+            "clamp_min" => Self::ClampMin,
+            "clamp_max" => Self::ClampMax,
+            "exp" => Self::Exp,
+            "ln" => Self::Ln,
+            "log2" => Self::Log2,
+            "log10" => Self::Log10,
+            "sqrt" => Self::Sqrt,
             "timestamp" => Self::Timestamp,
-            "minute" => Self::Part(DatePart::Minute),
-            "hour" => Self::Part(DatePart::Hour),
-            "day_of_week" => Self::Part(DatePart::DayOfWeek),
-            "day_of_month" => Self::Part(DatePart::DayOfMonth),
-            "day_of_year" => Self::Part(DatePart::DayOfYear),
-            "days_in_month" => Self::Part(DatePart::DaysInMonth),
-            "month" => Self::Part(DatePart::Month),
-            "year" => Self::Part(DatePart::Year),
+            "minute" => Self::DatePart(DatePart::Minute),
+            "hour" => Self::DatePart(DatePart::Hour),
+            "day_of_week" => Self::DatePart(DatePart::DayOfWeek),
+            "day_of_month" => Self::DatePart(DatePart::DayOfMonth),
+            "day_of_year" => Self::DatePart(DatePart::DayOfYear),
+            "days_in_month" => Self::DatePart(DatePart::DaysInMonth),
+            "month" => Self::DatePart(DatePart::Month),
+            "year" => Self::DatePart(DatePart::Year),
             _ => return None,
         })
     }
 }
 
-impl Over {
-    fn named(function: &str) -> Option<Self> {
+impl OverTimeFunction {
+    fn from_name(function: &str) -> Option<Self> {
         Some(match function {
             "avg_over_time" => Self::Average,
-            "min_over_time" => Self::Least,
-            "max_over_time" => Self::Greatest,
+            "min_over_time" => Self::Min,
+            "max_over_time" => Self::Max,
             "sum_over_time" => Self::Sum,
             "count_over_time" => Self::Count,
             "last_over_time" => Self::Last,
             "present_over_time" => Self::Present,
-            "stddev_over_time" => Self::Deviation,
+            "stddev_over_time" => Self::StdDev,
             "stdvar_over_time" => Self::Variance,
             _ => return None,
         })

@@ -1,12 +1,15 @@
-//! PromQL as a program over stored spans. What is not served says so.
+//! Lowers a PromQL syntax tree to a program over stored spans. Unsupported features produce an explicit error.
 
 mod functions;
 mod ranges;
 
-use super::error::ApiError;
-use super::program::{Aggregate, Aggregator, Binary, Comparison, Each, Grouping, Many, Operator, Program, Term};
-use super::selection::{Keep, Scale, Selection};
-use crate::query::windows::Windows;
+use super::error::PromApiError;
+use super::program::{
+    AggregatorKind, BinaryOperation, ElementwiseFunction, LabelGrouping, LoweredExpr, MatchCardinality, OperatorKind,
+    PromqlCompareOp, PromqlProgram, SeriesAggregation,
+};
+use super::selection::{KeptLabels, MetricSelection, SelectionWindowFunction};
+use crate::query::windows::SlidingWindows;
 use common::time::UnixNanos;
 use promql_parser::parser::token::{
     T_ADD, T_AVG, T_BOTTOMK, T_COUNT, T_COUNT_VALUES, T_DIV, T_EQLC, T_GROUP, T_GTE, T_GTR, T_LAND, T_LOR, T_LSS,
@@ -18,22 +21,22 @@ use promql_parser::parser::{
 };
 use std::time::Duration;
 
-/// A query may be nested so deep.
-const MOST_LEVELS: usize = 64;
+/// Maximum nesting depth of a query.
+const MAX_NESTING_DEPTH: usize = 64;
 
-/// The points in time that a query is computed for.
+/// The evenly spaced times at which a query is evaluated.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub(super) struct Steps {
+pub(super) struct EvalSteps {
     pub(super) first: UnixNanos,
-    /// In nanoseconds, and not 0
+    /// Time between steps in nanoseconds. Never 0.
     pub(super) step: u64,
     pub(super) count: usize,
-    /// How far a selector without a range looks back
+    /// How far a selector without a range looks back.
     pub(super) lookback: Duration,
 }
 
-impl Steps {
-    /// The time of a step in seconds.
+impl EvalSteps {
+    /// Returns the Unix time of a step in seconds.
     pub(super) fn seconds(&self, step: usize) -> f64 {
         (self.first.0 as f64 + step as f64 * self.step as f64) / 1e9
     }
@@ -43,13 +46,13 @@ impl Steps {
         UnixNanos(self.first.0.saturating_add(length))
     }
 
-    fn windows(&self, width: Duration, offset: Option<&Offset>) -> Windows {
+    fn windows(&self, width: Duration, offset: Option<&Offset>) -> SlidingWindows {
         let first_end = match offset {
             None => self.first,
             Some(Offset::Pos(earlier)) => self.first.saturating_sub(*earlier),
             Some(Offset::Neg(later)) => self.first.saturating_add(*later),
         };
-        Windows {
+        SlidingWindows {
             first_end,
             step: self.step,
             count: self.count,
@@ -58,214 +61,228 @@ impl Steps {
     }
 }
 
-/// The program of a query.
+/// Lowers a query to a program.
 ///
 /// # Errors
-/// For what has no meaning, and for what is not served.
-pub(super) fn lower(query: &Expr, steps: Steps) -> Result<Program, ApiError> {
-    let mut lowering = Lowering {
-        whole: steps,
+/// Fails if the query is invalid or uses an unsupported feature.
+pub(super) fn lower(query: &Expr, steps: EvalSteps) -> Result<PromqlProgram, PromApiError> {
+    let mut lowering = PromqlLowering {
+        query_steps: steps,
         steps,
         selections: Vec::new(),
-        level: 0,
+        depth: 0,
         has_gaps: false,
     };
-    let root = lowering.term(query, &Keep::own())?;
-    Ok(Program {
+    let root = lowering.lower_expr(query, &KeptLabels::builtin())?;
+    Ok(PromqlProgram {
         root,
         selections: lowering.selections,
     })
 }
 
-struct Lowering {
-    /// The points in time of the query as a whole
-    whole: Steps,
-    /// Those that this part of it is computed for
-    steps: Steps,
-    selections: Vec<Selection>,
-    level: usize,
-    /// For the selections of this part: [`Selection::has_gaps`]
+struct PromqlLowering {
+    /// The steps of the top-level query.
+    query_steps: EvalSteps,
+    /// The steps of the current subexpression.
+    steps: EvalSteps,
+    selections: Vec<MetricSelection>,
+    depth: usize,
+    /// The value of [`MetricSelection::has_gaps`] for selections in the current subexpression.
     has_gaps: bool,
 }
 
-impl Lowering {
-    /// `keep` says which labels series of storage need to have here.
-    fn term(&mut self, query: &Expr, keep: &Keep) -> Result<Term, ApiError> {
-        self.level += 1;
-        if self.level > MOST_LEVELS {
-            return Err(ApiError::bad_request(format!(
-                "the query is nested deeper than {MOST_LEVELS} levels"
+impl PromqlLowering {
+    /// Lowers an expression. `label_set` specifies the labels that the series from storage must have.
+    fn lower_expr(&mut self, query: &Expr, label_set: &KeptLabels) -> Result<LoweredExpr, PromApiError> {
+        self.depth += 1;
+        if self.depth > MAX_NESTING_DEPTH {
+            return Err(PromApiError::bad_request(format!(
+                "the query is nested deeper than {MAX_NESTING_DEPTH} levels"
             )));
         }
-        let term = match query {
-            Expr::Paren(inner) => self.term(&inner.expr, keep),
-            Expr::NumberLiteral(number) => Ok(Term::Number(number.val)),
-            Expr::Unary(unary) => Ok(Term::Each(
-                Each::Negate,
-                Box::new(self.term(&unary.expr, &keep.with_own())?),
+        let lowered = match query {
+            Expr::Paren(inner) => self.lower_expr(&inner.expr, label_set),
+            Expr::NumberLiteral(number) => Ok(LoweredExpr::Number(number.val)),
+            Expr::Unary(unary) => Ok(LoweredExpr::Elementwise(
+                ElementwiseFunction::Negate,
+                Box::new(self.lower_expr(&unary.expr, &label_set.with_builtin())?),
                 Vec::new(),
             )),
-            Expr::VectorSelector(selector) => self.select(selector, self.steps.lookback, Scale::Latest, keep),
-            Expr::MatrixSelector(_) => Err(ApiError::bad_request(
+            Expr::VectorSelector(selector) => self.lower_selector(
+                selector,
+                self.steps.lookback,
+                SelectionWindowFunction::Instant,
+                label_set,
+            ),
+            Expr::MatrixSelector(_) => Err(PromApiError::bad_request(
                 "a range vector must be wrapped in rate() or increase()",
             )),
-            Expr::Call(call) => self.call(call, keep),
-            Expr::Aggregate(aggregate) => self.aggregate(aggregate, keep),
-            Expr::Binary(binary) => self.binary(binary, keep),
-            Expr::StringLiteral(_) => Err(ApiError::not_served("a string result")),
-            Expr::Subquery(_) => Err(ApiError::bad_request(
+            Expr::Call(call) => self.lower_call(call, label_set),
+            Expr::Aggregate(aggregate) => self.lower_aggregate(aggregate, label_set),
+            Expr::Binary(binary) => self.lower_binary(binary, label_set),
+            Expr::StringLiteral(_) => Err(PromApiError::unsupported("a string result")),
+            Expr::Subquery(_) => Err(PromApiError::bad_request(
                 "a subquery must be wrapped in a range function, such as max_over_time()",
             )),
-            Expr::Extension(_) => Err(ApiError::not_served("this expression")),
+            Expr::Extension(_) => Err(PromApiError::unsupported("this expression")),
         };
-        self.level -= 1;
-        term
+        self.depth -= 1;
+        lowered
     }
 
-    fn aggregate(&mut self, aggregate: &AggregateExpr, keep: &Keep) -> Result<Term, ApiError> {
-        let most = || -> Result<usize, ApiError> {
-            let missing = || ApiError::bad_request("topk() and bottomk() need a number of series");
-            Ok(number(aggregate.param.as_deref().ok_or_else(missing)?)?.max(0.0) as usize)
+    fn lower_aggregate(
+        &mut self,
+        aggregate: &AggregateExpr,
+        label_set: &KeptLabels,
+    ) -> Result<LoweredExpr, PromApiError> {
+        let limit = || -> Result<usize, PromApiError> {
+            let missing = || PromApiError::bad_request("topk() and bottomk() need a number of series");
+            Ok(expect_number(aggregate.param.as_deref().ok_or_else(missing)?)?.max(0.0) as usize)
         };
-        let share = || -> Result<f64, ApiError> {
-            let missing = || ApiError::bad_request("quantile() requires a quantile, such as 0.95");
-            number(aggregate.param.as_deref().ok_or_else(missing)?)
+        let phi = || -> Result<f64, PromApiError> {
+            let missing = || PromApiError::bad_request("quantile() requires a quantile, such as 0.95");
+            expect_number(aggregate.param.as_deref().ok_or_else(missing)?)
         };
-        let label = || -> Result<String, ApiError> {
-            let missing = || ApiError::bad_request("count_values() requires a label name");
-            label_name(aggregate.param.as_deref().ok_or_else(missing)?)
+        let label = || -> Result<String, PromApiError> {
+            let missing = || PromApiError::bad_request("count_values() requires a label name");
+            expect_label_name(aggregate.param.as_deref().ok_or_else(missing)?)
         };
-        let how = match aggregate.op.id() {
-            T_SUM => Aggregator::Sum,
-            T_AVG => Aggregator::Average,
-            T_MIN => Aggregator::Least,
-            T_MAX => Aggregator::Greatest,
-            T_COUNT => Aggregator::Count,
-            T_GROUP => Aggregator::Group,
-            T_TOPK => Aggregator::Top(most()?),
-            T_BOTTOMK => Aggregator::Bottom(most()?),
-            T_QUANTILE => Aggregator::Quantile(share()?),
-            T_STDDEV => Aggregator::Deviation,
-            T_STDVAR => Aggregator::Variance,
-            T_COUNT_VALUES => Aggregator::CountValues(label()?),
-            _ => return Err(ApiError::not_served(format_args!("{}()", aggregate.op))),
+        let op = match aggregate.op.id() {
+            T_SUM => AggregatorKind::Sum,
+            T_AVG => AggregatorKind::Average,
+            T_MIN => AggregatorKind::Min,
+            T_MAX => AggregatorKind::Max,
+            T_COUNT => AggregatorKind::Count,
+            T_GROUP => AggregatorKind::Group,
+            T_TOPK => AggregatorKind::TopK(limit()?),
+            T_BOTTOMK => AggregatorKind::BottomK(limit()?),
+            T_QUANTILE => AggregatorKind::Quantile(phi()?),
+            T_STDDEV => AggregatorKind::StdDev,
+            T_STDVAR => AggregatorKind::Variance,
+            T_COUNT_VALUES => AggregatorKind::CountValues(label()?),
+            _ => return Err(PromApiError::unsupported(format_args!("{}()", aggregate.op))),
         };
         let by = match &aggregate.modifier {
-            None => Grouping::These(Vec::new()),
-            Some(LabelModifier::Include(labels)) => Grouping::These(labels.labels.clone()),
-            Some(LabelModifier::Exclude(labels)) => Grouping::AllBut(labels.labels.clone()),
+            None => LabelGrouping::By(Vec::new()),
+            Some(LabelModifier::Include(labels)) => LabelGrouping::By(labels.labels.clone()),
+            Some(LabelModifier::Exclude(labels)) => LabelGrouping::Without(labels.labels.clone()),
         };
-        let keep = match (&how, &by) {
-            // Storage sums up as well: fewer series come.
-            (Aggregator::Sum | Aggregator::Group, Grouping::These(labels)) => {
-                Keep::These(labels.iter().cloned().collect())
+        let label_set = match (&op, &by) {
+            // Storage can compute the sum itself and return fewer series.
+            (AggregatorKind::Sum | AggregatorKind::Group, LabelGrouping::By(labels)) => {
+                KeptLabels::Only(labels.iter().cloned().collect())
             }
-            (Aggregator::Top(_) | Aggregator::Bottom(_), Grouping::These(labels)) => keep.with_own().and(labels),
-            (_, Grouping::These(labels)) => Keep::own().and(labels),
-            (_, Grouping::AllBut(labels)) => keep.with_own().but(labels),
+            (AggregatorKind::TopK(_) | AggregatorKind::BottomK(_), LabelGrouping::By(labels)) => {
+                label_set.with_builtin().including(labels)
+            }
+            (_, LabelGrouping::By(labels)) => KeptLabels::builtin().including(labels),
+            (_, LabelGrouping::Without(labels)) => label_set.with_builtin().excluding(labels),
         };
-        let of = self.term(&aggregate.expr, &keep)?;
-        Ok(Term::Aggregate(Box::new(Aggregate { how, by, of })))
+        let input = self.lower_expr(&aggregate.expr, &label_set)?;
+        Ok(LoweredExpr::Aggregate(Box::new(SeriesAggregation { op, by, input })))
     }
 
-    fn binary(&mut self, binary: &BinaryExpr, keep: &Keep) -> Result<Term, ApiError> {
+    fn lower_binary(&mut self, binary: &BinaryExpr, label_set: &KeptLabels) -> Result<LoweredExpr, PromApiError> {
         let modifier = binary.modifier.as_ref();
-        let how = operator(binary.op, modifier.is_some_and(|modifier| modifier.return_bool))?;
+        let op = lower_operator(binary.op, modifier.is_some_and(|modifier| modifier.return_bool))?;
         if modifier.is_some_and(|modifier| modifier.fill_values != Default::default()) {
-            return Err(ApiError::not_served("fill()"));
+            return Err(PromApiError::unsupported("fill()"));
         }
         let matching = match modifier.and_then(|modifier| modifier.matching.as_ref()) {
-            None => Grouping::AllBut(Vec::new()),
-            Some(LabelModifier::Include(labels)) => Grouping::These(labels.labels.clone()),
-            Some(LabelModifier::Exclude(labels)) => Grouping::AllBut(labels.labels.clone()),
+            None => LabelGrouping::Without(Vec::new()),
+            Some(LabelModifier::Include(labels)) => LabelGrouping::By(labels.labels.clone()),
+            Some(LabelModifier::Exclude(labels)) => LabelGrouping::Without(labels.labels.clone()),
         };
         let both = match &matching {
-            Grouping::These(labels) => keep.with_own().and(labels),
-            Grouping::AllBut(_) => keep.with_own(),
+            LabelGrouping::By(labels) => label_set.with_builtin().including(labels),
+            LabelGrouping::Without(_) => label_set.with_builtin(),
         };
-        let many = many(modifier);
-        let (left, right) = match &many {
-            Many::Neither => (both.clone(), both),
-            Many::Left(taken) => (both.clone().but(taken), both.and(taken)),
-            Many::Right(taken) => (both.clone().and(taken), both.but(taken)),
+        let cardinality = match_cardinality(modifier);
+        let (left, right) = match &cardinality {
+            MatchCardinality::OneToOne => (both.clone(), both),
+            MatchCardinality::ManyToOne(included) => (both.clone().excluding(included), both.including(included)),
+            MatchCardinality::OneToMany(included) => (both.clone().including(included), both.excluding(included)),
         };
-        Ok(Term::Binary(Box::new(Binary {
-            how,
-            left: self.term(&binary.lhs, &left)?,
-            right: self.term(&binary.rhs, &right)?,
+        Ok(LoweredExpr::Binary(Box::new(BinaryOperation {
+            op,
+            left: self.lower_expr(&binary.lhs, &left)?,
+            right: self.lower_expr(&binary.rhs, &right)?,
             matching,
-            many,
+            cardinality,
         })))
     }
 }
 
-fn many(modifier: Option<&BinModifier>) -> Many {
+fn match_cardinality(modifier: Option<&BinModifier>) -> MatchCardinality {
     match modifier.map(|modifier| &modifier.card) {
-        Some(VectorMatchCardinality::ManyToOne(labels)) => Many::Left(labels.labels.clone()),
-        Some(VectorMatchCardinality::OneToMany(labels)) => Many::Right(labels.labels.clone()),
-        _ => Many::Neither,
+        Some(VectorMatchCardinality::ManyToOne(labels)) => MatchCardinality::ManyToOne(labels.labels.clone()),
+        Some(VectorMatchCardinality::OneToMany(labels)) => MatchCardinality::OneToMany(labels.labels.clone()),
+        _ => MatchCardinality::OneToOne,
     }
 }
 
-fn operator(operator: TokenType, is_bool: bool) -> Result<Operator, ApiError> {
-    let compare = |how| Operator::Compare { how, is_bool };
+fn lower_operator(operator: TokenType, is_bool: bool) -> Result<OperatorKind, PromApiError> {
+    let compare = |op| OperatorKind::Compare { op, is_bool };
     Ok(match operator.id() {
-        T_ADD => Operator::Add,
-        T_SUB => Operator::Subtract,
-        T_MUL => Operator::Multiply,
-        T_DIV => Operator::Divide,
-        T_MOD => Operator::Remainder,
-        T_POW => Operator::Power,
-        T_EQLC => compare(Comparison::Equal),
-        T_NEQ => compare(Comparison::NotEqual),
-        T_LSS => compare(Comparison::Less),
-        T_LTE => compare(Comparison::AtMost),
-        T_GTR => compare(Comparison::Greater),
-        T_GTE => compare(Comparison::AtLeast),
-        T_LAND => Operator::And,
-        T_LOR => Operator::Or,
-        T_LUNLESS => Operator::Unless,
-        _ => return Err(ApiError::not_served(format_args!("the operator {operator}"))),
+        T_ADD => OperatorKind::Add,
+        T_SUB => OperatorKind::Subtract,
+        T_MUL => OperatorKind::Multiply,
+        T_DIV => OperatorKind::Divide,
+        T_MOD => OperatorKind::Remainder,
+        T_POW => OperatorKind::Power,
+        T_EQLC => compare(PromqlCompareOp::Equal),
+        T_NEQ => compare(PromqlCompareOp::NotEqual),
+        T_LSS => compare(PromqlCompareOp::Less),
+        T_LTE => compare(PromqlCompareOp::LessOrEqual),
+        T_GTR => compare(PromqlCompareOp::Greater),
+        T_GTE => compare(PromqlCompareOp::GreaterOrEqual),
+        T_LAND => OperatorKind::And,
+        T_LOR => OperatorKind::Or,
+        T_LUNLESS => OperatorKind::Unless,
+        _ => return Err(PromApiError::unsupported(format_args!("the operator {operator}"))),
     })
 }
 
-/// What parentheses stand around.
-fn bare(mut query: &Expr) -> &Expr {
+/// Strips enclosing parentheses.
+fn strip_parens(mut query: &Expr) -> &Expr {
     while let Expr::Paren(inner) = query {
         query = &inner.expr;
     }
     query
 }
 
-fn number(query: &Expr) -> Result<f64, ApiError> {
-    let other = || ApiError::bad_request(format!("expected a number, got {query}"));
-    constant(query, MOST_LEVELS).ok_or_else(other)
+fn expect_number(query: &Expr) -> Result<f64, PromApiError> {
+    let not_a_number = || PromApiError::bad_request(format!("expected a number, got {query}"));
+    eval_constant(query, MAX_NESTING_DEPTH).ok_or_else(not_a_number)
 }
 
-fn text(query: &Expr) -> Result<&str, ApiError> {
-    match bare(query) {
+fn expect_string(query: &Expr) -> Result<&str, PromApiError> {
+    match strip_parens(query) {
         Expr::StringLiteral(text) => Ok(&text.val),
-        other => Err(ApiError::bad_request(format!("expected a string, got {other}"))),
+        other => Err(PromApiError::bad_request(format!("expected a string, got {other}"))),
     }
 }
 
-fn label_name(query: &Expr) -> Result<String, ApiError> {
-    match text(query)? {
-        "" => Err(ApiError::bad_request("the name of a label is empty")),
+fn expect_label_name(query: &Expr) -> Result<String, PromApiError> {
+    match expect_string(query)? {
+        "" => Err(PromApiError::bad_request("the name of a label is empty")),
         name => Ok(name.to_owned()),
     }
 }
 
-/// What an expression without series is worth, such as `95 / 100`.
-fn constant(query: &Expr, levels: usize) -> Option<f64> {
-    let levels = levels.checked_sub(1)?;
-    match bare(query) {
+/// Evaluates an expression that involves no series, such as `95 / 100`.
+fn eval_constant(query: &Expr, remaining_depth: usize) -> Option<f64> {
+    let remaining_depth = remaining_depth.checked_sub(1)?;
+    match strip_parens(query) {
         Expr::NumberLiteral(number) => Some(number.val),
-        Expr::Unary(unary) => Some(-constant(&unary.expr, levels)?),
+        Expr::Unary(unary) => Some(-eval_constant(&unary.expr, remaining_depth)?),
         Expr::Binary(binary) => {
-            let (left, right) = (constant(&binary.lhs, levels)?, constant(&binary.rhs, levels)?);
+            let (left, right) = (
+                eval_constant(&binary.lhs, remaining_depth)?,
+                eval_constant(&binary.rhs, remaining_depth)?,
+            );
             let is_bool = binary.modifier.as_ref().is_some_and(|modifier| modifier.return_bool);
-            operator(binary.op, is_bool).ok()?.of(left, right, left)
+            lower_operator(binary.op, is_bool).ok()?.apply(left, right, left)
         }
         _ => None,
     }

@@ -1,11 +1,11 @@
-//! Selectors and what looks back over time: rates, quantiles of durations, and functions of other queries.
+//! Lowers selectors and the expressions that look back in time: rates, duration quantiles and subqueries.
 
-use super::super::error::ApiError;
-use super::super::metric::{BUCKET, Number};
-use super::super::program::{Each, Over, OverTime, Term};
-use super::super::selection::{Keep, Scale, Selection};
-use super::super::selector::named;
-use super::{Lowering, Steps, bare};
+use super::super::error::PromApiError;
+use super::super::metric::{BUCKET_LABEL, MetricValueKind};
+use super::super::program::{ElementwiseFunction, LoweredExpr, OverTimeExpr, OverTimeFunction};
+use super::super::selection::{KeptLabels, MetricSelection, SelectionWindowFunction};
+use super::super::selector::resolve_selector;
+use super::{EvalSteps, PromqlLowering, strip_parens};
 use common::time::UnixNanos;
 use promql_parser::parser::token::T_SUM;
 use promql_parser::parser::{AtModifier, Expr, LabelModifier, SubqueryExpr, VectorSelector};
@@ -13,185 +13,227 @@ use std::collections::BTreeSet;
 use std::mem;
 use std::time::{Duration, UNIX_EPOCH};
 
-/// The step of a subquery that names none, as in Prometheus.
-const SUBQUERY_STEP: Duration = Duration::from_secs(60);
+/// The default step of a subquery, as in Prometheus.
+const DEFAULT_SUBQUERY_STEP: Duration = Duration::from_secs(60);
 
-/// Points in time that a subquery may be computed for.
-const MOST_SUBQUERY_STEPS: u64 = 50_000;
+/// Maximum number of steps of a subquery.
+const MAX_SUBQUERY_STEPS: u64 = 50_000;
 
-impl Lowering {
-    /// The series of all metrics that a selector names.
-    pub(super) fn select(
+impl PromqlLowering {
+    /// Lowers a selector to one selection for each metric that it matches.
+    pub(super) fn lower_selector(
         &mut self,
         selector: &VectorSelector,
         width: Duration,
-        scale: Scale,
-        keep: &Keep,
-    ) -> Result<Term, ApiError> {
-        self.at(selector.at.as_ref(), |lowering| {
+        window_function: SelectionWindowFunction,
+        label_set: &KeptLabels,
+    ) -> Result<LoweredExpr, PromApiError> {
+        self.with_at_modifier(selector.at.as_ref(), |lowering| {
             let mut selected = Vec::new();
-            for (metric, matchers) in named(selector)? {
-                let is_histogram = matches!(metric.number, Number::Buckets(_));
-                if matches!(scale, Scale::Quantile(_)) && !is_histogram {
-                    return Err(ApiError::bad_request(format!(
+            for (metric, matchers) in resolve_selector(selector)? {
+                let is_histogram = matches!(metric.value_kind, MetricValueKind::Buckets(_));
+                if matches!(window_function, SelectionWindowFunction::Quantile(_)) && !is_histogram {
+                    return Err(PromApiError::bad_request(format!(
                         "{} is not the _bucket series of a histogram",
                         metric.name
                     )));
                 }
-                selected.push(lowering.number_of(Selection {
+                selected.push(lowering.intern_selection(MetricSelection {
                     metric,
                     matchers,
-                    // Each series has a 1 of its own: storage would make one of several.
-                    keep: match metric.number {
-                        Number::One => keep.with_own(),
-                        _ => keep.clone(),
+                    // Every series has the value 1. Keep the built-in labels, or storage would merge several series
+                    // into a single 1.
+                    label_set: match metric.value_kind {
+                        MetricValueKind::Info => label_set.with_builtin(),
+                        _ => label_set.clone(),
                     },
                     windows: lowering.steps.windows(width, selector.offset.as_ref()),
-                    scale,
+                    window_function,
                     has_gaps: lowering.has_gaps,
                 }));
             }
-            Ok(Term::Selected(selected))
+            Ok(LoweredExpr::Selected(selected))
         })
     }
 
-    /// The place of a selection among all: what a query asks twice is asked once.
-    fn number_of(&mut self, selection: Selection) -> usize {
-        let known = self.selections.iter().position(|known| *known == selection);
-        known.unwrap_or_else(|| {
+    /// Registers a selection and returns its index. Identical selections are only queried once.
+    fn intern_selection(&mut self, selection: MetricSelection) -> usize {
+        let existing = self.selections.iter().position(|existing| *existing == selection);
+        existing.unwrap_or_else(|| {
             self.selections.push(selection);
             self.selections.len() - 1
         })
     }
 
-    /// What `part` is at the time that `@` names, or at each point in time where it names none.
-    fn at(
+    /// Lowers `lower_inner` at the time given by an `@` modifier or, without one, at every step.
+    fn with_at_modifier(
         &mut self,
         time: Option<&AtModifier>,
-        part: impl FnOnce(&mut Self) -> Result<Term, ApiError>,
-    ) -> Result<Term, ApiError> {
+        lower_inner: impl FnOnce(&mut Self) -> Result<LoweredExpr, PromApiError>,
+    ) -> Result<LoweredExpr, PromApiError> {
         let first = match time {
-            None => return part(self),
-            Some(AtModifier::Start) => self.whole.first,
-            Some(AtModifier::End) => self.whole.last(),
+            None => return lower_inner(self),
+            Some(AtModifier::Start) => self.query_steps.first,
+            Some(AtModifier::End) => self.query_steps.last(),
             Some(AtModifier::At(time)) => {
-                // Nothing is older than 1970.
+                // Times before 1970 are clamped to the Unix epoch.
                 let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
                 UnixNanos(0).saturating_add(since)
             }
         };
-        let only = Steps {
+        let pinned_steps = EvalSteps {
             first,
             step: 1,
             count: 1,
             ..self.steps
         };
-        let outer = mem::replace(&mut self.steps, only);
-        let term = part(self);
+        let outer = mem::replace(&mut self.steps, pinned_steps);
+        let lowered = lower_inner(self);
         self.steps = outer;
-        Ok(Term::Fixed(Box::new(term?), only))
+        Ok(LoweredExpr::Pinned(Box::new(lowered?), pinned_steps))
     }
 
-    pub(super) fn over_range(&mut self, range: &Expr, scale: Scale, keep: &Keep) -> Result<Term, ApiError> {
-        match bare(range) {
-            Expr::MatrixSelector(range) => self.select(&range.vs, range.range, scale, keep),
-            _ => Err(ApiError::bad_request(
+    pub(super) fn lower_range_function(
+        &mut self,
+        range: &Expr,
+        window_function: SelectionWindowFunction,
+        label_set: &KeptLabels,
+    ) -> Result<LoweredExpr, PromApiError> {
+        match strip_parens(range) {
+            Expr::MatrixSelector(range) => self.lower_selector(&range.vs, range.range, window_function, label_set),
+            _ => Err(PromApiError::bad_request(
                 "rate() and increase() of a subquery are not supported, because span counts are not counters: use sum_over_time() to \
                  add them up",
             )),
         }
     }
 
-    /// `…_over_time()` of a subquery, or of a metric where that says something of spans.
-    pub(super) fn over_time(&mut self, how: Over, range: &Expr, keep: &Keep) -> Result<Term, ApiError> {
-        match (bare(range), how) {
-            (Expr::Subquery(query), _) => self.subquery(how, query, keep),
-            (Expr::MatrixSelector(range), Over::Last) => {
-                self.select(&range.vs, range.range, Scale::Latest, &keep.with_own())
+    /// Lowers `*_over_time()` of a subquery, or of a range selector for the functions that are meaningful for spans.
+    pub(super) fn lower_over_time(
+        &mut self,
+        function: OverTimeFunction,
+        range: &Expr,
+        label_set: &KeptLabels,
+    ) -> Result<LoweredExpr, PromApiError> {
+        match (strip_parens(range), function) {
+            (Expr::Subquery(query), _) => self.lower_subquery(function, query, label_set),
+            (Expr::MatrixSelector(range), OverTimeFunction::Last) => self.lower_selector(
+                &range.vs,
+                range.range,
+                SelectionWindowFunction::Instant,
+                &label_set.with_builtin(),
+            ),
+            (Expr::MatrixSelector(range), OverTimeFunction::Present) => {
+                let input = self.with_gaps(|lowering| {
+                    lowering.lower_selector(
+                        &range.vs,
+                        range.range,
+                        SelectionWindowFunction::Increase,
+                        &label_set.with_builtin(),
+                    )
+                })?;
+                // Every value that exists is positive, so its sign is 1.
+                Ok(LoweredExpr::Elementwise(
+                    ElementwiseFunction::Sign,
+                    Box::new(input),
+                    Vec::new(),
+                ))
             }
-            (Expr::MatrixSelector(range), Over::Present) => {
-                let of =
-                    self.gapped(|lowering| lowering.select(&range.vs, range.range, Scale::Whole, &keep.with_own()))?;
-                // Where there is a number, it is above 0.
-                Ok(Term::Each(Each::Sign, Box::new(of), Vec::new()))
-            }
-            (metric, _) => Err(ApiError::bad_request(format!(
+            (metric, _) => Err(PromApiError::bad_request(format!(
                 "functions over the raw samples of {metric} are not supported, because span metrics have no stored samples. Use a \
                  subquery of rates, as in max_over_time(rate(…[5m])[1h:1m])"
             ))),
         }
     }
 
-    /// What `part` is where windows without spans have no value: see [`Selection::has_gaps`].
-    pub(super) fn gapped(&mut self, part: impl FnOnce(&mut Self) -> Result<Term, ApiError>) -> Result<Term, ApiError> {
+    /// Lowers `lower_inner` so that windows without spans have no value. See [`MetricSelection::has_gaps`].
+    pub(super) fn with_gaps(
+        &mut self,
+        lower_inner: impl FnOnce(&mut Self) -> Result<LoweredExpr, PromApiError>,
+    ) -> Result<LoweredExpr, PromApiError> {
         let outer = mem::replace(&mut self.has_gaps, true);
-        let term = part(self);
+        let lowered = lower_inner(self);
         self.has_gaps = outer;
-        term
+        lowered
     }
 
-    fn subquery(&mut self, how: Over, query: &SubqueryExpr, keep: &Keep) -> Result<Term, ApiError> {
-        self.at(query.at.as_ref(), |lowering| {
+    fn lower_subquery(
+        &mut self,
+        function: OverTimeFunction,
+        query: &SubqueryExpr,
+        label_set: &KeptLabels,
+    ) -> Result<LoweredExpr, PromApiError> {
+        self.with_at_modifier(query.at.as_ref(), |lowering| {
             let windows = lowering.steps.windows(query.range, query.offset.as_ref());
-            let step = query.step.unwrap_or(SUBQUERY_STEP);
+            let step = query.step.unwrap_or(DEFAULT_SUBQUERY_STEP);
             let step = u64::try_from(step.as_nanos()).unwrap_or(u64::MAX).max(1);
-            // They are multiples of the step, whatever time is asked for: so a chart shows the same when it is loaded again.
+            // Align the steps to multiples of the step size, independent of the query time, so that a chart does not
+            // change when it is reloaded.
             let first = (windows.first_end.0.saturating_sub(windows.width) / step).saturating_add(1);
             let first = first.saturating_mul(step);
             let last = windows.step.saturating_mul(windows.count.saturating_sub(1) as u64);
             let last = windows.first_end.0.saturating_add(last);
-            let more = last.saturating_sub(first) / step;
-            if more >= MOST_SUBQUERY_STEPS {
-                return Err(ApiError::bad_request(format!(
-                    "a subquery has more than {MOST_SUBQUERY_STEPS} points: use a larger step, as in [1d:5m]"
+            let additional_steps = last.saturating_sub(first) / step;
+            if additional_steps >= MAX_SUBQUERY_STEPS {
+                return Err(PromApiError::bad_request(format!(
+                    "a subquery has more than {MAX_SUBQUERY_STEPS} points: use a larger step, as in [1d:5m]"
                 )));
             }
-            let steps = Steps {
+            let steps = EvalSteps {
                 first: UnixNanos(first),
                 step,
-                count: more as usize + 1,
+                count: additional_steps as usize + 1,
                 ..lowering.steps
             };
             let outer = mem::replace(&mut lowering.steps, steps);
-            let of = lowering.term(&query.expr, &keep.with_own());
+            let input = lowering.lower_expr(&query.expr, &label_set.with_builtin());
             lowering.steps = outer;
-            let of = of?;
-            Ok(Term::OverTime(Box::new(OverTime {
-                how,
-                of,
+            let input = input?;
+            Ok(LoweredExpr::OverTime(Box::new(OverTimeExpr {
+                function,
+                input,
                 steps,
                 windows,
             })))
         })
     }
 
-    /// A quantile of the values themselves, not of what buckets leave of them.
-    pub(super) fn quantile(&mut self, share: f64, of: &Expr, keep: &Keep) -> Result<Term, ApiError> {
+    /// Lowers `histogram_quantile` to a quantile of the actual values, instead of an interpolation between buckets.
+    pub(super) fn lower_histogram_quantile(
+        &mut self,
+        phi: f64,
+        input: &Expr,
+        label_set: &KeptLabels,
+    ) -> Result<LoweredExpr, PromApiError> {
         let without_buckets = |labels: &Vec<String>| {
-            let labels = labels.iter().filter(|label| *label != BUCKET);
-            Keep::These(labels.cloned().collect())
+            let labels = labels.iter().filter(|label| *label != BUCKET_LABEL);
+            KeptLabels::Only(labels.cloned().collect())
         };
-        let (of, keep) = match bare(of) {
+        let (input, label_set) = match strip_parens(input) {
             Expr::Aggregate(sum) if sum.op.id() == T_SUM => {
-                let keep = match &sum.modifier {
+                let label_set = match &sum.modifier {
                     Some(LabelModifier::Include(labels)) => without_buckets(&labels.labels),
-                    Some(LabelModifier::Exclude(labels)) => Keep::AllBut(labels.labels.iter().cloned().collect()),
-                    None => Keep::These(BTreeSet::new()),
+                    Some(LabelModifier::Exclude(labels)) => {
+                        KeptLabels::BuiltinExcept(labels.labels.iter().cloned().collect())
+                    }
+                    None => KeptLabels::Only(BTreeSet::new()),
                 };
-                (bare(&sum.expr), keep)
+                (strip_parens(&sum.expr), label_set)
             }
-            other => (other, keep.with_own()),
+            other => (other, label_set.with_builtin()),
         };
-        let scale = Scale::Quantile(share);
-        match of {
-            Expr::VectorSelector(selector) => self.select(selector, self.steps.lookback, scale, &keep),
+        let window_function = SelectionWindowFunction::Quantile(phi);
+        match input {
+            Expr::VectorSelector(selector) => {
+                self.lower_selector(selector, self.steps.lookback, window_function, &label_set)
+            }
             Expr::Call(call) if ["rate", "irate", "increase"].contains(&call.func.name) => {
                 match call.args.args.first() {
-                    Some(range) => self.over_range(range, scale, &keep),
-                    None => Err(ApiError::bad_request("a function without its argument")),
+                    Some(range) => self.lower_range_function(range, window_function, &label_set),
+                    None => Err(PromApiError::bad_request("a function without its argument")),
                 }
             }
-            _ => Err(ApiError::not_served(
+            _ => Err(PromApiError::unsupported(
                 "histogram_quantile() over anything but rate(), increase() or a sum of one of them",
             )),
         }

@@ -1,11 +1,11 @@
-//! Span names with ids in them: rare names share one series, and totals stay right.
+//! Tests with ids in span names: rare names share one series, and totals stay correct.
 
 use super::*;
 
 const CALLS: &str = "traces_spanmetrics_calls_total";
 
-/// 20 requests named `GET /` and 10 named `GET /cart` take 1 ms each. 30 more have an id in their name and take 1 to 30 ms.
-/// One request to the cart and two of the latter fail. Another service has two names.
+/// 20 requests named `GET /` and 10 named `GET /cart` take 1 ms each. 30 more have an id in their name and take 1 to 30
+/// ms. One request to the cart and two of the latter fail. Another service has two names.
 fn spans_with_ids() -> Vec<Span> {
     let request = |minute: u8, number, service, name: &str, millis| {
         span(minute, (number, 0), service, name, SpanKind::SERVER, millis)
@@ -27,7 +27,7 @@ async fn router_with_limit(search_max_span_names: usize) -> Router {
         search_max_span_names,
         ..SelectConfig::default()
     };
-    router_over(&config, store_of(&spans_with_ids()).await)
+    router_over(&config, store_with(&spans_with_ids()).await)
 }
 
 fn by_name(values: &[(&str, f64)]) -> Vec<(Value, f64)> {
@@ -40,7 +40,7 @@ fn calls(matchers: &str) -> String {
 }
 
 async fn warnings(router: &Router, query: &str) -> Value {
-    let (_, response) = ask(router, "query", &[("query", query), ("time", &END.to_string())], false).await;
+    let (_, response) = send_request(router, "query", &[("query", query), ("time", &END.to_string())], false).await;
     assert_eq!(response["status"], "success", "{response}");
     response["warnings"].clone()
 }
@@ -49,7 +49,7 @@ async fn warnings(router: &Router, query: &str) -> Value {
 async fn rare_span_names_share_one_series_and_the_response_says_so() {
     let router = router_with_limit(2).await;
     let expected = by_name(&[("GET /", 20.0), ("GET /cart", 10.0), ("(other)", 32.0)]);
-    check(&router, &calls(""), &expected).await;
+    assert_series(&router, &calls(""), &expected).await;
     let warning = warnings(&router, &calls("")).await[0].to_string();
     assert!(
         warning.contains("more than 2 span names (--search.maxSpanNames)"),
@@ -62,7 +62,7 @@ async fn rare_span_names_share_one_series_and_the_response_says_so() {
         calls(r#"span_name=~"GET /(cart)?""#)
     );
     let other = |service: &str, spans| (json!({"service": service, "span_name": "(other)"}), spans);
-    check(&router, &query, &[other("shop", 30.0), other("mail", 2.0)]).await;
+    assert_series(&router, &query, &[other("shop", 30.0), other("mail", 2.0)]).await;
 }
 
 #[tokio::test]
@@ -71,11 +71,11 @@ async fn quantiles_and_buckets_of_folded_names_cover_all_their_spans() {
     let buckets = r#"traces_spanmetrics_latency_bucket{service="shop"}"#;
     let median = format!("histogram_quantile(0.5, sum by (span_name, le) (rate({buckets}[1h])))");
     let expected = by_name(&[("GET /", 0.001), ("GET /cart", 0.001), ("(other)", 0.016)]);
-    check(&router, &median, &expected).await;
+    assert_series(&router, &median, &expected).await;
 
     let all = r#"sum by (span_name) (increase(traces_spanmetrics_latency_bucket{le="+Inf"}[1h]))"#;
     let expected = by_name(&[("GET /", 20.0), ("GET /cart", 10.0), ("(other)", 32.0)]);
-    check(&router, all, &expected).await;
+    assert_series(&router, all, &expected).await;
 }
 
 #[tokio::test]
@@ -83,7 +83,7 @@ async fn both_sides_of_a_ratio_fold_the_same_names() {
     // Only three names have errors, which alone would be within the limit.
     let router = router_with_limit(3).await;
     let ratio = format!("{} / {}", calls(r#"status_code="STATUS_CODE_ERROR""#), calls(""));
-    check(
+    assert_series(
         &router,
         &ratio,
         &by_name(&[("GET /cart", 0.1), ("(other)", 2.0 / 31.0)]),
@@ -95,11 +95,11 @@ async fn both_sides_of_a_ratio_fold_the_same_names() {
 async fn only_names_in_the_result_count_towards_the_limit() {
     let router = router_with_limit(2).await;
     let mail = calls(r#"service!="shop""#);
-    check(&router, &mail, &by_name(&[("send 0", 1.0), ("send 1", 1.0)])).await;
+    assert_series(&router, &mail, &by_name(&[("send 0", 1.0), ("send 1", 1.0)])).await;
     let one = calls(r#"span_name="GET /orders/7""#);
-    check(&router, &one, &by_name(&[("GET /orders/7", 1.0)])).await;
+    assert_series(&router, &one, &by_name(&[("GET /orders/7", 1.0)])).await;
     let total = format!(r#"sum(increase({CALLS}{{span_name=~"GET /orders/.*"}}[1h]))"#);
-    check(&router, &total, &[(json!({}), 30.0)]).await;
+    assert_series(&router, &total, &[(json!({}), 30.0)]).await;
     for query in [mail, one, total] {
         assert_eq!(warnings(&router, &query).await, Value::Null, "{query}");
     }
@@ -117,7 +117,7 @@ async fn a_chart_has_the_same_names_at_every_step() {
         ("end", &end),
         ("step", "20m"),
     ];
-    let chart = data(&router, "query_range", &params).await;
+    let chart = fetch_data(&router, "query_range", &params).await;
     let row = |series: &Value| {
         json!([
             series["metric"]["span_name"],
@@ -136,7 +136,7 @@ async fn a_chart_has_the_same_names_at_every_step() {
 async fn nothing_is_folded_within_the_limit_or_without_one() {
     for limit in [34, 0] {
         let router = router_with_limit(limit).await;
-        assert_eq!(at_end(&router, &calls("")).await.len(), 34);
+        assert_eq!(query_at_end(&router, &calls("")).await.len(), 34);
         assert_eq!(warnings(&router, &calls("")).await, Value::Null);
     }
 }

@@ -1,14 +1,14 @@
-//! What else than numbers is asked, and how requests are read.
+//! Tests of the discovery and exemplar endpoints, and of request parsing.
 
 use super::*;
 
 #[tokio::test]
-async fn editors_are_offered_names_and_charts_their_traces() {
+async fn discovery_endpoints_and_exemplars() {
     let router = router().await;
-    let (start, end) = (START.to_string(), END.to_string());
-    let within = |name, value| [(name, value), ("start", start.as_str()), ("end", end.as_str())];
+    let (start, bound) = (START.to_string(), END.to_string());
+    let within = |name, value| [(name, value), ("start", start.as_str()), ("end", bound.as_str())];
     let family = r#"{__name__=~"traces_service_graph_request_total|traces_spanmetrics_calls_total"}"#;
-    let labels = data(&router, "labels", &within("match[]", family)).await;
+    let labels = fetch_data(&router, "labels", &within("match[]", family)).await;
     for label in [
         "client",
         "server",
@@ -20,26 +20,26 @@ async fn editors_are_offered_names_and_charts_their_traces() {
         assert!(labels.as_array().unwrap().contains(&json!(label)), "{label}: {labels}");
     }
     assert_eq!(
-        data(&router, "label/client/values", &within("x", "")).await,
+        fetch_data(&router, "label/client/values", &within("x", "")).await,
         json!(["cart", "shop", "user"])
     );
-    let values = data(
+    let values = fetch_data(
         &router,
         "label/span_name/values",
         &within("match[]", r#"traces_spanmetrics_calls_total{service="cart"}"#),
     )
     .await;
     assert_eq!(values, json!(["Cart.Get", "HGET"]));
-    // A label that was chosen before a metric.
-    let of_cart = within("match[]", r#"{service="cart"}"#);
-    let values = data(&router, "label/span_name/values", &of_cart).await;
+    // The user has chosen a label before choosing a metric.
+    let cart_params = within("match[]", r#"{service="cart"}"#);
+    let values = fetch_data(&router, "label/span_name/values", &cart_params).await;
     assert_eq!(values, json!(["Cart.Get", "HGET"]));
-    let names = data(&router, "label/__name__/values", &of_cart).await;
-    let of_spans = ["calls_total", "latency_bucket", "latency_count", "latency_sum"];
-    assert_eq!(names, json!(of_spans.map(|name| format!("traces_spanmetrics_{name}"))));
-    let labels = data(&router, "labels", &of_cart).await;
+    let names = fetch_data(&router, "label/__name__/values", &cart_params).await;
+    let suffixes = ["calls_total", "latency_bucket", "latency_count", "latency_sum"];
+    assert_eq!(names, json!(suffixes.map(|name| format!("traces_spanmetrics_{name}"))));
+    let labels = fetch_data(&router, "labels", &cart_params).await;
     assert!(labels.as_array().unwrap().contains(&json!("http_route")), "{labels}");
-    let found = data(
+    let found = fetch_data(
         &router,
         "series",
         &within("match[]", r#"{client="shop",server_http_route!=""}"#),
@@ -50,70 +50,78 @@ async fn editors_are_offered_names_and_charts_their_traces() {
         found.len() > 10 && found.iter().all(|series| series["server"] == "cart"),
         "{found:?}"
     );
-    let of_shop = within("match[]", r#"traces_spanmetrics_calls_total{service="shop"}"#);
-    let twice = [&of_shop[..], &of_shop[..1]].concat();
+    let shop_params = within("match[]", r#"traces_spanmetrics_calls_total{service="shop"}"#);
+    let twice = [&shop_params[..], &shop_params[..1]].concat();
     assert_eq!(
-        data(&router, "series", &twice).await,
-        data(&router, "series", &of_shop).await
+        fetch_data(&router, "series", &twice).await,
+        fetch_data(&router, "series", &shop_params).await
     );
-    let ends = data(&router, "label/le/values", &[]).await;
-    let of_spans = data(
+    let all_bounds = fetch_data(&router, "label/le/values", &[]).await;
+    let latency_bounds = fetch_data(
         &router,
         "label/le/values",
         &within("match[]", "traces_spanmetrics_latency_bucket"),
     )
     .await;
-    for end in of_spans.as_array().unwrap() {
-        assert!(ends.as_array().unwrap().contains(end), "{end}: {ends}");
+    for bound in latency_bounds.as_array().unwrap() {
+        assert!(all_bounds.as_array().unwrap().contains(bound), "{bound}: {all_bounds}");
     }
-    assert!(of_spans.as_array().unwrap().contains(&json!("+Inf")), "{of_spans}");
-    let names = data(&router, "label/__name__/values", &[]).await;
+    assert!(
+        latency_bounds.as_array().unwrap().contains(&json!("+Inf")),
+        "{latency_bounds}"
+    );
+    let names = fetch_data(&router, "label/__name__/values", &[]).await;
     assert!(names.as_array().unwrap().len() > 20);
     let latency = "traces_spanmetrics_latency";
-    let all = data(&router, "metadata", &[]).await;
+    let all = fetch_data(&router, "metadata", &[]).await;
     assert_eq!(all[latency][0]["type"], "histogram");
-    let one = data(&router, "metadata", &[("metric", latency)]).await;
+    let one = fetch_data(&router, "metadata", &[("metric", latency)]).await;
     assert_eq!(one, json!({latency: all[latency]}));
-    let some = data(&router, "metadata", &[("limit", "2")]).await;
+    let some = fetch_data(&router, "metadata", &[("limit", "2")]).await;
     assert_eq!(some.as_object().unwrap().len(), 2, "{some}");
     let calls = [
         ("query", "traces_spanmetrics_calls_total"),
-        ("time", &end),
+        ("time", &bound),
         ("limit", "2"),
     ];
     assert_eq!(
-        data(&router, "query", &calls).await["result"].as_array().unwrap().len(),
+        fetch_data(&router, "query", &calls).await["result"]
+            .as_array()
+            .unwrap()
+            .len(),
         2
     );
 
     let rate = r#"sum(rate(traces_spanmetrics_calls_total{span_name="Cart.Get"}[5m]))"#;
-    let found = data(&router, "query_exemplars", &within("query", rate)).await;
+    let found = fetch_data(&router, "query_exemplars", &within("query", rate)).await;
     let exemplars = found[0]["exemplars"].as_array().unwrap();
     assert!(exemplars.len() >= 40, "{found}");
     let slowest = exemplars.iter().find(|exemplar| exemplar["value"] == "0.06").unwrap();
     assert_eq!(slowest["labels"]["traceID"], "3c".repeat(16));
-    // In the unit of the metric.
+    // Exemplar values use the unit of the metric.
     let millis = r#"traces_span_metrics_duration_milliseconds_bucket{span_name="Cart.Get"}"#;
-    let found = data(&router, "query_exemplars", &within("query", millis)).await;
+    let found = fetch_data(&router, "query_exemplars", &within("query", millis)).await;
     let exemplars = found[0]["exemplars"].as_array().unwrap();
     assert!(exemplars.iter().any(|exemplar| exemplar["value"] == "60"), "{found}");
     let mean = ["sum", "count"]
-        .map(|end| format!(r#"sum(rate(traces_span_metrics_duration_milliseconds_{end}{{span_name="Cart.Get"}}[5m]))"#))
+        .map(|suffix| {
+            format!(r#"sum(rate(traces_span_metrics_duration_milliseconds_{suffix}{{span_name="Cart.Get"}}[5m]))"#)
+        })
         .join(" / ");
-    let of_mean = data(&router, "query_exemplars", &within("query", &mean)).await;
+    let mean_exemplars = fetch_data(&router, "query_exemplars", &within("query", &mean)).await;
     assert_eq!(
-        of_mean[0]["exemplars"].as_array().unwrap().len(),
+        mean_exemplars[0]["exemplars"].as_array().unwrap().len(),
         exemplars.len(),
-        "each span once: {of_mean}"
+        "each span once: {mean_exemplars}"
     );
-    // The spans that stand for calls, of which every sixth fails.
+    // Exemplars of service calls, of which every sixth fails.
     let calls = r#"sum(rate(traces_service_graph_request_total{client="shop",server="cart"}[5m]))"#;
-    let found = data(&router, "query_exemplars", &within("query", calls)).await;
+    let found = fetch_data(&router, "query_exemplars", &within("query", calls)).await;
     assert_eq!(found[0]["seriesLabels"], json!({"client": "shop", "server": "cart"}));
     let exemplars = found[0]["exemplars"].as_array().unwrap();
     assert!(exemplars.len() >= 40 && exemplars.contains(slowest), "{found}");
     let failed = calls.replace("request_total", "request_failed_total");
-    let found = data(&router, "query_exemplars", &within("query", &failed)).await;
+    let found = fetch_data(&router, "query_exemplars", &within("query", &failed)).await;
     let traces = found[0]["exemplars"].as_array().unwrap().iter();
     let traces: BTreeSet<&str> = traces
         .map(|exemplar| exemplar["labels"]["traceID"].as_str().unwrap())
@@ -124,11 +132,11 @@ async fn editors_are_offered_names_and_charts_their_traces() {
         .collect();
     assert_eq!(traces, failing.iter().map(String::as_str).collect());
     let probe = [("query", "test"), ("start", "1755849600000"), ("end", "1755853200000")];
-    assert_eq!(data(&router, "query_exemplars", &probe).await, json!([]));
+    assert_eq!(fetch_data(&router, "query_exemplars", &probe).await, json!([]));
 }
 
 #[tokio::test]
-async fn long_lists_of_names_are_read() {
+async fn long_lists_of_names_are_parsed() {
     let router = router().await;
     let calls = "traces_spanmetrics_calls_total";
     let names: String = (0..300)
@@ -138,19 +146,19 @@ async fn long_lists_of_names_are_read() {
     let selected = |names| format!("sum(increase({calls}{{span_name=~\"Cart.Get{names}\"}}[1h]))");
     let commented = format!("{}count({calls})", "#\n".repeat(32_000));
     for (query, number) in [(selected(names), "60"), (selected(escaped), "60"), (commented, "5")] {
-        // Addresses have no room for them.
+        // These queries are too long for a URL.
         let params = [("query", query.as_str()), ("time", &END.to_string())];
-        let (status, answer) = ask(&router, "query", &params, true).await;
+        let (status, response) = send_request(&router, "query", &params, true).await;
         assert_eq!(
-            (status, &answer["data"]["result"][0]["value"][1]),
+            (status, &response["data"]["result"][0]["value"][1]),
             (200, &json!(number)),
-            "{answer}"
+            "{response}"
         );
     }
 }
 
 #[tokio::test]
-async fn durations_have_the_units_of_prometheus_and_of_go() {
+async fn durations_accept_prometheus_and_go_units() {
     let router = router().await;
     let day = 86_400;
     let (start, end) = ((END - 14 * day).to_string(), END.to_string());
@@ -170,30 +178,34 @@ async fn durations_have_the_units_of_prometheus_and_of_go() {
             ("step", step),
             ("timeout", "1d"),
         ];
-        let found = data(&router, "query_range", &params).await;
+        let found = fetch_data(&router, "query_range", &params).await;
         assert_eq!(found["result"][0]["values"].as_array().unwrap().len(), count, "{step}");
     }
     for step in ["0", "0d", "-1d", "1x", "NaN", "1e400", ""] {
         let params = [("query", "1"), ("start", &start), ("end", &end), ("step", step)];
-        assert_eq!(ask(&router, "query_range", &params, false).await.0, 400, "{step}");
+        assert_eq!(
+            send_request(&router, "query_range", &params, false).await.0,
+            400,
+            "{step}"
+        );
     }
 }
 
 #[tokio::test]
-async fn charts_of_a_month_have_windows_that_overlap_a_little() {
+async fn month_long_range_supports_slightly_overlapping_windows() {
     let router = router().await;
-    // Grafana's $__rate_interval is a step and the time between two scrapes.
+    // Grafana's `$__rate_interval` is the step plus the scrape interval.
     let calls = r#"sum(increase(traces_spanmetrics_calls_total{span_name="Cart.Get"}[3615s]))"#;
     let (start, end) = ((END - 30 * 86_400).to_string(), END.to_string());
     let params = [("query", calls), ("start", &start), ("end", &end), ("step", "3600")];
-    let found = data(&router, "query_range", &params).await;
+    let found = fetch_data(&router, "query_range", &params).await;
     let values = found["result"][0]["values"].as_array().unwrap();
     assert_eq!(values.len(), 721);
     assert_eq!(values[719..], [json!([START, "0"]), json!([END, "60"])]);
 }
 
 #[tokio::test]
-async fn what_is_not_served_says_so() {
+async fn invalid_and_unsupported_queries_get_clear_errors() {
     let router = router().await;
     let deep = format!("{}1{}", "(".repeat(200), ")".repeat(200));
     let long = "1+".repeat(2_000) + "1";
@@ -227,26 +239,30 @@ async fn what_is_not_served_says_so() {
         ("traces_spanmetrics_calls_total[5m:\n1E400]", "duration"),
         ("", "missing"),
     ] {
-        let (status, answer) = ask(&router, "query", &[("query", query)], false).await;
+        let (status, response) = send_request(&router, "query", &[("query", query)], false).await;
         assert_eq!(
-            (status, &answer["errorType"]),
+            (status, &response["errorType"]),
             (400, &json!("bad_data")),
-            "{query}: {answer}"
+            "{query}: {response}"
         );
         assert!(
-            answer["error"].as_str().unwrap().to_lowercase().contains(part),
-            "{query}: {answer}"
+            response["error"].as_str().unwrap().to_lowercase().contains(part),
+            "{query}: {response}"
         );
     }
     for (end, status) in [("11000", 200), ("11001", 400)] {
         let many = [("query", "1"), ("start", "0"), ("end", end), ("step", "1")];
-        assert_eq!(ask(&router, "query_range", &many, false).await.0, status, "{end}");
+        assert_eq!(
+            send_request(&router, "query_range", &many, false).await.0,
+            status,
+            "{end}"
+        );
     }
-    assert_eq!(ask(&router, "nothing", &[], false).await.0, 404);
+    assert_eq!(send_request(&router, "nothing", &[], false).await.0, 404);
 }
 
 #[test]
-fn failed_queries_are_among_the_slow_ones() {
+fn failed_queries_count_as_slow_queries() {
     let config = SelectConfig {
         search_log_slow_query_duration: Period::from_millis(1),
         ..SelectConfig::default()
@@ -255,13 +271,13 @@ fn failed_queries_are_among_the_slow_ones() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     metrics::with_local_recorder(&recorder, || {
         runtime.unwrap().block_on(async {
-            let router = router_over(&config, Slow(store().await));
+            let router = router_over(&config, SlowSpanSource(store().await));
             let calls = "traces_spanmetrics_calls_total";
             let query = format!("{calls} * on (service) {calls}");
             let params = [("query", query.as_str()), ("time", &END.to_string())];
-            assert_eq!(ask(&router, "query", &params, false).await.0, 400);
+            assert_eq!(send_request(&router, "query", &params, false).await.0, 400);
         });
     });
-    let shown = recorder.handle().render();
-    assert!(shown.contains("vt_slow_queries_total 1"), "{shown}");
+    let rendered = recorder.handle().render();
+    assert!(rendered.contains("vt_slow_queries_total 1"), "{rendered}");
 }

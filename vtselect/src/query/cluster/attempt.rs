@@ -1,160 +1,172 @@
-//! One node's answer to one extent.
+//! A single attempt to read one extent from one storage node.
 
-use super::answer_buffer::{AnswerBuffer, Out};
-use super::health::Health;
-use super::sent_rows::Delivered;
-use common::cluster::{Extent, NodeAnswers, NodeId, NodePart, NodeQuery, Slot, StorageNode};
+use super::health::NodeHealthTracker;
+use super::response_buffer::{NodeResponseBuffer, ResultSender};
+use super::sent_rows::DeliveredRows;
+use common::cluster::{Extent, NodeId, NodeQuery, NodeResponsePart, NodeResponseStream, Slot, StorageNode};
 use common::contract::QueryError;
-use common::query::{Answer, Plan, Shape};
-use common::wire::{Schema, decode_answer};
+use common::query::{QueryPlan, QueryResult, QueryShape};
+use common::wire::{WireSchema, decode_result};
 use futures::StreamExt as _;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// A node that does not begin to answer within this time is given up.
-const FIRST_SIGN: Duration = Duration::from_secs(1);
-/// A node that sends nothing for so long is asked whether it is there.
-const SILENCE: Duration = Duration::from_secs(1);
+/// A node that does not start responding within this time is considered down.
+const RESPONSE_START_TIMEOUT: Duration = Duration::from_secs(1);
+/// A node that sends nothing for this long is probed to check that it is still alive.
+const IDLE_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What a node is asked for.
-pub(super) struct Attempt {
+/// A request to one node for one extent.
+pub(super) struct NodeReadAttempt {
     pub id: NodeId,
     pub node: Option<Arc<dyn StorageNode>>,
     pub extent: Extent,
-    /// Of the state that the extent was made from
+    /// Version of the cluster state from which the extent was computed.
     pub version: u64,
-    /// Its answer counts although it may lack something
+    /// True if the response is accepted even though it may be incomplete.
     pub last_resort: bool,
-    /// Rows of the extent that were handed on before
-    pub delivered: Delivered,
+    /// Rows of the extent that earlier attempts have already forwarded.
+    pub delivered: DeliveredRows,
 }
 
-/// What became of it.
+/// The outcome of a read attempt.
 #[derive(Debug)]
-pub(super) enum Outcome {
-    /// All that the node has in the extent was handed on.
+pub(super) enum NodeReadOutcome {
+    /// All of the node's data in the extent was forwarded.
     Complete,
-    /// The node is away or broken: others shall answer.
-    Lost(QueryError),
-    /// The node does not know whether it has everything, or holds another state of the cluster.
+    /// The node is down or cannot read its data, so other replicas should be tried.
+    NodeFailed(QueryError),
+    /// The node cannot confirm that it has all data, or it has a different cluster state.
     NotInSync,
-    /// The node has too much to do: others may have less.
+    /// The node is overloaded. Other replicas may not be.
     Overloaded(QueryError),
-    /// The query fails as a whole.
-    Failed(QueryError),
+    /// The whole query fails.
+    QueryFailed(QueryError),
 }
 
-/// Why an answer was not taken to its end.
-enum Failure {
-    /// The node or its connection failed
-    OfNode(QueryError),
-    /// There is no memory for the answer here, or nobody who wants it: no other node would help
-    OfQuery(QueryError),
+/// Why a response was not read to the end.
+enum NodeReadError {
+    /// The node or its connection failed.
+    Node(QueryError),
+    /// This process has no memory for the response, or the consumer is gone. Another node would not help.
+    Query(QueryError),
 }
 
-impl From<QueryError> for Failure {
+impl From<QueryError> for NodeReadError {
     fn from(error: QueryError) -> Self {
-        Self::OfNode(error)
+        Self::Node(error)
     }
 }
 
-impl Attempt {
-    pub(super) async fn run(&self, plan: &Plan, out: Out, health: &Health) -> Outcome {
+impl NodeReadAttempt {
+    pub(super) async fn run(
+        &self,
+        plan: &QueryPlan,
+        output: ResultSender,
+        health: &NodeHealthTracker,
+    ) -> NodeReadOutcome {
         let Some(node) = &self.node else {
-            return Outcome::Lost(QueryError::Unavailable(format!("node {} is unknown", self.id)));
+            return NodeReadOutcome::NodeFailed(QueryError::Unavailable(format!("node {} is unknown", self.id)));
         };
         let query = NodeQuery {
-            plan: within(plan, &self.extent),
+            plan: restrict_to_extent(plan, &self.extent),
             version: self.version,
             extent: self.extent.clone(),
             last_resort: self.last_resort,
         };
-        let mut held = AnswerBuffer::new(out.clone(), self.delivered.clone());
-        let end = match timeout(FIRST_SIGN, node.query(query, out.context.part())).await {
-            Ok(Ok(mut answers)) => self.take(&mut answers, &mut held, health).await,
+        let mut buffer = NodeResponseBuffer::new(output.clone(), self.delivered.clone());
+        let end = match timeout(RESPONSE_START_TIMEOUT, node.query(query, output.context.child())).await {
+            Ok(Ok(mut responses)) => self.receive_response(&mut responses, &mut buffer, health).await,
             Ok(Err(error)) => Err(error.into()),
-            Err(_) => Err(self.silent().into()),
+            Err(_) => Err(self.not_responding_error().into()),
         };
         let error = match end {
             Ok(in_sync) if in_sync || self.last_resort => {
-                return held
+                return buffer
                     .complete()
                     .await
-                    .map_or_else(Outcome::Failed, |()| Outcome::Complete);
+                    .map_or_else(NodeReadOutcome::QueryFailed, |()| NodeReadOutcome::Complete);
             }
             Ok(_) => None,
-            Err(Failure::OfQuery(error)) => return Outcome::Failed(error),
-            Err(Failure::OfNode(error)) => Some(error),
+            Err(NodeReadError::Query(error)) => return NodeReadOutcome::QueryFailed(error),
+            Err(NodeReadError::Node(error)) => Some(error),
         };
-        let replaceable = held.give_up();
+        let can_fail_over = buffer.abandon();
         match error {
-            None if replaceable => Outcome::NotInSync,
-            None => Outcome::Failed(too_many_rows(self.id)),
-            Some(QueryError::Unavailable(_) | QueryError::Storage(_) | QueryError::Overloaded(_)) if !replaceable => {
-                Outcome::Failed(too_many_rows(self.id))
+            None if can_fail_over => NodeReadOutcome::NotInSync,
+            None => NodeReadOutcome::QueryFailed(too_many_rows_error(self.id)),
+            Some(QueryError::Unavailable(_) | QueryError::Storage(_) | QueryError::Overloaded(_)) if !can_fail_over => {
+                NodeReadOutcome::QueryFailed(too_many_rows_error(self.id))
             }
-            Some(error) => outcome_of(error, &out),
+            Some(error) => classify_error(error, &output),
         }
     }
 
-    /// Takes the parts until the end; whether the node is in sync.
-    async fn take(&self, answers: &mut NodeAnswers, held: &mut AnswerBuffer, health: &Health) -> Result<bool, Failure> {
+    /// Reads the response to its end. Returns true if the node is in sync.
+    async fn receive_response(
+        &self,
+        responses: &mut NodeResponseStream,
+        buffer: &mut NodeResponseBuffer,
+        health: &NodeHealthTracker,
+    ) -> Result<bool, NodeReadError> {
         loop {
-            let part = match timeout(SILENCE, answers.next()).await {
+            let part = match timeout(IDLE_PROBE_INTERVAL, responses.next()).await {
                 Ok(Some(part)) => part?,
                 Ok(None) => {
                     return Err(
                         QueryError::Unavailable(format!("the response of node {} was interrupted", self.id)).into(),
                     );
                 }
-                Err(_) if health.answers(self.id).await => continue,
-                Err(_) => return Err(self.silent().into()),
+                Err(_) if health.is_responsive(self.id).await => continue,
+                Err(_) => return Err(self.not_responding_error().into()),
             };
-            let answer = match part {
-                NodePart::Part(answer) => answer,
-                // Of a node in this process: connections decode.
-                NodePart::Encoded(part) => decoded(&part)?,
-                NodePart::End { in_sync } => return Ok(in_sync),
+            let result = match part {
+                NodeResponsePart::Part(result) => result,
+                // Only an in-process node yields encoded parts here; network connections decode them.
+                NodeResponsePart::Encoded(part) => decode_part(&part)?,
+                NodeResponsePart::End { in_sync } => return Ok(in_sync),
             };
-            held.add(answer).await.map_err(Failure::OfQuery)?;
+            buffer.add(result).await.map_err(NodeReadError::Query)?;
         }
     }
 
-    fn silent(&self) -> QueryError {
+    fn not_responding_error(&self) -> QueryError {
         QueryError::Unavailable(format!("node {} is not responding", self.id))
     }
 }
 
-fn decoded(part: &[u8]) -> Result<Answer, QueryError> {
-    decode_answer(part, Schema::V1)
+fn decode_part(part: &[u8]) -> Result<QueryResult, QueryError> {
+    decode_result(part, WireSchema::V1)
         .map_err(|error| QueryError::Unavailable(format!("invalid response from a storage node: {error}")))
 }
 
-fn too_many_rows(id: NodeId) -> QueryError {
+fn too_many_rows_error(id: NodeId) -> QueryError {
     QueryError::Unavailable(format!(
         "node {id} failed in the middle of a response that is too large to retry automatically: retry the query"
     ))
 }
 
-/// Errors of the node itself are other nodes' chance; all others would be theirs too.
-fn outcome_of(error: QueryError, out: &Out) -> Outcome {
-    match (out.context.check(), error) {
-        (Err(ended), _) => Outcome::Failed(ended),
-        // The node was told to stop, and not by this query.
-        (Ok(()), QueryError::Cancelled) => Outcome::Lost(QueryError::Unavailable("a node stopped the query".into())),
-        (Ok(()), error @ (QueryError::Unavailable(_) | QueryError::Storage(_))) => Outcome::Lost(error),
-        (Ok(()), error @ QueryError::Overloaded(_)) => Outcome::Overloaded(error),
-        (Ok(()), error) => Outcome::Failed(error),
+/// Classifies an error. Errors specific to the node allow failover; any other error would recur on other nodes.
+fn classify_error(error: QueryError, output: &ResultSender) -> NodeReadOutcome {
+    match (output.context.check(), error) {
+        (Err(query_error), _) => NodeReadOutcome::QueryFailed(query_error),
+        // The node canceled the query, although it is still running here.
+        (Ok(()), QueryError::Cancelled) => {
+            NodeReadOutcome::NodeFailed(QueryError::Unavailable("a node stopped the query".into()))
+        }
+        (Ok(()), error @ (QueryError::Unavailable(_) | QueryError::Storage(_))) => NodeReadOutcome::NodeFailed(error),
+        (Ok(()), error @ QueryError::Overloaded(_)) => NodeReadOutcome::Overloaded(error),
+        (Ok(()), error) => NodeReadOutcome::QueryFailed(error),
     }
 }
 
-/// The plan, without ids that are in no slot of the extent.
-fn within(plan: &Plan, extent: &Extent) -> Plan {
+/// Returns the plan without the trace ids that are outside the slots of the extent.
+fn restrict_to_extent(plan: &QueryPlan, extent: &Extent) -> QueryPlan {
     let mut plan = plan.clone();
-    if let Shape::TracesById(ids) = &mut plan.shape {
+    if let QueryShape::TracesById(ids) = &mut plan.shape {
         let slots = extent.slot_set();
-        ids.retain(|id| slots.contains(Slot::of(*id, extent.slots)));
+        ids.retain(|id| slots.contains(Slot::for_trace(*id, extent.slots)));
     }
     plan
 }

@@ -1,40 +1,42 @@
-//! Reads the candidates of a whole-trace query from slots that no single node holds completely, as happens during rebalancing.
+//! Reads the candidates of a whole-trace query from slots that no single node holds completely, as happens during
+//! rebalancing.
 //!
-//! Only the ids of all candidates are held at once. Their spans are read in batches, which the caller evaluates and drops.
+//! Only the ids of all candidates are held at once. Their spans are read in batches, which the caller evaluates and
+//! drops.
 
-use super::answer_buffer::Reserved;
-use super::reading::{Asker, ExtentReading};
-use super::search::{best, merged, slots_of};
+use super::extent_reader::{ExtentReader, FanoutContext};
+use super::response_buffer::ResultReservation;
+use super::search::{merge_chunks, rank_traces, slots_of_traces};
 use common::cluster::Extent;
 use common::contract::QueryError;
 use common::ids::{TenantId, TraceId};
-use common::query::{Answer, FoundTrace, Order, Plan, ScanStats};
+use common::query::{QueryPlan, QueryResult, RankedTrace, ScanStats, TraceOrder};
 use std::sync::Arc;
 
-/// Enough traces to outweigh the round trip to the storage nodes.
+/// Large enough to amortize the round trip to the storage nodes.
 const TRACES_PER_BATCH: usize = 512;
 
-/// The best candidates of a plan that were not read yet.
+/// Reads the highest-ranked candidates of a plan in batches.
 pub(super) struct CandidateReader {
-    asker: Asker,
+    fanout: FanoutContext,
     tenant: TenantId,
     extent: Extent,
-    /// Ranks and ids; the best candidate is the last
+    /// Ranks and ids of the candidates not read yet. The best one is last.
     unread: Vec<(u64, TraceId)>,
-    /// What was scanned so far
+    /// Scan statistics so far.
     pub stats: ScanStats,
-    _memory: Vec<Reserved>,
+    _memory: Vec<ResultReservation>,
 }
 
-/// Some candidates with all their spans.
+/// A batch of candidates with all their spans.
 pub(super) struct CandidateBatch {
-    traces: Vec<FoundTrace>,
-    _memory: Vec<Reserved>,
+    traces: Vec<RankedTrace>,
+    _memory: Vec<ResultReservation>,
 }
 
 impl CandidateBatch {
-    /// A method, so that a closure that reads the traces captures their reservation, too.
-    pub(super) fn traces(&self) -> &[FoundTrace] {
+    /// This is a method so that a closure that reads the traces also captures their memory reservation.
+    pub(super) fn traces(&self) -> &[RankedTrace] {
         &self.traces
     }
 }
@@ -42,21 +44,21 @@ impl CandidateBatch {
 impl CandidateReader {
     /// Finds the `limit` best traces that have a span which `plan` could match.
     pub(super) async fn open(
-        asker: &Asker,
-        plan: &Plan,
+        fanout: &FanoutContext,
+        plan: &QueryPlan,
         limit: usize,
-        order: Order,
+        order: TraceOrder,
         extent: Extent,
     ) -> Result<Self, QueryError> {
-        let candidates = Plan {
-            filter: plan.candidates().into_owned(),
+        let candidates = QueryPlan {
+            filter: plan.candidate_filter().into_owned(),
             ..plan.clone()
         };
-        let (ranks, stats, memory) = best(asker, candidates, limit, order, extent.clone()).await?;
+        let (ranks, stats, memory) = rank_traces(fanout, candidates, limit, order, extent.clone()).await?;
         let mut unread: Vec<(u64, TraceId)> = ranks.into_iter().map(|(id, rank)| (rank, id)).collect();
         unread.sort_unstable();
         Ok(Self {
-            asker: asker.clone(),
+            fanout: fanout.clone(),
             tenant: plan.tenant,
             extent,
             unread,
@@ -65,7 +67,7 @@ impl CandidateReader {
         })
     }
 
-    pub(super) fn unread(&self) -> usize {
+    pub(super) fn unread_count(&self) -> usize {
         self.unread.len()
     }
 
@@ -73,20 +75,23 @@ impl CandidateReader {
         self.unread.first().map(|(rank, _)| *rank)
     }
 
-    /// Reads the next best candidates; `None` when all were read.
+    /// Reads the next best candidates. Returns `None` when all have been read.
     pub(super) async fn next_batch(&mut self) -> Result<Option<CandidateBatch>, QueryError> {
         let first = self.unread.len().saturating_sub(TRACES_PER_BATCH);
         let ids: Vec<TraceId> = self.unread.drain(first..).map(|(_, id)| id).collect();
         if ids.is_empty() {
             return Ok(None);
         }
-        let extent = self.extent.within(&slots_of(&ids, self.extent.slots));
-        let plan = Arc::new(Plan::traces_by_id(self.tenant, ids));
-        let (inner, pieces) = self.asker.inner();
-        let (read, merged) = tokio::join!(ExtentReading::run(inner, plan.clone(), extent), merged(&plan, pieces));
-        let (answer, memory) = merged?;
+        let extent = self.extent.within(&slots_of_traces(&ids, self.extent.slots));
+        let plan = Arc::new(QueryPlan::traces_by_id(self.tenant, ids));
+        let (inner, chunks) = self.fanout.subquery();
+        let (read, merged) = tokio::join!(
+            ExtentReader::run(inner, plan.clone(), extent),
+            merge_chunks(&plan, chunks)
+        );
+        let (result, memory) = merged?;
         read?;
-        let Answer::Traces { found, stats } = answer else {
+        let QueryResult::Traces { found, stats } = result else {
             return Err(QueryError::Storage("a read by trace id returned no traces".into()));
         };
         self.stats.add(&stats);

@@ -1,29 +1,30 @@
-//! Queries over a cluster of storage nodes: who is asked for what, what of their answers counts, and who is asked
-//! instead when a node fails in the middle. It knows no connections: nodes come from a
+//! Query fan-out to a cluster of storage nodes: selects the nodes to query, decides which responses to accept, and
+//! fails over when a node fails mid-response. It does not manage connections; nodes come from a
 //! [`ClusterView`](common::cluster::ClusterView).
 //!
-//! | File | What it does |
+//! | File | Purpose |
 //! |---|---|
-//! | `source` | The entrance |
-//! | `search` | Asks first which traces match, then for the spans of the best ones |
-//! | `summaries`, `span_groups` | Have traces judged as a whole |
-//! | `reading` | Sees one plan through until all of its extent is read once |
-//! | `attempt` | One node's answer |
-//! | `usage` | Asks every node for all that it holds |
-//! | `answer_buffer` | Keeps it back until it counts |
-//! | `sent_rows` | Remembers what was let go before, so that another node can take over |
-//! | `weight` | How much memory an answer takes |
-//! | `health`, `plans` | Which nodes are worth asking, and which of them reads what |
-//! | `tiered` | Skips lost replicas where the bucket has the partitions |
-//! | `refusal` | Says why something cannot be read |
+//! | `source` | Entry point |
+//! | `search` | Ranks matching traces, then fetches the spans of the best ones |
+//! | `summaries`, `span_groups` | Evaluate conditions on whole traces |
+//! | `candidates` | Reads traces in batches from slots that no single node holds completely |
+//! | `extent_reader` | Runs one plan until its whole extent has been read exactly once |
+//! | `attempt` | Queries one node |
+//! | `usage` | Queries every node for its storage usage |
+//! | `response_buffer` | Buffers a node's response until it is accepted |
+//! | `sent_rows` | Tracks rows that were forwarded early, so that another node can take over |
+//! | `memory_size` | Estimates the memory that a result uses |
+//! | `health`, `plans` | Track node health and cache the assignment of slots to nodes |
+//! | `tiered` | Skips lost replicas of partitions that are in object storage |
+//! | `unavailable` | Explains why data cannot be read |
 
-mod answer_buffer;
 mod attempt;
 mod candidates;
+mod extent_reader;
 mod health;
+mod memory_size;
 mod plans;
-mod reading;
-mod refusal;
+mod response_buffer;
 mod search;
 mod sent_rows;
 mod source;
@@ -32,7 +33,7 @@ mod summaries;
 #[cfg(test)]
 mod tests;
 mod tiered;
+mod unavailable;
 mod usage;
-mod weight;
 
 pub use source::ClusterSource;

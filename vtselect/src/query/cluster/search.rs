@@ -1,102 +1,110 @@
-//! Searches for traces in two steps: nodes rank what they find, then the best traces are read whole.
+//! Two-phase trace search: nodes rank their matches, then the best traces are fetched in full.
 
-use super::answer_buffer::{Piece, Reserved, WAITING};
-use super::reading::{Asker, ExtentReading};
+use super::extent_reader::{ExtentReader, FanoutContext};
+use super::response_buffer::{RESULT_CHANNEL_CAPACITY, ResultChunk, ResultReservation};
 use common::cluster::{Extent, Slot, SlotSet};
 use common::contract::QueryError;
 use common::ids::TraceId;
-use common::query::{Answer, Order, Plan, ScanStats, Shape};
+use common::query::{QueryPlan, QueryResult, QueryShape, ScanStats, TraceOrder};
 use std::collections::HashMap;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
-/// Asks first which traces match, then for the spans of the best ones: each node finds as many traces as are wanted, of
-/// which most are not among the best of all. A trace is read whole, wherever its epochs lie.
+/// Ranks the matching traces first and then fetches the spans of the best ones. Each node returns up to `limit`
+/// matches, and most of them are not among the global best. Each trace is read in full, from all nodes that hold one of
+/// its epochs.
 pub(super) async fn search(
-    asker: Asker,
-    plan: Plan,
+    fanout: FanoutContext,
+    plan: QueryPlan,
     limit: usize,
-    order: Order,
+    order: TraceOrder,
     extent: Extent,
 ) -> Result<(), QueryError> {
     let (tenant, slots) = (plan.tenant, extent.slots);
-    let (ranks, stats, _reserved) = best(&asker, plan, limit, order, extent.clone()).await?;
+    let (ranks, stats, _reservations) = rank_traces(&fanout, plan, limit, order, extent.clone()).await?;
     let found = Vec::new();
-    asker.out.send(Ok(Answer::Traces { found, stats }), None).await?;
+    fanout
+        .output
+        .send(Ok(QueryResult::Traces { found, stats }), None)
+        .await?;
     let ids: Vec<TraceId> = ranks.keys().copied().collect();
-    for ids in ids.chunks(TRACES_PER_READING) {
-        let extent = extent.within(&slots_of(ids, slots));
-        let plan = Arc::new(Plan::traces_by_id(tenant, ids.to_vec()));
-        let (inner, pieces) = asker.inner();
-        let hand_on = async {
-            let mut pieces = pieces;
-            while let Some(mut piece) = pieces.recv().await {
-                if let Ok(Answer::Traces { found, .. }) = &mut piece.answer {
+    for ids in ids.chunks(TRACES_PER_FETCH) {
+        let extent = extent.within(&slots_of_traces(ids, slots));
+        let plan = Arc::new(QueryPlan::traces_by_id(tenant, ids.to_vec()));
+        let (inner, chunks) = fanout.subquery();
+        let forward = async {
+            let mut chunks = chunks;
+            while let Some(mut chunk) = chunks.recv().await {
+                if let Ok(QueryResult::Traces { found, .. }) = &mut chunk.result {
                     let rank = |id| ranks.get(&id).copied().unwrap_or_default();
                     found
                         .iter_mut()
                         .for_each(|found| found.rank = rank(found.trace.trace_id));
                 }
-                asker.out.hand_on(piece).await?;
+                fanout.output.send_chunk(chunk).await?;
             }
             Ok(())
         };
-        let (read, handed_on) = tokio::join!(ExtentReading::run(inner, plan, extent), hand_on);
-        handed_on.and(read)?;
+        let (read, forwarded) = tokio::join!(ExtentReader::run(inner, plan, extent), forward);
+        forwarded.and(read)?;
     }
     Ok(())
 }
 
-/// The `limit` best traces that match the plan, each with what orders it; what finding them took, and the memory that is
-/// reserved for them.
-pub(super) async fn best(
-    asker: &Asker,
-    plan: Plan,
+/// Returns the `limit` best matching traces with their ranks, the scan statistics, and the memory reserved for the
+/// result.
+pub(super) async fn rank_traces(
+    fanout: &FanoutContext,
+    plan: QueryPlan,
     limit: usize,
-    order: Order,
+    order: TraceOrder,
     extent: Extent,
-) -> Result<(HashMap<TraceId, u64>, ScanStats, Vec<Reserved>), QueryError> {
-    let shape = Shape::Ranking { limit, order };
-    let plan = Arc::new(Plan { shape, ..plan });
-    let (inner, pieces) = asker.inner();
-    let (read, merged) = tokio::join!(ExtentReading::run(inner, plan.clone(), extent), merged(&plan, pieces));
-    let (all, reserved) = merged?;
+) -> Result<(HashMap<TraceId, u64>, ScanStats, Vec<ResultReservation>), QueryError> {
+    let shape = QueryShape::Ranking { limit, order };
+    let plan = Arc::new(QueryPlan { shape, ..plan });
+    let (inner, chunks) = fanout.subquery();
+    let (read, merged) = tokio::join!(
+        ExtentReader::run(inner, plan.clone(), extent),
+        merge_chunks(&plan, chunks)
+    );
+    let (result, reservations) = merged?;
     read?;
-    let Answer::Traces { found, stats } = all else {
+    let QueryResult::Traces { found, stats } = result else {
         return Ok(Default::default());
     };
     let ranks = found.iter().map(|found| (found.trace.trace_id, found.rank));
-    Ok((ranks.collect(), stats, reserved))
+    Ok((ranks.collect(), stats, reservations))
 }
 
-/// The parts of an answer as one, with the memory that is reserved for them. Where one has failed, nobody waits for the others to be
-/// taken: `pieces` is dropped.
-pub(super) async fn merged(
-    plan: &Plan,
-    mut pieces: mpsc::Receiver<Piece>,
-) -> Result<(Answer, Vec<Reserved>), QueryError> {
-    let (mut all, mut reserved) = (Answer::empty_for(plan), Vec::new());
-    while let Some(piece) = pieces.recv().await {
-        all.merge(piece.answer?);
-        reserved.extend(piece.reserved);
+/// Merges all parts into one result and returns it with its memory reservations. On an error, `chunks` is dropped, so
+/// that no sender blocks on the remaining parts.
+pub(super) async fn merge_chunks(
+    plan: &QueryPlan,
+    mut chunks: mpsc::Receiver<ResultChunk>,
+) -> Result<(QueryResult, Vec<ResultReservation>), QueryError> {
+    let (mut result, mut reservations) = (QueryResult::empty_for(plan), Vec::new());
+    while let Some(chunk) = chunks.recv().await {
+        result.merge(chunk.result?);
+        reservations.extend(chunk.reservation);
     }
-    all.finish(plan);
-    Ok((all, reserved))
+    result.finish(plan);
+    Ok((result, reservations))
 }
 
-/// Traces that are read at a time: the question for them is to stay small.
-const TRACES_PER_READING: usize = 4_096;
+/// Maximum number of traces fetched at a time, to keep the request small.
+const TRACES_PER_FETCH: usize = 4_096;
 
-pub(super) fn slots_of(ids: &[TraceId], slots: u16) -> SlotSet {
-    ids.iter().map(|id| Slot::of(*id, slots)).collect()
+pub(super) fn slots_of_traces(ids: &[TraceId], slots: u16) -> SlotSet {
+    ids.iter().map(|id| Slot::for_trace(*id, slots)).collect()
 }
 
-impl Asker {
-    /// For a part of the query, whose answer is not handed on as it is.
-    pub(super) fn inner(&self) -> (Self, mpsc::Receiver<Piece>) {
-        let (sender, receiver) = mpsc::channel(WAITING);
+impl FanoutContext {
+    /// Creates the context for a subquery, whose results go to the returned receiver instead of the consumer of the
+    /// query.
+    pub(super) fn subquery(&self) -> (Self, mpsc::Receiver<ResultChunk>) {
+        let (sender, receiver) = mpsc::channel(RESULT_CHANNEL_CAPACITY);
         let mut inner = self.clone();
-        inner.out.sender = sender;
+        inner.output.sender = sender;
         (inner, receiver)
     }
 }

@@ -1,11 +1,11 @@
-//! The rows that were handed on before their node's answer was complete. When that node fails, another one sends the
-//! same rows again: those that are known are left out, so that each is handed on once.
+//! Tracks the rows that were forwarded before their node's response was complete. If that node fails, its replacement
+//! sends the same rows again. The known ones are dropped, so that each row is forwarded exactly once.
 //!
-//! Rows are known by hashes: keeping them would take too much memory for large exports.
+//! Rows are identified by hash, because keeping them would use too much memory in large exports.
 
-use super::answer_buffer::Reserved;
+use super::response_buffer::ResultReservation;
 use common::contract::QueryContext;
-use common::query::{ColumnRows, RowPart, RowValues};
+use common::query::{ColumnRows, ResultRowBatch, RowValues};
 use common::span::Span;
 use common::value::{AttrValue, Attribute};
 use hashbrown::HashMap;
@@ -13,87 +13,92 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use xxhash_rust::xxh3::Xxh3;
 
-/// About what one row takes here.
+/// Approximate memory used to track one row.
 const ROW_BYTES: usize = 24;
 
-/// Hashes of rows, with how often there is such a row.
-type Rows = HashMap<u64, u32>;
+/// Number of occurrences of each row hash.
+type RowHashCounts = HashMap<u64, u32>;
 
-/// The rows of one extent that were handed on by nodes that failed since; shared by those that replace them.
+/// The rows of one extent that were forwarded from nodes that later failed. Shared by the attempts that replace them.
 #[derive(Clone, Default)]
-pub(super) struct Delivered(Arc<Mutex<Rows>>);
+pub(super) struct DeliveredRows(Arc<Mutex<RowHashCounts>>);
 
-impl Delivered {
-    /// Takes out of `part` what was handed on before.
-    pub(super) fn leave_out(&self, part: &mut RowPart) {
-        let mut known = self.0.lock();
-        if known.is_empty() {
+impl DeliveredRows {
+    /// Removes the rows that were already forwarded from `part`.
+    pub(super) fn remove_duplicates(&self, part: &mut ResultRowBatch) {
+        let mut counts = self.0.lock();
+        if counts.is_empty() {
             return;
         }
-        let keep: Vec<bool> = hashes(part).into_iter().map(|hash| !take(&mut known, hash)).collect();
-        drop(known);
-        retain(part, &keep);
+        let keep: Vec<bool> = row_hashes(part)
+            .into_iter()
+            .map(|hash| !consume_hash(&mut counts, hash))
+            .collect();
+        drop(counts);
+        retain_rows(part, &keep);
     }
 
-    /// Adds what a node that failed has handed on.
+    /// Records the rows that were forwarded from a node that failed.
     pub(super) fn add(&self, sent: &SentRows) {
-        let mut known = self.0.lock();
+        let mut counts = self.0.lock();
         for (hash, count) in &sent.rows {
-            *known.entry(*hash).or_default() += count;
+            *counts.entry(*hash).or_default() += count;
         }
     }
 }
 
-fn take(known: &mut Rows, hash: u64) -> bool {
-    let Some(count) = known.get_mut(&hash) else {
+/// Consumes one occurrence of `hash`. Returns false if there is none.
+fn consume_hash(counts: &mut RowHashCounts, hash: u64) -> bool {
+    let Some(count) = counts.get_mut(&hash) else {
         return false;
     };
     *count -= 1;
     if *count == 0 {
-        known.remove(&hash);
+        counts.remove(&hash);
     }
     true
 }
 
-/// The rows that one node has sent and that are handed on, now or before.
+/// The rows that one node has sent and that have been forwarded, by this attempt or an earlier one.
 pub(super) struct SentRows {
-    rows: Rows,
+    rows: RowHashCounts,
     context: QueryContext,
-    reserved: Vec<Reserved>,
+    reservations: Vec<ResultReservation>,
 }
 
 impl SentRows {
     pub(super) fn new(context: &QueryContext) -> Self {
         Self {
-            rows: Rows::new(),
+            rows: RowHashCounts::new(),
             context: context.clone(),
-            reserved: Vec::new(),
+            reservations: Vec::new(),
         }
     }
 
-    /// Adds the rows of a part; `false` if the query's memory does not allow it.
-    pub(super) fn add(&mut self, part: &RowPart) -> bool {
-        let Ok(reserved) = Reserved::new(&self.context, part.len() * ROW_BYTES, "tracking sent rows") else {
+    /// Records the rows of a part. Returns false if the query has no memory left for them.
+    pub(super) fn add(&mut self, part: &ResultRowBatch) -> bool {
+        let Ok(reservation) = ResultReservation::new(&self.context, part.len() * ROW_BYTES, "tracking sent rows")
+        else {
             return false;
         };
-        self.reserved.push(reserved);
-        for hash in hashes(part) {
+        self.reservations.push(reservation);
+        for hash in row_hashes(part) {
             *self.rows.entry(hash).or_default() += 1;
         }
         true
     }
 }
 
-/// A hash for each row.
-fn hashes(part: &RowPart) -> Vec<u64> {
+/// Returns the hash of each row.
+fn row_hashes(part: &ResultRowBatch) -> Vec<u64> {
     match part {
-        RowPart::Spans(spans) => spans.iter().map(of_span).collect(),
-        RowPart::Columns(rows) => (0..rows.len).map(|row| of_columns(rows, row)).collect(),
+        ResultRowBatch::Spans(spans) => spans.iter().map(hash_span).collect(),
+        ResultRowBatch::Columns(rows) => (0..rows.len).map(|row| hash_column_row(rows, row)).collect(),
     }
 }
 
-/// By identity: the order of attributes may differ between replicas.
-fn of_span(span: &Span) -> u64 {
+/// Hashes only the identifying fields, because the order of attributes may differ between replicas.
+fn hash_span(span: &Span) -> u64 {
     let mut hash = Xxh3::new();
     hash.update(&span.trace_id.0);
     hash.update(&span.span_id.0);
@@ -104,19 +109,19 @@ fn of_span(span: &Span) -> u64 {
     hash.digest()
 }
 
-fn of_columns(rows: &ColumnRows, row: usize) -> u64 {
+fn hash_column_row(rows: &ColumnRows, row: usize) -> u64 {
     let mut hash = Xxh3::new();
     for column in &rows.columns {
         match column {
             RowValues::Dict { values, codes } => {
                 let code = codes.get(row).copied().flatten();
                 match code.and_then(|code| values.get(code as usize)) {
-                    Some(text) => tagged(&mut hash, 1, text.as_bytes()),
+                    Some(text) => hash_tagged(&mut hash, 1, text.as_bytes()),
                     None => hash.update(&[0]),
                 }
             }
             RowValues::Values(values) => match values.get(row) {
-                Some(Some(found)) => value(&mut hash, found),
+                Some(Some(found)) => hash_value(&mut hash, found),
                 _ => hash.update(&[0]),
             },
         }
@@ -124,52 +129,52 @@ fn of_columns(rows: &ColumnRows, row: usize) -> u64 {
     hash.digest()
 }
 
-fn tagged(hash: &mut Xxh3, tag: u8, bytes: &[u8]) {
+fn hash_tagged(hash: &mut Xxh3, tag: u8, bytes: &[u8]) {
     hash.update(&[tag]);
     hash.update(&(bytes.len() as u64).to_le_bytes());
     hash.update(bytes);
 }
 
-fn value(hash: &mut Xxh3, value_: &AttrValue) {
-    match value_ {
-        AttrValue::Str(text) => tagged(hash, 1, text.as_bytes()),
+fn hash_value(hash: &mut Xxh3, value: &AttrValue) {
+    match value {
+        AttrValue::Str(text) => hash_tagged(hash, 1, text.as_bytes()),
         AttrValue::Bool(flag) => hash.update(&[2, u8::from(*flag)]),
-        AttrValue::Int(number) => tagged(hash, 3, &number.to_le_bytes()),
-        AttrValue::Double(number) => tagged(hash, 4, &number.to_bits().to_le_bytes()),
-        AttrValue::Bytes(bytes) => tagged(hash, 5, bytes),
+        AttrValue::Int(number) => hash_tagged(hash, 3, &number.to_le_bytes()),
+        AttrValue::Double(number) => hash_tagged(hash, 4, &number.to_bits().to_le_bytes()),
+        AttrValue::Bytes(bytes) => hash_tagged(hash, 5, bytes),
         AttrValue::Array(values) => {
-            tagged(hash, 6, &values.len().to_le_bytes());
-            values.iter().for_each(|inner| value(hash, inner));
+            hash_tagged(hash, 6, &values.len().to_le_bytes());
+            values.iter().for_each(|inner| hash_value(hash, inner));
         }
-        AttrValue::Map(entries) => attributes(hash, entries),
+        AttrValue::Map(entries) => hash_attributes(hash, entries),
         AttrValue::Empty => hash.update(&[8]),
     }
 }
 
-fn attributes(hash: &mut Xxh3, attributes: &[Attribute]) {
-    tagged(hash, 7, &attributes.len().to_le_bytes());
-    for attribute in attributes {
-        tagged(hash, 1, attribute.key.as_bytes());
-        value(hash, &attribute.value);
+fn hash_attributes(hash: &mut Xxh3, entries: &[Attribute]) {
+    hash_tagged(hash, 7, &entries.len().to_le_bytes());
+    for attribute in entries {
+        hash_tagged(hash, 1, attribute.key.as_bytes());
+        hash_value(hash, &attribute.value);
     }
 }
 
-fn retain(part: &mut RowPart, keep: &[bool]) {
+fn retain_rows(part: &mut ResultRowBatch, keep: &[bool]) {
     match part {
-        RowPart::Spans(spans) => only(spans, keep),
-        RowPart::Columns(rows) => {
+        ResultRowBatch::Spans(spans) => retain_by_mask(spans, keep),
+        ResultRowBatch::Columns(rows) => {
             rows.len = keep.iter().filter(|keep| **keep).count();
             for column in &mut rows.columns {
                 match column {
-                    RowValues::Dict { codes, .. } => only(codes, keep),
-                    RowValues::Values(values) => only(values, keep),
+                    RowValues::Dict { codes, .. } => retain_by_mask(codes, keep),
+                    RowValues::Values(values) => retain_by_mask(values, keep),
                 }
             }
         }
     }
 }
 
-fn only<T>(items: &mut Vec<T>, keep: &[bool]) {
+fn retain_by_mask<T>(items: &mut Vec<T>, keep: &[bool]) {
     let mut keep = keep.iter();
     items.retain(|_| keep.next().copied().unwrap_or(false));
 }

@@ -1,29 +1,30 @@
-//! The entrance: a [`SpanSource`] over the nodes of a cluster.
+//! The entry point of cluster queries: a [`SpanSource`] backed by the storage nodes.
 
-use super::answer_buffer::{KEEP_ROWS, Out, Piece, WAITING};
-use super::health::Health;
-use super::plans::Plans;
-use super::reading::{Asker, ExtentReading};
-use super::search::{search, slots_of};
+use super::extent_reader::{ExtentReader, FanoutContext};
+use super::health::NodeHealthTracker;
+use super::plans::ReadPlanCache;
+use super::response_buffer::{MAX_BUFFERED_ROW_BYTES, RESULT_CHANNEL_CAPACITY, ResultChunk, ResultSender};
+use super::search::{search, slots_of_traces};
 use super::span_groups;
 use super::summaries;
 use super::usage;
 use async_trait::async_trait;
 use common::cluster::{ClusterView, Extent};
-use common::contract::{AnswerStream, QueryContext, QueryError, SpanSource};
-use common::query::{Answer, Plan, Shape};
+use common::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
+use common::query::{QueryPlan, QueryResult, QueryShape};
 use futures::stream;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-/// Answers queries by asking the storage nodes of a cluster. Each span is read from one node; what cannot be read makes
-/// the answer [partial](QueryContext::is_partial), if that is allowed, or [unavailable](QueryError::Unavailable).
+/// Runs queries by fanning out to the storage nodes of a cluster. Each span is read from exactly one node. If some data
+/// cannot be read, the result is [partial](QueryContext::is_partial) if that is allowed, and otherwise the query fails
+/// as [unavailable](QueryError::Unavailable).
 pub struct ClusterSource {
     view: Arc<dyn ClusterView>,
-    health: Arc<Health>,
-    plans: Arc<Plans>,
-    pub(super) keep_rows: usize,
+    health: Arc<NodeHealthTracker>,
+    plans: Arc<ReadPlanCache>,
+    pub(super) max_buffered_row_bytes: usize,
 }
 
 impl ClusterSource {
@@ -32,80 +33,85 @@ impl ClusterSource {
             "vt_select_failovers_total",
             "query failures on storage nodes whose part of the query was retried on other replicas"
         );
-        let health = Health::new(view.clone());
+        let health = NodeHealthTracker::new(view.clone());
         Self {
             view,
             health,
             plans: Arc::default(),
-            keep_rows: KEEP_ROWS,
+            max_buffered_row_bytes: MAX_BUFFERED_ROW_BYTES,
         }
     }
 }
 
 #[async_trait]
 impl SpanSource for ClusterSource {
-    async fn query(&self, plan: Plan, context: QueryContext) -> Result<AnswerStream, QueryError> {
+    async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         context.check()?;
         plan.check()?;
-        let (sender, receiver) = mpsc::channel(WAITING);
-        let asker = Asker {
+        let (sender, receiver) = mpsc::channel(RESULT_CHANNEL_CAPACITY);
+        let fanout = FanoutContext {
             view: self.view.clone(),
             health: self.health.clone(),
             plans: self.plans.clone(),
-            out: Out {
+            output: ResultSender {
                 sender,
                 context,
-                keep_rows: self.keep_rows,
+                max_buffered_row_bytes: self.max_buffered_row_bytes,
             },
         };
-        let state = asker.first_state().await?;
-        asker.out.context.begin_under(state.version);
-        let extent = asked(&plan, state.settings.slots);
-        let extent = super::tiered::skip_lost_epochs(&state, &plan, &asker.out.context, extent);
+        let state = fanout.wait_for_state().await?;
+        fanout.output.context.init_first_version(state.version);
+        let extent = extent_for_plan(&plan, state.settings.slots);
+        let extent = super::tiered::skip_lost_epochs(&state, &plan, &fanout.output.context, extent);
         let mut task = JoinSet::new();
         task.spawn(async move {
-            let out = asker.out.clone();
-            if let Err(error) = answer(asker, plan, extent).await {
-                // Nobody need listen any more.
-                let _ = out.send(Err(error), None).await;
+            let output = fanout.output.clone();
+            if let Err(error) = execute(fanout, plan, extent).await {
+                // The receiver may already be gone.
+                let _ = output.send(Err(error), None).await;
             }
         });
-        Ok(Box::pin(stream::unfold((receiver, task), next)))
+        Ok(Box::pin(stream::unfold((receiver, task), next_part)))
     }
 }
 
-/// The next part. Dropping the task with the stream ends the query.
-async fn next<T>((mut receiver, task): Inlet<T>) -> Option<(Result<Answer, QueryError>, Inlet<T>)> {
-    let Piece { answer, reserved } = receiver.recv().await?;
+/// Returns the next result part. The stream owns the task, so dropping the stream cancels the query.
+async fn next_part<T>(
+    (mut receiver, task): ResultStreamState<T>,
+) -> Option<(Result<QueryResult, QueryError>, ResultStreamState<T>)> {
+    let ResultChunk {
+        result,
+        reservation: reserved,
+    } = receiver.recv().await?;
     drop(reserved);
-    Some((answer, (receiver, task)))
+    Some((result, (receiver, task)))
 }
 
-type Inlet<T> = (mpsc::Receiver<Piece>, T);
+type ResultStreamState<T> = (mpsc::Receiver<ResultChunk>, T);
 
-/// The slots that can have an answer.
-fn asked(plan: &Plan, slots: u16) -> Extent {
+/// Returns the extent that can contain results for the plan.
+fn extent_for_plan(plan: &QueryPlan, slots: u16) -> Extent {
     match &plan.shape {
-        Shape::TracesById(ids) => Extent::of(slots, slots_of(ids, slots)),
+        QueryShape::TracesById(ids) => Extent::for_slots(slots, slots_of_traces(ids, slots)),
         _ => Extent::all(slots),
     }
 }
 
-async fn answer(asker: Asker, plan: Plan, extent: Extent) -> Result<(), QueryError> {
+async fn execute(fanout: FanoutContext, plan: QueryPlan, extent: Extent) -> Result<(), QueryError> {
     match &plan.shape {
-        Shape::Search { limit, order } => {
+        QueryShape::Search { limit, order } => {
             let (limit, order) = (*limit, *order);
-            search(asker, plan, limit, order, extent).await
+            search(fanout, plan, limit, order, extent).await
         }
-        Shape::Summaries(query) => {
+        QueryShape::Summaries(query) => {
             let query = query.clone();
-            summaries::answer(asker, plan, query, extent).await
+            summaries::execute(fanout, plan, query, extent).await
         }
-        Shape::SpanGroups(query) => {
+        QueryShape::SpanGroups(query) => {
             let query = query.clone();
-            span_groups::answer(asker, plan, query, extent).await
+            span_groups::execute(fanout, plan, query, extent).await
         }
-        Shape::Usage(_) => usage::answer(asker, plan).await,
-        _ => ExtentReading::run(asker, Arc::new(plan), extent).await,
+        QueryShape::Usage(_) => usage::execute(fanout, plan).await,
+        _ => ExtentReader::run(fanout, Arc::new(plan), extent).await,
     }
 }

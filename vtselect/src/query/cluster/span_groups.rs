@@ -1,35 +1,45 @@
-//! Groups of spans by conditions on whole traces. Nodes that have all of a slot group its spans; where there is none, as it may be while
-//! spans are moved, the traces that come into question are read and judged here.
+//! Groups spans by conditions on whole traces. A node that holds a complete slot groups its spans itself. If there is
+//! no such node, as can happen during rebalancing, the candidate traces are fetched and evaluated in this process.
 
 use super::candidates::CandidateReader;
-use super::reading::{Asker, ExtentReading};
+use super::extent_reader::{ExtentReader, FanoutContext};
 use common::cluster::Extent;
 use common::contract::QueryError;
-use common::query::traces::{SpanGrouping, SpanGroupsQuery};
-use common::query::{Answer, Order, Plan, ScanStats};
+use common::query::traces::{CompiledSpanGroupsQuery, SpanGroupsQuery};
+use common::query::{QueryPlan, QueryResult, ScanStats, TraceOrder};
 use std::sync::Arc;
 
-/// Answers a plan for such groups.
-pub(super) async fn answer(asker: Asker, plan: Plan, query: SpanGroupsQuery, extent: Extent) -> Result<(), QueryError> {
-    let Some(spread) = asker.spread(&extent)? else {
-        return ExtentReading::run(asker, Arc::new(plan), extent).await;
+/// Executes a span groups plan.
+pub(super) async fn execute(
+    fanout: FanoutContext,
+    plan: QueryPlan,
+    query: SpanGroupsQuery,
+    extent: Extent,
+) -> Result<(), QueryError> {
+    let Some(split_slots) = fanout.split_slots(&extent)? else {
+        return ExtentReader::run(fanout, Arc::new(plan), extent).await;
     };
-    judge(&asker, &plan, query, spread.clone()).await?;
-    ExtentReading::run(asker, Arc::new(plan), extent.without(&spread)).await
+    evaluate_locally(&fanout, &plan, query, split_slots.clone()).await?;
+    ExtentReader::run(fanout, Arc::new(plan), extent.without(&split_slots)).await
 }
 
-/// Reads all candidates, and sends the groups of each batch as a part of the answer.
-async fn judge(asker: &Asker, plan: &Plan, query: SpanGroupsQuery, extent: Extent) -> Result<(), QueryError> {
-    let grouping = Arc::new(SpanGrouping::new(&plan.filter, &query)?);
-    let mut candidates = CandidateReader::open(asker, plan, usize::MAX, Order::Newest, extent).await?;
+/// Fetches all candidates, evaluates them here, and sends the groups of each batch as a result part.
+async fn evaluate_locally(
+    fanout: &FanoutContext,
+    plan: &QueryPlan,
+    query: SpanGroupsQuery,
+    extent: Extent,
+) -> Result<(), QueryError> {
+    let grouping = Arc::new(CompiledSpanGroupsQuery::new(&plan.filter, &query)?);
+    let mut candidates = CandidateReader::open(fanout, plan, usize::MAX, TraceOrder::Newest, extent).await?;
     while let Some(batch) = candidates.next_batch().await? {
         let grouping = grouping.clone();
         let range = plan.range;
-        let thinned = asker.out.context.thinned().clone();
+        let downsampled = fanout.output.context.downsampled().clone();
         let mut groups = query.empty_groups();
         let group = move || {
             for found in batch.traces() {
-                grouping.add_trace(&found.trace, range, &mut groups, &thinned);
+                grouping.add_trace(&found.trace, range, &mut groups, &downsampled);
             }
             groups
         };
@@ -37,9 +47,15 @@ async fn judge(asker: &Asker, plan: &Plan, query: SpanGroupsQuery, extent: Exten
             .await
             .map_err(|error| QueryError::Storage(error.to_string()))?;
         let stats = ScanStats::default();
-        asker.out.send(Ok(Answer::Groups { groups, stats }), None).await?;
+        fanout
+            .output
+            .send(Ok(QueryResult::Groups { groups, stats }), None)
+            .await?;
     }
     let groups = query.empty_groups();
     let stats = candidates.stats;
-    asker.out.send(Ok(Answer::Groups { groups, stats }), None).await
+    fanout
+        .output
+        .send(Ok(QueryResult::Groups { groups, stats }), None)
+        .await
 }

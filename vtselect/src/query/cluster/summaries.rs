@@ -1,42 +1,54 @@
-//! Summaries of traces. A trace is judged whole: by the node that reads all of its slot. Where a slot's history lies on nodes of
-//! which none has all of it, as it may while spans are moved, the traces that come into question are read and judged here.
+//! Trace summaries. A trace must be evaluated as a whole, normally by a node that holds all epochs of its slot. If
+//! there is no such node, as can happen during rebalancing, the candidate traces are fetched and evaluated in this
+//! process.
 
 use super::candidates::CandidateReader;
-use super::reading::{Asker, ExtentReading};
+use super::extent_reader::{ExtentReader, FanoutContext};
 use common::cluster::Extent;
 use common::contract::QueryError;
-use common::query::traces::{SummariesQuery, TraceProgram, TraceSummary};
-use common::query::{Answer, Plan};
+use common::query::traces::{CompiledTraceQuery, SummariesQuery, TraceSummary};
+use common::query::{QueryPlan, QueryResult};
 use std::sync::Arc;
 
-/// How many traces are read at first, and how many times as many whenever too few of them met the conditions.
-const FIRST_TRACES: usize = 64;
-const MORE_TRACES: usize = 8;
+/// Minimum number of candidates that are read in the first round.
+const INITIAL_CANDIDATES: usize = 64;
+/// Factor by which the number of candidates grows after a round with too few matches.
+const CANDIDATE_GROWTH_FACTOR: usize = 8;
 
-/// Answers a plan for summaries.
-pub(super) async fn answer(asker: Asker, plan: Plan, query: SummariesQuery, extent: Extent) -> Result<(), QueryError> {
-    let Some(spread) = asker.spread(&extent)? else {
-        return ExtentReading::run(asker, Arc::new(plan), extent).await;
+/// Executes a summaries plan.
+pub(super) async fn execute(
+    fanout: FanoutContext,
+    plan: QueryPlan,
+    query: SummariesQuery,
+    extent: Extent,
+) -> Result<(), QueryError> {
+    let Some(split_slots) = fanout.split_slots(&extent)? else {
+        return ExtentReader::run(fanout, Arc::new(plan), extent).await;
     };
-    judge(&asker, &plan, &query, spread.clone()).await?;
-    ExtentReading::run(asker, Arc::new(plan), extent.without(&spread)).await
+    evaluate_locally(&fanout, &plan, &query, split_slots.clone()).await?;
+    ExtentReader::run(fanout, Arc::new(plan), extent.without(&split_slots)).await
 }
 
-/// Reads traces, the best candidates first, until enough are found.
-async fn judge(asker: &Asker, plan: &Plan, query: &SummariesQuery, extent: Extent) -> Result<(), QueryError> {
-    let program = Arc::new(TraceProgram::summarizing(&plan.filter, query)?);
-    let mut wanted = query.limit.max(FIRST_TRACES);
+/// Fetches and evaluates traces, best candidates first, until enough of them match.
+async fn evaluate_locally(
+    fanout: &FanoutContext,
+    plan: &QueryPlan,
+    query: &SummariesQuery,
+    extent: Extent,
+) -> Result<(), QueryError> {
+    let program = Arc::new(CompiledTraceQuery::with_summaries(&plan.filter, query)?);
+    let mut candidate_limit = query.limit.max(INITIAL_CANDIDATES);
     loop {
-        let mut candidates = CandidateReader::open(asker, plan, wanted, query.order, extent.clone()).await?;
-        let is_all = candidates.unread() < wanted;
-        let worst = candidates.lowest_rank().unwrap_or(0);
+        let mut candidates = CandidateReader::open(fanout, plan, candidate_limit, query.order, extent.clone()).await?;
+        let is_exhausted = candidates.unread_count() < candidate_limit;
+        let lowest_rank = candidates.lowest_rank().unwrap_or(0);
         let mut found: Vec<TraceSummary> = Vec::new();
         while let Some(batch) = candidates.next_batch().await? {
             let program = program.clone();
             let range = plan.range;
             let summarize = move || {
                 let traces = batch.traces().iter();
-                let summaries = traces.filter_map(|found| program.summary_of(&found.trace, range));
+                let summaries = traces.filter_map(|found| program.summarize_trace(&found.trace, range));
                 summaries.collect::<Vec<TraceSummary>>()
             };
             let summaries = tokio::task::spawn_blocking(summarize)
@@ -46,12 +58,15 @@ async fn judge(asker: &Asker, plan: &Plan, query: &SummariesQuery, extent: Exten
             found.sort_by(|a, b| (b.rank, a.trace_id).cmp(&(a.rank, b.trace_id)));
             found.truncate(query.limit);
         }
-        // Traces that were not read rank no higher than the last that was.
-        let sure = found.iter().filter(|summary| summary.rank > worst).count();
-        if is_all || sure >= query.limit {
+        // Unread traces rank no higher than the last one that was read.
+        let confirmed = found.iter().filter(|summary| summary.rank > lowest_rank).count();
+        if is_exhausted || confirmed >= query.limit {
             let stats = candidates.stats;
-            return asker.out.send(Ok(Answer::Summaries { found, stats }), None).await;
+            return fanout
+                .output
+                .send(Ok(QueryResult::Summaries { found, stats }), None)
+                .await;
         }
-        wanted = wanted.saturating_mul(MORE_TRACES);
+        candidate_limit = candidate_limit.saturating_mul(CANDIDATE_GROWTH_FACTOR);
     }
 }

@@ -1,21 +1,27 @@
-//! Lets queries of partitions in the bucket succeed while replicas on the disks are lost. Pure.
+//! Lets queries of cold partitions succeed even if local replicas are lost. All functions are pure.
 //!
-//! The node that is asked for the newest epoch of a slot also reads that slot in the bucket. If a query covers only partitions there,
-//! the earlier epochs add nothing to its result, and it does not matter that no node has them any more.
+//! The node that serves the newest epoch of a slot also reads that slot from object storage. If a query covers only
+//! cold partitions, earlier epochs add nothing to its result, so it does not matter that no node has them anymore.
 
 use common::cluster::{ClusterState, Extent, ExtentRange, SlotSet};
 use common::contract::QueryContext;
 use common::ids::Epoch;
-use common::query::{Plan, Shape};
+use common::query::{QueryPlan, QueryShape};
 
-/// `extent`, which has all epochs of its slots, without the lost epochs that cannot affect the result.
-pub(super) fn skip_lost_epochs(state: &ClusterState, plan: &Plan, context: &QueryContext, extent: Extent) -> Extent {
-    let is_in_bucket = last_day_read(plan).is_some_and(|day| day < state.bucket.bucket_only_before);
-    // Storage nodes choose between disk and bucket by the state under which the query began, which must already include the loss.
+/// Returns `extent`, which must cover all epochs of its slots, without the lost epochs that cannot affect the result.
+pub(super) fn skip_lost_epochs(
+    state: &ClusterState,
+    plan: &QueryPlan,
+    context: &QueryContext,
+    extent: Extent,
+) -> Extent {
+    let is_cold = last_day_read(plan).is_some_and(|day| day < state.tiering.bucket_only_before);
+    // Storage nodes choose between disk and object storage based on the cluster state at the start of the query, which
+    // must already include the loss.
     let began_after_loss = context
         .first_version()
         .is_some_and(|version| version >= state.placed_at);
-    if !is_in_bucket || !began_after_loss {
+    if !is_cold || !began_after_loss {
         return extent;
     }
     let has_lost_epochs = |slot: &_| {
@@ -34,16 +40,22 @@ pub(super) fn skip_lost_epochs(state: &ClusterState, plan: &Plan, context: &Quer
     narrowed
 }
 
-/// The newest partition that the result depends on; `None` if the time range does not limit that.
-fn last_day_read(plan: &Plan) -> Option<u32> {
+/// Returns the day of the newest partition that the result depends on, or `None` if the time range does not limit it.
+fn last_day_read(plan: &QueryPlan) -> Option<u32> {
     let last_day = plan.range.end.day();
     match plan.shape {
-        Shape::Ranking { .. } | Shape::Rows(_) | Shape::Columns | Shape::Aggregate(_) => Some(last_day),
-        Shape::Differences(_) | Shape::DifferencesOf(..) | Shape::DifferencesOverTime(..) => Some(last_day),
-        // These read whole traces, which may continue after midnight.
-        Shape::Search { .. } | Shape::Summaries(_) | Shape::SpanGroups(_) | Shape::Calls | Shape::ServiceGraph(_) => {
-            last_day.checked_add(1)
+        QueryShape::Ranking { .. } | QueryShape::Rows(_) | QueryShape::Columns | QueryShape::Aggregate(_) => {
+            Some(last_day)
         }
-        Shape::TracesById(_) | Shape::Catalogue(_) | Shape::Usage(_) => None,
+        QueryShape::Differences(_) | QueryShape::DifferencesOf(..) | QueryShape::DifferencesOverTime(..) => {
+            Some(last_day)
+        }
+        // These read whole traces, which may continue after midnight.
+        QueryShape::Search { .. }
+        | QueryShape::Summaries(_)
+        | QueryShape::SpanGroups(_)
+        | QueryShape::Calls
+        | QueryShape::ServiceGraph(_) => last_day.checked_add(1),
+        QueryShape::TracesById(_) | QueryShape::Catalog(_) | QueryShape::Usage(_) => None,
     }
 }

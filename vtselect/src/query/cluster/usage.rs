@@ -1,82 +1,92 @@
-//! What is used of the disks: every node is asked for all that it holds, as each copy takes its bytes.
+//! Storage usage queries. Every node reports all data that it holds, because every replica uses disk space.
 
-use super::answer_buffer::{Out, WAITING};
-use super::attempt::{Attempt, Outcome};
-use super::reading::Asker;
-use super::sent_rows::Delivered;
-use common::cluster::{ClusterState, Extent, Member, MemberState};
+use super::attempt::{NodeReadAttempt, NodeReadOutcome};
+use super::extent_reader::FanoutContext;
+use super::response_buffer::{RESULT_CHANNEL_CAPACITY, ResultSender};
+use super::sent_rows::DeliveredRows;
+use common::cluster::{ClusterMember, ClusterState, Extent, MemberState};
 use common::contract::QueryError;
-use common::query::usage::Used;
-use common::query::{Answer, Plan};
+use common::query::usage::UsageTotals;
+use common::query::{QueryPlan, QueryResult};
 use futures::future::try_join_all;
 use tokio::sync::mpsc;
 
-/// No other node can answer for one that fails: the answer is partial then, or there is none.
-pub(super) async fn answer(asker: Asker, plan: Plan) -> Result<(), QueryError> {
-    let state = asker.first_state().await?;
-    // What those that are away had is on the others by now, or on its way there.
+/// Executes a usage plan. No node can substitute for another, so if one fails, the result is partial or the query
+/// fails.
+pub(super) async fn execute(fanout: FanoutContext, plan: QueryPlan) -> Result<(), QueryError> {
+    let state = fanout.wait_for_state().await?;
+    // The data of nodes that are down has been, or is being, re-replicated to the others.
     let members = state
         .members
         .values()
-        .filter(|member| member.state != MemberState::Away);
-    let parts = try_join_all(members.map(|member| of_member(&asker, &state, member, &plan))).await?;
-    let copies = u64::from(state.settings.replication_factor).min(parts.len() as u64);
-    let mut whole = Answer::empty_for(&plan);
-    parts.into_iter().for_each(|part| whole.merge(part));
-    if let Answer::Groups { groups, .. } = &mut whole {
-        Used::count_spans_once(groups, copies);
+        .filter(|member| member.state != MemberState::Down);
+    let parts = try_join_all(members.map(|member| query_member(&fanout, &state, member, &plan))).await?;
+    let replicas = u64::from(state.settings.replication_factor).min(parts.len() as u64);
+    let mut merged = QueryResult::empty_for(&plan);
+    parts.into_iter().for_each(|part| merged.merge(part));
+    if let QueryResult::Groups { groups, .. } = &mut merged {
+        UsageTotals::count_spans_once(groups, replicas);
     }
-    asker.out.send(Ok(whole), None).await
+    fanout.output.send(Ok(merged), None).await
 }
 
-async fn of_member(asker: &Asker, state: &ClusterState, member: &Member, plan: &Plan) -> Result<Answer, QueryError> {
-    let attempt = Attempt {
+async fn query_member(
+    fanout: &FanoutContext,
+    state: &ClusterState,
+    member: &ClusterMember,
+    plan: &QueryPlan,
+) -> Result<QueryResult, QueryError> {
+    let attempt = NodeReadAttempt {
         id: member.id,
-        node: asker.view.node(member.id),
+        node: fanout.view.node(member.id),
         extent: Extent {
             slots: state.settings.slots,
             ranges: Vec::new(),
         },
         version: state.version,
-        // What it holds takes space, whether that is all that it should hold or not.
+        // The node's data uses disk space whether or not it is complete.
         last_resort: true,
-        delivered: Delivered::default(),
+        delivered: DeliveredRows::default(),
     };
-    let (mut outcome, mut answer) = ask(asker, &attempt, plan).await?;
-    // A node that was slow for a moment gets a second chance, as there is no other.
-    if matches!(outcome, Outcome::Lost(_)) && asker.health.answers(member.id).await {
-        (outcome, answer) = ask(asker, &attempt, plan).await?;
+    let (mut outcome, mut result) = run_attempt(fanout, &attempt, plan).await?;
+    // Retry once if the node was only briefly slow, because there is no other node to fail over to.
+    if matches!(outcome, NodeReadOutcome::NodeFailed(_)) && fanout.health.is_responsive(member.id).await {
+        (outcome, result) = run_attempt(fanout, &attempt, plan).await?;
     }
-    let context = &asker.out.context;
+    let context = &fanout.output.context;
     match outcome {
-        Outcome::Complete | Outcome::NotInSync => {}
-        Outcome::Failed(error) | Outcome::Overloaded(error) => return Err(error),
-        Outcome::Lost(_) if context.is_partial_allowed() => {
+        NodeReadOutcome::Complete | NodeReadOutcome::NotInSync => {}
+        NodeReadOutcome::QueryFailed(error) | NodeReadOutcome::Overloaded(error) => return Err(error),
+        NodeReadOutcome::NodeFailed(_) if context.is_partial_allowed() => {
             let cause = format!("no response from storage node {}", member.addr);
-            context.partial().set_because(&cause);
+            context.partial().set_with_cause(&cause);
         }
-        Outcome::Lost(error) => {
-            let why = format!("cannot get the usage of storage node {}: {error}", member.addr);
-            return Err(QueryError::Unavailable(why));
+        NodeReadOutcome::NodeFailed(error) => {
+            let reason = format!("cannot get the usage of storage node {}: {error}", member.addr);
+            return Err(QueryError::Unavailable(reason));
         }
     }
-    Ok(answer)
+    Ok(result)
 }
 
-/// What became of an attempt, and the answer, which is empty unless it was complete.
-async fn ask(asker: &Asker, attempt: &Attempt, plan: &Plan) -> Result<(Outcome, Answer), QueryError> {
-    let (sender, mut receiver) = mpsc::channel(WAITING);
-    let out = Out {
+/// Runs an attempt and returns its outcome and result. The result is empty unless the attempt completed.
+async fn run_attempt(
+    fanout: &FanoutContext,
+    attempt: &NodeReadAttempt,
+    plan: &QueryPlan,
+) -> Result<(NodeReadOutcome, QueryResult), QueryError> {
+    let (sender, mut receiver) = mpsc::channel(RESULT_CHANNEL_CAPACITY);
+    let output = ResultSender {
         sender,
-        ..asker.out.clone()
+        ..fanout.output.clone()
     };
-    let take = async {
-        let mut answer = Answer::empty_for(plan);
-        while let Some(piece) = receiver.recv().await {
-            answer.merge(piece.answer?);
+    let receive = async {
+        let mut result = QueryResult::empty_for(plan);
+        while let Some(chunk) = receiver.recv().await {
+            result.merge(chunk.result?);
         }
-        Ok::<_, QueryError>(answer)
+        Ok::<_, QueryError>(result)
     };
-    let (outcome, answer) = tokio::join!(attempt.run(plan, out, &asker.health), take);
-    Ok((outcome, answer?))
+    let (outcome, result) = tokio::join!(attempt.run(plan, output, &fanout.health), receive);
+    Ok((outcome, result?))
 }

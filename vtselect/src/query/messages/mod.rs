@@ -1,7 +1,8 @@
-//! Completes the service graph by the messages whose consumers link to their producers. The two lie in different traces, and so on
-//! different nodes: stores only say which services have such links. Their spans are read here, and then those that they name.
+//! Adds messaging edges to the service graph for consumers that link to their producers. The two spans are in different
+//! traces and therefore on different nodes, so stores only report which services have such links. This module reads the
+//! consumer spans and then the spans that they link to.
 //!
-//! Every API gets its graph this way, so that all show the same one.
+//! Every API gets its service graph through this module, so all of them show the same graph.
 
 mod receipts;
 mod sample;
@@ -9,87 +10,90 @@ mod sample;
 mod tests;
 
 use async_trait::async_trait;
-use common::contract::{AnswerStream, QueryContext, QueryError, SpanSource, collect};
-use common::query::graph::{CallFunction, Connection, Edge, GraphQuery, may_have_links_of_messages};
+use common::contract::{QueryContext, QueryError, QueryResultStream, SpanSource, collect};
+use common::query::graph::{CallFunction, CallGroup, ConnectionType, ServiceGraphQuery, message_link_filter};
 use common::query::states::State;
-use common::query::{Answer, Filter, Groups, Plan, Projection, RowOrder, RowPart, RowsQuery, ScanStats, Shape};
+use common::query::{
+    AggregateGroups, QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, ScanStats,
+    SpanFilter,
+};
 use common::span::Span;
 use common::time::TimeRange;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use receipts::{Receipts, Senders, of_traces};
-use sample::Sample;
-pub(crate) use sample::ending_with_zeros;
+use receipts::{MessageReceiptSet, MessageSenders, trace_id_filter};
+use sample::LinkSample;
+pub(crate) use sample::trailing_zero_bits_regex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Messages whose producers are asked for by one plan. It takes about 50 bytes for each.
-const LOOKED_UP: usize = 1 << 14;
+/// Maximum number of messages whose producers are looked up by one plan. Each adds about 50 bytes to the plan.
+const LOOKUP_BATCH_SIZE: usize = 1 << 14;
 
-/// The spans that receive a message and that process it are taken for one call if they start at most so far apart.
-const NEAR: Duration = Duration::from_secs(600);
+/// The spans that receive and process a message count as one call if they start at most this far apart.
+const MAX_RECEIVE_TO_PROCESS_GAP: Duration = Duration::from_secs(600);
 
-/// A source whose service graphs have these messages, and no [`Connection::Linked`].
-pub(super) struct WithMessages {
+/// Wraps a source and replaces the [`ConnectionType::Linked`] edges of its service graphs with messaging edges.
+pub(super) struct MessageLinkSource {
     source: Arc<dyn SpanSource>,
-    most_links: u64,
+    max_links: u64,
 }
 
-impl WithMessages {
-    pub(super) fn new(source: Arc<dyn SpanSource>, most_links: u64) -> Self {
-        Self { source, most_links }
+impl MessageLinkSource {
+    pub(super) fn new(source: Arc<dyn SpanSource>, max_links: u64) -> Self {
+        Self { source, max_links }
     }
 }
 
 #[async_trait]
-impl SpanSource for WithMessages {
-    async fn query(&self, plan: Plan, context: QueryContext) -> Result<AnswerStream, QueryError> {
-        let Shape::ServiceGraph(what) = &plan.shape else {
+impl SpanSource for MessageLinkSource {
+    async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
+        let QueryShape::ServiceGraph(graph_query) = &plan.shape else {
             return self.source.query(plan, context).await;
         };
-        let (what, most_links) = (what.clone(), self.most_links);
-        let reading = GraphReading {
+        let (graph_query, max_links) = (graph_query.clone(), self.max_links);
+        let resolver = MessageLinkResolver {
             source: self.source.clone(),
             plan,
             context,
             stats: ScanStats::default(),
         };
-        Ok(stream::once(reading.answer(what, most_links)).boxed())
+        Ok(stream::once(resolver.resolve(graph_query, max_links)).boxed())
     }
 }
 
-/// The plans of one graph.
-struct GraphReading {
+/// Runs the plans that are needed for one service graph.
+struct MessageLinkResolver {
     source: Arc<dyn SpanSource>,
-    plan: Plan,
+    plan: QueryPlan,
     context: QueryContext,
     stats: ScanStats,
 }
 
-impl GraphReading {
-    async fn answer(mut self, what: GraphQuery, most_links: u64) -> Result<Answer, QueryError> {
-        let mut groups = self.graph(what.clone()).await?;
-        let calls = Edge::all(&groups).filter(|edge| edge.connection != Connection::Linked);
+impl MessageLinkResolver {
+    async fn resolve(mut self, graph_query: ServiceGraphQuery, max_links: u64) -> Result<QueryResult, QueryError> {
+        let mut groups = self.query_graph(graph_query.clone()).await?;
+        let calls = CallGroup::all(&groups).filter(|edge| edge.connection != ConnectionType::Linked);
         let calls: Vec<usize> = calls.map(|edge| edge.group).collect();
         if calls.len() < groups.len() {
-            groups = groups.pick(&calls);
-            let sample = Sample::new(self.links_by_service().await?, most_links);
-            if !sample.is_whole() {
+            groups = groups.select(&calls);
+            let sample = LinkSample::new(self.links_by_service().await?, max_links);
+            if !sample.includes_all() {
                 self.context.mark_estimated();
             }
-            self.add_messages(&what, &sample, &mut groups).await?;
+            self.add_messages(&graph_query, &sample, &mut groups).await?;
         }
         let stats = self.stats;
-        Ok(Answer::Groups { groups, stats })
+        Ok(QueryResult::Groups { groups, stats })
     }
 
-    /// The graph as the stores know it.
-    async fn graph(&mut self, what: GraphQuery) -> Result<Groups, QueryError> {
-        let plan = Plan {
-            shape: Shape::ServiceGraph(what),
+    /// Returns the graph as the stores compute it, with links unresolved.
+    async fn query_graph(&mut self, graph_query: ServiceGraphQuery) -> Result<AggregateGroups, QueryError> {
+        let plan = QueryPlan {
+            shape: QueryShape::ServiceGraph(graph_query),
             ..self.plan.clone()
         };
-        let Answer::Groups { groups, stats } = collect(&*self.source, plan, self.context.part()).await? else {
+        let QueryResult::Groups { groups, stats } = collect(&*self.source, plan, self.context.child()).await? else {
             return Err(QueryError::Storage("the storage response has no calls".to_owned()));
         };
         self.stats.add(&stats);
@@ -97,14 +101,14 @@ impl GraphReading {
     }
 
     async fn links_by_service(&mut self) -> Result<BTreeMap<String, u64>, QueryError> {
-        let counted = GraphQuery {
+        let count_query = ServiceGraphQuery {
             by: Vec::new(),
             functions: vec![CallFunction::Calls],
         };
-        let groups = self.graph(counted).await?;
+        let groups = self.query_graph(count_query).await?;
         let mut links = BTreeMap::new();
-        for edge in Edge::all(&groups).filter(|edge| edge.connection == Connection::Linked) {
-            if let [State::Count(count)] = groups.states_of(edge.group).as_slice() {
+        for edge in CallGroup::all(&groups).filter(|edge| edge.connection == ConnectionType::Linked) {
+            if let [State::Count(count)] = groups.group_states(edge.group).as_slice() {
                 *links.entry(edge.server.into_owned()).or_default() += count.get();
             }
         }
@@ -113,45 +117,47 @@ impl GraphReading {
 
     async fn add_messages(
         &mut self,
-        what: &GraphQuery,
-        sample: &Sample,
-        groups: &mut Groups,
+        graph_query: &ServiceGraphQuery,
+        sample: &LinkSample,
+        groups: &mut AggregateGroups,
     ) -> Result<(), QueryError> {
-        let mut receipts = Receipts::new(what, self.context.clone());
-        let consumers = self
-            .plan
-            .filter
-            .clone()
-            .and(sample.filter())
-            .and(may_have_links_of_messages());
-        self.each_span(self.plan.range, consumers, |span| {
+        let mut receipts = MessageReceiptSet::new(graph_query, self.context.clone());
+        let consumers = self.plan.filter.clone().and(sample.filter()).and(message_link_filter());
+        self.for_each_span(self.plan.range, consumers, |span| {
             receipts.add(span, sample.weight(span))
         })
         .await?;
-        self.without_later_calls(&mut receipts).await?;
-        // Who consumes at about the same time was sent to at about the same time: each plan reads few blocks.
-        for receipts in receipts.by_time().chunks(LOOKED_UP) {
-            let mut senders = Senders::new(what, receipts);
+        self.exclude_later_calls(&mut receipts).await?;
+        // Messages consumed at about the same time were also sent at about the same time, so each plan reads few
+        // blocks.
+        for receipts in receipts.take_sorted_by_time().chunks(LOOKUP_BATCH_SIZE) {
+            let mut senders = MessageSenders::new(graph_query, receipts);
             // A message may wait in its queue for days.
-            self.each_span(TimeRange::ALL, senders.filter(), |span| {
+            self.for_each_span(TimeRange::ALL, senders.filter(), |span| {
                 senders.add(span);
                 Ok(())
             })
             .await?;
-            senders.add_calls(groups, self.context.thinned());
+            senders.add_calls(groups, self.context.downsampled());
         }
         Ok(())
     }
 
-    /// A message that is received before the end of the time range and processed after it is a call of the next range: so ranges that lie
-    /// side by side add up.
-    async fn without_later_calls(&mut self, receipts: &mut Receipts<'_>) -> Result<(), QueryError> {
+    /// Removes messages that are received before the end of the time range but processed after it. They count as calls
+    /// of the next range, so that adjacent ranges add up.
+    async fn exclude_later_calls(&mut self, receipts: &mut MessageReceiptSet<'_>) -> Result<(), QueryError> {
         let end = self.plan.range.end;
-        let later = TimeRange::new(end.saturating_add(Duration::from_nanos(1)), end.saturating_add(NEAR));
-        for traces in receipts.traces_since(end.saturating_sub(NEAR)).chunks(LOOKED_UP) {
-            let consumers = of_traces(traces.iter().copied()).and(may_have_links_of_messages());
-            self.each_span(later, consumers, |span| {
-                receipts.leave_to(span);
+        let later = TimeRange::new(
+            end.saturating_add(Duration::from_nanos(1)),
+            end.saturating_add(MAX_RECEIVE_TO_PROCESS_GAP),
+        );
+        for traces in receipts
+            .traces_since(end.saturating_sub(MAX_RECEIVE_TO_PROCESS_GAP))
+            .chunks(LOOKUP_BATCH_SIZE)
+        {
+            let consumers = trace_id_filter(traces.iter().copied()).and(message_link_filter());
+            self.for_each_span(later, consumers, |span| {
+                receipts.remove_consumed_by(span);
                 Ok(())
             })
             .await?;
@@ -159,31 +165,31 @@ impl GraphReading {
         Ok(())
     }
 
-    async fn each_span(
+    async fn for_each_span(
         &mut self,
         range: TimeRange,
-        filter: Filter,
+        filter: SpanFilter,
         mut visit: impl FnMut(&Span) -> Result<(), QueryError> + Send,
     ) -> Result<(), QueryError> {
-        let plan = Plan {
+        let plan = QueryPlan {
             tenant: self.plan.tenant,
             range,
             filter,
-            shape: Shape::Rows(RowsQuery {
-                projection: Projection::Spans,
+            shape: QueryShape::Rows(RowsQuery {
+                projection: RowProjection::Spans,
                 order: RowOrder::Any,
                 limit: None,
             }),
         };
-        let mut answers = self.source.query(plan, self.context.part()).await?;
-        while let Some(answer) = answers.try_next().await? {
+        let mut results = self.source.query(plan, self.context.child()).await?;
+        while let Some(result) = results.try_next().await? {
             self.context.check()?;
-            let Answer::Rows { parts, stats } = answer else {
+            let QueryResult::Rows { parts, stats } = result else {
                 return Err(QueryError::Storage("the storage response has no rows".to_owned()));
             };
             self.stats.add(&stats);
             for part in &parts {
-                if let RowPart::Spans(spans) = part {
+                if let ResultRowBatch::Spans(spans) = part {
                     spans.iter().try_for_each(&mut visit)?;
                 }
             }

@@ -1,24 +1,26 @@
-//! Which traces' links are followed where there are too many for all. Services share the limit: those with few links keep all of
-//! them, so that a rare message is not lost among frequent ones.
+//! Samples the traces whose links are followed when there are too many links. The limit is divided among services, and
+//! services with few links keep all of them, so that rare messages are not lost among frequent ones.
 
-use common::query::{Column, Filter, Predicate, SpanField, TextMatch};
+use common::query::{Column, Predicate, SpanField, SpanFilter, TextMatch};
 use common::span::Span;
 use std::collections::BTreeMap;
 
-/// By service, how many bits at the end of a trace's id have to be zeros. Services that have all their traces in it are not there.
+/// For each service, the number of trailing zero bits that a trace id needs in order to be sampled. Services that keep
+/// all their traces have no entry.
 #[derive(PartialEq, Eq, Debug)]
-pub(super) struct Sample(BTreeMap<String, u32>);
+pub(super) struct LinkSample(BTreeMap<String, u32>);
 
-impl Sample {
-    /// Of about `most` links, or up to half as many, by their numbers in each service.
-    pub(super) fn new(links: BTreeMap<String, u64>, most: u64) -> Self {
+impl LinkSample {
+    /// Creates a sample of between about half of `max_links` and `max_links` links, given the number of links per
+    /// service.
+    pub(super) fn new(links: BTreeMap<String, u64>, max_links: u64) -> Self {
         let mut links: Vec<(String, u64)> = links.into_iter().collect();
         links.sort_by_key(|(_, links)| *links);
-        let (mut left, mut bits) = (most, BTreeMap::new());
+        let (mut remaining, mut bits) = (max_links, BTreeMap::new());
         for (services, (service, links)) in (1..=links.len() as u64).rev().zip(links) {
-            let share = (left / services).max(1);
+            let share = (remaining / services).max(1);
             let one_in = links.div_ceil(share).next_power_of_two();
-            left = left.saturating_sub(links / one_in);
+            remaining = remaining.saturating_sub(links / one_in);
             if one_in > 1 {
                 bits.insert(service, one_in.ilog2());
             }
@@ -26,32 +28,33 @@ impl Sample {
         Self(bits)
     }
 
-    /// Whether all traces are in it.
-    pub(super) fn is_whole(&self) -> bool {
+    /// True if the sample includes all traces.
+    pub(super) fn includes_all(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Holds for the spans that are in it.
-    pub(super) fn filter(&self) -> Filter {
-        let left_out = self.0.iter().map(|(service, bits)| {
-            let of_service = match service.as_str() {
-                "" => !Filter::Test(Column::service(), Predicate::Text(TextMatch::Regex(".".into()))),
-                name => Filter::text_equals(Column::service(), name),
+    /// Returns a filter for the sampled spans.
+    pub(super) fn filter(&self) -> SpanFilter {
+        let excluded = self.0.iter().map(|(service, bits)| {
+            let service_filter = match service.as_str() {
+                "" => !SpanFilter::Test(Column::service(), Predicate::Text(TextMatch::Regex(".".into()))),
+                name => SpanFilter::text_equals(Column::service(), name),
             };
-            let ends = Predicate::Text(TextMatch::Regex(ending_with_zeros(*bits).into()));
-            of_service.and(!Filter::Test(Column::Field(SpanField::TraceId), ends))
+            let has_trailing_zeros = Predicate::Text(TextMatch::Regex(trailing_zero_bits_regex(*bits).into()));
+            service_filter.and(!SpanFilter::Test(Column::Field(SpanField::TraceId), has_trailing_zeros))
         });
-        !Filter::any(left_out.collect())
+        !SpanFilter::any(excluded.collect())
     }
 
-    /// For how many spans one stands that is in it.
+    /// Returns the number of spans that a sampled span represents.
     pub(super) fn weight(&self, span: &Span) -> u64 {
         self.0.get(&*span.service_name()).map_or(1, |bits| 1 << bits)
     }
 }
 
-/// A regular expression for hexadecimal numbers whose last bits are zeros. Samplers of SDKs go by higher ones.
-pub(crate) fn ending_with_zeros(bits: u32) -> String {
+/// Returns a regular expression for hexadecimal numbers whose lowest `bits` bits are zero. SDK samplers use the higher
+/// bits.
+pub(crate) fn trailing_zero_bits_regex(bits: u32) -> String {
     let digit = match bits % 4 {
         0 => "",
         1 => "[02468ace]",

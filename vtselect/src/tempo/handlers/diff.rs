@@ -1,38 +1,39 @@
-//! The comparison of two traces.
+//! The endpoint that compares two traces.
 
 use super::super::TempoApi;
-use super::super::error::ApiError;
-use super::super::request::Call;
-use super::super::trace::{Warning, compare, outline};
-use super::traces::{Form, found, written};
+use super::super::error::TempoApiError;
+use super::super::request::TempoCall;
+use super::super::trace::{TraceDiffWarning, diff_traces, summarize_diff};
+use super::traces::{TraceResponseFormat, encode_response_on_pool, fetch_trace};
 use axum::extract::State;
 use axum::response::Response;
-use common::contract::PartialMark;
+use common::contract::PartialResultFlag;
 use common::span::Trace;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-/// A list of all changes that is longer is left out of an answer that has the outline, too.
-const MAX_PATCH: usize = 64 << 10;
+/// Maximum size of the patch in a response that also has the summary. A larger patch is omitted.
+const MAX_PATCH_BYTES: usize = 64 << 10;
 
 #[derive(Deserialize, Debug)]
-struct Question {
-    base: Side,
-    compare: Side,
+struct TraceDiffRequest {
+    base: TraceDiffTarget,
+    compare: TraceDiffTarget,
     #[serde(default)]
-    format: Format,
+    format: TraceDiffFormat,
 }
 
-/// Times of the request are hints that nothing needs here.
+/// One of the two traces to compare. A time range in the request is only a hint, and is ignored.
 #[derive(Deserialize, Debug)]
-struct Side {
+struct TraceDiffTarget {
     #[serde(rename = "traceId", alias = "traceID")]
     trace_id: String,
 }
 
+/// The response format: every change (`Patch`), a summary (`Outline`), or both.
 #[derive(Deserialize, Clone, Copy, Debug, Default)]
-enum Format {
+enum TraceDiffFormat {
     #[default]
     #[serde(rename = "trace-patch-v0")]
     Patch,
@@ -45,48 +46,54 @@ enum Format {
 /// `POST /api/v2/traces/diff`
 pub(in super::super) async fn diff(
     State(api): State<Arc<TempoApi>>,
-    call: Call,
+    call: TempoCall,
     body: String,
-) -> Result<Response, ApiError> {
-    let question: Question =
-        serde_json::from_str(&body).map_err(|error| ApiError::bad_request(format!("body: {error}")))?;
-    let (base, partial) = side(&api, &call, "base", &question.base).await?;
-    let (other, partial_too) = side(&api, &call, "compare", &question.compare).await?;
-    partial.include(&partial_too);
+) -> Result<Response, TempoApiError> {
+    let request: TraceDiffRequest =
+        serde_json::from_str(&body).map_err(|error| TempoApiError::bad_request(format!("body: {error}")))?;
+    let (base, partial) = fetch_target(&api, &call, "base", &request.base).await?;
+    let (other, other_partial) = fetch_target(&api, &call, "compare", &request.compare).await?;
+    partial.include(&other_partial);
     let partial_cause = partial.cause();
-    let format = question.format;
-    let answer = written(&api, &call, Form::Json, move || {
-        let answer = answer(&base, &other, format, partial_cause);
-        Ok(answer.to_string().into_bytes())
+    let format = request.format;
+    let response = encode_response_on_pool(&api, &call, TraceResponseFormat::Json, move || {
+        let response = diff_json(&base, &other, format, partial_cause);
+        Ok(response.to_string().into_bytes())
     });
-    Ok(crate::http::mark_partial(answer.await?, partial.is_set()))
+    Ok(crate::http::mark_partial(response.await?, partial.is_set()))
 }
 
-async fn side(api: &TempoApi, call: &Call, name: &str, side: &Side) -> Result<(Trace, PartialMark), ApiError> {
-    let (trace, partial) = found(api, call, &side.trace_id).await?;
+async fn fetch_target(
+    api: &TempoApi,
+    call: &TempoCall,
+    name: &str,
+    target: &TraceDiffTarget,
+) -> Result<(Trace, PartialResultFlag), TempoApiError> {
+    let (trace, partial) = fetch_trace(api, call, &target.trace_id).await?;
     if trace.is_none() {
         partial.check_not_found()?;
     }
-    let trace = trace.ok_or_else(|| ApiError::not_found(format!("{name}: trace {} not found", side.trace_id)))?;
+    let trace =
+        trace.ok_or_else(|| TempoApiError::not_found(format!("{name}: trace {} not found", target.trace_id)))?;
     Ok((trace, partial))
 }
 
-fn answer(base: &Trace, other: &Trace, format: Format, partial_cause: Option<String>) -> Value {
-    let mut patch = compare(base, other);
+fn diff_json(base: &Trace, other: &Trace, format: TraceDiffFormat, partial_cause: Option<String>) -> Value {
+    let mut patch = diff_traces(base, other);
     if let Some(message) = partial_cause {
-        patch.warnings.push(Warning {
+        patch.warnings.push(TraceDiffWarning {
             code: "partial_trace",
             message,
         });
     }
     match format {
-        Format::Patch => json!(patch),
-        Format::Outline => outline(base, other, &patch),
-        Format::Both => {
-            let (outline, patch) = (outline(base, other, &patch), json!(patch));
+        TraceDiffFormat::Patch => json!(patch),
+        TraceDiffFormat::Outline => summarize_diff(base, other, &patch),
+        TraceDiffFormat::Both => {
+            let (summary, patch) = (summarize_diff(base, other, &patch), json!(patch));
             let bytes = patch.to_string().len();
-            let mut both = json!({"version": "trace-summary-v0-composed", "summary": outline});
-            match bytes <= MAX_PATCH {
+            let mut both = json!({"version": "trace-summary-v0-composed", "summary": summary});
+            match bytes <= MAX_PATCH_BYTES {
                 true => both["patch"] = patch,
                 false => both["patchOmitted"] = json!({"bytes": bytes, "reason": "it is longer than 64 KiB"}),
             }

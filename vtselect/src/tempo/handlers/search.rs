@@ -1,25 +1,28 @@
-//! Searches for traces.
+//! The trace search endpoint.
 
 use super::super::TempoApi;
-use super::super::error::ApiError;
-use super::super::request::Call;
-use super::super::searching::{Answering, INLINE_TRACES, Searching};
-use super::super::writing;
+use super::super::encoding;
+use super::super::error::TempoApiError;
+use super::super::request::TempoCall;
+use super::super::search_execution::{MAX_INLINE_TRACES, RunningTempoSearch, SearchDelivery};
 use axum::extract::State;
 use axum::response::Response;
 use std::sync::Arc;
 
 /// `GET /api/search?q=` with TraceQL, or `?tags=`.
-pub(in super::super) async fn search(State(api): State<Arc<TempoApi>>, call: Call) -> Result<Response, ApiError> {
-    let mut search = Searching::begin(&api, &call, Answering::AtOnce).await?;
-    let found = search.next().await?.unwrap_or_default();
-    let (asking, is_protobuf) = (search.into_asking(), call.wants_protobuf);
-    let query = asking.context().clone();
-    let is_long = found.traces.len() > INLINE_TRACES;
-    let write = move || writing::bytes(&found, is_protobuf, &query);
-    let body = match is_long {
-        true => asking.work(write).await?,
+pub(in super::super) async fn search(
+    State(api): State<Arc<TempoApi>>,
+    call: TempoCall,
+) -> Result<Response, TempoApiError> {
+    let mut search = RunningTempoSearch::begin(&api, &call, SearchDelivery::Single).await?;
+    let response = search.next().await?.unwrap_or_default();
+    let (session, is_protobuf) = (search.into_session(), call.wants_protobuf);
+    let context = session.context().clone();
+    let is_large = response.traces.len() > MAX_INLINE_TRACES;
+    let write = move || encoding::encode_message(&response, is_protobuf, &context);
+    let body = match is_large {
+        true => session.run_on_pool(write).await?,
         false => write()?,
     };
-    Ok(writing::response(asking, is_protobuf, body))
+    Ok(encoding::finish_response(session, is_protobuf, body))
 }

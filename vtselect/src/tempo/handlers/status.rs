@@ -1,11 +1,11 @@
-//! Whether there is a server, and which.
+//! Health check and version endpoints.
 
-use super::super::error::ApiError;
+use super::super::error::TempoApiError;
 use axum::Json;
 use axum::http::Uri;
 use serde_json::{Value, json};
 
-/// `GET /api/echo`: Grafana's test of a data source.
+/// `GET /api/echo`: Grafana's connection test for a data source.
 pub(in super::super) async fn echo() -> &'static str {
     "echo\n"
 }
@@ -15,7 +15,7 @@ pub(in super::super) async fn ready() -> &'static str {
     "ready\n"
 }
 
-/// The Tempo whose API this is. Grafana uses what that version has: from 2.2 on, that includes streaming.
+/// The Tempo version whose API is implemented. Grafana enables features by this version, such as streaming from 2.2 on.
 const API_VERSION: &str = "3.0.2";
 
 /// `GET /api/status/buildinfo`
@@ -30,11 +30,11 @@ pub(in super::super) async fn build_info() -> Json<Value> {
     }))
 }
 
-/// The answer to all other paths.
-pub(in super::super) async fn no_page(uri: Uri) -> ApiError {
-    not_served(&uri)
+/// Fallback handler for all other paths.
+pub(in super::super) async fn unknown_endpoint(uri: Uri) -> TempoApiError {
+    unsupported_endpoint_error(&uri)
 }
 
-pub(super) fn not_served(uri: &Uri) -> ApiError {
-    ApiError::not_found(format!("the Tempo API endpoint {} is not supported", uri.path()))
+pub(super) fn unsupported_endpoint_error(uri: &Uri) -> TempoApiError {
+    TempoApiError::not_found(format!("the Tempo API endpoint {} is not supported", uri.path()))
 }

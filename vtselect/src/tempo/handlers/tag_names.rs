@@ -1,138 +1,157 @@
-//! Which attributes there are.
+//! Endpoints that list attribute names.
 
 use super::super::TempoApi;
-use super::super::error::ApiError;
+use super::super::error::TempoApiError;
 use super::super::message::{SearchTagsResponse, SearchTagsV2Response, SearchTagsV2Scope};
-use super::super::request::Call;
-use super::super::response::{Progress, written};
-use super::super::traceql::attribute::{Intrinsic, Scope};
-use super::tag_values::wanted_spans;
+use super::super::request::TempoCall;
+use super::super::response::{TempoQueryProgress, encode_response};
+use super::super::traceql::attribute::{AttributeScope, IntrinsicField};
+use super::tag_values::suggestion_filter;
 use axum::extract::State;
 use axum::response::Response;
 use common::contract::QueryContext;
-use common::query::{Answer, AttrLevel, CatalogueQuery, Column, EventField, Filter, LinkField, Plan, ScanStats, Shape};
+use common::query::{
+    AttrLevel, CatalogQuery, Column, EventField, LinkField, QueryPlan, QueryResult, QueryShape, ScanStats, SpanFilter,
+};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// The scope of what is no attribute.
-const INTRINSIC: &str = "intrinsic";
+/// The scope under which intrinsic fields are listed.
+const INTRINSIC_SCOPE: &str = "intrinsic";
 
 /// `GET /api/search/tags`: all names in one list.
-pub(in super::super) async fn tags(State(api): State<Arc<TempoApi>>, call: Call) -> Result<Response, ApiError> {
-    let (names, partial) = names(&api, &call).await?;
-    Ok(written(&call, &names, partial))
+pub(in super::super) async fn tags(
+    State(api): State<Arc<TempoApi>>,
+    call: TempoCall,
+) -> Result<Response, TempoApiError> {
+    let (names, partial) = list_tag_names(&api, &call).await?;
+    Ok(encode_response(&call, &names, partial))
 }
 
-/// `GET /api/v2/search/tags`: names by scope.
-pub(in super::super) async fn tags_v2(State(api): State<Arc<TempoApi>>, call: Call) -> Result<Response, ApiError> {
-    let (names, partial) = names_by_scope(&api, &call).await?;
-    Ok(written(&call, &names, partial))
+/// `GET /api/v2/search/tags`: names grouped by scope.
+pub(in super::super) async fn tags_v2(
+    State(api): State<Arc<TempoApi>>,
+    call: TempoCall,
+) -> Result<Response, TempoApiError> {
+    let (names, partial) = list_tag_names_by_scope(&api, &call).await?;
+    Ok(encode_response(&call, &names, partial))
 }
 
-/// All names in one list, and whether something could not be reached.
-pub(in super::super) async fn names(api: &TempoApi, call: &Call) -> Result<(SearchTagsResponse, bool), ApiError> {
-    let (found, partial) = names_by_scope(api, call).await?;
-    let is_asked_for = call.params.get("scope") == Some(INTRINSIC);
-    let scopes = found
+/// Returns all names in one list, and whether the result is partial.
+pub(in super::super) async fn list_tag_names(
+    api: &TempoApi,
+    call: &TempoCall,
+) -> Result<(SearchTagsResponse, bool), TempoApiError> {
+    let (scoped, partial) = list_tag_names_by_scope(api, call).await?;
+    let include_intrinsics = call.params.get("scope") == Some(INTRINSIC_SCOPE);
+    let scopes = scoped
         .scopes
         .into_iter()
-        .filter(|scope| is_asked_for || scope.name != INTRINSIC);
+        .filter(|scope| include_intrinsics || scope.name != INTRINSIC_SCOPE);
     let names: BTreeSet<String> = scopes.flat_map(|scope| scope.tags).collect();
     let names = SearchTagsResponse {
         tag_names: names.into_iter().collect(),
-        metrics: found.metrics,
+        metrics: scoped.metrics,
     };
     Ok((names, partial))
 }
 
-/// Names by scope, and whether something could not be reached.
-pub(in super::super) async fn names_by_scope(
+/// Returns the names grouped by scope, and whether the result is partial.
+pub(in super::super) async fn list_tag_names_by_scope(
     api: &TempoApi,
-    call: &Call,
-) -> Result<(SearchTagsV2Response, bool), ApiError> {
-    let wanted = match call.params.get("scope") {
+    call: &TempoCall,
+) -> Result<(SearchTagsV2Response, bool), TempoApiError> {
+    let requested_scope = match call.params.get("scope") {
         None | Some("none") => None,
-        Some(name) if name == INTRINSIC || Scope::named(name).is_some() => Some(name),
-        Some(other) => return Err(ApiError::bad_request(format!("invalid scope: {other}"))),
+        Some(name) if name == INTRINSIC_SCOPE || AttributeScope::from_name(name).is_some() => Some(name),
+        Some(other) => return Err(TempoApiError::bad_request(format!("invalid scope: {other}"))),
     };
     let limit = call.limit(usize::MAX)?;
-    let is_wanted = |name: &str| wanted.is_none_or(|wanted| wanted == name);
-    let (mut found, mut progress) = (Vec::new(), Progress::whole(ScanStats::default(), false));
-    let scopes = Scope::NAMED.into_iter().filter(|(name, _)| is_wanted(name));
-    let scopes: Vec<(&'static str, Scope)> = scopes.collect();
+    let is_requested = |name: &str| requested_scope.is_none_or(|requested_scope| requested_scope == name);
+    let (mut response_scopes, mut progress) = (Vec::new(), TempoQueryProgress::complete(ScanStats::default(), false));
+    let scopes = AttributeScope::NAMED.into_iter().filter(|(name, _)| is_requested(name));
+    let scopes: Vec<(&'static str, AttributeScope)> = scopes.collect();
     if !scopes.is_empty() {
-        let keys = keys(api, call, &scopes, &mut progress).await?;
+        let keys = fetch_attribute_keys(api, call, &scopes, &mut progress).await?;
         for (name, _) in scopes {
-            let of_scope = keys.iter().filter(|(of, _)| *of == name);
-            let tags: Vec<String> = of_scope.map(|(_, key)| key.to_string()).take(limit).collect();
+            let scope_keys = keys.iter().filter(|(key_scope, _)| *key_scope == name);
+            let tags: Vec<String> = scope_keys.map(|(_, key)| key.to_string()).take(limit).collect();
             if !tags.is_empty() {
                 let name = name.to_owned();
-                found.push(SearchTagsV2Scope { name, tags });
+                response_scopes.push(SearchTagsV2Scope { name, tags });
             }
         }
     }
-    if is_wanted(INTRINSIC) {
-        let (name, tags) = (INTRINSIC.to_owned(), Intrinsic::offered().map(str::to_owned));
+    if is_requested(INTRINSIC_SCOPE) {
+        let (name, tags) = (
+            INTRINSIC_SCOPE.to_owned(),
+            IntrinsicField::suggested_names().map(str::to_owned),
+        );
         let tags = tags.take(limit).collect();
-        found.push(SearchTagsV2Scope { name, tags });
+        response_scopes.push(SearchTagsV2Scope { name, tags });
     }
     let names = SearchTagsV2Response {
-        scopes: found,
+        scopes: response_scopes,
         metrics: Some(progress.into()),
     };
     Ok((names, progress.partial))
 }
 
-/// Keys with the names of their scopes. The catalogue has those of spans, resources and libraries, whenever they came; those of events
-/// and links, those within maps, and those of some spans only, are found among the spans of the time range.
-async fn keys(
+/// Returns pairs of scope name and attribute key. The catalog has the span, resource and instrumentation scope keys,
+/// regardless of time. Event and link keys, keys nested in maps, and the keys of a filtered set of spans are found by
+/// scanning the time range.
+async fn fetch_attribute_keys(
     api: &TempoApi,
-    call: &Call,
-    scopes: &[(&'static str, Scope)],
-    progress: &mut Progress,
-) -> Result<BTreeSet<(&'static str, Arc<str>)>, ApiError> {
-    let filter = wanted_spans(call, None);
-    let is_in_catalogue = |scope: Scope| !matches!(scope, Scope::Event | Scope::Link);
+    call: &TempoCall,
+    scopes: &[(&'static str, AttributeScope)],
+    progress: &mut TempoQueryProgress,
+) -> Result<BTreeSet<(&'static str, Arc<str>)>, TempoApiError> {
+    let filter = suggestion_filter(call, None);
+    let is_in_catalog = |scope: AttributeScope| !matches!(scope, AttributeScope::Event | AttributeScope::Link);
     let mut keys = BTreeSet::new();
-    if filter == Filter::All && scopes.iter().any(|(_, scope)| is_in_catalogue(*scope)) {
-        let whole = call
-            .ask(api, Plan::catalogue(call.tenant, CatalogueQuery::AttributeNames))
+    if filter == SpanFilter::All && scopes.iter().any(|(_, scope)| is_in_catalog(*scope)) {
+        let output = call
+            .run_plan(api, QueryPlan::catalog(call.tenant, CatalogQuery::AttributeNames))
             .await?;
-        progress.partial |= whole.partial.is_set();
-        if let Answer::AttributeNames(names) = whole.answer {
-            keys.extend(names.into_iter().map(|(level, key)| (scope_of(level).name(), key)));
+        progress.partial |= output.partial.is_set();
+        if let QueryResult::AttributeNames(names) = output.result {
+            keys.extend(
+                names
+                    .into_iter()
+                    .map(|(level, key)| (scope_for_level(level).name(), key)),
+            );
         }
     }
-    let plan = call.recent_plan(filter, Shape::Columns)?;
-    let whole = call.ask_with_hint(api, plan, QueryContext::set_names_only).await?;
-    progress.partial |= whole.partial.is_set();
-    if let Answer::Columns { spans, stats } = whole.answer {
+    let plan = call.recent_plan(filter, QueryShape::Columns)?;
+    let output = call.run_plan_with_hint(api, plan, QueryContext::set_names_only).await?;
+    progress.partial |= output.partial.is_set();
+    if let QueryResult::Columns { spans, stats } = output.result {
         progress.stats = stats;
-        keys.extend(spans.into_keys().filter_map(key_of));
+        keys.extend(spans.into_keys().filter_map(scoped_key));
     }
     Ok(keys)
 }
 
-fn scope_of(level: AttrLevel) -> Scope {
+fn scope_for_level(level: AttrLevel) -> AttributeScope {
     match level {
-        AttrLevel::Span => Scope::Span,
-        AttrLevel::Resource => Scope::Resource,
-        AttrLevel::Scope => Scope::Instrumentation,
+        AttrLevel::Span => AttributeScope::Span,
+        AttrLevel::Resource => AttributeScope::Resource,
+        AttrLevel::Scope => AttributeScope::Instrumentation,
     }
 }
 
-/// The key of a column of attributes.
-fn key_of(column: Column) -> Option<(&'static str, Arc<str>)> {
+/// Returns the scope name and key of an attribute column, or `None` for other columns.
+fn scoped_key(column: Column) -> Option<(&'static str, Arc<str>)> {
     let (scope, key) = match column {
-        Column::Attr { level, key } => (scope_of(level), key),
+        Column::Attr { level, key } => (scope_for_level(level), key),
         Column::Event {
             field: EventField::Attr(key),
             ..
-        } => (Scope::Event, key),
+        } => (AttributeScope::Event, key),
         Column::Link {
             field: LinkField::Attr(key),
             ..
-        } => (Scope::Link, key),
+        } => (AttributeScope::Link, key),
         _ => return None,
     };
     Some((scope.name(), key))

@@ -1,22 +1,23 @@
-//! Which values an attribute has, those of most spans first. If it has more than are wanted, only the newest spans are read.
+//! Endpoints that list the values of an attribute, most frequent first. If there are more values than requested, only
+//! the newest spans are read.
 
 use super::super::TempoApi;
-use super::super::error::ApiError;
+use super::super::error::TempoApiError;
 use super::super::message::{SearchTagValuesResponse, SearchTagValuesV2Response, TagValue};
-use super::super::plan::Search;
-use super::super::request::Call;
-use super::super::response::{Progress, written};
-use super::super::traceql::ast::{Constant, Field};
-use super::super::traceql::attribute::{Attribute, Intrinsic, Name, Scope};
+use super::super::plan::TraceQlSearch;
+use super::super::request::TempoCall;
+use super::super::response::{TempoQueryProgress, encode_response};
+use super::super::traceql::ast::{FieldExpr, TraceQlLiteral};
+use super::super::traceql::attribute::{AttributeName, AttributeScope, IntrinsicField, TraceQlAttribute};
 use super::super::traceql::{parse_attribute, parse_unfinished};
-use super::status::not_served;
+use super::status::unsupported_endpoint_error;
 use axum::extract::{Path, State};
 use axum::http::Uri;
 use axum::response::Response;
 use common::query::states::StateList;
 use common::query::{
-    AggregateQuery, Answer, CatalogueQuery, Column, EventField, Filter, Function, FunctionKind, GroupKey, Groups,
-    KeyValue, LinkField, Plan, Predicate, ScanStats, Shape, SpanField,
+    AggregateFunction, AggregateGroups, AggregateQuery, CatalogQuery, Column, EventField, FunctionKind, GroupKey,
+    GroupKeyValue, LinkField, Predicate, QueryPlan, QueryResult, QueryShape, ScanStats, SpanField, SpanFilter,
 };
 use percent_encoding::percent_decode_str;
 use serde::Deserialize;
@@ -25,43 +26,43 @@ use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-/// How many values are given if the request does not say.
+/// Default number of values to return.
 const DEFAULT_LIMIT: usize = 1_000;
-/// How many events or links of each span are searched for values.
-const ITEMS: u32 = 4;
-/// With more services than this, the names of spans are not taken from the catalogue, which has to be asked for each service.
-const MAX_SERVICES: usize = 100;
+/// Number of events or links per span that are searched for values.
+const MAX_EVENTS_OR_LINKS: u32 = 4;
+/// With more services than this, span names are not read from the catalog, which needs one query per service.
+const MAX_CATALOG_SERVICES: usize = 100;
 
-/// `GET /api/search/tag/{tag}/values`: of an attribute by its key, as texts.
+/// `GET /api/search/tag/{tag}/values`: the values of an unscoped attribute key, as strings.
 pub(in super::super) async fn tag_values(
     State(api): State<Arc<TempoApi>>,
-    Path(tag): Path<TagInPath>,
+    Path(tag): Path<TagPathParams>,
     uri: Uri,
-    call: Call,
-) -> Result<Response, ApiError> {
-    let (values, partial) = values(&api, &call, &tag.name(&uri)?).await?;
-    Ok(written(&call, &values, partial))
+    call: TempoCall,
+) -> Result<Response, TempoApiError> {
+    let (values, partial) = list_tag_values(&api, &call, &tag.into_name(&uri)?).await?;
+    Ok(encode_response(&call, &values, partial))
 }
 
-/// `GET /api/v2/search/tag/{tag}/values`: of an attribute as TraceQL names it, with their types.
+/// `GET /api/v2/search/tag/{tag}/values`: the typed values of an attribute given by its TraceQL name.
 pub(in super::super) async fn tag_values_v2(
     State(api): State<Arc<TempoApi>>,
-    Path(tag): Path<TagInPath>,
+    Path(tag): Path<TagPathParams>,
     uri: Uri,
-    call: Call,
-) -> Result<Response, ApiError> {
-    let (values, partial) = typed_values(&api, &call, &tag.name(&uri)?).await?;
-    Ok(written(&call, &values, partial))
+    call: TempoCall,
+) -> Result<Response, TempoApiError> {
+    let (values, partial) = list_typed_tag_values(&api, &call, &tag.into_name(&uri)?).await?;
+    Ok(encode_response(&call, &values, partial))
 }
 
-/// Values of an attribute by its key, as texts, and whether something could not be reached.
-pub(in super::super) async fn values(
+/// Returns the values of an unscoped attribute key as strings, and whether the result is partial.
+pub(in super::super) async fn list_tag_values(
     api: &TempoApi,
-    call: &Call,
+    call: &TempoCall,
     key: &str,
-) -> Result<(SearchTagValuesResponse, bool), ApiError> {
-    let attribute = Attribute::intrinsic(key).unwrap_or_else(|| Attribute::unscoped(key));
-    let (values, progress) = found(api, call, &attribute).await?;
+) -> Result<(SearchTagValuesResponse, bool), TempoApiError> {
+    let attribute = TraceQlAttribute::intrinsic(key).unwrap_or_else(|| TraceQlAttribute::unscoped(key));
+    let (values, progress) = fetch_tag_values(api, call, &attribute).await?;
     let values = SearchTagValuesResponse {
         tag_values: values.into_iter().map(|value| value.value).collect(),
         metrics: Some(progress.into()),
@@ -69,231 +70,261 @@ pub(in super::super) async fn values(
     Ok((values, progress.partial))
 }
 
-/// Values of an attribute as TraceQL names it, and whether something could not be reached.
-pub(in super::super) async fn typed_values(
+/// Returns the typed values of an attribute given by its TraceQL name, and whether the result is partial.
+pub(in super::super) async fn list_typed_tag_values(
     api: &TempoApi,
-    call: &Call,
+    call: &TempoCall,
     name: &str,
-) -> Result<(SearchTagValuesV2Response, bool), ApiError> {
-    let (tag_values, progress) = found(api, call, &parse_attribute(name)?).await?;
+) -> Result<(SearchTagValuesV2Response, bool), TempoApiError> {
+    let (tag_values, progress) = fetch_tag_values(api, call, &parse_attribute(name)?).await?;
     let metrics = Some(progress.into());
     Ok((SearchTagValuesV2Response { tag_values, metrics }, progress.partial))
 }
 
-/// The name of an attribute as it stands in a path, in front of `/values`.
+/// The path segments that hold the attribute name, which precedes `/values`.
 #[derive(Deserialize)]
-pub(in super::super) struct TagInPath {
+pub(in super::super) struct TagPathParams {
     tag: String,
-    /// What follows the first `/` of a name, with the end of the path
+    /// Everything after the first `/` in the name, including the trailing `/values`.
     rest: Option<String>,
 }
 
-impl TagInPath {
-    /// The name. Older Grafana encodes it twice; newer writes it as it is, with each `/` in it.
-    fn name(self, uri: &Uri) -> Result<String, ApiError> {
+impl TagPathParams {
+    /// Returns the decoded name. Older Grafana versions percent-encode it twice. Newer ones do not encode it, not even
+    /// a `/`.
+    fn into_name(self, uri: &Uri) -> Result<String, TempoApiError> {
         let name = match &self.rest {
             None => self.tag,
             Some(rest) => match rest.strip_suffix("/values") {
                 Some(rest) => format!("{}/{rest}", self.tag),
-                None => return Err(not_served(uri)),
+                None => return Err(unsupported_endpoint_error(uri)),
             },
         };
         Ok(percent_decode_str(&name).decode_utf8_lossy().into_owned())
     }
 }
 
-/// The spans that the parameter `q` tells, or more. People are still writing it: what is no query yet says nothing, and neither do
-/// conditions on the attribute whose values are `asked` for. Grafana closes each quote at once, so that it is compared with `""`.
-pub(super) fn wanted_spans(call: &Call, asked: Option<&Attribute>) -> Filter {
+/// Returns a filter for a superset of the spans that the `q` parameter selects. The user is still typing the query, so
+/// one that does not parse is ignored. So are conditions on `target`, the attribute whose values are requested: Grafana
+/// auto-closes quotes, so that attribute would be compared with `""`.
+pub(super) fn suggestion_filter(call: &TempoCall, target: Option<&TraceQlAttribute>) -> SpanFilter {
     let query = call.params.get("q").and_then(|query| parse_unfinished(query).ok());
-    let spans = query.and_then(|query| {
-        let query = match asked {
-            Some(asked) => query.with_conditions(&|condition| without(condition, asked)),
+    let filter = query.and_then(|query| {
+        let query = match target {
+            Some(target) => query.map_conditions(&|condition| strip_conditions_on(condition, target)),
             None => query,
         };
-        Search::spans_of(&query).ok()
+        TraceQlSearch::candidates_for_query(&query).ok()
     });
-    spans.unwrap_or(Filter::All)
+    filter.unwrap_or(SpanFilter::All)
 }
 
-/// A condition without those parts that ask for an attribute.
-fn without(condition: &Field, asked: &Attribute) -> Field {
-    let anything = Field::Value(Constant::Bool(true));
+/// Returns `condition` without the parts that refer to `target`.
+fn strip_conditions_on(condition: &FieldExpr, target: &TraceQlAttribute) -> FieldExpr {
+    let match_all = FieldExpr::Value(TraceQlLiteral::Bool(true));
     match condition {
-        Field::All(parts) => {
-            let parts = parts.iter().map(|part| without(part, asked));
-            let mut parts: Vec<Field> = parts.filter(|part| *part != anything).collect();
+        FieldExpr::All(parts) => {
+            let parts = parts.iter().map(|part| strip_conditions_on(part, target));
+            let mut parts: Vec<FieldExpr> = parts.filter(|part| *part != match_all).collect();
             match parts.len() {
-                0 => anything,
+                0 => match_all,
                 1 => parts.remove(0),
-                _ => Field::All(parts),
+                _ => FieldExpr::All(parts),
             }
         }
-        Field::Any(parts) => Field::Any(parts.iter().map(|part| without(part, asked)).collect()),
+        FieldExpr::Any(parts) => FieldExpr::Any(parts.iter().map(|part| strip_conditions_on(part, target)).collect()),
         other => {
-            let mut is_asked = false;
-            other.each_attribute(&mut |named| is_asked |= named.may_be(asked));
-            if is_asked { anything } else { other.clone() }
+            let mut refers_to_target = false;
+            other.for_each_attribute(&mut |attribute| refers_to_target |= attribute.may_alias(target));
+            if refers_to_target { match_all } else { other.clone() }
         }
     }
 }
 
-async fn found(api: &TempoApi, call: &Call, attribute: &Attribute) -> Result<(Vec<TagValue>, Progress), ApiError> {
+async fn fetch_tag_values(
+    api: &TempoApi,
+    call: &TempoCall,
+    attribute: &TraceQlAttribute,
+) -> Result<(Vec<TagValue>, TempoQueryProgress), TempoApiError> {
     let limit = call.limit(DEFAULT_LIMIT)?;
-    let (mut counts, mut progress) = (HashMap::new(), Progress::whole(ScanStats::default(), false));
-    let wanted = wanted_spans(call, Some(attribute));
-    if wanted == Filter::All
+    let (mut counts, mut progress) = (
+        HashMap::new(),
+        TempoQueryProgress::complete(ScanStats::default(), false),
+    );
+    let span_filter = suggestion_filter(call, Some(attribute));
+    if span_filter == SpanFilter::All
         && !call.params.has("start")
-        && let Some((names, partial)) = in_catalogue(api, call, attribute).await?
+        && let Some((names, partial)) = fetch_catalog_names(api, call, attribute).await?
     {
         let names = names.iter().filter(|name| !name.is_empty()).take(limit);
         let names = names.map(|name| tag_value("string", name.to_string()));
-        return Ok((names.collect(), Progress::whole(ScanStats::default(), partial)));
+        return Ok((
+            names.collect(),
+            TempoQueryProgress::complete(ScanStats::default(), partial),
+        ));
     }
-    // A small limit selects the most frequent values, which takes more than the first few that are found.
-    let enough = limit.max(DEFAULT_LIMIT);
-    for (column, of) in columns(attribute) {
+    // Even with a small limit, the most frequent values must be returned, so more than the first few values have to be
+    // counted.
+    let enough_groups = limit.max(DEFAULT_LIMIT);
+    for (column, column_filter) in value_columns(attribute) {
         let query = AggregateQuery {
             by: vec![GroupKey {
                 column: column.clone(),
                 bucket: None,
             }],
-            functions: vec![Function {
+            functions: vec![AggregateFunction {
                 kind: FunctionKind::Count,
                 columns: Vec::new(),
                 condition: None,
             }],
         };
-        let filter = wanted.clone().and(of).and(Filter::Test(column, Predicate::Exists));
-        let plan = call.recent_plan(filter, Shape::Aggregate(query))?;
-        let whole = call
-            .ask_with_hint(api, plan, move |query| query.set_enough_groups(enough))
+        let filter = span_filter
+            .clone()
+            .and(column_filter)
+            .and(SpanFilter::Test(column, Predicate::Exists));
+        let plan = call.recent_plan(filter, QueryShape::Aggregate(query))?;
+        let output = call
+            .run_plan_with_hint(api, plan, move |query| query.set_enough_groups(enough_groups))
             .await?;
-        progress.partial |= whole.partial.is_set();
-        if let Answer::Groups { groups, stats } = whole.answer {
+        progress.partial |= output.partial.is_set();
+        if let QueryResult::Groups { groups, stats } = output.result {
             progress.stats.add(&stats);
-            count(&groups, &mut counts);
+            add_value_counts(&groups, &mut counts);
         }
     }
     let mut values: Vec<((&'static str, String), u64)> = counts.into_iter().collect();
-    values.sort_unstable_by(|(a, of_a), (b, of_b)| (Reverse(of_a), a).cmp(&(Reverse(of_b), b)));
-    let found = values
+    values.sort_unstable_by(|(a, count_a), (b, count_b)| (Reverse(count_a), a).cmp(&(Reverse(count_b), b)));
+    let tag_values = values
         .into_iter()
-        .map(|((type_of, value), _)| tag_value(type_of, value));
-    Ok((keywords(attribute).chain(found.take(limit)).collect(), progress))
+        .map(|((value_type, value), _)| tag_value(value_type, value));
+    Ok((
+        keyword_values(attribute).chain(tag_values.take(limit)).collect(),
+        progress,
+    ))
 }
 
-/// The names of services and of spans, if they are asked for: the catalogue has them.
-async fn in_catalogue(
+/// Returns service names or span names from the catalog, and whether the result is partial. Returns `None` for other
+/// attributes.
+async fn fetch_catalog_names(
     api: &TempoApi,
-    call: &Call,
-    attribute: &Attribute,
-) -> Result<Option<(BTreeSet<Arc<str>>, bool)>, ApiError> {
-    let of_spans = matches!(attribute.name, Name::Intrinsic(Intrinsic::Name, _)) && !attribute.of_parent;
-    if !of_spans && *attribute != Attribute::service() {
+    call: &TempoCall,
+    attribute: &TraceQlAttribute,
+) -> Result<Option<(BTreeSet<Arc<str>>, bool)>, TempoApiError> {
+    let is_span_name =
+        matches!(attribute.name, AttributeName::Intrinsic(IntrinsicField::Name, _)) && !attribute.on_parent;
+    if !is_span_name && *attribute != TraceQlAttribute::service() {
         return Ok(None);
     }
-    let asking = call.begin(api).await?;
-    let plan = |question| Plan::catalogue(call.tenant, question);
-    let Answer::Services(services) = asking.ask(plan(CatalogueQuery::Services)).await? else {
-        return Err(ApiError::unexpected());
+    let session = call.begin_session(api).await?;
+    let plan = |query| QueryPlan::catalog(call.tenant, query);
+    let QueryResult::Services(services) = session.run_plan(plan(CatalogQuery::Services)).await? else {
+        return Err(TempoApiError::unexpected());
     };
     let mut names = BTreeSet::new();
-    if !of_spans {
+    if !is_span_name {
         names = services;
-    } else if services.len() > MAX_SERVICES {
-        asking.end();
+    } else if services.len() > MAX_CATALOG_SERVICES {
+        session.finish();
         return Ok(None);
     } else {
         for service in services {
             let kind = None;
-            let found = asking.ask(plan(CatalogueQuery::Operations { service, kind })).await?;
-            if let Answer::Operations(found) = found {
+            let found = session
+                .run_plan(plan(CatalogQuery::Operations { service, kind }))
+                .await?;
+            if let QueryResult::Operations(found) = found {
                 names.extend(found.into_iter().map(|operation| operation.name));
             }
         }
     }
-    let partial = asking.is_partial();
-    asking.end();
+    let partial = session.is_partial();
+    session.finish();
     Ok(Some((names, partial)))
 }
 
-fn tag_value(type_of: &str, value: String) -> TagValue {
-    let r#type = type_of.to_owned();
+fn tag_value(value_type: &str, value: String) -> TagValue {
+    let r#type = value_type.to_owned();
     TagValue { r#type, value }
 }
 
-/// The words that are values of an intrinsic field.
-fn keywords(attribute: &Attribute) -> impl Iterator<Item = TagValue> + use<> {
+/// Returns the keywords that are valid values of `status` or `kind`.
+fn keyword_values(attribute: &TraceQlAttribute) -> impl Iterator<Item = TagValue> + use<> {
     let words: &[&str] = match attribute.name {
-        Name::Intrinsic(Intrinsic::Status, _) => &["error", "ok", "unset"],
-        Name::Intrinsic(Intrinsic::Kind, _) => &["server", "client", "internal", "producer", "consumer", "unspecified"],
+        AttributeName::Intrinsic(IntrinsicField::Status, _) => &["error", "ok", "unset"],
+        AttributeName::Intrinsic(IntrinsicField::Kind, _) => {
+            &["server", "client", "internal", "producer", "consumer", "unspecified"]
+        }
         _ => &[],
     };
     words.iter().map(|word| tag_value("keyword", (*word).to_owned()))
 }
 
-/// Where the values lie, and which spans count. Nothing is suggested where nearly each span has a value of its own.
-fn columns(attribute: &Attribute) -> Vec<(Column, Filter)> {
-    let all = |column| vec![(column, Filter::All)];
+/// Returns the columns that hold the attribute's values, each with a filter for the spans to count. Returns none for
+/// fields whose value is unique to almost every span.
+fn value_columns(attribute: &TraceQlAttribute) -> Vec<(Column, SpanFilter)> {
+    let all = |column| vec![(column, SpanFilter::All)];
     let event = |field: EventField| {
-        let of = |index| Column::Event {
+        let column_at = |index| Column::Event {
             field: field.clone(),
             index: Some(index),
         };
-        (0..ITEMS).map(|index| (of(index), Filter::All)).collect()
+        (0..MAX_EVENTS_OR_LINKS)
+            .map(|index| (column_at(index), SpanFilter::All))
+            .collect()
     };
     let root = |column| {
-        let parent = Filter::Test(Column::Field(SpanField::ParentSpanId), Predicate::Exists);
+        let parent = SpanFilter::Test(Column::Field(SpanField::ParentSpanId), Predicate::Exists);
         vec![(column, !parent)]
     };
     match &attribute.name {
-        Name::Key(Scope::Any, key) => [Column::span(key.clone()), Column::resource(key.clone())]
-            .map(|column| (column, Filter::All))
+        AttributeName::Key(AttributeScope::Any, key) => [Column::span(key.clone()), Column::resource(key.clone())]
+            .map(|column| (column, SpanFilter::All))
             .to_vec(),
-        Name::Key(Scope::Span, key) => all(Column::span(key.clone())),
-        Name::Key(Scope::Resource, key) => all(Column::resource(key.clone())),
-        Name::Key(Scope::Instrumentation, key) => all(Column::scope(key.clone())),
-        Name::Key(Scope::Event, key) => event(EventField::Attr(key.clone())),
-        Name::Key(Scope::Link, key) => {
-            let of = |index| Column::Link {
+        AttributeName::Key(AttributeScope::Span, key) => all(Column::span(key.clone())),
+        AttributeName::Key(AttributeScope::Resource, key) => all(Column::resource(key.clone())),
+        AttributeName::Key(AttributeScope::Instrumentation, key) => all(Column::scope(key.clone())),
+        AttributeName::Key(AttributeScope::Event, key) => event(EventField::Attr(key.clone())),
+        AttributeName::Key(AttributeScope::Link, key) => {
+            let column_at = |index| Column::Link {
                 field: LinkField::Attr(key.clone()),
                 index: Some(index),
             };
-            (0..ITEMS).map(|index| (of(index), Filter::All)).collect()
+            (0..MAX_EVENTS_OR_LINKS)
+                .map(|index| (column_at(index), SpanFilter::All))
+                .collect()
         }
-        Name::Intrinsic(intrinsic, _) => match intrinsic {
-            Intrinsic::Name => all(Column::Field(SpanField::Name)),
-            Intrinsic::StatusMessage => all(Column::Field(SpanField::StatusMessage)),
-            Intrinsic::InstrumentationName => all(Column::Field(SpanField::ScopeName)),
-            Intrinsic::InstrumentationVersion => all(Column::Field(SpanField::ScopeVersion)),
-            Intrinsic::EventName => event(EventField::Name),
-            Intrinsic::RootName => root(Column::Field(SpanField::Name)),
-            Intrinsic::RootService => root(Column::service()),
-            Intrinsic::GenAi(field) if !field.is_number() => all(field.column()),
+        AttributeName::Intrinsic(intrinsic, _) => match intrinsic {
+            IntrinsicField::Name => all(Column::Field(SpanField::Name)),
+            IntrinsicField::StatusMessage => all(Column::Field(SpanField::StatusMessage)),
+            IntrinsicField::InstrumentationName => all(Column::Field(SpanField::ScopeName)),
+            IntrinsicField::InstrumentationVersion => all(Column::Field(SpanField::ScopeVersion)),
+            IntrinsicField::EventName => event(EventField::Name),
+            IntrinsicField::RootName => root(Column::Field(SpanField::Name)),
+            IntrinsicField::RootService => root(Column::service()),
+            IntrinsicField::GenAi(field) if !field.is_number() => all(field.column()),
             _ => Vec::new(),
         },
     }
 }
 
-/// Adds the spans of each value. Items of lists are values of their own.
-fn count(groups: &Groups, counts: &mut HashMap<(&'static str, String), u64>) {
+/// Adds the span count of each value to `counts`. Each array element counts as a separate value.
+fn add_value_counts(groups: &AggregateGroups, counts: &mut HashMap<(&'static str, String), u64>) {
     let Some(StateList::Count(spans)) = groups.states(0) else {
         return;
     };
-    let mut add = |type_of, value: String, spans: u64| *counts.entry((type_of, value)).or_default() += spans;
+    let mut add = |value_type, value: String, spans: u64| *counts.entry((value_type, value)).or_default() += spans;
     for (group, spans) in spans.iter().enumerate() {
         let spans = spans.get();
         match groups.key(group).next() {
-            None | Some(KeyValue::Nothing) => {}
-            Some(KeyValue::Text(text)) => add("string", text.to_owned(), spans),
-            Some(value @ KeyValue::Int(_)) => add("int", value.text().into_owned(), spans),
-            Some(value @ KeyValue::Double(_)) => add("float", value.text().into_owned(), spans),
-            Some(value @ KeyValue::Bool(_)) => add("bool", value.text().into_owned(), spans),
-            Some(value @ (KeyValue::TraceId(_) | KeyValue::SpanId(_))) => {
+            None | Some(GroupKeyValue::Missing) => {}
+            Some(GroupKeyValue::Text(text)) => add("string", text.to_owned(), spans),
+            Some(value @ GroupKeyValue::Int(_)) => add("int", value.text().into_owned(), spans),
+            Some(value @ GroupKeyValue::Double(_)) => add("float", value.text().into_owned(), spans),
+            Some(value @ GroupKeyValue::Bool(_)) => add("bool", value.text().into_owned(), spans),
+            Some(value @ (GroupKeyValue::TraceId(_) | GroupKeyValue::SpanId(_))) => {
                 add("string", value.text().into_owned(), spans)
             }
-            Some(KeyValue::Shown(text)) => match serde_json::from_str(text) {
+            Some(GroupKeyValue::Formatted(text)) => match serde_json::from_str(text) {
                 Ok(Value::Array(items)) => items.into_iter().for_each(|item| match item {
                     Value::String(text) => add("string", text, spans),
                     Value::Bool(value) => add("bool", value.to_string(), spans),

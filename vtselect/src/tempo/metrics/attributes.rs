@@ -1,92 +1,92 @@
-//! Attributes of TraceQL as columns of storage, and as labels of series.
+//! Maps TraceQL attributes to storage columns and to series labels.
 
-use super::super::plan::value;
-use super::super::traceql::ast::Field;
-use super::super::traceql::attribute::{Attribute, Intrinsic, Name, Scope};
-use super::super::traceql::{Type, kind_name, status_name};
-use super::series::LabelValue;
+use super::super::plan::compile_value;
+use super::super::traceql::ast::FieldExpr;
+use super::super::traceql::attribute::{AttributeName, AttributeScope, IntrinsicField, TraceQlAttribute};
+use super::super::traceql::{TraceQlType, kind_name, status_name};
+use super::series::SeriesLabelValue;
 use crate::go::duration;
-use common::query::{AttrLevel, Column, EventField, Expr, KeyValue, LinkField, SpanField};
+use common::query::{AttrLevel, Column, EventField, GroupKeyValue, LinkField, SpanExpr, SpanField};
 use common::span::{SpanKind, StatusCode};
 
-/// What a span has of an attribute.
-pub(super) fn expr_of(attribute: &Attribute) -> Expr {
-    value(&Field::Attribute(attribute.clone()))
+/// Returns the expression that evaluates to a span's value of `attribute`.
+pub(super) fn attribute_to_expr(attribute: &TraceQlAttribute) -> SpanExpr {
+    compile_value(&FieldExpr::Attribute(attribute.clone()))
 }
 
-/// The columns of an attribute, of which the first that has a value counts. `None` where the trace must be known, or where a span
-/// may have several values.
-pub(super) fn columns_of(attribute: &Attribute) -> Option<Vec<Column>> {
-    let single = |expr| match expr {
-        Expr::Column(column @ (Column::Field(_) | Column::Attr { .. } | Column::Computed(_))) => Some(column),
+/// Returns the columns of an attribute. The first one that has a value is used. Returns `None` if the attribute depends
+/// on the whole trace, or if a span can have several values.
+pub(super) fn attribute_to_columns(attribute: &TraceQlAttribute) -> Option<Vec<Column>> {
+    let single_valued = |expr| match expr {
+        SpanExpr::Column(column @ (Column::Field(_) | Column::Attr { .. } | Column::Computed(_))) => Some(column),
         _ => None,
     };
-    match expr_of(attribute) {
-        Expr::First(parts) => parts.into_iter().map(single).collect(),
-        expr => single(expr).map(|column| vec![column]),
+    match attribute_to_expr(attribute) {
+        SpanExpr::First(parts) => parts.into_iter().map(single_valued).collect(),
+        expr => single_valued(expr).map(|column| vec![column]),
     }
 }
 
-/// Whether a span lacks the attribute, if storage tells its value so.
-pub(super) fn is_missing(attribute: &Attribute, value: KeyValue<'_>) -> bool {
-    value == KeyValue::Nothing && !is_always_there(attribute)
+/// Returns true if the group key `value` means that the span does not have the attribute.
+pub(super) fn is_missing(attribute: &TraceQlAttribute, value: GroupKeyValue<'_>) -> bool {
+    value == GroupKeyValue::Missing && !is_always_present(attribute)
 }
 
-/// A value of an attribute as a label has it: statuses, kinds and durations are texts, as people write them.
-pub(super) fn label_value(attribute: &Attribute, value: KeyValue<'_>) -> LabelValue {
+/// Converts an attribute value to a label value. Statuses, kinds and durations become human-readable strings.
+pub(super) fn label_value(attribute: &TraceQlAttribute, value: GroupKeyValue<'_>) -> SeriesLabelValue {
     if is_missing(attribute, value) {
-        return LabelValue::nil();
+        return SeriesLabelValue::nil();
     }
     let number = match value {
-        KeyValue::Int(number) => number,
+        GroupKeyValue::Int(number) => number,
         _ => 0,
     };
     let code = i32::try_from(number).unwrap_or_default();
-    match (attribute.type_of(), value) {
-        (Type::Status, _) => LabelValue::Text(status_name(StatusCode(code)).into()),
-        (Type::Kind, _) => LabelValue::Text(kind_name(SpanKind(code)).into()),
-        (Type::Duration, _) => LabelValue::Text(duration::format(number).into()),
-        (_, KeyValue::Int(number)) => LabelValue::Int(number),
-        (_, KeyValue::Double(number)) => LabelValue::Double(number),
-        (_, KeyValue::Bool(value)) => LabelValue::Bool(value),
-        // The text of an empty one is for people.
-        (_, KeyValue::Nothing | KeyValue::Text("")) => LabelValue::Text("".into()),
-        (_, value) => LabelValue::Text(value.text().into()),
+    match (attribute.static_type(), value) {
+        (TraceQlType::Status, _) => SeriesLabelValue::Str(status_name(StatusCode(code)).into()),
+        (TraceQlType::Kind, _) => SeriesLabelValue::Str(kind_name(SpanKind(code)).into()),
+        (TraceQlType::Duration, _) => SeriesLabelValue::Str(duration::format(number).into()),
+        (_, GroupKeyValue::Int(number)) => SeriesLabelValue::Int(number),
+        (_, GroupKeyValue::Double(number)) => SeriesLabelValue::Double(number),
+        (_, GroupKeyValue::Bool(value)) => SeriesLabelValue::Bool(value),
+        // The string form of an empty key is meant for display, so it is not used here.
+        (_, GroupKeyValue::Missing | GroupKeyValue::Text("")) => SeriesLabelValue::Str("".into()),
+        (_, value) => SeriesLabelValue::Str(value.text().into()),
     }
 }
 
-/// Fields that each span has: storage tells their zeros and empty texts as nothing.
-fn is_always_there(attribute: &Attribute) -> bool {
-    use Intrinsic::{Duration, InstrumentationName, InstrumentationVersion, Kind, Status, StatusMessage};
-    let Name::Intrinsic(intrinsic, _) = attribute.name else {
+/// Returns true for fields that every span has. Storage reports their zeros and empty strings as missing values.
+fn is_always_present(attribute: &TraceQlAttribute) -> bool {
+    use IntrinsicField::{Duration, InstrumentationName, InstrumentationVersion, Kind, Status, StatusMessage};
+    let AttributeName::Intrinsic(intrinsic, _) = attribute.name else {
         return false;
     };
-    let is_there = matches!(
+    let is_present = matches!(
         intrinsic,
-        Duration | Kind | Status | StatusMessage | InstrumentationName | InstrumentationVersion | Intrinsic::Name
+        Duration | Kind | Status | StatusMessage | InstrumentationName | InstrumentationVersion | IntrinsicField::Name
     );
-    is_there && !attribute.of_parent
+    is_present && !attribute.on_parent
 }
 
-/// How TraceQL names a column that `compare()` looks at.
-pub(crate) fn attribute_of(column: &Column) -> Attribute {
+/// Returns the TraceQL attribute for a column that `compare()` examines.
+pub(crate) fn column_to_attribute(column: &Column) -> TraceQlAttribute {
     let field = match column {
         Column::Attr { level, key } => {
             let scope = match level {
-                AttrLevel::Resource => Scope::Resource,
-                AttrLevel::Scope => Scope::Instrumentation,
-                AttrLevel::Span => Scope::Span,
+                AttrLevel::Resource => AttributeScope::Resource,
+                AttrLevel::Scope => AttributeScope::Instrumentation,
+                AttrLevel::Span => AttributeScope::Span,
             };
-            return Name::Key(scope, key.clone()).into();
+            return AttributeName::Key(scope, key.clone()).into();
         }
         Column::Event {
             field: EventField::Attr(key),
             ..
-        } => return Name::Key(Scope::Event, key.clone()).into(),
+        } => return AttributeName::Key(AttributeScope::Event, key.clone()).into(),
         Column::Link {
             field: LinkField::Attr(key),
             ..
-        } => return Name::Key(Scope::Link, key.clone()).into(),
+        } => return AttributeName::Key(AttributeScope::Link, key.clone()).into(),
         Column::Computed(column) => column.name(),
         Column::Event { .. } => "event:name",
         Column::Field(SpanField::Kind) => "kind",
@@ -96,5 +96,5 @@ pub(crate) fn attribute_of(column: &Column) -> Attribute {
         Column::Field(SpanField::ScopeVersion) => "instrumentation:version",
         Column::Field(_) | Column::Link { .. } => "name",
     };
-    Attribute::intrinsic(field).unwrap_or_else(|| Attribute::unscoped(field))
+    TraceQlAttribute::intrinsic(field).unwrap_or_else(|| TraceQlAttribute::unscoped(field))
 }

@@ -1,118 +1,133 @@
-//! What is computed of numbers over time: the best of them, comparisons with a number, and math between queries.
+//! Operations on computed series: `topk` and `bottomk`, comparisons with a number, and arithmetic between queries.
 
-use super::super::traceql::arithmetic_sign;
-use super::super::traceql::ast::Metrics;
-use super::series::{Exemplar, Label, LabelValue, NAME, Series};
+use super::super::traceql::arithmetic_symbol;
+use super::super::traceql::ast::MetricsExpr;
+use super::series::{NAME_LABEL, SeriesExemplar, SeriesLabel, SeriesLabelValue, TraceQlSeries};
 use common::contract::QueryError;
-use common::query::Arithmetic;
-use common::schedule::give_way;
+use common::query::ArithmeticOp;
+use common::schedule::maybe_yield;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-/// One side of an operator.
-enum Operand {
-    Series(Vec<Series>),
+/// One operand of a binary operator.
+enum MetricsOperand {
+    Series(Vec<TraceQlSeries>),
     Number(f64),
 }
 
-/// The series of a query, made of those of its functions over time in their order.
+/// Evaluates `metrics`. `functions` yields the series of each metrics function, in query order.
 ///
 /// # Errors
-/// Once the query is cancelled or late.
-pub(super) fn combined(
-    metrics: &Metrics,
-    mut functions: impl Iterator<Item = Vec<Series>>,
-) -> Result<Vec<Series>, QueryError> {
-    match operand(metrics, &mut functions)? {
-        Operand::Series(series) => Ok(series),
-        // The parser lets no query through that is only a number.
-        Operand::Number(_) => Ok(Vec::new()),
+/// Fails if the query is canceled or times out.
+pub(super) fn combine_series(
+    metrics: &MetricsExpr,
+    mut functions: impl Iterator<Item = Vec<TraceQlSeries>>,
+) -> Result<Vec<TraceQlSeries>, QueryError> {
+    match evaluate_operand(metrics, &mut functions)? {
+        MetricsOperand::Series(series) => Ok(series),
+        // The parser rejects a query that is only a number.
+        MetricsOperand::Number(_) => Ok(Vec::new()),
     }
 }
 
-fn operand(metrics: &Metrics, functions: &mut dyn Iterator<Item = Vec<Series>>) -> Result<Operand, QueryError> {
+fn evaluate_operand(
+    metrics: &MetricsExpr,
+    functions: &mut dyn Iterator<Item = Vec<TraceQlSeries>>,
+) -> Result<MetricsOperand, QueryError> {
     Ok(match metrics {
-        Metrics::Of { .. } => Operand::Series(functions.next().unwrap_or_default()),
-        Metrics::Number(number) => Operand::Number(*number),
-        Metrics::Where(of, how, number) => {
-            let Operand::Series(mut series) = operand(of, functions)? else {
-                return Ok(Operand::Series(Vec::new()));
+        MetricsExpr::Function { .. } => MetricsOperand::Series(functions.next().unwrap_or_default()),
+        MetricsExpr::Number(number) => MetricsOperand::Number(*number),
+        MetricsExpr::Filter(input, op, number) => {
+            let MetricsOperand::Series(mut series) = evaluate_operand(input, functions)? else {
+                return Ok(MetricsOperand::Series(Vec::new()));
             };
             for series in &mut series {
-                give_way()?;
-                series.retain(*how, *number);
+                maybe_yield()?;
+                series.retain(*op, *number);
             }
             series.retain(|series| !series.is_empty());
-            Operand::Series(series)
+            MetricsOperand::Series(series)
         }
-        Metrics::Ranked { of, highest, count } => {
-            let Operand::Series(mut series) = operand(of, functions)? else {
-                return Ok(Operand::Series(Vec::new()));
+        MetricsExpr::Ranked { input, highest, count } => {
+            let MetricsOperand::Series(mut series) = evaluate_operand(input, functions)? else {
+                return Ok(MetricsOperand::Series(Vec::new()));
             };
             let count = usize::try_from(*count).unwrap_or(usize::MAX);
-            rank(&mut series, *highest, count)?;
-            Operand::Series(series)
+            retain_ranked(&mut series, *highest, count)?;
+            MetricsOperand::Series(series)
         }
-        Metrics::Math(how, sides) => {
-            let (left, right) = (operand(&sides.0, functions)?, operand(&sides.1, functions)?);
+        MetricsExpr::Math(op, sides) => {
+            let (left, right) = (
+                evaluate_operand(&sides.0, functions)?,
+                evaluate_operand(&sides.1, functions)?,
+            );
             match (left, right) {
-                (Operand::Number(a), Operand::Number(b)) => Operand::Number(compute(*how, a, b)),
-                (Operand::Series(series), Operand::Number(b)) => each(series, |a| compute(*how, a, b))?,
-                (Operand::Number(a), Operand::Series(series)) => each(series, |b| compute(*how, a, b))?,
-                (Operand::Series(left), Operand::Series(right)) => Operand::Series(joined(*how, left, right)?),
+                (MetricsOperand::Number(a), MetricsOperand::Number(b)) => {
+                    MetricsOperand::Number(apply_arithmetic(*op, a, b))
+                }
+                (MetricsOperand::Series(series), MetricsOperand::Number(b)) => {
+                    map_values(series, |a| apply_arithmetic(*op, a, b))?
+                }
+                (MetricsOperand::Number(a), MetricsOperand::Series(series)) => {
+                    map_values(series, |b| apply_arithmetic(*op, a, b))?
+                }
+                (MetricsOperand::Series(left), MetricsOperand::Series(right)) => {
+                    MetricsOperand::Series(join_series(*op, left, right)?)
+                }
             }
         }
     })
 }
 
-fn each(mut series: Vec<Series>, compute: impl Fn(f64) -> f64) -> Result<Operand, QueryError> {
-    for of in &mut series {
-        give_way()?;
-        of.values.iter_mut().for_each(|value| *value = compute(*value));
-        of.exemplars.iter_mut().for_each(|exemplar| exemplar.value = None);
+fn map_values(mut series: Vec<TraceQlSeries>, transform: impl Fn(f64) -> f64) -> Result<MetricsOperand, QueryError> {
+    for item in &mut series {
+        maybe_yield()?;
+        item.values.iter_mut().for_each(|value| *value = transform(*value));
+        item.exemplars.iter_mut().for_each(|exemplar| exemplar.value = None);
     }
     series.retain(|series| !series.is_empty());
-    Ok(Operand::Series(series))
+    Ok(MetricsOperand::Series(series))
 }
 
-/// Division by zero gives no number.
-fn compute(how: Arithmetic, a: f64, b: f64) -> f64 {
-    match how {
-        Arithmetic::Add => a + b,
-        Arithmetic::Subtract => a - b,
-        Arithmetic::Multiply => a * b,
-        Arithmetic::Divide if b != 0.0 => a / b,
-        // The parser refuses the others.
-        Arithmetic::Divide | Arithmetic::Remainder | Arithmetic::Power => f64::NAN,
+/// Applies `op`. Division by zero yields NaN.
+fn apply_arithmetic(op: ArithmeticOp, a: f64, b: f64) -> f64 {
+    match op {
+        ArithmeticOp::Add => a + b,
+        ArithmeticOp::Subtract => a - b,
+        ArithmeticOp::Multiply => a * b,
+        ArithmeticOp::Divide if b != 0.0 => a / b,
+        // The parser rejects `%` and `^`.
+        ArithmeticOp::Divide | ArithmeticOp::Remainder | ArithmeticOp::Power => f64::NAN,
     }
 }
 
-/// Keeps the highest or lowest numbers of each interval. Of equal ones, the highest is that of the series whose labels come first.
-fn rank(series: &mut Vec<Series>, highest: bool, count: usize) -> Result<(), QueryError> {
+/// Keeps the `count` highest or lowest values of each interval. In a tie, the series whose labels sort first ranks
+/// highest.
+fn retain_ranked(series: &mut Vec<TraceQlSeries>, highest: bool, count: usize) -> Result<(), QueryError> {
     let length = series
         .iter()
         .map(|series| series.values.len())
         .max()
         .unwrap_or_default();
-    let mut places: Vec<usize> = (0..series.len()).collect();
-    places.sort_by(|a, b| {
-        let labels = |place: &usize| series.get(*place).map(|series| &series.labels);
+    let mut indices: Vec<usize> = (0..series.len()).collect();
+    indices.sort_by(|a, b| {
+        let labels = |index: &usize| series.get(*index).map(|series| &series.labels);
         labels(a).cmp(&labels(b))
     });
     for interval in 0..length {
-        give_way()?;
-        let value = |place: usize| series.get(place).and_then(|series| series.value(interval));
-        let mut ranked: Vec<(f64, usize, usize)> = places
+        maybe_yield()?;
+        let value = |index: usize| series.get(index).and_then(|series| series.value(interval));
+        let mut ranked: Vec<(f64, usize, usize)> = indices
             .iter()
             .enumerate()
-            .filter_map(|(order, place)| Some((value(*place)?, order, *place)))
+            .filter_map(|(order, index)| Some((value(*index)?, order, *index)))
             .collect();
         ranked.sort_by(|(a, first, _), (b, second, _)| {
             let order = b.total_cmp(a).then(first.cmp(second));
             if highest { order } else { order.reverse() }
         });
-        for (_, _, place) in ranked.into_iter().skip(count) {
-            if let Some(value) = series.get_mut(place).and_then(|series| series.values.get_mut(interval)) {
+        for (_, _, index) in ranked.into_iter().skip(count) {
+            if let Some(value) = series.get_mut(index).and_then(|series| series.values.get_mut(interval)) {
                 *value = f64::NAN;
             }
         }
@@ -121,109 +136,118 @@ fn rank(series: &mut Vec<Series>, highest: bool, count: usize) -> Result<(), Que
     Ok(())
 }
 
-/// Computes series of equal labels with each other. One without labels goes with all of the other side.
-fn joined(how: Arithmetic, left: Vec<Series>, right: Vec<Series>) -> Result<Vec<Series>, QueryError> {
-    let by_labels = |series: Vec<Series>| -> BTreeMap<Vec<Label>, Series> {
-        let with_labels = |series: Series| {
-            let mut labels = series.identity();
-            // Each side may name them in an order of its own.
+/// Applies `op` to pairs of series with equal labels. A series without labels is paired with every series of the other
+/// side.
+fn join_series(
+    op: ArithmeticOp,
+    left: Vec<TraceQlSeries>,
+    right: Vec<TraceQlSeries>,
+) -> Result<Vec<TraceQlSeries>, QueryError> {
+    let by_labels = |series: Vec<TraceQlSeries>| -> BTreeMap<Vec<SeriesLabel>, TraceQlSeries> {
+        let with_labels = |series: TraceQlSeries| {
+            let mut labels = series.identifying_labels();
+            // The two sides may list their labels in different orders.
             labels.sort();
             (labels, series)
         };
         series.into_iter().map(with_labels).collect()
     };
     let (left, right) = (by_labels(left), by_labels(right));
-    let alone: &[Label] = &[];
-    let (left_alone, right_alone) = (left.get(alone), right.get(alone));
-    let wanted = if right_alone.is_some() { &left } else { &right };
-    let mut found = Vec::with_capacity(wanted.len());
-    for labels in wanted.keys() {
-        give_way()?;
-        let (own_left, own_right) = (left.get(labels), right.get(labels));
-        let (Some(a), Some(b)) = (own_left.or(left_alone), own_right.or(right_alone)) else {
+    let no_labels: &[SeriesLabel] = &[];
+    let (left_unlabeled, right_unlabeled) = (left.get(no_labels), right.get(no_labels));
+    let driving_side = if right_unlabeled.is_some() { &left } else { &right };
+    let mut joined = Vec::with_capacity(driving_side.len());
+    for labels in driving_side.keys() {
+        maybe_yield()?;
+        let (left_match, right_match) = (left.get(labels), right.get(labels));
+        let (Some(a), Some(b)) = (left_match.or(left_unlabeled), right_match.or(right_unlabeled)) else {
             continue;
         };
-        let values = a.values.iter().zip(&b.values).map(|(a, b)| compute(how, *a, *b));
-        let exemplars: Vec<&Exemplar> = match (own_left.is_some(), own_right.is_some()) {
+        let values = a
+            .values
+            .iter()
+            .zip(&b.values)
+            .map(|(a, b)| apply_arithmetic(op, *a, *b));
+        let exemplars: Vec<&SeriesExemplar> = match (left_match.is_some(), right_match.is_some()) {
             (true, false) => a.exemplars.iter().collect(),
             (false, true) => b.exemplars.iter().collect(),
             _ => a.exemplars.iter().chain(&b.exemplars).collect(),
         };
-        let exemplars = exemplars.into_iter().cloned().map(|exemplar| Exemplar {
+        let exemplars = exemplars.into_iter().cloned().map(|exemplar| SeriesExemplar {
             value: None,
             ..exemplar
         });
-        let series = Series {
-            labels: labels_of(how, a, b),
+        let series = TraceQlSeries {
+            labels: merge_labels(op, a, b),
             values: values.collect(),
             exemplars: exemplars.collect(),
         };
         if !series.is_empty() {
-            found.push(series);
+            joined.push(series);
         }
     }
-    found.sort_by(|a, b| a.labels.cmp(&b.labels));
-    Ok(found)
+    joined.sort_by(|a, b| a.labels.cmp(&b.labels));
+    Ok(joined)
 }
 
-/// The labels of both. Names of functions become one, if both sides have a name.
-fn labels_of(how: Arithmetic, a: &Series, b: &Series) -> Vec<Label> {
-    let name = |series: &Series| {
-        let found = series.labels.iter().find(|(name, _)| &**name == NAME);
+/// Returns the union of the labels of both series. If both have a function name, the names are combined into one.
+fn merge_labels(op: ArithmeticOp, a: &TraceQlSeries, b: &TraceQlSeries) -> Vec<SeriesLabel> {
+    let name = |series: &TraceQlSeries| {
+        let found = series.labels.iter().find(|(name, _)| &**name == NAME_LABEL);
         match found {
-            Some((_, LabelValue::Text(name))) => Some(name.clone()),
+            Some((_, SeriesLabelValue::Str(name))) => Some(name.clone()),
             _ => None,
         }
     };
-    let mut labels = a.identity();
-    for label in b.identity() {
-        if labels.iter().all(|(known, _)| *known != label.0) {
+    let mut labels = a.identifying_labels();
+    for label in b.identifying_labels() {
+        if labels.iter().all(|(existing, _)| *existing != label.0) {
             labels.push(label);
         }
     }
     if let (Some(a), Some(b)) = (name(a), name(b)) {
-        let name = format!("({a} {} {b})", arithmetic_sign(how));
-        labels.insert(0, (NAME.into(), LabelValue::Text(name.into())));
+        let name = format!("({a} {} {b})", arithmetic_symbol(op));
+        labels.insert(0, (NAME_LABEL.into(), SeriesLabelValue::Str(name.into())));
     }
     labels
 }
 
-/// The order of series in answers.
-pub(super) fn by_labels(a: &Series, b: &Series) -> Ordering {
+/// The sort order of series in responses.
+pub(super) fn cmp_by_labels(a: &TraceQlSeries, b: &TraceQlSeries) -> Ordering {
     a.labels.cmp(&b.labels)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::traceql::ast::Body;
+    use super::super::super::traceql::ast::TraceQlBody;
     use super::super::super::traceql::parse;
     use super::*;
     use common::contract::QueryContext;
     use common::ids::TenantId;
-    use common::schedule::WorkPool;
+    use common::schedule::QueryThreadPool;
 
     const NONE: f64 = f64::NAN;
 
-    fn series(labels: &[(&str, &str)], values: &[f64]) -> Series {
+    fn series(labels: &[(&str, &str)], values: &[f64]) -> TraceQlSeries {
         let labels = labels
             .iter()
-            .map(|(name, value)| ((*name).into(), LabelValue::Text((*value).into())));
-        Series::new(labels.collect(), values.to_vec())
+            .map(|(name, value)| ((*name).into(), SeriesLabelValue::Str((*value).into())));
+        TraceQlSeries::new(labels.collect(), values.to_vec())
     }
 
-    /// What a query makes of the series of its functions: labels and numbers as text.
-    fn made(query: &str, functions: Vec<Vec<Series>>) -> Vec<String> {
-        let Body::Metrics(metrics) = parse(query).unwrap().body else {
+    /// Evaluates `query` on the series of its functions, and formats the labels and values of each resulting series.
+    fn evaluate_to_strings(query: &str, functions: Vec<Vec<TraceQlSeries>>) -> Vec<String> {
+        let TraceQlBody::Metrics(metrics) = parse(query).unwrap().body else {
             panic!("{query}")
         };
-        let text = |series: Series| {
+        let text = |series: TraceQlSeries| {
             let labels = series.labels.iter().map(|(name, value)| match value {
-                LabelValue::Text(value) => format!("{name}={value}"),
+                SeriesLabelValue::Str(value) => format!("{name}={value}"),
                 other => format!("{name}={other:?}"),
             });
             format!("{} {:?}", labels.collect::<Vec<_>>().join(","), series.values)
         };
-        combined(&metrics, functions.into_iter())
+        combine_series(&metrics, functions.into_iter())
             .unwrap()
             .into_iter()
             .map(text)
@@ -231,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn the_best_of_each_interval_are_kept_and_others_leave_gaps() {
+    fn topk_and_bottomk_rank_per_interval_and_leave_gaps() {
         let all = || {
             vec![
                 series(&[("k", "b")], &[1.0, 5.0, 2.0]),
@@ -240,82 +264,88 @@ mod tests {
         };
         let query = |end: &str| format!("{{}} | rate() by (.k) {end}");
         assert_eq!(
-            made(&query("| topk(1)"), vec![all()]),
+            evaluate_to_strings(&query("| topk(1)"), vec![all()]),
             ["k=b [NaN, 5.0, 2.0]", "k=a [1.0, NaN, NaN]"]
         );
         assert_eq!(
-            made(&query("| bottomk(1)"), vec![all()]),
+            evaluate_to_strings(&query("| bottomk(1)"), vec![all()]),
             ["k=b [1.0, NaN, 2.0]", "k=a [NaN, 3.0, NaN]"]
         );
         assert_eq!(
-            made(&query("| topk(5) > 2"), vec![all()]),
+            evaluate_to_strings(&query("| topk(5) > 2"), vec![all()]),
             ["k=b [NaN, 5.0, NaN]", "k=a [NaN, 3.0, NaN]"]
         );
-        assert_eq!(made(&query("> 4"), vec![all()]), ["k=b [NaN, 5.0, NaN]"]);
+        assert_eq!(evaluate_to_strings(&query("> 4"), vec![all()]), ["k=b [NaN, 5.0, NaN]"]);
     }
 
     #[test]
-    fn series_are_computed_with_those_of_equal_labels() {
+    fn arithmetic_pairs_series_with_equal_labels() {
         let by_k = |a: f64| vec![series(&[("k", "a")], &[a, 0.0]), series(&[("k", "b")], &[a, a])];
-        let alone = |value: f64| vec![series(&[("__name__", "rate")], &[value, value])];
+        let unlabeled = |value: f64| vec![series(&[("__name__", "rate")], &[value, value])];
         let query = "({} | rate() by (.k)) / ({} | rate() by (.k))";
         assert_eq!(
-            made(query, vec![by_k(6.0), by_k(2.0)]),
+            evaluate_to_strings(query, vec![by_k(6.0), by_k(2.0)]),
             ["k=a [3.0, NaN]", "k=b [3.0, 3.0]"]
         );
         assert_eq!(
-            made(query, vec![by_k(6.0), by_k(6.0)[1..].to_vec()]),
+            evaluate_to_strings(query, vec![by_k(6.0), by_k(6.0)[1..].to_vec()]),
             ["k=b [1.0, 1.0]"]
         );
-        let of = |labels: [(&str, &str); 2], value: f64| vec![series(&labels, &[value])];
+        let labeled = |labels: [(&str, &str); 2], value: f64| vec![series(&labels, &[value])];
         let other_order = "({} | rate() by (.k, .l)) / ({} | rate() by (.l, .k))";
         assert_eq!(
-            made(
+            evaluate_to_strings(
                 other_order,
-                vec![of([("k", "a"), ("l", "b")], 6.0), of([("l", "b"), ("k", "a")], 2.0)]
+                vec![
+                    labeled([("k", "a"), ("l", "b")], 6.0),
+                    labeled([("l", "b"), ("k", "a")], 2.0)
+                ]
             ),
             ["k=a,l=b [3.0]"]
         );
         let share = "({} | rate() by (.k)) / ({} | rate())";
         assert_eq!(
-            made(share, vec![by_k(6.0), alone(2.0)]),
+            evaluate_to_strings(share, vec![by_k(6.0), unlabeled(2.0)]),
             ["k=a [3.0, 0.0]", "k=b [3.0, 3.0]"]
         );
         let rest = "({} | rate()) - ({} | rate() by (.k))";
         assert_eq!(
-            made(rest, vec![alone(2.0), by_k(6.0)]),
+            evaluate_to_strings(rest, vec![unlabeled(2.0), by_k(6.0)]),
             ["k=a [-4.0, 2.0]", "k=b [-4.0, -4.0]"]
         );
         let both = "({status = error} | rate()) / ({} | rate())";
         assert_eq!(
-            made(both, vec![alone(1.0), alone(4.0)]),
+            evaluate_to_strings(both, vec![unlabeled(1.0), unlabeled(4.0)]),
             ["__name__=(rate / rate) [0.25, 0.25]"]
         );
         let percent = "({} | rate()) * 100";
-        assert_eq!(made(percent, vec![alone(0.5)]), ["__name__=rate [50.0, 50.0]"]);
+        assert_eq!(
+            evaluate_to_strings(percent, vec![unlabeled(0.5)]),
+            ["__name__=rate [50.0, 50.0]"]
+        );
     }
 
     #[tokio::test]
-    async fn a_cancelled_query_is_computed_no_further() {
-        let pool = WorkPool::new("test", 1).unwrap();
+    async fn evaluation_stops_when_the_query_is_canceled() {
+        let pool = QueryThreadPool::new("test", 1).unwrap();
         for text in [
             "{} | rate() > 1",
             "{} | rate() | topk(1)",
             "({} | rate()) * 100",
             "({} | rate()) / ({} | rate())",
         ] {
-            let Body::Metrics(metrics) = parse(text).unwrap().body else {
+            let TraceQlBody::Metrics(metrics) = parse(text).unwrap().body else {
                 panic!("{text}")
             };
-            let query = QueryContext::unlimited();
-            let ended = query.clone();
+            let context = QueryContext::unlimited();
+            let worker_context = context.clone();
             let work = move || {
-                ended.cancel();
+                worker_context.cancel();
                 let functions = [6.0, 2.0].map(|value| vec![series(&[("k", "a")], &[value])]);
-                combined(&metrics, functions.into_iter())
+                combine_series(&metrics, functions.into_iter())
             };
-            let found = pool.done(TenantId::default(), &query, work).await.unwrap();
-            assert!(matches!(found, Err(QueryError::Cancelled)), "{text}: {found:?}");
+            let result = pool.execute(TenantId::default(), &context, work).await.unwrap();
+            assert!(matches!(result, Err(QueryError::Cancelled)), "{text}: {result:?}");
         }
     }
 }

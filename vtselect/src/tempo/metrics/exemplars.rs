@@ -1,132 +1,144 @@
-//! Exemplars: some of the spans that series are made of, with the ids of their traces, so that people get from a number to a trace.
+//! Exemplars: sample spans of a series with their trace ids, which let users jump from a data point to a trace.
 
-use super::super::traceql::ast::{Spanset, Stage, Summary};
-use super::super::traceql::attribute::{Attribute, Intrinsic, Name};
-use super::attributes::{columns_of, expr_of, label_value};
-use super::function::{Measure, OverTime};
-use super::series::{Exemplar, Label, LabelValue, Series};
+use super::super::traceql::ast::{SpansetExpr, TraceQlAggregateOp, TraceQlStage};
+use super::super::traceql::attribute::{AttributeName, IntrinsicField, TraceQlAttribute};
+use super::attributes::{attribute_to_columns, attribute_to_expr, label_value};
+use super::function::{IntervalAggregation, OverTimeFunction};
+use super::series::{SeriesExemplar, SeriesLabel, SeriesLabelValue, TraceQlSeries};
 use common::ids::TenantId;
 use common::query::traces::SummariesQuery;
 use common::query::{
-    Answer, Column, ColumnRows, Expr, KeyValue, Order, Plan, Projection, RowOrder, RowPart, RowsQuery, Shape, SpanField,
+    Column, ColumnRows, GroupKeyValue, QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection,
+    RowsQuery, SpanExpr, SpanField, TraceOrder,
 };
 use common::time::{TimeRange, UnixNanos};
 use common::value::AttrValue;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-/// Spans that are read for each exemplar: those of one trace are one.
+/// Number of spans read per exemplar, because all spans of one trace yield only one exemplar.
 const SPANS_PER_EXEMPLAR: usize = 4;
 
-/// Parts of the time range, in each of which exemplars are looked for: the first ones that are found lie together.
-const PARTS: u64 = 4;
+/// Number of time subranges that are searched for exemplars separately. The first matches of a single query would be
+/// close together in time.
+const SUBRANGE_COUNT: u64 = 4;
 
-/// What is asked of spans.
-pub(super) struct Exemplars {
-    of: Arc<OverTime>,
+/// Plans the exemplar queries of one metrics function and attaches their results to its series.
+pub(super) struct ExemplarFinder {
+    function: Arc<OverTimeFunction>,
     count: usize,
-    attributes: Vec<Attribute>,
-    source: Source,
+    attributes: Vec<TraceQlAttribute>,
+    source: ExemplarSource,
 }
 
-/// Where the spans are read from.
-enum Source {
-    /// Columns, with the places of those of each attribute. Before them stand [`IDENTITY`]
+/// Where exemplar spans are read from.
+enum ExemplarSource {
+    /// Columns, starting with [`IDENTITY_FIELDS`]. `indices` has the positions of each attribute's columns.
     Columns {
         columns: Vec<Column>,
-        places: Vec<Vec<usize>>,
+        indices: Vec<Vec<usize>>,
     },
-    /// Whole traces
+    /// Whole traces.
     Traces,
 }
 
-/// What is read of each span in any case.
-const IDENTITY: [SpanField; 2] = [SpanField::TraceId, SpanField::Start];
+/// Fields that are read for every span.
+const IDENTITY_FIELDS: [SpanField; 2] = [SpanField::TraceId, SpanField::Start];
 
-/// A span that was read.
-struct Found {
+/// A span that may become an exemplar.
+struct ExemplarCandidate {
     start: u64,
-    /// By attribute
-    labels: Vec<LabelValue>,
+    /// One value per attribute.
+    labels: Vec<SeriesLabelValue>,
     measured: Option<f64>,
 }
 
-impl Exemplars {
-    /// `None` where none are wanted.
-    pub(super) fn new(of: &Arc<OverTime>, stages: &[Stage], count: usize) -> Option<Self> {
+impl ExemplarFinder {
+    /// Returns `None` if no exemplars are requested.
+    pub(super) fn new(function: &Arc<OverTimeFunction>, stages: &[TraceQlStage], count: usize) -> Option<Self> {
         if count == 0 {
             return None;
         }
-        // What series are told apart by comes first.
-        let mut attributes: Vec<Attribute> = of.by.iter().chain(of.measured()).cloned().collect();
-        let (plan, _) = of.plan(TenantId::default());
-        let is_of_traces = matches!(plan.shape, Shape::SpanGroups(_));
-        attributes_of_stages(stages, &mut |attribute| {
-            // What the trace alone tells is no label.
+        // The `by` attributes, which identify a series, come first.
+        let mut attributes: Vec<TraceQlAttribute> = function
+            .by
+            .iter()
+            .chain(function.measured_attribute())
+            .cloned()
+            .collect();
+        let (plan, _) = function.plan(TenantId::default());
+        let needs_traces = matches!(plan.shape, QueryShape::SpanGroups(_));
+        visit_stage_attributes(stages, &mut |attribute| {
+            // Ids, and attributes that need the whole trace when only columns are read, do not become labels.
             let is_id = matches!(
                 attribute.name,
-                Name::Intrinsic(Intrinsic::TraceId | Intrinsic::SpanId, _)
+                AttributeName::Intrinsic(IntrinsicField::TraceId | IntrinsicField::SpanId, _)
             );
-            let is_read = is_of_traces || columns_of(attribute).is_some();
-            if is_read && !is_id && !attributes.contains(attribute) {
+            let is_readable = needs_traces || attribute_to_columns(attribute).is_some();
+            if is_readable && !is_id && !attributes.contains(attribute) {
                 attributes.push(attribute.clone());
             }
         });
-        let source = match is_of_traces {
-            true => Source::Traces,
-            false => Source::columns(&attributes)?,
+        let source = match needs_traces {
+            true => ExemplarSource::Traces,
+            false => ExemplarSource::from_attributes(&attributes)?,
         };
         Some(Self {
-            of: of.clone(),
+            function: function.clone(),
             count,
             attributes,
             source,
         })
     }
 
-    /// The questions: one for each part of the time.
-    pub(super) fn plans(&self, tenant: TenantId) -> Vec<Plan> {
-        // The question for the numbers leaves out spans without one.
-        let (plan, _) = self.of.plan(tenant);
-        let parts = parts(plan.range, PARTS.min(self.count as u64));
-        let count = self.count.div_ceil(parts.len().max(1));
-        let shapes: Vec<Shape> = match (&self.source, &plan.shape) {
-            (Source::Traces, Shape::SpanGroups(query)) => vec![Shape::Summaries(SummariesQuery {
+    /// Returns the plans that find exemplars in each time subrange.
+    pub(super) fn plans(&self, tenant: TenantId) -> Vec<QueryPlan> {
+        // Reuse the filter of the function's plan, which excludes spans without a measured value.
+        let (plan, _) = self.function.plan(tenant);
+        let subranges = split_range(plan.range, SUBRANGE_COUNT.min(self.count as u64));
+        let count = self.count.div_ceil(subranges.len().max(1));
+        let shapes: Vec<QueryShape> = match (&self.source, &plan.shape) {
+            (ExemplarSource::Traces, QueryShape::SpanGroups(query)) => vec![QueryShape::Summaries(SummariesQuery {
                 stages: query.stages.clone(),
-                ..SummariesQuery::new(count, Order::Newest, SPANS_PER_EXEMPLAR, self.exprs())
+                ..SummariesQuery::new(count, TraceOrder::Newest, SPANS_PER_EXEMPLAR, self.exprs())
             })],
-            (Source::Columns { columns, .. }, _) => {
-                let of = |order| {
-                    Shape::Rows(RowsQuery {
-                        projection: Projection::Columns(columns.clone()),
+            (ExemplarSource::Columns { columns, .. }, _) => {
+                let rows_shape = |order| {
+                    QueryShape::Rows(RowsQuery {
+                        projection: RowProjection::Columns(columns.clone()),
                         order,
                         limit: Some(count * SPANS_PER_EXEMPLAR),
                     })
                 };
-                self.orders().into_iter().map(of).collect()
+                self.row_orders().into_iter().map(rows_shape).collect()
             }
-            (Source::Traces, _) => return Vec::new(),
+            (ExemplarSource::Traces, _) => return Vec::new(),
         };
-        let of = |range: TimeRange| {
+        let plans_for_range = |range: TimeRange| {
             let plan = &plan;
-            shapes.iter().map(move |shape| Plan {
+            shapes.iter().map(move |shape| QueryPlan {
                 range,
                 shape: shape.clone(),
                 ..plan.clone()
             })
         };
-        parts.into_iter().flat_map(of).collect()
+        subranges.into_iter().flat_map(plans_for_range).collect()
     }
 
-    /// Which spans are read. Those that a maximum or a high quantile is about are rare: chance alone finds none.
-    fn orders(&self) -> Vec<RowOrder> {
-        let descending = match &self.of.measure {
-            Measure::Summary(Summary::Min, _) => false,
-            Measure::Summary(Summary::Max, _) => true,
-            Measure::Quantiles(_, quantiles) if quantiles.iter().any(|quantile| *quantile > 0.5) => true,
+    /// Returns the orders in which spans are read. Spans near a maximum or a high quantile are rare, so an arbitrary
+    /// sample would miss them.
+    fn row_orders(&self) -> Vec<RowOrder> {
+        let descending = match &self.function.measure {
+            IntervalAggregation::Summary(TraceQlAggregateOp::Min, _) => false,
+            IntervalAggregation::Summary(TraceQlAggregateOp::Max, _) => true,
+            IntervalAggregation::Quantiles(_, quantiles) if quantiles.iter().any(|quantile| *quantile > 0.5) => true,
             _ => return vec![RowOrder::Any],
         };
-        let columns = self.of.measured().and_then(columns_of).unwrap_or_default();
+        let columns = self
+            .function
+            .measured_attribute()
+            .and_then(attribute_to_columns)
+            .unwrap_or_default();
         let extreme = columns
             .into_iter()
             .take(1)
@@ -134,72 +146,75 @@ impl Exemplars {
         std::iter::once(RowOrder::Any).chain(extreme).collect()
     }
 
-    fn exprs(&self) -> Vec<Expr> {
-        self.attributes.iter().map(expr_of).collect()
+    fn exprs(&self) -> Vec<SpanExpr> {
+        self.attributes.iter().map(attribute_to_expr).collect()
     }
 
-    /// Gives the series those spans that count for them: one of each trace, and to each series about as many.
-    pub(super) fn add_to(&self, series: &mut [Series], answers: &[Answer]) {
-        let mut traces: BTreeMap<String, Found> = BTreeMap::new();
-        self.each_found(answers, &mut |trace, found| {
-            let is_first = traces.get(&trace).is_none_or(|known| found.start < known.start);
-            if is_first {
-                traces.insert(trace, found);
+    /// Attaches exemplars to the series that they belong to. Uses one span per trace, and gives each series about the
+    /// same number.
+    pub(super) fn attach_to(&self, series: &mut [TraceQlSeries], results: &[QueryResult]) {
+        let mut traces: BTreeMap<String, ExemplarCandidate> = BTreeMap::new();
+        self.for_each_candidate(results, &mut |trace, candidate| {
+            let is_earliest = traces
+                .get(&trace)
+                .is_none_or(|existing| candidate.start < existing.start);
+            if is_earliest {
+                traces.insert(trace, candidate);
             }
         });
-        let mut known: HashMap<Vec<Option<String>>, Vec<usize>> = HashMap::new();
-        let by: Vec<String> = self.of.by.iter().map(ToString::to_string).collect();
-        for (place, series) in series.iter().enumerate() {
-            // Series have no label for what their spans lack.
-            let value = |name: &String| series.labels.iter().find(|(known, _)| **known == **name);
-            let labels = by.iter().map(|name| told_apart_by(&value(name)?.1));
-            known.entry(labels.collect()).or_default().push(place);
+        let mut series_by_labels: HashMap<Vec<Option<String>>, Vec<usize>> = HashMap::new();
+        let by: Vec<String> = self.function.by.iter().map(ToString::to_string).collect();
+        for (index, series) in series.iter().enumerate() {
+            // A series has no label for an attribute that its spans lack.
+            let value = |name: &String| series.labels.iter().find(|(label_name, _)| **label_name == **name);
+            let labels = by.iter().map(|name| label_key(&value(name)?.1));
+            series_by_labels.entry(labels.collect()).or_default().push(index);
         }
-        let mut of_each: BTreeMap<usize, Vec<(f64, Exemplar)>> = BTreeMap::new();
-        for (trace, found) in traces {
-            let labels: Vec<Option<String>> = found.labels.iter().take(by.len()).map(told_apart_by).collect();
-            let Some(interval) = self.of.intervals.place(found.start) else {
+        let mut exemplars_by_series: BTreeMap<usize, Vec<(f64, SeriesExemplar)>> = BTreeMap::new();
+        for (trace, candidate) in traces {
+            let labels: Vec<Option<String>> = candidate.labels.iter().take(by.len()).map(label_key).collect();
+            let Some(interval) = self.function.intervals.index_of(candidate.start) else {
                 continue;
             };
-            let places = known.get(&labels).map_or(&[][..], Vec::as_slice);
-            if let Some((distance, place)) = self.nearest(series, places, interval, found.measured) {
-                let exemplars = of_each.entry(place).or_default();
-                exemplars.push((distance, self.exemplar(trace, found, interval)));
+            let indices = series_by_labels.get(&labels).map_or(&[][..], Vec::as_slice);
+            if let Some((distance, index)) = self.nearest_series(series, indices, interval, candidate.measured) {
+                let exemplars = exemplars_by_series.entry(index).or_default();
+                exemplars.push((distance, self.build_exemplar(trace, candidate, interval)));
             }
         }
-        for exemplars in of_each.values_mut() {
+        for exemplars in exemplars_by_series.values_mut() {
             exemplars.sort_by(|(a, _), (b, _)| a.total_cmp(b));
         }
-        for (place, (_, exemplar)) in by_turns(of_each).take(self.count) {
-            if let Some(series) = series.get_mut(place) {
+        for (index, (_, exemplar)) in round_robin(exemplars_by_series).take(self.count) {
+            if let Some(series) = series.get_mut(index) {
                 series.exemplars.push(exemplar);
             }
         }
     }
 
-    /// Calls `visit` with the trace of each span that was found, and what is known of the span.
-    fn each_found(&self, answers: &[Answer], visit: &mut dyn FnMut(String, Found)) {
-        for answer in answers {
-            match answer {
-                Answer::Rows { parts, .. } => {
+    /// Calls `visit` with the trace id and the candidate for each span in `results`.
+    fn for_each_candidate(&self, results: &[QueryResult], visit: &mut dyn FnMut(String, ExemplarCandidate)) {
+        for result in results {
+            match result {
+                QueryResult::Rows { parts, .. } => {
                     let parts = parts.iter().filter_map(|part| match part {
-                        RowPart::Columns(rows) => Some(rows),
-                        RowPart::Spans(_) => None,
+                        ResultRowBatch::Columns(rows) => Some(rows),
+                        ResultRowBatch::Spans(_) => None,
                     });
                     for rows in parts {
-                        let found = (0..rows.len).filter_map(|row| self.in_row(rows, row));
+                        let found = (0..rows.len).filter_map(|row| self.candidate_from_row(rows, row));
                         found.for_each(|(trace, found)| visit(trace, found));
                     }
                 }
-                Answer::Summaries { found, .. } => {
+                QueryResult::Summaries { found, .. } => {
                     let exprs = self.exprs();
                     for trace in found {
                         let spans = trace.sets.iter().flat_map(|set| &set.spans);
-                        let inside = spans.filter(|span| self.of.intervals.place(span.start.0).is_some());
-                        for span in inside {
+                        let in_range = spans.filter(|span| self.function.intervals.index_of(span.start.0).is_some());
+                        for span in in_range {
                             let values = exprs.iter().zip(&span.values);
-                            let values = values.map(|(of, value)| Some((column(of), value.clone()?)));
-                            visit(trace.trace_id.to_string(), self.found(span.start.0, values));
+                            let values = values.map(|(expr, value)| Some((decoding_column(expr), value.clone()?)));
+                            visit(trace.trace_id.to_string(), self.build_candidate(span.start.0, values));
                         }
                     }
                 }
@@ -208,129 +223,137 @@ impl Exemplars {
         }
     }
 
-    /// The trace of a row, and what is known of its span.
-    fn in_row(&self, rows: &ColumnRows, row: usize) -> Option<(String, Found)> {
-        let Source::Columns { columns, places } = &self.source else {
+    /// Returns the trace id and the candidate for one row.
+    fn candidate_from_row(&self, rows: &ColumnRows, row: usize) -> Option<(String, ExemplarCandidate)> {
+        let ExemplarSource::Columns { columns, indices } = &self.source else {
             return None;
         };
-        let value = |place: usize| rows.columns.get(place)?.get(row);
+        let value = |index: usize| rows.columns.get(index)?.get(row);
         let AttrValue::Str(trace) = value(0)? else { return None };
         let AttrValue::Int(start) = value(1)? else { return None };
-        let values = places.iter().map(|places| {
-            let mut places = places.iter();
-            places.find_map(|place| Some((columns.get(*place)?.clone(), value(*place)?)))
+        let values = indices.iter().map(|indices| {
+            let mut indices = indices.iter();
+            indices.find_map(|index| Some((columns.get(*index)?.clone(), value(*index)?)))
         });
-        Some((trace.to_string(), self.found(start.cast_unsigned(), values)))
+        Some((trace.to_string(), self.build_candidate(start.cast_unsigned(), values)))
     }
 
-    /// A span by the values of its attributes.
-    fn found(&self, start: u64, values: impl Iterator<Item = Option<(Column, AttrValue)>>) -> Found {
+    /// Builds a candidate from the attribute values of a span.
+    fn build_candidate(
+        &self,
+        start: u64,
+        values: impl Iterator<Item = Option<(Column, AttrValue)>>,
+    ) -> ExemplarCandidate {
         let mut measured = None;
         let mut labels = Vec::with_capacity(self.attributes.len());
         for (attribute, found) in self.attributes.iter().zip(values) {
             let mut text = String::new();
             labels.push(match &found {
-                Some((column, value)) => label_value(attribute, KeyValue::of(column, value, &mut text)),
-                None => label_value(attribute, KeyValue::Nothing),
+                Some((column, value)) => label_value(attribute, GroupKeyValue::from_value(column, value, &mut text)),
+                None => label_value(attribute, GroupKeyValue::Missing),
             });
-            if self.of.measured() == Some(attribute) {
+            if self.function.measured_attribute() == Some(attribute) {
                 measured = found.and_then(|(_, value)| match value {
-                    AttrValue::Int(number) => Some(self.of.shown(number as f64)),
-                    AttrValue::Double(number) => Some(self.of.shown(number)),
+                    AttrValue::Int(number) => Some(self.function.to_output_unit(number as f64)),
+                    AttrValue::Double(number) => Some(self.function.to_output_unit(number)),
                     _ => None,
                 });
             }
         }
-        Found {
+        ExemplarCandidate {
             start,
             labels,
             measured,
         }
     }
 
-    /// The series that a span counts for, of those with its labels, and how far its number is from what the series shows then: bucket or
-    /// quantile decide.
-    fn nearest(
+    /// Picks the series that a span belongs to among those with its labels, based on the histogram bucket or quantile.
+    /// Returns the distance between the span's value and the series' value in that interval, and the index of the
+    /// series.
+    fn nearest_series(
         &self,
-        series: &[Series],
-        places: &[usize],
+        series: &[TraceQlSeries],
+        indices: &[usize],
         interval: usize,
         measured: Option<f64>,
     ) -> Option<(f64, usize)> {
-        let distance = |place: &usize| {
-            let (series, measured) = (series.get(*place)?, measured.unwrap_or_default());
-            match (&self.of.measure, series.labels.last()) {
-                (Measure::Histogram(_), Some((_, LabelValue::Double(end)))) => {
+        let distance = |index: &usize| {
+            let (series, measured) = (series.get(*index)?, measured.unwrap_or_default());
+            match (&self.function.measure, series.labels.last()) {
+                (IntervalAggregation::Histogram(_), Some((_, SeriesLabelValue::Double(end)))) => {
                     (measured <= *end).then_some(end - measured)
                 }
-                (Measure::Quantiles(..) | Measure::Summary(Summary::Min | Summary::Max, _), _) => {
-                    Some((series.value(interval)? - measured).abs())
-                }
+                (
+                    IntervalAggregation::Quantiles(..)
+                    | IntervalAggregation::Summary(TraceQlAggregateOp::Min | TraceQlAggregateOp::Max, _),
+                    _,
+                ) => Some((series.value(interval)? - measured).abs()),
                 _ => Some(0.0),
             }
         };
-        let near = places.iter().filter_map(|place| Some((distance(place)?, *place)));
-        near.min_by(|(a, _), (b, _)| a.total_cmp(b))
+        let distances = indices.iter().filter_map(|index| Some((distance(index)?, *index)));
+        distances.min_by(|(a, _), (b, _)| a.total_cmp(b))
     }
 
-    fn exemplar(&self, trace: String, found: Found, interval: usize) -> Exemplar {
+    fn build_exemplar(&self, trace: String, candidate: ExemplarCandidate, interval: usize) -> SeriesExemplar {
         let names = self.attributes.iter().map(|attribute| attribute.to_string().into());
-        let mut labels: Vec<Label> = names.zip(found.labels).collect();
-        labels.push(("trace:id".into(), LabelValue::Text(trace.into())));
-        let value = match self.of.measure {
-            Measure::Count { .. } | Measure::Histogram(_) => None,
-            Measure::Summary(..) | Measure::Quantiles(..) => found.measured,
+        let mut labels: Vec<SeriesLabel> = names.zip(candidate.labels).collect();
+        labels.push(("trace:id".into(), SeriesLabelValue::Str(trace.into())));
+        let value = match self.function.measure {
+            IntervalAggregation::Count { .. } | IntervalAggregation::Histogram(_) => None,
+            IntervalAggregation::Summary(..) | IntervalAggregation::Quantiles(..) => candidate.measured,
         };
-        Exemplar {
+        SeriesExemplar {
             labels,
-            start: found.start,
+            start: candidate.start,
             interval,
             value,
         }
     }
 }
 
-impl Source {
-    /// `None` where an attribute has no column.
-    fn columns(attributes: &[Attribute]) -> Option<Self> {
-        let mut columns = IDENTITY.map(Column::Field).to_vec();
-        let mut places = Vec::with_capacity(attributes.len());
+impl ExemplarSource {
+    /// Returns `None` if an attribute has no column.
+    fn from_attributes(attributes: &[TraceQlAttribute]) -> Option<Self> {
+        let mut columns = IDENTITY_FIELDS.map(Column::Field).to_vec();
+        let mut indices = Vec::with_capacity(attributes.len());
         for attribute in attributes {
-            let of_attribute = columns_of(attribute)?;
+            let attribute_columns = attribute_to_columns(attribute)?;
             let first = columns.len();
-            places.push((first..first + of_attribute.len()).collect());
-            columns.extend(of_attribute);
+            indices.push((first..first + attribute_columns.len()).collect());
+            columns.extend(attribute_columns);
         }
-        Some(Self::Columns { columns, places })
+        Some(Self::Columns { columns, indices })
     }
 }
 
-/// A value that tells series apart; `None` stands for that of spans without one.
-fn told_apart_by(value: &LabelValue) -> Option<String> {
+/// Returns a hashable key for a label value, or `None` for the value of spans that lack the attribute.
+fn label_key(value: &SeriesLabelValue) -> Option<String> {
     match value {
-        LabelValue::Text(text) if &**text == "nil" => None,
+        SeriesLabelValue::Str(text) if &**text == "nil" => None,
         value => Some(format!("{value:?}")),
     }
 }
 
-/// The first one of each list, then the second one, and so on.
-fn by_turns<T>(lists: BTreeMap<usize, Vec<T>>) -> impl Iterator<Item = (usize, T)> {
-    let of_list = |(place, list): (usize, Vec<T>)| (0..).zip(list).map(move |(turn, item)| (turn, place, item));
-    let mut all: Vec<(usize, usize, T)> = lists.into_iter().flat_map(of_list).collect();
-    all.sort_by_key(|(turn, place, _)| (*turn, *place));
-    all.into_iter().map(|(_, place, item)| (place, item))
+/// Yields the first item of each list, then the second item of each list, and so on.
+fn round_robin<T>(lists: BTreeMap<usize, Vec<T>>) -> impl Iterator<Item = (usize, T)> {
+    let number_items = |(index, list): (usize, Vec<T>)| (0..).zip(list).map(move |(round, item)| (round, index, item));
+    let mut all: Vec<(usize, usize, T)> = lists.into_iter().flat_map(number_items).collect();
+    all.sort_by_key(|(round, index, _)| (*round, *index));
+    all.into_iter().map(|(_, index, item)| (index, item))
 }
 
-/// How values of an expression are read: zeros of what is computed are values.
-fn column(of: &Expr) -> Column {
-    match of {
-        Expr::Column(column) => column.clone(),
+/// Returns the column whose rules are used to decode the values of `expr`. For a computed expression, zero is a value
+/// rather than a missing one.
+fn decoding_column(expr: &SpanExpr) -> Column {
+    match expr {
+        SpanExpr::Column(column) => column.clone(),
         _ => Column::span(""),
     }
 }
 
-/// A time range cut into `count` parts, or fewer if it is short.
-fn parts(range: TimeRange, count: u64) -> Vec<TimeRange> {
+/// Splits a time range into `count` parts, or fewer if it is too short.
+fn split_range(range: TimeRange, count: u64) -> Vec<TimeRange> {
     let length = (range.end.0.saturating_sub(range.start.0) / count.max(1)).max(1);
     let mut parts = Vec::new();
     let mut start = range.start.0;
@@ -347,24 +370,24 @@ fn parts(range: TimeRange, count: u64) -> Vec<TimeRange> {
     parts
 }
 
-/// Calls `visit` with the attributes that conditions on spans name.
-fn attributes_of_stages(stages: &[Stage], visit: &mut dyn FnMut(&Attribute)) {
+/// Calls `visit` with each attribute that the span filters in `stages` refer to.
+fn visit_stage_attributes(stages: &[TraceQlStage], visit: &mut dyn FnMut(&TraceQlAttribute)) {
     for stage in stages {
-        if let Stage::Spans(spans) = stage {
-            attributes_of_spanset(spans, visit);
+        if let TraceQlStage::Spans(spans) = stage {
+            visit_spanset_attributes(spans, visit);
         }
     }
 }
 
-fn attributes_of_spanset(spans: &Spanset, visit: &mut dyn FnMut(&Attribute)) {
+fn visit_spanset_attributes(spans: &SpansetExpr, visit: &mut dyn FnMut(&TraceQlAttribute)) {
     match spans {
-        Spanset::Filter(field) => field.each_attribute(visit),
-        Spanset::Combined(_, sides) => {
-            attributes_of_spanset(&sides.0, visit);
-            attributes_of_spanset(&sides.1, visit);
+        SpansetExpr::Filter(field) => field.for_each_attribute(visit),
+        SpansetExpr::Combined(_, sides) => {
+            visit_spanset_attributes(&sides.0, visit);
+            visit_spanset_attributes(&sides.1, visit);
         }
-        Spanset::Pipeline(stages) => attributes_of_stages(stages, visit),
-        Spanset::LookedUp(spans, _) => attributes_of_spanset(spans, visit),
+        SpansetExpr::Pipeline(stages) => visit_stage_attributes(stages, visit),
+        SpansetExpr::ResolvedLink(spans, _) => visit_spanset_attributes(spans, visit),
     }
 }
 
@@ -373,9 +396,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parts_cover_the_range_once() {
+    fn subranges_cover_the_range_without_overlap() {
         for (start, end, count) in [(10, 110, 4), (10, 12, 4), (5, 5, 4), (0, u64::MAX, 4), (0, 9, 1)] {
-            let parts = parts(TimeRange::new(UnixNanos(start), UnixNanos(end)), count);
+            let parts = split_range(TimeRange::new(UnixNanos(start), UnixNanos(end)), count);
             assert!(parts.len() as u64 <= count, "{parts:?}");
             assert_eq!((parts[0].start.0, parts[parts.len() - 1].end.0), (start, end));
             for pair in parts.windows(2) {

@@ -1,100 +1,110 @@
-//! A function over time as storage is asked for it: spans by interval and labels, with the states of what is computed of them.
+//! Translates a metrics function to a storage plan, which groups spans by interval and labels and computes aggregate
+//! states per group.
 
-use super::super::plan::PlanError;
-use super::super::traceql::Type;
-use super::super::traceql::ast::{Function, Stage, Summary};
-use super::super::traceql::attribute::Attribute;
-use super::Intervals;
-use super::attributes::{columns_of, expr_of};
-use super::request::Request;
-use super::spans::Spans;
+use super::super::plan::TraceQlPlanError;
+use super::super::traceql::TraceQlType;
+use super::super::traceql::ast::{MetricsFunction, TraceQlAggregateOp, TraceQlStage};
+use super::super::traceql::attribute::TraceQlAttribute;
+use super::MetricsIntervals;
+use super::attributes::{attribute_to_columns, attribute_to_expr};
+use super::request::TempoMetricsRequest;
+use super::span_selection::MetricsSpanSelection;
 use common::ids::TenantId;
-use common::query::scalar::{Bucket, BucketSize, spans_per_kept};
-use common::query::traces::{self, SpanFunction, SpanGroupsQuery, SpanKey};
+use common::query::scalar::{BucketSize, BucketSpec, adjusted_count};
+use common::query::traces::{self, SpanFunction, SpanGroupKey, SpanGroupsQuery};
 use common::query::{
-    AggregateQuery, Column, Filter, Function as StoredFunction, FunctionKind, GroupKey, KeyValue, Plan, Predicate,
-    Shape, SpanField,
+    AggregateFunction as StoredFunction, AggregateQuery, Column, FunctionKind, GroupKey, GroupKeyValue, Predicate,
+    QueryPlan, QueryShape, SpanField, SpanFilter,
 };
 
-/// A function over time as it stands in a query, with what is in front of it and behind it.
-pub(super) type FunctionCall<'m> = (&'m [Stage], &'m Function, &'m [Attribute]);
+/// A metrics function in a query, with the stages before it and the `by` attributes after it.
+pub(super) type MetricsFunctionCall<'m> = (&'m [TraceQlStage], &'m MetricsFunction, &'m [TraceQlAttribute]);
 
-/// A function over the spans of a pipeline.
+/// A metrics function other than `compare()`, applied to the spans of a pipeline.
 #[derive(Clone, PartialEq, Debug)]
-pub(super) struct OverTime {
-    pub(super) spans: Spans,
-    pub(super) measure: Measure,
-    pub(super) by: Vec<Attribute>,
-    pub(super) intervals: Intervals,
-    /// Whether spans count for those, too, that sampling left out
+pub(super) struct OverTimeFunction {
+    pub(super) spans: MetricsSpanSelection,
+    pub(super) measure: IntervalAggregation,
+    pub(super) by: Vec<TraceQlAttribute>,
+    pub(super) intervals: MetricsIntervals,
+    /// True if results are scaled up to include spans that were dropped by sampling.
     pub(super) extrapolates: bool,
 }
 
-/// What is computed of the spans of an interval.
+/// The aggregation applied to the spans of each interval.
 #[derive(Clone, PartialEq, Debug)]
-pub(super) enum Measure {
-    /// How many there are, divided by `seconds`: 1 where it is no rate
+pub(super) enum IntervalAggregation {
+    /// The number of spans divided by `seconds`, which is 1 unless this is a rate.
     Count {
         name: &'static str,
         seconds: f64,
     },
-    Summary(Summary, Attribute),
-    Quantiles(Attribute, Vec<f64>),
-    /// Spans by buckets that end with powers of two
-    Histogram(Attribute),
+    Summary(TraceQlAggregateOp, TraceQlAttribute),
+    Quantiles(TraceQlAttribute, Vec<f64>),
+    /// Span counts in buckets whose upper bounds are powers of two.
+    Histogram(TraceQlAttribute),
 }
 
-/// A part of a group's key.
+/// The meaning of one component of a group key.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub(super) enum KeyPart {
+pub(super) enum MetricsKeyPart {
     Time,
-    /// The bucket of a histogram
+    /// The histogram bucket.
     Bucket,
-    /// A label, by its place among those of `by`. Where several parts are of one label, the first that has a value counts
+    /// A label, given as an index into `by`. If several components belong to one label, the first that has a value is
+    /// used.
     Label(usize),
-    /// The threshold that spans were sampled with
+    /// The sampling threshold of the spans.
     Sampling,
 }
 
-impl OverTime {
-    /// Nothing where the function is `compare()`, which is another question.
-    pub(super) fn new((stages, function, by): FunctionCall<'_>, request: &Request) -> Result<Option<Self>, PlanError> {
+impl OverTimeFunction {
+    /// Returns `None` for `compare()`, which needs different plans.
+    pub(super) fn new(
+        (stages, function, by): MetricsFunctionCall<'_>,
+        request: &TempoMetricsRequest,
+    ) -> Result<Option<Self>, TraceQlPlanError> {
         let intervals = request.intervals;
         let measure = match function {
-            Function::Rate => Measure::Count {
+            MetricsFunction::Rate => IntervalAggregation::Count {
                 name: "rate",
-                seconds: intervals.seconds(),
+                seconds: intervals.step_seconds(),
             },
-            Function::CountOverTime => Measure::Count {
+            MetricsFunction::CountOverTime => IntervalAggregation::Count {
                 name: "count_over_time",
                 seconds: 1.0,
             },
-            Function::OverTime(summary, of) => Measure::Summary(*summary, of.clone()),
-            Function::Quantiles(of, at) => {
-                if let Some(wrong) = at.iter().find(|at| !(0.0..=1.0).contains(*at)) {
-                    return Err(PlanError::Invalid(format!(
-                        "expected quantiles from 0 to 1, got {wrong}"
+            MetricsFunction::OverTime(summary, attribute) => IntervalAggregation::Summary(*summary, attribute.clone()),
+            MetricsFunction::Quantiles(attribute, quantiles) => {
+                if let Some(invalid) = quantiles.iter().find(|quantile| !(0.0..=1.0).contains(*quantile)) {
+                    return Err(TraceQlPlanError::Invalid(format!(
+                        "expected quantiles from 0 to 1, got {invalid}"
                     )));
                 }
-                Measure::Quantiles(of.clone(), at.clone())
+                IntervalAggregation::Quantiles(attribute.clone(), quantiles.clone())
             }
-            Function::Histogram(of) => Measure::Histogram(of.clone()),
-            Function::Compare(..) => return Ok(None),
+            MetricsFunction::Histogram(attribute) => IntervalAggregation::Histogram(attribute.clone()),
+            MetricsFunction::Compare(..) => return Ok(None),
         };
         Ok(Some(Self {
-            spans: Spans::of(stages)?,
-            // The least and the greatest number are not more because there were more spans.
-            extrapolates: request.extrapolates && !matches!(measure, Measure::Summary(Summary::Min | Summary::Max, _)),
+            spans: MetricsSpanSelection::from_stages(stages)?,
+            // The minimum and maximum do not scale with the number of spans.
+            extrapolates: request.extrapolates
+                && !matches!(
+                    measure,
+                    IntervalAggregation::Summary(TraceQlAggregateOp::Min | TraceQlAggregateOp::Max, _)
+                ),
             measure,
             by: by.to_vec(),
             intervals,
         }))
     }
 
-    /// The question, and what the parts of the groups' keys mean. Columns of single spans are asked for where these tell all.
-    pub(super) fn plan(&self, tenant: TenantId) -> (Plan, Vec<KeyPart>) {
-        let (filter, shape, parts) = self.of_columns().unwrap_or_else(|| self.of_traces());
-        let plan = Plan {
+    /// Returns the plan and the meaning of each component of its group keys. Uses a span-level columnar plan where
+    /// possible.
+    pub(super) fn plan(&self, tenant: TenantId) -> (QueryPlan, Vec<MetricsKeyPart>) {
+        let (filter, shape, parts) = self.span_level_plan().unwrap_or_else(|| self.trace_level_plan());
+        let plan = QueryPlan {
             tenant,
             range: self.intervals.range(),
             filter,
@@ -103,60 +113,64 @@ impl OverTime {
         (plan, parts)
     }
 
-    /// The attribute whose numbers are computed with.
-    pub(super) fn measured(&self) -> Option<&Attribute> {
+    /// Returns the attribute whose values are aggregated, if any.
+    pub(super) fn measured_attribute(&self) -> Option<&TraceQlAttribute> {
         match &self.measure {
-            Measure::Count { .. } => None,
-            Measure::Summary(_, of) | Measure::Quantiles(of, _) | Measure::Histogram(of) => Some(of),
+            IntervalAggregation::Count { .. } => None,
+            IntervalAggregation::Summary(_, attribute)
+            | IntervalAggregation::Quantiles(attribute, _)
+            | IntervalAggregation::Histogram(attribute) => Some(attribute),
         }
     }
 
-    /// Whether that are nanoseconds, which are shown as seconds.
-    pub(super) fn measures_time(&self) -> bool {
-        self.measured().is_some_and(|of| of.type_of() == Type::Duration)
+    /// Returns true if the measured attribute is a duration, which is stored in nanoseconds and reported in seconds.
+    pub(super) fn measures_duration(&self) -> bool {
+        self.measured_attribute()
+            .is_some_and(|attribute| attribute.static_type() == TraceQlType::Duration)
     }
 
-    /// What storage computes of the measured numbers.
-    fn kind(&self) -> Option<FunctionKind> {
+    /// Returns the aggregate function that storage applies to the measured values.
+    fn aggregate_kind(&self) -> Option<FunctionKind> {
         Some(match &self.measure {
-            Measure::Count { .. } | Measure::Histogram(_) => return None,
-            Measure::Summary(Summary::Min, _) => FunctionKind::Min,
-            Measure::Summary(Summary::Max, _) => FunctionKind::Max,
-            Measure::Summary(Summary::Avg | Summary::Sum, _) => FunctionKind::Sum,
-            Measure::Quantiles(_, at) => FunctionKind::Quantile { at: at.clone() },
+            IntervalAggregation::Count { .. } | IntervalAggregation::Histogram(_) => return None,
+            IntervalAggregation::Summary(TraceQlAggregateOp::Min, _) => FunctionKind::Min,
+            IntervalAggregation::Summary(TraceQlAggregateOp::Max, _) => FunctionKind::Max,
+            IntervalAggregation::Summary(TraceQlAggregateOp::Avg | TraceQlAggregateOp::Sum, _) => FunctionKind::Sum,
+            IntervalAggregation::Quantiles(_, at) => FunctionKind::Quantile { at: at.clone() },
         })
     }
 
-    fn time(&self) -> Option<(GroupKey, KeyPart)> {
+    fn time_key(&self) -> Option<(GroupKey, MetricsKeyPart)> {
         let bucket = Some(self.intervals.bucket()?);
         let column = Column::Field(SpanField::Start);
-        Some((GroupKey { column, bucket }, KeyPart::Time))
+        Some((GroupKey { column, bucket }, MetricsKeyPart::Time))
     }
 
-    fn of_columns(&self) -> Option<(Filter, Shape, Vec<KeyPart>)> {
-        let Spans::Alone(filter) = &self.spans else {
+    /// Returns `None` if the function needs whole traces.
+    fn span_level_plan(&self) -> Option<(SpanFilter, QueryShape, Vec<MetricsKeyPart>)> {
+        let MetricsSpanSelection::SpanLevel(filter) = &self.spans else {
             return None;
         };
-        let measured = match self.measured() {
-            Some(of) => columns_of(of)?,
+        let measured = match self.measured_attribute() {
+            Some(attribute) => attribute_to_columns(attribute)?,
             None => Vec::new(),
         };
-        let mut keys: Vec<(GroupKey, KeyPart)> = self.time().into_iter().collect();
-        if let Measure::Histogram(_) = self.measure {
+        let mut keys: Vec<(GroupKey, MetricsKeyPart)> = self.time_key().into_iter().collect();
+        if let IntervalAggregation::Histogram(_) = self.measure {
             let key = |column: &Column| GroupKey {
                 column: column.clone(),
-                bucket: Some(DOUBLING),
+                bucket: Some(POWER_OF_TWO_BUCKETS),
             };
-            keys.extend(measured.iter().map(|column| (key(column), KeyPart::Bucket)));
+            keys.extend(measured.iter().map(|column| (key(column), MetricsKeyPart::Bucket)));
         }
         for (label, attribute) in self.by.iter().enumerate() {
             let key = |column| GroupKey { column, bucket: None };
-            let columns = columns_of(attribute)?.into_iter();
-            keys.extend(columns.map(|column| (key(column), KeyPart::Label(label))));
+            let columns = attribute_to_columns(attribute)?.into_iter();
+            keys.extend(columns.map(|column| (key(column), MetricsKeyPart::Label(label))));
         }
         if self.extrapolates {
-            let (column, bucket) = (Column::Field(SpanField::TraceState), Some(SAMPLING));
-            keys.push((GroupKey { column, bucket }, KeyPart::Sampling));
+            let (column, bucket) = (Column::Field(SpanField::TraceState), Some(SAMPLING_BUCKETS));
+            keys.push((GroupKey { column, bucket }, MetricsKeyPart::Sampling));
         }
         let (by, parts) = keys.into_iter().unzip();
         let function = |kind, columns, condition| StoredFunction {
@@ -165,90 +179,93 @@ impl OverTime {
             condition,
         };
         let mut functions = vec![function(FunctionKind::Count, Vec::new(), None)];
-        let (mut missing, mut ways) = (Filter::All, Vec::new());
+        let (mut previous_missing, mut value_conditions) = (SpanFilter::All, Vec::new());
         for column in measured {
-            let exists = Filter::Test(column.clone(), Predicate::Exists);
-            let condition = std::mem::replace(&mut missing, Filter::All).and(number(&column));
-            missing = !exists;
-            ways.push(condition.clone());
-            if let Some(kind) = self.kind() {
+            let exists = SpanFilter::Test(column.clone(), Predicate::Exists);
+            let condition = std::mem::replace(&mut previous_missing, SpanFilter::All).and(has_number_filter(&column));
+            previous_missing = !exists;
+            value_conditions.push(condition.clone());
+            if let Some(kind) = self.aggregate_kind() {
                 functions.push(function(kind, vec![column], Some(condition)));
             }
         }
-        // Where there is one way to have a number, the spans that have none are left out before.
+        // If only one column can hold the value, the plan's filter already excludes spans without one.
         if let [_, only] = functions.as_mut_slice() {
             only.condition = None;
         }
-        let filter = match ways.is_empty() {
+        let filter = match value_conditions.is_empty() {
             true => filter.clone(),
-            false => filter.clone().and(Filter::any(ways)),
+            false => filter.clone().and(SpanFilter::any(value_conditions)),
         };
-        Some((filter, Shape::Aggregate(AggregateQuery { by, functions }), parts))
+        Some((filter, QueryShape::Aggregate(AggregateQuery { by, functions }), parts))
     }
 
-    fn of_traces(&self) -> (Filter, Shape, Vec<KeyPart>) {
-        let (filter, mut stages) = self.spans.stages();
-        let mut keys: Vec<(SpanKey, KeyPart)> = Vec::new();
-        if let Some((GroupKey { column, bucket }, part)) = self.time() {
-            let of = column.into();
-            keys.push((SpanKey { of, bucket }, part));
+    fn trace_level_plan(&self) -> (SpanFilter, QueryShape, Vec<MetricsKeyPart>) {
+        let (filter, mut stages) = self.spans.filter_and_stages();
+        let mut keys: Vec<(SpanGroupKey, MetricsKeyPart)> = Vec::new();
+        if let Some((GroupKey { column, bucket }, part)) = self.time_key() {
+            let expr = column.into();
+            keys.push((SpanGroupKey { expr, bucket }, part));
         }
         let mut functions = vec![SpanFunction {
             kind: FunctionKind::Count,
-            of: None,
+            input: None,
         }];
-        if let Some(measured) = self.measured() {
-            let of = expr_of(measured);
-            let has_number = Filter::value(of.clone(), ANY_NUMBER);
-            stages.push(traces::Stage::Choose(traces::Choice::Spans(has_number)));
-            match self.kind() {
-                Some(kind) => functions.push(SpanFunction { kind, of: Some(of) }),
+        if let Some(measured) = self.measured_attribute() {
+            let expr = attribute_to_expr(measured);
+            let has_number = SpanFilter::value(expr.clone(), ANY_NUMBER);
+            stages.push(traces::SpanSetStage::Select(traces::SpanSelector::Spans(has_number)));
+            match self.aggregate_kind() {
+                Some(kind) => functions.push(SpanFunction {
+                    kind,
+                    input: Some(expr),
+                }),
                 None => {
-                    let bucket = Some(DOUBLING);
-                    keys.push((SpanKey { of, bucket }, KeyPart::Bucket));
+                    let bucket = Some(POWER_OF_TWO_BUCKETS);
+                    keys.push((SpanGroupKey { expr, bucket }, MetricsKeyPart::Bucket));
                 }
             }
         }
         for (label, attribute) in self.by.iter().enumerate() {
-            let of = expr_of(attribute);
-            keys.push((SpanKey { of, bucket: None }, KeyPart::Label(label)));
+            let expr = attribute_to_expr(attribute);
+            keys.push((SpanGroupKey { expr, bucket: None }, MetricsKeyPart::Label(label)));
         }
         if self.extrapolates {
-            keys.push((sampling_key(), KeyPart::Sampling));
+            keys.push((sampling_key(), MetricsKeyPart::Sampling));
         }
         let (by, parts) = keys.into_iter().unzip();
         let query = SpanGroupsQuery {
             stages,
             by,
             functions,
-            of_each: Vec::new(),
+            per_field: Vec::new(),
         };
-        (filter, Shape::SpanGroups(query), parts)
+        (filter, QueryShape::SpanGroups(query), parts)
     }
 }
 
-const DOUBLING: Bucket = Bucket {
+const POWER_OF_TWO_BUCKETS: BucketSpec = BucketSpec {
     size: BucketSize::Doubling,
     offset: 0.0,
 };
 
-const SAMPLING: Bucket = Bucket {
+const SAMPLING_BUCKETS: BucketSpec = BucketSpec {
     size: BucketSize::Sampling,
     offset: 0.0,
 };
 
-/// The part of a group's key by which it is known how many spans there were for each.
-pub(super) fn sampling_key() -> SpanKey {
-    SpanKey {
-        of: Column::Field(SpanField::TraceState).into(),
-        bucket: Some(SAMPLING),
+/// Returns the group key component that holds the sampling threshold, from which the weight of a span is derived.
+pub(super) fn sampling_key() -> SpanGroupKey {
+    SpanGroupKey {
+        expr: Column::Field(SpanField::TraceState).into(),
+        bucket: Some(SAMPLING_BUCKETS),
     }
 }
 
-/// How many spans each one of a group stands for, by that part of its key.
-pub(super) fn weight(threshold: KeyValue<'_>) -> f64 {
+/// Returns the number of original spans that each span of a group represents, given the group's sampling threshold.
+pub(super) fn sampling_weight(threshold: GroupKeyValue<'_>) -> f64 {
     match threshold {
-        KeyValue::Int(threshold) => spans_per_kept(threshold.cast_unsigned()),
+        GroupKeyValue::Int(threshold) => adjusted_count(threshold.cast_unsigned()),
         _ => 1.0,
     }
 }
@@ -258,10 +275,10 @@ const ANY_NUMBER: Predicate = Predicate::Number {
     max: f64::INFINITY,
 };
 
-/// Whether a column has a number. Each span has a duration.
-fn number(column: &Column) -> Filter {
+/// Returns a filter for spans that have a number in `column`. Every span has a duration.
+fn has_number_filter(column: &Column) -> SpanFilter {
     match column {
-        Column::Field(SpanField::Duration) => Filter::All,
-        column => Filter::Test(column.clone(), ANY_NUMBER),
+        Column::Field(SpanField::Duration) => SpanFilter::All,
+        column => SpanFilter::Test(column.clone(), ANY_NUMBER),
     }
 }

@@ -1,66 +1,66 @@
-//! The groups that storage answers with, as series.
+//! Converts the groups that storage returns to series.
 
-use super::super::traceql::ast::Summary;
+use super::super::traceql::ast::TraceQlAggregateOp;
 use super::attributes::{is_missing, label_value};
-use super::function::{KeyPart, Measure, OverTime, weight};
-use super::quantile::{self, Weighted};
-use super::series::{Label, LabelValue, NAME, Series, keep_largest, total};
+use super::function::{IntervalAggregation, MetricsKeyPart, OverTimeFunction, sampling_weight};
+use super::quantile::{self, WeightedQuantileState};
+use super::series::{NAME_LABEL, SeriesLabel, SeriesLabelValue, TraceQlSeries, keep_largest, magnitude};
 use common::contract::QueryError;
 use common::query::states::{Count, StateList};
-use common::query::{Groups, KeyValue};
-use common::schedule::give_way;
+use common::query::{AggregateGroups, GroupKeyValue};
+use common::schedule::maybe_yield;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-/// The upper end of a histogram's bucket.
-const BUCKET: &str = "__bucket";
-/// A quantile.
-const QUANTILE: &str = "p";
+/// Label for the upper bound of a histogram bucket.
+const BUCKET_LABEL: &str = "__bucket";
+/// Label for the quantile.
+const QUANTILE_LABEL: &str = "p";
 
 const NANOS_PER_SECOND: f64 = 1e9;
 
-/// Reserves memory.
-pub(super) type Hold<'h> = &'h dyn Fn(usize) -> Result<(), QueryError>;
+/// Callback that reserves bytes from the query's memory budget.
+pub(super) type ReserveMemoryFn<'h> = &'h dyn Fn(usize) -> Result<(), QueryError>;
 
-/// Numbers, each of an interval.
-pub(super) type Numbers = Vec<(usize, f64)>;
+/// A sparse series: pairs of interval index and value.
+pub(super) type IntervalValues = Vec<(usize, f64)>;
 
-/// Series by their labels, and for each group where its spans count.
+/// Assigns each group to a cell, and each label set to a series index.
 #[derive(Default)]
-struct Table {
-    series: BTreeMap<Vec<Label>, usize>,
-    cells: Vec<Cell>,
-    /// The places of cells; weights by their bits
-    known: HashMap<(usize, usize, u64), usize>,
+struct SeriesCellTable {
+    series: BTreeMap<Vec<SeriesLabel>, usize>,
+    cells: Vec<SeriesCell>,
+    /// Index into `cells` by series, interval and the bits of the weight.
+    cell_indices: HashMap<(usize, usize, u64), usize>,
 }
 
-/// Where spans count.
+/// The series, interval and sampling weight that a group is counted under.
 #[derive(Clone, Copy)]
-struct Cell {
-    /// By its number
+struct SeriesCell {
+    /// Index of the series.
     series: usize,
     interval: usize,
-    /// How many spans each one stands for
+    /// Number of original spans that each span represents.
     weight: f64,
 }
 
-/// No series: groups that are left out are gathered there.
-const NOWHERE: usize = usize::MAX;
+/// Placeholder series index that collects the groups that are discarded.
+const DISCARDED_SERIES: usize = usize::MAX;
 
-impl Table {
-    fn place(&mut self, labels: Option<(Vec<Label>, usize, f64)>) -> usize {
+impl SeriesCellTable {
+    fn cell_index(&mut self, labels: Option<(Vec<SeriesLabel>, usize, f64)>) -> usize {
         let (series, interval, weight) = match labels {
             Some((labels, interval, weight)) => {
                 let next = self.series.len();
                 (*self.series.entry(labels).or_insert(next), interval, weight)
             }
-            None => (NOWHERE, 0, 1.0),
+            None => (DISCARDED_SERIES, 0, 1.0),
         };
         *self
-            .known
+            .cell_indices
             .entry((series, interval, weight.to_bits()))
             .or_insert_with(|| {
-                self.cells.push(Cell {
+                self.cells.push(SeriesCell {
                     series,
                     interval,
                     weight,
@@ -69,9 +69,10 @@ impl Table {
             })
     }
 
-    /// The cells with their places, so that those of one number lie together: they differ in their weights.
-    fn cells(&self) -> Vec<(usize, Cell)> {
-        let mut cells: Vec<(usize, Cell)> = self.cells.iter().copied().enumerate().collect();
+    /// Returns the cells with their indices, ordered so that the cells of one data point are adjacent. Those differ
+    /// only in weight.
+    fn sorted_cells(&self) -> Vec<(usize, SeriesCell)> {
+        let mut cells: Vec<(usize, SeriesCell)> = self.cells.iter().copied().enumerate().collect();
         if cells.iter().any(|(_, cell)| cell.weight != 1.0) {
             cells.sort_by_key(|(_, cell)| (cell.series, cell.interval));
         }
@@ -79,190 +80,208 @@ impl Table {
     }
 }
 
-/// What storage knows of the spans of each cell.
-struct States {
+/// The aggregate states of each cell.
+struct SeriesCellStates {
     counts: Vec<Count>,
     measured: Option<StateList>,
 }
 
-impl States {
+impl SeriesCellStates {
     fn new(states: Vec<StateList>) -> Self {
         let mut states = states.into_iter();
         let counts = match states.next() {
             Some(StateList::Count(counts)) => counts,
             _ => Vec::new(),
         };
-        // Functions on several columns are one: no span counts in two of them.
-        let same: Vec<usize> = (0..counts.len()).collect();
+        // Merge the states of functions on alternative columns. No span is counted in more than one of them.
+        let identity_mapping: Vec<usize> = (0..counts.len()).collect();
         let measured = states.reduce(|mut all, more| {
-            let merged = all.merge(more, &same);
+            let merged = all.merge(more, &identity_mapping);
             debug_assert!(merged.is_ok(), "they are of one kind");
             all
         });
         Self { counts, measured }
     }
 
-    /// How many spans there are in some cells.
-    fn count(&self, cells: &[(usize, Cell)]) -> f64 {
-        let count = |(place, cell): &(usize, Cell)| {
-            let count = self.counts.get(*place).map_or(0, |count| count.get());
+    /// Returns the weighted number of spans in `cells`.
+    fn weighted_count(&self, cells: &[(usize, SeriesCell)]) -> f64 {
+        let count = |(index, cell): &(usize, SeriesCell)| {
+            let count = self.counts.get(*index).map_or(0, |count| count.get());
             count as f64 * cell.weight
         };
         cells.iter().map(count).sum()
     }
 }
 
-impl OverTime {
-    /// The series that groups make, ordered by their labels; at most `most`, those with the largest numbers. `parts` are those of the
-    /// groups' keys. Says whether some were left out.
+impl OverTimeFunction {
+    /// Converts `groups` to series, sorted by labels. Keeps at most `max_series`, those with the largest values, and
+    /// also returns whether any were dropped. `key_parts` describes the group keys.
     ///
     /// # Errors
-    /// Those of `hold`, and once the query is cancelled or late.
-    pub(super) fn series(
+    /// Returns the errors of `reserve`. Also fails if the query is canceled or times out.
+    pub(super) fn build_series(
         &self,
-        mut groups: Groups,
-        parts: &[KeyPart],
-        most: usize,
-        hold: Hold<'_>,
-    ) -> Result<(Vec<Series>, bool), QueryError> {
-        // The states move, and each group is numbered.
-        hold(groups.own_bytes())?;
-        let (mut table, mut places) = (Table::default(), Vec::with_capacity(groups.len()));
+        mut groups: AggregateGroups,
+        key_parts: &[MetricsKeyPart],
+        max_series: usize,
+        reserve: ReserveMemoryFn<'_>,
+    ) -> Result<(Vec<TraceQlSeries>, bool), QueryError> {
+        // Reserve memory for moving the states and for one cell index per group.
+        reserve(groups.shallow_bytes())?;
+        let (mut table, mut cell_indices) = (SeriesCellTable::default(), Vec::with_capacity(groups.len()));
         for group in 0..groups.len() {
-            give_way()?;
-            places.push(table.place(self.labels(&groups, group, parts)));
+            maybe_yield()?;
+            cell_indices.push(table.cell_index(self.classify_group(&groups, group, key_parts)));
         }
-        let states = groups.take_states().into_iter().map(|states| states.joined(&places));
-        let states = States::new(states.collect());
+        let states = groups
+            .take_states()
+            .into_iter()
+            .map(|states| states.joined(&cell_indices));
+        let states = SeriesCellStates::new(states.collect());
         drop(groups);
-        let mut found = self.numbers_by_labels(table, &states)?;
-        let is_cut = found.len() > most;
-        if is_cut {
-            keep_largest(&mut found, most, |(_, numbers)| {
-                total(numbers.iter().map(|(_, number)| *number))
+        let mut sparse_series = self.values_by_labels(table, &states)?;
+        let is_truncated = sparse_series.len() > max_series;
+        if is_truncated {
+            keep_largest(&mut sparse_series, max_series, |(_, numbers)| {
+                magnitude(numbers.iter().map(|(_, number)| *number))
             });
-            found.sort_by(|(a, _), (b, _)| a.cmp(b));
+            sparse_series.sort_by(|(a, _), (b, _)| a.cmp(b));
         }
-        hold(found.len() * self.intervals.len() * size_of::<f64>())?;
-        let mut series = Vec::with_capacity(found.len());
-        for (labels, numbers) in found {
-            give_way()?;
-            series.push(self.dense(labels, numbers));
+        reserve(sparse_series.len() * self.intervals.len() * size_of::<f64>())?;
+        let mut series = Vec::with_capacity(sparse_series.len());
+        for (labels, numbers) in sparse_series {
+            maybe_yield()?;
+            series.push(self.dense_series(labels, numbers));
         }
-        if series.is_empty() && self.by.is_empty() && matches!(self.measure, Measure::Count { .. }) {
-            series.push(self.dense(self.named(), Vec::new()));
+        if series.is_empty() && self.by.is_empty() && matches!(self.measure, IntervalAggregation::Count { .. }) {
+            series.push(self.dense_series(self.name_labels(), Vec::new()));
         }
-        Ok((series, is_cut))
+        Ok((series, is_truncated))
     }
 
-    /// The numbers of each series that has some, in the order of the labels.
-    fn numbers_by_labels(&self, table: Table, states: &States) -> Result<Vec<(Vec<Label>, Numbers)>, QueryError> {
-        let width = self.columns().len();
-        let mut series: Vec<Numbers> = vec![Vec::new(); table.series.len() * width];
-        let cells = table.cells();
+    /// Returns the values of each non-empty series, in label order.
+    fn values_by_labels(
+        &self,
+        table: SeriesCellTable,
+        states: &SeriesCellStates,
+    ) -> Result<Vec<(Vec<SeriesLabel>, IntervalValues)>, QueryError> {
+        let width = self.output_labels().len();
+        let mut series: Vec<IntervalValues> = vec![Vec::new(); table.series.len() * width];
+        let cells = table.sorted_cells();
         for cells in cells.chunk_by(|(_, a), (_, b)| (a.series, a.interval) == (b.series, b.interval)) {
-            give_way()?;
-            let Some((_, of)) = cells.first().filter(|(_, cell)| cell.series != NOWHERE) else {
+            maybe_yield()?;
+            let Some((_, first_cell)) = cells.first().filter(|(_, cell)| cell.series != DISCARDED_SERIES) else {
                 continue;
             };
-            for (place, number) in self.numbers(states, cells).into_iter().enumerate() {
-                if let Some(series) = series.get_mut(of.series * width + place) {
-                    series.push((of.interval, number));
+            for (index, number) in self.cell_values(states, cells).into_iter().enumerate() {
+                if let Some(series) = series.get_mut(first_cell.series * width + index) {
+                    series.push((first_cell.interval, number));
                 }
             }
         }
-        let mut found = Vec::new();
-        for (labels, place) in table.series {
-            give_way()?;
-            for (column, name) in self.columns().into_iter().enumerate() {
-                let numbers = series.get_mut(place * width + column).map(std::mem::take);
+        let mut sparse_series = Vec::new();
+        for (labels, index) in table.series {
+            maybe_yield()?;
+            for (column, name) in self.output_labels().into_iter().enumerate() {
+                let numbers = series.get_mut(index * width + column).map(std::mem::take);
                 let labels = labels.iter().cloned().chain(name).collect();
-                found.extend(
+                sparse_series.extend(
                     numbers
                         .filter(|numbers| !numbers.is_empty())
                         .map(|numbers| (labels, numbers)),
                 );
             }
         }
-        Ok(found)
+        Ok(sparse_series)
     }
 
-    /// The labels and the interval of a group, and how many spans each of its spans stands for, unless these do not count.
-    fn labels(&self, groups: &Groups, group: usize, parts: &[KeyPart]) -> Option<(Vec<Label>, usize, f64)> {
-        let (mut interval, mut bucket, mut of_each) = (0, None, 1.0);
-        let mut values = vec![KeyValue::Nothing; self.by.len()];
-        for (part, value) in parts.iter().zip(groups.key(group)) {
+    /// Returns the labels, interval and sampling weight of a group, or `None` if the group is discarded.
+    fn classify_group(
+        &self,
+        groups: &AggregateGroups,
+        group: usize,
+        key_parts: &[MetricsKeyPart],
+    ) -> Option<(Vec<SeriesLabel>, usize, f64)> {
+        let (mut interval, mut bucket, mut span_weight) = (0, None, 1.0);
+        let mut values = vec![GroupKeyValue::Missing; self.by.len()];
+        for (part, value) in key_parts.iter().zip(groups.key(group)) {
             match part {
-                KeyPart::Time => {
-                    let KeyValue::Int(start) = value else { return None };
-                    interval = self.intervals.place(start.cast_unsigned())?;
+                MetricsKeyPart::Time => {
+                    let GroupKeyValue::Int(start) = value else { return None };
+                    interval = self.intervals.index_of(start.cast_unsigned())?;
                 }
-                // As for labels, the first value counts, even if it is in no bucket.
-                KeyPart::Bucket if bucket.is_none() && value != KeyValue::Nothing => bucket = Some(self.bucket(value)),
-                KeyPart::Bucket => {}
-                KeyPart::Sampling => of_each = weight(value),
-                KeyPart::Label(label) => {
-                    if let Some(known @ KeyValue::Nothing) = values.get_mut(*label) {
-                        *known = value;
+                // As with labels, the first value is used, even if it falls into no bucket.
+                MetricsKeyPart::Bucket if bucket.is_none() && value != GroupKeyValue::Missing => {
+                    bucket = Some(self.bucket_upper_bound(value))
+                }
+                MetricsKeyPart::Bucket => {}
+                MetricsKeyPart::Sampling => span_weight = sampling_weight(value),
+                MetricsKeyPart::Label(label) => {
+                    if let Some(unset @ GroupKeyValue::Missing) = values.get_mut(*label) {
+                        *unset = value;
                     }
                 }
             }
         }
-        // What a span lacks is no label of its series, as in Tempo: unless there would be none.
-        let there = self.by.iter().zip(values).filter(|(of, value)| !is_missing(of, *value));
-        let mut labels: Vec<Label> = there
-            .map(|(of, value)| (of.to_string().into(), label_value(of, value)))
+        // As in Tempo, a missing attribute is omitted from the labels, unless that would leave no labels at all.
+        let present = self
+            .by
+            .iter()
+            .zip(values)
+            .filter(|(attribute, value)| !is_missing(attribute, *value));
+        let mut labels: Vec<SeriesLabel> = present
+            .map(|(attribute, value)| (attribute.to_string().into(), label_value(attribute, value)))
             .collect();
-        if let Measure::Histogram(_) = self.measure {
-            labels.push((BUCKET.into(), LabelValue::Double(bucket.flatten()?)));
+        if let IntervalAggregation::Histogram(_) = self.measure {
+            labels.push((BUCKET_LABEL.into(), SeriesLabelValue::Double(bucket.flatten()?)));
         }
         if labels.is_empty() {
             labels = match self.by.first() {
-                Some(first) => vec![(first.to_string().into(), LabelValue::nil())],
-                None => self.named(),
+                Some(first) => vec![(first.to_string().into(), SeriesLabelValue::nil())],
+                None => self.name_labels(),
             };
         }
-        Some((labels, interval, of_each))
+        Some((labels, interval, span_weight))
     }
 
-    /// The end of a bucket. That of values below two, which Tempo leaves out, is none.
-    fn bucket(&self, value: KeyValue<'_>) -> Option<f64> {
+    /// Returns the upper bound of a histogram bucket, or `None` for integers below two, which Tempo omits.
+    fn bucket_upper_bound(&self, value: GroupKeyValue<'_>) -> Option<f64> {
         match value {
-            KeyValue::Int(end) if end >= 2 => Some(self.shown(end as f64)),
-            KeyValue::Double(end) if end > 0.0 => Some(self.shown(end)),
+            GroupKeyValue::Int(end) if end >= 2 => Some(self.to_output_unit(end as f64)),
+            GroupKeyValue::Double(end) if end > 0.0 => Some(self.to_output_unit(end)),
             _ => None,
         }
     }
 
-    /// The labels of a series without others.
-    fn named(&self) -> Vec<Label> {
+    /// Returns the `__name__` label, for a series that has no other labels.
+    fn name_labels(&self) -> Vec<SeriesLabel> {
         let name = match &self.measure {
-            Measure::Count { name, .. } => name,
-            Measure::Summary(Summary::Min, _) => "min_over_time",
-            Measure::Summary(Summary::Max, _) => "max_over_time",
-            Measure::Summary(Summary::Avg, _) => "avg_over_time",
-            Measure::Summary(Summary::Sum, _) => "sum_over_time",
-            // They have a label in any case.
-            Measure::Quantiles(..) | Measure::Histogram(_) => return Vec::new(),
+            IntervalAggregation::Count { name, .. } => name,
+            IntervalAggregation::Summary(TraceQlAggregateOp::Min, _) => "min_over_time",
+            IntervalAggregation::Summary(TraceQlAggregateOp::Max, _) => "max_over_time",
+            IntervalAggregation::Summary(TraceQlAggregateOp::Avg, _) => "avg_over_time",
+            IntervalAggregation::Summary(TraceQlAggregateOp::Sum, _) => "sum_over_time",
+            // These always have another label.
+            IntervalAggregation::Quantiles(..) | IntervalAggregation::Histogram(_) => return Vec::new(),
         };
-        vec![(NAME.into(), LabelValue::Text(name.into()))]
+        vec![(NAME_LABEL.into(), SeriesLabelValue::Str(name.into()))]
     }
 
-    /// The labels that tell the numbers of a cell apart: one for each.
-    fn columns(&self) -> Vec<Option<Label>> {
-        let name: Arc<str> = QUANTILE.into();
+    /// Returns one entry per value that a cell produces, with the label that distinguishes it: the quantile, if any.
+    fn output_labels(&self) -> Vec<Option<SeriesLabel>> {
+        let name: Arc<str> = QUANTILE_LABEL.into();
         match &self.measure {
-            Measure::Quantiles(_, at) => at
+            IntervalAggregation::Quantiles(_, quantiles) => quantiles
                 .iter()
-                .map(|at| Some((name.clone(), LabelValue::Double(*at))))
+                .map(|quantile| Some((name.clone(), SeriesLabelValue::Double(*quantile))))
                 .collect(),
             _ => vec![None],
         }
     }
 
-    fn dense(&self, labels: Vec<Label>, numbers: Vec<(usize, f64)>) -> Series {
+    fn dense_series(&self, labels: Vec<SeriesLabel>, numbers: Vec<(usize, f64)>) -> TraceQlSeries {
         let empty = match &self.measure {
-            Measure::Summary(..) => f64::NAN,
+            IntervalAggregation::Summary(..) => f64::NAN,
             _ => 0.0,
         };
         let mut values = vec![empty; self.intervals.len()];
@@ -271,50 +290,65 @@ impl OverTime {
                 *value = number;
             }
         }
-        Series::new(labels, values)
+        TraceQlSeries::new(labels, values)
     }
 
-    /// The numbers of one series and interval; none where there is no span.
-    fn numbers(&self, states: &States, cells: &[(usize, Cell)]) -> Vec<f64> {
-        let count = states.count(cells);
+    /// Returns the values of one series in one interval. Except for counts, the result is empty if there are no spans.
+    fn cell_values(&self, states: &SeriesCellStates, cells: &[(usize, SeriesCell)]) -> Vec<f64> {
+        let count = states.weighted_count(cells);
         match (&self.measure, &states.measured) {
-            (Measure::Count { seconds, .. }, _) => vec![count / seconds],
+            (IntervalAggregation::Count { seconds, .. }, _) => vec![count / seconds],
             _ if count == 0.0 => Vec::new(),
-            (Measure::Histogram(_), _) => vec![count],
-            (Measure::Summary(summary, _), Some(measured)) => vec![self.summary(*summary, measured, cells, count)],
-            (Measure::Quantiles(_, shares), Some(StateList::Quantile(quantiles))) => {
-                let part = |(place, cell): &(usize, Cell)| {
-                    let count = states.counts.get(*place)?.get();
-                    Some((quantiles.get(*place)?, count, cell.weight))
-                };
-                let parts: Vec<Weighted<'_>> = cells.iter().filter_map(part).collect();
-                if let [(only, count, _)] = parts.as_slice() {
-                    let number = |share: &f64| self.number(&quantile::text(only, *count, *share));
-                    return shares.iter().map(number).collect();
-                }
-                let numbers = quantile::weighted(&parts, shares).into_iter();
-                numbers.map(|number| self.shown(number)).collect()
+            (IntervalAggregation::Histogram(_), _) => vec![count],
+            (IntervalAggregation::Summary(summary, _), Some(measured)) => {
+                vec![self.aggregate_value(*summary, measured, cells, count)]
             }
-            (Measure::Summary(..) | Measure::Quantiles(..), _) => Vec::new(),
+            (IntervalAggregation::Quantiles(_, fractions), Some(StateList::Quantile(quantiles))) => {
+                let part = |(index, cell): &(usize, SeriesCell)| {
+                    let count = states.counts.get(*index)?.get();
+                    Some((quantiles.get(*index)?, count, cell.weight))
+                };
+                let parts: Vec<WeightedQuantileState<'_>> = cells.iter().filter_map(part).collect();
+                if let [(only, count, _)] = parts.as_slice() {
+                    let number = |fraction: &f64| self.parse_value(&quantile::quantile_string(only, *count, *fraction));
+                    return fractions.iter().map(number).collect();
+                }
+                let numbers = quantile::weighted_quantiles(&parts, fractions).into_iter();
+                numbers.map(|number| self.to_output_unit(number)).collect()
+            }
+            (IntervalAggregation::Summary(..) | IntervalAggregation::Quantiles(..), _) => Vec::new(),
         }
     }
 
-    fn summary(&self, summary: Summary, states: &StateList, cells: &[(usize, Cell)], count: f64) -> f64 {
+    fn aggregate_value(
+        &self,
+        op: TraceQlAggregateOp,
+        states: &StateList,
+        cells: &[(usize, SeriesCell)],
+        count: f64,
+    ) -> f64 {
         match states {
             StateList::Extreme(extremes) => {
-                let extremes = cells.iter().filter_map(|(place, _)| extremes.get(*place));
-                let numbers = extremes.map(|extreme| self.number(&extreme.text()));
-                numbers.fold(f64::NAN, if summary == Summary::Min { f64::min } else { f64::max })
+                let extremes = cells.iter().filter_map(|(index, _)| extremes.get(*index));
+                let numbers = extremes.map(|extreme| self.parse_value(&extreme.text()));
+                numbers.fold(
+                    f64::NAN,
+                    if op == TraceQlAggregateOp::Min {
+                        f64::min
+                    } else {
+                        f64::max
+                    },
+                )
             }
             StateList::Sum(sums) => {
-                let sum = |(place, cell): &(usize, Cell)| {
-                    // Storage passes over durations of zero.
-                    let sum = sums.get(*place).map(|sum| sum.sum()).filter(|sum| !sum.is_nan());
+                let sum = |(index, cell): &(usize, SeriesCell)| {
+                    // Storage skips zero durations.
+                    let sum = sums.get(*index).map(|sum| sum.sum()).filter(|sum| !sum.is_nan());
                     sum.unwrap_or_default() * cell.weight
                 };
-                let sum = self.shown(cells.iter().map(sum).sum());
-                match summary {
-                    Summary::Avg => sum / count,
+                let sum = self.to_output_unit(cells.iter().map(sum).sum());
+                match op {
+                    TraceQlAggregateOp::Avg => sum / count,
                     _ => sum,
                 }
             }
@@ -322,17 +356,17 @@ impl OverTime {
         }
     }
 
-    /// A number that storage tells as text: nothing is zero.
-    fn number(&self, text: &str) -> f64 {
+    /// Parses a number that storage returns as a string. An empty string means zero.
+    fn parse_value(&self, text: &str) -> f64 {
         match text {
             "" => 0.0,
-            text => self.shown(text.parse().unwrap_or(f64::NAN)),
+            text => self.to_output_unit(text.parse().unwrap_or(f64::NAN)),
         }
     }
 
-    /// A measured number as answers have it: of durations, the seconds.
-    pub(super) fn shown(&self, number: f64) -> f64 {
-        match self.measures_time() {
+    /// Converts a measured value to the unit of the response, which is seconds for durations.
+    pub(super) fn to_output_unit(&self, number: f64) -> f64 {
+        match self.measures_duration() {
             true => number / NANOS_PER_SECOND,
             false => number,
         }

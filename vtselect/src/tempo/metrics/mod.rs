@@ -1,73 +1,92 @@
-//! TraceQL metrics: numbers of spans over time. Storage nodes compute them where the spans lie: by columns where a condition on single
-//! spans tells which count, else by whole traces. This module asks them ([`function`], [`differences`], [`function_answer`]), makes
-//! series of their groups ([`groups`]), does the rest of a query with these ([`combine`]), and answers ([`answer`]).
+//! TraceQL metrics: time series computed from spans. Storage nodes aggregate their local spans, column by column if a
+//! span-level filter selects the spans, and otherwise trace by trace. This module queries them ([`function`],
+//! [`compare`], [`function_result`]), turns their groups into series ([`groups`]), evaluates the rest of the query on
+//! those series ([`combine`]), and builds the response ([`evaluate`]).
 
-mod answer;
 mod attributes;
 mod combine;
-mod differences;
+mod compare;
+mod evaluate;
 mod exemplars;
 mod function;
-mod function_answer;
+mod function_result;
 mod groups;
+mod incremental;
+mod internal_api;
 mod intervals;
-mod numbers;
-mod pieces;
 mod quantile;
 mod request;
 mod series;
-mod spans;
+mod span_selection;
 #[cfg(test)]
 mod tests;
 mod value_counts;
 
-pub(crate) use attributes::attribute_of;
-pub use intervals::{Intervals, default_step};
-pub(crate) use numbers::{Numbers, filter_of_field, numbers};
-pub(super) use pieces::InPieces;
+pub(crate) use attributes::column_to_attribute;
+pub(super) use incremental::StreamingRangeQuery;
+pub(crate) use internal_api::{MetricsSeriesSet, compile_metrics_filter, query_series};
+pub use intervals::{MetricsIntervals, default_step};
 
 use super::TempoApi;
-use super::error::ApiError;
+use super::encoding;
+use super::error::TempoApiError;
 use super::message::QueryInstantResponse;
-use super::request::Call;
-use super::writing;
-use answer::{Answered, answered};
+use super::request::TempoCall;
 use axum::extract::State;
 use axum::response::Response;
 use common::contract::QueryError;
+use evaluate::{MetricsQueryResult, run_metrics_query};
 use prost::Message;
-use request::QueryKind;
+use request::MetricsQueryKind;
 use serde::Serialize;
 use std::sync::Arc;
 
 /// `GET /api/metrics/query_range`
-pub(super) async fn range(State(api): State<Arc<TempoApi>>, call: Call) -> Result<Response, ApiError> {
-    written(&api, &call, QueryKind::Range, Answered::into_range).await
+pub(super) async fn range(State(api): State<Arc<TempoApi>>, call: TempoCall) -> Result<Response, TempoApiError> {
+    handle_metrics_query(
+        &api,
+        &call,
+        MetricsQueryKind::Range,
+        MetricsQueryResult::into_range_response,
+    )
+    .await
 }
 
 /// `GET /api/metrics/query`
-pub(super) async fn instant(State(api): State<Arc<TempoApi>>, call: Call) -> Result<Response, ApiError> {
-    written(&api, &call, QueryKind::Instant, Answered::into_instant).await
+pub(super) async fn instant(State(api): State<Arc<TempoApi>>, call: TempoCall) -> Result<Response, TempoApiError> {
+    handle_metrics_query(
+        &api,
+        &call,
+        MetricsQueryKind::Instant,
+        MetricsQueryResult::into_instant_response,
+    )
+    .await
 }
 
-async fn written<M: Message + Serialize + 'static>(
+async fn handle_metrics_query<M: Message + Serialize + 'static>(
     api: &TempoApi,
-    call: &Call,
-    kind: QueryKind,
-    message: fn(Answered) -> Result<M, QueryError>,
-) -> Result<Response, ApiError> {
+    call: &TempoCall,
+    kind: MetricsQueryKind,
+    to_message: fn(MetricsQueryResult) -> Result<M, QueryError>,
+) -> Result<Response, TempoApiError> {
     let is_protobuf = call.wants_protobuf;
-    let write = move |answered: Answered| {
-        let query = answered.query().clone();
-        writing::bytes(&message(answered)?, is_protobuf, &query)
+    let write = move |result: MetricsQueryResult| {
+        let context = result.context().clone();
+        encoding::encode_message(&to_message(result)?, is_protobuf, &context)
     };
-    let (body, asking) = answered(api, call, kind, write).await?;
-    Ok(writing::response(asking, is_protobuf, body))
+    let (body, session) = run_metrics_query(api, call, kind, write).await?;
+    Ok(encoding::finish_response(session, is_protobuf, body))
 }
 
-/// One number for all of the time.
-pub(super) async fn query_instant(api: &TempoApi, call: &Call) -> Result<QueryInstantResponse, ApiError> {
-    let (message, asking) = answered(api, call, QueryKind::Instant, Answered::into_instant).await?;
-    asking.end();
+/// Runs an instant query, which returns one value per series for the whole time range.
+pub(super) async fn query_instant(api: &TempoApi, call: &TempoCall) -> Result<QueryInstantResponse, TempoApiError> {
+    let (message, session) = run_metrics_query(
+        api,
+        call,
+        MetricsQueryKind::Instant,
+        MetricsQueryResult::into_instant_response,
+    )
+    .await?;
+    session.finish();
     Ok(message)
 }

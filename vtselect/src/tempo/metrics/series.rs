@@ -1,54 +1,54 @@
-//! Numbers over time with labels that tell them apart.
+//! Labeled time series.
 
-use super::Intervals;
-use common::query::Comparison;
+use super::MetricsIntervals;
+use common::query::CompareOp;
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-/// The label of series that have no other: the name of their function.
-pub(super) const NAME: &str = "__name__";
+/// The label that holds the function name, for series that have no other label.
+pub(super) const NAME_LABEL: &str = "__name__";
 
 /// The value of a label.
 #[derive(Clone, Debug)]
-pub(super) enum LabelValue {
-    Text(Arc<str>),
+pub(super) enum SeriesLabelValue {
+    Str(Arc<str>),
     Int(i64),
     Double(f64),
     Bool(bool),
 }
 
-/// A name and a value.
-pub(super) type Label = (Arc<str>, LabelValue);
+/// A label name and its value.
+pub(super) type SeriesLabel = (Arc<str>, SeriesLabelValue);
 
-/// Numbers by interval.
+/// A time series with one value per interval.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Series {
-    pub(super) labels: Vec<Label>,
-    /// NaN where there is none
+pub(super) struct TraceQlSeries {
+    pub(super) labels: Vec<SeriesLabel>,
+    /// NaN marks an interval without a value.
     pub(super) values: Vec<f64>,
-    pub(super) exemplars: Vec<Exemplar>,
+    pub(super) exemplars: Vec<SeriesExemplar>,
 }
 
-/// A span that counts for a series.
+/// A sample span that contributed to a series.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Exemplar {
-    pub(super) labels: Vec<Label>,
-    /// When the span starts, in nanoseconds
+pub(super) struct SeriesExemplar {
+    pub(super) labels: Vec<SeriesLabel>,
+    /// Start time of the span in nanoseconds.
     pub(super) start: u64,
     pub(super) interval: usize,
-    /// What was measured of it; `None` stands for the number of the series
+    /// The measured value of the span. If `None`, the value of the series is used.
     pub(super) value: Option<f64>,
 }
 
-impl LabelValue {
-    /// The value of a span that has none.
+impl SeriesLabelValue {
+    /// The label value for spans that lack the attribute.
     pub(super) fn nil() -> Self {
-        Self::Text("nil".into())
+        Self::Str("nil".into())
     }
 
-    fn kind(&self) -> u8 {
+    fn type_rank(&self) -> u8 {
         match self {
-            Self::Text(_) => 0,
+            Self::Str(_) => 0,
             Self::Int(_) => 1,
             Self::Double(_) => 2,
             Self::Bool(_) => 3,
@@ -56,34 +56,34 @@ impl LabelValue {
     }
 }
 
-impl Ord for LabelValue {
+impl Ord for SeriesLabelValue {
     fn cmp(&self, other: &Self) -> Ordering {
         match (self, other) {
-            (Self::Text(a), Self::Text(b)) => a.cmp(b),
+            (Self::Str(a), Self::Str(b)) => a.cmp(b),
             (Self::Int(a), Self::Int(b)) => a.cmp(b),
             (Self::Double(a), Self::Double(b)) => a.total_cmp(b),
             (Self::Bool(a), Self::Bool(b)) => a.cmp(b),
-            (a, b) => a.kind().cmp(&b.kind()),
+            (a, b) => a.type_rank().cmp(&b.type_rank()),
         }
     }
 }
 
-impl PartialOrd for LabelValue {
+impl PartialOrd for SeriesLabelValue {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl PartialEq for LabelValue {
+impl PartialEq for SeriesLabelValue {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl Eq for LabelValue {}
+impl Eq for SeriesLabelValue {}
 
-impl Series {
-    pub(super) fn new(labels: Vec<Label>, values: Vec<f64>) -> Self {
+impl TraceQlSeries {
+    pub(super) fn new(labels: Vec<SeriesLabel>, values: Vec<f64>) -> Self {
         Self {
             labels,
             values,
@@ -91,55 +91,55 @@ impl Series {
         }
     }
 
-    /// The labels that tell it apart from others of one query: not the name of its function.
-    pub(super) fn identity(&self) -> Vec<Label> {
-        let labels = self.labels.iter().filter(|(name, _)| &**name != NAME);
+    /// Returns the labels that distinguish this series from others of the same query, which excludes the function name.
+    pub(super) fn identifying_labels(&self) -> Vec<SeriesLabel> {
+        let labels = self.labels.iter().filter(|(name, _)| &**name != NAME_LABEL);
         labels.cloned().collect()
     }
 
-    /// Takes out the numbers that do not compare like that.
-    pub(super) fn retain(&mut self, how: Comparison, number: f64) {
+    /// Clears the values for which `value op number` is false.
+    pub(super) fn retain(&mut self, op: CompareOp, number: f64) {
         for value in &mut self.values {
             let order = f64::partial_cmp(value, &number);
-            if !order.is_some_and(|order| how.accepts(order)) {
+            if !order.is_some_and(|order| op.accepts(order)) {
                 *value = f64::NAN;
             }
         }
     }
 
-    /// Whether it has no number.
+    /// Returns true if the series has no values.
     pub(super) fn is_empty(&self) -> bool {
         self.values.iter().all(|value| value.is_nan())
     }
 
-    /// The numbers with their times in milliseconds.
-    pub(super) fn samples(&self, intervals: &Intervals) -> impl Iterator<Item = (i64, f64)> {
+    /// Returns the values with their timestamps in milliseconds.
+    pub(super) fn samples(&self, intervals: &MetricsIntervals) -> impl Iterator<Item = (i64, f64)> {
         let values = self.values.iter().enumerate();
         let intervals = *intervals;
         values
             .filter(|(_, value)| !value.is_nan())
-            .map(move |(interval, value)| (millis(&intervals, interval), *value))
+            .map(move |(interval, value)| (timestamp_millis(&intervals, interval), *value))
     }
 
-    /// The number of an interval.
+    /// Returns the value of an interval, if it has one.
     pub(super) fn value(&self, interval: usize) -> Option<f64> {
         self.values.get(interval).copied().filter(|value| !value.is_nan())
     }
 }
 
-/// How large the numbers of a series are; those that are none do not count.
-pub(super) fn total(numbers: impl Iterator<Item = f64>) -> f64 {
+/// Returns the sum of the absolute values, ignoring NaN.
+pub(super) fn magnitude(numbers: impl Iterator<Item = f64>) -> f64 {
     numbers.filter(|number| !number.is_nan()).map(f64::abs).sum()
 }
 
-/// Keeps the series with the largest numbers, `most` of them, which then come first.
-pub(super) fn keep_largest<S>(series: &mut Vec<S>, most: usize, total: impl Fn(&S) -> f64) {
-    let mut all: Vec<(f64, S)> = series.drain(..).map(|series| (total(&series), series)).collect();
+/// Keeps the `max_series` series with the largest magnitude, in descending order.
+pub(super) fn keep_largest<S>(series: &mut Vec<S>, max_series: usize, magnitude: impl Fn(&S) -> f64) {
+    let mut all: Vec<(f64, S)> = series.drain(..).map(|series| (magnitude(&series), series)).collect();
     all.sort_by(|(a, _), (b, _)| b.total_cmp(a));
-    series.extend(all.into_iter().take(most).map(|(_, series)| series));
+    series.extend(all.into_iter().take(max_series).map(|(_, series)| series));
 }
 
-/// The time of an interval as answers have it.
-pub(super) fn millis(intervals: &Intervals, interval: usize) -> i64 {
-    (intervals.time(interval) / 1_000_000).cast_signed()
+/// Returns the timestamp of an interval in milliseconds, as used in responses.
+pub(super) fn timestamp_millis(intervals: &MetricsIntervals, interval: usize) -> i64 {
+    (intervals.timestamp(interval) / 1_000_000).cast_signed()
 }

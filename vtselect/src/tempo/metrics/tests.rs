@@ -1,9 +1,9 @@
-//! Queries over HTTP, about spans in memory: what they say is counted here by hand.
+//! Metrics queries over HTTP against an in-memory store, with hard-coded expected values.
 
-mod compared;
+mod compare;
 mod exemplars;
 mod random;
-mod sampled;
+mod sampling;
 
 use super::super::message::QueryRangeResponse;
 use crate::{SelectConfig, http_router};
@@ -13,8 +13,8 @@ use axum::http::Request;
 use common::contract::{BatchWrite, SpanSink as _};
 use common::ids::{RequestId, SpanId, TenantId, TraceId};
 use common::memory::MemoryStore;
-use common::otlp::encode::{by_origin, protobuf};
-use common::schedule::WorkPool;
+use common::otlp::encode::{group_by_origin, protobuf};
+use common::schedule::QueryThreadPool;
 use common::span::{Resource, Span, SpanKind, StatusCode};
 use common::time::UnixNanos;
 use common::value::{AttrValue, Attribute};
@@ -25,7 +25,7 @@ use std::sync::Arc;
 use tower::ServiceExt as _;
 
 const SECOND: u64 = 1_000_000_000;
-/// A full hour.
+/// A timestamp that is aligned to a full hour.
 const START: u64 = 1_699_999_200 * SECOND;
 
 async fn router(spans: &[Span]) -> Router {
@@ -33,14 +33,14 @@ async fn router(spans: &[Span]) -> Router {
     let batch = BatchWrite {
         tenant: TenantId::default(),
         request_id: RequestId(1),
-        otlp: protobuf(by_origin(spans)).into(),
+        otlp: protobuf(group_by_origin(spans)).into(),
     };
     store.write(batch).await.unwrap();
-    let pool = Arc::new(WorkPool::new("test", 1).unwrap());
+    let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
     http_router(&SelectConfig::default(), Arc::new(store), pool, None)
 }
 
-async fn bytes(router: &Router, path: &str, params: &[(&str, &str)], accept: &str) -> (u16, Vec<u8>) {
+async fn get_bytes(router: &Router, path: &str, params: &[(&str, &str)], accept: &str) -> (u16, Vec<u8>) {
     let params: String = url::form_urlencoded::Serializer::new(String::new())
         .extend_pairs(params)
         .finish();
@@ -51,23 +51,24 @@ async fn bytes(router: &Router, path: &str, params: &[(&str, &str)], accept: &st
     (status, to_bytes(response.into_body(), 1 << 22).await.unwrap().to_vec())
 }
 
-/// The answer about a minute from [`START`], in steps of ten seconds.
-async fn range(router: &Router, query: &str, more: &[(&str, &str)]) -> (u16, String) {
+/// Runs a range query over one minute from [`START`], with a step of ten seconds.
+async fn query_range(router: &Router, query: &str, extra_params: &[(&str, &str)]) -> (u16, String) {
     let (start, end) = ((START / SECOND).to_string(), (START / SECOND + 60).to_string());
     let mut params = vec![("q", query), ("start", &start), ("end", &end), ("step", "10s")];
-    params.extend(more);
-    let (status, body) = bytes(router, "query_range", &params, "application/json").await;
+    params.extend(extra_params);
+    let (status, body) = get_bytes(router, "query_range", &params, "application/json").await;
     (status, String::from_utf8(body).unwrap())
 }
 
-async fn answer(router: &Router, query: &str, more: &[(&str, &str)]) -> Value {
-    let (status, body) = range(router, query, more).await;
+async fn query_range_json(router: &Router, query: &str, extra_params: &[(&str, &str)]) -> Value {
+    let (status, body) = query_range(router, query, extra_params).await;
     assert_eq!(status, 200, "{query}: {body}");
     serde_json::from_str(&body).unwrap()
 }
 
-/// Series by their labels, with numbers by the tens of seconds from [`START`] to the end of their interval.
-fn series(answer: &Value) -> BTreeMap<String, BTreeMap<i64, f64>> {
+/// Returns the series by their labels. Each value is keyed by the end of its interval, in tens of seconds since
+/// [`START`].
+fn parse_series(response: &Value) -> BTreeMap<String, BTreeMap<i64, f64>> {
     let label = |label: &Value| {
         let value = label["value"].as_object().unwrap().values().next().unwrap();
         let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
@@ -78,7 +79,7 @@ fn series(answer: &Value) -> BTreeMap<String, BTreeMap<i64, f64>> {
         let interval = (time - (START / 1_000_000) as i64) / 10_000;
         (interval, sample["value"].as_f64().unwrap_or_default())
     };
-    let series = answer["series"].as_array().unwrap().iter().map(|series| {
+    let series = response["series"].as_array().unwrap().iter().map(|series| {
         let labels: Vec<String> = series["labels"].as_array().into_iter().flatten().map(label).collect();
         let samples = series["samples"].as_array().into_iter().flatten().map(sample);
         (labels.join(","), samples.collect())
@@ -86,7 +87,7 @@ fn series(answer: &Value) -> BTreeMap<String, BTreeMap<i64, f64>> {
     series.collect()
 }
 
-/// A span that starts so many seconds after [`START`].
+/// Returns a span that starts `seconds` after [`START`].
 fn span(number: u8, seconds: u64, millis: u64) -> Span {
     let start = START + seconds * SECOND;
     Span {
@@ -98,9 +99,9 @@ fn span(number: u8, seconds: u64, millis: u64) -> Span {
     }
 }
 
-/// Two calls of a shop, one of which failed below it.
-fn shop() -> Vec<Span> {
-    let of = |service: &str, span: Span| Span {
+/// Two traces of a shop service. In the second, the database call fails.
+fn shop_spans() -> Vec<Span> {
+    let with_service = |service: &str, span: Span| Span {
         resource: Arc::new(Resource {
             attributes: vec![Attribute::new("service.name", service)],
             ..Resource::default()
@@ -115,7 +116,7 @@ fn shop() -> Vec<Span> {
     let root = |number, seconds| Span {
         name: "GET /cart".into(),
         kind: SpanKind::SERVER,
-        ..of("shop", span(number, seconds, 200))
+        ..with_service("shop", span(number, seconds, 200))
     };
     let (first, second) = (root(1, 5), root(2, 25));
     let query = |parent: &Span, number, seconds| Span {
@@ -125,7 +126,7 @@ fn shop() -> Vec<Span> {
             Attribute::new("db.rows", i64::from(number)),
             Attribute::new("db.system", "pg"),
         ],
-        ..child(parent, of("db", span(number, seconds, 100)))
+        ..child(parent, with_service("db", span(number, seconds, 100)))
     };
     let failed = Span {
         status_code: StatusCode::ERROR,
@@ -135,55 +136,73 @@ fn shop() -> Vec<Span> {
 }
 
 #[tokio::test]
-async fn what_traces_drilldown_asks_is_answered() {
-    let router = router(&shop()).await;
-    let of = |answer: &Value, labels: &str| -> Vec<(i64, f64)> {
-        let all = series(answer);
+async fn traces_drilldown_queries_are_supported() {
+    let router = router(&shop_spans()).await;
+    let nonzero_samples = |response: &Value, labels: &str| -> Vec<(i64, f64)> {
+        let all = parse_series(response);
         let found = all.get(labels).unwrap_or_else(|| panic!("no {labels}: {all:?}"));
         found
             .iter()
             .filter(|(_, value)| **value > 0.0)
-            .map(|(at, value)| (*at, *value))
+            .map(|(interval, value)| (*interval, *value))
             .collect()
     };
-    let rate = answer(
+    let rate = query_range_json(
         &router,
         "{nestedSetParent<0 && true} | rate() by (resource.service.name)",
         &[],
     )
     .await;
-    assert_eq!(of(&rate, "resource.service.name=shop"), [(1, 0.1), (3, 0.1)]);
-    assert_eq!(series(&rate).len(), 1);
-    let errors = answer(&router, "{kind=client && status=error} | rate()", &[]).await;
-    assert_eq!(of(&errors, "__name__=rate"), [(3, 0.1)]);
-    let histogram = answer(&router, "{true} | histogram_over_time(duration) with(sample=true)", &[]).await;
-    assert_eq!(of(&histogram, "__bucket=0.134217728"), [(1, 1.0), (3, 1.0)]);
-    let quantile = answer(
+    assert_eq!(
+        nonzero_samples(&rate, "resource.service.name=shop"),
+        [(1, 0.1), (3, 0.1)]
+    );
+    assert_eq!(parse_series(&rate).len(), 1);
+    let errors = query_range_json(&router, "{kind=client && status=error} | rate()", &[]).await;
+    assert_eq!(nonzero_samples(&errors, "__name__=rate"), [(3, 0.1)]);
+    let histogram = query_range_json(&router, "{true} | histogram_over_time(duration) with(sample=true)", &[]).await;
+    assert_eq!(
+        nonzero_samples(&histogram, "__bucket=0.134217728"),
+        [(1, 1.0), (3, 1.0)]
+    );
+    let quantile = query_range_json(
         &router,
         "{true} | quantile_over_time(duration, 0.9) by (span.db.system)",
         &[],
     )
     .await;
-    assert_eq!(of(&quantile, "span.db.system=nil,p=0.9"), [(1, 0.2), (3, 0.2)]);
+    assert_eq!(
+        nonzero_samples(&quantile, "span.db.system=nil,p=0.9"),
+        [(1, 0.2), (3, 0.2)]
+    );
     let (start, end) = (START + 20 * SECOND, START + 30 * SECOND);
     let compare = format!("{{true}} | compare({{status = error}}, 10, {start}, {end})");
-    let compare = answer(&router, &compare, &[]).await;
-    assert_eq!(of(&compare, "__meta_type=selection,span.db.rows=4"), [(3, 1.0)]);
-    assert_eq!(of(&compare, "__meta_type=baseline,span.db.rows=3"), [(1, 1.0)]);
-    assert_eq!(of(&compare, "__meta_type=baseline,kind=server"), [(1, 1.0), (3, 1.0)]);
+    let compare = query_range_json(&router, &compare, &[]).await;
     assert_eq!(
-        of(&compare, "__meta_type=baseline_total,name=nil"),
+        nonzero_samples(&compare, "__meta_type=selection,span.db.rows=4"),
+        [(3, 1.0)]
+    );
+    assert_eq!(
+        nonzero_samples(&compare, "__meta_type=baseline,span.db.rows=3"),
+        [(1, 1.0)]
+    );
+    assert_eq!(
+        nonzero_samples(&compare, "__meta_type=baseline,kind=server"),
+        [(1, 1.0), (3, 1.0)]
+    );
+    assert_eq!(
+        nonzero_samples(&compare, "__meta_type=baseline_total,name=nil"),
         [(1, 2.0), (3, 1.0)]
     );
-    let few = answer(&router, "{ } | compare({ status = error }, 1)", &[]).await;
+    let few = query_range_json(&router, "{ } | compare({ status = error }, 1)", &[]).await;
     assert!(
-        series(&few).contains_key("__meta_error=__too_many_values__,name=nil"),
+        parse_series(&few).contains_key("__meta_error=__too_many_values__,name=nil"),
         "{few}"
     );
 }
 
 #[tokio::test]
-async fn what_spans_lack_is_no_label() {
+async fn missing_attributes_are_omitted_from_labels() {
     let query = Span {
         name: "select".into(),
         attributes: vec![Attribute::new("db.system", "pg")],
@@ -202,32 +221,40 @@ async fn what_spans_lack_is_no_label() {
         ("span.db.system", ["span.db.system=nil", "span.db.system=pg"]),
         ("span.none, span.db.system", ["span.db.system=pg", "span.none=nil"]),
     ] {
-        let found = answer(&router, &format!("{{ }} | rate() by ({by})"), &[]).await;
-        assert_eq!(series(&found).into_keys().collect::<Vec<_>>(), expected, "{by}");
-        // Each has the exemplars of its spans.
-        let exemplars = found["series"].as_array().unwrap().iter().map(|of| &of["exemplars"]);
-        assert_eq!(exemplars.filter(|of| of.is_array()).count(), 2, "{by}: {found}");
+        let found = query_range_json(&router, &format!("{{ }} | rate() by ({by})"), &[]).await;
+        assert_eq!(parse_series(&found).into_keys().collect::<Vec<_>>(), expected, "{by}");
+        // Each series has the exemplars of its own spans.
+        let exemplars = found["series"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|series| &series["exemplars"]);
+        assert_eq!(
+            exemplars.filter(|exemplars| exemplars.is_array()).count(),
+            2,
+            "{by}: {found}"
+        );
     }
 }
 
 #[tokio::test]
-async fn times_side_by_side_count_each_span_once() {
+async fn adjacent_instant_queries_count_each_span_once() {
     let router = router(&[span(1, 10, 1), span(2, 20, 1)]).await;
     let mut counts = Vec::new();
     for seconds in [0, 10, 20] {
         let time = |seconds: u64| (START / SECOND + seconds).to_string();
         let (start, end) = (time(seconds), time(seconds + 10));
         let params = [("q", "{ } | count_over_time()"), ("start", &start), ("end", &end)];
-        let (_, body) = bytes(&router, "query", &params, "*/*").await;
-        let answer: Value = serde_json::from_slice(&body).unwrap();
-        counts.push(answer["series"][0]["value"].as_f64().unwrap_or_default());
+        let (_, body) = get_bytes(&router, "query", &params, "*/*").await;
+        let response: Value = serde_json::from_slice(&body).unwrap();
+        counts.push(response["series"][0]["value"].as_f64().unwrap_or_default());
     }
     assert_eq!(counts, [1.0, 1.0, 0.0]);
 }
 
 #[tokio::test]
-async fn conditions_on_whole_traces_choose_what_is_counted() {
-    let router = router(&shop()).await;
+async fn trace_level_conditions_select_the_counted_spans() {
+    let router = router(&shop_spans()).await;
     for (query, labels, number) in [
         (
             "{ name = \"GET /cart\" } >> { status = error } | count_over_time()",
@@ -255,15 +282,15 @@ async fn conditions_on_whole_traces_choose_what_is_counted() {
             1.0,
         ),
     ] {
-        let found = series(&answer(&router, query, &[]).await);
+        let found = parse_series(&query_range_json(&router, query, &[]).await);
         let numbers = found.get(labels).unwrap_or_else(|| panic!("{query}: {found:?}"));
         assert!((numbers[&3] - number).abs() < 1e-9, "{query}: {found:?}");
     }
 }
 
 #[tokio::test]
-async fn a_histogram_counts_each_span_by_its_own_number() {
-    let of = |rows: i64, span: Span| Span {
+async fn histogram_prefers_span_attribute_over_resource_attribute() {
+    let with_rows = |rows: i64, span: Span| Span {
         attributes: vec![Attribute::new("rows", rows)],
         resource: Arc::new(Resource {
             attributes: vec![Attribute::new("rows", 100i64)],
@@ -271,19 +298,24 @@ async fn a_histogram_counts_each_span_by_its_own_number() {
         }),
         ..span
     };
-    let router = router(&[of(0, span(1, 5, 1)), of(1, span(2, 5, 1)), of(7, span(3, 5, 1))]).await;
+    let router = router(&[
+        with_rows(0, span(1, 5, 1)),
+        with_rows(1, span(2, 5, 1)),
+        with_rows(7, span(3, 5, 1)),
+    ])
+    .await;
     for spans in ["{ }", "{ } | count() > 0"] {
         let query = format!("{spans} | histogram_over_time(.rows)");
-        let found = series(&answer(&router, &query, &[]).await);
+        let found = parse_series(&query_range_json(&router, &query, &[]).await);
         assert_eq!(found.keys().collect::<Vec<_>>(), ["__bucket=8"], "{query}");
     }
 }
 
 #[tokio::test]
-async fn the_series_with_the_largest_numbers_are_kept() {
+async fn max_series_keeps_the_largest_series() {
     let spans: Vec<Span> = (1..=9u8)
         .map(|number| Span {
-            // The later in the alphabet, the longer.
+            // Names later in the alphabet have longer durations.
             name: char::from(b'a' + number).to_string().into(),
             ..span(number, 5, u64::from(number) * 100)
         })
@@ -295,62 +327,62 @@ async fn the_series_with_the_largest_numbers_are_kept() {
         "{ } | max_over_time(duration) by (name) > 0",
         "{ } | max_over_time(duration) by (name) | topk(5)",
     ] {
-        let found = answer(&router, query, &[("maxSeries", "2")]).await;
-        let names: Vec<String> = series(&found).into_keys().collect();
+        let found = query_range_json(&router, query, &[("maxSeries", "2")]).await;
+        let names: Vec<String> = parse_series(&found).into_keys().collect();
         assert_eq!(names, ["name=i", "name=j"], "{query}");
         assert_eq!(found["status"], "PARTIAL", "{query}");
     }
 }
 
 #[tokio::test]
-async fn answers_have_the_forms_of_tempo() {
-    let router = router(&shop()).await;
+async fn responses_match_the_tempo_format() {
+    let router = router(&shop_spans()).await;
     let (start, end) = (START.to_string(), (START + 60 * SECOND).to_string());
     let params = [("q", "{ } | rate() by (name)"), ("start", &start), ("end", &end)];
-    let (status, body) = bytes(&router, "query_range", &params, "application/protobuf").await;
+    let (status, body) = get_bytes(&router, "query_range", &params, "application/protobuf").await;
     let message = QueryRangeResponse::decode(body.as_slice()).unwrap();
-    // A minute has steps of a second, and one begins before it.
+    // A one-minute range has a step of one second, plus one interval before the range.
     assert_eq!(
         (status, message.series.len(), message.series[0].samples.len()),
         (200, 2, 61)
     );
-    let (status, body) = bytes(&router, "query", &params, "*/*").await;
-    let answer: Value = serde_json::from_slice(&body).unwrap();
+    let (status, body) = get_bytes(&router, "query", &params, "*/*").await;
+    let response: Value = serde_json::from_slice(&body).unwrap();
     let label = |name: &str| json!([{"key": "name", "value": {"stringValue": name}}]);
     let rate = 2.0 / 60.0;
     let expected = json!([{"labels": label("GET /cart"), "value": rate}, {"labels": label("select"), "value": rate}]);
-    assert_eq!((status, &answer["series"]), (200, &expected));
-    let cut = answer_of_one(&router).await;
+    assert_eq!((status, &response["series"]), (200, &expected));
+    let truncated = query_with_one_series_limit(&router).await;
     assert_eq!(
-        (cut["series"].as_array().unwrap().len(), &cut["status"]),
+        (truncated["series"].as_array().unwrap().len(), &truncated["status"]),
         (1, &json!("PARTIAL"))
     );
 }
 
 #[tokio::test]
-async fn durations_have_the_units_that_queries_know() {
-    let router = router(&shop()).await;
+async fn duration_parameters_accept_traceql_units() {
+    let router = router(&shop_spans()).await;
     let end = (START / SECOND / 86_400 * 86_400).to_string();
-    let ask = async |since: &str, step: &str| {
+    let count_samples = async |since: &str, step: &str| {
         let params = [("q", "{ } | rate()"), ("since", since), ("end", &end), ("step", step)];
-        let (status, body) = bytes(&router, "query_range", &params, "*/*").await;
-        let answer: Value = serde_json::from_slice(&body).unwrap_or_default();
-        (status, answer["series"][0]["samples"].as_array().map_or(0, Vec::len))
+        let (status, body) = get_bytes(&router, "query_range", &params, "*/*").await;
+        let response: Value = serde_json::from_slice(&body).unwrap_or_default();
+        (status, response["series"][0]["samples"].as_array().map_or(0, Vec::len))
     };
     for (since, step, count) in [("2w", "1d", 15), ("1d12h", "6h", 7), ("90m", "30m", 4)] {
-        assert_eq!(ask(since, step).await, (200, count), "{since} {step}");
+        assert_eq!(count_samples(since, step).await, (200, count), "{since} {step}");
     }
-    assert_eq!(ask("-1h", "1m").await.0, 400);
+    assert_eq!(count_samples("-1h", "1m").await.0, 400);
 }
 
-async fn answer_of_one(router: &Router) -> Value {
-    answer(router, "{ } | rate() by (name)", &[("maxSeries", "1")]).await
+async fn query_with_one_series_limit(router: &Router) -> Value {
+    query_range_json(router, "{ } | rate() by (name)", &[("maxSeries", "1")]).await
 }
 
 #[tokio::test]
-async fn errors_say_what_was_expected() {
+async fn errors_state_what_was_expected() {
     let router = router(&[]).await;
-    for (query, more, expected) in [
+    for (query, extra_params, expected) in [
         ("{ }", None, "expected a metrics function, such as `{ true } | rate()`"),
         ("{ } | rate(", None, "column 12: expected"),
         (
@@ -386,20 +418,20 @@ async fn errors_say_what_was_expected() {
         ),
     ] {
         let mut params = vec![("q", query), ("start", "1700000000"), ("end", "1700000060")];
-        params.retain(|(name, _)| more.is_none_or(|(other, _)| *name != other));
-        params.extend(more);
-        let (status, body) = bytes(&router, "query_range", &params, "*/*").await;
+        params.retain(|(name, _)| extra_params.is_none_or(|(other, _)| *name != other));
+        params.extend(extra_params);
+        let (status, body) = get_bytes(&router, "query_range", &params, "*/*").await;
         let body = String::from_utf8(body).unwrap();
         assert!(
             status == 400 && body.contains(expected),
-            "{query} {more:?}: {status} {body}"
+            "{query} {extra_params:?}: {status} {body}"
         );
     }
 }
 
 #[tokio::test]
-async fn the_queries_of_the_documentation_are_answered() {
-    let router = router(&shop()).await;
+async fn documented_metrics_queries_succeed() {
+    let router = router(&shop_spans()).await;
     let page = include_str!("../../../../docs/query/traceql.md");
     let rows = page
         .lines()
@@ -415,6 +447,6 @@ async fn the_queries_of_the_documentation_are_answered() {
         .collect();
     assert!(queries.len() >= 7, "{queries:?}");
     for query in queries {
-        answer(&router, &query, &[]).await;
+        query_range_json(&router, &query, &[]).await;
     }
 }

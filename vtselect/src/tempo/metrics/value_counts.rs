@@ -1,130 +1,141 @@
-//! What storage has counted for a `compare()`: the spans of each value of each field, by interval.
+//! Decodes the storage results of a `compare()`: span counts by field, value and interval.
 
-use super::Intervals;
-use super::attributes::{attribute_of, label_value};
-use super::groups::Numbers;
-use super::series::LabelValue;
-use common::query::{Column, Counted, CountedOf, DifferencesQuery, FieldValues, Groups, KeyValue, SpanField};
+use super::MetricsIntervals;
+use super::attributes::{column_to_attribute, label_value};
+use super::groups::IntervalValues;
+use super::series::SeriesLabelValue;
+use common::query::{
+    AggregateGroups, Column, DifferenceCategory, DifferenceCount, DifferencesQuery, GroupKeyValue, SpanField,
+    TrackedFieldValues,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Fields that each span has. Storage does not count those where they are unset.
-const ALWAYS_THERE: [Column; 2] = [Column::Field(SpanField::Kind), Column::Field(SpanField::StatusCode)];
+/// Fields that every span has. Storage does not count spans in which they are unset.
+const ALWAYS_PRESENT_COLUMNS: [Column; 2] = [Column::Field(SpanField::Kind), Column::Field(SpanField::StatusCode)];
 
-/// The values of fields, of the selection (`true`) and of all others.
-pub(super) type Fields<F = Column> = BTreeMap<(F, bool), Values>;
+/// Value counts by field and side. The side is `true` for the selection and `false` for the baseline.
+pub(super) type CountsByField<F = Column> = BTreeMap<(F, bool), CountsByValue>;
 
-/// Spans of each value by interval; of all other values under `None`.
-pub(super) type Values = BTreeMap<Option<LabelValue>, Numbers>;
+/// Span counts by value and interval. The key `None` holds the counts of all other values.
+pub(super) type CountsByValue = BTreeMap<Option<SeriesLabelValue>, IntervalValues>;
 
-/// How many spans have the values of fields.
-pub(super) struct ValueCounts {
-    intervals: Intervals,
-    fields: Fields,
-    /// All spans by side and interval. Whole traces do not say that
-    all: BTreeMap<(bool, usize), f64>,
-    /// The fields of which not all values are here
+/// The number of spans with each value of each field.
+pub(super) struct CompareValueCounts {
+    intervals: MetricsIntervals,
+    fields: CountsByField,
+    /// Total span counts by side and interval. Trace-level plans do not report these.
+    span_totals: BTreeMap<(bool, usize), f64>,
+    /// Fields for which only some of the values are included.
     too_many: BTreeSet<Column>,
-    /// Attributes that are left out, because there are too many more frequent ones
+    /// Attributes that are dropped because too many others are more frequent.
     rare: BTreeSet<Column>,
 }
 
-/// Groups that follow each other and have the same field and value, as most do.
-struct Run<'g> {
-    of: CountedOf<'g>,
-    /// Of the rest and of the selection
-    sides: [Numbers; 2],
+/// Consecutive groups with the same field and value. Most groups are part of such a run.
+struct ValueGroupRun<'g> {
+    category: DifferenceCategory<'g>,
+    /// Counts of the baseline and of the selection, in that order.
+    sides: [IntervalValues; 2],
 }
 
-impl Run<'_> {
-    /// Makes it one of all other values, unless it is among these.
-    fn tell_apart_only(&mut self, fields: &[FieldValues]) {
-        if let CountedOf::Value(column, value) = &self.of {
-            let told_apart = FieldValues::told_apart(Some(fields), column).flatten();
-            if !told_apart.unwrap_or_default().contains(&value.to_bytes()) {
-                self.of = CountedOf::Other(column.clone());
+impl ValueGroupRun<'_> {
+    /// Reassigns the run to the "other values" category unless its value is listed in `fields`.
+    fn collapse_unless_listed(&mut self, fields: &[TrackedFieldValues]) {
+        if let DifferenceCategory::Value(column, value) = &self.category {
+            let listed_values = TrackedFieldValues::tracked_values(Some(fields), column).flatten();
+            if !listed_values.unwrap_or_default().contains(&value.to_bytes()) {
+                self.category = DifferenceCategory::Other(column.clone());
             }
         }
     }
 
-    fn spans(&self) -> [u64; 2] {
-        let sum = |numbers: &Numbers| numbers.iter().map(|(_, spans)| *spans as u64).sum();
+    fn span_counts(&self) -> [u64; 2] {
+        let sum = |numbers: &IntervalValues| numbers.iter().map(|(_, spans)| *spans as u64).sum();
         self.sides.each_ref().map(sum)
     }
 }
 
-/// Spans of the rest and of the selection: of all of a field's values under `None`, and of each value.
-type Sums = BTreeMap<Column, BTreeMap<Option<Vec<u8>>, [u64; 2]>>;
+/// Baseline and selection span counts by field and value. The key `None` holds the total over all values of the field.
+type FieldValueTotals = BTreeMap<Column, BTreeMap<Option<Vec<u8>>, [u64; 2]>>;
 
-impl ValueCounts {
-    fn new(intervals: Intervals, rare: BTreeSet<Column>) -> Self {
+impl CompareValueCounts {
+    fn new(intervals: MetricsIntervals, rare: BTreeSet<Column>) -> Self {
         Self {
             intervals,
-            fields: Fields::new(),
-            all: BTreeMap::new(),
+            fields: CountsByField::new(),
+            span_totals: BTreeMap::new(),
             too_many: BTreeSet::new(),
             rare,
         }
     }
 
-    /// Of all values, where there is one interval only. The `rare` attributes are left out.
-    pub(super) fn together(intervals: Intervals, groups: &Groups, rare: BTreeSet<Column>) -> Self {
+    /// Decodes the counts of all values for a query with a single interval. The `rare` attributes are dropped.
+    pub(super) fn for_single_interval(
+        intervals: MetricsIntervals,
+        groups: &AggregateGroups,
+        rare: BTreeSet<Column>,
+    ) -> Self {
         let mut counts = Self::new(intervals, rare);
-        let (runs, _) = counts.runs(groups);
-        counts.too_many = uncounted(&runs);
-        // Another node may have counted it.
-        let left_out = counts.too_many.clone();
-        counts.add(runs, &left_out);
+        let (runs, _) = counts.split_into_runs(groups);
+        counts.too_many = uncounted_fields(&runs);
+        // Exclude these fields explicitly, because another node may have returned counts for them.
+        let excluded = counts.too_many.clone();
+        counts.add_runs(runs, &excluded);
         counts
     }
 
-    /// Of the `most` frequent values, where there are several intervals. The groups count all values whenever their spans start, and may
-    /// have courses. Gives the values whose courses are not whole and have to be [added](Self::add_courses): each store knows only which
-    /// values are frequent in it. The `rare` attributes are left out.
-    pub(super) fn over_time(
-        intervals: Intervals,
-        groups: &Groups,
-        most: usize,
+    /// Decodes the counts of the `max_values` most frequent values for a query with several intervals. `groups` has the
+    /// totals of all values, and may also have time series. Each store only knows its own most frequent values, so this
+    /// also returns the values whose time series are incomplete and must be [added](Self::add_time_series). The `rare`
+    /// attributes are dropped.
+    pub(super) fn for_multiple_intervals(
+        intervals: MetricsIntervals,
+        groups: &AggregateGroups,
+        max_values: usize,
         rare: BTreeSet<Column>,
-    ) -> (Self, Vec<FieldValues>) {
+    ) -> (Self, Vec<TrackedFieldValues>) {
         let mut counts = Self::new(intervals, rare);
-        let (totals, mut courses) = counts.runs(groups);
-        let mut missing = DifferencesQuery::most_frequent(groups, most);
+        let (totals, mut time_series) = counts.split_into_runs(groups);
+        let mut missing = DifferencesQuery::most_frequent(groups, max_values);
         missing.retain(|field| !counts.rare.contains(&field.column));
-        courses.iter_mut().for_each(|run| run.tell_apart_only(&missing));
-        let (uncounted, in_all, by_time) = (uncounted(&totals), sums(&totals), sums(&courses));
+        time_series
+            .iter_mut()
+            .for_each(|run| run.collapse_unless_listed(&missing));
+        let (uncounted, overall, bucketed) = (uncounted_fields(&totals), sum_runs(&totals), sum_runs(&time_series));
         let has_more = |values: &BTreeMap<Option<Vec<u8>>, [u64; 2]>| {
             let values = || values.iter().filter(|(value, _)| value.is_some());
-            values().filter(|(_, [rest, _])| *rest > 0).count() > most
-                || values().filter(|(_, [_, selection])| *selection > 0).count() > most
+            values().filter(|(_, [baseline, _])| *baseline > 0).count() > max_values
+                || values().filter(|(_, [_, selection])| *selection > 0).count() > max_values
         };
-        let with_more = in_all.iter().filter(|(_, values)| has_more(values));
+        let with_more = overall.iter().filter(|(_, values)| has_more(values));
         counts.too_many = with_more.map(|(column, _)| column).chain(&uncounted).cloned().collect();
         missing.retain(|field| {
             let values = field.values.iter().cloned().map(Some).chain([None]);
-            let of = |sums: &Sums, value: &Option<Vec<u8>>| sums.get(&field.column)?.get(value).copied();
-            let is_whole = |value| of(&in_all, &value) == of(&by_time, &value);
-            uncounted.contains(&field.column) || !values.into_iter().all(is_whole)
+            let lookup =
+                |sums: &FieldValueTotals, value: &Option<Vec<u8>>| sums.get(&field.column)?.get(value).copied();
+            let is_complete = |value| lookup(&overall, &value) == lookup(&bucketed, &value);
+            uncounted.contains(&field.column) || !values.into_iter().all(is_complete)
         });
-        counts.add(courses, &missing.iter().map(|field| field.column.clone()).collect());
+        counts.add_runs(time_series, &missing.iter().map(|field| field.column.clone()).collect());
         (counts, missing)
     }
 
     /// Adds fields that were counted by interval.
-    pub(super) fn add_courses(&mut self, groups: &Groups) {
-        // Each answer says that anew.
-        self.all.clear();
-        let (_, courses) = self.runs(groups);
-        self.add(courses, &BTreeSet::new());
+    pub(super) fn add_time_series(&mut self, groups: &AggregateGroups) {
+        // Every result repeats the span totals.
+        self.span_totals.clear();
+        let (_, time_series) = self.split_into_runs(groups);
+        self.add_runs(time_series, &BTreeSet::new());
     }
 
-    /// The attributes that were left out as too rare.
+    /// Returns the attributes that were dropped as too rare.
     pub(super) fn rare(&self) -> &BTreeSet<Column> {
         &self.rare
     }
 
-    /// The values of each field, and the fields that are known to have more.
-    pub(super) fn into_fields(mut self) -> (Fields, BTreeSet<Column>) {
-        for column in ALWAYS_THERE {
+    /// Returns the value counts of each field, and the fields that are known to have more values.
+    pub(super) fn into_fields(mut self) -> (CountsByField, BTreeSet<Column>) {
+        for column in ALWAYS_PRESENT_COLUMNS {
             for is_selected in [false, true] {
                 self.add_unset(&column, is_selected);
             }
@@ -132,28 +143,28 @@ impl ValueCounts {
         (self.fields, self.too_many)
     }
 
-    /// The groups without a time, which count for the first interval, and those with one.
-    fn runs<'g>(&self, groups: &'g Groups) -> (Vec<Run<'g>>, Vec<Run<'g>>) {
-        let (mut timeless, mut timed) = (Vec::<Run<'g>>::new(), Vec::new());
-        for Counted {
-            of,
+    /// Splits `groups` into runs without a timestamp, which are assigned to the first interval, and runs with one.
+    fn split_into_runs<'g>(&self, groups: &'g AggregateGroups) -> (Vec<ValueGroupRun<'g>>, Vec<ValueGroupRun<'g>>) {
+        let (mut untimed, mut timed) = (Vec::<ValueGroupRun<'g>>::new(), Vec::new());
+        for DifferenceCount {
+            category,
             time,
             is_selected,
             spans,
-        } in DifferencesQuery::counted(groups)
+        } in DifferencesQuery::decode_counts(groups)
         {
-            if let CountedOf::Value(column, _) | CountedOf::Other(column) = &of
+            if let DifferenceCategory::Value(column, _) | DifferenceCategory::Other(column) = &category
                 && self.rare.contains(column)
             {
                 continue;
             }
             let (runs, interval) = match time {
-                None => (&mut timeless, Some(0)),
-                Some(time) => (&mut timed, self.intervals.place(time.cast_unsigned())),
+                None => (&mut untimed, Some(0)),
+                Some(time) => (&mut timed, self.intervals.index_of(time.cast_unsigned())),
             };
-            if runs.last().is_none_or(|last| last.of != of) {
+            if runs.last().is_none_or(|last| last.category != category) {
                 let sides = Default::default();
-                runs.push(Run { of, sides });
+                runs.push(ValueGroupRun { category, sides });
             }
             if let Some(numbers) = runs
                 .last_mut()
@@ -162,81 +173,81 @@ impl ValueCounts {
                 numbers.extend(interval.map(|interval| (interval, spans as f64)));
             }
         }
-        (timeless, timed)
+        (untimed, timed)
     }
 
-    fn add(&mut self, runs: Vec<Run<'_>>, left_out: &BTreeSet<Column>) {
-        for Run { of, sides } in runs {
+    fn add_runs(&mut self, runs: Vec<ValueGroupRun<'_>>, excluded: &BTreeSet<Column>) {
+        for ValueGroupRun { category, sides } in runs {
             let sides = [false, true]
                 .into_iter()
                 .zip(sides)
                 .filter(|(_, numbers)| !numbers.is_empty());
-            let (column, value) = match of {
-                CountedOf::Value(column, value) => {
-                    let value = label_value(&attribute_of(&column), value);
+            let (column, value) = match category {
+                DifferenceCategory::Value(column, value) => {
+                    let value = label_value(&column_to_attribute(&column), value);
                     (column, Some(value))
                 }
-                CountedOf::Other(column) => (column, None),
-                CountedOf::TooMany(_) => continue,
-                CountedOf::All => {
-                    sides.for_each(|(is_selected, numbers)| self.add_all(is_selected, numbers));
+                DifferenceCategory::Other(column) => (column, None),
+                DifferenceCategory::TooMany(_) => continue,
+                DifferenceCategory::All => {
+                    sides.for_each(|(is_selected, numbers)| self.add_span_totals(is_selected, numbers));
                     continue;
                 }
             };
-            for (is_selected, numbers) in sides.filter(|_| !left_out.contains(&column)) {
+            for (is_selected, numbers) in sides.filter(|_| !excluded.contains(&column)) {
                 let values = self.fields.entry((column.clone(), is_selected)).or_default();
                 values.entry(value.clone()).or_default().extend(numbers);
             }
         }
     }
 
-    fn add_all(&mut self, is_selected: bool, numbers: Numbers) {
+    fn add_span_totals(&mut self, is_selected: bool, numbers: IntervalValues) {
         for (interval, spans) in numbers {
-            *self.all.entry((is_selected, interval)).or_default() += spans;
+            *self.span_totals.entry((is_selected, interval)).or_default() += spans;
         }
     }
 
-    /// Adds those of all spans that have no value yet of a field which each span has.
+    /// Counts the remaining spans as unset, for a field that every span has.
     fn add_unset(&mut self, column: &Column, is_selected: bool) {
-        let all = self.all.iter().filter(|((side, _), _)| *side == is_selected);
-        let mut rest: BTreeMap<usize, f64> = all.map(|((_, interval), spans)| (*interval, *spans)).collect();
-        if rest.is_empty() {
+        let totals = self.span_totals.iter().filter(|((side, _), _)| *side == is_selected);
+        let mut remaining: BTreeMap<usize, f64> = totals.map(|((_, interval), spans)| (*interval, *spans)).collect();
+        if remaining.is_empty() {
             return;
         }
         let values = self.fields.entry((column.clone(), is_selected)).or_default();
         for (interval, spans) in values.values().flatten() {
-            rest.entry(*interval).and_modify(|rest| *rest -= spans);
+            remaining.entry(*interval).and_modify(|remaining| *remaining -= spans);
         }
-        rest.retain(|_, spans| *spans > 0.0);
-        if !rest.is_empty() {
-            let unset = label_value(&attribute_of(column), KeyValue::Nothing);
-            values.entry(Some(unset)).or_default().extend(rest);
+        remaining.retain(|_, spans| *spans > 0.0);
+        if !remaining.is_empty() {
+            let unset = label_value(&column_to_attribute(column), GroupKeyValue::Missing);
+            values.entry(Some(unset)).or_default().extend(remaining);
         }
     }
 }
 
-/// The fields of which a store has counted no value.
-fn uncounted(runs: &[Run<'_>]) -> BTreeSet<Column> {
-    let column = |run: &Run<'_>| match &run.of {
-        CountedOf::TooMany(column) => Some(column.clone()),
+/// Returns the fields for which a store counted no values because there were too many.
+fn uncounted_fields(runs: &[ValueGroupRun<'_>]) -> BTreeSet<Column> {
+    let column = |run: &ValueGroupRun<'_>| match &run.category {
+        DifferenceCategory::TooMany(column) => Some(column.clone()),
         _ => None,
     };
     runs.iter().filter_map(column).collect()
 }
 
-fn sums(runs: &[Run<'_>]) -> Sums {
-    let mut sums = Sums::new();
+fn sum_runs(runs: &[ValueGroupRun<'_>]) -> FieldValueTotals {
+    let mut sums = FieldValueTotals::new();
     for run in runs {
-        let (column, value) = match &run.of {
-            CountedOf::Value(column, value) => (column, Some(Some(value.to_bytes()))),
-            CountedOf::Other(column) => (column, None),
-            CountedOf::All | CountedOf::TooMany(_) => continue,
+        let (column, value) = match &run.category {
+            DifferenceCategory::Value(column, value) => (column, Some(Some(value.to_bytes()))),
+            DifferenceCategory::Other(column) => (column, None),
+            DifferenceCategory::All | DifferenceCategory::TooMany(_) => continue,
         };
-        let (of_field, [rest, selection]) = (sums.entry(column.clone()).or_default(), run.spans());
+        let (field_totals, [baseline, selection]) = (sums.entry(column.clone()).or_default(), run.span_counts());
         for value in value.into_iter().chain([None]) {
-            let [all_rest, all_selection] = of_field.entry(value).or_default();
-            *all_rest += rest;
-            *all_selection += selection;
+            let [baseline_total, selection_total] = field_totals.entry(value).or_default();
+            *baseline_total += baseline;
+            *selection_total += selection;
         }
     }
     sums
@@ -248,28 +259,29 @@ mod tests {
     use common::contract::QueryContext;
     use common::ids::TenantId;
     use common::memory;
-    use common::query::{Answer, Filter, Plan, Shape};
+    use common::query::{QueryPlan, QueryResult, QueryShape, SpanFilter};
     use common::span::Span;
     use common::time::UnixNanos;
     use common::value::Attribute;
 
     const SECOND: u64 = 1_000_000_000;
 
-    fn intervals() -> Intervals {
-        Intervals::of(100 * SECOND, 160 * SECOND, 10 * SECOND)
+    fn intervals() -> MetricsIntervals {
+        MetricsIntervals::covering(100 * SECOND, 160 * SECOND, 10 * SECOND)
     }
 
     fn query() -> DifferencesQuery {
-        let (selection, time) = (Filter::None, intervals().bucket());
+        let (selection, time) = (SpanFilter::None, intervals().bucket());
         DifferencesQuery { selection, time }
     }
 
-    /// What stores with these users answer together. Each span starts later than the one before.
-    fn ask(stores: &[&str], shape: Shape) -> Groups {
-        let plan = Plan {
+    /// Returns the merged result of several stores. Each string is one store, and each character is a span of that
+    /// user. Span start times increase.
+    fn query_stores(stores: &[&str], shape: QueryShape) -> AggregateGroups {
+        let plan = QueryPlan {
             tenant: TenantId::default(),
             range: intervals().range(),
-            filter: Filter::All,
+            filter: SpanFilter::All,
             shape,
         };
         let (mut all, mut seconds) = (query().empty_groups(), (101..).step_by(4));
@@ -281,7 +293,9 @@ mod tests {
                 ..Span::default()
             };
             let spans: Vec<Span> = users.chars().zip(&mut seconds).map(span).collect();
-            let Ok(Answer::Groups { groups, .. }) = memory::answer(&plan, &spans, &QueryContext::unlimited()) else {
+            let Ok(QueryResult::Groups { groups, .. }) =
+                memory::evaluate_plan(&plan, &spans, &QueryContext::unlimited())
+            else {
                 panic!("no groups")
             };
             all.merge(groups).unwrap();
@@ -289,22 +303,23 @@ mod tests {
         all
     }
 
-    /// The spans of each user that is told apart, and which fields had to be asked for again.
-    fn most_frequent_user(stores: &[&str]) -> (Vec<(Option<LabelValue>, f64)>, Vec<Column>) {
-        let groups = ask(stores, Shape::DifferencesOverTime(query(), 1));
-        let (mut counts, missing) = ValueCounts::over_time(intervals(), &groups, 1, BTreeSet::new());
-        let again = missing.iter().map(|field| field.column.clone()).collect();
+    /// Returns the span count of each user that is reported separately, and the fields that needed a second query.
+    fn most_frequent_user(stores: &[&str]) -> (Vec<(Option<SeriesLabelValue>, f64)>, Vec<Column>) {
+        let groups = query_stores(stores, QueryShape::DifferencesOverTime(query(), 1));
+        let (mut counts, missing) =
+            CompareValueCounts::for_multiple_intervals(intervals(), &groups, 1, BTreeSet::new());
+        let requeried = missing.iter().map(|field| field.column.clone()).collect();
         if !missing.is_empty() {
-            counts.add_courses(&ask(stores, Shape::DifferencesOf(query(), missing)));
+            counts.add_time_series(&query_stores(stores, QueryShape::DifferencesOf(query(), missing)));
         }
         let users = counts.into_fields().0.remove(&(Column::span("user"), false)).unwrap();
-        let sum = |(user, numbers): (_, Numbers)| (user, numbers.iter().map(|(_, spans)| spans).sum());
-        (users.into_iter().map(sum).collect(), again)
+        let sum = |(user, numbers): (_, IntervalValues)| (user, numbers.iter().map(|(_, spans)| spans).sum());
+        (users.into_iter().map(sum).collect(), requeried)
     }
 
     #[test]
-    fn a_field_is_asked_for_again_only_where_stores_disagree_on_what_is_frequent() {
-        let users = vec![(None, 6.0), (Some(LabelValue::Text("c".into())), 4.0)];
+    fn field_is_requeried_only_if_stores_disagree_on_frequent_values() {
+        let users = vec![(None, 6.0), (Some(SeriesLabelValue::Str("c".into())), 4.0)];
         assert_eq!(most_frequent_user(&["aaaccbbbcc"]), (users.clone(), vec![]));
         assert_eq!(most_frequent_user(&["aaabbb", "cccc"]), (users.clone(), vec![]));
         assert_eq!(

@@ -1,95 +1,107 @@
-//! Conditions and values of single spans.
+//! Compiles TraceQL field expressions to span filters and span expressions.
 
-use super::super::traceql::Type;
-use super::super::traceql::ast::{Constant, Field, Operator};
-use super::super::traceql::attribute::{Attribute, Intrinsic, Name, Scope};
+use super::super::traceql::TraceQlType;
+use super::super::traceql::ast::{FieldExpr, FieldOperator, TraceQlLiteral};
+use super::super::traceql::attribute::{AttributeName, AttributeScope, IntrinsicField, TraceQlAttribute};
 use common::ids::{SpanId, TraceId};
 use common::query::eval::ColumnValue;
 use common::query::regexp::{RegexpError, to_regex};
 use common::query::{
-    Arithmetic, Column, Comparison, EventField, Expr, Filter, LinkField, Predicate, SpanField, TextMatch, TraceField,
+    ArithmeticOp, Column, CompareOp, EventField, LinkField, Predicate, SpanExpr, SpanField, SpanFilter, TextMatch,
+    TraceField,
 };
 use common::value::AttrValue;
 use std::sync::Arc;
 
-/// Which spans a field is true for.
-pub(super) fn condition(field: &Field) -> Filter {
+/// Compiles `field` to a filter that matches the spans for which it is true.
+pub(super) fn compile_condition(field: &FieldExpr) -> SpanFilter {
     match field {
-        Field::Value(Constant::Bool(true)) => Filter::All,
-        Field::Attribute(_) => Filter::compare(value(field), Comparison::Equal, Expr::Value(true.into())),
-        // Where there is no value, it is neither true nor false.
-        Field::Not(of) if matches!(**of, Field::Attribute(_)) => {
-            Filter::compare(value(of), Comparison::Equal, Expr::Value(false.into()))
+        FieldExpr::Value(TraceQlLiteral::Bool(true)) => SpanFilter::All,
+        FieldExpr::Attribute(_) => {
+            SpanFilter::compare(compile_value(field), CompareOp::Equal, SpanExpr::Value(true.into()))
         }
-        Field::Not(of) => !condition(of),
-        Field::All(parts) => parts.iter().map(condition).fold(Filter::All, Filter::and),
-        Field::Any(parts) => Filter::any(parts.iter().map(condition).collect()),
-        Field::Binary(Operator::Compare(how), sides) => compared(&sides.0, *how, &sides.1),
-        Field::Binary(Operator::Like, sides) => matched(&sides.0, &sides.1, Predicate::Like),
-        Field::Binary(Operator::Unlike, sides) => matched(&sides.0, &sides.1, Predicate::Unlike),
-        // Numbers are not true; the parser refuses them here.
-        Field::Value(_) | Field::Minus(_) | Field::Binary(Operator::Arithmetic(_), _) => Filter::None,
+        // A missing attribute is neither true nor false.
+        FieldExpr::Not(operand) if matches!(**operand, FieldExpr::Attribute(_)) => {
+            SpanFilter::compare(compile_value(operand), CompareOp::Equal, SpanExpr::Value(false.into()))
+        }
+        FieldExpr::Not(operand) => !compile_condition(operand),
+        FieldExpr::All(parts) => parts
+            .iter()
+            .map(compile_condition)
+            .fold(SpanFilter::All, SpanFilter::and),
+        FieldExpr::Any(parts) => SpanFilter::any(parts.iter().map(compile_condition).collect()),
+        FieldExpr::Binary(FieldOperator::Compare(op), sides) => compile_comparison(&sides.0, *op, &sides.1),
+        FieldExpr::Binary(FieldOperator::RegexMatch, sides) => compile_regex_match(&sides.0, &sides.1, Predicate::Like),
+        FieldExpr::Binary(FieldOperator::RegexNotMatch, sides) => {
+            compile_regex_match(&sides.0, &sides.1, Predicate::Unlike)
+        }
+        // A number is never true. The parser rejects numbers here.
+        FieldExpr::Value(_) | FieldExpr::Minus(_) | FieldExpr::Binary(FieldOperator::Arithmetic(_), _) => {
+            SpanFilter::None
+        }
     }
 }
 
-fn compared(left: &Field, how: Comparison, right: &Field) -> Filter {
-    let of = match (is_nil(left, right), is_nil(right, left)) {
-        // Nothing equals nil, and nothing differs from it.
-        (true, true) => return Filter::None,
+fn compile_comparison(left: &FieldExpr, op: CompareOp, right: &FieldExpr) -> SpanFilter {
+    let non_nil_side = match (is_nil(left, right), is_nil(right, left)) {
+        // Both `nil = nil` and `nil != nil` are false.
+        (true, true) => return SpanFilter::None,
         (true, false) => Some(right),
         (false, true) => Some(left),
         (false, false) => None,
     };
-    if let Some(of) = of {
-        let exists = Filter::value(value(of), Predicate::Exists);
-        return if how == Comparison::Equal { !exists } else { exists };
+    if let Some(non_nil_side) = non_nil_side {
+        let exists = SpanFilter::value(compile_value(non_nil_side), Predicate::Exists);
+        return if op == CompareOp::Equal { !exists } else { exists };
     }
-    // An attribute is never a status: as numbers they might be equal.
-    let types = [left.type_of(), right.type_of()];
-    if types.contains(&Type::Any) && (types.contains(&Type::Status) || types.contains(&Type::Kind)) {
-        return Filter::None;
+    // An attribute never equals a status or a kind, although their numeric codes might.
+    let types = [left.static_type(), right.static_type()];
+    if types.contains(&TraceQlType::Any) && (types.contains(&TraceQlType::Status) || types.contains(&TraceQlType::Kind))
+    {
+        return SpanFilter::None;
     }
-    match (side(left, right), side(right, left)) {
-        (Expr::Value(left), Expr::Value(right)) => {
-            match how.holds(&ColumnValue::Attr(&left), &ColumnValue::Attr(&right)) {
-                true => Filter::All,
-                false => Filter::None,
+    match (compile_operand(left, right), compile_operand(right, left)) {
+        (SpanExpr::Value(left), SpanExpr::Value(right)) => {
+            match op.evaluate(&ColumnValue::Attr(&left), &ColumnValue::Attr(&right)) {
+                true => SpanFilter::All,
+                false => SpanFilter::None,
             }
         }
-        (left, right) => Filter::compare(left, how, right),
+        (left, right) => SpanFilter::compare(left, op, right),
     }
 }
 
-/// Whether a side stands for no value. For parents' ids, zeros do: so Tempo shows that a span has no parent.
-fn is_nil(side: &Field, other: &Field) -> bool {
+/// Returns true if `side` means "no value". An all-zero parent id does too, because that is how Tempo shows a span
+/// without a parent.
+fn is_nil(side: &FieldExpr, other: &FieldExpr) -> bool {
     match (side, other) {
-        (Field::Value(Constant::Nil), _) => true,
-        (Field::Value(Constant::Text(text)), Field::Attribute(other)) => {
-            matches!(other.name, Name::Intrinsic(Intrinsic::ParentId, _))
+        (FieldExpr::Value(TraceQlLiteral::Nil), _) => true,
+        (FieldExpr::Value(TraceQlLiteral::Str(text)), FieldExpr::Attribute(other)) => {
+            matches!(other.name, AttributeName::Intrinsic(IntrinsicField::ParentId, _))
                 && text.parse().is_ok_and(|id: SpanId| id.is_zero())
         }
         _ => false,
     }
 }
 
-/// A side of a comparison.
-fn side(field: &Field, other: &Field) -> Expr {
+/// Compiles one side of a comparison.
+fn compile_operand(field: &FieldExpr, other: &FieldExpr) -> SpanExpr {
     match field {
-        Field::Value(Constant::Text(text)) => Expr::Value(AttrValue::Str(in_full(text, other))),
-        field => value(field),
+        FieldExpr::Value(TraceQlLiteral::Str(text)) => SpanExpr::Value(AttrValue::Str(normalize_id(text, other))),
+        field => compile_value(field),
     }
 }
 
-/// A text that a field is compared with. Ids are compared in full, however many zeros they are written with.
-fn in_full(text: &Arc<str>, of: &Field) -> Arc<str> {
-    let Field::Attribute(of) = of else {
+/// If `field` is an id field, pads the id in `text` to its full length, so that leading zeros do not matter.
+fn normalize_id(text: &Arc<str>, field: &FieldExpr) -> Arc<str> {
+    let FieldExpr::Attribute(attribute) = field else {
         return text.clone();
     };
-    let id = match of.name {
-        Name::Intrinsic(Intrinsic::TraceId | Intrinsic::LinkTraceId, _) => {
+    let id = match attribute.name {
+        AttributeName::Intrinsic(IntrinsicField::TraceId | IntrinsicField::LinkTraceId, _) => {
             text.parse().map(|id: TraceId| id.to_string()).ok()
         }
-        Name::Intrinsic(Intrinsic::SpanId | Intrinsic::ParentId | Intrinsic::LinkSpanId, _) => {
+        AttributeName::Intrinsic(IntrinsicField::SpanId | IntrinsicField::ParentId | IntrinsicField::LinkSpanId, _) => {
             text.parse().map(|id: SpanId| id.to_string()).ok()
         }
         _ => None,
@@ -97,121 +109,126 @@ fn in_full(text: &Arc<str>, of: &Field) -> Arc<str> {
     id.map_or_else(|| text.clone(), Arc::from)
 }
 
-fn matched(of: &Field, pattern: &Field, predicate: fn(TextMatch) -> Predicate) -> Filter {
-    let Field::Value(Constant::Text(pattern)) = pattern else {
-        return Filter::None;
+fn compile_regex_match(field: &FieldExpr, pattern: &FieldExpr, predicate: fn(TextMatch) -> Predicate) -> SpanFilter {
+    let FieldExpr::Value(TraceQlLiteral::Str(pattern)) = pattern else {
+        return SpanFilter::None;
     };
-    let pattern = match text_match(pattern) {
-        Ok(TextMatch::In(texts)) => TextMatch::In(texts.iter().map(|text| in_full(text, of)).collect()),
+    let pattern = match compile_pattern(pattern) {
+        Ok(TextMatch::In(texts)) => TextMatch::In(texts.iter().map(|text| normalize_id(text, field)).collect()),
         Ok(pattern) => pattern,
-        // The parser refuses it.
-        Err(_) => return Filter::None,
+        // The parser rejects invalid patterns.
+        Err(_) => return SpanFilter::None,
     };
-    Filter::value(value(of), predicate(pattern))
+    SpanFilter::value(compile_value(field), predicate(pattern))
 }
 
-/// What means more than itself in regular expressions, but for `|`.
-const META: &str = r"\.+*?()[]{}^$";
+/// Regex metacharacters, except `|`.
+const REGEX_METACHARACTERS: &str = r"\.+*?()[]{}^$";
 
-/// A regular expression for whole texts. Lists of texts, as Grafana makes them, are looked up.
-fn text_match(pattern: &str) -> Result<TextMatch, RegexpError> {
-    Ok(match pattern.contains(|c| META.contains(c)) {
+/// Compiles a regex that must match the whole string. An alternation of literals, as Grafana generates, becomes a set
+/// lookup.
+fn compile_pattern(pattern: &str) -> Result<TextMatch, RegexpError> {
+    Ok(match pattern.contains(|c| REGEX_METACHARACTERS.contains(c)) {
         true => TextMatch::Regex(format!("^(?s:{})$", to_regex(pattern)?).into()),
         false => TextMatch::In(pattern.split('|').map(Arc::from).collect()),
     })
 }
 
-/// What a field has for a span.
-pub(crate) fn value(field: &Field) -> Expr {
+/// Compiles `field` to an expression that is evaluated per span.
+pub(crate) fn compile_value(field: &FieldExpr) -> SpanExpr {
     match field {
-        Field::Value(value) => Expr::Value(constant(value)),
-        Field::Attribute(attribute) => attribute_value(attribute),
-        Field::Minus(of) => computed(Expr::Value(0i64.into()), Arithmetic::Subtract, value(of)),
-        Field::Binary(Operator::Arithmetic(how), sides) => {
-            let mut right = value(&sides.1);
-            if keeps_rest(*how, [sides.0.type_of(), sides.1.type_of()]) {
-                right = computed(right, Arithmetic::Multiply, Expr::Value(1f64.into()));
+        FieldExpr::Value(value) => SpanExpr::Value(literal_value(value)),
+        FieldExpr::Attribute(attribute) => compile_attribute(attribute),
+        FieldExpr::Minus(operand) => fold_arithmetic(
+            SpanExpr::Value(0i64.into()),
+            ArithmeticOp::Subtract,
+            compile_value(operand),
+        ),
+        FieldExpr::Binary(FieldOperator::Arithmetic(op), sides) => {
+            let mut right = compile_value(&sides.1);
+            if needs_float_division(*op, [sides.0.static_type(), sides.1.static_type()]) {
+                right = fold_arithmetic(right, ArithmeticOp::Multiply, SpanExpr::Value(1f64.into()));
             }
-            computed(value(&sides.0), *how, right)
+            fold_arithmetic(compile_value(&sides.0), *op, right)
         }
-        condition_of_spans => Expr::Holds(condition(condition_of_spans).into()),
+        condition => SpanExpr::Holds(compile_condition(condition).into()),
     }
 }
 
-/// Whether a division keeps its rest, as that of durations does. Storage has these as whole nanoseconds, and drops the rest unless
-/// one side is no whole number.
-pub(super) fn keeps_rest(how: Arithmetic, sides: [Type; 2]) -> bool {
-    how == Arithmetic::Divide && sides.contains(&Type::Duration)
+/// Returns true if a division must keep its fractional part, as with durations. Storage holds durations as integer
+/// nanoseconds, and uses integer division unless one side is a float.
+pub(super) fn needs_float_division(op: ArithmeticOp, sides: [TraceQlType; 2]) -> bool {
+    op == ArithmeticOp::Divide && sides.contains(&TraceQlType::Duration)
 }
 
-/// Constants are computed once.
-fn computed(left: Expr, how: Arithmetic, right: Expr) -> Expr {
-    if let (Expr::Value(left), Expr::Value(right)) = (&left, &right)
-        && let Some(result) = how.of(&ColumnValue::Attr(left), &ColumnValue::Attr(right))
+/// Builds an arithmetic expression, with constant folding.
+fn fold_arithmetic(left: SpanExpr, op: ArithmeticOp, right: SpanExpr) -> SpanExpr {
+    if let (SpanExpr::Value(left), SpanExpr::Value(right)) = (&left, &right)
+        && let Some(result) = op.apply(&ColumnValue::Attr(left), &ColumnValue::Attr(right))
     {
-        return Expr::Value(result.to_value());
+        return SpanExpr::Value(result.to_value());
     }
-    Expr::Arithmetic(how, Box::new((left, right)))
+    SpanExpr::Arithmetic(op, Box::new((left, right)))
 }
 
-/// Kinds and statuses are their numbers, durations nanoseconds.
-pub(super) fn constant(constant: &Constant) -> AttrValue {
-    match constant {
-        Constant::Nil => AttrValue::Empty,
-        Constant::Bool(value) => (*value).into(),
-        Constant::Int(number) | Constant::Duration(number) => (*number).into(),
-        Constant::Float(number) => (*number).into(),
-        Constant::Text(text) => AttrValue::Str(text.clone()),
-        Constant::Status(status) => i64::from(status.0).into(),
-        Constant::Kind(kind) => i64::from(kind.0).into(),
+/// Converts a literal to a value. Kinds and statuses become their numeric codes, and durations become nanoseconds.
+pub(super) fn literal_value(literal: &TraceQlLiteral) -> AttrValue {
+    match literal {
+        TraceQlLiteral::Nil => AttrValue::Empty,
+        TraceQlLiteral::Bool(value) => (*value).into(),
+        TraceQlLiteral::Int(number) | TraceQlLiteral::Duration(number) => (*number).into(),
+        TraceQlLiteral::Float(number) => (*number).into(),
+        TraceQlLiteral::Str(text) => AttrValue::Str(text.clone()),
+        TraceQlLiteral::Status(status) => i64::from(status.0).into(),
+        TraceQlLiteral::Kind(kind) => i64::from(kind.0).into(),
     }
 }
 
-pub(super) fn attribute_value(attribute: &Attribute) -> Expr {
-    let own = match &attribute.name {
-        Name::Intrinsic(intrinsic, _) => intrinsic_value(*intrinsic),
-        Name::Key(Scope::Any, key) => Expr::span_or_resource(key.clone()),
-        Name::Key(Scope::Span, key) => Column::span(key.clone()).into(),
-        Name::Key(Scope::Resource, key) => Column::resource(key.clone()).into(),
-        Name::Key(Scope::Event, key) => Column::event(key.clone()).into(),
-        Name::Key(Scope::Link, key) => Column::link(key.clone()).into(),
-        Name::Key(Scope::Instrumentation, key) => Column::scope(key.clone()).into(),
+pub(super) fn compile_attribute(attribute: &TraceQlAttribute) -> SpanExpr {
+    let expr = match &attribute.name {
+        AttributeName::Intrinsic(intrinsic, _) => compile_intrinsic(*intrinsic),
+        AttributeName::Key(AttributeScope::Any, key) => SpanExpr::span_or_resource(key.clone()),
+        AttributeName::Key(AttributeScope::Span, key) => Column::span(key.clone()).into(),
+        AttributeName::Key(AttributeScope::Resource, key) => Column::resource(key.clone()).into(),
+        AttributeName::Key(AttributeScope::Event, key) => Column::event(key.clone()).into(),
+        AttributeName::Key(AttributeScope::Link, key) => Column::link(key.clone()).into(),
+        AttributeName::Key(AttributeScope::Instrumentation, key) => Column::scope(key.clone()).into(),
     };
-    match attribute.of_parent {
-        true => Expr::Parent(own.into()),
-        false => own,
+    match attribute.on_parent {
+        true => SpanExpr::Parent(expr.into()),
+        false => expr,
     }
 }
 
-fn intrinsic_value(intrinsic: Intrinsic) -> Expr {
-    let field = |field| Expr::Column(Column::Field(field));
-    let event = |field| Expr::Column(Column::Event { field, index: None });
-    let link = |field| Expr::Column(Column::Link { field, index: None });
+fn compile_intrinsic(intrinsic: IntrinsicField) -> SpanExpr {
+    let field = |field| SpanExpr::Column(Column::Field(field));
+    let event = |field| SpanExpr::Column(Column::Event { field, index: None });
+    let link = |field| SpanExpr::Column(Column::Link { field, index: None });
     match intrinsic {
-        Intrinsic::Duration => field(SpanField::Duration),
-        Intrinsic::Name => field(SpanField::Name),
-        Intrinsic::Status => field(SpanField::StatusCode),
-        Intrinsic::StatusMessage => field(SpanField::StatusMessage),
-        Intrinsic::Kind => field(SpanField::Kind),
-        Intrinsic::TraceId => field(SpanField::TraceId),
-        Intrinsic::SpanId => field(SpanField::SpanId),
-        Intrinsic::ParentId => field(SpanField::ParentSpanId),
-        Intrinsic::InstrumentationName => field(SpanField::ScopeName),
-        Intrinsic::InstrumentationVersion => field(SpanField::ScopeVersion),
-        Intrinsic::RootName => Expr::Trace(TraceField::RootName),
-        Intrinsic::RootService => Expr::Trace(TraceField::RootService),
-        Intrinsic::TraceDuration => Expr::Trace(TraceField::Duration),
-        Intrinsic::NestedSetLeft => Expr::Trace(TraceField::NestedLeft),
-        Intrinsic::NestedSetRight => Expr::Trace(TraceField::NestedRight),
-        Intrinsic::NestedSetParent => Expr::Trace(TraceField::NestedParent),
-        Intrinsic::ChildCount => Expr::Trace(TraceField::Children),
-        Intrinsic::EventName => event(EventField::Name),
-        Intrinsic::EventTime => {
+        IntrinsicField::Duration => field(SpanField::Duration),
+        IntrinsicField::Name => field(SpanField::Name),
+        IntrinsicField::Status => field(SpanField::StatusCode),
+        IntrinsicField::StatusMessage => field(SpanField::StatusMessage),
+        IntrinsicField::Kind => field(SpanField::Kind),
+        IntrinsicField::TraceId => field(SpanField::TraceId),
+        IntrinsicField::SpanId => field(SpanField::SpanId),
+        IntrinsicField::ParentId => field(SpanField::ParentSpanId),
+        IntrinsicField::InstrumentationName => field(SpanField::ScopeName),
+        IntrinsicField::InstrumentationVersion => field(SpanField::ScopeVersion),
+        IntrinsicField::RootName => SpanExpr::Trace(TraceField::RootName),
+        IntrinsicField::RootService => SpanExpr::Trace(TraceField::RootService),
+        IntrinsicField::TraceDuration => SpanExpr::Trace(TraceField::Duration),
+        IntrinsicField::NestedSetLeft => SpanExpr::Trace(TraceField::NestedLeft),
+        IntrinsicField::NestedSetRight => SpanExpr::Trace(TraceField::NestedRight),
+        IntrinsicField::NestedSetParent => SpanExpr::Trace(TraceField::NestedParent),
+        IntrinsicField::ChildCount => SpanExpr::Trace(TraceField::Children),
+        IntrinsicField::EventName => event(EventField::Name),
+        IntrinsicField::EventTime => {
             let sides = (event(EventField::Time), field(SpanField::Start));
-            Expr::Arithmetic(Arithmetic::Subtract, sides.into())
+            SpanExpr::Arithmetic(ArithmeticOp::Subtract, sides.into())
         }
-        Intrinsic::LinkTraceId => link(LinkField::TraceId),
-        Intrinsic::LinkSpanId => link(LinkField::SpanId),
-        Intrinsic::GenAi(field) => field.in_trace(),
+        IntrinsicField::LinkTraceId => link(LinkField::TraceId),
+        IntrinsicField::LinkSpanId => link(LinkField::SpanId),
+        IntrinsicField::GenAi(field) => field.in_trace(),
     }
 }

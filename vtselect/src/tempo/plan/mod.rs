@@ -1,253 +1,272 @@
-//! TraceQL to conditions on whole traces, which storage nodes judge.
+//! Compiles TraceQL to span filters and trace-level stages, which storage nodes evaluate.
 
 mod field;
-mod shown;
+mod projection;
 pub(crate) mod tags;
 
-pub(crate) use field::value;
-pub(crate) use shown::Shown;
+pub(crate) use field::compile_value;
+pub(crate) use projection::ProjectedAttribute;
 
-use super::traceql::Type;
-use super::traceql::ast::{self, Body, Combination, Constant, Metrics, Query, Spanset, Summary};
-use common::query::traces::{Aggregate, Choice, Scalar, Stage, SummariesQuery, candidates};
-use common::query::{Arithmetic, Comparison, Filter, Order};
+use super::traceql::TraceQlType;
+use super::traceql::ast::{
+    self, MetricsExpr, SpansetExpr, SpansetOp, TraceQlAggregateOp, TraceQlBody, TraceQlLiteral, TraceQlQuery,
+};
+use common::query::traces::{
+    SpanSelector, SpanSetAggregate, SpanSetScalar, SpanSetStage, SummariesQuery, candidate_filter,
+};
+use common::query::{ArithmeticOp, CompareOp, SpanFilter, TraceOrder};
 use std::fmt::Display;
 use std::sync::Arc;
 
-/// A search for traces.
+/// A compiled trace search.
 #[derive(Clone, PartialEq, Debug)]
-pub(crate) struct Search {
-    /// Which spans the first set has
-    pub filter: Filter,
-    pub stages: Vec<Stage>,
-    pub order: Order,
-    /// What is shown of each span
-    pub shown: Vec<Shown>,
-    /// The types of what sets are grouped and judged by, by name
-    types: Vec<(Arc<str>, Type)>,
+pub(crate) struct TraceQlSearch {
+    /// Selects the spans of the initial spanset.
+    pub filter: SpanFilter,
+    pub stages: Vec<SpanSetStage>,
+    pub order: TraceOrder,
+    /// The attributes returned for each span.
+    pub projection: Vec<ProjectedAttribute>,
+    /// The types of the grouping keys and aggregates of spansets, by name.
+    types: Vec<(Arc<str>, TraceQlType)>,
 }
 
-/// A query that cannot be answered.
+/// The reason why a query cannot be planned.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub(crate) enum PlanError {
-    /// It is TraceQL, but this program has no answer to it yet.
+pub(crate) enum TraceQlPlanError {
+    /// The query is valid TraceQL, but is not supported yet.
     #[error("not supported yet: {0}")]
-    NotServed(String),
+    Unsupported(String),
     #[error("{0}")]
     Invalid(String),
 }
 
-impl Search {
-    /// What a query for traces asks.
-    pub(crate) fn new(query: &Query) -> Result<Self, PlanError> {
-        let Body::Traces(stages) = &query.body else {
+impl TraceQlSearch {
+    /// Compiles a search query. Fails for a metrics query.
+    pub(crate) fn new(query: &TraceQlQuery) -> Result<Self, TraceQlPlanError> {
+        let TraceQlBody::Traces(stages) = &query.body else {
             let expected = "a search returns traces: use /api/metrics/query_range for metrics queries such as";
-            return Err(PlanError::Invalid(format!("{expected} `{query}`")));
+            return Err(TraceQlPlanError::Invalid(format!("{expected} `{query}`")));
         };
-        let mut planner = Planner::default();
-        let planned = planner.stages(stages)?;
+        let mut planner = TraceQlPlanner::default();
+        let planned = planner.plan_stages(stages)?;
         Ok(Self {
-            order: order(query)?,
-            shown: shown::all(stages),
+            order: order_from_hints(query)?,
+            projection: projection::collect_attributes(stages),
             types: planner.types,
-            ..Self::of_stages(planned)
+            ..Self::from_stages(planned)
         })
     }
 
-    /// A search that shows nothing of spans.
-    fn of_stages(stages: Vec<Stage>) -> Self {
+    /// Creates a search that returns no span attributes.
+    fn from_stages(stages: Vec<SpanSetStage>) -> Self {
         let mut stages = stages.into_iter().peekable();
-        let filter = match stages.next_if(|first| matches!(first, Stage::Choose(Choice::Spans(_)))) {
-            Some(Stage::Choose(Choice::Spans(filter))) => filter,
-            _ => Filter::All,
+        let filter = match stages.next_if(|first| matches!(first, SpanSetStage::Select(SpanSelector::Spans(_)))) {
+            Some(SpanSetStage::Select(SpanSelector::Spans(filter))) => filter,
+            _ => SpanFilter::All,
         };
         Self {
             filter,
             stages: stages.collect(),
-            order: Order::Newest,
-            shown: Vec::new(),
+            order: TraceOrder::Newest,
+            projection: Vec::new(),
             types: Vec::new(),
         }
     }
 
-    /// The same as a part of a plan.
-    pub(crate) fn summaries(&self, limit: usize, spans_per_set: usize) -> SummariesQuery {
-        let columns = self.shown.iter().map(|shown| shown.value.clone()).collect();
+    /// Returns the summaries query for a plan that runs this search.
+    pub(crate) fn summaries_query(&self, limit: usize, spans_per_set: usize) -> SummariesQuery {
+        let columns = self
+            .projection
+            .iter()
+            .map(|attribute| attribute.value.clone())
+            .collect();
         SummariesQuery {
             stages: self.stages.clone(),
             ..SummariesQuery::new(limit, self.order, spans_per_set, columns)
         }
     }
 
-    /// A condition on single spans that all those meet which are found, and maybe others.
-    pub(crate) fn of_spans(&self) -> Filter {
-        candidates(&self.filter, &self.stages)
+    /// Returns a span-level filter that matches a superset of the spans that the search finds.
+    pub(crate) fn candidate_filter(&self) -> SpanFilter {
+        candidate_filter(&self.filter, &self.stages)
     }
 
-    /// The same of all spans that a query looks at, be it for traces or for numbers.
-    pub(crate) fn spans_of(query: &Query) -> Result<Filter, PlanError> {
+    /// Returns a span-level filter for a superset of the spans that a search or metrics query examines.
+    pub(crate) fn candidates_for_query(query: &TraceQlQuery) -> Result<SpanFilter, TraceQlPlanError> {
         match &query.body {
-            Body::Traces(stages) => Self::spans_of_stages(stages),
-            Body::Metrics(metrics) => Self::spans_of_metrics(metrics),
+            TraceQlBody::Traces(stages) => Self::candidates_for_stages(stages),
+            TraceQlBody::Metrics(metrics) => Self::candidates_for_metrics(metrics),
         }
     }
 
-    fn spans_of_stages(stages: &[ast::Stage]) -> Result<Filter, PlanError> {
-        Ok(Self::of_stages(Planner::default().stages(stages)?).of_spans())
+    fn candidates_for_stages(stages: &[ast::TraceQlStage]) -> Result<SpanFilter, TraceQlPlanError> {
+        Ok(Self::from_stages(TraceQlPlanner::default().plan_stages(stages)?).candidate_filter())
     }
 
-    fn spans_of_metrics(metrics: &Metrics) -> Result<Filter, PlanError> {
+    fn candidates_for_metrics(metrics: &MetricsExpr) -> Result<SpanFilter, TraceQlPlanError> {
         match metrics {
-            Metrics::Of { stages, .. } => Self::spans_of_stages(stages),
-            Metrics::Ranked { of, .. } | Metrics::Where(of, ..) => Self::spans_of_metrics(of),
-            Metrics::Math(_, sides) => {
-                let sides = [Self::spans_of_metrics(&sides.0)?, Self::spans_of_metrics(&sides.1)?];
-                Ok(Filter::any(sides.into()))
+            MetricsExpr::Function { stages, .. } => Self::candidates_for_stages(stages),
+            MetricsExpr::Ranked { input, .. } | MetricsExpr::Filter(input, ..) => Self::candidates_for_metrics(input),
+            MetricsExpr::Math(_, sides) => {
+                let sides = [
+                    Self::candidates_for_metrics(&sides.0)?,
+                    Self::candidates_for_metrics(&sides.1)?,
+                ];
+                Ok(SpanFilter::any(sides.into()))
             }
-            Metrics::Number(_) => Ok(Filter::None),
+            MetricsExpr::Number(_) => Ok(SpanFilter::None),
         }
     }
 
-    /// The type of what sets are grouped or judged by.
-    pub(crate) fn type_of(&self, name: &str) -> Type {
-        let known = self.types.iter().find(|(known, _)| **known == *name);
-        known.map_or(Type::Any, |(_, type_of)| *type_of)
+    /// Returns the type of the grouping key or aggregate called `name`.
+    pub(crate) fn result_type(&self, name: &str) -> TraceQlType {
+        let entry = self.types.iter().find(|(entry, _)| **entry == *name);
+        entry.map_or(TraceQlType::Any, |(_, value_type)| *value_type)
     }
 }
 
-/// Tempo's other hints say how it shall do its work, which changes no answer here.
-fn order(query: &Query) -> Result<Order, PlanError> {
+/// Returns the sort order from the `order` hint. Tempo's other hints tune its execution and do not affect results here.
+fn order_from_hints(query: &TraceQlQuery) -> Result<TraceOrder, TraceQlPlanError> {
     let Some(hint) = query.hints.iter().find(|hint| hint.name == "order") else {
-        return Ok(Order::Newest);
+        return Ok(TraceOrder::Newest);
     };
     match &hint.value {
-        Constant::Text(order) if &**order == "newest" => Ok(Order::Newest),
-        Constant::Text(order) if &**order == "slowest" => Ok(Order::Slowest),
-        other => Err(PlanError::Invalid(format!(
+        TraceQlLiteral::Str(order) if &**order == "newest" => Ok(TraceOrder::Newest),
+        TraceQlLiteral::Str(order) if &**order == "slowest" => Ok(TraceOrder::Slowest),
+        other => Err(TraceQlPlanError::Invalid(format!(
             "order must be \"newest\" or \"slowest\", got {other}"
         ))),
     }
 }
 
-/// Whether a comparison of a count with a number holds for no spans only, as `count() = 0` and `1 > count()` do.
-fn is_for_no_spans(left: &ast::Scalar, how: Comparison, right: &ast::Scalar) -> bool {
-    let (counted, how, number) = match (left, right) {
-        (counted, ast::Scalar::Value(number)) => (counted, how, number),
-        (ast::Scalar::Value(number), counted) => (counted, how.mirrored(), number),
+/// Returns true if a comparison of a count with a number holds only for zero spans, such as `count() = 0` or
+/// `1 > count()`.
+fn requires_empty_spanset(left: &ast::SpansetScalarExpr, op: CompareOp, right: &ast::SpansetScalarExpr) -> bool {
+    let (counted, op, number) = match (left, right) {
+        (counted, ast::SpansetScalarExpr::Value(number)) => (counted, op, number),
+        (ast::SpansetScalarExpr::Value(number), counted) => (counted, op.mirrored(), number),
         _ => return false,
     };
     let number = match number {
-        Constant::Int(number) => *number as f64,
-        Constant::Float(number) => *number,
+        TraceQlLiteral::Int(number) => *number as f64,
+        TraceQlLiteral::Float(number) => *number,
         _ => return false,
     };
-    let holds = |count: f64| count.partial_cmp(&number).is_some_and(|order| how.accepts(order));
+    let holds = |count: f64| count.partial_cmp(&number).is_some_and(|order| op.accepts(order));
     is_count(counted) && holds(0.0) && !holds(1.0) && !holds(f64::MAX)
 }
 
-fn is_count(scalar: &ast::Scalar) -> bool {
+fn is_count(scalar: &ast::SpansetScalarExpr) -> bool {
     match scalar {
-        ast::Scalar::Pipeline(_, of) => is_count(of),
-        other => matches!(other, ast::Scalar::Aggregate(ast::Aggregate::Count)),
+        ast::SpansetScalarExpr::Pipeline(_, inner) => is_count(inner),
+        other => matches!(other, ast::SpansetScalarExpr::Aggregate(ast::TraceQlAggregate::Count)),
     }
 }
 
 #[derive(Default)]
-struct Planner {
-    /// The query in parentheses that numbers are of, as their names begin
-    within: String,
-    types: Vec<(Arc<str>, Type)>,
+struct TraceQlPlanner {
+    /// Prefix for the names of aggregates: the parenthesized query that they are computed over.
+    name_prefix: String,
+    types: Vec<(Arc<str>, TraceQlType)>,
 }
 
-impl Planner {
-    fn stages(&mut self, stages: &[ast::Stage]) -> Result<Vec<Stage>, PlanError> {
+impl TraceQlPlanner {
+    fn plan_stages(&mut self, stages: &[ast::TraceQlStage]) -> Result<Vec<SpanSetStage>, TraceQlPlanError> {
         stages
             .iter()
-            .filter_map(|stage| self.stage(stage).transpose())
+            .filter_map(|stage| self.plan_stage(stage).transpose())
             .collect()
     }
 
-    /// What chooses no spans is no stage of a plan.
-    fn stage(&mut self, stage: &ast::Stage) -> Result<Option<Stage>, PlanError> {
+    /// Returns `None` for `select()`, which does not affect which spans match.
+    fn plan_stage(&mut self, stage: &ast::TraceQlStage) -> Result<Option<SpanSetStage>, TraceQlPlanError> {
         Ok(Some(match stage {
-            ast::Stage::Spans(spans) => Stage::Choose(self.choice(spans)?),
-            ast::Stage::Where(left, how, right) if is_for_no_spans(left, *how, right) => {
-                return Err(PlanError::Invalid(format!(
+            ast::TraceQlStage::Spans(spans) => SpanSetStage::Select(self.plan_spanset(spans)?),
+            ast::TraceQlStage::ScalarFilter(left, op, right) if requires_empty_spanset(left, *op, right) => {
+                return Err(TraceQlPlanError::Invalid(format!(
                     "`{stage}` can never match: count() counts only matching spans. To find traces that lack certain spans, query their \
                      roots: `{{ name = \"payment\" }} !<< {{ nestedSetParent < 0 }}`"
                 )));
             }
-            ast::Stage::Where(left, how, right) => Stage::Where {
-                left: self.scalar(left)?,
-                how: *how,
-                right: self.scalar(right)?,
+            ast::TraceQlStage::ScalarFilter(left, op, right) => SpanSetStage::Where {
+                left: self.plan_scalar(left)?,
+                op: *op,
+                right: self.plan_scalar(right)?,
             },
-            ast::Stage::GroupBy(by) => Stage::GroupBy {
-                by: value(by),
-                name: self.named(stage, by.type_of()),
+            ast::TraceQlStage::GroupBy(by) => SpanSetStage::GroupBy {
+                by: compile_value(by),
+                name: self.register_name(stage, by.static_type()),
             },
-            ast::Stage::Select(_) => return Ok(None),
-            ast::Stage::Coalesce => Stage::Merge,
+            ast::TraceQlStage::Select(_) => return Ok(None),
+            ast::TraceQlStage::Coalesce => SpanSetStage::Merge,
         }))
     }
 
-    /// Notes the type of what answers show under this name.
-    fn named(&mut self, name: &impl Display, type_of: Type) -> Arc<str> {
-        let name: Arc<str> = format!("{}{name}", self.within).into();
-        self.types.push((name.clone(), type_of));
+    /// Records the type of a value that responses return under `name`, and returns the full name.
+    fn register_name(&mut self, name: &impl Display, value_type: TraceQlType) -> Arc<str> {
+        let name: Arc<str> = format!("{}{name}", self.name_prefix).into();
+        self.types.push((name.clone(), value_type));
         name
     }
 
-    fn choice(&mut self, spans: &Spanset) -> Result<Choice, PlanError> {
-        let (how, sides) = match spans {
-            Spanset::Filter(field) => return Ok(Choice::Spans(field::condition(field))),
-            Spanset::Pipeline(stages) => return self.stages(stages).map(Choice::Stages),
-            Spanset::LookedUp(spans, _) => return self.choice(spans),
-            Spanset::Combined(how, sides) => (how, sides),
+    fn plan_spanset(&mut self, spans: &SpansetExpr) -> Result<SpanSelector, TraceQlPlanError> {
+        let (op, sides) = match spans {
+            SpansetExpr::Filter(field) => return Ok(SpanSelector::Spans(field::compile_condition(field))),
+            SpansetExpr::Pipeline(stages) => return self.plan_stages(stages).map(SpanSelector::Stages),
+            SpansetExpr::ResolvedLink(spans, _) => return self.plan_spanset(spans),
+            SpansetExpr::Combined(op, sides) => (op, sides),
         };
-        let sides = Box::new((self.choice(&sides.0)?, self.choice(&sides.1)?));
-        Ok(match *how {
-            Combination::Both => Choice::Both(sides),
-            Combination::Either => Choice::Either(sides),
-            Combination::Related(how, keep) => Choice::Related { how, keep, sides },
-            Combination::Linked(..) => {
-                return Err(PlanError::NotServed(format!(
+        let sides = Box::new((self.plan_spanset(&sides.0)?, self.plan_spanset(&sides.1)?));
+        Ok(match *op {
+            SpansetOp::And => SpanSelector::Both(sides),
+            SpansetOp::Or => SpanSelector::Either(sides),
+            SpansetOp::Structural(op, keep) => SpanSelector::Related {
+                relation: op,
+                mode: keep,
+                sides,
+            },
+            SpansetOp::Linked(..) => {
+                return Err(TraceQlPlanError::Unsupported(format!(
                     "links between traces at this position, `{spans}`"
                 )));
             }
         })
     }
 
-    fn scalar(&mut self, scalar: &ast::Scalar) -> Result<Scalar, PlanError> {
+    fn plan_scalar(&mut self, scalar: &ast::SpansetScalarExpr) -> Result<SpanSetScalar, TraceQlPlanError> {
         Ok(match scalar {
-            ast::Scalar::Value(constant) => Scalar::Value(field::constant(constant)),
-            ast::Scalar::Arithmetic(how, sides) => {
-                let (left, mut right) = (self.scalar(&sides.0)?, self.scalar(&sides.1)?);
-                if field::keeps_rest(*how, [sides.0.type_of(), sides.1.type_of()]) {
-                    right = Scalar::Arithmetic(Arithmetic::Multiply, Box::new((right, Scalar::Value(1f64.into()))));
+            ast::SpansetScalarExpr::Value(constant) => SpanSetScalar::Value(field::literal_value(constant)),
+            ast::SpansetScalarExpr::Arithmetic(op, sides) => {
+                let (left, mut right) = (self.plan_scalar(&sides.0)?, self.plan_scalar(&sides.1)?);
+                if field::needs_float_division(*op, [sides.0.static_type(), sides.1.static_type()]) {
+                    right = SpanSetScalar::Arithmetic(
+                        ArithmeticOp::Multiply,
+                        Box::new((right, SpanSetScalar::Value(1f64.into()))),
+                    );
                 }
-                Scalar::Arithmetic(*how, Box::new((left, right)))
+                SpanSetScalar::Arithmetic(*op, Box::new((left, right)))
             }
-            ast::Scalar::Pipeline(stages, of) => {
-                let within = format!("{}{}|", self.within, Spanset::Pipeline(stages.clone()));
-                let stages = self.stages(stages)?;
-                let outer = std::mem::replace(&mut self.within, within);
-                let of = self.scalar(of);
-                self.within = outer;
-                Scalar::Of(Box::new((stages, of?)))
+            ast::SpansetScalarExpr::Pipeline(stages, inner) => {
+                let name_prefix = format!("{}{}|", self.name_prefix, SpansetExpr::Pipeline(stages.clone()));
+                let stages = self.plan_stages(stages)?;
+                let outer = std::mem::replace(&mut self.name_prefix, name_prefix);
+                let inner = self.plan_scalar(inner);
+                self.name_prefix = outer;
+                SpanSetScalar::Subquery(Box::new((stages, inner?)))
             }
-            ast::Scalar::Aggregate(ast::Aggregate::Count) => {
-                Scalar::Aggregate(Aggregate::Count, self.named(scalar, Type::Number))
+            ast::SpansetScalarExpr::Aggregate(ast::TraceQlAggregate::Count) => {
+                SpanSetScalar::Aggregate(SpanSetAggregate::Count, self.register_name(scalar, TraceQlType::Number))
             }
-            ast::Scalar::Aggregate(ast::Aggregate::Of(how, of)) => {
-                let name = self.named(scalar, of.type_of());
-                let aggregate = match how {
-                    Summary::Min => Aggregate::Least,
-                    Summary::Max => Aggregate::Greatest,
-                    Summary::Avg => Aggregate::Average,
-                    Summary::Sum => Aggregate::Sum,
+            ast::SpansetScalarExpr::Aggregate(ast::TraceQlAggregate::Field(op, inner)) => {
+                let name = self.register_name(scalar, inner.static_type());
+                let aggregate = match op {
+                    TraceQlAggregateOp::Min => SpanSetAggregate::Least,
+                    TraceQlAggregateOp::Max => SpanSetAggregate::Greatest,
+                    TraceQlAggregateOp::Avg => SpanSetAggregate::Average,
+                    TraceQlAggregateOp::Sum => SpanSetAggregate::Sum,
                 };
-                Scalar::Aggregate(aggregate(value(of)), name)
+                SpanSetScalar::Aggregate(aggregate(compile_value(inner)), name)
             }
         })
     }

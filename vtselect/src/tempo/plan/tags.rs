@@ -1,90 +1,94 @@
-//! Tempo's older search: `key=value` pairs in logfmt, which a trace must have all of, in whichever of its spans.
+//! Tempo's legacy tag search: `key=value` pairs in logfmt. A trace must have all of them, in any of its spans.
 
-use super::{PlanError, Search};
+use super::{TraceQlPlanError, TraceQlSearch};
 use crate::go::logfmt;
-use common::query::traces::{Choice, Stage};
-use common::query::{Column, Comparison, Expr, Filter, Predicate, SpanField, TextMatch, TraceField};
+use common::query::traces::{SpanSelector, SpanSetStage};
+use common::query::{Column, CompareOp, Predicate, SpanExpr, SpanField, SpanFilter, TextMatch, TraceField};
 use common::span::StatusCode;
 
-/// Tags that a search may have.
+/// Maximum number of tags in a search.
 const MAX_TAGS: usize = 50;
 
-/// A search for traces that have all tags. Values match in part and in any case, as in Tempo.
-pub(crate) fn search(tags: &str) -> Result<Search, PlanError> {
-    check(tags)?;
-    let tags = logfmt::read(tags);
+/// Compiles a search for traces that have all tags. As in Tempo, values match as case-insensitive substrings.
+pub(crate) fn compile_tag_search(tags: &str) -> Result<TraceQlSearch, TraceQlPlanError> {
+    validate_pairs(tags)?;
+    let tags = logfmt::parse(tags);
     if tags.len() > MAX_TAGS {
-        return Err(PlanError::Invalid(format!(
+        return Err(TraceQlPlanError::Invalid(format!(
             "{} tags exceed the limit of {MAX_TAGS}",
             tags.len()
         )));
     }
-    let wanted = tags.iter().map(|(key, value)| Choice::Spans(tag(key, value)));
-    let all = wanted.reduce(|all, tag| Choice::Both(Box::new((all, tag))));
-    Ok(Search::of_stages(all.map(Stage::Choose).into_iter().collect()))
+    let selectors = tags
+        .iter()
+        .map(|(key, value)| SpanSelector::Spans(tag_filter(key, value)));
+    let all = selectors.reduce(|all, tag| SpanSelector::Both(Box::new((all, tag))));
+    Ok(TraceQlSearch::from_stages(
+        all.map(SpanSetStage::Select).into_iter().collect(),
+    ))
 }
 
-/// An error where something else stands there than pairs: else a search would find what nobody asked for.
-fn check(tags: &str) -> Result<(), PlanError> {
+/// Fails if `tags` contains anything other than pairs. Otherwise a malformed search would return unintended results.
+fn validate_pairs(tags: &str) -> Result<(), TraceQlPlanError> {
     let mut rest = tags.trim_start();
     while !rest.is_empty() {
-        let wrong = || {
+        let syntax_error = || {
             let expected = "expected pairs such as service.name=shop or name=\"GET /cart\"";
-            PlanError::Invalid(format!("tags: {expected}, got {rest:?}"))
+            TraceQlPlanError::Invalid(format!("tags: {expected}, got {rest:?}"))
         };
-        let (key, behind) = rest.split_at(rest.find(['=', ' ']).unwrap_or(rest.len()));
+        let (key, remainder) = rest.split_at(rest.find(['=', ' ']).unwrap_or(rest.len()));
         if key.is_empty() || key.contains('"') {
-            return Err(wrong());
+            return Err(syntax_error());
         }
-        let behind = match behind.strip_prefix('=') {
-            None => behind,
-            Some(value) => match logfmt::quoted(value) {
+        let remainder = match remainder.strip_prefix('=') {
+            None => remainder,
+            Some(value) => match logfmt::parse_quoted(value) {
                 Some((_, length)) => value.get(length..).unwrap_or_default(),
                 None => {
-                    let (value, behind) = value.split_at(value.find(' ').unwrap_or(value.len()));
+                    let (value, remainder) = value.split_at(value.find(' ').unwrap_or(value.len()));
                     if value.contains(['=', '"']) {
-                        return Err(wrong());
+                        return Err(syntax_error());
                     }
-                    behind
+                    remainder
                 }
             },
         };
-        if !behind.is_empty() && !behind.starts_with(' ') {
-            return Err(wrong());
+        if !remainder.is_empty() && !remainder.starts_with(' ') {
+            return Err(syntax_error());
         }
-        rest = behind.trim_start();
+        rest = remainder.trim_start();
     }
     Ok(())
 }
 
-impl Search {
-    /// The same for traces whose duration, in nanoseconds, compares like that.
-    pub(crate) fn lasting(mut self, how: Comparison, nanos: i64) -> Self {
-        let lasting = Filter::compare(Expr::Trace(TraceField::Duration), how, Expr::Value(nanos.into()));
-        self.stages.push(Stage::Choose(Choice::Spans(lasting)));
+impl TraceQlSearch {
+    /// Restricts the search to traces whose duration satisfies `op` with `nanos`.
+    pub(crate) fn with_duration_filter(mut self, op: CompareOp, nanos: i64) -> Self {
+        let filter = SpanFilter::compare(SpanExpr::Trace(TraceField::Duration), op, SpanExpr::Value(nanos.into()));
+        self.stages.push(SpanSetStage::Select(SpanSelector::Spans(filter)));
         self
     }
 }
 
-fn tag(key: &str, value: &str) -> Filter {
-    let of = match key {
+fn tag_filter(key: &str, value: &str) -> SpanFilter {
+    let expr = match key {
         "name" => Column::Field(SpanField::Name).into(),
-        "root.name" => Expr::Trace(TraceField::RootName),
-        "root.service.name" => Expr::Trace(TraceField::RootService),
-        "status.code" => return status(value),
-        key => Expr::Any(vec![Column::span(key).into(), Column::resource(key).into()]),
+        "root.name" => SpanExpr::Trace(TraceField::RootName),
+        "root.service.name" => SpanExpr::Trace(TraceField::RootService),
+        "status.code" => return status_filter(value),
+        key => SpanExpr::Any(vec![Column::span(key).into(), Column::resource(key).into()]),
     };
     let pattern = format!("(?i){}", regex::escape(value));
-    Filter::value(of, Predicate::Text(TextMatch::Regex(pattern.into())))
+    SpanFilter::value(expr, Predicate::Text(TextMatch::Regex(pattern.into())))
 }
 
-fn status(name: &str) -> Filter {
+fn status_filter(name: &str) -> SpanFilter {
     let status = match name {
         "ok" => StatusCode::OK,
         "error" => StatusCode::ERROR,
         "unset" => StatusCode::UNSET,
-        _ => return Filter::None,
+        _ => return SpanFilter::None,
     };
-    let code = Expr::Value(i64::from(status.0).into());
-    Filter::compare(Column::Field(SpanField::StatusCode), Comparison::Equal, code)
+    let code = SpanExpr::Value(i64::from(status.0).into());
+    SpanFilter::compare(Column::Field(SpanField::StatusCode), CompareOp::Equal, code)
 }

@@ -1,9 +1,9 @@
-//! Which spans a query chooses, and what it shows of them.
+//! Tests of which spans a query matches, and which of their attributes it returns.
 
 use super::*;
 
 #[tokio::test]
-async fn conditions_choose_spans() {
+async fn conditions_match_the_expected_spans() {
     let router = router().await;
     for (query, spans) in [
         ("{}", "123"),
@@ -62,24 +62,30 @@ async fn conditions_choose_spans() {
         ("({ kind = server } | count()) = ({ .none } | count())", ""),
         ("({ kind = server } | max(duration)) > 190ms", "13"),
     ] {
-        assert_eq!(found(&router, query).await.concat(), spans, "{query}");
+        assert_eq!(matched_span_ids(&router, query).await.concat(), spans, "{query}");
     }
-    assert_eq!(found(&router, "{ } | by(resource.service.name)").await, ["12", "3"]);
+    assert_eq!(
+        matched_span_ids(&router, "{ } | by(resource.service.name)").await,
+        ["12", "3"]
+    );
 }
 
 #[tokio::test]
-async fn one_side_of_a_relation_shows_what_it_selects_on_the_other() {
+async fn attributes_selected_on_the_left_side_appear_on_right_side_spans() {
     let router = router().await;
-    let answer = search(
+    let response = search(
         &router,
         "({ kind = server } | select(span.http.status_code)) >> ({ kind = client } | select(span.ratio))",
     )
     .await;
-    let set = &answer["traces"][0]["spanSets"][0];
-    let shown = json!([
+    let set = &response["traces"][0]["spanSets"][0];
+    let expected = json!([
         {"key": "kind", "value": {"stringValue": "client"}},
         {"key": "ancestor.http.status_code", "value": {"intValue": "500"}},
         {"key": "ratio", "value": {"doubleValue": 0.25}},
     ]);
-    assert_eq!((&set["matched"], &set["spans"][0]["attributes"]), (&json!(1), &shown));
+    assert_eq!(
+        (&set["matched"], &set["spans"][0]["attributes"]),
+        (&json!(1), &expected)
+    );
 }

@@ -1,10 +1,11 @@
-//! What Grafana's data source for Tempo needs beyond the forms of answers, which `tests/tests/answers/clients` reads.
+//! Tests of what Grafana's Tempo data source needs beyond the response formats, which `tests/tests/answers/clients`
+//! checks.
 
 use super::*;
 use std::collections::BTreeMap;
 
-/// Spans with all that is allowed and rare.
-fn odd_spans() -> Vec<Span> {
+/// Spans with valid but unusual contents.
+fn unusual_spans() -> Vec<Span> {
     let start = UnixNanos::now().0 - 120_000 * MILLI;
     let list = AttrValue::Array(vec![AttrValue::Empty, 1i64.into(), "a".into()]);
     let attributes = vec![
@@ -18,8 +19,8 @@ fn odd_spans() -> Vec<Span> {
     ];
     vec![
         Span {
-            links: vec![Link::default()],
-            events: vec![Event::default()],
+            links: vec![SpanLink::default()],
+            events: vec![SpanEvent::default()],
             ..span(1, 0, "shop", (start, 10), attributes)
         },
         Span {
@@ -30,17 +31,18 @@ fn odd_spans() -> Vec<Span> {
     ]
 }
 
-/// The values of found spans by columns. Each column has the type of one of its values, and refuses others.
-fn columns(answer: &Value) -> BTreeMap<String, Vec<String>> {
+/// Returns the attribute values of a search response by column. Like Grafana, takes each column's type from one value
+/// and rejects other types.
+fn table_columns(response: &Value) -> BTreeMap<String, Vec<String>> {
     let mut columns: BTreeMap<String, (&str, Vec<String>)> = BTreeMap::new();
-    let list = |of: &'_ Value| of.as_array().cloned().unwrap_or_default();
-    for set in list(&answer["traces"])
+    let list = |value: &'_ Value| value.as_array().cloned().unwrap_or_default();
+    for set in list(&response["traces"])
         .iter()
         .flat_map(|trace| list(&trace["spanSets"]))
     {
-        let of_spans = list(&set["spans"]);
-        let of_spans = of_spans.iter().flat_map(|span| list(&span["attributes"]));
-        for attribute in list(&set["attributes"]).into_iter().chain(of_spans) {
+        let spans = list(&set["spans"]);
+        let span_attributes = spans.iter().flat_map(|span| list(&span["attributes"]));
+        for attribute in list(&set["attributes"]).into_iter().chain(span_attributes) {
             let (kind, value) = attribute["value"].as_object().unwrap().iter().next().unwrap();
             let kind = match kind.as_str() {
                 "stringValue" => "text",
@@ -48,8 +50,8 @@ fn columns(answer: &Value) -> BTreeMap<String, Vec<String>> {
                 _ => "number",
             };
             let key = attribute["key"].as_str().unwrap();
-            let (known, values) = columns.entry(key.to_owned()).or_insert((kind, Vec::new()));
-            assert_eq!(*known, kind, "{key}: {answer}");
+            let (column_kind, values) = columns.entry(key.to_owned()).or_insert((kind, Vec::new()));
+            assert_eq!(*column_kind, kind, "{key}: {response}");
             values.push(value.as_str().map_or_else(|| value.to_string(), str::to_owned));
         }
     }
@@ -57,11 +59,11 @@ fn columns(answer: &Value) -> BTreeMap<String, Vec<String>> {
 }
 
 #[tokio::test]
-async fn found_spans_are_a_table() {
-    let router = apis(&odd_spans()).await.http;
+async fn attribute_columns_have_a_single_type() {
+    let router = apis_with_spans(&unusual_spans()).await.http;
     let query = "{ } | select(span.list, span.map, span.bytes, span.none, span.nan, span.code)";
-    let answer = search(&router, query).await;
-    let columns = columns(&answer);
+    let response = search(&router, query).await;
+    let columns = table_columns(&response);
     for (key, values) in [
         ("list", &["[null,1,\"a\"]"][..]),
         ("map", &["{\"in\":[null,1,\"a\"]}"][..]),
@@ -72,59 +74,64 @@ async fn found_spans_are_a_table() {
         assert_eq!(columns[key], values, "{key}");
     }
     let grouped = search(&router, "{ } | by(span.nan) | by(span.code) | avg(duration) > 1ms").await;
-    assert!(self::columns(&grouped).len() >= 2, "{grouped}");
+    assert!(self::table_columns(&grouped).len() >= 2, "{grouped}");
 }
 
-/// Says that other spans cannot be reached.
-struct Part(Vec<Span>);
+/// A source that marks every result as partial.
+struct AlwaysPartialSource(Vec<Span>);
 
 #[async_trait]
-impl SpanSource for Part {
-    async fn query(&self, plan: Plan, context: QueryContext) -> Result<AnswerStream, QueryError> {
+impl SpanSource for AlwaysPartialSource {
+    async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         context.mark_partial();
-        let answer = common::memory::answer(&plan, &self.0, &context)?;
-        Ok(futures::stream::iter([Ok(answer)]).boxed())
+        let result = common::memory::evaluate_plan(&plan, &self.0, &context)?;
+        Ok(futures::stream::iter([Ok(result)]).boxed())
     }
 }
 
 #[tokio::test]
-async fn partial_answers_have_jobs_that_are_not_done() {
-    let pool = Arc::new(WorkPool::new("test", 1).unwrap());
-    let apis = query_apis(&SelectConfig::default(), Arc::new(Part(odd_spans())), pool, None);
+async fn partial_responses_report_incomplete_jobs() {
+    let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
+    let apis = query_apis(
+        &SelectConfig::default(),
+        Arc::new(AlwaysPartialSource(unusual_spans())),
+        pool,
+        None,
+    );
     for path in [
         "/api/search?q=%7B%7D",
         "/api/v2/search/tags",
         "/api/v2/search/tag/span.code/values",
         "/api/metrics/query?q=%7B%7D%7Crate()&allow_partial_response=1",
     ] {
-        let answer = get(&apis.http, path).await;
-        let metrics = &answer["metrics"];
+        let response = get_json(&apis.http, path).await;
+        let metrics = &response["metrics"];
         let (done, all) = (metrics["completedJobs"].as_u64(), metrics["totalJobs"].as_u64());
-        assert!(done < all, "{path}: {answer}");
+        assert!(done < all, "{path}: {response}");
     }
 }
 
 #[tokio::test]
-async fn names_with_slashes_stand_in_the_path() {
-    let router = apis(&odd_spans()).await.http;
+async fn tag_names_in_the_path_may_contain_slashes() {
+    let router = apis_with_spans(&unusual_spans()).await.http;
     for path in [
         "/api/v2/search/tag/span.a/b/values",
         "/api/v2/search/tag/span.a%2Fb/values",
         "/api/v2/search/tag/span.a%252Fb/values",
     ] {
-        let values = get(&router, path).await;
+        let values = get_json(&router, path).await;
         assert_eq!(values["tagValues"], json!([{"type": "string", "value": "c"}]), "{path}");
     }
     assert_eq!(
-        get(&router, "/api/search/tag/a/b/values").await["tagValues"],
+        get_json(&router, "/api/search/tag/a/b/values").await["tagValues"],
         json!(["c"])
     );
-    let (status, body) = text(&router, "/api/v2/search/tag/span.a/b").await;
+    let (status, body) = get_text(&router, "/api/v2/search/tag/span.a/b").await;
     assert!(status == 404 && body.contains("is not supported"), "{status} {body}");
 }
 
 #[tokio::test]
-async fn values_are_suggested_for_half_a_condition() {
+async fn values_are_suggested_for_an_unfinished_condition() {
     let router = router().await;
     let all = json!([{"type": "string", "value": "frontend"}, {"type": "string", "value": "cart"}]);
     let cart = json!([{"type": "string", "value": "cart"}]);
@@ -138,6 +145,6 @@ async fn values_are_suggested_for_half_a_condition() {
     ] {
         let query: String = url::form_urlencoded::byte_serialize(query.as_bytes()).collect();
         let path = format!("/api/v2/search/tag/resource.service.name/values?start=1&q={query}");
-        assert_eq!(&get(&router, &path).await["tagValues"], expected, "{query}");
+        assert_eq!(&get_json(&router, &path).await["tagValues"], expected, "{query}");
     }
 }

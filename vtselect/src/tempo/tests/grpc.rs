@@ -1,4 +1,4 @@
-//! Calls over gRPC, and searches that send what they have.
+//! Tests of the gRPC service, including streaming of results.
 
 use super::*;
 use crate::tempo::message::QueryRangeResponse;
@@ -6,11 +6,15 @@ use prost::Message as _;
 use tonic::codec::CompressionEncoding;
 
 #[tokio::test]
-async fn what_is_found_is_sent_while_the_search_goes_on() {
+async fn search_results_are_streamed_incrementally() {
     let spans: Vec<Span> = (1..=9)
-        .map(|number| single(number, "shop", 60 * u64::from(number), &[]))
+        .map(|number| single_span_trace(number, "shop", 60 * u64::from(number), &[]))
         .collect();
-    let router = apis(&spans).await.grpc.into_router(&Lifecycle::new()).await;
+    let router = apis_with_spans(&spans)
+        .await
+        .grpc
+        .into_router(&ServerLifecycle::new())
+        .await;
     let mut client = StreamingQuerierClient::new(router);
     for (limit, first, all) in [(20, 1, 9), (3, 1, 3)] {
         let request = SearchRequest {
@@ -18,10 +22,10 @@ async fn what_is_found_is_sent_while_the_search_goes_on() {
             limit,
             ..SearchRequest::default()
         };
-        let mut answers = client.search(request).await.unwrap().into_inner();
+        let mut responses = client.search(request).await.unwrap().into_inner();
         let mut found = Vec::new();
-        while let Some(answer) = answers.message().await.unwrap() {
-            found.push(answer);
+        while let Some(response) = responses.message().await.unwrap() {
+            found.push(response);
         }
         let metrics = found.last().unwrap().metrics.as_ref().unwrap();
         assert!(
@@ -32,53 +36,62 @@ async fn what_is_found_is_sent_while_the_search_goes_on() {
         let ids: Vec<&str> = found
             .iter()
             .flat_map(|part| &part.traces)
-            .map(|of| &of.trace_id[..2])
+            .map(|trace| &trace.trace_id[..2])
             .collect();
         let expected: Vec<String> = (1..=all).map(|number| format!("0{number}")).collect();
         assert_eq!(ids, expected);
     }
 }
 
-/// A source whose answers never come; it reports the context of each query.
-struct Stuck(mpsc::Sender<QueryContext>);
+/// A source that never returns results. It reports the context of each query.
+struct NeverRespondingSource(mpsc::Sender<QueryContext>);
 
 #[async_trait]
-impl SpanSource for Stuck {
-    async fn query(&self, _: Plan, context: QueryContext) -> Result<AnswerStream, QueryError> {
+impl SpanSource for NeverRespondingSource {
+    async fn query(&self, _: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         self.0.send(context).await.unwrap();
         Ok(futures::stream::pending().boxed())
     }
 }
 
 #[tokio::test]
-async fn a_call_that_is_given_up_ends_its_query() {
+async fn dropping_the_stream_cancels_the_query() {
     let (sender, mut contexts) = mpsc::channel(1);
-    let pool = Arc::new(WorkPool::new("test", 1).unwrap());
-    let apis = query_apis(&SelectConfig::default(), Arc::new(Stuck(sender)), pool, None);
-    let mut client = StreamingQuerierClient::new(apis.grpc.into_router(&Lifecycle::new()).await);
+    let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
+    let apis = query_apis(
+        &SelectConfig::default(),
+        Arc::new(NeverRespondingSource(sender)),
+        pool,
+        None,
+    );
+    let mut client = StreamingQuerierClient::new(apis.grpc.into_router(&ServerLifecycle::new()).await);
     let request = SearchRequest {
         query: "{ }".to_owned(),
         ..SearchRequest::default()
     };
-    let mut answers = client.search(request).await.unwrap().into_inner();
+    let mut responses = client.search(request).await.unwrap().into_inner();
     let context = tokio::select! {
-        _ = answers.message() => panic!("there is no answer"),
+        _ = responses.message() => panic!("there is no answer"),
         context = contexts.recv() => context.unwrap(),
     };
     assert!(context.check().is_ok());
-    drop(answers);
+    drop(responses);
     assert!(matches!(context.ended().await, QueryError::Cancelled));
 }
 
 #[tokio::test]
-async fn many_series_come_in_several_messages() {
+async fn many_series_are_split_into_several_messages() {
     let start = UnixNanos::now().0 - 60_000 * MILLI;
     let named = |number: u32| Span {
         name: format!("GET /{number}").into(),
         ..span(1, 0, "shop", (start, 1), Vec::new())
     };
     let spans: Vec<Span> = (0..300).map(named).collect();
-    let router = apis(&spans).await.grpc.into_router(&Lifecycle::new()).await;
+    let router = apis_with_spans(&spans)
+        .await
+        .grpc
+        .into_router(&ServerLifecycle::new())
+        .await;
     let request = QueryRangeRequest {
         query: "{ } | rate() by (name)".to_owned(),
         start: start - 1_000_000 * MILLI,
@@ -86,20 +99,20 @@ async fn many_series_come_in_several_messages() {
         step: 1_000 * MILLI,
         ..QueryRangeRequest::default()
     };
-    let answers = StreamingQuerierClient::new(router).metrics_query_range(request).await;
-    let mut answers = answers.unwrap().into_inner();
+    let responses = StreamingQuerierClient::new(router).metrics_query_range(request).await;
+    let mut responses = responses.unwrap().into_inner();
     let mut counts = Vec::new();
-    while let Some(answer) = answers.message().await.unwrap() {
-        let progress = answer.metrics.unwrap();
-        counts.extend((progress.completed_jobs == progress.total_jobs).then_some(answer.series.len()));
+    while let Some(response) = responses.message().await.unwrap() {
+        let progress = response.metrics.unwrap();
+        counts.extend((progress.completed_jobs == progress.total_jobs).then_some(response.series.len()));
     }
     assert!(counts.len() > 1 && counts.iter().sum::<usize>() == 300, "{counts:?}");
 }
 
-/// All numbers with their labels and times, in order.
-fn samples(answers: &[QueryRangeResponse]) -> Vec<String> {
+/// Returns all samples with their labels and timestamps, sorted.
+fn samples(responses: &[QueryRangeResponse]) -> Vec<String> {
     let mut samples = Vec::new();
-    for series in answers.iter().flat_map(|answer| &answer.series) {
+    for series in responses.iter().flat_map(|response| &response.series) {
         samples.extend(
             series
                 .samples
@@ -112,13 +125,15 @@ fn samples(answers: &[QueryRangeResponse]) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn numbers_are_sent_while_they_are_computed_and_each_once() {
+async fn metrics_are_streamed_incrementally_without_duplicates() {
     let spans = [(1, "shop", 3), (2, "shop", 50), (3, "mail", 20), (4, "bank", 55)];
-    let apis = apis(&spans.map(|(number, service, minutes)| single(number, service, minutes, &[]))).await;
-    let mut client = StreamingQuerierClient::new(apis.grpc.into_router(&Lifecycle::new()).await);
+    let apis =
+        apis_with_spans(&spans.map(|(number, service, minutes)| single_span_trace(number, service, minutes, &[])))
+            .await;
+    let mut client = StreamingQuerierClient::new(apis.grpc.into_router(&ServerLifecycle::new()).await);
     let end = UnixNanos::now().0 - 120_000 * MILLI;
     let start = end - 3_600_000 * MILLI;
-    for (query, pieces, max_series) in [
+    for (query, subrange_count, max_series) in [
         ("{ } | rate() by (resource.service.name)", 4, 0),
         ("{ } | count_over_time() by (resource.service.name)", 4, 1),
         ("{ name = \"none\" } | rate()", 4, 0),
@@ -139,26 +154,31 @@ async fn numbers_are_sent_while_they_are_computed_and_each_once() {
             max_series,
             ..QueryRangeRequest::default()
         };
-        let answers = client.metrics_query_range(request).await.unwrap().into_inner();
-        let answers: Vec<QueryRangeResponse> = answers.map(Result::unwrap).collect().await;
-        let done = answers
+        let responses = client.metrics_query_range(request).await.unwrap().into_inner();
+        let responses: Vec<QueryRangeResponse> = responses.map(Result::unwrap).collect().await;
+        let done = responses
             .iter()
-            .map(|answer| answer.metrics.as_ref().unwrap().completed_jobs);
-        assert!(done.eq(1..=pieces), "{query}");
+            .map(|response| response.metrics.as_ref().unwrap().completed_jobs);
+        assert!(done.eq(1..=subrange_count), "{query}");
         let encoded: String = url::form_urlencoded::byte_serialize(query.as_bytes()).collect();
         let path =
             format!("/api/metrics/query_range?q={encoded}&start={start}&end={end}&step=1m&maxSeries={max_series}");
-        let whole = QueryRangeResponse::decode(&*bytes(&apis.http, &path, "application/protobuf").await.1).unwrap();
-        assert_eq!(answers.last().unwrap().status, whole.status, "{query}");
-        assert!(!whole.series.is_empty(), "{query}");
-        assert_eq!(samples(&answers), samples(&[whole]), "{query}");
+        let http_response =
+            QueryRangeResponse::decode(&*get_bytes(&apis.http, &path, "application/protobuf").await.1).unwrap();
+        assert_eq!(responses.last().unwrap().status, http_response.status, "{query}");
+        assert!(!http_response.series.is_empty(), "{query}");
+        assert_eq!(samples(&responses), samples(&[http_response]), "{query}");
     }
 }
 
 #[tokio::test]
-async fn calls_of_grpc_answer_as_those_of_http() {
+async fn grpc_calls_return_the_same_results_as_http() {
     let start = UnixNanos::now().0 - 60_000 * MILLI;
-    let router = apis(&trace(start)).await.grpc.into_router(&Lifecycle::new()).await;
+    let router = apis_with_spans(&cart_trace(start))
+        .await
+        .grpc
+        .into_router(&ServerLifecycle::new())
+        .await;
     let mut client = StreamingQuerierClient::new(router).send_compressed(CompressionEncoding::Gzip);
     let request = SearchTagsRequest {
         scope: "span".to_owned(),
@@ -194,7 +214,7 @@ async fn calls_of_grpc_answer_as_those_of_http() {
         query: "{ .a = }".to_owned(),
         ..SearchRequest::default()
     };
-    let refused = client.search(bad).await.unwrap_err();
-    assert_eq!(refused.code(), tonic::Code::InvalidArgument);
-    assert!(refused.message().contains("column 8"), "{refused}");
+    let status = client.search(bad).await.unwrap_err();
+    assert_eq!(status.code(), tonic::Code::InvalidArgument);
+    assert!(status.message().contains("column 8"), "{status}");
 }

@@ -1,16 +1,16 @@
-//! Spans that are linked to those of other traces.
+//! Tests of the link operators, which relate spans across traces.
 
 use super::*;
 
 #[tokio::test]
-async fn links_lead_from_trace_to_trace() {
+async fn link_operators_follow_links_across_traces() {
     let spans = [
-        single(1, "shop", 30, &[]),
-        single(2, "mailer", 20, &[1]),
-        single(3, "archive", 10, &[7, 2]),
-        single(4, "mailer", 5, &[9]),
+        single_span_trace(1, "shop", 30, &[]),
+        single_span_trace(2, "mailer", 20, &[1]),
+        single_span_trace(3, "archive", 10, &[7, 2]),
+        single_span_trace(4, "mailer", 5, &[9]),
     ];
-    let router = apis(&spans).await.http;
+    let router = apis_with_spans(&spans).await.http;
     for (query, traces) in [
         ("{ .service.name = \"shop\" } <<- { }", vec![2]),
         ("{ .service.name = \"mailer\" } ->> { }", vec![1]),
@@ -22,8 +22,8 @@ async fn links_lead_from_trace_to_trace() {
         ("({ .service.name = \"shop\" } <<- { }) <<- { }", vec![3]),
         ("{ .service.name = \"shop\" } ->> { }", vec![]),
     ] {
-        let answer = search(&router, query).await;
-        let found = answer["traces"].as_array().unwrap().iter();
+        let response = search(&router, query).await;
+        let found = response["traces"].as_array().unwrap().iter();
         let found: Vec<u8> = found
             .map(|trace| trace["traceID"].as_str().unwrap()[..2].parse().unwrap())
             .collect();

@@ -1,13 +1,14 @@
-//! What requests for tag names and values tell storage that it may leave out, in Tempo's API and in the others.
+//! Tests of the hints that tag name and tag value requests send to let storage skip work, in the Tempo API and in the
+//! other APIs.
 
 use crate::{SelectConfig, http_router};
 use async_trait::async_trait;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
-use common::contract::{AnswerStream, QueryContext, QueryError, SpanSource};
+use common::contract::{QueryContext, QueryError, QueryResultStream, SpanSource};
 use common::memory::MemoryStore;
-use common::query::{Filter, Plan, Shape};
-use common::schedule::WorkPool;
+use common::query::{QueryPlan, QueryShape, SpanFilter};
+use common::schedule::QueryThreadPool;
 use common::time::UnixNanos;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use tower::ServiceExt as _;
 
 #[derive(Clone, Debug)]
 struct RecordedQuery {
-    plan: Plan,
+    plan: QueryPlan,
     is_names_only: bool,
     enough_groups: Option<usize>,
 }
@@ -28,7 +29,7 @@ struct RecordingSource {
 
 #[async_trait]
 impl SpanSource for RecordingSource {
-    async fn query(&self, plan: Plan, context: QueryContext) -> Result<AnswerStream, QueryError> {
+    async fn query(&self, plan: QueryPlan, context: QueryContext) -> Result<QueryResultStream, QueryError> {
         self.queries.lock().push(RecordedQuery {
             plan: plan.clone(),
             is_names_only: context.is_names_only(),
@@ -38,13 +39,13 @@ impl SpanSource for RecordingSource {
     }
 }
 
-/// The queries that a request for a path below `/select/` sends to storage.
-async fn queries(path: &str) -> Vec<RecordedQuery> {
+/// Returns the queries that a request for a path under `/select/` sends to storage.
+async fn recorded_queries(path: &str) -> Vec<RecordedQuery> {
     let source = Arc::new(RecordingSource {
         store: MemoryStore::new(),
         queries: Mutex::default(),
     });
-    let pool = Arc::new(WorkPool::new("test", 1).unwrap());
+    let pool = Arc::new(QueryThreadPool::new("test", 1).unwrap());
     let router = http_router(&SelectConfig::default(), source.clone(), pool, None);
     let request = Request::get(format!("/select/{path}")).body(Body::empty()).unwrap();
     let response = router.oneshot(request).await.unwrap();
@@ -54,11 +55,11 @@ async fn queries(path: &str) -> Vec<RecordedQuery> {
 }
 
 async fn last_query(path: &str) -> RecordedQuery {
-    queries(path).await.pop().unwrap()
+    recorded_queries(path).await.pop().unwrap()
 }
 
 #[tokio::test]
-async fn spans_are_counted_only_where_names_come_with_counts() {
+async fn names_only_hint_is_set_unless_counts_are_returned() {
     for (path, is_names_only) in [
         ("tempo/api/v2/search/tags", true),
         (
@@ -68,13 +69,13 @@ async fn spans_are_counted_only_where_names_come_with_counts() {
         ("logsql/field_names?query=*", false),
     ] {
         let query = last_query(path).await;
-        assert_eq!(query.plan.shape, Shape::Columns, "{path}");
+        assert_eq!(query.plan.shape, QueryShape::Columns, "{path}");
         assert_eq!(query.is_names_only, is_names_only, "{path}");
     }
 }
 
 #[tokio::test]
-async fn storage_may_stop_only_where_some_values_are_enough() {
+async fn enough_groups_hint_is_set_only_for_limited_value_lists() {
     for (path, enough_groups) in [
         ("tempo/api/v2/search/tag/span.user/values?limit=3", Some(1_000)),
         ("tempo/api/v2/search/tag/span.user/values?limit=5000", Some(5_000)),
@@ -87,13 +88,13 @@ async fn storage_may_stop_only_where_some_values_are_enough() {
     }
     let filtered = last_query("logsql/field_values?query=*&field=span_attr:user&limit=50&filter=ann").await;
     assert_eq!(filtered.enough_groups, Some(8_000));
-    assert_ne!(filtered.plan.filter, Filter::All);
+    assert_ne!(filtered.plan.filter, SpanFilter::All);
 }
 
 #[tokio::test]
-async fn the_limit_of_a_subquery_does_not_stop_a_later_one() {
+async fn subquery_limit_does_not_apply_to_later_subqueries() {
     let query = "*|union+(*|field_values+name+limit+50)|union+(*|stats+by+(name)+count())".replace('|', "%7C");
-    let sent = queries(&format!("logsql/query?query={query}")).await;
+    let sent = recorded_queries(&format!("logsql/query?query={query}")).await;
     let hints: Vec<Option<usize>> = sent.iter().map(|query| query.enough_groups).collect();
     assert_eq!(hints, [None, Some(400), None]);
 }
@@ -101,7 +102,7 @@ async fn the_limit_of_a_subquery_does_not_stop_a_later_one() {
 #[tokio::test]
 async fn promql_looks_up_attributes_in_its_own_time_range() {
     let expression = "sum+by+(http_route)(rate(traces_spanmetrics_calls_total%5B5m%5D))";
-    let all = queries(&format!("prometheus/api/v1/query?query={expression}&time=1000000")).await;
-    assert!(matches!(all[0].plan.shape, Shape::Catalogue(_)), "{all:?}");
+    let all = recorded_queries(&format!("prometheus/api/v1/query?query={expression}&time=1000000")).await;
+    assert!(matches!(all[0].plan.shape, QueryShape::Catalog(_)), "{all:?}");
     assert_eq!(all[0].plan.range.start, UnixNanos::from_secs(1_000_000 - 300));
 }

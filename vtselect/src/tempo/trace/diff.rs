@@ -1,45 +1,45 @@
-//! How two traces differ, span by span. Spans correspond to each other where they have the same service, name and kind, and their
-//! parents correspond; of several such siblings, the first to the first, and so on.
+//! Compares two traces span by span. Two spans match if they have the same service, name and kind, and their parents
+//! match. Several such siblings are paired in order.
 
-use super::short::{kind, status};
-use super::tree::Tree;
+use super::llm_json::{otlp_kind_name, otlp_status_name};
+use super::tree::SpanHierarchy;
 use common::span::{Span, SpanKind, Trace};
 use serde::Serialize;
 use serde_json::Value;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
 
-/// Durations always differ a little. They count as the same up to a difference of a millisecond,
-const SAME_NANOS: u64 = 1_000_000;
-/// and up to a tenth of the longer one.
-const SAME_PART: u64 = 10;
+/// Durations always differ slightly. Differences of up to one millisecond are ignored.
+const DURATION_TOLERANCE_NANOS: u64 = 1_000_000;
+/// Differences of up to one tenth of the longer duration are also ignored.
+const DURATION_TOLERANCE_DIVISOR: u64 = 10;
 
-/// Numbers that the places of changed spans may have together. What changes beyond it is counted, not listed.
-const MAX_PLACES: usize = 1 << 20;
+/// Maximum total length of the paths of all changed spans. Further changes are counted but not listed.
+const MAX_TOTAL_PATH_LEN: usize = 1 << 20;
 
-/// `trace-patch-v0`
+/// The list of changes between two traces, in the `trace-patch-v0` format.
 #[derive(Serialize, Debug)]
-pub(in super::super) struct Patch {
+pub(in super::super) struct TracePatch {
     version: &'static str,
-    base: TraceSize,
-    compare: TraceSize,
-    pub(super) stats: Stats,
-    pub(super) modified: Vec<Modified>,
-    pub(super) added: Vec<Single>,
-    pub(super) removed: Vec<Single>,
-    pub(in super::super) warnings: Vec<Warning>,
+    base: DiffedTraceInfo,
+    compare: DiffedTraceInfo,
+    pub(super) stats: TracePatchStats,
+    pub(super) modified: Vec<ModifiedSpan>,
+    pub(super) added: Vec<UnmatchedSpan>,
+    pub(super) removed: Vec<UnmatchedSpan>,
+    pub(in super::super) warnings: Vec<TraceDiffWarning>,
 }
 
 #[derive(Serialize, Debug)]
 #[serde(rename_all = "camelCase")]
-struct TraceSize {
+struct DiffedTraceInfo {
     trace_id: String,
     span_count: usize,
 }
 
 #[derive(Serialize, Clone, Debug, Default)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Stats {
+pub(super) struct TracePatchStats {
     span_count_a: usize,
     span_count_b: usize,
     pub(super) matched_spans: usize,
@@ -52,19 +52,19 @@ pub(super) struct Stats {
     truncated: bool,
 }
 
-/// A span that both traces have, in another state.
+/// A span that is in both traces and has changed.
 #[derive(Serialize, Debug)]
-pub(super) struct Modified {
-    pub(super) span: Place,
-    changes: Vec<Change>,
-    /// For counts by service: 1 where it fails now, -1 where it did before
+pub(super) struct ModifiedSpan {
+    pub(super) span: DiffSpanLocation,
+    changes: Vec<SpanChange>,
+    /// For the per-service counts: 1 if the span newly has an error, -1 if its error is resolved, otherwise 0.
     #[serde(skip)]
-    pub(super) errors: i8,
+    pub(super) error_delta: i8,
 }
 
-/// Where a span stands: its number among its siblings, below that of its parent, and so on from the root.
+/// Identifies a span. `path` has the index among siblings of each span from the root down to this one.
 #[derive(Serialize, Debug)]
-pub(super) struct Place {
+pub(super) struct DiffSpanLocation {
     path: Vec<usize>,
     pub(super) service: String,
     name: String,
@@ -72,96 +72,99 @@ pub(super) struct Place {
 }
 
 #[derive(Serialize, Debug)]
-struct Change {
+struct SpanChange {
     op: &'static str,
-    target: Target,
+    target: SpanChangeTarget,
     before: Value,
     after: Value,
 }
 
 #[derive(Serialize, Debug)]
 #[serde(tag = "type", rename_all = "lowercase")]
-enum Target {
+enum SpanChangeTarget {
     Field { name: &'static str },
     Attribute { scope: &'static str, key: String },
 }
 
-/// A span that only one trace has.
+/// A span that is in only one of the traces.
 #[derive(Serialize, Debug)]
-pub(super) struct Single {
-    target: SingleTarget,
-    pub(super) span: Snapshot,
+pub(super) struct UnmatchedSpan {
+    target: UnmatchedSpanTarget,
+    pub(super) span: DiffSpanSnapshot,
 }
 
 #[derive(Serialize, Debug)]
 #[serde(rename_all = "camelCase")]
-struct SingleTarget {
+struct UnmatchedSpanTarget {
+    /// The target type, which is always `span`.
     #[serde(rename = "type")]
     what: &'static str,
     path: Vec<usize>,
 }
 
 #[derive(Serialize, Debug)]
-pub(super) struct Snapshot {
+pub(super) struct DiffSpanSnapshot {
     #[serde(flatten)]
-    pub(super) place: Place,
+    pub(super) location: DiffSpanLocation,
     duration_nanos: u64,
     pub(super) status: &'static str,
 }
 
-/// What is to be known of the comparison.
+/// A caveat about the comparison, such as a partial trace.
 #[derive(Serialize, Debug)]
-pub(in super::super) struct Warning {
+pub(in super::super) struct TraceDiffWarning {
     pub(in super::super) code: &'static str,
     pub(in super::super) message: String,
 }
 
-/// What became of `base` in `other`.
-pub(in super::super) fn compare(base: &Trace, other: &Trace) -> Patch {
-    let (before, after) = (Forest::new(base), Forest::new(other));
-    let pairs = matched(&before, &after);
-    let mut patch = Patch {
+/// Returns the changes from `base` to `other`.
+pub(in super::super) fn diff_traces(base: &Trace, other: &Trace) -> TracePatch {
+    let (before, after) = (DiffSpanForest::new(base), DiffSpanForest::new(other));
+    let pairs = match_spans(&before, &after);
+    let mut patch = TracePatch {
         version: "trace-patch-v0",
-        base: side(base),
-        compare: side(other),
-        stats: Stats {
+        base: trace_info(base),
+        compare: trace_info(other),
+        stats: TracePatchStats {
             span_count_a: base.spans.len(),
             span_count_b: other.spans.len(),
             matched_spans: pairs.len(),
-            ..Stats::default()
+            ..TracePatchStats::default()
         },
         modified: Vec::new(),
         added: Vec::new(),
         removed: Vec::new(),
         warnings: Vec::new(),
     };
-    let mut room = MAX_PLACES;
-    let (mut kept, mut known) = (vec![false; base.spans.len()], vec![false; other.spans.len()]);
-    for (one, two) in pairs {
-        if let (Some(kept), Some(known)) = (kept.get_mut(one), known.get_mut(two)) {
-            (*kept, *known) = (true, true);
+    let mut path_budget = MAX_TOTAL_PATH_LEN;
+    let (mut base_matched, mut other_matched) = (vec![false; base.spans.len()], vec![false; other.spans.len()]);
+    for (base_index, other_index) in pairs {
+        if let (Some(base_matched), Some(other_matched)) =
+            (base_matched.get_mut(base_index), other_matched.get_mut(other_index))
+        {
+            (*base_matched, *other_matched) = (true, true);
         }
-        if let (Some(old), Some(new)) = (base.spans.get(one), other.spans.get(two)) {
-            patch.pair((old, new), || after.place(two, &mut room));
+        if let (Some(old), Some(new)) = (base.spans.get(base_index), other.spans.get(other_index)) {
+            patch.record_pair((old, new), || after.locate(other_index, &mut path_budget));
         }
     }
-    patch.removed = singles(&before, &kept, &mut patch.stats.removed_spans, &mut room);
-    patch.added = singles(&after, &known, &mut patch.stats.added_spans, &mut room);
-    patch.stats.truncated = room == 0;
+    patch.removed = unmatched_spans(&before, &base_matched, &mut patch.stats.removed_spans, &mut path_budget);
+    patch.added = unmatched_spans(&after, &other_matched, &mut patch.stats.added_spans, &mut path_budget);
+    patch.stats.truncated = path_budget == 0;
     patch
 }
 
-fn side(trace: &Trace) -> TraceSize {
-    TraceSize {
+fn trace_info(trace: &Trace) -> DiffedTraceInfo {
+    DiffedTraceInfo {
         trace_id: trace.trace_id.to_string(),
         span_count: trace.spans.len(),
     }
 }
 
-impl Patch {
-    fn pair(&mut self, (old, new): (&Span, &Span), place: impl FnOnce() -> Option<Place>) {
-        let (fields, attributes) = (fields(old, new), attributes(old, new));
-        let events = events(old, new);
+impl TracePatch {
+    fn record_pair(&mut self, (old, new): (&Span, &Span), locate: impl FnOnce() -> Option<DiffSpanLocation>) {
+        let (fields, attributes) = (field_changes(old, new), attribute_changes(old, new));
+        let events = count_event_changes(old, new);
         if fields.is_empty() && attributes.is_empty() && events == 0 {
             return;
         }
@@ -170,60 +173,65 @@ impl Patch {
         self.stats.field_changes += fields.len();
         self.stats.attribute_changes += attributes.len();
         self.stats.event_changes += events;
-        if let Some(span) = place() {
-            self.modified.push(Modified {
+        if let Some(span) = locate() {
+            self.modified.push(ModifiedSpan {
                 span,
                 changes: fields.into_iter().chain(attributes).collect(),
-                errors: is_error(new) - is_error(old),
+                error_delta: is_error(new) - is_error(old),
             });
         }
     }
 }
 
-/// The spans of one trace that the other one has none for.
-fn singles(side: &Forest<'_>, known: &[bool], count: &mut usize, room: &mut usize) -> Vec<Single> {
-    let mut singles = Vec::new();
-    for (number, span) in side.spans.iter().enumerate() {
-        if known.get(number).copied().unwrap_or_default() {
+/// Returns the spans of one trace that have no match in the other.
+fn unmatched_spans(
+    side: &DiffSpanForest<'_>,
+    is_matched: &[bool],
+    count: &mut usize,
+    path_budget: &mut usize,
+) -> Vec<UnmatchedSpan> {
+    let mut unmatched = Vec::new();
+    for (index, span) in side.spans.iter().enumerate() {
+        if is_matched.get(index).copied().unwrap_or_default() {
             continue;
         }
         *count += 1;
-        if let Some(place) = side.place(number, room) {
-            singles.push(Single {
-                target: SingleTarget {
+        if let Some(location) = side.locate(index, path_budget) {
+            unmatched.push(UnmatchedSpan {
+                target: UnmatchedSpanTarget {
                     what: "span",
-                    path: place.path.clone(),
+                    path: location.path.clone(),
                 },
-                span: Snapshot {
-                    place,
+                span: DiffSpanSnapshot {
+                    location,
                     duration_nanos: span.duration_nanos(),
-                    status: status(span.status_code),
+                    status: otlp_status_name(span.status_code),
                 },
             });
         }
     }
-    singles
+    unmatched
 }
 
-/// A trace with its trees.
-struct Forest<'t> {
+/// A trace with its tree structure, which can have several roots.
+struct DiffSpanForest<'t> {
     spans: &'t [Span],
-    tree: Tree,
+    tree: SpanHierarchy,
     roots: Vec<usize>,
-    /// The number of each span among its siblings
-    numbers: Vec<usize>,
+    /// The index of each span among its siblings.
+    sibling_indices: Vec<usize>,
 }
 
-impl<'t> Forest<'t> {
+impl<'t> DiffSpanForest<'t> {
     fn new(trace: &'t Trace) -> Self {
-        let tree = Tree::new(&trace.spans);
+        let tree = SpanHierarchy::new(&trace.spans);
         let roots = (0..trace.spans.len()).filter(|span| tree.parent(*span).is_none());
         let roots: Vec<usize> = roots.collect();
-        let mut numbers = vec![0; trace.spans.len()];
+        let mut sibling_indices = vec![0; trace.spans.len()];
         for siblings in tree.children.iter().chain([&roots]) {
-            for (number, span) in siblings.iter().enumerate() {
-                if let Some(own) = numbers.get_mut(*span) {
-                    *own = number;
+            for (index, span) in siblings.iter().enumerate() {
+                if let Some(entry) = sibling_indices.get_mut(*span) {
+                    *entry = index;
                 }
             }
         }
@@ -232,117 +240,121 @@ impl<'t> Forest<'t> {
             spans,
             tree,
             roots,
-            numbers,
+            sibling_indices,
         }
     }
 
-    /// Where a span stands, as long as there is room for it.
-    fn place(&self, span: usize, room: &mut usize) -> Option<Place> {
-        let above = std::iter::successors(Some(span), |span| self.tree.parent(*span));
-        // Parents may form a circle.
-        let above = above.take((*room).min(self.spans.len()));
-        let mut path: Vec<usize> = above.filter_map(|span| self.numbers.get(span).copied()).collect();
+    /// Returns the location of a span, or `None` once `path_budget` is used up.
+    fn locate(&self, span: usize, path_budget: &mut usize) -> Option<DiffSpanLocation> {
+        let ancestors = std::iter::successors(Some(span), |span| self.tree.parent(*span));
+        // Parent references may form a cycle.
+        let ancestors = ancestors.take((*path_budget).min(self.spans.len()));
+        let mut path: Vec<usize> = ancestors
+            .filter_map(|span| self.sibling_indices.get(span).copied())
+            .collect();
         path.reverse();
-        *room -= path.len().min(*room);
-        let of = self.spans.get(span).filter(|_| *room > 0)?;
-        Some(Place {
+        *path_budget -= path.len().min(*path_budget);
+        let located = self.spans.get(span).filter(|_| *path_budget > 0)?;
+        Some(DiffSpanLocation {
             path,
-            service: of.service_name().into_owned(),
-            name: of.name.to_string(),
-            kind: kind(of.kind),
+            service: located.service_name().into_owned(),
+            name: located.name.to_string(),
+            kind: otlp_kind_name(located.kind),
         })
     }
 }
 
-/// The spans that correspond to each other, by their places.
-fn matched(before: &Forest<'_>, after: &Forest<'_>) -> Vec<(usize, usize)> {
+/// Returns the index pairs of matching spans.
+fn match_spans(before: &DiffSpanForest<'_>, after: &DiffSpanForest<'_>) -> Vec<(usize, usize)> {
     let (mut pairs, mut next) = (Vec::new(), 0);
     pair_siblings(before, after, (&before.roots, &after.roots), &mut pairs);
-    while let Some((one, two)) = pairs.get(next).copied() {
+    while let Some((base_index, other_index)) = pairs.get(next).copied() {
         next += 1;
-        let siblings = (before.tree.children(one), after.tree.children(two));
+        let siblings = (before.tree.children(base_index), after.tree.children(other_index));
         pair_siblings(before, after, siblings, &mut pairs);
     }
     pairs
 }
 
 fn pair_siblings(
-    before: &Forest<'_>,
-    after: &Forest<'_>,
+    before: &DiffSpanForest<'_>,
+    after: &DiffSpanForest<'_>,
     (old, new): (&[usize], &[usize]),
     pairs: &mut Vec<(usize, usize)>,
 ) {
-    type What<'s> = (Cow<'s, str>, &'s str, SpanKind);
-    fn what<'s>(side: &Forest<'s>, span: usize) -> Option<What<'s>> {
+    type SpanMatchKey<'s> = (Cow<'s, str>, &'s str, SpanKind);
+    fn match_key<'s>(side: &DiffSpanForest<'s>, span: usize) -> Option<SpanMatchKey<'s>> {
         let span = side.spans.get(span)?;
         Some((span.service_name(), &span.name, span.kind))
     }
-    let mut known: HashMap<Option<What<'_>>, Vec<usize>> = HashMap::new();
+    let mut unpaired: HashMap<Option<SpanMatchKey<'_>>, Vec<usize>> = HashMap::new();
     for span in old.iter().rev() {
-        known.entry(what(before, *span)).or_default().push(*span);
+        unpaired.entry(match_key(before, *span)).or_default().push(*span);
     }
     for span in new {
-        if let Some(old) = known.get_mut(&what(after, *span)).and_then(Vec::pop) {
+        if let Some(old) = unpaired.get_mut(&match_key(after, *span)).and_then(Vec::pop) {
             pairs.push((old, *span));
         }
     }
 }
 
-fn fields(old: &Span, new: &Span) -> Vec<Change> {
+fn field_changes(old: &Span, new: &Span) -> Vec<SpanChange> {
     let mut changes = Vec::new();
     let (before, after) = (old.duration_nanos(), new.duration_nanos());
-    if before.abs_diff(after) > SAME_NANOS.max(before.max(after) / SAME_PART) {
-        changes.push(field("duration_nanos", before.into(), after.into()));
+    if before.abs_diff(after) > DURATION_TOLERANCE_NANOS.max(before.max(after) / DURATION_TOLERANCE_DIVISOR) {
+        changes.push(field_change("duration_nanos", before.into(), after.into()));
     }
     if old.status_code != new.status_code {
-        let (before, after) = (status(old.status_code), status(new.status_code));
-        changes.push(field("status", before.into(), after.into()));
+        let (before, after) = (otlp_status_name(old.status_code), otlp_status_name(new.status_code));
+        changes.push(field_change("status", before.into(), after.into()));
     }
     changes
 }
 
-fn field(name: &'static str, before: Value, after: Value) -> Change {
-    Change {
+fn field_change(name: &'static str, before: Value, after: Value) -> SpanChange {
+    SpanChange {
         op: "modify",
-        target: Target::Field { name },
+        target: SpanChangeTarget::Field { name },
         before,
         after,
     }
 }
 
-fn attributes(old: &Span, new: &Span) -> Vec<Change> {
+fn attribute_changes(old: &Span, new: &Span) -> Vec<SpanChange> {
     let values = |span: &Span| -> BTreeMap<String, Value> {
         let attributes = span.attributes.iter().rev();
-        attributes.map(|of| (of.key.to_string(), of.value.to_json())).collect()
+        attributes
+            .map(|attribute| (attribute.key.to_string(), attribute.value.to_json()))
+            .collect()
     };
     let (mut before, after) = (values(old), values(new));
     let mut changes = Vec::new();
     for (key, after) in after {
         match before.remove(&key) {
             Some(before) if before == after => {}
-            Some(before) => changes.push(attribute("modify", key, before, after)),
-            None => changes.push(attribute("add", key, Value::Null, after)),
+            Some(before) => changes.push(attribute_change("modify", key, before, after)),
+            None => changes.push(attribute_change("add", key, Value::Null, after)),
         }
     }
     changes.extend(
         before
             .into_iter()
-            .map(|(key, before)| attribute("remove", key, before, Value::Null)),
+            .map(|(key, before)| attribute_change("remove", key, before, Value::Null)),
     );
     changes
 }
 
-fn attribute(op: &'static str, key: String, before: Value, after: Value) -> Change {
-    Change {
+fn attribute_change(op: &'static str, key: String, before: Value, after: Value) -> SpanChange {
+    SpanChange {
         op,
-        target: Target::Attribute { scope: "span", key },
+        target: SpanChangeTarget::Attribute { scope: "span", key },
         before,
         after,
     }
 }
 
-/// Events that only one of the spans has, by their names.
-fn events(old: &Span, new: &Span) -> usize {
+/// Returns the number of events that only one of the spans has, matching events by name.
+fn count_event_changes(old: &Span, new: &Span) -> usize {
     let mut counts: HashMap<&str, i64> = HashMap::new();
     for (span, sign) in [(old, -1), (new, 1)] {
         span.events

@@ -1,12 +1,12 @@
-//! What is made of whole traces: parts of them, a short form for language models, and the comparison of two.
+//! Operations on whole traces: selecting a subset, a compact JSON format for LLMs, and comparing two traces.
 
 mod diff;
-mod outline;
-mod part;
-mod short;
+mod diff_summary;
+mod llm_json;
+mod subset;
 mod tree;
 
-pub(super) use diff::{Warning, compare};
-pub(super) use outline::outline;
-pub(super) use part::Part;
-pub(super) use short::short_json;
+pub(super) use diff::{TraceDiffWarning, diff_traces};
+pub(super) use diff_summary::summarize_diff;
+pub(super) use llm_json::to_llm_json;
+pub(super) use subset::TraceSubsetFilter;

@@ -1,32 +1,32 @@
-//! The spans of a trace as trees, by their places.
+//! The parent-child structure of a trace, by span index.
 
 use common::ids::SpanId;
 use common::span::Span;
 use std::collections::HashMap;
 
-/// Who is whose parent.
-pub(super) struct Tree {
-    /// The place of each span's parent, if it is stored
+/// The parent and children of each span.
+pub(super) struct SpanHierarchy {
+    /// The index of each span's parent, if the parent is stored.
     pub(super) parents: Vec<Option<usize>>,
-    /// In the order of the spans
+    /// The indices of each span's children, in span order.
     pub(super) children: Vec<Vec<usize>>,
 }
 
-impl Tree {
+impl SpanHierarchy {
     pub(super) fn new(spans: &[Span]) -> Self {
-        let mut places: HashMap<SpanId, usize> = HashMap::with_capacity(spans.len());
-        for (place, span) in spans.iter().enumerate() {
-            places.entry(span.span_id).or_insert(place);
+        let mut index_by_id: HashMap<SpanId, usize> = HashMap::with_capacity(spans.len());
+        for (index, span) in spans.iter().enumerate() {
+            index_by_id.entry(span.span_id).or_insert(index);
         }
-        let parent = |(place, span): (usize, &Span)| {
-            let parent = places.get(&span.parent_span_id?).copied();
-            parent.filter(|parent| *parent != place)
+        let parent = |(index, span): (usize, &Span)| {
+            let parent = index_by_id.get(&span.parent_span_id?).copied();
+            parent.filter(|parent| *parent != index)
         };
         let parents: Vec<Option<usize>> = spans.iter().enumerate().map(parent).collect();
         let mut children = vec![Vec::new(); spans.len()];
-        for (place, parent) in parents.iter().enumerate() {
+        for (index, parent) in parents.iter().enumerate() {
             if let Some(children) = parent.and_then(|parent| children.get_mut(parent)) {
-                children.push(place);
+                children.push(index);
             }
         }
         Self { parents, children }

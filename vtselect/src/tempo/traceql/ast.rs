@@ -1,24 +1,26 @@
-//! The syntax tree of TraceQL. Its text form is that of [`super::show`].
+//! The TraceQL syntax tree. [`super::display`] formats it as a string.
 
-use super::attribute::Attribute;
-use common::query::traces::{Keep, Relation};
-use common::query::{Arithmetic, Comparison};
+use super::attribute::TraceQlAttribute;
+use common::query::traces::{RelationMode, SpanRelation};
+use common::query::{ArithmeticOp, CompareOp};
 use common::span::{SpanKind, StatusCode};
 use std::sync::Arc;
 
-/// A whole query.
+/// A complete query.
 #[derive(Clone, PartialEq, Debug)]
-pub struct Query {
-    pub body: Body,
-    pub hints: Vec<Hint>,
+pub struct TraceQlQuery {
+    pub body: TraceQlBody,
+    pub hints: Vec<TraceQlHint>,
 }
 
-impl Query {
-    /// The same with other conditions in each filter.
-    pub fn with_conditions(&self, change: &dyn Fn(&Field) -> Field) -> Self {
+impl TraceQlQuery {
+    /// Returns a copy with `rewrite` applied to the condition of each filter.
+    pub fn map_conditions(&self, rewrite: &dyn Fn(&FieldExpr) -> FieldExpr) -> Self {
         let body = match &self.body {
-            Body::Traces(stages) => Body::Traces(stages.iter().map(|stage| stage.with_conditions(change)).collect()),
-            Body::Metrics(metrics) => Body::Metrics(metrics.with_conditions(change)),
+            TraceQlBody::Traces(stages) => {
+                TraceQlBody::Traces(stages.iter().map(|stage| stage.map_conditions(rewrite)).collect())
+            }
+            TraceQlBody::Metrics(metrics) => TraceQlBody::Metrics(metrics.map_conditions(rewrite)),
         };
         let hints = self.hints.clone();
         Self { body, hints }
@@ -27,180 +29,180 @@ impl Query {
 
 /// `name=value` in `with(...)`.
 #[derive(Clone, PartialEq, Debug)]
-pub struct Hint {
+pub struct TraceQlHint {
     pub name: String,
-    pub value: Constant,
+    pub value: TraceQlLiteral,
 }
 
-/// What is asked for.
+/// A query without its hints: a trace search or a metrics query.
 #[derive(Clone, PartialEq, Debug)]
-pub enum Body {
-    /// Traces that have spans left after all stages
-    Traces(Vec<Stage>),
-    Metrics(Metrics),
+pub enum TraceQlBody {
+    /// Finds the traces that have spans left after all stages.
+    Traces(Vec<TraceQlStage>),
+    Metrics(MetricsExpr),
 }
 
-/// A step between `|`.
+/// One stage of a pipeline. Stages are separated by `|`.
 #[derive(Clone, PartialEq, Debug)]
-pub enum Stage {
-    Spans(Spanset),
-    /// Keeps the sets of spans for which two numbers compare like that.
-    Where(Scalar, Comparison, Scalar),
-    GroupBy(Field),
+pub enum TraceQlStage {
+    Spans(SpansetExpr),
+    /// Keeps the spansets for which a comparison of two scalars holds.
+    ScalarFilter(SpansetScalarExpr, CompareOp, SpansetScalarExpr),
+    GroupBy(FieldExpr),
     Coalesce,
-    Select(Vec<Attribute>),
+    Select(Vec<TraceQlAttribute>),
 }
 
-/// Chooses spans.
+/// An expression that selects spans.
 #[derive(Clone, PartialEq, Debug)]
-pub enum Spanset {
+pub enum SpansetExpr {
     /// `{ ... }`
-    Filter(Field),
-    Combined(Combination, Box<(Spanset, Spanset)>),
+    Filter(FieldExpr),
+    Combined(SpansetOp, Box<(SpansetExpr, SpansetExpr)>),
     /// `( ... | ... )`
-    Pipeline(Vec<Stage>),
-    /// What stands for structure across traces once that is looked up, and how the query asks for it
-    LookedUp(Box<Spanset>, Arc<str>),
+    Pipeline(Vec<TraceQlStage>),
+    /// The result of resolving a link operator, with the original query text of that operator.
+    ResolvedLink(Box<SpansetExpr>, Arc<str>),
 }
 
-impl Stage {
-    /// The same with other conditions in each filter.
-    pub fn with_conditions(&self, change: &dyn Fn(&Field) -> Field) -> Self {
+impl TraceQlStage {
+    /// Returns a copy with `rewrite` applied to the condition of each filter.
+    pub fn map_conditions(&self, rewrite: &dyn Fn(&FieldExpr) -> FieldExpr) -> Self {
         match self {
-            Self::Spans(spans) => Self::Spans(spans.with_conditions(change)),
+            Self::Spans(spans) => Self::Spans(spans.map_conditions(rewrite)),
             other => other.clone(),
         }
     }
 }
 
-impl Spanset {
-    /// The same with other conditions in each filter.
-    pub fn with_conditions(&self, change: &dyn Fn(&Field) -> Field) -> Self {
+impl SpansetExpr {
+    /// Returns a copy with `rewrite` applied to the condition of each filter.
+    pub fn map_conditions(&self, rewrite: &dyn Fn(&FieldExpr) -> FieldExpr) -> Self {
         match self {
-            Self::Filter(field) => Self::Filter(change(field)),
-            Self::Combined(how, sides) => {
-                let sides = (sides.0.with_conditions(change), sides.1.with_conditions(change));
-                Self::Combined(*how, sides.into())
+            Self::Filter(field) => Self::Filter(rewrite(field)),
+            Self::Combined(op, sides) => {
+                let sides = (sides.0.map_conditions(rewrite), sides.1.map_conditions(rewrite));
+                Self::Combined(*op, sides.into())
             }
             Self::Pipeline(stages) => {
-                Self::Pipeline(stages.iter().map(|stage| stage.with_conditions(change)).collect())
+                Self::Pipeline(stages.iter().map(|stage| stage.map_conditions(rewrite)).collect())
             }
-            Self::LookedUp(spans, text) => Self::LookedUp(spans.with_conditions(change).into(), text.clone()),
+            Self::ResolvedLink(spans, text) => Self::ResolvedLink(spans.map_conditions(rewrite).into(), text.clone()),
         }
     }
 }
 
-/// What is made of two sides.
+/// A binary operator on spansets.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Combination {
-    Both,
-    Either,
-    Related(Relation, Keep),
-    /// By links between their spans, in whichever traces
-    Linked(Link, LinkedSides),
+pub enum SpansetOp {
+    And,
+    Or,
+    Structural(SpanRelation, RelationMode),
+    /// Relates spans by their links, within or across traces.
+    Linked(LinkDirection, LinkedSides),
 }
 
-/// Which way links go.
+/// The direction of a link operator.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Link {
+pub enum LinkDirection {
     /// `->>`
     ToRight,
     /// `<<-`
     ToLeft,
 }
 
-/// The sides whose linked spans are found.
+/// The sides of a link operator whose spans are returned.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum LinkedSides {
     Right,
-    /// With `&` before the link
+    /// The operator has a `&` prefix.
     Both,
 }
 
-/// A number of a set of spans.
+/// An expression that evaluates to one number per spanset.
 #[derive(Clone, PartialEq, Debug)]
-pub enum Scalar {
-    Value(Constant),
-    Aggregate(Aggregate),
-    Arithmetic(Arithmetic, Box<(Scalar, Scalar)>),
-    /// `( ... | count() )`: of the spans that are left after other stages
-    Pipeline(Vec<Stage>, Box<Scalar>),
+pub enum SpansetScalarExpr {
+    Value(TraceQlLiteral),
+    Aggregate(TraceQlAggregate),
+    Arithmetic(ArithmeticOp, Box<(SpansetScalarExpr, SpansetScalarExpr)>),
+    /// `( ... | count() )`: a scalar over the spans that remain after other stages.
+    Pipeline(Vec<TraceQlStage>, Box<SpansetScalarExpr>),
 }
 
-/// What spans have together.
+/// An aggregate over the spans of a spanset.
 #[derive(Clone, PartialEq, Debug)]
-pub enum Aggregate {
+pub enum TraceQlAggregate {
     Count,
-    Of(Summary, Field),
+    Field(TraceQlAggregateOp, FieldExpr),
 }
 
-/// How many numbers become one.
+/// A function that reduces many numbers to one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Summary {
+pub enum TraceQlAggregateOp {
     Min,
     Max,
     Avg,
     Sum,
 }
 
-/// Something that has a value for a span.
+/// An expression that is evaluated per span.
 #[derive(Clone, PartialEq, Debug)]
-pub enum Field {
-    Value(Constant),
-    Attribute(Attribute),
-    Not(Box<Field>),
-    Minus(Box<Field>),
-    /// `&&` of two or more
-    All(Vec<Field>),
-    /// `||` of two or more
-    Any(Vec<Field>),
-    Binary(Operator, Box<(Field, Field)>),
+pub enum FieldExpr {
+    Value(TraceQlLiteral),
+    Attribute(TraceQlAttribute),
+    Not(Box<FieldExpr>),
+    Minus(Box<FieldExpr>),
+    /// `&&` of two or more operands.
+    All(Vec<FieldExpr>),
+    /// `||` of two or more operands.
+    Any(Vec<FieldExpr>),
+    Binary(FieldOperator, Box<(FieldExpr, FieldExpr)>),
 }
 
-impl Field {
-    /// Calls `visit` with each attribute that it names, from the left.
-    pub fn each_attribute(&self, visit: &mut dyn FnMut(&Attribute)) {
+impl FieldExpr {
+    /// Calls `visit` with each attribute in the expression, from left to right.
+    pub fn for_each_attribute(&self, visit: &mut dyn FnMut(&TraceQlAttribute)) {
         match self {
             Self::Value(_) => {}
             Self::Attribute(attribute) => visit(attribute),
-            Self::Not(of) | Self::Minus(of) => of.each_attribute(visit),
-            Self::All(parts) | Self::Any(parts) => parts.iter().for_each(|part| part.each_attribute(visit)),
+            Self::Not(operand) | Self::Minus(operand) => operand.for_each_attribute(visit),
+            Self::All(parts) | Self::Any(parts) => parts.iter().for_each(|part| part.for_each_attribute(visit)),
             Self::Binary(_, sides) => {
-                sides.0.each_attribute(visit);
-                sides.1.each_attribute(visit);
+                sides.0.for_each_attribute(visit);
+                sides.1.for_each_attribute(visit);
             }
         }
     }
 }
 
-/// Between two fields.
+/// A binary operator on field expressions.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Operator {
-    Compare(Comparison),
+pub enum FieldOperator {
+    Compare(CompareOp),
     /// `=~`
-    Like,
+    RegexMatch,
     /// `!~`
-    Unlike,
-    Arithmetic(Arithmetic),
+    RegexNotMatch,
+    Arithmetic(ArithmeticOp),
 }
 
-/// A value that stands in the query.
+/// A literal value.
 #[derive(Clone, PartialEq, Debug)]
-pub enum Constant {
+pub enum TraceQlLiteral {
     Nil,
     Bool(bool),
     Int(i64),
     Float(f64),
-    Text(Arc<str>),
-    /// In nanoseconds
+    Str(Arc<str>),
+    /// In nanoseconds.
     Duration(i64),
     Status(StatusCode),
     Kind(SpanKind),
 }
 
-impl Constant {
-    /// The value that a word stands for.
-    pub(super) fn of_word(word: &str) -> Option<Self> {
+impl TraceQlLiteral {
+    /// Returns the value of a keyword such as `true`, `error` or `server`.
+    pub(super) fn from_keyword(word: &str) -> Option<Self> {
         Some(match word {
             "nil" => Self::Nil,
             "true" => Self::Bool(true),
@@ -216,65 +218,66 @@ impl Constant {
     }
 }
 
-/// Numbers over time.
+/// An expression that evaluates to time series.
 #[derive(Clone, PartialEq, Debug)]
-pub enum Metrics {
-    Of {
-        stages: Vec<Stage>,
-        function: Function,
-        by: Vec<Attribute>,
+pub enum MetricsExpr {
+    Function {
+        stages: Vec<TraceQlStage>,
+        function: MetricsFunction,
+        by: Vec<TraceQlAttribute>,
     },
     /// `topk(5)`, `bottomk(5)`
     Ranked {
-        of: Box<Metrics>,
+        input: Box<MetricsExpr>,
         highest: bool,
         count: u64,
     },
-    Where(Box<Metrics>, Comparison, f64),
-    Math(Arithmetic, Box<(Metrics, Metrics)>),
+    Filter(Box<MetricsExpr>, CompareOp, f64),
+    Math(ArithmeticOp, Box<(MetricsExpr, MetricsExpr)>),
     Number(f64),
 }
 
-impl Metrics {
-    /// The same with other conditions in each filter of spans.
-    pub fn with_conditions(&self, change: &dyn Fn(&Field) -> Field) -> Self {
+impl MetricsExpr {
+    /// Returns a copy with `rewrite` applied to the condition of each span filter.
+    pub fn map_conditions(&self, rewrite: &dyn Fn(&FieldExpr) -> FieldExpr) -> Self {
         let mut changed = self.clone();
-        changed.each_of_spans(&mut |stages| {
+        changed.for_each_pipeline_mut(&mut |stages| {
             stages
                 .iter_mut()
-                .for_each(|stage| *stage = stage.with_conditions(change));
+                .for_each(|stage| *stage = stage.map_conditions(rewrite));
         });
         changed
     }
 
-    /// Calls `visit` with what chooses the spans of each function.
-    fn each_of_spans(&mut self, visit: &mut dyn FnMut(&mut Vec<Stage>)) {
+    /// Calls `visit` with the stages that select the spans of each function.
+    fn for_each_pipeline_mut(&mut self, visit: &mut dyn FnMut(&mut Vec<TraceQlStage>)) {
         match self {
-            Self::Of { stages, .. } => visit(stages),
-            Self::Ranked { of, .. } | Self::Where(of, ..) => of.each_of_spans(visit),
+            Self::Function { stages, .. } => visit(stages),
+            Self::Ranked { input, .. } | Self::Filter(input, ..) => input.for_each_pipeline_mut(visit),
             Self::Math(_, sides) => {
-                sides.0.each_of_spans(visit);
-                sides.1.each_of_spans(visit);
+                sides.0.for_each_pipeline_mut(visit);
+                sides.1.for_each_pipeline_mut(visit);
             }
             Self::Number(_) => {}
         }
     }
 }
 
-/// What is computed of the spans of each interval.
+/// A function that is computed over the spans of each interval.
 #[derive(Clone, PartialEq, Debug)]
-pub enum Function {
+pub enum MetricsFunction {
     Rate,
     CountOverTime,
-    OverTime(Summary, Attribute),
-    Quantiles(Attribute, Vec<f64>),
-    Histogram(Attribute),
-    /// Which values spans of a selection have more often than others; with the numbers that follow the selection
-    Compare(Field, Vec<i64>),
+    OverTime(TraceQlAggregateOp, TraceQlAttribute),
+    Quantiles(TraceQlAttribute, Vec<f64>),
+    Histogram(TraceQlAttribute),
+    /// Finds the values that are more frequent in a selection of spans than in the rest. Holds the selection and the
+    /// integer arguments that follow it.
+    Compare(FieldExpr, Vec<i64>),
 }
 
-impl Constant {
-    /// The same with the other sign, if it is a number.
+impl TraceQlLiteral {
+    /// Returns the negated value, if this is a number or a duration.
     pub(super) fn negated(&self) -> Option<Self> {
         Some(match self {
             Self::Int(number) => Self::Int(number.checked_neg()?),

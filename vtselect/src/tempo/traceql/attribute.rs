@@ -1,27 +1,28 @@
-//! What queries ask of spans: attributes by scope, and intrinsic fields by their names.
+//! References to span data in queries: scoped attributes and intrinsic fields.
 
-use super::types::Type;
+use super::types::TraceQlType;
 use crate::genai;
 use std::sync::Arc;
 
-/// Something that a span, or its parent, may have.
+/// A reference to an attribute or intrinsic field of a span or of its parent.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Attribute {
-    pub of_parent: bool,
-    pub name: Name,
+pub struct TraceQlAttribute {
+    pub on_parent: bool,
+    pub name: AttributeName,
 }
 
+/// A scoped attribute key or an intrinsic field.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Name {
-    Key(Scope, Arc<str>),
-    /// With the text that it was named by: some have two
-    Intrinsic(Intrinsic, &'static str),
+pub enum AttributeName {
+    Key(AttributeScope, Arc<str>),
+    /// Includes the spelling used in the query, because some fields have two names.
+    Intrinsic(IntrinsicField, &'static str),
 }
 
-/// Where an attribute stands: TraceQL calls this a scope.
+/// The scope in which an attribute is looked up.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Scope {
-    /// In the span or else in its resource
+pub enum AttributeScope {
+    /// The span, or else its resource.
     Any,
     Span,
     Resource,
@@ -30,9 +31,9 @@ pub enum Scope {
     Instrumentation,
 }
 
-/// What is no attribute.
+/// A built-in field, as opposed to an attribute.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Intrinsic {
+pub enum IntrinsicField {
     Duration,
     Name,
     Status,
@@ -49,118 +50,118 @@ pub enum Intrinsic {
     ParentId,
     ChildCount,
     EventName,
-    /// From the start of the span to an event
+    /// The time from the start of the span to an event.
     EventTime,
     LinkTraceId,
     LinkSpanId,
     InstrumentationName,
     InstrumentationVersion,
-    GenAi(genai::Field),
+    GenAi(genai::GenAiField),
 }
 
-/// All names, sorted. Some fields have two.
-const INTRINSICS: [(&str, Intrinsic); 29] = [
-    ("duration", Intrinsic::Duration),
-    ("event:name", Intrinsic::EventName),
-    ("event:timeSinceStart", Intrinsic::EventTime),
-    ("instrumentation:name", Intrinsic::InstrumentationName),
-    ("instrumentation:version", Intrinsic::InstrumentationVersion),
-    ("kind", Intrinsic::Kind),
-    ("link:spanID", Intrinsic::LinkSpanId),
-    ("link:traceID", Intrinsic::LinkTraceId),
-    ("name", Intrinsic::Name),
-    ("nestedSetLeft", Intrinsic::NestedSetLeft),
-    ("nestedSetParent", Intrinsic::NestedSetParent),
-    ("nestedSetRight", Intrinsic::NestedSetRight),
-    ("rootName", Intrinsic::RootName),
-    ("rootServiceName", Intrinsic::RootService),
-    ("span:childCount", Intrinsic::ChildCount),
-    ("span:duration", Intrinsic::Duration),
-    ("span:id", Intrinsic::SpanId),
-    ("span:kind", Intrinsic::Kind),
-    ("span:name", Intrinsic::Name),
-    ("span:parentID", Intrinsic::ParentId),
-    ("span:status", Intrinsic::Status),
-    ("span:statusMessage", Intrinsic::StatusMessage),
-    ("status", Intrinsic::Status),
-    ("statusMessage", Intrinsic::StatusMessage),
-    ("trace:duration", Intrinsic::TraceDuration),
-    ("trace:id", Intrinsic::TraceId),
-    ("trace:rootName", Intrinsic::RootName),
-    ("trace:rootService", Intrinsic::RootService),
-    ("traceDuration", Intrinsic::TraceDuration),
+/// The names of Tempo's intrinsic fields, sorted. Some fields have two names.
+const INTRINSICS: [(&str, IntrinsicField); 29] = [
+    ("duration", IntrinsicField::Duration),
+    ("event:name", IntrinsicField::EventName),
+    ("event:timeSinceStart", IntrinsicField::EventTime),
+    ("instrumentation:name", IntrinsicField::InstrumentationName),
+    ("instrumentation:version", IntrinsicField::InstrumentationVersion),
+    ("kind", IntrinsicField::Kind),
+    ("link:spanID", IntrinsicField::LinkSpanId),
+    ("link:traceID", IntrinsicField::LinkTraceId),
+    ("name", IntrinsicField::Name),
+    ("nestedSetLeft", IntrinsicField::NestedSetLeft),
+    ("nestedSetParent", IntrinsicField::NestedSetParent),
+    ("nestedSetRight", IntrinsicField::NestedSetRight),
+    ("rootName", IntrinsicField::RootName),
+    ("rootServiceName", IntrinsicField::RootService),
+    ("span:childCount", IntrinsicField::ChildCount),
+    ("span:duration", IntrinsicField::Duration),
+    ("span:id", IntrinsicField::SpanId),
+    ("span:kind", IntrinsicField::Kind),
+    ("span:name", IntrinsicField::Name),
+    ("span:parentID", IntrinsicField::ParentId),
+    ("span:status", IntrinsicField::Status),
+    ("span:statusMessage", IntrinsicField::StatusMessage),
+    ("status", IntrinsicField::Status),
+    ("statusMessage", IntrinsicField::StatusMessage),
+    ("trace:duration", IntrinsicField::TraceDuration),
+    ("trace:id", IntrinsicField::TraceId),
+    ("trace:rootName", IntrinsicField::RootName),
+    ("trace:rootService", IntrinsicField::RootService),
+    ("traceDuration", IntrinsicField::TraceDuration),
 ];
 
-/// All names: those of Tempo, and the fields of GenAI spans.
-fn intrinsics() -> impl Iterator<Item = (&'static str, Intrinsic)> {
-    let of_genai = genai::Field::ALL.map(|field| (field.name(), Intrinsic::GenAi(field)));
-    INTRINSICS.into_iter().chain(of_genai)
+/// Returns all intrinsic names: Tempo's, and the fields of GenAI spans.
+fn intrinsics() -> impl Iterator<Item = (&'static str, IntrinsicField)> {
+    let genai_fields = genai::GenAiField::ALL.map(|field| (field.name(), IntrinsicField::GenAi(field)));
+    INTRINSICS.into_iter().chain(genai_fields)
 }
 
-impl Attribute {
-    /// An attribute of the span or its resource.
+impl TraceQlAttribute {
+    /// Returns a reference to an attribute of the span or its resource.
     pub fn unscoped(key: impl Into<Arc<str>>) -> Self {
-        Name::Key(Scope::Any, key.into()).into()
+        AttributeName::Key(AttributeScope::Any, key.into()).into()
     }
 
-    /// The name of the service.
+    /// Returns a reference to `resource.service.name`.
     pub fn service() -> Self {
-        Name::service().into()
+        AttributeName::service().into()
     }
 
-    /// What a word names, if it names an intrinsic field.
+    /// Returns the intrinsic field called `word`, if there is one.
     pub fn intrinsic(word: &str) -> Option<Self> {
-        Name::intrinsic(word).map(Self::from)
+        AttributeName::intrinsic(word).map(Self::from)
     }
 
-    /// How answers name it: without its scope.
+    /// Returns the key used in responses, which has no scope.
     pub fn key(&self) -> Arc<str> {
         let key = match &self.name {
-            Name::Key(_, key) => key.clone(),
-            Name::Intrinsic(_, text) => (*text).into(),
+            AttributeName::Key(_, key) => key.clone(),
+            AttributeName::Intrinsic(_, text) => (*text).into(),
         };
-        match self.of_parent {
+        match self.on_parent {
             true => format!("parent.{key}").into(),
             false => key,
         }
     }
 
-    /// Whether both may name the same of a span.
-    pub fn may_be(&self, other: &Self) -> bool {
+    /// Returns true if both references can resolve to the same attribute of a span.
+    pub fn may_alias(&self, other: &Self) -> bool {
         let is_same = match (&self.name, &other.name) {
-            (Name::Key(scope, key), Name::Key(of, other)) => {
-                key == other && (scope == of || [scope, of].contains(&&Scope::Any))
+            (AttributeName::Key(scope, key), AttributeName::Key(other_scope, other)) => {
+                key == other && (scope == other_scope || [scope, other_scope].contains(&&AttributeScope::Any))
             }
-            (Name::Intrinsic(intrinsic, _), Name::Intrinsic(other, _)) => intrinsic == other,
+            (AttributeName::Intrinsic(intrinsic, _), AttributeName::Intrinsic(other, _)) => intrinsic == other,
             _ => false,
         };
-        is_same && self.of_parent == other.of_parent
+        is_same && self.on_parent == other.on_parent
     }
 
-    /// That of its values, as far as it is known.
-    pub fn type_of(&self) -> Type {
+    /// Returns the type of the attribute's values, as far as it is statically known.
+    pub fn static_type(&self) -> TraceQlType {
         match self.name {
-            Name::Key(..) => Type::Any,
-            Name::Intrinsic(intrinsic, _) => intrinsic.type_of(),
+            AttributeName::Key(..) => TraceQlType::Any,
+            AttributeName::Intrinsic(intrinsic, _) => intrinsic.static_type(),
         }
     }
 }
 
-impl From<Name> for Attribute {
-    fn from(name: Name) -> Self {
-        Self { of_parent: false, name }
+impl From<AttributeName> for TraceQlAttribute {
+    fn from(name: AttributeName) -> Self {
+        Self { on_parent: false, name }
     }
 }
 
-impl Name {
+impl AttributeName {
     pub(super) fn intrinsic(word: &str) -> Option<Self> {
         let (text, intrinsic) = intrinsics().find(|(text, _)| *text == word)?;
         Some(Self::Intrinsic(intrinsic, text))
     }
 }
 
-impl Scope {
-    /// All that have a name, with it.
+impl AttributeScope {
+    /// All scopes that have a name, with that name.
     pub const NAMED: [(&'static str, Self); 5] = [
         ("span", Self::Span),
         ("resource", Self::Resource),
@@ -169,52 +170,55 @@ impl Scope {
         ("instrumentation", Self::Instrumentation),
     ];
 
-    /// The scope of a name.
-    pub fn named(name: &str) -> Option<Self> {
-        let found = Self::NAMED.iter().find(|(known, _)| *known == name);
+    /// Returns the scope called `name`.
+    pub fn from_name(name: &str) -> Option<Self> {
+        let found = Self::NAMED.iter().find(|(scope_name, _)| *scope_name == name);
         found.map(|(_, scope)| *scope)
     }
 
-    /// Its name; empty for [`Self::Any`].
+    /// Returns the name of the scope, which is empty for [`Self::Any`].
     pub fn name(self) -> &'static str {
         let found = Self::NAMED.iter().find(|(_, scope)| *scope == self);
         found.map_or("", |(name, _)| name)
     }
 }
 
-impl Intrinsic {
-    /// The names that are offered to people, sorted.
-    pub fn offered() -> impl Iterator<Item = &'static str> {
-        let offered = INTRINSICS.iter().filter(|(_, intrinsic)| intrinsic.is_offered());
-        offered.map(|(text, _)| *text)
+impl IntrinsicField {
+    /// Returns the names that are suggested to users, sorted.
+    pub fn suggested_names() -> impl Iterator<Item = &'static str> {
+        let suggested = INTRINSICS.iter().filter(|(_, intrinsic)| intrinsic.is_suggested());
+        suggested.map(|(text, _)| *text)
     }
 
-    /// Whether it is among the names that Tempo suggests: those of places in a trace are not.
-    fn is_offered(self) -> bool {
+    /// Returns true if Tempo suggests this field. It does not suggest fields that describe the tree structure of a
+    /// trace.
+    fn is_suggested(self) -> bool {
         !matches!(
             self,
             Self::NestedSetLeft | Self::NestedSetRight | Self::NestedSetParent | Self::ChildCount
         )
     }
 
-    /// All names with this in front of a colon.
-    pub(super) fn of_scope(scope: &str) -> impl Iterator<Item = &'static str> {
+    /// Returns all names of the form `scope:...`.
+    pub(super) fn names_in_scope(scope: &str) -> impl Iterator<Item = &'static str> {
         let names = intrinsics().map(|(text, _)| text);
-        names.filter(move |name| name.split_once(':').is_some_and(|(known, _)| known == scope))
+        names.filter(move |name| name.split_once(':').is_some_and(|(prefix, _)| prefix == scope))
     }
 
-    fn type_of(self) -> Type {
+    fn static_type(self) -> TraceQlType {
         match self {
-            Self::Duration | Self::TraceDuration | Self::EventTime => Type::Duration,
-            Self::Status => Type::Status,
-            Self::Kind => Type::Kind,
-            Self::NestedSetLeft | Self::NestedSetRight | Self::NestedSetParent | Self::ChildCount => Type::Number,
-            Self::GenAi(field) if field.is_number() => Type::Number,
-            _ => Type::Text,
+            Self::Duration | Self::TraceDuration | Self::EventTime => TraceQlType::Duration,
+            Self::Status => TraceQlType::Status,
+            Self::Kind => TraceQlType::Kind,
+            Self::NestedSetLeft | Self::NestedSetRight | Self::NestedSetParent | Self::ChildCount => {
+                TraceQlType::Number
+            }
+            Self::GenAi(field) if field.is_number() => TraceQlType::Number,
+            _ => TraceQlType::Str,
         }
     }
 
-    /// Whether some spans have none.
+    /// Returns true if a span can lack this field.
     pub(super) fn may_be_missing(self) -> bool {
         matches!(
             self,

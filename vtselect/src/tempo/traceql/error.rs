@@ -1,61 +1,61 @@
-//! Why a query cannot be run, and where.
+//! Parse errors and their positions.
 
 use std::fmt;
 
-/// A query that cannot be run as it stands.
+/// An invalid query, with the position of the error.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("invalid TraceQL query: line {line}, column {column}: {reason}")]
-pub struct ParseError {
-    /// From 1
+pub struct TraceQlParseError {
+    /// Line number, starting at 1.
     pub line: usize,
-    /// In characters, from 1
+    /// Column in characters, starting at 1.
     pub column: usize,
     pub reason: String,
-    pub kind: FaultKind,
+    pub kind: TraceQlErrorKind,
 }
 
-/// What is wrong.
+/// The category of a parse error.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum FaultKind {
-    /// It is no TraceQL.
+pub enum TraceQlErrorKind {
+    /// The text is not syntactically valid TraceQL.
     Syntax,
-    /// It is TraceQL, but has no meaning: `{ 1 = "a" }`.
-    Meaning,
+    /// The syntax is valid, but the query makes no sense, such as `{ 1 = "a" }`.
+    Semantic,
 }
 
-/// An error at a byte of the query, before anybody wants to read it.
+/// An error at a byte offset. It is converted to a line and column only when it is reported.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Fault {
-    at: usize,
+pub(super) struct RawParseError {
+    offset: usize,
     reason: String,
-    kind: FaultKind,
+    kind: TraceQlErrorKind,
 }
 
-impl Fault {
-    pub(super) fn syntax(at: usize, reason: impl Into<String>) -> Self {
+impl RawParseError {
+    pub(super) fn syntax(offset: usize, reason: impl Into<String>) -> Self {
         Self {
-            at,
+            offset,
             reason: reason.into(),
-            kind: FaultKind::Syntax,
+            kind: TraceQlErrorKind::Syntax,
         }
     }
 
-    /// What was expected there, and what stands there.
-    pub(super) fn expected(at: usize, expected: impl fmt::Display, found: impl fmt::Display) -> Self {
-        Self::syntax(at, format!("expected {expected}, got {found}"))
+    /// Returns a syntax error of the form "expected X, got Y".
+    pub(super) fn expected(offset: usize, expected: impl fmt::Display, found: impl fmt::Display) -> Self {
+        Self::syntax(offset, format!("expected {expected}, got {found}"))
     }
 
-    pub(super) fn meaning(at: usize, reason: impl Into<String>) -> Self {
+    pub(super) fn semantic(offset: usize, reason: impl Into<String>) -> Self {
         Self {
-            kind: FaultKind::Meaning,
-            ..Self::syntax(at, reason)
+            kind: TraceQlErrorKind::Semantic,
+            ..Self::syntax(offset, reason)
         }
     }
 
-    pub(super) fn in_query(self, query: &str) -> ParseError {
-        let before = query.get(..query.floor_char_boundary(self.at)).unwrap_or_default();
+    pub(super) fn into_parse_error(self, query: &str) -> TraceQlParseError {
+        let before = query.get(..query.floor_char_boundary(self.offset)).unwrap_or_default();
         let line = before.rsplit('\n').next().unwrap_or_default();
-        ParseError {
+        TraceQlParseError {
             line: before.matches('\n').count() + 1,
             column: line.chars().count() + 1,
             reason: self.reason,

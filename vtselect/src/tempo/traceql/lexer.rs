@@ -1,159 +1,160 @@
-//! Text to tokens.
+//! The TraceQL lexer.
 
-use super::ast::Constant;
-use super::attribute::{Attribute, Name, Scope};
-use super::error::Fault;
+use super::ast::TraceQlLiteral;
+use super::attribute::{AttributeName, AttributeScope, TraceQlAttribute};
+use super::error::RawParseError;
 use crate::go::duration;
 use crate::go::quote::unquote_prefix;
 use std::fmt;
 
 #[derive(Clone, PartialEq, Debug)]
-pub(super) enum Token {
-    /// One of [`SIGNS`]
-    Sign(&'static str),
-    /// A keyword, a function or an intrinsic field, also `trace:id`
+pub(super) enum TraceQlToken {
+    /// An operator or punctuation: one of [`SYMBOLS`].
+    Symbol(&'static str),
+    /// A keyword, function name or intrinsic field, including forms such as `trace:id`.
     Word(String),
-    /// With a scope or a dot in front of it
-    Attribute(Attribute),
-    /// A number, a duration or a text
-    Constant(Constant),
+    /// An attribute with a scope or a leading dot.
+    Attribute(TraceQlAttribute),
+    /// A number, duration or string.
+    Literal(TraceQlLiteral),
     End,
 }
 
-/// Longer ones before those that they begin with.
-const SIGNS: [&str; 40] = [
+/// Longer symbols come before their prefixes.
+const SYMBOLS: [&str; 40] = [
     "&->>", "&<<-", "->>", "<<-", "&>>", "&<<", "!>>", "!<<", "&&", "||", "&>", "&<", "&~", "!=", "!~", "!>", "!<",
     "=~", "==", ">=", "<=", ">>", "<<", "=", "!", "~", ">", "<", "|", "+", "-", "*", "/", "%", "^", "{", "}", "(", ")",
     ",",
 ];
 
-impl fmt::Display for Token {
+impl fmt::Display for TraceQlToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Sign(sign) => write!(f, "`{sign}`"),
+            Self::Symbol(symbol) => write!(f, "`{symbol}`"),
             Self::Word(word) => write!(f, "`{word}`"),
             Self::Attribute(attribute) => write!(f, "`{attribute}`"),
-            Self::Constant(value) => value.fmt(f),
+            Self::Literal(value) => value.fmt(f),
             Self::End => f.write_str("the end of the query"),
         }
     }
 }
 
-/// Whether the name of an attribute ends before it, unless it is in quotes.
+/// Returns true if `c` ends an unquoted attribute name.
 pub(super) fn ends_name(c: char) -> bool {
     c.is_whitespace() || "{}()=~!<>&|^,".contains(c)
 }
 
-/// All tokens with their places in the text; the last is [`Token::End`].
-pub(super) fn tokens(text: &str) -> Result<Vec<(usize, Token)>, Fault> {
-    let (mut lexer, mut tokens) = (Lexer { text, at: 0 }, Vec::new());
+/// Returns all tokens with their byte offsets. The last one is [`TraceQlToken::End`].
+pub(super) fn tokenize(text: &str) -> Result<Vec<(usize, TraceQlToken)>, RawParseError> {
+    let (mut lexer, mut tokens) = (TraceQlLexer { text, offset: 0 }, Vec::new());
     loop {
-        lexer.skip_blanks()?;
-        let at = lexer.at;
-        let token = lexer.token()?;
-        let is_last = token == Token::End;
-        tokens.push((at, token));
+        lexer.skip_trivia()?;
+        let offset = lexer.offset;
+        let token = lexer.next_token()?;
+        let is_last = token == TraceQlToken::End;
+        tokens.push((offset, token));
         if is_last {
             return Ok(tokens);
         }
     }
 }
 
-struct Lexer<'t> {
+struct TraceQlLexer<'t> {
     text: &'t str,
-    at: usize,
+    offset: usize,
 }
 
-impl<'t> Lexer<'t> {
+impl<'t> TraceQlLexer<'t> {
     fn rest(&self) -> &'t str {
-        self.text.get(self.at..).unwrap_or_default()
+        self.text.get(self.offset..).unwrap_or_default()
     }
 
-    fn first(&self) -> Option<char> {
+    fn peek_char(&self) -> Option<char> {
         self.rest().chars().next()
     }
 
-    /// Takes the characters for which `is_part` holds.
-    fn take_while(&mut self, is_part: impl Fn(char) -> bool) -> &'t str {
+    /// Consumes characters while `predicate` holds, and returns them.
+    fn take_while(&mut self, predicate: impl Fn(char) -> bool) -> &'t str {
         let rest = self.rest();
-        let taken = rest.split(|c| !is_part(c)).next().unwrap_or_default();
-        self.at += taken.len();
+        let taken = rest.split(|c| !predicate(c)).next().unwrap_or_default();
+        self.offset += taken.len();
         taken
     }
 
-    /// Blanks and comments.
-    fn skip_blanks(&mut self) -> Result<(), Fault> {
+    /// Skips whitespace and comments.
+    fn skip_trivia(&mut self) -> Result<(), RawParseError> {
         loop {
             self.take_while(char::is_whitespace);
             if self.rest().starts_with("//") {
                 self.take_while(|c| c != '\n');
             } else if let Some(comment) = self.rest().strip_prefix("/*") {
                 let Some(end) = comment.find("*/") else {
-                    return Err(Fault::syntax(self.at, "unterminated comment: expected */"));
+                    return Err(RawParseError::syntax(self.offset, "unterminated comment: expected */"));
                 };
-                self.at += end + 4;
+                self.offset += end + 4;
             } else {
                 return Ok(());
             }
         }
     }
 
-    fn token(&mut self) -> Result<Token, Fault> {
-        let Some(first) = self.first() else {
-            return Ok(Token::End);
+    fn next_token(&mut self) -> Result<TraceQlToken, RawParseError> {
+        let Some(first) = self.peek_char() else {
+            return Ok(TraceQlToken::End);
         };
         let second = self.rest().chars().nth(1);
         match first {
-            '0'..='9' => self.number(),
-            '.' if second.is_some_and(|c| c.is_ascii_digit()) => self.number(),
+            '0'..='9' => self.lex_number(),
+            '.' if second.is_some_and(|c| c.is_ascii_digit()) => self.lex_number(),
             '.' => {
-                self.at += 1;
-                self.name(Scope::Any)
+                self.offset += 1;
+                self.lex_attribute(AttributeScope::Any)
             }
-            '"' | '`' => self.quoted(),
-            '“' | '”' | '„' => self.typographic(first, &['“', '”', '"']),
-            '«' => self.typographic(first, &['»']),
-            '\'' => Err(Fault::syntax(
-                self.at,
+            '"' | '`' => self.lex_string(),
+            '“' | '”' | '„' => self.lex_typographic_string(first, &['“', '”', '"']),
+            '«' => self.lex_typographic_string(first, &['»']),
+            '\'' => Err(RawParseError::syntax(
+                self.offset,
                 "strings must be in double quotes or backquotes, not in single quotes",
             )),
-            ':' if second.is_some_and(is_of_word) => self.word(),
-            c if is_of_word(c) => self.word(),
+            ':' if second.is_some_and(is_word_char) => self.lex_word(),
+            c if is_word_char(c) => self.lex_word(),
             c => {
-                let sign = SIGNS.into_iter().find(|sign| self.rest().starts_with(sign));
-                let sign = sign.ok_or_else(|| Fault::syntax(self.at, format!("unexpected character `{c}`")))?;
-                self.at += sign.len();
-                Ok(Token::Sign(sign))
+                let symbol = SYMBOLS.into_iter().find(|symbol| self.rest().starts_with(symbol));
+                let symbol =
+                    symbol.ok_or_else(|| RawParseError::syntax(self.offset, format!("unexpected character `{c}`")))?;
+                self.offset += symbol.len();
+                Ok(TraceQlToken::Symbol(symbol))
             }
         }
     }
 
-    fn quoted(&mut self) -> Result<Token, Fault> {
+    fn lex_string(&mut self) -> Result<TraceQlToken, RawParseError> {
         let Some((text, length)) = unquote_prefix(self.rest()) else {
-            return Err(Fault::syntax(
-                self.at,
+            return Err(RawParseError::syntax(
+                self.offset,
                 "this string has no closing quote, or has an unknown backslash escape",
             ));
         };
-        self.at += length;
-        Ok(Token::Constant(Constant::Text(text.into())))
+        self.offset += length;
+        Ok(TraceQlToken::Literal(TraceQlLiteral::Str(text.into())))
     }
 
-    /// A text in quotes such as word processors and web pages make of others. It has no escapes.
-    fn typographic(&mut self, open: char, close: &[char]) -> Result<Token, Fault> {
+    /// Lexes a string in typographic quotes, as produced by word processors and web pages. It has no escapes.
+    fn lex_typographic_string(&mut self, open: char, close: &[char]) -> Result<TraceQlToken, RawParseError> {
         let inside = self.rest().get(open.len_utf8()..).unwrap_or_default();
         let Some((text, rest)) = inside.split_once(close) else {
-            return Err(Fault::syntax(self.at, "this string has no closing quote"));
+            return Err(RawParseError::syntax(self.offset, "this string has no closing quote"));
         };
-        self.at = self.text.len() - rest.len();
-        Ok(Token::Constant(Constant::Text(text.into())))
+        self.offset = self.text.len() - rest.len();
+        Ok(TraceQlToken::Literal(TraceQlLiteral::Str(text.into())))
     }
 
-    fn number(&mut self) -> Result<Token, Fault> {
-        let start = self.at;
+    fn lex_number(&mut self) -> Result<TraceQlToken, RawParseError> {
+        let start = self.offset;
         let mut number = self.take_while(|c| c.is_ascii_digit() || c == '.').to_owned();
-        let mut is_whole = !number.contains('.');
-        // An exponent; `1e` alone is a bad unit.
+        let mut is_integer = !number.contains('.');
+        // Check for an exponent. In `1e` without digits, the `e` is an invalid unit.
         let mut exponent = self.rest().chars();
         if exponent.next().is_some_and(|c| matches!(c, 'e' | 'E')) {
             let sign = exponent.next().filter(|c| matches!(c, '+' | '-'));
@@ -163,45 +164,45 @@ impl<'t> Lexer<'t> {
                 self.rest().chars().nth(1)
             };
             if digit.is_some_and(|c| c.is_ascii_digit()) {
-                self.at += 1 + sign.map_or(0, char::len_utf8);
+                self.offset += 1 + sign.map_or(0, char::len_utf8);
                 let digits = self.take_while(|c| c.is_ascii_digit());
                 number = format!("{number}e{}{digits}", sign.unwrap_or('+'));
-                is_whole = false;
+                is_integer = false;
             }
         }
-        if self.first().is_some_and(char::is_alphabetic) {
+        if self.peek_char().is_some_and(char::is_alphabetic) {
             self.take_while(|c| c.is_alphanumeric() || c == '.');
-            let text = self.text.get(start..self.at).unwrap_or_default();
-            let nanos = nanos(text)
-                .ok_or_else(|| Fault::expected(start, "a number, or a duration such as 1.5s or 200ms", text))?;
-            return Ok(Token::Constant(Constant::Duration(nanos)));
+            let text = self.text.get(start..self.offset).unwrap_or_default();
+            let nanos = parse_duration_literal(text)
+                .ok_or_else(|| RawParseError::expected(start, "a number, or a duration such as 1.5s or 200ms", text))?;
+            return Ok(TraceQlToken::Literal(TraceQlLiteral::Duration(nanos)));
         }
-        let constant = match is_whole {
-            true => number.parse().ok().map(Constant::Int),
-            false => number.parse().ok().map(Constant::Float),
+        let literal = match is_integer {
+            true => number.parse().ok().map(TraceQlLiteral::Int),
+            false => number.parse().ok().map(TraceQlLiteral::Float),
         };
-        let constant =
-            constant.ok_or_else(|| Fault::syntax(start, format!("{number} is not a valid 64-bit number")))?;
-        Ok(Token::Constant(constant))
+        let literal =
+            literal.ok_or_else(|| RawParseError::syntax(start, format!("{number} is not a valid 64-bit number")))?;
+        Ok(TraceQlToken::Literal(literal))
     }
 
-    fn word(&mut self) -> Result<Token, Fault> {
-        let start = self.at;
-        let word = self.take_while(is_of_word);
-        match self.first() {
+    fn lex_word(&mut self) -> Result<TraceQlToken, RawParseError> {
+        let start = self.offset;
+        let word = self.take_while(is_word_char);
+        match self.peek_char() {
             Some(':') => {
-                self.at += 1;
-                self.take_while(is_of_word);
-                Ok(Token::Word(
-                    self.text.get(start..self.at).unwrap_or_default().to_owned(),
+                self.offset += 1;
+                self.take_while(is_word_char);
+                Ok(TraceQlToken::Word(
+                    self.text.get(start..self.offset).unwrap_or_default().to_owned(),
                 ))
             }
             Some('.') if word == "parent" => {
-                self.at += 1;
-                self.of_parent()
+                self.offset += 1;
+                self.lex_parent_attribute()
             }
             Some('.') => {
-                let scope = Scope::named(word).ok_or_else(|| {
+                let scope = AttributeScope::from_name(word).ok_or_else(|| {
                     let found = self
                         .text
                         .get(start..)
@@ -209,78 +210,81 @@ impl<'t> Lexer<'t> {
                         .split(ends_name)
                         .next()
                         .unwrap_or_default();
-                    Fault::expected(
+                    RawParseError::expected(
                         start,
                         format!("an attribute with its scope, such as resource.{found}, or .{found}"),
                         format!("`{found}`"),
                     )
                 })?;
-                self.at += 1;
-                self.name(scope)
+                self.offset += 1;
+                self.lex_attribute(scope)
             }
-            _ => Ok(Token::Word(word.to_owned())),
+            _ => Ok(TraceQlToken::Word(word.to_owned())),
         }
     }
 
-    /// What follows `parent.`: an attribute with or without a scope, or an intrinsic field.
-    fn of_parent(&mut self) -> Result<Token, Fault> {
+    /// Lexes the part after `parent.`: a scoped or unscoped attribute, or an intrinsic field.
+    fn lex_parent_attribute(&mut self) -> Result<TraceQlToken, RawParseError> {
         let rest = self.rest();
-        let scope = Scope::NAMED.into_iter().find(|(name, _)| {
+        let scope = AttributeScope::NAMED.into_iter().find(|(name, _)| {
             let rest = rest.strip_prefix(name);
             rest.is_some_and(|rest| rest.starts_with('.'))
         });
-        let whole = rest.split(ends_name).next().unwrap_or_default();
-        let name = match (scope, Name::intrinsic(whole)) {
+        let full_name = rest.split(ends_name).next().unwrap_or_default();
+        let name = match (scope, AttributeName::intrinsic(full_name)) {
             (Some((name, scope)), _) => {
-                self.at += name.len() + 1;
-                Name::Key(scope, self.key()?.into())
+                self.offset += name.len() + 1;
+                AttributeName::Key(scope, self.lex_key()?.into())
             }
             (None, Some(name)) => {
-                self.at += whole.len();
+                self.offset += full_name.len();
                 name
             }
-            (None, None) => Name::Key(Scope::Any, self.key()?.into()),
+            (None, None) => AttributeName::Key(AttributeScope::Any, self.lex_key()?.into()),
         };
-        Ok(Token::Attribute(Attribute { of_parent: true, name }))
+        Ok(TraceQlToken::Attribute(TraceQlAttribute { on_parent: true, name }))
     }
 
-    fn name(&mut self, scope: Scope) -> Result<Token, Fault> {
-        let key = self.key()?;
-        Ok(Token::Attribute(Name::Key(scope, key.into()).into()))
+    fn lex_attribute(&mut self, scope: AttributeScope) -> Result<TraceQlToken, RawParseError> {
+        let key = self.lex_key()?;
+        Ok(TraceQlToken::Attribute(AttributeName::Key(scope, key.into()).into()))
     }
 
-    /// The name of an attribute, parts of which may be in quotes.
-    fn key(&mut self) -> Result<String, Fault> {
-        let start = self.at;
+    /// Lexes an attribute key, parts of which may be quoted.
+    fn lex_key(&mut self) -> Result<String, RawParseError> {
+        let start = self.offset;
         let mut key = String::new();
-        while let Some(c) = self.first().filter(|c| !ends_name(*c)) {
-            self.at += c.len_utf8();
+        while let Some(c) = self.peek_char().filter(|c| !ends_name(*c)) {
+            self.offset += c.len_utf8();
             match c {
-                '"' => self.quoted_part(&mut key)?,
+                '"' => self.lex_quoted_key_part(&mut key)?,
                 c => key.push(c),
             }
         }
         match key.is_empty() {
-            true => Err(Fault::syntax(start, "expected the name of an attribute after the dot")),
+            true => Err(RawParseError::syntax(
+                start,
+                "expected the name of an attribute after the dot",
+            )),
             false => Ok(key),
         }
     }
 
-    /// Up to the closing quote.
-    fn quoted_part(&mut self, key: &mut String) -> Result<(), Fault> {
-        let start = self.at;
-        while let Some(c) = self.first() {
-            self.at += c.len_utf8();
+    /// Appends the characters up to the closing quote to `key`.
+    fn lex_quoted_key_part(&mut self, key: &mut String) -> Result<(), RawParseError> {
+        let start = self.offset;
+        while let Some(c) = self.peek_char() {
+            self.offset += c.len_utf8();
             match c {
                 '"' => return Ok(()),
-                '\\' => match self.first() {
+                '\\' => match self.peek_char() {
                     Some(escaped @ ('"' | '\\')) => {
-                        self.at += 1;
+                        self.offset += 1;
                         key.push(escaped);
                     }
                     _ => {
-                        return Err(Fault::syntax(
-                            self.at,
+                        return Err(RawParseError::syntax(
+                            self.offset,
                             "in names, a backslash can only escape \" and \\",
                         ));
                     }
@@ -288,23 +292,23 @@ impl<'t> Lexer<'t> {
                 c => key.push(c),
             }
         }
-        Err(Fault::syntax(start, "this name has no closing quote"))
+        Err(RawParseError::syntax(start, "this name has no closing quote"))
     }
 }
 
-fn is_of_word(c: char) -> bool {
+fn is_word_char(c: char) -> bool {
     c.is_alphanumeric() || c == '_'
 }
 
 const NANOS_PER_DAY: i64 = 86_400_000_000_000;
 
-/// Go's durations, before which years, weeks and days may stand.
-fn nanos(text: &str) -> Option<i64> {
+/// Parses a Go duration, optionally preceded by years, weeks and days, into nanoseconds.
+fn parse_duration_literal(text: &str) -> Option<i64> {
     let (mut days, mut rest) = (0i64, text);
-    for (unit, length) in [('y', 365), ('w', 7), ('d', 1)] {
-        if let Some((count, behind)) = rest.split_once(unit) {
-            days = days.checked_add(count.parse::<i64>().ok()?.checked_mul(length)?)?;
-            rest = behind;
+    for (unit, days_per_unit) in [('y', 365), ('w', 7), ('d', 1)] {
+        if let Some((count, remainder)) = rest.split_once(unit) {
+            days = days.checked_add(count.parse::<i64>().ok()?.checked_mul(days_per_unit)?)?;
+            rest = remainder;
         }
     }
     let time = match rest {

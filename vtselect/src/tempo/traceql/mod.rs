@@ -1,18 +1,19 @@
-//! TraceQL, the query language of Grafana Tempo: text to a syntax tree, and back. It knows no plans and no HTTP.
+//! TraceQL, the query language of Grafana Tempo: parses queries to a syntax tree and formats them back. This module
+//! does not depend on plans or HTTP.
 
 pub mod ast;
 pub mod attribute;
-mod corrected;
+mod display;
 mod error;
 mod lexer;
 mod parse;
-mod show;
+mod suggest;
 #[cfg(test)]
 mod tests;
 mod types;
 
-pub use corrected::{corrected, corrected_metrics, corrected_name};
-pub use error::{FaultKind, ParseError};
+pub use display::{arithmetic_symbol, kind_name, status_name};
+pub use error::{TraceQlErrorKind, TraceQlParseError};
 pub use parse::{parse, parse_attribute, parse_unfinished};
-pub use show::{arithmetic_sign, kind_name, status_name};
-pub use types::Type;
+pub use suggest::{suggest_attribute_name, suggest_metrics_query, suggest_query};
+pub use types::TraceQlType;

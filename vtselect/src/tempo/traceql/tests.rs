@@ -1,4 +1,4 @@
-//! Texts, their canonical forms, and what errors say.
+//! Tests of parsing, canonical formatting and error messages.
 
 use super::*;
 
@@ -7,7 +7,7 @@ fn canonical(query: &str) -> String {
 }
 
 #[test]
-fn operators_bind_as_in_tempo() {
+fn operator_precedence_matches_tempo() {
     for (query, expected) in [
         ("{}", "{ true }"),
         ("{ .a + .b * .c = -.d }", "{ (.a + (.b * .c)) = (-.d) }"),
@@ -38,7 +38,7 @@ fn operators_bind_as_in_tempo() {
 }
 
 #[test]
-fn words_are_read_as_people_write_them() {
+fn attribute_names_and_literals_are_parsed() {
     for (text, expected) in [
         (".http-status", ".http-status"),
         ("span.\"foo bar\".b", "span.\"foo bar.b\""),
@@ -66,7 +66,7 @@ fn words_are_read_as_people_write_them() {
 }
 
 #[test]
-fn errors_name_the_place_and_what_was_expected() {
+fn errors_report_the_position_and_what_was_expected() {
     for (query, expected) in [
         (
             "{ .a < }",
@@ -153,7 +153,7 @@ fn errors_name_the_place_and_what_was_expected() {
 }
 
 #[test]
-fn long_and_deep_queries_do_not_use_up_the_stack() {
+fn long_and_deep_queries_do_not_overflow_the_stack() {
     let many = vec![".a = 1"; 5_000].join(" || ");
     assert!(parse(&format!("{{ {many} }}")).is_ok());
     for deep in [
@@ -169,7 +169,7 @@ fn long_and_deep_queries_do_not_use_up_the_stack() {
 }
 
 #[test]
-fn what_is_still_to_be_written_holds_for_all() {
+fn unfinished_conditions_match_all_spans() {
     for (query, expected) in [
         ("{ .a = 1 && .b = }", "{ (.a = 1) && true }"),
         ("{ .a = 1 && .b", "{ (.a = 1) && .b }"),

@@ -1,36 +1,36 @@
-//! Types of values, as far as a query tells them, and which of them go together.
+//! Static types of expressions, and the checks of which types can be combined.
 
-use super::ast::{Aggregate, Constant, Field, Operator, Scalar};
-use super::attribute::{Attribute, Name};
+use super::ast::{FieldExpr, FieldOperator, SpansetScalarExpr, TraceQlAggregate, TraceQlLiteral};
+use super::attribute::{AttributeName, TraceQlAttribute};
 use common::query::regexp::to_regex;
-use common::query::{Arithmetic, Comparison};
+use common::query::{ArithmeticOp, CompareOp};
 use common::span::SERVICE_NAME;
 
-/// The type of a field's values.
+/// The static type of an expression.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Type {
-    /// Attributes have values of any type.
+pub enum TraceQlType {
+    /// The type of an attribute, whose values can have any type.
     Any,
     Nil,
     Bool,
     Number,
-    /// A number of nanoseconds
+    /// A number of nanoseconds.
     Duration,
-    Text,
+    Str,
     Status,
     Kind,
 }
 
-impl Type {
-    /// As errors name it.
-    fn name(self) -> &'static str {
+impl TraceQlType {
+    /// Returns the description used in error messages.
+    fn description(self) -> &'static str {
         match self {
             Self::Any => "an attribute",
             Self::Nil => "nil",
             Self::Bool => "a condition",
             Self::Number => "a number",
             Self::Duration => "a duration",
-            Self::Text => "a string",
+            Self::Str => "a string",
             Self::Status => "a status",
             Self::Kind => "a span kind",
         }
@@ -40,191 +40,207 @@ impl Type {
         matches!(self, Self::Number | Self::Duration)
     }
 
-    /// What arithmetic makes of numbers of two types.
-    fn computed(self, how: Arithmetic, other: Self) -> Self {
+    /// Returns the result type of an arithmetic operation.
+    fn arithmetic_result(self, op: ArithmeticOp, other: Self) -> Self {
         match (self, other) {
-            (Self::Duration, Self::Duration) if how == Arithmetic::Divide => Self::Number,
+            (Self::Duration, Self::Duration) if op == ArithmeticOp::Divide => Self::Number,
             (Self::Duration, _) | (_, Self::Duration) => Self::Duration,
             _ => Self::Number,
         }
     }
 
-    /// Whether there may be values that are of both types.
-    fn agrees_with(self, other: Self) -> bool {
+    /// Returns true if a value can have both types.
+    fn is_compatible_with(self, other: Self) -> bool {
         self == other || self == Self::Any || other == Self::Any || self.is_number() && other.is_number()
     }
 }
 
-impl Constant {
-    fn type_of(&self) -> Type {
+impl TraceQlLiteral {
+    fn static_type(&self) -> TraceQlType {
         match self {
-            Self::Nil => Type::Nil,
-            Self::Bool(_) => Type::Bool,
-            Self::Int(_) | Self::Float(_) => Type::Number,
-            Self::Text(_) => Type::Text,
-            Self::Duration(_) => Type::Duration,
-            Self::Status(_) => Type::Status,
-            Self::Kind(_) => Type::Kind,
+            Self::Nil => TraceQlType::Nil,
+            Self::Bool(_) => TraceQlType::Bool,
+            Self::Int(_) | Self::Float(_) => TraceQlType::Number,
+            Self::Str(_) => TraceQlType::Str,
+            Self::Duration(_) => TraceQlType::Duration,
+            Self::Status(_) => TraceQlType::Status,
+            Self::Kind(_) => TraceQlType::Kind,
         }
     }
 }
 
-impl Field {
-    /// The type of its values.
-    pub fn type_of(&self) -> Type {
+impl FieldExpr {
+    /// Returns the static type of the expression.
+    pub fn static_type(&self) -> TraceQlType {
         match self {
-            Self::Value(value) => value.type_of(),
-            Self::Attribute(attribute) => attribute.type_of(),
-            Self::Minus(of) => match of.type_of() {
-                Type::Duration => Type::Duration,
-                _ => Type::Number,
+            Self::Value(value) => value.static_type(),
+            Self::Attribute(attribute) => attribute.static_type(),
+            Self::Minus(operand) => match operand.static_type() {
+                TraceQlType::Duration => TraceQlType::Duration,
+                _ => TraceQlType::Number,
             },
-            Self::Binary(Operator::Arithmetic(how), sides) => sides.0.type_of().computed(*how, sides.1.type_of()),
-            Self::Not(_) | Self::All(_) | Self::Any(_) | Self::Binary(..) => Type::Bool,
+            Self::Binary(FieldOperator::Arithmetic(op), sides) => {
+                sides.0.static_type().arithmetic_result(*op, sides.1.static_type())
+            }
+            Self::Not(_) | Self::All(_) | Self::Any(_) | Self::Binary(..) => TraceQlType::Bool,
         }
     }
 
-    /// Whether it asks anything of a span: else it is the same for all.
-    fn asks_of_spans(&self) -> bool {
+    /// Returns true if the expression refers to span data. Otherwise it is a constant.
+    fn depends_on_spans(&self) -> bool {
         match self {
             Self::Value(_) => false,
             Self::Attribute(_) => true,
-            Self::Not(of) | Self::Minus(of) => of.asks_of_spans(),
-            Self::All(parts) | Self::Any(parts) => parts.iter().any(Self::asks_of_spans),
-            Self::Binary(_, sides) => sides.0.asks_of_spans() || sides.1.asks_of_spans(),
+            Self::Not(operand) | Self::Minus(operand) => operand.depends_on_spans(),
+            Self::All(parts) | Self::Any(parts) => parts.iter().any(Self::depends_on_spans),
+            Self::Binary(_, sides) => sides.0.depends_on_spans() || sides.1.depends_on_spans(),
         }
     }
 
-    /// An error if it cannot be true or false.
+    /// Fails if the expression cannot be a boolean.
     pub(super) fn check_condition(&self) -> Result<(), String> {
-        match self.type_of() {
-            Type::Bool | Type::Any => Ok(()),
+        match self.static_type() {
+            TraceQlType::Bool | TraceQlType::Any => Ok(()),
             other => Err(format!(
                 "expected a condition, but {} is {}",
-                quoted(self),
-                other.name()
+                quote_expr(self),
+                other.description()
             )),
         }
     }
 
-    /// An error if it has no numbers.
+    /// Fails if the expression cannot be a number.
     pub(super) fn check_number(&self) -> Result<(), String> {
-        match self.type_of() {
-            Type::Number | Type::Duration | Type::Any => Ok(()),
-            other => Err(format!("expected a number, but {} is {}", quoted(self), other.name())),
+        match self.static_type() {
+            TraceQlType::Number | TraceQlType::Duration | TraceQlType::Any => Ok(()),
+            other => Err(format!(
+                "expected a number, but {} is {}",
+                quote_expr(self),
+                other.description()
+            )),
         }
     }
 
-    /// An error if it is the same for all spans.
-    pub(super) fn check_asks_of_spans(&self) -> Result<(), String> {
-        match self.asks_of_spans() {
+    /// Fails if the expression is the same for all spans.
+    pub(super) fn check_depends_on_spans(&self) -> Result<(), String> {
+        match self.depends_on_spans() {
             true => Ok(()),
             false => Err(format!(
                 "expected a span field or attribute, but {} is a constant",
-                quoted(self)
+                quote_expr(self)
             )),
         }
     }
 }
 
-impl Scalar {
-    /// The type of its value.
-    pub fn type_of(&self) -> Type {
+impl SpansetScalarExpr {
+    /// Returns the static type of the scalar.
+    pub fn static_type(&self) -> TraceQlType {
         match self {
-            Self::Value(value) => value.type_of(),
-            Self::Aggregate(Aggregate::Count) => Type::Number,
-            Self::Aggregate(Aggregate::Of(_, of)) => of.type_of(),
-            Self::Arithmetic(how, sides) => sides.0.type_of().computed(*how, sides.1.type_of()),
-            Self::Pipeline(_, of) => of.type_of(),
+            Self::Value(value) => value.static_type(),
+            Self::Aggregate(TraceQlAggregate::Count) => TraceQlType::Number,
+            Self::Aggregate(TraceQlAggregate::Field(_, operand)) => operand.static_type(),
+            Self::Arithmetic(op, sides) => sides.0.static_type().arithmetic_result(*op, sides.1.static_type()),
+            Self::Pipeline(_, operand) => operand.static_type(),
         }
     }
 }
 
-/// An error if the operator has no meaning between the two sides.
-pub(super) fn check(left: &Field, operator: Operator, right: &Field) -> Result<(), String> {
-    let (a, b) = (left.type_of(), right.type_of());
+/// Fails if `operator` is not valid for the two operands.
+pub(super) fn check_binary_op(left: &FieldExpr, operator: FieldOperator, right: &FieldExpr) -> Result<(), String> {
+    let (a, b) = (left.static_type(), right.static_type());
     match operator {
-        Operator::Arithmetic(_) => left.check_number().and_then(|()| right.check_number()),
-        Operator::Like | Operator::Unlike => check_pattern(left, right),
-        Operator::Compare(how) if a == Type::Nil || b == Type::Nil => check_nil(left, how, right),
-        Operator::Compare(_) if !a.agrees_with(b) => Err(why_never_equal(left, right)),
-        Operator::Compare(Comparison::Equal | Comparison::NotEqual) => Ok(()),
-        Operator::Compare(_) => match [a, b]
-            .into_iter()
-            .find(|of| matches!(of, Type::Bool | Type::Status | Type::Kind))
-        {
-            Some(of) => Err(format!("{} can only be compared with = and !=", of.name())),
+        FieldOperator::Arithmetic(_) => left.check_number().and_then(|()| right.check_number()),
+        FieldOperator::RegexMatch | FieldOperator::RegexNotMatch => check_pattern(left, right),
+        FieldOperator::Compare(op) if a == TraceQlType::Nil || b == TraceQlType::Nil => check_nil(left, op, right),
+        FieldOperator::Compare(_) if !a.is_compatible_with(b) => Err(type_mismatch_message(left, right)),
+        FieldOperator::Compare(CompareOp::Equal | CompareOp::NotEqual) => Ok(()),
+        FieldOperator::Compare(_) => match [a, b].into_iter().find(|operand_type| {
+            matches!(
+                operand_type,
+                TraceQlType::Bool | TraceQlType::Status | TraceQlType::Kind
+            )
+        }) {
+            Some(operand_type) => Err(format!(
+                "{} can only be compared with = and !=",
+                operand_type.description()
+            )),
             None => Ok(()),
         },
     }
 }
 
-/// What is wrong with a comparison of fields that have different types.
-fn why_never_equal(left: &Field, right: &Field) -> String {
-    let (a, b) = (left.type_of(), right.type_of());
-    if let Some(reason) = keyword_in_quotes(a, right).or_else(|| keyword_in_quotes(b, left)) {
+/// Returns the error message for a comparison of incompatible types.
+fn type_mismatch_message(left: &FieldExpr, right: &FieldExpr) -> String {
+    let (a, b) = (left.static_type(), right.static_type());
+    if let Some(reason) = quoted_keyword_message(a, right).or_else(|| quoted_keyword_message(b, left)) {
         return reason;
     }
-    let (left, right) = (quoted(left), quoted(right));
+    let (left, right) = (quote_expr(left), quote_expr(right));
     format!(
         "{left} is {}, and {right} is {}: they can never be equal",
-        a.name(),
-        b.name()
+        a.description(),
+        b.description()
     )
 }
 
-/// What is wrong with a text if it is a keyword for a value of this type.
-fn keyword_in_quotes(of: Type, field: &Field) -> Option<String> {
-    let Field::Value(Constant::Text(text)) = field else {
+/// Returns an error message if `field` is a quoted keyword of `expected_type`, such as `"error"` for a status.
+fn quoted_keyword_message(expected_type: TraceQlType, field: &FieldExpr) -> Option<String> {
+    let FieldExpr::Value(TraceQlLiteral::Str(text)) = field else {
         return None;
     };
-    let meant = text.to_lowercase();
-    let is_word = Constant::of_word(&meant).is_some_and(|value| value.type_of() == of);
-    is_word.then(|| format!("expected {meant} without quotes: it is {}, not a string", of.name()))
+    let keyword = text.to_lowercase();
+    let is_keyword = TraceQlLiteral::from_keyword(&keyword).is_some_and(|value| value.static_type() == expected_type);
+    is_keyword.then(|| {
+        format!(
+            "expected {keyword} without quotes: it is {}, not a string",
+            expected_type.description()
+        )
+    })
 }
 
-/// A field as errors name it. Texts have quotes of their own.
-fn quoted(field: &Field) -> String {
+/// Formats an expression for an error message. String literals already have their own quotes.
+fn quote_expr(field: &FieldExpr) -> String {
     match field {
-        Field::Value(Constant::Text(_)) => field.to_string(),
+        FieldExpr::Value(TraceQlLiteral::Str(_)) => field.to_string(),
         field => format!("`{field}`"),
     }
 }
 
-fn check_pattern(left: &Field, right: &Field) -> Result<(), String> {
-    if !matches!(left.type_of(), Type::Text | Type::Any) {
+fn check_pattern(left: &FieldExpr, right: &FieldExpr) -> Result<(), String> {
+    if !matches!(left.static_type(), TraceQlType::Str | TraceQlType::Any) {
         return Err(format!(
             "only strings can match regular expressions, but `{left}` is {}",
-            left.type_of().name()
+            left.static_type().description()
         ));
     }
-    let Field::Value(Constant::Text(pattern)) = right else {
+    let FieldExpr::Value(TraceQlLiteral::Str(pattern)) = right else {
         return Err(format!("expected a regular expression in quotes, got `{right}`"));
     };
     to_regex(pattern).map(drop).map_err(|error| error.to_string())
 }
 
-/// What every span has is never nil.
-fn check_nil(left: &Field, how: Comparison, right: &Field) -> Result<(), String> {
-    if !matches!(how, Comparison::Equal | Comparison::NotEqual) {
+/// Checks a comparison with nil. A field that every span has can never be nil.
+fn check_nil(left: &FieldExpr, op: CompareOp, right: &FieldExpr) -> Result<(), String> {
+    if !matches!(op, CompareOp::Equal | CompareOp::NotEqual) {
         return Err("nil can only be compared with = and !=".to_owned());
     }
-    let always_there = |field: &Field| match field {
-        Field::Attribute(Attribute { of_parent: false, name }) => match name {
-            Name::Intrinsic(intrinsic, _) => !intrinsic.may_be_missing(),
-            Name::Key(..) => *name == Name::service(),
+    let is_always_present = |field: &FieldExpr| match field {
+        FieldExpr::Attribute(TraceQlAttribute { on_parent: false, name }) => match name {
+            AttributeName::Intrinsic(intrinsic, _) => !intrinsic.may_be_missing(),
+            AttributeName::Key(..) => *name == AttributeName::service(),
         },
         _ => false,
     };
-    match [left, right].into_iter().find(|side| always_there(side)) {
-        Some(side) if how == Comparison::Equal => Err(format!("`{side}` is never nil")),
+    match [left, right].into_iter().find(|side| is_always_present(side)) {
+        Some(side) if op == CompareOp::Equal => Err(format!("`{side}` is never nil")),
         _ => Ok(()),
     }
 }
 
-impl Name {
-    /// The name of the service.
+impl AttributeName {
+    /// Returns the name `resource.service.name`.
     pub(super) fn service() -> Self {
-        Self::Key(super::attribute::Scope::Resource, SERVICE_NAME.into())
+        Self::Key(super::attribute::AttributeScope::Resource, SERVICE_NAME.into())
     }
 }

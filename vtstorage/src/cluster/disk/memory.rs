@@ -1,7 +1,7 @@
-//! A durable store in memory, for tests and simulations: a crash takes what was not synced, and the disk can be made to
-//! fail.
+//! An in-memory metadata store for tests and simulations. It can simulate disk failures, and crashes that lose unsynced
+//! writes.
 
-use super::{Batch, Change, Family, MetaDisk, Record};
+use super::{MetaBatch, MetaChange, MetaDisk, MetaFamily, MetaRecord};
 use crate::cluster::identity;
 use async_trait::async_trait;
 use common::cluster::NodeId;
@@ -11,70 +11,70 @@ use std::io;
 use std::ops::Bound;
 use std::time::Duration;
 
-type Keys = BTreeMap<(Family, Vec<u8>), Vec<u8>>;
+type RecordMap = BTreeMap<(MetaFamily, Vec<u8>), Vec<u8>>;
 
 #[derive(Debug, Default)]
-struct Contents {
-    durable: Keys,
-    /// Written, in this order, and not synced yet
-    pending: Vec<(u64, Batch)>,
-    /// Number of the newest batch
+struct MemoryDiskContents {
+    durable: RecordMap,
+    /// Batches that are written but not synced yet, in write order.
+    pending: Vec<(u64, MetaBatch)>,
+    /// Sequence number of the newest batch.
     written: u64,
-    /// Number of the newest batch that is durable
+    /// Sequence number of the newest durable batch.
     synced: u64,
     failing: bool,
 }
 
-/// See the module. It outlives the node that uses it: who restarts the node passes it on.
+/// An in-memory metadata store. It outlives the node that uses it: to restart the node, pass the same disk again.
 #[derive(Debug, Default)]
 pub struct MemoryDisk {
-    contents: Mutex<Contents>,
-    /// How long a sync takes
-    delay: Duration,
+    contents: Mutex<MemoryDiskContents>,
+    /// Duration of a sync.
+    sync_delay: Duration,
 }
 
 impl MemoryDisk {
-    /// A disk whose syncs take a while, so that crashes may come in between.
+    /// Creates a disk whose syncs take `delay`, so that a crash can occur between a write and its sync.
     pub fn with_delay(delay: Duration) -> Self {
         Self {
             contents: Mutex::default(),
-            delay,
+            sync_delay: delay,
         }
     }
 
-    /// The same, of a node that has drawn its id already.
-    pub fn of_node(node: NodeId, delay: Duration) -> Self {
+    /// Like `with_delay`, but the disk already contains the node id `node`.
+    pub fn for_node(node: NodeId, delay: Duration) -> Self {
         let disk = Self::with_delay(delay);
-        if let Ok((key, value)) = identity::first_record(node) {
-            disk.contents.lock().durable.insert((Family::Node, key), value);
+        if let Ok((key, value)) = identity::initial_record(node) {
+            disk.contents.lock().durable.insert((MetaFamily::Node, key), value);
         }
         disk
     }
 
-    /// The power goes: what was not synced is lost.
+    /// Simulates a power failure: unsynced writes are lost.
     pub fn crash(&self) {
         self.contents.lock().pending.clear();
     }
 
-    /// Another disk with what is durable on this one: a backup.
+    /// Returns a new disk with the durable contents of this one, like a backup.
     pub fn copy(&self) -> Self {
-        let contents = Contents {
+        let contents = MemoryDiskContents {
             durable: self.contents.lock().durable.clone(),
-            ..Contents::default()
+            ..MemoryDiskContents::default()
         };
         Self {
             contents: Mutex::new(contents),
-            delay: self.delay,
+            sync_delay: self.sync_delay,
         }
     }
 
-    /// From now on all writes fail, or work again.
+    /// Makes all further writes fail, or succeed again.
     pub fn set_failing(&self, failing: bool) {
         self.contents.lock().failing = failing;
     }
 }
 
-impl Contents {
+impl MemoryDiskContents {
     fn check(&self) -> io::Result<()> {
         match self.failing {
             true => Err(io::Error::other("the disk was made to fail")),
@@ -82,31 +82,31 @@ impl Contents {
         }
     }
 
-    /// Makes the batches up to this one durable; an error if a crash has taken it.
-    fn sync(&mut self, upto: u64) -> io::Result<()> {
-        let done = self.pending.partition_point(|(number, _)| *number <= upto);
-        for (number, batch) in self.pending.drain(..done) {
+    /// Makes all batches up to `last_batch` durable. Fails if that batch was lost in a crash.
+    fn sync(&mut self, last_batch: u64) -> io::Result<()> {
+        let count = self.pending.partition_point(|(number, _)| *number <= last_batch);
+        for (number, batch) in self.pending.drain(..count) {
             for change in batch.changes {
                 apply(&mut self.durable, change);
             }
             self.synced = number;
         }
-        match upto <= self.synced {
+        match last_batch <= self.synced {
             true => Ok(()),
             false => Err(io::Error::other("lost in a crash")),
         }
     }
 }
 
-fn apply(keys: &mut Keys, change: Change) {
+fn apply(keys: &mut RecordMap, change: MetaChange) {
     match change {
-        Change::Put(family, key, value) => {
+        MetaChange::Put(family, key, value) => {
             keys.insert((family, key), value);
         }
-        Change::DeleteRange(family, from, to) => {
+        MetaChange::DeleteRange(family, from, to) => {
             let range = (Bound::Included((family, from)), Bound::Excluded((family, to)));
-            let gone: Vec<_> = keys.range(range).map(|(key, _)| key.clone()).collect();
-            for key in gone {
+            let deleted_keys: Vec<_> = keys.range(range).map(|(key, _)| key.clone()).collect();
+            for key in deleted_keys {
                 keys.remove(&key);
             }
         }
@@ -115,19 +115,20 @@ fn apply(keys: &mut Keys, change: Change) {
 
 #[async_trait]
 impl MetaDisk for MemoryDisk {
-    fn load(&self, family: Family) -> io::Result<Vec<Record>> {
+    fn load(&self, family: MetaFamily) -> io::Result<Vec<MetaRecord>> {
         let contents = self.contents.lock();
-        let of_family = contents.durable.iter().filter(|((of, _), _)| *of == family);
-        Ok(of_family
-            .map(|((_, key), value)| (key.clone(), value.clone()))
-            .collect())
+        let records = contents
+            .durable
+            .iter()
+            .filter(|((record_family, _), _)| *record_family == family);
+        Ok(records.map(|((_, key), value)| (key.clone(), value.clone())).collect())
     }
 
     fn is_memory(&self) -> bool {
         true
     }
 
-    async fn commit(&self, batch: Batch) -> io::Result<()> {
+    async fn commit(&self, batch: MetaBatch) -> io::Result<()> {
         let number = {
             let mut contents = self.contents.lock();
             contents.check()?;
@@ -136,8 +137,8 @@ impl MetaDisk for MemoryDisk {
             contents.pending.push((number, batch));
             number
         };
-        if !self.delay.is_zero() {
-            tokio::time::sleep(self.delay).await;
+        if !self.sync_delay.is_zero() {
+            tokio::time::sleep(self.sync_delay).await;
         }
         let mut contents = self.contents.lock();
         contents.check()?;
@@ -150,21 +151,21 @@ mod tests {
     use super::*;
     use futures::FutureExt as _;
 
-    fn put(key: u8) -> Batch {
-        let mut batch = Batch::default();
-        batch.put(Family::Log, [key], vec![key]);
+    fn put(key: u8) -> MetaBatch {
+        let mut batch = MetaBatch::default();
+        batch.put(MetaFamily::Log, [key], vec![key]);
         batch
     }
 
     #[tokio::test]
-    async fn a_crash_takes_what_was_not_synced() {
+    async fn crash_loses_unsynced_writes() {
         let disk = MemoryDisk::with_delay(Duration::from_millis(5));
         disk.commit(put(1)).await.unwrap();
         assert!(disk.commit(put(2)).now_or_never().is_none());
         disk.crash();
         disk.commit(put(3)).await.unwrap();
         let keys: Vec<_> = disk
-            .load(Family::Log)
+            .load(MetaFamily::Log)
             .unwrap()
             .into_iter()
             .map(|(key, _)| key)
@@ -173,7 +174,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_failing_disk_says_so() {
+    async fn failing_disk_returns_errors() {
         let disk = MemoryDisk::default();
         disk.set_failing(true);
         assert!(disk.commit(put(1)).await.is_err());

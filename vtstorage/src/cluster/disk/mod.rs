@@ -1,5 +1,5 @@
-//! The small durable store below the consensus: a few families of keys, read once at the start and written in batches
-//! that are durable when the call returns. It knows nothing of what it keeps.
+//! The small durable key-value store underneath Raft. It has a few column families, is read once at startup, and is
+//! written in batches that are durable when the call returns. It does not interpret its contents.
 
 mod memory;
 mod rocks;
@@ -11,18 +11,18 @@ use async_trait::async_trait;
 use std::io;
 use std::sync::Arc;
 
-/// A space of keys of its own.
+/// A column family of the metadata store: a separate key space.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Family {
-    /// Vote and log of the consensus
+pub enum MetaFamily {
+    /// The Raft vote and log.
     Log,
-    /// The replicated state, as far as it was applied
+    /// The applied cluster state.
     State,
-    /// What the node knows of itself
+    /// Records that are local to this node, such as its identity.
     Node,
 }
 
-impl Family {
+impl MetaFamily {
     const ALL: [Self; 3] = [Self::Log, Self::State, Self::Node];
 
     fn name(self) -> &'static str {
@@ -34,58 +34,59 @@ impl Family {
     }
 }
 
-/// One change of a key or of a range of keys.
+/// A change to one key or to a range of keys.
 #[derive(Clone, Debug)]
-pub(crate) enum Change {
-    Put(Family, Vec<u8>, Vec<u8>),
-    /// From the first key on, before the second one
-    DeleteRange(Family, Vec<u8>, Vec<u8>),
+pub(crate) enum MetaChange {
+    Put(MetaFamily, Vec<u8>, Vec<u8>),
+    /// Deletes from the first key (inclusive) to the second key (exclusive).
+    DeleteRange(MetaFamily, Vec<u8>, Vec<u8>),
 }
 
-/// Changes that are made together or not at all, in their order.
+/// Changes that are applied atomically and in order.
 #[derive(Clone, Debug, Default)]
-pub struct Batch {
-    changes: Vec<Change>,
+pub struct MetaBatch {
+    changes: Vec<MetaChange>,
 }
 
-impl Batch {
-    pub fn put(&mut self, family: Family, key: impl Into<Vec<u8>>, value: Vec<u8>) {
-        self.changes.push(Change::Put(family, key.into(), value));
+impl MetaBatch {
+    pub fn put(&mut self, family: MetaFamily, key: impl Into<Vec<u8>>, value: Vec<u8>) {
+        self.changes.push(MetaChange::Put(family, key.into(), value));
     }
 
-    /// Deletes the keys from `from` on that are less than `to`.
-    pub fn delete_range(&mut self, family: Family, from: impl Into<Vec<u8>>, to: impl Into<Vec<u8>>) {
-        self.changes.push(Change::DeleteRange(family, from.into(), to.into()));
+    /// Deletes the keys in the range `from..to`.
+    pub fn delete_range(&mut self, family: MetaFamily, from: impl Into<Vec<u8>>, to: impl Into<Vec<u8>>) {
+        self.changes
+            .push(MetaChange::DeleteRange(family, from.into(), to.into()));
     }
 }
 
 /// A key and its value.
-pub type Record = (Vec<u8>, Vec<u8>);
+pub type MetaRecord = (Vec<u8>, Vec<u8>);
 
-/// See the module. Errors are final: after one, nothing more is written, for it is not known what is on the disk. While
-/// the disk is full, writes wait.
+/// Durable storage for a node's cluster metadata. Errors are permanent: after one, nothing more is written, because the
+/// contents of the disk are unknown. While the disk is full, writes wait.
 #[async_trait]
 pub trait MetaDisk: Send + Sync + 'static {
-    /// All of a family, by key. Blocks: called at the start only.
+    /// Returns all records of a column family, sorted by key. Blocks, so it is only called at startup.
     ///
     /// # Errors
-    /// When the disk cannot be read.
-    fn load(&self, family: Family) -> io::Result<Vec<Record>>;
+    /// Fails if the disk cannot be read.
+    fn load(&self, family: MetaFamily) -> io::Result<Vec<MetaRecord>>;
 
-    /// Whether [`Self::load`] waits for nothing.
+    /// True if the store is in memory, so that [`Self::load`] never blocks.
     fn is_memory(&self) -> bool {
         false
     }
 
-    /// Makes a batch durable. Batches take effect in the order of the calls' first polls.
+    /// Writes a batch durably. Batches take effect in the order in which their futures are first polled.
     ///
     /// # Errors
-    /// When the disk fails or has failed before.
-    async fn commit(&self, batch: Batch) -> io::Result<()>;
+    /// Fails if the disk fails now or has failed before.
+    async fn commit(&self, batch: MetaBatch) -> io::Result<()>;
 }
 
-/// Reads a disk where that may block; one in memory at once, so that simulations go without other threads.
-pub(super) async fn reading<T: Send + 'static>(
+/// Runs `read` on a blocking thread. An in-memory disk is read inline, so that simulations need no other threads.
+pub(super) async fn read_blocking<T: Send + 'static>(
     disk: Arc<dyn MetaDisk>,
     read: impl FnOnce(Arc<dyn MetaDisk>) -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {

@@ -1,9 +1,10 @@
-//! The durable store on a RocksDB of its own. One thread writes; batches that wait while it syncs share the next sync.
+//! The metadata store, in a dedicated RocksDB instance. A single thread writes; batches that queue up during a sync
+//! share the next sync.
 
-use super::{Batch, Change, Family, MetaDisk, Record};
+use super::{MetaBatch, MetaChange, MetaDisk, MetaFamily, MetaRecord};
 use crate::engine::error::StorageError;
-use crate::reserve::Reserve;
-use crate::witness::{Testimony, Witness};
+use crate::reserve::DiskReserve;
+use crate::sync_marker_file::{SyncMarkerFile, SyncMarkerRecord};
 use async_trait::async_trait;
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
@@ -20,22 +21,22 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
-type Db = DBWithThreadMode<MultiThreaded>;
+type MetaDb = DBWithThreadMode<MultiThreaded>;
 
-/// A batch and who waits for it.
-struct Job {
-    batch: Batch,
+/// A batch and the channel that receives its result.
+struct CommitJob {
+    batch: MetaBatch,
     done: oneshot::Sender<io::Result<()>>,
 }
 
-/// A directory with a RocksDB. Dropping it waits for what is being written.
+/// A metadata store in a RocksDB directory. Dropping it waits for writes in progress.
 pub struct RocksDisk {
-    db: Arc<Db>,
-    /// `None` while it is dropped
-    jobs: Option<Mutex<Sender<Job>>>,
+    db: Arc<MetaDb>,
+    /// `None` only during drop.
+    jobs: Option<Mutex<Sender<CommitJob>>>,
     writer: Option<JoinHandle<()>>,
-    /// Whether the writer no longer waits for room
-    ending: Arc<AtomicBool>,
+    /// True once the writer must stop waiting for free disk space.
+    shutting_down: Arc<AtomicBool>,
 }
 
 impl fmt::Debug for RocksDisk {
@@ -44,100 +45,103 @@ impl fmt::Debug for RocksDisk {
     }
 }
 
-/// RocksDB looks every five seconds whether there is room again. A piece of the reserve that is given back before that would
-/// not help, and would be missing at the next start.
-const RECOVERY: Duration = Duration::from_secs(6);
-/// The name of the file that says how many writes the log has.
-const WITNESS: &str = "witness";
-/// The number of writes so far.
-const WRITES: &[u8] = b"writes";
-/// Between attempts to write while the disk is full.
-const PAUSE: Duration = Duration::from_millis(200);
+/// RocksDB checks for free space every five seconds. Releasing more of the reserve before the next check would not
+/// help, and that space would be missing at the next start.
+const RESERVE_RELEASE_INTERVAL: Duration = Duration::from_secs(6);
+/// Name of the sync marker file, which records how many writes the WAL must contain.
+const SYNC_MARKER_FILE: &str = "witness";
+/// Key under which the number of writes so far is stored.
+const WRITE_COUNT_KEY: &[u8] = b"writes";
+/// Interval between write attempts while the disk is full.
+const FULL_DISK_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 impl RocksDisk {
-    /// Opens a directory, or makes it. Blocks.
+    /// Opens the directory, creating it if necessary. Blocks.
     ///
     /// # Errors
-    /// When it cannot be opened, or another process has it open; and with [`io::ErrorKind::InvalidData`] when it lacks
-    /// something that was written: then it must not be used, as others go by what this node has promised.
+    /// Fails if the directory cannot be opened or another process has it open. Fails with
+    /// [`io::ErrorKind::InvalidData`] if writes were lost. The store must not be used then, because other nodes rely on
+    /// this node's votes and acknowledgments.
     pub fn open(path: &Path) -> io::Result<Self> {
-        Self::open_with(path, None)
+        Self::open_with_reserve(path, None)
     }
 
-    /// As [`Self::open`]; when the disk is full, some of the `reserve` is given back.
+    /// Like [`Self::open`], but releases part of `reserve` when the disk is full.
     ///
     /// # Errors
-    /// As [`Self::open`].
-    pub(crate) fn open_with(path: &Path, reserve: Option<Arc<Reserve>>) -> io::Result<Self> {
-        // All is synced before anybody hears of it: what a crash leaves behind is at most an unfinished record at the
-        // end.
-        Self::open_as(path, reserve, DBRecoveryMode::TolerateCorruptedTailRecords)
+    /// See [`Self::open`].
+    pub(crate) fn open_with_reserve(path: &Path, reserve: Option<Arc<DiskReserve>>) -> io::Result<Self> {
+        // Every write is synced before it is acknowledged, so a crash leaves at most one incomplete record at the end
+        // of the WAL.
+        Self::open_with_mode(path, reserve, DBRecoveryMode::TolerateCorruptedTailRecords)
     }
 
-    /// Opens it though it may lack something: with all that was written before that. For a node that nobody relies on.
+    /// Opens the store even if writes were lost, and recovers everything before the first lost write. Only for a node
+    /// that no other node relies on.
     ///
     /// # Errors
-    /// As [`Self::open`], where nothing can be read.
-    pub(crate) fn open_damaged(path: &Path, reserve: Option<Arc<Reserve>>) -> io::Result<Self> {
-        Self::open_as(path, reserve, DBRecoveryMode::PointInTime)
+    /// Like [`Self::open`], if nothing can be read.
+    pub(crate) fn open_corrupt(path: &Path, reserve: Option<Arc<DiskReserve>>) -> io::Result<Self> {
+        Self::open_with_mode(path, reserve, DBRecoveryMode::PointInTime)
     }
 
-    fn open_as(path: &Path, reserve: Option<Arc<Reserve>>, mode: DBRecoveryMode) -> io::Result<Self> {
+    fn open_with_mode(path: &Path, reserve: Option<Arc<DiskReserve>>, mode: DBRecoveryMode) -> io::Result<Self> {
         std::fs::create_dir_all(path)?;
-        let (witness, said) = Witness::open(&path.join(WITNESS))?;
+        let (sync_marker_file, marker) = SyncMarkerFile::open(&path.join(SYNC_MARKER_FILE))?;
         let db = loop {
-            match Db::open_cf_descriptors(&options(mode)?, path, families()) {
-                Err(error) if is_full(&error) && reserve.as_ref().is_some_and(|reserve| reserve.give_back()) => {}
-                opened => break opened.map_err(failed)?,
+            match MetaDb::open_cf_descriptors(&options(mode)?, path, column_families()) {
+                Err(error) if is_full(&error) && reserve.as_ref().is_some_and(|reserve| reserve.release_step()) => {}
+                opened => break opened.map_err(to_io_error)?,
             }
         };
-        let writes = db.get(WRITES).map_err(failed)?;
+        let writes = db.get(WRITE_COUNT_KEY).map_err(to_io_error)?;
         let writes = writes.and_then(|writes| Some(u64::from_be_bytes(writes.try_into().ok()?)));
-        let (writes, witnessed) = (writes.unwrap_or_default(), said.map_or(0, |said| said.mark));
-        if writes < witnessed && mode != DBRecoveryMode::PointInTime {
-            let lacking = format!("the last {} writes are missing from the WAL", witnessed - writes);
-            return Err(io::Error::new(io::ErrorKind::InvalidData, lacking));
+        let (writes, synced_writes) = (writes.unwrap_or_default(), marker.map_or(0, |marker| marker.mark));
+        if writes < synced_writes && mode != DBRecoveryMode::PointInTime {
+            let message = format!("the last {} writes are missing from the WAL", synced_writes - writes);
+            return Err(io::Error::new(io::ErrorKind::InvalidData, message));
         }
-        let (db, ending) = (Arc::new(db), Arc::new(AtomicBool::default()));
-        let (jobs, taken) = mpsc::channel();
-        let writer = Writer {
+        let (db, shutting_down) = (Arc::new(db), Arc::new(AtomicBool::default()));
+        let (jobs, job_receiver) = mpsc::channel();
+        let writer = MetaDiskWriter {
             db: db.clone(),
-            writes: writes.max(witnessed),
-            witness,
+            write_count: writes.max(synced_writes),
+            sync_marker_file,
             reserve,
-            ending: ending.clone(),
+            shutting_down: shutting_down.clone(),
         };
         let writer = std::thread::Builder::new()
             .name("vt-meta".into())
-            .spawn(move || writer.run(&taken))?;
+            .spawn(move || writer.run(&job_receiver))?;
         Ok(Self {
             db,
             jobs: Some(Mutex::new(jobs)),
             writer: Some(writer),
-            ending,
+            shutting_down,
         })
     }
 
-    /// All of a family of the directory as it can be read, by key, without changing anything. Blocks.
+    /// Returns all readable records of a column family, sorted by key, without modifying the directory. Blocks.
     ///
     /// # Errors
-    /// When nothing can be read.
-    pub(crate) fn peek(path: &Path, family: Family) -> io::Result<Vec<Record>> {
+    /// Fails if nothing can be read.
+    pub(crate) fn load_read_only(path: &Path, family: MetaFamily) -> io::Result<Vec<MetaRecord>> {
         let options = options(DBRecoveryMode::PointInTime)?;
-        let db = Db::open_cf_descriptors_read_only(&options, path, families(), false).map_err(failed)?;
+        let db =
+            MetaDb::open_cf_descriptors_read_only(&options, path, column_families(), false).map_err(to_io_error)?;
         load(&db, family)
     }
 
-    /// While the disk is full, writes fail from now on instead of waiting for room: to be called before whoever waits
-    /// for them is to end.
-    pub(crate) fn wait_no_longer(&self) {
-        self.ending.store(true, Ordering::Relaxed);
+    /// Makes writes fail on a full disk instead of waiting for free space. Call it before shutting down the tasks that
+    /// wait for writes.
+    pub(crate) fn stop_waiting_for_space(&self) {
+        self.shutting_down.store(true, Ordering::Relaxed);
     }
 
-    /// Makes `into`, which must not exist and lie on the same file system, a directory as this one is now. Blocks.
+    /// Creates a checkpoint of the store in `into`, which must not exist and must be on the same file system. Blocks.
     ///
     /// # Errors
-    /// When it cannot be made.
+    /// Fails if the checkpoint cannot be created.
     pub fn checkpoint(&self, into: &Path) -> io::Result<()> {
         let checkpoint = Checkpoint::new(&*self.db).map_err(io::Error::other)?;
         checkpoint.create_checkpoint(into).map_err(io::Error::other)
@@ -146,7 +150,7 @@ impl RocksDisk {
 
 impl Drop for RocksDisk {
     fn drop(&mut self) {
-        self.wait_no_longer();
+        self.stop_waiting_for_space();
         self.jobs = None;
         if let Some(writer) = self.writer.take()
             && writer.join().is_err()
@@ -158,56 +162,58 @@ impl Drop for RocksDisk {
 
 #[async_trait]
 impl MetaDisk for RocksDisk {
-    fn load(&self, family: Family) -> io::Result<Vec<Record>> {
+    fn load(&self, family: MetaFamily) -> io::Result<Vec<MetaRecord>> {
         load(&self.db, family)
     }
 
-    async fn commit(&self, batch: Batch) -> io::Result<()> {
+    async fn commit(&self, batch: MetaBatch) -> io::Result<()> {
         let (done, written) = oneshot::channel();
         let sent = self.jobs.as_ref().map(|jobs| {
             let jobs = jobs.lock().unwrap_or_else(PoisonError::into_inner);
-            jobs.send(Job { batch, done })
+            jobs.send(CommitJob { batch, done })
         });
         match sent {
-            Some(Ok(())) => written.await.unwrap_or_else(|_| Err(gone())),
-            _ => Err(gone()),
+            Some(Ok(())) => written.await.unwrap_or_else(|_| Err(writer_stopped_error())),
+            _ => Err(writer_stopped_error()),
         }
     }
 }
 
-fn gone() -> io::Error {
+fn writer_stopped_error() -> io::Error {
     io::Error::other("the cluster metadata writer has stopped")
 }
 
-fn load(db: &Db, family: Family) -> io::Result<Vec<Record>> {
-    let records = db.iterator_cf(&handle(db, family)?, IteratorMode::Start);
+fn load(db: &MetaDb, family: MetaFamily) -> io::Result<Vec<MetaRecord>> {
+    let records = db.iterator_cf(&cf_handle(db, family)?, IteratorMode::Start);
     let records = records.map(|record| record.map(|(key, value)| (key.into_vec(), value.into_vec())));
-    records.collect::<Result<_, _>>().map_err(failed)
+    records.collect::<Result<_, _>>().map_err(to_io_error)
 }
 
 fn is_full(error: &rocksdb::Error) -> bool {
-    matches!(StorageError::from(error.clone()), StorageError::Full(_))
+    matches!(StorageError::from(error.clone()), StorageError::DiskFull(_))
 }
 
-fn failed(error: rocksdb::Error) -> io::Error {
+fn to_io_error(error: rocksdb::Error) -> io::Error {
     match error.kind() {
         ErrorKind::Corruption => io::Error::new(io::ErrorKind::InvalidData, error),
         _ => io::Error::other(error),
     }
 }
 
-fn families() -> Vec<ColumnFamilyDescriptor> {
-    let names = Family::ALL.map(Family::name).into_iter();
-    // RocksDB makes one of this name itself, with large buffers: after the disk was full, it waits until so much is
-    // free.
+fn column_families() -> Vec<ColumnFamilyDescriptor> {
+    let names = MetaFamily::ALL.map(MetaFamily::name).into_iter();
+    // RocksDB would otherwise create the default column family with large buffers. After the disk was full, it waits
+    // until that much space is free.
     let names = names.chain([rocksdb::DEFAULT_COLUMN_FAMILY_NAME]);
-    names.map(|name| ColumnFamilyDescriptor::new(name, small())).collect()
+    names
+        .map(|name| ColumnFamilyDescriptor::new(name, small_buffer_options()))
+        .collect()
 }
 
-/// Metadata is small: little memory, few files.
+/// Metadata is small, so these options use little memory and few files.
 fn options(mode: DBRecoveryMode) -> io::Result<Options> {
-    // Preallocated space of logs would be most of what a small node takes on disk.
-    let options = small().get_options_from_string("allow_fallocate=false");
+    // Preallocated WAL space would account for most of a small node's disk usage.
+    let options = small_buffer_options().get_options_from_string("allow_fallocate=false");
     let mut options = options.map_err(io::Error::other)?;
     options.set_manifest_preallocation_size(64 << 10);
     options.create_if_missing(true);
@@ -220,67 +226,68 @@ fn options(mode: DBRecoveryMode) -> io::Result<Options> {
     Ok(options)
 }
 
-fn small() -> Options {
+fn small_buffer_options() -> Options {
     let mut options = Options::default();
     options.set_write_buffer_size(2 << 20);
     options.set_max_write_buffer_number(2);
     options
 }
 
-/// The thread that writes.
-struct Writer {
-    db: Arc<Db>,
-    /// How many writes there were
-    writes: u64,
-    witness: Witness,
-    reserve: Option<Arc<Reserve>>,
-    ending: Arc<AtomicBool>,
+/// State of the writer thread.
+struct MetaDiskWriter {
+    db: Arc<MetaDb>,
+    /// Number of writes so far.
+    write_count: u64,
+    sync_marker_file: SyncMarkerFile,
+    reserve: Option<Arc<DiskReserve>>,
+    shutting_down: Arc<AtomicBool>,
 }
 
-impl Writer {
-    /// Runs until nobody can send any more. After an error every job gets it: it is not known what is on the disk.
-    fn run(mut self, jobs: &Receiver<Job>) {
-        let mut failed: Option<String> = None;
+impl MetaDiskWriter {
+    /// Runs until all senders are dropped. After an error, every later job fails with it, because the contents of the
+    /// disk are unknown.
+    fn run(mut self, jobs: &Receiver<CommitJob>) {
+        let mut failure: Option<String> = None;
         while let Ok(first) = jobs.recv() {
-            let waiting: Vec<Job> = std::iter::once(first).chain(jobs.try_iter()).collect();
-            if failed.is_none() {
-                failed = self.write(&waiting).err().map(|error| error.to_string());
+            let waiting: Vec<CommitJob> = std::iter::once(first).chain(jobs.try_iter()).collect();
+            if failure.is_none() {
+                failure = self.write(&waiting).err().map(|error| error.to_string());
             }
             for job in waiting {
-                let result = failed
+                let result = failure
                     .as_ref()
                     .map_or(Ok(()), |error| Err(io::Error::other(error.clone())));
-                // Who does not wait any more needs no answer.
+                // The caller may have stopped waiting for the result.
                 let _ = job.done.send(result);
             }
         }
     }
 
-    fn write(&mut self, jobs: &[Job]) -> io::Result<()> {
-        let writes = self.writes + 1;
-        let mut given = None;
+    fn write(&mut self, jobs: &[CommitJob]) -> io::Result<()> {
+        let writes = self.write_count + 1;
+        let mut last_release = None;
         while let Err(error) = self.try_write(jobs, writes)? {
-            // Nothing of it counts, and nobody has heard of it: it can be written again. To end instead would take away
-            // what this node can still answer.
-            if self.ending.load(Ordering::Relaxed) {
+            // The write had no effect and was not acknowledged, so it can be retried. Exiting instead would also stop
+            // the queries that this node can still serve.
+            if self.shutting_down.load(Ordering::Relaxed) {
                 return Err(io::Error::other(error));
             }
-            let is_due = given.is_none_or(|at: Instant| at.elapsed() >= RECOVERY);
-            if is_due && self.reserve.as_ref().is_some_and(|reserve| reserve.give_back()) {
-                given = Some(Instant::now());
+            let is_due = last_release.is_none_or(|at: Instant| at.elapsed() >= RESERVE_RELEASE_INTERVAL);
+            if is_due && self.reserve.as_ref().is_some_and(|reserve| reserve.release_step()) {
+                last_release = Some(Instant::now());
             } else {
                 tracing::debug!(%error, "cluster metadata writes are waiting for free disk space");
             }
-            std::thread::sleep(PAUSE);
+            std::thread::sleep(FULL_DISK_RETRY_INTERVAL);
         }
-        self.writes = writes;
-        let testimony = Testimony {
+        self.write_count = writes;
+        let marker = SyncMarkerRecord {
             mark: writes,
             boot: String::new(),
             unsynced: false,
             ended: false,
         };
-        if let Err(error) = self.witness.say(&testimony) {
+        if let Err(error) = self.sync_marker_file.write(&marker) {
             tracing::warn!(
                 %error,
                 "cannot write the sync marker of the cluster metadata; a loss of metadata might go undetected"
@@ -289,28 +296,28 @@ impl Writer {
         Ok(())
     }
 
-    /// The inner error says that the disk is full; others are final.
-    fn try_write(&self, jobs: &[Job], writes: u64) -> io::Result<Result<(), rocksdb::Error>> {
-        let mut written = WriteBatch::default();
+    /// The inner error means that the disk is full. The outer error is permanent.
+    fn try_write(&self, jobs: &[CommitJob], writes: u64) -> io::Result<Result<(), rocksdb::Error>> {
+        let mut write_batch = WriteBatch::default();
         for change in jobs.iter().flat_map(|job| &job.batch.changes) {
             match change {
-                Change::Put(family, key, value) => written.put_cf(&handle(&self.db, *family)?, key, value),
-                Change::DeleteRange(family, from, to) => {
-                    written.delete_range_cf(&handle(&self.db, *family)?, from, to);
+                MetaChange::Put(family, key, value) => write_batch.put_cf(&cf_handle(&self.db, *family)?, key, value),
+                MetaChange::DeleteRange(family, from, to) => {
+                    write_batch.delete_range_cf(&cf_handle(&self.db, *family)?, from, to);
                 }
             }
         }
-        written.put(WRITES, writes.to_be_bytes());
+        write_batch.put(WRITE_COUNT_KEY, writes.to_be_bytes());
         let mut options = WriteOptions::default();
         options.set_sync(true);
-        match self.db.write_opt(written, &options) {
+        match self.db.write_opt(write_batch, &options) {
             Err(error) if !is_full(&error) => Err(io::Error::other(error)),
-            written => Ok(written),
+            result => Ok(result),
         }
     }
 }
 
-fn handle(db: &Db, family: Family) -> io::Result<Arc<rocksdb::BoundColumnFamily<'_>>> {
+fn cf_handle(db: &MetaDb, family: MetaFamily) -> io::Result<Arc<rocksdb::BoundColumnFamily<'_>>> {
     db.cf_handle(family.name())
         .ok_or_else(|| io::Error::other(format!("no column family {}", family.name())))
 }
@@ -321,81 +328,81 @@ mod tests {
     use crate::small_disk::SmallDisk;
 
     #[tokio::test]
-    async fn what_is_committed_is_there_after_opening_again() {
+    async fn committed_batches_survive_reopening() {
         let root = tempfile::tempdir().unwrap();
         let disk = RocksDisk::open(root.path()).unwrap();
-        let mut batch = Batch::default();
+        let mut batch = MetaBatch::default();
         for key in 0..5_u8 {
-            batch.put(Family::Log, [key], vec![key; 3]);
+            batch.put(MetaFamily::Log, [key], vec![key; 3]);
         }
-        batch.put(Family::Node, *b"id", b"x".to_vec());
+        batch.put(MetaFamily::Node, *b"id", b"x".to_vec());
         disk.commit(batch).await.unwrap();
-        let mut batch = Batch::default();
-        batch.delete_range(Family::Log, [1], [4]);
+        let mut batch = MetaBatch::default();
+        batch.delete_range(MetaFamily::Log, [1], [4]);
         disk.commit(batch).await.unwrap();
         drop(disk);
         let disk = RocksDisk::open(root.path()).unwrap();
         let keys = |family| -> Vec<Vec<u8>> { disk.load(family).unwrap().into_iter().map(|(key, _)| key).collect() };
-        assert_eq!(keys(Family::Log), [[0], [4]]);
-        assert_eq!(keys(Family::Node), [b"id".to_vec()]);
-        assert!(keys(Family::State).is_empty());
+        assert_eq!(keys(MetaFamily::Log), [[0], [4]]);
+        assert_eq!(keys(MetaFamily::Node), [b"id".to_vec()]);
+        assert!(keys(MetaFamily::State).is_empty());
     }
 
     #[tokio::test]
-    async fn little_metadata_takes_little_disk() {
+    async fn small_store_uses_little_disk_space() {
         use std::os::unix::fs::MetadataExt as _;
         let root = tempfile::tempdir().unwrap();
         let disk = RocksDisk::open(root.path()).unwrap();
-        let mut batch = Batch::default();
-        batch.put(Family::Log, [1], vec![1]);
+        let mut batch = MetaBatch::default();
+        batch.put(MetaFamily::Log, [1], vec![1]);
         disk.commit(batch).await.unwrap();
         let files = std::fs::read_dir(root.path()).unwrap();
-        let taken: u64 = files.map(|file| file.unwrap().metadata().unwrap().blocks() * 512).sum();
-        assert!(taken < 1 << 20, "{taken} bytes");
+        let used_bytes: u64 = files.map(|file| file.unwrap().metadata().unwrap().blocks() * 512).sum();
+        assert!(used_bytes < 1 << 20, "{used_bytes} bytes");
     }
 
     #[tokio::test]
-    async fn batches_that_wait_together_are_all_written() {
+    async fn concurrent_batches_are_all_written() {
         let root = tempfile::tempdir().unwrap();
         let disk = RocksDisk::open(root.path()).unwrap();
         let commits = (0..50_u8).map(|key| {
-            let mut batch = Batch::default();
-            batch.put(Family::Log, [key], vec![key]);
+            let mut batch = MetaBatch::default();
+            batch.put(MetaFamily::Log, [key], vec![key]);
             disk.commit(batch)
         });
         for done in futures::future::join_all(commits).await {
             done.unwrap();
         }
-        assert_eq!(disk.load(Family::Log).unwrap().len(), 50);
+        assert_eq!(disk.load(MetaFamily::Log).unwrap().len(), 50);
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn writes_wait_for_room_on_a_full_disk() {
+    async fn writes_wait_for_free_space_on_a_full_disk() {
         let Some(small) = SmallDisk::new(200) else { return };
         let disk = RocksDisk::open(&small.path().join("meta")).unwrap();
         small.fill();
         let many = (0..20_u8).map(|key| {
-            let mut batch = Batch::default();
-            batch.put(Family::Log, [key], vec![key; 10_000]);
+            let mut batch = MetaBatch::default();
+            batch.put(MetaFamily::Log, [key], vec![key; 10_000]);
             disk.commit(batch)
         });
-        let (written, ()) = tokio::join!(futures::future::join_all(many), async { small.make_room() });
+        let (written, ()) = tokio::join!(futures::future::join_all(many), async { small.free_space() });
         written.into_iter().for_each(|written| written.unwrap());
-        assert_eq!(disk.load(Family::Log).unwrap().len(), 20);
+        assert_eq!(disk.load(MetaFamily::Log).unwrap().len(), 20);
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn the_reserve_makes_room_on_a_full_disk() {
+    async fn reserve_is_released_on_a_full_disk() {
         let Some(small) = SmallDisk::new(200) else { return };
-        let reserve = Arc::new(Reserve::open(&small.path().join("reserve")).unwrap());
+        let reserve = Arc::new(DiskReserve::open(&small.path().join("reserve")).unwrap());
         reserve.fill(180 << 20);
         let path = small.path().join("meta");
         for key in 0..2 {
             small.fill();
-            let disk = RocksDisk::open_with(&path, Some(reserve.clone())).unwrap();
+            let disk = RocksDisk::open_with_reserve(&path, Some(reserve.clone())).unwrap();
             small.fill();
-            let mut batch = Batch::default();
-            batch.put(Family::Log, [key], vec![key; 100_000]);
+            let mut batch = MetaBatch::default();
+            batch.put(MetaFamily::Log, [key], vec![key; 100_000]);
             disk.commit(batch).await.unwrap();
         }
     }

@@ -1,15 +1,22 @@
-//! Other storage nodes, over gRPC.
+//! The gRPC client for other storage nodes.
 
-use super::messages::{BadMessage, id_of, introduction_of, lease_reply_of, lease_request, raft_message, record};
+use super::messages::{
+    InvalidPeerMessage, decode_id, introduction_from_proto, lease_reply_from_proto, lease_request_to_proto,
+    member_to_proto, raft_message_to_proto,
+};
 use crate::cluster::peer::{
-    ConsensusCall, ConsensusMessage, Forwarded, Introduction, Joined, LeaseReply, LeaseRequest, Peer, PeerError, Peers,
+    ConsensusMessage, ForwardOutcome, JoinAccepted, LeaseReply, LeaseRequest, NodeIntroduction, Peer, PeerConnector,
+    PeerError, RaftMessageKind,
 };
 use async_trait::async_trait;
-use common::cluster::{ClusterId, Command, NewMember, NodeId, PeerNode as _};
+use common::cluster::{ClusterCommand, ClusterId, NewMember, NodeId, PeerNode as _};
 use common::contract::WriteError;
 use common::rpc::proto::raft_client::RaftClient;
 use common::rpc::proto::{ForwardRequest, IntroduceRequest};
-use common::rpc::{Credentials, MAX_MESSAGE, MAX_STATE, RemoteNode, Speaking, WhileIdle};
+use common::rpc::{
+    CredentialsInterceptor, IdleKeepalive, MAX_MESSAGE_BYTES, MAX_STATE_MESSAGE_BYTES, NodeCredentials,
+    StorageNodeClient,
+};
 use parking_lot::RwLock;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,44 +24,44 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-type Client = RaftClient<InterceptedService<Channel, Speaking>>;
+type AuthenticatedRaftClient = RaftClient<InterceptedService<Channel, CredentialsInterceptor>>;
 
-/// Connections by address; each is made when it is first needed, and kept.
+/// gRPC connections by address. Each is created on first use and then cached.
 pub struct RemotePeers {
-    credentials: Credentials,
-    /// The same without the cluster: who asks who a node is does not say where it belongs
-    stranger: Credentials,
+    credentials: NodeCredentials,
+    /// The same credentials without the cluster id, for asking a node for its identity.
+    unbound_credentials: NodeCredentials,
     by_addr: RwLock<HashMap<String, Arc<dyn Peer>>>,
 }
 
 impl RemotePeers {
-    /// `credentials` are bound to the cluster once the node has one; `stranger` never are.
-    pub fn new(credentials: Credentials, stranger: Credentials) -> Self {
+    /// `credentials` are bound to the cluster once the node has one; `unbound_credentials` never are.
+    pub fn new(credentials: NodeCredentials, unbound_credentials: NodeCredentials) -> Self {
         Self {
             credentials,
-            stranger,
+            unbound_credentials,
             by_addr: RwLock::default(),
         }
     }
 
-    fn connect(&self, addr: &str) -> Result<Line, PeerError> {
-        let node = RemoteNode::connect(addr, self.credentials.clone(), WhileIdle::Rest);
+    fn connect(&self, addr: &str) -> Result<PeerConnection, PeerError> {
+        let node = StorageNodeClient::connect(addr, self.credentials.clone(), IdleKeepalive::Disabled);
         let node = node.map_err(|error| PeerError::Unreachable(format!("{addr}: {error}")))?;
-        let client = |credentials: &Credentials| {
-            RaftClient::with_interceptor(node.channel(), Speaking(credentials.clone()))
-                .max_decoding_message_size(MAX_MESSAGE)
-                .max_encoding_message_size(MAX_MESSAGE)
+        let client = |credentials: &NodeCredentials| {
+            RaftClient::with_interceptor(node.channel(), CredentialsInterceptor(credentials.clone()))
+                .max_decoding_message_size(MAX_MESSAGE_BYTES)
+                .max_encoding_message_size(MAX_MESSAGE_BYTES)
         };
-        Ok(Line {
+        Ok(PeerConnection {
             client: client(&self.credentials),
-            stranger: client(&self.stranger),
+            unbound_client: client(&self.unbound_credentials),
             node,
         })
     }
 }
 
-impl Peers for RemotePeers {
-    fn at(&self, addr: &str) -> Arc<dyn Peer> {
+impl PeerConnector for RemotePeers {
+    fn peer_at(&self, addr: &str) -> Arc<dyn Peer> {
         if let Some(peer) = self.by_addr.read().get(addr) {
             return peer.clone();
         }
@@ -64,99 +71,127 @@ impl Peers for RemotePeers {
     }
 }
 
-/// One node, or why there is no way to its address.
-struct RemotePeer(Result<Line, PeerError>);
+/// The connection to one node, or the error that prevented creating it.
+struct RemotePeer(Result<PeerConnection, PeerError>);
 
 impl RemotePeer {
-    fn line(&self) -> Result<&Line, PeerError> {
+    fn connection(&self) -> Result<&PeerConnection, PeerError> {
         self.0.as_ref().map_err(PeerError::clone)
     }
 }
 
-struct Line {
-    client: Client,
-    stranger: Client,
-    node: RemoteNode,
+struct PeerConnection {
+    client: AuthenticatedRaftClient,
+    unbound_client: AuthenticatedRaftClient,
+    node: StorageNodeClient,
 }
 
-fn failed(status: Status) -> PeerError {
+fn status_to_peer_error(status: Status) -> PeerError {
     match status.code() {
         Code::FailedPrecondition | Code::InvalidArgument | Code::Unauthenticated | Code::Unimplemented => {
-            PeerError::Refused(status.message().to_owned())
+            PeerError::Rejected(status.message().to_owned())
         }
         _ => PeerError::Unreachable(status.to_string()),
     }
 }
 
-fn uncounted(error: WriteError) -> PeerError {
+fn hint_count_error(error: WriteError) -> PeerError {
     PeerError::Unreachable(error.to_string())
 }
 
-impl From<BadMessage> for PeerError {
-    fn from(error: BadMessage) -> Self {
-        Self::Refused(error.to_string())
+impl From<InvalidPeerMessage> for PeerError {
+    fn from(error: InvalidPeerMessage) -> Self {
+        Self::Rejected(error.to_string())
     }
 }
 
-fn bad_json(error: serde_json::Error) -> PeerError {
-    PeerError::Refused(format!("invalid message: {error}"))
+fn invalid_json_error(error: serde_json::Error) -> PeerError {
+    PeerError::Rejected(format!("invalid message: {error}"))
 }
 
 #[async_trait]
 impl Peer for RemotePeer {
-    async fn introduce(&self) -> Result<Introduction, PeerError> {
-        let answer = self.line()?.stranger.clone().introduce(IntroduceRequest {}).await;
-        Ok(introduction_of(answer.map_err(failed)?.into_inner())?)
+    async fn introduce(&self) -> Result<NodeIntroduction, PeerError> {
+        let response = self
+            .connection()?
+            .unbound_client
+            .clone()
+            .introduce(IntroduceRequest {})
+            .await;
+        Ok(introduction_from_proto(
+            response.map_err(status_to_peer_error)?.into_inner(),
+        )?)
     }
 
     async fn consensus(&self, message: ConsensusMessage) -> Result<Vec<u8>, PeerError> {
-        let (call, message) = (message.call, raft_message(message));
-        let mut client = self.line()?.client.clone();
-        let answer = match call {
-            ConsensusCall::Append => client.append_entries(message).await,
-            ConsensusCall::Vote => client.vote(message).await,
-            ConsensusCall::Snapshot => client.install_snapshot(message).await,
-            ConsensusCall::TakeOver => client.take_over(message).await,
-            // The answer has the whole state, with all days in a bucket.
-            ConsensusCall::Recall => client.max_decoding_message_size(MAX_STATE).recall(message).await,
+        let (call, message) = (message.kind, raft_message_to_proto(message));
+        let mut client = self.connection()?.client.clone();
+        let response = match call {
+            RaftMessageKind::Append => client.append_entries(message).await,
+            RaftMessageKind::Vote => client.vote(message).await,
+            RaftMessageKind::Snapshot => client.install_snapshot(message).await,
+            RaftMessageKind::TransferLeadership => client.take_over(message).await,
+            // The response contains the whole cluster state, including all cold partitions.
+            RaftMessageKind::FetchState => {
+                client
+                    .max_decoding_message_size(MAX_STATE_MESSAGE_BYTES)
+                    .recall(message)
+                    .await
+            }
         };
-        Ok(answer.map_err(failed)?.into_inner().body.into())
+        Ok(response.map_err(status_to_peer_error)?.into_inner().body.into())
     }
 
     async fn lease(&self, request: LeaseRequest) -> Result<LeaseReply, PeerError> {
-        let answer = self.line()?.client.clone().lease(lease_request(request)).await;
-        Ok(lease_reply_of(answer.map_err(failed)?.get_ref()))
+        let response = self
+            .connection()?
+            .client
+            .clone()
+            .lease(lease_request_to_proto(request))
+            .await;
+        Ok(lease_reply_from_proto(
+            response.map_err(status_to_peer_error)?.get_ref(),
+        ))
     }
 
-    async fn forward(&self, command: Command) -> Result<Forwarded, PeerError> {
-        let command = serde_json::to_vec(&command).map_err(bad_json)?.into();
-        let answer = self.line()?.client.clone().forward(ForwardRequest { command }).await;
-        let answer = answer.map_err(failed)?.into_inner();
-        match answer.reply.is_empty() {
-            true => Ok(Forwarded::NotLeader(
-                Some(answer.leader_addr).filter(|addr| !addr.is_empty()),
+    async fn forward(&self, command: ClusterCommand) -> Result<ForwardOutcome, PeerError> {
+        let command = serde_json::to_vec(&command).map_err(invalid_json_error)?.into();
+        let response = self
+            .connection()?
+            .client
+            .clone()
+            .forward(ForwardRequest { command })
+            .await;
+        let response = response.map_err(status_to_peer_error)?.into_inner();
+        match response.reply.is_empty() {
+            true => Ok(ForwardOutcome::NotLeader(
+                Some(response.leader_addr).filter(|addr| !addr.is_empty()),
             )),
-            false => serde_json::from_slice(&answer.reply)
-                .map(Forwarded::Done)
-                .map_err(bad_json),
+            false => serde_json::from_slice(&response.reply)
+                .map(ForwardOutcome::Done)
+                .map_err(invalid_json_error),
         }
     }
 
-    async fn join(&self, member: NewMember) -> Result<Joined, PeerError> {
-        let answer = self.line()?.client.clone().join(record(member)).await;
-        let answer = answer.map_err(failed)?.into_inner();
-        Ok(Joined {
-            cluster: ClusterId(id_of(&answer.cluster)?),
+    async fn join(&self, member: NewMember) -> Result<JoinAccepted, PeerError> {
+        let response = self.connection()?.client.clone().join(member_to_proto(member)).await;
+        let response = response.map_err(status_to_peer_error)?.into_inner();
+        Ok(JoinAccepted {
+            cluster: ClusterId(decode_id(&response.cluster)?),
         })
     }
 
     async fn hints_for(&self, target: NodeId) -> Result<u64, PeerError> {
-        let count = self.line()?.node.hints_for(target).await;
-        count.map(|count| count.hints).map_err(uncounted)
+        let count = self.connection()?.node.hints_for(target).await;
+        count.map(|count| count.hints).map_err(hint_count_error)
     }
 
     async fn confirm_no_hints(&self, target: NodeId, generation: u64, version: u64) -> Result<bool, PeerError> {
-        let confirmed = self.line()?.node.confirm_no_hints(target, generation, version).await;
-        confirmed.map_err(uncounted)
+        let confirmed = self
+            .connection()?
+            .node
+            .confirm_no_hints(target, generation, version)
+            .await;
+        confirmed.map_err(hint_count_error)
     }
 }

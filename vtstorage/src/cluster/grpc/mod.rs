@@ -1,4 +1,4 @@
-//! What storage nodes say to each other to be a cluster, over gRPC: the client and the service of `vt.v1.Raft`.
+//! The gRPC transport for membership traffic between storage nodes: client and server of `vt.v1.Raft`.
 
 mod client;
 mod messages;

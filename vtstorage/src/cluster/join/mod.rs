@@ -1,276 +1,287 @@
-//! How a node comes into a cluster: it asks its peers, joins theirs, or makes one with them.
+//! Cluster discovery. A node probes its peers, then joins their cluster or bootstraps a new one with them.
 
-mod ask;
-mod back;
 mod decide;
 mod mixed_backups;
-mod names;
+mod probe;
+mod readmission;
+mod resolver;
 
-use super::core::Core;
-use super::moved_members::former;
-use super::peer::{Introduction, PeerError};
+use super::core::ClusterCore;
+use super::moved_members::pre_restore_addr;
+use super::peer::{NodeIntroduction, PeerError};
 use super::reconcilers;
-use ask::{Answers, ask_around, ask_at};
-use common::cluster::{ClusterId, Command, Member, NewMember, NodeId, Settings, place};
-use decide::{Step, next_step};
+use common::cluster::{
+    ClusterCommand, ClusterId, ClusterMember, ClusterSettings, NewMember, NodeId, compute_placement,
+};
+use decide::{JoinStep, next_step};
+use probe::{PeerProbeResults, probe_addrs, probe_peers};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-pub(super) use back::stay_member;
 pub(super) use mixed_backups::reject_mixed_backups;
-pub use names::{Names, SystemNames};
+pub(super) use readmission::maintain_membership;
+pub use resolver::{PeerResolver, SystemPeerResolver};
 
-/// Between rounds of asking.
-const ROUND: Duration = Duration::from_millis(300);
-/// How long joining may take.
-const JOINING: Duration = Duration::from_secs(8);
-/// A node that hears of no leader for so long asks its peers to be a member.
-const UNHEARD: Duration = Duration::from_secs(5);
-/// The longest pause between rounds while no peer answers.
-const LONGEST_PAUSE: Duration = Duration::from_secs(30);
-/// The reason to wait is logged when it changes, again after so many rounds, and then each so many.
-const LASTS: u32 = 30;
-const SAY_AGAIN: u32 = 100;
+/// Interval between discovery rounds.
+const DISCOVERY_INTERVAL: Duration = Duration::from_millis(300);
+/// Timeout of a join request.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(8);
+/// A node that has not heard from a leader for this long asks its peers to add it as a member.
+const LEADER_SILENCE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum interval between discovery rounds while no peer responds.
+const MAX_DISCOVERY_INTERVAL: Duration = Duration::from_secs(30);
+/// The reason for waiting is logged when it changes, again after this many rounds, and then every
+/// `REPEAT_WARNING_ROUNDS` rounds.
+const FIRST_WARNING_ROUNDS: u32 = 30;
+const REPEAT_WARNING_ROUNDS: u32 = 100;
 
-/// Where a node looks for others.
+/// Settings for finding the other storage nodes.
 #[derive(Clone)]
-pub struct Search {
-    /// Addresses, or names that may stand for several
+pub struct PeerDiscovery {
+    /// Addresses, or host names that may resolve to several nodes.
     pub peers: Vec<String>,
-    /// So many nodes make a cluster
-    pub expect: usize,
-    pub names: Arc<dyn Names>,
+    /// Number of nodes required to bootstrap a cluster.
+    pub expected_nodes: usize,
+    pub resolver: Arc<dyn PeerResolver>,
 }
 
-/// Returns when the node belongs to a cluster.
+/// Joins or bootstraps a cluster. Returns once the node belongs to one.
 ///
 /// # Errors
-/// When the disk fails.
-pub(super) async fn come_in(core: &Core, search: &Search) -> io::Result<()> {
+/// Fails if the disk fails.
+pub(super) async fn join_or_bootstrap(core: &ClusterCore, discovery: &PeerDiscovery) -> io::Result<()> {
     let mut by_addr: BTreeMap<String, NodeId> = BTreeMap::new();
-    let mut waiting = Waiting::default();
+    let mut wait_logger = JoinWaitLogger::default();
     while core.identity.cluster().is_none() {
-        let asked = ask_around(core, search).await;
-        let answers = &asked.answers;
-        let empty = answers.iter().filter(|(_, answer)| answer.cluster.is_none());
-        by_addr.extend(empty.map(|(addr, answer)| (addr.clone(), answer.member.id)));
-        *core.seen.lock() = by_addr.values().copied().chain([core.id()]).collect();
-        let given: Vec<Introduction> = answers.values().cloned().collect();
-        match next_step(&core.introduction(), &given, search.expect) {
-            Step::Join(cluster) => join(core, cluster, answers, &mut waiting).await?,
-            Step::Found { members, standalone } => found(core, members, standalone).await?,
-            Step::Wait(why) => waiting.say(&format!("{why}{}", asked.who_is_silent())),
+        let probe = probe_peers(core, discovery).await;
+        let responses = &probe.responses;
+        let without_cluster = responses.iter().filter(|(_, response)| response.cluster.is_none());
+        by_addr.extend(without_cluster.map(|(addr, response)| (addr.clone(), response.member.id)));
+        *core.discovered.lock() = by_addr.values().copied().chain([core.id()]).collect();
+        let introductions: Vec<NodeIntroduction> = responses.values().cloned().collect();
+        match next_step(&core.introduction(), &introductions, discovery.expected_nodes) {
+            JoinStep::Join(cluster) => join(core, cluster, responses, &mut wait_logger).await?,
+            JoinStep::Bootstrap { members, standalone } => begin_bootstrap(core, members, standalone).await?,
+            JoinStep::Wait(reason) => wait_logger.log(&format!("{reason}{}", probe.describe_unresponsive())),
         }
         if core.identity.cluster().is_none() {
-            sleep(ROUND).await;
+            sleep(DISCOVERY_INTERVAL).await;
         }
     }
     Ok(())
 }
 
-/// Keeps the log short while nothing changes. Nodes that start together wait for each other for a moment; what lasts longer needs
-/// somebody, and is a warning.
+/// Limits logging while the reason for waiting stays the same. Nodes that start together briefly wait for each other. A
+/// longer wait needs an operator's attention, and is logged as a warning.
 #[derive(Default)]
-struct Waiting {
-    said: String,
+struct JoinWaitLogger {
+    last_reason: String,
     rounds: u32,
 }
 
-impl Waiting {
-    fn say(&mut self, why: &str) {
-        if self.said != why {
-            tracing::info!("waiting for a cluster: {why}");
-            why.clone_into(&mut self.said);
+impl JoinWaitLogger {
+    fn log(&mut self, reason: &str) {
+        if self.last_reason != reason {
+            tracing::info!("waiting for a cluster: {reason}");
+            reason.clone_into(&mut self.last_reason);
             self.rounds = 0;
             return;
         }
         self.rounds = self.rounds.saturating_add(1);
-        if self.rounds == LASTS || self.rounds.is_multiple_of(SAY_AGAIN) {
-            tracing::warn!("still waiting for a cluster: {why}");
+        if self.rounds == FIRST_WARNING_ROUNDS || self.rounds.is_multiple_of(REPEAT_WARNING_ROUNDS) {
+            tracing::warn!("still waiting for a cluster: {reason}");
         }
     }
 }
 
-/// Asks the peers of a cluster, one after the other, to become a member.
+/// Sends a join request to each peer in `cluster` in turn, until one accepts it.
 async fn join(
-    core: &Core,
+    core: &ClusterCore,
     cluster: ClusterId,
-    answers: &BTreeMap<String, Introduction>,
-    waiting: &mut Waiting,
+    responses: &BTreeMap<String, NodeIntroduction>,
+    wait_logger: &mut JoinWaitLogger,
 ) -> io::Result<()> {
-    if core.about.standalone {
-        waiting.say(
+    if core.info.standalone {
+        wait_logger.log(
             "this node contains spans from standalone use, so it can only bootstrap a new cluster. To join an \
              existing cluster, empty its --storageDataPath",
         );
         return Ok(());
     }
-    let mut refusals = Vec::new();
-    for (addr, _) in answers.iter().filter(|(_, answer)| answer.cluster == Some(cluster)) {
-        match timeout(JOINING, core.whereabouts.directly(addr).join(core.as_member())).await {
+    let mut rejections = Vec::new();
+    for (addr, _) in responses
+        .iter()
+        .filter(|(_, response)| response.cluster == Some(cluster))
+    {
+        match timeout(JOIN_TIMEOUT, core.router.direct_peer(addr).join(core.as_member())).await {
             Ok(Ok(joined)) => {
-                core.identity.enter(joined.cluster, None).await?;
+                core.identity.set_cluster(joined.cluster, None).await?;
                 tracing::info!(cluster = %joined.cluster, by = addr, "this node has joined a cluster");
                 return Ok(());
             }
             Ok(Err(error)) => {
-                // Mostly all members say the same.
-                let why = error.to_string();
-                if !refusals.iter().any(|said: &String| said.ends_with(&why)) {
-                    refusals.push(format!("{addr}: {why}"));
+                // All members usually give the same reason, so list it only once.
+                let reason = error.to_string();
+                if !rejections.iter().any(|rejection: &String| rejection.ends_with(&reason)) {
+                    rejections.push(format!("{addr}: {reason}"));
                 }
             }
-            Err(_) => refusals.push(format!("{addr} is unreachable")),
+            Err(_) => rejections.push(format!("{addr} is unreachable")),
         }
     }
-    waiting.say(&refusals.join("; "));
+    wait_logger.log(&rejections.join("; "));
     Ok(())
 }
 
-/// Makes the cluster. That this node does so is durable before anybody is told.
-async fn found(core: &Core, members: Vec<NewMember>, standalone: Option<NodeId>) -> io::Result<()> {
+/// Starts bootstrapping a cluster. The decision is persisted before any other node learns of it.
+async fn begin_bootstrap(core: &ClusterCore, members: Vec<NewMember>, standalone: Option<NodeId>) -> io::Result<()> {
     debug_assert!(
         standalone.is_none_or(|node| node == core.id()),
         "only that node makes the cluster"
     );
-    let cluster = ClusterId(super::identity::random()?);
-    core.identity.enter(cluster, Some(members)).await?;
+    let cluster = ClusterId(super::identity::random_u128()?);
+    core.identity.set_cluster(cluster, Some(members)).await?;
     tracing::info!(%cluster, "this node is bootstrapping a new cluster with its peers");
     Ok(())
 }
 
-/// Finishes what [`found`] began, also after a crash in between: the state is there when it returns. Most of the voters agree
-/// on it from the beginning, so that this node may end as soon as others serve.
+/// Completes what [`begin_bootstrap`] started, even after a crash in between. The cluster state exists when this
+/// returns. It is committed by a quorum from the start, so this node may stop as soon as other nodes serve.
 ///
 /// # Errors
-/// When the consensus has ended.
-pub(super) async fn finish_founding(core: &Core) -> Result<(), PeerError> {
-    let (Some(cluster), Some(members)) = (core.identity.cluster(), core.identity.founding()) else {
+/// Fails if Raft has stopped.
+pub(super) async fn finish_bootstrap(core: &ClusterCore) -> Result<(), PeerError> {
+    let (Some(cluster), Some(members)) = (core.identity.cluster(), core.identity.bootstrap_members()) else {
         return Ok(());
     };
-    let refused = |error: &dyn std::fmt::Display| PeerError::Refused(error.to_string());
+    let rejected = |error: &dyn std::fmt::Display| PeerError::Rejected(error.to_string());
     core.consensus
-        .initialise(first_voters(core, &members))
+        .initialize(initial_voter_addrs(core, &members))
         .await
-        .map_err(|e| refused(&e))?;
+        .map_err(|e| rejected(&e))?;
     while core.state().is_none() {
-        let command = init(core, cluster, members.clone());
+        let command = init_command(core, cluster, members.clone());
         if let Err(error) = core.proposer.propose(command).await
             && core.state().is_none()
         {
             tracing::info!(%error, "the cluster is not bootstrapped yet");
             let view = core.consensus.view();
-            view.ended.map_or(Ok(()), |ended| Err(refused(&ended)))?;
+            view.ended.map_or(Ok(()), |reason| Err(rejected(&reason)))?;
         }
     }
     Ok(())
 }
 
-/// With the addresses by which they are reached. The others can vote as soon as they have joined.
-fn first_voters(core: &Core, members: &[NewMember]) -> BTreeMap<NodeId, String> {
-    let voters = reconcilers::first_voters(core.id(), members);
+/// Returns the initial voters with their addresses. The other nodes can vote as soon as they have joined.
+fn initial_voter_addrs(core: &ClusterCore, members: &[NewMember]) -> BTreeMap<NodeId, String> {
+    let voters = reconcilers::initial_voters(core.id(), members);
     let others = members.iter().filter(|member| voters.contains(&member.id));
     let others = others.map(|member| (member.id, member.addr.clone()));
-    others.chain([(core.id(), core.about.addr.clone())]).collect()
+    others.chain([(core.id(), core.info.addr.clone())]).collect()
 }
 
-fn init(core: &Core, cluster: ClusterId, members: Vec<NewMember>) -> Command {
-    let settings: Settings = core.about.settings.clone();
-    let placed: Vec<Member> = members.iter().cloned().map(Member::from).collect();
-    let owners = place(&Vec::new(), &placed, &settings);
-    Command::Init {
+fn init_command(core: &ClusterCore, cluster: ClusterId, members: Vec<NewMember>) -> ClusterCommand {
+    let settings: ClusterSettings = core.info.settings.clone();
+    let candidates: Vec<ClusterMember> = members.iter().cloned().map(ClusterMember::from).collect();
+    let owners = compute_placement(&Vec::new(), &candidates, &settings);
+    ClusterCommand::Init {
         cluster,
         settings,
         members,
         owners,
-        standalone: core.about.standalone.then(|| core.id()),
+        standalone: core.info.standalone.then(|| core.id()),
         last_day: core.store.last_day(),
     }
 }
 
-/// Members of this node's cluster that do not answer where the state has them are called where they did.
-fn find_members(core: &Core, asked: &Answers) {
-    let own = core.introduction();
-    let Some(state) = core.state().filter(|_| own.cluster.is_some()) else {
+/// Redirects requests for members that do not respond at their address in the cluster state to the address at which
+/// they did respond.
+fn locate_moved_members(core: &ClusterCore, probe: &PeerProbeResults) {
+    let own_introduction = core.introduction();
+    let Some(state) = core.state().filter(|_| own_introduction.cluster.is_some()) else {
         return;
     };
-    let is_there = |member: &Member| {
-        let there = asked.answers.get(&member.addr);
-        there.is_some_and(|answer| answer.member.id == member.id)
+    let is_at_known_addr = |member: &ClusterMember| {
+        let known_addr_response = probe.responses.get(&member.addr);
+        known_addr_response.is_some_and(|response| response.member.id == member.id)
     };
-    let answers = asked
-        .answers
+    let responses = probe
+        .responses
         .iter()
-        .filter(|(_, answer)| own.shares_cluster_with(answer));
-    for (addr, answer) in answers {
-        // A name stays right when the address behind it changes: nobody is called by another one without need.
-        let member = state.member(answer.member.id).filter(|member| !is_there(member));
+        .filter(|(_, response)| own_introduction.shares_cluster_with(response));
+    for (addr, response) in responses {
+        // A host name stays valid when its IP address changes, so redirect a member only if necessary.
+        let member = state
+            .member(response.member.id)
+            .filter(|member| !is_at_known_addr(member));
         if let Some(member) = member.filter(|member| member.id != core.id()) {
-            core.whereabouts.found(member, addr);
+            core.router.add_redirect(member, addr);
         }
     }
 }
 
-/// After a restore the state has the members' addresses of before, where those of the old cluster may still run. Looks for
-/// the members among the peers, or, without any, where they were, until all have told the cluster where they are.
-pub(super) async fn find_restored(core: &Core, search: &Search) {
-    let mut waiting = Waiting::default();
+/// Locates the members of a restored cluster. After a restore, the state has the members' former addresses, where the
+/// old cluster may still be running. Probes the configured peers, or the former addresses if there are none, until all
+/// members have reported their new addresses.
+pub(super) async fn find_restored_members(core: &ClusterCore, discovery: &PeerDiscovery) {
+    let mut wait_logger = JoinWaitLogger::default();
     while let Some(state) = core.state() {
         let members = state.members.values();
-        let moved: Vec<(&Member, &str)> = members.filter_map(|m| Some((m, former(&m.addr)?))).collect();
+        let moved: Vec<(&ClusterMember, &str)> =
+            members.filter_map(|m| Some((m, pre_restore_addr(&m.addr)?))).collect();
         if moved.is_empty() {
             return;
         }
-        let asked = if search.peers.is_empty() {
-            let before = moved.iter().map(|(_, addr)| ((*addr).to_owned(), (*addr).to_owned()));
-            ask_at(core, before.collect()).await
+        let probe = if discovery.peers.is_empty() {
+            let former_addrs = moved.iter().map(|(_, addr)| ((*addr).to_owned(), (*addr).to_owned()));
+            probe_addrs(core, former_addrs.collect()).await
         } else {
-            ask_around(core, search).await
+            probe_peers(core, discovery).await
         };
-        find_members(core, &asked);
+        locate_moved_members(core, &probe);
         if *core.is_member.borrow() == Some(true) {
-            // There is a leader. Who is still missing may be away for long.
-            sleep(UNHEARD).await;
+            // There is a leader. Members that are still missing may be down for a long time.
+            sleep(LEADER_SILENCE_TIMEOUT).await;
             continue;
         }
-        let is_lost = |member: &Member| member.id != core.id() && !core.whereabouts.is_known(&member.addr);
+        let is_lost = |member: &ClusterMember| member.id != core.id() && !core.router.is_routable(&member.addr);
         let lost = moved.iter().filter(|(member, _)| is_lost(member));
         let lost: Vec<String> = lost.map(|(m, addr)| format!("{} (was {addr})", m.id)).collect();
         if !lost.is_empty() {
-            waiting.say(&format!(
+            wait_logger.log(&format!(
                 "the other nodes of the backup have not been found yet: {}{}. Start each node from its own snapshot, \
                  with the current addresses of all nodes in --cluster.peers",
                 lost.join(", "),
-                asked.who_is_silent()
+                probe.describe_unresponsive()
             ));
         }
-        sleep(ROUND).await;
+        sleep(DISCOVERY_INTERVAL).await;
     }
 }
 
-/// Compares the cluster of a node that has one with its peers', until one of them has told its own. Gives the peer that
-/// belongs to another one.
-pub(super) async fn foreign_peer(core: &Core, search: &Search) -> Option<(String, ClusterId)> {
-    let own = core.identity.cluster()?;
-    let mut pause = ROUND;
+/// Checks the cluster id of this node against those of its peers, retrying until at least one peer reports its own.
+/// Returns the address and cluster id of a peer that belongs to a different cluster.
+pub(super) async fn find_foreign_peer(core: &ClusterCore, discovery: &PeerDiscovery) -> Option<(String, ClusterId)> {
+    let own_cluster = core.identity.cluster()?;
+    let mut pause = DISCOVERY_INTERVAL;
     loop {
-        let mut others = ask_around(core, search).await.answers;
-        others.retain(|_, answer| answer.member.id != core.id());
+        let mut others = probe_peers(core, discovery).await.responses;
+        others.retain(|_, response| response.member.id != core.id());
         if core.identity.restored_from().is_some() {
-            // `reject_mixed_backups` decides between restored nodes.
-            others.retain(|_, answer| answer.restored_from.is_none() || answer.cluster == Some(own));
+            // `reject_mixed_backups` handles conflicts between restored nodes.
+            others.retain(|_, response| response.restored_from.is_none() || response.cluster == Some(own_cluster));
         }
         let clusters: Vec<_> = others
             .into_iter()
-            .filter_map(|(addr, answer)| Some((addr, answer.cluster?)))
+            .filter_map(|(addr, response)| Some((addr, response.cluster?)))
             .collect();
         if !clusters.is_empty() {
-            return clusters.into_iter().find(|(_, cluster)| *cluster != own);
+            return clusters.into_iter().find(|(_, cluster)| *cluster != own_cluster);
         }
         sleep(pause).await;
-        pause = (pause * 2).min(LONGEST_PAUSE);
+        pause = (pause * 2).min(MAX_DISCOVERY_INTERVAL);
     }
 }

@@ -1,24 +1,27 @@
-//! One storage node's membership: started, and asked. `marks` has what concerns marks and hints, `stop` how it takes its leave.
+//! The public handle to a storage node's cluster membership: startup and status. The submodule `stale_markers` handles
+//! stale markers and hints, and `stop` handles graceful shutdown.
 
-mod marks;
+mod stale_markers;
 mod stop;
 
 use super::boot_instant::BootInstant;
-use super::core::{About, CATCH_UP, Core, LocalStore, MoveConfig};
+use super::core::{APPLY_TIMEOUT, ClusterCore, LocalNodeInfo, LocalStore, RebalanceConfig};
 use super::disk::{self, MetaDisk};
 use super::forced_recovery;
-use super::identity::Identity;
-use super::join::{self, Search};
-use super::moved_members::Whereabouts;
-use super::peer::{Introduction, Peer, Peers};
-use super::propose::{Done, ProposeError, Proposer};
-use super::raft::{Consensus, ConsensusConfig, ConsensusView};
-use super::reach::reached;
-use super::recall::{look_again, recall};
+use super::identity::IdentityStore;
+use super::join::{self, PeerDiscovery};
+use super::log_positions::{self, LogPositionTracker};
+use super::member_probe::reachable_members;
+use super::moved_members::PeerRouter;
+use super::peer::{NodeIntroduction, Peer, PeerConnector};
+use super::propose::{CommandProposer, ProposeError, ProposeOutcome};
+use super::raft::{ConsensusConfig, ConsensusView, RaftConsensus};
 use super::reconcilers;
-use super::reunion;
-use super::witnesses::{self, Witnesses};
-use common::cluster::{ClusterId, ClusterState, Command, Copies, Duty, NodeId, copies};
+use super::rejoin;
+use super::rollback_detection::{check_for_rollback, retry_rollback_check};
+use common::cluster::{
+    ClusterCommand, ClusterId, ClusterState, NodeId, RemoteWriteLease, ReplicationStatus, replication_status,
+};
 use common::contract::WriteError;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
@@ -29,101 +32,101 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-/// How long an order waits for a new leader to say who lives: the time in which all nodes report to it.
-const FIRST_REPORTS: Duration = Duration::from_secs(3);
+/// How long an admin request waits for a new leader to list the live nodes. All nodes report to it within this time.
+const LIVE_NODES_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// So many changes of the cluster others may know of that this node has not heard of, or has forgotten.
-const MOST_AHEAD: u64 = 1 << 30;
+/// Maximum plausible number of state versions that other components know of and this node has not seen, or has lost.
+const MAX_VERSION_GAP: u64 = 1 << 30;
 
-/// All that a node needs to be a member.
-pub struct Membership {
-    pub about: About,
-    pub search: Search,
+/// The configuration and dependencies that a node needs to become a member.
+pub struct ClusterNodeParams {
+    pub info: LocalNodeInfo,
+    pub discovery: PeerDiscovery,
     pub consensus: ConsensusConfig,
-    /// What this node does about moves while it is the leader
-    pub moves: MoveConfig,
+    /// Rebalancing settings, which apply while this node is the leader.
+    pub rebalancing: RebalanceConfig,
     pub disk: Arc<dyn MetaDisk>,
-    pub peers: Arc<dyn Peers>,
+    pub peers: Arc<dyn PeerConnector>,
     pub store: Arc<dyn LocalStore>,
 }
 
-/// A storage node in its cluster, or on its way into one.
+/// A storage node that is a member of a cluster, or is joining one.
 pub struct ClusterNode {
-    core: Arc<Core>,
+    core: Arc<ClusterCore>,
     tasks: Mutex<JoinSet<()>>,
 }
 
 impl ClusterNode {
-    /// Starts with what is on the disk, and then comes into a cluster by itself. Its answers to others ([`Self::peer`]) must
-    /// be reachable from then on.
+    /// Starts the node from its metadata on disk. It then joins or bootstraps a cluster in the background. From then
+    /// on, other nodes must be able to reach [`Self::peer`].
     ///
     /// # Errors
-    /// When the disk fails.
-    pub async fn start(membership: Membership) -> io::Result<Self> {
-        let is_anew = forced_recovery::carry_out(&membership.disk, &*membership.peers).await?;
-        let (about, store) = (&membership.about, &*membership.store);
-        let asked = recall(&membership.disk, &*membership.peers, &membership.search, about, store).await?;
-        let kept = |disk: Arc<dyn MetaDisk>| Ok((reunion::brought(&*disk)?, Witnesses::on(&*disk)?));
-        let (brings, witnesses) = disk::reading(membership.disk.clone(), kept).await?;
-        let identity = Arc::new(Identity::open(membership.disk.clone()).await?);
-        let whereabouts = Arc::new(Whereabouts::new(membership.peers));
-        let peers: Arc<dyn Peers> = whereabouts.clone();
-        let consensus =
-            Consensus::start(identity.clone(), membership.disk, peers.clone(), membership.consensus).await?;
-        whereabouts.follow(consensus.states());
-        let proposer = Proposer {
-            own: identity.node(),
+    /// Fails if the disk fails.
+    pub async fn start(params: ClusterNodeParams) -> io::Result<Self> {
+        let switched_raft_group = forced_recovery::apply_pending_switch(&params.disk, &*params.peers).await?;
+        let (info, store) = (&params.info, &*params.store);
+        let rollback_check = check_for_rollback(&params.disk, &*params.peers, &params.discovery, info, store).await?;
+        let load_records =
+            |disk: Arc<dyn MetaDisk>| Ok((rejoin::load_pending_branch(&*disk)?, LogPositionTracker::load(&*disk)?));
+        let (pending_branch, log_positions) = disk::read_blocking(params.disk.clone(), load_records).await?;
+        let identity = Arc::new(IdentityStore::open(params.disk.clone()).await?);
+        let router = Arc::new(PeerRouter::new(params.peers));
+        let peers: Arc<dyn PeerConnector> = router.clone();
+        let consensus = RaftConsensus::start(identity.clone(), params.disk, peers.clone(), params.consensus).await?;
+        router.set_state_receiver(consensus.states());
+        let proposer = CommandProposer {
+            own_id: identity.node(),
             consensus: consensus.clone(),
             peers: peers.clone(),
             barriers: Default::default(),
         };
-        let core = Arc::new(Core {
-            about: membership.about,
+        let core = Arc::new(ClusterCore {
+            info: params.info,
             restarted: identity.cluster().is_some(),
-            is_anew,
-            rival: Default::default(),
-            strayed: Default::default(),
-            brings: Mutex::new(brings.map(Arc::new)),
+            switched_raft_group,
+            split_brain_peer: Default::default(),
+            rejoining_peer: Default::default(),
+            pending_branch: Mutex::new(pending_branch.map(Arc::new)),
             started: BootInstant::now(),
-            seen: Mutex::new(BTreeSet::from([identity.node()])),
+            discovered: Mutex::new(BTreeSet::from([identity.node()])),
             identity,
             consensus,
             proposer,
             peers,
-            whereabouts,
-            store: membership.store,
+            router,
+            store: params.store,
             lease: Default::default(),
             grantor: Default::default(),
-            live: Default::default(),
+            live_nodes: Default::default(),
             departed: Default::default(),
-            summoned: watch::Sender::new(None),
-            last_called: Default::default(),
-            witnesses,
-            named: Default::default(),
+            successor_group: watch::Sender::new(None),
+            last_raft_message_at: Default::default(),
+            log_positions,
+            max_client_version: Default::default(),
             hints: Default::default(),
-            moves: membership.moves,
+            rebalancing: params.rebalancing,
             is_member: watch::Sender::new(None),
-            fatal: watch::Sender::new(None),
+            fatal_error: watch::Sender::new(None),
         });
         let node = Self {
             core: core.clone(),
             tasks: Mutex::default(),
         };
         let mut tasks = JoinSet::new();
-        tasks.spawn(come_in(core.clone(), membership.search));
+        tasks.spawn(run_discovery(core.clone(), params.discovery));
         tasks.spawn(watch_consensus(core.clone()));
-        tasks.spawn(look_again(core.clone(), asked));
-        tasks.spawn(witnesses::write_down(core.clone()));
-        tasks.spawn(forced_recovery::follow_when_summoned(core.clone()));
-        tasks.spawn(reunion::watch_others(core.clone()));
-        tasks.spawn(reunion::hand_over_part(core.clone()));
+        tasks.spawn(retry_rollback_check(core.clone(), rollback_check));
+        tasks.spawn(log_positions::persist_periodically(core.clone()));
+        tasks.spawn(forced_recovery::join_successor_group(core.clone()));
+        tasks.spawn(rejoin::watch_for_split_brain(core.clone()));
+        tasks.spawn(rejoin::submit_pending_branch(core.clone()));
         tasks.spawn(reconcilers::catch_up(core.clone()));
         tasks.spawn(reconcilers::renew_lease(core.clone()));
-        tasks.spawn(reconcilers::report(core.clone()));
+        tasks.spawn(reconcilers::report_changes(core.clone()));
         tasks.spawn(reconcilers::watch_departures(core.clone()));
         tasks.spawn(reconcilers::watch_own_departure(core.clone()));
-        tasks.spawn(reconcilers::stay_leader(core.clone()));
-        tasks.spawn(reconcilers::lead(core));
+        tasks.spawn(reconcilers::run_leader_heartbeats(core.clone()));
+        tasks.spawn(reconcilers::run_leader_tasks(core));
         *node.tasks.lock() = tasks;
         Ok(node)
     }
@@ -132,272 +135,287 @@ impl ClusterNode {
         self.core.id()
     }
 
-    /// `None` until the node has come into a cluster.
+    /// Returns the cluster id, or `None` until the node has joined a cluster.
     pub fn cluster(&self) -> Option<ClusterId> {
         self.core.identity.cluster()
     }
 
-    /// Who the node is, for others.
-    pub fn introduction(&self) -> Introduction {
+    /// Returns the introduction that this node gives to other nodes.
+    pub fn introduction(&self) -> NodeIntroduction {
         self.core.introduction()
     }
 
-    /// What this node answers to other storage nodes.
+    /// Returns the handler for requests from other storage nodes.
     pub fn peer(&self) -> Arc<dyn Peer> {
         self.core.clone()
     }
 
-    /// The state as it is applied here.
+    /// Returns the locally applied cluster state.
     pub fn state(&self) -> Option<Arc<ClusterState>> {
         self.core.state()
     }
 
-    /// The state, and each new one once it is applied and durable here.
+    /// Subscribes to the cluster state. Each new state is published once it is applied and durable locally.
     pub fn states(&self) -> watch::Receiver<Option<Arc<ClusterState>>> {
         self.core.consensus.states()
     }
 
-    /// Waits until a state of this version or a later one is applied here, for a bounded time. Whether it is.
-    pub async fn wait_version(&self, version: u64, at_most: Duration) -> bool {
-        self.core.wait_version(version, at_most).await
+    /// Waits up to `max_wait` until `version` or a later state is applied locally. Returns false on timeout.
+    pub async fn wait_for_version(&self, version: u64, max_wait: Duration) -> bool {
+        self.core.wait_for_version(version, max_wait).await
     }
 
-    /// What this node knows of the consensus.
+    /// Returns this node's view of the Raft group.
     pub fn consensus(&self) -> ConsensusView {
         self.core.consensus.view()
     }
 
-    /// Waits until what [`Self::consensus`] tells satisfies a condition.
+    /// Waits until [`Self::consensus`] satisfies a condition.
     ///
     /// # Errors
-    /// When the consensus has ended.
-    pub async fn wait_consensus(
+    /// Fails if Raft has stopped.
+    pub async fn wait_for_consensus(
         &self,
         is_met: impl FnMut(&ConsensusView) -> bool,
     ) -> Result<ConsensusView, super::ConsensusError> {
         self.core.consensus.wait(is_met).await
     }
 
-    /// Has a command carried out, wherever the leader is.
+    /// Proposes a command, forwarding it to the leader if necessary.
     ///
     /// # Errors
-    /// When it is refused, or not known to be carried out within some seconds.
-    pub async fn propose(&self, command: Command) -> Result<Done, ProposeError> {
+    /// Fails if the command is rejected, or is not known to be applied within a few seconds.
+    pub async fn propose(&self, command: ClusterCommand) -> Result<ProposeOutcome, ProposeError> {
         self.core.proposer.propose(command).await
     }
 
-    /// Whether the cluster knows this node, with this data, and without a mark.
-    pub fn unmarked(&self) -> bool {
-        self.core.unmarked()
+    /// True if the cluster state lists this node with its current disk, and not as stale.
+    pub fn is_up_to_date_member(&self) -> bool {
+        self.core.is_up_to_date_member()
     }
 
-    /// The state as it is when this is called, or a later one: with all that was carried out before.
+    /// Linearizable read: returns a state that includes every command committed before the call.
     ///
     /// # Errors
-    /// When there is no leader, or this node is behind for long.
+    /// Fails if there is no leader, or if this node does not catch up in time.
     pub async fn newest_state(&self) -> Result<Arc<ClusterState>, ProposeError> {
         self.core.newest_state().await
     }
 
-    /// Has a process take a duty, if the beat is the last one. The duty as it is then.
+    /// Assigns the remote write lease to a process if the request has the latest heartbeat number. Returns the
+    /// resulting lease.
     ///
     /// # Errors
-    /// [`WriteError::Unavailable`] when it is not known what came of it.
-    pub async fn take_duty(&self, duty: Duty) -> Result<Duty, WriteError> {
+    /// [`WriteError::Unavailable`] if the outcome is unknown.
+    pub async fn acquire_remote_write_lease(&self, lease: RemoteWriteLease) -> Result<RemoteWriteLease, WriteError> {
         let unavailable = |error: ProposeError| WriteError::Unavailable(error.to_string());
-        let done = self.propose(Command::TakeDuty(duty)).await.map_err(unavailable)?;
-        let state = match self.wait_version(done.applied.version, CATCH_UP).await {
+        let result = self
+            .propose(ClusterCommand::AcquireRemoteWriteLease(lease))
+            .await
+            .map_err(unavailable)?;
+        let state = match self.wait_for_version(result.applied.version, APPLY_TIMEOUT).await {
             true => self.state(),
             false => None,
         };
         let behind = || WriteError::Unavailable("this node has not caught up with the cluster state".to_owned());
-        state.map(|state| state.duty).ok_or_else(behind)
+        state.map(|state| state.remote_write_lease).ok_or_else(behind)
     }
 
-    /// Whether what this node answers is complete: it has no mark, and holds a read lease.
+    /// True if this node's query results are complete: it is not stale and holds a read lease.
     pub fn in_sync(&self) -> bool {
-        self.core.unmarked() && self.core.lease.held()
+        self.core.is_up_to_date_member() && self.core.lease.is_held()
     }
 
-    /// As [`Self::in_sync`]; a node without a mark waits for a lease, for a bounded time: after the leader has died, there
-    /// may be none for a moment.
-    pub async fn wait_in_sync(&self, at_most: Duration) -> bool {
-        self.in_sync() || (self.core.unmarked() && self.core.lease.wait(at_most).await && self.in_sync())
+    /// Like [`Self::in_sync`], but a node that is not stale waits up to `max_wait` for a lease. After the leader has
+    /// died, it may briefly have none.
+    pub async fn wait_in_sync(&self, max_wait: Duration) -> bool {
+        self.in_sync() || (self.core.is_up_to_date_member() && self.core.lease.wait(max_wait).await && self.in_sync())
     }
 
-    /// What is left of the read lease.
-    pub fn lease(&self) -> Option<Duration> {
+    /// Returns the remaining duration of the read lease.
+    pub fn lease_remaining(&self) -> Option<Duration> {
         self.core.lease.remaining()
     }
 
-    /// The nodes that the leader has heard of lately; none while there is no leader.
-    pub fn live(&self) -> Vec<NodeId> {
-        self.core.live.nodes()
+    /// Returns the nodes that the leader has recently heard from. Empty while there is no leader.
+    pub fn live_nodes(&self) -> Vec<NodeId> {
+        self.core.live_nodes.nodes()
     }
 
-    /// As [`Self::live`]; where the leader has named none lately, waits for an election, and then for the new leader to say so.
+    /// Like [`Self::live_nodes`], but if the leader has not listed any recently, waits for an election and then for the
+    /// new leader's list.
     ///
     /// # Errors
-    /// When nobody leads, with the reason.
-    pub async fn wait_live(&self) -> Result<Vec<NodeId>, ProposeError> {
-        if self.live().is_empty() {
+    /// Fails, with the reason, if there is no leader.
+    pub async fn wait_for_live_nodes(&self) -> Result<Vec<NodeId>, ProposeError> {
+        if self.live_nodes().is_empty() {
             self.newest_state().await?;
         }
-        Ok(self.core.live.wait_nodes(FIRST_REPORTS).await)
+        Ok(self.core.live_nodes.wait_for_nodes(LIVE_NODES_TIMEOUT).await)
     }
 
-    /// How the copies of all spans stand, as far as this node knows. `None` while nobody can say: there is no majority, this node
-    /// is behind, or the cluster has split.
-    pub fn copies(&self) -> Option<Copies> {
-        let is_one = self.has_majority() && self.rival().is_none();
-        let reports = self.core.live.reports().filter(|_| is_one)?;
-        Some(copies(&*self.state()?, &reports))
+    /// Returns the replication status of all spans as far as this node knows it. `None` while it is unknown: there is
+    /// no quorum, this node is behind, or there is a split brain.
+    pub fn replication_status(&self) -> Option<ReplicationStatus> {
+        let is_connected = self.has_quorum() && self.split_brain_peer().is_none();
+        let reports = self.core.live_nodes.reports().filter(|_| is_connected)?;
+        Some(replication_status(&*self.state()?, &reports))
     }
 
-    /// As [`Self::copies`], of the state as it is now, and with only those nodes that answer this one now: a node that came
-    /// back without its disk a moment ago counts as missing, though the leader does not know of it yet.
-    pub async fn confirmed_copies(&self) -> Option<Copies> {
+    /// Like [`Self::replication_status`], but uses the newest state and counts only nodes that respond to this node
+    /// now. A node that has just returned with an empty disk counts as missing, even if the leader does not know yet.
+    pub async fn verified_replication_status(&self) -> Option<ReplicationStatus> {
         let state = self.newest_state().await.ok()?;
-        let reached = reached(&self.core, &state).await;
-        let mut reports = self.core.live.reports().filter(|_| self.rival().is_none())?;
-        reports.retain(|node, _| reached.contains(node));
-        Some(copies(&state, &reports))
+        let reachable = reachable_members(&self.core, &state).await;
+        let mut reports = self
+            .core
+            .live_nodes
+            .reports()
+            .filter(|_| self.split_brain_peer().is_none())?;
+        reports.retain(|node, _| reachable.contains(node));
+        Some(replication_status(&state, &reports))
     }
 
-    /// Whether there was a majority of voters, and a leader that has it, a moment ago.
-    pub fn has_majority(&self) -> bool {
-        self.core.has_majority()
+    /// True if a leader with a quorum was known to exist a moment ago.
+    pub fn has_quorum(&self) -> bool {
+        self.core.has_quorum()
     }
 
-    /// How long ago this node last knew of a majority: until then what it says of others was right.
-    pub fn since_majority(&self) -> Option<Duration> {
-        self.core.live.last_majority().map(|at| at.elapsed())
+    /// Returns the time since this node last knew of a quorum. Its information about other nodes was accurate until
+    /// then.
+    pub fn time_since_quorum(&self) -> Option<Duration> {
+        self.core.live_nodes.last_quorum_at().map(|at| at.elapsed())
     }
 
-    /// The address of another node that has begun the consensus anew as well, so that the cluster has split.
-    pub fn rival(&self) -> Option<String> {
-        self.core.rival.addr()
+    /// Returns the address of another node that has also performed a forced recovery, which caused a split brain.
+    pub fn split_brain_peer(&self) -> Option<String> {
+        self.core.split_brain_peer.addr()
     }
 
-    /// The address of a node that had begun the consensus anew though this one and others went on. It comes back by itself.
-    pub fn strayed(&self) -> Option<String> {
-        self.core.strayed.addr()
+    /// Returns the address of a node that was force-recovered although this node and others kept running. It rejoins
+    /// automatically.
+    pub fn rejoining_peer(&self) -> Option<String> {
+        self.core.rejoining_peer.addr()
     }
 
-    /// Whether this node has spans that it took while it went on without the others, and that the cluster does not know of yet.
-    pub fn brings_spans(&self) -> bool {
-        self.core.brings().is_some()
+    /// True if this node has spans from a split brain that the cluster has not imported yet.
+    pub fn has_pending_branch(&self) -> bool {
+        self.core.pending_branch().is_some()
     }
 
-    /// An insert or select node knows this version of the cluster's state.
-    pub fn hear_version(&self, version: u64) {
-        // A number that is far off is nobody's.
-        if version <= self.core.version().saturating_add(MOST_AHEAD) {
-            self.core.named.fetch_max(version, Ordering::Relaxed);
+    /// Records that an insert or select node knows this version of the cluster state.
+    pub fn record_client_version(&self, version: u64) {
+        // Ignore implausibly high versions.
+        if version <= self.core.version().saturating_add(MAX_VERSION_GAP) {
+            self.core.max_client_version.fetch_max(version, Ordering::Relaxed);
         }
     }
 
-    /// The members that answer this node now, itself included. Takes a second where a host does not answer.
-    pub async fn reached(&self) -> BTreeSet<NodeId> {
+    /// Returns the members that respond to this node now, including itself. Takes a second if a host does not respond.
+    pub async fn reachable_members(&self) -> BTreeSet<NodeId> {
         match self.state() {
-            Some(state) => reached(&self.core, &state).await,
+            Some(state) => reachable_members(&self.core, &state).await,
             None => BTreeSet::new(),
         }
     }
 
-    /// Whether this node knows all that was committed when its process began, a mark of its own among it.
+    /// True once this node has applied everything that was committed when its process started, including any stale
+    /// marker of its own.
     pub fn has_caught_up(&self) -> bool {
         self.core.lease.has_caught_up()
     }
 
-    /// Whether this node was drained, and is no member any more.
+    /// True if this node was drained and is no longer a member.
     pub fn has_left(&self) -> bool {
-        self.core.is_no_member() && !self.core.was_to_stay()
+        self.core.is_non_member() && !self.core.expected_to_remain()
     }
 
-    /// Whether this node was removed while it was cut off, and has not joined again yet.
+    /// True if this node was removed while it was unreachable, and has not joined again yet.
     pub fn was_removed(&self) -> bool {
-        self.core.is_no_member() && self.core.was_to_stay()
+        self.core.is_non_member() && self.core.expected_to_remain()
     }
 
-    /// Addresses of nodes that have left since this process began: their services can be stopped.
-    pub fn left(&self) -> Vec<String> {
+    /// Returns the addresses of the nodes that have left since this process started. Their services can be stopped.
+    pub fn departed_addrs(&self) -> Vec<String> {
         self.core.departed.addrs()
     }
 
-    /// The addresses of the voters that are lost, if they are most of them and the cluster can go on from this node.
+    /// Returns the addresses of the lost voters, if the quorum is lost and a forced recovery can run on this node.
     ///
     /// # Errors
-    /// Says why there is nothing to begin anew, or not here.
+    /// Explains why no forced recovery is needed, or why it must run on another node.
     pub async fn lost_voters(&self) -> Result<Vec<String>, String> {
         self.core.lost_voters().await
     }
 
-    /// Whether this node knows that it misses what was stored while it was stopped, and that only others can have it.
-    pub fn was_left_behind(&self) -> bool {
-        self.core.was_left_behind()
+    /// True if this node may lack spans that were stored while it was down, and that only other nodes can have.
+    pub fn may_have_missed_writes(&self) -> bool {
+        self.core.may_have_missed_writes()
     }
 
-    /// Ends the node. Started again, it leads the cluster as the only voter, until others have the cluster's state. To be
-    /// called only where [`Self::lost_voters`] are lost for good.
+    /// Schedules a forced recovery and makes the node exit. After its restart, it leads the cluster as the only voter
+    /// until other nodes have the cluster state. Call it only if the [`Self::lost_voters`] are permanently lost.
     ///
     /// # Errors
-    /// When the disk fails.
-    pub async fn begin_anew(&self) -> io::Result<()> {
-        self.core.begin_anew().await
+    /// Fails if the disk fails.
+    pub async fn request_forced_recovery(&self) -> io::Result<()> {
+        self.core.request_forced_recovery().await
     }
 
-    /// Waits until the node cannot go on, and says why.
+    /// Waits until the node hits a fatal error, and returns the reason.
     pub async fn failed(&self) -> String {
-        let mut fatal = self.core.fatal.subscribe();
+        let mut fatal = self.core.fatal_error.subscribe();
         let failed = fatal.wait_for(Option::is_some).await;
-        failed.ok().and_then(|why| why.clone()).unwrap_or_default()
+        failed.ok().and_then(|reason| reason.clone()).unwrap_or_default()
     }
 
-    /// Makes a snapshot of the state soon, and drops the log before it.
+    /// Triggers a snapshot of the state, after which the Raft log before it is purged.
     ///
     /// # Errors
-    /// When the consensus has ended.
+    /// Fails if Raft has stopped.
     pub async fn snapshot(&self) -> Result<(), super::ConsensusError> {
         self.core.consensus.snapshot().await
     }
 }
 
-/// Comes into a cluster, and makes sure that the peers belong to the same one as the node's data.
-async fn come_in(core: Arc<Core>, search: Search) {
+/// Joins a cluster, and verifies that the peers belong to the same cluster as this node's data.
+async fn run_discovery(core: Arc<ClusterCore>, discovery: PeerDiscovery) {
     tokio::join!(
-        compare_with_peers(&core, &search),
-        join::reject_mixed_backups(&core, &search),
-        find_cluster(&core, &search)
+        verify_peer_cluster(&core, &discovery),
+        join::reject_mixed_backups(&core, &discovery),
+        join_and_maintain_membership(&core, &discovery)
     );
 }
 
-/// Fails the node when the data that it was started with is another cluster's.
-async fn compare_with_peers(core: &Core, search: &Search) {
-    if let Some(own) = core.identity.cluster()
-        && let Some((addr, other)) = join::foreign_peer(core, search).await
+/// Fails the node if its data belongs to a different cluster than its peers.
+async fn verify_peer_cluster(core: &ClusterCore, discovery: &PeerDiscovery) {
+    if let Some(own_cluster) = core.identity.cluster()
+        && let Some((addr, other)) = join::find_foreign_peer(core, discovery).await
     {
         core.fail(format!(
-            "the data belongs to cluster {own}, but {addr} belongs to cluster {other}: correct --cluster.peers, or, \
+            "the data belongs to cluster {own_cluster}, but {addr} belongs to cluster {other}: correct --cluster.peers, or, \
              if nothing in --storageDataPath is still needed, start with an empty directory to join cluster {other}"
         ));
     }
 }
 
-async fn find_cluster(core: &Core, search: &Search) {
-    if let Err(error) = join::come_in(core, search).await {
+async fn join_and_maintain_membership(core: &ClusterCore, discovery: &PeerDiscovery) {
+    if let Err(error) = join::join_or_bootstrap(core, discovery).await {
         return core.fail(format!("node record: {error}"));
     }
-    if let Err(error) = join::finish_founding(core).await {
+    if let Err(error) = join::finish_bootstrap(core).await {
         return core.fail(format!("cannot bootstrap the cluster: {error}"));
     }
-    tokio::join!(join::find_restored(core, search), join::stay_member(core, search));
+    tokio::join!(
+        join::find_restored_members(core, discovery),
+        join::maintain_membership(core, discovery)
+    );
 }
 
-/// Fails the node when its consensus ends: then its disk is not to be trusted.
-async fn watch_consensus(core: Arc<Core>) {
-    let mut leaders = core.consensus.leaders();
-    while leaders.changed().await.is_some() {}
-    let why = core.consensus.view().ended.unwrap_or_default();
-    core.fail(format!("Raft has stopped: {why}"));
+/// Fails the node when Raft stops, because its disk can no longer be trusted then.
+async fn watch_consensus(core: Arc<ClusterCore>) {
+    let mut leadership = core.consensus.watch_leadership();
+    while leadership.changed().await.is_some() {}
+    let reason = core.consensus.view().ended.unwrap_or_default();
+    core.fail(format!("Raft has stopped: {reason}"));
 }

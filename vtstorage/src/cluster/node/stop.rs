@@ -1,54 +1,59 @@
-//! Leaving in order: others take over, so that nobody waits for this node.
+//! Graceful shutdown: other nodes take over, so that nothing has to wait for this node.
 
 use super::ClusterNode;
-use crate::cluster::handover::hand_over;
+use crate::cluster::leadership_transfer::transfer_leadership;
 use crate::cluster::propose::ProposeError;
-use common::cluster::{ClusterState, Command, NodeId};
+use common::cluster::{ClusterCommand, ClusterState, NodeId};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// How long the cluster may take to hear that this node stops.
-const FAREWELL: Duration = Duration::from_secs(1);
+/// Timeout for notifying the cluster that this node is shutting down.
+const SHUTDOWN_NOTICE_TIMEOUT: Duration = Duration::from_secs(1);
 
-const UNTOLD: &str = "shutting down without notifying the cluster: writes may wait until this node's lease expires";
+const NOT_NOTIFIED_WARNING: &str =
+    "shutting down without notifying the cluster: writes may wait until this node's lease expires";
 
 impl ClusterNode {
-    /// Leaves the lead to another voter, if this node has it: to be called before it stops, while others reach it. Returns
-    /// after a bounded time, with the new leader if there is one.
-    pub async fn hand_over(&self) -> Option<NodeId> {
-        hand_over(&self.core).await
+    /// Transfers leadership to another voter if this node is the leader. Call it before shutdown, while other nodes can
+    /// still reach this one. Returns within a bounded time, with the new leader if there is one.
+    pub async fn transfer_leadership(&self) -> Option<NodeId> {
+        transfer_leadership(&self.core).await
     }
 
-    /// Gives up the read lease for good, and tells the cluster that this node stops: writes that it misses from then on are
-    /// acknowledged without waiting for the end of a lease. To be called before it stops, after [`Self::hand_over`]. Returns
-    /// after a bounded time, whether or not the cluster knows.
-    pub async fn give_up_lease(&self) {
+    /// Permanently gives up the read lease and notifies the cluster that this node is shutting down. Writes that it
+    /// misses from then on are acknowledged without waiting for a lease to expire. Call it before shutdown, after
+    /// [`Self::transfer_leadership`]. Returns within a bounded time, even if the cluster was not notified.
+    pub async fn relinquish_lease(&self) {
         let core = &self.core;
-        let is_alone = |state: Arc<ClusterState>| state.members.len() < 2;
-        if self.state().is_none_or(is_alone) {
+        let is_only_member = |state: Arc<ClusterState>| state.members.len() < 2;
+        if self.state().is_none_or(is_only_member) {
             return;
         }
-        core.lease.give_up();
+        core.lease.relinquish();
         let (node, stopped) = (core.id(), true);
-        let told = async {
-            let done = core.proposer.propose(Command::SetStopped { node, stopped }).await?;
-            // After a start, this node is to know that it had stopped.
-            core.wait_version(done.applied.version, FAREWELL).await;
+        let notify = async {
+            let result = core
+                .proposer
+                .propose(ClusterCommand::SetStopped { node, stopped })
+                .await?;
+            // Apply the command locally, so that the node knows after a restart that it had stopped.
+            core.wait_for_version(result.applied.version, SHUTDOWN_NOTICE_TIMEOUT)
+                .await;
             Ok::<_, ProposeError>(())
         };
-        match timeout(FAREWELL, told).await {
+        match timeout(SHUTDOWN_NOTICE_TIMEOUT, notify).await {
             Ok(Ok(())) => tracing::info!("notified the cluster that this node is shutting down"),
-            Ok(Err(error)) => tracing::warn!(%error, "{UNTOLD}"),
-            Err(_) => tracing::warn!(error = "timed out", "{UNTOLD}"),
+            Ok(Err(error)) => tracing::warn!(%error, "{NOT_NOTIFIED_WARNING}"),
+            Err(_) => tracing::warn!(error = "timed out", "{NOT_NOTIFIED_WARNING}"),
         }
     }
 
-    /// Ends all that the node does in the cluster. Nothing is written when it returns.
+    /// Stops all cluster tasks of this node. No more metadata is written once it returns.
     pub async fn shutdown(&self) {
         let mut tasks = std::mem::take(&mut *self.tasks.lock());
         tasks.shutdown().await;
-        self.core.lease.drop_now();
+        self.core.lease.invalidate();
         self.core.consensus.shutdown().await;
     }
 }

@@ -1,171 +1,173 @@
-//! What storage nodes ask of each other to be a cluster, as a contract: the network implements it for remote nodes, the
-//! node itself for its callers, and tests over memory.
+//! The interface for membership traffic between storage nodes. It is implemented by the gRPC client for remote nodes,
+//! by the node itself for incoming requests, and in memory for tests.
 
 use async_trait::async_trait;
-use common::cluster::{ClusterId, Command, Incarnation, Level, NewMember, NodeId, Report, Reports};
+use common::cluster::{
+    ClusterCommand, ClusterId, FeatureLevel, HeartbeatReport, HeartbeatReports, Incarnation, NewMember, NodeId,
+};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::backup::Backup;
-use super::raft::Reply;
-use super::witnesses::Remembered;
+use super::backup::BackupIdentity;
+use super::log_positions::LogPositionReport;
+use super::raft::CommandReply;
 
-/// Who a node is.
+/// A node's identity and cluster status, as reported to its peers.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Introduction {
+pub struct NodeIntroduction {
     pub member: NewMember,
-    /// `None` until it has come into a cluster
+    /// `None` until the node has joined a cluster.
     pub cluster: Option<ClusterId>,
-    /// The nodes without a cluster that it has seen, itself included
-    pub seen: Vec<NodeId>,
-    /// It holds spans from when it was a node of its own
+    /// The nodes without a cluster that this node has discovered, including itself.
+    pub discovered: Vec<NodeId>,
+    /// True if the node holds spans from earlier standalone use.
     pub standalone: bool,
-    /// Of the newest state of the cluster that it knows; 0 where it has none, and from earlier releases
+    /// Version of the newest cluster state that the node knows. 0 if it has none, or runs an earlier release.
     pub version: u64,
-    /// How far members had come, itself perhaps among them
-    pub remembered: Vec<Remembered>,
-    /// What messages of the consensus must name; `None` from earlier releases, and before it has a cluster
-    pub consensus: Option<ClusterId>,
-    /// Most of the voters follow its leader, and have done so for a while
-    pub goes_on: bool,
-    /// `None` if it was not restored from a backup, and from earlier releases
-    pub restored_from: Option<Backup>,
+    /// The log positions that the node has recorded for the members, possibly including itself.
+    pub log_positions: Vec<LogPositionReport>,
+    /// The group id that Raft messages must carry. `None` if the node has no cluster yet, or runs an earlier release.
+    pub raft_group: Option<ClusterId>,
+    /// True if a quorum follows the node's leader, and has done so for a while.
+    pub has_stable_quorum: bool,
+    /// `None` if the node was not restored from a backup, or runs an earlier release.
+    pub restored_from: Option<BackupIdentity>,
 }
 
-impl Introduction {
+impl NodeIntroduction {
     /// True if both nodes belong to one cluster. Two backups without a backup id can lead to the same cluster id.
     pub(super) fn shares_cluster_with(&self, other: &Self) -> bool {
         let backups = self.restored_from.as_ref().zip(other.restored_from.as_ref());
-        self.cluster == other.cluster && backups.is_none_or(|(own, other)| own.matches(other))
+        self.cluster == other.cluster && backups.is_none_or(|(own_backup, other)| own_backup.matches(other))
     }
 }
 
-/// Which message of the consensus a body is.
+/// The type of a Raft message, which determines the format of its body.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum ConsensusCall {
+pub enum RaftMessageKind {
     Append,
     Vote,
     Snapshot,
-    /// The leader is about to stop, and asks the node to stand for election; the body is empty
-    TakeOver,
-    /// A node whose disk was put back to an earlier state asks for all that the other one knows; the body is empty
-    Recall,
+    /// The leader is about to stop and asks the node to start an election. The body is empty.
+    TransferLeadership,
+    /// A node whose disk was rolled back requests the target's Raft state. The body is empty.
+    FetchState,
 }
 
-/// A message of the consensus, in the encoding of its library. It is for one node of one cluster only, whoever has the
-/// address now.
+/// A Raft message in openraft's encoding. It is addressed to one node of one Raft group, regardless of which node
+/// currently has the network address.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConsensusMessage {
-    /// The cluster's id, unless the consensus was begun anew
-    pub consensus: ClusterId,
+    /// Id of the Raft group. Equal to the cluster id unless there was a forced recovery.
+    pub raft_group: ClusterId,
     pub target: NodeId,
-    pub call: ConsensusCall,
+    pub kind: RaftMessageKind,
     pub body: Vec<u8>,
 }
 
 impl ConsensusMessage {
-    /// So many bytes of changes are sent at a time: an answer must come within the deadline of one message. A single change may
-    /// be larger.
-    pub const MAX_BODY: usize = 512 << 10;
+    /// Maximum bytes of log entries per message, so that the response arrives within the RPC timeout. A single entry
+    /// may be larger.
+    pub const MAX_BODY_BYTES: usize = 512 << 10;
 }
 
-/// A node asks the leader for a read lease. It is also the sign that the node lives.
+/// A request to the leader for a read lease. It also serves as the node's heartbeat.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LeaseRequest {
     pub node: NodeId,
     pub incarnation: Incarnation,
-    /// Of the state that it has applied
+    /// Version of the cluster state that the node has applied.
     pub version: u64,
-    /// Its storage works, and it holds all that it was given
+    /// True if the node's store is working and holds all data that it has accepted.
     pub healthy: bool,
-    /// The newest level of commands that it understands
-    pub level: Level,
-    pub calendar: Calendar,
-    /// What it says of itself, for all to know
-    pub report: Report,
+    /// The highest feature level that the node supports.
+    pub level: FeatureLevel,
+    pub dates: NodeDates,
+    /// The node's status, which the leader passes on to all nodes.
+    pub report: HeartbeatReport,
 }
 
-/// What a node's clock says, and what its spans say to that. Days count from 1970-01-01, UTC.
+/// The current date according to a node's clock and according to its spans. Days are counted from 1970-01-01, UTC.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Calendar {
-    /// By its clock; 0 where it does not say
+pub struct NodeDates {
+    /// The current day according to the node's clock, or 0 if not reported.
     pub today: u32,
-    /// The newest day that it has spans of; 0 where it has none
+    /// The newest day that has spans on the node, or 0 if there are none.
     pub newest_day: u32,
-    /// It has spans that started on `today`
+    /// True if the node has spans that started on `today`.
     pub has_spans_of_today: bool,
 }
 
 /// Whether a lease is granted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum LeaseOutcome {
-    /// For so long from when the request was sent
+    /// Granted for this duration, counted from when the request was sent.
     Granted(Duration),
-    /// The node has a mark, or other data than the cluster knows
+    /// The node is stale, or its data is not the data that the cluster knows.
     Denied,
-    /// The cluster does not know the node: it was removed, perhaps while it was away
-    NoMember,
-    /// Only the leader grants, while it is sure to be the leader
+    /// The node is not a member: it was removed, possibly while it was down.
+    NotMember,
+    /// The responding node is not the leader, or has not confirmed its leadership recently.
     NotLeader,
 }
 
-/// The answer to a [`LeaseRequest`].
+/// The response to a [`LeaseRequest`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LeaseReply {
     pub outcome: LeaseOutcome,
-    /// The nodes that the leader has heard of lately; none if the node that asks is behind the leader's state
-    pub live: Reports,
+    /// The nodes that the leader has recently heard from. Empty if the requesting node is behind the leader's state.
+    pub live: HeartbeatReports,
 }
 
-/// The answer to a command for the leader.
+/// The response to a command that was forwarded to the leader.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Forwarded {
-    Done(Reply),
-    /// The leader's address, where it is known and another node
+pub enum ForwardOutcome {
+    Done(CommandReply),
+    /// The node is not the leader. Contains the leader's address if it is known and is another node.
     NotLeader(Option<String>),
 }
 
-/// The answer to a node that would like to become a member, and is one now.
+/// The response to a successful join request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Joined {
+pub struct JoinAccepted {
     pub cluster: ClusterId,
 }
 
-/// Why a node did not answer.
+/// The failure of a request to a peer.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum PeerError {
-    /// It cannot be reached, or gives no answer
+    /// The peer is unreachable or did not respond.
     #[error("unreachable: {0}")]
     Unreachable(String),
-    /// It does not want to, or cannot now
+    /// The peer rejected the request, or cannot serve it now.
     #[error("rejected: {0}")]
-    Refused(String),
+    Rejected(String),
 }
 
-/// A storage node, as other storage nodes see it. Who calls sets the deadline.
+/// A storage node as seen by other storage nodes. Callers are responsible for timeouts.
 #[async_trait]
 pub trait Peer: Send + Sync + 'static {
-    async fn introduce(&self) -> Result<Introduction, PeerError>;
+    async fn introduce(&self) -> Result<NodeIntroduction, PeerError>;
 
     async fn consensus(&self, message: ConsensusMessage) -> Result<Vec<u8>, PeerError>;
 
     async fn lease(&self, request: LeaseRequest) -> Result<LeaseReply, PeerError>;
 
-    /// Only a leader carries it out; the node does not pass it on.
-    async fn forward(&self, command: Command) -> Result<Forwarded, PeerError>;
+    /// Proposes a command if this peer is the leader. The peer does not forward it any further.
+    async fn forward(&self, command: ClusterCommand) -> Result<ForwardOutcome, PeerError>;
 
-    /// The node passes it on to the leader.
-    async fn join(&self, member: NewMember) -> Result<Joined, PeerError>;
+    /// Adds `member` to the cluster. The peer forwards the request to the leader.
+    async fn join(&self, member: NewMember) -> Result<JoinAccepted, PeerError>;
 
-    /// How many hints it keeps for `target`, those that are being stored included.
+    /// Returns the number of hints that the peer holds for `target`, including those being stored.
     async fn hints_for(&self, target: NodeId) -> Result<u64, PeerError>;
 
-    /// Whether it keeps no hint for `target` and takes none for the mark of `generation`: it has applied the state
-    /// `version`, which closes that mark, before it looks.
+    /// True if the peer holds no hints for `target` and accepts none for the stale marker of `generation`. The peer
+    /// first applies the state `version`, which closes that marker.
     async fn confirm_no_hints(&self, target: NodeId, generation: u64, version: u64) -> Result<bool, PeerError>;
 }
 
-/// The way to nodes, by their address (`host:port`). Connections are made when they are first needed, and kept.
-pub trait Peers: Send + Sync + 'static {
-    fn at(&self, addr: &str) -> Arc<dyn Peer>;
+/// Provides connections to nodes by address (`host:port`). Each is created on first use and then cached.
+pub trait PeerConnector: Send + Sync + 'static {
+    fn peer_at(&self, addr: &str) -> Arc<dyn Peer>;
 }

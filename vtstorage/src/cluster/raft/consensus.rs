@@ -1,18 +1,18 @@
-//! The consensus as the rest of the node sees it: no type of the library in its signatures.
+//! The Raft interface for the rest of the node. No openraft type appears in its signatures.
 
-use super::Reply;
-use super::confirmed::Confirmed;
-use super::leaders::Leaders;
-use super::log::LogStore;
-use super::machine::StateMachine;
-use super::network::{self, Network};
-use super::recall;
+use super::CommandReply;
+use super::ack_tracker::FollowerAckTracker;
+use super::leadership::LeadershipWatcher;
+use super::log::RaftLogStore;
+use super::network::{self, RaftPeerNetwork};
+use super::rollback;
 use super::split_votes::stagger_elections;
+use super::state_machine::ClusterStateMachine;
 use super::types::Raft;
 use crate::cluster::disk::{self, MetaDisk};
-use crate::cluster::identity::Identity;
-use crate::cluster::peer::{ConsensusCall, Peers};
-use common::cluster::{ClusterState, Command, Level, NodeId, Refused, may_drain};
+use crate::cluster::identity::IdentityStore;
+use crate::cluster::peer::{PeerConnector, RaftMessageKind};
+use common::cluster::{ClusterCommand, ClusterState, CommandRejection, FeatureLevel, NodeId, check_drain};
 use openraft::error::{CheckIsLeaderError, ClientWriteError, InitializeError, RaftError};
 use openraft::{BasicNode, ChangeMembers, Config, ServerState, SnapshotPolicy};
 use serde::Serialize;
@@ -24,19 +24,19 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-/// Pace of the consensus. A voter that hears nothing for `election_max` and then a random time between the two bounds
-/// stands for election; so with these there is a new leader 1.1 s to 1.4 s after the old one has died. The leader's signs of
-/// life are given from outside, in `reconcilers`.
+/// Raft timing and snapshot settings. A voter starts an election after hearing nothing for `election_max` plus a random
+/// time between the two bounds. With the defaults, there is a new leader 1.1 s to 1.4 s after the old one has died.
+/// Heartbeats are not sent by openraft, but by `reconcilers`.
 #[derive(Clone, Debug)]
 pub struct ConsensusConfig {
-    /// The deadline of one message, and two thirds of the time between two looks at whether there is a leader
+    /// The timeout of one Raft RPC. Also two thirds of the interval at which a node checks for an election timeout.
     pub heartbeat: Duration,
     pub election_min: Duration,
     pub election_max: Duration,
-    /// So many entries are applied before a snapshot is made, and the log before it dropped
+    /// Number of applied entries after which a snapshot is created and the log before it is purged.
     pub snapshot_after: u64,
-    /// So many entries stay in the log then, for nodes that are a little behind
-    pub keep: u64,
+    /// Number of entries that remain in the log after a purge, for followers that lag slightly.
+    pub retained_entries: u64,
 }
 
 impl Default for ConsensusConfig {
@@ -46,32 +46,32 @@ impl Default for ConsensusConfig {
             election_min: Duration::from_millis(350),
             election_max: Duration::from_millis(700),
             snapshot_after: 1_000,
-            keep: 500,
+            retained_entries: 500,
         }
     }
 }
 
-/// Snapshots are sent in pieces of so many bytes, which JSON makes about four times as long.
-const SNAPSHOT_PIECE: u64 = 256 << 10;
+/// Size of the chunks in which snapshots are sent. JSON encoding makes them about four times as large.
+const SNAPSHOT_CHUNK_BYTES: u64 = 256 << 10;
 
-/// Why a command was not carried out here.
+/// The reason why a Raft operation failed on this node.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ConsensusError {
-    /// Another node is the leader, or nobody
+    /// This node is not the leader. Contains the leader, if there is one.
     #[error("not the leader")]
     NotLeader(Option<NodeId>),
-    /// This node leads, and most of the voters do not answer it
+    /// This node is the leader, but cannot reach a quorum.
     #[error("a quorum of voting storage nodes is unreachable")]
-    NoMajority,
-    /// Another change of the membership is under way, or it asks for something impossible
+    NoQuorum,
+    /// Another membership change is in progress, or the requested one is impossible.
     #[error("{0}")]
     Membership(String),
-    /// It has ended, by an error of the disk or because the node stops
+    /// Raft has stopped, because of a disk error or because the node is shutting down.
     #[error("Raft has stopped: {0}")]
-    Ended(String),
+    Stopped(String),
 }
 
-/// What one node knows of the consensus.
+/// One node's view of the Raft group.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
 pub struct ConsensusView {
     pub term: u64,
@@ -79,243 +79,253 @@ pub struct ConsensusView {
     pub is_leader: bool,
     pub voters: BTreeSet<NodeId>,
     pub learners: BTreeSet<NodeId>,
-    /// Voters are being changed: the old and the new ones must agree
+    /// True during joint consensus, when both the old and the new voters must agree.
     pub changing: bool,
     pub last_log: Option<u64>,
     pub applied: Option<u64>,
-    /// The last entry in the newest snapshot
+    /// Index of the last entry in the newest snapshot.
     pub snapshot: Option<u64>,
-    /// The last entry that is no longer in the log
+    /// Index of the last entry that was purged from the log.
     pub purged: Option<u64>,
-    /// On the leader: the last entry that each node is known to have
+    /// On the leader: index of the last entry that each node is known to have.
     pub matched: BTreeMap<NodeId, Option<u64>>,
-    /// Why it has ended, if it has
+    /// The reason why Raft has stopped, if it has.
     pub ended: Option<String>,
 }
 
-/// The consensus of one node. Clones share it.
+/// A handle to this node's Raft instance. Clones share the instance.
 #[derive(Clone)]
-pub(crate) struct Consensus {
+pub(crate) struct RaftConsensus {
     raft: Raft,
     states: watch::Receiver<Option<Arc<ClusterState>>>,
-    /// As the leader, it takes no more commands: another node shall lead
-    leaving: Arc<AtomicBool>,
-    confirmed: Arc<Confirmed>,
-    log: LogStore,
-    machine: StateMachine,
-    /// They end with the last clone, and would keep the consensus running otherwise
+    /// True during a leadership transfer, when the leader accepts no more commands.
+    transferring_leadership: Arc<AtomicBool>,
+    ack_tracker: Arc<FollowerAckTracker>,
+    log: RaftLogStore,
+    machine: ClusterStateMachine,
+    /// Background tasks. They are aborted when the last clone is dropped, because they would otherwise keep Raft
+    /// running.
     _tasks: Arc<JoinSet<()>>,
 }
 
-impl Consensus {
-    /// Starts it on what is on the disk. On an empty disk it waits for [`Self::initialise`], or for a leader.
+impl RaftConsensus {
+    /// Starts Raft from the state on `disk`. On an empty disk, it waits for [`Self::initialize`] or for a leader.
     ///
     /// # Errors
-    /// When the disk fails.
+    /// Fails if the disk fails.
     pub(crate) async fn start(
-        identity: Arc<Identity>,
+        identity: Arc<IdentityStore>,
         disk: Arc<dyn MetaDisk>,
-        peers: Arc<dyn Peers>,
+        peers: Arc<dyn PeerConnector>,
         config: ConsensusConfig,
     ) -> io::Result<Self> {
-        let open = |disk: Arc<dyn MetaDisk>| Ok((LogStore::open(disk.clone())?, StateMachine::open(disk)?));
-        let (log, machine) = disk::reading(disk, open).await?;
+        let open = |disk: Arc<dyn MetaDisk>| Ok((RaftLogStore::open(disk.clone())?, ClusterStateMachine::open(disk)?));
+        let (log, machine) = disk::read_blocking(disk, open).await?;
         let states = machine.states();
-        let (id, confirmed) = (identity.node().0, Arc::<Confirmed>::default());
-        let network = Network {
+        let (id, ack_tracker) = (identity.node().0, Arc::<FollowerAckTracker>::default());
+        let network = RaftPeerNetwork {
             peers,
             identity,
             states: states.clone(),
-            contacts: Arc::default(),
-            confirmed: confirmed.clone(),
+            reachability: Arc::default(),
+            ack_tracker: ack_tracker.clone(),
         };
-        let of_library = library_config(&config).validate().map_err(io::Error::other)?;
-        let raft = Raft::new(id, Arc::new(of_library), network, log.clone(), machine.clone()).await;
+        let raft_config = to_openraft_config(&config).validate().map_err(io::Error::other)?;
+        let raft = Raft::new(id, Arc::new(raft_config), network, log.clone(), machine.clone()).await;
         let raft = raft.map_err(io::Error::other)?;
         let mut tasks = JoinSet::new();
         tasks.spawn(stagger_elections(raft.clone(), 2 * config.election_max));
         Ok(Self {
             raft,
             states,
-            leaving: Arc::default(),
-            confirmed,
+            transferring_leadership: Arc::default(),
+            ack_tracker,
             log,
             machine,
             _tasks: Arc::new(tasks),
         })
     }
 
-    /// The applied state, and each new one once it is durable; `None` before there is a cluster.
+    /// Subscribes to the applied state. Each new state is published once it is durable. The state is `None` before
+    /// there is a cluster.
     pub(crate) fn states(&self) -> watch::Receiver<Option<Arc<ClusterState>>> {
         self.states.clone()
     }
 
-    /// Who leads, and each change of that.
-    pub(crate) fn leaders(&self) -> Leaders {
-        Leaders::new(&self.raft)
+    /// Returns a watcher for the current leader and for leadership changes.
+    pub(crate) fn watch_leadership(&self) -> LeadershipWatcher {
+        LeadershipWatcher::new(&self.raft)
     }
 
-    /// Begins a consensus of these voters, with their addresses; this node is one of them. Nothing happens if it was done
-    /// before.
+    /// Initializes a Raft group with these voters and their addresses. This node must be one of them. Does nothing if
+    /// the group is already initialized.
     ///
     /// # Errors
-    /// When the consensus has ended.
-    pub(crate) async fn initialise(&self, voters: BTreeMap<NodeId, String>) -> Result<(), ConsensusError> {
-        // Asked to do it twice, the library logs an error.
+    /// Fails if Raft has stopped.
+    pub(crate) async fn initialize(&self, voters: BTreeMap<NodeId, String>) -> Result<(), ConsensusError> {
+        // openraft logs an error if it is initialized twice.
         if self.raft.is_initialized().await.is_ok_and(|done| done) {
             return Ok(());
         }
-        match self.raft.initialize(library_nodes(voters)).await {
+        match self.raft.initialize(to_openraft_nodes(voters)).await {
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
-            Err(error) => Err(ConsensusError::Ended(error.to_string())),
+            Err(error) => Err(ConsensusError::Stopped(error.to_string())),
         }
     }
 
-    /// Whether a command may be written into the log now, if this node is the leader. If not, nothing comes of it, also
-    /// later; `Some` says why where that is not a matter of who leads.
+    /// Checks whether the leader may append `command` to the log now. A command that fails this check has no effect,
+    /// even later. Returns `Some` with the reason if the command itself is rejected.
     ///
     /// # Errors
-    /// When another node is the leader, or this one has no majority and the command must not take effect late.
-    pub(crate) async fn admit(&self, command: &Command) -> Result<Option<Refused>, ConsensusError> {
-        self.refuse_when_leaving()?;
-        if !command.may_be_late() {
+    /// Fails if another node is the leader, or if this one has no quorum and the command must not take effect late.
+    pub(crate) async fn admit(&self, command: &ClusterCommand) -> Result<Option<CommandRejection>, ConsensusError> {
+        self.reject_during_transfer()?;
+        if !command.is_safe_to_commit_late() {
             self.confirm_leadership().await?;
         }
-        if command.level() > Level::FIRST {
-            // Followers may be behind, and only who has applied all can tell.
+        if command.level() > FeatureLevel::FIRST {
+            // Followers may be behind. Only a node that has applied everything knows the feature level.
             let view = self.view();
             if !view.is_leader {
                 return Err(ConsensusError::NotLeader(view.leader));
             }
-            return Ok(self.not_known_to_all(command));
+            return Ok(self.check_feature_level(command));
         }
-        Ok(self.impossible(command))
+        Ok(self.check_feasible(command))
     }
 
-    /// Writes a command into the log, if this node is the leader; returns when it is applied here. To be called right after
-    /// [`Self::admit`].
+    /// Appends a command to the log if this node is the leader, and returns once it is applied locally. Call it right
+    /// after [`Self::admit`].
     ///
     /// # Errors
-    /// [`ConsensusError::NotLeader`] when it is not carried out; with any other, or when this takes too long, that is not known.
-    pub(crate) async fn write(&self, command: Command) -> Result<Reply, ConsensusError> {
+    /// [`ConsensusError::NotLeader`] means that the command will not be applied. After any other error, or a timeout,
+    /// the outcome is unknown.
+    pub(crate) async fn write(&self, command: ClusterCommand) -> Result<CommandReply, ConsensusError> {
         let written = self.raft.client_write(command).await;
-        written.map(|written| written.data).map_err(refused)
+        written.map(|written| written.data).map_err(map_write_error)
     }
 
-    /// A command in the log that one of the members cannot read would stop that node.
-    fn not_known_to_all(&self, command: &Command) -> Option<Refused> {
-        let known = self.states.borrow().as_ref().map_or(Level::FIRST, |state| state.level);
-        let raises = matches!(command, Command::RaiseLevel { .. });
-        (!raises && command.level() > known).then_some(Refused::NotAllKnow(command.level()))
+    /// Rejects a command above the cluster's feature level. A member that cannot decode a log entry would stop.
+    fn check_feature_level(&self, command: &ClusterCommand) -> Option<CommandRejection> {
+        let cluster_level = self
+            .states
+            .borrow()
+            .as_ref()
+            .map_or(FeatureLevel::FIRST, |state| state.level);
+        let raises_level = matches!(command, ClusterCommand::RaiseLevel { .. });
+        (!raises_level && command.level() > cluster_level)
+            .then_some(CommandRejection::UnsupportedLevel(command.level()))
     }
 
-    /// What the state would take and could never come to its end. Two orders of one moment may both be let through.
-    fn impossible(&self, command: &Command) -> Option<Refused> {
+    /// Rejects a command that the state would accept but that could never complete. Two concurrent commands may both
+    /// pass this check.
+    fn check_feasible(&self, command: &ClusterCommand) -> Option<CommandRejection> {
         match (command, self.states.borrow().as_ref()) {
-            (Command::Drain { node }, Some(state)) => may_drain(state, *node).err(),
+            (ClusterCommand::Drain { node }, Some(state)) => check_drain(state, *node).err(),
             _ => None,
         }
     }
 
-    /// Makes sure that this node is the leader, and has applied all that was committed before the call. It is a sign of
-    /// life to the voters.
+    /// Confirms that this node is the leader and has applied everything that was committed before the call. Also serves
+    /// as a heartbeat to the voters.
     ///
     /// # Errors
-    /// When most of the voters do not confirm it.
+    /// Fails if no quorum confirms the leadership.
     pub(crate) async fn confirm_leadership(&self) -> Result<(), ConsensusError> {
         let confirmed = self.raft.ensure_linearizable().await;
         confirmed.map(|_| ()).map_err(|error| match error {
-            RaftError::Fatal(fatal) => ConsensusError::Ended(fatal.to_string()),
-            RaftError::APIError(CheckIsLeaderError::QuorumNotEnough(_)) => ConsensusError::NoMajority,
+            RaftError::Fatal(fatal) => ConsensusError::Stopped(fatal.to_string()),
+            RaftError::APIError(CheckIsLeaderError::QuorumNotEnough(_)) => ConsensusError::NoQuorum,
             RaftError::APIError(CheckIsLeaderError::ForwardToLeader(leader)) => {
                 ConsensusError::NotLeader(leader.leader_id.map(NodeId))
             }
         })
     }
 
-    /// As the leader: gives a sign of life to all who follow.
-    pub(crate) async fn give_sign_of_life(&self) {
-        // It fails only where the consensus has ended, which others watch.
+    /// On the leader: sends a heartbeat to all voters and learners.
+    pub(crate) async fn send_heartbeat(&self) {
+        // This only fails if Raft has stopped, which another task detects.
         let _ = self.raft.trigger().heartbeat().await;
     }
 
-    /// Lets the nodes at these addresses follow, without a vote. Returns once that is committed; they may be behind.
+    /// Adds the nodes at these addresses as learners. Returns once the change is committed; they may not have caught up
+    /// yet.
     ///
     /// # Errors
-    /// When this node is not the leader, or another change is under way.
+    /// Fails if this node is not the leader, or another membership change is in progress.
     pub(crate) async fn add_learners(&self, nodes: BTreeMap<NodeId, String>) -> Result<(), ConsensusError> {
-        self.refuse_when_leaving()?;
-        let nodes = ChangeMembers::AddNodes(library_nodes(nodes));
+        self.reject_during_transfer()?;
+        let nodes = ChangeMembers::AddNodes(to_openraft_nodes(nodes));
         let added = self.raft.change_membership(nodes, true).await;
-        added.map(|_| ()).map_err(refused)
+        added.map(|_| ()).map_err(map_write_error)
     }
 
-    /// Gives the vote to these nodes; those that lose it stay as learners.
+    /// Makes exactly these nodes the voters. Former voters become learners.
     ///
     /// # Errors
-    /// As [`Self::add_learners`]; and when one of them is no learner.
+    /// See [`Self::add_learners`]. Also fails if a new voter is not a learner yet.
     pub(crate) async fn set_voters(&self, voters: &BTreeSet<NodeId>) -> Result<(), ConsensusError> {
-        self.refuse_when_leaving()?;
+        self.reject_during_transfer()?;
         let voters: BTreeSet<u64> = voters.iter().map(|node| node.0).collect();
         let changed = self.raft.change_membership(voters, true).await;
-        changed.map(|_| ()).map_err(refused)
+        changed.map(|_| ()).map_err(map_write_error)
     }
 
-    /// Lets learners go.
+    /// Removes learners from the Raft group.
     ///
     /// # Errors
-    /// As [`Self::add_learners`]; and when one of them has a vote.
+    /// See [`Self::add_learners`]. Also fails if one of the nodes is a voter.
     pub(crate) async fn remove_learners(&self, nodes: &BTreeSet<NodeId>) -> Result<(), ConsensusError> {
-        self.refuse_when_leaving()?;
+        self.reject_during_transfer()?;
         let nodes = ChangeMembers::RemoveNodes(nodes.iter().map(|node| node.0).collect());
         let changed = self.raft.change_membership(nodes, true).await;
-        changed.map(|_| ()).map_err(refused)
+        changed.map(|_| ()).map_err(map_write_error)
     }
 
-    /// As the leader: a node that has forgotten what it had confirmed, as its disk was put back to an earlier state. It gets
-    /// nothing more until it is removed and [forgiven](Self::forgive).
-    pub(crate) fn forgetful(&self) -> Option<NodeId> {
-        self.confirmed.forgetful(self.view().term)
+    /// On the leader: returns a follower that has lost acknowledged entries because its disk was rolled back.
+    /// Replication to it is stopped until it is removed and [reset](Self::reset_follower).
+    pub(crate) fn rolled_back_follower(&self) -> Option<NodeId> {
+        self.ack_tracker.rolled_back_follower(self.view().term)
     }
 
-    /// The node may follow again, like a new one.
-    pub(crate) fn forgive(&self, node: NodeId) {
-        self.confirmed.forgive(node);
+    /// Allows `node` to follow again, like a new node.
+    pub(crate) fn reset_follower(&self, node: NodeId) {
+        self.ack_tracker.reset(node);
     }
 
-    /// Whether this node takes no more commands while it is the leader, so that its log stays as it is. Who has one is to
+    /// While set, this node accepts no commands as the leader, so that its log does not grow. Proposers are told to
     /// look for another leader.
-    pub(crate) fn set_leaving(&self, leaving: bool) {
-        self.leaving.store(leaving, Ordering::Relaxed);
+    pub(crate) fn set_transferring_leadership(&self, is_transferring: bool) {
+        self.transferring_leadership.store(is_transferring, Ordering::Relaxed);
     }
 
-    fn refuse_when_leaving(&self) -> Result<(), ConsensusError> {
-        match self.leaving.load(Ordering::Relaxed) && self.view().is_leader {
+    fn reject_during_transfer(&self) -> Result<(), ConsensusError> {
+        match self.transferring_leadership.load(Ordering::Relaxed) && self.view().is_leader {
             true => Err(ConsensusError::NotLeader(None)),
             false => Ok(()),
         }
     }
 
-    /// Answers a message of another node's consensus.
+    /// Handles a Raft message from another node.
     ///
     /// # Errors
-    /// When it is no such message.
-    pub(crate) async fn answer(&self, call: ConsensusCall, body: &[u8]) -> io::Result<Vec<u8>> {
-        match call {
-            ConsensusCall::Recall => recall::tell(&self.log, &self.machine),
-            call => network::answer(&self.raft, call, body).await,
+    /// Fails if the body is not a valid message of that kind.
+    pub(crate) async fn handle_message(&self, kind: RaftMessageKind, body: &[u8]) -> io::Result<Vec<u8>> {
+        match kind {
+            RaftMessageKind::FetchState => rollback::export_state(&self.log, &self.machine),
+            kind => network::handle_message(&self.raft, kind, body).await,
         }
     }
 
-    /// The address that a node had when it began to follow the consensus.
-    pub(crate) fn first_address(&self, node: NodeId) -> Option<String> {
+    /// Returns the address that `node` had when it was added to the Raft group.
+    pub(crate) fn initial_addr(&self, node: NodeId) -> Option<String> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow();
         let membership = metrics.membership_config.membership();
         membership.get_node(&node.0).map(|node| node.addr.clone())
     }
 
-    /// What this node knows now.
+    /// Returns this node's current view of the Raft group.
     pub(crate) fn view(&self) -> ConsensusView {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow();
@@ -339,10 +349,10 @@ impl Consensus {
         }
     }
 
-    /// Waits until what [`Self::view`] tells satisfies a condition.
+    /// Waits until [`Self::view`] satisfies a condition.
     ///
     /// # Errors
-    /// When the consensus has ended before.
+    /// Fails if Raft stops first.
     pub(crate) async fn wait(
         &self,
         mut is_met: impl FnMut(&ConsensusView) -> bool,
@@ -354,22 +364,23 @@ impl Consensus {
             if is_met(&view) {
                 return Ok(view);
             }
-            if let Some(ended) = view.ended {
-                return Err(ConsensusError::Ended(ended));
+            if let Some(reason) = view.ended {
+                return Err(ConsensusError::Stopped(reason));
             }
             if metrics.changed().await.is_err() {
-                return Err(ConsensusError::Ended("shutdown was requested".into()));
+                return Err(ConsensusError::Stopped("shutdown was requested".into()));
             }
         }
     }
 
-    /// Makes a snapshot soon.
+    /// Triggers a snapshot, which is built in the background.
     pub(crate) async fn snapshot(&self) -> Result<(), ConsensusError> {
         let triggered = self.raft.trigger().snapshot().await;
-        triggered.map_err(|fatal| ConsensusError::Ended(fatal.to_string()))
+        triggered.map_err(|fatal| ConsensusError::Stopped(fatal.to_string()))
     }
 
-    /// Ends it. Nothing is written when it returns; its last tasks may hold the disk a moment longer.
+    /// Stops Raft. Nothing more is written once this returns, but its last tasks may hold on to the disk a moment
+    /// longer.
     pub(crate) async fn shutdown(&self) {
         if let Err(error) = self.raft.shutdown().await {
             tracing::error!(%error, "Raft did not shut down cleanly");
@@ -377,9 +388,9 @@ impl Consensus {
     }
 }
 
-fn refused(error: RaftError<u64, ClientWriteError<u64, BasicNode>>) -> ConsensusError {
+fn map_write_error(error: RaftError<u64, ClientWriteError<u64, BasicNode>>) -> ConsensusError {
     match error {
-        RaftError::Fatal(fatal) => ConsensusError::Ended(fatal.to_string()),
+        RaftError::Fatal(fatal) => ConsensusError::Stopped(fatal.to_string()),
         RaftError::APIError(ClientWriteError::ForwardToLeader(leader)) => {
             ConsensusError::NotLeader(leader.leader_id.map(NodeId))
         }
@@ -389,7 +400,7 @@ fn refused(error: RaftError<u64, ClientWriteError<u64, BasicNode>>) -> Consensus
     }
 }
 
-fn library_nodes(addrs: BTreeMap<NodeId, String>) -> BTreeMap<u64, BasicNode> {
+fn to_openraft_nodes(addrs: BTreeMap<NodeId, String>) -> BTreeMap<u64, BasicNode> {
     let nodes = addrs.into_iter().map(|(node, addr)| (node.0, BasicNode { addr }));
     nodes.collect()
 }
@@ -398,7 +409,7 @@ fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
-fn library_config(config: &ConsensusConfig) -> Config {
+fn to_openraft_config(config: &ConsensusConfig) -> Config {
     Config {
         cluster_name: "vt".into(),
         heartbeat_interval: millis(config.heartbeat),
@@ -406,9 +417,9 @@ fn library_config(config: &ConsensusConfig) -> Config {
         election_timeout_min: millis(config.election_min),
         election_timeout_max: millis(config.election_max),
         install_snapshot_timeout: 5_000,
-        snapshot_max_chunk_size: SNAPSHOT_PIECE,
+        snapshot_max_chunk_size: SNAPSHOT_CHUNK_BYTES,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(config.snapshot_after),
-        max_in_snapshot_log_to_keep: config.keep,
+        max_in_snapshot_log_to_keep: config.retained_entries,
         ..Config::default()
     }
 }

@@ -1,132 +1,148 @@
-//! What the consensus keeps, made the beginning of another one.
+//! Rewrites the stored Raft state for a forced recovery, so that it becomes the start of a new Raft group.
 
-use super::log::{ENTRY, PURGED, decode, encode};
-use super::machine::{APPLIED, Applied};
-use super::state_records::{put_state, state_of};
+use super::log::{ENTRY_PREFIX, PURGED_KEY, decode, encode};
+use super::state_machine::{APPLIED_KEY, AppliedPosition};
+use super::state_records::{decode_state, put_state};
 use super::types::StoredMembership;
-use crate::cluster::disk::{Batch, Family, MetaDisk};
-use crate::cluster::forced_recovery::Beginning;
-use common::cluster::{ClusterId, ClusterState, Command, NodeId, PlacementEntry, Refused, Slot, SlotSet, apply, place};
+use crate::cluster::disk::{MetaBatch, MetaDisk, MetaFamily};
+use crate::cluster::forced_recovery::ForcedRecoveryParams;
+use common::cluster::{
+    ClusterCommand, ClusterId, ClusterState, CommandRejection, NodeId, PlacementEntry, Slot, SlotSet, apply,
+    compute_placement,
+};
 use common::ids::Epoch;
 use openraft::{BasicNode, Membership};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
-/// Insert and select nodes may know states that the lost voters had agreed on and this node had not heard of. They take a
-/// state for newer by its version.
-const UNHEARD_VERSIONS: u64 = 1_000;
+/// Number of state versions that a forced recovery skips. Insert and select nodes may know states that the lost voters
+/// had committed and that this node never received, and they compare states by version.
+const RECOVERY_VERSION_GAP: u64 = 1_000;
 
-/// The others may have been cut off only, and go on. Each part is to write under epochs of its own, so that what it took can be told
-/// apart when they are back together: the first one is so much later, times the beginner's place among the members.
-const UNHEARD_EPOCHS: u32 = 1 << 16;
+/// Number of epochs that a forced recovery skips, multiplied by the initiator's position among the members. The other
+/// nodes may only be partitioned, and still running. Each split-brain branch must write under its own epochs, so that
+/// its spans can be told apart after a rejoin.
+const RECOVERY_EPOCH_GAP: u32 = 1 << 16;
 
-/// Behind all keys of a family.
-const END: [u8; 1] = [u8::MAX];
+/// Sorts after all keys of a column family.
+const KEY_RANGE_END: [u8; 1] = [u8::MAX];
 
-/// Begins the keys of what was kept of the consensus before; then comes a byte for the family, and the key there.
-const BEFORE: &[u8] = b"before/";
-const KEPT: [(u8, Family); 2] = [(b'l', Family::Log), (b's', Family::State)];
+/// Key prefix of the saved state of the previous Raft group. It is followed by one byte for the column family, and by
+/// the original key.
+const PREVIOUS_GROUP_PREFIX: &[u8] = b"before/";
+const SAVED_FAMILIES: [(u8, MetaFamily); 2] = [(b'l', MetaFamily::Log), (b's', MetaFamily::State)];
 
-/// Has the node `own` be the only voter, and go on from the state that it has applied. What its log has beyond that may
-/// never have been agreed on. Lost members own nothing from then on: what was written for them would be lost with them, as they
-/// come back empty. What was stored while the node itself was away is missed until that is accepted.
+/// Makes the node `own_id` the only voter, starting from the state that it has applied. Later log entries are dropped,
+/// because they may never have been committed.
+///
+/// Lost members no longer own any slots: they will return empty, so writes kept for them would be lost. Spans that were
+/// stored while this node itself was down are reported as missing until an operator accepts the loss.
 ///
 /// # Errors
-/// When the disk fails, or holds something else or no state.
+/// Fails if the disk fails, holds invalid data, or has no cluster state.
 pub(crate) fn put_sole_voter(
     disk: &dyn MetaDisk,
-    own: NodeId,
-    beginning: &Beginning,
-    batch: &mut Batch,
+    own_id: NodeId,
+    recovery: &ForcedRecoveryParams,
+    batch: &mut MetaBatch,
 ) -> io::Result<()> {
-    let records = disk.load(Family::State)?;
-    let applied = records.iter().find(|(key, _)| key == APPLIED);
-    let applied: Option<Applied> = applied.map(|(_, value)| decode(value)).transpose()?;
-    let (Some(applied), state @ Some(_)) = (applied, state_of(records)?) else {
+    let records = disk.load(MetaFamily::State)?;
+    let applied = records.iter().find(|(key, _)| key == APPLIED_KEY);
+    let applied: Option<AppliedPosition> = applied.map(|(_, value)| decode(value)).transpose()?;
+    let (Some(applied), state @ Some(_)) = (applied, decode_state(records)?) else {
         return Err(io::Error::other("this node has no cluster state to recover from"));
     };
-    let member = state.as_ref().and_then(|state| state.member(own));
+    let member = state.as_ref().and_then(|state| state.member(own_id));
     let (Some(last), Some(addr)) = (applied.last, member.map(|member| member.addr.clone())) else {
         return Err(io::Error::other(
             "this node is not a member in its own copy of the cluster state",
         ));
     };
     let mut state = state.map(|state| ClusterState {
-        version: state.version.saturating_add(UNHEARD_VERSIONS),
+        version: state.version.saturating_add(RECOVERY_VERSION_GAP),
         ..state
     });
     if let Some(state) = &mut state {
-        if beginning.was_left_behind {
-            // Before the epochs are skipped: if the others were cut off only, they have these spans.
-            state.lose_spans(&held_by(state, own), beginning.last_day);
+        if recovery.may_have_missed_writes {
+            // Do this before skipping epochs: if the other nodes were only partitioned, they have these spans.
+            state.record_lost_spans(&slots_held_by(state, own_id), recovery.last_day);
         }
-        skip_epochs(state, own);
+        skip_epochs(state, own_id);
     }
-    replace_lost(&mut state, beginning).map_err(io::Error::other)?;
+    replace_lost_members(&mut state, recovery).map_err(io::Error::other)?;
     if let Some(state) = &mut state {
-        begin_slots(state, beginning.last_day);
-        Arc::make_mut(&mut state.bucket).left_behind.extend(&beginning.lost);
+        restart_slot_histories(state, recovery.last_day);
+        Arc::make_mut(&mut state.tiering).left_behind.extend(&recovery.lost);
         state.version = state.version.saturating_add(1);
         state.placed_at = state.version;
     }
-    let voters = vec![BTreeSet::from([own.0])];
-    let membership = Membership::new(voters, BTreeMap::from([(own.0, BasicNode { addr })]));
-    let applied = Applied {
+    let voters = vec![BTreeSet::from([own_id.0])];
+    let membership = Membership::new(voters, BTreeMap::from([(own_id.0, BasicNode { addr })]));
+    let applied = AppliedPosition {
         last: Some(last),
         membership: StoredMembership::new(Some(last), membership),
     };
     put_state(state.as_ref(), batch)?;
-    batch.put(Family::State, APPLIED, encode(&applied)?);
-    batch.delete_range(Family::Log, [ENTRY], [ENTRY + 1]);
-    batch.put(Family::Log, PURGED, encode(&last)?);
+    batch.put(MetaFamily::State, APPLIED_KEY, encode(&applied)?);
+    batch.delete_range(MetaFamily::Log, [ENTRY_PREFIX], [ENTRY_PREFIX + 1]);
+    batch.put(MetaFamily::Log, PURGED_KEY, encode(&last)?);
     Ok(())
 }
 
-fn skip_epochs(state: &mut ClusterState, own: NodeId) {
-    let before = state.members.keys().take_while(|id| **id != own).count();
-    let skipped = u32::try_from(before + 1).unwrap_or(1).saturating_mul(UNHEARD_EPOCHS);
+fn skip_epochs(state: &mut ClusterState, own_id: NodeId) {
+    let position = state.members.keys().take_while(|id| **id != own_id).count();
+    let skipped = u32::try_from(position + 1)
+        .unwrap_or(1)
+        .saturating_mul(RECOVERY_EPOCH_GAP);
     state.epoch = Epoch(state.epoch.0.saturating_add(skipped));
-    state.begun = Epoch(state.epoch.0.saturating_add(1));
+    state.recovery_epoch = Epoch(state.epoch.0.saturating_add(1));
 }
 
-/// Has all slots begin anew, also those that the same nodes own as before.
-fn begin_slots(state: &mut ClusterState, last_day: u32) {
-    let begun = state.begun;
+/// Starts a new placement entry for every slot, even if its owners are unchanged.
+fn restart_slot_histories(state: &mut ClusterState, last_day: u32) {
+    let first_epoch = state.recovery_epoch;
     for history in &mut state.placement.slots {
-        let now = history.last().filter(|now| now.from < begun).cloned();
-        history.extend(now.map(|now| PlacementEntry {
-            from: begun,
+        let current = history.last().filter(|current| current.from < first_epoch).cloned();
+        history.extend(current.map(|current| PlacementEntry {
+            from: first_epoch,
             after_day: last_day,
             lost: 0,
-            ..now
+            ..current
         }));
     }
-    state.epoch = state.epoch.max(begun);
+    state.epoch = state.epoch.max(first_epoch);
 }
 
-fn replace_lost(state: &mut Option<ClusterState>, beginning: &Beginning) -> Result<(), Refused> {
-    for node in &beginning.lost {
-        apply(state, &Command::SetAway { node: *node })?;
+fn replace_lost_members(
+    state: &mut Option<ClusterState>,
+    recovery: &ForcedRecoveryParams,
+) -> Result<(), CommandRejection> {
+    for node in &recovery.lost {
+        apply(state, &ClusterCommand::SetDown { node: *node })?;
     }
-    let Some(now) = state else { return Ok(()) };
-    let before = now.epoch;
-    let command = Command::Place {
-        epoch: before,
-        owners: place(&now.placement.all_owners(), now.members.values(), &now.settings),
-        last_day: beginning.last_day,
+    let Some(current) = state else { return Ok(()) };
+    let old_epoch = current.epoch;
+    let command = ClusterCommand::Place {
+        epoch: old_epoch,
+        owners: compute_placement(
+            &current.placement.all_owners(),
+            current.members.values(),
+            &current.settings,
+        ),
+        last_day: recovery.last_day,
     };
     apply(state, &command)?;
-    // Nodes that do not know the new owners yet must not have writes kept for the old ones.
-    let is_over = state.as_ref().is_some_and(|state| state.epoch > before);
-    match is_over {
-        true => apply(state, &Command::Seal { epoch: before }).map(|_| ()),
+    // Seal the old epoch: nodes that do not know the new owners yet must not have hints stored for the old ones.
+    let has_new_epoch = state.as_ref().is_some_and(|state| state.epoch > old_epoch);
+    match has_new_epoch {
+        true => apply(state, &ClusterCommand::Seal { epoch: old_epoch }).map(|_| ()),
         false => Ok(()),
     }
 }
 
-/// The slots that a node has some epochs of.
-fn held_by(state: &ClusterState, node: NodeId) -> SlotSet {
+/// Returns the slots for which `node` is a replica in at least one epoch.
+fn slots_held_by(state: &ClusterState, node: NodeId) -> SlotSet {
     let holds = |slot: &Slot| {
         let mut history = state.placement.history(*slot).iter();
         history.any(|entry| entry.replicas.contains(&node))
@@ -134,52 +150,57 @@ fn held_by(state: &ClusterState, node: NodeId) -> SlotSet {
     (0..state.settings.slots).map(Slot).filter(holds).collect()
 }
 
-/// Keeps a copy of votes, log and state, in the place of an earlier one: the node may have to go back to this consensus.
+/// Saves a copy of the vote, log and state, replacing any earlier copy, because the node may have to rejoin this Raft
+/// group.
 ///
 /// # Errors
-/// When the disk fails.
-pub(crate) fn keep_before(disk: &dyn MetaDisk, consensus: ClusterId, batch: &mut Batch) -> io::Result<()> {
-    batch.delete_range(Family::Node, BEFORE, [BEFORE, &END].concat());
-    batch.put(Family::Node, BEFORE, encode(&consensus)?);
-    for (byte, family) in KEPT {
+/// Fails if the disk fails.
+pub(crate) fn save_previous_group(disk: &dyn MetaDisk, group_id: ClusterId, batch: &mut MetaBatch) -> io::Result<()> {
+    batch.delete_range(
+        MetaFamily::Node,
+        PREVIOUS_GROUP_PREFIX,
+        [PREVIOUS_GROUP_PREFIX, &KEY_RANGE_END].concat(),
+    );
+    batch.put(MetaFamily::Node, PREVIOUS_GROUP_PREFIX, encode(&group_id)?);
+    for (byte, family) in SAVED_FAMILIES {
         for (key, value) in disk.load(family)? {
-            batch.put(Family::Node, [BEFORE, &[byte], &key].concat(), value);
+            batch.put(MetaFamily::Node, [PREVIOUS_GROUP_PREFIX, &[byte], &key].concat(), value);
         }
     }
     Ok(())
 }
 
-/// Goes back to votes, log and state as they were in this consensus: as if the node had been away since. Where there is no copy, it
-/// forgets them. Gives the state that it goes back to.
+/// Restores the vote, log and state that were saved for the Raft group `group_id`, as if the node had been down since.
+/// Without a saved copy, it only clears them. Returns the restored state.
 ///
 /// # Errors
-/// When the disk fails, or holds something else.
-pub(crate) fn put_before(
+/// Fails if the disk fails or holds invalid data.
+pub(crate) fn restore_previous_group(
     disk: &dyn MetaDisk,
-    consensus: ClusterId,
-    batch: &mut Batch,
+    group_id: ClusterId,
+    batch: &mut MetaBatch,
 ) -> io::Result<Option<ClusterState>> {
-    forget(batch);
-    let records = disk.load(Family::Node)?;
-    let kept = records.iter().find(|(key, _)| key == BEFORE);
-    let kept: Option<ClusterId> = kept.map(|(_, value)| decode(value)).transpose()?;
-    let mut of_state = Vec::new();
-    for (key, value) in records.iter().filter(|_| kept == Some(consensus)) {
-        let Some((byte, key)) = key.strip_prefix(BEFORE).and_then(<[u8]>::split_first) else {
+    clear_raft_state(batch);
+    let records = disk.load(MetaFamily::Node)?;
+    let saved_group = records.iter().find(|(key, _)| key == PREVIOUS_GROUP_PREFIX);
+    let saved_group: Option<ClusterId> = saved_group.map(|(_, value)| decode(value)).transpose()?;
+    let mut state_records = Vec::new();
+    for (key, value) in records.iter().filter(|_| saved_group == Some(group_id)) {
+        let Some((byte, key)) = key.strip_prefix(PREVIOUS_GROUP_PREFIX).and_then(<[u8]>::split_first) else {
             continue;
         };
-        for (_, family) in KEPT.iter().filter(|(known, _)| known == byte) {
-            if *family == Family::State {
-                of_state.push((key.to_vec(), value.clone()));
+        for (_, family) in SAVED_FAMILIES.iter().filter(|(known, _)| known == byte) {
+            if *family == MetaFamily::State {
+                state_records.push((key.to_vec(), value.clone()));
             }
             batch.put(*family, key, value.clone());
         }
     }
-    state_of(of_state)
+    decode_state(state_records)
 }
 
-/// Forgets votes, log and state: the node gets them from the leader, like a new one.
-pub(crate) fn forget(batch: &mut Batch) {
-    batch.delete_range(Family::Log, [], END);
-    batch.delete_range(Family::State, [], END);
+/// Deletes the vote, log and state. The node then receives them from the leader, like a new node.
+pub(crate) fn clear_raft_state(batch: &mut MetaBatch) {
+    batch.delete_range(MetaFamily::Log, [], KEY_RANGE_END);
+    batch.delete_range(MetaFamily::State, [], KEY_RANGE_END);
 }

@@ -1,29 +1,29 @@
-//! The consensus of the storage nodes over the cluster's state. Everything of the consensus library stays in here;
-//! outside there is [`Consensus`].
+//! Raft consensus among the storage nodes on the cluster state. All use of openraft is confined to this module; other
+//! code uses [`RaftConsensus`].
 
-mod confirmed;
+mod ack_tracker;
 mod consensus;
-mod contacts;
 mod forced_recovery;
-mod leaders;
+mod leadership;
 mod log;
-mod machine;
 mod network;
-mod recall;
+mod reachability;
 mod reply;
 mod restore;
+mod rollback;
 mod split_votes;
+mod state_machine;
 mod state_records;
 #[cfg(test)]
 mod tests;
 mod types;
 
-pub(crate) use consensus::Consensus;
+pub(crate) use consensus::RaftConsensus;
 pub use consensus::{ConsensusConfig, ConsensusError, ConsensusView};
-pub(crate) use forced_recovery::{forget, keep_before, put_before, put_sole_voter};
-pub(crate) use recall::{put_next_vote, put_recalled};
-pub use reply::Reply;
+pub(crate) use forced_recovery::{clear_raft_state, put_sole_voter, restore_previous_group, save_previous_group};
+pub use reply::CommandReply;
 pub(crate) use restore::put_restored;
+pub(crate) use rollback::{import_state, put_next_vote};
+pub(crate) use state_records::decode_state;
 #[cfg(test)]
-pub(crate) use state_records::record_of;
-pub(crate) use state_records::state_of;
+pub(crate) use state_records::to_record;

@@ -1,11 +1,11 @@
-//! The consensus library's messages, sent to other nodes over [`Peers`].
+//! The openraft network layer, which sends Raft messages to other nodes through [`PeerConnector`].
 
-use super::confirmed::{Asked, Confirmed};
-use super::contacts::Contacts;
+use super::ack_tracker::{AppendRange, FollowerAckTracker};
 use super::log::{decode, encode};
+use super::reachability::ReachabilityTracker;
 use super::types::{Raft, TypeConfig};
-use crate::cluster::identity::Identity;
-use crate::cluster::peer::{ConsensusCall, ConsensusMessage, PeerError, Peers};
+use crate::cluster::identity::IdentityStore;
+use crate::cluster::peer::{ConsensusMessage, PeerConnector, PeerError, RaftMessageKind};
 use common::cluster::{ClusterState, NodeId};
 use openraft::error::{InstallSnapshotError, PayloadTooLarge, RPCError, RaftError, RemoteError, Unreachable};
 use openraft::network::{Backoff, RPCOption};
@@ -22,125 +22,129 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// How long a node that could not be reached is left alone.
-const BACKOFF: Duration = Duration::from_millis(200);
+/// Delay before retrying an unreachable node.
+const UNREACHABLE_BACKOFF: Duration = Duration::from_millis(200);
 
-type CallError<E> = RPCError<u64, BasicNode, E>;
+type RaftCallError<E> = RPCError<u64, BasicNode, E>;
 
-/// Makes the connections to the other nodes.
-pub(super) struct Network {
-    pub(super) peers: Arc<dyn Peers>,
-    pub(super) identity: Arc<Identity>,
+/// Creates the connections to other nodes.
+pub(super) struct RaftPeerNetwork {
+    pub(super) peers: Arc<dyn PeerConnector>,
+    pub(super) identity: Arc<IdentityStore>,
     pub(super) states: watch::Receiver<Option<Arc<ClusterState>>>,
-    pub(super) contacts: Arc<Contacts>,
-    pub(super) confirmed: Arc<Confirmed>,
+    pub(super) reachability: Arc<ReachabilityTracker>,
+    pub(super) ack_tracker: Arc<FollowerAckTracker>,
 }
 
-/// One other node.
-pub(super) struct Connection {
+/// The Raft connection to one other node.
+pub(super) struct RaftPeerConnection {
     target: NodeId,
-    /// As of when it became a member
-    first_addr: String,
-    peers: Arc<dyn Peers>,
-    identity: Arc<Identity>,
+    /// The node's address when it was added to the Raft group.
+    initial_addr: String,
+    peers: Arc<dyn PeerConnector>,
+    identity: Arc<IdentityStore>,
     states: watch::Receiver<Option<Arc<ClusterState>>>,
-    contacts: Arc<Contacts>,
-    confirmed: Arc<Confirmed>,
+    reachability: Arc<ReachabilityTracker>,
+    ack_tracker: Arc<FollowerAckTracker>,
 }
 
-impl RaftNetworkFactory<TypeConfig> for Network {
-    type Network = Connection;
+impl RaftNetworkFactory<TypeConfig> for RaftPeerNetwork {
+    type Network = RaftPeerConnection;
 
-    async fn new_client(&mut self, target: u64, node: &BasicNode) -> Connection {
-        Connection {
+    async fn new_client(&mut self, target: u64, node: &BasicNode) -> RaftPeerConnection {
+        RaftPeerConnection {
             target: NodeId(target),
-            first_addr: node.addr.clone(),
+            initial_addr: node.addr.clone(),
             peers: self.peers.clone(),
             identity: self.identity.clone(),
             states: self.states.clone(),
-            contacts: self.contacts.clone(),
-            confirmed: self.confirmed.clone(),
+            reachability: self.reachability.clone(),
+            ack_tracker: self.ack_tracker.clone(),
         }
     }
 }
 
-fn unreachable<E: Error>(error: &(dyn Error + 'static)) -> CallError<E> {
+fn unreachable<E: Error>(error: &(dyn Error + 'static)) -> RaftCallError<E> {
     RPCError::Unreachable(Unreachable::from(AnyError::from_dyn(error, None)))
 }
 
-/// How many of so many entries fit into one message, if all of them take `bytes`; `None` where they do fit, or where there
-/// is no smaller number.
+/// Estimates how many of `entries` fit into one message, given that all of them take `bytes`. Returns `None` if all of
+/// them fit, or if there is only one.
 fn entries_that_fit(entries: usize, bytes: usize) -> Option<u64> {
-    let fit = entries.saturating_mul(ConsensusMessage::MAX_BODY) / bytes.max(1);
-    (bytes > ConsensusMessage::MAX_BODY && entries > 1).then(|| fit.clamp(1, entries / 2) as u64)
+    let fit = entries.saturating_mul(ConsensusMessage::MAX_BODY_BYTES) / bytes.max(1);
+    (bytes > ConsensusMessage::MAX_BODY_BYTES && entries > 1).then(|| fit.clamp(1, entries / 2) as u64)
 }
 
-impl Connection {
-    /// The address that the state knows now.
+impl RaftPeerConnection {
+    /// Returns the target's current address from the cluster state, or else its initial address.
     fn addr(&self) -> String {
         let state = self.states.borrow().clone();
         let member = state.as_ref().and_then(|state| state.member(self.target));
-        member.map_or(&self.first_addr, |member| &member.addr).clone()
+        member.map_or(&self.initial_addr, |member| &member.addr).clone()
     }
 
-    async fn call<A, E>(&self, call: ConsensusCall, request: &impl Serialize) -> Result<A, CallError<E>>
+    async fn call<A, E>(&self, kind: RaftMessageKind, request: &impl Serialize) -> Result<A, RaftCallError<E>>
     where
         A: DeserializeOwned,
         E: Error + DeserializeOwned,
     {
-        self.send(call, encode(request).map_err(|error| unreachable(&error))?)
+        self.send(kind, encode(request).map_err(|error| unreachable(&error))?)
             .await
     }
 
-    async fn send<A, E>(&self, call: ConsensusCall, body: Vec<u8>) -> Result<A, CallError<E>>
+    async fn send<A, E>(&self, kind: RaftMessageKind, body: Vec<u8>) -> Result<A, RaftCallError<E>>
     where
         A: DeserializeOwned,
         E: Error + DeserializeOwned,
     {
-        let Some(consensus) = self.identity.consensus() else {
-            return Err(unreachable(&PeerError::Refused(
+        let Some(raft_group) = self.identity.raft_group() else {
+            return Err(unreachable(&PeerError::Rejected(
                 "this node has not joined a cluster yet".into(),
             )));
         };
         let message = ConsensusMessage {
-            consensus,
+            raft_group,
             target: self.target,
-            call,
+            kind,
             body,
         };
         let addr = self.addr();
-        let attempt = self.contacts.begin(self.target, &addr);
-        let answer = match self.peers.at(&addr).consensus(message).await {
-            Ok(answer) => answer,
+        let attempt = self.reachability.begin(self.target, &addr);
+        let response = match self.peers.peer_at(&addr).consensus(message).await {
+            Ok(response) => response,
             Err(error) => {
                 attempt.failed(&error.to_string());
                 return Err(unreachable(&error));
             }
         };
-        attempt.answered();
-        let answer: Result<A, E> = decode(&answer).map_err(|error| unreachable(&error))?;
-        answer.map_err(|error| RPCError::RemoteError(RemoteError::new(self.target.0, error)))
+        attempt.succeeded();
+        let response: Result<A, E> = decode(&response).map_err(|error| unreachable(&error))?;
+        response.map_err(|error| RPCError::RemoteError(RemoteError::new(self.target.0, error)))
     }
 }
 
-impl RaftNetwork<TypeConfig> for Connection {
+impl RaftNetwork<TypeConfig> for RaftPeerConnection {
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         _option: RPCOption,
-    ) -> Result<AppendEntriesResponse<u64>, CallError<RaftError<u64>>> {
+    ) -> Result<AppendEntriesResponse<u64>, RaftCallError<RaftError<u64>>> {
         let body = encode(&request).map_err(|error| unreachable(&error))?;
-        // The library sends fewer entries only if it is told so: any other error makes it send the same message for ever.
+        // openraft sends fewer entries only after this specific error. After any other, it resends the same message
+        // forever.
         if let Some(fit) = entries_that_fit(request.entries.len(), body.len()) {
             return Err(PayloadTooLarge::new_entries_hint(fit).into());
         }
-        let asked = Asked::by(&request);
-        let had = self.confirmed.has(self.target, asked);
-        let answer = self.send::<AppendEntriesResponse<u64>, RaftError<u64>>(ConsensusCall::Append, body);
-        let answer = answer.await?;
-        match self.confirmed.fits(self.target, asked, had, &answer) {
-            true => Ok(answer),
-            false => Err(unreachable(&PeerError::Refused(
+        let range = AppendRange::from_request(&request);
+        let had_acked = self.ack_tracker.has_acked_prev(self.target, range);
+        let response = self.send::<AppendEntriesResponse<u64>, RaftError<u64>>(RaftMessageKind::Append, body);
+        let response = response.await?;
+        match self
+            .ack_tracker
+            .record_response(self.target, range, had_acked, &response)
+        {
+            true => Ok(response),
+            false => Err(unreachable(&PeerError::Rejected(
                 "the node has lost Raft log entries that it had acknowledged".into(),
             ))),
         }
@@ -150,37 +154,37 @@ impl RaftNetwork<TypeConfig> for Connection {
         &mut self,
         request: InstallSnapshotRequest<TypeConfig>,
         _option: RPCOption,
-    ) -> Result<InstallSnapshotResponse<u64>, CallError<RaftError<u64, InstallSnapshotError>>> {
-        self.call(ConsensusCall::Snapshot, &request).await
+    ) -> Result<InstallSnapshotResponse<u64>, RaftCallError<RaftError<u64, InstallSnapshotError>>> {
+        self.call(RaftMessageKind::Snapshot, &request).await
     }
 
     async fn vote(
         &mut self,
         request: VoteRequest<u64>,
         _option: RPCOption,
-    ) -> Result<VoteResponse<u64>, CallError<RaftError<u64>>> {
-        self.call(ConsensusCall::Vote, &request).await
+    ) -> Result<VoteResponse<u64>, RaftCallError<RaftError<u64>>> {
+        self.call(RaftMessageKind::Vote, &request).await
     }
 
     fn backoff(&self) -> Backoff {
-        Backoff::new(std::iter::repeat(BACKOFF))
+        Backoff::new(std::iter::repeat(UNREACHABLE_BACKOFF))
     }
 }
 
-/// Answers another node's message.
+/// Handles a Raft message from another node.
 ///
 /// # Errors
-/// When it is no such message.
-pub(super) async fn answer(raft: &Raft, call: ConsensusCall, body: &[u8]) -> io::Result<Vec<u8>> {
-    match call {
-        ConsensusCall::Append => encode(&raft.append_entries(decode(body)?).await),
-        ConsensusCall::Vote => encode(&raft.vote(decode(body)?).await),
-        ConsensusCall::Snapshot => encode(&raft.install_snapshot(decode(body)?).await),
-        ConsensusCall::TakeOver => {
+/// Fails if the body is not a valid message of that kind.
+pub(super) async fn handle_message(raft: &Raft, kind: RaftMessageKind, body: &[u8]) -> io::Result<Vec<u8>> {
+    match kind {
+        RaftMessageKind::Append => encode(&raft.append_entries(decode(body)?).await),
+        RaftMessageKind::Vote => encode(&raft.vote(decode(body)?).await),
+        RaftMessageKind::Snapshot => encode(&raft.install_snapshot(decode(body)?).await),
+        RaftMessageKind::TransferLeadership => {
             let triggered = raft.trigger().elect().await;
             triggered.map(|()| Vec::new()).map_err(io::Error::other)
         }
-        ConsensusCall::Recall => Err(io::Error::other("not a Raft message")),
+        RaftMessageKind::FetchState => Err(io::Error::other("not a Raft message")),
     }
 }
 
@@ -189,13 +193,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_does_not_fit_into_a_message_is_sent_in_smaller_ones() {
-        const MOST: usize = ConsensusMessage::MAX_BODY;
-        assert_eq!(entries_that_fit(300, MOST), None);
-        assert_eq!(entries_that_fit(300, MOST + 1), Some(150));
-        assert_eq!(entries_that_fit(300, 10 * MOST), Some(30));
-        assert_eq!(entries_that_fit(2, 1_000 * MOST), Some(1));
-        // The library would send a single entry again at once, and again.
-        assert_eq!(entries_that_fit(1, 2 * MOST), None);
+    fn oversized_append_is_split_into_smaller_messages() {
+        const LIMIT: usize = ConsensusMessage::MAX_BODY_BYTES;
+        assert_eq!(entries_that_fit(300, LIMIT), None);
+        assert_eq!(entries_that_fit(300, LIMIT + 1), Some(150));
+        assert_eq!(entries_that_fit(300, 10 * LIMIT), Some(30));
+        assert_eq!(entries_that_fit(2, 1_000 * LIMIT), Some(1));
+        // openraft would resend a single entry immediately, in an endless loop.
+        assert_eq!(entries_that_fit(1, 2 * LIMIT), None);
     }
 }

@@ -1,41 +1,41 @@
-//! What a proposed command came to.
+//! The state machine's reply to a proposed command.
 
-use common::cluster::{Applied, ClusterState, Command, Refused, apply};
+use common::cluster::{ClusterCommand, ClusterState, CommandOutcome, CommandRejection, apply};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// The outcome of one entry of the log.
+/// The outcome of applying one log entry.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct Reply {
-    /// `None` for an entry that is no command
-    pub outcome: Option<Result<Applied, Refused>>,
-    /// The generation of the mark that a command asked for, new or not
+pub struct CommandReply {
+    /// `None` for an entry that is not a command.
+    pub outcome: Option<Result<CommandOutcome, CommandRejection>>,
+    /// Generation of the stale marker that the command requested, whether it is new or already existed.
     pub generation: Option<u64>,
 }
 
-impl Reply {
-    /// The answer to a command that was not even proposed.
-    pub(in crate::cluster) fn refused(why: Refused) -> Self {
+impl CommandReply {
+    /// Creates the reply for a command that was rejected before it was proposed.
+    pub(in crate::cluster) fn rejected(reason: CommandRejection) -> Self {
         Self {
-            outcome: Some(Err(why)),
+            outcome: Some(Err(reason)),
             generation: None,
         }
     }
 
-    /// Carries out a command. The state is another value only where the command has changed it.
-    pub(super) fn apply(state: &mut Option<Arc<ClusterState>>, command: &Command) -> Self {
+    /// Applies a command. `state` is replaced by a new `Arc` only if the command changed it.
+    pub(super) fn apply(state: &mut Option<Arc<ClusterState>>, command: &ClusterCommand) -> Self {
         let mut next = state.as_deref().cloned();
         let outcome = apply(&mut next, command);
         if outcome.as_ref().is_ok_and(|applied| !applied.events.is_empty()) {
             *state = next.map(Arc::new);
         }
-        let marked = match command {
-            Command::Mark { node } => state.as_ref().and_then(|state| state.member(*node)?.mark),
+        let marker = match command {
+            ClusterCommand::MarkStale { node } => state.as_ref().and_then(|state| state.member(*node)?.stale_marker),
             _ => None,
         };
         Self {
             outcome: Some(outcome),
-            generation: marked.map(|mark| mark.generation),
+            generation: marker.map(|mark| mark.generation),
         }
     }
 }

@@ -1,115 +1,128 @@
-//! The cluster's state as records of the disk. Most of it is one record, which each command writes anew. Days in a bucket have a record
-//! each: a year of them takes megabytes, and a command changes one of them at most, as a rule none.
+//! The on-disk records of the cluster state. Most of the state is one record, which each command rewrites. Cold
+//! partitions have one record each: a year of them takes megabytes, and a command changes at most one of them, usually
+//! none.
 
-use super::log::{decode, encode, unknown};
-use crate::cluster::disk::{Batch, Family, Record};
-use common::cluster::{ClusterState, MovedDay};
+use super::log::{decode, encode, unknown_record_error};
+use crate::cluster::disk::{MetaBatch, MetaFamily, MetaRecord};
+use common::cluster::{ClusterState, ColdPartition};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-pub(super) const STATE: &[u8] = b"state";
-/// Days have this key prefix, followed by their number, big-endian.
-pub(super) const DAY: u8 = b'd';
+pub(super) const STATE_KEY: &[u8] = b"state";
+/// Key prefix of cold partitions. It is followed by the big-endian day number.
+pub(super) const DAY_PREFIX: u8 = b'd';
 
 pub(super) fn day_key(day: u32) -> Vec<u8> {
-    let mut key = vec![DAY];
+    let mut key = vec![DAY_PREFIX];
     key.extend(day.to_be_bytes());
     key
 }
 
-fn delete_day(day: u32, batch: &mut Batch) {
+fn delete_day(day: u32, batch: &mut MetaBatch) {
     let key = day_key(day);
     let end = [&key[..], &[0]].concat();
-    batch.delete_range(Family::State, key, end);
+    batch.delete_range(MetaFamily::State, key, end);
 }
 
-/// The cluster's state among these records, if it is there.
+/// Decodes the cluster state from these records. Returns `None` if they contain none.
 ///
 /// # Errors
-/// When it is something else.
-pub(crate) fn state_of(records: Vec<Record>) -> io::Result<Option<ClusterState>> {
-    let (mut state, mut days): (Option<ClusterState>, BTreeMap<u32, MovedDay>) = Default::default();
+/// Fails if a record is invalid.
+pub(crate) fn decode_state(records: Vec<MetaRecord>) -> io::Result<Option<ClusterState>> {
+    let (mut state, mut days): (Option<ClusterState>, BTreeMap<u32, ColdPartition>) = Default::default();
     for (key, value) in records {
         match key.as_slice() {
-            STATE => state = decode(&value)?,
-            [DAY, day @ ..] => {
-                let day = day.try_into().map_err(|_| unknown(&key))?;
+            STATE_KEY => state = decode(&value)?,
+            [DAY_PREFIX, day @ ..] => {
+                let day = day.try_into().map_err(|_| unknown_record_error(&key))?;
                 days.insert(u32::from_be_bytes(day), decode(&value)?);
             }
             _ => {}
         }
     }
     if let Some(state) = &mut state {
-        Arc::make_mut(&mut state.bucket).days.append(&mut days);
+        Arc::make_mut(&mut state.tiering).days.append(&mut days);
     }
     Ok(state)
 }
 
-/// Writes a state in the place of whatever is on the disk.
-pub(super) fn put_state(state: Option<&ClusterState>, batch: &mut Batch) -> io::Result<()> {
-    batch.delete_range(Family::State, [DAY], [DAY + 1]);
+/// Writes a state, replacing whatever is on disk.
+pub(super) fn put_state(state: Option<&ClusterState>, batch: &mut MetaBatch) -> io::Result<()> {
+    batch.delete_range(MetaFamily::State, [DAY_PREFIX], [DAY_PREFIX + 1]);
     put_changes(None, state, batch)
 }
 
-/// Writes a state in the place of `before`, which is on the disk.
+/// Writes a state, given that `before` is the one on disk. Unchanged cold partitions are not rewritten.
 pub(super) fn put_changes(
     before: Option<&ClusterState>,
     state: Option<&ClusterState>,
-    batch: &mut Batch,
+    batch: &mut MetaBatch,
 ) -> io::Result<()> {
     let mut rest = state.cloned();
-    let days = rest.as_mut().map(|rest| &mut Arc::make_mut(&mut rest.bucket).days);
+    let days = rest.as_mut().map(|rest| &mut Arc::make_mut(&mut rest.tiering).days);
     let days = days.map(std::mem::take).unwrap_or_default();
     let none = BTreeMap::new();
-    let before = before.map_or(&none, |before| &before.bucket.days);
-    for gone in before.keys().filter(|day| !days.contains_key(day)) {
-        delete_day(*gone, batch);
+    let before = before.map_or(&none, |before| &before.tiering.days);
+    for removed_day in before.keys().filter(|day| !days.contains_key(day)) {
+        delete_day(*removed_day, batch);
     }
-    for (day, moved) in days.iter().filter(|(day, moved)| before.get(day) != Some(moved)) {
-        batch.put(Family::State, day_key(*day), encode(moved)?);
+    for (day, partition) in days
+        .iter()
+        .filter(|(day, partition)| before.get(day) != Some(partition))
+    {
+        batch.put(MetaFamily::State, day_key(*day), encode(partition)?);
     }
-    batch.put(Family::State, STATE, encode(&rest)?);
+    batch.put(MetaFamily::State, STATE_KEY, encode(&rest)?);
     Ok(())
 }
 
-/// The record of a state without days in a bucket.
+/// Returns the single record of a state that has no cold partitions.
 #[cfg(test)]
-pub(crate) fn record_of(state: &ClusterState) -> io::Result<Record> {
-    Ok((STATE.to_vec(), encode(state)?))
+pub(crate) fn to_record(state: &ClusterState) -> io::Result<MetaRecord> {
+    Ok((STATE_KEY.to_vec(), encode(state)?))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::machine::StateMachine;
+    use super::super::state_machine::ClusterStateMachine;
     use super::*;
     use crate::cluster::disk::{MemoryDisk, MetaDisk};
     use crate::cluster::testing;
-    use common::cluster::DayOrigin;
+    use common::cluster::PartitionOrigin;
 
-    /// With these days in the bucket, each from the folder of that name.
+    /// Returns a state with these cold partitions, each adopted from the named folder.
     fn state_with(days: &[(u32, &str)]) -> ClusterState {
-        let moved = |folder: &str| MovedDay {
-            thinned: None,
+        let cold_partition = |folder: &str| ColdPartition {
+            downsampled: None,
             runs: Vec::new(),
-            origin: DayOrigin::Adopted(folder.to_owned()),
+            origin: PartitionOrigin::Adopted(folder.to_owned()),
         };
-        let mut state = testing::state_of(1..=3);
-        Arc::make_mut(&mut state.bucket).days = days.iter().map(|(day, folder)| (*day, moved(folder))).collect();
+        let mut state = testing::state_with_members(1..=3);
+        Arc::make_mut(&mut state.tiering).days = days
+            .iter()
+            .map(|(day, folder)| (*day, cold_partition(folder)))
+            .collect();
         state
     }
 
-    async fn write(disk: &MemoryDisk, put: impl FnOnce(&mut Batch) -> io::Result<()>) -> Vec<Record> {
-        let mut batch = Batch::default();
+    async fn write(disk: &MemoryDisk, put: impl FnOnce(&mut MetaBatch) -> io::Result<()>) -> Vec<MetaRecord> {
+        let mut batch = MetaBatch::default();
         put(&mut batch).unwrap();
         disk.commit(batch).await.unwrap();
-        disk.load(Family::State).unwrap()
+        disk.load(MetaFamily::State).unwrap()
     }
 
     #[tokio::test]
-    async fn a_node_finds_the_days_that_it_has_written_last_and_no_others() {
+    async fn reopened_state_has_exactly_the_last_written_cold_partitions() {
         let disk = Arc::new(MemoryDisk::default());
-        let opened = || StateMachine::open(disk.clone()).unwrap().states().borrow().clone();
+        let opened = || {
+            ClusterStateMachine::open(disk.clone())
+                .unwrap()
+                .states()
+                .borrow()
+                .clone()
+        };
         let first = state_with(&[(1, "gone"), (2, "same"), (3, "old")]);
         write(&disk, |batch| put_changes(None, Some(&first), batch)).await;
         assert_eq!(opened().as_deref(), Some(&first));
@@ -122,18 +135,18 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn days_that_stay_as_they_are_are_not_written_again() {
+    async fn unchanged_cold_partitions_are_not_rewritten() {
         let before = state_with(&[(1, "same"), (2, "old")]);
         let next = state_with(&[(1, "same"), (2, "new")]);
         let disk = MemoryDisk::default();
         let written = write(&disk, |batch| put_changes(Some(&before), Some(&next), batch)).await;
-        assert_eq!(state_of(written).unwrap(), Some(state_with(&[(2, "new")])));
+        assert_eq!(decode_state(written).unwrap(), Some(state_with(&[(2, "new")])));
     }
 
     #[tokio::test]
-    async fn a_state_without_such_days_is_one_record_as_in_earlier_releases() {
+    async fn state_without_cold_partitions_is_one_record_as_in_earlier_releases() {
         let state = state_with(&[]);
         let written = write(&MemoryDisk::default(), |batch| put_state(Some(&state), batch)).await;
-        assert_eq!(written, [record_of(&state).unwrap()]);
+        assert_eq!(written, [to_record(&state).unwrap()]);
     }
 }

@@ -1,11 +1,12 @@
-//! The consensus library's own suite over the log and the state, on each disk; and what it stores and sends.
+//! Runs openraft's storage test suite against the log and the state machine on each kind of disk, and checks the
+//! formats that openraft stores and sends.
 
-use super::log::{LogStore, decode, encode};
-use super::machine::{Applied, StateMachine};
-use super::types::{Entry, LogId, SnapshotMeta, StorageError, StoredMembership, TypeConfig, Vote};
+use super::log::{RaftLogStore, decode, encode};
+use super::state_machine::{AppliedPosition, ClusterStateMachine};
+use super::types::{Entry, LogId, RaftStorageError, SnapshotMeta, StoredMembership, TypeConfig, Vote};
 use crate::cluster::disk::{MemoryDisk, MetaDisk, RocksDisk};
 use crate::golden;
-use common::cluster::Command;
+use common::cluster::ClusterCommand;
 use openraft::error::{Fatal, RaftError};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse, VoteRequest,
@@ -19,23 +20,26 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tempfile::TempDir;
 
-struct OnRocks;
-struct InMemory;
+struct RocksStoreBuilder;
+struct MemoryStoreBuilder;
 
-fn open(disk: Arc<dyn MetaDisk>) -> (LogStore, StateMachine) {
-    (LogStore::open(disk.clone()).unwrap(), StateMachine::open(disk).unwrap())
+fn open(disk: Arc<dyn MetaDisk>) -> (RaftLogStore, ClusterStateMachine) {
+    (
+        RaftLogStore::open(disk.clone()).unwrap(),
+        ClusterStateMachine::open(disk).unwrap(),
+    )
 }
 
-impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for OnRocks {
-    async fn build(&self) -> Result<(TempDir, LogStore, StateMachine), StorageError> {
+impl StoreBuilder<TypeConfig, RaftLogStore, ClusterStateMachine, TempDir> for RocksStoreBuilder {
+    async fn build(&self) -> Result<(TempDir, RaftLogStore, ClusterStateMachine), RaftStorageError> {
         let root = tempfile::tempdir().unwrap();
         let (log, machine) = open(Arc::new(RocksDisk::open(&root.path().join("meta")).unwrap()));
         Ok((root, log, machine))
     }
 }
 
-impl StoreBuilder<TypeConfig, LogStore, StateMachine, ()> for InMemory {
-    async fn build(&self) -> Result<((), LogStore, StateMachine), StorageError> {
+impl StoreBuilder<TypeConfig, RaftLogStore, ClusterStateMachine, ()> for MemoryStoreBuilder {
+    async fn build(&self) -> Result<((), RaftLogStore, ClusterStateMachine), RaftStorageError> {
         let (log, machine) = open(Arc::new(MemoryDisk::default()));
         Ok(((), log, machine))
     }
@@ -43,22 +47,23 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, ()> for InMemory {
 
 #[test]
 fn the_suite_passes_on_rocksdb() {
-    Suite::test_all(OnRocks).unwrap();
+    Suite::test_all(RocksStoreBuilder).unwrap();
 }
 
 #[test]
 fn the_suite_passes_in_memory() {
-    Suite::test_all(InMemory).unwrap();
+    Suite::test_all(MemoryStoreBuilder).unwrap();
 }
 
-/// Its forms may change with its version: nodes of two releases must understand each other.
-fn check<T: Serialize + DeserializeOwned>(name: &str, value: T) {
+/// Compares the encoding of `value` with the golden file. An openraft upgrade could change it, but nodes of different
+/// releases must understand each other.
+fn check_golden<T: Serialize + DeserializeOwned>(name: &str, value: T) {
     let json = encode(&value).unwrap();
-    golden::same_text("consensus.txt", name, std::str::from_utf8(&json).unwrap());
+    golden::assert_text_matches("consensus.txt", name, std::str::from_utf8(&json).unwrap());
     assert_eq!(encode(&decode::<T>(&json).unwrap()).unwrap(), json);
 }
 
-fn at(index: u64) -> LogId {
+fn log_id_at(index: u64) -> LogId {
     LogId::new(CommittedLeaderId::new(2, 1), index)
 }
 
@@ -68,32 +73,32 @@ fn membership() -> Membership<u64, BasicNode> {
 }
 
 #[test]
-fn records_of_the_consensus_are_those_of_releases() {
-    check("vote", Vote::new_committed(3, 1));
-    check("purged", at(4));
+fn raft_records_match_earlier_releases() {
+    check_golden("vote", Vote::new_committed(3, 1));
+    check_golden("purged", log_id_at(4));
     let payloads = [
         EntryPayload::Blank,
-        EntryPayload::Normal(Command::Barrier),
+        EntryPayload::Normal(ClusterCommand::Barrier),
         EntryPayload::Membership(membership()),
     ];
     for (index, payload) in (5..).zip(payloads) {
-        let log_id = at(index);
-        check(&format!("entry {index}"), Entry { log_id, payload });
+        let log_id = log_id_at(index);
+        check_golden(&format!("entry {index}"), Entry { log_id, payload });
     }
-    check("applied", Applied::default());
-    golden::same("consensus.txt", "key of an entry", &super::log::entry_key(6));
-    golden::same("consensus.txt", "key of a day", &super::state_records::day_key(6));
+    check_golden("applied", AppliedPosition::default());
+    golden::assert_bytes_match("consensus.txt", "key of an entry", &super::log::entry_key(6));
+    golden::assert_bytes_match("consensus.txt", "key of a day", &super::state_records::day_key(6));
 }
 
 #[test]
-fn messages_of_the_consensus_are_those_of_releases() {
-    type Answer<T> = Result<T, RaftError<u64>>;
-    let (vote, last) = (Vote::new(3, 1), Some(at(4)));
+fn raft_messages_match_earlier_releases() {
+    type RaftResponse<T> = Result<T, RaftError<u64>>;
+    let (vote, last) = (Vote::new(3, 1), Some(log_id_at(4)));
     let entry = Entry {
-        log_id: at(5),
+        log_id: log_id_at(5),
         payload: EntryPayload::Blank,
     };
-    check::<AppendEntriesRequest<TypeConfig>>(
+    check_golden::<AppendEntriesRequest<TypeConfig>>(
         "append",
         AppendEntriesRequest {
             vote,
@@ -102,23 +107,23 @@ fn messages_of_the_consensus_are_those_of_releases() {
             leader_commit: last,
         },
     );
-    let answers = [
+    let responses = [
         AppendEntriesResponse::Success,
         AppendEntriesResponse::PartialSuccess(last),
         AppendEntriesResponse::Conflict,
         AppendEntriesResponse::HigherVote(vote),
     ];
-    for (place, answer) in answers.into_iter().enumerate() {
-        check::<Answer<_>>(&format!("appended {place}"), Ok(answer));
+    for (index, response) in responses.into_iter().enumerate() {
+        check_golden::<RaftResponse<_>>(&format!("appended {index}"), Ok(response));
     }
-    check("ask for a vote", VoteRequest::new(vote, last));
-    check::<Answer<_>>("voted", Ok(VoteResponse::new(vote, last, true)));
+    check_golden("ask for a vote", VoteRequest::new(vote, last));
+    check_golden::<RaftResponse<_>>("voted", Ok(VoteResponse::new(vote, last, true)));
     let meta = SnapshotMeta {
         last_log_id: last,
         last_membership: StoredMembership::new(last, membership()),
         snapshot_id: "4-0".into(),
     };
-    check::<InstallSnapshotRequest<TypeConfig>>(
+    check_golden::<InstallSnapshotRequest<TypeConfig>>(
         "snapshot",
         InstallSnapshotRequest {
             vote,
@@ -128,6 +133,6 @@ fn messages_of_the_consensus_are_those_of_releases() {
             done: true,
         },
     );
-    check::<Answer<_>>("snapshot taken", Ok(InstallSnapshotResponse { vote }));
-    check::<Answer<InstallSnapshotResponse<u64>>>("failed", Err(RaftError::Fatal(Fatal::Stopped)));
+    check_golden::<RaftResponse<_>>("snapshot taken", Ok(InstallSnapshotResponse { vote }));
+    check_golden::<RaftResponse<InstallSnapshotResponse<u64>>>("failed", Err(RaftError::Fatal(Fatal::Stopped)));
 }

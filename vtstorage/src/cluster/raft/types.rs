@@ -1,14 +1,15 @@
-//! The types that the consensus library is used with.
+//! The type configuration for openraft, and aliases for its generic types.
 
-use common::cluster::Command;
+use common::cluster::ClusterCommand;
 use openraft::BasicNode;
 use std::io::Cursor;
 
 openraft::declare_raft_types!(
-    /// The cluster's metadata: commands in, replies out. Node ids are those of [`common::cluster::NodeId`].
+    /// openraft's types for the cluster metadata: commands are the requests, and replies the responses. Node ids are
+    /// the numbers in [`common::cluster::NodeId`].
     pub(crate) TypeConfig:
-        D = Command,
-        R = super::Reply,
+        D = ClusterCommand,
+        R = super::CommandReply,
         NodeId = u64,
         Node = BasicNode,
         SnapshotData = Cursor<Vec<u8>>,
@@ -17,7 +18,7 @@ openraft::declare_raft_types!(
 pub(super) type Entry = openraft::Entry<TypeConfig>;
 pub(super) type LogId = openraft::LogId<u64>;
 pub(super) type Vote = openraft::Vote<u64>;
-pub(super) type StorageError = openraft::StorageError<u64>;
+pub(super) type RaftStorageError = openraft::StorageError<u64>;
 pub(super) type StorageIoError = openraft::StorageIOError<u64>;
 pub(super) type StoredMembership = openraft::StoredMembership<u64, BasicNode>;
 pub(super) type SnapshotMeta = openraft::SnapshotMeta<u64, BasicNode>;

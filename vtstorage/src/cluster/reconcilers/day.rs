@@ -1,120 +1,128 @@
-//! The leader has the cluster's day follow the clocks of the storage nodes. Age is counted from that day, so that one wrong
-//! clock deletes nothing, not even the leader's own.
+//! Leader task that advances the cluster's current day according to the clocks of the storage nodes. Retention is
+//! counted from that day, so a single wrong clock deletes nothing, even if it is the leader's.
 
-use crate::cluster::core::Core;
-use crate::cluster::peer::Calendar;
-use common::cluster::{ClusterState, Command, Level, MemberState};
-use common::today::{Clock, DayWatch};
+use crate::cluster::core::ClusterCore;
+use crate::cluster::peer::NodeDates;
+use common::cluster::{ClusterCommand, ClusterState, FeatureLevel, MemberState};
+use common::today::{ClockEvidence, DayTracker};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Of one time as the leader.
+/// Advances the cluster's current day during one term as the leader.
 pub(super) struct DayReconciler {
-    watch: DayWatch,
-    began: Instant,
+    watch: DayTracker,
+    started_at: Instant,
 }
 
 impl Default for DayReconciler {
     fn default() -> Self {
         Self {
-            watch: DayWatch::default(),
-            began: Instant::now(),
+            watch: DayTracker::default(),
+            started_at: Instant::now(),
         }
     }
 }
 
 impl DayReconciler {
-    /// What there is to tell the cluster about its day.
-    pub(super) fn step(&mut self, core: &Core, state: &ClusterState) -> Option<Command> {
-        let heard = state.members.keys().filter_map(|node| core.grantor.heard(*node));
-        let calendars: Vec<Calendar> = heard.map(|heard| heard.calendar).collect();
-        self.next(state, &calendars, self.began.elapsed())
+    /// Returns the command that updates the cluster's current day, if one is due.
+    pub(super) fn step(&mut self, core: &ClusterCore, state: &ClusterState) -> Option<ClusterCommand> {
+        let heartbeats = state
+            .members
+            .keys()
+            .filter_map(|node| core.grantor.recent_heartbeat(*node));
+        let node_dates: Vec<NodeDates> = heartbeats.map(|heartbeat| heartbeat.dates).collect();
+        self.next_command(state, &node_dates, self.started_at.elapsed())
     }
 
-    fn next(&mut self, state: &ClusterState, calendars: &[Calendar], uptime: Duration) -> Option<Command> {
-        let clock = clock(state, calendars)?;
+    fn next_command(
+        &mut self,
+        state: &ClusterState,
+        node_dates: &[NodeDates],
+        uptime: Duration,
+    ) -> Option<ClusterCommand> {
+        let clock = median_clock(state, node_dates)?;
         if let Some(today) = state.today {
-            let day = self.watch.follow(today, clock, uptime)?;
+            let day = self.watch.advance(today, clock, uptime)?;
             let is_jump = day != today.saturating_add(1);
-            return Some(Command::SetToday { day, is_jump });
+            return Some(ClusterCommand::SetToday { day, is_jump });
         }
-        // Clusters of the first release have no day, but the oldest one follows from it.
+        // Clusters of the first release do not store the current day, but it can be derived from the oldest day.
         let today = Some(state.oldest_day).filter(|oldest| *oldest > 0);
         let today = today.map(|oldest| state.settings.today(oldest));
-        if state.level < Level(2) {
+        if state.level < FeatureLevel(2) {
             let is_next = today?.saturating_add(1) == clock.day;
-            return is_next.then(|| Command::SetOldestDay(state.settings.oldest_day(clock.day)));
+            return is_next.then(|| ClusterCommand::SetOldestDay(state.settings.oldest_day(clock.day)));
         }
-        let newest = calendars.iter().map(|calendar| calendar.newest_day).max();
+        let newest = node_dates.iter().map(|dates| dates.newest_day).max();
         let newest = newest.filter(|newest| *newest > 0);
-        Some(Command::SetToday {
+        Some(ClusterCommand::SetToday {
             day: today.unwrap_or_else(|| newest.map_or(clock.day, |newest| newest.min(clock.day))),
             is_jump: true,
         })
     }
 }
 
-/// What the clocks say together: the one in the middle. `None` while fewer than half of the nodes have told theirs.
-fn clock(state: &ClusterState, calendars: &[Calendar]) -> Option<Clock> {
-    let mut days: Vec<u32> = calendars.iter().map(|calendar| calendar.today).collect();
+/// Returns the median day of the nodes' clocks, or `None` while fewer than half of the nodes have reported theirs.
+fn median_clock(state: &ClusterState, node_dates: &[NodeDates]) -> Option<ClockEvidence> {
+    let mut days: Vec<u32> = node_dates.iter().map(|dates| dates.today).collect();
     days.retain(|day| *day > 0);
     days.sort_unstable();
     let members = state.members.values();
-    let expected = members.filter(|member| member.state != MemberState::Away).count();
-    // Of two, the earlier one: it deletes less.
+    let expected = members.filter(|member| member.state != MemberState::Down).count();
+    // With an even count, take the earlier day, which deletes less.
     let day = *days.get(days.len().checked_sub(1)? / 2)?;
-    let confirms = |calendar: &Calendar| calendar.today == day && calendar.has_spans_of_today;
-    (2 * days.len() >= expected).then(|| Clock {
+    let confirms = |dates: &NodeDates| dates.today == day && dates.has_spans_of_today;
+    (2 * days.len() >= expected).then(|| ClockEvidence {
         day,
-        is_confirmed: calendars.iter().any(confirms),
-        is_harmless: calendars.len() == state.members.len()
-            && calendars.iter().all(|calendar| calendar.newest_day == 0),
+        is_confirmed: node_dates.iter().any(confirms),
+        is_harmless: node_dates.len() == state.members.len() && node_dates.iter().all(|dates| dates.newest_day == 0),
     })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::state_of;
+    use crate::cluster::testing::state_with_members;
     use common::cluster::apply;
-    use common::today::SETTLED;
+    use common::today::FORWARD_JUMP_DELAY;
 
     const TODAY: u32 = 20_000;
 
-    /// Three nodes that keep spans for a day.
-    struct Cluster {
+    /// Three nodes with a retention of one day.
+    struct DayTestCluster {
         state: Option<ClusterState>,
-        keeper: DayReconciler,
+        reconciler: DayReconciler,
         uptime: Duration,
     }
 
-    impl Cluster {
-        fn new(level: Level, oldest_day: u32) -> Self {
+    impl DayTestCluster {
+        fn new(level: FeatureLevel, oldest_day: u32) -> Self {
             let state = ClusterState {
                 level,
                 oldest_day,
-                ..state_of(1..=3)
+                ..state_with_members(1..=3)
             };
             Self {
                 state: Some(state),
-                keeper: DayReconciler::default(),
+                reconciler: DayReconciler::default(),
                 uptime: Duration::ZERO,
             }
         }
 
-        /// The leader looks twice, with enough time in between to believe a jump. The first day that is kept then.
-        fn look(&mut self, days: [u32; 3], newest_day: u32) -> u32 {
-            let calendar = |today: u32| Calendar {
+        /// Runs the reconciler several times, with enough time in between to accept a clock jump. Returns the oldest
+        /// retained day afterward.
+        fn reconcile(&mut self, days: [u32; 3], newest_day: u32) -> u32 {
+            let dates = |today: u32| NodeDates {
                 today,
                 newest_day,
                 has_spans_of_today: today == newest_day,
             };
             for _ in 0..3 {
                 let state = self.state.as_ref().unwrap();
-                if let Some(command) = self.keeper.next(state, &days.map(calendar), self.uptime) {
+                if let Some(command) = self.reconciler.next_command(state, &days.map(dates), self.uptime) {
                     apply(&mut self.state, &command).unwrap();
                 }
-                self.uptime += SETTLED;
+                self.uptime += FORWARD_JUMP_DELAY;
             }
             self.state.as_ref().unwrap().oldest_day
         }
@@ -122,49 +130,53 @@ mod tests {
 
     #[test]
     fn one_wrong_clock_deletes_nothing() {
-        let mut cluster = Cluster::new(Level::NEWEST, 0);
-        assert_eq!(cluster.look([TODAY; 3], TODAY), TODAY - 2);
+        let mut cluster = DayTestCluster::new(FeatureLevel::NEWEST, 0);
+        assert_eq!(cluster.reconcile([TODAY; 3], TODAY), TODAY - 2);
         for wrong in [TODAY + 30, 1, u32::MAX] {
-            assert_eq!(cluster.look([wrong, TODAY, TODAY], TODAY), TODAY - 2);
+            assert_eq!(cluster.reconcile([wrong, TODAY, TODAY], TODAY), TODAY - 2);
         }
-        assert_eq!(cluster.look([TODAY + 30; 3], TODAY), TODAY - 2, "nor do three");
-        assert_eq!(cluster.look([TODAY + 1, TODAY + 1, 1], TODAY), TODAY - 1, "age goes on");
+        assert_eq!(cluster.reconcile([TODAY + 30; 3], TODAY), TODAY - 2, "nor do three");
+        assert_eq!(
+            cluster.reconcile([TODAY + 1, TODAY + 1, 1], TODAY),
+            TODAY - 1,
+            "age goes on"
+        );
     }
 
     #[test]
-    fn a_cluster_that_was_off_goes_on_when_spans_come() {
-        let mut cluster = Cluster::new(Level::NEWEST, 0);
-        cluster.look([TODAY; 3], TODAY);
+    fn day_advances_after_downtime_once_spans_arrive() {
+        let mut cluster = DayTestCluster::new(FeatureLevel::NEWEST, 0);
+        cluster.reconcile([TODAY; 3], TODAY);
         assert_eq!(
-            cluster.look([TODAY + 14; 3], TODAY),
+            cluster.reconcile([TODAY + 14; 3], TODAY),
             TODAY - 2,
             "a restored backup stays"
         );
-        assert_eq!(cluster.look([TODAY + 14; 3], TODAY + 14), TODAY + 12);
+        assert_eq!(cluster.reconcile([TODAY + 14; 3], TODAY + 14), TODAY + 12);
     }
 
     #[test]
-    fn too_few_clocks_say_nothing() {
-        let state = state_of(1..=5);
-        let told = Calendar {
+    fn too_few_clocks_give_no_day() {
+        let state = state_with_members(1..=5);
+        let reported = NodeDates {
             today: TODAY,
-            ..Calendar::default()
+            ..NodeDates::default()
         };
-        assert_eq!(clock(&state, &[told, told, Calendar::default()]), None);
-        assert_eq!(clock(&state, &[told; 3]).map(|clock| clock.day), Some(TODAY));
-        assert_eq!(clock(&state, &[]), None);
+        assert_eq!(median_clock(&state, &[reported, reported, NodeDates::default()]), None);
+        assert_eq!(median_clock(&state, &[reported; 3]).map(|clock| clock.day), Some(TODAY));
+        assert_eq!(median_clock(&state, &[]), None);
     }
 
     #[test]
-    fn an_upgrade_goes_on_where_the_first_release_was() {
-        for level in [Level::FIRST, Level::NEWEST] {
-            let mut cluster = Cluster::new(level, TODAY - 2);
-            assert_eq!(cluster.look([TODAY; 3], 0), TODAY - 2);
-            assert_eq!(cluster.look([TODAY + 1; 3], 0), TODAY - 1);
-            assert_eq!(cluster.look([TODAY + 30; 3], TODAY), TODAY - 1);
+    fn upgrade_continues_from_the_day_of_the_first_release() {
+        for level in [FeatureLevel::FIRST, FeatureLevel::NEWEST] {
+            let mut cluster = DayTestCluster::new(level, TODAY - 2);
+            assert_eq!(cluster.reconcile([TODAY; 3], 0), TODAY - 2);
+            assert_eq!(cluster.reconcile([TODAY + 1; 3], 0), TODAY - 1);
+            assert_eq!(cluster.reconcile([TODAY + 30; 3], TODAY), TODAY - 1);
         }
-        // A clock was wrong once, and all that is written is refused as too old.
-        let mut cluster = Cluster::new(Level::NEWEST, TODAY + 400);
-        assert_eq!(cluster.look([TODAY; 3], 0), TODAY - 2);
+        // A clock was wrong in the past, so all writes are rejected as too old.
+        let mut cluster = DayTestCluster::new(FeatureLevel::NEWEST, TODAY + 400);
+        assert_eq!(cluster.reconcile([TODAY; 3], 0), TODAY - 2);
     }
 }

@@ -1,33 +1,33 @@
-//! Notes which members leave, and whether this node is one of them.
+//! Watches for members that leave the cluster, including this node.
 
-use crate::cluster::core::Core;
+use crate::cluster::core::ClusterCore;
 use common::cluster::ClusterState;
 use std::sync::Arc;
 
-/// Follows the states, for as long as there are any.
-pub(crate) async fn watch_departures(core: Arc<Core>) {
+/// Records departed members on each state change, until Raft stops.
+pub(crate) async fn watch_departures(core: Arc<ClusterCore>) {
     let mut states = core.consensus.states();
     let mut before: Option<Arc<ClusterState>> = None;
     loop {
-        let now = states.borrow_and_update().clone();
-        if let (Some(before), Some(now)) = (&before, &now) {
-            core.departed.follow(before, now);
+        let current = states.borrow_and_update().clone();
+        if let (Some(before), Some(current)) = (&before, &current) {
+            core.departed.update(before, current);
         }
-        before = now;
+        before = current;
         if states.changed().await.is_err() {
             return;
         }
     }
 }
 
-/// Says in this node's own log that it has left. The state that says so never comes to it: it hears it from the leader when it
-/// asks for a lease.
-pub(crate) async fn watch_own_departure(core: Arc<Core>) {
+/// Logs when this node has left the cluster. It never receives the state that says so, and instead learns it from the
+/// leader's response to a lease request.
+pub(crate) async fn watch_own_departure(core: Arc<ClusterCore>) {
     let mut is_member = core.is_member.subscribe();
     while is_member.wait_for(|is_member| *is_member == Some(true)).await.is_ok()
         && is_member.wait_for(|is_member| *is_member == Some(false)).await.is_ok()
     {
-        match core.was_to_stay() {
+        match core.expected_to_remain() {
             false => tracing::info!(
                 "this node has left the cluster, and its data is no longer needed: you can stop and disable its \
                  service. If restarted, it joins as a new node"

@@ -1,20 +1,20 @@
-//! What a node does for as long as it is a member, and what it does while it is the leader. Each loop goes by the state
-//! as it is now: whatever a former leader left undone is found again.
+//! Background loops that run on every member, and leader tasks that run only on the leader. Each loop works from the
+//! current state, so work that a former leader left unfinished is picked up again.
 
-mod bin;
+mod cluster_rollback;
 mod day;
 mod departures;
-mod forgotten;
-mod key;
-mod marks;
-mod member;
-mod members;
-mod moves;
-mod rooms;
+mod disk_pressure;
+mod members_key;
+mod membership;
+mod rebalancing;
+mod self_report;
+mod stale_markers;
+mod trash;
 mod voters;
 
 use super::boot_instant::BootInstant;
-use super::core::Core;
+use super::core::ClusterCore;
 use common::cluster::{ClusterState, NodeId};
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,33 +22,34 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 pub(super) use departures::{watch_departures, watch_own_departure};
-pub(super) use member::{catch_up, lease_request, renew_lease, report};
-pub(super) use voters::first_voters;
+pub(super) use self_report::{catch_up, lease_request, renew_lease, report_changes};
+pub(super) use voters::initial_voters;
 
-/// Between two confirmations of the leadership. They are the leader's signs of life to the voters.
-const CONFIRM: Duration = Duration::from_millis(200);
-/// How long most voters may take for one.
-const CONFIRMATION: Duration = Duration::from_secs(1);
-/// Those without a vote hear of the leader with one of so many confirmations.
-const ROUNDS: usize = 5;
-/// Between two looks at what is to be done.
-const LOOK: Duration = Duration::from_millis(300);
+/// Interval between leadership confirmations. They also serve as the leader's heartbeats to the voters.
+const CONFIRM_INTERVAL: Duration = Duration::from_millis(200);
+/// Maximum time for a quorum to confirm the leadership.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
+/// Learners receive one heartbeat per this many confirmations.
+const CONFIRMS_PER_LEARNER_HEARTBEAT: usize = 5;
+/// Interval between two rounds of the leader tasks.
+const RECONCILE_INTERVAL: Duration = Duration::from_millis(300);
 
-/// While this node is the leader: makes sure of it again and again, so that leases can be granted, and that others know.
-pub(super) async fn stay_leader(core: Arc<Core>) {
-    let mut leaders = core.consensus.leaders();
-    while leaders.until_own().await.is_some() {
-        // A slow one does not hold up the next.
+/// While this node is the leader, periodically confirms its leadership. This allows it to grant leases, and serves as
+/// its heartbeat.
+pub(super) async fn run_leader_heartbeats(core: Arc<ClusterCore>) {
+    let mut leadership = core.consensus.watch_leadership();
+    while leadership.wait_until_leader().await.is_some() {
+        // Confirmations run concurrently, so that a slow one does not delay the next.
         let mut confirmations = JoinSet::new();
         for round in 0usize.. {
-            if round.is_multiple_of(ROUNDS) {
-                core.consensus.give_sign_of_life().await;
+            if round.is_multiple_of(CONFIRMS_PER_LEARNER_HEARTBEAT) {
+                core.consensus.send_heartbeat().await;
             }
             confirmations.spawn(confirm(core.clone()));
             while confirmations.try_join_next().is_some() {}
             tokio::select! {
-                () = sleep(CONFIRM) => {}
-                _ = leaders.changed() => break,
+                () = sleep(CONFIRM_INTERVAL) => {}
+                _ = leadership.changed() => break,
             }
         }
         confirmations.shutdown().await;
@@ -56,31 +57,32 @@ pub(super) async fn stay_leader(core: Arc<Core>) {
     }
 }
 
-async fn confirm(core: Arc<Core>) {
+async fn confirm(core: Arc<ClusterCore>) {
     let since = BootInstant::now();
-    if let Ok(Ok(())) = timeout(CONFIRMATION, core.consensus.confirm_leadership()).await {
+    if let Ok(Ok(())) = timeout(CONFIRM_TIMEOUT, core.consensus.confirm_leadership()).await {
         core.grantor.confirm(since);
     }
 }
 
-/// While this node is the leader: brings consensus, placement and marks to where the state and the nodes are.
-pub(super) async fn lead(core: Arc<Core>) {
-    let mut leaders = core.consensus.leaders();
-    while leaders.until_own().await.is_some() {
-        let mut reconciler = members::MemberReconciler::default();
-        let mut lifter = marks::MarkReconciler::default();
-        let mut mover = moves::MoveReconciler::default();
-        let mut forgotten = forgotten::ForgottenReconciler::default();
-        let mut bin = bin::BinReconciler::default();
+/// While this node is the leader, reconciles the Raft membership, the placement and the stale markers with the cluster
+/// state and the status of the nodes.
+pub(super) async fn run_leader_tasks(core: Arc<ClusterCore>) {
+    let mut leadership = core.consensus.watch_leadership();
+    while leadership.wait_until_leader().await.is_some() {
+        let mut membership = membership::MemberReconciler::default();
+        let mut stale_markers = stale_markers::StaleMarkerReconciler::default();
+        let mut rebalancing = rebalancing::RebalanceReconciler::default();
+        let mut cluster_rollback = cluster_rollback::ClusterRollbackReconciler::default();
+        let mut trash = trash::TrashReconciler::default();
         loop {
-            sleep(LOOK).await;
+            sleep(RECONCILE_INTERVAL).await;
             match core.state() {
-                Some(state) if leaders.now().own && core.grantor.lease().is_some() => {
-                    reconciler.step(&core, &state).await;
-                    lifter.step(&core, &state).await;
-                    mover.step(&core, &state).await;
-                    forgotten.step(&core, &state).await;
-                    bin.step(&core, &state).await;
+                Some(state) if leadership.current().is_leader && core.grantor.grantable_lease().is_some() => {
+                    membership.step(&core, &state).await;
+                    stale_markers.step(&core, &state).await;
+                    rebalancing.step(&core, &state).await;
+                    cluster_rollback.step(&core, &state).await;
+                    trash.step(&core, &state).await;
                 }
                 _ => break,
             }
@@ -88,13 +90,15 @@ pub(super) async fn lead(core: Arc<Core>) {
     }
 }
 
-/// Whether the leader has heard of the node lately, and it was well.
-fn is_well(core: &Core, node: NodeId) -> bool {
-    core.grantor.heard(node).is_some_and(|heard| heard.healthy)
+/// True if the leader has a recent heartbeat from `node` that reports it as healthy.
+fn is_healthy(core: &ClusterCore, node: NodeId) -> bool {
+    core.grantor
+        .recent_heartbeat(node)
+        .is_some_and(|heartbeat| heartbeat.healthy)
 }
 
-/// The members other than one.
-fn others(state: &ClusterState, node: NodeId) -> impl Iterator<Item = (NodeId, &str)> {
+/// Returns the ids and addresses of all members except `node`.
+fn other_members(state: &ClusterState, node: NodeId) -> impl Iterator<Item = (NodeId, &str)> {
     let others = state.members.values().filter(move |member| member.id != node);
     others.map(|member| (member.id, member.addr.as_str()))
 }

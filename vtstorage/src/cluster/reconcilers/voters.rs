@@ -1,10 +1,11 @@
-//! Which members vote: pure.
+//! Pure functions that choose which members are Raft voters.
 
-use common::cluster::{ClusterState, Member, MemberState, NewMember, NodeId};
+use common::cluster::{ClusterMember, ClusterState, MemberState, NewMember, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// An odd number, so that no half can block the other: 5 of 5 and more members, 3 of 3 and more.
-fn wanted(members: usize) -> usize {
+/// Returns the target number of voters: 5 with at least five members, 3 with at least three, otherwise 1. It is odd so
+/// that the voters cannot split into two equal halves.
+fn target_voter_count(members: usize) -> usize {
     match members {
         0..3 => 1,
         3..5 => 3,
@@ -12,22 +13,23 @@ fn wanted(members: usize) -> usize {
     }
 }
 
-/// The voters that the cluster shall have; `None` if those that it has are right, or nothing better is possible yet.
+/// Returns the voters that the cluster should have, or `None` if the current ones are right or nothing better is
+/// possible yet.
 ///
-/// `ready` are the members that are alive and have nearly all of the log: only they are given a vote. A voter stays one as
-/// long as it is a member that takes slots. New ones come from the zones with the fewest voters.
+/// `ready` lists the members that are alive and have nearly the whole log; only they are promoted. A voter stays one as
+/// long as it is an active member. New voters come from the zones with the fewest voters.
 ///
-/// A drained voter hands its vote to another member. Where nobody can take it, it votes for as long as spans lie on it: one of
-/// three nodes is drained for hours, and the other two alone could not go on when one of them crashes.
+/// A draining voter hands its vote to another member. If none can take it, it keeps voting as long as it stores spans:
+/// draining one of three nodes takes hours, and the other two could not survive a crash on their own.
 pub(crate) fn next_voters(
     state: &ClusterState,
     voters: &BTreeSet<NodeId>,
     ready: &BTreeSet<NodeId>,
 ) -> Option<BTreeSet<NodeId>> {
-    let may_vote = |member: &&Member| match member.state {
+    let may_vote = |member: &&ClusterMember| match member.state {
         MemberState::Active => true,
-        MemberState::Draining => voters.contains(&member.id) && state.placement.names(member.id),
-        MemberState::Away => false,
+        MemberState::Draining => voters.contains(&member.id) && state.placement.references(member.id),
+        MemberState::Down => false,
     };
     let electable = state.members.values().filter(may_vote);
     let zones: BTreeMap<NodeId, &str> = electable.map(|member| (member.id, member.zone.as_str())).collect();
@@ -36,46 +38,48 @@ pub(crate) fn next_voters(
             .member(*id)
             .is_some_and(|member| member.state == MemberState::Active)
     };
-    let wanted = wanted(zones.len());
+    let target_count = target_voter_count(zones.len());
     let mut next: BTreeSet<NodeId> = voters.iter().copied().filter(is_active).collect();
-    while next.len() > wanted {
-        // One that does not answer goes first: it might be the only one that is left.
-        let silent = next.iter().rev().find(|id| !ready.contains(id));
-        if let Some(id) = silent.or(next.last()).copied() {
+    while next.len() > target_count {
+        // Remove an unresponsive voter first, or it might end up as the only one.
+        let unresponsive = next.iter().rev().find(|id| !ready.contains(id));
+        if let Some(id) = unresponsive.or(next.last()).copied() {
             next.remove(&id);
         }
     }
-    // Where too few are ready for all votes, three voters are still better than one. There are never fewer than before.
-    let enough = voters.len().min(wanted)..=wanted;
-    let mut counts = [5, 3, 1].into_iter().filter(|count| enough.contains(count));
+    // If too few members are ready for the target count, three voters are still better than one. The count never
+    // decreases for that reason.
+    let allowed_counts = voters.len().min(target_count)..=target_count;
+    let mut counts = [5, 3, 1].into_iter().filter(|count| allowed_counts.contains(count));
     let next = counts.find_map(|count| {
-        filled(next.clone(), count, &zones, |id| is_active(id) && ready.contains(id))
-            .or_else(|| filled(next.clone(), count, &zones, |id| !is_active(id) || ready.contains(id)))
+        fill_voters(next.clone(), count, &zones, |id| is_active(id) && ready.contains(id))
+            .or_else(|| fill_voters(next.clone(), count, &zones, |id| !is_active(id) || ready.contains(id)))
     })?;
     (next != *voters).then_some(next)
 }
 
-/// Whether these voters would agree on anything now. A change to others would never come to its end, and nothing else could be
-/// changed meanwhile.
-pub(crate) fn can_agree(voters: &BTreeSet<NodeId>, ready: &BTreeSet<NodeId>) -> bool {
+/// True if the ready nodes form a quorum of `voters`. A change to voters without a quorum would never complete, and
+/// would block all other changes.
+pub(crate) fn has_ready_quorum(voters: &BTreeSet<NodeId>, ready: &BTreeSet<NodeId>) -> bool {
     2 * voters.intersection(ready).count() > voters.len()
 }
 
-/// The voters of a cluster that `founder` makes with `members`.
-pub(crate) fn first_voters(founder: NodeId, members: &[NewMember]) -> BTreeSet<NodeId> {
+/// Returns the initial voters of a cluster that `bootstrapper` creates with `members`.
+pub(crate) fn initial_voters(bootstrapper: NodeId, members: &[NewMember]) -> BTreeSet<NodeId> {
     let zones: BTreeMap<NodeId, &str> = members.iter().map(|m| (m.id, m.zone.as_str())).collect();
-    let alone = BTreeSet::from([founder]);
-    filled(alone.clone(), wanted(members.len()), &zones, |_| true).unwrap_or(alone)
+    let sole_voter = BTreeSet::from([bootstrapper]);
+    fill_voters(sole_voter.clone(), target_voter_count(members.len()), &zones, |_| true).unwrap_or(sole_voter)
 }
 
-/// With more voters until so many are `wanted`, from the zones with the fewest; `None` if there are not enough.
-fn filled(
+/// Adds voters from the zones with the fewest voters until there are `target_count`. Returns `None` if there are not
+/// enough candidates.
+fn fill_voters(
     mut voters: BTreeSet<NodeId>,
-    wanted: usize,
+    target_count: usize,
     zones: &BTreeMap<NodeId, &str>,
     may_vote: impl Fn(&NodeId) -> bool,
 ) -> Option<BTreeSet<NodeId>> {
-    while voters.len() < wanted {
+    while voters.len() < target_count {
         let in_zone = |zone: &str| voters.iter().filter(|id| zones.get(*id) == Some(&zone)).count();
         let candidates = zones.iter().filter(|(id, _)| may_vote(id) && !voters.contains(id));
         let (id, _) = candidates.min_by_key(|(id, zone)| (in_zone(zone), **id))?;
@@ -87,7 +91,7 @@ fn filled(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::testing::state_of;
+    use crate::cluster::testing::state_with_members;
     use common::cluster::{Incarnation, Placement};
 
     fn set(ids: &[u64]) -> BTreeSet<NodeId> {
@@ -95,10 +99,10 @@ mod tests {
     }
 
     #[test]
-    fn there_are_one_three_or_five() {
+    fn voter_count_is_one_three_or_five() {
         let all = set(&[1, 2, 3, 4, 5, 6]);
         let voters = |members: u64| {
-            next_voters(&state_of(1..=members), &set(&[1]), &all)
+            next_voters(&state_with_members(1..=members), &set(&[1]), &all)
                 .unwrap_or(set(&[1]))
                 .len()
         };
@@ -106,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_begins_with_voters_of_all_zones() {
+    fn initial_voters_cover_all_zones() {
         let member = |(id, zone): (u64, &str)| NewMember {
             id: NodeId(id),
             addr: format!("n{id}:1"),
@@ -115,27 +119,27 @@ mod tests {
         };
         let zones = [(1, "a"), (2, "a"), (3, "b"), (4, "c")];
         let members: Vec<NewMember> = zones.into_iter().map(member).collect();
-        assert_eq!(first_voters(NodeId(1), &members), set(&[1, 3, 4]));
-        assert_eq!(first_voters(NodeId(2), &members[..3]), set(&[1, 2, 3]));
-        assert_eq!(first_voters(NodeId(1), &members[..2]), set(&[1]));
+        assert_eq!(initial_voters(NodeId(1), &members), set(&[1, 3, 4]));
+        assert_eq!(initial_voters(NodeId(2), &members[..3]), set(&[1, 2, 3]));
+        assert_eq!(initial_voters(NodeId(1), &members[..2]), set(&[1]));
     }
 
     #[test]
     fn only_nodes_that_are_ready_get_a_vote() {
-        let state = state_of(1..=3);
+        let state = state_with_members(1..=3);
         assert_eq!(next_voters(&state, &set(&[1]), &set(&[1, 2])), None);
         assert_eq!(next_voters(&state, &set(&[1]), &set(&[1, 2, 3])), Some(set(&[1, 2, 3])));
     }
 
     #[test]
-    fn the_only_voter_does_not_wait_until_five_are_there() {
-        let state = state_of(1..=5);
+    fn sole_voter_grows_to_three_before_five_are_ready() {
+        let state = state_with_members(1..=5);
         assert_eq!(
             next_voters(&state, &set(&[1]), &set(&[1, 2, 3, 4])),
             Some(set(&[1, 2, 3]))
         );
         assert_eq!(next_voters(&state, &set(&[1, 2, 3]), &set(&[1, 2, 3, 4])), None);
-        let mut state = state_of(1..=5);
+        let mut state = state_with_members(1..=5);
         for drained in [1, 2] {
             state.members.get_mut(&NodeId(drained)).unwrap().state = MemberState::Draining;
         }
@@ -143,20 +147,20 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_does_not_answer_is_not_left_as_the_only_voter() {
-        let mut state = state_of(1..=3);
+    fn unresponsive_node_is_not_left_as_the_only_voter() {
+        let mut state = state_with_members(1..=3);
         state.members.get_mut(&NodeId(3)).unwrap().state = MemberState::Draining;
         let next = |ready: &[u64]| next_voters(&state, &set(&[1, 2, 3]), &set(ready));
         assert_eq!(next(&[1, 2, 3]), Some(set(&[1])));
         assert_eq!(next(&[2, 3]), Some(set(&[2])));
-        assert!(can_agree(&set(&[2]), &set(&[2, 3])) && can_agree(&set(&[1, 2, 3]), &set(&[2, 3])));
-        assert!(!can_agree(&set(&[1]), &set(&[2, 3])) && !can_agree(&set(&[1, 2]), &set(&[2, 3])));
+        assert!(has_ready_quorum(&set(&[2]), &set(&[2, 3])) && has_ready_quorum(&set(&[1, 2, 3]), &set(&[2, 3])));
+        assert!(!has_ready_quorum(&set(&[1]), &set(&[2, 3])) && !has_ready_quorum(&set(&[1, 2]), &set(&[2, 3])));
     }
 
     #[test]
-    fn a_drained_node_votes_until_nothing_lies_on_it_or_another_one_can() {
+    fn draining_node_votes_until_it_is_empty_or_can_be_replaced() {
         let drained = |members: u64| {
-            let mut state = state_of(1..=members);
+            let mut state = state_with_members(1..=members);
             state.placement = Placement::new(vec![vec![NodeId(2), NodeId(3)]]);
             state.members.get_mut(&NodeId(3)).unwrap().state = MemberState::Draining;
             state
@@ -174,13 +178,13 @@ mod tests {
 
     #[test]
     fn voters_stay_voters() {
-        let state = state_of(1..=4);
+        let state = state_with_members(1..=4);
         assert_eq!(next_voters(&state, &set(&[2, 3, 4]), &set(&[1, 2])), None);
     }
 
     #[test]
-    fn who_leaves_or_drains_loses_its_vote_to_another_zone() {
-        let mut state = state_of(1..=5);
+    fn draining_voter_is_replaced_from_another_zone() {
+        let mut state = state_with_members(1..=5);
         for (id, zone) in [(1, "a"), (2, "a"), (3, "a"), (4, "a"), (5, "b")] {
             state.members.get_mut(&NodeId(id)).unwrap().zone = zone.into();
         }

@@ -1,61 +1,67 @@
-//! With years of days in a bucket, the state is larger than other messages may be.
+//! With years of cold partitions, the cluster state exceeds the size limit of other messages.
 
-use super::seats::serve_on;
+use super::harness::serve_on;
 use crate::cluster::grpc::RemotePeers;
 use crate::cluster::{
-    ConsensusCall, ConsensusMessage, Forwarded, Introduction, Joined, LeaseReply, LeaseRequest, Peer, PeerError,
-    Peers as _,
+    ConsensusMessage, ForwardOutcome, JoinAccepted, LeaseReply, LeaseRequest, NodeIntroduction, Peer,
+    PeerConnector as _, PeerError, RaftMessageKind,
 };
 use async_trait::async_trait;
-use common::cluster::{ClusterId, Command, NewMember, NodeId};
-use common::rpc::{Credentials, MAX_MESSAGE};
+use common::cluster::{ClusterCommand, ClusterId, NewMember, NodeId};
+use common::rpc::{MAX_MESSAGE_BYTES, NodeCredentials};
 use std::net::TcpListener;
 use std::sync::Arc;
 
-const LARGE: usize = MAX_MESSAGE + 1;
+const OVERSIZED_BYTES: usize = MAX_MESSAGE_BYTES + 1;
 
-/// Gives a large answer to each message of the consensus, and refuses other calls.
-struct LargeAnswers;
+/// Returns a large response to each Raft message, and rejects all other calls.
+struct LargeResponsePeer;
 
 macro_rules! refused {
     ($($name:ident($($type:ty),*) -> $answer:ty;)*) => {
         #[async_trait]
-        impl Peer for LargeAnswers {
+        impl Peer for LargeResponsePeer {
             async fn consensus(&self, _: ConsensusMessage) -> Result<Vec<u8>, PeerError> {
-                Ok(vec![0; LARGE])
+                Ok(vec![0; OVERSIZED_BYTES])
             }
 
             $(async fn $name(&self $(, _: $type)*) -> Result<$answer, PeerError> {
-                Err(PeerError::Refused(stringify!($name).into()))
+                Err(PeerError::Rejected(stringify!($name).into()))
             })*
         }
     };
 }
 refused! {
-    introduce() -> Introduction;
+    introduce() -> NodeIntroduction;
     lease(LeaseRequest) -> LeaseReply;
-    forward(Command) -> Forwarded;
-    join(NewMember) -> Joined;
+    forward(ClusterCommand) -> ForwardOutcome;
+    join(NewMember) -> JoinAccepted;
     hints_for(NodeId) -> u64;
     confirm_no_hints(NodeId, u64, u64) -> bool;
 }
 
 #[tokio::test]
-async fn a_node_that_was_put_back_is_told_all_of_it() {
+async fn rolled_back_node_can_fetch_a_large_state() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = listener.local_addr().unwrap().to_string();
-    let server = serve_on(listener, Arc::new(LargeAnswers));
-    let peer = RemotePeers::new(Credentials::default(), Credentials::default()).at(&addr);
-    let answered = async |call| {
+    let server = serve_on(listener, Arc::new(LargeResponsePeer));
+    let peer = RemotePeers::new(NodeCredentials::default(), NodeCredentials::default()).peer_at(&addr);
+    let response_len = async |kind| {
         let message = ConsensusMessage {
-            consensus: ClusterId(1),
+            raft_group: ClusterId(1),
             target: NodeId(1),
-            call,
+            kind,
             body: Vec::new(),
         };
-        peer.consensus(message).await.map(|answer| answer.len())
+        peer.consensus(message).await.map(|response| response.len())
     };
-    assert_eq!(answered(ConsensusCall::Recall).await.unwrap(), LARGE);
-    assert!(answered(ConsensusCall::Vote).await.is_err(), "other answers stay small");
+    assert_eq!(
+        response_len(RaftMessageKind::FetchState).await.unwrap(),
+        OVERSIZED_BYTES
+    );
+    assert!(
+        response_len(RaftMessageKind::Vote).await.is_err(),
+        "other answers stay small"
+    );
     server.abort();
 }

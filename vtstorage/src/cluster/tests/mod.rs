@@ -1,31 +1,31 @@
-//! Nodes in one process that come into a cluster, fail and come back.
+//! Tests with several in-process nodes that form a cluster, fail and return.
 
-mod copies;
-mod ended;
+mod address_changes;
+mod disk_rollback;
 mod forced_recovery;
+mod harness;
 mod large_state;
-mod majority;
-mod marks;
-mod moved;
 mod net;
-mod put_back;
+mod quorum_loss;
+mod raft_stopped;
+mod replication_status;
 mod restored;
 mod scenarios;
-mod seats;
 mod settings;
 mod split_votes;
+mod stale_markers;
 
-use common::cluster::{ClusterState, Command, NodeId, Settings};
+use common::cluster::{ClusterCommand, ClusterSettings, ClusterState, NodeId};
 
-fn settings(replication_factor: u8) -> Command {
-    Command::SetSettings(Settings {
+fn set_replication_factor(replication_factor: u8) -> ClusterCommand {
+    ClusterCommand::SetSettings(ClusterSettings {
         replication_factor,
         slots: 64,
         retention_seconds: 7 * 86_400,
     })
 }
 
-fn shares(state: &ClusterState, node: NodeId) -> usize {
+fn owned_slot_count(state: &ClusterState, node: NodeId) -> usize {
     state
         .placement
         .all_owners()
@@ -34,39 +34,39 @@ fn shares(state: &ClusterState, node: NodeId) -> usize {
         .count()
 }
 
-/// Most of five voters have to forget the old leader first.
+/// With five voters, a majority must first time out on the old leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_of_five_voters_leaves_the_lead() {
-    scenarios::the_lead_is_left(seats::Kind::Memory, 5).await;
+async fn leadership_is_transferred_among_five_voters() {
+    scenarios::check_leadership_transfer(harness::TestBackend::Memory, 5).await;
 }
 
-/// The scenarios over a network in memory, and over sockets with the state on disk.
+/// Runs each scenario twice: over an in-memory network, and over sockets with the state on disk.
 macro_rules! on_both {
     ($($name:ident),*) => {
         mod in_memory {
             $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
             async fn $name() {
-                super::scenarios::$name(super::seats::Kind::Memory).await;
+                super::scenarios::$name(super::harness::TestBackend::Memory).await;
             })*
         }
 
         mod over_sockets {
             $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
             async fn $name() {
-                super::scenarios::$name(super::seats::Kind::Sockets).await;
+                super::scenarios::$name(super::harness::TestBackend::Sockets).await;
             })*
         }
     };
 }
 on_both!(
-    three_empty_nodes_make_one_cluster,
-    who_made_the_cluster_is_not_needed_any_more,
-    a_command_at_a_follower_reaches_everybody,
+    three_empty_nodes_bootstrap_one_cluster,
+    cluster_survives_the_loss_of_its_bootstrap_node,
+    command_proposed_at_a_follower_reaches_all_nodes,
     another_leader_takes_over_and_the_old_one_comes_back,
-    a_leader_that_stops_leaves_the_lead_first,
-    all_nodes_start_again_without_peers,
+    stopping_leader_transfers_leadership_first,
+    all_nodes_restart_without_peers,
     a_fourth_and_a_fifth_node_join_and_get_slots_and_votes,
-    a_node_of_another_cluster_does_not_go_on,
+    node_of_another_cluster_stops,
     a_node_far_behind_gets_a_snapshot,
-    a_node_without_room_has_all_keep_fewer_days
+    node_out_of_space_makes_all_nodes_drop_old_partitions
 );

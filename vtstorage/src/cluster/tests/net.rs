@@ -1,50 +1,51 @@
-//! The network between nodes in one process, which can be cut.
+//! An in-process network between nodes that can be partitioned.
 
 use crate::cluster::{
-    ConsensusMessage, Forwarded, Introduction, Joined, LeaseReply, LeaseRequest, Peer, PeerError, Peers,
+    ConsensusMessage, ForwardOutcome, JoinAccepted, LeaseReply, LeaseRequest, NodeIntroduction, Peer, PeerConnector,
+    PeerError,
 };
 use async_trait::async_trait;
-use common::cluster::{Command, NewMember, NodeId};
+use common::cluster::{ClusterCommand, NewMember, NodeId};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 #[derive(Default)]
-struct Wires {
+struct MemoryNetworkState {
     nodes: BTreeMap<String, Arc<dyn Peer>>,
-    cut: BTreeSet<(String, String)>,
-    /// Who has tried to call whom
+    blocked_links: BTreeSet<(String, String)>,
+    /// All attempted calls, as pairs of source and destination.
     called: BTreeSet<(String, String)>,
 }
 
-/// The network in memory.
+/// The in-memory network.
 #[derive(Clone, Default)]
-pub(super) struct Net(Arc<Mutex<Wires>>);
+pub(super) struct MemoryPeerNetwork(Arc<Mutex<MemoryNetworkState>>);
 
-impl Net {
-    pub(super) fn plug(&self, addr: &str, peer: Arc<dyn Peer>) {
+impl MemoryPeerNetwork {
+    pub(super) fn register(&self, addr: &str, peer: Arc<dyn Peer>) {
         self.0.lock().nodes.insert(addr.to_owned(), peer);
     }
 
-    pub(super) fn unplug(&self, addr: &str) {
+    pub(super) fn unregister(&self, addr: &str) {
         self.0.lock().nodes.remove(addr);
     }
 
-    /// Cuts all wires between a node and the others, or mends them.
-    pub(super) fn isolate(&self, addr: &str, cut: bool) {
-        let mut wires = self.0.lock();
-        let others: Vec<String> = wires.nodes.keys().filter(|other| *other != addr).cloned().collect();
+    /// Blocks or restores all links between a node and the other nodes.
+    pub(super) fn isolate(&self, addr: &str, is_isolated: bool) {
+        let mut state = self.0.lock();
+        let others: Vec<String> = state.nodes.keys().filter(|other| *other != addr).cloned().collect();
         for other in others {
-            for wire in [(addr.to_owned(), other.clone()), (other, addr.to_owned())] {
-                match cut {
-                    true => wires.cut.insert(wire),
-                    false => wires.cut.remove(&wire),
+            for link in [(addr.to_owned(), other.clone()), (other, addr.to_owned())] {
+                match is_isolated {
+                    true => state.blocked_links.insert(link),
+                    false => state.blocked_links.remove(&link),
                 };
             }
         }
     }
 
-    /// Whether a node has ever tried to call another one.
+    /// True if `from` has ever tried to call `to`.
     pub(super) fn has_called(&self, from: &str, to: &str) -> bool {
         self.0.lock().called.contains(&(from.to_owned(), to.to_owned()))
     }
@@ -56,9 +57,10 @@ impl Net {
         node.ok_or_else(|| PeerError::Unreachable(to.to_owned()))
     }
 
-    /// The way of a call, or of an answer: who asks may not serve yet.
+    /// Fails if the link is blocked. It is checked for requests and for responses, and does not require a registered
+    /// node, because the caller may not be serving yet.
     fn pass(&self, from: &str, to: &str) -> Result<(), PeerError> {
-        let is_cut = self.0.lock().cut.contains(&(from.to_owned(), to.to_owned()));
+        let is_cut = self.0.lock().blocked_links.contains(&(from.to_owned(), to.to_owned()));
         match is_cut {
             true => Err(PeerError::Unreachable(to.to_owned())),
             false => Ok(()),
@@ -66,21 +68,21 @@ impl Net {
     }
 }
 
-/// The network as one node sees it.
-pub(super) struct From {
-    pub(super) net: Net,
+/// The network as seen from one node.
+pub(super) struct MemoryPeerConnector {
+    pub(super) net: MemoryPeerNetwork,
     pub(super) from: String,
 }
 
-struct Wire {
-    net: Net,
+struct MemoryPeerLink {
+    net: MemoryPeerNetwork,
     from: String,
     to: String,
 }
 
-impl Peers for From {
-    fn at(&self, addr: &str) -> Arc<dyn Peer> {
-        Arc::new(Wire {
+impl PeerConnector for MemoryPeerConnector {
+    fn peer_at(&self, addr: &str) -> Arc<dyn Peer> {
+        Arc::new(MemoryPeerLink {
             net: self.net.clone(),
             from: self.from.clone(),
             to: addr.to_owned(),
@@ -91,7 +93,7 @@ impl Peers for From {
 macro_rules! passed_on {
     ($($name:ident($($arg:ident: $type:ty),*) -> $answer:ty;)*) => {
         #[async_trait]
-        impl Peer for Wire {
+        impl Peer for MemoryPeerLink {
             $(async fn $name(&self $(, $arg: $type)*) -> Result<$answer, PeerError> {
                 let answer = self.net.reach(&self.from, &self.to)?.$name($($arg),*).await;
                 self.net.pass(&self.to, &self.from)?;
@@ -101,11 +103,11 @@ macro_rules! passed_on {
     };
 }
 passed_on! {
-    introduce() -> Introduction;
+    introduce() -> NodeIntroduction;
     consensus(message: ConsensusMessage) -> Vec<u8>;
     lease(request: LeaseRequest) -> LeaseReply;
-    forward(command: Command) -> Forwarded;
-    join(member: NewMember) -> Joined;
+    forward(command: ClusterCommand) -> ForwardOutcome;
+    join(member: NewMember) -> JoinAccepted;
     hints_for(target: NodeId) -> u64;
     confirm_no_hints(target: NodeId, generation: u64, version: u64) -> bool;
 }

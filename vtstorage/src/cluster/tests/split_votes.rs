@@ -1,21 +1,21 @@
-//! Voters whose timers run in step.
+//! Tests of voters whose election timers fire simultaneously.
 
-use super::seats::{Cluster, Kind};
-use super::settings;
+use super::harness::{RaftTestCluster, TestBackend};
+use super::set_replication_factor;
 use std::time::Duration;
 
-/// On a clock that stands still while they work, nodes are started in the same moment.
+/// With the clock paused, all nodes start at exactly the same moment.
 #[tokio::test(start_paused = true)]
 async fn two_voters_with_the_same_timers_elect_a_leader() {
-    let mut cluster = Cluster::new(Kind::Memory, 3, 3);
+    let mut cluster = RaftTestCluster::new(TestBackend::Memory, 3, 3);
     cluster.config.election_min = cluster.config.election_max - Duration::from_millis(1);
-    for at in 0..3 {
-        cluster.start(at).await;
+    for index in 0..3 {
+        cluster.start(index).await;
     }
-    cluster.until_voters(3).await;
-    cluster.until_in_sync().await;
+    cluster.wait_for_voters(3).await;
+    cluster.wait_until_in_sync().await;
     let leader = cluster.leader().await;
     cluster.kill(leader).await;
     let next = cluster.leader().await;
-    cluster.node(next).propose(settings(3)).await.unwrap();
+    cluster.node(next).propose(set_replication_factor(3)).await.unwrap();
 }

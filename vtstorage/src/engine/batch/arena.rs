@@ -1,68 +1,74 @@
-//! The texts of a batch under construction, one after the other.
+//! Contiguous storage for the strings of a batch under construction.
 
-use super::Text;
+use super::ArenaSlice;
 use common::otlp::fast_path;
-use common::otlp::wire::WireError;
+use common::otlp::wire::ProtobufError;
 
-/// Texts, copied out of the request: without keys and framing they take less than half of it, and the request's memory
-/// is free for the next one.
+/// Strings copied out of the request. Without keys and protobuf framing they take less than half of the request's size,
+/// and copying them frees the request's memory for the next request.
 #[derive(Debug, Default)]
-pub(super) struct Arena(Vec<u8>);
+pub(super) struct StringArena(Vec<u8>);
 
-impl Arena {
+impl StringArena {
     pub(super) fn with_capacity(bytes: usize) -> Self {
         Self(Vec::with_capacity(bytes))
     }
 
-    /// Adds a text.
+    /// Appends a byte string without validating it.
     #[inline]
-    pub(super) fn add(&mut self, text: &[u8]) -> Text {
-        let at = self.0.len() as u32;
+    pub(super) fn add(&mut self, text: &[u8]) -> ArenaSlice {
+        let offset = self.0.len() as u32;
         self.0.extend_from_slice(text);
-        Text {
-            at,
+        ArenaSlice {
+            offset,
             len: text.len() as u32,
         }
     }
 
-    /// Adds a text once it is found to be UTF-8.
+    /// Validates a string as UTF-8 and appends it.
     #[inline]
-    pub(super) fn add_text(&mut self, text: &[u8]) -> Result<Text, WireError> {
-        if fast_path::is_text(text) {
+    pub(super) fn add_utf8(&mut self, text: &[u8]) -> Result<ArenaSlice, ProtobufError> {
+        if fast_path::is_utf8(text) {
             Ok(self.add(text))
         } else {
-            Err(WireError::NotUtf8(1))
+            Err(ProtobufError::NotUtf8(1))
         }
     }
 
-    /// Adds a text, or gives its place if it was added lately: it is then known to be UTF-8.
+    /// Validates and appends a string, unless it was added recently. In that case, returns the existing slice, which is
+    /// already known to be valid UTF-8.
     #[inline]
-    pub(super) fn add_recent(&mut self, recent: &mut Recent, text: &[u8]) -> Result<Text, WireError> {
-        let Some(slot) = recent.0.get_mut(Recent::slot(text)) else {
-            return self.add_text(text);
+    pub(super) fn add_deduplicated(
+        &mut self,
+        recent: &mut RecentStringCache,
+        text: &[u8],
+    ) -> Result<ArenaSlice, ProtobufError> {
+        let Some(slot) = recent.0.get_mut(RecentStringCache::slot(text)) else {
+            return self.add_utf8(text);
         };
-        let (start, end) = (slot.at as usize, slot.at as usize + slot.len as usize);
-        if slot.len as usize != text.len() || !self.0.get(start..end).is_some_and(|known| same(known, text)) {
-            *slot = self.add_text(text)?;
+        let (start, end) = (slot.offset as usize, slot.offset as usize + slot.len as usize);
+        if slot.len as usize != text.len() || !self.0.get(start..end).is_some_and(|cached| bytes_equal(cached, text)) {
+            *slot = self.add_utf8(text)?;
         }
         Ok(*slot)
     }
 
-    /// All texts, in memory of their own size.
+    /// Returns the arena's bytes without spare capacity.
     pub(super) fn finish(mut self) -> Vec<u8> {
         self.0.shrink_to_fit();
         self.0
     }
 }
 
-const SLOTS: usize = 32;
+const RECENT_CACHE_SLOTS: usize = 32;
 
-/// Where the last texts of a column lie. Few columns have more values than this in one request that repeat.
+/// A direct-mapped cache of the most recent strings of a column. Within one request, few columns have more repeated
+/// values than the cache has slots.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Recent([Text; SLOTS]);
+pub(super) struct RecentStringCache([ArenaSlice; RECENT_CACHE_SLOTS]);
 
-impl Recent {
-    /// The one place where a text may be, by its length, its first and its last bytes.
+impl RecentStringCache {
+    /// Returns the cache slot of a string, computed from its length and its first and last bytes.
     #[inline]
     fn slot(text: &[u8]) -> usize {
         let (first, last) = match (text.first_chunk::<8>(), text.last_chunk::<8>()) {
@@ -72,26 +78,26 @@ impl Recent {
                     u64::from(u32::from_le_bytes(*first)),
                     u64::from(u32::from_le_bytes(*last)),
                 ),
-                _ => (text.iter().fold(0, |all, byte| all << 8 | u64::from(*byte)), 0),
+                _ => (text.iter().fold(0, |word, byte| word << 8 | u64::from(*byte)), 0),
             },
         };
         let mixed = (first ^ last.rotate_left(23) ^ text.len() as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        (mixed >> 59) as usize % SLOTS
+        (mixed >> 59) as usize % RECENT_CACHE_SLOTS
     }
 }
 
-/// Equality without a call for texts of up to 32 bytes: nearly all are.
+/// Compares two byte strings. Avoids a call to `memcmp` for strings of up to 32 bytes, which covers nearly all of them.
 #[inline]
-pub(in crate::engine) fn same(a: &[u8], b: &[u8]) -> bool {
-    fn ends<const N: usize>(a: &[u8], b: &[u8]) -> bool {
+pub(in crate::engine) fn bytes_equal(a: &[u8], b: &[u8]) -> bool {
+    fn ends_equal<const N: usize>(a: &[u8], b: &[u8]) -> bool {
         a.first_chunk::<N>() == b.first_chunk::<N>() && a.last_chunk::<N>() == b.last_chunk::<N>()
     }
     a.len() == b.len()
         && match a.len() {
             0..4 => a.iter().eq(b),
-            4..8 => ends::<4>(a, b),
-            8..16 => ends::<8>(a, b),
-            16..=32 => ends::<16>(a, b),
+            4..8 => ends_equal::<4>(a, b),
+            8..16 => ends_equal::<8>(a, b),
+            16..=32 => ends_equal::<16>(a, b),
             _ => a == b,
         }
 }
@@ -103,24 +109,27 @@ mod tests {
 
     proptest! {
         #[test]
-        fn same_is_equality(a in prop::collection::vec(0u8..2, 0..40), b in prop::collection::vec(0u8..2, 0..40)) {
-            prop_assert_eq!(same(&a, &b), a == b);
-            prop_assert!(same(&a, &a.clone()));
+        fn bytes_equal_matches_slice_equality(a in prop::collection::vec(0u8..2, 0..40), b in prop::collection::vec(0u8..2, 0..40)) {
+            prop_assert_eq!(bytes_equal(&a, &b), a == b);
+            prop_assert!(bytes_equal(&a, &a.clone()));
         }
     }
 
     #[test]
-    fn a_repeated_text_is_kept_once() {
-        let mut arena = Arena::default();
-        let mut recent = Recent::default();
-        let mut add = |text: &[u8]| arena.add_recent(&mut recent, text).unwrap();
+    fn repeated_string_is_stored_once() {
+        let mut arena = StringArena::default();
+        let mut recent = RecentStringCache::default();
+        let mut add = |text: &[u8]| arena.add_deduplicated(&mut recent, text).unwrap();
         let texts: [&[u8]; 4] = [b"GET", b"", b"/users/{id}", b"POST /users/{id}"];
         let first = texts.map(&mut add);
         assert_eq!(texts.map(&mut add), first);
-        assert_eq!(arena.add_recent(&mut recent, b"GE\xff"), Err(WireError::NotUtf8(1)));
+        assert_eq!(
+            arena.add_deduplicated(&mut recent, b"GE\xff"),
+            Err(ProtobufError::NotUtf8(1))
+        );
         let all = arena.finish();
         assert_eq!(all, b"GET/users/{id}POST /users/{id}");
-        let text = |place: Text| &all[place.at as usize..][..place.len as usize];
+        let text = |slice: ArenaSlice| &all[slice.offset as usize..][..slice.len as usize];
         assert_eq!(first.map(text), texts);
     }
 }

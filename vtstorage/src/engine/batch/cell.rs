@@ -1,13 +1,13 @@
-//! Cells: one value of a row, in 16 bytes.
+//! Cells: a compact 16-byte representation of one value of a row.
 
-/// A place in a batch's arena.
+/// The location of a byte string in a batch's arena.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Text {
-    pub at: u32,
+pub struct ArenaSlice {
+    pub offset: u32,
     pub len: u32,
 }
 
-/// The type of a value; the numbers stand in stored blocks.
+/// The type of a value. The discriminants are part of the block format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 #[repr(u8)]
 pub enum CellKind {
@@ -17,14 +17,14 @@ pub enum CellKind {
     Int = 3,
     Double = 4,
     Bytes = 5,
-    /// The bytes of an `ArrayValue`
+    /// An encoded `ArrayValue`.
     Array = 6,
-    /// The bytes of a `KeyValueList`
+    /// An encoded `KeyValueList`.
     Map = 7,
 }
 
 impl CellKind {
-    /// The kind with this stored number.
+    /// Returns the kind with this stored discriminant.
     pub fn from_number(number: u8) -> Option<Self> {
         Some(match number {
             0 => Self::Empty,
@@ -39,47 +39,47 @@ impl CellKind {
         })
     }
 
-    /// Whether every value of this kind is shown under its own key. Maps are shown by their inner keys, and empty values not at all:
-    /// see [`common::query::has_text`].
+    /// True if every value of this kind is displayed under its own key. Maps are displayed under their nested keys, and
+    /// empty values are not displayed at all. See [`common::query::has_text`].
     pub fn is_plain(self) -> bool {
         !matches!(self, Self::Empty | Self::Bytes | Self::Map)
     }
 
-    /// Whether values of this kind are byte strings in the arena.
-    pub fn is_text(self) -> bool {
+    /// True if values of this kind are stored as byte strings in the arena.
+    pub fn is_byte_string(self) -> bool {
         matches!(self, Self::Str | Self::Bytes | Self::Array | Self::Map)
     }
 }
 
-/// A value: the bits of a number, or a place in the arena.
+/// The value of a cell: a number, a bool, or a slice of the arena.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Scalar {
+pub enum CellValue {
     Empty,
     Bool(bool),
     Int(i64),
     Double(f64),
-    /// `Str`, `Bytes`, `Array` or `Map`
-    Text(CellKind, Text),
+    /// A value of kind `Str`, `Bytes`, `Array` or `Map`.
+    ByteString(CellKind, ArenaSlice),
 }
 
 /// A value and the column it belongs to.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Cell {
-    /// Index into the columns of the cell's table
+pub struct BatchCell {
+    /// Index into the columns of the cell's table.
     pub column: u16,
     pub kind: CellKind,
     len: u32,
     bits: u64,
 }
 
-impl Cell {
-    pub fn new(column: u16, value: Scalar) -> Self {
+impl BatchCell {
+    pub fn new(column: u16, value: CellValue) -> Self {
         let (kind, len, bits) = match value {
-            Scalar::Empty => (CellKind::Empty, 0, 0),
-            Scalar::Bool(b) => (CellKind::Bool, 0, u64::from(b)),
-            Scalar::Int(i) => (CellKind::Int, 0, i.cast_unsigned()),
-            Scalar::Double(d) => (CellKind::Double, 0, d.to_bits()),
-            Scalar::Text(kind, text) => (kind, text.len, u64::from(text.at)),
+            CellValue::Empty => (CellKind::Empty, 0, 0),
+            CellValue::Bool(b) => (CellKind::Bool, 0, u64::from(b)),
+            CellValue::Int(i) => (CellKind::Int, 0, i.cast_unsigned()),
+            CellValue::Double(d) => (CellKind::Double, 0, d.to_bits()),
+            CellValue::ByteString(kind, text) => (kind, text.len, u64::from(text.offset)),
         };
         Self {
             column,
@@ -89,28 +89,28 @@ impl Cell {
         }
     }
 
-    /// The bits of a number, 0 or 1 for a bool.
+    /// Returns the bit pattern of a number, or 0 or 1 for a bool.
     #[inline]
     pub fn bits(&self) -> u64 {
         self.bits
     }
 
-    /// Where a text lies.
+    /// Returns the location of a byte string value in the arena.
     #[inline]
-    pub fn text(&self) -> Text {
-        Text {
-            at: (self.bits & 0xffff_ffff) as u32,
+    pub fn slice(&self) -> ArenaSlice {
+        ArenaSlice {
+            offset: (self.bits & 0xffff_ffff) as u32,
             len: self.len,
         }
     }
 
-    pub fn scalar(&self) -> Scalar {
+    pub fn value(&self) -> CellValue {
         match self.kind {
-            CellKind::Empty => Scalar::Empty,
-            CellKind::Bool => Scalar::Bool(self.bits != 0),
-            CellKind::Int => Scalar::Int(self.bits.cast_signed()),
-            CellKind::Double => Scalar::Double(f64::from_bits(self.bits)),
-            kind => Scalar::Text(kind, self.text()),
+            CellKind::Empty => CellValue::Empty,
+            CellKind::Bool => CellValue::Bool(self.bits != 0),
+            CellKind::Int => CellValue::Int(self.bits.cast_signed()),
+            CellKind::Double => CellValue::Double(f64::from_bits(self.bits)),
+            kind => CellValue::ByteString(kind, self.slice()),
         }
     }
 }
@@ -120,16 +120,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cell_is_16_bytes_and_gives_back_its_value() {
-        assert_eq!(size_of::<Cell>(), 16);
+    fn cell_is_16_bytes_and_preserves_its_value() {
+        assert_eq!(size_of::<BatchCell>(), 16);
         for value in [
-            Scalar::Empty,
-            Scalar::Bool(true),
-            Scalar::Int(-7),
-            Scalar::Double(-0.5),
-            Scalar::Text(CellKind::Map, Text { at: u32::MAX, len: 3 }),
+            CellValue::Empty,
+            CellValue::Bool(true),
+            CellValue::Int(-7),
+            CellValue::Double(-0.5),
+            CellValue::ByteString(
+                CellKind::Map,
+                ArenaSlice {
+                    offset: u32::MAX,
+                    len: 3,
+                },
+            ),
         ] {
-            assert_eq!(Cell::new(9, value).scalar(), value);
+            assert_eq!(BatchCell::new(9, value).value(), value);
         }
     }
 }

@@ -1,13 +1,13 @@
-//! What the cells of a span, an event or a link hold beside attributes.
+//! Extracts the intrinsic (non-attribute) fields from the cells of a span, event or link.
 
-use super::{Cell, CellColumn, CellKind, CellTable, Text};
+use super::{ArenaSlice, BatchCell, CellColumn, CellKind, CellTable};
 use crate::engine::error::StorageError;
 
-/// Intrinsic fields that most rows lack: empty or 0 there.
+/// Intrinsic fields that most rows do not have. A missing field is empty or 0.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct CellFields {
-    pub(super) status_message: Text,
-    pub(super) trace_state: Text,
+    pub(super) status_message: ArenaSlice,
+    pub(super) trace_state: ArenaSlice,
     pub(super) flags: u32,
     pub(super) dropped_attributes: u32,
     pub(super) dropped_events: u32,
@@ -15,23 +15,24 @@ pub(super) struct CellFields {
 }
 
 impl CellFields {
-    /// Reads the cells of a row, and calls `attribute` with each that is an attribute, or several (a map that was spilled).
+    /// Reads the cells of a row. Calls `on_attribute` for each cell that holds an attribute or a list of spilled
+    /// attributes.
     ///
     /// # Errors
-    /// Those of `attribute`, and where a cell is of no column.
+    /// Fails if `on_attribute` fails, or if a cell refers to an unknown column.
     #[inline]
     pub(super) fn read<'c>(
         table: &'c CellTable,
-        cells: &'c [Cell],
-        mut attribute: impl FnMut(&'c CellColumn, &'c Cell) -> Result<(), StorageError>,
+        cells: &'c [BatchCell],
+        mut on_attribute: impl FnMut(&'c CellColumn, &'c BatchCell) -> Result<(), StorageError>,
     ) -> Result<Self, StorageError> {
         let mut fields = Self::default();
         for cell in cells {
             match table.columns.get(usize::from(cell.column)) {
-                Some(column) if is_attribute(column, cell) => attribute(column, cell)?,
+                Some(column) if is_attribute(column, cell) => on_attribute(column, cell)?,
                 Some(CellColumn::Attr(_) | CellColumn::Spill) => {}
-                Some(CellColumn::StatusMessage) => fields.status_message = cell.text(),
-                Some(CellColumn::TraceState) => fields.trace_state = cell.text(),
+                Some(CellColumn::StatusMessage) => fields.status_message = cell.slice(),
+                Some(CellColumn::TraceState) => fields.trace_state = cell.slice(),
                 Some(CellColumn::Flags) => fields.flags = low32(cell),
                 Some(CellColumn::DroppedAttributes) => fields.dropped_attributes = low32(cell),
                 Some(CellColumn::DroppedEvents) => fields.dropped_events = low32(cell),
@@ -43,8 +44,8 @@ impl CellFields {
     }
 }
 
-/// Whether a cell is an attribute, or several.
-pub(super) fn is_attribute(column: &CellColumn, cell: &Cell) -> bool {
+/// True if the cell holds an attribute or a list of spilled attributes.
+pub(super) fn is_attribute(column: &CellColumn, cell: &BatchCell) -> bool {
     match column {
         CellColumn::Attr(_) => true,
         CellColumn::Spill => cell.kind == CellKind::Map,
@@ -52,6 +53,6 @@ pub(super) fn is_attribute(column: &CellColumn, cell: &Cell) -> bool {
     }
 }
 
-fn low32(cell: &Cell) -> u32 {
+fn low32(cell: &BatchCell) -> u32 {
     (cell.bits() & 0xffff_ffff) as u32
 }

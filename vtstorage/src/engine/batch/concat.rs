@@ -1,58 +1,74 @@
-//! Many small batches as one: a query then works on a few batches whatever the size of the requests was.
+//! Concatenates small batches, so that a query processes only a few batches regardless of the request size.
 
-use super::{Cell, CellColumn, CellTable, Origin, Scalar, SpanBatch, Text};
+use super::{ArenaSlice, BatchCell, CellColumn, CellTable, CellValue, EncodedOrigin, SpanBatch};
 use hashbrown::HashMap;
 use std::sync::Arc;
 
-/// A batch has less columns than cells can name.
+/// Maximum number of columns per table in a concatenated batch. It is below the range of a cell's column index.
 const MAX_COLUMNS: usize = 8_192;
 
 impl SpanBatch {
-    /// The rows of batches of one tenant and one epoch, in their order. `None` where they have too many columns or too
-    /// much text for one batch.
+    /// Concatenates batches of the same tenant and epoch, preserving row order. Returns `None` if they have too many
+    /// columns or too much string data for one batch.
     pub fn concat(batches: &[Arc<Self>]) -> Option<Self> {
         let first = batches.first()?;
-        let mut whole = Self {
+        let mut merged = Self {
             tenant: first.tenant,
             epoch: first.epoch,
             ..Self::default()
         };
-        whole
+        merged
             .rows
             .reserve_exact(batches.iter().map(|batch| batch.rows.len()).sum());
         u32::try_from(batches.iter().map(|batch| batch.arena.len()).sum::<usize>()).ok()?;
-        let mut origins = [Origins::default(), Origins::default()];
-        let mut columns = [Columns::default(), Columns::default(), Columns::default()];
+        let mut origins = [MergedOrigins::default(), MergedOrigins::default()];
+        let mut columns = [
+            MergedColumns::default(),
+            MergedColumns::default(),
+            MergedColumns::default(),
+        ];
         for batch in batches {
-            whole.append(batch, &mut origins, &mut columns)?;
+            merged.append(batch, &mut origins, &mut columns)?;
         }
         let [resources, scopes] = origins;
-        (whole.resources, whole.scopes) = (resources.distinct, scopes.distinct);
+        (merged.resources, merged.scopes) = (resources.distinct, scopes.distinct);
         let [spans, events, links] = columns;
-        (whole.spans.columns, whole.event_cells.columns) = (spans.columns, events.columns);
-        whole.link_cells.columns = links.columns;
-        whole.arena.shrink_to_fit();
-        Some(whole)
+        (merged.spans.columns, merged.event_cells.columns) = (spans.columns, events.columns);
+        merged.link_cells.columns = links.columns;
+        merged.arena.shrink_to_fit();
+        Some(merged)
     }
 
     fn append<'a>(
         &mut self,
         batch: &'a Self,
-        [resources, scopes]: &mut [Origins; 2],
-        [spans, events, links]: &mut [Columns<'a>; 3],
+        [resources, scopes]: &mut [MergedOrigins; 2],
+        [spans, events, links]: &mut [MergedColumns<'a>; 3],
     ) -> Option<()> {
         let (span_cells, event_rows, link_rows) = (self.spans.cells.len(), self.events.len(), self.links.len());
         let (event_cells, link_cells) = (self.event_cells.cells.len(), self.link_cells.cells.len());
-        let shift = self.arena.len();
+        let arena_offset = self.arena.len();
         self.arena.extend_from_slice(&batch.arena);
-        append_cells(&mut self.spans.cells, batch, &batch.spans, spans, shift)?;
-        append_cells(&mut self.event_cells.cells, batch, &batch.event_cells, events, shift)?;
-        append_cells(&mut self.link_cells.cells, batch, &batch.link_cells, links, shift)?;
-        let resources = resources.numbers(&batch.resources);
-        let scopes = scopes.numbers(&batch.scopes);
+        append_cells(&mut self.spans.cells, batch, &batch.spans, spans, arena_offset)?;
+        append_cells(
+            &mut self.event_cells.cells,
+            batch,
+            &batch.event_cells,
+            events,
+            arena_offset,
+        )?;
+        append_cells(
+            &mut self.link_cells.cells,
+            batch,
+            &batch.link_cells,
+            links,
+            arena_offset,
+        )?;
+        let resources = resources.map_origins(&batch.resources);
+        let scopes = scopes.map_origins(&batch.scopes);
         for row in &batch.rows {
             let mut row = *row;
-            row.name = moved(row.name, shift);
+            row.name = relocate(row.name, arena_offset);
             row.resource = resources.get(row.resource as usize).copied()?;
             row.scope = scopes.get(row.scope as usize).copied()?;
             row.cells_end += span_cells as u32;
@@ -62,7 +78,7 @@ impl SpanBatch {
         }
         self.events.extend(batch.events.iter().map(|event| {
             let mut event = *event;
-            event.name = moved(event.name, shift);
+            event.name = relocate(event.name, arena_offset);
             event.cells_end += event_cells as u32;
             event
         }));
@@ -75,62 +91,71 @@ impl SpanBatch {
     }
 }
 
-/// The place of a text once `shift` bytes are before its arena. The checked total keeps it within 32 bits.
-fn moved(text: Text, shift: usize) -> Text {
-    Text {
-        at: text.at + shift as u32,
-        len: text.len,
+/// Returns the location of a slice after its arena is appended at `arena_offset`. The caller has checked that the total
+/// size fits in 32 bits.
+fn relocate(slice: ArenaSlice, arena_offset: usize) -> ArenaSlice {
+    ArenaSlice {
+        offset: slice.offset + arena_offset as u32,
+        len: slice.len,
     }
 }
 
 fn append_cells<'a>(
-    cells: &mut Vec<Cell>,
+    cells: &mut Vec<BatchCell>,
     batch: &'a SpanBatch,
     table: &CellTable,
-    columns: &mut Columns<'a>,
-    shift: usize,
+    columns: &mut MergedColumns<'a>,
+    arena_offset: usize,
 ) -> Option<()> {
-    let numbers = columns.numbers(batch, table, shift)?;
+    let column_map = columns.map_columns(batch, table, arena_offset)?;
     cells.reserve(table.cells.len());
     for cell in &table.cells {
-        let value = match cell.scalar() {
-            Scalar::Text(kind, text) => Scalar::Text(kind, moved(text, shift)),
+        let value = match cell.value() {
+            CellValue::ByteString(kind, text) => CellValue::ByteString(kind, relocate(text, arena_offset)),
             number => number,
         };
-        cells.push(Cell::new(numbers.get(usize::from(cell.column)).copied()?, value));
+        cells.push(BatchCell::new(
+            column_map.get(usize::from(cell.column)).copied()?,
+            value,
+        ));
     }
     Some(())
 }
 
-/// The columns of one level of the whole.
+/// The columns of one table (spans, events or links) of the concatenated batch.
 #[derive(Default)]
-struct Columns<'a> {
+struct MergedColumns<'a> {
     columns: Vec<CellColumn>,
     attributes: HashMap<&'a [u8], u16>,
 }
 
-impl<'a> Columns<'a> {
-    /// The column of the whole for each column of a batch.
-    fn numbers(&mut self, batch: &'a SpanBatch, table: &CellTable, shift: usize) -> Option<Vec<u16>> {
+impl<'a> MergedColumns<'a> {
+    /// Maps each column of a batch to its index in the concatenated batch.
+    fn map_columns(&mut self, batch: &'a SpanBatch, table: &CellTable, arena_offset: usize) -> Option<Vec<u16>> {
         table
             .columns
             .iter()
-            .map(|column| self.number(batch, *column, shift))
+            .map(|column| self.map_column(batch, *column, arena_offset))
             .collect()
     }
 
-    fn number(&mut self, batch: &'a SpanBatch, column: CellColumn, shift: usize) -> Option<u16> {
+    fn map_column(&mut self, batch: &'a SpanBatch, column: CellColumn, arena_offset: usize) -> Option<u16> {
         let next = u16::try_from(self.columns.len())
             .ok()
             .filter(|next| usize::from(*next) < MAX_COLUMNS)?;
         let (number, column) = match column {
             CellColumn::Attr(key) => {
                 let number = *self.attributes.entry(batch.bytes(key)).or_insert(next);
-                (number, CellColumn::Attr(moved(key, shift)))
+                (number, CellColumn::Attr(relocate(key, arena_offset)))
             }
             field => {
-                let known = self.columns.iter().position(|known| *known == field);
-                (known.and_then(|known| u16::try_from(known).ok()).unwrap_or(next), field)
+                let existing = self.columns.iter().position(|existing| *existing == field);
+                (
+                    existing
+                        .and_then(|existing| u16::try_from(existing).ok())
+                        .unwrap_or(next),
+                    field,
+                )
             }
         };
         if number == next {
@@ -140,23 +165,23 @@ impl<'a> Columns<'a> {
     }
 }
 
-/// The resources or scopes of the whole.
+/// The distinct resources or scopes of the concatenated batch.
 #[derive(Default)]
-struct Origins {
-    distinct: Vec<Origin>,
-    by_bytes: HashMap<Origin, u32>,
+struct MergedOrigins {
+    distinct: Vec<EncodedOrigin>,
+    by_bytes: HashMap<EncodedOrigin, u32>,
 }
 
-impl Origins {
-    /// The number in the whole for each of a batch's.
-    fn numbers(&mut self, origins: &[Origin]) -> Vec<u32> {
-        let number = |origin: &Origin| {
+impl MergedOrigins {
+    /// Maps each origin of a batch to its index in the concatenated batch.
+    fn map_origins(&mut self, origins: &[EncodedOrigin]) -> Vec<u32> {
+        let intern = |origin: &EncodedOrigin| {
             *self.by_bytes.entry(origin.clone()).or_insert_with(|| {
                 self.distinct.push(origin.clone());
                 self.distinct.len() as u32 - 1
             })
         };
-        origins.iter().map(number).collect()
+        origins.iter().map(intern).collect()
     }
 }
 
@@ -197,17 +222,17 @@ mod tests {
         );
         let lists = (attributes(), attributes(), attributes(), 0..3usize);
         (parts, lists).prop_map(
-            |((trace, id, name, message, number), (of_span, of_event, of_link, count))| Span {
+            |((trace, id, name, message, number), (span_attributes, event_attributes, link_attributes, count))| Span {
                 trace_id: trace.to_vec(),
                 span_id: id.to_vec(),
                 trace_state: message.clone(),
                 name: name.clone(),
                 flags: number % 3,
-                attributes: of_span,
+                attributes: span_attributes,
                 events: vec![
                     Event {
                         name,
-                        attributes: of_event,
+                        attributes: event_attributes,
                         ..Event::default()
                     };
                     count
@@ -215,7 +240,7 @@ mod tests {
                 links: vec![
                     Link {
                         trace_id: trace.to_vec(),
-                        attributes: of_link,
+                        attributes: link_attributes,
                         ..Link::default()
                     };
                     count
@@ -258,22 +283,22 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_whole_has_the_spans_of_its_parts(batches in prop::collection::vec(batch(), 1..6)) {
-            let whole = SpanBatch::concat(&batches).unwrap();
-            prop_assert_eq!((whole.tenant, whole.epoch), (TenantId(3), Epoch(1)));
+        fn concat_preserves_all_spans(batches in prop::collection::vec(batch(), 1..6)) {
+            let merged = SpanBatch::concat(&batches).unwrap();
+            prop_assert_eq!((merged.tenant, merged.epoch), (TenantId(3), Epoch(1)));
             let spans = |batch: &SpanBatch| {
                 let mut reader = SpanReader::new(batch);
                 (0..batch.rows.len()).map(|row| reader.span(row).unwrap()).collect::<Vec<_>>()
             };
             let parts = batches.iter().flat_map(|batch| spans(batch)).collect::<Vec<_>>();
-            prop_assert_eq!(spans(&whole), parts);
-            let keys = whole.spans.columns.iter().collect::<std::collections::HashSet<_>>();
-            prop_assert_eq!(keys.len(), whole.spans.columns.len());
+            prop_assert_eq!(spans(&merged), parts);
+            let keys = merged.spans.columns.iter().collect::<std::collections::HashSet<_>>();
+            prop_assert_eq!(keys.len(), merged.spans.columns.len());
         }
     }
 
     #[test]
-    fn nothing_makes_no_batch() {
+    fn concat_of_no_batches_is_none() {
         assert!(SpanBatch::concat(&[]).is_none());
     }
 }

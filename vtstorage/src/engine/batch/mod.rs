@@ -1,48 +1,49 @@
-//! Spans row by row: what one request brought, or what was read back from a block. Texts are places in the batch's
-//! arena. Everything of one span lies together, so that appending is cheap and sorting moves row numbers only; columns are made when a block is.
+//! Row-oriented, in-memory storage for the spans of one request, or for rows read back from a block. Strings are slices
+//! of the batch's arena. The data of a span is contiguous, so appending is cheap and sorting only moves row numbers.
+//! Rows are converted to columns when a block is written.
 
 mod arena;
 mod cell;
 mod cell_fields;
+mod collector;
 mod concat;
 mod decode;
 mod export;
-mod gather;
 mod intern;
 mod key_index;
-mod keyed;
-mod level;
-mod names;
+mod keys;
+mod lookup;
 mod nested;
 mod origin_cache;
-mod present;
+mod presence;
 mod record;
 mod source;
 mod span_encoder;
 mod spans;
 mod spill;
+mod table_builder;
 
-pub(in crate::engine) use arena::same;
-pub use cell::{Cell, CellKind, Scalar, Text};
-pub use level::DecodeLimits;
-pub use names::list_origin_keys;
+pub(in crate::engine) use arena::bytes_equal;
+pub use cell::{ArenaSlice, BatchCell, CellKind, CellValue};
+pub use keys::list_origin_keys;
 pub use origin_cache::OriginCache;
 pub use source::BatchRows;
 pub use span_encoder::SpanEncoder;
-pub use spans::{SpanReader, read_attributes, read_resource, read_scope, text_value};
+pub use spans::{SpanReader, decode_byte_string, read_attributes, read_resource, read_scope};
 pub use spill::{SpilledAttribute, spilled_attributes};
+pub use table_builder::DecodeLimits;
 
 use bytes::Bytes;
 use common::ids::{Epoch, SpanId, TenantId, TraceId};
-use common::span::repeats::NO_START;
+use common::span::dedup::MISSING_START_KEY;
 
-/// What a cell of a row holds: an attribute, or an intrinsic field that most rows lack.
+/// The meaning of a cell's column: an attribute, or an intrinsic field that most rows do not have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CellColumn {
-    /// The attribute with this key
-    Attr(Text),
-    /// Attributes that got no column of their own (too many columns, or a key that repeats within its span), as the
-    /// bytes of a `KeyValueList`
+    /// The attribute with this key.
+    Attr(ArenaSlice),
+    /// Attributes without a dedicated column (the column limit was reached, or the key is repeated within the span),
+    /// encoded as a `KeyValueList`.
     Spill,
     StatusMessage,
     TraceState,
@@ -52,27 +53,28 @@ pub enum CellColumn {
     DroppedLinks,
 }
 
-/// The cells of many rows, and what their columns mean.
+/// The cells of all spans, events or links of a batch, and the columns that they refer to.
 #[derive(Clone, Debug, Default)]
 pub struct CellTable {
     pub columns: Vec<CellColumn>,
-    pub cells: Vec<Cell>,
+    pub cells: Vec<BatchCell>,
 }
 
-/// The fields that every span has, and where its cells, events and links end (they begin where the previous row's end).
+/// The fields that every span has, and the end offsets of its cells, events and links. Each of these ranges starts
+/// where the previous row's range ends.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct SpanRow {
     pub trace_id: TraceId,
-    /// [`TraceId::hash`]
+    /// Cached result of [`TraceId::hash`].
     pub hash: u64,
     pub span_id: SpanId,
-    /// Zeros for a root
+    /// All zeros for a root span.
     pub parent: SpanId,
     pub start: u64,
     pub end: u64,
     pub kind: i32,
     pub status: i32,
-    pub name: Text,
+    pub name: ArenaSlice,
     pub resource: u32,
     pub scope: u32,
     pub cells_end: u32,
@@ -84,7 +86,7 @@ pub struct SpanRow {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct EventRow {
     pub time: u64,
-    pub name: Text,
+    pub name: ArenaSlice,
     pub cells_end: u32,
 }
 
@@ -96,16 +98,16 @@ pub struct LinkRow {
     pub cells_end: u32,
 }
 
-/// A resource or a scope with its schema URL, as the bytes of a `ResourceSpans` or `ScopeSpans` message without
-/// spans: equal bytes are the same origin.
-pub type Origin = Bytes;
+/// An origin is a resource or a scope together with its schema URL, encoded as a `ResourceSpans` or `ScopeSpans`
+/// message without spans. Two origins are the same if their bytes are equal.
+pub type EncodedOrigin = Bytes;
 
-/// Spans of one tenant, written under one epoch.
+/// Decoded spans of one tenant, written under one epoch.
 #[derive(Clone, Debug, Default)]
 pub struct SpanBatch {
     pub tenant: TenantId,
     pub epoch: Epoch,
-    /// The texts of cells and rows
+    /// Backing storage for the strings of all cells and rows.
     pub(crate) arena: Vec<u8>,
     pub rows: Vec<SpanRow>,
     pub spans: CellTable,
@@ -113,27 +115,27 @@ pub struct SpanBatch {
     pub event_cells: CellTable,
     pub links: Vec<LinkRow>,
     pub link_cells: CellTable,
-    pub resources: Vec<Origin>,
-    pub scopes: Vec<Origin>,
+    pub resources: Vec<EncodedOrigin>,
+    pub scopes: Vec<EncodedOrigin>,
 }
 
 impl SpanBatch {
-    /// The bytes of `text`.
+    /// Returns the bytes of an arena slice.
     #[inline]
-    pub fn bytes(&self, text: Text) -> &[u8] {
+    pub fn bytes(&self, slice: ArenaSlice) -> &[u8] {
         self.arena
-            .get(text.at as usize..text.at as usize + text.len as usize)
+            .get(slice.offset as usize..slice.offset as usize + slice.len as usize)
             .unwrap_or_default()
     }
 
-    /// `text` as UTF-8: all texts were checked when they came in.
-    pub fn text(&self, text: Text) -> &str {
+    /// Returns an arena slice as a string. All strings were validated as UTF-8 on ingestion.
+    pub fn string(&self, text: ArenaSlice) -> &str {
         std::str::from_utf8(self.bytes(text)).unwrap_or_default()
     }
 
-    /// The cells of a span.
+    /// Returns the cells of a span.
     #[inline]
-    pub fn row_cells(&self, row: usize) -> &[Cell] {
+    pub fn row_cells(&self, row: usize) -> &[BatchCell] {
         let start = row
             .checked_sub(1)
             .and_then(|r| self.rows.get(r))
@@ -142,7 +144,7 @@ impl SpanBatch {
         self.spans.cells.get(start as usize..end as usize).unwrap_or_default()
     }
 
-    /// Which of `events` belong to a span.
+    /// Returns the range of `events` that belongs to a span.
     pub fn row_events(&self, row: usize) -> std::ops::Range<usize> {
         let start = row
             .checked_sub(1)
@@ -151,7 +153,7 @@ impl SpanBatch {
         start as usize..self.rows.get(row).map_or(0, |r| r.events_end) as usize
     }
 
-    /// Which of `links` belong to a span.
+    /// Returns the range of `links` that belongs to a span.
     pub fn row_links(&self, row: usize) -> std::ops::Range<usize> {
         let start = row
             .checked_sub(1)
@@ -160,8 +162,8 @@ impl SpanBatch {
         start as usize..self.rows.get(row).map_or(0, |r| r.links_end) as usize
     }
 
-    /// The cells of an event.
-    pub fn event_cells(&self, event: usize) -> &[Cell] {
+    /// Returns the cells of an event.
+    pub fn event_cells(&self, event: usize) -> &[BatchCell] {
         let start = event
             .checked_sub(1)
             .and_then(|e| self.events.get(e))
@@ -173,8 +175,8 @@ impl SpanBatch {
             .unwrap_or_default()
     }
 
-    /// The cells of a link.
-    pub fn link_cells(&self, link: usize) -> &[Cell] {
+    /// Returns the cells of a link.
+    pub fn link_cells(&self, link: usize) -> &[BatchCell] {
         let start = link
             .checked_sub(1)
             .and_then(|l| self.links.get(l))
@@ -186,21 +188,24 @@ impl SpanBatch {
             .unwrap_or_default()
     }
 
-    /// The column in which spans have a cell that came without a start; `None` where none did.
+    /// Returns the column that flags spans received without a start time, or `None` if the batch has no such span.
     pub fn no_start_column(&self) -> Option<u16> {
-        let is_it =
-            |column: &CellColumn| matches!(column, CellColumn::Attr(key) if self.bytes(*key) == NO_START.as_bytes());
-        self.spans.columns.iter().position(is_it).map(|column| column as u16)
+        let is_no_start_flag = |column: &CellColumn| matches!(column, CellColumn::Attr(key) if self.bytes(*key) == MISSING_START_KEY.as_bytes());
+        self.spans
+            .columns
+            .iter()
+            .position(is_no_start_flag)
+            .map(|column| column as u16)
     }
 
-    /// About how much memory the batch holds.
+    /// Approximate memory usage in bytes.
     pub fn memory_bytes(&self) -> usize {
         let cells = self.spans.cells.len() + self.event_cells.cells.len() + self.link_cells.cells.len();
         self.arena.len()
             + self.rows.len() * size_of::<SpanRow>()
             + self.events.len() * size_of::<EventRow>()
             + self.links.len() * size_of::<LinkRow>()
-            + cells * size_of::<Cell>()
+            + cells * size_of::<BatchCell>()
             + self
                 .resources
                 .iter()
@@ -210,7 +215,7 @@ impl SpanBatch {
             + size_of::<Self>()
     }
 
-    /// Earliest and latest span start in nanoseconds; `(u64::MAX, 0)` without rows.
+    /// Returns the earliest and latest span start time in nanoseconds, or `(u64::MAX, 0)` if the batch is empty.
     pub fn start_range(&self) -> (u64, u64) {
         self.rows.iter().fold((u64::MAX, 0), |(min, max), row| {
             (min.min(row.start), max.max(row.start))

@@ -1,45 +1,45 @@
-//! The resources and scopes that were decoded lately. Senders repeat them in every request: each is checked once, and all
-//! batches share its bytes.
+//! A cache of recently decoded resources and scopes. Senders repeat them in every request, so each one is validated
+//! once and its bytes are shared by all batches.
 
-use super::Origin;
+use super::EncodedOrigin;
 use common::otlp::view::{GroupView, MAX_VALUE_DEPTH, OriginView};
-use common::otlp::wire::WireError;
+use common::otlp::wire::ProtobufError;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 
-/// Bytes of the resources, and of the scopes, that are remembered at most.
-const ROOM: u64 = 4 << 20;
-/// The first size of a table.
-const EXPECTED: usize = 1_024;
-/// About what an entry takes beside its bytes.
-const ENTRY: u64 = 128;
+/// Capacity in bytes of the resource cache, and of the scope cache.
+const CACHE_CAPACITY_BYTES: u64 = 4 << 20;
+/// Estimated number of entries, used for the initial size of each cache.
+const ESTIMATED_ENTRIES: usize = 1_024;
+/// Approximate memory overhead of an entry.
+const ENTRY_OVERHEAD_BYTES: u64 = 128;
 
-/// What a group of an OTLP message has in common.
+/// Whether an origin is a resource or a scope.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum OriginKind {
     Resource,
     Scope,
 }
 
-/// See the module. To be shared by all who decode for one store.
+/// Caches validated resources and scopes. One instance should be shared by all decoders of a store.
 #[derive(Debug)]
 pub struct OriginCache {
-    resources: Cache<Origin, Origin, ByLength>,
-    scopes: Cache<Origin, Origin, ByLength>,
+    resources: Cache<EncodedOrigin, EncodedOrigin, OriginWeighter>,
+    scopes: Cache<EncodedOrigin, EncodedOrigin, OriginWeighter>,
 }
 
 #[derive(Clone, Debug)]
-struct ByLength;
+struct OriginWeighter;
 
-impl Weighter<Origin, Origin> for ByLength {
-    fn weight(&self, origin: &Origin, _: &Origin) -> u64 {
-        origin.len() as u64 + ENTRY
+impl Weighter<EncodedOrigin, EncodedOrigin> for OriginWeighter {
+    fn weight(&self, origin: &EncodedOrigin, _: &EncodedOrigin) -> u64 {
+        origin.len() as u64 + ENTRY_OVERHEAD_BYTES
     }
 }
 
 impl Default for OriginCache {
     fn default() -> Self {
-        let cache = || Cache::with_weighter(EXPECTED, ROOM, ByLength);
+        let cache = || Cache::with_weighter(ESTIMATED_ENTRIES, CACHE_CAPACITY_BYTES, OriginWeighter);
         Self {
             resources: cache(),
             scopes: cache(),
@@ -48,24 +48,30 @@ impl Default for OriginCache {
 }
 
 impl OriginCache {
-    /// The group without its items: the resource or scope and the schema URL. `scratch` is room to write in.
-    pub(super) fn read(&self, group: &GroupView<'_>, kind: Kind, scratch: &mut Vec<u8>) -> Result<Origin, WireError> {
-        let known = match kind {
-            Kind::Resource => &self.resources,
-            Kind::Scope => &self.scopes,
+    /// Returns the validated origin of a group: its resource or scope and its schema URL, without the items. `scratch`
+    /// is a reusable buffer.
+    pub(super) fn intern(
+        &self,
+        group: &GroupView<'_>,
+        kind: OriginKind,
+        scratch: &mut Vec<u8>,
+    ) -> Result<EncodedOrigin, ProtobufError> {
+        let cache = match kind {
+            OriginKind::Resource => &self.resources,
+            OriginKind::Scope => &self.scopes,
         };
-        write(group, scratch);
-        if let Some(origin) = known.get(scratch.as_slice()) {
+        encode_origin(group, scratch);
+        if let Some(origin) = cache.get(scratch.as_slice()) {
             return Ok(origin);
         }
-        check(group, kind)?;
-        let origin = Origin::copy_from_slice(scratch);
-        known.insert(origin.clone(), origin.clone());
+        validate_origin(group, kind)?;
+        let origin = EncodedOrigin::copy_from_slice(scratch);
+        cache.insert(origin.clone(), origin.clone());
         Ok(origin)
     }
 }
 
-fn write(group: &GroupView<'_>, message: &mut Vec<u8>) {
+fn encode_origin(group: &GroupView<'_>, message: &mut Vec<u8>) {
     message.clear();
     for part in &group.origin {
         super::spans::write_bytes(1, part, message);
@@ -75,13 +81,13 @@ fn write(group: &GroupView<'_>, message: &mut Vec<u8>) {
     }
 }
 
-/// All of it is read, so that it cannot fail later.
-fn check(group: &GroupView<'_>, kind: Kind) -> Result<(), WireError> {
+/// Parses the whole origin, so that reading it cannot fail later.
+fn validate_origin(group: &GroupView<'_>, kind: OriginKind) -> Result<(), ProtobufError> {
     let mut view = OriginView::default();
     for part in &group.origin {
         match kind {
-            Kind::Resource => view.read_resource(part)?,
-            Kind::Scope => view.read_scope(part)?,
+            OriginKind::Resource => view.read_resource(part)?,
+            OriginKind::Scope => view.read_scope(part)?,
         }
     }
     let mut values = view.attributes.iter().map(|attribute| attribute.value);
@@ -92,7 +98,8 @@ fn check(group: &GroupView<'_>, kind: Kind) -> Result<(), WireError> {
 mod tests {
     use super::*;
 
-    /// A scope of this name; as a resource, it has an attribute whose message is the name.
+    /// Encodes a group whose scope has this name. Parsed as a resource, it has one attribute whose encoded message is
+    /// the name.
     fn group(name: &[u8]) -> Vec<u8> {
         let mut scope = Vec::new();
         super::super::spans::write_bytes(1, name, &mut scope);
@@ -102,12 +109,12 @@ mod tests {
     }
 
     #[test]
-    fn what_is_repeated_is_shared() {
-        let (known, mut scratch) = (OriginCache::default(), Vec::new());
+    fn repeated_origins_share_memory() {
+        let (cache, mut scratch) = (OriginCache::default(), Vec::new());
         let message = group(b"tracer");
         let mut read = || {
             let group = GroupView::read(&message).unwrap();
-            known.read(&group, Kind::Scope, &mut scratch).unwrap()
+            cache.intern(&group, OriginKind::Scope, &mut scratch).unwrap()
         };
         let (first, second) = (read(), read());
         assert_eq!(first, message);
@@ -115,13 +122,13 @@ mod tests {
     }
 
     #[test]
-    fn a_good_scope_is_not_taken_for_a_good_resource() {
-        let (known, mut scratch) = (OriginCache::default(), Vec::new());
+    fn cached_scope_is_not_accepted_as_resource() {
+        let (cache, mut scratch) = (OriginCache::default(), Vec::new());
         let message = group(b"tracer");
         let group = GroupView::read(&message).unwrap();
         for _ in 0..2 {
-            assert!(known.read(&group, Kind::Scope, &mut scratch).is_ok());
-            assert!(known.read(&group, Kind::Resource, &mut scratch).is_err());
+            assert!(cache.intern(&group, OriginKind::Scope, &mut scratch).is_ok());
+            assert!(cache.intern(&group, OriginKind::Resource, &mut scratch).is_err());
         }
     }
 }

@@ -1,32 +1,35 @@
-//! The columns of a batch: what queries read of spans that are not in a block yet. Columns are made as they are asked
-//! for, of the rows that are asked for.
+//! Exposes a batch as columns, so that queries can read spans that are not in a block yet. Columns are built on demand,
+//! and only for the selected rows.
 
-use super::gather::Gather;
-use super::key_index::KeyIndex;
-use super::keyed::{self, Keyed, cell_of, low32};
-use super::{CellColumn, SpanBatch, SpanRow, Text, read_attributes};
+use super::collector::ColumnCollector;
+use super::key_index::AttributeKeyIndex;
+use super::lookup::{self, AttributeLookup, find_cell, low32};
+use super::{ArenaSlice, CellColumn, SpanBatch, SpanRow, read_attributes};
 use crate::engine::error::StorageError;
-use crate::engine::rows::{Loaded, LoadedRows, Origins, RowSet, RowSource, Texts, TraceRuns, Values, load_computed};
+use crate::engine::rows::{
+    LoadedColumn, LoadedOrigins, LoadedRows, LoadedValues, RowSet, RowSource, StringList, TraceRuns, load_computed,
+};
 use common::ids::{SpanId, TenantId, TraceId};
 use common::otlp::view::{GroupView, OriginView, ValueView};
-use common::otlp::wire::WireError;
+use common::otlp::wire::ProtobufError;
 use common::query::{AttrLevel, Column, EventField, LinkField, SpanField};
 use common::span::duration_nanos;
-use common::span::weight::STANDS_FOR;
+use common::span::weight::WEIGHT_KEY;
 use common::value::AttrValue;
 use std::ops::Range;
 
-/// A request that has loaded this many span attributes probably loads all of them.
+/// Number of loaded span attributes after which a key index is built. A query that loads this many probably loads all
+/// of them.
 const LOADS_BEFORE_INDEX: usize = 16;
 
-/// The rows of a batch as a source of columns.
+/// A `RowSource` over a batch.
 #[derive(Clone, Debug)]
 pub struct BatchRows<'a> {
     pub(super) batch: &'a SpanBatch,
     start_range: Option<(u64, u64)>,
-    within: Option<RowSet>,
+    visible_rows: Option<RowSet>,
     attribute_loads: usize,
-    key_index: Option<KeyIndex<'a>>,
+    key_index: Option<AttributeKeyIndex<'a>>,
 }
 
 impl<'a> BatchRows<'a> {
@@ -34,13 +37,13 @@ impl<'a> BatchRows<'a> {
         Self {
             batch,
             start_range: None,
-            within: None,
+            visible_rows: None,
             attribute_loads: 0,
             key_index: None,
         }
     }
 
-    /// With the earliest and latest start of its rows, where they are known.
+    /// Like `new`, for callers that already know the earliest and latest span start time.
     pub fn with_start_range(batch: &'a SpanBatch, range: (u64, u64)) -> Self {
         Self {
             start_range: Some(range),
@@ -48,63 +51,63 @@ impl<'a> BatchRows<'a> {
         }
     }
 
-    /// From now on the request is about no other rows than these.
-    pub fn restrict(&mut self, mut within: RowSet) {
-        if let Some(before) = &self.within {
-            within.intersect(before);
+    /// Restricts the query to these rows, in addition to any earlier restriction.
+    pub fn restrict(&mut self, mut visible_rows: RowSet) {
+        if let Some(current) = &self.visible_rows {
+            visible_rows.intersect(current);
         }
-        self.within = Some(within);
+        self.visible_rows = Some(visible_rows);
     }
 
-    /// One value of every wanted row.
-    fn field<T>(&self, want: &RowSet, value: impl Fn(&SpanRow) -> T) -> (LoadedRows, Vec<T>) {
+    /// Extracts one value from each selected row.
+    fn extract<T>(&self, selection: &RowSet, value: impl Fn(&SpanRow) -> T) -> (LoadedRows, Vec<T>) {
         let rows = &self.batch.rows;
-        if want.count() as usize == rows.len() {
+        if selection.count() as usize == rows.len() {
             return (LoadedRows::Dense { start: 0 }, rows.iter().map(value).collect());
         }
-        let wanted = want
+        let selected = selection
             .iter()
             .filter_map(|row| rows.get(row as usize).map(|r| (row, value(r))));
-        let (numbers, values) = wanted.unzip();
-        (LoadedRows::Sparse(numbers), values)
+        let (row_numbers, values) = selected.unzip();
+        (LoadedRows::Sparse(row_numbers), values)
     }
 
-    fn span_field(&self, field: SpanField, want: &RowSet) -> Result<Option<Loaded>, StorageError> {
+    fn span_field(&self, field: SpanField, selection: &RowSet) -> Result<Option<LoadedColumn>, StorageError> {
         let uint = |value: fn(&SpanRow) -> u64| {
-            let (rows, values) = self.field(want, value);
-            Loaded {
+            let (rows, values) = self.extract(selection, value);
+            LoadedColumn {
                 rows,
-                values: Values::UInt(values.into()),
+                values: LoadedValues::UInt(values.into()),
             }
         };
         let int = |value: fn(&SpanRow) -> i64| {
-            let (rows, values) = self.field(want, value);
-            Loaded {
+            let (rows, values) = self.extract(selection, value);
+            LoadedColumn {
                 rows,
-                values: Values::Int(values.into()),
+                values: LoadedValues::Int(values.into()),
             }
         };
         Ok(Some(match field {
             SpanField::TraceId => {
-                let (rows, values) = self.field(want, |r| r.trace_id);
-                Loaded {
+                let (rows, values) = self.extract(selection, |r| r.trace_id);
+                LoadedColumn {
                     rows,
-                    values: Values::TraceIds(values),
+                    values: LoadedValues::TraceIds(values),
                 }
             }
             SpanField::SpanId => {
-                let (rows, values) = self.field(want, |r| r.span_id);
-                Loaded {
+                let (rows, values) = self.extract(selection, |r| r.span_id);
+                LoadedColumn {
                     rows,
-                    values: Values::SpanIds(values),
+                    values: LoadedValues::SpanIds(values),
                 }
             }
-            SpanField::ParentSpanId => return Ok(self.parents(want)),
+            SpanField::ParentSpanId => return Ok(self.parent_id_column(selection)),
             SpanField::Name => {
-                let (rows, places) = self.field(want, |r| r.name);
-                Loaded {
+                let (rows, slices) = self.extract(selection, |r| r.name);
+                LoadedColumn {
                     rows,
-                    values: Values::Text(self.texts(&places).into()),
+                    values: LoadedValues::Str(self.copy_strings(&slices).into()),
                 }
             }
             SpanField::Start => uint(|r| r.start),
@@ -112,28 +115,28 @@ impl<'a> BatchRows<'a> {
             SpanField::Duration => uint(|r| duration_nanos(r.start, r.end)),
             SpanField::Kind => int(|r| i64::from(r.kind)),
             SpanField::StatusCode => int(|r| i64::from(r.status)),
-            SpanField::Flags => self.count(CellColumn::Flags, want),
-            SpanField::DroppedAttributesCount => self.count(CellColumn::DroppedAttributes, want),
-            SpanField::DroppedEventsCount => self.count(CellColumn::DroppedEvents, want),
-            SpanField::DroppedLinksCount => self.count(CellColumn::DroppedLinks, want),
-            SpanField::StatusMessage => return self.cell_text(CellColumn::StatusMessage, want),
-            SpanField::TraceState => return self.cell_text(CellColumn::TraceState, want),
+            SpanField::Flags => self.count_column(CellColumn::Flags, selection),
+            SpanField::DroppedAttributesCount => self.count_column(CellColumn::DroppedAttributes, selection),
+            SpanField::DroppedEventsCount => self.count_column(CellColumn::DroppedEvents, selection),
+            SpanField::DroppedLinksCount => self.count_column(CellColumn::DroppedLinks, selection),
+            SpanField::StatusMessage => return self.string_field_column(CellColumn::StatusMessage, selection),
+            SpanField::TraceState => return self.string_field_column(CellColumn::TraceState, selection),
             SpanField::ScopeName => {
-                return self.origin_column(AttrLevel::Scope, want, |scope| Ok(text_view(scope.name)));
+                return self.origin_column(AttrLevel::Scope, selection, |scope| Ok(non_empty_view(scope.name)));
             }
             SpanField::ScopeVersion => {
-                return self.origin_column(AttrLevel::Scope, want, |scope| Ok(text_view(scope.version)));
+                return self.origin_column(AttrLevel::Scope, selection, |scope| Ok(non_empty_view(scope.version)));
             }
         }))
     }
 
-    fn texts(&self, places: &[Text]) -> Texts {
-        let mut texts = Texts::default();
-        places.iter().for_each(|place| texts.push(self.batch.bytes(*place)));
+    fn copy_strings(&self, slices: &[ArenaSlice]) -> StringList {
+        let mut texts = StringList::default();
+        slices.iter().for_each(|slice| texts.push(self.batch.bytes(*slice)));
         texts
     }
 
-    fn parents(&self, want: &RowSet) -> Option<Loaded> {
+    fn parent_id_column(&self, selection: &RowSet) -> Option<LoadedColumn> {
         let parent = |row: u32| {
             self.batch
                 .rows
@@ -141,68 +144,70 @@ impl<'a> BatchRows<'a> {
                 .map(|r| r.parent)
                 .filter(|id| !id.is_zero())
         };
-        let (rows, parents): (Vec<u32>, Vec<SpanId>) =
-            want.iter().filter_map(|row| parent(row).map(|id| (row, id))).unzip();
-        (!rows.is_empty()).then_some(Loaded {
+        let (rows, parents): (Vec<u32>, Vec<SpanId>) = selection
+            .iter()
+            .filter_map(|row| parent(row).map(|id| (row, id)))
+            .unzip();
+        (!rows.is_empty()).then_some(LoadedColumn {
             rows: LoadedRows::Sparse(rows),
-            values: Values::SpanIds(parents),
+            values: LoadedValues::SpanIds(parents),
         })
     }
 
-    /// A number that rows have no cell for where it is 0.
-    fn count(&self, field: CellColumn, want: &RowSet) -> Loaded {
+    /// Loads a count or flags field. Rows without a cell have the value 0.
+    fn count_column(&self, field: CellColumn, selection: &RowSet) -> LoadedColumn {
         let Some(column) = self.batch.spans.column(field) else {
             let count = self.batch.rows.len();
-            return Loaded {
+            return LoadedColumn {
                 rows: LoadedRows::Dense { start: 0 },
-                values: Values::Const {
+                values: LoadedValues::Const {
                     value: AttrValue::Int(0),
                     count,
                 },
             };
         };
-        let (rows, values): (Vec<u32>, Vec<i64>) = want
+        let (rows, values): (Vec<u32>, Vec<i64>) = selection
             .iter()
             .map(|row| {
                 (
                     row,
-                    cell_of(self.batch.row_cells(row as usize), column).map_or(0, low32),
+                    find_cell(self.batch.row_cells(row as usize), column).map_or(0, low32),
                 )
             })
             .unzip();
-        Loaded {
+        LoadedColumn {
             rows: LoadedRows::Sparse(rows),
-            values: Values::Int(values.into()),
+            values: LoadedValues::Int(values.into()),
         }
     }
 
-    fn cell_text(&self, field: CellColumn, want: &RowSet) -> Result<Option<Loaded>, StorageError> {
+    fn string_field_column(&self, field: CellColumn, selection: &RowSet) -> Result<Option<LoadedColumn>, StorageError> {
         let Some(column) = self.batch.spans.column(field) else {
             return Ok(None);
         };
-        let mut gather = Gather::default();
-        for row in want.iter() {
-            if let Some(cell) = cell_of(self.batch.row_cells(row as usize), column) {
-                gather.text(row, self.batch.bytes(cell.text()))?;
+        let mut collector = ColumnCollector::default();
+        for row in selection.iter() {
+            if let Some(cell) = find_cell(self.batch.row_cells(row as usize), column) {
+                collector.push_string(row, self.batch.bytes(cell.slice()))?;
             }
         }
-        Ok(gather.finish())
+        Ok(collector.finish())
     }
 
-    /// A value of each row's resource or scope; every one of these is read once.
+    /// Loads a value from each row's resource or scope. Each resource or scope is parsed once.
     fn origin_column(
         &self,
         level: AttrLevel,
-        want: &RowSet,
-        value: impl Fn(&OriginView<'a>) -> Result<Option<ValueView<'a>>, WireError>,
-    ) -> Result<Option<Loaded>, StorageError> {
+        selection: &RowSet,
+        value: impl Fn(&OriginView<'a>) -> Result<Option<ValueView<'a>>, ProtobufError>,
+    ) -> Result<Option<LoadedColumn>, StorageError> {
         let batch = self.batch;
         let origins = if level == AttrLevel::Scope {
             &batch.scopes
         } else {
             &batch.resources
         };
-        let number = |row: u32| {
+        let origin_index = |row: u32| {
             batch
                 .rows
                 .get(row as usize)
@@ -211,50 +216,50 @@ impl<'a> BatchRows<'a> {
         let views = origins
             .iter()
             .map(|origin| value(&origin_view(level, origin)?))
-            .collect::<Result<Vec<_>, WireError>>()?;
+            .collect::<Result<Vec<_>, ProtobufError>>()?;
         if views.iter().all(|v| matches!(v, None | Some(ValueView::Str(_)))) {
-            return Ok(dictionary(&views, want, number));
+            return Ok(dictionary_encode(&views, selection, origin_index));
         }
-        let mut gather = Gather::default();
-        for row in want.iter() {
-            if let Some(Some(view)) = number(row).and_then(|n| views.get(n as usize)) {
-                gather.view(row, view)?;
+        let mut collector = ColumnCollector::default();
+        for row in selection.iter() {
+            if let Some(Some(view)) = origin_index(row).and_then(|n| views.get(n as usize)) {
+                collector.push_view(row, view)?;
             }
         }
-        Ok(gather.finish())
+        Ok(collector.finish())
     }
 
-    fn span_attr(&mut self, key: &str, want: &RowSet) -> Result<Option<Loaded>, StorageError> {
+    fn span_attr(&mut self, key: &str, selection: &RowSet) -> Result<Option<LoadedColumn>, StorageError> {
         self.attribute_loads += 1;
-        if self.attribute_loads == LOADS_BEFORE_INDEX && KeyIndex::is_useful(self.batch) {
-            self.key_index = Some(KeyIndex::new(self.batch)?);
+        if self.attribute_loads == LOADS_BEFORE_INDEX && AttributeKeyIndex::is_useful(self.batch) {
+            self.key_index = Some(AttributeKeyIndex::new(self.batch)?);
         }
         if let Some(index) = self.key_index.as_ref().filter(|index| index.covers(key)) {
-            return index.load(key, want);
+            return index.load(key, selection);
         }
-        let keyed = Keyed::new(self.batch, &self.batch.spans, key);
-        let mut gather = Gather::default();
-        if keyed.is_known() {
-            for row in want.iter() {
-                keyed.gather(row, self.batch.row_cells(row as usize), &mut gather)?;
+        let lookup = AttributeLookup::new(self.batch, &self.batch.spans, key);
+        let mut collector = ColumnCollector::default();
+        if lookup.may_exist() {
+            for row in selection.iter() {
+                lookup.collect_value(row, self.batch.row_cells(row as usize), &mut collector)?;
             }
         }
-        Ok(gather.finish())
+        Ok(collector.finish())
     }
 }
 
 impl RowSource for BatchRows<'_> {
-    fn rows(&self) -> u32 {
+    fn row_count(&self) -> u32 {
         self.batch.rows.len() as u32
     }
 
-    fn within(&self) -> Option<&RowSet> {
-        self.within.as_ref()
+    fn visible_rows(&self) -> Option<&RowSet> {
+        self.visible_rows.as_ref()
     }
 
     fn tenant_rows(&self, tenant: TenantId) -> Range<u32> {
         if self.batch.tenant == tenant {
-            0..self.rows()
+            0..self.row_count()
         } else {
             0..0
         }
@@ -264,16 +269,16 @@ impl RowSource for BatchRows<'_> {
         self.start_range.unwrap_or_else(|| self.batch.start_range())
     }
 
-    fn load(&mut self, column: &Column, want: &RowSet) -> Result<Option<Loaded>, StorageError> {
-        let loaded = self.column(column, want)?;
-        if let Some(Values::Text(texts)) = loaded.as_ref().map(|loaded| &loaded.values) {
-            // A batch is no larger than a request.
-            texts.hold_since(0)?;
+    fn load(&mut self, column: &Column, selection: &RowSet) -> Result<Option<LoadedColumn>, StorageError> {
+        let loaded = self.column(column, selection)?;
+        if let Some(LoadedValues::Str(texts)) = loaded.as_ref().map(|loaded| &loaded.values) {
+            // A batch is no larger than a request, so it is enough to account for the memory after loading.
+            texts.charge_growth_since(0)?;
         }
         Ok(loaded)
     }
 
-    /// Knows only which keys the batch has.
+    /// Checks only whether the batch has the key.
     fn may_contain(&mut self, column: &Column, _text: &str) -> Result<bool, StorageError> {
         Ok(self.may_have(column))
     }
@@ -283,7 +288,7 @@ impl RowSource for BatchRows<'_> {
     }
 
     fn has_weights(&self) -> bool {
-        let is_weight = |column: &CellColumn| matches!(column, CellColumn::Attr(key) if self.batch.bytes(*key) == STANDS_FOR.as_bytes());
+        let is_weight = |column: &CellColumn| matches!(column, CellColumn::Attr(key) if self.batch.bytes(*key) == WEIGHT_KEY.as_bytes());
         self.batch.spans.columns.iter().any(is_weight)
     }
 
@@ -292,51 +297,57 @@ impl RowSource for BatchRows<'_> {
             return Ok(Vec::new());
         }
         let hash = trace.hash();
-        let of_trace = |r: &SpanRow| r.hash == hash && r.trace_id == trace;
+        let is_in_trace = |r: &SpanRow| r.hash == hash && r.trace_id == trace;
         let rows = self.batch.rows.iter().enumerate();
-        Ok(rows.filter(|(_, r)| of_trace(r)).map(|(row, _)| row as u32).collect())
+        Ok(rows
+            .filter(|(_, r)| is_in_trace(r))
+            .map(|(row, _)| row as u32)
+            .collect())
     }
 
-    fn traces_of(&mut self, _: TenantId, want: &RowSet) -> Result<TraceRuns, StorageError> {
+    fn trace_runs(&mut self, _: TenantId, selection: &RowSet) -> Result<TraceRuns, StorageError> {
         let run = |row: u32| Some((self.batch.rows.get(row as usize)?.trace_id, row..row + 1));
-        Ok(want.iter().filter_map(run).collect())
+        Ok(selection.iter().filter_map(run).collect())
     }
 
-    fn without_parent(&mut self, want: &RowSet) -> Result<RowSet, StorageError> {
-        let mut found = RowSet::empty(want.rows());
+    fn root_rows(&mut self, selection: &RowSet) -> Result<RowSet, StorageError> {
+        let mut found = RowSet::empty(selection.row_count());
         let is_root = |row: &u32| self.batch.rows.get(*row as usize).is_some_and(|r| r.parent.is_zero());
-        want.iter().filter(is_root).for_each(|row| found.insert(row));
+        selection.iter().filter(is_root).for_each(|row| found.insert(row));
         Ok(found)
     }
 
-    fn origins(&mut self, level: AttrLevel, want: &RowSet) -> Result<Origins, StorageError> {
+    fn origins(&mut self, level: AttrLevel, selection: &RowSet) -> Result<LoadedOrigins, StorageError> {
         let (origins, (rows, numbers)) = match level {
-            AttrLevel::Scope => (&self.batch.scopes, self.field(want, |r| u64::from(r.scope))),
-            _ => (&self.batch.resources, self.field(want, |r| u64::from(r.resource))),
+            AttrLevel::Scope => (&self.batch.scopes, self.extract(selection, |r| u64::from(r.scope))),
+            _ => (
+                &self.batch.resources,
+                self.extract(selection, |r| u64::from(r.resource)),
+            ),
         };
         let attributes = origins.iter().map(|origin| read_attributes(level, origin));
-        Ok(Origins {
+        Ok(LoadedOrigins {
             rows,
-            numbers: numbers.into(),
+            indexes: numbers.into(),
             attributes: attributes.collect::<Result<_, _>>()?,
         })
     }
 }
 
 impl BatchRows<'_> {
-    fn column(&mut self, column: &Column, want: &RowSet) -> Result<Option<Loaded>, StorageError> {
+    fn column(&mut self, column: &Column, selection: &RowSet) -> Result<Option<LoadedColumn>, StorageError> {
         match column {
-            Column::Field(field) => self.span_field(*field, want),
+            Column::Field(field) => self.span_field(*field, selection),
             Column::Attr {
                 level: AttrLevel::Span,
                 key,
-            } => self.span_attr(key, want),
+            } => self.span_attr(key, selection),
             Column::Attr { level, key } => {
-                self.origin_column(*level, want, |origin| keyed::find_path(&origin.attributes, key))
+                self.origin_column(*level, selection, |origin| lookup::find_path(&origin.attributes, key))
             }
-            Column::Event { field, index } => self.event_column(field, *index, want),
-            Column::Link { field, index } => self.link_column(field, *index, want),
-            Column::Computed(column) => load_computed(self, column, want),
+            Column::Event { field, index } => self.event_column(field, *index, selection),
+            Column::Link { field, index } => self.link_column(field, *index, selection),
+            Column::Computed(column) => load_computed(self, column, selection),
         }
     }
 
@@ -356,15 +367,15 @@ impl BatchRows<'_> {
             } => (&self.batch.link_cells, key),
             _ => return true,
         };
-        Keyed::new(self.batch, table, key).is_known()
+        AttributeLookup::new(self.batch, table, key).may_exist()
     }
 }
 
-fn text_view(text: &str) -> Option<ValueView<'_>> {
+fn non_empty_view(text: &str) -> Option<ValueView<'_>> {
     (!text.is_empty()).then_some(ValueView::Str(text))
 }
 
-pub(super) fn origin_view(level: AttrLevel, origin: &[u8]) -> Result<OriginView<'_>, WireError> {
+pub(super) fn origin_view(level: AttrLevel, origin: &[u8]) -> Result<OriginView<'_>, ProtobufError> {
     let mut view = OriginView::default();
     for message in &GroupView::read(origin)?.origin {
         match level {
@@ -375,26 +386,31 @@ pub(super) fn origin_view(level: AttrLevel, origin: &[u8]) -> Result<OriginView<
     Ok(view)
 }
 
-/// A text of each row's origin as codes: equal texts of several origins have one code.
-fn dictionary(views: &[Option<ValueView<'_>>], want: &RowSet, number: impl Fn(u32) -> Option<u32>) -> Option<Loaded> {
-    let mut dict = Texts::default();
-    let mut known = hashbrown::HashMap::<&str, u32>::with_capacity(views.len());
+/// Dictionary-encodes one string per row, taken from the row's origin. Equal strings from different origins get the
+/// same code.
+fn dictionary_encode(
+    views: &[Option<ValueView<'_>>],
+    selection: &RowSet,
+    origin_index: impl Fn(u32) -> Option<u32>,
+) -> Option<LoadedColumn> {
+    let mut dict = StringList::default();
+    let mut codes_by_string = hashbrown::HashMap::<&str, u32>::with_capacity(views.len());
     let mut codes: Vec<Option<u32>> = Vec::with_capacity(views.len());
     for view in views {
         let Some(ValueView::Str(text)) = view else {
             codes.push(None);
             continue;
         };
-        codes.push(Some(*known.entry(text).or_insert_with(|| {
+        codes.push(Some(*codes_by_string.entry(text).or_insert_with(|| {
             dict.push(text.as_bytes());
             dict.len() as u32 - 1
         })));
     }
-    let code = |row: u32| number(row).and_then(|n| codes.get(n as usize).copied().flatten());
-    let (rows, codes): (Vec<u32>, Vec<u32>) = want.iter().filter_map(|row| code(row).map(|c| (row, c))).unzip();
-    (!rows.is_empty()).then_some(Loaded {
+    let code = |row: u32| origin_index(row).and_then(|n| codes.get(n as usize).copied().flatten());
+    let (rows, codes): (Vec<u32>, Vec<u32>) = selection.iter().filter_map(|row| code(row).map(|c| (row, c))).unzip();
+    (!rows.is_empty()).then_some(LoadedColumn {
         rows: LoadedRows::Sparse(rows),
-        values: Values::Dict {
+        values: LoadedValues::Dict {
             dict: dict.into(),
             codes: codes.into(),
         },

@@ -1,26 +1,27 @@
-//! Rows of a batch as spans that are sent to other nodes, written without making owned spans.
+//! Encodes rows of a batch in the inter-node span format, without building owned spans.
 
 use super::cell_fields::{CellFields, is_attribute};
-use super::{Cell, CellColumn, CellKind, CellTable, SpanBatch, SpanRow};
+use super::{BatchCell, CellColumn, CellKind, CellTable, SpanBatch, SpanRow};
 use crate::engine::error::StorageError;
 use common::otlp::view::ValueView;
-use common::wire::{SentSpan, SentValue, SpanWriter};
+use common::wire::{SpanTableWriter, WireAttrValue, WireSpanFields};
 use hashbrown::HashMap;
 
-/// Writes rows of one batch; what they share has one number each in the answer.
+/// Encodes rows of one batch. Shared resources, scopes and key lists are written once per result and then referenced by
+/// number.
 pub struct SpanEncoder<'b> {
     batch: &'b SpanBatch,
     resources: Vec<Option<u32>>,
     scopes: Vec<Option<u32>>,
-    /// Of spans, events and links: the numbers of lists of keys by the columns that they are
-    keys: [HashMap<Vec<u16>, u64>; 3],
-    /// Saves allocations
+    /// For spans, events and links: maps a list of columns to the number of its key list in the output.
+    key_lists: [HashMap<Vec<u16>, u64>; 3],
+    /// The attribute columns of the current row. Reused to avoid allocations.
     columns: Vec<u16>,
 }
 
-/// A table of cells.
+/// Selects one of the three cell tables of a batch.
 #[derive(Clone, Copy)]
-enum Level {
+enum CellTableKind {
     Span,
     Event,
     Link,
@@ -32,23 +33,23 @@ impl<'b> SpanEncoder<'b> {
             batch,
             resources: vec![None; batch.resources.len()],
             scopes: vec![None; batch.scopes.len()],
-            keys: Default::default(),
+            key_lists: Default::default(),
             columns: Vec::new(),
         }
     }
 
-    /// Appends the span of a row to the trace that was begun last.
+    /// Appends the span in `row` to the current trace of `out`.
     ///
     /// # Errors
-    /// Where the batch has no such row, or the row refers to what is not there.
-    pub fn span(&mut self, row: usize, out: &mut SpanWriter<'b>) -> Result<(), StorageError> {
+    /// Fails if the batch has no such row, or if the row refers to missing data.
+    pub fn write_span(&mut self, row: usize, out: &mut SpanTableWriter<'b>) -> Result<(), StorageError> {
         let batch = self.batch;
-        let known = batch.rows.get(row);
-        let r = known.ok_or_else(|| StorageError::corrupt("batch", "no such row"))?;
+        let found = batch.rows.get(row);
+        let r = found.ok_or_else(|| StorageError::corrupt("batch", "no such row"))?;
         let cells = batch.row_cells(row);
-        let fields = self.fields(Level::Span, cells)?;
+        let fields = self.read_fields(CellTableKind::Span, cells)?;
         let (events, links) = (batch.row_events(row), batch.row_links(row));
-        let span = SentSpan {
+        let span = WireSpanFields {
             span_id: r.span_id,
             parent: Some(r.parent).filter(|id| !id.is_zero()),
             name: batch.bytes(r.name),
@@ -67,53 +68,53 @@ impl<'b> SpanEncoder<'b> {
             events: events.len(),
             links: links.len(),
         };
-        out.begin(&span);
-        let (resource, scope) = (self.resource(r, out)?, self.scope(r, out)?);
-        out.origin(resource, scope);
-        self.attributes(Level::Span, cells, out);
-        out.rest(&span);
-        out.list(span.events);
+        out.begin_span(&span);
+        let (resource, scope) = (self.resource_number(r, out)?, self.scope_number(r, out)?);
+        out.write_origin(resource, scope);
+        self.write_attributes(CellTableKind::Span, cells, out);
+        out.write_optional_fields(&span);
+        out.begin_list(span.events);
         events
             .into_iter()
-            .try_for_each(|event| self.event(event, r.start, out))?;
-        out.list(span.links);
-        links.into_iter().try_for_each(|link| self.link(link, out))
+            .try_for_each(|event| self.write_event(event, r.start, out))?;
+        out.begin_list(span.links);
+        links.into_iter().try_for_each(|link| self.write_link(link, out))
     }
 
-    fn event(&mut self, event: usize, start: u64, out: &mut SpanWriter<'b>) -> Result<(), StorageError> {
+    fn write_event(&mut self, event: usize, start: u64, out: &mut SpanTableWriter<'b>) -> Result<(), StorageError> {
         let batch = self.batch;
-        let known = batch.events.get(event);
-        let e = known.ok_or_else(|| StorageError::corrupt("batch", "no such event"))?;
+        let found = batch.events.get(event);
+        let e = found.ok_or_else(|| StorageError::corrupt("batch", "no such event"))?;
         let cells = batch.event_cells(event);
-        let fields = self.fields(Level::Event, cells)?;
-        out.event(start, e.time, batch.bytes(e.name), fields.dropped_attributes);
-        self.attributes(Level::Event, cells, out);
+        let fields = self.read_fields(CellTableKind::Event, cells)?;
+        out.write_event(start, e.time, batch.bytes(e.name), fields.dropped_attributes);
+        self.write_attributes(CellTableKind::Event, cells, out);
         Ok(())
     }
 
-    fn link(&mut self, link: usize, out: &mut SpanWriter<'b>) -> Result<(), StorageError> {
+    fn write_link(&mut self, link: usize, out: &mut SpanTableWriter<'b>) -> Result<(), StorageError> {
         let batch = self.batch;
-        let known = batch.links.get(link);
-        let l = known.ok_or_else(|| StorageError::corrupt("batch", "no such link"))?;
+        let found = batch.links.get(link);
+        let l = found.ok_or_else(|| StorageError::corrupt("batch", "no such link"))?;
         let cells = batch.link_cells(link);
-        let fields = self.fields(Level::Link, cells)?;
+        let fields = self.read_fields(CellTableKind::Link, cells)?;
         let (flags, dropped) = (fields.flags, fields.dropped_attributes);
         let state = batch.bytes(fields.trace_state);
-        out.link(l.trace_id, l.span_id, state, flags, dropped);
-        self.attributes(Level::Link, cells, out);
+        out.write_link(l.trace_id, l.span_id, state, flags, dropped);
+        self.write_attributes(CellTableKind::Link, cells, out);
         Ok(())
     }
 
-    fn table(&self, level: Level) -> &'b CellTable {
+    fn table(&self, level: CellTableKind) -> &'b CellTable {
         match level {
-            Level::Span => &self.batch.spans,
-            Level::Event => &self.batch.event_cells,
-            Level::Link => &self.batch.link_cells,
+            CellTableKind::Span => &self.batch.spans,
+            CellTableKind::Event => &self.batch.event_cells,
+            CellTableKind::Link => &self.batch.link_cells,
         }
     }
 
-    /// What cells hold beside attributes; notes the columns of these.
-    fn fields(&mut self, level: Level, cells: &[Cell]) -> Result<CellFields, StorageError> {
+    /// Reads the intrinsic fields of a row, and records its attribute columns in `self.columns`.
+    fn read_fields(&mut self, level: CellTableKind, cells: &[BatchCell]) -> Result<CellFields, StorageError> {
         self.columns.clear();
         CellFields::read(self.table(level), cells, |_, cell| {
             self.columns.push(cell.column);
@@ -121,10 +122,10 @@ impl<'b> SpanEncoder<'b> {
         })
     }
 
-    /// The attributes among cells whose columns were noted just before.
-    fn attributes(&mut self, level: Level, cells: &'b [Cell], out: &mut SpanWriter<'b>) {
+    /// Writes the attributes of a row. `read_fields` must have been called for the same cells just before.
+    fn write_attributes(&mut self, level: CellTableKind, cells: &'b [BatchCell], out: &mut SpanTableWriter<'b>) {
         let (batch, table) = (self.batch, self.table(level));
-        let Some(lists) = self.keys.get_mut(level as usize) else {
+        let Some(lists) = self.key_lists.get_mut(level as usize) else {
             return;
         };
         let keys = match lists.get(self.columns.as_slice()) {
@@ -134,51 +135,51 @@ impl<'b> SpanEncoder<'b> {
                     Some(CellColumn::Attr(key)) => Some(batch.bytes(*key)),
                     _ => None,
                 };
-                let keys = out.keys(self.columns.iter().map(key));
+                let keys = out.add_key_list(self.columns.iter().map(key));
                 lists.insert(self.columns.clone(), keys);
                 keys
             }
         };
-        let is_written = |cell: &&Cell| {
+        let is_written = |cell: &&BatchCell| {
             let column = table.columns.get(usize::from(cell.column));
             column.is_some_and(|column| is_attribute(column, cell))
         };
-        let value = |cell: &'b Cell| match cell.kind {
-            CellKind::Str => SentValue::Text(batch.bytes(cell.text())),
-            _ => SentValue::View(batch.view(cell)),
+        let value = |cell: &'b BatchCell| match cell.kind {
+            CellKind::Str => WireAttrValue::Text(batch.bytes(cell.slice())),
+            _ => WireAttrValue::View(batch.view(cell)),
         };
-        out.attributes(keys, cells.iter().filter(is_written).map(value));
+        out.write_attributes(keys, cells.iter().filter(is_written).map(value));
     }
 
-    fn resource(&mut self, row: &SpanRow, out: &mut SpanWriter<'b>) -> Result<u32, StorageError> {
-        let place = row.resource as usize;
-        match (self.resources.get_mut(place), self.batch.resources.get(place)) {
-            (Some(known), Some(origin)) => Ok(*known.get_or_insert_with(|| out.resource(origin))),
+    fn resource_number(&mut self, row: &SpanRow, out: &mut SpanTableWriter<'b>) -> Result<u32, StorageError> {
+        let index = row.resource as usize;
+        match (self.resources.get_mut(index), self.batch.resources.get(index)) {
+            (Some(cached), Some(origin)) => Ok(*cached.get_or_insert_with(|| out.intern_resource(origin))),
             _ => Err(StorageError::corrupt("batch", "no such resource")),
         }
     }
 
-    fn scope(&mut self, row: &SpanRow, out: &mut SpanWriter<'b>) -> Result<u32, StorageError> {
-        let place = row.scope as usize;
-        match (self.scopes.get_mut(place), self.batch.scopes.get(place)) {
-            (Some(known), Some(origin)) => Ok(*known.get_or_insert_with(|| out.scope(origin))),
+    fn scope_number(&mut self, row: &SpanRow, out: &mut SpanTableWriter<'b>) -> Result<u32, StorageError> {
+        let index = row.scope as usize;
+        match (self.scopes.get_mut(index), self.batch.scopes.get(index)) {
+            (Some(cached), Some(origin)) => Ok(*cached.get_or_insert_with(|| out.intern_scope(origin))),
             _ => Err(StorageError::corrupt("batch", "no such scope")),
         }
     }
 }
 
 impl SpanBatch {
-    /// The value of a cell, as it lies here.
-    pub(in crate::engine) fn view(&self, cell: &Cell) -> ValueView<'_> {
+    /// Returns a borrowed view of a cell's value.
+    pub(in crate::engine) fn view(&self, cell: &BatchCell) -> ValueView<'_> {
         match cell.kind {
             CellKind::Empty => ValueView::Empty,
             CellKind::Bool => ValueView::Bool(cell.bits() != 0),
             CellKind::Int => ValueView::Int(cell.bits().cast_signed()),
             CellKind::Double => ValueView::Double(f64::from_bits(cell.bits())),
-            CellKind::Str => ValueView::Str(self.text(cell.text())),
-            CellKind::Bytes => ValueView::Bytes(self.bytes(cell.text())),
-            CellKind::Array => ValueView::Array(self.bytes(cell.text())),
-            CellKind::Map => ValueView::Map(self.bytes(cell.text())),
+            CellKind::Str => ValueView::Str(self.string(cell.slice())),
+            CellKind::Bytes => ValueView::Bytes(self.bytes(cell.slice())),
+            CellKind::Array => ValueView::Array(self.bytes(cell.slice())),
+            CellKind::Map => ValueView::Map(self.bytes(cell.slice())),
         }
     }
 }

@@ -1,25 +1,25 @@
-//! Rows of a batch as owned spans, and the few protobuf writers the engine needs.
+//! Converts rows of a batch into owned spans. Also contains the few protobuf writers that the engine needs.
 
 use super::cell_fields::CellFields;
-use super::{Cell, CellColumn, CellKind, CellTable, SpanBatch};
+use super::{BatchCell, CellColumn, CellKind, CellTable, SpanBatch};
 use crate::engine::error::StorageError;
 use common::otlp::view::{AttrView, ValueView};
-use common::otlp::wire::{Fields, WireError};
-use common::otlp::{SharedResources, decode};
+use common::otlp::wire::{ProtobufError, ProtobufReader};
+use common::otlp::{ResourceCache, decode};
 use common::query::AttrLevel;
-use common::span::{Event, Link, Resource, Scope, Span, SpanKind, StatusCode};
+use common::span::{InstrumentationScope, Resource, Span, SpanEvent, SpanKind, SpanLink, StatusCode};
 use common::time::UnixNanos;
 use common::value::{AttrValue, Attribute};
 use std::cell::OnceCell;
 use std::sync::Arc;
 
-/// Turns rows of one batch into owned spans; resources, scopes and keys are made once and shared.
+/// Converts rows of one batch into owned spans. Resources, scopes and keys are allocated once and shared.
 pub struct SpanReader<'a> {
     batch: &'a SpanBatch,
-    shared: Option<&'a SharedResources>,
+    shared: Option<&'a ResourceCache>,
     resources: Vec<Option<Arc<Resource>>>,
-    scopes: Vec<Option<Arc<Scope>>>,
-    /// Of the columns of each level, made when they are needed
+    scopes: Vec<Option<Arc<InstrumentationScope>>>,
+    /// The key of each column of the span, event and link tables, allocated on first use.
     keys: [Vec<OnceCell<Arc<str>>>; 3],
 }
 
@@ -35,29 +35,29 @@ impl<'a> SpanReader<'a> {
         }
     }
 
-    /// With the resources that others have decoded.
-    pub fn sharing(batch: &'a SpanBatch, shared: &'a SharedResources) -> Self {
+    /// Like `new`, but shares decoded resources with other readers.
+    pub fn with_shared_resources(batch: &'a SpanBatch, shared: &'a ResourceCache) -> Self {
         Self {
             shared: Some(shared),
             ..Self::new(batch)
         }
     }
 
-    /// The span of a row.
+    /// Returns the span in `row`.
     pub fn span(&mut self, row: usize) -> Result<Span, StorageError> {
         let batch = self.batch;
         let r = *batch
             .rows
             .get(row)
             .ok_or_else(|| StorageError::corrupt("batch", "no such row"))?;
-        let (fields, attributes) = self.fields(&batch.spans, 0, batch.row_cells(row))?;
+        let (fields, attributes) = self.decode_cells(&batch.spans, 0, batch.row_cells(row))?;
         Ok(Span {
             trace_id: r.trace_id,
             span_id: r.span_id,
             parent_span_id: Some(r.parent).filter(|id| !id.is_zero()),
-            trace_state: batch.text(fields.trace_state).into(),
+            trace_state: batch.string(fields.trace_state).into(),
             flags: fields.flags,
-            name: batch.text(r.name).into(),
+            name: batch.string(r.name).into(),
             kind: SpanKind(r.kind),
             start: UnixNanos(r.start),
             end: UnixNanos(r.end),
@@ -68,58 +68,62 @@ impl<'a> SpanReader<'a> {
             links: batch.row_links(row).map(|l| self.link(l)).collect::<Result<_, _>>()?,
             dropped_links_count: fields.dropped_links,
             status_code: StatusCode(r.status),
-            status_message: batch.text(fields.status_message).into(),
+            status_message: batch.string(fields.status_message).into(),
             resource: self.resource(r.resource)?,
             scope: self.scope(r.scope)?,
         })
     }
 
-    fn event(&self, event: usize) -> Result<Event, StorageError> {
+    fn event(&self, event: usize) -> Result<SpanEvent, StorageError> {
         let e = self
             .batch
             .events
             .get(event)
             .ok_or_else(|| StorageError::corrupt("batch", "no such event"))?;
-        let (fields, attributes) = self.fields(&self.batch.event_cells, 1, self.batch.event_cells(event))?;
-        Ok(Event {
+        let (fields, attributes) = self.decode_cells(&self.batch.event_cells, 1, self.batch.event_cells(event))?;
+        Ok(SpanEvent {
             time: UnixNanos(e.time),
-            name: self.batch.text(e.name).into(),
+            name: self.batch.string(e.name).into(),
             attributes,
             dropped_attributes_count: fields.dropped_attributes,
         })
     }
 
-    fn link(&self, link: usize) -> Result<Link, StorageError> {
+    fn link(&self, link: usize) -> Result<SpanLink, StorageError> {
         let l = self
             .batch
             .links
             .get(link)
             .ok_or_else(|| StorageError::corrupt("batch", "no such link"))?;
-        let (fields, attributes) = self.fields(&self.batch.link_cells, 2, self.batch.link_cells(link))?;
-        Ok(Link {
+        let (fields, attributes) = self.decode_cells(&self.batch.link_cells, 2, self.batch.link_cells(link))?;
+        Ok(SpanLink {
             trace_id: l.trace_id,
             span_id: l.span_id,
-            trace_state: self.batch.text(fields.trace_state).into(),
+            trace_state: self.batch.string(fields.trace_state).into(),
             attributes,
             dropped_attributes_count: fields.dropped_attributes,
             flags: fields.flags,
         })
     }
 
-    /// What the cells of a row hold: fields, and attributes.
-    fn fields(
+    /// Decodes the cells of a row into intrinsic fields and attributes.
+    fn decode_cells(
         &self,
         table: &CellTable,
-        level: usize,
-        cells: &[Cell],
+        table_index: usize,
+        cells: &[BatchCell],
     ) -> Result<(CellFields, Vec<Attribute>), StorageError> {
         let mut attributes = Vec::with_capacity(cells.len());
         let fields = CellFields::read(table, cells, |column, cell| {
             let value = self.batch.value(cell)?;
             match (column, value) {
                 (CellColumn::Attr(key), value) => {
-                    let made = self.keys.get(level).and_then(|keys| keys.get(usize::from(cell.column)));
-                    let key = made.map(|made| made.get_or_init(|| self.batch.text(*key).into()).clone());
+                    let cached_key = self
+                        .keys
+                        .get(table_index)
+                        .and_then(|keys| keys.get(usize::from(cell.column)));
+                    let key =
+                        cached_key.map(|cached_key| cached_key.get_or_init(|| self.batch.string(*key).into()).clone());
                     attributes.push(Attribute {
                         key: key.unwrap_or_default(),
                         value,
@@ -133,46 +137,47 @@ impl<'a> SpanReader<'a> {
         Ok((fields, attributes))
     }
 
-    /// The resource with this number.
+    /// Returns the resource with this index.
     pub fn resource(&mut self, number: u32) -> Result<Arc<Resource>, StorageError> {
-        let known = self.resources.get_mut(number as usize);
-        let known = known.ok_or_else(|| StorageError::corrupt("batch", "no such resource"))?;
-        if let Some(resource) = known {
+        let cached = self.resources.get_mut(number as usize);
+        let cached = cached.ok_or_else(|| StorageError::corrupt("batch", "no such resource"))?;
+        if let Some(resource) = cached {
             return Ok(resource.clone());
         }
         let origin = self.batch.resources.get(number as usize);
         let resource = match (origin, self.shared) {
-            (Some(origin), Some(shared)) => shared.read(origin)?,
+            (Some(origin), Some(shared)) => shared.get_or_decode(origin)?,
             (origin, _) => Arc::new(read_resource(origin.map_or(&[], |o| o))?),
         };
-        *known = Some(resource.clone());
+        *cached = Some(resource.clone());
         Ok(resource)
     }
 
-    fn scope(&mut self, number: u32) -> Result<Arc<Scope>, StorageError> {
-        let known = self.scopes.get_mut(number as usize);
-        let known = known.ok_or_else(|| StorageError::corrupt("batch", "no such scope"))?;
-        if let Some(scope) = known {
+    fn scope(&mut self, number: u32) -> Result<Arc<InstrumentationScope>, StorageError> {
+        let cached = self.scopes.get_mut(number as usize);
+        let cached = cached.ok_or_else(|| StorageError::corrupt("batch", "no such scope"))?;
+        if let Some(scope) = cached {
             return Ok(scope.clone());
         }
         let scope = Arc::new(read_scope(self.batch.scopes.get(number as usize).map_or(&[], |o| o))?);
-        *known = Some(scope.clone());
+        *cached = Some(scope.clone());
         Ok(scope)
     }
 }
 
-/// The resource in an [`super::Origin`].
-pub fn read_resource(origin: &[u8]) -> Result<Resource, WireError> {
-    decode::resource_of(origin)
+/// Decodes the resource in a [`super::EncodedOrigin`].
+pub fn read_resource(origin: &[u8]) -> Result<Resource, ProtobufError> {
+    decode::resource_from_bytes(origin)
 }
 
-/// The scope in an [`super::Origin`].
-pub fn read_scope(origin: &[u8]) -> Result<Scope, WireError> {
-    decode::scope_of(origin)
+/// Decodes the scope in a [`super::EncodedOrigin`].
+pub fn read_scope(origin: &[u8]) -> Result<InstrumentationScope, ProtobufError> {
+    decode::scope_from_bytes(origin)
 }
 
-/// The attributes of the scope in an [`super::Origin`] if `level` says so, and else those of the resource.
-pub fn read_attributes(level: AttrLevel, origin: &[u8]) -> Result<Vec<Attribute>, WireError> {
+/// Decodes the attributes in a [`super::EncodedOrigin`]: those of a scope if `level` is `Scope`, and those of a
+/// resource otherwise.
+pub fn read_attributes(level: AttrLevel, origin: &[u8]) -> Result<Vec<Attribute>, ProtobufError> {
     Ok(match level {
         AttrLevel::Scope => read_scope(origin)?.attributes,
         AttrLevel::Resource | AttrLevel::Span => read_resource(origin)?.attributes,
@@ -180,38 +185,40 @@ pub fn read_attributes(level: AttrLevel, origin: &[u8]) -> Result<Vec<Attribute>
 }
 
 impl SpanBatch {
-    /// Writes an attribute with the value of a cell as an item of a `KeyValueList`.
-    pub(in crate::engine) fn write_cell(&self, key: &str, cell: &Cell, out: &mut Vec<u8>) {
+    /// Writes `key` and the cell's value as an item of a `KeyValueList`.
+    pub(in crate::engine) fn write_cell(&self, key: &str, cell: &BatchCell, out: &mut Vec<u8>) {
         let value = self.view(cell);
         write_attribute(&AttrView { key, value }, out);
     }
 
-    /// The owned value of a cell.
-    pub fn value(&self, cell: &Cell) -> Result<AttrValue, WireError> {
+    /// Returns the owned value of a cell.
+    pub fn value(&self, cell: &BatchCell) -> Result<AttrValue, ProtobufError> {
         Ok(match cell.kind {
             CellKind::Empty => AttrValue::Empty,
             CellKind::Bool => AttrValue::Bool(cell.bits() != 0),
             CellKind::Int => AttrValue::Int(cell.bits().cast_signed()),
             CellKind::Double => AttrValue::Double(f64::from_bits(cell.bits())),
-            kind => return text_value(kind, self.bytes(cell.text())),
+            kind => return decode_byte_string(kind, self.bytes(cell.slice())),
         })
     }
 }
 
-/// The owned value of a byte string of `kind` ([`CellKind::is_text`]).
-pub fn text_value(kind: CellKind, bytes: &[u8]) -> Result<AttrValue, WireError> {
+/// Decodes a byte string of `kind` (see [`CellKind::is_byte_string`]) into an owned value.
+pub fn decode_byte_string(kind: CellKind, bytes: &[u8]) -> Result<AttrValue, ProtobufError> {
     match kind {
-        CellKind::Str => Ok(std::str::from_utf8(bytes).map_err(|_| WireError::NotUtf8(1))?.into()),
+        CellKind::Str => Ok(std::str::from_utf8(bytes)
+            .map_err(|_| ProtobufError::NotUtf8(1))?
+            .into()),
         CellKind::Array => decode::value(&ValueView::Array(bytes)),
-        CellKind::Map => attributes(bytes).map(AttrValue::Map),
+        CellKind::Map => decode_attribute_list(bytes).map(AttrValue::Map),
         _ => Ok(AttrValue::Bytes(bytes.into())),
     }
 }
 
-/// The attributes in the bytes of a `KeyValueList`. It may hold those of a span that have no column: the list is then no level of
-/// their values, which may be as deep as any.
-fn attributes(list: &[u8]) -> Result<Vec<Attribute>, WireError> {
-    let (mut attributes, mut fields) = (Vec::new(), Fields::new(list));
+/// Decodes the attributes of an encoded `KeyValueList`. It may be a spill list, so the list itself does not count
+/// toward the depth limit of its values.
+fn decode_attribute_list(list: &[u8]) -> Result<Vec<Attribute>, ProtobufError> {
+    let (mut attributes, mut fields) = (Vec::new(), ProtobufReader::new(list));
     while let Some(field) = fields.next_field()? {
         if field.number == 1 {
             let attribute = AttrView::read(field.bytes()?)?;

@@ -1,9 +1,10 @@
-//! The encoding of spilled attributes: those of one span, event or link that have no column of their own, as a `KeyValueList`.
+//! The encoding of spilled attributes. The attributes of a span, event or link that have no dedicated column are stored
+//! together as one `KeyValueList`, called a spill list.
 
 use super::CellKind;
 use super::spans::write_bytes;
 use common::otlp::view::{AttrView, ValueView};
-use common::otlp::wire::{Fields, WireError};
+use common::otlp::wire::{ProtobufError, ProtobufReader};
 
 /// The field number of the items of a `KeyValueList`.
 const ITEM_FIELD: u32 = 1;
@@ -13,7 +14,7 @@ const ITEM_FIELD: u32 = 1;
 pub struct SpilledAttribute<'a> {
     pub key: &'a str,
     pub value: ValueView<'a>,
-    /// The encoded `KeyValue`
+    /// The encoded `KeyValue`.
     pub message: &'a [u8],
 }
 
@@ -24,13 +25,13 @@ impl SpilledAttribute<'_> {
     }
 }
 
-/// The attributes of a spill list, in order. Callers must stop at the first error.
-pub fn spilled_attributes(list: &[u8]) -> impl Iterator<Item = Result<SpilledAttribute<'_>, WireError>> {
-    let mut fields = Fields::new(list);
+/// Iterates over the attributes of a spill list in order. Callers must stop at the first error.
+pub fn spilled_attributes(list: &[u8]) -> impl Iterator<Item = Result<SpilledAttribute<'_>, ProtobufError>> {
+    let mut fields = ProtobufReader::new(list);
     std::iter::from_fn(move || next_attribute(&mut fields).transpose())
 }
 
-fn next_attribute<'a>(fields: &mut Fields<'a>) -> Result<Option<SpilledAttribute<'a>>, WireError> {
+fn next_attribute<'a>(fields: &mut ProtobufReader<'a>) -> Result<Option<SpilledAttribute<'a>>, ProtobufError> {
     while let Some(field) = fields.next_field()? {
         if field.number == ITEM_FIELD {
             let message = field.bytes()?;
@@ -42,7 +43,7 @@ fn next_attribute<'a>(fields: &mut Fields<'a>) -> Result<Option<SpilledAttribute
 }
 
 impl CellKind {
-    /// The kind of a cell that holds this value.
+    /// Returns the kind of the cell that would hold this value.
     pub fn from_value(value: &ValueView<'_>) -> Self {
         match value {
             ValueView::Empty => Self::Empty,

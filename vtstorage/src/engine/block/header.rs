@@ -1,43 +1,45 @@
-//! The block header: what a query must know of a block before it reads any column. Kept in memory within a budget.
+//! The block header: the metadata that a query needs before it reads any column. Headers are cached in memory up to a
+//! size limit.
 
 use crate::engine::batch::CellKind;
-use crate::engine::codec::{FixedStream, IntStream, Segments, TextPool, TextStream, Unpacker};
+use crate::engine::codec::{FixedStream, IntStream, PageDecompressor, StreamSegments, StringStream, TextPool};
 use crate::engine::error::StorageError;
 use common::ids::{Epoch, TenantId};
 use common::value::map_keys;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 
-/// The newest version of the block format: of the header, and of all that it leads to (layouts, pages).
+/// The latest version of the block format. It covers the header and everything that the header refers to (layouts,
+/// pages).
 pub const BLOCK_FORMAT: u32 = 2;
 
-/// The version of blocks that have no pool.
-const WITHOUT_POOL: u32 = 1;
+/// The format version of blocks without a text pool.
+const BLOCK_FORMAT_WITHOUT_POOL: u32 = 1;
 
-/// Parts of the hash space that a header knows the row offsets of.
-pub const HASH_PARTS: usize = 64;
+/// Number of equal ranges of the trace hash space for which the header stores row offsets.
+pub const HASH_RANGES: usize = 64;
 
-/// The rows of one tenant.
+/// The rows and traces of one tenant within a block.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct TenantRows {
     pub tenant: u64,
-    /// First row; the tenant's rows end where the next tenant's begin
+    /// The tenant's first row. Its rows end where the next tenant's rows begin.
     pub first_row: u32,
     pub rows: u32,
     pub first_trace: u32,
     pub traces: u32,
-    /// For each 1/64 of the hash space: (rows, traces) before it, counted from the tenant's first
+    /// For each 1/64 of the hash space, the number of (rows, traces) of this tenant that precede it.
     pub hash_parts: Vec<(u32, u32)>,
-    /// Number of spans by minute of the day of their start, ascending, minutes without spans left out
+    /// Span counts by start minute of the day, in ascending order. Minutes without spans are omitted.
     pub minutes: Vec<(u16, u32)>,
 }
 
-/// What a sparse column of a table holds.
+/// The field that a sparse column holds.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Field {
-    /// The attribute with this key
+pub enum ColumnField {
+    /// The attribute with this key.
     Attr(String),
-    /// Attributes without a column of their own, as the bytes of a `KeyValueList`
+    /// Attributes without a dedicated column, encoded as a `KeyValueList`.
     Spill,
     StatusMessage,
     TraceState,
@@ -45,57 +47,60 @@ pub enum Field {
     DroppedAttributes,
     DroppedEvents,
     DroppedLinks,
-    /// The 8 bytes of a parent id that is not in the trace's rows of this block
-    OuterParent,
-    /// The number of the event after the span's last one, counted over the block
+    /// The 8-byte id of a parent that is not among the trace's rows in this block.
+    #[serde(rename = "OuterParent")]
+    ExternalParent,
+    /// The end (exclusive) of the span's events in the block's event table.
     EventsEnd,
-    /// The number of the link after the span's last one, counted over the block
+    /// The end (exclusive) of the span's links in the block's link table.
     LinksEnd,
-    /// The 16 bytes of a link's trace id, unless it is the span's own
+    /// The 16-byte trace id of a link. Omitted if it equals the span's trace id.
     LinkTrace,
-    /// The 8 bytes of a link's span id, unless it is the span's parent
+    /// The 8-byte span id of a link. Omitted if it equals the span's parent id.
     LinkSpan,
 }
 
-/// How the values of a column are stored.
+/// The encoding and streams of a column.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum ColumnData {
-    /// Values without content: `AnyValue`s that are empty
+    /// All values are empty `AnyValue`s, so nothing is stored.
     Empty,
-    /// Ints, bools (0 or 1), doubles (bits)
+    /// Integers, bools (0 or 1) or doubles (as bit patterns).
     Numbers(IntStream),
-    /// Byte strings as they are
-    Texts(TextStream),
-    /// Distinct byte strings in ascending order, and which of them each value is
-    Dict { dict: TextStream, codes: IntStream },
-    /// Ids
+    /// Plain byte strings.
+    Texts(StringStream),
+    /// Dictionary encoding: the distinct byte strings in ascending order, and a code for each value.
+    Dict { dict: StringStream, codes: IntStream },
+    /// Fixed-width ids.
     Fixed(FixedStream),
 }
 
-/// One column of a table.
+/// The metadata of one column of a table.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ColumnMeta {
-    pub field: Field,
-    /// The type of all its values; `None` where types are mixed: each is then a text of its kind's number and the
-    /// bits (8 bytes) or bytes of the value
+    pub field: ColumnField,
+    /// The type of all values, or `None` if the types are mixed. A value of a mixed column is stored as a byte string:
+    /// the kind's discriminant, followed by the value's bit pattern (8 bytes) or its bytes.
     pub kind: Option<CellKind>,
-    /// Number of values
+    /// Number of values.
     pub count: u32,
-    /// Least and greatest value of ints and doubles, as bits
+    /// Minimum and maximum of an integer or double column, as bit patterns.
     pub bounds: Option<(u64, u64)>,
     pub data: ColumnData,
-    /// The membership filter over its texts. For [`Field::Spill`], the list of its keys instead: see `spilled_keys`
-    pub filter: Option<Segments>,
+    /// The membership filter over the column's strings. For [`ColumnField::Spill`], this holds the list of spilled keys
+    /// instead (see `spilled_keys`).
+    pub filter: Option<StreamSegments>,
 }
 
-/// Rows with sparse columns: spans, events or links. Which columns a row has, in order, is its shape.
+/// The metadata of a table with sparse columns: spans, events or links. The ordered list of the columns in which a row
+/// has values is called its shape.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct TableMeta {
     pub rows: u32,
-    /// The shape of each row
+    /// The shape code of each row.
     pub shapes: IntStream,
-    /// What each shape is, and the rank bases: see [`super::layout::Layout`]
-    pub layout: Segments,
+    /// The columns of each shape and the per-page ranks. See [`super::layout::TableLayout`].
+    pub layout: StreamSegments,
     pub columns: Vec<ColumnMeta>,
 }
 
@@ -103,11 +108,12 @@ pub struct TableMeta {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct SpanColumns {
     pub span_id: FixedStream,
-    /// 0 for a root and where there is an [`Field::OuterParent`]; else 1 + the parent's row, counted from the trace's first
+    /// 1 + the parent's row, relative to the trace's first row. 0 for a root span and for a span with a
+    /// [`ColumnField::ExternalParent`].
     pub parent: IntStream,
-    /// Start minus the trace's start
+    /// Start time, relative to the trace's start time.
     pub start: IntStream,
-    /// End minus start (wrapping), signed
+    /// End time minus start time (wrapping), as a signed integer.
     pub duration: IntStream,
     pub kind: IntStream,
     pub status: IntStream,
@@ -120,11 +126,11 @@ pub struct SpanColumns {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct TraceColumns {
     pub trace_id: FixedStream,
-    /// The row after the trace's last one
+    /// The end (exclusive) of the trace's rows.
     pub rows_end: IntStream,
-    /// Start of the earliest span minus the block's earliest
+    /// Start time of the trace's earliest span, relative to the block's earliest start time.
     pub start: IntStream,
-    /// End of the latest span minus the trace's start (saturating)
+    /// End time of the trace's latest span minus the trace's start time (saturating).
     pub duration: IntStream,
 }
 
@@ -132,11 +138,11 @@ pub struct TraceColumns {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct EventColumns {
     pub name: ColumnMeta,
-    /// Time minus the span's start (wrapping), signed
+    /// Event time minus the span's start time (wrapping), as a signed integer.
     pub time: IntStream,
 }
 
-/// Where the values of a block lie.
+/// The location and encoding of all columns of a block.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct BlockColumns {
     pub trace: TraceColumns,
@@ -145,40 +151,41 @@ pub struct BlockColumns {
     pub event: EventColumns,
     pub events: TableMeta,
     pub links: TableMeta,
-    /// Distinct resources and scopes ([`crate::engine::batch::Origin`])
-    pub resources: TextStream,
-    pub scopes: TextStream,
+    /// The distinct resources and scopes, each as a [`crate::engine::batch::EncodedOrigin`].
+    pub resources: StringStream,
+    pub scopes: StringStream,
 }
 
-/// Everything known of a block but its columns' values.
+/// All metadata of a block: everything except the column values.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct BlockHeader {
     pub rows: u32,
     pub traces: u32,
     #[serde(with = "epoch")]
     pub epoch: Epoch,
-    /// Earliest and latest span start, in nanoseconds
+    /// Earliest and latest span start time, in nanoseconds.
     pub min_start: u64,
     pub max_start: u64,
-    /// Latest span end, in nanoseconds
+    /// Latest span end time, in nanoseconds.
     pub max_end: u64,
     pub tenants: Vec<TenantRows>,
-    /// Longest span duration (end minus start), in nanoseconds
+    /// Longest span duration (end minus start), in nanoseconds.
     pub max_duration: u64,
-    /// Names of the services in it, ascending; the empty name stands for resources without one
+    /// The service names in ascending order. The empty name represents resources without a service name.
     pub services: Vec<String>,
-    /// For each resource, which of `services` it belongs to
+    /// For each resource, the index of its service in `services`.
     pub resource_services: Vec<u32>,
-    /// Whether each resource's `service.name` is a text or missing, so that `services` says all of it
-    pub services_are_texts: bool,
-    /// Attribute keys of its resources, ascending; `None` where they are too many to list
+    /// True if every resource's `service.name` is a string or is missing, so that `services` describes it completely.
+    #[serde(rename = "services_are_texts")]
+    pub services_are_strings: bool,
+    /// The attribute keys of the resources in ascending order, or `None` if there are too many to list.
     pub resource_keys: Option<Vec<String>>,
-    /// Attribute keys of its scopes
+    /// Like `resource_keys`, for scopes.
     pub scope_keys: Option<Vec<String>>,
     pub columns: BlockColumns,
-    /// Bytes of all its chunks
+    /// Total size of all chunks in bytes.
     pub bytes: u64,
-    /// What its long texts are made of. It is stored behind the other fields
+    /// The pool that holds the contents of long strings. It is serialized after the other fields.
     #[serde(skip)]
     pub pool: Option<TextPool>,
 }
@@ -197,10 +204,10 @@ mod epoch {
 }
 
 impl BlockHeader {
-    /// Version, then the fields, compressed.
+    /// Serializes the header as the format version followed by the compressed fields.
     pub fn to_bytes(&self) -> Result<Vec<u8>, StorageError> {
         let (version, fields) = match &self.pool {
-            None => (WITHOUT_POOL, postcard::to_stdvec(self)),
+            None => (BLOCK_FORMAT_WITHOUT_POOL, postcard::to_stdvec(self)),
             Some(pool) => (BLOCK_FORMAT, postcard::to_stdvec(&(self, pool))),
         };
         let fields = fields.map_err(|e| StorageError::corrupt("block header", e.to_string()))?;
@@ -210,24 +217,24 @@ impl BlockHeader {
     }
 
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, StorageError> {
-        let corrupt = |why: &str| StorageError::corrupt("block header", why);
+        let corrupt = |reason: &str| StorageError::corrupt("block header", reason);
         let (version, fields) = bytes.split_first_chunk::<4>().ok_or_else(|| corrupt("too short"))?;
-        let fields = || Unpacker::default().unpack(fields, MAX_HEADER);
+        let fields = || PageDecompressor::default().decompress(fields, MAX_HEADER_BYTES);
         match u32::from_le_bytes(*version) {
-            // Where the fields change, those of this version get a type of their own, which a header is made from.
-            WITHOUT_POOL => postcard::from_bytes(&fields()?).map_err(|e| corrupt(&e.to_string())),
+            // When the fields change, keep this version's fields as a separate type and convert it into a header.
+            BLOCK_FORMAT_WITHOUT_POOL => postcard::from_bytes(&fields()?).map_err(|e| corrupt(&e.to_string())),
             BLOCK_FORMAT => {
                 let (header, pool) = postcard::from_bytes(&fields()?).map_err(|e| corrupt(&e.to_string()))?;
                 let pool = Some(pool);
                 Ok(Self { pool, ..header })
             }
             0 => Err(corrupt("version")),
-            found => Err(StorageError::newer("a block", found, BLOCK_FORMAT)),
+            found => Err(StorageError::newer_format("a block", found, BLOCK_FORMAT)),
         }
     }
 
-    /// About how much memory it takes.
-    pub fn size(&self) -> usize {
+    /// Approximate memory usage in bytes.
+    pub fn memory_bytes(&self) -> usize {
         let tables = [&self.columns.spans, &self.columns.events, &self.columns.links];
         let columns = tables.iter().map(|table| table.columns.len()).sum::<usize>();
         let tenants = self.tenants.iter();
@@ -235,29 +242,31 @@ impl BlockHeader {
         let services = self.services.iter();
         let services = services.map(|service| service.len() + size_of::<String>());
         size_of::<Self>()
-            + columns * (size_of::<ColumnMeta>() + COLUMN_HEAP)
+            + columns * (size_of::<ColumnMeta>() + COLUMN_HEAP_BYTES)
             + tenants.sum::<usize>()
             + services.sum::<usize>()
             + 4 * self.resource_services.len()
     }
 
-    /// The rows of `tenant`; empty if it has none.
+    /// Returns the row range of `tenant`, which is empty if the tenant has no rows.
     pub fn tenant_rows(&self, tenant: TenantId) -> Range<u32> {
         let found = self.tenants.iter().find(|t| t.tenant == tenant.0);
         found.map_or(0..0, |t| t.first_row..t.first_row + t.rows)
     }
 }
 
-/// Whether a key may be among listed ones, or a map that may have it inside.
+/// True if `key` may be present: `keys` is `None`, lists the key, or lists a prefix of it that may be a map containing
+/// it.
 pub fn may_have_key(keys: &Option<Vec<String>>, key: &str) -> bool {
     keys.as_ref().is_none_or(|keys| {
-        let listed = |key: &str| keys.binary_search_by(|known| known.as_str().cmp(key)).is_ok();
+        let listed = |key: &str| keys.binary_search_by(|candidate| candidate.as_str().cmp(key)).is_ok();
         listed(key) || map_keys(key).any(|(map, _)| listed(map))
     })
 }
 
-/// About what a column's key and its list of segments take.
-const COLUMN_HEAP: usize = 100;
+/// Approximate heap size of a column's key and segment list.
+const COLUMN_HEAP_BYTES: usize = 100;
 
-/// No header is larger than this when decompressed. It has the names of services in full, and a request may be one long name.
-const MAX_HEADER: usize = 1 << 30;
+/// Maximum decompressed size of a header. Headers contain full service names, and one name can be as large as a
+/// request.
+const MAX_HEADER_BYTES: usize = 1 << 30;

@@ -1,15 +1,16 @@
-//! Membership filters: "is this text surely not in the column?" in about 9 bits per distinct value (binary fuse).
+//! Membership filters (binary fuse), which can prove that a string is not in a column. They take about 9 bits per
+//! distinct value.
 
 use crate::engine::error::StorageError;
 use xorf::{BinaryFuse8, BinaryFuse8Ref, DmaSerializable, Filter, FilterRef};
 
-/// The hash that filters are built over.
+/// Hashes a value for building or probing a filter.
 #[inline]
 pub fn hash(value: &[u8]) -> u64 {
     xxhash_rust::xxh3::xxh3_64(value)
 }
 
-/// The filter over these hashes, `None` in the rare case that it cannot be built. Repeated hashes are dropped first.
+/// Builds a filter over the distinct `hashes`. Returns `None` in the rare case that construction fails.
 pub fn build(mut hashes: Vec<u64>) -> Option<Vec<u8>> {
     hashes.sort_unstable();
     hashes.dedup();
@@ -20,7 +21,7 @@ pub fn build(mut hashes: Vec<u64>) -> Option<Vec<u8>> {
     Some(out)
 }
 
-/// False if no value of the column had this hash.
+/// Returns false only if no value of the column has this hash.
 pub fn may_contain(filter: &[u8], hash: u64) -> Result<bool, StorageError> {
     let (descriptor, fingerprints) = filter
         .split_at_checked(BinaryFuse8::DESCRIPTOR_LEN)
@@ -34,14 +35,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_are_found_and_few_others() {
+    fn filter_has_no_false_negatives_and_few_false_positives() {
         for n in [1u64, 2, 10, 1_000, 20_000] {
             let filter = build((0..n).chain(0..n).map(|i| hash(&i.to_le_bytes())).collect()).unwrap();
             assert!((0..n).all(|i| may_contain(&filter, hash(&i.to_le_bytes())).unwrap()));
-            let wrong = (n..n + 10_000)
+            let false_positives = (n..n + 10_000)
                 .filter(|i| may_contain(&filter, hash(&i.to_le_bytes())).unwrap())
                 .count();
-            assert!(wrong < 120, "{wrong} of 10,000 with {n} members");
+            assert!(false_positives < 120, "{false_positives} of 10,000 with {n} members");
         }
         assert!(may_contain(&[], 1).is_err());
     }

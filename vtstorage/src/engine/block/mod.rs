@@ -1,18 +1,17 @@
-//! Blocks: up to 96 Ki spans of one day and one epoch as columns, ordered by (tenant, trace hash, trace id, start), so
-//! that a trace is a run of rows and a slot a range of them. The format knows nothing of RocksDB: it makes and reads
-//! chunks of bytes.
+//! The columnar block format. A block holds up to 96 Ki spans of one day and one epoch, ordered by (tenant, trace hash,
+//! trace id, start), so the rows of a trace and the rows of a slot are contiguous. The format is independent of
+//! RocksDB: it only produces and reads chunks of bytes.
 //!
-//! | Part | What is in it |
+//! | Module | Contents |
 //! |---|---|
-//! | `header`, `layout`, `membership`, `spilled_keys` | What stands in a block beside its columns |
-//! | `write` | Makes blocks of batches |
-//! | `pages` | Decoded pages of columns, and their cache |
-//! | `read` | Columns and rows of a block, for queries and merges |
-//! | `stored` | What is known of a block while nobody reads it |
-//! | `items`, `weights`, `weighed` | What its bytes hold, and whose they are |
+//! | `header`, `layout`, `membership`, `spilled_keys` | The metadata that a block stores in addition to its columns |
+//! | `write` | Encodes batches as blocks |
+//! | `pages` | Decoded column pages and their cache |
+//! | `read` | Reads columns and rows for queries and merges |
+//! | `stored` | The in-memory summary of a block that is not open |
+//! | `usage_items`, `usage`, `usage_cache` | Storage usage: attributes a block's bytes to categories and to groups of rows |
 
 pub mod header;
-mod items;
 pub mod layout;
 pub mod membership;
 mod pages;
@@ -20,18 +19,19 @@ mod read;
 mod slot_rows;
 mod spilled_keys;
 mod stored;
-mod weighed;
-mod weights;
+mod usage;
+mod usage_cache;
+mod usage_items;
 mod write;
 
 pub use header::BlockHeader;
-pub use items::{Purpose, columns_of_streams};
 pub use pages::cache::PageCache;
-pub use read::{BlockRows, Parents};
-pub use slot_rows::KeptRows;
+pub use read::{BlockParentIndex, BlockRows};
+pub use slot_rows::SlotRowSelection;
 pub use stored::{BlockSummary, StoredBlock};
-pub use weights::{BlockWeights, GroupWeights, Weight};
-pub use write::{encode, encode_without};
+pub use usage::{BlockUsage, GroupedUsage, SpanUsage};
+pub use usage_items::{UsageCategory, stream_column_hashes};
+pub use write::{encode, encode_excluding};
 
 use crate::engine::batch::SpanBatch;
 use crate::engine::error::StorageError;
@@ -41,11 +41,11 @@ use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
 
-/// Names a block for ever; given out by the store in ascending order.
+/// The permanent id of a block. The store assigns ids in ascending order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct BlockId(pub u64);
 
-/// Names a chunk of a block: a segment of a stream of values.
+/// Identifies a chunk within a block: one segment of one value stream.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ChunkId {
     pub stream: u16,
@@ -58,34 +58,35 @@ impl fmt::Display for ChunkId {
     }
 }
 
-/// Whether the caches keep what had to be read or decoded. What they have is used in any case.
+/// Whether data that is read or decoded is added to the caches. Existing cache entries are used either way.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Caching {
-    Keep,
-    /// For whoever reads so much that it would drive out what others use again
-    Skip,
+pub enum CachePolicy {
+    Fill,
+    /// For large scans, which would evict entries that other queries reuse.
+    NoFill,
 }
 
-/// Where a block's chunks are read from.
+/// The storage that a block's chunks are read from.
 pub trait ChunkSource: Send + Sync + 'static {
-    /// The bytes of a chunk.
-    fn chunk(&self, day: u32, block: BlockId, chunk: ChunkId, caching: Caching) -> Result<Bytes, StorageError>;
+    /// Reads one chunk.
+    fn chunk(&self, day: u32, block: BlockId, chunk: ChunkId, cache_policy: CachePolicy)
+    -> Result<Bytes, StorageError>;
 
-    /// The bytes of several chunks of a block, in their order; `wanted` is ascending.
+    /// Reads several chunks of a block in the order of `chunk_ids`, which must be ascending.
     fn chunks(
         &self,
         day: u32,
         block: BlockId,
-        wanted: &[ChunkId],
-        caching: Caching,
+        chunk_ids: &[ChunkId],
+        cache_policy: CachePolicy,
     ) -> Result<Vec<Bytes>, StorageError> {
-        wanted
+        chunk_ids
             .iter()
-            .map(|chunk| self.chunk(day, block, *chunk, caching))
+            .map(|chunk| self.chunk(day, block, *chunk, cache_policy))
             .collect()
     }
 
-    /// The header of a block.
+    /// Reads the header of a block.
     fn header(&self, day: u32, block: BlockId) -> Result<Arc<BlockHeader>, StorageError> {
         Err(StorageError::MissingChunk {
             block: block.0,
@@ -93,18 +94,18 @@ pub trait ChunkSource: Send + Sync + 'static {
         })
     }
 
-    /// The record of a block's weights, if there is one that can be read.
-    fn weights(&self, _day: u32, _block: BlockId) -> Option<Vec<u8>> {
+    /// Returns the block's stored usage record, if it exists and is readable.
+    fn usage_record(&self, _day: u32, _block: BlockId) -> Option<Vec<u8>> {
         None
     }
 
-    /// Where decoded pages are kept, if anywhere. Block ids must be unique in it.
-    fn pages(&self) -> Option<&PageCache> {
+    /// Returns the cache for decoded pages, if there is one. Block ids must be unique within the cache.
+    fn page_cache(&self) -> Option<&PageCache> {
         None
     }
 }
 
-/// The chunks of one block that is not stored.
+/// The chunks of a single block that exists only in memory.
 pub(crate) struct MemoryChunks(HashMap<ChunkId, Bytes>);
 
 impl MemoryChunks {
@@ -114,7 +115,7 @@ impl MemoryChunks {
 }
 
 impl ChunkSource for MemoryChunks {
-    fn chunk(&self, _: u32, block: BlockId, chunk: ChunkId, _: Caching) -> Result<Bytes, StorageError> {
+    fn chunk(&self, _: u32, block: BlockId, chunk: ChunkId, _: CachePolicy) -> Result<Bytes, StorageError> {
         let missing = || StorageError::MissingChunk {
             block: block.0,
             chunk: chunk.to_string(),
@@ -123,46 +124,46 @@ impl ChunkSource for MemoryChunks {
     }
 }
 
-/// A service's span name with its kind, for the catalogue.
+/// A catalog entry: one span name and kind of a service.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct CatalogueEntry {
+pub struct CatalogEntry {
     pub tenant: TenantId,
     pub service: String,
     pub name: String,
     pub kind: i32,
-    /// Earliest and latest start of such spans in the block, in nanoseconds
+    /// Earliest and latest start time of such spans in the block, in nanoseconds.
     pub first_seen: u64,
     pub last_seen: u64,
 }
 
-/// A block on its way to the store: all of it is written in one step, or nothing.
+/// An encoded block that is ready to be stored. It is committed atomically.
 #[derive(Clone, Debug)]
 pub struct EncodedBlock {
-    /// Days since 1970-01-01 of the starts of all its spans
+    /// The day on which all its spans start, in days since 1970-01-01.
     pub day: u32,
     pub header: BlockHeader,
     pub chunks: Vec<(ChunkId, Vec<u8>)>,
-    /// Each trace in it: tenant and trace hash, ascending
+    /// The tenant and trace hash of each trace, in ascending order.
     pub traces: Vec<(TenantId, u64)>,
-    pub catalogue: Vec<CatalogueEntry>,
-    /// What its rows were made of, in their order
+    pub catalog: Vec<CatalogEntry>,
+    /// The batch rows that the block's rows were built from, in block order.
     pub sources: Vec<SourceRow>,
 }
 
-/// A row of one of the batches that were encoded.
+/// Maps a row of an input batch to a row of the encoded block.
 #[derive(Clone, Copy, Debug)]
 pub struct SourceRow {
     pub batch: u32,
     pub row: u32,
-    /// Which row of the block it is, or is a record of
-    pub becomes: u32,
+    /// The block row that this row became, or was merged into.
+    pub block_row: u32,
 }
 
-/// How blocks are cut and encoded.
+/// Limits for splitting and encoding blocks.
 #[derive(Clone, Copy, Debug)]
 pub struct BlockOptions {
     pub max_rows: u32,
-    /// Attribute columns per block and level; further keys go to the spill column.
+    /// Maximum number of attribute columns per table of a block. Further keys go to the spill column.
     pub max_columns: usize,
 }
 
@@ -175,10 +176,10 @@ impl Default for BlockOptions {
     }
 }
 
-/// A sample of so many rows has most columns, and names most resources.
-const WARM_ROWS: u32 = 256;
+/// Number of rows read to warm up a block. A sample of this size touches most columns and most resources.
+const WARMUP_ROWS: u32 = 256;
 
-/// A block that is being read: its header, and where to read the rest.
+/// An open block: its header and the source of its chunks.
 #[derive(Clone)]
 pub struct Block {
     pub id: BlockId,
@@ -197,33 +198,33 @@ impl fmt::Debug for Block {
 }
 
 impl Block {
-    /// A reader of its rows and columns, for one request.
-    pub fn rows(&self, caching: Caching) -> BlockRows<'_> {
-        BlockRows::new(self, caching)
+    /// Returns a reader of the block's rows and columns for one query.
+    pub fn rows(&self, cache_policy: CachePolicy) -> BlockRows<'_> {
+        BlockRows::new(self, cache_policy)
     }
 
-    /// Reads a few rows, so that what all rows need is decoded when the first query comes: layouts, small dictionaries,
-    /// resources and scopes.
-    pub fn warm(&self) -> Result<(), StorageError> {
+    /// Reads a few rows, so that the data that all rows need (layouts, small dictionaries, resources and scopes) is
+    /// already decoded when the first query arrives.
+    pub fn warm_up(&self) -> Result<(), StorageError> {
         let middle = self.header.rows / 2;
         let tenant = self.header.tenants.iter().rfind(|tenant| tenant.first_row <= middle);
         let end = tenant.map_or(0, |tenant| tenant.first_row + tenant.rows);
-        let rows = middle..end.min(middle + WARM_ROWS);
-        self.rows(Caching::Keep)
+        let rows = middle..end.min(middle + WARMUP_ROWS);
+        self.rows(CachePolicy::Fill)
             .read_rows(std::slice::from_ref(&rows))
             .map(drop)
     }
 
-    /// All rows of the block as batches, one per tenant: for merging.
+    /// Reads all rows into one batch per tenant. Used by merges.
     pub fn to_batches(&self) -> Result<Vec<SpanBatch>, StorageError> {
-        let mut rows = self.rows(Caching::Skip);
+        let mut rows = self.rows(CachePolicy::NoFill);
         let tenants = self.header.tenants.iter();
         tenants
             .map(|t| rows.read_rows(std::slice::from_ref(&(t.first_row..t.first_row + t.rows))))
             .collect()
     }
 
-    /// Epoch of all its spans.
+    /// Returns the epoch that all its spans belong to.
     pub fn epoch(&self) -> Epoch {
         self.header.epoch
     }

@@ -1,99 +1,99 @@
-//! Where the rows of each slot lie in a block, and when they start. Rows are sorted by trace hash and a slot is the top bits of
-//! it, so that the rows of a slot follow each other.
+//! The row range and the span counts per minute of each slot in a block. Rows are sorted by trace hash and a slot is
+//! the top bits of that hash, so the rows of a slot are contiguous.
 
 use crate::engine::rows::RowSet;
 use common::cluster::{Slot, SlotSet};
 use common::ids::TraceId;
 use std::ops::Range;
 
-/// The slots that rows of one tenant are in, ascending, and where their rows end.
+/// The slots in which one tenant has rows, in ascending order, with the end of each slot's rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct SlotRows {
-    /// Of how many slots
-    slots: u16,
+    /// Total number of slots.
+    slot_count: u16,
     first_row: u32,
-    /// Slot, and the row after its last
+    /// Each slot with the end (exclusive) of its rows.
     ends: Box<[(Slot, u32)]>,
 }
 
-/// What a slot set keeps of a source's rows.
+/// The rows of a source that belong to a set of slots.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum KeptRows {
+pub enum SlotRowSelection {
     Nothing,
     All,
     Some(RowSet),
 }
 
 impl SlotRows {
-    /// From the traces' ids in order, and the rows that end them.
-    pub(super) fn new(slots: u16, first_row: u32, traces: impl Iterator<Item = (TraceId, u32)>) -> Self {
+    /// Builds the ranges from each trace's id and end row, in block order.
+    pub(super) fn new(slot_count: u16, first_row: u32, traces: impl Iterator<Item = (TraceId, u32)>) -> Self {
         let mut ends: Vec<(Slot, u32)> = Vec::new();
         for (trace, end) in traces {
-            let slot = Slot::of(trace, slots);
+            let slot = Slot::for_trace(trace, slot_count);
             match ends.last_mut() {
                 Some((last, rows)) if *last == slot => *rows = end,
                 _ => ends.push((slot, end)),
             }
         }
         Self {
-            slots,
+            slot_count,
             first_row,
             ends: ends.into(),
         }
     }
 
-    /// The rows, of `rows` rows of the block, whose slot is in the set.
-    pub(super) fn kept(&self, set: &SlotSet, rows: u32) -> KeptRows {
-        let mut kept: Vec<Range<u32>> = Vec::new();
+    /// Returns the rows whose slot is in `set`. `rows` is the block's row count.
+    pub(super) fn select(&self, set: &SlotSet, rows: u32) -> SlotRowSelection {
+        let mut ranges: Vec<Range<u32>> = Vec::new();
         let mut begin = self.first_row;
         for (slot, end) in &self.ends {
             if set.contains(*slot) {
-                match kept.last_mut().filter(|last| last.end == begin) {
+                match ranges.last_mut().filter(|last| last.end == begin) {
                     Some(last) => last.end = *end,
-                    None => kept.push(begin..*end),
+                    None => ranges.push(begin..*end),
                 }
             }
             begin = *end;
         }
-        match kept.as_slice() {
-            [] => KeptRows::Nothing,
-            [all] if *all == (self.first_row..begin) => KeptRows::All,
-            kept => {
+        match ranges.as_slice() {
+            [] => SlotRowSelection::Nothing,
+            [all] if *all == (self.first_row..begin) => SlotRowSelection::All,
+            ranges => {
                 let mut out = RowSet::empty(rows);
-                kept.iter().for_each(|range| out.insert_range(range.clone()));
-                KeptRows::Some(out)
+                ranges.iter().for_each(|range| out.insert_range(range.clone()));
+                SlotRowSelection::Some(out)
             }
         }
     }
 
-    /// Of how many slots.
-    pub(super) fn slots(&self) -> u16 {
-        self.slots
+    /// Returns the total number of slots.
+    pub(super) fn slot_count(&self) -> u16 {
+        self.slot_count
     }
 
-    /// The slots with rows, ascending, each with the row after its last.
+    /// Returns the non-empty slots in ascending order, each with the end (exclusive) of its rows.
     pub(super) fn ends(&self) -> &[(Slot, u32)] {
         &self.ends
     }
 
-    /// Bytes of memory held.
-    pub(super) fn size(&self) -> usize {
+    /// Memory usage in bytes.
+    pub(super) fn memory_bytes(&self) -> usize {
         size_of_val(&*self.ends)
     }
 }
 
-/// Numbers of spans of one tenant.
+/// The span counts of one tenant by slot and minute.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct SlotMinutes {
-    /// Of how many slots
-    pub(super) slots: u16,
-    /// For each slot that has rows, by the minutes that the header names
+    /// Total number of slots.
+    pub(super) slot_count: u16,
+    /// For each non-empty slot, one count per minute that the header lists.
     pub(super) counts: Box<[u32]>,
 }
 
 impl SlotMinutes {
-    /// Bytes of memory held.
-    pub(super) fn size(&self) -> usize {
+    /// Memory usage in bytes.
+    pub(super) fn memory_bytes(&self) -> usize {
         size_of_val(&*self.counts)
     }
 }

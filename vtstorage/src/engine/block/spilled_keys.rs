@@ -1,21 +1,21 @@
-//! The list of the keys in a table's spill column. It lets queries for all other keys skip that column, and lists attribute names
-//! without reading values.
+//! The list of the keys in a table's spill column. It lets queries for all other keys skip that column, and lists
+//! attribute names without reading values.
 //!
-//! A long list is stored as the `filter` of the spill column, which earlier releases neither write nor read. Where it is missing, readers
-//! compute it from the column.
+//! A long list is stored as the `filter` of the spill column, which earlier releases neither write nor read. Where it
+//! is missing, readers compute it from the column.
 
 use crate::engine::batch::{CellKind, spilled_attributes};
-use crate::engine::codec::{Packer, Unpacker};
+use crate::engine::codec::{PageCompressor, PageDecompressor};
 use crate::engine::error::StorageError;
-use crate::engine::rows::Texts;
-use common::otlp::wire::WireError;
+use crate::engine::rows::StringList;
+use common::otlp::wire::ProtobufError;
 use hashbrown::HashMap;
 
-/// The first byte of a stored list.
-const FORMAT: u8 = 1;
+/// The format version, stored as the first byte of a list.
+const FORMAT_VERSION: u8 = 1;
 
-/// No list is larger than this when decompressed.
-const MAX_BYTES: usize = 1 << 30;
+/// Maximum decompressed size of a list.
+const MAX_LIST_BYTES: usize = 1 << 30;
 
 /// The kinds of the values of one key: a bit for each [`CellKind`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -30,7 +30,7 @@ impl ValueKinds {
         self.0 & (1 << kind as u8) != 0
     }
 
-    /// Whether all of them are [plain](CellKind::is_plain).
+    /// True if all kinds are [plain](CellKind::is_plain).
     pub(super) fn are_plain(self) -> bool {
         let mut kinds = (0..u8::BITS as u8).filter_map(CellKind::from_number);
         kinds.all(|kind| kind.is_plain() || !self.contains(kind))
@@ -40,8 +40,8 @@ impl ValueKinds {
 /// The distinct keys of a spill column, in ascending order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct SpilledKeys {
-    keys: Texts,
-    /// The [`ValueKinds`] of each key
+    keys: StringList,
+    /// The [`ValueKinds`] of each key.
     kinds: Vec<u8>,
 }
 
@@ -51,7 +51,7 @@ pub(super) struct SpilledKeysBuilder(HashMap<String, ValueKinds>);
 
 impl SpilledKeysBuilder {
     /// Adds the spill list of one row.
-    pub(super) fn add(&mut self, list: &[u8]) -> Result<(), WireError> {
+    pub(super) fn add(&mut self, list: &[u8]) -> Result<(), ProtobufError> {
         for attribute in spilled_attributes(list) {
             let attribute = attribute?;
             let kinds = self.0.entry_ref(attribute.key).or_default();
@@ -73,7 +73,7 @@ impl SpilledKeysBuilder {
 }
 
 impl SpilledKeys {
-    /// The kinds of the values of `key`; `None` if no row has it in the spill column.
+    /// Returns the kinds of the values of `key`, or `None` if no row has it in the spill column.
     pub(super) fn get(&self, key: &str) -> Option<ValueKinds> {
         let mut candidates = 0..self.keys.len();
         while !candidates.is_empty() {
@@ -97,34 +97,35 @@ impl SpilledKeys {
         self.keys.len()
     }
 
-    /// Bytes of memory held.
-    pub(super) fn size(&self) -> usize {
-        self.keys.size() + self.kinds.len()
+    /// Memory usage in bytes.
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.keys.memory_bytes() + self.kinds.len()
     }
 
-    /// The format number, then, compressed: the bytes of all keys, the length of each, and the kinds of each.
-    pub(super) fn to_bytes(&self, packer: &mut Packer) -> Result<Vec<u8>, StorageError> {
+    /// Serializes the format version, followed in compressed form by the bytes of all keys, their lengths and their
+    /// kinds.
+    pub(super) fn to_bytes(&self, compressor: &mut PageCompressor) -> Result<Vec<u8>, StorageError> {
         let lengths: Vec<u32> = self.keys.iter().map(|key| key.len() as u32).collect();
         let fields = (self.keys.parts().0, lengths, self.kinds.as_slice());
         let fields = postcard::to_stdvec(&fields).map_err(corrupt)?;
-        let mut out = vec![FORMAT];
-        packer.pack(&fields, &mut out)?;
+        let mut out = vec![FORMAT_VERSION];
+        compressor.compress(&fields, &mut out)?;
         Ok(out)
     }
 
-    /// `None` for the format of a later release.
-    pub(super) fn from_bytes(bytes: &[u8], unpacker: &mut Unpacker) -> Result<Option<Self>, StorageError> {
-        let Some(packed) = bytes.strip_prefix(&[FORMAT]) else {
+    /// Deserializes a list. Returns `None` if it has the format of a later release.
+    pub(super) fn from_bytes(bytes: &[u8], decompressor: &mut PageDecompressor) -> Result<Option<Self>, StorageError> {
+        let Some(packed) = bytes.strip_prefix(&[FORMAT_VERSION]) else {
             return Ok(None);
         };
-        let fields = unpacker.unpack(packed, MAX_BYTES)?;
+        let fields = decompressor.decompress(packed, MAX_LIST_BYTES)?;
         let (keys, mut ends, kinds): (&[u8], Vec<u32>, &[u8]) = postcard::from_bytes(&fields).map_err(corrupt)?;
         let mut total = 0u32;
         for end in &mut ends {
             total = total.saturating_add(*end);
             *end = total;
         }
-        let keys = Texts::from_parts(keys.to_vec(), ends).filter(|keys| keys.len() == kinds.len());
+        let keys = StringList::from_parts(keys.to_vec(), ends).filter(|keys| keys.len() == kinds.len());
         Ok(Some(Self {
             keys: keys.ok_or_else(|| corrupt("the lengths do not match the keys"))?,
             kinds: kinds.to_vec(),
@@ -132,20 +133,20 @@ impl SpilledKeys {
     }
 }
 
-fn corrupt(why: impl std::fmt::Display) -> StorageError {
-    StorageError::corrupt("list of spilled keys", why.to_string())
+fn corrupt(reason: impl std::fmt::Display) -> StorageError {
+    StorageError::corrupt("list of spilled keys", reason.to_string())
 }
 
 #[test]
-fn the_stored_form_does_not_change() {
+fn spilled_keys_format_matches_golden_file() {
     let mut kinds = ValueKinds::default();
     kinds.add(CellKind::Int);
     let keys = ["first", "second"].map(|key| (key.to_owned(), kinds));
     let list = SpilledKeysBuilder(keys.into_iter().collect()).finish();
-    let bytes = list.to_bytes(&mut Packer::new().unwrap()).unwrap();
-    crate::golden::same("block.txt", "spilled keys", &bytes);
+    let bytes = list.to_bytes(&mut PageCompressor::new().unwrap()).unwrap();
+    crate::golden::assert_bytes_match("block.txt", "spilled keys", &bytes);
     assert_eq!(
-        SpilledKeys::from_bytes(&bytes, &mut Unpacker::default()).unwrap(),
+        SpilledKeys::from_bytes(&bytes, &mut PageDecompressor::default()).unwrap(),
         Some(list)
     );
 }

@@ -1,9 +1,9 @@
-//! Blocks as views hold them: what rules a block out for a query is in memory, its header is read when the block is.
-//! Headers are kept elsewhere, within a budget.
+//! The representation of a block in a view. Only the summary that queries need for pruning stays in memory. The header
+//! is loaded when the block is opened, and is cached separately up to a size limit.
 
-use crate::engine::block::items::column_bytes;
-use crate::engine::block::pages::cache::{Cached, PageKey};
-use crate::engine::block::weights::Weight;
+use crate::engine::block::pages::cache::{PageCacheEntry, PageCacheKey};
+use crate::engine::block::usage::SpanUsage;
+use crate::engine::block::usage_items::column_bytes;
 use crate::engine::block::{Block, BlockHeader, BlockId, ChunkSource};
 use crate::engine::error::StorageError;
 use crate::engine::rows::SupersededRows;
@@ -12,27 +12,28 @@ use std::any::Any;
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
-/// What is known of a block without its header; as there.
+/// The part of a block's metadata that is available without loading the header. Fields have the same meaning as in the
+/// header.
 #[derive(Clone, Debug, PartialEq)]
 pub struct BlockSummary {
     pub rows: u32,
     pub traces: u32,
-    /// Of its chunks, and of the columns that stand in its header
+    /// Size of the chunks plus the column data that is inlined in the header.
     pub bytes: u64,
     pub epoch: Epoch,
     pub min_start: u64,
     pub max_start: u64,
     pub max_duration: u64,
-    /// Bytes of its long texts when they are read
+    /// Decoded size of the strings that are stored in the text pool.
     pub pooled_bytes: u64,
-    /// Those with rows in it, ascending
+    /// The tenants that have rows in the block, in ascending order.
     pub tenants: Box<[TenantId]>,
-    /// How many each of them has
+    /// The row count of each tenant in `tenants`.
     pub tenant_rows: Box<[u32]>,
 }
 
 impl BlockSummary {
-    pub fn of(header: &BlockHeader) -> Self {
+    pub fn from_header(header: &BlockHeader) -> Self {
         let with_rows = header.tenants.iter().filter(|tenant| tenant.rows > 0);
         Self {
             rows: header.rows,
@@ -48,22 +49,22 @@ impl BlockSummary {
         }
     }
 
-    /// Bytes of memory held.
-    pub fn size(&self) -> usize {
+    /// Memory usage in bytes.
+    pub fn memory_bytes(&self) -> usize {
         size_of::<Self>() + size_of_val::<[TenantId]>(&self.tenants) + size_of_val::<[u32]>(&self.tenant_rows)
     }
 }
 
-/// A block of a view.
+/// A block as referenced by a view. Its header is loaded on demand.
 pub struct StoredBlock {
     pub id: BlockId,
     pub day: u32,
     pub summary: BlockSummary,
     pub superseded: Arc<SupersededRows>,
     chunks: Arc<dyn ChunkSource>,
-    /// Set where the stored header is about to go, or never was
-    held: OnceLock<Arc<BlockHeader>>,
-    pub(super) tenant_weights: OnceLock<Box<[Weight]>>,
+    /// Set if the stored header is about to be deleted, or was never stored.
+    pinned_header: OnceLock<Arc<BlockHeader>>,
+    pub(super) tenant_usage: OnceLock<Box<[SpanUsage]>>,
 }
 
 impl fmt::Debug for StoredBlock {
@@ -76,30 +77,30 @@ impl fmt::Debug for StoredBlock {
 }
 
 impl StoredBlock {
-    /// A block whose header `chunks` can read.
+    /// Creates a block whose header can be reloaded from `chunks`.
     pub fn new(id: BlockId, day: u32, header: &BlockHeader, chunks: Arc<dyn ChunkSource>) -> Self {
-        Self::summarized(id, day, BlockSummary::of(header), chunks)
+        Self::from_summary(id, day, BlockSummary::from_header(header), chunks)
     }
 
-    /// The same, where the header is not at hand.
-    pub fn summarized(id: BlockId, day: u32, summary: BlockSummary, chunks: Arc<dyn ChunkSource>) -> Self {
+    /// Like `new`, for callers that have only the summary.
+    pub fn from_summary(id: BlockId, day: u32, summary: BlockSummary, chunks: Arc<dyn ChunkSource>) -> Self {
         Self {
             id,
             day,
             summary,
             superseded: Arc::default(),
             chunks,
-            held: OnceLock::new(),
-            tenant_weights: OnceLock::new(),
+            pinned_header: OnceLock::new(),
+            tenant_usage: OnceLock::new(),
         }
     }
 
-    /// The block with its header.
+    /// Opens the block, loading its header unless it is pinned.
     pub fn open(&self) -> Result<Block, StorageError> {
-        let header = match self.held.get() {
+        let header = match self.pinned_header.get() {
             Some(header) => header.clone(),
-            // It may have been taken away since then, but not before it was held.
-            None => match (self.chunks.header(self.day, self.id), self.held.get()) {
+            // The stored header may have been deleted since the check above, but it is always pinned first.
+            None => match (self.chunks.header(self.day, self.id), self.pinned_header.get()) {
                 (Ok(header), _) => header,
                 (Err(_), Some(header)) => header.clone(),
                 (Err(e), None) => return Err(e),
@@ -113,48 +114,50 @@ impl StoredBlock {
         })
     }
 
-    /// Holds the header from now on: to be called before it is deleted, as others may open the block after that.
-    pub fn hold(&self, header: Arc<BlockHeader>) {
-        self.held.get_or_init(|| header);
+    /// Pins the header in memory. Must be called before the stored header is deleted, because others may still open the
+    /// block afterward.
+    pub fn pin_header(&self, header: Arc<BlockHeader>) {
+        self.pinned_header.get_or_init(|| header);
     }
 
-    /// Epoch of all its spans.
+    /// Returns the epoch that all its spans belong to.
     pub fn epoch(&self) -> Epoch {
         self.summary.epoch
     }
 
-    /// A value that an earlier query computed from the block, if it is still cached. `key` is a hash of all other inputs of the value.
+    /// Returns a value that an earlier query computed from the block, if it is still cached. `key` is a hash of all
+    /// other inputs of the value.
     pub fn cached<T: Any + Send + Sync>(&self, key: u128) -> Option<Arc<T>> {
-        match self.chunks.pages()?.get(self.id, Self::page_key(key)) {
-            Some(Cached::Computed(value, _)) => value.downcast().ok(),
+        match self.chunks.page_cache()?.get(self.id, Self::page_key(key)) {
+            Some(PageCacheEntry::Computed(value, _)) => value.downcast().ok(),
             _ => None,
         }
     }
 
     /// Caches a value that was computed from the block and takes `bytes` of memory.
     pub fn cache<T: Any + Send + Sync>(&self, key: u128, value: Arc<T>, bytes: usize) {
-        if let Some(pages) = self.chunks.pages() {
-            pages.insert(self.id, Self::page_key(key), Cached::Computed(value, bytes));
+        if let Some(pages) = self.chunks.page_cache() {
+            pages.insert(self.id, Self::page_key(key), PageCacheEntry::Computed(value, bytes));
         }
     }
 
-    fn page_key(key: u128) -> PageKey {
-        PageKey::Computed {
+    fn page_key(key: u128) -> PageCacheKey {
+        PageCacheKey::Computed {
             key: [key as u64, (key >> 64) as u64],
         }
     }
 
-    /// Where its chunks are read from.
+    /// Returns the source of the block's chunks.
     pub fn chunks(&self) -> &Arc<dyn ChunkSource> {
         &self.chunks
     }
 }
 
 impl From<Block> for StoredBlock {
-    /// A block that holds its header.
+    /// Creates a stored block with a pinned header.
     fn from(block: Block) -> Self {
         let stored = Self::new(block.id, block.day, &block.header, block.chunks);
-        stored.hold(block.header);
+        stored.pin_header(block.header);
         stored
     }
 }

@@ -1,17 +1,17 @@
-//! Blocks against the batches they were made of.
+//! Tests that compare blocks with the batches they were built from.
 
 use super::read::values;
 use super::*;
 use crate::engine::batch::{DecodeLimits, SpanReader};
 use crate::engine::rows::{RowSet, RowSource};
-use crate::engine::store::testing::{in_order, parts_and_whole};
-use crate::engine::testing::{fixed_request, request, stored};
+use crate::engine::store::testing::{parts_and_whole, sorted_spans};
+use crate::engine::testing::{fixed_request, request, to_memory_block};
 use crate::golden;
 use common::ids::TraceId;
 use common::otlp::encode::protobuf;
 use common::query::{Column, EventField, LinkField, SpanField};
 use common::span::Span;
-use common::span::repeats::each_once;
+use common::span::dedup::deduplicate;
 use common::value::{AttrValue, Attribute};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use proptest::prelude::*;
@@ -26,12 +26,12 @@ fn batches(requests: &[ExportTraceServiceRequest], limits: DecodeLimits) -> Vec<
     requests.iter().enumerate().map(decode).collect()
 }
 
-fn spans_of(batch: &SpanBatch) -> Vec<Span> {
+fn read_spans(batch: &SpanBatch) -> Vec<Span> {
     let mut reader = SpanReader::new(batch);
     (0..batch.rows.len()).map(|row| reader.span(row).unwrap()).collect()
 }
 
-/// What a client sent, by the decoder that does not know the engine.
+/// Returns the spans that the client sent, using the reference decoder, which is independent of the engine.
 fn expected(requests: &[ExportTraceServiceRequest]) -> Vec<(TenantId, Span)> {
     let decode = |(i, request): (usize, &ExportTraceServiceRequest)| {
         let spans = common::otlp::decode::spans(&request.encode_to_vec()).unwrap();
@@ -40,7 +40,7 @@ fn expected(requests: &[ExportTraceServiceRequest]) -> Vec<(TenantId, Span)> {
     requests.iter().enumerate().flat_map(decode).collect()
 }
 
-/// A form in which order of attributes, NaNs and spans does not matter.
+/// Formats a span for comparison, so that attribute order does not matter and NaNs compare equal.
 fn comparable(mut span: Span) -> String {
     fn sort(attributes: &mut [Attribute]) {
         attributes.sort_by_key(|a| a.key.clone());
@@ -51,7 +51,7 @@ fn comparable(mut span: Span) -> String {
     format!("{span:?}")
 }
 
-/// The records of each identity.
+/// Groups records by span identity.
 fn by_identity(spans: impl IntoIterator<Item = (TenantId, Span)>) -> BTreeMap<String, Vec<Span>> {
     let mut out: BTreeMap<String, Vec<Span>> = BTreeMap::new();
     for (tenant, span) in spans {
@@ -61,17 +61,17 @@ fn by_identity(spans: impl IntoIterator<Item = (TenantId, Span)>) -> BTreeMap<St
     out
 }
 
-fn encoded(requests: &[ExportTraceServiceRequest], options: BlockOptions) -> Vec<Block> {
+fn encode_requests(requests: &[ExportTraceServiceRequest], options: BlockOptions) -> Vec<Block> {
     let limits = DecodeLimits { max_columns: 5 };
     encode(&batches(requests, limits), &options)
         .unwrap()
         .into_iter()
-        .map(stored)
+        .map(to_memory_block)
         .collect()
 }
 
 #[test]
-fn parts_that_meet_in_a_block_are_joined() {
+fn partial_spans_in_one_block_are_merged() {
     let [first, second, whole] = parts_and_whole(1);
     let others = [0, 2].map(|number| parts_and_whole(number)[2].clone());
     let batch = |spans: &[Span]| {
@@ -80,25 +80,29 @@ fn parts_that_meet_in_a_block_are_joined() {
     };
     let batches = [batch(&[first]), batch(&others), batch(&[second])];
     let block = encode(&batches, &BlockOptions::default()).unwrap().remove(0);
-    let mut sources: Vec<_> = block.sources.iter().map(|of| (of.becomes, of.batch, of.row)).collect();
+    let mut sources: Vec<_> = block
+        .sources
+        .iter()
+        .map(|source| (source.block_row, source.batch, source.row))
+        .collect();
     sources.sort_unstable();
     assert_eq!(sources, [(0, 1, 0), (1, 0, 0), (1, 2, 0), (2, 1, 1)]);
-    let read = stored(block).to_batches().unwrap().remove(0);
+    let read = to_memory_block(block).to_batches().unwrap().remove(0);
     assert_eq!(read.tenant, TenantId(3));
     let [before, after] = others;
-    assert_eq!(in_order(spans_of(&read)), [before, whole, after]);
+    assert_eq!(sorted_spans(read_spans(&read)), [before, whole, after]);
 }
 
 #[test]
-fn a_header_may_have_any_size() {
-    let blocks = encoded(&[fixed_request(1)], BlockOptions::default());
+fn large_header_round_trips() {
+    let blocks = encode_requests(&[fixed_request(1)], BlockOptions::default());
     let mut header = BlockHeader::clone(&blocks[0].header);
     header.services.push("long".repeat(5 << 20));
     assert!(BlockHeader::from_bytes(&header.to_bytes().unwrap()).unwrap() == header);
 }
 
 #[test]
-fn a_span_may_have_more_attributes_than_there_are_streams() {
+fn span_with_more_attributes_than_streams_round_trips() {
     let mut request = fixed_request(0);
     let attributes = &mut request.resource_spans[0].scope_spans[0].spans[0].attributes;
     let first = attributes[0].clone();
@@ -113,8 +117,10 @@ fn a_span_may_have_more_attributes_than_there_are_streams() {
         ..BlockOptions::default()
     };
     let blocks = encode(&batches(&requests, DecodeLimits { max_columns: 60_000 }), &options).unwrap();
-    let read = blocks.into_iter().flat_map(|block| stored(block).to_batches().unwrap());
-    let found: Vec<String> = read.flat_map(|batch| spans_of(&batch)).map(comparable).collect();
+    let read = blocks
+        .into_iter()
+        .flat_map(|block| to_memory_block(block).to_batches().unwrap());
+    let found: Vec<String> = read.flat_map(|batch| read_spans(&batch)).map(comparable).collect();
     let sent: Vec<String> = expected(&requests)
         .into_iter()
         .map(|(_, span)| comparable(span))
@@ -126,26 +132,26 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
     #[test]
-    fn a_batch_gives_back_what_it_was_made_of(request in request()) {
+    fn batch_preserves_spans(request in request()) {
         let batch = batches(std::slice::from_ref(&request), DecodeLimits { max_columns: 5 });
-        let spans: Vec<String> = spans_of(&batch[0]).into_iter().map(comparable).collect();
+        let spans: Vec<String> = read_spans(&batch[0]).into_iter().map(comparable).collect();
         let expected: Vec<String> = expected(&[request]).into_iter().map(|(_, span)| comparable(span)).collect();
         prop_assert_eq!(spans, expected);
     }
 
     #[test]
-    fn blocks_give_back_what_they_were_made_of(
+    fn blocks_preserve_spans(
         requests in prop::collection::vec(request(), 0..4), max_rows in 1u32..20, max_columns in 1usize..8,
     ) {
         let sent = by_identity(expected(&requests));
         let mut seen = 0;
-        for block in encoded(&requests, BlockOptions { max_rows, max_columns }) {
+        for block in encode_requests(&requests, BlockOptions { max_rows, max_columns }) {
             for batch in block.to_batches().unwrap() {
-                for span in spans_of(&batch) {
+                for span in read_spans(&batch) {
                     prop_assert_eq!(span.start.day(), block.day);
                     let identity = format!("{} {:?}", batch.tenant, span.identity());
                     let records = sent.get(&identity).expect("a span that was sent");
-                    let joined = each_once(records.clone()).into_iter().map(comparable);
+                    let joined = deduplicate(records.clone()).into_iter().map(comparable);
                     prop_assert_eq!(vec![comparable(span)], joined.collect::<Vec<_>>());
                     seen += 1;
                 }
@@ -155,36 +161,36 @@ proptest! {
     }
 
     #[test]
-    fn encoding_what_was_read_back_changes_nothing(requests in prop::collection::vec(request(), 1..4)) {
+    fn reencoding_a_block_preserves_spans(requests in prop::collection::vec(request(), 1..4)) {
         let options = BlockOptions { max_rows: 1_000, max_columns: 6 };
-        for block in encoded(&requests, options) {
+        for block in encode_requests(&requests, options) {
             let read: Vec<Arc<SpanBatch>> = block.to_batches().unwrap().into_iter().map(Arc::new).collect();
-            let again: Vec<Block> = encode(&read, &options).unwrap().into_iter().map(stored).collect();
+            let again: Vec<Block> = encode(&read, &options).unwrap().into_iter().map(to_memory_block).collect();
             prop_assert_eq!(again.len(), 1);
             let spans = |block: &Block| {
-                block.to_batches().unwrap().iter().flat_map(|b| spans_of(b).into_iter().map(comparable)).collect::<Vec<_>>()
+                block.to_batches().unwrap().iter().flat_map(|b| read_spans(b).into_iter().map(comparable)).collect::<Vec<_>>()
             };
             prop_assert_eq!(spans(&again[0]), spans(&block));
         }
     }
 
     #[test]
-    fn columns_say_what_spans_say(requests in prop::collection::vec(request(), 1..4), pick in any::<u64>()) {
-        for block in encoded(&requests, BlockOptions { max_rows: 1_000, max_columns: 4 }) {
-            let spans: Vec<Span> = block.to_batches().unwrap().iter().flat_map(spans_of).collect();
-            let mut rows = block.rows(Caching::Keep);
-            let mut want = RowSet::empty(rows.rows());
-            (0..rows.rows()).filter(|row| pick >> (row % 64) & 1 == 1).for_each(|row| want.insert(row));
+    fn loaded_columns_match_spans(requests in prop::collection::vec(request(), 1..4), pick in any::<u64>()) {
+        for block in encode_requests(&requests, BlockOptions { max_rows: 1_000, max_columns: 4 }) {
+            let spans: Vec<Span> = block.to_batches().unwrap().iter().flat_map(read_spans).collect();
+            let mut rows = block.rows(CachePolicy::Fill);
+            let mut selection = RowSet::empty(rows.row_count());
+            (0..rows.row_count()).filter(|row| pick >> (row % 64) & 1 == 1).for_each(|row| selection.insert(row));
             for column in columns() {
-                let loaded = rows.load(&column, &want).unwrap();
+                let loaded = rows.load(&column, &selection).unwrap();
                 let mut got: BTreeMap<u32, Vec<String>> = BTreeMap::new();
                 if let Some(loaded) = loaded {
-                    for (i, value) in values::into_list(loaded.values).into_iter().enumerate() {
+                    for (i, value) in values::into_attr_values(loaded.values).into_iter().enumerate() {
                         got.entry(loaded.rows.row(i)).or_default().push(value.to_text());
                     }
                 }
-                for row in want.iter() {
-                    let texts: Vec<String> = texts_of(&column, &spans[row as usize]);
+                for row in selection.iter() {
+                    let texts: Vec<String> = expected_strings(&column, &spans[row as usize]);
                     prop_assert_eq!(got.get(&row).cloned().unwrap_or_default(), texts.clone(), "{:?} of row {}", column, row);
                     for text in texts {
                         prop_assert!(rows.may_contain(&column, &text).unwrap(), "{:?} may contain {}", column, text);
@@ -200,9 +206,9 @@ proptest! {
     }
 }
 
-/// More than a page of rows, so that streams have every encoding.
+/// Uses more than one page of rows, so that every stream encoding occurs.
 #[test]
-fn blocks_are_written_as_by_releases() {
+fn block_format_matches_golden_files() {
     let request = fixed_request(1_100);
     let mut blocks = encode(
         &batches(std::slice::from_ref(&request), DecodeLimits { max_columns: 6 }),
@@ -215,11 +221,11 @@ fn blocks_are_written_as_by_releases() {
     let block = blocks.remove(0);
     assert!(blocks.is_empty());
     for (id, bytes) in &block.chunks {
-        golden::same("block.txt", &format!("chunk {id}"), bytes);
+        golden::assert_bytes_match("block.txt", &format!("chunk {id}"), bytes);
     }
-    golden::same("block.txt", "header", &postcard::to_stdvec(&block.header).unwrap());
-    let stored = stored(block);
-    let spans: Vec<Span> = stored.to_batches().unwrap().iter().flat_map(spans_of).collect();
+    golden::assert_bytes_match("block.txt", "header", &postcard::to_stdvec(&block.header).unwrap());
+    let stored = to_memory_block(block);
+    let spans: Vec<Span> = stored.to_batches().unwrap().iter().flat_map(read_spans).collect();
     let found = by_identity(spans.into_iter().map(|span| (TenantId(0), span)));
     assert_eq!(found, by_identity(expected(&[request])));
 }
@@ -278,8 +284,8 @@ fn columns() -> Vec<Column> {
     columns
 }
 
-/// The text form of each value of a column in a span, as the row source promises them.
-fn texts_of(column: &Column, span: &Span) -> Vec<String> {
+/// Returns the string form of each value that a span has in `column`, according to the `RowSource` contract.
+fn expected_strings(column: &Column, span: &Span) -> Vec<String> {
     let attr = |attributes: &[Attribute], key: &str| {
         common::value::find(attributes, key)
             .map(AttrValue::to_text)
@@ -333,16 +339,16 @@ fn texts_of(column: &Column, span: &Span) -> Vec<String> {
                 .iter()
                 .enumerate()
                 .filter(|(i, _)| index.is_none_or(|index| index as usize == *i));
-            let of = |(_, e): (usize, &common::span::Event)| match field {
+            let event_strings = |(_, e): (usize, &common::span::SpanEvent)| match field {
                 EventField::Name => vec![e.name.to_string()],
                 EventField::Time => vec![signed(e.time.0)],
                 EventField::Attr(key) => attr(&e.attributes, key),
                 EventField::DroppedAttributesCount => unreachable!("not among the tested columns"),
             };
-            events.flat_map(of).collect()
+            events.flat_map(event_strings).collect()
         }
         Column::Link { field, .. } => {
-            let of = |l: &common::span::Link| match field {
+            let link_strings = |l: &common::span::SpanLink| match field {
                 LinkField::TraceId => Some(l.trace_id)
                     .filter(|id| !id.is_zero())
                     .iter()
@@ -356,7 +362,7 @@ fn texts_of(column: &Column, span: &Span) -> Vec<String> {
                 LinkField::Attr(key) => attr(&l.attributes, key),
                 _ => unreachable!("not among the tested columns"),
             };
-            span.links.iter().flat_map(of).collect()
+            span.links.iter().flat_map(link_strings).collect()
         }
     }
 }

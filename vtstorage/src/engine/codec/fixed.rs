@@ -1,16 +1,16 @@
-//! Values of a fixed width that do not compress: span and trace ids.
+//! Streams of incompressible fixed-width values: span ids and trace ids.
 
-use super::{PAGE_VALUES, SegmentWriter, Segments};
+use super::{PAGE_VALUES, SegmentWriter, StreamSegments};
 use crate::engine::block::ChunkId;
 use crate::engine::error::StorageError;
 use serde::{Deserialize, Serialize};
 
-/// A stream of byte arrays of one width.
+/// A stream of fixed-width byte arrays.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct FixedStream {
     pub width: u8,
     pub count: u32,
-    pub segments: Segments,
+    pub segments: StreamSegments,
 }
 
 impl FixedStream {
@@ -19,7 +19,7 @@ impl FixedStream {
         let step = usize::from(width.max(1));
         let mut writer = SegmentWriter::new(stream, chunks);
         for page in values.chunks(PAGE_VALUES * step) {
-            writer.page((page.len() / step) as u32, page);
+            writer.push_page((page.len() / step) as u32, page);
         }
         Self {
             width,
@@ -28,7 +28,7 @@ impl FixedStream {
         }
     }
 
-    /// The values of a page that should hold `n`.
+    /// Returns the values of a page that is expected to hold `n` of them.
     pub fn decode<'p>(&self, page: &'p [u8], n: usize) -> Result<&'p [u8], StorageError> {
         if page.len() != n * usize::from(self.width) {
             return Err(StorageError::corrupt("page of ids", "wrong length"));

@@ -1,39 +1,41 @@
-//! Streams of values as bytes. A stream is cut into pages (the unit of decoding: 1,024 values, or 8 KiB of text), and
-//! its pages are packed into segments (the unit of storage). The encoding of a stream is chosen by looking at it.
+//! Encodings for streams of values. A stream is split into pages (the unit of decoding: 1,024 values, or 8 KiB of
+//! strings), and its pages are packed into segments (the unit of storage). The encoding of a stream is chosen based on
+//! its values.
 
 pub mod fixed;
 pub mod ints;
 mod pco_pages;
 pub mod pool;
 pub mod segment;
-pub mod texts;
+pub mod strings;
 pub mod zstd_pages;
 
 pub use fixed::FixedStream;
 pub use ints::IntStream;
-pub use pool::{PoolWriter, TextPool};
-pub use segment::{Segment, SegmentWriter, Segments};
-pub use texts::{FETCHED, TextStream, fetch};
-pub use zstd_pages::{Packer, Unpacker};
+pub use pool::{TextPool, TextPoolWriter};
+pub use segment::{PageSegment, SegmentWriter, StreamSegments};
+pub use strings::{PREFETCH_BATCH_SIZE, StringStream, prefetch_strings};
+pub use zstd_pages::{PageCompressor, PageDecompressor};
 
 use serde::{Deserialize, Serialize};
 
-/// Values in a page of numbers, codes or ids.
+/// Number of values in a page of integers, codes or ids.
 pub const PAGE_VALUES: usize = 1_024;
 
-/// Raw text in a page of texts, roughly: what one look-up has to decompress.
-pub const PAGE_TEXT_BYTES: usize = 8 << 10;
+/// Approximate uncompressed size of a string page. A point lookup has to decompress this much.
+pub const STRING_PAGE_BYTES: usize = 8 << 10;
 
-/// A stream of one segment no larger than this lies in the block header: small dictionaries, mostly.
-pub const INLINE_BYTES: usize = 512;
+/// A single-segment stream up to this size is inlined in the block header. This mostly applies to small dictionaries.
+pub const MAX_INLINE_SEGMENT_BYTES: usize = 512;
 
-/// A stream of one segment no larger than this shares a chunk with others: reading a trace then takes fewer reads.
-pub const SHARED_BYTES: usize = 8 << 10;
+/// A single-segment stream up to this size shares a chunk with other streams, so that reading a trace takes fewer
+/// reads.
+pub const MAX_SHARED_SEGMENT_BYTES: usize = 8 << 10;
 
-/// Bytes in a segment, roughly: what one look-up has to read.
+/// Approximate size of a segment. A point lookup has to read this much.
 pub const SEGMENT_BYTES: usize = 16 << 10;
 
-/// How the bits of a stream's numbers are to be read.
+/// How the 64-bit values of a stream are interpreted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum IntKind {
     Unsigned,

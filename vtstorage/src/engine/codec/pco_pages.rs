@@ -1,4 +1,4 @@
-//! Pages of numbers as `pco` writes them: small where numbers have a meaning, such as times and durations.
+//! Numeric pages compressed with `pco`, which works well for quantities such as timestamps and durations.
 
 use super::{IntKind, PAGE_VALUES, SegmentWriter};
 use crate::engine::error::StorageError;
@@ -6,10 +6,10 @@ use pco::data_types::Number;
 use pco::wrapped::FileCompressor;
 use pco::{ChunkConfig, PagingSpec};
 
-/// `pco`'s level: higher ones cost more than they save here.
+/// The `pco` compression level. Higher levels cost more than they save here.
 const PCO_LEVEL: usize = 4;
-/// `pco` takes no more values at a time.
-pub(super) const MOST_VALUES: usize = 1 << 24;
+/// Maximum number of values in a `pco` chunk.
+pub(super) const MAX_PCO_VALUES: usize = 1 << 24;
 
 pub(super) fn pco_error(e: pco::errors::PcoError) -> StorageError {
     StorageError::corrupt("page of numbers", e.to_string())
@@ -39,32 +39,36 @@ fn config(n: usize) -> ChunkConfig {
         .with_paging_spec(PagingSpec::Exact(pages))
 }
 
-/// The bytes that `values` would take.
+/// Estimates the compressed size of `values` in bytes.
 pub(super) fn pco_size(kind: IntKind, values: &[u64]) -> Result<usize, StorageError> {
     let mut pages = 0;
-    let meta = each_pco_page(kind, values, |_, page| pages += page.len())?;
+    let meta = for_each_pco_page(kind, values, |_, page| pages += page.len())?;
     Ok(pages + meta.len() / 8)
 }
 
-/// Writes `values` as pages; returns header and metadata.
+/// Writes `values` as pages. Returns the `pco` header and chunk metadata.
 pub(super) fn write_pco(
     kind: IntKind,
     values: &[u64],
     writer: &mut SegmentWriter<'_>,
 ) -> Result<Vec<u8>, StorageError> {
-    each_pco_page(kind, values, |n, page| writer.page(n as u32, page))
+    for_each_pco_page(kind, values, |n, page| writer.push_page(n as u32, page))
 }
 
-/// Compresses `values` and hands on each page; returns header and metadata.
-fn each_pco_page(kind: IntKind, values: &[u64], page: impl FnMut(usize, &[u8])) -> Result<Vec<u8>, StorageError> {
+/// Compresses `values` and calls `on_page` for each page. Returns the `pco` header and chunk metadata.
+fn for_each_pco_page(
+    kind: IntKind,
+    values: &[u64],
+    on_page: impl FnMut(usize, &[u8]),
+) -> Result<Vec<u8>, StorageError> {
     match kind {
-        IntKind::Unsigned => compress_pages(values, page),
-        IntKind::Signed => compress_pages(&values.iter().map(|v| v.cast_signed()).collect::<Vec<_>>(), page),
-        IntKind::Double => compress_pages(&values.iter().map(|v| f64::from_bits(*v)).collect::<Vec<_>>(), page),
+        IntKind::Unsigned => compress_pages(values, on_page),
+        IntKind::Signed => compress_pages(&values.iter().map(|v| v.cast_signed()).collect::<Vec<_>>(), on_page),
+        IntKind::Double => compress_pages(&values.iter().map(|v| f64::from_bits(*v)).collect::<Vec<_>>(), on_page),
     }
 }
 
-fn compress_pages<T: Number>(values: &[T], mut page: impl FnMut(usize, &[u8])) -> Result<Vec<u8>, StorageError> {
+fn compress_pages<T: Number>(values: &[T], mut on_page: impl FnMut(usize, &[u8])) -> Result<Vec<u8>, StorageError> {
     let file = FileCompressor::default();
     let mut meta = Vec::new();
     file.write_header(&mut meta).map_err(pco_error)?;
@@ -76,7 +80,7 @@ fn compress_pages<T: Number>(values: &[T], mut page: impl FnMut(usize, &[u8])) -
     for (i, n) in chunk.n_per_page().into_iter().enumerate() {
         bytes.clear();
         chunk.write_page(i, &mut bytes).map_err(pco_error)?;
-        page(n, &bytes);
+        on_page(n, &bytes);
     }
     Ok(meta)
 }

@@ -1,114 +1,133 @@
-//! The pool of a block: what its long texts are made of, each stretch once. A conversation with a model repeats all that was said in
-//! each call, and under several keys. Pages are compressed each alone, and would hold it each time.
+//! The text pool of a block, which deduplicates substrings of long strings. An LLM conversation repeats its whole
+//! history in each call, often under several keys. Pages are compressed independently, so without the pool they would
+//! store every copy.
 //!
-//! In place of a long text its page has a *recipe*: steps that name bytes of the pool, or hold a few themselves. So a text is read
-//! without any other, from the pieces of the pool that it names.
+//! Instead of a long string, its page stores a *recipe*: a list of steps, each of which either references a byte range
+//! of the pool or holds a short literal. A string can therefore be read independently of all others, from only the pool
+//! pieces that it references.
 //!
-//! A step is a number: twice its length, plus one if it names bytes of the pool. Then follows how far these begin from the end of
-//! those that the recipe named last, signed; or the bytes. Numbers are varints.
+//! A step starts with twice its length, plus one if it is a reference. A reference continues with the signed distance
+//! from the end of the recipe's previous reference to its own start. A literal continues with its bytes. All numbers
+//! are varints.
 
-use super::TextStream;
+use super::StringStream;
 use crate::engine::error::StorageError;
 use hashbrown::HashMap;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 
-/// Bytes in a piece of the pool, but for the last. Each is a page.
+/// Size of each piece of the pool except the last. Each piece is stored as one page.
 pub const PIECE_BYTES: usize = 32 << 10;
 
-/// Shorter stretches that repeat are left to the compression of their piece.
-const MIN_REPEAT: usize = 256;
+/// Minimum length of a deduplicated match. Shorter repetitions are left to the compression of their piece.
+const MIN_MATCH_BYTES: usize = 256;
 
-/// What is shorter, and new, stands in the recipe.
-const MIN_POOLED: usize = 32;
+/// New data that is shorter than this is stored in the recipe as a literal.
+const MIN_POOLED_BYTES: usize = 32;
 
-/// What a header says of the pool.
+/// The metadata of a text pool, stored in the block header.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct TextPool {
-    pub pieces: TextStream,
-    /// Of all texts that are made of it
+    pub pieces: StringStream,
+    /// Total decoded size of all pooled strings.
     pub text_bytes: u64,
-    /// How many of its bytes each stream brought, ascending by stream
+    /// Number of bytes that each stream added to the pool, sorted by stream.
     brought: Vec<(u16, u64)>,
 }
 
 impl TextPool {
-    /// Where the bytes begin that a stream has brought.
-    pub fn start_of(&self, stream: u16) -> u64 {
-        let earlier = self.brought.iter().take_while(|(of, _)| *of < stream);
+    /// Returns the pool offset of the first byte that `stream` added.
+    pub fn stream_offset(&self, stream: u16) -> u64 {
+        let earlier = self
+            .brought
+            .iter()
+            .take_while(|(entry_stream, _)| *entry_stream < stream);
         earlier.map(|(_, bytes)| bytes).sum()
     }
 
-    /// The part of the `stored` bytes of the pool that a stream has brought.
-    pub fn share_of(&self, stream: u16, stored: u64) -> u64 {
-        let all: u64 = self.brought.iter().map(|(_, bytes)| bytes).sum();
-        let place = self.brought.binary_search_by_key(&stream, |(of, _)| *of);
-        let own = place.ok().and_then(|at| self.brought.get(at)).map_or(0, |of| of.1);
-        (u128::from(stored) * u128::from(own) / u128::from(all.max(1))) as u64
+    /// Returns the share of the pool's `stored_bytes` that is attributed to `stream`, in proportion to the bytes that
+    /// it added.
+    pub fn stream_share(&self, stream: u16, stored_bytes: u64) -> u64 {
+        let total_bytes: u64 = self.brought.iter().map(|(_, bytes)| bytes).sum();
+        let position = self
+            .brought
+            .binary_search_by_key(&stream, |(entry_stream, _)| *entry_stream);
+        let added_bytes = position
+            .ok()
+            .and_then(|index| self.brought.get(index))
+            .map_or(0, |entry| entry.1);
+        (u128::from(stored_bytes) * u128::from(added_bytes) / u128::from(total_bytes.max(1))) as u64
     }
 }
 
-/// A pool under construction.
+/// Builds the text pool of a block.
 #[derive(Default)]
-pub struct PoolWriter {
+pub struct TextPoolWriter {
     bytes: Vec<u8>,
-    /// By the hash of an anchor, where it ends in `bytes`
+    /// Maps the hash of an anchor to its end offset in `bytes`.
     anchors: HashMap<u64, usize>,
     text_bytes: u64,
-    brought: Vec<(u16, u64)>,
+    stream_bytes: Vec<(u16, u64)>,
 }
 
-impl PoolWriter {
-    /// Takes what is new of a text of a stream, and gives its recipe. Streams come in ascending order.
+impl TextPoolWriter {
+    /// Adds the new parts of `text` to the pool and returns its recipe. Streams must be added in ascending order.
     pub fn add(&mut self, stream: u16, text: &[u8]) -> Vec<u8> {
-        let (before, mut recipe, mut rest) = (self.bytes.len(), Recipe::default(), text);
+        let (previous_len, mut recipe, mut rest) = (self.bytes.len(), RecipeBuilder::default(), text);
         while !rest.is_empty() {
-            let mut passed = Vec::new();
-            let (new, known) = self.first_repeat(rest, &mut passed).unwrap_or((rest.len(), 0..0));
-            let (new, behind) = rest.split_at(new);
-            self.append(new, &passed, &mut recipe);
-            rest = behind.get(known.len()..).unwrap_or_default();
-            recipe.name(known);
+            let mut scanned_anchors = Vec::new();
+            let (new, matched) = self
+                .find_first_match(rest, &mut scanned_anchors)
+                .unwrap_or((rest.len(), 0..0));
+            let (new, after) = rest.split_at(new);
+            self.append(new, &scanned_anchors, &mut recipe);
+            rest = after.get(matched.len()..).unwrap_or_default();
+            recipe.push_reference(matched);
         }
         self.text_bytes += text.len() as u64;
-        let more = (self.bytes.len() - before) as u64;
-        match self.brought.last_mut() {
-            Some((last, bytes)) if *last == stream => *bytes += more,
-            _ => self.brought.push((stream, more)),
+        let added_bytes = (self.bytes.len() - previous_len) as u64;
+        match self.stream_bytes.last_mut() {
+            Some((last, bytes)) if *last == stream => *bytes += added_bytes,
+            _ => self.stream_bytes.push((stream, added_bytes)),
         }
         recipe.steps
     }
 
-    /// Where the first stretch of a text begins that the pool has, and where that lies in it. `passed` gets the anchors on the way.
-    fn first_repeat(&self, text: &[u8], passed: &mut Vec<Anchor>) -> Option<(usize, Range<usize>)> {
+    /// Finds the first substring of `text` that is already in the pool. Returns its start in `text` and its range in
+    /// the pool. Appends every anchor that it scans to `scanned_anchors`.
+    fn find_first_match(&self, text: &[u8], scanned_anchors: &mut Vec<ContentAnchor>) -> Option<(usize, Range<usize>)> {
         anchors(text).find_map(|anchor| {
-            passed.push(anchor);
-            let at = *self.anchors.get(&anchor.hash)?;
-            let (own, known) = (text.split_at_checked(anchor.end)?, self.bytes.split_at_checked(at)?);
-            let backwards = own.0.iter().rev().zip(known.0.iter().rev());
+            scanned_anchors.push(anchor);
+            let pool_offset = *self.anchors.get(&anchor.hash)?;
+            let (input, pooled) = (
+                text.split_at_checked(anchor.end)?,
+                self.bytes.split_at_checked(pool_offset)?,
+            );
+            let backwards = input.0.iter().rev().zip(pooled.0.iter().rev());
             let before = backwards.take_while(|(a, b)| a == b).count();
-            let behind = common_prefix(own.1, known.1);
-            (before + behind >= MIN_REPEAT).then(|| (anchor.end - before, at - before..at + behind))
+            let after = common_prefix(input.1, pooled.1);
+            (before + after >= MIN_MATCH_BYTES)
+                .then(|| (anchor.end - before, pool_offset - before..pool_offset + after))
         })
     }
 
-    /// Adds a stretch that is new.
-    fn append(&mut self, new: &[u8], anchors: &[Anchor], recipe: &mut Recipe) {
-        if new.len() < MIN_POOLED {
-            return recipe.hold(new);
+    /// Adds bytes that have no match in the pool.
+    fn append(&mut self, new: &[u8], anchors: &[ContentAnchor], recipe: &mut RecipeBuilder) {
+        if new.len() < MIN_POOLED_BYTES {
+            return recipe.push_literal(new);
         }
         let start = self.bytes.len();
         self.bytes.extend_from_slice(new);
         let within = anchors.iter().filter(|anchor| anchor.end <= new.len());
         self.anchors
             .extend(within.map(|anchor| (anchor.hash, start + anchor.end)));
-        recipe.name(start..self.bytes.len());
+        recipe.push_reference(start..self.bytes.len());
     }
 
-    /// Has `write` store the pieces. `None` where there was no long text.
+    /// Calls `write` to store the pieces. Returns `None` if the pool is empty.
     pub fn finish(
         self,
-        write: impl FnOnce(&[&[u8]]) -> Result<TextStream, StorageError>,
+        write: impl FnOnce(&[&[u8]]) -> Result<StringStream, StorageError>,
     ) -> Result<Option<TextPool>, StorageError> {
         if self.bytes.is_empty() {
             return Ok(None);
@@ -116,29 +135,30 @@ impl PoolWriter {
         Ok(Some(TextPool {
             pieces: write(&self.bytes.chunks(PIECE_BYTES).collect::<Vec<_>>())?,
             text_bytes: self.text_bytes,
-            brought: self.brought,
+            brought: self.stream_bytes,
         }))
     }
 }
 
-/// A place that the bytes before it choose, so that it is found again wherever they stand.
+/// A content-defined position. It depends only on the preceding bytes, so it is found again wherever those bytes occur.
 #[derive(Clone, Copy)]
-struct Anchor {
+struct ContentAnchor {
     hash: u64,
     end: usize,
 }
 
-/// So many bytes make the hash: each is shifted out of it after as many more.
-const WINDOW: usize = u64::BITS as usize;
+/// Window size of the rolling hash: a byte is shifted out of the hash after this many further bytes.
+const HASH_WINDOW_BYTES: usize = u64::BITS as usize;
 
-/// One place in 64 is an anchor.
-const ANCHOR_BELOW: u64 = u64::MAX / 64;
+/// A position is an anchor if its hash is below this value, which is true for one position in 64.
+const ANCHOR_HASH_THRESHOLD: u64 = u64::MAX / 64;
 
-/// Bounds the table of anchors for texts in which all places would be one.
-const MIN_DISTANCE: usize = 16;
+/// Minimum distance between anchors. It bounds the anchor table for input in which every position would be an anchor.
+const MIN_ANCHOR_DISTANCE: usize = 16;
 
-/// A random number for each byte (a gear hash). It is no part of the format: reading does not depend on it.
-static GEAR: [u64; 256] = {
+/// The gear hash table: a random number for each byte value. It is not part of the format, because reading does not
+/// depend on it.
+static GEAR_TABLE: [u64; 256] = {
     let (mut table, mut state) = ([0; 256], 0u64);
     let mut rest: &mut [u64] = &mut table;
     while let [first, others @ ..] = rest {
@@ -150,15 +170,15 @@ static GEAR: [u64; 256] = {
     table
 };
 
-fn anchors(text: &[u8]) -> impl Iterator<Item = Anchor> {
-    let (mut hash, mut earliest) = (0u64, WINDOW);
+fn anchors(text: &[u8]) -> impl Iterator<Item = ContentAnchor> {
+    let (mut hash, mut earliest) = (0u64, HASH_WINDOW_BYTES);
     (1..).zip(text).filter_map(move |(end, byte)| {
-        hash = (hash << 1).wrapping_add(GEAR.get(usize::from(*byte)).copied().unwrap_or_default());
-        if hash >= ANCHOR_BELOW || end < earliest {
+        hash = (hash << 1).wrapping_add(GEAR_TABLE.get(usize::from(*byte)).copied().unwrap_or_default());
+        if hash >= ANCHOR_HASH_THRESHOLD || end < earliest {
             return None;
         }
-        earliest = end + MIN_DISTANCE;
-        Some(Anchor { hash, end })
+        earliest = end + MIN_ANCHOR_DISTANCE;
+        Some(ContentAnchor { hash, end })
     })
 }
 
@@ -168,16 +188,16 @@ fn common_prefix(a: &[u8], b: &[u8]) -> usize {
     whole + a.iter().zip(b).skip(whole).take_while(|(a, b)| a == b).count()
 }
 
-/// A recipe under construction.
+/// Builds the recipe of one string.
 #[derive(Default)]
-struct Recipe {
+struct RecipeBuilder {
     steps: Vec<u8>,
-    /// Of the bytes that were named last
+    /// The pool offset at which the previous reference ends.
     end: usize,
 }
 
-impl Recipe {
-    fn name(&mut self, bytes: Range<usize>) {
+impl RecipeBuilder {
+    fn push_reference(&mut self, bytes: Range<usize>) {
         if !bytes.is_empty() {
             let distance = bytes.start.wrapping_sub(self.end).cast_signed();
             write_varint(bytes.len() << 1 | 1, &mut self.steps);
@@ -189,7 +209,7 @@ impl Recipe {
         }
     }
 
-    fn hold(&mut self, bytes: &[u8]) {
+    fn push_literal(&mut self, bytes: &[u8]) {
         if !bytes.is_empty() {
             write_varint(bytes.len() << 1, &mut self.steps);
             self.steps.extend_from_slice(bytes);
@@ -197,10 +217,10 @@ impl Recipe {
     }
 }
 
-/// The recipe of a text that has nothing of the pool.
-pub(super) fn recipe_holding(text: &[u8]) -> Vec<u8> {
-    let mut recipe = Recipe::default();
-    recipe.hold(text);
+/// Returns a recipe that holds `text` as a literal, without pool references.
+pub(super) fn literal_recipe(text: &[u8]) -> Vec<u8> {
+    let mut recipe = RecipeBuilder::default();
+    recipe.push_literal(text);
     recipe.steps
 }
 
@@ -224,10 +244,10 @@ fn read_varint(bytes: &mut &[u8]) -> Option<usize> {
     }
 }
 
-/// Where the last of the pool's bytes ends that a recipe names; `None` where it is damaged. The pool only grows: what lies behind the
-/// reach of all earlier recipes, this one has brought.
-pub fn reach(mut recipe: &[u8]) -> Option<u64> {
-    let (mut at, mut reach) = (0usize, 0);
+/// Returns the highest pool offset that a recipe references (exclusive), or `None` if the recipe is corrupt. The pool
+/// is append-only, so any bytes beyond the highest offset of all earlier recipes were added by this one.
+pub fn max_referenced_offset(mut recipe: &[u8]) -> Option<u64> {
+    let (mut offset, mut max_offset) = (0usize, 0);
     while !recipe.is_empty() {
         let step = read_varint(&mut recipe)?;
         if step & 1 == 0 {
@@ -235,22 +255,23 @@ pub fn reach(mut recipe: &[u8]) -> Option<u64> {
             continue;
         }
         let distance = read_varint(&mut recipe)?;
-        at = at.wrapping_add(distance >> 1 ^ (distance & 1).wrapping_neg());
-        at = at.checked_add(step >> 1)?;
-        reach = reach.max(at);
+        offset = offset.wrapping_add(distance >> 1 ^ (distance & 1).wrapping_neg());
+        offset = offset.checked_add(step >> 1)?;
+        max_offset = max_offset.max(offset);
     }
-    Some(reach as u64)
+    Some(max_offset as u64)
 }
 
-/// Appends the text of a recipe to `out`, which gets at most `limit` bytes long. `copy` appends some bytes of a piece, if it has them.
-pub fn follow(
+/// Expands a recipe and appends the string to `out`, which may grow to at most `limit` bytes. `copy` appends a byte
+/// range of a piece, if that range exists.
+pub fn expand_recipe(
     mut recipe: &[u8],
     limit: usize,
     out: &mut Vec<u8>,
     mut copy: impl FnMut(u32, Range<usize>, &mut Vec<u8>) -> Result<(), StorageError>,
 ) -> Result<(), StorageError> {
     let corrupt = || StorageError::corrupt("page of strings", "invalid reference into the string pool");
-    let mut at = 0usize;
+    let mut offset = 0usize;
     while !recipe.is_empty() {
         let step = read_varint(&mut recipe).ok_or_else(corrupt)?;
         let end = out.len().checked_add(step >> 1).filter(|end| *end <= limit);
@@ -260,18 +281,18 @@ pub fn follow(
             continue;
         }
         let distance = read_varint(&mut recipe).ok_or_else(corrupt)?;
-        at = at.wrapping_add(distance >> 1 ^ (distance & 1).wrapping_neg());
+        offset = offset.wrapping_add(distance >> 1 ^ (distance & 1).wrapping_neg());
         while out.len() < end {
             let (piece, start) = (
-                u32::try_from(at / PIECE_BYTES).map_err(|_| corrupt())?,
-                at % PIECE_BYTES,
+                u32::try_from(offset / PIECE_BYTES).map_err(|_| corrupt())?,
+                offset % PIECE_BYTES,
             );
             let (before, length) = (out.len(), (end - out.len()).min(PIECE_BYTES - start));
             copy(piece, start..start + length, out)?;
             if out.len() != before + length {
                 return Err(corrupt());
             }
-            at += length;
+            offset += length;
         }
     }
     Ok(())
@@ -288,9 +309,9 @@ mod tests {
         words.take(length).collect()
     }
 
-    fn text_of(recipe: &[u8], pool: &[u8]) -> Result<Vec<u8>, StorageError> {
+    fn expand(recipe: &[u8], pool: &[u8]) -> Result<Vec<u8>, StorageError> {
         let mut text = Vec::new();
-        follow(recipe, 1 << 22, &mut text, |piece, bytes, out| {
+        expand_recipe(recipe, 1 << 22, &mut text, |piece, bytes, out| {
             let piece = pool.chunks(PIECE_BYTES).nth(piece as usize);
             out.extend_from_slice(piece.and_then(|piece| piece.get(bytes)).unwrap_or_default());
             Ok(())
@@ -298,12 +319,12 @@ mod tests {
         Ok(text)
     }
 
-    /// The bytes of the pool and of all recipes.
+    /// Checks that the strings round-trip, and returns the total size of the pool and all recipes.
     fn round_trip(texts: &[Vec<u8>]) -> usize {
-        let mut pool = PoolWriter::default();
+        let mut pool = TextPoolWriter::default();
         let recipes: Vec<_> = texts.iter().map(|text| pool.add(0, text)).collect();
         for (recipe, text) in recipes.iter().zip(texts) {
-            assert!(text_of(recipe, &pool.bytes).unwrap() == *text);
+            assert!(expand(recipe, &pool.bytes).unwrap() == *text);
         }
         pool.bytes.len() + recipes.concat().len()
     }
@@ -312,22 +333,22 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(24))]
 
         #[test]
-        fn texts_of_stretches_that_repeat_come_back(
+        fn strings_with_repeated_substrings_round_trip(
             texts in prop::collection::vec(prop::collection::vec((0u64..3, 0usize..300, 0usize..3_000), 0..8), 0..8),
         ) {
-            let stretch = |(seed, from, length): (u64, usize, usize)| noise(seed, from + length).split_off(from);
-            let texts: Vec<Vec<u8>> = texts.into_iter().map(|of| of.into_iter().flat_map(stretch).collect()).collect();
+            let substring = |(seed, from, length): (u64, usize, usize)| noise(seed, from + length).split_off(from);
+            let texts: Vec<Vec<u8>> = texts.into_iter().map(|parts| parts.into_iter().flat_map(substring).collect()).collect();
             round_trip(&texts);
         }
 
         #[test]
-        fn damaged_recipes_are_errors(recipe in prop::collection::vec(any::<u8>(), 0..30)) {
-            let _ = text_of(&recipe, &noise(0, 100));
+        fn corrupt_recipes_do_not_panic(recipe in prop::collection::vec(any::<u8>(), 0..30)) {
+            let _ = expand(&recipe, &noise(0, 100));
         }
     }
 
     #[test]
-    fn texts_that_grow_take_their_bytes_once_in_any_order() {
+    fn growing_strings_are_stored_once_in_any_order() {
         let all = noise(1, 100_000);
         let text = |turn: usize| [b"[", &all[..(turn + 1) * 2_000], b"]"].concat();
         for step in [1, 49, 13] {
@@ -338,24 +359,31 @@ mod tests {
     }
 
     #[test]
-    fn a_recipe_that_names_what_the_pool_lacks_or_too_much_is_an_error() {
+    fn out_of_bounds_or_oversized_reference_is_an_error() {
         let pool = noise(0, 100);
         for bytes in [90..101, 1 << 20..(1 << 20) + 1, 0..1 << 23] {
-            let mut recipe = Recipe::default();
-            recipe.name(bytes);
-            assert!(text_of(&recipe.steps, &pool).is_err());
+            let mut recipe = RecipeBuilder::default();
+            recipe.push_reference(bytes);
+            assert!(expand(&recipe.steps, &pool).is_err());
         }
     }
 
     #[test]
-    fn streams_have_the_share_that_they_brought() {
-        let mut writer = PoolWriter::default();
+    fn stream_share_is_proportional_to_added_bytes() {
+        let mut writer = TextPoolWriter::default();
         writer.add(2, &noise(0, 3_000));
         writer.add(5, &noise(0, 4_000));
-        let write =
-            |pieces: &[&[u8]]| TextStream::encode(pieces, 6, None, &mut super::super::Packer::new()?, &mut Vec::new());
+        let write = |pieces: &[&[u8]]| {
+            StringStream::encode(
+                pieces,
+                6,
+                None,
+                &mut super::super::PageCompressor::new()?,
+                &mut Vec::new(),
+            )
+        };
         let pool = writer.finish(write).unwrap().unwrap();
-        assert_eq!([2, 3, 5].map(|stream| pool.share_of(stream, 400)), [300, 0, 100]);
+        assert_eq!([2, 3, 5].map(|stream| pool.stream_share(stream, 400)), [300, 0, 100]);
         assert_eq!(pool.text_bytes, 7_000);
     }
 }

@@ -1,50 +1,54 @@
-//! Segments: whole pages with their places at the front, so that one read and a binary search reach a page.
+//! Segments: groups of whole pages with a page directory at the front, so that finding a page takes one read and a
+//! binary search.
 //!
-//! Layout: number of pages (u32), then for each page the number of its first value (u32) and its end in the payload
-//! (u32), then the payload. All little-endian.
+//! Layout: the page count (u32), then for each page the index of its first value (u32) and its end offset in the
+//! payload (u32), then the payload. All integers are little-endian.
 
-use super::{INLINE_BYTES, SEGMENT_BYTES, SHARED_BYTES};
+use super::{MAX_INLINE_SEGMENT_BYTES, MAX_SHARED_SEGMENT_BYTES, SEGMENT_BYTES};
 use crate::engine::block::ChunkId;
 use crate::engine::error::StorageError;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 
-/// The chunks of this stream hold the segments of small streams.
+/// The reserved stream number of the shared chunks, which hold the segments of small streams.
 const SHARED_STREAM: u16 = u16::MAX;
 
-/// Where the values of a stream lie: the first value of each of its segments.
+/// The segment index of a stream: the first value of each segment, and where the segments are stored.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Segments {
+pub struct StreamSegments {
     pub stream: u16,
-    firsts: Vec<u32>,
-    home: Home,
+    #[serde(rename = "firsts")]
+    first_values: Vec<u32>,
+    #[serde(rename = "home")]
+    location: SegmentLocation,
 }
 
-/// Where the segments are.
+/// Where the segments of a stream are stored.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-enum Home {
-    /// Each is a chunk
+enum SegmentLocation {
+    /// Each segment is a separate chunk.
     #[default]
     Chunks,
-    /// The only one is here
-    Here(Vec<u8>),
-    /// The only one is a part of a shared chunk
+    /// The only segment is inlined in the block header.
+    #[serde(rename = "Here")]
+    Inline(Vec<u8>),
+    /// The only segment is a byte range of a shared chunk.
     Shared { chunk: u16, start: u32, end: u32 },
 }
 
-impl Segments {
-    /// The bytes of the segment that is named like a chunk; `read` reads chunks.
+impl StreamSegments {
+    /// Returns the bytes of the segment that `chunk` identifies. Calls `read_chunk` unless the segment is inlined.
     pub fn read(
         &self,
         chunk: ChunkId,
-        read: impl FnOnce(ChunkId) -> Result<Bytes, StorageError>,
+        read_chunk: impl FnOnce(ChunkId) -> Result<Bytes, StorageError>,
     ) -> Result<Bytes, StorageError> {
-        match &self.home {
-            Home::Chunks => read(chunk),
-            Home::Here(bytes) => Ok(Bytes::copy_from_slice(bytes)),
-            Home::Shared { chunk, start, end } => {
-                let bytes = read(ChunkId {
+        match &self.location {
+            SegmentLocation::Chunks => read_chunk(chunk),
+            SegmentLocation::Inline(bytes) => Ok(Bytes::copy_from_slice(bytes)),
+            SegmentLocation::Shared { chunk, start, end } => {
+                let bytes = read_chunk(ChunkId {
                     stream: SHARED_STREAM,
                     segment: *chunk,
                 })?;
@@ -57,66 +61,69 @@ impl Segments {
         }
     }
 
-    /// The chunk that is read for the segment of this name, if any is.
-    pub fn stored(&self, chunk: ChunkId) -> Option<ChunkId> {
-        match &self.home {
-            Home::Chunks => (!self.firsts.is_empty()).then_some(chunk),
-            Home::Here(_) => None,
-            Home::Shared { chunk, .. } => Some(ChunkId {
+    /// Returns the physical chunk that holds the segment identified by `chunk`, or `None` if no chunk needs to be read.
+    pub fn physical_chunk(&self, chunk: ChunkId) -> Option<ChunkId> {
+        match &self.location {
+            SegmentLocation::Chunks => (!self.first_values.is_empty()).then_some(chunk),
+            SegmentLocation::Inline(_) => None,
+            SegmentLocation::Shared { chunk, .. } => Some(ChunkId {
                 stream: SHARED_STREAM,
                 segment: *chunk,
             }),
         }
     }
 
-    /// Its bytes that lie in the header.
+    /// Returns the number of bytes that are inlined in the header.
     pub fn header_bytes(&self) -> usize {
-        match &self.home {
-            Home::Here(bytes) => bytes.len(),
+        match &self.location {
+            SegmentLocation::Inline(bytes) => bytes.len(),
             _ => 0,
         }
     }
 
-    /// Its bytes that lie in a chunk with those of other streams.
+    /// Returns the number of bytes that are stored in a shared chunk.
     pub fn shared_bytes(&self) -> usize {
-        match &self.home {
-            Home::Shared { start, end, .. } => end.saturating_sub(*start) as usize,
+        match &self.location {
+            SegmentLocation::Shared { start, end, .. } => end.saturating_sub(*start) as usize,
             _ => 0,
         }
     }
 
-    /// The chunks that hold nothing but it.
-    pub fn own_chunks(&self) -> impl Iterator<Item = ChunkId> + '_ {
+    /// Returns the chunks that belong only to this stream.
+    pub fn dedicated_chunks(&self) -> impl Iterator<Item = ChunkId> + '_ {
         let all = self.chunks(0).map(|(chunk, _)| chunk);
-        all.filter(|_| matches!(self.home, Home::Chunks))
+        all.filter(|_| matches!(self.location, SegmentLocation::Chunks))
     }
 
-    /// Whether there is one segment, no more.
-    pub fn is_one(&self) -> bool {
-        self.firsts.len() == 1
+    /// True if the stream has exactly one segment.
+    pub fn is_single_segment(&self) -> bool {
+        self.first_values.len() == 1
     }
 
-    /// The chunk that holds the page of `value`.
-    pub fn chunk_of(&self, value: u32) -> ChunkId {
-        let segment = self.firsts.partition_point(|first| *first <= value).saturating_sub(1);
+    /// Returns the id of the segment that holds `value`.
+    pub fn chunk_for_value(&self, value: u32) -> ChunkId {
+        let segment = self
+            .first_values
+            .partition_point(|first| *first <= value)
+            .saturating_sub(1);
         ChunkId {
             stream: self.stream,
             segment: segment as u16,
         }
     }
 
-    /// The number of the first value after a chunk, of `count` values in all.
-    pub fn end_of(&self, chunk: ChunkId, count: u32) -> u32 {
-        self.firsts
+    /// Returns the end (exclusive) of a segment's value range. `count` is the stream's total number of values.
+    pub fn segment_end(&self, chunk: ChunkId, count: u32) -> u32 {
+        self.first_values
             .get(usize::from(chunk.segment) + 1)
             .copied()
             .unwrap_or(count)
     }
 
-    /// All chunks of the stream with the range of their values, of `count` values in all.
+    /// Returns the id and value range of each segment. `count` is the stream's total number of values.
     pub fn chunks(&self, count: u32) -> impl Iterator<Item = (ChunkId, Range<u32>)> + '_ {
-        self.firsts.iter().enumerate().map(move |(i, first)| {
-            let end = self.firsts.get(i + 1).copied().unwrap_or(count);
+        self.first_values.iter().enumerate().map(move |(i, first)| {
+            let end = self.first_values.get(i + 1).copied().unwrap_or(count);
             (
                 ChunkId {
                     stream: self.stream,
@@ -128,10 +135,10 @@ impl Segments {
     }
 }
 
-/// Packs the pages of one stream.
+/// Packs the pages of one stream into segments.
 #[derive(Debug)]
 pub struct SegmentWriter<'a> {
-    segments: Segments,
+    segments: StreamSegments,
     chunks: &'a mut Vec<(ChunkId, Vec<u8>)>,
     directory: Vec<u8>,
     payload: Vec<u8>,
@@ -140,10 +147,10 @@ pub struct SegmentWriter<'a> {
 
 impl<'a> SegmentWriter<'a> {
     pub fn new(stream: u16, chunks: &'a mut Vec<(ChunkId, Vec<u8>)>) -> Self {
-        let segments = Segments {
+        let segments = StreamSegments {
             stream,
-            firsts: Vec::new(),
-            home: Home::Chunks,
+            first_values: Vec::new(),
+            location: SegmentLocation::Chunks,
         };
         Self {
             segments,
@@ -154,13 +161,13 @@ impl<'a> SegmentWriter<'a> {
         }
     }
 
-    /// Adds a page of `values` values.
-    pub fn page(&mut self, values: u32, bytes: &[u8]) {
+    /// Adds a page that holds `values` values.
+    pub fn push_page(&mut self, values: u32, bytes: &[u8]) {
         if !self.payload.is_empty() && self.payload.len() + bytes.len() > SEGMENT_BYTES {
-            self.cut();
+            self.flush_segment();
         }
         if self.directory.is_empty() {
-            self.segments.firsts.push(self.values);
+            self.segments.first_values.push(self.values);
         }
         self.payload.extend_from_slice(bytes);
         self.directory.extend_from_slice(&self.values.to_le_bytes());
@@ -169,13 +176,13 @@ impl<'a> SegmentWriter<'a> {
         self.values += values;
     }
 
-    fn cut(&mut self) {
+    fn flush_segment(&mut self) {
         let pages = (self.directory.len() / 8) as u32;
         let mut chunk = Vec::with_capacity(4 + self.directory.len() + self.payload.len());
         chunk.extend_from_slice(&pages.to_le_bytes());
         chunk.append(&mut self.directory);
         chunk.append(&mut self.payload);
-        let segment = self.segments.firsts.len().saturating_sub(1) as u16;
+        let segment = self.segments.first_values.len().saturating_sub(1) as u16;
         self.chunks.push((
             ChunkId {
                 stream: self.segments.stream,
@@ -185,24 +192,32 @@ impl<'a> SegmentWriter<'a> {
         ));
     }
 
-    pub fn finish(mut self) -> Segments {
+    pub fn finish(mut self) -> StreamSegments {
         if !self.directory.is_empty() {
-            self.cut();
+            self.flush_segment();
         }
-        let is_only = self.segments.firsts.len() == 1;
-        if is_only && self.chunks.last().is_some_and(|(_, bytes)| bytes.len() <= SHARED_BYTES) {
-            self.segments.home = self.chunks.pop().map_or(Home::Chunks, |(_, bytes)| match bytes.len() {
-                0..=INLINE_BYTES => Home::Here(bytes),
-                _ => self.share(&bytes),
-            });
+        let is_single_segment = self.segments.first_values.len() == 1;
+        if is_single_segment
+            && self
+                .chunks
+                .last()
+                .is_some_and(|(_, bytes)| bytes.len() <= MAX_SHARED_SEGMENT_BYTES)
+        {
+            self.segments.location =
+                self.chunks
+                    .pop()
+                    .map_or(SegmentLocation::Chunks, |(_, bytes)| match bytes.len() {
+                        0..=MAX_INLINE_SEGMENT_BYTES => SegmentLocation::Inline(bytes),
+                        _ => self.append_to_shared_chunk(&bytes),
+                    });
         }
         self.segments
     }
 
-    /// Adds a segment to the last shared chunk, or to a new one.
-    fn share(&mut self, bytes: &[u8]) -> Home {
+    /// Appends a segment to the last shared chunk, or to a new one if it does not fit.
+    fn append_to_shared_chunk(&mut self, bytes: &[u8]) -> SegmentLocation {
         let last = self.chunks.iter().rposition(|(id, _)| id.stream == SHARED_STREAM);
-        let last = last.and_then(|at| self.chunks.get_mut(at));
+        let last = last.and_then(|index| self.chunks.get_mut(index));
         let (chunk, start) = match last {
             Some((id, shared)) if shared.len() + bytes.len() <= SEGMENT_BYTES => {
                 let start = shared.len();
@@ -216,7 +231,7 @@ impl<'a> SegmentWriter<'a> {
                 (segment, 0)
             }
         };
-        Home::Shared {
+        SegmentLocation::Shared {
             chunk,
             start: start as u32,
             end: (start + bytes.len()) as u32,
@@ -224,17 +239,20 @@ impl<'a> SegmentWriter<'a> {
     }
 }
 
-/// A segment that was read back.
+/// A segment that was read from storage.
 #[derive(Clone, Debug)]
-pub struct Segment {
+pub struct PageSegment {
     bytes: Bytes,
-    pages: usize,
+    page_count: usize,
 }
 
-impl Segment {
+impl PageSegment {
     pub fn new(bytes: Bytes) -> Result<Self, StorageError> {
         let pages = bytes.first_chunk::<4>().map_or(0, |n| u32::from_le_bytes(*n) as usize);
-        let segment = Self { bytes, pages };
+        let segment = Self {
+            bytes,
+            page_count: pages,
+        };
         let payload = segment.bytes.len().checked_sub(4 + 8 * pages);
         let end = pages
             .checked_sub(1)
@@ -258,31 +276,34 @@ impl Segment {
         ))
     }
 
-    pub fn pages(&self) -> usize {
-        self.pages
+    pub fn page_count(&self) -> usize {
+        self.page_count
     }
 
-    /// The first value of each page.
-    pub fn firsts(&self) -> impl Iterator<Item = u32> + '_ {
-        (0..self.pages)
+    /// Returns the index of the first value of each page.
+    pub fn page_starts(&self) -> impl Iterator<Item = u32> + '_ {
+        (0..self.page_count)
             .filter_map(|page| self.entry(page))
             .map(|(first, _)| first)
     }
 
-    /// The values of a page and its bytes; `end` is the number of the first value after the segment.
+    /// Returns the value range and the bytes of a page. `end` is the end (exclusive) of the segment's value range.
     pub fn page(&self, page: usize, end: u32) -> Result<(Range<u32>, &[u8]), StorageError> {
         let corrupt = || StorageError::corrupt("segment", "no such page");
-        let (first, stop) = self.entry(page).filter(|_| page < self.pages).ok_or_else(corrupt)?;
-        let next = if page + 1 < self.pages {
+        let (first, stop) = self
+            .entry(page)
+            .filter(|_| page < self.page_count)
+            .ok_or_else(corrupt)?;
+        let next = if page + 1 < self.page_count {
             self.entry(page + 1).ok_or_else(corrupt)?.0
         } else {
             end
         };
         let start = match page.checked_sub(1) {
-            Some(before) => self.entry(before).ok_or_else(corrupt)?.1,
+            Some(previous) => self.entry(previous).ok_or_else(corrupt)?.1,
             None => 0,
         };
-        let payload = self.bytes.get(4 + 8 * self.pages..).ok_or_else(corrupt)?;
+        let payload = self.bytes.get(4 + 8 * self.page_count..).ok_or_else(corrupt)?;
         let bytes = payload.get(start as usize..stop as usize).ok_or_else(corrupt)?;
         if first > next {
             return Err(corrupt());
@@ -290,9 +311,9 @@ impl Segment {
         Ok((first..next, bytes))
     }
 
-    /// The page that holds `value`.
-    pub fn page_of(&self, value: u32) -> usize {
-        let (mut low, mut high) = (0, self.pages);
+    /// Returns the index of the page that holds `value`.
+    pub fn page_for_value(&self, value: u32) -> usize {
+        let (mut low, mut high) = (0, self.page_count);
         while low < high {
             let middle = (low + high) / 2;
             if self.entry(middle).is_some_and(|(first, _)| first <= value) {
@@ -315,36 +336,40 @@ mod tests {
         let mut writer = SegmentWriter::new(7, &mut chunks);
         let page = vec![1u8; SEGMENT_BYTES / 3];
         for i in 0..10 {
-            writer.page(100 + i, &page);
+            writer.push_page(100 + i, &page);
         }
         let segments = writer.finish();
         assert_eq!(chunks.len(), 4);
         let total = (0..10).map(|i| 100 + i).sum();
         assert_eq!(segments.chunks(total).last().unwrap().1.end, total);
         for value in [0, 99, 100, 555, total - 1] {
-            let id = segments.chunk_of(value);
+            let id = segments.chunk_for_value(value);
             let (_, range) = segments.chunks(total).find(|(chunk, _)| *chunk == id).unwrap();
             assert!(range.contains(&value));
             let bytes = chunks.iter().find(|(chunk, _)| *chunk == id).unwrap().1.clone();
-            let segment = Segment::new(bytes.into()).unwrap();
-            let (values, bytes) = segment.page(segment.page_of(value), range.end).unwrap();
+            let segment = PageSegment::new(bytes.into()).unwrap();
+            let (values, bytes) = segment.page(segment.page_for_value(value), range.end).unwrap();
             assert!(values.contains(&value));
             assert_eq!(bytes, page);
         }
     }
 
     #[test]
-    fn small_streams_take_no_chunk_of_their_own() {
+    fn small_streams_get_no_dedicated_chunk() {
         let mut chunks = Vec::new();
         let mut streams = Vec::new();
         for stream in 0..40u16 {
             let page = vec![stream as u8; usize::from(stream) * 300];
             let mut writer = SegmentWriter::new(stream, &mut chunks);
-            writer.page(3, &page);
+            writer.push_page(3, &page);
             streams.push((writer.finish(), page));
         }
-        let own = chunks.iter().filter(|(id, _)| id.stream != SHARED_STREAM).count();
-        assert_eq!(own, 40 - SHARED_BYTES / 300 - 1, "those that are too large to share");
+        let dedicated = chunks.iter().filter(|(id, _)| id.stream != SHARED_STREAM).count();
+        assert_eq!(
+            dedicated,
+            40 - MAX_SHARED_SEGMENT_BYTES / 300 - 1,
+            "those that are too large to share"
+        );
         assert!(chunks.iter().all(|(_, bytes)| bytes.len() <= SEGMENT_BYTES));
         for (segments, page) in streams {
             let (id, range) = segments.chunks(3).next().unwrap();
@@ -353,19 +378,19 @@ mod tests {
                     Ok(chunks.iter().find(|(chunk, _)| *chunk == id).unwrap().1.clone().into())
                 })
                 .unwrap();
-            let segment = Segment::new(bytes).unwrap();
+            let segment = PageSegment::new(bytes).unwrap();
             assert_eq!(segment.page(0, range.end).unwrap(), (0..3, page.as_slice()));
             assert_eq!(
                 segments.read(id, |_| Ok(Bytes::new())).is_err(),
-                matches!(segments.home, Home::Shared { .. })
+                matches!(segments.location, SegmentLocation::Shared { .. })
             );
         }
     }
 
     #[test]
-    fn damaged_segments_are_refused() {
+    fn corrupt_segments_are_rejected() {
         for bytes in [vec![], vec![1, 0, 0, 0], vec![255; 40]] {
-            assert!(Segment::new(bytes.into()).is_err());
+            assert!(PageSegment::new(bytes.into()).is_err());
         }
     }
 }

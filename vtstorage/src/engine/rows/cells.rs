@@ -1,21 +1,21 @@
-//! The values of single rows in columns that were loaded for many.
+//! Row-by-row access to columns that were loaded for many rows at once.
 
-use super::{Loaded, LoadedRows, RowSet, RowSource, Values};
+use super::{LoadedColumn, LoadedRows, LoadedValues, RowSet, RowSource};
 use crate::engine::error::StorageError;
 use common::query::eval::ColumnValue;
-use common::query::{Cells, Column, SpanField, is_always_shown};
+use common::query::{Column, ColumnAccess, SpanField, displays_zero_values};
 use common::value::AttrValue;
 use std::borrow::Cow;
 use std::ops::Range;
 
-/// Some columns of a source.
-pub struct LoadedColumns(Vec<(Column, Option<Loaded>)>);
+/// A set of columns loaded from a `RowSource`.
+pub struct LoadedColumns(Vec<(Column, Option<LoadedColumn>)>);
 
 impl LoadedColumns {
-    /// Loads `columns` for the rows of `want`.
-    pub fn load(source: &mut dyn RowSource, columns: &[Column], want: &RowSet) -> Result<Self, StorageError> {
+    /// Loads `columns` for the selected rows.
+    pub fn load(source: &mut dyn RowSource, columns: &[Column], selection: &RowSet) -> Result<Self, StorageError> {
         let mut loaded = Self(Vec::with_capacity(columns.len()));
-        loaded.load_more(source, columns, want)?;
+        loaded.load_more(source, columns, selection)?;
         Ok(loaded)
     }
 
@@ -23,78 +23,80 @@ impl LoadedColumns {
         &mut self,
         source: &mut dyn RowSource,
         columns: &[Column],
-        want: &RowSet,
+        selection: &RowSet,
     ) -> Result<(), StorageError> {
         for column in columns {
-            self.0.push((column.clone(), source.load(column, want)?));
+            self.0.push((column.clone(), source.load(column, selection)?));
         }
         Ok(())
     }
 
-    /// Forgets the columns without values, and says which of the source's `rows` have one.
-    pub(super) fn keep_present(&mut self, rows: u32) -> RowSet {
+    /// Drops the columns without values, and returns the rows that have a value in any column. `rows` is the source's
+    /// row count.
+    pub(super) fn retain_present(&mut self, rows: u32) -> RowSet {
         self.0.retain(|(_, loaded)| loaded.is_some());
         let mut present = RowSet::empty(rows);
-        for Loaded { rows, values } in self.0.iter().filter_map(|(_, loaded)| loaded.as_ref()) {
+        for LoadedColumn { rows, values } in self.0.iter().filter_map(|(_, loaded)| loaded.as_ref()) {
             rows.row_numbers(values.len()).for_each(|row| present.insert(row));
         }
         present
     }
 
-    /// A row as expressions read it.
+    /// Returns a view of one row for evaluating expressions.
     pub fn row(&self, row: u32) -> LoadedRow<'_> {
         LoadedRow { columns: self, row }
     }
 }
 
-/// One row of [`LoadedColumns`]. It has no value in other columns.
+/// One row of [`LoadedColumns`]. Columns that were not loaded have no value.
 pub struct LoadedRow<'l> {
     columns: &'l LoadedColumns,
     row: u32,
 }
 
 impl LoadedRow<'_> {
-    /// The row's first value in a column, as an attribute would have it.
+    /// Returns the row's first value in `column` as an attribute value.
     pub fn first(&self, column: &Column) -> Option<AttrValue> {
         let mut first = None;
-        self.any_cell(column, &mut |value| {
+        self.any_value(column, &mut |value| {
             first = Some(value.to_value());
             true
         });
         first
     }
 
-    /// What stands for that value in the column with this number: rows with the same code have the same value.
+    /// Returns a code for the row's first value in the column with this index. Rows with the same code have the same
+    /// value.
     pub fn code(&self, column: usize) -> Option<u64> {
         let loaded = self.columns.0.get(column)?.1.as_ref()?;
-        let place = places(loaded, self.row).next()?;
+        let index = value_range(loaded, self.row).next()?;
         match &loaded.values {
-            Values::Const { .. } => Some(0),
-            Values::Dict { codes, .. } => codes.get(place),
-            _ => Some(place as u64),
+            LoadedValues::Const { .. } => Some(0),
+            LoadedValues::Dict { codes, .. } => codes.get(index),
+            _ => Some(index as u64),
         }
     }
 }
 
-impl Cells for LoadedRow<'_> {
-    fn any_cell(&self, column: &Column, test: &mut dyn FnMut(&ColumnValue<'_>) -> bool) -> bool {
-        let Some((_, loaded)) = self.columns.0.iter().find(|(known, _)| known == column) else {
+impl ColumnAccess for LoadedRow<'_> {
+    fn any_value(&self, column: &Column, test: &mut dyn FnMut(&ColumnValue<'_>) -> bool) -> bool {
+        let Some((_, loaded)) = self.columns.0.iter().find(|(candidate, _)| candidate == column) else {
             return false;
         };
         let mut present = false;
-        let mut values = loaded
-            .iter()
-            .flat_map(|loaded| places(loaded, self.row).filter_map(move |place| value(column, &loaded.values, place)));
-        let holds = values.any(|value| {
+        let mut values = loaded.iter().flat_map(|loaded| {
+            value_range(loaded, self.row).filter_map(move |index| value_at(column, &loaded.values, index))
+        });
+        let matches = values.any(|value| {
             present = true;
             test(&value)
         });
-        holds || !present && is_text_of_every_span(column) && test(&ColumnValue::Text(Cow::Borrowed("")))
+        matches || !present && defaults_to_empty_string(column) && test(&ColumnValue::Text(Cow::Borrowed("")))
     }
 }
 
-/// Whether each span has a text there, which sources leave out where it is empty.
-pub fn is_text_of_every_span(column: &Column) -> bool {
+/// True for string fields that every span has, but that sources omit when they are empty.
+pub fn defaults_to_empty_string(column: &Column) -> bool {
     matches!(
         column,
         Column::Field(
@@ -103,50 +105,51 @@ pub fn is_text_of_every_span(column: &Column) -> bool {
     )
 }
 
-/// Which of the values belong to a row.
-fn places(loaded: &Loaded, row: u32) -> Range<usize> {
-    let one = |place: Option<usize>| place.map_or(0..0, |place| place..place + 1);
+/// Returns the indexes of the values that belong to `row`.
+fn value_range(loaded: &LoadedColumn, row: u32) -> Range<usize> {
+    let single = |index: Option<usize>| index.map_or(0..0, |index| index..index + 1);
     match &loaded.rows {
         LoadedRows::Dense { start } => {
-            let place = row.checked_sub(*start).map(|place| place as usize);
-            one(place.filter(|place| *place < loaded.values.len()))
+            let index = row.checked_sub(*start).map(|index| index as usize);
+            single(index.filter(|index| *index < loaded.values.len()))
         }
         LoadedRows::Sparse(rows) => {
-            let first = rows.partition_point(|known| *known < row);
-            let count = rows.iter().skip(first).take_while(|known| **known == row).count();
+            let first = rows.partition_point(|other| *other < row);
+            let count = rows.iter().skip(first).take_while(|other| **other == row).count();
             first..first + count
         }
-        LoadedRows::Set(rows) => one(rows.place(row)),
+        LoadedRows::Set(rows) => single(rows.rank(row)),
     }
 }
 
-fn value<'v>(column: &Column, values: &'v Values, place: usize) -> Option<ColumnValue<'v>> {
+fn value_at<'v>(column: &Column, values: &'v LoadedValues, index: usize) -> Option<ColumnValue<'v>> {
     let text = |bytes: &'v [u8]| match std::str::from_utf8(bytes).ok()? {
-        // An attribute that is empty is shown otherwise than a field.
-        "" if is_always_shown(column) => Some(ColumnValue::Computed("".into())),
+        // An empty attribute is displayed differently from an empty field.
+        "" if displays_zero_values(column) => Some(ColumnValue::Computed("".into())),
         text => Some(ColumnValue::Text(text.into())),
     };
-    let whole = |number: i128| match column {
+    let integer = |number: i128| match column {
         Column::Field(SpanField::Duration) => Some(ColumnValue::Duration(u64::try_from(number).ok()?)),
-        column if is_always_shown(column) => Some(ColumnValue::Computed(i64::try_from(number).ok()?.into())),
+        column if displays_zero_values(column) => Some(ColumnValue::Computed(i64::try_from(number).ok()?.into())),
         _ => Some(ColumnValue::Int(number)),
     };
-    // Numbers and texts of fields come as attributes, too, and zero and nothing mean something else there.
+    // Numeric and string fields may also arrive as `AttrValue`s, in which zero and the empty string have a different
+    // meaning.
     let stored = |value: &'v AttrValue| match value {
-        AttrValue::Int(number) => whole((*number).into()),
+        AttrValue::Int(number) => integer((*number).into()),
         AttrValue::Str(value) => text(value.as_bytes()),
         other => Some(ColumnValue::Attr(other)),
     };
     match values {
-        Values::Const { value, .. } => stored(value),
-        Values::Dict { dict, codes } => text(dict.get(usize::try_from(codes.get(place)?).ok()?)),
-        Values::Text(texts) => text(texts.get(place)),
-        Values::Int(numbers) => whole(numbers.get(place)?.cast_signed().into()),
-        Values::UInt(numbers) => whole(numbers.get(place)?.into()),
-        Values::Double(numbers) => Some(ColumnValue::Computed((*numbers.get(place)?).into())),
-        Values::Bool(bools) => Some(ColumnValue::Computed((*bools.get(place)?).into())),
-        Values::TraceIds(ids) => Some(ColumnValue::Text(ids.get(place)?.to_string().into())),
-        Values::SpanIds(ids) => Some(ColumnValue::Text(ids.get(place)?.to_string().into())),
-        Values::Mixed(values) => stored(values.get(place)?),
+        LoadedValues::Const { value, .. } => stored(value),
+        LoadedValues::Dict { dict, codes } => text(dict.get(usize::try_from(codes.get(index)?).ok()?)),
+        LoadedValues::Str(texts) => text(texts.get(index)),
+        LoadedValues::Int(numbers) => integer(numbers.get(index)?.cast_signed().into()),
+        LoadedValues::UInt(numbers) => integer(numbers.get(index)?.into()),
+        LoadedValues::Double(numbers) => Some(ColumnValue::Computed((*numbers.get(index)?).into())),
+        LoadedValues::Bool(bools) => Some(ColumnValue::Computed((*bools.get(index)?).into())),
+        LoadedValues::TraceIds(ids) => Some(ColumnValue::Text(ids.get(index)?.to_string().into())),
+        LoadedValues::SpanIds(ids) => Some(ColumnValue::Text(ids.get(index)?.to_string().into())),
+        LoadedValues::Mixed(values) => stored(values.get(index)?),
     }
 }

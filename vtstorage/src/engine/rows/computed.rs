@@ -1,46 +1,48 @@
-//! Computed columns: what they read is loaded, and the rows that have some of it are looked at one by one.
+//! Evaluates computed columns: loads their input columns, then computes the value row by row for the rows that have any
+//! of the input attributes.
 
-use super::{Loaded, LoadedColumns, LoadedRows, RowSet, RowSource, Texts, Values};
+use super::{LoadedColumn, LoadedColumns, LoadedRows, LoadedValues, RowSet, RowSource, StringList};
 use crate::engine::error::StorageError;
 use common::query::ComputedColumn;
-use common::schedule::give_way;
+use common::schedule::maybe_yield;
 use common::value::AttrValue;
 use hashbrown::HashMap;
 
-const ROWS_PER_TURN: usize = 256;
+const ROWS_PER_YIELD_CHECK: usize = 256;
 
-/// [`RowSource::load`] of a computed column.
+/// Implements [`RowSource::load`] for a computed column.
 pub fn load_computed(
     source: &mut dyn RowSource,
     column: &ComputedColumn,
-    want: &RowSet,
-) -> Result<Option<Loaded>, StorageError> {
+    selection: &RowSet,
+) -> Result<Option<LoadedColumn>, StorageError> {
     column.check()?;
-    let mut read = LoadedColumns::load(source, column.attributes(), want)?;
-    let mut candidates = read.keep_present(want.rows());
-    candidates.intersect(want);
+    let mut inputs = LoadedColumns::load(source, column.attributes(), selection)?;
+    let mut candidates = inputs.retain_present(selection.row_count());
+    candidates.intersect(selection);
     if candidates.is_empty() {
         return Ok(None);
     }
-    read.load_more(source, column.others(), &candidates)?;
+    inputs.load_more(source, column.other_columns(), &candidates)?;
     let (mut rows, mut values) = (Vec::new(), Vec::new());
-    for (number, row) in candidates.iter().enumerate() {
-        if number % ROWS_PER_TURN == 0 {
-            give_way()?;
+    for (index, row) in candidates.iter().enumerate() {
+        if index % ROWS_PER_YIELD_CHECK == 0 {
+            maybe_yield()?;
         }
-        if let Some(value) = column.value_of(&read.row(row)) {
+        if let Some(value) = column.evaluate(&inputs.row(row)) {
             rows.push(row);
             values.push(value);
         }
     }
-    Ok((!rows.is_empty()).then(|| Loaded {
+    Ok((!rows.is_empty()).then(|| LoadedColumn {
         rows: LoadedRows::Sparse(rows),
-        values: of_one_type(&values).unwrap_or(Values::Mixed(values)),
+        values: to_typed_values(&values).unwrap_or(LoadedValues::Mixed(values)),
     }))
 }
 
-/// The values in the form that filters and groups are fastest with, if they have one type.
-fn of_one_type(values: &[AttrValue]) -> Option<Values> {
+/// Converts values of a single type to the typed form, which is fastest for filtering and grouping. Returns `None` if
+/// the types are mixed.
+fn to_typed_values(values: &[AttrValue]) -> Option<LoadedValues> {
     let int = |value: &AttrValue| match value {
         AttrValue::Int(number) => Some(*number),
         _ => None,
@@ -50,25 +52,29 @@ fn of_one_type(values: &[AttrValue]) -> Option<Values> {
         _ => None,
     };
     match values.first()? {
-        AttrValue::Int(_) => Some(Values::Int(
+        AttrValue::Int(_) => Some(LoadedValues::Int(
             values.iter().map(int).collect::<Option<Vec<i64>>>()?.into(),
         )),
-        AttrValue::Double(_) => values.iter().map(double).collect::<Option<_>>().map(Values::Double),
-        _ => dictionary(values),
+        AttrValue::Double(_) => values
+            .iter()
+            .map(double)
+            .collect::<Option<_>>()
+            .map(LoadedValues::Double),
+        _ => dictionary_encode(values),
     }
 }
 
-fn dictionary(values: &[AttrValue]) -> Option<Values> {
-    let (mut dict, mut known) = (Texts::default(), HashMap::<&str, u32>::new());
+fn dictionary_encode(values: &[AttrValue]) -> Option<LoadedValues> {
+    let (mut dict, mut codes_by_string) = (StringList::default(), HashMap::<&str, u32>::new());
     let mut codes = Vec::with_capacity(values.len());
     for value in values {
-        let (text, next) = (value.as_str()?, u32::try_from(known.len()).ok()?);
-        codes.push(*known.entry(text).or_insert_with(|| {
+        let (text, next) = (value.as_str()?, u32::try_from(codes_by_string.len()).ok()?);
+        codes.push(*codes_by_string.entry(text).or_insert_with(|| {
             dict.push(text.as_bytes());
             next
         }));
     }
-    Some(Values::Dict {
+    Some(LoadedValues::Dict {
         dict: dict.into(),
         codes: codes.into(),
     })

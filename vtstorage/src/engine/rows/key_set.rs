@@ -1,24 +1,24 @@
-//! Sets of attribute keys, as blocks and batches list them.
+//! Sets of attribute keys, collected from blocks and batches.
 
 use common::query::{AttrLevel, Column, EventField, LinkField};
 use hashbrown::HashSet;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// About what a key takes in a set beside its bytes.
+/// Approximate memory overhead of a key in a set, in bytes.
 const KEY_OVERHEAD: usize = 48;
 
-/// Which keys are listed.
+/// Selects which attribute keys are listed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum KeyListing {
-    /// The keys of resources, scopes and spans as they were sent, whatever their values are
+    /// The keys of resources, scopes and spans as they were sent, regardless of their values.
     TopLevel,
-    /// The attributes among [`common::query::present_columns`]: also those of events and links and those inside maps, but no key without a
-    /// value to show
-    Shown,
+    /// The attributes in [`common::query::present_columns`]. Includes the keys of events and links and keys nested in
+    /// maps, but excludes keys without a displayable value.
+    Displayed,
 }
 
-/// What an attribute belongs to.
+/// The entity that an attribute belongs to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum KeyOwner {
     Level(AttrLevel),
@@ -46,9 +46,10 @@ impl KeyOwner {
     }
 }
 
-/// Distinct attribute keys by owner. Adding a known key allocates nothing: most blocks have the same keys.
+/// Distinct attribute keys by owner. Adding an existing key does not allocate, which matters because most blocks have
+/// the same keys.
 #[derive(Clone, Debug, Default)]
-pub struct KeySet {
+pub struct AttributeKeySet {
     resource: HashSet<Arc<str>>,
     scope: HashSet<Arc<str>>,
     span: HashSet<Arc<str>>,
@@ -56,7 +57,7 @@ pub struct KeySet {
     link: HashSet<Arc<str>>,
 }
 
-impl KeySet {
+impl AttributeKeySet {
     pub fn insert(&mut self, owner: KeyOwner, key: &str) {
         let keys = self.keys_mut(owner);
         if !keys.contains(key) {
@@ -64,7 +65,7 @@ impl KeySet {
         }
     }
 
-    /// Adds the key of an attribute column. Other columns have none.
+    /// Adds the key of an attribute column. Other columns are ignored.
     pub fn insert_column(&mut self, column: &Column) {
         match column {
             Column::Attr { level, key } => self.insert(KeyOwner::Level(*level), key),
@@ -87,13 +88,13 @@ impl KeySet {
         }
     }
 
-    /// A column for each key. Those of events and links have no index.
+    /// Returns a column for each key. Event and link columns have no index.
     pub fn columns(&self) -> impl Iterator<Item = Column> + '_ {
         let owners = KeyOwner::ALL.into_iter();
         owners.flat_map(move |owner| self.keys(owner).iter().map(move |key| owner.column(key.clone())))
     }
 
-    /// The keys of resources, scopes and spans.
+    /// Returns the keys of resources, scopes and spans.
     pub fn by_level(&self) -> BTreeSet<(AttrLevel, Arc<str>)> {
         let keys = |level| {
             self.keys(KeyOwner::Level(level))
@@ -103,8 +104,8 @@ impl KeySet {
         AttrLevel::ALL.into_iter().flat_map(keys).collect()
     }
 
-    /// About how many bytes of memory it holds.
-    pub fn size(&self) -> usize {
+    /// Approximate memory usage in bytes.
+    pub fn memory_bytes(&self) -> usize {
         let keys = KeyOwner::ALL.into_iter().flat_map(|owner| self.keys(owner));
         size_of::<Self>() + keys.map(|key| KEY_OVERHEAD + key.len()).sum::<usize>()
     }

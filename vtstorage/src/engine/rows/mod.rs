@@ -1,29 +1,29 @@
-//! How queries see rows: a block and a head batch give columns in one form, so that filters and aggregates are written
-//! once.
+//! The row interface for queries. Blocks and head batches provide columns in the same form, so filters and aggregates
+//! are implemented only once.
 
 mod cells;
 mod computed;
 mod key_set;
 mod row_set;
+mod string_list;
 mod superseded;
-mod texts;
 
-pub use cells::{LoadedColumns, LoadedRow, is_text_of_every_span};
+pub use cells::{LoadedColumns, LoadedRow, defaults_to_empty_string};
 pub use computed::load_computed;
-pub use key_set::{KeyListing, KeyOwner, KeySet};
+pub use key_set::{AttributeKeySet, KeyListing, KeyOwner};
 pub use row_set::{RankedRows, RowSet};
-pub use superseded::{Revision, SupersededRows};
-pub use texts::Texts;
+pub use string_list::StringList;
+pub use superseded::{DedupRevision, SupersededRows};
 
+use crate::engine::compact_ints::CompactInts;
 use crate::engine::error::StorageError;
-use crate::engine::numbers::Numbers;
 use common::ids::{SpanId, TenantId, TraceId};
 use common::query::{AttrLevel, Column};
 use common::value::{AttrValue, Attribute};
 use std::ops::Range;
 use std::sync::Arc;
 
-/// The row of each loaded value, ascending; a row repeats where it has several values (events, links).
+/// The row number of each loaded value, in ascending order. A row is repeated if it has several values (events, links).
 #[derive(Clone, Debug)]
 pub enum LoadedRows {
     /// Value `i` belongs to row `start + i`.
@@ -31,63 +31,64 @@ pub enum LoadedRows {
         start: u32,
     },
     Sparse(Vec<u32>),
-    /// Value `i` belongs to the member with `i` members before it.
+    /// Value `i` belongs to the `i`-th row of the set.
     Set(Arc<RankedRows>),
 }
 
-/// Values of one column. All but `Mixed` have one type.
+/// The values of one column. All variants except `Mixed` hold a single type.
 #[derive(Clone, Debug)]
-pub enum Values {
-    /// All values are this one.
+pub enum LoadedValues {
+    /// All values are equal.
     Const {
         value: AttrValue,
         count: usize,
     },
-    /// UTF-8 texts as codes into a dictionary (sorted in a block, in order of appearance in a head).
+    /// Dictionary-encoded UTF-8 strings. The dictionary is sorted in a block, and in order of appearance in a head.
     Dict {
-        dict: Arc<Texts>,
-        codes: Numbers,
+        dict: Arc<StringList>,
+        codes: CompactInts,
     },
-    /// UTF-8 texts.
-    Text(Arc<Texts>),
-    /// Signed numbers.
-    Int(Numbers),
-    /// Times and durations.
-    UInt(Numbers),
+    /// UTF-8 strings.
+    Str(Arc<StringList>),
+    /// Signed integers.
+    Int(CompactInts),
+    /// Timestamps and durations.
+    UInt(CompactInts),
     Double(Vec<f64>),
     Bool(Vec<bool>),
     TraceIds(Vec<TraceId>),
     SpanIds(Vec<SpanId>),
-    /// Anything else, or values of several types.
+    /// Values of any other type, or of several types.
     Mixed(Vec<AttrValue>),
 }
 
-/// The values of a column in some rows. What is large is shared with whoever keeps it.
+/// The values of a column for some rows. Large buffers are shared with the cache that holds them.
 #[derive(Clone, Debug)]
-pub struct Loaded {
+pub struct LoadedColumn {
     pub rows: LoadedRows,
-    pub values: Values,
+    pub values: LoadedValues,
 }
 
-/// Rows of one trace that follow each other, ascending. Each run has a wanted row, and maybe others; a trace may have several runs.
+/// Runs of consecutive rows of one trace, in ascending order. Each run contains a selected row and may contain others.
+/// A trace may have several runs.
 pub type TraceRuns = Vec<(TraceId, Range<u32>)>;
 
-/// The resources or the scopes of some rows, of which many share one.
+/// The resources or scopes of some rows. Many rows share the same one.
 #[derive(Clone, Debug)]
-pub struct Origins {
+pub struct LoadedOrigins {
     pub rows: LoadedRows,
-    /// For each of these rows the number of its origin
-    pub numbers: Numbers,
-    /// The attributes of each origin
+    /// For each of these rows, the index of its resource or scope in `attributes`.
+    pub indexes: CompactInts,
+    /// The attributes of each resource or scope.
     pub attributes: Vec<Vec<Attribute>>,
 }
 
-impl Values {
+impl LoadedValues {
     pub fn len(&self) -> usize {
         match self {
             Self::Const { count, .. } => *count,
             Self::Dict { codes, .. } => codes.len(),
-            Self::Text(t) => t.len(),
+            Self::Str(t) => t.len(),
             Self::Int(v) => v.len(),
             Self::UInt(v) => v.len(),
             Self::Double(v) => v.len(),
@@ -102,10 +103,10 @@ impl Values {
         self.len() == 0
     }
 
-    /// The value at a place, if these are signed numbers.
-    pub fn int(&self, at: usize) -> Option<i64> {
+    /// Returns the value at `index` if the values are signed integers.
+    pub fn int(&self, index: usize) -> Option<i64> {
         match self {
-            Self::Int(ints) => ints.get(at).map(u64::cast_signed),
+            Self::Int(ints) => ints.get(index).map(u64::cast_signed),
             Self::Const {
                 value: AttrValue::Int(value),
                 ..
@@ -114,11 +115,11 @@ impl Values {
         }
     }
 
-    /// The value at a place, if these are texts.
-    pub fn text(&self, at: usize) -> Option<&[u8]> {
+    /// Returns the value at `index` if the values are strings.
+    pub fn string(&self, index: usize) -> Option<&[u8]> {
         match self {
-            Self::Dict { dict, codes } => codes.get(at).map(|code| dict.get(code as usize)),
-            Self::Text(texts) => Some(texts.get(at)),
+            Self::Dict { dict, codes } => codes.get(index).map(|code| dict.get(code as usize)),
+            Self::Str(texts) => Some(texts.get(index)),
             Self::Const { value, .. } => value.as_str().map(str::as_bytes),
             _ => None,
         }
@@ -126,7 +127,7 @@ impl Values {
 }
 
 impl LoadedRows {
-    /// The row of value `index`; to go over many, [`Self::row_numbers`] is faster.
+    /// Returns the row of value `index`. To iterate over many values, [`Self::row_numbers`] is faster.
     #[inline]
     pub fn row(&self, index: usize) -> u32 {
         match self {
@@ -136,73 +137,78 @@ impl LoadedRows {
         }
     }
 
-    /// The rows of the first `count` values.
+    /// Iterates over the rows of the first `count` values.
     pub fn row_numbers(&self, count: usize) -> impl Iterator<Item = u32> + '_ {
-        let (counted, members) = match self {
+        let (indexed_count, members) = match self {
             Self::Set(rows) => (0, Some(rows.rows().iter().take(count))),
             _ => (count, None),
         };
-        (0..counted)
+        (0..indexed_count)
             .map(|index| self.row(index))
             .chain(members.into_iter().flatten())
     }
 }
 
-/// Rows of one block, or of one head batch, during one query. Rows of a tenant are contiguous; within a block they are
-/// ordered by trace hash and start.
+/// The rows of one block or head batch, as read by one query. The rows of a tenant are contiguous. Within a block, they
+/// are ordered by trace hash and start time.
 ///
-/// The columns a query may ask for: what is absent from a row (no such attribute, empty trace state, no parent, zero
-/// drop counts and flags, unset status code, unspecified kind) is given as the OTLP default for intrinsic fields that
-/// every span has (`Kind`, `StatusCode`, `Flags`, `Start`, `End`, `Duration`, `Name`, `TraceId`, `SpanId`,
-/// `Dropped…`, as ints: 0) and as no value for the others (`ParentSpanId`, `TraceState`, `StatusMessage`, `ScopeName`,
-/// `ScopeVersion`, attributes). Every event and link has a value of each of its fields, empty or 0 where that is the
-/// OTLP default, except attributes and the ids of a link where they are zeros.
+/// Data that is absent from a row (a missing attribute, empty trace state, no parent, zero drop counts and flags, unset
+/// status code, unspecified kind) is loaded as follows:
+///
+/// - Intrinsic fields that every span has (`Kind`, `StatusCode`, `Flags`, `Start`, `End`, `Duration`, `Name`,
+///   `TraceId`, `SpanId`, `Dropped…`) have their OTLP default, which is 0 for integers.
+/// - The other columns (`ParentSpanId`, `TraceState`, `StatusMessage`, `ScopeName`, `ScopeVersion`, attributes) have no
+///   value.
+/// - Every event and link has a value for each of its fields, empty or 0 if that is the OTLP default. The exceptions
+///   are attributes, and link ids that are all zeros.
 pub trait RowSource {
-    fn rows(&self) -> u32;
+    fn row_count(&self) -> u32;
 
-    /// The rows that the request is about, unless these are all: others are superseded, or of slots that it does not ask for.
-    fn within(&self) -> Option<&RowSet> {
+    /// Returns the rows that are visible to the query, or `None` if all are. The other rows are superseded or belong to
+    /// slots that were not requested.
+    fn visible_rows(&self) -> Option<&RowSet> {
         None
     }
 
-    /// Takes out of a set the rows that the request is not about.
-    fn keep_within(&self, rows: &mut RowSet) {
-        if let Some(within) = self.within() {
-            rows.intersect(within);
+    /// Removes the rows that are not visible to the query from `rows`.
+    fn retain_visible(&self, rows: &mut RowSet) {
+        if let Some(visible) = self.visible_rows() {
+            rows.intersect(visible);
         }
     }
 
-    /// The rows of `tenant`.
+    /// Returns the row range of `tenant`.
     fn tenant_rows(&self, tenant: TenantId) -> Range<u32>;
 
-    /// Earliest and latest span start of the rows, in nanoseconds.
+    /// Returns the earliest and latest span start time in nanoseconds.
     fn start_range(&self) -> (u64, u64);
 
-    /// Loads the values of `column` for at least the rows of `want`: a source may give more rows (whole pages), never
-    /// fewer. `None` where no row has one.
-    fn load(&mut self, column: &Column, want: &RowSet) -> Result<Option<Loaded>, StorageError>;
+    /// Loads the values of `column` for at least the selected rows. A source may return more rows (whole pages), but
+    /// never fewer. Returns `None` if no row has a value.
+    fn load(&mut self, column: &Column, selection: &RowSet) -> Result<Option<LoadedColumn>, StorageError>;
 
-    /// False only if it is certain, from statistics or filters alone, that no row has `text` as the text form of its
-    /// value in `column`. Cheap compared with [`Self::load`].
+    /// Returns false only if statistics or filters alone prove that no row has a value in `column` whose string form is
+    /// `text`. Much cheaper than [`Self::load`].
     fn may_contain(&mut self, column: &Column, text: &str) -> Result<bool, StorageError>;
 
-    /// False only if it is certain, from statistics alone, that no row has a number within both bounds.
+    /// Returns false only if statistics alone prove that no row has a number between `min` and `max`.
     fn may_be_within(&mut self, column: &Column, min: f64, max: f64) -> bool;
 
-    /// Whether any row has a [weight](common::span::weight). Nothing is read for that, since weights always have a column of their own.
+    /// True if any row has a sampling [weight](common::span::weight). This reads no data, because weights always have a
+    /// dedicated column.
     fn has_weights(&self) -> bool;
 
-    /// The rows of a trace of `tenant`: contiguous in a block; a head batch gives what covers them.
+    /// Returns the rows of a trace of `tenant`. They are contiguous in a block, but not necessarily in a head batch.
     fn trace_rows(&mut self, tenant: TenantId, trace: TraceId) -> Result<Vec<u32>, StorageError>;
 
-    /// The traces of the rows of `want`, which are of `tenant`.
-    fn traces_of(&mut self, tenant: TenantId, want: &RowSet) -> Result<TraceRuns, StorageError>;
+    /// Returns the traces of the selected rows, which must belong to `tenant`.
+    fn trace_runs(&mut self, tenant: TenantId, selection: &RowSet) -> Result<TraceRuns, StorageError>;
 
-    /// Those of `want` that name no parent. It takes much less than loading the ids of parents.
-    fn without_parent(&mut self, want: &RowSet) -> Result<RowSet, StorageError>;
+    /// Returns the selected rows that have no parent id. Much cheaper than loading the parent ids.
+    fn root_rows(&mut self, selection: &RowSet) -> Result<RowSet, StorageError>;
 
-    /// The scopes of at least the rows of `want` if `level` says so, and else their resources.
-    fn origins(&mut self, level: AttrLevel, want: &RowSet) -> Result<Origins, StorageError>;
+    /// Loads the scopes (if `level` is `Scope`) or the resources of at least the selected rows.
+    fn origins(&mut self, level: AttrLevel, selection: &RowSet) -> Result<LoadedOrigins, StorageError>;
 }
 
 #[cfg(test)]
@@ -210,17 +216,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ranges_of_rows() {
+    fn row_set_from_range_contains_exactly_that_range() {
         for (start, end) in [(0, 0), (0, 1), (0, 64), (63, 65), (3, 130), (128, 130), (5, 5)] {
-            let set = RowSet::of_range(130, start..end);
+            let set = RowSet::from_range(130, start..end);
             assert_eq!(set.iter().collect::<Vec<_>>(), (start..end).collect::<Vec<_>>());
             assert_eq!(set.count(), end - start);
         }
     }
 
     #[test]
-    fn ranges_are_added() {
-        let mut set = RowSet::of_range(130, 3..5);
+    fn insert_range_adds_rows_within_bounds() {
+        let mut set = RowSet::from_range(130, 3..5);
         set.insert_range(60..70);
         set.insert_range(128..500);
         set.insert_range(9..9);
@@ -229,27 +235,27 @@ mod tests {
     }
 
     #[test]
-    fn members_are_counted() {
+    fn ranked_rows_map_between_rows_and_ranks() {
         for members in [vec![], vec![0, 63, 64, 129], vec![70], (0..130).collect()] {
             let mut rows = RowSet::empty(130);
             members.iter().for_each(|row| rows.insert(*row));
             let loaded = LoadedRows::Set(RankedRows::new(rows).into());
             assert_eq!(loaded.row_numbers(members.len()).collect::<Vec<_>>(), members);
             assert_eq!(loaded.row_numbers(1).count(), members.len().min(1));
-            let by_place: Vec<u32> = (0..members.len()).map(|i| loaded.row(i)).collect();
-            assert_eq!(by_place, members);
+            let by_rank: Vec<u32> = (0..members.len()).map(|i| loaded.row(i)).collect();
+            assert_eq!(by_rank, members);
             assert_eq!(loaded.row(members.len()), u32::MAX);
             let LoadedRows::Set(set) = &loaded else {
                 panic!("it is a set")
             };
-            let place = |row| members.iter().position(|member| *member == row);
-            assert!((0..140).all(|row| set.place(row) == place(row)));
+            let expected_rank = |row| members.iter().position(|member| *member == row);
+            assert!((0..140).all(|row| set.rank(row) == expected_rank(row)));
         }
     }
 
     #[test]
-    fn texts_are_found_by_index() {
-        let mut texts = Texts::default();
+    fn string_list_returns_strings_by_index() {
+        let mut texts = StringList::default();
         for text in ["a", "", "bcd"] {
             texts.push(text.as_bytes());
         }

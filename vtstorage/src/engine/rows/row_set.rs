@@ -1,40 +1,40 @@
-//! Sets of row numbers.
+//! Bitmaps of row numbers.
 
 use std::ops::Range;
 
-/// A set of row numbers within one block or batch.
+/// A set of row numbers within one block or batch, stored as a bitmap.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RowSet {
     words: Vec<u64>,
-    rows: u32,
+    row_count: u32,
 }
 
 impl RowSet {
-    /// None of `rows` rows.
-    pub fn empty(rows: u32) -> Self {
+    /// Creates an empty set over `row_count` rows.
+    pub fn empty(row_count: u32) -> Self {
         Self {
-            words: vec![0; (rows as usize).div_ceil(64)],
-            rows,
+            words: vec![0; (row_count as usize).div_ceil(64)],
+            row_count,
         }
     }
 
-    /// All rows of `range`, of `rows` rows.
-    pub fn of_range(rows: u32, range: Range<u32>) -> Self {
-        let mut set = Self::empty(rows);
+    /// Creates a set over `row_count` rows that contains the rows of `range`.
+    pub fn from_range(row_count: u32, range: Range<u32>) -> Self {
+        let mut set = Self::empty(row_count);
         set.insert_range(range);
         set
     }
 
-    /// The rows that are not members.
-    pub fn others(&self) -> Self {
-        let mut others = Self::of_range(self.rows, 0..self.rows);
+    /// Returns the set of rows that are not members.
+    pub fn complement(&self) -> Self {
+        let mut others = Self::from_range(self.row_count, 0..self.row_count);
         others.subtract(self);
         others
     }
 
     /// Adds all rows of `range`.
     pub fn insert_range(&mut self, range: Range<u32>) {
-        let (start, end) = (range.start as usize, range.end.min(self.rows) as usize);
+        let (start, end) = (range.start as usize, range.end.min(self.row_count) as usize);
         if start >= end {
             return;
         }
@@ -50,9 +50,9 @@ impl RowSet {
         }
     }
 
-    /// The number of rows that could be members.
-    pub fn rows(&self) -> u32 {
-        self.rows
+    /// Returns the total number of rows, including those that are not members.
+    pub fn row_count(&self) -> u32 {
+        self.row_count
     }
 
     #[inline]
@@ -62,15 +62,15 @@ impl RowSet {
         }
     }
 
-    /// Adds the rows `64 * word ..` whose bits are set, the lowest bit first; bits must not go beyond the last row.
+    /// Adds row `64 * word + i` for each bit `i` that is set in `bits`. Bits beyond the last row must not be set.
     #[inline]
     pub fn insert_word(&mut self, word: usize, bits: u64) {
-        if let Some(known) = self.words.get_mut(word) {
-            *known |= bits;
+        if let Some(existing) = self.words.get_mut(word) {
+            *existing |= bits;
         }
     }
 
-    /// The rows by 64: the lowest bit is the first of them.
+    /// Returns the bitmap, with 64 rows per word. The lowest bit of a word is its first row.
     pub fn words(&self) -> &[u64] {
         &self.words
     }
@@ -82,8 +82,8 @@ impl RowSet {
             .is_some_and(|word| word >> (row % 64) & 1 == 1)
     }
 
-    /// Whether any of these rows is a member.
-    pub fn has_any(&self, rows: &Range<u32>) -> bool {
+    /// True if any row of the range is a member.
+    pub fn contains_any(&self, rows: &Range<u32>) -> bool {
         rows.clone().any(|row| self.contains(row))
     }
 
@@ -95,22 +95,22 @@ impl RowSet {
         self.words.iter().all(|w| *w == 0)
     }
 
-    /// Whether every row is a member.
+    /// True if every row is a member.
     pub fn is_full(&self) -> bool {
-        self.count() == self.rows
+        self.count() == self.row_count
     }
 
-    /// For each 64 rows the number of members before them.
-    pub fn before_words(&self) -> Vec<u32> {
-        let mut before = 0;
+    /// Returns, for each word, the number of members in all preceding words.
+    pub fn word_ranks(&self) -> Vec<u32> {
+        let mut total = 0;
         let count = |word: &u64| {
-            before += word.count_ones();
-            before - word.count_ones()
+            total += word.count_ones();
+            total - word.count_ones()
         };
         self.words.iter().map(count).collect()
     }
 
-    /// The number of members before `row` among the 64 rows that it is one of, if it is a member.
+    /// Returns the number of members before `row` within its word, or `None` if `row` is not a member.
     #[inline]
     pub fn rank_in_word(&self, row: u32) -> Option<u32> {
         let word = *self.words.get(row as usize / 64)?;
@@ -118,12 +118,12 @@ impl RowSet {
         (word & bit != 0).then(|| (word & (bit - 1)).count_ones())
     }
 
-    /// Whether all rows of `other` are members.
+    /// True if all rows of `other` are members.
     pub fn contains_all(&self, other: &Self) -> bool {
-        self.rows == other.rows && self.words.iter().zip(&other.words).all(|(a, b)| b & !a == 0)
+        self.row_count == other.row_count && self.words.iter().zip(&other.words).all(|(a, b)| b & !a == 0)
     }
 
-    /// Keeps the rows that are in `other` too.
+    /// Keeps only the rows that are also in `other`.
     pub fn intersect(&mut self, other: &Self) {
         for (a, b) in self.words.iter_mut().zip(&other.words) {
             *a &= b;
@@ -137,14 +137,14 @@ impl RowSet {
         }
     }
 
-    /// Takes away the rows of `other`.
+    /// Removes the rows of `other`.
     pub fn subtract(&mut self, other: &Self) {
         for (a, b) in self.words.iter_mut().zip(&other.words) {
             *a &= !b;
         }
     }
 
-    /// The members as ranges that do not touch, ascending.
+    /// Returns the members as maximal ranges in ascending order.
     pub fn ranges(&self) -> Vec<Range<u32>> {
         let mut ranges: Vec<Range<u32>> = Vec::new();
         for row in self.iter() {
@@ -156,14 +156,14 @@ impl RowSet {
         ranges
     }
 
-    /// The members, ascending.
+    /// Iterates over the members in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = u32> + '_ {
         self.words.iter().enumerate().flat_map(|(i, word)| {
-            let mut left = *word;
+            let mut remaining = *word;
             std::iter::from_fn(move || {
-                (left != 0).then(|| {
-                    let bit = left.trailing_zeros();
-                    left &= left - 1;
+                (remaining != 0).then(|| {
+                    let bit = remaining.trailing_zeros();
+                    remaining &= remaining - 1;
                     i as u32 * 64 + bit
                 })
             })
@@ -171,50 +171,53 @@ impl RowSet {
     }
 }
 
-/// A set of rows that knows how many of them lie before each row.
+/// A row set with an index for rank and select queries.
 #[derive(Debug, PartialEq, Eq)]
 pub struct RankedRows {
     rows: RowSet,
-    before: Vec<u32>,
+    word_ranks: Vec<u32>,
 }
 
 impl RankedRows {
     pub fn new(rows: RowSet) -> Self {
-        let before = rows.before_words();
-        Self { rows, before }
+        let word_ranks = rows.word_ranks();
+        Self { rows, word_ranks }
     }
 
     pub fn rows(&self) -> &RowSet {
         &self.rows
     }
 
-    /// For each 64 rows the number of members before them.
-    pub fn before(&self) -> &[u32] {
-        &self.before
+    /// Returns, for each word, the number of members in all preceding words.
+    pub fn word_ranks(&self) -> &[u32] {
+        &self.word_ranks
     }
 
-    /// The number of members before `row`, if it is a member.
-    pub fn place(&self, row: u32) -> Option<usize> {
-        let before = *self.before.get(row as usize / 64)?;
-        self.rows.rank_in_word(row).map(|rank| (before + rank) as usize)
+    /// Returns the number of members before `row`, or `None` if `row` is not a member.
+    pub fn rank(&self, row: u32) -> Option<usize> {
+        let word_rank = *self.word_ranks.get(row as usize / 64)?;
+        self.rows.rank_in_word(row).map(|rank| (word_rank + rank) as usize)
     }
 
-    /// The member with so many members before it.
+    /// Returns the member with rank `index`.
     pub(super) fn nth(&self, index: u32) -> Option<u32> {
-        let word = self.before.partition_point(|before| *before <= index).checked_sub(1)?;
+        let word = self
+            .word_ranks
+            .partition_point(|word_rank| *word_rank <= index)
+            .checked_sub(1)?;
         let mut bits = *self.rows.words.get(word)?;
-        let below = index - self.before.get(word)?;
-        if below >= bits.count_ones() {
+        let rank_in_word = index - self.word_ranks.get(word)?;
+        if rank_in_word >= bits.count_ones() {
             return None;
         }
-        for _ in 0..below {
+        for _ in 0..rank_in_word {
             bits &= bits - 1;
         }
         Some(word as u32 * 64 + bits.trailing_zeros())
     }
 
-    /// Bytes of memory held.
-    pub fn size(&self) -> usize {
-        8 * self.rows.words.len() + 4 * self.before.len()
+    /// Memory usage in bytes.
+    pub fn memory_bytes(&self) -> usize {
+        8 * self.rows.words.len() + 4 * self.word_ranks.len()
     }
 }

@@ -1,18 +1,18 @@
-//! Rows that no longer count, because another record of their span does. Blocks and batches never change: who reads one leaves these
-//! rows out, and so does whoever writes it anew.
+//! Tracks superseded rows: rows that are hidden because another record of the same span replaces them. Blocks and
+//! batches are immutable, so readers skip these rows, and rewrites drop them.
 
 use super::RowSet;
 use parking_lot::RwLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Counts the arrivals that have superseded rows. A view sees the rows that were superseded after it was taken.
+/// Counts the writes that have superseded rows. A view still sees the rows that were superseded after it was created.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-pub struct Revision(u64);
+pub struct DedupRevision(u64);
 
-impl Revision {
-    /// Before all views
+impl DedupRevision {
+    /// Precedes the revision of every view.
     pub const FIRST: Self = Self(0);
-    /// After all views
+    /// Follows the revision of every view.
     pub const LATEST: Self = Self(u64::MAX);
 
     pub fn next(self) -> Self {
@@ -20,17 +20,17 @@ impl Revision {
     }
 }
 
-/// The superseded rows of a block or a head batch. They only become more.
+/// The superseded rows of a block or head batch. The set only grows.
 #[derive(Debug, Default)]
 pub struct SupersededRows {
-    rows: RwLock<Vec<(Revision, u32)>>,
-    /// How many of them are noted on the disk
-    stored: AtomicUsize,
+    rows: RwLock<Vec<(DedupRevision, u32)>>,
+    /// Number of these rows that are persisted on disk.
+    persisted_count: AtomicUsize,
 }
 
 impl SupersededRows {
-    /// Adds rows that are not among them yet.
-    pub fn add(&self, since: Revision, rows: impl IntoIterator<Item = u32>) {
+    /// Marks rows as superseded from revision `since` on. They must not be in the set already.
+    pub fn add(&self, since: DedupRevision, rows: impl IntoIterator<Item = u32>) {
         self.rows.write().extend(rows.into_iter().map(|row| (since, row)));
     }
 
@@ -42,25 +42,26 @@ impl SupersededRows {
         self.len() == 0
     }
 
-    /// Those that were superseded at a revision, of so many rows; `None` where none was, as of most blocks and batches.
-    pub fn at(&self, revision: Revision, rows: u32) -> Option<RowSet> {
+    /// Returns the rows that were superseded as of `revision`, as a set over `row_count` rows. Returns `None` if there
+    /// are none, which is the case for most blocks and batches.
+    pub fn as_of(&self, revision: DedupRevision, row_count: u32) -> Option<RowSet> {
         let all = self.rows.read();
         let mut superseded = all.iter().filter(|(since, _)| *since <= revision).peekable();
         superseded.peek()?;
-        let mut set = RowSet::empty(rows);
+        let mut set = RowSet::empty(row_count);
         superseded.for_each(|(_, row)| set.insert(*row));
         Some(set)
     }
 
-    /// All of them, of so many rows, if the disk lacks some.
-    pub fn unless_stored(&self, rows: u32) -> Option<RowSet> {
-        let lacks_some = self.stored.load(Ordering::Relaxed) < self.len();
-        lacks_some.then(|| self.at(Revision::LATEST, rows)).flatten()
+    /// Returns all superseded rows, as a set over `row_count` rows, if some of them are not persisted yet.
+    pub fn snapshot_if_dirty(&self, row_count: u32) -> Option<RowSet> {
+        let is_dirty = self.persisted_count.load(Ordering::Relaxed) < self.len();
+        is_dirty.then(|| self.as_of(DedupRevision::LATEST, row_count)).flatten()
     }
 
-    /// These are on the disk now.
-    pub fn set_stored(&self, rows: &RowSet) {
-        self.stored.store(rows.count() as usize, Ordering::Relaxed);
+    /// Records that `rows` have been persisted.
+    pub fn mark_persisted(&self, rows: &RowSet) {
+        self.persisted_count.store(rows.count() as usize, Ordering::Relaxed);
     }
 }
 
@@ -69,26 +70,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_view_does_not_lose_rows_that_are_superseded_later() {
-        let (rows, first) = (SupersededRows::default(), Revision::FIRST);
+    fn view_still_sees_rows_superseded_later() {
+        let (rows, first) = (SupersededRows::default(), DedupRevision::FIRST);
         rows.add(first.next(), [7]);
         rows.add(first.next().next(), [3, 70]);
-        let at = |revision| rows.at(revision, 100).map(|set| set.iter().collect::<Vec<_>>());
-        assert_eq!(at(first), None);
-        assert_eq!(at(first.next()), Some(vec![7]));
-        assert_eq!(at(Revision::LATEST), Some(vec![3, 7, 70]));
+        let superseded_at = |revision| rows.as_of(revision, 100).map(|set| set.iter().collect::<Vec<_>>());
+        assert_eq!(superseded_at(first), None);
+        assert_eq!(superseded_at(first.next()), Some(vec![7]));
+        assert_eq!(superseded_at(DedupRevision::LATEST), Some(vec![3, 7, 70]));
     }
 
     #[test]
-    fn rows_that_come_while_others_are_stored_are_stored_next() {
+    fn rows_added_during_persist_are_persisted_next_time() {
         let rows = SupersededRows::default();
-        rows.add(Revision::FIRST, [7]);
-        let written = rows.unless_stored(100).unwrap();
-        rows.add(Revision::FIRST, [8]);
-        rows.set_stored(&written);
-        let written = rows.unless_stored(100).unwrap();
+        rows.add(DedupRevision::FIRST, [7]);
+        let written = rows.snapshot_if_dirty(100).unwrap();
+        rows.add(DedupRevision::FIRST, [8]);
+        rows.mark_persisted(&written);
+        let written = rows.snapshot_if_dirty(100).unwrap();
         assert_eq!(written.count(), 2);
-        rows.set_stored(&written);
-        assert!(rows.unless_stored(100).is_none());
+        rows.mark_persisted(&written);
+        assert!(rows.snapshot_if_dirty(100).is_none());
     }
 }

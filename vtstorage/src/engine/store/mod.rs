@@ -1,47 +1,47 @@
-//! The store: spans in RocksDB from their arrival until their day is dropped.
+//! The store: keeps spans in RocksDB from their arrival until their partition is dropped.
 //!
-//! Rooms, from the lowest. A room uses only those above it in this table:
+//! The submodules are layered, lowest first. Each may use only those listed before it:
 //!
-//! | Room | What is in it |
+//! | Module | Contents |
 //! |---|---|
-//! | `setup` | Flags, clock and disk of the host, steps for tests to stop at |
-//! | `policy` | Decisions that touch nothing: what to merge, what to keep, how large caches are |
-//! | `disk` | What stands on the disk: directory, RocksDB, keys, blocks, partitions |
-//! | `log` | Records of the write-ahead log, its marks, the requests that were taken |
-//! | `memory` | What queries see: heads and the list of blocks |
-//! | `control` | Small pieces of shared state by which threads talk to each other |
-//! | `inner` | [`StoreInner`](inner::StoreInner), which holds all of these, and the order of its locks |
-//! | `damage` | Finds blocks that cannot be read and takes them out of sight |
+//! | `setup` | Flags, the host's clock and disk, failpoints for tests |
+//! | `policy` | Pure decisions: what to merge, what to retain, cache sizes |
+//! | `disk` | On-disk layout: data directory, RocksDB, keys, blocks, partitions |
+//! | `wal` | Write-ahead log (WAL) records, sync markers, request deduplication |
+//! | `memory` | The in-memory state that queries read: heads and the list of blocks |
+//! | `control` | Small pieces of shared state through which threads coordinate |
+//! | `inner` | [`StoreInner`](inner::StoreInner), which holds all of the above, and its lock order |
+//! | `corruption` | Detects unreadable blocks and quarantines them |
 //! | `trace_index` | Finds the blocks of a trace |
-//! | `usage` | Who fills the disk |
-//! | `repeats` | Keeps one record of each span in sight |
-//! | `write` | Takes spans of clients and of other nodes, and events that come apart from their spans |
-//! | `upkeep` | Flush, merge, retention and what else happens later |
-//! | `recovery` | Puts in order what a stop has left behind |
-//! | `hints` | Writes kept for nodes that are away |
-//! | `erasure` | Takes what is erased out of all of these |
-//! | `expiry` | Deletes spans that their tenant no longer keeps, of days that others keep |
-//! | `editions` | Deletes the edition of a thinned day that nobody will see again |
-//! | `engine` | [`Engine`], the door: opens the store, runs its threads, hands calls on |
+//! | `usage` | Storage usage by tenant and partition |
+//! | `dedup` | Keeps exactly one record of each span visible |
+//! | `write` | Accepts spans from clients and other nodes, and detached events |
+//! | `maintenance` | Flushes, merges, retention and other background work |
+//! | `recovery` | Restores a consistent state after a crash or shutdown |
+//! | `hints` | Writes stored for nodes that are down |
+//! | `erasure` | Removes erased data from all of the above |
+//! | `expiry` | Deletes spans past their tenant's retention from partitions that other tenants still retain |
+//! | `variants` | Deletes the obsolete variant (full or downsampled) of a partition |
+//! | `engine` | [`Engine`], the facade: opens the store, runs its threads, delegates calls |
 
 mod control;
-mod damage;
+mod corruption;
+mod dedup;
 mod disk;
-mod editions;
 mod engine;
 mod erasure;
 mod expiry;
 mod hints;
 mod inner;
-mod log;
+mod maintenance;
 mod memory;
 mod policy;
 mod recovery;
-mod repeats;
 mod setup;
 mod trace_index;
-mod upkeep;
 mod usage;
+mod variants;
+mod wal;
 mod write;
 
 #[cfg(test)]
@@ -50,22 +50,22 @@ pub(crate) mod testing;
 mod tests;
 
 pub(crate) use control::background;
-pub use control::query_cpu::{CpuAccount, NamedValues};
-pub use control::retention::KEEPS_ALL;
-pub use disk::catalogue::{Catalogue, Seen, SpanName};
-pub use disk::damage_record::Damaged;
-pub use engine::{Engine, Surplus};
+pub use control::query_cpu::{CpuAccount, FilterValueHashes};
+pub use control::retention::UNLIMITED_RETENTION;
+pub use disk::catalog::{PartitionCatalog, SeenInterval, SpanName};
+pub use disk::corruption_record::CorruptPart;
+pub use engine::{Engine, ObsoleteBlocks};
 pub use hints::{Hint, HintPin, HintStore};
-pub use memory::view::{HeadBatch, PartitionView, View};
-pub use policy::editions::Sight;
-pub use policy::limits::WaitingLimit;
+pub use maintenance::gauges::EngineStats;
+pub use memory::view::{HeadBatch, PartitionView, StoreView};
+pub use policy::limits::PendingLimitDetails;
+pub use policy::variants::VariantSelector;
 pub use setup::cache_size::CacheSize;
 pub use setup::config::{StorageConfig, WalSync};
 pub use setup::disk_space::DiskSpace;
-pub use setup::disk_watch::SilentDisk;
-pub use setup::environment::Environment;
-pub use setup::failpoint::{Failpoint, Failpoints};
+pub use setup::disk_watchdog::UnresponsiveDisk;
+pub use setup::environment::StoreEnvironment;
+pub use setup::failpoint::{Failpoint, FailpointConfig};
 pub use trace_index::BlockFinder;
-pub use upkeep::gauges::EngineStats;
-pub use usage::{Meter, StoredBytes};
-pub(crate) use write::{Sifted, part_of};
+pub use usage::{StoredBytes, UsageMeter};
+pub(crate) use write::{RowEdits, restrict_to_slots};

@@ -1,23 +1,23 @@
-//! What the tests of the store share: spans to write, and a picture of all that is stored.
+//! Shared helpers for the store's tests: span generators, and assertions about the stored data.
 
-pub(crate) mod broken;
+pub(crate) mod faults;
 mod records;
 
-pub(crate) use records::{in_order, in_sight, parts_and_whole, write_spans};
+pub(crate) use records::{parts_and_whole, sorted_spans, visible_spans, write_spans};
 
 use crate::engine::batch::{SpanBatch, SpanReader};
 use crate::engine::block::BlockId;
 use crate::engine::store::disk::partition::PartitionState;
 use crate::engine::store::disk::{families, keys};
 use crate::engine::store::engine::Engine;
-use crate::engine::store::memory::view::View;
+use crate::engine::store::memory::view::StoreView;
 use crate::engine::store::setup::config::{StorageConfig, WalSync};
-use crate::engine::store::setup::environment::Environment;
+use crate::engine::store::setup::environment::StoreEnvironment;
 use bytes::Bytes;
 use clap::Parser;
 use common::contract::{BatchWrite, SpanSink, WriteError};
 use common::ids::{RequestId, SpanId, TenantId, TraceId};
-use common::query::{Filter, Plan, Projection, RowOrder, RowsQuery, Shape};
+use common::query::{QueryPlan, QueryShape, RowOrder, RowProjection, RowsQuery, SpanFilter};
 use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, any_value::Value};
@@ -31,22 +31,22 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Asks for all spans of the first tenant, whole and in any order.
-pub(crate) fn all_spans() -> Plan {
+/// Returns a query for all spans of tenant 0, complete and in any order.
+pub(crate) fn all_spans_query() -> QueryPlan {
     let query = RowsQuery {
-        projection: Projection::Spans,
+        projection: RowProjection::Spans,
         order: RowOrder::Any,
         limit: None,
     };
-    Plan {
+    QueryPlan {
         tenant: TenantId(0),
         range: TimeRange::ALL,
-        filter: Filter::All,
-        shape: Shape::Rows(query),
+        filter: SpanFilter::All,
+        shape: QueryShape::Rows(query),
     }
 }
 
-/// The day that tests play on.
+/// The current day in tests.
 pub(crate) const TODAY: u32 = 20_777;
 
 /// Noon of [`TODAY`].
@@ -55,18 +55,18 @@ pub(crate) fn noon() -> UnixNanos {
 }
 
 #[derive(clap::Parser)]
-struct Flags {
+struct TestStoreFlags {
     #[command(flatten)]
     storage: StorageConfig,
 }
 
-/// Default flags with some others, over a directory.
+/// Returns the default configuration for a data directory, with additional flags.
 pub(crate) fn config(path: &Path, flags: &[&str]) -> StorageConfig {
     let path = format!("--storageDataPath={}", path.display());
     let all = ["test", &path, "--storage.queryThreads=1"]
         .into_iter()
         .chain(flags.iter().copied());
-    let config = Flags::parse_from(all).storage;
+    let config = TestStoreFlags::parse_from(all).storage;
     assert_eq!(
         config.storage_wal_sync == WalSync::Always,
         flags.contains(&"--storage.walSync=always")
@@ -74,11 +74,11 @@ pub(crate) fn config(path: &Path, flags: &[&str]) -> StorageConfig {
     config
 }
 
-/// A world in which it is noon.
-pub(crate) fn environment() -> Environment {
-    Environment {
+/// Returns an environment whose clock is fixed at noon.
+pub(crate) fn environment() -> StoreEnvironment {
+    StoreEnvironment {
         now: Arc::new(noon),
-        ..Environment::default()
+        ..StoreEnvironment::default()
     }
 }
 
@@ -86,17 +86,18 @@ pub(crate) fn open(path: &Path, flags: &[&str]) -> Arc<Engine> {
     open_with(path, flags, environment())
 }
 
-/// Waits for a store that had the directory before: a thread of one of its queries may be the last to let go of it.
-pub(crate) fn open_with(path: &Path, flags: &[&str], environment: Environment) -> Arc<Engine> {
+/// Opens a store, after waiting for the previous one to release the directory: one of its query threads may hold the
+/// last reference.
+pub(crate) fn open_with(path: &Path, flags: &[&str], environment: StoreEnvironment) -> Arc<Engine> {
     let deadline = Instant::now() + Duration::from_secs(60);
     let is_held = |lock: File| matches!(lock.try_lock(), Err(TryLockError::WouldBlock));
     while File::open(path.join("lock")).is_ok_and(is_held) && Instant::now() < deadline {
         std::thread::sleep(Duration::from_millis(5));
     }
-    Engine::open_in(config(path, flags), environment).unwrap()
+    Engine::open_with_environment(config(path, flags), environment).unwrap()
 }
 
-/// A span to write: its number is in its ids and its name.
+/// A span to write. Its ids and name are derived from these numbers.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TestSpan {
     pub(crate) trace: u64,
@@ -108,7 +109,7 @@ pub(crate) fn trace_id(trace: u64) -> TraceId {
     TraceId((u128::from(trace) + 1).to_be_bytes())
 }
 
-fn text(key: &str, value: &str) -> KeyValue {
+fn string_attribute(key: &str, value: &str) -> KeyValue {
     let value = Some(AnyValue {
         value: Some(Value::StringValue(value.into())),
     });
@@ -119,7 +120,7 @@ fn text(key: &str, value: &str) -> KeyValue {
     }
 }
 
-/// A text that does not compress, so that a block has chunks.
+/// Returns an incompressible string, so that blocks are large enough to have chunks.
 fn noise(number: u64) -> String {
     let word = |i: u64| {
         (number * 8 + i + 1)
@@ -130,7 +131,7 @@ fn noise(number: u64) -> String {
     (0..8).map(|i| format!("{:016x}", word(i))).collect()
 }
 
-/// A message of these spans, of one service.
+/// Encodes the spans as an OTLP message from one service.
 pub(crate) fn message(service: &str, spans: impl IntoIterator<Item = TestSpan>) -> Bytes {
     let span = |s: TestSpan| Span {
         trace_id: trace_id(s.trace).0.to_vec(),
@@ -139,7 +140,10 @@ pub(crate) fn message(service: &str, spans: impl IntoIterator<Item = TestSpan>) 
         kind: 2,
         start_time_unix_nano: s.start.0,
         end_time_unix_nano: s.start.0 + 1_000_000,
-        attributes: vec![text("number", &s.span.to_string()), text("noise", &noise(s.span))],
+        attributes: vec![
+            string_attribute("number", &s.span.to_string()),
+            string_attribute("noise", &noise(s.span)),
+        ],
         ..Span::default()
     };
     let scope_spans = vec![ScopeSpans {
@@ -147,7 +151,7 @@ pub(crate) fn message(service: &str, spans: impl IntoIterator<Item = TestSpan>) 
         ..ScopeSpans::default()
     }];
     let resource = Some(Resource {
-        attributes: vec![text("service.name", service)],
+        attributes: vec![string_attribute("service.name", service)],
         ..Resource::default()
     });
     let resource_spans = vec![ResourceSpans {
@@ -158,7 +162,8 @@ pub(crate) fn message(service: &str, spans: impl IntoIterator<Item = TestSpan>) 
     ExportTraceServiceRequest { resource_spans }.encode_to_vec().into()
 }
 
-/// Spans with numbers from `first`, of traces of `per_trace` spans, starting a millisecond apart from noon on.
+/// Returns `count` spans numbered from `first`, in traces of `per_trace` spans. They start one millisecond apart, from
+/// noon.
 pub(crate) fn spans(first: u64, count: u64, per_trace: u64) -> impl Iterator<Item = TestSpan> + Clone {
     (first..first + count).map(move |span| TestSpan {
         trace: span / per_trace,
@@ -171,7 +176,7 @@ pub(crate) fn batch(otlp: Bytes) -> BatchWrite {
     let tenant = TenantId(0);
     BatchWrite {
         tenant,
-        request_id: RequestId::of(tenant, &otlp),
+        request_id: RequestId::from_body(tenant, &otlp),
         otlp,
     }
 }
@@ -180,11 +185,11 @@ pub(crate) async fn write(engine: &Engine, otlp: Bytes) -> Result<(), WriteError
     engine.write(batch(otlp)).await
 }
 
-/// How often each span is in a view.
-pub(crate) type Counts = BTreeMap<(TraceId, SpanId), usize>;
+/// The number of occurrences of each span in a view.
+pub(crate) type SpanCounts = BTreeMap<(TraceId, SpanId), usize>;
 
-pub(crate) fn counts(view: &View) -> Counts {
-    let mut counts = Counts::new();
+pub(crate) fn counts(view: &StoreView) -> SpanCounts {
+    let mut counts = SpanCounts::new();
     let mut count = |batch: &SpanBatch| {
         let mut reader = SpanReader::new(batch);
         for row in 0..batch.rows.len() {
@@ -204,16 +209,16 @@ pub(crate) fn counts(view: &View) -> Counts {
     counts
 }
 
-/// Asserts that a view has these spans, each once, and nothing else.
-pub(crate) fn assert_holds(view: &View, spans: impl IntoIterator<Item = TestSpan>) {
+/// Asserts that a view contains each of these spans exactly once, and no others.
+pub(crate) fn assert_contains_exactly(view: &StoreView, spans: impl IntoIterator<Item = TestSpan>) {
     let id = |s: TestSpan| ((trace_id(s.trace), SpanId((s.span + 1).to_be_bytes())), 1);
-    let expected = spans.into_iter().map(id).collect::<Counts>();
+    let expected = spans.into_iter().map(id).collect::<SpanCounts>();
     let counts = counts(view);
     assert_eq!(counts.len(), expected.len());
     assert_eq!(counts, expected);
 }
 
-/// Asserts that the index names exactly the blocks in which a trace is.
+/// Asserts that the trace index lists exactly the blocks that contain each trace.
 pub(crate) fn assert_indexed(engine: &Engine, traces: impl IntoIterator<Item = u64>) {
     let view = engine.view();
     for trace in traces {
@@ -227,17 +232,18 @@ pub(crate) fn assert_indexed(engine: &Engine, traces: impl IntoIterator<Item = u
             .iter()
             .map(|block| block.id)
             .collect::<std::collections::BTreeSet<_>>();
-        let holds = |batches: Vec<SpanBatch>| batches.iter().any(|b| b.rows.iter().any(|row| row.trace_id == id));
-        let having = view
+        let contains_trace =
+            |batches: Vec<SpanBatch>| batches.iter().any(|b| b.rows.iter().any(|row| row.trace_id == id));
+        let expected = view
             .blocks()
-            .filter(|block| holds(block.open().unwrap().to_batches().unwrap()))
+            .filter(|block| contains_trace(block.open().unwrap().to_batches().unwrap()))
             .map(|block| block.id)
             .collect();
-        assert_eq!(found, having, "trace {trace}");
+        assert_eq!(found, expected, "trace {trace}");
     }
 }
 
-/// All keys and values of a column family.
+/// Returns all keys and values of a column family.
 pub(crate) fn entries(engine: &Engine, family: &str) -> Vec<(Vec<u8>, Vec<u8>)> {
     let rocks = &engine.inner.rocks;
     let mut options = ReadOptions::default();
@@ -251,9 +257,9 @@ pub(crate) fn entries(engine: &Engine, family: &str) -> Vec<(Vec<u8>, Vec<u8>)> 
         .collect()
 }
 
-/// Asserts that RocksDB holds what the view says and nothing else: chunks of its blocks, index entries of its blocks,
-/// live partitions; and a log of what is in heads.
-pub(crate) fn assert_sound(engine: &Engine) {
+/// Asserts that RocksDB matches the view exactly: it has only chunks and index entries of the view's blocks, only live
+/// partitions, and a WAL with the spans that are in heads.
+pub(crate) fn assert_consistent(engine: &Engine) {
     let view = engine.stored_view();
     let meta = entries(engine, families::META)
         .into_iter()
@@ -283,13 +289,13 @@ pub(crate) fn assert_sound(engine: &Engine) {
         let ids = partition.blocks.iter().map(|block| block.id).collect::<BTreeSet<_>>();
         let block_of = |key: &[u8]| BlockId(u64::from_be_bytes(key[..8].try_into().unwrap()));
         let chunks = entries(engine, &partition.partition.chunks);
-        // A block of a few spans is all in its header.
+        // A block with few spans is stored entirely in its header.
         assert!(chunks.iter().all(|(key, _)| ids.contains(&block_of(key))));
         let index = entries(engine, &partition.partition.index);
         assert_eq!(
             index
                 .iter()
-                .filter_map(|(key, _)| keys::header_block(key))
+                .filter_map(|(key, _)| keys::parse_header_key(key))
                 .collect::<BTreeSet<_>>(),
             ids
         );
@@ -313,32 +319,33 @@ pub(crate) fn assert_sound(engine: &Engine) {
     assert_eq!(logged.sum::<usize>(), in_heads);
 }
 
-/// Puts a block of a day aside that queries see, as the search for damage does with one that cannot be read.
-pub(crate) async fn find_damaged(engine: &Engine, day: u32) {
-    // A merge must not replace it meanwhile.
+/// Quarantines one visible block of a day, as the scrubber does with an unreadable block.
+pub(crate) async fn quarantine_one_block(engine: &Engine, day: u32) {
+    // Merge first, so that no merge replaces the block in the meantime.
     engine.force_merge().await.unwrap();
     let block = engine.view().blocks().find(|block| block.day == day).unwrap().clone();
-    let why = crate::engine::error::StorageError::corrupt("block", "a test says so");
-    engine.inner.quarantine_block(&block, &why);
-    assert_eq!(engine.unreadable_parts(), 1);
+    let error = crate::engine::error::StorageError::corrupt("block", "a test says so");
+    engine.inner.quarantine_block(&block, &error);
+    assert_eq!(engine.corrupt_part_count(), 1);
 }
 
-/// Copies a directory; that of a running store is as a killed process would leave it.
-pub(crate) fn copy(from: &Path, to: &Path) {
+/// Copies a directory recursively. A copy of a running store looks like the store of a killed process.
+pub(crate) fn copy_dir(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();
     for entry in std::fs::read_dir(from).unwrap().map(Result::unwrap) {
-        let into = to.join(entry.file_name());
-        match entry.file_type().unwrap().is_dir() {
-            true => copy(&entry.path(), &into),
-            false => drop(std::fs::copy(entry.path(), into).unwrap()),
+        let destination = to.join(entry.file_name());
+        if entry.file_type().unwrap().is_dir() {
+            copy_dir(&entry.path(), &destination);
+        } else {
+            std::fs::copy(entry.path(), destination).unwrap();
         }
     }
 }
 
-/// Changes a bit of a file.
-pub(crate) fn flip(path: &Path, at: u64, bit: u64) {
+/// Flips one bit in a file.
+pub(crate) fn flip_bit(path: &Path, offset: u64, bit: u64) {
     let mut bytes = std::fs::read(path).unwrap();
-    let at = (at % bytes.len() as u64) as usize;
-    bytes[at] ^= 1 << (bit % 8);
+    let offset = (offset % bytes.len() as u64) as usize;
+    bytes[offset] ^= 1 << (bit % 8);
     std::fs::write(path, bytes).unwrap();
 }

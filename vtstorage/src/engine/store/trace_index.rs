@@ -1,29 +1,29 @@
-//! Which blocks hold a trace.
+//! The trace index, which finds the blocks that hold a trace.
 //!
-//! An index entry is a key without a value: tenant, trace hash, block. A query's view may be older than the index: what
-//! merges took out of the index since then is still in the view, and is among the retired blocks.
+//! An index entry is a key without a value: tenant, trace hash, block. A query's view may be older than the index.
+//! Blocks that merges have since removed from the index are still in the view, and are found among the retired blocks.
 
 use crate::engine::block::{BlockId, StoredBlock};
 use crate::engine::error::StorageError;
 use crate::engine::store::disk::keys;
 use crate::engine::store::inner::StoreInner;
-use crate::engine::store::memory::view::{PartitionView, View};
+use crate::engine::store::memory::view::{PartitionView, StoreView};
 use common::ids::TenantId;
-use common::otlp::SharedResources;
+use common::otlp::ResourceCache;
 use rocksdb::ReadOptions;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Finds the blocks of traces for as long as it is held, also when the engine itself is gone.
+/// A handle that finds the blocks of traces. It stays usable after the engine is dropped.
 #[derive(Clone, Debug)]
 pub struct BlockFinder(pub(super) Arc<StoreInner>);
 
 impl BlockFinder {
-    /// For each hash of a trace id the blocks of `view` that may hold spans of it, newest partition first. Reads the index:
-    /// call it on the query pool.
+    /// Returns, for each trace id hash, the blocks of `view` that may hold its spans, newest partition first. Reads the
+    /// index, so call it on the query pool.
     pub fn blocks_of_traces(
         &self,
-        view: &View,
+        view: &StoreView,
         tenant: TenantId,
         hashes: &[u64],
     ) -> Result<Vec<Vec<Arc<StoredBlock>>>, StorageError> {
@@ -36,34 +36,34 @@ impl BlockFinder {
         (!limit.is_zero()).then(|| limit.as_duration())
     }
 
-    /// Resources that were decoded lately.
-    pub fn resources(&self) -> Arc<SharedResources> {
+    /// Returns the cache of recently decoded resources.
+    pub fn resources(&self) -> Arc<ResourceCache> {
         self.0.resources.clone()
     }
 
-    /// A block could not be read: if it is for ever, it is soon put aside.
-    pub fn unreadable(&self, block: &StoredBlock, why: &StorageError) {
-        self.0.damages.unreadable(block, why);
+    /// Reports a failed read of a block. If the error is permanent, the block is quarantined soon.
+    pub fn report_unreadable(&self, block: &StoredBlock, error: &StorageError) {
+        self.0.corruption.report_unreadable(block, error);
     }
 }
 
 impl StoreInner {
-    /// For each hash of a trace id the blocks of `view` that may hold spans of it, newest partition first.
+    /// Returns, for each trace id hash, the blocks of `view` that may hold its spans, newest partition first.
     pub(crate) fn blocks_of_traces(
         &self,
-        view: &View,
+        view: &StoreView,
         tenant: TenantId,
         hashes: &[u64],
     ) -> Result<Vec<Vec<Arc<StoredBlock>>>, StorageError> {
-        // In their order, so that each is looked up near the last one.
+        // Sorted, so that each lookup is close to the previous one.
         let mut traces: Vec<(u64, usize)> = hashes.iter().copied().zip(0..).collect();
         traces.sort_unstable();
         let mut found = vec![Vec::new(); hashes.len()];
         for partition in view.partitions().rev() {
-            match self.indexed(partition, tenant, &traces) {
-                Err(why) if why.is_lasting_damage() => {
-                    // All may hold any.
-                    self.note_index_damage(partition.day, &why);
+            match self.lookup_in_partition(partition, tenant, &traces) {
+                Err(error) if error.is_corruption() => {
+                    // Without the index, any block may hold any trace.
+                    self.record_index_corruption(partition.day, &error);
                     let all = partition.blocks.iter();
                     found.iter_mut().for_each(|blocks| blocks.extend(all.clone().cloned()));
                 }
@@ -73,7 +73,8 @@ impl StoreInner {
         Ok(found)
     }
 
-    /// Adds what was found in the index for each trace, by its place, and what has left the index since the view was made.
+    /// Adds the index matches to the result of each trace, by its position, along with the blocks that have left the
+    /// index since the view was taken.
     fn add_indexed(
         &self,
         partition: &PartitionView,
@@ -81,13 +82,14 @@ impl StoreInner {
         found: &mut [Vec<Arc<StoredBlock>>],
     ) {
         let before: Vec<usize> = found.iter().map(Vec::len).collect();
-        // Ids that the view lacks are newer than it: a flushed head that it has as a head, or a merged block.
-        for (place, id) in indexed {
-            if let (Some(blocks), Some(block)) = (found.get_mut(place), partition.block(id)) {
+        // Ids that are not in the view are newer than it: blocks from a head that the view still has as a head, or from
+        // a merge.
+        for (position, id) in indexed {
+            if let (Some(blocks), Some(block)) = (found.get_mut(position), partition.block(id)) {
                 blocks.push(block.clone());
             }
         }
-        // In this order: a block is retired before its index entries are deleted.
+        // This must follow the index lookup: a block is retired before its index entries are deleted.
         for retired in &self.retired.lock().blocks {
             if retired.day != partition.day || partition.block(retired.id).is_none() {
                 continue;
@@ -100,16 +102,17 @@ impl StoreInner {
         }
     }
 
-    /// What the index has of traces, given by their hashes in ascending order and their places.
-    fn indexed(
+    /// Looks up traces in a partition's index. `traces` holds their hashes in ascending order, each with its position
+    /// in the result.
+    fn lookup_in_partition(
         &self,
         partition: &PartitionView,
         tenant: TenantId,
         traces: &[(u64, usize)],
     ) -> Result<Vec<(usize, BlockId)>, StorageError> {
-        let walks = is_dense(partition, traces);
+        let use_scan = is_dense(partition, traces);
         let mut options = ReadOptions::default();
-        match walks {
+        match use_scan {
             true => options.set_total_order_seek(true),
             false => options.set_prefix_same_as_start(true),
         }
@@ -117,9 +120,9 @@ impl StoreInner {
         let mut entries = self.rocks.db().raw_iterator_cf_opt(&family, options);
         let mut blocks = Vec::with_capacity(traces.len());
         let mut last = None;
-        for (hash, place) in traces {
+        for (hash, position) in traces {
             let prefix = keys::trace_prefix(tenant, *hash);
-            match walks && entries.valid() && last != Some(*hash) {
+            match use_scan && entries.valid() && last != Some(*hash) {
                 true => {
                     while entries.key().is_some_and(|key| key < prefix.as_slice()) {
                         entries.next();
@@ -132,7 +135,7 @@ impl StoreInner {
                 .filter(|key| key.starts_with(&prefix))
                 .and_then(keys::trace_block)
             {
-                blocks.push((*place, block));
+                blocks.push((*position, block));
                 entries.next();
             }
             entries.status()?;
@@ -142,18 +145,18 @@ impl StoreInner {
     }
 }
 
-/// Going on to the next entry takes about so much less time than looking one up.
-const STEPS_PER_LOOK_UP: f64 = 16.0;
+/// Approximate cost of a seek, measured in iterator steps.
+const STEPS_PER_SEEK: f64 = 16.0;
 
-/// A guess: how many spans a trace has.
+/// Estimated number of spans per trace.
 const SPANS_PER_TRACE: f64 = 8.0;
 
-/// Whether it takes less to walk over all entries between the first and the last of these traces than to look each up.
+/// True if scanning all entries between the first and the last of these traces is cheaper than seeking each one.
 fn is_dense(partition: &PartitionView, traces: &[(u64, usize)]) -> bool {
     let (Some((first, _)), Some((last, _))) = (traces.first(), traces.last()) else {
         return false;
     };
     let spans: f64 = partition.blocks.iter().map(|block| f64::from(block.summary.rows)).sum();
-    let part = (last - first) as f64 / u64::MAX as f64;
-    traces.len() > 1 && spans / SPANS_PER_TRACE * part < traces.len() as f64 * STEPS_PER_LOOK_UP
+    let key_fraction = (last - first) as f64 / u64::MAX as f64;
+    traces.len() > 1 && spans / SPANS_PER_TRACE * key_fraction < traces.len() as f64 * STEPS_PER_SEEK
 }

@@ -1,132 +1,138 @@
-//! The values of a column as small numbers: what rows are grouped by.
+//! Dictionary-encodes the values of a column as small integer codes, by which rows are grouped.
 
-use super::columns::{ColumnData, ShownTexts};
-use super::members::Members;
-use crate::engine::numbers::{Numbers, Offset, Offsets, with_offsets};
-use crate::engine::rows::{Loaded, LoadedRows, RowSet, Texts, Values};
-use common::query::scalar::{Bucket, BucketSize};
-use common::query::{GroupKey, KeyList, KeyValue, is_always_shown};
+use super::columns::{ColumnWithValues, DisplayStrings};
+use super::matched_rows::MatchedRows;
+use crate::engine::compact_ints::{CompactInts, OffsetInt, Offsets, with_offsets};
+use crate::engine::rows::{LoadedColumn, LoadedRows, LoadedValues, RowSet, StringList};
+use common::query::scalar::{BucketSize, BucketSpec};
+use common::query::{GroupKey, GroupKeyValue, KeyList, displays_zero_values};
 use hashbrown::HashMap;
 
-/// The value of each member, as a code. Several codes may stand for the same value.
-pub(super) struct Coded {
-    /// By place; 0 where the row has no value
+/// The value of each matched row, as a code. Several codes may map to the same value.
+pub(super) struct CodedColumn {
+    /// The code of each row, indexed by position. It is 0 if the row has no value.
     pub(super) codes: Vec<u32>,
-    /// By code; the first is [`KeyValue::Nothing`]
+    /// The values, indexed by code. The first one is [`GroupKeyValue::Missing`].
     pub(super) values: KeyList,
 }
 
-/// Gives values their codes.
-struct Coder<'q> {
-    coded: Coded,
-    members: &'q Members<'q>,
+/// Assigns codes to the values of a column.
+struct ColumnCoder<'q> {
+    coded: CodedColumn,
+    matched: &'q MatchedRows<'q>,
     bucket: Option<&'q GroupKey>,
 }
 
-/// Turns the offsets that a column stores back into its numbers.
+/// Converts the offsets stored in a column back to integers.
 #[derive(Clone, Copy)]
-struct Number {
+struct OffsetDecoder {
     base: u64,
-    /// As [`is_always_shown`] says of the column: otherwise 0 is no value
-    always_shown: bool,
+    /// The result of [`displays_zero_values`] for the column. If false, 0 means that there is no value.
+    displays_zero: bool,
 }
 
-impl Number {
+impl OffsetDecoder {
     #[inline]
-    fn of(self, offset: u64) -> i64 {
+    fn decode(self, offset: u64) -> i64 {
         self.base.wrapping_add(offset).cast_signed()
     }
 
-    fn value(self, offset: u64) -> KeyValue<'static> {
-        match self.of(offset) {
-            0 if !self.always_shown => KeyValue::Nothing,
-            int => KeyValue::Int(int),
+    fn key_value(self, offset: u64) -> GroupKeyValue<'static> {
+        match self.decode(offset) {
+            0 if !self.displays_zero => GroupKeyValue::Missing,
+            int => GroupKeyValue::Int(int),
         }
     }
 }
 
-/// Codes are looked up in a table where the numbers of a column lie closer together than this, and otherwise in a map.
-const MAX_TABLE: u64 = 1 << 16;
+/// Codes are looked up in an array if the value range of a column is smaller than this, and in a hash map otherwise.
+const MAX_TABLE_SLOTS: u64 = 1 << 16;
 
-impl Coded {
-    /// No row has a value.
-    pub(super) fn nothing(rows: usize) -> Self {
+impl CodedColumn {
+    /// Creates a column in which no row has a value.
+    pub(super) fn without_values(row_count: usize) -> Self {
         let mut values = KeyList::default();
-        values.push_with(|bytes| KeyValue::Nothing.write(bytes));
-        let codes = vec![0; rows];
+        values.push_with(|bytes| GroupKeyValue::Missing.write(bytes));
+        let codes = vec![0; row_count];
         Self { codes, values }
     }
 
-    /// Whether each member is among some of them.
-    pub(super) fn of_set(some: &RowSet, members: &Members<'_>) -> Self {
+    /// Creates a boolean column that is true for the matched rows that are in `subset`.
+    pub(super) fn from_row_set(subset: &RowSet, matched: &MatchedRows<'_>) -> Self {
         let mut values = KeyList::default();
-        for value in [KeyValue::Nothing, KeyValue::Bool(false), KeyValue::Bool(true)] {
+        for value in [
+            GroupKeyValue::Missing,
+            GroupKeyValue::Bool(false),
+            GroupKeyValue::Bool(true),
+        ] {
             values.push_with(|bytes| value.write(bytes));
         }
-        let mut codes = vec![1; members.len];
-        for place in some.iter().filter_map(|row| members.place(row)) {
-            if let Some(code) = codes.get_mut(place) {
+        let mut codes = vec![1; matched.len];
+        for position in subset.iter().filter_map(|row| matched.position(row)) {
+            if let Some(code) = codes.get_mut(position) {
                 *code = 2;
             }
         }
         Self { codes, values }
     }
 
-    /// The values of a column.
-    pub(super) fn of_values(data: ColumnData<'_>, members: &Members<'_>) -> Self {
-        Coder::new(members, None).run(data)
+    /// Encodes the values of a column.
+    pub(super) fn from_values(data: ColumnWithValues<'_>, matched: &MatchedRows<'_>) -> Self {
+        ColumnCoder::new(matched, None).encode(data)
     }
 
-    /// The values that are one part of the groups' keys.
-    pub(super) fn of_key(key: &GroupKey, data: ColumnData<'_>, members: &Members<'_>) -> Self {
-        Coder::new(members, Some(key).filter(|key| key.bucket.is_some())).run(data)
+    /// Encodes one component of the group key, applying the key's bucketing if it has any.
+    pub(super) fn from_key(key: &GroupKey, data: ColumnWithValues<'_>, matched: &MatchedRows<'_>) -> Self {
+        ColumnCoder::new(matched, Some(key).filter(|key| key.bucket.is_some())).encode(data)
     }
 }
 
-impl<'q> Coder<'q> {
-    fn new(members: &'q Members<'q>, bucket: Option<&'q GroupKey>) -> Self {
-        let coded = Coded::nothing(members.len);
-        Self { coded, members, bucket }
+impl<'q> ColumnCoder<'q> {
+    fn new(matched: &'q MatchedRows<'q>, bucket: Option<&'q GroupKey>) -> Self {
+        let coded = CodedColumn::without_values(matched.len);
+        Self { coded, matched, bucket }
     }
 
-    fn run(mut self, data: ColumnData<'_>) -> Coded {
-        let always_shown = is_always_shown(data.column);
+    fn encode(mut self, data: ColumnWithValues<'_>) -> CodedColumn {
+        let displays_zero = displays_zero_values(data.column);
         match data.loaded {
             None => {}
-            Some(Loaded { rows, values }) => match values {
-                Values::Const { value, count } => {
-                    let code = self.add(KeyValue::of(data.column, value, &mut String::new()));
-                    self.members.each_index(rows, *count, |place, _| self.set(place, code));
+            Some(LoadedColumn { rows, values }) => match values {
+                LoadedValues::Const { value, count } => {
+                    let code = self.add_value(GroupKeyValue::from_value(data.column, value, &mut String::new()));
+                    self.matched
+                        .for_each_index(rows, *count, |position, _| self.set_code(position, code));
                 }
-                Values::Dict { dict, codes } => self.dict(rows, dict, codes, always_shown),
-                Values::Int(ints) => self.ints(rows, ints, always_shown),
-                Values::UInt(ints) if ints.all_fit_signed() => {
-                    self.times(rows, ints, always_shown);
+                LoadedValues::Dict { dict, codes } => self.encode_dict(rows, dict, codes, displays_zero),
+                LoadedValues::Int(ints) => self.encode_ints(rows, ints, displays_zero),
+                LoadedValues::UInt(ints) if ints.all_fit_signed() => {
+                    self.encode_times(rows, ints, displays_zero);
                 }
-                Values::Bool(bools) => {
-                    let [no, yes] = [false, true].map(|bool| self.add(KeyValue::Bool(bool)));
-                    self.members
-                        .each(rows, bools, |place, bool| self.set(place, if *bool { yes } else { no }));
+                LoadedValues::Bool(bools) => {
+                    let [no, yes] = [false, true].map(|bool| self.add_value(GroupKeyValue::Bool(bool)));
+                    self.matched.for_each_value(rows, bools, |position, bool| {
+                        self.set_code(position, if *bool { yes } else { no })
+                    });
                 }
-                Values::TraceIds(ids) => self.ids(rows, ids, KeyValue::TraceId),
-                Values::SpanIds(ids) => self.ids(rows, ids, KeyValue::SpanId),
-                _ => self.each_value(data),
+                LoadedValues::TraceIds(ids) => self.encode_ids(rows, ids, GroupKeyValue::TraceId),
+                LoadedValues::SpanIds(ids) => self.encode_ids(rows, ids, GroupKeyValue::SpanId),
+                _ => self.encode_per_row(data),
             },
         }
         self.coded
     }
 
     #[inline]
-    fn set(&mut self, place: usize, code: u32) {
-        if let Some(known) = self.coded.codes.get_mut(place) {
-            *known = code;
+    fn set_code(&mut self, position: usize, code: u32) {
+        if let Some(slot) = self.coded.codes.get_mut(position) {
+            *slot = code;
         }
     }
 
-    /// A new code.
+    /// Assigns a new code to `value`. A missing value always has code 0.
     #[inline]
-    fn add(&mut self, value: KeyValue<'_>) -> u32 {
-        if matches!(value, KeyValue::Nothing) {
+    fn add_value(&mut self, value: GroupKeyValue<'_>) -> u32 {
+        if matches!(value, GroupKeyValue::Missing) {
             return 0;
         }
         self.coded.values.push_with(|bytes| match self.bucket {
@@ -136,28 +142,28 @@ impl<'q> Coder<'q> {
         self.coded.values.len() as u32 - 1
     }
 
-    fn dict(&mut self, rows: &LoadedRows, dict: &Texts, codes: &Numbers, always_shown: bool) {
-        let texts = ShownTexts::new(dict, always_shown);
+    fn encode_dict(&mut self, rows: &LoadedRows, dict: &StringList, codes: &CompactInts, displays_zero: bool) {
+        let strings = DisplayStrings::new(dict, displays_zero);
         if let (Offsets::U8(offsets), LoadedRows::Dense { start }) = (codes.offsets(), rows) {
-            return self.few_texts(*start, offsets, codes.base(), &texts);
+            return self.encode_small_dict(*start, offsets, codes.base(), &strings);
         }
-        let mut known: Vec<Option<u32>> = vec![None; dict.len()];
+        let mut cached: Vec<Option<u32>> = vec![None; dict.len()];
         let base = codes.base();
-        with_offsets!(codes, offsets => self.members.each(rows, offsets, |place, offset| {
-            let code = base.wrapping_add(offset.wide()) as usize;
-            let Some(known) = known.get_mut(code) else {
+        with_offsets!(codes, offsets => self.matched.for_each_value(rows, offsets, |position, offset| {
+            let code = base.wrapping_add(offset.to_u64()) as usize;
+            let Some(cached) = cached.get_mut(code) else {
                 return;
             };
-            let code = *known.get_or_insert_with(|| self.add(texts.value(code)));
-            self.set(place, code);
+            let code = *cached.get_or_insert_with(|| self.add_value(strings.key_value(code)));
+            self.set_code(position, code);
         }));
     }
 
-    /// For dictionaries of up to 256 texts. Finds out first which texts are in use, so that the loop over rows only copies codes: counts by
-    /// service spend most of their time there.
-    fn few_texts(&mut self, start: u32, offsets: &[u8], base: u64, texts: &ShownTexts<'_>) {
+    /// Fast path for dictionaries of up to 256 strings. It first finds the strings in use, so that the loop over rows
+    /// only copies codes. Counts by service spend most of their time in that loop.
+    fn encode_small_dict(&mut self, start: u32, offsets: &[u8], base: u64, strings: &DisplayStrings<'_>) {
         let mut used = [false; 256];
-        self.members.runs_of_dense(start, offsets, |_, offsets| {
+        self.matched.for_each_dense_run(start, offsets, |_, offsets| {
             for offset in offsets {
                 if let Some(used) = used.get_mut(usize::from(*offset)) {
                     *used = true;
@@ -165,12 +171,12 @@ impl<'q> Coder<'q> {
             }
         });
         let mut codes = [0; 256];
-        for ((code, is_used), text) in codes.iter_mut().zip(used).zip(base as usize..) {
+        for ((code, is_used), dict_index) in codes.iter_mut().zip(used).zip(base as usize..) {
             if is_used {
-                *code = self.add(texts.value(text));
+                *code = self.add_value(strings.key_value(dict_index));
             }
         }
-        self.members.runs_of_dense(start, offsets, |first, offsets| {
+        self.matched.for_each_dense_run(start, offsets, |first, offsets| {
             let rows = self.coded.codes.get_mut(first..).unwrap_or_default();
             for (row, offset) in rows.iter_mut().zip(offsets) {
                 *row = codes.get(usize::from(*offset)).copied().unwrap_or_default();
@@ -178,133 +184,142 @@ impl<'q> Coder<'q> {
         });
     }
 
-    fn ints(&mut self, rows: &LoadedRows, ints: &Numbers, always_shown: bool) {
-        let Some((least, most)) = ints.signed_bounds() else {
+    fn encode_ints(&mut self, rows: &LoadedRows, ints: &CompactInts, displays_zero: bool) {
+        let Some((min, max)) = ints.signed_bounds() else {
             return;
         };
-        let number = Number {
+        let decoder = OffsetDecoder {
             base: ints.base(),
-            always_shown,
+            displays_zero,
         };
-        if most.abs_diff(least) < MAX_TABLE {
-            let slot = |offset| number.of(offset).abs_diff(least);
-            with_offsets!(ints, offsets => self.table(rows, offsets, most.abs_diff(least), slot, number));
+        if max.abs_diff(min) < MAX_TABLE_SLOTS {
+            let slot = |offset| decoder.decode(offset).abs_diff(min);
+            with_offsets!(ints, offsets => self.encode_with_table(rows, offsets, max.abs_diff(min), slot, decoder));
         } else {
-            with_offsets!(ints, offsets => self.map(rows, offsets, number));
+            with_offsets!(ints, offsets => self.encode_with_map(rows, offsets, decoder));
         }
     }
 
-    /// Times and durations; none is above `i64::MAX`.
-    fn times(&mut self, rows: &LoadedRows, times: &Numbers, always_shown: bool) {
-        let Some((least, most)) = times.bounds() else {
+    /// Encodes timestamps and durations. No value may exceed `i64::MAX`.
+    fn encode_times(&mut self, rows: &LoadedRows, times: &CompactInts, displays_zero: bool) {
+        let Some((min, max)) = times.bounds() else {
             return;
         };
-        let number = Number {
+        let decoder = OffsetDecoder {
             base: times.base(),
-            always_shown,
+            displays_zero,
         };
         let bucket = self.bucket.and_then(|key| key.bucket.as_ref());
         if bucket.is_some_and(|bucket| bucket.size == BucketSize::Doubling) {
-            let slot = |offset| match number.of(offset).cast_unsigned() {
+            let slot = |offset| match decoder.decode(offset).cast_unsigned() {
                 0 => 65,
-                number => u64::from(64 - (number - 1).leading_zeros()),
+                nanos => u64::from(64 - (nanos - 1).leading_zeros()),
             };
-            return with_offsets!(times, offsets => self.table(rows, offsets, 65, slot, number));
+            return with_offsets!(times, offsets => self.encode_with_table(rows, offsets, 65, slot, decoder));
         }
-        let parts = bucket
-            .and_then(EqualParts::new)
-            .unwrap_or(EqualParts { size: 1, shift: 0 });
-        let last = parts.of(most) - parts.of(least);
-        // The number 0 is shown as nothing, also beside others of its bucket.
-        if least == 0 || last >= MAX_TABLE {
-            with_offsets!(times, offsets => self.map(rows, offsets, number));
-        } else if parts.size == 1 {
-            let slot = |offset| number.of(offset).cast_unsigned() - least;
-            with_offsets!(times, offsets => self.table(rows, offsets, last, slot, number));
+        let buckets = bucket
+            .and_then(FixedWidthBuckets::new)
+            .unwrap_or(FixedWidthBuckets { size: 1, shift: 0 });
+        let last_slot = buckets.bucket_index(max) - buckets.bucket_index(min);
+        // The value 0 is displayed as missing, so it must not share a code with other values of its bucket.
+        if min == 0 || last_slot >= MAX_TABLE_SLOTS {
+            with_offsets!(times, offsets => self.encode_with_map(rows, offsets, decoder));
+        } else if buckets.size == 1 {
+            let slot = |offset| decoder.decode(offset).cast_unsigned() - min;
+            with_offsets!(times, offsets => self.encode_with_table(rows, offsets, last_slot, slot, decoder));
         } else {
-            self.buckets(rows, times, number, parts);
+            self.encode_by_bucket(rows, times, decoder, buckets);
         }
     }
 
-    /// Times by their bucket. Neighbours mostly share one, so that few have to be divided.
-    fn buckets(&mut self, rows: &LoadedRows, times: &Numbers, number: Number, parts: EqualParts) {
-        let mut known: HashMap<u64, u32> = HashMap::new();
-        let (mut first, mut width, mut code) = (0, 0, 0);
-        with_offsets!(times, offsets => self.members.each(rows, offsets, |row, offset| {
-            let offset = offset.wide();
-            let time = number.of(offset).cast_unsigned();
-            if time.wrapping_sub(first) >= width {
-                let bucket = parts.of(time);
-                (first, width) = parts.range(bucket);
-                code = *known.entry(bucket).or_insert_with(|| self.add(number.value(offset)));
+    /// Encodes times by bucket. Adjacent rows usually share a bucket, so few divisions are needed.
+    fn encode_by_bucket(
+        &mut self,
+        rows: &LoadedRows,
+        times: &CompactInts,
+        decoder: OffsetDecoder,
+        buckets: FixedWidthBuckets,
+    ) {
+        let mut code_cache: HashMap<u64, u32> = HashMap::new();
+        let (mut bucket_start, mut width, mut code) = (0, 0, 0);
+        with_offsets!(times, offsets => self.matched.for_each_value(rows, offsets, |position, offset| {
+            let offset = offset.to_u64();
+            let time = decoder.decode(offset).cast_unsigned();
+            if time.wrapping_sub(bucket_start) >= width {
+                let bucket = buckets.bucket_index(time);
+                (bucket_start, width) = buckets.range(bucket);
+                code = *code_cache.entry(bucket).or_insert_with(|| self.add_value(decoder.key_value(offset)));
             }
-            self.set(row, code);
+            self.set_code(position, code);
         }));
     }
 
-    /// Numbers by their place in a table that ends with `last`; those of one place have one text.
-    fn table<T: Offset>(
+    /// Encodes integers through a lookup table with the slots `0..=last_slot`. All integers in one slot must have the
+    /// same key value.
+    fn encode_with_table<T: OffsetInt>(
         &mut self,
         rows: &LoadedRows,
         offsets: &[T],
-        last: u64,
+        last_slot: u64,
         slot: impl Fn(u64) -> u64,
-        number: Number,
+        decoder: OffsetDecoder,
     ) {
-        let mut known: Vec<Option<u32>> = vec![None; last as usize + 1];
-        self.members.each(rows, offsets, |place, offset| {
-            let offset = offset.wide();
-            let Some(known) = known.get_mut(slot(offset) as usize) else {
+        let mut cached: Vec<Option<u32>> = vec![None; last_slot as usize + 1];
+        self.matched.for_each_value(rows, offsets, |position, offset| {
+            let offset = offset.to_u64();
+            let Some(cached) = cached.get_mut(slot(offset) as usize) else {
                 return;
             };
-            let code = *known.get_or_insert_with(|| self.add(number.value(offset)));
-            self.set(place, code);
+            let code = *cached.get_or_insert_with(|| self.add_value(decoder.key_value(offset)));
+            self.set_code(position, code);
         });
     }
 
-    fn map<T: Offset>(&mut self, rows: &LoadedRows, offsets: &[T], number: Number) {
-        let mut known: HashMap<u64, u32> = HashMap::new();
-        self.members.each(rows, offsets, |place, offset| {
-            let offset = offset.wide();
-            let code = *known.entry(offset).or_insert_with(|| self.add(number.value(offset)));
-            self.set(place, code);
+    fn encode_with_map<T: OffsetInt>(&mut self, rows: &LoadedRows, offsets: &[T], decoder: OffsetDecoder) {
+        let mut code_cache: HashMap<u64, u32> = HashMap::new();
+        self.matched.for_each_value(rows, offsets, |position, offset| {
+            let offset = offset.to_u64();
+            let code = *code_cache
+                .entry(offset)
+                .or_insert_with(|| self.add_value(decoder.key_value(offset)));
+            self.set_code(position, code);
         });
     }
 
-    /// The ids of neighbours are often the same, and then share a code. An id that comes again later gets another code: both lead to
-    /// one group, since a thread finds groups by the bytes of their keys.
-    fn ids<T: Copy + Eq>(&mut self, rows: &LoadedRows, ids: &[T], value: impl Fn(T) -> KeyValue<'static>) {
-        let mut last: Option<(T, u32)> = None;
-        self.members.each(rows, ids, |place, id| {
-            let code = match last {
-                Some((last, code)) if last == *id => code,
-                _ => self.add(value(*id)),
+    /// Adjacent rows often have the same id, and then share a code. An id that reappears later gets a new code. Both
+    /// codes lead to the same group, because the accumulator looks groups up by their key bytes.
+    fn encode_ids<T: Copy + Eq>(&mut self, rows: &LoadedRows, ids: &[T], value: impl Fn(T) -> GroupKeyValue<'static>) {
+        let mut previous: Option<(T, u32)> = None;
+        self.matched.for_each_value(rows, ids, |position, id| {
+            let code = match previous {
+                Some((previous, code)) if previous == *id => code,
+                _ => self.add_value(value(*id)),
             };
-            last = Some((*id, code));
-            self.set(place, code);
+            previous = Some((*id, code));
+            self.set_code(position, code);
         });
     }
 
-    /// Values that mostly differ, or are of several types.
-    fn each_value(&mut self, data: ColumnData<'_>) {
-        data.each_value(self.members, |place, value| {
-            let code = self.add(value);
-            self.set(place, code);
+    /// Fallback for values that are mostly distinct or of mixed types: each row gets its own code.
+    fn encode_per_row(&mut self, data: ColumnWithValues<'_>) {
+        data.for_each_key_value(self.matched, |position, value| {
+            let code = self.add_value(value);
+            self.set_code(position, code);
         });
     }
 }
 
-/// Buckets of one size.
+/// Buckets that all have the same width.
 #[derive(Clone, Copy)]
-struct EqualParts {
+struct FixedWidthBuckets {
     size: u64,
-    /// What is added to a number so that those of one bucket have one quotient
+    /// Added to a value before the division, so that all values of a bucket have the same quotient.
     shift: u64,
 }
 
-impl EqualParts {
-    /// `None` for sizes that are not the same everywhere.
-    fn new(bucket: &Bucket) -> Option<Self> {
+impl FixedWidthBuckets {
+    /// Returns `None` if the buckets vary in width.
+    fn new(bucket: &BucketSpec) -> Option<Self> {
         let BucketSize::Number(size) = bucket.size else {
             return None;
         };
@@ -316,12 +331,12 @@ impl EqualParts {
         })
     }
 
-    /// The bucket of a time below 2^63, so that the sum is below 2^64.
-    fn of(self, time: u64) -> u64 {
+    /// Returns the bucket of a time. The time must be below 2^63, so that the sum stays below 2^64.
+    fn bucket_index(self, time: u64) -> u64 {
         (time + self.shift) / self.size
     }
 
-    /// The bucket's first time, and how many times it has. The first may be negative: it wraps.
+    /// Returns the start and the width of a bucket. A negative start wraps around.
     fn range(self, bucket: u64) -> (u64, u64) {
         ((bucket * self.size).wrapping_sub(self.shift), self.size)
     }

@@ -1,239 +1,260 @@
-//! The columns of one source that an aggregation reads, each loaded once, and their values as aggregates read them: those of
-//! [`common::query::field_text`].
+//! Loads the columns that an aggregation reads from one source, each at most once. Aggregate functions see their values
+//! in the display form that [`common::query::field_text`] defines.
 
-use super::members::Members;
+use super::matched_rows::MatchedRows;
+use crate::engine::compact_ints::{OffsetInt, with_offsets};
 use crate::engine::error::StorageError;
-use crate::engine::numbers::{Offset, with_offsets};
-use crate::engine::rows::{Loaded, RowSource, Texts, Values};
+use crate::engine::rows::{LoadedColumn, LoadedValues, RowSource, StringList};
 use crate::leaf::filter::ColumnReuse;
-use common::query::{Column, EMPTY_TEXT, KeyValue, double_text, field_text, is_always_shown};
+use common::query::{Column, EMPTY_TEXT, GroupKeyValue, displays_zero_values, double_text, field_text};
 use common::value::AttrValue;
 
-/// Columns by their number in the query.
-pub(super) struct Columns<'q> {
+/// The columns of one source, addressed by their index in the query.
+pub(super) struct AggregateColumns<'q> {
     columns: &'q [Column],
-    /// By number: `None` until it is loaded, `Some(None)` where no row has a value
-    loaded: Vec<Option<Option<Loaded>>>,
-    /// The rows that columns are loaded for
-    pub(super) members: &'q Members<'q>,
+    /// One entry per column: `None` until it is loaded, `Some(None)` if no row has a value.
+    loaded: Vec<Option<Option<LoadedColumn>>>,
+    /// The rows for which columns are loaded.
+    pub(super) matched: &'q MatchedRows<'q>,
 }
 
-/// A column with its values, if any row has one.
+/// A column and its values, if any row has one.
 #[derive(Clone, Copy)]
-pub(super) struct ColumnData<'c> {
+pub(super) struct ColumnWithValues<'c> {
     pub(super) column: &'c Column,
-    pub(super) loaded: Option<&'c Loaded>,
+    pub(super) loaded: Option<&'c LoadedColumn>,
 }
 
-/// A value as the text of its field says it, numbers without making the text.
+/// A value in its display form. Numbers stay numeric to avoid formatting them.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Shown<'v> {
-    /// As the empty text
-    Nothing,
-    /// In decimal
+pub(super) enum DisplayValue<'v> {
+    /// No value, displayed as the empty string.
+    Missing,
+    /// Displayed in decimal.
     Int(i64),
-    /// In decimal, as [`common::query::scalar::format_float`] prints it
+    /// Displayed in decimal, as formatted by [`common::query::scalar::format_float`].
     Double(f64),
     Text(&'v str),
 }
 
-impl<'q> Columns<'q> {
-    /// Columns, of which the filter may have loaded some.
-    pub(super) fn new(columns: &'q [Column], kept: ColumnReuse<'_>, members: &'q Members<'q>) -> Self {
+impl<'q> AggregateColumns<'q> {
+    /// Creates the column set, reusing the columns that the filter has already loaded.
+    pub(super) fn new(columns: &'q [Column], reusable_columns: ColumnReuse<'_>, matched: &'q MatchedRows<'q>) -> Self {
         Self {
             columns,
-            loaded: kept.into_columns(members.rows),
-            members,
+            loaded: reusable_columns.into_columns(matched.rows),
+            matched,
         }
     }
 
-    pub(super) fn load(&mut self, source: &mut dyn RowSource, number: usize) -> Result<(), StorageError> {
-        if let (Some(column), Some(loaded @ None)) = (self.columns.get(number), self.loaded.get_mut(number)) {
-            *loaded = Some(source.load(column, self.members.rows)?);
+    pub(super) fn load(&mut self, source: &mut dyn RowSource, index: usize) -> Result<(), StorageError> {
+        if let (Some(column), Some(loaded @ None)) = (self.columns.get(index), self.loaded.get_mut(index)) {
+            *loaded = Some(source.load(column, self.matched.rows)?);
         }
         Ok(())
     }
 
-    /// A column that was loaded.
-    pub(super) fn get(&self, number: usize) -> Option<ColumnData<'_>> {
-        let loaded = self.loaded.get(number).and_then(|loaded| loaded.as_ref());
+    /// Returns a column that has already been loaded.
+    pub(super) fn get(&self, index: usize) -> Option<ColumnWithValues<'_>> {
+        let loaded = self.loaded.get(index).and_then(|loaded| loaded.as_ref());
         debug_assert!(loaded.is_some(), "columns are loaded before they are read");
-        Some(ColumnData {
-            column: self.columns.get(number)?,
+        Some(ColumnWithValues {
+            column: self.columns.get(index)?,
             loaded: loaded.and_then(Option::as_ref),
         })
     }
 }
 
-impl ColumnData<'_> {
-    /// Calls `visit` with each value of a row that counts and the row's place. Dictionaries and constants are better
-    /// looked at as a whole.
-    pub(super) fn each(&self, members: &Members<'_>, mut visit: impl FnMut(usize, Shown<'_>)) {
-        let Some(Loaded { rows, values }) = self.loaded else {
+impl ColumnWithValues<'_> {
+    /// Calls `visit` with the position and value of each matched row that has a value. Dictionary and constant columns
+    /// are faster to process as a whole.
+    pub(super) fn for_each_display_value(
+        &self,
+        matched: &MatchedRows<'_>,
+        mut visit: impl FnMut(usize, DisplayValue<'_>),
+    ) {
+        let Some(LoadedColumn { rows, values }) = self.loaded else {
             return;
         };
-        let always_shown = is_always_shown(self.column);
+        let displays_zero = displays_zero_values(self.column);
         let (mut text, mut digits) = (String::new(), String::new());
         match values {
-            Values::Const { value, count } => {
-                let shown = self.shown(value, &mut text, &mut digits);
-                members.each_index(rows, *count, |place, _| visit(place, shown));
+            LoadedValues::Const { value, count } => {
+                let displayed = self.display_value(value, &mut text, &mut digits);
+                matched.for_each_index(rows, *count, |position, _| visit(position, displayed));
             }
-            Values::Dict { dict, codes } => {
-                let dict = ShownTexts::new(dict, always_shown);
+            LoadedValues::Dict { dict, codes } => {
+                let dict = DisplayStrings::new(dict, displays_zero);
                 let base = codes.base();
-                with_offsets!(codes, offsets => members.each(rows, offsets, |place, offset| {
-                    visit(place, dict.get(base.wrapping_add(offset.wide()) as usize));
+                with_offsets!(codes, offsets => matched.for_each_value(rows, offsets, |position, offset| {
+                    visit(position, dict.get(base.wrapping_add(offset.to_u64()) as usize));
                 }));
             }
-            Values::Text(texts) => {
-                let shown = ShownTexts::new(texts, always_shown);
-                members.each_index(rows, texts.len(), |place, i| visit(place, shown.get(i)));
+            LoadedValues::Str(strings) => {
+                let displayed = DisplayStrings::new(strings, displays_zero);
+                matched.for_each_index(rows, strings.len(), |position, i| visit(position, displayed.get(i)));
             }
-            Values::Int(ints) => {
+            LoadedValues::Int(ints) => {
                 let base = ints.base();
-                with_offsets!(ints, offsets => members.each(rows, offsets, |place, offset| {
-                    visit(place, shown_int(base.wrapping_add(offset.wide()).cast_signed(), always_shown));
+                with_offsets!(ints, offsets => matched.for_each_value(rows, offsets, |position, offset| {
+                    visit(position, display_int(base.wrapping_add(offset.to_u64()).cast_signed(), displays_zero));
                 }));
             }
-            Values::UInt(ints) => {
+            LoadedValues::UInt(ints) => {
                 let base = ints.base();
-                with_offsets!(ints, offsets => members.each(rows, offsets, |place, offset| {
-                    let number = base.wrapping_add(offset.wide());
-                    match i64::try_from(number) {
-                        Ok(int) => visit(place, shown_int(int, always_shown)),
-                        Err(_) => visit(place, Shown::Text(&number.to_string())),
+                with_offsets!(ints, offsets => matched.for_each_value(rows, offsets, |position, offset| {
+                    let unsigned = base.wrapping_add(offset.to_u64());
+                    match i64::try_from(unsigned) {
+                        Ok(int) => visit(position, display_int(int, displays_zero)),
+                        Err(_) => visit(position, DisplayValue::Text(&unsigned.to_string())),
                     }
                 }));
             }
-            Values::Double(doubles) => members.each(rows, doubles, |place, double| {
-                visit(place, shown_double(*double, &mut text));
+            LoadedValues::Double(doubles) => matched.for_each_value(rows, doubles, |position, double| {
+                visit(position, display_double(*double, &mut text));
             }),
-            Values::Bool(bools) => members.each(rows, bools, |place, bool| {
-                visit(place, Shown::Text(if *bool { "true" } else { "false" }));
+            LoadedValues::Bool(bools) => matched.for_each_value(rows, bools, |position, bool| {
+                visit(position, DisplayValue::Text(if *bool { "true" } else { "false" }));
             }),
-            Values::TraceIds(ids) => members.each(rows, ids, |place, id| visit(place, Shown::Text(&id.to_string()))),
-            Values::SpanIds(ids) => members.each(rows, ids, |place, id| visit(place, Shown::Text(&id.to_string()))),
-            Values::Mixed(values) => members.each(rows, values, |place, value| {
-                visit(place, self.shown(value, &mut text, &mut digits));
+            LoadedValues::TraceIds(ids) => matched.for_each_value(rows, ids, |position, id| {
+                visit(position, DisplayValue::Text(&id.to_string()))
+            }),
+            LoadedValues::SpanIds(ids) => matched.for_each_value(rows, ids, |position, id| {
+                visit(position, DisplayValue::Text(&id.to_string()))
+            }),
+            LoadedValues::Mixed(values) => matched.for_each_value(rows, values, |position, value| {
+                visit(position, self.display_value(value, &mut text, &mut digits));
             }),
         }
     }
 
-    /// As [`Self::each`], with values as groups have them.
-    pub(super) fn each_value(&self, members: &Members<'_>, mut visit: impl FnMut(usize, KeyValue<'_>)) {
+    /// Like [`Self::for_each_display_value`], but passes the values as they appear in group keys.
+    pub(super) fn for_each_key_value(
+        &self,
+        matched: &MatchedRows<'_>,
+        mut visit: impl FnMut(usize, GroupKeyValue<'_>),
+    ) {
         let mut text = String::new();
         match self.loaded {
-            Some(Loaded {
+            Some(LoadedColumn {
                 rows,
-                values: Values::Mixed(values),
-            }) => members.each(rows, values, |place, value| {
-                visit(place, KeyValue::of(self.column, value, &mut text));
+                values: LoadedValues::Mixed(values),
+            }) => matched.for_each_value(rows, values, |position, value| {
+                visit(position, GroupKeyValue::from_value(self.column, value, &mut text));
             }),
-            Some(Loaded {
+            Some(LoadedColumn {
                 rows,
-                values: Values::Text(texts),
+                values: LoadedValues::Str(strings),
             }) => {
-                let texts = ShownTexts::new(texts, is_always_shown(self.column));
-                members.each_index(rows, texts.ends.len(), |place, i| visit(place, texts.value(i)));
+                let strings = DisplayStrings::new(strings, displays_zero_values(self.column));
+                matched.for_each_index(rows, strings.ends.len(), |position, i| {
+                    visit(position, strings.key_value(i))
+                });
             }
-            Some(Loaded {
+            Some(LoadedColumn {
                 rows,
-                values: Values::Double(doubles),
-            }) => members.each(rows, doubles, |place, double| visit(place, KeyValue::Double(*double))),
-            _ => self.each(members, |place, shown| {
+                values: LoadedValues::Double(doubles),
+            }) => matched.for_each_value(rows, doubles, |position, double| {
+                visit(position, GroupKeyValue::Double(*double))
+            }),
+            _ => self.for_each_display_value(matched, |position, displayed| {
                 visit(
-                    place,
-                    match shown {
-                        Shown::Nothing => KeyValue::Nothing,
-                        Shown::Int(int) => KeyValue::Int(int),
-                        Shown::Double(double) => KeyValue::Double(double),
-                        Shown::Text(text) => KeyValue::Text(text),
+                    position,
+                    match displayed {
+                        DisplayValue::Missing => GroupKeyValue::Missing,
+                        DisplayValue::Int(int) => GroupKeyValue::Int(int),
+                        DisplayValue::Double(double) => GroupKeyValue::Double(double),
+                        DisplayValue::Text(text) => GroupKeyValue::Text(text),
                     },
                 );
             }),
         }
     }
 
-    /// How a value is shown; the buffers take the text if it has to be made.
-    pub(super) fn shown<'v>(&self, value: &'v AttrValue, text: &'v mut String, digits: &'v mut String) -> Shown<'v> {
-        let always_shown = is_always_shown(self.column);
+    /// Returns the display form of a value. The buffers hold the string if one has to be formatted.
+    pub(super) fn display_value<'v>(
+        &self,
+        value: &'v AttrValue,
+        text: &'v mut String,
+        digits: &'v mut String,
+    ) -> DisplayValue<'v> {
+        let displays_zero = displays_zero_values(self.column);
         match value {
-            AttrValue::Empty => Shown::Nothing,
-            AttrValue::Int(int) => shown_int(*int, always_shown),
-            AttrValue::Double(double) => shown_double(*double, digits),
-            AttrValue::Str(value) => shown_text(value, always_shown),
+            AttrValue::Empty => DisplayValue::Missing,
+            AttrValue::Int(int) => display_int(*int, displays_zero),
+            AttrValue::Double(double) => display_double(*double, digits),
+            AttrValue::Str(value) => display_str(value, displays_zero),
             value => {
                 text.clear();
                 text.push_str(&field_text(self.column, value));
-                // Bytes may be none: that is no value, not the empty text.
-                shown_text(text, false)
+                // An empty byte array counts as a missing value, not as the empty string.
+                display_str(text, false)
             }
         }
     }
 }
 
-/// Texts as they are shown. That they are UTF-8 is made sure of for all of them at once.
-pub(super) struct ShownTexts<'t> {
-    all: &'t str,
+/// A string list that yields display values. All strings are validated as UTF-8 in one pass.
+pub(super) struct DisplayStrings<'t> {
+    data: &'t str,
     ends: &'t [u32],
-    always_shown: bool,
+    displays_zero: bool,
 }
 
-impl<'t> ShownTexts<'t> {
-    pub(super) fn new(texts: &'t Texts, always_shown: bool) -> Self {
-        let (bytes, ends) = texts.parts();
+impl<'t> DisplayStrings<'t> {
+    pub(super) fn new(strings: &'t StringList, displays_zero: bool) -> Self {
+        let (bytes, ends) = strings.parts();
         Self {
-            all: std::str::from_utf8(bytes).unwrap_or_default(),
+            data: std::str::from_utf8(bytes).unwrap_or_default(),
             ends,
-            always_shown,
+            displays_zero,
         }
     }
 
-    /// The text with this number.
+    /// Returns the display form of the string at `index`.
     #[inline]
-    pub(super) fn get(&self, number: usize) -> Shown<'t> {
-        shown_text(self.text(number), self.always_shown)
+    pub(super) fn get(&self, index: usize) -> DisplayValue<'t> {
+        display_str(self.raw_str(index), self.displays_zero)
     }
 
-    /// The same as a value of groups.
+    /// Returns the string at `index` as a group key value.
     #[inline]
-    pub(super) fn value(&self, number: usize) -> KeyValue<'t> {
-        match self.text(number) {
-            "" if !self.always_shown => KeyValue::Nothing,
-            text => KeyValue::Text(text),
+    pub(super) fn key_value(&self, index: usize) -> GroupKeyValue<'t> {
+        match self.raw_str(index) {
+            "" if !self.displays_zero => GroupKeyValue::Missing,
+            text => GroupKeyValue::Text(text),
         }
     }
 
-    fn text(&self, number: usize) -> &'t str {
+    fn raw_str(&self, index: usize) -> &'t str {
         let end = |i: usize| self.ends.get(i).map_or(0, |end| *end as usize);
-        let start = number.checked_sub(1).map_or(0, end);
-        self.all.get(start..end(number)).unwrap_or_default()
+        let start = index.checked_sub(1).map_or(0, end);
+        self.data.get(start..end(index)).unwrap_or_default()
     }
 }
 
-fn shown_text(text: &str, always_shown: bool) -> Shown<'_> {
+fn display_str(text: &str, displays_zero: bool) -> DisplayValue<'_> {
     match text {
-        "" if always_shown => Shown::Text(EMPTY_TEXT),
-        "" => Shown::Nothing,
-        text => Shown::Text(text),
+        "" if displays_zero => DisplayValue::Text(EMPTY_TEXT),
+        "" => DisplayValue::Missing,
+        text => DisplayValue::Text(text),
     }
 }
 
 #[inline]
-fn shown_int(int: i64, always_shown: bool) -> Shown<'static> {
-    if int == 0 && !always_shown {
-        Shown::Nothing
+fn display_int(int: i64, displays_zero: bool) -> DisplayValue<'static> {
+    if int == 0 && !displays_zero {
+        DisplayValue::Missing
     } else {
-        Shown::Int(int)
+        DisplayValue::Int(int)
     }
 }
 
-fn shown_double(double: f64, text: &mut String) -> Shown<'_> {
-    let size = double.abs();
-    if (1e-6..1e21).contains(&size) || double.to_bits() == 0 {
-        return Shown::Double(double);
+fn display_double(double: f64, text: &mut String) -> DisplayValue<'_> {
+    let magnitude = double.abs();
+    if (1e-6..1e21).contains(&magnitude) || double.to_bits() == 0 {
+        return DisplayValue::Double(double);
     }
     *text = double_text(double);
-    Shown::Text(text)
+    DisplayValue::Text(text)
 }

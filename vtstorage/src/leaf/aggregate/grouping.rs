@@ -1,144 +1,145 @@
-//! Rows of one source by group: each group a small number.
+//! Assigns the rows of one source to groups, which are identified by small integers.
 
-use super::coded::Coded;
-use super::columns::Columns;
-use super::members::Members;
-use super::prepared::Aggregation;
+use super::coded::CodedColumn;
+use super::columns::AggregateColumns;
+use super::matched_rows::MatchedRows;
+use super::prepared::PreparedAggregation;
 use crate::engine::error::StorageError;
 use crate::engine::rows::{RowSet, RowSource};
 use common::query::KeyList;
 use hashbrown::HashMap;
 
-/// The group of rows that do not count.
-pub(super) const NONE: u32 = u32::MAX;
+/// The group number of excluded rows.
+pub(super) const NO_GROUP: u32 = u32::MAX;
 
-/// Which group rows belong to.
-pub(super) trait Assign {
-    /// The group of the row at this place, or [`NONE`].
-    fn group(&self, place: usize) -> u32;
+/// Maps rows to their groups.
+pub(super) trait GroupAssignment {
+    /// Returns the group of the row at this position, or [`NO_GROUP`].
+    fn group(&self, position: usize) -> u32;
 }
 
-/// All rows are one group.
-pub(super) struct One;
+/// Assigns all rows to group 0.
+pub(super) struct SingleGroup;
 
-/// By place of the row.
-pub(super) struct ByPlace<'a>(pub(super) &'a [u32]);
+/// Assigns groups from a slice indexed by row position.
+pub(super) struct PerRowGroups<'a>(pub(super) &'a [u32]);
 
-impl Assign for One {
+impl GroupAssignment for SingleGroup {
     #[inline]
     fn group(&self, _: usize) -> u32 {
         0
     }
 }
 
-impl Assign for ByPlace<'_> {
+impl GroupAssignment for PerRowGroups<'_> {
     #[inline]
-    fn group(&self, place: usize) -> u32 {
-        self.0.get(place).copied().unwrap_or(NONE)
+    fn group(&self, position: usize) -> u32 {
+        self.0.get(position).copied().unwrap_or(NO_GROUP)
     }
 }
 
 /// The groups of the rows of one source.
-pub(super) struct Grouping {
-    /// By place of the row; `None` if all are one group
-    pub(super) by_place: Option<Vec<u32>>,
-    /// Rows by group
+pub(super) struct RowGrouping {
+    /// The group of each row, indexed by position. `None` if all rows are in one group.
+    pub(super) row_groups: Option<Vec<u32>>,
+    /// Number of rows in each group.
     pub(super) counts: Vec<u64>,
-    /// By group; several groups may have one key
+    /// The key of each group. Several groups may have the same key.
     pub(super) keys: KeyList,
 }
 
-impl Grouping {
+impl RowGrouping {
     pub(super) fn new(
-        what: &Aggregation,
-        columns: &mut Columns<'_>,
+        aggregation: &PreparedAggregation,
+        columns: &mut AggregateColumns<'_>,
         source: &mut dyn RowSource,
     ) -> Result<Self, StorageError> {
-        let mut coded = Vec::with_capacity(what.keys.len());
-        for (key, column) in &what.keys {
+        let mut coded = Vec::with_capacity(aggregation.keys.len());
+        for (key, column) in &aggregation.keys {
             columns.load(source, *column)?;
             if let Some(data) = columns.get(*column) {
-                coded.push(Coded::of_key(key, data, columns.members));
+                coded.push(CodedColumn::from_key(key, data, columns.matched));
             }
         }
-        Ok(Self::of_keys(coded, columns.members.len))
+        Ok(Self::from_keys(coded, columns.matched.len))
     }
 
-    /// So many rows by the parts of their keys.
-    pub(super) fn of_keys(mut coded: Vec<Coded>, rows: usize) -> Self {
+    /// Groups `row_count` rows by the given key components.
+    pub(super) fn from_keys(mut coded: Vec<CodedColumn>, row_count: usize) -> Self {
         if coded.is_empty() {
             let mut keys = KeyList::default();
             keys.push(&[]);
             return Self {
-                by_place: None,
-                counts: vec![rows as u64],
+                row_groups: None,
+                counts: vec![row_count as u64],
                 keys,
             };
         }
         if coded.len() == 1
             && let Some(only) = coded.pop()
         {
-            return Self::of_one_key(only);
+            return Self::from_single_key(only);
         }
-        let combined = Combined::new(&coded, rows);
+        let combined = CodeTuples::new(&coded, row_count);
         Self {
             keys: combined.keys(&coded),
-            by_place: Some(combined.by_place),
+            row_groups: Some(combined.row_tuples),
             counts: combined.counts,
         }
     }
 
-    /// The codes are the groups.
-    fn of_one_key(coded: Coded) -> Self {
-        let Coded { codes, values } = coded;
+    /// Groups by a single key component, whose codes become the group numbers.
+    fn from_single_key(coded: CodedColumn) -> Self {
+        let CodedColumn { codes, values } = coded;
         Self {
-            counts: count(&codes, values.len()),
-            by_place: Some(codes),
+            counts: count_by_group(&codes, values.len()),
+            row_groups: Some(codes),
             keys: values,
         }
     }
 
-    /// The groups of those rows for which `counts` holds, where not all do.
-    pub(super) fn only(&self, counts: &[bool]) -> (Vec<u32>, Vec<u64>) {
-        let one = |place: usize| {
-            self.by_place
+    /// Restricts the grouping to the rows for which `included` is true. Returns the group of each row and the row count
+    /// of each group.
+    pub(super) fn restrict_to(&self, included: &[bool]) -> (Vec<u32>, Vec<u64>) {
+        let group_at = |position: usize| {
+            self.row_groups
                 .as_ref()
-                .map_or(0, |by_place| ByPlace(by_place).group(place))
+                .map_or(0, |row_groups| PerRowGroups(row_groups).group(position))
         };
-        let group = |(place, counts): (usize, &bool)| if *counts { one(place) } else { NONE };
-        let groups: Vec<u32> = counts.iter().enumerate().map(group).collect();
-        let counts = count(&groups, self.len());
-        (groups, counts)
+        let group = |(position, is_included): (usize, &bool)| if *is_included { group_at(position) } else { NO_GROUP };
+        let groups: Vec<u32> = included.iter().enumerate().map(group).collect();
+        let row_counts = count_by_group(&groups, self.len());
+        (groups, row_counts)
     }
 
-    /// How many rows of each group are among `some` members. Each bucket of a histogram asks that, and most have nearly all rows: then
-    /// the others are counted.
-    pub(super) fn counts_within(&self, members: &Members<'_>, some: &RowSet) -> Vec<u64> {
-        let Some(by_place) = &self.by_place else {
-            return vec![some.count().into()];
+    /// Returns how many rows of each group are in `subset`. This runs for every bucket of a histogram, and most buckets
+    /// contain nearly all rows. In that case the complement is counted instead.
+    pub(super) fn counts_within(&self, matched: &MatchedRows<'_>, subset: &RowSet) -> Vec<u64> {
+        let Some(row_groups) = &self.row_groups else {
+            return vec![subset.count().into()];
         };
         let count_rows = |rows: &RowSet| {
-            let groups = rows.iter().filter_map(|row| by_place.get(members.place(row)?));
-            count(groups, self.len())
+            let groups = rows.iter().filter_map(|row| row_groups.get(matched.position(row)?));
+            count_by_group(groups, self.len())
         };
-        if some.count() as usize <= members.len / 2 {
-            return count_rows(some);
+        if subset.count() as usize <= matched.len / 2 {
+            return count_rows(subset);
         }
-        let mut others = members.rows.clone();
-        others.subtract(some);
-        let counts = self.counts.iter().zip(count_rows(&others));
-        counts.map(|(all, others)| all - others).collect()
+        let mut complement = matched.rows.clone();
+        complement.subtract(subset);
+        let counts = self.counts.iter().zip(count_rows(&complement));
+        counts.map(|(total, excluded)| total - excluded).collect()
     }
 
-    /// The number of groups.
+    /// Returns the number of groups.
     pub(super) fn len(&self) -> usize {
         self.keys.len()
     }
 }
 
-/// Rows by group.
-pub(super) fn count<'g>(groups: impl IntoIterator<Item = &'g u32>, len: usize) -> Vec<u64> {
-    let mut counts = vec![0; len];
+/// Returns the number of rows in each group.
+pub(super) fn count_by_group<'g>(groups: impl IntoIterator<Item = &'g u32>, group_count: usize) -> Vec<u64> {
+    let mut counts = vec![0; group_count];
     groups.into_iter().for_each(|group| {
         if let Some(count) = counts.get_mut(*group as usize) {
             *count += 1;
@@ -147,79 +148,80 @@ pub(super) fn count<'g>(groups: impl IntoIterator<Item = &'g u32>, len: usize) -
     counts
 }
 
-/// Rows by the tuple of their codes.
-pub(super) struct Combined {
-    /// The number of the tuple by place of the row
-    pub(super) by_place: Vec<u32>,
-    /// Rows by tuple
+/// Numbers the distinct tuples of codes that rows have in several columns.
+pub(super) struct CodeTuples {
+    /// The tuple number of each row, indexed by position.
+    pub(super) row_tuples: Vec<u32>,
+    /// Number of rows with each tuple.
     pub(super) counts: Vec<u64>,
-    /// The place of a row with the tuple
-    first: Vec<usize>,
+    /// For each tuple, the position of the first row that has it.
+    first_positions: Vec<usize>,
 }
 
-impl Combined {
-    /// The tuples of `rows` rows.
-    pub(super) fn new(coded: &[Coded], rows: usize) -> Self {
-        let mut all = Self {
-            by_place: Vec::new(),
+impl CodeTuples {
+    /// Numbers the tuples of `row_count` rows.
+    pub(super) fn new(coded: &[CodedColumn], row_count: usize) -> Self {
+        let mut result = Self {
+            row_tuples: Vec::new(),
             counts: Vec::new(),
-            first: Vec::new(),
+            first_positions: Vec::new(),
         };
-        let sizes = coded.iter().map(|c| c.values.len());
-        let tuples = sizes.clone().try_fold(1usize, usize::checked_mul);
-        match tuples.filter(|tuples| *tuples <= MAX_TABLE.max(2 * rows)) {
-            Some(tuples) => all.by_table(coded, tuples, rows),
-            None => all.by_map(coded, rows),
+        let sizes = coded.iter().map(|column| column.values.len());
+        let possible_tuples = sizes.clone().try_fold(1usize, usize::checked_mul);
+        match possible_tuples.filter(|possible_tuples| *possible_tuples <= MAX_TABLE_SLOTS.max(2 * row_count)) {
+            Some(possible_tuples) => result.assign_with_table(coded, possible_tuples, row_count),
+            None => result.assign_with_map(coded, row_count),
         }
-        all.counts = count(&all.by_place, all.first.len());
-        all
+        result.counts = count_by_group(&result.row_tuples, result.first_positions.len());
+        result
     }
 
-    fn by_table(&mut self, coded: &[Coded], tuples: usize, rows: usize) {
-        let mut slots = vec![0; rows];
-        for c in coded {
-            let size = c.values.len();
+    fn assign_with_table(&mut self, coded: &[CodedColumn], possible_tuples: usize, row_count: usize) {
+        let mut slots = vec![0; row_count];
+        for column in coded {
+            let size = column.values.len();
             slots
                 .iter_mut()
-                .zip(&c.codes)
+                .zip(&column.codes)
                 .for_each(|(slot, code)| *slot = *slot * size + *code as usize);
         }
-        let mut known = vec![NONE; tuples];
-        self.by_place = Vec::with_capacity(rows);
-        for (place, slot) in slots.into_iter().enumerate() {
-            let Some(known) = known.get_mut(slot) else { continue };
-            if *known == NONE {
-                *known = self.first.len() as u32;
-                self.first.push(place);
+        let mut table = vec![NO_GROUP; possible_tuples];
+        self.row_tuples = Vec::with_capacity(row_count);
+        for (position, slot) in slots.into_iter().enumerate() {
+            let Some(tuple) = table.get_mut(slot) else { continue };
+            if *tuple == NO_GROUP {
+                *tuple = self.first_positions.len() as u32;
+                self.first_positions.push(position);
             }
-            self.by_place.push(*known);
+            self.row_tuples.push(*tuple);
         }
     }
 
-    /// Tuples are made of a tuple of all codes but one and that one.
-    fn by_map(&mut self, coded: &[Coded], rows: usize) {
-        self.by_place = vec![0; rows];
-        for c in coded {
-            let mut known: HashMap<u64, u32> = HashMap::new();
-            self.first.clear();
-            for (place, (tuple, code)) in self.by_place.iter_mut().zip(&c.codes).enumerate() {
+    /// Adds one column at a time: the tuple number so far and the column's code together determine the next tuple
+    /// number.
+    fn assign_with_map(&mut self, coded: &[CodedColumn], row_count: usize) {
+        self.row_tuples = vec![0; row_count];
+        for column in coded {
+            let mut tuples: HashMap<u64, u32> = HashMap::new();
+            self.first_positions.clear();
+            for (position, (tuple, code)) in self.row_tuples.iter_mut().zip(&column.codes).enumerate() {
                 let key = u64::from(*tuple) << 32 | u64::from(*code);
-                *tuple = *known.entry(key).or_insert_with(|| {
-                    self.first.push(place);
-                    self.first.len() as u32 - 1
+                *tuple = *tuples.entry(key).or_insert_with(|| {
+                    self.first_positions.push(position);
+                    self.first_positions.len() as u32 - 1
                 });
             }
         }
     }
 
-    /// The values of each tuple, one after the other.
-    pub(super) fn keys(&self, coded: &[Coded]) -> KeyList {
+    /// Returns the concatenated values of each tuple.
+    pub(super) fn keys(&self, coded: &[CodedColumn]) -> KeyList {
         let mut keys = KeyList::default();
-        for place in &self.first {
+        for position in &self.first_positions {
             keys.push_with(|bytes| {
-                for c in coded {
-                    let code = c.codes.get(*place).copied().unwrap_or_default();
-                    bytes.extend_from_slice(c.values.get(code as usize));
+                for column in coded {
+                    let code = column.codes.get(*position).copied().unwrap_or_default();
+                    bytes.extend_from_slice(column.values.get(code as usize));
                 }
             });
         }
@@ -227,5 +229,5 @@ impl Combined {
     }
 }
 
-/// Up to this size, tuples are looked up in a table, and otherwise in a map.
-const MAX_TABLE: usize = 1 << 16;
+/// Tuples are looked up in an array of up to this many slots, and in a hash map otherwise.
+const MAX_TABLE_SLOTS: usize = 1 << 16;

@@ -1,27 +1,27 @@
 //! Merges groups that are computed slice by slice, and accounts for their memory as an aggregation does.
 
-use super::accumulator::Accumulator;
+use super::accumulator::GroupAccumulator;
 use common::contract::{QueryContext, QueryError};
-use common::query::Groups;
+use common::query::AggregateGroups;
 
-/// The groups of the slices so far.
-pub(in crate::leaf) struct MergedGroups(Accumulator);
+/// The merged groups of the slices processed so far.
+pub(in crate::leaf) struct MergedGroups(GroupAccumulator);
 
 impl MergedGroups {
-    /// `empty` are the groups of no spans.
-    pub(in crate::leaf) fn new(empty: Groups) -> Self {
-        // Groups are only merged in, so no fresh states are needed.
-        Self(Accumulator::of(empty, Vec::new()))
+    /// `empty` is the result for an input without spans.
+    pub(in crate::leaf) fn new(empty: AggregateGroups) -> Self {
+        // Groups are only merged in, so no initial states are needed.
+        Self(GroupAccumulator::with_groups(empty, Vec::new()))
     }
 
-    /// The caller releases what it has reserved for `groups`.
-    pub(in crate::leaf) fn add(&mut self, groups: Groups, context: &QueryContext) -> Result<(), QueryError> {
-        self.0.merge(Accumulator::of(groups, Vec::new()))?;
-        self.0.account(context)
+    /// Merges `groups` into the total. The caller must release its own reservation for them.
+    pub(in crate::leaf) fn add(&mut self, groups: AggregateGroups, context: &QueryContext) -> Result<(), QueryError> {
+        self.0.merge(GroupAccumulator::with_groups(groups, Vec::new()))?;
+        self.0.update_reservation(context)
     }
 
-    /// The groups, and how much memory is reserved for them.
-    pub(in crate::leaf) fn into_groups(self) -> (Groups, usize) {
+    /// Returns the groups and the number of bytes reserved for them.
+    pub(in crate::leaf) fn into_groups(self) -> (AggregateGroups, usize) {
         self.0.into_groups()
     }
 }

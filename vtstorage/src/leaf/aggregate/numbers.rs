@@ -1,34 +1,39 @@
-//! Sums, extremes and quantiles: functions that read numbers, and texts where there are any.
+//! Updates sums, minimums, maximums and quantiles. These functions read numbers, and also strings if the column has
+//! any.
 
-use super::accumulator::States;
-use super::columns::{ColumnData, Shown, ShownTexts};
-use super::grouping::{Assign, NONE};
-use super::update::Update;
-use crate::engine::numbers::{Numbers, Offset, with_offsets};
-use crate::engine::rows::{Loaded, LoadedRows, Texts, Values};
+use super::accumulator::FunctionStates;
+use super::columns::{ColumnWithValues, DisplayStrings, DisplayValue};
+use super::grouping::{GroupAssignment, NO_GROUP};
+use super::update::FunctionUpdate;
+use crate::engine::compact_ints::{CompactInts, OffsetInt, with_offsets};
+use crate::engine::rows::{LoadedColumn, LoadedRows, LoadedValues, StringList};
 use common::query::scalar::parse_number;
-use common::query::states::{StateMut, Text};
-use common::query::{FunctionKind, is_always_shown};
+use common::query::states::{SharedStr, StateMut};
+use common::query::{FunctionKind, displays_zero_values};
 
-/// Adds the values of a column.
-pub(super) fn update<A: Assign>(update: &Update<'_, A>, data: ColumnData<'_>, states: &mut States<'_>) {
-    let always_shown = is_always_shown(data.column);
+/// Adds the values of a column to the states.
+pub(super) fn update<A: GroupAssignment>(
+    update: &FunctionUpdate<'_, A>,
+    data: ColumnWithValues<'_>,
+    states: &mut FunctionStates<'_>,
+) {
+    let displays_zero = displays_zero_values(data.column);
     let missing = match data.loaded {
-        Some(Loaded {
+        Some(LoadedColumn {
             rows,
-            values: Values::Int(ints),
-        }) => add_numbers(update, rows, ints, always_shown, states),
-        Some(Loaded {
+            values: LoadedValues::Int(ints),
+        }) => add_int_column(update, rows, ints, displays_zero, states),
+        Some(LoadedColumn {
             rows,
-            values: Values::UInt(ints),
-        }) if ints.all_fit_signed() => add_numbers(update, rows, ints, always_shown, states),
-        Some(Loaded {
+            values: LoadedValues::UInt(ints),
+        }) if ints.all_fit_signed() => add_int_column(update, rows, ints, displays_zero, states),
+        Some(LoadedColumn {
             rows,
-            values: Values::Dict { dict, codes },
-        }) if dict.len().saturating_mul(update.counts.len()) <= MAX_TABLE => {
-            add_dict(update, rows, dict, codes, always_shown, states)
+            values: LoadedValues::Dict { dict, codes },
+        }) if dict.len().saturating_mul(update.counts.len()) <= MAX_TABLE_SLOTS => {
+            add_dict_column(update, rows, dict, codes, displays_zero, states)
         }
-        _ => add_shown(update, data, states),
+        _ => add_per_row(update, data, states),
     };
     for (group, missing) in missing.into_iter().enumerate().filter(|(_, missing)| *missing > 0) {
         if let Some(state) = states.get(group) {
@@ -37,166 +42,171 @@ pub(super) fn update<A: Assign>(update: &Update<'_, A>, data: ColumnData<'_>, st
     }
 }
 
-/// Up to so many pairs of groups and texts, each pair is counted in a table, and the texts are read once for each group.
-const MAX_TABLE: usize = 1 << 20;
+/// Up to this many pairs of group and string, the pairs are counted in an array, and each string is processed once per
+/// group.
+const MAX_TABLE_SLOTS: usize = 1 << 20;
 
-/// Returns the number of rows without a value, by group.
-fn add_numbers<A: Assign>(
-    update: &Update<'_, A>,
+/// Adds an integer column. Returns the number of rows without a value in each group.
+fn add_int_column<A: GroupAssignment>(
+    update: &FunctionUpdate<'_, A>,
     rows: &LoadedRows,
-    ints: &Numbers,
-    always_shown: bool,
-    states: &mut States<'_>,
+    ints: &CompactInts,
+    displays_zero: bool,
+    states: &mut FunctionStates<'_>,
 ) -> Vec<u64> {
     let base = ints.base();
-    let shown = |offset: u64| Some(base.wrapping_add(offset).cast_signed()).filter(|int| always_shown || *int != 0);
+    let decode = |offset: u64| Some(base.wrapping_add(offset).cast_signed()).filter(|int| displays_zero || *int != 0);
     if matches!(
         update.function.kind,
         FunctionKind::Quantile { .. } | FunctionKind::QuantileOfPart { .. }
     ) {
         with_offsets!(ints, offsets => {
-            Sorted::new(update, rows, offsets, |offset| shown(offset.wide())).add(update, states)
+            IntsByGroup::new(update, rows, offsets, |offset| decode(offset.to_u64())).add_to_states(update, states)
         })
     } else {
-        with_offsets!(ints, offsets => add_totals(update, rows, offsets, |offset| shown(offset.wide()), states))
+        with_offsets!(ints, offsets => add_summaries(update, rows, offsets, |offset| decode(offset.to_u64()), states))
     }
 }
 
-/// What sums and extremes need of the numbers of a group.
+/// The statistics of a group's integers that sums, minimums and maximums need.
 #[derive(Clone, Copy)]
-struct Total {
+struct IntSummary {
     sum: i128,
-    least: i64,
-    most: i64,
+    min: i64,
+    max: i64,
     count: u64,
 }
 
-const NO_NUMBERS: Total = Total {
+const EMPTY_SUMMARY: IntSummary = IntSummary {
     sum: 0,
-    least: i64::MAX,
-    most: i64::MIN,
+    min: i64::MAX,
+    max: i64::MIN,
     count: 0,
 };
 
-/// Returns the number of rows without a value, by group.
-fn add_totals<A: Assign, T>(
-    update: &Update<'_, A>,
+/// Updates sum, minimum or maximum states. Returns the number of rows without a value in each group.
+fn add_summaries<A: GroupAssignment, T>(
+    update: &FunctionUpdate<'_, A>,
     rows: &LoadedRows,
     values: &[T],
-    number: impl Fn(&T) -> Option<i64>,
-    states: &mut States<'_>,
+    decode: impl Fn(&T) -> Option<i64>,
+    states: &mut FunctionStates<'_>,
 ) -> Vec<u64> {
-    let mut totals = vec![NO_NUMBERS; update.counts.len()];
-    update.columns.members.each(rows, values, |place, value| {
-        if let (Some(total), Some(number)) = (totals.get_mut(update.assign.group(place) as usize), number(value)) {
-            total.sum += i128::from(number);
-            total.least = total.least.min(number);
-            total.most = total.most.max(number);
-            total.count += 1;
+    let mut summaries = vec![EMPTY_SUMMARY; update.counts.len()];
+    update.columns.matched.for_each_value(rows, values, |position, value| {
+        if let (Some(summary), Some(int)) = (
+            summaries.get_mut(update.assignment.group(position) as usize),
+            decode(value),
+        ) {
+            summary.sum += i128::from(int);
+            summary.min = summary.min.min(int);
+            summary.max = summary.max.max(int);
+            summary.count += 1;
         }
     });
-    let mut missing = Vec::with_capacity(totals.len());
-    for (group, (total, members)) in totals.iter().zip(update.counts).enumerate() {
+    let mut missing = Vec::with_capacity(summaries.len());
+    for (group, (summary, row_count)) in summaries.iter().zip(update.counts).enumerate() {
         match states.get(group) {
-            Some(_) if total.count == 0 => {}
-            Some(StateMut::Sum(state)) => state.update_total(total.sum, total.count),
+            Some(_) if summary.count == 0 => {}
+            Some(StateMut::Sum(state)) => state.update_total(summary.sum, summary.count),
             Some(StateMut::Extreme(state)) => {
-                state.update_i64(total.least);
-                state.update_i64(total.most);
+                state.update_i64(summary.min);
+                state.update_i64(summary.max);
             }
             _ => {}
         }
-        missing.push(members.saturating_sub(total.count));
+        missing.push(row_count.saturating_sub(summary.count));
     }
     missing
 }
 
-/// Numbers of the rows that count, group by group.
-struct Sorted {
+/// The integers of the matched rows, partitioned by group.
+struct IntsByGroup {
     numbers: Vec<i64>,
-    /// Where the numbers of each group begin, and room for so many more
+    /// The offset of each group in `numbers`. Each group has space for all of its rows.
     starts: Vec<usize>,
     ends: Vec<usize>,
 }
 
-impl Sorted {
-    fn new<A: Assign, T>(
-        update: &Update<'_, A>,
+impl IntsByGroup {
+    fn new<A: GroupAssignment, T>(
+        update: &FunctionUpdate<'_, A>,
         rows: &LoadedRows,
         values: &[T],
-        number: impl Fn(&T) -> Option<i64>,
+        decode: impl Fn(&T) -> Option<i64>,
     ) -> Self {
         let mut starts = Vec::with_capacity(update.counts.len());
-        let mut all = 0;
-        for members in update.counts {
-            starts.push(all);
-            all += *members as usize;
+        let mut total_rows = 0;
+        for row_count in update.counts {
+            starts.push(total_rows);
+            total_rows += *row_count as usize;
         }
-        let mut sorted = Self {
-            numbers: vec![0; all],
+        let mut result = Self {
+            numbers: vec![0; total_rows],
             ends: starts.clone(),
             starts,
         };
-        update.columns.members.each(rows, values, |place, value| {
-            let group = update.assign.group(place) as usize;
-            if let (Some(number), Some(end)) = (number(value), sorted.ends.get_mut(group))
-                && let Some(slot) = sorted.numbers.get_mut(*end)
+        update.columns.matched.for_each_value(rows, values, |position, value| {
+            let group = update.assignment.group(position) as usize;
+            if let (Some(int), Some(end)) = (decode(value), result.ends.get_mut(group))
+                && let Some(slot) = result.numbers.get_mut(*end)
             {
-                *slot = number;
+                *slot = int;
                 *end += 1;
             }
         });
-        sorted
+        result
     }
 
-    /// Returns the number of rows without a value, by group.
-    fn add<A>(&self, update: &Update<'_, A>, states: &mut States<'_>) -> Vec<u64> {
+    /// Adds the integers to the states. Returns the number of rows without a value in each group.
+    fn add_to_states<A>(&self, update: &FunctionUpdate<'_, A>, states: &mut FunctionStates<'_>) -> Vec<u64> {
         let mut missing = Vec::with_capacity(update.counts.len());
         let ranges = self.starts.iter().zip(&self.ends);
-        for (group, ((start, end), members)) in ranges.zip(update.counts).enumerate() {
+        for (group, ((start, end), row_count)) in ranges.zip(update.counts).enumerate() {
             let numbers = self.numbers.get(*start..*end).unwrap_or_default();
             if let Some(state) = states.get(group) {
                 add_ints(state, numbers);
             }
-            missing.push(members.saturating_sub(numbers.len() as u64));
+            missing.push(row_count.saturating_sub(numbers.len() as u64));
         }
         missing
     }
 }
 
-/// Texts are looked at once for each group that has them.
-fn add_dict<A: Assign>(
-    update: &Update<'_, A>,
+/// Adds a dictionary column, processing each string once per group that contains it. Returns the number of rows without
+/// a value in each group.
+fn add_dict_column<A: GroupAssignment>(
+    update: &FunctionUpdate<'_, A>,
     rows: &LoadedRows,
-    dict: &Texts,
-    codes: &Numbers,
-    always_shown: bool,
-    states: &mut States<'_>,
+    dict: &StringList,
+    codes: &CompactInts,
+    displays_zero: bool,
+    states: &mut FunctionStates<'_>,
 ) -> Vec<u64> {
     let mut counts = vec![0u32; dict.len() * update.counts.len()];
     let mut missing = update.counts.to_vec();
     let base = codes.base();
-    with_offsets!(codes, offsets => update.columns.members.each(rows, offsets, |place, offset| {
-        let code = base.wrapping_add(offset.wide()) as usize;
-        let group = update.assign.group(place);
-        if group != NONE
+    with_offsets!(codes, offsets => update.columns.matched.for_each_value(rows, offsets, |position, offset| {
+        let code = base.wrapping_add(offset.to_u64()) as usize;
+        let group = update.assignment.group(position);
+        if group != NO_GROUP
             && let Some(count) = counts.get_mut(group as usize * dict.len() + code)
         {
             *count += 1;
         }
     }));
-    let shown = ShownTexts::new(dict, always_shown);
-    let mut texts: Vec<Option<Text>> = vec![None; dict.len()];
+    let displayed = DisplayStrings::new(dict, displays_zero);
+    let mut strings: Vec<Option<SharedStr>> = vec![None; dict.len()];
     for (group, counts) in counts.chunks(dict.len().max(1)).enumerate() {
         for ((code, count), text) in counts
             .iter()
             .enumerate()
-            .zip(&mut texts)
+            .zip(&mut strings)
             .filter(|((_, count), _)| **count > 0)
         {
-            let text = text.get_or_insert_with(|| match shown.get(code) {
-                Shown::Text(text) => text.into(),
-                _ => Text::default(),
+            let text = text.get_or_insert_with(|| match displayed.get(code) {
+                DisplayValue::Text(text) => text.into(),
+                _ => SharedStr::default(),
             });
             if text.is_empty() {
                 continue;
@@ -210,18 +220,22 @@ fn add_dict<A: Assign>(
     missing
 }
 
-/// Value by value.
-fn add_shown<A: Assign>(update: &Update<'_, A>, data: ColumnData<'_>, states: &mut States<'_>) -> Vec<u64> {
+/// Adds any column one value at a time. Returns the number of rows without a value in each group.
+fn add_per_row<A: GroupAssignment>(
+    update: &FunctionUpdate<'_, A>,
+    data: ColumnWithValues<'_>,
+    states: &mut FunctionStates<'_>,
+) -> Vec<u64> {
     let mut missing = update.counts.to_vec();
-    update.each_shown(data, |group, shown| {
+    update.for_each_display_value(data, |group, value| {
         let (Some(state), Some(missing)) = (states.get(group), missing.get_mut(group)) else {
             return;
         };
-        match shown {
-            Shown::Nothing => return,
-            Shown::Int(int) => add_ints(state, &[int]),
-            Shown::Double(double) => add_double(state, double),
-            Shown::Text(text) => add_text(state, &text.into(), 1),
+        match value {
+            DisplayValue::Missing => return,
+            DisplayValue::Int(int) => add_ints(state, &[int]),
+            DisplayValue::Double(double) => add_double(state, double),
+            DisplayValue::Text(text) => add_text(state, &text.into(), 1),
         }
         *missing = missing.saturating_sub(1);
     });
@@ -233,18 +247,20 @@ fn add_ints(state: StateMut<'_>, ints: &[i64]) {
         StateMut::Quantile(state) => state.update_i64s(ints),
         StateMut::Sum(state) => state.update_total(ints.iter().map(|int| i128::from(*int)).sum(), ints.len() as u64),
         StateMut::Extreme(state) => {
-            let ends = ints.iter().min().into_iter().chain(ints.iter().max());
-            ends.for_each(|int| state.update_i64(*int));
+            let extremes = ints.iter().min().into_iter().chain(ints.iter().max());
+            extremes.for_each(|int| state.update_i64(*int));
         }
         _ => {}
     }
 }
 
-/// A double that is shown without an exponent.
+/// Adds a double whose display form has no exponent.
 fn add_double(state: StateMut<'_>, double: f64) {
     match state {
-        // As its text would be.
-        StateMut::Quantile(state) if double.fract() == 0.0 && double.abs() < EXACT => state.update_i64(double as i64),
+        // Treat a whole number as an integer, as parsing its display form would.
+        StateMut::Quantile(state) if double.fract() == 0.0 && double.abs() < EXACT_INT_LIMIT => {
+            state.update_i64(double as i64)
+        }
         StateMut::Quantile(state) => state.update_f64(double),
         StateMut::Sum(state) => state.update_f64(double),
         StateMut::Extreme(state) => state.update_f64(double),
@@ -252,15 +268,15 @@ fn add_double(state: StateMut<'_>, double: f64) {
     }
 }
 
-/// Doubles below it are exact for whole numbers.
-const EXACT: f64 = (1u64 << 53) as f64;
+/// Doubles represent all integers below this value exactly.
+const EXACT_INT_LIMIT: f64 = (1u64 << 53) as f64;
 
-fn add_text(state: StateMut<'_>, text: &Text, times: u64) {
+fn add_text(state: StateMut<'_>, text: &SharedStr, count: u64) {
     match state {
-        StateMut::Quantile(state) => (0..times).for_each(|_| state.update_text(text)),
+        StateMut::Quantile(state) => (0..count).for_each(|_| state.update_text(text)),
         StateMut::Sum(state) => {
             if let Some(number) = parse_number(text) {
-                state.update_f64_times(number, times);
+                state.update_f64_times(number, count);
             }
         }
         StateMut::Extreme(state) => state.update_text(text),
@@ -268,10 +284,10 @@ fn add_text(state: StateMut<'_>, text: &Text, times: u64) {
     }
 }
 
-fn add_missing(state: StateMut<'_>, times: u64) {
+fn add_missing(state: StateMut<'_>, count: u64) {
     match state {
-        StateMut::Quantile(state) => state.update_missing(times),
-        StateMut::Extreme(state) => state.update_text(&Text::default()),
+        StateMut::Quantile(state) => state.update_missing(count),
+        StateMut::Extreme(state) => state.update_text(&SharedStr::default()),
         _ => {}
     }
 }

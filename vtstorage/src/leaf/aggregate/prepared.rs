@@ -1,4 +1,4 @@
-//! An aggregate query made ready: its conditions compiled, its columns numbered.
+//! Prepares an aggregate query for execution by compiling its conditions and numbering its columns.
 
 use crate::leaf::filter::RowFilter;
 use common::contract::QueryError;
@@ -6,11 +6,11 @@ use common::query::{AggregateQuery, Column, FunctionKind, GroupKey};
 
 /// A compiled [`AggregateQuery`].
 #[derive(Debug)]
-pub(in crate::leaf) struct Aggregation {
+pub(in crate::leaf) struct PreparedAggregation {
     pub(super) query: AggregateQuery,
-    /// The columns that keys and functions read, each once
+    /// The distinct columns that keys and functions read.
     pub(super) columns: Vec<Column>,
-    /// Keys with the numbers of their columns
+    /// The group keys, each with the index of its column.
     pub(super) keys: Vec<(GroupKey, usize)>,
     pub(super) functions: Vec<PreparedFunction>,
 }
@@ -18,28 +18,32 @@ pub(in crate::leaf) struct Aggregation {
 #[derive(Debug)]
 pub(super) struct PreparedFunction {
     pub(super) kind: FunctionKind,
-    /// Numbers of columns
+    /// Indexes into the aggregation's columns.
     pub(super) columns: Vec<usize>,
     pub(super) condition: Option<RowFilter>,
 }
 
-impl Aggregation {
-    /// Fails on a condition that cannot be compiled.
+impl PreparedAggregation {
+    /// Fails if a condition cannot be compiled.
     pub(in crate::leaf) fn new(query: &AggregateQuery) -> Result<Self, QueryError> {
         let mut columns = Vec::new();
-        let mut number = |column: &Column| match columns.iter().position(|known| known == column) {
-            Some(number) => number,
+        let mut column_index = |column: &Column| match columns.iter().position(|existing| existing == column) {
+            Some(index) => index,
             None => {
                 columns.push(column.clone());
                 columns.len() - 1
             }
         };
-        let keys = query.by.iter().map(|key| (key.clone(), number(&key.column))).collect();
+        let keys = query
+            .by
+            .iter()
+            .map(|key| (key.clone(), column_index(&key.column)))
+            .collect();
         let mut functions = Vec::with_capacity(query.functions.len());
         for function in &query.functions {
             functions.push(PreparedFunction {
                 kind: function.kind.clone(),
-                columns: function.columns.iter().map(&mut number).collect(),
+                columns: function.columns.iter().map(&mut column_index).collect(),
                 condition: function.condition.as_ref().map(RowFilter::compile).transpose()?,
             });
         }

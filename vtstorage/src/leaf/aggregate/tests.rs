@@ -1,15 +1,15 @@
-//! Aggregates over heads and blocks against their definition.
+//! Compares aggregates over heads and blocks with the reference implementation.
 
 use crate::leaf::testing::{NOON, filter, single_column, spans};
-use crate::leaf::tests::{SPREAD, answer, distinct, plan, ranges, some_spans, spreads, view};
+use crate::leaf::tests::{DEFAULT_LAYOUT, distinct, layouts, plan, ranges, run_plan, some_spans, view};
 use common::contract::{QueryContext, QueryError};
 use common::memory;
 use common::query::natural_order::OrderKey;
-use common::query::scalar::{Bucket, BucketSize, MINUTE};
-use common::query::states::{End, Pick, RELATIVE_ERROR, State};
+use common::query::scalar::{BucketSize, BucketSpec, MINUTE};
+use common::query::states::{MinOrMax, PickStrategy, RELATIVE_ERROR, State};
 use common::query::{
-    AggregateQuery, Answer, Column, CountedOf, DifferencesQuery, FieldValues, Filter, Function, FunctionKind, GroupKey,
-    Groups, KeyValue, Plan, Shape, SpanField,
+    AggregateFunction, AggregateGroups, AggregateQuery, Column, DifferenceCategory, DifferencesQuery, FunctionKind,
+    GroupKey, GroupKeyValue, QueryPlan, QueryResult, QueryShape, SpanField, SpanFilter, TrackedFieldValues,
 };
 use common::span::Span;
 use common::time::{TimeRange, UnixNanos};
@@ -20,7 +20,7 @@ use proptest::sample::select;
 use std::sync::Arc;
 use std::time::Duration;
 
-fn bucket() -> impl Strategy<Value = Bucket> {
+fn bucket() -> impl Strategy<Value = BucketSpec> {
     let sizes = vec![
         BucketSize::Number(1.0),
         BucketSize::Number(0.5),
@@ -33,18 +33,18 @@ fn bucket() -> impl Strategy<Value = Bucket> {
         BucketSize::Doubling,
         BucketSize::Sampling,
     ];
-    (select(sizes), select(vec![0.0, 7.0, -3.0, 60e9])).prop_map(|(size, offset)| Bucket { size, offset })
+    (select(sizes), select(vec![0.0, 7.0, -3.0, 60e9])).prop_map(|(size, offset)| BucketSpec { size, offset })
 }
 
-/// Whole minutes that have their end and not their beginning.
-fn intervals() -> impl Strategy<Value = Bucket> {
-    (1..3i64).prop_map(|minutes| Bucket {
+/// Buckets of whole minutes that include their end but not their start.
+fn intervals() -> impl Strategy<Value = BucketSpec> {
+    (1..3i64).prop_map(|minutes| BucketSpec {
         size: BucketSize::Number((minutes * MINUTE) as f64),
         offset: 1.0,
     })
 }
 
-/// Often the start, which has ways of its own.
+/// Favors the start time, which has its own code paths.
 fn key() -> impl Strategy<Value = GroupKey> {
     let column = prop_oneof![
         3 => single_column(),
@@ -70,15 +70,15 @@ fn kind() -> impl Strategy<Value = FunctionKind> {
             exact: 10_000,
         },
         FunctionKind::SumLen,
-        FunctionKind::PickSpan(Pick::Any),
-        FunctionKind::PickSpan(Pick::By(End::Least)),
-        FunctionKind::PickSpan(Pick::By(End::Greatest)),
+        FunctionKind::PickSpan(PickStrategy::Any),
+        FunctionKind::PickSpan(PickStrategy::By(MinOrMax::Least)),
+        FunctionKind::PickSpan(PickStrategy::By(MinOrMax::Greatest)),
     ])
 }
 
-fn function() -> impl Strategy<Value = Function> {
+fn function() -> impl Strategy<Value = AggregateFunction> {
     let condition = prop_oneof![2 => Just(None), 1 => filter().prop_map(Some)];
-    (kind(), vec(single_column(), 0..3), condition).prop_map(|(kind, columns, condition)| Function {
+    (kind(), vec(single_column(), 0..3), condition).prop_map(|(kind, columns, condition)| AggregateFunction {
         kind,
         columns,
         condition,
@@ -89,47 +89,47 @@ pub(in crate::leaf) fn query() -> impl Strategy<Value = AggregateQuery> {
     (vec(key(), 0..4), vec(function(), 0..4)).prop_map(|(by, functions)| AggregateQuery { by, functions })
 }
 
-/// What the state tells. Texts that compare as equal, such as `0` and `0d`, are one: which of them is kept depends on
-/// the order.
-fn told(state: &State) -> String {
+/// Returns the result of a state as a string. Strings that compare as equal, such as `0` and `0d`, are normalized,
+/// because which of them is kept depends on the input order.
+fn canonical_result(state: &State) -> String {
     let canonical = |text: Arc<str>| format!("{:?}", OrderKey::new(&text));
     match state {
         State::Count(count) => count.get().to_string(),
         State::Uniq(uniq) => uniq.count().to_string(),
-        // Fractions are added in any order.
+        // Floating-point values are summed in any order, so the results are rounded.
         State::Sum(sum) => format!("{:.9e} {:.9e}", sum.sum(), sum.mean()),
         State::Extreme(extreme) => canonical(extreme.text()),
         State::Quantile(quantile) => {
             let texts = [0.0, 0.1, 0.25, 0.5, 0.75, 0.9, 1.0].map(|phi| canonical(quantile.text(phi)));
             format!("{texts:?}")
         }
-        // Several spans may have the value.
+        // Several spans may have the same value, so only the value is compared.
         State::PickedSpan(picked) => format!("{:?}", picked.clone().into_best().map(|(value, _)| value)),
     }
 }
 
-pub(in crate::leaf) fn groups(answer: Answer) -> Groups {
-    match answer {
-        Answer::Groups { groups, .. } => groups,
+pub(in crate::leaf) fn groups(result: QueryResult) -> AggregateGroups {
+    match result {
+        QueryResult::Groups { groups, .. } => groups,
         other => panic!("{other:?}"),
     }
 }
 
-/// The keys with their types, and what the states tell.
-pub(in crate::leaf) fn comparable(groups: Groups) -> Vec<(Vec<String>, Vec<String>)> {
+/// Returns the typed keys and the results of all groups, sorted.
+pub(in crate::leaf) fn comparable(groups: AggregateGroups) -> Vec<(Vec<String>, Vec<String>)> {
     let group = |group| {
         let key = groups.key(group).map(|value| format!("{value:?}")).collect();
-        (key, groups.states_of(group).iter().map(told).collect())
+        (key, groups.group_states(group).iter().map(canonical_result).collect())
     };
-    let mut all: Vec<(Vec<String>, Vec<String>)> = (0..groups.len()).map(group).collect();
-    all.sort();
-    all
+    let mut rows: Vec<(Vec<String>, Vec<String>)> = (0..groups.len()).map(group).collect();
+    rows.sort();
+    rows
 }
 
-fn check(plan: &Plan, spans: &[Span], spread: crate::leaf::tests::Spread) -> Result<(), TestCaseError> {
+fn check(plan: &QueryPlan, spans: &[Span], spread: crate::leaf::tests::SpanLayout) -> Result<(), TestCaseError> {
     let context = QueryContext::unlimited();
-    let expected = groups(memory::answer(plan, spans, &context).unwrap());
-    let found = groups(answer(plan, &view(spans, spread), context).unwrap());
+    let expected = groups(memory::evaluate_plan(plan, spans, &context).unwrap());
+    let found = groups(run_plan(plan, &view(spans, spread), context).unwrap());
     prop_assert_eq!(comparable(found), comparable(expected), "{:?}", plan);
     Ok(())
 }
@@ -138,46 +138,46 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(common::effort::effort(32, 192)))]
 
     #[test]
-    fn groups_are_what_their_definition_says(
+    fn aggregates_match_the_reference(
         spans in spans(60).prop_map(distinct),
-        queries in vec((query(), prop_oneof![Just(Filter::All), filter()], ranges()), 1..6),
-        spread in spreads(),
+        queries in vec((query(), prop_oneof![Just(SpanFilter::All), filter()], ranges()), 1..6),
+        spread in layouts(),
         max_columns in prop_oneof![Just(1_024usize), 0..6usize],
     ) {
-        let spread = crate::leaf::tests::Spread { max_columns, ..spread };
+        let spread = crate::leaf::tests::SpanLayout { max_columns, ..spread };
         for (query, filter, range) in queries {
-            check(&plan(Shape::Aggregate(query), filter, range), &spans, spread)?;
+            check(&plan(QueryShape::Aggregate(query), filter, range), &spans, spread)?;
         }
     }
 
     #[test]
-    fn fields_are_counted_as_their_definition_says(
+    fn difference_counts_match_the_reference(
         spans in spans(60).prop_map(distinct),
         queries in vec((filter(), proptest::option::of(bucket()), filter(), ranges()), 1..4),
-        spread in spreads(),
+        spread in layouts(),
         max_columns in prop_oneof![Just(1_024usize), 0..6usize],
     ) {
-        let spread = crate::leaf::tests::Spread { max_columns, ..spread };
+        let spread = crate::leaf::tests::SpanLayout { max_columns, ..spread };
         let mut shop = Vec::new();
-        KeyValue::Text("shop").write(&mut shop);
+        GroupKeyValue::Text("shop").write(&mut shop);
         for (selection, time, filter, range) in queries {
             let query = DifferencesQuery { selection, time };
             let columns = [Column::service(), Column::span("k"), Column::event("k"), Column::link("code")];
-            let shop = columns.map(|column| FieldValues { column, values: vec![shop.clone()] }).into();
-            let over_time = time.map(|_| Shape::DifferencesOverTime(query.clone(), 2));
-            for shape in [Shape::DifferencesOf(query.clone(), shop), Shape::Differences(query)].into_iter().chain(over_time) {
+            let shop = columns.map(|column| TrackedFieldValues { column, values: vec![shop.clone()] }).into();
+            let over_time = time.map(|_| QueryShape::DifferencesOverTime(query.clone(), 2));
+            for shape in [QueryShape::DifferencesOf(query.clone(), shop), QueryShape::Differences(query)].into_iter().chain(over_time) {
                 check(&plan(shape, filter.clone(), range), &spans, spread)?;
             }
         }
     }
 
     #[test]
-    fn headers_count_as_rows_do(
+    fn header_counts_match_row_counts(
         spans in spans(60).prop_map(distinct),
         minutes in vec((0..4u64, any::<bool>()), 60),
         bucket in proptest::option::of(prop_oneof![bucket(), intervals()]),
         (from, to) in (0..300u64, 0..300u64),
-        spread in spreads(),
+        spread in layouts(),
     ) {
         let mut spans = spans;
         for (span, (minute, is_at_its_start)) in spans.iter_mut().zip(minutes) {
@@ -185,29 +185,29 @@ proptest! {
             span.start = UnixNanos(start + minute * MINUTE.cast_unsigned());
         }
         let spans = distinct(spans);
-        let at = |seconds: u64| UnixNanos(NOON + seconds * 1_000_000_000);
+        let after_noon = |seconds: u64| UnixNanos(NOON + seconds * 1_000_000_000);
         let by = bucket.map(|bucket| GroupKey { column: Column::Field(SpanField::Start), bucket: Some(bucket) });
-        let count = Function { kind: FunctionKind::Count, columns: Vec::new(), condition: None };
+        let count = AggregateFunction { kind: FunctionKind::Count, columns: Vec::new(), condition: None };
         let query = AggregateQuery { by: by.into_iter().collect(), functions: vec![count] };
-        let minute = at(from / 60 * 60);
+        let minute = after_noon(from / 60 * 60);
         let ranges = [
             TimeRange::ALL,
-            TimeRange::new(at(from), at(to)),
-            TimeRange::new(minute, at(300)),
-            TimeRange::new(UnixNanos(minute.0 + 1), at(240)),
+            TimeRange::new(after_noon(from), after_noon(to)),
+            TimeRange::new(minute, after_noon(300)),
+            TimeRange::new(UnixNanos(minute.0 + 1), after_noon(240)),
         ];
         for range in ranges {
-            check(&plan(Shape::Aggregate(query.clone()), Filter::All, range), &spans, spread)?;
+            check(&plan(QueryShape::Aggregate(query.clone()), SpanFilter::All, range), &spans, spread)?;
         }
     }
 }
 
-fn by_id() -> Plan {
+fn quantile_by_span_id() -> QueryPlan {
     let key = GroupKey {
         column: Column::Field(SpanField::SpanId),
         bucket: None,
     };
-    let quantile = Function {
+    let quantile = AggregateFunction {
         kind: FunctionKind::Quantile { at: vec![0.5] },
         columns: vec![Column::Field(SpanField::Duration)],
         condition: None,
@@ -216,20 +216,23 @@ fn by_id() -> Plan {
         by: vec![key],
         functions: vec![quantile],
     };
-    plan(Shape::Aggregate(query), Filter::All, TimeRange::ALL)
+    plan(QueryShape::Aggregate(query), SpanFilter::All, TimeRange::ALL)
 }
 
 #[test]
-fn groups_keep_to_the_memory_and_give_it_back() {
-    let view = view(&some_spans(), SPREAD);
+fn grouping_respects_the_memory_limit_and_releases_memory() {
+    let view = view(&some_spans(), DEFAULT_LAYOUT);
     let small = QueryContext::new(Duration::from_secs(60), 1_000);
-    let outcome = answer(&by_id(), &view, small);
+    let outcome = run_plan(&quantile_by_span_id(), &view, small);
     assert!(
         matches!(&outcome, Err(QueryError::OverBudget { what, .. }) if *what == "grouping spans"),
         "{outcome:?}"
     );
     let enough = QueryContext::new(Duration::from_secs(60), 1 << 20);
-    assert_eq!(groups(answer(&by_id(), &view, enough.clone()).unwrap()).len(), 49);
+    assert_eq!(
+        groups(run_plan(&quantile_by_span_id(), &view, enough.clone()).unwrap()).len(),
+        49
+    );
     enough.reserve(1 << 20, "testing").unwrap();
 }
 
@@ -245,20 +248,20 @@ fn quantiles_switch_to_sketches_when_exact_values_do_not_fit() {
             ..Span::default()
         })
         .collect();
-    let spread = crate::leaf::tests::Spread {
+    let spread = crate::leaf::tests::SpanLayout {
         heads: 0,
         blocks: 50,
-        runs: true,
-        ..SPREAD
+        consecutive: true,
+        ..DEFAULT_LAYOUT
     };
     let view = view(&spans, spread);
-    let mut plan = by_id();
-    if let Shape::Aggregate(query) = &mut plan.shape {
+    let mut plan = quantile_by_span_id();
+    if let QueryShape::Aggregate(query) = &mut plan.shape {
         query.by[0].column = Column::Field(SpanField::Name);
     }
     let medians = |context: QueryContext| {
-        let found = groups(answer(&plan, &view, context).unwrap());
-        let median = |group| match found.states_of(group).as_slice() {
+        let found = groups(run_plan(&plan, &view, context).unwrap());
+        let median = |group| match found.group_states(group).as_slice() {
             [State::Quantile(quantile)] => {
                 assert_eq!(quantile.count(), SPANS / 5);
                 let name = found.key(group).next().unwrap().text().into_owned();
@@ -284,41 +287,41 @@ fn quantiles_switch_to_sketches_when_exact_values_do_not_fit() {
 }
 
 #[test]
-fn fields_with_too_many_values_are_named() {
+fn fields_with_too_many_values_are_reported() {
     let spans: Vec<Span> = (0..40_000u32)
         .map(|number| Span {
             trace_id: common::ids::TraceId(u128::from(number + 1).to_be_bytes()),
             start: UnixNanos(NOON),
             name: "GET".into(),
             attributes: std::iter::once(Attribute::new("request", i64::from(number)))
-                // Long values are too many sooner.
+                // Long values reach the limit sooner.
                 .chain((number < 2_000).then(|| Attribute::new("stack", format!("{number:10000}").as_str())))
                 .collect(),
             ..Span::default()
         })
         .collect();
     let plan = plan(
-        Shape::Differences(DifferencesQuery::new(Filter::None)),
-        Filter::All,
+        QueryShape::Differences(DifferencesQuery::new(SpanFilter::None)),
+        SpanFilter::All,
         TimeRange::ALL,
     );
-    let found = groups(answer(&plan, &view(&spans, SPREAD), QueryContext::unlimited()).unwrap());
-    let found: Vec<_> = DifferencesQuery::counted(&found)
-        .map(|counted| (counted.of, counted.spans))
+    let found = groups(run_plan(&plan, &view(&spans, DEFAULT_LAYOUT), QueryContext::unlimited()).unwrap());
+    let found: Vec<_> = DifferencesQuery::decode_counts(&found)
+        .map(|counted| (counted.category, counted.spans))
         .collect();
-    let name = CountedOf::Value(Column::Field(SpanField::Name), KeyValue::Text("GET"));
+    let name = DifferenceCategory::Value(Column::Field(SpanField::Name), GroupKeyValue::Text("GET"));
     let expected = [
-        (CountedOf::All, 40_000),
+        (DifferenceCategory::All, 40_000),
         (name, 40_000),
-        (CountedOf::TooMany(Column::span("request")), 0),
-        (CountedOf::TooMany(Column::span("stack")), 0),
+        (DifferenceCategory::TooMany(Column::span("request")), 0),
+        (DifferenceCategory::TooMany(Column::span("stack")), 0),
     ];
     assert_eq!(found.len(), expected.len(), "{found:?}");
     assert!(expected.iter().all(|counted| found.contains(counted)), "{found:?}");
 }
 
 #[test]
-fn columns_of_any_event_are_refused() {
+fn grouping_by_an_event_column_is_rejected() {
     let key = GroupKey {
         column: Column::event("k"),
         bucket: None,
@@ -327,27 +330,27 @@ fn columns_of_any_event_are_refused() {
         by: vec![key],
         functions: Vec::new(),
     };
-    let plan = plan(Shape::Aggregate(query), Filter::All, TimeRange::ALL);
-    let outcome = answer(&plan, &view(&some_spans(), SPREAD), QueryContext::unlimited());
+    let plan = plan(QueryShape::Aggregate(query), SpanFilter::All, TimeRange::ALL);
+    let outcome = run_plan(&plan, &view(&some_spans(), DEFAULT_LAYOUT), QueryContext::unlimited());
     assert!(matches!(outcome, Err(QueryError::Invalid(_))));
 }
 
 #[test]
 fn picked_spans_have_the_value_that_they_were_picked_by() {
     let spans = some_spans();
-    let pick = |end| Function {
-        kind: FunctionKind::PickSpan(Pick::By(end)),
+    let pick = |direction| AggregateFunction {
+        kind: FunctionKind::PickSpan(PickStrategy::By(direction)),
         columns: vec![Column::Field(SpanField::Duration)],
         condition: None,
     };
     let query = AggregateQuery {
         by: Vec::new(),
-        functions: vec![pick(End::Least), pick(End::Greatest)],
+        functions: vec![pick(MinOrMax::Least), pick(MinOrMax::Greatest)],
     };
-    let plan = plan(Shape::Aggregate(query), Filter::All, TimeRange::ALL);
-    let found = groups(answer(&plan, &view(&spans, SPREAD), QueryContext::unlimited()).unwrap());
+    let plan = plan(QueryShape::Aggregate(query), SpanFilter::All, TimeRange::ALL);
+    let found = groups(run_plan(&plan, &view(&spans, DEFAULT_LAYOUT), QueryContext::unlimited()).unwrap());
     let durations = || spans.iter().map(Span::duration_nanos);
-    let picked = found.states_of(0).into_iter().map(|state| match state {
+    let picked = found.group_states(0).into_iter().map(|state| match state {
         State::PickedSpan(picked) => picked.into_best().unwrap().1,
         other => panic!("{other:?}"),
     });

@@ -1,19 +1,19 @@
-//! Distinct values and tuples of them.
+//! Counts distinct values and distinct tuples of values.
 
-use super::accumulator::States;
-use super::coded::Coded;
-use super::columns::{ColumnData, Shown, ShownTexts};
-use super::grouping::{Assign, Combined, NONE};
-use super::update::Update;
-use crate::engine::numbers::{Numbers, Offset, with_offsets};
-use crate::engine::rows::{Loaded, LoadedRows, Values};
+use super::accumulator::FunctionStates;
+use super::coded::CodedColumn;
+use super::columns::{ColumnWithValues, DisplayStrings, DisplayValue};
+use super::grouping::{CodeTuples, GroupAssignment, NO_GROUP};
+use super::update::FunctionUpdate;
+use crate::engine::compact_ints::{CompactInts, OffsetInt, with_offsets};
+use crate::engine::rows::{LoadedColumn, LoadedRows, LoadedValues};
 use common::ids::TraceId;
 use common::query::states::StateMut;
-use common::query::{KeyValue, double_text, is_always_shown};
+use common::query::{GroupKeyValue, displays_zero_values, double_text};
 use hashbrown::HashSet;
 
-/// Adds the distinct values of one column, or tuples of several.
-pub(super) fn update<A: Assign>(update: &Update<'_, A>, states: &mut States<'_>) {
+/// Adds the distinct values of one column, or the distinct tuples of several columns.
+pub(super) fn update<A: GroupAssignment>(update: &FunctionUpdate<'_, A>, states: &mut FunctionStates<'_>) {
     match update.function.columns.as_slice() {
         [] => {}
         [column] => {
@@ -22,178 +22,202 @@ pub(super) fn update<A: Assign>(update: &Update<'_, A>, states: &mut States<'_>)
             }
         }
         columns => {
-            let coded: Vec<Coded> = columns
+            let coded: Vec<CodedColumn> = columns
                 .iter()
                 .filter_map(|column| update.columns.get(*column))
-                .map(|data| Coded::of_values(data, update.columns.members))
+                .map(|data| CodedColumn::from_values(data, update.columns.matched))
                 .collect();
             add_tuples(update, &coded, states);
         }
     }
 }
 
-fn add_values<A: Assign>(update: &Update<'_, A>, data: ColumnData<'_>, states: &mut States<'_>) {
+fn add_values<A: GroupAssignment>(
+    update: &FunctionUpdate<'_, A>,
+    data: ColumnWithValues<'_>,
+    states: &mut FunctionStates<'_>,
+) {
     match data.loaded {
-        Some(Loaded {
+        Some(LoadedColumn {
             rows,
-            values: Values::Dict { dict, codes },
+            values: LoadedValues::Dict { dict, codes },
         }) => {
-            let texts = ShownTexts::new(dict, is_always_shown(data.column));
-            codes_of_groups(update, rows, codes, dict.len()).for_each(|group, code| {
+            let strings = DisplayStrings::new(dict, displays_zero_values(data.column));
+            codes_by_group(update, rows, codes, dict.len()).for_each(|group, code| {
                 if let Some(state) = states.get(group) {
-                    add(state, texts.get(code));
+                    add_value(state, strings.get(code));
                 }
             });
         }
-        Some(Loaded {
-            values: Values::Const { value, .. },
+        Some(LoadedColumn {
+            values: LoadedValues::Const { value, .. },
             ..
         }) => {
             let mut groups = vec![false; update.counts.len()];
-            update.each_shown(data, |group, _| {
+            update.for_each_display_value(data, |group, _| {
                 if let Some(seen) = groups.get_mut(group) {
                     *seen = true;
                 }
             });
             let (mut text, mut digits) = (String::new(), String::new());
-            let shown = data.shown(value, &mut text, &mut digits);
+            let displayed = data.display_value(value, &mut text, &mut digits);
             for (group, _) in groups.iter().enumerate().filter(|(_, seen)| **seen) {
                 if let Some(state) = states.get(group) {
-                    add(state, shown);
+                    add_value(state, displayed);
                 }
             }
         }
-        Some(Loaded {
+        Some(LoadedColumn {
             rows,
-            values: Values::TraceIds(ids),
+            values: LoadedValues::TraceIds(ids),
         }) => add_trace_ids(update, rows, ids, states),
-        _ => update.each_shown(data, |group, shown| {
+        _ => update.for_each_display_value(data, |group, displayed| {
             if let Some(state) = states.get(group) {
-                add(state, shown);
+                add_value(state, displayed);
             }
         }),
     }
 }
 
-/// Which of a dictionary's `count` codes each group has.
-fn codes_of_groups<A: Assign>(update: &Update<'_, A>, rows: &LoadedRows, codes: &Numbers, count: usize) -> Pairs {
-    let mut pairs = Pairs::new(update.counts.len(), count);
-    let members = update.columns.members;
+/// Returns the dictionary codes that occur in each group. `dict_len` is the size of the dictionary.
+fn codes_by_group<A: GroupAssignment>(
+    update: &FunctionUpdate<'_, A>,
+    rows: &LoadedRows,
+    codes: &CompactInts,
+    dict_len: usize,
+) -> GroupCodeSet {
+    let mut pairs = GroupCodeSet::new(update.counts.len(), dict_len);
+    let matched = update.columns.matched;
     let base = codes.base();
-    with_offsets!(codes, offsets => members.each(rows, offsets, |place, offset| {
-        let code = base.wrapping_add(offset.wide());
-        pairs.insert(update.assign.group(place), code as u32);
+    with_offsets!(codes, offsets => matched.for_each_value(rows, offsets, |position, offset| {
+        let code = base.wrapping_add(offset.to_u64());
+        pairs.insert(update.assignment.group(position), code as u32);
     }));
     pairs
 }
 
-fn add_trace_ids<A: Assign>(update: &Update<'_, A>, rows: &LoadedRows, ids: &[TraceId], states: &mut States<'_>) {
-    // The spans of a trace are neighbours.
+fn add_trace_ids<A: GroupAssignment>(
+    update: &FunctionUpdate<'_, A>,
+    rows: &LoadedRows,
+    ids: &[TraceId],
+    states: &mut FunctionStates<'_>,
+) {
+    // The spans of a trace are adjacent, so repeated ids can be skipped.
     let mut last = None;
-    update.columns.members.each(rows, ids, |place, id| {
-        let group = update.assign.group(place);
-        if group == NONE || last == Some((group, *id)) {
+    update.columns.matched.for_each_value(rows, ids, |position, id| {
+        let group = update.assignment.group(position);
+        if group == NO_GROUP || last == Some((group, *id)) {
             return;
         }
         last = Some((group, *id));
         if let Some(state) = states.get(group as usize) {
-            add(state, Shown::Text(&id.to_string()));
+            add_value(state, DisplayValue::Text(&id.to_string()));
         }
     });
 }
 
-fn add_tuples<A: Assign>(update: &Update<'_, A>, coded: &[Coded], states: &mut States<'_>) {
-    let combined = Combined::new(coded, update.columns.members.len);
+fn add_tuples<A: GroupAssignment>(
+    update: &FunctionUpdate<'_, A>,
+    coded: &[CodedColumn],
+    states: &mut FunctionStates<'_>,
+) {
+    let combined = CodeTuples::new(coded, update.columns.matched.len);
     let tuples = combined.keys(coded);
-    let mut pairs = Pairs::new(update.counts.len(), tuples.len());
-    for (place, tuple) in combined.by_place.iter().enumerate() {
-        pairs.insert(update.assign.group(place), *tuple);
+    let mut pairs = GroupCodeSet::new(update.counts.len(), tuples.len());
+    for (position, tuple) in combined.row_tuples.iter().enumerate() {
+        pairs.insert(update.assignment.group(position), *tuple);
     }
     let mut buffer = String::new();
     pairs.for_each(|group, tuple| {
-        let texts: Vec<_> = KeyValue::of_key(tuples.get(tuple)).map(KeyValue::text).collect();
-        if texts.iter().all(|text| text.is_empty()) {
+        let strings: Vec<_> = GroupKeyValue::decode_key(tuples.get(tuple))
+            .map(GroupKeyValue::text)
+            .collect();
+        if strings.iter().all(|text| text.is_empty()) {
             return;
         }
         if let Some(StateMut::Uniq(state)) = states.get(group) {
-            state.update_tuple(texts.iter().map(|text| &**text), &mut buffer);
+            state.update_tuple(strings.iter().map(|text| &**text), &mut buffer);
         }
     });
 }
 
-fn add(state: StateMut<'_>, shown: Shown<'_>) {
+fn add_value(state: StateMut<'_>, displayed: DisplayValue<'_>) {
     let StateMut::Uniq(state) = state else { return };
-    match shown {
-        Shown::Nothing => {}
-        Shown::Int(int) => state.update_i64(int),
-        Shown::Double(double) => state.update_text(&double_text(double)),
-        Shown::Text(text) => state.update_text(text),
+    match displayed {
+        DisplayValue::Missing => {}
+        DisplayValue::Int(int) => state.update_i64(int),
+        DisplayValue::Double(double) => state.update_text(&double_text(double)),
+        DisplayValue::Text(text) => state.update_text(text),
     }
 }
 
-/// Pairs of a group and a small number, each once.
-enum Pairs {
-    Table { numbers: usize, seen: Vec<bool> },
+/// A set of pairs of a group and a code.
+enum GroupCodeSet {
+    Table { code_count: usize, seen: Vec<bool> },
     Set(HashSet<(u32, u32)>),
 }
 
-/// Up to so many possible pairs, those that occur are marked in a table, and otherwise put into a set.
-const MAX_TABLE: usize = 1 << 20;
+/// Up to this many possible pairs, the set is stored as an array of flags, and as a hash set otherwise.
+const MAX_TABLE_SLOTS: usize = 1 << 20;
 
-impl Pairs {
-    fn new(groups: usize, numbers: usize) -> Self {
-        match groups.checked_mul(numbers).filter(|pairs| *pairs <= MAX_TABLE) {
+impl GroupCodeSet {
+    fn new(group_count: usize, code_count: usize) -> Self {
+        match group_count
+            .checked_mul(code_count)
+            .filter(|pairs| *pairs <= MAX_TABLE_SLOTS)
+        {
             Some(pairs) => Self::Table {
-                numbers,
+                code_count,
                 seen: vec![false; pairs],
             },
             None => Self::Set(HashSet::new()),
         }
     }
 
-    /// Adds a pair, unless the group is [`NONE`].
+    /// Adds a pair, unless the group is [`NO_GROUP`].
     #[inline]
-    fn insert(&mut self, group: u32, number: u32) {
-        if group == NONE {
+    fn insert(&mut self, group: u32, code: u32) {
+        if group == NO_GROUP {
             return;
         }
         match self {
-            Self::Table { numbers, seen } => {
-                if let Some(seen) = seen.get_mut(group as usize * *numbers + number as usize) {
+            Self::Table { code_count, seen } => {
+                if let Some(seen) = seen.get_mut(group as usize * *code_count + code as usize) {
                     *seen = true;
                 }
             }
             Self::Set(pairs) => {
-                pairs.insert((group, number));
+                pairs.insert((group, code));
             }
         }
     }
 
     fn for_each(&self, mut visit: impl FnMut(usize, usize)) {
         match self {
-            Self::Table { numbers, seen } => {
-                let mut found = vec![0; *numbers];
-                for (group, seen) in seen.chunks((*numbers).max(1)).enumerate() {
-                    let found = places(seen, &mut found);
-                    found.iter().for_each(|number| visit(group, *number as usize));
+            Self::Table { code_count, seen } => {
+                let mut found = vec![0; *code_count];
+                for (group, seen) in seen.chunks((*code_count).max(1)).enumerate() {
+                    let found = true_indexes(seen, &mut found);
+                    found.iter().for_each(|code| visit(group, *code as usize));
                 }
             }
             Self::Set(pairs) => pairs
                 .iter()
-                .for_each(|(group, number)| visit(*group as usize, *number as usize)),
+                .for_each(|(group, code)| visit(*group as usize, *code as usize)),
         }
     }
 }
 
-/// The places that are marked, written to `found`, which is as long. There is no branch for each: where rows are shared
-/// with other nodes some half of the places is marked, and which ones cannot be foreseen.
-fn places<'f>(marked: &[bool], found: &'f mut [u32]) -> &'f [u32] {
+/// Writes the indexes of the true entries of `flags` to `buffer`, which must be equally long, and returns them. The
+/// loop is branchless: when the rows are divided among nodes, about half of the flags are set, in an unpredictable
+/// pattern.
+fn true_indexes<'f>(flags: &[bool], buffer: &'f mut [u32]) -> &'f [u32] {
     let mut count = 0;
-    for (place, marked) in (0..).zip(marked) {
-        if let Some(found) = found.get_mut(count) {
-            *found = place;
+    for (index, is_set) in (0..).zip(flags) {
+        if let Some(slot) = buffer.get_mut(count) {
+            *slot = index;
         }
-        count += usize::from(*marked);
+        count += usize::from(*is_set);
     }
-    found.get(..count).unwrap_or_default()
+    buffer.get(..count).unwrap_or_default()
 }

@@ -1,74 +1,75 @@
 //! Adds the rows of one source to the states of a function.
 
-use super::accumulator::States;
-use super::columns::{ColumnData, Columns, Shown};
-use super::grouping::{Assign, ByPlace, Grouping, NONE, One, count};
-use super::picked::{self, Candidate};
+use super::accumulator::FunctionStates;
+use super::columns::{AggregateColumns, ColumnWithValues, DisplayValue};
+use super::grouping::{GroupAssignment, NO_GROUP, PerRowGroups, RowGrouping, SingleGroup, count_by_group};
+use super::pick_span::{self, PickCandidate};
 use super::prepared::PreparedFunction;
 use super::{numbers, uniq};
 use crate::engine::rows::RowSet;
 use common::query::FunctionKind;
 use common::query::states::StateMut;
 
-/// One function over the rows of one source.
-pub(super) struct Update<'a, A> {
+/// Applies one aggregate function to the rows of one source.
+pub(super) struct FunctionUpdate<'a, A> {
     pub(super) function: &'a PreparedFunction,
-    pub(super) columns: &'a Columns<'a>,
-    /// The groups of rows by place
-    pub(super) assign: A,
-    /// Rows that count, by group
+    pub(super) columns: &'a AggregateColumns<'a>,
+    /// Maps row positions to groups.
+    pub(super) assignment: A,
+    /// Number of included rows in each group.
     pub(super) counts: &'a [u64],
 }
 
-/// Adds the rows of `grouping`, or those that are in `condition` too. Returns rows that have to be read whole.
+/// Adds the rows of `grouping`, restricted to `condition` if there is one. Returns the rows that have to be read in
+/// full.
 pub(super) fn update(
     function: &PreparedFunction,
-    columns: &Columns<'_>,
-    grouping: &Grouping,
+    columns: &AggregateColumns<'_>,
+    grouping: &RowGrouping,
     condition: Option<&RowSet>,
-    states: &mut States<'_>,
-) -> Vec<Candidate> {
+    states: &mut FunctionStates<'_>,
+) -> Vec<PickCandidate> {
     macro_rules! with {
         ($assign:expr, $counts:expr) => {
-            Update {
+            FunctionUpdate {
                 function,
                 columns,
-                assign: $assign,
+                assignment: $assign,
                 counts: $counts,
             }
             .run(states)
         };
     }
-    match (&grouping.by_place, condition) {
-        (None, None) => with!(One, &grouping.counts),
-        (Some(by_place), None) => with!(ByPlace(by_place), &grouping.counts),
+    match (&grouping.row_groups, condition) {
+        (None, None) => with!(SingleGroup, &grouping.counts),
+        (Some(row_groups), None) => with!(PerRowGroups(row_groups), &grouping.counts),
         (_, Some(condition)) if function.kind == FunctionKind::Count && function.columns.is_empty() => {
-            with!(One, &grouping.counts_within(columns.members, condition))
+            with!(SingleGroup, &grouping.counts_within(columns.matched, condition))
         }
         (_, Some(condition)) => {
-            let holds: Vec<bool> = columns.members.rows.iter().map(|row| condition.contains(row)).collect();
-            let (by_place, counts) = grouping.only(&holds);
-            with!(ByPlace(&by_place), &counts)
+            let included: Vec<bool> = columns.matched.rows.iter().map(|row| condition.contains(row)).collect();
+            let (row_groups, counts) = grouping.restrict_to(&included);
+            with!(PerRowGroups(&row_groups), &counts)
         }
     }
 }
 
-impl<A: Assign> Update<'_, A> {
-    fn run(&self, states: &mut States<'_>) -> Vec<Candidate> {
+impl<A: GroupAssignment> FunctionUpdate<'_, A> {
+    fn run(&self, states: &mut FunctionStates<'_>) -> Vec<PickCandidate> {
         let columns = &self.function.columns;
         match self.function.kind {
             FunctionKind::Count if columns.is_empty() => self.add_counts(self.counts.iter().copied(), states),
-            FunctionKind::Count => self.add_counts(self.filled().into_iter(), states),
+            FunctionKind::Count => self.add_counts(self.non_empty_counts().into_iter(), states),
             FunctionKind::CountEmpty => {
-                let filled = self.filled();
+                let non_empty = self.non_empty_counts();
                 let empty = self
                     .counts
                     .iter()
-                    .zip(filled)
-                    .map(|(all, filled)| all.saturating_sub(filled));
+                    .zip(non_empty)
+                    .map(|(total, non_empty)| total.saturating_sub(non_empty));
                 self.add_counts(empty, states);
             }
-            FunctionKind::SumLen => self.add_counts(self.lengths().into_iter(), states),
+            FunctionKind::SumLen => self.add_counts(self.total_lengths().into_iter(), states),
             FunctionKind::CountUniq { .. } => uniq::update(self, states),
             FunctionKind::Sum
             | FunctionKind::Min
@@ -79,13 +80,13 @@ impl<A: Assign> Update<'_, A> {
                     numbers::update(self, data, states);
                 }
             }
-            FunctionKind::PickSpan(pick) => return picked::candidates(self, pick, states),
+            FunctionKind::PickSpan(pick) => return pick_span::find_candidates(self, pick, states),
         }
         Vec::new()
     }
 
     /// Adds to the count of each group.
-    fn add_counts(&self, counts: impl Iterator<Item = u64>, states: &mut States<'_>) {
+    fn add_counts(&self, counts: impl Iterator<Item = u64>, states: &mut FunctionStates<'_>) {
         for (group, count) in counts.enumerate() {
             if let Some(StateMut::Count(state)) = states.get(group) {
                 state.add(count);
@@ -93,26 +94,26 @@ impl<A: Assign> Update<'_, A> {
         }
     }
 
-    /// Rows with a text in at least one of the columns, by group.
-    fn filled(&self) -> Vec<u64> {
-        let mut groups = vec![NONE; self.columns.members.len];
+    /// Returns for each group the number of rows with a non-empty value in at least one of the columns.
+    fn non_empty_counts(&self) -> Vec<u64> {
+        let mut groups = vec![NO_GROUP; self.columns.matched.len];
         for data in self
             .function
             .columns
             .iter()
             .filter_map(|column| self.columns.get(*column))
         {
-            data.each(self.columns.members, |place, shown| {
-                if let (false, Some(group)) = (shown == Shown::Nothing, groups.get_mut(place)) {
-                    *group = self.assign.group(place);
+            data.for_each_display_value(self.columns.matched, |position, value| {
+                if let (false, Some(group)) = (value == DisplayValue::Missing, groups.get_mut(position)) {
+                    *group = self.assignment.group(position);
                 }
             });
         }
-        count(&groups, self.counts.len())
+        count_by_group(&groups, self.counts.len())
     }
 
-    /// Bytes of all texts, by group.
-    fn lengths(&self) -> Vec<u64> {
+    /// Returns for each group the total length of the displayed values, in bytes.
+    fn total_lengths(&self) -> Vec<u64> {
         let mut lengths = vec![0; self.counts.len()];
         for data in self
             .function
@@ -120,15 +121,15 @@ impl<A: Assign> Update<'_, A> {
             .iter()
             .filter_map(|column| self.columns.get(*column))
         {
-            self.each_shown(data, |group, shown| {
+            self.for_each_display_value(data, |group, value| {
                 if let Some(length) = lengths.get_mut(group) {
-                    *length += match shown {
-                        Shown::Nothing => 0,
-                        Shown::Int(int) => int
+                    *length += match value {
+                        DisplayValue::Missing => 0,
+                        DisplayValue::Int(int) => int
                             .checked_ilog10()
                             .map_or_else(|| int.to_string().len() as u64, |n| u64::from(n) + 1),
-                        Shown::Double(double) => common::query::double_text(double).len() as u64,
-                        Shown::Text(text) => text.len() as u64,
+                        DisplayValue::Double(double) => common::query::double_text(double).len() as u64,
+                        DisplayValue::Text(text) => text.len() as u64,
                     };
                 }
             });
@@ -136,12 +137,16 @@ impl<A: Assign> Update<'_, A> {
         lengths
     }
 
-    /// Calls `visit` with the values of rows that count, and their groups.
-    pub(super) fn each_shown(&self, data: ColumnData<'_>, mut visit: impl FnMut(usize, Shown<'_>)) {
-        data.each(self.columns.members, |place, shown| {
-            let group = self.assign.group(place);
-            if group != NONE {
-                visit(group as usize, shown);
+    /// Calls `visit` with the group and value of each included row.
+    pub(super) fn for_each_display_value(
+        &self,
+        data: ColumnWithValues<'_>,
+        mut visit: impl FnMut(usize, DisplayValue<'_>),
+    ) {
+        data.for_each_display_value(self.columns.matched, |position, value| {
+            let group = self.assignment.group(position);
+            if group != NO_GROUP {
+                visit(group as usize, value);
             }
         });
     }

@@ -1,18 +1,21 @@
-//! Attribute names against the reference implementation, and what queries read when there are many keys or values.
+//! Compares attribute names with the reference implementation, and checks how much queries read when there are many
+//! keys or values.
 
 use super::*;
-use crate::engine::block::header::Field;
+use crate::engine::block::header::ColumnField;
 use crate::engine::block::{Block, BlockHeader};
-use crate::engine::rows::{LoadedColumns, Revision};
-use crate::engine::store::{Catalogue, HeadBatch, View};
+use crate::engine::rows::{DedupRevision, LoadedColumns};
+use crate::engine::store::{HeadBatch, PartitionCatalog, StoreView};
 use crate::leaf::aggregate::tests::{comparable, groups};
-use crate::leaf::testing::{NOON, TENANT, batch, blocks, filter, spans, strange_batch};
-use crate::leaf::tests::{Spread, answer, distinct, plan, query, ranges, spreads, view};
+use crate::leaf::testing::{NOON, TENANT, batch, blocks, filter, other_tenant_batch, spans};
+use crate::leaf::tests::{SpanLayout, distinct, layouts, plan, query, ranges, run_plan, view};
 use common::contract::QueryContext;
 use common::ids::{SpanId, TenantId, TraceId};
 use common::memory;
-use common::query::{AggregateQuery, Answer, CatalogueQuery, DifferencesQuery, GroupKey, Plan, ScanStats, Shape};
-use common::span::{Event, Span};
+use common::query::{
+    AggregateQuery, CatalogQuery, DifferencesQuery, GroupKey, QueryPlan, QueryResult, QueryShape, ScanStats,
+};
+use common::span::{Span, SpanEvent};
 use common::time::{NANOS_PER_DAY, TimeRange};
 use common::value::{AttrValue, Attribute};
 use proptest::prelude::*;
@@ -28,7 +31,7 @@ fn span(number: u32, attributes: Vec<Attribute>) -> Span {
     }
 }
 
-/// A string that does not compress.
+/// Returns an incompressible string.
 fn random_string(seed: u32) -> String {
     format!("{:032x}", xxhash_rust::xxh3::xxh3_128(&seed.to_le_bytes()))
 }
@@ -37,12 +40,12 @@ fn block(spans: &[Span], id: u64) -> Arc<StoredBlock> {
     blocks(&[Arc::new(batch(spans, 1_024))], 1_024, id).0.remove(0)
 }
 
-fn view_of_blocks(blocks: &[Arc<StoredBlock>]) -> View {
-    View::of_parts(Vec::new(), blocks.to_vec(), Catalogue::new(0).into())
+fn view_of_blocks(blocks: &[Arc<StoredBlock>]) -> StoreView {
+    StoreView::from_parts(Vec::new(), blocks.to_vec(), PartitionCatalog::new(0).into())
 }
 
-fn columns_plan() -> Plan {
-    plan(Shape::Columns, Filter::All, TimeRange::ALL)
+fn columns_plan() -> QueryPlan {
+    plan(QueryShape::Columns, SpanFilter::All, TimeRange::ALL)
 }
 
 fn names_only() -> QueryContext {
@@ -51,33 +54,33 @@ fn names_only() -> QueryContext {
     context
 }
 
-fn columns(answer: Answer) -> (BTreeMap<Column, u64>, ScanStats) {
-    match answer {
-        Answer::Columns { spans, stats } => (spans, stats),
+fn columns(result: QueryResult) -> (BTreeMap<Column, u64>, ScanStats) {
+    match result {
+        QueryResult::Columns { spans, stats } => (spans, stats),
         other => panic!("expected columns, got {other:?}"),
     }
 }
 
-/// The attributes among some columns, and whether any span matched.
-fn names(answer: Answer) -> (BTreeSet<Column>, bool) {
-    let (counts, _) = columns(answer);
-    let mut keys = KeySet::default();
+/// Returns the attribute columns of a result, and whether any span matched.
+fn names(result: QueryResult) -> (BTreeSet<Column>, bool) {
+    let (counts, _) = columns(result);
+    let mut keys = AttributeKeySet::default();
     counts.keys().for_each(|column| keys.insert_column(column));
     (keys.columns().collect(), !counts.is_empty())
 }
 
-fn reference(plan: &Plan, spans: &[Span]) -> Answer {
-    memory::answer(plan, spans, &QueryContext::unlimited()).unwrap()
+fn reference(plan: &QueryPlan, spans: &[Span]) -> QueryResult {
+    memory::evaluate_plan(plan, spans, &QueryContext::unlimited()).unwrap()
 }
 
-/// The keys that the catalogue lists, and the number of blocks that it opened.
-fn catalogue_keys(tenant: TenantId, range: TimeRange, view: &View) -> (Vec<String>, u64) {
-    let plan = Plan {
+/// Returns the keys that a catalog query lists, and the number of blocks that it opened.
+fn catalog_keys(tenant: TenantId, range: TimeRange, view: &StoreView) -> (Vec<String>, u64) {
+    let plan = QueryPlan {
         range,
-        ..Plan::catalogue(tenant, CatalogueQuery::AttributeNames)
+        ..QueryPlan::catalog(tenant, CatalogQuery::AttributeNames)
     };
     let query = Arc::new(query(&plan, view, QueryContext::unlimited()).unwrap());
-    let keys = top_level(&query).unwrap().by_level();
+    let keys = top_level_keys(&query).unwrap().by_level();
     let keys = keys.into_iter().map(|(_, key)| key.to_string()).collect();
     (keys, query.take_stats().blocks_scanned)
 }
@@ -86,19 +89,19 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(common::effort::effort(64, 512)))]
 
     #[test]
-    fn names_and_counts_are_those_of_the_reference(
-        spans in spans(40).prop_map(common::span::repeats::each_once),
-        filters in proptest::collection::vec((prop_oneof![Just(Filter::All), filter()], ranges()), 1..4),
-        spread in spreads(),
+    fn names_and_counts_match_the_reference(
+        spans in spans(40).prop_map(common::span::dedup::deduplicate),
+        filters in proptest::collection::vec((prop_oneof![Just(SpanFilter::All), filter()], ranges()), 1..4),
+        layout in layouts(),
         max_columns in prop_oneof![Just(1_024usize), 0..6usize],
     ) {
-        let view = view(&spans, Spread { max_columns, ..spread });
+        let view = view(&spans, SpanLayout { max_columns, ..layout });
         for (filter, range) in filters {
-            let plan = plan(Shape::Columns, filter, range);
+            let plan = plan(QueryShape::Columns, filter, range);
             let expected = reference(&plan, &spans);
-            let counted = answer(&plan, &view, QueryContext::unlimited()).unwrap();
+            let counted = run_plan(&plan, &view, QueryContext::unlimited()).unwrap();
             prop_assert_eq!(columns(counted).0, columns(expected.clone()).0, "{:?}", plan);
-            let listed = answer(&plan, &view, names_only()).unwrap();
+            let listed = run_plan(&plan, &view, names_only()).unwrap();
             prop_assert_eq!(names(listed), names(expected), "{:?}", plan);
         }
     }
@@ -109,22 +112,22 @@ fn listing_names_reads_no_attribute_values() {
     let with_values = |number: u32| {
         let attributes = vec![Attribute::new("user", random_string(number).as_str())];
         Span {
-            events: vec![Event {
+            events: vec![SpanEvent {
                 attributes: attributes.clone(),
-                ..Event::default()
+                ..SpanEvent::default()
             }],
             ..span(number, attributes)
         }
     };
     let spans: Vec<Span> = (0..2_000).map(with_values).collect();
     let view = view_of_blocks(&[block(&spans, 0)]);
-    let listed = answer(&columns_plan(), &view, names_only()).unwrap();
+    let listed = run_plan(&columns_plan(), &view, names_only()).unwrap();
     assert_eq!(columns(listed.clone()).1.bytes_read, 0);
     assert_eq!(names(listed).0, [Column::span("user"), Column::event("user")].into());
 }
 
 #[test]
-fn the_catalogue_opens_only_new_blocks_in_its_range() {
+fn catalog_query_opens_only_new_blocks_in_its_range() {
     let on_day = |day: u64, key: &str, id| {
         let start = UnixNanos(NOON + day * NANOS_PER_DAY);
         let attributes = vec![Attribute::new(key, true)];
@@ -137,13 +140,13 @@ fn the_catalogue_opens_only_new_blocks_in_its_range() {
         )
     };
     let mut stored = vec![on_day(0, "a", 0), on_day(0, "b", 1), on_day(1, "c", 2)];
-    let list = |range, stored: &[Arc<StoredBlock>]| catalogue_keys(TENANT, range, &view_of_blocks(stored));
+    let list = |range, stored: &[Arc<StoredBlock>]| catalog_keys(TENANT, range, &view_of_blocks(stored));
     let second_day = TimeRange::new(UnixNanos(NOON + NANOS_PER_DAY), TimeRange::ALL.end);
     assert_eq!(list(second_day, &stored), (vec!["c".to_owned()], 1));
     assert_eq!(list(TimeRange::ALL, &stored).1, 2);
     assert_eq!(list(TimeRange::ALL, &stored).1, 0);
 
-    stored.push(on_day(1, "d", IDS_PER_GROUP));
+    stored.push(on_day(1, "d", BLOCK_IDS_PER_GROUP));
     let (keys, opened) = list(TimeRange::ALL, &stored);
     assert_eq!(keys, ["a", "b", "c", "d"]);
     assert_eq!(opened, 1);
@@ -156,35 +159,36 @@ fn cached_keys_do_not_outlive_their_spans() {
     let hidden = block(&[span(2, vec![Attribute::new("hidden", true)])], 2);
     let check = |stored: &[Arc<StoredBlock>], expected: &[&str]| {
         let view = view_of_blocks(stored);
-        assert_eq!(catalogue_keys(TENANT, TimeRange::ALL, &view).0, expected);
-        let listed = names(answer(&columns_plan(), &view, names_only()).unwrap()).0;
+        assert_eq!(catalog_keys(TENANT, TimeRange::ALL, &view).0, expected);
+        let listed = names(run_plan(&columns_plan(), &view, names_only()).unwrap()).0;
         assert_eq!(listed, expected.iter().map(|key| Column::span(*key)).collect());
     };
     check(&[kept.clone(), erased, hidden.clone()], &["erased", "hidden", "kept"]);
     let rest = [kept, hidden.clone()];
     check(&rest, &["hidden", "kept"]);
-    hidden.superseded.add(Revision::FIRST, [0]);
+    hidden.superseded.add(DedupRevision::FIRST, [0]);
     check(&rest, &["kept"]);
 }
 
 #[test]
 fn tenants_of_one_block_do_not_share_cached_keys() {
     let own = batch(&[span(0, vec![Attribute::new("own", true)])], 1_024);
-    let other = strange_batch();
+    let other = other_tenant_batch();
     let other_tenant = other.tenant;
     let batches = [Arc::new(own), Arc::new(other)];
     for max_columns in [0, 1_024] {
         let view = view_of_blocks(&blocks(&batches, max_columns, 0).0);
-        let (others, _) = catalogue_keys(other_tenant, TimeRange::ALL, &view);
+        let (others, _) = catalog_keys(other_tenant, TimeRange::ALL, &view);
         assert!(others.contains(&"stranger".to_owned()) && !others.contains(&"own".to_owned()));
-        assert_eq!(catalogue_keys(TENANT, TimeRange::ALL, &view).0, ["own"]);
+        assert_eq!(catalog_keys(TENANT, TimeRange::ALL, &view).0, ["own"]);
     }
 }
 
-/// Spans with 3,000 rare keys, maps, repeated keys, and a frequent key that first appears when a batch has no column left for it.
+/// Returns spans with 3,000 rare keys, maps, repeated keys, and a frequent key that first appears after the batch has
+/// run out of columns.
 fn spans_with_many_keys() -> Vec<Span> {
     let with_flags = |number: u32| {
-        // Long values make the spill column so large that reading it counts against a query's memory.
+        // Long values make the spill column large enough that reading it counts against the query's memory limit.
         let value = random_string(number).repeat(16);
         let flag = |offset: u32| Attribute::new(format!("app.flag.{}", 2 * number + offset), value.as_str());
         let mut attributes = vec![flag(0), flag(1)];
@@ -205,12 +209,12 @@ fn spans_with_many_keys() -> Vec<Span> {
     (0..1_500).map(with_flags).collect()
 }
 
-/// The same block without the list of spilled keys, which earlier releases do not write.
+/// Returns the block without its list of spilled keys, as earlier releases write it.
 fn without_key_list(stored: &StoredBlock) -> Arc<StoredBlock> {
     let block = stored.open().unwrap();
     let mut header = BlockHeader::clone(&block.header);
     let columns = &mut header.columns.spans.columns;
-    let spill = columns.iter_mut().find(|column| column.field == Field::Spill);
+    let spill = columns.iter_mut().find(|column| column.field == ColumnField::Spill);
     assert!(spill.unwrap().filter.take().is_some());
     let header = Arc::new(header);
     Arc::new(Block { header, ..block }.into())
@@ -222,25 +226,25 @@ fn queries_over_many_keys_are_exact_and_need_little_memory() {
     let sent = spans_with_many_keys();
     let head = HeadBatch::new(batch(&sent, 1_024));
     let views = [
-        View::of_parts(vec![head], Vec::new(), Catalogue::new(0).into()),
+        StoreView::from_parts(vec![head], Vec::new(), PartitionCatalog::new(0).into()),
         view_of_blocks(&[block(&sent, 0)]),
         view_of_blocks(&[without_key_list(&block(&sent, 0))]),
     ];
     let limited = || QueryContext::new(std::time::Duration::from_secs(3_600), 32 << 20);
-    let selection = Filter::text_equals(Column::span("user"), "user-700");
-    let differences = Shape::Differences(DifferencesQuery::new(selection));
+    let selection = SpanFilter::text_equals(Column::span("user"), "user-700");
+    let differences = QueryShape::Differences(DifferencesQuery::new(selection));
     let later = TimeRange::new(UnixNanos(NOON + 1_300), TimeRange::ALL.end);
     for range in [TimeRange::ALL, later] {
-        let columns_plan = plan(Shape::Columns, Filter::All, range);
-        let differences_plan = plan(differences.clone(), Filter::All, range);
+        let columns_plan = plan(QueryShape::Columns, SpanFilter::All, range);
+        let differences_plan = plan(differences.clone(), SpanFilter::All, range);
         let expected_columns = reference(&columns_plan, &spans);
         let expected_groups = comparable(groups(reference(&differences_plan, &spans)));
         for view in &views {
-            let counted = answer(&columns_plan, view, limited()).unwrap();
+            let counted = run_plan(&columns_plan, view, limited()).unwrap();
             assert!(columns(counted).0 == columns(expected_columns.clone()).0);
-            let listed = answer(&columns_plan, view, names_only()).unwrap();
+            let listed = run_plan(&columns_plan, view, names_only()).unwrap();
             assert!(names(listed) == names(expected_columns.clone()));
-            let found = answer(&differences_plan, view, limited()).unwrap();
+            let found = run_plan(&differences_plan, view, limited()).unwrap();
             assert!(comparable(groups(found)) == expected_groups);
         }
     }
@@ -252,12 +256,12 @@ fn frequent_keys_get_the_columns_and_are_searched_without_the_spill_column() {
     let block = stored.open().unwrap();
     let fields = block.header.columns.spans.columns.iter();
     let keys = fields.filter_map(|column| match &column.field {
-        Field::Attr(key) => Some(key.as_str()),
+        ColumnField::Attr(key) => Some(key.as_str()),
         _ => None,
     });
     assert_eq!(keys.collect::<BTreeSet<_>>(), ["repeated", "user"].into());
 
-    let mut rows = block.rows(Caching::Skip);
+    let mut rows = block.rows(CachePolicy::NoFill);
     assert!(!rows.may_contain(&Column::span("absent"), "x").unwrap());
     assert!(!rows.may_be_within(&Column::span("user"), 0.0, 1.0));
     assert!(
@@ -267,8 +271,8 @@ fn frequent_keys_get_the_columns_and_are_searched_without_the_spill_column() {
     assert!(rows.may_contain(&Column::span("map.inner"), "x").unwrap());
 
     let bytes_read = |key: &str| {
-        let mut rows = block.rows(Caching::Skip);
-        let all = RowSet::of_range(rows.rows(), 0..rows.rows());
+        let mut rows = block.rows(CachePolicy::NoFill);
+        let all = RowSet::from_range(rows.row_count(), 0..rows.row_count());
         let values = rows.load(&Column::span(key), &all).unwrap();
         (values.map_or(0, |loaded| loaded.values.len()), rows.bytes_read())
     };
@@ -280,7 +284,7 @@ fn frequent_keys_get_the_columns_and_are_searched_without_the_spill_column() {
 
 #[test]
 fn spilled_values_of_single_rows_are_read_from_their_pages() {
-    // With more than eight pages, one row is not worth an index of the whole column.
+    // With more than eight pages, reading a single row does not justify indexing the whole column.
     const SPANS: u32 = 9_000;
     let numbered = |number: u32| {
         let attribute = number
@@ -291,11 +295,11 @@ fn spilled_values_of_single_rows_are_read_from_their_pages() {
     let spans: Vec<Span> = (0..SPANS).map(numbered).collect();
     let stored = blocks(&[Arc::new(batch(&spans, 1_024))], 0, 0).0.remove(0);
     let block = stored.open().unwrap();
-    let mut rows = block.rows(Caching::Keep);
+    let mut rows = block.rows(CachePolicy::Fill);
     for row in (0..SPANS).step_by(500) {
-        let want = RowSet::of_range(SPANS, row..row + 1);
+        let selection = RowSet::from_range(SPANS, row..row + 1);
         let columns = [Column::span("number"), Column::Field(SpanField::Start)];
-        let loaded = LoadedColumns::load(&mut rows, &columns, &want).unwrap();
+        let loaded = LoadedColumns::load(&mut rows, &columns, &selection).unwrap();
         let [number, start] = columns.each_ref().map(|column| loaded.row(row).first(column));
         let Some(AttrValue::Int(start)) = start else {
             panic!("row {row} starts at {start:?}");
@@ -322,16 +326,17 @@ fn an_aggregation_stops_at_the_newest_blocks_when_it_has_enough_groups() {
         }],
         functions: Vec::new(),
     };
-    let plan = plan(Shape::Aggregate(by_user), Filter::All, TimeRange::ALL);
-    let users = |enough: usize| -> BTreeSet<u32> {
+    let plan = plan(QueryShape::Aggregate(by_user), SpanFilter::All, TimeRange::ALL);
+    let users = |enough_groups: usize| -> BTreeSet<u32> {
         let context = QueryContext::unlimited();
-        context.set_enough_groups(enough);
-        let found = groups(answer(&plan, &view, context).unwrap());
+        context.set_enough_groups(enough_groups);
+        let found = groups(run_plan(&plan, &view, context).unwrap());
         let keys = (0..found.len()).flat_map(|group| found.key(group));
         keys.map(|user| user.text().parse().unwrap()).collect()
     };
     assert_eq!(users(200).len(), 200);
-    // Each of the pool's three threads reads at most one block. It may skip a block when another thread has enough.
+    // Each of the pool's three threads reads at most one block. It may skip its block if another thread has already
+    // found enough groups.
     let sample = users(5);
     assert!((10..=30).contains(&sample.len()), "{sample:?}");
     assert!(sample.iter().all(|user| *user >= 140), "{sample:?}");

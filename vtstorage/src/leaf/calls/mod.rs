@@ -1,109 +1,110 @@
-//! The service graph: which service called which how often. Each source is looked at as columns of ids and services;
-//! only parents that lie in another source of their trace are looked up trace by trace.
+//! Counts calls between services. Each source (a block, or all heads together) is scanned as columns of ids and service
+//! names. Only parent spans that are stored in a different source are looked up trace by trace.
 
 mod spans;
 
 use super::fanout;
-use super::query::Query;
-use crate::engine::block::{BlockId, BlockRows, Caching, StoredBlock};
+use super::query::LeafQuery;
+use crate::engine::block::{BlockId, BlockRows, CachePolicy, StoredBlock};
 use crate::engine::error::StorageError;
 use crate::engine::rows::{RowSet, RowSource};
 use common::ids::{SpanId, TraceId};
 use common::query::CallEdge;
 use parking_lot::Mutex;
-use spans::{CallSpan, Spans};
+use spans::{CallSpan, CallSpanTable};
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
-type Edges = BTreeMap<CallEdge, u64>;
+type CallCounts = BTreeMap<CallEdge, u64>;
 
-/// Traces that are looked up in the index at a time.
-const LOOKED_UP: usize = 1 << 10;
+/// Number of traces per trace index lookup.
+const TRACE_LOOKUP_BATCH_SIZE: usize = 1 << 10;
 
-/// Names a block within a store.
+/// Identifies a block within a store: its day and its id.
 type BlockKey = (u32, BlockId);
 
-/// The calls that match the plan, counted from the service of the parent to that of the span. Superseded rows do not
-/// count. Callers are looked for in all that is stored here, in the
-/// extent or not.
-pub(super) fn calls(query: &Arc<Query>) -> Result<Edges, StorageError> {
-    let mut heads = Spans::default();
+/// Counts the calls that match the plan, each from the service of the parent span to the service of the child span.
+/// Superseded rows are ignored. Parents are looked up in all data on this node, including data outside the extent.
+pub(super) fn count_calls(query: &Arc<LeafQuery>) -> Result<CallCounts, StorageError> {
+    let mut heads = CallSpanTable::default();
     for head in query.heads() {
         heads.add_head(query, head)?;
     }
     heads.finish_heads();
-    let mut found = FoundCalls::default();
-    found.count(&heads, None);
+    let mut found = CallAccumulator::default();
+    found.count_source(&heads, None);
     found.reserve(query)?;
-    let counting = Arc::new(Counting {
+    let scan = Arc::new(CallScan {
         query: query.clone(),
-        blocks: query.blocks_within()?,
+        blocks: query.candidate_blocks()?,
         found: Mutex::new(found),
     });
-    let shared = counting.clone();
-    let (threads, parts) = (query.pool.threads(), counting.blocks.len());
-    fanout::for_each(&query.pool, threads, parts, move |part| shared.block(part))?;
-    let mut found = std::mem::take(&mut *counting.found.lock());
+    let shared = scan.clone();
+    let (threads, block_count) = (query.pool.threads(), scan.blocks.len());
+    fanout::for_each(&query.pool, threads, block_count, move |index| shared.scan_block(index))?;
+    let mut found = std::mem::take(&mut *scan.found.lock());
     found.resolve_in_heads(&heads);
     found.resolve_in_blocks(query)?;
-    query.context.release(found.reserved);
+    query.context.release(found.reserved_bytes);
     Ok(found.edges)
 }
 
-/// Counting calls block by block.
-struct Counting {
-    query: Arc<Query>,
+/// Shared state of the threads that count calls block by block.
+struct CallScan {
+    query: Arc<LeafQuery>,
     blocks: Vec<Arc<StoredBlock>>,
-    found: Mutex<FoundCalls>,
+    found: Mutex<CallAccumulator>,
 }
 
-impl Counting {
-    fn block(&self, part: usize) -> Result<ControlFlow<()>, StorageError> {
-        let Some(block) = self.blocks.get(part) else {
+impl CallScan {
+    fn scan_block(&self, index: usize) -> Result<ControlFlow<()>, StorageError> {
+        let Some(block) = self.blocks.get(index) else {
             return Ok(ControlFlow::Break(()));
         };
-        let spans = self
-            .query
-            .read_block_with(block, Caching::Skip, |rows| Spans::of_block(&self.query, rows))?;
-        let mut found = FoundCalls::default();
-        found.count(&spans, Some((block.day, block.id)));
+        let spans = self.query.read_block_with(block, CachePolicy::NoFill, |rows| {
+            CallSpanTable::from_block(&self.query, rows)
+        })?;
+        let mut found = CallAccumulator::default();
+        found.count_source(&spans, Some((block.day, block.id)));
         found.reserve(&self.query)?;
-        self.found.lock().add(found);
+        self.found.lock().merge(found);
         Ok(ControlFlow::Continue(()))
     }
 }
 
-/// A call whose caller is not in the source of the called span.
+/// A call whose parent span is not in the same source as the child span.
 #[derive(Debug)]
-struct Unresolved {
+struct UnresolvedCall {
     parent: SpanId,
-    child: Arc<str>,
-    /// The block in which the caller is not; `None` stands for the heads
-    not_in: Option<BlockKey>,
+    child_service: Arc<str>,
+    /// The block already known not to contain the parent; `None` means the heads.
+    searched_source: Option<BlockKey>,
 }
 
 #[derive(Debug, Default)]
-struct FoundCalls {
-    edges: Edges,
-    unresolved: HashMap<TraceId, Vec<Unresolved>>,
-    /// Memory for those that are unresolved
-    reserved: usize,
+struct CallAccumulator {
+    edges: CallCounts,
+    unresolved: HashMap<TraceId, Vec<UnresolvedCall>>,
+    /// Bytes reserved for `unresolved`.
+    reserved_bytes: usize,
 }
 
-/// About what a trace takes in the table of unresolved calls.
-const TRACE_BYTES: usize = 96;
+/// Approximate size of one trace's entry in the table of unresolved calls.
+const UNRESOLVED_TRACE_BYTES: usize = 96;
 
-impl FoundCalls {
-    /// Reserves the memory of what was found in one source: many spans may have callers that nobody has stored.
-    fn reserve(&mut self, query: &Query) -> Result<(), StorageError> {
+impl CallAccumulator {
+    /// Reserves memory for the unresolved calls of one source. Many spans may refer to parents that were never stored.
+    fn reserve(&mut self, query: &LeafQuery) -> Result<(), StorageError> {
         let calls: usize = self.unresolved.values().map(Vec::capacity).sum();
-        self.reserved = calls * size_of::<Unresolved>() + self.unresolved.len() * TRACE_BYTES;
-        Ok(query.context.reserve(self.reserved, "finding calls between services")?)
+        self.reserved_bytes = calls * size_of::<UnresolvedCall>() + self.unresolved.len() * UNRESOLVED_TRACE_BYTES;
+        Ok(query
+            .context
+            .reserve(self.reserved_bytes, "finding calls between services")?)
     }
 
-    fn add(&mut self, other: Self) {
+    fn merge(&mut self, other: Self) {
         for (edge, calls) in other.edges {
             *self.edges.entry(edge).or_default() += calls;
         }
@@ -115,25 +116,25 @@ impl FoundCalls {
                 Entry::Occupied(mut entry) => entry.get_mut().append(&mut calls),
             }
         }
-        self.reserved += other.reserved;
+        self.reserved_bytes += other.reserved_bytes;
     }
 
-    /// Counts the calls between spans of one source.
-    fn count(&mut self, spans: &Spans, source: Option<BlockKey>) {
+    /// Counts the calls between spans of one source, and records the others as unresolved.
+    fn count_source(&mut self, spans: &CallSpanTable, source: Option<BlockKey>) {
         let mut counts: HashMap<(u32, u32), u64> = HashMap::new();
         for trace in spans.spans.chunk_by(|a, b| a.trace == b.trace) {
-            let callers = Callers::new(trace);
-            for span in trace.iter().filter(|span| span.counts) {
+            let callers = ServiceLookup::new(trace);
+            for span in trace.iter().filter(|span| span.is_match) {
                 let Some(parent) = span.parent else { continue };
                 match callers.service(parent) {
                     Some(service) => *counts.entry((service, span.service)).or_default() += 1,
                     None => {
-                        // Most traces have one, for which an empty list would make room for four.
+                        // Most traces have one unresolved call, and an empty `Vec` would grow to a capacity of four.
                         let calls = self.unresolved.entry(span.trace);
-                        calls.or_insert_with(|| Vec::with_capacity(1)).push(Unresolved {
+                        calls.or_insert_with(|| Vec::with_capacity(1)).push(UnresolvedCall {
                             parent,
-                            child: spans.name(span.service),
-                            not_in: source,
+                            child_service: spans.service_name(span.service),
+                            searched_source: source,
                         });
                     }
                 }
@@ -141,71 +142,71 @@ impl FoundCalls {
         }
         for ((parent, child), calls) in counts {
             let edge = CallEdge {
-                parent: spans.name(parent),
-                child: spans.name(child),
+                parent: spans.service_name(parent),
+                child: spans.service_name(child),
             };
             *self.edges.entry(edge).or_default() += calls;
         }
     }
 
-    fn resolve_in_heads(&mut self, heads: &Spans) {
+    fn resolve_in_heads(&mut self, heads: &CallSpanTable) {
         let Self { edges, unresolved, .. } = self;
         unresolved.retain(|trace, calls| {
-            let spans = heads.of_trace(*trace);
+            let spans = heads.trace_spans(*trace);
             if !spans.is_empty() {
-                let callers = Callers::new(spans);
-                resolve(edges, calls, None, |parent| {
-                    callers.service(parent).map(|service| heads.name(service))
+                let callers = ServiceLookup::new(spans);
+                resolve_calls(edges, calls, None, |parent| {
+                    callers.service(parent).map(|service| heads.service_name(service))
                 });
             }
             !calls.is_empty()
         });
     }
 
-    fn resolve_in_blocks(&mut self, query: &Query) -> Result<(), StorageError> {
+    fn resolve_in_blocks(&mut self, query: &LeafQuery) -> Result<(), StorageError> {
         let mut blocks: BTreeMap<BlockKey, (Arc<StoredBlock>, Vec<TraceId>)> = BTreeMap::new();
         let unresolved: Vec<_> = self.unresolved.iter().collect();
-        for some in unresolved.chunks(LOOKED_UP) {
-            let hashes: Vec<u64> = some.iter().map(|(trace, _)| trace.hash()).collect();
+        for chunk in unresolved.chunks(TRACE_LOOKUP_BATCH_SIZE) {
+            let hashes: Vec<u64> = chunk.iter().map(|(trace, _)| trace.hash()).collect();
             let found = query.index.blocks_of_traces(&query.view, query.tenant(), &hashes)?;
-            for ((trace, calls), found) in some.iter().zip(found) {
+            for ((trace, calls), found) in chunk.iter().zip(found) {
                 for block in found {
-                    let place = (block.day, block.id);
-                    if calls.iter().any(|call| call.not_in != Some(place)) {
-                        let (_, traces) = blocks.entry(place).or_insert_with(|| (block, Vec::new()));
+                    let block_key = (block.day, block.id);
+                    if calls.iter().any(|call| call.searched_source != Some(block_key)) {
+                        let (_, traces) = blocks.entry(block_key).or_insert_with(|| (block, Vec::new()));
                         traces.push(**trace);
                     }
                 }
             }
         }
-        for (place, (block, traces)) in blocks {
-            query.read_whole_block(&block, |rows| self.resolve_in_block(query, rows, place, &traces))?;
+        for (block_key, (block, traces)) in blocks {
+            query.read_unrestricted_block(&block, |rows| self.resolve_in_block(query, rows, block_key, &traces))?;
         }
         Ok(())
     }
 
     fn resolve_in_block(
         &mut self,
-        query: &Query,
+        query: &LeafQuery,
         rows: &mut BlockRows<'_>,
-        place: BlockKey,
+        block_key: BlockKey,
         traces: &[TraceId],
     ) -> Result<(), StorageError> {
-        let mut want = RowSet::empty(rows.rows());
+        let mut selection = RowSet::empty(rows.row_count());
         let mut ranges: Vec<(TraceId, Range<u32>)> = Vec::with_capacity(traces.len());
         for trace in traces {
             let found = rows.trace_rows(query.tenant(), *trace)?;
-            found.iter().for_each(|row| want.insert(*row));
+            found.iter().for_each(|row| selection.insert(*row));
             if let (Some(first), Some(last)) = (found.first(), found.last()) {
                 ranges.push((*trace, *first..last + 1));
             }
         }
-        let spans = Spans::of_rows(rows, &want)?;
+        let spans = CallSpanTable::from_rows(rows, &selection)?;
         for (trace, range) in ranges {
-            let callers = Callers::new(spans.of_rows_within(range));
+            let callers = ServiceLookup::new(spans.spans_in_rows(range));
             if let Some(calls) = self.unresolved.get_mut(&trace) {
-                resolve(&mut self.edges, calls, Some(place), |parent| {
-                    callers.service(parent).map(|service| spans.name(service))
+                resolve_calls(&mut self.edges, calls, Some(block_key), |parent| {
+                    callers.service(parent).map(|service| spans.service_name(service))
                 });
             }
         }
@@ -213,48 +214,48 @@ impl FoundCalls {
     }
 }
 
-/// Counts the calls whose caller is now known, and takes them from the list.
-fn resolve(
-    edges: &mut Edges,
-    calls: &mut Vec<Unresolved>,
+/// Counts the calls whose parent `service` finds, and removes them from `calls`.
+fn resolve_calls(
+    edges: &mut CallCounts,
+    calls: &mut Vec<UnresolvedCall>,
     source: Option<BlockKey>,
     service: impl Fn(SpanId) -> Option<Arc<str>>,
 ) {
     calls.retain(|call| {
-        if call.not_in == source {
+        if call.searched_source == source {
             return true;
         }
         let Some(parent) = service(call.parent) else {
             return true;
         };
-        let child = call.child.clone();
+        let child = call.child_service.clone();
         *edges.entry(CallEdge { parent, child }).or_default() += 1;
         false
     });
 }
 
-/// The services of a trace's spans by span id; where an id repeats, the first span's.
-enum Callers<'a> {
-    Few(&'a [CallSpan]),
-    Many(HashMap<SpanId, u32>),
+/// Maps the span ids of one trace to their services. If an id is repeated, the first span wins.
+enum ServiceLookup<'a> {
+    Linear(&'a [CallSpan]),
+    Hashed(HashMap<SpanId, u32>),
 }
 
-/// Up to so many spans are searched one by one.
-const FEW: usize = 24;
+/// Maximum number of spans that are searched linearly.
+const MAX_LINEAR_SEARCH_SPANS: usize = 24;
 
-impl<'a> Callers<'a> {
+impl<'a> ServiceLookup<'a> {
     fn new(spans: &'a [CallSpan]) -> Self {
-        if spans.len() <= FEW {
-            return Self::Few(spans);
+        if spans.len() <= MAX_LINEAR_SEARCH_SPANS {
+            return Self::Linear(spans);
         }
-        // The last insertion stays, and that is the first span.
-        Self::Many(spans.iter().rev().map(|span| (span.id, span.service)).collect())
+        // Reversed because the last insertion wins.
+        Self::Hashed(spans.iter().rev().map(|span| (span.id, span.service)).collect())
     }
 
     fn service(&self, id: SpanId) -> Option<u32> {
         match self {
-            Self::Few(spans) => spans.iter().find(|span| span.id == id).map(|span| span.service),
-            Self::Many(services) => services.get(&id).copied(),
+            Self::Linear(spans) => spans.iter().find(|span| span.id == id).map(|span| span.service),
+            Self::Hashed(services) => services.get(&id).copied(),
         }
     }
 }

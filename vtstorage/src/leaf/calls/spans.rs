@@ -1,11 +1,11 @@
-//! Spans as far as calls are concerned: ids and services.
+//! The span fields needed to count calls: ids and services.
 
 use crate::engine::batch::{SpanBatch, read_resource};
 use crate::engine::block::BlockRows;
 use crate::engine::error::StorageError;
-use crate::engine::rows::{Loaded, RowSet, RowSource, Values};
+use crate::engine::rows::{LoadedColumn, LoadedValues, RowSet, RowSource};
 use crate::engine::store::HeadBatch;
-use crate::leaf::query::Query;
+use crate::leaf::query::LeafQuery;
 use common::ids::{SpanId, TraceId};
 use common::query::{Column, SpanField};
 use common::value::AttrValue;
@@ -18,184 +18,194 @@ pub(super) struct CallSpan {
     pub(super) trace: TraceId,
     pub(super) id: SpanId,
     pub(super) parent: Option<SpanId>,
-    /// To be named by [`Spans::name`]
+    /// Index for [`CallSpanTable::service_name`].
     pub(super) service: u32,
-    /// Whether its call counts: it matches the filter and lies in the time range
-    pub(super) counts: bool,
-    /// What tells it apart from another span with its id: start, kind, and a hash of the name. Only of heads, since a
-    /// block repeats no span
+    /// True if this span's call is counted: the span matches the filter and is in the time range.
+    pub(super) is_match: bool,
+    /// Distinguishes spans with the same id: start time, kind and name hash. Set only for heads, because a block
+    /// contains no duplicates.
     identity: (u64, i32, u64),
 }
 
-/// Spans of one source, those of a trace side by side and by start.
+/// The spans of one source, grouped by trace and sorted by start time within each trace.
 #[derive(Debug, Default)]
-pub(super) struct Spans {
+pub(super) struct CallSpanTable {
     pub(super) spans: Vec<CallSpan>,
-    /// The row of the first, where there is a span for every row from there on
+    /// Block row of the first span. Subsequent spans correspond to consecutive rows.
     first_row: u32,
     services: Vec<Arc<str>>,
-    numbers: HashMap<Arc<str>, u32>,
+    service_indexes: HashMap<Arc<str>, u32>,
 }
 
-impl Spans {
-    /// The name of a service; empty where the resource names none.
-    pub(super) fn name(&self, service: u32) -> Arc<str> {
+impl CallSpanTable {
+    /// Returns the name of a service, which is empty if the resource has none.
+    pub(super) fn service_name(&self, service: u32) -> Arc<str> {
         self.services.get(service as usize).cloned().unwrap_or_default()
     }
 
-    /// The number of a service by its name.
-    fn number(&mut self, name: &str) -> u32 {
-        if let Some(number) = self.numbers.get(name) {
-            return *number;
+    /// Returns the index of a service name, adding the name if it is new.
+    fn intern_service(&mut self, name: &str) -> u32 {
+        if let Some(index) = self.service_indexes.get(name) {
+            return *index;
         }
-        let (name, number): (Arc<str>, u32) = (name.into(), self.services.len() as u32);
+        let (name, index): (Arc<str>, u32) = (name.into(), self.services.len() as u32);
         self.services.push(name.clone());
-        self.numbers.insert(name, number);
-        number
+        self.service_indexes.insert(name, index);
+        index
     }
 
-    /// The spans of a trace.
-    pub(super) fn of_trace(&self, trace: TraceId) -> &[CallSpan] {
+    pub(super) fn trace_spans(&self, trace: TraceId) -> &[CallSpan] {
         let first = self.spans.partition_point(|span| span.trace < trace);
         let rest = self.spans.get(first..).unwrap_or_default();
         let count = rest.iter().take_while(|span| span.trace == trace).count();
         rest.get(..count).unwrap_or_default()
     }
 
-    /// The spans of some rows of a block.
-    pub(super) fn of_rows_within(&self, rows: Range<u32>) -> &[CallSpan] {
-        let place = |row: u32| row.saturating_sub(self.first_row) as usize;
-        self.spans.get(place(rows.start)..place(rows.end)).unwrap_or_default()
+    /// Returns the spans for a range of block rows.
+    pub(super) fn spans_in_rows(&self, rows: Range<u32>) -> &[CallSpan] {
+        let index = |row: u32| row.saturating_sub(self.first_row) as usize;
+        self.spans.get(index(rows.start)..index(rows.end)).unwrap_or_default()
     }
 
     /// Adds the spans of a head batch.
-    pub(super) fn add_head(&mut self, query: &Query, head: &HeadBatch) -> Result<(), StorageError> {
+    pub(super) fn add_head(&mut self, query: &LeafQuery, head: &HeadBatch) -> Result<(), StorageError> {
         let mut rows = query.head_rows(head)?;
-        let counting = query.filter.select(&mut rows, query.tenant(), &[query.range()])?;
-        query.count_rows(&rows);
+        let matching = query
+            .filter
+            .select(&mut rows, query.tenant(), &[query.start_time_bound()])?;
+        query.record_rows_scanned(&rows);
         let batch: &SpanBatch = &head.batch;
         let mut services = Vec::with_capacity(batch.resources.len());
         for resource in &batch.resources {
-            services.push(self.number(&read_resource(resource)?.service_name()));
+            services.push(self.intern_service(&read_resource(resource)?.service_name()));
         }
         self.spans.extend((0..).zip(&batch.rows).map(|(row, r)| CallSpan {
             trace: r.trace_id,
             id: r.span_id,
             parent: Some(r.parent).filter(|id| !id.is_zero()),
             service: services.get(r.resource as usize).copied().unwrap_or_default(),
-            counts: counting.as_ref().is_some_and(|rows| rows.contains(row)),
+            is_match: matching.as_ref().is_some_and(|rows| rows.contains(row)),
             identity: (r.start, r.kind, xxhash_rust::xxh3::xxh3_64(batch.bytes(r.name))),
         }));
         Ok(())
     }
 
-    /// Brings the spans of all head batches together by trace, each once.
+    /// Groups the spans of all head batches by trace and removes duplicates.
     pub(super) fn finish_heads(&mut self) {
         self.spans
             .sort_by_key(|span| (span.trace, span.identity.0, span.id, span.identity));
-        self.spans.dedup_by(|repeat, span| {
-            let same = (repeat.trace, repeat.id, repeat.identity) == (span.trace, span.id, span.identity);
-            span.counts |= same && repeat.counts;
+        self.spans.dedup_by(|duplicate, span| {
+            let same = (duplicate.trace, duplicate.id, duplicate.identity) == (span.trace, span.id, span.identity);
+            span.is_match |= same && duplicate.is_match;
             same
         });
     }
 
-    /// The spans of a block, where any of them counts.
-    pub(super) fn of_block(query: &Query, rows: &mut BlockRows<'_>) -> Result<Self, StorageError> {
-        let counting = query.filter.select(rows, query.tenant(), &[query.range()])?;
-        let Some(counting) = counting.filter(|rows| !rows.is_empty()) else {
+    /// Loads the tenant's spans from a block. The table is empty if none of them matches.
+    pub(super) fn from_block(query: &LeafQuery, rows: &mut BlockRows<'_>) -> Result<Self, StorageError> {
+        let matching = query.filter.select(rows, query.tenant(), &[query.start_time_bound()])?;
+        let Some(matching) = matching.filter(|rows| !rows.is_empty()) else {
             return Ok(Self::default());
         };
-        query.count_block();
-        query.count_rows(rows);
-        // Also rows that do not count: a gap would cut a trace in two.
-        let want = RowSet::of_range(rows.rows(), rows.tenant_rows(query.tenant()));
-        let mut all = Self::of_rows(rows, &want)?;
-        for (row, span) in (all.first_row..).zip(&mut all.spans) {
-            span.counts = counting.contains(row);
+        query.record_block_scanned();
+        query.record_rows_scanned(rows);
+        // Non-matching rows are loaded too, because a gap would split a trace in two.
+        let selection = RowSet::from_range(rows.row_count(), rows.tenant_rows(query.tenant()));
+        let mut table = Self::from_rows(rows, &selection)?;
+        for (row, span) in (table.first_row..).zip(&mut table.spans) {
+            span.is_match = matching.contains(row);
         }
-        if let Some(Loaded {
-            rows: at,
-            values: Values::TraceIds(ids),
-        }) = rows.load(&Column::Field(SpanField::TraceId), &want)?
+        if let Some(LoadedColumn {
+            rows: loaded_rows,
+            values: LoadedValues::TraceIds(ids),
+        }) = rows.load(&Column::Field(SpanField::TraceId), &selection)?
         {
-            all.set(at.row_numbers(ids.len()).zip(ids), |span, id| span.trace = id);
+            table.set_column(loaded_rows.row_numbers(ids.len()).zip(ids), |span, id| span.trace = id);
         }
-        if let Some(Loaded {
-            rows: at,
-            values: Values::SpanIds(ids),
-        }) = rows.load(&Column::Field(SpanField::ParentSpanId), &want)?
+        if let Some(LoadedColumn {
+            rows: loaded_rows,
+            values: LoadedValues::SpanIds(ids),
+        }) = rows.load(&Column::Field(SpanField::ParentSpanId), &selection)?
         {
-            all.set(at.row_numbers(ids.len()).zip(ids), |span, id| span.parent = Some(id));
+            table.set_column(loaded_rows.row_numbers(ids.len()).zip(ids), |span, id| {
+                span.parent = Some(id)
+            });
         }
-        Ok(all)
+        Ok(table)
     }
 
-    /// Span ids and services of the wanted rows, with blanks for the rows between.
-    pub(super) fn of_rows(rows: &mut BlockRows<'_>, want: &RowSet) -> Result<Self, StorageError> {
-        let mut all = Self::default();
-        let nameless = all.number("");
-        let (first, last) = (want.iter().next(), want.iter().last());
+    /// Loads the span ids and services of the selected rows, with placeholders for the rows in between.
+    pub(super) fn from_rows(rows: &mut BlockRows<'_>, selection: &RowSet) -> Result<Self, StorageError> {
+        let mut table = Self::default();
+        let unnamed_service = table.intern_service("");
+        let (first, last) = (selection.iter().next(), selection.iter().last());
         let (Some(first), Some(last)) = (first, last) else {
-            return Ok(all);
+            return Ok(table);
         };
-        all.first_row = first;
-        all.spans = vec![
+        table.first_row = first;
+        table.spans = vec![
             CallSpan {
-                service: nameless,
+                service: unnamed_service,
                 ..CallSpan::default()
             };
             (last - first) as usize + 1
         ];
-        if let Some(Loaded {
-            rows: at,
-            values: Values::SpanIds(ids),
-        }) = rows.load(&Column::Field(SpanField::SpanId), want)?
+        if let Some(LoadedColumn {
+            rows: loaded_rows,
+            values: LoadedValues::SpanIds(ids),
+        }) = rows.load(&Column::Field(SpanField::SpanId), selection)?
         {
-            all.set(at.row_numbers(ids.len()).zip(ids), |span, id| span.id = id);
+            table.set_column(loaded_rows.row_numbers(ids.len()).zip(ids), |span, id| span.id = id);
         }
-        if let Some(loaded) = rows.load(&Column::service(), want)? {
-            all.set_services(loaded);
+        if let Some(loaded) = rows.load(&Column::service(), selection)? {
+            table.set_services(loaded);
         }
-        Ok(all)
+        Ok(table)
     }
 
-    fn set<T>(&mut self, values: impl Iterator<Item = (u32, T)>, set: impl Fn(&mut CallSpan, T)) {
+    fn set_column<T>(&mut self, values: impl Iterator<Item = (u32, T)>, set: impl Fn(&mut CallSpan, T)) {
         for (row, value) in values {
-            let place = row.checked_sub(self.first_row);
-            if let Some(span) = place.and_then(|place| self.spans.get_mut(place as usize)) {
+            let index = row.checked_sub(self.first_row);
+            if let Some(span) = index.and_then(|index| self.spans.get_mut(index as usize)) {
                 set(span, value);
             }
         }
     }
 
-    /// Services are mostly texts; others are named by their text form.
-    fn set_services(&mut self, loaded: Loaded) {
-        let Loaded { rows: at, values } = loaded;
-        let numbers: Vec<u32> = match values {
-            Values::Const {
+    /// Service names are usually strings. Other values are converted to strings.
+    fn set_services(&mut self, loaded: LoadedColumn) {
+        let LoadedColumn {
+            rows: loaded_rows,
+            values,
+        } = loaded;
+        let services: Vec<u32> = match values {
+            LoadedValues::Const {
                 value: AttrValue::Str(name),
                 count,
-            } => vec![self.number(&name); count],
-            Values::Dict { dict, codes } => {
+            } => vec![self.intern_service(&name); count],
+            LoadedValues::Dict { dict, codes } => {
                 let names: Vec<u32> = dict
                     .iter()
-                    .map(|name| self.number(std::str::from_utf8(name).unwrap_or_default()))
+                    .map(|name| self.intern_service(std::str::from_utf8(name).unwrap_or_default()))
                     .collect();
                 codes
                     .iter()
                     .map(|code| names.get(code as usize).copied().unwrap_or_default())
                     .collect()
             }
-            Values::Text(texts) => texts
+            LoadedValues::Str(strings) => strings
                 .iter()
-                .map(|name| self.number(std::str::from_utf8(name).unwrap_or_default()))
+                .map(|name| self.intern_service(std::str::from_utf8(name).unwrap_or_default()))
                 .collect(),
-            Values::Mixed(values) => values.iter().map(|value| self.number(&value.to_text())).collect(),
+            LoadedValues::Mixed(values) => values
+                .iter()
+                .map(|value| self.intern_service(&value.to_text()))
+                .collect(),
             _ => return,
         };
-        self.set(at.row_numbers(numbers.len()).zip(numbers), |span, service| {
-            span.service = service
-        });
+        self.set_column(
+            loaded_rows.row_numbers(services.len()).zip(services),
+            |span, service| span.service = service,
+        );
     }
 }

@@ -1,21 +1,25 @@
-//! Answers about parts of the data that together are all of it, against the answer about all of it.
+//! Checks that the merged results for extents that together cover all data equal the unrestricted result.
 
-use crate::engine::block::{Block, BlockId, Caching, ChunkId, ChunkSource, StoredBlock};
+use crate::engine::block::{Block, BlockId, CachePolicy, ChunkId, ChunkSource, StoredBlock};
 use crate::engine::error::StorageError;
-use crate::engine::store::View;
-use crate::leaf::stream::Part;
+use crate::engine::store::StoreView;
+use crate::leaf::stream::LeafResultPart;
 use crate::leaf::testing::{filter, single_column, spans};
-use crate::leaf::tests::{SPREAD, Spread, answer, distinct, plan, ranges, some_spans, spreads, view, view_under};
-use crate::leaf::{Damage, aggregate, execute, rows, tests};
+use crate::leaf::tests::{
+    DEFAULT_LAYOUT, SpanLayout, distinct, layouts, plan, ranges, run_plan, some_spans, view, view_with_epochs,
+};
+use crate::leaf::{CorruptionFlag, aggregate, execute, rows, tests};
 use bytes::Bytes;
 use common::cluster::{Extent, ExtentRange, Slot, SlotSet};
 use common::contract::{QueryContext, QueryError};
 use common::ids::{Epoch, TraceId};
-use common::query::{AggregateQuery, Function, FunctionKind, GroupKey};
-use common::query::{Answer, Column, Filter, Order, Plan, Projection, RowOrder, Shape, SpanField};
+use common::query::{AggregateFunction, AggregateQuery, FunctionKind, GroupKey};
+use common::query::{
+    Column, QueryPlan, QueryResult, QueryShape, RowOrder, RowProjection, SpanField, SpanFilter, TraceOrder,
+};
 use common::span::Span;
 use common::time::TimeRange;
-use common::wire::{Schema, decode_answer};
+use common::wire::{WireSchema, decode_result};
 use futures::StreamExt;
 use futures::executor::block_on;
 use proptest::collection::vec;
@@ -25,74 +29,83 @@ use std::sync::Arc;
 const SLOTS: u16 = 16;
 const EPOCHS: u32 = 3;
 
-/// For each epoch and slot the node that is asked for it, of some nodes; and the epochs of the parts of the data.
+/// A random assignment of the data to nodes: `assigned[epoch][slot]` is the node that is queried, and `epochs` has the
+/// epoch of each head batch and block.
 #[derive(Clone, Debug)]
-struct Split {
+struct ExtentAssignment {
     nodes: usize,
-    asked: Vec<Vec<usize>>,
+    assigned: Vec<Vec<usize>>,
     epochs: Vec<Epoch>,
 }
 
-fn splits() -> impl Strategy<Value = Split> {
+fn assignments() -> impl Strategy<Value = ExtentAssignment> {
     (1..4usize).prop_flat_map(|nodes| {
-        let asked = vec(vec(0..nodes, usize::from(SLOTS)), EPOCHS as usize);
+        let assigned = vec(vec(0..nodes, usize::from(SLOTS)), EPOCHS as usize);
         let epochs = vec((0..EPOCHS).prop_map(Epoch), 10);
-        (asked, epochs).prop_map(move |(asked, epochs)| Split { nodes, asked, epochs })
+        (assigned, epochs).prop_map(move |(assigned, epochs)| ExtentAssignment {
+            nodes,
+            assigned,
+            epochs,
+        })
     })
 }
 
-impl Split {
-    fn view(&self, spans: &[Span], spread: Spread) -> View {
-        view_under(spans, spread, |part| self.epochs[part])
+impl ExtentAssignment {
+    fn view(&self, spans: &[Span], layout: SpanLayout) -> StoreView {
+        view_with_epochs(spans, layout, |part| self.epochs[part])
     }
 
     fn extent(&self, node: usize) -> Extent {
-        let range = |(epoch, asked): (u32, &Vec<usize>)| ExtentRange {
+        let range = |(epoch, assigned): (u32, &Vec<usize>)| ExtentRange {
             epochs: (Epoch(epoch), Epoch(if epoch + 1 == EPOCHS { u32::MAX } else { epoch })),
             slots: (0..SLOTS)
                 .map(Slot)
-                .filter(|slot| asked[usize::from(slot.0)] == node)
+                .filter(|slot| assigned[usize::from(slot.0)] == node)
                 .collect(),
         };
         Extent {
             slots: SLOTS,
-            ranges: (0..).zip(&self.asked).map(range).collect(),
+            ranges: (0..).zip(&self.assigned).map(range).collect(),
         }
     }
 
-    /// What all nodes together answer.
-    fn answer(&self, plan: &Plan, view: &View) -> Answer {
-        let mut whole = Answer::empty_for(plan);
+    /// Returns the merged result of all nodes.
+    fn merged_result(&self, plan: &QueryPlan, view: &StoreView) -> QueryResult {
+        let mut merged = QueryResult::empty_for(plan);
         for node in 0..self.nodes {
-            let (parts, damage) = ask(plan, self.extent(node), view).unwrap();
-            parts.into_iter().for_each(|part| whole.merge(part));
-            assert!(!damage.is_found());
+            let (parts, corruption) = query_extent(plan, self.extent(node), view).unwrap();
+            parts.into_iter().for_each(|part| merged.merge(part));
+            assert!(!corruption.is_set());
         }
-        whole.finish(plan);
-        whole
+        merged.finish(plan);
+        merged
     }
 }
 
-fn ask(plan: &Plan, extent: Extent, view: &View) -> Result<(Vec<Answer>, Damage), QueryError> {
-    let damage = Damage::default();
+fn query_extent(
+    plan: &QueryPlan,
+    extent: Extent,
+    view: &StoreView,
+) -> Result<(Vec<QueryResult>, CorruptionFlag), QueryError> {
+    let corruption = CorruptionFlag::default();
     let query = tests::query(plan, view, QueryContext::unlimited())?;
-    let parts = execute::start(query.restrict(extent, damage.clone()))?;
+    let parts = execute::start(query.restrict(extent, corruption.clone()))?;
     let parts = block_on(parts.collect::<Vec<_>>()).into_iter().map(|part| {
         part.map(|part| match part {
-            Part::Answer(answer) => answer,
-            Part::Encoded(part) => decode_answer(&part, Schema::V1).unwrap(),
+            LeafResultPart::Decoded(result) => result,
+            LeafResultPart::Encoded(part) => decode_result(&part, WireSchema::V1).unwrap(),
         })
     });
     let parts = parts.collect::<Result<_, _>>()?;
-    Ok((parts, damage))
+    Ok((parts, corruption))
 }
 
-fn unrestricted(plan: &Plan, view: &View) -> Answer {
-    answer(plan, view, QueryContext::unlimited()).unwrap()
+fn unrestricted(plan: &QueryPlan, view: &StoreView) -> QueryResult {
+    run_plan(plan, view, QueryContext::unlimited()).unwrap()
 }
 
-/// What a repeated span counts for depends on who has it.
-fn with_own_ids(spans: Vec<Span>) -> Vec<Span> {
+/// Makes span ids unique, because the result for a duplicated span depends on which node holds it.
+fn with_unique_ids(spans: Vec<Span>) -> Vec<Span> {
     let mut ids = std::collections::HashSet::new();
     distinct(spans)
         .into_iter()
@@ -100,99 +113,99 @@ fn with_own_ids(spans: Vec<Span>) -> Vec<Span> {
         .collect()
 }
 
-fn filters() -> impl Strategy<Value = Filter> {
-    prop_oneof![2 => Just(Filter::All), 1 => filter()]
+fn filters() -> impl Strategy<Value = SpanFilter> {
+    prop_oneof![2 => Just(SpanFilter::All), 1 => filter()]
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(common::effort::effort(32, 192)))]
 
     #[test]
-    fn traces_and_calls_are_those_of_the_whole(
-        spans in spans(60).prop_map(with_own_ids),
+    fn merged_traces_and_calls_match_unrestricted_query(
+        spans in spans(60).prop_map(with_unique_ids),
         filters in vec((filters(), ranges()), 1..4),
-        spread in spreads(),
-        split in splits(),
+        layout in layouts(),
+        assignment in assignments(),
         limit in 0..7usize,
-        order in prop_oneof![Just(Order::Newest), Just(Order::Slowest)],
+        order in prop_oneof![Just(TraceOrder::Newest), Just(TraceOrder::Slowest)],
         ids in vec(0..8u8, 0..6),
     ) {
-        let view = split.view(&spans, spread);
-        let mut plans = vec![Plan::traces_by_id(crate::leaf::testing::TENANT, ids.into_iter().map(|n| TraceId([n; 16])).collect())];
+        let view = assignment.view(&spans, layout);
+        let mut plans = vec![QueryPlan::traces_by_id(crate::leaf::testing::TENANT, ids.into_iter().map(|n| TraceId([n; 16])).collect())];
         for (filter, range) in filters {
-            plans.push(plan(Shape::Search { limit, order }, filter.clone(), range));
-            plans.push(plan(Shape::Ranking { limit, order }, filter.clone(), range));
-            plans.push(plan(Shape::Calls, filter, range));
+            plans.push(plan(QueryShape::Search { limit, order }, filter.clone(), range));
+            plans.push(plan(QueryShape::Ranking { limit, order }, filter.clone(), range));
+            plans.push(plan(QueryShape::Calls, filter, range));
         }
         for plan in plans {
-            let (found, expected) = (split.answer(&plan, &view), unrestricted(&plan, &view));
+            let (found, expected) = (assignment.merged_result(&plan, &view), unrestricted(&plan, &view));
             prop_assert_eq!(tests::comparable(found), tests::comparable(expected), "{:?}", plan);
         }
     }
 
     #[test]
-    fn rows_are_those_of_the_whole(
+    fn merged_rows_match_unrestricted_query(
         spans in spans(60).prop_map(distinct),
         columns in vec(single_column(), 0..6),
         filters in vec((filters(), ranges()), 1..4),
         order in rows::tests::order(),
         limit in 0..12usize,
-        spread in spreads(),
-        split in splits(),
+        layout in layouts(),
+        assignment in assignments(),
     ) {
-        let view = split.view(&spans, spread);
+        let view = assignment.view(&spans, layout);
         for (filter, range) in filters {
-            let shape = rows::tests::query(Projection::Columns(columns.clone()), order.clone(), None);
+            let shape = rows::tests::query(RowProjection::Columns(columns.clone()), order.clone(), None);
             let all = plan(shape, filter.clone(), range);
-            let (found, expected) = (split.answer(&all, &view), unrestricted(&all, &view));
-            let texts = |answer| rows::tests::comparable(rows::tests::parts(answer), &columns);
-            prop_assert_eq!(texts(found), texts(expected));
-            // Of the first rows each node gives its own: no number of them is missing.
-            let first = plan(rows::tests::query(Projection::Spans, order.clone(), Some(limit)), filter, range);
-            let (found, expected) = (split.answer(&first, &view), unrestricted(&first, &view));
+            let (found, expected) = (assignment.merged_result(&all, &view), unrestricted(&all, &view));
+            let strings = |result| rows::tests::comparable(rows::tests::parts(result), &columns);
+            prop_assert_eq!(strings(found), strings(expected));
+            // Each node returns its own top rows, so the merged result must contain every expected rank.
+            let first = plan(rows::tests::query(RowProjection::Spans, order.clone(), Some(limit)), filter, range);
+            let (found, expected) = (assignment.merged_result(&first, &view), unrestricted(&first, &view));
             let mut found = rows::tests::ranks(rows::tests::parts(found), &order);
             for rank in rows::tests::ranks(rows::tests::parts(expected), &order) {
-                let place = found.iter().position(|found| *found == rank);
-                prop_assert!(place.is_some(), "{} is missing", rank);
-                place.map(|place| found.swap_remove(place));
+                let index = found.iter().position(|found| *found == rank);
+                prop_assert!(index.is_some(), "{} is missing", rank);
+                index.map(|index| found.swap_remove(index));
             }
         }
     }
 
     #[test]
-    fn groups_are_those_of_the_whole(
+    fn merged_groups_match_unrestricted_query(
         spans in spans(60).prop_map(distinct),
         queries in vec((aggregate::tests::query(), filters(), ranges()), 1..4),
-        spread in spreads(),
-        split in splits(),
+        layout in layouts(),
+        assignment in assignments(),
     ) {
-        let view = split.view(&spans, spread);
-        let count = Function { kind: FunctionKind::Count, columns: Vec::new(), condition: None };
+        let view = assignment.view(&spans, layout);
+        let count = AggregateFunction { kind: FunctionKind::Count, columns: Vec::new(), condition: None };
         let by_minute = GroupKey {
             column: Column::Field(SpanField::Start),
-            bucket: Some(common::query::scalar::Bucket {
+            bucket: Some(common::query::scalar::BucketSpec {
                 size: common::query::scalar::BucketSize::Number(60e9), offset: 0.0,
             }),
         };
         let counts = [Vec::new(), vec![by_minute]]
-            .map(|by| (AggregateQuery { by, functions: vec![count.clone()] }, Filter::All, TimeRange::ALL));
+            .map(|by| (AggregateQuery { by, functions: vec![count.clone()] }, SpanFilter::All, TimeRange::ALL));
         for (query, filter, range) in queries.into_iter().chain(counts) {
-            let plan = plan(Shape::Aggregate(query), filter, range);
-            let (found, expected) = (split.answer(&plan, &view), unrestricted(&plan, &view));
-            let groups = |answer| aggregate::tests::comparable(aggregate::tests::groups(answer));
+            let plan = plan(QueryShape::Aggregate(query), filter, range);
+            let (found, expected) = (assignment.merged_result(&plan, &view), unrestricted(&plan, &view));
+            let groups = |result| aggregate::tests::comparable(aggregate::tests::groups(result));
             prop_assert_eq!(groups(found), groups(expected), "{:?}", plan);
-            let plan = Plan { shape: Shape::Columns, ..plan };
-            let columns = |answer| match answer {
-                Answer::Columns { spans, .. } => spans,
+            let plan = QueryPlan { shape: QueryShape::Columns, ..plan };
+            let columns = |result| match result {
+                QueryResult::Columns { spans, .. } => spans,
                 other => panic!("columns were asked for, not {other:?}"),
             };
-            let (found, expected) = (split.answer(&plan, &view), unrestricted(&plan, &view));
+            let (found, expected) = (assignment.merged_result(&plan, &view), unrestricted(&plan, &view));
             prop_assert_eq!(columns(found), columns(expected), "{:?}", plan);
         }
     }
 }
 
-fn everything() -> Extent {
+fn full_extent() -> Extent {
     let range = ExtentRange {
         epochs: (Epoch(0), Epoch(u32::MAX)),
         slots: SlotSet::all(SLOTS),
@@ -203,44 +216,44 @@ fn everything() -> Extent {
     }
 }
 
-fn all_rows() -> Plan {
+fn all_rows() -> QueryPlan {
     plan(
-        rows::tests::query(Projection::Spans, RowOrder::Any, None),
-        Filter::All,
+        rows::tests::query(RowProjection::Spans, RowOrder::Any, None),
+        SpanFilter::All,
         TimeRange::ALL,
     )
 }
 
-fn number_of_rows(answers: Vec<Answer>) -> usize {
-    let parts = answers.into_iter().flat_map(rows::tests::parts);
+fn number_of_rows(results: Vec<QueryResult>) -> usize {
+    let parts = results.into_iter().flat_map(rows::tests::parts);
     parts.map(|part| part.len()).sum()
 }
 
 #[test]
-fn nothing_in_the_extent_is_nothing_found_and_nothing_read() {
-    let view = view(&some_spans(), SPREAD);
-    let (answers, _) = ask(&all_rows(), everything(), &view).unwrap();
-    assert_eq!(number_of_rows(answers), 49);
-    let mut other_epoch = everything();
+fn extent_without_data_finds_and_scans_nothing() {
+    let view = view(&some_spans(), DEFAULT_LAYOUT);
+    let (results, _) = query_extent(&all_rows(), full_extent(), &view).unwrap();
+    assert_eq!(number_of_rows(results), 49);
+    let mut other_epoch = full_extent();
     other_epoch.ranges[0].epochs = (Epoch(1), Epoch(9));
     let no_slot = Extent {
         slots: SLOTS,
         ranges: Vec::new(),
     };
     for extent in [other_epoch, no_slot] {
-        let (answers, _) = ask(&all_rows(), extent, &view).unwrap();
-        let [Answer::Rows { parts, stats }] = answers.as_slice() else {
-            panic!("{answers:?}")
+        let (results, _) = query_extent(&all_rows(), extent, &view).unwrap();
+        let [QueryResult::Rows { parts, stats }] = results.as_slice() else {
+            panic!("{results:?}")
         };
         assert!(parts.is_empty() && stats.rows_scanned == 0, "{stats:?}");
     }
 }
 
-/// Chunks on a broken disk.
-struct Gone;
+/// Simulates a broken disk: every chunk is missing.
+struct MissingChunks;
 
-impl ChunkSource for Gone {
-    fn chunk(&self, _: u32, block: BlockId, chunk: ChunkId, _: Caching) -> Result<Bytes, StorageError> {
+impl ChunkSource for MissingChunks {
+    fn chunk(&self, _: u32, block: BlockId, chunk: ChunkId, _: CachePolicy) -> Result<Bytes, StorageError> {
         Err(StorageError::MissingChunk {
             block: block.0,
             chunk: chunk.to_string(),
@@ -249,7 +262,7 @@ impl ChunkSource for Gone {
 }
 
 #[test]
-fn what_cannot_be_read_is_left_out_and_said() {
+fn unreadable_blocks_are_skipped_and_reported() {
     let mut spans = some_spans();
     // Names that do not fit in the header.
     for (number, span) in (0u64..).zip(&mut spans) {
@@ -260,16 +273,16 @@ fn what_cannot_be_read_is_left_out_and_said() {
         };
         span.name = (0..64).map(|i| format!("{:x}", word(i))).collect::<String>().into();
     }
-    let view = view(&spans, SPREAD);
-    let whole = view.blocks().next().unwrap().clone();
+    let view = view(&spans, DEFAULT_LAYOUT);
+    let intact = view.blocks().next().unwrap().clone();
     let broken = Arc::new(StoredBlock::from(Block {
-        chunks: Arc::new(Gone),
-        ..whole.open().unwrap()
+        chunks: Arc::new(MissingChunks),
+        ..intact.open().unwrap()
     }));
     let heads = view.batches().cloned().collect();
-    let catalogue = view.partitions().next().unwrap().catalogue.clone();
+    let catalog = view.partitions().next().unwrap().catalog.clone();
     let blocks = vec![broken, view.blocks().nth(1).unwrap().clone()];
-    let damaged = View::of_parts(heads, blocks, catalogue);
+    let corrupt_view = StoreView::from_parts(heads, blocks, catalog);
     let by_name = GroupKey {
         column: Column::Field(SpanField::Name),
         bucket: None,
@@ -277,33 +290,36 @@ fn what_cannot_be_read_is_left_out_and_said() {
     let plans = [
         all_rows(),
         plan(
-            Shape::Search {
+            QueryShape::Search {
                 limit: 1_000,
-                order: Order::Newest,
+                order: TraceOrder::Newest,
             },
-            Filter::All,
+            SpanFilter::All,
             TimeRange::ALL,
         ),
         plan(
-            Shape::Aggregate(AggregateQuery {
+            QueryShape::Aggregate(AggregateQuery {
                 by: vec![by_name],
                 functions: Vec::new(),
             }),
-            Filter::All,
+            SpanFilter::All,
             TimeRange::ALL,
         ),
     ];
     for plan in plans {
-        assert!(answer(&plan, &damaged, QueryContext::unlimited()).is_err(), "{plan:?}");
-        let (answers, damage) = ask(&plan, everything(), &damaged).unwrap();
-        assert!(damage.is_found(), "{plan:?}");
-        let found = answers.into_iter().map(|answer| match answer {
-            Answer::Rows { parts, .. } => parts.iter().map(|part| part.len()).sum::<usize>(),
-            Answer::Traces { found, .. } => found.len(),
-            Answer::Groups { groups, .. } => groups.len(),
+        assert!(
+            run_plan(&plan, &corrupt_view, QueryContext::unlimited()).is_err(),
+            "{plan:?}"
+        );
+        let (results, corruption) = query_extent(&plan, full_extent(), &corrupt_view).unwrap();
+        assert!(corruption.is_set(), "{plan:?}");
+        let found = results.into_iter().map(|result| match result {
+            QueryResult::Rows { parts, .. } => parts.iter().map(|part| part.len()).sum::<usize>(),
+            QueryResult::Traces { found, .. } => found.len(),
+            QueryResult::Groups { groups, .. } => groups.len(),
             other => panic!("{other:?}"),
         });
-        let rows = whole
+        let rows = intact
             .open()
             .unwrap()
             .header

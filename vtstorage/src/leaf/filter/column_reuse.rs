@@ -1,27 +1,27 @@
-//! Columns that a filter loaded and that are of use after it.
+//! Keeps columns that a filter has loaded, so that later stages need not load them again.
 
-use crate::engine::rows::{Loaded, RowSet};
+use crate::engine::rows::{LoadedColumn, RowSet};
 use common::query::Column;
 
-/// Takes the columns that someone wants to have from a filter that loads them.
+/// Collects the requested columns when a filter loads them.
 #[derive(Debug)]
 pub struct ColumnReuse<'c> {
-    wanted: &'c [Column],
-    /// By their number among the wanted ones: what was loaded, and for which rows
-    columns: Vec<Option<(RowSet, Option<Loaded>)>>,
+    requested: &'c [Column],
+    /// For each requested column: the rows it was loaded for, and the loaded values.
+    columns: Vec<Option<(RowSet, Option<LoadedColumn>)>>,
 }
 
 impl<'c> ColumnReuse<'c> {
-    /// Keeps none yet, and will keep these.
-    pub fn new(wanted: &'c [Column]) -> Self {
+    /// Creates an empty collector for the `requested` columns.
+    pub fn new(requested: &'c [Column]) -> Self {
         Self {
-            wanted,
-            columns: wanted.iter().map(|_| None).collect(),
+            requested,
+            columns: requested.iter().map(|_| None).collect(),
         }
     }
 
-    /// What was loaded of each wanted column, where it was loaded for all of `rows`.
-    pub fn into_columns(self, rows: &RowSet) -> Vec<Option<Option<Loaded>>> {
+    /// Returns one entry per requested column. It is `Some` if the column was loaded for all of `rows`.
+    pub fn into_columns(self, rows: &RowSet) -> Vec<Option<Option<LoadedColumn>>> {
         let columns = self.columns.into_iter();
         columns
             .map(|kept| {
@@ -31,15 +31,16 @@ impl<'c> ColumnReuse<'c> {
             .collect()
     }
 
-    /// Whether a column is wanted.
-    pub(super) fn wants(&self, column: &Column) -> bool {
-        self.wanted.contains(column)
+    /// True if the column was requested.
+    pub(super) fn is_requested(&self, column: &Column) -> bool {
+        self.requested.contains(column)
     }
 
-    /// Keeps a column that was loaded for `rows`; of several times the first counts, which was for the most rows.
-    pub(super) fn keep(&mut self, column: &Column, rows: RowSet, loaded: Option<Loaded>) {
-        let place = self.wanted.iter().position(|wanted| wanted == column);
-        if let Some(kept) = place.and_then(|place| self.columns.get_mut(place)) {
+    /// Saves a column that was loaded for `rows`. If it is loaded several times, the first load is kept, because it
+    /// covers the most rows.
+    pub(super) fn save(&mut self, column: &Column, rows: RowSet, loaded: Option<LoadedColumn>) {
+        let index = self.requested.iter().position(|requested| requested == column);
+        if let Some(kept) = index.and_then(|index| self.columns.get_mut(index)) {
             kept.get_or_insert((rows, loaded));
         }
     }

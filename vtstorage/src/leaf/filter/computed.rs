@@ -1,40 +1,41 @@
-//! Conditions over several columns at once: they are loaded, and looked at row by row.
+//! Conditions that involve several columns. All columns are loaded, and the condition is evaluated row by row.
 
 use crate::engine::error::StorageError;
 use crate::engine::rows::{LoadedColumns, RowSet, RowSource};
 use common::contract::QueryError;
 use common::query::eval::{CompiledFilter, matches};
-use common::query::{Column, Filter};
-use common::schedule::give_way;
+use common::query::{Column, SpanFilter};
+use common::schedule::maybe_yield;
 
-/// Rows between pauses. They are few: one may have thousands of events, each of which is compared with each link.
-const ROWS_PER_TURN: usize = 64;
+/// Number of rows between yield points. It is small because one row may have thousands of events, each compared with
+/// each link.
+const ROWS_PER_YIELD: usize = 64;
 
-/// A compiled condition on the value of an expression, or on a column that is compared with a list.
+/// A compiled condition on the value of an expression, or a comparison of a column with an array.
 #[derive(Clone, Debug)]
-pub(super) struct Computed {
+pub(super) struct ComputedCondition {
     condition: CompiledFilter,
     columns: Vec<Column>,
 }
 
-impl Computed {
-    /// Fails on a bad regular expression.
-    pub(super) fn new(filter: &Filter) -> Result<Self, QueryError> {
+impl ComputedCondition {
+    /// Fails on an invalid regular expression.
+    pub(super) fn new(filter: &SpanFilter) -> Result<Self, QueryError> {
         let mut columns = Vec::new();
-        filter.each_column(&mut |column| columns.push(column.clone()));
+        filter.for_each_column(&mut |column| columns.push(column.clone()));
         columns.sort();
         columns.dedup();
         let condition = filter.compile()?;
         Ok(Self { condition, columns })
     }
 
-    /// Those of `candidates` that it holds for.
+    /// Returns the `candidates` that match.
     pub(super) fn select(&self, source: &mut dyn RowSource, candidates: &RowSet) -> Result<RowSet, StorageError> {
         let columns = LoadedColumns::load(source, &self.columns, candidates)?;
-        let mut found = RowSet::empty(candidates.rows());
-        for (number, row) in candidates.iter().enumerate() {
-            if number % ROWS_PER_TURN == 0 {
-                give_way()?;
+        let mut found = RowSet::empty(candidates.row_count());
+        for (index, row) in candidates.iter().enumerate() {
+            if index % ROWS_PER_YIELD == 0 {
+                maybe_yield()?;
             }
             if matches(&self.condition, &columns.row(row)) {
                 found.insert(row);

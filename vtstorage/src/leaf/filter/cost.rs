@@ -1,15 +1,16 @@
-//! What is tested first: what costs little and leaves few rows. Estimated from the kind of column and predicate alone.
+//! Orders predicates so that cheap and selective ones run first. The estimate uses only the kinds of the column and the
+//! predicate.
 
-use super::value::ValueTest;
+use super::value::ValuePredicate;
 use common::query::{AttrLevel, Column, SpanField};
 
-/// Ascending in the order in which tests of one conjunction are made.
-pub(super) type Cost = u32;
+/// The predicates of a conjunction are evaluated in ascending order of cost.
+pub(super) type FilterCost = u32;
 
-/// Start time and duration: numbers of every row.
-pub(super) const NUMBER: Cost = 20;
+/// Cost of start time and duration, which are numeric columns present in every row.
+pub(super) const TIME_COLUMN_COST: FilterCost = 20;
 
-pub(super) fn of_test(column: &Column, test: &ValueTest) -> Cost {
+pub(super) fn predicate_cost(column: &Column, predicate: &ValuePredicate) -> FilterCost {
     let column = match column {
         Column::Field(SpanField::TraceId) => 0,
         Column::Field(SpanField::Kind | SpanField::StatusCode) => 4,
@@ -23,7 +24,7 @@ pub(super) fn of_test(column: &Column, test: &ValueTest) -> Cost {
         }
         | Column::Field(SpanField::ScopeName | SpanField::ScopeVersion) => 8,
         Column::Field(SpanField::Name) => 10,
-        Column::Field(SpanField::Start | SpanField::End | SpanField::Duration) => NUMBER,
+        Column::Field(SpanField::Start | SpanField::End | SpanField::Duration) => TIME_COLUMN_COST,
         Column::Field(_) => 22,
         Column::Attr {
             level: AttrLevel::Span, ..
@@ -31,36 +32,38 @@ pub(super) fn of_test(column: &Column, test: &ValueTest) -> Cost {
         Column::Event { .. } | Column::Link { .. } => 40,
         Column::Computed(_) => 60,
     };
-    column + of_value(test)
+    column + value_cost(predicate)
 }
 
-/// All columns are loaded, and rows are looked at one by one.
-pub(super) fn of_computed(columns: &[Column]) -> Cost {
-    let columns = columns.iter().map(|column| of_test(column, &ValueTest::Exists));
-    columns.sum::<Cost>().saturating_add(50)
+/// A computed condition loads all its columns and is evaluated row by row.
+pub(super) fn computed_cost(columns: &[Column]) -> FilterCost {
+    let columns = columns
+        .iter()
+        .map(|column| predicate_cost(column, &ValuePredicate::Exists));
+    columns.sum::<FilterCost>().saturating_add(50)
 }
 
-fn of_value(test: &ValueTest) -> Cost {
-    match test {
-        ValueTest::Is(_) | ValueTest::Number { .. } | ValueTest::Int { .. } => 0,
-        ValueTest::Text(text) if text.exact().is_some() => 0,
-        ValueTest::Exists => 3,
-        ValueTest::Text(text) if text.is_regex() => 30,
-        ValueTest::Field(field) if field.matches_missing() => 13,
-        ValueTest::Field(field) if field.texts().is_some() || field.bounds().is_some() => 0,
-        ValueTest::Field(field) if field.is_regex() => 30,
-        ValueTest::Typed(test) if test.is_regex() => 30,
-        ValueTest::Typed(test) if test.texts().is_some() || test.bounds().is_some() => 0,
-        ValueTest::Text(_) | ValueTest::Field(_) | ValueTest::Typed(_) => 5,
+fn value_cost(predicate: &ValuePredicate) -> FilterCost {
+    match predicate {
+        ValuePredicate::Is(_) | ValuePredicate::Number { .. } | ValuePredicate::Int { .. } => 0,
+        ValuePredicate::Text(text) if text.exact().is_some() => 0,
+        ValuePredicate::Exists => 3,
+        ValuePredicate::Text(text) if text.is_regex() => 30,
+        ValuePredicate::Field(field) if field.matches_missing() => 13,
+        ValuePredicate::Field(field) if field.exact_strings().is_some() || field.bounds().is_some() => 0,
+        ValuePredicate::Field(field) if field.is_regex() => 30,
+        ValuePredicate::Typed(predicate) if predicate.is_regex() => 30,
+        ValuePredicate::Typed(predicate) if predicate.exact_strings().is_some() || predicate.bounds().is_some() => 0,
+        ValuePredicate::Text(_) | ValuePredicate::Field(_) | ValuePredicate::Typed(_) => 5,
     }
 }
 
-/// Alternatives are all tested, and leave more rows.
-pub(super) fn of_any(parts: impl Iterator<Item = Cost>) -> Cost {
-    parts.sum::<Cost>().saturating_add(1)
+/// A disjunction evaluates all its alternatives and is less selective.
+pub(super) fn or_cost(parts: impl Iterator<Item = FilterCost>) -> FilterCost {
+    parts.sum::<FilterCost>().saturating_add(1)
 }
 
-/// What is left out is mostly little.
-pub(super) fn of_not(inner: Cost) -> Cost {
+/// A negation usually excludes few rows.
+pub(super) fn not_cost(inner: FilterCost) -> FilterCost {
     inner.saturating_add(10)
 }

@@ -1,94 +1,101 @@
-//! A filter over the rows of one source: each test is asked only about the rows that are left.
+//! Evaluates a filter over one source. Each predicate is applied only to the rows that are still candidates.
 
-use super::test::Test;
-use super::value::ValueTest;
-use super::{ColumnReuse, Node, select};
+use super::predicate::ColumnPredicate;
+use super::value::ValuePredicate;
+use super::{ColumnReuse, RowFilterNode, select};
 use crate::engine::error::StorageError;
 use crate::engine::rows::{RowSet, RowSource};
 use common::ids::{TenantId, TraceId};
 use common::query::{Column, SpanField};
 
-/// One evaluation over one source.
-pub(super) struct Eval<'a, 'c> {
+/// State of one filter evaluation over one source.
+pub(super) struct RowFilterEvaluator<'a, 'c> {
     pub(super) source: &'a mut dyn RowSource,
     pub(super) tenant: TenantId,
-    pub(super) kept: &'a mut ColumnReuse<'c>,
+    pub(super) reuse: &'a mut ColumnReuse<'c>,
 }
 
-impl Eval<'_, '_> {
-    /// Those of `candidates` that `node` holds for.
-    pub(super) fn rows(&mut self, node: &Node, candidates: RowSet) -> Result<RowSet, StorageError> {
+impl RowFilterEvaluator<'_, '_> {
+    /// Returns the `candidates` that match `node`.
+    pub(super) fn eval_node(&mut self, node: &RowFilterNode, candidates: RowSet) -> Result<RowSet, StorageError> {
         if candidates.is_empty() {
             return Ok(candidates);
         }
         match node {
-            Node::All => Ok(candidates),
-            Node::None => Ok(RowSet::empty(candidates.rows())),
-            Node::And(nodes) => nodes.iter().try_fold(candidates, |left, node| self.rows(node, left)),
-            Node::Or(nodes) => self.any(nodes, candidates),
-            Node::Not(inner) => {
-                let mut left = candidates.clone();
-                if inner.is_possible(self.source)? {
-                    left.subtract(&self.rows(inner, candidates)?);
+            RowFilterNode::All => Ok(candidates),
+            RowFilterNode::None => Ok(RowSet::empty(candidates.row_count())),
+            RowFilterNode::And(nodes) => nodes
+                .iter()
+                .try_fold(candidates, |remaining, node| self.eval_node(node, remaining)),
+            RowFilterNode::Or(nodes) => self.eval_or(nodes, candidates),
+            RowFilterNode::Not(inner) => {
+                let mut remaining = candidates.clone();
+                if inner.may_match(self.source)? {
+                    remaining.subtract(&self.eval_node(inner, candidates)?);
                 }
-                Ok(left)
+                Ok(remaining)
             }
-            Node::Test(test) => self.test(test, candidates),
-            Node::Computed(computed) => computed.select(self.source, &candidates),
+            RowFilterNode::Predicate(predicate) => self.eval_predicate(predicate, candidates),
+            RowFilterNode::Computed(computed) => computed.select(self.source, &candidates),
         }
     }
 
-    fn any(&mut self, nodes: &[Node], mut candidates: RowSet) -> Result<RowSet, StorageError> {
-        let mut all = RowSet::empty(candidates.rows());
+    fn eval_or(&mut self, nodes: &[RowFilterNode], mut candidates: RowSet) -> Result<RowSet, StorageError> {
+        let mut matched = RowSet::empty(candidates.row_count());
         for node in nodes {
-            if node.is_possible(self.source)? {
-                let found = self.rows(node, candidates.clone())?;
+            if node.may_match(self.source)? {
+                let found = self.eval_node(node, candidates.clone())?;
                 candidates.subtract(&found);
-                all.union(&found);
+                matched.union(&found);
             }
         }
-        Ok(all)
+        Ok(matched)
     }
 
-    /// Those of `candidates` that a test holds for.
-    pub(super) fn test(&mut self, test: &Test, mut candidates: RowSet) -> Result<RowSet, StorageError> {
-        if candidates.is_empty() || test.is_certain(self.source) {
+    /// Returns the `candidates` that match `predicate`.
+    pub(super) fn eval_predicate(
+        &mut self,
+        predicate: &ColumnPredicate,
+        mut candidates: RowSet,
+    ) -> Result<RowSet, StorageError> {
+        if candidates.is_empty() || predicate.matches_all_rows(self.source) {
             return Ok(candidates);
         }
-        if let Some(traces) = test.traces.as_ref().filter(|traces| !traces.is_large()) {
-            return self.of_traces(traces.list(), candidates);
+        if let Some(traces) = predicate.traces.as_ref().filter(|traces| !traces.is_large()) {
+            return self.eval_trace_ids(traces.list(), candidates);
         }
-        if let (Column::Field(SpanField::ParentSpanId), ValueTest::Exists) = (&test.column, &test.value) {
-            candidates.subtract(&self.source.without_parent(&candidates)?);
+        if let (Column::Field(SpanField::ParentSpanId), ValuePredicate::Exists) = (&predicate.column, &predicate.value)
+        {
+            candidates.subtract(&self.source.root_rows(&candidates)?);
             return Ok(candidates);
         }
-        let loaded = self.source.load(&test.column, &candidates)?;
-        let loaded_for = self.kept.wants(&test.column).then(|| candidates.clone());
+        let loaded = self.source.load(&predicate.column, &candidates)?;
+        let loaded_for = self.reuse.is_requested(&predicate.column).then(|| candidates.clone());
         match &loaded {
-            None if test.if_absent => {}
-            None => candidates = RowSet::empty(candidates.rows()),
+            None if predicate.if_absent => {}
+            None => candidates = RowSet::empty(candidates.row_count()),
             Some(loaded) => {
-                let of_traces = test
+                let trace_matches = predicate
                     .traces
                     .as_ref()
                     .and_then(|traces| traces.select(loaded, &candidates));
-                let mut found = of_traces.unwrap_or_else(|| select::select(loaded, &test.value, &candidates));
-                if test.if_absent {
+                let mut found = trace_matches.unwrap_or_else(|| select::select(loaded, &predicate.value, &candidates));
+                if predicate.if_absent {
                     let mut absent = candidates.clone();
-                    absent.subtract(&select::present(loaded, candidates.rows()));
+                    absent.subtract(&select::rows_with_value(loaded, candidates.row_count()));
                     found.union(&absent);
                 }
                 candidates.intersect(&found);
             }
         }
         if let Some(rows) = loaded_for {
-            self.kept.keep(&test.column, rows, loaded);
+            self.reuse.save(&predicate.column, rows, loaded);
         }
         Ok(candidates)
     }
 
-    fn of_traces(&mut self, traces: &[TraceId], mut candidates: RowSet) -> Result<RowSet, StorageError> {
-        let mut found = RowSet::empty(candidates.rows());
+    fn eval_trace_ids(&mut self, traces: &[TraceId], mut candidates: RowSet) -> Result<RowSet, StorageError> {
+        let mut found = RowSet::empty(candidates.row_count());
         for trace in traces {
             self.source
                 .trace_rows(self.tenant, *trace)?

@@ -1,33 +1,33 @@
-//! A test of a field's text made ready: it knows beforehand which numbers have a text that passes, so that most numbers
-//! need not be printed, and what it says of values that are shown as no text or as another one.
+//! A compiled predicate on the displayed text of a field. It precomputes which numbers match, so that most numbers need
+//! not be formatted, and the outcome for values that are displayed as an empty or a substitute string.
 
-use super::text::{canonical_id, canonical_int};
+use super::string::{canonical_id, canonical_int};
 use common::query::text_filter::{CompiledTextFilter, TextFilter};
-use common::query::{Column, EMPTY_TEXT, attribute_text, double_text, is_always_shown};
+use common::query::{Column, EMPTY_TEXT, attribute_text, displays_zero_values, double_text};
 use common::value::AttrValue;
 use memchr::memmem::Finder;
 use std::sync::Arc;
 
 /// A compiled [`TextFilter`] for one column.
 #[derive(Clone, Debug)]
-pub(super) struct FieldTest {
+pub(super) struct FieldPredicate {
     filter: CompiledTextFilter,
-    how: How,
+    kind: FieldPredicateKind,
     is_attribute: bool,
-    /// Whether it holds for rows without a value, and for values that are shown as no text
+    /// The outcome for rows without a value, and for values displayed as an empty string.
     if_missing: bool,
-    /// Whether it holds for an attribute whose value is the empty text
+    /// The outcome for a value that is the empty string.
     if_empty: bool,
     if_false: bool,
     if_true: bool,
 }
 
-/// What is asked, where it can be answered without the text.
+/// The kind of filter, for those that have a fast path.
 #[derive(Clone, Debug)]
-enum How {
-    /// Equals one of the texts; the whole numbers among them, ascending
+enum FieldPredicateKind {
+    /// Equals one of `strings`. `ints` has those that are integers, sorted ascending.
     OneOf {
-        texts: Vec<Arc<str>>,
+        strings: Vec<Arc<str>>,
         ints: Vec<i128>,
     },
     Number {
@@ -39,20 +39,20 @@ enum How {
     Other,
 }
 
-impl FieldTest {
+impl FieldPredicate {
     pub(super) fn new(column: &Column, filter: &TextFilter) -> Self {
         let compiled = filter.compile();
-        let is_attribute = is_always_shown(column);
-        let how = match filter {
+        let is_attribute = displays_zero_values(column);
+        let kind = match filter {
             TextFilter::Exact(text) => one_of(std::slice::from_ref(text), is_attribute),
             TextFilter::In(texts) => one_of(texts, is_attribute),
-            TextFilter::Number { min, max } => How::Number { min: *min, max: *max },
-            TextFilter::Substring(part) => How::Contains(Finder::new(part).into_owned().into()),
-            TextFilter::Regexp(_) => How::Regexp,
-            _ => How::Other,
+            TextFilter::Number { min, max } => FieldPredicateKind::Number { min: *min, max: *max },
+            TextFilter::Substring(part) => FieldPredicateKind::Contains(Finder::new(part).into_owned().into()),
+            TextFilter::Regexp(_) => FieldPredicateKind::Regexp,
+            _ => FieldPredicateKind::Other,
         };
         Self {
-            how,
+            kind,
             is_attribute,
             if_missing: compiled.matches_missing(),
             if_empty: compiled.matches(if is_attribute { EMPTY_TEXT } else { "" }),
@@ -66,12 +66,12 @@ impl FieldTest {
         self.if_missing
     }
 
-    /// Whether it holds for every value and for none.
-    pub(super) fn is_always(&self) -> bool {
-        self.filter.is_always()
+    /// True if every row matches, with or without a value.
+    pub(super) fn is_always_true(&self) -> bool {
+        self.filter.matches_everything()
     }
 
-    /// Whether it holds for a text value.
+    /// True if a string value matches.
     #[inline]
     pub(super) fn matches(&self, text: &str) -> bool {
         if text.is_empty() {
@@ -81,13 +81,13 @@ impl FieldTest {
         }
     }
 
-    /// As [`Self::matches`]; the text must be UTF-8.
+    /// Like [`Self::matches`], for UTF-8 bytes.
     pub(super) fn matches_bytes(&self, text: &[u8]) -> bool {
         std::str::from_utf8(text).is_ok_and(|text| self.matches(text))
     }
 
-    /// What it says of the number 0, where that is not told from its digits.
-    pub(super) fn zero(&self) -> Option<bool> {
+    /// Returns the outcome for the number 0 if it is treated as a missing value, not as the string "0".
+    pub(super) fn outcome_for_zero(&self) -> Option<bool> {
         (!self.is_attribute).then_some(self.if_missing)
     }
 
@@ -96,13 +96,13 @@ impl FieldTest {
     }
 
     pub(super) fn matches_double(&self, value: f64) -> bool {
-        match self.how {
-            How::Number { min, max } => min <= value && value <= max,
+        match self.kind {
+            FieldPredicateKind::Number { min, max } => min <= value && value <= max,
             _ => self.filter.matches(&double_text(value)),
         }
     }
 
-    /// For values that are neither text nor number nor bool.
+    /// Matches a value that is not a string, number or bool.
     pub(super) fn matches_value(&self, value: &AttrValue) -> bool {
         match value {
             AttrValue::Empty => self.if_missing,
@@ -110,63 +110,68 @@ impl FieldTest {
         }
     }
 
-    /// The only texts that pass, where they are finitely many. An attribute that is the empty text is shown as
-    /// [`EMPTY_TEXT`].
-    pub(super) fn texts(&self) -> Option<&[Arc<str>]> {
-        match &self.how {
-            How::OneOf { texts, .. } => Some(texts),
+    /// Returns the matching strings if they are a finite set. An attribute whose value is the empty string is displayed
+    /// as [`EMPTY_TEXT`].
+    pub(super) fn exact_strings(&self) -> Option<&[Arc<str>]> {
+        match &self.kind {
+            FieldPredicateKind::OneOf { strings, .. } => Some(strings),
             _ => None,
         }
     }
 
-    /// The only whole numbers that pass, where they are finitely many.
-    pub(super) fn ints(&self) -> Option<&[i128]> {
-        match &self.how {
-            How::OneOf { ints, .. } => Some(ints),
+    /// Returns the matching integers if they are a finite set.
+    pub(super) fn exact_ints(&self) -> Option<&[i128]> {
+        match &self.kind {
+            FieldPredicateKind::OneOf { ints, .. } => Some(ints),
             _ => None,
         }
     }
 
-    /// The only ids that pass, where they are finitely many.
-    pub(super) fn ids<const N: usize>(&self) -> Option<Vec<[u8; N]>> {
-        Some(self.texts()?.iter().filter_map(|text| canonical_id(text)).collect())
+    /// Returns the matching ids if they are a finite set.
+    pub(super) fn exact_ids<const N: usize>(&self) -> Option<Vec<[u8; N]>> {
+        Some(
+            self.exact_strings()?
+                .iter()
+                .filter_map(|text| canonical_id(text))
+                .collect(),
+        )
     }
 
-    /// The bounds, where it asks for a number.
+    /// Returns the bounds if this is a numeric range filter.
     pub(super) fn bounds(&self) -> Option<(f64, f64)> {
-        match self.how {
-            How::Number { min, max } => Some((min, max)),
+        match self.kind {
+            FieldPredicateKind::Number { min, max } => Some((min, max)),
             _ => None,
         }
     }
 
     pub(super) fn is_regex(&self) -> bool {
-        matches!(self.how, How::Regexp)
+        matches!(self.kind, FieldPredicateKind::Regexp)
     }
 
-    /// What to look for, where any text that contains it passes and no other value that is a text.
+    /// Returns the substring searcher if a string value matches exactly when it contains the substring.
     pub(super) fn needle(&self) -> Option<&Finder<'static>> {
-        match &self.how {
-            How::Contains(finder) if !finder.needle().is_empty() && !self.if_empty => Some(finder),
+        match &self.kind {
+            FieldPredicateKind::Contains(finder) if !finder.needle().is_empty() && !self.if_empty => Some(finder),
             _ => None,
         }
     }
 
-    /// Whether an attribute that is the empty text passes as what it is shown as.
-    pub(super) fn matches_shown_empty(&self) -> bool {
+    /// True if an attribute whose value is the empty string matches through its displayed placeholder.
+    pub(super) fn matches_empty_placeholder(&self) -> bool {
         self.is_attribute && self.if_empty
     }
 }
 
-fn one_of(texts: &[String], is_attribute: bool) -> How {
-    let mut ints: Vec<i128> = texts.iter().filter_map(|text| canonical_int(text)).collect();
+fn one_of(strings: &[String], is_attribute: bool) -> FieldPredicateKind {
+    let mut ints: Vec<i128> = strings.iter().filter_map(|text| canonical_int(text)).collect();
     if !is_attribute {
         ints.retain(|int| *int != 0);
-        ints.extend(texts.iter().filter(|text| text.is_empty()).map(|_| 0));
+        ints.extend(strings.iter().filter(|text| text.is_empty()).map(|_| 0));
     }
     ints.sort_unstable();
-    How::OneOf {
-        texts: texts.iter().map(|text| text.as_str().into()).collect(),
+    FieldPredicateKind::OneOf {
+        strings: strings.iter().map(|text| text.as_str().into()).collect(),
         ints,
     }
 }

@@ -1,6 +1,7 @@
-//! Filters over columns: which rows of a block or head batch a plan's filter holds for. What a filter means is
-//! [`common::query::eval`]; here it is compiled once for a query and then asks each source for as little as it can:
-//! statistics first, then the cheapest column, then the next one for the rows that are left.
+//! Columnar filter evaluation: finds the rows of a block or head batch that match a plan's filter.
+//! [`common::query::eval`] defines the semantics. Here the filter is compiled once per query and reads as little as
+//! possible from each source: statistics first, then the cheapest column, then each further column for the remaining
+//! rows only.
 
 mod column_reuse;
 mod computed;
@@ -8,11 +9,11 @@ mod cost;
 mod eval;
 mod field;
 mod picker;
+mod predicate;
 mod select;
-mod test;
+mod string;
 #[cfg(test)]
 mod tests;
-mod text;
 mod trace_set;
 mod typed;
 mod value;
@@ -22,24 +23,25 @@ use crate::engine::rows::{RowSet, RowSource};
 pub use column_reuse::ColumnReuse;
 use common::contract::QueryError;
 use common::ids::{TenantId, TraceId};
-use common::query::{Filter, Predicate, SpanField};
+use common::query::{Predicate, SpanField, SpanFilter};
 use common::value::AttrValue;
-use computed::Computed;
-use cost::Cost;
-use eval::Eval;
-use test::Test;
-use value::ValueTest;
+use computed::ComputedCondition;
+use cost::FilterCost;
+use eval::RowFilterEvaluator;
+use predicate::ColumnPredicate;
+use value::ValuePredicate;
 
-/// A filter made ready for one query.
+/// A filter compiled for one query.
 #[derive(Clone, Debug)]
 pub struct RowFilter {
-    /// All of them must hold; the cheapest first
-    conjuncts: Vec<(Cost, Node)>,
+    /// All must match. Sorted by ascending cost.
+    conjuncts: Vec<(FilterCost, RowFilterNode)>,
 }
 
-/// Inclusive bounds on a number that every span has: what a query knows besides its filter, and may tighten on its way.
+/// Inclusive bounds on a numeric field that every span has. A query applies them in addition to its filter, and may
+/// tighten them as it runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Bound {
+pub struct FieldBound {
     /// `Start`, `End` or `Duration`
     pub field: SpanField,
     pub min: u64,
@@ -47,101 +49,103 @@ pub struct Bound {
 }
 
 #[derive(Clone, Debug)]
-enum Node {
+enum RowFilterNode {
     All,
     None,
-    And(Vec<Node>),
-    Or(Vec<Node>),
-    Not(Box<Node>),
-    Test(Box<Test>),
-    Computed(Box<Computed>),
+    And(Vec<RowFilterNode>),
+    Or(Vec<RowFilterNode>),
+    Not(Box<RowFilterNode>),
+    Predicate(Box<ColumnPredicate>),
+    Computed(Box<ComputedCondition>),
 }
 
 impl RowFilter {
-    /// Fails on a bad regular expression.
-    pub fn compile(filter: &Filter) -> Result<Self, QueryError> {
-        let mut conjuncts: Vec<(Cost, Node)> = match Node::compile(filter)? {
-            Node::And(nodes) => nodes.into_iter().map(|node| (node.cost(), node)).collect(),
-            Node::All => Vec::new(),
+    /// Fails on an invalid regular expression.
+    pub fn compile(filter: &SpanFilter) -> Result<Self, QueryError> {
+        let mut conjuncts: Vec<(FilterCost, RowFilterNode)> = match RowFilterNode::compile(filter)? {
+            RowFilterNode::And(nodes) => nodes.into_iter().map(|node| (node.cost(), node)).collect(),
+            RowFilterNode::All => Vec::new(),
             node => vec![(node.cost(), node)],
         };
         conjuncts.sort_by_key(|(cost, _)| *cost);
         Ok(Self { conjuncts })
     }
 
-    /// The only traces that can have a matching span, where the filter names them.
-    pub fn traces(&self) -> Option<Vec<TraceId>> {
+    /// Returns the only traces that can have a matching span, if the filter lists trace ids.
+    pub fn required_traces(&self) -> Option<Vec<TraceId>> {
         self.conjuncts.iter().find_map(|(_, node)| match node {
-            Node::Test(test) => test.traces.as_ref().map(|traces| traces.list().to_vec()),
+            RowFilterNode::Predicate(predicate) => predicate.traces.as_ref().map(|traces| traces.list().to_vec()),
             _ => None,
         })
     }
 
-    /// The rows of `tenant`, of those that the source is restricted to, that the filter and all bounds hold for; `None` where
-    /// statistics tell that there are none, so that no column was loaded.
+    /// Returns the rows of `tenant` that match the filter and all bounds, among the rows that the source is restricted
+    /// to. Returns `None` if statistics rule out the source, in which case no column was loaded.
     pub fn select(
         &self,
         source: &mut dyn RowSource,
         tenant: TenantId,
-        bounds: &[Bound],
+        bounds: &[FieldBound],
     ) -> Result<Option<RowSet>, StorageError> {
-        self.select_keeping(source, tenant, bounds, &mut ColumnReuse::new(&[]))
+        self.select_with_reuse(source, tenant, bounds, &mut ColumnReuse::new(&[]))
     }
 
-    /// As [`Self::select`], and keeps columns that it loads and that are of use later.
-    pub fn select_keeping(
+    /// Like [`Self::select`], and saves loaded columns in `reuse` for later use.
+    pub fn select_with_reuse(
         &self,
         source: &mut dyn RowSource,
         tenant: TenantId,
-        bounds: &[Bound],
-        kept: &mut ColumnReuse<'_>,
+        bounds: &[FieldBound],
+        reuse: &mut ColumnReuse<'_>,
     ) -> Result<Option<RowSet>, StorageError> {
-        let mut left = RowSet::of_range(source.rows(), source.tenant_rows(tenant));
-        source.keep_within(&mut left);
-        let bounds: Vec<Test> = bounds.iter().map(Test::of_bound).collect();
-        if left.is_empty() || !self.is_possible(source, &bounds)? {
+        let mut remaining = RowSet::from_range(source.row_count(), source.tenant_rows(tenant));
+        source.retain_visible(&mut remaining);
+        let bounds: Vec<ColumnPredicate> = bounds.iter().map(ColumnPredicate::from_bound).collect();
+        if remaining.is_empty() || !self.may_match(source, &bounds)? {
             return Ok(None);
         }
-        let before_bounds = self.conjuncts.partition_point(|(cost, _)| *cost < cost::NUMBER);
+        let before_bounds = self
+            .conjuncts
+            .partition_point(|(cost, _)| *cost < cost::TIME_COLUMN_COST);
         let (first, last) = self.conjuncts.split_at(before_bounds);
-        let mut eval = Eval { source, tenant, kept };
+        let mut eval = RowFilterEvaluator { source, tenant, reuse };
         for (_, node) in first {
-            left = eval.rows(node, left)?;
+            remaining = eval.eval_node(node, remaining)?;
         }
         for bound in &bounds {
-            left = eval.test(bound, left)?;
+            remaining = eval.eval_predicate(bound, remaining)?;
         }
         for (_, node) in last {
-            left = eval.rows(node, left)?;
+            remaining = eval.eval_node(node, remaining)?;
         }
-        Ok(Some(left))
+        Ok(Some(remaining))
     }
 
-    /// Those of `candidates`, rows of `tenant`, that the filter holds for.
-    pub fn narrow(
+    /// Returns the `candidates` that match the filter. They must be rows of `tenant`.
+    pub fn filter_candidates(
         &self,
         source: &mut dyn RowSource,
         tenant: TenantId,
         candidates: RowSet,
     ) -> Result<RowSet, StorageError> {
-        if !self.is_possible(source, &[])? {
-            return Ok(RowSet::empty(candidates.rows()));
+        if !self.may_match(source, &[])? {
+            return Ok(RowSet::empty(candidates.row_count()));
         }
-        let kept = &mut ColumnReuse::new(&[]);
-        let mut eval = Eval { source, tenant, kept };
+        let reuse = &mut ColumnReuse::new(&[]);
+        let mut eval = RowFilterEvaluator { source, tenant, reuse };
         self.conjuncts
             .iter()
-            .try_fold(candidates, |left, (_, node)| eval.rows(node, left))
+            .try_fold(candidates, |remaining, (_, node)| eval.eval_node(node, remaining))
     }
 
-    fn is_possible(&self, source: &mut dyn RowSource, bounds: &[Test]) -> Result<bool, StorageError> {
+    fn may_match(&self, source: &mut dyn RowSource, bounds: &[ColumnPredicate]) -> Result<bool, StorageError> {
         for bound in bounds {
-            if !bound.is_possible(source)? {
+            if !bound.may_match(source)? {
                 return Ok(false);
             }
         }
         for (_, node) in &self.conjuncts {
-            if !node.is_possible(source)? {
+            if !node.may_match(source)? {
                 return Ok(false);
             }
         }
@@ -149,15 +153,15 @@ impl RowFilter {
     }
 }
 
-impl Node {
-    fn compile(filter: &Filter) -> Result<Self, QueryError> {
-        let all = |filters: &[Filter]| filters.iter().map(Self::compile).collect::<Result<Vec<_>, _>>();
+impl RowFilterNode {
+    fn compile(filter: &SpanFilter) -> Result<Self, QueryError> {
+        let compile_all = |filters: &[SpanFilter]| filters.iter().map(Self::compile).collect::<Result<Vec<_>, _>>();
         Ok(match filter {
-            Filter::All => Self::All,
-            Filter::None => Self::None,
-            Filter::And(filters) => {
+            SpanFilter::All => Self::All,
+            SpanFilter::None => Self::None,
+            SpanFilter::And(filters) => {
                 let mut flat = Vec::with_capacity(filters.len());
-                for node in all(filters)? {
+                for node in compile_all(filters)? {
                     match node {
                         Self::And(inner) => flat.extend(inner),
                         node => flat.push(node),
@@ -166,46 +170,46 @@ impl Node {
                 flat.sort_by_key(Self::cost);
                 Self::And(flat)
             }
-            Filter::Or(filters) => {
-                let mut nodes = all(filters)?;
+            SpanFilter::Or(filters) => {
+                let mut nodes = compile_all(filters)?;
                 nodes.sort_by_key(Self::cost);
                 Self::Or(nodes)
             }
-            Filter::Not(inner) => Self::Not(Box::new(Self::compile(inner)?)),
-            // Each value is compared with all items.
-            Filter::Test(_, Predicate::Compare(_, AttrValue::Array(_))) => {
-                Self::Computed(Computed::new(filter)?.into())
+            SpanFilter::Not(inner) => Self::Not(Box::new(Self::compile(inner)?)),
+            // Each value is compared with every item of the array.
+            SpanFilter::Test(_, Predicate::Compare(_, AttrValue::Array(_))) => {
+                Self::Computed(ComputedCondition::new(filter)?.into())
             }
-            Filter::Test(column, predicate) => match Test::new(column, predicate)? {
-                Test {
-                    value: ValueTest::Field(field),
+            SpanFilter::Test(column, predicate) => match ColumnPredicate::new(column, predicate)? {
+                ColumnPredicate {
+                    value: ValuePredicate::Field(field),
                     ..
-                } if field.is_always() => Self::All,
-                test => Self::Test(test.into()),
+                } if field.is_always_true() => Self::All,
+                compiled => Self::Predicate(compiled.into()),
             },
-            Filter::Value(_) | Filter::Compare(_) => Self::Computed(Computed::new(filter)?.into()),
+            SpanFilter::Value(_) | SpanFilter::Compare(_) => Self::Computed(ComputedCondition::new(filter)?.into()),
         })
     }
 
-    fn cost(&self) -> Cost {
+    fn cost(&self) -> FilterCost {
         match self {
             Self::All | Self::None => 0,
             Self::And(nodes) => nodes.first().map_or(0, Self::cost),
-            Self::Or(nodes) => cost::of_any(nodes.iter().map(Self::cost)),
-            Self::Not(inner) => cost::of_not(inner.cost()),
-            Self::Test(test) => cost::of_test(&test.column, &test.value),
-            Self::Computed(computed) => cost::of_computed(computed.columns()),
+            Self::Or(nodes) => cost::or_cost(nodes.iter().map(Self::cost)),
+            Self::Not(inner) => cost::not_cost(inner.cost()),
+            Self::Predicate(test) => cost::predicate_cost(&test.column, &test.value),
+            Self::Computed(computed) => cost::computed_cost(computed.columns()),
         }
     }
 
-    /// False only if it holds for no row, which is known without loading a column.
-    fn is_possible(&self, source: &mut dyn RowSource) -> Result<bool, StorageError> {
+    /// Returns false only if no row can match. Loads no column.
+    fn may_match(&self, source: &mut dyn RowSource) -> Result<bool, StorageError> {
         match self {
             Self::All | Self::Not(_) | Self::Computed(_) => Ok(true),
             Self::None => Ok(false),
             Self::And(nodes) => {
                 for node in nodes {
-                    if !node.is_possible(source)? {
+                    if !node.may_match(source)? {
                         return Ok(false);
                     }
                 }
@@ -213,13 +217,13 @@ impl Node {
             }
             Self::Or(nodes) => {
                 for node in nodes {
-                    if node.is_possible(source)? {
+                    if node.may_match(source)? {
                         return Ok(true);
                     }
                 }
                 Ok(false)
             }
-            Self::Test(test) => test.is_possible(source),
+            Self::Predicate(predicate) => predicate.may_match(source),
         }
     }
 }

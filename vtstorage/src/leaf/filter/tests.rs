@@ -1,20 +1,20 @@
-//! Filters over columns against the meaning of filters, on random spans.
+//! Compares columnar filter evaluation with the reference semantics, on random spans.
 
 use super::*;
 use crate::engine::batch::{BatchRows, SpanReader};
-use crate::engine::block::Caching;
-use crate::leaf::testing::{NOON, TENANT, batch, blocks, filter, spans, strange_batch};
+use crate::engine::block::CachePolicy;
+use crate::leaf::testing::{NOON, TENANT, batch, blocks, filter, other_tenant_batch, spans};
 use common::contract::QueryContext;
 use common::otlp::decode;
 use common::otlp::encode::protobuf;
-use common::query::{Column, Comparison, eval};
-use common::schedule::WorkPool;
+use common::query::{Column, CompareOp, eval};
+use common::schedule::QueryThreadPool;
 use common::span::Span;
 use proptest::prelude::*;
 use std::sync::Arc;
 
-/// The rows that `filter` and `bounds` hold for, by definition.
-fn expected(filter: &Filter, bounds: &[Bound], spans: &[Span]) -> Vec<u32> {
+/// Returns the rows that match `filter` and `bounds` according to the reference evaluator.
+fn expected(filter: &SpanFilter, bounds: &[FieldBound], spans: &[Span]) -> Vec<u32> {
     let compiled = filter.compile().unwrap();
     let within = |span: &Span| {
         bounds.iter().all(|bound| {
@@ -32,17 +32,17 @@ fn expected(filter: &Filter, bounds: &[Bound], spans: &[Span]) -> Vec<u32> {
         .collect()
 }
 
-fn rows_of(found: Option<RowSet>) -> Vec<u32> {
+fn row_numbers(found: Option<RowSet>) -> Vec<u32> {
     found.map(|rows| rows.iter().collect()).unwrap_or_default()
 }
 
-fn bounds() -> impl Strategy<Value = Vec<Bound>> {
-    let start = (0..1_000u64, 0..1_000u64).prop_map(|(from, to)| Bound {
+fn bounds() -> impl Strategy<Value = Vec<FieldBound>> {
+    let start = (0..1_000u64, 0..1_000u64).prop_map(|(from, to)| FieldBound {
         field: SpanField::Start,
         min: NOON + from * 1_000_000,
         max: NOON + to * 1_000_000,
     });
-    let duration = (0..500u64).prop_map(|min| Bound {
+    let duration = (0..500u64).prop_map(|min| FieldBound {
         field: SpanField::Duration,
         min,
         max: u64::MAX,
@@ -58,7 +58,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(common::effort::effort(64, 512)))]
 
     #[test]
-    fn a_head_batch_gives_the_rows_that_the_filter_means(
+    fn head_batch_filtering_matches_the_reference(
         spans in spans(90),
         filters in proptest::collection::vec(filter(), 1..8),
         bounds in bounds(),
@@ -68,14 +68,14 @@ proptest! {
         for filter in &filters {
             let compiled = RowFilter::compile(filter).unwrap();
             let found = compiled.select(&mut BatchRows::new(&batch), TENANT, &bounds).unwrap();
-            prop_assert_eq!(rows_of(found), expected(filter, &bounds, &spans), "{:?}", filter);
+            prop_assert_eq!(row_numbers(found), expected(filter, &bounds, &spans), "{:?}", filter);
             let other = compiled.select(&mut BatchRows::new(&batch), TenantId(8), &bounds).unwrap();
             prop_assert_eq!(other, None);
         }
     }
 
     #[test]
-    fn a_block_gives_the_rows_that_the_filter_means(
+    fn block_filtering_matches_the_reference(
         spans in spans(90),
         filters in proptest::collection::vec(filter(), 1..8),
         bounds in bounds(),
@@ -88,21 +88,21 @@ proptest! {
             let stored: Vec<Span> = (0..stored.rows.len()).map(|row| reader.span(row).unwrap()).collect();
             for filter in &filters {
                 let compiled = RowFilter::compile(filter).unwrap();
-                let found = compiled.select(&mut block.rows(Caching::Keep), TENANT, &bounds).unwrap();
-                prop_assert_eq!(rows_of(found), expected(filter, &bounds, &stored), "{:?}", filter);
-                let other = compiled.select(&mut block.rows(Caching::Skip), TenantId(8), &bounds).unwrap();
+                let found = compiled.select(&mut block.rows(CachePolicy::Fill), TENANT, &bounds).unwrap();
+                prop_assert_eq!(row_numbers(found), expected(filter, &bounds, &stored), "{:?}", filter);
+                let other = compiled.select(&mut block.rows(CachePolicy::NoFill), TenantId(8), &bounds).unwrap();
                 prop_assert_eq!(other, None);
             }
         }
     }
 
     #[test]
-    fn the_spans_of_the_tests_are_what_the_batch_holds(spans in spans(10), max_columns in 0..1_024usize) {
+    fn generated_spans_round_trip_through_a_batch(spans in spans(10), max_columns in 0..1_024usize) {
         let decoded = decode::spans(&protobuf(&spans)).unwrap();
         let batch = batch(&spans, max_columns);
         let mut reader = SpanReader::new(&batch);
         for (row, (span, decoded)) in spans.iter().zip(&decoded).enumerate() {
-            // Debug text: a NaN does not equal itself.
+            // Compares `Debug` output, because NaN does not equal itself.
             prop_assert_eq!(format!("{span:?}"), format!("{decoded:?}"));
             if max_columns >= 16 && !has_repeated_keys(span) {
                 prop_assert_eq!(format!("{span:?}"), format!("{:?}", reader.span(row).unwrap()));
@@ -112,16 +112,16 @@ proptest! {
 }
 
 #[tokio::test]
-async fn comparing_columns_row_by_row_ends_with_the_query() {
-    let (pool, context) = (WorkPool::new("test", 1).unwrap(), QueryContext::unlimited());
+async fn row_by_row_comparison_stops_when_the_query_is_cancelled() {
+    let (pool, context) = (QueryThreadPool::new("test", 1).unwrap(), QueryContext::unlimited());
     context.cancel();
-    let compared = Filter::compare(
+    let compared = SpanFilter::compare(
         Column::Field(SpanField::Duration),
-        Comparison::Less,
+        CompareOp::Less,
         Column::span("code"),
     );
-    let found = pool.done(TENANT, &context, move || {
-        let batch = strange_batch();
+    let found = pool.execute(TENANT, &context, move || {
+        let batch = other_tenant_batch();
         let filter = RowFilter::compile(&compared).unwrap();
         filter.select(&mut BatchRows::new(&batch), batch.tenant, &[])
     });
@@ -132,7 +132,7 @@ async fn comparing_columns_row_by_row_ends_with_the_query() {
     );
 }
 
-/// Repeats of a key move behind the other attributes.
+/// A batch moves repeated keys after the other attributes, which changes their order.
 fn has_repeated_keys(span: &Span) -> bool {
     let lists = [&span.attributes].into_iter();
     let lists = lists

@@ -1,27 +1,29 @@
-//! The traces that a filter names. Few are looked up in each source; of many the traces of a source are looked up in a table, so
-//! that a source takes no longer the more traces there are in all others.
+//! The trace ids that a filter lists. A small set is looked up id by id in each source. For a large set, the source's
+//! trace ids are probed in a hash table instead, so the time per source does not grow with the number of traces in
+//! other sources.
 
-use super::picker::Picker;
-use crate::engine::rows::{Loaded, RowSet, Values};
+use super::picker::RowPicker;
+use crate::engine::rows::{LoadedColumn, LoadedValues, RowSet};
 use common::ids::TraceId;
 use hashbrown::HashSet;
 
-/// Up to so many traces are looked up in each source. One look-up takes about as long as testing some hundred rows.
-const FEW: usize = 128;
+/// Maximum number of traces that are looked up in each source. One lookup takes about as long as testing a few hundred
+/// rows.
+const MAX_TRACE_LOOKUPS: usize = 128;
 
 #[derive(Clone, Debug)]
-pub(super) struct TraceSet {
-    /// Each once
+pub(super) struct TraceIdFilter {
+    /// Sorted, without duplicates.
     list: Vec<TraceId>,
-    /// The same, where they are many
+    /// The same ids if the set is large, otherwise empty.
     table: HashSet<TraceId>,
 }
 
-impl TraceSet {
+impl TraceIdFilter {
     pub(super) fn new(mut list: Vec<TraceId>) -> Self {
         list.sort_unstable();
         list.dedup();
-        let table = match list.len() > FEW {
+        let table = match list.len() > MAX_TRACE_LOOKUPS {
             true => list.iter().copied().collect(),
             false => HashSet::new(),
         };
@@ -36,16 +38,17 @@ impl TraceSet {
         !self.table.is_empty()
     }
 
-    /// Those of `candidates` that belong to one of many traces, by the column of trace ids; `None` if it has another form.
-    pub(super) fn select(&self, loaded: &Loaded, candidates: &RowSet) -> Option<RowSet> {
-        let Values::TraceIds(ids) = &loaded.values else {
+    /// For a large set, returns the `candidates` whose trace id is in it. Returns `None` if `loaded` is not a plain
+    /// column of trace ids.
+    pub(super) fn select(&self, loaded: &LoadedColumn, candidates: &RowSet) -> Option<RowSet> {
+        let LoadedValues::TraceIds(ids) = &loaded.values else {
             return None;
         };
-        let picker = Picker {
+        let picker = RowPicker {
             rows: &loaded.rows,
             candidates,
         };
-        // Rows of a trace follow each other in a block.
+        // The rows of a trace are consecutive in a block.
         let mut last = (TraceId::default(), false);
         Some(picker.where_candidate(ids, |id| {
             if last.0 != *id {
@@ -64,15 +67,15 @@ mod tests {
     #[test]
     fn rows_of_many_traces_are_found() {
         let id = |number: u64| TraceId(u128::from(number + 1).to_be_bytes());
-        let set = TraceSet::new((0..1_000).chain(0..10).map(|number| id(2 * number)).collect());
+        let set = TraceIdFilter::new((0..1_000).chain(0..10).map(|number| id(2 * number)).collect());
         assert!(set.is_large() && set.list().len() == 1_000);
-        assert!(!TraceSet::new((0..10).map(id).collect()).is_large());
+        assert!(!TraceIdFilter::new((0..10).map(id).collect()).is_large());
         let rows: Vec<u64> = (0..130).map(|row| row / 3).collect();
-        let loaded = Loaded {
+        let loaded = LoadedColumn {
             rows: LoadedRows::Dense { start: 0 },
-            values: Values::TraceIds(rows.iter().map(|number| id(*number)).collect()),
+            values: LoadedValues::TraceIds(rows.iter().map(|number| id(*number)).collect()),
         };
-        let found = set.select(&loaded, &RowSet::of_range(130, 0..100)).unwrap();
+        let found = set.select(&loaded, &RowSet::from_range(130, 0..100)).unwrap();
         let expected = (0..100).filter(|row| rows[*row as usize].is_multiple_of(2));
         assert!(found.iter().eq(expected), "{found:?}");
     }

@@ -1,95 +1,110 @@
-//! Comparisons that are true to types, made ready to be tested on values of each type.
+//! Type-aware comparisons, compiled for evaluation on values of each type.
 
-use super::text::TextTest;
-use super::value::IntTest;
+use super::string::StringPredicate;
+use super::value::IntPredicate;
 use common::contract::QueryError;
 use common::query::eval::ColumnValue;
-use common::query::{Comparison, TextMatch, is_like, is_unlike};
+use common::query::{CompareOp, TextMatch, is_like, is_unlike};
 use common::value::AttrValue;
 use std::borrow::Cow;
 use std::sync::Arc;
 
 /// A compiled [`Predicate::Compare`](common::query::Predicate::Compare), `Like` or `Unlike`.
 #[derive(Clone, Debug)]
-pub(super) enum TypedTest {
-    Compare(Comparison, AttrValue),
-    Text { test: Box<TextTest>, wanted: bool },
+pub(super) enum TypedPredicate {
+    Compare(CompareOp, AttrValue),
+    Text {
+        predicate: Box<StringPredicate>,
+        should_match: bool,
+    },
 }
 
-impl TypedTest {
-    /// Fails on a bad regular expression.
-    pub(super) fn of_text(text: &TextMatch, wanted: bool) -> Result<Self, QueryError> {
-        let test = TextTest::new(text)?.into();
-        Ok(Self::Text { test, wanted })
+impl TypedPredicate {
+    /// Fails on an invalid regular expression.
+    pub(super) fn from_text_match(text: &TextMatch, should_match: bool) -> Result<Self, QueryError> {
+        let predicate = StringPredicate::new(text)?.into();
+        Ok(Self::Text {
+            predicate,
+            should_match,
+        })
     }
 
-    /// Whether it holds for a text, which must be UTF-8.
-    pub(super) fn text(&self, text: &[u8]) -> bool {
+    /// True if `text` matches. It must be valid UTF-8.
+    pub(super) fn matches_string(&self, text: &[u8]) -> bool {
         match self {
-            Self::Compare(how, AttrValue::Str(wanted)) => how.accepts(text.cmp(wanted.as_bytes())),
+            Self::Compare(op, AttrValue::Str(operand)) => op.accepts(text.cmp(operand.as_bytes())),
             Self::Compare(..) => false,
-            Self::Text { test, wanted } => test.matches(text) == *wanted,
+            Self::Text {
+                predicate,
+                should_match,
+            } => predicate.matches(text) == *should_match,
         }
     }
 
-    /// Which whole numbers it holds for.
-    pub(super) fn ints(&self) -> IntTest<'_> {
-        let Self::Compare(how, wanted) = self else {
-            return IntTest::Never;
+    /// Returns the equivalent predicate for integers.
+    pub(super) fn for_ints(&self) -> IntPredicate<'_> {
+        let Self::Compare(op, operand) = self else {
+            return IntPredicate::Never;
         };
-        let (below, above) = match wanted {
+        let (below, above) = match operand {
             AttrValue::Int(int) => (i128::from(*int), i128::from(*int)),
             AttrValue::Double(double) if !double.is_nan() => (double.floor() as i128, double.ceil() as i128),
-            _ => return IntTest::Never,
+            _ => return IntPredicate::Never,
         };
-        match how {
-            Comparison::Equal if below == above => IntTest::Within(below, below),
-            Comparison::Equal => IntTest::Never,
-            Comparison::NotEqual if below == above => IntTest::Except(below),
-            Comparison::NotEqual => IntTest::Always,
-            Comparison::Less => IntTest::Within(i128::MIN, above.saturating_sub(1)),
-            Comparison::AtMost => IntTest::Within(i128::MIN, below),
-            Comparison::Greater => IntTest::Within(below.saturating_add(1), i128::MAX),
-            Comparison::AtLeast => IntTest::Within(above, i128::MAX),
+        match op {
+            CompareOp::Equal if below == above => IntPredicate::Within(below, below),
+            CompareOp::Equal => IntPredicate::Never,
+            CompareOp::NotEqual if below == above => IntPredicate::Except(below),
+            CompareOp::NotEqual => IntPredicate::Always,
+            CompareOp::Less => IntPredicate::Within(i128::MIN, above.saturating_sub(1)),
+            CompareOp::AtMost => IntPredicate::Within(i128::MIN, below),
+            CompareOp::Greater => IntPredicate::Within(below.saturating_add(1), i128::MAX),
+            CompareOp::AtLeast => IntPredicate::Within(above, i128::MAX),
         }
     }
 
-    pub(super) fn value(&self, value: &AttrValue) -> bool {
+    pub(super) fn matches_value(&self, value: &AttrValue) -> bool {
         match self {
-            Self::Compare(how, wanted) => how.holds(&ColumnValue::Attr(value), &ColumnValue::Attr(wanted)),
-            Self::Text { test, wanted } => {
-                let holds = if *wanted { is_like } else { is_unlike };
-                holds(&ColumnValue::Attr(value), &|text| test.matches(text.as_bytes()))
+            Self::Compare(op, operand) => op.evaluate(&ColumnValue::Attr(value), &ColumnValue::Attr(operand)),
+            Self::Text {
+                predicate,
+                should_match,
+            } => {
+                let holds = if *should_match { is_like } else { is_unlike };
+                holds(&ColumnValue::Attr(value), &|text| predicate.matches(text.as_bytes()))
             }
         }
     }
 
-    /// The only texts that it can hold for, alone or in a list, where they are finitely many.
-    pub(super) fn texts(&self) -> Option<Cow<'_, [Arc<str>]>> {
+    /// Returns the strings that can match, alone or as an array item, if they are a finite set.
+    pub(super) fn exact_strings(&self) -> Option<Cow<'_, [Arc<str>]>> {
         match self {
-            Self::Compare(Comparison::Equal, AttrValue::Str(text)) => Some(Cow::Owned(vec![text.clone()])),
-            Self::Text { test, wanted: true } => test.exact().map(|exact| Cow::Borrowed(exact.texts.as_slice())),
+            Self::Compare(CompareOp::Equal, AttrValue::Str(text)) => Some(Cow::Owned(vec![text.clone()])),
+            Self::Text {
+                predicate,
+                should_match: true,
+            } => predicate.exact().map(|exact| Cow::Borrowed(exact.strings.as_slice())),
             _ => None,
         }
     }
 
-    /// Bounds that each number is within which it can hold for; `None` where it is about no numbers.
+    /// Returns bounds that include every number that can match, or `None` if the operand is not a number.
     pub(super) fn bounds(&self) -> Option<(f64, f64)> {
-        let Self::Compare(how, wanted) = self else { return None };
-        let (below, above) = match wanted {
+        let Self::Compare(op, operand) = self else { return None };
+        let (below, above) = match operand {
             AttrValue::Int(int) => ((*int as f64).next_down(), (*int as f64).next_up()),
             AttrValue::Double(double) => (*double, *double),
             _ => return None,
         };
-        Some(match how {
-            Comparison::Equal => (below, above),
-            Comparison::NotEqual => (f64::NEG_INFINITY, f64::INFINITY),
-            Comparison::Less | Comparison::AtMost => (f64::NEG_INFINITY, above),
-            Comparison::Greater | Comparison::AtLeast => (below, f64::INFINITY),
+        Some(match op {
+            CompareOp::Equal => (below, above),
+            CompareOp::NotEqual => (f64::NEG_INFINITY, f64::INFINITY),
+            CompareOp::Less | CompareOp::AtMost => (f64::NEG_INFINITY, above),
+            CompareOp::Greater | CompareOp::AtLeast => (below, f64::INFINITY),
         })
     }
 
     pub(super) fn is_regex(&self) -> bool {
-        matches!(self, Self::Text { test, .. } if test.is_regex())
+        matches!(self, Self::Text { predicate, .. } if predicate.is_regex())
     }
 }

@@ -1,203 +1,209 @@
-//! A predicate made ready to be tested on values of each type.
+//! A predicate compiled for evaluation on values of each type.
 
-use super::field::FieldTest;
-use super::text::{Exact, TextTest, canonical_id};
-use super::typed::TypedTest;
+use super::field::FieldPredicate;
+use super::string::{ExactMatchSet, StringPredicate, canonical_id};
+use super::typed::TypedPredicate;
 use common::contract::QueryError;
 use common::query::{Column, Predicate};
 use common::value::AttrValue;
 
 /// A compiled [`Predicate`].
 #[derive(Clone, Debug)]
-pub(super) enum ValueTest {
+pub(super) enum ValuePredicate {
     Exists,
     Is(AttrValue),
-    Text(Box<TextTest>),
+    Text(Box<StringPredicate>),
     Number { min: f64, max: f64 },
     Int { min: i128, max: i128 },
-    Field(Box<FieldTest>),
-    Typed(Box<TypedTest>),
+    Field(Box<FieldPredicate>),
+    Typed(Box<TypedPredicate>),
 }
 
-/// A test of texts.
+/// A reference to any of the predicates that can match strings.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum AnyText<'a> {
-    Value(&'a TextTest),
-    Field(&'a FieldTest),
-    Typed(&'a TypedTest),
+pub(super) enum StringPredicateRef<'a> {
+    Value(&'a StringPredicate),
+    Field(&'a FieldPredicate),
+    Typed(&'a TypedPredicate),
 }
 
-/// What a predicate asks of whole numbers.
+/// A predicate specialized for integers.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum IntTest<'a> {
+pub(super) enum IntPredicate<'a> {
     Never,
     Always,
     Within(i128, i128),
     Except(i128),
-    /// As doubles
-    Near(f64, f64),
-    /// As doubles, but not zero
-    NearNotZero(f64, f64),
+    /// An inclusive range, compared as doubles.
+    WithinDoubles(f64, f64),
+    /// Like `WithinDoubles`, but zero never matches.
+    WithinDoublesNonZero(f64, f64),
     OneOf(&'a [i128]),
-    /// Their decimal form; of zero it may be known beforehand
-    Text(AnyText<'a>, Option<bool>),
+    /// Matches the decimal string. The second field is the outcome for zero, if it is precomputed.
+    Text(StringPredicateRef<'a>, Option<bool>),
 }
 
-/// What a predicate asks of ids.
+/// A predicate specialized for trace or span ids.
 #[derive(Clone, Debug)]
-pub(super) enum IdTest<'a, const N: usize> {
+pub(super) enum IdPredicate<'a, const N: usize> {
     Never,
     Always,
     OneOf(Vec<[u8; N]>),
-    /// Their hexadecimal form
-    Text(AnyText<'a>),
+    /// Matches the hexadecimal string.
+    Text(StringPredicateRef<'a>),
 }
 
-impl AnyText<'_> {
-    /// Whether it holds for a text, which must be UTF-8.
+impl StringPredicateRef<'_> {
+    /// True if `text` matches. It must be valid UTF-8.
     pub(super) fn matches(&self, text: &[u8]) -> bool {
         match self {
-            Self::Value(test) => test.matches(text),
-            Self::Field(test) => test.matches_bytes(text),
-            Self::Typed(test) => test.text(text),
+            Self::Value(predicate) => predicate.matches(text),
+            Self::Field(predicate) => predicate.matches_bytes(text),
+            Self::Typed(predicate) => predicate.matches_string(text),
         }
     }
 }
 
-impl ValueTest {
-    /// A predicate on `column`. Fails on a bad regular expression.
+impl ValuePredicate {
+    /// Compiles a predicate on `column`. Fails on an invalid regular expression.
     pub(super) fn new(column: &Column, predicate: &Predicate) -> Result<Self, QueryError> {
         Ok(match predicate {
             Predicate::Exists => Self::Exists,
             Predicate::Is(value) => Self::Is(value.clone()),
-            Predicate::Text(text) => Self::Text(TextTest::new(text)?.into()),
+            Predicate::Text(text) => Self::Text(StringPredicate::new(text)?.into()),
             Predicate::Number { min, max } => Self::Number { min: *min, max: *max },
             Predicate::Int { min, max } => Self::Int { min: *min, max: *max },
-            Predicate::Field(text) => Self::Field(FieldTest::new(column, text).into()),
-            Predicate::Compare(how, value) => Self::Typed(TypedTest::Compare(*how, value.clone()).into()),
-            Predicate::Like(text) => Self::Typed(TypedTest::of_text(text, true)?.into()),
-            Predicate::Unlike(text) => Self::Typed(TypedTest::of_text(text, false)?.into()),
+            Predicate::Field(text) => Self::Field(FieldPredicate::new(column, text).into()),
+            Predicate::Compare(op, value) => Self::Typed(TypedPredicate::Compare(*op, value.clone()).into()),
+            Predicate::Like(text) => Self::Typed(TypedPredicate::from_text_match(text, true)?.into()),
+            Predicate::Unlike(text) => Self::Typed(TypedPredicate::from_text_match(text, false)?.into()),
         })
     }
 
-    pub(super) fn ints(&self) -> IntTest<'_> {
+    pub(super) fn for_ints(&self) -> IntPredicate<'_> {
         match self {
-            Self::Exists => IntTest::Always,
-            Self::Is(AttrValue::Int(int)) => IntTest::Within(i128::from(*int), i128::from(*int)),
-            Self::Is(_) => IntTest::Never,
+            Self::Exists => IntPredicate::Always,
+            Self::Is(AttrValue::Int(int)) => IntPredicate::Within(i128::from(*int), i128::from(*int)),
+            Self::Is(_) => IntPredicate::Never,
             Self::Text(text) => match text.exact().map(|exact| exact.ints.as_slice()) {
-                Some([]) => IntTest::Never,
-                Some([int]) => IntTest::Within(*int, *int),
-                Some(ints) => IntTest::OneOf(ints),
-                None => IntTest::Text(AnyText::Value(text), None),
+                Some([]) => IntPredicate::Never,
+                Some([int]) => IntPredicate::Within(*int, *int),
+                Some(ints) => IntPredicate::OneOf(ints),
+                None => IntPredicate::Text(StringPredicateRef::Value(text), None),
             },
-            Self::Number { min, max } => IntTest::Near(*min, *max),
-            Self::Int { min, max } => IntTest::Within(*min, *max),
-            Self::Field(test) => match (test.ints(), test.bounds()) {
-                (Some([]), _) => IntTest::Never,
-                (Some([int]), _) => IntTest::Within(*int, *int),
-                (Some(ints), _) => IntTest::OneOf(ints),
-                (None, Some((min, max))) if test.zero().is_some() => IntTest::NearNotZero(min, max),
-                (None, Some((min, max))) => IntTest::Near(min, max),
-                (None, None) => IntTest::Text(AnyText::Field(test), test.zero()),
+            Self::Number { min, max } => IntPredicate::WithinDoubles(*min, *max),
+            Self::Int { min, max } => IntPredicate::Within(*min, *max),
+            Self::Field(predicate) => match (predicate.exact_ints(), predicate.bounds()) {
+                (Some([]), _) => IntPredicate::Never,
+                (Some([int]), _) => IntPredicate::Within(*int, *int),
+                (Some(ints), _) => IntPredicate::OneOf(ints),
+                (None, Some((min, max))) if predicate.outcome_for_zero().is_some() => {
+                    IntPredicate::WithinDoublesNonZero(min, max)
+                }
+                (None, Some((min, max))) => IntPredicate::WithinDoubles(min, max),
+                (None, None) => IntPredicate::Text(StringPredicateRef::Field(predicate), predicate.outcome_for_zero()),
             },
-            Self::Typed(test) => test.ints(),
+            Self::Typed(predicate) => predicate.for_ints(),
         }
     }
 
-    pub(super) fn ids<const N: usize>(&self) -> IdTest<'_, N> {
+    pub(super) fn for_ids<const N: usize>(&self) -> IdPredicate<'_, N> {
         match self {
-            Self::Exists => IdTest::Always,
-            Self::Is(AttrValue::Str(text)) => canonical_id(text).map_or(IdTest::Never, |id| IdTest::OneOf(vec![id])),
+            Self::Exists => IdPredicate::Always,
+            Self::Is(AttrValue::Str(text)) => {
+                canonical_id(text).map_or(IdPredicate::Never, |id| IdPredicate::OneOf(vec![id]))
+            }
             Self::Text(text) => match text.exact() {
-                Some(Exact { texts, .. }) => IdTest::OneOf(texts.iter().filter_map(|t| canonical_id(t)).collect()),
-                None => IdTest::Text(AnyText::Value(text)),
+                Some(ExactMatchSet { strings, .. }) => {
+                    IdPredicate::OneOf(strings.iter().filter_map(|t| canonical_id(t)).collect())
+                }
+                None => IdPredicate::Text(StringPredicateRef::Value(text)),
             },
-            Self::Field(test) => match test.ids() {
-                Some(ids) => IdTest::OneOf(ids),
-                None => IdTest::Text(AnyText::Field(test)),
+            Self::Field(predicate) => match predicate.exact_ids() {
+                Some(ids) => IdPredicate::OneOf(ids),
+                None => IdPredicate::Text(StringPredicateRef::Field(predicate)),
             },
-            Self::Typed(test) => match test.texts() {
-                Some(texts) => IdTest::OneOf(texts.iter().filter_map(|text| canonical_id(text)).collect()),
-                None => IdTest::Text(AnyText::Typed(test)),
+            Self::Typed(predicate) => match predicate.exact_strings() {
+                Some(strings) => IdPredicate::OneOf(strings.iter().filter_map(|text| canonical_id(text)).collect()),
+                None => IdPredicate::Text(StringPredicateRef::Typed(predicate)),
             },
-            Self::Is(_) | Self::Number { .. } | Self::Int { .. } => IdTest::Never,
+            Self::Is(_) | Self::Number { .. } | Self::Int { .. } => IdPredicate::Never,
         }
     }
 
-    /// Whether it holds for a text, which must be UTF-8.
+    /// True if `text` matches. It must be valid UTF-8.
     #[inline]
-    pub(super) fn text(&self, text: &[u8]) -> bool {
+    pub(super) fn matches_string(&self, text: &[u8]) -> bool {
         match self {
-            Self::Text(test) => test.matches(text),
+            Self::Text(predicate) => predicate.matches(text),
             Self::Exists => true,
-            Self::Is(AttrValue::Str(wanted)) => wanted.as_bytes() == text,
-            Self::Field(test) => test.matches_bytes(text),
-            Self::Typed(test) => test.text(text),
+            Self::Is(AttrValue::Str(operand)) => operand.as_bytes() == text,
+            Self::Field(predicate) => predicate.matches_bytes(text),
+            Self::Typed(predicate) => predicate.matches_string(text),
             Self::Is(_) | Self::Number { .. } | Self::Int { .. } => false,
         }
     }
 
-    pub(super) fn bool(&self, value: bool) -> bool {
+    pub(super) fn matches_bool(&self, value: bool) -> bool {
         match self {
-            Self::Text(test) => test.matches_bool(value),
+            Self::Text(predicate) => predicate.matches_bool(value),
             Self::Exists => true,
-            Self::Is(wanted) => *wanted == AttrValue::Bool(value),
-            Self::Field(test) => test.matches_bool(value),
-            Self::Typed(test) => test.value(&AttrValue::Bool(value)),
+            Self::Is(operand) => *operand == AttrValue::Bool(value),
+            Self::Field(predicate) => predicate.matches_bool(value),
+            Self::Typed(predicate) => predicate.matches_value(&AttrValue::Bool(value)),
             Self::Number { .. } | Self::Int { .. } => false,
         }
     }
 
-    pub(super) fn double(&self, value: f64, scratch: &mut String) -> bool {
+    pub(super) fn matches_double(&self, value: f64, scratch: &mut String) -> bool {
         match self {
             Self::Number { min, max } => *min <= value && value <= *max,
-            Self::Text(test) => test.matches_double(value, scratch),
+            Self::Text(predicate) => predicate.matches_double(value, scratch),
             Self::Exists => true,
-            Self::Is(wanted) => AttrValue::Double(value).same(wanted),
-            Self::Field(test) => test.matches_double(value),
-            Self::Typed(test) => test.value(&AttrValue::Double(value)),
+            Self::Is(operand) => AttrValue::Double(value).bitwise_eq(operand),
+            Self::Field(predicate) => predicate.matches_double(value),
+            Self::Typed(predicate) => predicate.matches_value(&AttrValue::Double(value)),
             Self::Int { .. } => false,
         }
     }
 
-    pub(super) fn value(&self, value: &AttrValue, scratch: &mut String) -> bool {
+    pub(super) fn matches_value(&self, value: &AttrValue, scratch: &mut String) -> bool {
         match (self, value) {
             (Self::Exists, _) => true,
-            (Self::Is(wanted), _) => value.same(wanted),
-            (Self::Typed(test), _) => test.value(value),
-            (_, AttrValue::Str(text)) => self.text(text.as_bytes()),
-            (_, AttrValue::Int(int)) => self.ints().holds(i128::from(*int), scratch),
-            (_, AttrValue::Double(double)) => self.double(*double, scratch),
-            (_, AttrValue::Bool(bool)) => self.bool(*bool),
-            (Self::Field(test), _) => test.matches_value(value),
-            (Self::Text(test), AttrValue::Empty) => test.matches_empty(),
-            (Self::Text(test), AttrValue::Bytes(_) | AttrValue::Array(_) | AttrValue::Map(_)) => {
+            (Self::Is(operand), _) => value.bitwise_eq(operand),
+            (Self::Typed(predicate), _) => predicate.matches_value(value),
+            (_, AttrValue::Str(text)) => self.matches_string(text.as_bytes()),
+            (_, AttrValue::Int(int)) => self.for_ints().matches(i128::from(*int), scratch),
+            (_, AttrValue::Double(double)) => self.matches_double(*double, scratch),
+            (_, AttrValue::Bool(bool)) => self.matches_bool(*bool),
+            (Self::Field(predicate), _) => predicate.matches_value(value),
+            (Self::Text(predicate), AttrValue::Empty) => predicate.matches_empty(),
+            (Self::Text(predicate), AttrValue::Bytes(_) | AttrValue::Array(_) | AttrValue::Map(_)) => {
                 scratch.clear();
                 value.write_text(scratch);
-                test.matches(scratch.as_bytes())
+                predicate.matches(scratch.as_bytes())
             }
             (Self::Number { .. } | Self::Int { .. }, _) => false,
         }
     }
 }
 
-impl IntTest<'_> {
-    fn holds(&self, int: i128, scratch: &mut String) -> bool {
+impl IntPredicate<'_> {
+    fn matches(&self, int: i128, scratch: &mut String) -> bool {
         match self {
             Self::Never => false,
             Self::Always => true,
             Self::Within(min, max) => *min <= int && int <= *max,
             Self::Except(other) => int != *other,
-            Self::Near(min, max) => *min <= int as f64 && int as f64 <= *max,
-            Self::NearNotZero(min, max) => int != 0 && *min <= int as f64 && int as f64 <= *max,
+            Self::WithinDoubles(min, max) => *min <= int as f64 && int as f64 <= *max,
+            Self::WithinDoublesNonZero(min, max) => int != 0 && *min <= int as f64 && int as f64 <= *max,
             Self::OneOf(ints) => ints.binary_search(&int).is_ok(),
             Self::Text(_, Some(zero)) if int == 0 => *zero,
-            Self::Text(test, _) => {
+            Self::Text(predicate, _) => {
                 use std::fmt::Write as _;
                 scratch.clear();
                 let _ = write!(scratch, "{int}");
-                test.matches(scratch.as_bytes())
+                predicate.matches(scratch.as_bytes())
             }
         }
     }

@@ -1,65 +1,66 @@
-//! The place of rows in an order, and the best rows found so far.
+//! Sort keys of rows, and the collector of the top rows.
 
 use std::cmp::Ordering;
 
-/// Numbers as they are ordered: as the nearest doubles, and then by what whole numbers differ from those.
+/// A totally ordered number. Numbers compare by their nearest double first, and integers then by their difference from
+/// it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) struct Number {
-    /// The bits of the double, such that they ascend with it
-    double: u64,
-    rest: i32,
+pub(super) struct SortableNumber {
+    /// The bits of the double, transformed so that they sort in the same order.
+    ordered_bits: u64,
+    remainder: i32,
 }
 
-impl Number {
-    pub(super) fn whole(number: i128) -> Self {
+impl SortableNumber {
+    pub(super) fn from_int(number: i128) -> Self {
         let nearest = number as f64;
         Self {
-            double: ascending(nearest),
-            // At most 1,024 for numbers of 64 bits.
-            rest: i32::try_from(number - nearest as i128).unwrap_or_default(),
+            ordered_bits: to_ordered_bits(nearest),
+            // At most 1,024 for 64-bit integers.
+            remainder: i32::try_from(number - nearest as i128).unwrap_or_default(),
         }
     }
 
-    /// `None` for what is not a number.
-    pub(super) fn double(number: f64) -> Option<Self> {
+    /// Returns `None` for NaN.
+    pub(super) fn from_double(number: f64) -> Option<Self> {
         (!number.is_nan()).then(|| Self {
-            double: ascending(number),
-            rest: 0,
+            ordered_bits: to_ordered_bits(number),
+            remainder: 0,
         })
     }
 
-    /// The nearest double.
-    pub(super) fn nearest(self) -> f64 {
-        f64::from_bits(if self.double & SIGN == 0 {
-            !self.double
+    /// Returns the nearest double.
+    pub(super) fn to_double(self) -> f64 {
+        f64::from_bits(if self.ordered_bits & SIGN_BIT == 0 {
+            !self.ordered_bits
         } else {
-            self.double & !SIGN
+            self.ordered_bits & !SIGN_BIT
         })
     }
 }
 
-const SIGN: u64 = 1 << 63;
+const SIGN_BIT: u64 = 1 << 63;
 
-/// Minus zero is zero.
-fn ascending(number: f64) -> u64 {
+/// Maps a double to bits that sort in the same order. Negative zero equals zero.
+fn to_ordered_bits(number: f64) -> u64 {
     let bits = (number + 0.0).to_bits();
-    if bits & SIGN == 0 { bits | SIGN } else { !bits }
+    if bits & SIGN_BIT == 0 { bits | SIGN_BIT } else { !bits }
 }
 
-/// The place of a row in the order that is asked for: the greatest is the first.
+/// The sort key of a row in the requested order. The greatest rank comes first.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Rank {
-    pub(super) number: Option<Number>,
+pub(super) struct RowRank {
+    pub(super) number: Option<SortableNumber>,
     descending: bool,
 }
 
-impl Rank {
-    pub(super) fn new(number: Option<Number>, descending: bool) -> Self {
+impl RowRank {
+    pub(super) fn new(number: Option<SortableNumber>, descending: bool) -> Self {
         Self { number, descending }
     }
 }
 
-impl Ord for Rank {
+impl Ord for RowRank {
     fn cmp(&self, other: &Self) -> Ordering {
         match (self.number, other.number) {
             (Some(a), Some(b)) if self.descending => a.cmp(&b),
@@ -69,23 +70,23 @@ impl Ord for Rank {
     }
 }
 
-impl PartialOrd for Rank {
+impl PartialOrd for RowRank {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-/// The number of a source, and a row of it.
+/// A source index and a row number in that source.
 pub(super) type SourceRow = (u32, u32);
 
-/// A row with its rank and the number of its source.
-pub(super) type Ranked = (Rank, u32, u32);
+/// A row's rank, source index and row number.
+pub(super) type RankedSourceRow = (RowRank, u32, u32);
 
-/// The best rows of those that were added. Of rows of one rank any may be kept.
+/// Keeps the `limit` highest-ranked rows added so far. Ties are broken arbitrarily.
 #[derive(Debug)]
 pub(super) struct TopRows {
     limit: usize,
-    rows: Vec<Ranked>,
+    rows: Vec<RankedSourceRow>,
 }
 
 impl TopRows {
@@ -96,22 +97,22 @@ impl TopRows {
         }
     }
 
-    /// A row must be better than this to get in; `None` while all can.
-    pub(super) fn threshold(&self) -> Option<Rank> {
+    /// Returns the rank that a row must exceed to be included, or `None` until the limit is reached.
+    pub(super) fn threshold(&self) -> Option<RowRank> {
         (self.rows.len() >= self.limit)
             .then(|| self.rows.iter().map(|row| row.0).min())
             .flatten()
     }
 
-    pub(super) fn add(&mut self, mut rows: Vec<Ranked>) {
-        cut(&mut rows, self.limit);
+    pub(super) fn add(&mut self, mut rows: Vec<RankedSourceRow>) {
+        truncate_to_top(&mut rows, self.limit);
         self.rows.append(&mut rows);
-        cut(&mut self.rows, self.limit);
+        truncate_to_top(&mut self.rows, self.limit);
     }
 
-    /// Bytes of memory held.
+    /// Returns the allocated size in bytes.
     pub(super) fn memory_bytes(&self) -> usize {
-        self.rows.capacity() * size_of::<Ranked>()
+        self.rows.capacity() * size_of::<RankedSourceRow>()
     }
 
     pub(super) fn into_rows(self) -> Vec<SourceRow> {
@@ -119,8 +120,8 @@ impl TopRows {
     }
 }
 
-/// Keeps the best `limit` rows.
-fn cut(rows: &mut Vec<Ranked>, limit: usize) {
+/// Keeps the `limit` highest-ranked rows.
+fn truncate_to_top(rows: &mut Vec<RankedSourceRow>, limit: usize) {
     if rows.len() > limit {
         rows.select_nth_unstable_by(limit, |a, b| b.0.cmp(&a.0));
         rows.truncate(limit);
@@ -132,35 +133,35 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_of_all_kinds_are_in_one_order() {
-        let double = |d| Number::double(d).unwrap();
+    fn integers_and_doubles_share_one_total_order() {
+        let double = |d| SortableNumber::from_double(d).unwrap();
         let big = (1i128 << 53) + 1;
         let ascending = [
             double(f64::NEG_INFINITY),
-            Number::whole(i128::from(i64::MIN)),
+            SortableNumber::from_int(i128::from(i64::MIN)),
             double(-1.5),
-            Number::whole(-1),
-            Number::whole(0),
+            SortableNumber::from_int(-1),
+            SortableNumber::from_int(0),
             double(0.5),
-            Number::whole(big - 1),
-            Number::whole(big),
-            Number::whole(i128::from(u64::MAX)),
+            SortableNumber::from_int(big - 1),
+            SortableNumber::from_int(big),
+            SortableNumber::from_int(i128::from(u64::MAX)),
             double(1e300),
         ];
         assert!(ascending.is_sorted_by(|a, b| a < b), "{ascending:?}");
-        assert_eq!(double(-0.0), Number::whole(0));
-        assert_eq!(Number::double(f64::NAN), None);
+        assert_eq!(double(-0.0), SortableNumber::from_int(0));
+        assert_eq!(SortableNumber::from_double(f64::NAN), None);
         for number in [-1.5, 0.0, 1e300] {
-            assert_eq!(double(number).nearest(), number);
+            assert_eq!(double(number).to_double(), number);
         }
     }
 
     #[test]
-    fn the_best_rows_stay() {
-        let rank = |n: i128| Rank::new(Some(Number::whole(n)), false);
+    fn highest_ranked_rows_are_kept() {
+        let rank = |n: i128| RowRank::new(Some(SortableNumber::from_int(n)), false);
         let mut top = TopRows::new(2);
-        top.add(vec![(Rank::new(None, false), 0, 0), (rank(7), 0, 1)]);
-        assert_eq!(top.threshold(), Some(Rank::new(None, false)));
+        top.add(vec![(RowRank::new(None, false), 0, 0), (rank(7), 0, 1)]);
+        assert_eq!(top.threshold(), Some(RowRank::new(None, false)));
         top.add(vec![(rank(5), 1, 2), (rank(9), 1, 3)]);
         assert_eq!(top.threshold(), Some(rank(7)));
         let mut rows = top.into_rows();

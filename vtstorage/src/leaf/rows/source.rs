@@ -1,29 +1,30 @@
-//! Where rows are read from: a head batch or a block.
+//! A common interface for reading rows from a head batch or a block.
 
 use crate::engine::batch::{BatchRows, SpanReader};
 use crate::engine::block::{BlockRows, StoredBlock};
 use crate::engine::error::StorageError;
 use crate::engine::rows::RowSource;
 use crate::engine::store::HeadBatch;
-use crate::leaf::OWNED_GROWTH;
-use crate::leaf::query::Query;
+use crate::leaf::OWNED_SPAN_SIZE_FACTOR;
+use crate::leaf::query::LeafQuery;
 use common::span::Span;
 use std::ops::Range;
 use std::sync::Arc;
 
-pub(in crate::leaf) enum Source {
+/// A head batch or block that a query scans.
+pub(in crate::leaf) enum ScanSource {
     Head(HeadBatch),
     Block(Arc<StoredBlock>),
 }
 
-/// A source that is being read.
-pub(in crate::leaf) enum Reader<'r, 's> {
+/// A source that is open for reading.
+pub(in crate::leaf) enum SourceReader<'r, 's> {
     Head(&'s HeadBatch, BatchRows<'s>),
     Block(&'r mut BlockRows<'s>),
 }
 
-impl Source {
-    /// Latest start of its spans.
+impl ScanSource {
+    /// Returns the latest start time of its spans.
     pub(super) fn max_start(&self) -> u64 {
         match self {
             Self::Head(head) => head.max_start,
@@ -31,7 +32,7 @@ impl Source {
         }
     }
 
-    /// No span is longer, as far as is known without reading.
+    /// Returns an upper bound on span duration that is known without reading the source.
     pub(super) fn max_duration(&self) -> u64 {
         match self {
             Self::Head(_) => u64::MAX,
@@ -41,24 +42,24 @@ impl Source {
 
     pub(in crate::leaf) fn read<T: Default>(
         &self,
-        query: &Query,
-        read: impl FnOnce(&mut Reader<'_, '_>) -> Result<T, StorageError>,
+        query: &LeafQuery,
+        read: impl FnOnce(&mut SourceReader<'_, '_>) -> Result<T, StorageError>,
     ) -> Result<T, StorageError> {
         match self {
-            Self::Head(head) => read(&mut Reader::Head(head, query.head_rows(head)?)),
-            Self::Block(block) => query.read_block(block, |rows| read(&mut Reader::Block(rows))),
+            Self::Head(head) => read(&mut SourceReader::Head(head, query.head_rows(head)?)),
+            Self::Block(block) => query.read_block(block, |rows| read(&mut SourceReader::Block(rows))),
         }
     }
 
-    /// Notes that columns of it were read.
-    pub(super) fn count(&self, query: &Query) {
+    /// Counts the source in the scan statistics if it is a block.
+    pub(super) fn record_block_scanned(&self, query: &LeafQuery) {
         if let Self::Block(_) = self {
-            query.count_block();
+            query.record_block_scanned();
         }
     }
 }
 
-impl Reader<'_, '_> {
+impl SourceReader<'_, '_> {
     pub(in crate::leaf) fn source(&mut self) -> &mut dyn RowSource {
         match self {
             Self::Head(_, rows) => rows,
@@ -66,36 +67,39 @@ impl Reader<'_, '_> {
         }
     }
 
-    /// Notes that columns of it were read.
-    pub(in crate::leaf) fn count(&mut self, query: &Query) {
-        query.count_rows(self.source());
+    /// Adds the source's rows, and its block if it is one, to the scan statistics.
+    pub(in crate::leaf) fn record_scanned(&mut self, query: &LeafQuery) {
+        query.record_rows_scanned(self.source());
         if let Self::Block(_) = self {
-            query.count_block();
+            query.record_block_scanned();
         }
     }
 
-    /// The spans of rows (ascending), and about how much memory they take.
+    /// Reads the spans of `rows`, which must be sorted ascending. Also returns their approximate size in bytes.
     pub(in crate::leaf) fn spans(&mut self, rows: &[u32]) -> Result<(Vec<Span>, usize), StorageError> {
         match self {
             Self::Head(head, _) => {
                 let batch = &head.batch;
-                let bytes = batch.memory_bytes() / batch.rows.len().max(1) * rows.len() * OWNED_GROWTH;
+                let bytes = batch.memory_bytes() / batch.rows.len().max(1) * rows.len() * OWNED_SPAN_SIZE_FACTOR;
                 let mut reader = SpanReader::new(batch);
                 let spans = rows.iter().map(|row| reader.span(*row as usize));
                 Ok((spans.collect::<Result<_, _>>()?, bytes))
             }
             Self::Block(block) => {
-                let batch = block.read_rows(&ranges(rows))?;
+                let batch = block.read_rows(&to_ranges(rows))?;
                 let mut reader = SpanReader::new(&batch);
                 let spans = (0..batch.rows.len()).map(|row| reader.span(row));
-                Ok((spans.collect::<Result<_, _>>()?, batch.memory_bytes() * OWNED_GROWTH))
+                Ok((
+                    spans.collect::<Result<_, _>>()?,
+                    batch.memory_bytes() * OWNED_SPAN_SIZE_FACTOR,
+                ))
             }
         }
     }
 }
 
-/// Rows that follow each other as ranges.
-fn ranges(rows: &[u32]) -> Vec<Range<u32>> {
+/// Merges consecutive row numbers into ranges.
+fn to_ranges(rows: &[u32]) -> Vec<Range<u32>> {
     let mut ranges: Vec<Range<u32>> = Vec::new();
     for row in rows {
         match ranges.last_mut() {

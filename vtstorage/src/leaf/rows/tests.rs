@@ -1,12 +1,15 @@
-//! Rows of heads and blocks against their definition.
+//! Compares row queries over heads and blocks with the reference implementation.
 
 use crate::leaf::testing::{filter, single_column, spans};
-use crate::leaf::tests::{SPREAD, Spread, answer, distinct, plan, ranges, some_spans, spreads, start, view};
+use crate::leaf::tests::{
+    DEFAULT_LAYOUT, SpanLayout, distinct, layouts, plan, ranges, run_plan, some_spans, start, view,
+};
 use common::contract::{QueryContext, QueryError};
 use common::memory;
 use common::query::eval::{ColumnValue, first_value};
 use common::query::{
-    Answer, Column, Filter, Plan, Projection, RowOrder, RowPart, RowsQuery, Shape, SpanField, field_text,
+    Column, QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanField,
+    SpanFilter, field_text,
 };
 use common::span::Span;
 use common::time::TimeRange;
@@ -30,31 +33,31 @@ pub(in crate::leaf) fn order() -> impl Strategy<Value = RowOrder> {
     ]
 }
 
-pub(in crate::leaf) fn parts(answer: Answer) -> Vec<RowPart> {
-    match answer {
-        Answer::Rows { parts, .. } => parts,
+pub(in crate::leaf) fn parts(result: QueryResult) -> Vec<ResultRowBatch> {
+    match result {
+        QueryResult::Rows { parts, .. } => parts,
         other => panic!("{other:?}"),
     }
 }
 
-/// Each row as a text; without order.
-pub(in crate::leaf) fn comparable(parts: Vec<RowPart>, columns: &[Column]) -> Vec<String> {
+/// Formats each row as a string and sorts the strings, so that row order is ignored.
+pub(in crate::leaf) fn comparable(parts: Vec<ResultRowBatch>, columns: &[Column]) -> Vec<String> {
     let mut rows = Vec::new();
     for part in parts {
         match part {
-            RowPart::Spans(spans) => rows.extend(spans.iter().map(|span| format!("{span:?}"))),
-            RowPart::Columns(part) => {
+            ResultRowBatch::Spans(spans) => rows.extend(spans.iter().map(|span| format!("{span:?}"))),
+            ResultRowBatch::Columns(part) => {
                 assert_eq!(part.columns.len(), columns.len());
                 rows.extend((0..part.len).map(|row| {
                     let values = part.columns.iter().zip(columns).map(|(values, column)| {
-                        // No value and the empty text of a field are the same.
+                        // For a field, a missing value and an empty string are equivalent.
                         values
                             .get(row)
                             .filter(|value| {
                                 !matches!(column, Column::Field(_)) || !field_text(column, value).is_empty()
                             })
                             .filter(|value| {
-                                *value != AttrValue::Str("".into()) || common::query::is_always_shown(column)
+                                *value != AttrValue::Str("".into()) || common::query::displays_zero_values(column)
                             })
                     });
                     format!("{:?}", values.collect::<Vec<_>>())
@@ -66,7 +69,7 @@ pub(in crate::leaf) fn comparable(parts: Vec<RowPart>, columns: &[Column]) -> Ve
     rows
 }
 
-/// What the order looks at, as text.
+/// Returns the span's sort key as a string.
 fn rank(order: &RowOrder, span: &Span) -> String {
     let (column, number) = match order {
         RowOrder::Any => return String::new(),
@@ -92,28 +95,32 @@ fn rank(order: &RowOrder, span: &Span) -> String {
     }
 }
 
-pub(in crate::leaf) fn ranks(parts: Vec<RowPart>, order: &RowOrder) -> Vec<String> {
+pub(in crate::leaf) fn ranks(parts: Vec<ResultRowBatch>, order: &RowOrder) -> Vec<String> {
     let spans = parts.into_iter().flat_map(|part| match part {
-        RowPart::Spans(spans) => spans,
-        RowPart::Columns(_) => panic!("spans were asked for"),
+        ResultRowBatch::Spans(spans) => spans,
+        ResultRowBatch::Columns(_) => panic!("spans were asked for"),
     });
     let mut ranks: Vec<String> = spans.map(|span| rank(order, &span)).collect();
     ranks.sort();
     ranks
 }
 
-pub(in crate::leaf) fn query(projection: Projection, order: RowOrder, limit: Option<usize>) -> Shape {
-    Shape::Rows(RowsQuery {
+pub(in crate::leaf) fn query(projection: RowProjection, order: RowOrder, limit: Option<usize>) -> QueryShape {
+    QueryShape::Rows(RowsQuery {
         projection,
         order,
         limit,
     })
 }
 
-fn both(plan: &Plan, spans: &[Span], spread: Spread) -> (Vec<RowPart>, Vec<RowPart>) {
+fn actual_and_expected(
+    plan: &QueryPlan,
+    spans: &[Span],
+    layout: SpanLayout,
+) -> (Vec<ResultRowBatch>, Vec<ResultRowBatch>) {
     let context = QueryContext::unlimited();
-    let expected = memory::answer(plan, spans, &context).unwrap();
-    let found = answer(plan, &view(spans, spread), context).unwrap();
+    let expected = memory::evaluate_plan(plan, spans, &context).unwrap();
+    let found = run_plan(plan, &view(spans, layout), context).unwrap();
     (parts(found), parts(expected))
 }
 
@@ -124,60 +131,60 @@ proptest! {
     fn all_matching_rows_are_found(
         spans in spans(60).prop_map(distinct),
         columns in vec(single_column(), 0..6),
-        filters in vec((prop_oneof![Just(Filter::All), filter()], ranges()), 1..4),
+        filters in vec((prop_oneof![Just(SpanFilter::All), filter()], ranges()), 1..4),
         order in order(),
-        spread in spreads(),
+        layout in layouts(),
         max_columns in prop_oneof![Just(1_024usize), 0..6usize],
     ) {
-        let spread = Spread { max_columns, ..spread };
+        let layout = SpanLayout { max_columns, ..layout };
         for (filter, range) in filters {
-            let shape = query(Projection::Columns(columns.clone()), order.clone(), None);
-            let (found, expected) = both(&plan(shape, filter.clone(), range), &spans, spread);
+            let shape = query(RowProjection::Columns(columns.clone()), order.clone(), None);
+            let (found, expected) = actual_and_expected(&plan(shape, filter.clone(), range), &spans, layout);
             prop_assert_eq!(comparable(found, &columns), comparable(expected, &columns));
-            if spread.max_columns == 1_024 {
-                let shape = query(Projection::Spans, order.clone(), None);
-                let (found, expected) = both(&plan(shape, filter, range), &spans, spread);
+            if layout.max_columns == 1_024 {
+                let shape = query(RowProjection::Spans, order.clone(), None);
+                let (found, expected) = actual_and_expected(&plan(shape, filter, range), &spans, layout);
                 prop_assert_eq!(comparable(found, &columns), comparable(expected, &columns));
             }
         }
     }
 
     #[test]
-    fn the_first_rows_of_an_order_are_found(
+    fn top_rows_match_the_reference(
         spans in spans(60).prop_map(distinct),
-        filters in vec((prop_oneof![Just(Filter::All), filter()], ranges()), 1..4),
+        filters in vec((prop_oneof![Just(SpanFilter::All), filter()], ranges()), 1..4),
         order in order(),
         limit in 0..12usize,
-        spread in spreads(),
+        layout in layouts(),
     ) {
         for (filter, range) in filters {
-            let plan = plan(query(Projection::Spans, order.clone(), Some(limit)), filter, range);
-            let (found, expected) = both(&plan, &spans, spread);
+            let plan = plan(query(RowProjection::Spans, order.clone(), Some(limit)), filter, range);
+            let (found, expected) = actual_and_expected(&plan, &spans, layout);
             prop_assert_eq!(ranks(found, &order), ranks(expected, &order), "{:?}", plan);
         }
     }
 }
 
-fn everything(projection: Projection) -> Plan {
-    plan(query(projection, RowOrder::Any, None), Filter::All, TimeRange::ALL)
+fn all_rows_plan(projection: RowProjection) -> QueryPlan {
+    plan(query(projection, RowOrder::Any, None), SpanFilter::All, TimeRange::ALL)
 }
 
 #[test]
-fn rows_keep_to_the_memory_and_give_it_back() {
-    let view = view(&some_spans(), SPREAD);
-    let start_and_name = Projection::Columns(vec![Column::Field(SpanField::Start), Column::Field(SpanField::Name)]);
-    for projection in [Projection::Spans, start_and_name] {
-        let plan = everything(projection);
+fn row_queries_respect_the_memory_limit_and_release_memory() {
+    let view = view(&some_spans(), DEFAULT_LAYOUT);
+    let start_and_name = RowProjection::Columns(vec![Column::Field(SpanField::Start), Column::Field(SpanField::Name)]);
+    for projection in [RowProjection::Spans, start_and_name] {
+        let plan = all_rows_plan(projection);
         let small = QueryContext::new(Duration::from_secs(60), 100);
-        let outcome = answer(&plan, &view, small);
+        let outcome = run_plan(&plan, &view, small);
         assert!(
             matches!(&outcome, Err(QueryError::OverBudget { what, .. }) if *what == "building rows"),
             "{outcome:?}"
         );
         let enough = QueryContext::new(Duration::from_secs(60), 1 << 20);
-        let rows: usize = parts(answer(&plan, &view, enough.clone()).unwrap())
+        let rows: usize = parts(run_plan(&plan, &view, enough.clone()).unwrap())
             .iter()
-            .map(RowPart::len)
+            .map(ResultRowBatch::len)
             .sum();
         assert_eq!(rows, 49);
         enough.reserve(1 << 20, "testing").unwrap();
@@ -185,20 +192,20 @@ fn rows_keep_to_the_memory_and_give_it_back() {
 }
 
 #[test]
-fn an_answer_without_rows_tells_what_was_scanned() {
-    let view = view(&some_spans(), SPREAD);
-    let mut plan = everything(Projection::Spans);
-    plan.filter = Filter::text_equals(Column::Field(SpanField::Name), "nobody");
+fn empty_result_reports_scan_statistics() {
+    let view = view(&some_spans(), DEFAULT_LAYOUT);
+    let mut plan = all_rows_plan(RowProjection::Spans);
+    plan.filter = SpanFilter::text_equals(Column::Field(SpanField::Name), "nobody");
     let mut stream = start(&plan, &view, QueryContext::unlimited()).unwrap();
-    let answers: Vec<Answer> = block_on(async {
-        let mut answers = Vec::new();
+    let results: Vec<QueryResult> = block_on(async {
+        let mut results = Vec::new();
         while let Some(part) = stream.next().await {
-            answers.push(part.unwrap());
+            results.push(part.unwrap());
         }
-        answers
+        results
     });
-    let [Answer::Rows { parts, stats }] = answers.as_slice() else {
-        panic!("{answers:?}");
+    let [QueryResult::Rows { parts, stats }] = results.as_slice() else {
+        panic!("{results:?}");
     };
     assert!(parts.is_empty() && stats.blocks_considered == 2, "{stats:?}");
 }

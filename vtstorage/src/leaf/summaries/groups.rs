@@ -1,125 +1,134 @@
-//! Groups of the spans that conditions on whole traces leave over, slice by slice. All traces that come into question are judged,
-//! unless only their roots are asked for: that is done column by column.
+//! Groups the spans that remain after whole-trace conditions, slice by slice. Every candidate trace is evaluated,
+//! unless the query needs only the roots of traces, in which case it runs column by column.
 
-use super::PreparedProgram;
-use super::pieces::{self, SpanScope};
-use super::prefilter::Prefilter;
+use super::PreparedTraceQuery;
+use super::batches::{self, SpanLoadScope};
+use super::prefilter::TracePrefilter;
 use super::required::RequiredSpan;
-use super::slices::{Slice, SliceCandidates};
+use super::slices::{SliceCandidates, SourceSlice};
 use crate::engine::error::StorageError;
 use crate::leaf::aggregate::merged::MergedGroups;
-use crate::leaf::aggregate::rooted::{self, Rooted};
-use crate::leaf::query::Query;
+use crate::leaf::aggregate::rooted::{self, RootedAggregation};
+use crate::leaf::query::LeafQuery;
 use common::contract::QueryError;
 use common::ids::TraceId;
-use common::query::traces::{SpanGrouping, SpanGroupsQuery};
-use common::query::{Groups, Order, Plan};
+use common::query::traces::{CompiledSpanGroupsQuery, SpanGroupsQuery};
+use common::query::{AggregateGroups, QueryPlan, TraceOrder};
 use parking_lot::Mutex;
 use std::sync::Arc;
 
-/// What memory is reserved for.
-const GROUPING: &str = "grouping spans of whole traces";
+/// Describes this work in memory limit errors.
+const MEMORY_PURPOSE: &str = "grouping spans of whole traces";
 
-/// A question for groups made ready.
-pub(in crate::leaf) struct SpanGroups {
+/// A span groups query compiled for execution.
+pub(in crate::leaf) struct PreparedSpanGroups {
     query: SpanGroupsQuery,
-    grouping: Arc<SpanGrouping>,
-    prepared: Arc<PreparedProgram>,
-    required: Option<RequiredSpan>,
-    rooted: Option<Arc<Rooted>>,
+    grouping: Arc<CompiledSpanGroupsQuery>,
+    trace_query: Arc<PreparedTraceQuery>,
+    required_root: Option<RequiredSpan>,
+    rooted: Option<Arc<RootedAggregation>>,
 }
 
-impl SpanGroups {
-    /// Fails on a bad regular expression.
-    pub(in crate::leaf) fn new(plan: &Plan, query: &SpanGroupsQuery) -> Result<Self, QueryError> {
-        let grouping = SpanGrouping::new(&plan.filter, query)?;
+impl PreparedSpanGroups {
+    /// Fails on an invalid regular expression.
+    pub(in crate::leaf) fn new(plan: &QueryPlan, query: &SpanGroupsQuery) -> Result<Self, QueryError> {
+        let grouping = CompiledSpanGroupsQuery::new(&plan.filter, query)?;
         Ok(Self {
-            prepared: PreparedProgram::new(grouping.program().clone(), Prefilter::new(&plan.filter, &query.stages)?)?,
+            trace_query: PreparedTraceQuery::new(
+                grouping.trace_query().clone(),
+                TracePrefilter::new(&plan.filter, &query.stages)?,
+            )?,
             grouping: grouping.into(),
-            required: RequiredSpan::new(&plan.filter, &query.stages)?,
-            rooted: Rooted::new(&plan.filter, query)?.map(Arc::new),
+            required_root: RequiredSpan::new(&plan.filter, &query.stages)?,
+            rooted: RootedAggregation::new(&plan.filter, query)?.map(Arc::new),
             query: query.clone(),
         })
     }
 
-    /// The groups, and how much memory is reserved for them.
-    pub(in crate::leaf) fn group(&self, query: &Arc<Query>) -> Result<(Groups, usize), StorageError> {
-        self.group_slices(query, &Slice::cut(query, usize::MAX)?)
+    /// Runs the query. Returns the groups and the number of bytes reserved for them.
+    pub(in crate::leaf) fn execute(&self, query: &Arc<LeafQuery>) -> Result<(AggregateGroups, usize), StorageError> {
+        self.group_slices(query, &SourceSlice::split_sources(query, usize::MAX)?)
     }
 
     pub(super) fn group_slices(
         &self,
-        query: &Arc<Query>,
-        slices: &[Arc<Slice>],
-    ) -> Result<(Groups, usize), StorageError> {
-        let mut all = MergedGroups::new(self.query.empty_groups());
+        query: &Arc<LeafQuery>,
+        slices: &[Arc<SourceSlice>],
+    ) -> Result<(AggregateGroups, usize), StorageError> {
+        let mut total = MergedGroups::new(self.query.empty_groups());
         for slice in slices {
-            self.add_slice(query, slice, &mut all)?;
+            self.add_slice(query, slice, &mut total)?;
         }
-        Ok(all.into_groups())
+        Ok(total.into_groups())
     }
 
-    /// Adds the spans that lie in a slice.
-    fn add_slice(&self, query: &Arc<Query>, slice: &Arc<Slice>, all: &mut MergedGroups) -> Result<(), StorageError> {
+    /// Adds the spans of one slice.
+    fn add_slice(
+        &self,
+        query: &Arc<LeafQuery>,
+        slice: &Arc<SourceSlice>,
+        total: &mut MergedGroups,
+    ) -> Result<(), StorageError> {
         let candidates = self.candidates(query, slice)?;
         let traces = &candidates.traces;
         if traces.is_empty() {
             return Ok(());
         }
         let Some(rooted) = &self.rooted else {
-            return self.judge(query, slice, traces, all);
+            return self.evaluate(query, slice, traces, total);
         };
-        let holders = slice.window(query).blocks_with(query, traces)?;
-        let root_blocks = holders.into_iter().map(|holder| holder.block).collect();
-        let (uncertain, (groups, reserved)) = rooted::group(query, rooted, traces, slice.sources(query), root_blocks)?;
+        let blocks = slice.window(query).blocks_with(query, traces)?;
+        let root_blocks = blocks.into_iter().map(|entry| entry.block).collect();
+        let (ambiguous, (groups, reserved)) =
+            rooted::group_spans(query, rooted, traces, slice.sources(query), root_blocks)?;
         query.context.release(reserved);
-        all.add(groups, &query.context)?;
-        self.judge(query, slice, &uncertain, all)
+        total.add(groups, &query.context)?;
+        self.evaluate(query, slice, &ambiguous, total)
     }
 
-    /// The traces of a slice that come into question.
-    fn candidates(&self, query: &Arc<Query>, slice: &Slice) -> Result<SliceCandidates, StorageError> {
-        let required = match &self.required {
-            Some(span) => span.traces(query, slice.window(query), slice.traces, slice.traces / 2)?,
+    /// Returns the candidate traces of a slice.
+    fn candidates(&self, query: &Arc<LeafQuery>, slice: &SourceSlice) -> Result<SliceCandidates, StorageError> {
+        let required = match &self.required_root {
+            Some(span) => span.find_traces(query, slice.window(query), slice.trace_count, slice.trace_count / 2)?,
             None => None,
         };
-        let among = required.as_ref().map(|required| required.traces.clone());
-        slice.candidates(query, among, Order::Newest, None)
+        let allowed_traces = required.as_ref().map(|required| required.traces.clone());
+        slice.candidates(query, allowed_traces, TraceOrder::Newest, None)
     }
 
-    /// Judges traces, and adds those of their remaining spans that lie in the slice.
-    fn judge(
+    /// Evaluates `traces`, and adds their remaining spans that belong to the slice.
+    fn evaluate(
         &self,
-        query: &Arc<Query>,
-        slice: &Arc<Slice>,
+        query: &Arc<LeafQuery>,
+        slice: &Arc<SourceSlice>,
         traces: &[TraceId],
-        all: &mut MergedGroups,
+        total: &mut MergedGroups,
     ) -> Result<(), StorageError> {
-        // Each thread takes groups from here, with the bytes that are reserved for them, and puts them back.
-        let idle: Arc<Mutex<Vec<(Groups, usize)>>> = Arc::default();
-        let done = idle.clone();
+        // Each thread takes a set of groups and its reserved byte count from this pool, and puts them back afterward.
+        let idle: Arc<Mutex<Vec<(AggregateGroups, usize)>>> = Arc::default();
+        let results = idle.clone();
         let grouping = self.grouping.clone();
         let range = query.plan.range;
         let empty = self.query.empty_groups();
         let memory = query.context.scoped();
         let context = memory.clone();
-        let scope = SpanScope::Slice(slice.clone());
-        pieces::each_trace(query, &self.prepared, traces, scope, move |_, _, spans| {
-            let known = idle.lock().pop();
-            let (mut groups, reserved) = known.unwrap_or_else(|| (empty.clone(), 0));
-            grouping.add(spans, range, &mut groups, context.thinned());
-            // What states hold beyond their own size is counted when the groups are merged: to look at each takes long.
-            let more = groups.own_bytes().saturating_sub(reserved);
-            if more > 0 {
-                context.reserve(more, GROUPING)?;
+        let scope = SpanLoadScope::Slice(slice.clone());
+        batches::filter_map_traces(query, &self.trace_query, traces, scope, move |_, _, spans| {
+            let reused = idle.lock().pop();
+            let (mut groups, reserved) = reused.unwrap_or_else(|| (empty.clone(), 0));
+            grouping.add(spans, range, &mut groups, context.downsampled());
+            // The heap memory of the states is slow to measure, so it is counted only when the groups are merged.
+            let additional = groups.shallow_bytes().saturating_sub(reserved);
+            if additional > 0 {
+                context.reserve(additional, MEMORY_PURPOSE)?;
             }
-            idle.lock().push((groups, reserved + more));
+            idle.lock().push((groups, reserved + additional));
             Ok(None::<()>)
         })?;
-        let done = std::mem::take(&mut *done.lock());
-        for (groups, reserved) in done {
+        let results = std::mem::take(&mut *results.lock());
+        for (groups, reserved) in results {
             memory.release(reserved);
-            all.add(groups, &query.context)?;
+            total.add(groups, &query.context)?;
         }
         Ok(())
     }

@@ -1,43 +1,43 @@
-//! Spans of a block or a head as a [`SpanTable`] has them.
+//! Loads the spans of a block or head into a [`TraceSpanTable`].
 
-use super::PreparedProgram;
+use super::PreparedTraceQuery;
 use crate::engine::error::StorageError;
-use crate::engine::rows::{Loaded, LoadedColumns, LoadedRows, RowSet, RowSource, Values};
-use crate::leaf::query::Query;
+use crate::engine::rows::{LoadedColumn, LoadedColumns, LoadedRows, LoadedValues, RowSet, RowSource};
+use crate::leaf::query::LeafQuery;
 use common::ids::SpanId;
-use common::query::traces::{SpanNode, SpanTable};
-use common::query::{Cells as _, Column, SpanField};
-use common::schedule::give_way;
+use common::query::traces::{SpanNode, TraceSpanTable};
+use common::query::{Column, ColumnAccess as _, SpanField};
+use common::schedule::maybe_yield;
 use common::value::AttrValue;
 use std::ops::Range;
 
-/// Rows of a source that follow each other, and the number of their trace; in the order of rows.
-pub(super) type Runs = Vec<(Range<u32>, u32)>;
+/// Ranges of consecutive rows of a source, each with the number of its trace, in row order.
+pub(super) type TraceRowRuns = Vec<(Range<u32>, u32)>;
 
 /// Adds the rows of `runs` to `table`, unless they are superseded.
-pub(super) fn load(
-    query: &Query,
-    prepared: &PreparedProgram,
+pub(super) fn load_spans(
+    query: &LeafQuery,
+    trace_query: &PreparedTraceQuery,
     source: &mut dyn RowSource,
-    runs: &Runs,
-    table: &mut SpanTable,
+    runs: &TraceRowRuns,
+    table: &mut TraceSpanTable,
 ) -> Result<(), StorageError> {
-    let (want, wanted) = load_fields(source, runs, &FIELDS)?;
+    let (visible_rows, builder) = load_fields(source, runs, &NODE_FIELDS)?;
     let first = table.len();
-    wanted.nodes.into_iter().for_each(|node| table.push(node));
-    let spans = || (first..).zip(wanted.rows.iter().copied());
-    for (number, filter) in prepared.filters.iter().enumerate() {
-        give_way()?;
-        let holds = filter.narrow(source, query.tenant(), want.clone())?;
-        let marked = spans().filter(|(_, row)| holds.contains(*row));
-        marked.for_each(|(span, _)| table.mark(span, number));
+    builder.nodes.into_iter().for_each(|node| table.push(node));
+    let spans = || (first..).zip(builder.rows.iter().copied());
+    for (index, filter) in trace_query.filters.iter().enumerate() {
+        maybe_yield()?;
+        let matching = filter.filter_candidates(source, query.tenant(), visible_rows.clone())?;
+        let matching_spans = spans().filter(|(_, row)| matching.contains(*row));
+        matching_spans.for_each(|(span, _)| table.set_filter_match(span, index));
     }
-    for (number, column) in prepared.program.columns().iter().enumerate() {
-        give_way()?;
-        let loaded = LoadedColumns::load(source, std::slice::from_ref(column), &want)?;
+    for (index, column) in trace_query.compiled.columns().iter().enumerate() {
+        maybe_yield()?;
+        let loaded = LoadedColumns::load(source, std::slice::from_ref(column), &visible_rows)?;
         for (span, row) in spans() {
-            loaded.row(row).any_cell(column, &mut |value| {
-                table.add_cell(number, span, value.to_value());
+            loaded.row(row).any_value(column, &mut |value| {
+                table.add_cell(index, span, value.to_value());
                 false
             });
         }
@@ -45,36 +45,37 @@ pub(super) fn load(
     Ok(())
 }
 
-/// The rows of `runs` that are not superseded, with only their trace, start and duration.
-pub(super) fn times(source: &mut dyn RowSource, runs: &Runs) -> Result<Vec<SpanNode>, StorageError> {
-    let (_, wanted) = load_fields(source, runs, &[SpanField::Start, SpanField::Duration])?;
-    Ok(wanted.nodes)
+/// Returns the rows of `runs` that are not superseded, with only their trace, start and duration set.
+pub(super) fn load_times(source: &mut dyn RowSource, runs: &TraceRowRuns) -> Result<Vec<SpanNode>, StorageError> {
+    let (_, builder) = load_fields(source, runs, &[SpanField::Start, SpanField::Duration])?;
+    Ok(builder.nodes)
 }
 
-/// The rows of `runs` that are not superseded, and nodes for them in which `fields` are set.
+/// Returns the rows of `runs` that are not superseded, and a node for each of them with `fields` set.
 fn load_fields(
     source: &mut dyn RowSource,
-    runs: &Runs,
+    runs: &TraceRowRuns,
     fields: &[SpanField],
-) -> Result<(RowSet, Wanted), StorageError> {
-    let mut want = RowSet::empty(source.rows());
-    runs.iter().for_each(|(rows, _)| want.insert_range(rows.clone()));
-    source.keep_within(&mut want);
-    let all = runs
+) -> Result<(RowSet, SpanNodeBuilder), StorageError> {
+    let mut visible_rows = RowSet::empty(source.row_count());
+    runs.iter()
+        .for_each(|(rows, _)| visible_rows.insert_range(rows.clone()));
+    source.retain_visible(&mut visible_rows);
+    let all_rows = runs
         .iter()
-        .flat_map(|(rows, trace)| rows.clone().map(move |row| (row, of_trace(*trace))));
-    let (rows, nodes) = all.filter(|(row, _)| want.contains(*row)).unzip();
-    let mut wanted = Wanted { rows, nodes };
+        .flat_map(|(rows, trace)| rows.clone().map(move |row| (row, empty_node(*trace))));
+    let (rows, nodes) = all_rows.filter(|(row, _)| visible_rows.contains(*row)).unzip();
+    let mut builder = SpanNodeBuilder { rows, nodes };
     for field in fields {
-        if let Some(loaded) = source.load(&Column::Field(*field), &want)? {
-            wanted.set(*field, &loaded);
+        if let Some(loaded) = source.load(&Column::Field(*field), &visible_rows)? {
+            builder.set_field(*field, &loaded);
         }
     }
-    Ok((want, wanted))
+    Ok((visible_rows, builder))
 }
 
-/// What a [`SpanNode`] is made of.
-const FIELDS: [SpanField; 6] = [
+/// The fields of a [`SpanNode`].
+const NODE_FIELDS: [SpanField; 6] = [
     SpanField::SpanId,
     SpanField::ParentSpanId,
     SpanField::Start,
@@ -83,87 +84,93 @@ const FIELDS: [SpanField; 6] = [
     SpanField::Name,
 ];
 
-fn of_trace(trace: u32) -> SpanNode {
+fn empty_node(trace: u32) -> SpanNode {
     SpanNode {
         trace,
         ..SpanNode::default()
     }
 }
 
-/// Rows in ascending order, and what becomes of them.
-struct Wanted {
+/// Rows in ascending order, with the node that is being built for each.
+struct SpanNodeBuilder {
     rows: Vec<u32>,
     nodes: Vec<SpanNode>,
 }
 
-impl Wanted {
-    /// Sets a field of all spans for which it was loaded.
-    fn set(&mut self, field: SpanField, loaded: &Loaded) {
-        let Loaded { rows, values } = loaded;
+impl SpanNodeBuilder {
+    /// Sets a field on all nodes for which a value was loaded.
+    fn set_field(&mut self, field: SpanField, loaded: &LoadedColumn) {
+        let LoadedColumn { rows, values } = loaded;
         match (field, values) {
-            (SpanField::SpanId, Values::SpanIds(ids)) => self.each(rows, ids.len(), |node, place| {
-                node.span_id = id_at(ids, place);
-            }),
-            (SpanField::ParentSpanId, Values::SpanIds(ids)) => self.each(rows, ids.len(), |node, place| {
-                node.parent = id_at(ids, place);
-            }),
+            (SpanField::SpanId, LoadedValues::SpanIds(ids)) => {
+                self.for_each_value(rows, ids.len(), |node, value_index| {
+                    node.span_id = id_at(ids, value_index);
+                })
+            }
+            (SpanField::ParentSpanId, LoadedValues::SpanIds(ids)) => {
+                self.for_each_value(rows, ids.len(), |node, value_index| {
+                    node.parent = id_at(ids, value_index);
+                })
+            }
             (SpanField::Name, _) => self.set_names(loaded),
-            (_, Values::UInt(numbers) | Values::Int(numbers)) => self.each(rows, numbers.len(), |node, place| {
-                set_number(node, field, numbers.get(place).unwrap_or_default());
-            }),
+            (_, LoadedValues::UInt(numbers) | LoadedValues::Int(numbers)) => {
+                self.for_each_value(rows, numbers.len(), |node, value_index| {
+                    set_number(node, field, numbers.get(value_index).unwrap_or_default());
+                })
+            }
             (
                 _,
-                Values::Const {
+                LoadedValues::Const {
                     value: AttrValue::Int(number),
                     count,
                 },
-            ) => self.each(rows, *count, |node, _| set_number(node, field, number.cast_unsigned())),
+            ) => self.for_each_value(rows, *count, |node, _| set_number(node, field, number.cast_unsigned())),
             _ => {}
         }
     }
 
-    fn set_names(&mut self, Loaded { rows, values }: &Loaded) {
+    fn set_names(&mut self, LoadedColumn { rows, values }: &LoadedColumn) {
         match values {
-            Values::Const {
+            LoadedValues::Const {
                 value: AttrValue::Str(name),
                 count,
             } => {
-                let name = SpanNode::name_of(name.as_bytes());
-                self.each(rows, *count, |node, _| node.name = name);
+                let name = SpanNode::hash_name(name.as_bytes());
+                self.for_each_value(rows, *count, |node, _| node.name_hash = name);
             }
-            Values::Dict { dict, codes } => {
-                let names: Vec<u64> = dict.iter().map(SpanNode::name_of).collect();
-                self.each(rows, codes.len(), |node, place| {
-                    let code = codes.get(place).unwrap_or_default() as usize;
-                    node.name = names.get(code).copied().unwrap_or_default();
+            LoadedValues::Dict { dict, codes } => {
+                let names: Vec<u64> = dict.iter().map(SpanNode::hash_name).collect();
+                self.for_each_value(rows, codes.len(), |node, value_index| {
+                    let code = codes.get(value_index).unwrap_or_default() as usize;
+                    node.name_hash = names.get(code).copied().unwrap_or_default();
                 });
             }
-            Values::Text(texts) => self.each(rows, texts.len(), |node, place| {
-                node.name = SpanNode::name_of(texts.get(place));
+            LoadedValues::Str(strings) => self.for_each_value(rows, strings.len(), |node, value_index| {
+                node.name_hash = SpanNode::hash_name(strings.get(value_index));
             }),
             _ => {}
         }
     }
 
-    /// Calls `set` for each wanted row that has one of `count` values, with the value's place.
-    fn each(&mut self, rows: &LoadedRows, count: usize, mut set: impl FnMut(&mut SpanNode, usize)) {
-        let mut wanted = self.rows.iter().zip(&mut self.nodes);
+    /// Calls `set` for each node whose row has one of the `count` values, passing the index of that value.
+    fn for_each_value(&mut self, rows: &LoadedRows, count: usize, mut set: impl FnMut(&mut SpanNode, usize)) {
+        let mut nodes = self.rows.iter().zip(&mut self.nodes);
         if let LoadedRows::Dense { start } = rows {
-            wanted.for_each(|(row, node)| {
-                let place = row.checked_sub(*start).map(|place| place as usize);
-                if let Some(place) = place.filter(|place| *place < count) {
-                    set(node, place);
+            nodes.for_each(|(row, node)| {
+                let value_index = row.checked_sub(*start).map(|value_index| value_index as usize);
+                if let Some(value_index) = value_index.filter(|value_index| *value_index < count) {
+                    set(node, value_index);
                 }
             });
             return;
         }
-        let mut next = wanted.next();
-        for (place, loaded) in rows.row_numbers(count).enumerate() {
-            while next.as_ref().is_some_and(|(row, _)| **row < loaded) {
-                next = wanted.next();
+        let mut next = nodes.next();
+        for (value_index, loaded_row) in rows.row_numbers(count).enumerate() {
+            while next.as_ref().is_some_and(|(row, _)| **row < loaded_row) {
+                next = nodes.next();
             }
             match &mut next {
-                Some((row, node)) if **row == loaded => set(node, place),
+                Some((row, node)) if **row == loaded_row => set(node, value_index),
                 Some(_) => {}
                 None => return,
             }
@@ -171,8 +178,8 @@ impl Wanted {
     }
 }
 
-fn id_at(ids: &[SpanId], place: usize) -> SpanId {
-    ids.get(place).copied().unwrap_or_default()
+fn id_at(ids: &[SpanId], value_index: usize) -> SpanId {
+    ids.get(value_index).copied().unwrap_or_default()
 }
 
 fn set_number(node: &mut SpanNode, field: SpanField, number: u64) {

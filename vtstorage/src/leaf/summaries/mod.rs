@@ -1,114 +1,126 @@
-//! Summaries of traces that meet conditions as a whole.
+//! Finds and summarizes the traces that satisfy whole-trace conditions.
 //!
-//! A trace is judged with all of its spans, which may lie in several blocks and heads. So candidates are found first, by a condition
-//! on single spans that statistics rule blocks out by, the best of them first; then they are judged, until no other one can be
-//! among those that are wanted; and of these the summaries are made. If the best few thousand candidates are not enough, the rest of
-//! the time range is worked through in `slices`, so that memory does not grow with it.
+//! A trace is evaluated with all of its spans, which may be in several blocks and heads. First, candidates are found in
+//! rank order, using a single-span condition that lets block statistics rule out blocks. Then the candidates are
+//! evaluated until no other trace can enter the result, and the resulting traces are summarized. If the best few
+//! thousand candidates are not enough, the rest of the time range is processed in `slices`, so that memory usage does
+//! not grow with the range.
 //!
-//! `window` says on which days the other spans of a candidate are looked for, and `places` finds them there. `prefilter` and `kinship`
-//! rule out most traces block by block; `pieces` cuts the others into pieces that fit into memory, and `load` reads of their spans what
-//! the conditions ask for. Where few traces have the root that is asked for, `required` finds these.
+//! `window` determines on which days to search for the other spans of a candidate, and `locate` finds them there.
+//! `prefilter` and `structural` rule out most traces block by block. `batches` splits the remaining traces into batches
+//! that fit into memory, and `load` reads the columns that the conditions need. If few traces have the requested root,
+//! `required` finds them directly.
 
+mod batches;
 mod groups;
-mod kinship;
 mod load;
-mod pieces;
-mod places;
+mod locate;
 mod prefilter;
 mod required;
 mod slices;
+mod structural;
 #[cfg(test)]
 mod tests;
 mod window;
 
-pub(super) use groups::SpanGroups;
+pub(super) use groups::PreparedSpanGroups;
 
-use self::pieces::SpanScope;
-use self::prefilter::Prefilter;
-use self::required::{RequiredSpan, RequiredTraces, traces_within};
-use self::slices::Slice;
+use self::batches::SpanLoadScope;
+use self::prefilter::TracePrefilter;
+use self::required::{RequiredSpan, RequiredTraces, estimate_trace_count};
+use self::slices::SourceSlice;
 use self::window::TraceWindow;
 use super::filter::RowFilter;
-use super::query::Query;
-use super::search::{self, Among, WantedTraces};
-use super::stream::Parts;
-use super::top::Top;
+use super::query::LeafQuery;
+use super::search::{self, SearchCandidates, TraceSearchSpec};
+use super::stream::LeafResultSender;
+use super::top::TopTraces;
 use crate::engine::error::StorageError;
 use common::contract::QueryError;
 use common::ids::TraceId;
-use common::query::traces::{SummariesQuery, TraceProgram, TraceSummary};
-use common::query::{Answer, Filter, Order, Plan};
+use common::query::traces::{CompiledTraceQuery, SummariesQuery, TraceSummary};
+use common::query::{QueryPlan, QueryResult, SpanFilter, TraceOrder};
 use std::sync::Arc;
 
-/// Traces that are judged before it is looked whether more are needed; then ever more, as the blocks that they lie in are asked anew.
-const JUDGED_FIRST: usize = 1 << 10;
+/// Number of traces evaluated before the first check whether more are needed. Later rounds are larger, because each
+/// round reads the blocks again.
+const FIRST_ROUND_TRACES: usize = 1 << 10;
 
-/// Traces whose summaries are sent together.
-const SENT_AT_ONCE: usize = 1_024;
+/// Number of summaries per partial result.
+const SUMMARIES_PER_PART: usize = 1_024;
 
-/// How many candidates are looked for at first, and how many times as many whenever they were too few.
-const FIRST_CANDIDATES: usize = 256;
-const MORE_CANDIDATES: usize = 16;
+/// The initial number of candidates to search for, and the factor by which it grows whenever they were too few.
+const INITIAL_CANDIDATES: usize = 256;
+const CANDIDATE_GROWTH_FACTOR: usize = 16;
 
-/// No more candidates than this are ranked and held at once. Further ones are judged slice by slice.
+/// Maximum number of candidates that are ranked and held at once. Further candidates are evaluated slice by slice.
 const MAX_RANKED_CANDIDATES: usize = 1 << 12;
 
 /// The first slice is small, because a search for the newest traces may end after it.
 const FIRST_SLICE_TRACES: usize = 1 << 14;
 
-/// So many traces are found by their roots while one candidate is judged.
+/// Finding this many traces by their roots costs about as much as evaluating one candidate.
 const ROOTS_PER_CANDIDATE: usize = 64;
 
-/// Up to so many are found by their roots before any is judged. Where there are more, the first few blocks mostly tell.
-const FIRST_ROOTS: usize = 1 << 12;
+/// Maximum number of traces found by their roots before any candidate is evaluated. If there are more, the first few
+/// blocks usually show it.
+const MAX_INITIAL_ROOTS: usize = 1 << 12;
 
-/// A question for summaries made ready.
-pub(super) struct Summaries {
+/// A summaries query compiled for execution.
+pub(super) struct PreparedSummaries {
     query: SummariesQuery,
-    judging: Arc<PreparedProgram>,
-    summarizing: Arc<PreparedProgram>,
-    required: Option<RequiredSpan>,
-    /// All candidates are found
-    is_exact: bool,
+    match_query: Arc<PreparedTraceQuery>,
+    summary_query: Arc<PreparedTraceQuery>,
+    required_root: Option<RequiredSpan>,
+    /// True if every candidate matches, so that none has to be evaluated.
+    all_candidates_match: bool,
 }
 
-/// The candidates that are looked for next.
-struct Candidates {
-    wanted: WantedTraces,
-    /// So many of the first ones were judged before
-    judged: usize,
+/// The state of the incremental search for candidates.
+struct CandidateSearch {
+    params: TraceSearchSpec,
+    /// Number of leading candidates that were already evaluated.
+    evaluated_count: usize,
 }
 
-impl Candidates {
-    fn new(limit: usize, order: Order, among: Option<Among>) -> Self {
-        let wanted = WantedTraces { limit, order, among };
-        Self { wanted, judged: 0 }
+impl CandidateSearch {
+    fn new(limit: usize, order: TraceOrder, allowed_traces: Option<SearchCandidates>) -> Self {
+        let params = TraceSearchSpec {
+            limit,
+            order,
+            candidates: allowed_traces,
+        };
+        Self {
+            params,
+            evaluated_count: 0,
+        }
     }
 }
 
-/// Whether a candidate cannot get among the best. A trace ranks no higher than as a candidate: fewer of its spans may be left.
-fn is_below(rank: u64, top: &Top) -> bool {
-    top.threshold().is_some_and(|least| rank < least)
+/// True if a candidate with this rank cannot enter `top`. Evaluation never raises a trace's rank, because it can only
+/// remove spans.
+fn is_below_threshold(rank: u64, top: &TopTraces) -> bool {
+    top.threshold().is_some_and(|threshold| rank < threshold)
 }
 
-/// A program, and its filters as blocks are asked them.
-struct PreparedProgram {
-    program: TraceProgram,
+/// A compiled whole-trace query, with its filters compiled for the rows of blocks and heads.
+struct PreparedTraceQuery {
+    compiled: CompiledTraceQuery,
     filters: Vec<RowFilter>,
-    /// Tells of which traces the program would find nothing
-    prefilter: Option<Arc<Prefilter>>,
+    /// Rules out traces that cannot match.
+    prefilter: Option<Arc<TracePrefilter>>,
 }
 
-impl PreparedProgram {
-    fn new(program: TraceProgram, prefilter: Option<Prefilter>) -> Result<Arc<Self>, QueryError> {
-        let filters = program
+impl PreparedTraceQuery {
+    fn new(compiled: CompiledTraceQuery, prefilter: Option<TracePrefilter>) -> Result<Arc<Self>, QueryError> {
+        let filters = compiled
             .filters()
             .iter()
             .map(RowFilter::compile)
             .collect::<Result<_, _>>()?;
         let prefilter = prefilter.map(Arc::new);
         Ok(Self {
-            program,
+            compiled,
             filters,
             prefilter,
         }
@@ -116,52 +128,53 @@ impl PreparedProgram {
     }
 }
 
-impl Summaries {
-    /// Fails on a bad regular expression.
-    pub(super) fn new(plan: &Plan, query: &SummariesQuery) -> Result<Self, QueryError> {
-        let filter: &Filter = &plan.filter;
+impl PreparedSummaries {
+    /// Fails on an invalid regular expression.
+    pub(super) fn new(plan: &QueryPlan, query: &SummariesQuery) -> Result<Self, QueryError> {
+        let filter: &SpanFilter = &plan.filter;
         Ok(Self {
-            judging: PreparedProgram::new(
-                TraceProgram::new(filter, query)?,
-                Prefilter::new(filter, &query.stages)?,
+            match_query: PreparedTraceQuery::new(
+                CompiledTraceQuery::new(filter, query)?,
+                TracePrefilter::new(filter, &query.stages)?,
             )?,
-            summarizing: PreparedProgram::new(TraceProgram::summarizing(filter, query)?, None)?,
-            required: RequiredSpan::new(filter, &query.stages)?,
-            is_exact: query.stages.is_empty() && !filter.needs_trace(),
+            summary_query: PreparedTraceQuery::new(CompiledTraceQuery::with_summaries(filter, query)?, None)?,
+            required_root: RequiredSpan::new(filter, &query.stages)?,
+            all_candidates_match: query.stages.is_empty() && !filter.needs_trace(),
             query: query.clone(),
         })
     }
 
-    /// Sends the summaries of the traces that are found; at least one part.
-    pub(super) fn send(&self, query: &Arc<Query>, parts: &Parts) -> Result<(), StorageError> {
-        let traces = self.best(query)?;
-        for traces in traces.chunks(SENT_AT_ONCE) {
+    /// Sends the summaries of the matching traces. Always sends at least one partial result.
+    pub(super) fn send(&self, query: &Arc<LeafQuery>, parts: &LeafResultSender) -> Result<(), StorageError> {
+        let traces = self.find_best_traces(query)?;
+        for traces in traces.chunks(SUMMARIES_PER_PART) {
             let found = self.summarize(query, traces)?;
             let bytes = found.iter().map(TraceSummary::memory_bytes).sum();
             query.context.reserve(bytes, "summarising traces")?;
             let stats = query.take_stats();
-            parts.send(Answer::Summaries { found, stats }, bytes)?;
+            parts.send(QueryResult::Summaries { found, stats }, bytes)?;
         }
         if traces.is_empty() {
             let (found, stats) = (Vec::new(), query.take_stats());
-            parts.send(Answer::Summaries { found, stats }, 0)?;
+            parts.send(QueryResult::Summaries { found, stats }, 0)?;
         }
         Ok(())
     }
 
-    /// The summaries of some traces, in any order.
-    fn summarize(&self, query: &Arc<Query>, traces: &[TraceId]) -> Result<Vec<TraceSummary>, StorageError> {
+    /// Returns the summaries of `traces`, in any order.
+    fn summarize(&self, query: &Arc<LeafQuery>, traces: &[TraceId]) -> Result<Vec<TraceSummary>, StorageError> {
         let range = query.plan.range;
         let summaries_in = |window: TraceWindow, traces: &[TraceId]| {
-            let scope = SpanScope::Window(window);
-            pieces::each_trace(query, &self.summarizing, traces, scope, move |program, id, spans| {
-                Ok(program.summary(id, spans, range))
+            let scope = SpanLoadScope::Window(window);
+            batches::filter_map_traces(query, &self.summary_query, traces, scope, move |compiled, id, spans| {
+                Ok(compiled.summarize(id, spans, range))
             })
         };
         let window = TraceWindow::around(query, range);
         let mut found = summaries_in(window, traces)?;
         if window != TraceWindow::UNLIMITED {
-            // Few traces are summarized, so those that visibly continue outside the window are worth a look at all days.
+            // Few traces are summarized, so it is affordable to search all days for those that visibly continue outside
+            // the window.
             let continues = |summary: &mut TraceSummary| summary.orphans > 0 || summary.end > window.end();
             let incomplete: Vec<TraceId> = found
                 .extract_if(.., continues)
@@ -172,106 +185,121 @@ impl Summaries {
         Ok(found)
     }
 
-    /// The traces that are wanted.
-    fn best(&self, query: &Arc<Query>) -> Result<Vec<TraceId>, StorageError> {
+    /// Returns the best matching traces, up to the query's limit.
+    fn find_best_traces(&self, query: &Arc<LeafQuery>) -> Result<Vec<TraceId>, StorageError> {
         let SummariesQuery { limit, order, .. } = self.query;
         let ids = |ranked: Vec<(u64, TraceId)>| ranked.into_iter().map(|(_, id)| id).collect();
-        if self.is_exact || limit == 0 {
+        if self.all_candidates_match || limit == 0 {
             return Ok(ids(search::search(query, limit, order)?));
         }
-        let mut top = Top::new(limit);
-        let mut candidates = Candidates::new(limit.saturating_mul(2).max(FIRST_CANDIDATES), order, None);
+        let mut top = TopTraces::new(limit);
+        let mut candidates = CandidateSearch::new(limit.saturating_mul(2).max(INITIAL_CANDIDATES), order, None);
         let mut required: Option<RequiredTraces> = None;
         let window = TraceWindow::around(query, query.plan.range);
-        let max_traces = Slice::max_traces(query);
+        let max_traces = SourceSlice::max_traces(query);
         loop {
-            // The more candidates were judged in vain, the more roots are worth finding.
-            if let (Some(span), None) = (&self.required, &required) {
-                let most = candidates.judged.saturating_mul(ROOTS_PER_CANDIDATE);
-                let most = most.max(FIRST_ROOTS).min(max_traces);
-                required = span.traces(query, window, traces_within(query), most)?;
+            // The more candidates were evaluated without filling the result, the more roots are worth searching for.
+            if let (Some(span), None) = (&self.required_root, &required) {
+                let max_roots = candidates.evaluated_count.saturating_mul(ROOTS_PER_CANDIDATE);
+                let max_roots = max_roots.max(MAX_INITIAL_ROOTS).min(max_traces);
+                required = span.find_traces(query, window, estimate_trace_count(query), max_roots)?;
                 let traces = required.as_ref().map(|required| required.traces.clone());
                 match traces {
-                    Some(few) if few.len() <= limit.saturating_mul(2) => {
-                        let few: Vec<TraceId> = few.iter().copied().collect();
-                        top.add(self.judge(query, &few, window)?);
+                    Some(ids_with_root) if ids_with_root.len() <= limit.saturating_mul(2) => {
+                        let ids_with_root: Vec<TraceId> = ids_with_root.iter().copied().collect();
+                        top.add(self.evaluate(query, &ids_with_root, window)?);
                         break;
                     }
-                    Some(_) => candidates = Candidates::new(limit.saturating_mul(2), order, traces),
+                    Some(_) => candidates = CandidateSearch::new(limit.saturating_mul(2), order, traces),
                     None => {}
                 }
             }
-            if candidates.wanted.limit > MAX_RANKED_CANDIDATES.min(max_traces) {
-                self.judge_slices(query, candidates.wanted.among.as_ref(), &mut top)?;
+            if candidates.params.limit > MAX_RANKED_CANDIDATES.min(max_traces) {
+                self.evaluate_slices(query, candidates.params.candidates.as_ref(), &mut top)?;
                 break;
             }
-            if self.judge_more(query, &mut candidates, &mut top)? {
+            if self.evaluate_more(query, &mut candidates, &mut top)? {
                 break;
             }
         }
-        Ok(ids(top.into_best()))
+        Ok(ids(top.into_sorted()))
     }
 
-    /// Looks for more candidates and judges them; true if no other trace can be among those that are wanted.
-    fn judge_more(&self, query: &Arc<Query>, candidates: &mut Candidates, top: &mut Top) -> Result<bool, StorageError> {
-        // What was found before comes first again.
-        let found = search::search_for(query, &candidates.wanted)?;
+    /// Searches for more candidates and evaluates them. Returns true if no other trace can enter the result.
+    fn evaluate_more(
+        &self,
+        query: &Arc<LeafQuery>,
+        candidates: &mut CandidateSearch,
+        top: &mut TopTraces,
+    ) -> Result<bool, StorageError> {
+        // The search returns the candidates of earlier rounds again, at the start.
+        let found = search::search_with(query, &candidates.params)?;
         let memory = query.context.scoped();
         memory.reserve(found.len() * search::BYTES_PER_TRACE, "looking for traces")?;
-        let is_over = self.judge_best(query, found.get(candidates.judged..).unwrap_or_default(), top)?;
-        let are_all = found.len() < candidates.wanted.limit;
-        // Those that were not found yet rank no higher than the last one.
-        let are_enough = found.last().is_some_and(|(rank, _)| is_below(*rank, top));
-        candidates.judged = found.len();
-        candidates.wanted.limit = candidates.wanted.limit.saturating_mul(MORE_CANDIDATES);
-        Ok(is_over || are_all || are_enough)
+        let is_done = self.evaluate_ranked(query, found.get(candidates.evaluated_count..).unwrap_or_default(), top)?;
+        let is_exhausted = found.len() < candidates.params.limit;
+        // Candidates that have not been found yet rank no higher than the last one.
+        let rest_ranks_too_low = found.last().is_some_and(|(rank, _)| is_below_threshold(*rank, top));
+        candidates.evaluated_count = found.len();
+        candidates.params.limit = candidates.params.limit.saturating_mul(CANDIDATE_GROWTH_FACTOR);
+        Ok(is_done || is_exhausted || rest_ranks_too_low)
     }
 
-    /// Judges candidates, the best first, until no other trace can be among those that are wanted: then it is true.
-    fn judge_best(&self, query: &Arc<Query>, mut left: &[(u64, TraceId)], top: &mut Top) -> Result<bool, StorageError> {
+    /// Evaluates candidates in rank order. Stops and returns true as soon as no other trace can enter the result.
+    fn evaluate_ranked(
+        &self,
+        query: &Arc<LeafQuery>,
+        mut remaining: &[(u64, TraceId)],
+        top: &mut TopTraces,
+    ) -> Result<bool, StorageError> {
         let window = TraceWindow::around(query, query.plan.range);
-        let mut count = JUDGED_FIRST;
-        while let Some((best, _)) = left.first() {
-            if is_below(*best, top) {
+        let mut round_size = FIRST_ROUND_TRACES;
+        while let Some((best_rank, _)) = remaining.first() {
+            if is_below_threshold(*best_rank, top) {
                 return Ok(true);
             }
-            let (some, rest) = left.split_at(count.min(left.len()));
-            let traces: Vec<TraceId> = some.iter().map(|(_, id)| *id).collect();
-            top.add(self.judge(query, &traces, window)?);
-            (left, count) = (rest, 4 * count);
+            let (round, rest) = remaining.split_at(round_size.min(remaining.len()));
+            let traces: Vec<TraceId> = round.iter().map(|(_, id)| *id).collect();
+            top.add(self.evaluate(query, &traces, window)?);
+            (remaining, round_size) = (rest, 4 * round_size);
         }
         Ok(false)
     }
 
-    /// Judges all candidates that can still get into `top`, slice by slice. It does no harm that some are judged twice.
-    fn judge_slices(&self, query: &Arc<Query>, among: Option<&Among>, top: &mut Top) -> Result<(), StorageError> {
+    /// Evaluates all candidates that can still enter `top`, slice by slice. Evaluating a trace twice is harmless.
+    fn evaluate_slices(
+        &self,
+        query: &Arc<LeafQuery>,
+        allowed_traces: Option<&SearchCandidates>,
+        top: &mut TopTraces,
+    ) -> Result<(), StorageError> {
         let order = self.query.order;
         let memory = query.context.scoped();
         let mut reserved_traces = 0;
-        for slice in Slice::cut(query, FIRST_SLICE_TRACES)? {
-            if order == Order::Newest && is_below(slice.range.end.0, top) {
+        for slice in SourceSlice::split_sources(query, FIRST_SLICE_TRACES)? {
+            if order == TraceOrder::Newest && is_below_threshold(slice.range.end.0, top) {
                 break;
             }
-            let candidates = slice.candidates(query, among.cloned(), order, top.threshold())?;
-            top.add(self.judge(query, &candidates.traces, slice.window(query))?);
-            let more_traces = top.len().saturating_sub(reserved_traces);
-            memory.reserve(more_traces * search::BYTES_PER_TRACE, "looking for traces")?;
-            reserved_traces += more_traces;
+            let candidates = slice.candidates(query, allowed_traces.cloned(), order, top.threshold())?;
+            top.add(self.evaluate(query, &candidates.traces, slice.window(query))?);
+            let added_traces = top.len().saturating_sub(reserved_traces);
+            memory.reserve(added_traces * search::BYTES_PER_TRACE, "looking for traces")?;
+            reserved_traces += added_traces;
         }
         Ok(())
     }
 
-    /// Those of the candidates that are found, with their ranks.
-    fn judge(
+    /// Evaluates candidates, and returns the matching ones with their ranks.
+    fn evaluate(
         &self,
-        query: &Arc<Query>,
+        query: &Arc<LeafQuery>,
         traces: &[TraceId],
         window: TraceWindow,
     ) -> Result<Vec<(TraceId, u64)>, StorageError> {
         let range = query.plan.range;
-        let scope = SpanScope::Window(window);
-        pieces::each_trace(query, &self.judging, traces, scope, move |program, id, spans| {
-            Ok(program.judge(spans, range).map(|rank| (id, rank)))
+        let scope = SpanLoadScope::Window(window);
+        batches::filter_map_traces(query, &self.match_query, traces, scope, move |compiled, id, spans| {
+            Ok(compiled.evaluate(spans, range).map(|rank| (id, rank)))
         })
     }
 }

@@ -1,90 +1,91 @@
-//! Finds the traces that have the span which a condition on their root requires: no others need be judged. The root may lie in any
-//! block of the window, also outside of the time range. But most blocks are ruled out by their statistics, and of the others one column is read.
+//! Finds the traces that contain the span required by a condition on their root, so that no other traces have to be
+//! evaluated. The root may be in any block of the window, even outside the time range. However, statistics rule out
+//! most blocks, and only one column is read from the rest.
 
 use super::slices::SPANS_PER_TRACE;
 use super::window::TraceWindow;
 use crate::engine::error::StorageError;
 use crate::leaf::filter::RowFilter;
-use crate::leaf::query::Query;
-use crate::leaf::search::{Among, BYTES_PER_ID};
-use crate::leaf::sources;
+use crate::leaf::query::LeafQuery;
+use crate::leaf::scan;
+use crate::leaf::search::{BYTES_PER_ID, SearchCandidates};
 use common::contract::{QueryContext, QueryError};
 use common::ids::TraceId;
-use common::query::Filter;
-use common::query::traces::{Stage, required_span};
+use common::query::SpanFilter;
+use common::query::traces::{SpanSetStage, required_span_filter};
 use parking_lot::Mutex;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-/// A span that each found trace has.
+/// A filter for a span that every matching trace must contain.
 pub(super) struct RequiredSpan(Arc<RowFilter>);
 
-/// The traces that have it. Their memory is reserved until this is dropped.
+/// The traces that contain the required span. Their memory stays reserved until this is dropped.
 pub(super) struct RequiredTraces {
-    pub(super) traces: Among,
-    _reserved: Arc<Found>,
+    pub(super) traces: SearchCandidates,
+    _reserved: Arc<RequiredSpanMatches>,
 }
 
-/// What the threads have found.
-struct Found {
+/// The results that the scanning threads share.
+struct RequiredSpanMatches {
     context: QueryContext,
-    /// Memory is reserved for an id of each
-    spans: AtomicUsize,
+    /// Number of matching spans. Memory is reserved for one trace id per span.
+    span_count: AtomicUsize,
     traces: Mutex<Vec<TraceId>>,
 }
 
-impl Drop for Found {
+impl Drop for RequiredSpanMatches {
     fn drop(&mut self) {
-        self.context.release(*self.spans.get_mut() * BYTES_PER_ID);
+        self.context.release(*self.span_count.get_mut() * BYTES_PER_ID);
     }
 }
 
 impl RequiredSpan {
-    /// `None` where nothing is asked of the root. Fails on a bad regular expression.
-    pub(super) fn new(filter: &Filter, stages: &[Stage]) -> Result<Option<Self>, QueryError> {
-        let compile = |span: Filter| Ok(Self(RowFilter::compile(&span)?.into()));
-        required_span(filter, stages).map(compile).transpose()
+    /// Returns `None` if the query has no condition on the root. Fails on an invalid regular expression.
+    pub(super) fn new(filter: &SpanFilter, stages: &[SpanSetStage]) -> Result<Option<Self>, QueryError> {
+        let compile = |span: SpanFilter| Ok(Self(RowFilter::compile(&span)?.into()));
+        required_span_filter(filter, stages).map(compile).transpose()
     }
 
-    /// `None` where more than `most` spans in the window are like that, or where the window has so many blocks that it takes less to
-    /// judge all candidates, of which there are up to `candidates`.
-    pub(super) fn traces(
+    /// Finds the traces that contain the span. Returns `None` if more than `max_spans` spans in the window match, or if
+    /// the window has so many blocks that evaluating all of the up to `max_candidates` candidates is cheaper.
+    pub(super) fn find_traces(
         &self,
-        query: &Arc<Query>,
+        query: &Arc<LeafQuery>,
         window: TraceWindow,
-        candidates: usize,
-        most: usize,
+        max_candidates: usize,
+        max_spans: usize,
     ) -> Result<Option<RequiredTraces>, StorageError> {
         let blocks = window.blocks(query);
-        if blocks.len() * query.index.traces_per_block() > candidates {
+        if blocks.len() * query.index.lookups_per_block_scan() > max_candidates {
             return Ok(None);
         }
-        let found = Arc::new(Found {
+        let found = Arc::new(RequiredSpanMatches {
             context: query.context.clone(),
-            spans: AtomicUsize::new(0),
+            span_count: AtomicUsize::new(0),
             traces: Mutex::default(),
         });
         let (filter, shared) = (self.0.clone(), found.clone());
-        sources::for_each(query, sources::heads_and(query, blocks), move |query, reader| {
+        scan::for_each(query, scan::heads_and_blocks(query, blocks), move |query, reader| {
             let source = reader.source();
             let rows = filter.select(source, query.tenant(), &[])?;
             if let Some(rows) = rows.filter(|rows| !rows.is_empty()) {
-                let spans = rows.count() as usize;
-                let before = shared.spans.fetch_add(spans, Ordering::Relaxed);
+                let span_count = rows.count() as usize;
+                let before = shared.span_count.fetch_add(span_count, Ordering::Relaxed);
                 query
                     .context
-                    .reserve(spans * BYTES_PER_ID, "looking for the roots of traces")?;
-                if before + spans > most {
+                    .reserve(span_count * BYTES_PER_ID, "looking for the roots of traces")?;
+                if before + span_count > max_spans {
                     return Ok(ControlFlow::Break(()));
                 }
-                let traces = source.traces_of(query.tenant(), &rows)?.into_iter();
+                let traces = source.trace_runs(query.tenant(), &rows)?.into_iter();
                 shared.traces.lock().extend(traces.map(|(trace, _)| trace));
             }
             Ok(ControlFlow::Continue(()))
         })?;
-        if found.spans.load(Ordering::Relaxed) > most {
+        if found.span_count.load(Ordering::Relaxed) > max_spans {
             return Ok(None);
         }
         let traces = std::mem::take(&mut *found.traces.lock());
@@ -95,9 +96,9 @@ impl RequiredSpan {
     }
 }
 
-/// About how many traces the heads and blocks of the time range have.
-pub(super) fn traces_within(query: &Query) -> usize {
-    let in_heads = query.heads_within().map(|head| head.batch.rows.len());
+/// Estimates the number of traces in the heads and blocks of the time range.
+pub(super) fn estimate_trace_count(query: &LeafQuery) -> usize {
+    let in_heads = query.candidate_heads().map(|head| head.batch.rows.len());
     let in_blocks = query.blocks_near(Duration::ZERO).into_iter();
     let spans: usize = in_heads.chain(in_blocks.map(|block| block.summary.rows as usize)).sum();
     spans / SPANS_PER_TRACE

@@ -1,20 +1,25 @@
-//! Summaries of random traces, wherever their spans lie, against the reference.
+//! Compares summaries of random traces with the reference implementation, for any distribution of spans over heads and
+//! blocks.
 
 mod roots;
 mod slices;
 
 use crate::leaf::aggregate::tests::{self as aggregates, groups};
 use crate::leaf::testing::{filter, single_column, spans};
-use crate::leaf::tests::{SPREAD, Spread, answer, comparable, distinct, plan, ranges, some_spans, spreads, view};
+use crate::leaf::tests::{
+    DEFAULT_LAYOUT, SpanLayout, comparable, distinct, layouts, plan, ranges, run_plan, some_spans, view,
+};
 use common::contract::{QueryContext, QueryError};
 use common::ids::{SpanId, TraceId};
 use common::memory;
 use common::query::traces::{
-    Aggregate, Choice, Keep, Relation, Scalar, SpanFunction, SpanGroupsQuery, SpanKey, Stage, SummariesQuery,
+    RelationMode, SpanFunction, SpanGroupKey, SpanGroupsQuery, SpanRelation, SpanSelector, SpanSetAggregate,
+    SpanSetScalar, SpanSetStage, SummariesQuery,
 };
 use common::query::{
-    AggregateQuery, Answer, Column, Comparison, CountedOf, DifferencesQuery, Expr, FieldValues, Filter, Function,
-    FunctionKind, GroupKey, Groups, Order, Shape, SpanField, TraceField,
+    AggregateFunction, AggregateGroups, AggregateQuery, Column, CompareOp, DifferenceCategory, DifferencesQuery,
+    FunctionKind, GroupKey, QueryResult, QueryShape, SpanExpr, SpanField, SpanFilter, TraceField, TraceOrder,
+    TrackedFieldValues,
 };
 use common::span::Span;
 use common::time::{TimeRange, UnixNanos};
@@ -24,49 +29,61 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use std::collections::BTreeSet;
 
-fn choice() -> BoxedStrategy<Choice> {
-    use Relation::{Ancestor, Child, Descendant, Parent, Sibling};
-    let how = || select(vec![Child, Parent, Descendant, Ancestor, Sibling]);
-    let keep = || select(vec![Keep::Related, Keep::Related, Keep::Unrelated, Keep::Both]);
-    let sides = (filter(), filter()).prop_map(|(left, right)| Box::new((Choice::Spans(left), Choice::Spans(right))));
-    let below_parent = (single_column(), single_column()).prop_map(|(of_parent, own)| {
-        let of_parent = Expr::Parent(Box::new(Expr::Column(of_parent)));
-        Choice::Spans(Filter::compare(of_parent, Comparison::Equal, Expr::Column(own)))
+fn selector() -> BoxedStrategy<SpanSelector> {
+    use SpanRelation::{Ancestor, Child, Descendant, Parent, Sibling};
+    let relation = || select(vec![Child, Parent, Descendant, Ancestor, Sibling]);
+    let mode = || {
+        select(vec![
+            RelationMode::Related,
+            RelationMode::Related,
+            RelationMode::Unrelated,
+            RelationMode::Both,
+        ])
+    };
+    let sides = (filter(), filter())
+        .prop_map(|(left, right)| Box::new((SpanSelector::Spans(left), SpanSelector::Spans(right))));
+    let equals_parent = (single_column(), single_column()).prop_map(|(parent_column, span_column)| {
+        let parent_column = SpanExpr::Parent(Box::new(SpanExpr::Column(parent_column)));
+        SpanSelector::Spans(SpanFilter::compare(
+            parent_column,
+            CompareOp::Equal,
+            SpanExpr::Column(span_column),
+        ))
     });
     prop_oneof![
-        2 => filter().prop_map(Choice::Spans),
-        4 => (how(), keep(), sides.clone()).prop_map(|(how, keep, sides)| Choice::Related { how, keep, sides }),
-        1 => sides.clone().prop_map(Choice::Both),
-        1 => sides.prop_map(Choice::Either),
-        1 => below_parent,
+        2 => filter().prop_map(SpanSelector::Spans),
+        4 => (relation(), mode(), sides.clone()).prop_map(|(relation, mode, sides)| SpanSelector::Related { relation, mode, sides }),
+        1 => sides.clone().prop_map(SpanSelector::Both),
+        1 => sides.prop_map(SpanSelector::Either),
+        1 => equals_parent,
     ]
     .boxed()
 }
 
-fn stage() -> impl Strategy<Value = Stage> {
-    let group = single_column().prop_map(|by| Stage::GroupBy {
+fn stage() -> impl Strategy<Value = SpanSetStage> {
+    let group = single_column().prop_map(|by| SpanSetStage::GroupBy {
         by: by.into(),
         name: "by".into(),
     });
-    let count = (0..4i64).prop_map(|count| Stage::Where {
-        left: Scalar::Aggregate(Aggregate::Count, "count".into()),
-        how: Comparison::Greater,
-        right: Scalar::Value(count.into()),
+    let count = (0..4i64).prop_map(|count| SpanSetStage::Where {
+        left: SpanSetScalar::Aggregate(SpanSetAggregate::Count, "count".into()),
+        op: CompareOp::Greater,
+        right: SpanSetScalar::Value(count.into()),
     });
-    let greatest = single_column().prop_map(|of| Stage::Where {
-        left: Scalar::Aggregate(Aggregate::Greatest(of.into()), "max".into()),
-        how: Comparison::AtLeast,
-        right: Scalar::Value(1i64.into()),
+    let greatest = single_column().prop_map(|column| SpanSetStage::Where {
+        left: SpanSetScalar::Aggregate(SpanSetAggregate::Greatest(column.into()), "max".into()),
+        op: CompareOp::AtLeast,
+        right: SpanSetScalar::Value(1i64.into()),
     });
-    prop_oneof![6 => choice().prop_map(Stage::Choose), 1 => group, 1 => count, 1 => greatest]
+    prop_oneof![6 => selector().prop_map(SpanSetStage::Select), 1 => group, 1 => count, 1 => greatest]
 }
 
 prop_compose! {
     fn query()(
-        stages in vec(stage(), 0..3), limit in 0..7usize, order in select(vec![Order::Newest, Order::Slowest]),
+        stages in vec(stage(), 0..3), limit in 0..7usize, order in select(vec![TraceOrder::Newest, TraceOrder::Slowest]),
         column in single_column(),
     ) -> SummariesQuery {
-        let columns = vec![column.into(), Expr::Trace(TraceField::RootName)];
+        let columns = vec![column.into(), SpanExpr::Trace(TraceField::RootName)];
         SummariesQuery { stages, ..SummariesQuery::new(limit, order, 3, columns) }
     }
 }
@@ -75,32 +92,32 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(common::effort::effort(64, 512)))]
 
     #[test]
-    fn traces_are_judged_whole_wherever_their_spans_lie(
+    fn summaries_match_the_reference_for_any_span_layout(
         spans in spans(60).prop_map(distinct), filter in filter(), queries in vec((query(), ranges()), 1..4),
-        spread in spreads(), repeats in any::<bool>(),
+        spread in layouts(), with_duplicates in any::<bool>(),
     ) {
         let mut spans = spans;
-        if repeats {
+        if with_duplicates {
             spans.extend(spans.clone());
         }
         let view = view(&spans, spread);
         for (query, range) in queries {
-            let plan = plan(Shape::Summaries(query), filter.clone(), range);
-            let expected = memory::answer(&plan, &spans, &QueryContext::unlimited()).unwrap();
-            let found = answer(&plan, &view, QueryContext::unlimited()).unwrap();
+            let plan = plan(QueryShape::Summaries(query), filter.clone(), range);
+            let expected = memory::evaluate_plan(&plan, &spans, &QueryContext::unlimited()).unwrap();
+            let found = run_plan(&plan, &view, QueryContext::unlimited()).unwrap();
             prop_assert_eq!(comparable(found), comparable(expected), "{:?}", plan);
         }
     }
 }
 
-fn counted_spans() -> SpanFunction {
-    counted(FunctionKind::Count, None)
+fn count_function() -> SpanFunction {
+    span_function(FunctionKind::Count, None)
 }
 
-fn counted(kind: FunctionKind, of: Option<Column>) -> SpanFunction {
+fn span_function(kind: FunctionKind, column: Option<Column>) -> SpanFunction {
     SpanFunction {
         kind,
-        of: of.map(Expr::Column),
+        input: column.map(SpanExpr::Column),
     }
 }
 
@@ -108,142 +125,143 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(common::effort::effort(64, 512)))]
 
     #[test]
-    fn spans_of_whole_traces_are_grouped_wherever_they_lie(
+    fn span_groups_match_the_reference_for_any_span_layout(
         spans in spans(60).prop_map(distinct), filter in filter(), stages in vec(stage(), 0..3), range in ranges(),
-        by in vec(single_column(), 0..3), fields in vec(single_column(), 0..3), spread in spreads(),
+        by in vec(single_column(), 0..3), fields in vec(single_column(), 0..3), spread in layouts(),
     ) {
         let duration = Column::Field(SpanField::Duration);
         let functions = vec![
-            counted(FunctionKind::Count, None),
-            counted(FunctionKind::Sum, Some(duration.clone())),
-            counted(FunctionKind::Max, Some(duration)),
+            span_function(FunctionKind::Count, None),
+            span_function(FunctionKind::Sum, Some(duration.clone())),
+            span_function(FunctionKind::Max, Some(duration)),
         ];
-        let by = by.into_iter().map(|column| SpanKey { of: Expr::Column(column), bucket: None });
-        let of_each = fields.into_iter().map(|column| FieldValues { column, values: Vec::new() });
-        let query = SpanGroupsQuery { stages, by: by.collect(), functions, of_each: of_each.collect() };
-        let plan = plan(Shape::SpanGroups(query), filter, range);
-        let expected = memory::answer(&plan, &spans, &QueryContext::unlimited()).unwrap();
-        let found = answer(&plan, &view(&spans, spread), QueryContext::unlimited()).unwrap();
+        let by = by.into_iter().map(|column| SpanGroupKey { expr: SpanExpr::Column(column), bucket: None });
+        let of_each = fields.into_iter().map(|column| TrackedFieldValues { column, values: Vec::new() });
+        let query = SpanGroupsQuery { stages, by: by.collect(), functions, per_field: of_each.collect() };
+        let plan = plan(QueryShape::SpanGroups(query), filter, range);
+        let expected = memory::evaluate_plan(&plan, &spans, &QueryContext::unlimited()).unwrap();
+        let found = run_plan(&plan, &view(&spans, spread), QueryContext::unlimited()).unwrap();
         prop_assert_eq!(aggregates::comparable(groups(found)), aggregates::comparable(groups(expected)), "{:?}", plan);
     }
 
-    /// Without conditions on whole traces it is another way to the same numbers.
+    /// Without whole-trace conditions, a span groups query must return the same numbers as a plain aggregate.
     #[test]
-    fn groups_are_those_of_single_spans(
+    fn span_groups_without_stages_match_plain_aggregates(
         spans in spans(60).prop_map(distinct), filter in filter(), range in ranges(), by in vec(single_column(), 0..3),
     ) {
         let keys = by.iter().map(|column| GroupKey { column: column.clone(), bucket: None }).collect();
-        let count = Function { kind: FunctionKind::Count, columns: Vec::new(), condition: None };
-        let of_spans = AggregateQuery { by: keys, functions: vec![count] };
-        let by = by.into_iter().map(|column| SpanKey { of: Expr::Column(column), bucket: None });
-        let functions = vec![counted(FunctionKind::Count, None)];
-        let of_traces = SpanGroupsQuery { stages: Vec::new(), by: by.collect(), functions, of_each: Vec::new() };
-        let ask = |shape| {
+        let count = AggregateFunction { kind: FunctionKind::Count, columns: Vec::new(), condition: None };
+        let per_span = AggregateQuery { by: keys, functions: vec![count] };
+        let by = by.into_iter().map(|column| SpanGroupKey { expr: SpanExpr::Column(column), bucket: None });
+        let functions = vec![span_function(FunctionKind::Count, None)];
+        let per_trace = SpanGroupsQuery { stages: Vec::new(), by: by.collect(), functions, per_field: Vec::new() };
+        let run = |shape| {
             let plan = plan(shape, filter.clone(), range);
-            aggregates::comparable(groups(memory::answer(&plan, &spans, &QueryContext::unlimited()).unwrap()))
+            aggregates::comparable(groups(memory::evaluate_plan(&plan, &spans, &QueryContext::unlimited()).unwrap()))
         };
-        prop_assert_eq!(ask(Shape::SpanGroups(of_traces)), ask(Shape::Aggregate(of_spans)));
+        prop_assert_eq!(run(QueryShape::SpanGroups(per_trace)), run(QueryShape::Aggregate(per_span)));
     }
 
     #[test]
-    fn values_of_fields_are_counted_as_those_of_single_spans(
+    fn span_groups_count_field_values_like_differences_queries(
         spans in spans(60).prop_map(distinct), filter in filter(), selection in filter(), range in ranges(),
     ) {
-        let ask = |shape| {
+        let run = |shape| {
             let plan = plan(shape, filter.clone(), range);
-            groups(memory::answer(&plan, &spans, &QueryContext::unlimited()).unwrap())
+            groups(memory::evaluate_plan(&plan, &spans, &QueryContext::unlimited()).unwrap())
         };
-        let counted = |groups: &Groups| {
-            let values = DifferencesQuery::counted(groups).filter_map(|counted| match counted.of {
-                CountedOf::Value(column, value) => {
+        let counted = |groups: &AggregateGroups| {
+            let values = DifferencesQuery::decode_counts(groups).filter_map(|counted| match counted.category {
+                DifferenceCategory::Value(column, value) => {
                     Some((column, format!("{value:?}"), counted.is_selected, counted.spans))
                 }
                 _ => None,
             });
             values.collect::<BTreeSet<_>>()
         };
-        let of_spans = counted(&ask(Shape::Differences(DifferencesQuery::new(selection.clone()))));
-        let fields: BTreeSet<Column> = of_spans.iter().map(|(column, ..)| column.clone()).collect();
-        let key = |of| SpanKey { of, bucket: None };
-        let of_traces = SpanGroupsQuery {
+        let per_span = counted(&run(QueryShape::Differences(DifferencesQuery::new(selection.clone()))));
+        let fields: BTreeSet<Column> = per_span.iter().map(|(column, ..)| column.clone()).collect();
+        let key = |expr| SpanGroupKey { expr, bucket: None };
+        let per_trace = SpanGroupsQuery {
             stages: Vec::new(),
-            by: vec![key(Expr::Value(AttrValue::Empty)), key(Expr::Holds(selection.into()))],
-            functions: vec![counted_spans()],
-            of_each: fields.into_iter().map(|column| FieldValues { column, values: Vec::new() }).collect(),
+            by: vec![key(SpanExpr::Value(AttrValue::Empty)), key(SpanExpr::Holds(selection.into()))],
+            functions: vec![count_function()],
+            per_field: fields.into_iter().map(|column| TrackedFieldValues { column, values: Vec::new() }).collect(),
         };
-        // Without a field, all spans would be one group.
-        if !of_spans.is_empty() {
-            prop_assert_eq!(counted(&ask(Shape::SpanGroups(of_traces))), of_spans);
+        // Without any field, all spans would form one group.
+        if !per_span.is_empty() {
+            prop_assert_eq!(counted(&run(QueryShape::SpanGroups(per_trace))), per_span);
         }
     }
 }
 
 #[test]
-fn memory_is_accounted_and_given_back() {
+fn memory_is_accounted_and_released() {
     let mut runner = proptest::test_runner::TestRunner::deterministic();
     let spans = spans(60).new_tree(&mut runner).unwrap().current();
-    let spread = Spread {
+    let spread = SpanLayout {
         heads: 1,
         blocks: 2,
-        runs: false,
+        consecutive: false,
         max_columns: 1_024,
     };
     let name = || {
-        Choice::Spans(Filter::Test(
+        SpanSelector::Spans(SpanFilter::Test(
             Column::Field(SpanField::Name),
             common::query::Predicate::Exists,
         ))
     };
-    let related = Choice::Related {
-        how: Relation::Descendant,
-        keep: Keep::Unrelated,
+    let related = SpanSelector::Related {
+        relation: SpanRelation::Descendant,
+        mode: RelationMode::Unrelated,
         sides: Box::new((name(), name())),
     };
     let query = SummariesQuery {
-        stages: vec![Stage::Choose(related)],
-        ..SummariesQuery::new(10, Order::Newest, 3, Vec::new())
+        stages: vec![SpanSetStage::Select(related)],
+        ..SummariesQuery::new(10, TraceOrder::Newest, 3, Vec::new())
     };
-    let plan = plan(Shape::Summaries(query), Filter::All, TimeRange::ALL);
+    let plan = plan(QueryShape::Summaries(query), SpanFilter::All, TimeRange::ALL);
     let view = view(&spans, spread);
     let context = QueryContext::new(std::time::Duration::from_secs(60), 1 << 20);
-    answer(&plan, &view, context.clone()).unwrap();
+    run_plan(&plan, &view, context.clone()).unwrap();
     assert_eq!(context.memory_used(), 0);
     let small = QueryContext::new(std::time::Duration::from_secs(60), 1_000);
-    let refused = answer(&plan, &view, small);
-    assert!(matches!(refused, Err(QueryError::OverBudget { .. })), "{refused:?}");
+    let result = run_plan(&plan, &view, small);
+    assert!(matches!(result, Err(QueryError::OverBudget { .. })), "{result:?}");
 }
 
 #[test]
 fn groups_are_accounted_while_they_grow() {
-    let quantile = counted(
+    let quantile = span_function(
         FunctionKind::Quantile { at: vec![0.5] },
         Some(Column::Field(SpanField::Duration)),
     );
-    let by = SpanKey {
-        of: Column::Field(SpanField::TraceId).into(),
+    let by = SpanGroupKey {
+        expr: Column::Field(SpanField::TraceId).into(),
         bucket: None,
     };
-    // Each of the 49 groups has some 10 KB of states.
+    // Each of the 49 groups has about 10 KB of states.
     let query = SpanGroupsQuery {
         stages: Vec::new(),
         by: vec![by],
         functions: vec![quantile; 100],
-        of_each: Vec::new(),
+        per_field: Vec::new(),
     };
-    let plan = plan(Shape::SpanGroups(query), Filter::All, TimeRange::ALL);
-    let view = view(&some_spans(), SPREAD);
+    let plan = plan(QueryShape::SpanGroups(query), SpanFilter::All, TimeRange::ALL);
+    let view = view(&some_spans(), DEFAULT_LAYOUT);
     let enough = QueryContext::new(std::time::Duration::from_secs(60), 8 << 20);
-    assert_eq!(groups(answer(&plan, &view, enough.clone()).unwrap()).len(), 49);
+    assert_eq!(groups(run_plan(&plan, &view, enough.clone()).unwrap()).len(), 49);
     assert_eq!(enough.memory_used(), 0);
     let small = QueryContext::new(std::time::Duration::from_secs(60), 100_000);
-    let refused = answer(&plan, &view, small.clone());
-    assert!(matches!(refused, Err(QueryError::OverBudget { .. })), "{refused:?}");
+    let result = run_plan(&plan, &view, small.clone());
+    assert!(matches!(result, Err(QueryError::OverBudget { .. })), "{result:?}");
     assert_eq!(small.memory_used(), 0);
 }
 
-/// A block's row of a long trace knows the last span with its parent's id.
+/// In a long trace, a block's row points to the last span that has its parent's id, but the first such span is the
+/// parent.
 #[test]
-fn the_first_of_spans_with_the_same_id_is_the_parent() {
+fn the_first_span_with_a_duplicate_id_is_the_parent() {
     let span = |number: u64, name: &str, id: u8, parent: Option<u8>| Span {
         trace_id: TraceId([1; 16]),
         span_id: SpanId([id; 8]),
@@ -256,28 +274,28 @@ fn the_first_of_spans_with_the_same_id_is_the_parent() {
     let mut spans = vec![span(0, "first", 1, None), span(1, "second", 1, None)];
     spans.extend((2..40).map(|number| span(number, "child", number as u8, Some(1))));
     let named = |name: &str| {
-        let name = Expr::Value(AttrValue::Str(name.into()));
-        Filter::compare(Expr::Column(Column::Field(SpanField::Name)), Comparison::Equal, name)
+        let name = SpanExpr::Value(AttrValue::Str(name.into()));
+        SpanFilter::compare(SpanExpr::Column(Column::Field(SpanField::Name)), CompareOp::Equal, name)
     };
     let children_of = |parent: &str| {
-        let related = Choice::Related {
-            how: Relation::Child,
-            keep: Keep::Related,
-            sides: Box::new((Choice::Spans(named(parent)), Choice::Spans(named("child")))),
+        let related = SpanSelector::Related {
+            relation: SpanRelation::Child,
+            mode: RelationMode::Related,
+            sides: Box::new((SpanSelector::Spans(named(parent)), SpanSelector::Spans(named("child")))),
         };
         let query = SummariesQuery {
-            stages: vec![Stage::Choose(related)],
-            ..SummariesQuery::new(10, Order::Newest, 3, Vec::new())
+            stages: vec![SpanSetStage::Select(related)],
+            ..SummariesQuery::new(10, TraceOrder::Newest, 3, Vec::new())
         };
-        let plan = plan(Shape::Summaries(query), Filter::All, TimeRange::ALL);
-        let block = Spread {
+        let plan = plan(QueryShape::Summaries(query), SpanFilter::All, TimeRange::ALL);
+        let block = SpanLayout {
             heads: 0,
             blocks: 1,
-            runs: true,
+            consecutive: true,
             max_columns: 1_024,
         };
-        match answer(&plan, &view(&spans, block), QueryContext::unlimited()) {
-            Ok(Answer::Summaries { found, .. }) => found.len(),
+        match run_plan(&plan, &view(&spans, block), QueryContext::unlimited()) {
+            Ok(QueryResult::Summaries { found, .. }) => found.len(),
             other => panic!("{other:?}"),
         }
     };

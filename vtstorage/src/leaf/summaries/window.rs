@@ -1,12 +1,13 @@
-//! The time window in which the other spans of a candidate trace are looked for.
+//! The time window that is searched for the other spans of a candidate trace.
 //!
-//! Any stored day could hold another span of a trace, but looking into all of them makes a query pay for the retention. So the
-//! window is the time range of the candidates, widened on both sides by [`Query::max_trace_duration`].
+//! Any stored day could hold another span of a trace, but searching all of them would make the cost of a query grow
+//! with the retention. The window is therefore the time range of the candidates, widened on both sides by
+//! [`LeafQuery::max_trace_duration`].
 
 use crate::engine::block::{BlockId, StoredBlock};
 use crate::engine::error::StorageError;
 use crate::leaf::fanout;
-use crate::leaf::query::Query;
+use crate::leaf::query::LeafQuery;
 use common::ids::TraceId;
 use common::time::{TimeRange, UnixNanos};
 use parking_lot::Mutex;
@@ -14,26 +15,26 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// A store with no more blocks than this is searched completely: a window would save next to nothing.
+/// A store with at most this many blocks is searched completely, because a window would save almost nothing.
 pub(super) const SMALL_STORE_BLOCKS: usize = 32;
 
-/// Traces that one thread looks up in the index at a time.
+/// Number of traces that one thread looks up in the index at a time.
 const TRACES_PER_LOOKUP: usize = 1 << 12;
 
 /// Finding one trace in a block costs about as much as scanning this many of its trace ids.
 const IDS_PER_SEEK: usize = 32;
 
-/// Up to this many traces are found one by one in a block of any size.
+/// Up to this many traces are looked up individually, regardless of the block's size.
 const MIN_SEEKS: usize = 4;
 
-/// A range of span start times in which the parts of traces are looked for.
+/// The range of span start times that is searched for the parts of traces.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct TraceWindow(TimeRange);
 
 /// A block that may hold spans of some traces.
 pub(super) struct BlockWithTraces {
     pub(super) block: Arc<StoredBlock>,
-    /// The indexes of these traces; `None` if it is cheaper to scan all trace ids of the block
+    /// The indexes of these traces, or `None` if it is cheaper to scan all trace ids of the block.
     pub(super) traces: Option<Vec<u32>>,
 }
 
@@ -50,8 +51,8 @@ impl BlockWithTraces {
 impl TraceWindow {
     pub(super) const UNLIMITED: Self = Self(TimeRange::ALL);
 
-    /// The window for traces that have a span in `range`.
-    pub(super) fn around(query: &Query, range: TimeRange) -> Self {
+    /// Returns the window for traces that have a span in `range`.
+    pub(super) fn around(query: &LeafQuery, range: TimeRange) -> Self {
         let is_small_store = query.view.blocks().nth(SMALL_STORE_BLOCKS).is_none();
         match query.max_trace_duration {
             Some(margin) if !is_small_store => Self(TimeRange::new(
@@ -72,8 +73,8 @@ impl TraceWindow {
             .overlaps(UnixNanos(summary.min_start), UnixNanos(summary.max_start))
     }
 
-    /// The blocks in the window that have spans of the plan's tenant, ordered by day and id.
-    pub(super) fn blocks(self, query: &Query) -> Vec<Arc<StoredBlock>> {
+    /// Returns the blocks in the window that have spans of the plan's tenant, ordered by day and id.
+    pub(super) fn blocks(self, query: &LeafQuery) -> Vec<Arc<StoredBlock>> {
         let has_tenant = |block: &StoredBlock| block.summary.tenants.binary_search(&query.tenant()).is_ok();
         let partitions = query.view.partitions_within(self.0);
         partitions
@@ -83,25 +84,25 @@ impl TraceWindow {
             .collect()
     }
 
-    /// The blocks in the window that may hold spans of `traces`, ordered by day and id. These are all of them, unless it is cheaper
-    /// to look each trace up in the index.
+    /// Returns the blocks in the window that may hold spans of `traces`, ordered by day and id. These are all blocks of
+    /// the window, unless it is cheaper to look up each trace in the index.
     pub(super) fn blocks_with(
         self,
-        query: &Arc<Query>,
+        query: &Arc<LeafQuery>,
         traces: &[TraceId],
     ) -> Result<Vec<BlockWithTraces>, StorageError> {
         let blocks = self.blocks(query);
         // Each partition has its own index, in which each trace has to be looked up.
         let lookups = traces.len() * blocks.chunk_by(|a, b| a.day == b.day).count();
-        if lookups < blocks.len() * query.index.traces_per_block() {
+        if lookups < blocks.len() * query.index.lookups_per_block_scan() {
             return self.look_up(query, traces);
         }
         let scanned = |block| BlockWithTraces { block, traces: None };
         Ok(blocks.into_iter().map(scanned).collect())
     }
 
-    fn look_up(self, query: &Arc<Query>, traces: &[TraceId]) -> Result<Vec<BlockWithTraces>, StorageError> {
-        // In the order of the index, so that each thread reads one stretch of it.
+    fn look_up(self, query: &Arc<LeafQuery>, traces: &[TraceId]) -> Result<Vec<BlockWithTraces>, StorageError> {
+        // Sort in index order, so that each thread reads one contiguous range of the index.
         let mut sorted: Vec<(u64, u32)> = traces.iter().map(TraceId::hash).zip(0..).collect();
         sorted.sort_unstable();
         let lookups = sorted.len().div_ceil(TRACES_PER_LOOKUP);

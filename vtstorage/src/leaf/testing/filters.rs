@@ -29,7 +29,7 @@ fn span_field() -> impl Strategy<Value = SpanField> {
     ])
 }
 
-/// A column that has at most one value in a row.
+/// Generates a column that has at most one value per row.
 pub(crate) fn single_column() -> BoxedStrategy<Column> {
     column()
         .prop_map(|mut column| {
@@ -45,14 +45,14 @@ fn column() -> BoxedStrategy<Column> {
     prop_oneof![12 => stored_column(), 1 => computed_column()].boxed()
 }
 
-/// Of two stored columns and a computed one.
+/// Generates a computed column that depends on two stored columns and another computed one.
 fn computed_column() -> impl Strategy<Value = Column> {
-    use common::query::{ComputedColumn, Expr};
-    let computed = |expr: Expr| Column::Computed(ComputedColumn::new(format!("{expr:?}"), expr));
+    use common::query::{ComputedColumn, SpanExpr};
+    let computed = |expr: SpanExpr| Column::Computed(ComputedColumn::new(format!("{expr:?}"), expr));
     (stored_column(), stored_column(), key()).prop_map(move |(condition, other, key)| {
         let inner = computed(Column::span(key).into());
-        let inner = Expr::when(Filter::Test(condition, Predicate::Exists), inner.into());
-        computed(Expr::First(vec![inner, other.into()]))
+        let inner = SpanExpr::when(SpanFilter::Test(condition, Predicate::Exists), inner.into());
+        computed(SpanExpr::First(vec![inner, other.into()]))
     })
 }
 
@@ -87,7 +87,7 @@ fn stored_column() -> BoxedStrategy<Column> {
     .boxed()
 }
 
-fn wanted_text() -> impl Strategy<Value = Arc<str>> {
+fn operand_string() -> impl Strategy<Value = Arc<str>> {
     prop_oneof![
         6 => text(),
         1 => value().prop_map(|v| v.to_text().into()),
@@ -99,10 +99,10 @@ fn wanted_text() -> impl Strategy<Value = Arc<str>> {
 
 fn text_match() -> impl Strategy<Value = TextMatch> {
     prop_oneof![
-        4 => wanted_text().prop_map(TextMatch::Equals),
-        1 => vec(wanted_text(), 0..4).prop_map(TextMatch::In),
-        1 => wanted_text().prop_map(TextMatch::Prefix),
-        1 => wanted_text().prop_map(TextMatch::Contains),
+        4 => operand_string().prop_map(TextMatch::Equals),
+        1 => vec(operand_string(), 0..4).prop_map(TextMatch::In),
+        1 => operand_string().prop_map(TextMatch::Prefix),
+        1 => operand_string().prop_map(TextMatch::Contains),
         1 => select(vec!["", "^a", "a$", "^(ab|500)$", "[0-9]+", "(?i)SHOP", "^$", r"orders/\d+"])
             .prop_map(|pattern| TextMatch::Regex(pattern.into())),
     ]
@@ -118,13 +118,13 @@ fn bound() -> impl Strategy<Value = i128> {
 }
 
 fn texts() -> impl Strategy<Value = Vec<String>> {
-    vec(shown_text(), 0..4)
+    vec(displayed_string(), 0..4)
 }
 
-/// Texts of fields, and parts of them.
-fn shown_text() -> impl Strategy<Value = String> {
+/// Generates displayed field values and substrings of them.
+fn displayed_string() -> impl Strategy<Value = String> {
     prop_oneof![
-        6 => wanted_text().prop_map(|text| text.to_string()),
+        6 => operand_string().prop_map(|text| text.to_string()),
         1 => select(vec!["-", "1e+300", "-0", "NaN", "+Inf", "9223372036854775807", "orders", "-9223372036854775808"])
             .prop_map(String::from),
     ]
@@ -143,11 +143,11 @@ fn text_filter() -> BoxedStrategy<TextFilter> {
         "^-",
     ]);
     let length = (0..5u64, 0..30u64);
-    let whole = prop_oneof![
-        4 => shown_text().prop_map(TextFilter::Exact),
+    let full_value = prop_oneof![
+        4 => displayed_string().prop_map(TextFilter::Exact),
         2 => texts().prop_map(TextFilter::In),
-        1 => shown_text().prop_map(TextFilter::ExactPrefix),
-        1 => (shown_text(), proptest::option::of(shown_text()))
+        1 => displayed_string().prop_map(TextFilter::ExactPrefix),
+        1 => (displayed_string(), proptest::option::of(displayed_string()))
             .prop_map(|(min, max)| TextFilter::StringRange { min, max }),
         1 => length.prop_map(|(min, max)| TextFilter::Length { min, max }),
         1 => texts().prop_map(TextFilter::EqualsCommonCase),
@@ -158,21 +158,21 @@ fn text_filter() -> BoxedStrategy<TextFilter> {
         1 => Just(TextFilter::Number { min: f64::NEG_INFINITY, max: f64::INFINITY }),
         1 => Just(TextFilter::Ipv4 { min: 0, max: u32::MAX }),
     ];
-    let part = prop_oneof![
-        2 => shown_text().prop_map(TextFilter::Phrase),
-        1 => shown_text().prop_map(TextFilter::Prefix),
-        2 => shown_text().prop_map(TextFilter::Substring),
-        1 => shown_text().prop_map(TextFilter::AnyCasePhrase),
-        1 => shown_text().prop_map(TextFilter::AnyCasePrefix),
-        2 => pattern.prop_map(|pattern| TextFilter::Regexp(Regexp::unanchored(pattern).unwrap())),
+    let partial = prop_oneof![
+        2 => displayed_string().prop_map(TextFilter::Phrase),
+        1 => displayed_string().prop_map(TextFilter::Prefix),
+        2 => displayed_string().prop_map(TextFilter::Substring),
+        1 => displayed_string().prop_map(TextFilter::AnyCasePhrase),
+        1 => displayed_string().prop_map(TextFilter::AnyCasePrefix),
+        2 => pattern.prop_map(|pattern| TextFilter::Regexp(FilterRegexp::unanchored(pattern).unwrap())),
         1 => texts().prop_map(TextFilter::ContainsAll),
         1 => texts().prop_map(TextFilter::ContainsAny),
         1 => texts().prop_map(TextFilter::Sequence),
         1 => texts().prop_map(TextFilter::ContainsCommonCase),
         1 => select(vec!["<N>", "/api/<W>/<N>"])
-            .prop_map(|pattern| TextFilter::Pattern(PatternEnds::None, pattern.into())),
+            .prop_map(|pattern| TextFilter::Pattern(PatternAnchor::None, pattern.into())),
     ];
-    prop_oneof![whole, part].boxed()
+    prop_oneof![full_value, partial].boxed()
 }
 
 fn predicate() -> BoxedStrategy<Predicate> {
@@ -184,67 +184,67 @@ fn predicate() -> BoxedStrategy<Predicate> {
         2 => (bound(), bound()).prop_map(|(min, max)| Predicate::Int { min, max }),
         1 => (bound(), bound()).prop_map(|(min, max)| Predicate::Number { min: min as f64, max: max as f64 }),
         1 => (double(), double()).prop_map(|(min, max)| Predicate::Number { min, max }),
-        6 => (comparison(), value()).prop_map(|(how, value)| Predicate::Compare(how, value)),
+        6 => (comparison(), value()).prop_map(|(op, value)| Predicate::Compare(op, value)),
         2 => text_match().prop_map(Predicate::Like),
         2 => text_match().prop_map(Predicate::Unlike),
     ]
     .boxed()
 }
 
-fn comparison() -> impl Strategy<Value = Comparison> {
-    use Comparison::{AtLeast, AtMost, Equal, Greater, Less, NotEqual};
+fn comparison() -> impl Strategy<Value = CompareOp> {
+    use CompareOp::{AtLeast, AtMost, Equal, Greater, Less, NotEqual};
     select(vec![Equal, Equal, NotEqual, Less, AtMost, Greater, AtLeast])
 }
 
-/// Of at most one column with many values, so that two of them can be compared.
-fn expr() -> BoxedStrategy<Expr> {
-    use Arithmetic::{Add, Divide, Multiply, Power, Remainder, Subtract};
-    let how = select(vec![Add, Subtract, Multiply, Divide, Remainder, Power]);
-    let computed = (how, single_column(), value(), any::<bool>()).prop_map(|(how, column, value, swapped)| {
-        let sides = (Expr::Column(column), Expr::Value(value));
+/// Generates an expression with at most one multi-valued column, so that two expressions can be compared.
+fn expr() -> BoxedStrategy<SpanExpr> {
+    use ArithmeticOp::{Add, Divide, Multiply, Power, Remainder, Subtract};
+    let op = select(vec![Add, Subtract, Multiply, Divide, Remainder, Power]);
+    let computed = (op, single_column(), value(), any::<bool>()).prop_map(|(op, column, value, swapped)| {
+        let sides = (SpanExpr::Column(column), SpanExpr::Value(value));
         let sides = if swapped { (sides.1, sides.0) } else { sides };
-        Expr::Arithmetic(how, Box::new(sides))
+        SpanExpr::Arithmetic(op, Box::new(sides))
     });
     prop_oneof![
-        4 => column().prop_map(Expr::Column),
-        1 => value().prop_map(Expr::Value),
+        4 => column().prop_map(SpanExpr::Column),
+        1 => value().prop_map(SpanExpr::Value),
         2 => computed,
-        1 => key().prop_map(Expr::span_or_resource),
-        1 => vec(single_column().prop_map(Expr::Column), 0..3).prop_map(Expr::Any),
+        1 => key().prop_map(SpanExpr::span_or_resource),
+        1 => vec(single_column().prop_map(SpanExpr::Column), 0..3).prop_map(SpanExpr::Any),
         1 => (single_column(), predicate()).prop_map(|(column, predicate)| {
-            Expr::Holds(Box::new(Filter::Test(column, predicate)))
+            SpanExpr::Holds(Box::new(SpanFilter::Test(column, predicate)))
         }),
     ]
     .boxed()
 }
 
-/// Conditions over several columns, as they are or taken apart.
-fn computed() -> BoxedStrategy<Filter> {
+/// Generates conditions over several columns, either simplified by their constructor or as written.
+fn computed() -> BoxedStrategy<SpanFilter> {
     prop_oneof![
-        (expr(), comparison(), expr(), any::<bool>()).prop_map(|(left, how, right, apart)| match apart {
-            true => Filter::compare(left, how, right),
-            false => Filter::Compare(Box::new((left, how, right))),
+        (expr(), comparison(), expr(), any::<bool>()).prop_map(|(left, op, right, simplify)| match simplify {
+            true => SpanFilter::compare(left, op, right),
+            false => SpanFilter::Compare(Box::new((left, op, right))),
         }),
-        (expr(), predicate(), any::<bool>()).prop_map(|(of, predicate, apart)| match apart {
-            true => Filter::value(of, predicate),
-            false => Filter::Value(Box::new((of, predicate))),
+        (expr(), predicate(), any::<bool>()).prop_map(|(operand, predicate, simplify)| match simplify {
+            true => SpanFilter::value(operand, predicate),
+            false => SpanFilter::Value(Box::new((operand, predicate))),
         }),
     ]
     .boxed()
 }
 
-pub(crate) fn filter() -> BoxedStrategy<Filter> {
+pub(crate) fn filter() -> BoxedStrategy<SpanFilter> {
     let leaf = prop_oneof![
-        1 => Just(Filter::All),
-        1 => Just(Filter::None),
-        30 => (column(), predicate()).prop_map(|(column, predicate)| Filter::Test(column, predicate)),
+        1 => Just(SpanFilter::All),
+        1 => Just(SpanFilter::None),
+        30 => (column(), predicate()).prop_map(|(column, predicate)| SpanFilter::Test(column, predicate)),
         8 => computed(),
     ];
     leaf.prop_recursive(3, 12, 3, |inner| {
         prop_oneof![
-            vec(inner.clone(), 0..4).prop_map(Filter::And),
-            vec(inner.clone(), 0..4).prop_map(Filter::Or),
-            inner.prop_map(|filter| Filter::Not(Box::new(filter))),
+            vec(inner.clone(), 0..4).prop_map(SpanFilter::And),
+            vec(inner.clone(), 0..4).prop_map(SpanFilter::Or),
+            inner.prop_map(|filter| SpanFilter::Not(Box::new(filter))),
         ]
     })
     .boxed()

@@ -1,22 +1,22 @@
 use crate::leaf::aggregate::tests::groups;
 use crate::leaf::testing::NOON;
-use crate::leaf::tests::{Spread, answer, plan, view};
+use crate::leaf::tests::{SpanLayout, plan, run_plan, view};
 use common::contract::{QueryContext, QueryError};
 use common::ids::{SpanId, TraceId};
 use common::query::states::State;
 use common::query::{
-    AggregateQuery, Column, Filter, Function, FunctionKind, GroupKey, Order, Projection, RowOrder, RowsQuery, Shape,
-    SpanField,
+    AggregateFunction, AggregateQuery, Column, FunctionKind, GroupKey, QueryShape, RowOrder, RowProjection, RowsQuery,
+    SpanField, SpanFilter, TraceOrder,
 };
 use common::span::Span;
 use common::time::{TimeRange, UnixNanos};
 use common::value::{AttrValue, Attribute};
 use std::collections::BTreeMap;
 
-const IN_HEAD: Spread = Spread {
+const IN_HEAD: SpanLayout = SpanLayout {
     heads: 1,
     blocks: 0,
-    runs: true,
+    consecutive: true,
     max_columns: 1_024,
 };
 
@@ -30,31 +30,31 @@ fn span(trace: u128, number: u64, name: &str) -> Span {
     }
 }
 
-fn count_by(fields: &[SpanField]) -> Shape {
+fn count_by(fields: &[SpanField]) -> QueryShape {
     let key = |field: &SpanField| GroupKey {
         column: Column::Field(*field),
         bucket: None,
     };
-    let count = Function {
+    let count = AggregateFunction {
         kind: FunctionKind::Count,
         columns: Vec::new(),
         condition: None,
     };
-    Shape::Aggregate(AggregateQuery {
+    QueryShape::Aggregate(AggregateQuery {
         by: fields.iter().map(key).collect(),
         functions: vec![count],
     })
 }
 
-/// The counts by the texts of their keys, and whether they are marked as estimates.
-fn counts(spans: &[Span], spread: Spread, by: &[SpanField]) -> (BTreeMap<Vec<String>, u64>, bool) {
+/// Returns the counts by key strings, and whether they are flagged as estimates.
+fn counts(spans: &[Span], spread: SpanLayout, by: &[SpanField]) -> (BTreeMap<Vec<String>, u64>, bool) {
     let (plan, context) = (
-        plan(count_by(by), Filter::All, TimeRange::ALL),
+        plan(count_by(by), SpanFilter::All, TimeRange::ALL),
         QueryContext::unlimited(),
     );
-    let groups = groups(answer(&plan, &view(spans, spread), context.clone()).unwrap());
+    let groups = groups(run_plan(&plan, &view(spans, spread), context.clone()).unwrap());
     let count = |group| {
-        let [State::Count(count)] = groups.states_of(group)[..] else {
+        let [State::Count(count)] = groups.group_states(group)[..] else {
             panic!("no count")
         };
         (
@@ -62,23 +62,24 @@ fn counts(spans: &[Span], spread: Spread, by: &[SpanField]) -> (BTreeMap<Vec<Str
             count.get(),
         )
     };
-    ((0..groups.len()).map(count).collect(), context.thinned().is_set())
+    ((0..groups.len()).map(count).collect(), context.downsampled().is_set())
 }
 
-/// One that stands for 20, whose weight comes behind more attributes than have columns; and a later one, whose sender has put one into a map.
+/// Returns two spans. The first has weight 20, stored after more attributes than there are columns. The second starts
+/// later, and its sender has put a fake weight into a map attribute.
 fn two_spans() -> [Span; 2] {
-    let mut kept = span(1, 1, "kept");
-    kept.attributes = (0..1_100).map(|key| Attribute::new(key.to_string(), 1i64)).collect();
-    kept.set_weight(20);
-    let mut whole = span(2, 2, "whole");
+    let mut sampled = span(1, 1, "kept");
+    sampled.attributes = (0..1_100).map(|key| Attribute::new(key.to_string(), 1i64)).collect();
+    sampled.set_weight(20);
+    let mut unweighted = span(2, 2, "whole");
     let map = AttrValue::Map(vec![Attribute::new("stands_for", 9i64)]);
-    whole.attributes.push(Attribute::new("vt", map));
-    [kept, whole]
+    unweighted.attributes.push(Attribute::new("vt", map));
+    [sampled, unweighted]
 }
 
 #[test]
-fn a_weight_counts_where_columns_have_run_out_but_not_within_its_trace() {
-    let in_block = Spread {
+fn weights_apply_beyond_the_column_limit_but_not_within_a_trace() {
+    let in_block = SpanLayout {
         heads: 0,
         blocks: 1,
         max_columns: 2,
@@ -86,37 +87,40 @@ fn a_weight_counts_where_columns_have_run_out_but_not_within_its_trace() {
     };
     for spread in [IN_HEAD, in_block] {
         assert_eq!(counts(&two_spans(), spread, &[]), ([(Vec::new(), 21)].into(), true));
-        let (by_trace, is_marked) = counts(&two_spans(), spread, &[SpanField::TraceId]);
-        assert_eq!((Vec::from_iter(by_trace.into_values()), is_marked), (vec![1, 1], false));
+        let (by_trace, is_estimate) = counts(&two_spans(), spread, &[SpanField::TraceId]);
+        assert_eq!(
+            (Vec::from_iter(by_trace.into_values()), is_estimate),
+            (vec![1, 1], false)
+        );
     }
 }
 
 #[test]
-fn who_knows_no_weights_gets_traces_and_no_numbers_of_them() {
+fn clients_without_weight_support_can_search_but_not_count() {
     let view = view(&two_spans(), IN_HEAD);
-    let ask = |shape: &Shape, range| {
+    let run = |shape: &QueryShape, range| {
         let context = QueryContext::unlimited();
         context.forbid_weights();
-        answer(&plan(shape.clone(), Filter::All, range), &view, context)
+        run_plan(&plan(shape.clone(), SpanFilter::All, range), &view, context)
     };
-    let rows = Shape::Rows(RowsQuery {
-        projection: Projection::Spans,
+    let rows = QueryShape::Rows(RowsQuery {
+        projection: RowProjection::Spans,
         order: RowOrder::Any,
         limit: None,
     });
-    let order = Order::Newest;
-    let all_traces = Shape::Ranking {
+    let order = TraceOrder::Newest;
+    let all_traces = QueryShape::Ranking {
         limit: usize::MAX,
         order,
     };
-    for shape in [rows, all_traces, count_by(&[]), Shape::Calls, Shape::Columns] {
-        let refused = ask(&shape, TimeRange::ALL);
+    for shape in [rows, all_traces, count_by(&[]), QueryShape::Calls, QueryShape::Columns] {
+        let result = run(&shape, TimeRange::ALL);
         assert!(
-            matches!(&refused, Err(QueryError::Invalid(why)) if why.contains("upgrade vtselect")),
+            matches!(&result, Err(QueryError::Invalid(reason)) if reason.contains("upgrade vtselect")),
             "{shape:?}"
         );
         let later = TimeRange::new(UnixNanos(NOON + 2), TimeRange::ALL.end);
-        assert!(ask(&shape, later).is_ok(), "{shape:?}");
+        assert!(run(&shape, later).is_ok(), "{shape:?}");
     }
-    assert!(ask(&Shape::Search { limit: 20, order }, TimeRange::ALL).is_ok());
+    assert!(run(&QueryShape::Search { limit: 20, order }, TimeRange::ALL).is_ok());
 }

@@ -1,91 +1,94 @@
-//! A node's part in erasures: it answers what is asked about them, and carries out the orders that all agree on (`follow`). A store
-//! that is alone does the same, and agrees with itself (`ledger`).
+//! Erasure on a node: serves the erasure API and applies the committed erasure requests (`worker`). A standalone store
+//! does the same, and keeps the requests locally (`metadata_store`).
 
-mod follow;
-mod ledger;
+mod metadata_store;
+mod worker;
 
-use super::snapshots::Snapshots;
+use super::snapshots::SnapshotManager;
 use crate::cluster::ClusterNode;
 use crate::engine::error::StorageError;
 use crate::engine::store::Engine;
-use crate::transfer::Route;
+use crate::transfer::PeerLookup;
 use async_trait::async_trait;
 use bytes::Bytes;
 use common::cluster::{
-    ClusterState, Eraser, Erasure, ErasureChange, ErasureId, ErasureOrder, ErasureProgress, ErasureReport, ErasureStep,
-    Ownership,
+    ClusterState, ErasureAdmin, ErasureChange, ErasureId, ErasureProgress, ErasureRecord, ErasureReport,
+    ErasureRequest, ErasureStep, FolderOwnership,
 };
 use common::contract::{QueryError, WriteError};
 use common::erasure::{ErasureList, sha256};
-use ledger::{Alone, InCluster, Ledger};
+use metadata_store::{ErasureMetadataStore, RaftErasureStore, StandaloneErasureStore};
 use parking_lot::Mutex;
 use std::sync::Arc;
 
-/// Lists that no order names are kept up to this number: whoever gave them has failed, or is about to give the order.
-const MOST_UNORDERED: usize = 64;
+/// Maximum number of stored erasure lists that no request references. Their sender has either failed or is about to
+/// submit the request.
+const MAX_UNREFERENCED_LISTS: usize = 64;
 
-/// See the module.
-pub struct NodeEraser {
+/// Accepts erasure requests and applies them on this node.
+pub struct ErasureService {
     engine: Arc<Engine>,
-    snapshots: Arc<Snapshots>,
-    ledger: Box<dyn Ledger>,
-    /// Why the last pass failed
-    trouble: Mutex<Option<String>>,
+    snapshots: Arc<SnapshotManager>,
+    metadata: Box<dyn ErasureMetadataStore>,
+    /// The error of the last erasure pass, if it failed.
+    last_error: Mutex<Option<String>>,
 }
 
-impl NodeEraser {
-    /// Of a store that is alone. Somebody has to run [`Self::follow`].
+impl ErasureService {
+    /// Creates the service for a standalone store. The caller must run [`Self::run`].
     ///
     /// # Errors
-    /// When its orders cannot be read.
-    pub async fn alone(engine: Arc<Engine>, snapshots: Arc<Snapshots>) -> Result<Arc<Self>, StorageError> {
-        let ledger = Alone::open(engine.clone()).await?;
-        Ok(Self::new(engine, snapshots, Box::new(ledger)))
+    /// Fails if the stored erasure requests cannot be read.
+    pub async fn standalone(engine: Arc<Engine>, snapshots: Arc<SnapshotManager>) -> Result<Arc<Self>, StorageError> {
+        let metadata = StandaloneErasureStore::open(engine.clone()).await?;
+        Ok(Self::new(engine, snapshots, Box::new(metadata)))
     }
 
     pub(super) fn in_cluster(
         engine: Arc<Engine>,
-        snapshots: Arc<Snapshots>,
+        snapshots: Arc<SnapshotManager>,
         cluster: Arc<ClusterNode>,
-        route: Route,
+        route: PeerLookup,
     ) -> Arc<Self> {
-        Self::new(engine, snapshots, Box::new(InCluster { cluster, route }))
+        Self::new(engine, snapshots, Box::new(RaftErasureStore { cluster, route }))
     }
 
-    fn new(engine: Arc<Engine>, snapshots: Arc<Snapshots>, ledger: Box<dyn Ledger>) -> Arc<Self> {
+    fn new(engine: Arc<Engine>, snapshots: Arc<SnapshotManager>, metadata: Box<dyn ErasureMetadataStore>) -> Arc<Self> {
         Arc::new(Self {
             engine,
             snapshots,
-            ledger,
-            trouble: Mutex::default(),
+            metadata,
+            last_error: Mutex::default(),
         })
     }
 
-    /// Whether this node has yet to make sure that the bucket has nothing of an order. It is not done before that.
-    fn awaits_bucket(&self, erasure: &Erasure) -> bool {
-        !erasure.done_by.contains(&self.ledger.id()) && !self.engine.is_bucket_free_of(erasure.number)
+    /// True if this node has not yet verified that object storage is free of the erased spans. It has not finished the
+    /// erasure before that.
+    fn is_pending_in_object_storage(&self, erasure: &ErasureRecord) -> bool {
+        !erasure.done_by.contains(&self.metadata.node_id())
+            && !self.engine.is_erased_from_object_storage(erasure.number)
     }
 
-    /// What there is to say of the bucket, once the disk is clean.
-    fn add_bucket(&self, erasure: &Erasure, progress: &mut ErasureProgress) {
-        if self.awaits_bucket(erasure) {
-            progress.step = ErasureStep::Closed;
-            progress.trouble = self.engine.bucket_report().and_then(|report| report.trouble);
+    /// Adds the status of object storage to the progress of an erasure that has finished on local disk.
+    fn add_object_storage_progress(&self, erasure: &ErasureRecord, progress: &mut ErasureProgress) {
+        if self.is_pending_in_object_storage(erasure) {
+            progress.step = ErasureStep::WritesFiltered;
+            progress.last_error = self.engine.tiering_report().and_then(|report| report.last_error);
             return;
         }
-        let days = self.engine.bucket_days();
-        let folders: Vec<&str> = days.folders_out_of_reach(erasure).into_iter().collect();
+        let tiering = self.engine.cold_partitions();
+        let folders: Vec<&str> = tiering.folders_out_of_reach(erasure).into_iter().collect();
         if folders.is_empty() {
             return;
         }
-        // The state counts it as done, so that days go on moving. Operators are told the truth.
+        // The cluster state counts the erasure as done, so that partitions keep moving. Operators see the real status.
         progress.step = ErasureStep::Hidden;
         let is_claimed = |folder: &&str| {
-            let predecessor = days.predecessors.get(*folder);
-            predecessor.is_some_and(|predecessor| predecessor.ownership > Ownership::Foreign)
+            let predecessor = tiering.predecessors.get(*folder);
+            predecessor.is_some_and(|predecessor| predecessor.ownership > FolderOwnership::Foreign)
         };
         progress.needs_takeover = !folders.iter().all(is_claimed);
-        let left = if progress.needs_takeover {
+        let remaining_error = if progress.needs_takeover {
             Some(format!(
                 "the data is hidden from queries, but still exists in another deployment's folder in the bucket: {}. \
                  If that deployment is permanently gone, run `vtctl bucket take-over`. If it is running, erase the \
@@ -93,20 +96,20 @@ impl NodeEraser {
                 folders.join(", ")
             ))
         } else {
-            self.engine.bucket_report().and_then(|report| report.trouble)
+            self.engine.tiering_report().and_then(|report| report.last_error)
         };
-        let said: Vec<String> = progress.trouble.take().into_iter().chain(left).collect();
-        progress.trouble = (!said.is_empty()).then(|| said.join("; "));
+        let errors: Vec<String> = progress.last_error.take().into_iter().chain(remaining_error).collect();
+        progress.last_error = (!errors.is_empty()).then(|| errors.join("; "));
     }
 
-    /// True if objects that this store cannot delete may still have the erased spans.
-    fn is_out_of_reach(&self, erasure: &Erasure) -> bool {
-        let days = self.engine.bucket_days();
-        !days.folders_out_of_reach(erasure).is_empty()
+    /// True if objects that this store cannot delete may still contain the erased spans.
+    fn has_undeletable_copies(&self, erasure: &ErasureRecord) -> bool {
+        let tiering = self.engine.cold_partitions();
+        !tiering.folders_out_of_reach(erasure).is_empty()
     }
 
-    /// Refuses reads while an order counts as done and this node has not done it.
-    pub(super) fn allow_reads(&self, state: &ClusterState) -> Result<(), QueryError> {
+    /// Rejects reads while an erasure counts as done in the cluster but this node has not applied it.
+    pub(super) fn check_reads_allowed(&self, state: &ClusterState) -> Result<(), QueryError> {
         match self.engine.overdue_erasure(&state.erasures) {
             None => Ok(()),
             Some(number) => Err(QueryError::Unavailable(format!(
@@ -117,42 +120,48 @@ impl NodeEraser {
 }
 
 #[async_trait]
-impl Eraser for NodeEraser {
+impl ErasureAdmin for ErasureService {
     async fn report(&self) -> Result<ErasureReport, WriteError> {
-        let agreed = self.ledger.agreed();
-        let agreed = agreed.ok_or_else(|| WriteError::Unavailable("this node has not joined a cluster yet".into()))?;
+        let current = self.metadata.try_snapshot();
+        let current =
+            current.ok_or_else(|| WriteError::Unavailable("this node has not joined a cluster yet".into()))?;
         let snapshots = self.snapshots.list().await;
         let snapshots = snapshots.map_err(|error| WriteError::Storage(format!("cannot list snapshots: {error}")))?;
-        let (mut progress, trouble) = (self.engine.erasure_progress(), self.trouble.lock().clone());
-        for erasure in agreed.erasures.in_force() {
-            let progress = progress.entry(erasure.order.id).or_default();
+        let (mut progress, last_error) = (self.engine.erasure_progress(), self.last_error.lock().clone());
+        for erasure in current.erasures.active() {
+            let progress = progress.entry(erasure.request.id).or_default();
             if progress.step < ErasureStep::Clean {
-                progress.trouble.clone_from(&trouble);
+                progress.last_error.clone_from(&last_error);
             } else {
-                self.add_bucket(erasure, progress);
+                self.add_object_storage_progress(erasure, progress);
             }
         }
-        let days = self.engine.bucket_days();
-        let first_unmoved = days.moving().map_or(days.moved_before, |moving| moving.day + 1);
+        let tiering = self.engine.cold_partitions();
+        let first_unmoved = tiering
+            .current_upload()
+            .map_or(tiering.moved_before, |moving| moving.day + 1);
         Ok(ErasureReport {
-            bucket: days.home.as_ref().map(|home| (home.url.clone(), first_unmoved)),
-            version: agreed.version,
-            erasures: agreed.erasures,
+            bucket: tiering.folder.as_ref().map(|home| (home.url.clone(), first_unmoved)),
+            version: current.version,
+            erasures: current.erasures,
             progress,
-            snapshots: snapshots.into_iter().map(|of| (of.name, of.made_unix_ms)).collect(),
+            snapshots: snapshots
+                .into_iter()
+                .map(|snapshot| (snapshot.name, snapshot.made_unix_ms))
+                .collect(),
         })
     }
 
-    async fn keep_list(&self, id: ErasureId, list: Bytes) -> Result<(), WriteError> {
-        let ordered = self
-            .ledger
-            .agreed()
-            .map_or(0, |agreed| agreed.erasures.in_force().count());
-        if self.engine.erasure_progress().len() >= ordered + MOST_UNORDERED {
-            let why = "too many erasure lists have no erasure request yet: they are deleted after an hour";
-            return Err(WriteError::Unavailable(why.to_owned()));
+    async fn store_list(&self, id: ErasureId, list: Bytes) -> Result<(), WriteError> {
+        let active_requests = self
+            .metadata
+            .try_snapshot()
+            .map_or(0, |current| current.erasures.active().count());
+        if self.engine.erasure_progress().len() >= active_requests + MAX_UNREFERENCED_LISTS {
+            let reason = "too many erasure lists have no erasure request yet: they are deleted after an hour";
+            return Err(WriteError::Unavailable(reason.to_owned()));
         }
-        Ok(self.engine.keep_erasure_list(id, list).await?)
+        Ok(self.engine.store_erasure_list(id, list).await?)
     }
 
     async fn list(&self, id: ErasureId) -> Result<Bytes, WriteError> {
@@ -160,20 +169,20 @@ impl Eraser for NodeEraser {
         list.ok_or_else(|| WriteError::Unavailable("this node does not have the erasure list".to_owned()))
     }
 
-    async fn order(&self, order: ErasureOrder) -> Result<(), WriteError> {
-        // An order that no node could carry out would stay for as long as its days do.
-        let (text, hash) = (self.list(order.id).await?, order.list_sha256.clone());
+    async fn submit(&self, request: ErasureRequest) -> Result<(), WriteError> {
+        // A request that no node can apply would stay pending for as long as its partitions exist.
+        let (text, hash) = (self.list(request.id).await?, request.list_sha256.clone());
         let read = move || ErasureList::parse(&text).ok().filter(|_| sha256(&text) == hash);
         let list = tokio::task::spawn_blocking(read).await.ok().flatten();
-        if !list.is_some_and(|list| list.tenant() == order.tenant && *list.target() == order.target) {
+        if !list.is_some_and(|list| list.tenant() == request.tenant && *list.target() == request.target) {
             return Err(WriteError::Invalid(
                 "the erasure request does not match its list".to_owned(),
             ));
         }
-        self.ledger.change(ErasureChange::Order(order.into())).await
+        self.metadata.commit(ErasureChange::Submit(request.into())).await
     }
 
     async fn withdraw(&self, id: ErasureId) -> Result<(), WriteError> {
-        self.ledger.change(ErasureChange::Withdraw(id)).await
+        self.metadata.commit(ErasureChange::Withdraw(id)).await
     }
 }

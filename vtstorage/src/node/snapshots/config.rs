@@ -1,8 +1,8 @@
-//! The flags of snapshots.
+//! Flags for snapshots.
 
 use std::path::PathBuf;
 
-/// Where a node begins.
+/// Flags for restoring a node from a snapshot at startup.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct SnapshotConfig {
     /// Snapshot directory to restore from if the node has no data yet (see docs/operate/backup.md). Ignored if the node

@@ -1,29 +1,30 @@
-//! Snapshots: what a node holds at one moment, under a name, for backups.
+//! Snapshots: named point-in-time copies of a node's data, for backups.
 //!
 //! ```text
 //! <storageDataPath>/snapshots/<name>/
-//!   snapshot.json   when it was made, of which cluster, and for which backup
-//!   data/           as the node's own, by hard links
-//!   meta/           the same, of a node of a cluster
+//!   snapshot.json   creation time, cluster and backup id
+//!   data/           hard links to the node's data
+//!   meta/           hard links to the cluster metadata, on a cluster node
 //! ```
 //!
-//! [`restore`] makes a node's directory of a copy of it. This part knows nothing of what the directories hold.
+//! [`restore`] initializes a node's directory from a copy of a snapshot. This module does not interpret the contents of
+//! the directories.
 
 mod config;
-mod keep;
+mod manager;
+mod manifest;
 mod name;
 mod prepared;
-mod record;
 mod restore;
 mod router;
 
 pub use config::SnapshotConfig;
-pub use keep::{ClusterPart, SnapshotError, Snapshots};
+pub use manager::{ClusterSnapshotSource, SnapshotError, SnapshotManager};
+pub use manifest::SnapshotManifest;
 pub use name::{BackupId, SnapshotName};
-pub use record::Record;
-pub use restore::{Kind, restore};
+pub use restore::{RestoreMode, restore};
 pub use router::snapshot_router;
 
-const RECORD: &str = "snapshot.json";
-const DATA: &str = "data";
-const META: &str = "meta";
+const MANIFEST_FILE: &str = "snapshot.json";
+const DATA_DIR: &str = "data";
+const META_DIR: &str = "meta";

@@ -4,20 +4,21 @@ use common::time::UnixNanos;
 use std::fmt;
 use std::str::FromStr;
 
-const LONGEST: usize = 64;
+const MAX_LENGTH: usize = 64;
 
-/// 1 to 64 of the letters `a` to `z` in any case, digits, `-` and `_`: a name of a directory anywhere, and no way out of it.
+/// A snapshot name: 1 to 64 ASCII letters, digits, `-` and `_`. It is a valid directory name on any file system and
+/// allows no path traversal.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct SnapshotName(String);
 
-/// A text that is no such name.
+/// The error for a string that is not a valid snapshot name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("a snapshot name must have 1 to {LONGEST} letters, digits, '-' and '_', got {0:?}")]
-pub struct NoSnapshotName(String);
+#[error("a snapshot name must have 1 to {MAX_LENGTH} letters, digits, '-' and '_', got {0:?}")]
+pub struct InvalidSnapshotName(String);
 
 impl SnapshotName {
-    /// By the time, in nanoseconds since 1970.
-    pub fn of_time(now: UnixNanos) -> Self {
+    /// Generates a name from a timestamp, in nanoseconds since 1970.
+    pub fn from_timestamp(now: UnixNanos) -> Self {
         Self(format!("at-{}", now.0))
     }
 
@@ -27,22 +28,22 @@ impl SnapshotName {
 }
 
 impl FromStr for SnapshotName {
-    type Err = NoSnapshotName;
+    type Err = InvalidSnapshotName;
 
-    fn from_str(text: &str) -> Result<Self, NoSnapshotName> {
+    fn from_str(text: &str) -> Result<Self, InvalidSnapshotName> {
         if !is_identifier(text) {
-            return Err(NoSnapshotName(text.chars().take(2 * LONGEST).collect()));
+            return Err(InvalidSnapshotName(text.chars().take(2 * MAX_LENGTH).collect()));
         }
         Ok(Self(text.to_owned()))
     }
 }
 
-/// The id that all snapshots of one backup share. The caller draws it at random.
+/// The id that all snapshots of one backup share. The caller generates it randomly.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct BackupId(String);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("backup_id must have 1 to {LONGEST} letters, digits, '-' and '_'")]
+#[error("backup_id must have 1 to {MAX_LENGTH} letters, digits, '-' and '_'")]
 pub struct InvalidBackupId;
 
 impl FromStr for BackupId {
@@ -62,8 +63,8 @@ impl fmt::Display for BackupId {
 }
 
 fn is_identifier(text: &str) -> bool {
-    let fits = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
-    (1..=LONGEST).contains(&text.len()) && text.bytes().all(fits)
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
+    (1..=MAX_LENGTH).contains(&text.len()) && text.bytes().all(is_allowed)
 }
 
 impl fmt::Display for SnapshotName {
@@ -77,8 +78,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_lead_nowhere_else() {
-        for name in ["a", "Monday-2026_11", &"x".repeat(LONGEST)] {
+    fn names_allow_no_path_traversal() {
+        for name in ["a", "Monday-2026_11", &"x".repeat(MAX_LENGTH)] {
             assert_eq!(name.parse::<SnapshotName>().unwrap().as_str(), name);
         }
         for text in [
@@ -91,11 +92,11 @@ mod tests {
             "ä",
             "a\0",
             ".making",
-            &"x".repeat(LONGEST + 1),
+            &"x".repeat(MAX_LENGTH + 1),
         ] {
             assert!(text.parse::<SnapshotName>().is_err(), "{text:?}");
         }
-        let made = SnapshotName::of_time(UnixNanos(17));
-        assert_eq!(made.to_string().parse(), Ok(made));
+        let generated = SnapshotName::from_timestamp(UnixNanos(17));
+        assert_eq!(generated.to_string().parse(), Ok(generated));
     }
 }

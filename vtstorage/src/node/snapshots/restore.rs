@@ -1,88 +1,88 @@
-//! A node's directory out of a snapshot.
+//! Restores a node's data directory from a snapshot.
 
-use super::{DATA, META, RECORD, Record};
+use super::{DATA_DIR, MANIFEST_FILE, META_DIR, SnapshotManifest};
 use crate::cluster::disk::RocksDisk;
-use crate::cluster::{Backup, enter_restored};
+use crate::cluster::{BackupIdentity, enter_restored_cluster};
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 
-/// What is not finished.
-const RESTORING: &str = "restoring";
-/// How many snapshots are named where none was given.
-const NAMED_SNAPSHOTS: usize = 3;
+/// Staging directory of an unfinished restore.
+const RESTORING_DIR: &str = "restoring";
+/// Maximum number of snapshots suggested in the error message when the given directory is not a snapshot.
+const MAX_SUGGESTED_SNAPSHOTS: usize = 3;
 
-/// What the node is that begins with a snapshot.
+/// The kind of node that is restored.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Kind {
-    /// On its own
-    Single,
-    /// Of a cluster. All nodes of a backup become nodes of a cluster with another id, and keep their own ones
-    Member,
+pub enum RestoreMode {
+    /// A standalone node.
+    Standalone,
+    /// A cluster node. All nodes of a backup keep their node ids and form a cluster with a new cluster id.
+    ClusterMember,
 }
 
-/// Copies the snapshot in `from` into `path`, the `--storageDataPath` of a node that has no data yet; says so and does
-/// nothing if it has. It is there whole or not at all. To be called before anything there is opened.
+/// Atomically copies the snapshot in `from` into `path`, the `--storageDataPath` of a node that has no data yet. If the
+/// node has data, only logs that. Must be called before anything in `path` is opened.
 ///
 /// # Errors
-/// When it cannot be read or copied, or is that of another kind of node.
-pub async fn restore(path: &Path, from: &Path, kind: Kind) -> io::Result<()> {
-    if path.join(DATA).try_exists()? {
+/// Fails if the snapshot cannot be read or copied, or if it comes from another kind of node.
+pub async fn restore(path: &Path, from: &Path, mode: RestoreMode) -> io::Result<()> {
+    if path.join(DATA_DIR).try_exists()? {
         tracing::info!(path = %path.display(), "skipping the restore: the data directory already contains data");
         return Ok(());
     }
-    let (restoring, meta) = (path.join(RESTORING), path.join(META));
-    // With what is half restored, the metadata may have moved already.
+    let (restoring, meta) = (path.join(RESTORING_DIR), path.join(META_DIR));
+    // After an interrupted restore, the metadata may already have been moved into place.
     if meta.try_exists()? && !restoring.try_exists()? {
         return Err(io::Error::other(format!(
             "cannot restore: {} exists, but there is no span data",
             meta.display()
         )));
     }
-    let record = Record::read(from).map_err(|error| no_snapshot(from, &error))?;
-    if kind == Kind::Single && record.cluster.is_some() {
+    let manifest = SnapshotManifest::read(from).map_err(|error| no_snapshot_error(from, &error))?;
+    if mode == RestoreMode::Standalone && manifest.cluster.is_some() {
         return Err(io::Error::other(
             "the snapshot comes from a cluster node and contains only part of the cluster's spans",
         ));
     }
     let source = from.to_owned();
     let target = restoring.clone();
-    tokio::task::spawn_blocking(move || fetch(&source, &target)).await??;
-    if record.cluster.is_some() {
-        let disk = RocksDisk::open(&restoring.join(META))?;
-        let backup = Backup {
-            name: record.name.clone(),
-            made_unix_ms: record.made_unix_ms,
-            id: record.backup_id.clone(),
+    tokio::task::spawn_blocking(move || copy_snapshot(&source, &target)).await??;
+    if manifest.cluster.is_some() {
+        let disk = RocksDisk::open(&restoring.join(META_DIR))?;
+        let backup = BackupIdentity {
+            name: manifest.name.clone(),
+            created_unix_ms: manifest.made_unix_ms,
+            id: manifest.backup_id.clone(),
         };
-        let (old, new) = enter_restored(&disk, &backup).await?;
+        let (old, new) = enter_restored_cluster(&disk, &backup).await?;
         tracing::info!(%old, %new, %backup, "the restored node belongs to a new cluster, not to that of the backup");
     }
     let path = path.to_owned();
-    tokio::task::spawn_blocking(move || move_in(&restoring, &path)).await??;
-    tracing::info!(name = record.name, from = %from.display(), "restored a snapshot");
+    tokio::task::spawn_blocking(move || move_into_place(&restoring, &path)).await??;
+    tracing::info!(name = manifest.name, from = %from.display(), "restored a snapshot");
     Ok(())
 }
 
-fn named(path: &Path, error: &io::Error) -> io::Error {
+fn error_with_path(path: &Path, error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("{}: {error}", path.display()))
 }
 
-/// Why there is nothing to restore; names snapshots that lie in the directory.
-fn no_snapshot(from: &Path, error: &io::Error) -> io::Error {
+/// Explains why there is nothing to restore, and suggests snapshots found inside the directory.
+fn no_snapshot_error(from: &Path, error: &io::Error) -> io::Error {
     if error.kind() != io::ErrorKind::NotFound || !from.is_dir() {
-        return named(from, error);
+        return error_with_path(from, error);
     }
     let entries = fs::read_dir(from).into_iter().flatten().flatten();
-    let inner = entries
+    let candidates = entries
         .map(|entry| entry.path())
-        .filter(|path| path.join(RECORD).exists());
-    let mut inner: Vec<String> = inner.map(|path| path.display().to_string()).collect();
-    inner.sort();
-    inner.truncate(NAMED_SNAPSHOTS);
-    let hint = match inner.is_empty() {
-        true => format!("a snapshot directory contains the file {RECORD}"),
-        false => format!("did you mean {}?", inner.join(" or ")),
+        .filter(|path| path.join(MANIFEST_FILE).exists());
+    let mut candidates: Vec<String> = candidates.map(|path| path.display().to_string()).collect();
+    candidates.sort();
+    candidates.truncate(MAX_SUGGESTED_SNAPSHOTS);
+    let hint = match candidates.is_empty() {
+        true => format!("a snapshot directory contains the file {MANIFEST_FILE}"),
+        false => format!("did you mean {}?", candidates.join(" or ")),
     };
     io::Error::new(
         error.kind(),
@@ -90,22 +90,22 @@ fn no_snapshot(from: &Path, error: &io::Error) -> io::Error {
     )
 }
 
-/// A copy, not links: both go on being written.
-fn fetch(from: &Path, target: &Path) -> io::Result<()> {
+/// Copies the files instead of linking them, because both directories may be written to later.
+fn copy_snapshot(from: &Path, target: &Path) -> io::Result<()> {
     if target.try_exists()? {
         fs::remove_dir_all(target)?;
     }
     fs::create_dir_all(target)?;
-    for part in [DATA, META] {
+    for part in [DATA_DIR, META_DIR] {
         let source = from.join(part);
         if source.try_exists()? {
-            copy(&source, &target.join(part)).map_err(|error| named(&source, &error))?;
+            copy_dir(&source, &target.join(part)).map_err(|error| error_with_path(&source, &error))?;
         }
     }
     Ok(())
 }
 
-fn copy(from: &Path, to: &Path) -> io::Result<()> {
+fn copy_dir(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
@@ -116,9 +116,9 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
     File::open(to)?.sync_all()
 }
 
-/// Data last: where it is, all is.
-fn move_in(restoring: &Path, path: &Path) -> io::Result<()> {
-    for part in [META, DATA] {
+/// Moves the restored directories into place. The data moves last, so its presence means that the restore is complete.
+fn move_into_place(restoring: &Path, path: &Path) -> io::Result<()> {
+    for part in [META_DIR, DATA_DIR] {
         let (from, to) = (restoring.join(part), path.join(part));
         if from.try_exists()? {
             if to.try_exists()? {
@@ -136,52 +136,64 @@ mod tests {
     use super::*;
     use crate::node::snapshots::SnapshotName;
 
-    fn snapshot(at: &Path, cluster: Option<&str>) {
+    fn write_snapshot(directory: &Path, cluster: Option<&str>) {
         let name: SnapshotName = "monday".parse().unwrap();
-        fs::create_dir_all(at.join(DATA)).unwrap();
-        fs::write(at.join("data/CURRENT"), "a").unwrap();
-        let mut record = Record::new(&name, 1);
-        record.cluster = cluster.map(str::to_owned);
-        record.write(at).unwrap();
+        fs::create_dir_all(directory.join(DATA_DIR)).unwrap();
+        fs::write(directory.join("data/CURRENT"), "a").unwrap();
+        let mut manifest = SnapshotManifest::new(&name, 1);
+        manifest.cluster = cluster.map(str::to_owned);
+        manifest.write(directory).unwrap();
     }
 
     #[tokio::test]
-    async fn what_was_half_restored_is_restored_anew() {
+    async fn interrupted_restore_starts_over() {
         let root = tempfile::tempdir().unwrap();
         let (from, path) = (root.path().join("from"), root.path().join("node"));
-        snapshot(&from, None);
+        write_snapshot(&from, None);
         fs::create_dir_all(path.join("restoring/data")).unwrap();
         fs::write(path.join("restoring/data/half"), "b").unwrap();
-        restore(&path, &from, Kind::Member).await.unwrap();
+        restore(&path, &from, RestoreMode::ClusterMember).await.unwrap();
         assert_eq!(fs::read_to_string(path.join("data/CURRENT")).unwrap(), "a");
-        assert!(!path.join("data/half").exists() && !path.join(RESTORING).exists());
+        assert!(!path.join("data/half").exists() && !path.join(RESTORING_DIR).exists());
     }
 
     #[tokio::test]
-    async fn what_is_there_is_left_alone() {
+    async fn existing_data_is_not_overwritten() {
         let root = tempfile::tempdir().unwrap();
         let (from, path) = (root.path().join("from"), root.path().join("node"));
-        snapshot(&from, None);
-        fs::create_dir_all(path.join(DATA)).unwrap();
-        restore(&path, &from, Kind::Single).await.unwrap();
+        write_snapshot(&from, None);
+        fs::create_dir_all(path.join(DATA_DIR)).unwrap();
+        restore(&path, &from, RestoreMode::Standalone).await.unwrap();
         assert!(!path.join("data/CURRENT").exists());
-        fs::rename(path.join(DATA), path.join(META)).unwrap();
-        let refused = restore(&path, &from, Kind::Member).await.unwrap_err().to_string();
-        assert!(refused.ends_with("exists, but there is no span data"), "{refused}");
+        fs::rename(path.join(DATA_DIR), path.join(META_DIR)).unwrap();
+        let error = restore(&path, &from, RestoreMode::ClusterMember)
+            .await
+            .unwrap_err()
+            .to_string();
+        assert!(error.ends_with("exists, but there is no span data"), "{error}");
     }
 
     #[tokio::test]
-    async fn what_is_no_snapshot_or_a_part_of_one_is_refused() {
+    async fn non_snapshots_and_partial_cluster_data_are_rejected() {
         let root = tempfile::tempdir().unwrap();
         let (from, path) = (root.path().join("from"), root.path().join("node"));
-        let refused = restore(&path, &from, Kind::Single).await.unwrap_err().to_string();
-        assert!(refused.contains("from"), "{refused}");
-        snapshot(&from, Some("c0ffee"));
-        let above = restore(&path, root.path(), Kind::Member).await.unwrap_err().to_string();
+        let error = restore(&path, &from, RestoreMode::Standalone)
+            .await
+            .unwrap_err()
+            .to_string();
+        assert!(error.contains("from"), "{error}");
+        write_snapshot(&from, Some("c0ffee"));
+        let parent_error = restore(&path, root.path(), RestoreMode::ClusterMember)
+            .await
+            .unwrap_err()
+            .to_string();
         let expected = format!("holds no snapshot; did you mean {}?", from.display());
-        assert!(above.ends_with(&expected), "{above}");
-        let refused = restore(&path, &from, Kind::Single).await.unwrap_err().to_string();
-        assert!(refused.contains("only part of the cluster's spans"), "{refused}");
-        assert!(!path.join(DATA).exists());
+        assert!(parent_error.ends_with(&expected), "{parent_error}");
+        let error = restore(&path, &from, RestoreMode::Standalone)
+            .await
+            .unwrap_err()
+            .to_string();
+        assert!(error.contains("only part of the cluster's spans"), "{error}");
+        assert!(!path.join(DATA_DIR).exists());
     }
 }

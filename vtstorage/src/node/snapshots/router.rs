@@ -1,13 +1,13 @@
-//! `POST /internal/snapshot/prepare`, `create`, `list` and `delete`: a node's snapshots over HTTP, in JSON.
+//! `POST /internal/snapshot/prepare`, `create`, `list` and `delete`: the JSON API for a node's snapshots.
 
-use super::{BackupId, Record, SnapshotError, SnapshotName, Snapshots};
+use super::{BackupId, SnapshotError, SnapshotManager, SnapshotManifest, SnapshotName};
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::middleware::from_fn;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use axum::{Json, Router};
-use common::audit::Trail;
+use common::audit::AuditContext;
 use common::http::count_requests;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Named {
+struct SnapshotNameParams {
     name: Option<String>,
 }
 
@@ -27,7 +27,7 @@ struct BackupParams {
 }
 
 impl BackupParams {
-    /// Both are required.
+    /// Parses the name and the backup id. Both are required.
     fn parse(self) -> Result<(SnapshotName, BackupId), SnapshotError> {
         let name = self.name.unwrap_or_default().parse()?;
         let id = self.backup_id.unwrap_or_default().parse()?;
@@ -35,10 +35,11 @@ impl BackupParams {
     }
 }
 
-/// `prepare?name=N&backup_id=I` announces a snapshot. `create?name=N`, with the `backup_id` if it was prepared, returns the
-/// snapshot's record, `list` those of all snapshots, and `delete?name=N` the name. The status is 400 for an invalid name or id,
-/// 404 for an unknown snapshot, 409 for one that exists or was not prepared, and 503 where another attempt helps.
-pub fn snapshot_router(snapshots: Arc<Snapshots>) -> Router {
+/// Returns the snapshot routes. `prepare?name=N&backup_id=I` prepares a snapshot. `create?name=N`, with the `backup_id`
+/// if it was prepared, returns the snapshot's manifest. `list` returns the manifests of all snapshots, and
+/// `delete?name=N` returns the name. The status is 400 for an invalid name or id, 404 for an unknown snapshot, 409 for
+/// one that exists or was not prepared, and 503 if a retry may help.
+pub fn snapshot_router(snapshots: Arc<SnapshotManager>) -> Router {
     Router::new()
         .route("/internal/snapshot/prepare", post(prepare))
         .route("/internal/snapshot/create", post(create))
@@ -49,24 +50,28 @@ pub fn snapshot_router(snapshots: Arc<Snapshots>) -> Router {
 }
 
 async fn prepare(
-    State(snapshots): State<Arc<Snapshots>>,
-    trail: Trail,
+    State(snapshots): State<Arc<SnapshotManager>>,
+    audit: AuditContext,
     Query(params): Query<BackupParams>,
 ) -> Response {
-    answer(params.parse().map(|(name, id)| {
-        trail.detail("snapshot", name.as_str());
+    json_response(params.parse().map(|(name, id)| {
+        audit.add_detail("snapshot", name.as_str());
         snapshots.prepare(name.clone(), id);
         json!({ "prepared": name.as_str() })
     }))
 }
 
-async fn create(State(snapshots): State<Arc<Snapshots>>, trail: Trail, Query(params): Query<BackupParams>) -> Response {
-    let made = create_snapshot(&snapshots, params).await;
-    trail.detail("snapshot", made.as_ref().ok().map(|record| &record.name));
-    answer(made.map(|record| json!({ "snapshot": record })))
+async fn create(
+    State(snapshots): State<Arc<SnapshotManager>>,
+    audit: AuditContext,
+    Query(params): Query<BackupParams>,
+) -> Response {
+    let created = create_snapshot(&snapshots, params).await;
+    audit.add_detail("snapshot", created.as_ref().ok().map(|manifest| &manifest.name));
+    json_response(created.map(|manifest| json!({ "snapshot": manifest })))
 }
 
-async fn create_snapshot(snapshots: &Snapshots, params: BackupParams) -> Result<Record, SnapshotError> {
+async fn create_snapshot(snapshots: &SnapshotManager, params: BackupParams) -> Result<SnapshotManifest, SnapshotError> {
     if params.backup_id.is_some() {
         let (name, id) = params.parse()?;
         return snapshots.create_prepared(name, id).await;
@@ -75,32 +80,36 @@ async fn create_snapshot(snapshots: &Snapshots, params: BackupParams) -> Result<
     snapshots.create(name).await
 }
 
-async fn list(State(snapshots): State<Arc<Snapshots>>, trail: Trail) -> Response {
-    trail.changes_nothing();
-    let records = snapshots.list().await;
-    answer(records.map(|records| json!({ "snapshots": records })))
+async fn list(State(snapshots): State<Arc<SnapshotManager>>, audit: AuditContext) -> Response {
+    audit.mark_read_only();
+    let manifests = snapshots.list().await;
+    json_response(manifests.map(|manifests| json!({ "snapshots": manifests })))
 }
 
-async fn delete(State(snapshots): State<Arc<Snapshots>>, trail: Trail, Query(named): Query<Named>) -> Response {
-    let name = named.name.unwrap_or_default().parse::<SnapshotName>();
-    trail.detail("snapshot", name.as_ref().ok().map(SnapshotName::as_str));
+async fn delete(
+    State(snapshots): State<Arc<SnapshotManager>>,
+    audit: AuditContext,
+    Query(params): Query<SnapshotNameParams>,
+) -> Response {
+    let name = params.name.unwrap_or_default().parse::<SnapshotName>();
+    audit.add_detail("snapshot", name.as_ref().ok().map(SnapshotName::as_str));
     let deleted = match name {
         Ok(name) => snapshots.delete(name.clone()).await.map(|()| name),
         Err(error) => Err(error.into()),
     };
-    answer(deleted.map(|name| json!({ "deleted": name.as_str() })))
+    json_response(deleted.map(|name| json!({ "deleted": name.as_str() })))
 }
 
-fn answer(done: Result<Value, SnapshotError>) -> Response {
-    let error = match done {
+fn json_response(result: Result<Value, SnapshotError>) -> Response {
+    let error = match result {
         Ok(value) => return Json(value).into_response(),
         Err(error) => error,
     };
     let status = match &error {
-        SnapshotError::Name(_) | SnapshotError::BackupId(_) => StatusCode::BAD_REQUEST,
-        SnapshotError::Unknown(_) => StatusCode::NOT_FOUND,
+        SnapshotError::InvalidName(_) | SnapshotError::BackupId(_) => StatusCode::BAD_REQUEST,
+        SnapshotError::NotFound(_) => StatusCode::NOT_FOUND,
         SnapshotError::Exists(_) | SnapshotError::NotPrepared(_) => StatusCode::CONFLICT,
-        SnapshotError::Unsettled => StatusCode::SERVICE_UNAVAILABLE,
+        SnapshotError::StateKeepsChanging => StatusCode::SERVICE_UNAVAILABLE,
         SnapshotError::Storage(_) | SnapshotError::Io(_) => {
             tracing::error!(%error, "cannot create, list or delete snapshots");
             StatusCode::INTERNAL_SERVER_ERROR

@@ -1,37 +1,38 @@
-//! What another retention or quota of a tenant does and costs, in words for whoever has to decide. Pure.
+//! Describes the effect and cost of changing a tenant's retention or quota, for the operator who has to confirm it. It
+//! does no I/O.
 
-use common::cluster::{AtLimit, DayStock, DayStocks, TenantDays, TenantPolicy};
+use common::cluster::{DailyUsage, QuotaAction, TenantPolicy, TenantRetention, UsageByDay};
 use common::config::{ByteSize, Period};
 use common::date::Date;
 use common::ids::TenantId;
 use std::cmp::Ordering;
 use std::ops::Range;
 
-/// What a tenant will need is told from so many days before today.
+/// Number of past days from which a tenant's future usage is extrapolated.
 const RECENT_DAYS: u32 = 7;
 
-/// One tenant before and after an order.
-pub(super) struct Outcome<'a> {
+/// The state of one tenant before and after a request.
+pub(super) struct TenantPolicyEffect<'a> {
     pub(super) tenant: TenantId,
-    pub(super) before: &'a TenantDays,
-    pub(super) after: &'a TenantDays,
-    pub(super) stocks: &'a DayStocks,
+    pub(super) before: &'a TenantRetention,
+    pub(super) after: &'a TenantRetention,
+    pub(super) usage_by_day: &'a UsageByDay,
     pub(super) today: u32,
-    pub(super) general_retention: Period,
-    pub(super) bin_period: Period,
-    /// The flag by which vtctl reaches this process, after a blank
-    pub(super) at: &'a str,
+    pub(super) default_retention: Period,
+    pub(super) trash_period: Period,
+    /// The `--addr` flag with which `vtctl` reaches this process, with a leading space.
+    pub(super) addr_flag: &'a str,
 }
 
-impl Outcome<'_> {
-    pub(super) fn effect(&self) -> String {
+impl TenantPolicyEffect<'_> {
+    pub(super) fn describe(&self) -> String {
         let sentences = [
-            self.of_retention(),
-            self.of_quota(),
-            Some(self.of_stock()),
-            self.of_days(),
-            self.of_growth(),
-            self.of_senders(),
+            self.describe_retention(),
+            self.describe_quota(),
+            Some(self.describe_usage()),
+            self.describe_first_day_change(),
+            self.describe_growth(),
+            self.describe_ingestion(),
         ];
         let is_same = self.before.policy == self.after.policy;
         let same = is_same.then(|| format!("Tenant {} already has this retention and quota.", self.tenant));
@@ -39,14 +40,14 @@ impl Outcome<'_> {
         all.join(" ")
     }
 
-    fn of_retention(&self) -> Option<String> {
+    fn describe_retention(&self) -> Option<String> {
         let (before, after) = (self.before.policy.retention_days, self.after.policy.retention_days);
-        let named = |days: Option<u32>| match days {
+        let format_retention = |days: Option<u32>| match days {
             Some(days) => format!("{days}d"),
-            None => format!("{} (the default retention)", self.general_retention),
+            None => format!("{} (the default retention)", self.default_retention),
         };
         (before != after).then(|| {
-            let (before, after) = (named(before), named(after));
+            let (before, after) = (format_retention(before), format_retention(after));
             format!(
                 "Spans of tenant {} will be kept for {after} instead of {before}.",
                 self.tenant
@@ -54,7 +55,7 @@ impl Outcome<'_> {
         })
     }
 
-    fn of_quota(&self) -> Option<String> {
+    fn describe_quota(&self) -> Option<String> {
         let (before, after, tenant) = (self.before.policy, self.after.policy, self.tenant);
         if (before.max_bytes, before.at_limit) == (after.max_bytes, after.at_limit) {
             return None;
@@ -62,141 +63,145 @@ impl Outcome<'_> {
         let Some(quota) = after.max_bytes.map(ByteSize::new) else {
             return Some(format!("Tenant {tenant} will have no quota."));
         };
-        let then = match after.at_limit {
-            AtLimit::Refuse => "its new spans are rejected",
-            AtLimit::DropOldestDay => "its oldest partitions are deleted",
+        let consequence = match after.at_limit {
+            QuotaAction::Refuse => "its new spans are rejected",
+            QuotaAction::DropOldestDay => "its oldest partitions are deleted",
         };
         Some(format!(
-            "Tenant {tenant} will have a quota, max_bytes={quota}: beyond it, {then}."
+            "Tenant {tenant} will have a quota, max_bytes={quota}: beyond it, {consequence}."
         ))
     }
 
-    fn of_stock(&self) -> String {
-        match self.before.shown(self.stocks) {
-            DayStock { spans: 0, .. } => "It has no spans now.".to_owned(),
-            stock => format!("It has {} now.", amount(stock)),
+    fn describe_usage(&self) -> String {
+        match self.before.visible_usage(self.usage_by_day) {
+            DailyUsage { spans: 0, .. } => "It has no spans now.".to_owned(),
+            usage => format!("It has {} now.", format_usage(usage)),
         }
     }
 
-    fn of_days(&self) -> Option<String> {
+    fn describe_first_day_change(&self) -> Option<String> {
         let (before, after) = (self.before.first_day, self.after.first_day);
         match after.cmp(&before) {
             Ordering::Equal => None,
-            Ordering::Greater => Some(self.of_deletion(before..after)),
+            Ordering::Greater => Some(self.describe_deletion(before..after)),
             Ordering::Less => {
-                let back = match self.within(after.max(self.before.gone_before())..before) {
-                    DayStock { spans: 0, .. } => String::new(),
-                    stock => format!(" Spans in the trash will be restored: {}.", amount(stock)),
+                let restored = match self.usage_in(after.max(self.before.first_stored_day())..before) {
+                    DailyUsage { spans: 0, .. } => String::new(),
+                    usage => format!(" Spans in the trash will be restored: {}.", format_usage(usage)),
                 };
                 Some(format!(
-                    "Its spans from {} on will be accepted.{back} Permanently deleted spans are not restored.",
+                    "Its spans from {} on will be accepted.{restored} Permanently deleted spans are not restored.",
                     Date(after)
                 ))
             }
         }
     }
 
-    fn of_deletion(&self, days: Range<u32>) -> String {
-        let (first, stock) = (Date(days.end), self.within(days));
-        if stock.spans == 0 {
+    fn describe_deletion(&self, days: Range<u32>) -> String {
+        let (first, usage) = (Date(days.end), self.usage_in(days));
+        if usage.spans == 0 {
             return format!("Its spans from {first} on will be kept; it has no earlier ones.");
         }
         let deleted = format!(
             "Its spans that started before {first} will be deleted: {}.",
-            amount(stock)
+            format_usage(usage)
         );
-        match self.bin_period.is_zero() {
+        match self.trash_period.is_zero() {
             true => format!("{deleted} After that, only a backup can restore them."),
             false => format!(
                 "{deleted} They disappear from queries immediately, and stay in the trash for {} unless their disk \
                  space is needed: until then, `{}` restores them. After that, only a backup can restore them.",
-                self.bin_period,
-                command(self.tenant, &settings(self.before.policy, self.after.policy), self.at)
+                self.trash_period,
+                tenants_command(
+                    self.tenant,
+                    &policy_arguments(self.before.policy, self.after.policy),
+                    self.addr_flag
+                )
             ),
         }
     }
 
-    /// What a longer retention costs.
-    fn of_growth(&self) -> Option<String> {
+    /// Describes the storage cost of a longer retention.
+    fn describe_growth(&self) -> Option<String> {
         let policy = self.after.policy;
         let is_longer =
             policy.retention_days != self.before.policy.retention_days && self.after.first_day < self.before.first_day;
         let from = self.today.saturating_sub(RECENT_DAYS);
-        let (first, _) = self.stocks.range(from..self.today).next().filter(|_| is_longer)?;
-        let daily = self.within(*first..self.today).bytes / u64::from(self.today - first);
+        let (first, _) = self.usage_by_day.range(from..self.today).next().filter(|_| is_longer)?;
+        let daily = self.usage_in(*first..self.today).bytes / u64::from(self.today - first);
         let days = u64::from(self.today.saturating_sub(self.after.first_day)) + 1;
-        let all = daily.saturating_mul(days);
-        let cut = match policy.max_bytes.is_some_and(|most| all > most) {
+        let projected = daily.saturating_mul(days);
+        let quota_note = match policy.max_bytes.is_some_and(|max_bytes| projected > max_bytes) {
             true => ", which is more than its quota",
             false => "",
         };
         (daily > 0).then(|| {
             format!(
-                "At the recent rate of {} per day, it will grow to {}{cut}.",
-                about(daily),
-                about(all)
+                "At the recent rate of {} per day, it will grow to {}{quota_note}.",
+                format_size(daily),
+                format_size(projected)
             )
         })
     }
 
-    fn of_senders(&self) -> Option<String> {
-        let why = match self.after.policy.at_limit {
-            AtLimit::Refuse => "",
-            AtLimit::DropOldestDay => ": today's spans alone exceed its quota",
+    fn describe_ingestion(&self) -> Option<String> {
+        let reason = match self.after.policy.at_limit {
+            QuotaAction::Refuse => "",
+            QuotaAction::DropOldestDay => ": today's spans alone exceed its quota",
         };
         match (self.before.verdict.is_full, self.after.verdict.is_full) {
-            (false, true) => Some(format!("Its new spans will be rejected from now on{why}.")),
-            (true, true) => Some(format!("Its new spans will still be rejected{why}.")),
+            (false, true) => Some(format!("Its new spans will be rejected from now on{reason}.")),
+            (true, true) => Some(format!("Its new spans will still be rejected{reason}.")),
             (true, false) => Some("Its new spans will be accepted again.".to_owned()),
             (false, false) => None,
         }
     }
 
-    fn within(&self, days: Range<u32>) -> DayStock {
-        let within = self.stocks.iter().filter(|(day, _)| days.contains(day));
-        within.map(|(_, stock)| *stock).sum()
+    fn usage_in(&self, days: Range<u32>) -> DailyUsage {
+        let in_range = self.usage_by_day.iter().filter(|(day, _)| days.contains(day));
+        in_range.map(|(_, usage)| *usage).sum()
     }
 }
 
-/// What has to be set to come to `wanted` from `now`.
-fn settings(wanted: TenantPolicy, now: TenantPolicy) -> String {
-    let retention = (wanted.retention_days != now.retention_days).then(|| match wanted.retention_days {
+/// Formats the `vtctl` arguments that change the policy from `current` to `target`.
+fn policy_arguments(target: TenantPolicy, current: TenantPolicy) -> String {
+    let retention = (target.retention_days != current.retention_days).then(|| match target.retention_days {
         Some(days) => format!("retention={days}d"),
         None => "retention=default".to_owned(),
     });
-    let max_bytes = (wanted.max_bytes != now.max_bytes).then(|| match wanted.max_bytes {
+    let max_bytes = (target.max_bytes != current.max_bytes).then(|| match target.max_bytes {
         Some(bytes) => format!("max_bytes={}", ByteSize::new(bytes)),
         None => "max_bytes=none".to_owned(),
     });
-    let is_other = wanted.at_limit != now.at_limit && wanted.max_bytes.is_some();
-    let at_limit = is_other.then(|| match wanted.at_limit {
-        AtLimit::Refuse => "at_limit=refuse".to_owned(),
-        AtLimit::DropOldestDay => "at_limit=drop_oldest_day".to_owned(),
+    let is_action_changed = target.at_limit != current.at_limit && target.max_bytes.is_some();
+    let at_limit = is_action_changed.then(|| match target.at_limit {
+        QuotaAction::Refuse => "at_limit=refuse".to_owned(),
+        QuotaAction::DropOldestDay => "at_limit=drop_oldest_day".to_owned(),
     });
     let all: Vec<String> = [retention, max_bytes, at_limit].into_iter().flatten().collect();
     match all.is_empty() {
-        // The same quota is exceeded by now.
+        // The policy is unchanged, but its quota is now exceeded.
         true => "max_bytes=none".to_owned(),
         false => all.join(" "),
     }
 }
 
-/// The command that gives a tenant these settings.
-pub(super) fn command(tenant: TenantId, settings: &str, at: &str) -> String {
-    format!("vtctl tenants {tenant} {settings} --yes{at}")
+/// Formats the `vtctl` command that applies these settings to a tenant.
+pub(super) fn tenants_command(tenant: TenantId, settings: &str, addr_flag: &str) -> String {
+    format!("vtctl tenants {tenant} {settings} --yes{addr_flag}")
 }
 
-fn amount(stock: DayStock) -> String {
-    let noun = if stock.spans == 1 { "span" } else { "spans" };
-    match stock.bytes {
-        // All of them are in the log yet.
-        0 => format!("{} {noun}", stock.spans),
-        bytes => format!("{} {noun} in {}", stock.spans, about(bytes)),
+fn format_usage(usage: DailyUsage) -> String {
+    let noun = if usage.spans == 1 { "span" } else { "spans" };
+    match usage.bytes {
+        // All these spans are still in the WAL.
+        0 => format!("{} {noun}", usage.spans),
+        bytes => format!("{} {noun} in {}", usage.spans, format_size(bytes)),
     }
 }
 
-/// A size to a tenth of its unit.
-fn about(bytes: u64) -> String {
+/// Formats a size with one decimal place.
+fn format_size(bytes: u64) -> String {
     let mut units = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")].into_iter();
     match units.find(|(bits, _)| bytes >> bits > 0) {
         Some((bits, unit)) => format!("{:.1}{unit}", bytes as f64 / (1_u64 << bits) as f64),
@@ -207,57 +212,62 @@ fn about(bytes: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use common::cluster::{GeneralDays, ListedTenants, TenantChange};
+    use common::cluster::{DefaultRetention, TenantChange, TenantOverrides};
 
     /// 2026-12-20
     const TODAY: u32 = 20_807;
 
-    /// Of the last of some orders to a tenant with 1,000 spans and 1.5 GiB a day, where a week is kept.
-    fn effect(policies: &[(Option<u32>, Option<u64>, AtLimit)]) -> String {
-        let general = GeneralDays {
+    /// Applies the policies in turn to a tenant with 1,000 spans and 1.5 GiB per day, under a default retention of a
+    /// week. Returns the effect of the last one.
+    fn effect(policies: &[(Option<u32>, Option<u64>, QuotaAction)]) -> String {
+        let defaults = DefaultRetention {
             today: Some(TODAY),
             first_day: TODAY - 7,
-            ..GeneralDays::default()
+            ..DefaultRetention::default()
         };
-        let stock = DayStock {
+        let usage = DailyUsage {
             spans: 1_000,
             bytes: 3 << 29,
         };
-        let stocks: DayStocks = (TODAY - 7..=TODAY).map(|day| (day, stock)).collect();
-        let (mut listed, tenant) = (ListedTenants::default(), TenantId::new(5, 0));
-        let mut before = TenantDays::default();
+        let usage_by_day: UsageByDay = (TODAY - 7..=TODAY).map(|day| (day, usage)).collect();
+        let (mut overrides, tenant) = (TenantOverrides::default(), TenantId::new(5, 0));
+        let mut before = TenantRetention::default();
         for (retention_days, gibibytes, at_limit) in policies.iter().copied() {
-            before = listed.days_of(tenant, &general);
+            before = overrides.get_or_default(tenant, &defaults);
             let policy = TenantPolicy {
                 retention_days,
                 max_bytes: gibibytes.map(|gibibytes| gibibytes << 30),
                 at_limit,
             };
-            listed.change(&TenantChange::Set { tenant, policy }, &general).unwrap();
-            let verdict = listed.days_of(tenant, &general).judge(&stocks, TODAY);
-            let judged = TenantChange::Judge {
+            overrides
+                .apply(&TenantChange::Set { tenant, policy }, &defaults)
+                .unwrap();
+            let verdict = overrides
+                .get_or_default(tenant, &defaults)
+                .evaluate_quota(&usage_by_day, TODAY);
+            let quota_change = TenantChange::RecordVerdict {
                 tenant,
                 policy,
                 verdict,
             };
-            listed.change(&judged, &general).unwrap();
+            overrides.apply(&quota_change, &defaults).unwrap();
         }
-        let outcome = Outcome {
+        let outcome = TenantPolicyEffect {
             tenant,
             before: &before,
-            after: &listed.days_of(tenant, &general),
-            stocks: &stocks,
+            after: &overrides.get_or_default(tenant, &defaults),
+            usage_by_day: &usage_by_day,
             today: TODAY,
-            general_retention: Period::from_days(7),
-            bin_period: Period::from_secs(12 * 3_600),
-            at: "",
+            default_retention: Period::from_days(7),
+            trash_period: Period::from_secs(12 * 3_600),
+            addr_flag: "",
         };
-        outcome.effect()
+        outcome.describe()
     }
 
     #[test]
-    fn what_a_retention_deletes_or_costs_is_said_before() {
-        let keep = |days| (Some(days), None, AtLimit::Refuse);
+    fn describes_what_a_retention_deletes_or_costs() {
+        let keep = |days| (Some(days), None, QuotaAction::Refuse);
         assert_eq!(
             effect(&[keep(1)]),
             "Spans of tenant 5:0 will be kept for 1d instead of 7d (the default retention). It has 8000 spans in \
@@ -275,11 +285,11 @@ mod tests {
     }
 
     #[test]
-    fn what_a_quota_deletes_or_refuses_is_said_before() {
-        let (refuse, drop) = (AtLimit::Refuse, AtLimit::DropOldestDay);
+    fn describes_what_a_quota_deletes_or_rejects() {
+        let (reject, drop) = (QuotaAction::Refuse, QuotaAction::DropOldestDay);
         for (policies, part) in [
             (
-                vec![(None, Some(10), refuse)],
+                vec![(None, Some(10), reject)],
                 "now. Its new spans will be rejected from now on.",
             ),
             (
@@ -292,7 +302,7 @@ mod tests {
                 vec![(None, Some(1), drop), (None, Some(20), drop)],
                 "will be restored: 7000 spans",
             ),
-            (vec![(None, Some(1), refuse), (None, None, refuse)], "accepted again"),
+            (vec![(None, Some(1), reject), (None, None, reject)], "accepted again"),
         ] {
             let effect = effect(&policies);
             assert!(effect.contains(part), "{effect}");

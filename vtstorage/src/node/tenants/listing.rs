@@ -1,9 +1,9 @@
-//! The tenants with a retention or a quota of their own, and what they have in the bin, as operators see them.
+//! Lists for operators the tenants with their own retention or quota, and the contents of their trash.
 
-use super::census::Census;
-use super::effect::command;
-use super::keeper::{AllDays, TenantKeeper};
-use common::cluster::{AtLimit, DayStock, ListedTenants, Lot, TenantDays};
+use super::effect::tenants_command;
+use super::service::{TenantPolicyService, TenantRetentionSnapshot};
+use super::usage::TenantUsageEstimate;
+use common::cluster::{DailyUsage, QuotaAction, TenantOverrides, TenantRetention, TrashBatch};
 use common::config::ByteSize;
 use common::date::Date;
 use common::ids::TenantId;
@@ -11,55 +11,72 @@ use common::query::scalar::format_rfc3339;
 use common::time::UnixNanos;
 use serde_json::{Value, json};
 
-/// The answer of `/cluster/tenants`.
-pub(super) fn listing(keeper: &TenantKeeper, all: &AllDays, census: &Census) -> Value {
-    let tenant = |(tenant, days): (TenantId, &TenantDays)| {
-        let DayStock { spans, bytes } = days.shown(census.of(tenant));
-        let policy = days.policy;
+/// Builds the response of `/cluster/tenants`.
+pub(super) fn tenants_json(
+    service: &TenantPolicyService,
+    snapshot: &TenantRetentionSnapshot,
+    usage: &TenantUsageEstimate,
+) -> Value {
+    let tenant = |(tenant, retention): (TenantId, &TenantRetention)| {
+        let DailyUsage { spans, bytes } = retention.visible_usage(usage.for_tenant(tenant));
+        let policy = retention.policy;
         json!({
             "tenant_id": tenant.to_string(),
             "retention_days": policy.retention_days,
-            "kept_from": Date(days.first_day).to_string(),
+            "kept_from": Date(retention.first_day).to_string(),
             "spans": spans,
             "bytes": bytes,
             "max_bytes": policy.max_bytes,
             "at_limit": policy.max_bytes.map(|_| policy.at_limit),
-            "quota": policy.max_bytes.map(|_| standing(days)),
+            "quota": policy.max_bytes.map(|_| quota_status(retention)),
         })
     };
-    let today = all.general.today.unwrap_or_default();
-    let mut bin = Vec::new();
-    for (tenant, days) in all.listed.iter() {
-        let lots = days.bin.lots().iter();
-        bin.extend(lots.filter_map(|lot| binned(keeper, (tenant, days), lot, census, today)));
+    let today = snapshot.defaults.today.unwrap_or_default();
+    let mut trash = Vec::new();
+    for (tenant, retention) in snapshot.overrides.iter() {
+        let batches = retention.trash.batches().iter();
+        trash.extend(batches.filter_map(|batch| trash_batch_json(service, (tenant, retention), batch, usage, today)));
     }
     json!({
-        "retention_seconds": all.retention_seconds,
-        "note": census.doubt,
-        "tenants": all.listed.iter().map(tenant).collect::<Vec<_>>(),
-        "bin": bin,
+        "retention_seconds": snapshot.retention_seconds,
+        "note": usage.caveat,
+        "tenants": snapshot.overrides.iter().map(tenant).collect::<Vec<_>>(),
+        "bin": trash,
     })
 }
 
-fn standing(days: &TenantDays) -> &'static str {
-    match (days.verdict.is_full, days.is_cut_by_quota()) {
+fn quota_status(retention: &TenantRetention) -> &'static str {
+    match (retention.verdict.is_full, retention.is_limited_by_quota()) {
         (true, _) => "refusing",
         (false, true) => "dropping",
         (false, false) => "within",
     }
 }
 
-/// `None` where the tenant has no spans of these days.
-fn binned(keeper: &TenantKeeper, of: (TenantId, &TenantDays), lot: &Lot, census: &Census, today: u32) -> Option<Value> {
-    let (tenant, days) = of;
-    let stocks = census.of(tenant).iter().filter(|(day, _)| lot.days.contains(day));
-    let (first, last) = (*stocks.clone().next()?.0, *stocks.clone().next_back()?.0);
-    let DayStock { spans, bytes } = stocks.map(|(_, stock)| *stock).sum();
-    let undo = match lot.is_for_room {
-        true => format!("vtctl settings kept_from={} --yes{}", Date(first), keeper.at),
-        false => command(tenant, &bringing_back(days, first, today), &keeper.at),
+/// Describes a trash batch of a tenant. Returns `None` if the tenant has no spans in it.
+fn trash_batch_json(
+    service: &TenantPolicyService,
+    entry: (TenantId, &TenantRetention),
+    batch: &TrashBatch,
+    usage: &TenantUsageEstimate,
+    today: u32,
+) -> Option<Value> {
+    let (tenant, retention) = entry;
+    let batch_usage = usage
+        .for_tenant(tenant)
+        .iter()
+        .filter(|(day, _)| batch.days.contains(day));
+    let (first, last) = (*batch_usage.clone().next()?.0, *batch_usage.clone().next_back()?.0);
+    let DailyUsage { spans, bytes } = batch_usage.map(|(_, daily)| *daily).sum();
+    let undo = match batch.is_for_disk_space {
+        true => format!("vtctl settings kept_from={} --yes{}", Date(first), service.addr_flag),
+        false => tenants_command(
+            tenant,
+            &settings_to_restore(retention, first, today),
+            &service.addr_flag,
+        ),
     };
-    let until = UnixNanos::from_secs(keeper.engine.end_of_stay(lot));
+    let until = UnixNanos::from_secs(service.engine.trash_deadline(batch));
     Some(json!({
         "tenant_id": tenant.to_string(),
         "first_day": Date(first).to_string(),
@@ -71,11 +88,14 @@ fn binned(keeper: &TenantKeeper, of: (TenantId, &TenantDays), lot: &Lot, census:
     }))
 }
 
-/// The settings by which a tenant sees a day again: both its age and the quota may keep it away.
-fn bringing_back(days: &TenantDays, day: u32, today: u32) -> String {
+/// Returns the settings that make a day visible to a tenant again. Both its age and the quota may hide it.
+fn settings_to_restore(retention: &TenantRetention, day: u32, today: u32) -> String {
     let age = today.saturating_sub(day).max(1);
-    let is_for_quota = days.verdict.first_day > day;
-    let is_too_old = days.policy.retention_days.map_or(!is_for_quota, |kept| kept < age);
+    let is_for_quota = retention.verdict.first_day > day;
+    let is_too_old = retention
+        .policy
+        .retention_days
+        .map_or(!is_for_quota, |retained_days| retained_days < age);
     match (is_too_old, is_for_quota) {
         (true, true) => format!("retention={age}d max_bytes=none"),
         (false, true) => "max_bytes=none".to_owned(),
@@ -83,18 +103,18 @@ fn bringing_back(days: &TenantDays, day: u32, today: u32) -> String {
     }
 }
 
-/// For `/cluster/status`: tenants whose spans are refused.
-pub(in crate::node) fn quota_warnings(listed: &ListedTenants) -> impl Iterator<Item = String> {
-    let full = listed.iter().filter(|(_, days)| days.verdict.is_full);
-    full.map(|(tenant, days)| {
-        let quota = ByteSize::new(days.policy.max_bytes.unwrap_or_default());
-        let or = match days.policy.at_limit {
-            AtLimit::Refuse => ", shorten its retention, or set at_limit=drop_oldest_day",
-            AtLimit::DropOldestDay => "",
+/// Returns warnings for `/cluster/status` about tenants whose spans are rejected.
+pub(in crate::node) fn quota_warnings(overrides: &TenantOverrides) -> impl Iterator<Item = String> {
+    let full = overrides.iter().filter(|(_, retention)| retention.verdict.is_full);
+    full.map(|(tenant, retention)| {
+        let quota = ByteSize::new(retention.policy.max_bytes.unwrap_or_default());
+        let alternatives = match retention.policy.at_limit {
+            QuotaAction::Refuse => ", shorten its retention, or set at_limit=drop_oldest_day",
+            QuotaAction::DropOldestDay => "",
         };
         format!(
             "tenant {tenant} has used up its quota (max_bytes={quota}), and its spans are rejected: raise the \
-             quota{or} (`vtctl tenants`)"
+             quota{alternatives} (`vtctl tenants`)"
         )
     })
 }

@@ -1,20 +1,20 @@
-//! Retentions and quotas of tenants, in a cluster and in a store that is alone. What they mean is in
-//! [`common::cluster::ListedTenants`].
+//! Per-tenant retentions and quotas, in a cluster and in a standalone store. Their semantics are defined in
+//! [`common::cluster::TenantOverrides`].
 //!
-//! | Room | What |
+//! | Module | Purpose |
 //! |---|---|
-//! | `census` | What tenants store, of all nodes together |
-//! | `keeper` | Where their days are written down: in the cluster's state, or in the store |
-//! | `effect`, `listing` | What operators read |
-//! | `orders` | `/cluster/tenants` |
-//! | `watch` | Holds tenants to their quotas |
+//! | `usage` | Aggregates the tenants' storage usage across all nodes |
+//! | `service` | Reads and commits their settings: in the cluster state, or in the local store |
+//! | `effect`, `listing` | Descriptions and listings for operators |
+//! | `handlers` | `/cluster/tenants` |
+//! | `enforcement` | Enforces the quotas |
 
-mod census;
 mod effect;
-mod keeper;
+mod enforcement;
+mod handlers;
 mod listing;
-mod orders;
-mod watch;
+mod service;
+mod usage;
 
-pub use keeper::TenantKeeper;
 pub(super) use listing::quota_warnings;
+pub use service::TenantPolicyService;

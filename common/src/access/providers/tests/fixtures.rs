@@ -1,14 +1,15 @@
-//! Claims in the shape that each provider gives them, and the tenants that they come to.
+//! Claims in the format of each real provider, and the tenants that they map to.
 
-use super::{ISSUER, World, grant, provider};
-use crate::access::{Need, Right, Visitor};
+use super::{ISSUER, ProviderFixture, grant, provider};
+use crate::access::{AccessRequirement, Permission, Principal};
 use crate::ids::TenantId;
 use serde_json::{Value, json};
 
 const ZITADEL: &str = "urn:zitadel:iam:org:project:roles";
 const GROUP_ID: &str = "5f3c1f0e-7b1d-4c52-9a55-0d6a1c9e2b11";
 
-/// The user's name and accounts, if the first of `values` in `claim` gives account 1, the second one account 2, and so on.
+/// Returns the user's name and accounts, given that the first of `values` in `claim` grants account 1, the second
+/// account 2, and so on.
 async fn outcome(issuer: &str, header: &str, claim: &str, values: &[&str], claims: &Value) -> String {
     let grants = (1..)
         .zip(values)
@@ -18,18 +19,23 @@ async fn outcome(issuer: &str, header: &str, claim: &str, values: &[&str], claim
     } else {
         format!("header = \"{header}\"")
     };
-    let world = World::of(&(provider(issuer, &setting) + &grants.collect::<String>())).unwrap();
+    let fixture =
+        ProviderFixture::from_users_file(&(provider(issuer, &setting) + &grants.collect::<String>())).unwrap();
     let mut claims = claims.clone();
     claims.as_object_mut().unwrap().entry("iss").or_insert(json!(issuer));
     let scheme = if header == "authorization" { "Bearer " } else { "" };
-    let token = format!("{scheme}{}", world.token(&claims));
-    match world.admit(Need::Right(Right::Select), &[(header, &token)]).await {
+    let token = format!("{scheme}{}", fixture.token(&claims));
+    match fixture
+        .admit(AccessRequirement::Permission(Permission::Select), &[(header, &token)])
+        .await
+    {
         Ok(request) => {
-            let visitor = request.extensions().get::<Visitor>().unwrap();
-            let accounts = (0..5).filter(|account| visitor.may_in(Right::Select, TenantId::new(*account, 0)));
-            format!("{} {:?}", visitor.name(), accounts.collect::<Vec<_>>())
+            let principal = request.extensions().get::<Principal>().unwrap();
+            let accounts =
+                (0..5).filter(|account| principal.has_permission_in(Permission::Select, TenantId::new(*account, 0)));
+            format!("{} {:?}", principal.name(), accounts.collect::<Vec<_>>())
         }
-        Err(refusal) => refusal,
+        Err(rejection) => rejection,
     }
 }
 
@@ -38,7 +44,7 @@ async fn by_bearer(claim: &str, values: &[&str], claims: Value) -> String {
 }
 
 #[tokio::test]
-async fn keycloak_has_whole_paths_and_roles_within_objects() {
+async fn keycloak_sends_full_group_paths_and_nested_roles() {
     let claims = json!({
         "preferred_username": "ann", "azp": "vt", "groups": ["/ops/eu"],
         "realm_access": {"roles": ["offline_access", "reader"]},
@@ -73,7 +79,7 @@ async fn dex_sends_groups_only_with_their_scope() {
 }
 
 #[tokio::test]
-async fn entra_has_ids_and_roles_and_leaves_out_too_many_groups() {
+async fn entra_sends_ids_and_roles_and_omits_large_group_lists() {
     let claims = json!({"preferred_username": "ann@example.com", "groups": [GROUP_ID], "roles": ["Traces.Read"]});
     assert_eq!(
         by_bearer("groups", &["sre", GROUP_ID], claims.clone()).await,
@@ -83,21 +89,21 @@ async fn entra_has_ids_and_roles_and_leaves_out_too_many_groups() {
         by_bearer("roles", &["Traces.Read"], claims).await,
         "p:ann@example.com [1]"
     );
-    for cut in [
+    for truncated in [
         json!({"hasgroups": true, "roles": ["Traces.Read"]}),
         json!({"_claim_names": {"groups": "src1"}, "_claim_sources": {"src1": {"endpoint": "https://graph.invalid"}}, "roles": ["Traces.Read"]}),
     ] {
-        let refusal = by_bearer("groups", &[GROUP_ID], cut.clone()).await;
+        let rejection = by_bearer("groups", &[GROUP_ID], truncated.clone()).await;
         assert!(
-            refusal.starts_with("403 no grant matches p:u1: the provider did not send all groups"),
-            "{refusal}"
+            rejection.starts_with("403 no grant matches p:u1: the provider did not send all groups"),
+            "{rejection}"
         );
-        assert_eq!(by_bearer("roles", &["Traces.Read"], cut).await, "p:u1 [1]");
+        assert_eq!(by_bearer("roles", &["Traces.Read"], truncated).await, "p:u1 [1]");
     }
 }
 
 #[tokio::test]
-async fn okta_cuts_its_list_without_a_word() {
+async fn okta_truncates_groups_silently() {
     let groups = |count: usize| json!({"groups": (0..count).map(|n| format!("g{n}")).collect::<Vec<_>>()});
     assert_eq!(by_bearer("groups", &["g100", "g7"], groups(99)).await, "p:u1 [2]");
     assert!(
@@ -110,16 +116,16 @@ async fn okta_cuts_its_list_without_a_word() {
             .await
             .contains("did not send all groups")
     );
-    // Who has one grant is told, too, where he lacks another.
+    // A user with one grant also gets the hint when another grant is missing.
     let grants = grant("groups", "g7", "select", "1:0") + &grant("groups", "g100", "select", "2:0");
-    let world = World::of(&(provider(ISSUER, "") + &grants)).unwrap();
-    let token = format!("Bearer {}", world.token(&groups(100)));
-    let refusal = world
-        .outcome(Right::Select, &[("authorization", &token), ("accountid", "2")])
+    let fixture = ProviderFixture::from_users_file(&(provider(ISSUER, "") + &grants)).unwrap();
+    let token = format!("Bearer {}", fixture.token(&groups(100)));
+    let rejection = fixture
+        .outcome(Permission::Select, &[("authorization", &token), ("accountid", "2")])
         .await;
     assert!(
-        refusal.starts_with("403 the user has no access to this tenant; the provider did not send all"),
-        "{refusal}"
+        rejection.starts_with("403 the user has no access to this tenant; the provider did not send all"),
+        "{rejection}"
     );
 }
 
@@ -163,8 +169,8 @@ async fn authentik_does_not_verify_addresses() {
         by_bearer("groups", &["Shop team", "shop team"], claims.clone()).await,
         "p:ann [1]"
     );
-    let refusal = by_bearer("email", &["boss@example.com"], claims).await;
-    assert_eq!(refusal, "403 no grant matches p:ann: email is not verified");
+    let rejection = by_bearer("email", &["boss@example.com"], claims).await;
+    assert_eq!(rejection, "403 no grant matches p:ann: email is not verified");
 }
 
 #[tokio::test]
@@ -179,7 +185,7 @@ async fn zitadel_has_roles_as_keys() {
 }
 
 #[tokio::test]
-async fn machines_are_known_by_client_or_service_account() {
+async fn machines_are_identified_by_client_or_service_account() {
     let collector = json!({"sub": null, "azp": "collector"});
     assert_eq!(by_bearer("azp", &["collector"], collector).await, "p:collector [1]");
     let account = "system:serviceaccount:shop:agent";
@@ -195,7 +201,7 @@ async fn machines_are_known_by_client_or_service_account() {
 }
 
 #[tokio::test]
-async fn proxies_and_grafana_sign_in_headers_of_their_own() {
+async fn proxies_and_grafana_send_tokens_in_custom_headers() {
     let pomerium = json!({"email": "ann@example.com", "groups": ["sre"]});
     let found = outcome(
         "traces.invalid",

@@ -1,4 +1,4 @@
-//! Numbers, and the values of attributes.
+//! Tests of the conversion of numbers and attribute values.
 
 use super::span;
 use crate::otlp::decode;
@@ -7,7 +7,7 @@ use crate::otlp::view::MAX_VALUE_DEPTH;
 use crate::span::{SpanKind, StatusCode};
 use crate::value::{AttrValue, Attribute};
 
-/// The value of an attribute.
+/// Converts `json` as the value of an attribute.
 fn value(json: &str) -> AttrValue {
     span(&format!(r#""attributes":[{{"key":"k","value":{json}}}]"#))
         .attributes
@@ -68,7 +68,7 @@ fn values_keep_their_types() {
 }
 
 #[test]
-fn numbers_become_the_nearest_that_a_field_can_hold() {
+fn numbers_are_coerced_to_the_nearest_value_of_the_field_type() {
     let time = 1_766_245_680_123_456_789_u64;
     for text in [
         format!("{time}"),
@@ -102,7 +102,7 @@ fn numbers_become_the_nearest_that_a_field_can_hold() {
 }
 
 #[test]
-fn values_that_do_not_fit_their_type_get_one_that_holds_them() {
+fn values_that_do_not_fit_their_declared_type_change_type() {
     let double = AttrValue::Double;
     for (json, expected) in [
         (r#"{"intValue":1e+21}"#, double(1e21)),
@@ -172,7 +172,7 @@ fn values_that_do_not_fit_their_type_get_one_that_holds_them() {
         ),
     ] {
         let got = value(json);
-        assert!(got.same(&expected), "{json}: {got:?}");
+        assert!(got.bitwise_eq(&expected), "{json}: {got:?}");
     }
 }
 
@@ -194,7 +194,7 @@ fn nested(levels: usize) -> String {
 }
 
 #[test]
-fn values_nest_as_deep_as_protobuf_may_and_are_cut_below() {
+fn values_deeper_than_the_protobuf_limit_are_truncated() {
     let attribute = |levels| {
         let json = format!(
             r#"{{"resourceSpans":[{{"scopeSpans":[{{"spans":[{{"attributes":[{{"key":"k","value":{}}}],"name":"n"}}]}}]}}]}}"#,

@@ -1,17 +1,17 @@
-//! What conditions on whole traces mean, said as simply as it can be.
+//! The simplest possible reference implementation of trace-level conditions.
 
 use super::*;
 
-/// The spans of a trace in order.
-pub(super) struct Naive(pub(super) Vec<Span>);
+/// The spans of a trace, sorted.
+pub(super) struct NaiveTrace(pub(super) Vec<Span>);
 
-/// Spans by their places, and what they have in common.
-type Set = (Vec<usize>, Vec<Attribute>);
+/// The span indexes and attributes of a span set.
+type NaiveSpanSet = (Vec<usize>, Vec<Attribute>);
 
-impl Naive {
+impl NaiveTrace {
     pub(super) fn new(mut spans: Vec<Span>) -> Self {
         let key = |span: &Span| {
-            let name = SpanNode::name_of(span.name.as_bytes());
+            let name = SpanNode::hash_name(span.name.as_bytes());
             (span.start, span.span_id, span.kind, name)
         };
         spans.sort_by_key(key);
@@ -19,69 +19,80 @@ impl Naive {
         Self(spans)
     }
 
-    /// The first span that has the id which the span names.
-    fn named(&self, span: usize) -> Option<usize> {
+    /// Returns the first span whose id is this span's parent span id.
+    fn declared_parent(&self, span: usize) -> Option<usize> {
         let id = self.0[span].parent_span_id?;
         self.0.iter().position(|other| other.span_id == id)
     }
 
     fn parent(&self, span: usize) -> Option<usize> {
-        let mut circle = vec![span];
-        while let Some(next) = self.named(*circle.last()?) {
+        let mut cycle = vec![span];
+        while let Some(next) = self.declared_parent(*cycle.last()?) {
             if next == span {
-                return match circle.iter().min() == Some(&span) {
+                return match cycle.iter().min() == Some(&span) {
                     true => None,
-                    false => self.named(span),
+                    false => self.declared_parent(span),
                 };
             }
-            if circle.contains(&next) {
+            if cycle.contains(&next) {
                 break;
             }
-            circle.push(next);
+            cycle.push(next);
         }
-        self.named(span)
+        self.declared_parent(span)
     }
 
     fn ancestors(&self, span: usize) -> Vec<usize> {
         std::iter::successors(self.parent(span), |span| self.parent(*span)).collect()
     }
 
-    /// Whether `span` is that to `to`.
-    fn is(&self, how: Relation, span: usize, to: usize) -> bool {
-        let family = |span: usize| self.0[span].parent_span_id;
-        match how {
-            Relation::Child => self.parent(span) == Some(to),
-            Relation::Parent => self.parent(to) == Some(span),
-            Relation::Descendant => self.ancestors(span).contains(&to),
-            Relation::Ancestor => self.ancestors(to).contains(&span),
-            Relation::Sibling => span != to && family(span).is_some() && family(span) == family(to),
+    /// True if `span` has the given relation to `target`.
+    fn is_related(&self, relation: SpanRelation, span: usize, target: usize) -> bool {
+        let parent_id = |span: usize| self.0[span].parent_span_id;
+        match relation {
+            SpanRelation::Child => self.parent(span) == Some(target),
+            SpanRelation::Parent => self.parent(target) == Some(span),
+            SpanRelation::Descendant => self.ancestors(span).contains(&target),
+            SpanRelation::Ancestor => self.ancestors(target).contains(&span),
+            SpanRelation::Sibling => {
+                span != target && parent_id(span).is_some() && parent_id(span) == parent_id(target)
+            }
         }
     }
 
-    pub(super) fn chosen(&self, choice: &Choice, within: &[usize]) -> Vec<usize> {
-        let of = |choice: &Choice| self.chosen(choice, within);
-        let mut found = match choice {
-            Choice::Spans(filter) => {
+    pub(super) fn select(&self, selector: &SpanSelector, within: &[usize]) -> Vec<usize> {
+        let select_side = |selector: &SpanSelector| self.select(selector, within);
+        let mut found = match selector {
+            SpanSelector::Spans(filter) => {
                 let filter = filter.compile().unwrap();
-                let holds = |span: &usize| matches(&filter, &Place(self, *span));
+                let holds = |span: &usize| matches(&filter, &NaiveSpanRef(self, *span));
                 within.iter().copied().filter(holds).collect()
             }
-            Choice::Stages(stages) => {
+            SpanSelector::Stages(stages) => {
                 let sets = self.stages(stages, vec![(within.to_vec(), Vec::new())]);
                 sets.into_iter().flat_map(|set| set.0).collect()
             }
-            Choice::Both(sides) if of(&sides.0).is_empty() || of(&sides.1).is_empty() => Vec::new(),
-            Choice::Both(sides) | Choice::Either(sides) => [of(&sides.0), of(&sides.1)].concat(),
-            Choice::Related { how, keep, sides } => {
-                let (left, right) = (of(&sides.0), of(&sides.1));
-                let related = |span: &usize| left.iter().any(|to| self.is(*how, *span, *to));
-                let of_left = left
+            SpanSelector::Both(sides) if select_side(&sides.0).is_empty() || select_side(&sides.1).is_empty() => {
+                Vec::new()
+            }
+            SpanSelector::Both(sides) | SpanSelector::Either(sides) => {
+                [select_side(&sides.0), select_side(&sides.1)].concat()
+            }
+            SpanSelector::Related { relation, mode, sides } => {
+                let (left, right) = (select_side(&sides.0), select_side(&sides.1));
+                let related = |span: &usize| left.iter().any(|target| self.is_related(*relation, *span, *target));
+                let related_left = left
                     .iter()
-                    .filter(|to| right.iter().any(|span| self.is(*how, *span, **to)));
-                match keep {
-                    Keep::Related => right.iter().copied().filter(related).collect(),
-                    Keep::Unrelated => right.iter().copied().filter(|span| !related(span)).collect(),
-                    Keep::Both => right.iter().copied().filter(related).chain(of_left.copied()).collect(),
+                    .filter(|target| right.iter().any(|span| self.is_related(*relation, *span, **target)));
+                match mode {
+                    RelationMode::Related => right.iter().copied().filter(related).collect(),
+                    RelationMode::Unrelated => right.iter().copied().filter(|span| !related(span)).collect(),
+                    RelationMode::Both => right
+                        .iter()
+                        .copied()
+                        .filter(related)
+                        .chain(related_left.copied())
+                        .collect(),
                 }
             }
         };
@@ -90,26 +101,26 @@ impl Naive {
         found
     }
 
-    pub(super) fn stages(&self, stages: &[Stage], mut sets: Vec<Set>) -> Vec<Set> {
+    pub(super) fn stages(&self, stages: &[SpanSetStage], mut sets: Vec<NaiveSpanSet>) -> Vec<NaiveSpanSet> {
         for stage in stages {
             sets = match stage {
-                Stage::Choose(choice) => {
-                    let choose = |(spans, attributes): Set| (self.chosen(choice, &spans), attributes);
+                SpanSetStage::Select(selector) => {
+                    let choose = |(spans, attributes): NaiveSpanSet| (self.select(selector, &spans), attributes);
                     sets.into_iter().map(choose).collect()
                 }
-                Stage::GroupBy { by, name } => sets.iter().flat_map(|set| self.groups(set, by, name)).collect(),
-                Stage::Merge => {
+                SpanSetStage::GroupBy { by, name } => sets.iter().flat_map(|set| self.groups(set, by, name)).collect(),
+                SpanSetStage::Merge => {
                     let mut all: Vec<usize> = sets.into_iter().flat_map(|set| set.0).collect();
                     all.sort_unstable();
                     vec![(all, Vec::new())]
                 }
-                Stage::Where { left, how, right } => {
-                    let holds = |mut set: Set| {
-                        let mut chosen = None;
-                        let left = self.scalar(left, &mut set, &mut chosen)?;
-                        let right = self.scalar(right, &mut set, &mut chosen)?;
-                        set.0 = chosen.map_or(set.0, |chosen: BTreeSet<usize>| chosen.into_iter().collect());
-                        let holds = how.holds(&ColumnValue::Attr(&left), &ColumnValue::Attr(&right));
+                SpanSetStage::Where { left, op, right } => {
+                    let holds = |mut set: NaiveSpanSet| {
+                        let mut selected = None;
+                        let left = self.scalar(left, &mut set, &mut selected)?;
+                        let right = self.scalar(right, &mut set, &mut selected)?;
+                        set.0 = selected.map_or(set.0, |selected: BTreeSet<usize>| selected.into_iter().collect());
+                        let holds = op.evaluate(&ColumnValue::Attr(&left), &ColumnValue::Attr(&right));
                         holds.then_some(set)
                     };
                     sets.into_iter().filter_map(holds).collect()
@@ -120,54 +131,62 @@ impl Naive {
         sets
     }
 
-    fn groups(&self, (spans, attributes): &Set, by: &Expr, name: &Arc<str>) -> Vec<Set> {
+    fn groups(&self, (spans, attributes): &NaiveSpanSet, by: &SpanExpr, name: &Arc<str>) -> Vec<NaiveSpanSet> {
         let by = by.compile().unwrap();
-        let mut groups: Vec<Set> = Vec::new();
+        let mut groups: Vec<NaiveSpanSet> = Vec::new();
         for span in spans {
-            let value = first_result(&by, &Place(self, *span)).unwrap_or_default();
+            let value = first_expr_value(&by, &NaiveSpanRef(self, *span)).unwrap_or_default();
             let known = groups
                 .iter_mut()
-                .find(|group| group.1.last().unwrap().value.same(&value));
+                .find(|group| group.1.last().unwrap().value.bitwise_eq(&value));
             match known {
                 Some(group) => group.0.push(*span),
                 None => {
-                    let own = Attribute::new(name.clone(), value);
-                    groups.push((vec![*span], [attributes.clone(), vec![own]].concat()));
+                    let attribute = Attribute::new(name.clone(), value);
+                    groups.push((vec![*span], [attributes.clone(), vec![attribute]].concat()));
                 }
             }
         }
         groups
     }
 
-    fn scalar(&self, scalar: &Scalar, set: &mut Set, chosen: &mut Option<BTreeSet<usize>>) -> Option<AttrValue> {
+    fn scalar(
+        &self,
+        scalar: &SpanSetScalar,
+        set: &mut NaiveSpanSet,
+        selected: &mut Option<BTreeSet<usize>>,
+    ) -> Option<AttrValue> {
         match scalar {
-            Scalar::Value(value) => Some(value.clone()),
-            Scalar::Aggregate(aggregate, name) => {
+            SpanSetScalar::Value(value) => Some(value.clone()),
+            SpanSetScalar::Aggregate(aggregate, name) => {
                 let value = self.aggregate(aggregate, &set.0)?;
                 set.1.push(Attribute::new(name.clone(), value.clone()));
                 Some(value)
             }
-            Scalar::Arithmetic(how, sides) => {
-                let (left, right) = (self.scalar(&sides.0, set, chosen)?, self.scalar(&sides.1, set, chosen)?);
-                let value = how.of(&ColumnValue::Attr(&left), &ColumnValue::Attr(&right))?;
+            SpanSetScalar::Arithmetic(op, sides) => {
+                let (left, right) = (
+                    self.scalar(&sides.0, set, selected)?,
+                    self.scalar(&sides.1, set, selected)?,
+                );
+                let value = op.apply(&ColumnValue::Attr(&left), &ColumnValue::Attr(&right))?;
                 Some(value.to_value())
             }
-            Scalar::Of(of) => {
-                let left = self.chosen(&Choice::Stages(of.0.clone()), &set.0);
-                chosen.get_or_insert_default().extend(&left);
+            SpanSetScalar::Subquery(subquery) => {
+                let left = self.select(&SpanSelector::Stages(subquery.0.clone()), &set.0);
+                selected.get_or_insert_default().extend(&left);
                 let mut left = (left, Vec::new());
-                let value = self.scalar(&of.1, &mut left, chosen);
+                let value = self.scalar(&subquery.1, &mut left, selected);
                 set.1.extend(left.1);
                 value
             }
         }
     }
 
-    /// Of whole numbers, which is all that the tests have.
-    fn aggregate(&self, aggregate: &Aggregate, spans: &[usize]) -> Option<AttrValue> {
-        let numbers = |of: &Expr| -> Vec<i64> {
-            let of = of.compile().unwrap();
-            let value = |span: &usize| first_result(&of, &Place(self, *span));
+    /// Supports only integers, which is all that the tests use.
+    fn aggregate(&self, aggregate: &SpanSetAggregate, spans: &[usize]) -> Option<AttrValue> {
+        let numbers = |expr: &SpanExpr| -> Vec<i64> {
+            let expr = expr.compile().unwrap();
+            let value = |span: &usize| first_expr_value(&expr, &NaiveSpanRef(self, *span));
             let number = |value| {
                 if let AttrValue::Int(int) = value {
                     Some(int)
@@ -178,17 +197,19 @@ impl Naive {
             spans.iter().filter_map(value).filter_map(number).collect()
         };
         Some(match aggregate {
-            Aggregate::Count => AttrValue::Int(spans.len() as i64),
-            Aggregate::Sum(of) if numbers(of).is_empty() => return None,
-            Aggregate::Sum(of) => numbers(of).iter().sum::<i64>().into(),
-            Aggregate::Average(of) if numbers(of).is_empty() => return None,
-            Aggregate::Average(of) => (numbers(of).iter().sum::<i64>() as f64 / numbers(of).len() as f64).into(),
-            Aggregate::Least(of) => numbers(of).into_iter().min()?.into(),
-            Aggregate::Greatest(of) => numbers(of).into_iter().max()?.into(),
+            SpanSetAggregate::Count => AttrValue::Int(spans.len() as i64),
+            SpanSetAggregate::Sum(expr) if numbers(expr).is_empty() => return None,
+            SpanSetAggregate::Sum(expr) => numbers(expr).iter().sum::<i64>().into(),
+            SpanSetAggregate::Average(expr) if numbers(expr).is_empty() => return None,
+            SpanSetAggregate::Average(expr) => {
+                (numbers(expr).iter().sum::<i64>() as f64 / numbers(expr).len() as f64).into()
+            }
+            SpanSetAggregate::Least(expr) => numbers(expr).into_iter().min()?.into(),
+            SpanSetAggregate::Greatest(expr) => numbers(expr).into_iter().max()?.into(),
         })
     }
 
-    /// Walks down from each root, and notes the numbers of spans.
+    /// Walks down from each root and records the nested set bounds of each span.
     fn walk(&self, parent: Option<usize>, next: &mut i64, numbers: &mut Vec<(usize, i64, i64)>) {
         for span in (0..self.0.len()).filter(|span| self.parent(*span) == parent) {
             let left = *next;
@@ -200,35 +221,39 @@ impl Naive {
     }
 }
 
-/// A span in its trace.
-pub(super) struct Place<'n>(pub(super) &'n Naive, pub(super) usize);
+/// Column access to one span of a trace.
+pub(super) struct NaiveSpanRef<'n>(pub(super) &'n NaiveTrace, pub(super) usize);
 
-impl Cells for Place<'_> {
-    fn any_cell(&self, column: &Column, test: &mut dyn FnMut(&ColumnValue<'_>) -> bool) -> bool {
-        self.0.0[self.1].any_cell(column, test)
+impl ColumnAccess for NaiveSpanRef<'_> {
+    fn any_value(&self, column: &Column, test: &mut dyn FnMut(&ColumnValue<'_>) -> bool) -> bool {
+        self.0.0[self.1].any_value(column, test)
     }
 
-    fn look_at_parent(&self, look: &mut dyn FnMut(&dyn Cells) -> bool) -> bool {
-        self.0.parent(self.1).is_some_and(|parent| look(&Place(self.0, parent)))
+    fn visit_parent(&self, visit: &mut dyn FnMut(&dyn ColumnAccess) -> bool) -> bool {
+        self.0
+            .parent(self.1)
+            .is_some_and(|parent| visit(&NaiveSpanRef(self.0, parent)))
     }
 
-    fn look_at_related(&self, how: Relation, look: &mut dyn FnMut(&dyn Cells) -> bool) -> bool {
+    fn visit_related(&self, relation: SpanRelation, visit: &mut dyn FnMut(&dyn ColumnAccess) -> bool) -> bool {
         let Self(naive, span) = self;
-        let others = match how {
-            Relation::Descendant => naive.ancestors(*span),
-            how => (0..naive.0.len()).filter(|to| naive.is(how, *span, *to)).collect(),
+        let others = match relation {
+            SpanRelation::Descendant => naive.ancestors(*span),
+            relation => (0..naive.0.len())
+                .filter(|target| naive.is_related(relation, *span, *target))
+                .collect(),
         };
-        others.into_iter().any(|other| look(&Place(naive, other)))
+        others.into_iter().any(|other| visit(&NaiveSpanRef(naive, other)))
     }
 
-    fn of_trace(&self, field: TraceField) -> Option<AttrValue> {
+    fn trace_field(&self, field: TraceField) -> Option<AttrValue> {
         let Self(naive, span) = self;
         let spans = &naive.0;
         let root = || spans.iter().find(|span| span.parent_span_id.is_none());
         let numbers = |span: usize| {
             let mut numbers = Vec::new();
             naive.walk(None, &mut 1, &mut numbers);
-            let (_, left, right) = *numbers.iter().find(|(of, ..)| *of == span).unwrap();
+            let (_, left, right) = *numbers.iter().find(|(index, ..)| *index == span).unwrap();
             (left, right)
         };
         Some(match field {

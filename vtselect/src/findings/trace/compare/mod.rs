@@ -1,55 +1,57 @@
-//! A trace beside another one, or beside the usual ones of its kind: which step made the difference, and which values differ.
+//! Compares a trace with another trace, or with baseline traces of the same root operation, to show which steps and
+//! attribute values differ.
 
 pub(super) mod steps;
 mod values;
 
-pub use steps::{Step, StepSide};
+pub use steps::{ComparisonStep, StepStats};
 pub use values::DifferingValue;
 
-use super::explained::Explained;
-use super::outline::Parent;
-use super::read::{TraceReader, of_operation};
-use super::usual::{DURATION, hour_before, median_duration, middle, number};
+use super::analysis::AnalyzedTrace;
+use super::baseline::{DURATION, function_result, hour_before, median_duration, upper_median};
+use super::outline::OutlineParent;
+use super::read::{TraceReader, operation_filter};
 use common::contract::QueryError;
 use common::ids::TraceId;
-use common::query::{Column, Filter, Predicate, RowOrder, SpanField};
+use common::query::{Column, Predicate, RowOrder, SpanField, SpanFilter};
 use common::span::Span;
 use common::time::{TimeRange, UnixNanos};
 use std::sync::Arc;
 
-/// The most traces that say what is usual, and the fewest that are read however large they are.
-const MOST_USUAL: usize = 20;
-const FEWEST_USUAL: usize = 3;
-/// About so many spans of them are read.
-const USUAL_SPANS: usize = 200_000;
+/// Maximum number of baseline traces, and the minimum that is read however large they are.
+const MAX_BASELINE_TRACES: usize = 20;
+const MIN_BASELINE_TRACES: usize = 3;
+/// Approximate number of baseline spans to read.
+const BASELINE_SPAN_BUDGET: usize = 200_000;
 
-/// What came of comparing.
+/// The outcome of a comparison request.
 #[derive(Debug)]
-pub enum Compared {
-    Both(Comparison),
+pub enum ComparisonOutcome {
+    Compared(TraceComparison),
     NotStored(TraceId),
-    /// In the hour before there was no other request of its kind
-    NothingUsual,
+    /// The preceding hour has no other request with the same root operation
+    NoBaseline,
 }
 
+/// The differences between one trace and the other side, which is a second trace or a set of baseline traces.
 #[derive(Debug)]
-pub struct Comparison {
-    pub one: ComparedTrace,
-    /// The other trace or, of the usual ones, that in the middle
+pub struct TraceComparison {
+    pub subject: ComparedTrace,
+    /// The other trace, or the baseline trace with the median duration
     pub other: ComparedTrace,
-    /// How many traces the other side has
-    pub others: usize,
-    /// One tree of both sides, each step before its children
-    pub steps: Vec<Step>,
-    /// The places of all steps, by how much their self times differ
+    /// Number of traces on the other side
+    pub other_count: usize,
+    /// The merged call tree of both sides, each step before its children
+    pub steps: Vec<ComparisonStep>,
+    /// Indexes of all steps, sorted by descending difference in self time
     pub by_difference: Vec<usize>,
-    /// Those of the steps that differ most come first
+    /// Differing attribute values. Those of the steps that differ most come first
     pub values: Vec<DifferingValue>,
-    /// Of how many steps the values were compared
+    /// Number of steps whose attribute values were compared
     pub steps_with_values: usize,
 }
 
-/// A trace by its root.
+/// Summary of a trace, based on its root span.
 #[derive(Debug)]
 pub struct ComparedTrace {
     pub id: TraceId,
@@ -62,7 +64,7 @@ pub struct ComparedTrace {
 }
 
 impl ComparedTrace {
-    fn of(trace: &Explained) -> Self {
+    fn from_trace(trace: &AnalyzedTrace) -> Self {
         Self {
             id: trace.outline.id,
             origin: trace.outline.origin,
@@ -75,32 +77,35 @@ impl ComparedTrace {
 }
 
 impl TraceReader<'_> {
-    /// Compares a trace with `other` or, without it, with the usual ones.
-    pub async fn compare(self, id: TraceId, other: Option<TraceId>) -> Result<Compared, QueryError> {
-        let Some(one) = self.explained(&[id], Vec::new()).await?.pop() else {
-            return Ok(Compared::NotStored(id));
+    /// Compares a trace with `other`, or with baseline traces if `other` is `None`.
+    pub async fn compare(self, id: TraceId, other: Option<TraceId>) -> Result<ComparisonOutcome, QueryError> {
+        let Some(subject) = self.analyzed_traces(&[id], Vec::new()).await?.pop() else {
+            return Ok(ComparisonOutcome::NotStored(id));
         };
         let ids = match other {
             Some(other) => vec![other],
-            None => self.usual_traces(&one).await?,
+            None => self.baseline_traces(&subject).await?,
         };
-        let others = self.explained(&ids, Vec::new()).await?;
-        let durations = others.iter().enumerate().map(|(at, trace)| (trace.duration(), at));
-        let Some((_, in_middle)) = middle(durations.collect()) else {
-            return Ok(other.map_or(Compared::NothingUsual, Compared::NotStored));
+        let others = self.analyzed_traces(&ids, Vec::new()).await?;
+        let durations = others
+            .iter()
+            .enumerate()
+            .map(|(index, trace)| (trace.duration(), index));
+        let Some((_, median_index)) = upper_median(durations.collect()) else {
+            return Ok(other.map_or(ComparisonOutcome::NoBaseline, ComparisonOutcome::NotStored));
         };
-        let heads = (
-            ComparedTrace::of(&one),
-            ComparedTrace::of(&others[in_middle]),
+        let summaries = (
+            ComparedTrace::from_trace(&subject),
+            ComparedTrace::from_trace(&others[median_index]),
             others.len(),
         );
-        let merge = move |_: &_| steps::merge(&one, &others).map(|steps| (steps::by_difference(&steps), steps));
-        let (by_difference, steps) = self.session.work(merge).await?;
+        let merge = move |_: &_| steps::merge(&subject, &others).map(|steps| (steps::by_difference(&steps), steps));
+        let (by_difference, steps) = self.session.run_on_pool(merge).await?;
         let (values, steps_with_values) = self.differing_values(&steps, &by_difference).await?;
-        Ok(Compared::Both(Comparison {
-            one: heads.0,
-            other: heads.1,
-            others: heads.2,
+        Ok(ComparisonOutcome::Compared(TraceComparison {
+            subject: summaries.0,
+            other: summaries.1,
+            other_count: summaries.2,
             steps,
             by_difference,
             values,
@@ -108,25 +113,25 @@ impl TraceReader<'_> {
         }))
     }
 
-    /// Traces of the same root operation from the hour before, those that took about as long as most.
-    async fn usual_traces(self, trace: &Explained) -> Result<Vec<TraceId>, QueryError> {
+    /// Returns traces of the same root operation from the preceding hour whose duration is close to the median.
+    async fn baseline_traces(self, trace: &AnalyzedTrace) -> Result<Vec<TraceId>, QueryError> {
         let (outline, root) = (&trace.outline, &trace.outline.spans[trace.root]);
-        let mut filter = of_operation(outline.service(trace.root), outline.name(trace.root));
+        let mut filter = operation_filter(outline.service(trace.root), outline.name(trace.root));
         if root.kind.0 != 0 {
             let kind = Predicate::Is(i64::from(root.kind.0).into());
-            filter = filter.and(Filter::Test(Column::Field(SpanField::Kind), kind));
+            filter = filter.and(SpanFilter::Test(Column::Field(SpanField::Kind), kind));
         }
-        if root.parent == Parent::None {
-            filter = filter.and(Filter::without_parent());
+        if root.parent == OutlineParent::None {
+            filter = filter.and(SpanFilter::without_parent());
         }
         let range = hour_before(outline.origin);
         let medians = (self.groups(range, filter.clone(), Vec::new(), vec![median_duration()])).await?;
-        let Some(median) = (0..medians.len()).find_map(|group| number(&medians, group, 0)) else {
+        let Some(median) = (0..medians.len()).find_map(|group| function_result(&medians, group, 0)) else {
             return Ok(Vec::new());
         };
         let (mut near, below) = futures::try_join!(
-            self.next_to(range, &filter, median, false),
-            self.next_to(range, &filter, median, true)
+            self.nearest_to_median(range, &filter, median, false),
+            self.nearest_to_median(range, &filter, median, true)
         )?;
         near.extend(below);
         near.sort_unstable();
@@ -136,15 +141,16 @@ impl TraceReader<'_> {
                 ids.push(id);
             }
         }
-        ids.truncate((USUAL_SPANS / outline.spans.len()).clamp(FEWEST_USUAL, MOST_USUAL));
+        ids.truncate((BASELINE_SPAN_BUDGET / outline.spans.len()).clamp(MIN_BASELINE_TRACES, MAX_BASELINE_TRACES));
         Ok(ids)
     }
 
-    /// The traces of the spans that took a little more than `median`, or a little less, each with how far it is off.
-    async fn next_to(
+    /// Returns the traces of the spans that took slightly longer than `median`, or slightly less if `descending`, each
+    /// with its distance from the median.
+    async fn nearest_to_median(
         self,
         range: TimeRange,
-        filter: &Filter,
+        filter: &SpanFilter,
         median: u64,
         descending: bool,
     ) -> Result<Vec<(u64, TraceId)>, QueryError> {
@@ -153,13 +159,15 @@ impl TraceReader<'_> {
         } else {
             (median.into(), u64::MAX.into())
         };
-        let filter = filter.clone().and(Filter::Test(DURATION, Predicate::Int { min, max }));
+        let filter = filter
+            .clone()
+            .and(SpanFilter::Test(DURATION, Predicate::Int { min, max }));
         let order = RowOrder::ByNumber {
             column: DURATION,
             descending,
         };
-        let spans = self.spans(range, filter, Some((MOST_USUAL, order))).await?;
-        let off = |span: &Span| span.end.0.saturating_sub(span.start.0).abs_diff(median);
-        Ok(spans.iter().map(|span| (off(span), span.trace_id)).collect())
+        let spans = self.spans(range, filter, Some((MAX_BASELINE_TRACES, order))).await?;
+        let distance = |span: &Span| span.end.0.saturating_sub(span.start.0).abs_diff(median);
+        Ok(spans.iter().map(|span| (distance(span), span.trace_id)).collect())
     }
 }

@@ -1,39 +1,39 @@
-//! One tree of several traces. Children match by operation and kind under the same parent; repeated ones count together.
-//! The wait of a consumer for which its parent sent a message is a step of its own.
+//! Merges several traces into one call tree. Children are matched by operation and kind under the same parent, and
+//! repeated calls are summed. If a consumer's parent is its producer, the queue wait becomes a separate step.
 
-use super::super::explained::Explained;
-use super::super::usual::middle;
+use super::super::analysis::AnalyzedTrace;
+use super::super::baseline::upper_median;
 use common::contract::QueryError;
 use common::ids::{SpanId, TraceId};
-use common::schedule::{give_way, hold};
+use common::schedule::{maybe_yield, reserve_memory};
 use common::span::SpanKind;
 use hashbrown::HashMap;
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-/// What a step of one trace takes at most, with its part of the answer.
+/// Upper bound on the memory for one step of one trace, including its part of the response.
 const BYTES_PER_STEP: usize = 512;
 
-/// The calls of one operation at one place in the tree.
+/// The calls of one operation at one position in the merged tree.
 #[derive(Clone, Debug)]
-pub struct Step {
+pub struct ComparisonStep {
     pub service: Arc<str>,
     pub name: Arc<str>,
     pub kind: SpanKind,
-    /// Whether this is not the operation, but how long its messages waited before it
+    /// True if the step represents the queue wait before the operation rather than the operation itself
     pub is_wait: bool,
-    /// The place of another step
+    /// Index of the parent step
     pub parent: Option<usize>,
-    pub one: StepSide,
-    /// Of several traces, the median of each number
-    pub other: StepSide,
-    /// The longest call in each trace of the other side that has one
+    pub subject: StepStats,
+    /// For several traces, the median of each value
+    pub other: StepStats,
+    /// The longest call in each trace of the other side that has this step
     pub(super) other_examples: Vec<(TraceId, SpanId)>,
 }
 
-/// Times are nanoseconds of all calls together.
+/// One side's statistics for a step. Times are in nanoseconds, summed over all calls.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct StepSide {
+pub struct StepStats {
     pub calls: u64,
     pub time: i64,
     pub self_time: i64,
@@ -42,14 +42,14 @@ pub struct StepSide {
     longest: i64,
 }
 
-impl Step {
-    /// Of the self times.
+impl ComparisonStep {
+    /// Returns the absolute difference between the self times of both sides.
     pub(super) fn difference(&self) -> u64 {
-        self.one.self_time.abs_diff(self.other.self_time)
+        self.subject.self_time.abs_diff(self.other.self_time)
     }
 }
 
-impl StepSide {
+impl StepStats {
     fn add(&mut self, span: (TraceId, SpanId), time: i64, self_time: i64) {
         if self.calls == 0 || time > self.longest {
             (self.example, self.longest) = (Some(span), time);
@@ -60,7 +60,7 @@ impl StepSide {
     }
 }
 
-/// What tells a step from all others.
+/// Uniquely identifies a step.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 struct StepKey<'a> {
     parent: Option<usize>,
@@ -70,108 +70,111 @@ struct StepKey<'a> {
     is_wait: bool,
 }
 
-/// A step with what each trace has of it.
-struct Merged<'a> {
+/// A step with its statistics in each trace.
+struct MergedStep<'a> {
     key: StepKey<'a>,
     children: Vec<usize>,
-    /// By the number of the trace, in their order
-    sides: Vec<(usize, StepSide)>,
+    /// `(trace number, statistics)` pairs, sorted by trace number
+    sides: Vec<(usize, StepStats)>,
 }
 
 #[derive(Default)]
-struct Merging<'a> {
-    steps: Vec<Merged<'a>>,
+struct StepTreeBuilder<'a> {
+    steps: Vec<MergedStep<'a>>,
     roots: Vec<usize>,
-    places: HashMap<StepKey<'a>, usize>,
+    index_by_key: HashMap<StepKey<'a>, usize>,
 }
 
-impl<'a> Merging<'a> {
-    fn add(&mut self, trace: &'a Explained, number: usize) -> Result<(), QueryError> {
+impl<'a> StepTreeBuilder<'a> {
+    fn add(&mut self, trace: &'a AnalyzedTrace, trace_number: usize) -> Result<(), QueryError> {
         let outline = &trace.outline;
-        let mut step_of = vec![0; outline.spans.len()];
-        for (done, &place) in trace.tree.order.iter().enumerate() {
+        let mut step_by_span = vec![0; outline.spans.len()];
+        for (done, &index) in trace.tree.preorder.iter().enumerate() {
             if done % 256 == 0 {
-                give_way()?;
+                maybe_yield()?;
             }
-            let span = &outline.spans[place];
+            let span = &outline.spans[index];
             let key = StepKey {
-                parent: span.parent.place().map(|parent| step_of[parent]),
-                service: outline.service(place),
-                name: outline.name(place),
+                parent: span.parent.index().map(|parent| step_by_span[parent]),
+                service: outline.service(index),
+                name: outline.name(index),
                 kind: span.kind,
                 is_wait: false,
             };
             let example = (outline.id, span.id);
-            if let Some(waited) = outline.waited(place) {
-                let step = self.step(StepKey { is_wait: true, ..key });
-                self.side(step, number)?.add(example, waited, waited);
+            if let Some(waited) = outline.queue_wait(index) {
+                let step = self.find_or_add_step(StepKey { is_wait: true, ..key });
+                self.stats_mut(step, trace_number)?.add(example, waited, waited);
             }
-            step_of[place] = self.step(key);
-            let side = self.side(step_of[place], number)?;
-            side.add(example, span.duration, trace.self_times[place]);
+            step_by_span[index] = self.find_or_add_step(key);
+            let side = self.stats_mut(step_by_span[index], trace_number)?;
+            side.add(example, span.duration, trace.self_times[index]);
         }
         Ok(())
     }
 
-    fn step(&mut self, key: StepKey<'a>) -> usize {
+    fn find_or_add_step(&mut self, key: StepKey<'a>) -> usize {
         let next = self.steps.len();
-        let place = *self.places.entry(key).or_insert(next);
-        if place == next {
+        let index = *self.index_by_key.entry(key).or_insert(next);
+        if index == next {
             match key.parent {
-                Some(parent) => self.steps[parent].children.push(place),
-                None => self.roots.push(place),
+                Some(parent) => self.steps[parent].children.push(index),
+                None => self.roots.push(index),
             }
-            self.steps.push(Merged {
+            self.steps.push(MergedStep {
                 key,
                 children: Vec::new(),
                 sides: Vec::new(),
             });
         }
-        place
+        index
     }
 
-    /// What the trace that is being added has of a step.
-    fn side(&mut self, step: usize, number: usize) -> Result<&mut StepSide, QueryError> {
+    /// Returns the statistics of a step for the trace that is being added.
+    fn stats_mut(&mut self, step: usize, trace_number: usize) -> Result<&mut StepStats, QueryError> {
         let sides = &mut self.steps[step].sides;
-        if sides.last().is_none_or(|(of, _)| *of != number) {
-            hold(BYTES_PER_STEP, "comparing traces")?;
-            sides.push((number, StepSide::default()));
+        if sides.last().is_none_or(|(last_trace, _)| *last_trace != trace_number) {
+            reserve_memory(BYTES_PER_STEP, "comparing traces")?;
+            sides.push((trace_number, StepStats::default()));
         }
         let last = sides.len() - 1;
         Ok(&mut sides[last].1)
     }
 }
 
-/// All steps, each before its children.
-pub(in super::super) fn merge(one: &Explained, others: &[Explained]) -> Result<Vec<Step>, QueryError> {
-    let mut merging = Merging::default();
-    for (number, trace) in [one].into_iter().chain(others).enumerate() {
-        merging.add(trace, number)?;
+/// Merges the traces and returns all steps, each before its children.
+pub(in super::super) fn merge(
+    subject: &AnalyzedTrace,
+    others: &[AnalyzedTrace],
+) -> Result<Vec<ComparisonStep>, QueryError> {
+    let mut builder = StepTreeBuilder::default();
+    for (trace_number, trace) in [subject].into_iter().chain(others).enumerate() {
+        builder.add(trace, trace_number)?;
     }
     let mut steps = Vec::new();
-    let mut open: Vec<_> = merging.roots.iter().rev().map(|root| (*root, None)).collect();
-    while let Some((place, parent)) = open.pop() {
-        give_way()?;
-        let merged = &merging.steps[place];
-        let own = merged.sides.first().filter(|(number, _)| *number == 0);
-        let rest = merged.sides.iter().filter(|(number, _)| *number > 0);
-        let rest: Vec<StepSide> = rest.map(|(_, side)| *side).collect();
-        let (one, other) = (
-            own.map(|(_, side)| *side).unwrap_or_default(),
+    let mut stack: Vec<_> = builder.roots.iter().rev().map(|root| (*root, None)).collect();
+    while let Some((index, parent)) = stack.pop() {
+        maybe_yield()?;
+        let merged = &builder.steps[index];
+        let subject_stats = merged.sides.first().filter(|(trace_number, _)| *trace_number == 0);
+        let rest = merged.sides.iter().filter(|(trace_number, _)| *trace_number > 0);
+        let rest: Vec<StepStats> = rest.map(|(_, side)| *side).collect();
+        let (subject, other) = (
+            subject_stats.map(|(_, side)| *side).unwrap_or_default(),
             median(&rest, others.len()),
         );
-        // What less than half of the traces do is not in their median.
-        if one.calls == 0 && other.calls == 0 {
+        // A step that fewer than half of the other traces have is absent from their median.
+        if subject.calls == 0 && other.calls == 0 {
             continue;
         }
-        open.extend(merged.children.iter().rev().map(|child| (*child, Some(steps.len()))));
-        steps.push(Step {
+        stack.extend(merged.children.iter().rev().map(|child| (*child, Some(steps.len()))));
+        steps.push(ComparisonStep {
             service: merged.key.service.clone(),
             name: merged.key.name.clone(),
             kind: merged.key.kind,
             is_wait: merged.key.is_wait,
             parent,
-            one,
+            subject,
             other,
             other_examples: rest.iter().filter_map(|side| side.example).collect(),
         });
@@ -179,21 +182,22 @@ pub(in super::super) fn merge(one: &Explained, others: &[Explained]) -> Result<V
     Ok(steps)
 }
 
-/// The median of each number over so many traces, of which only some may have the step. The example is of the trace in the middle.
-fn median(sides: &[StepSide], traces: usize) -> StepSide {
-    let all = || (0..traces).map(|number| sides.get(number).copied().unwrap_or_default());
-    let time = middle(all().map(|side| side.time).collect()).unwrap_or_default();
-    StepSide {
-        calls: middle(all().map(|side| side.calls).collect()).unwrap_or_default(),
+/// Returns the median of each value over `trace_count` traces, of which only some may have the step. The example comes
+/// from the trace with the median time.
+fn median(sides: &[StepStats], trace_count: usize) -> StepStats {
+    let all = || (0..trace_count).map(|trace_number| sides.get(trace_number).copied().unwrap_or_default());
+    let time = upper_median(all().map(|side| side.time).collect()).unwrap_or_default();
+    StepStats {
+        calls: upper_median(all().map(|side| side.calls).collect()).unwrap_or_default(),
         time,
-        self_time: middle(all().map(|side| side.self_time).collect()).unwrap_or_default(),
+        self_time: upper_median(all().map(|side| side.self_time).collect()).unwrap_or_default(),
         ..sides.iter().find(|side| side.time == time).copied().unwrap_or_default()
     }
 }
 
-/// The places of steps by how much their self times differ.
-pub(in super::super) fn by_difference(steps: &[Step]) -> Vec<usize> {
-    let mut places: Vec<usize> = (0..steps.len()).collect();
-    places.sort_by_key(|place| Reverse(steps[*place].difference()));
-    places
+/// Returns the step indexes, sorted by descending difference in self time.
+pub(in super::super) fn by_difference(steps: &[ComparisonStep]) -> Vec<usize> {
+    let mut indexes: Vec<usize> = (0..steps.len()).collect();
+    indexes.sort_by_key(|index| Reverse(steps[*index].difference()));
+    indexes
 }

@@ -1,11 +1,11 @@
 //! Attributes whose values differ between the two sides of a step, such as the version of a service.
 
-use super::super::read::{TraceReader, with_id};
-use super::steps::Step;
+use super::super::read::{TraceReader, id_filter};
+use super::steps::ComparisonStep;
 use common::contract::QueryError;
 use common::ids::{SpanId, TraceId};
 use common::query::SpanField;
-use common::schedule::give_way;
+use common::schedule::maybe_yield;
 use common::span::{Span, SpanKind};
 use common::time::TimeRange;
 use common::value::{AttrValue, Attribute};
@@ -14,142 +14,151 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The steps whose spans are read: those that differ most.
-const MOST_STEPS: usize = 30;
-/// A step makes much of the difference with this part of the largest one.
-const PART: u64 = 10;
-/// Longer values are cut.
-const LONGEST_VALUE: usize = 300;
-/// What people ask first.
-const VERSION: &str = "service.version";
+/// Maximum number of steps whose spans are read. Those that differ most are chosen.
+const MAX_COMPARED_STEPS: usize = 30;
+/// A step contributes significantly if its difference is at least `1 / SIGNIFICANCE_DIVISOR` of the largest one.
+const SIGNIFICANCE_DIVISOR: u64 = 10;
+/// Longer values are truncated.
+const MAX_VALUE_BYTES: usize = 300;
+/// This attribute is listed first, because users check it first.
+const VERSION_KEY: &str = "service.version";
 
-/// An attribute of the longest call of a step, or of its resource.
+/// A span or resource attribute of a step's longest call that differs between the two sides.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DifferingValue {
     pub step: usize,
     pub key: Arc<str>,
-    pub is_of_resource: bool,
-    /// Nothing where the span lacks the attribute
-    pub one: Option<String>,
-    /// Of several traces the most frequent
+    pub is_resource_attribute: bool,
+    /// `None` if the span lacks the attribute
+    pub subject: Option<String>,
+    /// For several traces, the most frequent value
     pub other: Option<String>,
-    /// How many of the other traces have that, and how many have the step
+    /// Number of other traces that have this value, and number that have the step
     pub agreeing: usize,
     pub traces: usize,
-    /// How many more services differ in just this way, as all of one region do
+    /// Number of further services with exactly the same difference, as is typical for a region attribute
     pub more_services: usize,
-    /// Whether its service has a step that makes much of the difference. Other values may well differ by chance
+    /// True if the service has a step that contributes significantly to the difference. Other values may well differ by
+    /// chance
     pub is_near_difference: bool,
 }
 
 impl TraceReader<'_> {
-    /// The values that differ, and the number of steps that were looked at.
+    /// Returns the values that differ, and the number of steps that were examined.
     pub(super) async fn differing_values(
         self,
-        steps: &[Step],
+        steps: &[ComparisonStep],
         by_difference: &[usize],
     ) -> Result<(Vec<DifferingValue>, usize), QueryError> {
-        let of_both = by_difference.iter().filter(|place| steps[**place].other.calls > 0);
-        let of_both = of_both.filter_map(|place| Some((*place, steps[*place].one.example?, steps[*place].clone())));
-        let chosen: Vec<_> = of_both.take(MOST_STEPS).collect();
+        let on_both_sides = by_difference.iter().filter(|index| steps[**index].other.calls > 0);
+        let on_both_sides =
+            on_both_sides.filter_map(|index| Some((*index, steps[*index].subject.example?, steps[*index].clone())));
+        let chosen: Vec<_> = on_both_sides.take(MAX_COMPARED_STEPS).collect();
         if chosen.is_empty() {
             return Ok((Vec::new(), 0));
         }
         let examples = chosen
             .iter()
-            .flat_map(|(_, own, step)| step.other_examples.iter().chain([own]));
+            .flat_map(|(_, subject, step)| step.other_examples.iter().chain([subject]));
         let (traces, ids): (Vec<_>, Vec<_>) = examples.copied().unzip();
-        let filter = with_id(SpanField::TraceId, traces).and(with_id(SpanField::SpanId, ids));
+        let filter = id_filter(SpanField::TraceId, traces).and(id_filter(SpanField::SpanId, ids));
         let spans = self.spans(TimeRange::ALL, filter, None).await?;
-        let largest = by_difference.first().map_or(0, |place| steps[*place].difference());
-        let large = steps.iter().filter(|step| step.difference() >= largest / PART);
-        let near: HashSet<Arc<str>> = large.map(|step| step.service.clone()).collect();
+        let largest = by_difference.first().map_or(0, |index| steps[*index].difference());
+        let large = steps
+            .iter()
+            .filter(|step| step.difference() >= largest / SIGNIFICANCE_DIVISOR);
+        let significant_services: HashSet<Arc<str>> = large.map(|step| step.service.clone()).collect();
         let compare = move |_: &_| {
-            let spans: HashMap<_, &Span> = spans.iter().map(|span| (key_of(span), span)).collect();
+            let spans: HashMap<_, &Span> = spans.iter().map(|span| (span_key(span), span)).collect();
             let mut found = Vec::new();
-            for (place, own, step) in &chosen {
-                give_way()?;
+            for (index, subject, step) in &chosen {
+                maybe_yield()?;
                 let span = |id: &(TraceId, SpanId)| spans.get(&(*id, step.kind)).copied();
                 let others: Vec<&Span> = step.other_examples.iter().filter_map(span).collect();
                 found.extend(
-                    span(own)
+                    span(subject)
                         .into_iter()
-                        .flat_map(|own| differing(*place, own, &others))
+                        .flat_map(|subject| differing_attributes(*index, subject, &others))
                         .map(|value| (step, value)),
                 );
             }
-            Ok((without_repeats(found, &near), chosen.len()))
+            Ok((deduplicate(found, &significant_services), chosen.len()))
         };
-        self.session.work(compare).await
+        self.session.run_on_pool(compare).await
     }
 }
 
-/// Both ends of a call may have the same id.
-fn key_of(span: &Span) -> ((TraceId, SpanId), SpanKind) {
+/// The key includes the kind, because the client and server spans of a call may share an id.
+fn span_key(span: &Span) -> ((TraceId, SpanId), SpanKind) {
     ((span.trace_id, span.span_id), span.kind)
 }
 
-/// Where a span has another value than most others. What differs from call to call anyway has no such value.
-fn differing(step: usize, own: &Span, others: &[&Span]) -> Vec<DifferingValue> {
-    // Of each attribute the value in each span, the own one first.
+/// Returns the attributes for which `subject` differs from the majority of `others`. Attributes that vary from call to
+/// call have no majority value and are skipped.
+fn differing_attributes(step: usize, subject: &Span, others: &[&Span]) -> Vec<DifferingValue> {
+    // For each attribute, its value in each span, starting with `subject`.
     let mut table: BTreeMap<(bool, &Arc<str>), Vec<Option<&AttrValue>>> = BTreeMap::new();
-    for (number, span) in [own].into_iter().chain(others.iter().copied()).enumerate() {
-        for (is_of_resource, attributes) in [(true, &span.resource.attributes), (false, &span.attributes)] {
+    for (number, span) in [subject].into_iter().chain(others.iter().copied()).enumerate() {
+        for (is_resource_attribute, attributes) in [(true, &span.resource.attributes), (false, &span.attributes)] {
             for Attribute { key, value } in attributes {
-                let values = table.entry((is_of_resource, key));
+                let values = table.entry((is_resource_attribute, key));
                 values.or_insert_with(|| vec![None; others.len() + 1])[number] = Some(value);
             }
         }
     }
     let mut found = Vec::new();
-    for ((is_of_resource, key), values) in table {
-        let Some((own, rest)) = values.split_first() else {
+    for ((is_resource_attribute, key), values) in table {
+        let Some((subject, rest)) = values.split_first() else {
             continue;
         };
-        let times = |value: &Option<&AttrValue>| rest.iter().filter(|other| *other == value).count();
-        let usual = rest.iter().find(|value| times(value) * 2 > rest.len());
-        if let Some(usual) = usual.filter(|usual| *usual != own) {
+        let occurrences = |value: &Option<&AttrValue>| rest.iter().filter(|other| *other == value).count();
+        let majority = rest.iter().find(|value| occurrences(value) * 2 > rest.len());
+        if let Some(majority) = majority.filter(|majority| *majority != subject) {
             found.push(DifferingValue {
                 step,
                 key: key.clone(),
-                is_of_resource,
-                one: own.map(shortened),
-                other: usual.map(shortened),
-                agreeing: times(usual),
+                is_resource_attribute,
+                subject: subject.map(truncated_text),
+                other: majority.map(truncated_text),
+                agreeing: occurrences(majority),
                 traces: rest.len(),
                 more_services: 0,
                 is_near_difference: false,
             });
         }
     }
-    found.sort_by_key(|value| (&*value.key != VERSION, Reverse(value.agreeing)));
-    // A double that is no number equals nothing, and types may differ where texts do not.
-    found.retain(|value| value.one != value.other || value.one.as_ref().is_some_and(|text| text.ends_with('…')));
+    found.sort_by_key(|value| (&*value.key != VERSION_KEY, Reverse(value.agreeing)));
+    // NaN is unequal to everything, and values of different types may have the same text.
+    found
+        .retain(|value| value.subject != value.other || value.subject.as_ref().is_some_and(|text| text.ends_with('…')));
     found
 }
 
-fn shortened(value: &AttrValue) -> String {
+fn truncated_text(value: &AttrValue) -> String {
     let mut text = value.to_text();
-    if text.len() > LONGEST_VALUE {
-        text.truncate(text.floor_char_boundary(LONGEST_VALUE));
+    if text.len() > MAX_VALUE_BYTES {
+        text.truncate(text.floor_char_boundary(MAX_VALUE_BYTES));
         text.push('…');
     }
     text
 }
 
-/// Each difference once, at the first step that has it.
-fn without_repeats(values: Vec<(&Step, DifferingValue)>, near: &HashSet<Arc<str>>) -> Vec<DifferingValue> {
+/// Keeps each difference once, at the first step that has it.
+fn deduplicate(
+    values: Vec<(&ComparisonStep, DifferingValue)>,
+    significant_services: &HashSet<Arc<str>>,
+) -> Vec<DifferingValue> {
     let mut kept: Vec<DifferingValue> = Vec::new();
     let mut first: HashMap<_, (usize, HashSet<&str>)> = HashMap::new();
     for (step, value) in values {
-        let what = (value.key.clone(), value.one.clone(), value.other.clone());
-        let (place, services) = first.entry(what).or_insert_with(|| (kept.len(), HashSet::new()));
+        let difference = (value.key.clone(), value.subject.clone(), value.other.clone());
+        let (index, services) = first.entry(difference).or_insert_with(|| (kept.len(), HashSet::new()));
         services.insert(&step.service);
-        match kept.get_mut(*place) {
+        match kept.get_mut(*index) {
             Some(known) => known.more_services = services.len() - 1,
             None => kept.push(value),
         }
-        kept[*place].is_near_difference |= near.contains(&step.service);
+        kept[*index].is_near_difference |= significant_services.contains(&step.service);
     }
     kept
 }

@@ -1,97 +1,102 @@
-//! Texts of a transcript, and how they share its size: each is there, and the longest ones give way.
+//! Fits the texts of a transcript into a size budget. Every text is included, and the longest ones are truncated.
 
-use super::{Detail, Entry, Happening};
+use super::{TranscriptDetail, TranscriptEntry, TranscriptEvent};
 use common::ids::{SpanId, TraceId};
 use serde::Serialize;
 use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Bytes of all texts together, unless they are so many that each has no more than the shortest.
-const ALL_TEXTS: usize = 600_000;
-const LONGEST: usize = 20_000;
-const SHORTEST: usize = 100;
+/// Byte budget for all texts together. It is only exceeded if there are so many that each is already at the minimum.
+const TOTAL_TEXT_BYTES: usize = 600_000;
+const MAX_EXCERPT_BYTES: usize = 20_000;
+const MIN_EXCERPT_BYTES: usize = 100;
 
-/// A text or its beginning.
+/// A text, possibly truncated.
 #[derive(Debug, Serialize)]
-pub struct Excerpt {
+pub struct TextExcerpt {
     pub text: Arc<str>,
-    /// Only if it is cut
+    /// Only set if the text is truncated
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub whole: Option<WholeText>,
+    pub whole: Option<FullTextRef>,
     #[serde(skip)]
     from: (TraceId, SpanId),
 }
 
-/// How to ask for all of a text.
+/// The parameters with which to request the full version of a truncated text.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct WholeText {
+pub struct FullTextRef {
     pub trace_id: String,
     pub span_id: String,
     pub hash: String,
     pub bytes: usize,
 }
 
-impl Excerpt {
-    pub(super) fn new(text: &Arc<str>, from: (TraceId, SpanId)) -> Self {
+impl TextExcerpt {
+    pub(super) fn new(text: &Arc<str>, source_span: (TraceId, SpanId)) -> Self {
         Self {
             text: text.clone(),
             whole: None,
-            from,
+            from: source_span,
         }
     }
 
-    fn cut(&mut self, most: usize) {
-        if self.text.len() > most {
-            self.whole = Some(WholeText {
+    fn truncate(&mut self, max_bytes: usize) {
+        if self.text.len() > max_bytes {
+            self.whole = Some(FullTextRef {
                 trace_id: self.from.0.to_string(),
                 span_id: self.from.1.to_string(),
-                hash: hash_of(&self.text),
+                hash: text_hash(&self.text),
                 bytes: self.text.len(),
             });
-            self.text = beginning(&self.text, most).into();
+            self.text = prefix(&self.text, max_bytes).into();
         }
     }
 }
 
-/// Tells a text from the others of its span.
-pub(super) fn hash_of(text: &str) -> String {
+/// Returns a hash that identifies a text within its span.
+pub(super) fn text_hash(text: &str) -> String {
     format!("{:016x}", xxh3_64(text.as_bytes()))
 }
 
-/// A name or a remark of at most about `most` bytes.
-pub(super) fn shortened(text: &Arc<str>, most: usize) -> Arc<str> {
-    match text.len() > most {
-        true => format!("{}…", beginning(text, most)).into(),
+/// Truncates a name or remark to about `max_bytes`, and appends an ellipsis if it was longer.
+pub(super) fn ellipsize(text: &Arc<str>, max_bytes: usize) -> Arc<str> {
+    match text.len() > max_bytes {
+        true => format!("{}…", prefix(text, max_bytes)).into(),
         false => text.clone(),
     }
 }
 
-fn beginning(text: &str, most: usize) -> &str {
-    (0..=most).rev().find_map(|end| text.get(..end)).unwrap_or_default()
+fn prefix(text: &str, max_bytes: usize) -> &str {
+    (0..=max_bytes)
+        .rev()
+        .find_map(|end| text.get(..end))
+        .unwrap_or_default()
 }
 
-/// Cuts all texts to the greatest length at which they fit together.
-pub(super) fn fit(entries: &mut [Entry], detail: Detail) {
-    let longest = match detail {
-        Detail::Calls => SHORTEST,
-        Detail::Messages => LONGEST,
+/// Truncates all texts to the greatest length at which they fit into the budget together.
+pub(super) fn fit_to_budget(entries: &mut [TranscriptEntry], detail: TranscriptDetail) {
+    let max_bytes = match detail {
+        TranscriptDetail::Calls => MIN_EXCERPT_BYTES,
+        TranscriptDetail::Messages => MAX_EXCERPT_BYTES,
     };
-    let mut excerpts: Vec<&mut Excerpt> = entries.iter_mut().flat_map(excerpts_of).flatten().collect();
+    let mut excerpts: Vec<&mut TextExcerpt> = entries.iter_mut().flat_map(excerpts_of).flatten().collect();
     excerpts.sort_by_key(|excerpt| excerpt.text.len());
-    let (mut room, count) = (ALL_TEXTS, excerpts.len());
-    for (at, excerpt) in excerpts.into_iter().enumerate() {
-        excerpt.cut((room / (count - at)).clamp(SHORTEST, longest));
-        room = room.saturating_sub(excerpt.text.len());
+    let (mut budget, count) = (TOTAL_TEXT_BYTES, excerpts.len());
+    for (index, excerpt) in excerpts.into_iter().enumerate() {
+        excerpt.truncate((budget / (count - index)).clamp(MIN_EXCERPT_BYTES, max_bytes));
+        budget = budget.saturating_sub(excerpt.text.len());
     }
 }
 
-fn excerpts_of(entry: &mut Entry) -> [Option<&mut Excerpt>; 3] {
+fn excerpts_of(entry: &mut TranscriptEntry) -> [Option<&mut TextExcerpt>; 3] {
     match &mut entry.what {
-        Happening::Text { said, .. } | Happening::Reasoning { said, .. } | Happening::Attachment { said, .. } => {
-            [Some(said), None, None]
+        TranscriptEvent::Text { said, .. }
+        | TranscriptEvent::Reasoning { said, .. }
+        | TranscriptEvent::Attachment { said, .. } => [Some(said), None, None],
+        TranscriptEvent::Tool(tool) => [tool.arguments.as_mut(), tool.result.as_mut(), tool.told.as_mut()],
+        TranscriptEvent::Agent { .. } | TranscriptEvent::Call(_) | TranscriptEvent::Failure { .. } => {
+            [None, None, None]
         }
-        Happening::Tool(tool) => [tool.arguments.as_mut(), tool.result.as_mut(), tool.told.as_mut()],
-        Happening::Agent { .. } | Happening::Call(_) | Happening::Failure { .. } => [None, None, None],
     }
 }

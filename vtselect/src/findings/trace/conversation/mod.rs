@@ -1,108 +1,111 @@
-//! Traces of models and agents as a conversation: who said what, each thing once, and what happened behind the tools.
+//! Presents LLM and agent traces as a conversation: who said what, with each message shown once, and what happened
+//! inside tool calls.
 //!
-//! `read` asks storage, and keeps `notes` of each span. `walk` goes through a trace and writes the entries, with what `news` says is
-//! new in a call. `tools` brings together what several spans say of one tool call, `behind` finds the spans below it, and
-//! `excerpt` keeps the whole within its size.
+//! `read` queries storage and keeps the `content` of each span. `walk` traverses a trace and writes the entries, using
+//! `history` to decide which parts of a call's input are new. `tools` merges what several spans record about one tool
+//! call, `downstream` lists the spans below it, and `excerpt` keeps the transcript within its size limit.
 
-mod behind;
+mod content;
+mod downstream;
 mod excerpt;
-mod news;
-mod notes;
+mod history;
 mod read;
 mod tools;
 mod walk;
 
-use crate::genai::messages::Speaker;
-use crate::genai::{Tokens, Usage};
-use behind::Behind;
-use excerpt::Excerpt;
+use crate::genai::messages::MessageSpeaker;
+use crate::genai::{GenAiUsage, TokenCounts};
+use downstream::DownstreamSpans;
+use excerpt::TextExcerpt;
 use serde::Serialize;
 use std::sync::Arc;
 
-/// The most entries of a transcript. What comes after them is only counted.
+/// Maximum number of entries in a transcript. Further entries are only counted.
 const MAX_ENTRIES: usize = 5_000;
 
-/// How much of a trace is wanted.
+/// The level of detail of a transcript.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-pub enum Detail {
-    /// Calls of models and tools with their numbers, and the beginning of arguments and results
+pub enum TranscriptDetail {
+    /// Model and tool calls with their statistics, and the beginning of arguments and results
     Calls,
-    /// Also what was said
+    /// Also the message contents
     #[default]
     Messages,
 }
 
-/// Ids and times since 1970 are texts; durations are nanoseconds.
+/// A conversation, as returned by the API. Ids and Unix timestamps are strings; durations are nanoseconds.
 #[derive(Default, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Transcript {
+pub struct ConversationTranscript {
     pub currency: String,
-    pub usage: Usage,
-    /// Traces with a model, a tool or an agent, in the order of their start
-    pub turns: Vec<Turn>,
-    pub entries: Vec<Entry>,
-    /// Where a conversation has earlier turns than these: the time up to which they are
+    pub usage: GenAiUsage,
+    /// Traces with a model, tool or agent span, sorted by start time
+    pub turns: Vec<TranscriptTurn>,
+    pub entries: Vec<TranscriptEntry>,
+    /// If the conversation has earlier turns, the `until` time with which to request them
     pub earlier_until: Option<String>,
 }
 
-/// One trace.
+/// One trace of a conversation.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Turn {
+pub struct TranscriptTurn {
     pub trace_id: String,
     pub start: String,
-    /// This and the next three are of its root
+    /// This field and the next three describe the root span
     pub duration: i64,
     pub service: Arc<str>,
     pub name: Arc<str>,
     pub failed: bool,
-    pub usage: Usage,
-    /// The first few that its spans name
+    pub usage: GenAiUsage,
+    /// The first few conversation ids found in its spans
     pub conversations: Vec<Arc<str>>,
-    /// Entries that there was no room for
+    /// Number of entries omitted because the transcript was full
     pub left_out: usize,
 }
 
+/// One item of a transcript: a message part, a call or a failure.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Entry {
-    /// Its place in [`Transcript::turns`]
+pub struct TranscriptEntry {
+    /// Index in [`ConversationTranscript::turns`]
     pub turn: usize,
-    /// A tool that has no span of its own has that of the model call
+    /// Span id. A tool call without a span of its own uses that of the model call
     pub span: String,
-    /// The entry of the tool during which it happened
+    /// Index of the entry of the enclosing tool call
     #[serde(skip_serializing_if = "Option::is_none")]
     pub within: Option<usize>,
-    /// It was said before, and is known only as the history that a call brings along
+    /// True if this was said before, and is only known from the history in a call's input
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub earlier: bool,
     #[serde(flatten)]
-    pub what: Happening,
+    pub what: TranscriptEvent,
 }
 
+/// The kind and content of a transcript entry.
 #[derive(Debug, Serialize)]
 #[serde(tag = "kind", rename_all = "lowercase")]
-pub enum Happening {
-    /// An agent begins
+pub enum TranscriptEvent {
+    /// An agent starts
     Agent {
         name: Arc<str>,
     },
     Text {
-        speaker: Speaker,
-        said: Excerpt,
+        speaker: MessageSpeaker,
+        said: TextExcerpt,
     },
     Reasoning {
-        speaker: Speaker,
-        said: Excerpt,
+        speaker: MessageSpeaker,
+        said: TextExcerpt,
     },
     Attachment {
-        speaker: Speaker,
-        said: Excerpt,
+        speaker: MessageSpeaker,
+        said: TextExcerpt,
     },
-    /// It stands between what was new to the model and its answer
+    /// A model call. It is placed between its new input and its output
     Call(ModelCall),
     Tool(Box<ToolCall>),
-    /// An agent failed, and no model or tool in it says why
+    /// An agent failed, and no model or tool call inside it explains why
     Failure {
         failure: Arc<str>,
     },
@@ -113,35 +116,35 @@ pub enum Happening {
 pub struct ModelCall {
     pub operation: Option<Arc<str>>,
     pub model: Option<Arc<str>>,
-    /// Its own, or the nearest one above it
+    /// The call's own agent, or that of its nearest ancestor
     pub agent: Option<Arc<str>>,
-    pub tokens: Tokens,
+    pub tokens: TokenCounts,
     pub cost: Option<f64>,
     pub duration: i64,
     pub first_token_seconds: Option<f64>,
-    /// Parts of its input that have entries further up
+    /// Number of input parts that already have earlier entries
     pub repeated: usize,
     pub has_content: bool,
-    /// The sender's limits have cut some of its content off
+    /// True if the sender's limits truncated some of the content
     pub is_cut: bool,
     pub finish_reason: Option<Arc<str>>,
     pub failure: Option<Arc<str>>,
 }
 
-/// What the model asked for, what the tool's span says, and what the model was told of it later.
+/// A tool call, merged from the model's request, the tool's span, and the result that was later passed to the model.
 #[derive(Default, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ToolCall {
     pub name: Arc<str>,
-    pub arguments: Option<Excerpt>,
-    pub result: Option<Excerpt>,
-    /// What the model was given, if that is not the result
-    pub told: Option<Excerpt>,
-    /// The result is what an agent within the tool said last, and so is left out
+    pub arguments: Option<TextExcerpt>,
+    pub result: Option<TextExcerpt>,
+    /// The result as passed to the model, if it differs from `result`
+    pub told: Option<TextExcerpt>,
+    /// True if the result equals the last message of an agent inside the tool, and is therefore omitted
     pub result_is_answer: bool,
-    /// Only where it has a span
+    /// Only set if the call has a span
     pub duration: Option<i64>,
     pub failure: Option<Arc<str>>,
     #[serde(flatten)]
-    pub behind: Behind,
+    pub behind: DownstreamSpans,
 }

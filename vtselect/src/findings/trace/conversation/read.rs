@@ -1,106 +1,124 @@
-//! Asks storage for what a transcript needs: spans of models, tools and agents whole, and of all others the outline.
+//! Reads the data for a transcript from storage: full model, tool and agent spans, and the outline of all other spans.
 
-use super::super::read::{TraceReader, with_id};
-use super::behind::remarks;
-use super::excerpt::hash_of;
-use super::notes::{Notes, content_of};
-use super::walk::transcript;
-use super::{Detail, Transcript};
-use crate::genai::{self, Reading};
+use super::super::read::{TraceReader, id_filter};
+use super::content::{ConversationContent, extract_content};
+use super::downstream::remark_columns;
+use super::excerpt::text_hash;
+use super::walk::build_transcript;
+use super::{ConversationTranscript, TranscriptDetail};
+use crate::genai::{self, GenAiSpanInfo};
 use common::contract::{QueryContext, QueryError};
 use common::ids::{SpanId, TraceId};
-use common::query::{Answer, Order, Plan, Projection, RowOrder, RowPart, RowsQuery, Shape, SpanField};
-use common::schedule::give_way;
+use common::query::{
+    QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanField, TraceOrder,
+};
+use common::schedule::maybe_yield;
 use common::time::{TimeRange, UnixNanos};
 use futures::TryStreamExt as _;
 use std::sync::Arc;
 
-/// The most traces of a conversation that are read at a time.
+/// Maximum number of traces of a conversation that are read per request.
 const MAX_TURNS: usize = 200;
 
 impl TraceReader<'_> {
-    /// These traces as one conversation. Those that are unknown, or have no model, tool or agent, are left out.
-    pub async fn transcript(self, ids: &[TraceId], detail: Detail) -> Result<Transcript, QueryError> {
-        let notes = self.notes(ids, detail).await?;
-        let outlines = self.outlines(&notes.trace_ids(), remarks()).await?;
-        let written = self.session.work(move |_| transcript(outlines, notes)).await?;
-        Ok(Transcript {
+    /// Returns these traces as one conversation. Unknown traces, and traces without a model, tool or agent span, are
+    /// omitted.
+    pub async fn transcript(
+        self,
+        ids: &[TraceId],
+        detail: TranscriptDetail,
+    ) -> Result<ConversationTranscript, QueryError> {
+        let content = self.read_content(ids, detail).await?;
+        let outlines = self.outlines(&content.trace_ids(), remark_columns()).await?;
+        let built = self
+            .session
+            .run_on_pool(move |_| build_transcript(outlines, content))
+            .await?;
+        Ok(ConversationTranscript {
             currency: self.session.prices().currency().to_owned(),
-            ..written
+            ..built
         })
     }
 
-    /// The last traces up to a time that have a span which names this conversation.
-    pub async fn conversation(self, id: &str, until: UnixNanos) -> Result<Transcript, QueryError> {
-        let plan = Plan {
+    /// Returns the transcript of the last traces up to `until` that have a span with this conversation id.
+    pub async fn conversation(self, id: &str, until: UnixNanos) -> Result<ConversationTranscript, QueryError> {
+        let plan = QueryPlan {
             tenant: self.tenant,
             range: TimeRange::new(UnixNanos(0), until),
-            filter: genai::in_conversation(id),
-            shape: Shape::Ranking {
+            filter: genai::conversation_filter(id),
+            shape: QueryShape::Ranking {
                 limit: MAX_TURNS + 1,
-                order: Order::Newest,
+                order: TraceOrder::Newest,
             },
         };
-        let Answer::Traces { found, .. } = self.session.whole(plan).await? else {
+        let QueryResult::Traces { found, .. } = self.session.execute(plan).await? else {
             return Err(QueryError::unexpected());
         };
         let ids: Vec<TraceId> = found.iter().take(MAX_TURNS).map(|found| found.trace.trace_id).collect();
-        Ok(Transcript {
+        Ok(ConversationTranscript {
             earlier_until: found.get(MAX_TURNS).map(|next| next.rank.to_string()),
-            ..self.transcript(&ids, Detail::Messages).await?
+            ..self.transcript(&ids, TranscriptDetail::Messages).await?
         })
     }
 
-    /// All of a text that a transcript has cut.
-    pub async fn whole_text(self, trace: TraceId, span: SpanId, hash: &str) -> Result<Option<Arc<str>>, QueryError> {
-        let filter = with_id(SpanField::TraceId, [trace]).and(with_id(SpanField::SpanId, [span]));
+    /// Returns the full version of a text that a transcript truncated.
+    pub async fn full_text(self, trace: TraceId, span: SpanId, hash: &str) -> Result<Option<Arc<str>>, QueryError> {
+        let filter = id_filter(SpanField::TraceId, [trace]).and(id_filter(SpanField::SpanId, [span]));
         let spans = self.spans(TimeRange::ALL, filter, None).await?;
         let (hash, prices) = (hash.to_owned(), self.session.prices());
         let find = move |_: &QueryContext| {
-            let contents = (spans.iter())
-                .filter_map(|span| Some(content_of(span, Reading::of(span, &prices)?.role, Detail::Messages)));
+            let contents = (spans.iter()).filter_map(|span| {
+                Some(extract_content(
+                    span,
+                    GenAiSpanInfo::from_span(span, &prices)?.role,
+                    TranscriptDetail::Messages,
+                ))
+            });
             let mut texts = contents.flat_map(|(exchange, tool)| {
                 let parts = exchange.input.into_iter().chain(exchange.output);
                 parts.map(|part| part.text).chain(tool.arguments).chain(tool.result)
             });
-            Ok(texts.find(|text| hash_of(text) == hash))
+            Ok(texts.find(|text| text_hash(text) == hash))
         };
-        self.session.work(find).await
+        self.session.run_on_pool(find).await
     }
 
-    /// Spans are dropped as they come: together they may be a hundred times what is kept of them.
-    async fn notes(self, ids: &[TraceId], detail: Detail) -> Result<Notes, QueryError> {
-        let mut notes = Notes::new(detail);
+    /// Reads the content of the traces. Spans are dropped as they arrive, because together they can be a hundred times
+    /// larger than what is retained.
+    async fn read_content(self, ids: &[TraceId], detail: TranscriptDetail) -> Result<ConversationContent, QueryError> {
+        let mut content = ConversationContent::new(detail);
         if ids.is_empty() {
-            return Ok(notes);
+            return Ok(content);
         }
-        let plan = Plan {
+        let plan = QueryPlan {
             tenant: self.tenant,
             range: TimeRange::ALL,
-            filter: with_id(SpanField::TraceId, ids).and(genai::of_genai()),
-            shape: Shape::Rows(RowsQuery {
-                projection: Projection::Spans,
+            filter: id_filter(SpanField::TraceId, ids).and(genai::genai_span_filter()),
+            shape: QueryShape::Rows(RowsQuery {
+                projection: RowProjection::Spans,
                 order: RowOrder::Any,
                 limit: None,
             }),
         };
         let prices = self.session.prices();
-        let mut answers = self.session.parts(plan).await?;
-        while let Some(answer) = answers.try_next().await? {
-            let Answer::Rows { parts, .. } = answer else { continue };
+        let mut results = self.session.stream(plan).await?;
+        while let Some(result) = results.try_next().await? {
+            let QueryResult::Rows { parts, .. } = result else {
+                continue;
+            };
             let prices = prices.clone();
-            let take = move |context: &QueryContext| {
+            let add_spans = move |context: &QueryContext| {
                 for part in parts {
-                    let RowPart::Spans(spans) = part else { continue };
+                    let ResultRowBatch::Spans(spans) = part else { continue };
                     for span in spans {
-                        give_way()?;
-                        context.reserve(notes.add(&span, &prices), "the messages of a conversation")?;
+                        maybe_yield()?;
+                        context.reserve(content.add(&span, &prices), "the messages of a conversation")?;
                     }
                 }
-                Ok::<_, QueryError>(notes)
+                Ok::<_, QueryError>(content)
             };
-            notes = self.session.work(take).await?;
+            content = self.session.run_on_pool(add_spans).await?;
         }
-        Ok(notes)
+        Ok(content)
     }
 }

@@ -1,58 +1,59 @@
-//! One tool call is known from up to three spans: a model asks for it, the tool's own span runs it, and the next call of the model
-//! brings the result. This finds the entry that they share: by the call's id, or else by name and order.
+//! A tool call appears in up to three spans: a model call requests it, the tool's own span executes it, and the next
+//! model call carries its result. This module matches them to one transcript entry, by call id or else by name and
+//! order.
 
-use super::excerpt::Excerpt;
-use super::{Entry, Happening, ToolCall};
-use crate::genai::messages::Speaker;
+use super::excerpt::TextExcerpt;
+use super::{ToolCall, TranscriptEntry, TranscriptEvent};
+use crate::genai::messages::MessageSpeaker;
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-/// Calls without a span stay open for ever: the oldest are forgotten.
-const MAX_OPEN: usize = 500;
+/// Calls without a span never complete, so the oldest open calls are dropped above this limit.
+const MAX_OPEN_CALLS: usize = 500;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Stage {
-    Asked,
-    Run,
-    Answered,
+pub(super) enum ToolCallStage {
+    Requested,
+    Executed,
+    Returned,
 }
 
-/// What a span says of a call. Each text is empty where it does not.
-pub(super) struct Mention<'a> {
-    pub(super) stage: Stage,
+/// One span's reference to a tool call. Each string is empty if the span does not provide it.
+pub(super) struct ToolCallMention<'a> {
+    pub(super) stage: ToolCallStage,
     pub(super) id: &'a Arc<str>,
     pub(super) name: &'a str,
     pub(super) arguments: &'a str,
-    /// The entry of the tool during which it is said
-    pub(super) within: Option<usize>,
+    /// Index of the entry of the enclosing tool call
+    pub(super) enclosing_tool: Option<usize>,
 }
 
-/// A call of which some stage is still to come.
-struct OpenCall {
+/// A tool call that has not been seen in all stages yet.
+struct OpenToolCall {
     entry: usize,
     id: Arc<str>,
-    /// Calls that one answer asked for have the same
+    /// Equal for all calls requested by the same model response
     round: usize,
-    stages: Vec<Stage>,
+    stages: Vec<ToolCallStage>,
 }
 
 #[derive(Default)]
-pub(super) struct OpenCalls {
-    calls: Vec<OpenCall>,
+pub(super) struct ToolCallMatcher {
+    calls: Vec<OpenToolCall>,
     round: usize,
 }
 
-impl OpenCalls {
-    /// To be called for each model call.
+impl ToolCallMatcher {
+    /// Must be called once for each model call.
     pub(super) fn next_round(&mut self) {
         self.round += 1;
     }
 
-    pub(super) fn open(&mut self, entry: usize, mention: &Mention<'_>) {
-        if self.calls.len() == MAX_OPEN {
+    pub(super) fn open(&mut self, entry: usize, mention: &ToolCallMention<'_>) {
+        if self.calls.len() == MAX_OPEN_CALLS {
             self.calls.remove(0);
         }
-        self.calls.push(OpenCall {
+        self.calls.push(OpenToolCall {
             entry,
             id: mention.id.clone(),
             round: self.round,
@@ -60,82 +61,94 @@ impl OpenCalls {
         });
     }
 
-    /// The entry of the call that is meant, which has passed this stage from now on.
-    pub(super) fn meant(&mut self, mention: &Mention<'_>, entries: &[Entry]) -> Option<usize> {
-        let fitting = self.calls.iter().enumerate().filter_map(|(at, call)| {
-            let fit = call.fit(mention, &entries[call.entry])?;
-            Some((fit, Reverse(at)))
+    /// Returns the entry of the open call that best matches `mention`, and records that the call has reached its stage.
+    pub(super) fn match_mention(
+        &mut self,
+        mention: &ToolCallMention<'_>,
+        entries: &[TranscriptEntry],
+    ) -> Option<usize> {
+        let candidates = self.calls.iter().enumerate().filter_map(|(index, call)| {
+            let score = call.match_score(mention, &entries[call.entry])?;
+            Some((score, Reverse(index)))
         });
-        let (_, Reverse(at)) = fitting.max()?;
-        let call = &mut self.calls[at];
+        let (_, Reverse(index)) = candidates.max()?;
+        let call = &mut self.calls[index];
         call.stages.push(mention.stage);
         if call.id.is_empty() {
             call.id = mention.id.clone();
         }
         let entry = call.entry;
         if call.stages.len() == 3 {
-            self.calls.remove(at);
+            self.calls.remove(index);
         }
         Some(entry)
     }
 }
 
-impl OpenCall {
-    /// Greater is better; nothing if it cannot be meant.
-    fn fit(&self, mention: &Mention<'_>, entry: &Entry) -> Option<(bool, usize, bool)> {
-        let Happening::Tool(tool) = &entry.what else {
+impl OpenToolCall {
+    /// Returns how well the call matches `mention`; greater is better. `None` if it cannot match.
+    fn match_score(&self, mention: &ToolCallMention<'_>, entry: &TranscriptEntry) -> Option<(bool, usize, bool)> {
+        let TranscriptEvent::Tool(tool) = &entry.what else {
             return None;
         };
         let have_ids = !self.id.is_empty() && !mention.id.is_empty();
-        let is_other = (have_ids && self.id != *mention.id)
+        let is_different_call = (have_ids && self.id != *mention.id)
             || (!tool.name.is_empty() && !mention.name.is_empty() && *tool.name != *mention.name);
-        // Without ids, only a call of the same agent that still waits for its result is taken for the same.
-        let is_guess = !have_ids && (entry.within != mention.within || self.stages.contains(&Stage::Answered));
-        if self.stages.contains(&mention.stage) || is_other || is_guess {
+        // Without ids, only match a call of the same agent that is still waiting for its result.
+        let is_unreliable =
+            !have_ids && (entry.within != mention.enclosing_tool || self.stages.contains(&ToolCallStage::Returned));
+        if self.stages.contains(&mention.stage) || is_different_call || is_unreliable {
             return None;
         }
         let arguments = tool.arguments.as_ref().map_or("", |arguments| &*arguments.text);
-        let without_blanks = |text| str::bytes(text).filter(|byte| !byte.is_ascii_whitespace());
-        let has_same_arguments = without_blanks(arguments).eq(without_blanks(mention.arguments));
+        let without_whitespace = |text| str::bytes(text).filter(|byte| !byte.is_ascii_whitespace());
+        let has_same_arguments = without_whitespace(arguments).eq(without_whitespace(mention.arguments));
         Some((have_ids, self.round, has_same_arguments))
     }
 }
 
 impl ToolCall {
-    /// What the tool's span says. The model may have been told before: a span need not begin before the call that brings its result.
-    pub(super) fn gave(&mut self, result: Excerpt) {
-        let told = self.result.replace(result);
-        if let Some(told) = told {
-            self.was_told(told);
+    /// Sets the result recorded by the tool's span. The result passed to the model may already be set, because the
+    /// tool's span need not start before the model call that carries its result.
+    pub(super) fn set_span_result(&mut self, result: TextExcerpt) {
+        let passed_result = self.result.replace(result);
+        if let Some(passed_result) = passed_result {
+            self.set_passed_result(passed_result);
         }
     }
 
-    pub(super) fn was_told(&mut self, told: Excerpt) {
+    pub(super) fn set_passed_result(&mut self, passed_result: TextExcerpt) {
         match &self.result {
-            None => self.result = Some(told),
-            Some(result) if is_same(&result.text, &told.text) => {}
-            Some(_) => self.told = Some(told),
+            None => self.result = Some(passed_result),
+            Some(result) if is_equivalent(&result.text, &passed_result.text) => {}
+            Some(_) => self.told = Some(passed_result),
         }
     }
 }
 
-/// As texts or as JSON.
-fn is_same(a: &str, b: &str) -> bool {
+/// True if both are equal as trimmed text or as JSON.
+fn is_equivalent(a: &str, b: &str) -> bool {
     let json = |text| serde_json::from_str::<serde_json::Value>(text).ok();
     a.trim() == b.trim() || json(a).is_some_and(|a| Some(a) == json(b))
 }
 
-/// A tool that asks an agent gives that one's answer, which is then there already.
-pub(super) fn leave_out_answers(entries: &mut [Entry]) {
-    for at in 0..entries.len() {
-        let (within, said) = match (entries[at].within, &entries[at].what) {
-            (Some(within), Happening::Text { speaker, said }) if *speaker == Speaker::Assistant => {
-                (within, said.text.clone())
+/// A tool that calls an agent returns that agent's answer, which is already in the transcript. Removes such duplicate
+/// results.
+pub(super) fn omit_duplicate_results(entries: &mut [TranscriptEntry]) {
+    for index in 0..entries.len() {
+        let (tool_entry, answer) = match (entries[index].within, &entries[index].what) {
+            (Some(tool_entry), TranscriptEvent::Text { speaker, said: excerpt })
+                if *speaker == MessageSpeaker::Assistant =>
+            {
+                (tool_entry, excerpt.text.clone())
             }
             _ => continue,
         };
-        if let Happening::Tool(tool) = &mut entries[within].what
-            && tool.result.take_if(|result| is_same(&result.text, &said)).is_some()
+        if let TranscriptEvent::Tool(tool) = &mut entries[tool_entry].what
+            && tool
+                .result
+                .take_if(|result| is_equivalent(&result.text, &answer))
+                .is_some()
         {
             tool.result_is_answer = true;
         }

@@ -1,69 +1,74 @@
-//! Goes through traces in the order of their trees, and writes down what happened. So agents that work side by side each stay in one
-//! piece.
+//! Builds a transcript by walking each trace in tree order. This keeps the entries of agents that run concurrently from
+//! being interleaved.
 
-use super::super::outline::Outline;
-use super::super::tree::Tree;
-use super::behind::{Behind, causes};
-use super::excerpt::{Excerpt, fit, shortened};
-use super::news::{Moment, News, history_in};
-use super::notes::{KnownPart, LONGEST_NAME, Note, Notes, TraceNotes};
-use super::tools::{Mention, OpenCalls, Stage, leave_out_answers};
-use super::{Entry, Happening, MAX_ENTRIES, ModelCall, ToolCall, Transcript, Turn};
-use crate::genai::Role;
-use crate::genai::messages::Content;
+use super::super::outline::TraceOutline;
+use super::super::tree::OutlineTree;
+use super::content::{ConversationContent, InternedPart, MAX_NAME_BYTES, SpanContent, TraceContent};
+use super::downstream::{DownstreamSpans, failure_origins};
+use super::excerpt::{TextExcerpt, ellipsize, fit_to_budget};
+use super::history::{MessageHistory, PartSequence, history_len};
+use super::tools::{ToolCallMatcher, ToolCallMention, ToolCallStage, omit_duplicate_results};
+use super::{
+    ConversationTranscript, MAX_ENTRIES, ModelCall, ToolCall, TranscriptEntry, TranscriptEvent, TranscriptTurn,
+};
+use crate::genai::GenAiRole;
+use crate::genai::messages::MessagePartKind;
 use common::contract::QueryError;
-use common::schedule::give_way;
+use common::schedule::maybe_yield;
 use common::span::SpanKind;
 use hashbrown::HashMap;
 use std::sync::Arc;
 
-/// Tools within more tools than these stand beside the last one.
-const DEEPEST: usize = 8;
+/// Maximum nesting depth of tool calls. Deeper ones are shown at this depth.
+const MAX_TOOL_DEPTH: usize = 8;
 const MAX_CONVERSATIONS: usize = 3;
 
-pub(super) fn transcript(mut outlines: Vec<Outline>, mut notes: Notes) -> Result<Transcript, QueryError> {
+pub(super) fn build_transcript(
+    mut outlines: Vec<TraceOutline>,
+    mut content: ConversationContent,
+) -> Result<ConversationTranscript, QueryError> {
     outlines.sort_by_key(|outline| (outline.origin, outline.id));
-    let (mut written, mut turns) = (Written::default(), Vec::new());
+    let (mut state, mut turns) = (TranscriptState::default(), Vec::new());
     for outline in &outlines {
-        let trace = notes.traces.remove(&outline.id).unwrap_or_default();
-        turns.push(TraceWalk::turn(outline, &trace, turns.len(), &mut written)?);
+        let trace = content.traces.remove(&outline.id).unwrap_or_default();
+        turns.push(TraceWalk::build_turn(outline, &trace, turns.len(), &mut state)?);
     }
-    let mut entries = written.entries;
-    leave_out_answers(&mut entries);
-    fit(&mut entries, notes.detail);
-    Ok(Transcript {
-        usage: notes.usage,
+    let mut entries = state.entries;
+    omit_duplicate_results(&mut entries);
+    fit_to_budget(&mut entries, content.detail);
+    Ok(ConversationTranscript {
+        usage: content.usage,
         turns,
         entries,
-        ..Transcript::default()
+        ..ConversationTranscript::default()
     })
 }
 
-/// What goes on from one trace to the next.
+/// State that is carried over from one trace to the next.
 #[derive(Default)]
-struct Written {
-    entries: Vec<Entry>,
-    news: News,
-    calls: OpenCalls,
+struct TranscriptState {
+    entries: Vec<TranscriptEntry>,
+    history: MessageHistory,
+    calls: ToolCallMatcher,
 }
 
-/// What a span has from those above it.
+/// The context that a span inherits from its ancestors.
 #[derive(Clone, Default)]
-struct Surroundings {
-    /// The entry of the nearest tool, how many tools there are, and when it or else the trace began
-    within: Option<usize>,
+struct AncestorContext {
+    /// The entry of the nearest tool call, the tool nesting depth, and when that tool call (or else the trace) began
+    enclosing_tool: Option<usize>,
     depth: usize,
-    began: Moment,
+    scope_start: PartSequence,
     agent: Option<Arc<str>>,
-    /// The span of the nearest tool, unless a model or an agent is nearer
+    /// The nearest tool span, unless a model or agent span is nearer
     tool: Option<usize>,
-    /// When the model call above began. Two instrumentations may record one call, one within the other.
-    call_began: Option<Moment>,
+    /// When the enclosing model call began. Two instrumentations may record the same call, one nested in the other.
+    call_start: Option<PartSequence>,
 }
 
-/// What is below a span.
+/// Summary of a span's descendants. An actor is a model, tool or agent span.
 #[derive(Clone, Copy, Default)]
-struct Below {
+struct DescendantSummary {
     spans: usize,
     has_actor: bool,
     has_content: bool,
@@ -71,315 +76,358 @@ struct Below {
 }
 
 struct TraceWalk<'a> {
-    outline: &'a Outline,
-    notes: &'a TraceNotes,
-    below: Vec<Below>,
+    outline: &'a TraceOutline,
+    content: &'a TraceContent,
+    descendants: Vec<DescendantSummary>,
     turn: usize,
-    written: &'a mut Written,
-    left_out: usize,
-    /// By the span of a tool: its entry, and the spans behind it
+    state: &'a mut TranscriptState,
+    omitted_entries: usize,
+    /// For each tool span, its entry and its downstream spans
     tools: HashMap<usize, (usize, Vec<usize>)>,
 }
 
 impl<'a> TraceWalk<'a> {
-    fn turn(outline: &Outline, notes: &TraceNotes, turn: usize, written: &mut Written) -> Result<Turn, QueryError> {
-        let tree = Tree::of(&outline.spans);
+    fn build_turn(
+        outline: &TraceOutline,
+        content: &TraceContent,
+        turn: usize,
+        state: &mut TranscriptState,
+    ) -> Result<TranscriptTurn, QueryError> {
+        let tree = OutlineTree::new(&outline.spans);
         let mut walk = TraceWalk {
             outline,
-            notes,
-            below: below(outline, &tree, notes),
+            content,
+            descendants: summarize_descendants(outline, &tree, content),
             turn,
-            written,
-            left_out: 0,
+            state,
+            omitted_entries: 0,
             tools: HashMap::new(),
         };
-        walk.all(&tree)?;
-        let (root, left_out) = (tree.main_root(&outline.spans), walk.left_out);
-        Ok(Turn {
+        walk.visit_all(&tree)?;
+        let (root, left_out) = (tree.main_root(&outline.spans), walk.omitted_entries);
+        Ok(TranscriptTurn {
             trace_id: outline.id.to_string(),
             start: outline.origin.0.to_string(),
             duration: outline.spans[root].duration,
-            service: shortened(outline.service(root), LONGEST_NAME),
-            name: shortened(outline.name(root), LONGEST_NAME),
+            service: ellipsize(outline.service(root), MAX_NAME_BYTES),
+            name: ellipsize(outline.name(root), MAX_NAME_BYTES),
             failed: outline.spans[root].is_failed(),
-            conversations: conversations(outline, notes),
-            usage: notes.usage,
+            conversations: conversation_ids(outline, content),
+            usage: content.usage,
             left_out,
         })
     }
 
-    fn all(&mut self, tree: &Tree) -> Result<(), QueryError> {
-        let top = Surroundings {
-            began: self.written.news.now(),
-            ..Surroundings::default()
+    fn visit_all(&mut self, tree: &OutlineTree) -> Result<(), QueryError> {
+        let top = AncestorContext {
+            scope_start: self.state.history.now(),
+            ..AncestorContext::default()
         };
-        // The way down to the span: each with the place of its last descendant, and with what its children have from it.
-        let mut way: Vec<(usize, usize, Surroundings)> = Vec::new();
-        for (at, &span) in tree.order.iter().enumerate() {
-            give_way()?;
-            let around = way.last().map_or(&top, |(.., around)| around).clone();
-            way.push((span, at + self.below[span].spans, self.enter(span, around)));
-            while let Some((span, _, around)) = way.pop_if(|(_, last, _)| *last == at) {
-                self.leave(span, &around);
+        // The path from the root to the current span. Each element has the position of its last descendant, and the
+        // context for its children.
+        let mut path: Vec<(usize, usize, AncestorContext)> = Vec::new();
+        for (position, &span) in tree.preorder.iter().enumerate() {
+            maybe_yield()?;
+            let context = path.last().map_or(&top, |(.., context)| context).clone();
+            path.push((span, position + self.descendants[span].spans, self.enter(span, context)));
+            while let Some((span, _, context)) = path.pop_if(|(_, last, _)| *last == position) {
+                self.leave(span, &context);
             }
         }
-        let causes = causes(self.outline, tree);
-        for (span, (entry, below)) in std::mem::take(&mut self.tools) {
-            let behind = Behind::of(self.outline, span, &below, causes[span]);
+        let origins = failure_origins(self.outline, tree);
+        for (span, (entry, descendants)) in std::mem::take(&mut self.tools) {
+            let downstream = DownstreamSpans::new(self.outline, span, &descendants, origins[span]);
             if let Some(tool) = self.tool_at(entry) {
-                tool.behind = behind;
+                tool.behind = downstream;
             }
         }
         Ok(())
     }
 
-    fn note(&self, span: usize) -> Option<&'a Note> {
-        self.notes.spans.get(&self.outline.spans[span].id)
+    fn span_content(&self, span: usize) -> Option<&'a SpanContent> {
+        self.content.spans.get(&self.outline.spans[span].id)
     }
 
-    fn enter(&mut self, span: usize, around: Surroundings) -> Surroundings {
-        match self.note(span).map(|note| (note, note.reading.role)) {
-            Some((note, Role::Model)) => self.model(span, note, around),
-            Some((note, Role::Agent)) => self.agent(span, note, around),
-            Some((note, Role::Tool)) if !self.is_other_end(note, &around) => self.tool(span, note, around),
+    fn enter(&mut self, span: usize, context: AncestorContext) -> AncestorContext {
+        match self
+            .span_content(span)
+            .map(|span_content| (span_content, span_content.info.role))
+        {
+            Some((span_content, GenAiRole::Model)) => self.enter_model(span, span_content, context),
+            Some((span_content, GenAiRole::Agent)) => self.enter_agent(span, span_content, context),
+            Some((span_content, GenAiRole::Tool)) if !self.repeats_enclosing_tool(span_content, &context) => {
+                self.enter_tool(span, span_content, context)
+            }
             _ => {
-                let is_scaffold = self.below[span].has_actor && self.outline.spans[span].kind == SpanKind::INTERNAL;
-                if let Some((_, behind)) = around.tool.and_then(|tool| self.tools.get_mut(&tool)) {
-                    behind.extend((!is_scaffold).then_some(span));
+                let is_scaffold =
+                    self.descendants[span].has_actor && self.outline.spans[span].kind == SpanKind::INTERNAL;
+                if let Some((_, downstream)) = context.tool.and_then(|tool| self.tools.get_mut(&tool)) {
+                    downstream.extend((!is_scaffold).then_some(span));
                 }
-                around
+                context
             }
         }
     }
 
-    /// A tool's client and its server may both say that they run it.
-    fn is_other_end(&self, note: &Note, around: &Surroundings) -> bool {
-        let above = around.tool.and_then(|tool| self.note(tool));
-        above.is_some_and(|above| above.reading.tool == note.reading.tool)
+    /// True if the span repeats the enclosing tool span. A tool's client and its server may both record its execution.
+    fn repeats_enclosing_tool(&self, span_content: &SpanContent, context: &AncestorContext) -> bool {
+        let enclosing = context.tool.and_then(|tool| self.span_content(tool));
+        enclosing.is_some_and(|enclosing| enclosing.info.tool == span_content.info.tool)
     }
 
-    fn model(&mut self, span: usize, note: &Note, around: Surroundings) -> Surroundings {
-        let call_began = around.call_began.or(Some(self.written.news.now()));
-        let repeated = self.input(span, note, &around);
-        let reading = &note.reading;
+    fn enter_model(&mut self, span: usize, span_content: &SpanContent, context: AncestorContext) -> AncestorContext {
+        let call_start = context.call_start.or(Some(self.state.history.now()));
+        let repeated = self.write_input(span, span_content, &context);
+        let info = &span_content.info;
         let call = ModelCall {
-            operation: name(reading.operation.as_ref()),
-            model: name(reading.model.as_ref()),
-            agent: name(reading.agent.as_ref()).or_else(|| around.agent.clone()),
-            tokens: reading.tokens,
-            cost: reading.cost,
+            operation: display_name(info.operation.as_ref()),
+            model: display_name(info.model.as_ref()),
+            agent: display_name(info.agent.as_ref()).or_else(|| context.agent.clone()),
+            tokens: info.tokens,
+            cost: info.cost,
             duration: self.outline.spans[span].duration,
-            first_token_seconds: reading.first_token_seconds,
+            first_token_seconds: info.first_token_seconds,
             repeated,
-            has_content: note.has_content(),
-            is_cut: note.is_cut,
-            finish_reason: note.finish_reason.clone(),
-            failure: note.failure.clone(),
+            has_content: span_content.has_content(),
+            is_cut: span_content.is_truncated,
+            finish_reason: span_content.finish_reason.clone(),
+            failure: span_content.failure.clone(),
         };
-        self.push(span, &around, false, Happening::Call(call));
-        self.output(span, note, &around);
-        Surroundings {
+        self.push(span, &context, false, TranscriptEvent::Call(call));
+        self.write_output(span, span_content, &context);
+        AncestorContext {
             tool: None,
-            call_began,
-            ..around
+            call_start,
+            ..context
         }
     }
 
-    /// An agent's own messages count only where its model calls have none: they would say the same again.
-    fn agent(&mut self, span: usize, note: &Note, around: Surroundings) -> Surroundings {
-        let agent = name(note.reading.agent.as_ref());
-        if let Some(name) = agent.clone().filter(|_| agent != around.agent) {
-            self.push(span, &around, false, Happening::Agent { name });
+    /// An agent's own messages are only used if its model calls have none. Otherwise they would be duplicates.
+    fn enter_agent(&mut self, span: usize, span_content: &SpanContent, context: AncestorContext) -> AncestorContext {
+        let agent = display_name(span_content.info.agent.as_ref());
+        if let Some(name) = agent.clone().filter(|_| agent != context.agent) {
+            self.push(span, &context, false, TranscriptEvent::Agent { name });
         }
-        if !self.below[span].has_content {
-            self.input(span, note, &around);
+        if !self.descendants[span].has_content {
+            self.write_input(span, span_content, &context);
         }
-        Surroundings {
+        AncestorContext {
             tool: None,
-            agent: agent.or(around.agent),
-            ..around
+            agent: agent.or(context.agent),
+            ..context
         }
     }
 
-    fn leave(&mut self, span: usize, around: &Surroundings) {
-        let Some(note) = self.note(span).filter(|note| note.reading.role == Role::Agent) else {
+    fn leave(&mut self, span: usize, context: &AncestorContext) {
+        let Some(span_content) = self
+            .span_content(span)
+            .filter(|span_content| span_content.info.role == GenAiRole::Agent)
+        else {
             return;
         };
-        if !self.below[span].has_content {
-            self.output(span, note, around);
+        if !self.descendants[span].has_content {
+            self.write_output(span, span_content, context);
         }
-        if let Some(failure) = note.failure.clone().filter(|_| !self.below[span].has_failed_actor) {
-            self.push(span, around, false, Happening::Failure { failure });
+        if let Some(failure) = span_content
+            .failure
+            .clone()
+            .filter(|_| !self.descendants[span].has_failed_actor)
+        {
+            self.push(span, context, false, TranscriptEvent::Failure { failure });
         }
     }
 
-    fn tool(&mut self, span: usize, note: &Note, around: Surroundings) -> Surroundings {
-        let own = self.outline.spans[span];
-        let name = name(note.reading.tool.as_ref().or(Some(self.outline.name(span)))).unwrap_or_default();
-        let mention = Mention {
-            stage: Stage::Run,
-            id: &note.tool.id,
+    fn enter_tool(&mut self, span: usize, span_content: &SpanContent, context: AncestorContext) -> AncestorContext {
+        let outline_span = self.outline.spans[span];
+        let name = display_name(span_content.info.tool.as_ref().or(Some(self.outline.name(span)))).unwrap_or_default();
+        let mention = ToolCallMention {
+            stage: ToolCallStage::Executed,
+            id: &span_content.tool.id,
             name: &name,
-            arguments: note.tool.arguments.as_deref().unwrap_or_default(),
-            within: around.within,
+            arguments: span_content.tool.arguments.as_deref().unwrap_or_default(),
+            enclosing_tool: context.enclosing_tool,
         };
-        let Some(entry) = self.tool_entry(span, &mention, &around, false) else {
-            return Surroundings { tool: None, ..around };
+        let Some(entry) = self.find_or_add_tool_entry(span, &mention, &context, false) else {
+            return AncestorContext { tool: None, ..context };
         };
-        // It may have been asked for in the trace before.
-        let written = &mut self.written.entries[entry];
-        (written.turn, written.span) = (self.turn, own.id.to_string());
-        (written.within, written.earlier) = (around.within, false);
-        let from = (self.outline.id, own.id);
+        // The call may have been requested in the previous trace.
+        let tool_entry = &mut self.state.entries[entry];
+        (tool_entry.turn, tool_entry.span) = (self.turn, outline_span.id.to_string());
+        (tool_entry.within, tool_entry.earlier) = (context.enclosing_tool, false);
+        let source_span = (self.outline.id, outline_span.id);
         if let Some(tool) = self.tool_at(entry) {
-            (tool.duration, tool.failure) = (Some(own.duration), note.failure.clone());
-            let arguments = note.tool.arguments.as_ref().map(|text| Excerpt::new(text, from));
+            (tool.duration, tool.failure) = (Some(outline_span.duration), span_content.failure.clone());
+            let arguments = span_content
+                .tool
+                .arguments
+                .as_ref()
+                .map(|text| TextExcerpt::new(text, source_span));
             tool.arguments = tool.arguments.take().or(arguments);
-            if let Some(result) = &note.tool.result {
-                tool.gave(Excerpt::new(result, from));
+            if let Some(result) = &span_content.tool.result {
+                tool.set_span_result(TextExcerpt::new(result, source_span));
             }
         }
         self.tools.insert(span, (entry, Vec::new()));
-        Surroundings {
-            within: if around.depth < DEEPEST {
+        AncestorContext {
+            enclosing_tool: if context.depth < MAX_TOOL_DEPTH {
                 Some(entry)
             } else {
-                around.within
+                context.enclosing_tool
             },
-            depth: around.depth + 1,
-            began: self.written.news.now(),
+            depth: context.depth + 1,
+            scope_start: self.state.history.now(),
             tool: Some(span),
-            call_began: None,
-            agent: around.agent,
+            call_start: None,
+            agent: context.agent,
         }
     }
 
-    /// Writes what is new, and gives the number of the other parts.
-    fn input(&mut self, span: usize, note: &Note, around: &Surroundings) -> usize {
-        let new = self.written.news.in_input(&note.input, around.began);
-        let history = history_in(&note.input);
-        // Where a history only goes on, what is new in it is no less news than the rest.
-        let is_first = !(note.input.iter().zip(&new).take(history)).any(|(known, new)| !new && known.is_dialogue());
-        for (at, part) in note.input.iter().enumerate().filter(|(at, _)| new[*at]) {
-            self.part(span, part, around, is_first && at < history && part.is_dialogue());
+    /// Writes entries for the new input parts, and returns the number of the other parts.
+    fn write_input(&mut self, span: usize, span_content: &SpanContent, context: &AncestorContext) -> usize {
+        let is_new = self
+            .state
+            .history
+            .mark_new_parts(&span_content.input, context.scope_start);
+        let history = history_len(&span_content.input);
+        // If the history continues one that was already shown, its new parts are not marked as earlier.
+        let is_first = !(span_content.input.iter().zip(&is_new).take(history))
+            .any(|(interned, is_new)| !is_new && interned.is_dialogue());
+        for (index, part) in span_content
+            .input
+            .iter()
+            .enumerate()
+            .filter(|(index, _)| is_new[*index])
+        {
+            self.write_part(span, part, context, is_first && index < history && part.is_dialogue());
         }
-        new.iter().filter(|new| !**new).count()
+        is_new.iter().filter(|is_new| !**is_new).count()
     }
 
-    fn output(&mut self, span: usize, note: &Note, around: &Surroundings) {
-        self.written.calls.next_round();
-        for part in &note.output {
-            if !(around.call_began).is_some_and(|began| self.written.news.is_shown_since(part, began)) {
-                self.part(span, part, around, false);
+    fn write_output(&mut self, span: usize, span_content: &SpanContent, context: &AncestorContext) {
+        self.state.calls.next_round();
+        for part in &span_content.output {
+            if !(context.call_start).is_some_and(|began| self.state.history.is_shown_since(part, began)) {
+                self.write_part(span, part, context, false);
             }
         }
     }
 
-    fn part(&mut self, span: usize, known: &KnownPart, around: &Surroundings, earlier: bool) {
-        self.written.news.show(known);
-        let said = Excerpt::new(&known.part.text, (self.outline.id, self.outline.spans[span].id));
-        let speaker = known.part.speaker;
-        let what = match &known.part.content {
-            Content::Text => Happening::Text { speaker, said },
-            Content::Reasoning => Happening::Reasoning { speaker, said },
-            Content::Attachment => Happening::Attachment { speaker, said },
-            Content::ToolCall { id, name } => {
-                let mention = Mention {
-                    stage: Stage::Asked,
+    fn write_part(&mut self, span: usize, interned: &InternedPart, context: &AncestorContext, earlier: bool) {
+        self.state.history.record_shown(interned);
+        let excerpt = TextExcerpt::new(&interned.part.text, (self.outline.id, self.outline.spans[span].id));
+        let speaker = interned.part.speaker;
+        let event = match &interned.part.kind {
+            MessagePartKind::Text => TranscriptEvent::Text { speaker, said: excerpt },
+            MessagePartKind::Reasoning => TranscriptEvent::Reasoning { speaker, said: excerpt },
+            MessagePartKind::Attachment => TranscriptEvent::Attachment { speaker, said: excerpt },
+            MessagePartKind::ToolCall { id, name } => {
+                let mention = ToolCallMention {
+                    stage: ToolCallStage::Requested,
                     id,
-                    name: &shortened(name, LONGEST_NAME),
-                    arguments: &known.part.text,
-                    within: around.within,
+                    name: &ellipsize(name, MAX_NAME_BYTES),
+                    arguments: &interned.part.text,
+                    enclosing_tool: context.enclosing_tool,
                 };
-                let entry = self.tool_entry(span, &mention, around, earlier);
+                let entry = self.find_or_add_tool_entry(span, &mention, context, earlier);
                 if let Some(tool) = entry
                     .and_then(|entry| self.tool_at(entry))
-                    .filter(|_| !said.text.is_empty())
+                    .filter(|_| !excerpt.text.is_empty())
                 {
-                    tool.arguments = Some(said);
+                    tool.arguments = Some(excerpt);
                 }
                 return;
             }
-            Content::ToolResult { id } => {
-                let mention = Mention {
-                    stage: Stage::Answered,
+            MessagePartKind::ToolResult { id } => {
+                let mention = ToolCallMention {
+                    stage: ToolCallStage::Returned,
                     id,
                     name: "",
                     arguments: "",
-                    within: around.within,
+                    enclosing_tool: context.enclosing_tool,
                 };
-                let entry = self.tool_entry(span, &mention, around, earlier);
+                let entry = self.find_or_add_tool_entry(span, &mention, context, earlier);
                 if let Some(tool) = entry.and_then(|entry| self.tool_at(entry)) {
-                    tool.was_told(said);
+                    tool.set_passed_result(excerpt);
                 }
                 return;
             }
         };
-        self.push(span, around, earlier, what);
+        self.push(span, context, earlier, event);
     }
 
-    /// The entry that the call has, or a new one.
-    fn tool_entry(&mut self, span: usize, call: &Mention<'_>, around: &Surroundings, earlier: bool) -> Option<usize> {
-        if let Some(entry) = self.written.calls.meant(call, &self.written.entries) {
+    /// Returns the existing entry of the tool call, or creates one.
+    fn find_or_add_tool_entry(
+        &mut self,
+        span: usize,
+        call: &ToolCallMention<'_>,
+        context: &AncestorContext,
+        earlier: bool,
+    ) -> Option<usize> {
+        if let Some(entry) = self.state.calls.match_mention(call, &self.state.entries) {
             return Some(entry);
         }
         let tool = ToolCall {
             name: call.name.into(),
             ..ToolCall::default()
         };
-        let entry = self.push(span, around, earlier, Happening::Tool(Box::new(tool)))?;
-        self.written.calls.open(entry, call);
+        let entry = self.push(span, context, earlier, TranscriptEvent::Tool(Box::new(tool)))?;
+        self.state.calls.open(entry, call);
         Some(entry)
     }
 
     fn tool_at(&mut self, entry: usize) -> Option<&mut ToolCall> {
-        match &mut self.written.entries.get_mut(entry)?.what {
-            Happening::Tool(tool) => Some(tool),
+        match &mut self.state.entries.get_mut(entry)?.what {
+            TranscriptEvent::Tool(tool) => Some(tool),
             _ => None,
         }
     }
 
-    /// Gives the place of the entry, if there is room for it.
-    fn push(&mut self, span: usize, around: &Surroundings, earlier: bool, what: Happening) -> Option<usize> {
-        let entries = &mut self.written.entries;
+    /// Appends an entry and returns its index, or `None` if the transcript is full.
+    fn push(&mut self, span: usize, context: &AncestorContext, earlier: bool, event: TranscriptEvent) -> Option<usize> {
+        let entries = &mut self.state.entries;
         if entries.len() == MAX_ENTRIES {
-            self.left_out += 1;
+            self.omitted_entries += 1;
             return None;
         }
-        entries.push(Entry {
+        entries.push(TranscriptEntry {
             turn: self.turn,
             span: self.outline.spans[span].id.to_string(),
-            within: around.within,
+            within: context.enclosing_tool,
             earlier,
-            what,
+            what: event,
         });
         Some(entries.len() - 1)
     }
 }
 
-fn name(name: Option<&Arc<str>>) -> Option<Arc<str>> {
-    name.map(|name| shortened(name, LONGEST_NAME))
+fn display_name(name: Option<&Arc<str>>) -> Option<Arc<str>> {
+    name.map(|name| ellipsize(name, MAX_NAME_BYTES))
 }
 
-fn below(outline: &Outline, tree: &Tree, notes: &TraceNotes) -> Vec<Below> {
-    let mut below = vec![Below::default(); outline.spans.len()];
-    for &span in tree.order.iter().rev() {
-        let own = &outline.spans[span];
-        let Some(parent) = own.parent.place() else { continue };
-        let actor = notes.spans.get(&own.id).filter(|note| note.reading.role != Role::Other);
-        let (from, to) = (below[span], &mut below[parent]);
+fn summarize_descendants(outline: &TraceOutline, tree: &OutlineTree, content: &TraceContent) -> Vec<DescendantSummary> {
+    let mut descendants = vec![DescendantSummary::default(); outline.spans.len()];
+    for &span in tree.preorder.iter().rev() {
+        let outline_span = &outline.spans[span];
+        let Some(parent) = outline_span.parent.index() else {
+            continue;
+        };
+        let actor = content
+            .spans
+            .get(&outline_span.id)
+            .filter(|span_content| span_content.info.role != GenAiRole::Other);
+        let (from, to) = (descendants[span], &mut descendants[parent]);
         to.spans += from.spans + 1;
         to.has_actor |= from.has_actor || actor.is_some();
-        to.has_content |= from.has_content || actor.is_some_and(Note::has_content);
-        to.has_failed_actor |= actor.map_or(from.has_failed_actor, |_| own.is_failed());
+        to.has_content |= from.has_content || actor.is_some_and(SpanContent::has_content);
+        to.has_failed_actor |= actor.map_or(from.has_failed_actor, |_| outline_span.is_failed());
     }
-    below
+    descendants
 }
 
-fn conversations(outline: &Outline, notes: &TraceNotes) -> Vec<Arc<str>> {
+fn conversation_ids(outline: &TraceOutline, content: &TraceContent) -> Vec<Arc<str>> {
     let mut ids: Vec<Arc<str>> = Vec::new();
-    let named = (outline.spans.iter()).filter_map(|span| notes.spans.get(&span.id)?.reading.conversation.as_ref());
-    for id in named.filter(|id| id.len() <= 5 * LONGEST_NAME) {
+    let named = (outline.spans.iter()).filter_map(|span| content.spans.get(&span.id)?.info.conversation.as_ref());
+    for id in named.filter(|id| id.len() <= 5 * MAX_NAME_BYTES) {
         if ids.len() < MAX_CONVERSATIONS && !ids.contains(id) {
             ids.push(id.clone());
         }

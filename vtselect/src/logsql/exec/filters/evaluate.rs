@@ -1,5 +1,5 @@
-//! The tree that is evaluated over a block of rows. Every node clears the flags of the rows that it does not match, so
-//! that what comes later in an `and` sees fewer rows.
+//! The filter tree that is evaluated over a block of rows. Each node clears the flags of the rows it does not match, so
+//! later operands of an `and` test fewer rows.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -8,23 +8,23 @@ use common::query::scalar::parse_int;
 use common::query::text_filter::{CompiledTextFilter, ValueType};
 
 use super::super::super::ast::StreamSelector;
-use super::super::{Rows, Text};
+use super::super::{ArcStr, RowBlock};
 use super::fields::FieldComparison;
-use super::time::TimeTest;
+use super::time::RowTimePredicate;
 
 /// A node of an executable filter.
 #[derive(Debug, Clone)]
-pub(super) enum Node {
+pub(super) enum LogsqlFilterNode {
     Always,
-    And(Vec<Node>),
-    Or(Vec<Node>),
-    Not(Box<Node>),
+    And(Vec<LogsqlFilterNode>),
+    Or(Vec<LogsqlFilterNode>),
+    Not(Box<LogsqlFilterNode>),
     Text {
         field: String,
         test: Box<CompiledTextFilter>,
     },
-    /// Whole numbers exactly, anything else by the test
-    Whole {
+    /// Compares integers exactly against `range`, and applies `test` to all other values.
+    IntegerRange {
         field: String,
         range: RangeInclusive<i64>,
         test: Box<CompiledTextFilter>,
@@ -35,16 +35,16 @@ pub(super) enum Node {
         expected: Option<ValueType>,
     },
     Stream(Arc<StreamSelector>),
-    Time(TimeTest),
+    Time(RowTimePredicate),
 }
 
-/// The field with the time of a row.
-const TIME: &str = "_time";
-/// The field with the name of the stream of a row.
-const STREAM: &str = "_stream";
+/// Name of the field that holds a row's timestamp.
+const TIME_FIELD: &str = "_time";
+/// Name of the field that holds a row's stream name.
+const STREAM_FIELD: &str = "_stream";
 
-impl Node {
-    pub(super) fn narrow(&self, rows: &Rows, keep: &mut [bool]) {
+impl LogsqlFilterNode {
+    pub(super) fn narrow(&self, rows: &RowBlock, keep: &mut [bool]) {
         match self {
             Self::Always => {}
             Self::And(nodes) => nodes.iter().for_each(|node| node.narrow(rows, keep)),
@@ -57,7 +57,7 @@ impl Node {
                     .for_each(|(keep, matched)| *keep &= !matched);
             }
             Self::Text { field, test } => narrow_by_value(rows, field, keep, |value| test.matches(value)),
-            Self::Whole { field, range, test } => narrow_by_value(rows, field, keep, |value| {
+            Self::IntegerRange { field, range, test } => narrow_by_value(rows, field, keep, |value| {
                 parse_int(value).map_or_else(|| test.matches(value), |n| range.contains(&n))
             }),
             Self::Fields(comparison) => comparison.narrow(rows, keep),
@@ -65,39 +65,42 @@ impl Node {
                 let values = rows
                     .column(field)
                     .map(|column| column.values.iter().map(|value| &**value));
-                let found = values.and_then(ValueType::of_column);
+                let found = values.and_then(ValueType::for_column);
                 if found.is_none() || found != *expected {
                     keep.fill(false);
                 }
             }
-            Self::Stream(selector) => narrow_by_value(rows, STREAM, keep, |name| selector.matches_name(name)),
-            Self::Time(test) => narrow_by_value(rows, TIME, keep, |time| test.matches(time)),
+            Self::Stream(selector) => narrow_by_value(rows, STREAM_FIELD, keep, |name| selector.matches_name(name)),
+            Self::Time(test) => narrow_by_value(rows, TIME_FIELD, keep, |time| test.matches(time)),
         }
     }
 }
 
-fn narrow_to_any(nodes: &[Node], rows: &Rows, keep: &mut [bool]) {
+fn narrow_to_any(nodes: &[LogsqlFilterNode], rows: &RowBlock, keep: &mut [bool]) {
     // Rows that no alternative has matched yet.
-    let mut left = keep.to_vec();
+    let mut unmatched = keep.to_vec();
     for node in nodes {
-        let mut matched = left.clone();
+        let mut matched = unmatched.clone();
         node.narrow(rows, &mut matched);
-        left.iter_mut()
+        unmatched
+            .iter_mut()
             .zip(matched)
-            .for_each(|(left, matched)| *left &= !matched);
+            .for_each(|(unmatched, matched)| *unmatched &= !matched);
     }
-    keep.iter_mut().zip(left).for_each(|(keep, left)| *keep &= !left);
+    keep.iter_mut()
+        .zip(unmatched)
+        .for_each(|(keep, unmatched)| *keep &= !unmatched);
 }
 
-/// Tests the values of a field. A value that is shared by rows in a row is tested once.
-fn narrow_by_value(rows: &Rows, field: &str, keep: &mut [bool], test: impl Fn(&str) -> bool) {
+/// Applies `test` to the values of a field. A value shared by consecutive rows is tested only once.
+fn narrow_by_value(rows: &RowBlock, field: &str, keep: &mut [bool], test: impl Fn(&str) -> bool) {
     let Some(column) = rows.column(field) else {
         if keep.contains(&true) && !test("") {
             keep.fill(false);
         }
         return;
     };
-    let mut last: Option<(&Text, bool)> = None;
+    let mut last: Option<(&ArcStr, bool)> = None;
     for (keep, value) in keep.iter_mut().zip(&column.values).filter(|(keep, _)| **keep) {
         *keep = match last {
             Some((other, matched)) if Arc::ptr_eq(other, value) => matched,

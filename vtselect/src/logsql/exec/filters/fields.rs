@@ -1,53 +1,53 @@
-//! Comparisons of two fields of a row.
+//! Filters that compare two fields of the same row.
 
 use std::cmp::Ordering;
 
 use common::query::scalar::{parse_int, parse_number_or_unit};
 
-use super::super::{Rows, Text};
+use super::super::{ArcStr, RowBlock};
 
-/// How the value of one field must relate to that of another.
+/// The required relation between the values of two fields.
 #[derive(Debug, Clone)]
 pub(super) struct FieldComparison {
     pub(super) field: String,
-    pub(super) relation: Relation,
+    pub(super) relation: FieldRelation,
     pub(super) other: String,
 }
 
+/// The operator of `eq_field`, `le_field` or `lt_field`.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) enum Relation {
-    /// The same text.
+pub(super) enum FieldRelation {
+    /// The strings are equal.
     Equal,
-    /// Less or equal.
-    AtMost,
+    LessOrEqual,
     Less,
 }
 
 impl FieldComparison {
-    pub(super) fn narrow(&self, rows: &Rows, keep: &mut [bool]) {
+    pub(super) fn narrow(&self, rows: &RowBlock, keep: &mut [bool]) {
         let columns = [&self.field, &self.other].map(|name| rows.column(name).map(|column| column.values.as_slice()));
         let [left, right] = columns;
         for (row, keep) in keep.iter_mut().enumerate().filter(|(_, keep)| **keep) {
-            *keep = self.relation.holds(value(left, row), value(right, row));
+            *keep = self.relation.holds(value_at(left, row), value_at(right, row));
         }
     }
 }
 
-fn value(column: Option<&[Text]>, row: usize) -> &str {
+fn value_at(column: Option<&[ArcStr]>, row: usize) -> &str {
     column.and_then(|values| values.get(row)).map_or("", |value| value)
 }
 
-impl Relation {
+impl FieldRelation {
     pub(super) fn holds(self, left: &str, right: &str) -> bool {
         match self {
             Self::Equal => left == right,
-            Self::AtMost => compare(left, right).is_some_and(Ordering::is_le),
+            Self::LessOrEqual => compare(left, right).is_some_and(Ordering::is_le),
             Self::Less => compare(left, right).is_some_and(Ordering::is_lt),
         }
     }
 }
 
-/// By size when both are numbers of any form, else by bytes.
+/// Compares numerically if both values are numbers in any notation, otherwise bytewise.
 fn compare(left: &str, right: &str) -> Option<Ordering> {
     if let (Some(left), Some(right)) = (parse_int(left), parse_int(right)) {
         return Some(left.cmp(&right));

@@ -1,77 +1,77 @@
-//! From the tree of a filter to what is executed.
+//! Lowers a filter's AST to its executable form.
 
 use std::sync::Arc;
 
 use common::query::text_filter::{TextFilter, ValueType};
 
-use super::super::super::ast::{FieldTest, Filter, StreamIds, StreamSelector, Values};
+use super::super::super::ast::{FieldTest, FilterValues, LogsqlFilter, StreamIdFilter, StreamSelector};
 use super::super::ExecError;
-use super::evaluate::Node;
-use super::fields::{FieldComparison, Relation};
-use super::time::TimeTest;
+use super::evaluate::LogsqlFilterNode;
+use super::fields::{FieldComparison, FieldRelation};
+use super::time::RowTimePredicate;
 
-/// The field with the id of the stream of a row.
-const STREAM_ID: &str = "_stream_id";
+/// Name of the field that holds a row's stream id.
+const STREAM_ID_FIELD: &str = "_stream_id";
 
-pub(super) fn node(filter: &Filter) -> Result<Node, ExecError> {
+pub(super) fn lower_filter(filter: &LogsqlFilter) -> Result<LogsqlFilterNode, ExecError> {
     Ok(match filter {
-        Filter::Any => Node::Always,
-        Filter::And(filters) => Node::And(nodes(filters)?),
-        Filter::Or(filters) => Node::Or(nodes(filters)?),
-        Filter::Not(filter) => Node::Not(Box::new(node(filter)?)),
-        Filter::Stream(selector) => stream(selector),
-        Filter::StreamId(ids) => stream_id(ids)?,
-        Filter::Time(time) => Node::Time(TimeTest::Range(time.range)),
-        Filter::DayRange(range) => Node::Time(TimeTest::Day(range.clone())),
-        Filter::WeekRange(range) => Node::Time(TimeTest::Week(range.clone())),
-        // A `*` on its own: rows whose message is missing match too.
-        _ if filter.is_star() => Node::Always,
-        Filter::Field(field, test) => field_test(field, test)?,
+        LogsqlFilter::Any => LogsqlFilterNode::Always,
+        LogsqlFilter::And(filters) => LogsqlFilterNode::And(lower_filters(filters)?),
+        LogsqlFilter::Or(filters) => LogsqlFilterNode::Or(lower_filters(filters)?),
+        LogsqlFilter::Not(filter) => LogsqlFilterNode::Not(Box::new(lower_filter(filter)?)),
+        LogsqlFilter::Stream(selector) => lower_stream_selector(selector),
+        LogsqlFilter::StreamId(ids) => lower_stream_ids(ids)?,
+        LogsqlFilter::Time(time) => LogsqlFilterNode::Time(RowTimePredicate::Range(time.range)),
+        LogsqlFilter::DayRange(range) => LogsqlFilterNode::Time(RowTimePredicate::Day(range.clone())),
+        LogsqlFilter::WeekRange(range) => LogsqlFilterNode::Time(RowTimePredicate::Week(range.clone())),
+        // A bare `*` also matches rows without a message.
+        _ if filter.is_star() => LogsqlFilterNode::Always,
+        LogsqlFilter::Field(field, test) => lower_field_test(field, test)?,
     })
 }
 
-fn nodes(filters: &[Filter]) -> Result<Vec<Node>, ExecError> {
-    filters.iter().map(node).collect()
+fn lower_filters(filters: &[LogsqlFilter]) -> Result<Vec<LogsqlFilterNode>, ExecError> {
+    filters.iter().map(lower_filter).collect()
 }
 
-fn field_test(field: &str, test: &FieldTest) -> Result<Node, ExecError> {
-    let against = |relation, other: &String| {
-        Node::Fields(FieldComparison {
+fn lower_field_test(field: &str, test: &FieldTest) -> Result<LogsqlFilterNode, ExecError> {
+    let compare_with = |relation, other: &String| {
+        LogsqlFilterNode::Fields(FieldComparison {
             field: field.to_owned(),
             relation,
             other: other.clone(),
         })
     };
     Ok(match test {
-        FieldTest::EqField(other) => against(Relation::Equal, other),
-        FieldTest::LeField(other) => against(Relation::AtMost, other),
-        FieldTest::LtField(other) => against(Relation::Less, other),
-        FieldTest::ValueType(name) => Node::ValueType {
+        FieldTest::EqField(other) => compare_with(FieldRelation::Equal, other),
+        FieldTest::LeField(other) => compare_with(FieldRelation::LessOrEqual, other),
+        FieldTest::LtField(other) => compare_with(FieldRelation::Less, other),
+        FieldTest::ValueType(name) => LogsqlFilterNode::ValueType {
             field: field.to_owned(),
             expected: ValueType::parse(name),
         },
         _ => {
-            let whole = match test {
-                FieldTest::Range(range) => range.whole,
+            let integer_range = match test {
+                FieldTest::Range(range) => range.int_bounds,
                 _ => None,
             };
-            let test = text_filter(test).ok_or_else(not_replaced)?.compile();
+            let test = text_filter(test).ok_or_else(unresolved_subquery_error)?.compile();
             let (field, test) = (field.to_owned(), Box::new(test));
-            match whole {
-                _ if test.is_always() => Node::Always,
-                Some((min, max)) => Node::Whole {
+            match integer_range {
+                _ if test.matches_everything() => LogsqlFilterNode::Always,
+                Some((min, max)) => LogsqlFilterNode::IntegerRange {
                     field,
                     range: min..=max,
                     test,
                 },
-                None => Node::Text { field, test },
+                None => LogsqlFilterNode::Text { field, test },
             }
         }
     })
 }
 
-/// The test of a single value that a test of a field is; `None` for what needs another field of the row, and for
-/// subqueries that were not replaced by their values.
+/// Converts a field test to a test on a single value. Returns `None` if the test needs another field of the row or
+/// contains an unresolved subquery.
 pub fn text_filter(test: &FieldTest) -> Option<TextFilter> {
     Some(match test {
         FieldTest::Phrase(s) => TextFilter::Phrase(s.clone()),
@@ -81,10 +81,10 @@ pub fn text_filter(test: &FieldTest) -> Option<TextFilter> {
         FieldTest::AnyCasePrefix(s) => TextFilter::AnyCasePrefix(s.clone()),
         FieldTest::Exact(s) => TextFilter::Exact(s.clone()),
         FieldTest::ExactPrefix(s) => TextFilter::ExactPrefix(s.clone()),
-        FieldTest::Regexp(regexp) => TextFilter::of_regexp(regexp),
-        FieldTest::In(values) => TextFilter::In(list(values)?),
-        FieldTest::ContainsAll(values) => TextFilter::ContainsAll(list(values)?),
-        FieldTest::ContainsAny(values) => TextFilter::ContainsAny(list(values)?),
+        FieldTest::Regexp(regexp) => TextFilter::from_regexp(regexp),
+        FieldTest::In(values) => TextFilter::In(resolved_values(values)?),
+        FieldTest::ContainsAll(values) => TextFilter::ContainsAll(resolved_values(values)?),
+        FieldTest::ContainsAny(values) => TextFilter::ContainsAny(resolved_values(values)?),
         FieldTest::Sequence(phrases) => TextFilter::Sequence(phrases.clone()),
         FieldTest::Range(range) => TextFilter::Number {
             min: range.min,
@@ -115,32 +115,32 @@ pub fn text_filter(test: &FieldTest) -> Option<TextFilter> {
     })
 }
 
-fn list(values: &Values) -> Option<Vec<String>> {
+fn resolved_values(values: &FilterValues) -> Option<Vec<String>> {
     match values {
-        Values::List(list) => Some(list.clone()),
-        Values::Query(_) => None,
+        FilterValues::List(list) => Some(list.clone()),
+        FilterValues::Query(_) => None,
     }
 }
 
-/// Every stream is selected when an alternative asks for nothing; then rows need no stream.
-fn stream(selector: &StreamSelector) -> Node {
+/// An empty alternative selects every stream, so the filter then also matches rows without a stream.
+fn lower_stream_selector(selector: &StreamSelector) -> LogsqlFilterNode {
     if selector.any_of.iter().any(Vec::is_empty) {
-        Node::Always
+        LogsqlFilterNode::Always
     } else {
-        Node::Stream(Arc::new(selector.clone()))
+        LogsqlFilterNode::Stream(Arc::new(selector.clone()))
     }
 }
 
-fn stream_id(ids: &StreamIds) -> Result<Node, ExecError> {
+fn lower_stream_ids(ids: &StreamIdFilter) -> Result<LogsqlFilterNode, ExecError> {
     match ids {
-        StreamIds::List(ids) => Ok(Node::Text {
-            field: STREAM_ID.to_owned(),
+        StreamIdFilter::List(ids) => Ok(LogsqlFilterNode::Text {
+            field: STREAM_ID_FIELD.to_owned(),
             test: Box::new(TextFilter::In(ids.iter().map(ToString::to_string).collect()).compile()),
         }),
-        StreamIds::Query(_) => Err(not_replaced()),
+        StreamIdFilter::Query(_) => Err(unresolved_subquery_error()),
     }
 }
 
-fn not_replaced() -> ExecError {
+fn unresolved_subquery_error() -> ExecError {
     ExecError::Unsupported("a subquery in a filter at this position".to_owned())
 }

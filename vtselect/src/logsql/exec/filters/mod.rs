@@ -1,8 +1,8 @@
-//! Filters over blocks of rows: which rows match.
+//! Evaluates filters over blocks of rows.
 //!
-//! [`RowFilter`] is made from the tree of a filter whose subqueries were replaced by their values ([`with_values`]).
-//! What one field is tested for is a [`TextFilter`](common::query::text_filter::TextFilter), here and on storage
-//! nodes alike; this module adds what needs a whole row.
+//! A [`RowFilter`] is compiled from a filter's AST after its subqueries have been replaced by their values
+//! ([`resolve_subqueries`]). A test on a single field is a [`TextFilter`](common::query::text_filter::TextFilter), both
+//! here and on storage nodes. This module adds the tests that need a whole row.
 
 mod evaluate;
 mod fields;
@@ -13,36 +13,36 @@ mod tests;
 mod time;
 
 pub use lower::text_filter;
-pub use subqueries::with_values;
+pub use subqueries::resolve_subqueries;
 
-use super::super::ast::Filter;
-use super::{ExecError, Rows};
-use evaluate::Node;
+use super::super::ast::LogsqlFilter;
+use super::{ExecError, RowBlock};
+use evaluate::LogsqlFilterNode;
 
-/// A filter ready for many blocks of rows.
+/// A compiled filter that can be applied to many blocks of rows.
 #[derive(Debug, Clone)]
-pub struct RowFilter(Node);
+pub struct RowFilter(LogsqlFilterNode);
 
 impl RowFilter {
-    /// Makes a filter ready. A subquery that was not replaced by its values is an error.
-    pub fn new(filter: &Filter) -> Result<Self, ExecError> {
-        lower::node(filter).map(Self)
+    /// Compiles a filter. Fails if it contains an unresolved subquery.
+    pub fn new(filter: &LogsqlFilter) -> Result<Self, ExecError> {
+        lower::lower_filter(filter).map(Self)
     }
 
-    /// One flag for each row.
-    pub fn matches(&self, rows: &Rows) -> Vec<bool> {
+    /// Returns one flag per row, true if the row matches.
+    pub fn matches(&self, rows: &RowBlock) -> Vec<bool> {
         let mut keep = vec![true; rows.len()];
         self.narrow(rows, &mut keep);
         keep
     }
 
-    /// Clears the flags of rows that do not match; rows whose flag is not set are not looked at.
-    pub fn narrow(&self, rows: &Rows, keep: &mut [bool]) {
+    /// Clears the flags of rows that do not match. Rows whose flag is already clear are skipped.
+    pub fn narrow(&self, rows: &RowBlock, keep: &mut [bool]) {
         self.0.narrow(rows, keep);
     }
 
-    /// True when every row matches.
-    pub fn is_always(&self) -> bool {
-        matches!(self.0, Node::Always)
+    /// True if the filter matches every row.
+    pub fn matches_all(&self) -> bool {
+        matches!(self.0, LogsqlFilterNode::Always)
     }
 }

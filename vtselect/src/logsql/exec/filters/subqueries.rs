@@ -1,45 +1,45 @@
-//! Replaces the subqueries of a filter by the values that they give, so that the filter can be evaluated on its own,
+//! Replaces the subqueries of a filter with their results, so that the filter is self-contained and can be evaluated
 //! here or on a storage node.
 
-use super::super::super::ast::{FieldTest, Filter, StreamId, StreamIds, Subquery, Values};
+use super::super::super::ast::{FieldTest, FilterValues, LogStreamId, LogsqlFilter, StreamIdFilter, ValueSubquery};
 use super::super::ExecError;
 
-/// The filter with each subquery replaced by its values. `run` executes a subquery and returns the distinct values of
-/// its field.
-pub fn with_values(
-    filter: &Filter,
-    run: &mut dyn FnMut(&Subquery) -> Result<Vec<String>, ExecError>,
-) -> Result<Filter, ExecError> {
+/// Returns the filter with each subquery replaced by its values. `run` executes a subquery and returns the distinct
+/// values of its field.
+pub fn resolve_subqueries(
+    filter: &LogsqlFilter,
+    run: &mut dyn FnMut(&ValueSubquery) -> Result<Vec<String>, ExecError>,
+) -> Result<LogsqlFilter, ExecError> {
     Ok(match filter {
-        Filter::And(filters) => Filter::And(all_with_values(filters, run)?),
-        Filter::Or(filters) => Filter::Or(all_with_values(filters, run)?),
-        Filter::Not(filter) => Filter::Not(Box::new(with_values(filter, run)?)),
-        Filter::Field(field, test) => Filter::Field(field.clone(), test_with_values(test, run)?),
-        Filter::StreamId(StreamIds::Query(subquery)) => {
-            // What is no id is the id of no stream.
-            let ids = run(subquery)?.iter().filter_map(|id| StreamId::parse(id)).collect();
-            Filter::StreamId(StreamIds::List(ids))
+        LogsqlFilter::And(filters) => LogsqlFilter::And(resolve_all(filters, run)?),
+        LogsqlFilter::Or(filters) => LogsqlFilter::Or(resolve_all(filters, run)?),
+        LogsqlFilter::Not(filter) => LogsqlFilter::Not(Box::new(resolve_subqueries(filter, run)?)),
+        LogsqlFilter::Field(field, test) => LogsqlFilter::Field(field.clone(), resolve_field_test(test, run)?),
+        LogsqlFilter::StreamId(StreamIdFilter::Query(subquery)) => {
+            // Values that are not valid ids cannot match any stream.
+            let ids = run(subquery)?.iter().filter_map(|id| LogStreamId::parse(id)).collect();
+            LogsqlFilter::StreamId(StreamIdFilter::List(ids))
         }
         other => other.clone(),
     })
 }
 
-fn all_with_values(
-    filters: &[Filter],
-    run: &mut dyn FnMut(&Subquery) -> Result<Vec<String>, ExecError>,
-) -> Result<Vec<Filter>, ExecError> {
-    filters.iter().map(|filter| with_values(filter, run)).collect()
+fn resolve_all(
+    filters: &[LogsqlFilter],
+    run: &mut dyn FnMut(&ValueSubquery) -> Result<Vec<String>, ExecError>,
+) -> Result<Vec<LogsqlFilter>, ExecError> {
+    filters.iter().map(|filter| resolve_subqueries(filter, run)).collect()
 }
 
-fn test_with_values(
+fn resolve_field_test(
     test: &FieldTest,
-    run: &mut dyn FnMut(&Subquery) -> Result<Vec<String>, ExecError>,
+    run: &mut dyn FnMut(&ValueSubquery) -> Result<Vec<String>, ExecError>,
 ) -> Result<FieldTest, ExecError> {
-    let mut list = |subquery: &Subquery| run(subquery).map(Values::List);
+    let mut list = |subquery: &ValueSubquery| run(subquery).map(FilterValues::List);
     Ok(match test {
-        FieldTest::In(Values::Query(subquery)) => FieldTest::In(list(subquery)?),
-        FieldTest::ContainsAll(Values::Query(subquery)) => FieldTest::ContainsAll(list(subquery)?),
-        FieldTest::ContainsAny(Values::Query(subquery)) => FieldTest::ContainsAny(list(subquery)?),
+        FieldTest::In(FilterValues::Query(subquery)) => FieldTest::In(list(subquery)?),
+        FieldTest::ContainsAll(FilterValues::Query(subquery)) => FieldTest::ContainsAll(list(subquery)?),
+        FieldTest::ContainsAny(FilterValues::Query(subquery)) => FieldTest::ContainsAny(list(subquery)?),
         other => other.clone(),
     })
 }

@@ -1,20 +1,20 @@
-//! Tests of filters over rows. The examples in `tests/languages` pin what single filters mean.
+//! Tests of row filters. The examples in `tests/languages` specify the semantics of the individual filters.
 
 use proptest::prelude::*;
 
 use super::super::super::{ParseContext, parse_filter};
 use super::*;
 
-fn parse(filter: &str) -> Filter {
+fn parse(filter: &str) -> LogsqlFilter {
     parse_filter(filter, &ParseContext::at(0)).unwrap_or_else(|error| panic!("{error}"))
 }
 
-fn matches(filter: &str, rows: &Rows) -> Vec<bool> {
+fn matches(filter: &str, rows: &RowBlock) -> Vec<bool> {
     RowFilter::new(&parse(filter)).expect("no subqueries").matches(rows)
 }
 
-fn rows() -> Rows {
-    Rows::from_pairs(&[
+fn rows() -> RowBlock {
+    RowBlock::from_pairs(&[
         vec![
             ("_time", "2024-05-06T08:30:00.5Z"),
             ("_stream", r#"{app="a",env="prod"}"#),
@@ -38,7 +38,7 @@ fn rows() -> Rows {
 }
 
 #[test]
-fn filters_look_at_the_fields_of_a_row() {
+fn filters_match_the_expected_rows() {
     for (filter, expected) in [
         ("*", [true; 4]),
         ("_msg:*", [true; 4]),
@@ -81,27 +81,27 @@ fn filters_look_at_the_fields_of_a_row() {
 }
 
 #[test]
-fn rows_that_are_out_stay_out() {
+fn narrow_keeps_excluded_rows_excluded() {
     let filter = RowFilter::new(&parse("d:* or e:abc")).expect("no subqueries");
     let mut keep = [true, false, true, false];
     filter.narrow(&rows(), &mut keep);
     assert_eq!(keep, [true, false, true, false]);
-    assert!(RowFilter::new(&parse("*")).expect("no subqueries").is_always());
+    assert!(RowFilter::new(&parse("*")).expect("no subqueries").matches_all());
     assert!(
         RowFilter::new(&parse("a:contains_all(\"\")"))
             .expect("no subqueries")
-            .is_always()
+            .matches_all()
     );
-    assert_eq!(matches("a", &Rows::new(0)), [] as [bool; 0]);
+    assert_eq!(matches("a", &RowBlock::new(0)), [] as [bool; 0]);
 }
 
 #[test]
 fn subqueries_are_replaced_by_their_values() {
     let filter = parse("d:in(x:y | fields z) !(e:contains_any(a | fields b) or _stream_id:in(c | fields _stream_id))");
     assert!(matches!(RowFilter::new(&filter), Err(ExecError::Unsupported(_))));
-    let mut asked = Vec::new();
-    let replaced = with_values(&filter, &mut |subquery| {
-        asked.push(subquery.field.clone());
+    let mut requested_fields = Vec::new();
+    let replaced = resolve_subqueries(&filter, &mut |subquery| {
+        requested_fields.push(subquery.field.clone());
         Ok(match subquery.field.as_str() {
             "z" => vec!["5ms".into(), "10".into()],
             "b" => vec!["9".into()],
@@ -113,12 +113,12 @@ fn subqueries_are_replaced_by_their_values() {
     });
     let filter = RowFilter::new(&replaced.expect("values")).expect("no subqueries");
     assert_eq!(filter.matches(&rows()), [true, false, false, false]);
-    assert_eq!(asked, ["z", "b", "_stream_id"]);
-    let failed = with_values(&parse("d:in(x:y | fields z)"), &mut |_| Err(ExecError::Cancelled));
+    assert_eq!(requested_fields, ["z", "b", "_stream_id"]);
+    let failed = resolve_subqueries(&parse("d:in(x:y | fields z)"), &mut |_| Err(ExecError::Cancelled));
     assert!(matches!(failed, Err(ExecError::Cancelled)));
 }
 
-const LEAVES: [&str; 18] = [
+const LEAF_FILTERS: [&str; 18] = [
     "a:foo",
     "a:fo*",
     "a:=foo",
@@ -151,14 +151,14 @@ fn value() -> impl Strategy<Value = String> {
 
 proptest! {
     #[test]
-    fn operators_follow_their_parts(
+    fn boolean_operators_combine_the_results_of_their_operands(
         values in prop::collection::vec((value(), value()), 0..20),
-        left in 0..LEAVES.len(),
-        right in 0..LEAVES.len(),
+        left in 0..LEAF_FILTERS.len(),
+        right in 0..LEAF_FILTERS.len(),
     ) {
         let pairs: Vec<_> = values.iter().map(|(a, b)| vec![("a", a.as_str()), ("b", b.as_str())]).collect();
-        let rows = Rows::from_pairs(&pairs);
-        let (x, y) = (LEAVES[left], LEAVES[right]);
+        let rows = RowBlock::from_pairs(&pairs);
+        let (x, y) = (LEAF_FILTERS[left], LEAF_FILTERS[right]);
         let (left, right) = (matches(x, &rows), matches(y, &rows));
         let each = |f: fn(bool, bool) -> bool| left.iter().zip(&right).map(|(l, r)| f(*l, *r)).collect::<Vec<_>>();
         prop_assert_eq!(matches(&format!("{x} {y}"), &rows), each(|l, r| l && r));
@@ -169,10 +169,10 @@ proptest! {
     }
 
     #[test]
-    fn a_row_matches_alone_as_in_a_block(values in prop::collection::vec((value(), value()), 1..10), leaf in 0..LEAVES.len()) {
+    fn match_result_is_independent_of_other_rows_in_the_block(values in prop::collection::vec((value(), value()), 1..10), leaf in 0..LEAF_FILTERS.len()) {
         let pairs: Vec<_> = values.iter().map(|(a, b)| vec![("a", a.as_str()), ("b", b.as_str())]).collect();
-        let together = matches(LEAVES[leaf], &Rows::from_pairs(&pairs));
-        let alone: Vec<bool> = pairs.iter().map(|row| matches(LEAVES[leaf], &Rows::from_pairs(std::slice::from_ref(row)))[0]).collect();
-        prop_assert_eq!(together, alone);
+        let together = matches(LEAF_FILTERS[leaf], &RowBlock::from_pairs(&pairs));
+        let row_by_row: Vec<bool> = pairs.iter().map(|row| matches(LEAF_FILTERS[leaf], &RowBlock::from_pairs(std::slice::from_ref(row)))[0]).collect();
+        prop_assert_eq!(together, row_by_row);
     }
 }

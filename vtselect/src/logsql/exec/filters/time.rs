@@ -1,18 +1,18 @@
-//! Tests of the time of a row, given as RFC 3339 text or as unix nanoseconds.
+//! Filters on a row's timestamp, which is an RFC 3339 string or Unix nanoseconds.
 
 use super::super::super::ast::{DayRange, WeekRange};
-use super::super::super::value::{TimeRange, parse_int, parse_rfc3339};
+use super::super::super::value::{LogsqlTimeRange, parse_int, parse_rfc3339};
 
-/// When a row must be.
+/// A condition on a row's timestamp.
 #[derive(Debug, Clone)]
-pub(super) enum TimeTest {
-    Range(TimeRange),
+pub(super) enum RowTimePredicate {
+    Range(LogsqlTimeRange),
     Day(DayRange),
     Week(WeekRange),
 }
 
-impl TimeTest {
-    /// False for text that is no time.
+impl RowTimePredicate {
+    /// Returns false if the string is not a valid timestamp.
     pub(super) fn matches(&self, time: &str) -> bool {
         let Some(ns) = parse_rfc3339(time).or_else(|| parse_int(time)) else {
             return false;

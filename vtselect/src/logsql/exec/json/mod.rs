@@ -1,6 +1,6 @@
-//! JSON as pipes read and write it: texts as strings, anything else as its own text.
+//! JSON reading and writing for pipes. A JSON string maps to its content, and any other value to its JSON source.
 //!
-//! Reading is lenient in what a value may be: `NaN` and `inf` are numbers, as in the reference.
+//! The reader is lenient: `NaN` and `inf` are accepted as numbers, as in the reference implementation.
 
 mod reader;
 #[cfg(test)]
@@ -9,24 +9,24 @@ mod tests;
 use std::fmt::Write;
 
 use super::super::ast::MESSAGE;
-use reader::{Reader, Value};
+use reader::{JsonNode, LenientJsonParser};
 
-/// Longest name of an unpacked field, bytes; an object with a longer one stays JSON text.
-pub const MAX_NAME: usize = 128;
+/// Maximum length in bytes of an unpacked field name. An object that would produce a longer name is kept as JSON.
+pub const MAX_FIELD_NAME_BYTES: usize = 128;
 
-/// Appends a string in quotes. `<` and `'` are escaped, so that the text can stand in HTML.
+/// Appends a quoted JSON string. `<` and `'` are escaped, so that the output can be embedded in HTML.
 pub fn write_string(out: &mut String, s: &str) {
     out.push('"');
-    let plain = plain_prefix(s.as_bytes());
+    let plain = plain_prefix_len(s.as_bytes());
     out.push_str(s.get(..plain).unwrap_or(""));
     let s = s.get(plain..).unwrap_or("");
     let mut written = 0;
-    for (at, byte) in s.bytes().enumerate() {
+    for (offset, byte) in s.bytes().enumerate() {
         if is_plain(byte) {
             continue;
         }
-        out.push_str(s.get(written..at).unwrap_or(""));
-        written = at + 1;
+        out.push_str(s.get(written..offset).unwrap_or(""));
+        written = offset + 1;
         match byte {
             b'"' => out.push_str("\\\""),
             b'\\' => out.push_str("\\\\"),
@@ -44,29 +44,30 @@ pub fn write_string(out: &mut String, s: &str) {
     out.push('"');
 }
 
-/// Whether a byte stands for itself between quotes.
+/// True if the byte needs no escaping in a JSON string.
 fn is_plain(byte: u8) -> bool {
     byte >= 0x20 && !matches!(byte, b'"' | b'\\' | b'<' | b'\'')
 }
 
-/// The number of bytes that are tested together.
+/// Number of bytes that are tested at once.
 const LANES: usize = 16;
 
-/// The length of a part of the text in front that is plain, up to the end of a character; not always the longest.
-fn plain_prefix(bytes: &[u8]) -> usize {
+/// Returns the length of a prefix that needs no escaping and ends on a character boundary. It is not always the longest
+/// such prefix.
+fn plain_prefix_len(bytes: &[u8]) -> usize {
     let is_all_plain = |lanes: &&[u8; LANES]| lanes.iter().fold(true, |all, byte| all & is_plain(*byte));
     let (lanes, rest) = bytes.as_chunks::<LANES>();
     let plain = lanes.iter().take_while(is_all_plain).count();
     if plain == lanes.len() && rest.iter().fold(true, |all, byte| all & is_plain(*byte)) {
         return bytes.len();
     }
-    // Not within a character.
-    let is_start = |at: &usize| bytes.get(*at).is_none_or(|byte| byte & 0xc0 != 0x80);
-    (0..=plain * LANES).rev().find(is_start).unwrap_or_default()
+    // Back up to a character boundary.
+    let is_char_boundary = |offset: &usize| bytes.get(*offset).is_none_or(|byte| byte & 0xc0 != 0x80);
+    (0..=plain * LANES).rev().find(is_char_boundary).unwrap_or_default()
 }
 
-/// The non-empty fields as an object.
-pub fn object<'f>(fields: impl Iterator<Item = (&'f str, &'f str)>) -> String {
+/// Encodes the non-empty fields as a JSON object.
+pub fn encode_object<'f>(fields: impl Iterator<Item = (&'f str, &'f str)>) -> String {
     let mut out = String::from("{");
     for (name, value) in fields.filter(|(_, value)| !value.is_empty()) {
         if out.len() > 1 {
@@ -80,10 +81,10 @@ pub fn object<'f>(fields: impl Iterator<Item = (&'f str, &'f str)>) -> String {
     out
 }
 
-/// The texts as an array of strings.
-pub fn array<'t>(texts: impl IntoIterator<Item = &'t str>) -> String {
+/// Encodes the strings as a JSON array.
+pub fn encode_array<'t>(items: impl IntoIterator<Item = &'t str>) -> String {
     let mut out = String::from("[");
-    for text in texts {
+    for text in items {
         if out.len() > 1 {
             out.push(',');
         }
@@ -93,43 +94,46 @@ pub fn array<'t>(texts: impl IntoIterator<Item = &'t str>) -> String {
     out
 }
 
-/// Whether the text is JSON that begins with this sign, if it is JSON. White space may be before it.
-pub fn begins_with(text: &str, sign: char) -> bool {
-    text.trim_start_matches([' ', '\t', '\n', '\r']).starts_with(sign)
+/// True if the first character after any JSON whitespace is `delimiter`.
+pub fn begins_with(text: &str, delimiter: char) -> bool {
+    text.trim_start_matches([' ', '\t', '\n', '\r']).starts_with(delimiter)
 }
 
-/// The items of an array; strings without quotes, other items as JSON text. Nothing for text that is no array.
+/// Returns the items of a JSON array: strings unquoted, other items as JSON. Returns no items if the input is not an
+/// array.
 pub fn array_items(text: &str) -> Vec<String> {
     if !begins_with(text, '[') {
         return Vec::new();
     }
-    match Reader::read(text) {
-        Some(Value::Array(items)) => items.into_iter().map(Value::into_text).collect(),
+    match LenientJsonParser::parse(text) {
+        Some(JsonNode::Array(items)) => items.into_iter().map(JsonNode::into_string).collect(),
         _ => Vec::new(),
     }
 }
 
-/// The fields of an object; those of objects inside have names joined by dots, arrays are JSON text, `null` is left
-/// out. `None` for text that is no object. When the object's own names are too long, it is `_msg` as a whole.
-pub fn object_fields(text: &str, max_name: usize) -> Option<Vec<(String, String)>> {
-    let Some(Value::Object(members)) = begins_with(text, '{').then(|| Reader::read(text)).flatten() else {
+/// Flattens a JSON object into fields. Nested names are joined with dots, arrays stay JSON, and `null` is omitted.
+/// Returns `None` if the input is not an object. If a top-level name is too long, the whole object is returned as
+/// `_msg`.
+pub fn object_fields(text: &str, max_name_bytes: usize) -> Option<Vec<(String, String)>> {
+    let Some(JsonNode::Object(members)) = begins_with(text, '{').then(|| LenientJsonParser::parse(text)).flatten()
+    else {
         return None;
     };
     let mut fields = Vec::with_capacity(members.len());
-    if !flatten(&members, "", max_name, &mut fields) {
-        fields = vec![(MESSAGE.to_owned(), Value::Object(members).into_text())];
+    if !flatten(&members, "", max_name_bytes, &mut fields) {
+        fields = vec![(MESSAGE.to_owned(), JsonNode::Object(members).into_string())];
     }
     Some(fields)
 }
 
-/// False when a name is too long; `fields` is then as it was.
+/// Appends the flattened members to `fields`. Returns false and leaves `fields` unchanged if a name is too long.
 fn flatten<'t>(
-    members: &[(std::borrow::Cow<'t, str>, Value<'t>)],
+    members: &[(std::borrow::Cow<'t, str>, JsonNode<'t>)],
     prefix: &str,
-    max_name: usize,
+    max_name_bytes: usize,
     fields: &mut Vec<(String, String)>,
 ) -> bool {
-    let before = fields.len();
+    let original_len = fields.len();
     for (name, value) in members {
         let name = if prefix.is_empty() {
             name.clone().into_owned()
@@ -137,16 +141,16 @@ fn flatten<'t>(
             format!("{prefix}.{name}")
         };
         let added = match value {
-            Value::Null => true,
-            Value::Object(inner) if flatten(inner, &name, max_name, fields) => true,
-            _ if name.len() > max_name => false,
+            JsonNode::Null => true,
+            JsonNode::Object(inner) if flatten(inner, &name, max_name_bytes, fields) => true,
+            _ if name.len() > max_name_bytes => false,
             other => {
-                fields.push((name, other.clone().into_text()));
+                fields.push((name, other.clone().into_string()));
                 true
             }
         };
         if !added {
-            fields.truncate(before);
+            fields.truncate(original_len);
             return false;
         }
     }

@@ -1,24 +1,24 @@
-//! A JSON document as a tree of borrowed texts.
+//! Parses a JSON document into a tree that borrows from the input.
 
 use std::borrow::Cow;
 use std::fmt::{self, Write};
 
-/// How deep arrays and objects may be nested.
+/// Maximum nesting depth of arrays and objects.
 const MAX_DEPTH: u32 = 128;
 
-/// A value. Numbers, `true` and `false` keep their text.
+/// A JSON value. Numbers, `true` and `false` keep their source form.
 #[derive(Debug, Clone)]
-pub(super) enum Value<'t> {
+pub(super) enum JsonNode<'t> {
     Null,
-    Plain(&'t str),
+    Literal(&'t str),
     String(Cow<'t, str>),
-    Array(Vec<Value<'t>>),
-    Object(Vec<(Cow<'t, str>, Value<'t>)>),
+    Array(Vec<JsonNode<'t>>),
+    Object(Vec<(Cow<'t, str>, JsonNode<'t>)>),
 }
 
-impl Value<'_> {
-    /// A string itself; anything else as JSON text without spaces.
-    pub(super) fn into_text(self) -> String {
+impl JsonNode<'_> {
+    /// Returns the content of a string, or compact JSON for any other value.
+    pub(super) fn into_string(self) -> String {
         match self {
             Self::String(text) => text.into_owned(),
             other => other.to_string(),
@@ -26,11 +26,11 @@ impl Value<'_> {
     }
 }
 
-impl fmt::Display for Value<'_> {
+impl fmt::Display for JsonNode<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Null => f.write_str("null"),
-            Self::Plain(text) => f.write_str(text),
+            Self::Literal(text) => f.write_str(text),
             Self::String(text) => write_quoted(f, text),
             Self::Array(items) => {
                 f.write_char('[')?;
@@ -70,51 +70,51 @@ fn write_quoted(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
     f.write_char('"')
 }
 
-/// What is left of the text.
-pub(super) struct Reader<'t> {
+/// A recursive descent JSON parser that holds the unread input.
+pub(super) struct LenientJsonParser<'t> {
     rest: &'t str,
 }
 
-impl<'t> Reader<'t> {
-    /// The value that the whole text is.
-    pub(super) fn read(text: &'t str) -> Option<Value<'t>> {
+impl<'t> LenientJsonParser<'t> {
+    /// Parses the whole input as a single value.
+    pub(super) fn parse(text: &'t str) -> Option<JsonNode<'t>> {
         let mut reader = Self { rest: text };
         let value = reader.value(0)?;
         reader.skip_spaces();
         reader.rest.is_empty().then_some(value)
     }
 
-    fn value(&mut self, depth: u32) -> Option<Value<'t>> {
+    fn value(&mut self, depth: u32) -> Option<JsonNode<'t>> {
         self.skip_spaces();
         match self.rest.bytes().next()? {
-            b'"' => self.string().map(Value::String),
+            b'"' => self.string().map(JsonNode::String),
             b'[' if depth < MAX_DEPTH => self.array(depth + 1),
             b'{' if depth < MAX_DEPTH => self.object(depth + 1),
             b'[' | b'{' => None,
-            _ => self.plain(),
+            _ => self.literal(),
         }
     }
 
-    fn array(&mut self, depth: u32) -> Option<Value<'t>> {
+    fn array(&mut self, depth: u32) -> Option<JsonNode<'t>> {
         let mut items = Vec::new();
         self.eat('[');
         if self.eat(']') {
-            return Some(Value::Array(items));
+            return Some(JsonNode::Array(items));
         }
         loop {
             items.push(self.value(depth)?);
             if self.eat(']') {
-                return Some(Value::Array(items));
+                return Some(JsonNode::Array(items));
             }
             self.expect(',')?;
         }
     }
 
-    fn object(&mut self, depth: u32) -> Option<Value<'t>> {
+    fn object(&mut self, depth: u32) -> Option<JsonNode<'t>> {
         let mut members = Vec::new();
         self.eat('{');
         if self.eat('}') {
-            return Some(Value::Object(members));
+            return Some(JsonNode::Object(members));
         }
         loop {
             self.skip_spaces();
@@ -122,21 +122,22 @@ impl<'t> Reader<'t> {
             self.expect(':')?;
             members.push((name, self.value(depth)?));
             if self.eat('}') {
-                return Some(Value::Object(members));
+                return Some(JsonNode::Object(members));
             }
             self.expect(',')?;
         }
     }
 
-    fn plain(&mut self) -> Option<Value<'t>> {
-        let ends = |b: u8| matches!(b, b',' | b']' | b'}' | b':' | b'"' | b'[' | b'{') || b.is_ascii_whitespace();
-        let end = self.rest.bytes().position(ends).unwrap_or(self.rest.len());
+    fn literal(&mut self) -> Option<JsonNode<'t>> {
+        let is_delimiter =
+            |b: u8| matches!(b, b',' | b']' | b'}' | b':' | b'"' | b'[' | b'{') || b.is_ascii_whitespace();
+        let end = self.rest.bytes().position(is_delimiter).unwrap_or(self.rest.len());
         let (text, rest) = self.rest.split_at_checked(end)?;
         self.rest = rest;
         match text {
-            "null" => Some(Value::Null),
-            "true" | "false" => Some(Value::Plain(text)),
-            _ => is_number(text).then_some(Value::Plain(text)),
+            "null" => Some(JsonNode::Null),
+            "true" | "false" => Some(JsonNode::Literal(text)),
+            _ => is_number(text).then_some(JsonNode::Literal(text)),
         }
     }
 
@@ -180,13 +181,14 @@ impl<'t> Reader<'t> {
 
 fn is_number(text: &str) -> bool {
     let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
-    let named = ["nan", "inf", "infinity"];
+    let special_values = ["nan", "inf", "infinity"];
     let number_byte = |b: u8| b.is_ascii_digit() || matches!(b, b'.' | b'e' | b'E' | b'-' | b'+');
-    named.iter().any(|name| digits.eq_ignore_ascii_case(name))
+    special_values.iter().any(|name| digits.eq_ignore_ascii_case(name))
         || digits.starts_with(|c: char| c.is_ascii_digit()) && digits.bytes().all(number_byte)
 }
 
-/// Appends what stands after a backslash; an unknown escape stays as it is.
+/// Decodes the escape sequence after a backslash, appends it to `text` and returns the remaining input. An unknown
+/// escape is kept verbatim.
 fn unescape<'t>(tail: &'t str, text: &mut String) -> Option<&'t str> {
     let c = tail.chars().next()?;
     let rest = tail.get(c.len_utf8()..)?;
@@ -197,15 +199,15 @@ fn unescape<'t>(tail: &'t str, text: &mut String) -> Option<&'t str> {
         'n' => text.push('\n'),
         'r' => text.push('\r'),
         't' => text.push('\t'),
-        'u' => return Some(unescape_code(rest, text)),
+        'u' => return Some(unescape_unicode(rest, text)),
         c => text.extend(['\\', c]),
     }
     Some(rest)
 }
 
-/// `00e9`, or two of them for a character beyond 16 bits.
-fn unescape_code<'t>(tail: &'t str, text: &mut String) -> &'t str {
-    let Some((high, rest)) = hex(tail) else {
+/// Decodes the digits of a `\u` escape such as `00e9`, or a surrogate pair for a character beyond 16 bits.
+fn unescape_unicode<'t>(tail: &'t str, text: &mut String) -> &'t str {
+    let Some((high, rest)) = parse_hex4(tail) else {
         text.push_str("\\u");
         return tail;
     };
@@ -213,7 +215,7 @@ fn unescape_code<'t>(tail: &'t str, text: &mut String) -> &'t str {
         text.push(c);
         return rest;
     }
-    let low = rest.strip_prefix("\\u").and_then(hex);
+    let low = rest.strip_prefix("\\u").and_then(parse_hex4);
     match low.filter(|(low, _)| (0xd800..0xdc00).contains(&high) && (0xdc00..0xe000).contains(low)) {
         Some((low, rest)) => {
             let code = 0x1_0000 + ((high - 0xd800) << 10) + (low - 0xdc00);
@@ -227,9 +229,9 @@ fn unescape_code<'t>(tail: &'t str, text: &mut String) -> &'t str {
     }
 }
 
-fn hex(tail: &str) -> Option<(u32, &str)> {
+fn parse_hex4(tail: &str) -> Option<(u32, &str)> {
     let (digits, rest) = tail.split_at_checked(4)?;
-    // Rust also reads a sign.
+    // `from_str_radix` would also accept a sign.
     let are_digits = digits.bytes().all(|b| b.is_ascii_hexdigit());
     let code = u32::from_str_radix(digits, 16).ok().filter(|_| are_digits)?;
     Some((code, rest))

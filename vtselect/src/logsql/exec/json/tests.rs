@@ -3,7 +3,7 @@ use proptest::prelude::*;
 use super::*;
 
 fn fields(text: &str) -> Option<Vec<(String, String)>> {
-    object_fields(text, MAX_NAME)
+    object_fields(text, MAX_FIELD_NAME_BYTES)
 }
 
 fn pairs(pairs: &[(&str, &str)]) -> Option<Vec<(String, String)>> {
@@ -26,7 +26,7 @@ fn objects_become_fields() {
         ])
     );
     assert_eq!(fields(" \n\t{} "), Some(Vec::new()));
-    for wrong in [
+    for invalid in [
         "",
         "foo",
         "[1]",
@@ -38,7 +38,7 @@ fn objects_become_fields() {
         "\u{a0}{}",
         "{\"a\":\"b}",
     ] {
-        assert_eq!(fields(wrong), None, "{wrong}");
+        assert_eq!(fields(invalid), None, "{invalid}");
     }
 }
 
@@ -59,13 +59,13 @@ fn arrays_become_items() {
         array_items(r#"[1,"foo",["bar",12],{"baz":"x"},NaN,null]"#),
         ["1", "foo", r#"["bar",12]"#, r#"{"baz":"x"}"#, "NaN", "null"]
     );
-    for wrong in ["", "1", "[foo", "{}", "[1,]", "[]", "[1] x"] {
-        assert!(array_items(wrong).is_empty(), "{wrong}");
+    for invalid in ["", "1", "[foo", "{}", "[1,]", "[]", "[1] x"] {
+        assert!(array_items(invalid).is_empty(), "{invalid}");
     }
 }
 
 #[test]
-fn deep_documents_are_refused_not_overflowed() {
+fn deep_nesting_is_rejected_without_stack_overflow() {
     let deep = format!("{}{}", "[".repeat(100_000), "]".repeat(100_000));
     assert!(array_items(&deep).is_empty());
     assert_eq!(array_items("[[[]]]"), ["[[]]"]);
@@ -76,22 +76,22 @@ fn strings_are_escaped() {
     let mut out = String::new();
     write_string(&mut out, "a\"\\\n\t\u{1b}<'é\u{8}");
     assert_eq!(out, r#""a\"\\\n\t\u001b\u003c\u0027é\b""#);
-    assert_eq!(object([("a", ""), ("b", "c")].into_iter()), r#"{"b":"c"}"#);
-    assert_eq!(array(["", "x"]), r#"["","x"]"#);
+    assert_eq!(encode_object([("a", ""), ("b", "c")].into_iter()), r#"{"b":"c"}"#);
+    assert_eq!(encode_array(["", "x"]), r#"["","x"]"#);
 }
 
 proptest! {
     #[test]
-    fn what_is_written_is_read_back(texts in proptest::collection::vec(".{0,8}", 0..4)) {
-        let written = array(texts.iter().map(String::as_str));
+    fn arrays_and_objects_round_trip(texts in proptest::collection::vec(".{0,8}", 0..4)) {
+        let written = encode_array(texts.iter().map(String::as_str));
         prop_assert_eq!(&array_items(&written), &texts);
         let named: Vec<(String, String)> = texts.iter().enumerate().map(|(i, t)| (format!("f{i}"), format!("x{t}"))).collect();
-        let written = object(named.iter().map(|(n, v)| (n.as_str(), v.as_str())));
+        let written = encode_object(named.iter().map(|(n, v)| (n.as_str(), v.as_str())));
         prop_assert_eq!(fields(&written), Some(named));
     }
 
     #[test]
-    fn any_text_is_read_without_panic(text in "[\\[\\]{}\",:\\\\u0-9a-f .é-]{0,40}") {
+    fn arbitrary_input_does_not_panic(text in "[\\[\\]{}\",:\\\\u0-9a-f .é-]{0,40}") {
         let _ = array_items(&text);
         let _ = fields(&text);
     }

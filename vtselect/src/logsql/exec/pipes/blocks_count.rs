@@ -1,28 +1,28 @@
-//! `blocks_count`: how many blocks of rows arrive here. Their size is that of whoever reads the rows.
+//! `blocks_count`: counts the input blocks. The block size depends on the row source.
 
-use super::super::super::ast::pipes::NamedResult;
-use super::super::{ExecError, Flow, Out, Pipe, Rows};
+use super::super::super::ast::pipes::NamedResultPipe;
+use super::super::{ExecError, PipeExec, RowBlock, RowBlockSink, RowDemand};
 
-pub(super) struct BlocksCount {
+pub(super) struct BlocksCountExec {
     result: String,
     blocks: u64,
 }
 
-impl BlocksCount {
-    pub(super) fn new(shape: &NamedResult) -> Self {
-        let result = shape.result.clone();
+impl BlocksCountExec {
+    pub(super) fn new(args: &NamedResultPipe) -> Self {
+        let result = args.result.clone();
         Self { result, blocks: 0 }
     }
 }
 
-impl Pipe for BlocksCount {
-    fn push(&mut self, _: Rows, _: &mut Out<'_>) -> Result<Flow, ExecError> {
+impl PipeExec for BlocksCountExec {
+    fn push(&mut self, _: RowBlock, _: &mut RowBlockSink<'_>) -> Result<RowDemand, ExecError> {
         self.blocks += 1;
-        Ok(Flow::More)
+        Ok(RowDemand::More)
     }
 
-    fn finish(&mut self, out: &mut Out<'_>) -> Result<(), ExecError> {
-        let mut rows = Rows::new(1);
+    fn finish(&mut self, out: &mut RowBlockSink<'_>) -> Result<(), ExecError> {
+        let mut rows = RowBlock::new(1);
         rows.set(&self.result, vec![self.blocks.to_string().into()]);
         out(rows).map(drop)
     }

@@ -1,28 +1,28 @@
-//! `coalesce`: the first value that is not empty.
+//! `coalesce`: selects the first non-empty value.
 
 use super::super::super::ast::{FieldPattern, pipes};
-use super::super::{Rows, Text};
-use super::Transform;
+use super::super::{ArcStr, RowBlock};
+use super::BlockTransform;
 
-pub(super) struct Coalesce {
+pub(super) struct CoalesceExec {
     fields: Vec<FieldPattern>,
-    default: Text,
+    default: ArcStr,
     result: String,
 }
 
-impl Coalesce {
-    pub(super) fn new(shape: &pipes::Coalesce) -> Self {
+impl CoalesceExec {
+    pub(super) fn new(args: &pipes::CoalescePipe) -> Self {
         Self {
-            fields: shape.fields.clone(),
-            default: shape.default.as_str().into(),
-            result: shape.result.clone(),
+            fields: args.fields.clone(),
+            default: args.default.as_str().into(),
+            result: args.result.clone(),
         }
     }
 }
 
-impl Transform for Coalesce {
-    fn apply(&mut self, rows: &mut Rows) {
-        let mut values = vec![Text::default(); rows.len()];
+impl BlockTransform for CoalesceExec {
+    fn apply(&mut self, rows: &mut RowBlock) {
+        let mut values = vec![ArcStr::default(); rows.len()];
         for pattern in &self.fields {
             let mut columns: Vec<_> = rows
                 .columns

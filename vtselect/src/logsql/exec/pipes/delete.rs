@@ -1,21 +1,21 @@
 //! `delete`: removes columns.
 
 use super::super::super::ast::pipes;
-use super::super::Rows;
-use super::Transform;
+use super::super::RowBlock;
+use super::BlockTransform;
 
-pub(super) struct Delete {
-    fields: pipes::Fields,
+pub(super) struct DeleteExec {
+    fields: pipes::FieldListPipe,
 }
 
-impl Delete {
-    pub(super) fn new(shape: &pipes::Fields) -> Self {
-        Self { fields: shape.clone() }
+impl DeleteExec {
+    pub(super) fn new(args: &pipes::FieldListPipe) -> Self {
+        Self { fields: args.clone() }
     }
 }
 
-impl Transform for Delete {
-    fn apply(&mut self, rows: &mut Rows) {
+impl BlockTransform for DeleteExec {
+    fn apply(&mut self, rows: &mut RowBlock) {
         rows.columns.retain(|column| !self.fields.matches(&column.name));
     }
 }

@@ -1,12 +1,12 @@
-//! `drop_empty_fields`: drops rows without a value. Empty fields are no fields already.
+//! `drop_empty_fields`: drops rows that have no values. Empty fields already count as absent.
 
-use super::super::Rows;
-use super::Transform;
+use super::super::RowBlock;
+use super::BlockTransform;
 
-pub(super) struct DropEmptyFields;
+pub(super) struct DropEmptyFieldsExec;
 
-impl Transform for DropEmptyFields {
-    fn apply(&mut self, rows: &mut Rows) {
+impl BlockTransform for DropEmptyFieldsExec {
+    fn apply(&mut self, rows: &mut RowBlock) {
         let mut keep = vec![false; rows.len()];
         for column in &mut rows.columns {
             for (keep, value) in keep.iter_mut().zip(&column.values) {

@@ -1,70 +1,70 @@
-//! `extract`: fields out of a text by a pattern of literal texts and placeholders.
+//! `extract`: extracts fields from a string using a pattern of literals and placeholders.
 
 use super::super::super::ast::pipes;
-use super::super::super::pattern::Step;
-use super::super::{Rows, Text};
-use super::overwrite::pick;
-use super::{Condition, Transform};
-use crate::go::logfmt::quoted;
+use super::super::super::pattern::PatternStep;
+use super::super::{ArcStr, RowBlock};
+use super::overwrite::resolve_overwrite;
+use super::{BlockTransform, PipeCondition};
+use crate::go::logfmt::parse_quoted;
 
-pub(super) struct Extract {
-    shape: pipes::Extract,
-    condition: Condition,
+pub(super) struct ExtractExec {
+    args: pipes::ExtractPipe,
+    condition: PipeCondition,
 }
 
-impl Extract {
-    pub(super) fn new(shape: &pipes::Extract, condition: Condition) -> Self {
-        let shape = shape.clone();
-        Self { shape, condition }
+impl ExtractExec {
+    pub(super) fn new(args: &pipes::ExtractPipe, condition: PipeCondition) -> Self {
+        let args = args.clone();
+        Self { args, condition }
     }
 }
 
-impl Transform for Extract {
-    fn apply(&mut self, rows: &mut Rows) {
-        let steps = &self.shape.steps;
-        let names: Vec<&str> = named(steps).map(|step| step.field.as_str()).collect();
-        let extract = |value: &str| extracted(steps, value).into_iter().map(Text::from).collect();
+impl BlockTransform for ExtractExec {
+    fn apply(&mut self, rows: &mut RowBlock) {
+        let steps = &self.args.steps;
+        let names: Vec<&str> = named_steps(steps).map(|step| step.field.as_str()).collect();
+        let extract = |value: &str| extract_values(steps, value).into_iter().map(ArcStr::from).collect();
         extract_columns(
             rows,
-            &self.shape.from,
+            &self.args.from,
             &names,
             &self.condition,
-            self.shape.overwrite,
+            self.args.overwrite,
             extract,
         );
     }
 }
 
-/// Sets the named fields to what `extract` finds in `from`, one text for each name.
+/// Applies `extract` to the field `from` and stores the results, one per name, in the fields `names`.
 pub(super) fn extract_columns(
-    rows: &mut Rows,
+    rows: &mut RowBlock,
     from: &str,
     names: &[&str],
-    condition: &Condition,
-    overwrite: pipes::Overwrite,
-    extract: impl Fn(&str) -> Vec<Text>,
+    condition: &PipeCondition,
+    overwrite: pipes::OverwriteMode,
+    extract: impl Fn(&str) -> Vec<ArcStr>,
 ) {
     let mask = condition.mask(rows);
-    let originals: Vec<Option<&[Text]>> = names
+    let originals: Vec<Option<&[ArcStr]>> = names
         .iter()
         .map(|name| rows.column(name).map(|column| column.values.as_slice()))
         .collect();
     let mut columns = vec![Vec::with_capacity(rows.len()); names.len()];
     let source = rows.column(from).map(|column| column.values.as_slice());
-    let mut last: Option<(Text, Vec<Text>)> = None;
+    let mut last: Option<(ArcStr, Vec<ArcStr>)> = None;
     for row in 0..rows.len() {
         let value = source.and_then(|values| values.get(row)).cloned().unwrap_or_default();
-        if mask.has(row) && last.as_ref().is_none_or(|(seen, _)| *seen != value) {
+        if mask.contains(row) && last.as_ref().is_none_or(|(seen, _)| *seen != value) {
             last = Some((value.clone(), extract(&value)));
         }
         for (i, (column, original)) in columns.iter_mut().zip(&originals).enumerate() {
             let original = original.and_then(|values| values.get(row)).cloned().unwrap_or_default();
             let found = last
                 .as_ref()
-                .filter(|_| mask.has(row))
+                .filter(|_| mask.contains(row))
                 .and_then(|(_, found)| found.get(i));
             column.push(match found {
-                Some(found) => pick(overwrite, &original, found.clone()),
+                Some(found) => resolve_overwrite(overwrite, &original, found.clone()),
                 None => original,
             });
         }
@@ -74,26 +74,26 @@ pub(super) fn extract_columns(
     }
 }
 
-fn named(steps: &[Step]) -> impl Iterator<Item = &Step> {
+fn named_steps(steps: &[PatternStep]) -> impl Iterator<Item = &PatternStep> {
     steps.iter().filter(|step| !step.field.is_empty())
 }
 
-/// The text of each named placeholder. From the first literal text that is not found on, all are empty.
-pub(super) fn extracted(steps: &[Step], text: &str) -> Vec<String> {
-    let mut values = vec![String::new(); named(steps).count()];
-    let mut free = values.iter_mut();
+/// Returns the value of each named placeholder. If a literal is not found, all values from that point on are empty.
+pub(super) fn extract_values(steps: &[PatternStep], text: &str) -> Vec<String> {
+    let mut values = vec![String::new(); named_steps(steps).count()];
+    let mut unfilled = values.iter_mut();
     let Some((_, mut rest)) = steps.first().and_then(|step| text.split_once(step.prefix.as_str())) else {
         return values;
     };
     for (i, step) in steps.iter().enumerate() {
         let next = steps.get(i + 1).map_or("", |next| next.prefix.as_str());
-        let Some((value, tail)) = placeholder(step, next, rest) else {
+        let Some((value, tail)) = match_placeholder(step, next, rest) else {
             break;
         };
         if !step.field.is_empty()
-            && let Some(free) = free.next()
+            && let Some(target) = unfilled.next()
         {
-            *free = value;
+            *target = value;
         }
         match tail {
             Some(tail) => rest = tail,
@@ -103,10 +103,10 @@ pub(super) fn extracted(steps: &[Step], text: &str) -> Vec<String> {
     values
 }
 
-/// What the placeholder stands for, and what follows the literal text after it, if that is found. A value in quotes
-/// is taken without them, and then the literal text must follow at once.
-fn placeholder<'t>(step: &Step, next: &str, text: &'t str) -> Option<(String, Option<&'t str>)> {
-    if let Some((value, length)) = quoted(text).filter(|_| step.option != "plain") {
+/// Returns the placeholder's value, and the input after the following literal `next` if that is found. A quoted value
+/// is unquoted, and the literal must then follow immediately.
+fn match_placeholder<'t>(step: &PatternStep, next: &str, text: &'t str) -> Option<(String, Option<&'t str>)> {
+    if let Some((value, length)) = parse_quoted(text).filter(|_| step.option != "plain") {
         let tail = text.get(length..).and_then(|tail| tail.strip_prefix(next));
         return Some((value, tail));
     }

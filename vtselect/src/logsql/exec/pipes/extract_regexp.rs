@@ -1,30 +1,30 @@
-//! `extract_regexp`: fields out of a text by the named groups of an expression.
+//! `extract_regexp`: extracts fields from a string using the named groups of a regular expression.
 
 use super::super::super::ast::pipes;
-use super::super::{Rows, Text};
+use super::super::{ArcStr, RowBlock};
 use super::extract::extract_columns;
-use super::{Condition, Transform};
+use super::{BlockTransform, PipeCondition};
 
-pub(super) struct ExtractRegexp {
-    shape: pipes::ExtractRegexp,
-    condition: Condition,
+pub(super) struct ExtractRegexpExec {
+    args: pipes::ExtractRegexpPipe,
+    condition: PipeCondition,
 }
 
-impl ExtractRegexp {
-    pub(super) fn new(shape: &pipes::ExtractRegexp, condition: Condition) -> Self {
-        let shape = shape.clone();
-        Self { shape, condition }
+impl ExtractRegexpExec {
+    pub(super) fn new(args: &pipes::ExtractRegexpPipe, condition: PipeCondition) -> Self {
+        let args = args.clone();
+        Self { args, condition }
     }
 }
 
-impl Transform for ExtractRegexp {
-    fn apply(&mut self, rows: &mut Rows) {
-        let pipes::ExtractRegexp {
+impl BlockTransform for ExtractRegexpExec {
+    fn apply(&mut self, rows: &mut RowBlock) {
+        let pipes::ExtractRegexpPipe {
             regexp,
             from,
             overwrite,
             ..
-        } = &self.shape;
+        } = &self.args;
         let names: Vec<&str> = regexp.group_names().collect();
         let extract = |value: &str| {
             let found = regexp.regex().captures(value);
@@ -34,7 +34,7 @@ impl Transform for ExtractRegexp {
                     .and_then(|found| found.name(name))
                     .map_or("", |group| group.as_str())
             };
-            names.iter().map(|name| Text::from(text(name))).collect()
+            names.iter().map(|name| ArcStr::from(text(name))).collect()
         };
         extract_columns(rows, from, &names, &self.condition, *overwrite, extract);
     }

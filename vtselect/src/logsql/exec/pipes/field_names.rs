@@ -1,49 +1,49 @@
-//! `field_names`: the names of fields with the number of rows that have a value.
+//! `field_names`: returns each field name with the number of rows that have a value for it.
 
 use std::collections::BTreeMap;
 
-use super::super::super::ast::pipes::NamedResult;
-use super::super::{Account, ExecError, Flow, Out, Pipe, Rows, Text};
+use super::super::super::ast::pipes::NamedResultPipe;
+use super::super::{ArcStr, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
 
-pub(super) struct FieldNames {
-    shape: NamedResult,
-    hits: BTreeMap<Text, u64>,
-    account: Account,
+pub(super) struct FieldNamesExec {
+    args: NamedResultPipe,
+    hits: BTreeMap<ArcStr, u64>,
+    memory: MemoryReservation,
 }
 
-impl FieldNames {
-    pub(super) fn new(shape: &NamedResult, account: Account) -> Self {
+impl FieldNamesExec {
+    pub(super) fn new(args: &NamedResultPipe, memory: MemoryReservation) -> Self {
         Self {
-            shape: shape.clone(),
+            args: args.clone(),
             hits: BTreeMap::new(),
-            account,
+            memory,
         }
     }
 }
 
-impl Pipe for FieldNames {
-    fn push(&mut self, rows: Rows, _: &mut Out<'_>) -> Result<Flow, ExecError> {
+impl PipeExec for FieldNamesExec {
+    fn push(&mut self, rows: RowBlock, _: &mut RowBlockSink<'_>) -> Result<RowDemand, ExecError> {
         for column in &rows.columns {
-            let filled = column.values.iter().enumerate().filter(|(_, value)| !value.is_empty());
-            let values: u64 = filled.map(|(row, _)| u64::from(rows.weight(row))).sum();
+            let non_empty = column.values.iter().enumerate().filter(|(_, value)| !value.is_empty());
+            let count: u64 = non_empty.map(|(row, _)| u64::from(rows.weight(row))).sum();
             match self.hits.get_mut(&column.name) {
-                Some(hits) => *hits += values,
-                None if values > 0 => {
-                    self.account.grow(column.name.len() + 64)?;
-                    self.hits.insert(column.name.clone(), values);
+                Some(hits) => *hits += count,
+                None if count > 0 => {
+                    self.memory.grow(column.name.len() + 64)?;
+                    self.hits.insert(column.name.clone(), count);
                 }
                 None => {}
             }
         }
-        Ok(Flow::More)
+        Ok(RowDemand::More)
     }
 
-    fn finish(&mut self, out: &mut Out<'_>) -> Result<(), ExecError> {
-        let mut rows = Rows::new(self.hits.len());
-        rows.set(&self.shape.result, self.hits.keys().cloned().collect());
+    fn finish(&mut self, out: &mut RowBlockSink<'_>) -> Result<(), ExecError> {
+        let mut rows = RowBlock::new(self.hits.len());
+        rows.set(&self.args.result, self.hits.keys().cloned().collect());
         rows.set(
-            self.shape.hits(),
-            self.hits.values().map(|hits| Text::from(hits.to_string())).collect(),
+            self.args.hits_field(),
+            self.hits.values().map(|hits| ArcStr::from(hits.to_string())).collect(),
         );
         out(rows).map(drop)
     }

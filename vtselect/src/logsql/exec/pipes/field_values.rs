@@ -1,15 +1,15 @@
-//! `field_values`: the values of a field with their number of rows.
+//! `field_values`: returns the values of a field with their row counts.
 
 use super::super::super::ast::pipes;
-use super::super::Account;
-use super::uniq::Uniq;
+use super::super::MemoryReservation;
+use super::uniq::UniqExec;
 
-pub(super) fn new(shape: &pipes::FieldValues, account: Account) -> Uniq {
-    let hits = Some(hits(shape).to_owned());
-    Uniq::of(vec![shape.field.clone()], hits, shape.limit, account)
+pub(super) fn new(args: &pipes::FieldValuesPipe, memory: MemoryReservation) -> UniqExec {
+    let hits = Some(hits_field(args).to_owned());
+    UniqExec::for_fields(vec![args.field.clone()], hits, args.limit, memory)
 }
 
-/// The field for the number of rows. One of this name is not lost.
-pub(super) fn hits(shape: &pipes::FieldValues) -> &'static str {
-    if shape.field == "hits" { "hitss" } else { "hits" }
+/// Returns the name of the row count column, chosen so that it does not overwrite a field named `hits`.
+pub(super) fn hits_field(args: &pipes::FieldValuesPipe) -> &'static str {
+    if args.field == "hits" { "hitss" } else { "hits" }
 }

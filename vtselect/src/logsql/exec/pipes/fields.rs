@@ -1,22 +1,22 @@
-//! `fields`: keeps some columns, in the order of the list.
+//! `fields`: keeps the listed columns, in the listed order.
 
 use super::super::super::ast::{FieldPattern, pipes};
-use super::super::Rows;
-use super::Transform;
+use super::super::RowBlock;
+use super::BlockTransform;
 
-pub(super) struct KeepFields {
+pub(super) struct KeepFieldsExec {
     fields: Vec<FieldPattern>,
 }
 
-impl KeepFields {
-    pub(super) fn new(shape: &pipes::Fields) -> Self {
-        let fields = shape.fields.clone();
+impl KeepFieldsExec {
+    pub(super) fn new(args: &pipes::FieldListPipe) -> Self {
+        let fields = args.fields.clone();
         Self { fields }
     }
 }
 
-impl Transform for KeepFields {
-    fn apply(&mut self, rows: &mut Rows) {
+impl BlockTransform for KeepFieldsExec {
+    fn apply(&mut self, rows: &mut RowBlock) {
         let mut columns: Vec<_> = std::mem::take(&mut rows.columns).into_iter().map(Some).collect();
         for pattern in &self.fields {
             for column in &mut columns {

@@ -2,22 +2,22 @@
 
 use super::super::super::ast::pipes;
 use super::super::filters::RowFilter;
-use super::super::{ExecContext, ExecError, Flow, Out, Pipe, Rows};
-use super::condition::row_filter;
+use super::super::{ExecContext, ExecError, PipeExec, RowBlock, RowBlockSink, RowDemand};
+use super::condition::compile_filter;
 
-pub(super) struct FilterRows {
+pub(super) struct FilterExec {
     filter: RowFilter,
 }
 
-impl FilterRows {
-    pub(super) fn new(shape: &pipes::FilterRows, context: &ExecContext) -> Result<Self, ExecError> {
-        let filter = row_filter(&shape.filter, context)?;
+impl FilterExec {
+    pub(super) fn new(args: &pipes::FilterPipe, context: &ExecContext) -> Result<Self, ExecError> {
+        let filter = compile_filter(&args.filter, context)?;
         Ok(Self { filter })
     }
 }
 
-impl Pipe for FilterRows {
-    fn push(&mut self, mut rows: Rows, out: &mut Out<'_>) -> Result<Flow, ExecError> {
+impl PipeExec for FilterExec {
+    fn push(&mut self, mut rows: RowBlock, out: &mut RowBlockSink<'_>) -> Result<RowDemand, ExecError> {
         let keep = self.filter.matches(&rows);
         if keep.contains(&false) {
             rows.retain(&keep);

@@ -1,4 +1,4 @@
-//! `format`: a text out of fields.
+//! `format`: builds a string from fields using a template.
 
 use std::fmt::Write;
 
@@ -9,29 +9,32 @@ use super::super::super::ast::pipes;
 use super::super::super::value::{
     format_duration, format_float, format_ipv4, format_rfc3339, parse_duration, parse_int, parse_uint,
 };
-use super::super::groups::Values;
-use super::super::{Rows, Text, json};
-use super::overwrite::pick;
+use super::super::groups::ColumnSlice;
+use super::super::{ArcStr, RowBlock, json};
+use super::overwrite::resolve_overwrite;
 use super::unix_time::parse_unix_time;
-use super::{Condition, Transform};
+use super::{BlockTransform, PipeCondition};
 
-pub(super) struct Format {
-    shape: pipes::Format,
-    condition: Condition,
+pub(super) struct FormatExec {
+    args: pipes::FormatPipe,
+    condition: PipeCondition,
 }
 
-impl Format {
-    pub(super) fn new(shape: &pipes::Format, condition: Condition) -> Self {
-        let shape = shape.clone();
-        Self { shape, condition }
+impl FormatExec {
+    pub(super) fn new(args: &pipes::FormatPipe, condition: PipeCondition) -> Self {
+        let args = args.clone();
+        Self { args, condition }
     }
 }
 
-impl Transform for Format {
-    fn apply(&mut self, rows: &mut Rows) {
+impl BlockTransform for FormatExec {
+    fn apply(&mut self, rows: &mut RowBlock) {
         let mask = self.condition.mask(rows);
-        let steps = &self.shape.steps;
-        let fields: Vec<Values<'_>> = steps.iter().map(|step| Values::of(rows, &step.field)).collect();
+        let steps = &self.args.steps;
+        let fields: Vec<ColumnSlice<'_>> = steps
+            .iter()
+            .map(|step| ColumnSlice::for_field(rows, &step.field))
+            .collect();
         let text = |row: usize| {
             let mut text = String::new();
             for (step, values) in steps.iter().zip(&fields) {
@@ -40,34 +43,34 @@ impl Transform for Format {
                     write_value(&mut text, &step.option, values.get(row));
                 }
             }
-            Text::from(text)
+            ArcStr::from(text)
         };
-        let originals = Values::of(rows, &self.shape.result);
+        let originals = ColumnSlice::for_field(rows, &self.args.result);
         let value = |row: usize| {
-            let original = originals.text(row);
-            if mask.has(row) {
-                pick(self.shape.overwrite, &original, text(row))
+            let original = originals.get_cloned(row);
+            if mask.contains(row) {
+                resolve_overwrite(self.args.overwrite, &original, text(row))
             } else {
                 original
             }
         };
         let values = (0..rows.len()).map(value).collect();
-        rows.set(&self.shape.result, values);
+        rows.set(&self.args.result, values);
     }
 }
 
-/// Writes a value in the form that the option asks for; as it is, if it has no such form.
+/// Writes a value in the format that `option` selects, or unchanged if it cannot be converted.
 fn write_value(out: &mut String, option: &str, value: &str) {
     let text = match option {
         "q" => return json::write_string(out, value),
-        "lc" => return out.extend(value.chars().map(lower)),
-        "uc" => return out.extend(value.chars().map(upper)),
+        "lc" => return out.extend(value.chars().map(to_lower)),
+        "uc" => return out.extend(value.chars().map(to_upper)),
         "urlencode" => return url_encode(out, value),
         "hexencode" => return value.bytes().for_each(|byte| write_hex(out, byte)),
         "hexdecode" => Some(hex_decode(value)),
         "urldecode" => Some(url_decode(value)),
         "base64encode" => Some(STANDARD.encode(value)),
-        "base64decode" => STANDARD.decode(value).ok().map(|bytes| lossy(&bytes)),
+        "base64decode" => STANDARD.decode(value).ok().map(|bytes| from_utf8_lossy(&bytes)),
         "time" => parse_unix_time(value).map(format_rfc3339),
         "duration" => parse_int(value).map(format_duration),
         "duration_seconds" => parse_duration(value).map(|ns| format_float(ns as f64 / 1e9)),
@@ -79,25 +82,25 @@ fn write_value(out: &mut String, option: &str, value: &str) {
     out.push_str(text.as_deref().unwrap_or(value));
 }
 
-/// The upper case of a character, where that is a single one.
-fn upper(c: char) -> char {
-    single(c.to_uppercase(), c)
+/// Converts a character to uppercase, unless the result would be several characters.
+fn to_upper(c: char) -> char {
+    single_char_or(c.to_uppercase(), c)
 }
 
-/// The lower case of a character, where that is a single one.
-fn lower(c: char) -> char {
-    single(c.to_lowercase(), c)
+/// Converts a character to lowercase, unless the result would be several characters.
+fn to_lower(c: char) -> char {
+    single_char_or(c.to_lowercase(), c)
 }
 
-fn single(mut chars: impl Iterator<Item = char>, otherwise: char) -> char {
+fn single_char_or(mut chars: impl Iterator<Item = char>, fallback: char) -> char {
     match (chars.next(), chars.next()) {
         (Some(c), None) => c,
-        _ => otherwise,
+        _ => fallback,
     }
 }
 
-/// Rows hold text: bytes that are not UTF-8 become replacement characters.
-fn lossy(bytes: &[u8]) -> String {
+/// Rows hold strings, so invalid UTF-8 becomes replacement characters.
+fn from_utf8_lossy(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
@@ -105,7 +108,7 @@ fn write_hex(out: &mut String, byte: u8) {
     let _ = write!(out, "{byte:02X}");
 }
 
-/// As in a form: letters, digits and `-._` stay, a space is `+`.
+/// Applies form URL encoding: letters, digits and `-._` are kept, and a space becomes `+`.
 fn url_encode(out: &mut String, value: &str) {
     for byte in value.bytes() {
         match byte {
@@ -119,26 +122,26 @@ fn url_encode(out: &mut String, value: &str) {
     }
 }
 
-/// What is no escape stays.
+/// Reverses form URL encoding. Invalid escapes are kept verbatim.
 fn url_decode(value: &str) -> String {
     let mut bytes = Vec::with_capacity(value.len());
     let mut rest = value.as_bytes();
     while let Some((first, tail)) = rest.split_first() {
         rest = tail;
         if *first == b'%'
-            && let Some((digits, behind)) = tail.split_at_checked(2)
+            && let Some((digits, after_escape)) = tail.split_at_checked(2)
             && let Some(byte) = hex_byte(digits)
         {
             bytes.push(byte);
-            rest = behind;
+            rest = after_escape;
         } else {
             bytes.push(if *first == b'+' { b' ' } else { *first });
         }
     }
-    lossy(&bytes)
+    from_utf8_lossy(&bytes)
 }
 
-/// Pairs that are not hexadecimal stay.
+/// Decodes pairs of hex digits. Invalid pairs are kept verbatim.
 fn hex_decode(value: &str) -> String {
     let mut bytes = Vec::with_capacity(value.len() / 2);
     for pair in value.as_bytes().chunks(2) {
@@ -147,7 +150,7 @@ fn hex_decode(value: &str) -> String {
             None => bytes.extend(pair),
         }
     }
-    lossy(&bytes)
+    from_utf8_lossy(&bytes)
 }
 
 fn hex_byte(digits: &[u8]) -> Option<u8> {
@@ -161,7 +164,7 @@ fn hex_number(value: &str) -> Option<u64> {
     if value.is_empty() {
         return Some(0);
     }
-    // Rust also reads a sign, and more digits where the first ones are zeros.
+    // `from_str_radix` would also accept a sign, and more than 16 digits if they start with zeros.
     let are_digits = value.len() <= 16 && value.bytes().all(|b| b.is_ascii_hexdigit());
     u64::from_str_radix(value, 16).ok().filter(|_| are_digits)
 }
@@ -171,7 +174,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn options_write_values_in_their_form() {
+    fn options_convert_values() {
         for (option, value, expected) in [
             ("q", "a\"b", r#""a\"b""#),
             ("uc", "aßц", "AßЦ"),

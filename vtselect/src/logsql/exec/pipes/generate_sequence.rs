@@ -1,33 +1,33 @@
-//! `generate_sequence`: rows with the numbers from 0 instead of those that arrive.
+//! `generate_sequence`: discards the input and emits rows numbered from 0.
 
 use super::super::super::ast::{MESSAGE, pipes};
-use super::super::{ExecError, Flow, Out, Pipe, Rows};
+use super::super::{ExecError, PipeExec, RowBlock, RowBlockSink, RowDemand};
 
-const BLOCK: u64 = 1_024;
+const OUTPUT_BLOCK_ROWS: u64 = 1_024;
 
-pub(super) struct GenerateSequence {
+pub(super) struct GenerateSequenceExec {
     rows: u64,
 }
 
-impl GenerateSequence {
-    pub(super) fn new(shape: &pipes::GenerateSequence) -> Self {
-        Self { rows: shape.rows }
+impl GenerateSequenceExec {
+    pub(super) fn new(args: &pipes::GenerateSequencePipe) -> Self {
+        Self { rows: args.rows }
     }
 }
 
-impl Pipe for GenerateSequence {
-    fn push(&mut self, _: Rows, _: &mut Out<'_>) -> Result<Flow, ExecError> {
-        Ok(Flow::Enough)
+impl PipeExec for GenerateSequenceExec {
+    fn push(&mut self, _: RowBlock, _: &mut RowBlockSink<'_>) -> Result<RowDemand, ExecError> {
+        Ok(RowDemand::Enough)
     }
 
-    fn finish(&mut self, out: &mut Out<'_>) -> Result<(), ExecError> {
+    fn finish(&mut self, out: &mut RowBlockSink<'_>) -> Result<(), ExecError> {
         let mut next = 0;
         while next < self.rows {
-            let end = self.rows.min(next + BLOCK);
+            let end = self.rows.min(next + OUTPUT_BLOCK_ROWS);
             let numbers: Vec<_> = (next..end).map(|n| n.to_string().into()).collect();
-            let mut rows = Rows::new(numbers.len());
+            let mut rows = RowBlock::new(numbers.len());
             rows.set(MESSAGE, numbers);
-            if out(rows)? == Flow::Enough {
+            if out(rows)? == RowDemand::Enough {
                 break;
             }
             next = end;

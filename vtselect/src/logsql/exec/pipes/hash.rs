@@ -1,23 +1,23 @@
-//! `hash`: the low 53 bits of the xxHash64 of a value, which a JSON number can hold.
+//! `hash`: computes the xxHash64 of a value and keeps the low 53 bits, which fit exactly in a JSON number.
 
 use xxhash_rust::xxh64::xxh64;
 
-use super::super::super::ast::pipes::FieldFunction;
-use super::super::Rows;
-use super::Transform;
-use super::per_block::derive;
+use super::super::super::ast::pipes::FieldFunctionPipe;
+use super::super::RowBlock;
+use super::BlockTransform;
+use super::per_block::derive_column;
 
-pub(super) struct Hash(FieldFunction);
+pub(super) struct HashExec(FieldFunctionPipe);
 
-impl Hash {
-    pub(super) fn new(shape: &FieldFunction) -> Self {
-        Self(shape.clone())
+impl HashExec {
+    pub(super) fn new(args: &FieldFunctionPipe) -> Self {
+        Self(args.clone())
     }
 }
 
-impl Transform for Hash {
-    fn apply(&mut self, rows: &mut Rows) {
-        derive(rows, &self.0.field, &self.0.result, |value| {
+impl BlockTransform for HashExec {
+    fn apply(&mut self, rows: &mut RowBlock) {
+        derive_column(rows, &self.0.field, &self.0.result, |value| {
             (xxh64(value.as_bytes(), 0) & ((1 << 53) - 1)).to_string().into()
         });
     }

@@ -1,94 +1,94 @@
-//! `join`: adds the fields of another query's rows that are equal in some fields.
+//! `join`: a hash join that adds the fields of a subquery's rows to the input rows with the same key.
 
 use super::super::super::ast::pipes;
-use super::super::groups::{Groups, Values};
+use super::super::groups::{ColumnSlice, GroupKeyTable};
 use super::super::row_store::RowStore;
 use super::super::rows::RowColumn;
-use super::super::{Account, ExecContext, ExecError, Flow, Out, Pipe, Rows, Text};
+use super::super::{ArcStr, ExecContext, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
 
-/// Rows in one block that is passed on.
-const BLOCK: usize = 1_024;
+/// Number of rows per output block.
+const OUTPUT_BLOCK_ROWS: usize = 1_024;
 
-pub(super) struct Join {
-    shape: pipes::Join,
+pub(super) struct JoinExec {
+    args: pipes::JoinPipe,
     context: ExecContext,
-    account: Account,
-    other: Option<Other>,
+    memory: MemoryReservation,
+    right: Option<JoinBuildSide>,
 }
 
-/// The rows of the other query.
-struct Other {
-    keys: Groups,
-    rows_of_key: Vec<Vec<usize>>,
+/// The right side of the join: the subquery's rows, indexed by join key.
+struct JoinBuildSide {
+    keys: GroupKeyTable,
+    rows_by_key: Vec<Vec<usize>>,
     rows: RowStore,
 }
 
-/// A row that is passed on: the row that arrived, and its partner.
-type Pair = (usize, Option<usize>);
+/// An output row: the index of the input row, and that of the matching subquery row, if any.
+type JoinedRowIndexes = (usize, Option<usize>);
 
-impl Join {
-    pub(super) fn new(shape: &pipes::Join, context: &ExecContext, account: Account) -> Self {
+impl JoinExec {
+    pub(super) fn new(args: &pipes::JoinPipe, context: &ExecContext, memory: MemoryReservation) -> Self {
         Self {
-            shape: shape.clone(),
+            args: args.clone(),
             context: context.clone(),
-            account,
-            other: None,
+            memory,
+            right: None,
         }
     }
 
-    /// Executes the other query, once.
-    fn read_other(&mut self) -> Result<Other, ExecError> {
-        if let Some(other) = self.other.take() {
-            return Ok(other);
+    /// Takes the cached right side, or executes the subquery on first use.
+    fn take_or_build_right(&mut self) -> Result<JoinBuildSide, ExecError> {
+        if let Some(right) = self.right.take() {
+            return Ok(right);
         }
-        let mut other = Other {
-            keys: Groups::new(self.shape.by.len()),
-            rows_of_key: Vec::new(),
+        let mut right = JoinBuildSide {
+            keys: GroupKeyTable::new(self.args.by.len()),
+            rows_by_key: Vec::new(),
             rows: RowStore::default(),
         };
-        let (by, account) = (&self.shape.by, &mut self.account);
-        self.context.subqueries.run(&self.shape.query, &mut |rows| {
-            other.add(rows, by, account)?;
-            Ok(Flow::More)
+        let (by, memory) = (&self.args.by, &mut self.memory);
+        self.context.subqueries.run(&self.args.query, &mut |rows| {
+            right.add(rows, by, memory)?;
+            Ok(RowDemand::More)
         })?;
-        Ok(other)
+        Ok(right)
     }
 
-    fn joined(&self, rows: &Rows, other: &Other, pairs: &[Pair]) -> Rows {
-        let mut joined = Rows::new(pairs.len());
+    fn build_output(&self, rows: &RowBlock, right: &JoinBuildSide, pairs: &[JoinedRowIndexes]) -> RowBlock {
+        let mut joined = RowBlock::new(pairs.len());
         joined.set_weights_from(rows, pairs.iter().map(|(row, _)| *row));
         joined.columns = rows.columns.iter().map(|column| left_column(column, pairs)).collect();
-        for column in other.rows.columns() {
-            if !self.shape.by.iter().any(|name| **name == *column.name) {
-                add_right_column(&mut joined, &self.shape.prefix, column, pairs);
+        for column in right.rows.columns() {
+            if !self.args.by.iter().any(|name| **name == *column.name) {
+                add_right_column(&mut joined, &self.args.prefix, column, pairs);
             }
         }
         joined
     }
 }
 
-impl Other {
-    fn add(&mut self, rows: Rows, by: &[String], account: &mut Account) -> Result<(), ExecError> {
-        let columns = Values::of_all(&rows, by);
+impl JoinBuildSide {
+    fn add(&mut self, rows: RowBlock, by: &[String], memory: &mut MemoryReservation) -> Result<(), ExecError> {
+        let columns = ColumnSlice::for_fields(&rows, by);
         for row in 0..rows.len() {
             let (key, bytes) = self.keys.add(&columns, row);
-            account.grow(bytes + size_of::<usize>() + size_of::<Vec<usize>>())?;
-            match self.rows_of_key.get_mut(key) {
+            memory.grow(bytes + size_of::<usize>() + size_of::<Vec<usize>>())?;
+            match self.rows_by_key.get_mut(key) {
                 Some(rows) => rows.push(self.rows.len() + row),
-                None => self.rows_of_key.push(vec![self.rows.len() + row]),
+                None => self.rows_by_key.push(vec![self.rows.len() + row]),
             }
         }
-        self.rows.append(rows, account)
+        self.rows.append(rows, memory)
     }
 
-    /// The rows that are equal to this one in the joined fields.
-    fn partners(&self, columns: &[Values<'_>], row: usize) -> &[usize] {
+    /// Returns the rows that have the same join key as the given input row.
+    fn matching_rows(&self, columns: &[ColumnSlice<'_>], row: usize) -> &[usize] {
         let key = self.keys.find(columns, row);
-        key.and_then(|key| self.rows_of_key.get(key)).map_or(&[], Vec::as_slice)
+        key.and_then(|key| self.rows_by_key.get(key)).map_or(&[], Vec::as_slice)
     }
 }
 
-fn left_column(column: &RowColumn, pairs: &[Pair]) -> RowColumn {
+fn left_column(column: &RowColumn, pairs: &[JoinedRowIndexes]) -> RowColumn {
     let values = pairs
         .iter()
         .map(|(row, _)| column.values.get(*row).cloned().unwrap_or_default());
@@ -98,41 +98,41 @@ fn left_column(column: &RowColumn, pairs: &[Pair]) -> RowColumn {
     }
 }
 
-/// Values that a row has already stay.
-fn add_right_column(joined: &mut Rows, prefix: &str, column: &RowColumn, pairs: &[Pair]) {
-    let own = &mut joined.column_mut(&format!("{prefix}{}", column.name)).values;
-    for (own, (_, partner)) in own.iter_mut().zip(pairs).filter(|(own, _)| own.is_empty()) {
-        if let Some(value) = partner.and_then(|partner| column.values.get(partner)) {
-            *own = Text::clone(value);
+/// Adds a column of the right side. Non-empty values of the input row are not overwritten.
+fn add_right_column(joined: &mut RowBlock, prefix: &str, column: &RowColumn, pairs: &[JoinedRowIndexes]) {
+    let targets = &mut joined.column_mut(&format!("{prefix}{}", column.name)).values;
+    for (target, (_, right_row)) in targets.iter_mut().zip(pairs).filter(|(target, _)| target.is_empty()) {
+        if let Some(value) = right_row.and_then(|right_row| column.values.get(right_row)) {
+            *target = ArcStr::clone(value);
         }
     }
 }
 
-impl Pipe for Join {
-    fn push(&mut self, rows: Rows, out: &mut Out<'_>) -> Result<Flow, ExecError> {
-        let other = self.read_other()?;
-        let columns = Values::of_all(&rows, &self.shape.by);
-        let mut pairs: Vec<Pair> = Vec::new();
-        let mut flow = Flow::More;
+impl PipeExec for JoinExec {
+    fn push(&mut self, rows: RowBlock, out: &mut RowBlockSink<'_>) -> Result<RowDemand, ExecError> {
+        let right = self.take_or_build_right()?;
+        let columns = ColumnSlice::for_fields(&rows, &self.args.by);
+        let mut pairs: Vec<JoinedRowIndexes> = Vec::new();
+        let mut demand = RowDemand::More;
         for row in 0..rows.len() {
-            let partners = other.partners(&columns, row);
-            if partners.is_empty() && !self.shape.inner {
+            let right_rows = right.matching_rows(&columns, row);
+            if right_rows.is_empty() && !self.args.inner {
                 pairs.push((row, None));
             }
-            for partner in partners {
-                pairs.push((row, Some(*partner)));
-                if pairs.len() == BLOCK && flow == Flow::More {
-                    self.account.check()?;
-                    flow = out(self.joined(&rows, &other, &pairs))?;
+            for right_row in right_rows {
+                pairs.push((row, Some(*right_row)));
+                if pairs.len() == OUTPUT_BLOCK_ROWS && demand == RowDemand::More {
+                    self.memory.check_and_yield()?;
+                    demand = out(self.build_output(&rows, &right, &pairs))?;
                     pairs.clear();
                 }
-                if flow == Flow::Enough {
-                    return Ok(flow);
+                if demand == RowDemand::Enough {
+                    return Ok(demand);
                 }
             }
         }
-        flow = out(self.joined(&rows, &other, &pairs))?;
-        self.other = Some(other);
-        Ok(flow)
+        demand = out(self.build_output(&rows, &right, &pairs))?;
+        self.right = Some(right);
+        Ok(demand)
     }
 }

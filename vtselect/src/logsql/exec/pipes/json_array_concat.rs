@@ -1,23 +1,23 @@
-//! `json_array_concat`: the items of a JSON array as one text.
+//! `json_array_concat`: joins the items of a JSON array into one string.
 
 use super::super::super::ast::pipes;
-use super::super::{Rows, json};
-use super::Transform;
-use super::per_block::derive;
+use super::super::{RowBlock, json};
+use super::BlockTransform;
+use super::per_block::derive_column;
 
-pub(super) struct JsonArrayConcat(pipes::JsonArrayConcat);
+pub(super) struct JsonArrayConcatExec(pipes::JsonArrayConcatPipe);
 
-impl JsonArrayConcat {
-    pub(super) fn new(shape: &pipes::JsonArrayConcat) -> Self {
-        Self(shape.clone())
+impl JsonArrayConcatExec {
+    pub(super) fn new(args: &pipes::JsonArrayConcatPipe) -> Self {
+        Self(args.clone())
     }
 }
 
-impl Transform for JsonArrayConcat {
-    fn apply(&mut self, rows: &mut Rows) {
-        let shape = &self.0;
-        derive(rows, &shape.from, &shape.result, |value| {
-            json::array_items(value).join(&shape.delimiter).into()
+impl BlockTransform for JsonArrayConcatExec {
+    fn apply(&mut self, rows: &mut RowBlock) {
+        let args = &self.0;
+        derive_column(rows, &args.from, &args.result, |value| {
+            json::array_items(value).join(&args.delimiter).into()
         });
     }
 }

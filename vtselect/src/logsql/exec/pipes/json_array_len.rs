@@ -1,21 +1,21 @@
-//! `json_array_len`: how many items a JSON array has; 0 for anything else.
+//! `json_array_len`: returns the length of a JSON array, or 0 for any other value.
 
-use super::super::super::ast::pipes::FieldFunction;
-use super::super::{Rows, json};
-use super::Transform;
-use super::per_block::derive;
+use super::super::super::ast::pipes::FieldFunctionPipe;
+use super::super::{RowBlock, json};
+use super::BlockTransform;
+use super::per_block::derive_column;
 
-pub(super) struct JsonArrayLen(FieldFunction);
+pub(super) struct JsonArrayLenExec(FieldFunctionPipe);
 
-impl JsonArrayLen {
-    pub(super) fn new(shape: &FieldFunction) -> Self {
-        Self(shape.clone())
+impl JsonArrayLenExec {
+    pub(super) fn new(args: &FieldFunctionPipe) -> Self {
+        Self(args.clone())
     }
 }
 
-impl Transform for JsonArrayLen {
-    fn apply(&mut self, rows: &mut Rows) {
-        derive(rows, &self.0.field, &self.0.result, |value| {
+impl BlockTransform for JsonArrayLenExec {
+    fn apply(&mut self, rows: &mut RowBlock) {
+        derive_column(rows, &self.0.field, &self.0.result, |value| {
             json::array_items(value).len().to_string().into()
         });
     }

@@ -1,21 +1,21 @@
-//! `len`: the length of a value in bytes.
+//! `len`: returns the length of a value in bytes.
 
-use super::super::super::ast::pipes::FieldFunction;
-use super::super::Rows;
-use super::Transform;
-use super::per_block::derive;
+use super::super::super::ast::pipes::FieldFunctionPipe;
+use super::super::RowBlock;
+use super::BlockTransform;
+use super::per_block::derive_column;
 
-pub(super) struct Len(FieldFunction);
+pub(super) struct LenExec(FieldFunctionPipe);
 
-impl Len {
-    pub(super) fn new(shape: &FieldFunction) -> Self {
-        Self(shape.clone())
+impl LenExec {
+    pub(super) fn new(args: &FieldFunctionPipe) -> Self {
+        Self(args.clone())
     }
 }
 
-impl Transform for Len {
-    fn apply(&mut self, rows: &mut Rows) {
-        derive(rows, &self.0.field, &self.0.result, |value| {
+impl BlockTransform for LenExec {
+    fn apply(&mut self, rows: &mut RowBlock) {
+        derive_column(rows, &self.0.field, &self.0.result, |value| {
             value.len().to_string().into()
         });
     }

@@ -1,26 +1,26 @@
-//! `limit`: passes the first rows.
+//! `limit`: keeps the first N rows.
 
-use super::super::super::ast::pipes::RowCount;
-use super::super::{ExecError, Flow, Out, Pipe, Rows};
+use super::super::super::ast::pipes::RowCountPipe;
+use super::super::{ExecError, PipeExec, RowBlock, RowBlockSink, RowDemand};
 
-pub(super) struct Limit {
-    left: u64,
+pub(super) struct LimitExec {
+    remaining: u64,
 }
 
-impl Limit {
-    pub(super) fn new(shape: &RowCount) -> Self {
-        Self { left: shape.rows }
+impl LimitExec {
+    pub(super) fn new(args: &RowCountPipe) -> Self {
+        Self { remaining: args.rows }
     }
 }
 
-impl Pipe for Limit {
-    fn push(&mut self, mut rows: Rows, out: &mut Out<'_>) -> Result<Flow, ExecError> {
-        if self.left == 0 {
-            return Ok(Flow::Enough);
+impl PipeExec for LimitExec {
+    fn push(&mut self, mut rows: RowBlock, out: &mut RowBlockSink<'_>) -> Result<RowDemand, ExecError> {
+        if self.remaining == 0 {
+            return Ok(RowDemand::Enough);
         }
-        rows.truncate(usize::try_from(self.left).unwrap_or(usize::MAX));
-        self.left = self.left.saturating_sub(rows.len() as u64);
-        let flow = out(rows)?;
-        Ok(if self.left == 0 { Flow::Enough } else { flow })
+        rows.truncate(usize::try_from(self.remaining).unwrap_or(usize::MAX));
+        self.remaining = self.remaining.saturating_sub(rows.len() as u64);
+        let demand = out(rows)?;
+        Ok(if self.remaining == 0 { RowDemand::Enough } else { demand })
     }
 }

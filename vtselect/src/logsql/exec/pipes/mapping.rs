@@ -1,44 +1,44 @@
-//! `copy`, `rename`: columns under other names.
+//! `copy`, `rename`: copy or rename columns.
 //!
-//! A single name that no row has clears its target. Names with a prefix are those of the row: where a row lacks a value,
-//! the target stays as it is.
+//! An exact source name that no row has clears its target. A prefix pattern applies only to the fields a row has: where
+//! the row has no source value, the target is unchanged.
 
 use super::super::super::ast::{FieldPattern, pipes};
 use super::super::rows::RowColumn;
-use super::super::{Rows, Text};
-use super::Transform;
+use super::super::{ArcStr, RowBlock};
+use super::BlockTransform;
 
-type Pairs = Vec<(FieldPattern, FieldPattern)>;
+type FieldMappings = Vec<(FieldPattern, FieldPattern)>;
 
-pub(super) struct Copy {
-    pairs: Pairs,
+pub(super) struct CopyExec {
+    pairs: FieldMappings,
 }
 
-pub(super) struct Rename {
-    pairs: Pairs,
+pub(super) struct RenameExec {
+    pairs: FieldMappings,
 }
 
-impl Copy {
-    pub(super) fn new(shape: &pipes::Mapping) -> Self {
-        let pairs = shape.pairs.clone();
+impl CopyExec {
+    pub(super) fn new(args: &pipes::FieldMappingPipe) -> Self {
+        let pairs = args.pairs.clone();
         Self { pairs }
     }
 }
 
-impl Rename {
-    pub(super) fn new(shape: &pipes::Mapping) -> Self {
-        let pairs = shape.pairs.clone();
+impl RenameExec {
+    pub(super) fn new(args: &pipes::FieldMappingPipe) -> Self {
+        let pairs = args.pairs.clone();
         Self { pairs }
     }
 }
 
-impl Transform for Copy {
-    fn apply(&mut self, rows: &mut Rows) {
+impl BlockTransform for CopyExec {
+    fn apply(&mut self, rows: &mut RowBlock) {
         for (from, to) in &self.pairs {
             if from.prefix().is_some() {
                 for (name, target) in targets(rows, from, to) {
                     let values = rows.column(&name).map(|column| column.values.clone());
-                    fill(rows, &target, values.unwrap_or_default());
+                    set_non_empty(rows, &target, values.unwrap_or_default());
                 }
             } else if from != to {
                 match rows.column(from.as_str()).map(|column| column.values.clone()) {
@@ -50,8 +50,8 @@ impl Transform for Copy {
     }
 }
 
-impl Transform for Rename {
-    fn apply(&mut self, rows: &mut Rows) {
+impl BlockTransform for RenameExec {
+    fn apply(&mut self, rows: &mut RowBlock) {
         for (from, to) in &self.pairs {
             if from.prefix().is_some() {
                 rename_all(rows, from, to);
@@ -65,19 +65,20 @@ impl Transform for Rename {
     }
 }
 
-/// The sources are taken out first: a target may have the name of another source.
-fn rename_all(rows: &mut Rows, from: &FieldPattern, to: &FieldPattern) {
-    let taken: Vec<(String, Option<RowColumn>)> = targets(rows, from, to)
+/// Removes all source columns first, because a target may have the name of another source.
+fn rename_all(rows: &mut RowBlock, from: &FieldPattern, to: &FieldPattern) {
+    let removed: Vec<(String, Option<RowColumn>)> = targets(rows, from, to)
         .into_iter()
         .map(|(name, target)| (target, rows.remove(&name)))
         .collect();
-    for (target, column) in taken {
-        fill(rows, &target, column.map(|column| column.values).unwrap_or_default());
+    for (target, column) in removed {
+        set_non_empty(rows, &target, column.map(|column| column.values).unwrap_or_default());
     }
 }
 
-/// The columns that the pattern selects and the names that they get, by name: blocks may differ in their order.
-fn targets(rows: &Rows, from: &FieldPattern, to: &FieldPattern) -> Vec<(Text, String)> {
+/// Returns the columns that match `from`, with their target names. They are sorted by name, because column order can
+/// differ between blocks.
+fn targets(rows: &RowBlock, from: &FieldPattern, to: &FieldPattern) -> Vec<(ArcStr, String)> {
     let selected = rows.columns.iter().filter(|column| from.matches(&column.name));
     let mut targets: Vec<_> = selected
         .map(|column| (column.name.clone(), from.rename(to, &column.name)))
@@ -87,14 +88,18 @@ fn targets(rows: &Rows, from: &FieldPattern, to: &FieldPattern) -> Vec<(Text, St
     targets
 }
 
-/// Sets the values that are not empty.
-fn fill(rows: &mut Rows, target: &str, values: Vec<Text>) {
+/// Writes the non-empty values to the column `target`.
+fn set_non_empty(rows: &mut RowBlock, target: &str, values: Vec<ArcStr>) {
     if rows.column(target).is_none() {
         rows.set(target, values);
         return;
     }
-    let own = &mut rows.column_mut(target).values;
-    for (own, value) in own.iter_mut().zip(values).filter(|(_, value)| !value.is_empty()) {
-        *own = value;
+    let target_values = &mut rows.column_mut(target).values;
+    for (target_value, value) in target_values
+        .iter_mut()
+        .zip(values)
+        .filter(|(_, value)| !value.is_empty())
+    {
+        *target_value = value;
     }
 }

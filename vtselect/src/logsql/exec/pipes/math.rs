@@ -1,98 +1,98 @@
-//! `math`: arithmetic on the fields of a row. What is no number is NaN.
+//! `math`: evaluates arithmetic on the fields of a row. Non-numeric values are NaN.
 
 use super::super::super::ast::pipes::{self, MathExpr, MathFunc};
-use super::super::{Rows, Text};
-use super::Transform;
-use super::number::Number;
-use super::random::Random;
+use super::super::{ArcStr, RowBlock};
+use super::BlockTransform;
+use super::number::MathNumber;
+use super::random::SamplingRng;
 
-pub(super) struct Math {
-    shape: pipes::Math,
+pub(super) struct MathExec {
+    args: pipes::MathPipe,
     now: i64,
-    random: Random,
+    random: SamplingRng,
 }
 
-impl Math {
-    /// `now` is unix nanoseconds.
-    pub(super) fn new(shape: &pipes::Math, now: i64) -> Self {
+impl MathExec {
+    /// `now` is in Unix nanoseconds.
+    pub(super) fn new(args: &pipes::MathPipe, now: i64) -> Self {
         Self {
-            shape: shape.clone(),
+            args: args.clone(),
             now,
-            random: Random::new(),
+            random: SamplingRng::new(),
         }
     }
 }
 
-impl Transform for Math {
-    fn apply(&mut self, rows: &mut Rows) {
-        for entry in &self.shape.entries {
-            let mut values = Evaluation {
+impl BlockTransform for MathExec {
+    fn apply(&mut self, rows: &mut RowBlock) {
+        for entry in &self.args.entries {
+            let mut evaluator = MathEvaluator {
                 rows,
                 now: self.now,
                 random: &mut self.random,
             };
-            let numbers = values.of(&entry.expr);
-            let values = numbers.into_iter().map(|number| Text::from(number.to_string()));
+            let numbers = evaluator.evaluate(&entry.expr);
+            let values = numbers.into_iter().map(|number| ArcStr::from(number.to_string()));
             let values = values.collect();
             rows.set(&entry.result, values);
         }
     }
 }
 
-/// An expression over all rows of a block.
-struct Evaluation<'a> {
-    rows: &'a Rows,
+/// Evaluates expressions over all rows of a block.
+struct MathEvaluator<'a> {
+    rows: &'a RowBlock,
     now: i64,
-    random: &'a mut Random,
+    random: &'a mut SamplingRng,
 }
 
-impl Evaluation<'_> {
-    fn of(&mut self, expr: &MathExpr) -> Vec<Number> {
+impl MathEvaluator<'_> {
+    fn evaluate(&mut self, expr: &MathExpr) -> Vec<MathNumber> {
         match expr {
-            MathExpr::Number(nearest, text) => vec![Number::of(*nearest, text); self.rows.len()],
-            MathExpr::Field(name) => self.field(name),
+            MathExpr::Number(nearest, text) => vec![MathNumber::from_parsed(*nearest, text); self.rows.len()],
+            MathExpr::Field(name) => self.evaluate_field(name),
             MathExpr::Negate(inner) => {
-                let mut values = self.of(inner);
+                let mut values = self.evaluate(inner);
                 values.iter_mut().for_each(|value| *value = value.negate());
                 values
             }
             MathExpr::Binary(op, left, right) => {
-                let (left, right) = (self.of(left), self.of(right));
-                combine(left, &right, |a, b| a.operate(*op, b))
+                let (left, right) = (self.evaluate(left), self.evaluate(right));
+                combine(left, &right, |a, b| a.apply(*op, b))
             }
-            MathExpr::Call(func, arguments) => self.call(*func, arguments),
+            MathExpr::Call(func, arguments) => self.evaluate_call(*func, arguments),
         }
     }
 
-    fn field(&self, name: &str) -> Vec<Number> {
+    fn evaluate_field(&self, name: &str) -> Vec<MathNumber> {
         let Some(column) = self.rows.column(name) else {
-            return vec![Number::NAN; self.rows.len()];
+            return vec![MathNumber::NAN; self.rows.len()];
         };
-        let mut last: Option<(&Text, Number)> = None;
+        let mut last: Option<(&ArcStr, MathNumber)> = None;
         let mut numbers = Vec::with_capacity(column.values.len());
         for value in &column.values {
-            let known = last.filter(|(seen, _)| *seen == value).map(|(_, number)| number);
-            let number = known.unwrap_or_else(|| Number::read(value));
+            let cached = last.filter(|(seen, _)| *seen == value).map(|(_, number)| number);
+            let number = cached.unwrap_or_else(|| MathNumber::parse(value));
             last = Some((value, number));
             numbers.push(number);
         }
         numbers
     }
 
-    fn call(&mut self, func: MathFunc, arguments: &[MathExpr]) -> Vec<Number> {
-        let mut arguments: Vec<Vec<Number>> = arguments.iter().map(|argument| self.of(argument)).collect();
+    fn evaluate_call(&mut self, func: MathFunc, arguments: &[MathExpr]) -> Vec<MathNumber> {
+        let mut arguments: Vec<Vec<MathNumber>> = arguments.iter().map(|argument| self.evaluate(argument)).collect();
         let len = self.rows.len();
         match func {
-            MathFunc::Now => return vec![Number::whole(self.now.into()); len],
-            MathFunc::Rand => return (0..len).map(|_| Number::Float(self.random.fraction())).collect(),
+            MathFunc::Now => return vec![MathNumber::from_integer(self.now.into()); len],
+            MathFunc::Rand => return (0..len).map(|_| MathNumber::Float(self.random.next_f64())).collect(),
             _ => {}
         }
         let rest = arguments.split_off(arguments.len().min(1));
-        let first = arguments.pop().unwrap_or_else(|| vec![Number::NAN; len]);
+        let first = arguments.pop().unwrap_or_else(|| vec![MathNumber::NAN; len]);
         let each = |function: fn(f64) -> f64| first.iter().map(|value| value.map(function)).collect();
-        // What a whole number is already.
+        // Rounding leaves exact integers unchanged.
         let rounded = |function: fn(f64) -> f64| first.iter().map(|value| value.round_by(function)).collect();
-        let fold = |function: fn(Number, Number) -> Number| {
+        let fold = |function: fn(MathNumber, MathNumber) -> MathNumber| {
             let first = first.clone();
             rest.iter()
                 .fold(first, |values, other| combine(values, other, function))
@@ -103,17 +103,21 @@ impl Evaluation<'_> {
             MathFunc::Exp => each(f64::exp),
             MathFunc::Floor => rounded(f64::floor),
             MathFunc::Ln => each(f64::ln),
-            // A NaN is left out as long as there is a number.
-            MathFunc::Max => fold(Number::max),
-            MathFunc::Min => fold(Number::min),
+            // NaN is ignored unless all arguments are NaN.
+            MathFunc::Max => fold(MathNumber::max),
+            MathFunc::Min => fold(MathNumber::min),
             MathFunc::Round if rest.is_empty() => rounded(f64::round),
-            MathFunc::Round => fold(Number::round_to),
+            MathFunc::Round => fold(MathNumber::round_to),
             MathFunc::Now | MathFunc::Rand => first,
         }
     }
 }
 
-fn combine(mut left: Vec<Number>, right: &[Number], function: impl Fn(Number, Number) -> Number) -> Vec<Number> {
+fn combine(
+    mut left: Vec<MathNumber>,
+    right: &[MathNumber],
+    function: impl Fn(MathNumber, MathNumber) -> MathNumber,
+) -> Vec<MathNumber> {
     for (value, other) in left.iter_mut().zip(right) {
         *value = function(*value, *other);
     }

@@ -1,7 +1,7 @@
-//! The pipes as they are executed: one file each, and the table from the tree to what executes it.
+//! Pipe executors, one per file, and the mapping from AST nodes to executors.
 //!
-//! A new pipe is a file and a line in [`build`]. Most pipes look at one block at a time ([`PerBlock`]); the others hold
-//! rows, groups or counts and account for them.
+//! To add a pipe, add a file and a line in [`build`]. Most pipes process one block at a time ([`PerBlockExec`]). The
+//! others buffer rows, groups or counts and track the memory for them.
 
 mod blocks_count;
 mod coalesce;
@@ -50,102 +50,108 @@ mod unpack;
 mod unpack_words;
 mod unroll;
 
-pub(crate) use collapse_nums::collapsed;
+pub(crate) use collapse_nums::collapse_numbers;
 
-use super::super::ast::Pipe as Node;
-use super::{Account, ExecContext, ExecError, Out, Pipe, Rows};
-use condition::Condition;
-pub(in crate::logsql) use condition::values_of as subquery_values;
-pub use facets::FacetValues;
-use per_block::{PerBlock, Transform};
+use super::super::ast::Pipe as PipeNode;
+use super::{ExecContext, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink};
+use condition::PipeCondition;
+pub(in crate::logsql) use condition::distinct_subquery_values as subquery_values;
+pub use facets::FacetsBuilder;
+use per_block::{BlockTransform, PerBlockExec};
 
-/// Distinct tuples of values that were counted already.
-pub trait Counted {
-    /// The number of rows of each.
+/// Distinct value tuples whose rows have already been counted.
+pub trait CountedTuples {
+    /// Number of rows for each tuple.
     fn counts(&self) -> &[u64];
-    /// The values of some of them.
-    fn rows(&mut self, tuples: &[usize]) -> Rows;
+    /// Returns the values of the tuples with the given indexes.
+    fn rows(&mut self, tuples: &[usize]) -> RowBlock;
 }
 
-/// What comes out of a pipe that counts rows (`uniq`, `top`, `field_values`) for what has been counted; an error for any
-/// other pipe.
-pub fn of_counts(
-    node: &Node,
-    counted: &mut dyn Counted,
+/// Produces the output of a counting pipe (`uniq`, `top`, `field_values`) from precomputed counts. Fails for any other
+/// pipe.
+pub fn emit_from_counts(
+    node: &PipeNode,
+    counted: &mut dyn CountedTuples,
     context: &ExecContext,
-    out: &mut Out<'_>,
+    out: &mut RowBlockSink<'_>,
 ) -> Result<(), ExecError> {
-    let account = Account::new(&context.query, node.name());
+    let memory = MemoryReservation::new(&context.query, node.name());
     match node {
-        Node::Top(shape) => top::of_counts(shape, counted, account, out),
-        Node::Uniq(shape) => uniq::of_counts(shape.hits.as_deref(), shape.limit, counted, out),
-        Node::FieldValues(shape) => uniq::of_counts(Some(field_values::hits(shape)), shape.limit, counted, out),
+        PipeNode::Top(args) => top::emit_from_counts(args, counted, memory, out),
+        PipeNode::Uniq(args) => uniq::emit_from_counts(args.hits.as_deref(), args.limit, counted, out),
+        PipeNode::FieldValues(args) => {
+            uniq::emit_from_counts(Some(field_values::hits_field(args)), args.limit, counted, out)
+        }
         other => Err(ExecError::Unsupported(format!("pipe `{}` over counts", other.name()))),
     }
 }
 
-/// Makes a pipe ready; an error for one that is parsed and not executed.
-pub(super) fn build(node: &Node, context: &ExecContext) -> Result<Box<dyn Pipe>, ExecError> {
-    let account = || Account::new(&context.query, node.name());
-    let condition = |filter| Condition::new(filter, context);
+/// Builds the executor for a pipe. Fails for a pipe that is parsed but cannot be executed.
+pub(super) fn build(node: &PipeNode, context: &ExecContext) -> Result<Box<dyn PipeExec>, ExecError> {
+    let memory = || MemoryReservation::new(&context.query, node.name());
+    let condition = |filter| PipeCondition::new(filter, context);
     Ok(match node {
-        Node::BlocksCount(shape) => Box::new(blocks_count::BlocksCount::new(shape)),
-        Node::Coalesce(shape) => block(coalesce::Coalesce::new(shape)),
-        Node::CollapseNums(shape) => block(collapse_nums::CollapseNums::new(shape, condition(&shape.condition)?)),
-        Node::Copy(shape) => block(mapping::Copy::new(shape)),
-        Node::Decolorize(shape) => block(decolorize::Decolorize::new(shape)),
-        Node::Delete(shape) => block(delete::Delete::new(shape)),
-        Node::DropEmptyFields(_) => block(drop_empty_fields::DropEmptyFields),
-        Node::Extract(shape) => block(extract::Extract::new(shape, condition(&shape.condition)?)),
-        Node::ExtractRegexp(shape) => block(extract_regexp::ExtractRegexp::new(shape, condition(&shape.condition)?)),
-        Node::Facets(shape) => Box::new(facets::Facets::new(shape, account())),
-        Node::FieldNames(shape) => Box::new(field_names::FieldNames::new(shape, account())),
-        Node::FieldValues(shape) => Box::new(field_values::new(shape, account())),
-        Node::Fields(shape) => block(fields::KeepFields::new(shape)),
-        Node::Filter(shape) => Box::new(filter::FilterRows::new(shape, context)?),
-        Node::First(shape) => sort::new(&shape.first(), account()),
-        Node::Format(shape) => block(format::Format::new(shape, condition(&shape.condition)?)),
-        Node::GenerateSequence(shape) => Box::new(generate_sequence::GenerateSequence::new(shape)),
-        Node::Hash(shape) => block(hash::Hash::new(shape)),
-        Node::Join(shape) => Box::new(join::Join::new(shape, context, account())),
-        Node::JsonArrayConcat(shape) => block(json_array_concat::JsonArrayConcat::new(shape)),
-        Node::JsonArrayLen(shape) => block(json_array_len::JsonArrayLen::new(shape)),
-        Node::Last(shape) => sort::new(&shape.last(), account()),
-        Node::Len(shape) => block(len::Len::new(shape)),
-        Node::Limit(shape) => Box::new(limit::Limit::new(shape)),
-        Node::Math(shape) => block(math::Math::new(shape, context.now)),
-        Node::Offset(shape) => Box::new(offset::Offset::new(shape)),
-        Node::PackJson(shape) => block(pack::Pack::json(shape)),
-        Node::PackLogfmt(shape) => block(pack::Pack::logfmt(shape)),
-        Node::Rename(shape) => block(mapping::Rename::new(shape)),
-        Node::Replace(shape) => block(replace::Replace::new(shape, condition(&shape.condition)?)),
-        Node::ReplaceRegexp(shape) => block(replace::ReplaceRegexp::new(shape, condition(&shape.condition)?)),
-        Node::RunningStats(shape) => Box::new(running_stats::RunningStats::running(shape, account())),
-        Node::Sample(shape) => block(sample::Sample::new(shape)),
-        Node::Sort(shape) => sort::new(shape, account()),
-        Node::Split(shape) => block(split::Split::new(shape)),
-        Node::Stats(shape) => Box::new(stats::Stats::new(shape, context, account())?),
-        Node::TimeAdd(shape) => block(time_add::TimeAdd::new(shape)),
-        Node::Top(shape) => Box::new(top::Top::new(shape, account())),
-        Node::TotalStats(shape) => Box::new(running_stats::RunningStats::total(shape, account())),
-        Node::Union(shape) => Box::new(union_pipe::Union::new(shape, context)),
-        Node::Uniq(shape) => Box::new(uniq::Uniq::new(shape, account())),
-        Node::UnpackJson(shape) => block(unpack::Unpack::json(shape, condition(&shape.condition)?)),
-        Node::UnpackLogfmt(shape) => block(unpack::Unpack::logfmt(shape, condition(&shape.condition)?)),
-        Node::UnpackSyslog(shape) => {
-            let condition = condition(&shape.condition)?;
-            block(unpack::Unpack::syslog(shape, condition, context.now))
+        PipeNode::BlocksCount(args) => Box::new(blocks_count::BlocksCountExec::new(args)),
+        PipeNode::Coalesce(args) => block(coalesce::CoalesceExec::new(args)),
+        PipeNode::CollapseNums(args) => block(collapse_nums::CollapseNumsExec::new(args, condition(&args.condition)?)),
+        PipeNode::Copy(args) => block(mapping::CopyExec::new(args)),
+        PipeNode::Decolorize(args) => block(decolorize::DecolorizeExec::new(args)),
+        PipeNode::Delete(args) => block(delete::DeleteExec::new(args)),
+        PipeNode::DropEmptyFields(_) => block(drop_empty_fields::DropEmptyFieldsExec),
+        PipeNode::Extract(args) => block(extract::ExtractExec::new(args, condition(&args.condition)?)),
+        PipeNode::ExtractRegexp(args) => block(extract_regexp::ExtractRegexpExec::new(
+            args,
+            condition(&args.condition)?,
+        )),
+        PipeNode::Facets(args) => Box::new(facets::FacetsExec::new(args, memory())),
+        PipeNode::FieldNames(args) => Box::new(field_names::FieldNamesExec::new(args, memory())),
+        PipeNode::FieldValues(args) => Box::new(field_values::new(args, memory())),
+        PipeNode::Fields(args) => block(fields::KeepFieldsExec::new(args)),
+        PipeNode::Filter(args) => Box::new(filter::FilterExec::new(args, context)?),
+        PipeNode::First(args) => sort::new(&args.to_first_sort(), memory()),
+        PipeNode::Format(args) => block(format::FormatExec::new(args, condition(&args.condition)?)),
+        PipeNode::GenerateSequence(args) => Box::new(generate_sequence::GenerateSequenceExec::new(args)),
+        PipeNode::Hash(args) => block(hash::HashExec::new(args)),
+        PipeNode::Join(args) => Box::new(join::JoinExec::new(args, context, memory())),
+        PipeNode::JsonArrayConcat(args) => block(json_array_concat::JsonArrayConcatExec::new(args)),
+        PipeNode::JsonArrayLen(args) => block(json_array_len::JsonArrayLenExec::new(args)),
+        PipeNode::Last(args) => sort::new(&args.to_last_sort(), memory()),
+        PipeNode::Len(args) => block(len::LenExec::new(args)),
+        PipeNode::Limit(args) => Box::new(limit::LimitExec::new(args)),
+        PipeNode::Math(args) => block(math::MathExec::new(args, context.now)),
+        PipeNode::Offset(args) => Box::new(offset::OffsetExec::new(args)),
+        PipeNode::PackJson(args) => block(pack::PackExec::json(args)),
+        PipeNode::PackLogfmt(args) => block(pack::PackExec::logfmt(args)),
+        PipeNode::Rename(args) => block(mapping::RenameExec::new(args)),
+        PipeNode::Replace(args) => block(replace::ReplaceExec::new(args, condition(&args.condition)?)),
+        PipeNode::ReplaceRegexp(args) => block(replace::ReplaceRegexpExec::new(args, condition(&args.condition)?)),
+        PipeNode::RunningStats(args) => Box::new(running_stats::RunningStatsExec::running(args, memory())),
+        PipeNode::Sample(args) => block(sample::SampleExec::new(args)),
+        PipeNode::Sort(args) => sort::new(args, memory()),
+        PipeNode::Split(args) => block(split::SplitExec::new(args)),
+        PipeNode::Stats(args) => Box::new(stats::StatsExec::new(args, context, memory())?),
+        PipeNode::TimeAdd(args) => block(time_add::TimeAddExec::new(args)),
+        PipeNode::Top(args) => Box::new(top::TopExec::new(args, memory())),
+        PipeNode::TotalStats(args) => Box::new(running_stats::RunningStatsExec::total(args, memory())),
+        PipeNode::Union(args) => Box::new(union_pipe::UnionExec::new(args, context)),
+        PipeNode::Uniq(args) => Box::new(uniq::UniqExec::new(args, memory())),
+        PipeNode::UnpackJson(args) => block(unpack::UnpackExec::json(args, condition(&args.condition)?)),
+        PipeNode::UnpackLogfmt(args) => block(unpack::UnpackExec::logfmt(args, condition(&args.condition)?)),
+        PipeNode::UnpackSyslog(args) => {
+            let condition = condition(&args.condition)?;
+            block(unpack::UnpackExec::syslog(args, condition, context.now))
         }
-        Node::UnpackWords(shape) => block(unpack_words::UnpackWords::new(shape)),
-        Node::Unroll(shape) => Box::new(unroll::Unroll::new(shape, condition(&shape.condition)?)),
-        Node::BlockStats(_)
-        | Node::QueryStats(_)
-        | Node::SetStreamFields(_)
-        | Node::StatsRemote(_)
-        | Node::StreamContext(_) => return Err(ExecError::unsupported_pipe(node.name())),
+        PipeNode::UnpackWords(args) => block(unpack_words::UnpackWordsExec::new(args)),
+        PipeNode::Unroll(args) => Box::new(unroll::UnrollExec::new(args, condition(&args.condition)?)),
+        PipeNode::BlockStats(_)
+        | PipeNode::QueryStats(_)
+        | PipeNode::SetStreamFields(_)
+        | PipeNode::StatsRemote(_)
+        | PipeNode::StreamContext(_) => return Err(ExecError::unsupported_pipe(node.name())),
     })
 }
 
-fn block<T: Transform + 'static>(transform: T) -> Box<dyn Pipe> {
-    Box::new(PerBlock(transform))
+/// Wraps a per-block transform in a pipe executor.
+fn block<T: BlockTransform + 'static>(transform: T) -> Box<dyn PipeExec> {
+    Box::new(PerBlockExec(transform))
 }

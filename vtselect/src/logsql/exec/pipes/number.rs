@@ -1,4 +1,5 @@
-//! The numbers of `math`: floating point, and whole numbers where that would round them, such as times in nanoseconds.
+//! The number type of `math`: an `f64`, or an exact integer where `f64` would lose precision, as for nanosecond
+//! timestamps.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -8,56 +9,56 @@ use super::super::super::value::{
     format_float, parse_duration, parse_int, parse_number_or_unit, parse_rfc3339, truncate_f64,
 };
 
-/// Whole numbers below it are exact in a `f64`.
-const EXACT: i128 = 1 << 53;
+/// Integers below this magnitude are exact in an `f64`.
+const F64_EXACT_LIMIT: i128 = 1 << 53;
 
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Number {
+pub(super) enum MathNumber {
     Float(f64),
-    /// At least [`EXACT`] in size: smaller ones are floats.
-    Whole(i64),
+    /// An integer with a magnitude of at least [`F64_EXACT_LIMIT`]. Smaller ones are stored as floats.
+    Integer(i64),
 }
 
-impl Number {
+impl MathNumber {
     pub(super) const NAN: Self = Self::Float(f64::NAN);
 
-    /// Reads a value; what is no number is NaN.
-    pub(super) fn read(text: &str) -> Self {
-        Self::of(parse_number_or_unit(text).unwrap_or(f64::NAN), text)
+    /// Parses a value. Returns NaN if it is not a number.
+    pub(super) fn parse(text: &str) -> Self {
+        Self::from_parsed(parse_number_or_unit(text).unwrap_or(f64::NAN), text)
     }
 
-    /// The number in a text, of which the nearest `f64` is known.
-    pub(super) fn of(nearest: f64, text: &str) -> Self {
-        if nearest.is_nan() || nearest.abs() < EXACT as f64 {
+    /// Creates the number for `text`, which has already been parsed to the `f64` value `nearest`.
+    pub(super) fn from_parsed(nearest: f64, text: &str) -> Self {
+        if nearest.is_nan() || nearest.abs() < F64_EXACT_LIMIT as f64 {
             return Self::Float(nearest);
         }
-        let whole = parse_int(text)
+        let integer = parse_int(text)
             .or_else(|| parse_rfc3339(text))
             .or_else(|| parse_duration(text));
-        match whole {
-            Some(whole) if whole as f64 == nearest => Self::whole(whole.into()),
+        match integer {
+            Some(integer) if integer as f64 == nearest => Self::from_integer(integer.into()),
             _ => Self::Float(nearest),
         }
     }
 
-    pub(super) fn whole(n: i128) -> Self {
+    pub(super) fn from_integer(n: i128) -> Self {
         match i64::try_from(n) {
-            Ok(whole) if n.abs() >= EXACT => Self::Whole(whole),
+            Ok(integer) if n.abs() >= F64_EXACT_LIMIT => Self::Integer(integer),
             _ => Self::Float(n as f64),
         }
     }
 
-    fn float(self) -> f64 {
+    fn to_f64(self) -> f64 {
         match self {
             Self::Float(f) => f,
-            Self::Whole(n) => n as f64,
+            Self::Integer(n) => n as f64,
         }
     }
 
-    /// Both as integers, if one of them needs to be one and the other can.
-    fn both_whole(self, other: Self) -> Option<(i128, i128)> {
+    /// Returns both numbers as integers if at least one is an exact integer and the other has no fraction.
+    fn as_integer_pair(self, other: Self) -> Option<(i128, i128)> {
         let integer = |number| match number {
-            Self::Whole(n) => Some(i128::from(n)),
+            Self::Integer(n) => Some(i128::from(n)),
             Self::Float(f) => (f.fract() == 0.0 && f.abs() < i64::MAX as f64).then_some(f as i128),
         };
         match (self, other) {
@@ -67,93 +68,93 @@ impl Number {
     }
 
     pub(super) fn map(self, function: fn(f64) -> f64) -> Self {
-        Self::Float(function(self.float()))
+        Self::Float(function(self.to_f64()))
     }
 
-    /// As [`Self::map`], for a function that leaves whole numbers as they are.
+    /// Like [`Self::map`], for a rounding function, which leaves integers unchanged.
     pub(super) fn round_by(self, function: fn(f64) -> f64) -> Self {
         match self {
             Self::Float(f) => Self::Float(function(f)),
-            whole => whole,
+            integer => integer,
         }
     }
 
     pub(super) fn negate(self) -> Self {
         match self {
             Self::Float(f) => Self::Float(-f),
-            Self::Whole(n) => Self::whole(-i128::from(n)),
+            Self::Integer(n) => Self::from_integer(-i128::from(n)),
         }
     }
 
     pub(super) fn abs(self) -> Self {
         match self {
             Self::Float(f) => Self::Float(f.abs()),
-            Self::Whole(n) => Self::whole(i128::from(n).abs()),
+            Self::Integer(n) => Self::from_integer(i128::from(n).abs()),
         }
     }
 
     pub(super) fn max(self, other: Self) -> Self {
-        self.nearer(other, Ordering::Greater)
+        self.min_or_max(other, Ordering::Greater)
     }
 
     pub(super) fn min(self, other: Self) -> Self {
-        self.nearer(other, Ordering::Less)
+        self.min_or_max(other, Ordering::Less)
     }
 
-    fn nearer(self, other: Self, wanted: Ordering) -> Self {
-        let order = match self.both_whole(other) {
+    fn min_or_max(self, other: Self, preferred: Ordering) -> Self {
+        let order = match self.as_integer_pair(other) {
             Some((a, b)) => Some(a.cmp(&b)),
-            None => self.float().partial_cmp(&other.float()),
+            None => self.to_f64().partial_cmp(&other.to_f64()),
         };
         match order {
-            Some(order) if order == wanted => self,
-            None if other.float().is_nan() => self,
+            Some(order) if order == preferred => self,
+            None if other.to_f64().is_nan() => self,
             _ => other,
         }
     }
 
-    pub(super) fn operate(self, op: MathOp, other: Self) -> Self {
+    pub(super) fn apply(self, op: MathOp, other: Self) -> Self {
         let exact = |function: fn(i128, i128) -> Option<i128>| {
-            let (a, b) = self.both_whole(other)?;
-            function(a, b).map(Self::whole)
+            let (a, b) = self.as_integer_pair(other)?;
+            function(a, b).map(Self::from_integer)
         };
-        let whole = match op {
+        let exact_result = match op {
             MathOp::Multiply => exact(i128::checked_mul),
             MathOp::Divide => exact(|a, b| (a.checked_rem(b)? == 0).then(|| a / b)),
             MathOp::Modulo => exact(i128::checked_rem),
             MathOp::Add => exact(i128::checked_add),
             MathOp::Subtract => exact(i128::checked_sub),
-            MathOp::Default if self.float().is_nan() => Some(other),
+            MathOp::Default if self.to_f64().is_nan() => Some(other),
             MathOp::Default => Some(self),
             MathOp::Power | MathOp::And | MathOp::Xor | MathOp::Or => None,
         };
-        whole.unwrap_or_else(|| Self::Float(operate(op, self.float(), other.float())))
+        exact_result.unwrap_or_else(|| Self::Float(apply_f64(op, self.to_f64(), other.to_f64())))
     }
 
-    /// To the nearest multiple, halves away from zero; an infinite number has none.
+    /// Rounds to the nearest multiple of `nearest`, with ties away from zero. An infinite number has no such multiple.
     pub(super) fn round_to(self, nearest: Self) -> Self {
-        match self.both_whole(nearest) {
+        match self.as_integer_pair(nearest) {
             Some((n, size)) if size != 0 => {
                 let size = size.abs();
-                Self::whole((n.abs() + size / 2) / size * size * n.signum())
+                Self::from_integer((n.abs() + size / 2) / size * size * n.signum())
             }
             Some(_) => self,
-            None => Self::Float(round(self.float(), nearest.float())),
+            None => Self::Float(round(self.to_f64(), nearest.to_f64())),
         }
     }
 }
 
-/// Without exponent.
-impl fmt::Display for Number {
+/// Formats the number without an exponent.
+impl fmt::Display for MathNumber {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Float(number) => f.write_str(&format_float(*number)),
-            Self::Whole(number) => number.fmt(f),
+            Self::Integer(number) => number.fmt(f),
         }
     }
 }
 
-fn operate(op: MathOp, a: f64, b: f64) -> f64 {
+fn apply_f64(op: MathOp, a: f64, b: f64) -> f64 {
     match op {
         MathOp::Power => a.powf(b),
         MathOp::Multiply => a * b,
@@ -161,21 +162,21 @@ fn operate(op: MathOp, a: f64, b: f64) -> f64 {
         MathOp::Modulo => a % b,
         MathOp::Add => a + b,
         MathOp::Subtract => a - b,
-        MathOp::And => bits(a, b, |a, b| a & b),
-        MathOp::Xor => bits(a, b, |a, b| a ^ b),
-        MathOp::Or => bits(a, b, |a, b| a | b),
+        MathOp::And => bitwise(a, b, |a, b| a & b),
+        MathOp::Xor => bitwise(a, b, |a, b| a ^ b),
+        MathOp::Or => bitwise(a, b, |a, b| a | b),
         MathOp::Default if a.is_nan() => b,
         MathOp::Default => a,
     }
 }
 
-/// On the whole parts; a negative number is its two's complement in 64 bits.
-fn bits(a: f64, b: f64, function: fn(u64, u64) -> u64) -> f64 {
+/// Applies a bitwise operation to the integer parts. Negative numbers use 64-bit two's complement.
+fn bitwise(a: f64, b: f64, function: fn(u64, u64) -> u64) -> f64 {
     if a.is_nan() || b.is_nan() {
         return f64::NAN;
     }
-    let whole = |f: f64| if f < 0.0 { (f as i64).cast_unsigned() } else { f as u64 };
-    function(whole(a), whole(b)) as f64
+    let to_bits = |f: f64| if f < 0.0 { (f as i64).cast_unsigned() } else { f as u64 };
+    function(to_bits(a), to_bits(b)) as f64
 }
 
 fn round(value: f64, nearest: f64) -> f64 {
@@ -183,8 +184,12 @@ fn round(value: f64, nearest: f64) -> f64 {
     if nearest.is_nan() || !value.is_finite() {
         return f64::NAN;
     }
-    let size = truncate_f64(value.abs() + nearest / 2.0, nearest, 0.0);
-    if nearest > 0.0 { size.copysign(value) } else { value }
+    let magnitude = truncate_f64(value.abs() + nearest / 2.0, nearest, 0.0);
+    if nearest > 0.0 {
+        magnitude.copysign(value)
+    } else {
+        value
+    }
 }
 
 #[cfg(test)]
@@ -208,30 +213,30 @@ mod tests {
     }
 
     #[test]
-    fn bits_of_numbers() {
+    fn bitwise_and_default_operators() {
         assert_eq!(
-            operate(MathOp::And, 2_066_564_929.0, f64::from(0xffff_ff00u32)),
+            apply_f64(MathOp::And, 2_066_564_929.0, f64::from(0xffff_ff00u32)),
             2_066_564_864.0
         );
-        assert_eq!(operate(MathOp::Xor, 5.9, 3.0), 6.0);
-        assert!(operate(MathOp::Or, f64::NAN, 1.0).is_nan());
-        assert_eq!(operate(MathOp::Default, f64::NAN, 1.0), 1.0);
+        assert_eq!(apply_f64(MathOp::Xor, 5.9, 3.0), 6.0);
+        assert!(apply_f64(MathOp::Or, f64::NAN, 1.0).is_nan());
+        assert_eq!(apply_f64(MathOp::Default, f64::NAN, 1.0), 1.0);
     }
 
     #[test]
     fn nanoseconds_are_exact() {
-        let [end, start] = ["1795132802004000007", "2026-11-20T00:00:02Z"].map(Number::read);
-        let shown = |number: Number| number.to_string();
-        assert_eq!(shown(end.operate(MathOp::Subtract, start)), "4000007");
-        let second = Number::read("1s");
-        assert_eq!(shown(end.operate(MathOp::Modulo, second)), "4000007");
-        assert_eq!(shown(end.round_to(second)), "1795132802000000000");
-        assert_eq!(shown(end.max(start)), shown(end));
-        assert_eq!(shown(end.min(Number::NAN)), shown(end));
-        assert_eq!(shown(end.negate().abs()), shown(end));
-        assert_eq!(shown(start.operate(MathOp::Divide, second)), "1795132802");
+        let [end, start] = ["1795132802004000007", "2026-11-20T00:00:02Z"].map(MathNumber::parse);
+        let display = |number: MathNumber| number.to_string();
+        assert_eq!(display(end.apply(MathOp::Subtract, start)), "4000007");
+        let second = MathNumber::parse("1s");
+        assert_eq!(display(end.apply(MathOp::Modulo, second)), "4000007");
+        assert_eq!(display(end.round_to(second)), "1795132802000000000");
+        assert_eq!(display(end.max(start)), display(end));
+        assert_eq!(display(end.min(MathNumber::NAN)), display(end));
+        assert_eq!(display(end.negate().abs()), display(end));
+        assert_eq!(display(start.apply(MathOp::Divide, second)), "1795132802");
         assert_eq!(
-            shown(end.operate(MathOp::Divide, Number::Float(0.0))),
+            display(end.apply(MathOp::Divide, MathNumber::Float(0.0))),
             "+Inf",
             "as any other number"
         );
@@ -239,11 +244,11 @@ mod tests {
 
     proptest! {
         #[test]
-        fn sums_and_differences_of_whole_numbers_are_exact(a: i64, b: i64) {
-            let [x, y] = [a, b].map(|n| Number::read(&n.to_string()));
+        fn integer_sums_and_differences_are_exact(a: i64, b: i64) {
+            let [x, y] = [a, b].map(|n| MathNumber::parse(&n.to_string()));
             for (op, exact) in [(MathOp::Add, a.checked_add(b)), (MathOp::Subtract, a.checked_sub(b))] {
                 if let Some(exact) = exact {
-                    prop_assert_eq!(x.operate(op, y).to_string(), exact.to_string());
+                    prop_assert_eq!(x.apply(op, y).to_string(), exact.to_string());
                 }
             }
             prop_assert_eq!(x.max(y).to_string(), a.max(b).to_string());
@@ -251,9 +256,9 @@ mod tests {
 
         #[test]
         fn small_numbers_are_floats(a in -1e6..1e6f64, b in -1e6..1e6f64) {
-            let (x, y) = (Number::Float(a), Number::Float(b));
+            let (x, y) = (MathNumber::Float(a), MathNumber::Float(b));
             for op in [MathOp::Multiply, MathOp::Divide, MathOp::Modulo, MathOp::Add, MathOp::Subtract] {
-                prop_assert_eq!(x.operate(op, y).float().to_bits(), operate(op, a, b).to_bits());
+                prop_assert_eq!(x.apply(op, y).to_f64().to_bits(), apply_f64(op, a, b).to_bits());
             }
         }
     }

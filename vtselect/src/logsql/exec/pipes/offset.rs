@@ -1,24 +1,24 @@
-//! `offset`: skips the first rows.
+//! `offset`: skips the first N rows.
 
-use super::super::super::ast::pipes::RowCount;
-use super::super::{ExecError, Flow, Out, Pipe, Rows};
+use super::super::super::ast::pipes::RowCountPipe;
+use super::super::{ExecError, PipeExec, RowBlock, RowBlockSink, RowDemand};
 
-pub(super) struct Offset {
-    left: u64,
+pub(super) struct OffsetExec {
+    remaining: u64,
 }
 
-impl Offset {
-    pub(super) fn new(shape: &RowCount) -> Self {
-        Self { left: shape.rows }
+impl OffsetExec {
+    pub(super) fn new(args: &RowCountPipe) -> Self {
+        Self { remaining: args.rows }
     }
 }
 
-impl Pipe for Offset {
-    fn push(&mut self, mut rows: Rows, out: &mut Out<'_>) -> Result<Flow, ExecError> {
-        if self.left > 0 {
+impl PipeExec for OffsetExec {
+    fn push(&mut self, mut rows: RowBlock, out: &mut RowBlockSink<'_>) -> Result<RowDemand, ExecError> {
+        if self.remaining > 0 {
             let len = rows.len() as u64;
-            rows.skip(usize::try_from(self.left).unwrap_or(usize::MAX));
-            self.left = self.left.saturating_sub(len);
+            rows.skip(usize::try_from(self.remaining).unwrap_or(usize::MAX));
+            self.remaining = self.remaining.saturating_sub(len);
         }
         out(rows)
     }

@@ -1,52 +1,52 @@
-//! What happens to fields that exist when a pipe has new values for them.
+//! Applies the overwrite mode when a pipe writes to a field that already exists.
 
 use hashbrown::HashMap;
 
-use super::super::super::ast::pipes::Overwrite;
-use super::super::{Rows, Text};
+use super::super::super::ast::pipes::OverwriteMode;
+use super::super::{ArcStr, RowBlock};
 
-/// The value that stays.
-pub(super) fn pick(overwrite: Overwrite, original: &Text, new: Text) -> Text {
+/// Chooses between the original and the new value.
+pub(super) fn resolve_overwrite(overwrite: OverwriteMode, original: &ArcStr, new: ArcStr) -> ArcStr {
     let keep = match overwrite {
-        Overwrite::Always => false,
-        Overwrite::KeepOriginal => !original.is_empty(),
-        Overwrite::SkipEmpty => new.is_empty(),
+        OverwriteMode::Always => false,
+        OverwriteMode::KeepOriginal => !original.is_empty(),
+        OverwriteMode::SkipEmpty => new.is_empty(),
     };
     if keep { original.clone() } else { new }
 }
 
-/// Sets fields of single rows.
-pub(super) struct FieldWriter<'r> {
-    rows: &'r mut Rows,
-    places: HashMap<Text, usize>,
-    overwrite: Overwrite,
+/// Sets the fields of individual rows.
+pub(super) struct RowFieldWriter<'r> {
+    rows: &'r mut RowBlock,
+    column_indexes: HashMap<ArcStr, usize>,
+    overwrite: OverwriteMode,
 }
 
-impl<'r> FieldWriter<'r> {
-    pub(super) fn new(rows: &'r mut Rows, overwrite: Overwrite) -> Self {
+impl<'r> RowFieldWriter<'r> {
+    pub(super) fn new(rows: &'r mut RowBlock, overwrite: OverwriteMode) -> Self {
         let names = rows.columns.iter().map(|column| column.name.clone());
         Self {
-            places: names.zip(0..).collect(),
+            column_indexes: names.zip(0..).collect(),
             rows,
             overwrite,
         }
     }
 
-    /// Sets a field of a row. A column is made only for a value.
-    pub(super) fn set(&mut self, row: usize, name: &str, new: Text) {
-        let place = match self.places.get(name) {
-            Some(place) => *place,
+    /// Sets a field of a row. A new column is created only for a non-empty value.
+    pub(super) fn set(&mut self, row: usize, name: &str, new: ArcStr) {
+        let index = match self.column_indexes.get(name) {
+            Some(index) => *index,
             None if new.is_empty() => return,
             None => {
-                let place = self.rows.columns.len();
+                let index = self.rows.columns.len();
                 self.rows.column_mut(name);
-                self.places.insert(name.into(), place);
-                place
+                self.column_indexes.insert(name.into(), index);
+                index
             }
         };
-        let column = self.rows.columns.get_mut(place);
+        let column = self.rows.columns.get_mut(index);
         if let Some(value) = column.and_then(|column| column.values.get_mut(row)) {
-            *value = pick(self.overwrite, value, new);
+            *value = resolve_overwrite(self.overwrite, value, new);
         }
     }
 }

@@ -1,34 +1,34 @@
-//! `pack_json`, `pack_logfmt`: the fields of a row as one text.
+//! `pack_json`, `pack_logfmt`: serialize the fields of a row into one string.
 
 use super::super::super::ast::pipes;
 use super::super::rows::RowColumn;
-use super::super::{Rows, json, logfmt};
-use super::Transform;
+use super::super::{RowBlock, json, logfmt};
+use super::BlockTransform;
 
-pub(super) struct Pack {
-    shape: pipes::Pack,
+pub(super) struct PackExec {
+    args: pipes::PackPipe,
     json: bool,
 }
 
-impl Pack {
-    pub(super) fn json(shape: &pipes::Pack) -> Self {
-        let shape = shape.clone();
-        Self { shape, json: true }
+impl PackExec {
+    pub(super) fn json(args: &pipes::PackPipe) -> Self {
+        let args = args.clone();
+        Self { args, json: true }
     }
 
-    pub(super) fn logfmt(shape: &pipes::Pack) -> Self {
-        let shape = shape.clone();
-        Self { shape, json: false }
+    pub(super) fn logfmt(args: &pipes::PackPipe) -> Self {
+        let args = args.clone();
+        Self { args, json: false }
     }
 
     fn selects(&self, column: &RowColumn) -> bool {
-        let fields = &self.shape.fields;
+        let fields = &self.args.fields;
         fields.is_empty() || fields.iter().any(|pattern| pattern.matches(&column.name))
     }
 }
 
-impl Transform for Pack {
-    fn apply(&mut self, rows: &mut Rows) {
+impl BlockTransform for PackExec {
+    fn apply(&mut self, rows: &mut RowBlock) {
         let columns: Vec<&RowColumn> = rows.columns.iter().filter(|column| self.selects(column)).collect();
         let pack = |row: usize| {
             let fields = columns.iter().filter_map(|column| {
@@ -36,12 +36,12 @@ impl Transform for Pack {
                 Some((&*column.name, &**value))
             });
             if self.json {
-                json::object(fields)
+                json::encode_object(fields)
             } else {
                 logfmt::write(fields)
             }
         };
         let values = (0..rows.len()).map(|row| pack(row).into()).collect();
-        rows.set(&self.shape.result, values);
+        rows.set(&self.args.result, values);
     }
 }

@@ -1,38 +1,38 @@
-//! Pipes that change each block on its own, and changes of a single column.
+//! Support for pipes that transform each block independently, with helpers that modify a single column.
 
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use super::super::{ExecError, Flow, Out, Pipe, Rows, Text};
-use super::condition::Mask;
+use super::super::{ArcStr, ExecError, PipeExec, RowBlock, RowBlockSink, RowDemand};
+use super::condition::ConditionMask;
 
-/// A change of a block that depends on nothing but the block.
-pub(super) trait Transform: Send {
-    fn apply(&mut self, rows: &mut Rows);
+/// An in-place transformation that depends only on the current block.
+pub(super) trait BlockTransform: Send {
+    fn apply(&mut self, rows: &mut RowBlock);
 }
 
-/// A transform as a pipe.
-pub(super) struct PerBlock<T>(pub(super) T);
+/// Adapts a block transform to the pipe interface.
+pub(super) struct PerBlockExec<T>(pub(super) T);
 
-impl<T: Transform> Pipe for PerBlock<T> {
-    fn push(&mut self, mut rows: Rows, out: &mut Out<'_>) -> Result<Flow, ExecError> {
+impl<T: BlockTransform> PipeExec for PerBlockExec<T> {
+    fn push(&mut self, mut rows: RowBlock, out: &mut RowBlockSink<'_>) -> Result<RowDemand, ExecError> {
         self.0.apply(&mut rows);
         out(rows)
     }
 }
 
-/// A function of texts that is not called again for the text it saw last: following rows are often alike.
-pub(super) struct Repeated<F> {
+/// A string function that caches its last result, because consecutive rows often have the same value.
+pub(super) struct MemoizedFn<F> {
     function: F,
-    last: Option<(Text, Text)>,
+    last: Option<(ArcStr, ArcStr)>,
 }
 
-impl<F: FnMut(&str) -> Text> Repeated<F> {
+impl<F: FnMut(&str) -> ArcStr> MemoizedFn<F> {
     pub(super) fn new(function: F) -> Self {
         Self { function, last: None }
     }
 
-    pub(super) fn call(&mut self, value: &Text) -> Text {
+    pub(super) fn call(&mut self, value: &ArcStr) -> ArcStr {
         if let Some((seen, result)) = &self.last
             && (Arc::ptr_eq(seen, value) || seen == value)
         {
@@ -44,35 +44,40 @@ impl<F: FnMut(&str) -> Text> Repeated<F> {
     }
 }
 
-/// Sets `result` to a function of `field`.
-pub(super) fn derive(rows: &mut Rows, field: &str, result: &str, function: impl FnMut(&str) -> Text) {
-    let mut function = Repeated::new(function);
+/// Sets the column `result` to `function` applied to the column `field`.
+pub(super) fn derive_column(rows: &mut RowBlock, field: &str, result: &str, function: impl FnMut(&str) -> ArcStr) {
+    let mut function = MemoizedFn::new(function);
     let values = match rows.column(field) {
         Some(column) => column.values.iter().map(|value| function.call(value)).collect(),
-        None => vec![function.call(&Text::default()); rows.len()],
+        None => vec![function.call(&ArcStr::default()); rows.len()],
     };
     rows.set(result, values);
 }
 
-/// Changes the values of `field` in the rows of the mask; borrowed text means no change.
-pub(super) fn update(rows: &mut Rows, field: &str, mask: &Mask, mut function: impl FnMut(&str) -> Cow<'_, str>) {
+/// Applies `function` to `field` in the rows that `mask` selects. A borrowed result means that the value is unchanged.
+pub(super) fn update_column(
+    rows: &mut RowBlock,
+    field: &str,
+    mask: &ConditionMask,
+    mut function: impl FnMut(&str) -> Cow<'_, str>,
+) {
     if rows.column(field).is_none() && matches!(function(""), Cow::Borrowed(_)) {
         return;
     }
-    let mut last: Option<(Text, Option<Text>)> = None;
+    let mut last: Option<(ArcStr, Option<ArcStr>)> = None;
     for (row, value) in rows.column_mut(field).values.iter_mut().enumerate() {
-        if !mask.has(row) {
+        if !mask.contains(row) {
             continue;
         }
-        let known = last
+        let cached = last
             .as_ref()
             .filter(|(seen, _)| Arc::ptr_eq(seen, value) || seen == value);
-        let new = match known {
+        let new = match cached {
             Some((_, new)) => new.clone(),
             None => {
                 let new = match function(value) {
                     Cow::Borrowed(_) => None,
-                    Cow::Owned(new) => Some(Text::from(new)),
+                    Cow::Owned(new) => Some(ArcStr::from(new)),
                 };
                 last = Some((value.clone(), new.clone()));
                 new

@@ -1,55 +1,55 @@
-//! `replace`, `replace_regexp`: other text in place of some text.
+//! `replace`, `replace_regexp`: replace substrings or regular expression matches.
 
 use std::borrow::Cow;
 
 use super::super::super::ast::pipes;
-use super::super::Rows;
-use super::per_block::update;
-use super::{Condition, Transform};
+use super::super::RowBlock;
+use super::per_block::update_column;
+use super::{BlockTransform, PipeCondition};
 
-pub(super) struct Replace {
-    shape: pipes::Replace,
-    condition: Condition,
+pub(super) struct ReplaceExec {
+    args: pipes::ReplacePipe,
+    condition: PipeCondition,
 }
 
-pub(super) struct ReplaceRegexp {
-    shape: pipes::ReplaceRegexp,
-    condition: Condition,
+pub(super) struct ReplaceRegexpExec {
+    args: pipes::ReplaceRegexpPipe,
+    condition: PipeCondition,
 }
 
-impl Replace {
-    pub(super) fn new(shape: &pipes::Replace, condition: Condition) -> Self {
-        let shape = shape.clone();
-        Self { shape, condition }
+impl ReplaceExec {
+    pub(super) fn new(args: &pipes::ReplacePipe, condition: PipeCondition) -> Self {
+        let args = args.clone();
+        Self { args, condition }
     }
 }
 
-impl ReplaceRegexp {
-    pub(super) fn new(shape: &pipes::ReplaceRegexp, condition: Condition) -> Self {
-        let shape = shape.clone();
-        Self { shape, condition }
+impl ReplaceRegexpExec {
+    pub(super) fn new(args: &pipes::ReplaceRegexpPipe, condition: PipeCondition) -> Self {
+        let args = args.clone();
+        Self { args, condition }
     }
 }
 
-/// 0 stands for no bound.
-fn bound(limit: u64) -> usize {
+/// A limit of 0 means unlimited.
+fn max_replacements(limit: u64) -> usize {
     match limit {
         0 => usize::MAX,
         limit => usize::try_from(limit).unwrap_or(usize::MAX),
     }
 }
 
-impl Transform for Replace {
-    fn apply(&mut self, rows: &mut Rows) {
-        let pipes::Replace {
+impl BlockTransform for ReplaceExec {
+    fn apply(&mut self, rows: &mut RowBlock) {
+        let pipes::ReplacePipe {
             old, new, field, limit, ..
-        } = &self.shape;
+        } = &self.args;
         if old.is_empty() {
             return;
         }
-        update(rows, field, &self.condition.mask(rows), |value| {
+        update_column(rows, field, &self.condition.mask(rows), |value| {
             if value.contains(old.as_str()) {
-                Cow::Owned(value.replacen(old.as_str(), new, bound(*limit)))
+                Cow::Owned(value.replacen(old.as_str(), new, max_replacements(*limit)))
             } else {
                 Cow::Borrowed(value)
             }
@@ -57,17 +57,17 @@ impl Transform for Replace {
     }
 }
 
-impl Transform for ReplaceRegexp {
-    fn apply(&mut self, rows: &mut Rows) {
-        let pipes::ReplaceRegexp {
+impl BlockTransform for ReplaceRegexpExec {
+    fn apply(&mut self, rows: &mut RowBlock) {
+        let pipes::ReplaceRegexpPipe {
             regexp,
             replacement,
             field,
             limit,
             ..
-        } = &self.shape;
+        } = &self.args;
         let limit = usize::try_from(*limit).unwrap_or(usize::MAX);
-        update(rows, field, &self.condition.mask(rows), |value| {
+        update_column(rows, field, &self.condition.mask(rows), |value| {
             regexp.regex().replacen(value, limit, replacement.as_str())
         });
     }

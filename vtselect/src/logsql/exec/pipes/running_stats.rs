@@ -1,70 +1,70 @@
-//! `running_stats`, `total_stats`: aggregates of the rows of a group beside the rows, by time.
+//! `running_stats`, `total_stats`: window functions that add per-group aggregates to each row, in time order.
 
 use std::cmp::Ordering;
 
 use super::super::super::ast::pipes::{self, RunningFunc};
 use super::super::super::value::{format_float, parse_number, parse_rfc3339};
-use super::super::groups::{Groups, Values, names_trace};
+use super::super::groups::{ColumnSlice, GroupKeyTable, is_trace_id_field};
 use super::super::row_store::RowStore;
 use super::super::rows::RowColumn;
-use super::super::{Account, ExecError, Flow, Out, Pipe, Rows, Text};
+use super::super::{ArcStr, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
 use common::query::natural_order::compare_values;
 
-const TIME: &str = "_time";
+const TIME_FIELD: &str = "_time";
 
-/// Holds all rows until the end.
-pub(super) struct RunningStats {
-    shape: pipes::RunningStats,
-    /// Each row gets the aggregate of all rows of its group, not of those up to it.
+/// Buffers all rows until the end of the input.
+pub(super) struct RunningStatsExec {
+    args: pipes::RunningStatsPipe,
+    /// If true, each row gets the aggregate of its whole group instead of the running aggregate.
     total: bool,
-    groups: Groups,
-    rows_of_group: Vec<Vec<usize>>,
+    groups: GroupKeyTable,
+    rows_by_group: Vec<Vec<usize>>,
     store: RowStore,
-    account: Account,
+    memory: MemoryReservation,
 }
 
-impl RunningStats {
-    pub(super) fn running(shape: &pipes::RunningStats, account: Account) -> Self {
-        Self::new(shape, false, account)
+impl RunningStatsExec {
+    pub(super) fn running(args: &pipes::RunningStatsPipe, memory: MemoryReservation) -> Self {
+        Self::new(args, false, memory)
     }
 
-    pub(super) fn total(shape: &pipes::RunningStats, account: Account) -> Self {
-        Self::new(shape, true, account)
+    pub(super) fn total(args: &pipes::RunningStatsPipe, memory: MemoryReservation) -> Self {
+        Self::new(args, true, memory)
     }
 
-    fn new(shape: &pipes::RunningStats, total: bool, account: Account) -> Self {
+    fn new(args: &pipes::RunningStatsPipe, total: bool, memory: MemoryReservation) -> Self {
         Self {
-            groups: Groups::new(shape.by.len()),
-            shape: shape.clone(),
+            groups: GroupKeyTable::new(args.by.len()),
+            args: args.clone(),
             total,
-            rows_of_group: Vec::new(),
+            rows_by_group: Vec::new(),
             store: RowStore::default(),
-            account,
+            memory,
         }
     }
 
-    /// The rows group by group, each group by time; rows without a time are last.
-    fn order(&self) -> Vec<Vec<usize>> {
-        let times: Vec<Option<i64>> = match self.store.columns().iter().find(|column| &*column.name == TIME) {
+    /// Returns the row indexes of each group, sorted by time. Rows without a timestamp come last.
+    fn sorted_groups(&self) -> Vec<Vec<usize>> {
+        let times: Vec<Option<i64>> = match self.store.columns().iter().find(|column| &*column.name == TIME_FIELD) {
             Some(column) => column.values.iter().map(|value| parse_rfc3339(value)).collect(),
             None => vec![None; self.store.len()],
         };
         let time = |row: &usize| times.get(*row).copied().flatten().map_or((1, 0), |ns| (0, ns));
         let sorted = |group: usize| {
-            let mut rows = self.rows_of_group.get(group).cloned().unwrap_or_default();
+            let mut rows = self.rows_by_group.get(group).cloned().unwrap_or_default();
             rows.sort_by_key(time);
             rows
         };
         self.groups.in_partition_order().into_iter().map(sorted).collect()
     }
 
-    /// The values of a function for the rows in this order.
-    fn values(&self, func: &RunningFunc, order: &[Vec<usize>]) -> Vec<Text> {
+    /// Evaluates a function for every row, in the given order.
+    fn evaluate(&self, func: &RunningFunc, order: &[Vec<usize>]) -> Vec<ArcStr> {
         let mut values = Vec::with_capacity(self.store.len());
-        let is_by_trace = self.shape.by.iter().any(|field| names_trace(field));
+        let is_by_trace = self.args.by.iter().any(|field| is_trace_id_field(field));
         let weight = |row: usize| if is_by_trace { 1 } else { self.store.weight(row) };
         for rows in order {
-            let mut state = RunningValue::new(func, self.store.columns());
+            let mut state = RunningAggregate::new(func, self.store.columns());
             if self.total {
                 rows.iter().for_each(|row| state.update(*row, weight(*row)));
                 let value = state.value();
@@ -80,31 +80,31 @@ impl RunningStats {
     }
 }
 
-impl Pipe for RunningStats {
-    fn push(&mut self, rows: Rows, _: &mut Out<'_>) -> Result<Flow, ExecError> {
-        let columns = Values::of_all(&rows, &self.shape.by);
+impl PipeExec for RunningStatsExec {
+    fn push(&mut self, rows: RowBlock, _: &mut RowBlockSink<'_>) -> Result<RowDemand, ExecError> {
+        let columns = ColumnSlice::for_fields(&rows, &self.args.by);
         for row in 0..rows.len() {
             let (group, bytes) = self.groups.add(&columns, row);
-            self.account.grow(bytes + 2 * size_of::<usize>())?;
-            match self.rows_of_group.get_mut(group) {
+            self.memory.grow(bytes + 2 * size_of::<usize>())?;
+            match self.rows_by_group.get_mut(group) {
                 Some(rows) => rows.push(self.store.len() + row),
-                None => self.rows_of_group.push(vec![self.store.len() + row]),
+                None => self.rows_by_group.push(vec![self.store.len() + row]),
             }
         }
-        self.store.append(rows, &mut self.account)?;
-        Ok(Flow::More)
+        self.store.append(rows, &mut self.memory)?;
+        Ok(RowDemand::More)
     }
 
-    fn finish(&mut self, out: &mut Out<'_>) -> Result<(), ExecError> {
-        let order = self.order();
+    fn finish(&mut self, out: &mut RowBlockSink<'_>) -> Result<(), ExecError> {
+        let order = self.sorted_groups();
         let mut results = Vec::new();
-        for call in &self.shape.calls {
-            let values = self.values(&call.func, &order);
-            self.account
-                .grow(values.iter().map(|value| size_of::<Text>() + value.len()).sum())?;
+        for call in &self.args.calls {
+            let values = self.evaluate(&call.func, &order);
+            self.memory
+                .grow(values.iter().map(|value| size_of::<ArcStr>() + value.len()).sum())?;
             results.push((&call.result, values));
         }
-        let set_results = |rows: &mut Rows, first: usize| {
+        let set_results = |rows: &mut RowBlock, first: usize| {
             for (name, values) in &results {
                 rows.set(name, values.iter().skip(first).take(rows.len()).cloned().collect());
             }
@@ -114,18 +114,18 @@ impl Pipe for RunningStats {
     }
 }
 
-/// A function over the rows of a group so far.
-struct RunningValue<'s> {
+/// The state of a function over the rows of a group seen so far.
+struct RunningAggregate<'s> {
     func: &'s RunningFunc,
     columns: Vec<&'s RowColumn>,
-    all_rows: bool,
+    counts_all_rows: bool,
     rows: Vec<usize>,
     count: u64,
     sum: f64,
-    best: Text,
+    best: ArcStr,
 }
 
-impl<'s> RunningValue<'s> {
+impl<'s> RunningAggregate<'s> {
     fn new(func: &'s RunningFunc, columns: &'s [RowColumn]) -> Self {
         let selects = |column: &&RowColumn| match func {
             RunningFunc::First(field, _) | RunningFunc::Last(field, _) => **field == *column.name,
@@ -137,18 +137,18 @@ impl<'s> RunningValue<'s> {
         Self {
             func,
             columns: columns.iter().filter(selects).collect(),
-            all_rows: matches!(func, RunningFunc::Count(fields) if fields.iter().any(|field| field.is_all())),
+            counts_all_rows: matches!(func, RunningFunc::Count(fields) if fields.iter().any(|field| field.is_all())),
             rows: Vec::new(),
             count: 0,
             sum: f64::NAN,
-            best: Text::default(),
+            best: ArcStr::default(),
         }
     }
 
     fn update(&mut self, row: usize, weight: u32) {
         match self.func {
             RunningFunc::Count(_) => {
-                let has_value = self.all_rows || !self.row_values(row).is_empty();
+                let has_value = self.counts_all_rows || !self.row_values(row).is_empty();
                 self.count += u64::from(has_value) * u64::from(weight);
             }
             RunningFunc::First(..) | RunningFunc::Last(..) => self.rows.push(row),
@@ -171,13 +171,13 @@ impl<'s> RunningValue<'s> {
         }
     }
 
-    /// The values of the row that are not empty.
-    fn row_values(&self, row: usize) -> Vec<&'s Text> {
+    /// Returns the row's non-empty values.
+    fn row_values(&self, row: usize) -> Vec<&'s ArcStr> {
         let values = self.columns.iter().filter_map(|column| column.values.get(row));
         values.filter(|value| !value.is_empty()).collect()
     }
 
-    fn value(&self) -> Text {
+    fn value(&self) -> ArcStr {
         let offset = |offset: &u64| usize::try_from(*offset).unwrap_or(usize::MAX);
         let row = match self.func {
             RunningFunc::Count(_) => return self.count.to_string().into(),

@@ -1,28 +1,28 @@
-//! `sample`: passes each row with a given probability.
+//! `sample`: keeps each row with a given probability.
 
 use super::super::super::ast::pipes;
-use super::super::Rows;
-use super::Transform;
-use super::random::Random;
+use super::super::RowBlock;
+use super::BlockTransform;
+use super::random::SamplingRng;
 
-pub(super) struct Sample {
-    one_of: u64,
-    random: Random,
+pub(super) struct SampleExec {
+    one_in: u64,
+    random: SamplingRng,
 }
 
-impl Sample {
-    pub(super) fn new(shape: &pipes::Sample) -> Self {
+impl SampleExec {
+    pub(super) fn new(args: &pipes::SamplePipe) -> Self {
         Self {
-            one_of: shape.one_of.max(1),
-            random: Random::new(),
+            one_in: args.one_in.max(1),
+            random: SamplingRng::new(),
         }
     }
 }
 
-impl Transform for Sample {
-    fn apply(&mut self, rows: &mut Rows) {
+impl BlockTransform for SampleExec {
+    fn apply(&mut self, rows: &mut RowBlock) {
         let keep: Vec<bool> = (0..rows.len())
-            .map(|_| self.random.next().is_multiple_of(self.one_of))
+            .map(|_| self.random.next().is_multiple_of(self.one_in))
             .collect();
         rows.retain(&keep);
     }

@@ -1,27 +1,27 @@
-//! `split`: the parts of a text as a JSON array.
+//! `split`: splits a string into a JSON array.
 
 use super::super::super::ast::pipes;
-use super::super::{Rows, json};
-use super::Transform;
-use super::per_block::derive;
+use super::super::{RowBlock, json};
+use super::BlockTransform;
+use super::per_block::derive_column;
 
-pub(super) struct Split(pipes::Split);
+pub(super) struct SplitExec(pipes::SplitPipe);
 
-impl Split {
-    pub(super) fn new(shape: &pipes::Split) -> Self {
-        Self(shape.clone())
+impl SplitExec {
+    pub(super) fn new(args: &pipes::SplitPipe) -> Self {
+        Self(args.clone())
     }
 }
 
-impl Transform for Split {
-    fn apply(&mut self, rows: &mut Rows) {
-        let shape = &self.0;
-        derive(rows, &shape.from, &shape.result, |value| {
-            if shape.separator.is_empty() {
-                let ends = value.char_indices().map(|(at, c)| (at, at + c.len_utf8()));
-                json::array(ends.filter_map(|(start, end)| value.get(start..end))).into()
+impl BlockTransform for SplitExec {
+    fn apply(&mut self, rows: &mut RowBlock) {
+        let args = &self.0;
+        derive_column(rows, &args.from, &args.result, |value| {
+            if args.separator.is_empty() {
+                let char_bounds = value.char_indices().map(|(offset, c)| (offset, offset + c.len_utf8()));
+                json::encode_array(char_bounds.filter_map(|(start, end)| value.get(start..end))).into()
             } else {
-                json::array(value.split(shape.separator.as_str())).into()
+                json::encode_array(value.split(args.separator.as_str())).into()
             }
         });
     }

@@ -1,4 +1,4 @@
-//! What holds for all pipes; the meaning of each is in `tests/languages/logsql.txt`.
+//! Properties that hold for all pipes. The semantics of each pipe are specified in `tests/languages/logsql.txt`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,14 +7,14 @@ use common::contract::QueryContext;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use super::super::super::ast::Query;
+use super::super::super::ast::LogsqlQuery;
 use super::super::super::parse::{ParseContext, parse_pipe, parse_query};
-use super::super::{ExecContext, ExecError, Flow, Out, Pipeline, Rows, Subqueries};
+use super::super::{ExecContext, ExecError, LogsqlPipeline, RowBlock, RowBlockSink, RowDemand, SubqueryRunner};
 
 const NOW: i64 = 1_700_000_000_000_000_000;
 const FIELDS: [&str; 6] = ["_time", "_msg", "a", "ab", "b", "x"];
 
-/// Pipes whose result depends on nothing but the rows and their order.
+/// Pipes whose result depends only on the input rows and their order.
 const PIPES: &[&str] = &[
     "coalesce(x, a*) default none as c",
     "collapse_nums",
@@ -82,12 +82,12 @@ const PIPES: &[&str] = &[
     "unroll (_msg, a)",
 ];
 
-/// Answers every subquery with the same rows.
-struct SameRows;
+/// Returns the same rows for every subquery.
+struct FixedSubqueryRunner;
 
-impl Subqueries for SameRows {
-    fn run(&self, _: &Query, out: &mut Out<'_>) -> Result<(), ExecError> {
-        out(rows_of(&[
+impl SubqueryRunner for FixedSubqueryRunner {
+    fn run(&self, _: &LogsqlQuery, out: &mut RowBlockSink<'_>) -> Result<(), ExecError> {
+        out(block_from_values(&[
             ["", "m", "1", "", "2", "r"],
             ["", "n", "1", "k", "", ""],
             ["", "", "", "", "", "s"],
@@ -98,12 +98,12 @@ impl Subqueries for SameRows {
 
 fn context() -> ExecContext {
     ExecContext {
-        subqueries: Arc::new(SameRows),
+        subqueries: Arc::new(FixedSubqueryRunner),
         ..ExecContext::new(QueryContext::unlimited(), NOW)
     }
 }
 
-fn rows_of<V: AsRef<str>>(rows: &[[V; 6]]) -> Rows {
+fn block_from_values<V: AsRef<str>>(rows: &[[V; 6]]) -> RowBlock {
     let pairs = |row: &[V; 6]| {
         FIELDS
             .iter()
@@ -111,23 +111,24 @@ fn rows_of<V: AsRef<str>>(rows: &[[V; 6]]) -> Rows {
             .map(|(name, value)| (*name, value.as_ref().to_owned()))
             .collect()
     };
-    Rows::from_pairs(&rows.iter().map(pairs).collect::<Vec<Vec<(&str, String)>>>())
+    RowBlock::from_pairs(&rows.iter().map(pairs).collect::<Vec<Vec<(&str, String)>>>())
 }
 
-fn pipeline(pipes: &[&str], context: &ExecContext) -> Result<Pipeline, ExecError> {
+fn pipeline(pipes: &[&str], context: &ExecContext) -> Result<LogsqlPipeline, ExecError> {
     let parse = |pipe: &&str| parse_pipe(pipe, &ParseContext::at(NOW)).unwrap_or_else(|error| panic!("{error}"));
-    Pipeline::new(&pipes.iter().map(parse).collect::<Vec<_>>(), context)
+    LogsqlPipeline::new(&pipes.iter().map(parse).collect::<Vec<_>>(), context)
 }
 
-type Pairs = Vec<(String, String)>;
+type RowPairs = Vec<(String, String)>;
 
-/// The rows that come out, each with its non-empty fields by name, and whether the pipes had enough.
-fn run(pipes: &[&str], blocks: impl IntoIterator<Item = Rows>) -> (Vec<Pairs>, Flow) {
+/// Runs the pipes. Returns the output rows, each as its non-empty fields sorted by name, and whether the pipes needed
+/// more input.
+fn run(pipes: &[&str], blocks: impl IntoIterator<Item = RowBlock>) -> (Vec<RowPairs>, RowDemand) {
     let mut pipeline = pipeline(pipes, &context()).expect("supported");
     let mut found = Vec::new();
-    let mut out = |rows: Rows| {
+    let mut out = |rows: RowBlock| {
         for row in 0..rows.len() {
-            let mut pairs: Pairs = rows
+            let mut pairs: RowPairs = rows
                 .pairs(row)
                 .map(|(name, value)| (name.to_string(), value.to_string()))
                 .collect();
@@ -135,14 +136,14 @@ fn run(pipes: &[&str], blocks: impl IntoIterator<Item = Rows>) -> (Vec<Pairs>, F
             found.push(pairs);
         }
         assert!(rows.columns.iter().all(|column| column.values.len() == rows.len()));
-        Ok(Flow::More)
+        Ok(RowDemand::More)
     };
-    let mut flow = Flow::More;
+    let mut demand = RowDemand::More;
     for rows in blocks {
-        flow = pipeline.push(rows, &mut out).expect("no error");
+        demand = pipeline.push(rows, &mut out).expect("no error");
     }
     pipeline.finish(&mut out).expect("no error");
-    (found, flow)
+    (found, demand)
 }
 
 fn value() -> impl Strategy<Value = String> {
@@ -189,17 +190,17 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn how_rows_arrive_does_not_matter(
+    fn result_is_independent_of_block_boundaries(
         rows in rows(),
         pipes in prop::collection::vec(select(PIPES), 1..4),
         cuts in prop::collection::vec(1usize..5, 12),
     ) {
-        let (whole, _) = run(&pipes, [rows_of(&rows)]);
+        let (whole, _) = run(&pipes, [block_from_values(&rows)]);
         let mut blocks = Vec::new();
         let mut rest = rows.as_slice();
         for cut in cuts {
             let (block, tail) = rest.split_at(cut.min(rest.len()));
-            blocks.push(rows_of(block));
+            blocks.push(block_from_values(block));
             rest = tail;
         }
         let (cut, _) = run(&pipes, blocks);
@@ -207,26 +208,26 @@ proptest! {
     }
 
     #[test]
-    fn memory_is_given_back(rows in rows(), pipe in select(PIPES)) {
-        // Room for one query at a time.
+    fn memory_is_released_after_each_run(rows in rows(), pipe in select(PIPES)) {
+        // The budget is only large enough for one query at a time.
         let query = QueryContext::new(Duration::from_secs(60), 512 << 10);
         let context = ExecContext { query, ..context() };
         for _ in 0..20 {
             let mut pipeline = pipeline(&[pipe], &context).expect("supported");
-            pipeline.push(rows_of(&rows), &mut |_| Ok(Flow::More)).expect("memory");
-            pipeline.finish(&mut |_| Ok(Flow::More)).expect("memory");
+            pipeline.push(block_from_values(&rows), &mut |_| Ok(RowDemand::More)).expect("memory");
+            pipeline.finish(&mut |_| Ok(RowDemand::More)).expect("memory");
         }
     }
 }
 
-fn numbered(count: usize) -> Rows {
-    let mut rows = Rows::new(count);
+fn numbered_rows(count: usize) -> RowBlock {
+    let mut rows = RowBlock::new(count);
     rows.set("a", (0..count).map(|n| n.to_string().into()).collect());
     rows
 }
 
 #[test]
-fn a_limit_stops_what_is_in_front_of_it() {
+fn limit_stops_upstream_pipes() {
     for pipes in [
         &["limit 3"][..],
         &["filter a:*", "math a + 1 as b", "limit 3"],
@@ -234,32 +235,34 @@ fn a_limit_stops_what_is_in_front_of_it() {
         &["uniq by (a) limit 3"],
         &["unroll (a)", "limit 3"],
     ] {
-        let (found, flow) = run(pipes, [numbered(10)]);
-        assert_eq!((found.len(), flow), (3, Flow::Enough), "{pipes:?}");
+        let (found, demand) = run(pipes, [numbered_rows(10)]);
+        assert_eq!((found.len(), demand), (3, RowDemand::Enough), "{pipes:?}");
     }
-    assert_eq!(run(&["sort by (a)", "limit 3"], [numbered(10)]).1, Flow::More);
-    assert_eq!(run(&["limit 0"], [numbered(1)]).0.len(), 0);
+    assert_eq!(run(&["sort by (a)", "limit 3"], [numbered_rows(10)]).1, RowDemand::More);
+    assert_eq!(run(&["limit 0"], [numbered_rows(1)]).0.len(), 0);
 }
 
 #[test]
-fn a_full_pipe_asks_no_subquery() {
-    struct Never;
-    impl Subqueries for Never {
-        fn run(&self, _: &Query, _: &mut Out<'_>) -> Result<(), ExecError> {
+fn union_skips_its_subquery_once_the_limit_is_reached() {
+    struct PanickingSubqueryRunner;
+    impl SubqueryRunner for PanickingSubqueryRunner {
+        fn run(&self, _: &LogsqlQuery, _: &mut RowBlockSink<'_>) -> Result<(), ExecError> {
             panic!("the rows of the subquery are of no use")
         }
     }
     let context = ExecContext {
-        subqueries: Arc::new(Never),
+        subqueries: Arc::new(PanickingSubqueryRunner),
         ..context()
     };
     let mut pipeline = pipeline(&["union (x)", "limit 2"], &context).expect("supported");
-    pipeline.push(numbered(2), &mut |_| Ok(Flow::More)).expect("no error");
-    pipeline.finish(&mut |_| Ok(Flow::More)).expect("no error");
+    pipeline
+        .push(numbered_rows(2), &mut |_| Ok(RowDemand::More))
+        .expect("no error");
+    pipeline.finish(&mut |_| Ok(RowDemand::More)).expect("no error");
 }
 
 #[test]
-fn what_holds_too_much_is_named() {
+fn over_budget_error_names_the_pipe() {
     for pipe in [
         "sort by (a)",
         "sort by (a) limit 100000",
@@ -273,20 +276,20 @@ fn what_holds_too_much_is_named() {
         "field_values a",
     ] {
         let query = QueryContext::new(Duration::from_secs(60), 100 << 10);
-        struct Many;
-        impl Subqueries for Many {
-            fn run(&self, _: &Query, out: &mut Out<'_>) -> Result<(), ExecError> {
-                out(numbered(10_000)).map(drop)
+        struct LargeSubqueryRunner;
+        impl SubqueryRunner for LargeSubqueryRunner {
+            fn run(&self, _: &LogsqlQuery, out: &mut RowBlockSink<'_>) -> Result<(), ExecError> {
+                out(numbered_rows(10_000)).map(drop)
             }
         }
         let context = ExecContext {
             query,
-            subqueries: Arc::new(Many),
+            subqueries: Arc::new(LargeSubqueryRunner),
             ..context()
         };
         let mut pipeline = pipeline(&[pipe], &context).expect("supported");
         let error = pipeline
-            .push(numbered(10_000), &mut |_| Ok(Flow::More))
+            .push(numbered_rows(10_000), &mut |_| Ok(RowDemand::More))
             .expect_err(pipe);
         let name = pipe.split(' ').next().unwrap_or("");
         assert!(matches!(error, ExecError::OverBudget { .. }), "{error}");
@@ -298,24 +301,26 @@ fn what_holds_too_much_is_named() {
 }
 
 #[test]
-fn a_cancelled_query_ends() {
+fn canceled_query_stops() {
     let context = context();
     let mut pipeline = pipeline(&["generate_sequence 1000000000000"], &context).expect("supported");
-    pipeline.push(numbered(1), &mut |_| Ok(Flow::More)).expect("no error");
+    pipeline
+        .push(numbered_rows(1), &mut |_| Ok(RowDemand::More))
+        .expect("no error");
     let mut blocks = 0;
     let end = pipeline.finish(&mut |_| {
         blocks += 1;
         if blocks == 3 {
             context.query.cancel();
         }
-        Ok(Flow::More)
+        Ok(RowDemand::More)
     });
     assert!(matches!(end, Err(ExecError::Cancelled)), "{end:?}");
     assert_eq!(blocks, 3);
 }
 
 #[test]
-fn what_is_not_executed_is_refused_by_name() {
+fn unsupported_pipes_are_rejected_by_name() {
     for (pipe, name) in [
         ("stats_remote count()", "stats_remote"),
         ("stream_context before 1", "stream_context"),
@@ -331,47 +336,47 @@ fn what_is_not_executed_is_refused_by_name() {
 }
 
 #[test]
-fn a_field_that_is_named_twice_is_one_column() {
+fn repeated_group_field_yields_one_column() {
     for pipe in [
         "stats by (a, a) count() n",
         "stats by (a:5, a:2) count() n",
         "uniq by (a, a) with hits",
         "top by (a, a)",
     ] {
-        let (found, _) = run(&[pipe], [numbered(1)]);
+        let (found, _) = run(&[pipe], [numbered_rows(1)]);
         let names: Vec<&str> = found.iter().flatten().map(|(name, _)| name.as_str()).collect();
         assert_eq!(names.len(), 2, "{pipe}: {names:?}");
     }
 }
 
 #[test]
-fn samples_have_about_the_size_asked_for() {
-    let (found, _) = run(&["sample 10"], [numbered(10_000)]);
+fn sample_keeps_about_the_requested_fraction() {
+    let (found, _) = run(&["sample 10"], [numbered_rows(10_000)]);
     assert!((700..1_300).contains(&found.len()), "{}", found.len());
-    assert_eq!(run(&["sample 1"], [numbered(7)]).0.len(), 7);
-    let (found, _) = run(&["math rand() as r", "filter r:>=0 r:<1"], [numbered(100)]);
+    assert_eq!(run(&["sample 1"], [numbered_rows(7)]).0.len(), 7);
+    let (found, _) = run(&["math rand() as r", "filter r:>=0 r:<1"], [numbered_rows(100)]);
     assert_eq!(found.len(), 100);
 }
 
 #[test]
 fn conditions_may_have_subqueries() {
-    let rows = rows_of(&[["", "", "1", "", "", ""], ["", "", "7", "", "", ""]]);
+    let rows = block_from_values(&[["", "", "1", "", "", ""], ["", "", "7", "", "", ""]]);
     let (found, _) = run(&["filter a:in(x | fields a)"], [rows.clone()]);
     assert_eq!(found, [[("a".to_owned(), "1".to_owned())]]);
     let (found, _) = run(&["format if (a:in(x | fields a)) yes as b", "filter b:yes"], [rows]);
     assert_eq!(found.len(), 1);
     let query = parse_query("* | limit 5 | filter a:in(x | fields a)", &ParseContext::at(NOW)).expect("a query");
-    let alone = ExecContext::new(QueryContext::unlimited(), NOW);
+    let without_subqueries = ExecContext::new(QueryContext::unlimited(), NOW);
     assert!(matches!(
-        Pipeline::new(&query.pipes, &alone),
+        LogsqlPipeline::new(&query.pipes, &without_subqueries),
         Err(ExecError::Unsupported(_))
     ));
 }
 
 #[test]
-fn texts_of_any_script_are_taken_apart() {
+fn string_pipes_handle_edge_cases_and_non_ascii_input() {
     let message = |pipe: &str, text: &str| {
-        let (found, _) = run(&[pipe], [Rows::from_pairs(&[vec![("_msg", text)]])]);
+        let (found, _) = run(&[pipe], [RowBlock::from_pairs(&[vec![("_msg", text)]])]);
         found
             .into_iter()
             .flatten()

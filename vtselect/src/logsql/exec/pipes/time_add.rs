@@ -1,28 +1,30 @@
-//! `time_add`: moves times; other values stay.
+//! `time_add`: shifts timestamps by a duration. Other values are unchanged.
 
 use std::borrow::Cow;
 
 use super::super::super::ast::pipes;
 use super::super::super::value::{format_rfc3339, parse_rfc3339};
-use super::super::Rows;
-use super::Transform;
-use super::condition::Mask;
-use super::per_block::update;
+use super::super::RowBlock;
+use super::BlockTransform;
+use super::condition::ConditionMask;
+use super::per_block::update_column;
 
-pub(super) struct TimeAdd(pipes::TimeAdd);
+pub(super) struct TimeAddExec(pipes::TimeAddPipe);
 
-impl TimeAdd {
-    pub(super) fn new(shape: &pipes::TimeAdd) -> Self {
-        Self(shape.clone())
+impl TimeAddExec {
+    pub(super) fn new(args: &pipes::TimeAddPipe) -> Self {
+        Self(args.clone())
     }
 }
 
-impl Transform for TimeAdd {
-    fn apply(&mut self, rows: &mut Rows) {
+impl BlockTransform for TimeAddExec {
+    fn apply(&mut self, rows: &mut RowBlock) {
         let duration = self.0.duration;
-        update(rows, &self.0.field, &Mask::All, |value| match parse_rfc3339(value) {
-            Some(ns) => Cow::Owned(format_rfc3339(ns.saturating_add(duration))),
-            None => Cow::Borrowed(value),
+        update_column(rows, &self.0.field, &ConditionMask::All, |value| {
+            match parse_rfc3339(value) {
+                Some(ns) => Cow::Owned(format_rfc3339(ns.saturating_add(duration))),
+                None => Cow::Borrowed(value),
+            }
         });
     }
 }

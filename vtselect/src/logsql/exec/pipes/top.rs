@@ -1,28 +1,28 @@
-//! `top`: the most frequent values of some fields.
+//! `top`: returns the most frequent values of the given fields.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::BinaryHeap;
 
 use super::super::super::ast::pipes;
-use super::super::groups::{Groups, Values, names_trace};
-use super::super::{Account, ExecError, Flow, Out, Pipe, Rows, Text};
-use super::Counted;
+use super::super::groups::{ColumnSlice, GroupKeyTable, is_trace_id_field};
+use super::super::{ArcStr, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
+use super::CountedTuples;
 use common::query::natural_order::{OrderKey, compare_values};
 
-pub(super) struct Top {
-    shape: pipes::Top,
-    groups: Groups,
+pub(super) struct TopExec {
+    args: pipes::TopPipe,
+    groups: GroupKeyTable,
     counts: Vec<u64>,
-    account: Account,
+    memory: MemoryReservation,
 }
 
-impl Top {
-    pub(super) fn new(shape: &pipes::Top, account: Account) -> Self {
+impl TopExec {
+    pub(super) fn new(args: &pipes::TopPipe, memory: MemoryReservation) -> Self {
         Self {
-            groups: Groups::new(shape.by.len()),
-            shape: shape.clone(),
+            groups: GroupKeyTable::new(args.by.len()),
+            args: args.clone(),
             counts: Vec::new(),
-            account,
+            memory,
         }
     }
 
@@ -30,7 +30,7 @@ impl Top {
         self.counts.get(group).copied().unwrap_or(0)
     }
 
-    /// Most rows first, then by the values.
+    /// Orders by descending row count, then by value.
     fn compare(&self, a: usize, b: usize) -> Ordering {
         let (a_key, b_key) = (self.groups.key(a), self.groups.key(b));
         let values = || {
@@ -41,8 +41,8 @@ impl Top {
         self.hits(b).cmp(&self.hits(a)).then_with(by_values)
     }
 
-    fn largest(&self) -> Vec<usize> {
-        let limit = usize::try_from(self.shape.limit).unwrap_or(usize::MAX);
+    fn top_groups(&self) -> Vec<usize> {
+        let limit = usize::try_from(self.args.limit).unwrap_or(usize::MAX);
         let mut groups: Vec<usize> = (0..self.groups.len()).collect();
         if limit < groups.len() {
             groups.select_nth_unstable_by(limit, |a, b| self.compare(*a, *b));
@@ -53,40 +53,42 @@ impl Top {
     }
 }
 
-/// A tuple that may be among the most frequent ones: these are the least.
+/// A tuple that may be among the most frequent. More frequent tuples sort first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Candidate {
+struct TopTupleCandidate {
     hits: Reverse<u64>,
-    order: Vec<OrderKey>,
-    values: Vec<Text>,
+    sort_keys: Vec<OrderKey>,
+    values: Vec<ArcStr>,
 }
 
-/// Tuples that are looked at together.
-const BLOCK: usize = 1_024;
+/// Number of tuples that are materialized at a time.
+const TUPLES_PER_BATCH: usize = 1_024;
 
-/// The most frequent of tuples that have been counted. Only for those that are frequent enough values are made.
-pub(super) fn of_counts(
-    shape: &pipes::Top,
-    counted: &mut dyn Counted,
-    mut account: Account,
-    out: &mut Out<'_>,
+/// Emits the most frequent tuples from precomputed counts. Only tuples that are frequent enough are materialized.
+pub(super) fn emit_from_counts(
+    args: &pipes::TopPipe,
+    counted: &mut dyn CountedTuples,
+    mut memory: MemoryReservation,
+    out: &mut RowBlockSink<'_>,
 ) -> Result<(), ExecError> {
-    let limit = usize::try_from(shape.limit).unwrap_or(usize::MAX);
-    let mut best: BinaryHeap<Candidate> = BinaryHeap::new();
-    for block in frequent(counted.counts(), limit).chunks(BLOCK) {
-        account.check()?;
+    let limit = usize::try_from(args.limit).unwrap_or(usize::MAX);
+    let mut best: BinaryHeap<TopTupleCandidate> = BinaryHeap::new();
+    for block in most_frequent_with_ties(counted.counts(), limit).chunks(TUPLES_PER_BATCH) {
+        memory.check_and_yield()?;
         let rows = counted.rows(block);
-        let columns = Values::of_all(&rows, &shape.by);
+        let columns = ColumnSlice::for_fields(&rows, &args.by);
         for (row, tuple) in block.iter().enumerate() {
-            let values: Vec<Text> = columns.iter().map(|column| column.text(row)).collect();
-            let candidate = Candidate {
+            let values: Vec<ArcStr> = columns.iter().map(|column| column.get_cloned(row)).collect();
+            let candidate = TopTupleCandidate {
                 hits: Reverse(counted.counts().get(*tuple).copied().unwrap_or_default()),
-                order: values.iter().map(OrderKey::new).collect(),
+                sort_keys: values.iter().map(OrderKey::new).collect(),
                 values,
             };
             if best.len() < limit {
-                let texts: usize = candidate.values.iter().map(|value| value.len()).sum();
-                account.grow(size_of::<Candidate>() + texts + shape.by.len() * CANDIDATE_VALUE)?;
+                let value_bytes: usize = candidate.values.iter().map(|value| value.len()).sum();
+                memory.grow(
+                    size_of::<TopTupleCandidate>() + value_bytes + args.by.len() * CANDIDATE_VALUE_OVERHEAD_BYTES,
+                )?;
                 best.push(candidate);
             } else if let Some(mut last) = best.peek_mut().filter(|last| candidate < **last) {
                 *last = candidate;
@@ -94,49 +96,49 @@ pub(super) fn of_counts(
         }
     }
     let best = best.into_sorted_vec();
-    let mut rows = Rows::new(best.len());
-    for (i, name) in shape.by.iter().enumerate() {
+    let mut rows = RowBlock::new(best.len());
+    for (i, name) in args.by.iter().enumerate() {
         let values = best
             .iter()
             .map(|tuple| tuple.values.get(i).cloned().unwrap_or_default());
         rows.set(name, values.collect());
     }
-    set_hits(shape, &mut rows, best.iter().map(|tuple| tuple.hits.0));
+    set_hits(args, &mut rows, best.iter().map(|tuple| tuple.hits.0));
     out(rows).map(drop)
 }
 
-/// About what a value of a candidate takes beside its text.
-const CANDIDATE_VALUE: usize = size_of::<OrderKey>() + size_of::<Text>() + 16;
+/// Approximate memory overhead per candidate value, excluding the string's bytes.
+const CANDIDATE_VALUE_OVERHEAD_BYTES: usize = size_of::<OrderKey>() + size_of::<ArcStr>() + 16;
 
-/// The tuples that are at least as frequent as the last of the `limit` most frequent ones.
-fn frequent(counts: &[u64], limit: usize) -> Vec<usize> {
-    let least = match limit.checked_sub(1) {
+/// Returns the `limit` most frequent tuples, plus any that tie with the last of them.
+fn most_frequent_with_ties(counts: &[u64], limit: usize) -> Vec<usize> {
+    let min_count = match limit.checked_sub(1) {
         None => return Vec::new(),
         Some(last) if last < counts.len() => *counts.to_vec().select_nth_unstable_by(last, |a, b| b.cmp(a)).1,
         Some(_) => 0,
     };
     let counts = counts.iter().enumerate();
     counts
-        .filter(|(_, count)| **count >= least)
+        .filter(|(_, count)| **count >= min_count)
         .map(|(tuple, _)| tuple)
         .collect()
 }
 
-/// Sets the number of rows, and the place if it is asked for.
-fn set_hits(shape: &pipes::Top, rows: &mut Rows, hits: impl Iterator<Item = u64>) {
-    rows.set(&shape.hits, hits.map(|hits| Text::from(hits.to_string())).collect());
-    if let Some(rank) = &shape.rank {
-        let places = 1..=rows.len();
-        rows.set(rank, places.map(|rank| Text::from(rank.to_string())).collect());
+/// Sets the row count column and, if requested, the rank column.
+fn set_hits(args: &pipes::TopPipe, rows: &mut RowBlock, hits: impl Iterator<Item = u64>) {
+    rows.set(&args.hits, hits.map(|hits| ArcStr::from(hits.to_string())).collect());
+    if let Some(rank) = &args.rank {
+        let ranks = 1..=rows.len();
+        rows.set(rank, ranks.map(|rank| ArcStr::from(rank.to_string())).collect());
     }
 }
 
-impl Pipe for Top {
-    fn push(&mut self, mut rows: Rows, _: &mut Out<'_>) -> Result<Flow, ExecError> {
-        if self.shape.by.iter().any(|field| names_trace(field)) {
+impl PipeExec for TopExec {
+    fn push(&mut self, mut rows: RowBlock, _: &mut RowBlockSink<'_>) -> Result<RowDemand, ExecError> {
+        if self.args.by.iter().any(|field| is_trace_id_field(field)) {
             rows.set_weights(Vec::new());
         }
-        let columns = Values::of_all(&rows, &self.shape.by);
+        let columns = ColumnSlice::for_fields(&rows, &self.args.by);
         for row in 0..rows.len() {
             let (group, bytes) = self.groups.add(&columns, row);
             let weight = u64::from(rows.weight(row));
@@ -144,16 +146,16 @@ impl Pipe for Top {
                 *count += weight;
             } else {
                 self.counts.push(weight);
-                self.account.grow(bytes + size_of::<u64>())?;
+                self.memory.grow(bytes + size_of::<u64>())?;
             }
         }
-        Ok(Flow::More)
+        Ok(RowDemand::More)
     }
 
-    fn finish(&mut self, out: &mut Out<'_>) -> Result<(), ExecError> {
-        let groups = self.largest();
-        let mut rows = self.groups.rows(&self.shape.by, &groups);
-        set_hits(&self.shape, &mut rows, groups.iter().map(|group| self.hits(*group)));
+    fn finish(&mut self, out: &mut RowBlockSink<'_>) -> Result<(), ExecError> {
+        let groups = self.top_groups();
+        let mut rows = self.groups.to_rows(&self.args.by, &groups);
+        set_hits(&self.args, &mut rows, groups.iter().map(|group| self.hits(*group)));
         out(rows).map(drop)
     }
 }

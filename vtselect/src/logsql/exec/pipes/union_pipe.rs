@@ -1,34 +1,34 @@
-//! `union`: the rows of another query after those that arrive.
+//! `union`: emits the rows of a subquery after the input rows.
 
-use super::super::super::ast::{Query, pipes};
-use super::super::{ExecContext, ExecError, Flow, Out, Pipe, Rows};
+use super::super::super::ast::{LogsqlQuery, pipes};
+use super::super::{ExecContext, ExecError, PipeExec, RowBlock, RowBlockSink, RowDemand};
 
-pub(super) struct Union {
-    query: Query,
+pub(super) struct UnionExec {
+    query: LogsqlQuery,
     context: ExecContext,
-    flow: Flow,
+    demand: RowDemand,
 }
 
-impl Union {
-    pub(super) fn new(shape: &pipes::Union, context: &ExecContext) -> Self {
+impl UnionExec {
+    pub(super) fn new(args: &pipes::UnionPipe, context: &ExecContext) -> Self {
         Self {
-            query: shape.query.clone(),
+            query: args.query.clone(),
             context: context.clone(),
-            flow: Flow::More,
+            demand: RowDemand::More,
         }
     }
 }
 
-impl Pipe for Union {
-    fn push(&mut self, rows: Rows, out: &mut Out<'_>) -> Result<Flow, ExecError> {
-        self.flow = out(rows)?;
-        Ok(self.flow)
+impl PipeExec for UnionExec {
+    fn push(&mut self, rows: RowBlock, out: &mut RowBlockSink<'_>) -> Result<RowDemand, ExecError> {
+        self.demand = out(rows)?;
+        Ok(self.demand)
     }
 
-    fn finish(&mut self, out: &mut Out<'_>) -> Result<(), ExecError> {
-        match self.flow {
-            Flow::More => self.context.subqueries.run_with_weights(&self.query, out),
-            Flow::Enough => Ok(()),
+    fn finish(&mut self, out: &mut RowBlockSink<'_>) -> Result<(), ExecError> {
+        match self.demand {
+            RowDemand::More => self.context.subqueries.run_with_weights(&self.query, out),
+            RowDemand::Enough => Ok(()),
         }
     }
 }

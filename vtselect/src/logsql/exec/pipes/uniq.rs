@@ -1,49 +1,50 @@
-//! `uniq`: the distinct values of some fields, in the order of their first row.
+//! `uniq`: returns the distinct values of the given fields, in order of first appearance.
 
 use super::super::super::ast::pipes;
-use super::super::groups::{Groups, Values, names_trace};
-use super::super::{Account, ExecError, Flow, Out, Pipe, Rows, Text};
-use super::Counted;
+use super::super::groups::{ColumnSlice, GroupKeyTable, is_trace_id_field};
+use super::super::{ArcStr, ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
+use super::CountedTuples;
 
-/// Rows in one block that is passed on.
-const BLOCK: usize = 1_024;
+/// Number of rows per output block.
+const OUTPUT_BLOCK_ROWS: usize = 1_024;
 
-/// The distinct tuples, with their number of rows if it is asked for. Without it tuples are passed on at once.
-pub(super) struct Uniq {
+/// Collects distinct tuples, with their row counts if requested. Without counts, new tuples are emitted immediately.
+pub(super) struct UniqExec {
     by: Vec<String>,
     hits: Option<String>,
     limit: usize,
-    groups: Groups,
+    groups: GroupKeyTable,
     counts: Vec<u64>,
     over_limit: bool,
-    account: Account,
+    memory: MemoryReservation,
 }
 
-impl Uniq {
-    pub(super) fn new(shape: &pipes::Uniq, account: Account) -> Self {
-        Self::of(shape.by.clone(), shape.hits.clone(), shape.limit, account)
+impl UniqExec {
+    pub(super) fn new(args: &pipes::UniqPipe, memory: MemoryReservation) -> Self {
+        Self::for_fields(args.by.clone(), args.hits.clone(), args.limit, memory)
     }
 
-    /// A limit of 0 is none. With more tuples than the limit, an arbitrary part of them has 0 hits each.
-    pub(super) fn of(by: Vec<String>, hits: Option<String>, limit: u64, account: Account) -> Self {
+    /// A limit of 0 means unlimited. If there are more tuples than the limit, an arbitrary subset is returned with 0
+    /// hits each.
+    pub(super) fn for_fields(by: Vec<String>, hits: Option<String>, limit: u64, memory: MemoryReservation) -> Self {
         Self {
-            limit: most(limit),
-            groups: Groups::new(by.len()),
+            limit: max_tuples(limit),
+            groups: GroupKeyTable::new(by.len()),
             counts: Vec::new(),
             over_limit: false,
             by,
             hits,
-            account,
+            memory,
         }
     }
 
-    /// Counts a row; the tuple if it is a new one within the limit.
-    fn count(&mut self, columns: &[Values<'_>], row: usize, weight: u64) -> Result<Option<usize>, ExecError> {
-        let known = match self.groups.len() == self.limit {
+    /// Counts a row. Returns its group if the group is new and within the limit.
+    fn count_row(&mut self, columns: &[ColumnSlice<'_>], row: usize, weight: u64) -> Result<Option<usize>, ExecError> {
+        let entry = match self.groups.len() == self.limit {
             true => self.groups.find(columns, row).map(|group| (group, 0)),
             false => Some(self.groups.add(columns, row)),
         };
-        let Some((group, bytes)) = known else {
+        let Some((group, bytes)) = entry else {
             self.over_limit = true;
             return Ok(None);
         };
@@ -52,25 +53,25 @@ impl Uniq {
             return Ok(None);
         }
         self.counts.push(weight);
-        self.account.grow(bytes + size_of::<u64>())?;
+        self.memory.grow(bytes + size_of::<u64>())?;
         Ok(Some(group))
     }
 
-    /// Adds rows; the new tuples.
-    fn add(&mut self, rows: &Rows) -> Result<Vec<usize>, ExecError> {
-        let columns = Values::of_all(rows, &self.by);
-        let mut new = Vec::new();
+    /// Adds rows and returns the new groups.
+    fn add(&mut self, rows: &RowBlock) -> Result<Vec<usize>, ExecError> {
+        let columns = ColumnSlice::for_fields(rows, &self.by);
+        let mut new_groups = Vec::new();
         for row in 0..rows.len() {
-            new.extend(self.count(&columns, row, rows.weight(row).into())?);
+            new_groups.extend(self.count_row(&columns, row, rows.weight(row).into())?);
             if self.over_limit {
                 break;
             }
         }
-        Ok(new)
+        Ok(new_groups)
     }
 
-    fn rows(&self, groups: &[usize]) -> Rows {
-        let mut rows = self.groups.rows(&self.by, groups);
+    fn to_rows(&self, groups: &[usize]) -> RowBlock {
+        let mut rows = self.groups.to_rows(&self.by, groups);
         if let Some(name) = &self.hits {
             let hits = |group: &usize| match self.over_limit {
                 true => 0,
@@ -78,31 +79,34 @@ impl Uniq {
             };
             rows.set(
                 name,
-                groups.iter().map(|group| Text::from(hits(group).to_string())).collect(),
+                groups
+                    .iter()
+                    .map(|group| ArcStr::from(hits(group).to_string()))
+                    .collect(),
             );
         }
         rows
     }
 }
 
-/// A limit of 0 is none.
-fn most(limit: u64) -> usize {
+/// A limit of 0 means unlimited.
+fn max_tuples(limit: u64) -> usize {
     match limit {
         0 => usize::MAX,
         limit => usize::try_from(limit).unwrap_or(usize::MAX),
     }
 }
 
-/// The tuples that have been counted, as [`Uniq`] gives them.
-pub(super) fn of_counts(
+/// Emits tuples from precomputed counts, in the same form as [`UniqExec`].
+pub(super) fn emit_from_counts(
     hits: Option<&str>,
     limit: u64,
-    counted: &mut dyn Counted,
-    out: &mut Out<'_>,
+    counted: &mut dyn CountedTuples,
+    out: &mut RowBlockSink<'_>,
 ) -> Result<(), ExecError> {
-    let (len, limit) = (counted.counts().len(), most(limit));
+    let (len, limit) = (counted.counts().len(), max_tuples(limit));
     let tuples: Vec<usize> = (0..len.min(limit)).collect();
-    for block in tuples.chunks(BLOCK) {
+    for block in tuples.chunks(OUTPUT_BLOCK_ROWS) {
         let mut rows = counted.rows(block);
         if let Some(name) = hits {
             let count = |tuple: &usize| match len > limit {
@@ -111,36 +115,39 @@ pub(super) fn of_counts(
             };
             rows.set(
                 name,
-                block.iter().map(|tuple| Text::from(count(tuple).to_string())).collect(),
+                block
+                    .iter()
+                    .map(|tuple| ArcStr::from(count(tuple).to_string()))
+                    .collect(),
             );
         }
-        if out(rows)? == Flow::Enough {
+        if out(rows)? == RowDemand::Enough {
             break;
         }
     }
     Ok(())
 }
 
-impl Pipe for Uniq {
-    fn push(&mut self, mut rows: Rows, out: &mut Out<'_>) -> Result<Flow, ExecError> {
-        if self.by.iter().any(|field| names_trace(field)) {
+impl PipeExec for UniqExec {
+    fn push(&mut self, mut rows: RowBlock, out: &mut RowBlockSink<'_>) -> Result<RowDemand, ExecError> {
+        if self.by.iter().any(|field| is_trace_id_field(field)) {
             rows.set_weights(Vec::new());
         }
-        let new = self.add(&rows)?;
+        let new_groups = self.add(&rows)?;
         let full = self.over_limit || self.hits.is_none() && self.groups.len() == self.limit;
-        let flow = if self.hits.is_none() && !new.is_empty() {
-            out(self.rows(&new))?
+        let demand = if self.hits.is_none() && !new_groups.is_empty() {
+            out(self.to_rows(&new_groups))?
         } else {
-            Flow::More
+            RowDemand::More
         };
-        Ok(if full { Flow::Enough } else { flow })
+        Ok(if full { RowDemand::Enough } else { demand })
     }
 
-    fn finish(&mut self, out: &mut Out<'_>) -> Result<(), ExecError> {
+    fn finish(&mut self, out: &mut RowBlockSink<'_>) -> Result<(), ExecError> {
         if self.hits.is_some() {
             let groups: Vec<usize> = (0..self.groups.len()).collect();
-            for block in groups.chunks(BLOCK) {
-                if out(self.rows(block))? == Flow::Enough {
+            for block in groups.chunks(OUTPUT_BLOCK_ROWS) {
+                if out(self.to_rows(block))? == RowDemand::Enough {
                     break;
                 }
             }

@@ -1,25 +1,28 @@
-//! Unix times as numbers, in the unit that their size tells.
+//! Parses numeric Unix timestamps, inferring the unit from the magnitude.
 
-/// Nanoseconds of a number of seconds, milliseconds, microseconds or nanoseconds, with a fraction or without. Seconds
-/// reach to the year 2038 and back to 1902; larger numbers are in the next smaller unit that brings them there.
+/// Parses a number of seconds, milliseconds, microseconds or nanoseconds, with an optional fraction, and returns
+/// nanoseconds. Values that fall between the years 1902 and 2038 are seconds. Larger values use the next smaller unit
+/// that brings them into that range.
 pub(super) fn parse_unix_time(text: &str) -> Option<i64> {
     let (negative, digits) = match text.strip_prefix('-') {
         Some(digits) => (true, digits),
         None => (false, text),
     };
-    let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
+    let (integer_part, fraction) = digits.split_once('.').unwrap_or((digits, ""));
     let all_digits = |s: &str| s.bytes().all(|b| b.is_ascii_digit());
-    if whole.is_empty() || digits.ends_with('.') || !all_digits(whole) || !all_digits(fraction) {
+    if integer_part.is_empty() || digits.ends_with('.') || !all_digits(integer_part) || !all_digits(fraction) {
         return None;
     }
-    let whole: i64 = whole.parse().ok()?;
+    let integer_part: i64 = integer_part.parse().ok()?;
     let unit = [1_000_000_000, 1_000_000, 1_000]
         .into_iter()
-        .find(|unit| whole < (1i64 << 31).saturating_mul(1_000_000_000 / unit))
+        .find(|unit| integer_part < (1i64 << 31).saturating_mul(1_000_000_000 / unit))
         .unwrap_or(1);
     let nanos = format!("{fraction:0<9}").get(..9)?.parse::<i64>().ok()?;
-    let size = whole.checked_mul(unit)?.checked_add(nanos / (1_000_000_000 / unit))?;
-    Some(if negative { -size } else { size })
+    let magnitude = integer_part
+        .checked_mul(unit)?
+        .checked_add(nanos / (1_000_000_000 / unit))?;
+    Some(if negative { -magnitude } else { magnitude })
 }
 
 #[cfg(test)]
@@ -27,7 +30,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_size_tells_the_unit() {
+    fn unit_is_inferred_from_magnitude() {
         for (text, ns) in [
             ("0", 0),
             ("1717328141", 1_717_328_141_000_000_000),
@@ -40,8 +43,8 @@ mod tests {
         ] {
             assert_eq!(parse_unix_time(text), Some(ns), "{text}");
         }
-        for wrong in ["", "-", "x", "1.", ".5", "1.2.3", "99999999999999999999", "1e9"] {
-            assert_eq!(parse_unix_time(wrong), None, "{wrong}");
+        for invalid in ["", "-", "x", "1.", ".5", "1.2.3", "99999999999999999999", "1e9"] {
+            assert_eq!(parse_unix_time(invalid), None, "{invalid}");
         }
     }
 }

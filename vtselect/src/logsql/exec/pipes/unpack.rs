@@ -1,103 +1,103 @@
-//! `unpack_json`, `unpack_logfmt`, `unpack_syslog`: the fields in a text as fields of the row.
+//! `unpack_json`, `unpack_logfmt`, `unpack_syslog`: parse a string and add its fields to the row.
 
 use super::super::super::ast::{FieldPattern, pipes};
-use super::super::syslog::{self, Clock};
-use super::super::{Rows, Text, json, logfmt};
-use super::overwrite::FieldWriter;
-use super::{Condition, Transform};
+use super::super::syslog::{self, SyslogClock};
+use super::super::{ArcStr, RowBlock, json, logfmt};
+use super::overwrite::RowFieldWriter;
+use super::{BlockTransform, PipeCondition};
 
-pub(super) struct Unpack {
-    shape: pipes::Unpack,
-    condition: Condition,
-    form: Form,
+pub(super) struct UnpackExec {
+    args: pipes::UnpackPipe,
+    condition: PipeCondition,
+    format: UnpackFormat,
 }
 
-/// How the text has fields.
-enum Form {
+/// The format of the source string.
+enum UnpackFormat {
     Json,
     Logfmt,
-    Syslog(Clock),
+    Syslog(SyslogClock),
 }
 
-impl Unpack {
-    pub(super) fn json(shape: &pipes::Unpack, condition: Condition) -> Self {
-        let shape = shape.clone();
+impl UnpackExec {
+    pub(super) fn json(args: &pipes::UnpackPipe, condition: PipeCondition) -> Self {
+        let args = args.clone();
         Self {
-            shape,
+            args,
             condition,
-            form: Form::Json,
+            format: UnpackFormat::Json,
         }
     }
 
-    pub(super) fn logfmt(shape: &pipes::Unpack, condition: Condition) -> Self {
-        let shape = shape.clone();
+    pub(super) fn logfmt(args: &pipes::UnpackPipe, condition: PipeCondition) -> Self {
+        let args = args.clone();
         Self {
-            shape,
+            args,
             condition,
-            form: Form::Logfmt,
+            format: UnpackFormat::Logfmt,
         }
     }
 
-    /// `now` is unix nanoseconds.
-    pub(super) fn syslog(shape: &pipes::UnpackSyslog, condition: Condition, now: i64) -> Self {
-        let overwrite = match shape.keep_original_fields {
-            true => pipes::Overwrite::KeepOriginal,
-            false => pipes::Overwrite::Always,
+    /// `now` is in Unix nanoseconds.
+    pub(super) fn syslog(args: &pipes::UnpackSyslogPipe, condition: PipeCondition, now: i64) -> Self {
+        let overwrite = match args.keep_original_fields {
+            true => pipes::OverwriteMode::KeepOriginal,
+            false => pipes::OverwriteMode::Always,
         };
         Self {
-            shape: pipes::Unpack {
+            args: pipes::UnpackPipe {
                 condition: None,
-                from: shape.from.clone(),
+                from: args.from.clone(),
                 fields: Vec::new(),
-                result_prefix: shape.result_prefix.clone(),
+                result_prefix: args.result_prefix.clone(),
                 overwrite,
             },
             condition,
-            form: Form::Syslog(Clock {
+            format: UnpackFormat::Syslog(SyslogClock {
                 now,
-                offset: shape.offset.as_ref().map_or(0, |(offset, _)| *offset),
+                offset: args.offset.as_ref().map_or(0, |(offset, _)| *offset),
             }),
         }
     }
 
-    /// The fields in the text that the pipe asks for, under their new names.
-    fn fields(&self, text: &str) -> Vec<(Text, Text)> {
-        let found = match &self.form {
-            Form::Json if !json::begins_with(text, '{') => return Vec::new(),
-            Form::Json => json::object_fields(text, json::MAX_NAME).unwrap_or_default(),
-            Form::Logfmt if text.is_empty() => return Vec::new(),
-            Form::Logfmt => logfmt::read(text),
-            Form::Syslog(clock) => syslog::read(text, *clock),
+    /// Parses `text` and returns the requested fields under their output names.
+    fn parse_fields(&self, text: &str) -> Vec<(ArcStr, ArcStr)> {
+        let found = match &self.format {
+            UnpackFormat::Json if !json::begins_with(text, '{') => return Vec::new(),
+            UnpackFormat::Json => json::object_fields(text, json::MAX_FIELD_NAME_BYTES).unwrap_or_default(),
+            UnpackFormat::Logfmt if text.is_empty() => return Vec::new(),
+            UnpackFormat::Logfmt => logfmt::parse(text),
+            UnpackFormat::Syslog(clock) => syslog::parse(text, *clock),
         };
-        let fields = &self.shape.fields;
+        let fields = &self.args.fields;
         let missing = fields
             .iter()
             .map(FieldPattern::as_str)
             .filter(|name| !name.ends_with('*') && found.iter().all(|(other, _)| other != name))
             .map(|name| (name, ""));
-        let asked = found
+        let requested = found
             .iter()
             .map(|(name, value)| (name.as_str(), value.as_str()))
             .filter(|(name, _)| fields.is_empty() || fields.iter().any(|pattern| pattern.matches(name)));
-        let prefix = self.shape.result_prefix.as_str();
-        asked
+        let prefix = self.args.result_prefix.as_str();
+        requested
             .chain(missing)
             .map(|(name, value)| (format!("{prefix}{name}").into(), value.into()))
             .collect()
     }
 }
 
-impl Transform for Unpack {
-    fn apply(&mut self, rows: &mut Rows) {
-        let Some(source) = rows.column(&self.shape.from).map(|column| column.values.clone()) else {
+impl BlockTransform for UnpackExec {
+    fn apply(&mut self, rows: &mut RowBlock) {
+        let Some(source) = rows.column(&self.args.from).map(|column| column.values.clone()) else {
             return;
         };
         let mask = self.condition.mask(rows);
-        let mut writer = FieldWriter::new(rows, self.shape.overwrite);
-        let mut last: Option<(Text, Vec<(Text, Text)>)> = None;
-        for (row, text) in source.into_iter().enumerate().filter(|(row, _)| mask.has(*row)) {
+        let mut writer = RowFieldWriter::new(rows, self.args.overwrite);
+        let mut last: Option<(ArcStr, Vec<(ArcStr, ArcStr)>)> = None;
+        for (row, text) in source.into_iter().enumerate().filter(|(row, _)| mask.contains(*row)) {
             if last.as_ref().is_none_or(|(seen, _)| *seen != text) {
-                let fields = self.fields(&text);
+                let fields = self.parse_fields(&text);
                 last = Some((text, fields));
             }
             for (name, value) in last.iter().flat_map(|(_, fields)| fields) {

@@ -1,31 +1,31 @@
-//! `unpack_words`: the words of a text as a JSON array.
+//! `unpack_words`: returns the words of a string as a JSON array.
 
 use std::collections::HashSet;
 
 use super::super::super::ast::pipes;
 use super::super::super::is_word_char;
-use super::super::{Rows, json};
-use super::Transform;
-use super::per_block::derive;
+use super::super::{RowBlock, json};
+use super::BlockTransform;
+use super::per_block::derive_column;
 
-pub(super) struct UnpackWords(pipes::UnpackWords);
+pub(super) struct UnpackWordsExec(pipes::UnpackWordsPipe);
 
-impl UnpackWords {
-    pub(super) fn new(shape: &pipes::UnpackWords) -> Self {
-        Self(shape.clone())
+impl UnpackWordsExec {
+    pub(super) fn new(args: &pipes::UnpackWordsPipe) -> Self {
+        Self(args.clone())
     }
 }
 
-impl Transform for UnpackWords {
-    fn apply(&mut self, rows: &mut Rows) {
-        let shape = &self.0;
-        derive(rows, &shape.from, &shape.result, |value| {
+impl BlockTransform for UnpackWordsExec {
+    fn apply(&mut self, rows: &mut RowBlock) {
+        let args = &self.0;
+        derive_column(rows, &args.from, &args.result, |value| {
             let words = value.split(|c| !is_word_char(c)).filter(|word| !word.is_empty());
-            if shape.drop_duplicates {
+            if args.drop_duplicates {
                 let mut seen = HashSet::new();
-                json::array(words.filter(|word| seen.insert(*word))).into()
+                json::encode_array(words.filter(|word| seen.insert(*word))).into()
             } else {
-                json::array(words).into()
+                json::encode_array(words).into()
             }
         });
     }

@@ -1,26 +1,26 @@
-//! `unroll`: the items of JSON arrays as rows, of several arrays in step.
+//! `unroll`: expands JSON arrays into one row per item. Several arrays are zipped.
 
 use super::super::super::ast::pipes;
 use super::super::rows::RowColumn;
-use super::super::{ExecError, Flow, Out, Pipe, Rows, Text, json};
-use super::Condition;
+use super::super::{ArcStr, ExecError, PipeExec, RowBlock, RowBlockSink, RowDemand, json};
+use super::PipeCondition;
 
-/// Rows in one block that is passed on, about.
-const BLOCK: usize = 1_024;
+/// Approximate number of rows per output block.
+const OUTPUT_BLOCK_ROWS: usize = 1_024;
 
-pub(super) struct Unroll {
+pub(super) struct UnrollExec {
     by: Vec<String>,
-    condition: Condition,
+    condition: PipeCondition,
 }
 
-impl Unroll {
-    pub(super) fn new(shape: &pipes::Unroll, condition: Condition) -> Self {
-        let by = shape.by.clone();
+impl UnrollExec {
+    pub(super) fn new(args: &pipes::UnrollPipe, condition: PipeCondition) -> Self {
+        let by = args.by.clone();
         Self { by, condition }
     }
 
-    /// The items of each array in a row; empty for what is no array.
-    fn items(&self, rows: &Rows, row: usize) -> Vec<Vec<String>> {
+    /// Returns the items of each array in a row. A value that is not an array has no items.
+    fn items(&self, rows: &RowBlock, row: usize) -> Vec<Vec<String>> {
         self.by
             .iter()
             .map(|name| json::array_items(rows.get(name, row)))
@@ -28,14 +28,14 @@ impl Unroll {
     }
 }
 
-/// Rows to be passed on: for each the row it comes from, and its items if it was unrolled.
+/// Pending output rows: the source row of each, and its items if it was unrolled.
 #[derive(Default)]
-struct Unrolled {
+struct UnrolledRows {
     sources: Vec<usize>,
-    items: Vec<Option<Vec<Text>>>,
+    items: Vec<Option<Vec<ArcStr>>>,
 }
 
-impl Unrolled {
+impl UnrolledRows {
     fn add(&mut self, row: usize, arrays: Vec<Vec<String>>) {
         let longest = arrays.iter().map(Vec::len).max().unwrap_or(0).max(1);
         let mut arrays: Vec<_> = arrays.into_iter().map(Vec::into_iter).collect();
@@ -46,10 +46,10 @@ impl Unrolled {
         }
     }
 
-    fn into_rows(self, rows: &Rows, by: &[String]) -> Rows {
-        let mut unrolled = Rows::new(self.sources.len());
+    fn into_rows(self, rows: &RowBlock, by: &[String]) -> RowBlock {
+        let mut unrolled = RowBlock::new(self.sources.len());
         unrolled.set_weights_from(rows, self.sources.iter().copied());
-        let pick = |column: &RowColumn| RowColumn {
+        let gather = |column: &RowColumn| RowColumn {
             name: column.name.clone(),
             values: self
                 .sources
@@ -57,10 +57,10 @@ impl Unrolled {
                 .map(|row| column.values.get(*row).cloned().unwrap_or_default())
                 .collect(),
         };
-        unrolled.columns = rows.columns.iter().map(pick).collect();
+        unrolled.columns = rows.columns.iter().map(gather).collect();
         for (i, name) in by.iter().enumerate() {
-            let own = unrolled.column_mut(name).values.iter_mut();
-            for (value, items) in own.zip(&self.items) {
+            let targets = unrolled.column_mut(name).values.iter_mut();
+            for (value, items) in targets.zip(&self.items) {
                 if let Some(item) = items.as_ref().and_then(|items| items.get(i)) {
                     *value = item.clone();
                 }
@@ -70,21 +70,21 @@ impl Unrolled {
     }
 }
 
-impl Pipe for Unroll {
-    fn push(&mut self, rows: Rows, out: &mut Out<'_>) -> Result<Flow, ExecError> {
+impl PipeExec for UnrollExec {
+    fn push(&mut self, rows: RowBlock, out: &mut RowBlockSink<'_>) -> Result<RowDemand, ExecError> {
         let mask = self.condition.mask(&rows);
-        let mut unrolled = Unrolled::default();
+        let mut unrolled = UnrolledRows::default();
         for row in 0..rows.len() {
-            if mask.has(row) {
+            if mask.contains(row) {
                 unrolled.add(row, self.items(&rows, row));
             } else {
                 unrolled.sources.push(row);
                 unrolled.items.push(None);
             }
-            if unrolled.sources.len() >= BLOCK
-                && out(std::mem::take(&mut unrolled).into_rows(&rows, &self.by))? == Flow::Enough
+            if unrolled.sources.len() >= OUTPUT_BLOCK_ROWS
+                && out(std::mem::take(&mut unrolled).into_rows(&rows, &self.by))? == RowDemand::Enough
             {
-                return Ok(Flow::Enough);
+                return Ok(RowDemand::Enough);
             }
         }
         out(unrolled.into_rows(&rows, &self.by))

@@ -1,39 +1,39 @@
-//! `any`: some value of a field.
+//! `any`: returns an arbitrary value of a field.
 
-use common::query::states::Pick;
+use common::query::states::PickStrategy;
 
 use super::super::super::ast::FieldPattern;
-use super::states::Row;
-use super::{Columns, Function, Text};
+use super::states::PickedRowState;
+use super::{ArcStr, StatsInputColumns, TypedStatsFunction};
 
-/// A value that is not empty, if there is one.
-pub(super) struct Any(pub(super) String);
+/// Returns a non-empty value, if there is one.
+pub(super) struct AnyFunction(pub(super) String);
 
-impl Function for Any {
-    type State = Row;
+impl TypedStatsFunction for AnyFunction {
+    type State = PickedRowState;
 
     fn fields(&self) -> Vec<FieldPattern> {
         vec![FieldPattern::new(&self.0)]
     }
 
-    fn new_state(&self) -> Row {
-        Row::new(Pick::Any)
+    fn new_state(&self) -> PickedRowState {
+        PickedRowState::new(PickStrategy::Any)
     }
 
-    fn update(&self, state: &mut Row, columns: &Columns<'_>, rows: &[usize]) {
-        if state.is_decided() {
+    fn update(&self, state: &mut PickedRowState, columns: &StatsInputColumns<'_>, rows: &[usize]) {
+        if state.is_final() {
             return;
         }
         let column = columns.first();
         if let Some(row) = rows.iter().find(|row| !column.get(**row).is_empty()) {
-            state.update(&column.text(*row), || columns.fields_of(0, *row));
+            state.update(&column.get_cloned(*row), || columns.row_fields(0, *row));
         }
     }
 
-    fn finish(&self, state: Row, _: f64) -> Text {
+    fn finish(&self, state: PickedRowState, _: f64) -> ArcStr {
         state
             .fields()
             .first()
-            .map_or_else(Text::default, |(_, value)| value.clone())
+            .map_or_else(ArcStr::default, |(_, value)| value.clone())
     }
 }

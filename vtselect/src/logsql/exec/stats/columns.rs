@@ -1,65 +1,66 @@
-//! The columns of a block that a function reads.
+//! The input columns of a stats function within one block.
 
 use std::sync::Arc;
 
 use common::query::scalar::parse_number;
 
 use super::super::super::ast::FieldPattern;
-use super::super::{Rows, Text};
+use super::super::{ArcStr, RowBlock};
 
-/// Columns of one block of rows.
+/// The columns of one block that a function reads.
 #[derive(Debug, Clone)]
-pub struct Columns<'r> {
-    list: Vec<Column<'r>>,
-    block: &'r Rows,
-    /// Of the rows that a function is given now
+pub struct StatsInputColumns<'r> {
+    columns: Vec<StatsInputColumn<'r>>,
+    block: &'r RowBlock,
+    /// Weight of the rows that are currently being passed to the function.
     weight: u32,
-    /// Every field was asked for.
-    all: bool,
+    /// True if the function reads all fields (`*`).
+    all_fields: bool,
 }
 
-/// A column, which the block may lack.
+/// An input column, which may be missing from the block.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Column<'r> {
-    pub(super) name: Option<&'r Text>,
-    values: &'r [Text],
-    /// It was asked for by its name, so that rows without a value count as empty; else they do not have the field.
-    named: bool,
+pub(super) struct StatsInputColumn<'r> {
+    pub(super) name: Option<&'r ArcStr>,
+    values: &'r [ArcStr],
+    /// True if the column was selected by its exact name. Rows without a value then contribute an empty value.
+    /// Otherwise they are skipped.
+    selected_by_name: bool,
 }
 
-impl<'r> Columns<'r> {
-    /// The columns of some fields, in this order. A field that the block lacks is a column of empty values; a prefix
-    /// stands for the columns that the block has.
-    pub fn select(rows: &'r Rows, fields: &[FieldPattern]) -> Self {
-        let mut list = Vec::with_capacity(fields.len());
+impl<'r> StatsInputColumns<'r> {
+    /// Selects the columns for `fields`, in that order. A field that the block lacks becomes a column of empty values.
+    /// A prefix expands to the block's matching columns.
+    pub fn select(rows: &'r RowBlock, fields: &[FieldPattern]) -> Self {
+        let mut columns = Vec::with_capacity(fields.len());
         for field in fields {
             if field.prefix().is_none() {
                 let column = rows.column(field.as_str());
-                list.push(Column {
+                columns.push(StatsInputColumn {
                     name: column.map(|column| &column.name),
                     values: column.map_or(&[], |column| column.values.as_slice()),
-                    named: true,
+                    selected_by_name: true,
                 });
                 continue;
             }
             for column in rows.columns.iter().filter(|column| field.matches(&column.name)) {
-                list.push(Column {
+                columns.push(StatsInputColumn {
                     name: Some(&column.name),
                     values: &column.values,
-                    named: false,
+                    selected_by_name: false,
                 });
             }
         }
         Self {
-            list,
+            columns,
             block: rows,
             weight: 1,
-            all: fields.iter().any(FieldPattern::is_all),
+            all_fields: fields.iter().any(FieldPattern::is_all),
         }
     }
 
-    /// Calls `visit` with the rows in their order, in runs that have one [weight](Self::weight).
-    pub fn by_weight(&mut self, rows: &[usize], mut visit: impl FnMut(&Self, &[usize])) {
+    /// Calls `visit` for each run of consecutive rows with the same [weight](Self::weight), in row order.
+    pub fn for_each_weight_run(&mut self, rows: &[usize], mut visit: impl FnMut(&Self, &[usize])) {
         let block = self.block;
         if !block.has_weights() {
             return visit(self, rows);
@@ -70,75 +71,77 @@ impl<'r> Columns<'r> {
         }
     }
 
-    /// For how many spans each row stands. Functions that count or sum multiply by it; those that list or pick values do not.
+    /// Number of spans that each current row represents. Functions that count or sum multiply by it. Functions that
+    /// list or select values do not.
     pub(super) fn weight(&self) -> u64 {
         self.weight.into()
     }
 
-    /// The first column; empty if there is none.
-    pub(super) fn first(&self) -> Column<'r> {
-        self.list.first().copied().unwrap_or(Column {
+    /// Returns the first column, or an empty column if there is none.
+    pub(super) fn first(&self) -> StatsInputColumn<'r> {
+        self.columns.first().copied().unwrap_or(StatsInputColumn {
             name: None,
             values: &[],
-            named: true,
+            selected_by_name: true,
         })
     }
 
-    /// All columns, or those after the first `skip`.
-    pub(super) fn after(&self, skip: usize) -> &[Column<'r>] {
-        self.list.get(skip..).unwrap_or(&[])
+    /// Returns the columns after the first `skip`.
+    pub(super) fn after(&self, skip: usize) -> &[StatsInputColumn<'r>] {
+        self.columns.get(skip..).unwrap_or(&[])
     }
 
-    /// True when the function reads every field of a row.
-    pub(super) fn is_all(&self) -> bool {
-        self.all
+    /// True if the function reads every field of a row.
+    pub(super) fn reads_all_fields(&self) -> bool {
+        self.all_fields
     }
 
-    /// Calls `visit` with the values of the rows, column by column, and with how many times in a row they stand there.
-    /// Rows that do not have the field are left out; rows where a named field is missing give the empty text.
-    pub(super) fn for_each(&self, rows: &[usize], mut visit: impl FnMut(&Text, u64)) {
-        let empty = Text::default();
-        for column in &self.list {
+    /// Calls `visit` with each value and its run length, column by column. Rows without a value are skipped, except in
+    /// columns selected by name, where they yield the empty string.
+    pub(super) fn for_each(&self, rows: &[usize], mut visit: impl FnMut(&ArcStr, u64)) {
+        let empty = ArcStr::default();
+        for column in &self.columns {
             if column.values.is_empty() {
-                if column.named && !rows.is_empty() {
+                if column.selected_by_name && !rows.is_empty() {
                     visit(&empty, rows.len() as u64);
                 }
                 continue;
             }
-            let mut run: Option<(&Text, u64)> = None;
+            let mut run: Option<(&ArcStr, u64)> = None;
             for value in rows.iter().filter_map(|row| column.values.get(*row)) {
                 match &mut run {
-                    Some((last, times)) if Arc::ptr_eq(last, value) => *times += 1,
+                    Some((last, count)) if Arc::ptr_eq(last, value) => *count += 1,
                     _ => {
-                        if let Some((last, times)) = run.replace((value, 1)) {
-                            column.give(last, times, &mut visit);
+                        if let Some((last, count)) = run.replace((value, 1)) {
+                            column.visit_run(last, count, &mut visit);
                         }
                     }
                 }
             }
-            if let Some((last, times)) = run {
-                column.give(last, times, &mut visit);
+            if let Some((last, count)) = run {
+                column.visit_run(last, count, &mut visit);
             }
         }
     }
 
-    /// As [`Self::for_each`], for the values that are numbers, durations or sizes, and with the weight in how many times they stand there.
+    /// Like [`Self::for_each`], but only for values that are numbers, durations or sizes. The run length is multiplied
+    /// by the weight.
     pub(super) fn for_each_number(&self, rows: &[usize], mut visit: impl FnMut(f64, u64)) {
-        self.for_each(rows, |value, times| {
+        self.for_each(rows, |value, count| {
             if let Some(number) = parse_number(value) {
-                visit(number, times * self.weight());
+                visit(number, count * self.weight());
             }
         });
     }
 
-    /// How many of the rows have a value in at least one of the columns.
-    pub(super) fn count_filled(&self, rows: &[usize]) -> u64 {
-        let filled = |row: &&usize| self.list.iter().any(|column| !column.get(**row).is_empty());
-        rows.iter().filter(filled).count() as u64
+    /// Counts the rows that have a value in at least one column.
+    pub(super) fn count_non_empty(&self, rows: &[usize]) -> u64 {
+        let has_value = |row: &&usize| self.columns.iter().any(|column| !column.get(**row).is_empty());
+        rows.iter().filter(has_value).count() as u64
     }
 
-    /// The values of a row that are not empty, by name, each name once.
-    pub(super) fn fields_of(&self, skip: usize, row: usize) -> Vec<(Text, Text)> {
+    /// Returns a row's non-empty fields, sorted and deduplicated by name, ignoring the first `skip` columns.
+    pub(super) fn row_fields(&self, skip: usize, row: usize) -> Vec<(ArcStr, ArcStr)> {
         let fields = self.after(skip).iter().filter_map(|column| {
             let value = column.values.get(row).filter(|value| !value.is_empty())?;
             Some((column.name?.clone(), value.clone()))
@@ -149,26 +152,26 @@ impl<'r> Columns<'r> {
         fields
     }
 
-    /// How many rows the block has.
+    /// Number of rows in the block.
     pub fn rows(&self) -> usize {
         self.block.len()
     }
 }
 
-impl<'r> Column<'r> {
-    /// The value of a row; empty where there is none.
+impl<'r> StatsInputColumn<'r> {
+    /// Returns the row's value, or the empty string if it is missing.
     pub(super) fn get(&self, row: usize) -> &'r str {
         self.values.get(row).map_or("", |value| value)
     }
 
-    /// The value of a row as a text of its own.
-    pub(super) fn text(&self, row: usize) -> Text {
+    /// Returns the row's value as an owned string.
+    pub(super) fn get_cloned(&self, row: usize) -> ArcStr {
         self.values.get(row).cloned().unwrap_or_default()
     }
 
-    fn give(&self, value: &Text, times: u64, visit: &mut impl FnMut(&Text, u64)) {
-        if self.named || !value.is_empty() {
-            visit(value, times);
+    fn visit_run(&self, value: &ArcStr, count: u64, visit: &mut impl FnMut(&ArcStr, u64)) {
+        if self.selected_by_name || !value.is_empty() {
+            visit(value, count);
         }
     }
 }

@@ -1,17 +1,17 @@
-//! `count` and `count_empty`: rows with and without values.
+//! `count` and `count_empty`: count rows with and without values.
 
 use common::query::states::Count;
 
 use super::super::super::ast::FieldPattern;
-use super::{Columns, Function, Text, count_text};
+use super::{ArcStr, StatsInputColumns, TypedStatsFunction, format_count};
 
-/// Rows with a value in at least one of the fields; of all fields, every row.
-pub(super) struct CountRows(pub(super) Vec<FieldPattern>);
+/// Counts rows with a value in at least one of the fields. With `*`, counts every row.
+pub(super) struct CountFunction(pub(super) Vec<FieldPattern>);
 
-/// Rows without a value in any of the fields.
-pub(super) struct CountEmpty(pub(super) Vec<FieldPattern>);
+/// Counts rows that have no value in any of the fields.
+pub(super) struct CountEmptyFunction(pub(super) Vec<FieldPattern>);
 
-impl Function for CountRows {
+impl TypedStatsFunction for CountFunction {
     type State = Count;
 
     fn fields(&self) -> Vec<FieldPattern> {
@@ -22,20 +22,20 @@ impl Function for CountRows {
         Count::default()
     }
 
-    fn update(&self, state: &mut Count, columns: &Columns<'_>, rows: &[usize]) {
-        let counted = match columns.is_all() {
+    fn update(&self, state: &mut Count, columns: &StatsInputColumns<'_>, rows: &[usize]) {
+        let row_count = match columns.reads_all_fields() {
             true => rows.len() as u64,
-            false => columns.count_filled(rows),
+            false => columns.count_non_empty(rows),
         };
-        state.add(counted * columns.weight());
+        state.add(row_count * columns.weight());
     }
 
-    fn finish(&self, state: Count, _: f64) -> Text {
-        count_text(state)
+    fn finish(&self, state: Count, _: f64) -> ArcStr {
+        format_count(state)
     }
 }
 
-impl Function for CountEmpty {
+impl TypedStatsFunction for CountEmptyFunction {
     type State = Count;
 
     fn fields(&self) -> Vec<FieldPattern> {
@@ -46,11 +46,11 @@ impl Function for CountEmpty {
         Count::default()
     }
 
-    fn update(&self, state: &mut Count, columns: &Columns<'_>, rows: &[usize]) {
-        state.add((rows.len() as u64).saturating_sub(columns.count_filled(rows)) * columns.weight());
+    fn update(&self, state: &mut Count, columns: &StatsInputColumns<'_>, rows: &[usize]) {
+        state.add((rows.len() as u64).saturating_sub(columns.count_non_empty(rows)) * columns.weight());
     }
 
-    fn finish(&self, state: Count, _: f64) -> Text {
-        count_text(state)
+    fn finish(&self, state: Count, _: f64) -> ArcStr {
+        format_count(state)
     }
 }

@@ -1,15 +1,15 @@
-//! `count_uniq` and `count_uniq_hash`: distinct tuples of values, not all of them empty.
+//! `count_uniq` and `count_uniq_hash`: count distinct value tuples, ignoring tuples whose values are all empty.
 
 use common::query::states::Uniq;
 
 use super::super::super::ast::FieldPattern;
-use super::super::super::parse::stats::NamesLimited;
-use super::{Columns, Function, Text};
+use super::super::super::parse::stats::CountUniqArgs;
+use super::{ArcStr, StatsInputColumns, TypedStatsFunction};
 
-/// Counts what is distinct.
-pub(super) struct CountUniq(pub NamesLimited);
+/// Counts distinct values or tuples.
+pub(super) struct CountUniqFunction(pub CountUniqArgs);
 
-impl Function for CountUniq {
+impl TypedStatsFunction for CountUniqFunction {
     type State = Uniq;
 
     fn fields(&self) -> Vec<FieldPattern> {
@@ -20,7 +20,7 @@ impl Function for CountUniq {
         Uniq::new(self.0.limit)
     }
 
-    fn update(&self, state: &mut Uniq, columns: &Columns<'_>, rows: &[usize]) {
+    fn update(&self, state: &mut Uniq, columns: &StatsInputColumns<'_>, rows: &[usize]) {
         if state.is_full() {
             return;
         }
@@ -36,12 +36,16 @@ impl Function for CountUniq {
         for_each_tuple(columns, rows, |tuple| state.update_tuple(tuple, &mut buffer));
     }
 
-    fn finish(&self, state: Uniq, _: f64) -> Text {
+    fn finish(&self, state: Uniq, _: f64) -> ArcStr {
         state.count().to_string().into()
     }
 }
 
-fn for_each_tuple<'r>(columns: &Columns<'r>, rows: &[usize], mut visit: impl FnMut(&mut dyn Iterator<Item = &'r str>)) {
+fn for_each_tuple<'r>(
+    columns: &StatsInputColumns<'r>,
+    rows: &[usize],
+    mut visit: impl FnMut(&mut dyn Iterator<Item = &'r str>),
+) {
     for row in rows {
         let mut tuple = columns.after(0).iter().map(|column| column.get(*row));
         if tuple.clone().any(|value| !value.is_empty()) {

@@ -1,33 +1,34 @@
-//! `histogram`: hits by range of values, as JSON.
+//! `histogram`: counts hits per value range and returns them as JSON.
 
 use std::fmt::Write;
 
 use common::query::natural_order::compare_natural;
 
 use super::super::super::ast::FieldPattern;
-use super::states::Histogram;
-use super::{Columns, Function, Text};
+use super::states::LogHistogramState;
+use super::{ArcStr, StatsInputColumns, TypedStatsFunction};
 
-/// Hits by range of the values of a field that are numbers, durations or sizes.
-pub(super) struct Hits(pub(super) String);
+/// Builds a histogram of a field's values that are numbers, durations or sizes.
+pub(super) struct HistogramFunction(pub(super) String);
 
-impl Function for Hits {
-    type State = Histogram;
+impl TypedStatsFunction for HistogramFunction {
+    type State = LogHistogramState;
 
     fn fields(&self) -> Vec<FieldPattern> {
         vec![FieldPattern::new(&self.0)]
     }
 
-    fn new_state(&self) -> Histogram {
-        Histogram::default()
+    fn new_state(&self) -> LogHistogramState {
+        LogHistogramState::default()
     }
 
-    fn update(&self, state: &mut Histogram, columns: &Columns<'_>, rows: &[usize]) {
-        columns.for_each_number(rows, |number, times| state.update_f64_times(number, times));
+    fn update(&self, state: &mut LogHistogramState, columns: &StatsInputColumns<'_>, rows: &[usize]) {
+        columns.for_each_number(rows, |number, count| state.update_f64_times(number, count));
     }
 
-    fn finish(&self, state: Histogram, _: f64) -> Text {
-        // The reference orders the ranges as texts, so that greater powers of ten need not come later.
+    fn finish(&self, state: LogHistogramState, _: f64) -> ArcStr {
+        // The reference implementation sorts the ranges as strings, so higher powers of ten do not necessarily come
+        // later.
         let mut buckets: Vec<_> = state.buckets().collect();
         buckets.sort_by(|(a, _), (b, _)| compare_natural(a, b));
         let mut out = String::from("[");

@@ -1,46 +1,46 @@
-//! `json_values`: rows as JSON texts in a JSON array.
+//! `json_values`: returns a JSON array of strings, each a row encoded as JSON.
 
 use common::query::natural_order::OrderKey;
 
 use super::super::super::ast::FieldPattern;
 use super::super::super::parse::stats;
 use super::super::json;
-use super::states::{JsonRow, JsonRows};
-use super::{Columns, Function, Text};
+use super::states::{JsonRow, JsonRowsState};
+use super::{ArcStr, StatsInputColumns, TypedStatsFunction};
 
-/// Fields of rows, in the order they came or sorted.
-pub(super) struct JsonValues(pub(super) stats::JsonValues);
+/// Collects the fields of rows, in input order or sorted.
+pub(super) struct JsonValuesFunction(pub(super) stats::JsonValuesArgs);
 
-impl Function for JsonValues {
-    type State = JsonRows;
+impl TypedStatsFunction for JsonValuesFunction {
+    type State = JsonRowsState;
 
-    /// The fields to sort by come first.
+    /// The sort fields come first.
     fn fields(&self) -> Vec<FieldPattern> {
         let sort = self.0.sort_by.iter().map(|by| FieldPattern::new(&by.name));
         sort.chain(self.0.fields.fields.iter().cloned()).collect()
     }
 
-    fn new_state(&self) -> JsonRows {
+    fn new_state(&self) -> JsonRowsState {
         let descending = self.0.sort_by.iter().map(|by| by.descending).collect();
-        JsonRows::new(descending, self.0.limit)
+        JsonRowsState::new(descending, self.0.limit)
     }
 
-    fn update(&self, state: &mut JsonRows, columns: &Columns<'_>, rows: &[usize]) {
-        let keys = self.0.sort_by.len();
+    fn update(&self, state: &mut JsonRowsState, columns: &StatsInputColumns<'_>, rows: &[usize]) {
+        let key_count = self.0.sort_by.len();
         for row in rows {
             if state.is_full() {
                 break;
             }
-            let sort = columns.after(0).iter().take(keys);
-            let fields = columns.fields_of(keys, *row);
+            let sort = columns.after(0).iter().take(key_count);
+            let fields = columns.row_fields(key_count, *row);
             state.update(JsonRow {
-                keys: sort.map(|column| OrderKey::new(&column.text(*row))).collect(),
-                json: json::object(fields.iter().map(|(name, value)| (&**name, &**value))).into(),
+                keys: sort.map(|column| OrderKey::new(&column.get_cloned(*row))).collect(),
+                json: json::encode_object(fields.iter().map(|(name, value)| (&**name, &**value))).into(),
             });
         }
     }
 
-    fn finish(&self, state: JsonRows, _: f64) -> Text {
-        json::array(state.finish().iter().map(|row| &**row)).into()
+    fn finish(&self, state: JsonRowsState, _: f64) -> ArcStr {
+        json::encode_array(state.finish().iter().map(|row| &**row)).into()
     }
 }

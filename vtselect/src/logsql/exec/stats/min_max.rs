@@ -1,14 +1,14 @@
-//! `min` and `max`: the value itself, in natural order.
+//! `min` and `max`: compare values in natural order and return the original value.
 
-use common::query::states::{End, Extreme};
+use common::query::states::{Extreme, MinOrMax};
 
 use super::super::super::ast::FieldPattern;
-use super::{Columns, Function, Text};
+use super::{ArcStr, StatsInputColumns, TypedStatsFunction};
 
-/// The value at one end of the order.
-pub(super) struct Outermost(pub(super) Vec<FieldPattern>, pub(super) End);
+/// Returns the minimum or maximum value.
+pub(super) struct MinMaxFunction(pub(super) Vec<FieldPattern>, pub(super) MinOrMax);
 
-impl Function for Outermost {
+impl TypedStatsFunction for MinMaxFunction {
     type State = Extreme;
 
     fn fields(&self) -> Vec<FieldPattern> {
@@ -19,11 +19,11 @@ impl Function for Outermost {
         Extreme::new(self.1)
     }
 
-    fn update(&self, state: &mut Extreme, columns: &Columns<'_>, rows: &[usize]) {
+    fn update(&self, state: &mut Extreme, columns: &StatsInputColumns<'_>, rows: &[usize]) {
         columns.for_each(rows, |value, _| state.update_text(value));
     }
 
-    fn finish(&self, state: Extreme, _: f64) -> Text {
+    fn finish(&self, state: Extreme, _: f64) -> ArcStr {
         state.text()
     }
 }

@@ -1,12 +1,13 @@
-//! Statistics functions over rows: which values of a row go into the state of a function, and how its result is shown.
+//! The aggregate functions of `stats`. Each one defines which values of a row update its state, and how its result is
+//! formatted.
 //!
-//! A new function is a file and a line in [`function`].
+//! To add a function, add a file and a line in [`build_function`].
 
 mod any;
 mod columns;
 mod count;
 mod count_uniq;
-mod field_of;
+mod field_min_max;
 mod histogram;
 mod json_values;
 mod metric_value;
@@ -23,107 +24,107 @@ mod tests;
 mod uniq_values;
 mod values;
 
-use common::query::states::{Count, End, Pick};
+use common::query::states::{Count, MinOrMax, PickStrategy};
 
 use super::super::ast::{FieldPattern, StatsFunc};
-use super::super::parse::stats::RowOf;
-use super::{Rows, Text};
-pub use columns::Columns;
+use super::super::parse::stats::RowMinMaxArgs;
+use super::{ArcStr, RowBlock};
+pub use columns::StatsInputColumns;
 pub use metric_value::metric_value;
-use states::Kind;
 pub use states::State;
+use states::StatsStateVariant;
 
-/// A function over the rows of a group.
+/// An aggregate function over the rows of a group.
 ///
-/// For each block of rows, [`bind`](Self::bind) finds the columns once; [`update`](Self::update) then takes the rows
-/// of each group.
+/// For each block, [`bind`](Self::bind) looks up the columns once. [`update`](Self::update) is then called with the
+/// rows of each group.
 pub trait StatsFunction: Send + Sync {
-    /// The fields that are read.
+    /// Returns the fields that the function reads.
     fn fields(&self) -> Vec<FieldPattern>;
 
-    /// The state of a group without rows.
+    /// Returns the state of an empty group.
     fn new_state(&self) -> State;
 
-    /// The columns of a block that the function reads.
-    fn bind<'r>(&self, rows: &'r Rows) -> Columns<'r> {
-        Columns::select(rows, &self.fields())
+    /// Selects the columns of a block that the function reads.
+    fn bind<'r>(&self, rows: &'r RowBlock) -> StatsInputColumns<'r> {
+        StatsInputColumns::select(rows, &self.fields())
     }
 
-    /// Adds rows of the block that `columns` is bound to. The state must come from `new_state` of this function; any
-    /// other stays as it is.
-    fn update(&self, state: &mut State, columns: &Columns<'_>, rows: &[usize]);
+    /// Adds rows of the block that `columns` is bound to. The state must come from this function's `new_state`. Any
+    /// other state is left unchanged.
+    fn update(&self, state: &mut State, columns: &StatsInputColumns<'_>, rows: &[usize]);
 
-    /// The result. `seconds` is what rates are divided by.
-    fn finish(&self, state: State, seconds: f64) -> Text;
+    /// Returns the result. Rate functions divide by `rate_seconds`.
+    fn finish(&self, state: State, rate_seconds: f64) -> ArcStr;
 }
 
-/// A function that knows the kind of its state.
-trait Function: Send + Sync {
-    type State: Kind;
+/// A stats function with a concrete state type. A blanket implementation adapts it to the type-erased interface.
+trait TypedStatsFunction: Send + Sync {
+    type State: StatsStateVariant;
 
     fn fields(&self) -> Vec<FieldPattern>;
     fn new_state(&self) -> Self::State;
-    fn update(&self, state: &mut Self::State, columns: &Columns<'_>, rows: &[usize]);
-    fn finish(&self, state: Self::State, seconds: f64) -> Text;
+    fn update(&self, state: &mut Self::State, columns: &StatsInputColumns<'_>, rows: &[usize]);
+    fn finish(&self, state: Self::State, rate_seconds: f64) -> ArcStr;
 }
 
-impl<F: Function> StatsFunction for F {
+impl<F: TypedStatsFunction> StatsFunction for F {
     fn fields(&self) -> Vec<FieldPattern> {
-        Function::fields(self)
+        TypedStatsFunction::fields(self)
     }
 
     fn new_state(&self) -> State {
-        Function::new_state(self).into_state()
+        TypedStatsFunction::new_state(self).into_state()
     }
 
-    fn update(&self, state: &mut State, columns: &Columns<'_>, rows: &[usize]) {
-        let state = F::State::of_mut(state);
+    fn update(&self, state: &mut State, columns: &StatsInputColumns<'_>, rows: &[usize]) {
+        let state = F::State::from_state_mut(state);
         debug_assert!(state.is_some(), "the state of another function");
         if let Some(state) = state {
-            Function::update(self, state, columns, rows);
+            TypedStatsFunction::update(self, state, columns, rows);
         }
     }
 
-    fn finish(&self, state: State, seconds: f64) -> Text {
-        let state = F::State::of(state).unwrap_or_else(|| Function::new_state(self));
-        Function::finish(self, state, seconds)
+    fn finish(&self, state: State, rate_seconds: f64) -> ArcStr {
+        let state = F::State::from_state(state).unwrap_or_else(|| TypedStatsFunction::new_state(self));
+        TypedStatsFunction::finish(self, state, rate_seconds)
     }
 }
 
-/// Makes a function ready for execution.
-pub fn function(func: &StatsFunc) -> Box<dyn StatsFunction> {
+/// Builds the executable form of a function.
+pub fn build_function(func: &StatsFunc) -> Box<dyn StatsFunction> {
     match func {
-        StatsFunc::Any(f) => Box::new(any::Any(f.field.clone())),
-        StatsFunc::Avg(f) => Box::new(sum::Avg(f.fields.clone())),
-        StatsFunc::Count(f) => Box::new(count::CountRows(f.fields.clone())),
-        StatsFunc::CountEmpty(f) => Box::new(count::CountEmpty(f.fields.clone())),
-        StatsFunc::CountUniq(f) | StatsFunc::CountUniqHash(f) => Box::new(count_uniq::CountUniq(f.clone())),
-        StatsFunc::FieldMax(f) => Box::new(field_of::FieldOfRow(f.clone(), End::Greatest)),
-        StatsFunc::FieldMin(f) => Box::new(field_of::FieldOfRow(f.clone(), End::Least)),
-        StatsFunc::Histogram(f) => Box::new(histogram::Hits(f.field.clone())),
-        StatsFunc::JsonValues(f) => Box::new(json_values::JsonValues(f.clone())),
-        StatsFunc::Max(f) => Box::new(min_max::Outermost(f.fields.clone(), End::Greatest)),
-        StatsFunc::Median(f) => Box::new(quantile::QuantileOf(f.fields.clone(), 0.5)),
-        StatsFunc::Min(f) => Box::new(min_max::Outermost(f.fields.clone(), End::Least)),
-        StatsFunc::Quantile(f) => Box::new(quantile::QuantileOf(all_if_none(&f.fields), f.phi)),
-        StatsFunc::Rate(_) => Box::new(rate::Rate),
-        StatsFunc::RateSum(f) => Box::new(sum::RateSum(f.fields.clone())),
-        StatsFunc::RowAny(f) => Box::new(row::JsonOfRow::any(f.fields.clone())),
-        StatsFunc::RowMax(f) => Box::new(row_of(f, End::Greatest)),
-        StatsFunc::RowMin(f) => Box::new(row_of(f, End::Least)),
-        StatsFunc::Stddev(f) => Box::new(stddev::StddevOf(f.fields.clone())),
-        StatsFunc::Sum(f) => Box::new(sum::SumOf(f.fields.clone())),
-        StatsFunc::SumLen(f) => Box::new(sum_len::SumLen(f.fields.clone())),
-        StatsFunc::UniqValues(f) => Box::new(uniq_values::UniqValues(f.clone())),
-        StatsFunc::Values(f) => Box::new(values::AllValues(f.clone())),
+        StatsFunc::Any(f) => Box::new(any::AnyFunction(f.field.clone())),
+        StatsFunc::Avg(f) => Box::new(sum::AvgFunction(f.fields.clone())),
+        StatsFunc::Count(f) => Box::new(count::CountFunction(f.fields.clone())),
+        StatsFunc::CountEmpty(f) => Box::new(count::CountEmptyFunction(f.fields.clone())),
+        StatsFunc::CountUniq(f) | StatsFunc::CountUniqHash(f) => Box::new(count_uniq::CountUniqFunction(f.clone())),
+        StatsFunc::FieldMax(f) => Box::new(field_min_max::FieldMinMaxFunction(f.clone(), MinOrMax::Greatest)),
+        StatsFunc::FieldMin(f) => Box::new(field_min_max::FieldMinMaxFunction(f.clone(), MinOrMax::Least)),
+        StatsFunc::Histogram(f) => Box::new(histogram::HistogramFunction(f.field.clone())),
+        StatsFunc::JsonValues(f) => Box::new(json_values::JsonValuesFunction(f.clone())),
+        StatsFunc::Max(f) => Box::new(min_max::MinMaxFunction(f.fields.clone(), MinOrMax::Greatest)),
+        StatsFunc::Median(f) => Box::new(quantile::QuantileFunction(f.fields.clone(), 0.5)),
+        StatsFunc::Min(f) => Box::new(min_max::MinMaxFunction(f.fields.clone(), MinOrMax::Least)),
+        StatsFunc::Quantile(f) => Box::new(quantile::QuantileFunction(all_fields_if_empty(&f.fields), f.phi)),
+        StatsFunc::Rate(_) => Box::new(rate::RateFunction),
+        StatsFunc::RateSum(f) => Box::new(sum::RateSumFunction(f.fields.clone())),
+        StatsFunc::RowAny(f) => Box::new(row::PickRowFunction::any(f.fields.clone())),
+        StatsFunc::RowMax(f) => Box::new(build_row_min_max(f, MinOrMax::Greatest)),
+        StatsFunc::RowMin(f) => Box::new(build_row_min_max(f, MinOrMax::Least)),
+        StatsFunc::Stddev(f) => Box::new(stddev::StddevFunction(f.fields.clone())),
+        StatsFunc::Sum(f) => Box::new(sum::SumFunction(f.fields.clone())),
+        StatsFunc::SumLen(f) => Box::new(sum_len::SumLenFunction(f.fields.clone())),
+        StatsFunc::UniqValues(f) => Box::new(uniq_values::UniqValuesFunction(f.clone())),
+        StatsFunc::Values(f) => Box::new(values::ValuesFunction(f.clone())),
     }
 }
 
-fn row_of(f: &RowOf, end: End) -> row::JsonOfRow {
-    row::JsonOfRow::by(&f.source, all_if_none(&f.fields), Pick::By(end))
+fn build_row_min_max(f: &RowMinMaxArgs, end: MinOrMax) -> row::PickRowFunction {
+    row::PickRowFunction::by_field(&f.source, all_fields_if_empty(&f.fields), PickStrategy::By(end))
 }
 
-fn all_if_none(fields: &[FieldPattern]) -> Vec<FieldPattern> {
+fn all_fields_if_empty(fields: &[FieldPattern]) -> Vec<FieldPattern> {
     if fields.is_empty() {
         vec![FieldPattern::all()]
     } else {
@@ -131,7 +132,7 @@ fn all_if_none(fields: &[FieldPattern]) -> Vec<FieldPattern> {
     }
 }
 
-/// A count as text.
-fn count_text(count: Count) -> Text {
+/// Formats a count.
+fn format_count(count: Count) -> ArcStr {
     count.get().to_string().into()
 }

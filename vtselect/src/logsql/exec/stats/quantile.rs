@@ -1,14 +1,14 @@
-//! `quantile` and `median`: the value itself, in natural order.
+//! `quantile` and `median`: order values naturally and return one of the original values.
 
 use common::query::states::Quantile;
 
 use super::super::super::ast::FieldPattern;
-use super::{Columns, Function, Text};
+use super::{ArcStr, StatsInputColumns, TypedStatsFunction};
 
-/// The value with this share of the values below it.
-pub(super) struct QuantileOf(pub(super) Vec<FieldPattern>, pub(super) f64);
+/// Returns the value below which the given fraction of all values lies.
+pub(super) struct QuantileFunction(pub(super) Vec<FieldPattern>, pub(super) f64);
 
-impl Function for QuantileOf {
+impl TypedStatsFunction for QuantileFunction {
     type State = Quantile;
 
     fn fields(&self) -> Vec<FieldPattern> {
@@ -19,19 +19,19 @@ impl Function for QuantileOf {
         Quantile::default()
     }
 
-    fn update(&self, state: &mut Quantile, columns: &Columns<'_>, rows: &[usize]) {
+    fn update(&self, state: &mut Quantile, columns: &StatsInputColumns<'_>, rows: &[usize]) {
         state.update_times(columns.weight(), |state| {
-            columns.for_each(rows, |value, times| {
+            columns.for_each(rows, |value, count| {
                 if value.is_empty() {
-                    state.update_missing(times);
+                    state.update_missing(count);
                 } else {
-                    (0..times).for_each(|_| state.update_text(value));
+                    (0..count).for_each(|_| state.update_text(value));
                 }
             });
         });
     }
 
-    fn finish(&self, state: Quantile, _: f64) -> Text {
+    fn finish(&self, state: Quantile, _: f64) -> ArcStr {
         state.text(self.1)
     }
 }

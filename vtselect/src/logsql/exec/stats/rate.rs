@@ -1,15 +1,15 @@
-//! `rate`: rows for each second.
+//! `rate`: returns the number of rows per second.
 
 use common::query::scalar::format_float;
 use common::query::states::Count;
 
 use super::super::super::ast::FieldPattern;
-use super::{Columns, Function, Text};
+use super::{ArcStr, StatsInputColumns, TypedStatsFunction};
 
-/// Rows for each second.
-pub(super) struct Rate;
+/// Computes rows per second.
+pub(super) struct RateFunction;
 
-impl Function for Rate {
+impl TypedStatsFunction for RateFunction {
     type State = Count;
 
     fn fields(&self) -> Vec<FieldPattern> {
@@ -20,11 +20,11 @@ impl Function for Rate {
         Count::default()
     }
 
-    fn update(&self, state: &mut Count, columns: &Columns<'_>, rows: &[usize]) {
+    fn update(&self, state: &mut Count, columns: &StatsInputColumns<'_>, rows: &[usize]) {
         state.add(rows.len() as u64 * columns.weight());
     }
 
-    fn finish(&self, state: Count, seconds: f64) -> Text {
-        format_float(state.get() as f64 / seconds).into()
+    fn finish(&self, state: Count, rate_seconds: f64) -> ArcStr {
+        format_float(state.get() as f64 / rate_seconds).into()
     }
 }

@@ -1,58 +1,58 @@
-//! `row_any`, `row_min` and `row_max`: a row of the group as JSON.
+//! `row_any`, `row_min` and `row_max`: return one row of the group as JSON.
 
-use common::query::states::Pick;
+use common::query::states::PickStrategy;
 
 use super::super::super::ast::FieldPattern;
 use super::super::json;
-use super::states::Row;
-use super::{Columns, Function, Text};
+use super::states::PickedRowState;
+use super::{ArcStr, StatsInputColumns, TypedStatsFunction};
 
-/// Fields of one row.
-pub(super) struct JsonOfRow {
-    pick: Pick,
-    /// The field that decides first, if one does.
+/// Selects one row and returns its fields as JSON.
+pub(super) struct PickRowFunction {
+    pick: PickStrategy,
+    /// The fields to read. If a field selects the row, it comes first.
     fields: Vec<FieldPattern>,
 }
 
-impl JsonOfRow {
-    /// Of any row.
+impl PickRowFunction {
+    /// Selects an arbitrary row.
     pub(super) fn any(fields: Vec<FieldPattern>) -> Self {
         Self {
-            pick: Pick::Any,
+            pick: PickStrategy::Any,
             fields,
         }
     }
 
-    /// Of the row that a field decides.
-    pub(super) fn by(field: &str, mut fields: Vec<FieldPattern>, pick: Pick) -> Self {
+    /// Selects the row by the value of `field`.
+    pub(super) fn by_field(field: &str, mut fields: Vec<FieldPattern>, pick: PickStrategy) -> Self {
         fields.insert(0, FieldPattern::new(field));
         Self { pick, fields }
     }
 }
 
-impl Function for JsonOfRow {
-    type State = Row;
+impl TypedStatsFunction for PickRowFunction {
+    type State = PickedRowState;
 
     fn fields(&self) -> Vec<FieldPattern> {
         self.fields.clone()
     }
 
-    fn new_state(&self) -> Row {
-        Row::new(self.pick)
+    fn new_state(&self) -> PickedRowState {
+        PickedRowState::new(self.pick)
     }
 
-    fn update(&self, state: &mut Row, columns: &Columns<'_>, rows: &[usize]) {
-        let decide = columns.first();
-        let skip = usize::from(self.pick != Pick::Any);
+    fn update(&self, state: &mut PickedRowState, columns: &StatsInputColumns<'_>, rows: &[usize]) {
+        let key_column = columns.first();
+        let skip = usize::from(self.pick != PickStrategy::Any);
         for row in rows {
-            if state.is_decided() {
+            if state.is_final() {
                 break;
             }
-            state.update(&decide.text(*row), || columns.fields_of(skip, *row));
+            state.update(&key_column.get_cloned(*row), || columns.row_fields(skip, *row));
         }
     }
 
-    fn finish(&self, state: Row, _: f64) -> Text {
-        json::object(state.fields().iter().map(|(name, value)| (&**name, &**value))).into()
+    fn finish(&self, state: PickedRowState, _: f64) -> ArcStr {
+        json::encode_object(state.fields().iter().map(|(name, value)| (&**name, &**value))).into()
     }
 }

@@ -1,30 +1,30 @@
-//! `stddev`: of the values that are numbers, durations or sizes.
+//! `stddev`: the standard deviation of the values that are numbers, durations or sizes.
 
 use common::query::scalar::format_float;
 
 use super::super::super::ast::FieldPattern;
-use super::states::Stddev;
-use super::{Columns, Function, Text};
+use super::states::StddevState;
+use super::{ArcStr, StatsInputColumns, TypedStatsFunction};
 
-/// The standard deviation of the values as the whole population.
-pub(super) struct StddevOf(pub(super) Vec<FieldPattern>);
+/// Computes the population standard deviation.
+pub(super) struct StddevFunction(pub(super) Vec<FieldPattern>);
 
-impl Function for StddevOf {
-    type State = Stddev;
+impl TypedStatsFunction for StddevFunction {
+    type State = StddevState;
 
     fn fields(&self) -> Vec<FieldPattern> {
         self.0.clone()
     }
 
-    fn new_state(&self) -> Stddev {
-        Stddev::default()
+    fn new_state(&self) -> StddevState {
+        StddevState::default()
     }
 
-    fn update(&self, state: &mut Stddev, columns: &Columns<'_>, rows: &[usize]) {
-        columns.for_each_number(rows, |number, times| state.update_f64_times(number, times));
+    fn update(&self, state: &mut StddevState, columns: &StatsInputColumns<'_>, rows: &[usize]) {
+        columns.for_each_number(rows, |number, count| state.update_f64_times(number, count));
     }
 
-    fn finish(&self, state: Stddev, _: f64) -> Text {
+    fn finish(&self, state: StddevState, _: f64) -> ArcStr {
         format_float(state.stddev()).into()
     }
 }

@@ -1,21 +1,21 @@
-//! `sum`, `avg` and `rate_sum`: of the values that are numbers, durations or sizes.
+//! `sum`, `avg` and `rate_sum`: aggregate the values that are numbers, durations or sizes.
 
 use common::query::scalar::format_float;
 use common::query::states::Sum;
 
 use super::super::super::ast::FieldPattern;
-use super::{Columns, Function, Text};
+use super::{ArcStr, StatsInputColumns, TypedStatsFunction};
 
-/// The sum.
-pub(super) struct SumOf(pub(super) Vec<FieldPattern>);
-/// The mean.
-pub(super) struct Avg(pub(super) Vec<FieldPattern>);
-/// The sum for each second.
-pub(super) struct RateSum(pub(super) Vec<FieldPattern>);
+/// Computes the sum.
+pub(super) struct SumFunction(pub(super) Vec<FieldPattern>);
+/// Computes the mean.
+pub(super) struct AvgFunction(pub(super) Vec<FieldPattern>);
+/// Computes the sum per second.
+pub(super) struct RateSumFunction(pub(super) Vec<FieldPattern>);
 
 macro_rules! of_sum {
     ($($function:ident: $result:expr;)+) => {$(
-        impl Function for $function {
+        impl TypedStatsFunction for $function {
             type State = Sum;
 
             fn fields(&self) -> Vec<FieldPattern> {
@@ -26,11 +26,11 @@ macro_rules! of_sum {
                 Sum::default()
             }
 
-            fn update(&self, state: &mut Sum, columns: &Columns<'_>, rows: &[usize]) {
+            fn update(&self, state: &mut Sum, columns: &StatsInputColumns<'_>, rows: &[usize]) {
                 columns.for_each_number(rows, |number, times| state.update_f64_times(number, times));
             }
 
-            fn finish(&self, state: Sum, seconds: f64) -> Text {
+            fn finish(&self, state: Sum, seconds: f64) -> ArcStr {
                 let result: fn(Sum, f64) -> f64 = $result;
                 format_float(result(state, seconds)).into()
             }
@@ -39,7 +39,7 @@ macro_rules! of_sum {
 }
 
 of_sum! {
-    SumOf: |sum, _| sum.sum();
-    Avg: |sum, _| sum.mean();
-    RateSum: |sum, seconds| sum.sum() / seconds;
+    SumFunction: |sum, _| sum.sum();
+    AvgFunction: |sum, _| sum.mean();
+    RateSumFunction: |sum, seconds| sum.sum() / seconds;
 }

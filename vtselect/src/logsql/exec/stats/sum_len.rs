@@ -1,14 +1,14 @@
-//! `sum_len`: the lengths of the values in bytes.
+//! `sum_len`: sums the lengths of the values in bytes.
 
 use common::query::states::Count;
 
 use super::super::super::ast::FieldPattern;
-use super::{Columns, Function, Text, count_text};
+use super::{ArcStr, StatsInputColumns, TypedStatsFunction, format_count};
 
-/// The sum of the lengths.
-pub(super) struct SumLen(pub(super) Vec<FieldPattern>);
+/// Computes the total length.
+pub(super) struct SumLenFunction(pub(super) Vec<FieldPattern>);
 
-impl Function for SumLen {
+impl TypedStatsFunction for SumLenFunction {
     type State = Count;
 
     fn fields(&self) -> Vec<FieldPattern> {
@@ -19,13 +19,13 @@ impl Function for SumLen {
         Count::default()
     }
 
-    fn update(&self, state: &mut Count, columns: &Columns<'_>, rows: &[usize]) {
-        columns.for_each(rows, |value, times| {
-            state.add(value.len() as u64 * times * columns.weight());
+    fn update(&self, state: &mut Count, columns: &StatsInputColumns<'_>, rows: &[usize]) {
+        columns.for_each(rows, |value, count| {
+            state.add(value.len() as u64 * count * columns.weight());
         });
     }
 
-    fn finish(&self, state: Count, _: f64) -> Text {
-        count_text(state)
+    fn finish(&self, state: Count, _: f64) -> ArcStr {
+        format_count(state)
     }
 }

@@ -1,4 +1,4 @@
-//! Tests of the functions as a pipe uses them: over groups and over blocks.
+//! Tests of the stats functions, called the way a pipe calls them: per group and per block.
 
 use proptest::prelude::*;
 
@@ -7,35 +7,35 @@ use super::super::super::ast::StatsFunc;
 use super::super::super::parse::parse_stats_func;
 use super::*;
 
-type Row = Vec<(&'static str, String)>;
+type TestRow = Vec<(&'static str, String)>;
 
 fn parse(func: &str) -> StatsFunc {
     parse_stats_func(func, &ParseContext::at(0)).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// The state after the rows of some blocks.
-fn state_of(function: &dyn StatsFunction, blocks: &[&[Row]]) -> State {
+/// Returns the state after aggregating the given blocks.
+fn aggregate_blocks(function: &dyn StatsFunction, blocks: &[&[TestRow]]) -> State {
     let mut state = function.new_state();
     for rows in blocks {
-        let rows = Rows::from_pairs(rows);
+        let rows = RowBlock::from_pairs(rows);
         let all: Vec<usize> = (0..rows.len()).collect();
         function.update(&mut state, &function.bind(&rows), &all);
     }
     state
 }
 
-fn result(func: &str, rows: &[Row]) -> String {
-    let function = function(&parse(func));
-    function.finish(state_of(&*function, &[rows]), 2.0).to_string()
+fn result(func: &str, rows: &[TestRow]) -> String {
+    let function = build_function(&parse(func));
+    function.finish(aggregate_blocks(&*function, &[rows]), 2.0).to_string()
 }
 
-fn rows(values: &[&[(&'static str, &str)]]) -> Vec<Row> {
+fn rows(values: &[&[(&'static str, &str)]]) -> Vec<TestRow> {
     let row = |row: &&[(&'static str, &str)]| row.iter().map(|(name, value)| (*name, (*value).to_owned())).collect();
     values.iter().map(row).collect()
 }
 
 #[test]
-fn functions_show_what_they_saw() {
+fn functions_return_the_expected_results() {
     let rows = rows(&[
         &[("d", "5ms"), ("n", "3"), ("s", "it's")],
         &[("d", "1s"), ("n", "10"), ("s", "b")],
@@ -117,7 +117,7 @@ fn results_become_metric_values() {
 }
 
 #[test]
-fn no_rows_give_a_result() {
+fn functions_return_a_result_for_empty_input() {
     for (func, expected) in [
         ("count()", "0"),
         ("count_uniq(a)", "0"),
@@ -135,10 +135,10 @@ fn no_rows_give_a_result() {
 }
 
 #[test]
-fn values_shared_by_rows_count_as_often_as_they_stand() {
+fn shared_values_count_once_per_row() {
     let values = ["2", "2", "4", "2", "", "", "2"];
-    let mut shared = Rows::new(values.len());
-    let texts: Vec<Text> = ["", "2", "4"].iter().map(|value| (*value).into()).collect();
+    let mut shared = RowBlock::new(values.len());
+    let texts: Vec<ArcStr> = ["", "2", "4"].iter().map(|value| (*value).into()).collect();
     let text = |value: &&str| {
         texts
             .iter()
@@ -147,9 +147,9 @@ fn values_shared_by_rows_count_as_often_as_they_stand() {
             .clone()
     };
     shared.set("a", values.iter().map(text).collect());
-    let separate: Vec<Row> = values.iter().map(|value| vec![("a", (*value).to_owned())]).collect();
+    let separate: Vec<TestRow> = values.iter().map(|value| vec![("a", (*value).to_owned())]).collect();
     for func in FUNCTIONS {
-        let function = function(&parse(func));
+        let function = build_function(&parse(func));
         let mut state = function.new_state();
         function.update(&mut state, &function.bind(&shared), &[0, 1, 2, 3, 4, 5, 6]);
         assert_eq!(&*function.finish(state, 2.0), result(func, &separate), "{func}");
@@ -157,8 +157,8 @@ fn values_shared_by_rows_count_as_often_as_they_stand() {
 }
 
 #[test]
-fn histograms_put_borders_into_the_lower_bucket() {
-    let mut histogram = states::Histogram::default();
+fn histogram_boundary_values_go_to_the_lower_bucket() {
+    let mut histogram = states::LogHistogramState::default();
     for value in [0.0, 1e-10, 1.0, 1.05, 1e18, 1e19, f64::INFINITY, -1.0, f64::NAN] {
         histogram.update_f64(value);
     }
@@ -173,8 +173,8 @@ fn histograms_put_borders_into_the_lower_bucket() {
 }
 
 #[test]
-fn sorted_rows_take_no_more_memory_than_their_limit_needs() {
-    let mut rows = states::JsonRows::new(vec![true], 2);
+fn memory_of_sorted_rows_is_bounded_by_the_limit() {
+    let mut rows = states::JsonRowsState::new(vec![true], 2);
     for n in 0..1_000 {
         rows.update(states::JsonRow {
             keys: vec![common::query::natural_order::OrderKey::integer(n)],
@@ -182,7 +182,7 @@ fn sorted_rows_take_no_more_memory_than_their_limit_needs() {
         });
     }
     assert!(rows.clone().into_state().memory_bytes() < 20_000);
-    assert_eq!(rows.finish(), ["999", "998"].map(Text::from));
+    assert_eq!(rows.finish(), ["999", "998"].map(ArcStr::from));
 }
 
 const FUNCTIONS: [&str; 24] = [
@@ -222,19 +222,19 @@ fn value() -> impl Strategy<Value = String> {
     ]
 }
 
-fn random_rows() -> impl Strategy<Value = Vec<Row>> {
+fn random_rows() -> impl Strategy<Value = Vec<TestRow>> {
     let row = (value(), value()).prop_map(|(a, b)| vec![("a", a), ("b", b)]);
     proptest::collection::vec(row, 0..60)
 }
 
 proptest! {
     #[test]
-    fn rows_count_the_same_in_any_blocks(rows in random_rows(), at in any::<prop::sample::Index>(), which in 0..FUNCTIONS.len()) {
-        let func = FUNCTIONS[which];
-        let (first, second) = rows.split_at(at.index(rows.len() + 1));
-        let function = function(&parse(func));
-        let in_blocks = function.finish(state_of(&*function, &[first, second]), 3.0);
-        let at_once = function.finish(state_of(&*function, &[&rows]), 3.0);
+    fn result_is_independent_of_block_boundaries(rows in random_rows(), split_point in any::<prop::sample::Index>(), function_index in 0..FUNCTIONS.len()) {
+        let func = FUNCTIONS[function_index];
+        let (first, second) = rows.split_at(split_point.index(rows.len() + 1));
+        let function = build_function(&parse(func));
+        let in_blocks = function.finish(aggregate_blocks(&*function, &[first, second]), 3.0);
+        let at_once = function.finish(aggregate_blocks(&*function, &[&rows]), 3.0);
         prop_assert_eq!(in_blocks, at_once, "{}", func);
     }
 }

@@ -1,32 +1,32 @@
-//! `uniq_values`: distinct values as a JSON array.
+//! `uniq_values`: returns the distinct values as a JSON array.
 
 use super::super::super::ast::FieldPattern;
-use super::super::super::parse::stats::Limited;
+use super::super::super::parse::stats::CollectValuesArgs;
 use super::super::json;
-use super::states::Texts;
-use super::{Columns, Function, Text};
+use super::states::UniqValuesState;
+use super::{ArcStr, StatsInputColumns, TypedStatsFunction};
 
-/// Distinct values that are not empty, in natural order.
-pub(super) struct UniqValues(pub(super) Limited);
+/// Collects the distinct non-empty values, sorted in natural order.
+pub(super) struct UniqValuesFunction(pub(super) CollectValuesArgs);
 
-impl Function for UniqValues {
-    type State = Texts;
+impl TypedStatsFunction for UniqValuesFunction {
+    type State = UniqValuesState;
 
     fn fields(&self) -> Vec<FieldPattern> {
         self.0.fields.fields.clone()
     }
 
-    fn new_state(&self) -> Texts {
-        Texts::new(self.0.limit)
+    fn new_state(&self) -> UniqValuesState {
+        UniqValuesState::new(self.0.limit)
     }
 
-    fn update(&self, state: &mut Texts, columns: &Columns<'_>, rows: &[usize]) {
+    fn update(&self, state: &mut UniqValuesState, columns: &StatsInputColumns<'_>, rows: &[usize]) {
         if !state.is_full() {
             columns.for_each(rows, |value, _| state.update_text(value));
         }
     }
 
-    fn finish(&self, state: Texts, _: f64) -> Text {
-        json::array(state.sorted().iter().map(|value| &**value)).into()
+    fn finish(&self, state: UniqValuesState, _: f64) -> ArcStr {
+        json::encode_array(state.sorted().iter().map(|value| &**value)).into()
     }
 }

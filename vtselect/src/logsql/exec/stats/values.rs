@@ -1,37 +1,37 @@
-//! `values`: all values as a JSON array.
+//! `values`: returns all values as a JSON array.
 
 use super::super::super::ast::FieldPattern;
-use super::super::super::parse::stats::Limited;
+use super::super::super::parse::stats::CollectValuesArgs;
 use super::super::json;
-use super::states::Values;
-use super::{Columns, Function, Text};
+use super::states::ValueListState;
+use super::{ArcStr, StatsInputColumns, TypedStatsFunction};
 
-/// Values of named fields, also empty ones, in the order they came.
-pub(super) struct AllValues(pub(super) Limited);
+/// Collects the values of the named fields in input order, including empty ones.
+pub(super) struct ValuesFunction(pub(super) CollectValuesArgs);
 
-impl Function for AllValues {
-    type State = Values;
+impl TypedStatsFunction for ValuesFunction {
+    type State = ValueListState;
 
     fn fields(&self) -> Vec<FieldPattern> {
         self.0.fields.fields.clone()
     }
 
-    fn new_state(&self) -> Values {
-        Values::new(self.0.limit)
+    fn new_state(&self) -> ValueListState {
+        ValueListState::new(self.0.limit)
     }
 
-    fn update(&self, state: &mut Values, columns: &Columns<'_>, rows: &[usize]) {
+    fn update(&self, state: &mut ValueListState, columns: &StatsInputColumns<'_>, rows: &[usize]) {
         if state.is_full() {
             return;
         }
-        columns.for_each(rows, |value, times| {
-            for _ in 0..times {
+        columns.for_each(rows, |value, count| {
+            for _ in 0..count {
                 state.update_text(value.clone());
             }
         });
     }
 
-    fn finish(&self, state: Values, _: f64) -> Text {
-        json::array(state.get().iter().map(|value| &**value)).into()
+    fn finish(&self, state: ValueListState, _: f64) -> ArcStr {
+        json::encode_array(state.get().iter().map(|value| &**value)).into()
     }
 }

@@ -1,102 +1,102 @@
-//! Comparisons, `> < >= <= = != ~ !~`, and `range(...)`.
+//! Parses comparisons (`> < >= <= = != ~ !~`) and `range(...)`.
 
-use super::super::super::ast::{FieldTest, Filter, NumberRange, StringRange};
-use super::super::super::quote::{QuotedString, Verbatim};
+use super::super::super::ast::{FieldTest, LogsqlFilter, NumberRange, StringRange};
+use super::super::super::quote::{QuotedIfNumeric, VerbatimValue};
 use super::super::super::value::{parse_int, parse_quantity, parse_rfc3339};
 use super::super::Result;
-use super::super::cursor::{ARGUMENT_END, Cursor};
+use super::super::cursor::{ARGUMENT_END, LogsqlCursor};
 use super::super::fields::number;
 use super::super::typos;
 use super::function::regexp_test;
 
-/// A filter that begins with the sign of a comparison.
-pub(in super::super) fn comparison(c: &mut Cursor<'_>, field: Option<&str>) -> Result<Filter> {
+/// Parses a filter that starts with a comparison operator.
+pub(in super::super) fn comparison(c: &mut LogsqlCursor<'_>, field: Option<&str>) -> Result<LogsqlFilter> {
     if field.is_none() {
-        typos::without_field(c);
+        typos::check_comparison_without_field(c);
     }
     let mark = c.mark();
-    let sign = c.token().raw;
+    let operator = c.token().raw;
     c.advance();
-    typos::after_sign(c, mark, field);
-    let test = match sign {
-        ">" | "<" | "≥" | "≤" => Some(order(c, sign)?),
-        "=" | "!=" | "≠" => Some(equal(c, field)?),
+    typos::check_operator(c, mark, field);
+    let test = match operator {
+        ">" | "<" | "≥" | "≤" => Some(inequality(c, operator)?),
+        "=" | "!=" | "≠" => Some(equality(c, field)?),
         _ => {
             let mark = c.mark();
             let text = c.value("a regular expression")?;
             regexp_test(c, mark, &text)?
         }
     };
-    let filter = test.map_or(Filter::Any, |test| Filter::field(field, test));
-    Ok(if sign.starts_with(['!', '≠']) {
-        Filter::Not(Box::new(filter))
+    let filter = test.map_or(LogsqlFilter::Any, |test| LogsqlFilter::field(field, test));
+    Ok(if operator.starts_with(['!', '≠']) {
+        LogsqlFilter::Not(Box::new(filter))
     } else {
         filter
     })
 }
 
-/// A value or a `prefix*`.
-fn equal(c: &mut Cursor<'_>, field: Option<&str>) -> Result<FieldTest> {
+/// Parses the operand of `=` or `!=`: a value or a `prefix*`.
+fn equality(c: &mut LogsqlCursor<'_>, field: Option<&str>) -> Result<FieldTest> {
     let mark = c.mark();
     let text = if c.is("*") {
         String::new()
     } else {
         c.compound("a value", ARGUMENT_END)?
     };
-    typos::after_number(c, mark);
-    if c.is("*") && (text.is_empty() || !c.token().spaced) {
+    typos::check_detached_unit(c, mark);
+    if c.is("*") && (text.is_empty() || !c.token().space_before) {
         c.advance();
-        typos::after_star(c, mark, field);
+        typos::check_wildcard(c, mark, field);
         return Ok(FieldTest::ExactPrefix(text));
     }
     Ok(FieldTest::Exact(text))
 }
 
-/// The bound of `>`, `>=`, `<` or `<=`: a number, or any other text, which is compared as a string.
-fn order(c: &mut Cursor<'_>, sign: &str) -> Result<FieldTest> {
-    let greater = matches!(sign, ">" | "≥");
-    let inclusive = c.eat("=") || matches!(sign, "≥" | "≤");
-    let sign = match (greater, inclusive) {
+/// Parses the bound of `>`, `>=`, `<` or `<=`. A non-numeric bound is compared as a string.
+fn inequality(c: &mut LogsqlCursor<'_>, operator: &str) -> Result<FieldTest> {
+    let greater = matches!(operator, ">" | "≥");
+    let inclusive = c.eat("=") || matches!(operator, "≥" | "≤");
+    let operator = match (greater, inclusive) {
         (true, false) => ">",
         (true, true) => ">=",
         (false, false) => "<",
         (false, true) => "<=",
     };
     let mark = c.mark();
-    if let Ok((bound, text)) = typed_number(c) {
-        typos::after_number(c, mark);
+    if let Ok((bound, text)) = lenient_number(c) {
+        typos::check_detached_unit(c, mark);
         let (min, max) = if greater {
             (if inclusive { bound } else { bound.next_up() }, f64::INFINITY)
         } else {
             (f64::NEG_INFINITY, if inclusive { bound } else { bound.next_down() })
         };
-        let whole = large_integer(&text).map(|bound| match (greater, inclusive) {
+        let integer_range = large_integer(&text).map(|bound| match (greater, inclusive) {
             (true, _) => (bound.saturating_add(i64::from(!inclusive)), i64::MAX),
             (false, _) => (i64::MIN, bound.saturating_sub(i64::from(!inclusive))),
         });
         return Ok(FieldTest::Range(NumberRange {
             min,
             max,
-            whole,
-            text: format!("{sign}{}", Verbatim(&text)),
+            int_bounds: integer_range,
+            text: format!("{operator}{}", VerbatimValue(&text)),
         }));
     }
     c.reset(mark);
     let bound = c.value("a number or a string")?;
-    let text = format!("{sign}{}", QuotedString(&bound));
-    // The string right after the bound is the bound with a zero byte.
-    let next = format!("{bound}\0");
+    let text = format!("{operator}{}", QuotedIfNumeric(&bound));
+    // The smallest string greater than the bound is the bound followed by a zero byte.
+    let successor = format!("{bound}\0");
     let (min, max) = match (greater, inclusive) {
         (true, true) => (bound, None),
-        (true, false) => (next, None),
-        (false, true) => (String::new(), Some(next)),
+        (true, false) => (successor, None),
+        (false, true) => (String::new(), Some(successor)),
         (false, false) => (String::new(), Some(bound)),
     };
     Ok(FieldTest::StringRange(StringRange { min, max, text }))
 }
 
-/// A number, also spelled as people write quantities: `"100 ms"`, `5MS`, `"2 hours"`.
-fn typed_number(c: &mut Cursor<'_>) -> Result<(f64, String)> {
+/// Parses a number, also accepting informal quantities such as `"100 ms"`, `5MS` and `"2 hours"`.
+fn lenient_number(c: &mut LogsqlCursor<'_>) -> Result<(f64, String)> {
     let mark = c.mark();
     let error = match number(c) {
         Ok(number) => return Ok(number),
@@ -107,8 +107,8 @@ fn typed_number(c: &mut Cursor<'_>) -> Result<(f64, String)> {
     parse_quantity(&text).ok_or(error)
 }
 
-/// `(1, 2]` and the like.
-pub(super) fn range(c: &mut Cursor<'_>) -> Result<Option<FieldTest>> {
+/// Parses an interval such as `(1, 2]`.
+pub(super) fn range(c: &mut LogsqlCursor<'_>) -> Result<Option<FieldTest>> {
     let (mark, closed_left) = (c.mark(), c.is("["));
     c.advance();
     let (min, min_text) = number(c)?;
@@ -117,7 +117,7 @@ pub(super) fn range(c: &mut Cursor<'_>) -> Result<Option<FieldTest>> {
     if min > max {
         let reason =
             format!("expected the smaller number first, found '{min_text}'; write range[{max_text}, {min_text}]");
-        c.typo(mark, reason);
+        c.record_typo(mark, reason);
     }
     let closed_right = c.eat("]");
     if !closed_right {
@@ -127,22 +127,31 @@ pub(super) fn range(c: &mut Cursor<'_>) -> Result<Option<FieldTest>> {
         if closed_left { '[' } else { '(' },
         if closed_right { ']' } else { ')' },
     );
-    let text = format!("range{left}{}, {}{right}", Verbatim(&min_text), Verbatim(&max_text));
-    let least = large_integer(&min_text).map(|n| n.saturating_add(i64::from(!closed_left)));
-    let greatest = large_integer(&max_text).map(|n| n.saturating_sub(i64::from(!closed_right)));
+    let text = format!(
+        "range{left}{}, {}{right}",
+        VerbatimValue(&min_text),
+        VerbatimValue(&max_text)
+    );
+    let exact_min = large_integer(&min_text).map(|n| n.saturating_add(i64::from(!closed_left)));
+    let exact_max = large_integer(&max_text).map(|n| n.saturating_sub(i64::from(!closed_right)));
     let min = if closed_left { min } else { min.next_up() };
     let max = if closed_right { max } else { max.next_down() };
-    let is_rounded = least.is_some() || greatest.is_some();
-    // The other bound may be small or infinite: it is cut to whole numbers, and to those of 64 bits.
-    let whole = (is_rounded && !min.is_nan() && !max.is_nan()).then(|| {
-        let least = least.unwrap_or(min.ceil() as i64);
-        let greatest = greatest.unwrap_or(max.floor() as i64);
-        (least, greatest)
+    let needs_exact_bounds = exact_min.is_some() || exact_max.is_some();
+    // The other bound may be small or infinite. Round it to an integer and clamp it to 64 bits.
+    let integer_range = (needs_exact_bounds && !min.is_nan() && !max.is_nan()).then(|| {
+        let exact_min = exact_min.unwrap_or(min.ceil() as i64);
+        let exact_max = exact_max.unwrap_or(max.floor() as i64);
+        (exact_min, exact_max)
     });
-    Ok(Some(FieldTest::Range(NumberRange { min, max, whole, text })))
+    Ok(Some(FieldTest::Range(NumberRange {
+        min,
+        max,
+        int_bounds: integer_range,
+        text,
+    })))
 }
 
-/// A whole number that a `f64` does not hold exactly, such as a time in nanoseconds.
+/// Parses an integer that is too large to be exact in an `f64`, such as a nanosecond timestamp.
 fn large_integer(text: &str) -> Option<i64> {
     let integer = parse_int(text).or_else(|| parse_rfc3339(text))?;
     (integer.unsigned_abs() >= 1 << 53).then_some(integer)

@@ -1,43 +1,44 @@
-//! Filter functions, `name(arguments)`, and the table of them. A new one is a line in the table.
+//! Parses filter functions of the form `name(arguments)`. To add one, add a line to the table.
 
 mod compare;
 mod function;
 
-use super::super::ast::{FieldTest, Filter, PatternEnds};
+use super::super::ast::{FieldTest, LogsqlFilter, PatternAnchor};
 use super::Result;
-use super::cursor::Cursor;
+use super::cursor::LogsqlCursor;
 use super::filter::{negation, phrase};
-use super::lexer::TokenKind;
+use super::lexer::LogsqlTokenKind;
 pub(super) use compare::comparison;
 
-/// Reads what follows the name; the current token is the bracket.
-type Rule = fn(&mut Cursor<'_>) -> Result<Option<FieldTest>>;
+/// Parses the arguments after the function name. The current token is the opening bracket.
+type FilterArgumentsParser = fn(&mut LogsqlCursor<'_>) -> Result<Option<FieldTest>>;
 
-/// A function: its name, whether the name is reserved (and so needs quotes to be a word; the others are a function only
-/// right in front of their bracket), and the rule for its arguments. The rule gives `None` for a filter of every row.
-struct Function {
+/// The syntax of a filter function. A reserved name must be quoted to be used as a word, while other names are
+/// functions only directly before their bracket. `rule` parses the arguments, and returns `None` for a filter that
+/// matches every row.
+struct FilterFunctionSyntax {
     name: &'static str,
     reserved: bool,
-    rule: Rule,
+    rule: FilterArgumentsParser,
 }
 
-const fn reserved(name: &'static str, rule: Rule) -> Function {
-    Function {
+const fn reserved(name: &'static str, rule: FilterArgumentsParser) -> FilterFunctionSyntax {
+    FilterFunctionSyntax {
         name,
         reserved: true,
         rule,
     }
 }
 
-const fn contextual(name: &'static str, rule: Rule) -> Function {
-    Function {
+const fn contextual(name: &'static str, rule: FilterArgumentsParser) -> FilterFunctionSyntax {
+    FilterFunctionSyntax {
         name,
         reserved: false,
         rule,
     }
 }
 
-const FUNCTIONS: [Function; 23] = [
+const FUNCTIONS: [FilterFunctionSyntax; 23] = [
     reserved("contains_all", |c| function::values(c, FieldTest::ContainsAll)),
     reserved("contains_any", |c| function::values(c, FieldTest::ContainsAny)),
     reserved("eq_field", |c| function::single(c).map(FieldTest::EqField).map(Some)),
@@ -69,34 +70,34 @@ const FUNCTIONS: [Function; 23] = [
     contextual("json_array_contains_any", |c| {
         function::list(c).map(FieldTest::JsonArrayContainsAny).map(Some)
     }),
-    contextual("pattern_match", |c| pattern(c, PatternEnds::None)),
-    contextual("pattern_match_full", |c| pattern(c, PatternEnds::Both)),
-    contextual("pattern_match_prefix", |c| pattern(c, PatternEnds::Start)),
-    contextual("pattern_match_suffix", |c| pattern(c, PatternEnds::End)),
+    contextual("pattern_match", |c| pattern(c, PatternAnchor::None)),
+    contextual("pattern_match_full", |c| pattern(c, PatternAnchor::Both)),
+    contextual("pattern_match_prefix", |c| pattern(c, PatternAnchor::Start)),
+    contextual("pattern_match_suffix", |c| pattern(c, PatternAnchor::End)),
 ];
 
-/// A negation, a function call, or a word or phrase. The current token is a word or a string.
-pub(super) fn function_or_phrase(c: &mut Cursor<'_>, field: Option<&str>) -> Result<Filter> {
-    if c.token().kind != TokenKind::Word {
+/// Parses a negation, a function call, or a word or phrase. The current token is a word or a string.
+pub(super) fn function_or_phrase(c: &mut LogsqlCursor<'_>, field: Option<&str>) -> Result<LogsqlFilter> {
+    if c.token().kind != LogsqlTokenKind::Word {
         return phrase(c, field);
     }
     if c.is("not") {
         return negation(c, field);
     }
-    let called = |function: &&Function| c.is(function.name) && is_called(c, function);
+    let called = |function: &&FilterFunctionSyntax| c.is(function.name) && is_called(c, function);
     let Some(function) = FUNCTIONS.iter().find(called) else {
         return phrase(c, field);
     };
     c.advance();
     let test = c.nested(function.rule)?;
-    Ok(test.map_or(Filter::Any, |test| Filter::field(field, test)))
+    Ok(test.map_or(LogsqlFilter::Any, |test| LogsqlFilter::field(field, test)))
 }
 
-fn is_called(c: &Cursor<'_>, function: &Function) -> bool {
+fn is_called(c: &LogsqlCursor<'_>, function: &FilterFunctionSyntax) -> bool {
     let bracket = c.next_is("(") || function.name == "range" && c.next_is("[");
     bracket && (function.reserved || c.next_is_adjacent())
 }
 
-fn pattern(c: &mut Cursor<'_>, ends: PatternEnds) -> Result<Option<FieldTest>> {
+fn pattern(c: &mut LogsqlCursor<'_>, ends: PatternAnchor) -> Result<Option<FieldTest>> {
     function::single(c).map(|pattern| Some(FieldTest::PatternMatch(ends, pattern)))
 }

@@ -1,27 +1,27 @@
-//! `coalesce(a, b*) default x as r`: the first value that is not empty.
+//! `coalesce(a, b*) default x as r`: selects the first non-empty value.
 
 use std::fmt;
 
-use super::super::super::ast::{FieldPattern, List};
-use super::super::super::quote::Quoted;
+use super::super::super::ast::{CommaSeparated, FieldPattern};
+use super::super::super::quote::MaybeQuoted;
 use super::super::Result;
-use super::super::cursor::Cursor;
+use super::super::cursor::LogsqlCursor;
 use super::super::fields::{MESSAGE, name_after, patterns_in_parens};
-use super::{Shape, write_name};
+use super::{PipeSyntax, write_name};
 
-/// The first value of some fields that is not empty.
+/// Selects the first non-empty value among the given fields.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Coalesce {
-    /// The fields, at least one.
+pub struct CoalescePipe {
+    /// The input fields, at least one.
     pub fields: Vec<FieldPattern>,
-    /// The value when all are empty.
+    /// The value to use if all fields are empty.
     pub default: String,
-    /// Where the value goes.
+    /// The output field.
     pub result: String,
 }
 
-impl Shape for Coalesce {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for CoalescePipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         let mark = c.mark();
         let fields = patterns_in_parens(c)?;
         if fields.is_empty() {
@@ -39,10 +39,10 @@ impl Shape for Coalesce {
         })
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "({})", List(&self.fields))?;
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "({})", CommaSeparated(&self.fields))?;
         if !self.default.is_empty() {
-            write!(f, " default {}", Quoted(&self.default))?;
+            write!(f, " default {}", MaybeQuoted(&self.default))?;
         }
         write_name(f, "as", &self.result, MESSAGE)
     }

@@ -1,27 +1,27 @@
-//! `collapse_nums if (...) at f prettify`: numbers become `<N>`.
+//! `collapse_nums if (...) at f prettify`: replaces numbers with `<N>`.
 
 use std::fmt;
 
-use super::super::super::ast::{Filter, Part};
+use super::super::super::ast::{LogsqlFilter, PipeChild};
 use super::super::Result;
-use super::super::cursor::Cursor;
+use super::super::cursor::LogsqlCursor;
 use super::super::fields::{MESSAGE, name_after};
 use super::super::filter::condition;
-use super::{Shape, visit_condition, write_condition, write_name};
+use super::{PipeSyntax, visit_condition, write_condition, write_name};
 
-/// Replaces numbers by placeholders.
+/// Replaces numbers with placeholders.
 #[derive(Debug, Clone, PartialEq)]
-pub struct CollapseNums {
-    /// Which rows are changed.
-    pub condition: Option<Filter>,
-    /// The field that is changed.
+pub struct CollapseNumsPipe {
+    /// Selects the rows to modify.
+    pub condition: Option<LogsqlFilter>,
+    /// The field to modify.
     pub field: String,
-    /// Placeholders of one thing, such as an address or a time, become one.
+    /// If true, placeholders that together form a value such as an address or a time are merged into one.
     pub prettify: bool,
 }
 
-impl Shape for CollapseNums {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for CollapseNumsPipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         Ok(Self {
             condition: condition(c)?,
             field: name_after(c, "at", MESSAGE)?,
@@ -29,13 +29,13 @@ impl Shape for CollapseNums {
         })
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_condition(f, &self.condition)?;
         write_name(f, "at", &self.field, MESSAGE)?;
         f.write_str(if self.prettify { " prettify" } else { "" })
     }
 
-    fn for_each_part(&mut self, visit: &mut dyn FnMut(Part<'_>)) {
+    fn for_each_part(&mut self, visit: &mut dyn FnMut(PipeChild<'_>)) {
         visit_condition(&mut self.condition, visit);
     }
 }

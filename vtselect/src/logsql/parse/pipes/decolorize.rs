@@ -1,32 +1,32 @@
-//! `decolorize [f]`: drops the colour sequences of terminals.
+//! `decolorize [f]`: removes ANSI color sequences.
 
 use std::fmt;
 
-use super::super::super::quote::Quoted;
+use super::super::super::quote::MaybeQuoted;
 use super::super::Result;
-use super::super::cursor::Cursor;
+use super::super::cursor::LogsqlCursor;
 use super::super::fields::{MESSAGE, name};
-use super::Shape;
+use super::PipeSyntax;
 
-/// Drops the colour sequences in a field.
+/// Removes ANSI color sequences from a field.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Decolorize {
-    /// The field that is changed.
+pub struct DecolorizePipe {
+    /// The field to modify.
     pub field: String,
 }
 
-impl Shape for Decolorize {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for DecolorizePipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         Ok(Self {
             field: if c.at_part_end() { MESSAGE.to_owned() } else { name(c)? },
         })
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.field == MESSAGE {
             Ok(())
         } else {
-            write!(f, " {}", Quoted(&self.field))
+            write!(f, " {}", MaybeQuoted(&self.field))
         }
     }
 }

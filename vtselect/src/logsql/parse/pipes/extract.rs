@@ -1,31 +1,31 @@
-//! `extract if (...) "a<b>c" from f keep_original_fields`, `extract_regexp ...`: new fields out of a text.
+//! `extract if (...) "a<b>c" from f keep_original_fields`, `extract_regexp ...`: extract new fields from a string.
 
 use std::fmt;
 
-use super::super::super::ast::{Filter, Part};
-use super::super::super::pattern::{Step, parse_pattern};
-use super::super::super::quote::Quoted;
+use super::super::super::ast::{LogsqlFilter, PipeChild};
+use super::super::super::pattern::{PatternStep, parse_pattern};
+use super::super::super::quote::MaybeQuoted;
 use super::super::super::regexp::CaptureRegexp;
 use super::super::Result;
-use super::super::cursor::Cursor;
+use super::super::cursor::LogsqlCursor;
 use super::super::fields::{MESSAGE, name_after};
 use super::super::filter::condition;
-use super::{Shape, visit_condition, write_condition, write_name};
+use super::{PipeSyntax, visit_condition, write_condition, write_name};
 
-/// What happens to a field that exists already.
+/// How a pipe treats an output field that already exists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Overwrite {
-    /// It gets the new value.
+pub enum OverwriteMode {
+    /// Always overwrite the field.
     #[default]
     Always,
-    /// It stays, if it has a value.
+    /// Keep the existing value unless it is empty.
     KeepOriginal,
-    /// It gets the new value, if that is not empty.
+    /// Overwrite the field only with a non-empty value.
     SkipEmpty,
 }
 
-impl Overwrite {
-    pub(super) fn parse(c: &mut Cursor<'_>) -> Self {
+impl OverwriteMode {
+    pub(super) fn parse(c: &mut LogsqlCursor<'_>) -> Self {
         if c.eat("keep_original_fields") {
             Self::KeepOriginal
         } else if c.eat("skip_empty_results") {
@@ -44,23 +44,23 @@ impl Overwrite {
     }
 }
 
-/// Extracts fields by a pattern.
+/// Extracts fields using a pattern.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Extract {
-    /// Which rows are changed.
-    pub condition: Option<Filter>,
-    /// The pattern as it was given.
+pub struct ExtractPipe {
+    /// Selects the rows to modify.
+    pub condition: Option<LogsqlFilter>,
+    /// The pattern's source text.
     pub pattern: String,
-    /// The pattern.
-    pub steps: Vec<Step>,
-    /// The field with the text.
+    /// The parsed pattern.
+    pub steps: Vec<PatternStep>,
+    /// The input field.
     pub from: String,
-    /// What happens to fields that exist.
-    pub overwrite: Overwrite,
+    /// How existing fields are treated.
+    pub overwrite: OverwriteMode,
 }
 
-impl Shape for Extract {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for ExtractPipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         let condition = condition(c)?;
         let mark = c.mark();
         let pattern = c.value("a pattern")?;
@@ -72,18 +72,18 @@ impl Shape for Extract {
             pattern,
             steps,
             from,
-            overwrite: Overwrite::parse(c),
+            overwrite: OverwriteMode::parse(c),
         })
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_condition(f, &self.condition)?;
-        write!(f, " {}", Quoted(&self.pattern))?;
+        write!(f, " {}", MaybeQuoted(&self.pattern))?;
         write_name(f, "from", &self.from, MESSAGE)?;
         self.overwrite.write(f)
     }
 
-    fn for_each_part(&mut self, visit: &mut dyn FnMut(Part<'_>)) {
+    fn for_each_part(&mut self, visit: &mut dyn FnMut(PipeChild<'_>)) {
         visit_condition(&mut self.condition, visit);
     }
 
@@ -92,21 +92,21 @@ impl Shape for Extract {
     }
 }
 
-/// Extracts fields by the named groups of an expression.
+/// Extracts fields using the named groups of a regular expression.
 #[derive(Debug, Clone, PartialEq)]
-pub struct ExtractRegexp {
-    /// Which rows are changed.
-    pub condition: Option<Filter>,
-    /// The expression, with at least one named group.
+pub struct ExtractRegexpPipe {
+    /// Selects the rows to modify.
+    pub condition: Option<LogsqlFilter>,
+    /// The regular expression, with at least one named group.
     pub regexp: CaptureRegexp,
-    /// The field with the text.
+    /// The input field.
     pub from: String,
-    /// What happens to fields that exist.
-    pub overwrite: Overwrite,
+    /// How existing fields are treated.
+    pub overwrite: OverwriteMode,
 }
 
-impl Shape for ExtractRegexp {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for ExtractRegexpPipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         let condition = condition(c)?;
         let mark = c.mark();
         let text = c.value("a regular expression")?;
@@ -120,18 +120,18 @@ impl Shape for ExtractRegexp {
             condition,
             regexp,
             from,
-            overwrite: Overwrite::parse(c),
+            overwrite: OverwriteMode::parse(c),
         })
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_condition(f, &self.condition)?;
-        write!(f, " {}", Quoted(self.regexp.text()))?;
+        write!(f, " {}", MaybeQuoted(self.regexp.text()))?;
         write_name(f, "from", &self.from, MESSAGE)?;
         self.overwrite.write(f)
     }
 
-    fn for_each_part(&mut self, visit: &mut dyn FnMut(Part<'_>)) {
+    fn for_each_part(&mut self, visit: &mut dyn FnMut(PipeChild<'_>)) {
         visit_condition(&mut self.condition, visit);
     }
 

@@ -3,24 +3,24 @@
 use std::fmt;
 
 use super::super::Result;
-use super::super::cursor::Cursor;
-use super::super::fields::{at_number, whole_number};
-use super::Shape;
+use super::super::cursor::LogsqlCursor;
+use super::super::fields::{at_number, integer_at_least};
+use super::PipeSyntax;
 
-/// The most frequent values of every field.
+/// Returns the most frequent values of every field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Facets {
-    /// How many values per field.
+pub struct FacetsPipe {
+    /// Maximum number of values returned per field.
     pub limit: u64,
-    /// Fields with more values than this are left out.
+    /// Fields with more distinct values than this are omitted.
     pub max_values_per_field: u64,
-    /// Fields with a value longer than this, in bytes, are left out.
+    /// Fields with a value longer than this many bytes are omitted.
     pub max_value_len: u64,
-    /// Fields with a single value are not left out.
+    /// If true, fields with the same value in all rows are included.
     pub keep_const_fields: bool,
 }
 
-impl Default for Facets {
+impl Default for FacetsPipe {
     fn default() -> Self {
         Self {
             limit: 10,
@@ -31,17 +31,17 @@ impl Default for Facets {
     }
 }
 
-impl Shape for Facets {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for FacetsPipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         let mut facets = Self::default();
         if at_number(c) {
-            facets.limit = whole_number(c, 1)?.0;
+            facets.limit = integer_at_least(c, 1)?.0;
         }
         loop {
             if c.eat("max_values_per_field") {
-                facets.max_values_per_field = whole_number(c, 1)?.0;
+                facets.max_values_per_field = integer_at_least(c, 1)?.0;
             } else if c.eat("max_value_len") {
-                facets.max_value_len = whole_number(c, 1)?.0;
+                facets.max_value_len = integer_at_least(c, 1)?.0;
             } else if c.eat("keep_const_fields") {
                 facets.keep_const_fields = true;
             } else {
@@ -50,7 +50,7 @@ impl Shape for Facets {
         }
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let default = Self::default();
         if self.limit != default.limit {
             write!(f, " {}", self.limit)?;

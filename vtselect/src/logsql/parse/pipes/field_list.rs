@@ -1,38 +1,38 @@
-//! `fields a, b*`, `delete a, b*`.
+//! `fields a, b*`, `delete a, b*`: keep or remove the listed fields.
 
 use std::fmt;
 
-use super::super::super::ast::{FieldPattern, List};
+use super::super::super::ast::{CommaSeparated, FieldPattern};
 use super::super::Result;
-use super::super::cursor::Cursor;
+use super::super::cursor::LogsqlCursor;
 use super::super::fields::patterns;
-use super::Shape;
+use super::PipeSyntax;
 
-/// Fields that are kept (in this order) or removed.
+/// The fields to keep (in this order) or to remove.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Fields {
+pub struct FieldListPipe {
     /// The fields, at least one.
     pub fields: Vec<FieldPattern>,
     keep: bool,
 }
 
-impl Fields {
-    /// True when the field is named in the list.
+impl FieldListPipe {
+    /// True if the field matches an entry of the list.
     pub fn matches(&self, field: &str) -> bool {
         self.fields.iter().any(|pattern| pattern.matches(field))
     }
 }
 
-impl Shape for Fields {
-    fn parse(c: &mut Cursor<'_>, name: &str) -> Result<Self> {
+impl PipeSyntax for FieldListPipe {
+    fn parse(c: &mut LogsqlCursor<'_>, name: &str) -> Result<Self> {
         Ok(Self {
             fields: patterns(c)?,
             keep: name == "fields",
         })
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, " {}", List(&self.fields))
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, " {}", CommaSeparated(&self.fields))
     }
 
     fn keeps_time(&self) -> bool {

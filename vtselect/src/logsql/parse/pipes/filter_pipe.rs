@@ -2,29 +2,29 @@
 
 use std::fmt;
 
-use super::super::super::ast::{Filter, Part};
+use super::super::super::ast::{LogsqlFilter, PipeChild};
 use super::super::Result;
-use super::super::cursor::Cursor;
+use super::super::cursor::LogsqlCursor;
 use super::super::filter::filter;
-use super::Shape;
+use super::PipeSyntax;
 
 /// Keeps the rows that match.
 #[derive(Debug, Clone, PartialEq)]
-pub struct FilterRows {
-    /// Which rows stay.
-    pub filter: Filter,
+pub struct FilterPipe {
+    /// Selects the rows to keep.
+    pub filter: LogsqlFilter,
 }
 
-impl Shape for FilterRows {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for FilterPipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         Ok(Self { filter: filter(c)? })
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, " {}", self.filter)
     }
 
-    fn for_each_part(&mut self, visit: &mut dyn FnMut(Part<'_>)) {
-        visit(Part::Filter(&mut self.filter));
+    fn for_each_part(&mut self, visit: &mut dyn FnMut(PipeChild<'_>)) {
+        visit(PipeChild::Filter(&mut self.filter));
     }
 }

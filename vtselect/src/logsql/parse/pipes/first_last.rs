@@ -1,30 +1,30 @@
-//! `first [N] by (a) partition by (x) rank as r`, `last ...`: the first or last rows of an order.
+//! `first [N] by (a) partition by (x) rank as r`, `last ...`: the first or last rows in a sort order.
 
 use std::fmt;
 
 use super::super::Result;
-use super::super::cursor::Cursor;
+use super::super::cursor::LogsqlCursor;
 use super::super::fields::{at_any_or_end, decimal};
-use super::sort::{Sort, SortField, partition, rank, sort_fields, write_rank};
-use super::{Shape, quoted, write_by};
+use super::sort::{SortField, SortPipe, partition, rank, sort_fields, write_rank};
+use super::{PipeSyntax, quoted, write_by};
 
-/// The first rows of an order; of its reverse for `last`.
+/// Returns the first rows in a sort order. `last` reverses the order.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct FirstLast {
-    /// How many rows.
+pub struct FirstLastPipe {
+    /// Number of rows to return.
     pub limit: u64,
-    /// Fields to order by; none for all fields of a row.
+    /// The sort fields. If empty, whole rows are compared.
     pub by: Vec<SortField>,
-    /// The limit is for each value of these fields.
+    /// The limit applies separately to each distinct value of these fields.
     pub partition_by: Vec<String>,
-    /// A field that gets the place of the row, from 1.
+    /// The field that receives the row's 1-based rank.
     pub rank: Option<String>,
 }
 
-impl FirstLast {
-    /// The `sort` that does the same as `first`.
-    pub fn first(&self) -> Sort {
-        Sort {
+impl FirstLastPipe {
+    /// Returns the `sort` that is equivalent to `first`.
+    pub fn to_first_sort(&self) -> SortPipe {
+        SortPipe {
             by: self.by.clone(),
             descending: false,
             partition_by: self.partition_by.clone(),
@@ -34,17 +34,17 @@ impl FirstLast {
         }
     }
 
-    /// The `sort` that does the same as `last`.
-    pub fn last(&self) -> Sort {
-        Sort {
+    /// Returns the `sort` that is equivalent to `last`.
+    pub fn to_last_sort(&self) -> SortPipe {
+        SortPipe {
             descending: true,
-            ..self.first()
+            ..self.to_first_sort()
         }
     }
 }
 
-impl Shape for FirstLast {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for FirstLastPipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         let mark = c.mark();
         let limit = if at_any_or_end(c, &["by", "partition", "rank", "("]) {
             1
@@ -67,7 +67,7 @@ impl Shape for FirstLast {
         })
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.limit != 1 {
             write!(f, " {}", self.limit)?;
         }

@@ -1,32 +1,32 @@
-//! `format if (...) "a<b>c" as r keep_original_fields`: a text out of fields.
+//! `format if (...) "a<b>c" as r keep_original_fields`: builds a string from fields.
 
 use std::fmt;
 
-use super::super::super::ast::{Filter, Part};
-use super::super::super::pattern::{Step, parse_template};
+use super::super::super::ast::{LogsqlFilter, PipeChild};
+use super::super::super::pattern::{PatternStep, parse_template};
 use super::super::Result;
-use super::super::cursor::Cursor;
+use super::super::cursor::LogsqlCursor;
 use super::super::fields::{MESSAGE, name_after};
 use super::super::filter::condition;
-use super::{Overwrite, Shape, Unlike, visit_condition, write_condition, write_name};
+use super::{OverwriteMode, PipeSyntax, QuotedIfKeyword, visit_condition, write_condition, write_name};
 
-/// Makes a text out of fields.
+/// Builds a string from fields using a template.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Format {
-    /// Which rows are changed.
-    pub condition: Option<Filter>,
-    /// The template as it was given.
+pub struct FormatPipe {
+    /// Selects the rows to modify.
+    pub condition: Option<LogsqlFilter>,
+    /// The template's source text.
     pub template: String,
-    /// The template.
-    pub steps: Vec<Step>,
-    /// Where the text goes.
+    /// The parsed template.
+    pub steps: Vec<PatternStep>,
+    /// The output field.
     pub result: String,
-    /// What happens to a field that exists.
-    pub overwrite: Overwrite,
+    /// How an existing output field is treated.
+    pub overwrite: OverwriteMode,
 }
 
-impl Shape for Format {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for FormatPipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         let condition = condition(c)?;
         let mark = c.mark();
         let template = c.value("a template")?;
@@ -38,18 +38,18 @@ impl Shape for Format {
             template,
             steps,
             result,
-            overwrite: Overwrite::parse(c),
+            overwrite: OverwriteMode::parse(c),
         })
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_condition(f, &self.condition)?;
-        write!(f, " {}", Unlike(&self.template, &["if"]))?;
+        write!(f, " {}", QuotedIfKeyword(&self.template, &["if"]))?;
         write_name(f, "as", &self.result, MESSAGE)?;
         self.overwrite.write(f)
     }
 
-    fn for_each_part(&mut self, visit: &mut dyn FnMut(Part<'_>)) {
+    fn for_each_part(&mut self, visit: &mut dyn FnMut(PipeChild<'_>)) {
         visit_condition(&mut self.condition, visit);
     }
 

@@ -2,31 +2,31 @@
 
 use std::fmt;
 
-use super::super::super::quote::Quoted;
+use super::super::super::quote::MaybeQuoted;
 use super::super::Result;
-use super::super::cursor::Cursor;
+use super::super::cursor::LogsqlCursor;
 use super::super::fields::{MESSAGE, name_maybe_in_parens, result_name};
-use super::{Shape, write_name};
+use super::{PipeSyntax, write_name};
 
-/// A function of one field.
+/// Applies a function to one field.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct FieldFunction {
-    /// The field.
+pub struct FieldFunctionPipe {
+    /// The input field.
     pub field: String,
-    /// Where the result goes.
+    /// The output field.
     pub result: String,
 }
 
-impl Shape for FieldFunction {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for FieldFunctionPipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         Ok(Self {
             field: name_maybe_in_parens(c)?,
             result: result_name(c, MESSAGE)?,
         })
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "({})", Quoted(&self.field))?;
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "({})", MaybeQuoted(&self.field))?;
         write_name(f, "as", &self.result, MESSAGE)
     }
 

@@ -2,33 +2,33 @@
 
 use std::fmt;
 
-use super::super::super::ast::{Part, Query};
-use super::super::super::quote::Quoted;
+use super::super::super::ast::{LogsqlQuery, PipeChild};
+use super::super::super::quote::MaybeQuoted;
 use super::super::Result;
-use super::super::cursor::Cursor;
-use super::super::fields::some_names_in_parens;
+use super::super::cursor::LogsqlCursor;
+use super::super::fields::non_empty_names_in_parens;
 use super::super::query::query_in_parens;
-use super::{Shape, quoted, write_by};
+use super::{PipeSyntax, quoted, write_by};
 
-/// Joins the rows of another query.
+/// Joins the input with the rows of a subquery.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Join {
-    /// Fields that must be equal, at least one.
+pub struct JoinPipe {
+    /// The join key fields, at least one.
     pub by: Vec<String>,
-    /// The other query.
-    pub query: Query,
-    /// Rows without a partner are dropped.
+    /// The subquery.
+    pub query: LogsqlQuery,
+    /// If true, rows without a match are dropped.
     pub inner: bool,
-    /// Put in front of the names of the other query's fields.
+    /// Prefix for the names of the subquery's fields.
     pub prefix: String,
 }
 
-impl Shape for Join {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for JoinPipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         if !c.eat("by") {
             c.eat("on");
         }
-        let by = some_names_in_parens(c, "the fields to join by")?;
+        let by = non_empty_names_in_parens(c, "the fields to join by")?;
         let query = query_in_parens(c)?;
         let inner = c.eat("inner");
         let prefix = if c.eat("prefix") {
@@ -44,18 +44,18 @@ impl Shape for Join {
         })
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_by(f, "by", quoted(&self.by))?;
         write!(f, " ({})", self.query)?;
         f.write_str(if self.inner { " inner" } else { "" })?;
         if self.prefix.is_empty() {
             Ok(())
         } else {
-            write!(f, " prefix {}", Quoted(&self.prefix))
+            write!(f, " prefix {}", MaybeQuoted(&self.prefix))
         }
     }
 
-    fn for_each_part(&mut self, visit: &mut dyn FnMut(Part<'_>)) {
-        visit(Part::Query(&mut self.query));
+    fn for_each_part(&mut self, visit: &mut dyn FnMut(PipeChild<'_>)) {
+        visit(PipeChild::Query(&mut self.query));
     }
 }

@@ -1,25 +1,25 @@
-//! `json_array_concat "," from f as r`: the items of a JSON array as one text.
+//! `json_array_concat "," from f as r`: joins the items of a JSON array into one string.
 
 use std::fmt;
 
 use super::super::Result;
-use super::super::cursor::Cursor;
+use super::super::cursor::LogsqlCursor;
 use super::super::fields::{MESSAGE, at_any_or_end, name};
-use super::{Shape, Unlike, write_name};
+use super::{PipeSyntax, QuotedIfKeyword, write_name};
 
 /// Joins the items of a JSON array.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct JsonArrayConcat {
-    /// What stands between the items.
+pub struct JsonArrayConcatPipe {
+    /// The separator between items.
     pub delimiter: String,
-    /// The field with the array.
+    /// The input field, which holds the array.
     pub from: String,
-    /// Where the text goes.
+    /// The output field.
     pub result: String,
 }
 
-impl Shape for JsonArrayConcat {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for JsonArrayConcatPipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         let delimiter = if at_any_or_end(c, &["from", "as"]) {
             String::new()
         } else {
@@ -42,9 +42,9 @@ impl Shape for JsonArrayConcat {
         })
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if !self.delimiter.is_empty() {
-            write!(f, " {}", Unlike(&self.delimiter, &["as", "from"]))?;
+            write!(f, " {}", QuotedIfKeyword(&self.delimiter, &["as", "from"]))?;
         }
         write_name(f, "from", &self.from, MESSAGE)?;
         write_name(f, "as", &self.result, &self.from)

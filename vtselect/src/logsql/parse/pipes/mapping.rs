@@ -1,23 +1,23 @@
-//! `copy a as b, c* as d*`, `rename ...`.
+//! `copy a as b, c* as d*`, `rename ...`: copy or rename fields.
 
 use std::fmt;
 
 use super::super::super::ast::{FieldPattern, write_separated};
 use super::super::Result;
-use super::super::cursor::Cursor;
+use super::super::cursor::LogsqlCursor;
 use super::super::fields::pattern;
-use super::Shape;
+use super::PipeSyntax;
 
-/// Fields and the names that they, or copies of them, get.
+/// The fields to copy or rename, with their target names.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Mapping {
-    /// From and to, at least one pair, applied in order.
+pub struct FieldMappingPipe {
+    /// At least one (source, target) pair. Pairs are applied in order.
     pub pairs: Vec<(FieldPattern, FieldPattern)>,
     rename: bool,
 }
 
-impl Shape for Mapping {
-    fn parse(c: &mut Cursor<'_>, name: &str) -> Result<Self> {
+impl PipeSyntax for FieldMappingPipe {
+    fn parse(c: &mut LogsqlCursor<'_>, name: &str) -> Result<Self> {
         let mut pairs = Vec::new();
         loop {
             let from = pattern(c)?;
@@ -32,7 +32,7 @@ impl Shape for Mapping {
         }
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(" ")?;
         write_separated(f, self.pairs.iter().map(|(from, to)| format!("{from} as {to}")), ", ")
     }

@@ -3,51 +3,51 @@
 use std::fmt;
 
 use super::super::super::ast::write_separated;
-use super::super::super::quote::{InQuotes, Quoted};
+use super::super::super::quote::{AlwaysQuoted, MaybeQuoted};
 use super::super::super::value::{is_number_prefix, parse_number_or_unit};
 use super::super::Result;
-use super::super::cursor::{Cursor, Mark};
+use super::super::cursor::{CursorMark, LogsqlCursor};
 use super::super::fields::{MESSAGE, in_parens, name};
-use super::super::lexer::TokenKind;
-use super::Shape;
+use super::super::lexer::LogsqlTokenKind;
+use super::PipeSyntax;
 
 /// Symbols that end an operand.
 const OPERAND_END: &[&str] = &["=", "+", "-", "*", "/", "%", "^", ",", "(", ")", "|", "!"];
-/// How deep the tree of an expression may be.
+/// Maximum depth of an expression tree.
 const MAX_DEPTH: u32 = 200;
 
-/// Computes fields, one after the other.
+/// Evaluates expressions in order and stores each result in a field.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Math {
-    /// The expressions, at least one; each sees the results of those before it.
+pub struct MathPipe {
+    /// At least one expression. Each can use the results of the preceding ones.
     pub entries: Vec<MathEntry>,
 }
 
-/// An expression and where its result goes.
+/// An expression and its output field.
 #[derive(Debug, Clone, PartialEq)]
 pub struct MathEntry {
     /// The expression.
     pub expr: MathExpr,
-    /// The field that gets the result.
+    /// The output field.
     pub result: String,
 }
 
 /// An arithmetic expression.
 #[derive(Debug, Clone)]
 pub enum MathExpr {
-    /// A number in any form, and its text.
+    /// A number in any notation, with its source text.
     Number(f64, String),
     /// The value of a field.
     Field(String),
-    /// The negative.
+    /// Unary minus.
     Negate(Box<MathExpr>),
-    /// Two operands.
+    /// A binary operation.
     Binary(MathOp, Box<MathExpr>, Box<MathExpr>),
     /// A function call.
     Call(MathFunc, Vec<MathExpr>),
 }
 
-/// Equal when the texts are: a number may be not a number.
+/// Numbers are compared by their source text, because their value may be NaN.
 impl PartialEq for MathExpr {
     fn eq(&self, other: &Self) -> bool {
         match (self, other) {
@@ -60,34 +60,34 @@ impl PartialEq for MathExpr {
     }
 }
 
-/// Operators, with how they are written and how late they bind.
+/// Generates the operator enum from each operator's spelling and precedence rank.
 macro_rules! operators {
     ($($op:ident $text:literal $rank:literal,)+) => {
-        /// An operator between two operands.
+        /// A binary operator.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub enum MathOp {
             $(#[doc = concat!("`", $text, "`")] $op,)+
         }
 
         impl MathOp {
-            /// How it is written.
+            /// Returns the operator's spelling.
             pub fn text(self) -> &'static str {
                 match self {
                     $(Self::$op => $text,)+
                 }
             }
 
-            /// Operators with a lower rank bind closer.
+            /// Operators with a lower rank bind more tightly.
             fn rank(self) -> u8 {
                 match self {
                     $(Self::$op => $rank,)+
                 }
             }
 
-            fn here(c: &Cursor<'_>) -> Option<Self> {
+            fn here(c: &LogsqlCursor<'_>) -> Option<Self> {
                 let token = c.token();
                 match token.raw {
-                    $($text if token.kind != TokenKind::Quoted => Some(Self::$op),)+
+                    $($text if token.kind != LogsqlTokenKind::Quoted => Some(Self::$op),)+
                     _ => None,
                 }
             }
@@ -108,17 +108,17 @@ operators! {
     Default "default" 7,
 }
 
-/// Functions, with how they are written and how many arguments they take.
+/// Generates the function enum from each function's name and allowed argument count.
 macro_rules! functions {
     ($($func:ident $text:literal $least:literal..=$most:expr,)+) => {
-        /// A function of an expression.
+        /// A function that can be called in an expression.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub enum MathFunc {
             $(#[doc = concat!("`", $text, "`")] $func,)+
         }
 
         impl MathFunc {
-            /// How it is written.
+            /// Returns the function's name.
             pub fn text(self) -> &'static str {
                 match self {
                     $(Self::$func => $text,)+
@@ -131,7 +131,7 @@ macro_rules! functions {
                 }
             }
 
-            fn here(c: &Cursor<'_>) -> Option<Self> {
+            fn here(c: &LogsqlCursor<'_>) -> Option<Self> {
                 $(if c.is($text) {
                     return Some(Self::$func);
                 })+
@@ -156,8 +156,8 @@ functions! {
     Round "round" 1..=2,
 }
 
-impl Shape for Math {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for MathPipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         let mut entries = vec![entry(c)?];
         while c.eat(",") {
             entries.push(entry(c)?);
@@ -165,7 +165,7 @@ impl Shape for Math {
         Ok(Self { entries })
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(" ")?;
         write_separated(f, &self.entries, ", ")
     }
@@ -175,7 +175,7 @@ impl Shape for Math {
     }
 }
 
-fn entry(c: &mut Cursor<'_>) -> Result<MathEntry> {
+fn entry(c: &mut LogsqlCursor<'_>) -> Result<MathEntry> {
     let (expr, _) = c.nested(|c| binary(c, u8::MAX))?;
     let result = if c.is(",") || c.at_part_end() {
         expr.to_string()
@@ -186,20 +186,21 @@ fn entry(c: &mut Cursor<'_>) -> Result<MathEntry> {
     Ok(MathEntry { expr, result })
 }
 
-/// Operands joined by operators of at most this rank, and the depth of the tree. Equal ranks bind to the left.
-fn binary(c: &mut Cursor<'_>, rank: u8) -> Result<(MathExpr, u32)> {
+/// Parses operands joined by operators of at most `max_rank`. Returns the expression and its depth. Operators of equal
+/// rank are left-associative.
+fn binary(c: &mut LogsqlCursor<'_>, max_rank: u8) -> Result<(MathExpr, u32)> {
     let (mut left, mut depth) = operand(c)?;
-    while let Some(op) = MathOp::here(c).filter(|op| op.rank() <= rank) {
+    while let Some(op) = MathOp::here(c).filter(|op| op.rank() <= max_rank) {
         let mark = c.mark();
         c.advance();
         let (right, right_depth) = c.nested(|c| binary(c, op.rank() - 1))?;
-        depth = deeper(c, mark, depth.max(right_depth))?;
+        depth = increment_depth(c, mark, depth.max(right_depth))?;
         left = MathExpr::Binary(op, Box::new(left), Box::new(right));
     }
     Ok((left, depth))
 }
 
-fn deeper(c: &Cursor<'_>, mark: Mark, depth: u32) -> Result<u32> {
+fn increment_depth(c: &LogsqlCursor<'_>, mark: CursorMark, depth: u32) -> Result<u32> {
     if depth < MAX_DEPTH {
         Ok(depth + 1)
     } else {
@@ -207,7 +208,7 @@ fn deeper(c: &Cursor<'_>, mark: Mark, depth: u32) -> Result<u32> {
     }
 }
 
-fn operand(c: &mut Cursor<'_>) -> Result<(MathExpr, u32)> {
+fn operand(c: &mut LogsqlCursor<'_>) -> Result<(MathExpr, u32)> {
     let mark = c.mark();
     if c.eat("(") {
         let inner = c.nested(|c| binary(c, u8::MAX))?;
@@ -216,7 +217,7 @@ fn operand(c: &mut Cursor<'_>) -> Result<(MathExpr, u32)> {
     }
     if c.eat("-") {
         let (inner, depth) = c.nested(operand)?;
-        return Ok((MathExpr::Negate(Box::new(inner)), deeper(c, mark, depth)?));
+        return Ok((MathExpr::Negate(Box::new(inner)), increment_depth(c, mark, depth)?));
     }
     if c.eat("+") {
         return c.nested(operand);
@@ -237,7 +238,7 @@ fn operand(c: &mut Cursor<'_>) -> Result<(MathExpr, u32)> {
     }
 }
 
-fn call(c: &mut Cursor<'_>, func: MathFunc) -> Result<(MathExpr, u32)> {
+fn call(c: &mut LogsqlCursor<'_>, func: MathFunc) -> Result<(MathExpr, u32)> {
     let mark = c.mark();
     c.advance();
     let mut depth = 0;
@@ -252,14 +253,14 @@ fn call(c: &mut Cursor<'_>, func: MathFunc) -> Result<(MathExpr, u32)> {
             format!("wrong number of arguments of '{}': {}", func.text(), arguments.len()),
         ));
     }
-    Ok((MathExpr::Call(func, arguments), deeper(c, mark, depth)?))
+    Ok((MathExpr::Call(func, arguments), increment_depth(c, mark, depth)?))
 }
 
 impl fmt::Display for MathEntry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.expr {
-            MathExpr::Binary(..) => write!(f, "({}) as {}", self.expr, Quoted(&self.result)),
-            _ => write!(f, "{} as {}", self.expr, Quoted(&self.result)),
+            MathExpr::Binary(..) => write!(f, "({}) as {}", self.expr, MaybeQuoted(&self.result)),
+            _ => write!(f, "{} as {}", self.expr, MaybeQuoted(&self.result)),
         }
     }
 }
@@ -268,16 +269,16 @@ impl fmt::Display for MathExpr {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Number(_, text) if text.chars().all(super::super::super::chars::is_token_char) => f.write_str(text),
-            Self::Number(_, text) => InQuotes(text).fmt(f),
-            Self::Field(name) if FUNCTIONS.contains(&name.to_lowercase().as_str()) => InQuotes(name).fmt(f),
-            Self::Field(name) => Quoted(name).fmt(f),
+            Self::Number(_, text) => AlwaysQuoted(text).fmt(f),
+            Self::Field(name) if FUNCTIONS.contains(&name.to_lowercase().as_str()) => AlwaysQuoted(name).fmt(f),
+            Self::Field(name) => MaybeQuoted(name).fmt(f),
             Self::Negate(inner) if matches!(**inner, Self::Binary(..)) => write!(f, "-({inner})"),
             Self::Negate(inner) => write!(f, "-{inner}"),
             Self::Binary(op, left, right) => {
                 let rank = op.rank();
-                Side(left, rank + 1).fmt(f)?;
+                ParenthesizedOperand(left, rank + 1).fmt(f)?;
                 write!(f, " {} ", op.text())?;
-                Side(right, rank).fmt(f)
+                ParenthesizedOperand(right, rank).fmt(f)
             }
             Self::Call(func, arguments) => {
                 write!(f, "{}(", func.text())?;
@@ -288,10 +289,10 @@ impl fmt::Display for MathExpr {
     }
 }
 
-/// An operand, in parentheses when its own operator has at least this rank.
-struct Side<'a>(&'a MathExpr, u8);
+/// Displays an operand, in parentheses if its own operator has at least the given rank.
+struct ParenthesizedOperand<'a>(&'a MathExpr, u8);
 
-impl fmt::Display for Side<'_> {
+impl fmt::Display for ParenthesizedOperand<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             MathExpr::Binary(op, ..) if op.rank() >= self.1 => write!(f, "({})", self.0),
@@ -309,8 +310,8 @@ mod tests {
     }
 
     #[test]
-    fn operators_bind_by_rank_and_to_the_left() {
-        for (given, shown) in [
+    fn operators_follow_precedence_and_are_left_associative() {
+        for (input, expected) in [
             ("math a default b + c * d as r", "math (a default b + c * d) as r"),
             ("math (a - b) - c as r", "math (a - b - c) as r"),
             ("math a - (b - c) as r", "math (a - (b - c)) as r"),
@@ -319,14 +320,14 @@ mod tests {
             ("math a or b xor c & d as r", "math (a or b xor c & d) as r"),
             ("math a / b", "math (a / b) as \"a / b\""),
         ] {
-            assert_eq!(canonical(given), shown, "{given}");
-            assert_eq!(canonical(shown), shown, "{shown}");
+            assert_eq!(canonical(input), expected, "{input}");
+            assert_eq!(canonical(expected), expected, "{expected}");
         }
     }
 
     #[test]
     fn names_and_literals_keep_their_meaning() {
-        for (given, shown) in [
+        for (input, expected) in [
             ("math \"round\" + \"min\" as r", "math (\"round\" + \"min\") as r"),
             ("math \"1e-5\" + 1.5KiB - 5m as r", "math (\"1e-5\" + 1.5KiB - 5m) as r"),
             (
@@ -335,13 +336,13 @@ mod tests {
             ),
             ("math \"a-b\" as r", "math \"a-b\" as r"),
         ] {
-            assert_eq!(canonical(given), shown, "{given}");
-            assert_eq!(canonical(shown), shown, "{shown}");
+            assert_eq!(canonical(input), expected, "{input}");
+            assert_eq!(canonical(expected), expected, "{expected}");
         }
     }
 
     #[test]
-    fn long_chains_are_refused_not_overflowed() {
+    fn long_chains_are_rejected_without_stack_overflow() {
         assert!(canonical(&format!("math a{} as r", " + a".repeat(100))).starts_with("math (a + a"));
         assert!(canonical(&format!("math a{} as r", " + a".repeat(100_000))).contains("levels"));
         assert!(canonical(&format!("math {}a as r", "-".repeat(100_000))).contains("levels"));

@@ -1,29 +1,29 @@
-//! `field_names [as] name`, `blocks_count [as] name`.
+//! `field_names [as] name`, `blocks_count [as] name`: pipes whose only argument is the result name.
 
 use std::fmt;
 
 use super::super::Result;
-use super::super::cursor::Cursor;
+use super::super::cursor::LogsqlCursor;
 use super::super::fields::result_name;
-use super::{Shape, write_name};
+use super::{PipeSyntax, write_name};
 
-/// A pipe with one result column of a given name.
+/// A pipe whose only argument is the name of its result column.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NamedResult {
-    /// The name of the column.
+pub struct NamedResultPipe {
+    /// The name of the result column.
     pub result: String,
     default: &'static str,
 }
 
-impl NamedResult {
-    /// The column beside it, for the number of rows. A result of this name is not lost.
-    pub fn hits(&self) -> &'static str {
+impl NamedResultPipe {
+    /// Returns the name of the row count column, chosen so that it does not overwrite a result named `hits`.
+    pub fn hits_field(&self) -> &'static str {
         if self.result == "hits" { "hitss" } else { "hits" }
     }
 }
 
-impl Shape for NamedResult {
-    fn parse(c: &mut Cursor<'_>, name: &str) -> Result<Self> {
+impl PipeSyntax for NamedResultPipe {
+    fn parse(c: &mut LogsqlCursor<'_>, name: &str) -> Result<Self> {
         let default = if name == "field_names" { "name" } else { "blocks_count" };
         Ok(Self {
             result: result_name(c, default)?,
@@ -31,7 +31,7 @@ impl Shape for NamedResult {
         })
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_name(f, "as", &self.result, self.default)
     }
 }

@@ -3,19 +3,19 @@
 use std::fmt;
 
 use super::super::Result;
-use super::super::cursor::Cursor;
-use super::Shape;
+use super::super::cursor::LogsqlCursor;
+use super::PipeSyntax;
 
-/// Nothing.
+/// A pipe that has no arguments.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct NoArguments;
+pub struct NoArgumentsPipe;
 
-impl Shape for NoArguments {
-    fn parse(_: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for NoArgumentsPipe {
+    fn parse(_: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         Ok(Self)
     }
 
-    fn arguments(&self, _: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, _: &mut fmt::Formatter<'_>) -> fmt::Result {
         Ok(())
     }
 }

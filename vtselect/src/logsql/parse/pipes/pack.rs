@@ -1,24 +1,24 @@
-//! `pack_json fields (a, b*) as r`, `pack_logfmt ...`: the fields of a row as one text.
+//! `pack_json fields (a, b*) as r`, `pack_logfmt ...`: serialize the fields of a row into one string.
 
 use std::fmt;
 
 use super::super::super::ast::FieldPattern;
 use super::super::Result;
-use super::super::cursor::Cursor;
+use super::super::cursor::LogsqlCursor;
 use super::super::fields::{MESSAGE, patterns_in_parens, result_name};
-use super::{Shape, write_by, write_name};
+use super::{PipeSyntax, write_by, write_name};
 
-/// Packs fields into one.
+/// Packs several fields into one.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Pack {
-    /// The fields; none for all.
+pub struct PackPipe {
+    /// The fields to pack. Empty means all fields.
     pub fields: Vec<FieldPattern>,
-    /// Where the text goes.
+    /// The output field.
     pub result: String,
 }
 
-impl Shape for Pack {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for PackPipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         let mut fields = if c.eat("fields") {
             patterns_in_parens(c)?
         } else {
@@ -33,7 +33,7 @@ impl Shape for Pack {
         })
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_by(f, "fields", &self.fields)?;
         write_name(f, "as", &self.result, MESSAGE)
     }

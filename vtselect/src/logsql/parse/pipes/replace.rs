@@ -1,48 +1,48 @@
-//! `replace if (...) ("a", "b") at f limit N`, `replace_regexp ...`.
+//! `replace if (...) ("a", "b") at f limit N`, `replace_regexp ...`: replace substrings or regular expression matches.
 
 use std::fmt;
 
-use super::super::super::ast::{Filter, Part};
-use super::super::super::quote::Quoted;
+use super::super::super::ast::{LogsqlFilter, PipeChild};
+use super::super::super::quote::MaybeQuoted;
 use super::super::super::regexp::CaptureRegexp;
 use super::super::Result;
-use super::super::cursor::Cursor;
+use super::super::cursor::LogsqlCursor;
 use super::super::fields::{MESSAGE, limit, name_after};
 use super::super::filter::condition;
-use super::{Shape, visit_condition, write_condition, write_limit, write_name};
+use super::{PipeSyntax, visit_condition, write_condition, write_limit, write_name};
 
-/// Replaces a text.
+/// Replaces a substring.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Replace {
-    /// Which rows are changed.
-    pub condition: Option<Filter>,
-    /// The text that is replaced.
+pub struct ReplacePipe {
+    /// Selects the rows to modify.
+    pub condition: Option<LogsqlFilter>,
+    /// The substring to replace.
     pub old: String,
-    /// The text that takes its place.
+    /// The replacement.
     pub new: String,
-    /// The field that is changed.
+    /// The field to modify.
     pub field: String,
-    /// Most replacements per value; 0 for all.
+    /// Maximum number of replacements per value, or 0 for no limit.
     pub limit: u64,
 }
 
-/// Replaces what matches an expression.
+/// Replaces the matches of a regular expression.
 #[derive(Debug, Clone, PartialEq)]
-pub struct ReplaceRegexp {
-    /// Which rows are changed.
-    pub condition: Option<Filter>,
-    /// What is replaced.
+pub struct ReplaceRegexpPipe {
+    /// Selects the rows to modify.
+    pub condition: Option<LogsqlFilter>,
+    /// The regular expression to match.
     pub regexp: CaptureRegexp,
-    /// What takes its place; `$1` and `${name}` are groups.
+    /// The replacement, in which `$1` and `${name}` refer to capture groups.
     pub replacement: String,
-    /// The field that is changed.
+    /// The field to modify.
     pub field: String,
-    /// Most replacements per value; 0 for all.
+    /// Maximum number of replacements per value, or 0 for no limit.
     pub limit: u64,
 }
 
-impl Shape for Replace {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for ReplacePipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         let condition = condition(c)?;
         c.expect("(")?;
         let old = c.value("the text to replace")?;
@@ -56,20 +56,20 @@ impl Shape for Replace {
         })
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_condition(f, &self.condition)?;
-        write!(f, " ({}, {})", Quoted(&self.old), Quoted(&self.new))?;
+        write!(f, " ({}, {})", MaybeQuoted(&self.old), MaybeQuoted(&self.new))?;
         write_name(f, "at", &self.field, MESSAGE)?;
         write_limit(f, self.limit)
     }
 
-    fn for_each_part(&mut self, visit: &mut dyn FnMut(Part<'_>)) {
+    fn for_each_part(&mut self, visit: &mut dyn FnMut(PipeChild<'_>)) {
         visit_condition(&mut self.condition, visit);
     }
 }
 
-impl Shape for ReplaceRegexp {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for ReplaceRegexpPipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         let condition = condition(c)?;
         c.expect("(")?;
         let mark = c.mark();
@@ -86,20 +86,25 @@ impl Shape for ReplaceRegexp {
         })
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_condition(f, &self.condition)?;
-        write!(f, " ({}, {})", Quoted(self.regexp.text()), Quoted(&self.replacement))?;
+        write!(
+            f,
+            " ({}, {})",
+            MaybeQuoted(self.regexp.text()),
+            MaybeQuoted(&self.replacement)
+        )?;
         write_name(f, "at", &self.field, MESSAGE)?;
         write_limit(f, self.limit)
     }
 
-    fn for_each_part(&mut self, visit: &mut dyn FnMut(Part<'_>)) {
+    fn for_each_part(&mut self, visit: &mut dyn FnMut(PipeChild<'_>)) {
         visit_condition(&mut self.condition, visit);
     }
 }
 
-/// The second argument, with the comma before and the parenthesis after it.
-fn replacement(c: &mut Cursor<'_>) -> Result<String> {
+/// Parses the second argument, including the comma before it and the closing parenthesis.
+fn replacement(c: &mut LogsqlCursor<'_>) -> Result<String> {
     c.expect(",")?;
     let new = c.value("the replacement")?;
     c.expect(")")?;

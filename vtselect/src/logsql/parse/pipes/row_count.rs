@@ -1,24 +1,24 @@
-//! `limit [N]`, `offset N`.
+//! `limit [N]`, `offset N`: keep or skip the first rows.
 
 use std::fmt;
 
 use super::super::Result;
-use super::super::cursor::Cursor;
+use super::super::cursor::LogsqlCursor;
 use super::super::fields::count;
-use super::Shape;
+use super::PipeSyntax;
 
-/// Rows of `limit` without a number.
+/// Number of rows that `limit` keeps if no number is given.
 const DEFAULT_LIMIT: u64 = 10;
 
-/// A number of rows to pass or to skip.
+/// A pipe that keeps or skips a number of rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RowCount {
-    /// How many rows.
+pub struct RowCountPipe {
+    /// Number of rows.
     pub rows: u64,
 }
 
-impl Shape for RowCount {
-    fn parse(c: &mut Cursor<'_>, name: &str) -> Result<Self> {
+impl PipeSyntax for RowCountPipe {
+    fn parse(c: &mut LogsqlCursor<'_>, name: &str) -> Result<Self> {
         let default = name == "limit" && c.at_part_end();
         Ok(Self {
             rows: if default {
@@ -29,7 +29,7 @@ impl Shape for RowCount {
         })
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, " {}", self.rows)
     }
 }

@@ -1,51 +1,51 @@
-//! `running_stats by (a) sum(b) as r, ...`, `total_stats ...`: aggregates that stay beside the rows.
+//! `running_stats by (a) sum(b) as r, ...`, `total_stats ...`: window functions that add aggregates to each row.
 
 use std::fmt;
 
-use super::super::super::ast::{FieldPattern, List, write_separated};
-use super::super::super::quote::Quoted;
+use super::super::super::ast::{CommaSeparated, FieldPattern, write_separated};
+use super::super::super::quote::MaybeQuoted;
 use super::super::Result;
-use super::super::cursor::Cursor;
+use super::super::cursor::LogsqlCursor;
 use super::super::fields::{decimal, in_parens, name, names_in_parens, patterns_in_parens};
-use super::{Shape, quoted, write_by};
+use super::{PipeSyntax, quoted, write_by};
 
-/// Aggregates of the rows so far, or of all rows for `total_stats`.
+/// Adds running aggregates to each row or, for `total_stats`, aggregates over the whole group.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RunningStats {
-    /// What makes a group.
+pub struct RunningStatsPipe {
+    /// The fields to group by.
     pub by: Vec<String>,
-    /// What is computed for each row, at least one.
+    /// The functions to evaluate for each row, at least one.
     pub calls: Vec<RunningCall>,
 }
 
-/// A function, and where its result goes.
+/// A function and its output field.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RunningCall {
     /// The function.
     pub func: RunningFunc,
-    /// The field that gets the result.
+    /// The output field.
     pub result: String,
 }
 
 /// A function over the rows of a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RunningFunc {
-    /// Rows, or rows with one of the fields.
+    /// Counts all rows, or the rows that have one of the fields.
     Count(Vec<FieldPattern>),
-    /// The value of a field in the first row, or so many rows after it.
+    /// The value of a field in the first row, or the given number of rows after it.
     First(String, u64),
-    /// The value of a field in the last row, or so many rows before it.
+    /// The value of a field in the last row, or the given number of rows before it.
     Last(String, u64),
-    /// The greatest value.
+    /// The maximum value.
     Max(Vec<FieldPattern>),
-    /// The least value.
+    /// The minimum value.
     Min(Vec<FieldPattern>),
     /// The sum.
     Sum(Vec<FieldPattern>),
 }
 
-impl Shape for RunningStats {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for RunningStatsPipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         let by = if c.eat("by") || c.is("(") {
             names_in_parens(c)?
         } else {
@@ -71,26 +71,26 @@ impl Shape for RunningStats {
         }
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_by(f, "by", quoted(&self.by))?;
         f.write_str(" ")?;
         write_separated(
             f,
             self.calls
                 .iter()
-                .map(|call| format!("{} as {}", call.func, Quoted(&call.result))),
+                .map(|call| format!("{} as {}", call.func, MaybeQuoted(&call.result))),
             ", ",
         )
     }
 }
 
-fn function(c: &mut Cursor<'_>) -> Result<RunningFunc> {
+fn function(c: &mut LogsqlCursor<'_>) -> Result<RunningFunc> {
     if c.eat("count") {
         fields(c).map(RunningFunc::Count)
     } else if c.eat("first") {
-        place(c).map(|(field, offset)| RunningFunc::First(field, offset))
+        field_with_offset(c).map(|(field, offset)| RunningFunc::First(field, offset))
     } else if c.eat("last") {
-        place(c).map(|(field, offset)| RunningFunc::Last(field, offset))
+        field_with_offset(c).map(|(field, offset)| RunningFunc::Last(field, offset))
     } else if c.eat("max") {
         fields(c).map(RunningFunc::Max)
     } else if c.eat("min") {
@@ -102,7 +102,7 @@ fn function(c: &mut Cursor<'_>) -> Result<RunningFunc> {
     }
 }
 
-fn fields(c: &mut Cursor<'_>) -> Result<Vec<FieldPattern>> {
+fn fields(c: &mut LogsqlCursor<'_>) -> Result<Vec<FieldPattern>> {
     let fields = patterns_in_parens(c)?;
     Ok(if fields.is_empty() {
         vec![FieldPattern::all()]
@@ -111,8 +111,8 @@ fn fields(c: &mut Cursor<'_>) -> Result<Vec<FieldPattern>> {
     })
 }
 
-/// `(field) [offset N]`.
-fn place(c: &mut Cursor<'_>) -> Result<(String, u64)> {
+/// Parses `(field) [offset N]`.
+fn field_with_offset(c: &mut LogsqlCursor<'_>) -> Result<(String, u64)> {
     let mark = c.mark();
     let [field] =
         <[String; 1]>::try_from(in_parens(c, name)?).map_err(|_| c.error_at(mark, "expected a single field"))?;
@@ -127,14 +127,14 @@ fn place(c: &mut Cursor<'_>) -> Result<(String, u64)> {
 impl fmt::Display for RunningFunc {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (function, field, offset) = match self {
-            Self::Count(fields) => return write!(f, "count({})", List(fields)),
-            Self::Max(fields) => return write!(f, "max({})", List(fields)),
-            Self::Min(fields) => return write!(f, "min({})", List(fields)),
-            Self::Sum(fields) => return write!(f, "sum({})", List(fields)),
+            Self::Count(fields) => return write!(f, "count({})", CommaSeparated(fields)),
+            Self::Max(fields) => return write!(f, "max({})", CommaSeparated(fields)),
+            Self::Min(fields) => return write!(f, "min({})", CommaSeparated(fields)),
+            Self::Sum(fields) => return write!(f, "sum({})", CommaSeparated(fields)),
             Self::First(field, offset) => ("first", field, offset),
             Self::Last(field, offset) => ("last", field, offset),
         };
-        write!(f, "{function}({})", Quoted(field))?;
+        write!(f, "{function}({})", MaybeQuoted(field))?;
         if *offset > 0 {
             write!(f, " offset {offset}")
         } else {

@@ -1,48 +1,48 @@
-//! `sample N`, `generate_sequence N`.
+//! `sample N`, `generate_sequence N`: sample the input, or replace it with a sequence of numbers.
 
 use std::fmt;
 
 use super::super::Result;
-use super::super::cursor::Cursor;
-use super::super::fields::{count, whole_number};
-use super::Shape;
+use super::super::cursor::LogsqlCursor;
+use super::super::fields::{count, integer_at_least};
+use super::PipeSyntax;
 
-/// Passes every row with the probability 1 / `one_of`.
+/// Keeps each row with probability 1 / `one_in`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Sample {
+pub struct SamplePipe {
     /// At least 1.
-    pub one_of: u64,
+    pub one_in: u64,
 }
 
-/// Replaces the input by rows with the numbers from 0.
+/// Replaces the input with rows numbered from 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct GenerateSequence {
-    /// How many, at least 1.
+pub struct GenerateSequencePipe {
+    /// Number of rows to generate, at least 1.
     pub rows: u64,
 }
 
-impl Shape for Sample {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for SamplePipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         let mark = c.mark();
         match count(c, "a number of rows")? {
             0 => Err(c.error_at(mark, "expected a number of rows above 0")),
-            one_of => Ok(Self { one_of }),
+            one_in => Ok(Self { one_in }),
         }
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, " {}", self.one_of)
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, " {}", self.one_in)
     }
 }
 
-impl Shape for GenerateSequence {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for GenerateSequencePipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         Ok(Self {
-            rows: whole_number(c, 1)?.0,
+            rows: integer_at_least(c, 1)?.0,
         })
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, " {}", self.rows)
     }
 }

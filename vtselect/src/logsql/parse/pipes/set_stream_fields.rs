@@ -1,36 +1,36 @@
-//! `set_stream_fields if (...) a, b*`: other labels for the stream of a row.
+//! `set_stream_fields if (...) a, b*`: replaces the stream labels of a row.
 
 use std::fmt;
 
-use super::super::super::ast::{FieldPattern, Filter, Part};
+use super::super::super::ast::{FieldPattern, LogsqlFilter, PipeChild};
 use super::super::Result;
-use super::super::cursor::Cursor;
+use super::super::cursor::LogsqlCursor;
 use super::super::fields::patterns;
 use super::super::filter::condition;
-use super::{Shape, visit_condition, write_condition};
+use super::{PipeSyntax, visit_condition, write_condition};
 
-/// Makes the labels of the stream from fields.
+/// Sets the stream labels from the given fields.
 #[derive(Debug, Clone, PartialEq)]
-pub struct SetStreamFields {
-    /// Which rows are changed.
-    pub condition: Option<Filter>,
+pub struct SetStreamFieldsPipe {
+    /// Selects the rows to modify.
+    pub condition: Option<LogsqlFilter>,
     /// The fields, at least one.
     pub fields: Vec<FieldPattern>,
 }
 
-impl Shape for SetStreamFields {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for SetStreamFieldsPipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         Ok(Self {
             condition: condition(c)?,
             fields: patterns(c)?,
         })
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_condition(f, &self.condition)?;
         let (first, rest) = self.fields.split_first().ok_or(fmt::Error)?;
-        let is_word = first.as_str().eq_ignore_ascii_case("if");
-        if is_word {
+        let is_keyword = first.as_str().eq_ignore_ascii_case("if");
+        if is_keyword {
             write!(f, " \"{first}\"")?
         } else {
             write!(f, " {first}")?
@@ -38,7 +38,7 @@ impl Shape for SetStreamFields {
         rest.iter().try_for_each(|field| write!(f, ", {field}"))
     }
 
-    fn for_each_part(&mut self, visit: &mut dyn FnMut(Part<'_>)) {
+    fn for_each_part(&mut self, visit: &mut dyn FnMut(PipeChild<'_>)) {
         visit_condition(&mut self.condition, visit);
     }
 }

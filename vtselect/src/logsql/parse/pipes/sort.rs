@@ -1,49 +1,49 @@
-//! `sort by (a desc, b) desc partition by (x) offset N limit N rank as r`.
+//! `sort by (a desc, b) desc partition by (x) offset N limit N rank as r`: sorts rows.
 
 use std::fmt;
 
-use super::super::super::quote::Quoted;
+use super::super::super::quote::MaybeQuoted;
 use super::super::Result;
-use super::super::cursor::Cursor;
+use super::super::cursor::LogsqlCursor;
 use super::super::fields::{decimal, in_parens, name, names_in_parens};
-use super::super::lexer::TokenKind;
-use super::{Shape, quoted, write_by, write_limit, write_name};
+use super::super::lexer::LogsqlTokenKind;
+use super::{PipeSyntax, quoted, write_by, write_limit, write_name};
 
-/// Orders rows.
+/// Sorts rows.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Sort {
-    /// Fields to order by; none for all fields of a row.
+pub struct SortPipe {
+    /// The sort fields. If empty, whole rows are compared.
     pub by: Vec<SortField>,
-    /// The whole order is reversed.
+    /// If true, the whole order is reversed.
     pub descending: bool,
-    /// The limit holds for each value of these fields.
+    /// The limit applies separately to each distinct value of these fields.
     pub partition_by: Vec<String>,
-    /// Rows to skip.
+    /// Number of rows to skip.
     pub offset: u64,
-    /// Most rows; 0 for all.
+    /// Maximum number of rows, or 0 for no limit.
     pub limit: u64,
-    /// A field that gets the place of the row, from 1, counted before the offset.
+    /// The field that receives the row's 1-based rank, computed before the offset is applied.
     pub rank: Option<String>,
 }
 
-/// A field to order by.
+/// A field to sort by.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SortField {
-    /// The field.
+    /// The field name.
     pub name: String,
-    /// From the greatest.
+    /// If true, the greatest value comes first.
     pub descending: bool,
 }
 
-impl Sort {
-    /// True when the rows that come out are those that go in.
-    pub fn only_orders(&self) -> bool {
+impl SortPipe {
+    /// True if the pipe only reorders rows, without dropping or changing any.
+    pub fn only_reorders(&self) -> bool {
         self.limit == 0 && self.offset == 0 && self.rank.is_none()
     }
 }
 
-impl Shape for Sort {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for SortPipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         let by = if c.eat("by") || c.is("(") {
             sort_fields(c)?
         } else {
@@ -55,23 +55,23 @@ impl Shape for Sort {
             ..Self::default()
         };
         loop {
-            let twice = |c: &Cursor<'_>, set: bool| {
-                if set {
+            let reject_duplicate = |c: &LogsqlCursor<'_>, already_set: bool| {
+                if already_set {
                     Err(c.error("this clause is given more than once"))
                 } else {
                     Ok(())
                 }
             };
             if c.is("offset") {
-                twice(c, sort.offset > 0)?;
+                reject_duplicate(c, sort.offset > 0)?;
                 c.advance();
                 sort.offset = decimal(c, "a number of rows")?;
             } else if c.is("limit") {
-                twice(c, sort.limit > 0)?;
+                reject_duplicate(c, sort.limit > 0)?;
                 c.advance();
                 sort.limit = decimal(c, "a number of rows")?;
             } else if c.is("partition") {
-                twice(c, !sort.partition_by.is_empty())?;
+                reject_duplicate(c, !sort.partition_by.is_empty())?;
                 sort.partition_by = partition(c)?;
             } else if c.is("rank") {
                 sort.rank = rank(c)?;
@@ -83,7 +83,7 @@ impl Shape for Sort {
         }
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_by(f, "by", &self.by)?;
         f.write_str(if self.descending { " desc" } else { "" })?;
         write_by(f, "partition by", quoted(&self.partition_by))?;
@@ -95,10 +95,10 @@ impl Shape for Sort {
     }
 }
 
-/// `(a desc, b)`.
-pub(in super::super) fn sort_fields(c: &mut Cursor<'_>) -> Result<Vec<SortField>> {
-    if let [field] = c.joined(0)
-        && matches!(field.kind, TokenKind::Word | TokenKind::Quoted)
+/// Parses `(a desc, b)`.
+pub(in super::super) fn sort_fields(c: &mut LogsqlCursor<'_>) -> Result<Vec<SortField>> {
+    if let [field] = c.adjacent_tokens(0)
+        && matches!(field.kind, LogsqlTokenKind::Word | LogsqlTokenKind::Quoted)
     {
         let order = if c.next_is("desc") { " desc" } else { "" };
         let reason = format!("expected '(', found '{0}'; write by ({0}{order})", field.raw);
@@ -112,7 +112,7 @@ pub(in super::super) fn sort_fields(c: &mut Cursor<'_>) -> Result<Vec<SortField>
     })
 }
 
-fn descending(c: &mut Cursor<'_>) -> bool {
+fn descending(c: &mut LogsqlCursor<'_>) -> bool {
     let descending = c.eat("desc");
     if !descending {
         c.eat("asc");
@@ -120,8 +120,8 @@ fn descending(c: &mut Cursor<'_>) -> bool {
     descending
 }
 
-/// `partition [by] (a, b)`, if it is here.
-pub(super) fn partition(c: &mut Cursor<'_>) -> Result<Vec<String>> {
+/// Parses an optional `partition [by] (a, b)`.
+pub(super) fn partition(c: &mut LogsqlCursor<'_>) -> Result<Vec<String>> {
     if !c.eat("partition") {
         return Ok(Vec::new());
     }
@@ -129,8 +129,8 @@ pub(super) fn partition(c: &mut Cursor<'_>) -> Result<Vec<String>> {
     names_in_parens(c)
 }
 
-/// `rank [[as] name]`, if it is here.
-pub(super) fn rank(c: &mut Cursor<'_>) -> Result<Option<String>> {
+/// Parses an optional `rank [[as] name]`.
+pub(super) fn rank(c: &mut LogsqlCursor<'_>) -> Result<Option<String>> {
     if !c.eat("rank") {
         return Ok(None);
     }
@@ -152,7 +152,7 @@ impl fmt::Display for SortField {
         write!(
             f,
             "{}{}",
-            Quoted(&self.name),
+            MaybeQuoted(&self.name),
             if self.descending { " desc" } else { "" }
         )
     }

@@ -1,25 +1,25 @@
-//! `split "," from f as r`: the parts of a text as a JSON array.
+//! `split "," from f as r`: splits a string into a JSON array.
 
 use std::fmt;
 
 use super::super::Result;
-use super::super::cursor::Cursor;
+use super::super::cursor::LogsqlCursor;
 use super::super::fields::{MESSAGE, at_any_or_end, name};
-use super::{Shape, Unlike, write_name};
+use super::{PipeSyntax, QuotedIfKeyword, write_name};
 
-/// Splits a text.
+/// Splits a string.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Split {
-    /// What stands between the parts.
+pub struct SplitPipe {
+    /// The separator between parts.
     pub separator: String,
-    /// The field with the text.
+    /// The input field.
     pub from: String,
-    /// Where the parts go.
+    /// The output field.
     pub result: String,
 }
 
-impl Shape for Split {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for SplitPipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         if c.is_any(&["as", "from"]) {
             return Err(c.expected("a separator"));
         }
@@ -41,8 +41,8 @@ impl Shape for Split {
         })
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, " {}", Unlike(&self.separator, &["as", "from"]))?;
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, " {}", QuotedIfKeyword(&self.separator, &["as", "from"]))?;
         write_name(f, "from", &self.from, MESSAGE)?;
         write_name(f, "as", &self.result, &self.from)
     }

@@ -2,99 +2,99 @@
 
 use std::fmt;
 
-use super::super::super::ast::{Filter, Part, StatsFunc, write_separated};
+use super::super::super::ast::{LogsqlFilter, PipeChild, StatsFunc, write_separated};
 use super::super::super::fields::TIME;
-use super::super::super::quote::Quoted;
-use super::super::super::value::{Bucket, BucketSize, parse_duration, parse_int, parse_quantity};
+use super::super::super::quote::MaybeQuoted;
+use super::super::super::value::{BucketSize, BucketSpec, parse_duration, parse_int, parse_quantity};
 use super::super::Result;
-use super::super::cursor::{Cursor, NAME_END};
-use super::super::fields::{MESSAGE, in_full, in_parens, name};
+use super::super::cursor::{LogsqlCursor, NAME_END};
+use super::super::fields::{MESSAGE, complete_genai_name, in_parens, name};
 use super::super::filter::condition;
 use super::super::stats::function;
-use super::{Shape, visit_condition, write_by, write_condition};
+use super::{PipeSyntax, visit_condition, write_by, write_condition};
 
 /// Aggregates groups of rows.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Stats {
-    /// What makes a group; nothing for a single group of all rows.
-    pub by: Vec<GroupBy>,
-    /// What is computed for each group, at least one.
+pub struct StatsPipe {
+    /// The fields to group by. If empty, all rows form a single group.
+    pub by: Vec<StatsGroupBy>,
+    /// The functions to evaluate for each group, at least one.
     pub calls: Vec<StatsCall>,
 }
 
 /// A field to group by.
 #[derive(Debug, Clone, PartialEq)]
-pub struct GroupBy {
-    /// The field.
+pub struct StatsGroupBy {
+    /// The field name.
     pub field: String,
-    /// What its values are rounded down to.
-    pub bucket: Option<Bucket>,
-    /// The size and the offset of the bucket as they were given.
-    text: String,
+    /// The buckets to which values are rounded down.
+    pub bucket: Option<BucketSpec>,
+    /// Source text of the bucket size and offset.
+    bucket_text: String,
 }
 
-/// A function, and where its result goes.
+/// A function with its condition and output field.
 #[derive(Debug, Clone, PartialEq)]
 pub struct StatsCall {
     /// The function.
     pub func: StatsFunc,
-    /// Which rows it sees.
-    pub condition: Option<Filter>,
-    /// The field that gets the result.
+    /// Selects the rows that the function aggregates.
+    pub condition: Option<LogsqlFilter>,
+    /// The output field.
     pub result: String,
 }
 
-impl GroupBy {
-    /// A field as it is.
+impl StatsGroupBy {
+    /// Groups by a field without bucketing.
     pub fn field(name: impl Into<String>) -> Self {
         Self {
             field: name.into(),
             bucket: None,
-            text: String::new(),
+            bucket_text: String::new(),
         }
     }
 
-    /// A field in buckets; `size` and `offset` are text as a query has it. `None` when they cannot be read.
+    /// Groups by buckets of a field. `size` and `offset` use query syntax. Returns `None` if they are invalid.
     pub fn bucketed(name: impl Into<String>, size: &str, offset: Option<&str>) -> Option<Self> {
-        let bucket = Bucket {
+        let bucket = BucketSpec {
             size: BucketSize::parse(size)?,
-            offset: offset.map_or(Some(0.0), Bucket::parse_offset)?,
+            offset: offset.map_or(Some(0.0), BucketSpec::parse_offset)?,
         };
         let text = offset.map_or_else(|| format!(":{size}"), |offset| format!(":{size} offset {offset}"));
         Some(Self {
             field: name.into(),
             bucket: Some(bucket),
-            text,
+            bucket_text: text,
         })
     }
 }
 
-impl Shape for Stats {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for StatsPipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         parse(c)
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_by(f, "by", &self.by)?;
         f.write_str(" ")?;
         write_separated(f, &self.calls, ", ")
     }
 
-    fn for_each_part(&mut self, visit: &mut dyn FnMut(Part<'_>)) {
+    fn for_each_part(&mut self, visit: &mut dyn FnMut(PipeChild<'_>)) {
         self.calls
             .iter_mut()
             .for_each(|call| visit_condition(&mut call.condition, visit));
     }
 }
 
-/// The arguments of `stats`, which may also stand alone.
-pub(super) fn parse(c: &mut Cursor<'_>) -> Result<Stats> {
+/// Parses the arguments of `stats`, which may also appear without the keyword.
+pub(super) fn parse(c: &mut LogsqlCursor<'_>) -> Result<StatsPipe> {
     let by = if c.eat("by") || c.is("(") {
         in_parens(c, group_by)?
     } else {
         Vec::new()
     };
-    let mut stats = Stats { by, calls: Vec::new() };
+    let mut stats = StatsPipe { by, calls: Vec::new() };
     loop {
         let mark = c.mark();
         let call = call(c)?;
@@ -114,14 +114,14 @@ pub(super) fn parse(c: &mut Cursor<'_>) -> Result<Stats> {
     if c.at_part_end() {
         Ok(stats)
     } else if c.is("by") || c.previous().is_some_and(|token| token.raw.eq_ignore_ascii_case("by")) {
-        // `count() by (a)`, as other languages have it.
+        // The user wrote `count() by (a)`, as in other query languages.
         Err(c.error("expected 'by' before the functions; write stats by (...) count()"))
     } else {
         Err(c.expected("',' or the end of the pipe"))
     }
 }
 
-fn call(c: &mut Cursor<'_>) -> Result<StatsCall> {
+fn call(c: &mut LogsqlCursor<'_>) -> Result<StatsCall> {
     let func = function(c)?;
     let condition = condition(c)?;
     let result = if c.is(",") || c.at_part_end() {
@@ -139,36 +139,36 @@ fn call(c: &mut Cursor<'_>) -> Result<StatsCall> {
     })
 }
 
-/// `field`, `field:1h`, `field:/24`, `field:1h offset -5m`.
-fn group_by(c: &mut Cursor<'_>) -> Result<GroupBy> {
+/// Parses `field`, `field:1h`, `field:/24` or `field:1h offset -5m`.
+fn group_by(c: &mut LogsqlCursor<'_>) -> Result<StatsGroupBy> {
     let field = c.compound("a field", NAME_END)?;
     let field = if field.is_empty() {
         MESSAGE.to_owned()
     } else {
-        in_full(c, field)
+        complete_genai_name(c, field)
     };
     if !c.eat(":") {
-        return Ok(GroupBy::field(field));
+        return Ok(StatsGroupBy::field(field));
     }
     let mark = c.mark();
-    let size = with_sign(c, "/", "the size of a bucket")?;
+    let size = token_with_prefix(c, "/", "the size of a bucket")?;
     let offset = if c.eat("offset") {
-        Some(with_sign(c, "-", "the offset of a bucket")?)
+        Some(token_with_prefix(c, "-", "the offset of a bucket")?)
     } else {
         None
     };
-    let by = GroupBy::bucketed(&field, &size, offset.as_deref());
+    let by = StatsGroupBy::bucketed(&field, &size, offset.as_deref());
     if field == TIME
-        && let Some(wrong) = [Some(&size), offset.as_ref()]
+        && let Some(invalid) = [Some(&size), offset.as_ref()]
             .into_iter()
             .flatten()
-            .find(|text| !is_step(text))
+            .find(|text| !is_plausible_time_step(text))
     {
-        let reason = expected_step(wrong);
+        let reason = invalid_time_step_message(invalid);
         if by.is_none() {
             return Err(c.error_at(mark, reason));
         }
-        c.typo(mark, reason);
+        c.record_typo(mark, reason);
     }
     by.ok_or_else(|| {
         c.error_at(
@@ -178,36 +178,37 @@ fn group_by(c: &mut Cursor<'_>) -> Result<GroupBy> {
     })
 }
 
-/// Whether a person means so much time by it: a duration, or the name of a unit. Any other size is a number of nanoseconds, too:
-/// `1M` is a million. Only programs write numbers alone, and large ones.
-fn is_step(text: &str) -> bool {
+/// True if `text` is a plausible time step: a duration, the name of a unit, or zero or a large integer. Any other size
+/// would also be read as nanoseconds, so `1M` would be a million. Bare numbers come only from generated queries, and
+/// those are large.
+fn is_plausible_time_step(text: &str) -> bool {
     let is_name = text.bytes().all(|b| b.is_ascii_lowercase()) && BucketSize::parse(text).is_some();
     let is_large = |nanos: i64| nanos == 0 || nanos.unsigned_abs() >= 1_000_000;
     is_name || parse_duration(text).is_some() || parse_int(text).is_some_and(is_large)
 }
 
-fn expected_step(found: &str) -> String {
+fn invalid_time_step_message(found: &str) -> String {
     let months = found.strip_suffix('M').filter(|number| parse_int(number).is_some());
     let duration = parse_quantity(found).map(|(_, text)| text);
-    let meant = match (months, duration.filter(|text| parse_duration(text).is_some())) {
+    let suggestion = match (months, duration.filter(|text| parse_duration(text).is_some())) {
         (Some(number), _) => format!("month, or {number}m for minutes"),
         (None, Some(duration)) => duration,
         (None, None) if parse_int(found).is_some() => format!("{found}s"),
         (None, None) => "one such as 30s, 5m, 1h, day or month".to_owned(),
     };
-    format!("expected a time step, found '{found}'; write {meant}")
+    format!("expected a time step, found '{found}'; write {suggestion}")
 }
 
-/// A token, together with the symbol in front of it if that is here.
-fn with_sign(c: &mut Cursor<'_>, sign: &str, what: &str) -> Result<String> {
-    let signed = c.eat(sign);
-    let text = c.take(what)?;
-    Ok(if signed { format!("{sign}{text}") } else { text })
+/// Consumes a token together with its optional `prefix` symbol.
+fn token_with_prefix(c: &mut LogsqlCursor<'_>, prefix: &str, what: &str) -> Result<String> {
+    let has_prefix = c.eat(prefix);
+    let text = c.consume_token(what)?;
+    Ok(if has_prefix { format!("{prefix}{text}") } else { text })
 }
 
-impl fmt::Display for GroupBy {
+impl fmt::Display for StatsGroupBy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", Quoted(&self.field), self.text)
+        write!(f, "{}{}", MaybeQuoted(&self.field), self.bucket_text)
     }
 }
 
@@ -215,6 +216,6 @@ impl fmt::Display for StatsCall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.func.fmt(f)?;
         write_condition(f, &self.condition)?;
-        write!(f, " as {}", Quoted(&self.result))
+        write!(f, " as {}", MaybeQuoted(&self.result))
     }
 }

@@ -1,26 +1,26 @@
-//! `stream_context before N after M time_window d`: the neighbours of a row in its stream.
+//! `stream_context before N after M time_window d`: adds the surrounding rows from each row's stream.
 
 use std::fmt;
 
 use super::super::super::value::{HOUR, format_duration, parse_duration};
 use super::super::Result;
-use super::super::cursor::Cursor;
-use super::super::fields::whole_number;
-use super::Shape;
+use super::super::cursor::LogsqlCursor;
+use super::super::fields::integer_at_least;
+use super::PipeSyntax;
 
-/// Adds the neighbours of each row.
+/// Adds the surrounding rows of each row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct StreamContext {
-    /// How many rows before.
+pub struct StreamContextPipe {
+    /// Number of preceding rows.
     pub before: u64,
-    /// How many rows after.
+    /// Number of following rows.
     pub after: u64,
-    /// How far in time neighbours are looked for, nanoseconds.
+    /// Time window in which to search for surrounding rows, in nanoseconds.
     pub time_window: i64,
 }
 
-impl Shape for StreamContext {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for StreamContextPipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         if !c.is_any(&["before", "after"]) {
             return Err(c.expected("'before N' or 'after N'"));
         }
@@ -31,9 +31,9 @@ impl Shape for StreamContext {
         };
         loop {
             if c.eat("before") {
-                context.before = whole_number(c, 0)?.0;
+                context.before = integer_at_least(c, 0)?.0;
             } else if c.eat("after") {
-                context.after = whole_number(c, 0)?.0;
+                context.after = integer_at_least(c, 0)?.0;
             } else {
                 break;
             }
@@ -46,7 +46,7 @@ impl Shape for StreamContext {
         Ok(context)
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.before > 0 {
             write!(f, " before {}", self.before)?;
         }

@@ -1,33 +1,33 @@
-//! `time_add 1h at f`: moves a time.
+//! `time_add 1h at f`: shifts a timestamp.
 
 use std::fmt;
 
 use super::super::super::value::parse_duration;
 use super::super::Result;
-use super::super::cursor::Cursor;
+use super::super::cursor::LogsqlCursor;
 use super::super::fields::name_after;
-use super::{Shape, write_name};
+use super::{PipeSyntax, write_name};
 
-/// Adds a duration to a time.
+/// Adds a duration to a timestamp.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TimeAdd {
-    /// Nanoseconds.
+pub struct TimeAddPipe {
+    /// The duration to add, in nanoseconds.
     pub duration: i64,
     text: String,
-    /// The field with the time.
+    /// The field that holds the timestamp.
     pub field: String,
 }
 
-impl TimeAdd {
-    /// Adds a duration, which was written as `text`, to a field.
+impl TimeAddPipe {
+    /// Creates a pipe that adds `duration`, whose source form is `text`, to `field`.
     pub fn new(duration: i64, text: String, field: &str) -> Self {
         let field = field.to_owned();
         Self { duration, text, field }
     }
 }
 
-impl Shape for TimeAdd {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for TimeAddPipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         let mark = c.mark();
         let text = c.value("a duration")?;
         let duration =
@@ -39,7 +39,7 @@ impl Shape for TimeAdd {
         })
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, " {}", self.text)?;
         write_name(f, "at", &self.field, "_time")
     }

@@ -2,34 +2,34 @@
 
 use std::fmt;
 
-use super::super::super::quote::Verbatim;
+use super::super::super::quote::VerbatimValue;
 use super::super::Result;
-use super::super::cursor::Cursor;
-use super::super::fields::{at_any_or_end, at_number, name, some_names, whole_number};
+use super::super::cursor::LogsqlCursor;
+use super::super::fields::{at_any_or_end, at_number, integer_at_least, name, non_empty_names};
 use super::sort::{rank, write_rank};
-use super::{Shape, quoted, write_by, write_name};
+use super::{PipeSyntax, quoted, write_by, write_name};
 
-/// Values of `top` without a number.
+/// Number of values that `top` returns if no number is given.
 const DEFAULT_LIMIT: u64 = 10;
 
-/// The most frequent values of some fields.
+/// Returns the most frequent values of the given fields.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Top {
-    /// How many.
+pub struct TopPipe {
+    /// Number of values to return.
     pub limit: u64,
     limit_text: String,
     /// The fields, at least one.
     pub by: Vec<String>,
-    /// The field for the number of rows.
+    /// The field that receives the row count.
     pub hits: String,
-    /// A field that gets the place, from 1.
+    /// The field that receives the 1-based rank.
     pub rank: Option<String>,
 }
 
-impl Shape for Top {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for TopPipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         let (limit, text) = if at_number(c) {
-            whole_number(c, 1)?
+            integer_at_least(c, 1)?
         } else {
             (DEFAULT_LIMIT, String::new())
         };
@@ -52,14 +52,14 @@ impl Shape for Top {
                 break;
             }
         }
-        top.hits = distinct(top.hits, &top.by);
-        top.rank = top.rank.map(|rank| distinct(rank, &top.by));
+        top.hits = unique_name(top.hits, &top.by);
+        top.rank = top.rank.map(|rank| unique_name(rank, &top.by));
         Ok(top)
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.limit != DEFAULT_LIMIT {
-            write!(f, " {}", Verbatim(&self.limit_text))?;
+            write!(f, " {}", VerbatimValue(&self.limit_text))?;
         }
         write_by(f, "by", quoted(&self.by))?;
         write_name(f, "hits as", &self.hits, "hits")?;
@@ -67,17 +67,17 @@ impl Shape for Top {
     }
 }
 
-/// `[by] (a, b)` or `[by] a, b`; `next` are the words that may follow.
-pub(super) fn by_fields(c: &mut Cursor<'_>, next: &[&str]) -> Result<Vec<String>> {
+/// Parses `[by] (a, b)` or `[by] a, b`. `next_keywords` are the keywords that may follow.
+pub(super) fn by_fields(c: &mut LogsqlCursor<'_>, next_keywords: &[&str]) -> Result<Vec<String>> {
     c.eat("by");
-    if at_any_or_end(c, next) {
+    if at_any_or_end(c, next_keywords) {
         return Err(c.expected("a field"));
     }
-    some_names(c, "a field")
+    non_empty_names(c, "a field")
 }
 
-/// The name, with as many `s` at its end as it takes to differ from the fields.
-pub(super) fn distinct(mut name: String, fields: &[String]) -> String {
+/// Appends `s` to the name until it differs from all of `fields`.
+pub(super) fn unique_name(mut name: String, fields: &[String]) -> String {
     while fields.contains(&name) {
         name.push('s');
     }

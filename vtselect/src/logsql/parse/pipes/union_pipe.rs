@@ -2,31 +2,31 @@
 
 use std::fmt;
 
-use super::super::super::ast::{Part, Query};
+use super::super::super::ast::{LogsqlQuery, PipeChild};
 use super::super::Result;
-use super::super::cursor::Cursor;
+use super::super::cursor::LogsqlCursor;
 use super::super::query::query_in_parens;
-use super::Shape;
+use super::PipeSyntax;
 
-/// Adds the rows of another query.
+/// Appends the rows of a subquery.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Union {
-    /// The other query.
-    pub query: Query,
+pub struct UnionPipe {
+    /// The subquery.
+    pub query: LogsqlQuery,
 }
 
-impl Shape for Union {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for UnionPipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         Ok(Self {
             query: query_in_parens(c)?,
         })
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, " ({})", self.query)
     }
 
-    fn for_each_part(&mut self, visit: &mut dyn FnMut(Part<'_>)) {
-        visit(Part::Query(&mut self.query));
+    fn for_each_part(&mut self, visit: &mut dyn FnMut(PipeChild<'_>)) {
+        visit(PipeChild::Query(&mut self.query));
     }
 }

@@ -3,29 +3,29 @@
 use std::fmt;
 
 use super::super::Result;
-use super::super::cursor::Cursor;
+use super::super::cursor::LogsqlCursor;
 use super::super::fields::limit;
-use super::top::{by_fields, distinct};
-use super::{Shape, quoted, write_by, write_limit};
+use super::top::{by_fields, unique_name};
+use super::{PipeSyntax, quoted, write_by, write_limit};
 
-/// The distinct values of some fields.
+/// Returns the distinct values of the given fields.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Uniq {
+pub struct UniqPipe {
     /// The fields, at least one.
     pub by: Vec<String>,
-    /// The field for the number of rows, if it is asked for.
+    /// The field that receives the row count, if requested.
     pub hits: Option<String>,
-    /// Most values; 0 for all.
+    /// Maximum number of values, or 0 for no limit.
     pub limit: u64,
 }
 
-impl Shape for Uniq {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for UniqPipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         let by = by_fields(c, &["with", "hits", "limit"])?;
         if c.eat("with") && !c.is("hits") {
             return Err(c.expected("'hits' after 'with'"));
         }
-        let hits = c.eat("hits").then(|| distinct("hits".to_owned(), &by));
+        let hits = c.eat("hits").then(|| unique_name("hits".to_owned(), &by));
         Ok(Self {
             by,
             hits,
@@ -33,7 +33,7 @@ impl Shape for Uniq {
         })
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_by(f, "by", quoted(&self.by))?;
         f.write_str(if self.hits.is_some() { " with hits" } else { "" })?;
         write_limit(f, self.limit)

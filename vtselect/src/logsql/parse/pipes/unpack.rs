@@ -2,32 +2,32 @@
 
 use std::fmt;
 
-use super::super::super::ast::{FieldPattern, Filter, Part};
+use super::super::super::ast::{FieldPattern, LogsqlFilter, PipeChild};
 use super::super::Result;
-use super::super::cursor::Cursor;
+use super::super::cursor::LogsqlCursor;
 use super::super::fields::{MESSAGE, at_any_or_end, name, patterns_in_parens};
 use super::super::filter::condition;
-use super::{Overwrite, Shape, visit_condition, write_by, write_condition, write_name};
+use super::{OverwriteMode, PipeSyntax, visit_condition, write_by, write_condition, write_name};
 
-/// Unpacks the fields in a text.
+/// Unpacks the fields that are encoded in a string.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Unpack {
-    /// Which rows are changed.
-    pub condition: Option<Filter>,
-    /// The field with the text.
+pub struct UnpackPipe {
+    /// Selects the rows to modify.
+    pub condition: Option<LogsqlFilter>,
+    /// The input field.
     pub from: String,
-    /// Which fields are unpacked; none for all.
+    /// The fields to unpack. Empty means all fields.
     pub fields: Vec<FieldPattern>,
-    /// Put in front of the names.
+    /// Prefix for the names of the unpacked fields.
     pub result_prefix: String,
-    /// What happens to fields that exist.
-    pub overwrite: Overwrite,
+    /// How existing fields are treated.
+    pub overwrite: OverwriteMode,
 }
 
-impl Shape for Unpack {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for UnpackPipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         let condition = condition(c)?;
-        let from = source(
+        let from = source_field(
             c,
             &["fields", "result_prefix", "keep_original_fields", "skip_empty_results"],
         )?;
@@ -44,11 +44,11 @@ impl Shape for Unpack {
             from,
             fields,
             result_prefix: result_prefix(c)?,
-            overwrite: Overwrite::parse(c),
+            overwrite: OverwriteMode::parse(c),
         })
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_condition(f, &self.condition)?;
         write_name(f, "from", &self.from, MESSAGE)?;
         write_by(f, "fields", &self.fields)?;
@@ -56,22 +56,22 @@ impl Shape for Unpack {
         self.overwrite.write(f)
     }
 
-    fn for_each_part(&mut self, visit: &mut dyn FnMut(Part<'_>)) {
+    fn for_each_part(&mut self, visit: &mut dyn FnMut(PipeChild<'_>)) {
         visit_condition(&mut self.condition, visit);
     }
 }
 
-/// `[from] f`, unless one of the words that may follow is here.
-pub(super) fn source(c: &mut Cursor<'_>, next: &[&str]) -> Result<String> {
-    if c.eat("from") || !at_any_or_end(c, next) {
+/// Parses an optional `[from] f`, which is absent if one of `next_keywords` comes first. Defaults to `_msg`.
+pub(super) fn source_field(c: &mut LogsqlCursor<'_>, next_keywords: &[&str]) -> Result<String> {
+    if c.eat("from") || !at_any_or_end(c, next_keywords) {
         name(c)
     } else {
         Ok(MESSAGE.to_owned())
     }
 }
 
-/// `result_prefix p`, if it is here.
-pub(super) fn result_prefix(c: &mut Cursor<'_>) -> Result<String> {
+/// Parses an optional `result_prefix p`.
+pub(super) fn result_prefix(c: &mut LogsqlCursor<'_>) -> Result<String> {
     if c.eat("result_prefix") {
         c.value("a prefix")
     } else {

@@ -2,34 +2,34 @@
 
 use std::fmt;
 
-use super::super::super::ast::{Filter, Part};
+use super::super::super::ast::{LogsqlFilter, PipeChild};
 use super::super::super::value::parse_duration;
 use super::super::Result;
-use super::super::cursor::Cursor;
+use super::super::cursor::LogsqlCursor;
 use super::super::fields::MESSAGE;
 use super::super::filter::condition;
-use super::unpack::{result_prefix, source};
-use super::{Shape, visit_condition, write_condition, write_name};
+use super::unpack::{result_prefix, source_field};
+use super::{PipeSyntax, visit_condition, write_condition, write_name};
 
 /// Unpacks the parts of a syslog message.
 #[derive(Debug, Clone, PartialEq)]
-pub struct UnpackSyslog {
-    /// Which rows are changed.
-    pub condition: Option<Filter>,
-    /// The field with the message.
+pub struct UnpackSyslogPipe {
+    /// Selects the rows to modify.
+    pub condition: Option<LogsqlFilter>,
+    /// The input field, which holds the syslog message.
     pub from: String,
-    /// How far times without a zone are east of UTC: nanoseconds and the text of it.
+    /// Offset east of UTC for timestamps without a zone, in nanoseconds and as source text.
     pub offset: Option<(i64, String)>,
-    /// Put in front of the names.
+    /// Prefix for the names of the unpacked fields.
     pub result_prefix: String,
-    /// Fields that have a value stay.
+    /// If true, existing non-empty fields are not overwritten.
     pub keep_original_fields: bool,
 }
 
-impl Shape for UnpackSyslog {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
+impl PipeSyntax for UnpackSyslogPipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
         let condition = condition(c)?;
-        let from = source(c, &["offset", "result_prefix", "keep_original_fields"])?;
+        let from = source_field(c, &["offset", "result_prefix", "keep_original_fields"])?;
         let offset = if c.eat("offset") { Some(zone_offset(c)?) } else { None };
         let result_prefix = result_prefix(c)?;
         Ok(Self {
@@ -41,7 +41,7 @@ impl Shape for UnpackSyslog {
         })
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_condition(f, &self.condition)?;
         write_name(f, "from", &self.from, MESSAGE)?;
         if let Some((_, text)) = &self.offset {
@@ -55,12 +55,12 @@ impl Shape for UnpackSyslog {
         })
     }
 
-    fn for_each_part(&mut self, visit: &mut dyn FnMut(Part<'_>)) {
+    fn for_each_part(&mut self, visit: &mut dyn FnMut(PipeChild<'_>)) {
         visit_condition(&mut self.condition, visit);
     }
 }
 
-fn zone_offset(c: &mut Cursor<'_>) -> Result<(i64, String)> {
+fn zone_offset(c: &mut LogsqlCursor<'_>) -> Result<(i64, String)> {
     let mark = c.mark();
     let text = c.value("a duration")?;
     match parse_duration(&text) {

@@ -1,27 +1,27 @@
-//! `unpack_words [from] f [as] r drop_duplicates`: the words of a text as a JSON array.
+//! `unpack_words [from] f [as] r drop_duplicates`: returns the words of a string as a JSON array.
 
 use std::fmt;
 
 use super::super::Result;
-use super::super::cursor::Cursor;
+use super::super::cursor::LogsqlCursor;
 use super::super::fields::{MESSAGE, at_any_or_end, name};
-use super::unpack::source;
-use super::{Shape, write_name};
+use super::unpack::source_field;
+use super::{PipeSyntax, write_name};
 
-/// Unpacks the words of a text.
+/// Splits a string into words.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct UnpackWords {
-    /// The field with the text.
+pub struct UnpackWordsPipe {
+    /// The input field.
     pub from: String,
-    /// Where the words go.
+    /// The output field.
     pub result: String,
-    /// Each word once.
+    /// If true, each word is listed only once.
     pub drop_duplicates: bool,
 }
 
-impl Shape for UnpackWords {
-    fn parse(c: &mut Cursor<'_>, _: &str) -> Result<Self> {
-        let from = source(c, &["drop_duplicates", "as"])?;
+impl PipeSyntax for UnpackWordsPipe {
+    fn parse(c: &mut LogsqlCursor<'_>, _: &str) -> Result<Self> {
+        let from = source_field(c, &["drop_duplicates", "as"])?;
         let result = if c.eat("as") || !at_any_or_end(c, &["drop_duplicates"]) {
             name(c)?
         } else {
@@ -34,7 +34,7 @@ impl Shape for UnpackWords {
         })
     }
 
-    fn arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_arguments(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_name(f, "from", &self.from, MESSAGE)?;
         write_name(f, "as", &self.result, &self.from)?;
         f.write_str(if self.drop_duplicates { " drop_duplicates" } else { "" })

@@ -1,63 +1,63 @@
-//! `(a)` and `(x, a)`.
+//! Stats function arguments of the forms `(a)` and `(x, a)`.
 
 use std::fmt;
 
-use super::super::super::quote::Quoted;
+use super::super::super::quote::MaybeQuoted;
 use super::super::Result;
-use super::super::cursor::Cursor;
+use super::super::cursor::LogsqlCursor;
 use super::super::fields::name;
-use super::Shape;
+use super::StatsArgsSyntax;
 
-/// A single field.
+/// The argument of a function that reads a single field.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Field {
-    /// The field.
+pub struct SingleFieldArgs {
+    /// The input field.
     pub field: String,
 }
 
-/// A field of the row that another field selects.
+/// The arguments of `field_min` and `field_max`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct FieldOf {
+pub struct FieldMinMaxArgs {
     /// The field that selects the row.
     pub source: String,
     /// The field whose value is the result.
     pub field: String,
 }
 
-impl Shape for Field {
-    fn parse(c: &mut Cursor<'_>) -> Result<Self> {
+impl StatsArgsSyntax for SingleFieldArgs {
+    fn parse(c: &mut LogsqlCursor<'_>) -> Result<Self> {
         c.expect("(")?;
         let field = name(c)?;
-        close(c)?;
+        close_paren(c)?;
         Ok(Self { field })
     }
 }
 
-impl Shape for FieldOf {
-    fn parse(c: &mut Cursor<'_>) -> Result<Self> {
+impl StatsArgsSyntax for FieldMinMaxArgs {
+    fn parse(c: &mut LogsqlCursor<'_>) -> Result<Self> {
         c.expect("(")?;
         let source = name(c)?;
         c.expect(",")?;
         let field = name(c)?;
-        close(c)?;
+        close_paren(c)?;
         Ok(Self { source, field })
     }
 }
 
-/// The end of a list, maybe with a comma in front.
-fn close(c: &mut Cursor<'_>) -> Result<()> {
+/// Consumes the closing parenthesis and an optional trailing comma.
+fn close_paren(c: &mut LogsqlCursor<'_>) -> Result<()> {
     c.eat(",");
     c.expect(")")
 }
 
-impl fmt::Display for Field {
+impl fmt::Display for SingleFieldArgs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "({})", Quoted(&self.field))
+        write!(f, "({})", MaybeQuoted(&self.field))
     }
 }
 
-impl fmt::Display for FieldOf {
+impl fmt::Display for FieldMinMaxArgs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "({}, {})", Quoted(&self.source), Quoted(&self.field))
+        write!(f, "({}, {})", MaybeQuoted(&self.source), MaybeQuoted(&self.field))
     }
 }

@@ -1,22 +1,22 @@
-//! `(a, b*)`, or `()` for all fields.
+//! Stats function arguments of the form `(a, b*)`, or `()` for all fields.
 
 use std::fmt;
 
-use super::super::super::ast::{FieldPattern, List};
+use super::super::super::ast::{CommaSeparated, FieldPattern};
 use super::super::Result;
-use super::super::cursor::Cursor;
+use super::super::cursor::LogsqlCursor;
 use super::super::fields::patterns_in_parens;
-use super::Shape;
+use super::StatsArgsSyntax;
 
 /// The fields that a function reads.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Fields {
-    /// At least one; `*` for all fields.
+pub struct FieldListArgs {
+    /// At least one pattern. `*` selects all fields.
     pub fields: Vec<FieldPattern>,
 }
 
-impl Fields {
-    /// All fields of a row.
+impl FieldListArgs {
+    /// Selects all fields of a row.
     pub fn all() -> Self {
         Self {
             fields: vec![FieldPattern::all()],
@@ -24,8 +24,8 @@ impl Fields {
     }
 }
 
-impl Shape for Fields {
-    fn parse(c: &mut Cursor<'_>) -> Result<Self> {
+impl StatsArgsSyntax for FieldListArgs {
+    fn parse(c: &mut LogsqlCursor<'_>) -> Result<Self> {
         let fields = patterns_in_parens(c)?;
         Ok(if fields.is_empty() {
             Self::all()
@@ -35,8 +35,8 @@ impl Shape for Fields {
     }
 }
 
-impl fmt::Display for Fields {
+impl fmt::Display for FieldListArgs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "({})", List(&self.fields))
+        write!(f, "({})", CommaSeparated(&self.fields))
     }
 }

@@ -1,30 +1,30 @@
-//! `(a, b*) sort by (x desc) limit N`.
+//! The arguments of `json_values`: `(a, b*) sort by (x desc) limit N`.
 
 use std::fmt;
 
-use super::super::super::ast::List;
+use super::super::super::ast::CommaSeparated;
 use super::super::Result;
-use super::super::cursor::Cursor;
+use super::super::cursor::LogsqlCursor;
 use super::super::fields::limit;
 use super::super::pipes::{SortField, sort_fields};
 use super::limited::write_limit;
-use super::{Fields, Shape};
+use super::{FieldListArgs, StatsArgsSyntax};
 
-/// Rows as JSON, maybe in an order.
+/// Specifies which fields to encode as JSON, and optionally a row order and a limit.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct JsonValues {
-    /// The fields of each row.
-    pub fields: Fields,
-    /// The order; empty for the order of arrival.
+pub struct JsonValuesArgs {
+    /// The fields to include from each row.
+    pub fields: FieldListArgs,
+    /// The sort fields. If empty, rows stay in input order.
     pub sort_by: Vec<SortField>,
-    /// Most rows; 0 for all.
+    /// Maximum number of rows, or 0 for no limit.
     pub limit: u64,
 }
 
-impl Shape for JsonValues {
-    fn parse(c: &mut Cursor<'_>) -> Result<Self> {
-        let fields = Fields::parse(c)?;
-        // Without `by` or a parenthesis after it, the word is the name of the result.
+impl StatsArgsSyntax for JsonValuesArgs {
+    fn parse(c: &mut LogsqlCursor<'_>) -> Result<Self> {
+        let fields = FieldListArgs::parse(c)?;
+        // Unless `by` or a parenthesis follows, the word is the result name.
         let sorted = c.is_any(&["sort", "order"]) && (c.next_is("by") || c.next_is("("));
         let mut sort_by = Vec::new();
         if sorted {
@@ -40,11 +40,11 @@ impl Shape for JsonValues {
     }
 }
 
-impl fmt::Display for JsonValues {
+impl fmt::Display for JsonValuesArgs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.fields.fmt(f)?;
         if !self.sort_by.is_empty() {
-            write!(f, " sort by ({})", List(&self.sort_by))?;
+            write!(f, " sort by ({})", CommaSeparated(&self.sort_by))?;
         }
         write_limit(f, self.limit)
     }

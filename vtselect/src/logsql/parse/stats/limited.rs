@@ -1,61 +1,61 @@
-//! `(a, b*) limit N`.
+//! Stats function arguments of the form `(a, b*) limit N`.
 
 use std::fmt;
 
-use super::super::super::ast::List;
-use super::super::super::quote::Quoted;
+use super::super::super::ast::CommaSeparated;
+use super::super::super::quote::MaybeQuoted;
 use super::super::Result;
-use super::super::cursor::Cursor;
-use super::super::fields::{limit, some_names_in_parens};
-use super::{Fields, Shape};
+use super::super::cursor::LogsqlCursor;
+use super::super::fields::{limit, non_empty_names_in_parens};
+use super::{FieldListArgs, StatsArgsSyntax};
 
-/// Fields and the most values to collect.
+/// The fields to read and the maximum number of values to collect.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Limited {
-    /// The fields.
-    pub fields: Fields,
-    /// Most values; 0 for all.
+pub struct CollectValuesArgs {
+    /// The input fields.
+    pub fields: FieldListArgs,
+    /// Maximum number of values, or 0 for no limit.
     pub limit: u64,
 }
 
-/// Names of fields, whose values make a tuple, and the most tuples to count.
+/// The fields whose values form a tuple, and the maximum number of tuples to count.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NamesLimited {
+pub struct CountUniqArgs {
     /// At least one field.
     pub fields: Vec<String>,
-    /// The greatest result; 0 for no bound.
+    /// Upper bound of the result, or 0 for no limit.
     pub limit: u64,
 }
 
-impl Shape for Limited {
-    fn parse(c: &mut Cursor<'_>) -> Result<Self> {
+impl StatsArgsSyntax for CollectValuesArgs {
+    fn parse(c: &mut LogsqlCursor<'_>) -> Result<Self> {
         Ok(Self {
-            fields: Fields::parse(c)?,
+            fields: FieldListArgs::parse(c)?,
             limit: limit(c)?,
         })
     }
 }
 
-impl Shape for NamesLimited {
-    fn parse(c: &mut Cursor<'_>) -> Result<Self> {
+impl StatsArgsSyntax for CountUniqArgs {
+    fn parse(c: &mut LogsqlCursor<'_>) -> Result<Self> {
         Ok(Self {
-            fields: some_names_in_parens(c, "at least one field")?,
+            fields: non_empty_names_in_parens(c, "at least one field")?,
             limit: limit(c)?,
         })
     }
 }
 
-impl fmt::Display for Limited {
+impl fmt::Display for CollectValuesArgs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.fields.fmt(f)?;
         write_limit(f, self.limit)
     }
 }
 
-impl fmt::Display for NamesLimited {
+impl fmt::Display for CountUniqArgs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names: Vec<_> = self.fields.iter().map(|name| Quoted(name)).collect();
-        write!(f, "({})", List(&names))?;
+        let names: Vec<_> = self.fields.iter().map(|name| MaybeQuoted(name)).collect();
+        write!(f, "({})", CommaSeparated(&names))?;
         write_limit(f, self.limit)
     }
 }

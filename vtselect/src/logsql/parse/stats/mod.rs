@@ -1,40 +1,40 @@
-//! Statistics functions: one file for each shape of arguments, and the table of all functions.
+//! Syntax of the stats functions. Each file holds one argument syntax, and this file holds the table of all functions.
 //!
-//! A new function is a line in the table, with a file if its arguments have a new shape.
+//! To add a function, add a line to the table, and a file if it needs a new argument syntax.
 
 mod field;
 mod fields;
 mod json_values;
 mod limited;
-mod nothing;
+mod no_arguments;
 mod quantile;
-mod row_of;
+mod row_min_max;
 
 use std::fmt;
 
-use super::super::ParseError;
+use super::super::LogsqlParseError;
 use super::Result;
-use super::cursor::Cursor;
+use super::cursor::LogsqlCursor;
 
-pub use field::{Field, FieldOf};
-pub use fields::Fields;
-pub use json_values::JsonValues;
-pub use limited::{Limited, NamesLimited};
-pub use nothing::Nothing;
-pub use quantile::Quantile;
-pub use row_of::RowOf;
+pub use field::{FieldMinMaxArgs, SingleFieldArgs};
+pub use fields::FieldListArgs;
+pub use json_values::JsonValuesArgs;
+pub use limited::{CollectValuesArgs, CountUniqArgs};
+pub use no_arguments::EmptyArgs;
+pub use quantile::QuantileArgs;
+pub use row_min_max::RowMinMaxArgs;
 
-/// What a shape of arguments can do.
-trait Shape: Sized + fmt::Display {
-    /// Reads the arguments with their parentheses and what may follow them; the cursor is after the name.
-    fn parse(c: &mut Cursor<'_>) -> Result<Self>;
+/// Parsing and formatting of a stats function's arguments.
+trait StatsArgsSyntax: Sized + fmt::Display {
+    /// Parses the parenthesized arguments and any clauses after them. The cursor is positioned after the name.
+    fn parse(c: &mut LogsqlCursor<'_>) -> Result<Self>;
 }
 
-/// Reads the arguments of one function.
-type Parser = fn(&mut Cursor<'_>) -> Result<StatsFunc>;
+/// Parses the arguments of one function.
+type StatsFuncParser = fn(&mut LogsqlCursor<'_>) -> Result<StatsFunc>;
 
-/// Makes the enum of functions from the table: variant, shape, name, and whether the name is a reserved word (or only
-/// means the function right in front of its parenthesis).
+/// Generates the function enum from the table. The columns are: variant, argument type, name, and whether the name is a
+/// reserved word (or names the function only directly before its parenthesis).
 macro_rules! functions {
     ($($variant:ident($shape:ty) $name:literal $word:ident;)+) => {
         /// A function over the rows of a group. Its `Display` is the default name of its result.
@@ -44,7 +44,7 @@ macro_rules! functions {
         }
 
         impl StatsFunc {
-            /// The name of the function.
+            /// Returns the name of the function.
             pub fn name(&self) -> &'static str {
                 match self {
                     $(Self::$variant(_) => $name,)+
@@ -61,9 +61,9 @@ macro_rules! functions {
             }
         }
 
-        /// The name of each function, whether it is reserved, and how the arguments are read.
-        const PARSERS: &[(&str, bool, Parser)] = &[
-            $(($name, functions!(@ $word), |c| <$shape as Shape>::parse(c).map(StatsFunc::$variant)),)+
+        /// The name of each function, whether it is reserved, and its argument parser.
+        const PARSERS: &[(&str, bool, StatsFuncParser)] = &[
+            $(($name, functions!(@ $word), |c| <$shape as StatsArgsSyntax>::parse(c).map(StatsFunc::$variant)),)+
         ];
     };
     (@ reserved) => { true };
@@ -71,60 +71,62 @@ macro_rules! functions {
 }
 
 functions! {
-    Any(Field)                   "any"             contextual;
-    Avg(Fields)                  "avg"             reserved;
-    Count(Fields)                "count"           reserved;
-    CountEmpty(Fields)           "count_empty"     reserved;
-    CountUniq(NamesLimited)      "count_uniq"      reserved;
-    CountUniqHash(NamesLimited)  "count_uniq_hash" reserved;
-    FieldMax(FieldOf)            "field_max"       contextual;
-    FieldMin(FieldOf)            "field_min"       contextual;
-    Histogram(Field)             "histogram"       reserved;
-    JsonValues(JsonValues)       "json_values"     reserved;
-    Max(Fields)                  "max"             reserved;
-    Median(Fields)               "median"          reserved;
-    Min(Fields)                  "min"             reserved;
-    Quantile(Quantile)           "quantile"        reserved;
-    Rate(Nothing)                "rate"            reserved;
-    RateSum(Fields)              "rate_sum"        reserved;
-    RowAny(Fields)               "row_any"         reserved;
-    RowMax(RowOf)                "row_max"         reserved;
-    RowMin(RowOf)                "row_min"         reserved;
-    Stddev(Fields)               "stddev"          contextual;
-    Sum(Fields)                  "sum"             reserved;
-    SumLen(Fields)               "sum_len"         reserved;
-    UniqValues(Limited)          "uniq_values"     reserved;
-    Values(Limited)              "values"          reserved;
+    Any(SingleFieldArgs)                   "any"             contextual;
+    Avg(FieldListArgs)                  "avg"             reserved;
+    Count(FieldListArgs)                "count"           reserved;
+    CountEmpty(FieldListArgs)           "count_empty"     reserved;
+    CountUniq(CountUniqArgs)      "count_uniq"      reserved;
+    CountUniqHash(CountUniqArgs)  "count_uniq_hash" reserved;
+    FieldMax(FieldMinMaxArgs)            "field_max"       contextual;
+    FieldMin(FieldMinMaxArgs)            "field_min"       contextual;
+    Histogram(SingleFieldArgs)             "histogram"       reserved;
+    JsonValues(JsonValuesArgs)       "json_values"     reserved;
+    Max(FieldListArgs)                  "max"             reserved;
+    Median(FieldListArgs)               "median"          reserved;
+    Min(FieldListArgs)                  "min"             reserved;
+    Quantile(QuantileArgs)           "quantile"        reserved;
+    Rate(EmptyArgs)                "rate"            reserved;
+    RateSum(FieldListArgs)              "rate_sum"        reserved;
+    RowAny(FieldListArgs)               "row_any"         reserved;
+    RowMax(RowMinMaxArgs)                "row_max"         reserved;
+    RowMin(RowMinMaxArgs)                "row_min"         reserved;
+    Stddev(FieldListArgs)               "stddev"          contextual;
+    Sum(FieldListArgs)                  "sum"             reserved;
+    SumLen(FieldListArgs)               "sum_len"         reserved;
+    UniqValues(CollectValuesArgs)          "uniq_values"     reserved;
+    Values(CollectValuesArgs)              "values"          reserved;
 }
 
-/// A function call.
-pub(super) fn function(c: &mut Cursor<'_>) -> Result<StatsFunc> {
+/// Parses a function call.
+pub(super) fn function(c: &mut LogsqlCursor<'_>) -> Result<StatsFunc> {
     let called = |reserved| reserved || c.next_is("(") && c.next_is_adjacent();
     let Some((_, _, parser)) = PARSERS
         .iter()
         .find(|(name, reserved, _)| c.is(name) && called(*reserved))
     else {
-        return Err(unknown(c));
+        return Err(unknown_function_error(c));
     };
     c.advance();
     parser(c)
 }
 
-/// The current token names no function; other languages have some under other names.
-fn unknown(c: &Cursor<'_>) -> ParseError {
+/// Builds the error for an unknown function name, with a suggestion if the name is known from other languages.
+fn unknown_function_error(c: &LogsqlCursor<'_>) -> LogsqlParseError {
     let word = c.token().raw.to_ascii_lowercase();
     let is_number = |digits: &&str| !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit());
-    let meant = match (word.strip_prefix('p').filter(is_number), word.as_str()) {
+    let suggestion = match (word.strip_prefix('p').filter(is_number), word.as_str()) {
         (Some(percent), _) => format!("quantile(0.{percent:0>2}, ...)"),
         (None, "percentile") => "quantile(0.95, ...)".to_owned(),
         (None, "mean" | "average") => "avg(...)".to_owned(),
         (None, "count_distinct" | "distinct" | "dcount") => "count_uniq(...)".to_owned(),
         _ => return c.expected("a pipe, a statistics function or a filter"),
     };
-    c.error(format!("expected a statistics function, found '{word}'; write {meant}"))
+    c.error(format!(
+        "expected a statistics function, found '{word}'; write {suggestion}"
+    ))
 }
 
-/// True for a word, in lower case, that names a function wherever it stands.
+/// True if the lowercase word is reserved: it names a function in any position.
 pub(in super::super) fn is_reserved(word: &str) -> bool {
     PARSERS.iter().any(|&(name, reserved, _)| reserved && name == word)
 }

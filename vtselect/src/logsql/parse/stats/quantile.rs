@@ -1,26 +1,26 @@
-//! `(phi, a, b*)`.
+//! The arguments of `quantile`: `(phi, a, b*)`.
 
 use std::fmt;
 
-use super::super::super::ast::{FieldPattern, List};
+use super::super::super::ast::{CommaSeparated, FieldPattern};
 use super::super::super::value::parse_float;
 use super::super::Result;
-use super::super::cursor::Cursor;
+use super::super::cursor::LogsqlCursor;
 use super::super::fields::patterns_in_parens;
-use super::Shape;
+use super::StatsArgsSyntax;
 
-/// A quantile of the values of some fields.
+/// Specifies a quantile of the values of the given fields.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Quantile {
-    /// From 0 for the least to 1 for the greatest value.
+pub struct QuantileArgs {
+    /// The quantile, from 0 (minimum) to 1 (maximum).
     pub phi: f64,
     phi_text: String,
-    /// The fields; none for all.
+    /// The input fields. Empty means all fields.
     pub fields: Vec<FieldPattern>,
 }
 
-impl Shape for Quantile {
-    fn parse(c: &mut Cursor<'_>) -> Result<Self> {
+impl StatsArgsSyntax for QuantileArgs {
+    fn parse(c: &mut LogsqlCursor<'_>) -> Result<Self> {
         let mark = c.mark();
         let mut arguments = patterns_in_parens(c)?.into_iter();
         let phi_text = arguments
@@ -41,9 +41,9 @@ impl Shape for Quantile {
     }
 }
 
-impl fmt::Display for Quantile {
+impl fmt::Display for QuantileArgs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let separator = if self.fields.is_empty() { "" } else { ", " };
-        write!(f, "({}{separator}{})", self.phi_text, List(&self.fields))
+        write!(f, "({}{separator}{})", self.phi_text, CommaSeparated(&self.fields))
     }
 }

@@ -1,71 +1,79 @@
-//! Words that are looked for in messages. Log lines have one, in `_msg`; spans have none, so such a search finds nothing, and its
-//! opposite leaves nothing out.
+//! Detects word searches in the message. Log lines have a message in `_msg`, but spans do not, so such a search matches
+//! nothing and its negation excludes nothing.
 
-use super::super::super::ast::{FieldTest, Filter, MESSAGE};
+use super::super::super::ast::{FieldTest, LogsqlFilter, MESSAGE};
 use super::super::super::exec::filters::text_filter;
 use super::super::super::fields::NO_MESSAGE;
-use super::super::cursor::{Cursor, Mark};
+use super::super::cursor::{CursorMark, LogsqlCursor};
+use super::super::operators::source_text;
 use super::super::row_kind::RowKind;
-use super::super::signs::text;
 
-/// Longest test that an error repeats.
-const SHOWN: usize = 50;
+/// Maximum length in characters of a filter that is repeated in an error message.
+const MAX_ECHOED_FILTER_CHARS: usize = 50;
 
-/// What people look for by a word alone that is a status of a span. Others may stand in any field.
-const FAILED: [&str; 6] = ["error", "errors", "failed", "failure", "failures", "exception"];
+/// Search words that suggest the user wants spans with an error status. Other words could be in any field.
+const FAILURE_WORDS: [&str; 6] = ["error", "errors", "failed", "failure", "failures", "exception"];
 
-/// Looks at a filter that was read from `mark` on, and that is about no field or about the message.
-pub(in super::super) fn in_message(c: &mut Cursor<'_>, mark: Mark, field: Option<&str>, filter: &Filter) {
-    let is_named = match field {
-        // The test behind the name was looked at alone.
+/// Checks a filter, parsed starting at `mark`, that names no field or names `_msg`.
+pub(in super::super) fn check_message_search(
+    c: &mut LogsqlCursor<'_>,
+    mark: CursorMark,
+    field: Option<&str>,
+    filter: &LogsqlFilter,
+) {
+    let names_msg_explicitly = match field {
+        // The filter after the field name has already been checked on its own.
         None if matches!(c.since(mark), [name, colon, ..] if name.text == MESSAGE && colon.raw == ":") => return,
         None => false,
         Some(MESSAGE) => true,
         Some(_) => return,
     };
-    let Filter::Field(about, test) = filter else { return };
-    if about != MESSAGE || c.rows == RowKind::Any || can_match(c.rows, is_named, test) {
+    let LogsqlFilter::Field(filter_field, test) = filter else {
+        return;
+    };
+    if filter_field != MESSAGE || c.row_kind == RowKind::Arbitrary || can_match(c.row_kind, names_msg_explicitly, test)
+    {
         return;
     }
-    let typed = text(c.since(mark));
-    let typed = typed.trim_start_matches(':');
+    let filter_text = source_text(c.since(mark));
+    let filter_text = filter_text.trim_start_matches(':');
     let reason = match test {
         FieldTest::Phrase(word) if word.is_empty() => "expected a filter, found ''; write * for all spans".to_owned(),
         _ => {
-            let place = if is_named {
+            let expectation = if names_msg_explicitly {
                 "a field other than"
             } else {
                 "a field before"
             };
-            let found = if is_named { MESSAGE } else { typed };
-            let meant = meant(c.rows, test, typed);
+            let found = if names_msg_explicitly { MESSAGE } else { filter_text };
+            let suggestion = suggest_search(c.row_kind, test, filter_text);
             format!(
-                "expected {place} '{found}': words without a field are searched in '{MESSAGE}', which spans do not have; write {meant}"
+                "expected {expectation} '{found}': words without a field are searched in '{MESSAGE}', which spans do not have; write {suggestion}"
             )
         }
     };
-    c.typo(mark, reason);
+    c.record_typo(mark, reason);
 }
 
-/// Whether the message that rows have passes the test, if there is any. Pipes may have removed it.
-fn can_match(rows: RowKind, is_named: bool, test: &FieldTest) -> bool {
-    // What compares fields with each other needs the row.
+/// True if the test can match the rows' placeholder message, or an empty message, since pipes may have removed it.
+fn can_match(row_kind: RowKind, names_msg_explicitly: bool, test: &FieldTest) -> bool {
+    // Comparisons between fields need the whole row, so assume that they can match.
     let Some(test) = text_filter(test) else { return true };
-    test.matches(NO_MESSAGE) || (is_named || rows != RowKind::Spans) && test.matches("")
+    test.matches(NO_MESSAGE) || (names_msg_explicitly || row_kind != RowKind::Spans) && test.matches("")
 }
 
-/// The same search in a field that has such texts.
-fn meant(rows: RowKind, test: &FieldTest, typed: &str) -> String {
-    if rows != RowKind::Spans {
-        return format!("FIELD:{typed} with one of the fields that the query produces");
+/// Suggests the same search in a field that does contain text.
+fn suggest_search(row_kind: RowKind, test: &FieldTest, filter_text: &str) -> String {
+    if row_kind != RowKind::Spans {
+        return format!("FIELD:{filter_text} with one of the fields that the query produces");
     }
-    if typed.chars().count() > SHOWN {
+    if filter_text.chars().count() > MAX_ECHOED_FILTER_CHARS {
         return "name:... or status_message:...".to_owned();
     }
     match test {
-        FieldTest::Phrase(word) | FieldTest::AnyCasePhrase(word) if FAILED.contains(&&*word.to_lowercase()) => {
-            format!("status_code:=error, or name:{typed}")
+        FieldTest::Phrase(word) | FieldTest::AnyCasePhrase(word) if FAILURE_WORDS.contains(&&*word.to_lowercase()) => {
+            format!("status_code:=error, or name:{filter_text}")
         }
-        _ => format!("name:{typed}, status_message:{typed} or another field"),
+        _ => format!("name:{filter_text}, status_message:{filter_text} or another field"),
     }
 }

@@ -1,16 +1,16 @@
-//! Which queries are refused as mistyped, with which spelling, and which have a meaning and are left alone.
+//! Tests of typo detection: which queries are rejected, with which suggestion, and which are accepted.
 
-use super::super::super::{ParseContext, corrected_query, parse_filter, parse_typed_query};
+use super::super::super::{ParseContext, corrected_query, parse_filter, parse_user_query};
 use proptest::prelude::*;
 
-fn refused(query: &str) -> Option<String> {
-    let error = parse_typed_query(query, &ParseContext::at(0)).err();
+fn rejection_reason(query: &str) -> Option<String> {
+    let error = parse_user_query(query, &ParseContext::at(0)).err();
     error.map(|error| error.reason().to_owned())
 }
 
 #[test]
-fn mistyped_filters_are_refused_with_the_right_spelling() {
-    for (query, spelling) in [
+fn mistyped_filters_are_rejected_with_a_suggestion() {
+    for (query, suggestion) in [
         ("name = x", "write name:=x"),
         ("name=x", "write name:=x"),
         ("\"name\"=\"POST /orders\"", "write name:=\"POST /orders\""),
@@ -129,15 +129,15 @@ fn mistyped_filters_are_refused_with_the_right_spelling() {
         ("* | stats by (_time:1month) count()", "day or month"),
         ("* | stats by (_time:1d offset 2) count()", "write 2s"),
     ] {
-        let reason = refused(query).unwrap_or_else(|| panic!("{query} is accepted"));
-        assert!(reason.contains(spelling), "{query}: {reason}");
+        let reason = rejection_reason(query).unwrap_or_else(|| panic!("{query} is accepted"));
+        assert!(reason.contains(suggestion), "{query}: {reason}");
     }
 }
 
 #[test]
-fn a_query_is_corrected_where_each_typo_has_one_spelling() {
-    let corrected = |typed| corrected_query(typed, &ParseContext::at(0));
-    for (typed, meant) in [
+fn query_is_corrected_if_every_typo_has_one_correction() {
+    let corrected = |input| corrected_query(input, &ParseContext::at(0));
+    for (input, expected) in [
         ("service = shop", r#""resource_attr:service.name":=shop"#),
         ("(name=a)", "(name:=a)"),
         ("(name= x or kind =2) duration>1s", "(name:=x or kind:=2) duration:>1s"),
@@ -170,24 +170,24 @@ fn a_query_is_corrected_where_each_typo_has_one_spelling() {
         ),
         ("* | stats count() n | n > 5", "* | stats count() n | n:>5"),
     ] {
-        assert_eq!(corrected(typed).as_deref(), Some(meant), "{typed}");
+        assert_eq!(corrected(input).as_deref(), Some(expected), "{input}");
     }
-    let many = "name = x ".repeat(17);
-    for typed in [
+    let too_many_typos = "name = x ".repeat(17);
+    for input in [
         "name:=x",
         "timeout",
         "name = x timeout:(",
         "kind = http",
         "name =",
-        &many,
+        &too_many_typos,
     ] {
-        assert_eq!(corrected(typed), None, "{typed}");
+        assert_eq!(corrected(input), None, "{input}");
     }
 }
 
 #[test]
-fn words_that_no_span_has_a_place_for_are_refused() {
-    for (query, spelling) in [
+fn message_searches_on_spans_are_rejected() {
+    for (query, suggestion) in [
         ("error", "write status_code:=error, or name:error"),
         (
             "\"GET /cart\"",
@@ -208,13 +208,13 @@ fn words_that_no_span_has_a_place_for_are_refused() {
         ("* | stats by (name) count() n | checkout", "write FIELD:checkout"),
         ("trace_id:in(timeout | fields trace_id)", "write name:timeout"),
     ] {
-        let reason = refused(query).unwrap_or_else(|| panic!("{query} is accepted"));
-        assert!(reason.contains(spelling), "{query}: {reason}");
+        let reason = rejection_reason(query).unwrap_or_else(|| panic!("{query} is accepted"));
+        assert!(reason.contains(suggestion), "{query}: {reason}");
     }
 }
 
 #[test]
-fn what_the_language_means_is_accepted() {
+fn intentional_queries_are_accepted() {
     for query in [
         "name:=x kind :2",
         "* | unpack_json | a.b:c",
@@ -259,40 +259,40 @@ fn what_the_language_means_is_accepted() {
         "* | stats by (_time:month, duration:1M) count()",
         "* | stats by (_time:60000000000 offset -5h30m) count()",
     ] {
-        assert_eq!(refused(query), None, "{query}");
+        assert_eq!(rejection_reason(query), None, "{query}");
     }
 }
 
 proptest! {
-    /// Whatever stands between a known field and a value, there are no rows for a reason that nobody sees.
+    /// With any operator between a known field and a value, the query must fail instead of silently returning no rows.
     #[test]
     fn a_comparison_without_colon_is_never_accepted(
         field in prop::sample::select(&["name", "duration", "kind", "trace_id", "http.route"][..]),
-        sign in prop::sample::select(&["=", "==", "!=", "<>", ">", ">=", "<", "<=", "~", "=~", "!~", "≥", "≤", "≠"][..]),
+        operator in prop::sample::select(&["=", "==", "!=", "<>", ">", ">=", "<", "<=", "~", "=~", "!~", "≥", "≤", "≠"][..]),
         value in "[a-z0-9]{1,5}|\"[a-z /]{1,9}\"",
         before in " ?",
         after in " ?",
         around in prop::sample::select(&[("", ""), ("kind:=1 ", ""), ("(", ")"), ("!", ""), ("a:b or ", " c:d"), ("* | filter ", " | limit 5")][..]),
     ) {
-        let filter = format!("{field}{before}{sign}{after}{value}");
+        let filter = format!("{field}{before}{operator}{after}{value}");
         let query = format!("{}{filter}{}", around.0, around.1);
-        prop_assert!(refused(&query).is_some(), "{}", query);
+        prop_assert!(rejection_reason(&query).is_some(), "{}", query);
         if field == "name" {
             let corrected = corrected_query(&query, &ParseContext::at(0));
             prop_assert!(corrected.is_some_and(|text| text.contains("name:") && text.contains(&value)), "{}", query);
         }
     }
 
-    /// The spelling that an error proposes is accepted.
+    /// The correction that an error suggests is itself accepted.
     #[test]
-    fn proposals_are_right(
+    fn suggested_corrections_are_valid(
         field in prop::sample::select(&["name", "duration", "http.route", "service.name", "\"span_attr:a b\""][..]),
-        sign in prop::sample::select(&["=", "==", "!=", ">", ">=", "<", "<=", "~", "=~", "!~"][..]),
+        operator in prop::sample::select(&["=", "==", "!=", ">", ">=", "<", "<=", "~", "=~", "!~"][..]),
         value in "v?[0-9]{1,5}|\"[a-z /]{1,9}\"",
     ) {
-        let reason = refused(&format!("{field} {sign} {value}")).expect("it is refused");
+        let reason = rejection_reason(&format!("{field} {operator} {value}")).expect("it is refused");
         let (_, proposal) = reason.split_once("write ").expect("a proposal");
-        prop_assert_eq!(refused(proposal), None);
+        prop_assert_eq!(rejection_reason(proposal), None);
         prop_assert!(parse_filter(proposal, &ParseContext::at(0)).is_ok());
     }
 }

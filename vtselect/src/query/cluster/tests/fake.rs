@@ -1,14 +1,14 @@
-//! A cluster in memory, whose nodes fail as they are told.
+//! An in-memory cluster with fault injection.
 
 use async_trait::async_trait;
 use common::cluster::{
-    ClusterId, ClusterState, ClusterView, Extent, Incarnation, Mark, NewMember, NodeAnswers, NodeId, NodePart,
-    NodeQuery, Placement, PlacementEntry, ReplicaWrite, Settings, Slot, StorageNode,
+    ClusterId, ClusterSettings, ClusterState, ClusterView, Extent, Incarnation, NewMember, NodeId, NodeQuery,
+    NodeResponsePart, NodeResponseStream, Placement, PlacementEntry, ReplicaWrite, Slot, StaleMarker, StorageNode,
 };
 use common::contract::{QueryContext, QueryError, WriteError};
 use common::ids::{Epoch, SpanId, TenantId, TraceId};
 use common::memory;
-use common::query::{Answer, RowPart, Shape};
+use common::query::{QueryResult, QueryShape, ResultRowBatch};
 use common::span::{Resource, Span};
 use common::time::UnixNanos;
 use common::value::Attribute;
@@ -19,75 +19,79 @@ use std::sync::Arc;
 
 pub(super) const SLOTS: u16 = 16;
 
-/// What a node does instead of answering.
+/// A fault that changes how a node responds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Fault {
-    /// Its connections are refused
-    Refuses,
-    /// Nothing comes back
-    Silent,
-    /// It breaks off after so many parts
-    BreaksAfter(usize),
-    /// It falls silent after so many parts
-    SilentAfter(usize),
-    /// It has no lease
+pub(super) enum FakeNodeFault {
+    /// Connections to the node are refused.
+    ConnectionRefused,
+    /// The node never responds.
+    Hangs,
+    /// The response fails after this many parts.
+    FailsAfter(usize),
+    /// The response stalls after this many parts.
+    HangsAfter(usize),
+    /// The node has no read lease.
     NotInSync,
-    /// Its disk fails
-    Broken,
-    /// It answers as many queries as it may
+    /// The node's disk fails.
+    DiskError,
+    /// The node is at its limit of concurrent queries.
     Overloaded,
-    /// It answers everything but questions for traces
-    NoTraces,
+    /// The node fails only lookups by trace id.
+    TraceLookupFails,
 }
 
-pub(super) struct Node {
+pub(super) struct FakeQueryNode {
     id: NodeId,
     pub(super) spans: Mutex<Vec<(Epoch, Span)>>,
-    pub(super) fault: Mutex<Option<Fault>>,
-    /// Queries for spans that it was asked
-    pub(super) asked: Mutex<usize>,
-    /// Traces that it gave with their spans
-    pub(super) traces: Mutex<usize>,
+    pub(super) fault: Mutex<Option<FakeNodeFault>>,
+    /// Number of queries received, excluding probes.
+    pub(super) query_count: Mutex<usize>,
+    /// Number of traces returned with their spans.
+    pub(super) traces_returned: Mutex<usize>,
 }
 
-impl Node {
-    fn in_extent(&self, extent: &Extent) -> Vec<Span> {
-        let within = |(epoch, span): &&(Epoch, Span)| {
-            let slot = Slot::of(span.trace_id, extent.slots.max(1));
-            let of_range = |range: &common::cluster::ExtentRange| {
+impl FakeQueryNode {
+    fn spans_in_extent(&self, extent: &Extent) -> Vec<Span> {
+        let is_in_extent = |(epoch, span): &&(Epoch, Span)| {
+            let slot = Slot::for_trace(span.trace_id, extent.slots.max(1));
+            let is_in_range = |range: &common::cluster::ExtentRange| {
                 (range.epochs.0..=range.epochs.1).contains(epoch) && range.slots.contains(slot)
             };
-            extent.ranges.iter().any(of_range)
+            extent.ranges.iter().any(is_in_range)
         };
         let spans = self.spans.lock();
-        spans.iter().filter(within).map(|(_, span)| span.clone()).collect()
+        spans
+            .iter()
+            .filter(is_in_extent)
+            .map(|(_, span)| span.clone())
+            .collect()
     }
 
-    fn all(&self) -> Vec<Span> {
+    fn all_spans(&self) -> Vec<Span> {
         self.spans.lock().iter().map(|(_, span)| span.clone()).collect()
     }
 
-    fn answer(&self, query: &NodeQuery) -> Result<Answer, QueryError> {
+    fn execute(&self, query: &NodeQuery) -> Result<QueryResult, QueryError> {
         let context = QueryContext::unlimited();
-        if let Shape::Catalogue(_) = query.plan.shape {
-            return memory::answer(&query.plan, &self.all(), &context);
+        if let QueryShape::Catalog(_) = query.plan.shape {
+            return memory::evaluate_plan(&query.plan, &self.all_spans(), &context);
         }
-        memory::answer(&query.plan, &self.in_extent(&query.extent), &context)
+        memory::evaluate_plan(&query.plan, &self.spans_in_extent(&query.extent), &context)
     }
 }
 
-/// Each row a part of its own.
-fn parts(answer: Answer) -> Vec<Answer> {
-    let one = |span: Span, stats| Answer::Rows {
-        parts: vec![RowPart::Spans(vec![span])],
+/// Splits a result so that each span row is a separate part.
+fn split_into_parts(result: QueryResult) -> Vec<QueryResult> {
+    let one = |span: Span, stats| QueryResult::Rows {
+        parts: vec![ResultRowBatch::Spans(vec![span])],
         stats,
     };
-    match answer {
-        Answer::Rows { parts, stats } => parts
+    match result {
+        QueryResult::Rows { parts, stats } => parts
             .into_iter()
             .flat_map(|part| match part {
-                RowPart::Spans(spans) => spans.into_iter().map(|span| one(span, stats)).collect(),
-                columns => vec![Answer::Rows {
+                ResultRowBatch::Spans(spans) => spans.into_iter().map(|span| one(span, stats)).collect(),
+                columns => vec![QueryResult::Rows {
                     parts: vec![columns],
                     stats,
                 }],
@@ -98,7 +102,7 @@ fn parts(answer: Answer) -> Vec<Answer> {
 }
 
 #[async_trait]
-impl StorageNode for Node {
+impl StorageNode for FakeQueryNode {
     async fn write(&self, _: ReplicaWrite) -> Result<(), WriteError> {
         unreachable!("nobody writes here")
     }
@@ -107,45 +111,53 @@ impl StorageNode for Node {
         unreachable!("nobody writes here")
     }
 
-    async fn mark(&self, _: NodeId) -> Result<u64, WriteError> {
+    async fn mark_stale(&self, _: NodeId) -> Result<u64, WriteError> {
         unreachable!("nobody writes here")
     }
 
-    async fn query(&self, query: NodeQuery, _: QueryContext) -> Result<NodeAnswers, QueryError> {
-        *self.asked.lock() += usize::from(!query.extent.ranges.is_empty());
+    async fn query(&self, query: NodeQuery, _: QueryContext) -> Result<NodeResponseStream, QueryError> {
+        *self.query_count.lock() += usize::from(!query.extent.ranges.is_empty());
         let fault = *self.fault.lock();
         let unavailable = || QueryError::Unavailable(format!("node {} is down", self.id));
         match fault {
-            Some(Fault::Refuses) => return Err(unavailable()),
-            Some(Fault::Silent) => return futures::future::pending().await,
-            Some(Fault::Broken) => return Err(QueryError::Storage("disk".into())),
-            Some(Fault::Overloaded) => return Err(QueryError::Overloaded("busy".into())),
-            Some(Fault::NoTraces) if matches!(query.plan.shape, Shape::TracesById(_)) => return Err(unavailable()),
-            Some(Fault::SilentAfter(_)) if query.extent.ranges.is_empty() => return futures::future::pending().await,
+            Some(FakeNodeFault::ConnectionRefused) => return Err(unavailable()),
+            Some(FakeNodeFault::Hangs) => return futures::future::pending().await,
+            Some(FakeNodeFault::DiskError) => return Err(QueryError::Storage("disk".into())),
+            Some(FakeNodeFault::Overloaded) => return Err(QueryError::Overloaded("busy".into())),
+            Some(FakeNodeFault::TraceLookupFails) if matches!(query.plan.shape, QueryShape::TracesById(_)) => {
+                return Err(unavailable());
+            }
+            Some(FakeNodeFault::HangsAfter(_)) if query.extent.ranges.is_empty() => {
+                return futures::future::pending().await;
+            }
             _ => {}
         }
-        let in_sync = fault != Some(Fault::NotInSync);
-        let answer = self.answer(&query)?;
-        if let Answer::Traces { found, .. } = &answer {
-            *self.traces.lock() += found.iter().filter(|found| !found.trace.spans.is_empty()).count();
+        let in_sync = fault != Some(FakeNodeFault::NotInSync);
+        let result = self.execute(&query)?;
+        if let QueryResult::Traces { found, .. } = &result {
+            *self.traces_returned.lock() += found.iter().filter(|found| !found.trace.spans.is_empty()).count();
         }
-        let parts = parts(answer).into_iter().map(|part| Ok(NodePart::Part(part)));
-        let whole = stream::iter(parts.chain([Ok(NodePart::End { in_sync })]));
+        let parts = split_into_parts(result)
+            .into_iter()
+            .map(|part| Ok(NodeResponsePart::Part(part)));
+        let response = stream::iter(parts.chain([Ok(NodeResponsePart::End { in_sync })]));
         Ok(match fault {
-            Some(Fault::BreaksAfter(count)) => whole.take(count).chain(stream::iter([Err(unavailable())])).boxed(),
-            Some(Fault::SilentAfter(count)) => whole.take(count).chain(stream::pending()).boxed(),
-            _ => whole.boxed(),
+            Some(FakeNodeFault::FailsAfter(count)) => {
+                response.take(count).chain(stream::iter([Err(unavailable())])).boxed()
+            }
+            Some(FakeNodeFault::HangsAfter(count)) => response.take(count).chain(stream::pending()).boxed(),
+            _ => response.boxed(),
         })
     }
 }
 
-pub(super) struct Cluster {
+pub(super) struct FakeQueryCluster {
     pub(super) state: Mutex<ClusterState>,
-    pub(super) nodes: BTreeMap<NodeId, Arc<Node>>,
+    pub(super) nodes: BTreeMap<NodeId, Arc<FakeQueryNode>>,
     pub(super) refreshed: Mutex<Vec<u64>>,
 }
 
-impl ClusterView for Cluster {
+impl ClusterView for FakeQueryCluster {
     fn state(&self) -> Option<Arc<ClusterState>> {
         Some(Arc::new(self.state.lock().clone()))
     }
@@ -159,8 +171,8 @@ impl ClusterView for Cluster {
     }
 }
 
-impl Cluster {
-    /// Nodes 1 to `nodes`; `history` gives the replicas of a slot under an epoch, from 1 to `epochs`.
+impl FakeQueryCluster {
+    /// Creates nodes 1 to `nodes`. `history` returns the replicas of a slot in each epoch from 1 to `epochs`.
     pub(super) fn new(nodes: u64, epochs: u32, history: impl Fn(u16, u32) -> Vec<u64>) -> Self {
         let member = |id| NewMember {
             id: NodeId(id),
@@ -175,7 +187,7 @@ impl Cluster {
             lost: 0,
         };
         let slots = (0..SLOTS).map(|slot| (1..=epochs).map(|epoch| entry(slot, epoch)).collect());
-        let settings = Settings {
+        let settings = ClusterSettings {
             replication_factor: 2,
             slots: SLOTS,
             retention_seconds: 3600,
@@ -187,12 +199,12 @@ impl Cluster {
             placement: Placement { slots: slots.collect() },
             ..ClusterState::new(ClusterId(1), settings)
         };
-        let node = |id| Node {
+        let node = |id| FakeQueryNode {
             id: NodeId(id),
             spans: Mutex::default(),
             fault: Mutex::default(),
-            asked: Mutex::default(),
-            traces: Mutex::default(),
+            query_count: Mutex::default(),
+            traces_returned: Mutex::default(),
         };
         Self {
             state: Mutex::new(state),
@@ -201,10 +213,10 @@ impl Cluster {
         }
     }
 
-    /// Stores a span on all its replicas that have no mark.
+    /// Stores a span on all of its replicas that are not stale.
     pub(super) fn store(&self, epoch: u32, span: &Span) {
         let state = self.state.lock();
-        let slot = Slot::of(span.trace_id, SLOTS);
+        let slot = Slot::for_trace(span.trace_id, SLOTS);
         for id in state.placement.replicas(slot, Epoch(epoch)) {
             if state.in_sync(*id) {
                 self.nodes[id].spans.lock().push((Epoch(epoch), span.clone()));
@@ -212,46 +224,46 @@ impl Cluster {
         }
     }
 
-    pub(super) fn mark(&self, id: u64) {
-        let mark = Mark {
+    pub(super) fn mark_stale(&self, id: u64) {
+        let marker = StaleMarker {
             generation: 1,
             closing: false,
         };
-        self.state.lock().members.get_mut(&NodeId(id)).unwrap().mark = Some(mark);
+        self.state.lock().members.get_mut(&NodeId(id)).unwrap().stale_marker = Some(marker);
     }
 
-    pub(super) fn unmark(&self, id: u64) {
-        self.state.lock().members.get_mut(&NodeId(id)).unwrap().mark = None;
+    pub(super) fn clear_stale(&self, id: u64) {
+        self.state.lock().members.get_mut(&NodeId(id)).unwrap().stale_marker = None;
     }
 
-    pub(super) fn fail(&self, id: u64, fault: impl Into<Option<Fault>>) {
+    pub(super) fn set_fault(&self, id: u64, fault: impl Into<Option<FakeNodeFault>>) {
         *self.nodes[&NodeId(id)].fault.lock() = fault.into();
     }
 
-    pub(super) fn asked(&self, id: u64) -> usize {
-        *self.nodes[&NodeId(id)].asked.lock()
+    pub(super) fn query_count(&self, id: u64) -> usize {
+        *self.nodes[&NodeId(id)].query_count.lock()
     }
 
-    /// Traces that nodes gave with their spans.
-    pub(super) fn traces(&self) -> usize {
-        self.nodes.values().map(|node| *node.traces.lock()).sum()
+    /// Returns the total number of traces that nodes returned with their spans.
+    pub(super) fn traces_returned(&self) -> usize {
+        self.nodes.values().map(|node| *node.traces_returned.lock()).sum()
     }
 }
 
 pub(super) const TENANT: TenantId = TenantId(0);
 
-/// Span `at` of trace `trace`; both name it.
-pub(super) fn span(trace: u64, at: u64) -> Span {
+/// Returns span number `index` of trace number `trace`. The span id is derived from both.
+pub(super) fn span(trace: u64, index: u64) -> Span {
     let resource = Resource {
         attributes: vec![Attribute::new("service.name", format!("service-{}", trace % 5))],
         ..Resource::default()
     };
     Span {
         trace_id: TraceId((u128::from(trace) + 1).to_be_bytes()),
-        span_id: SpanId((trace * 1_000 + at + 1).to_be_bytes()),
-        name: format!("span {at}").into(),
-        start: UnixNanos(1_000 + trace * 100 + at),
-        end: UnixNanos(2_000 + trace * 100 + at),
+        span_id: SpanId((trace * 1_000 + index + 1).to_be_bytes()),
+        name: format!("span {index}").into(),
+        start: UnixNanos(1_000 + trace * 100 + index),
+        end: UnixNanos(2_000 + trace * 100 + index),
         resource: Arc::new(resource),
         ..Span::default()
     }

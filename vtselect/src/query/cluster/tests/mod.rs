@@ -1,4 +1,5 @@
-//! Queries over a cluster in memory: each span is read once, with as little as possible of what is not asked for.
+//! Tests queries against an in-memory cluster: each span is read exactly once, and as little unrequested data as
+//! possible is transferred.
 
 mod any_faults;
 mod fake;
@@ -9,51 +10,51 @@ mod quantiles;
 mod summaries;
 
 use super::ClusterSource;
-use common::contract::{QueryContext, QueryError, SharedMemory, collect};
+use common::contract::{QueryContext, QueryError, QueryMemoryPool, collect};
 use common::memory;
 use common::query::{
-    AggregateQuery, Answer, CatalogueQuery, Column, Filter, Function, FunctionKind, GroupKey, Order, Plan, Projection,
-    RowOrder, RowPart, RowsQuery, Shape, SpanField,
+    AggregateFunction, AggregateQuery, CatalogQuery, Column, FunctionKind, GroupKey, QueryPlan, QueryResult,
+    QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery, SpanField, SpanFilter, TraceOrder,
 };
 use common::span::Span;
 use common::time::TimeRange;
-use fake::{Cluster, Fault, TENANT, span};
+use fake::{FakeNodeFault, FakeQueryCluster, TENANT, span};
 use futures::StreamExt as _;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-fn plan(shape: Shape) -> Plan {
-    Plan {
+fn plan(shape: QueryShape) -> QueryPlan {
+    QueryPlan {
         tenant: TENANT,
         range: TimeRange::ALL,
-        filter: Filter::All,
+        filter: SpanFilter::All,
         shape,
     }
 }
 
-fn rows() -> Plan {
-    plan(Shape::Rows(RowsQuery {
-        projection: Projection::Spans,
+fn rows() -> QueryPlan {
+    plan(QueryShape::Rows(RowsQuery {
+        projection: RowProjection::Spans,
         order: RowOrder::Any,
         limit: None,
     }))
 }
 
-fn search(limit: usize) -> Plan {
-    plan(Shape::Search {
+fn search(limit: usize) -> QueryPlan {
+    plan(QueryShape::Search {
         limit,
-        order: Order::Newest,
+        order: TraceOrder::Newest,
     })
 }
 
-fn counts() -> Plan {
-    plan(Shape::Aggregate(AggregateQuery {
+fn counts() -> QueryPlan {
+    plan(QueryShape::Aggregate(AggregateQuery {
         by: vec![GroupKey {
             column: Column::service(),
             bucket: None,
         }],
-        functions: vec![Function {
+        functions: vec![AggregateFunction {
             kind: FunctionKind::Count,
             columns: Vec::new(),
             condition: None,
@@ -61,27 +62,29 @@ fn counts() -> Plan {
     }))
 }
 
-/// How many spans the groups count.
-fn counted(answer: &Answer) -> u64 {
-    let Answer::Groups { groups, .. } = answer else {
-        panic!("{answer:?}")
+/// Returns the sum of the span counts of all groups.
+fn total_count(result: &QueryResult) -> u64 {
+    let QueryResult::Groups { groups, .. } = result else {
+        panic!("{result:?}")
     };
     let count = |state: &common::query::states::State| match state {
         common::query::states::State::Count(count) => count.get(),
         other => panic!("{other:?}"),
     };
-    (0..groups.len()).map(|group| count(&groups.states_of(group)[0])).sum()
+    (0..groups.len())
+        .map(|group| count(&groups.group_states(group)[0]))
+        .sum()
 }
 
-/// The spans of an answer, by the number of times that they are in it.
-fn spans_of(answer: &Answer) -> BTreeMap<String, usize> {
+/// Returns how often each span occurs in a result.
+fn span_occurrences(result: &QueryResult) -> BTreeMap<String, usize> {
     let mut spans: Vec<&Span> = Vec::new();
-    match answer {
-        Answer::Rows { parts, .. } => parts.iter().for_each(|part| match part {
-            RowPart::Spans(more) => spans.extend(more),
-            RowPart::Columns(_) => panic!("no columns were asked for"),
+    match result {
+        QueryResult::Rows { parts, .. } => parts.iter().for_each(|part| match part {
+            ResultRowBatch::Spans(more) => spans.extend(more),
+            ResultRowBatch::Columns(_) => panic!("no columns were asked for"),
         }),
-        Answer::Traces { found, .. } => spans.extend(found.iter().flat_map(|found| &found.trace.spans)),
+        QueryResult::Traces { found, .. } => spans.extend(found.iter().flat_map(|found| &found.trace.spans)),
         other => panic!("{other:?}"),
     }
     let mut counts = BTreeMap::new();
@@ -91,17 +94,17 @@ fn spans_of(answer: &Answer) -> BTreeMap<String, usize> {
     counts
 }
 
-struct Bench {
-    cluster: Arc<Cluster>,
+struct FanoutFixture {
+    cluster: Arc<FakeQueryCluster>,
     source: ClusterSource,
     spans: Vec<Span>,
 }
 
-impl Bench {
-    fn new(cluster: Cluster) -> Self {
+impl FanoutFixture {
+    fn new(cluster: FakeQueryCluster) -> Self {
         let cluster = Arc::new(cluster);
         let mut source = ClusterSource::new(cluster.clone());
-        source.keep_rows = 4 << 10;
+        source.max_buffered_row_bytes = 4 << 10;
         Self {
             source,
             cluster,
@@ -109,54 +112,58 @@ impl Bench {
         }
     }
 
-    /// Three nodes, two copies, one epoch, 40 traces of 5 spans.
+    /// Three nodes, two replicas, one epoch, and 40 traces of 5 spans.
     fn simple() -> Self {
-        let mut bench = Self::new(Cluster::new(3, 1, |slot, _| {
+        let mut fixture = Self::new(FakeQueryCluster::new(3, 1, |slot, _| {
             let first = u64::from(slot) % 3;
             vec![first + 1, (first + 1) % 3 + 1]
         }));
-        bench.fill(1);
-        bench
+        fixture.fill(1);
+        fixture
     }
 
-    /// Stores 40 traces whose spans are written under epochs in turn.
+    /// Stores 40 traces, assigning their spans to the epochs round-robin.
     fn fill(&mut self, epochs: u32) {
         for trace in 0..40 {
-            for at in 0..5 {
-                let span = span(trace, at);
-                self.cluster.store(at as u32 % epochs + 1, &span);
+            for index in 0..5 {
+                let span = span(trace, index);
+                self.cluster.store(index as u32 % epochs + 1, &span);
                 self.spans.push(span);
             }
         }
     }
 
-    fn expected(&self, plan: &Plan) -> Answer {
-        memory::answer(plan, &self.spans, &QueryContext::unlimited()).unwrap()
+    fn expected(&self, plan: &QueryPlan) -> QueryResult {
+        memory::evaluate_plan(plan, &self.spans, &QueryContext::unlimited()).unwrap()
     }
 
-    /// The answer, and whether it is partial.
-    async fn ask(&self, plan: &Plan, allow_partial: bool) -> Result<(Answer, bool), QueryError> {
+    /// Runs a plan and returns its result and whether that is partial.
+    async fn query(&self, plan: &QueryPlan, allow_partial: bool) -> Result<(QueryResult, bool), QueryError> {
         let context = QueryContext::new(Duration::from_secs(60), 64 << 20);
         context.allow_partial(allow_partial);
-        let answer = collect(&self.source, plan.clone(), context.clone()).await?;
-        Ok((answer, context.is_partial()))
+        let result = collect(&self.source, plan.clone(), context.clone()).await?;
+        Ok((result, context.is_partial()))
     }
 
-    /// Asserts that everything is there once, unmarked.
-    async fn check_complete(&self) {
-        for plan in [rows(), search(7), search(1_000), self.by_id()] {
-            let (answer, partial) = self.ask(&plan, false).await.unwrap();
+    /// Asserts that every span is returned exactly once and that no result is partial.
+    async fn assert_complete(&self) {
+        for plan in [rows(), search(7), search(1_000), self.by_id_plan()] {
+            let (result, partial) = self.query(&plan, false).await.unwrap();
             assert!(!partial);
-            assert_eq!(spans_of(&answer), spans_of(&self.expected(&plan)), "{plan:?}");
+            assert_eq!(
+                span_occurrences(&result),
+                span_occurrences(&self.expected(&plan)),
+                "{plan:?}"
+            );
         }
-        let (answer, _) = self.ask(&counts(), false).await.unwrap();
-        assert_eq!(counted(&answer), self.spans.len() as u64);
-        let services = Plan::catalogue(TENANT, CatalogueQuery::Services);
-        assert_eq!(self.ask(&services, false).await.unwrap().0, self.expected(&services));
+        let (result, _) = self.query(&counts(), false).await.unwrap();
+        assert_eq!(total_count(&result), self.spans.len() as u64);
+        let services = QueryPlan::catalog(TENANT, CatalogQuery::Services);
+        assert_eq!(self.query(&services, false).await.unwrap().0, self.expected(&services));
     }
 
-    fn by_id(&self) -> Plan {
-        Plan::traces_by_id(
+    fn by_id_plan(&self) -> QueryPlan {
+        QueryPlan::traces_by_id(
             TENANT,
             self.spans.iter().step_by(35).map(|span| span.trace_id).collect(),
         )
@@ -165,65 +172,68 @@ impl Bench {
 
 #[tokio::test(start_paused = true)]
 async fn every_span_is_read_once_from_nodes_that_share_the_work() {
-    let bench = Bench::simple();
-    bench.check_complete().await;
-    assert!((1..=3).all(|id| bench.cluster.asked(id) > 3));
+    let fixture = FanoutFixture::simple();
+    fixture.assert_complete().await;
+    assert!((1..=3).all(|id| fixture.cluster.query_count(id) > 3));
 }
 
 #[tokio::test(start_paused = true)]
-async fn traces_by_id_ask_owners_only() {
-    let bench = Bench::new(Cluster::new(
+async fn lookup_by_id_queries_only_the_owners() {
+    let fixture = FanoutFixture::new(FakeQueryCluster::new(
         3,
         1,
         |slot, _| if slot < 8 { vec![1] } else { vec![2, 3] },
     ));
     let low = (0..)
-        .find(|n| common::cluster::Slot::of(span(*n, 0).trace_id, fake::SLOTS).0 < 8)
+        .find(|n| common::cluster::Slot::for_trace(span(*n, 0).trace_id, fake::SLOTS).0 < 8)
         .unwrap();
-    bench.cluster.store(1, &span(low, 0));
-    let plan = Plan::traces_by_id(TENANT, vec![span(low, 0).trace_id]);
-    let (answer, _) = bench.ask(&plan, false).await.unwrap();
-    assert_eq!(spans_of(&answer).len(), 1);
-    assert_eq!((1..=3).map(|id| bench.cluster.asked(id)).collect::<Vec<_>>(), [1, 0, 0]);
+    fixture.cluster.store(1, &span(low, 0));
+    let plan = QueryPlan::traces_by_id(TENANT, vec![span(low, 0).trace_id]);
+    let (result, _) = fixture.query(&plan, false).await.unwrap();
+    assert_eq!(span_occurrences(&result).len(), 1);
+    assert_eq!(
+        (1..=3).map(|id| fixture.cluster.query_count(id)).collect::<Vec<_>>(),
+        [1, 0, 0]
+    );
 }
 
 #[tokio::test(start_paused = true)]
-async fn traces_whose_spans_lie_on_nodes_of_several_epochs_are_whole() {
-    let mut bench = Bench::new(Cluster::new(
-        4,
-        2,
-        |_, epoch| if epoch == 1 { vec![1, 2] } else { vec![3, 4] },
-    ));
-    bench.fill(2);
-    bench.check_complete().await;
+async fn traces_split_across_epochs_are_complete() {
+    let mut fixture = FanoutFixture::new(FakeQueryCluster::new(4, 2, |_, epoch| {
+        if epoch == 1 { vec![1, 2] } else { vec![3, 4] }
+    }));
+    fixture.fill(2);
+    fixture.assert_complete().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_search_reads_the_traces_that_it_gives_and_no_others() {
-    let bench = Bench::simple();
-    for order in [Order::Newest, Order::Slowest] {
-        let before = bench.cluster.traces();
-        let plan = plan(Shape::Search { limit: 7, order });
-        let (answer, _) = bench.ask(&plan, false).await.unwrap();
-        let Answer::Traces { found, .. } = answer else { panic!() };
-        let Answer::Traces { found: expected, .. } = bench.expected(&plan) else {
+async fn search_fetches_only_the_traces_it_returns() {
+    let fixture = FanoutFixture::simple();
+    for order in [TraceOrder::Newest, TraceOrder::Slowest] {
+        let before = fixture.cluster.traces_returned();
+        let plan = plan(QueryShape::Search { limit: 7, order });
+        let (result, _) = fixture.query(&plan, false).await.unwrap();
+        let QueryResult::Traces { found, .. } = result else {
+            panic!()
+        };
+        let QueryResult::Traces { found: expected, .. } = fixture.expected(&plan) else {
             panic!()
         };
         assert_eq!(found, expected);
-        assert_eq!(bench.cluster.traces() - before, 7);
+        assert_eq!(fixture.cluster.traces_returned() - before, 7);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_best_traces_are_found_where_one_node_has_all_of_them() {
-    let mut bench = Bench::new(Cluster::new(3, 1, |_, _| vec![1]));
-    bench.fill(1);
+async fn best_traces_are_found_when_one_node_has_all_of_them() {
+    let mut fixture = FanoutFixture::new(FakeQueryCluster::new(3, 1, |_, _| vec![1]));
+    fixture.fill(1);
     for limit in [1, 14, 20, 30, 39, 40, 41] {
         let plan = search(limit);
-        let (Answer::Traces { found, .. }, _) = bench.ask(&plan, false).await.unwrap() else {
+        let (QueryResult::Traces { found, .. }, _) = fixture.query(&plan, false).await.unwrap() else {
             panic!()
         };
-        let Answer::Traces { found: expected, .. } = bench.expected(&plan) else {
+        let QueryResult::Traces { found: expected, .. } = fixture.expected(&plan) else {
             panic!()
         };
         assert_eq!(found, expected, "{limit}");
@@ -231,70 +241,76 @@ async fn the_best_traces_are_found_where_one_node_has_all_of_them() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_other_node_is_asked_where_this_one_has_no_memory_for_answers() {
-    let mut bench = Bench::new(Cluster::new(2, 1, |_, _| vec![1, 2]));
-    bench.fill(1);
-    let memory = SharedMemory::new(1, 1 << 20, 1, "--memory", None);
-    let context = QueryContext::sharing(Duration::from_secs(60), usize::MAX, Arc::new(memory));
-    let refused = collect(&bench.source, counts(), context).await.map(|_| ());
+async fn no_failover_when_the_select_node_is_out_of_memory() {
+    let mut fixture = FanoutFixture::new(FakeQueryCluster::new(2, 1, |_, _| vec![1, 2]));
+    fixture.fill(1);
+    let memory = QueryMemoryPool::new(1, 1 << 20, 1, "--memory", None);
+    let context = QueryContext::with_memory_pool(Duration::from_secs(60), usize::MAX, Arc::new(memory));
+    let rejected = collect(&fixture.source, counts(), context).await.map(|_| ());
     assert!(
-        matches!(&refused, Err(QueryError::Overloaded(why)) if why.contains("--memory")),
-        "{refused:?}"
+        matches!(&rejected, Err(QueryError::Overloaded(reason)) if reason.contains("--memory")),
+        "{rejected:?}"
     );
-    assert!(bench.cluster.asked(1) + bench.cluster.asked(2) <= 2);
+    assert!(fixture.cluster.query_count(1) + fixture.cluster.query_count(2) <= 2);
 }
 
 #[tokio::test(start_paused = true)]
-async fn errors_of_the_plan_are_not_tried_elsewhere() {
-    let bench = Bench::simple();
-    let bad = plan(Shape::Rows(RowsQuery {
-        projection: Projection::Columns(vec![Column::Event {
+async fn invalid_plans_are_not_retried_on_other_nodes() {
+    let fixture = FanoutFixture::simple();
+    let bad = plan(QueryShape::Rows(RowsQuery {
+        projection: RowProjection::Columns(vec![Column::Event {
             index: None,
             field: common::query::EventField::Name,
         }]),
         order: RowOrder::Any,
         limit: None,
     }));
-    assert!(matches!(bench.ask(&bad, true).await, Err(QueryError::Invalid(_))));
+    assert!(matches!(fixture.query(&bad, true).await, Err(QueryError::Invalid(_))));
 }
 
-/// Rows beyond what is kept are handed on at once, within a budget that could not hold them.
+/// Rows beyond the buffer limit are forwarded immediately, so the query succeeds with a memory budget smaller than its
+/// result.
 #[tokio::test(start_paused = true)]
-async fn long_lists_of_rows_pass_with_little_memory_and_survive_a_failure() {
-    for fault in [None, Some(Fault::BreaksAfter(60))] {
-        let bench = Bench::simple();
-        bench.cluster.fail(2, fault);
+async fn large_row_results_stream_with_little_memory_and_survive_a_failure() {
+    for fault in [None, Some(FakeNodeFault::FailsAfter(60))] {
+        let fixture = FanoutFixture::simple();
+        fixture.cluster.set_fault(2, fault);
         let context = QueryContext::new(Duration::from_secs(60), 24 << 10);
-        let answer = collect(&bench.source, rows(), context.clone()).await.unwrap();
-        assert_eq!(spans_of(&answer), spans_of(&bench.expected(&rows())));
+        let result = collect(&fixture.source, rows(), context.clone()).await.unwrap();
+        assert_eq!(span_occurrences(&result), span_occurrences(&fixture.expected(&rows())));
         assert!(!context.is_partial());
         context.reserve(24 << 10, "all that was reserved is released").unwrap();
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn columns_that_were_handed_on_are_not_repeated() {
-    let bench = Bench::simple();
-    let names = plan(Shape::Rows(RowsQuery {
-        projection: Projection::Columns(vec![Column::service(), Column::Field(SpanField::Name)]),
+async fn forwarded_column_rows_are_not_duplicated_after_failover() {
+    let fixture = FanoutFixture::simple();
+    let names = plan(QueryShape::Rows(RowsQuery {
+        projection: RowProjection::Columns(vec![Column::service(), Column::Field(SpanField::Name)]),
         order: RowOrder::Any,
         limit: None,
     }));
-    bench.cluster.fail(2, Fault::BreaksAfter(1));
-    let (answer, _) = bench.ask(&names, false).await.unwrap();
-    let Answer::Rows { parts, .. } = answer else { panic!() };
-    assert_eq!(parts.iter().map(RowPart::len).sum::<usize>(), bench.spans.len());
+    fixture.cluster.set_fault(2, FakeNodeFault::FailsAfter(1));
+    let (result, _) = fixture.query(&names, false).await.unwrap();
+    let QueryResult::Rows { parts, .. } = result else {
+        panic!()
+    };
+    assert_eq!(
+        parts.iter().map(ResultRowBatch::len).sum::<usize>(),
+        fixture.spans.len()
+    );
 }
 
 #[tokio::test(start_paused = true)]
-async fn dropping_an_answer_ends_its_queries() {
+async fn dropping_the_result_stream_cancels_node_queries() {
     use common::contract::SpanSource as _;
-    let bench = Bench::simple();
-    bench.cluster.fail(2, Fault::SilentAfter(1));
+    let fixture = FanoutFixture::simple();
+    fixture.cluster.set_fault(2, FakeNodeFault::HangsAfter(1));
     let context = QueryContext::new(Duration::from_secs(60), 1 << 20);
-    let mut answer = bench.source.query(rows(), context.clone()).await.unwrap();
-    assert!(answer.next().await.unwrap().is_ok());
-    drop(answer);
+    let mut result = fixture.source.query(rows(), context.clone()).await.unwrap();
+    assert!(result.next().await.unwrap().is_ok());
+    drop(result);
     tokio::time::sleep(Duration::from_secs(5)).await;
     context.reserve(1 << 20, "all that was reserved is released").unwrap();
 }

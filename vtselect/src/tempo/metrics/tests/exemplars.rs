@@ -1,16 +1,16 @@
-//! The spans that series lead to.
+//! Tests of exemplars.
 
 use super::*;
 
 #[tokio::test]
-async fn exemplars_lead_to_traces() {
-    let router = router(&shop()).await;
-    let exemplars = |answer: &Value| answer["series"][0]["exemplars"].as_array().map_or(0, Vec::len);
+async fn exemplars_carry_trace_ids() {
+    let router = router(&shop_spans()).await;
+    let exemplars = |response: &Value| response["series"][0]["exemplars"].as_array().map_or(0, Vec::len);
     let query = "{ status = error } | max_over_time(duration)";
-    let found = answer(&router, query, &[]).await;
+    let found = query_range_json(&router, query, &[]).await;
     let exemplar = &found["series"][0]["exemplars"][0];
     assert_eq!((exemplars(&found), &exemplar["value"]), (1, &json!(0.1)));
-    // That of the span, not of its interval.
+    // The timestamp is that of the span, not of its interval.
     let start = (START + 26 * SECOND) / 1_000_000;
     assert_eq!(exemplar["timestampMs"], json!(start.to_string()));
     let label = |key: &str, value: &str| json!({"key": key, "value": {"stringValue": value}});
@@ -21,19 +21,19 @@ async fn exemplars_lead_to_traces() {
     ];
     assert_eq!(exemplar["labels"], json!(expected));
     assert_eq!(
-        exemplars(&answer(&router, &format!("{query} with(exemplars=false)"), &[]).await),
+        exemplars(&query_range_json(&router, &format!("{query} with(exemplars=false)"), &[]).await),
         0
     );
-    assert_eq!(exemplars(&answer(&router, "{ } | rate()", &[]).await), 2);
+    assert_eq!(exemplars(&query_range_json(&router, "{ } | rate()", &[]).await), 2);
     for (query, count) in [("{ } | rate()", 1), ("{ } | rate() with(exemplars=50)", 2)] {
-        let found = answer(&router, query, &[("exemplars", "1")]).await;
+        let found = query_range_json(&router, query, &[("exemplars", "1")]).await;
         assert_eq!(exemplars(&found), count, "{query}");
     }
 }
 
 #[tokio::test]
-async fn exemplars_are_of_spans_as_the_number_says() {
-    // One in fifty takes a thousand times as long.
+async fn exemplars_are_close_to_the_series_value() {
+    // One span in fifty is a thousand times slower.
     let spans = (1..=400u32).map(|number| {
         let mut trace = [0; 16];
         trace[..4].copy_from_slice(&(number.wrapping_mul(0x9e37_79b9)).to_be_bytes());
@@ -48,15 +48,15 @@ async fn exemplars_are_of_spans_as_the_number_says() {
         }
     });
     let router = router(&spans.collect::<Vec<_>>()).await;
-    let of_series = async |query: &str, count: &str| -> Vec<Vec<f64>> {
-        let found = answer(&router, query, &[("exemplars", count), ("step", "60s")]).await;
-        let of = |series: &Value| {
+    let exemplar_values = async |query: &str, count: &str| -> Vec<Vec<f64>> {
+        let found = query_range_json(&router, query, &[("exemplars", count), ("step", "60s")]).await;
+        let series_values = |series: &Value| {
             let exemplars = series["exemplars"].as_array().into_iter().flatten();
             exemplars.map(|exemplar| exemplar["value"].as_f64().unwrap()).collect()
         };
-        found["series"].as_array().unwrap().iter().map(of).collect()
+        found["series"].as_array().unwrap().iter().map(series_values).collect()
     };
-    let quantiles = of_series("{ } | quantile_over_time(duration, .5, .99)", "20").await;
+    let quantiles = exemplar_values("{ } | quantile_over_time(duration, .5, .99)", "20").await;
     for (quantile, expected) in [(0, 0.001), (1, 1.0)] {
         let values = &quantiles[quantile];
         assert!(
@@ -64,17 +64,17 @@ async fn exemplars_are_of_spans_as_the_number_says() {
             "{quantiles:?}"
         );
     }
-    let greatest = of_series("{ } | max_over_time(duration)", "3").await;
-    assert_eq!(greatest, [[1.0; 3]]);
-    let least = of_series("{ } | min_over_time(duration)", "3").await;
-    assert_eq!(least, [[0.001; 3]]);
+    let max_values = exemplar_values("{ } | max_over_time(duration)", "3").await;
+    assert_eq!(max_values, [[1.0; 3]]);
+    let min_values = exemplar_values("{ } | min_over_time(duration)", "3").await;
+    assert_eq!(min_values, [[0.001; 3]]);
 }
 
 #[tokio::test]
-async fn exemplars_are_of_spans_that_whole_traces_choose() {
-    let router = router(&shop()).await;
+async fn exemplars_respect_trace_level_conditions() {
+    let router = router(&shop_spans()).await;
     let query = "{ name = \"GET /cart\" } >> { status = error } | max_over_time(duration) by (rootName)";
-    let found = answer(&router, query, &[]).await;
+    let found = query_range_json(&router, query, &[]).await;
     let exemplars = found["series"][0]["exemplars"].as_array().unwrap();
     assert_eq!((exemplars.len(), &exemplars[0]["value"]), (1, &json!(0.1)));
     let labels = exemplars[0]["labels"].as_array().unwrap();

@@ -1,161 +1,185 @@
-//! What stands between braces, and in parentheses behind functions: conditions and values of single spans.
+//! Parses field expressions: the span-level conditions and values inside braces and function arguments.
 
-use super::super::ast::{Constant, Field, Operator};
-use super::super::error::Fault;
-use super::super::lexer::Token;
-use super::super::types::check;
-use super::Parser;
-use common::query::{Arithmetic, Comparison};
+use super::super::ast::{FieldExpr, FieldOperator, TraceQlLiteral};
+use super::super::error::RawParseError;
+use super::super::lexer::TraceQlToken;
+use super::super::types::check_binary_op;
+use super::TraceQlParser;
+use common::query::{ArithmeticOp, CompareOp};
 
-/// An operator between two fields.
+/// An infix operator in a field expression.
 #[derive(Clone, Copy, PartialEq)]
-enum Infix {
+enum FieldInfixOp {
     And,
     Or,
-    Operator(Operator),
+    Operator(FieldOperator),
 }
 
-/// How tightly operators bind. `-` in front of a value binds less than `*`.
-pub(super) const CONDITIONS: u8 = 1;
-pub(super) const COMPARISONS: u8 = 2;
-pub(super) const SUMS: u8 = 3;
-const PRODUCTS: u8 = 4;
-const POWERS: u8 = 5;
+/// Operator precedence, from lowest to highest. Unary `-` binds less tightly than `*`.
+pub(super) const PREC_LOGICAL: u8 = 1;
+pub(super) const PREC_COMPARISON: u8 = 2;
+pub(super) const PREC_SUM: u8 = 3;
+const PREC_PRODUCT: u8 = 4;
+const PREC_POWER: u8 = 5;
 
-/// The comparison of a sign.
-pub(super) fn comparison(sign: &str) -> Option<Comparison> {
-    Some(match sign {
-        "=" => Comparison::Equal,
-        "!=" => Comparison::NotEqual,
-        "<" => Comparison::Less,
-        "<=" => Comparison::AtMost,
-        ">" => Comparison::Greater,
-        ">=" => Comparison::AtLeast,
+/// Returns the comparison operator for `symbol`.
+pub(super) fn comparison_op(symbol: &str) -> Option<CompareOp> {
+    Some(match symbol {
+        "=" => CompareOp::Equal,
+        "!=" => CompareOp::NotEqual,
+        "<" => CompareOp::Less,
+        "<=" => CompareOp::AtMost,
+        ">" => CompareOp::Greater,
+        ">=" => CompareOp::AtLeast,
         _ => return None,
     })
 }
 
-/// The arithmetic of a sign, and how tightly it binds.
-pub(super) fn arithmetic(sign: &str) -> Option<(Arithmetic, u8)> {
-    Some(match sign {
-        "+" => (Arithmetic::Add, SUMS),
-        "-" => (Arithmetic::Subtract, SUMS),
-        "*" => (Arithmetic::Multiply, PRODUCTS),
-        "/" => (Arithmetic::Divide, PRODUCTS),
-        "%" => (Arithmetic::Remainder, PRODUCTS),
-        "^" => (Arithmetic::Power, POWERS),
+/// Returns the arithmetic operator for `symbol` and its precedence.
+pub(super) fn arithmetic_op(symbol: &str) -> Option<(ArithmeticOp, u8)> {
+    Some(match symbol {
+        "+" => (ArithmeticOp::Add, PREC_SUM),
+        "-" => (ArithmeticOp::Subtract, PREC_SUM),
+        "*" => (ArithmeticOp::Multiply, PREC_PRODUCT),
+        "/" => (ArithmeticOp::Divide, PREC_PRODUCT),
+        "%" => (ArithmeticOp::Remainder, PREC_PRODUCT),
+        "^" => (ArithmeticOp::Power, PREC_POWER),
         _ => return None,
     })
 }
 
-fn infix(token: &Token) -> Option<(Infix, u8)> {
-    let Token::Sign(sign) = token else { return None };
-    let operator = match *sign {
-        "&&" => return Some((Infix::And, CONDITIONS)),
-        "||" => return Some((Infix::Or, CONDITIONS)),
-        "=~" => Operator::Like,
-        "!~" => Operator::Unlike,
-        sign => match (comparison(sign), arithmetic(sign)) {
-            (Some(how), _) => Operator::Compare(how),
-            (None, Some((how, binding))) => return Some((Infix::Operator(Operator::Arithmetic(how)), binding)),
+fn infix_op(token: &TraceQlToken) -> Option<(FieldInfixOp, u8)> {
+    let TraceQlToken::Symbol(symbol) = token else {
+        return None;
+    };
+    let operator = match *symbol {
+        "&&" => return Some((FieldInfixOp::And, PREC_LOGICAL)),
+        "||" => return Some((FieldInfixOp::Or, PREC_LOGICAL)),
+        "=~" => FieldOperator::RegexMatch,
+        "!~" => FieldOperator::RegexNotMatch,
+        symbol => match (comparison_op(symbol), arithmetic_op(symbol)) {
+            (Some(op), _) => FieldOperator::Compare(op),
+            (None, Some((op, precedence))) => {
+                return Some((FieldInfixOp::Operator(FieldOperator::Arithmetic(op)), precedence));
+            }
             (None, None) => return None,
         },
     };
-    Some((Infix::Operator(operator), COMPARISONS))
+    Some((FieldInfixOp::Operator(operator), PREC_COMPARISON))
 }
 
-impl Parser {
-    /// A field whose operators bind at least like `least`.
-    pub(super) fn field(&mut self, least: u8) -> Result<Field, Fault> {
-        let start = self.place();
-        let mut left = self.field_operand()?;
-        while let Some((infix, binding)) = infix(self.peek()).filter(|(_, binding)| *binding >= least) {
-            let (at, left_height) = (self.place(), self.height);
+impl TraceQlParser {
+    /// Parses a field expression whose operators have at least `min_precedence`.
+    pub(super) fn parse_field(&mut self, min_precedence: u8) -> Result<FieldExpr, RawParseError> {
+        let start = self.offset();
+        let mut left = self.parse_field_operand()?;
+        while let Some((infix, precedence)) =
+            infix_op(self.peek()).filter(|(_, precedence)| *precedence >= min_precedence)
+        {
+            let (offset, left_height) = (self.offset(), self.height);
             self.next += 1;
-            if binding == COMPARISONS && self.is_unfinished && self.is_side_missing() {
-                left = Field::Value(Constant::Bool(true));
+            if precedence == PREC_COMPARISON && self.allow_unfinished && self.is_right_side_missing() {
+                left = FieldExpr::Value(TraceQlLiteral::Bool(true));
                 continue;
             }
-            // From the left, but powers.
-            let right = self.inside(|parser| parser.field(binding + u8::from(binding != POWERS)))?;
+            // All operators except `^` are left-associative.
+            let right = self.nested(|parser| parser.parse_field(precedence + u8::from(precedence != PREC_POWER)))?;
             left = match infix {
-                Infix::Operator(operator) => {
-                    self.grow(left_height)?;
-                    check(&left, operator, &right).map_err(|reason| Fault::meaning(at, reason))?;
-                    Field::Binary(operator, Box::new((left, right)))
+                FieldInfixOp::Operator(operator) => {
+                    self.add_tree_level(left_height)?;
+                    check_binary_op(&left, operator, &right)
+                        .map_err(|reason| RawParseError::semantic(offset, reason))?;
+                    FieldExpr::Binary(operator, Box::new((left, right)))
                 }
-                Infix::And | Infix::Or => {
-                    for (at, side) in [(start, &left), (at, &right)] {
-                        side.check_condition().map_err(|reason| Fault::meaning(at, reason))?;
+                FieldInfixOp::And | FieldInfixOp::Or => {
+                    for (offset, side) in [(start, &left), (offset, &right)] {
+                        side.check_condition()
+                            .map_err(|reason| RawParseError::semantic(offset, reason))?;
                     }
-                    self.joined(infix == Infix::And, (left, left_height), right)?
+                    self.join_logical(infix == FieldInfixOp::And, (left, left_height), right)?
                 }
             };
         }
         Ok(left)
     }
 
-    /// `&&` or `||`. Long lists of conditions are one node.
-    fn joined(&mut self, all: bool, (left, left_height): (Field, usize), right: Field) -> Result<Field, Fault> {
-        Ok(match (left, all) {
-            (Field::All(mut parts), true) => {
+    /// Builds an `&&` or `||` node. A chain of the same operator is flattened into one node.
+    fn join_logical(
+        &mut self,
+        is_and: bool,
+        (left, left_height): (FieldExpr, usize),
+        right: FieldExpr,
+    ) -> Result<FieldExpr, RawParseError> {
+        Ok(match (left, is_and) {
+            (FieldExpr::All(mut parts), true) => {
                 self.height = self.height.max(left_height);
                 parts.push(right);
-                Field::All(parts)
+                FieldExpr::All(parts)
             }
-            (Field::Any(mut parts), false) => {
+            (FieldExpr::Any(mut parts), false) => {
                 self.height = self.height.max(left_height);
                 parts.push(right);
-                Field::Any(parts)
+                FieldExpr::Any(parts)
             }
-            (left, all) => {
-                self.grow(left_height)?;
+            (left, is_and) => {
+                self.add_tree_level(left_height)?;
                 let parts = vec![left, right];
-                if all { Field::All(parts) } else { Field::Any(parts) }
+                if is_and {
+                    FieldExpr::All(parts)
+                } else {
+                    FieldExpr::Any(parts)
+                }
             }
         })
     }
 
-    /// Whether the right side of a comparison is still to be written.
-    fn is_side_missing(&self) -> bool {
-        matches!(self.peek(), Token::End | Token::Sign("}" | ")" | "&&" | "||"))
+    /// Returns true if the right side of a comparison has not been typed yet.
+    fn is_right_side_missing(&self) -> bool {
+        matches!(
+            self.peek(),
+            TraceQlToken::End | TraceQlToken::Symbol("}" | ")" | "&&" | "||")
+        )
     }
 
-    fn field_operand(&mut self) -> Result<Field, Fault> {
+    fn parse_field_operand(&mut self) -> Result<FieldExpr, RawParseError> {
         self.height = 0;
-        let at = self.place();
-        if self.take("(") {
-            let inner = self.inside(|parser| parser.field(0))?;
-            if !(self.is_unfinished && *self.peek() == Token::End) {
+        let offset = self.offset();
+        if self.eat("(") {
+            let inner = self.nested(|parser| parser.parse_field(0))?;
+            if !(self.allow_unfinished && *self.peek() == TraceQlToken::End) {
                 self.expect(")", "an operator, or `)`")?;
             }
             return Ok(inner);
         }
-        if self.take("!") {
-            let of = self.inside(|parser| parser.field(PRODUCTS))?;
-            of.check_condition().map_err(|reason| Fault::meaning(at, reason))?;
-            return Ok(Field::Not(of.into()));
+        if self.eat("!") {
+            let operand = self.nested(|parser| parser.parse_field(PREC_PRODUCT))?;
+            operand
+                .check_condition()
+                .map_err(|reason| RawParseError::semantic(offset, reason))?;
+            return Ok(FieldExpr::Not(operand.into()));
         }
-        if self.take("-") {
-            let of = self.inside(|parser| parser.field(PRODUCTS))?;
-            of.check_number().map_err(|reason| Fault::meaning(at, reason))?;
-            let negated = match &of {
-                Field::Value(value) => value.negated(),
+        if self.eat("-") {
+            let operand = self.nested(|parser| parser.parse_field(PREC_PRODUCT))?;
+            operand
+                .check_number()
+                .map_err(|reason| RawParseError::semantic(offset, reason))?;
+            let negated = match &operand {
+                FieldExpr::Value(value) => value.negated(),
                 _ => None,
             };
-            return Ok(negated.map_or_else(|| Field::Minus(of.into()), Field::Value));
+            return Ok(negated.map_or_else(|| FieldExpr::Minus(operand.into()), FieldExpr::Value));
         }
-        let constant = match self.peek() {
-            Token::Constant(value) => Some(value.clone()),
-            Token::Word(word) => Constant::of_word(word),
+        let literal = match self.peek() {
+            TraceQlToken::Literal(value) => Some(value.clone()),
+            TraceQlToken::Word(word) => TraceQlLiteral::from_keyword(word),
             _ => None,
         };
-        if let Some(value) = constant {
+        if let Some(value) = literal {
             self.next += 1;
-            return Ok(Field::Value(value));
+            return Ok(FieldExpr::Value(value));
         }
         match self.peek() {
-            Token::Attribute(_) | Token::Word(_) => self.attribute().map(Field::Attribute),
+            TraceQlToken::Attribute(_) | TraceQlToken::Word(_) => self.parse_attribute().map(FieldExpr::Attribute),
             _ => Err(self.unexpected("an attribute, a value or a condition")),
         }
     }

@@ -1,47 +1,49 @@
-//! Functions over time, and what is computed of their numbers.
+//! Parses metrics functions and the operations on their results.
 
-use super::super::ast::{Constant, Field, Function, Metrics, Scalar, Summary};
-use super::super::attribute::Attribute;
-use super::super::error::Fault;
-use super::super::lexer::Token;
-use super::Parser;
-use super::field::{SUMS, arithmetic, comparison};
-use super::pipeline::Part;
-use common::query::Arithmetic;
+use super::super::ast::{
+    FieldExpr, MetricsExpr, MetricsFunction, SpansetScalarExpr, TraceQlAggregateOp, TraceQlLiteral,
+};
+use super::super::attribute::TraceQlAttribute;
+use super::super::error::RawParseError;
+use super::super::lexer::TraceQlToken;
+use super::TraceQlParser;
+use super::field::{PREC_SUM, arithmetic_op, comparison_op};
+use super::pipeline::PipelineFragment;
+use common::query::ArithmeticOp;
 use common::query::eval::ColumnValue;
 use common::value::AttrValue;
 
 const NANOS_PER_SECOND: f64 = 1e9;
 
-impl Parser {
-    /// A function over time, if one comes next.
-    pub(super) fn function(&mut self) -> Result<Option<Function>, Fault> {
-        let summaries = [
-            ("min_over_time", Summary::Min),
-            ("max_over_time", Summary::Max),
-            ("avg_over_time", Summary::Avg),
-            ("sum_over_time", Summary::Sum),
+impl TraceQlParser {
+    /// Parses a metrics function, if one comes next.
+    pub(super) fn parse_metrics_function(&mut self) -> Result<Option<MetricsFunction>, RawParseError> {
+        let aggregates = [
+            ("min_over_time", TraceQlAggregateOp::Min),
+            ("max_over_time", TraceQlAggregateOp::Max),
+            ("avg_over_time", TraceQlAggregateOp::Avg),
+            ("sum_over_time", TraceQlAggregateOp::Sum),
         ];
-        let function = if self.take_call("rate") {
-            Function::Rate
-        } else if self.take_call("count_over_time") {
-            Function::CountOverTime
-        } else if self.take_call("quantile_over_time") {
-            let of = self.number_attribute()?;
+        let function = if self.eat_call("rate") {
+            MetricsFunction::Rate
+        } else if self.eat_call("count_over_time") {
+            MetricsFunction::CountOverTime
+        } else if self.eat_call("quantile_over_time") {
+            let attribute = self.parse_numeric_attribute()?;
             self.expect(",", "`,` and a quantile such as 0.99")?;
-            Function::Quantiles(of, self.list(Self::number)?)
-        } else if self.take_call("histogram_over_time") {
-            Function::Histogram(self.number_attribute()?)
-        } else if self.take_call("compare") {
+            MetricsFunction::Quantiles(attribute, self.parse_list(Self::parse_number)?)
+        } else if self.eat_call("histogram_over_time") {
+            MetricsFunction::Histogram(self.parse_numeric_attribute()?)
+        } else if self.eat_call("compare") {
             self.expect("{", "a selection such as `{ status = error }`")?;
-            let selection = self.filter()?;
-            let mut numbers = Vec::new();
-            while self.take(",") {
-                numbers.push(self.whole_number()?);
+            let selection = self.parse_filter()?;
+            let mut args = Vec::new();
+            while self.eat(",") {
+                args.push(self.parse_integer()?);
             }
-            Function::Compare(selection, numbers)
-        } else if let Some((_, summary)) = summaries.into_iter().find(|(name, _)| self.take_call(name)) {
-            Function::OverTime(summary, self.number_attribute()?)
+            MetricsFunction::Compare(selection, args)
+        } else if let Some((_, op)) = aggregates.into_iter().find(|(name, _)| self.eat_call(name)) {
+            MetricsFunction::OverTime(op, self.parse_numeric_attribute()?)
         } else {
             return Ok(None);
         };
@@ -49,26 +51,28 @@ impl Parser {
         Ok(Some(function))
     }
 
-    fn number_attribute(&mut self) -> Result<Attribute, Fault> {
-        let at = self.place();
-        let attribute = self.attribute()?;
-        let field = Field::Attribute(attribute.clone());
-        field.check_number().map_err(|reason| Fault::meaning(at, reason))?;
+    fn parse_numeric_attribute(&mut self) -> Result<TraceQlAttribute, RawParseError> {
+        let offset = self.offset();
+        let attribute = self.parse_attribute()?;
+        let field = FieldExpr::Attribute(attribute.clone());
+        field
+            .check_number()
+            .map_err(|reason| RawParseError::semantic(offset, reason))?;
         Ok(attribute)
     }
 
-    fn number(&mut self) -> Result<f64, Fault> {
-        let at = self.place();
-        match self.part(SUMS)? {
-            Part::Scalar(scalar) => number(&scalar),
+    fn parse_number(&mut self) -> Result<f64, RawParseError> {
+        let offset = self.offset();
+        match self.parse_fragment(PREC_SUM)? {
+            PipelineFragment::Scalar(scalar) => evaluate_constant(&scalar),
             _ => None,
         }
-        .ok_or_else(|| Fault::syntax(at, "expected a number"))
+        .ok_or_else(|| RawParseError::syntax(offset, "expected a number"))
     }
 
-    fn whole_number(&mut self) -> Result<i64, Fault> {
+    fn parse_integer(&mut self) -> Result<i64, RawParseError> {
         match self.peek() {
-            Token::Constant(Constant::Int(number)) => {
+            TraceQlToken::Literal(TraceQlLiteral::Int(number)) => {
                 let number = *number;
                 self.next += 1;
                 Ok(number)
@@ -77,97 +81,104 @@ impl Parser {
         }
     }
 
-    /// `topk(5)` or `bottomk(5)`, and comparisons behind it.
-    pub(super) fn ranked(&mut self, of: Metrics) -> Result<Metrics, Fault> {
-        let highest = self.take_call("topk");
-        if !highest && !self.take_call("bottomk") {
+    /// Parses `topk(5)` or `bottomk(5)`, and any comparisons after it.
+    pub(super) fn parse_ranking(&mut self, input: MetricsExpr) -> Result<MetricsExpr, RawParseError> {
+        let highest = self.eat_call("topk");
+        if !highest && !self.eat_call("bottomk") {
             return Err(self.unexpected("topk(5) or bottomk(5)"));
         }
-        let at = self.place();
-        let count = u64::try_from(self.whole_number()?).map_err(|_| Fault::syntax(at, "expected a number above 0"))?;
+        let offset = self.offset();
+        let count = u64::try_from(self.parse_integer()?)
+            .map_err(|_| RawParseError::syntax(offset, "expected a number above 0"))?;
         self.expect(")", "`)`")?;
         if count == 0 {
-            return Err(Fault::meaning(at, "expected a number above 0"));
+            return Err(RawParseError::semantic(offset, "expected a number above 0"));
         }
-        of.check_numbers().map_err(|reason| Fault::meaning(at, reason))?;
-        let ranked = Metrics::Ranked {
-            of: of.into(),
+        input
+            .check_composable()
+            .map_err(|reason| RawParseError::semantic(offset, reason))?;
+        let ranked = MetricsExpr::Ranked {
+            input: input.into(),
             highest,
             count,
         };
-        self.compared(ranked)
+        self.parse_series_filters(ranked)
     }
 
-    /// The metrics with the comparisons that follow them.
-    pub(super) fn compared(&mut self, mut metrics: Metrics) -> Result<Metrics, Fault> {
-        while let Token::Sign(sign) = *self.peek()
-            && comparison(sign).is_some()
+    /// Parses the comparisons that follow `metrics`, and applies them.
+    pub(super) fn parse_series_filters(&mut self, mut metrics: MetricsExpr) -> Result<MetricsExpr, RawParseError> {
+        while let TraceQlToken::Symbol(symbol) = *self.peek()
+            && comparison_op(symbol).is_some()
         {
-            let at = self.place();
+            let offset = self.offset();
             self.next += 1;
-            let (left, right) = (Part::Metrics(metrics), self.part(SUMS)?);
-            metrics = join(left, sign, right).map_err(|reason| Fault::syntax(at, reason))?;
+            let (left, right) = (PipelineFragment::Metrics(metrics), self.parse_fragment(PREC_SUM)?);
+            metrics = join_metrics(left, symbol, right).map_err(|reason| RawParseError::syntax(offset, reason))?;
         }
         match self.peek() {
-            Token::Sign(sign) if arithmetic(sign).is_some() => Err(Fault::syntax(
-                self.place(),
-                format!("`{sign}` needs the query before it in parentheses, as in `({{ }} | rate()) * 100`"),
+            TraceQlToken::Symbol(symbol) if arithmetic_op(symbol).is_some() => Err(RawParseError::syntax(
+                self.offset(),
+                format!("`{symbol}` needs the query before it in parentheses, as in `({{ }} | rate()) * 100`"),
             )),
             _ => Ok(metrics),
         }
     }
 }
 
-/// Numbers over time, at least on one side, joined by an operator.
-pub(super) fn join(left: Part, sign: &str, right: Part) -> Result<Metrics, String> {
-    let (left, right) = match (left, comparison(sign), right) {
-        (Part::Metrics(of), Some(how), Part::Scalar(right)) => {
+/// Applies a binary operator where at least one operand is a metrics expression.
+pub(super) fn join_metrics(
+    left: PipelineFragment,
+    symbol: &str,
+    right: PipelineFragment,
+) -> Result<MetricsExpr, String> {
+    let (left, right) = match (left, comparison_op(symbol), right) {
+        (PipelineFragment::Metrics(input), Some(op), PipelineFragment::Scalar(right)) => {
             let number = match &right {
-                Scalar::Value(Constant::Duration(nanos)) => Some(*nanos as f64 / NANOS_PER_SECOND),
-                right => number(right),
+                SpansetScalarExpr::Value(TraceQlLiteral::Duration(nanos)) => Some(*nanos as f64 / NANOS_PER_SECOND),
+                right => evaluate_constant(right),
             };
             let number = number.ok_or_else(|| format!("expected a number or a duration, got `{right}`"))?;
-            of.check_numbers()?;
-            return Ok(Metrics::Where(of.into(), how, number));
+            input.check_composable()?;
+            return Ok(MetricsExpr::Filter(input.into(), op, number));
         }
         (left, _, right) => (left, right),
     };
-    let how = arithmetic(sign).map(|(how, _)| how);
-    let how = how.filter(|how| !matches!(how, Arithmetic::Remainder | Arithmetic::Power));
-    let how = how.ok_or_else(|| format!("`{sign}` is not valid here: metrics support only + - * /"))?;
-    let side = |part: Part| match part {
-        Part::Metrics(metrics) => metrics.check_numbers().map(|()| metrics),
-        Part::Scalar(scalar) => {
-            let number = number(&scalar).ok_or_else(|| format!("expected a number, got `{scalar}`"))?;
-            Ok(Metrics::Number(number))
+    let op = arithmetic_op(symbol).map(|(op, _)| op);
+    let op = op.filter(|op| !matches!(op, ArithmeticOp::Remainder | ArithmeticOp::Power));
+    let op = op.ok_or_else(|| format!("`{symbol}` is not valid here: metrics support only + - * /"))?;
+    let side = |part: PipelineFragment| match part {
+        PipelineFragment::Metrics(metrics) => metrics.check_composable().map(|()| metrics),
+        PipelineFragment::Scalar(scalar) => {
+            let number = evaluate_constant(&scalar).ok_or_else(|| format!("expected a number, got `{scalar}`"))?;
+            Ok(MetricsExpr::Number(number))
         }
         _ => Err("expected a metrics query, got spans".to_owned()),
     };
-    Ok(Metrics::Math(how, Box::new((side(left)?, side(right)?))))
+    Ok(MetricsExpr::Math(op, Box::new((side(left)?, side(right)?))))
 }
 
-/// The number that constants make, if there is nothing else.
-fn number(scalar: &Scalar) -> Option<f64> {
+/// Evaluates a scalar that consists only of numeric literals. Returns `None` for any other scalar.
+fn evaluate_constant(scalar: &SpansetScalarExpr) -> Option<f64> {
     match scalar {
-        Scalar::Value(Constant::Int(number)) => Some(*number as f64),
-        Scalar::Value(Constant::Float(number)) => Some(*number),
-        Scalar::Arithmetic(how, sides) => {
-            let side = |side| number(side).map(|number| ColumnValue::Computed(number.into()));
-            match how.of(&side(&sides.0)?, &side(&sides.1)?)? {
+        SpansetScalarExpr::Value(TraceQlLiteral::Int(number)) => Some(*number as f64),
+        SpansetScalarExpr::Value(TraceQlLiteral::Float(number)) => Some(*number),
+        SpansetScalarExpr::Arithmetic(op, sides) => {
+            let side = |side| evaluate_constant(side).map(|number| ColumnValue::Computed(number.into()));
+            match op.apply(&side(&sides.0)?, &side(&sides.1)?)? {
                 ColumnValue::Computed(AttrValue::Double(number)) => Some(number),
                 _ => None,
             }
         }
-        Scalar::Value(_) | Scalar::Aggregate(_) | Scalar::Pipeline(..) => None,
+        SpansetScalarExpr::Value(_) | SpansetScalarExpr::Aggregate(_) | SpansetScalarExpr::Pipeline(..) => None,
     }
 }
 
-impl Metrics {
-    /// An error where it is `compare()`, whose answer is no list of numbers to go on with.
-    fn check_numbers(&self) -> Result<(), String> {
+impl MetricsExpr {
+    /// Fails for `compare()`, whose result cannot be used in further calculations.
+    fn check_composable(&self) -> Result<(), String> {
         match self {
-            Self::Of {
-                function: Function::Compare(..),
+            Self::Function {
+                function: MetricsFunction::Compare(..),
                 ..
             } => Err("the result of compare() cannot be used in further calculations".to_owned()),
             _ => Ok(()),

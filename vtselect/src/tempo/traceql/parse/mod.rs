@@ -1,223 +1,232 @@
-//! Tokens to a syntax tree. What has no meaning is refused here, too: here it is known where it stands.
+//! The TraceQL parser. It also reports semantic errors, because it knows their positions.
 
+mod error_hints;
 mod field;
-mod meant;
 mod metrics;
 mod pipeline;
 
-use super::ast::{Constant, Field, Query};
-use super::attribute::{Attribute, Intrinsic};
-use super::error::{Fault, ParseError};
-use super::lexer::{Token, tokens};
+use super::ast::{FieldExpr, TraceQlLiteral, TraceQlQuery};
+use super::attribute::{IntrinsicField, TraceQlAttribute};
+use super::error::{RawParseError, TraceQlParseError};
+use super::lexer::{TraceQlToken, tokenize};
 
-/// Longer queries are refused.
-const MAX_BYTES: usize = 128 << 10;
-/// Levels of a tree. Work on trees takes a part of the stack for each.
+/// Maximum length of a query.
+const MAX_QUERY_BYTES: usize = 128 << 10;
+/// Maximum depth of the syntax tree. Code that walks the tree uses stack space for each level.
 const MAX_DEPTH: usize = 100;
 
-/// Reads a query.
+/// Parses a query.
 ///
 /// # Errors
-/// For a text that is none, with the place and what was expected there.
-pub fn parse(query: &str) -> Result<Query, ParseError> {
-    let parsed = Parser::new(query, false).and_then(|mut parser| parser.query());
-    parsed.map_err(|fault| fault.in_query(query))
+/// Fails if the query is invalid. The error has the position and what was expected there.
+pub fn parse(query: &str) -> Result<TraceQlQuery, TraceQlParseError> {
+    let parsed = TraceQlParser::new(query, false).and_then(|mut parser| parser.parse_query());
+    parsed.map_err(|error| error.into_parse_error(query))
 }
 
-/// Reads a query that somebody is still writing: conditions whose right side is missing hold for all spans, and the last brace
-/// may be missing.
+/// Parses a query that the user is still typing. A comparison without a right side matches all spans, and the last
+/// brace may be missing.
 ///
 /// # Errors
-/// For what is no beginning of a query either.
-pub fn parse_unfinished(query: &str) -> Result<Query, ParseError> {
-    let parsed = Parser::new(query, true).and_then(|mut parser| parser.query());
-    parsed.map_err(|fault| fault.in_query(query))
+/// Fails if the text is not the beginning of a valid query.
+pub fn parse_unfinished(query: &str) -> Result<TraceQlQuery, TraceQlParseError> {
+    let parsed = TraceQlParser::new(query, true).and_then(|mut parser| parser.parse_query());
+    parsed.map_err(|error| error.into_parse_error(query))
 }
 
-/// Reads the name of something that spans have: `.a`, `resource.service.name`, `status`.
+/// Parses the name of an attribute or intrinsic field, such as `.a`, `resource.service.name` or `status`.
 ///
 /// # Errors
-/// For any other text.
-pub fn parse_attribute(name: &str) -> Result<Attribute, ParseError> {
-    let parsed = Parser::new(name, false).and_then(|mut parser| {
-        let attribute = parser.attribute()?;
-        parser.end("the end of the name")?;
+/// Fails for any other text.
+pub fn parse_attribute(name: &str) -> Result<TraceQlAttribute, TraceQlParseError> {
+    let parsed = TraceQlParser::new(name, false).and_then(|mut parser| {
+        let attribute = parser.parse_attribute()?;
+        parser.expect_end("the end of the name")?;
         Ok(attribute)
     });
-    parsed.map_err(|fault| fault.in_query(name))
+    parsed.map_err(|error| error.into_parse_error(name))
 }
 
-struct Parser {
-    tokens: Vec<(usize, Token)>,
+struct TraceQlParser {
+    tokens: Vec<(usize, TraceQlToken)>,
     next: usize,
-    /// Whether the query may be unfinished
-    is_unfinished: bool,
-    /// Parentheses and the like around the next token
-    level: usize,
-    /// Levels of the tree that was made last
+    /// True if the query may be unfinished.
+    allow_unfinished: bool,
+    /// Nesting depth at the next token, from parentheses and similar constructs.
+    depth: usize,
+    /// Height of the most recently built subtree.
     height: usize,
 }
 
-impl Parser {
-    fn new(text: &str, is_unfinished: bool) -> Result<Self, Fault> {
-        if text.len() > MAX_BYTES {
-            return Err(Fault::syntax(
-                MAX_BYTES,
-                format!("a query may have at most {MAX_BYTES} bytes"),
+impl TraceQlParser {
+    fn new(text: &str, allow_unfinished: bool) -> Result<Self, RawParseError> {
+        if text.len() > MAX_QUERY_BYTES {
+            return Err(RawParseError::syntax(
+                MAX_QUERY_BYTES,
+                format!("a query may have at most {MAX_QUERY_BYTES} bytes"),
             ));
         }
         Ok(Self {
-            tokens: tokens(text)?,
+            tokens: tokenize(text)?,
             next: 0,
-            is_unfinished,
-            level: 0,
+            allow_unfinished,
+            depth: 0,
             height: 0,
         })
     }
 
-    fn peek(&self) -> &Token {
-        self.tokens.get(self.next).map_or(&Token::End, |(_, token)| token)
+    fn peek(&self) -> &TraceQlToken {
+        self.tokens
+            .get(self.next)
+            .map_or(&TraceQlToken::End, |(_, token)| token)
     }
 
-    /// Where the next token stands.
-    fn place(&self) -> usize {
+    /// Returns the byte offset of the next token.
+    fn offset(&self) -> usize {
         let token = self.tokens.get(self.next).or(self.tokens.last());
-        token.map_or(0, |(at, _)| *at)
+        token.map_or(0, |(offset, _)| *offset)
     }
 
-    fn is_sign(&self, sign: &str) -> bool {
-        matches!(self.peek(), Token::Sign(next) if *next == sign)
+    fn at_symbol(&self, symbol: &str) -> bool {
+        matches!(self.peek(), TraceQlToken::Symbol(next) if *next == symbol)
     }
 
-    /// Takes the sign if it comes next.
-    fn take(&mut self, sign: &str) -> bool {
-        let is_next = self.is_sign(sign);
+    /// Consumes the next token if it is `symbol`, and returns whether it was.
+    fn eat(&mut self, symbol: &str) -> bool {
+        let is_next = self.at_symbol(symbol);
         self.next += usize::from(is_next);
         is_next
     }
 
-    /// Takes the word if it comes next, and before a parenthesis, which is taken, too.
-    fn take_call(&mut self, name: &str) -> bool {
-        let is_name = matches!(self.peek(), Token::Word(word) if word == name);
-        let is_next = is_name && matches!(self.tokens.get(self.next + 1), Some((_, Token::Sign("("))));
+    /// Consumes `name(` if it comes next, and returns whether it did.
+    fn eat_call(&mut self, name: &str) -> bool {
+        let is_name = matches!(self.peek(), TraceQlToken::Word(word) if word == name);
+        let is_next = is_name && matches!(self.tokens.get(self.next + 1), Some((_, TraceQlToken::Symbol("("))));
         self.next += if is_next { 2 } else { 0 };
         is_next
     }
 
-    fn expect(&mut self, sign: &'static str, expected: &str) -> Result<(), Fault> {
-        match self.take(sign) {
+    fn expect(&mut self, symbol: &'static str, expected: &str) -> Result<(), RawParseError> {
+        match self.eat(symbol) {
             true => Ok(()),
             false => Err(self.unexpected(expected)),
         }
     }
 
-    fn end(&self, expected: &str) -> Result<(), Fault> {
+    fn expect_end(&self, expected: &str) -> Result<(), RawParseError> {
         match self.peek() {
-            Token::End => Ok(()),
+            TraceQlToken::End => Ok(()),
             _ => Err(self.unexpected(expected)),
         }
     }
 
-    /// The next token is not what was expected.
-    fn unexpected(&self, expected: &str) -> Fault {
+    /// Returns the error for an unexpected next token.
+    fn unexpected(&self, expected: &str) -> RawParseError {
         match self.peek() {
-            Token::Sign("==") => Fault::syntax(self.place(), "use a single `=` to compare values"),
+            TraceQlToken::Symbol("==") => RawParseError::syntax(self.offset(), "use a single `=` to compare values"),
             found => {
                 let before = self.tokens.get(..self.next).unwrap_or_default();
-                let meant = match found {
-                    Token::Word(word) => meant::meant(before, word),
+                let hint = match found {
+                    TraceQlToken::Word(word) => error_hints::hint_for_word(before, word),
                     _ => None,
                 };
-                let meant = meant.map_or_else(String::new, |meant| format!("; {meant}"));
-                Fault::expected(self.place(), expected, format!("{found}{meant}"))
+                let hint = hint.map_or_else(String::new, |hint| format!("; {hint}"));
+                RawParseError::expected(self.offset(), expected, format!("{found}{hint}"))
             }
         }
     }
 
-    /// Reads what stands one level deeper.
-    fn inside<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T, Fault>) -> Result<T, Fault> {
-        if self.level >= MAX_DEPTH {
-            return Err(self.too_deep());
+    /// Runs `parse_inner` one nesting level deeper.
+    fn nested<T>(
+        &mut self,
+        parse_inner: impl FnOnce(&mut Self) -> Result<T, RawParseError>,
+    ) -> Result<T, RawParseError> {
+        if self.depth >= MAX_DEPTH {
+            return Err(self.too_deep_error());
         }
-        self.level += 1;
-        let inner = read(self);
-        self.level -= 1;
-        self.grow(0)?;
+        self.depth += 1;
+        let inner = parse_inner(self);
+        self.depth -= 1;
+        self.add_tree_level(0)?;
         inner
     }
 
-    /// Notes that a tree has been put on the last one and another of this height.
-    fn grow(&mut self, other: usize) -> Result<(), Fault> {
-        self.height = self.height.max(other) + 1;
+    /// Records a new node whose children are the last subtree and one of height `other_height`. Fails if the tree gets
+    /// too deep.
+    fn add_tree_level(&mut self, other_height: usize) -> Result<(), RawParseError> {
+        self.height = self.height.max(other_height) + 1;
         match self.height <= MAX_DEPTH {
             true => Ok(()),
-            false => Err(self.too_deep()),
+            false => Err(self.too_deep_error()),
         }
     }
 
-    fn too_deep(&self) -> Fault {
-        Fault::syntax(
-            self.place(),
+    fn too_deep_error(&self) -> RawParseError {
+        RawParseError::syntax(
+            self.offset(),
             format!(
                 "the query is nested too deeply: at most {MAX_DEPTH} levels of parentheses and operators are allowed"
             ),
         )
     }
 
-    fn attribute(&mut self) -> Result<Attribute, Fault> {
+    fn parse_attribute(&mut self) -> Result<TraceQlAttribute, RawParseError> {
         let attribute = match self.peek() {
-            Token::Attribute(attribute) => Some(attribute.clone()),
-            Token::Word(word) => Attribute::intrinsic(word),
+            TraceQlToken::Attribute(attribute) => Some(attribute.clone()),
+            TraceQlToken::Word(word) => TraceQlAttribute::intrinsic(word),
             _ => None,
         };
-        let attribute = attribute.ok_or_else(|| self.no_attribute())?;
+        let attribute = attribute.ok_or_else(|| self.not_an_attribute_error())?;
         self.next += 1;
         Ok(attribute)
     }
 
-    /// Why the next token names nothing that spans have.
-    fn no_attribute(&self) -> Fault {
-        let Token::Word(word) = self.peek() else {
+    /// Returns the error for a next token that is not an attribute or intrinsic field.
+    fn not_an_attribute_error(&self) -> RawParseError {
+        let TraceQlToken::Word(word) = self.peek() else {
             return self.unexpected("an attribute such as span.http.method, or a field such as duration");
         };
         let fields = match word.split_once(':') {
-            Some((scope, _)) => Intrinsic::of_scope(scope).collect::<Vec<_>>().join(", "),
+            Some((scope, _)) => IntrinsicField::names_in_scope(scope).collect::<Vec<_>>().join(", "),
             None if word == "parent" => "parent.name, parent.duration or parent.resource.service.name".to_owned(),
             None => return self.unexpected("an attribute such as span.http.method, or a field such as duration"),
         };
-        let known = match fields.as_str() {
+        let examples = match fields.as_str() {
             "" => "duration, span:id or trace:id",
             fields => fields,
         };
-        Fault::meaning(
-            self.place(),
-            format!("unknown field `{word}`: expected one such as {known}"),
+        RawParseError::semantic(
+            self.offset(),
+            format!("unknown field `{word}`: expected one such as {examples}"),
         )
     }
 
-    /// One or more with commas in between.
-    fn list<T>(&mut self, mut read: impl FnMut(&mut Self) -> Result<T, Fault>) -> Result<Vec<T>, Fault> {
-        let mut items = vec![read(self)?];
-        while self.take(",") {
-            items.push(read(self)?);
+    /// Parses one or more comma-separated items.
+    fn parse_list<T>(
+        &mut self,
+        mut parse_item: impl FnMut(&mut Self) -> Result<T, RawParseError>,
+    ) -> Result<Vec<T>, RawParseError> {
+        let mut items = vec![parse_item(self)?];
+        while self.eat(",") {
+            items.push(parse_item(self)?);
         }
         Ok(items)
     }
 
-    /// What stands between braces, the first of which is taken.
-    fn filter(&mut self) -> Result<Field, Fault> {
+    /// Parses the condition of a `{ ... }` filter. The opening brace has already been consumed.
+    fn parse_filter(&mut self) -> Result<FieldExpr, RawParseError> {
         self.height = 0;
-        let start = self.place();
-        let condition = match self.is_sign("}") || self.is_unfinished && *self.peek() == Token::End {
-            true => Field::Value(Constant::Bool(true)),
-            false => self.inside(|parser| parser.field(0))?,
+        let start = self.offset();
+        let condition = match self.at_symbol("}") || self.allow_unfinished && *self.peek() == TraceQlToken::End {
+            true => FieldExpr::Value(TraceQlLiteral::Bool(true)),
+            false => self.nested(|parser| parser.parse_field(0))?,
         };
-        if !(self.is_unfinished && *self.peek() == Token::End) {
+        if !(self.allow_unfinished && *self.peek() == TraceQlToken::End) {
             self.expect("}", "an operator, or `}` at the end of the conditions")?;
         }
         condition
             .check_condition()
-            .map_err(|reason| Fault::meaning(start, reason))?;
+            .map_err(|reason| RawParseError::semantic(start, reason))?;
         Ok(condition)
     }
 }

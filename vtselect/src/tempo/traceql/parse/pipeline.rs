@@ -1,335 +1,368 @@
-//! Queries: what stands between `|`, and how the parts are joined. In front of an operator, a parenthesis may hold anything, so
-//! that what an operator means is known when both of its sides are.
+//! Parses pipelines: the stages between `|` and the operators that join their operands. A parenthesized operand can be
+//! of any kind, so the meaning of an operator is only decided once both operands are parsed.
 
 use super::super::ast::{
-    Aggregate, Body, Combination, Constant, Field, Function, Hint, Link, LinkedSides, Metrics, Query, Scalar, Spanset,
-    Stage, Summary,
+    FieldExpr, LinkDirection, LinkedSides, MetricsExpr, MetricsFunction, SpansetExpr, SpansetOp, SpansetScalarExpr,
+    TraceQlAggregate, TraceQlAggregateOp, TraceQlBody, TraceQlHint, TraceQlLiteral, TraceQlQuery, TraceQlStage,
 };
-use super::super::attribute::Attribute;
-use super::super::error::Fault;
-use super::super::lexer::Token;
-use super::Parser;
-use super::field::{COMPARISONS, CONDITIONS, SUMS, arithmetic, comparison};
-use common::query::traces::{Keep, Relation};
-use common::query::{Arithmetic, Comparison};
+use super::super::attribute::TraceQlAttribute;
+use super::super::error::RawParseError;
+use super::super::lexer::TraceQlToken;
+use super::TraceQlParser;
+use super::field::{PREC_COMPARISON, PREC_LOGICAL, PREC_SUM, arithmetic_op, comparison_op};
+use common::query::traces::{RelationMode, SpanRelation};
+use common::query::{ArithmeticOp, CompareOp};
 
-/// Some part of a query.
+/// A parsed operand or subexpression of a pipeline.
 #[derive(Debug)]
-pub(super) enum Part {
-    Spans(Spanset),
-    /// A stage that is no set of spans, or several stages
-    Stages(Vec<Stage>),
-    /// A comparison of numbers. It stands between spans only in parentheses
-    Comparison(Stage),
-    Scalar(Scalar),
-    Metrics(Metrics),
+pub(super) enum PipelineFragment {
+    Spans(SpansetExpr),
+    /// A stage that is not a spanset, or several stages.
+    Stages(Vec<TraceQlStage>),
+    /// A comparison of scalars. It needs parentheses to be the operand of a spanset operator.
+    Comparison(TraceQlStage),
+    Scalar(SpansetScalarExpr),
+    Metrics(MetricsExpr),
 }
 
-const SUMMARIES: [Summary; 4] = [Summary::Min, Summary::Max, Summary::Avg, Summary::Sum];
+const AGGREGATE_OPS: [TraceQlAggregateOp; 4] = [
+    TraceQlAggregateOp::Min,
+    TraceQlAggregateOp::Max,
+    TraceQlAggregateOp::Avg,
+    TraceQlAggregateOp::Sum,
+];
 
-const SPANS: &str =
+const EXPECTED_OPERAND: &str =
     "a set of spans such as `{ status = error }`, a number such as `count()`, or a query in parentheses";
 
-/// What a sign means between sets of spans, and how tightly it binds there and everywhere else.
-fn combination(sign: &str) -> Option<(Combination, u8)> {
-    let link = match sign {
-        "->>" => Some((Link::ToRight, LinkedSides::Right)),
-        "<<-" => Some((Link::ToLeft, LinkedSides::Right)),
-        "&->>" => Some((Link::ToRight, LinkedSides::Both)),
-        "&<<-" => Some((Link::ToLeft, LinkedSides::Both)),
+/// Returns the spanset operator for `symbol` and its precedence. The symbol has the same precedence in all other
+/// contexts.
+fn spanset_op(symbol: &str) -> Option<(SpansetOp, u8)> {
+    let link = match symbol {
+        "->>" => Some((LinkDirection::ToRight, LinkedSides::Right)),
+        "<<-" => Some((LinkDirection::ToLeft, LinkedSides::Right)),
+        "&->>" => Some((LinkDirection::ToRight, LinkedSides::Both)),
+        "&<<-" => Some((LinkDirection::ToLeft, LinkedSides::Both)),
         _ => None,
     };
     if let Some((link, sides)) = link {
-        return Some((Combination::Linked(link, sides), COMPARISONS));
+        return Some((SpansetOp::Linked(link, sides), PREC_COMPARISON));
     }
-    let (keep, relation) = match sign.split_at_checked(1) {
-        _ if sign == "&&" => return Some((Combination::Both, CONDITIONS)),
-        _ if sign == "||" => return Some((Combination::Either, CONDITIONS)),
-        Some(("!", relation)) => (Keep::Unrelated, relation),
-        Some(("&", relation)) => (Keep::Both, relation),
-        _ => (Keep::Related, sign),
+    let (mode, relation) = match symbol.split_at_checked(1) {
+        _ if symbol == "&&" => return Some((SpansetOp::And, PREC_LOGICAL)),
+        _ if symbol == "||" => return Some((SpansetOp::Or, PREC_LOGICAL)),
+        Some(("!", relation)) => (RelationMode::Unrelated, relation),
+        Some(("&", relation)) => (RelationMode::Both, relation),
+        _ => (RelationMode::Related, symbol),
     };
     let relation = match relation {
-        ">" => Relation::Child,
-        "<" => Relation::Parent,
-        ">>" => Relation::Descendant,
-        "<<" => Relation::Ancestor,
-        "~" => Relation::Sibling,
+        ">" => SpanRelation::Child,
+        "<" => SpanRelation::Parent,
+        ">>" => SpanRelation::Descendant,
+        "<<" => SpanRelation::Ancestor,
+        "~" => SpanRelation::Sibling,
         _ => return None,
     };
-    Some((Combination::Related(relation, keep), COMPARISONS))
+    Some((SpansetOp::Structural(relation, mode), PREC_COMPARISON))
 }
 
-/// How tightly a sign binds between parts of queries.
-fn binding(token: &Token) -> Option<(&'static str, u8)> {
-    let Token::Sign(sign) = token else { return None };
-    let combination = combination(sign).map(|(_, binding)| binding);
-    let binding = combination
-        .or(comparison(sign).map(|_| COMPARISONS))
-        .or(arithmetic(sign).map(|(_, binding)| binding));
-    Some((sign, binding?))
+/// Returns the symbol and precedence of an operator between pipeline operands.
+fn operator_precedence(token: &TraceQlToken) -> Option<(&'static str, u8)> {
+    let TraceQlToken::Symbol(symbol) = token else {
+        return None;
+    };
+    let spanset_precedence = spanset_op(symbol).map(|(_, precedence)| precedence);
+    let precedence = spanset_precedence
+        .or(comparison_op(symbol).map(|_| PREC_COMPARISON))
+        .or(arithmetic_op(symbol).map(|(_, precedence)| precedence));
+    Some((symbol, precedence?))
 }
 
-impl Parser {
-    pub(super) fn query(&mut self) -> Result<Query, Fault> {
-        let start = self.place();
-        let body = match self.body()? {
-            Part::Metrics(metrics) => Body::Metrics(metrics),
-            Part::Scalar(_) if *self.peek() != Token::End => {
+impl TraceQlParser {
+    pub(super) fn parse_query(&mut self) -> Result<TraceQlQuery, RawParseError> {
+        let start = self.offset();
+        let body = match self.parse_pipeline()? {
+            PipelineFragment::Metrics(metrics) => TraceQlBody::Metrics(metrics),
+            PipelineFragment::Scalar(_) if *self.peek() != TraceQlToken::End => {
                 return Err(self.unexpected("a comparison such as `> 1` after a number"));
             }
-            part => Body::Traces(stages(part).map_err(|reason| Fault::syntax(start, reason))?),
+            part => TraceQlBody::Traces(into_stages(part).map_err(|reason| RawParseError::syntax(start, reason))?),
         };
         let (mut hints, mut expected) = (Vec::new(), "`|`, an operator or the end of the query");
-        if self.take_call("with") {
-            hints = self.list(Self::hint)?;
+        if self.eat_call("with") {
+            hints = self.parse_list(Self::parse_hint)?;
             self.expect(")", "`,` or `)`")?;
             expected = "the end of the query after with(...)";
         }
-        self.end(expected)?;
-        Ok(Query { body, hints })
+        self.expect_end(expected)?;
+        Ok(TraceQlQuery { body, hints })
     }
 
-    fn hint(&mut self) -> Result<Hint, Fault> {
-        let Token::Word(name) = self.peek().clone() else {
+    fn parse_hint(&mut self) -> Result<TraceQlHint, RawParseError> {
+        let TraceQlToken::Word(name) = self.peek().clone() else {
             return Err(self.unexpected("a hint such as most_recent=true"));
         };
         self.next += 1;
         self.expect("=", "`=`")?;
-        let at = self.place();
-        match self.field(SUMS)? {
-            Field::Value(value) => Ok(Hint { name, value }),
-            field => Err(Fault::expected(at, "a value", format!("`{field}`"))),
+        let offset = self.offset();
+        match self.parse_field(PREC_SUM)? {
+            FieldExpr::Value(value) => Ok(TraceQlHint { name, value }),
+            field => Err(RawParseError::expected(offset, "a value", format!("`{field}`"))),
         }
     }
 
-    /// Parts with `|` in between.
-    fn body(&mut self) -> Result<Part, Fault> {
-        let at = self.place();
-        let mut so_far = match self.named_stage()? {
-            Some(Stage::Coalesce) => {
-                return Err(Fault::syntax(
-                    at,
+    /// Parses stages separated by `|`.
+    fn parse_pipeline(&mut self) -> Result<PipelineFragment, RawParseError> {
+        let offset = self.offset();
+        let mut pipeline = match self.parse_named_stage()? {
+            Some(TraceQlStage::Coalesce) => {
+                return Err(RawParseError::syntax(
+                    offset,
                     "coalesce() merges groups: expected a grouping stage before it",
                 ));
             }
-            Some(stage) => Part::Stages(vec![stage]),
-            None => self.part(0)?,
+            Some(stage) => PipelineFragment::Stages(vec![stage]),
+            None => self.parse_fragment(0)?,
         };
-        while self.is_sign("|") {
-            let at = self.place();
+        while self.at_symbol("|") {
+            let offset = self.offset();
             self.next += 1;
-            so_far = match so_far {
-                Part::Metrics(metrics) => Part::Metrics(self.ranked(metrics)?),
+            pipeline = match pipeline {
+                PipelineFragment::Metrics(metrics) => PipelineFragment::Metrics(self.parse_ranking(metrics)?),
                 part => {
-                    let stages = stages(part).map_err(|reason| Fault::syntax(at, reason))?;
-                    self.piped(stages)?
+                    let stages = into_stages(part).map_err(|reason| RawParseError::syntax(offset, reason))?;
+                    self.parse_after_pipe(stages)?
                 }
             };
         }
-        Ok(so_far)
+        Ok(pipeline)
     }
 
-    /// What follows some stages.
-    fn piped(&mut self, mut before: Vec<Stage>) -> Result<Part, Fault> {
-        if let Some(function) = self.function()? {
-            // compare() looks at all attributes, and has no series of its own for any.
-            let by = match !matches!(function, Function::Compare(..)) && self.take_call("by") {
-                true => self.attributes()?,
+    /// Parses the element after a `|`, which follows the stages in `before`.
+    fn parse_after_pipe(&mut self, mut before: Vec<TraceQlStage>) -> Result<PipelineFragment, RawParseError> {
+        if let Some(function) = self.parse_metrics_function()? {
+            // `compare()` already covers all attributes, and does not support `by`.
+            let by = match !matches!(function, MetricsFunction::Compare(..)) && self.eat_call("by") {
+                true => self.parse_attribute_list()?,
                 false => Vec::new(),
             };
-            let metrics = Metrics::Of {
+            let metrics = MetricsExpr::Function {
                 stages: before,
                 function,
                 by,
             };
-            return self.compared(metrics).map(Part::Metrics);
+            return self.parse_series_filters(metrics).map(PipelineFragment::Metrics);
         }
-        if let Some(stage) = self.named_stage()? {
+        if let Some(stage) = self.parse_named_stage()? {
             before.push(stage);
-            return Ok(Part::Stages(before));
+            return Ok(PipelineFragment::Stages(before));
         }
-        let at = self.place();
-        Ok(match self.part(0)? {
-            Part::Spans(spans) => {
-                before.push(Stage::Spans(spans));
-                Part::Stages(before)
+        let offset = self.offset();
+        Ok(match self.parse_fragment(0)? {
+            PipelineFragment::Spans(spans) => {
+                before.push(TraceQlStage::Spans(spans));
+                PipelineFragment::Stages(before)
             }
-            Part::Stages(stages) => {
+            PipelineFragment::Stages(stages) => {
                 before.extend(stages);
-                Part::Stages(before)
+                PipelineFragment::Stages(before)
             }
-            Part::Comparison(stage) => {
+            PipelineFragment::Comparison(stage) => {
                 before.push(stage);
-                Part::Stages(before)
+                PipelineFragment::Stages(before)
             }
-            Part::Scalar(scalar) if scalar.is_of_spans() => Part::Scalar(Scalar::Pipeline(before, scalar.into())),
-            Part::Scalar(_) | Part::Metrics(_) => return Err(Fault::expected(at, "a stage", "a number")),
+            PipelineFragment::Scalar(scalar) if scalar.depends_on_spans() => {
+                PipelineFragment::Scalar(SpansetScalarExpr::Pipeline(before, scalar.into()))
+            }
+            PipelineFragment::Scalar(_) | PipelineFragment::Metrics(_) => {
+                return Err(RawParseError::expected(offset, "a stage", "a number"));
+            }
         })
     }
 
-    /// `by(...)`, `select(...)` or `coalesce()`.
-    fn named_stage(&mut self) -> Result<Option<Stage>, Fault> {
-        if self.take_call("by") {
-            let start = self.place();
-            let by = self.field(0)?;
+    /// Parses `by(...)`, `select(...)` or `coalesce()`, if one comes next.
+    fn parse_named_stage(&mut self) -> Result<Option<TraceQlStage>, RawParseError> {
+        if self.eat_call("by") {
+            let start = self.offset();
+            let by = self.parse_field(0)?;
             self.expect(")", "an operator, or `)`")?;
-            by.check_asks_of_spans()
-                .map_err(|reason| Fault::meaning(start, reason))?;
-            return Ok(Some(Stage::GroupBy(by)));
+            by.check_depends_on_spans()
+                .map_err(|reason| RawParseError::semantic(start, reason))?;
+            return Ok(Some(TraceQlStage::GroupBy(by)));
         }
-        if self.take_call("select") {
-            return Ok(Some(Stage::Select(self.attributes()?)));
+        if self.eat_call("select") {
+            return Ok(Some(TraceQlStage::Select(self.parse_attribute_list()?)));
         }
-        if self.take_call("coalesce") {
+        if self.eat_call("coalesce") {
             self.expect(")", "`)`")?;
-            return Ok(Some(Stage::Coalesce));
+            return Ok(Some(TraceQlStage::Coalesce));
         }
         Ok(None)
     }
 
-    /// Attributes up to the closing parenthesis.
-    fn attributes(&mut self) -> Result<Vec<Attribute>, Fault> {
-        let attributes = self.list(Self::attribute)?;
+    /// Parses a list of attributes and the closing parenthesis.
+    fn parse_attribute_list(&mut self) -> Result<Vec<TraceQlAttribute>, RawParseError> {
+        let attributes = self.parse_list(Self::parse_attribute)?;
         self.expect(")", "`,` or `)`")?;
         Ok(attributes)
     }
 
-    /// Operands whose operators bind at least like `least`.
-    pub(super) fn part(&mut self, least: u8) -> Result<Part, Fault> {
-        let mut left = self.operand()?;
-        while let Some((sign, binding)) = binding(self.peek()).filter(|(_, binding)| *binding >= least) {
-            let (at, left_height) = (self.place(), self.height);
+    /// Parses an expression whose operators have at least `min_precedence`.
+    pub(super) fn parse_fragment(&mut self, min_precedence: u8) -> Result<PipelineFragment, RawParseError> {
+        let mut left = self.parse_operand()?;
+        while let Some((symbol, precedence)) =
+            operator_precedence(self.peek()).filter(|(_, precedence)| *precedence >= min_precedence)
+        {
+            let (offset, left_height) = (self.offset(), self.height);
             self.next += 1;
-            let right = self.inside(|parser| parser.part(binding + u8::from(sign != "^")))?;
-            self.grow(left_height)?;
-            left = join(left, sign, right).map_err(|reason| Fault::syntax(at, reason))?;
+            let right = self.nested(|parser| parser.parse_fragment(precedence + u8::from(symbol != "^")))?;
+            self.add_tree_level(left_height)?;
+            left = join_fragments(left, symbol, right).map_err(|reason| RawParseError::syntax(offset, reason))?;
         }
         Ok(left)
     }
 
-    fn operand(&mut self) -> Result<Part, Fault> {
+    fn parse_operand(&mut self) -> Result<PipelineFragment, RawParseError> {
         self.height = 0;
-        if self.take("{") {
-            return Ok(Part::Spans(Spanset::Filter(self.filter()?)));
+        if self.eat("{") {
+            return Ok(PipelineFragment::Spans(SpansetExpr::Filter(self.parse_filter()?)));
         }
-        if self.take("(") {
-            let inner = self.inside(Self::body)?;
+        if self.eat("(") {
+            let inner = self.nested(Self::parse_pipeline)?;
             self.expect(")", "`|`, an operator, or `)`")?;
             return Ok(match inner {
-                Part::Comparison(stage) => Part::Stages(vec![stage]),
+                PipelineFragment::Comparison(stage) => PipelineFragment::Stages(vec![stage]),
                 inner => inner,
             });
         }
-        if self.is_sign("-") {
-            let at = self.place();
+        if self.at_symbol("-") {
+            let offset = self.offset();
             self.next += 1;
-            let Part::Scalar(scalar) = self.inside(Self::operand)? else {
-                return Err(Fault::syntax(at, "`-` is only valid before a number"));
+            let PipelineFragment::Scalar(scalar) = self.nested(Self::parse_operand)? else {
+                return Err(RawParseError::syntax(offset, "`-` is only valid before a number"));
             };
             let negated = match &scalar {
-                Scalar::Value(value) => value.negated().map(Scalar::Value),
+                SpansetScalarExpr::Value(value) => value.negated().map(SpansetScalarExpr::Value),
                 _ => None,
             };
-            let from_zero =
-                |of| Scalar::Arithmetic(Arithmetic::Subtract, Box::new((Scalar::Value(Constant::Int(0)), of)));
-            return Ok(Part::Scalar(negated.unwrap_or_else(|| from_zero(scalar))));
+            let from_zero = |operand| {
+                SpansetScalarExpr::Arithmetic(
+                    ArithmeticOp::Subtract,
+                    Box::new((SpansetScalarExpr::Value(TraceQlLiteral::Int(0)), operand)),
+                )
+            };
+            return Ok(PipelineFragment::Scalar(negated.unwrap_or_else(|| from_zero(scalar))));
         }
         match self.peek().clone() {
-            Token::Constant(value @ (Constant::Int(_) | Constant::Float(_) | Constant::Duration(_))) => {
+            TraceQlToken::Literal(
+                value @ (TraceQlLiteral::Int(_) | TraceQlLiteral::Float(_) | TraceQlLiteral::Duration(_)),
+            ) => {
                 self.next += 1;
-                Ok(Part::Scalar(Scalar::Value(value)))
+                Ok(PipelineFragment::Scalar(SpansetScalarExpr::Value(value)))
             }
-            _ => match self.aggregate()? {
-                Some(aggregate) => Ok(Part::Scalar(Scalar::Aggregate(aggregate))),
-                None => Err(self.unexpected(SPANS)),
+            _ => match self.parse_aggregate()? {
+                Some(aggregate) => Ok(PipelineFragment::Scalar(SpansetScalarExpr::Aggregate(aggregate))),
+                None => Err(self.unexpected(EXPECTED_OPERAND)),
             },
         }
     }
 
-    fn aggregate(&mut self) -> Result<Option<Aggregate>, Fault> {
-        if self.take_call("count") {
+    fn parse_aggregate(&mut self) -> Result<Option<TraceQlAggregate>, RawParseError> {
+        if self.eat_call("count") {
             self.expect(")", "`)`: count() takes no argument")?;
-            return Ok(Some(Aggregate::Count));
+            return Ok(Some(TraceQlAggregate::Count));
         }
-        let Some(summary) = SUMMARIES.into_iter().find(|summary| self.take_call(summary.name())) else {
+        let Some(op) = AGGREGATE_OPS.into_iter().find(|op| self.eat_call(op.name())) else {
             return Ok(None);
         };
-        let start = self.place();
-        let of = self.inside(|parser| parser.field(0))?;
+        let start = self.offset();
+        let field = self.nested(|parser| parser.parse_field(0))?;
         self.expect(")", "an operator, or `)`")?;
-        of.check_number()
-            .and_then(|()| of.check_asks_of_spans())
-            .map_err(|reason| Fault::meaning(start, reason))?;
-        Ok(Some(Aggregate::Of(summary, of)))
+        field
+            .check_number()
+            .and_then(|()| field.check_depends_on_spans())
+            .map_err(|reason| RawParseError::semantic(start, reason))?;
+        Ok(Some(TraceQlAggregate::Field(op, field)))
     }
 }
 
-/// The part as stages of a query.
-fn stages(part: Part) -> Result<Vec<Stage>, String> {
+/// Converts a fragment to pipeline stages.
+fn into_stages(part: PipelineFragment) -> Result<Vec<TraceQlStage>, String> {
     match part {
-        Part::Spans(spans) => Ok(vec![Stage::Spans(spans)]),
-        Part::Stages(stages) => Ok(stages),
-        Part::Comparison(stage) => Ok(vec![stage]),
-        Part::Scalar(scalar) => Err(format!(
+        PipelineFragment::Spans(spans) => Ok(vec![TraceQlStage::Spans(spans)]),
+        PipelineFragment::Stages(stages) => Ok(stages),
+        PipelineFragment::Comparison(stage) => Ok(vec![stage]),
+        PipelineFragment::Scalar(scalar) => Err(format!(
             "expected a comparison such as `{scalar} > 1`, got only a number"
         )),
-        Part::Metrics(metrics) => Err(format!("expected spans, got a metrics query: `{metrics}`")),
+        PipelineFragment::Metrics(metrics) => Err(format!("expected spans, got a metrics query: `{metrics}`")),
     }
 }
 
-fn join(left: Part, sign: &str, right: Part) -> Result<Part, String> {
-    let nothing = |left: &str, right: &str| Err(format!("`{sign}` is not valid between {left} and {right}"));
+fn join_fragments(left: PipelineFragment, symbol: &str, right: PipelineFragment) -> Result<PipelineFragment, String> {
+    let invalid_operands = |left: &str, right: &str| Err(format!("`{symbol}` is not valid between {left} and {right}"));
     Ok(match (left, right) {
-        (Part::Comparison(_), _) | (_, Part::Comparison(_)) => {
+        (PipelineFragment::Comparison(_), _) | (_, PipelineFragment::Comparison(_)) => {
             return Err(format!(
-                "`{sign}` combines spansets: put a numeric comparison such as `count() > 3` after `|`"
+                "`{symbol}` combines spansets: put a numeric comparison such as `count() > 3` after `|`"
             ));
         }
-        (Part::Scalar(left), Part::Scalar(right)) => return join_scalars(left, sign, right),
-        (left @ (Part::Spans(_) | Part::Stages(_)), right @ (Part::Spans(_) | Part::Stages(_))) => {
-            let Some((how, _)) = combination(sign) else {
-                return nothing("spans", "spans");
+        (PipelineFragment::Scalar(left), PipelineFragment::Scalar(right)) => return join_scalars(left, symbol, right),
+        (
+            left @ (PipelineFragment::Spans(_) | PipelineFragment::Stages(_)),
+            right @ (PipelineFragment::Spans(_) | PipelineFragment::Stages(_)),
+        ) => {
+            let Some((op, _)) = spanset_op(symbol) else {
+                return invalid_operands("spans", "spans");
             };
-            Part::Spans(Spanset::Combined(how, Box::new((spanset(left)?, spanset(right)?))))
+            PipelineFragment::Spans(SpansetExpr::Combined(
+                op,
+                Box::new((into_spanset(left)?, into_spanset(right)?)),
+            ))
         }
-        (left @ (Part::Metrics(_) | Part::Scalar(_)), right @ (Part::Metrics(_) | Part::Scalar(_))) => {
-            Part::Metrics(super::metrics::join(left, sign, right)?)
-        }
-        (Part::Spans(_) | Part::Stages(_), _) => return nothing("spans", "a number"),
-        (_, Part::Spans(_) | Part::Stages(_)) => return nothing("a number", "spans"),
+        (
+            left @ (PipelineFragment::Metrics(_) | PipelineFragment::Scalar(_)),
+            right @ (PipelineFragment::Metrics(_) | PipelineFragment::Scalar(_)),
+        ) => PipelineFragment::Metrics(super::metrics::join_metrics(left, symbol, right)?),
+        (PipelineFragment::Spans(_) | PipelineFragment::Stages(_), _) => return invalid_operands("spans", "a number"),
+        (_, PipelineFragment::Spans(_) | PipelineFragment::Stages(_)) => return invalid_operands("a number", "spans"),
     })
 }
 
-fn spanset(part: Part) -> Result<Spanset, String> {
+fn into_spanset(part: PipelineFragment) -> Result<SpansetExpr, String> {
     match part {
-        Part::Spans(spans) => Ok(spans),
-        part => stages(part).map(Spanset::Pipeline),
+        PipelineFragment::Spans(spans) => Ok(spans),
+        part => into_stages(part).map(SpansetExpr::Pipeline),
     }
 }
 
-fn join_scalars(left: Scalar, sign: &str, right: Scalar) -> Result<Part, String> {
-    if let Some((how, _)) = arithmetic(sign) {
+fn join_scalars(left: SpansetScalarExpr, symbol: &str, right: SpansetScalarExpr) -> Result<PipelineFragment, String> {
+    if let Some((op, _)) = arithmetic_op(symbol) {
         return match (left.is_pipeline(), right.is_pipeline()) {
             (true, false) | (false, true) => Err(
                 "the aggregate of a query in parentheses can only be combined with another such aggregate".to_owned(),
             ),
-            _ => Ok(Part::Scalar(Scalar::Arithmetic(how, Box::new((left, right))))),
+            _ => Ok(PipelineFragment::Scalar(SpansetScalarExpr::Arithmetic(
+                op,
+                Box::new((left, right)),
+            ))),
         };
     }
-    let how: Comparison = comparison(sign).ok_or_else(|| format!("`{sign}` is not valid between numbers"))?;
-    if !left.is_of_spans() && !right.is_of_spans() {
+    let op: CompareOp = comparison_op(symbol).ok_or_else(|| format!("`{symbol}` is not valid between numbers"))?;
+    if !left.depends_on_spans() && !right.depends_on_spans() {
         return Err(format!(
-            "`{left} {sign} {right}` is the same for all traces: expected an aggregate such as count()"
+            "`{left} {symbol} {right}` is the same for all traces: expected an aggregate such as count()"
         ));
     }
     let is_comparable = match (left.is_pipeline(), right.is_pipeline()) {
-        (true, false) => matches!(right, Scalar::Value(_)),
+        (true, false) => matches!(right, SpansetScalarExpr::Value(_)),
         (false, true) => false,
         _ => true,
     };
     match is_comparable {
-        true => Ok(Part::Comparison(Stage::Where(left, how, right))),
+        true => Ok(PipelineFragment::Comparison(TraceQlStage::ScalarFilter(
+            left, op, right,
+        ))),
         false => Err(
             "the aggregate of a parenthesized query must be compared with another one, or with a constant after it"
                 .to_owned(),
@@ -337,16 +370,16 @@ fn join_scalars(left: Scalar, sign: &str, right: Scalar) -> Result<Part, String>
     }
 }
 
-impl Scalar {
-    fn is_of_spans(&self) -> bool {
+impl SpansetScalarExpr {
+    fn depends_on_spans(&self) -> bool {
         match self {
             Self::Value(_) => false,
             Self::Aggregate(_) | Self::Pipeline(..) => true,
-            Self::Arithmetic(_, sides) => sides.0.is_of_spans() || sides.1.is_of_spans(),
+            Self::Arithmetic(_, sides) => sides.0.depends_on_spans() || sides.1.depends_on_spans(),
         }
     }
 
-    /// Whether it is computed of queries in parentheses.
+    /// Returns true if the scalar is computed from parenthesized queries.
     fn is_pipeline(&self) -> bool {
         match self {
             Self::Value(_) | Self::Aggregate(_) => false,

@@ -1,18 +1,20 @@
-//! A batch as bytes for the log: its texts, which are worth compressing, and its rows, which are not. Texts stand once
-//! already, so there is little to compress, and reading it back costs less than decoding the request again.
+//! Serializes a batch for the WAL in two sections: strings, which are worth compressing, and rows, which are not. The
+//! strings are already deduplicated, so there is little to compress, and reading a record is cheaper than decoding the
+//! request again.
 //!
-//! Texts are the arena, then resources and scopes. Rows are [`number`]s: the sizes of the arena, resources and scopes;
-//! columns and cells of spans, events and links; then events, links and spans. What is usually like its neighbour is
-//! written as the difference to it.
+//! The string section holds the arena, followed by the resources and scopes. The row section is a sequence of
+//! [`varint`]s: the sizes of the arena, resources and scopes; the columns and cells of spans, events and links; then
+//! the event, link and span rows. Values that are usually close to their predecessor are delta-encoded.
 
-mod number;
 mod read;
+mod varint;
 mod write;
 
-use super::{CellColumn, SpanRow, Text};
+use super::{ArenaSlice, CellColumn, SpanRow};
 
-/// The intrinsic fields that have columns, by their stored numbers; an attribute has the number after the last.
-const FIELDS: [CellColumn; 7] = [
+/// The intrinsic fields that have columns, indexed by their stored tag. The tag of an attribute column is the length of
+/// this array.
+const FIELDS_BY_TAG: [CellColumn; 7] = [
     CellColumn::Spill,
     CellColumn::StatusMessage,
     CellColumn::TraceState,
@@ -22,58 +24,61 @@ const FIELDS: [CellColumn; 7] = [
     CellColumn::DroppedLinks,
 ];
 
-/// What a span's first number says of it, in its low bits; kind and status stand above them where they are usual.
+/// Flags in the low bits of a span's header varint. The kind and status are stored above them if they are in the
+/// standard range.
 mod span_bits {
-    /// Another trace than that of the span before
-    pub(super) const TRACE: u64 = 1;
-    pub(super) const PARENT: u64 = 2;
-    /// Another resource or scope than those of the span before
-    pub(super) const ORIGIN: u64 = 4;
-    pub(super) const EVENTS_OR_LINKS: u64 = 8;
-    /// Kind or status is none that OTLP knows, and follows in full
+    /// The trace id differs from the previous span's.
+    pub(super) const NEW_TRACE: u64 = 1;
+    pub(super) const HAS_PARENT: u64 = 2;
+    /// The resource or scope differs from the previous span's.
+    pub(super) const NEW_ORIGIN: u64 = 4;
+    pub(super) const HAS_EVENTS_OR_LINKS: u64 = 8;
+    /// The kind or status is not a known OTLP value, so both follow as separate varints.
     pub(super) const UNKNOWN_ENUM: u64 = 16;
     pub(super) const KIND_SHIFT: u32 = 5;
     pub(super) const STATUS_SHIFT: u32 = 8;
 }
 
-/// Where the next text is expected: behind all texts so far. Writer and reader keep it.
+/// The arena offset at which the next string is expected: right after the last one. The writer and the reader track it
+/// identically.
 #[derive(Default)]
-struct TextCursor {
+struct ArenaCursor {
     next: u32,
 }
 
-const SLOTS: usize = 32;
+const RECENT_CACHE_SLOTS: usize = 32;
 
-/// The last texts of a column, each in the slot that its place gives. Writer and reader keep them.
+/// A direct-mapped cache of the most recent arena slices of a column, keyed by offset. The writer and the reader
+/// maintain it identically.
 #[derive(Clone, Copy, Default)]
-struct Recent([Text; SLOTS]);
+struct RecentSliceCache([ArenaSlice; RECENT_CACHE_SLOTS]);
 
-impl Recent {
-    /// The slot of a text.
+impl RecentSliceCache {
+    /// Returns the cache slot of a slice.
     #[inline]
-    fn slot(text: Text) -> usize {
-        (text.at.wrapping_mul(0x9e37_79b1) >> 27) as usize % SLOTS
+    fn slot(slice: ArenaSlice) -> usize {
+        (slice.offset.wrapping_mul(0x9e37_79b1) >> 27) as usize % RECENT_CACHE_SLOTS
     }
 
-    /// Puts a text into its slot, and says whether it was there.
+    /// Stores a slice in its slot. Returns true if it was already there.
     #[inline]
-    fn put(&mut self, text: Text) -> bool {
-        let known = self.0.get_mut(Self::slot(text));
-        known.is_some_and(|known| std::mem::replace(known, text) == text)
+    fn put(&mut self, slice: ArenaSlice) -> bool {
+        let entry = self.0.get_mut(Self::slot(slice));
+        entry.is_some_and(|entry| std::mem::replace(entry, slice) == slice)
     }
 }
 
-/// What a span is written as the difference to.
+/// The fields of the previous span, against which a span is delta-encoded.
 #[derive(Default)]
-struct Before {
+struct PreviousSpan {
     trace: common::ids::TraceId,
     start: u64,
     resource: u32,
     scope: u32,
 }
 
-impl Before {
-    fn of(row: &SpanRow) -> Self {
+impl PreviousSpan {
+    fn from_row(row: &SpanRow) -> Self {
         Self {
             trace: row.trace_id,
             start: row.start,
@@ -108,18 +113,18 @@ mod tests {
     }
 
     #[test]
-    fn records_are_those_of_releases() {
+    fn record_format_matches_golden_files() {
         let (batch, [texts, rows]) = batch(&fixed_request(3));
-        crate::golden::same("records.txt", "texts of a batch", &texts);
-        crate::golden::same("records.txt", "rows of a batch", &rows);
+        crate::golden::assert_bytes_match("records.txt", "texts of a batch", &texts);
+        crate::golden::assert_bytes_match("records.txt", "rows of a batch", &rows);
         assert_eq!(format!("{:?}", read([&texts, &rows]).unwrap()), format!("{batch:?}"));
     }
 
     #[test]
-    fn values_may_be_as_deep_without_a_column_as_with_one() {
+    fn spilled_values_have_the_same_depth_limit() {
         let mut request = fixed_request(0);
         let attributes = &mut request.resource_spans[0].scope_spans[0].spans[0].attributes;
-        // Its key is there before, which has the column.
+        // The first occurrence of the key already has the column, so this one is spilled.
         let mut deep = attributes[0].clone();
         for _ in 0..MAX_VALUE_DEPTH {
             let values = deep.value.take().into_iter().collect();
@@ -135,22 +140,22 @@ mod tests {
 
     proptest! {
         #[test]
-        fn batches_come_out_as_they_went_in(request in request()) {
+        fn batches_round_trip(request in request()) {
             let (batch, [texts, rows]) = batch(&request);
             prop_assert_eq!(format!("{:?}", read([&texts, &rows]).unwrap()), format!("{batch:?}"));
         }
 
         #[test]
-        fn damaged_records_are_read_or_refused(request in request(), at: prop::sample::Index, byte: u8) {
+        fn corrupt_records_are_readable_or_rejected(request in request(), position: prop::sample::Index, byte: u8) {
             let (_, [mut texts, mut rows]) = batch(&request);
-            let at = at.index(texts.len() + rows.len());
-            if at < texts.len() {
-                prop_assert!(read([&texts[..at], &rows]).is_err());
-                texts[at] = byte;
+            let position = position.index(texts.len() + rows.len());
+            if position < texts.len() {
+                prop_assert!(read([&texts[..position], &rows]).is_err());
+                texts[position] = byte;
             } else {
-                let at = at - texts.len();
-                prop_assert!(read([&texts, &rows[..at]]).is_err());
-                rows[at] = byte;
+                let position = position - texts.len();
+                prop_assert!(read([&texts, &rows[..position]]).is_err());
+                rows[position] = byte;
             }
             if let Ok(batch) = read([&texts, &rows]) {
                 let mut reader = SpanReader::new(&batch);

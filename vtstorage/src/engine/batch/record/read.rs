@@ -1,255 +1,286 @@
-//! From a record to a batch. All that others rely on is checked: numbers of columns, places of texts, their encoding.
+//! Deserializes a batch from a WAL record. Validates everything that other code relies on: column indexes, string
+//! bounds and string encoding.
 
-use super::super::origin_cache::{Kind, OriginCache};
+use super::super::origin_cache::{OriginCache, OriginKind};
 use super::super::{
-    Cell, CellColumn, CellKind, CellTable, EventRow, LinkRow, Origin, Scalar, SpanBatch, SpanRow, Text,
+    ArenaSlice, BatchCell, CellColumn, CellKind, CellTable, CellValue, EncodedOrigin, EventRow, LinkRow, SpanBatch,
+    SpanRow,
 };
-use super::number::{Input, unfold, wrong};
-use super::{Before, FIELDS, Recent, SLOTS, TextCursor, span_bits};
+use super::varint::{RecordInput, corrupt_record, zigzag_decode};
+use super::{ArenaCursor, FIELDS_BY_TAG, PreviousSpan, RECENT_CACHE_SLOTS, RecentSliceCache, span_bits};
 use crate::engine::error::StorageError;
 use common::ids::{SpanId, TraceId};
 use common::otlp::fast_path;
 use common::otlp::view::{GroupView, MAX_VALUE_DEPTH, ValueView};
 
 impl SpanBatch {
-    /// The batch that [`Self::write_record`] wrote; tenant and epoch are for the caller to set. It shares `known` resources
-    /// and scopes.
-    pub fn from_record(known: &OriginCache, texts: &[u8], rows: &[u8]) -> Result<Self, StorageError> {
-        let (mut texts, mut input) = (Input(texts), Input(rows));
-        let arena = texts.bytes(input.small()?)?;
-        let mut reader = Reader { arena, texts, input };
+    /// Reads a batch written by [`Self::write_record`]. The caller must set the tenant and epoch. Resources and scopes
+    /// are shared through `origin_cache`.
+    pub fn from_record(origin_cache: &OriginCache, strings: &[u8], rows: &[u8]) -> Result<Self, StorageError> {
+        let (mut strings, mut input) = (RecordInput(strings), RecordInput(rows));
+        let arena = strings.read_bytes(input.read_varint_as()?)?;
+        let mut reader = BatchRecordReader { arena, strings, input };
         let mut batch = Self {
             arena: reader.arena.to_vec(),
-            resources: reader.origins(known, Kind::Resource)?,
-            scopes: reader.origins(known, Kind::Scope)?,
+            resources: reader.read_origins(origin_cache, OriginKind::Resource)?,
+            scopes: reader.read_origins(origin_cache, OriginKind::Scope)?,
             ..Self::default()
         };
-        let mut cursor = TextCursor::default();
-        batch.spans = reader.table(&mut cursor)?;
-        batch.event_cells = reader.table(&mut cursor)?;
-        batch.link_cells = reader.table(&mut cursor)?;
-        batch.events = reader.events(batch.event_cells.cells.len())?;
-        batch.links = reader.links(batch.link_cells.cells.len())?;
-        batch.rows = reader.rows(&batch)?;
-        match reader.input.0.is_empty() && reader.texts.0.is_empty() {
+        let mut cursor = ArenaCursor::default();
+        batch.spans = reader.read_table(&mut cursor)?;
+        batch.event_cells = reader.read_table(&mut cursor)?;
+        batch.link_cells = reader.read_table(&mut cursor)?;
+        batch.events = reader.read_events(batch.event_cells.cells.len())?;
+        batch.links = reader.read_links(batch.link_cells.cells.len())?;
+        batch.rows = reader.read_rows(&batch)?;
+        match reader.input.0.is_empty() && reader.strings.0.is_empty() {
             true => Ok(batch),
-            false => Err(wrong("unexpected trailing bytes")),
+            false => Err(corrupt_record("unexpected trailing bytes")),
         }
     }
 }
 
-/// No span takes fewer bytes.
-const LEAST_ROW: usize = 12;
+/// Minimum encoded size of a span row.
+const MIN_ROW_BYTES: usize = 12;
 
-struct Reader<'a> {
+struct BatchRecordReader<'a> {
     arena: &'a [u8],
-    /// Behind the arena
-    texts: Input<'a>,
-    input: Input<'a>,
+    /// The part of the string section after the arena.
+    strings: RecordInput<'a>,
+    input: RecordInput<'a>,
 }
 
-/// Where the last row's cells, events or links end, and where the table does.
-struct Ends {
-    at: u32,
-    all: usize,
+/// Converts per-row counts of cells, events or links into end offsets, and checks them against the table's length.
+struct EndOffsetTracker {
+    end: u32,
+    table_len: usize,
 }
 
-impl Ends {
-    fn new(all: usize) -> Self {
-        Self { at: 0, all }
+impl EndOffsetTracker {
+    fn new(table_len: usize) -> Self {
+        Self { end: 0, table_len }
     }
 
-    /// The end for a row that has so many.
+    /// Advances by a row with `count` elements and returns its end offset.
     #[inline]
-    fn after(&mut self, count: u32) -> Result<u32, StorageError> {
-        let end = self.at.checked_add(count).filter(|end| *end as usize <= self.all);
-        self.at = end.ok_or_else(|| wrong("a row exceeds the available data"))?;
-        Ok(self.at)
+    fn advance(&mut self, count: u32) -> Result<u32, StorageError> {
+        let end = self
+            .end
+            .checked_add(count)
+            .filter(|end| *end as usize <= self.table_len);
+        self.end = end.ok_or_else(|| corrupt_record("a row exceeds the available data"))?;
+        Ok(self.end)
     }
 }
 
-impl Reader<'_> {
-    fn origins(&mut self, known: &OriginCache, kind: Kind) -> Result<Vec<Origin>, StorageError> {
-        let (count, mut scratch) = (self.input.count()?, Vec::new());
-        let mut origins: Vec<Origin> = Vec::with_capacity(count);
-        for place in 0..count {
-            let distance: usize = self.input.small()?;
+impl BatchRecordReader<'_> {
+    fn read_origins(
+        &mut self,
+        origin_cache: &OriginCache,
+        kind: OriginKind,
+    ) -> Result<Vec<EncodedOrigin>, StorageError> {
+        let (count, mut scratch) = (self.input.read_count()?, Vec::new());
+        let mut origins: Vec<EncodedOrigin> = Vec::with_capacity(count);
+        for index in 0..count {
+            let distance: usize = self.input.read_varint_as()?;
             origins.push(if distance == 0 {
-                let length = self.input.small()?;
-                let group = GroupView::read(self.texts.bytes(length)?)?;
-                known.read(&group, kind, &mut scratch)?
+                let length = self.input.read_varint_as()?;
+                let group = GroupView::read(self.strings.read_bytes(length)?)?;
+                origin_cache.intern(&group, kind, &mut scratch)?
             } else {
-                let same = place.checked_sub(distance).and_then(|same| origins.get(same));
-                same.cloned().ok_or_else(|| wrong("invalid resource reference"))?
+                let earlier = index.checked_sub(distance).and_then(|earlier| origins.get(earlier));
+                earlier
+                    .cloned()
+                    .ok_or_else(|| corrupt_record("invalid resource reference"))?
             });
         }
         Ok(origins)
     }
 
-    fn table(&mut self, cursor: &mut TextCursor) -> Result<CellTable, StorageError> {
-        let count = self.input.count()?;
-        let columns = (0..count).map(|_| self.column(cursor)).collect::<Result<Vec<_>, _>>()?;
-        let mut recent = vec![Recent::default(); columns.len()];
-        let count = self.input.count()?;
+    fn read_table(&mut self, cursor: &mut ArenaCursor) -> Result<CellTable, StorageError> {
+        let count = self.input.read_count()?;
+        let columns = (0..count)
+            .map(|_| self.read_column(cursor))
+            .collect::<Result<Vec<_>, _>>()?;
+        let mut recent = vec![RecentSliceCache::default(); columns.len()];
+        let count = self.input.read_count()?;
         let mut cells = Vec::with_capacity(count);
         for _ in 0..count {
-            cells.push(self.cell(&mut recent, cursor)?);
+            cells.push(self.read_cell(&mut recent, cursor)?);
         }
         Ok(CellTable { columns, cells })
     }
 
-    fn column(&mut self, cursor: &mut TextCursor) -> Result<CellColumn, StorageError> {
-        let number: usize = self.input.small()?;
-        match FIELDS.get(number) {
+    fn read_column(&mut self, cursor: &mut ArenaCursor) -> Result<CellColumn, StorageError> {
+        let tag: usize = self.input.read_varint_as()?;
+        match FIELDS_BY_TAG.get(tag) {
             Some(field) => Ok(*field),
-            None if number == FIELDS.len() => {
-                let key = self.text(&mut Recent::default(), cursor, CellKind::Str)?;
+            None if tag == FIELDS_BY_TAG.len() => {
+                let key = self.read_slice(&mut RecentSliceCache::default(), cursor, CellKind::Str)?;
                 Ok(CellColumn::Attr(key))
             }
-            None => Err(wrong("an unknown field")),
+            None => Err(corrupt_record("an unknown field")),
         }
     }
 
     #[inline]
-    fn cell(&mut self, recent: &mut [Recent], cursor: &mut TextCursor) -> Result<Cell, StorageError> {
-        let number = self.input.number()?;
-        let kind = CellKind::from_number((number & 7) as u8).ok_or_else(|| wrong("an unknown type"))?;
-        let column = u16::try_from(number >> 3).map_err(|_| wrong("a number is too large"))?;
+    fn read_cell(
+        &mut self,
+        recent: &mut [RecentSliceCache],
+        cursor: &mut ArenaCursor,
+    ) -> Result<BatchCell, StorageError> {
+        let tag = self.input.read_varint()?;
+        let kind = CellKind::from_number((tag & 7) as u8).ok_or_else(|| corrupt_record("an unknown type"))?;
+        let column = u16::try_from(tag >> 3).map_err(|_| corrupt_record("a number is too large"))?;
         let recent = recent.get_mut(usize::from(column));
-        let recent = recent.ok_or_else(|| wrong("a cell has no column"))?;
-        let value = if kind.is_text() {
-            Scalar::Text(kind, self.text(recent, cursor, kind)?)
+        let recent = recent.ok_or_else(|| corrupt_record("a cell has no column"))?;
+        let value = if kind.is_byte_string() {
+            CellValue::ByteString(kind, self.read_slice(recent, cursor, kind)?)
         } else {
-            let bits = unfold(self.input.number()?);
+            let bits = zigzag_decode(self.input.read_varint()?);
             match kind {
-                CellKind::Bool => Scalar::Bool(bits != 0),
-                CellKind::Int => Scalar::Int(bits.cast_signed()),
-                CellKind::Double => Scalar::Double(f64::from_bits(bits)),
-                _ => Scalar::Empty,
+                CellKind::Bool => CellValue::Bool(bits != 0),
+                CellKind::Int => CellValue::Int(bits.cast_signed()),
+                CellKind::Double => CellValue::Double(f64::from_bits(bits)),
+                _ => CellValue::Empty,
             }
         };
-        Ok(Cell::new(column, value))
+        Ok(BatchCell::new(column, value))
     }
 
-    /// See [`TextCursor::write`].
+    /// Reads a string reference written by [`ArenaCursor::write`].
     #[inline]
-    fn text(&mut self, recent: &mut Recent, cursor: &mut TextCursor, kind: CellKind) -> Result<Text, StorageError> {
-        let number = self.input.number()?;
-        let Some(new) = number.checked_sub(SLOTS as u64) else {
-            let text = recent.0.get(number as usize);
-            return text.copied().ok_or_else(|| wrong("invalid string reference"));
+    fn read_slice(
+        &mut self,
+        recent: &mut RecentSliceCache,
+        cursor: &mut ArenaCursor,
+        kind: CellKind,
+    ) -> Result<ArenaSlice, StorageError> {
+        let tag = self.input.read_varint()?;
+        let Some(new) = tag.checked_sub(RECENT_CACHE_SLOTS as u64) else {
+            let text = recent.0.get(tag as usize);
+            return text.copied().ok_or_else(|| corrupt_record("invalid string reference"));
         };
-        let at = match new % 2 {
+        let offset = match new % 2 {
             0 => cursor.next,
             _ => {
-                let back = unfold(self.input.number()?);
-                u32::try_from(u64::from(cursor.next).wrapping_sub(back)).map_err(|_| wrong("a number is too large"))?
+                let back = zigzag_decode(self.input.read_varint()?);
+                u32::try_from(u64::from(cursor.next).wrapping_sub(back))
+                    .map_err(|_| corrupt_record("a number is too large"))?
             }
         };
-        let len = u32::try_from(new / 2).map_err(|_| wrong("a number is too large"))?;
-        let text = Text { at, len };
-        self.check(text, kind)?;
+        let len = u32::try_from(new / 2).map_err(|_| corrupt_record("a number is too large"))?;
+        let text = ArenaSlice { offset, len };
+        self.validate_slice(text, kind)?;
         recent.put(text);
-        cursor.next = at + len;
+        cursor.next = offset + len;
         Ok(text)
     }
 
-    fn check(&self, text: Text, kind: CellKind) -> Result<(), StorageError> {
+    fn validate_slice(&self, slice: ArenaSlice, kind: CellKind) -> Result<(), StorageError> {
         let bytes = self
             .arena
-            .get(text.at as usize..)
-            .and_then(|rest| rest.get(..text.len as usize));
-        let bytes = bytes.ok_or_else(|| wrong("a string is out of bounds"))?;
+            .get(slice.offset as usize..)
+            .and_then(|rest| rest.get(..slice.len as usize));
+        let bytes = bytes.ok_or_else(|| corrupt_record("a string is out of bounds"))?;
         match kind {
             CellKind::Array => Ok(ValueView::Array(bytes).check(MAX_VALUE_DEPTH)?),
-            // It may be a list of attributes that have no column: these may be as deep as any.
+            // This may be a spill list, which adds one level around values that can have the maximum depth themselves.
             CellKind::Map => Ok(ValueView::Map(bytes).check(MAX_VALUE_DEPTH + 1)?),
-            CellKind::Str if !fast_path::is_text(bytes) => Err(wrong("a string is not UTF-8")),
+            CellKind::Str if !fast_path::is_utf8(bytes) => Err(corrupt_record("a string is not UTF-8")),
             _ => Ok(()),
         }
     }
 
-    fn events(&mut self, cells: usize) -> Result<Vec<EventRow>, StorageError> {
-        let count = self.input.count()?;
-        let (mut cursor, mut names, mut time, mut ends) =
-            (TextCursor::default(), Recent::default(), 0_u64, Ends::new(cells));
+    fn read_events(&mut self, cells: usize) -> Result<Vec<EventRow>, StorageError> {
+        let count = self.input.read_count()?;
+        let (mut cursor, mut names, mut time, mut ends) = (
+            ArenaCursor::default(),
+            RecentSliceCache::default(),
+            0_u64,
+            EndOffsetTracker::new(cells),
+        );
         let mut event = || {
-            time = time.wrapping_add(unfold(self.input.number()?));
+            time = time.wrapping_add(zigzag_decode(self.input.read_varint()?));
             Ok(EventRow {
                 time,
-                name: self.text(&mut names, &mut cursor, CellKind::Str)?,
-                cells_end: ends.after(self.input.small()?)?,
+                name: self.read_slice(&mut names, &mut cursor, CellKind::Str)?,
+                cells_end: ends.advance(self.input.read_varint_as()?)?,
             })
         };
         (0..count).map(|_| event()).collect()
     }
 
-    fn links(&mut self, cells: usize) -> Result<Vec<LinkRow>, StorageError> {
-        let (count, mut ends) = (self.input.count()?, Ends::new(cells));
+    fn read_links(&mut self, cells: usize) -> Result<Vec<LinkRow>, StorageError> {
+        let (count, mut ends) = (self.input.read_count()?, EndOffsetTracker::new(cells));
         let mut link = || {
             Ok(LinkRow {
-                trace_id: TraceId(self.input.array()?),
-                span_id: SpanId(self.input.array()?),
-                cells_end: ends.after(self.input.small()?)?,
+                trace_id: TraceId(self.input.read_array()?),
+                span_id: SpanId(self.input.read_array()?),
+                cells_end: ends.advance(self.input.read_varint_as()?)?,
             })
         };
         (0..count).map(|_| link()).collect()
     }
 
-    fn rows(&mut self, batch: &SpanBatch) -> Result<Vec<SpanRow>, StorageError> {
-        let count = self.input.count()?;
-        let (mut before, mut cursor, mut names) = (Before::default(), TextCursor::default(), Recent::default());
+    fn read_rows(&mut self, batch: &SpanBatch) -> Result<Vec<SpanRow>, StorageError> {
+        let count = self.input.read_count()?;
+        let (mut previous, mut cursor, mut names) = (
+            PreviousSpan::default(),
+            ArenaCursor::default(),
+            RecentSliceCache::default(),
+        );
         let mut ends = [
-            Ends::new(batch.spans.cells.len()),
-            Ends::new(batch.events.len()),
-            Ends::new(batch.links.len()),
+            EndOffsetTracker::new(batch.spans.cells.len()),
+            EndOffsetTracker::new(batch.events.len()),
+            EndOffsetTracker::new(batch.links.len()),
         ];
-        let mut rows = Vec::with_capacity(count.min(self.input.0.len() / LEAST_ROW));
+        let mut rows = Vec::with_capacity(count.min(self.input.0.len() / MIN_ROW_BYTES));
         for _ in 0..count {
-            let name = self.text(&mut names, &mut cursor, CellKind::Str)?;
-            let row = self.row(&before, name, &mut ends)?;
+            let name = self.read_slice(&mut names, &mut cursor, CellKind::Str)?;
+            let row = self.read_row(&previous, name, &mut ends)?;
             if row.resource as usize >= batch.resources.len() || row.scope as usize >= batch.scopes.len() {
-                return Err(wrong("a span has no resource or scope"));
+                return Err(corrupt_record("a span has no resource or scope"));
             }
-            before = Before::of(&row);
+            previous = PreviousSpan::from_row(&row);
             rows.push(row);
         }
         Ok(rows)
     }
 
-    fn row(
+    fn read_row(
         &mut self,
-        before: &Before,
-        name: Text,
-        [cells, events, links]: &mut [Ends; 3],
+        previous: &PreviousSpan,
+        name: ArenaSlice,
+        [cells, events, links]: &mut [EndOffsetTracker; 3],
     ) -> Result<SpanRow, StorageError> {
-        let bits = self.input.number()?;
+        let bits = self.input.read_varint()?;
         let has = |bit: u64| bits & bit != 0;
         let (kind, status) = match has(span_bits::UNKNOWN_ENUM) {
-            true => (self.input.small()?, self.input.small()?),
+            true => (self.input.read_varint_as()?, self.input.read_varint_as()?),
             false => (
                 (bits >> span_bits::KIND_SHIFT & 7) as u32,
                 (bits >> span_bits::STATUS_SHIFT & 3) as u32,
             ),
         };
-        let trace_id = match has(span_bits::TRACE) {
-            true => TraceId(self.input.array()?),
-            false => before.trace,
+        let trace_id = match has(span_bits::NEW_TRACE) {
+            true => TraceId(self.input.read_array()?),
+            false => previous.trace,
         };
-        let span_id = SpanId(self.input.array()?);
-        let parent = match has(span_bits::PARENT) {
-            true => SpanId(self.input.array()?),
+        let span_id = SpanId(self.input.read_array()?);
+        let parent = match has(span_bits::HAS_PARENT) {
+            true => SpanId(self.input.read_array()?),
             false => SpanId::default(),
         };
-        let (resource, scope) = match has(span_bits::ORIGIN) {
-            true => (self.input.small()?, self.input.small()?),
-            false => (before.resource, before.scope),
+        let (resource, scope) = match has(span_bits::NEW_ORIGIN) {
+            true => (self.input.read_varint_as()?, self.input.read_varint_as()?),
+            false => (previous.resource, previous.scope),
         };
-        let start = before.start.wrapping_add(unfold(self.input.number()?));
-        let end = start.wrapping_add(unfold(self.input.number()?));
-        let cells_end = cells.after(self.input.small()?)?;
-        let (more_events, more_links) = match has(span_bits::EVENTS_OR_LINKS) {
-            true => (self.input.small()?, self.input.small()?),
+        let start = previous.start.wrapping_add(zigzag_decode(self.input.read_varint()?));
+        let end = start.wrapping_add(zigzag_decode(self.input.read_varint()?));
+        let cells_end = cells.advance(self.input.read_varint_as()?)?;
+        let (event_count, link_count) = match has(span_bits::HAS_EVENTS_OR_LINKS) {
+            true => (self.input.read_varint_as()?, self.input.read_varint_as()?),
             false => (0, 0),
         };
         Ok(SpanRow {
@@ -265,8 +296,8 @@ impl Reader<'_> {
             resource,
             scope,
             cells_end,
-            events_end: events.after(more_events)?,
-            links_end: links.after(more_links)?,
+            events_end: events.advance(event_count)?,
+            links_end: links.advance(link_count)?,
         })
     }
 }

@@ -1,16 +1,16 @@
-//! Decoded pages and whole columns that several queries share, within a budget. Traces that people look at, the newest
-//! blocks that every search begins with, and the columns of repeated statistics are decoded once. So is what takes more than reading:
-//! the groups that a query found in a block, which never changes.
+//! A size-limited cache of decoded pages and whole columns that is shared by all queries. It avoids repeatedly decoding
+//! frequently viewed traces, the newest blocks (where every search starts) and the columns of repeated aggregations.
+//! Because blocks are immutable, it also holds computed results, such as the groups that a query found in a block.
 
 use super::spill::SpillIndex;
-use crate::engine::block::layout::Layout;
+use crate::engine::block::layout::TableLayout;
 use crate::engine::block::slot_rows::{SlotMinutes, SlotRows};
 use crate::engine::block::spilled_keys::SpilledKeys;
-use crate::engine::block::weights::{BlockWeights, GroupWeights};
+use crate::engine::block::usage::{BlockUsage, GroupedUsage};
 use crate::engine::block::{BlockId, ChunkId};
-use crate::engine::codec::Unpacker;
-use crate::engine::numbers::Numbers;
-use crate::engine::rows::{RankedRows, Texts};
+use crate::engine::codec::PageDecompressor;
+use crate::engine::compact_ints::CompactInts;
+use crate::engine::rows::{RankedRows, StringList};
 use parking_lot::Mutex;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
@@ -18,150 +18,152 @@ use std::any::Any;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// A decoded page and the numbers of its values.
+/// A decoded page and the range of value indexes that it covers.
 #[derive(Clone, Debug)]
-pub(in crate::engine::block) struct Page<T> {
+pub(in crate::engine::block) struct DecodedPage<T> {
     pub(in crate::engine::block) values: Range<u32>,
     pub(in crate::engine::block) data: Arc<T>,
 }
 
-/// What is kept.
+/// A value in the page cache.
 #[derive(Clone, Debug)]
-pub(in crate::engine::block) enum Cached {
-    Ints(Page<Numbers>),
-    Texts(Page<Texts>),
-    Layout(Arc<Layout>),
+pub(in crate::engine::block) enum PageCacheEntry {
+    Ints(DecodedPage<CompactInts>),
+    Strings(DecodedPage<StringList>),
+    Layout(Arc<TableLayout>),
     SpilledKeys(Arc<SpilledKeys>),
     SpillIndex(Arc<SpillIndex>),
     Slots(Arc<SlotRows>),
     Minutes(Arc<SlotMinutes>),
-    /// All numbers of a stream, or what is made of them
-    Numbers(Numbers),
-    /// All texts of a stream
-    AllTexts(Arc<Texts>),
-    /// The rows that have a column
+    /// All integers of a stream, or integers derived from them.
+    AllInts(CompactInts),
+    /// All strings of a stream.
+    AllStrings(Arc<StringList>),
+    /// A set of rows, such as those that have a value in a column.
     Rows(Arc<RankedRows>),
-    /// The first value of each page of a segment
-    Firsts(Arc<[u32]>),
-    /// A value that a query computed from the block, and its size in bytes
+    /// The index of the first value of each page of a segment.
+    PageStarts(Arc<[u32]>),
+    /// A value that a query computed from the block, and its size in bytes.
     Computed(Arc<dyn Any + Send + Sync>, usize),
-    Weights(Arc<BlockWeights>),
-    GroupWeights(Arc<GroupWeights>),
+    Usage(Arc<BlockUsage>),
+    GroupedUsage(Arc<GroupedUsage>),
 }
 
-/// Names what is kept of a block. Streams are those that its header names.
+/// Identifies a cache entry within a block. Stream numbers are those in the block's header.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(in crate::engine::block) enum PageKey {
-    /// The page of a stream that begins with a value
+pub(in crate::engine::block) enum PageCacheKey {
+    /// The page of `stream` that starts at value `first`.
     Page { stream: u16, first: u32 },
-    /// The first value of each page of a segment
-    Firsts(ChunkId),
-    /// All values of a stream
-    Whole(u16),
-    /// What is made of all numbers of a stream: of resources their services, of starts the times
+    /// The index of the first value of each page of a segment.
+    PageStarts(ChunkId),
+    /// All values of a stream.
+    WholeStream(u16),
+    /// Integers derived from a whole stream: services from resource indexes, or absolute times from start offsets.
     Derived(u16),
-    /// The layout of a table, by the layout's stream
+    /// The layout of a table, identified by the layout's stream.
     Layout(u16),
-    /// The keys of a table's spill column, by the layout's stream
+    /// The keys of a table's spill column, identified by the layout's stream.
     SpilledKeys(u16),
-    /// The index of a table's whole spill column, by the layout's stream
+    /// The index of a table's whole spill column, identified by the layout's stream.
     SpillIndex(u16),
-    /// The rows of a table that have a column; the table by the stream of its shapes
-    RowsHaving { shapes: u16, column: u16 },
-    /// The rows that have 0 in a stream
+    /// The rows of a table that have a value in `column`. The table is identified by its shape stream.
+    RowsWithColumn { shapes: u16, column: u16 },
+    /// The rows whose value in a stream is 0.
     Zeros(u16),
-    /// Where the rows of each slot lie, of the tenant that begins at a row
+    /// The row range of each slot, for the tenant that starts at `first_row`.
     Slots { first_row: u32 },
-    /// The spans of such a tenant by slot and minute
+    /// Span counts by slot and minute, for the tenant that starts at `first_row`.
     Minutes { first_row: u32 },
-    /// The minutes at whose very beginning spans of such a tenant start
-    MinutesBegun { first_row: u32 },
-    /// A value that a query computed, by a hash of all its inputs
+    /// The minutes of the spans that start exactly on a minute boundary, for the tenant that starts at `first_row`.
+    MinuteBoundaryStarts { first_row: u32 },
+    /// A value that a query computed, identified by a hash of all its inputs.
     Computed { key: [u64; 2] },
-    /// Whose its bytes are
-    Weights,
-    /// The same as a query found it, by a hash of all that it asked
-    GroupWeights { question: [u64; 2] },
+    /// The storage usage of the block.
+    Usage,
+    /// Storage usage as grouped by a query, identified by a hash of all the query's inputs.
+    GroupedUsage { query_hash: [u64; 2] },
 }
 
 #[derive(Clone, Debug)]
-struct BySize;
+struct PageCacheWeighter;
 
-impl Weighter<(BlockId, PageKey), Cached> for BySize {
-    fn weight(&self, _: &(BlockId, PageKey), page: &Cached) -> u64 {
+impl Weighter<(BlockId, PageCacheKey), PageCacheEntry> for PageCacheWeighter {
+    fn weight(&self, _: &(BlockId, PageCacheKey), page: &PageCacheEntry) -> u64 {
         let size = match page {
-            Cached::Ints(page) => page.data.size(),
-            Cached::Texts(page) => page.data.size(),
-            Cached::Layout(layout) => layout.size(),
-            Cached::SpilledKeys(keys) => keys.size(),
-            Cached::SpillIndex(index) => index.size(),
-            Cached::Firsts(firsts) => size_of_val::<[u32]>(firsts),
-            Cached::Slots(slots) => slots.size(),
-            Cached::Minutes(minutes) => minutes.size(),
-            Cached::Numbers(numbers) => numbers.size(),
-            Cached::AllTexts(texts) => texts.size(),
-            Cached::Rows(rows) => rows.size(),
-            Cached::Computed(_, bytes) => *bytes,
-            Cached::Weights(weights) => weights.size(),
-            Cached::GroupWeights(weights) => weights.size(),
+            PageCacheEntry::Ints(page) => page.data.memory_bytes(),
+            PageCacheEntry::Strings(page) => page.data.memory_bytes(),
+            PageCacheEntry::Layout(layout) => layout.memory_bytes(),
+            PageCacheEntry::SpilledKeys(keys) => keys.memory_bytes(),
+            PageCacheEntry::SpillIndex(index) => index.memory_bytes(),
+            PageCacheEntry::PageStarts(page_starts) => size_of_val::<[u32]>(page_starts),
+            PageCacheEntry::Slots(slot_rows) => slot_rows.memory_bytes(),
+            PageCacheEntry::Minutes(minutes) => minutes.memory_bytes(),
+            PageCacheEntry::AllInts(numbers) => numbers.memory_bytes(),
+            PageCacheEntry::AllStrings(texts) => texts.memory_bytes(),
+            PageCacheEntry::Rows(rows) => rows.memory_bytes(),
+            PageCacheEntry::Computed(_, bytes) => *bytes,
+            PageCacheEntry::Usage(usage) => usage.memory_bytes(),
+            PageCacheEntry::GroupedUsage(usage) => usage.memory_bytes(),
         };
-        size as u64 + ENTRY
+        size as u64 + ENTRY_OVERHEAD_BYTES
     }
 }
 
-/// About what an entry takes beside its page.
-const ENTRY: u64 = 128;
-/// About the size of a page, for the first size of the cache's table.
-const TYPICAL: u64 = 8 << 10;
+/// Approximate memory overhead of an entry.
+const ENTRY_OVERHEAD_BYTES: u64 = 128;
+/// Approximate size of a page, used to estimate the initial number of entries.
+const TYPICAL_PAGE_BYTES: u64 = 8 << 10;
 
-/// Decoded pages of all blocks, and what decodes pages.
+/// The shared cache of decoded pages for all blocks, and a pool of decompressors.
 pub struct PageCache {
-    pages: Cache<(BlockId, PageKey), Cached, BySize>,
-    /// Making one costs more than a page
-    unpackers: Mutex<Vec<Unpacker>>,
+    pages: Cache<(BlockId, PageCacheKey), PageCacheEntry, PageCacheWeighter>,
+    /// Idle decompressors. Creating one costs more than decompressing a page.
+    decompressors: Mutex<Vec<PageDecompressor>>,
 }
 
-/// Unpackers that are kept while nobody needs them.
-const MOST_UNPACKERS: usize = 16;
+/// Maximum number of idle decompressors in the pool.
+const MAX_IDLE_DECOMPRESSORS: usize = 16;
 
 impl PageCache {
-    /// Keeps up to `bytes` of pages.
+    /// Creates a cache with a capacity of `bytes`.
     pub fn new(bytes: u64) -> Self {
-        let items = usize::try_from(bytes / TYPICAL).unwrap_or(usize::MAX).max(16);
+        let items = usize::try_from(bytes / TYPICAL_PAGE_BYTES)
+            .unwrap_or(usize::MAX)
+            .max(16);
         Self {
-            pages: Cache::with_weighter(items, bytes, BySize),
-            unpackers: Mutex::default(),
+            pages: Cache::with_weighter(items, bytes, PageCacheWeighter),
+            decompressors: Mutex::default(),
         }
     }
 
-    /// Bytes that it keeps at most.
+    /// Returns the capacity in bytes.
     pub fn capacity(&self) -> u64 {
         self.pages.capacity()
     }
 
-    /// Bytes of all pages in it.
+    /// Returns the total size of all entries in bytes.
     pub fn bytes(&self) -> u64 {
         self.pages.weight()
     }
 
-    pub(in crate::engine::block) fn get(&self, block: BlockId, key: PageKey) -> Option<Cached> {
+    pub(in crate::engine::block) fn get(&self, block: BlockId, key: PageCacheKey) -> Option<PageCacheEntry> {
         self.pages.get(&(block, key))
     }
 
-    pub(in crate::engine::block) fn insert(&self, block: BlockId, key: PageKey, page: Cached) {
+    pub(in crate::engine::block) fn insert(&self, block: BlockId, key: PageCacheKey, page: PageCacheEntry) {
         self.pages.insert((block, key), page);
     }
 
-    /// An unpacker for one request.
-    pub(in crate::engine::block) fn unpacker(&self) -> Unpacker {
-        self.unpackers.lock().pop().unwrap_or_default()
+    /// Takes a decompressor from the pool, or creates one.
+    pub(in crate::engine::block) fn acquire_decompressor(&self) -> PageDecompressor {
+        self.decompressors.lock().pop().unwrap_or_default()
     }
 
-    /// Keeps an unpacker for other requests.
-    pub(in crate::engine::block) fn keep(&self, unpacker: Unpacker) {
-        let mut unpackers = self.unpackers.lock();
-        if unpacker.is_ready() && unpackers.len() < MOST_UNPACKERS {
-            unpackers.push(unpacker);
+    /// Returns a decompressor to the pool.
+    pub(in crate::engine::block) fn release_decompressor(&self, decompressor: PageDecompressor) {
+        let mut decompressors = self.decompressors.lock();
+        if decompressor.has_context() && decompressors.len() < MAX_IDLE_DECOMPRESSORS {
+            decompressors.push(decompressor);
         }
     }
 }

@@ -1,65 +1,71 @@
-//! Decoded pages of one block during one request: each segment is read once, each page decoded once, or taken from what
-//! other requests decoded.
+//! Reads and decodes the pages of one block for one query. Each segment is read at most once, and each page is decoded
+//! at most once or taken from the shared page cache.
 
 pub(super) mod cache;
 mod pooled;
 pub(super) mod prefetch;
+pub(super) mod selection;
 mod sizes;
 pub(super) mod spill;
-pub(super) mod wanted;
 mod whole;
 
 use crate::engine::block::header::{ColumnMeta, TableMeta};
-use crate::engine::block::layout::Layout;
+use crate::engine::block::layout::TableLayout;
 use crate::engine::block::spilled_keys::SpilledKeys;
-use crate::engine::block::{Block, Caching, ChunkId, membership};
+use crate::engine::block::{Block, CachePolicy, ChunkId, membership};
 use crate::engine::codec::ints::{IntDecoder, IntEncoding};
-use crate::engine::codec::texts::TextEncoding;
-use crate::engine::codec::{FixedStream, IntStream, PAGE_VALUES, Segment, Segments, TextStream, Unpacker};
+use crate::engine::codec::strings::StringEncoding;
+use crate::engine::codec::{
+    FixedStream, IntStream, PAGE_VALUES, PageDecompressor, PageSegment, StreamSegments, StringStream,
+};
+use crate::engine::compact_ints::CompactInts;
 use crate::engine::error::StorageError;
-use crate::engine::numbers::Numbers;
-use crate::engine::rows::Texts;
+use crate::engine::rows::StringList;
 use bytes::Bytes;
-use cache::{Cached, Page, PageCache, PageKey};
+use cache::{DecodedPage, PageCache, PageCacheEntry, PageCacheKey};
 use hashbrown::HashMap;
 use spill::SpillIndex;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// Reads and keeps pages.
-pub(in crate::engine::block) struct Pages<'b> {
+/// Reads the pages of one block and retains them for the duration of a query.
+pub(in crate::engine::block) struct PageReader<'b> {
     block: &'b Block,
-    caching: Caching,
-    unpacker: Unpacker,
+    cache_policy: CachePolicy,
+    decompressor: PageDecompressor,
     chunks: HashMap<ChunkId, Bytes>,
-    segments: HashMap<ChunkId, Segment>,
+    segments: HashMap<ChunkId, PageSegment>,
     decoders: HashMap<u16, IntDecoder>,
-    /// By stream and number of the page's first value
-    ints: HashMap<(u16, u32), Page<Numbers>>,
-    texts: HashMap<(u16, u32), Page<Texts>>,
-    /// The first value of each page of segments of texts
-    firsts: HashMap<ChunkId, Arc<[u32]>>,
-    layouts: HashMap<u16, Arc<Layout>>,
-    /// By stream: the shape of each row of a table
-    shapes: HashMap<u16, Numbers>,
-    /// By the stream of a table's layout
+    /// Decoded pages, keyed by stream and by the index of the page's first value.
+    ints: HashMap<(u16, u32), DecodedPage<CompactInts>>,
+    strings: HashMap<(u16, u32), DecodedPage<StringList>>,
+    /// For each segment of a string stream, the index of the first value of each page.
+    page_starts: HashMap<ChunkId, Arc<[u32]>>,
+    layouts: HashMap<u16, Arc<TableLayout>>,
+    /// The shape code of each row of a table, keyed by the shape stream.
+    shapes: HashMap<u16, CompactInts>,
+    /// Keyed by the stream of the table's layout.
     spilled_keys: HashMap<u16, Arc<SpilledKeys>>,
     spill_indexes: HashMap<u16, Arc<SpillIndex>>,
     bytes_read: u64,
 }
 
-impl<'b> Pages<'b> {
-    pub(in crate::engine::block) fn new(block: &'b Block, caching: Caching) -> Self {
+impl<'b> PageReader<'b> {
+    pub(in crate::engine::block) fn new(block: &'b Block, cache_policy: CachePolicy) -> Self {
         Self {
             block,
-            caching,
-            unpacker: block.chunks.pages().map(PageCache::unpacker).unwrap_or_default(),
+            cache_policy,
+            decompressor: block
+                .chunks
+                .page_cache()
+                .map(PageCache::acquire_decompressor)
+                .unwrap_or_default(),
             chunks: HashMap::new(),
             segments: HashMap::new(),
             decoders: HashMap::new(),
             ints: HashMap::new(),
-            texts: HashMap::new(),
-            firsts: HashMap::new(),
+            strings: HashMap::new(),
+            page_starts: HashMap::new(),
             layouts: HashMap::new(),
             shapes: HashMap::new(),
             spilled_keys: HashMap::new(),
@@ -68,86 +74,93 @@ impl<'b> Pages<'b> {
         }
     }
 
-    /// Bytes of segments read so far.
+    /// Returns the number of chunk bytes read so far.
     pub(in crate::engine::block) fn bytes_read(&self) -> u64 {
         self.bytes_read
     }
 
-    /// A segment whose pages are not kept decoded: its chunk is.
-    fn segment(&mut self, segments: &Segments, chunk: ChunkId) -> Result<Segment, StorageError> {
-        self.read_segment(segments, chunk, self.caching)
+    /// Reads a segment whose pages are not cached in decoded form, so the chunk itself may be cached.
+    fn segment(&mut self, segments: &StreamSegments, chunk: ChunkId) -> Result<PageSegment, StorageError> {
+        self.read_segment(segments, chunk, self.cache_policy)
     }
 
-    /// A segment whose pages are kept decoded.
-    fn segment_once(&mut self, segments: &Segments, chunk: ChunkId) -> Result<Segment, StorageError> {
-        self.read_segment(segments, chunk, self.caching_of_decoded())
+    /// Reads a segment whose pages are cached in decoded form.
+    fn segment_for_decoding(&mut self, segments: &StreamSegments, chunk: ChunkId) -> Result<PageSegment, StorageError> {
+        self.read_segment(segments, chunk, self.decoded_chunk_policy())
     }
 
-    /// What becomes of chunks whose pages are kept decoded: keeping both would take memory twice.
-    fn caching_of_decoded(&self) -> Caching {
-        match self.block.chunks.pages() {
-            Some(_) => Caching::Skip,
-            None => self.caching,
+    /// Returns the cache policy for chunks whose pages are cached in decoded form. Caching both would store the data
+    /// twice.
+    fn decoded_chunk_policy(&self) -> CachePolicy {
+        match self.block.chunks.page_cache() {
+            Some(_) => CachePolicy::NoFill,
+            None => self.cache_policy,
         }
     }
 
-    fn read_segment(&mut self, segments: &Segments, chunk: ChunkId, caching: Caching) -> Result<Segment, StorageError> {
+    fn read_segment(
+        &mut self,
+        segments: &StreamSegments,
+        chunk: ChunkId,
+        cache_policy: CachePolicy,
+    ) -> Result<PageSegment, StorageError> {
         if let Some(segment) = self.segments.get(&chunk) {
             return Ok(segment.clone());
         }
-        let segment = Segment::new(segments.read(chunk, |chunk| self.chunk(chunk, caching))?)?;
+        let segment = PageSegment::new(segments.read(chunk, |chunk| self.chunk(chunk, cache_policy))?)?;
         self.segments.insert(chunk, segment.clone());
         Ok(segment)
     }
 
-    fn chunk(&mut self, chunk: ChunkId, caching: Caching) -> Result<Bytes, StorageError> {
+    fn chunk(&mut self, chunk: ChunkId, cache_policy: CachePolicy) -> Result<Bytes, StorageError> {
         if let Some(bytes) = self.chunks.get(&chunk) {
             return Ok(bytes.clone());
         }
         let block = self.block;
-        let bytes = block.chunks.chunk(block.day, block.id, chunk, caching)?;
+        let bytes = block.chunks.chunk(block.day, block.id, chunk, cache_policy)?;
         self.bytes_read += bytes.len() as u64;
         self.chunks.insert(chunk, bytes.clone());
         Ok(bytes)
     }
 
-    /// Whether the bytes of a segment are here: its pages were looked up before.
-    fn is_fetched(&self, segments: &Segments, chunk: ChunkId) -> bool {
-        let stored = segments.stored(chunk);
+    /// True if the segment's chunk was already fetched, which means that the page cache was already checked for its
+    /// pages.
+    fn is_fetched(&self, segments: &StreamSegments, chunk: ChunkId) -> bool {
+        let stored = segments.physical_chunk(chunk);
         stored.is_some_and(|stored| self.chunks.contains_key(&stored))
     }
 
-    /// A page that another request decoded.
-    fn cached(&self, key: PageKey) -> Option<Cached> {
-        self.block.chunks.pages()?.get(self.block.id, key)
+    /// Looks up an entry in the shared page cache.
+    fn cached(&self, key: PageCacheKey) -> Option<PageCacheEntry> {
+        self.block.chunks.page_cache()?.get(self.block.id, key)
     }
 
-    /// Lets other requests have a page, unless this one reads everything.
-    fn share(&self, key: PageKey, page: Cached) {
-        if let (Some(cache), Caching::Keep) = (self.block.chunks.pages(), self.caching) {
+    /// Adds an entry to the shared page cache, unless the cache policy is `NoFill`.
+    fn insert_cached(&self, key: PageCacheKey, page: PageCacheEntry) {
+        if let (Some(cache), CachePolicy::Fill) = (self.block.chunks.page_cache(), self.cache_policy) {
             cache.insert(self.block.id, key, page);
         }
     }
 
-    /// The layout of a table.
-    pub(in crate::engine::block) fn layout(&mut self, table: &TableMeta) -> Result<Arc<Layout>, StorageError> {
+    /// Returns the layout of a table.
+    pub(in crate::engine::block) fn layout(&mut self, table: &TableMeta) -> Result<Arc<TableLayout>, StorageError> {
         if let Some(layout) = self.layouts.get(&table.layout.stream) {
             return Ok(layout.clone());
         }
-        let shared = PageKey::Layout(table.layout.stream);
-        if let Some(Cached::Layout(layout)) = self.cached(shared) {
+        let cache_key = PageCacheKey::Layout(table.layout.stream);
+        if let Some(PageCacheEntry::Layout(layout)) = self.cached(cache_key) {
             self.layouts.insert(table.layout.stream, layout.clone());
             return Ok(layout);
         }
-        let segment = self.segment_once(&table.layout, table.layout.chunk_of(0))?;
-        let layout = Arc::new(Layout::from_bytes(segment.page(0, 1)?.1, &mut self.unpacker)?);
+        let segment = self.segment_for_decoding(&table.layout, table.layout.chunk_for_value(0))?;
+        let layout = Arc::new(TableLayout::from_bytes(segment.page(0, 1)?.1, &mut self.decompressor)?);
         self.layouts.insert(table.layout.stream, layout.clone());
-        self.share(shared, Cached::Layout(layout.clone()));
+        self.insert_cached(cache_key, PageCacheEntry::Layout(layout.clone()));
         Ok(layout)
     }
 
-    /// Appends the numbers of `range` to `out`.
-    pub(in crate::engine::block) fn ints(
+    /// Appends the integers in `range` to `out`.
+    pub(in crate::engine::block) fn read_ints(
         &mut self,
         stream: &IntStream,
         range: Range<u32>,
@@ -161,48 +174,51 @@ impl<'b> Pages<'b> {
             out.resize(out.len() + range.len(), value);
             return Ok(());
         }
-        let mut at = range.start;
-        while at < range.end {
-            let page = self.int_page(stream, at)?;
+        let mut position = range.start;
+        while position < range.end {
+            let page = self.int_page(stream, position)?;
             let end = page.values.end.min(range.end);
-            let local = (at - page.values.start) as usize..(end - page.values.start) as usize;
+            let local = (position - page.values.start) as usize..(end - page.values.start) as usize;
             page.data.copy_to(local, out);
-            if end <= at {
+            if end <= position {
                 return Err(StorageError::corrupt("stream of numbers", "a page is missing"));
             }
-            at = end;
+            position = end;
         }
         Ok(())
     }
 
-    fn int_page(&mut self, stream: &IntStream, value: u32) -> Result<Page<Numbers>, StorageError> {
-        let key = (stream.segments.stream, page_of(value));
+    fn int_page(&mut self, stream: &IntStream, value: u32) -> Result<DecodedPage<CompactInts>, StorageError> {
+        let key = (stream.segments.stream, page_start(value));
         if let Some(page) = self.ints.get(&key) {
             return Ok(page.clone());
         }
-        let shared = page_key(key);
-        let chunk = stream.segments.chunk_of(value);
+        let cache_key = page_key(key);
+        let chunk = stream.segments.chunk_for_value(value);
         if !self.is_fetched(&stream.segments, chunk)
-            && let Some(Cached::Ints(page)) = self.cached(shared)
+            && let Some(PageCacheEntry::Ints(page)) = self.cached(cache_key)
         {
             self.ints.insert(key, page.clone());
             return Ok(page);
         }
-        let segment = self.segment_once(&stream.segments, chunk)?;
-        let (values, bytes) = segment.page(segment.page_of(value), stream.segments.end_of(chunk, stream.count))?;
+        let segment = self.segment_for_decoding(&stream.segments, chunk)?;
+        let (values, bytes) = segment.page(
+            segment.page_for_value(value),
+            stream.segments.segment_end(chunk, stream.count),
+        )?;
         let decoder = match self.decoders.entry(stream.segments.stream) {
             hashbrown::hash_map::Entry::Occupied(entry) => entry.into_mut(),
             hashbrown::hash_map::Entry::Vacant(entry) => entry.insert(stream.decoder()?),
         };
-        let data = Arc::new(decoder.decode_narrow(bytes, values.len(), &mut self.unpacker)?);
-        let page = Page { values, data };
+        let data = Arc::new(decoder.decode_compact(bytes, values.len(), &mut self.decompressor)?);
+        let page = DecodedPage { values, data };
         self.ints.insert(key, page.clone());
-        self.share(shared, Cached::Ints(page.clone()));
+        self.insert_cached(cache_key, PageCacheEntry::Ints(page.clone()));
         Ok(page)
     }
 
-    /// All numbers of a stream, without keeping the pages.
-    pub(in crate::engine::block) fn all_ints(&mut self, stream: &IntStream) -> Result<Vec<u64>, StorageError> {
+    /// Decodes all integers of a stream without retaining the pages.
+    pub(in crate::engine::block) fn read_all_ints(&mut self, stream: &IntStream) -> Result<Vec<u64>, StorageError> {
         let mut out = Vec::with_capacity(stream.count as usize);
         if let IntEncoding::Const(value) = stream.encoding {
             out.resize(stream.count as usize, value);
@@ -211,16 +227,16 @@ impl<'b> Pages<'b> {
         let mut decoder = stream.decoder()?;
         for (chunk, range) in stream.segments.chunks(stream.count) {
             let segment = self.segment(&stream.segments, chunk)?;
-            for page in 0..segment.pages() {
+            for page in 0..segment.page_count() {
                 let (values, bytes) = segment.page(page, range.end)?;
-                decoder.decode(bytes, values.len(), &mut self.unpacker, &mut out)?;
+                decoder.decode(bytes, values.len(), &mut self.decompressor, &mut out)?;
             }
         }
         Ok(out)
     }
 
-    /// The ids of `range`, one after the other.
-    pub(in crate::engine::block) fn fixed(
+    /// Returns the concatenated ids in `range`.
+    pub(in crate::engine::block) fn read_fixed(
         &mut self,
         stream: &FixedStream,
         range: Range<u32>,
@@ -228,120 +244,125 @@ impl<'b> Pages<'b> {
         let range = range.start..range.end.min(stream.count);
         let width = usize::from(stream.width);
         let mut out = Vec::with_capacity(range.len() * width);
-        let mut at = range.start;
-        while at < range.end {
-            let chunk = stream.segments.chunk_of(at);
+        let mut position = range.start;
+        while position < range.end {
+            let chunk = stream.segments.chunk_for_value(position);
             let segment = self.segment(&stream.segments, chunk)?;
-            let end = stream.segments.end_of(chunk, stream.count);
-            let (values, bytes) = segment.page(segment.page_of(at), end)?;
+            let end = stream.segments.segment_end(chunk, stream.count);
+            let (values, bytes) = segment.page(segment.page_for_value(position), end)?;
             let ids = stream.decode(bytes, values.len())?;
             let stop = values.end.min(range.end);
-            let local =
-                (at.saturating_sub(values.start)) as usize * width..stop.saturating_sub(values.start) as usize * width;
+            let local = (position.saturating_sub(values.start)) as usize * width
+                ..stop.saturating_sub(values.start) as usize * width;
             out.extend_from_slice(ids.get(local).unwrap_or_default());
-            if stop <= at {
+            if stop <= position {
                 return Err(StorageError::corrupt("stream of ids", "a page is missing"));
             }
-            at = stop;
+            position = stop;
         }
         Ok(out)
     }
 
-    /// Calls `each` with the texts of `range` in order.
-    pub(in crate::engine::block) fn each_text(
+    /// Calls `visit` with each string in `range`, in order.
+    pub(in crate::engine::block) fn for_each_string(
         &mut self,
-        stream: &TextStream,
+        stream: &StringStream,
         range: Range<u32>,
-        mut each: impl FnMut(&[u8]),
+        mut visit: impl FnMut(&[u8]),
     ) -> Result<(), StorageError> {
         let range = range.start..range.end.min(stream.count);
-        if let TextEncoding::Const(value) = &stream.encoding {
-            range.for_each(|_| each(value));
+        if let StringEncoding::Const(value) = &stream.encoding {
+            range.for_each(|_| visit(value));
             return Ok(());
         }
-        let mut at = range.start;
-        while at < range.end {
-            let page = self.text_page(stream, at)?;
+        let mut position = range.start;
+        while position < range.end {
+            let page = self.string_page(stream, position)?;
             let end = page.values.end.min(range.end);
-            for value in at..end {
-                each(page.data.get((value - page.values.start) as usize));
+            for value in position..end {
+                visit(page.data.get((value - page.values.start) as usize));
             }
-            if end <= at {
+            if end <= position {
                 return Err(StorageError::corrupt("stream of strings", "a page is missing"));
             }
-            at = end;
+            position = end;
         }
         Ok(())
     }
 
-    fn text_page(&mut self, stream: &TextStream, value: u32) -> Result<Page<Texts>, StorageError> {
-        let chunk = stream.segments.chunk_of(value);
-        if let Some(page) = self.known_text_page(stream, chunk, value) {
+    fn string_page(&mut self, stream: &StringStream, value: u32) -> Result<DecodedPage<StringList>, StorageError> {
+        let chunk = stream.segments.chunk_for_value(value);
+        if let Some(page) = self.cached_string_page(stream, chunk, value) {
             return Ok(page);
         }
-        let segment = self.segment_once(&stream.segments, chunk)?;
-        let end = stream.segments.end_of(chunk, stream.count);
-        let (values, bytes) = segment.page(segment.page_of(value), end)?;
+        let segment = self.segment_for_decoding(&stream.segments, chunk)?;
+        let end = stream.segments.segment_end(chunk, stream.count);
+        let (values, bytes) = segment.page(segment.page_for_value(value), end)?;
         let key = (stream.segments.stream, values.start);
-        let data = Arc::new(self.decode_texts(stream, bytes, values.len())?);
-        let page = Page { values, data };
-        self.texts.insert(key, page.clone());
-        self.share(page_key(key), Cached::Texts(page.clone()));
-        if !self.firsts.contains_key(&chunk) {
-            let firsts: Arc<[u32]> = segment.firsts().collect();
-            self.firsts.insert(chunk, firsts.clone());
-            self.share(PageKey::Firsts(chunk), Cached::Firsts(firsts));
+        let data = Arc::new(self.decode_strings(stream, bytes, values.len())?);
+        let page = DecodedPage { values, data };
+        self.strings.insert(key, page.clone());
+        self.insert_cached(page_key(key), PageCacheEntry::Strings(page.clone()));
+        if !self.page_starts.contains_key(&chunk) {
+            let page_starts: Arc<[u32]> = segment.page_starts().collect();
+            self.page_starts.insert(chunk, page_starts.clone());
+            self.insert_cached(PageCacheKey::PageStarts(chunk), PageCacheEntry::PageStarts(page_starts));
         }
         Ok(page)
     }
 
-    /// The page of a text, if this or another request decoded it.
-    fn known_text_page(&mut self, stream: &TextStream, chunk: ChunkId, value: u32) -> Option<Page<Texts>> {
-        if !self.firsts.contains_key(&chunk) {
-            let Some(Cached::Firsts(firsts)) = self.cached(PageKey::Firsts(chunk)) else {
+    /// Returns the page that holds string `value`, if this or another query has already decoded it.
+    fn cached_string_page(
+        &mut self,
+        stream: &StringStream,
+        chunk: ChunkId,
+        value: u32,
+    ) -> Option<DecodedPage<StringList>> {
+        if !self.page_starts.contains_key(&chunk) {
+            let Some(PageCacheEntry::PageStarts(page_starts)) = self.cached(PageCacheKey::PageStarts(chunk)) else {
                 return None;
             };
-            self.firsts.insert(chunk, firsts);
+            self.page_starts.insert(chunk, page_starts);
         }
-        let firsts = self.firsts.get(&chunk)?;
-        let page = firsts.partition_point(|first| *first <= value).checked_sub(1)?;
-        let key = (stream.segments.stream, *firsts.get(page)?);
-        if let Some(page) = self.texts.get(&key) {
+        let page_starts = self.page_starts.get(&chunk)?;
+        let page = page_starts.partition_point(|first| *first <= value).checked_sub(1)?;
+        let key = (stream.segments.stream, *page_starts.get(page)?);
+        if let Some(page) = self.strings.get(&key) {
             return Some(page.clone());
         }
-        let Some(Cached::Texts(page)) = self.cached(page_key(key)) else {
+        let Some(PageCacheEntry::Strings(page)) = self.cached(page_key(key)) else {
             return None;
         };
-        self.texts.insert(key, page.clone());
+        self.strings.insert(key, page.clone());
         Some(page)
     }
 
-    /// False only if `hash` is surely not among the column's texts.
-    pub(in crate::engine::block) fn filter_allows(
+    /// Returns false only if the column's membership filter rules out `hash`.
+    pub(in crate::engine::block) fn filter_may_contain(
         &mut self,
         column: &ColumnMeta,
         hash: u64,
     ) -> Result<bool, StorageError> {
         let Some(filter) = &column.filter else { return Ok(true) };
-        let segment = self.segment(filter, filter.chunk_of(0))?;
+        let segment = self.segment(filter, filter.chunk_for_value(0))?;
         membership::may_contain(segment.page(0, 1)?.1, hash)
     }
 }
 
-/// What other requests find the page of a stream under that begins with a value.
-fn page_key((stream, first): (u16, u32)) -> PageKey {
-    PageKey::Page { stream, first }
+/// Returns the cache key of the page of `stream` that starts at value `first`.
+fn page_key((stream, first): (u16, u32)) -> PageCacheKey {
+    PageCacheKey::Page { stream, first }
 }
 
-/// The first value of the page with a number.
-fn page_of(value: u32) -> u32 {
+/// Returns the index of the first value of the integer page that contains `value`.
+fn page_start(value: u32) -> u32 {
     value - value % PAGE_VALUES as u32
 }
 
-impl Drop for Pages<'_> {
+impl Drop for PageReader<'_> {
     fn drop(&mut self) {
-        if let Some(cache) = self.block.chunks.pages() {
-            cache.keep(std::mem::take(&mut self.unpacker));
+        if let Some(cache) = self.block.chunks.page_cache() {
+            cache.release_decompressor(std::mem::take(&mut self.decompressor));
         }
     }
 }

@@ -1,39 +1,39 @@
-//! Pages of texts, with the long ones put together from the block's pool.
+//! Decodes string pages, reassembling long strings from the block's text pool.
 
-use super::Pages;
-use crate::engine::codec::texts::{MAX_PAGE, recipes_of};
-use crate::engine::codec::{TextStream, pool};
+use super::PageReader;
+use crate::engine::codec::strings::{MAX_PAGE_BYTES, strip_recipes_tag};
+use crate::engine::codec::{StringStream, pool};
 use crate::engine::error::StorageError;
-use crate::engine::rows::Texts;
+use crate::engine::rows::StringList;
 
-impl Pages<'_> {
-    /// Decodes a page that should hold `count` texts.
-    pub(super) fn decode_texts(
+impl PageReader<'_> {
+    /// Decodes a page that is expected to hold `count` strings.
+    pub(super) fn decode_strings(
         &mut self,
-        stream: &TextStream,
+        stream: &StringStream,
         page: &[u8],
         count: usize,
-    ) -> Result<Texts, StorageError> {
-        let Some(page) = recipes_of(page) else {
-            return stream.decode(page, count, &mut self.unpacker);
+    ) -> Result<StringList, StorageError> {
+        let Some(page) = strip_recipes_tag(page) else {
+            return stream.decode(page, count, &mut self.decompressor);
         };
-        let corrupt = |why| StorageError::corrupt("page of strings", why);
+        let corrupt = |reason| StorageError::corrupt("page of strings", reason);
         let block = self.block;
         let pieces = block.header.pool.as_ref().map(|pool| &pool.pieces);
-        // A pool that is made of itself would be read for ever.
+        // A pool that refers to itself would recurse forever.
         let pieces = pieces.filter(|pieces| pieces.segments.stream != stream.segments.stream);
         let pieces = pieces.ok_or_else(|| corrupt("pooled strings without a pool"))?;
-        let recipes = stream.decode(page, count, &mut self.unpacker)?;
+        let recipes = stream.decode(page, count, &mut self.decompressor)?;
         let (mut texts, mut ends) = (Vec::new(), Vec::with_capacity(count));
         for recipe in recipes.iter() {
-            pool::follow(recipe, MAX_PAGE, &mut texts, |piece, bytes, out| {
+            pool::expand_recipe(recipe, MAX_PAGE_BYTES, &mut texts, |piece, bytes, out| {
                 let copy = |piece: &[u8]| out.extend_from_slice(piece.get(bytes.clone()).unwrap_or_default());
-                self.each_text(pieces, piece..piece.saturating_add(1), copy)
+                self.for_each_string(pieces, piece..piece.saturating_add(1), copy)
             })?;
             ends.push(texts.len() as u32);
         }
-        // Caches count what is used.
+        // Caches account for the length, so release the spare capacity.
         texts.shrink_to_fit();
-        Texts::from_parts(texts, ends).ok_or_else(|| corrupt("inconsistent lengths"))
+        StringList::from_parts(texts, ends).ok_or_else(|| corrupt("inconsistent lengths"))
     }
 }

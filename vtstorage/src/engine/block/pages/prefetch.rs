@@ -1,28 +1,28 @@
-//! Which chunks a few rows will need, so that they are read at once and not one after the other.
+//! Prefetches the chunks that a small range of rows needs with one batched read, instead of reading them one at a time.
 
-use super::cache::{Cached, PageKey};
-use super::{Pages, page_key, page_of};
+use super::cache::{PageCacheEntry, PageCacheKey};
+use super::{PageReader, page_key, page_start};
 use crate::engine::block::ChunkId;
 use crate::engine::block::header::{BlockHeader, ColumnData, ColumnMeta, TableMeta};
 use crate::engine::codec::ints::IntEncoding;
-use crate::engine::codec::texts::TextEncoding;
-use crate::engine::codec::{IntStream, PAGE_VALUES, Segments, TextStream};
+use crate::engine::codec::strings::StringEncoding;
+use crate::engine::codec::{IntStream, PAGE_VALUES, StreamSegments, StringStream};
 use crate::engine::error::StorageError;
 use std::ops::Range;
 
-/// The values of a column that are about to be read: the column's number, the first of them, how many.
-pub(in crate::engine::block) type Needed = (usize, u32, u32);
+/// The values of a column that are about to be read: (column index, first value, count).
+pub(in crate::engine::block) type ColumnValueRange = (usize, u32, u32);
 
-/// Reads what `rows` need of the columns that all rows have, and of their shapes.
-pub(in crate::engine::block) fn spans(
-    pages: &mut Pages<'_>,
+/// Prefetches the dense span columns and the shapes of `rows`.
+pub(in crate::engine::block) fn span_rows(
+    pages: &mut PageReader<'_>,
     header: &BlockHeader,
     rows: &Range<u32>,
 ) -> Result<(), StorageError> {
     if rows.len() > PAGE_VALUES {
         return Ok(());
     }
-    let (span, mut wanted) = (&header.columns.span, Vec::new());
+    let (span, mut chunk_ids) = (&header.columns.span, Vec::new());
     let ints = [
         &span.start,
         &span.duration,
@@ -34,154 +34,155 @@ pub(in crate::engine::block) fn spans(
         &header.columns.spans.shapes,
     ];
     for stream in ints {
-        pages.want_ints(stream, rows, &mut wanted);
+        pages.add_int_chunks(stream, rows, &mut chunk_ids);
     }
-    column(pages, &span.name, rows, &mut wanted);
-    pages.want_layout(&header.columns.spans, &mut wanted);
-    pages.fetch(wanted)
+    add_column_chunks(pages, &span.name, rows, &mut chunk_ids);
+    pages.add_layout_chunk(&header.columns.spans, &mut chunk_ids);
+    pages.fetch(chunk_ids)
 }
 
-/// Reads what is needed of the columns of a table.
+/// Prefetches value ranges of a table's sparse columns.
 pub(in crate::engine::block) fn columns(
-    pages: &mut Pages<'_>,
+    pages: &mut PageReader<'_>,
     table: &TableMeta,
-    needed: &[Needed],
+    needed: &[ColumnValueRange],
 ) -> Result<(), StorageError> {
-    let few = needed.iter().filter(|(_, _, count)| *count as usize <= PAGE_VALUES);
-    let few = few.filter_map(|(number, first, count)| Some((table.columns.get(*number)?, *first..first + count)));
-    let few: Vec<(&ColumnMeta, Range<u32>)> = few.collect();
-    let mut wanted = Vec::new();
-    for (meta, values) in &few {
-        column(pages, meta, values, &mut wanted);
+    let small_ranges = needed.iter().filter(|(_, _, count)| *count as usize <= PAGE_VALUES);
+    let small_ranges =
+        small_ranges.filter_map(|(number, first, count)| Some((table.columns.get(*number)?, *first..first + count)));
+    let small_ranges: Vec<(&ColumnMeta, Range<u32>)> = small_ranges.collect();
+    let mut chunk_ids = Vec::new();
+    for (meta, values) in &small_ranges {
+        add_column_chunks(pages, meta, values, &mut chunk_ids);
     }
-    pages.fetch(wanted)?;
-    let mut wanted = Vec::new();
-    for (meta, values) in few {
-        named(pages, meta, values, &mut wanted)?;
+    pages.fetch(chunk_ids)?;
+    let mut chunk_ids = Vec::new();
+    for (meta, values) in small_ranges {
+        add_dictionary_chunks(pages, meta, values, &mut chunk_ids)?;
     }
-    pages.fetch(wanted)
+    pages.fetch(chunk_ids)
 }
 
-/// Reads what is needed of resources, or scopes.
-pub(in crate::engine::block) fn texts(
-    pages: &mut Pages<'_>,
-    stream: &TextStream,
+/// Prefetches resources or scopes by index.
+pub(in crate::engine::block) fn strings(
+    pages: &mut PageReader<'_>,
+    stream: &StringStream,
     numbers: impl Iterator<Item = u32>,
 ) -> Result<(), StorageError> {
-    let mut wanted = Vec::new();
+    let mut chunk_ids = Vec::new();
     for number in numbers {
-        pages.want_text(stream, number, &mut wanted);
+        pages.add_string_chunk(stream, number, &mut chunk_ids);
     }
-    pages.fetch(wanted)
+    pages.fetch(chunk_ids)
 }
 
-/// Adds the chunks of a large dictionary that hold what values name; their codes are here.
-fn named(
-    pages: &mut Pages<'_>,
+/// Adds the chunks of a multi-segment dictionary that hold the entries for `values`. The codes must already be fetched.
+fn add_dictionary_chunks(
+    pages: &mut PageReader<'_>,
     meta: &ColumnMeta,
     values: Range<u32>,
-    wanted: &mut Vec<ChunkId>,
+    chunk_ids: &mut Vec<ChunkId>,
 ) -> Result<(), StorageError> {
     let ColumnData::Dict { dict, codes } = &meta.data else {
         return Ok(());
     };
-    if !dict.segments.is_one() {
+    if !dict.segments.is_single_segment() {
         let mut numbers = Vec::with_capacity(values.len());
-        pages.ints(codes, values, &mut numbers)?;
+        pages.read_ints(codes, values, &mut numbers)?;
         numbers.dedup();
         for number in numbers {
-            pages.want_text(dict, number as u32, wanted);
+            pages.add_string_chunk(dict, number as u32, chunk_ids);
         }
     }
     Ok(())
 }
 
-fn column(pages: &mut Pages<'_>, meta: &ColumnMeta, values: &Range<u32>, wanted: &mut Vec<ChunkId>) {
+fn add_column_chunks(pages: &mut PageReader<'_>, meta: &ColumnMeta, values: &Range<u32>, chunk_ids: &mut Vec<ChunkId>) {
     match &meta.data {
-        // Ids are kept as they are stored: they are read one by one.
+        // Ids are cached in their stored form, and their chunks are read individually.
         ColumnData::Empty | ColumnData::Fixed(_) => {}
-        ColumnData::Numbers(stream) => pages.want_ints(stream, values, wanted),
+        ColumnData::Numbers(stream) => pages.add_int_chunks(stream, values, chunk_ids),
         ColumnData::Texts(stream) => {
-            pages.want_text(stream, values.start, wanted);
-            pages.want_text(stream, values.end.saturating_sub(1), wanted);
+            pages.add_string_chunk(stream, values.start, chunk_ids);
+            pages.add_string_chunk(stream, values.end.saturating_sub(1), chunk_ids);
         }
         ColumnData::Dict { dict, codes } => {
-            pages.want_ints(codes, values, wanted);
-            // Which part of a large dictionary is needed is known when the codes are.
-            if dict.segments.is_one() {
-                pages.want_text(dict, 0, wanted);
+            pages.add_int_chunks(codes, values, chunk_ids);
+            // For a multi-segment dictionary, the required segments are known only after the codes are read.
+            if dict.segments.is_single_segment() {
+                pages.add_string_chunk(dict, 0, chunk_ids);
             }
         }
     }
 }
 
-impl Pages<'_> {
-    /// Reads chunks, of pages that are kept decoded, that are not here yet.
-    fn fetch(&mut self, mut wanted: Vec<ChunkId>) -> Result<(), StorageError> {
-        wanted.sort_unstable();
-        wanted.dedup();
-        wanted.retain(|chunk| !self.chunks.contains_key(chunk));
-        if wanted.len() > 1 {
+impl PageReader<'_> {
+    /// Fetches the chunks that are not loaded yet. They must belong to pages that are cached in decoded form.
+    fn fetch(&mut self, mut chunk_ids: Vec<ChunkId>) -> Result<(), StorageError> {
+        chunk_ids.sort_unstable();
+        chunk_ids.dedup();
+        chunk_ids.retain(|chunk| !self.chunks.contains_key(chunk));
+        if chunk_ids.len() > 1 {
             let block = self.block;
-            let caching = self.caching_of_decoded();
-            let read = block.chunks.chunks(block.day, block.id, &wanted, caching)?;
+            let caching = self.decoded_chunk_policy();
+            let read = block.chunks.chunks(block.day, block.id, &chunk_ids, caching)?;
             self.bytes_read += read.iter().map(|bytes| bytes.len() as u64).sum::<u64>();
-            self.chunks.extend(wanted.into_iter().zip(read));
+            self.chunks.extend(chunk_ids.into_iter().zip(read));
         }
         Ok(())
     }
 
-    /// Adds the chunk with the page of `value` to `wanted`.
-    fn want(&self, segments: &Segments, value: u32, wanted: &mut Vec<ChunkId>) {
-        wanted.extend(segments.stored(segments.chunk_of(value)));
+    /// Adds the chunk that holds `value` to `chunk_ids`.
+    fn add_chunk(&self, segments: &StreamSegments, value: u32, chunk_ids: &mut Vec<ChunkId>) {
+        chunk_ids.extend(segments.physical_chunk(segments.chunk_for_value(value)));
     }
 
-    /// Adds the chunks with the pages of a few values to `wanted`, unless the pages are known.
-    fn want_ints(&mut self, stream: &IntStream, values: &Range<u32>, wanted: &mut Vec<ChunkId>) {
+    /// Adds the chunks for a short range of integers to `chunk_ids`, unless their pages are cached.
+    fn add_int_chunks(&mut self, stream: &IntStream, values: &Range<u32>, chunk_ids: &mut Vec<ChunkId>) {
         if matches!(stream.encoding, IntEncoding::Const(_)) {
             return;
         }
         let last = values.end.saturating_sub(1).min(stream.count.saturating_sub(1));
         let first = values.start.min(last);
-        self.want_page_of(stream, first, wanted);
-        if page_of(first) != page_of(last) {
-            self.want_page_of(stream, last, wanted);
+        self.add_int_page_chunk(stream, first, chunk_ids);
+        if page_start(first) != page_start(last) {
+            self.add_int_page_chunk(stream, last, chunk_ids);
         }
     }
 
-    fn want_page_of(&mut self, stream: &IntStream, value: u32, wanted: &mut Vec<ChunkId>) {
-        let key = (stream.segments.stream, page_of(value));
+    fn add_int_page_chunk(&mut self, stream: &IntStream, value: u32, chunk_ids: &mut Vec<ChunkId>) {
+        let key = (stream.segments.stream, page_start(value));
         if self.ints.contains_key(&key) {
             return;
         }
         match self.cached(page_key(key)) {
-            Some(Cached::Ints(known)) => {
-                self.ints.insert(key, known);
+            Some(PageCacheEntry::Ints(cached_entry)) => {
+                self.ints.insert(key, cached_entry);
             }
-            _ => self.want(&stream.segments, value, wanted),
+            _ => self.add_chunk(&stream.segments, value, chunk_ids),
         }
     }
 
-    /// Adds the chunk with the page of the text with number `value` to `wanted`, unless the page is known.
-    fn want_text(&mut self, stream: &TextStream, value: u32, wanted: &mut Vec<ChunkId>) {
-        let chunk = stream.segments.chunk_of(value);
-        let is_paged = matches!(stream.encoding, TextEncoding::Paged);
-        if is_paged && !wanted.contains(&chunk) && self.known_text_page(stream, chunk, value).is_none() {
-            self.want(&stream.segments, value, wanted);
+    /// Adds the chunk for the string with index `value` to `chunk_ids`, unless its page is cached.
+    fn add_string_chunk(&mut self, stream: &StringStream, value: u32, chunk_ids: &mut Vec<ChunkId>) {
+        let chunk = stream.segments.chunk_for_value(value);
+        let is_paged = matches!(stream.encoding, StringEncoding::Paged);
+        if is_paged && !chunk_ids.contains(&chunk) && self.cached_string_page(stream, chunk, value).is_none() {
+            self.add_chunk(&stream.segments, value, chunk_ids);
         }
     }
 
-    /// Adds the chunk with a table's layout to `wanted`, unless it is known.
-    fn want_layout(&mut self, table: &TableMeta, wanted: &mut Vec<ChunkId>) {
+    /// Adds the chunk for a table's layout to `chunk_ids`, unless the layout is cached.
+    fn add_layout_chunk(&mut self, table: &TableMeta, chunk_ids: &mut Vec<ChunkId>) {
         let stream = table.layout.stream;
         if self.layouts.contains_key(&stream) {
             return;
         }
-        match self.cached(PageKey::Layout(stream)) {
-            Some(Cached::Layout(known)) => {
-                self.layouts.insert(stream, known);
+        match self.cached(PageCacheKey::Layout(stream)) {
+            Some(PageCacheEntry::Layout(cached_entry)) => {
+                self.layouts.insert(stream, cached_entry);
             }
-            _ => self.want(&table.layout, 0, wanted),
+            _ => self.add_chunk(&table.layout, 0, chunk_ids),
         }
     }
 }

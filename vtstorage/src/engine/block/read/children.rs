@@ -1,127 +1,130 @@
-//! Columns of events and links as their spans have them.
+//! Loads event and link columns and maps their values to the rows of their spans.
 
-use super::values::{self, Gathered};
-use super::{BlockRows, nested};
+use super::values::{self, ColumnValueReader};
+use super::{BlockRows, relations};
 use crate::engine::batch::LinkRow;
-use crate::engine::block::header::Field;
+use crate::engine::block::header::ColumnField;
 use crate::engine::error::StorageError;
-use crate::engine::rows::{Loaded, LoadedRows, RowSet, Values};
+use crate::engine::rows::{LoadedColumn, LoadedRows, LoadedValues, RowSet};
 use common::query::{EventField, LinkField};
 use common::value::AttrValue;
 use std::ops::Range;
 
 impl BlockRows<'_> {
-    pub(super) fn event(
+    pub(super) fn load_event_column(
         &mut self,
         field: &EventField,
         index: Option<u32>,
-        want: &RowSet,
-    ) -> Result<Option<Loaded>, StorageError> {
+        selection: &RowSet,
+    ) -> Result<Option<LoadedColumn>, StorageError> {
         let spans = &self.header().columns.spans;
-        let owners = nested::owners(self.pages(), spans, &Field::EventsEnd)?;
+        let owners = relations::child_owners(self.pages(), spans, &ColumnField::EventsEnd)?;
         let loaded = self.event_values(field, &owners)?;
-        Ok(loaded.and_then(|loaded| values::for_owners(loaded, &owners, index, want)))
+        Ok(loaded.and_then(|loaded| values::map_to_span_rows(loaded, &owners, index, selection)))
     }
 
-    /// The values of events by the number of the event.
+    /// Loads an event field, indexed by event row.
     pub(super) fn event_values(
         &mut self,
         field: &EventField,
         owners: &[(u32, u32)],
-    ) -> Result<Option<Loaded>, StorageError> {
+    ) -> Result<Option<LoadedColumn>, StorageError> {
         let columns = &self.header().columns;
-        let all = RowSet::of_range(columns.events.rows, 0..columns.events.rows);
+        let all = RowSet::from_range(columns.events.rows, 0..columns.events.rows);
         Ok(match field {
             EventField::Name => {
-                let mut out = Gathered::new(&columns.event.name);
+                let mut out = ColumnValueReader::new(&columns.event.name);
                 out.read(self.pages(), 0..columns.events.rows)?;
-                Some(Loaded {
+                Some(LoadedColumn {
                     rows: LoadedRows::Dense { start: 0 },
                     values: out.finish(self.pages())?,
                 })
             }
             EventField::Time => Some(self.event_times(owners)?),
             EventField::DroppedAttributesCount => {
-                Some(self.counts(&columns.events, &Field::DroppedAttributes, &all)?)
+                Some(self.load_counts(&columns.events, &ColumnField::DroppedAttributes, &all)?)
             }
-            EventField::Attr(key) => self.attr(&columns.events, key, &all)?,
+            EventField::Attr(key) => self.load_attribute(&columns.events, key, &all)?,
         })
     }
 
-    fn event_times(&mut self, owners: &[(u32, u32)]) -> Result<Loaded, StorageError> {
+    fn event_times(&mut self, owners: &[(u32, u32)]) -> Result<LoadedColumn, StorageError> {
         let rows = self.header().rows;
-        let (_, starts) = self.starts(&RowSet::of_range(rows, 0..rows))?;
+        let (_, starts) = self.load_start_times(&RowSet::from_range(rows, 0..rows))?;
         let header = self.header();
-        let mut times = self.pages().all_ints(&header.columns.event.time)?;
+        let mut times = self.pages().read_all_ints(&header.columns.event.time)?;
         for (time, (row, _)) in times.iter_mut().zip(owners) {
             *time = time.wrapping_add(starts.get(*row as usize).unwrap_or_default());
         }
-        Ok(Loaded {
+        Ok(LoadedColumn {
             rows: LoadedRows::Dense { start: 0 },
-            values: Values::UInt(times.into()),
+            values: LoadedValues::UInt(times.into()),
         })
     }
 
-    pub(super) fn link(
+    pub(super) fn load_link_column(
         &mut self,
         field: &LinkField,
         index: Option<u32>,
-        want: &RowSet,
-    ) -> Result<Option<Loaded>, StorageError> {
+        selection: &RowSet,
+    ) -> Result<Option<LoadedColumn>, StorageError> {
         let spans = &self.header().columns.spans;
-        let mut owners = nested::owners(self.pages(), spans, &Field::LinksEnd)?;
+        let mut owners = relations::child_owners(self.pages(), spans, &ColumnField::LinksEnd)?;
         if matches!(field, LinkField::TraceId | LinkField::SpanId) {
-            // Ids are read with the whole rows of their spans, and numbered as they come.
-            owners.retain(|(row, _)| want.contains(*row));
+            // Ids are read by materializing their spans and are numbered in that order, so keep only the selected
+            // spans.
+            owners.retain(|(row, _)| selection.contains(*row));
         }
         let loaded = self.link_values(field, &owners)?;
-        Ok(loaded.and_then(|loaded| values::for_owners(loaded, &owners, index, want)))
+        Ok(loaded.and_then(|loaded| values::map_to_span_rows(loaded, &owners, index, selection)))
     }
 
-    /// For each link to another span than the parent, the row that has it. No ids are read for it.
-    pub fn links_to_others(&mut self) -> Result<Vec<u32>, StorageError> {
+    /// Returns the row of each link that points to a span other than the row's parent. Reads no ids.
+    pub fn non_parent_link_rows(&mut self) -> Result<Vec<u32>, StorageError> {
         let columns = &self.header().columns;
         let mut fields = columns.links.columns.iter();
-        let Some(column) = fields.position(|column| column.field == Field::LinkSpan) else {
+        let Some(column) = fields.position(|column| column.field == ColumnField::LinkSpan) else {
             return Ok(Vec::new());
         };
-        let owners = nested::owners(self.pages(), &columns.spans, &Field::LinksEnd)?;
-        let links = self.pages().rows_having(&columns.links, column as u16)?;
+        let owners = relations::child_owners(self.pages(), &columns.spans, &ColumnField::LinksEnd)?;
+        let links = self.pages().rows_with_column(&columns.links, column as u16)?;
         let owners = links.rows().iter().filter_map(|link| owners.get(link as usize));
         Ok(owners.map(|(row, _)| *row).collect())
     }
 
-    /// The values of links by the number of the link.
+    /// Loads a link field, indexed by link row.
     pub(super) fn link_values(
         &mut self,
         field: &LinkField,
         owners: &[(u32, u32)],
-    ) -> Result<Option<Loaded>, StorageError> {
+    ) -> Result<Option<LoadedColumn>, StorageError> {
         let columns = &self.header().columns;
-        let all = RowSet::of_range(columns.links.rows, 0..columns.links.rows);
+        let all = RowSet::from_range(columns.links.rows, 0..columns.links.rows);
         Ok(match field {
             LinkField::TraceId => {
                 let id = |link: &LinkRow| (!link.trace_id.is_zero()).then_some(link.trace_id);
-                self.link_ids(owners, id, Values::TraceIds)?
+                self.link_ids(owners, id, LoadedValues::TraceIds)?
             }
             LinkField::SpanId => {
                 let id = |link: &LinkRow| (!link.span_id.is_zero()).then_some(link.span_id);
-                self.link_ids(owners, id, Values::SpanIds)?
+                self.link_ids(owners, id, LoadedValues::SpanIds)?
             }
             LinkField::TraceState => Some(self.link_trace_states()?),
-            LinkField::Flags => Some(self.counts(&columns.links, &Field::Flags, &all)?),
-            LinkField::DroppedAttributesCount => Some(self.counts(&columns.links, &Field::DroppedAttributes, &all)?),
-            LinkField::Attr(key) => self.attr(&columns.links, key, &all)?,
+            LinkField::Flags => Some(self.load_counts(&columns.links, &ColumnField::Flags, &all)?),
+            LinkField::DroppedAttributesCount => {
+                Some(self.load_counts(&columns.links, &ColumnField::DroppedAttributes, &all)?)
+            }
+            LinkField::Attr(key) => self.load_attribute(&columns.links, key, &all)?,
         })
     }
 
-    /// An id of each link that has it, read with the rows of their spans.
+    /// Loads one id per link by materializing the links' spans. Skips links for which `id` returns `None`.
     fn link_ids<T>(
         &mut self,
         owners: &[(u32, u32)],
         id: impl Fn(&LinkRow) -> Option<T>,
-        values: fn(Vec<T>) -> Values,
-    ) -> Result<Option<Loaded>, StorageError> {
+        values: fn(Vec<T>) -> LoadedValues,
+    ) -> Result<Option<LoadedColumn>, StorageError> {
         let mut rows: Vec<u32> = owners.iter().map(|(row, _)| *row).collect();
         rows.dedup();
         let ranges: Vec<Range<u32>> = rows.iter().map(|row| *row..row + 1).collect();
@@ -136,28 +139,28 @@ impl BlockRows<'_> {
                 ids.push(id);
             }
         }
-        Ok(Some(Loaded {
+        Ok(Some(LoadedColumn {
             rows: LoadedRows::Sparse(links),
             values: values(ids),
         }))
     }
 
-    /// The trace state of each link, empty or not.
-    fn link_trace_states(&mut self) -> Result<Loaded, StorageError> {
+    /// Loads the trace state of every link, including empty ones.
+    fn link_trace_states(&mut self) -> Result<LoadedColumn, StorageError> {
         let table = &self.header().columns.links;
         let mut states = vec![AttrValue::from(""); table.rows as usize];
-        let all = RowSet::of_range(table.rows, 0..table.rows);
-        if let Some(Loaded { rows, values }) = self.of_table(table, &Field::TraceState, &all)? {
-            let values = values::into_list(values);
+        let all = RowSet::from_range(table.rows, 0..table.rows);
+        if let Some(LoadedColumn { rows, values }) = self.load_sparse_field(table, &ColumnField::TraceState, &all)? {
+            let values = values::into_attr_values(values);
             for (row, value) in rows.row_numbers(values.len()).zip(values) {
                 if let Some(state) = states.get_mut(row as usize) {
                     *state = value;
                 }
             }
         }
-        Ok(Loaded {
+        Ok(LoadedColumn {
             rows: LoadedRows::Dense { start: 0 },
-            values: Values::Mixed(states),
+            values: LoadedValues::Mixed(states),
         })
     }
 }

@@ -1,161 +1,171 @@
-//! The fields that every span has, as columns.
+//! Loads the intrinsic span fields as columns.
 
-use super::values::Gathered;
-use super::{ALL_ROWS, BlockRows, nested};
-use crate::engine::block::header::Field;
-use crate::engine::block::pages::wanted::{WantedRows, wanted_pages, wants_many};
+use super::values::ColumnValueReader;
+use super::{ALL_ROWS, BlockRows, relations};
+use crate::engine::block::header::ColumnField;
+use crate::engine::block::pages::selection::{LoadedRowsBuilder, selected_pages, should_read_whole_column};
 use crate::engine::codec::PAGE_VALUES;
+use crate::engine::compact_ints::{CompactInts, CompactIntsBuilder};
 use crate::engine::error::StorageError;
-use crate::engine::numbers::{Narrowing, Numbers};
-use crate::engine::rows::{Loaded, LoadedRows, RowSet, Values};
+use crate::engine::rows::{LoadedColumn, LoadedRows, LoadedValues, RowSet};
 use common::ids::SpanId;
 use common::query::SpanField;
 use common::value::AttrValue;
 
-/// So few rows of a page are looked up one by one.
-const FEW_PER_PAGE: usize = PAGE_VALUES / 16;
+/// With fewer selected rows per page than this on average, trace ids are looked up row by row.
+const POINT_LOOKUP_ROWS_PER_PAGE: usize = PAGE_VALUES / 16;
 
 impl BlockRows<'_> {
-    /// The column of a field.
-    pub(super) fn field(&mut self, field: SpanField, want: &RowSet) -> Result<Option<Loaded>, StorageError> {
+    /// Loads the column of an intrinsic span field.
+    pub(super) fn load_field(
+        &mut self,
+        field: SpanField,
+        selection: &RowSet,
+    ) -> Result<Option<LoadedColumn>, StorageError> {
         let span = &self.header().columns.span;
-        let signed = |(rows, numbers): (LoadedRows, Numbers)| Loaded {
+        let signed = |(rows, numbers): (LoadedRows, CompactInts)| LoadedColumn {
             rows,
-            values: Values::Int(numbers),
+            values: LoadedValues::Int(numbers),
         };
         Ok(Some(match field {
-            SpanField::TraceId => self.trace_ids(want)?,
-            SpanField::SpanId => self.span_ids(want)?,
-            SpanField::ParentSpanId => return self.parents(want),
-            SpanField::Name => return self.name(want).map(Some),
-            SpanField::Kind => signed(self.dense(&span.kind, want)?),
-            SpanField::StatusCode => signed(self.dense(&span.status, want)?),
+            SpanField::TraceId => self.load_trace_ids(selection)?,
+            SpanField::SpanId => self.load_span_ids(selection)?,
+            SpanField::ParentSpanId => return self.load_parent_ids(selection),
+            SpanField::Name => return self.load_names(selection).map(Some),
+            SpanField::Kind => signed(self.load_dense(&span.kind, selection)?),
+            SpanField::StatusCode => signed(self.load_dense(&span.status, selection)?),
             SpanField::Start => {
-                let (rows, starts) = self.starts(want)?;
-                Loaded {
+                let (rows, starts) = self.load_start_times(selection)?;
+                LoadedColumn {
                     rows,
-                    values: Values::UInt(starts),
+                    values: LoadedValues::UInt(starts),
                 }
             }
             SpanField::End => {
-                let (rows, starts) = self.starts(want)?;
-                let (_, durations) = self.dense(&span.duration, want)?;
+                let (rows, starts) = self.load_start_times(selection)?;
+                let (_, durations) = self.load_dense(&span.duration, selection)?;
                 let ends = starts.iter().zip(durations.iter());
                 let ends: Vec<u64> = ends.map(|(start, duration)| start.wrapping_add(duration)).collect();
-                Loaded {
+                LoadedColumn {
                     rows,
-                    values: Values::UInt(ends.into()),
+                    values: LoadedValues::UInt(ends.into()),
                 }
             }
             SpanField::Duration => {
-                let (rows, mut durations) = self.dense(&span.duration, want)?;
+                let (rows, mut durations) = self.load_dense(&span.duration, selection)?;
                 if !durations.all_fit_signed() {
                     let positive = durations.iter_signed().map(|d| d.max(0).cast_unsigned());
                     durations = positive.collect::<Vec<_>>().into();
                 }
-                Loaded {
+                LoadedColumn {
                     rows,
-                    values: Values::UInt(durations),
+                    values: LoadedValues::UInt(durations),
                 }
             }
-            SpanField::TraceState => return self.sparse(&Field::TraceState, want),
-            SpanField::StatusMessage => return self.sparse(&Field::StatusMessage, want),
-            SpanField::Flags => self.counts(&self.header().columns.spans, &Field::Flags, want)?,
+            SpanField::TraceState => return self.load_span_sparse_field(&ColumnField::TraceState, selection),
+            SpanField::StatusMessage => return self.load_span_sparse_field(&ColumnField::StatusMessage, selection),
+            SpanField::Flags => self.load_counts(&self.header().columns.spans, &ColumnField::Flags, selection)?,
             SpanField::DroppedAttributesCount => {
-                self.counts(&self.header().columns.spans, &Field::DroppedAttributes, want)?
+                self.load_counts(&self.header().columns.spans, &ColumnField::DroppedAttributes, selection)?
             }
-            SpanField::DroppedEventsCount => self.counts(&self.header().columns.spans, &Field::DroppedEvents, want)?,
-            SpanField::DroppedLinksCount => self.counts(&self.header().columns.spans, &Field::DroppedLinks, want)?,
-            SpanField::ScopeName => return self.of_scope(want, &|scope| non_empty(&scope.name)),
-            SpanField::ScopeVersion => return self.of_scope(want, &|scope| non_empty(&scope.version)),
+            SpanField::DroppedEventsCount => {
+                self.load_counts(&self.header().columns.spans, &ColumnField::DroppedEvents, selection)?
+            }
+            SpanField::DroppedLinksCount => {
+                self.load_counts(&self.header().columns.spans, &ColumnField::DroppedLinks, selection)?
+            }
+            SpanField::ScopeName => return self.load_scope_value(selection, &|scope| non_empty(&scope.name)),
+            SpanField::ScopeVersion => return self.load_scope_value(selection, &|scope| non_empty(&scope.version)),
         }))
     }
 
-    fn name(&mut self, want: &RowSet) -> Result<Loaded, StorageError> {
+    fn load_names(&mut self, selection: &RowSet) -> Result<LoadedColumn, StorageError> {
         let meta = &self.header().columns.span.name;
-        if wants_many(want)
-            && let Some(values) = Gathered::whole(meta, &mut self.pages)?
+        if should_read_whole_column(selection)
+            && let Some(values) = ColumnValueReader::read_whole(meta, &mut self.pages)?
         {
-            return Ok(Loaded { rows: ALL_ROWS, values });
+            return Ok(LoadedColumn { rows: ALL_ROWS, values });
         }
-        let (mut rows, mut out) = (WantedRows::default(), Gathered::new(meta));
-        for page in wanted_pages(want) {
+        let (mut rows, mut out) = (LoadedRowsBuilder::default(), ColumnValueReader::new(meta));
+        for page in selected_pages(selection) {
             out.read(&mut self.pages, page.clone())?;
-            rows.page(page);
+            rows.push_page(page);
         }
-        Ok(Loaded {
+        Ok(LoadedColumn {
             rows: rows.finish(),
             values: out.finish(&mut self.pages)?,
         })
     }
 
-    fn trace_ids(&mut self, want: &RowSet) -> Result<Loaded, StorageError> {
-        let pages = wanted_pages(want);
-        if (want.count() as usize) < pages.len() * FEW_PER_PAGE {
-            let (rows, ids) = nested::trace_ids_of(self.block, &mut self.pages, want)?;
-            return Ok(Loaded {
+    fn load_trace_ids(&mut self, selection: &RowSet) -> Result<LoadedColumn, StorageError> {
+        let pages = selected_pages(selection);
+        if (selection.count() as usize) < pages.len() * POINT_LOOKUP_ROWS_PER_PAGE {
+            let (rows, ids) = relations::lookup_trace_ids(self.block, &mut self.pages, selection)?;
+            return Ok(LoadedColumn {
                 rows: LoadedRows::Sparse(rows),
-                values: Values::TraceIds(ids),
+                values: LoadedValues::TraceIds(ids),
             });
         }
-        let (mut rows, mut ids) = (WantedRows::default(), Vec::new());
+        let (mut rows, mut ids) = (LoadedRowsBuilder::default(), Vec::new());
         for page in pages {
-            for trace in nested::traces_of(self.block, &mut self.pages, page.clone())? {
-                let here = trace.rows.start.max(page.start)..trace.rows.end.min(page.end);
-                ids.extend(here.map(|_| trace.id));
+            for trace in relations::traces_for_rows(self.block, &mut self.pages, page.clone())? {
+                let rows_in_page = trace.rows.start.max(page.start)..trace.rows.end.min(page.end);
+                ids.extend(rows_in_page.map(|_| trace.id));
             }
-            rows.page(page);
+            rows.push_page(page);
         }
-        Ok(Loaded {
+        Ok(LoadedColumn {
             rows: rows.finish(),
-            values: Values::TraceIds(ids),
+            values: LoadedValues::TraceIds(ids),
         })
     }
 
-    fn span_ids(&mut self, want: &RowSet) -> Result<Loaded, StorageError> {
-        let (mut rows, mut ids) = (WantedRows::default(), Vec::new());
-        for page in wanted_pages(want) {
-            let bytes = self.pages.fixed(&self.header().columns.span.span_id, page.clone())?;
+    fn load_span_ids(&mut self, selection: &RowSet) -> Result<LoadedColumn, StorageError> {
+        let (mut rows, mut ids) = (LoadedRowsBuilder::default(), Vec::new());
+        for page in selected_pages(selection) {
+            let bytes = self
+                .pages
+                .read_fixed(&self.header().columns.span.span_id, page.clone())?;
             ids.extend(bytes.as_chunks::<8>().0.iter().map(|id| SpanId(*id)));
-            rows.page(page);
+            rows.push_page(page);
         }
-        Ok(Loaded {
+        Ok(LoadedColumn {
             rows: rows.finish(),
-            values: Values::SpanIds(ids),
+            values: LoadedValues::SpanIds(ids),
         })
     }
 
-    fn parents(&mut self, want: &RowSet) -> Result<Option<Loaded>, StorageError> {
+    fn load_parent_ids(&mut self, selection: &RowSet) -> Result<Option<LoadedColumn>, StorageError> {
         let (mut rows, mut ids) = (Vec::new(), Vec::new());
-        for page in wanted_pages(want) {
-            // Whole traces around the page, since a parent is a row of its trace.
-            let batch = nested::parents_of(self.block, &mut self.pages, page)?;
+        for page in selected_pages(selection) {
+            // This reads all traces that overlap the page, because a parent can be any row of its trace.
+            let batch = relations::page_parent_ids(self.block, &mut self.pages, page)?;
             rows.extend(batch.iter().map(|(row, _)| *row));
             ids.extend(batch.iter().map(|(_, id)| *id));
         }
-        Ok((!rows.is_empty()).then_some(Loaded {
+        Ok((!rows.is_empty()).then_some(LoadedColumn {
             rows: LoadedRows::Sparse(rows),
-            values: Values::SpanIds(ids),
+            values: LoadedValues::SpanIds(ids),
         }))
     }
 
-    /// Times when spans began.
-    pub(super) fn starts(&mut self, want: &RowSet) -> Result<(LoadedRows, Numbers), StorageError> {
+    /// Loads the absolute span start times.
+    pub(super) fn load_start_times(&mut self, selection: &RowSet) -> Result<(LoadedRows, CompactInts), StorageError> {
         let columns = &self.header().columns;
         let stream = &columns.span.start;
-        if wants_many(want) {
+        if should_read_whole_column(selection) {
             let block = self.block;
-            let starts = self.pages.derived_numbers(stream, |pages| {
-                let mut starts = pages.all_ints(stream)?;
-                nested::add_trace_starts(block, pages, 0..block.header.rows, &mut starts)?;
-                let mut narrow = Narrowing::new(block.header.min_start, 64, starts.len());
-                narrow.extend(&starts);
-                Ok(narrow.finish())
+            let starts = self.pages.derived_ints(stream, |pages| {
+                let mut starts = pages.read_all_ints(stream)?;
+                relations::add_trace_starts(block, pages, 0..block.header.rows, &mut starts)?;
+                let mut builder = CompactIntsBuilder::new(block.header.min_start, 64, starts.len());
+                builder.extend(&starts);
+                Ok(builder.finish())
             })?;
             return Ok((ALL_ROWS, starts));
         }
-        let (rows, mut starts) = self.dense_pages(stream, want)?;
-        nested::add_trace_starts(self.block, &mut self.pages, rows.row_numbers(starts.len()), &mut starts)?;
+        let (rows, mut starts) = self.load_dense_pages(stream, selection)?;
+        relations::add_trace_starts(self.block, &mut self.pages, rows.row_numbers(starts.len()), &mut starts)?;
         Ok((rows, starts.into()))
     }
 }

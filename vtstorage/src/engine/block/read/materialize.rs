@@ -1,93 +1,103 @@
-//! Rows of a block back into a batch: for whole traces and for merging.
+//! Converts rows of a block back into a batch. Used to read whole traces and to merge blocks.
 
-use super::cells::{CellReader, References, append};
-use super::nested;
-use crate::engine::batch::{CellColumn, EventRow, LinkRow, Origin, Scalar, SpanBatch, SpanRow, Text};
+use super::cells::{CellReader, RowReferences, append_to_arena};
+use super::relations;
+use crate::engine::batch::{ArenaSlice, CellColumn, CellValue, EncodedOrigin, EventRow, LinkRow, SpanBatch, SpanRow};
 use crate::engine::block::Block;
-use crate::engine::block::header::{Field, TableMeta};
-use crate::engine::block::pages::{Pages, prefetch};
+use crate::engine::block::header::{ColumnField, TableMeta};
+use crate::engine::block::pages::{PageReader, prefetch};
 use crate::engine::error::StorageError;
 use common::ids::{SpanId, TenantId, TraceId};
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-/// Reads the rows of `ranges` (ascending, of one tenant) into a batch, in that order.
+/// Reads the rows of `ranges` into a batch, in order. The ranges must be ascending and belong to one tenant.
 pub(super) fn read_rows(
     block: &Block,
-    pages: &mut Pages<'_>,
+    pages: &mut PageReader<'_>,
     ranges: &[Range<u32>],
 ) -> Result<SpanBatch, StorageError> {
-    let mut reader = Materializer::new(block, pages)?;
+    let mut reader = RowMaterializer::new(block, pages)?;
     for range in ranges {
-        reader.rows(range.clone())?;
+        reader.append_spans(range.clone())?;
     }
     reader.finish(ranges)
 }
 
-struct Materializer<'p, 'b> {
+struct RowMaterializer<'p, 'b> {
     block: &'p Block,
     cells: CellReader<'p, 'b>,
     batch: SpanBatch,
 }
 
-/// Events that were read for several spans, and are given to one after the other.
-struct ReadEvents {
-    /// The number of the next event in the block, and its place in the batch
+/// Events that were read in bulk for several spans, and are assigned to those spans in order.
+struct PendingEvents {
+    /// The index of the next unassigned event in the block (`next`) and in the batch (`end`).
     next: u32,
     end: u32,
 }
 
-impl ReadEvents {
-    /// Gives the next span its events: from now on their times count from when its times do.
-    fn add_start(&mut self, events: Range<u32>, start: u64, read: &mut [EventRow]) -> Result<(), StorageError> {
+impl PendingEvents {
+    /// Assigns `events` to the next span, and converts their times from relative to absolute by adding the span's
+    /// `start`.
+    fn assign_to_span(
+        &mut self,
+        events: Range<u32>,
+        start: u64,
+        batch_events: &mut [EventRow],
+    ) -> Result<(), StorageError> {
         let count = events.end.wrapping_sub(events.start);
-        let here = read.get_mut(self.end as usize..).unwrap_or_default();
-        let (Some(here), true) = (here.get_mut(..count as usize), events.start == self.next) else {
+        let span_events = batch_events.get_mut(self.end as usize..).unwrap_or_default();
+        let (Some(span_events), true) = (span_events.get_mut(..count as usize), events.start == self.next) else {
             return Err(StorageError::corrupt("block", "a span's events are missing"));
         };
-        here.iter_mut()
+        span_events
+            .iter_mut()
             .for_each(|event| event.time = event.time.wrapping_add(start));
         (self.next, self.end) = (events.end, self.end + count);
         Ok(())
     }
 }
 
-impl<'p, 'b> Materializer<'p, 'b> {
-    fn new(block: &'p Block, pages: &'p mut Pages<'b>) -> Result<Self, StorageError> {
+impl<'p, 'b> RowMaterializer<'p, 'b> {
+    fn new(block: &'p Block, pages: &'p mut PageReader<'b>) -> Result<Self, StorageError> {
         let mut reader = Self {
             block,
             cells: CellReader::new(pages),
             batch: SpanBatch::default(),
         };
         let columns = &block.header.columns;
-        reader.batch.spans.columns = reader.columns(&columns.spans);
-        reader.batch.event_cells.columns = reader.columns(&columns.events);
-        reader.batch.link_cells.columns = reader.columns(&columns.links);
+        reader.batch.spans.columns = reader.cell_columns(&columns.spans);
+        reader.batch.event_cells.columns = reader.cell_columns(&columns.events);
+        reader.batch.link_cells.columns = reader.cell_columns(&columns.links);
         reader
             .batch
             .resources
-            .resize(columns.resources.count as usize, Origin::new());
-        reader.batch.scopes.resize(columns.scopes.count as usize, Origin::new());
+            .resize(columns.resources.count as usize, EncodedOrigin::new());
+        reader
+            .batch
+            .scopes
+            .resize(columns.scopes.count as usize, EncodedOrigin::new());
         Ok(reader)
     }
 
-    fn columns(&mut self, table: &TableMeta) -> Vec<CellColumn> {
+    fn cell_columns(&mut self, table: &TableMeta) -> Vec<CellColumn> {
         let columns = table.columns.iter().map(|column| match &column.field {
-            Field::Attr(key) => CellColumn::Attr(append(&mut self.cells.arena, key.as_bytes())),
-            Field::StatusMessage => CellColumn::StatusMessage,
-            Field::TraceState => CellColumn::TraceState,
-            Field::Flags => CellColumn::Flags,
-            Field::DroppedAttributes => CellColumn::DroppedAttributes,
-            Field::DroppedEvents => CellColumn::DroppedEvents,
-            Field::DroppedLinks => CellColumn::DroppedLinks,
-            // The others never become cells.
+            ColumnField::Attr(key) => CellColumn::Attr(append_to_arena(&mut self.cells.arena, key.as_bytes())),
+            ColumnField::StatusMessage => CellColumn::StatusMessage,
+            ColumnField::TraceState => CellColumn::TraceState,
+            ColumnField::Flags => CellColumn::Flags,
+            ColumnField::DroppedAttributes => CellColumn::DroppedAttributes,
+            ColumnField::DroppedEvents => CellColumn::DroppedEvents,
+            ColumnField::DroppedLinks => CellColumn::DroppedLinks,
+            // The remaining fields never become cells, so this is only a placeholder.
             _ => CellColumn::Spill,
         });
         columns.collect()
     }
 
-    /// Reads the resources and scopes that the rows refer to; the others stay empty.
-    fn origins(&mut self) -> Result<(), StorageError> {
+    /// Reads the resources and scopes that the rows refer to. The others stay empty.
+    fn read_origins(&mut self) -> Result<(), StorageError> {
         let columns = &self.block.header.columns;
         let (resources, scopes) = (
             self.batch.rows.iter().map(|r| r.resource),
@@ -101,14 +111,14 @@ impl<'p, 'b> Materializer<'p, 'b> {
             ),
             (&columns.scopes, scopes.collect(), &mut self.batch.scopes),
         ];
-        for (stream, wanted, list) in streams {
-            prefetch::texts(self.cells.pages, stream, wanted.iter().copied())?;
-            for number in wanted {
-                let place = list
+        for (stream, used, list) in streams {
+            prefetch::strings(self.cells.pages, stream, used.iter().copied())?;
+            for number in used {
+                let entry = list
                     .get_mut(number as usize)
                     .ok_or_else(|| StorageError::corrupt("block", "no such origin"))?;
-                self.cells.pages.each_text(stream, number..number + 1, |origin| {
-                    *place = Origin::copy_from_slice(origin)
+                self.cells.pages.for_each_string(stream, number..number + 1, |origin| {
+                    *entry = EncodedOrigin::copy_from_slice(origin)
                 })?;
             }
         }
@@ -116,7 +126,7 @@ impl<'p, 'b> Materializer<'p, 'b> {
     }
 
     fn finish(mut self, ranges: &[Range<u32>]) -> Result<SpanBatch, StorageError> {
-        self.origins()?;
+        self.read_origins()?;
         if u32::try_from(self.cells.arena.len()).is_err() {
             return Err(StorageError::corrupt(
                 "rows of a block",
@@ -131,32 +141,32 @@ impl<'p, 'b> Materializer<'p, 'b> {
         Ok(self.batch)
     }
 
-    /// Appends the spans of `rows`.
-    fn rows(&mut self, rows: Range<u32>) -> Result<(), StorageError> {
+    /// Appends the spans of `rows` to the batch.
+    fn append_spans(&mut self, rows: Range<u32>) -> Result<(), StorageError> {
         let header = &self.block.header;
         let span = &header.columns.span;
-        prefetch::spans(self.cells.pages, header, &rows)?;
+        prefetch::span_rows(self.cells.pages, header, &rows)?;
         let mut ints = |stream| {
             let mut out = Vec::with_capacity(rows.len());
-            self.cells.pages.ints(stream, rows.clone(), &mut out).map(|()| out)
+            self.cells.pages.read_ints(stream, rows.clone(), &mut out).map(|()| out)
         };
         let (starts, durations) = (ints(&span.start)?, ints(&span.duration)?);
         let (kinds, statuses) = (ints(&span.kind)?, ints(&span.status)?);
         let (resources, scopes, parents) = (ints(&span.resource)?, ints(&span.scope)?, ints(&span.parent)?);
-        let traces = nested::traces_of(self.block, self.cells.pages, rows.clone())?;
+        let traces = relations::traces_for_rows(self.block, self.cells.pages, rows.clone())?;
         let first_row = traces.first().map_or(rows.start, |t| t.rows.start);
         let ids = self
             .cells
             .pages
-            .fixed(&span.span_id, first_row..traces.last().map_or(rows.end, |t| t.rows.end))?;
+            .read_fixed(&span.span_id, first_row..traces.last().map_or(rows.end, |t| t.rows.end))?;
         let span_id = |row: u32| span_id_at(&ids, row.wrapping_sub(first_row));
-        let names = self.cells.values(&span.name, rows.clone())?;
+        let names = self.cells.read_values(&span.name, rows.clone())?;
         let references = self
             .cells
-            .table(&header.columns.spans, rows.clone(), &mut self.batch.spans.cells)?;
-        let mut events = self.events(&references)?;
+            .read_table(&header.columns.spans, rows.clone(), &mut self.batch.spans.cells)?;
+        let mut events = self.append_events(&references)?;
         let mut trace = traces.iter().peekable();
-        let number = |list: &[u64], i: usize| list.get(i).copied().unwrap_or_default();
+        let value_at = |list: &[u64], i: usize| list.get(i).copied().unwrap_or_default();
         for (i, (row, (references, cells_end))) in rows.zip(references).enumerate() {
             while trace.peek().is_some_and(|t| t.rows.end <= row) {
                 trace.next();
@@ -164,16 +174,16 @@ impl<'p, 'b> Materializer<'p, 'b> {
             let Some(trace) = trace.peek() else {
                 return Err(StorageError::corrupt("block", "a row without a trace"));
             };
-            let start = trace.start.wrapping_add(number(&starts, i));
-            let parent = match number(&parents, i) {
-                0 => references.outer_parent.unwrap_or_default(),
-                place => span_id(trace.rows.start.wrapping_add((place - 1) as u32)),
+            let start = trace.start.wrapping_add(value_at(&starts, i));
+            let parent = match value_at(&parents, i) {
+                0 => references.external_parent.unwrap_or_default(),
+                parent_offset => span_id(trace.rows.start.wrapping_add((parent_offset - 1) as u32)),
             };
-            if let Some(here) = references.events {
-                events.add_start(here, start, &mut self.batch.events)?;
+            if let Some(span_events) = references.events {
+                events.assign_to_span(span_events, start, &mut self.batch.events)?;
             }
             if let Some(links) = references.links {
-                self.links(links, trace.id, parent)?;
+                self.append_links(links, trace.id, parent)?;
             }
             self.batch.rows.push(SpanRow {
                 trace_id: trace.id,
@@ -181,12 +191,12 @@ impl<'p, 'b> Materializer<'p, 'b> {
                 span_id: span_id(row),
                 parent,
                 start,
-                end: start.wrapping_add(number(&durations, i)),
-                kind: number(&kinds, i) as i32,
-                status: number(&statuses, i) as i32,
-                name: names.get(i).map_or(Text::default(), text_of),
-                resource: number(&resources, i) as u32,
-                scope: number(&scopes, i) as u32,
+                end: start.wrapping_add(value_at(&durations, i)),
+                kind: value_at(&kinds, i) as i32,
+                status: value_at(&statuses, i) as i32,
+                name: names.get(i).map_or(ArenaSlice::default(), slice_of),
+                resource: value_at(&resources, i) as u32,
+                scope: value_at(&scopes, i) as u32,
                 cells_end,
                 events_end: events.end,
                 links_end: self.batch.links.len() as u32,
@@ -195,33 +205,35 @@ impl<'p, 'b> Materializer<'p, 'b> {
         Ok(())
     }
 
-    /// Appends the events of rows that follow each other, all at once; their times are still those since their span began.
-    fn events(&mut self, rows: &[(References, u32)]) -> Result<ReadEvents, StorageError> {
+    /// Appends the events of consecutive rows in bulk. Their times are still relative to the start of their span.
+    fn append_events(&mut self, rows: &[(RowReferences, u32)]) -> Result<PendingEvents, StorageError> {
         let end = self.batch.events.len() as u32;
         let mut ranges = rows.iter().filter_map(|(references, _)| references.events.as_ref());
         let Some(first) = ranges.next() else {
-            return Ok(ReadEvents { next: 0, end });
+            return Ok(PendingEvents { next: 0, end });
         };
         let events = first.start..ranges.next_back().unwrap_or(first).end;
         let next = events.start;
         let block = self.block;
         let event = &block.header.columns.event;
         let mut times = Vec::with_capacity(events.len());
-        self.cells.pages.ints(&event.time, events.clone(), &mut times)?;
-        let names = self.cells.values(&event.name, events.clone())?;
+        self.cells.pages.read_ints(&event.time, events.clone(), &mut times)?;
+        let names = self.cells.read_values(&event.name, events.clone())?;
         let table = &block.header.columns.events;
-        let cells = self.cells.table(table, events, &mut self.batch.event_cells.cells)?;
+        let cells = self
+            .cells
+            .read_table(table, events, &mut self.batch.event_cells.cells)?;
         for ((time, name), (_, cells_end)) in times.into_iter().zip(names).zip(cells) {
-            let name = text_of(&name);
+            let name = slice_of(&name);
             self.batch.events.push(EventRow { time, name, cells_end });
         }
-        Ok(ReadEvents { next, end })
+        Ok(PendingEvents { next, end })
     }
 
-    fn links(&mut self, links: Range<u32>, trace: TraceId, parent: SpanId) -> Result<(), StorageError> {
+    fn append_links(&mut self, links: Range<u32>, trace: TraceId, parent: SpanId) -> Result<(), StorageError> {
         let table = &self.block.header.columns.links;
         let cells = &mut self.batch.link_cells.cells;
-        for (references, cells_end) in self.cells.table(table, links, cells)? {
+        for (references, cells_end) in self.cells.read_table(table, links, cells)? {
             self.batch.links.push(LinkRow {
                 trace_id: references.link_trace.unwrap_or(trace),
                 span_id: references.link_span.unwrap_or(parent),
@@ -232,16 +244,16 @@ impl<'p, 'b> Materializer<'p, 'b> {
     }
 }
 
-fn text_of(value: &Scalar) -> Text {
+fn slice_of(value: &CellValue) -> ArenaSlice {
     match value {
-        Scalar::Text(_, text) => *text,
-        _ => Text::default(),
+        CellValue::ByteString(_, text) => *text,
+        _ => ArenaSlice::default(),
     }
 }
 
-fn span_id_at(ids: &[u8], place: u32) -> SpanId {
-    let at = place as usize * 8;
-    ids.get(at..)
+fn span_id_at(ids: &[u8], index: u32) -> SpanId {
+    let offset = index as usize * 8;
+    ids.get(offset..)
         .and_then(|ids| ids.first_chunk::<8>())
         .map(|id| SpanId(*id))
         .unwrap_or_default()

@@ -1,94 +1,103 @@
-//! A block as a [`RowSource`]: columns for filters and aggregates, read page by page where rows are wanted.
+//! Implements [`RowSource`] for a block: loads columns for filters and aggregates, reading only the pages that contain
+//! selected rows.
 //!
-//! `fields` and `attributes` are the columns of spans, `children` those of events and links. `materialize` makes rows again.
-//! `prune` tells what a block surely does not hold, `present` and `names` which columns it has.
+//! `fields` and `attributes` load span columns, and `children` loads event and link columns. `materialize` converts
+//! rows back into a batch. `prune` rules out blocks that cannot match, and `presence` and `keys` list the columns that
+//! a block has.
 
 mod attributes;
 mod cells;
 mod children;
-mod copied;
+mod copied_strings;
 mod fields;
+mod keys;
 mod materialize;
 mod minutes;
-mod names;
-mod nested;
 mod parents;
-mod present;
+mod presence;
 mod prune;
+mod relations;
 mod slots;
+mod usage;
 pub(super) mod values;
-mod weigh;
 
-pub use parents::Parents;
+pub use parents::BlockParentIndex;
 
 use crate::engine::batch::{SpanBatch, read_attributes};
 use crate::engine::block::header::{BlockHeader, may_have_key};
-use crate::engine::block::pages::Pages;
-use crate::engine::block::pages::wanted::{WantedRows, wanted_pages, wants_many};
-use crate::engine::block::slot_rows::KeptRows;
-use crate::engine::block::{Block, Caching};
+use crate::engine::block::pages::PageReader;
+use crate::engine::block::pages::selection::{LoadedRowsBuilder, selected_pages, should_read_whole_column};
+use crate::engine::block::slot_rows::SlotRowSelection;
+use crate::engine::block::{Block, CachePolicy};
 use crate::engine::codec::IntStream;
+use crate::engine::compact_ints::CompactInts;
 use crate::engine::error::StorageError;
-use crate::engine::numbers::Numbers;
-use crate::engine::rows::{Loaded, LoadedRows, Origins, RowSet, RowSource, TraceRuns, load_computed};
+use crate::engine::rows::{LoadedColumn, LoadedOrigins, LoadedRows, RowSet, RowSource, TraceRuns, load_computed};
 use common::cluster::SlotSet;
 use common::ids::{TenantId, TraceId};
 use common::query::{AttrLevel, Column};
-use common::span::weight::STANDS_FOR;
+use common::span::weight::WEIGHT_KEY;
 use common::value::find_path;
 use std::ops::Range;
 
-/// The rows of a column that all rows have.
+/// The row numbers of a column that has a value in every row.
 const ALL_ROWS: LoadedRows = LoadedRows::Dense { start: 0 };
 
-/// Up to so many rows are read one by one, and not with all others of their pages.
-const FEW_ROWS: usize = 64;
+/// Up to this many selected rows are read individually instead of by whole pages.
+const MAX_POINT_READ_ROWS: usize = 64;
 
-/// So many trace ids are read one after the other while a single one is looked up.
-const IDS_PER_LOOK_UP: u32 = 16;
+/// Number of trace ids that can be read sequentially in the time of one random lookup.
+const SEQUENTIAL_IDS_PER_LOOKUP: u32 = 16;
 
-/// The rows of a block during one request.
+/// Reads the rows of a block for one query.
 pub struct BlockRows<'b> {
     block: &'b Block,
-    pages: Pages<'b>,
-    within: Option<RowSet>,
+    pages: PageReader<'b>,
+    visible_rows: Option<RowSet>,
 }
 
 impl<'b> BlockRows<'b> {
-    pub(super) fn new(block: &'b Block, caching: Caching) -> Self {
+    pub(super) fn new(block: &'b Block, cache_policy: CachePolicy) -> Self {
         Self {
             block,
-            pages: Pages::new(block, caching),
-            within: None,
+            pages: PageReader::new(block, cache_policy),
+            visible_rows: None,
         }
     }
 
-    /// The rows of `tenant` whose slot, of `slots` slots, is in a set.
-    pub fn slots_kept(&mut self, tenant: TenantId, slots: u16, set: &SlotSet) -> Result<KeptRows, StorageError> {
-        let of_slots = slots::of_block(self.block, &mut self.pages, tenant, slots)?;
-        Ok(of_slots.kept(set, self.block.header.rows))
+    /// Returns the rows of `tenant` whose slot is in `set`, given `slot_count` slots in total.
+    pub fn rows_in_slots(
+        &mut self,
+        tenant: TenantId,
+        slot_count: u16,
+        set: &SlotSet,
+    ) -> Result<SlotRowSelection, StorageError> {
+        let slot_rows = slots::load_slot_rows(self.block, &mut self.pages, tenant, slot_count)?;
+        Ok(slot_rows.select(set, self.block.header.rows))
     }
 
-    /// The numbers of a tenant's spans by minute of the day of their start; `None` where it has none.
-    pub fn minutes_of_tenant(&self, tenant: TenantId) -> Option<&'b [(u16, u32)]> {
+    /// Returns a tenant's span counts by start minute of the day, or `None` if the tenant has no spans.
+    pub fn tenant_minute_counts(&self, tenant: TenantId) -> Option<&'b [(u16, u32)]> {
         let mut tenants = self.block.header.tenants.iter();
-        tenants.find(|of| of.tenant == tenant.0).map(|of| of.minutes.as_slice())
+        tenants
+            .find(|entry| entry.tenant == tenant.0)
+            .map(|entry| entry.minutes.as_slice())
     }
 
-    /// From now on the request is about no other rows than these.
-    pub fn restrict(&mut self, mut within: RowSet) {
-        if let Some(before) = &self.within {
-            within.intersect(before);
+    /// Restricts the query to these rows, in addition to any earlier restriction.
+    pub fn restrict(&mut self, mut visible_rows: RowSet) {
+        if let Some(current) = &self.visible_rows {
+            visible_rows.intersect(current);
         }
-        self.within = Some(within);
+        self.visible_rows = Some(visible_rows);
     }
 
-    /// Reads the rows of `ranges` (ascending, of one tenant) into a batch, in that order.
+    /// Reads the rows of `ranges` into a batch, in order. The ranges must be ascending and belong to one tenant.
     pub fn read_rows(&mut self, ranges: &[Range<u32>]) -> Result<SpanBatch, StorageError> {
         materialize::read_rows(self.block, &mut self.pages, ranges)
     }
 
-    /// Bytes of column data read so far.
+    /// Returns the number of bytes of column data read so far.
     pub fn bytes_read(&self) -> u64 {
         self.pages.bytes_read()
     }
@@ -97,7 +106,7 @@ impl<'b> BlockRows<'b> {
         self.block
     }
 
-    pub(super) fn pages(&mut self) -> &mut Pages<'b> {
+    pub(super) fn pages(&mut self) -> &mut PageReader<'b> {
         &mut self.pages
     }
 
@@ -105,42 +114,50 @@ impl<'b> BlockRows<'b> {
         &self.block.header
     }
 
-    /// A column that every row has, for at least the pages with wanted rows.
-    pub(super) fn dense(&mut self, stream: &IntStream, want: &RowSet) -> Result<(LoadedRows, Numbers), StorageError> {
-        if wants_many(want) {
-            return Ok((ALL_ROWS, self.pages.whole_numbers(stream)?));
+    /// Loads an integer column that has a value in every row, for at least the selected rows.
+    pub(super) fn load_dense(
+        &mut self,
+        stream: &IntStream,
+        selection: &RowSet,
+    ) -> Result<(LoadedRows, CompactInts), StorageError> {
+        if should_read_whole_column(selection) {
+            return Ok((ALL_ROWS, self.pages.whole_ints(stream)?));
         }
-        let (rows, numbers) = self.dense_pages(stream, want)?;
+        let (rows, numbers) = self.load_dense_pages(stream, selection)?;
         Ok((rows, numbers.into()))
     }
 
-    /// The wanted rows alone where they are few, or else their pages.
-    fn dense_pages(&mut self, stream: &IntStream, want: &RowSet) -> Result<(LoadedRows, Vec<u64>), StorageError> {
-        let count = want.count() as usize;
-        if count <= FEW_ROWS {
+    /// Loads only the selected rows if there are few, and their whole pages otherwise.
+    fn load_dense_pages(
+        &mut self,
+        stream: &IntStream,
+        selection: &RowSet,
+    ) -> Result<(LoadedRows, Vec<u64>), StorageError> {
+        let count = selection.count() as usize;
+        if count <= MAX_POINT_READ_ROWS {
             let mut out = Vec::with_capacity(count);
-            let rows: Vec<u32> = want.iter().collect();
+            let rows: Vec<u32> = selection.iter().collect();
             for row in &rows {
-                self.pages.ints(stream, *row..row + 1, &mut out)?;
+                self.pages.read_ints(stream, *row..row + 1, &mut out)?;
             }
             return Ok((LoadedRows::Sparse(rows), out));
         }
-        let (mut rows, mut out) = (WantedRows::default(), Vec::new());
-        for page in wanted_pages(want) {
-            self.pages.ints(stream, page.clone(), &mut out)?;
-            rows.page(page);
+        let (mut rows, mut out) = (LoadedRowsBuilder::default(), Vec::new());
+        for page in selected_pages(selection) {
+            self.pages.read_ints(stream, page.clone(), &mut out)?;
+            rows.push_page(page);
         }
         Ok((rows.finish(), out))
     }
 }
 
 impl RowSource for BlockRows<'_> {
-    fn rows(&self) -> u32 {
+    fn row_count(&self) -> u32 {
         self.header().rows
     }
 
-    fn within(&self) -> Option<&RowSet> {
-        self.within.as_ref()
+    fn visible_rows(&self) -> Option<&RowSet> {
+        self.visible_rows.as_ref()
     }
 
     fn tenant_rows(&self, tenant: TenantId) -> Range<u32> {
@@ -151,9 +168,9 @@ impl RowSource for BlockRows<'_> {
         (self.header().min_start, self.header().max_start)
     }
 
-    fn load(&mut self, column: &Column, want: &RowSet) -> Result<Option<Loaded>, StorageError> {
+    fn load(&mut self, column: &Column, selection: &RowSet) -> Result<Option<LoadedColumn>, StorageError> {
         match column {
-            Column::Field(field) => self.field(*field, want),
+            Column::Field(field) => self.load_field(*field, selection),
             Column::Attr {
                 level: AttrLevel::Resource,
                 key,
@@ -165,23 +182,24 @@ impl RowSource for BlockRows<'_> {
             Column::Attr {
                 level: AttrLevel::Resource,
                 key,
-            } => self.of_resource(key, want),
+            } => self.load_resource_attribute(key, selection),
             Column::Attr {
                 level: AttrLevel::Scope,
                 key,
-            } => self.of_scope(want, &|scope| find_path(&scope.attributes, key).cloned()),
-            // Whatever counts rows asks for these, and the spill need not be read to find none.
+            } => self.load_scope_value(selection, &|scope| find_path(&scope.attributes, key).cloned()),
+            // Every query that counts rows loads the sampling weights. They are never spilled, so skip the spill
+            // column.
             Column::Attr {
                 level: AttrLevel::Span,
                 key,
-            } if &**key == STANDS_FOR && !self.has_weights() => Ok(None),
+            } if &**key == WEIGHT_KEY && !self.has_weights() => Ok(None),
             Column::Attr {
                 level: AttrLevel::Span,
                 key,
-            } => self.attr(&self.header().columns.spans, key, want),
-            Column::Event { field, index } => self.event(field, *index, want),
-            Column::Link { field, index } => self.link(field, *index, want),
-            Column::Computed(column) => load_computed(self, column, want),
+            } => self.load_attribute(&self.header().columns.spans, key, selection),
+            Column::Event { field, index } => self.load_event_column(field, *index, selection),
+            Column::Link { field, index } => self.load_link_column(field, *index, selection),
+            Column::Computed(column) => load_computed(self, column, selection),
         }
     }
 
@@ -194,42 +212,42 @@ impl RowSource for BlockRows<'_> {
     }
 
     fn has_weights(&self) -> bool {
-        attributes::attr_column(&self.header().columns.spans, STANDS_FOR).is_some()
+        attributes::attr_column(&self.header().columns.spans, WEIGHT_KEY).is_some()
     }
 
     fn trace_rows(&mut self, tenant: TenantId, trace: TraceId) -> Result<Vec<u32>, StorageError> {
-        let rows = nested::find_trace(self.block, &mut self.pages, tenant, trace)?;
+        let rows = relations::find_trace(self.block, &mut self.pages, tenant, trace)?;
         Ok(rows.map(Iterator::collect).unwrap_or_default())
     }
 
-    fn traces_of(&mut self, tenant: TenantId, want: &RowSet) -> Result<TraceRuns, StorageError> {
-        if want.count() < self.header().traces / IDS_PER_LOOK_UP {
-            let (rows, ids) = nested::trace_ids_of(self.block, &mut self.pages, want)?;
+    fn trace_runs(&mut self, tenant: TenantId, selection: &RowSet) -> Result<TraceRuns, StorageError> {
+        if selection.count() < self.header().traces / SEQUENTIAL_IDS_PER_LOOKUP {
+            let (rows, ids) = relations::lookup_trace_ids(self.block, &mut self.pages, selection)?;
             return Ok(ids.into_iter().zip(rows).map(|(id, row)| (id, row..row + 1)).collect());
         }
         let mut traces = self.traces(tenant)?;
-        traces.retain(|(_, rows)| want.has_any(rows));
+        traces.retain(|(_, rows)| selection.contains_any(rows));
         Ok(traces)
     }
 
-    fn without_parent(&mut self, want: &RowSet) -> Result<RowSet, StorageError> {
+    fn root_rows(&mut self, selection: &RowSet) -> Result<RowSet, StorageError> {
         let mut roots = self.roots()?;
-        roots.intersect(want);
+        roots.intersect(selection);
         Ok(roots)
     }
 
-    fn origins(&mut self, level: AttrLevel, want: &RowSet) -> Result<Origins, StorageError> {
+    fn origins(&mut self, level: AttrLevel, selection: &RowSet) -> Result<LoadedOrigins, StorageError> {
         let columns = &self.header().columns;
         let (numbers, origins) = match level {
             AttrLevel::Scope => (&columns.span.scope, &columns.scopes),
             _ => (&columns.span.resource, &columns.resources),
         };
-        let (rows, numbers) = self.dense(numbers, want)?;
-        let origins = self.pages.whole_texts(origins)?;
+        let (rows, numbers) = self.load_dense(numbers, selection)?;
+        let origins = self.pages.whole_strings(origins)?;
         let attributes = origins.iter().map(|origin| read_attributes(level, origin));
-        Ok(Origins {
+        Ok(LoadedOrigins {
             rows,
-            numbers,
+            indexes: numbers,
             attributes: attributes.collect::<Result<_, _>>()?,
         })
     }

@@ -1,36 +1,37 @@
-//! Which spans of a block belong to a trace, and where their parents are: mostly in the same block, where a span knows its
-//! parent's row.
+//! Reads the trace structure of a block: the rows of each trace and the parent of each span. Most parents are in the
+//! same block, where they are stored as row offsets.
 
-use super::{BlockRows, nested};
-use crate::engine::block::header::{ColumnData, Field};
+use super::{BlockRows, relations};
+use crate::engine::block::header::{ColumnData, ColumnField};
+use crate::engine::compact_ints::CompactInts;
 use crate::engine::error::StorageError;
-use crate::engine::numbers::Numbers;
 use crate::engine::rows::{RankedRows, RowSet};
 use common::ids::{SpanId, TenantId, TraceId};
 use std::ops::Range;
 use std::sync::Arc;
 
-/// The parents of all rows.
-pub struct Parents {
-    /// Where the rows of each trace end
-    pub traces: Numbers,
-    /// For each row 1 + the place of its parent among the rows of its trace; 0 where it is not one of them
-    pub places: Numbers,
+/// The parent relation of all rows of a block.
+pub struct BlockParentIndex {
+    /// The end (exclusive) of the rows of each trace.
+    pub trace_ends: CompactInts,
+    /// For each row, 1 + the offset of its parent within the rows of its trace, or 0 if the parent is not among them.
+    pub parent_offsets: CompactInts,
 }
 
 impl BlockRows<'_> {
-    /// The traces of a tenant by the hashes of their ids, with their rows.
+    /// Returns the traces of a tenant with their row ranges, ordered by trace hash.
     pub fn traces(&mut self, tenant: TenantId) -> Result<Vec<(TraceId, Range<u32>)>, StorageError> {
-        nested::traces_of_tenant(self.block, &mut self.pages, tenant)
+        relations::tenant_traces(self.block, &mut self.pages, tenant)
     }
 
-    /// When the earliest span of each of [`Self::traces`] starts, in nanoseconds.
+    /// Returns the start time of the earliest span of each of [`Self::traces`], in nanoseconds.
     pub fn trace_start_times(&mut self, tenant: TenantId) -> Result<Vec<u64>, StorageError> {
         let header = self.header();
         let mut starts = Vec::new();
         if let Some(rows) = header.tenants.iter().find(|rows| rows.tenant == tenant.0) {
             let traces = rows.first_trace..rows.first_trace + rows.traces;
-            self.pages().ints(&header.columns.trace.start, traces, &mut starts)?;
+            self.pages()
+                .read_ints(&header.columns.trace.start, traces, &mut starts)?;
         }
         for start in &mut starts {
             *start = start.wrapping_add(header.min_start);
@@ -38,44 +39,46 @@ impl BlockRows<'_> {
         Ok(starts)
     }
 
-    /// The parent id of each row of [`Self::with_outer_parents`], in row order.
-    pub fn outer_parent_ids(&mut self) -> Result<Vec<SpanId>, StorageError> {
+    /// Returns the parent id of each row of [`Self::rows_with_external_parent`], in row order.
+    pub fn external_parent_ids(&mut self) -> Result<Vec<SpanId>, StorageError> {
         let columns = &self.header().columns.spans.columns;
-        let column = columns.iter().find(|column| column.field == Field::OuterParent);
+        let column = columns
+            .iter()
+            .find(|column| column.field == ColumnField::ExternalParent);
         let Some(ColumnData::Fixed(stream)) = column.map(|column| &column.data) else {
             return Ok(Vec::new());
         };
-        let bytes = self.pages().fixed(stream, 0..stream.count)?;
+        let bytes = self.pages().read_fixed(stream, 0..stream.count)?;
         Ok(bytes.as_chunks::<8>().0.iter().map(|id| SpanId(*id)).collect())
     }
 
-    pub fn parent_places(&mut self) -> Result<Parents, StorageError> {
+    pub fn parent_index(&mut self) -> Result<BlockParentIndex, StorageError> {
         let columns = &self.block().header.columns;
-        Ok(Parents {
-            traces: self.pages().whole_numbers(&columns.trace.rows_end)?,
-            places: self.pages().whole_numbers(&columns.span.parent)?,
+        Ok(BlockParentIndex {
+            trace_ends: self.pages().whole_ints(&columns.trace.rows_end)?,
+            parent_offsets: self.pages().whole_ints(&columns.span.parent)?,
         })
     }
 
-    /// The rows that name no parent.
+    /// Returns the rows that have no parent id.
     pub(super) fn roots(&mut self) -> Result<RowSet, StorageError> {
-        let places = &self.header().columns.span.parent;
-        let mut roots = self.pages().rows_with_zero(places)?.rows().clone();
-        if let Some(outer) = self.with_outer_parents()? {
-            roots.subtract(outer.rows());
+        let parent_offsets = &self.header().columns.span.parent;
+        let mut roots = self.pages().rows_with_zero(parent_offsets)?.rows().clone();
+        if let Some(external) = self.rows_with_external_parent()? {
+            roots.subtract(external.rows());
         }
         Ok(roots)
     }
 
-    /// The rows that name a parent that is not in the block; `None` where no row does.
-    pub fn with_outer_parents(&mut self) -> Result<Option<Arc<RankedRows>>, StorageError> {
+    /// Returns the rows whose parent is not in the block, or `None` if there are no such rows.
+    pub fn rows_with_external_parent(&mut self) -> Result<Option<Arc<RankedRows>>, StorageError> {
         let spans = &self.block().header.columns.spans;
         let column = spans
             .columns
             .iter()
-            .position(|column| column.field == Field::OuterParent);
+            .position(|column| column.field == ColumnField::ExternalParent);
         match column {
-            Some(column) => self.pages().rows_having(spans, column as u16).map(Some),
+            Some(column) => self.pages().rows_with_column(spans, column as u16).map(Some),
             None => Ok(None),
         }
     }

@@ -1,11 +1,11 @@
-//! What a block surely does not hold, told from its header and membership filters.
+//! Block pruning: uses the header and the membership filters to prove that a block cannot contain a value.
 
-use super::attributes::{attr_column, may_be_elsewhere};
+use super::attributes::{attr_column, may_be_spilled_or_nested};
 use crate::engine::batch::CellKind;
 use crate::engine::block::header::{BlockColumns, BlockHeader, ColumnData, ColumnMeta, may_have_key};
 use crate::engine::block::membership;
-use crate::engine::block::pages::Pages;
-use crate::engine::codec::texts::TextEncoding;
+use crate::engine::block::pages::PageReader;
+use crate::engine::codec::strings::StringEncoding;
 use crate::engine::error::StorageError;
 use common::query::{AttrLevel, Column, EventField, LinkField, SpanField};
 use common::span::SERVICE_NAME;
@@ -13,16 +13,16 @@ use common::span::SERVICE_NAME;
 /// See [`crate::engine::rows::RowSource::may_contain`].
 pub(super) fn may_contain(
     header: &BlockHeader,
-    pages: &mut Pages<'_>,
+    pages: &mut PageReader<'_>,
     column: &Column,
     text: &str,
 ) -> Result<bool, StorageError> {
     let columns = &header.columns;
-    let (meta, may_be_elsewhere) = match column {
+    let (meta, may_have_other_values) = match column {
         Column::Attr {
             level: AttrLevel::Resource,
             key,
-        } if &**key == SERVICE_NAME && header.services_are_texts => {
+        } if &**key == SERVICE_NAME && header.services_are_strings => {
             return Ok(!text.is_empty() && header.services.binary_search_by(|s| s.as_str().cmp(text)).is_ok());
         }
         Column::Attr {
@@ -38,21 +38,22 @@ pub(super) fn may_contain(
             field: EventField::Name,
             ..
         } => (Some(&columns.event.name), false),
-        _ => match places_of(pages, columns, column)? {
-            Some(places) => places,
+        _ => match locate_attribute(pages, columns, column)? {
+            Some(location) => location,
             None => return Ok(true),
         },
     };
     match meta {
-        _ if may_be_elsewhere => Ok(true),
+        _ if may_have_other_values => Ok(true),
         Some(meta) => column_may_contain(pages, meta, text),
         None => Ok(false),
     }
 }
 
-/// The column of an attribute of spans, events or links, and whether it [may be elsewhere](may_be_elsewhere) too; `None` for other columns.
-fn places_of<'h>(
-    pages: &mut Pages<'_>,
+/// For a span, event or link attribute, returns its column and whether it [may also be spilled or
+/// nested](may_be_spilled_or_nested). Returns `None` for other columns.
+fn locate_attribute<'h>(
+    pages: &mut PageReader<'_>,
     columns: &'h BlockColumns,
     column: &Column,
 ) -> Result<Option<(Option<&'h ColumnMeta>, bool)>, StorageError> {
@@ -71,26 +72,29 @@ fn places_of<'h>(
         } => (&columns.links, key),
         _ => return Ok(None),
     };
-    Ok(Some((attr_column(table, key), may_be_elsewhere(pages, table, key)?)))
+    Ok(Some((
+        attr_column(table, key),
+        may_be_spilled_or_nested(pages, table, key)?,
+    )))
 }
 
-fn column_may_contain(pages: &mut Pages<'_>, meta: &ColumnMeta, text: &str) -> Result<bool, StorageError> {
+fn column_may_contain(pages: &mut PageReader<'_>, meta: &ColumnMeta, text: &str) -> Result<bool, StorageError> {
     if meta.count == 0 {
         return Ok(false);
     }
     match (meta.kind, &meta.data) {
         (Some(CellKind::Str), ColumnData::Texts(stream))
         | (Some(CellKind::Str), ColumnData::Dict { dict: stream, .. }) => {
-            if let TextEncoding::Const(value) = &stream.encoding {
+            if let StringEncoding::Const(value) = &stream.encoding {
                 return Ok(value == text.as_bytes());
             }
             if meta.filter.is_some() {
-                return pages.filter_allows(meta, membership::hash(text.as_bytes()));
+                return pages.filter_may_contain(meta, membership::hash(text.as_bytes()));
             }
             match &meta.data {
                 ColumnData::Dict { dict, .. } => {
                     let mut found = false;
-                    pages.each_text(dict, 0..dict.count, |value| found |= value == text.as_bytes())?;
+                    pages.for_each_string(dict, 0..dict.count, |value| found |= value == text.as_bytes())?;
                     Ok(found)
                 }
                 _ => Ok(true),
@@ -104,14 +108,20 @@ fn column_may_contain(pages: &mut Pages<'_>, meta: &ColumnMeta, text: &str) -> R
 
 fn int_within(meta: &ColumnMeta, min: i64, max: i64) -> bool {
     meta.bounds
-        .is_none_or(|(least, greatest)| least.cast_signed() <= max && min <= greatest.cast_signed())
+        .is_none_or(|(column_min, column_max)| column_min.cast_signed() <= max && min <= column_max.cast_signed())
 }
 
 /// See [`crate::engine::rows::RowSource::may_be_within`].
-pub(super) fn may_be_within(header: &BlockHeader, pages: &mut Pages<'_>, column: &Column, min: f64, max: f64) -> bool {
+pub(super) fn may_be_within(
+    header: &BlockHeader,
+    pages: &mut PageReader<'_>,
+    column: &Column,
+    min: f64,
+    max: f64,
+) -> bool {
     let columns = &header.columns;
-    let overlaps = |least: f64, greatest: f64| least <= max && min <= greatest;
-    let (meta, may_be_elsewhere) = match column {
+    let overlaps = |column_min: f64, column_max: f64| column_min <= max && min <= column_max;
+    let (meta, may_have_other_values) = match column {
         Column::Field(SpanField::Duration) => return overlaps(0.0, header.max_duration as f64),
         Column::Attr {
             level: AttrLevel::Resource,
@@ -122,20 +132,20 @@ pub(super) fn may_be_within(header: &BlockHeader, pages: &mut Pages<'_>, column:
             key,
         } => return may_have_key(&header.scope_keys, key),
         Column::Field(SpanField::Start) => return overlaps(header.min_start as f64, header.max_start as f64),
-        _ => match places_of(pages, columns, column) {
-            Ok(Some(places)) => places,
+        _ => match locate_attribute(pages, columns, column) {
+            Ok(Some(location)) => location,
             // Loading the column reports the error.
             Ok(None) | Err(_) => return true,
         },
     };
-    let Some(meta) = meta else { return may_be_elsewhere };
-    may_be_elsewhere
+    let Some(meta) = meta else { return may_have_other_values };
+    may_have_other_values
         || match (meta.kind, meta.bounds) {
-            (Some(CellKind::Int), Some((least, greatest))) => {
-                overlaps(least.cast_signed() as f64, greatest.cast_signed() as f64)
+            (Some(CellKind::Int), Some((column_min, column_max))) => {
+                overlaps(column_min.cast_signed() as f64, column_max.cast_signed() as f64)
             }
-            (Some(CellKind::Double), Some((least, greatest))) => {
-                overlaps(f64::from_bits(least), f64::from_bits(greatest))
+            (Some(CellKind::Double), Some((column_min, column_max))) => {
+                overlaps(f64::from_bits(column_min), f64::from_bits(column_max))
             }
             (Some(CellKind::Str | CellKind::Bool), _) => false,
             _ => true,

@@ -1,44 +1,44 @@
-//! Reading where the rows of each slot lie.
+//! Loads the row range of each slot.
 
 use crate::engine::block::Block;
-use crate::engine::block::pages::Pages;
-use crate::engine::block::pages::cache::{Cached, PageKey};
+use crate::engine::block::pages::PageReader;
+use crate::engine::block::pages::cache::{PageCacheEntry, PageCacheKey};
 use crate::engine::block::slot_rows::SlotRows;
 use crate::engine::error::StorageError;
 use common::ids::{TenantId, TraceId};
 use std::sync::Arc;
 
-/// Reads the trace ids of a tenant, or takes what an earlier request made of them.
-pub(super) fn of_block(
+/// Computes the slot row ranges of a tenant from its trace ids, or returns them from the cache.
+pub(super) fn load_slot_rows(
     block: &Block,
-    pages: &mut Pages<'_>,
+    pages: &mut PageReader<'_>,
     tenant: TenantId,
-    slots: u16,
+    slot_count: u16,
 ) -> Result<Arc<SlotRows>, StorageError> {
     let Some(rows) = block.header.tenants.iter().find(|t| t.tenant == tenant.0) else {
-        return Ok(SlotRows::new(slots, 0, std::iter::empty()).into());
+        return Ok(SlotRows::new(slot_count, 0, std::iter::empty()).into());
     };
-    let key = PageKey::Slots {
+    let key = PageCacheKey::Slots {
         first_row: rows.first_row,
     };
-    let cache = block.chunks.pages();
-    if let Some(Cached::Slots(known)) = cache.and_then(|cache| cache.get(block.id, key))
-        && known.slots() == slots
+    let cache = block.chunks.page_cache();
+    if let Some(PageCacheEntry::Slots(cached)) = cache.and_then(|cache| cache.get(block.id, key))
+        && cached.slot_count() == slot_count
     {
-        return Ok(known);
+        return Ok(cached);
     }
     let (columns, traces) = (
         &block.header.columns.trace,
         rows.first_trace..rows.first_trace + rows.traces,
     );
-    let ids = pages.fixed(&columns.trace_id, traces.clone())?;
+    let ids = pages.read_fixed(&columns.trace_id, traces.clone())?;
     let mut ends = Vec::with_capacity(traces.len());
-    pages.ints(&columns.rows_end, traces, &mut ends)?;
+    pages.read_ints(&columns.rows_end, traces, &mut ends)?;
     let ids = ids.as_chunks::<16>().0.iter().map(|id| TraceId(*id));
     let ends = ends.into_iter().map(|end| end as u32);
-    let found = Arc::new(SlotRows::new(slots, rows.first_row, ids.zip(ends)));
+    let found = Arc::new(SlotRows::new(slot_count, rows.first_row, ids.zip(ends)));
     if let Some(cache) = cache {
-        cache.insert(block.id, key, Cached::Slots(found.clone()));
+        cache.insert(block.id, key, PageCacheEntry::Slots(found.clone()));
     }
     Ok(found)
 }

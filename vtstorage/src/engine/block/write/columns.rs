@@ -1,148 +1,165 @@
-//! Columns under construction: values are gathered in row order, then the encoding is chosen.
+//! Column builders. They buffer values in row order and choose the encoding at the end.
 
-use super::dictionary::Dictionary;
+use super::dictionary::StringDictionary;
 use crate::engine::batch::CellKind;
-use crate::engine::block::header::{ColumnData, ColumnMeta, Field};
+use crate::engine::block::header::{ColumnData, ColumnField, ColumnMeta};
 use crate::engine::block::spilled_keys::SpilledKeysBuilder;
 use crate::engine::block::{ChunkId, membership};
-use crate::engine::codec::ints::IntUse;
+use crate::engine::codec::ints::IntRole;
 use crate::engine::codec::{
-    FixedStream, IntKind, IntStream, Packer, PoolWriter, SegmentWriter, Segments, TextPool, TextStream,
+    FixedStream, IntKind, IntStream, PageCompressor, SegmentWriter, StreamSegments, StringStream, TextPool,
+    TextPoolWriter,
 };
 use crate::engine::error::StorageError;
 
-/// Hands out stream numbers and collects the chunks of a block.
-pub(super) struct Streams {
-    next: u16,
+/// Assigns stream numbers, encodes streams and collects the chunks of a block.
+pub(super) struct BlockStreamWriter {
+    next_stream: u16,
     pub(super) chunks: Vec<(ChunkId, Vec<u8>)>,
-    pub(super) packer: Packer,
-    pool: PoolWriter,
+    pub(super) compressor: PageCompressor,
+    pool: TextPoolWriter,
 }
 
-impl Streams {
+impl BlockStreamWriter {
     pub(super) fn new() -> Result<Self, StorageError> {
         Ok(Self {
-            next: 0,
+            next_stream: 0,
             chunks: Vec::new(),
-            packer: Packer::new()?,
-            pool: PoolWriter::default(),
+            compressor: PageCompressor::new()?,
+            pool: TextPoolWriter::default(),
         })
     }
 
-    pub(super) fn next(&mut self) -> u16 {
-        self.next += 1;
-        self.next - 1
+    pub(super) fn allocate_stream(&mut self) -> u16 {
+        self.next_stream += 1;
+        self.next_stream - 1
     }
 
-    pub(super) fn ints(&mut self, kind: IntKind, usage: IntUse, values: &[u64]) -> Result<IntStream, StorageError> {
-        let stream = self.next();
-        IntStream::encode(kind, usage, values, stream, &mut self.packer, &mut self.chunks)
+    pub(super) fn write_ints(
+        &mut self,
+        kind: IntKind,
+        role: IntRole,
+        values: &[u64],
+    ) -> Result<IntStream, StorageError> {
+        let stream = self.allocate_stream();
+        IntStream::encode(kind, role, values, stream, &mut self.compressor, &mut self.chunks)
     }
 
-    pub(super) fn texts<T: AsRef<[u8]>>(&mut self, values: &[T]) -> Result<TextStream, StorageError> {
-        let stream = self.next();
-        TextStream::encode(values, stream, Some(&mut self.pool), &mut self.packer, &mut self.chunks)
+    pub(super) fn write_strings<T: AsRef<[u8]>>(&mut self, values: &[T]) -> Result<StringStream, StorageError> {
+        let stream = self.allocate_stream();
+        StringStream::encode(
+            values,
+            stream,
+            Some(&mut self.pool),
+            &mut self.compressor,
+            &mut self.chunks,
+        )
     }
 
-    /// Texts that stay in their pages, however long they are.
-    pub(super) fn unpooled<T: AsRef<[u8]>>(&mut self, values: &[T]) -> Result<TextStream, StorageError> {
-        let stream = self.next();
-        TextStream::encode(values, stream, None, &mut self.packer, &mut self.chunks)
+    /// Writes strings without using the text pool, regardless of their length.
+    pub(super) fn write_unpooled_strings<T: AsRef<[u8]>>(
+        &mut self,
+        values: &[T],
+    ) -> Result<StringStream, StorageError> {
+        let stream = self.allocate_stream();
+        StringStream::encode(values, stream, None, &mut self.compressor, &mut self.chunks)
     }
 
-    /// Writes the pool, when all texts are written.
-    pub(super) fn pool(&mut self) -> Result<Option<TextPool>, StorageError> {
-        std::mem::take(&mut self.pool).finish(|pieces| self.unpooled(pieces))
+    /// Writes the text pool. Must be called after all strings are written.
+    pub(super) fn write_pool(&mut self) -> Result<Option<TextPool>, StorageError> {
+        std::mem::take(&mut self.pool).finish(|pieces| self.write_unpooled_strings(pieces))
     }
 
-    pub(super) fn fixed(&mut self, width: u8, values: &[u8]) -> FixedStream {
-        let stream = self.next();
+    pub(super) fn write_fixed(&mut self, width: u8, values: &[u8]) -> FixedStream {
+        let stream = self.allocate_stream();
         FixedStream::encode(width, values, stream, &mut self.chunks)
     }
 
-    /// A stream of one page.
-    pub(super) fn blob(&mut self, bytes: &[u8]) -> Segments {
-        let stream = self.next();
+    /// Writes `bytes` as a stream with a single page.
+    pub(super) fn write_blob(&mut self, bytes: &[u8]) -> StreamSegments {
+        let stream = self.allocate_stream();
         let mut writer = SegmentWriter::new(stream, &mut self.chunks);
-        writer.page(1, bytes);
+        writer.push_page(1, bytes);
         writer.finish()
     }
 }
 
-/// The values gathered so far, of one type as long as that holds.
-enum Gathered<'a> {
-    Nothing,
+/// The values buffered so far. They stay in a typed vector as long as they all have the same type.
+enum BufferedValues<'a> {
+    Empty,
     Numbers(Vec<u64>),
-    Texts(Vec<&'a [u8]>),
+    Strings(Vec<&'a [u8]>),
     Owned(Vec<Vec<u8>>),
     Mixed(Vec<(CellKind, u64, &'a [u8])>),
 }
 
-/// A column under construction.
+/// Builds one column of a block.
 pub(super) struct ColumnBuilder<'a> {
-    pub(super) field: Field,
+    pub(super) field: ColumnField,
     kind: Option<CellKind>,
     count: u32,
-    values: Gathered<'a>,
+    values: BufferedValues<'a>,
 }
 
 impl<'a> ColumnBuilder<'a> {
-    pub(super) fn new(field: Field) -> Self {
+    pub(super) fn new(field: ColumnField) -> Self {
         Self {
             field,
             kind: None,
             count: 0,
-            values: Gathered::Nothing,
+            values: BufferedValues::Empty,
         }
     }
 
-    /// Adds a value: `bits` of a number, `bytes` of a text.
+    /// Adds a value: `bits` for a number, `bytes` for a byte string.
     #[inline]
     pub(super) fn push(&mut self, kind: CellKind, bits: u64, bytes: &'a [u8]) {
         self.count += 1;
         match &mut self.values {
-            Gathered::Numbers(values) if self.kind == Some(kind) => values.push(bits),
-            Gathered::Texts(values) if self.kind == Some(kind) => values.push(bytes),
-            Gathered::Mixed(values) => values.push((kind, bits, bytes)),
-            _ => self.push_other(kind, bits, bytes),
+            BufferedValues::Numbers(values) if self.kind == Some(kind) => values.push(bits),
+            BufferedValues::Strings(values) if self.kind == Some(kind) => values.push(bytes),
+            BufferedValues::Mixed(values) => values.push((kind, bits, bytes)),
+            _ => self.push_slow(kind, bits, bytes),
         }
     }
 
-    /// The first value, or the first of another type.
-    fn push_other(&mut self, kind: CellKind, bits: u64, bytes: &'a [u8]) {
-        let before = std::mem::replace(&mut self.values, Gathered::Nothing);
-        let known = self.kind.replace(kind);
-        self.values = match (before, known) {
-            (Gathered::Nothing, Some(known)) if known == kind => Gathered::Nothing,
-            (Gathered::Nothing, None) if kind.is_text() => Gathered::Texts(vec![bytes]),
-            (Gathered::Nothing, None) if kind == CellKind::Empty => Gathered::Nothing,
-            (Gathered::Nothing, None) => Gathered::Numbers(vec![bits]),
-            (before, known) => {
+    /// Slow path for the first value, and for the first value of a different type.
+    fn push_slow(&mut self, kind: CellKind, bits: u64, bytes: &'a [u8]) {
+        let previous = std::mem::replace(&mut self.values, BufferedValues::Empty);
+        let previous_kind = self.kind.replace(kind);
+        self.values = match (previous, previous_kind) {
+            (BufferedValues::Empty, Some(previous_kind)) if previous_kind == kind => BufferedValues::Empty,
+            (BufferedValues::Empty, None) if kind.is_byte_string() => BufferedValues::Strings(vec![bytes]),
+            (BufferedValues::Empty, None) if kind == CellKind::Empty => BufferedValues::Empty,
+            (BufferedValues::Empty, None) => BufferedValues::Numbers(vec![bits]),
+            (previous, previous_kind) => {
                 self.kind = None;
-                let known = known.unwrap_or(CellKind::Empty);
-                let mut values = match before {
-                    Gathered::Numbers(values) => values.into_iter().map(|v| (known, v, [].as_slice())).collect(),
-                    Gathered::Texts(values) => values.into_iter().map(|v| (known, 0, v)).collect(),
-                    _ => vec![(known, 0, [].as_slice()); self.count as usize - 1],
+                let previous_kind = previous_kind.unwrap_or(CellKind::Empty);
+                let mut values = match previous {
+                    BufferedValues::Numbers(values) => {
+                        values.into_iter().map(|v| (previous_kind, v, [].as_slice())).collect()
+                    }
+                    BufferedValues::Strings(values) => values.into_iter().map(|v| (previous_kind, 0, v)).collect(),
+                    _ => vec![(previous_kind, 0, [].as_slice()); self.count as usize - 1],
                 };
                 values.push((kind, bits, bytes));
-                Gathered::Mixed(values)
+                BufferedValues::Mixed(values)
             }
         };
     }
 
-    /// Adds a text that lives nowhere else. A column takes only such, or none.
+    /// Adds an owned byte string. A column must not mix owned and borrowed values.
     pub(super) fn push_owned(&mut self, kind: CellKind, bytes: Vec<u8>) {
         self.count += 1;
         self.kind = Some(kind);
         match &mut self.values {
-            Gathered::Owned(values) => values.push(bytes),
-            values => *values = Gathered::Owned(vec![bytes]),
+            BufferedValues::Owned(values) => values.push(bytes),
+            values => *values = BufferedValues::Owned(vec![bytes]),
         }
     }
 
-    /// Writes the column; also returns the dictionary code of each value where it has one.
-    pub(super) fn encode(self, streams: &mut Streams) -> Result<EncodedColumn<'a>, StorageError> {
+    /// Encodes the column. Also returns its dictionary if it is dictionary-encoded.
+    pub(super) fn encode(self, streams: &mut BlockStreamWriter) -> Result<EncodedColumn<'a>, StorageError> {
         let mut meta = ColumnMeta {
             field: self.field,
             kind: self.kind,
@@ -153,37 +170,37 @@ impl<'a> ColumnBuilder<'a> {
         };
         let mut dictionary = None;
         match self.values {
-            Gathered::Nothing => {}
-            Gathered::Numbers(values) => {
+            BufferedValues::Empty => {}
+            BufferedValues::Numbers(values) => {
                 let kind = self.kind.unwrap_or(CellKind::Int);
                 meta.bounds = bounds(kind, &values);
-                meta.data = ColumnData::Numbers(streams.ints(int_kind(kind), IntUse::Numbers, &values)?);
+                meta.data = ColumnData::Numbers(streams.write_ints(int_kind(kind), IntRole::Quantities, &values)?);
             }
-            Gathered::Texts(values) => {
-                let wants_filter = meta.kind == Some(CellKind::Str);
-                dictionary = encode_texts(values, wants_filter, &mut meta, streams)?;
+            BufferedValues::Strings(values) => {
+                let needs_filter = meta.kind == Some(CellKind::Str);
+                dictionary = encode_strings(values, needs_filter, &mut meta, streams)?;
             }
-            Gathered::Owned(values) => {
-                meta.data = ColumnData::Texts(streams.texts(&values)?);
-                if meta.field == Field::Spill {
+            BufferedValues::Owned(values) => {
+                meta.data = ColumnData::Texts(streams.write_strings(&values)?);
+                if meta.field == ColumnField::Spill {
                     meta.filter = encode_spilled_keys(&values, streams)?;
                 }
             }
-            Gathered::Mixed(values) => {
-                let values: Vec<Vec<u8>> = values.iter().map(mixed_bytes).collect();
-                meta.data = ColumnData::Texts(streams.texts(&values)?);
+            BufferedValues::Mixed(values) => {
+                let values: Vec<Vec<u8>> = values.iter().map(encode_mixed).collect();
+                meta.data = ColumnData::Texts(streams.write_strings(&values)?);
             }
         }
         Ok(EncodedColumn { meta, dictionary })
     }
 
-    /// Writes the column as ids of `width` bytes.
-    pub(super) fn encode_fixed(self, width: u8, streams: &mut Streams) -> ColumnMeta {
+    /// Encodes the column as ids of `width` bytes.
+    pub(super) fn encode_fixed(self, width: u8, streams: &mut BlockStreamWriter) -> ColumnMeta {
         let bytes = match self.values {
-            Gathered::Texts(values) => values.concat(),
+            BufferedValues::Strings(values) => values.concat(),
             _ => Vec::new(),
         };
-        let data = ColumnData::Fixed(streams.fixed(width, &bytes));
+        let data = ColumnData::Fixed(streams.write_fixed(width, &bytes));
         ColumnMeta {
             field: self.field,
             kind: self.kind,
@@ -195,10 +212,10 @@ impl<'a> ColumnBuilder<'a> {
     }
 }
 
-/// A written column, and its dictionary if it has one.
+/// An encoded column, and its dictionary if it has one.
 pub(super) struct EncodedColumn<'a> {
     pub(super) meta: ColumnMeta,
-    pub(super) dictionary: Option<Dictionary<'a>>,
+    pub(super) dictionary: Option<StringDictionary<'a>>,
 }
 
 fn int_kind(kind: CellKind) -> IntKind {
@@ -209,7 +226,7 @@ fn int_kind(kind: CellKind) -> IntKind {
     }
 }
 
-/// Least and greatest int or double, as bits; none where a double is not a number.
+/// Returns the minimum and maximum integer or double as bit patterns. Returns `None` if any double is NaN.
 fn bounds(kind: CellKind, values: &[u64]) -> Option<(u64, u64)> {
     match kind {
         CellKind::Int => {
@@ -230,50 +247,54 @@ fn bounds(kind: CellKind, values: &[u64]) -> Option<(u64, u64)> {
     }
 }
 
-/// A value of a column of mixed types, as it is stored.
-fn mixed_bytes((kind, bits, bytes): &(CellKind, u64, &[u8])) -> Vec<u8> {
+/// Encodes a value of a mixed-type column.
+fn encode_mixed((kind, bits, bytes): &(CellKind, u64, &[u8])) -> Vec<u8> {
     let mut out = vec![*kind as u8];
     match kind {
         CellKind::Empty => {}
-        kind if kind.is_text() => out.extend_from_slice(bytes),
+        kind if kind.is_byte_string() => out.extend_from_slice(bytes),
         _ => out.extend_from_slice(&bits.to_le_bytes()),
     }
     out
 }
 
-/// Columns with fewer distinct texts have no filter: their dictionary is as quick. Nor does a spill column with so few keys list them.
-const MIN_FILTERED: usize = 64;
+/// A column with at most this many distinct strings gets no membership filter, because scanning its dictionary is just
+/// as fast. Likewise, a spill column with at most this many keys stores no key list.
+const MAX_DISTINCT_WITHOUT_FILTER: usize = 64;
 
-fn encode_spilled_keys(lists: &[Vec<u8>], streams: &mut Streams) -> Result<Option<Segments>, StorageError> {
+fn encode_spilled_keys(
+    lists: &[Vec<u8>],
+    streams: &mut BlockStreamWriter,
+) -> Result<Option<StreamSegments>, StorageError> {
     let mut keys = SpilledKeysBuilder::default();
     lists.iter().try_for_each(|list| keys.add(list))?;
     let keys = keys.finish();
-    if keys.count() <= MIN_FILTERED {
+    if keys.count() <= MAX_DISTINCT_WITHOUT_FILTER {
         return Ok(None);
     }
-    let bytes = keys.to_bytes(&mut streams.packer)?;
-    Ok(Some(streams.blob(&bytes)))
+    let bytes = keys.to_bytes(&mut streams.compressor)?;
+    Ok(Some(streams.write_blob(&bytes)))
 }
 
-fn encode_texts<'a>(
+fn encode_strings<'a>(
     values: Vec<&'a [u8]>,
-    wants_filter: bool,
+    needs_filter: bool,
     meta: &mut ColumnMeta,
-    streams: &mut Streams,
-) -> Result<Option<Dictionary<'a>>, StorageError> {
-    let dictionary = Dictionary::of(&values);
+    streams: &mut BlockStreamWriter,
+) -> Result<Option<StringDictionary<'a>>, StorageError> {
+    let dictionary = StringDictionary::build(&values);
     match &dictionary {
         Some(dictionary) => {
-            let dict = streams.texts(&dictionary.texts)?;
-            let codes = streams.ints(IntKind::Unsigned, IntUse::Codes, &dictionary.codes)?;
+            let dict = streams.write_strings(&dictionary.strings)?;
+            let codes = streams.write_ints(IntKind::Unsigned, IntRole::Codes, &dictionary.codes)?;
             meta.data = ColumnData::Dict { dict, codes };
         }
-        None => meta.data = ColumnData::Texts(streams.texts(&values)?),
+        None => meta.data = ColumnData::Texts(streams.write_strings(&values)?),
     }
-    let filtered = dictionary.as_ref().map_or(&values, |dictionary| &dictionary.texts);
-    if wants_filter && filtered.len() > MIN_FILTERED {
-        let hashes = filtered.iter().map(|text| membership::hash(text)).collect();
-        meta.filter = membership::build(hashes).map(|filter| streams.blob(&filter));
+    let filter_values = dictionary.as_ref().map_or(&values, |dictionary| &dictionary.strings);
+    if needs_filter && filter_values.len() > MAX_DISTINCT_WITHOUT_FILTER {
+        let hashes = filter_values.iter().map(|text| membership::hash(text)).collect();
+        meta.filter = membership::build(hashes).map(|filter| streams.write_blob(&filter));
     }
     Ok(dictionary)
 }

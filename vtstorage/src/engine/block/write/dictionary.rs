@@ -1,34 +1,34 @@
-//! Dictionaries: the distinct texts of a column. Every text of a flush passes through here. A text that lies where one
-//! lay before is that one: batches keep repeated texts once, and most need not be read again.
+//! Builds string dictionaries. Every string of a flush passes through this code. Batches store repeated strings once,
+//! so most strings are recognized by their address, without reading their bytes again.
 
-use crate::engine::batch::same;
-use crate::engine::codec::{FETCHED, fetch};
+use crate::engine::batch::bytes_equal;
+use crate::engine::codec::{PREFETCH_BATCH_SIZE, prefetch_strings};
 use hashbrown::HashTable;
 use rapidhash::v3::rapidhash_v3;
 
-/// Distinct texts in ascending order, and which of them each value is.
-pub(super) struct Dictionary<'a> {
-    pub(super) texts: Vec<&'a [u8]>,
+/// The distinct strings of a column in ascending order, and the code of each value.
+pub(super) struct StringDictionary<'a> {
+    pub(super) strings: Vec<&'a [u8]>,
     pub(super) codes: Vec<u64>,
 }
 
-/// After so many values it is clear that a column has no use for a dictionary.
-const EARLY_LOOK: usize = 2_048;
+/// Number of values after which building is abandoned if most of them are distinct.
+const CARDINALITY_SAMPLE_SIZE: usize = 2_048;
 
-impl<'a> Dictionary<'a> {
-    /// The dictionary of `values`, unless most of them are distinct.
-    pub(super) fn of(values: &[&'a [u8]]) -> Option<Self> {
+impl<'a> StringDictionary<'a> {
+    /// Builds the dictionary of `values`. Returns `None` if most of them are distinct.
+    pub(super) fn build(values: &[&'a [u8]]) -> Option<Self> {
         let mut distinct: Vec<(&'a [u8], u64)> = Vec::new();
         let mut table: HashTable<u32> = HashTable::new();
         let mut codes = Vec::with_capacity(values.len());
         let mut cache = CodeCache::new(values.len());
         for (i, value) in values.iter().enumerate() {
-            if i == EARLY_LOOK && distinct.len() > EARLY_LOOK * 3 / 4 {
+            if i == CARDINALITY_SAMPLE_SIZE && distinct.len() > CARDINALITY_SAMPLE_SIZE * 3 / 4 {
                 return None;
             }
-            if i % FETCHED == 0 {
-                let next = values.get(i..).unwrap_or_default().iter().take(FETCHED);
-                fetch(next.copied().filter(|text| cache.code(text).is_none()));
+            if i % PREFETCH_BATCH_SIZE == 0 {
+                let next = values.get(i..).unwrap_or_default().iter().take(PREFETCH_BATCH_SIZE);
+                prefetch_strings(next.copied().filter(|text| cache.code(text).is_none()));
             }
             if let Some(code) = cache.code(value) {
                 codes.push(u64::from(code));
@@ -38,7 +38,7 @@ impl<'a> Dictionary<'a> {
             let found = table.find(hash, |c| {
                 distinct
                     .get(*c as usize)
-                    .is_some_and(|d| d.1 == hash && same(d.0, value))
+                    .is_some_and(|d| d.1 == hash && bytes_equal(d.0, value))
             });
             let code = match found {
                 Some(code) => *code,
@@ -58,71 +58,71 @@ impl<'a> Dictionary<'a> {
         Some(Self::sorted(distinct.into_iter().map(|d| d.0).collect(), codes))
     }
 
-    /// Brings texts, and the codes that count them as they came, into ascending order.
-    fn sorted(texts: Vec<&'a [u8]>, mut codes: Vec<u64>) -> Self {
-        let mut order: Vec<(u64, u32, &'a [u8])> = texts
+    /// Sorts the strings, and remaps the codes from order of appearance to sorted order.
+    fn sorted(strings: Vec<&'a [u8]>, mut codes: Vec<u64>) -> Self {
+        let mut order: Vec<(u64, u32, &'a [u8])> = strings
             .iter()
             .zip(0..)
-            .map(|(text, code)| (first_bytes(text), code, *text))
+            .map(|(text, code)| (sort_prefix(text), code, *text))
             .collect();
         order.sort_unstable_by(|a, b| a.0.cmp(&b.0).then_with(|| a.2.cmp(b.2)));
-        let mut place = vec![0u64; order.len()];
+        let mut new_codes = vec![0u64; order.len()];
         for (new, (_, old, _)) in order.iter().enumerate() {
-            if let Some(place) = place.get_mut(*old as usize) {
-                *place = new as u64;
+            if let Some(new_code) = new_codes.get_mut(*old as usize) {
+                *new_code = new as u64;
             }
         }
         for code in &mut codes {
-            *code = place.get(*code as usize).copied().unwrap_or_default();
+            *code = new_codes.get(*code as usize).copied().unwrap_or_default();
         }
         Self {
-            texts: order.into_iter().map(|(_, _, text)| text).collect(),
+            strings: order.into_iter().map(|(_, _, text)| text).collect(),
             codes,
         }
     }
 }
 
-/// A cache of the codes of texts by where these lie in memory.
+/// A direct-mapped cache of dictionary codes, keyed by the string's memory address.
 struct CodeCache(Vec<CachedCode>);
 
 #[derive(Clone, Copy, Default)]
 struct CachedCode {
     address: usize,
-    /// Zero where nothing is cached, and for texts that are empty
+    /// Zero for an unused entry and for an empty string.
     len: usize,
     code: u32,
 }
 
-/// The most entries: as much as stays in the cache of the CPU.
-const MOST_ENTRIES: usize = 4_096;
+/// Maximum number of entries, chosen to fit in the CPU cache.
+const MAX_CODE_CACHE_ENTRIES: usize = 4_096;
 
 impl CodeCache {
-    /// For so many values. The number of entries is a power of two.
+    /// Creates a cache for `values` values. The number of entries is a power of two.
     fn new(values: usize) -> Self {
         Self(vec![
             CachedCode::default();
-            values.next_power_of_two().min(MOST_ENTRIES)
+            values.next_power_of_two().min(MAX_CODE_CACHE_ENTRIES)
         ])
     }
 
     #[inline]
-    fn entry(&self, text: &[u8]) -> usize {
+    fn slot(&self, text: &[u8]) -> usize {
         let mixed = (text.as_ptr().addr() as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
         mixed as usize & (self.0.len() - 1)
     }
 
     #[inline]
     fn code(&self, text: &[u8]) -> Option<u32> {
-        let known = self.0.get(self.entry(text))?;
-        let is_same = known.address == text.as_ptr().addr() && known.len == text.len();
-        (is_same && known.len > 0).then_some(known.code)
+        let cached = self.0.get(self.slot(text))?;
+        let is_same = cached.address == text.as_ptr().addr() && cached.len == text.len();
+        (is_same && cached.len > 0).then_some(cached.code)
     }
 
     #[inline]
     fn set(&mut self, text: &[u8], code: u32) {
-        let at = self.entry(text);
-        if let Some(known) = self.0.get_mut(at) {
-            *known = CachedCode {
+        let slot = self.slot(text);
+        if let Some(cached) = self.0.get_mut(slot) {
+            *cached = CachedCode {
                 address: text.as_ptr().addr(),
                 len: text.len(),
                 code,
@@ -131,8 +131,8 @@ impl CodeCache {
     }
 }
 
-/// The first eight bytes as a number that sorts as they do; missing ones are zeros.
-fn first_bytes(text: &[u8]) -> u64 {
+/// Returns the first eight bytes, zero-padded, as an integer with the same sort order.
+fn sort_prefix(text: &[u8]) -> u64 {
     if let Some(first) = text.first_chunk::<8>() {
         return u64::from_be_bytes(*first);
     }
@@ -148,17 +148,17 @@ mod tests {
 
     proptest! {
         #[test]
-        fn codes_name_the_values_and_texts_ascend(values in prop::collection::vec(prop::collection::vec(0u8..3, 0..40), 0..60), repeats in 2usize..4) {
+        fn codes_resolve_to_values_and_strings_are_sorted(values in prop::collection::vec(prop::collection::vec(0u8..3, 0..40), 0..60), repeats in 2usize..4) {
             let values: Vec<&[u8]> = (0..repeats).flat_map(|_| values.iter().map(Vec::as_slice)).collect();
-            let dictionary = Dictionary::of(&values).expect("each value is there twice");
-            prop_assert!(dictionary.texts.is_sorted_by(|a, b| a < b));
-            let named: Vec<&[u8]> = dictionary.codes.iter().map(|code| dictionary.texts[*code as usize]).collect();
-            prop_assert_eq!(named, values);
+            let dictionary = StringDictionary::build(&values).expect("each value is there twice");
+            prop_assert!(dictionary.strings.is_sorted_by(|a, b| a < b));
+            let resolved: Vec<&[u8]> = dictionary.codes.iter().map(|code| dictionary.strings[*code as usize]).collect();
+            prop_assert_eq!(resolved, values);
         }
 
         #[test]
-        fn first_bytes_sort_as_texts(a in prop::collection::vec(any::<u8>(), 0..12), b in prop::collection::vec(any::<u8>(), 0..12)) {
-            if first_bytes(&a) < first_bytes(&b) {
+        fn sort_prefix_preserves_string_order(a in prop::collection::vec(any::<u8>(), 0..12), b in prop::collection::vec(any::<u8>(), 0..12)) {
+            if sort_prefix(&a) < sort_prefix(&b) {
                 prop_assert!(a < b);
             }
         }
@@ -167,6 +167,6 @@ mod tests {
     #[test]
     fn distinct_values_have_no_dictionary() {
         let values: Vec<[u8; 4]> = (0..9_000u32).map(u32::to_be_bytes).collect();
-        assert!(Dictionary::of(&values.iter().map(<[u8; 4]>::as_slice).collect::<Vec<_>>()).is_none());
+        assert!(StringDictionary::build(&values.iter().map(<[u8; 4]>::as_slice).collect::<Vec<_>>()).is_none());
     }
 }

@@ -1,14 +1,14 @@
-//! The columns that every span, event or trace has, under construction.
+//! Buffers the columns that every span, event or trace has while a block is written.
 
-use super::columns::Streams;
+use super::columns::BlockStreamWriter;
 use crate::engine::block::header::{ColumnMeta, SpanColumns, TraceColumns};
 use crate::engine::codec::IntKind;
-use crate::engine::codec::ints::IntUse;
+use crate::engine::codec::ints::IntRole;
 use crate::engine::error::StorageError;
 
-/// The fields that every span, event or trace has, as columns.
+/// Column buffers for the fields that every span, event or trace has.
 #[derive(Default)]
-pub(super) struct Intrinsics {
+pub(super) struct IntrinsicColumns {
     pub(super) span_id: Vec<u8>,
     pub(super) parent: Vec<u64>,
     pub(super) start: Vec<u64>,
@@ -24,8 +24,8 @@ pub(super) struct Intrinsics {
     pub(super) trace_duration: Vec<u64>,
 }
 
-impl Intrinsics {
-    /// With room for so many spans.
+impl IntrinsicColumns {
+    /// Creates buffers with capacity for `spans` spans.
     pub(super) fn with_capacity(spans: usize) -> Self {
         let numbers = || Vec::with_capacity(spans);
         Self {
@@ -41,28 +41,36 @@ impl Intrinsics {
         }
     }
 
-    /// The columns of traces, whose starts count from that of the block.
-    pub(super) fn trace_columns(&self, min_start: u64, streams: &mut Streams) -> Result<TraceColumns, StorageError> {
+    /// Encodes the trace columns. Start times are stored relative to the block's `min_start`.
+    pub(super) fn trace_columns(
+        &self,
+        min_start: u64,
+        streams: &mut BlockStreamWriter,
+    ) -> Result<TraceColumns, StorageError> {
         let starts: Vec<u64> = self.trace_start.iter().map(|start| start - min_start).collect();
         Ok(TraceColumns {
-            trace_id: streams.fixed(16, &self.trace_id),
-            rows_end: streams.ints(IntKind::Unsigned, IntUse::Numbers, &self.rows_end)?,
-            start: streams.ints(IntKind::Unsigned, IntUse::Numbers, &starts)?,
-            duration: streams.ints(IntKind::Unsigned, IntUse::Numbers, &self.trace_duration)?,
+            trace_id: streams.write_fixed(16, &self.trace_id),
+            rows_end: streams.write_ints(IntKind::Unsigned, IntRole::Quantities, &self.rows_end)?,
+            start: streams.write_ints(IntKind::Unsigned, IntRole::Quantities, &starts)?,
+            duration: streams.write_ints(IntKind::Unsigned, IntRole::Quantities, &self.trace_duration)?,
         })
     }
 
-    /// The columns of spans, with their names beside them.
-    pub(super) fn span_columns(&self, name: ColumnMeta, streams: &mut Streams) -> Result<SpanColumns, StorageError> {
+    /// Encodes the span columns, and combines them with the already encoded `name` column.
+    pub(super) fn span_columns(
+        &self,
+        name: ColumnMeta,
+        streams: &mut BlockStreamWriter,
+    ) -> Result<SpanColumns, StorageError> {
         Ok(SpanColumns {
-            span_id: streams.fixed(8, &self.span_id),
-            parent: streams.ints(IntKind::Unsigned, IntUse::Numbers, &self.parent)?,
-            start: streams.ints(IntKind::Unsigned, IntUse::Numbers, &self.start)?,
-            duration: streams.ints(IntKind::Signed, IntUse::Numbers, &self.duration)?,
-            kind: streams.ints(IntKind::Signed, IntUse::Codes, &self.kind)?,
-            status: streams.ints(IntKind::Signed, IntUse::Codes, &self.status)?,
-            resource: streams.ints(IntKind::Unsigned, IntUse::Codes, &self.resource)?,
-            scope: streams.ints(IntKind::Unsigned, IntUse::Codes, &self.scope)?,
+            span_id: streams.write_fixed(8, &self.span_id),
+            parent: streams.write_ints(IntKind::Unsigned, IntRole::Quantities, &self.parent)?,
+            start: streams.write_ints(IntKind::Unsigned, IntRole::Quantities, &self.start)?,
+            duration: streams.write_ints(IntKind::Signed, IntRole::Quantities, &self.duration)?,
+            kind: streams.write_ints(IntKind::Signed, IntRole::Codes, &self.kind)?,
+            status: streams.write_ints(IntKind::Signed, IntRole::Codes, &self.status)?,
+            resource: streams.write_ints(IntKind::Unsigned, IntRole::Codes, &self.resource)?,
+            scope: streams.write_ints(IntKind::Unsigned, IntRole::Codes, &self.scope)?,
             name,
         })
     }

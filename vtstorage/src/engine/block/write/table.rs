@@ -1,63 +1,65 @@
-//! Tables under construction: the sparse columns of spans, events or links, and the shape of each row.
+//! Builds a table of a block: the sparse columns of spans, events or links, and the shape of each row.
 
-use super::columns::{ColumnBuilder, Streams};
+use super::columns::{BlockStreamWriter, ColumnBuilder};
 use super::frequent_keys::{TableSelector, frequent_keys};
-use crate::engine::batch::{Cell, CellColumn, CellKind, CellTable, SpanBatch, SpilledAttribute, spilled_attributes};
-use crate::engine::block::header::{Field, TableMeta};
-use crate::engine::block::layout::{Layout, Shape};
+use crate::engine::batch::{
+    BatchCell, CellColumn, CellKind, CellTable, SpanBatch, SpilledAttribute, spilled_attributes,
+};
+use crate::engine::block::header::{ColumnField, TableMeta};
+use crate::engine::block::layout::{RowShape, TableLayout};
 use crate::engine::codec::IntKind;
-use crate::engine::codec::ints::IntUse;
+use crate::engine::codec::ints::IntRole;
 use crate::engine::error::StorageError;
 use common::otlp::view::ValueView;
-use common::span::weight::STANDS_FOR;
+use common::span::weight::WEIGHT_KEY;
 use hashbrown::{HashMap, HashSet, HashTable};
 use std::sync::Arc;
 
-/// The most attributes that get a column of their own, whatever the flags say: streams have numbers of 16 bits, and a column takes up
-/// to three on each of the three levels.
-const MOST_COLUMNS: usize = 7_000;
+/// Maximum number of attribute columns per table, regardless of flags. Stream numbers have 16 bits, and a column takes
+/// up to three streams in each of the three tables.
+const MAX_ATTRIBUTE_COLUMNS: usize = 7_000;
 
-/// The sparse columns of one level, growing row by row.
+/// Builds the sparse columns of one table, row by row.
 pub(super) struct TableBuilder<'a> {
     max_columns: usize,
-    /// The keys that get a column; `None` if the first `max_columns` keys do
+    /// The keys that get a column, or `None` if the first `max_columns` keys do.
     chosen_keys: Option<HashSet<&'a [u8]>>,
     columns: Vec<ColumnBuilder<'a>>,
     attrs: HashMap<&'a [u8], u16>,
-    fields: Vec<(Field, u16)>,
-    /// Columns of the row under construction
-    shape: Shape,
+    fields: Vec<(ColumnField, u16)>,
+    /// The columns of the current row.
+    shape: RowShape,
     spilled: Vec<u8>,
-    shapes: Vec<Shape>,
+    shapes: Vec<RowShape>,
     by_shape: HashTable<u32>,
     row_shapes: Vec<u64>,
 }
 
-/// Which column of the block a batch's column is; filled as cells come.
+/// Maps the columns of a batch to those of the block. Filled lazily as cells are added.
 #[derive(Clone, Debug, Default)]
-pub(super) struct ColumnMap(Vec<Target>);
+pub(super) struct ColumnMap(Vec<ColumnTarget>);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Target {
-    Unknown,
+enum ColumnTarget {
+    Unresolved,
     Column(u16),
     Spill,
 }
 
 impl ColumnMap {
-    pub(super) fn of(table: &CellTable) -> Self {
-        Self(vec![Target::Unknown; table.columns.len()])
+    pub(super) fn for_table(table: &CellTable) -> Self {
+        Self(vec![ColumnTarget::Unresolved; table.columns.len()])
     }
 }
 
 impl<'a> TableBuilder<'a> {
-    /// For rows of one table of `batches`.
+    /// Creates a builder for the table of `batches` that `table` selects.
     pub(super) fn new(
         batches: &'a [Arc<SpanBatch>],
         table: TableSelector,
         max_columns: usize,
     ) -> Result<Self, StorageError> {
-        let max_columns = max_columns.min(MOST_COLUMNS);
+        let max_columns = max_columns.min(MAX_ATTRIBUTE_COLUMNS);
         Ok(Self {
             max_columns,
             chosen_keys: frequent_keys(batches, table, max_columns)?,
@@ -72,68 +74,82 @@ impl<'a> TableBuilder<'a> {
         })
     }
 
-    /// Adds the cells of a row.
-    pub(super) fn cells(&mut self, batch: &'a SpanBatch, table: &'a CellTable, map: &mut ColumnMap, cells: &[Cell]) {
+    /// Adds cells to the current row.
+    pub(super) fn push_cells(
+        &mut self,
+        batch: &'a SpanBatch,
+        table: &'a CellTable,
+        map: &mut ColumnMap,
+        cells: &[BatchCell],
+    ) {
         for cell in cells {
             let target = match map.0.get(usize::from(cell.column)) {
-                Some(Target::Unknown) | None => self.resolve(batch, table, map, cell.column),
+                Some(ColumnTarget::Unresolved) | None => self.resolve(batch, table, map, cell.column),
                 Some(target) => *target,
             };
-            let bytes = if cell.kind.is_text() {
-                batch.bytes(cell.text())
+            let bytes = if cell.kind.is_byte_string() {
+                batch.bytes(cell.slice())
             } else {
                 &[]
             };
             match target {
-                Target::Column(column) => self.push(column, cell.kind, cell.bits(), bytes),
+                ColumnTarget::Column(column) => self.push(column, cell.kind, cell.bits(), bytes),
                 _ => self.spill(batch, table, cell, bytes),
             }
         }
     }
 
-    fn resolve(&mut self, batch: &'a SpanBatch, table: &'a CellTable, map: &mut ColumnMap, column: u16) -> Target {
+    fn resolve(
+        &mut self,
+        batch: &'a SpanBatch,
+        table: &'a CellTable,
+        map: &mut ColumnMap,
+        column: u16,
+    ) -> ColumnTarget {
         let target = match table.columns.get(usize::from(column)) {
-            Some(CellColumn::Attr(key)) => self.attr(batch.bytes(*key), batch.text(*key)),
-            Some(CellColumn::StatusMessage) => Target::Column(self.field(Field::StatusMessage)),
-            Some(CellColumn::TraceState) => Target::Column(self.field(Field::TraceState)),
-            Some(CellColumn::Flags) => Target::Column(self.field(Field::Flags)),
-            Some(CellColumn::DroppedAttributes) => Target::Column(self.field(Field::DroppedAttributes)),
-            Some(CellColumn::DroppedEvents) => Target::Column(self.field(Field::DroppedEvents)),
-            Some(CellColumn::DroppedLinks) => Target::Column(self.field(Field::DroppedLinks)),
-            Some(CellColumn::Spill) | None => Target::Spill,
+            Some(CellColumn::Attr(key)) => self.attribute_target(batch.bytes(*key), batch.string(*key)),
+            Some(CellColumn::StatusMessage) => ColumnTarget::Column(self.field_column(ColumnField::StatusMessage)),
+            Some(CellColumn::TraceState) => ColumnTarget::Column(self.field_column(ColumnField::TraceState)),
+            Some(CellColumn::Flags) => ColumnTarget::Column(self.field_column(ColumnField::Flags)),
+            Some(CellColumn::DroppedAttributes) => {
+                ColumnTarget::Column(self.field_column(ColumnField::DroppedAttributes))
+            }
+            Some(CellColumn::DroppedEvents) => ColumnTarget::Column(self.field_column(ColumnField::DroppedEvents)),
+            Some(CellColumn::DroppedLinks) => ColumnTarget::Column(self.field_column(ColumnField::DroppedLinks)),
+            Some(CellColumn::Spill) | None => ColumnTarget::Spill,
         };
-        if let Some(known) = map.0.get_mut(usize::from(column)) {
-            *known = target;
+        if let Some(entry) = map.0.get_mut(usize::from(column)) {
+            *entry = target;
         }
         target
     }
 
-    fn attr(&mut self, key: &'a [u8], name: &str) -> Target {
+    fn attribute_target(&mut self, key: &'a [u8], name: &str) -> ColumnTarget {
         if let Some(column) = self.attrs.get(key) {
-            return Target::Column(*column);
+            return ColumnTarget::Column(*column);
         }
         let gets_column = match &self.chosen_keys {
             Some(chosen) => chosen.contains(key),
             None => self.attrs.len() < self.max_columns,
         };
-        if !gets_column && name != STANDS_FOR {
-            return Target::Spill;
+        if !gets_column && name != WEIGHT_KEY {
+            return ColumnTarget::Spill;
         }
-        let column = self.add(Field::Attr(name.to_owned()));
+        let column = self.add_column(ColumnField::Attr(name.to_owned()));
         self.attrs.insert(key, column);
-        Target::Column(column)
+        ColumnTarget::Column(column)
     }
 
-    fn field(&mut self, field: Field) -> u16 {
-        if let Some((_, column)) = self.fields.iter().find(|(known, _)| *known == field) {
+    fn field_column(&mut self, field: ColumnField) -> u16 {
+        if let Some((_, column)) = self.fields.iter().find(|(existing, _)| *existing == field) {
             return *column;
         }
-        let column = self.add(field.clone());
+        let column = self.add_column(field.clone());
         self.fields.push((field, column));
         column
     }
 
-    fn add(&mut self, field: Field) -> u16 {
+    fn add_column(&mut self, field: ColumnField) -> u16 {
         self.columns.push(ColumnBuilder::new(field));
         (self.columns.len() - 1) as u16
     }
@@ -146,18 +162,18 @@ impl<'a> TableBuilder<'a> {
         }
     }
 
-    /// Adds a value of an intrinsic field to the row.
-    pub(super) fn push_field(&mut self, field: Field, kind: CellKind, bits: u64, bytes: &'a [u8]) {
-        let column = self.field(field);
+    /// Adds a value of an intrinsic field to the current row.
+    pub(super) fn push_field(&mut self, field: ColumnField, kind: CellKind, bits: u64, bytes: &'a [u8]) {
+        let column = self.field_column(field);
         self.push(column, kind, bits, bytes);
     }
 
-    /// Puts a cell without a column of its own into the row's spill.
-    fn spill(&mut self, batch: &SpanBatch, table: &CellTable, cell: &Cell, bytes: &'a [u8]) {
+    /// Adds a cell without a dedicated column to the row's spill list.
+    fn spill(&mut self, batch: &SpanBatch, table: &CellTable, cell: &BatchCell, bytes: &'a [u8]) {
         match table.columns.get(usize::from(cell.column)) {
-            Some(CellColumn::Attr(key)) => batch.write_cell(batch.text(*key), cell, &mut self.spilled),
+            Some(CellColumn::Attr(key)) => batch.write_cell(batch.string(*key), cell, &mut self.spilled),
             _ if self.chosen_keys.is_some() => {
-                // There is no error: `frequent_keys` has parsed every list.
+                // Parsing cannot fail, because `frequent_keys` has already parsed every list.
                 for attribute in spilled_attributes(bytes).map_while(Result::ok) {
                     self.add_spilled(attribute);
                 }
@@ -166,16 +182,16 @@ impl<'a> TableBuilder<'a> {
         }
     }
 
-    /// Adds an attribute that had no column in its batch. The block may have one for it.
+    /// Adds an attribute that was spilled in its batch. The block may have a column for it.
     fn add_spilled(&mut self, attribute: SpilledAttribute<'a>) {
         let target = match attribute.key {
-            // A weight is never spilled, so this is a repeated key, which must not count as one.
-            STANDS_FOR => Target::Spill,
-            key => self.attr(key.as_bytes(), key),
+            // A sampling weight is never spilled, so this is a repeated key, which must not count as a weight.
+            WEIGHT_KEY => ColumnTarget::Spill,
+            key => self.attribute_target(key.as_bytes(), key),
         };
         match target {
             // Only the first value of a repeated key goes into its column.
-            Target::Column(column) if !self.shape.contains(&column) => {
+            ColumnTarget::Column(column) if !self.shape.contains(&column) => {
                 let (bits, bytes) = match attribute.value {
                     ValueView::Empty => (0, &[][..]),
                     ValueView::Bool(value) => (u64::from(value), &[][..]),
@@ -190,10 +206,10 @@ impl<'a> TableBuilder<'a> {
         }
     }
 
-    /// Ends the row.
+    /// Finishes the current row.
     pub(super) fn end_row(&mut self) {
         if !self.spilled.is_empty() {
-            let column = self.field(Field::Spill);
+            let column = self.field_column(ColumnField::Spill);
             let bytes = std::mem::take(&mut self.spilled);
             if let Some(builder) = self.columns.get_mut(usize::from(column)) {
                 builder.push_owned(CellKind::Map, bytes);
@@ -218,18 +234,18 @@ impl<'a> TableBuilder<'a> {
         self.shape.clear();
     }
 
-    /// Writes all columns.
-    pub(super) fn encode(self, streams: &mut Streams) -> Result<TableMeta, StorageError> {
+    /// Encodes all columns.
+    pub(super) fn encode(self, streams: &mut BlockStreamWriter) -> Result<TableMeta, StorageError> {
         let rows = self.row_shapes.len() as u32;
-        let shapes = streams.ints(IntKind::Unsigned, IntUse::Codes, &self.row_shapes)?;
-        let layout = Layout::new(self.shapes, self.columns.len(), &self.row_shapes);
-        let layout = layout.to_bytes(&mut streams.packer)?;
-        let layout = streams.blob(&layout);
+        let shapes = streams.write_ints(IntKind::Unsigned, IntRole::Codes, &self.row_shapes)?;
+        let layout = TableLayout::new(self.shapes, self.columns.len(), &self.row_shapes);
+        let layout = layout.to_bytes(&mut streams.compressor)?;
+        let layout = streams.write_blob(&layout);
         let mut columns = Vec::with_capacity(self.columns.len());
         for column in self.columns {
             columns.push(match column.field {
-                Field::OuterParent | Field::LinkSpan => column.encode_fixed(8, streams),
-                Field::LinkTrace => column.encode_fixed(16, streams),
+                ColumnField::ExternalParent | ColumnField::LinkSpan => column.encode_fixed(8, streams),
+                ColumnField::LinkTrace => column.encode_fixed(16, streams),
                 _ => column.encode(streams)?.meta,
             });
         }

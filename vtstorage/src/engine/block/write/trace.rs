@@ -1,8 +1,8 @@
-//! The rows of a trace while a block is written. Pure.
+//! Helpers for processing the rows of a trace while a block is written. Does no I/O.
 
-use super::order::{RowRef, row_of};
+use super::order::{RowRef, resolve_row};
 use crate::engine::batch::{SpanBatch, SpanRow};
-use crate::engine::codec::FETCHED;
+use crate::engine::codec::PREFETCH_BATCH_SIZE;
 use common::ids::SpanId;
 use common::time::NANOS_PER_DAY;
 use hashbrown::HashMap;
@@ -10,103 +10,114 @@ use std::collections::BTreeMap;
 use std::hint::black_box;
 use std::sync::Arc;
 
-/// A row of a trace, and where it is.
+/// A span row of a trace, with its batch and position.
 #[derive(Clone, Copy)]
 pub(super) struct TraceRow<'a> {
-    /// The number of the batch among those that are encoded together
-    pub(super) batch_number: u32,
+    /// Index of the batch among the input batches.
+    pub(super) batch_index: u32,
     pub(super) batch: &'a SpanBatch,
-    /// The number of the row in the batch
-    pub(super) row_number: usize,
+    /// Index of the row in the batch.
+    pub(super) row_index: usize,
     pub(super) span: &'a SpanRow,
 }
 
 impl<'a> TraceRow<'a> {
-    pub(super) fn find(batches: &'a [Arc<SpanBatch>], at: RowRef) -> Option<Self> {
-        let (batch, span) = row_of(batches, at)?;
+    pub(super) fn find(batches: &'a [Arc<SpanBatch>], row_ref: RowRef) -> Option<Self> {
+        let (batch, span) = resolve_row(batches, row_ref)?;
         Some(Self {
-            batch_number: at.batch,
+            batch_index: row_ref.batch,
             batch,
-            row_number: at.row as usize,
+            row_index: row_ref.row as usize,
             span,
         })
     }
 }
 
-/// Counts of spans by the minute of the day.
+/// Counts spans by start minute of the day.
 #[derive(Default)]
-pub(super) struct Minutes {
+pub(super) struct MinuteHistogram {
     counts: BTreeMap<u16, u32>,
-    /// The minute of the last span and how many it had since another: the spans of a trace start close together
-    last: (u16, u32),
+    /// The current minute and its count that is not in `counts` yet. This avoids most map lookups, because the spans of
+    /// a trace start close together.
+    pending: (u16, u32),
 }
 
-impl Minutes {
+impl MinuteHistogram {
     pub(super) fn add(&mut self, start: u64) {
         let minute = (start % NANOS_PER_DAY / 60_000_000_000) as u16;
-        if minute != self.last.0 {
-            self.note();
-            self.last.0 = minute;
+        if minute != self.pending.0 {
+            self.flush_pending();
+            self.pending.0 = minute;
         }
-        self.last.1 += 1;
+        self.pending.1 += 1;
     }
 
-    fn note(&mut self) {
-        let (minute, spans) = std::mem::take(&mut self.last);
+    fn flush_pending(&mut self) {
+        let (minute, spans) = std::mem::take(&mut self.pending);
         if spans > 0 {
             *self.counts.entry(minute).or_default() += spans;
         }
     }
 
     pub(super) fn finish(mut self) -> Vec<(u16, u32)> {
-        self.note();
+        self.flush_pending();
         self.counts.into_iter().collect()
     }
 }
 
-/// Cells in a cache line.
-const CELLS_PER_LINE: usize = 4;
+/// Number of cells in a CPU cache line.
+const CELLS_PER_CACHE_LINE: usize = 4;
 
-/// Loads the first rows and their cells, and says how many rows these are. They lie far from each other in memory: waiting
-/// for all of them at once is quicker than for one after the other.
-pub(super) fn fetch(batches: &[Arc<SpanBatch>], rows: &[RowRef]) -> usize {
-    let rows = rows.get(..FETCHED).unwrap_or(rows);
-    let found = || rows.iter().filter_map(|at| Some((at, row_of(batches, *at)?)));
-    black_box(found().fold(0, |all, (_, (_, row))| all ^ row.cells_end));
-    let of_each_line = |(at, (batch, _)): (&RowRef, (&SpanBatch, &SpanRow))| {
-        let cells = batch.row_cells(at.row as usize);
-        let last = cells.last().map_or(0, |cell| cell.column);
-        let others = cells.iter().step_by(CELLS_PER_LINE);
-        others.fold(last, |all, cell| all ^ cell.column)
+/// Prefetches the first rows and their cells into the CPU cache, and returns how many rows it covered. The rows are
+/// scattered in memory, so overlapping their cache misses is faster than taking them one at a time.
+pub(super) fn prefetch_rows(batches: &[Arc<SpanBatch>], rows: &[RowRef]) -> usize {
+    let rows = rows.get(..PREFETCH_BATCH_SIZE).unwrap_or(rows);
+    let found = || {
+        rows.iter()
+            .filter_map(|row_ref| Some((row_ref, resolve_row(batches, *row_ref)?)))
     };
-    black_box(found().map(of_each_line).fold(0, |all, cells| all ^ cells));
+    black_box(found().fold(0, |checksum, (_, (_, row))| checksum ^ row.cells_end));
+    let touch_cache_lines = |(row_ref, (batch, _)): (&RowRef, (&SpanBatch, &SpanRow))| {
+        let cells = batch.row_cells(row_ref.row as usize);
+        let last = cells.last().map_or(0, |cell| cell.column);
+        let others = cells.iter().step_by(CELLS_PER_CACHE_LINE);
+        others.fold(last, |checksum, cell| checksum ^ cell.column)
+    };
+    black_box(
+        found()
+            .map(touch_cache_lines)
+            .fold(0, |checksum, cells| checksum ^ cells),
+    );
     rows.len()
 }
 
-/// The rows of a trace by span id.
-pub(super) enum Parents {
-    Few(Vec<SpanId>),
-    Many(HashMap<SpanId, u32>),
+/// Maps span ids to row offsets within a trace, to resolve parents.
+pub(super) enum SpanIdIndex {
+    Linear(Vec<SpanId>),
+    Hashed(HashMap<SpanId, u32>),
 }
 
-/// Up to so many rows are searched one by one.
-const FEW_ROWS: usize = 24;
+/// Maximum number of rows for which a linear search is used.
+const MAX_LINEAR_SEARCH_ROWS: usize = 24;
 
-impl Parents {
+impl SpanIdIndex {
     pub(super) fn new(rows: &[TraceRow<'_>]) -> Self {
         let ids = rows.iter().map(|row| row.span.span_id);
-        if rows.len() <= FEW_ROWS {
-            Self::Few(ids.collect())
+        if rows.len() <= MAX_LINEAR_SEARCH_ROWS {
+            Self::Linear(ids.collect())
         } else {
-            Self::Many(ids.zip(0..).collect())
+            Self::Hashed(ids.zip(0..).collect())
         }
     }
 
-    pub(super) fn place(&self, id: SpanId) -> Option<u32> {
+    pub(super) fn row_offset(&self, id: SpanId) -> Option<u32> {
         match self {
             _ if id.is_zero() => None,
-            Self::Few(ids) => ids.iter().position(|known| *known == id).map(|place| place as u32),
-            Self::Many(ids) => ids.get(&id).copied(),
+            Self::Linear(ids) => ids
+                .iter()
+                .position(|candidate| *candidate == id)
+                .map(|offset| offset as u32),
+            Self::Hashed(ids) => ids.get(&id).copied(),
         }
     }
 }

@@ -1,5 +1,6 @@
-//! Which blocks can hold spans that came after a time. Blocks say when their spans started, not when they came; a
-//! replica that lost the last moments of its log has to ask for what came then, however old it is.
+//! Maps an arrival time to the blocks that can hold spans received after it. Blocks record when their spans started,
+//! not when they arrived, but a replica that lost the tail of its WAL must fetch everything that arrived in that
+//! interval, however old the spans are.
 
 use crate::engine::block::BlockId;
 use crate::engine::store::disk::keys;
@@ -9,49 +10,49 @@ use rocksdb::WriteBatch;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Between two notes.
-const STEP: Duration = Duration::from_secs(600);
-/// The number of notes that are kept, which is that of about a month. A replica that was away for longer has been replaced.
-const MOST: usize = 4_500;
+/// Minimum time between two entries.
+const ENTRY_INTERVAL: Duration = Duration::from_secs(600);
+/// Maximum number of entries, which covers about a month. A replica that was down for longer has been replaced.
+const MAX_ENTRIES: usize = 4_500;
 
-/// Notes of the first block that was made from some time on. Ids of blocks ascend, so that what came later is in none
-/// before.
+/// Maps a time to the first block created from then on. Block ids ascend, so no earlier block holds spans that arrived
+/// later.
 #[derive(Debug, Default)]
-pub(crate) struct Arrivals(Mutex<BTreeMap<UnixNanos, BlockId>>);
+pub(crate) struct ArrivalIndex(Mutex<BTreeMap<UnixNanos, BlockId>>);
 
-impl Arrivals {
-    /// Takes back a stored note.
-    pub(crate) fn restore(&self, at: UnixNanos, first: BlockId) {
-        self.0.lock().insert(at, first);
+impl ArrivalIndex {
+    /// Restores a persisted entry.
+    pub(crate) fn restore(&self, time: UnixNanos, first_block: BlockId) {
+        self.0.lock().insert(time, first_block);
     }
 
-    /// Adds to the commit of blocks, of which `first` is the first, what is to be noted then.
-    pub(crate) fn note(
+    /// Adds an entry, if one is due, to the commit of new blocks that begin with `first_block`.
+    pub(crate) fn record(
         &self,
         now: UnixNanos,
-        first: BlockId,
+        first_block: BlockId,
         meta: &impl rocksdb::AsColumnFamilyRef,
         batch: &mut WriteBatch,
     ) {
-        let mut notes = self.0.lock();
-        let last = notes.last_key_value().map_or(UnixNanos(0), |(at, _)| *at);
-        if now < last.saturating_add(STEP) {
+        let mut entries = self.0.lock();
+        let last = entries.last_key_value().map_or(UnixNanos(0), |(time, _)| *time);
+        if now < last.saturating_add(ENTRY_INTERVAL) {
             return;
         }
-        // True even where the commit fails: later blocks have higher ids.
-        notes.insert(now, first);
-        batch.put_cf(meta, keys::arrival(now), keys::sequence(first.0));
-        while notes.len() > MOST
-            && let Some((at, _)) = notes.pop_first()
+        // The entry stays correct even if the commit fails, because later blocks have higher ids.
+        entries.insert(now, first_block);
+        batch.put_cf(meta, keys::arrival(now), keys::sequence(first_block.0));
+        while entries.len() > MAX_ENTRIES
+            && let Some((time, _)) = entries.pop_first()
         {
-            batch.delete_cf(meta, keys::arrival(at));
+            batch.delete_cf(meta, keys::arrival(time));
         }
     }
 
-    /// Spans that came at `since` or later are in no block before this one.
+    /// Returns the first block that can hold spans received at or after `since`.
     pub(crate) fn first_block(&self, since: UnixNanos) -> BlockId {
-        let notes = self.0.lock();
-        let before = notes.range(..=since).next_back();
+        let entries = self.0.lock();
+        let before = entries.range(..=since).next_back();
         before.map_or(BlockId(0), |(_, first)| *first)
     }
 }
@@ -61,14 +62,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_came_later_is_in_no_block_before() {
-        let arrivals = Arrivals::default();
-        let at = |minute: u64| UnixNanos::from_secs(minute * 60);
-        assert_eq!(arrivals.first_block(at(5)), BlockId(0), "nothing is known");
+    fn first_block_is_the_last_entry_at_or_before_the_time() {
+        let arrivals = ArrivalIndex::default();
+        let time = |minute: u64| UnixNanos::from_secs(minute * 60);
+        assert_eq!(arrivals.first_block(time(5)), BlockId(0), "nothing is known");
         for (minute, block) in [(10, 3), (20, 8)] {
-            arrivals.restore(at(minute), BlockId(block));
+            arrivals.restore(time(minute), BlockId(block));
         }
-        let first = [9, 10, 19, 20, 99].map(|minute| arrivals.first_block(at(minute)).0);
+        let first = [9, 10, 19, 20, 99].map(|minute| arrivals.first_block(time(minute)).0);
         assert_eq!(first, [0, 3, 3, 8, 8]);
     }
 }

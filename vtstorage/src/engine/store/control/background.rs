@@ -1,51 +1,52 @@
-//! Threads for what blocks. Work that can wait (merges, moves between nodes, looking for damage) has threads that leave the
-//! CPU to queries and to spans that come in, where these want it.
+//! Threads for blocking work. Work that can wait (merges, rebalancing, scrubbing) runs on low-priority threads, which
+//! yield the CPU to queries and ingestion under contention.
 
 use crate::engine::error::StorageError;
 use tokio::sync::oneshot;
 
-/// As `nice` counts: such a thread gets a tenth of what others get that want the same CPU.
+/// The `nice` value of background threads: under contention they get about a tenth of the CPU time of other threads.
 const NICENESS: i32 = 10;
 
-/// Makes the calling thread one that can wait; for good, as a process may not be allowed to take that back.
-pub(crate) fn can_wait() {
-    // `None` is the caller, which on Linux is the thread alone; elsewhere it would be the whole process. Where the system refuses
-    // it, background work is as urgent as other work.
+/// Lowers the priority of the calling thread. This is permanent, because a process may not be allowed to raise it
+/// again.
+pub(crate) fn lower_thread_priority() {
+    // `None` means the caller, which on Linux is only this thread; elsewhere it would be the whole process. If the call
+    // is denied, background work runs at normal priority.
     if cfg!(target_os = "linux") {
         let _ = rustix::process::setpriority_process(None, NICENESS);
     }
 }
 
-/// Begins work on a thread of its own that can wait.
+/// Spawns `work` on a new low-priority thread.
 ///
 /// # Errors
-/// When the system has no thread.
-pub(crate) fn begin(work: impl FnOnce() + Send + 'static) -> Result<(), StorageError> {
+/// If the thread cannot be spawned.
+pub(crate) fn spawn(work: impl FnOnce() + Send + 'static) -> Result<(), StorageError> {
     let thread = std::thread::Builder::new().name("vt-background".into());
     let started = thread.spawn(|| {
-        can_wait();
+        lower_thread_priority();
         work();
     });
-    started.map(|_| ()).map_err(no_thread)
+    started.map(|_| ()).map_err(thread_spawn_error)
 }
 
-/// As [`begin`], and waits for what comes of it.
+/// Like [`spawn`], but waits for the result.
 ///
 /// # Errors
-/// Those of the work, and of [`begin`].
-pub(crate) async fn done<T: Send + 'static>(
+/// The errors of `work` and of [`spawn`].
+pub(crate) async fn run<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, StorageError> + Send + 'static,
 ) -> Result<T, StorageError> {
     let (sender, receiver) = oneshot::channel();
-    // Whoever waited may have gone.
-    begin(move || drop(sender.send(work())))?;
+    // The caller may have stopped waiting.
+    spawn(move || drop(sender.send(work())))?;
     receiver.await.map_err(|_| StorageError::Closed)?
 }
 
-/// Does work that blocks and that somebody waits for, such as a write to the disk.
+/// Runs blocking work that a caller is waiting for, such as a disk write.
 ///
 /// # Errors
-/// Those of the work.
+/// The errors of `work`.
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, StorageError> + Send + 'static,
 ) -> Result<T, StorageError> {
@@ -54,7 +55,7 @@ pub(crate) async fn blocking<T: Send + 'static>(
         .map_err(|_| StorageError::Closed)?
 }
 
-pub(crate) fn no_thread(e: std::io::Error) -> StorageError {
+pub(crate) fn thread_spawn_error(e: std::io::Error) -> StorageError {
     StorageError::Directory(format!("cannot start a thread: {e}"))
 }
 
@@ -63,13 +64,13 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn work_comes_back_with_what_it_came_to() {
+    async fn background_work_runs_at_low_priority_and_returns_its_result() {
         let niceness = || rustix::process::getpriority_process(None).unwrap();
         let before = niceness();
-        assert_eq!(done(move || Ok(niceness())).await.unwrap(), before.max(NICENESS));
+        assert_eq!(run(move || Ok(niceness())).await.unwrap(), before.max(NICENESS));
         assert_eq!(niceness(), before, "others are as they were");
         assert!(matches!(
-            done::<()>(|| Err(StorageError::Closed)).await,
+            run::<()>(|| Err(StorageError::Closed)).await,
             Err(StorageError::Closed)
         ));
     }

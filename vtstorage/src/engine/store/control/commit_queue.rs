@@ -1,9 +1,9 @@
 //! Collects small writes for a group commit, and decides how long a group stays open.
 //!
-//! A group closes when it has as many writes as were in flight at the end of the last commit, or after a delay. A single client
-//! therefore never waits, and clients that each wait for their response wait only for each other.
+//! A group closes when it has as many writes as were in flight at the end of the last commit, or after a delay. A
+//! single client therefore never waits, and clients that each wait for their response wait only for each other.
 
-use crate::engine::store::log::dedup::Ticket;
+use crate::engine::store::wal::dedup::DedupTicket;
 use common::contract::{BatchWrite, WriteError};
 use parking_lot::Mutex;
 use std::time::Duration;
@@ -12,15 +12,15 @@ use tokio::sync::{Notify, oneshot};
 /// The longest time that a group waits for more writes.
 const MAX_DELAY: Duration = Duration::from_millis(5);
 
-/// No group waits for more writes than this. It is half of the default of `--maxConcurrentInserts`, so that the next group can fill
-/// while one is being committed.
+/// No group waits for more writes than this. It is half of the default of `--maxConcurrentInserts`, so that the next
+/// group can fill while one is being committed.
 const MAX_TARGET: usize = 32;
 
 /// A small request that waits for its group to be committed.
 #[derive(Debug)]
 pub(crate) struct QueuedWrite {
     pub(crate) batch: BatchWrite,
-    pub(crate) ticket: Ticket,
+    pub(crate) ticket: DedupTicket,
     pub(crate) response: oneshot::Sender<Result<(), WriteError>>,
 }
 
@@ -55,7 +55,8 @@ impl<W> Default for CommitQueue<W> {
 }
 
 impl<W> CommitQueue<W> {
-    /// Adds a write. Returns true if it opens a group: the caller must then have [`Self::close_group`] called once.
+    /// Adds a write. Returns true if it opens a group: the caller must then ensure that [`Self::close_group`] is called
+    /// once.
     #[must_use]
     pub(crate) fn push(&self, write: W) -> bool {
         let mut state = self.state.lock();
@@ -101,7 +102,7 @@ mod tests {
     use std::pin::pin;
 
     /// A queue whose last commit had this many writes.
-    async fn after_a_group_of(writes: usize) -> CommitQueue<usize> {
+    async fn queue_after_group(writes: usize) -> CommitQueue<usize> {
         let queue = CommitQueue::default();
         for write in 0..writes {
             assert_eq!(queue.push(write), write == 0);
@@ -113,7 +114,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_single_client_does_not_wait() {
-        let queue = after_a_group_of(1).await;
+        let queue = queue_after_group(1).await;
         assert!(queue.push(7));
         assert_eq!(queue.close_group().now_or_never(), Some(vec![7]));
     }
@@ -121,7 +122,7 @@ mod tests {
     #[tokio::test]
     async fn a_group_waits_for_as_many_writes_as_were_in_flight() {
         for (in_flight, target) in [(3, 3), (100, MAX_TARGET)] {
-            let queue = after_a_group_of(in_flight).await;
+            let queue = queue_after_group(in_flight).await;
             assert!(queue.push(0));
             let mut group = pin!(queue.close_group());
             for write in 1..target {
@@ -134,7 +135,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_last_remaining_client_waits_only_once() {
-        let queue = after_a_group_of(3).await;
+        let queue = queue_after_group(3).await;
         assert!(queue.push(1));
         assert_eq!(queue.close_group().await, [1]);
         queue.finish_group(1);

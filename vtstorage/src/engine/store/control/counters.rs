@@ -1,15 +1,15 @@
-//! What the store counts. Names are those of VictoriaTraces where it has the figure.
+//! The store's counter metrics. Names match those of VictoriaTraces where it has an equivalent metric.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// A counter of the metrics that the store can also read.
+/// A counter metric whose value the store can also read.
 #[derive(Debug)]
-pub(crate) struct Counter {
+pub(crate) struct StoreCounter {
     name: &'static str,
     count: AtomicU64,
 }
 
-impl Counter {
+impl StoreCounter {
     const fn new(name: &'static str) -> Self {
         Self {
             name,
@@ -38,14 +38,14 @@ macro_rules! counters {
         /// All counters of a store.
         #[derive(Debug)]
         pub(crate) struct Counters {
-            $($(#[$doc])* pub(crate) $field: Counter,)*
+            $($(#[$doc])* pub(crate) $field: StoreCounter,)*
         }
 
         impl Default for Counters {
             fn default() -> Self {
                 $(metrics::describe_counter!($name, $help);
                 metrics::counter!($name).increment(0);)*
-                Self { $($field: Counter::new($name),)* }
+                Self { $($field: StoreCounter::new($name),)* }
             }
         }
     };

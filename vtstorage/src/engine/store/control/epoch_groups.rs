@@ -1,4 +1,4 @@
-//! The store's copy of the [`EpochGroups`]. New groups take effect only once they are written down.
+//! The store's copy of the [`EpochGroups`]. New groups take effect only after they have been persisted.
 
 use crate::engine::error::StorageError;
 use crate::engine::store::policy::epoch_groups::EpochGroups;
@@ -8,39 +8,39 @@ use std::sync::Arc;
 
 #[derive(Debug, Default)]
 pub(crate) struct EpochGroupControl {
-    known: RwLock<KnownGroups>,
-    /// Held while groups are written down, so that older ones cannot overwrite newer ones
-    writing: Mutex<()>,
+    state: RwLock<EpochGroupState>,
+    /// Held while groups are persisted, so that older ones cannot overwrite newer ones.
+    write_lock: Mutex<()>,
 }
 
 #[derive(Debug, Default)]
-struct KnownGroups {
-    /// Of the newest cluster state that was followed
+struct EpochGroupState {
+    /// Version of the newest cluster state that was applied.
     version: u64,
     newest: Arc<EpochGroups>,
-    /// The same `Arc` as `newest`, unless that is still to be written down
+    /// The same `Arc` as `newest`, unless that has not been persisted yet.
     active: Arc<EpochGroups>,
 }
 
 impl EpochGroupControl {
     pub(crate) fn active(&self) -> Arc<EpochGroups> {
-        self.known.read().active.clone()
+        self.state.read().active.clone()
     }
 
     /// Sets the groups that were read from the disk.
     pub(crate) fn recover(&self, groups: EpochGroups) {
-        let mut known = self.known.write();
+        let mut known = self.state.write();
         known.active = Arc::new(groups);
         known.newest = known.active.clone();
     }
 
-    /// Notes a cluster state, unless a later one is known. Does not touch the disk.
+    /// Records the groups of a cluster state, unless a later one is known. Does not access the disk.
     pub(crate) fn follow(&self, state: &ClusterState) {
-        if self.known.read().version >= state.version {
+        if self.state.read().version >= state.version {
             return;
         }
         let groups = EpochGroups::from_state(state);
-        let mut known = self.known.write();
+        let mut known = self.state.write();
         if known.version < state.version {
             known.version = state.version;
             if *known.newest != groups {
@@ -57,16 +57,16 @@ impl EpochGroupControl {
         if self.pending().is_none() {
             return Ok(());
         }
-        let _writing = self.writing.lock();
+        let _write_guard = self.write_lock.lock();
         if let Some(groups) = self.pending() {
             write(&groups)?;
-            self.known.write().active = groups;
+            self.state.write().active = groups;
         }
         Ok(())
     }
 
     fn pending(&self) -> Option<Arc<EpochGroups>> {
-        let known = self.known.read();
+        let known = self.state.read();
         (!Arc::ptr_eq(&known.newest, &known.active)).then(|| known.newest.clone())
     }
 }

@@ -1,75 +1,85 @@
-//! The erasures that the store knows of, and their doors. It persists nothing.
+//! In-memory state of the store's erasure requests and their tombstones. This module persists nothing.
 
 use common::cluster::{ErasureId, ErasureProgress, ErasureStep};
-use common::erasure::{Doors, ErasureList};
+use common::erasure::{ErasureList, TombstoneSet};
 use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-/// See the module.
+/// The progress, erasure list and tombstones of each erasure request that the store knows.
 #[derive(Debug, Default)]
-pub(crate) struct Erasures {
-    /// Whoever stores what has come holds this shared, from judging it until it is in a head or among the hints. So once doors are
-    /// closed, a span is either there already, where a pass finds it, or has met them
-    pub(crate) doors: RwLock<Arc<Doors>>,
-    /// Held by whoever changes the records of erasures on the disk, until memory says the same
-    pub(crate) changing: Mutex<()>,
-    /// A query has begun since a pass looked last
+pub(crate) struct ErasureControl {
+    /// Writers hold this lock shared from checking incoming spans until they are in a head or stored as hints. So once
+    /// tombstones are installed, a span is either already stored, where the erasure pass finds it, or is checked
+    /// against them.
+    pub(crate) tombstones: RwLock<Arc<TombstoneSet>>,
+    /// Held while the erasure records on disk are changed, until the in-memory state matches them.
+    pub(crate) update_lock: Mutex<()>,
+    /// True if a query has started since an erasure pass last checked.
     pub(crate) has_queries: AtomicBool,
-    known: Mutex<BTreeMap<ErasureId, Known>>,
+    tracked: Mutex<BTreeMap<ErasureId, TrackedErasure>>,
 }
 
 #[derive(Debug, Default)]
-struct Known {
+struct TrackedErasure {
     progress: ErasureProgress,
-    /// Once its doors are closed
+    /// Set once the tombstones of the request are installed.
     list: Option<Arc<ErasureList>>,
 }
 
-impl Erasures {
-    /// The doors as they are now, for who stores nothing.
-    pub(crate) fn doors(&self) -> Arc<Doors> {
-        self.doors.read().clone()
+impl ErasureControl {
+    /// Returns the current tombstones, for callers that do not store spans.
+    pub(crate) fn tombstones(&self) -> Arc<TombstoneSet> {
+        self.tombstones.read().clone()
     }
 
-    /// Has the doors go by the lists that are known now. Waits for the writes that have passed the former ones.
-    pub(crate) fn renew_doors(&self) {
-        let lists: Vec<_> = self.known.lock().values().filter_map(|of| of.list.clone()).collect();
-        let doors = Arc::new(Doors::of(&lists));
-        let former = std::mem::replace(&mut *self.doors.write(), doors);
-        // Freed outside of the lock: it may be much.
-        drop(former);
+    /// Rebuilds the tombstones from the current lists. Waits for writes that were checked against the previous
+    /// tombstones.
+    pub(crate) fn rebuild_tombstones(&self) {
+        let lists: Vec<_> = self
+            .tracked
+            .lock()
+            .values()
+            .filter_map(|erasure| erasure.list.clone())
+            .collect();
+        let tombstones = Arc::new(TombstoneSet::from_lists(&lists));
+        let previous = std::mem::replace(&mut *self.tombstones.write(), tombstones);
+        // Dropped outside the lock, because it may be large.
+        drop(previous);
     }
 
     pub(crate) fn insert(&self, id: ErasureId, progress: ErasureProgress, list: Option<Arc<ErasureList>>) {
-        self.known.lock().insert(id, Known { progress, list });
+        self.tracked.lock().insert(id, TrackedErasure { progress, list });
     }
 
     pub(crate) fn remove(&self, id: ErasureId) {
-        self.known.lock().remove(&id);
+        self.tracked.lock().remove(&id);
     }
 
     pub(crate) fn list(&self, id: ErasureId) -> Option<Arc<ErasureList>> {
-        self.known.lock().get(&id)?.list.clone()
+        self.tracked.lock().get(&id)?.list.clone()
     }
 
-    /// `None` where the store has no list of it.
+    /// Returns `None` if the store has no list for this request.
     pub(crate) fn step(&self, id: ErasureId) -> Option<ErasureStep> {
-        self.known.lock().get(&id).map(|known| known.progress.step)
+        self.tracked.lock().get(&id).map(|tracked| tracked.progress.step)
     }
 
     pub(crate) fn progress(&self) -> BTreeMap<ErasureId, ErasureProgress> {
-        let known = self.known.lock();
-        known.iter().map(|(id, known)| (*id, known.progress.clone())).collect()
+        let tracked = self.tracked.lock();
+        tracked
+            .iter()
+            .map(|(id, tracked)| (*id, tracked.progress.clone()))
+            .collect()
     }
 
-    /// Changes what is said of those that are known.
-    pub(crate) fn tell(&self, ids: &[ErasureId], change: impl Fn(&mut ErasureProgress)) {
-        let mut known = self.known.lock();
+    /// Updates the progress of the given requests, skipping unknown ids.
+    pub(crate) fn update_progress(&self, ids: &[ErasureId], change: impl Fn(&mut ErasureProgress)) {
+        let mut tracked = self.tracked.lock();
         for id in ids {
-            if let Some(known) = known.get_mut(id) {
-                change(&mut known.progress);
+            if let Some(tracked) = tracked.get_mut(id) {
+                change(&mut tracked.progress);
             }
         }
     }

@@ -1,14 +1,15 @@
-//! What others have to do with the thread that deletes spans which their tenant no longer keeps.
+//! Shared state of the expiry thread, which deletes spans that are past their tenant's retention.
 
-use super::signal::Signal;
+use super::signal::WorkerSignal;
 use parking_lot::Mutex;
 use std::sync::atomic::AtomicBool;
 
+/// Wakes the expiry thread, serializes its passes and reports failures.
 #[derive(Debug, Default)]
 pub(crate) struct ExpiryControl {
-    pub(crate) signal: Signal,
-    /// Held throughout a pass, before any other lock
-    pub(crate) pass: Mutex<()>,
-    /// The last pass has: who needs room does not wait for the next one
+    pub(crate) signal: WorkerSignal,
+    /// Held for a whole pass; acquired before any other lock.
+    pub(crate) pass_lock: Mutex<()>,
+    /// True if the last pass failed. Retention then frees space without waiting for the next pass.
     pub(crate) has_failed: AtomicBool,
 }

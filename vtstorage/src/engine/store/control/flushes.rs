@@ -1,27 +1,27 @@
-//! How others talk to the flush thread: what it has done, and who waits for it.
+//! Shared state of the flush thread: its progress, and notifications for callers that wait for it.
 
-use super::signal::Signal;
+use super::signal::WorkerSignal;
 use crate::engine::error::StorageError;
 use tokio::sync::{Notify, watch};
 
-/// How far flushing has come.
+/// Progress of the flush thread.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FlushStatus {
-    /// The last WAL sequence whose spans are in blocks
+    /// The last WAL sequence number whose spans are in blocks.
     pub(crate) flushed: u64,
     pub(crate) failures: u64,
     pub(crate) error: Option<StorageError>,
-    /// There will be no more flushes
+    /// True once the flush thread has exited.
     pub(crate) ended: bool,
 }
 
-/// How others talk to the flush thread.
+/// Wakes the flush thread and publishes its progress.
 #[derive(Debug)]
 pub(crate) struct FlushControl {
-    pub(crate) signal: Signal,
+    pub(crate) signal: WorkerSignal,
     pub(crate) status: watch::Sender<FlushStatus>,
-    /// Heads became smaller
-    pub(crate) room: Notify,
+    /// Notified when a flush has freed head memory.
+    pub(crate) memory_freed: Notify,
 }
 
 impl FlushControl {
@@ -31,27 +31,27 @@ impl FlushControl {
             ..FlushStatus::default()
         };
         Self {
-            signal: Signal::default(),
+            signal: WorkerSignal::default(),
             status: watch::Sender::new(status),
-            room: Notify::new(),
+            memory_freed: Notify::new(),
         }
     }
 
-    /// Tells those who wait for a flush that it failed.
-    pub(crate) fn fail(&self, why: StorageError) {
+    /// Reports a failed flush to all waiters.
+    pub(crate) fn fail(&self, error: StorageError) {
         self.status.send_modify(|status| {
             status.failures += 1;
-            status.error = Some(why);
+            status.error = Some(error);
         });
     }
 
-    /// Tells those who wait, now and later, that there will be no flush.
+    /// Notifies current and future waiters that there will be no more flushes.
     pub(crate) fn end(&self) {
         self.status.send_modify(|status| status.ended = true);
     }
 
-    /// Waits until everything up to the WAL sequence `upto` is in blocks, or an attempt fails.
-    pub(crate) async fn flushed(&self, upto: u64) -> Result<(), StorageError> {
+    /// Waits until everything up to WAL sequence number `upto` is in blocks, or a flush fails.
+    pub(crate) async fn wait_for_flush(&self, upto: u64) -> Result<(), StorageError> {
         let mut status = self.status.subscribe();
         let failures = status.borrow_and_update().failures;
         self.signal.raise();

@@ -1,8 +1,8 @@
-//! The hints of the store, as far as they are known without reading them.
+//! In-memory state of the store's hints, without their payloads.
 
-use super::hint_ledger::{Entry, HintLedger};
+use super::hint_index::{HintIndex, HintIndexEntry};
 use crate::engine::error::StorageError;
-use crate::engine::store::disk::rocks::Rocks;
+use crate::engine::store::disk::rocks::RocksStore;
 use crate::engine::store::disk::{families, keys};
 use common::cluster::{HintCount, NodeId};
 use common::time::UnixNanos;
@@ -13,42 +13,42 @@ use tokio::sync::watch;
 
 /// The state of the hints of a store.
 #[derive(Debug)]
-pub(crate) struct Hints {
-    pub(crate) ledger: Mutex<HintLedger>,
-    /// Counts the hints that came
+pub(crate) struct HintControl {
+    pub(crate) index: Mutex<HintIndex>,
+    /// Counts the hints that were stored.
     pub(crate) stored: watch::Sender<u64>,
-    /// Each receiver keeps hints from being deleted
+    /// Hints are not deleted while any receiver exists.
     pub(crate) pins: watch::Sender<()>,
-    /// Bytes of deleted hints that may still take space
-    pub(crate) dead: AtomicU64,
-    /// Held while hints are deleted, and while one is written anew
-    pub(crate) replacing: Mutex<()>,
+    /// Size of deleted hints that may still occupy disk space.
+    pub(crate) deleted_bytes: AtomicU64,
+    /// Held while hints are deleted, and while one is rewritten.
+    pub(crate) rewrite_lock: Mutex<()>,
     /// The numbers of hints that could not be read
     pub(crate) unreadable: Mutex<BTreeSet<u64>>,
 }
 
-impl Hints {
-    /// Finds the hints that a store has.
-    pub(crate) fn load(rocks: &Rocks) -> Result<Self, StorageError> {
-        let mut ledger = HintLedger::default();
+impl HintControl {
+    /// Loads the hint index from RocksDB.
+    pub(crate) fn load(rocks: &RocksStore) -> Result<Self, StorageError> {
+        let mut index = HintIndex::default();
         rocks.scan(families::HINT_INDEX, &[], |key, value| {
-            let (target, number) = keys::hint_of(key).ok_or_else(|| StorageError::corrupt("hint", "index key"))?;
-            let (bytes, received) = keys::hint_entry_of(value)?;
-            ledger.restore(target, number, Entry { bytes, received });
+            let (target, number) = keys::parse_hint(key).ok_or_else(|| StorageError::corrupt("hint", "index key"))?;
+            let (bytes, received) = keys::parse_hint_entry(value)?;
+            index.restore(target, number, HintIndexEntry { bytes, received });
             Ok(())
         })?;
         Ok(Self {
-            ledger: Mutex::new(ledger),
+            index: Mutex::new(index),
             stored: watch::Sender::new(0),
             pins: watch::Sender::new(()),
-            dead: AtomicU64::default(),
-            replacing: Mutex::default(),
+            deleted_bytes: AtomicU64::default(),
+            rewrite_lock: Mutex::default(),
             unreadable: Mutex::default(),
         })
     }
 
-    /// For each node that there are hints for: how many, and when the oldest came.
+    /// Returns each node that has hints, with their count and the arrival time of the oldest.
     pub(crate) fn targets(&self) -> Vec<(NodeId, HintCount, UnixNanos)> {
-        self.ledger.lock().targets().collect()
+        self.index.lock().targets().collect()
     }
 }

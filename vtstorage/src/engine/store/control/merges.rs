@@ -1,56 +1,56 @@
-//! Which blocks are to be merged, and how others talk to the merge thread. The decisions themselves are in
-//! `policy::merge_plan`.
+//! The merge queue, and the shared state of the merge thread. The merge policy itself is in `policy::merge_plan`.
 
-use super::signal::Signal;
+use super::signal::WorkerSignal;
 use crate::engine::block::BlockId;
 use crate::engine::error::StorageError;
-use crate::engine::store::disk::blocks::{NewBlock, Traces};
-use crate::engine::store::memory::heads::Heads;
-use crate::engine::store::memory::view::{PartitionView, Partitions};
-use crate::engine::store::policy::merge_plan::{self, BLOCK_ROWS, Candidate, Eagerness};
+use crate::engine::store::disk::blocks::{NewBlock, TraceIndexEntries};
+use crate::engine::store::memory::heads::HeadManager;
+use crate::engine::store::memory::view::{PartitionMap, PartitionView};
+use crate::engine::store::policy::merge_plan::{self, BLOCK_ROWS, MergeCandidate, MergeMode};
 use common::ids::Epoch;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
-/// Two blocks that share at least this part of the smaller one's traces are merged, to bring these traces together.
-const REJOIN_PERCENT: usize = 5;
-/// Late spans of a trace come soon: so many of the last blocks are looked at.
-const RECENT: usize = 4;
+/// Two blocks are merged if they share at least this percentage of the smaller one's traces, to bring these traces
+/// together.
+const MIN_SHARED_TRACES_PERCENT: usize = 5;
+/// Number of recent blocks that are checked for shared traces. Late spans of a trace arrive soon after the others.
+const MAX_RECENT_BLOCKS: usize = 4;
 
-/// Blocks of one day to be merged.
+/// Blocks of one partition to be merged.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct MergeTask {
     pub(crate) day: u32,
     pub(crate) blocks: Vec<BlockId>,
 }
 
-/// Somebody who has asked for all merges, and waits for the outcome.
-pub(crate) type Waiting = oneshot::Sender<Result<(), StorageError>>;
+/// Sends the result to a caller that requested a forced merge.
+pub(crate) type ForcedMergeWaiter = oneshot::Sender<Result<(), StorageError>>;
 
 /// A block of a recent flush.
 #[derive(Debug)]
-struct Recent {
+struct RecentBlock {
     day: u32,
     epoch: Epoch,
     id: BlockId,
-    traces: Traces,
+    traces: TraceIndexEntries,
 }
 
 #[derive(Debug, Default)]
 struct MergeQueue {
     tasks: BTreeMap<u32, Vec<MergeTask>>,
     active: Option<MergeTask>,
-    recent: VecDeque<Recent>,
-    /// Pairs that share traces
-    split: Vec<MergeTask>,
-    /// Blocks that could not be merged: not tried again until a forced merge
+    recent: VecDeque<RecentBlock>,
+    /// Pairs of blocks that share traces.
+    split_trace_tasks: Vec<MergeTask>,
+    /// Blocks whose merge failed. They are not retried until a forced merge.
     failed: BTreeSet<BlockId>,
-    forced: Vec<Waiting>,
+    forced: Vec<ForcedMergeWaiter>,
     /// By partition: how much its chunk files exceeded its blocks after the last compaction
     file_overhead: BTreeMap<u32, u64>,
-    /// There will be no more merges
+    /// True once the merge thread has exited.
     ended: bool,
 }
 
@@ -61,34 +61,34 @@ impl MergeQueue {
 
     fn set_active(&mut self, task: Option<MergeTask>) {
         self.active = task;
-        self.publish();
+        self.publish_metrics();
     }
 
-    fn publish(&self) {
+    fn publish_metrics(&self) {
         metrics::gauge!("vt_active_merges").set(f64::from(u8::from(self.active.is_some())));
         metrics::gauge!("vt_pending_merges").set(self.pending() as f64);
     }
 }
 
-/// What is to be merged, and the signal of the merge thread.
+/// The merge queue, and the signal that wakes the merge thread.
 #[derive(Debug, Default)]
 pub(crate) struct MergeControl {
-    pub(crate) signal: Signal,
+    pub(crate) signal: WorkerSignal,
     state: Mutex<MergeQueue>,
 }
 
 impl MergeControl {
-    /// Merges that run and that wait.
+    /// Returns the number of active and pending merges.
     pub(crate) fn counts(&self) -> (usize, usize) {
         let state = self.state.lock();
         (usize::from(state.active.is_some()), state.pending())
     }
 
-    /// Decides anew what is to be merged in the days of `new` blocks of a flush.
-    pub(crate) fn plan_days_of(&self, new: &[NewBlock], heads: &Heads) {
+    /// Replans the merges of the partitions that received `new` blocks from a flush.
+    pub(crate) fn plan_after_flush(&self, new: &[NewBlock], heads: &HeadManager) {
         let mut state = self.state.lock();
         for block in new {
-            state.note(block);
+            state.record_block(block);
         }
         let days = new.iter().map(|block| block.day).collect::<BTreeSet<_>>();
         state.plan_days(&heads.partitions(), &days);
@@ -96,8 +96,8 @@ impl MergeControl {
         self.signal.raise();
     }
 
-    /// Decides for all days: at the start, and when there is room again.
-    pub(crate) fn plan_all(&self, heads: &Heads) {
+    /// Plans the merges of all partitions. Called at startup, and when the disk has free space again.
+    pub(crate) fn plan_all(&self, heads: &HeadManager) {
         let mut state = self.state.lock();
         let partitions = heads.partitions();
         let days = partitions.keys().copied().collect();
@@ -106,7 +106,7 @@ impl MergeControl {
         self.signal.raise();
     }
 
-    /// Takes the next merge, of the newest day; it counts as running until [`Self::end_task`].
+    /// Takes the next merge, newest partition first. It counts as active until [`Self::end_task`].
     pub(crate) fn next_task(&self) -> Option<MergeTask> {
         let mut state = self.state.lock();
         let (day, tasks) = state.tasks.iter_mut().next_back()?;
@@ -118,14 +118,14 @@ impl MergeControl {
         task
     }
 
-    /// As if [`Self::next_task`] had given this one.
+    /// Marks a task as active, as if [`Self::next_task`] had returned it.
     pub(crate) fn begin_task(&self, task: &MergeTask) {
         self.state.lock().set_active(Some(task.clone()));
     }
 
-    /// Decides anew for the day of a merge that was tried. Blocks whose merge `has_failed` are left alone until a forced
-    /// merge. Whether other merges wait.
-    pub(crate) fn plan_day_after(&self, task: &MergeTask, has_failed: bool, heads: &Heads) -> bool {
+    /// Replans the partition of a merge that was attempted. If it `has_failed`, its blocks are skipped until a forced
+    /// merge. Returns true if other merges are pending.
+    pub(crate) fn plan_after_merge(&self, task: &MergeTask, has_failed: bool, heads: &HeadManager) -> bool {
         let mut state = self.state.lock();
         if has_failed {
             state.failed.extend(&task.blocks);
@@ -143,12 +143,12 @@ impl MergeControl {
         self.state.lock().file_overhead.insert(day, bytes);
     }
 
-    /// No merge runs any more.
+    /// Marks the active merge as finished.
     pub(crate) fn end_task(&self) {
         self.state.lock().set_active(None);
     }
 
-    /// Asks for a merge of all that can be merged.
+    /// Requests a forced merge of everything that can be merged.
     pub(crate) fn force(&self) -> oneshot::Receiver<Result<(), StorageError>> {
         let (sender, receiver) = oneshot::channel();
         let mut state = self.state.lock();
@@ -157,21 +157,21 @@ impl MergeControl {
         }
         state.failed.clear();
         state.forced.push(sender);
-        state.publish();
+        state.publish_metrics();
         drop(state);
         self.signal.raise();
         receiver
     }
 
-    /// Takes on those who asked for all merges.
-    pub(crate) fn take_forced(&self) -> Vec<Waiting> {
+    /// Takes the callers that are waiting for a forced merge.
+    pub(crate) fn take_forced(&self) -> Vec<ForcedMergeWaiter> {
         let mut state = self.state.lock();
         let forced = std::mem::take(&mut state.forced);
-        state.publish();
+        state.publish_metrics();
         forced
     }
 
-    /// Tells those who ask for merges, now and later, that there will be none.
+    /// Notifies current and future callers that there will be no more merges.
     pub(crate) fn end(&self) {
         let mut state = self.state.lock();
         state.ended = true;
@@ -179,23 +179,23 @@ impl MergeControl {
     }
 }
 
-/// All merges that are possible, whether they pay or not.
-pub(crate) fn forced_tasks(partitions: &Partitions) -> Vec<MergeTask> {
-    let of_day = |(day, view): (&u32, &Arc<PartitionView>)| {
-        let groups = merge_plan::plan(&candidates(view, &BTreeSet::new()), BLOCK_ROWS, Eagerness::Forced);
+/// Returns all possible merges, whether or not they are worth their cost.
+pub(crate) fn forced_tasks(partitions: &PartitionMap) -> Vec<MergeTask> {
+    let partition_tasks = |(day, view): (&u32, &Arc<PartitionView>)| {
+        let groups = merge_plan::plan(&candidates(view, &BTreeSet::new()), BLOCK_ROWS, MergeMode::Forced);
         groups
             .into_iter()
             .map(|blocks| MergeTask { day: *day, blocks })
             .collect::<Vec<_>>()
     };
-    partitions.iter().flat_map(of_day).collect()
+    partitions.iter().flat_map(partition_tasks).collect()
 }
 
-fn candidates(view: &PartitionView, without: &BTreeSet<BlockId>) -> Vec<Candidate> {
-    let blocks = view.blocks.iter().filter(|block| !without.contains(&block.id));
+fn candidates(view: &PartitionView, excluded: &BTreeSet<BlockId>) -> Vec<MergeCandidate> {
+    let blocks = view.blocks.iter().filter(|block| !excluded.contains(&block.id));
     let with_bytes = blocks.map(|block| (block, view.chunk_bytes.get(&block.id).copied().unwrap_or_default()));
     with_bytes
-        .map(|(block, bytes)| Candidate {
+        .map(|(block, bytes)| MergeCandidate {
             id: block.id,
             epoch: block.epoch(),
             weight: merge_plan::weight(block.summary.rows, bytes, block.summary.pooled_bytes),
@@ -206,32 +206,32 @@ fn candidates(view: &PartitionView, without: &BTreeSet<BlockId>) -> Vec<Candidat
 }
 
 impl MergeQueue {
-    /// Remembers a new block, and whether it shares traces with one of the last.
-    fn note(&mut self, block: &NewBlock) {
-        let may_be_joined = |recent: &&Recent| (recent.day, recent.epoch) == (block.day, block.header.epoch);
-        for before in self.recent.iter().filter(may_be_joined) {
-            let fewer = before.traces.len().min(block.traces.len());
-            let shared = merge_plan::shared(&before.traces, &block.traces);
-            if shared * 100 >= fewer * REJOIN_PERCENT {
-                self.split.push(MergeTask {
+    /// Records a new block, and queues a merge if it shares enough traces with a recent one.
+    fn record_block(&mut self, block: &NewBlock) {
+        let may_be_joined = |recent: &&RecentBlock| (recent.day, recent.epoch) == (block.day, block.header.epoch);
+        for earlier in self.recent.iter().filter(may_be_joined) {
+            let min_traces = earlier.traces.len().min(block.traces.len());
+            let shared = merge_plan::count_shared(&earlier.traces, &block.traces);
+            if shared * 100 >= min_traces * MIN_SHARED_TRACES_PERCENT {
+                self.split_trace_tasks.push(MergeTask {
                     day: block.day,
-                    blocks: vec![before.id, block.id],
+                    blocks: vec![earlier.id, block.id],
                 });
             }
         }
-        self.recent.push_back(Recent {
+        self.recent.push_back(RecentBlock {
             day: block.day,
             epoch: block.header.epoch,
             id: block.id,
             traces: block.traces.clone(),
         });
-        if self.recent.len() > RECENT {
+        if self.recent.len() > MAX_RECENT_BLOCKS {
             self.recent.pop_front();
         }
     }
 
-    /// Decides anew what is to be merged in some days.
-    fn plan_days(&mut self, partitions: &Partitions, days: &BTreeSet<u32>) {
+    /// Replans the merges of the given partitions.
+    fn plan_days(&mut self, partitions: &PartitionMap, days: &BTreeSet<u32>) {
         for day in days {
             let tasks = partitions.get(day).map(|view| self.plan(view)).unwrap_or_default();
             self.tasks.remove(day);
@@ -239,24 +239,24 @@ impl MergeQueue {
                 self.tasks.insert(*day, tasks);
             }
         }
-        self.publish();
+        self.publish_metrics();
     }
 
-    /// What is to be merged in a partition, without what is being merged.
+    /// Plans the merges of a partition, excluding blocks that are being merged.
     fn plan(&mut self, view: &PartitionView) -> Vec<MergeTask> {
-        let mut taken = self.failed.clone();
-        taken.extend(self.active.iter().flat_map(|task| &task.blocks));
-        // Split traces of blocks that are no more were brought together by the merge that took them.
-        self.split
+        let mut excluded = self.failed.clone();
+        excluded.extend(self.active.iter().flat_map(|task| &task.blocks));
+        // If a block no longer exists, the merge that replaced it has already joined its split traces.
+        self.split_trace_tasks
             .retain(|task| task.day != view.day || task.blocks.iter().all(|id| view.block(*id).is_some()));
         let split = self
-            .split
+            .split_trace_tasks
             .iter()
             .filter(|task| task.day == view.day)
             .map(|task| task.blocks.clone());
-        let split = merge_plan::disjoint(split.collect(), taken.clone());
-        taken.extend(split.iter().flatten());
-        let small = merge_plan::plan(&candidates(view, &taken), BLOCK_ROWS, Eagerness::Background);
+        let split = merge_plan::disjoint(split.collect(), excluded.clone());
+        excluded.extend(split.iter().flatten());
+        let small = merge_plan::plan(&candidates(view, &excluded), BLOCK_ROWS, MergeMode::Background);
         split
             .into_iter()
             .chain(small)
@@ -271,10 +271,10 @@ mod tests {
     use metrics::{Counter, Gauge, Histogram, Key, KeyName, Metadata, Recorder, SharedString, Unit};
     use std::sync::atomic::{AtomicU64, Ordering};
 
-    /// Holds the gauge of merges that run.
-    struct ActiveMerges(Arc<AtomicU64>);
+    /// A metrics recorder that captures the gauge of active merges.
+    struct ActiveMergesRecorder(Arc<AtomicU64>);
 
-    impl Recorder for ActiveMerges {
+    impl Recorder for ActiveMergesRecorder {
         fn describe_counter(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
         fn describe_gauge(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
         fn describe_histogram(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
@@ -296,19 +296,19 @@ mod tests {
     }
 
     #[test]
-    fn merges_that_somebody_asked_for_are_shown_while_they_run() {
+    fn forced_merges_count_as_active_while_they_run() {
         let gauge = Arc::new(AtomicU64::default());
-        let shown = || f64::from_bits(gauge.load(Ordering::Relaxed)) as u64;
-        metrics::with_local_recorder(&ActiveMerges(gauge.clone()), || {
+        let active_merges = || f64::from_bits(gauge.load(Ordering::Relaxed)) as u64;
+        metrics::with_local_recorder(&ActiveMergesRecorder(gauge.clone()), || {
             let merges = MergeControl::default();
             let task = MergeTask {
                 day: 1,
                 blocks: vec![BlockId(1), BlockId(2)],
             };
             merges.begin_task(&task);
-            assert_eq!(shown(), 1);
+            assert_eq!(active_merges(), 1);
             merges.end_task();
-            assert_eq!(shown(), 0);
+            assert_eq!(active_merges(), 0);
         });
     }
 }

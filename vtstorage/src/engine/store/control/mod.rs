@@ -1,32 +1,33 @@
-//! What the threads of the store tell each other, and what they know together: small pieces of shared state, each with its
-//! own lock. They know nothing of the store as a whole, so that they can be used and tested alone.
+//! Small pieces of state that the store's threads share, each with its own lock. They do not depend on the store as a
+//! whole, so they can be used and tested in isolation.
 //!
 //! # Locks
-//! Each is held for a few steps in memory, by whoever holds nothing or `commit`. Three are exceptions:
-//! [`MergeControl`](merges::MergeControl) looks at the heads while it plans, and [`Damages`](damages::Damages) and
-//! [`OwnBin`](own_bin::OwnBin) are held while they are written down, so that a later change cannot be overtaken by an earlier one.
+//! Each lock is held only for a few in-memory steps, by a thread that holds either no other lock or `commit`. There are
+//! three exceptions: [`MergeControl`](merges::MergeControl) reads the heads while it plans, and
+//! [`CorruptionTracker`](corruption::CorruptionTracker) and [`StandaloneTrash`](standalone_trash::StandaloneTrash) stay
+//! locked while they are persisted, so that an earlier change cannot overwrite a later one.
 
 pub(super) mod arrivals;
 pub(crate) mod background;
 pub(super) mod commit_queue;
+pub(super) mod corruption;
 pub(super) mod counters;
-pub(super) mod damages;
-pub(super) mod day;
-pub(super) mod editions;
 pub(super) mod epoch_groups;
 pub(super) mod erasures;
 pub(super) mod expiry;
 pub(super) mod flushes;
-pub(super) mod hint_ledger;
+pub(super) mod hint_index;
 pub(super) mod hints;
 pub(super) mod merges;
-pub(super) mod moved;
-pub(super) mod own_bin;
-pub(super) mod own_tenants;
+pub(super) mod pending_events;
 pub(super) mod query_cpu;
+pub(super) mod reference_day;
 pub(crate) mod retention;
 pub(super) mod retention_floor;
 pub(super) mod retired;
 pub(super) mod signal;
+pub(super) mod standalone_tenants;
+pub(super) mod standalone_trash;
 pub(super) mod syncer;
-pub(super) mod waiting_events;
+pub(super) mod tiering;
+pub(super) mod variants;

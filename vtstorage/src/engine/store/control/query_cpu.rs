@@ -1,6 +1,6 @@
-//! The CPU time that queries have taken, by minute and tenant, and by the values that they asked for.
+//! Accounts for the CPU time of queries by minute, tenant and the attribute values that they filter on.
 
-use common::contract::Payer;
+use common::contract::CpuChargeTarget;
 use common::ids::TenantId;
 use common::time::{TimeRange, UnixNanos};
 use parking_lot::Mutex;
@@ -9,18 +9,18 @@ use std::sync::Arc;
 use std::time::Duration;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-const MINUTE: u64 = 60_000_000_000;
-pub(crate) const NANOS_PER_HOUR: u64 = 60 * MINUTE;
+const NANOS_PER_MINUTE: u64 = 60_000_000_000;
+pub(crate) const NANOS_PER_HOUR: u64 = 60 * NANOS_PER_MINUTE;
 
-/// Entries that are kept: some 8 MB.
-const MOST: usize = 100_000;
+/// Maximum number of accounts, which take about 8 MB.
+const MAX_ACCOUNTS: usize = 100_000;
 
-/// Values of attributes that all spans have which a query finds, such as the name of a service. They are kept as hashes: what somebody
-/// has searched for is shown to nobody, and is not here when it is erased.
+/// Attribute values that every span matching a query must have, such as a service name. Only their hashes are stored,
+/// so search terms are never exposed and do not remain here after an erasure.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-pub struct NamedValues([Option<u64>; 3]);
+pub struct FilterValueHashes([Option<u64>; 3]);
 
-impl NamedValues {
+impl FilterValueHashes {
     pub fn hash(key: &str, value: &str) -> u64 {
         xxh3_64_with_seed(value.as_bytes(), xxh3_64(key.as_bytes()))
     }
@@ -29,87 +29,104 @@ impl NamedValues {
         self.0.into_iter().flatten()
     }
 
-    pub fn has(self, hash: u64) -> bool {
+    pub fn contains(self, hash: u64) -> bool {
         self.0.contains(&Some(hash))
     }
 }
 
-/// Takes as many different hashes as there is room for.
-impl FromIterator<u64> for NamedValues {
+/// Collects as many distinct hashes as fit.
+impl FromIterator<u64> for FilterValueHashes {
     fn from_iter<I: IntoIterator<Item = u64>>(hashes: I) -> Self {
-        let mut named = Self::default();
+        let mut values = Self::default();
         for hash in hashes {
-            if !named.has(hash)
-                && let Some(free) = named.0.iter_mut().find(|place| place.is_none())
+            if !values.contains(hash)
+                && let Some(free) = values.0.iter_mut().find(|entry| entry.is_none())
             {
                 *free = Some(hash);
             }
         }
-        named
+        values
     }
 }
 
-/// Queries that count together.
+/// The key under which the CPU time of queries is aggregated.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct CpuAccount {
-    /// The minute in which they began, or the hour where that is long ago or was before the start
+    /// The minute in which the queries started. Only the hour is kept for old accounts and for those from before the
+    /// last restart.
     pub time: UnixNanos,
     pub tenant: TenantId,
-    pub named: NamedValues,
+    pub filter_values: FilterValueHashes,
 }
 
 impl CpuAccount {
-    fn of_hour(time: UnixNanos, tenant: TenantId) -> Self {
+    fn for_hour(time: UnixNanos, tenant: TenantId) -> Self {
         Self {
             time: UnixNanos(time.0 - time.0 % NANOS_PER_HOUR),
             tenant,
-            named: NamedValues::default(),
+            filter_values: FilterValueHashes::default(),
         }
     }
 }
 
+/// CPU time of queries by account, shared by all queries of the store.
 #[derive(Debug, Default)]
-pub(crate) struct QueryCpu(Mutex<Accounts>);
+pub(crate) struct QueryCpuTracker(Mutex<CpuAccountTable>);
 
 #[derive(Debug, Default)]
-struct Accounts {
+struct CpuAccountTable {
     nanos: BTreeMap<CpuAccount, u64>,
-    /// The hours that are not written down as they are
+    /// Hours with changes that have not been persisted.
     changed: BTreeSet<UnixNanos>,
 }
 
-impl Accounts {
-    fn add(&mut self, account: CpuAccount, more: u64) {
+impl CpuAccountTable {
+    fn add(&mut self, account: CpuAccount, added_nanos: u64) {
         let nanos = self.nanos.entry(account).or_default();
-        *nanos = nanos.saturating_add(more);
-        if self.nanos.len() > MOST {
-            make_room(&mut self.nanos);
+        *nanos = nanos.saturating_add(added_nanos);
+        if self.nanos.len() > MAX_ACCOUNTS {
+            compact_accounts(&mut self.nanos);
         }
     }
 }
 
-impl QueryCpu {
-    /// Who pays for a query that begins `now`.
-    pub(crate) fn payer(self: &Arc<Self>, now: UnixNanos, tenant: TenantId, named: NamedValues) -> Box<dyn Payer> {
-        let time = UnixNanos(now.0 - now.0 % MINUTE);
-        Box::new(Bill(self.clone(), CpuAccount { time, tenant, named }))
+impl QueryCpuTracker {
+    /// Returns the handle that is charged for a query that starts `now`.
+    pub(crate) fn payer(
+        self: &Arc<Self>,
+        now: UnixNanos,
+        tenant: TenantId,
+        filter_values: FilterValueHashes,
+    ) -> Box<dyn CpuChargeTarget> {
+        let time = UnixNanos(now.0 - now.0 % NANOS_PER_MINUTE);
+        Box::new(CpuAccountHandle(
+            self.clone(),
+            CpuAccount {
+                time,
+                tenant,
+                filter_values,
+            },
+        ))
     }
 
-    /// The accounts of a range of time.
+    /// Returns the accounts in a time range.
     pub(crate) fn within(&self, range: TimeRange) -> Vec<(CpuAccount, u64)> {
         let first = CpuAccount {
             time: range.start,
             ..CpuAccount::default()
         };
         let accounts = self.0.lock();
-        let found = accounts.nanos.range(first..).take_while(|(of, _)| of.time <= range.end);
+        let found = accounts
+            .nanos
+            .range(first..)
+            .take_while(|(account, _)| account.time <= range.end);
         found.map(|(account, nanos)| (*account, *nanos)).collect()
     }
 
-    /// The hours that have changed since the last call, each with the nanoseconds of its tenants.
+    /// Returns the hours that changed since the last call, each with the CPU nanoseconds per tenant.
     pub(crate) fn take_changed(&self) -> Vec<(UnixNanos, Vec<(TenantId, u64)>)> {
         let changed = std::mem::take(&mut self.0.lock().changed);
-        let of_hour = |hour: UnixNanos| {
+        let hour_totals = |hour: UnixNanos| {
             let mut tenants: BTreeMap<TenantId, u64> = BTreeMap::new();
             let last = UnixNanos(hour.0.saturating_add(NANOS_PER_HOUR - 1));
             for (account, nanos) in self.within(TimeRange::new(hour, last)) {
@@ -117,40 +134,42 @@ impl QueryCpu {
             }
             (hour, tenants.into_iter().collect())
         };
-        changed.into_iter().map(of_hour).collect()
+        changed.into_iter().map(hour_totals).collect()
     }
 
-    /// Adds what was written down of an hour.
+    /// Adds the persisted totals of an hour.
     pub(crate) fn restore(&self, hour: UnixNanos, tenants: &[(TenantId, u64)]) {
         let mut accounts = self.0.lock();
         for (tenant, nanos) in tenants {
-            accounts.add(CpuAccount::of_hour(hour, *tenant), *nanos);
+            accounts.add(CpuAccount::for_hour(hour, *tenant), *nanos);
         }
     }
 }
 
 #[derive(Debug)]
-struct Bill(Arc<QueryCpu>, CpuAccount);
+struct CpuAccountHandle(Arc<QueryCpuTracker>, CpuAccount);
 
-impl Payer for Bill {
-    fn pay(&self, cpu: Duration) {
-        let Self(all, account) = self;
-        let mut accounts = all.0.lock();
+impl CpuChargeTarget for CpuAccountHandle {
+    fn charge(&self, cpu: Duration) {
+        let Self(tracker, account) = self;
+        let mut accounts = tracker.0.lock();
         accounts.add(*account, u64::try_from(cpu.as_nanos()).unwrap_or(u64::MAX));
         accounts
             .changed
-            .insert(CpuAccount::of_hour(account.time, account.tenant).time);
+            .insert(CpuAccount::for_hour(account.time, account.tenant).time);
     }
 }
 
-/// The older half is kept by hour and tenant alone. Where that is not enough, the oldest go.
-fn make_room(accounts: &mut BTreeMap<CpuAccount, u64>) {
-    let older: Vec<_> = std::iter::from_fn(|| accounts.pop_first()).take(MOST / 2).collect();
+/// Aggregates the older half of the accounts by hour and tenant only. If that is not enough, drops the oldest.
+fn compact_accounts(accounts: &mut BTreeMap<CpuAccount, u64>) {
+    let older: Vec<_> = std::iter::from_fn(|| accounts.pop_first())
+        .take(MAX_ACCOUNTS / 2)
+        .collect();
     for (account, nanos) in older {
-        let coarse = CpuAccount::of_hour(account.time, account.tenant);
+        let coarse = CpuAccount::for_hour(account.time, account.tenant);
         *accounts.entry(coarse).or_default() += nanos;
     }
-    while accounts.len() > MOST / 4 * 3 {
+    while accounts.len() > MAX_ACCOUNTS / 4 * 3 {
         accounts.pop_first();
     }
 }
@@ -160,20 +179,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn many_accounts_take_little_room_and_lose_no_time() {
-        let (cpu, queries) = (Arc::new(QueryCpu::default()), MOST as u64 + 10);
+    fn compaction_bounds_accounts_and_preserves_cpu_time() {
+        let (cpu, queries) = (Arc::new(QueryCpuTracker::default()), MAX_ACCOUNTS as u64 + 10);
         for query in 0..queries {
             let payer = cpu.payer(
-                UnixNanos(query * MINUTE / 10),
+                UnixNanos(query * NANOS_PER_MINUTE / 10),
                 TenantId(query % 2),
                 [query].into_iter().collect(),
             );
-            payer.pay(Duration::from_nanos(3));
+            payer.charge(Duration::from_nanos(3));
         }
         let accounts = cpu.within(TimeRange::ALL);
-        assert!(accounts.len() < MOST);
-        let of_first = accounts.iter().filter(|(of, _)| of.tenant == TenantId(0));
-        assert_eq!(of_first.map(|(_, nanos)| nanos).sum::<u64>(), 3 * queries / 2);
-        assert!(accounts.iter().any(|(of, _)| of.named.has(queries - 1)));
+        assert!(accounts.len() < MAX_ACCOUNTS);
+        let first_tenant = accounts.iter().filter(|(account, _)| account.tenant == TenantId(0));
+        assert_eq!(first_tenant.map(|(_, nanos)| nanos).sum::<u64>(), 3 * queries / 2);
+        assert!(
+            accounts
+                .iter()
+                .any(|(account, _)| account.filter_values.contains(queries - 1))
+        );
     }
 }

@@ -1,115 +1,121 @@
-//! For how long a store that is alone keeps spans, and what its flag asks for. The nodes of a cluster agree on it instead.
+//! The retention period of a standalone store: the effective value, and the one that its flag requests. In a cluster,
+//! it is part of the cluster state instead.
 
-use common::cluster::Flagged;
+use common::cluster::FlagSetting;
 use parking_lot::Mutex;
 use std::time::Duration;
 
 const SECONDS_PER_DAY: u64 = 86_400;
 
-/// For ever: longer than a flag can say. A store of an earlier release whose flag is missing keeps all until it is told for how long
-/// it shall, as it has spans that are older than the default lets be.
-pub const KEEPS_ALL: u64 = 500 * 365 * SECONDS_PER_DAY;
+/// Unlimited retention, in seconds: longer than any flag value. A store from an earlier release that is started without
+/// the flag, and has spans older than the default retention, keeps everything until a retention is set.
+pub const UNLIMITED_RETENTION: u64 = 500 * 365 * SECONDS_PER_DAY;
 
-/// A day goes when all of it is too old, so that there is one more.
+/// A partition is dropped only when all of it has expired, so one extra day is on disk.
 const SLACK_DAYS: u64 = 1;
 
-/// In seconds.
+/// The retention setting of a standalone store, in seconds.
 #[derive(Debug)]
-pub(crate) struct StoreRetention(Mutex<Flagged<u64>>);
+pub(crate) struct StoreRetention(Mutex<FlagSetting<u64>>);
 
 impl Default for StoreRetention {
-    /// Deletes nothing before it is known.
+    /// Deletes nothing until the retention is known.
     fn default() -> Self {
-        Self(Mutex::new(of(KEEPS_ALL)))
+        Self(Mutex::new(new_setting(UNLIMITED_RETENTION)))
     }
 }
 
-fn of(seconds: u64) -> Flagged<u64> {
-    Flagged {
-        now: seconds,
+fn new_setting(seconds: u64) -> FlagSetting<u64> {
+    FlagSetting {
+        current: seconds,
         flag: None,
-        asked: None,
+        pending: None,
         settled: None,
     }
 }
 
-/// What the store has at its start.
+/// The persisted state that determines the retention at startup.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Found {
-    /// What an earlier process has written down
-    pub(crate) recorded: Option<Flagged<u64>>,
-    /// How many days its oldest one is behind the day that age is counted from; `None` where there are no spans
+pub(crate) struct StoredRetentionState {
+    /// The setting that an earlier process persisted.
+    pub(crate) recorded: Option<FlagSetting<u64>>,
+    /// Age of the oldest partition in days, relative to the reference date; `None` if there are no spans.
     pub(crate) oldest_age: Option<u64>,
 }
 
-/// The start of a store with a flag, given or not; `default` holds where a store is made.
-pub(crate) fn started(found: Found, given: Option<u64>, default: u64) -> Flagged<u64> {
+/// Computes the retention setting at startup from the flag, if it was `given`. `default` applies to a new store.
+pub(crate) fn resolve_at_startup(stored: StoredRetentionState, given: Option<u64>, default: u64) -> FlagSetting<u64> {
     let flag = given.unwrap_or(default);
-    let Some(age) = found.oldest_age else {
-        // Nothing can be lost yet.
-        let before = found.recorded.filter(|_| given.is_none());
-        return Flagged {
+    let Some(age) = stored.oldest_age else {
+        // There is no data to lose yet.
+        let before = stored.recorded.filter(|_| given.is_none());
+        return FlagSetting {
             flag: Some(flag),
-            ..of(before.map_or(flag, |before| before.now))
+            ..new_setting(before.map_or(flag, |before| before.current))
         };
     };
-    if let Some(mut recorded) = found.recorded.filter(|recorded| recorded.now != KEEPS_ALL) {
+    if let Some(mut recorded) = stored
+        .recorded
+        .filter(|recorded| recorded.current != UNLIMITED_RETENTION)
+    {
         recorded.settled = None;
-        recorded.started(given, true);
+        recorded.on_node_start(given, true);
         return recorded;
     }
-    // An earlier release has written nothing down, but its days tell: what the flag would delete was kept with another one.
+    // An earlier release persisted no setting, but its partitions give a lower bound: if the flag would delete some,
+    // they were kept under a longer retention.
     let is_enough = |seconds: u64| seconds.div_ceil(SECONDS_PER_DAY) + SLACK_DAYS >= age;
     match given {
-        _ if is_enough(flag) => Flagged {
+        _ if is_enough(flag) => FlagSetting {
             flag: Some(flag),
-            ..of(flag)
+            ..new_setting(flag)
         },
-        Some(flag) => Flagged {
+        Some(flag) => FlagSetting {
             flag: Some(flag),
-            asked: Some(flag),
-            ..of(age * SECONDS_PER_DAY)
+            pending: Some(flag),
+            ..new_setting(age * SECONDS_PER_DAY)
         },
-        None => of(KEEPS_ALL),
+        None => new_setting(UNLIMITED_RETENTION),
     }
 }
 
 impl StoreRetention {
-    pub(crate) fn get(&self) -> Flagged<u64> {
+    pub(crate) fn get(&self) -> FlagSetting<u64> {
         *self.0.lock()
     }
 
-    pub(crate) fn set(&self, setting: Flagged<u64>) {
+    pub(crate) fn set(&self, setting: FlagSetting<u64>) {
         *self.0.lock() = setting;
     }
 
     pub(crate) fn period(&self) -> Duration {
-        Duration::from_secs(self.0.lock().now)
+        Duration::from_secs(self.0.lock().current)
     }
 }
 
-/// The record, which an earlier release leaves alone: what holds, what the flag said last, what waits, in seconds; 0 for none.
-pub(crate) fn to_bytes(setting: Flagged<u64>) -> [u8; 24] {
+/// Encodes the record, which earlier releases ignore: the effective value, the last flag value and the pending value,
+/// in seconds; 0 means none.
+pub(crate) fn to_bytes(setting: FlagSetting<u64>) -> [u8; 24] {
     let mut bytes = [0; 24];
-    let values = [setting.now, setting.flag.unwrap_or(0), setting.asked.unwrap_or(0)];
-    for (place, value) in bytes.chunks_exact_mut(8).zip(values) {
-        place.copy_from_slice(&value.to_be_bytes());
+    let values = [setting.current, setting.flag.unwrap_or(0), setting.pending.unwrap_or(0)];
+    for (field, value) in bytes.chunks_exact_mut(8).zip(values) {
+        field.copy_from_slice(&value.to_be_bytes());
     }
     bytes
 }
 
-/// Reads [`to_bytes`]. A later release may have written more behind it.
-pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Flagged<u64>> {
+/// Decodes the output of [`to_bytes`]. Trailing bytes from a later release are ignored.
+pub(crate) fn from_bytes(bytes: &[u8]) -> Option<FlagSetting<u64>> {
     let mut values = bytes
         .chunks_exact(8)
         .map(|value| value.try_into().map(u64::from_be_bytes));
     let mut next = || values.next()?.ok();
-    let (now, flag, asked) = (next()?, next()?, next()?);
-    let given = |value: u64| Some(value).filter(|value| *value > 0);
-    given(now).map(|now| Flagged {
-        flag: given(flag),
-        asked: given(asked),
-        ..of(now)
+    let (effective, flag, pending) = (next()?, next()?, next()?);
+    let non_zero = |value: u64| Some(value).filter(|value| *value > 0);
+    non_zero(effective).map(|effective| FlagSetting {
+        flag: non_zero(flag),
+        pending: non_zero(pending),
+        ..new_setting(effective)
     })
 }
 
@@ -121,32 +127,33 @@ mod tests {
     const DAY: u64 = SECONDS_PER_DAY;
     const DEFAULT: u64 = 7 * DAY;
 
-    /// Days kept, and what waits, after the start of a store of an earlier release whose oldest day is so old.
-    fn of_earlier_release(oldest_age: u64, given: Option<u64>) -> (u64, Option<u64>) {
-        let found = Found {
+    /// Returns the effective and pending retention in days after starting a store from an earlier release whose oldest
+    /// partition has this age.
+    fn after_upgrade(oldest_age: u64, given: Option<u64>) -> (u64, Option<u64>) {
+        let stored = StoredRetentionState {
             recorded: None,
             oldest_age: Some(oldest_age),
         };
-        let setting = started(found, given.map(|days| days * DAY), DEFAULT);
-        (setting.now / DAY, setting.asked.map(|asked| asked / DAY))
+        let setting = resolve_at_startup(stored, given.map(|days| days * DAY), DEFAULT);
+        (setting.current / DAY, setting.pending.map(|pending| pending / DAY))
     }
 
     #[test]
-    fn a_store_of_an_earlier_release_loses_no_day_by_its_first_start() {
-        assert_eq!(of_earlier_release(7, None), (7, None), "the default was in force");
-        assert_eq!(of_earlier_release(8, None), (7, None), "just after midnight");
-        assert_eq!(of_earlier_release(30, None), (KEEPS_ALL / DAY, None));
-        assert_eq!(of_earlier_release(30, Some(30)), (30, None));
-        assert_eq!(of_earlier_release(31, Some(30)), (30, None));
-        assert_eq!(of_earlier_release(5, Some(90)), (90, None));
-        assert_eq!(of_earlier_release(30, Some(3)), (30, Some(3)));
+    fn first_start_after_an_upgrade_drops_no_partition() {
+        assert_eq!(after_upgrade(7, None), (7, None), "the default was in force");
+        assert_eq!(after_upgrade(8, None), (7, None), "just after midnight");
+        assert_eq!(after_upgrade(30, None), (UNLIMITED_RETENTION / DAY, None));
+        assert_eq!(after_upgrade(30, Some(30)), (30, None));
+        assert_eq!(after_upgrade(31, Some(30)), (30, None));
+        assert_eq!(after_upgrade(5, Some(90)), (90, None));
+        assert_eq!(after_upgrade(30, Some(3)), (30, Some(3)));
     }
 
     #[test]
-    fn a_store_without_spans_goes_by_its_flag() {
-        let recorded = Some(Flagged {
+    fn an_empty_store_uses_its_flag() {
+        let recorded = Some(FlagSetting {
             flag: Some(30 * DAY),
-            ..of(30 * DAY)
+            ..new_setting(30 * DAY)
         });
         for (recorded, given, days) in [
             (None, None, 7),
@@ -154,22 +161,22 @@ mod tests {
             (recorded, Some(3), 3),
             (recorded, None, 30),
         ] {
-            let found = Found {
+            let stored = StoredRetentionState {
                 recorded,
                 oldest_age: None,
             };
-            let setting = started(found, given.map(|days| days * DAY), DEFAULT);
-            assert_eq!((setting.now / DAY, setting.asked), (days, None));
+            let setting = resolve_at_startup(stored, given.map(|days| days * DAY), DEFAULT);
+            assert_eq!((setting.current / DAY, setting.pending), (days, None));
         }
     }
 
     #[test]
-    fn the_record_reads_as_it_was_written() {
-        let asked = Flagged {
-            asked: Some(5),
-            ..of(9)
+    fn record_round_trips() {
+        let pending = FlagSetting {
+            pending: Some(5),
+            ..new_setting(9)
         };
-        for setting in [of(7), asked] {
+        for setting in [new_setting(7), pending] {
             assert_eq!(from_bytes(&to_bytes(setting)), Some(setting));
         }
         assert_eq!(from_bytes(&[0; 24]), None);
@@ -184,11 +191,11 @@ mod tests {
         ) {
             let mut recorded = None;
             for given in starts {
-                let found = Found { recorded, oldest_age: Some(oldest_age) };
-                let setting = started(found, given.map(|days| days * DAY), DEFAULT);
-                prop_assert!(setting.now / DAY + SLACK_DAYS >= oldest_age, "the oldest day is kept");
-                let before = recorded.map_or(0, |before: Flagged<u64>| before.now);
-                prop_assert!(setting.now >= before || before == KEEPS_ALL);
+                let stored = StoredRetentionState { recorded, oldest_age: Some(oldest_age) };
+                let setting = resolve_at_startup(stored, given.map(|days| days * DAY), DEFAULT);
+                prop_assert!(setting.current / DAY + SLACK_DAYS >= oldest_age, "the oldest day is kept");
+                let before = recorded.map_or(0, |before: FlagSetting<u64>| before.current);
+                prop_assert!(setting.current >= before || before == UNLIMITED_RETENTION);
                 recorded = from_bytes(&to_bytes(setting));
             }
         }

@@ -1,131 +1,140 @@
-//! The first day that is shown, and the bin before it. The nodes of a cluster agree on both: a node without room for a day does not
-//! drop it alone, as its replicas would have other spans than it, but asks the cluster to keep less; then all nodes drop it.
+//! The first visible day, and the trash before it. In a cluster, both are part of the cluster state. A node that is
+//! short of disk space does not drop a partition on its own, because its replicas would diverge. It asks the cluster to
+//! retain less, and then all nodes drop the partition.
 //!
-//! Tenants may have days of their own. What concerns whole partitions goes by the tenant that keeps most.
+//! Tenants may have their own retention. Operations on whole partitions follow the tenant with the longest one.
 
-use crate::engine::store::policy::first_days::FirstDays;
-use common::cluster::{Bin, ListedTenants, TenantDays};
+use crate::engine::store::policy::first_days::TenantFirstDays;
+use common::cluster::{TenantOverrides, TenantRetention, TrashState};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
-/// What is kept, and what there is room for here. Days count from 1970-01-01, UTC.
+/// The retained days, and this node's requests for disk space. Days count from 1970-01-01, UTC.
 #[derive(Debug, Default)]
 pub(crate) struct RetentionFloor {
-    kept: Mutex<Kept>,
-    /// Days have gone into the bin, or out of it, since retention was last applied
+    state: Mutex<RetentionFloorState>,
+    /// True if days have moved into or out of the trash since retention was last applied.
     is_changed: AtomicBool,
-    /// 0: for all
-    first_with_room: AtomicU32,
-    /// 0: of none
-    bin_needed_before: AtomicU32,
+    /// The first day that this node has disk space for; 0 if it has space for all.
+    first_day_with_space: AtomicU32,
+    /// This node needs the space of the trashed days before this one; 0 if it needs none.
+    trash_needed_before: AtomicU32,
 }
 
 #[derive(Debug, Default)]
-struct Kept {
-    is_agreed: bool,
-    /// Of tenants that are not listed
-    bin: Bin,
-    tenants: Arc<ListedTenants>,
-    shown: Arc<FirstDays>,
-    stored: Arc<FirstDays>,
+struct RetentionFloorState {
+    is_cluster_managed: bool,
+    /// The trash of tenants without their own settings.
+    trash: TrashState,
+    tenants: Arc<TenantOverrides>,
+    visible_from: Arc<TenantFirstDays>,
+    stored_from: Arc<TenantFirstDays>,
 }
 
-impl Kept {
-    fn new(is_agreed: bool, first_day: u32, bin: Bin, tenants: Arc<ListedTenants>) -> Self {
+impl RetentionFloorState {
+    fn new(is_cluster_managed: bool, first_day: u32, trash: TrashState, tenants: Arc<TenantOverrides>) -> Self {
         Self {
-            is_agreed,
-            shown: FirstDays::new(first_day, &tenants, |days| days.first_day).into(),
-            stored: FirstDays::new(bin.gone_before(first_day), &tenants, TenantDays::gone_before).into(),
-            bin,
+            is_cluster_managed,
+            visible_from: TenantFirstDays::new(first_day, &tenants, |days| days.first_day).into(),
+            stored_from: TenantFirstDays::new(
+                trash.first_stored_day(first_day),
+                &tenants,
+                TenantRetention::first_stored_day,
+            )
+            .into(),
+            trash,
             tenants,
         }
     }
 }
 
 impl RetentionFloor {
-    /// The first day that queries of any tenant see.
-    pub(crate) fn first_day(&self) -> u32 {
-        self.kept.lock().shown.earliest()
+    /// Returns the first day that is visible to any tenant.
+    pub(crate) fn first_visible_day(&self) -> u32 {
+        self.state.lock().visible_from.earliest()
     }
 
-    /// The first day that has to be on the disk, for any tenant.
-    pub(crate) fn gone_before(&self) -> u32 {
-        self.kept.lock().stored.earliest()
+    /// Returns the first day that must stay on disk for any tenant.
+    pub(crate) fn first_stored_day(&self) -> u32 {
+        self.state.lock().stored_from.earliest()
     }
 
-    /// As [`Self::first_day`], of each tenant.
-    pub(crate) fn shown(&self) -> Arc<FirstDays> {
-        self.kept.lock().shown.clone()
+    /// Like [`Self::first_visible_day`], per tenant.
+    pub(crate) fn visible_from(&self) -> Arc<TenantFirstDays> {
+        self.state.lock().visible_from.clone()
     }
 
-    /// As [`Self::gone_before`], of each tenant.
-    pub(crate) fn stored(&self) -> Arc<FirstDays> {
-        self.kept.lock().stored.clone()
+    /// Like [`Self::first_stored_day`], per tenant.
+    pub(crate) fn stored_from(&self) -> Arc<TenantFirstDays> {
+        self.state.lock().stored_from.clone()
     }
 
-    pub(crate) fn tenants(&self) -> Arc<ListedTenants> {
-        self.kept.lock().tenants.clone()
+    pub(crate) fn tenants(&self) -> Arc<TenantOverrides> {
+        self.state.lock().tenants.clone()
     }
 
-    /// Whether a limit of a disk has put days into any bin.
-    pub(crate) fn has_days_for_room(&self) -> bool {
-        let kept = self.kept.lock();
-        kept.bin.has_days_for_room() || kept.tenants.bins().any(Bin::has_days_for_room)
+    /// True if a disk usage limit has moved days into any trash.
+    pub(crate) fn has_evicted_days(&self) -> bool {
+        let state = self.state.lock();
+        state.trash.has_days_for_disk_space() || state.tenants.trash_states().any(TrashState::has_days_for_disk_space)
     }
 
-    /// Of tenants that are not listed.
-    pub(crate) fn bin(&self) -> Bin {
-        self.kept.lock().bin.clone()
+    /// Returns the trash of tenants without their own settings.
+    pub(crate) fn trash(&self) -> TrashState {
+        self.state.lock().trash.clone()
     }
 
-    /// Whether a cluster says which days are kept: then this node drops none by its own clock, or for its own space.
-    pub(crate) fn is_agreed(&self) -> bool {
-        self.kept.lock().is_agreed
+    /// True if a cluster decides which days are retained. This node then drops none based on its own clock or disk
+    /// space.
+    pub(crate) fn is_cluster_managed(&self) -> bool {
+        self.state.lock().is_cluster_managed
     }
 
-    /// The cluster shows this day and later ones, and has those before it in this bin.
-    pub(crate) fn agree(&self, first_day: u32, bin: Bin, tenants: Arc<ListedTenants>) {
-        self.set(Kept::new(true, first_day, bin, tenants));
+    /// Applies the cluster's decision: days from `first_visible_day` on are visible, and `trash` holds earlier ones.
+    pub(crate) fn set_from_cluster(&self, first_day: u32, trash: TrashState, tenants: Arc<TenantOverrides>) {
+        self.set(RetentionFloorState::new(true, first_day, trash, tenants));
     }
 
-    /// The same of a store that is alone. It has no say once a cluster has spoken.
-    pub(crate) fn decide(&self, first_day: u32, bin: Bin, tenants: Arc<ListedTenants>) {
-        self.set(Kept::new(false, first_day, bin, tenants));
+    /// Applies the decision of a standalone store. Ignored once a cluster's decision has been applied.
+    pub(crate) fn set_standalone(&self, first_day: u32, trash: TrashState, tenants: Arc<TenantOverrides>) {
+        self.set(RetentionFloorState::new(false, first_day, trash, tenants));
     }
 
-    fn set(&self, next: Kept) {
-        let mut kept = self.kept.lock();
-        if kept.is_agreed && !next.is_agreed {
+    fn set(&self, next: RetentionFloorState) {
+        let mut state = self.state.lock();
+        if state.is_cluster_managed && !next.is_cluster_managed {
             return;
         }
-        // The first that is said after a start is no change.
-        if kept.shown.general() > 0 && (&kept.shown, &kept.stored) != (&next.shown, &next.stored) {
+        // The first value after startup does not count as a change.
+        if state.visible_from.default_day() > 0
+            && (&state.visible_from, &state.stored_from) != (&next.visible_from, &next.stored_from)
+        {
             self.is_changed.store(true, Ordering::Release);
         }
-        *kept = next;
+        *state = next;
     }
 
-    /// Whether other days are shown or in the bin than when this was last asked.
+    /// Returns true if the visible or trashed days have changed since the last call.
     pub(crate) fn take_change(&self) -> bool {
         self.is_changed.swap(false, Ordering::AcqRel)
     }
 
-    /// The first day that this node has room for, by its flags; 0 where it has room for all that are shown.
-    pub(crate) fn first_with_room(&self) -> u32 {
-        self.first_with_room.load(Ordering::Acquire)
+    /// Returns the first day that fits within this node's disk usage limits; 0 if all visible days fit.
+    pub(crate) fn first_day_with_space(&self) -> u32 {
+        self.first_day_with_space.load(Ordering::Acquire)
     }
 
-    /// This node needs the space of the days in the bin before this one; 0 where it needs none.
-    pub(crate) fn bin_needed_before(&self) -> u32 {
-        self.bin_needed_before.load(Ordering::Acquire)
+    /// Returns the day before which this node needs the space of trashed partitions; 0 if it needs none.
+    pub(crate) fn trash_needed_before(&self) -> u32 {
+        self.trash_needed_before.load(Ordering::Acquire)
     }
 
-    /// What the cluster is to be asked for.
-    pub(crate) fn ask_for_room(&self, bin_before: Option<u32>, first_day: Option<u32>) {
-        self.bin_needed_before
-            .store(bin_before.unwrap_or_default(), Ordering::Release);
-        self.first_with_room
+    /// Sets the request for disk space that this node reports to the cluster.
+    pub(crate) fn request_space(&self, trash_before: Option<u32>, first_day: Option<u32>) {
+        self.trash_needed_before
+            .store(trash_before.unwrap_or_default(), Ordering::Release);
+        self.first_day_with_space
             .store(first_day.unwrap_or_default(), Ordering::Release);
     }
 }

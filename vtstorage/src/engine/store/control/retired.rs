@@ -4,10 +4,10 @@ use crate::engine::block::StoredBlock;
 use crate::engine::store::disk::partition::Partition;
 use std::sync::Arc;
 
-/// What no new view has, but an older one may.
+/// Blocks and partitions that no new view includes, but that an older view may still reference.
 #[derive(Debug, Default)]
-pub(crate) struct Retired {
-    /// Inputs of merges; put here before their index entries are deleted
+pub(crate) struct RetiredData {
+    /// Inputs of merges. They are added here before their index entries are deleted.
     pub(crate) blocks: Vec<Arc<StoredBlock>>,
     pub(crate) partitions: Vec<Arc<Partition>>,
 }

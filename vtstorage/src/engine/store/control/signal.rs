@@ -1,46 +1,46 @@
-//! The signal by which background threads are woken and ended.
+//! A signal that wakes and stops background threads.
 
 use parking_lot::{Condvar, Mutex};
 use std::time::Duration;
 
-/// Wakes a thread that waits for work, or ends it.
+/// Wakes a thread that is waiting for work, or stops it.
 #[derive(Debug, Default)]
-pub(crate) struct Signal {
-    flags: Mutex<Flags>,
+pub(crate) struct WorkerSignal {
+    state: Mutex<SignalState>,
     changed: Condvar,
 }
 
 #[derive(Debug, Default)]
-struct Flags {
+struct SignalState {
     raised: bool,
     stopped: bool,
 }
 
-impl Signal {
-    /// There is something to do.
+impl WorkerSignal {
+    /// Wakes the thread because there is work to do.
     pub(crate) fn raise(&self) {
-        self.flags.lock().raised = true;
+        self.state.lock().raised = true;
         self.changed.notify_all();
     }
 
-    /// The thread shall end.
+    /// Tells the thread to exit.
     pub(crate) fn stop(&self) {
-        self.flags.lock().stopped = true;
+        self.state.lock().stopped = true;
         self.changed.notify_all();
     }
 
     pub(crate) fn is_stopped(&self) -> bool {
-        self.flags.lock().stopped
+        self.state.lock().stopped
     }
 
-    /// Waits until the signal is raised, at most for `timeout`. False if the thread shall end.
+    /// Waits until the signal is raised, for at most `timeout`. Returns false if the thread must exit.
     pub(crate) fn wait(&self, timeout: Duration) -> bool {
-        let mut flags = self.flags.lock();
-        if !flags.raised && !flags.stopped {
-            self.changed.wait_for(&mut flags, timeout);
+        let mut state = self.state.lock();
+        if !state.raised && !state.stopped {
+            self.changed.wait_for(&mut state, timeout);
         }
-        flags.raised = false;
-        !flags.stopped
+        state.raised = false;
+        !state.stopped
     }
 }
 
@@ -50,7 +50,7 @@ mod tests {
 
     #[test]
     fn a_raised_signal_is_not_lost() {
-        let signal = Signal::default();
+        let signal = WorkerSignal::default();
         signal.raise();
         assert!(signal.wait(Duration::from_secs(3600)));
         assert!(signal.wait(Duration::ZERO), "not raised again, not stopped");

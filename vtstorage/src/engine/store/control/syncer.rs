@@ -1,62 +1,62 @@
-//! Group fsync of the log: one sync for all batches written since the last one, each second or as soon as a writer waits
-//! for it.
+//! Group fsync of the WAL: one sync covers all batches written since the previous one. It runs every second, or as soon
+//! as a writer waits for it.
 
-use super::signal::Signal;
+use super::signal::WorkerSignal;
 use crate::engine::error::StorageError;
-use crate::engine::store::disk::rocks::Rocks;
+use crate::engine::store::disk::rocks::RocksStore;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::watch;
 
 #[derive(Clone, Debug, Default)]
-struct Progress {
-    /// All writes with tickets up to this one are on the disk
+struct WalSyncProgress {
+    /// All writes with tickets up to this one are durable.
     synced: u64,
-    /// A sync failed that would have covered tickets up to this one
+    /// The last ticket that a failed sync would have covered.
     failed: u64,
     error: Option<StorageError>,
 }
 
-/// Syncs the log for writers who wait.
+/// Syncs the WAL and notifies the writers that wait for it.
 #[derive(Debug)]
-pub(crate) struct Syncer {
-    /// Tickets given out
-    written: AtomicU64,
-    /// The last ticket that somebody waits for
+pub(crate) struct WalSyncer {
+    /// Number of tickets issued.
+    last_ticket: AtomicU64,
+    /// The highest ticket that a writer is waiting for.
     awaited: AtomicU64,
-    progress: watch::Sender<Progress>,
-    pub(crate) signal: Signal,
+    progress: watch::Sender<WalSyncProgress>,
+    pub(crate) signal: WorkerSignal,
 }
 
-impl Default for Syncer {
+impl Default for WalSyncer {
     fn default() -> Self {
         Self {
-            written: AtomicU64::default(),
+            last_ticket: AtomicU64::default(),
             awaited: AtomicU64::default(),
-            progress: watch::Sender::new(Progress::default()),
-            signal: Signal::default(),
+            progress: watch::Sender::new(WalSyncProgress::default()),
+            signal: WorkerSignal::default(),
         }
     }
 }
 
-impl Syncer {
-    /// To be called after a write; the ticket may be waited for.
-    pub(crate) fn written(&self) -> u64 {
-        self.written.fetch_add(1, Ordering::SeqCst) + 1
+impl WalSyncer {
+    /// Records a completed write and returns a ticket that can be waited for.
+    pub(crate) fn record_write(&self) -> u64 {
+        self.last_ticket.fetch_add(1, Ordering::SeqCst) + 1
     }
 
-    /// How many writes there were.
-    pub(crate) fn writes(&self) -> u64 {
-        self.written.load(Ordering::SeqCst)
+    /// Returns the number of writes so far.
+    pub(crate) fn write_count(&self) -> u64 {
+        self.last_ticket.load(Ordering::SeqCst)
     }
 
-    /// Whether somebody waits for a sync.
-    pub(crate) fn is_awaited(&self) -> bool {
+    /// True if a writer is waiting for a sync.
+    pub(crate) fn has_waiters(&self) -> bool {
         let progress = self.progress.borrow();
         self.awaited.load(Ordering::SeqCst) > progress.synced.max(progress.failed)
     }
 
-    /// Waits until the write with this ticket is on the disk.
-    pub(crate) async fn synced(&self, ticket: u64) -> Result<(), StorageError> {
+    /// Waits until the write with this ticket is durable.
+    pub(crate) async fn wait_for_sync(&self, ticket: u64) -> Result<(), StorageError> {
         let mut progress = self.progress.subscribe();
         self.awaited.fetch_max(ticket, Ordering::SeqCst);
         self.signal.raise();
@@ -70,15 +70,15 @@ impl Syncer {
         }
     }
 
-    /// Tells those who wait, now and later, that there will be no sync.
+    /// Notifies current and future waiters that there will be no more syncs.
     pub(crate) fn end(&self) {
-        let end = |p: &mut Progress| (p.failed, p.error) = (u64::MAX, Some(StorageError::Closed));
+        let end = |p: &mut WalSyncProgress| (p.failed, p.error) = (u64::MAX, Some(StorageError::Closed));
         self.progress.send_modify(end);
     }
 
-    /// Syncs what was written since the last time, if anything was.
-    pub(crate) fn sync(&self, rocks: &Rocks) -> Result<(), StorageError> {
-        let upto = self.written.load(Ordering::SeqCst);
+    /// Syncs the WAL if anything was written since the last sync.
+    pub(crate) fn sync(&self, rocks: &RocksStore) -> Result<(), StorageError> {
+        let upto = self.last_ticket.load(Ordering::SeqCst);
         if upto == self.progress.borrow().synced {
             return Ok(());
         }

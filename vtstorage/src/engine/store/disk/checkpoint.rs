@@ -1,27 +1,27 @@
-//! A copy of the data directory as it is at one moment, by hard links: it costs neither time nor space until the store
-//! deletes what is in it.
+//! Point-in-time copies of the data directory, made with hard links. A checkpoint takes neither time nor space until
+//! the store deletes files that it references.
 
-use super::directory::Directory;
-use super::rocks::Rocks;
+use super::directory::DataDirectory;
+use super::rocks::RocksStore;
 use crate::engine::error::StorageError;
 use rocksdb::checkpoint::Checkpoint;
 use std::path::Path;
 
-impl Rocks {
-    /// Makes `into` a copy of `data/`, with the files beside RocksDB's own. What is in memory is written to files first; of
-    /// the log, little is left to be copied then.
-    pub(crate) fn checkpoint(&self, into: &Path) -> Result<(), StorageError> {
-        Checkpoint::new(self.db())?.create_checkpoint(into)?;
-        self.directory().copy_own_files(into)
+impl RocksStore {
+    /// Creates a copy of `data/` at `target`, including the store's metadata files. Memtables are flushed first, so
+    /// little of RocksDB's log has to be copied.
+    pub(crate) fn checkpoint(&self, target: &Path) -> Result<(), StorageError> {
+        Checkpoint::new(self.db())?.create_checkpoint(target)?;
+        self.directory().copy_metadata_files(target)
     }
 }
 
-impl Directory {
-    /// Puts the files beside RocksDB's own into a copy of them.
-    fn copy_own_files(&self, into: &Path) -> Result<(), StorageError> {
-        let damage = Some(Self::DAMAGE).filter(|name| self.data.join(name).exists());
-        for name in Self::OWN_FILES.into_iter().chain(damage) {
-            let (from, to) = (self.data.join(name), into.join(name));
+impl DataDirectory {
+    /// Copies the store's metadata files into a RocksDB checkpoint.
+    fn copy_metadata_files(&self, target: &Path) -> Result<(), StorageError> {
+        let corruption_file = Some(Self::CORRUPTION_FILE).filter(|name| self.data.join(name).exists());
+        for name in Self::METADATA_FILES.into_iter().chain(corruption_file) {
+            let (from, to) = (self.data.join(name), target.join(name));
             let copied = std::fs::copy(&from, &to).and_then(|_| std::fs::File::open(&to)?.sync_all());
             copied.map_err(|e| StorageError::Directory(format!("{}: {e}", to.display())))?;
         }

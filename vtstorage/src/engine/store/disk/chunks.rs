@@ -1,10 +1,10 @@
-//! Where blocks read their headers and chunks: caches of both over RocksDB, and beside them the cache of decoded pages. It
-//! knows nothing of what is in a chunk.
+//! The source from which blocks read their headers and chunks: a cache for each on top of RocksDB, plus the cache of
+//! decoded pages. It treats chunks as opaque bytes.
 
 use super::keys;
 use super::partition::Partition;
-use super::rocks::Rocks;
-use crate::engine::block::{BlockHeader, BlockId, Caching, ChunkId, ChunkSource, PageCache};
+use super::rocks::RocksStore;
+use crate::engine::block::{BlockHeader, BlockId, CachePolicy, ChunkId, ChunkSource, PageCache};
 use crate::engine::error::StorageError;
 use crate::engine::store::policy::cache_budget::CacheBudget;
 use bytes::Bytes;
@@ -14,37 +14,37 @@ use rocksdb::ReadOptions;
 use std::sync::Arc;
 
 #[derive(Clone)]
-struct ByLength;
+struct ChunkWeighter;
 
-impl Weighter<(BlockId, ChunkId), Bytes> for ByLength {
+impl Weighter<(BlockId, ChunkId), Bytes> for ChunkWeighter {
     fn weight(&self, _key: &(BlockId, ChunkId), chunk: &Bytes) -> u64 {
-        chunk.len() as u64 + ENTRY
+        chunk.len() as u64 + ENTRY_OVERHEAD_BYTES
     }
 }
 
 #[derive(Clone)]
-struct BySize;
+struct HeaderWeighter;
 
-impl Weighter<BlockId, Arc<BlockHeader>> for BySize {
+impl Weighter<BlockId, Arc<BlockHeader>> for HeaderWeighter {
     fn weight(&self, _key: &BlockId, header: &Arc<BlockHeader>) -> u64 {
-        header.size() as u64 + ENTRY
+        header.memory_bytes() as u64 + ENTRY_OVERHEAD_BYTES
     }
 }
 
-/// About what an entry takes beside its chunk.
-const ENTRY: u64 = 100;
-/// About the size of a chunk, for the first size of the cache's table.
-const TYPICAL: u64 = 32 << 10;
+/// Approximate memory overhead of a cache entry, in bytes.
+const ENTRY_OVERHEAD_BYTES: u64 = 100;
+/// Approximate size of a chunk, used to size the cache's table initially.
+const TYPICAL_CHUNK_BYTES: u64 = 32 << 10;
 
-/// About the size of a header.
-const TYPICAL_HEADER: u64 = 16 << 10;
+/// Approximate size of a header.
+const TYPICAL_HEADER_BYTES: u64 = 16 << 10;
 
 /// Chunks and headers of all blocks.
 pub(crate) struct ChunkStore {
-    rocks: Arc<Rocks>,
-    cache: Cache<(BlockId, ChunkId), Bytes, ByLength>,
+    rocks: Arc<RocksStore>,
+    cache: Cache<(BlockId, ChunkId), Bytes, ChunkWeighter>,
     pages: PageCache,
-    headers: Cache<BlockId, Arc<BlockHeader>, BySize>,
+    headers: Cache<BlockId, Arc<BlockHeader>, HeaderWeighter>,
 }
 
 impl std::fmt::Debug for ChunkStore {
@@ -56,28 +56,32 @@ impl std::fmt::Debug for ChunkStore {
 }
 
 impl ChunkStore {
-    /// Keeps up to `sizes` in memory.
-    pub(crate) fn new(rocks: Arc<Rocks>, sizes: CacheBudget) -> Self {
+    /// Creates a store whose caches are limited to `sizes`.
+    pub(crate) fn new(rocks: Arc<RocksStore>, sizes: CacheBudget) -> Self {
         let items = |bytes: u64, typical| usize::try_from(bytes / typical).unwrap_or(usize::MAX).max(16);
         Self {
             rocks,
-            cache: Cache::with_weighter(items(sizes.chunks, TYPICAL), sizes.chunks, ByLength),
+            cache: Cache::with_weighter(items(sizes.chunks, TYPICAL_CHUNK_BYTES), sizes.chunks, ChunkWeighter),
             pages: PageCache::new(sizes.pages),
-            headers: Cache::with_weighter(items(sizes.headers, TYPICAL_HEADER), sizes.headers, BySize),
+            headers: Cache::with_weighter(
+                items(sizes.headers, TYPICAL_HEADER_BYTES),
+                sizes.headers,
+                HeaderWeighter,
+            ),
         }
     }
 
-    /// Bytes of headers that are kept.
+    /// Returns the size of the cached headers.
     pub(crate) fn header_bytes(&self) -> usize {
         usize::try_from(self.headers.weight()).unwrap_or(usize::MAX)
     }
 
-    /// Keeps the header of a block, as long as there is room.
-    pub(crate) fn keep_header(&self, block: BlockId, header: Arc<BlockHeader>) {
+    /// Adds the header of a block to the cache.
+    pub(crate) fn cache_header(&self, block: BlockId, header: Arc<BlockHeader>) {
         self.headers.insert(block, header);
     }
 
-    /// Reads the header of a block, past the cache.
+    /// Reads the header of a block, bypassing the cache.
     pub(crate) fn read_header(&self, day: u32, block: BlockId) -> Result<Arc<BlockHeader>, StorageError> {
         let missing = || StorageError::MissingChunk {
             block: block.0,
@@ -86,16 +90,16 @@ impl ChunkStore {
         let db = self.rocks.db();
         let family = db.cf_handle(&Partition::new(day).index).ok_or_else(missing)?;
         let value = db.get_pinned_cf(&family, keys::header(block)?)?.ok_or_else(missing)?;
-        let (_, header) = keys::header_of(&value)?;
+        let (_, header) = keys::parse_header_value(&value)?;
         BlockHeader::from_bytes(header).map(Arc::new)
     }
 
-    /// Bytes in both caches.
+    /// Returns the combined size of the chunk cache and the page cache.
     pub(crate) fn cached_bytes(&self) -> u64 {
         self.cache.weight() + self.pages.bytes()
     }
 
-    /// Reads chunks of a block, past the cache.
+    /// Reads chunks of a block, bypassing the cache.
     fn read(&self, day: u32, block: BlockId, chunks: &[ChunkId]) -> Result<Vec<Bytes>, StorageError> {
         let missing = |chunk: &ChunkId| StorageError::MissingChunk {
             block: block.0,
@@ -129,7 +133,7 @@ impl ChunkStore {
 }
 
 impl ChunkSource for ChunkStore {
-    fn chunk(&self, day: u32, block: BlockId, chunk: ChunkId, caching: Caching) -> Result<Bytes, StorageError> {
+    fn chunk(&self, day: u32, block: BlockId, chunk: ChunkId, caching: CachePolicy) -> Result<Bytes, StorageError> {
         let read = self.chunks(day, block, &[chunk], caching)?.pop();
         read.ok_or_else(|| StorageError::MissingChunk {
             block: block.0,
@@ -141,18 +145,18 @@ impl ChunkSource for ChunkStore {
         &self,
         day: u32,
         block: BlockId,
-        wanted: &[ChunkId],
-        caching: Caching,
+        chunk_ids: &[ChunkId],
+        caching: CachePolicy,
     ) -> Result<Vec<Bytes>, StorageError> {
         let cached = |chunk: &ChunkId| self.cache.get(&(block, *chunk));
-        let mut found = wanted.iter().map(cached).collect::<Vec<_>>();
-        let absent = wanted.iter().zip(&found).filter(|(_, found)| found.is_none());
+        let mut found = chunk_ids.iter().map(cached).collect::<Vec<_>>();
+        let absent = chunk_ids.iter().zip(&found).filter(|(_, found)| found.is_none());
         let absent = absent.map(|(chunk, _)| *chunk).collect::<Vec<_>>();
         if !absent.is_empty() {
             let mut read = self.read(day, block, &absent)?.into_iter();
-            for (chunk, place) in wanted.iter().zip(&mut found).filter(|(_, place)| place.is_none()) {
-                *place = read.next();
-                if let (Some(bytes), Caching::Keep) = (&place, caching) {
+            for (chunk, entry) in chunk_ids.iter().zip(&mut found).filter(|(_, entry)| entry.is_none()) {
+                *entry = read.next();
+                if let (Some(bytes), CachePolicy::Fill) = (&entry, caching) {
                     self.cache.insert((block, *chunk), bytes.clone());
                 }
             }
@@ -169,13 +173,13 @@ impl ChunkSource for ChunkStore {
         Ok(header)
     }
 
-    fn weights(&self, day: u32, block: BlockId) -> Option<Vec<u8>> {
+    fn usage_record(&self, day: u32, block: BlockId) -> Option<Vec<u8>> {
         let db = self.rocks.db();
         let family = db.cf_handle(&Partition::new(day).index)?;
-        db.get_cf(&family, keys::weights(block).ok()?).ok()?
+        db.get_cf(&family, keys::block_usage(block).ok()?).ok()?
     }
 
-    fn pages(&self) -> Option<&PageCache> {
+    fn page_cache(&self) -> Option<&PageCache> {
         Some(&self.pages)
     }
 }

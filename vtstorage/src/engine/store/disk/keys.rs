@@ -1,38 +1,40 @@
-//! Keys and small values as they stand in RocksDB. Numbers are big endian, so that keys sort by them.
+//! Encoding of RocksDB keys and small values. Numbers are big-endian, so that keys sort numerically.
 //!
 //! | family | key | value |
 //! |---|---|---|
-//! | `default` | `mflushed`, `mnext_block`, `mtoday` | last flushed WAL sequence, next block id, day that age is counted from: u64 |
-//! | `default` | `mdisk_limits` | version, percent u8, bytes u64: the limits of the disk that the store has lived with |
-//! | `default` | `mretention` | for how long a store that is alone keeps spans: see `control::retention` |
-//! | `default` | `mbin` | JSON: the bin of a store that is alone, see `control::own_bin` |
-//! | `default` | `mtenants` | JSON: the retentions and quotas of tenants in a store that is alone, see `control::own_tenants` |
-//! | `default` | `mspared` | day u64: while there are earlier ones, the bin does not count for the limits of the disk |
-//! | `default` | `mlog_mark` | number and time of the last mark in the log: u64, u64 |
-//! | `default` | `ma` time u64 | the first block that was made from then on: u64 |
-//! | `default` | `merasures` | JSON: the orders to erase of a store that is alone |
-//! | `default` | `mkeeping` | JSON: the keep rules and the thinned days of a store that is alone |
-//! | `default` | `mthinned` | JSON: the days whose whole edition this store has begun to delete |
-//! | `default` | `e` id u64 | JSON: how far the store has come with an erasure |
-//! | `default` | `l` id u64 | the list of an erasure, as text |
-//! | `default` | `w` day u32 | empty: files of the day may hold what was erased |
-//! | `default` | `x` day u32 | empty: files of the day may hold spans that their tenant no longer keeps |
+//! | `default` | `mflushed`, `mnext_block`, `mtoday` | last flushed WAL sequence number, next block id, reference date for retention: u64 |
+//! | `default` | `mdisk_limits` | version, percent u8, bytes u64: the disk usage limits in effect |
+//! | `default` | `mretention` | the retention of a standalone store: see `control::retention` |
+//! | `default` | `mbin` | JSON: the trash of a standalone store, see `control::standalone_trash` |
+//! | `default` | `mtenants` | JSON: per-tenant retention and quotas of a standalone store, see `control::standalone_tenants` |
+//! | `default` | `mspared` | day u64: while earlier partitions exist, the trash does not count toward the disk usage limits |
+//! | `default` | `mlog_mark` | number and time of the last sync marker: u64, u64 |
+//! | `default` | `ma` time u64 | the first block created from that time on: u64 |
+//! | `default` | `merasures` | JSON: the erasure requests of a standalone store |
+//! | `default` | `mkeeping` | JSON: the retention rules and downsampled partitions of a standalone store |
+//! | `default` | `mthinned` | JSON: the days whose full variant this store has started to delete |
+//! | `default` | `mbucket` | JSON: the cold partitions of a standalone store |
+//! | `default` | `mepoch_groups` | JSON: the epoch groups within which duplicate spans are joined |
+//! | `default` | `e` id u64 | JSON: the store's progress on an erasure request |
+//! | `default` | `l` id u64 | an erasure list, as text |
+//! | `default` | `w` day u32 | empty: the partition's files may contain erased data |
+//! | `default` | `x` day u32 | empty: the partition's files may contain spans past their tenant's retention |
 //! | `default` | `p` day u32 | partition record |
-//! | `default` | `q` hour u64 | version, the CPU time of each tenant's queries: see `usage::cpu_records` |
+//! | `default` | `q` hour u64 | version, the query CPU time of each tenant: see `usage::cpu_records` |
 //! | `default` | `u` day u32, block u64 | empty: the block has chunks but no header |
 //! | `wal`, `quarantine` | sequence u64 | WAL record |
-//! | `seen` | bucket u64, request id u128, then the epoch u32 and the lowest slot u16 unless the request is here whole | slots |
+//! | `seen` | bucket u64, request id u128, then epoch u32 and lowest slot u16 unless the whole request is stored here | slots |
 //! | `hints` | target u64, number u64 | hint record |
 //! | `hint_index` | target u64, number u64 | version, bytes u32, time received u64 |
-//! | `events` | number u64 | version, tenant u64, a carrier of events in OTLP |
+//! | `events` | number u64 | version, tenant u64, detached events in OTLP |
 //! | `day@…` | block u64, stream u16, segment u16 | chunk |
-//! | `index@…` | `h` block u32 | version, bytes of chunks u32, block header |
-//! | `index@…` | `s` block u32 | version, a bit for each row in words u64: which rows are superseded |
+//! | `index@…` | `h` block u32 | version, size of the chunks u32, block header |
+//! | `index@…` | `s` block u32 | version, bitmap of the superseded rows in u64 words |
 //! | `index@…` | `t` tenant u64, trace hash u64, block u32 | empty |
-//! | `index@…` | `w` block u32 | version, whose the bytes of a large block are: see `block::weights` |
+//! | `index@…` | `w` block u32 | version, the size breakdown of a large block: see `block::usage` |
 //! | `index@…` | `n` tenant u64, kind u32, length of service u32, service, name | version, first u64, last u64 |
 
-use super::catalogue::{Seen, SpanName};
+use super::catalog::{SeenInterval, SpanName};
 use crate::engine::block::{BlockId, ChunkId};
 use crate::engine::error::StorageError;
 use crate::engine::rows::RowSet;
@@ -41,61 +43,61 @@ use common::ids::{Epoch, RequestId, TenantId};
 use common::time::UnixNanos;
 use std::sync::Arc;
 
-/// Key of the last WAL sequence whose spans are in blocks.
+/// Key of the last WAL sequence number whose spans are in blocks.
 pub(crate) const FLUSHED: &[u8] = b"mflushed";
-/// Key of the id that the next block gets.
+/// Key of the next block id.
 pub(crate) const NEXT_BLOCK: &[u8] = b"mnext_block";
 
-/// Key of the last mark of the log.
-pub(crate) const LOG_MARK: &[u8] = b"mlog_mark";
-/// First bytes of the keys of arrivals: see `control::arrivals`.
+/// Key of the last sync marker.
+pub(crate) const SYNC_MARKER: &[u8] = b"mlog_mark";
+/// Key prefix of the arrival index: see `control::arrivals`.
 pub(crate) const ARRIVAL: &[u8] = b"ma";
-/// A key that is never there.
-pub(crate) const NOTHING: &[u8] = b"mnothing";
+/// A key that never exists. Deleting it is a write without effect.
+pub(crate) const WRITE_PROBE: &[u8] = b"mnothing";
 
-/// Key of the day that a store which is alone counts age from.
+/// Key of a standalone store's reference date for retention.
 pub(crate) const TODAY: &[u8] = b"mtoday";
 
-/// Key of the limits of the disk that the store has lived with.
+/// Key of the disk usage limits in effect.
 pub(crate) const DISK_LIMITS: &[u8] = b"mdisk_limits";
-/// Key of what a store that is alone knows of its retention.
+/// Key of a standalone store's retention setting.
 pub(crate) const RETENTION: &[u8] = b"mretention";
-/// Key of the bin of a store that is alone.
-pub(crate) const BIN: &[u8] = b"mbin";
-/// Key of the retentions and quotas of tenants in a store that is alone.
+/// Key of a standalone store's trash.
+pub(crate) const TRASH: &[u8] = b"mbin";
+/// Key of a standalone store's per-tenant retention periods and quotas.
 pub(crate) const TENANTS: &[u8] = b"mtenants";
-/// The days that a store has moved to a bucket while it was alone.
-pub(crate) const BUCKET: &[u8] = b"mbucket";
-/// Key of the first day that a limit of the disk has left when it was accepted.
-pub(crate) const SPARED: &[u8] = b"mspared";
+/// Key of the partitions that a standalone store has moved to object storage.
+pub(crate) const COLD_PARTITIONS: &[u8] = b"mbucket";
+/// Key of the first day that a disk usage limit retained when it was confirmed.
+pub(crate) const TRASH_EXEMPT_BEFORE: &[u8] = b"mspared";
 
-/// Key of the orders to erase of a store that is alone.
-pub(crate) const ORDERS: &[u8] = b"merasures";
-/// Key of the keep rules and the thinned days of a store that is alone.
-pub(crate) const KEEPING: &[u8] = b"mkeeping";
-/// Key of the days whose whole edition the store has begun to delete.
-pub(crate) const THINNED_FOR_GOOD: &[u8] = b"mthinned";
-/// The epochs across which repeated spans are joined, as JSON.
+/// Key of a standalone store's erasure requests.
+pub(crate) const ERASURE_REQUESTS: &[u8] = b"merasures";
+/// Key of a standalone store's retention rules and downsampled partitions.
+pub(crate) const DOWNSAMPLING: &[u8] = b"mkeeping";
+/// Key of the days whose full variant the store has started to delete.
+pub(crate) const PERMANENTLY_DOWNSAMPLED: &[u8] = b"mthinned";
+/// Key of the epoch groups within which duplicate spans are joined, as JSON.
 pub(crate) const EPOCH_GROUPS: &[u8] = b"mepoch_groups";
-/// Keys that are never in an index, before and behind all that are.
-pub(crate) const AROUND_NAMES: [&[u8]; 2] = [b"a", b"z"];
+/// Keys that never exist in an index, and sort before and after all keys that do.
+pub(crate) const INDEX_SENTINELS: [&[u8]; 2] = [b"a", b"z"];
 
-/// First bytes of keys.
+/// One-byte key prefixes.
 pub(crate) const ERASURE: u8 = b'e';
 const ERASURE_LIST: u8 = b'l';
-pub(crate) const UNSCOURED: u8 = b'w';
-pub(crate) const UNRECLAIMED: u8 = b'x';
+pub(crate) const ERASED_DATA_MARKER: u8 = b'w';
+pub(crate) const UNRECLAIMED_MARKER: u8 = b'x';
 pub(crate) const PARTITION: u8 = b'p';
-pub(crate) const UNOWNED: u8 = b'u';
+pub(crate) const ORPHAN: u8 = b'u';
 pub(crate) const HEADER: u8 = b'h';
 pub(crate) const SUPERSEDED: u8 = b's';
 pub(crate) const TRACE: u8 = b't';
-const WEIGHTS: u8 = b'w';
+const BLOCK_USAGE: u8 = b'w';
 pub(crate) const QUERY_CPU: u8 = b'q';
 pub(crate) const NAME: u8 = b'n';
 
-/// Bytes of a trace key before the block: what a look-up knows.
-pub(crate) const TRACE_PREFIX: usize = 17;
+/// Length of a trace key without the block id, which is the part that a lookup knows.
+pub(crate) const TRACE_PREFIX_LEN: usize = 17;
 
 const NAME_VERSION: u8 = 1;
 const HEADER_VERSION: u8 = 1;
@@ -109,22 +111,22 @@ pub(crate) fn partition(day: u32) -> [u8; 5] {
     key
 }
 
-pub(crate) fn partition_day(key: &[u8]) -> Option<u32> {
+pub(crate) fn parse_partition(key: &[u8]) -> Option<u32> {
     match key {
         [PARTITION, day @ ..] => Some(u32::from_be_bytes(day.try_into().ok()?)),
         _ => None,
     }
 }
 
-pub(crate) fn unowned(day: u32, block: BlockId) -> [u8; 13] {
-    let mut key = [UNOWNED; 13];
+pub(crate) fn orphan(day: u32, block: BlockId) -> [u8; 13] {
+    let mut key = [ORPHAN; 13];
     key[1..5].copy_from_slice(&day.to_be_bytes());
     key[5..].copy_from_slice(&block.0.to_be_bytes());
     key
 }
 
-pub(crate) fn unowned_block(key: &[u8]) -> Option<(u32, BlockId)> {
-    let [UNOWNED, rest @ ..] = key else { return None };
+pub(crate) fn parse_orphan(key: &[u8]) -> Option<(u32, BlockId)> {
+    let [ORPHAN, rest @ ..] = key else { return None };
     let (day, block) = rest.split_first_chunk::<4>()?;
     Some((
         u32::from_be_bytes(*day),
@@ -136,7 +138,7 @@ pub(crate) fn erasure(id: ErasureId) -> Vec<u8> {
     [&[ERASURE][..], &id.0.to_be_bytes()].concat()
 }
 
-pub(crate) fn erasure_id(key: &[u8]) -> Option<ErasureId> {
+pub(crate) fn parse_erasure(key: &[u8]) -> Option<ErasureId> {
     let id = key.strip_prefix(&[ERASURE])?;
     Some(ErasureId(u64::from_be_bytes(id.try_into().ok()?)))
 }
@@ -145,51 +147,55 @@ pub(crate) fn erasure_list(id: ErasureId) -> Vec<u8> {
     [&[ERASURE_LIST][..], &id.0.to_be_bytes()].concat()
 }
 
-pub(crate) fn unscoured(day: u32) -> Vec<u8> {
-    [&[UNSCOURED][..], &day.to_be_bytes()].concat()
+pub(crate) fn erased_data_marker(day: u32) -> Vec<u8> {
+    [&[ERASED_DATA_MARKER][..], &day.to_be_bytes()].concat()
 }
 
-pub(crate) fn unscoured_day(key: &[u8]) -> Option<u32> {
-    Some(u32::from_be_bytes(key.strip_prefix(&[UNSCOURED])?.try_into().ok()?))
+pub(crate) fn parse_erased_data_marker(key: &[u8]) -> Option<u32> {
+    Some(u32::from_be_bytes(
+        key.strip_prefix(&[ERASED_DATA_MARKER])?.try_into().ok()?,
+    ))
 }
 
-pub(crate) fn unreclaimed(day: u32) -> Vec<u8> {
-    [&[UNRECLAIMED][..], &day.to_be_bytes()].concat()
+pub(crate) fn unreclaimed_marker(day: u32) -> Vec<u8> {
+    [&[UNRECLAIMED_MARKER][..], &day.to_be_bytes()].concat()
 }
 
-pub(crate) fn unreclaimed_day(key: &[u8]) -> Option<u32> {
-    Some(u32::from_be_bytes(key.strip_prefix(&[UNRECLAIMED])?.try_into().ok()?))
+pub(crate) fn parse_unreclaimed_marker(key: &[u8]) -> Option<u32> {
+    Some(u32::from_be_bytes(
+        key.strip_prefix(&[UNRECLAIMED_MARKER])?.try_into().ok()?,
+    ))
 }
 
 pub(crate) fn query_cpu(hour: u64) -> Vec<u8> {
     [&[QUERY_CPU][..], &hour.to_be_bytes()].concat()
 }
 
-pub(crate) fn query_cpu_hour(key: &[u8]) -> Option<u64> {
+pub(crate) fn parse_query_cpu(key: &[u8]) -> Option<u64> {
     Some(u64::from_be_bytes(key.strip_prefix(&[QUERY_CPU])?.try_into().ok()?))
 }
 
-pub(crate) fn arrival(at: UnixNanos) -> Vec<u8> {
-    [ARRIVAL, &at.0.to_be_bytes()].concat()
+pub(crate) fn arrival(time: UnixNanos) -> Vec<u8> {
+    [ARRIVAL, &time.0.to_be_bytes()].concat()
 }
 
-pub(crate) fn arrival_time(key: &[u8]) -> Option<UnixNanos> {
-    let at = key.strip_prefix(ARRIVAL)?;
-    Some(UnixNanos(u64::from_be_bytes(at.try_into().ok()?)))
+pub(crate) fn parse_arrival(key: &[u8]) -> Option<UnixNanos> {
+    let time = key.strip_prefix(ARRIVAL)?;
+    Some(UnixNanos(u64::from_be_bytes(time.try_into().ok()?)))
 }
 
 pub(crate) fn sequence(sequence: u64) -> [u8; 8] {
     sequence.to_be_bytes()
 }
 
-pub(crate) fn number(bytes: &[u8]) -> Result<u64, StorageError> {
+pub(crate) fn parse_u64(bytes: &[u8]) -> Result<u64, StorageError> {
     let bytes = bytes
         .try_into()
         .map_err(|_| StorageError::corrupt("number", format!("{} bytes", bytes.len())))?;
     Ok(u64::from_be_bytes(bytes))
 }
 
-/// A request may come in several parts at a time, whose slots differ: `first` is the lowest of a part's.
+/// A request may arrive in several concurrent parts with different slots. `first` is the lowest slot of a part.
 pub(crate) fn request(bucket: u64, id: RequestId, epoch: Epoch, first: Option<Slot>) -> Vec<u8> {
     let mut key = Vec::with_capacity(30);
     key.extend(bucket.to_be_bytes());
@@ -201,7 +207,7 @@ pub(crate) fn request(bucket: u64, id: RequestId, epoch: Epoch, first: Option<Sl
     key
 }
 
-pub(crate) fn request_of(key: &[u8]) -> Option<(u64, RequestId, Epoch)> {
+pub(crate) fn parse_request(key: &[u8]) -> Option<(u64, RequestId, Epoch)> {
     let (bucket, rest) = key.split_first_chunk::<8>()?;
     let (id, part) = rest.split_first_chunk::<16>()?;
     let epoch = match part {
@@ -219,7 +225,7 @@ pub(crate) fn hint(target: NodeId, number: u64) -> [u8; 16] {
     key
 }
 
-pub(crate) fn hint_of(key: &[u8]) -> Option<(NodeId, u64)> {
+pub(crate) fn parse_hint(key: &[u8]) -> Option<(NodeId, u64)> {
     let (target, number) = key.split_first_chunk::<8>()?;
     Some((
         NodeId(u64::from_be_bytes(*target)),
@@ -227,7 +233,7 @@ pub(crate) fn hint_of(key: &[u8]) -> Option<(NodeId, u64)> {
     ))
 }
 
-/// What the index of hints says of one.
+/// Encodes the value of a hint index entry.
 pub(crate) fn hint_entry(bytes: u32, received: UnixNanos) -> [u8; 13] {
     let mut value = [HINT_VERSION; 13];
     value[1..5].copy_from_slice(&bytes.to_be_bytes());
@@ -235,7 +241,7 @@ pub(crate) fn hint_entry(bytes: u32, received: UnixNanos) -> [u8; 13] {
     value
 }
 
-pub(crate) fn hint_entry_of(value: &[u8]) -> Result<(u32, UnixNanos), StorageError> {
+pub(crate) fn parse_hint_entry(value: &[u8]) -> Result<(u32, UnixNanos), StorageError> {
     let corrupt = || StorageError::corrupt("hint", "index entry");
     match value {
         [HINT_VERSION, rest @ ..] => {
@@ -243,21 +249,25 @@ pub(crate) fn hint_entry_of(value: &[u8]) -> Result<(u32, UnixNanos), StorageErr
             let received = received.try_into().map_err(|_| corrupt())?;
             Ok((u32::from_be_bytes(*bytes), UnixNanos(u64::from_be_bytes(received))))
         }
-        [found, ..] if *found > HINT_VERSION => Err(StorageError::newer("the index of hints", *found, HINT_VERSION)),
+        [found, ..] if *found > HINT_VERSION => {
+            Err(StorageError::newer_format("the index of hints", *found, HINT_VERSION))
+        }
         _ => Err(corrupt()),
     }
 }
 
-pub(crate) fn events_value(tenant: TenantId, carrier: &[u8]) -> Vec<u8> {
-    [&[EVENTS_VERSION][..], &tenant.0.to_be_bytes(), carrier].concat()
+pub(crate) fn events_value(tenant: TenantId, events: &[u8]) -> Vec<u8> {
+    [&[EVENTS_VERSION][..], &tenant.0.to_be_bytes(), events].concat()
 }
 
-pub(crate) fn events_of(value: &[u8]) -> Result<(TenantId, &[u8]), StorageError> {
-    const WHAT: &str = "a record of pending events";
+pub(crate) fn parse_events_value(value: &[u8]) -> Result<(TenantId, &[u8]), StorageError> {
+    const RECORD_NAME: &str = "a record of pending events";
     match (value.first(), value.get(1..).and_then(<[u8]>::split_first_chunk::<8>)) {
-        (Some(&EVENTS_VERSION), Some((tenant, carrier))) => Ok((TenantId(u64::from_be_bytes(*tenant)), carrier)),
-        (Some(found), _) if *found > EVENTS_VERSION => Err(StorageError::newer(WHAT, *found, EVENTS_VERSION)),
-        _ => Err(StorageError::corrupt(WHAT, "version or length")),
+        (Some(&EVENTS_VERSION), Some((tenant, events))) => Ok((TenantId(u64::from_be_bytes(*tenant)), events)),
+        (Some(found), _) if *found > EVENTS_VERSION => {
+            Err(StorageError::newer_format(RECORD_NAME, *found, EVENTS_VERSION))
+        }
+        _ => Err(StorageError::corrupt(RECORD_NAME, "version or length")),
     }
 }
 
@@ -269,41 +279,41 @@ pub(crate) fn chunk(block: BlockId, chunk: ChunkId) -> [u8; 12] {
     key
 }
 
-/// The block of a chunk's key.
+/// Returns the block id in a chunk key.
 pub(crate) fn chunk_block(key: &[u8]) -> Option<BlockId> {
     let (block, _) = key.split_first_chunk::<8>()?;
     Some(BlockId(u64::from_be_bytes(*block)))
 }
 
-/// The keys of all chunks of a block: from the first, to before the second.
-pub(crate) fn chunks_of(block: BlockId) -> ([u8; 8], [u8; 8]) {
+/// Returns the key range of a block's chunks: start inclusive, end exclusive.
+pub(crate) fn chunk_range(block: BlockId) -> ([u8; 8], [u8; 8]) {
     (block.0.to_be_bytes(), (block.0 + 1).to_be_bytes())
 }
 
 /// A range of keys above the chunks of all blocks. It is always empty, because block ids fit into 32 bits.
 pub(crate) fn above_all_chunks() -> ([u8; 8], [u8; 8]) {
-    chunks_of(BlockId(u64::MAX - 1))
+    chunk_range(BlockId(u64::MAX - 1))
 }
 
-/// Block ids are written with 32 bits where they stand in many keys.
-pub(crate) fn short(block: BlockId) -> Result<u32, StorageError> {
+/// Narrows a block id to 32 bits, the width used in frequent keys.
+pub(crate) fn short_block_id(block: BlockId) -> Result<u32, StorageError> {
     u32::try_from(block.0).map_err(|_| StorageError::corrupt("block id", "more than 2^32 blocks"))
 }
 
 pub(crate) fn header(block: BlockId) -> Result<[u8; 5], StorageError> {
     let mut key = [HEADER; 5];
-    key[1..].copy_from_slice(&short(block)?.to_be_bytes());
+    key[1..].copy_from_slice(&short_block_id(block)?.to_be_bytes());
     Ok(key)
 }
 
-pub(crate) fn header_block(key: &[u8]) -> Option<BlockId> {
+pub(crate) fn parse_header_key(key: &[u8]) -> Option<BlockId> {
     match key {
         [HEADER, block @ ..] => Some(BlockId(u64::from(u32::from_be_bytes(block.try_into().ok()?)))),
         _ => None,
     }
 }
 
-/// The value of a header: the bytes of the block's chunks stand before it.
+/// Encodes a header value: the size of the block's chunks, followed by the header.
 pub(crate) fn header_value(chunk_bytes: u32, header: &[u8]) -> Vec<u8> {
     let mut value = Vec::with_capacity(5 + header.len());
     value.push(HEADER_VERSION);
@@ -312,7 +322,7 @@ pub(crate) fn header_value(chunk_bytes: u32, header: &[u8]) -> Vec<u8> {
     value
 }
 
-pub(crate) fn header_of(value: &[u8]) -> Result<(u32, &[u8]), StorageError> {
+pub(crate) fn parse_header_value(value: &[u8]) -> Result<(u32, &[u8]), StorageError> {
     match value {
         [HEADER_VERSION, rest @ ..] => {
             let (bytes, header) = rest
@@ -320,7 +330,9 @@ pub(crate) fn header_of(value: &[u8]) -> Result<(u32, &[u8]), StorageError> {
                 .ok_or_else(|| StorageError::corrupt("block record", "too short"))?;
             Ok((u32::from_be_bytes(*bytes), header))
         }
-        [found, ..] if *found > HEADER_VERSION => Err(StorageError::newer("a block record", *found, HEADER_VERSION)),
+        [found, ..] if *found > HEADER_VERSION => {
+            Err(StorageError::newer_format("a block record", *found, HEADER_VERSION))
+        }
         _ => Err(StorageError::corrupt("block record", "version")),
     }
 }
@@ -331,13 +343,13 @@ pub(crate) fn superseded(block: BlockId) -> Result<[u8; 5], StorageError> {
     Ok(key)
 }
 
-pub(crate) fn weights(block: BlockId) -> Result<[u8; 5], StorageError> {
+pub(crate) fn block_usage(block: BlockId) -> Result<[u8; 5], StorageError> {
     let mut key = header(block)?;
-    key[0] = WEIGHTS;
+    key[0] = BLOCK_USAGE;
     Ok(key)
 }
 
-pub(crate) fn superseded_block(key: &[u8]) -> Option<BlockId> {
+pub(crate) fn parse_superseded_key(key: &[u8]) -> Option<BlockId> {
     match key {
         [SUPERSEDED, block @ ..] => Some(BlockId(u64::from(u32::from_be_bytes(block.try_into().ok()?)))),
         _ => None,
@@ -349,9 +361,9 @@ pub(crate) fn superseded_value(rows: &RowSet) -> Vec<u8> {
     [SUPERSEDED_VERSION].into_iter().chain(words).collect()
 }
 
-/// Of a block with so many rows.
-pub(crate) fn superseded_of(value: &[u8], rows: u32) -> Result<RowSet, StorageError> {
-    const WHAT: &str = "the record of superseded rows";
+/// Decodes the superseded rows of a block that has `rows` rows.
+pub(crate) fn parse_superseded_value(value: &[u8], rows: u32) -> Result<RowSet, StorageError> {
+    const RECORD_NAME: &str = "the record of superseded rows";
     let mut set = RowSet::empty(rows);
     match value {
         [SUPERSEDED_VERSION, words @ ..] if words.len() == size_of_val(set.words()) => {
@@ -360,27 +372,29 @@ pub(crate) fn superseded_of(value: &[u8], rows: u32) -> Result<RowSet, StorageEr
             }
             Ok(set)
         }
-        [found, ..] if *found > SUPERSEDED_VERSION => Err(StorageError::newer(WHAT, *found, SUPERSEDED_VERSION)),
-        _ => Err(StorageError::corrupt(WHAT, "version or length")),
+        [found, ..] if *found > SUPERSEDED_VERSION => {
+            Err(StorageError::newer_format(RECORD_NAME, *found, SUPERSEDED_VERSION))
+        }
+        _ => Err(StorageError::corrupt(RECORD_NAME, "version or length")),
     }
 }
 
-pub(crate) fn trace_prefix(tenant: TenantId, hash: u64) -> [u8; TRACE_PREFIX] {
-    let mut key = [TRACE; TRACE_PREFIX];
+pub(crate) fn trace_prefix(tenant: TenantId, hash: u64) -> [u8; TRACE_PREFIX_LEN] {
+    let mut key = [TRACE; TRACE_PREFIX_LEN];
     key[1..9].copy_from_slice(&tenant.0.to_be_bytes());
     key[9..].copy_from_slice(&hash.to_be_bytes());
     key
 }
 
-pub(crate) fn trace(tenant: TenantId, hash: u64, short_block: u32) -> [u8; TRACE_PREFIX + 4] {
-    let mut key = [0; TRACE_PREFIX + 4];
-    key[..TRACE_PREFIX].copy_from_slice(&trace_prefix(tenant, hash));
-    key[TRACE_PREFIX..].copy_from_slice(&short_block.to_be_bytes());
+pub(crate) fn trace(tenant: TenantId, hash: u64, short_block: u32) -> [u8; TRACE_PREFIX_LEN + 4] {
+    let mut key = [0; TRACE_PREFIX_LEN + 4];
+    key[..TRACE_PREFIX_LEN].copy_from_slice(&trace_prefix(tenant, hash));
+    key[TRACE_PREFIX_LEN..].copy_from_slice(&short_block.to_be_bytes());
     key
 }
 
 pub(crate) fn trace_block(key: &[u8]) -> Option<BlockId> {
-    let block = key.get(TRACE_PREFIX..)?.try_into().ok()?;
+    let block = key.get(TRACE_PREFIX_LEN..)?.try_into().ok()?;
     Some(BlockId(u64::from(u32::from_be_bytes(block))))
 }
 
@@ -395,7 +409,7 @@ pub(crate) fn name(tenant: TenantId, service: &str, name: &SpanName) -> Vec<u8> 
     key
 }
 
-pub(crate) fn name_of(key: &[u8]) -> Option<(TenantId, Arc<str>, SpanName)> {
+pub(crate) fn parse_name(key: &[u8]) -> Option<(TenantId, Arc<str>, SpanName)> {
     let [NAME, rest @ ..] = key else { return None };
     let (tenant, rest) = rest.split_first_chunk::<8>()?;
     let (kind, rest) = rest.split_first_chunk::<4>()?;
@@ -409,17 +423,17 @@ pub(crate) fn name_of(key: &[u8]) -> Option<(TenantId, Arc<str>, SpanName)> {
     Some((TenantId(u64::from_be_bytes(*tenant)), text(service)?, name))
 }
 
-pub(crate) fn seen(seen: Seen) -> [u8; 17] {
+pub(crate) fn seen_value(seen: SeenInterval) -> [u8; 17] {
     let mut value = [NAME_VERSION; 17];
     value[1..9].copy_from_slice(&seen.first.to_be_bytes());
     value[9..].copy_from_slice(&seen.last.to_be_bytes());
     value
 }
 
-pub(crate) fn seen_of(value: &[u8]) -> Option<Seen> {
+pub(crate) fn parse_seen_value(value: &[u8]) -> Option<SeenInterval> {
     let [NAME_VERSION, rest @ ..] = value else { return None };
     let (first, last) = rest.split_first_chunk::<8>()?;
-    Some(Seen {
+    Some(SeenInterval {
         first: u64::from_be_bytes(*first),
         last: u64::from_be_bytes(last.try_into().ok()?),
     })
@@ -431,70 +445,85 @@ mod tests {
     use crate::golden;
 
     #[test]
-    fn keys_read_as_they_are_written() {
-        assert_eq!(partition_day(&partition(20_777)), Some(20_777));
-        assert_eq!(unowned_block(&unowned(7, BlockId(9))), Some((7, BlockId(9))));
-        assert_eq!(arrival_time(&arrival(UnixNanos(8))), Some(UnixNanos(8)));
+    fn keys_round_trip() {
+        assert_eq!(parse_partition(&partition(20_777)), Some(20_777));
+        assert_eq!(parse_orphan(&orphan(7, BlockId(9))), Some((7, BlockId(9))));
+        assert_eq!(parse_arrival(&arrival(UnixNanos(8))), Some(UnixNanos(8)));
         for first in [None, Some(Slot(7))] {
             let key = request(5, RequestId(u128::MAX - 1), Epoch(7), first);
-            // What is here whole is so under any epoch.
+            // A request that is stored whole counts as stored under every epoch.
             let epoch = first.map_or(Epoch(0), |_| Epoch(7));
-            assert_eq!(request_of(&key), Some((5, RequestId(u128::MAX - 1), epoch)));
+            assert_eq!(parse_request(&key), Some((5, RequestId(u128::MAX - 1), epoch)));
         }
-        assert_eq!(request_of(&[0; 25]), None);
-        assert_eq!(hint_of(&hint(NodeId(5), 6)), Some((NodeId(5), 6)));
-        assert_eq!(hint_entry_of(&hint_entry(7, UnixNanos(8))).unwrap(), (7, UnixNanos(8)));
+        assert_eq!(parse_request(&[0; 25]), None);
+        assert_eq!(parse_hint(&hint(NodeId(5), 6)), Some((NodeId(5), 6)));
+        assert_eq!(
+            parse_hint_entry(&hint_entry(7, UnixNanos(8))).unwrap(),
+            (7, UnixNanos(8))
+        );
         assert!(matches!(
-            hint_entry_of(&[9; 13]),
+            parse_hint_entry(&[9; 13]),
             Err(StorageError::NewerFormat { found: 9, .. })
         ));
-        assert!(hint_entry_of(&[1; 12]).is_err() && hint_entry_of(&[]).is_err());
-        assert_eq!(hint_of(&[1; 15]), None);
-        assert_eq!(header_block(&header(BlockId(77)).unwrap()), Some(BlockId(77)));
+        assert!(parse_hint_entry(&[1; 12]).is_err() && parse_hint_entry(&[]).is_err());
+        assert_eq!(parse_hint(&[1; 15]), None);
+        assert_eq!(parse_header_key(&header(BlockId(77)).unwrap()), Some(BlockId(77)));
         assert!(header(BlockId(1 << 32)).is_err());
-        assert_eq!(header_of(&header_value(12, b"head")).unwrap(), (12, b"head".as_slice()));
-        assert!(matches!(header_of(&[2, 0]), Err(StorageError::NewerFormat { .. })));
-        assert!(header_of(&[]).is_err() && header_of(&[1, 0]).is_err());
+        assert_eq!(
+            parse_header_value(&header_value(12, b"head")).unwrap(),
+            (12, b"head".as_slice())
+        );
+        assert!(matches!(
+            parse_header_value(&[2, 0]),
+            Err(StorageError::NewerFormat { .. })
+        ));
+        assert!(parse_header_value(&[]).is_err() && parse_header_value(&[1, 0]).is_err());
         assert_eq!(trace_block(&trace(TenantId(1), 2, 3)), Some(BlockId(3)));
-        let of = SpanName {
+        let span_name = SpanName {
             name: "GET /".into(),
             kind: -2,
         };
-        let key = name(TenantId(3), "shop", &of);
-        assert_eq!(name_of(&key), Some((TenantId(3), "shop".into(), of)));
-        assert_eq!(name_of(&key[..12]), None);
-        let times = Seen {
+        let key = name(TenantId(3), "shop", &span_name);
+        assert_eq!(parse_name(&key), Some((TenantId(3), "shop".into(), span_name)));
+        assert_eq!(parse_name(&key[..12]), None);
+        let times = SeenInterval {
             first: 4,
             last: u64::MAX,
         };
-        assert_eq!(seen_of(&seen(times)), Some(times));
-        assert_eq!(superseded_block(&superseded(BlockId(77)).unwrap()), Some(BlockId(77)));
+        assert_eq!(parse_seen_value(&seen_value(times)), Some(times));
+        assert_eq!(
+            parse_superseded_key(&superseded(BlockId(77)).unwrap()),
+            Some(BlockId(77))
+        );
         let value = superseded_value(&rows_3_and_64());
-        assert!(superseded_of(&value, 70).unwrap().iter().eq([3, 64]));
-        assert!(superseded_of(&value, 200).is_err());
-        assert!(matches!(superseded_of(&[2], 70), Err(StorageError::NewerFormat { .. })));
+        assert!(parse_superseded_value(&value, 70).unwrap().iter().eq([3, 64]));
+        assert!(parse_superseded_value(&value, 200).is_err());
+        assert!(matches!(
+            parse_superseded_value(&[2], 70),
+            Err(StorageError::NewerFormat { .. })
+        ));
     }
 
     fn rows_3_and_64() -> RowSet {
-        let mut rows = RowSet::of_range(70, 3..4);
+        let mut rows = RowSet::from_range(70, 3..4);
         rows.insert(64);
         rows
     }
 
     #[test]
-    fn keys_and_small_values_are_those_of_releases() {
+    fn keys_and_small_values_match_golden_files() {
         let chunk_id = ChunkId { stream: 2, segment: 3 };
         let span = SpanName {
             name: "GET /".into(),
             kind: -2,
         };
-        let times = Seen { first: 4, last: 5 };
+        let times = SeenInterval { first: 4, last: 5 };
         let request = |first| request(5, RequestId(6), Epoch(7), first);
         for (name, bytes) in [
             ("flushed", FLUSHED.to_vec()),
             ("next block", NEXT_BLOCK.to_vec()),
             ("partition", partition(20_777).to_vec()),
-            ("unowned", unowned(7, BlockId(9)).to_vec()),
+            ("unowned", orphan(7, BlockId(9)).to_vec()),
             ("sequence", sequence(8).to_vec()),
             ("request", request(None)),
             ("request in part", request(Some(Slot(7)))),
@@ -505,17 +534,17 @@ mod tests {
             ("header value", header_value(12, b"head")),
             ("trace", trace(TenantId(1), 2, 3).to_vec()),
             ("name", super::name(TenantId(3), "shop", &span)),
-            ("seen", seen(times).to_vec()),
+            ("seen", seen_value(times).to_vec()),
             ("superseded", superseded(BlockId(77)).unwrap().to_vec()),
             ("superseded value", superseded_value(&rows_3_and_64())),
         ] {
-            golden::same("keys.txt", name, &bytes);
+            golden::assert_bytes_match("keys.txt", name, &bytes);
         }
     }
 
     #[test]
-    fn a_blocks_chunks_lie_between_its_bounds() {
-        let (from, to) = chunks_of(BlockId(8));
+    fn chunk_range_contains_all_chunks_of_the_block() {
+        let (from, to) = chunk_range(BlockId(8));
         for (stream, segment) in [(0, 0), (u16::MAX, u16::MAX)] {
             let key = chunk(BlockId(8), ChunkId { stream, segment });
             assert!(from.as_slice() <= key.as_slice() && key.as_slice() < to.as_slice());

@@ -1,20 +1,20 @@
-//! What stands on the disk, and how it is reached: the data directory, RocksDB with its column families and keys, blocks and
-//! partitions in it. It knows nothing of when anything is written.
+//! The on-disk layout and access to it: the data directory, RocksDB with its column families and keys, and the blocks
+//! and partitions stored there. This layer does not decide when anything is written.
 
 pub(super) mod blocks;
-pub(super) mod catalogue;
+pub(super) mod catalog;
 mod checkpoint;
 pub(super) mod chunks;
-pub(super) mod damage_record;
+mod compaction;
+pub(super) mod corruption_record;
 pub(super) mod directory;
 pub(super) mod families;
 mod file_sizes;
 pub(super) mod keys;
-pub(super) mod log_mark;
-pub(super) mod log_open;
-mod misplaced;
 pub(super) mod partition;
 pub(super) mod partitions;
+mod path_checks;
 pub(super) mod rocks;
 mod scan;
-mod scour;
+pub(super) mod sync_marker;
+pub(super) mod wal_open;

@@ -1,23 +1,24 @@
-//! Partitions: one per UTC day of span start. A partition is two column families, one for the chunks of its blocks and
-//! one for headers, trace index and catalogue; a record in the default family says whether it lives, so that a half
-//! made or half dropped one is recognised.
+//! Partitions: one per UTC day of span start time. A partition consists of two column families: one for the chunks of
+//! its blocks, and one for headers, the trace index and the catalog. A record in the default family holds its state, so
+//! that a partially created or dropped partition is recognized.
 //!
-//! Chunks have a family of their own because their keys ascend for ever: once they have been combined, the files
-//! of that family do not overlap, a chunk is looked for in one of them, and compaction only renames them.
+//! Chunks have their own family because their keys always ascend. After their first compaction, the files of that
+//! family do not overlap, so a lookup reads only one file, and further compactions only move them.
 
 use crate::engine::error::StorageError;
 use common::date::Date;
 
-const CHUNKS: &str = "day@";
-const INDEX: &str = "index@";
+const CHUNKS_PREFIX: &str = "day@";
+const INDEX_PREFIX: &str = "index@";
 
-/// A day's place in the store. Views hold it: the column families are dropped after the last of them.
+/// A handle to the column families of one day. Views hold it, and the families are dropped only after the last of these
+/// views.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Partition {
     pub(crate) day: u32,
     /// Column family of the chunks
     pub(crate) chunks: String,
-    /// Column family of headers, trace index and catalogue
+    /// Column family of the headers, the trace index and the catalog.
     pub(crate) index: String,
 }
 
@@ -26,37 +27,39 @@ impl Partition {
         let date = Date(day);
         Self {
             day,
-            chunks: format!("{CHUNKS}{date}"),
-            index: format!("{INDEX}{date}"),
+            chunks: format!("{CHUNKS_PREFIX}{date}"),
+            index: format!("{INDEX_PREFIX}{date}"),
         }
     }
 
-    /// The day whose column family has this name.
+    /// Returns the day of the column family with this name.
     pub(crate) fn day_of_family(name: &str) -> Option<u32> {
-        let date = name.strip_prefix(CHUNKS).or_else(|| name.strip_prefix(INDEX))?;
+        let date = name
+            .strip_prefix(CHUNKS_PREFIX)
+            .or_else(|| name.strip_prefix(INDEX_PREFIX))?;
         date.parse().ok().map(|Date(day)| day)
     }
 
     /// Whether a column family of this name holds chunks.
     pub(crate) fn is_chunks(name: &str) -> bool {
-        name.starts_with(CHUNKS)
+        name.starts_with(CHUNKS_PREFIX)
     }
 }
 
-/// The life of a partition, as its record says.
+/// The persisted lifecycle state of a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum PartitionState {
-    /// Its column families are being made; nothing is in it.
+    /// Its column families are being created; it holds no data.
     Creating,
     Live,
-    /// No query sees it any more; its column families are being dropped.
+    /// It is hidden from queries; its column families are being dropped.
     Dropping,
 }
 
 const RECORD_VERSION: u8 = 1;
 
 impl PartitionState {
-    /// Version, state.
+    /// Encodes the record: a version byte, then a state byte.
     pub(crate) fn to_bytes(self) -> [u8; 2] {
         let state = match self {
             Self::Creating => 0,
@@ -71,9 +74,11 @@ impl PartitionState {
             [RECORD_VERSION, 0] => Ok(Self::Creating),
             [RECORD_VERSION, 1] => Ok(Self::Live),
             [RECORD_VERSION, 2] => Ok(Self::Dropping),
-            [version, ..] if *version > RECORD_VERSION => {
-                Err(StorageError::newer("a partition record", *version, RECORD_VERSION))
-            }
+            [version, ..] if *version > RECORD_VERSION => Err(StorageError::newer_format(
+                "a partition record",
+                *version,
+                RECORD_VERSION,
+            )),
             _ => Err(StorageError::corrupt("partition record", format!("{bytes:?}"))),
         }
     }
@@ -101,17 +106,17 @@ mod tests {
     }
 
     #[test]
-    fn every_day_reads_as_it_prints() {
-        // The last day whose nanoseconds fit 64 bits lies in 2554.
+    fn family_names_round_trip_for_every_day() {
+        // The last day whose nanoseconds fit in 64 bits is in 2554.
         for day in 0..213_504 {
             assert_eq!(Partition::day_of_family(&Partition::new(day).index), Some(day));
         }
     }
 
     #[test]
-    fn states_read_as_they_are_written() {
+    fn states_round_trip() {
         for state in [PartitionState::Creating, PartitionState::Live, PartitionState::Dropping] {
-            crate::golden::same("records.txt", &format!("partition {state:?}"), &state.to_bytes());
+            crate::golden::assert_bytes_match("records.txt", &format!("partition {state:?}"), &state.to_bytes());
             assert_eq!(PartitionState::from_bytes(&state.to_bytes()).unwrap(), state);
         }
         assert!(matches!(

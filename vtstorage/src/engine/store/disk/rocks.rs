@@ -1,10 +1,11 @@
-//! RocksDB as the store uses it: column families, writes, the flush to files. It knows keys and values as bytes only.
+//! The store's wrapper around RocksDB: column families, writes and memtable flushes. It treats keys and values as
+//! opaque bytes.
 
-use super::directory::Directory;
-use super::families::{FIXED, META, MIB, WAL, WRITE_BUFFERS, block_cache, database_options, family_options};
+use super::directory::DataDirectory;
+use super::families::{FIXED, META, MIB, WAL, WRITE_BUFFER_BYTES, block_cache, database_options, family_options};
 use super::keys;
-use super::log_open::{self, LogFound};
 use super::partition::Partition;
+use super::wal_open::{self, WalIntegrity};
 use crate::engine::error::StorageError;
 use crate::engine::store::setup::disk_space::DiskSpace;
 use parking_lot::{Mutex, RwLock};
@@ -16,62 +17,64 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-/// Memtable of the WAL family from which on [`Rocks::trim_wal`] may flush it, and at which it does.
-const WAL_MEMTABLE: (u64, u64) = (8 * MIB as u64, 32 * MIB as u64);
+/// Memtable sizes of the WAL family above which [`RocksStore::trim_wal`] may flush it, and must flush it.
+const WAL_MEMTABLE_FLUSH_THRESHOLDS: (u64, u64) = (8 * MIB as u64, 32 * MIB as u64);
 
-/// How long RocksDB may refuse writes while so much is free. It asks for a write buffer's size itself.
-const PATIENCE: Duration = Duration::from_secs(30);
-pub(crate) const ROOM: u64 = 2 * WRITE_BUFFERS as u64;
+/// How long RocksDB may keep rejecting writes while `RESUME_FREE_BYTES` are free. RocksDB itself requires the size of
+/// one write buffer.
+const RESUME_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const RESUME_FREE_BYTES: u64 = 2 * WRITE_BUFFER_BYTES as u64;
 
-/// What RocksDB says where it did what it was told to, but could not write down the options of its families then. It reads them
-/// nowhere.
+/// RocksDB's error message when an operation succeeded, but it could not then write its options file. It never reads
+/// that file.
 const OPTIONS_NOT_WRITTEN: &str = "Unable to persist options";
 
 /// An open RocksDB.
-pub(crate) struct Rocks {
+pub(crate) struct RocksStore {
     db: DB,
     cache: Cache,
-    directory: Directory,
-    /// Families of partitions
+    directory: DataDirectory,
+    /// Names of the column families of partitions.
     partitions: RwLock<BTreeSet<String>>,
-    /// Why it takes no writes any more until it is opened anew
-    stopped: OnceLock<StorageError>,
-    /// It takes no writes until there is room on the disk
+    /// The error after which RocksDB rejects all writes until it is reopened.
+    fatal_error: OnceLock<StorageError>,
+    /// True while RocksDB rejects writes because the disk is full.
     full: AtomicBool,
-    /// Since when it refuses writes though there is room
-    refusing: Mutex<Option<Instant>>,
+    /// Since when RocksDB has been rejecting writes although there is free space.
+    rejecting_since: Mutex<Option<Instant>>,
 }
 
-/// How RocksDB itself is.
+/// RocksDB's background error and write stall statistics.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Condition {
-    /// Flushes and compactions that failed since it was opened
+pub(crate) struct RocksHealth {
+    /// Number of flushes and compactions that failed since it was opened.
     pub(crate) background_errors: u64,
-    /// It lets writers wait until flushes or compactions have caught up
+    /// True while writes are stalled until flushes or compactions catch up.
     pub(crate) writes_stopped: bool,
-    /// To so many bytes per second it slows writers down; 0: it does not
+    /// The rate in bytes per second to which writes are throttled; 0 if they are not.
     pub(crate) delayed_write_rate: u64,
 }
 
-impl std::fmt::Debug for Rocks {
+impl std::fmt::Debug for RocksStore {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Rocks")
+        f.debug_struct("RocksStore")
             .field("directory", &self.directory)
             .finish_non_exhaustive()
     }
 }
 
-impl Rocks {
-    /// Opens or makes the database in `directory`, with all families that are in it. The files of days that `spares`
-    /// holds for are not compacted; `None` are those of no day. `witnessed` is the last mark that was in its log.
+impl RocksStore {
+    /// Opens or creates the database in `directory`, with all its column families. Compactions are disabled for the
+    /// days for which `is_compaction_blocked` returns true; it gets `None` for families that belong to no partition.
+    /// `synced_marker` is the last sync marker that is known to have been in the log.
     pub(crate) fn open(
-        directory: Directory,
+        directory: DataDirectory,
         cache_bytes: usize,
-        spares: impl Fn(Option<u32>) -> bool,
-        witnessed: Option<u64>,
-    ) -> Result<(Self, LogFound), StorageError> {
+        is_compaction_blocked: impl Fn(Option<u32>) -> bool,
+        synced_marker: Option<u64>,
+    ) -> Result<(Self, WalIntegrity), StorageError> {
         let cache = block_cache(cache_bytes);
-        let free = DiskSpace::of(&directory.data).map_or(u64::MAX, |space| space.free);
+        let free = DiskSpace::for_path(&directory.data).map_or(u64::MAX, |space| space.free);
         let options = database_options(free)?;
         let mut names: BTreeSet<String> = FIXED.map(String::from).into();
         if directory.data.join("CURRENT").exists() {
@@ -79,50 +82,50 @@ impl Rocks {
         }
         let family = |name: &String| {
             let mut options = family_options(name, &cache);
-            options.set_disable_auto_compactions(spares(Partition::day_of_family(name)));
+            options.set_disable_auto_compactions(is_compaction_blocked(Partition::day_of_family(name)));
             ColumnFamilyDescriptor::new(name, options)
         };
         let families = || names.iter().map(family).collect();
-        let (db, log) = log_open::open(&options, &directory.data, families, witnessed)?;
+        let (db, wal_integrity) = wal_open::open(&options, &directory.data, families, synced_marker)?;
         names.retain(|name| Partition::day_of_family(name).is_some());
         let rocks = Self {
             db,
             cache,
             directory,
             partitions: RwLock::new(names),
-            stopped: OnceLock::new(),
+            fatal_error: OnceLock::new(),
             full: AtomicBool::default(),
-            refusing: Mutex::default(),
+            rejecting_since: Mutex::default(),
         };
-        Ok((rocks, log))
+        Ok((rocks, wal_integrity))
     }
 
     pub(crate) fn db(&self) -> &DB {
         &self.db
     }
 
-    pub(crate) fn directory(&self) -> &Directory {
+    pub(crate) fn directory(&self) -> &DataDirectory {
         &self.directory
     }
 
     pub(crate) fn family(&self, name: &str) -> Result<Arc<BoundColumnFamily<'_>>, StorageError> {
         self.db
             .cf_handle(name)
-            .ok_or_else(|| StorageError::Rocks(format!("no column family {name}")))
+            .ok_or_else(|| StorageError::RocksDb(format!("no column family {name}")))
     }
 
     pub(crate) fn has_family(&self, name: &str) -> bool {
         self.db.cf_handle(name).is_some()
     }
 
-    /// Makes a family unless there is one.
+    /// Creates a column family unless it exists.
     pub(crate) fn create_family(&self, name: &str) -> Result<(), StorageError> {
         if !self.has_family(name) {
-            let created = self.written(self.db.create_cf(name, &family_options(name, &self.cache)));
-            if let Err(why @ StorageError::Rocks(_)) = &created {
-                // It may have been made on a full disk, though RocksDB said that it was not: that can be cleared up
-                // only when it is opened anew.
-                self.stopped.get_or_init(|| why.clone());
+            let created = self.check_write(self.db.create_cf(name, &family_options(name, &self.cache)));
+            if let Err(error @ StorageError::RocksDb(_)) = &created {
+                // On a full disk the family may have been created although RocksDB reported an error. Only reopening
+                // can resolve that.
+                self.fatal_error.get_or_init(|| error.clone());
             }
             created?;
             if Partition::day_of_family(name).is_some() {
@@ -132,25 +135,25 @@ impl Rocks {
         Ok(())
     }
 
-    /// Makes a family empty, also where its files cannot be read.
-    pub(crate) fn renew_family(&self, name: &str) -> Result<(), StorageError> {
+    /// Empties a column family, even if its files are unreadable.
+    pub(crate) fn recreate_family(&self, name: &str) -> Result<(), StorageError> {
         self.drop_family(name)?;
         self.create_family(name)
     }
 
-    /// Drops a family if there is one.
+    /// Drops a column family if it exists.
     pub(crate) fn drop_family(&self, name: &str) -> Result<(), StorageError> {
         if !self.has_family(name) {
             return Ok(());
         }
         match self.db.drop_cf(name) {
-            // It is out of reach now, and may still be there: that can be cleared up only when RocksDB is opened anew.
+            // The family is now inaccessible, but may still exist. Only reopening RocksDB can resolve that.
             Err(error) if !error.to_string().contains(OPTIONS_NOT_WRITTEN) => {
-                let why = StorageError::from(error);
-                self.stopped.get_or_init(|| why.clone());
-                Err(why)
+                let storage_error = StorageError::from(error);
+                self.fatal_error.get_or_init(|| storage_error.clone());
+                Err(storage_error)
             }
-            // On a full disk it is dropped, too, and its space is free.
+            // On a full disk the family is still dropped, and its space is freed.
             _ => {
                 self.partitions.write().remove(name);
                 Ok(())
@@ -158,121 +161,127 @@ impl Rocks {
         }
     }
 
-    /// Writes a batch: after this a killed process does not lose it.
+    /// Writes a batch. Once this returns, the batch survives a killed process.
     pub(crate) fn write(&self, batch: WriteBatch) -> Result<(), StorageError> {
         let mut options = WriteOptions::default();
         options.set_memtable_insert_hint_per_batch(true);
-        self.put(batch, &options)
+        self.write_with_options(batch, &options)
     }
 
-    fn put(&self, batch: WriteBatch, options: &WriteOptions) -> Result<(), StorageError> {
-        self.written(self.db.write_opt(batch, options))
+    fn write_with_options(&self, batch: WriteBatch, options: &WriteOptions) -> Result<(), StorageError> {
+        self.check_write(self.db.write_opt(batch, options))
     }
 
-    /// What a write came to. After an I/O error RocksDB refuses all further writes for ever, though nothing else seems
-    /// wrong: files can be opened again, or a quota was raised. It goes on by itself only where there was no room.
-    fn written<T>(&self, outcome: Result<T, rocksdb::Error>) -> Result<T, StorageError> {
+    /// Converts the result of a write, and records fatal errors. After an I/O error, RocksDB rejects all further writes
+    /// until it is reopened, even if the cause is gone, for example because files can be opened again or a quota was
+    /// raised. It recovers by itself only from a full disk.
+    fn check_write<T>(&self, outcome: Result<T, rocksdb::Error>) -> Result<T, StorageError> {
         let error = match outcome {
-            Ok(done) => return Ok(done),
+            Ok(value) => return Ok(value),
             Err(error) => error,
         };
-        let is_final = matches!(error.kind(), ErrorKind::IOError | ErrorKind::Corruption);
-        let why = StorageError::from(error);
-        if matches!(why, StorageError::Full(_)) {
+        let is_fatal = matches!(error.kind(), ErrorKind::IOError | ErrorKind::Corruption);
+        let storage_error = StorageError::from(error);
+        if matches!(storage_error, StorageError::DiskFull(_)) {
             self.full.store(true, Ordering::Relaxed);
-        } else if is_final {
-            self.stopped.get_or_init(|| why.clone());
+        } else if is_fatal {
+            self.fatal_error.get_or_init(|| storage_error.clone());
         }
-        Err(why)
+        Err(storage_error)
     }
 
-    /// Why it takes no writes any more, if it does not. Only opening it anew helps.
-    pub(crate) fn stopped(&self) -> Option<&StorageError> {
-        self.stopped.get()
+    /// Returns the error after which RocksDB rejects all writes, if there was one. Only reopening it helps.
+    pub(crate) fn fatal_error(&self) -> Option<&StorageError> {
+        self.fatal_error.get()
     }
 
-    /// Whether it refused a write because the disk was full, and has taken none since.
+    /// True if RocksDB rejected a write because the disk was full, and has accepted none since.
     pub(crate) fn is_full(&self) -> bool {
         self.full.load(Ordering::Relaxed)
     }
 
-    /// Tries whether it takes writes again after the disk was full, as RocksDB does not tell when it goes on. By itself
-    /// it mostly does so some seconds after there is room; where it does not, it has to be opened anew.
-    pub(crate) fn try_again(&self, free: u64) -> Result<(), StorageError> {
+    /// Probes whether RocksDB accepts writes again after the disk was full, because it does not report when it resumes.
+    /// It usually resumes a few seconds after space is freed; otherwise it must be reopened.
+    pub(crate) fn probe_write(&self, free_bytes: u64) -> Result<(), StorageError> {
         let mut probe = WriteBatch::default();
-        probe.delete_cf(&self.family(META)?, keys::NOTHING);
-        let tried = self.write(probe);
-        let mut refusing = self.refusing.lock();
-        match &tried {
+        probe.delete_cf(&self.family(META)?, keys::WRITE_PROBE);
+        let result = self.write(probe);
+        let mut rejecting_since = self.rejecting_since.lock();
+        match &result {
             Ok(()) => self.full.store(false, Ordering::Relaxed),
-            Err(why) if free >= ROOM && refusing.get_or_insert_with(Instant::now).elapsed() >= PATIENCE => {
-                self.stopped.get_or_init(|| why.clone());
+            Err(error)
+                if free_bytes >= RESUME_FREE_BYTES
+                    && rejecting_since.get_or_insert_with(Instant::now).elapsed() >= RESUME_TIMEOUT =>
+            {
+                self.fatal_error.get_or_init(|| error.clone());
             }
             Err(_) => {}
         }
-        if tried.is_ok() || free < ROOM {
-            *refusing = None;
+        if result.is_ok() || free_bytes < RESUME_FREE_BYTES {
+            *rejecting_since = None;
         }
-        tried
+        result
     }
 
-    /// Leaves the files of a day as they are from now on: RocksDB stops where it cannot read what it compacts.
+    /// Disables compactions of a partition, because RocksDB stops if a compaction reads a corrupt file.
     pub(crate) fn stop_compactions(&self, day: u32) {
-        self.set_day_compactions(day, false);
+        self.set_partition_compactions(day, false);
     }
 
-    /// Has RocksDB compact the files of a day again, which were left as they are.
+    /// Re-enables compactions of a partition.
     pub(crate) fn resume_compactions(&self, day: u32) {
-        self.set_day_compactions(day, true);
+        self.set_partition_compactions(day, true);
     }
 
-    fn set_day_compactions(&self, day: u32, are_on: bool) {
+    fn set_partition_compactions(&self, day: u32, enabled: bool) {
         let partition = Partition::new(day);
-        self.set_compactions(&partition.chunks, are_on);
-        self.set_compactions(&partition.index, are_on);
+        self.set_compactions(&partition.chunks, enabled);
+        self.set_compactions(&partition.index, enabled);
     }
 
-    /// Whether the files of a family are compacted from now on.
+    /// Enables or disables automatic compactions of a column family.
     pub(crate) fn set_compactions(&self, name: &str, are_on: bool) {
         let Some(family) = self.db.cf_handle(name) else { return };
-        let are_off = if are_on { "false" } else { "true" };
+        let disabled = if are_on { "false" } else { "true" };
         if let Err(error) = self
             .db
-            .set_options_cf(&family, &[("disable_auto_compactions", are_off)])
+            .set_options_cf(&family, &[("disable_auto_compactions", disabled)])
         {
             tracing::error!(%error, name, are_on, "cannot enable or disable compactions");
         }
     }
 
-    /// Writes a batch that is lost when the process ends before its families are flushed.
+    /// Writes a batch that bypasses RocksDB's log. It is lost if the process exits before its families are flushed.
     pub(crate) fn write_unlogged(&self, batch: WriteBatch) -> Result<(), StorageError> {
         let mut options = WriteOptions::default();
         options.disable_wal(true);
-        self.put(batch, &options)
+        self.write_with_options(batch, &options)
     }
 
-    /// Writes a batch and syncs: for rare records that families being made and dropped depend on.
+    /// Writes a batch and syncs it. Used for rare records, such as those that creating and dropping column families
+    /// depends on.
     pub(crate) fn write_synced(&self, batch: WriteBatch) -> Result<(), StorageError> {
         let mut options = WriteOptions::default();
         options.set_sync(true);
-        self.put(batch, &options)
+        self.write_with_options(batch, &options)
     }
 
     /// Syncs everything written so far.
     pub(crate) fn sync(&self) -> Result<(), StorageError> {
-        // RocksDB gets over a write to its log that found no room. If it is then asked to sync that log, it has to be opened anew.
+        // RocksDB recovers from a log write that failed on a full disk. But if it is then asked to sync that log, it
+        // must be reopened.
         if self.is_full() {
-            return log_open::sync_logs(&self.directory.data).map_err(|e| StorageError::Full(e.to_string()));
+            return wal_open::sync_logs(&self.directory.data).map_err(|e| StorageError::DiskFull(e.to_string()));
         }
-        self.written(self.db.flush_wal(true))
+        self.check_write(self.db.flush_wal(true))
     }
 
-    /// All families of partitions, by name.
+    /// Returns the names of all column families of partitions.
     pub(crate) fn partition_families(&self) -> Vec<String> {
         self.partitions.read().iter().cloned().collect()
     }
 
-    /// Writes the memtables of these families to files, of those that are left.
+    /// Flushes the memtables of these column families, skipping those that no longer exist.
     pub(crate) fn flush(&self, names: &[&str]) -> Result<(), StorageError> {
         let mut options = FlushOptions::default();
         options.set_wait(true);
@@ -280,14 +289,15 @@ impl Rocks {
             let families = names.iter().filter_map(|name| self.db.cf_handle(name));
             let families = families.collect::<Vec<_>>();
             let flushed = self.db.flush_cfs_opt(&families.iter().collect::<Vec<_>>(), &options);
-            // A day was dropped in the meantime, and RocksDB has flushed none. The day is not found any more.
+            // If a partition was dropped in the meantime, RocksDB flushed nothing. The retry no longer finds that
+            // partition.
             if !matches!(&flushed, Err(error) if error.kind() == ErrorKind::ColumnFamilyDropped) {
-                return self.written(flushed);
+                return self.check_write(flushed);
             }
         }
     }
 
-    /// Writes all memtables to files and gives up the space of log records that are flushed.
+    /// Flushes all memtables and reclaims the space of flushed WAL records.
     pub(crate) fn flush_all(&self) -> Result<(), StorageError> {
         let partitions = self.partition_families();
         let names = FIXED
@@ -298,31 +308,31 @@ impl Rocks {
         self.reclaim(WAL)
     }
 
-    /// Gives up the space of what is deleted in a family.
+    /// Reclaims the space of deleted entries in a column family.
     pub(crate) fn reclaim(&self, name: &str) -> Result<(), StorageError> {
         let family = self.family(name)?;
         self.db.compact_range_cf(&family, None::<&[u8]>, None::<&[u8]>);
         Ok(())
     }
 
-    /// Flushes the WAL family when its memtable is large and has few records, `live` bytes of them, that are not
-    /// deleted: deleted ones are not written to the file.
-    pub(crate) fn trim_wal(&self, live: u64) -> Result<(), StorageError> {
+    /// Flushes the WAL family if its memtable is large and its undeleted records, `live_bytes` in total, are few.
+    /// Deleted records are not written to the file.
+    pub(crate) fn trim_wal(&self, live_bytes: u64) -> Result<(), StorageError> {
         let wal = self.family(WAL)?;
         let size = self
             .db
             .property_int_value_cf(&wal, rocksdb::properties::CUR_SIZE_ACTIVE_MEM_TABLE)?
             .unwrap_or_default();
-        let (may, must) = WAL_MEMTABLE;
-        if size > must || (size > may && live < size / 4) {
+        let (soft_limit, hard_limit) = WAL_MEMTABLE_FLUSH_THRESHOLDS;
+        if size > hard_limit || (size > soft_limit && live_bytes < size / 4) {
             let mut options = FlushOptions::default();
             options.set_wait(false);
-            self.written(self.db.flush_cf_opt(&wal, &options))?;
+            self.check_write(self.db.flush_cf_opt(&wal, &options))?;
         }
         Ok(())
     }
 
-    /// Bytes of the files of a family.
+    /// Returns the size of a column family's files.
     pub(crate) fn family_size(&self, name: &str) -> u64 {
         let family = self.db.cf_handle(name);
         let size = family.map(|family| {
@@ -332,19 +342,19 @@ impl Rocks {
         size.and_then(|size| size.ok().flatten()).unwrap_or_default()
     }
 
-    /// How RocksDB itself is.
-    pub(crate) fn condition(&self) -> Condition {
-        let number = |name| self.db.property_int_value(name).ok().flatten().unwrap_or_default();
-        Condition {
-            background_errors: number(rocksdb::properties::BACKGROUND_ERRORS),
-            writes_stopped: number(rocksdb::properties::IS_WRITE_STOPPED) > 0,
-            delayed_write_rate: number(rocksdb::properties::ACTUAL_DELAYED_WRITE_RATE),
+    /// Returns RocksDB's background error and write stall statistics.
+    pub(crate) fn health(&self) -> RocksHealth {
+        let property = |name| self.db.property_int_value(name).ok().flatten().unwrap_or_default();
+        RocksHealth {
+            background_errors: property(rocksdb::properties::BACKGROUND_ERRORS),
+            writes_stopped: property(rocksdb::properties::IS_WRITE_STOPPED) > 0,
+            delayed_write_rate: property(rocksdb::properties::ACTUAL_DELAYED_WRITE_RATE),
         }
     }
 
-    /// Bytes of all memtables.
+    /// Returns the total size of all memtables.
     pub(crate) fn memtable_size(&self) -> u64 {
-        let of = |name: &str| {
+        let family_memtable_size = |name: &str| {
             let family = self.db.cf_handle(name)?;
             self.db
                 .property_int_value_cf(&family, rocksdb::properties::CUR_SIZE_ALL_MEM_TABLES)
@@ -355,7 +365,7 @@ impl Rocks {
         FIXED
             .into_iter()
             .chain(partitions.iter().map(String::as_str))
-            .filter_map(of)
+            .filter_map(family_memtable_size)
             .sum()
     }
 

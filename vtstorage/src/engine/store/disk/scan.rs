@@ -1,19 +1,20 @@
-//! Reading RocksDB: many entries in a row, past its cache, and records that stand under a key of their own.
+//! RocksDB reads: prefix scans that bypass the block cache, and lookups of single metadata records.
 
 use super::families::META;
 use super::keys;
-use super::log_mark::Mark;
-use super::rocks::Rocks;
+use super::rocks::RocksStore;
+use super::sync_marker::WalSyncMarker;
 use crate::engine::error::StorageError;
 use rocksdb::{Direction, IteratorMode, ReadOptions};
 
-impl Rocks {
-    /// Calls `each` with all entries of a family whose keys begin with `prefix`, or with all where it is empty.
+impl RocksStore {
+    /// Calls `visit` for each entry of a column family whose key starts with `prefix`. An empty prefix matches all
+    /// entries.
     pub(crate) fn scan(
         &self,
         family: &str,
         prefix: &[u8],
-        mut each: impl FnMut(&[u8], &[u8]) -> Result<(), StorageError>,
+        mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), StorageError>,
     ) -> Result<(), StorageError> {
         let mut options = ReadOptions::default();
         options.set_total_order_seek(true);
@@ -24,25 +25,25 @@ impl Rocks {
             if !key.starts_with(prefix) {
                 break;
             }
-            each(&key, &value)?;
+            visit(&key, &value)?;
         }
         Ok(())
     }
 
-    /// A number that stands under a key of its own; 0 where it was never written.
+    /// Reads a number from the metadata family; 0 if it was never written.
     pub(crate) fn meta_number(&self, key: &[u8]) -> Result<u64, StorageError> {
         let value = self.db().get_cf(&self.family(META)?, key)?;
-        value.map_or(Ok(0), |value| keys::number(&value))
+        value.map_or(Ok(0), |value| keys::parse_u64(&value))
     }
 
-    /// What was written down of the retention.
+    /// Reads the persisted retention setting.
     pub(crate) fn retention_record(&self) -> Result<Option<Vec<u8>>, StorageError> {
         Ok(self.db().get_cf(&self.family(META)?, keys::RETENTION)?)
     }
 
-    /// The last mark in the store.
-    pub(crate) fn last_mark(&self) -> Result<Option<Mark>, StorageError> {
-        let mark = self.db().get_cf(&self.family(META)?, keys::LOG_MARK)?;
-        Ok(mark.as_deref().and_then(Mark::from_bytes))
+    /// Reads the last sync marker.
+    pub(crate) fn last_sync_marker(&self) -> Result<Option<WalSyncMarker>, StorageError> {
+        let marker = self.db().get_cf(&self.family(META)?, keys::SYNC_MARKER)?;
+        Ok(marker.as_deref().and_then(WalSyncMarker::from_bytes))
     }
 }

@@ -1,121 +1,126 @@
-//! What those ask of the store who have it erase.
+//! Engine methods for carrying out erasure requests.
 
 use super::Engine;
 use crate::engine::error::StorageError;
 use crate::engine::store::control::background::{self, blocking};
 use crate::engine::store::disk::{families, keys};
 use bytes::Bytes;
-use common::cluster::{ErasureId, ErasureOrder, ErasureProgress, ErasureStage, ErasureStep, Erasures};
-use common::erasure::Doors;
+use common::cluster::{ErasureId, ErasureProgress, ErasureRegistry, ErasureRequest, ErasureStage, ErasureStep};
+use common::erasure::TombstoneSet;
 use rocksdb::WriteBatch;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 impl Engine {
-    /// Has an erasure that is under way leave room for queries.
-    pub(crate) fn note_query(&self) {
+    /// Records that a query has started, so that a running erasure pass yields to queries.
+    pub(crate) fn record_query_start(&self) {
         self.inner.erasures.has_queries.store(true, Ordering::Relaxed);
     }
 
-    /// For other long work to call after each block, with the time at which it began that: it rests as a pass does.
-    pub(crate) fn rest_for_queries(&self) -> impl Fn(std::time::Instant) + Send + use<> {
+    /// Returns a function that throttles other long-running work like an erasure pass. Call it after each block, with
+    /// the time at which work on that block started.
+    pub(crate) fn query_throttle(&self) -> impl Fn(std::time::Instant) + Send + use<> {
         let inner = self.inner.clone();
-        move |begun| inner.rest_for_queries(begun)
+        move |started| inner.throttle_for_queries(started)
     }
 
-    /// Keeps the text of a list durably. It has no effect until [`Self::hide_erased`] is given its order.
+    /// Durably stores the text of an erasure list. It has no effect until its request is passed to
+    /// [`Self::hide_erased`].
     ///
     /// # Errors
-    /// When the disk fails.
-    pub async fn keep_erasure_list(&self, id: ErasureId, text: Bytes) -> Result<(), StorageError> {
+    /// On a disk error.
+    pub async fn store_erasure_list(&self, id: ErasureId, text: Bytes) -> Result<(), StorageError> {
         let inner = self.inner.clone();
-        blocking(move || inner.keep_erasure_list(id, &text)).await
+        blocking(move || inner.store_erasure_list(id, &text)).await
     }
 
-    /// The text of a list, if the store has it.
+    /// Returns the text of an erasure list, if the store has it.
     ///
     /// # Errors
-    /// When the disk fails.
+    /// On a disk error.
     pub async fn erasure_list(&self, id: ErasureId) -> Result<Option<Bytes>, StorageError> {
         let inner = self.inner.clone();
         Ok(blocking(move || inner.erasure_list(id)).await?.map(Bytes::from))
     }
 
-    /// Closes the doors of those orders whose lists it has, and takes what they name out of the sight of all queries that begin
-    /// afterwards, durably. One call of this and of [`Self::clean_erased`] at a time.
+    /// Installs the tombstones of those requests whose lists are stored here, and durably hides the listed data from
+    /// all later queries. Only one call of this method or of [`Self::purge_erased`] may run at a time.
     ///
     /// # Errors
-    /// When the disk fails, or a block cannot be read. What is done stays so, and the next call does the rest.
-    pub async fn hide_erased(&self, orders: Vec<ErasureOrder>) -> Result<(), StorageError> {
-        self.inner.hide_erased(orders).await
+    /// On a disk error, or if a block is unreadable. Completed work persists, and the next call does the rest.
+    pub async fn hide_erased(&self, requests: Vec<ErasureRequest>) -> Result<(), StorageError> {
+        self.inner.hide_erased(requests).await
     }
 
-    /// Gets all that was hidden out of the files.
+    /// Physically removes all hidden data from the files.
     ///
     /// # Errors
-    /// When the disk fails, or queries go on reading it for long.
-    pub async fn clean_erased(&self) -> Result<(), StorageError> {
+    /// On a disk error, or if queries keep reading the data for too long.
+    pub async fn purge_erased(&self) -> Result<(), StorageError> {
         let inner = self.inner.clone();
-        background::done(move || inner.clean_erased()).await
+        background::run(move || inner.purge_erased()).await
     }
 
-    /// Deletes lists, and opens their doors.
+    /// Deletes erasure lists and removes their tombstones.
     ///
     /// # Errors
-    /// When the disk fails.
+    /// On a disk error.
     pub async fn forget_erasures(&self, ids: Vec<ErasureId>) -> Result<(), StorageError> {
         let inner = self.inner.clone();
         blocking(move || inner.forget_erasures(&ids)).await
     }
 
-    /// How far the store has come with each erasure whose list it has.
+    /// Returns the store's progress on each erasure request whose list it has.
     pub fn erasure_progress(&self) -> BTreeMap<ErasureId, ErasureProgress> {
         self.inner.erasures.progress()
     }
 
-    /// The same of one.
+    /// Returns the current step of one erasure request.
     pub fn erasure_step(&self, id: ErasureId) -> Option<ErasureStep> {
         self.inner.erasures.step(id)
     }
 
-    /// The number of an order that counts as done, and of which queries would still find something here. The node was away, and
-    /// answers no read until it has caught up.
-    pub fn overdue_erasure(&self, erasures: &Erasures) -> Option<u64> {
+    /// Returns the number of an erasure request that counts as done, but whose data queries could still find here. This
+    /// happens after the node was down; it serves no reads until it has caught up.
+    pub fn overdue_erasure(&self, erasures: &ErasureRegistry) -> Option<u64> {
         let mut done = erasures.0.iter().filter(|erasure| erasure.stage == ErasureStage::Done);
-        let overdue = done.find(|erasure| self.erasure_step(erasure.order.id) < Some(ErasureStep::Hidden));
+        let overdue = done.find(|erasure| self.erasure_step(erasure.request.id) < Some(ErasureStep::Hidden));
         overdue.map(|erasure| erasure.number)
     }
 
-    /// The first day that has to be on the disk.
+    /// Returns the first day that must stay on disk.
     pub(crate) fn first_day_stored(&self) -> u32 {
-        self.inner.retention_floor.gone_before()
+        self.inner.retention_floor.first_stored_day()
     }
 
-    pub(crate) fn doors(&self) -> Arc<Doors> {
-        self.inner.erasures.doors()
+    pub(crate) fn tombstones(&self) -> Arc<TombstoneSet> {
+        self.inner.erasures.tombstones()
     }
 
-    /// The orders of a store that is alone. In a cluster the consensus has them.
-    pub(crate) async fn own_erasures(&self) -> Result<Erasures, StorageError> {
+    /// Reads the erasure requests of a standalone store. In a cluster, they are part of the cluster state.
+    pub(crate) async fn standalone_erasures(&self) -> Result<ErasureRegistry, StorageError> {
         let inner = self.inner.clone();
         blocking(move || {
             let stored = inner
                 .rocks
                 .db()
-                .get_cf(&inner.rocks.family(families::META)?, keys::ORDERS)?;
-            let read = stored.map_or_else(|| Ok(Erasures::default()), |bytes| serde_json::from_slice(&bytes));
+                .get_cf(&inner.rocks.family(families::META)?, keys::ERASURE_REQUESTS)?;
+            let read = stored.map_or_else(
+                || Ok(ErasureRegistry::default()),
+                |bytes| serde_json::from_slice(&bytes),
+            );
             read.map_err(|e| StorageError::corrupt("erasure requests", e.to_string()))
         })
         .await
     }
 
-    pub(crate) async fn set_own_erasures(&self, erasures: &Erasures) -> Result<(), StorageError> {
+    pub(crate) async fn set_standalone_erasures(&self, erasures: &ErasureRegistry) -> Result<(), StorageError> {
         let bytes = serde_json::to_vec(erasures).map_err(|e| StorageError::Directory(e.to_string()))?;
         let inner = self.inner.clone();
         blocking(move || {
             let mut batch = WriteBatch::default();
-            batch.put_cf(&inner.rocks.family(families::META)?, keys::ORDERS, bytes);
+            batch.put_cf(&inner.rocks.family(families::META)?, keys::ERASURE_REQUESTS, bytes);
             inner.rocks.write_synced(batch)
         })
         .await

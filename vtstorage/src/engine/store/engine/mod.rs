@@ -1,36 +1,37 @@
-//! The engine as its users see it: open, write, look, flush, merge, shut down. Each method hands on to the room that does
-//! the work. What only the node of a cluster asks for is in `replica`, what concerns damage in `damage`, the bin in `bin`.
+//! The public interface of the engine: open, write, read, flush, merge, shut down. Each method delegates to the module
+//! that does the work. Methods that only cluster nodes use are in `replica`, those for corrupt data in `corruption`,
+//! and those for the trash in `trash`.
 
-mod bin;
-mod damage;
-mod editions;
+mod corruption;
 mod erasure;
-mod moved;
 mod open;
 mod replica;
 mod tenants;
+mod tiering;
+mod trash;
 mod usage;
+mod variants;
 
-pub use editions::Surplus;
+pub use variants::ObsoleteBlocks;
 
 use crate::engine::error::StorageError;
-use crate::engine::store::control::background::{blocking, no_thread};
+use crate::engine::store::control::background::{blocking, thread_spawn_error};
 use crate::engine::store::inner::StoreInner;
-use crate::engine::store::memory::view::View;
-use crate::engine::store::policy::editions::Sight;
-use crate::engine::store::policy::limits::WaitingLimit;
+use crate::engine::store::maintenance::gauges::{self, EngineStats};
+use crate::engine::store::memory::view::StoreView;
+use crate::engine::store::policy::limits::PendingLimitDetails;
+use crate::engine::store::policy::variants::VariantSelector;
 use crate::engine::store::setup::config::StorageConfig;
-use crate::engine::store::setup::disk_watch::{DiskWatch, SilentDisk};
-use crate::engine::store::setup::environment::Environment;
-use crate::engine::store::setup::failpoint::Failpoints;
+use crate::engine::store::setup::disk_watchdog::{DiskWatchdog, UnresponsiveDisk};
+use crate::engine::store::setup::environment::StoreEnvironment;
+use crate::engine::store::setup::failpoint::FailpointConfig;
 use crate::engine::store::trace_index::BlockFinder;
-use crate::engine::store::upkeep::gauges::{self, EngineStats};
-use crate::reserve::Reserve;
+use crate::reserve::DiskReserve;
 use async_trait::async_trait;
-use common::cluster::{AskedLimit, Flagged, Incarnation, Room, StoreFigures};
+use common::cluster::{DiskCapacity, FlagSetting, Incarnation, PendingDiskLimit, StoreStats};
 use common::contract::{BatchWrite, SpanSink, WriteError};
-use common::schedule::WorkPool;
-use common::today::Now;
+use common::schedule::QueryThreadPool;
+use common::today::CurrentTimeBounds;
 use parking_lot::Mutex;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -38,142 +39,148 @@ use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-/// The store of one node. Dropping it stops its threads; what was acknowledged is in the log.
+/// The store of one node. Dropping it stops its threads; all acknowledged writes are in the WAL.
 #[derive(Debug)]
 pub struct Engine {
     pub(in crate::engine::store) inner: Arc<StoreInner>,
-    pool: Arc<WorkPool>,
-    disk_watch: DiskWatch,
+    pool: Arc<QueryThreadPool>,
+    disk_watchdog: DiskWatchdog,
     threads: Mutex<Vec<JoinHandle<()>>>,
 }
 
 impl Engine {
-    /// Opens the data directory, makes it if there is none, and recovers what was acknowledged. Blocks.
+    /// Opens the data directory, creating it if necessary, and recovers all acknowledged writes. Blocks the calling
+    /// thread.
     pub fn open(config: StorageConfig) -> Result<Arc<Self>, StorageError> {
-        let failpoints = config.debug_failpoint.as_deref().map(Failpoints::aborting);
+        let failpoints = config.debug_failpoint.as_deref().map(FailpointConfig::aborting);
         let failpoints = failpoints
             .transpose()
             .map_err(StorageError::Config)?
             .unwrap_or_default();
-        Self::open_in(
+        Self::open_with_environment(
             config,
-            Environment {
+            StoreEnvironment {
                 failpoints,
-                ..Environment::default()
+                ..StoreEnvironment::default()
             },
         )
     }
 
-    /// Opens the store with another clock, another disk, or steps to stop at.
-    pub fn open_in(config: StorageConfig, environment: Environment) -> Result<Arc<Self>, StorageError> {
+    /// Opens the store with a custom environment: another clock, disk or failpoints.
+    pub fn open_with_environment(
+        config: StorageConfig,
+        environment: StoreEnvironment,
+    ) -> Result<Arc<Self>, StorageError> {
         config.check().map_err(StorageError::Config)?;
         gauges::describe();
-        // Before anything is opened: on a disk that hangs that never ends, and somebody has to say so.
-        let disk_watch = DiskWatch::start(&config.storage_data_path).map_err(no_thread)?;
-        let pool = Arc::new(WorkPool::new("vt-query", config.query_threads()).map_err(no_thread)?);
+        // Started before anything is opened: on a hung disk, opening never finishes, and that must be reported.
+        let disk_watchdog = DiskWatchdog::start(&config.storage_data_path).map_err(thread_spawn_error)?;
+        let pool = Arc::new(QueryThreadPool::new("vt-query", config.query_threads()).map_err(thread_spawn_error)?);
         let engine = Arc::new(Self {
             inner: open::open(&config, &environment)?,
             pool,
-            disk_watch,
+            disk_watchdog,
             threads: Mutex::default(),
         });
-        engine.start("vt-flush", StoreInner::run_flushes)?;
-        engine.start("vt-merge", StoreInner::run_merges)?;
-        engine.start("vt-maintenance", StoreInner::run_maintenance)?;
-        engine.start("vt-expiry", StoreInner::run_expiry)?;
-        engine.start("vt-scrub", StoreInner::run_scrub)?;
-        engine.start("vt-sync", StoreInner::run_syncs)?;
-        engine.start("vt-weigh", StoreInner::run_weighing)?;
+        engine.spawn_worker("vt-flush", StoreInner::run_flushes)?;
+        engine.spawn_worker("vt-merge", StoreInner::run_merges)?;
+        engine.spawn_worker("vt-maintenance", StoreInner::run_maintenance)?;
+        engine.spawn_worker("vt-expiry", StoreInner::run_expiry)?;
+        engine.spawn_worker("vt-scrub", StoreInner::run_scrub)?;
+        engine.spawn_worker("vt-sync", StoreInner::run_syncs)?;
+        engine.spawn_worker("vt-weigh", StoreInner::run_usage_accounting)?;
         Ok(engine)
     }
 
-    fn start(&self, name: &str, run: fn(&StoreInner)) -> Result<(), StorageError> {
+    fn spawn_worker(&self, name: &str, run: fn(&StoreInner)) -> Result<(), StorageError> {
         let inner = self.inner.clone();
         let thread = std::thread::Builder::new()
             .name(name.into())
             .spawn(move || run(&inner))
-            .map_err(no_thread)?;
+            .map_err(thread_spawn_error)?;
         self.threads.lock().push(thread);
         Ok(())
     }
 
-    /// What queries see now: all that was acknowledged before and is not in the bin, each span once. It has the days that any tenant
-    /// sees; [`Self::view_of`] has those of one.
-    pub fn view(&self) -> View {
-        let mut view = self.inner.view_for(Sight::Shown);
-        view.keep_from_each(self.inner.retention_floor.shown());
+    /// Returns the current snapshot for queries: every acknowledged span that is not in the trash, exactly once. It
+    /// covers the days that are visible to any tenant; [`Self::tenant_view`] covers those of one tenant.
+    pub fn view(&self) -> StoreView {
+        let mut view = self.inner.view_for(VariantSelector::Visible);
+        view.retain_from_per_tenant(self.inner.retention_floor.visible_from());
         view
     }
 
-    /// Finds the blocks of traces for as long as it is held, also when the engine itself is gone.
+    /// Returns a handle that finds the blocks of traces. It stays usable after the engine is dropped.
     pub fn block_finder(&self) -> BlockFinder {
         BlockFinder(self.inner.clone())
     }
 
-    /// Between which two times it is now.
-    pub fn now(&self) -> Now {
+    /// Returns the earliest and latest possible value of the current time.
+    pub fn now(&self) -> CurrentTimeBounds {
         self.inner.now()
     }
 
-    /// The newest day that there are spans of, in days since 1970-01-01, UTC; 0 where there are none.
+    /// Returns the newest day that has spans, in days since 1970-01-01, UTC; 0 if there are none.
     pub fn newest_day(&self) -> u32 {
         self.inner.heads.view().newest_day()
     }
 
     /// Whether there are spans that started on this day.
-    pub fn has_spans_of(&self, day: u32) -> bool {
-        self.inner.heads.view().has_spans_of(day)
+    pub fn has_spans_on(&self, day: u32) -> bool {
+        self.inner.heads.view().has_spans_on(day)
     }
 
-    /// For how long a store that is alone keeps spans, in seconds, and what its flag asks for instead.
-    pub fn retention(&self) -> Flagged<u64> {
+    /// Returns the retention setting of a standalone store, in seconds: the effective value, and a different one that
+    /// its flag requests.
+    pub fn retention(&self) -> FlagSetting<u64> {
         self.inner.retention.get()
     }
 
-    /// The day that age is counted from, in days since 1970-01-01, UTC.
+    /// Returns the reference date for retention, in days since 1970-01-01, UTC.
     pub fn today(&self) -> Option<u32> {
-        self.inner.day.today()
+        self.inner.reference_day.today()
     }
 
-    /// The first day that is shown now, of tenants that are not listed.
+    /// Returns the first day that is currently visible to tenants without their own settings.
     pub fn first_day_kept(&self) -> u32 {
         self.inner.window().first_day
     }
 
-    /// The first day that a store which is alone would keep with another retention, in seconds.
+    /// Returns the first day that a standalone store would retain with a retention of `seconds`.
     pub fn first_day_kept_for(&self, seconds: u64) -> u32 {
-        let by_age = self.inner.window_of(Duration::from_secs(seconds)).first_day;
-        by_age.max(self.inner.own_bin.lock().record.first_with_room)
+        let first_day_by_age = self.inner.window_for_retention(Duration::from_secs(seconds)).first_day;
+        first_day_by_age.max(self.inner.standalone_trash.lock().record.first_day_with_space)
     }
 
-    /// An operator has a store that is alone keep spans for so many seconds. What is too old then goes into the bin.
+    /// Sets the retention of a standalone store to `seconds`, on an operator's request. Partitions that then expire go
+    /// to the trash.
     ///
     /// # Errors
-    /// When it cannot be written down: then all stays as it was.
-    pub async fn decide_retention(&self, seconds: u64) -> Result<(), StorageError> {
+    /// If the setting cannot be persisted. Nothing changes in that case.
+    pub async fn set_retention(&self, seconds: u64) -> Result<(), StorageError> {
         let inner = self.inner.clone();
-        blocking(move || inner.decide_retention(seconds)).await?;
+        blocking(move || inner.set_retention(seconds)).await?;
         self.maintain().await
     }
 
     /// The threads that queries run on.
-    pub fn query_pool(&self) -> &Arc<WorkPool> {
+    pub fn query_pool(&self) -> &Arc<QueryThreadPool> {
         &self.pool
     }
 
-    /// A random id of this data: another one than before means that the disk was lost or replaced.
+    /// Returns the random id of this data. A changed id means that the disk was lost or replaced.
     pub fn incarnation(&self) -> Incarnation {
         self.inner.rocks.directory().incarnation
     }
 
-    /// A number that grows while spans come, and with each start: what was stored before it grew is on the disk. If it is ever
-    /// smaller than before, the disk was put back to an earlier state.
-    pub fn log_mark(&self) -> u64 {
-        self.inner.log_marks.last()
+    /// Returns the number of the last sync marker. It increases while spans arrive and with each start, and everything
+    /// stored before an increase is durable. If it ever decreases, the disk was rolled back.
+    pub fn last_sync_marker(&self) -> u64 {
+        self.inner.sync_markers.last_synced()
     }
 
-    /// Returns when the store can take no more writes until it is opened anew, and says why.
-    pub async fn failed(&self) -> StorageError {
+    /// Waits until the store can accept no more writes without being reopened, and returns the cause.
+    pub async fn wait_for_failure(&self) -> StorageError {
         let mut failure = self.inner.failure.subscribe();
         let failed = failure.wait_for(Option::is_some).await;
         failed
@@ -182,98 +189,99 @@ impl Engine {
             .unwrap_or(StorageError::Closed)
     }
 
-    /// Disk space for when there is none.
-    pub(crate) fn reserve(&self) -> Arc<Reserve> {
+    /// Returns the reserved disk space that is released when the disk is full.
+    pub(crate) fn reserve(&self) -> Arc<DiskReserve> {
         self.inner.rocks.directory().reserve.clone()
     }
 
-    /// As [`Self::failed`], without waiting.
+    /// True if the store has failed: the non-waiting form of [`Self::wait_for_failure`].
     pub fn has_failed(&self) -> bool {
-        self.inner.rocks.stopped().is_some()
+        self.inner.rocks.fatal_error().is_some()
     }
 
-    /// The disk if it does not answer: who writes waits until it does.
-    pub fn silent_disk(&self) -> Option<SilentDisk> {
-        self.disk_watch.silent()
+    /// Returns the disk's status if it is not responding. Writers block until it responds.
+    pub fn unresponsive_disk(&self) -> Option<UnresponsiveDisk> {
+        self.disk_watchdog.unresponsive()
     }
 
-    /// To be called when the process is told to end, before anything waits for that: it then ends also where the disk does not answer,
-    /// as a closed store would never come to be.
-    pub fn end_though_disk_hangs(&self) {
-        if let Err(error) = self.disk_watch.end_process_if_silent() {
+    /// Makes the process exit even if the disk hangs, in which case the store could never be closed. Call it when
+    /// shutdown is requested, before anything waits for the shutdown.
+    pub fn exit_if_disk_hangs(&self) {
+        if let Err(error) = self.disk_watchdog.exit_if_unresponsive() {
             tracing::warn!(%error, "cannot start the disk watchdog: this process will not exit by itself if the disk hangs");
         }
     }
 
-    /// The disk is nearly full: writes are refused.
+    /// True if writes are rejected because the disk is nearly full.
     pub fn is_read_only(&self) -> bool {
         self.inner.read_only.load(Ordering::Relaxed)
     }
 
-    /// How much room the disk has for spans, if it may be full to so many percent; 0: to the last byte.
-    pub fn room(&self, max_percent: u8) -> Room {
-        self.inner.room(max_percent)
+    /// Returns the disk capacity for spans if the disk may be filled to `max_percent` percent; 0 allows filling it
+    /// completely.
+    pub fn disk_capacity(&self, max_percent: u8) -> DiskCapacity {
+        self.inner.disk_capacity(max_percent)
     }
 
-    /// A limit of the disk that waits until somebody accepts it, as it would delete days.
-    pub fn waiting_limit(&self) -> Option<WaitingLimit> {
+    /// Returns the disk usage limit that needs confirmation because it would delete partitions.
+    pub fn pending_limit(&self) -> Option<PendingLimitDetails> {
         let limits = self.inner.limits.lock();
-        limits.waiting.and_then(|_| self.inner.waiting_limit.lock().clone())
+        limits.pending.and_then(|_| self.inner.pending_limit.lock().clone())
     }
 
-    /// The same, as nodes tell each other of it.
-    pub fn asked_limit(&self) -> Option<AskedLimit> {
-        let WaitingLimit {
+    /// Like `pending_limit`, in the form that nodes report to each other.
+    pub fn pending_limit_report(&self) -> Option<PendingDiskLimit> {
+        let PendingLimitDetails {
             limit, first_day_kept, ..
-        } = self.waiting_limit()?;
-        Some(AskedLimit {
+        } = self.pending_limit()?;
+        Some(PendingDiskLimit {
             limit,
             first_day_kept,
             is_accepted: false,
         })
     }
 
-    /// Has the limit hold that waits: days may be deleted.
+    /// Confirms the pending disk usage limit, which may delete partitions.
     ///
     /// # Errors
-    /// When the disk fails.
-    pub async fn accept_limits(&self) -> Result<(), StorageError> {
+    /// On a disk error.
+    pub async fn confirm_limits(&self) -> Result<(), StorageError> {
         let inner = self.inner.clone();
-        blocking(move || inner.accept_limits()).await
+        blocking(move || inner.confirm_limits()).await
     }
 
-    /// Where days have to make room, only so many thousandths of the disk count of what others have on it: all nodes have that
-    /// much.
-    pub fn tolerate_foreign(&self, permille: u32) {
-        self.inner.space.lock().foreign_permille = permille;
+    /// Sets how much of the space used by unrelated files counts when partitions are evicted, in thousandths of the
+    /// disk. This is the amount that all nodes have.
+    pub fn set_foreign_permille(&self, permille: u32) {
+        self.inner.eviction.lock().foreign_permille = permille;
     }
 
-    /// It was shut down: writes are refused.
+    /// True if the engine was shut down and rejects writes.
     pub fn is_closed(&self) -> bool {
         self.inner.closed.load(Ordering::Relaxed)
     }
 
-    /// How full it is, and whether it is well.
-    pub fn figures(&self) -> StoreFigures {
+    /// Returns a summary of the store's disk usage and health.
+    pub fn summary(&self) -> StoreStats {
         let stats = self.stats();
-        StoreFigures {
+        StoreStats {
             disk_bytes: stats.disk.total,
             free_bytes: stats.disk.free,
             data_bytes: stats.chunk_bytes + stats.index_bytes,
             spans: stats.rows + stats.head_rows as u64,
             days: u32::try_from(stats.partitions).unwrap_or(u32::MAX),
-            damaged: self.unreadable_parts(),
+            damaged: self.corrupt_part_count(),
             is_read_only: stats.read_only,
-            bin: self.inner.bin_figures(),
+            bin: self.inner.trash_stats(),
         }
     }
 
-    /// All figures of the store.
+    /// Returns the store's detailed statistics.
     pub fn stats(&self) -> EngineStats {
         self.inner.stats()
     }
 
-    /// Returns when all spans acknowledged before are in blocks, and RocksDB's memory is in files.
+    /// Returns once all previously acknowledged spans are in blocks, and RocksDB's memtables are flushed.
     pub async fn force_flush(&self) -> Result<(), StorageError> {
         self.inner.flush_heads().await?;
         let inner = self.inner.clone();
@@ -281,54 +289,56 @@ impl Engine {
             inner.purge()?;
             inner.rocks.flush_all()?;
             inner.reclaim_events()?;
-            inner.publish();
+            inner.publish_metrics();
             Ok(())
         })
         .await
     }
 
-    /// Returns when all that was acknowledged before outlives a power cut.
+    /// Returns once all previously acknowledged writes would survive a power failure.
     pub async fn sync(&self) -> Result<(), StorageError> {
         let syncer = &self.inner.syncer;
-        syncer.synced(syncer.written()).await
+        syncer.wait_for_sync(syncer.record_write()).await
     }
 
-    /// Merges all blocks that are worth it; returns when done.
+    /// Merges all blocks that can be merged, and returns when that is done.
     pub async fn force_merge(&self) -> Result<(), StorageError> {
         self.inner.ensure_open()?;
         let done = self.inner.merges.force();
         done.await.map_err(|_| StorageError::Closed)?
     }
 
-    /// Does now what is otherwise done by the clock: free space, retention, deletion of what no query sees.
+    /// Runs the periodic maintenance now: checks free space, applies retention, and deletes data that no query
+    /// references.
     pub async fn maintain(&self) -> Result<(), StorageError> {
         let inner = self.inner.clone();
         blocking(move || inner.maintain(true)).await
     }
 
-    /// Refuses further writes, syncs the log, and stops the background work. Spans that are in no block stay in the
-    /// log and are replayed at the next start. Queries go on.
+    /// Rejects further writes, syncs the WAL and stops background work. Spans that are not in a block stay in the WAL
+    /// and are replayed at the next start. Queries keep working.
     pub async fn shutdown(&self) -> Result<(), StorageError> {
         let inner = self.inner.clone();
         let threads = std::mem::take(&mut *self.threads.lock());
         blocking(move || {
             stop(&inner, threads);
-            inner.log_marks.end(&inner.rocks, (inner.environment.now)())
+            inner.sync_markers.shutdown(&inner.rocks, (inner.environment.now)())
         })
         .await
     }
 
-    /// Makes `data`, which must not exist and lie on the same file system, a directory as this store's own: with all
-    /// spans that were acknowledged before the call, and perhaps some that come meanwhile.
+    /// Creates a copy of the store's data directory at `data`, which must not exist and must be on the same file
+    /// system. It contains all spans that were acknowledged before the call, and possibly some that arrive during it.
     ///
     /// # Errors
-    /// When it cannot be made, or the store is shut down.
+    /// If the copy cannot be created, or the store is shut down.
     pub async fn checkpoint(&self, data: PathBuf) -> Result<(), StorageError> {
         let inner = self.inner.clone();
         blocking(move || {
             inner.ensure_open()?;
-            // Chunks that are written meanwhile could be missing in a copy that has their header, and damage that is repaired
-            // meanwhile could be missing in the copy's record, but not what it took.
+            // Without the lock, the copy could contain a block's header but not its chunks. And corruption that is
+            // repaired concurrently could be missing from the copy's corruption record while the copy still lacks the
+            // affected spans.
             let _commit = inner.commit.lock();
             inner.rocks.checkpoint(&data)
         })
@@ -341,11 +351,11 @@ fn stop(inner: &StoreInner, threads: Vec<JoinHandle<()>>) {
     let signals = [
         &inner.flushes.signal,
         &inner.merges.signal,
-        &inner.maintenance,
+        &inner.maintenance_signal,
         &inner.expiry.signal,
-        &inner.weighing,
+        &inner.usage_signal,
         &inner.syncer.signal,
-        &inner.damages.signal,
+        &inner.corruption.signal,
     ];
     signals.iter().for_each(|signal| signal.stop());
     for thread in threads {

@@ -1,43 +1,45 @@
-//! Opening the store: the directory, RocksDB and its log, then what recovery finds in them.
+//! Opens the store: first the data directory, then RocksDB and its log, then recovery of their contents.
 
 use crate::engine::error::StorageError;
-use crate::engine::store::control::damages::Damages;
+use crate::engine::store::control::corruption::CorruptionTracker;
 use crate::engine::store::disk::chunks::ChunkStore;
-use crate::engine::store::disk::directory::{Directory, io_failed};
+use crate::engine::store::disk::directory::{DataDirectory, file_error};
 use crate::engine::store::disk::families::READ_AT_START;
-use crate::engine::store::disk::log_open::LogFound;
-use crate::engine::store::disk::rocks::Rocks;
+use crate::engine::store::disk::rocks::RocksStore;
+use crate::engine::store::disk::wal_open::WalIntegrity;
 use crate::engine::store::inner::StoreInner;
-use crate::engine::store::log::marks::{LogMarks, lacks_since};
 use crate::engine::store::policy::cache_budget::CacheBudget;
 use crate::engine::store::recovery;
 use crate::engine::store::setup::config::StorageConfig;
-use crate::engine::store::setup::environment::Environment;
-use crate::witness::Witness;
+use crate::engine::store::setup::environment::StoreEnvironment;
+use crate::engine::store::wal::sync_markers::{SyncMarkerWriter, possible_loss_since};
+use crate::sync_marker_file::SyncMarkerFile;
 use common::config::ByteSize;
 use common::process::available_memory;
 use common::query::scalar::format_rfc3339;
 use std::sync::Arc;
 
-/// Opens the directory and recovers what was acknowledged. No thread runs yet.
-pub(super) fn open(config: &StorageConfig, environment: &Environment) -> Result<Arc<StoreInner>, StorageError> {
+/// Opens the directory and recovers all acknowledged writes. No background thread runs yet.
+pub(super) fn open(config: &StorageConfig, environment: &StoreEnvironment) -> Result<Arc<StoreInner>, StorageError> {
     loop {
-        let directory = Directory::open(&config.storage_data_path)?;
+        let directory = DataDirectory::open(&config.storage_data_path)?;
         let reserve = directory.reserve.clone();
         match open_directory(directory, config.clone(), environment.clone()) {
-            // Queries are to be answered also where nothing more can be stored.
-            Err(StorageError::Full(_)) if reserve.give_back() => {}
+            // Queries must work even if the disk is too full to store anything.
+            Err(StorageError::DiskFull(_)) if reserve.release_step() => {}
             opened => return opened,
         }
     }
 }
 
 fn open_directory(
-    directory: Directory,
+    directory: DataDirectory,
     config: StorageConfig,
-    environment: Environment,
+    environment: StoreEnvironment,
 ) -> Result<Arc<StoreInner>, StorageError> {
-    let damages = Arc::new(Damages::open(directory.data.join(Directory::DAMAGE))?);
+    let corruption = Arc::new(CorruptionTracker::open(
+        directory.data.join(DataDirectory::CORRUPTION_FILE),
+    )?);
     let caches = CacheBudget::new(&config, available_memory());
     tracing::info!(
         pages = %ByteSize::new(caches.pages),
@@ -46,92 +48,121 @@ fn open_directory(
         blocks = %ByteSize::new(caches.blocks),
         "memory limits of the storage caches"
     );
-    let opened = open_log(directory, &config, caches, &environment, &damages).map_err(hopeless)?;
+    let opened =
+        open_database(directory, &config, caches, &environment, &corruption).map_err(explain_fatal_corruption)?;
     let rocks = Arc::new(opened.rocks);
     let chunks = Arc::new(ChunkStore::new(rocks.clone(), caches));
-    let found = recovery::load(&rocks, &chunks, &damages, &config, &environment, opened.log).map_err(hopeless)?;
-    let inner = StoreInner::new(config, environment, rocks, opened.marks, chunks, damages, found);
+    let recovered = recovery::load(
+        &rocks,
+        &chunks,
+        &corruption,
+        &config,
+        &environment,
+        opened.wal_integrity,
+    )
+    .map_err(explain_fatal_corruption)?;
+    let inner = StoreInner::new(
+        config,
+        environment,
+        rocks,
+        opened.sync_markers,
+        chunks,
+        corruption,
+        recovered,
+    );
     inner.recover_epoch_groups();
-    let is_damaged = inner.replay().map_err(hopeless)?;
-    let may_lack_spans = opened.is_lacking || is_damaged;
+    let is_wal_corrupt = inner.replay_wal().map_err(explain_fatal_corruption)?;
+    let may_lack_spans = opened.may_have_lost_writes || is_wal_corrupt;
     inner.counters.log_losses.add(u64::from(may_lack_spans));
-    inner.recall_erasures()?;
-    inner.recall_editions()?;
-    inner.recall_day()?;
-    inner.recall_limits()?;
-    inner.recall_bucket()?;
-    inner.recall_retention()?;
-    inner.recall_bin()?;
-    if is_damaged {
-        inner.renew_log()?;
+    inner.load_erasures()?;
+    inner.load_variants()?;
+    inner.load_reference_day()?;
+    inner.load_limits()?;
+    inner.load_cold_partitions()?;
+    inner.load_retention()?;
+    inner.load_trash()?;
+    if is_wal_corrupt {
+        inner.recreate_wal()?;
     }
-    inner.recall_events()?;
-    if inner.damages.is_suspect() {
-        // They were left alone until they were read.
+    inner.restore_pending_events()?;
+    if inner.corruption.is_suspect() {
+        // Their compactions were disabled until they had been read.
         READ_AT_START
             .iter()
             .for_each(|name| inner.rocks.set_compactions(name, true));
     }
     inner.check_disk()?;
     inner.merges.plan_all(&inner.heads);
-    inner.publish();
+    inner.publish_metrics();
     Ok(Arc::new(inner))
 }
 
-/// RocksDB, and what became of its log.
-struct Opened {
-    rocks: Rocks,
-    log: LogFound,
-    marks: LogMarks,
-    /// Whether the log may lack something of what was acknowledged
-    is_lacking: bool,
+/// An open RocksDB, and the state in which its log was found.
+struct OpenedDatabase {
+    rocks: RocksStore,
+    wal_integrity: WalIntegrity,
+    sync_markers: SyncMarkerWriter,
+    /// True if acknowledged writes may be missing from the WAL.
+    may_have_lost_writes: bool,
 }
 
-/// Opens RocksDB, and notes what its log lacks.
-fn open_log(
-    directory: Directory,
+/// Opens RocksDB and records any WAL loss.
+fn open_database(
+    directory: DataDirectory,
     config: &StorageConfig,
     sizes: CacheBudget,
-    environment: &Environment,
-    damages: &Damages,
-) -> Result<Opened, StorageError> {
-    let witness = directory.data.join(Directory::WITNESS);
-    let (witness, testimony) = Witness::open(&witness).map_err(|e| io_failed(&witness, &e))?;
+    environment: &StoreEnvironment,
+    corruption: &CorruptionTracker,
+) -> Result<OpenedDatabase, StorageError> {
+    let marker_path = directory.data.join(DataDirectory::SYNC_MARKER_FILE);
+    let (marker_file, marker_record) = SyncMarkerFile::open(&marker_path).map_err(|e| file_error(&marker_path, &e))?;
     let cache_bytes = usize::try_from(sizes.blocks).unwrap_or(usize::MAX);
-    let witnessed = testimony.as_ref().map(|testimony| testimony.mark);
-    // RocksDB stops where it compacts a file that it cannot read.
-    let spares = |day: Option<u32>| day.map_or_else(|| damages.is_suspect(), |day| damages.spares(day));
-    let (rocks, log) = Rocks::open(directory, cache_bytes, spares, witnessed)?;
-    let since = lacks_since(log, rocks.last_mark()?, testimony.as_ref(), &environment.boot);
+    let synced_marker = marker_record.as_ref().map(|marker_record| marker_record.mark);
+    // RocksDB stops if a compaction reads a corrupt file.
+    let is_compaction_blocked =
+        |day: Option<u32>| day.map_or_else(|| corruption.is_suspect(), |day| corruption.is_compaction_blocked(day));
+    let (rocks, wal_integrity) = RocksStore::open(directory, cache_bytes, is_compaction_blocked, synced_marker)?;
+    let since = possible_loss_since(
+        wal_integrity,
+        rocks.last_sync_marker()?,
+        marker_record.as_ref(),
+        &environment.boot_id,
+    );
     if let Some(since) = since {
-        // A lost commit takes along spans that came some time before it.
-        let since = match log {
-            LogFound::Whole => since,
-            LogFound::Damaged { .. } => since.saturating_sub(config.storage_flush_interval.as_duration()),
+        // A lost commit also loses spans that arrived some time before it.
+        let since = match wal_integrity {
+            WalIntegrity::Intact => since,
+            WalIntegrity::Corrupt { .. } => since.saturating_sub(config.storage_flush_interval.as_duration()),
         };
         let text = format_rfc3339(since.0.cast_signed());
         tracing::error!(
             since = text,
             "acknowledged spans received after this time may be missing from the WAL"
         );
-        // Written down before the witness forgets it.
-        damages.add_lost(since, (environment.now)())?;
+        // Must be persisted before the sync marker file is overwritten.
+        corruption.record_wal_loss(since, (environment.now)())?;
     }
-    Ok(Opened {
-        marks: LogMarks::begin(&rocks, (witness, witnessed), config.storage_wal_sync, environment)?,
+    Ok(OpenedDatabase {
+        sync_markers: SyncMarkerWriter::start(
+            &rocks,
+            (marker_file, synced_marker),
+            config.storage_wal_sync,
+            environment,
+        )?,
         rocks,
-        log,
-        is_lacking: since.is_some(),
+        wal_integrity,
+        may_have_lost_writes: since.is_some(),
     })
 }
 
-/// Damage without which the directory cannot be opened: it is not a matter of single blocks.
-fn hopeless(why: StorageError) -> StorageError {
-    match why.is_lasting_damage() {
+/// Adds recovery instructions to a corruption error that prevents opening the directory, as opposed to one in a single
+/// block.
+fn explain_fatal_corruption(error: StorageError) -> StorageError {
+    match error.is_corruption() {
         true => StorageError::Directory(format!(
-            "damaged and cannot be opened: {why}. If other nodes have replicas, empty the directory and restart: the \
+            "damaged and cannot be opened: {error}. If other nodes have replicas, empty the directory and restart: the \
              node copies its data from them. Otherwise restore a backup. See docs/operate/disaster-recovery.md"
         )),
-        false => why,
+        false => error,
     }
 }

@@ -1,4 +1,4 @@
-//! What the node of a cluster asks of its store beside what every store does.
+//! Engine methods that only cluster nodes use.
 
 use super::Engine;
 use crate::engine::batch::SpanBatch;
@@ -6,18 +6,18 @@ use crate::engine::block::BlockId;
 use crate::engine::error::StorageError;
 use crate::engine::store::control::background::blocking;
 use crate::engine::store::hints::{HintPin, HintStore};
-use crate::engine::store::upkeep::discard::rows_within;
-use common::cluster::{Bin, ClusterState, Extent, ListedTenants, Placement, ReplicaWrite};
+use crate::engine::store::maintenance::discard::rows_within;
+use common::cluster::{ClusterState, Extent, Placement, ReplicaWrite, TenantOverrides, TrashState};
 use common::contract::WriteError;
 use common::ids::TenantId;
-use common::span::repeats::Sameness;
+use common::span::dedup::DedupMode;
 use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
 use std::sync::Arc;
 
 impl Engine {
-    /// Stores a node's part of clients' requests under its placement epoch; whether that is still open is for the caller
-    /// to know. `slots` is the cluster's number of slots. A slot of a request is stored once, whatever the number and cut
-    /// of the messages that it comes in. Spans that have grown too old are dropped.
+    /// Stores this node's part of client requests under its placement epoch. The caller must check that the epoch is
+    /// still open. `slots` is the cluster's number of slots. Each slot of a request is stored once, however the request
+    /// is split into messages. Expired spans are dropped.
     pub async fn write_replica(
         &self,
         write: ReplicaWrite,
@@ -25,25 +25,25 @@ impl Engine {
         placement: &Placement,
     ) -> Result<(), WriteError> {
         self.inner
-            .write_replica(write, slots, placement, Sameness::WithParts)
+            .write_replica(write, slots, placement, DedupMode::WithPartialRecords)
             .await
     }
 
-    /// As [`Self::write_replica`], of spans that another node has stored: they keep their identities, which the nodes compare afterwards.
-    /// No client sends what has the write's request ids.
+    /// Like [`Self::write_replica`], for spans copied from another node. They keep their identities, which the nodes
+    /// compare afterward. No client sends requests with the ids of this write.
     pub async fn write_copy(&self, write: ReplicaWrite, slots: u16) -> Result<(), WriteError> {
         let placement = Placement::default();
         self.inner
-            .write_replica(write, slots, &placement, Sameness::Identical)
+            .write_replica(write, slots, &placement, DedupMode::Identical)
             .await
     }
 
-    /// Tells the store across which epochs it may join repeated spans. An older state than the last one does nothing.
+    /// Tells the store across which epochs it may join duplicate spans. A state older than the last one is ignored.
     pub fn follow_placement(&self, state: &ClusterState) {
         self.inner.epoch_groups.follow(state);
     }
 
-    /// The writes that are kept for other nodes; together they may take `max_bytes`.
+    /// Returns the store of hints for other nodes, limited to `max_bytes` in total.
     pub fn hints(&self, max_bytes: u64) -> HintStore {
         HintStore::new(self.inner.clone(), max_bytes)
     }
@@ -53,54 +53,55 @@ impl Engine {
         self.inner.pin_hints()
     }
 
-    /// The spans of a write.
-    pub(crate) fn decoded(&self, write: &ReplicaWrite) -> Result<SpanBatch, WriteError> {
-        self.inner.decoded(write)
+    /// Decodes the spans of a write.
+    pub(crate) fn decode_write(&self, write: &ReplicaWrite) -> Result<SpanBatch, WriteError> {
+        self.inner.decode_without_erased(write)
     }
 
-    /// Spans that came at `since` or later are in no block before this one.
+    /// Returns the first block that can hold spans received at or after `since`.
     pub(crate) fn first_block_since(&self, since: UnixNanos) -> BlockId {
         self.inner.arrivals.first_block(since)
     }
 
-    /// Drops the rows of an extent, durably: none of them is in a view taken after this returns, nor comes back with a
-    /// restart. Nothing of the extent may be written meanwhile. Gives the number of rows that were dropped.
+    /// Durably drops the rows of an extent: none of them is in a view taken after this returns, or reappears after a
+    /// restart. The extent must not be written concurrently. Returns the number of dropped rows.
     ///
     /// # Errors
-    /// When the disk fails, or a block with such rows cannot be read. What was dropped until then stays so.
+    /// On a disk error, or if a block with such rows is unreadable. Rows dropped before the error stay dropped.
     pub async fn discard(&self, extent: Extent) -> Result<u64, StorageError> {
         self.inner.discard(extent).await
     }
 
-    /// The number of rows in an extent.
+    /// Counts the rows in an extent.
     ///
     /// # Errors
-    /// When a block cannot be read.
+    /// If a block is unreadable.
     pub async fn rows_within(&self, extent: Extent) -> Result<u64, StorageError> {
         let view = self.stored_view();
         blocking(move || rows_within(&view, &extent)).await
     }
 
-    /// As [`Self::keep_days`] with an empty bin, for all tenants alike.
-    pub fn keep_from(&self, day: u32, today: Option<u32>) {
-        self.keep_days(day, Bin::default(), Arc::default(), today);
+    /// Like [`Self::follow_retention`], with an empty trash and the same first day for all tenants.
+    pub fn retain_from(&self, day: u32, today: Option<u32>) {
+        self.follow_retention(day, TrashState::default(), Arc::default(), today);
     }
 
-    /// The cluster keeps this day and later ones, and counts age from `today` if it has agreed on that. Earlier days are out
-    /// of sight at once, and soon deleted unless they are in the bin. Listed tenants have their own.
-    pub fn keep_days(&self, day: u32, bin: Bin, tenants: Arc<ListedTenants>, today: Option<u32>) {
-        self.inner.retention_floor.agree(day, bin, tenants);
-        self.inner.day.set(today);
+    /// Applies the cluster's retention: days from `day` on are visible, and `today` is the reference date, if the
+    /// cluster has agreed on one. Earlier days are hidden immediately, and deleted soon unless they are in the trash.
+    /// The tenants in `tenants` have their own first day.
+    pub fn follow_retention(&self, day: u32, trash: TrashState, tenants: Arc<TenantOverrides>, today: Option<u32>) {
+        self.inner.retention_floor.set_from_cluster(day, trash, tenants);
+        self.inner.reference_day.set(today);
     }
 
-    /// The first day that this node of a cluster has room for, by its flags; 0 where it has room for all.
-    pub fn first_day_with_room(&self) -> u32 {
-        self.inner.retention_floor.first_with_room()
+    /// Returns the first day that fits within this cluster node's disk usage limits; 0 if all days fit.
+    pub fn first_day_with_space(&self) -> u32 {
+        self.inner.retention_floor.first_day_with_space()
     }
 
-    /// The part of a range of time that a tenant sees.
-    pub fn kept_of(&self, tenant: TenantId, range: TimeRange) -> TimeRange {
-        let start = u64::from(self.first_day_of(tenant)) * NANOS_PER_DAY;
+    /// Returns the part of a time range that is visible to a tenant.
+    pub fn visible_range(&self, tenant: TenantId, range: TimeRange) -> TimeRange {
+        let start = u64::from(self.tenant_first_day(tenant)) * NANOS_PER_DAY;
         TimeRange::new(range.start.max(UnixNanos(start)), range.end)
     }
 }

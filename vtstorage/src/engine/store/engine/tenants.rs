@@ -1,89 +1,93 @@
-//! What is asked of the store about tenants with a retention or a quota of their own.
+//! Engine methods for tenants that have their own retention or quota.
 
 use super::Engine;
 use crate::engine::error::StorageError;
 use crate::engine::store::control::background::{self, blocking};
-use common::cluster::{DayStock, DayStocks, GeneralDays, ListedTenants, TenantChange};
+use common::cluster::{DailyUsage, DefaultRetention, TenantChange, TenantOverrides, UsageByDay};
 use common::ids::TenantId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 impl Engine {
-    /// Those whose days are not the general ones.
-    pub fn listed_tenants(&self) -> Arc<ListedTenants> {
+    /// Returns the tenants that do not use the default retention settings.
+    pub fn tenant_overrides(&self) -> Arc<TenantOverrides> {
         self.inner.retention_floor.tenants()
     }
 
-    /// The first day that a tenant sees.
-    pub fn first_day_of(&self, tenant: TenantId) -> u32 {
-        self.inner.retention_floor.shown().of(tenant)
+    /// Returns the first day that is visible to a tenant.
+    pub fn tenant_first_day(&self, tenant: TenantId) -> u32 {
+        self.inner.retention_floor.visible_from().for_tenant(tenant)
     }
 
-    /// The first day that tenants see which are not listed.
-    pub fn general_first_day(&self) -> u32 {
-        self.inner.retention_floor.shown().general()
+    /// Returns the first day that is visible to tenants without their own settings.
+    pub fn default_first_day(&self) -> u32 {
+        self.inner.retention_floor.visible_from().default_day()
     }
 
-    /// The first day that all tenants see: nothing from it on is in a bin.
-    pub fn first_day_of_all(&self) -> u32 {
-        self.inner.retention_floor.shown().latest()
+    /// Returns the first day that is visible to all tenants. Nothing from that day on is in any trash.
+    pub fn first_day_visible_to_all(&self) -> u32 {
+        self.inner.retention_floor.visible_from().latest()
     }
 
-    /// What this store goes by while it is alone, or went by before it became a node of a cluster.
-    pub fn own_tenants(&self) -> (ListedTenants, GeneralDays) {
-        let own = self.inner.own_bin.lock();
-        (own.tenants.clone(), own.general(self.inner.day.today()))
+    /// Returns the tenant settings that this store uses while it is standalone, or used before it joined a cluster.
+    pub fn standalone_tenants(&self) -> (TenantOverrides, DefaultRetention) {
+        let standalone = self.inner.standalone_trash.lock();
+        (
+            standalone.tenants.clone(),
+            standalone.default_retention(self.inner.reference_day.today()),
+        )
     }
 
-    /// Changes the retention or the quota of a tenant in a store that is alone.
+    /// Changes the retention or quota of a tenant in a standalone store.
     ///
     /// # Errors
-    /// When it cannot be meant, or cannot be written down: then all stays as it was.
+    /// If the change is invalid or cannot be persisted. Nothing changes in that case.
     pub async fn change_tenant(&self, change: TenantChange) -> Result<(), StorageError> {
         let inner = self.inner.clone();
-        blocking(move || inner.change_own_tenants(|tenants, general| tenants.change(&change, general))).await
+        blocking(move || inner.update_standalone_tenants(|tenants, defaults| tenants.apply(&change, defaults))).await
     }
 
-    /// A cluster has taken over what this store went by while it was alone.
+    /// Deletes the standalone tenant settings after a cluster has imported them.
     ///
     /// # Errors
-    /// When the disk fails.
-    pub async fn forget_own_tenants(&self) -> Result<(), StorageError> {
+    /// On a disk error.
+    pub async fn clear_standalone_tenants(&self) -> Result<(), StorageError> {
         let inner = self.inner.clone();
-        let forget = |tenants: &mut ListedTenants, _: &GeneralDays| {
-            *tenants = ListedTenants::default();
+        let clear = |tenants: &mut TenantOverrides, _: &DefaultRetention| {
+            *tenants = TenantOverrides::default();
             Ok(())
         };
-        blocking(move || inner.change_own_tenants(forget)).await
+        blocking(move || inner.update_standalone_tenants(clear)).await
     }
 
-    /// What is stored of these tenants, by day: also of days in their bins, and of those that are being deleted.
+    /// Returns the storage usage of these tenants by day, including days in their trash and days that are being
+    /// deleted.
     ///
     /// # Errors
-    /// When blocks cannot be read.
-    pub async fn stocks_of(&self, tenants: Vec<TenantId>) -> Result<BTreeMap<TenantId, DayStocks>, StorageError> {
+    /// If blocks are unreadable.
+    pub async fn tenant_usage(&self, tenants: Vec<TenantId>) -> Result<BTreeMap<TenantId, UsageByDay>, StorageError> {
         let inner = self.inner.clone();
         blocking(move || {
-            let mut all: BTreeMap<_, _> = tenants.into_iter().map(|tenant| (tenant, DayStocks::new())).collect();
-            let spans = inner.spans_by_tenant_and_day(&(0..u32::MAX), |tenant| all.contains_key(&tenant));
+            let mut by_tenant: BTreeMap<_, _> = tenants.into_iter().map(|tenant| (tenant, UsageByDay::new())).collect();
+            let spans = inner.spans_by_tenant_and_day(&(0..u32::MAX), |tenant| by_tenant.contains_key(&tenant));
             let bytes = inner.stored_bytes()?;
             for ((tenant, day), spans) in spans {
-                if let Some(days) = all.get_mut(&tenant) {
+                if let Some(days) = by_tenant.get_mut(&tenant) {
                     let bytes = bytes.get(&(tenant, day)).copied().unwrap_or_default();
-                    days.insert(day, DayStock { spans, bytes });
+                    days.insert(day, DailyUsage { spans, bytes });
                 }
             }
-            Ok(all)
+            Ok(by_tenant)
         })
         .await
     }
 
-    /// Does now what a thread otherwise does soon: deletes the spans that their tenants no longer keep.
+    /// Deletes spans that are past their tenant's retention now, instead of waiting for the expiry thread.
     ///
     /// # Errors
-    /// When the disk fails, or a block with such spans cannot be read.
+    /// On a disk error, or if a block with such spans is unreadable.
     pub async fn expire(&self) -> Result<(), StorageError> {
         let inner = self.inner.clone();
-        background::done(move || inner.expire()).await
+        background::run(move || inner.expire()).await
     }
 }

@@ -1,19 +1,20 @@
-//! What is asked of the store about who uses it.
+//! Engine methods for storage usage.
 
 use super::Engine;
 use crate::engine::error::StorageError;
-use crate::engine::store::usage::{Meter, StoredBytes};
+use crate::engine::store::usage::{StoredBytes, UsageMeter};
 
 impl Engine {
-    /// Tells what is used of the store.
-    pub fn meter(&self) -> Meter {
-        Meter(self.inner.clone())
+    /// Returns a handle that measures the store's usage.
+    pub fn usage_meter(&self) -> UsageMeter {
+        UsageMeter(self.inner.clone())
     }
 
-    /// What each tenant's blocks take with their index, on all days that are on this disk, those in the bin too. Blocks.
+    /// Returns the size of each tenant's blocks and index for all partitions on this disk, including the trash. Blocks
+    /// the calling thread.
     ///
     /// # Errors
-    /// When a block that tenants share cannot be weighed now.
+    /// If the size breakdown of a block that tenants share cannot be computed now.
     pub fn stored_bytes(&self) -> Result<StoredBytes, StorageError> {
         self.inner.stored_bytes()
     }

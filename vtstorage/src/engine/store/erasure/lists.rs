@@ -1,9 +1,9 @@
-//! The lists of erasures on the disk, and beside each a record of how far the store has come with it.
+//! Persists erasure lists, each with a record of the store's progress on it.
 
 use crate::engine::error::StorageError;
 use crate::engine::store::disk::{families, keys};
 use crate::engine::store::inner::StoreInner;
-use common::cluster::{ErasureId, ErasureOrder, ErasureProgress, ErasureStep};
+use common::cluster::{ErasureId, ErasureProgress, ErasureRequest, ErasureStep};
 use common::erasure::{ErasureList, sha256};
 use rocksdb::WriteBatch;
 use serde::{Deserialize, Serialize};
@@ -12,13 +12,13 @@ use std::sync::Arc;
 const FORMAT: u8 = 1;
 
 #[derive(Serialize, Deserialize)]
-struct Record {
+struct ErasureProgressRecord {
     format: u8,
     progress: ErasureProgress,
 }
 
 fn to_bytes(progress: ErasureProgress) -> Result<Vec<u8>, StorageError> {
-    let record = Record {
+    let record = ErasureProgressRecord {
         format: FORMAT,
         progress,
     };
@@ -26,40 +26,41 @@ fn to_bytes(progress: ErasureProgress) -> Result<Vec<u8>, StorageError> {
 }
 
 fn from_bytes(bytes: &[u8]) -> Result<ErasureProgress, StorageError> {
-    const WHAT: &str = "an erasure record";
-    let record: Record = serde_json::from_slice(bytes).map_err(|e| StorageError::corrupt(WHAT, e.to_string()))?;
+    const RECORD_NAME: &str = "an erasure record";
+    let record: ErasureProgressRecord =
+        serde_json::from_slice(bytes).map_err(|e| StorageError::corrupt(RECORD_NAME, e.to_string()))?;
     match record.format {
         FORMAT => Ok(record.progress),
-        found => Err(StorageError::newer(WHAT, found, FORMAT)),
+        found => Err(StorageError::newer_format(RECORD_NAME, found, FORMAT)),
     }
 }
 
 impl StoreInner {
-    /// Closes the doors that were closed before the start. To be called before any span is taken.
-    pub(crate) fn recall_erasures(&self) -> Result<(), StorageError> {
+    /// Reinstalls the tombstones that were active before the restart. Must be called before any span is accepted.
+    pub(crate) fn load_erasures(&self) -> Result<(), StorageError> {
         self.rocks.scan(families::META, &[keys::ERASURE], |key, record| {
-            let id = keys::erasure_id(key).ok_or_else(|| StorageError::corrupt("erasure", "key"))?;
+            let id = keys::parse_erasure(key).ok_or_else(|| StorageError::corrupt("erasure", "key"))?;
             let progress = from_bytes(record)?;
             let list = match progress.step {
-                ErasureStep::Kept => None,
-                _ => Some(parsed(&self.erasure_list(id)?.unwrap_or_default())?),
+                ErasureStep::ListStored => None,
+                _ => Some(parse_list(&self.erasure_list(id)?.unwrap_or_default())?),
             };
             self.erasures.insert(id, progress, list);
             Ok(())
         })?;
-        self.erasures.renew_doors();
+        self.erasures.rebuild_tombstones();
         Ok(())
     }
 
-    /// The text of a list, if the store has it.
+    /// Returns the text of an erasure list, if the store has it.
     pub(crate) fn erasure_list(&self, id: ErasureId) -> Result<Option<Vec<u8>>, StorageError> {
         let meta = self.rocks.family(families::META)?;
         Ok(self.rocks.db().get_cf(&meta, keys::erasure_list(id))?)
     }
 
-    /// Keeps the text of a list, unless there is one with this id.
-    pub(crate) fn keep_erasure_list(&self, id: ErasureId, text: &[u8]) -> Result<(), StorageError> {
-        let _changing = self.erasures.changing.lock();
+    /// Stores the text of an erasure list, unless one with this id exists.
+    pub(crate) fn store_erasure_list(&self, id: ErasureId, text: &[u8]) -> Result<(), StorageError> {
+        let _update_guard = self.erasures.update_lock.lock();
         if self.erasures.step(id).is_some() {
             return Ok(());
         }
@@ -71,43 +72,47 @@ impl StoreInner {
         Ok(())
     }
 
-    /// Closes the doors of those orders whose lists are only kept so far. A list that is not the one which its order names is deleted.
-    pub(super) fn close_doors(&self, orders: &[ErasureOrder]) -> Result<(), StorageError> {
-        let _changing = self.erasures.changing.lock();
-        let is_kept = |order: &&ErasureOrder| self.erasures.step(order.id) == Some(ErasureStep::Kept);
-        let closed = orders.iter().filter(is_kept).try_for_each(|order| self.close(order));
-        // Also where one has failed: the others count as closed from now on.
-        self.erasures.renew_doors();
-        closed
+    /// Installs the tombstones of requests whose lists are stored but not yet active. A list that does not match its
+    /// request's checksum is deleted.
+    pub(super) fn install_tombstones(&self, requests: &[ErasureRequest]) -> Result<(), StorageError> {
+        let _update_guard = self.erasures.update_lock.lock();
+        let is_inactive = |request: &&ErasureRequest| self.erasures.step(request.id) == Some(ErasureStep::ListStored);
+        let result = requests
+            .iter()
+            .filter(is_inactive)
+            .try_for_each(|request| self.activate_list(request));
+        // Rebuild even after a failure, because the other requests now count as active.
+        self.erasures.rebuild_tombstones();
+        result
     }
 
-    fn close(&self, order: &ErasureOrder) -> Result<(), StorageError> {
-        let text = self.erasure_list(order.id)?.unwrap_or_default();
-        if sha256(&text) != order.list_sha256 {
-            self.delete_erasures(&[order.id])?;
+    fn activate_list(&self, request: &ErasureRequest) -> Result<(), StorageError> {
+        let text = self.erasure_list(request.id)?.unwrap_or_default();
+        if sha256(&text) != request.list_sha256 {
+            self.delete_erasures(&[request.id])?;
             return Err(StorageError::corrupt(
                 "erasure list",
                 "the erasure request refers to a different list",
             ));
         }
-        let list = parsed(&text)?;
+        let list = parse_list(&text)?;
         let progress = ErasureProgress {
-            step: ErasureStep::Closed,
+            step: ErasureStep::WritesFiltered,
             ..ErasureProgress::default()
         };
-        self.put_progress(&[order.id], &progress)?;
-        self.erasures.insert(order.id, progress, Some(list));
+        self.put_progress(&[request.id], &progress)?;
+        self.erasures.insert(request.id, progress, Some(list));
         Ok(())
     }
 
-    /// Notes a step, of those erasures that were not forgotten meanwhile. All that was written before is on the disk then.
-    pub(super) fn note_step(&self, ids: &[ErasureId], progress: &ErasureProgress) -> Result<(), StorageError> {
-        let _changing = self.erasures.changing.lock();
-        let known = ids.iter().copied().filter(|id| self.erasures.step(*id).is_some());
-        self.put_progress(&known.collect::<Vec<_>>(), progress)?;
-        self.erasures.tell(ids, |known| {
-            *known = ErasureProgress {
-                blocks: known.blocks,
+    /// Persists the progress of the requests that still exist. All earlier writes are durable afterward.
+    pub(super) fn persist_step(&self, ids: &[ErasureId], progress: &ErasureProgress) -> Result<(), StorageError> {
+        let _update_guard = self.erasures.update_lock.lock();
+        let current = ids.iter().copied().filter(|id| self.erasures.step(*id).is_some());
+        self.put_progress(&current.collect::<Vec<_>>(), progress)?;
+        self.erasures.update_progress(ids, |current| {
+            *current = ErasureProgress {
+                blocks: current.blocks,
                 ..progress.clone()
             };
         });
@@ -122,11 +127,11 @@ impl StoreInner {
         self.rocks.write_synced(batch)
     }
 
-    /// Deletes lists, and opens their doors.
+    /// Deletes erasure lists and removes their tombstones.
     pub(crate) fn forget_erasures(&self, ids: &[ErasureId]) -> Result<(), StorageError> {
-        let _changing = self.erasures.changing.lock();
+        let _update_guard = self.erasures.update_lock.lock();
         self.delete_erasures(ids)?;
-        self.erasures.renew_doors();
+        self.erasures.rebuild_tombstones();
         Ok(())
     }
 
@@ -142,7 +147,7 @@ impl StoreInner {
     }
 }
 
-fn parsed(text: &[u8]) -> Result<Arc<ErasureList>, StorageError> {
+fn parse_list(text: &[u8]) -> Result<Arc<ErasureList>, StorageError> {
     let list = ErasureList::parse(text).map_err(|e| StorageError::corrupt("erasure list", e.to_string()))?;
     Ok(Arc::new(list))
 }

@@ -1,12 +1,14 @@
-//! Carrying out orders to erase. Which orders there are is decided elsewhere.
+//! Carries out erasure requests. Higher layers decide which requests exist.
 //!
-//! The store keeps the list of each (`lists`), and makes a *pass* for those that it has not done (`pass`):
+//! The store keeps the erasure list of each request (`lists`), and runs an *erasure pass* for unfinished requests
+//! (`pass`):
 //!
-//! 1. The doors close: nothing that the list names comes in any more.
-//! 2. Heads become blocks, blocks are replaced, and `names` that no span has any more leave the catalogue. No query finds it now.
-//! 3. Hints are written anew, and RocksDB rewrites the files that hold what was deleted.
+//! 1. Tombstones are installed, so listed data is no longer accepted.
+//! 2. Heads are flushed, blocks are replaced, and unused names leave the catalog (`names`). Queries now find nothing.
+//! 3. Hints are rewritten, and RocksDB compacts the files that contain deleted data.
 //!
-//! Each of the three is noted on the disk once it is done. Done twice is done once: after a stop, the store begins the step again.
+//! Each step is persisted when it completes. The steps are idempotent: after a crash, the store restarts the current
+//! step.
 
 mod lists;
 mod names;

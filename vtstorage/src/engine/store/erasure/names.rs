@@ -1,10 +1,10 @@
-//! Takes out of a day's catalogue the services and span names that no span has any more: a name may be the very text that has to go.
-//! Nothing counts the spans of a name, so the blocks are read, until each name was seen.
+//! Removes services and span names that no span uses anymore from a partition's catalog, because a name may be the very
+//! string that must be erased. Names have no reference counts, so blocks are read until every name has been seen.
 
-use crate::engine::block::{BlockId, Caching, StoredBlock};
+use crate::engine::block::{BlockId, CachePolicy, StoredBlock};
 use crate::engine::error::StorageError;
 use crate::engine::rows::{LoadedRows, RowSet, RowSource as _};
-use crate::engine::store::disk::catalogue::SpanName;
+use crate::engine::store::disk::catalog::SpanName;
 use crate::engine::store::disk::keys;
 use crate::engine::store::inner::StoreInner;
 use crate::engine::store::memory::view::PartitionView;
@@ -17,51 +17,62 @@ use std::ops::Range;
 use std::sync::Arc;
 
 /// Span names with their services.
-type Names = HashSet<(Arc<str>, SpanName)>;
+type ServiceSpanNames = HashSet<(Arc<str>, SpanName)>;
 
 impl StoreInner {
-    pub(crate) fn forget_unused_names(&self, day: u32, tenant: TenantId) -> Result<(), StorageError> {
-        let of_day = || self.heads.partitions().get(&day).cloned();
-        let Some(view) = of_day() else { return Ok(()) };
-        let names_of = |service: Arc<str>| {
-            let names = view.catalogue.names(tenant, &service).into_iter();
+    pub(crate) fn remove_unused_names(&self, day: u32, tenant: TenantId) -> Result<(), StorageError> {
+        let current_partition = || self.heads.partitions().get(&day).cloned();
+        let Some(view) = current_partition() else { return Ok(()) };
+        let service_names = |service: Arc<str>| {
+            let names = view.catalog.names(tenant, &service).into_iter();
             names.map(move |(name, _)| (service.clone(), name))
         };
-        let mut unused: Names = view.catalogue.services(tenant).into_iter().flat_map(names_of).collect();
-        let mut read = HashSet::new();
-        self.strike_used(&view, tenant, &mut unused, &mut read)?;
+        let mut unused: ServiceSpanNames = view
+            .catalog
+            .services(tenant)
+            .into_iter()
+            .flat_map(service_names)
+            .collect();
+        let mut visited = HashSet::new();
+        self.exclude_used_names(&view, tenant, &mut unused, &mut visited)?;
         if unused.is_empty() {
             return Ok(());
         }
-        // A flush stores only names that the catalogue lacks: none may come between the last look at the blocks and the deletion.
+        // A flush stores only names that the catalog lacks, so none may run between the final check of the blocks and
+        // the deletion.
         let _commit = self.commit.lock();
-        let Some(view) = of_day() else { return Ok(()) };
-        self.strike_used(&view, tenant, &mut unused, &mut read)?;
+        let Some(view) = current_partition() else { return Ok(()) };
+        self.exclude_used_names(&view, tenant, &mut unused, &mut visited)?;
         let (index, mut batch) = (self.rocks.family(&view.partition.index)?, WriteBatch::default());
         for (service, name) in &unused {
             batch.delete_cf(&index, keys::name(tenant, service, name));
         }
-        // RocksDB's manifest keeps the first and the last key of each file. Neither is to be one of these names.
-        keys::AROUND_NAMES.iter().for_each(|key| batch.delete_cf(&index, key));
+        // RocksDB's manifest stores the first and last key of each file. The sentinels ensure that neither is one of
+        // these names.
+        keys::INDEX_SENTINELS
+            .iter()
+            .for_each(|key| batch.delete_cf(&index, key));
         self.rocks.write(batch)?;
         for (service, name) in &unused {
-            view.catalogue.remove(tenant, service, name);
+            view.catalog.remove(tenant, service, name);
         }
         Ok(())
     }
 
-    /// Strikes the names of those blocks that are not `read` yet.
-    fn strike_used(
+    /// Removes from `unused` the names that occur in blocks not yet `visited`.
+    fn exclude_used_names(
         &self,
         view: &PartitionView,
         tenant: TenantId,
-        unused: &mut Names,
-        read: &mut HashSet<BlockId>,
+        unused: &mut ServiceSpanNames,
+        visited: &mut HashSet<BlockId>,
     ) -> Result<(), StorageError> {
         for block in &view.blocks {
             self.ensure_open()?;
-            if !unused.is_empty() && block.summary.tenants.contains(&tenant) && read.insert(block.id) {
-                for used in names_in(block, tenant).inspect_err(|e| self.damages.unreadable(block, e))? {
+            if !unused.is_empty() && block.summary.tenants.contains(&tenant) && visited.insert(block.id) {
+                for used in
+                    read_block_names(block, tenant).inspect_err(|e| self.corruption.report_unreadable(block, e))?
+                {
                     unused.remove(&used);
                 }
             }
@@ -70,26 +81,34 @@ impl StoreInner {
     }
 }
 
-fn names_in(block: &StoredBlock, tenant: TenantId) -> Result<Names, StorageError> {
+fn read_block_names(block: &StoredBlock, tenant: TenantId) -> Result<ServiceSpanNames, StorageError> {
     let open = block.open()?;
-    let mut source = open.rows(Caching::Skip);
+    let mut source = open.rows(CachePolicy::NoFill);
     let rows = source.tenant_rows(tenant);
-    let wanted = RowSet::of_range(block.summary.rows, rows.clone());
-    let mut load = |field| source.load(&Column::Field(field), &wanted)?.ok_or_else(lacking);
+    let tenant_rows = RowSet::from_range(block.summary.rows, rows.clone());
+    let mut load = |field| {
+        source
+            .load(&Column::Field(field), &tenant_rows)?
+            .ok_or_else(missing_value_error)
+    };
     let (names, kinds) = (load(SpanField::Name)?, load(SpanField::Kind)?);
-    let origins = source.origins(AttrLevel::Resource, &wanted)?;
-    let of_rows = places(&origins.rows, origins.numbers.len(), &rows)
-        .zip(places(&names.rows, names.values.len(), &rows))
-        .zip(places(&kinds.rows, kinds.values.len(), &rows));
+    let origins = source.origins(AttrLevel::Resource, &tenant_rows)?;
+    let row_values = value_indexes(&origins.rows, origins.indexes.len(), &rows)
+        .zip(value_indexes(&names.rows, names.values.len(), &rows))
+        .zip(value_indexes(&kinds.rows, kinds.values.len(), &rows));
     let (mut distinct, mut count) = (HashSet::new(), 0);
-    for ((origin, name), kind) in of_rows {
-        let origin = origins.numbers.get(origin).ok_or_else(lacking)?;
-        let (name, kind) = (names.values.text(name), kinds.values.int(kind));
-        distinct.insert((origin, name.ok_or_else(lacking)?, kind.ok_or_else(lacking)? as i32));
+    for ((origin, name), kind) in row_values {
+        let origin = origins.indexes.get(origin).ok_or_else(missing_value_error)?;
+        let (name, kind) = (names.values.string(name), kinds.values.int(kind));
+        distinct.insert((
+            origin,
+            name.ok_or_else(missing_value_error)?,
+            kind.ok_or_else(missing_value_error)? as i32,
+        ));
         count += 1;
     }
     if count != rows.len() {
-        return Err(lacking());
+        return Err(missing_value_error());
     }
     let service = |attributes| {
         let resource = Resource {
@@ -99,22 +118,22 @@ fn names_in(block: &StoredBlock, tenant: TenantId) -> Result<Names, StorageError
         Arc::<str>::from(resource.service_name())
     };
     let services: Vec<Arc<str>> = origins.attributes.into_iter().map(service).collect();
-    let named = |(origin, name, kind): (u64, &[u8], i32)| {
+    let resolve_name = |(origin, name, kind): (u64, &[u8], i32)| {
         let name = String::from_utf8_lossy(name).into();
         Ok((
-            services.get(origin as usize).ok_or_else(lacking)?.clone(),
+            services.get(origin as usize).ok_or_else(missing_value_error)?.clone(),
             SpanName { name, kind },
         ))
     };
-    distinct.into_iter().map(named).collect()
+    distinct.into_iter().map(resolve_name).collect()
 }
 
-/// Where the values of some rows stand among so many that were loaded.
-fn places<'a>(loaded: &'a LoadedRows, values: usize, rows: &'a Range<u32>) -> impl Iterator<Item = usize> + 'a {
+/// Returns the indexes, among `values` loaded values, of those that belong to `rows`.
+fn value_indexes<'a>(loaded: &'a LoadedRows, values: usize, rows: &'a Range<u32>) -> impl Iterator<Item = usize> + 'a {
     let all = loaded.row_numbers(values).enumerate();
-    all.filter(|(_, row)| rows.contains(row)).map(|(place, _)| place)
+    all.filter(|(_, row)| rows.contains(row)).map(|(index, _)| index)
 }
 
-fn lacking() -> StorageError {
+fn missing_value_error() -> StorageError {
     StorageError::corrupt("column", "a span lacks a required value")
 }

@@ -1,4 +1,4 @@
-//! Writes hints anew without what is erased.
+//! Rewrites stored hints without erased data.
 
 use super::record;
 use crate::engine::error::StorageError;
@@ -7,29 +7,30 @@ use crate::engine::store::inner::StoreInner;
 use rocksdb::WriteBatch;
 
 impl StoreInner {
-    /// To be called when the doors are closed: hints that come from then on have passed them. A hint keeps the room that it has in the
-    /// ledger. Whether all could be read.
+    /// Applies the tombstones to all stored hints. Call this after the tombstones are installed: hints that arrive
+    /// later are filtered on arrival. A rewritten hint keeps its original size in the hint index. Returns true if all
+    /// hints were readable.
     pub(crate) fn erase_from_hints(&self) -> Result<bool, StorageError> {
-        let (doors, mut are_readable) = (self.erasures.doors(), true);
+        let (tombstones, mut all_readable) = (self.erasures.tombstones(), true);
         let scanned = self.rocks.scan(families::HINTS, &[], |key, record| {
             self.ensure_open()?;
-            match record::from_bytes(record).and_then(|write| self.sift_write(&write, &doors)) {
-                Ok(Some(rest)) => self.replace_hint(key, &record::to_bytes(&rest)?)?,
+            match record::from_bytes(record).and_then(|write| self.filter_erased_write(&write, &tombstones)) {
+                Ok(Some(filtered)) => self.replace_hint(key, &record::to_bytes(&filtered)?)?,
                 Ok(None) => {}
-                // It is never delivered.
-                Err(_) => are_readable = false,
+                // An unreadable hint is never delivered.
+                Err(_) => all_readable = false,
             }
             Ok(())
         });
         match scanned {
-            Err(why) if why.is_lasting_damage() => Ok(false),
-            scanned => scanned.map(|()| are_readable),
+            Err(error) if error.is_corruption() => Ok(false),
+            scanned => scanned.map(|()| all_readable),
         }
     }
 
-    /// Unless it was delivered meanwhile: nobody would delete it again.
+    /// Overwrites a hint, unless it has been delivered in the meantime: a resurrected hint would never be deleted.
     fn replace_hint(&self, key: &[u8], record: &[u8]) -> Result<(), StorageError> {
-        let _replacing = self.hints.replacing.lock();
+        let _replacing = self.hints.rewrite_lock.lock();
         let hints = self.rocks.family(families::HINTS)?;
         if self.rocks.db().get_pinned_cf(&hints, key)?.is_none() {
             return Ok(());

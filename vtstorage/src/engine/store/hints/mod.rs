@@ -1,9 +1,9 @@
-//! Hints: writes that other nodes missed, kept until these take them. They are on the disk before they are
-//! acknowledged, and have column families of their own: `hints` for the writes, `hint_index` for what must be known of
-//! each at the start. Who may leave a hint and where hints go is decided elsewhere.
+//! Storage for hints: writes that other nodes missed, kept until they are delivered. A hint is on disk before it is
+//! acknowledged. Hints have their own column families: `hints` for the writes, and `hint_index` for the metadata that
+//! is loaded at startup. Who may store a hint, and where it is delivered, is decided elsewhere.
 //!
-//! A hint takes its room in the ledger before it is written, and gives it back if that fails: together, hints never take
-//! more than they may. The ledger's lock is not held while the disk is written.
+//! A hint reserves its size in the in-memory index before it is written, and releases it if the write fails, so hints
+//! never exceed their size limit. The index lock is not held during disk writes.
 
 mod erase;
 mod record;
@@ -12,7 +12,7 @@ mod tests;
 
 use crate::engine::error::StorageError;
 use crate::engine::store::control::background::blocking;
-use crate::engine::store::control::hint_ledger::Entry;
+use crate::engine::store::control::hint_index::HintIndexEntry;
 use crate::engine::store::disk::{families, keys};
 use crate::engine::store::inner::StoreInner;
 use common::cluster::{HintCount, NodeId, ReplicaWrite};
@@ -23,27 +23,29 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// When a refused writer may try again: hints go as soon as their nodes are back.
-const RETRY_FULL: Duration = Duration::from_secs(5);
+/// Retry delay for a writer that was rejected because hint storage is full. Hints are delivered as soon as their
+/// targets are back.
+const RETRY_AFTER_WHEN_FULL: Duration = Duration::from_secs(5);
 
-/// Space is worth reclaiming from so many bytes on, where more is deleted than is left.
-const RECLAIM: u64 = 64 << 20;
+/// Disk space is reclaimed once this many bytes of hints have been deleted, provided that they exceed the bytes that
+/// remain.
+const RECLAIM_THRESHOLD_BYTES: u64 = 64 << 20;
 
 /// A stored hint.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Hint {
-    /// Names it among those for its target; ascending in the order in which they came
+    /// Identifies the hint among the hints for its target. Ascending in order of arrival.
     pub number: u64,
     pub write: ReplicaWrite,
 }
 
-/// While one exists, no hint is deleted that was delivered after it was taken.
+/// A guard that blocks the deletion of hints delivered after it was created.
 #[derive(Debug)]
 pub struct HintPin {
     _pin: watch::Receiver<()>,
 }
 
-/// The hints of an engine. Cheap to clone.
+/// Handle to an engine's hints. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct HintStore {
     inner: Arc<StoreInner>,
@@ -55,73 +57,75 @@ impl HintStore {
         Self { inner, max_bytes }
     }
 
-    /// Keeps a write for `target`. After `Ok` it survives like a write that is acknowledged. Goes on when the caller goes
-    /// away.
+    /// Stores a write for `target`. After `Ok`, it is as durable as an acknowledged write. The operation completes even
+    /// if the caller is canceled.
     ///
     /// # Errors
-    /// [`WriteError::ReadOnly`] while the disk is nearly full, or the payloads of all hints take more than they may.
+    /// [`WriteError::ReadOnly`] if the disk is nearly full, or if the payloads of all hints would exceed the size
+    /// limit.
     pub async fn put(&self, target: NodeId, write: ReplicaWrite) -> Result<(), WriteError> {
-        self.inner.accepting()?;
+        self.inner.ensure_writable()?;
         let bytes = u32::try_from(write.payload.len()).unwrap_or(u32::MAX);
-        let reserved = self.inner.hints.ledger.lock().reserve(target, bytes, self.max_bytes);
+        let reserved = self.inner.hints.index.lock().reserve(target, bytes, self.max_bytes);
         let Some(number) = reserved else {
             self.inner.counters.refused_hints.increment();
             return Err(WriteError::ReadOnly {
                 reason: "hints for unreachable nodes exceed --cluster.maxHintBytes".into(),
-                retry_after: RETRY_FULL,
+                retry_after: RETRY_AFTER_WHEN_FULL,
             });
         };
-        // A task of its own: a caller that goes away must not leave room behind that is taken for nothing.
+        // Spawned, so that a canceled caller cannot leak the reservation.
         let stored = tokio::spawn(self.clone().store(target, number, bytes, write));
         stored.await.map_err(|e| WriteError::Storage(e.to_string()))?
     }
 
     async fn store(self, target: NodeId, number: u64, bytes: u32, write: ReplicaWrite) -> Result<(), WriteError> {
         let received = (self.inner.environment.now)();
-        let entry = Entry { bytes, received };
+        let entry = HintIndexEntry { bytes, received };
         let inner = self.inner.clone();
         let written = blocking(move || inner.put_hint(target, number, entry, &write)).await;
         let ticket = match written {
             Ok(ticket) => ticket,
             Err(e) => {
-                self.inner.hints.ledger.lock().release(target, bytes);
+                self.inner.hints.index.lock().release(target, bytes);
                 return Err(e.into());
             }
         };
-        // From here on it may be there after a stop, so that it counts even if the sync fails.
-        self.inner.hints.ledger.lock().add(target, number, entry);
+        // From here on the hint may survive a crash, so it is counted even if the sync fails.
+        self.inner.hints.index.lock().add(target, number, entry);
         self.inner.counters.stored_hints.increment();
         self.inner.hints.stored.send_modify(|stored| *stored += 1);
-        // Whatever the flags say: nobody else can tell that a hint is missing, and its node would pass for complete.
-        Ok(self.inner.syncer.synced(ticket).await?)
+        // Always sync, regardless of the flags: no other node could detect a lost hint, and its target would be
+        // considered in sync.
+        Ok(self.inner.syncer.wait_for_sync(ticket).await?)
     }
 
-    /// How much is kept for a node; what is being stored counts from when [`Self::put`] was called.
+    /// Returns the number and size of the hints for a node. A hint counts from the moment [`Self::put`] is called.
     pub fn count(&self, target: NodeId) -> HintCount {
-        self.inner.hints.ledger.lock().count(target)
+        self.inner.hints.index.lock().count(target)
     }
 
-    /// The nodes that there are hints for.
+    /// Returns the nodes that have pending hints.
     pub fn targets(&self) -> Vec<NodeId> {
         let targets = self.inner.hints.targets();
         targets.into_iter().map(|(node, _, _)| node).collect()
     }
 
-    /// Changes when a hint was stored.
-    pub fn stored(&self) -> watch::Receiver<u64> {
+    /// Returns a receiver that is notified whenever a hint is stored.
+    pub fn subscribe(&self) -> watch::Receiver<u64> {
         self.inner.hints.stored.subscribe()
     }
 
-    /// The oldest hints for a node after the one with a number (0: all), with payloads of up to `max_bytes`, but at least
-    /// one. What cannot be read is left out and stays: nobody may believe that the node has it.
-    pub async fn oldest(&self, target: NodeId, after: u64, max_bytes: u64) -> Result<Vec<Hint>, StorageError> {
+    /// Returns the oldest hints for a node with numbers above `after` (0 for all): up to `max_bytes` of payload, but at
+    /// least one hint. Unreadable hints are skipped but not deleted, so that the target is not considered in sync.
+    pub async fn read_oldest(&self, target: NodeId, after: u64, max_bytes: u64) -> Result<Vec<Hint>, StorageError> {
         let inner = self.inner.clone();
         blocking(move || inner.read_hints(target, after, max_bytes)).await
     }
 
-    /// Deletes hints that their target has. Waits while there is a [`HintPin`].
+    /// Deletes hints that were delivered to their target. Waits while a [`HintPin`] exists.
     pub async fn remove(&self, target: NodeId, numbers: Vec<u64>) -> Result<(), StorageError> {
-        // A pin that is taken right after this does no harm: these hints were delivered before it.
+        // A pin created right after this is harmless: these hints were delivered before it.
         self.inner.hints.pins.closed().await;
         let inner = self.inner.clone();
         blocking(move || inner.delete_hints(target, &numbers)).await
@@ -135,28 +139,34 @@ impl StoreInner {
         }
     }
 
-    /// Gives a ticket to wait for the sync.
-    fn put_hint(&self, target: NodeId, number: u64, entry: Entry, write: &ReplicaWrite) -> Result<u64, StorageError> {
+    /// Writes a hint and its index entry. Returns a ticket with which to wait for the sync.
+    fn put_hint(
+        &self,
+        target: NodeId,
+        number: u64,
+        entry: HintIndexEntry,
+        write: &ReplicaWrite,
+    ) -> Result<u64, StorageError> {
         self.ensure_open()?;
-        // Held until it is written: see `Erasures::doors`.
-        let doors = self.erasures.doors.read();
-        let rest = self.sift_write(write, &doors)?;
+        // Held until the hint is written: see `ErasureControl::tombstones`.
+        let tombstones = self.erasures.tombstones.read();
+        let filtered = self.filter_erased_write(write, &tombstones)?;
         let (key, record) = (
             keys::hint(target, number),
-            record::to_bytes(rest.as_ref().unwrap_or(write))?,
+            record::to_bytes(filtered.as_ref().unwrap_or(write))?,
         );
         let mut batch = WriteBatch::with_capacity_bytes(record.len() + 128);
         batch.put_cf(&self.rocks.family(families::HINTS)?, key, record);
         let index = keys::hint_entry(entry.bytes, entry.received);
         batch.put_cf(&self.rocks.family(families::HINT_INDEX)?, key, index);
         self.rocks.write(batch)?;
-        Ok(self.syncer.written())
+        Ok(self.syncer.record_write())
     }
 
     fn read_hints(&self, target: NodeId, after: u64, max_bytes: u64) -> Result<Vec<Hint>, StorageError> {
         let mut after = after;
         loop {
-            let numbers = self.hints.ledger.lock().oldest(target, after, max_bytes);
+            let numbers = self.hints.index.lock().oldest(target, after, max_bytes);
             let Some(last) = numbers.last() else {
                 return Ok(Vec::new());
             };
@@ -172,14 +182,14 @@ impl StoreInner {
     fn read_hint(&self, target: NodeId, number: u64) -> Result<Option<Hint>, StorageError> {
         let hints = self.rocks.family(families::HINTS)?;
         let found = self.rocks.db().get_pinned_cf(&hints, keys::hint(target, number));
-        let read = found.map_err(StorageError::from).and_then(|record| {
+        let result = found.map_err(StorageError::from).and_then(|record| {
             let record = record.ok_or_else(|| StorageError::corrupt("hint", "not found"))?;
             record::from_bytes(&record)
         });
-        match read {
+        match result {
             Ok(write) => Ok(Some(Hint { number, write })),
-            Err(_) if !self.hints.ledger.lock().has(target, number) => Ok(None),
-            Err(e) if e.is_damage() => {
+            Err(_) if !self.hints.index.lock().contains(target, number) => Ok(None),
+            Err(e) if e.is_unreadable_data() => {
                 if self.hints.unreadable.lock().insert(number) {
                     self.counters.unreadable_hints.increment();
                     tracing::error!(error = %e, %target, number, "cannot read a hint; its target node stays out of sync");
@@ -201,14 +211,14 @@ impl StoreInner {
             batch.delete_cf(&hints, key);
             batch.delete_cf(&index, key);
         }
-        let replacing = self.hints.replacing.lock();
+        let replacing = self.hints.rewrite_lock.lock();
         self.rocks.write(batch)?;
         drop(replacing);
         self.counters.delivered_hints.add(numbers.len() as u64);
-        let removed = self.hints.ledger.lock().remove(target, numbers);
-        let dead = self.hints.dead.fetch_add(removed, Ordering::Relaxed) + removed;
-        if dead >= RECLAIM && self.hints.ledger.lock().held() < dead {
-            self.hints.dead.store(0, Ordering::Relaxed);
+        let removed = self.hints.index.lock().remove(target, numbers);
+        let deleted_bytes = self.hints.deleted_bytes.fetch_add(removed, Ordering::Relaxed) + removed;
+        if deleted_bytes >= RECLAIM_THRESHOLD_BYTES && self.hints.index.lock().total_bytes() < deleted_bytes {
+            self.hints.deleted_bytes.store(0, Ordering::Relaxed);
             self.rocks.reclaim(families::HINTS)?;
         }
         Ok(())

@@ -1,30 +1,30 @@
-//! Records of hints: a write as it came, for another node.
+//! The on-disk format of a hint: a write for another node, stored as it was received.
 
 use crate::engine::error::StorageError;
-use crate::engine::store::log::slots::Slots;
+use crate::engine::store::wal::slots::RequestSlots;
 use bytes::Bytes;
 use common::cluster::{ReplicaWrite, RequestPart};
 use common::ids::{Epoch, RequestId, TenantId};
 
 const VERSION: u8 = 1;
-/// Version, form, tenant, epoch, length, number of parts.
-const HEADER: usize = 1 + 1 + 8 + 4 + 4 + 4;
-/// Of a part before its slots: request, bytes, length of the slots.
-const PART: usize = 16 + 4 + 2;
-/// A bitmap of all slots that can be.
-const MAX_SLOTS: usize = 1 + 4_096;
+/// Size of the record header: version, compression flag, tenant, epoch, length and number of parts.
+const HEADER_BYTES: usize = 1 + 1 + 8 + 4 + 4 + 4;
+/// Size of a part's fields before its slot set: request id, payload size and length of the slot set.
+const PART_HEADER_BYTES: usize = 16 + 4 + 2;
+/// Size of an encoded bitmap of the maximum number of slots.
+const MAX_SLOT_SET_BYTES: usize = 1 + 4_096;
 
-/// The record of a write.
+/// Encodes a write as a hint record.
 pub(super) fn to_bytes(write: &ReplicaWrite) -> Result<Vec<u8>, StorageError> {
     let parts = u32::try_from(write.parts.len()).map_err(|_| corrupt("too many parts"))?;
-    let mut out = Vec::with_capacity(HEADER + write.parts.len() * (PART + 32) + write.payload.len());
+    let mut out = Vec::with_capacity(HEADER_BYTES + write.parts.len() * (PART_HEADER_BYTES + 32) + write.payload.len());
     out.extend([VERSION, u8::from(write.compressed)]);
     out.extend(write.tenant.0.to_be_bytes());
     out.extend(write.epoch.0.to_be_bytes());
     out.extend(write.length.to_be_bytes());
     out.extend(parts.to_be_bytes());
     for part in &write.parts {
-        let slots = Slots::Some(part.slots.clone()).to_bytes();
+        let slots = RequestSlots::Some(part.slots.clone()).to_bytes();
         let length = u16::try_from(slots.len()).map_err(|_| corrupt("too many slots"))?;
         out.extend(part.id.0.to_be_bytes());
         out.extend(part.bytes.to_be_bytes());
@@ -35,21 +35,21 @@ pub(super) fn to_bytes(write: &ReplicaWrite) -> Result<Vec<u8>, StorageError> {
     Ok(out)
 }
 
-/// Reads [`to_bytes`].
+/// Decodes a record written by [`to_bytes`].
 pub(super) fn from_bytes(record: &[u8]) -> Result<ReplicaWrite, StorageError> {
     match record.first() {
-        Some(found) if *found > VERSION => Err(StorageError::newer("a hint", *found, VERSION)),
+        Some(found) if *found > VERSION => Err(StorageError::newer_format("a hint", *found, VERSION)),
         Some(&VERSION) => read(record).ok_or_else(|| corrupt("fields")),
         _ => Err(corrupt("version")),
     }
 }
 
-fn corrupt(why: &str) -> StorageError {
-    StorageError::corrupt("hint", why)
+fn corrupt(reason: &str) -> StorageError {
+    StorageError::corrupt("hint", reason)
 }
 
 fn read(record: &[u8]) -> Option<ReplicaWrite> {
-    let ([_, form], rest) = record.split_first_chunk::<2>()?;
+    let ([_, compression_flag], rest) = record.split_first_chunk::<2>()?;
     let (tenant, rest) = rest.split_first_chunk::<8>()?;
     let (epoch, rest) = rest.split_first_chunk::<4>()?;
     let (length, rest) = rest.split_first_chunk::<4>()?;
@@ -66,7 +66,7 @@ fn read(record: &[u8]) -> Option<ReplicaWrite> {
         parts,
         length: u32::from_be_bytes(*length),
         payload: Bytes::copy_from_slice(rest),
-        compressed: match form {
+        compressed: match compression_flag {
             0 => false,
             1 => true,
             _ => return None,
@@ -79,8 +79,8 @@ fn read_part(rest: &[u8]) -> Option<(RequestPart, &[u8])> {
     let (bytes, rest) = rest.split_first_chunk::<4>()?;
     let (length, rest) = rest.split_first_chunk::<2>()?;
     let length = usize::from(u16::from_be_bytes(*length));
-    let (slots, rest) = rest.split_at_checked(length.min(MAX_SLOTS))?;
-    let Slots::Some(slots) = Slots::from_bytes(slots)? else {
+    let (slots, rest) = rest.split_at_checked(length.min(MAX_SLOT_SET_BYTES))?;
+    let RequestSlots::Some(slots) = RequestSlots::from_bytes(slots)? else {
         return None;
     };
     let part = RequestPart {
@@ -97,7 +97,7 @@ mod tests {
     use common::cluster::{Slot, SlotSet};
 
     #[test]
-    fn hints_read_as_they_are_written() {
+    fn hint_records_round_trip() {
         let part = |id, slots: SlotSet| RequestPart {
             id: RequestId(id),
             slots,
@@ -118,7 +118,7 @@ mod tests {
                 compressed,
             };
             let record = to_bytes(&write).unwrap();
-            crate::golden::same("records.txt", &format!("hint, compressed: {compressed}"), &record);
+            crate::golden::assert_bytes_match("records.txt", &format!("hint, compressed: {compressed}"), &record);
             assert_eq!(from_bytes(&record).unwrap(), write);
             let fields = record.len() - write.payload.len();
             assert!((0..fields).all(|length| from_bytes(&record[..length]).is_err()));

@@ -1,9 +1,11 @@
-//! What queries see, in memory: the newest spans (heads), and which blocks there are. Nothing here writes to the disk.
+//! The in-memory state that queries read: the newest spans (heads), and the list of blocks. Nothing here writes to
+//! disk.
 //!
 //! # Locks
-//! An append shares the gate of [`Heads`](heads::Heads) from the moment it takes a number in the log until its spans are in
-//! the open head, and writes the log meanwhile. Sealing a head has the gate alone, so it waits for such writes. Batches enter the head
-//! one at a time, as each is compared with those before it (`recent`). The lock of the state is held for a few steps only: queries take it to get their view.
+//! An append holds the seal lock of [`HeadManager`](heads::HeadManager) shared from taking a WAL sequence number until
+//! its spans are in the open head, and writes the WAL in between. Sealing a head holds that lock exclusively, so it
+//! waits for such writes. Batches are inserted into the head one at a time, because each is compared with earlier ones
+//! (`recent`). The state lock is held only briefly: queries acquire it to get their view.
 
 pub(super) mod heads;
 pub(super) mod recent;

@@ -1,13 +1,13 @@
-//! What a query sees: an immutable picture of the heads and the blocks at one moment. It knows nothing of how they
-//! came about.
+//! The snapshot that a query reads: an immutable view of the heads and blocks at one moment. It does not depend on how
+//! they were created.
 
 use crate::engine::batch::SpanBatch;
 use crate::engine::block::{BlockId, StoredBlock};
-use crate::engine::rows::{Revision, RowSet, SupersededRows};
-use crate::engine::store::disk::catalogue::Catalogue;
+use crate::engine::rows::{DedupRevision, RowSet, SupersededRows};
+use crate::engine::store::disk::catalog::PartitionCatalog;
 use crate::engine::store::disk::partition::Partition;
-use crate::engine::store::policy::editions::{Editions, Sight};
-use crate::engine::store::policy::first_days::FirstDays;
+use crate::engine::store::policy::first_days::TenantFirstDays;
+use crate::engine::store::policy::variants::{VariantSelector, VariantSnapshot};
 use common::ids::{Epoch, TenantId};
 use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
 use std::collections::BTreeMap;
@@ -34,51 +34,53 @@ impl HeadBatch {
         }
     }
 
-    /// The rows of several as one batch, superseded where they are. No row may be superseded meanwhile.
+    /// Concatenates several batches into one, preserving which rows are superseded. No row may be superseded
+    /// concurrently.
     fn concat(heads: &[&Self]) -> Option<Self> {
         let batches: Vec<_> = heads.iter().map(|head| head.batch.clone()).collect();
-        let (whole, mut first) = (Self::new(SpanBatch::concat(&batches)?), 0);
+        let (combined, mut row_offset) = (Self::new(SpanBatch::concat(&batches)?), 0);
         for head in heads {
             let rows = head.batch.rows.len() as u32;
-            if let Some(superseded) = head.superseded.at(Revision::LATEST, rows) {
-                let moved = superseded.iter().map(|row| first + row);
-                whole.superseded.add(Revision::FIRST, moved);
+            if let Some(superseded) = head.superseded.as_of(DedupRevision::LATEST, rows) {
+                let shifted = superseded.iter().map(|row| row_offset + row);
+                combined.superseded.add(DedupRevision::FIRST, shifted);
             }
-            first += rows;
+            row_offset += rows;
         }
-        Some(whole)
+        Some(combined)
     }
 }
 
-/// Batches in the order in which they came: grows in constant time, and is cheap to clone whatever its length, as full
-/// chunks are shared.
+/// Batches in arrival order. Appending takes constant time, and cloning is cheap at any length, because full chunks are
+/// shared.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HeadList {
-    full: Vec<Chunk>,
+    full: Vec<HeadChunk>,
     tail: Vec<HeadBatch>,
 }
 
-pub(crate) type Chunk = Arc<[HeadBatch]>;
+pub(crate) type HeadChunk = Arc<[HeadBatch]>;
 
-const CHUNK: usize = 128;
-/// Chunks whose batches have fewer rows than this on average are worth joining: a query pays for each batch.
-const SMALL: usize = 64;
+const BATCHES_PER_CHUNK: usize = 128;
+/// A chunk is worth coalescing if its batches have fewer rows than this on average, because a query has a fixed cost
+/// per batch.
+const SMALL_BATCH_ROWS: usize = 64;
 
 impl HeadList {
-    /// Gives the chunk that became full, if one did, with its place.
-    pub(crate) fn push(&mut self, batch: HeadBatch) -> Option<(usize, Chunk)> {
+    /// Appends a batch. If that fills a chunk, returns the chunk and its index.
+    pub(crate) fn push(&mut self, batch: HeadBatch) -> Option<(usize, HeadChunk)> {
         self.tail.push(batch);
-        if self.tail.len() < CHUNK {
+        if self.tail.len() < BATCHES_PER_CHUNK {
             return None;
         }
-        let chunk: Chunk = std::mem::take(&mut self.tail).into();
+        let chunk: HeadChunk = std::mem::take(&mut self.tail).into();
         self.full.push(chunk.clone());
         Some((self.full.len() - 1, chunk))
     }
 
-    /// Puts other batches with the same spans in the place of a chunk.
-    pub(crate) fn replace(&mut self, place: usize, chunk: Chunk) {
-        if let Some(old) = self.full.get_mut(place) {
+    /// Replaces a chunk with other batches that contain the same spans.
+    pub(crate) fn replace(&mut self, index: usize, chunk: HeadChunk) {
+        if let Some(old) = self.full.get_mut(index) {
             *old = chunk;
         }
     }
@@ -92,23 +94,24 @@ impl HeadList {
     }
 }
 
-/// The spans of a chunk in one batch per tenant and epoch. `None` if that is not worth it, or too much for a batch.
-pub(crate) fn join(chunk: &[HeadBatch]) -> Option<Chunk> {
+/// Coalesces the spans of a chunk into one batch per tenant and epoch. Returns `None` if that is not worthwhile, or
+/// they do not fit in a batch.
+pub(crate) fn coalesce(chunk: &[HeadBatch]) -> Option<HeadChunk> {
     let rows = chunk.iter().map(|head| head.batch.rows.len()).sum::<usize>();
-    if rows > chunk.len() * SMALL {
+    if rows > chunk.len() * SMALL_BATCH_ROWS {
         return None;
     }
-    let mut origins: BTreeMap<(TenantId, Epoch), Vec<&HeadBatch>> = BTreeMap::new();
+    let mut groups: BTreeMap<(TenantId, Epoch), Vec<&HeadBatch>> = BTreeMap::new();
     for head in chunk {
-        origins
+        groups
             .entry((head.batch.tenant, head.batch.epoch))
             .or_default()
             .push(head);
     }
-    origins.values().map(|heads| HeadBatch::concat(heads)).collect()
+    groups.values().map(|heads| HeadBatch::concat(heads)).collect()
 }
 
-/// The blocks of one day.
+/// The blocks of one partition.
 #[derive(Clone, Debug)]
 pub struct PartitionView {
     /// Days since 1970-01-01
@@ -116,7 +119,7 @@ pub struct PartitionView {
     /// Ascending by id
     pub blocks: Vec<Arc<StoredBlock>>,
     /// Services and span names of the blocks
-    pub catalogue: Arc<Catalogue>,
+    pub catalog: Arc<PartitionCatalog>,
     /// Bytes of the blocks' chunks
     pub(crate) chunk_bytes: BTreeMap<BlockId, u32>,
     /// Keeps the stored partition from being deleted.
@@ -132,63 +135,69 @@ impl PartitionView {
     }
 }
 
-/// The blocks of all days.
-pub(crate) type Partitions = BTreeMap<u32, Arc<PartitionView>>;
+/// The blocks of all partitions, by day.
+pub(crate) type PartitionMap = BTreeMap<u32, Arc<PartitionView>>;
 
-/// All spans acknowledged before it was taken, each once in its epoch: in a head batch or in a block, among the rows that are not
-/// superseded. To be held for as long as its blocks are read: what they need stays stored until then.
+/// A snapshot of all spans acknowledged before it was taken. Each appears once per epoch, as a row of a head batch or
+/// block that is not superseded. Hold it for as long as its blocks are read: it keeps their data from being deleted.
 #[derive(Clone, Debug)]
-pub struct View {
+pub struct StoreView {
     pub(crate) heads: Vec<HeadList>,
-    pub(crate) partitions: Arc<Partitions>,
-    pub(crate) revision: Revision,
-    /// Spans that start earlier are left out, in nanoseconds: heads have rows of any day
+    pub(crate) partitions: Arc<PartitionMap>,
+    pub(crate) revision: DedupRevision,
+    /// Spans that start before this time, in nanoseconds, are excluded. This is needed because heads contain rows of
+    /// any day.
     pub(crate) first_start: u64,
-    /// In a view of all tenants, where they keep different days. Blocks may still have earlier spans: see [`Self::keeps`]
-    pub(crate) first_days: Option<Arc<FirstDays>>,
-    /// Which rows of heads are left out as they are of another edition; `None` where none are. Such blocks are not in the view
-    pub(crate) editions: Option<(Arc<Editions>, Sight)>,
+    /// The first day of each tenant, in a view of all tenants whose retention differs. Blocks may still contain earlier
+    /// spans: see [`Self::retains`].
+    pub(crate) first_days: Option<Arc<TenantFirstDays>>,
+    /// Excludes the head rows of other partition variants; `None` if there are none. Blocks of other variants are not
+    /// in the view at all.
+    pub(crate) variants: Option<(Arc<VariantSnapshot>, VariantSelector)>,
 }
 
-impl View {
-    /// The rows of a block that are not superseded; `None` where that is all.
+impl StoreView {
+    /// Returns the rows of a block that are not superseded, or `None` if that is all of them.
     pub fn current_rows_of_block(&self, block: &StoredBlock) -> Option<RowSet> {
-        Some(block.superseded.at(self.revision, block.summary.rows)?.others())
+        Some(block.superseded.as_of(self.revision, block.summary.rows)?.complement())
     }
 
-    /// The same of a head batch, without those of days and editions that are left out.
+    /// Returns the rows of a head batch that are not superseded and not of an excluded day or variant, or `None` if
+    /// that is all of them.
     pub fn current_rows_of_head(&self, head: &HeadBatch) -> Option<RowSet> {
         let rows = head.batch.rows.len() as u32;
-        let mut hidden = head.superseded.at(self.revision, rows);
-        let first_start = self.first_start_of(head.batch.tenant);
+        let mut hidden = head.superseded.as_of(self.revision, rows);
+        let first_start = self.tenant_first_start(head.batch.tenant);
         if head.min_start < first_start {
             let hidden = hidden.get_or_insert_with(|| RowSet::empty(rows));
             let early = (0..).zip(&head.batch.rows).filter(|(_, row)| row.start < first_start);
-            early.for_each(|(number, _)| hidden.insert(number));
+            early.for_each(|(row_index, _)| hidden.insert(row_index));
         }
-        if let Some((editions, sight)) = &self.editions
-            && (head.batch.epoch.is_thinned() || UnixNanos(head.min_start).day() < editions.first_untouched_day())
+        if let Some((variants, selector)) = &self.variants
+            && (head.batch.epoch.is_downsampled() || UnixNanos(head.min_start).day() < variants.first_untouched_day())
         {
-            let is_seen = |start: u64| editions.has(*sight, UnixNanos(start).day(), head.batch.epoch);
-            let others = (0..).zip(&head.batch.rows).filter(|(_, row)| !is_seen(row.start));
-            others.for_each(|(number, _)| hidden.get_or_insert_with(|| RowSet::empty(rows)).insert(number));
+            let is_visible = |start: u64| variants.includes(*selector, UnixNanos(start).day(), head.batch.epoch);
+            let excluded = (0..).zip(&head.batch.rows).filter(|(_, row)| !is_visible(row.start));
+            excluded.for_each(|(row_index, _)| hidden.get_or_insert_with(|| RowSet::empty(rows)).insert(row_index));
         }
-        Some(hidden?.others())
+        Some(hidden?.complement())
     }
 
-    /// Whether a tenant's rows in the blocks of a day count. Those that it no longer keeps are deleted at different times on
-    /// different nodes: whoever copies or compares leaves them out.
-    pub(crate) fn keeps(&self, tenant: TenantId, day: u32) -> bool {
-        self.first_days.as_ref().is_none_or(|first| day >= first.of(tenant))
+    /// True if a tenant's rows in the blocks of this day are still retained. Expired rows are deleted at different
+    /// times on different nodes, so callers that copy or compare data must skip them.
+    pub(crate) fn retains(&self, tenant: TenantId, day: u32) -> bool {
+        self.first_days
+            .as_ref()
+            .is_none_or(|first| day >= first.for_tenant(tenant))
     }
 
-    fn first_start_of(&self, tenant: TenantId) -> u64 {
-        let own = self.first_days.as_ref().map_or(0, |first| first.of(tenant));
-        self.first_start.max(u64::from(own).saturating_mul(NANOS_PER_DAY))
+    fn tenant_first_start(&self, tenant: TenantId) -> u64 {
+        let first_day = self.first_days.as_ref().map_or(0, |first| first.for_tenant(tenant));
+        self.first_start.max(u64::from(first_day).saturating_mul(NANOS_PER_DAY))
     }
 
-    /// The blocks of the days that a range of time touches, and no heads.
-    pub(crate) fn of_days(&self, range: TimeRange) -> Self {
+    /// Returns a view of the blocks in the partitions that overlap a time range, without heads.
+    pub(crate) fn blocks_in_range(&self, range: TimeRange) -> Self {
         let days = self.partitions_within(range).map(|view| (view.day, view.clone()));
         Self {
             heads: Vec::new(),
@@ -196,24 +205,24 @@ impl View {
             revision: self.revision,
             first_start: self.first_start,
             first_days: self.first_days.clone(),
-            editions: self.editions.clone(),
+            variants: self.variants.clone(),
         }
     }
 
-    /// The batches that are not in blocks yet: of all tenants and days, in the order in which they came.
+    /// Returns the batches that are not in blocks yet, of all tenants and days, in arrival order.
     pub fn batches(&self) -> impl Iterator<Item = &HeadBatch> {
         let all = self.heads.iter().flat_map(HeadList::iter);
-        all.filter(|head| head.max_start >= self.first_start_of(head.batch.tenant))
+        all.filter(|head| head.max_start >= self.tenant_first_start(head.batch.tenant))
     }
 
-    /// The newest day that there are spans of, in days since 1970-01-01, UTC; 0 where there are none.
+    /// Returns the newest day that has spans, in days since 1970-01-01, UTC; 0 if there are none.
     pub(crate) fn newest_day(&self) -> u32 {
         let in_blocks = self.partitions.last_key_value().map(|(day, _)| *day);
         let in_heads = self.batches().map(|batch| UnixNanos(batch.max_start).day()).max();
         in_blocks.max(in_heads).unwrap_or_default()
     }
 
-    /// The oldest day that there are spans of.
+    /// Returns the oldest day that has spans.
     pub(crate) fn oldest_day(&self) -> Option<u32> {
         let in_blocks = self.partitions.first_key_value().map(|(day, _)| *day);
         let in_heads = self.batches().map(|batch| UnixNanos(batch.min_start).day());
@@ -221,17 +230,17 @@ impl View {
     }
 
     /// Whether there are spans that started on this day.
-    pub(crate) fn has_spans_of(&self, day: u32) -> bool {
-        let of_day = |start: u64| UnixNanos(start).day() == day;
+    pub(crate) fn has_spans_on(&self, day: u32) -> bool {
+        let is_on_day = |start: u64| UnixNanos(start).day() == day;
         let in_blocks = self.partitions.contains_key(&day);
         in_blocks
             || self
                 .batches()
-                .any(|batch| of_day(batch.min_start) || of_day(batch.max_start))
+                .any(|batch| is_on_day(batch.min_start) || is_on_day(batch.max_start))
     }
 
-    /// Leaves out the spans of earlier days.
-    pub(crate) fn keep_from(&mut self, day: u32) {
+    /// Excludes the spans of earlier days.
+    pub(crate) fn retain_from(&mut self, day: u32) {
         self.first_start = self.first_start.max(u64::from(day).saturating_mul(NANOS_PER_DAY));
         if self.partitions.first_key_value().is_some_and(|(first, _)| *first < day) {
             let kept = self.partitions.range(day..);
@@ -239,36 +248,42 @@ impl View {
         }
     }
 
-    /// Leaves out of each tenant the spans of earlier days than its own.
-    pub(crate) fn keep_from_each(&mut self, first: Arc<FirstDays>) {
-        self.keep_from(first.earliest());
-        self.first_days = Some(first).filter(|first| first.earliest() < first.latest());
+    /// Excludes each tenant's spans before that tenant's first day.
+    pub(crate) fn retain_from_per_tenant(&mut self, first_days: Arc<TenantFirstDays>) {
+        self.retain_from(first_days.earliest());
+        self.first_days = Some(first_days).filter(|first_days| first_days.earliest() < first_days.latest());
     }
 
-    /// Whether thinning has taken spans from a day of the range.
-    pub(crate) fn has_thinned_days(&self, range: TimeRange) -> bool {
-        let asked = range.start.day()..=range.end.day();
-        let mut days = self.editions.iter().flat_map(|(editions, _)| &editions.keeping.days);
-        days.any(|(day, of)| asked.contains(day) && of.is_shown() && of.one_in != 1)
+    /// True if downsampling has removed spans from a partition in the range.
+    pub(crate) fn has_downsampled_days(&self, range: TimeRange) -> bool {
+        let requested_days = range.start.day()..=range.end.day();
+        let mut days = self
+            .variants
+            .iter()
+            .flat_map(|(variants, _)| &variants.downsampling.days);
+        days.any(|(day, partition)| requested_days.contains(day) && partition.is_downsampled() && partition.one_in != 1)
     }
 
-    /// Leaves out the editions that somebody does not see.
-    pub(crate) fn keep_editions(&mut self, editions: Arc<Editions>, sight: Sight) {
+    /// Excludes the partition variants that `selector` does not choose.
+    pub(crate) fn retain_variants(&mut self, variants: Arc<VariantSnapshot>, selector: VariantSelector) {
         let all = self.partitions.clone();
-        for (day, both) in all.iter() {
-            let of_day = editions.of_day(*day);
-            let is_seen = |block: &Arc<StoredBlock>| of_day.has(sight, block.epoch());
-            if !both.blocks.iter().all(is_seen) {
-                let mut seen = PartitionView::clone(both);
-                seen.blocks.retain(is_seen);
-                seen.chunk_bytes.retain(|id, _| both.block(*id).is_some_and(is_seen));
-                Arc::make_mut(&mut self.partitions).insert(*day, seen.into());
+        for (day, partition) in all.iter() {
+            let visibility = variants.for_day(*day);
+            let is_visible = |block: &Arc<StoredBlock>| visibility.includes(selector, block.epoch());
+            if !partition.blocks.iter().all(is_visible) {
+                let mut visible = PartitionView::clone(partition);
+                visible.blocks.retain(is_visible);
+                visible
+                    .chunk_bytes
+                    .retain(|id, _| partition.block(*id).is_some_and(is_visible));
+                Arc::make_mut(&mut self.partitions).insert(*day, visible.into());
             }
         }
-        self.editions = Some((editions, sight));
+        self.variants = Some((variants, selector));
     }
 
-    /// Adds blocks, ascending by id, of days that it has none of. They lie elsewhere, and so do their names.
+    /// Adds blocks, sorted by id, of partitions that the view does not contain. They and their catalog entries are
+    /// stored elsewhere.
     pub(crate) fn add_earlier_days(&mut self, blocks: Vec<Arc<StoredBlock>>) {
         let mut days: BTreeMap<u32, Vec<Arc<StoredBlock>>> = BTreeMap::new();
         for block in blocks {
@@ -278,7 +293,7 @@ impl View {
             let view = PartitionView {
                 day,
                 blocks,
-                catalogue: Catalogue::new(0).into(),
+                catalog: PartitionCatalog::new(0).into(),
                 chunk_bytes: BTreeMap::new(),
                 partition: Partition::new(day).into(),
             };
@@ -286,8 +301,8 @@ impl View {
         }
     }
 
-    /// Leaves out blocks that were made before this one.
-    pub(crate) fn keep_blocks_from(&mut self, first: BlockId) {
+    /// Excludes the blocks that were created before `first`.
+    pub(crate) fn retain_blocks_from(&mut self, first: BlockId) {
         let recent = |view: &Arc<PartitionView>| {
             let mut view = (**view).clone();
             view.blocks.retain(|block| block.id >= first);
@@ -321,9 +336,13 @@ impl View {
 }
 
 #[cfg(test)]
-impl View {
-    /// A view of what is not stored: one head, and blocks (ascending by id) with a catalogue.
-    pub(crate) fn of_parts(head: Vec<HeadBatch>, blocks: Vec<Arc<StoredBlock>>, catalogue: Arc<Catalogue>) -> Self {
+impl StoreView {
+    /// Creates a view that is not backed by a store, from one head, blocks sorted by id, and a catalog.
+    pub(crate) fn from_parts(
+        head: Vec<HeadBatch>,
+        blocks: Vec<Arc<StoredBlock>>,
+        catalog: Arc<PartitionCatalog>,
+    ) -> Self {
         let mut list = HeadList::default();
         for batch in head {
             list.push(batch);
@@ -339,7 +358,7 @@ impl View {
                 Arc::new(PartitionView {
                     day,
                     blocks,
-                    catalogue: catalogue.clone(),
+                    catalog: catalog.clone(),
                     chunk_bytes: BTreeMap::new(),
                     partition,
                 }),
@@ -348,10 +367,10 @@ impl View {
         Self {
             heads: vec![list],
             partitions: Arc::new(days.into_iter().map(partition).collect()),
-            revision: Revision::FIRST,
+            revision: DedupRevision::FIRST,
             first_start: 0,
             first_days: None,
-            editions: None,
+            variants: None,
         }
     }
 }
@@ -361,10 +380,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_head_list_keeps_its_order_over_chunks() {
+    fn a_head_list_keeps_its_order_across_chunks() {
         let mut list = HeadList::default();
         assert!(list.is_empty());
-        let batches = 3 * CHUNK as u64 + 5;
+        let batches = 3 * BATCHES_PER_CHUNK as u64 + 5;
         for tenant in 0..batches {
             let before = list.clone();
             list.push(HeadBatch::new(SpanBatch {

@@ -1,5 +1,5 @@
-//! How much memory caches may take: what flags say or, without a flag, a share of the memory that the process may use.
-//! All shares together are a quarter of it.
+//! Cache sizes: each is set by its flag or, without one, is a fraction of the memory available to the process. All
+//! fractions add up to a quarter.
 
 use crate::engine::store::setup::cache_size::CacheSize;
 use crate::engine::store::setup::config::StorageConfig;
@@ -7,7 +7,7 @@ use crate::engine::store::setup::config::StorageConfig;
 /// Memory for each cache, in bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct CacheBudget {
-    /// Chunks of blocks, as they are stored
+    /// Chunks of blocks, in their stored form.
     pub(crate) chunks: u64,
     /// Decoded columns
     pub(crate) pages: u64,
@@ -18,15 +18,15 @@ pub(crate) struct CacheBudget {
 
 const MIB: u64 = 1 << 20;
 
-/// What is taken for the memory where the system does not tell it.
-const UNKNOWN: u64 = 1 << 30;
+/// The memory size to assume if the system does not report it.
+const FALLBACK_MEMORY_BYTES: u64 = 1 << 30;
 
 impl CacheBudget {
     /// The sizes for a process that may use `memory` bytes.
     pub(crate) fn new(config: &StorageConfig, memory: Option<u64>) -> Self {
-        let memory = memory.unwrap_or(UNKNOWN);
-        let size = |flag, share| match flag {
-            CacheSize::Auto => memory / share / MIB * MIB,
+        let memory = memory.unwrap_or(FALLBACK_MEMORY_BYTES);
+        let size = |flag, divisor| match flag {
+            CacheSize::Auto => memory / divisor / MIB * MIB,
             CacheSize::Bytes(size) => size.bytes(),
         };
         Self {
@@ -44,26 +44,26 @@ mod tests {
     use clap::Parser;
 
     #[derive(clap::Parser)]
-    struct Flags {
+    struct CacheTestFlags {
         #[command(flatten)]
         storage: StorageConfig,
     }
 
     fn sizes(flags: &[&str], memory: Option<u64>) -> CacheBudget {
-        let flags = Flags::parse_from(std::iter::once(&"x").chain(flags));
+        let flags = CacheTestFlags::parse_from(std::iter::once(&"x").chain(flags));
         CacheBudget::new(&flags.storage, memory)
     }
 
     #[test]
-    fn caches_take_a_quarter_of_the_memory_or_what_flags_say() {
+    fn caches_use_a_quarter_of_memory_unless_flags_override() {
         let sum = |sizes: CacheBudget| sizes.pages + sizes.headers + sizes.chunks + sizes.blocks;
         assert_eq!(sum(sizes(&[], Some(4 << 30))), 1 << 30);
-        assert_eq!(sum(sizes(&[], None)), UNKNOWN / 4);
+        assert_eq!(sum(sizes(&[], None)), FALLBACK_MEMORY_BYTES / 4);
         let some = sizes(
             &["--storage.pageCacheBytes=64MiB", "--storage.cacheBytes=auto"],
             Some(4 << 30),
         );
         assert_eq!((some.pages, some.chunks), (64 << 20, 128 << 20));
-        assert!(Flags::try_parse_from(["x", "--storage.cacheBytes=some"]).is_err());
+        assert!(CacheTestFlags::try_parse_from(["x", "--storage.cacheBytes=some"]).is_err());
     }
 }

@@ -1,25 +1,26 @@
-//! Decides under which epochs two records of a span may be joined: pure.
+//! Decides across which epochs two records of a span may be joined. This module has no side effects.
 //!
-//! Reads, transfers and garbage collection work on the entries of a slot's placement history, and each entry covers a range of
-//! epochs. Within one entry, all epochs have the same replicas and are read, moved and dropped together; entries are merged
-//! over time, but not split. So a row may stand for a record of another epoch exactly if both epochs are in one entry.
+//! Reads, transfers and garbage collection work on the entries of a slot's placement history, and each entry covers a
+//! range of epochs. Within one entry, all epochs have the same replicas and are read, moved and dropped together;
+//! entries are merged over time, but not split. So a row may represent a record of another epoch if and only if both
+//! epochs are in the same entry.
 
-use common::cluster::{Closing, ClusterState, Slot, SlotSet};
+use common::cluster::{ClusterState, ReadOnlyBoundary, Slot, SlotSet};
 use common::ids::Epoch;
 use common::span::Span;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-/// The part of the cluster state that this takes. The default joins nothing across epochs.
+/// The part of the cluster state that this decision needs. The default joins nothing across epochs.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct EpochGroups {
-    /// The placement of later epochs is not known here
+    /// The newest epoch whose placement is known here.
     newest: Epoch,
     slots: u16,
     /// For each epoch, the slots whose history has an entry that begins with it
     boundaries: BTreeMap<Epoch, SlotSet>,
-    closings: Vec<Closing>,
+    closings: Vec<ReadOnlyBoundary>,
 }
 
 impl EpochGroups {
@@ -34,7 +35,7 @@ impl EpochGroups {
             newest: state.epoch,
             slots: state.settings.slots,
             boundaries,
-            closings: state.keeping.closings.clone(),
+            closings: state.downsampling.read_only_boundaries.clone(),
         }
     }
 
@@ -53,7 +54,7 @@ impl EpochGroups {
         if stored.start.day() < self.first_writable_day(later) {
             return false;
         }
-        let slot = Slot::of(stored.trace_id, self.slots);
+        let slot = Slot::for_trace(stored.trace_id, self.slots);
         let mut between = self
             .boundaries
             .range((Bound::Excluded(earlier), Bound::Included(later)));
@@ -61,7 +62,7 @@ impl EpochGroups {
     }
 
     fn first_writable_day(&self, epoch: Epoch) -> u32 {
-        let closing = self.closings.iter().rfind(|closing| closing.from <= epoch);
-        closing.map_or(0, |closing| closing.before)
+        let cutoff = self.closings.iter().rfind(|cutoff| cutoff.from <= epoch);
+        cutoff.map_or(0, |cutoff| cutoff.before)
     }
 }

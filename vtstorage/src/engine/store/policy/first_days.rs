@@ -1,46 +1,50 @@
-//! From which day on each tenant's spans are shown, or stored. It decides and touches nothing.
+//! The first day from which each tenant's spans are visible, or stored. This module has no side effects.
 
-use common::cluster::{ListedTenants, TenantDays};
+use common::cluster::{TenantOverrides, TenantRetention};
 use common::ids::TenantId;
 use std::collections::BTreeMap;
 
-/// A first day for each tenant, since 1970-01-01, UTC.
+/// A first day for each tenant, in days since 1970-01-01, UTC.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(crate) struct FirstDays {
-    general: u32,
-    /// Only those with another one
-    others: BTreeMap<TenantId, u32>,
+pub(crate) struct TenantFirstDays {
+    default_day: u32,
+    /// Only the tenants whose first day differs from the default.
+    overrides: BTreeMap<TenantId, u32>,
     earliest: u32,
     latest: u32,
 }
 
-impl FirstDays {
-    pub(crate) fn new(general: u32, tenants: &ListedTenants, first_day: impl Fn(&TenantDays) -> u32) -> Self {
+impl TenantFirstDays {
+    pub(crate) fn new(
+        default_day: u32,
+        tenants: &TenantOverrides,
+        first_day: impl Fn(&TenantRetention) -> u32,
+    ) -> Self {
         let listed = tenants.iter().map(|(tenant, days)| (tenant, first_day(days)));
-        let others: BTreeMap<TenantId, u32> = listed.filter(|(_, day)| *day != general).collect();
+        let overrides: BTreeMap<TenantId, u32> = listed.filter(|(_, day)| *day != default_day).collect();
         Self {
-            general,
-            earliest: others.values().copied().fold(general, u32::min),
-            latest: others.values().copied().fold(general, u32::max),
-            others,
+            default_day,
+            earliest: overrides.values().copied().fold(default_day, u32::min),
+            latest: overrides.values().copied().fold(default_day, u32::max),
+            overrides,
         }
     }
 
-    pub(crate) fn of(&self, tenant: TenantId) -> u32 {
-        self.others.get(&tenant).copied().unwrap_or(self.general)
+    pub(crate) fn for_tenant(&self, tenant: TenantId) -> u32 {
+        self.overrides.get(&tenant).copied().unwrap_or(self.default_day)
     }
 
-    /// Of tenants that are not listed.
-    pub(crate) fn general(&self) -> u32 {
-        self.general
+    /// Returns the first day of tenants without their own settings.
+    pub(crate) fn default_day(&self) -> u32 {
+        self.default_day
     }
 
-    /// Of the tenant that keeps most.
+    /// Returns the first day of the tenant with the longest retention.
     pub(crate) fn earliest(&self) -> u32 {
         self.earliest
     }
 
-    /// Of the tenant that keeps least.
+    /// Returns the first day of the tenant with the shortest retention.
     pub(crate) fn latest(&self) -> u32 {
         self.latest
     }

@@ -1,63 +1,63 @@
-//! Limits of the disk that would delete days at once wait until somebody accepts them: a number in a file of flags is no order to
-//! delete. It decides and touches nothing.
+//! A disk usage limit that would delete partitions immediately needs confirmation: changing a number in a configuration
+//! file is not a request to delete data. This module has no side effects.
 
-use super::space::Bounds;
+use super::eviction::DiskUsageLimits;
 use common::cluster::DiskLimit;
 
-/// What a store goes by, and what its flags ask for.
+/// The disk usage limits in effect, and the ones that the flags request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) struct DiskLimits {
-    pub(crate) held: Bounds,
-    /// Stricter than what is held, and exceeded when the store was opened
-    pub(crate) waiting: Option<Bounds>,
+pub(crate) struct DiskLimitState {
+    pub(crate) effective: DiskUsageLimits,
+    /// Limits that are stricter than the effective ones, and were exceeded when the store was opened.
+    pub(crate) pending: Option<DiskUsageLimits>,
 }
 
-/// A limit that would delete days, and waits until somebody accepts it.
+/// A disk usage limit that needs confirmation because it would delete partitions.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct WaitingLimit {
-    /// As it was given, such as `--retention.maxDiskUsagePercent=80`
+pub struct PendingLimitDetails {
+    /// The flag as it was specified, such as `--retention.maxDiskUsagePercent=80`.
     pub flag: String,
     pub limit: DiskLimit,
-    /// How many days it would delete now
+    /// Number of partitions that it would delete now.
     pub days: usize,
     /// Days before this one would be deleted
     pub first_day_kept: u32,
 }
 
-impl DiskLimits {
-    /// Of a store that has `lived` with some, or is of a release that remembered none, whose flags ask for others. Those that
-    /// allow more, and those of a store without spans, hold at once.
-    pub(crate) fn opened(lived: Option<Bounds>, asked: Bounds, is_empty: bool) -> Self {
-        let held = lived.unwrap_or_default();
-        match is_empty || !asked.is_stricter(held) {
+impl DiskLimitState {
+    /// Computes the state at startup from the `previous` limits, which earlier releases did not persist, and those that
+    /// the flags request. Looser limits, and any limits of an empty store, take effect immediately.
+    pub(crate) fn at_startup(previous: Option<DiskUsageLimits>, requested: DiskUsageLimits, is_empty: bool) -> Self {
+        let effective = previous.unwrap_or_default();
+        match is_empty || !requested.is_stricter_than(effective) {
             true => Self {
-                held: asked,
-                waiting: None,
+                effective: requested,
+                pending: None,
             },
             false => Self {
-                held,
-                waiting: Some(asked),
+                effective,
+                pending: Some(requested),
             },
         }
     }
 
-    /// What waits holds from now on.
-    pub(crate) fn accepted(self) -> Self {
+    /// Returns the state in which the pending limits are in effect.
+    pub(crate) fn confirmed(self) -> Self {
         Self {
-            held: self.waiting.unwrap_or(self.held),
-            waiting: None,
+            effective: self.pending.unwrap_or(self.effective),
+            pending: None,
         }
     }
 }
 
-impl Bounds {
-    /// Whether it may have days deleted that the other one keeps.
-    fn is_stricter(self, than: Self) -> bool {
+impl DiskUsageLimits {
+    /// True if these limits may delete partitions that `other` retains.
+    fn is_stricter_than(self, other: Self) -> bool {
         let is_lower = |new: u64, old: u64| new > 0 && (old == 0 || new < old);
-        is_lower(self.max_bytes, than.max_bytes) || is_lower(self.max_percent.into(), than.max_percent.into())
+        is_lower(self.max_bytes, other.max_bytes) || is_lower(self.max_percent.into(), other.max_percent.into())
     }
 
-    /// As an operator accepts it. Flags give one of both.
+    /// Converts to the form that an operator confirms. The flags set only one of the two limits.
     pub(crate) fn as_limit(self) -> DiskLimit {
         match self.max_bytes {
             0 => DiskLimit::Percent(self.max_percent),
@@ -65,7 +65,7 @@ impl Bounds {
         }
     }
 
-    /// As it is stored.
+    /// Encodes the limits for storage.
     pub(crate) fn to_bytes(self) -> [u8; 10] {
         let mut bytes = [VERSION; 10];
         bytes[1] = self.max_percent;
@@ -73,7 +73,7 @@ impl Bounds {
         bytes
     }
 
-    /// Reads [`Self::to_bytes`]; `None` for what a later release has stored.
+    /// Decodes the output of [`Self::to_bytes`]. Returns `None` for a record from a later release.
     pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let [VERSION, max_percent, max_bytes @ ..] = bytes else {
             return None;
@@ -91,57 +91,60 @@ const VERSION: u8 = 1;
 mod tests {
     use super::*;
 
-    fn percent(max_percent: u8) -> Bounds {
-        Bounds {
+    fn percent(max_percent: u8) -> DiskUsageLimits {
+        DiskUsageLimits {
             max_bytes: 0,
             max_percent,
         }
     }
 
-    fn bytes(max_bytes: u64) -> Bounds {
-        Bounds {
+    fn bytes(max_bytes: u64) -> DiskUsageLimits {
+        DiskUsageLimits {
             max_bytes,
             max_percent: 0,
         }
     }
 
     #[test]
-    fn what_deletes_more_than_before_waits() {
-        let waits = |lived, asked| DiskLimits::opened(lived, asked, false).waiting.is_some();
-        for (lived, asked) in [
+    fn stricter_limits_need_confirmation() {
+        let is_pending = |previous, requested| DiskLimitState::at_startup(previous, requested, false).pending.is_some();
+        for (previous, requested) in [
             (None, percent(90)),
             (Some(percent(0)), percent(90)),
             (Some(percent(90)), percent(80)),
             (Some(percent(90)), bytes(1)),
             (Some(bytes(2)), bytes(1)),
         ] {
-            assert!(waits(lived, asked), "{lived:?} {asked:?}");
-            assert!(DiskLimits::opened(lived, asked, true).waiting.is_none());
+            assert!(is_pending(previous, requested), "{previous:?} {requested:?}");
+            assert!(DiskLimitState::at_startup(previous, requested, true).pending.is_none());
         }
-        for (lived, asked) in [
+        for (previous, requested) in [
             (None, percent(0)),
             (Some(percent(90)), percent(90)),
             (Some(percent(80)), percent(90)),
             (Some(percent(80)), percent(0)),
             (Some(bytes(1)), bytes(2)),
         ] {
-            assert!(!waits(lived, asked), "{lived:?} {asked:?}");
+            assert!(!is_pending(previous, requested), "{previous:?} {requested:?}");
         }
     }
 
     #[test]
-    fn the_former_limits_hold_until_the_new_ones_are_accepted() {
-        let limits = DiskLimits::opened(Some(percent(90)), percent(80), false);
-        assert_eq!((limits.held, limits.accepted().held), (percent(90), percent(80)));
-        assert_eq!(limits.accepted().waiting, None);
+    fn previous_limits_apply_until_new_ones_are_confirmed() {
+        let limits = DiskLimitState::at_startup(Some(percent(90)), percent(80), false);
+        assert_eq!(
+            (limits.effective, limits.confirmed().effective),
+            (percent(90), percent(80))
+        );
+        assert_eq!(limits.confirmed().pending, None);
     }
 
     #[test]
-    fn what_is_stored_is_read() {
+    fn limits_round_trip() {
         for bounds in [percent(90), bytes(u64::MAX)] {
-            assert_eq!(Bounds::from_bytes(&bounds.to_bytes()), Some(bounds));
+            assert_eq!(DiskUsageLimits::from_bytes(&bounds.to_bytes()), Some(bounds));
         }
         assert_eq!(percent(90).to_bytes(), [1, 90, 0, 0, 0, 0, 0, 0, 0, 0]);
-        assert_eq!(Bounds::from_bytes(&[2; 10]), None);
+        assert_eq!(DiskUsageLimits::from_bytes(&[2; 10]), None);
     }
 }

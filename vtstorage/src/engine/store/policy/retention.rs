@@ -1,32 +1,37 @@
-//! Which spans are young enough to be taken and kept. It decides and touches nothing.
+//! Decides which spans are recent enough to be accepted and retained. This module has no side effects.
 
 use common::time::{NANOS_PER_DAY, UnixNanos};
-use common::today::Now;
+use common::today::CurrentTimeBounds;
 use std::time::Duration;
 
-/// Storage takes spans that are this much outside of the window which whoever writes validates with his own clock.
-const SLACK: Duration = Duration::from_secs(3_600);
+/// Storage accepts spans this far outside the window, because the writer validates them with its own clock.
+const CLOCK_SKEW_TOLERANCE: Duration = Duration::from_secs(3_600);
 
-/// The spans of one moment.
+/// The range of span start times that is accepted at one moment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Window {
-    /// The first day that is kept
+pub(crate) struct IngestWindow {
+    /// The first retained day.
     pub(crate) first_day: u32,
-    /// Spans that start later are not taken
+    /// Spans that start later are rejected.
     pub(crate) end: UnixNanos,
 }
 
-impl Window {
-    /// Of a store that is alone. Where its clock and its day disagree, what either lets pass is taken.
-    pub(crate) fn around(now: Now, retention: Duration, future: Duration) -> Self {
+impl IngestWindow {
+    /// Creates the window of a standalone store. If its clock and its reference date disagree, spans that either one
+    /// allows are accepted.
+    pub(crate) fn around(now: CurrentTimeBounds, retention: Duration, future: Duration) -> Self {
         Self {
-            first_day: now.earliest.saturating_sub(retention).saturating_sub(SLACK).day(),
-            end: now.latest.saturating_add(future).saturating_add(SLACK),
+            first_day: now
+                .earliest
+                .saturating_sub(retention)
+                .saturating_sub(CLOCK_SKEW_TOLERANCE)
+                .day(),
+            end: now.latest.saturating_add(future).saturating_add(CLOCK_SKEW_TOLERANCE),
         }
     }
 
-    /// Of a cluster that keeps days from this one on. Who has taken spans from clients has seen to it that they are not from
-    /// the future; to refuse them here, by another clock, would only have replicas differ.
+    /// Creates the window of a cluster that retains days from `first_day` on. The insert node has already rejected
+    /// spans from the future; rejecting them here by another clock would only make replicas diverge.
     pub(crate) fn from_day(first_day: u32) -> Self {
         Self {
             first_day,
@@ -34,8 +39,8 @@ impl Window {
         }
     }
 
-    /// Whether spans that start from `first` to `last` are taken.
-    pub(crate) fn takes(&self, first: u64, last: u64) -> bool {
+    /// True if spans that start between `first` and `last` are accepted.
+    pub(crate) fn accepts(&self, first: u64, last: u64) -> bool {
         u64::from(self.first_day) * NANOS_PER_DAY <= first && last <= self.end.0
     }
 }
@@ -50,29 +55,29 @@ mod tests {
         UnixNanos(day * NANOS_PER_DAY + hour * 3_600_000_000_000)
     }
 
-    fn window(clock: UnixNanos, today: u32) -> Window {
-        Window::around(Now::of(clock, Some(today)), DAY * 7, DAY * 2)
+    fn window(clock: UnixNanos, today: u32) -> IngestWindow {
+        IngestWindow::around(CurrentTimeBounds::new(clock, Some(today)), DAY * 7, DAY * 2)
     }
 
     #[test]
-    fn days_are_kept_until_all_of_them_is_old() {
+    fn a_partition_is_retained_until_all_of_it_has_expired() {
         assert_eq!(window(at(108, 0), 108).first_day, 100);
         assert_eq!(window(at(108, 2), 108).first_day, 101);
         assert_eq!(window(at(138, 2), 108).first_day, 100, "not by a clock that is ahead");
     }
 
     #[test]
-    fn spans_outside_of_the_window_are_not_taken() {
+    fn spans_outside_the_window_are_rejected() {
         let now = window(at(108, 2), 108);
-        assert!(now.takes(at(101, 0).0, at(110, 3).0));
-        assert!(!now.takes(at(100, 23).0, at(105, 0).0));
-        assert!(!now.takes(at(105, 0).0, at(110, 4).0));
+        assert!(now.accepts(at(101, 0).0, at(110, 3).0));
+        assert!(!now.accepts(at(100, 23).0, at(105, 0).0));
+        assert!(!now.accepts(at(105, 0).0, at(110, 4).0));
     }
 
     #[test]
-    fn a_wrong_clock_refuses_no_span_of_today() {
+    fn a_wrong_clock_rejects_no_span_of_today() {
         for clock in [at(138, 2), at(78, 2)] {
-            assert!(window(clock, 108).takes(at(108, 1).0, at(108, 2).0));
+            assert!(window(clock, 108).accepts(at(108, 1).0, at(108, 2).0));
         }
     }
 }

@@ -1,148 +1,154 @@
-//! Finding the blocks of a day, as far as they can be read.
+//! Loads the readable blocks of a partition at startup.
 
 use crate::engine::block::{BlockHeader, BlockId, StoredBlock};
 use crate::engine::error::StorageError;
-use crate::engine::rows::Revision;
-use crate::engine::store::control::damages::Damages;
-use crate::engine::store::disk::catalogue::Catalogue;
+use crate::engine::rows::DedupRevision;
+use crate::engine::store::control::corruption::CorruptionTracker;
+use crate::engine::store::disk::catalog::PartitionCatalog;
 use crate::engine::store::disk::chunks::ChunkStore;
-use crate::engine::store::disk::damage_record::Damaged;
+use crate::engine::store::disk::corruption_record::CorruptPart;
 use crate::engine::store::disk::keys;
 use crate::engine::store::disk::partition::Partition;
-use crate::engine::store::disk::rocks::Rocks;
+use crate::engine::store::disk::rocks::RocksStore;
 use crate::engine::store::memory::view::PartitionView;
 use common::date::Date;
 use rocksdb::ReadOptions;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Loads the blocks and the catalogue of a day.
+/// Loads the blocks and the catalog of a partition.
 pub(super) fn load_partition(
-    rocks: &Rocks,
+    rocks: &RocksStore,
     chunks: &Arc<ChunkStore>,
-    damages: &Damages,
+    corruption: &CorruptionTracker,
     day: u32,
-    catalogue: Catalogue,
+    catalog: PartitionCatalog,
 ) -> Result<PartitionView, StorageError> {
     let partition = Arc::new(Partition::new(day));
-    let mut blocks = Blocks::new(chunks, damages, day);
+    let mut loader = BlockLoader::new(chunks, corruption, day);
     let scanned = rocks.scan(&partition.index, &[keys::HEADER], |key, value| {
-        let id = keys::header_block(key).ok_or_else(|| StorageError::corrupt("header", "key"))?;
-        blocks.add(id, value)
+        let id = keys::parse_header_key(key).ok_or_else(|| StorageError::corrupt("header", "key"))?;
+        loader.add(id, value)
     });
-    if let Err(why) = scanned {
-        index_damage(rocks, damages, day, why)?;
-        blocks.find(rocks, &partition)?;
+    if let Err(error) = scanned {
+        handle_index_error(rocks, corruption, day, error)?;
+        loader.discover_from_chunks(rocks, &partition)?;
     }
     let superseded = rocks.scan(&partition.index, &[keys::SUPERSEDED], |key, value| {
-        // A record outlives its block if an earlier release has merged that.
-        match keys::superseded_block(key).and_then(|id| blocks.blocks.get(&id)) {
+        // The record outlives its block if an earlier release merged the block.
+        match keys::parse_superseded_key(key).and_then(|id| loader.blocks.get(&id)) {
             Some(block) => restore_superseded(block, value),
             None => Ok(()),
         }
     });
-    if let Err(why) = superseded {
-        index_damage(rocks, damages, day, why)?;
+    if let Err(error) = superseded {
+        handle_index_error(rocks, corruption, day, error)?;
     }
-    let named = rocks.scan(&partition.index, &[keys::NAME], |key, value| {
-        match (keys::name_of(key), keys::seen_of(value)) {
-            (Some((tenant, service, name)), Some(seen)) => catalogue.restore(tenant, service, name, seen),
+    let names_scanned = rocks.scan(&partition.index, &[keys::NAME], |key, value| {
+        match (keys::parse_name(key), keys::parse_seen_value(value)) {
+            (Some((tenant, service, name)), Some(seen)) => catalog.restore(tenant, service, name, seen),
             _ => tracing::error!(day = %Date(day), "skipping an unreadable catalogue entry"),
         }
         Ok(())
     });
-    if let Err(why) = named {
-        index_damage(rocks, damages, day, why)?;
+    if let Err(error) = names_scanned {
+        handle_index_error(rocks, corruption, day, error)?;
     }
     Ok(PartitionView {
         day,
-        blocks: blocks.blocks.into_values().collect(),
-        catalogue: Arc::new(catalogue),
-        chunk_bytes: blocks.chunk_bytes,
+        blocks: loader.blocks.into_values().collect(),
+        catalog: Arc::new(catalog),
+        chunk_bytes: loader.chunk_bytes,
         partition,
     })
 }
 
 fn restore_superseded(block: &StoredBlock, record: &[u8]) -> Result<(), StorageError> {
-    let rows = keys::superseded_of(record, block.summary.rows)?;
-    block.superseded.add(Revision::FIRST, rows.iter());
-    block.superseded.set_stored(&rows);
+    let rows = keys::parse_superseded_value(record, block.summary.rows)?;
+    block.superseded.add(DedupRevision::FIRST, rows.iter());
+    block.superseded.mark_persisted(&rows);
     Ok(())
 }
 
-/// Notes that the files of a day's index cannot be read, if that is it.
-fn index_damage(rocks: &Rocks, damages: &Damages, day: u32, why: StorageError) -> Result<(), StorageError> {
-    if !why.is_lasting_damage() {
-        return Err(why);
+/// Records the partition's index as corrupt if `error` indicates permanent corruption. Any other error is returned.
+fn handle_index_error(
+    rocks: &RocksStore,
+    corruption: &CorruptionTracker,
+    day: u32,
+    error: StorageError,
+) -> Result<(), StorageError> {
+    if !error.is_corruption() {
+        return Err(error);
     }
     tracing::error!(
-        error = %why,
+        error = %error,
         day = %Date(day),
         "cannot read the whole index of a partition; serving the blocks that were found"
     );
-    damages.add(Damaged::index(day, &why), None);
+    corruption.add(CorruptPart::index(day, &error), None);
     rocks.stop_compactions(day);
     Ok(())
 }
 
-/// The blocks of a day, while they are found.
-struct Blocks<'a> {
+/// Collects the blocks of a partition as they are found.
+struct BlockLoader<'a> {
     chunks: &'a Arc<ChunkStore>,
-    damages: &'a Damages,
+    corruption: &'a CorruptionTracker,
     day: u32,
     blocks: BTreeMap<BlockId, Arc<StoredBlock>>,
     chunk_bytes: BTreeMap<BlockId, u32>,
 }
 
-impl<'a> Blocks<'a> {
-    fn new(chunks: &'a Arc<ChunkStore>, damages: &'a Damages, day: u32) -> Self {
+impl<'a> BlockLoader<'a> {
+    fn new(chunks: &'a Arc<ChunkStore>, corruption: &'a CorruptionTracker, day: u32) -> Self {
         Self {
             chunks,
-            damages,
+            corruption,
             day,
             blocks: BTreeMap::new(),
             chunk_bytes: BTreeMap::new(),
         }
     }
 
-    /// Adds a block by its record, unless it is known as damaged, or is.
+    /// Adds a block from its header record, unless the block is known or found to be corrupt.
     fn add(&mut self, id: BlockId, record: &[u8]) -> Result<(), StorageError> {
-        if self.damages.has(self.day, id) {
+        if self.corruption.contains_block(self.day, id) {
             return Ok(());
         }
-        let read = keys::header_of(record).and_then(|(bytes, header)| Ok((bytes, BlockHeader::from_bytes(header)?)));
-        match read {
+        let decoded =
+            keys::parse_header_value(record).and_then(|(bytes, header)| Ok((bytes, BlockHeader::from_bytes(header)?)));
+        match decoded {
             Ok((bytes, header)) => {
                 self.chunk_bytes.insert(id, bytes);
                 let block = StoredBlock::new(id, self.day, &header, self.chunks.clone());
                 self.blocks.insert(id, Arc::new(block));
-                self.chunks.keep_header(id, Arc::new(header));
+                self.chunks.cache_header(id, Arc::new(header));
                 Ok(())
             }
             Err(e @ StorageError::NewerFormat { .. }) => Err(e),
             Err(e) => {
-                self.put_aside(id, &e);
+                self.quarantine(id, &e);
                 Ok(())
             }
         }
     }
 
-    fn put_aside(&self, id: BlockId, why: &StorageError) {
+    fn quarantine(&self, id: BlockId, error: &StorageError) {
         tracing::error!(
-            error = %why,
+            error = %error,
             day = %Date(self.day),
             block = id.0,
             "a block header cannot be read; the block is not served"
         );
-        let part = Damaged {
+        let part = CorruptPart {
             block: Some(id.0),
-            ..Damaged::index(self.day, why)
+            ..CorruptPart::index(self.day, error)
         };
-        self.damages.add(part, None);
+        self.corruption.add(part, None);
     }
 
-    /// Finds blocks by their chunks where their records cannot be read one after the other.
-    fn find(&mut self, rocks: &Rocks, partition: &Partition) -> Result<(), StorageError> {
+    /// Finds blocks through their chunks. This is the fallback when the header records cannot be scanned.
+    fn discover_from_chunks(&mut self, rocks: &RocksStore, partition: &Partition) -> Result<(), StorageError> {
         let mut options = ReadOptions::default();
         options.set_total_order_seek(true);
         options.fill_cache(false);
@@ -154,9 +160,9 @@ impl<'a> Blocks<'a> {
             match rocks.db().get_cf(&index, keys::header(id)?) {
                 Ok(Some(record)) => self.add(id, &record)?,
                 Ok(None) => {}
-                Err(why) => self.put_aside(id, &StorageError::from(why)),
+                Err(error) => self.quarantine(id, &StorageError::from(error)),
             }
-            entries.seek(keys::chunks_of(id).1);
+            entries.seek(keys::chunk_range(id).1);
         }
         Ok(())
     }

@@ -1,112 +1,119 @@
-//! From what a stop at any moment left behind to a store in order: partitions half made or half dropped, chunks without
-//! a header, a log that ends after the last flush.
+//! Crash recovery. A crash at any point can leave partly created or partly dropped partitions, chunks without a header,
+//! and WAL records written after the last flush.
 //!
-//! The steps, in this order: partitions are finished or removed; chunks that no header names are deleted; blocks are loaded
-//! (`blocks`); the log is replayed (`replay`). Where its files are damaged, what was read of it becomes blocks, and it is begun
-//! anew.
+//! Recovery runs these steps in order: complete or remove unfinished partitions, delete chunks that no header
+//! references, load the blocks (`blocks`), and replay the WAL (`replay`). If WAL files are corrupt, the readable
+//! records are flushed to blocks and the WAL is recreated.
 //!
-//! | Stopped at ([`Failpoint`](super::Failpoint)) | On the disk | What becomes of it |
+//! | Crash at ([`Failpoint`](super::Failpoint)) | State on disk | Recovery |
 //! |---|---|---|
-//! | `wal.before` | Nothing of the batch | The client sends it again |
-//! | `wal.after`, `flush.sealed` | Record and request ids in the log | Replayed; when the client sends it again, it is known |
-//! | `flush.chunk`, `flush.chunks` | The log, and chunks with an `unowned` mark | Chunks deleted, log replayed |
-//! | `flush.committed`, `flush.done` | Whole blocks; the log begins after them | Blocks loaded |
-//! | `merge.chunks` | The old blocks, and chunks with an `unowned` mark | Chunks deleted |
-//! | `merge.committed`, `merge.delete` | The new blocks, and the chunks of the old ones with `unowned` marks | Old chunks deleted |
-//! | `partition.recorded`, `.half_made`, `.made` | Recorded as `Creating`; no span is in it | Removed; the flush makes it anew |
-//! | `partition.drop_recorded`, `.half_dropped` | Recorded as `Dropping` | The drop is finished |
+//! | `wal.before` | No trace of the batch | The client retries |
+//! | `wal.after`, `flush.sealed` | Record and request ids in the WAL | Replayed; a retry is recognized as a duplicate |
+//! | `flush.chunk`, `flush.chunks` | The WAL, and chunks with an orphan marker | Chunks deleted, WAL replayed |
+//! | `flush.committed`, `flush.done` | Complete blocks; the WAL starts after them | Blocks loaded |
+//! | `merge.chunks` | The old blocks, and chunks with an orphan marker | Chunks deleted |
+//! | `merge.committed`, `merge.delete` | The new blocks, and the old blocks' chunks with orphan markers | Old chunks deleted |
+//! | `partition.recorded`, `.half_made`, `.made` | An empty partition in state `Creating` | Removed; the flush recreates it |
+//! | `partition.drop_recorded`, `.half_dropped` | A partition in state `Dropping` | The drop is completed |
 
 mod blocks;
 mod replay;
 
 use crate::engine::block::BlockId;
 use crate::engine::error::StorageError;
-use crate::engine::store::control::arrivals::Arrivals;
-use crate::engine::store::control::damages::Damages;
-use crate::engine::store::control::hints::Hints;
+use crate::engine::store::control::arrivals::ArrivalIndex;
+use crate::engine::store::control::corruption::CorruptionTracker;
+use crate::engine::store::control::hints::HintControl;
 use crate::engine::store::disk::blocks::delete_chunks;
-use crate::engine::store::disk::catalogue::Catalogue;
+use crate::engine::store::disk::catalog::PartitionCatalog;
 use crate::engine::store::disk::chunks::ChunkStore;
-use crate::engine::store::disk::log_open::LogFound;
 use crate::engine::store::disk::partition::{Partition, PartitionState};
 use crate::engine::store::disk::partitions::{destroy, put_state};
-use crate::engine::store::disk::rocks::Rocks;
+use crate::engine::store::disk::rocks::RocksStore;
+use crate::engine::store::disk::wal_open::WalIntegrity;
 use crate::engine::store::disk::{families, keys};
-use crate::engine::store::inner::Recovered;
-use crate::engine::store::memory::view::Partitions;
+use crate::engine::store::inner::RecoveredStore;
+use crate::engine::store::memory::view::PartitionMap;
 use crate::engine::store::setup::config::StorageConfig;
-use crate::engine::store::setup::environment::Environment;
+use crate::engine::store::setup::environment::StoreEnvironment;
 use blocks::load_partition;
 use common::date::Date;
 use rocksdb::WriteBatch;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Puts partitions and blocks in order and loads them.
+/// Cleans up unfinished partitions and blocks, and loads the rest.
 pub(crate) fn load(
-    rocks: &Rocks,
+    rocks: &RocksStore,
     chunks: &Arc<ChunkStore>,
-    damages: &Damages,
+    corruption: &CorruptionTracker,
     config: &StorageConfig,
-    environment: &Environment,
-    log: LogFound,
-) -> Result<Recovered, StorageError> {
-    let is_damaged = log != LogFound::Whole;
-    finish_partitions(rocks, environment, is_damaged)?;
-    delete_unowned(rocks)?;
-    if is_damaged {
-        // Chunks of blocks may be missing: all is looked at soon.
-        damages.set_suspect(true);
+    environment: &StoreEnvironment,
+    wal_integrity: WalIntegrity,
+) -> Result<RecoveredStore, StorageError> {
+    let wal_is_corrupt = wal_integrity != WalIntegrity::Intact;
+    recover_partitions(rocks, environment, wal_is_corrupt)?;
+    delete_orphan_chunks(rocks)?;
+    if wal_is_corrupt {
+        // Chunks of blocks may be missing, so have all blocks scrubbed soon.
+        corruption.set_suspect(true);
     }
     let days = rocks
         .partition_families()
         .iter()
         .filter_map(|name| Partition::day_of_family(name))
         .collect::<BTreeSet<_>>();
-    let mut partitions = Partitions::new();
+    let mut partitions = PartitionMap::new();
     for day in days {
-        let catalogue = Catalogue::new(config.storage_max_names_per_service);
-        let view = load_partition(rocks, chunks, damages, day, catalogue)?;
+        let catalog = PartitionCatalog::new(config.storage_max_names_per_service);
+        let view = load_partition(rocks, chunks, corruption, day, catalog)?;
         partitions.insert(day, Arc::new(view));
     }
-    let last = partitions
+    let after_last_block = partitions
         .values()
         .filter_map(|view| view.blocks.last())
         .map(|block| block.id.0 + 1)
         .max();
-    let next_block = rocks.meta_number(keys::NEXT_BLOCK)?.max(last.unwrap_or_default());
-    let arrivals = Arrivals::default();
+    let next_block = rocks
+        .meta_number(keys::NEXT_BLOCK)?
+        .max(after_last_block.unwrap_or_default());
+    let arrivals = ArrivalIndex::default();
     rocks.scan(families::META, keys::ARRIVAL, |key, first| {
-        let at = keys::arrival_time(key).ok_or_else(|| StorageError::corrupt("arrival", "key"))?;
-        arrivals.restore(at, BlockId(keys::number(first)?));
+        let arrival_time = keys::parse_arrival(key).ok_or_else(|| StorageError::corrupt("arrival", "key"))?;
+        arrivals.restore(arrival_time, BlockId(keys::parse_u64(first)?));
         Ok(())
     })?;
-    Ok(Recovered {
+    Ok(RecoveredStore {
         partitions,
         arrivals,
-        hints: Hints::load(rocks)?,
+        hints: HintControl::load(rocks)?,
         flushed: rocks.meta_number(keys::FLUSHED)?,
         next_block,
     })
 }
 
-/// Drops what is not live, and records of days that were dropped on a disk too full to say so; what has column families without
-/// a record is live. Where the log `is_damaged`, the record may be of an earlier partition of the day: then one with blocks is
-/// live, whatever is recorded. Retention drops it again if need be.
-fn finish_partitions(rocks: &Rocks, environment: &Environment, is_damaged: bool) -> Result<(), StorageError> {
+/// Removes partitions that are not live, and the records of partitions that were dropped while the disk was too full to
+/// record it. A partition that has column families but no record is treated as live. If `wal_is_corrupt`, the record
+/// may belong to an earlier partition of the same day, so a partition with blocks is kept regardless of its recorded
+/// state. Retention drops it again if necessary.
+fn recover_partitions(
+    rocks: &RocksStore,
+    environment: &StoreEnvironment,
+    wal_is_corrupt: bool,
+) -> Result<(), StorageError> {
     let mut states = Vec::new();
     rocks.scan(families::META, &[keys::PARTITION], |key, value| {
-        let day = keys::partition_day(key).ok_or_else(|| StorageError::corrupt("partition record", "key"))?;
+        let day = keys::parse_partition(key).ok_or_else(|| StorageError::corrupt("partition record", "key"))?;
         states.push((day, PartitionState::from_bytes(value)?));
         Ok(())
     })?;
     for (day, state) in &states {
         let partition = Partition::new(*day);
-        let is_there = rocks.has_family(&partition.chunks) || rocks.has_family(&partition.index);
-        if *state == PartitionState::Live && is_there {
+        let exists = rocks.has_family(&partition.chunks) || rocks.has_family(&partition.index);
+        if *state == PartitionState::Live && exists {
             continue;
         }
-        if is_damaged && has_blocks(rocks, *day)? {
+        if wal_is_corrupt && has_blocks(rocks, *day)? {
             tracing::warn!(
                 day = %Date(*day),
                 ?state,
@@ -138,7 +145,7 @@ fn finish_partitions(rocks: &Rocks, environment: &Environment, is_damaged: bool)
     Ok(())
 }
 
-fn has_blocks(rocks: &Rocks, day: u32) -> Result<bool, StorageError> {
+fn has_blocks(rocks: &RocksStore, day: u32) -> Result<bool, StorageError> {
     let index = Partition::new(day).index;
     let mut found = false;
     if rocks.has_family(&index) {
@@ -150,33 +157,34 @@ fn has_blocks(rocks: &Rocks, day: u32) -> Result<bool, StorageError> {
     Ok(found)
 }
 
-/// Deletes chunks that no header names: of interrupted flushes and merges, and of the inputs of finished merges.
-fn delete_unowned(rocks: &Rocks) -> Result<(), StorageError> {
-    let mut unowned = Vec::new();
-    rocks.scan(families::META, &[keys::UNOWNED], |key, _| {
-        unowned.extend(keys::unowned_block(key));
+/// Deletes chunks that no header references: the output of interrupted flushes and merges, and the input of completed
+/// merges.
+fn delete_orphan_chunks(rocks: &RocksStore) -> Result<(), StorageError> {
+    let mut orphans = Vec::new();
+    rocks.scan(families::META, &[keys::ORPHAN], |key, _| {
+        orphans.extend(keys::parse_orphan(key));
         Ok(())
     })?;
-    if unowned.is_empty() {
+    if orphans.is_empty() {
         return Ok(());
     }
-    let mut owned = WriteBatch::default();
-    for (day, block) in std::mem::take(&mut unowned) {
-        // The mark goes with the commit that writes the header. Both are there only if the log has lost that commit,
-        // and the header was in a file already.
+    let mut obsolete_markers = WriteBatch::default();
+    for (day, block) in std::mem::take(&mut orphans) {
+        // The commit that writes the header also deletes the orphan marker. Both exist only if the WAL lost that commit
+        // after the header had already been flushed to a file.
         match has_header(rocks, day, block) {
-            Ok(true) => owned.delete_cf(&rocks.family(families::META)?, keys::unowned(day, block)),
-            Ok(false) => unowned.push((day, block)),
-            Err(why) if why.is_lasting_damage() => {}
-            Err(why) => return Err(why),
+            Ok(true) => obsolete_markers.delete_cf(&rocks.family(families::META)?, keys::orphan(day, block)),
+            Ok(false) => orphans.push((day, block)),
+            Err(error) if error.is_corruption() => {}
+            Err(error) => return Err(error),
         }
     }
-    rocks.write(owned)?;
-    tracing::info!(blocks = unowned.len(), "deleting incomplete blocks");
-    delete_chunks(rocks, &unowned)
+    rocks.write(obsolete_markers)?;
+    tracing::info!(blocks = orphans.len(), "deleting incomplete blocks");
+    delete_chunks(rocks, &orphans)
 }
 
-fn has_header(rocks: &Rocks, day: u32, block: BlockId) -> Result<bool, StorageError> {
+fn has_header(rocks: &RocksStore, day: u32, block: BlockId) -> Result<bool, StorageError> {
     let index = Partition::new(day).index;
     if !rocks.has_family(&index) {
         return Ok(false);

@@ -1,169 +1,180 @@
-//! Replaying the log: the newest spans are in no block yet, and come back into memory.
+//! WAL replay: restores the spans that have not been flushed to blocks into memory.
 
 use crate::engine::batch::SpanBatch;
 use crate::engine::error::StorageError;
 use crate::engine::store::disk::{families, keys};
 use crate::engine::store::inner::StoreInner;
-use crate::engine::store::log::record::{self, Content};
-use crate::engine::store::log::slots::Slots;
 use crate::engine::store::memory::view::HeadBatch;
-use common::span::repeats::Sameness;
+use crate::engine::store::wal::record::{self, WalPayload};
+use crate::engine::store::wal::slots::RequestSlots;
+use common::span::dedup::DedupMode;
 use common::time::UnixNanos;
 use rocksdb::WriteBatch;
 
-/// Where files of the log are damaged, its end is taken to be before so many numbers without a record.
-const MOST_MISSED: u32 = 1 << 16;
+/// When WAL files are corrupt, this many consecutive sequence numbers without a record are treated as the end of the
+/// WAL.
+const MAX_SEQUENCE_GAP: u32 = 1 << 16;
 
-/// A replay under way.
-struct Replay<'a> {
+/// The state of a running WAL replay.
+struct WalReplay<'a> {
     store: &'a StoreInner,
-    /// The number behind the last record
-    next: u64,
-    /// When that came
-    received: UnixNanos,
+    /// The sequence number after the last replayed record.
+    next_sequence: u64,
+    /// Arrival time of the last replayed record.
+    last_received: UnixNanos,
     batches: u64,
     spans: usize,
 }
 
-impl Replay<'_> {
-    fn take(&mut self, sequence: u64, record: &[u8]) -> Result<(), StorageError> {
-        // What is before has become a block.
-        if sequence < self.next {
+impl WalReplay<'_> {
+    fn apply_record(&mut self, sequence: u64, record: &[u8]) -> Result<(), StorageError> {
+        // Earlier records have already been flushed to blocks.
+        if sequence < self.next_sequence {
             return Ok(());
         }
-        (self.next, self.received) = (sequence + 1, record::received(record));
+        (self.next_sequence, self.last_received) = (sequence + 1, record::received_time(record));
         match self.store.decode_record(record) {
             Ok(batch) => {
                 self.batches += 1;
                 self.spans += batch.batch.rows.len();
-                // Which rows it superseded is on the disk only once it is in a block: that is found out again.
-                let settle = |batch: &_, suspects: &_| self.store.settle(batch, suspects, Sameness::WithParts);
-                self.store.heads.restore(sequence, batch, record.len() as u64, settle);
+                // The rows that a batch supersedes are persisted only when it is flushed, so deduplicate it again.
+                let deduplicate = |batch: &_, candidates: &_| {
+                    self.store
+                        .deduplicate_batch(batch, candidates, DedupMode::WithPartialRecords)
+                };
+                self.store
+                    .heads
+                    .restore(sequence, batch, record.len() as u64, deduplicate);
                 Ok(())
             }
-            // A later release can read it.
+            // Fail instead of quarantining the record: a later release can read it.
             Err(e @ StorageError::NewerFormat { .. }) => Err(e),
-            Err(e) => self.store.quarantine(sequence, record, &e),
+            Err(e) => self.store.quarantine_wal_record(sequence, record, &e),
         }
     }
 
-    /// Goes on behind a record that cannot be read, one by one: a damaged file hides what others have, too, from whoever reads
-    /// them in a row.
-    fn find_others(&mut self) -> Result<(), StorageError> {
-        let (store, since) = (self.store, self.received);
-        let log = store.rocks.family(families::WAL)?;
-        let (mut sequence, mut missed, mut is_lacking) = (self.next, 0, false);
-        while missed < MOST_MISSED {
-            missed += 1;
-            let found = store.rocks.db().get_pinned_cf(&log, keys::sequence(sequence));
+    /// Continues after an unreadable record with one point lookup per sequence number. A scan stops at a corrupt file,
+    /// which also hides the records in intact files.
+    fn replay_remaining_by_lookup(&mut self) -> Result<(), StorageError> {
+        let (store, since) = (self.store, self.last_received);
+        let wal = store.rocks.family(families::WAL)?;
+        let (mut sequence, mut gap, mut has_lost_records) = (self.next_sequence, 0, false);
+        while gap < MAX_SEQUENCE_GAP {
+            gap += 1;
+            let found = store.rocks.db().get_pinned_cf(&wal, keys::sequence(sequence));
             match found.map_err(StorageError::from) {
                 Ok(Some(record)) => {
-                    self.take(sequence, &record)?;
-                    missed = 0;
+                    self.apply_record(sequence, &record)?;
+                    gap = 0;
                 }
                 Ok(None) => {}
-                Err(why) if why.is_lasting_damage() => is_lacking = true,
-                Err(why) => return Err(why),
+                Err(error) if error.is_corruption() => has_lost_records = true,
+                Err(error) => return Err(error),
             }
             sequence += 1;
         }
-        match is_lacking {
-            true => store.damages.add_lost(since, (store.environment.now)()),
+        match has_lost_records {
+            true => store.corruption.record_wal_loss(since, (store.environment.now)()),
             false => Ok(()),
         }
     }
 }
 
 impl StoreInner {
-    /// Takes back the request ids and the batches that are in no block. Says whether files of the log are damaged: then it is
-    /// to be begun anew.
-    pub(crate) fn replay(&self) -> Result<bool, StorageError> {
-        self.recall_requests()?;
+    /// Restores the request ids and the unflushed batches. Returns true if WAL files are corrupt, in which case the
+    /// caller must recreate the WAL.
+    pub(crate) fn replay_wal(&self) -> Result<bool, StorageError> {
+        self.restore_request_ids()?;
         self.expire_requests()?;
-        let mut replay = Replay {
+        let mut replay = WalReplay {
             store: self,
-            next: self.flushes.status.borrow().flushed + 1,
-            received: UnixNanos(0),
+            next_sequence: self.flushes.status.borrow().flushed + 1,
+            last_received: UnixNanos(0),
             batches: 0,
             spans: 0,
         };
         let scanned = self.rocks.scan(families::WAL, &[], |key, record| {
-            replay.take(keys::number(key)?, record)
+            replay.apply_record(keys::parse_u64(key)?, record)
         });
-        let is_damaged = match scanned {
-            Err(why) if why.is_lasting_damage() => {
+        let is_corrupt = match scanned {
+            Err(error) if error.is_corruption() => {
                 tracing::error!(
-                    error = %why,
+                    error = %error,
                     "cannot read a WAL file; replaying the records that are readable in other files"
                 );
                 self.rocks.set_compactions(families::WAL, false);
-                replay.find_others()?;
+                replay.replay_remaining_by_lookup()?;
                 true
             }
             scanned => scanned.map(|()| false)?,
         };
-        self.heads.continue_at(replay.next);
+        self.heads.set_next_sequence(replay.next_sequence);
         tracing::info!(batches = replay.batches, spans = replay.spans, "replayed the WAL");
-        self.miss_quarantined()?;
-        Ok(is_damaged)
+        self.report_quarantined_as_lost()?;
+        Ok(is_corrupt)
     }
 
-    /// Takes back the requests that were taken lately. Where they cannot be read, the store goes on without them.
-    fn recall_requests(&self) -> Result<(), StorageError> {
-        let recalled = self.rocks.scan(families::SEEN, &[], |key, slots| {
-            if let (Some((bucket, id, epoch)), Some(slots)) = (keys::request_of(key), Slots::from_bytes(slots)) {
+    /// Restores the ids of recently accepted requests. If they are unreadable, the store continues without them.
+    fn restore_request_ids(&self) -> Result<(), StorageError> {
+        let scanned = self.rocks.scan(families::SEEN, &[], |key, slots| {
+            if let (Some((bucket, id, epoch)), Some(slots)) =
+                (keys::parse_request(key), RequestSlots::from_bytes(slots))
+            {
                 self.dedup.restore(bucket, id, epoch, &slots);
             }
             Ok(())
         });
-        match recalled {
-            Err(why) if why.is_lasting_damage() => {
+        match scanned {
+            Err(error) if error.is_corruption() => {
                 tracing::error!(
-                    error = %why,
+                    error = %error,
                     "cannot read the request ids of the last hour: if clients retry those requests, they are stored twice"
                 );
-                self.rocks.renew_family(families::SEEN)
+                self.rocks.recreate_family(families::SEEN)
             }
-            recalled => recalled,
+            scanned => scanned,
         }
     }
 
-    /// Begins the log anew, as RocksDB stops where it compacts a damaged file. What was read of it is written as blocks first.
-    pub(crate) fn renew_log(&self) -> Result<(), StorageError> {
+    /// Recreates the WAL, because RocksDB stops when it compacts a corrupt file. The replayed records are flushed to
+    /// blocks first.
+    pub(crate) fn recreate_wal(&self) -> Result<(), StorageError> {
         self.heads.seal();
         while let Some(head) = self.heads.first_sealed() {
             self.flush_head(&head)?;
         }
-        self.rocks.renew_family(families::WAL)
+        self.rocks.recreate_family(families::WAL)
     }
 
-    /// Counts what was put aside as lost by the log: it is fetched from replicas, as far as there are any.
-    fn miss_quarantined(&self) -> Result<(), StorageError> {
-        let mut came: Option<(UnixNanos, UnixNanos)> = None;
+    /// Reports quarantined records as lost from the WAL, so that they are repaired from replicas, if there are any.
+    fn report_quarantined_as_lost(&self) -> Result<(), StorageError> {
+        let mut arrival_range: Option<(UnixNanos, UnixNanos)> = None;
         self.rocks.scan(families::QUARANTINE, &[], |_, record| {
-            let at = record::received(record);
-            came = Some(came.map_or((at, at), |(first, last)| (first.min(at), last.max(at))));
+            let received = record::received_time(record);
+            arrival_range = Some(arrival_range.map_or((received, received), |(first, last)| {
+                (first.min(received), last.max(received))
+            }));
             Ok(())
         })?;
-        came.map_or(Ok(()), |(first, last)| self.damages.add_lost(first, last))
+        arrival_range.map_or(Ok(()), |(first, last)| self.corruption.record_wal_loss(first, last))
     }
 
     pub(crate) fn decode_record(&self, bytes: &[u8]) -> Result<HeadBatch, StorageError> {
-        let (header, content) = record::unpack(bytes)?;
+        let (header, content) = record::decode_record(bytes)?;
         let batch = match content {
-            Content::Message(otlp) => self.decode(header.tenant, header.epoch, otlp)?,
-            Content::Batch { texts, rows } => SpanBatch {
+            WalPayload::Message(otlp) => self.decode(header.tenant, header.epoch, otlp)?,
+            WalPayload::Batch { texts: strings, rows } => SpanBatch {
                 tenant: header.tenant,
                 epoch: header.epoch,
-                ..SpanBatch::from_record(&self.origins, &texts, rows)?
+                ..SpanBatch::from_record(&self.origins, &strings, rows)?
             },
         };
         Ok(HeadBatch::new(batch))
     }
 
-    /// Puts a record aside that cannot be read: it must not keep the rest from being served.
-    fn quarantine(&self, sequence: u64, record: &[u8], why: &StorageError) -> Result<(), StorageError> {
-        tracing::error!(error = %why, sequence, "quarantining an unreadable WAL record");
+    /// Quarantines an unreadable record, so that the remaining data can still be served.
+    fn quarantine_wal_record(&self, sequence: u64, record: &[u8], error: &StorageError) -> Result<(), StorageError> {
+        tracing::error!(error = %error, sequence, "quarantining an unreadable WAL record");
         self.counters.quarantined_records.increment();
         let mut batch = WriteBatch::default();
         batch.put_cf(

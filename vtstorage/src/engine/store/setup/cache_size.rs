@@ -1,13 +1,13 @@
-//! The value of a flag for the size of a cache: a number of bytes, or `auto`.
+//! The value of a cache size flag: a number of bytes, or `auto`.
 
 use common::config::ByteSize;
 use std::fmt;
 use std::str::FromStr;
 
-/// A cache's flag.
+/// The configured size of a cache.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum CacheSize {
-    /// By the memory that there is
+    /// Derived from the available memory.
     #[default]
     Auto,
     Bytes(ByteSize),
@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_size_is_a_number_or_left_to_the_store() {
+    fn parses_a_byte_size_or_auto() {
         assert_eq!("auto".parse(), Ok(CacheSize::Auto));
         assert_eq!("2KiB".parse(), Ok(CacheSize::Bytes(ByteSize::new(2_048))));
         assert!("some".parse::<CacheSize>().is_err());

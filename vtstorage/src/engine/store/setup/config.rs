@@ -1,10 +1,11 @@
-//! The engine's flags. It knows no other role's.
+//! The flags of the storage engine. They are independent of the flags of other roles.
 
 use super::cache_size::CacheSize;
 use common::config::{ByteSize, EffectiveFlags, Period};
 use std::path::PathBuf;
 
-/// Their memory is taken at once: a zero too many must not end the process without a word.
+/// Upper bound for `--storage.maxRecentSpans`. The memory is allocated up front, so a mistyped value must not silently
+/// kill the process.
 const MAX_RECENT_SPANS: usize = 1_000_000_000;
 
 /// When written batches reach the disk itself. A killed process loses nothing in any mode; the mode decides what a
@@ -137,7 +138,7 @@ pub struct StorageConfig {
 
     /// Maximum number of attributes that get a column of their own, per block and level (span, event, link). Further
     /// attributes share one column, and searches for them read more
-    #[arg(long = "storage.maxColumnsPerBlock", default_value_t = 1_024, value_parser = columns)]
+    #[arg(long = "storage.maxColumnsPerBlock", default_value_t = 1_024, value_parser = parse_max_columns)]
     pub storage_max_columns_per_block: usize,
 
     /// Rate, in bytes per second, at which stored data is checked for corruption in the background, so that damage is
@@ -161,10 +162,10 @@ pub struct StorageConfig {
     pub debug_failpoint: Option<String>,
 }
 
-/// Column numbers have 16 bits, and intrinsic fields take some.
+/// Column numbers have 16 bits, and intrinsic fields use some of them.
 const MAX_COLUMNS: usize = 60_000;
 
-fn columns(text: &str) -> Result<usize, String> {
+fn parse_max_columns(text: &str) -> Result<usize, String> {
     let number: usize = text.parse().map_err(|_| format!("expected a number, got {text:?}"))?;
     match number {
         1..=MAX_COLUMNS => Ok(number),
@@ -173,16 +174,16 @@ fn columns(text: &str) -> Result<usize, String> {
 }
 
 impl StorageConfig {
-    /// Notes which of these flags were given where that matters.
+    /// Records which flags were set explicitly, for those where it matters.
     #[must_use]
-    pub fn noting_given(self, flags: &EffectiveFlags) -> Self {
+    pub fn with_explicit_flags(self, flags: &EffectiveFlags) -> Self {
         Self {
-            retention_is_given: flags.is_given("retentionPeriod"),
+            retention_is_given: flags.is_explicitly_set("retentionPeriod"),
             ..self
         }
     }
 
-    /// What is wrong with these flags together.
+    /// Validates the combination of flags.
     pub(crate) fn check(&self) -> Result<(), String> {
         if self.retention_period < Period::from_days(1) {
             return Err(format!(
@@ -203,7 +204,7 @@ impl StorageConfig {
         Ok(())
     }
 
-    /// Threads of the query pool.
+    /// Returns the number of threads in the query pool.
     pub(crate) fn query_threads(&self) -> usize {
         match self.storage_query_threads {
             0 => std::thread::available_parallelism().map_or(1, usize::from),
@@ -218,22 +219,22 @@ mod tests {
     use clap::Parser;
 
     #[derive(clap::Parser)]
-    struct Flags {
+    struct StorageTestFlags {
         #[command(flatten)]
         storage: StorageConfig,
     }
 
     fn parse(flags: &[&str]) -> StorageConfig {
-        Flags::parse_from(std::iter::once(&"x").chain(flags)).storage
+        StorageTestFlags::parse_from(std::iter::once(&"x").chain(flags)).storage
     }
 
     #[test]
-    fn defaults_are_sound() {
+    fn defaults_are_valid() {
         assert_eq!(parse(&[]).check(), Ok(()));
     }
 
     #[test]
-    fn contradictions_are_refused() {
+    fn invalid_flags_are_rejected() {
         assert!(parse(&["--retentionPeriod=5h"]).check().is_err());
         assert!(parse(&["--storage.maxRecentSpans=30000000000"]).check().is_err());
         let both = [
@@ -241,6 +242,6 @@ mod tests {
             "--retention.maxDiskUsagePercent=80",
         ];
         assert!(parse(&both).check().is_err());
-        assert!(Flags::try_parse_from(["x", "--storage.maxColumnsPerBlock=70000"]).is_err());
+        assert!(StorageTestFlags::try_parse_from(["x", "--storage.maxColumnsPerBlock=70000"]).is_err());
     }
 }

@@ -12,16 +12,16 @@ pub struct DiskSpace {
 }
 
 impl DiskSpace {
-    /// As it would be without so many bytes of files.
-    pub(crate) fn freed(self, bytes: u64) -> Self {
+    /// Returns the space after deleting `bytes` bytes of files.
+    pub(crate) fn after_freeing(self, bytes: u64) -> Self {
         Self {
             free: self.free.saturating_add(bytes).min(self.total),
             ..self
         }
     }
 
-    /// Of the file system that `path` lies on.
-    pub fn of(path: &Path) -> io::Result<Self> {
+    /// Returns the space of the file system that contains `path`.
+    pub fn for_path(path: &Path) -> io::Result<Self> {
         let stat = rustix::fs::statvfs(path)?;
         Ok(Self {
             free: stat.f_bavail.saturating_mul(stat.f_frsize),
@@ -36,7 +36,7 @@ mod tests {
 
     #[test]
     fn a_file_system_has_a_size() {
-        let space = DiskSpace::of(&std::env::temp_dir()).unwrap();
+        let space = DiskSpace::for_path(&std::env::temp_dir()).unwrap();
         assert!(space.total > 0 && space.free <= space.total);
     }
 }

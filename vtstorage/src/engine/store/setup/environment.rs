@@ -1,56 +1,56 @@
-//! What the engine takes from outside beside its flags: the clock, the free space, steps to stop at, and
-//! which blocks are large. Tests give it others.
+//! The engine's external inputs other than flags: the clock, the free disk space, failpoints, and the threshold for
+//! large blocks. Tests substitute their own.
 
 use super::disk_space::DiskSpace;
-use super::failpoint::Failpoints;
-use crate::witness;
+use super::failpoint::FailpointConfig;
+use crate::sync_marker_file;
 use common::time::UnixNanos;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{fmt, io};
 
-type Clock = Arc<dyn Fn() -> UnixNanos + Send + Sync>;
-type Uptime = Arc<dyn Fn() -> Duration + Send + Sync>;
-type Disk = Arc<dyn Fn(&Path) -> io::Result<DiskSpace> + Send + Sync>;
+type WallClockFn = Arc<dyn Fn() -> UnixNanos + Send + Sync>;
+type UptimeFn = Arc<dyn Fn() -> Duration + Send + Sync>;
+type DiskSpaceFn = Arc<dyn Fn(&Path) -> io::Result<DiskSpace> + Send + Sync>;
 
-/// Where the engine learns about the world.
+/// The engine's interface to its host.
 #[derive(Clone)]
-pub struct Environment {
+pub struct StoreEnvironment {
     /// The wall clock, which may be wrong
-    pub now: Clock,
-    /// Goes forwards only, from anywhere
-    pub uptime: Uptime,
-    /// The space of the file system that a directory lies on
-    pub disk: Disk,
-    pub failpoints: Failpoints,
-    /// Names the host's present start: what was not on the disk is lost with another one
-    pub boot: String,
-    /// Blocks with fewer bytes of chunks than this go through RocksDB's log like everything else. Larger ones do not:
-    /// they are written to a file before their commit, which saves writing them twice
-    pub logged_block: usize,
+    pub now: WallClockFn,
+    /// A monotonic clock with an arbitrary origin.
+    pub uptime: UptimeFn,
+    /// Returns the space of the file system that contains a directory.
+    pub disk: DiskSpaceFn,
+    pub failpoints: FailpointConfig,
+    /// Identifies the current boot of the host. A different id means that unsynced writes may have been lost.
+    pub boot_id: String,
+    /// Blocks with fewer chunk bytes than this go through RocksDB's log like all other writes. Larger ones bypass it
+    /// and are flushed to a file before their commit, which avoids writing them twice.
+    pub min_unlogged_block_bytes: usize,
 }
 
-/// A file for less would be too small a file.
-const LOGGED_BLOCK: usize = 256 << 10;
+/// A smaller block would produce too small a file.
+const MIN_UNLOGGED_BLOCK_BYTES: usize = 256 << 10;
 
-impl Default for Environment {
+impl Default for StoreEnvironment {
     fn default() -> Self {
-        let began = Instant::now();
+        let started = Instant::now();
         Self {
             now: Arc::new(UnixNanos::now),
-            uptime: Arc::new(move || began.elapsed()),
-            disk: Arc::new(DiskSpace::of),
-            failpoints: Failpoints::default(),
-            boot: witness::boot_id(),
-            logged_block: LOGGED_BLOCK,
+            uptime: Arc::new(move || started.elapsed()),
+            disk: Arc::new(DiskSpace::for_path),
+            failpoints: FailpointConfig::default(),
+            boot_id: sync_marker_file::boot_id(),
+            min_unlogged_block_bytes: MIN_UNLOGGED_BLOCK_BYTES,
         }
     }
 }
 
-impl fmt::Debug for Environment {
+impl fmt::Debug for StoreEnvironment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Environment")
+        f.debug_struct("StoreEnvironment")
             .field("failpoints", &self.failpoints)
             .finish_non_exhaustive()
     }

@@ -1,5 +1,5 @@
-//! Named steps at which a test can stop the store, to see what recovery makes of it. Off unless armed; nothing global.
-//! What is on the disk at each step stands in the head of `recovery`.
+//! Named failpoints at which a test can stop the store to exercise recovery. They are inactive unless armed, and use no
+//! global state. The module documentation of `recovery` describes the on-disk state at each one.
 
 use crate::engine::error::StorageError;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 macro_rules! failpoints {
     ($($(#[$of:meta])* $group:ident { $($(#[$doc:meta])* $point:ident = $name:literal,)* })*) => {
-        /// A step between two that persist something.
+        /// A point between two steps that persist something.
         #[derive(Clone, Copy, PartialEq, Eq, Debug)]
         pub enum Failpoint {
             $($($(#[$doc])* $point,)*)*
@@ -27,97 +27,97 @@ macro_rules! failpoints {
 }
 
 failpoints! {
-    /// Those that all spans pass.
+    /// The failpoints that all spans pass.
     ALL {
-        /// A batch is decoded, not in the log.
+        /// A batch is decoded, but not in the WAL.
         BeforeWal = "wal.before",
-        /// A batch is in the log, not in a head, not acknowledged.
+        /// A batch is in the WAL, but not in a head and not acknowledged.
         AfterWal = "wal.after",
         /// A head is sealed.
         FlushSealed = "flush.sealed",
         /// The chunks of one of the blocks are written.
         FlushChunk = "flush.chunk",
-        /// All chunks are written, no header is.
+        /// All chunks are written, but no header.
         FlushChunks = "flush.chunks",
-        /// The flush is committed, queries do not see its blocks yet.
+        /// The flush is committed, but queries do not see its blocks yet.
         FlushCommitted = "flush.committed",
         /// Queries see the blocks.
         FlushDone = "flush.done",
         /// The chunks of merged blocks are written.
         MergeChunks = "merge.chunks",
-        /// The merge is committed, queries still see its inputs.
+        /// The merge is committed, but queries still see its inputs.
         MergeCommitted = "merge.committed",
         /// The inputs of a merge are about to be deleted.
         MergeDelete = "merge.delete",
-        /// A partition is recorded as being made.
+        /// A partition is recorded as being created.
         PartitionRecorded = "partition.recorded",
-        /// One of its two column families is made.
+        /// One of its two column families is created.
         PartitionHalfMade = "partition.half_made",
-        /// Both are made, it is not recorded as live.
+        /// Both are created, but the partition is not recorded as live.
         PartitionMade = "partition.made",
         /// A partition is recorded as being dropped.
         PartitionDropRecorded = "partition.drop_recorded",
         /// One of its two column families is dropped.
         PartitionHalfDropped = "partition.half_dropped",
     }
-    /// Those of a day that is moved to a bucket, or written anew there.
-    BUCKET {
-        /// A run is in the bucket, and was not read back.
-        BucketWritten = "bucket.written",
-        /// All runs of this node were read back, and nobody knows of them.
-        BucketCompared = "bucket.compared",
-        /// The others know of them.
-        BucketTold = "bucket.told",
-        /// The disks are to let go of a day.
-        BucketReleased = "bucket.released",
-        /// A day is written anew, and its former runs are still read.
-        BucketRewritten = "bucket.rewritten",
-        /// What no day needs is about to be deleted.
-        BucketSweep = "bucket.sweep",
+    /// The failpoints of moving a partition to object storage, or rewriting it there.
+    TIERING {
+        /// A run is uploaded, but has not been read back.
+        TieringRunWritten = "bucket.written",
+        /// All runs of this node have been read back, but not reported.
+        TieringRunsVerified = "bucket.compared",
+        /// The runs have been reported to the other nodes.
+        TieringRunsReported = "bucket.told",
+        /// The partition is about to be evicted from the disks.
+        TieringDiskReleased = "bucket.released",
+        /// A partition is rewritten, but its previous runs are still being read.
+        TieringRewritten = "bucket.rewritten",
+        /// Garbage collection is about to delete objects that no partition needs.
+        TieringGarbageCollection = "bucket.sweep",
     }
-    /// Those of a day that is thinned in a bucket.
-    BUCKET_THINNING {
-        /// A run of the thinned edition is in the bucket, and nobody knows of it.
-        BucketEditionWritten = "bucket.edition_written",
-        /// A store that is alone has written down the thinned edition's runs, and does not show it yet.
-        BucketEditionNamed = "bucket.edition_named",
-        /// Queries see the thinned edition.
-        BucketEditionShown = "bucket.edition_shown",
+    /// The failpoints of downsampling a cold partition.
+    COLD_DOWNSAMPLING {
+        /// A run of the downsampled variant is uploaded, but not reported.
+        ColdVariantWritten = "bucket.edition_written",
+        /// A standalone store has persisted the runs of the downsampled variant, but has not activated it.
+        ColdVariantRecorded = "bucket.edition_named",
+        /// Queries see the downsampled variant.
+        ColdVariantActivated = "bucket.edition_shown",
     }
-    /// Those of a day that is thinned.
-    THINNING {
-        /// What is kept of one block is in the log.
-        EditionBlockWritten = "edition.block_written",
-        /// The thinned edition is on the disk, and nobody knows of it.
-        EditionMade = "edition.made",
-        /// The others know of it.
-        EditionTold = "edition.told",
-        /// The day is noted as thinned for good, nothing of it is deleted.
-        EditionFinal = "edition.final",
-        /// One block of an edition is deleted.
-        EditionBlockDeleted = "edition.block_deleted",
+    /// The failpoints of downsampling a local partition.
+    DOWNSAMPLING {
+        /// The retained spans of one block are in the WAL.
+        VariantBlockWritten = "edition.block_written",
+        /// The downsampled variant is on disk, but not reported.
+        VariantBuilt = "edition.made",
+        /// The variant has been reported to the other nodes.
+        VariantReported = "edition.told",
+        /// The partition is recorded as permanently downsampled, but nothing is deleted yet.
+        VariantFinal = "edition.final",
+        /// One block of a variant is deleted.
+        VariantBlockDeleted = "edition.block_deleted",
     }
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Action {
+enum FailpointAction {
     Abort,
     Fail,
 }
 
 #[derive(Debug)]
-struct Armed {
+struct ArmedFailpoint {
     point: Failpoint,
-    left: AtomicU32,
-    action: Action,
+    remaining_hits: AtomicU32,
+    action: FailpointAction,
 }
 
-/// Which step stops the store, if any. Cheap to clone.
+/// The armed failpoint of a store, if any. Cheap to clone.
 #[derive(Clone, Debug, Default)]
-pub struct Failpoints(Option<Arc<Armed>>);
+pub struct FailpointConfig(Option<Arc<ArmedFailpoint>>);
 
-impl Failpoints {
-    /// Aborts the process at the n-th hit of a step: reads `name` or `name:n`.
+impl FailpointConfig {
+    /// Parses `name` or `name:n`, and aborts the process at the n-th hit of that failpoint.
     pub fn aborting(text: &str) -> Result<Self, String> {
         let (name, hits) = text.split_once(':').unwrap_or((text, "1"));
         let hits = hits
@@ -126,41 +126,41 @@ impl Failpoints {
         let point = Failpoint::KNOWN.iter().find(|point| point.name() == name);
         let known = || Failpoint::KNOWN.iter().map(|p| p.name()).collect::<Vec<_>>().join(", ");
         let point = *point.ok_or_else(|| format!("unknown failpoint {name:?}; expected one of: {}", known()))?;
-        Ok(Self::armed(point, hits, Action::Abort))
+        Ok(Self::armed(point, hits, FailpointAction::Abort))
     }
 
-    /// The n-th hit and all later ones are errors: for tests in one process, which then drop the store.
+    /// Makes the n-th hit and all later ones return an error. For in-process tests, which then drop the store.
     pub fn failing(point: Failpoint, hits: u32) -> Self {
-        Self::armed(point, hits, Action::Fail)
+        Self::armed(point, hits, FailpointAction::Fail)
     }
 
-    fn armed(point: Failpoint, hits: u32, action: Action) -> Self {
-        Self(Some(Arc::new(Armed {
+    fn armed(point: Failpoint, hits: u32, action: FailpointAction) -> Self {
+        Self(Some(Arc::new(ArmedFailpoint {
             point,
-            left: AtomicU32::new(hits),
+            remaining_hits: AtomicU32::new(hits),
             action,
         })))
     }
 
-    /// Whether the step was reached so often that it stopped the store.
+    /// True if the failpoint was hit often enough to stop the store.
     pub(crate) fn fired(&self) -> bool {
         self.0
             .as_ref()
-            .is_some_and(|armed| armed.left.load(Ordering::SeqCst) == 0)
+            .is_some_and(|armed| armed.remaining_hits.load(Ordering::SeqCst) == 0)
     }
 
-    /// To be called at a step.
+    /// Call this when execution reaches a failpoint.
     pub(crate) fn hit(&self, point: Failpoint) -> Result<(), StorageError> {
         let Some(armed) = self.0.as_ref().filter(|armed| armed.point == point) else {
             return Ok(());
         };
-        let left = armed
-            .left
+        let remaining_hits = armed
+            .remaining_hits
             .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |n| Some(n.saturating_sub(1)));
-        match (left, armed.action) {
+        match (remaining_hits, armed.action) {
             (Ok(2..), _) => Ok(()),
-            (_, Action::Abort) => std::process::abort(),
-            (_, Action::Fail) => Err(StorageError::Failpoint(point.name())),
+            (_, FailpointAction::Abort) => std::process::abort(),
+            (_, FailpointAction::Fail) => Err(StorageError::Failpoint(point.name())),
         }
     }
 }
@@ -170,20 +170,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_step_fails_from_its_nth_hit_on() {
-        let points = Failpoints::failing(Failpoint::FlushSealed, 2);
+    fn a_failpoint_fails_from_its_nth_hit_on() {
+        let points = FailpointConfig::failing(Failpoint::FlushSealed, 2);
         assert!(points.hit(Failpoint::FlushChunks).is_ok());
         assert!(points.hit(Failpoint::FlushSealed).is_ok());
         assert!(points.hit(Failpoint::FlushSealed).is_err());
         assert!(points.hit(Failpoint::FlushSealed).is_err());
-        assert!(Failpoints::default().hit(Failpoint::FlushSealed).is_ok());
+        assert!(FailpointConfig::default().hit(Failpoint::FlushSealed).is_ok());
     }
 
     #[test]
-    fn names_are_read() {
+    fn failpoint_names_are_parsed() {
         for point in Failpoint::KNOWN {
             assert_eq!(
-                Failpoints::aborting(&format!("{}:3", point.name()))
+                FailpointConfig::aborting(&format!("{}:3", point.name()))
                     .unwrap()
                     .0
                     .unwrap()
@@ -191,7 +191,11 @@ mod tests {
                 *point
             );
         }
-        assert!(Failpoints::aborting("nowhere").unwrap_err().contains("flush.sealed"));
-        assert!(Failpoints::aborting("flush.sealed:x").is_err());
+        assert!(
+            FailpointConfig::aborting("nowhere")
+                .unwrap_err()
+                .contains("flush.sealed")
+        );
+        assert!(FailpointConfig::aborting("flush.sealed:x").is_err());
     }
 }

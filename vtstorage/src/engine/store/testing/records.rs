@@ -1,17 +1,17 @@
-//! Spans that come as several records.
+//! Test helpers for spans that arrive as several records.
 
 use super::{noon, trace_id, write};
 use crate::engine::batch::{SpanBatch, SpanReader};
 use crate::engine::rows::RowSet;
 use crate::engine::store::engine::Engine;
-use crate::engine::store::memory::view::View;
+use crate::engine::store::memory::view::StoreView;
 use common::ids::SpanId;
 use common::otlp::encode::protobuf;
 use common::span::Span;
 use common::time::UnixNanos;
 use common::value::Attribute;
 
-/// The first part of a span, its second part, and what both make.
+/// Returns the first part of a span, its second part, and the span that results from merging them.
 pub(crate) fn parts_and_whole(number: u64) -> [Span; 3] {
     let start = noon().0 + number * 100_000_000;
     let record = |duration: u64, keys: &[&str]| Span {
@@ -34,8 +34,8 @@ pub(crate) async fn write_spans(engine: &Engine, spans: &[Span]) {
     write(engine, protobuf(spans).into()).await.unwrap();
 }
 
-/// Spans by their ids, and their attributes by their keys.
-pub(crate) fn in_order(mut spans: Vec<Span>) -> Vec<Span> {
+/// Sorts spans by id and their attributes by key.
+pub(crate) fn sorted_spans(mut spans: Vec<Span>) -> Vec<Span> {
     spans.sort_by_key(|span| span.span_id);
     for span in &mut spans {
         span.attributes.sort_by(|a, b| a.key.cmp(&b.key));
@@ -43,8 +43,8 @@ pub(crate) fn in_order(mut spans: Vec<Span>) -> Vec<Span> {
     spans
 }
 
-/// The spans of the rows that are not superseded, in a view with one tenant.
-pub(crate) fn in_sight(view: &View) -> Vec<Span> {
+/// Returns the spans of all rows that are not superseded, sorted. The view must have a single tenant.
+pub(crate) fn visible_spans(view: &StoreView) -> Vec<Span> {
     let mut spans = Vec::new();
     let mut add = |batch: &SpanBatch, current: Option<RowSet>| {
         let mut reader = SpanReader::new(batch);
@@ -59,5 +59,5 @@ pub(crate) fn in_sight(view: &View) -> Vec<Span> {
             view.current_rows_of_block(block),
         );
     }
-    in_order(spans)
+    sorted_spans(spans)
 }

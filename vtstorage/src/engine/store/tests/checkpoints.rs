@@ -1,12 +1,12 @@
-//! Copies of the data directory that are made while the store works.
+//! Tests of checkpoints: copies of the data directory taken while the store is running.
 
 use super::*;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-const PER_WRITE: u64 = 20;
+const SPANS_PER_WRITE: u64 = 20;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_copy_has_all_that_was_acknowledged_before() {
+async fn checkpoint_contains_all_previously_acknowledged_writes() {
     let dir = tempfile::tempdir().unwrap();
     let engine = open(&dir.path().join("store"), &["--storage.maxHeadBytes=1MiB"]);
     let written = Arc::new(AtomicU64::new(0));
@@ -15,10 +15,10 @@ async fn a_copy_has_all_that_was_acknowledged_before() {
         async move {
             loop {
                 let first = written.load(Ordering::Acquire);
-                write(&engine, message("shop", spans(first, PER_WRITE, 7)))
+                write(&engine, message("shop", spans(first, SPANS_PER_WRITE, 7)))
                     .await
                     .unwrap();
-                written.store(first + PER_WRITE, Ordering::Release);
+                written.store(first + SPANS_PER_WRITE, Ordering::Release);
             }
         }
     });
@@ -32,13 +32,13 @@ async fn a_copy_has_all_that_was_acknowledged_before() {
         engine.checkpoint(path.join("data")).await.unwrap();
         let reopened = open(&path, &[]);
         assert_eq!(reopened.incarnation(), engine.incarnation());
-        assert_sound(&reopened);
+        assert_consistent(&reopened);
         let stats = reopened.stats();
-        let held = stats.rows + stats.head_rows as u64;
-        assert!(held >= acknowledged, "{held} of {acknowledged}");
-        // Whole writes, in their order.
-        assert_eq!(held % PER_WRITE, 0);
-        assert_holds(&reopened.view(), spans(0, held, 7));
+        let stored = stats.rows + stats.head_rows as u64;
+        assert!(stored >= acknowledged, "{stored} of {acknowledged}");
+        // The checkpoint contains only complete writes, in order.
+        assert_eq!(stored % SPANS_PER_WRITE, 0);
+        assert_contains_exactly(&reopened.view(), spans(0, stored, 7));
     }
     writing.abort();
     let stopped = writing.await.unwrap_err();
@@ -46,7 +46,7 @@ async fn a_copy_has_all_that_was_acknowledged_before() {
 }
 
 #[tokio::test]
-async fn a_copy_stays_when_the_store_goes_on() {
+async fn checkpoint_is_unaffected_by_later_changes() {
     let dir = tempfile::tempdir().unwrap();
     let engine = open(&dir.path().join("store"), &[]);
     write(&engine, message("shop", spans(0, 300, 7))).await.unwrap();
@@ -68,15 +68,15 @@ async fn a_copy_stays_when_the_store_goes_on() {
     );
     drop(engine);
     std::fs::remove_dir_all(dir.path().join("store")).unwrap();
-    assert_holds(&open(&copy, &[]).view(), spans(0, 300, 7));
+    assert_contains_exactly(&open(&copy, &[]).view(), spans(0, 300, 7));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_copy_is_made_between_changes_of_blocks() {
+async fn checkpoint_waits_for_the_commit_lock() {
     let dir = tempfile::tempdir().unwrap();
     let engine = open(&dir.path().join("store"), &[]);
     let copying = {
-        let _changing = engine.inner.commit.lock();
+        let _commit = engine.inner.commit.lock();
         let (engine, copy) = (engine.clone(), dir.path().join("copy"));
         let copying = tokio::spawn(async move { engine.checkpoint(copy).await });
         std::thread::sleep(std::time::Duration::from_millis(500));

@@ -1,9 +1,9 @@
-//! The store is stopped at each of its steps, and opened again.
+//! Crash tests: the store is stopped at each failpoint and reopened.
 
 use super::Engine;
 use crate::engine::store::disk::{families, keys};
-use crate::engine::store::setup::environment::Environment;
-use crate::engine::store::setup::failpoint::{Failpoint, Failpoints};
+use crate::engine::store::setup::environment::StoreEnvironment;
+use crate::engine::store::setup::failpoint::{Failpoint, FailpointConfig};
 use crate::engine::store::testing::{counts as recount, *};
 use common::ids::SpanId;
 use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
@@ -13,29 +13,29 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// What was written until a step stopped the store.
+/// The spans written before a failpoint stopped the store.
 #[derive(Default)]
-struct Work {
+struct WorkloadOutcome {
     acknowledged: Vec<TestSpan>,
-    tried: Vec<TestSpan>,
-    /// The older of the two days had blocks when it grew too old
+    attempted: Vec<TestSpan>,
+    /// True if the older of the two partitions had blocks when it expired.
     may_be_dropped: bool,
 }
 
-/// Writes on two days, flushes, merges and drops a day, until a step stops it.
-async fn work(dir: &Path, failpoints: Failpoints, logged_block: usize) -> Work {
+/// Writes to two partitions, flushes, merges and drops a partition, until a failpoint stops the store.
+async fn run_workload(dir: &Path, failpoints: FailpointConfig, min_unlogged_block_bytes: usize) -> WorkloadOutcome {
     let now = Arc::new(AtomicU64::new(noon().0));
     let clock = now.clone();
-    let environment = Environment {
+    let environment = StoreEnvironment {
         failpoints,
-        logged_block,
+        min_unlogged_block_bytes,
         now: Arc::new(move || UnixNanos(clock.load(Ordering::SeqCst))),
         ..environment()
     };
-    let Ok(engine) = Engine::open_in(config(dir, &["--retention.binPeriod=0"]), environment) else {
-        return Work::default();
+    let Ok(engine) = Engine::open_with_environment(config(dir, &["--retention.binPeriod=0"]), environment) else {
+        return WorkloadOutcome::default();
     };
-    let mut work = Work::default();
+    let mut outcome = WorkloadOutcome::default();
     for round in 0..6u64 {
         let batch = spans(round * 40, 40, 3).map(|s| match s.trace % 4 {
             0 => TestSpan {
@@ -45,9 +45,9 @@ async fn work(dir: &Path, failpoints: Failpoints, logged_block: usize) -> Work {
             _ => s,
         });
         let batch = batch.collect::<Vec<_>>();
-        work.tried.extend(&batch);
+        outcome.attempted.extend(&batch);
         if write(&engine, message("shop", batch.clone())).await.is_ok() {
-            work.acknowledged.extend(batch);
+            outcome.acknowledged.extend(batch);
         }
         if round % 2 == 1 && engine.force_flush().await.is_err() {
             break;
@@ -55,38 +55,38 @@ async fn work(dir: &Path, failpoints: Failpoints, logged_block: usize) -> Work {
     }
     let _ = engine.force_merge().await;
     let _ = engine.maintain().await;
-    work.may_be_dropped = engine.view().partitions().any(|p| p.day == TODAY - 5);
-    // Four days later the first of the two days is too old, the second is not.
+    outcome.may_be_dropped = engine.view().partitions().any(|p| p.day == TODAY - 5);
+    // Four days later, the older partition has expired and the newer one has not.
     for day in 1..=4 {
         now.store(noon().0 + day * NANOS_PER_DAY, Ordering::SeqCst);
         let _ = engine.maintain().await;
     }
     let _ = engine.maintain().await;
-    work
+    outcome
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_is_lost_or_doubled_whatever_the_step() {
+async fn no_span_is_lost_or_duplicated_at_any_failpoint() {
     for point in Failpoint::ALL {
-        for (hits, logged_block) in [(1, 0), (1, usize::MAX), (4, 0)] {
+        for (hits, min_unlogged_block_bytes) in [(1, 0), (1, usize::MAX), (4, 0)] {
             let dir = tempfile::tempdir().unwrap();
-            let failpoints = Failpoints::failing(*point, hits);
-            let work = work(dir.path(), failpoints.clone(), logged_block).await;
+            let failpoints = FailpointConfig::failing(*point, hits);
+            let outcome = run_workload(dir.path(), failpoints.clone(), min_unlogged_block_bytes).await;
             let label = format!(
-                "{} at hit {hits}, blocks below {logged_block} bytes logged",
+                "{} at hit {hits}, blocks below {min_unlogged_block_bytes} bytes logged",
                 point.name()
             );
             assert!(failpoints.fired() || hits > 1, "{label} is never reached");
-            let mut dropped = work.may_be_dropped;
+            let mut dropped = outcome.may_be_dropped;
             for round in 0..2 {
                 let engine = open(dir.path(), &[]);
                 let counts = counts(&engine.view());
                 assert!(counts.values().all(|n| *n == 1), "{label}: a span is there twice");
                 let id = |s: &TestSpan| (trace_id(s.trace), SpanId((s.span + 1).to_be_bytes()));
                 let days = engine.view().partitions().map(|p| p.day).collect::<Vec<_>>();
-                // At noon of that day again: what is left of the day in the log makes it anew.
+                // The clock is back at noon of `TODAY`, so the partition's spans that remain in the WAL recreate it.
                 dropped &= round > 0 || !days.contains(&(TODAY - 5));
-                for span in work
+                for span in outcome
                     .acknowledged
                     .iter()
                     .filter(|s| !(dropped && s.start.day() == TODAY - 5))
@@ -96,12 +96,12 @@ async fn nothing_is_lost_or_doubled_whatever_the_step() {
                         "{label}: span {span:?} is lost; days {days:?}"
                     );
                 }
-                let known = work.tried.iter().map(id).collect::<BTreeSet<_>>();
+                let known = outcome.attempted.iter().map(id).collect::<BTreeSet<_>>();
                 assert!(
                     counts.keys().all(|id| known.contains(id)),
                     "{label}: a span that nobody wrote"
                 );
-                assert_sound(&engine);
+                assert_consistent(&engine);
                 assert_indexed(&engine, [0, 1, 4, 40]);
                 if round == 0 {
                     engine.force_flush().await.unwrap();
@@ -114,7 +114,7 @@ async fn nothing_is_lost_or_doubled_whatever_the_step() {
 }
 
 #[tokio::test]
-async fn a_record_that_cannot_be_read_is_put_aside() {
+async fn unreadable_wal_record_is_quarantined() {
     let dir = tempfile::tempdir().unwrap();
     let engine = open(dir.path(), &[]);
     for part in 0..3 {
@@ -131,31 +131,31 @@ async fn a_record_that_cannot_be_read_is_put_aside() {
     drop((engine, rocks));
     for _ in 0..2 {
         let engine = open(dir.path(), &[]);
-        assert_holds(&engine.view(), spans(0, 10, 2).chain(spans(20, 10, 2)));
+        assert_contains_exactly(&engine.view(), spans(0, 10, 2).chain(spans(20, 10, 2)));
         assert_eq!(
             entries(&engine, families::QUARANTINE),
             [(2u64.to_be_bytes().to_vec(), b"\x01nonsense".to_vec())]
         );
-        assert_sound(&engine);
-        assert!(engine.lacks_damaged(TimeRange::ALL, None));
+        assert_consistent(&engine);
+        assert!(engine.has_corruption_in(TimeRange::ALL, None));
     }
     let engine = open(dir.path(), &[]);
     write(&engine, message("shop", spans(30, 10, 2))).await.unwrap();
     engine.force_flush().await.unwrap();
-    assert_holds(&engine.view(), spans(0, 10, 2).chain(spans(20, 20, 2)));
-    let missing = engine.damaged();
+    assert_contains_exactly(&engine.view(), spans(0, 10, 2).chain(spans(20, 20, 2)));
+    let missing = engine.corrupt_parts();
     assert!(
-        matches!(missing.as_slice(), [part] if part.came.is_some()),
+        matches!(missing.as_slice(), [part] if part.received_between.is_some()),
         "{missing:?}"
     );
-    engine.repaired(missing).await.unwrap();
-    assert!(!engine.lacks_damaged(TimeRange::ALL, None), "it is here again");
+    engine.mark_repaired(missing).await.unwrap();
+    assert!(!engine.has_corruption_in(TimeRange::ALL, None), "it is here again");
     drop(engine);
-    assert!(!open(dir.path(), &[]).lacks_damaged(TimeRange::ALL, None));
+    assert!(!open(dir.path(), &[]).has_corruption_in(TimeRange::ALL, None));
 }
 
 #[tokio::test]
-async fn a_block_whose_header_cannot_be_read_is_left_out() {
+async fn block_with_unreadable_header_is_skipped() {
     let dir = tempfile::tempdir().unwrap();
     let engine = open(dir.path(), &[]);
     for part in 0..2 {
@@ -174,18 +174,18 @@ async fn a_block_whose_header_cannot_be_read_is_left_out() {
     rocks.write(batch).unwrap();
     drop((engine, rocks, block));
     let engine = open(dir.path(), &[]);
-    assert_holds(&engine.view(), spans(10, 10, 2));
+    assert_contains_exactly(&engine.view(), spans(10, 10, 2));
     let (day_before, today) = (UnixNanos(noon().0 - NANOS_PER_DAY), noon());
-    assert!(engine.lacks_damaged(TimeRange::ALL, None));
-    assert!(engine.lacks_damaged(TimeRange::new(today, today), None));
-    assert!(!engine.lacks_damaged(TimeRange::new(day_before, day_before), None));
+    assert!(engine.has_corruption_in(TimeRange::ALL, None));
+    assert!(engine.has_corruption_in(TimeRange::new(today, today), None));
+    assert!(!engine.has_corruption_in(TimeRange::new(day_before, day_before), None));
     write(&engine, message("shop", spans(20, 10, 2))).await.unwrap();
     engine.force_flush().await.unwrap();
-    assert_holds(&engine.view(), spans(10, 20, 2));
+    assert_contains_exactly(&engine.view(), spans(10, 20, 2));
 }
 
 #[tokio::test]
-async fn a_newer_format_is_refused() {
+async fn newer_format_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let engine = open(dir.path(), &[]);
     write(&engine, message("shop", spans(0, 10, 2))).await.unwrap();
@@ -194,10 +194,10 @@ async fn a_newer_format_is_refused() {
     let format = dir.path().join("data/format");
     let text = std::fs::read_to_string(&format).unwrap();
     std::fs::write(&format, "vtstorage format 7\n").unwrap();
-    let refused = Engine::open_in(config(dir.path(), &[]), environment())
+    let error = Engine::open_with_environment(config(dir.path(), &[]), environment())
         .unwrap_err()
         .to_string();
-    assert!(refused.contains("version 7") && refused.contains("newer"), "{refused}");
+    assert!(error.contains("version 7") && error.contains("newer"), "{error}");
     std::fs::write(&format, text).unwrap();
-    assert_holds(&open(dir.path(), &[]).view(), spans(0, 10, 2));
+    assert_contains_exactly(&open(dir.path(), &[]).view(), spans(0, 10, 2));
 }

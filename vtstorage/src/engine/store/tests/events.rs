@@ -1,16 +1,17 @@
-//! Events that come apart from their spans are added to them once, whatever happens in between, and are never seen as spans.
+//! Tests of detached events: they are added to their span exactly once, whatever happens in between, and are never
+//! visible as spans.
 
 use super::Engine;
 use crate::engine::store::testing::*;
 use common::contract::SpanSink;
 use common::ids::{SpanId, TenantId};
 use common::otlp::encode::protobuf;
-use common::span::carried::CARRIER;
-use common::span::{Event, Span, SpanKind, StatusCode};
+use common::span::detached_events::DETACHED_EVENT_KIND;
+use common::span::{Span, SpanEvent, SpanKind, StatusCode};
 use common::time::UnixNanos;
 use common::value::Attribute;
 
-fn call(number: u64) -> Span {
+fn chat_span(number: u64) -> Span {
     Span {
         trace_id: trace_id(number / 2),
         span_id: SpanId((number + 1).to_be_bytes()),
@@ -23,42 +24,45 @@ fn call(number: u64) -> Span {
     }
 }
 
-/// After the end of its span, as log records often are.
-fn said(content: &str) -> Event {
-    Event {
+/// Returns an event timestamped after the end of its span, as log records often are.
+fn message_event(content: &str) -> SpanEvent {
+    SpanEvent {
         time: UnixNanos(noon().0 + 20),
         name: "gen_ai.user.message".into(),
         attributes: vec![Attribute::new("content", content)],
-        ..Event::default()
+        ..SpanEvent::default()
     }
 }
 
-fn carriers(number: u64, contents: &[&str]) -> Vec<Span> {
-    let carrier = |content: &&str| Span {
-        trace_id: call(number).trace_id,
-        span_id: call(number).span_id,
-        kind: CARRIER,
-        start: said(content).time,
-        events: vec![said(content)],
+fn detached_events(number: u64, contents: &[&str]) -> Vec<Span> {
+    let detached_event = |content: &&str| Span {
+        trace_id: chat_span(number).trace_id,
+        span_id: chat_span(number).span_id,
+        kind: DETACHED_EVENT_KIND,
+        start: message_event(content).time,
+        events: vec![message_event(content)],
         ..Span::default()
     };
-    contents.iter().map(carrier).collect()
+    contents.iter().map(detached_event).collect()
 }
 
-fn joined(number: u64, contents: &[&str]) -> Span {
+fn span_with_events(number: u64, contents: &[&str]) -> Span {
     Span {
-        events: contents.iter().copied().map(said).collect(),
-        ..call(number)
+        events: contents.iter().copied().map(message_event).collect(),
+        ..chat_span(number)
     }
 }
 
 #[tokio::test]
-async fn either_may_come_first_with_a_flush_or_a_stop_in_between() {
+async fn events_and_spans_are_joined_in_either_order_across_flush_and_restart() {
     for case in 0..8 {
-        let (is_span_first, flushes, stops) = (case & 1 != 0, case & 2 != 0, case & 4 != 0);
+        let (is_span_first, flushes, restarts) = (case & 1 != 0, case & 2 != 0, case & 4 != 0);
         let dir = tempfile::tempdir().unwrap();
         let mut engine = open(dir.path(), &[]);
-        let mut requests = [carriers(0, &["yes", "no", "yes"]), vec![call(0), call(1)]];
+        let mut requests = [
+            detached_events(0, &["yes", "no", "yes"]),
+            vec![chat_span(0), chat_span(1)],
+        ];
         if is_span_first {
             requests.reverse();
         }
@@ -66,20 +70,28 @@ async fn either_may_come_first_with_a_flush_or_a_stop_in_between() {
         if flushes {
             engine.force_flush().await.unwrap();
         }
-        if stops {
+        if restarts {
             drop(engine);
             engine = open(dir.path(), &[]);
         }
-        assert_eq!(in_sight(&engine.view()).len(), if is_span_first { 2 } else { 0 });
+        assert_eq!(visible_spans(&engine.view()).len(), if is_span_first { 2 } else { 0 });
         write_spans(&engine, &requests[1]).await;
         let check = |engine: &Engine, contents| {
-            assert_eq!(in_sight(&engine.view()), [joined(0, contents), call(1)], "{case}");
-            assert_eq!(engine.inner.waiting_events.bytes(), 0);
+            assert_eq!(
+                visible_spans(&engine.view()),
+                [span_with_events(0, contents), chat_span(1)],
+                "{case}"
+            );
+            assert_eq!(engine.inner.pending_events.bytes(), 0);
         };
         check(&engine, &["yes", "no", "yes"]);
 
-        // Both come again, in other requests.
-        write_spans(&engine, &[carriers(0, &["no", "more"]), vec![call(0)]].concat()).await;
+        // Both are sent again, in different requests.
+        write_spans(
+            &engine,
+            &[detached_events(0, &["no", "more"]), vec![chat_span(0)]].concat(),
+        )
+        .await;
         check(&engine, &["yes", "no", "yes", "more"]);
         drop(engine);
         let engine = open(dir.path(), &[]);
@@ -92,44 +104,44 @@ async fn either_may_come_first_with_a_flush_or_a_stop_in_between() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn those_that_come_at_the_same_time_find_each_other() {
+async fn concurrent_events_and_spans_are_joined() {
     let dir = tempfile::tempdir().unwrap();
     let engine = open(dir.path(), &[]);
     for number in 0..100 {
-        let (events, spans) = (carriers(number, &["hello"]), [call(number)]);
+        let (events, spans) = (detached_events(number, &["hello"]), [chat_span(number)]);
         tokio::join!(write_spans(&engine, &events), write_spans(&engine, &spans));
     }
-    let expected: Vec<_> = (0..100).map(|number| joined(number, &["hello"])).collect();
-    assert_eq!(in_sight(&engine.view()), expected);
+    let expected: Vec<_> = (0..100).map(|number| span_with_events(number, &["hello"])).collect();
+    assert_eq!(visible_spans(&engine.view()), expected);
     assert_eq!(engine.inner.counters.joined_events.get(), 100);
 }
 
 #[tokio::test]
-async fn those_of_another_tenant_are_not_added() {
+async fn events_of_another_tenant_are_not_joined() {
     let dir = tempfile::tempdir().unwrap();
     let engine = open(dir.path(), &[]);
-    for (content, spans) in [("before", vec![call(0)]), ("after", vec![])] {
-        let mut foreign = batch(protobuf(&carriers(0, &[content])).into());
+    for (content, spans) in [("before", vec![chat_span(0)]), ("after", vec![])] {
+        let mut foreign = batch(protobuf(&detached_events(0, &[content])).into());
         foreign.tenant = TenantId(1);
         SpanSink::write(&*engine, foreign).await.unwrap();
         write_spans(&engine, &spans).await;
-        assert_eq!(in_sight(&engine.view()), [call(0)]);
+        assert_eq!(visible_spans(&engine.view()), [chat_span(0)]);
     }
 }
 
 #[tokio::test]
-async fn they_wait_no_longer_and_take_no_more_room_than_flags_say() {
+async fn pending_events_respect_time_and_size_limits() {
     for flag in ["--storage.maxEventWait=0s", "--storage.maxWaitingEventBytes=1"] {
         let dir = tempfile::tempdir().unwrap();
         let engine = open(dir.path(), &[flag]);
-        write_spans(&engine, &carriers(0, &["early", "too"])).await;
-        write_spans(&engine, &[call(0)]).await;
-        assert_eq!(in_sight(&engine.view()), [call(0)]);
-        // The thread of maintenance may have dropped them, and counts them before it ends.
+        write_spans(&engine, &detached_events(0, &["early", "too"])).await;
+        write_spans(&engine, &[chat_span(0)]).await;
+        assert_eq!(visible_spans(&engine.view()), [chat_span(0)]);
+        // The maintenance thread may have dropped the events. It updates the counter before it exits.
         let inner = engine.inner.clone();
         drop(engine);
         assert_eq!(inner.counters.dropped_events.get(), 2);
         drop(inner);
-        assert_eq!(open(dir.path(), &[]).inner.waiting_events.bytes(), 0);
+        assert_eq!(open(dir.path(), &[]).inner.pending_events.bytes(), 0);
     }
 }

@@ -1,9 +1,9 @@
-//! A disk without a free byte.
+//! Tests on a completely full disk.
 
 use super::Engine;
 use crate::engine::store::setup::disk_space::DiskSpace;
-use crate::engine::store::setup::environment::Environment;
-use crate::engine::store::testing::broken::until;
+use crate::engine::store::setup::environment::StoreEnvironment;
+use crate::engine::store::testing::faults::wait_until;
 use crate::engine::store::testing::*;
 use crate::small_disk::SmallDisk;
 use common::contract::WriteError;
@@ -12,30 +12,30 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// The store does not see that its disk fills.
-fn with_ample_space() -> Environment {
+/// Returns an environment that always reports ample free space, so the store does not notice that its disk is filling.
+fn with_ample_space() -> StoreEnvironment {
     let ample = DiskSpace {
         free: 1 << 40,
         total: 1 << 40,
     };
-    Environment {
+    StoreEnvironment {
         disk: Arc::new(move |_| Ok(ample)),
         ..environment()
     }
 }
 
-/// Waits until spans are stored again.
-async fn until_written(engine: &Engine, first: u64) {
-    let end = Instant::now() + Duration::from_secs(60);
-    while let Err(why) = write(engine, message("shop", spans(first, 10, 2))).await {
-        assert!(Instant::now() < end, "{why}");
+/// Retries a write until it succeeds.
+async fn write_until_accepted(engine: &Engine, first: u64) {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while let Err(error) = write(engine, message("shop", spans(first, 10, 2))).await {
+        assert!(Instant::now() < deadline, "{error}");
         engine.maintain().await.unwrap();
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_store_on_a_full_disk_opens_and_answers_and_takes_spans_again_when_there_is_room() {
+async fn store_on_full_disk_opens_serves_reads_and_resumes_writes_when_space_is_freed() {
     let Some(disk) = SmallDisk::new(300) else { return };
     let path = disk.path().join("store");
     let engine = open(&path, &[]);
@@ -44,36 +44,36 @@ async fn a_store_on_a_full_disk_opens_and_answers_and_takes_spans_again_when_the
     disk.fill();
     engine.maintain().await.unwrap();
     for _ in 0..3 {
-        let refused = write(&engine, message("shop", spans(10, 10, 2))).await;
-        assert!(matches!(refused, Err(WriteError::ReadOnly { .. })), "{refused:?}");
+        let rejected = write(&engine, message("shop", spans(10, 10, 2))).await;
+        assert!(matches!(rejected, Err(WriteError::ReadOnly { .. })), "{rejected:?}");
     }
     drop(engine);
     for _ in 0..2 {
         let engine = open(&path, &[]);
-        assert_holds(&engine.view(), spans(0, 10, 2));
+        assert_contains_exactly(&engine.view(), spans(0, 10, 2));
         drop(engine);
         disk.fill();
     }
     let engine = open(&path, &[]);
-    disk.make_room();
-    until_written(&engine, 10).await;
+    disk.free_space();
+    write_until_accepted(&engine, 10).await;
     engine.force_flush().await.unwrap();
-    assert_holds(&engine.view(), spans(0, 20, 2));
+    assert_contains_exactly(&engine.view(), spans(0, 20, 2));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_store_that_stopped_with_ample_space_opens_although_the_disk_is_full_by_then() {
+async fn store_opens_if_the_disk_filled_while_it_was_stopped() {
     let Some(disk) = SmallDisk::new(300) else { return };
     let path = disk.path().join("store");
-    let engine = Engine::open_in(config(&path, &[]), with_ample_space()).unwrap();
+    let engine = Engine::open_with_environment(config(&path, &[]), with_ample_space()).unwrap();
     write(&engine, message("shop", spans(0, 10, 2))).await.unwrap();
     drop(engine);
     disk.fill();
-    assert_holds(&open(&path, &[]).view(), spans(0, 10, 2));
+    assert_contains_exactly(&open(&path, &[]).view(), spans(0, 10, 2));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_store_that_could_not_write_its_files_goes_on_or_ends() {
+async fn store_resumes_or_fails_after_a_flush_on_a_full_disk() {
     let Some(disk) = SmallDisk::new(300) else { return };
     let path = disk.path().join("store");
     let engine = open(&path, &[]);
@@ -82,29 +82,29 @@ async fn a_store_that_could_not_write_its_files_goes_on_or_ends() {
     write(&engine, message("shop", spans(5, 5, 2))).await.unwrap();
     disk.fill();
     engine.force_flush().await.unwrap_err();
-    let refused = write(&engine, message("shop", spans(10, 10, 2))).await;
-    assert!(matches!(refused, Err(WriteError::ReadOnly { .. })), "{refused:?}");
+    let rejected = write(&engine, message("shop", spans(10, 10, 2))).await;
+    assert!(matches!(rejected, Err(WriteError::ReadOnly { .. })), "{rejected:?}");
     assert!(!engine.has_failed());
-    disk.make_room();
-    let end = Instant::now() + Duration::from_secs(120);
+    disk.free_space();
+    let deadline = Instant::now() + Duration::from_secs(120);
     while !engine.has_failed() && write(&engine, message("shop", spans(10, 10, 2))).await.is_err() {
-        assert!(Instant::now() < end, "it neither goes on nor ends");
-        // It may be the one that finds RocksDB at its end.
+        assert!(Instant::now() < deadline, "it neither goes on nor ends");
+        // This call may be the one that detects RocksDB's permanent failure.
         let _ = engine.maintain().await;
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     drop(engine);
     let engine = open(&path, &[]);
-    until_written(&engine, 10).await;
+    write_until_accepted(&engine, 10).await;
     engine.force_flush().await.unwrap();
-    assert_holds(&engine.view(), spans(0, 20, 2));
+    assert_contains_exactly(&engine.view(), spans(0, 20, 2));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_log_that_found_no_room_is_synced_and_the_store_goes_on() {
+async fn wal_can_be_synced_and_store_resumes_after_running_out_of_space() {
     let Some(disk) = SmallDisk::new(300) else { return };
-    // The log shall meet the full disk, not be kept from it.
-    let engine = Engine::open_in(config(&disk.path().join("store"), &[]), with_ample_space()).unwrap();
+    // The WAL write must hit the full disk instead of being rejected beforehand.
+    let engine = Engine::open_with_environment(config(&disk.path().join("store"), &[]), with_ample_space()).unwrap();
     disk.fill();
     let mut written = 0;
     while write(&engine, message("shop", spans(written, 1_000, 2))).await.is_ok() {
@@ -112,66 +112,67 @@ async fn a_log_that_found_no_room_is_synced_and_the_store_goes_on() {
     }
     assert!(engine.inner.rocks.is_full());
     engine.inner.rocks.sync().unwrap();
-    disk.make_room();
-    until_written(&engine, written).await;
+    disk.free_space();
+    write_until_accepted(&engine, written).await;
     assert!(!engine.has_failed());
-    assert_holds(&engine.view(), spans(0, written + 10, 2));
+    assert_contains_exactly(&engine.view(), spans(0, written + 10, 2));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn blocks_that_could_not_be_merged_on_a_full_disk_are_merged_later() {
+async fn merge_that_failed_on_a_full_disk_is_retried() {
     let Some(disk) = SmallDisk::new(300) else { return };
-    // The merge shall meet the full disk, not be kept from it.
-    let engine = Engine::open_in(config(&disk.path().join("store"), &[]), with_ample_space()).unwrap();
+    // The merge must hit the full disk instead of being skipped.
+    let engine = Engine::open_with_environment(config(&disk.path().join("store"), &[]), with_ample_space()).unwrap();
     for round in 0..7 {
         write(&engine, message("shop", spans(round * 50, 50, 5))).await.unwrap();
         engine.force_flush().await.unwrap();
     }
     disk.fill();
     engine.force_merge().await.unwrap_err();
-    disk.make_room();
-    let end = Instant::now() + Duration::from_secs(120);
+    disk.free_space();
+    let deadline = Instant::now() + Duration::from_secs(120);
     while write(&engine, message("shop", spans(350, 50, 5))).await.is_err() {
         if engine.has_failed() {
-            // RocksDB goes on only when it is opened anew, which forgets what has failed.
+            // RocksDB only continues after it is reopened, which also resets the record of failed merges.
             return;
         }
-        assert!(Instant::now() < end, "it neither goes on nor ends");
+        assert!(Instant::now() < deadline, "it neither goes on nor ends");
         engine.maintain().await.unwrap();
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    // Has it notice that there is room.
+    // Let the store notice the free space.
     engine.maintain().await.unwrap();
-    // Eight small blocks are enough for a merge that nobody asks for.
+    // Eight small blocks are enough to trigger a background merge.
     engine.force_flush().await.unwrap();
-    until("they are one block", async || engine.stats().blocks == 1).await;
-    assert_holds(&engine.view(), spans(0, 400, 5));
+    wait_until("they are one block", async || engine.stats().blocks == 1).await;
+    assert_contains_exactly(&engine.view(), spans(0, 400, 5));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_day_that_could_not_be_made_on_a_full_disk_is_made_later() {
+async fn partition_creation_that_failed_on_a_full_disk_is_retried() {
     let Some(disk) = SmallDisk::new(300) else { return };
     let path = disk.path().join("store");
     let engine = open(&path, &[]);
     write(&engine, message("shop", spans(0, 10, 2))).await.unwrap();
     disk.fill();
     engine.force_flush().await.unwrap_err();
-    disk.make_room();
-    let end = Instant::now() + Duration::from_secs(60);
-    // RocksDB may have made half of it, and clears that up only when it is opened anew: the process ends then.
+    disk.free_space();
+    let deadline = Instant::now() + Duration::from_secs(60);
+    // RocksDB may have partly created the partition, and cleans that up only when reopened. In that case the process
+    // exits.
     while engine.force_flush().await.is_err() && !engine.has_failed() {
-        assert!(Instant::now() < end, "it neither goes on nor ends");
+        assert!(Instant::now() < deadline, "it neither goes on nor ends");
         engine.maintain().await.unwrap();
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     drop(engine);
     let engine = open(&path, &[]);
     engine.force_flush().await.unwrap();
-    assert_holds(&engine.view(), spans(0, 10, 2));
+    assert_contains_exactly(&engine.view(), spans(0, 10, 2));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_day_that_is_dropped_on_a_full_disk_is_gone() {
+async fn partition_dropped_on_a_full_disk_stays_dropped() {
     let Some(disk) = SmallDisk::new(300) else { return };
     let path = disk.path().join("store");
     let engine = open(&path, &[]);
@@ -190,27 +191,27 @@ async fn a_day_that_is_dropped_on_a_full_disk_is_gone() {
     }
     disk.fill();
     drop(view);
-    // There may be no room to write down that it is gone.
+    // There may be no space to record the drop.
     let _ = engine.inner.purge();
     assert_eq!(engine.inner.rocks.partition_families().len(), 2, "those of today");
-    disk.make_room();
+    disk.free_space();
     drop(engine);
     let engine = open(&path, &[]);
-    assert_holds(&engine.view(), spans(0, 10, 2));
-    assert_sound(&engine);
+    assert_contains_exactly(&engine.view(), spans(0, 10, 2));
+    assert_consistent(&engine);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn days_that_grow_too_old_on_a_full_disk_make_room() {
+async fn expired_partitions_are_deleted_on_a_full_disk() {
     let Some(disk) = SmallDisk::new(300) else { return };
     let path = disk.path().join("store");
     let now = Arc::new(AtomicU64::new(noon().0));
     let clock = now.clone();
-    let environment = Environment {
+    let environment = StoreEnvironment {
         now: Arc::new(move || UnixNanos(clock.load(Ordering::SeqCst))),
         ..environment()
     };
-    let engine = Engine::open_in(config(&path, &[]), environment.clone()).unwrap();
+    let engine = Engine::open_with_environment(config(&path, &[]), environment.clone()).unwrap();
     let old = spans(10, 10, 2).map(|mut span| {
         span.start.0 -= 6 * NANOS_PER_DAY;
         span
@@ -232,9 +233,9 @@ async fn days_that_grow_too_old_on_a_full_disk_make_room() {
         (days(), engine.inner.rocks.partition_families().len()),
         (vec![TODAY], 2)
     );
-    disk.make_room();
+    disk.free_space();
     drop(engine);
-    let engine = Engine::open_in(config(&path, &[]), environment).unwrap();
-    assert_holds(&engine.view(), spans(0, 10, 2).chain(spans(20, 10, 2)));
-    assert_sound(&engine);
+    let engine = Engine::open_with_environment(config(&path, &[]), environment).unwrap();
+    assert_contains_exactly(&engine.view(), spans(0, 10, 2).chain(spans(20, 10, 2)));
+    assert_consistent(&engine);
 }

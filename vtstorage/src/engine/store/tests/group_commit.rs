@@ -4,8 +4,8 @@
 
 use super::Engine;
 use crate::engine::store::disk::families;
-use crate::engine::store::setup::environment::Environment;
-use crate::engine::store::setup::failpoint::{Failpoint, Failpoints};
+use crate::engine::store::setup::environment::StoreEnvironment;
+use crate::engine::store::setup::failpoint::{Failpoint, FailpointConfig};
 use crate::engine::store::testing::*;
 use bytes::Bytes;
 use common::contract::{BatchWrite, SpanSink as _, WriteError};
@@ -15,7 +15,7 @@ use common::time::UnixNanos;
 use futures::FutureExt as _;
 use futures::future::join_all;
 
-/// Requests of three spans each, with the spans `0..3 * count`.
+/// Returns `count` requests of three spans each, which together contain the spans `0..3 * count`.
 fn small_requests(count: u64) -> Vec<Bytes> {
     let request = |number| message("shop", spans(number * 3, 3, 2));
     (0..count).map(request).collect()
@@ -38,24 +38,25 @@ async fn concurrent_requests_share_one_record_and_are_deduplicated_after_a_resta
         assert!(write_concurrently(&engine, &requests).await.iter().all(Result::is_ok));
         assert_eq!(wal_records(&engine), 1);
         assert_eq!(engine.stats().seen_requests, 20);
-        assert_holds(&engine.view(), spans(0, 60, 2));
+        assert_contains_exactly(&engine.view(), spans(0, 60, 2));
         drop(engine);
 
         let engine = open(dir.path(), flags);
         assert!(write_concurrently(&engine, &requests).await.iter().all(Result::is_ok));
         assert_eq!(engine.inner.counters.repeated_requests.get(), 20);
-        assert_holds(&engine.view(), spans(0, 60, 2));
+        assert_contains_exactly(&engine.view(), spans(0, 60, 2));
     }
 }
 
 #[tokio::test]
-async fn a_bad_request_fails_alone() {
+async fn invalid_request_does_not_fail_its_group() {
     let expired = spans(100, 1, 1).map(|span| TestSpan {
         start: UnixNanos(1),
         ..span
     });
     let requests = small_requests(2);
-    // Its length prefix claims the next request, so the concatenation would be a valid message without that request's spans.
+    // Its length prefix claims the next request, so the concatenation would be a valid message without that request's
+    // spans.
     let mut truncated = vec![0x12_u8];
     prost::encoding::encode_varint(requests[1].len() as u64, &mut truncated);
     for bad in [
@@ -71,7 +72,7 @@ async fn a_bad_request_fails_alone() {
             "{results:?}"
         );
         assert_eq!(engine.stats().seen_requests, 2);
-        assert_holds(&engine.view(), spans(0, 6, 2));
+        assert_contains_exactly(&engine.view(), spans(0, 6, 2));
     }
 }
 
@@ -83,7 +84,7 @@ async fn tenants_get_separate_records() {
         let tenant = TenantId(number % 2);
         engine.write(BatchWrite {
             tenant,
-            request_id: RequestId::of(tenant, &otlp),
+            request_id: RequestId::from_body(tenant, &otlp),
             otlp,
         })
     });
@@ -94,14 +95,14 @@ async fn tenants_get_separate_records() {
 }
 
 #[tokio::test]
-async fn repeated_requests_and_parts_of_a_span_in_one_group_are_stored_once() {
+async fn retries_and_partial_spans_in_one_group_are_stored_once() {
     let dir = tempfile::tempdir().unwrap();
     let engine = open(dir.path(), &[]);
     let [first, second, whole] = parts_and_whole(0);
     let requests = [&first, &second, &first].map(|part| Bytes::from(protobuf([part])));
     assert!(write_concurrently(&engine, &requests).await.iter().all(Result::is_ok));
     assert_eq!(engine.inner.counters.repeated_requests.get(), 1);
-    assert_eq!(in_sight(&engine.view()), [whole]);
+    assert_eq!(visible_spans(&engine.view()), [whole]);
 }
 
 #[tokio::test]
@@ -112,15 +113,15 @@ async fn a_group_is_committed_although_its_first_client_disconnects() {
     assert!(write(&engine, requests[0].clone()).now_or_never().is_none());
     write(&engine, requests[1].clone()).await.unwrap();
     assert_eq!(engine.stats().seen_requests, 2);
-    assert_holds(&engine.view(), spans(0, 6, 2));
+    assert_contains_exactly(&engine.view(), spans(0, 6, 2));
 }
 
 #[tokio::test]
 async fn a_crash_leaves_all_requests_of_a_group_or_none() {
     for (failpoint, stored) in [(Failpoint::BeforeWal, 0), (Failpoint::AfterWal, 4)] {
         let dir = tempfile::tempdir().unwrap();
-        let failing = Environment {
-            failpoints: Failpoints::failing(failpoint, 1),
+        let failing = StoreEnvironment {
+            failpoints: FailpointConfig::failing(failpoint, 1),
             ..environment()
         };
         let engine = open_with(dir.path(), &[], failing);
@@ -129,9 +130,9 @@ async fn a_crash_leaves_all_requests_of_a_group_or_none() {
         drop(engine);
 
         let engine = open(dir.path(), &[]);
-        assert_holds(&engine.view(), spans(0, stored * 3, 2));
+        assert_contains_exactly(&engine.view(), spans(0, stored * 3, 2));
         assert!(write_concurrently(&engine, &requests).await.iter().all(Result::is_ok));
         assert_eq!(engine.inner.counters.repeated_requests.get(), stored);
-        assert_holds(&engine.view(), spans(0, 12, 2));
+        assert_contains_exactly(&engine.view(), spans(0, 12, 2));
     }
 }

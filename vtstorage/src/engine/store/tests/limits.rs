@@ -1,39 +1,39 @@
-//! Bounds on memory, and when written batches are on the disk.
+//! Tests of memory limits, flush triggers and the durability of writes.
 
 use super::Engine;
-use crate::engine::store::setup::environment::Environment;
-use crate::engine::store::setup::failpoint::{Failpoint, Failpoints};
+use crate::engine::store::setup::environment::StoreEnvironment;
+use crate::engine::store::setup::failpoint::{Failpoint, FailpointConfig};
 use crate::engine::store::testing::*;
 use common::contract::WriteError;
 use std::sync::Arc;
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn writers_are_refused_when_flushing_does_not_keep_up() {
+async fn writes_are_rejected_when_flushing_falls_behind() {
     let dir = tempfile::tempdir().unwrap();
-    let failpoints = Failpoints::failing(Failpoint::FlushSealed, 1);
-    let engine = Engine::open_in(
+    let failpoints = FailpointConfig::failing(Failpoint::FlushSealed, 1);
+    let engine = Engine::open_with_environment(
         config(dir.path(), &["--storage.maxHeadBytes=100KB"]),
-        Environment {
+        StoreEnvironment {
             failpoints,
             ..environment()
         },
     );
     let engine = engine.unwrap();
     let mut stored = 0;
-    let refused = loop {
+    let error = loop {
         match write(&engine, message("shop", spans(stored * 100, 100, 3))).await {
             Ok(()) => stored += 1,
             Err(e) => break e,
         }
     };
-    assert!(matches!(refused, WriteError::Overloaded { .. }), "{refused}");
+    assert!(matches!(error, WriteError::Overloaded { .. }), "{error}");
     assert!(engine.stats().head_bytes < 300_000, "{:?}", engine.stats());
-    assert_holds(&engine.view(), spans(0, stored * 100, 3));
+    assert_contains_exactly(&engine.view(), spans(0, stored * 100, 3));
     drop(engine);
     let engine = open(dir.path(), &["--storage.maxHeadBytes=100KB"]);
     engine.force_flush().await.unwrap();
-    assert_holds(&engine.view(), spans(0, stored * 100, 3));
+    assert_contains_exactly(&engine.view(), spans(0, stored * 100, 3));
     assert_eq!(engine.stats().head_bytes, 0);
     write(&engine, message("shop", spans(stored * 100, 100, 3)))
         .await
@@ -41,7 +41,7 @@ async fn writers_are_refused_when_flushing_does_not_keep_up() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn heads_are_written_as_blocks_when_they_are_full() {
+async fn full_heads_are_flushed() {
     let dir = tempfile::tempdir().unwrap();
     let engine = open(dir.path(), &["--storage.maxHeadBytes=200KB"]);
     let writers = (0..4u64).map(|writer| {
@@ -59,41 +59,41 @@ async fn heads_are_written_as_blocks_when_they_are_full() {
         writer.await.unwrap();
     }
     assert!(engine.stats().rows > 0, "nobody asked for a flush");
-    assert_holds(&engine.view(), spans(0, 10_000, 3));
+    assert_contains_exactly(&engine.view(), spans(0, 10_000, 3));
     engine.force_flush().await.unwrap();
-    assert_holds(&engine.view(), spans(0, 10_000, 3));
+    assert_contains_exactly(&engine.view(), spans(0, 10_000, 3));
 }
 
 #[tokio::test]
-async fn heads_are_written_as_blocks_when_they_are_old() {
+async fn old_heads_are_flushed() {
     let dir = tempfile::tempdir().unwrap();
     let engine = open(dir.path(), &["--storage.flushInterval=1ms"]);
     write(&engine, message("shop", spans(0, 10, 3))).await.unwrap();
     while engine.stats().rows < 10 {
         tokio::time::sleep(std::time::Duration::from_millis(5)).await;
     }
-    assert_holds(&engine.view(), spans(0, 10, 3));
+    assert_contains_exactly(&engine.view(), spans(0, 10, 3));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_store_whose_writes_fail_for_good_does_not_pass_as_healthy() {
+async fn permanent_write_failure_marks_the_store_as_failed() {
     let dir = tempfile::tempdir().unwrap();
     let engine = open(dir.path(), &[]);
     write(&engine, message("shop", spans(0, 10, 3))).await.unwrap();
     assert!(!engine.has_failed());
-    // No file can be made any more, as when there are no descriptors left or the file system has become read-only.
+    // Make file creation fail, as when file descriptors run out or the file system becomes read-only.
     let data = dir.path().join("data");
     std::fs::rename(&data, dir.path().join("moved")).unwrap();
     std::fs::write(&data, "no directory").unwrap();
     engine.force_flush().await.unwrap_err();
-    let why = tokio::time::timeout(Duration::from_secs(60), engine.failed()).await;
-    let why = why.expect("the store says that it has failed").to_string();
-    assert!(why.contains("not a directory"), "{why}");
+    let reason = tokio::time::timeout(Duration::from_secs(60), engine.wait_for_failure()).await;
+    let reason = reason.expect("the store says that it has failed").to_string();
+    assert!(reason.contains("not a directory"), "{reason}");
     assert!(engine.has_failed());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_way_to_sync_keeps_what_was_acknowledged() {
+async fn every_wal_sync_mode_keeps_acknowledged_writes() {
     for sync in ["interval", "always", "off"] {
         let dir = tempfile::tempdir().unwrap();
         let flag = format!("--storage.walSync={sync}");
@@ -103,8 +103,8 @@ async fn every_way_to_sync_keeps_what_was_acknowledged() {
             async move { write(&engine, message("shop", spans(part * 10, 10, 3))).await.unwrap() }
         });
         futures::future::join_all(writes).await;
-        assert_holds(&engine.view(), spans(0, 100, 3));
+        assert_contains_exactly(&engine.view(), spans(0, 100, 3));
         drop(engine);
-        assert_holds(&open(dir.path(), &[&flag]).view(), spans(0, 100, 3));
+        assert_contains_exactly(&open(dir.path(), &[&flag]).view(), spans(0, 100, 3));
     }
 }

@@ -1,5 +1,5 @@
-//! A conversation in which each call repeats all that was said takes about the space of what was said, in all forms that
-//! instrumentations give it.
+//! Tests of the text pool. A conversation in which each call repeats all previous messages takes about as much space as
+//! one copy of the messages, in every encoding that instrumentations use.
 
 use crate::engine::store::testing::*;
 use common::ids::SpanId;
@@ -9,12 +9,12 @@ use common::value::{AttrValue, Attribute};
 use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64;
 
-const CALLS: usize = 40;
+const CALL_COUNT: usize = 40;
 
-/// Words of random letters: no compression makes less than half of them.
-fn message(number: usize) -> Arc<str> {
-    let word = |place: usize| {
-        let letters = xxh3_64(&(number << 16 | place).to_be_bytes()).to_be_bytes();
+/// Returns words of random letters, which no compression can shrink below half their size.
+fn chat_message(number: usize) -> Arc<str> {
+    let word = |index: usize| {
+        let letters = xxh3_64(&(number << 16 | index).to_be_bytes()).to_be_bytes();
         String::from_iter(letters.iter().take(6).map(|letter| char::from(b'a' + letter % 26)))
     };
     Vec::from_iter((0..300 >> (number % 2)).map(word)).join(" ").into()
@@ -34,23 +34,27 @@ fn as_maps(messages: &[Arc<str>]) -> AttrValue {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Form {
+enum MessageEncoding {
     Json,
     Maps,
-    /// JSON, and a key for each message, too
-    Keys,
+    /// JSON, plus one attribute per message.
+    JsonAndKeys,
 }
 
-/// Five make a trace. Traces lie in a block in the order of their hashes.
-fn call(number: usize, form: Form, all: &[Arc<str>]) -> Span {
-    let (input, output) = all[..2 * number + 2].split_at(2 * number + 1);
-    let whole = if form == Form::Maps { as_maps } else { as_json };
+/// Returns the span of one call. Each trace has five spans. A block orders traces by hash, not by time.
+fn call_span(number: usize, encoding: MessageEncoding, messages: &[Arc<str>]) -> Span {
+    let (input, output) = messages[..2 * number + 2].split_at(2 * number + 1);
+    let encode = if encoding == MessageEncoding::Maps {
+        as_maps
+    } else {
+        as_json
+    };
     let mut attributes = vec![
-        Attribute::new("input", whole(input)),
-        Attribute::new("output", whole(output)),
+        Attribute::new("input", encode(input)),
+        Attribute::new("output", encode(output)),
     ];
-    if form == Form::Keys {
-        let keyed = |(place, text): (usize, &Arc<str>)| Attribute::new(format!("input.{place}.content"), &**text);
+    if encoding == MessageEncoding::JsonAndKeys {
+        let keyed = |(index, text): (usize, &Arc<str>)| Attribute::new(format!("input.{index}.content"), &**text);
         attributes.extend(input.iter().enumerate().map(keyed));
     }
     Span {
@@ -63,29 +67,41 @@ fn call(number: usize, form: Form, all: &[Arc<str>]) -> Span {
 }
 
 #[tokio::test]
-async fn what_was_said_is_stored_once_also_when_it_came_over_time() {
-    let all: Vec<_> = (0..2 * CALLS).map(message).collect();
-    let said: usize = all.iter().map(|text| text.len()).sum();
-    for (form, flushes) in [(Form::Json, 1), (Form::Maps, 4), (Form::Keys, 4)] {
+async fn conversation_is_stored_once_even_across_flushes() {
+    let messages: Vec<_> = (0..2 * CALL_COUNT).map(chat_message).collect();
+    let message_bytes: usize = messages.iter().map(|text| text.len()).sum();
+    for (encoding, flushes) in [
+        (MessageEncoding::Json, 1),
+        (MessageEncoding::Maps, 4),
+        (MessageEncoding::JsonAndKeys, 4),
+    ] {
         let dir = tempfile::tempdir().unwrap();
         let engine = open(dir.path(), &[]);
-        let spans: Vec<_> = (0..CALLS).map(|number| call(number, form, &all)).collect();
-        for some in spans.chunks(CALLS / flushes) {
-            write_spans(&engine, some).await;
+        let spans: Vec<_> = (0..CALL_COUNT)
+            .map(|number| call_span(number, encoding, &messages))
+            .collect();
+        for chunk in spans.chunks(CALL_COUNT / flushes) {
+            write_spans(&engine, chunk).await;
             engine.force_flush().await.unwrap();
         }
         engine.force_merge().await.unwrap();
-        let files = engine.stats().chunk_bytes;
-        assert!(files < 2 * said as u64, "{form:?}: files of {files} bytes for {said}");
+        let file_bytes = engine.stats().chunk_bytes;
+        assert!(
+            file_bytes < 2 * message_bytes as u64,
+            "{encoding:?}: files of {file_bytes} bytes for {message_bytes}"
+        );
         drop(engine);
         let engine = open(dir.path(), &[]);
         let view = engine.view();
         let headers: Vec<_> = view.blocks().map(|block| block.open().unwrap().header).collect();
         let stored: usize = headers
             .iter()
-            .map(|of| of.bytes as usize + of.to_bytes().unwrap().len())
+            .map(|header| header.bytes as usize + header.to_bytes().unwrap().len())
             .sum();
-        assert!(stored < said, "{form:?}: {stored} bytes for {said}");
-        assert!(in_sight(&view) == in_order(spans), "{form:?}");
+        assert!(
+            stored < message_bytes,
+            "{encoding:?}: {stored} bytes for {message_bytes}"
+        );
+        assert!(visible_spans(&view) == sorted_spans(spans), "{encoding:?}");
     }
 }

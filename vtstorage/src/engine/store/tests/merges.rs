@@ -1,17 +1,17 @@
-//! Merging keeps what is stored, and its index.
+//! Tests that merges preserve the stored spans and their index.
 
 use super::Engine;
 use crate::engine::store::disk::families::COMBINED_CHUNK_FILES;
 use crate::engine::store::disk::partition::Partition;
-use crate::engine::store::setup::environment::Environment;
+use crate::engine::store::setup::environment::StoreEnvironment;
 use crate::engine::store::testing::*;
 use common::ids::TenantId;
 use rocksdb::WaitForCompactOptions;
 
-/// Waits until nothing is merged, nor waits for it.
-async fn until_merged(engine: &Engine) {
+/// Waits until no merge is running or pending.
+async fn wait_for_merges(engine: &Engine) {
     loop {
-        // At one moment: a merge may begin at any time.
+        // Read both counts from one snapshot, because a merge may start at any time.
         let stats = engine.stats();
         if stats.active_merges + stats.pending_merges == 0 {
             return;
@@ -25,33 +25,33 @@ async fn small_flushes_become_few_blocks() {
     let dir = tempfile::tempdir().unwrap();
     let engine = open(dir.path(), &[]);
     for round in 0..40 {
-        // Traces of a flush end with it.
+        // No trace spans two flushes.
         write(&engine, message("shop", spans(round * 30, 30, 3))).await.unwrap();
         engine.force_flush().await.unwrap();
     }
-    until_merged(&engine).await;
+    wait_for_merges(&engine).await;
     engine.maintain().await.unwrap();
     let stats = engine.stats();
     assert!((1..16).contains(&stats.blocks), "{stats:?}");
     assert!((1..=6).contains(&stats.merges), "{stats:?}");
-    assert_holds(&engine.view(), spans(0, 1_200, 3));
+    assert_contains_exactly(&engine.view(), spans(0, 1_200, 3));
     assert_indexed(&engine, [0, 7, 399]);
-    assert_sound(&engine);
+    assert_consistent(&engine);
 
     engine.force_merge().await.unwrap();
     assert_eq!(engine.stats().blocks, 1);
-    assert_sound(&engine);
+    assert_consistent(&engine);
     let merges = engine.stats().merges;
     engine.force_merge().await.unwrap();
     assert_eq!(engine.stats().merges, merges, "there is nothing to merge");
     drop(engine);
     let engine = open(dir.path(), &[]);
-    assert_holds(&engine.view(), spans(0, 1_200, 3));
+    assert_contains_exactly(&engine.view(), spans(0, 1_200, 3));
     assert_indexed(&engine, [0, 7, 399]);
-    assert_sound(&engine);
+    assert_consistent(&engine);
 }
 
-/// The names of the files with today's chunks, once RocksDB has finished compacting.
+/// Returns the names of today's chunk files, once RocksDB has finished compacting.
 fn chunk_files(engine: &Engine) -> Vec<String> {
     let db = engine.inner.rocks.db();
     db.wait_for_compact(&WaitForCompactOptions::default()).unwrap();
@@ -65,9 +65,9 @@ fn chunk_files(engine: &Engine) -> Vec<String> {
 async fn files_of_large_blocks_are_combined_once() {
     const SPANS: u64 = 100;
     let dir = tempfile::tempdir().unwrap();
-    // Blocks are treated as full ones are: each is written to a file of its own, and none is merged.
-    let unlogged = Environment {
-        logged_block: 0,
+    // Treat all blocks like full ones: each is written to its own file, and none is merged.
+    let unlogged = StoreEnvironment {
+        min_unlogged_block_bytes: 0,
         ..environment()
     };
     let engine = open_with(dir.path(), &[], unlogged);
@@ -85,26 +85,26 @@ async fn files_of_large_blocks_are_combined_once() {
     assert_eq!((files[0].len(), files[1].len()), (1, 2), "{files:?}");
     assert!(files[1].contains(&files[0][0]), "rewritten: {files:?}");
     assert_eq!(engine.stats().merges, 0);
-    assert_holds(&engine.view(), spans(0, written, 5));
-    assert_sound(&engine);
+    assert_contains_exactly(&engine.view(), spans(0, written, 5));
+    assert_consistent(&engine);
 }
 
 #[tokio::test]
-async fn blocks_that_share_many_traces_are_joined() {
+async fn blocks_that_share_many_traces_are_merged() {
     let dir = tempfile::tempdir().unwrap();
     let engine = open(dir.path(), &[]);
     // The last two spans of each trace are late.
     for is_late in [false, true] {
-        let some = spans(0, 150, 5).filter(|span| (span.span % 5 > 2) == is_late);
-        write(&engine, message("shop", some)).await.unwrap();
+        let batch_spans = spans(0, 150, 5).filter(|span| (span.span % 5 > 2) == is_late);
+        write(&engine, message("shop", batch_spans)).await.unwrap();
         engine.force_flush().await.unwrap();
     }
-    until_merged(&engine).await;
+    wait_for_merges(&engine).await;
     assert_eq!((engine.stats().blocks, engine.stats().merges), (1, 1));
-    assert_holds(&engine.view(), spans(0, 150, 5));
+    assert_contains_exactly(&engine.view(), spans(0, 150, 5));
     assert_indexed(&engine, [0, 12, 29]);
     engine.maintain().await.unwrap();
-    assert_sound(&engine);
+    assert_consistent(&engine);
 }
 
 #[tokio::test]
@@ -112,12 +112,12 @@ async fn joining_split_traces_leaves_no_tombstone_per_trace_in_the_index() {
     let dir = tempfile::tempdir().unwrap();
     let engine = open(dir.path(), &[]);
     for is_late in [false, true] {
-        let some = spans(0, 150, 5).filter(|span| (span.span % 5 > 2) == is_late);
-        write(&engine, message("shop", some)).await.unwrap();
+        let batch_spans = spans(0, 150, 5).filter(|span| (span.span % 5 > 2) == is_late);
+        write(&engine, message("shop", batch_spans)).await.unwrap();
         // As in normal operation, the index entries stay in the memtable until after the merge.
         engine.inner.flush_heads().await.unwrap();
     }
-    until_merged(&engine).await;
+    wait_for_merges(&engine).await;
     let index = Partition::new(TODAY).index;
     let files = engine.inner.rocks.db().live_files().unwrap();
     let files = files.iter().filter(|file| file.column_family_name == index);
@@ -127,7 +127,7 @@ async fn joining_split_traces_leaves_no_tombstone_per_trace_in_the_index() {
 }
 
 #[tokio::test]
-async fn a_view_outlives_the_blocks_that_it_has() {
+async fn view_stays_readable_after_its_blocks_are_merged() {
     for headers in ["256MiB", "0"] {
         view_outlives_blocks(&format!("--storage.headerCacheBytes={headers}")).await;
     }
@@ -146,7 +146,7 @@ async fn view_outlives_blocks(flag: &str) {
     write(&engine, message("shop", spans(90, 30, 3))).await.unwrap();
     engine.force_flush().await.unwrap();
     engine.maintain().await.unwrap();
-    assert_holds(&old, spans(0, 90, 3));
+    assert_contains_exactly(&old, spans(0, 90, 3));
     let hash = trace_id(14).hash();
     let found = engine
         .block_finder()
@@ -154,24 +154,24 @@ async fn view_outlives_blocks(flag: &str) {
         .unwrap()
         .concat();
     assert!(found.iter().all(|block| ids.contains(&block.id)));
-    let has = |block: &std::sync::Arc<crate::engine::block::StoredBlock>| {
+    let contains_trace = |block: &std::sync::Arc<crate::engine::block::StoredBlock>| {
         let batches = block.open().unwrap().to_batches().unwrap();
         batches
             .iter()
             .any(|batch| batch.rows.iter().any(|row| row.hash == hash))
     };
     assert!(
-        found.iter().any(has),
+        found.iter().any(contains_trace),
         "the index has forgotten this block, the view has not"
     );
     drop((old, found));
     engine.maintain().await.unwrap();
-    assert_sound(&engine);
-    assert_holds(&engine.view(), spans(0, 120, 3));
+    assert_consistent(&engine);
+    assert_contains_exactly(&engine.view(), spans(0, 120, 3));
 }
 
 #[tokio::test]
-async fn headers_are_kept_within_their_budget_and_read_again() {
+async fn header_cache_respects_its_budget_and_reloads_evicted_headers() {
     let dir = tempfile::tempdir().unwrap();
     let unbounded = {
         let engine = open(dir.path(), &[]);
@@ -184,7 +184,7 @@ async fn headers_are_kept_within_their_budget_and_read_again() {
     let engine = open(dir.path(), &["--storage.headerCacheBytes=0"]);
     let view = engine.view();
     assert!(view.blocks().count() > 1);
-    assert_holds(&view, spans(0, 180, 3));
+    assert_contains_exactly(&view, spans(0, 180, 3));
     assert!(engine.stats().header_bytes < unbounded / 2);
-    assert_sound(&engine);
+    assert_consistent(&engine);
 }

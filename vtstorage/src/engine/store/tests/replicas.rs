@@ -1,9 +1,9 @@
-//! Writes of a cluster: slot by slot, under placement epochs.
+//! Tests of replica writes in a cluster, which are deduplicated per slot and stored under placement epochs.
 
 use super::Engine;
-use crate::engine::store::memory::view::View;
-use crate::engine::store::setup::environment::Environment;
-use crate::engine::store::setup::failpoint::{Failpoint, Failpoints};
+use crate::engine::store::memory::view::StoreView;
+use crate::engine::store::setup::environment::StoreEnvironment;
+use crate::engine::store::setup::failpoint::{Failpoint, FailpointConfig};
 use crate::engine::store::testing::*;
 use common::cluster::{Placement, PlacementEntry, ReplicaWrite, RequestPart, Slot, SlotSet};
 use common::contract::{SpanSink, WriteError};
@@ -11,29 +11,29 @@ use common::ids::{Epoch, RequestId, TenantId};
 use common::time::{NANOS_PER_DAY, UnixNanos};
 use std::collections::BTreeMap;
 
-const SLOTS: u16 = 16;
+const SLOT_COUNT: u16 = 16;
 
 fn slot_of(span: &TestSpan) -> Slot {
-    Slot::of(trace_id(span.trace), SLOTS)
+    Slot::for_trace(trace_id(span.trace), SLOT_COUNT)
 }
 
 fn slots(range: std::ops::Range<u16>) -> SlotSet {
     range.map(Slot).collect()
 }
 
-fn within(spans: impl IntoIterator<Item = TestSpan>, slots: &SlotSet) -> Vec<TestSpan> {
+fn spans_in_slots(spans: impl IntoIterator<Item = TestSpan>, slots: &SlotSet) -> Vec<TestSpan> {
     spans.into_iter().filter(|span| slots.contains(slot_of(span))).collect()
 }
 
-/// A message of parts: of each the request, the spans of all of it, and the slots that are in the message.
-fn replica<S>(epoch: u32, parts: impl IntoIterator<Item = (u128, S, SlotSet)>) -> ReplicaWrite
+/// Builds a replica write. Each part is given as a request id, all spans of that request, and the slots to include.
+fn replica_write<S>(epoch: u32, parts: impl IntoIterator<Item = (u128, S, SlotSet)>) -> ReplicaWrite
 where
     S: IntoIterator<Item = TestSpan>,
 {
-    let (mut otlp, mut named) = (Vec::new(), Vec::new());
+    let (mut otlp, mut request_parts) = (Vec::new(), Vec::new());
     for (id, spans, slots) in parts {
-        let part = message("shop", within(spans, &slots));
-        named.push(RequestPart {
+        let part = message("shop", spans_in_slots(spans, &slots));
+        request_parts.push(RequestPart {
             id: RequestId(id),
             slots,
             bytes: part.len() as u32,
@@ -43,7 +43,7 @@ where
     ReplicaWrite {
         tenant: TenantId(0),
         epoch: Epoch(epoch),
-        parts: named,
+        parts: request_parts,
         length: otlp.len() as u32,
         payload: zstd::bulk::compress(&otlp, -3).unwrap().into(),
         compressed: true,
@@ -51,10 +51,12 @@ where
 }
 
 async fn store(engine: &Engine, write: &ReplicaWrite) -> Result<(), WriteError> {
-    engine.write_replica(write.clone(), SLOTS, &Placement::default()).await
+    engine
+        .write_replica(write.clone(), SLOT_COUNT, &Placement::default())
+        .await
 }
 
-fn rows_by_epoch(view: &View) -> BTreeMap<u32, u32> {
+fn rows_by_epoch(view: &StoreView) -> BTreeMap<u32, u32> {
     let mut rows = BTreeMap::new();
     for head in view.batches() {
         *rows.entry(head.batch.epoch.0).or_default() += head.batch.rows.len() as u32;
@@ -66,18 +68,18 @@ fn rows_by_epoch(view: &View) -> BTreeMap<u32, u32> {
 }
 
 #[tokio::test]
-async fn epochs_stay_apart_in_heads_blocks_and_merges() {
+async fn epochs_stay_separate_in_heads_blocks_and_merges() {
     let dir = tempfile::tempdir().unwrap();
     let engine = open(dir.path(), &[]);
     let mut rows = BTreeMap::new();
     for round in 0..12u64 {
         let epoch = (round % 3) as u32;
-        // The same traces in all epochs: merges want to bring them together.
+        // Use the same traces in all epochs, which makes the blocks candidates for a merge.
         let batch = spans(round * 10, 10, 1).map(|s| TestSpan {
             trace: s.span % 10,
             ..s
         });
-        let write = replica(epoch, [(u128::from(round), batch, SlotSet::all(SLOTS))]);
+        let write = replica_write(epoch, [(u128::from(round), batch, SlotSet::all(SLOT_COUNT))]);
         store(&engine, &write).await.unwrap();
         *rows.entry(epoch).or_default() += 10;
         if round % 4 == 3 {
@@ -92,15 +94,15 @@ async fn epochs_stay_apart_in_heads_blocks_and_merges() {
         trace: s.span % 10,
         ..s
     });
-    assert_holds(&engine.view(), all.clone());
+    assert_contains_exactly(&engine.view(), all.clone());
     drop(engine);
     let engine = open(dir.path(), &[]);
     assert_eq!(rows_by_epoch(&engine.view()), rows);
-    assert_holds(&engine.view(), all);
-    assert_sound(&engine);
+    assert_contains_exactly(&engine.view(), all);
+    assert_consistent(&engine);
 }
 
-/// Half of the slots have other owners from the third epoch on.
+/// Returns a placement in which half of the slots change owners at epoch 3.
 fn half_moved() -> Placement {
     let entry = |from| PlacementEntry {
         from: Epoch(from),
@@ -108,21 +110,21 @@ fn half_moved() -> Placement {
         after_day: 0,
         lost: 0,
     };
-    let history = |slot| match slot < SLOTS / 2 {
+    let history = |slot| match slot < SLOT_COUNT / 2 {
         true => vec![entry(1), entry(3)],
         false => vec![entry(1)],
     };
     Placement {
-        slots: (0..SLOTS).map(history).collect(),
+        slots: (0..SLOT_COUNT).map(history).collect(),
     }
 }
 
 #[tokio::test]
-async fn what_is_stored_for_the_owners_before_is_stored_for_the_present_ones_too() {
+async fn retried_request_is_stored_again_for_slots_whose_owners_changed() {
     let dir = tempfile::tempdir().unwrap();
     let (mut engine, placement) = (open(dir.path(), &[]), half_moved());
-    let sent = |epoch| replica(epoch, [(1, spans(0, 90, 2), SlotSet::all(SLOTS))]);
-    let in_moved = within(spans(0, 90, 2), &slots(0..SLOTS / 2)).len() as u32;
+    let sent = |epoch| replica_write(epoch, [(1, spans(0, 90, 2), SlotSet::all(SLOT_COUNT))]);
+    let in_moved = spans_in_slots(spans(0, 90, 2), &slots(0..SLOT_COUNT / 2)).len() as u32;
     assert!((1..90).contains(&in_moved));
     for (epoch, rows) in [
         (1, BTreeMap::from([(1, 90)])),
@@ -131,7 +133,7 @@ async fn what_is_stored_for_the_owners_before_is_stored_for_the_present_ones_too
         (4, BTreeMap::from([(1, 90), (3, in_moved)])),
         (2, BTreeMap::from([(1, 90), (3, in_moved)])),
     ] {
-        engine.write_replica(sent(epoch), SLOTS, &placement).await.unwrap();
+        engine.write_replica(sent(epoch), SLOT_COUNT, &placement).await.unwrap();
         assert_eq!(rows_by_epoch(&engine.view()), rows, "after epoch {epoch}");
         drop(engine);
         engine = open(dir.path(), &[]);
@@ -140,111 +142,115 @@ async fn what_is_stored_for_the_owners_before_is_stored_for_the_present_ones_too
 }
 
 #[tokio::test]
-async fn a_slot_of_a_request_is_stored_once_across_cuts_flushes_and_restarts() {
+async fn each_slot_of_a_request_is_stored_once_across_splits_flushes_and_restarts() {
     let dir = tempfile::tempdir().unwrap();
     let mut engine = open(dir.path(), &[]);
     let (first, second) = (spans(0, 90, 2), spans(90, 60, 2));
     let messages = [
-        replica(1, [(1, first.clone(), slots(0..8)), (2, second.clone(), slots(0..4))]),
-        // All of it again.
-        replica(1, [(1, first.clone(), slots(0..8))]),
-        // Another cut of the same, under another epoch.
-        replica(2, [(2, second.clone(), slots(2..9)), (1, first.clone(), slots(6..12))]),
-        replica(2, [(2, second.clone(), slots(0..9)), (1, first.clone(), slots(0..16))]),
+        replica_write(1, [(1, first.clone(), slots(0..8)), (2, second.clone(), slots(0..4))]),
+        // A pure duplicate.
+        replica_write(1, [(1, first.clone(), slots(0..8))]),
+        // The same requests, split differently and under another epoch.
+        replica_write(2, [(2, second.clone(), slots(2..9)), (1, first.clone(), slots(6..12))]),
+        replica_write(2, [(2, second.clone(), slots(0..9)), (1, first.clone(), slots(0..16))]),
     ];
     for (number, write) in messages.iter().enumerate() {
         store(&engine, write).await.unwrap();
-        let (of_first, of_second) = match number {
+        let (first_slots, second_slots) = match number {
             0 | 1 => (slots(0..8), slots(0..4)),
             2 => (slots(0..12), slots(0..9)),
             _ => (slots(0..16), slots(0..9)),
         };
-        let expected = [within(first.clone(), &of_first), within(second.clone(), &of_second)].concat();
-        assert_holds(&engine.view(), expected.clone());
+        let expected = [
+            spans_in_slots(first.clone(), &first_slots),
+            spans_in_slots(second.clone(), &second_slots),
+        ]
+        .concat();
+        assert_contains_exactly(&engine.view(), expected.clone());
         if number == 1 {
             engine.force_flush().await.unwrap();
         }
         drop(engine);
         engine = open(dir.path(), &[]);
-        assert_holds(&engine.view(), expected.clone());
-        assert_sound(&engine);
+        assert_contains_exactly(&engine.view(), expected.clone());
+        assert_consistent(&engine);
         for write in messages.iter().take(number + 1) {
             store(&engine, write).await.unwrap();
         }
-        assert_holds(&engine.view(), expected);
+        assert_contains_exactly(&engine.view(), expected);
     }
     let kept = rows_by_epoch(&engine.view());
     assert_eq!(
         kept[&1] as usize,
-        within(first, &slots(0..8)).len() + within(second, &slots(0..4)).len()
+        spans_in_slots(first, &slots(0..8)).len() + spans_in_slots(second, &slots(0..4)).len()
     );
 }
 
 #[tokio::test]
-async fn a_request_from_before_the_cluster_is_known() {
+async fn request_stored_in_standalone_mode_is_deduplicated_in_a_cluster() {
     let dir = tempfile::tempdir().unwrap();
     let engine = open(dir.path(), &[]);
     let otlp = message("shop", spans(0, 30, 2));
     let batch = batch(otlp.clone());
     let id = batch.request_id.0;
     engine.write(batch).await.unwrap();
-    store(&engine, &replica(1, [(id, spans(0, 30, 2), slots(0..9))]))
+    store(&engine, &replica_write(1, [(id, spans(0, 30, 2), slots(0..9))]))
         .await
         .unwrap();
-    assert_holds(&engine.view(), spans(0, 30, 2));
+    assert_contains_exactly(&engine.view(), spans(0, 30, 2));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn overlapping_parts_at_the_same_time_are_stored_once() {
+async fn concurrent_overlapping_parts_are_stored_once() {
     for flags in [&[][..], &["--storage.walSync=always"]] {
         let dir = tempfile::tempdir().unwrap();
         let engine = open(dir.path(), flags);
         let mut writers = Vec::new();
         for round in 0..10u64 {
             let all = spans(round * 100, 100, 3);
-            for cut in 0..8u16 {
-                let (first, second) = (slots(0..8 + cut), slots(cut..16));
+            for split in 0..8u16 {
+                let (first, second) = (slots(0..8 + split), slots(split..16));
                 let parts = [
                     (u128::from(round), all.clone(), first),
                     (u128::from(round), all.clone(), second),
                 ];
-                let (engine, write) = (engine.clone(), replica(1, parts));
+                let (engine, write) = (engine.clone(), replica_write(1, parts));
                 writers.push(tokio::spawn(async move { store(&engine, &write).await }));
             }
         }
         for writer in writers {
             writer.await.unwrap().unwrap();
         }
-        assert_holds(&engine.view(), spans(0, 1_000, 3));
+        assert_contains_exactly(&engine.view(), spans(0, 1_000, 3));
         drop(engine);
-        assert_holds(&open(dir.path(), flags).view(), spans(0, 1_000, 3));
+        assert_contains_exactly(&open(dir.path(), flags).view(), spans(0, 1_000, 3));
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_acknowledged_is_lost_or_doubled_whatever_the_step() {
+async fn no_acknowledged_span_is_lost_or_duplicated_at_any_failpoint() {
     for point in Failpoint::ALL {
         let dir = tempfile::tempdir().unwrap();
-        let failpoints = Failpoints::failing(*point, 2);
-        let environment = Environment {
+        let failpoints = FailpointConfig::failing(*point, 2);
+        let environment = StoreEnvironment {
             failpoints,
             ..environment()
         };
-        let (mut acknowledged, mut tried) = (Vec::new(), Vec::new());
+        let (mut acknowledged, mut attempted) = (Vec::new(), Vec::new());
         let write = |round: u64, slots: SlotSet| {
-            replica(
+            replica_write(
                 1 + (round / 3) as u32,
                 [(u128::from(round), spans(round * 40, 40, 3), slots)],
             )
         };
-        if let Ok(engine) = Engine::open_in(config(dir.path(), &[]), environment) {
+        if let Ok(engine) = Engine::open_with_environment(config(dir.path(), &[]), environment) {
             'stopped: for round in 0..6 {
                 for part in [slots(0..10), slots(5..16)] {
-                    tried.push(write(round, part.clone()));
+                    attempted.push(write(round, part.clone()));
                     if store(&engine, &write(round, part.clone())).await.is_err() {
                         break 'stopped;
                     }
-                    acknowledged.extend(within(spans(round * 40, 40, 3), &part));
+                    acknowledged.extend(spans_in_slots(spans(round * 40, 40, 3), &part));
                 }
                 if round % 2 == 1 && engine.force_flush().await.is_err() {
                     break;
@@ -260,23 +266,23 @@ async fn nothing_acknowledged_is_lost_or_doubled_whatever_the_step() {
             let id = (trace_id(span.trace), common::ids::SpanId((span.span + 1).to_be_bytes()));
             assert!(stored.contains_key(&id), "{point:?}: {span:?} is lost");
         }
-        assert_sound(&engine);
-        // Who got no answer tries again, and the rest follows.
-        for write in &tried {
+        assert_consistent(&engine);
+        // Senders that got no response retry, and then the remaining spans are written.
+        for write in &attempted {
             store(&engine, write).await.unwrap();
         }
         for round in 0..6 {
             store(&engine, &write(round, slots(0..16))).await.unwrap();
         }
-        assert_holds(&engine.view(), spans(0, 240, 3));
+        assert_contains_exactly(&engine.view(), spans(0, 240, 3));
     }
 }
 
 #[tokio::test]
-async fn what_is_not_as_it_says_is_refused() {
+async fn write_with_inconsistent_metadata_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let engine = open(dir.path(), &[]);
-    let good = replica(1, [(1, spans(0, 30, 2), SlotSet::all(SLOTS))]);
+    let good = replica_write(1, [(1, spans(0, 30, 2), SlotSet::all(SLOT_COUNT))]);
     let mut bad = vec![
         ReplicaWrite {
             length: good.length - 1,
@@ -298,43 +304,44 @@ async fn what_is_not_as_it_says_is_refused() {
     (shorter.parts[0].bytes, shorter.length) = (3, 3);
     bad.push(shorter);
     for write in bad {
-        let refused = store(&engine, &write).await;
-        assert!(matches!(refused, Err(WriteError::Invalid(_))), "{refused:?}");
+        let rejected = store(&engine, &write).await;
+        assert!(matches!(rejected, Err(WriteError::Invalid(_))), "{rejected:?}");
     }
     assert_eq!(engine.stats().head_rows, 0);
     store(&engine, &good).await.unwrap();
-    assert_holds(&engine.view(), spans(0, 30, 2));
+    assert_contains_exactly(&engine.view(), spans(0, 30, 2));
 }
 
 #[tokio::test]
 async fn a_node_with_a_wrong_clock_does_not_drop_what_it_acknowledges() {
-    let open = |dir: &std::path::Path, ahead: i64| {
-        let clock = UnixNanos(noon().0.saturating_add_signed(ahead * NANOS_PER_DAY as i64));
-        let environment = Environment {
+    let open = |dir: &std::path::Path, days_ahead: i64| {
+        let clock = UnixNanos(noon().0.saturating_add_signed(days_ahead * NANOS_PER_DAY as i64));
+        let environment = StoreEnvironment {
             now: std::sync::Arc::new(move || clock),
             ..environment()
         };
-        Engine::open_in(config(dir, &[]), environment).unwrap()
+        Engine::open_with_environment(config(dir, &[]), environment).unwrap()
     };
-    let write = replica(1, [(1, spans(0, 30, 2), SlotSet::all(SLOTS))]);
-    for ahead in [-30, 30] {
+    let write = replica_write(1, [(1, spans(0, 30, 2), SlotSet::all(SLOT_COUNT))]);
+    for days_ahead in [-30, 30] {
         let dir = tempfile::tempdir().unwrap();
-        let engine = open(dir.path(), ahead);
-        engine.keep_from(TODAY - 8, Some(TODAY));
+        let engine = open(dir.path(), days_ahead);
+        engine.retain_from(TODAY - 8, Some(TODAY));
         store(&engine, &write).await.unwrap();
         engine.force_flush().await.unwrap();
-        assert_holds(&engine.view(), spans(0, 30, 2));
+        assert_contains_exactly(&engine.view(), spans(0, 30, 2));
     }
-    // The cluster was made by wrong clocks: until it has found out, senders keep what they have.
+    // The cluster was created with wrong clocks. Until it detects that, writes fail as retryable, so senders keep their
+    // data.
     let dir = tempfile::tempdir().unwrap();
     let engine = open(dir.path(), 0);
-    engine.keep_from(TODAY + 22, Some(TODAY + 30));
-    let refused = store(&engine, &write).await;
-    assert!(matches!(refused, Err(WriteError::Unavailable(_))), "{refused:?}");
+    engine.retain_from(TODAY + 22, Some(TODAY + 30));
+    let rejected = store(&engine, &write).await;
+    assert!(matches!(rejected, Err(WriteError::Unavailable(_))), "{rejected:?}");
 }
 
 #[tokio::test]
-async fn spans_that_grew_too_old_on_their_way_are_no_error() {
+async fn spans_that_expired_in_transit_are_not_an_error() {
     let dir = tempfile::tempdir().unwrap();
     let engine = open(dir.path(), &[]);
     let old = |s: TestSpan| TestSpan {
@@ -343,18 +350,18 @@ async fn spans_that_grew_too_old_on_their_way_are_no_error() {
     };
     store(
         &engine,
-        &replica(1, [(1, spans(0, 9, 2).map(old), SlotSet::all(SLOTS))]),
+        &replica_write(1, [(1, spans(0, 9, 2).map(old), SlotSet::all(SLOT_COUNT))]),
     )
     .await
     .unwrap();
-    assert_holds(&engine.view(), []);
+    assert_contains_exactly(&engine.view(), []);
     let mixed = spans(0, 10, 2).map(|s| if s.trace == 0 { old(s) } else { s });
-    store(&engine, &replica(1, [(2, mixed, SlotSet::all(SLOTS))]))
+    store(&engine, &replica_write(1, [(2, mixed, SlotSet::all(SLOT_COUNT))]))
         .await
         .unwrap();
     engine.force_flush().await.unwrap();
-    assert_holds(&engine.view(), spans(2, 8, 2));
-    let raw = replica(1, [(3, spans(10, 10, 2), SlotSet::all(SLOTS))]);
+    assert_contains_exactly(&engine.view(), spans(2, 8, 2));
+    let raw = replica_write(1, [(3, spans(10, 10, 2), SlotSet::all(SLOT_COUNT))]);
     let otlp = zstd::bulk::decompress(&raw.payload, 1 << 20).unwrap();
     let raw = ReplicaWrite {
         payload: otlp.into(),
@@ -362,7 +369,7 @@ async fn spans_that_grew_too_old_on_their_way_are_no_error() {
         ..raw
     };
     store(&engine, &raw).await.unwrap();
-    assert_holds(&engine.view(), spans(2, 18, 2));
+    assert_contains_exactly(&engine.view(), spans(2, 18, 2));
     drop(engine);
-    assert_holds(&open(dir.path(), &[]).view(), spans(2, 18, 2));
+    assert_contains_exactly(&open(dir.path(), &[]).view(), spans(2, 18, 2));
 }

@@ -1,4 +1,5 @@
-//! Writes down the CPU time of each tenant's queries by the hour, so that it outlives a restart. What they asked for is not written.
+//! Persists each tenant's query CPU time per hour, so that it survives a restart. The filter values of the queries are
+//! not persisted.
 
 use crate::engine::error::StorageError;
 use crate::engine::store::control::query_cpu::NANOS_PER_HOUR;
@@ -9,25 +10,25 @@ use common::time::UnixNanos;
 use rocksdb::WriteBatch;
 use std::sync::atomic::Ordering;
 
-/// The first byte of a record, before its tenants and their nanoseconds. Those of other versions are left aside.
+/// The first byte of a record, followed by the tenants and their nanoseconds. Records of other versions are ignored.
 const VERSION: u8 = 1;
 
-/// Records are kept for so many hours.
-const KEPT: u64 = 400 * 24;
+/// Number of hours for which records are kept.
+const RETENTION_HOURS: u64 = 400 * 24;
 
 impl StoreInner {
-    /// Adds what was written down to the accounts, and deletes what is too old.
+    /// Adds the persisted records to the accounts, and deletes expired ones.
     pub(super) fn restore_query_cpu(&self) -> Result<(), StorageError> {
         let (meta, mut old) = (self.rocks.family(families::META)?, WriteBatch::default());
         let mut hours = Vec::new();
         self.rocks.scan(families::META, &[keys::QUERY_CPU], |key, value| {
-            hours.extend(keys::query_cpu_hour(key).zip(tenants_of(value)));
+            hours.extend(keys::parse_query_cpu(key).zip(parse_record(value)));
             Ok(())
         })?;
-        // Counted from the newest, and not by the clock: that may be wrong.
-        let first = hours.last().map_or(0, |(hour, _)| hour.saturating_sub(KEPT));
+        // Counted from the newest record, because the clock may be wrong.
+        let first_hour = hours.last().map_or(0, |(hour, _)| hour.saturating_sub(RETENTION_HOURS));
         for (hour, tenants) in hours {
-            match hour < first {
+            match hour < first_hour {
                 true => old.delete_cf(&meta, keys::query_cpu(hour)),
                 false => self
                     .query_cpu
@@ -37,7 +38,7 @@ impl StoreInner {
         self.write_if_possible(old)
     }
 
-    /// Writes down the hours that have changed.
+    /// Persists the hours that have changed.
     pub(super) fn save_query_cpu(&self) -> Result<(), StorageError> {
         let (meta, mut batch) = (self.rocks.family(families::META)?, WriteBatch::default());
         for (hour, tenants) in self.query_cpu.take_changed() {
@@ -48,7 +49,7 @@ impl StoreInner {
         self.write_if_possible(batch)
     }
 
-    /// The last room of a disk is for more important things.
+    /// Skips the write on a nearly full disk, whose remaining space is needed for more important data.
     fn write_if_possible(&self, batch: WriteBatch) -> Result<(), StorageError> {
         match batch.is_empty() || self.read_only.load(Ordering::Relaxed) {
             true => Ok(()),
@@ -57,6 +58,6 @@ impl StoreInner {
     }
 }
 
-fn tenants_of(record: &[u8]) -> Option<Vec<(TenantId, u64)>> {
+fn parse_record(record: &[u8]) -> Option<Vec<(TenantId, u64)>> {
     postcard::from_bytes(record.strip_prefix(&[VERSION])?).ok()
 }

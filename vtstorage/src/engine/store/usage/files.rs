@@ -1,67 +1,76 @@
-//! What the data directory holds beside blocks and their index, by the lengths of its files.
+//! Measures the contents of the data directory other than blocks and their index, by file size.
 
 use super::{bytes_in_chunks, bytes_in_headers};
 use crate::engine::store::disk::families::{HINT_INDEX, HINTS, SEEN, WAL};
 use crate::engine::store::inner::StoreInner;
-use crate::engine::store::memory::view::View;
-use common::query::usage::DiskPart;
+use crate::engine::store::memory::view::StoreView;
+use common::query::usage::DiskCategory;
 use std::collections::HashSet;
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-/// No file lies deeper in a folder of the data directory. The bound also ends links that lead in a circle.
-const DEPTH: usize = 4;
+/// Maximum depth of a file in a subdirectory of the data directory. The limit also stops at symlink cycles.
+const MAX_DEPTH: usize = 4;
 
 impl StoreInner {
-    /// The parts of the data directory that are not the blocks of `view`, which take `of_blocks` bytes with their index.
-    pub(super) fn beside_blocks(&self, view: &View, of_blocks: u64) -> Vec<(DiskPart, u64)> {
+    /// Returns the size of each part of the data directory other than the blocks of `view`, which take `block_bytes`
+    /// with their index.
+    pub(super) fn non_block_usage(&self, view: &StoreView, block_bytes: u64) -> Vec<(DiskCategory, u64)> {
         let size = |family: &str| self.rocks.family_size(family);
-        // Small blocks and new headers are only in RocksDB's log for a while. They count as what they are, and so not for the log.
+        // Small blocks and new headers are temporarily only in RocksDB's log. They count as blocks, so they are
+        // subtracted from the log.
         let (mut replaced, mut only_logged) = (0, 0);
-        for day in view.partitions() {
-            let (files, chunks) = (size(&day.partition.chunks), bytes_in_chunks(day));
+        for partition in view.partitions() {
+            let (files, chunks) = (size(&partition.partition.chunks), bytes_in_chunks(partition));
             replaced += files.saturating_sub(chunks);
             only_logged += chunks.saturating_sub(files);
-            only_logged += bytes_in_headers(day).saturating_sub(size(&day.partition.index));
+            only_logged += bytes_in_headers(partition).saturating_sub(size(&partition.partition.index));
         }
-        let (root, mut files) = (&self.config.storage_data_path, Files::default());
-        let data = files.bytes(&self.rocks.directory().data, DEPTH);
-        let log = (files.of_logs + size(WAL) + size(SEEN)).saturating_sub(only_logged);
+        let (root, mut files) = (&self.config.storage_data_path, FileSizeCounter::default());
+        let data = files.measure(&self.rocks.directory().data, MAX_DEPTH);
+        let log = (files.log_bytes + size(WAL) + size(SEEN)).saturating_sub(only_logged);
         let hints = size(HINTS) + size(HINT_INDEX);
         vec![
-            (DiskPart::Log, log),
-            (DiskPart::Replaced, replaced),
-            (DiskPart::Hints, hints),
-            (DiskPart::Other, data.saturating_sub(of_blocks + log + replaced + hints)),
-            (DiskPart::Reserve, files.bytes(&root.join("reserve"), 0)),
-            (DiskPart::Consensus, files.bytes(&root.join("meta"), DEPTH)),
-            // Last, as they have links to the files of the others.
-            (DiskPart::Snapshots, files.bytes(&root.join("snapshots"), DEPTH)),
+            (DiskCategory::Wal, log),
+            (DiskCategory::Replaced, replaced),
+            (DiskCategory::Hints, hints),
+            (
+                DiskCategory::Other,
+                data.saturating_sub(block_bytes + log + replaced + hints),
+            ),
+            (DiskCategory::Reserve, files.measure(&root.join("reserve"), 0)),
+            (DiskCategory::Consensus, files.measure(&root.join("meta"), MAX_DEPTH)),
+            // Counted last, because snapshots contain hard links to the other files.
+            (
+                DiskCategory::Snapshots,
+                files.measure(&root.join("snapshots"), MAX_DEPTH),
+            ),
         ]
     }
 }
 
-/// The files that were counted so far.
+/// Sums file sizes, counting hard-linked files only once.
 #[derive(Default)]
-struct Files {
-    /// By device and inode
-    known: HashSet<(u64, u64)>,
-    /// Bytes of those that are a log of RocksDB
-    of_logs: u64,
+struct FileSizeCounter {
+    /// The files counted so far, by device and inode.
+    seen: HashSet<(u64, u64)>,
+    /// Total size of RocksDB's log files among them.
+    log_bytes: u64,
 }
 
-impl Files {
-    /// The bytes of a file or a folder, without files that were counted under another name. What goes meanwhile has none.
-    fn bytes(&mut self, path: &Path, depth: usize) -> u64 {
+impl FileSizeCounter {
+    /// Returns the size of a file or directory, excluding files that were counted under another name. Files that are
+    /// deleted concurrently count as 0.
+    fn measure(&mut self, path: &Path, depth: usize) -> u64 {
         match (fs::metadata(path), depth.checked_sub(1)) {
-            (Ok(folder), Some(below)) if folder.is_dir() => {
+            (Ok(folder), Some(remaining_depth)) if folder.is_dir() => {
                 let entries = fs::read_dir(path).into_iter().flatten().flatten();
-                entries.map(|entry| self.bytes(&entry.path(), below)).sum()
+                entries.map(|entry| self.measure(&entry.path(), remaining_depth)).sum()
             }
-            (Ok(file), _) if file.is_file() && self.known.insert((file.dev(), file.ino())) => {
-                if path.extension().is_some_and(|ending| ending == "log") {
-                    self.of_logs += file.len();
+            (Ok(file), _) if file.is_file() && self.seen.insert((file.dev(), file.ino())) => {
+                if path.extension().is_some_and(|extension| extension == "log") {
+                    self.log_bytes += file.len();
                 }
                 file.len()
             }

@@ -1,207 +1,215 @@
-//! Who fills the disk. A tenant takes its part of each block, and of each day's index by its traces. `files` names all the rest of the
-//! data directory, `records` weighs blocks before anybody asks, and `cpu_records` keeps the time of queries. `dry_write` says what
-//! spans would take.
+//! Storage usage and cost attribution. A tenant is charged its share of each block, and a share of each partition's
+//! index in proportion to its traces. `files` accounts for the rest of the data directory, `records` precomputes the
+//! size breakdown of blocks, `cpu_records` persists the CPU time of queries, and `dry_run` estimates the stored size of
+//! spans.
 
 mod cpu_records;
-mod dry_write;
+mod dry_run;
 mod files;
 mod records;
 
-use crate::engine::block::{StoredBlock, Weight};
+use crate::engine::block::{SpanUsage, StoredBlock};
 use crate::engine::error::StorageError;
-use crate::engine::store::control::query_cpu::{CpuAccount, NamedValues};
+use crate::engine::store::control::query_cpu::{CpuAccount, FilterValueHashes};
 use crate::engine::store::inner::StoreInner;
-use crate::engine::store::memory::view::{PartitionView, View};
-use crate::engine::store::policy::editions::Sight;
-use common::contract::{Payer, QueryContext};
+use crate::engine::store::memory::view::{PartitionView, StoreView};
+use crate::engine::store::policy::variants::VariantSelector;
+use common::contract::{CpuChargeTarget, QueryContext};
 use common::ids::TenantId;
-use common::query::usage::{DiskKey, DiskPart, Used};
-use common::schedule::give_way;
+use common::query::usage::{DiskCategory, DiskUsageKey, UsageTotals};
+use common::schedule::maybe_yield;
 use common::time::{TimeRange, UnixNanos};
-use dry_write::DryWrite;
+use dry_run::DryRunWriter;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// More than a trace's entry in the index takes. Where the files have more for each, they still hold entries of spans that were
-/// deleted or moved: those must not count towards the quotas of the tenants that are left.
-const MOST_PER_TRACE: f64 = 32.0;
+/// Upper bound for the size of a trace's index entry. If the files are larger per trace, they still contain entries of
+/// deleted or moved spans, which must not count toward the quotas of the remaining tenants.
+const MAX_INDEX_BYTES_PER_TRACE: f64 = 32.0;
 
 /// Bytes by tenant and day since 1970-01-01, UTC.
 pub type StoredBytes = BTreeMap<(TenantId, u32), u64>;
 
-/// Tells what is used of a store, for as long as it is held.
+/// A handle that measures the usage of a store, and keeps the store's state alive.
 #[derive(Clone, Debug)]
-pub struct Meter(pub(super) Arc<StoreInner>);
+pub struct UsageMeter(pub(super) Arc<StoreInner>);
 
-impl Meter {
-    /// What the index of a day takes for each trace, in bytes.
-    pub fn index_per_trace(&self, day: &PartitionView) -> f64 {
-        self.0.index_per_trace(day)
+impl UsageMeter {
+    /// Returns the size of a partition's index per trace, in bytes.
+    pub fn index_bytes_per_trace(&self, partition: &PartitionView) -> f64 {
+        self.0.index_bytes_per_trace(partition)
     }
 
-    /// Tells what spans would take, with the memory of a query.
-    pub fn dry_write<'a>(&'a self, context: &'a QueryContext) -> DryWrite<'a> {
-        DryWrite::new(&self.0, context)
+    /// Returns a writer that estimates the stored size of spans, within the memory budget of a query.
+    pub fn dry_run_writer<'a>(&'a self, context: &'a QueryContext) -> DryRunWriter<'a> {
+        DryRunWriter::new(&self.0, context)
     }
 
-    /// Who pays for a query that begins now.
-    pub fn payer(&self, tenant: TenantId, named: NamedValues) -> Box<dyn Payer> {
-        self.0.query_cpu.payer((self.0.environment.now)(), tenant, named)
+    /// Returns the handle that is charged the CPU time of a query that starts now.
+    pub fn payer(&self, tenant: TenantId, filter_values: FilterValueHashes) -> Box<dyn CpuChargeTarget> {
+        self.0
+            .query_cpu
+            .payer((self.0.environment.now)(), tenant, filter_values)
     }
 
-    /// The nanoseconds of CPU time that queries have taken which began in a range of time.
+    /// Returns the CPU nanoseconds of the queries that started in a time range.
     pub fn query_cpu(&self, range: TimeRange) -> Vec<(CpuAccount, u64)> {
         self.0.query_cpu.within(range)
     }
 
-    /// All that is in the data directory. Blocks.
-    pub fn disk(&self) -> Result<BTreeMap<DiskKey, Used>, StorageError> {
+    /// Returns a breakdown of everything in the data directory. Blocks the calling thread.
+    pub fn disk_usage(&self) -> Result<BTreeMap<DiskUsageKey, UsageTotals>, StorageError> {
         let (store, view) = (&self.0, self.0.heads.view());
-        let shown = store.retention_floor.shown();
-        let mut all: BTreeMap<DiskKey, Used> = BTreeMap::new();
-        let mut add = |part, tenant: TenantId, day: u32, used: Used| {
-            let key = match part == DiskPart::Bin || day < shown.of(tenant) {
-                true => DiskKey {
-                    part: DiskPart::Bin,
+        let visible_from = store.retention_floor.visible_from();
+        let mut breakdown: BTreeMap<DiskUsageKey, UsageTotals> = BTreeMap::new();
+        let mut add = |part, tenant: TenantId, day: u32, used: UsageTotals| {
+            let key = match part == DiskCategory::Trash || day < visible_from.for_tenant(tenant) {
+                true => DiskUsageKey {
+                    part: DiskCategory::Trash,
                     owner: None,
                 },
-                false => DiskKey {
+                false => DiskUsageKey {
                     part,
                     owner: Some((tenant, day)),
                 },
             };
-            all.entry(key).or_default().add(used);
+            breakdown.entry(key).or_default().add(used);
         };
-        let of_bytes = |bytes: f64| Used {
+        let from_bytes = |bytes: f64| UsageTotals {
             bytes: bytes.round() as u64,
-            ..Used::default()
+            ..UsageTotals::default()
         };
-        let editions = store.editions.get();
-        let is_shown = |block: &StoredBlock| editions.has(Sight::Shown, block.day, block.epoch());
+        let variants = store.variants.get();
+        let is_visible = |block: &StoredBlock| variants.includes(VariantSelector::Visible, block.day, block.epoch());
         for partition in view.partitions() {
-            let (day, per_trace) = (partition.day, store.index_per_trace(partition));
+            let (day, per_trace) = (partition.day, store.index_bytes_per_trace(partition));
             let blocks = || partition.blocks.iter();
-            // An edition that nobody sees waits to come back or to be deleted, as days in the bin do.
-            for (tenant, weight) in tenants_of(&view, blocks().filter(|block| !is_shown(block)))? {
+            // A hidden variant waits to be restored or deleted, like a partition in the trash.
+            for (tenant, usage) in usage_by_tenant(&view, blocks().filter(|block| !is_visible(block)))? {
                 add(
-                    DiskPart::Bin,
+                    DiskCategory::Trash,
                     tenant,
                     day,
-                    of_bytes(weight.bytes + weight.traces * per_trace),
+                    from_bytes(usage.bytes + usage.traces * per_trace),
                 );
             }
-            for (tenant, weight) in tenants_of(&view, blocks().filter(|block| is_shown(block)))? {
-                let spans = weight.spans;
+            for (tenant, usage) in usage_by_tenant(&view, blocks().filter(|block| is_visible(block)))? {
+                let spans = usage.spans;
                 add(
-                    DiskPart::Spans,
+                    DiskCategory::Spans,
                     tenant,
                     day,
-                    Used {
+                    UsageTotals {
                         spans,
-                        ..of_bytes(weight.bytes)
+                        ..from_bytes(usage.bytes)
                     },
                 );
-                add(DiskPart::Index, tenant, day, of_bytes(weight.traces * per_trace));
+                add(DiskCategory::Index, tenant, day, from_bytes(usage.traces * per_trace));
             }
         }
-        for ((tenant, day), spans) in spans_in_log(&view) {
+        for ((tenant, day), spans) in count_head_spans(&view) {
             add(
-                DiskPart::Spans,
+                DiskCategory::Spans,
                 tenant,
                 day,
-                Used {
+                UsageTotals {
                     spans,
-                    spans_in_log: spans,
-                    ..Used::default()
+                    spans_in_wal: spans,
+                    ..UsageTotals::default()
                 },
             );
         }
         for (CpuAccount { time, tenant, .. }, cpu) in self.query_cpu(TimeRange::ALL) {
-            let key = DiskKey {
-                part: DiskPart::Spans,
+            let key = DiskUsageKey {
+                part: DiskCategory::Spans,
                 owner: Some((tenant, time.day())),
             };
-            all.entry(key).or_default().cpu += cpu;
+            breakdown.entry(key).or_default().cpu += cpu;
         }
-        let of_blocks = all.values().map(|used| used.bytes).sum();
-        for (part, bytes) in store.beside_blocks(&view, of_blocks) {
-            all.entry(DiskKey { part, owner: None }).or_default().bytes += bytes;
+        let block_bytes = breakdown.values().map(|used| used.bytes).sum();
+        for (part, bytes) in store.non_block_usage(&view, block_bytes) {
+            breakdown.entry(DiskUsageKey { part, owner: None }).or_default().bytes += bytes;
         }
-        Ok(all)
+        Ok(breakdown)
     }
 }
 
 impl StoreInner {
-    /// What each tenant's blocks take with their index, on all days that are on the disk. Blocks.
+    /// Returns the size of each tenant's blocks and index for all partitions on disk. Blocks the calling thread.
     pub(crate) fn stored_bytes(&self) -> Result<StoredBytes, StorageError> {
-        let (view, mut stored) = (self.view_for(Sight::Fullest), StoredBytes::new());
+        let (view, mut stored) = (self.view_for(VariantSelector::MostComplete), StoredBytes::new());
         for partition in view.partitions() {
-            let per_trace = self.index_per_trace(partition).min(MOST_PER_TRACE);
-            for (tenant, weight) in tenants_of(&view, partition.blocks.iter())? {
-                let bytes = weight.bytes + weight.traces * per_trace;
+            let per_trace = self.index_bytes_per_trace(partition).min(MAX_INDEX_BYTES_PER_TRACE);
+            for (tenant, usage) in usage_by_tenant(&view, partition.blocks.iter())? {
+                let bytes = usage.bytes + usage.traces * per_trace;
                 stored.insert((tenant, partition.day), bytes.round() as u64);
             }
         }
         Ok(stored)
     }
 
-    /// As the files are now: the newest entries are only in the log.
-    fn index_per_trace(&self, day: &PartitionView) -> f64 {
-        // Both editions have entries, and the asker may see only one.
+    /// Based on the current files, which lack the newest entries: those are only in RocksDB's log.
+    fn index_bytes_per_trace(&self, partition: &PartitionView) -> f64 {
+        // Both variants have index entries, but the caller's view may include only one.
         let partitions = self.heads.partitions();
-        let day = partitions.get(&day.day).map_or(day, |all| &**all);
-        let traces: u64 = day.blocks.iter().map(|block| u64::from(block.summary.traces)).sum();
-        let index = self.rocks.family_size(&day.partition.index);
-        index.saturating_sub(bytes_in_headers(day)) as f64 / traces.max(1) as f64
+        let partition = partitions.get(&partition.day).map_or(partition, |all| &**all);
+        let traces: u64 = partition
+            .blocks
+            .iter()
+            .map(|block| u64::from(block.summary.traces))
+            .sum();
+        let index = self.rocks.family_size(&partition.partition.index);
+        index.saturating_sub(bytes_in_headers(partition)) as f64 / traces.max(1) as f64
     }
 }
 
-fn bytes_in_chunks(day: &PartitionView) -> u64 {
-    day.chunk_bytes.values().copied().map(u64::from).sum()
+fn bytes_in_chunks(partition: &PartitionView) -> u64 {
+    partition.chunk_bytes.values().copied().map(u64::from).sum()
 }
 
-/// Small columns stand in the headers, which lie among the index: they count as the columns that they are.
-fn bytes_in_headers(day: &PartitionView) -> u64 {
-    let all: u64 = day.blocks.iter().map(|block| block.summary.bytes).sum();
-    all.saturating_sub(bytes_in_chunks(day))
+/// Small columns are stored inline in the headers, which are in the index family. They count as column data, not as
+/// index.
+fn bytes_in_headers(partition: &PartitionView) -> u64 {
+    let all: u64 = partition.blocks.iter().map(|block| block.summary.bytes).sum();
+    all.saturating_sub(bytes_in_chunks(partition))
 }
 
-/// What each tenant has in some blocks.
-fn tenants_of<'b>(
-    view: &View,
+/// Returns each tenant's share of some blocks.
+fn usage_by_tenant<'b>(
+    view: &StoreView,
     blocks: impl Iterator<Item = &'b Arc<StoredBlock>>,
-) -> Result<BTreeMap<TenantId, Weight>, StorageError> {
-    let mut tenants: BTreeMap<TenantId, Weight> = BTreeMap::new();
+) -> Result<BTreeMap<TenantId, SpanUsage>, StorageError> {
+    let mut tenants: BTreeMap<TenantId, SpanUsage> = BTreeMap::new();
     for block in blocks {
-        give_way()?;
-        for (tenant, weight) in block.summary.tenants.iter().zip(current_weights(view, block)?) {
-            tenants.entry(*tenant).or_default().add(weight);
+        maybe_yield()?;
+        for (tenant, usage) in block.summary.tenants.iter().zip(current_block_usage(view, block)?) {
+            tenants.entry(*tenant).or_default().add(usage);
         }
     }
     Ok(tenants)
 }
 
-/// What each tenant of a block takes. Superseded rows have their bytes, and are no spans.
-fn current_weights(view: &View, block: &StoredBlock) -> Result<Vec<Weight>, StorageError> {
-    let mut weights = match block.tenant_weights() {
-        // It is nobody's until it is put aside: one such block must not keep all others from being counted.
-        Err(why) if why.is_damage() => return Ok(Vec::new()),
-        weights => weights?.to_vec(),
+/// Returns each tenant's share of a block. Superseded rows count toward bytes, but not toward spans.
+fn current_block_usage(view: &StoreView, block: &StoredBlock) -> Result<Vec<SpanUsage>, StorageError> {
+    let mut usages = match block.tenant_usage() {
+        // A corrupt block is charged to no tenant until it is quarantined. It must not prevent counting all the others.
+        Err(error) if error.is_unreadable_data() => return Ok(Vec::new()),
+        usages => usages?.to_vec(),
     };
-    if let Some(superseded) = block.superseded.at(view.revision, block.summary.rows) {
+    if let Some(superseded) = block.superseded.as_of(view.revision, block.summary.rows) {
         let (mut rows, mut end) = (superseded.iter().peekable(), 0);
-        for weight in &mut weights {
-            end += weight.spans;
+        for usage in &mut usages {
+            end += usage.spans;
             while rows.next_if(|row| u64::from(*row) < end).is_some() {
-                weight.spans -= 1;
+                usage.spans -= 1;
             }
         }
     }
-    Ok(weights)
+    Ok(usages)
 }
 
-/// The spans of the heads by tenant and day.
-fn spans_in_log(view: &View) -> BTreeMap<(TenantId, u32), u64> {
+/// Counts the spans in the heads by tenant and day.
+fn count_head_spans(view: &StoreView) -> BTreeMap<(TenantId, u32), u64> {
     let mut spans = BTreeMap::new();
     for head in view.batches() {
         let (current, tenant) = (view.current_rows_of_head(head), head.batch.tenant);
@@ -211,7 +219,7 @@ fn spans_in_log(view: &View) -> BTreeMap<(TenantId, u32), u64> {
             continue;
         }
         let rows = (0..).zip(&head.batch.rows);
-        for (_, row) in rows.filter(|(number, _)| current.as_ref().is_none_or(|rows| rows.contains(*number))) {
+        for (_, row) in rows.filter(|(row_index, _)| current.as_ref().is_none_or(|rows| rows.contains(*row_index))) {
             *spans.entry((tenant, UnixNanos(row.start).day())).or_default() += 1;
         }
     }

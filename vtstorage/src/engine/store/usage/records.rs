@@ -1,7 +1,7 @@
-//! Weighs each large block once and writes that down, so that a question about all of the disk reads no block. Records can be made
-//! again at any time: one that is lost or was never written costs time and nothing else.
+//! Computes and persists the size breakdown of each large block once, so that a usage query over the whole disk reads
+//! no blocks. The records can be recomputed at any time, so a missing one only costs time.
 
-use crate::engine::block::{Block, BlockId, Caching};
+use crate::engine::block::{Block, BlockId, CachePolicy};
 use crate::engine::error::StorageError;
 use crate::engine::store::control::background;
 use crate::engine::store::disk::keys;
@@ -11,69 +11,74 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-/// Between looks for new blocks.
-const TICK: Duration = Duration::from_secs(1);
+/// Time between checks for new blocks.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The CPU time of queries is written down so often, and at the end.
-const SAVE: Duration = Duration::from_secs(60);
+/// Interval at which query CPU time is persisted. It is also persisted at shutdown.
+const CPU_SAVE_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Blocks of fewer bytes are weighed when somebody asks: that is quick, and most are soon merged.
-pub(super) const LEAST: u32 = 128 << 10;
+/// The breakdown of smaller blocks is computed on demand: that is fast, and most of them are soon merged.
+pub(super) const MIN_RECORDED_BLOCK_BYTES: u32 = 128 << 10;
 
-/// After a block from before the start, the thread rests so many times as long as it worked. After an upgrade these are all blocks.
-const REST: u32 = 3;
+/// After a block that existed at startup, the thread sleeps this many times as long as it worked. After an upgrade,
+/// that applies to all blocks.
+const THROTTLE_FACTOR: u32 = 3;
 
-fn warn_of(outcome: Result<(), StorageError>) {
+fn warn_on_error(outcome: Result<(), StorageError>) {
     if let Err(error) = outcome {
         tracing::warn!(%error, "cannot read or write the records of query CPU time");
     }
 }
 
 impl StoreInner {
-    /// The thread that weighs. It holds no block of a view, so that none is deleted later because of it.
-    pub(crate) fn run_weighing(&self) {
-        warn_of(self.restore_query_cpu());
-        background::can_wait();
+    /// Main loop of the usage thread. It holds no block of a view, so it never delays the deletion of one.
+    pub(crate) fn run_usage_accounting(&self) {
+        warn_on_error(self.restore_query_cpu());
+        background::lower_thread_priority();
         let mut saved = Instant::now();
         let first_new = BlockId(self.next_block.load(Ordering::Relaxed));
-        let (mut days, mut unseen, mut pause) = (BTreeMap::new(), BlockId(0), TICK);
-        while self.weighing.wait(pause) {
-            if saved.elapsed() >= SAVE {
-                warn_of(self.save_query_cpu());
+        let (mut queue, mut next_unseen, mut pause) = (BTreeMap::new(), BlockId(0), POLL_INTERVAL);
+        while self.usage_signal.wait(pause) {
+            if saved.elapsed() >= CPU_SAVE_INTERVAL {
+                warn_on_error(self.save_query_cpu());
                 saved = Instant::now();
             }
-            days.extend(self.large_blocks_from(&mut unseen));
-            pause = match days.pop_last() {
-                None => TICK,
+            queue.extend(self.large_blocks_from(&mut next_unseen));
+            pause = match queue.pop_last() {
+                None => POLL_INTERVAL,
                 Some((id, day)) => {
-                    let since = Instant::now();
-                    if let Err(error) = self.record_weights(day, id) {
-                        // Mostly it was merged meanwhile. Damage is for queries and the scrub to report.
+                    let started = Instant::now();
+                    if let Err(error) = self.record_block_usage(day, id) {
+                        // Usually the block was merged in the meantime. Queries and the scrubber report corruption.
                         tracing::debug!(%error, block = id.0, "cannot compute the size breakdown of a block");
                     }
-                    since.elapsed() * if id < first_new { REST } else { 0 }
+                    started.elapsed() * if id < first_new { THROTTLE_FACTOR } else { 0 }
                 }
             };
         }
-        warn_of(self.save_query_cpu());
+        warn_on_error(self.save_query_cpu());
     }
 
-    /// The large blocks from `unseen` on, with their days; moves it behind them. Queries get to see blocks in the order of their ids.
-    fn large_blocks_from(&self, unseen: &mut BlockId) -> Vec<(BlockId, u32)> {
-        let (from, mut found) = (*unseen, Vec::new());
+    /// Returns the large blocks from `next_unseen` on, with their days, and advances it past them. Blocks become
+    /// visible in the order of their ids.
+    fn large_blocks_from(&self, next_unseen: &mut BlockId) -> Vec<(BlockId, u32)> {
+        let (from, mut found) = (*next_unseen, Vec::new());
         for view in self.heads.partitions().values() {
             for (id, bytes) in view.chunk_bytes.range(from..) {
-                *unseen = (*unseen).max(BlockId(id.0 + 1));
-                found.extend((*bytes >= LEAST).then_some((*id, view.day)));
+                *next_unseen = (*next_unseen).max(BlockId(id.0 + 1));
+                found.extend((*bytes >= MIN_RECORDED_BLOCK_BYTES).then_some((*id, view.day)));
             }
         }
         found
     }
 
-    /// Writes down the weights of a block, unless they are.
-    fn record_weights(&self, day: u32, id: BlockId) -> Result<(), StorageError> {
-        // A write to the index of a damaged day could have RocksDB compact it.
-        if self.read_only.load(Ordering::Relaxed) || self.damages.is_suspect() || self.damages.spares(day) {
+    /// Persists the size breakdown of a block, unless it already has one.
+    fn record_block_usage(&self, day: u32, id: BlockId) -> Result<(), StorageError> {
+        // A write to the index of a corrupt partition could trigger a compaction of it.
+        if self.read_only.load(Ordering::Relaxed)
+            || self.corruption.is_suspect()
+            || self.corruption.is_compaction_blocked(day)
+        {
             return Ok(());
         }
         let (header, chunks) = (self.chunks.read_header(day, id)?, self.chunks.clone());
@@ -83,11 +88,12 @@ impl StoreInner {
             header,
             chunks,
         };
-        if block.recorded_weights().is_some() {
+        if block.recorded_usage().is_some() {
             return Ok(());
         }
-        let record = block.rows(Caching::Skip).weights()?.to_bytes();
-        // Whoever replaces the block deletes its record, and holds this lock: none is written after that.
+        let record = block.rows(CachePolicy::NoFill).compute_usage()?.to_bytes();
+        // A thread that replaces the block deletes its record while holding this lock, so no record is written after
+        // that.
         let _commit = self.commit.lock();
         let partitions = self.heads.partitions();
         let view = partitions.get(&day).filter(|view| view.block(id).is_some());
@@ -95,7 +101,11 @@ impl StoreInner {
             return Ok(());
         };
         let mut batch = WriteBatch::default();
-        batch.put_cf(&self.rocks.family(&view.partition.index)?, keys::weights(id)?, record);
+        batch.put_cf(
+            &self.rocks.family(&view.partition.index)?,
+            keys::block_usage(id)?,
+            record,
+        );
         self.rocks.write(batch)
     }
 }

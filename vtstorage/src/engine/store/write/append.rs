@@ -1,21 +1,21 @@
-//! Taking a batch: refuse, wait for room, decode, log, make visible, acknowledge. Nothing that cannot be decoded enters
-//! the log.
+//! Appends a client's batch: check that writes are accepted, wait for memory, decode, write to the WAL, make visible,
+//! acknowledge. Data that cannot be decoded never enters the WAL.
 
 use super::group_commit::MAX_GROUPED_BYTES;
 use crate::engine::batch::SpanBatch;
 use crate::engine::error::StorageError;
 use crate::engine::store::disk::{families, keys};
 use crate::engine::store::inner::StoreInner;
-use crate::engine::store::log::dedup::{Claim, Ticket};
-use crate::engine::store::log::record::WalHeader;
-use crate::engine::store::memory::heads::Settled;
+use crate::engine::store::memory::heads::DedupOutcome;
 use crate::engine::store::memory::view::HeadBatch;
 use crate::engine::store::setup::config::WalSync;
 use crate::engine::store::setup::failpoint::Failpoint;
+use crate::engine::store::wal::dedup::{DedupTicket, RequestClaim};
+use crate::engine::store::wal::record::WalHeader;
 use common::contract::{BatchWrite, WriteError};
-use common::erasure::Doors;
+use common::erasure::TombstoneSet;
 use common::ids::{Epoch, RequestId};
-use common::span::repeats::Sameness;
+use common::span::dedup::DedupMode;
 use common::time::UnixNanos;
 use rocksdb::WriteBatch;
 use std::borrow::Cow;
@@ -26,35 +26,36 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-/// How long a writer waits for room in memory.
-const PATIENCE: Duration = Duration::from_secs(5);
-/// When a refused writer may try again.
+/// Maximum time a writer waits for memory, or for a CPU permit.
+const BACKPRESSURE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Retry delay for a writer that was rejected because of overload.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// When a writer may try again that was refused for lack of disk space, which does not come back as fast as memory.
-const RETRY_READ_ONLY: Duration = Duration::from_secs(30);
+/// Retry delay for a writer that was rejected for lack of disk space, which takes longer to free than memory.
+const RETRY_AFTER_READ_ONLY: Duration = Duration::from_secs(30);
 
-/// The epoch of what is written to a node that is alone.
-pub(super) const EPOCH: Epoch = Epoch(0);
+/// The epoch of all writes to a standalone node.
+pub(super) const STANDALONE_EPOCH: Epoch = Epoch(0);
 
-/// What an entry of a write batch takes beside its key and value at most, and the batch's own head.
-const ENTRY: usize = 32;
+/// Upper bound on the overhead of a `WriteBatch` entry beyond its key and value, including the header of the batch
+/// itself.
+const ENTRY_OVERHEAD_BYTES: usize = 32;
 
-/// A batch in the log.
+/// The receipt for a batch that was written to the WAL.
 #[derive(Clone, Copy)]
-pub(super) struct Logged {
-    /// Where its request id is
+pub(super) struct WalReceipt {
+    /// The time bucket in which its request id is stored.
     pub(super) bucket: u64,
-    /// For the syncer
-    pub(super) ticket: u64,
+    /// The ticket with which to wait for the WAL sync.
+    pub(super) sync_ticket: u64,
 }
 
 impl From<StorageError> for WriteError {
     fn from(e: StorageError) -> Self {
         match e {
-            StorageError::Closed | StorageError::DayClosed(_) => Self::Unavailable(e.to_string()),
-            StorageError::Full(reason) => Self::ReadOnly {
+            StorageError::Closed | StorageError::PartitionReadOnly(_) => Self::Unavailable(e.to_string()),
+            StorageError::DiskFull(reason) => Self::ReadOnly {
                 reason,
-                retry_after: RETRY_READ_ONLY,
+                retry_after: RETRY_AFTER_READ_ONLY,
             },
             e => Self::Storage(e.to_string()),
         }
@@ -62,30 +63,31 @@ impl From<StorageError> for WriteError {
 }
 
 impl StoreInner {
-    /// Stores a batch, once whatever the number of requests for it.
+    /// Stores a batch exactly once, no matter how often the request is retried.
     pub(crate) async fn write(self: &Arc<Self>, batch: BatchWrite) -> Result<(), WriteError> {
         let ticket = loop {
-            self.accepting()?;
+            self.ensure_writable()?;
             match self.dedup.claim(batch.request_id) {
-                Claim::Seen => {
+                RequestClaim::Duplicate => {
                     self.counters.repeated_requests.increment();
                     return Ok(());
                 }
-                Claim::Busy(mut over) => drop(over.changed().await),
-                Claim::Mine(ticket) => break ticket,
+                RequestClaim::InFlight(mut finished) => drop(finished.changed().await),
+                RequestClaim::Granted(ticket) => break ticket,
             }
         };
         if batch.otlp.len() <= MAX_GROUPED_BYTES {
             return self.write_in_group(batch, ticket).await;
         }
         let permit = self.acquire_cpu().await?;
-        self.wait_for_room().await?;
+        self.wait_for_head_memory().await?;
         let inner = self.clone();
-        // Goes on when the client goes away: a stored batch must not be left behind whose id is not known.
+        // Completes even if the client disconnects: a batch must never be stored without its request id being
+        // remembered.
         let logged = tokio::task::spawn_blocking(move || {
-            let logged = inner.log(&batch, &ticket);
+            let logged = inner.decode_and_log(&batch, &ticket);
             drop(permit);
-            logged.map(|logged| inner.accept(logged, ticket))
+            logged.map(|logged| inner.complete_write(logged, ticket))
         });
         match logged.await.map_err(|e| WriteError::Storage(e.to_string()))?? {
             None => Ok(()),
@@ -93,59 +95,67 @@ impl StoreInner {
         }
     }
 
-    /// Makes a logged request known; where it has to be synced first, in a task of its own.
-    fn accept(self: &Arc<Self>, logged: Option<Logged>, ticket: Ticket) -> Option<JoinHandle<Result<(), WriteError>>> {
+    /// Remembers a logged request as stored. If the WAL must be synced first, returns the task that does both.
+    fn complete_write(
+        self: &Arc<Self>,
+        logged: Option<WalReceipt>,
+        ticket: DedupTicket,
+    ) -> Option<JoinHandle<Result<(), WriteError>>> {
         let logged = logged?;
         if self.config.storage_wal_sync == WalSync::Always {
-            return Some(tokio::spawn(self.clone().sync(logged, ticket)));
+            return Some(tokio::spawn(self.clone().sync_and_complete_write(logged, ticket)));
         }
         ticket.accept(logged.bucket);
         None
     }
 
-    /// Syncs a logged request and makes it known then.
-    async fn sync(self: Arc<Self>, logged: Logged, ticket: Ticket) -> Result<(), WriteError> {
-        self.syncer.synced(logged.ticket).await?;
+    /// Waits for the WAL sync, then remembers the request as stored.
+    async fn sync_and_complete_write(
+        self: Arc<Self>,
+        logged: WalReceipt,
+        ticket: DedupTicket,
+    ) -> Result<(), WriteError> {
+        self.syncer.wait_for_sync(logged.sync_ticket).await?;
         ticket.accept(logged.bucket);
         Ok(())
     }
 
-    /// An error while the store takes no writes.
-    pub(crate) fn accepting(&self) -> Result<(), WriteError> {
+    /// Returns an error if the store is not accepting writes.
+    pub(crate) fn ensure_writable(&self) -> Result<(), WriteError> {
         self.ensure_open()?;
         if self.read_only.load(Ordering::Relaxed) {
-            let floor = self.config.storage_min_free_disk_space_bytes;
-            let reason = format!("free disk space is below {floor} (--storage.minFreeDiskSpaceBytes)");
+            let min_free = self.config.storage_min_free_disk_space_bytes;
+            let reason = format!("free disk space is below {min_free} (--storage.minFreeDiskSpaceBytes)");
             return Err(WriteError::ReadOnly {
                 reason,
-                retry_after: RETRY_READ_ONLY,
+                retry_after: RETRY_AFTER_READ_ONLY,
             });
         }
         Ok(())
     }
 
-    /// Waits for room in memory.
-    pub(super) async fn wait_for_room(&self) -> Result<(), WriteError> {
+    /// Waits until the heads are below their memory budget.
+    pub(super) async fn wait_for_head_memory(&self) -> Result<(), WriteError> {
         let budget = self.config.storage_max_head_bytes.as_usize();
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + BACKPRESSURE_TIMEOUT;
         loop {
-            let freed = self.flushes.room.notified();
-            if self.heads.held_bytes() < budget {
+            let freed = self.flushes.memory_freed.notified();
+            if self.heads.memory_bytes() < budget {
                 return Ok(());
             }
             let freed = tokio::time::timeout_at(deadline, freed);
-            freed.await.map_err(|_| self.overloaded())?;
+            freed.await.map_err(|_| self.overload_error())?;
         }
     }
 
-    /// Waits for a CPU to decode and log on.
+    /// Waits for a CPU permit for decoding and logging.
     pub(super) async fn acquire_cpu(&self) -> Result<OwnedSemaphorePermit, WriteError> {
-        let permit = tokio::time::timeout(PATIENCE, self.ingest.clone().acquire_owned());
-        let permit = permit.await.map_err(|_| self.overloaded())?;
+        let permit = tokio::time::timeout(BACKPRESSURE_TIMEOUT, self.ingest_permits.clone().acquire_owned());
+        let permit = permit.await.map_err(|_| self.overload_error())?;
         Ok(permit.map_err(|_| StorageError::Closed)?)
     }
 
-    fn overloaded(&self) -> WriteError {
+    fn overload_error(&self) -> WriteError {
         self.counters.overloaded_writes.increment();
         let reason =
             "spans arrive faster than they can be written to disk, and the memory buffer is full (--storage.maxHeadBytes)"
@@ -156,25 +166,33 @@ impl StoreInner {
         }
     }
 
-    /// Decodes and logs a batch and makes it visible. `None` for a batch without spans.
-    pub(super) fn log(&self, batch: &BatchWrite, ticket: &Ticket) -> Result<Option<Logged>, WriteError> {
-        let decoded = self.decode(batch.tenant, EPOCH, &batch.otlp);
+    /// Decodes a batch, writes it to the WAL and makes it visible. Returns `None` if it has no spans.
+    pub(super) fn decode_and_log(
+        &self,
+        batch: &BatchWrite,
+        ticket: &DedupTicket,
+    ) -> Result<Option<WalReceipt>, WriteError> {
+        let decoded = self.decode(batch.tenant, STANDALONE_EPOCH, &batch.otlp);
         let decoded = HeadBatch::new(decoded.map_err(|e| WriteError::Invalid(e.to_string()))?);
         self.log_decoded(decoded, batch.request_id, std::slice::from_ref(ticket))
     }
 
-    /// Logs the spans of one or more requests as one record, and makes them visible. `request` is the first of them.
+    /// Logs the spans of one or more requests as one record and makes them visible. `request` is the id of the first
+    /// request.
     pub(super) fn log_decoded(
         &self,
         decoded: HeadBatch,
         request: RequestId,
-        tickets: &[Ticket],
-    ) -> Result<Option<Logged>, WriteError> {
+        tickets: &[DedupTicket],
+    ) -> Result<Option<WalReceipt>, WriteError> {
         if decoded.batch.rows.is_empty() {
             return Ok(None);
         }
         let tenant = decoded.batch.tenant;
-        if !self.window_for(tenant).takes(decoded.min_start, decoded.max_start) {
+        if !self
+            .window_for_tenant(tenant)
+            .accepts(decoded.min_start, decoded.max_start)
+        {
             return Err(WriteError::Invalid(
                 "a span starts outside of the retention window".into(),
             ));
@@ -182,106 +200,120 @@ impl StoreInner {
         let now = (self.environment.now)();
         let header = WalHeader {
             tenant,
-            epoch: EPOCH,
+            epoch: STANDALONE_EPOCH,
             request,
             received: now,
         };
-        let record = self.packer.pack(&header, &decoded.batch)?;
-        Ok(self.log_record(decoded, &record, now, tickets, Sameness::WithParts)?)
+        let record = self.wal_encoder.encode(&header, &decoded.batch)?;
+        Ok(self.log_record(decoded, &record, now, tickets, DedupMode::WithPartialRecords)?)
     }
 
-    /// Logs a batch, as this record, and makes it visible: without what is erased or of closed days. `None` where nothing else is in it.
+    /// Writes a batch to the WAL as `record` and makes it visible, without erased spans and spans of read-only
+    /// partitions. Returns `None` if nothing else is left.
     pub(super) fn log_record(
         &self,
         batch: HeadBatch,
         record: &[u8],
         now: UnixNanos,
-        tickets: &[Ticket],
-        sameness: Sameness,
-    ) -> Result<Option<Logged>, StorageError> {
-        // Held until the batch is in a head: see `Erasures::doors`.
-        let doors = self.erasures.doors.read();
-        let open = self.without_closed_days(&batch, sameness)?;
-        let sifted = self.sift(open.as_ref().unwrap_or(&batch.batch), &doors)?.or(open);
-        let spans = self.take_events(sifted.as_ref().unwrap_or(&batch.batch), &doors)?;
-        let logged = |bucket| Logged {
+        tickets: &[DedupTicket],
+        dedup_mode: DedupMode,
+    ) -> Result<Option<WalReceipt>, StorageError> {
+        // Held until the batch is in a head: see `ErasureControl::tombstones`.
+        let tombstones = self.erasures.tombstones.read();
+        let writable = self.filter_read_only_days(&batch, dedup_mode)?;
+        let filtered = self
+            .filter_erased(writable.as_ref().unwrap_or(&batch.batch), &tombstones)?
+            .or(writable);
+        let spans = self.extract_detached_events(filtered.as_ref().unwrap_or(&batch.batch), &tombstones)?;
+        let receipt = |bucket| WalReceipt {
             bucket,
-            ticket: self.syncer.written(),
+            sync_ticket: self.syncer.record_write(),
         };
         let had_events = spans.is_some();
-        let (batch, record) = match spans.or(sifted) {
+        let (batch, record) = match spans.or(filtered) {
             None => (batch, Cow::Borrowed(record)),
-            // A request with nothing but events is not noted on the disk: they may come any number of times.
-            Some(rest) if rest.rows.is_empty() => return Ok(had_events.then(|| logged(self.dedup.bucket(now)))),
-            // The record has all that came.
-            Some(rest) => {
-                let record = self.pack_own(&rest, now)?;
-                (HeadBatch::new(rest), Cow::Owned(record))
+            // The id of a request that contains only events is not persisted: receiving events again is harmless.
+            Some(remaining) if remaining.rows.is_empty() => {
+                return Ok(had_events.then(|| receipt(self.dedup.bucket(now))));
+            }
+            // The original record still contains the removed rows, so encode a new one.
+            Some(remaining) => {
+                let record = self.encode_derived_record(&remaining, now)?;
+                (HeadBatch::new(remaining), Cow::Owned(record))
             }
         };
-        self.hit(Failpoint::BeforeWal)?;
+        self.hit_failpoint(Failpoint::BeforeWal)?;
         let bucket = self.dedup.bucket(now);
-        let log = |sequence| self.put(sequence, &record, bucket, tickets);
-        let settle = |batch: &_, suspects: &_| self.logged(self.settle(batch, suspects, sameness), &doors, now);
-        let arrived = batch.batch.clone();
-        let appended = self.heads.append(batch, record.len() as u64, log, settle)?;
+        let write_wal = |sequence| self.write_wal_record(sequence, &record, bucket, tickets);
+        let deduplicate = |batch: &_, candidates: &_| {
+            self.log_dedup_outcome(self.deduplicate_batch(batch, candidates, dedup_mode), &tombstones, now)
+        };
+        let incoming = batch.batch.clone();
+        let appended = self.heads.append(batch, record.len() as u64, write_wal, deduplicate)?;
         if appended.sealed {
             self.flushes.signal.raise();
         }
-        self.join_events_of(&arrived, &doors);
-        Ok(Some(logged(bucket)))
+        self.join_events_for_batch(&incoming, &tombstones);
+        Ok(Some(receipt(bucket)))
     }
 
-    /// Logs joined spans before their records are superseded: a flush or a merge may drop these at once, and a replay could not join
-    /// them again. Where the log fails, all records stay in sight; the batch is logged, and its sender must not be told otherwise.
-    fn logged(&self, mut settled: Settled, doors: &Doors, now: UnixNanos) -> Settled {
-        for joined in &mut settled.joined {
-            match self.put_joined(joined, doors, now) {
-                Ok(bytes) => settled.wal_bytes += bytes,
+    /// Logs merged spans before their records are superseded: a flush or a merge may drop those records at once, and a
+    /// replay could then not merge them again. If the WAL write fails, all records stay visible. The batch itself is
+    /// already logged, so its sender must not get an error.
+    fn log_dedup_outcome(&self, mut outcome: DedupOutcome, tombstones: &TombstoneSet, now: UnixNanos) -> DedupOutcome {
+        for merged in &mut outcome.joined {
+            match self.log_merged_spans(merged, tombstones, now) {
+                Ok(bytes) => outcome.wal_bytes += bytes,
                 Err(error) => {
                     tracing::warn!(
                         %error,
                         "cannot merge the parts of spans that arrived in several parts; each part counts as a span"
                     );
-                    return Settled::default();
+                    return DedupOutcome::default();
                 }
             }
         }
-        self.counters.repeated_spans.add(settled.repeats);
-        settled
+        self.counters.repeated_spans.add(outcome.duplicates);
+        outcome
     }
 
-    /// The record of a batch that no client has sent like this.
-    fn pack_own(&self, batch: &SpanBatch, now: UnixNanos) -> Result<Vec<u8>, StorageError> {
+    /// Encodes the WAL record of a batch that the store has built itself, rather than received from a client.
+    fn encode_derived_record(&self, batch: &SpanBatch, now: UnixNanos) -> Result<Vec<u8>, StorageError> {
         let header = WalHeader {
             tenant: batch.tenant,
             epoch: batch.epoch,
             request: RequestId::default(),
             received: now,
         };
-        self.packer.pack(&header, batch)
+        self.wal_encoder.encode(&header, batch)
     }
 
-    /// Gives the bytes of the record.
-    pub(super) fn put_joined(
+    /// Writes merged spans to the WAL. Returns the size of the record in bytes.
+    pub(super) fn log_merged_spans(
         &self,
-        joined: &mut HeadBatch,
-        doors: &Doors,
+        merged: &mut HeadBatch,
+        tombstones: &TombstoneSet,
         now: UnixNanos,
     ) -> Result<u64, StorageError> {
-        // They have what their stored records had, and an erasure may not have come to those yet.
-        if let Some(rest) = self.sift(&joined.batch, doors)? {
-            *joined = HeadBatch::new(rest);
+        // Merged spans contain data from stored records, which an erasure pass may not have reached yet.
+        if let Some(filtered) = self.filter_erased(&merged.batch, tombstones)? {
+            *merged = HeadBatch::new(filtered);
         }
-        let record = self.pack_own(&joined.batch, now)?;
+        let record = self.encode_derived_record(&merged.batch, now)?;
         let (mut batch, key) = (WriteBatch::default(), keys::sequence(self.heads.next_sequence()));
         batch.put_cf(&self.rocks.family(families::WAL)?, key, &record);
         self.rocks.write(batch)?;
         Ok(record.len() as u64)
     }
 
-    /// Writes a record to the log, and its requests as seen.
-    fn put(&self, sequence: u64, record: &[u8], bucket: u64, tickets: &[Ticket]) -> Result<(), StorageError> {
+    /// Atomically writes a record to the WAL and marks its requests as seen.
+    fn write_wal_record(
+        &self,
+        sequence: u64,
+        record: &[u8],
+        bucket: u64,
+        tickets: &[DedupTicket],
+    ) -> Result<(), StorageError> {
         let mut requests = Vec::with_capacity(tickets.len());
         for ticket in tickets {
             for (id, slots) in ticket.grants().iter().filter(|(_, slots)| !slots.is_empty()) {
@@ -289,15 +321,15 @@ impl StoreInner {
                 requests.push((key, slots.to_bytes()));
             }
         }
-        let length = |(key, slots): &(Vec<u8>, Vec<u8>)| key.len() + slots.len() + ENTRY;
-        let room = record.len() + ENTRY + requests.iter().map(length).sum::<usize>();
-        let mut batch = WriteBatch::with_capacity_bytes(room);
+        let entry_bytes = |(key, slots): &(Vec<u8>, Vec<u8>)| key.len() + slots.len() + ENTRY_OVERHEAD_BYTES;
+        let capacity = record.len() + ENTRY_OVERHEAD_BYTES + requests.iter().map(entry_bytes).sum::<usize>();
+        let mut batch = WriteBatch::with_capacity_bytes(capacity);
         batch.put_cf(&self.rocks.family(families::WAL)?, keys::sequence(sequence), record);
         let seen = self.rocks.family(families::SEEN)?;
         for (key, slots) in requests {
             batch.put_cf(&seen, key, slots);
         }
         self.rocks.write(batch)?;
-        self.hit(Failpoint::AfterWal)
+        self.hit_failpoint(Failpoint::AfterWal)
     }
 }

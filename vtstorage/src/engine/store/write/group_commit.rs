@@ -1,19 +1,20 @@
-//! Group commit of small requests. A thread switch, a decoder, a compression frame and a write to RocksDB cost the same for five
-//! spans as for a thousand, so concurrent small requests of a tenant share them: they become one batch and one WAL record.
+//! Group commit of small requests. A thread switch, a decoder, a compression frame and a write to RocksDB cost the same
+//! for five spans as for a thousand, so concurrent small requests of a tenant share them: they become one batch and one
+//! WAL record.
 //!
-//! The record and the ids of all its requests are written atomically, and no request is acknowledged before that. A crash therefore
-//! leaves each request either stored and known as a duplicate, or absent, as it does without a group.
+//! The record and the ids of all its requests are written atomically, and no request is acknowledged before that. A
+//! crash therefore leaves each request either stored and known as a duplicate, or absent, as it does without a group.
 
-use super::append::{EPOCH, Logged};
+use super::append::{STANDALONE_EPOCH, WalReceipt};
 use crate::engine::error::StorageError;
 use crate::engine::store::control::commit_queue::QueuedWrite;
 use crate::engine::store::inner::StoreInner;
-use crate::engine::store::log::dedup::Ticket;
 use crate::engine::store::memory::view::HeadBatch;
 use crate::engine::store::setup::config::WalSync;
+use crate::engine::store::wal::dedup::DedupTicket;
 use common::contract::{BatchWrite, WriteError};
 use common::otlp::view::resource_spans;
-use common::span::carried::CARRIER;
+use common::span::detached_events::DETACHED_EVENT_KIND;
 use common::time::UnixNanos;
 use std::sync::Arc;
 use tokio::sync::oneshot;
@@ -22,13 +23,17 @@ use tokio::sync::oneshot;
 pub(super) const MAX_GROUPED_BYTES: usize = 16 << 10;
 
 /// The result of logging a request: `None` if there was nothing to store.
-type LogResult = Result<Option<Logged>, WriteError>;
+type LogResult = Result<Option<WalReceipt>, WriteError>;
 
 impl StoreInner {
     /// Stores a small request together with those that arrive at about the same time.
-    pub(super) async fn write_in_group(self: &Arc<Self>, batch: BatchWrite, ticket: Ticket) -> Result<(), WriteError> {
-        // Before it is queued: requests of clients that give up must not pile up while the heads are full.
-        self.wait_for_room().await?;
+    pub(super) async fn write_in_group(
+        self: &Arc<Self>,
+        batch: BatchWrite,
+        ticket: DedupTicket,
+    ) -> Result<(), WriteError> {
+        // Wait before queuing, so that the requests of clients that give up do not pile up while the heads are full.
+        self.wait_for_head_memory().await?;
         let (response, result) = oneshot::channel();
         let write = QueuedWrite {
             batch,
@@ -36,7 +41,7 @@ impl StoreInner {
             response,
         };
         if self.commit_queue.push(write) {
-            // A task of its own: the other requests of the group must not depend on this client staying connected.
+            // Spawned, so that the other requests of the group do not depend on this client staying connected.
             tokio::spawn(self.clone().commit_group());
         }
         result.await.map_err(|_| StorageError::Closed)?
@@ -65,11 +70,11 @@ impl StoreInner {
     /// Returns a result for each request, or one error for all of them.
     async fn store_group(
         self: &Arc<Self>,
-        requests: Vec<(BatchWrite, Ticket)>,
+        requests: Vec<(BatchWrite, DedupTicket)>,
     ) -> Result<Vec<Result<(), WriteError>>, WriteError> {
         let permit = self.acquire_cpu().await?;
         // The store may have been shut down while the group was open.
-        self.accepting()?;
+        self.ensure_writable()?;
         let (batches, tickets): (Vec<_>, Vec<_>) = requests.into_iter().unzip();
         let inner = self.clone();
         let work = tokio::task::spawn_blocking(move || {
@@ -86,56 +91,57 @@ impl StoreInner {
     }
 
     /// Remembers a logged request as stored, once it is as durable as configured. One fsync covers the whole group.
-    async fn acknowledge(&self, logged: LogResult, ticket: Ticket) -> Result<(), WriteError> {
+    async fn acknowledge(&self, logged: LogResult, ticket: DedupTicket) -> Result<(), WriteError> {
         let Some(logged) = logged? else { return Ok(()) };
         if self.config.storage_wal_sync == WalSync::Always {
-            self.syncer.synced(logged.ticket).await?;
+            self.syncer.wait_for_sync(logged.sync_ticket).await?;
         }
         ticket.accept(logged.bucket);
         Ok(())
     }
 
     /// Logs requests that are sorted by tenant, in one record per tenant where possible. Returns a result for each.
-    fn log_group(&self, batches: &[BatchWrite], mut tickets: &[Ticket]) -> Vec<LogResult> {
+    fn log_group(&self, batches: &[BatchWrite], mut tickets: &[DedupTicket]) -> Vec<LogResult> {
         let mut results = Vec::with_capacity(batches.len());
         for batches in batches.chunk_by(|a, b| a.tenant == b.tenant) {
             let (own_tickets, rest) = tickets.split_at(batches.len());
             tickets = rest;
-            if let Some((first, combined)) = batches.first().zip(self.combine(batches)) {
+            if let Some((first, combined)) = batches.first().zip(self.combine_requests(batches)) {
                 let result = self.log_decoded(combined, first.request_id, own_tickets);
                 results.extend(std::iter::repeat_n(result, batches.len()));
             } else {
                 let requests = batches.iter().zip(own_tickets);
-                results.extend(requests.map(|(batch, ticket)| self.log(batch, ticket)));
+                results.extend(requests.map(|(batch, ticket)| self.decode_and_log(batch, ticket)));
             }
         }
         results
     }
 
-    /// Decodes several requests of one tenant as one batch. Returns `None` if they have to be logged one by one, because they might
-    /// not all have the same outcome: one is invalid, is rejected, or has spans that are not stored as they are.
-    fn combine(&self, batches: &[BatchWrite]) -> Option<HeadBatch> {
+    /// Decodes several requests of one tenant as one batch. Returns `None` if they have to be logged one by one,
+    /// because they might not all have the same outcome: one is invalid, is rejected, or has spans that are not stored
+    /// as they are.
+    fn combine_requests(&self, batches: &[BatchWrite]) -> Option<HeadBatch> {
         let [first, _, ..] = batches else { return None };
         let messages: Vec<&[u8]> = batches.iter().map(|batch| &*batch.otlp).collect();
         if !messages.iter().all(|message| is_complete(message)) {
             return None;
         }
         // Concatenated protobuf messages are one message with the repeated fields of all.
-        let combined = HeadBatch::new(self.decode(first.tenant, EPOCH, messages.concat()).ok()?);
+        let combined = HeadBatch::new(self.decode(first.tenant, STANDALONE_EPOCH, messages.concat()).ok()?);
         let in_window = self
-            .window_for(first.tenant)
-            .takes(combined.min_start, combined.max_start);
-        let closed_before = self.editions.get().keeping.closed_at(EPOCH);
-        let tombstones = self.erasures.doors.read();
+            .window_for_tenant(first.tenant)
+            .accepts(combined.min_start, combined.max_start);
+        let closed_before = self.variants.get().downsampling.closed_at(STANDALONE_EPOCH);
+        let tombstones = self.erasures.tombstones.read();
         let mut rows = combined.batch.rows.iter();
         let is_plain = in_window
             && UnixNanos(combined.min_start).day() >= closed_before
-            && rows.all(|row| row.kind != CARRIER.0 && !tombstones.may_name(row.hash));
+            && rows.all(|row| row.kind != DETACHED_EVENT_KIND.0 && !tombstones.may_contain(row.hash));
         is_plain.then_some(combined)
     }
 }
 
-/// True if the last field of a message ends with it. A truncated one would swallow the start of the next request.
+/// True if the last field of a message is complete. A truncated field would swallow the start of the next request.
 fn is_complete(message: &[u8]) -> bool {
     resource_spans(message).all(|group| group.is_ok())
 }

@@ -1,116 +1,121 @@
-//! Taking a node's part of some clients' requests, cut and packed by whoever received them: as a batch, but under a
-//! placement epoch, and slot by slot. What comes packed is logged as it came; only where some of it was stored before
-//! is it cut and packed anew.
+//! Accepts one replica's share of several client requests, split and compressed by the node that received them. It is
+//! written like a client's batch, but under a placement epoch, and requests are deduplicated per slot. The payload is
+//! logged as received. It is filtered and re-encoded only if part of it is already stored.
 
-use super::append::Logged;
-use super::cut::keep_slots;
+use super::append::WalReceipt;
+use super::slot_filter::copy_spans_in_slots;
 use crate::engine::batch::SpanBatch;
 use crate::engine::error::StorageError;
 use crate::engine::store::inner::StoreInner;
-use crate::engine::store::log::dedup::{Claim, Ticket};
-use crate::engine::store::log::record::{self, WalHeader};
-use crate::engine::store::log::slots::Slots;
 use crate::engine::store::memory::view::HeadBatch;
 use crate::engine::store::setup::config::WalSync;
+use crate::engine::store::wal::dedup::{DedupTicket, RequestClaim};
+use crate::engine::store::wal::record::{self, WalHeader};
+use crate::engine::store::wal::slots::RequestSlots;
 use common::cluster::{Placement, ReplicaWrite, RequestPart, Slot, SlotSet};
 use common::contract::WriteError;
 use common::date::Date;
 use common::ids::RequestId;
 use common::otlp::write::MessageWriter;
-use common::span::repeats::Sameness;
+use common::span::dedup::DedupMode;
 use common::time::UnixNanos;
 use std::sync::Arc;
 
-/// A decoded message on its way into the log.
-struct Taken {
+/// A decoded message and its WAL record, ready to be logged.
+struct PreparedWrite {
     batch: HeadBatch,
     record: Vec<u8>,
 }
 
 impl StoreInner {
-    /// The spans of a write that would be stored: not what is erased.
-    pub(crate) fn decoded(&self, write: &ReplicaWrite) -> Result<SpanBatch, WriteError> {
+    /// Decodes the spans of a write that would be stored, that is, without erased data.
+    pub(crate) fn decode_without_erased(&self, write: &ReplicaWrite) -> Result<SpanBatch, WriteError> {
         let decode = |otlp: &[u8]| self.decode(write.tenant, write.epoch, otlp);
-        let batch = self.unpacked(write, decode)?.map_err(invalid)?;
-        Ok(self.sift(&batch, &self.erasures.doors())?.unwrap_or(batch))
+        let batch = self.with_decompressed(write, decode)?.map_err(invalid)?;
+        Ok(self
+            .filter_erased(&batch, &self.erasures.tombstones())?
+            .unwrap_or(batch))
     }
 
-    /// Stores what of a message is not stored yet. `slots` is the cluster's number of them.
+    /// Stores the parts of a message that are not stored yet. `slot_count` is the number of slots in the cluster.
     pub(crate) async fn write_replica(
         self: &Arc<Self>,
         write: ReplicaWrite,
-        slots: u16,
+        slot_count: u16,
         placement: &Placement,
-        sameness: Sameness,
+        dedup_mode: DedupMode,
     ) -> Result<(), WriteError> {
-        check(&write)?;
+        check_part_lengths(&write)?;
         let ticket = loop {
-            self.accepting()?;
+            self.ensure_writable()?;
             match self.dedup.claim_parts(&write.parts, write.epoch, placement) {
-                Claim::Seen => {
+                RequestClaim::Duplicate => {
                     self.counters.repeated_requests.add(write.parts.len() as u64);
                     return Ok(());
                 }
-                Claim::Busy(mut over) => drop(over.changed().await),
-                Claim::Mine(ticket) => break ticket,
+                RequestClaim::InFlight(mut finished) => drop(finished.changed().await),
+                RequestClaim::Granted(ticket) => break ticket,
             }
         };
-        self.wait_for_room().await?;
-        // A task of its own: a caller that goes away must not leave stored spans behind whose requests are not known.
-        let stored = tokio::spawn(self.clone().store_replica(write, ticket, slots, sameness)).await;
+        self.wait_for_head_memory().await?;
+        // Spawned, so that a canceled caller cannot leave stored spans whose request ids are not remembered.
+        let stored = tokio::spawn(self.clone().store_replica(write, ticket, slot_count, dedup_mode)).await;
         stored.map_err(|e| WriteError::Storage(e.to_string()))?
     }
 
     async fn store_replica(
         self: Arc<Self>,
         write: ReplicaWrite,
-        ticket: Ticket,
-        slots: u16,
-        sameness: Sameness,
+        ticket: DedupTicket,
+        slot_count: u16,
+        dedup_mode: DedupMode,
     ) -> Result<(), WriteError> {
-        let permit = self.ingest.clone().acquire_owned().await;
+        let permit = self.ingest_permits.clone().acquire_owned().await;
         let permit = permit.map_err(|_| StorageError::Closed)?;
         let inner = self.clone();
         let work = tokio::task::spawn_blocking(move || {
-            let logged = inner.log_replica(&write, &ticket, slots, sameness);
+            let logged = inner.log_replica(&write, &ticket, slot_count, dedup_mode);
             drop(permit);
             (logged, ticket)
         });
         let (logged, ticket) = work.await.map_err(|e| WriteError::Storage(e.to_string()))?;
         let Some(logged) = logged? else { return Ok(()) };
         if self.config.storage_wal_sync == WalSync::Always {
-            self.syncer.synced(logged.ticket).await?;
+            self.syncer.wait_for_sync(logged.sync_ticket).await?;
         }
         ticket.accept(logged.bucket);
         Ok(())
     }
 
-    /// Logs what is granted of a message and makes it visible. `None` where that is no span.
+    /// Logs the parts of a message that `ticket` grants and makes them visible. Returns `None` if they contain no
+    /// spans.
     fn log_replica(
         &self,
         write: &ReplicaWrite,
-        ticket: &Ticket,
-        slots: u16,
-        sameness: Sameness,
-    ) -> Result<Option<Logged>, WriteError> {
-        let taken = self.unpacked(write, |otlp| self.take(write, otlp, ticket, slots))??;
+        ticket: &DedupTicket,
+        slot_count: u16,
+        dedup_mode: DedupMode,
+    ) -> Result<Option<WalReceipt>, WriteError> {
+        let prepared = self.with_decompressed(write, |otlp| {
+            self.prepare_replica_write(write, otlp, ticket, slot_count)
+        })??;
         let now = (self.environment.now)();
-        if taken.batch.batch.rows.is_empty() {
+        if prepared.batch.batch.rows.is_empty() {
             return Ok(None);
         }
-        if write.epoch.is_thinned() {
-            self.rocks.directory().allow_editions()?;
+        if write.epoch.is_downsampled() {
+            self.rocks.directory().enable_variants()?;
         }
-        self.check_age(&taken.batch, now)?;
+        self.check_age(&prepared.batch, now)?;
         self.activate_epoch_groups()?;
         let tickets = std::slice::from_ref(ticket);
-        Ok(self.log_record(taken.batch, &taken.record, now, tickets, sameness)?)
+        Ok(self.log_record(prepared.batch, &prepared.record, now, tickets, dedup_mode)?)
     }
 
-    fn unpacked<T>(&self, write: &ReplicaWrite, read: impl FnOnce(&[u8]) -> T) -> Result<T, WriteError> {
+    fn with_decompressed<T>(&self, write: &ReplicaWrite, read: impl FnOnce(&[u8]) -> T) -> Result<T, WriteError> {
         let length = write.length as usize;
         match write.compressed {
-            true => self.unpacker.read(&write.payload, length, read).map_err(invalid),
+            true => self.decompressor.read(&write.payload, length, read).map_err(invalid),
             false if write.payload.len() == length => Ok(read(&write.payload)),
             false => Err(WriteError::Invalid(
                 "the message length differs from its declared length".into(),
@@ -118,22 +123,33 @@ impl StoreInner {
         }
     }
 
-    fn take(&self, write: &ReplicaWrite, otlp: &[u8], ticket: &Ticket, slots: u16) -> Result<Taken, WriteError> {
+    fn prepare_replica_write(
+        &self,
+        write: &ReplicaWrite,
+        otlp: &[u8],
+        ticket: &DedupTicket,
+        slot_count: u16,
+    ) -> Result<PreparedWrite, WriteError> {
         let granted = ticket.grants();
-        let is_whole = |(part, (_, slots)): (&RequestPart, &(_, Slots))| matches!(slots, Slots::Some(slots) if *slots == part.slots);
-        let whole = write.parts.iter().zip(granted).all(is_whole);
-        if whole {
-            let batch = self.decode_replica(write, otlp, granted, slots)?;
-            let record = record::message_record(&self.header(write), &write.payload, write.compressed, write.length);
-            return Ok(Taken { batch, record });
+        let is_fully_granted = |(part, (_, part_slots)): (&RequestPart, &(_, RequestSlots))| matches!(part_slots, RequestSlots::Some(part_slots) if *part_slots == part.slots);
+        let all_granted = write.parts.iter().zip(granted).all(is_fully_granted);
+        if all_granted {
+            let batch = self.decode_replica(write, otlp, granted, slot_count)?;
+            let record = record::message_record(
+                &self.replica_wal_header(write),
+                &write.payload,
+                write.compressed,
+                write.length,
+            );
+            return Ok(PreparedWrite { batch, record });
         }
-        let otlp = cut(write, otlp, granted, slots).map_err(invalid)?;
-        let batch = self.decode_replica(write, &otlp, granted, slots)?;
-        let record = self.packer.pack(&self.header(write), &batch.batch)?;
-        Ok(Taken { batch, record })
+        let otlp = retain_granted(write, otlp, granted, slot_count).map_err(invalid)?;
+        let batch = self.decode_replica(write, &otlp, granted, slot_count)?;
+        let record = self.wal_encoder.encode(&self.replica_wal_header(write), &batch.batch)?;
+        Ok(PreparedWrite { batch, record })
     }
 
-    fn header(&self, write: &ReplicaWrite) -> WalHeader {
+    fn replica_wal_header(&self, write: &ReplicaWrite) -> WalHeader {
         WalHeader {
             tenant: write.tenant,
             epoch: write.epoch,
@@ -146,16 +162,17 @@ impl StoreInner {
         &self,
         write: &ReplicaWrite,
         otlp: &[u8],
-        granted: &[(RequestId, Slots)],
-        slots: u16,
+        granted: &[(RequestId, RequestSlots)],
+        slot_count: u16,
     ) -> Result<HeadBatch, WriteError> {
         let batch = self.decode(write.tenant, write.epoch, otlp).map_err(invalid)?;
-        let named = slots_of(granted);
-        // A span in another slot than is said would be taken for stored when it is not.
+        let listed_slots = granted_slots(granted);
+        // A span outside the listed slots would break request deduplication: spans could be considered stored when they
+        // are not.
         match batch
             .rows
             .iter()
-            .all(|row| named.contains(Slot::of_hash(row.hash, slots)))
+            .all(|row| listed_slots.contains(Slot::for_hash(row.hash, slot_count)))
         {
             true => Ok(HeadBatch::new(batch)),
             false => Err(WriteError::Invalid(
@@ -164,22 +181,22 @@ impl StoreInner {
         }
     }
 
-    /// Spans that are too old are not refused: nobody could do anything about it. Nor are they dropped here, but by the flush. Their
-    /// sender may have heard of a longer retention a moment before this node, and those of days in the bin come as hints, moves and
-    /// repairs, and are missed when those days are brought back.
+    /// Expired spans are not rejected, because nobody could act on the error. They are not dropped here either, but by
+    /// the flush: the sender may have learned of a longer retention just before this node. Also, spans of partitions in
+    /// the trash arrive through hints, rebalancing and repairs, and would be missing if those partitions were restored.
     ///
     /// # Errors
-    /// Where they are too old by the cluster's day, and not by this machine's clock: one of the two is wrong, and it may be the
-    /// former. Whoever sends them tries again.
+    /// Fails if the spans have expired by the cluster's reference date, but not by this machine's clock. One of the two
+    /// is wrong, and it may be the reference date. The sender retries.
     fn check_age(&self, batch: &HeadBatch, now: UnixNanos) -> Result<(), WriteError> {
-        let newest = UnixNanos(batch.max_start).day();
-        let first = self.retention_floor.shown().of(batch.batch.tenant);
-        let behind = self.now().latest.day().saturating_sub(now.day());
-        if newest < first && newest.saturating_add(behind) >= first {
+        let newest_day = UnixNanos(batch.max_start).day();
+        let first_day = self.retention_floor.visible_from().for_tenant(batch.batch.tenant);
+        let days_behind = self.now().latest.day().saturating_sub(now.day());
+        if newest_day < first_day && newest_day.saturating_add(days_behind) >= first_day {
             return Err(WriteError::Unavailable(format!(
                 "spans of {} have expired by the cluster's reference date, but not by this node's clock, which is \
-                 {behind} days behind",
-                Date(newest)
+                 {days_behind} days behind",
+                Date(newest_day)
             )));
         }
         Ok(())
@@ -190,18 +207,18 @@ fn invalid(e: StorageError) -> WriteError {
     WriteError::Invalid(e.to_string())
 }
 
-fn slots_of(granted: &[(RequestId, Slots)]) -> SlotSet {
+fn granted_slots(granted: &[(RequestId, RequestSlots)]) -> SlotSet {
     let mut all = SlotSet::new();
     for (_, slots) in granted {
-        if let Slots::Some(slots) = slots {
+        if let RequestSlots::Some(slots) = slots {
             all.extend(slots);
         }
     }
     all
 }
 
-/// The parts' lengths must add up.
-fn check(write: &ReplicaWrite) -> Result<(), WriteError> {
+/// Checks that the lengths of the parts add up to the length of the message.
+fn check_part_lengths(write: &ReplicaWrite) -> Result<(), WriteError> {
     let sum = write.parts.iter().map(|part| u64::from(part.bytes)).sum::<u64>();
     if sum == u64::from(write.length) {
         Ok(())
@@ -212,19 +229,26 @@ fn check(write: &ReplicaWrite) -> Result<(), WriteError> {
     }
 }
 
-/// The message without what is not granted.
-fn cut(write: &ReplicaWrite, otlp: &[u8], granted: &[(RequestId, Slots)], slots: u16) -> Result<Vec<u8>, StorageError> {
+/// Returns the message with only the granted slots of each part.
+fn retain_granted(
+    write: &ReplicaWrite,
+    otlp: &[u8],
+    granted: &[(RequestId, RequestSlots)],
+    slot_count: u16,
+) -> Result<Vec<u8>, StorageError> {
     let mut out = MessageWriter::with_capacity(otlp.len());
     let mut rest = otlp;
     for (part, (_, granted)) in write.parts.iter().zip(granted) {
-        let (here, after) = rest
+        let (part_otlp, after) = rest
             .split_at_checked(part.bytes as usize)
             .ok_or_else(|| StorageError::corrupt("message", "shorter than its parts"))?;
         rest = after;
         match granted {
-            Slots::Some(granted) if granted.is_empty() => {}
-            Slots::Some(granted) if *granted != part.slots => keep_slots(here, granted, slots, &mut out)?,
-            _ => out.raw(here),
+            RequestSlots::Some(granted) if granted.is_empty() => {}
+            RequestSlots::Some(granted) if *granted != part.slots => {
+                copy_spans_in_slots(part_otlp, granted, slot_count, &mut out)?
+            }
+            _ => out.raw(part_otlp),
         }
     }
     Ok(out.finish())

@@ -1,221 +1,240 @@
-//! The counts of all fields, across sources. Fields with too many values are given up.
+//! Accumulates the value counts of all fields across sources. Fields with too many distinct values are dropped.
 
-use super::super::coded::Coded;
+use super::super::coded::CodedColumn;
 use super::super::grouping;
-use super::Counter;
-use super::tally::Tally;
+use super::FieldCounter;
+use super::tally::FieldTally;
 use common::contract::{QueryContext, QueryError};
 use common::query::states::{State, StateMut};
-use common::query::{Column, DifferencesQuery, FieldValues, Groups, KeyList, KeyValue};
-use common::schedule::give_way;
+use common::query::{AggregateGroups, Column, DifferencesQuery, GroupKeyValue, KeyList, TrackedFieldValues};
+use common::schedule::maybe_yield;
 use hashbrown::{HashMap, HashSet};
 use std::sync::Arc;
 
-/// A field with more groups is not counted: nearly each span has a value of its own.
-pub(super) const MAX_GROUPS: usize = 1 << 15;
+/// Maximum number of groups per field. A field with more is not counted, because nearly every span has a different
+/// value.
+pub(super) const MAX_GROUPS_PER_FIELD: usize = 1 << 15;
 
-/// A group counts once more for so many bytes of its key: stack traces would fill the memory before they are too many.
+/// A group counts as one more group for each multiple of this key size. Otherwise stack traces would exhaust memory
+/// before they reach the limit.
 const BYTES_PER_GROUP: usize = 512;
 
-/// For how many groups the one with this key counts.
-pub(super) fn weight(key: &[u8]) -> usize {
+/// Returns how much the group with this key counts toward the per-field limit.
+pub(super) fn group_cost(key: &[u8]) -> usize {
     1 + key.len() / BYTES_PER_GROUP
 }
 
-/// How the keys of a field begin; `None` for columns that are not looked at.
-fn field_of(column: &Column) -> Option<Vec<u8>> {
+/// Returns the key prefix of a field, or `None` if the column is never counted.
+fn field_prefix(column: &Column) -> Option<Vec<u8>> {
     let mut field = Vec::new();
     DifferencesQuery::write_field(Some(column), &mut field).then_some(field)
 }
 
-/// What one thread has counted.
-pub(super) struct Counts {
-    groups: Groups,
-    fresh: [State; 1],
-    /// The weight of groups by the first part of their keys
-    fields: HashMap<Vec<u8>, usize>,
-    too_many: HashSet<Vec<u8>>,
-    only: Option<Arc<[FieldValues]>>,
-    reserved: usize,
-    taken_over: usize,
+/// The value counts of one thread.
+pub(super) struct FieldCounts {
+    groups: AggregateGroups,
+    initial_states: [State; 1],
+    /// The total group cost of each field, by key prefix.
+    field_costs: HashMap<Vec<u8>, usize>,
+    dropped_fields: HashSet<Vec<u8>>,
+    tracked_fields: Option<Arc<[TrackedFieldValues]>>,
+    reserved_bytes: usize,
+    adopted_bytes: usize,
 }
 
-impl Counts {
+impl FieldCounts {
     pub(super) fn new(query: &DifferencesQuery) -> Self {
         Self {
             groups: query.empty_groups(),
-            fresh: [DifferencesQuery::fresh()],
-            fields: HashMap::new(),
-            too_many: HashSet::new(),
-            only: None,
-            reserved: 0,
-            taken_over: 0,
+            initial_states: [DifferencesQuery::initial_state()],
+            field_costs: HashMap::new(),
+            dropped_fields: HashSet::new(),
+            tracked_fields: None,
+            reserved_bytes: 0,
+            adopted_bytes: 0,
         }
     }
 
-    /// Counts these fields only.
-    pub(super) fn of_only(query: &DifferencesQuery, only: Option<Arc<[FieldValues]>>) -> Self {
+    /// Creates a counter for `tracked_fields` only, or for all fields if that is `None`.
+    pub(super) fn with_tracked_fields(
+        query: &DifferencesQuery,
+        tracked_fields: Option<Arc<[TrackedFieldValues]>>,
+    ) -> Self {
         Self {
-            only,
+            tracked_fields,
             ..Self::new(query)
         }
     }
 
-    pub(super) fn groups(&self) -> &Groups {
+    pub(super) fn groups(&self) -> &AggregateGroups {
         &self.groups
     }
 
-    /// Adds spans, whatever fields they have.
-    pub(super) fn add_spans(&mut self, end: &[u8], spans: u64) {
+    /// Adds to the total number of spans with this key suffix, regardless of their fields.
+    pub(super) fn add_spans(&mut self, suffix: &[u8], spans: u64) {
         let mut key = Vec::new();
         DifferencesQuery::write_field(None, &mut key);
-        KeyValue::Nothing.write(&mut key);
-        key.extend_from_slice(end);
+        GroupKeyValue::Missing.write(&mut key);
+        key.extend_from_slice(suffix);
         self.add_count(&key, spans);
     }
 
-    /// Adds the spans of a source that have a field, so many times.
-    pub(super) fn add(&mut self, column: &Column, tally: &Tally, ends: &KeyList, times: u32) {
-        if let Some(field) = field_of(column) {
-            self.add_up_to(usize::MAX, &field, tally, ends, times);
+    /// Adds one source's counts for a field, multiplied by `weight`.
+    pub(super) fn add(&mut self, column: &Column, tally: &FieldTally, suffixes: &KeyList, weight: u32) {
+        if let Some(field) = field_prefix(column) {
+            self.add_up_to(usize::MAX, &field, tally, suffixes, weight);
         }
     }
 
-    /// The same for a field that may have any number of values.
-    pub(super) fn add_unless_too_many(&mut self, column: &Column, tally: &Tally, ends: &KeyList, times: u32) {
-        let Some(field) = field_of(column).filter(|field| !self.too_many.contains(field)) else {
+    /// Like `add`, but drops the field once it has too many distinct values.
+    pub(super) fn add_unless_too_many(&mut self, column: &Column, tally: &FieldTally, suffixes: &KeyList, weight: u32) {
+        let Some(field) = field_prefix(column).filter(|field| !self.dropped_fields.contains(field)) else {
             return;
         };
-        let known = self.fields.get(&field).copied().unwrap_or_default();
-        let groups = known + self.add_up_to(MAX_GROUPS - known, &field, tally, ends, times);
-        match groups > MAX_GROUPS {
-            true => _ = self.too_many.insert(field),
-            false => _ = self.fields.insert(field, groups),
+        let previous_cost = self.field_costs.get(&field).copied().unwrap_or_default();
+        let cost =
+            previous_cost + self.add_up_to(MAX_GROUPS_PER_FIELD - previous_cost, &field, tally, suffixes, weight);
+        match cost > MAX_GROUPS_PER_FIELD {
+            true => _ = self.dropped_fields.insert(field),
+            false => _ = self.field_costs.insert(field, cost),
         }
     }
 
-    /// Gives the weight of the new groups, and stops once that is more than `most`.
-    fn add_up_to(&mut self, most: usize, field: &[u8], tally: &Tally, ends: &KeyList, times: u32) -> usize {
-        let (mut key, mut added) = (field.to_vec(), 0);
-        for pair in &tally.pairs {
+    /// Adds the counts and returns the cost of the new groups. Stops as soon as that cost exceeds `max_cost`.
+    fn add_up_to(
+        &mut self,
+        max_cost: usize,
+        field: &[u8],
+        tally: &FieldTally,
+        suffixes: &KeyList,
+        weight: u32,
+    ) -> usize {
+        let (mut key, mut added_cost) = (field.to_vec(), 0);
+        for pair in &tally.entries {
             key.truncate(field.len());
             key.extend_from_slice(tally.values.get(pair.value as usize));
-            key.extend_from_slice(ends.get(pair.end as usize));
+            key.extend_from_slice(suffixes.get(pair.suffix as usize));
             let before = self.groups.len();
-            self.add_count(&key, u64::from(pair.spans) * u64::from(times));
-            added += (self.groups.len() - before) * weight(&key);
-            if added > most {
+            self.add_count(&key, u64::from(pair.spans) * u64::from(weight));
+            added_cost += (self.groups.len() - before) * group_cost(&key);
+            if added_cost > max_cost {
                 break;
             }
         }
-        added
+        added_cost
     }
 
-    /// Notes that a field has too many values.
-    pub(super) fn give_up(&mut self, column: &Column) {
-        self.too_many.extend(field_of(column));
+    /// Marks a field as having too many distinct values.
+    pub(super) fn drop_field(&mut self, column: &Column) {
+        self.dropped_fields.extend(field_prefix(column));
     }
 
     fn add_count(&mut self, key: &[u8], spans: u64) {
-        let place = self.groups.place(key, &self.fresh);
-        let state = self.groups.states_mut(0).and_then(|states| states.get_mut(place));
+        let group_index = self.groups.get_or_insert(key, &self.initial_states);
+        let state = self.groups.states_mut(0).and_then(|states| states.get_mut(group_index));
         if let Some(StateMut::Count(count)) = state {
             count.add(spans);
         }
     }
 
-    /// Lets each span so far count so many times.
-    pub(super) fn scale(&mut self, times: u32) {
-        self.groups.scale(times);
+    /// Multiplies all counts so far by `weight`.
+    pub(super) fn scale(&mut self, weight: u32) {
+        self.groups.scale(weight);
     }
 
-    /// Answers for memory that another one has reserved.
-    pub(super) fn take_over(&mut self, reserved: usize) {
-        self.taken_over += reserved;
+    /// Takes ownership of memory that another counter has reserved.
+    pub(super) fn adopt_reservation(&mut self, reserved: usize) {
+        self.adopted_bytes += reserved;
     }
 
     pub(super) fn merge(&mut self, other: Self) -> Result<(), QueryError> {
-        self.reserved += other.reserved;
-        self.too_many.extend(other.too_many);
-        for (field, groups) in other.fields {
-            *self.fields.entry(field).or_default() += groups;
+        self.reserved_bytes += other.reserved_bytes;
+        self.dropped_fields.extend(other.dropped_fields);
+        for (field, cost) in other.field_costs {
+            *self.field_costs.entry(field).or_default() += cost;
         }
-        self.groups.merge_by_turns(other.groups, &mut give_way)
+        self.groups.merge_yielding(other.groups, &mut maybe_yield)
     }
 
-    /// Finds the fields that have too many groups only together with those of other threads.
-    fn count_joined(&mut self) {
-        let many = self.fields.drain().filter(|(_, groups)| *groups > MAX_GROUPS);
-        let mut counts: HashMap<Vec<u8>, usize> = many.map(|(field, _)| (field, 0)).collect();
-        if counts.is_empty() {
+    /// Drops the fields that exceed the limit only after the groups of all threads have been merged.
+    fn recheck_merged_fields(&mut self) {
+        let over_limit = self
+            .field_costs
+            .drain()
+            .filter(|(_, cost)| *cost > MAX_GROUPS_PER_FIELD);
+        let mut costs: HashMap<Vec<u8>, usize> = over_limit.map(|(field, _)| (field, 0)).collect();
+        if costs.is_empty() {
             return;
         }
         let mut field = Vec::new();
         for group in 0..self.groups.len() {
             field.clear();
             let mut key = self.groups.key(group);
-            key.next().unwrap_or(KeyValue::Nothing).write(&mut field);
-            if let Some(count) = counts.get_mut(&field) {
+            key.next().unwrap_or(GroupKeyValue::Missing).write(&mut field);
+            if let Some(cost) = costs.get_mut(&field) {
                 key.for_each(|value| value.write(&mut field));
-                *count += weight(&field);
+                *cost += group_cost(&field);
             }
         }
-        let many = counts.into_iter().filter(|(_, count)| *count > MAX_GROUPS);
-        self.too_many.extend(many.map(|(field, _)| field));
+        let over_limit = costs.into_iter().filter(|(_, cost)| *cost > MAX_GROUPS_PER_FIELD);
+        self.dropped_fields.extend(over_limit.map(|(field, _)| field));
     }
 
-    /// Drops the groups of fields that have too many, and says only this of them. To be called once, when all sources are counted.
-    pub(super) fn leave_out_too_many(&mut self) {
-        self.count_joined();
-        if self.too_many.is_empty() {
+    /// Replaces the groups of each dropped field with one marker group. Call this once, after all sources have been
+    /// counted.
+    pub(super) fn remove_dropped_fields(&mut self) {
+        self.recheck_merged_fields();
+        if self.dropped_fields.is_empty() {
             return;
         }
         let mut field = Vec::new();
         let is_kept = |group: &usize| {
             field.clear();
             let first = self.groups.key(*group).next();
-            first.unwrap_or(KeyValue::Nothing).write(&mut field);
-            !self.too_many.contains(&field)
+            first.unwrap_or(GroupKeyValue::Missing).write(&mut field);
+            !self.dropped_fields.contains(&field)
         };
         let kept: Vec<usize> = (0..self.groups.len()).filter(is_kept).collect();
-        self.groups = self.groups.pick(&kept);
-        for mut key in std::mem::take(&mut self.too_many) {
+        self.groups = self.groups.select(&kept);
+        for mut key in std::mem::take(&mut self.dropped_fields) {
             DifferencesQuery::write_too_many(&mut key);
             self.add_count(&key, 0);
         }
     }
 
-    /// The groups, and how much memory is reserved.
-    pub(super) fn into_groups(self) -> (Groups, usize) {
-        (self.groups, self.reserved + self.taken_over)
+    /// Returns the groups and the number of bytes reserved for them.
+    pub(super) fn into_groups(self) -> (AggregateGroups, usize) {
+        (self.groups, self.reserved_bytes + self.adopted_bytes)
     }
 }
 
-impl Counter for Counts {
-    fn add_all(&mut self, ends: &Coded) {
-        let spans = grouping::count(&ends.codes, ends.values.len());
-        for (end, spans) in ends.values.iter().zip(spans) {
-            self.add_spans(end, spans);
+impl FieldCounter for FieldCounts {
+    fn add_totals(&mut self, suffixes: &CodedColumn) {
+        let spans = grouping::count_by_group(&suffixes.codes, suffixes.values.len());
+        for (suffix, spans) in suffixes.values.iter().zip(spans) {
+            self.add_spans(suffix, spans);
         }
     }
 
-    fn has_too_many(&self, column: &Column) -> bool {
-        field_of(column).is_some_and(|field| self.too_many.contains(&field))
+    fn has_too_many_values(&self, column: &Column) -> bool {
+        field_prefix(column).is_some_and(|field| self.dropped_fields.contains(&field))
     }
 
-    fn add_field(&mut self, column: &Column, tally: &Tally, ends: &KeyList) {
-        match FieldValues::told_apart(self.only.clone().as_deref(), column) {
+    fn add_field(&mut self, column: &Column, tally: &FieldTally, suffixes: &KeyList) {
+        match TrackedFieldValues::tracked_values(self.tracked_fields.clone().as_deref(), column) {
             None => {}
-            Some(None) => self.add_unless_too_many(column, tally, ends, 1),
-            Some(Some(told_apart)) => self.add(column, &tally.only(told_apart, ends.len()), ends, 1),
+            Some(None) => self.add_unless_too_many(column, tally, suffixes, 1),
+            Some(Some(tracked_values)) => {
+                self.add(column, &tally.restrict_to(tracked_values, suffixes.len()), suffixes, 1)
+            }
         }
     }
 
-    fn account(&mut self, context: &QueryContext) -> Result<(), QueryError> {
-        let bytes = self.groups.own_bytes();
-        if let Some(more) = bytes.checked_sub(self.reserved) {
-            self.reserved = bytes;
-            context.reserve(more, "counting the values of all fields")?;
+    fn update_reservation(&mut self, context: &QueryContext) -> Result<(), QueryError> {
+        let bytes = self.groups.shallow_bytes();
+        if let Some(additional) = bytes.checked_sub(self.reserved_bytes) {
+            self.reserved_bytes = bytes;
+            context.reserve(additional, "counting the values of all fields")?;
         }
         Ok(())
     }

@@ -1,194 +1,224 @@
-//! What sets a selection of spans apart from the rest. Each field is counted on its own, by the codes that groups are made of, so that
-//! no span is read whole: `tally` counts a field in one source, and `counts` keeps what all sources have; `courses` does that
-//! by time.
+//! Counts attribute values to find how a selection of spans differs from the rest. Each field is counted separately,
+//! using the same codes as grouping, so no span is read in full. `tally` counts one field in one source, `counts`
+//! accumulates across sources, and `time_series` does the same per time interval.
 
 mod counts;
-mod courses;
 mod tally;
+mod time_series;
 
-use self::counts::Counts;
-use self::courses::Courses;
-use self::tally::Tally;
-use super::coded::Coded;
-use super::columns::ColumnData;
-use super::grouping::Combined;
-use super::members::Members;
+use self::counts::FieldCounts;
+use self::tally::FieldTally;
+use self::time_series::TimeSeriesCounts;
+use super::coded::CodedColumn;
+use super::columns::ColumnWithValues;
+use super::grouping::CodeTuples;
+use super::matched_rows::MatchedRows;
 use crate::engine::error::StorageError;
 use crate::engine::rows::{RowSet, RowSource};
 use crate::leaf::filter::RowFilter;
-use crate::leaf::query::Query;
-use crate::leaf::rows::Reader;
-use crate::leaf::{sources, weights};
+use crate::leaf::query::LeafQuery;
+use crate::leaf::rows::SourceReader;
+use crate::leaf::{scan, weights};
 use common::contract::{QueryContext, QueryError};
-use common::query::{AttrLevel, Column, DifferencesQuery, FieldValues, GroupKey, Groups, KeyList};
-use common::schedule::give_way;
+use common::query::{AggregateGroups, AttrLevel, Column, DifferencesQuery, GroupKey, KeyList, TrackedFieldValues};
+use common::schedule::maybe_yield;
 use parking_lot::Mutex;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// Levels whose attributes many spans share: spans are counted once for all of these.
-const SHARED: [AttrLevel; 2] = [AttrLevel::Resource, AttrLevel::Scope];
+/// The levels whose attributes many spans share. Spans are counted once per level, not once per attribute.
+const SHARED_LEVELS: [AttrLevel; 2] = [AttrLevel::Resource, AttrLevel::Scope];
 
-/// A [`DifferencesQuery`] made ready.
+/// A [`DifferencesQuery`] compiled for execution.
 #[derive(Debug)]
-pub(in crate::leaf) struct Differing {
+pub(in crate::leaf) struct PreparedDifferences {
     query: DifferencesQuery,
-    only: Option<Arc<[FieldValues]>>,
-    /// Of so many values of each field the courses are given, and all are counted without times
-    courses: Option<usize>,
+    tracked_fields: Option<Arc<[TrackedFieldValues]>>,
+    /// If set, the number of values per field that get a time series. All values also get totals without a time.
+    top_values: Option<usize>,
     selection: RowFilter,
-    time: Option<GroupKey>,
+    time_key: Option<GroupKey>,
 }
 
-impl Differing {
-    /// Fails on a filter that cannot be compiled.
-    pub(in crate::leaf) fn new(query: &DifferencesQuery, only: Option<&[FieldValues]>) -> Result<Self, QueryError> {
+impl PreparedDifferences {
+    /// Fails if the selection filter cannot be compiled.
+    pub(in crate::leaf) fn new(
+        query: &DifferencesQuery,
+        tracked_fields: Option<&[TrackedFieldValues]>,
+    ) -> Result<Self, QueryError> {
         Ok(Self {
-            only: only.map(Arc::from),
-            courses: None,
+            tracked_fields: tracked_fields.map(Arc::from),
+            top_values: None,
             selection: RowFilter::compile(&query.selection)?,
-            time: query.time_key(),
+            time_key: query.time_key(),
             query: query.clone(),
         })
     }
 
-    /// As [`Self::new`], for the courses of the `most` frequent values.
-    pub(in crate::leaf) fn over_time(query: &DifferencesQuery, most: usize) -> Result<Self, QueryError> {
+    /// Like [`Self::new`], but also computes time series for the `top_values` most frequent values of each field.
+    pub(in crate::leaf) fn over_time(query: &DifferencesQuery, top_values: usize) -> Result<Self, QueryError> {
         Ok(Self {
-            courses: Some(most),
+            top_values: Some(top_values),
             ..Self::new(query, None)?
         })
     }
 }
 
-/// What keeps the counts of one thread. The *end* of a key says when spans start, and whether they are selected.
-trait Counter: Send + 'static {
-    /// Adds all members of a source, by the ends of their keys.
-    fn add_all(&mut self, ends: &Coded);
+/// Holds the counts of one thread. A group key consists of a field, a value and a *suffix*. The suffix holds the span's
+/// time bucket and whether the span is in the selection.
+trait FieldCounter: Send + 'static {
+    /// Counts all matched rows of a source by key suffix.
+    fn add_totals(&mut self, suffixes: &CodedColumn);
 
-    /// Whether a field need not be looked at any more.
-    fn has_too_many(&self, column: &Column) -> bool;
+    /// True if a field has too many distinct values and can be skipped from now on.
+    fn has_too_many_values(&self, column: &Column) -> bool;
 
-    /// Adds the spans of a source that have a field.
-    fn add_field(&mut self, column: &Column, tally: &Tally, ends: &KeyList);
+    /// Adds one source's counts for a field.
+    fn add_field(&mut self, column: &Column, tally: &FieldTally, suffixes: &KeyList);
 
-    /// Reserves the memory that is used now.
-    fn account(&mut self, context: &QueryContext) -> Result<(), QueryError>;
+    /// Grows the reservation to cover the current memory usage.
+    fn update_reservation(&mut self, context: &QueryContext) -> Result<(), QueryError>;
 
-    /// Whether further sources need another one.
+    /// True if further sources must go to another counter.
     fn is_full(&self) -> bool {
         false
     }
 }
 
-/// The counts of all fields, and how much memory was reserved for them.
-pub(in crate::leaf) fn count(query: &Arc<Query>, what: Arc<Differing>) -> Result<(Groups, usize), StorageError> {
-    let mut all = Counts::new(&what.query);
-    if let Some(most) = what.courses {
+/// Counts the values of all fields. Returns the groups and the number of bytes reserved for them.
+pub(in crate::leaf) fn count_differences(
+    query: &Arc<LeafQuery>,
+    prepared: Arc<PreparedDifferences>,
+) -> Result<(AggregateGroups, usize), StorageError> {
+    let mut total = FieldCounts::new(&prepared.query);
+    if let Some(top_values) = prepared.top_values {
         let shared_bytes = Arc::default();
-        let new = move |what: &Differing| Courses::new(&what.query, Arc::clone(&shared_bytes));
-        all = Courses::join(&what.query, count_sources(query, &what, new)?, most)?;
+        let new_counter =
+            move |prepared: &PreparedDifferences| TimeSeriesCounts::new(&prepared.query, Arc::clone(&shared_bytes));
+        total = TimeSeriesCounts::merge_all(
+            &prepared.query,
+            count_sources(query, &prepared, new_counter)?,
+            top_values,
+        )?;
     } else {
-        let new = |what: &Differing| Counts::of_only(&what.query, what.only.clone());
-        for (weight, mut counts) in count_sources(query, &what, new)? {
+        let new_counter = |prepared: &PreparedDifferences| {
+            FieldCounts::with_tracked_fields(&prepared.query, prepared.tracked_fields.clone())
+        };
+        for (weight, mut counts) in count_sources(query, &prepared, new_counter)? {
             counts.scale(weight);
-            all.merge(counts)?;
+            total.merge(counts)?;
         }
-        all.leave_out_too_many();
+        total.remove_dropped_fields();
     }
-    all.account(&query.context)?;
-    Ok(all.into_groups())
+    total.update_reservation(&query.context)?;
+    Ok(total.into_groups())
 }
 
-/// What each thread has counted, of each weight apart: tables have small numbers, which count rows.
-fn count_sources<C: Counter>(
-    query: &Arc<Query>,
-    what: &Arc<Differing>,
-    new: impl Fn(&Differing) -> C + Send + Sync + 'static,
+/// Counts all sources and returns the threads' counters, each with its sampling weight. Weights are kept separate
+/// because the tables hold small integers that count rows.
+fn count_sources<C: FieldCounter>(
+    query: &Arc<LeafQuery>,
+    prepared: &Arc<PreparedDifferences>,
+    new_counter: impl Fn(&PreparedDifferences) -> C + Send + Sync + 'static,
 ) -> Result<Vec<(u32, C)>, StorageError> {
     let idle: Arc<Mutex<Vec<(u32, C)>>> = Arc::default();
-    let (what, done) = (what.clone(), idle.clone());
-    sources::for_each(query, sources::within(query)?, move |query, reader| {
-        let Some(matching) = query.filter.select(reader.source(), query.tenant(), &[query.range()])? else {
+    let (prepared, counters) = (prepared.clone(), idle.clone());
+    scan::for_each(query, scan::candidate_sources(query)?, move |query, reader| {
+        let Some(matching) = query
+            .filter
+            .select(reader.source(), query.tenant(), &[query.start_time_bound()])?
+        else {
             return Ok(ControlFlow::Continue(()));
         };
-        reader.count(query);
-        for (weight, rows) in weights::divide(query, reader.source(), matching)? {
-            let fits = |(of, counts): &mut (u32, C)| *of == weight && !counts.is_full();
-            let known = idle.lock().extract_if(.., fits).next();
-            let mut counts = known.map_or_else(|| new(&what), |(_, counts)| counts);
-            let added = what.add(query, reader, &rows, &mut counts);
-            counts.account(&query.context)?;
-            // Also where the block is damaged: the query may go on without it.
+        reader.record_scanned(query);
+        for (weight, rows) in weights::split_by_weight(query, reader.source(), matching)? {
+            let is_usable = |(counter_weight, counts): &mut (u32, C)| *counter_weight == weight && !counts.is_full();
+            let reused = idle.lock().extract_if(.., is_usable).next();
+            let mut counts = reused.map_or_else(|| new_counter(&prepared), |(_, counts)| counts);
+            let result = prepared.add_rows(query, reader, &rows, &mut counts);
+            counts.update_reservation(&query.context)?;
+            // Put the counter back even if the block is corrupt, because the query may continue without that block.
             idle.lock().push((weight, counts));
-            added?;
+            result?;
         }
         Ok(ControlFlow::Continue(()))
     })?;
-    Ok(std::mem::take(&mut *done.lock()))
+    Ok(std::mem::take(&mut *counters.lock()))
 }
 
-impl Differing {
-    /// Adds rows of a source.
-    fn add(
+impl PreparedDifferences {
+    /// Adds the given rows of a source to `counts`.
+    fn add_rows(
         &self,
-        query: &Query,
-        reader: &mut Reader<'_, '_>,
+        query: &LeafQuery,
+        reader: &mut SourceReader<'_, '_>,
         matching: &RowSet,
-        counts: &mut impl Counter,
+        counts: &mut impl FieldCounter,
     ) -> Result<(), StorageError> {
-        let members = Members::new(matching);
-        let ends = self.ends(query, reader.source(), &members)?;
-        counts.add_all(&ends);
-        for level in SHARED {
-            give_way()?;
+        let matched = MatchedRows::new(matching);
+        let suffixes = self.key_suffixes(query, reader.source(), &matched)?;
+        counts.add_totals(&suffixes);
+        for level in SHARED_LEVELS {
+            maybe_yield()?;
             let origins = reader.source().origins(level, matching)?;
-            for (key, tally) in Tally::of_origins(&origins, &members, &ends) {
-                counts.add_field(&Column::Attr { level, key }, &tally, &ends.values);
+            for (key, tally) in FieldTally::from_origins(&origins, &matched, &suffixes) {
+                counts.add_field(&Column::Attr { level, key }, &tally, &suffixes.values);
             }
         }
-        for column in self.own_fields(reader, matching)? {
-            give_way()?;
-            if !counts.has_too_many(&column)
+        for column in self.unshared_fields(reader, matching)? {
+            maybe_yield()?;
+            if !counts.has_too_many_values(&column)
                 && let Some(loaded) = reader.source().load(&column, matching)?
             {
-                let tally = Tally::of_column(&column, loaded, &members, &ends);
-                counts.add_field(&column, &tally, &ends.values);
+                let tally = FieldTally::from_column(&column, loaded, &matched, &suffixes);
+                counts.add_field(&column, &tally, &suffixes.values);
             }
         }
         Ok(())
     }
 
-    /// What is counted of these rows, beside the attributes that they share.
-    fn own_fields(&self, reader: &mut Reader<'_, '_>, matching: &RowSet) -> Result<Vec<Column>, StorageError> {
-        if let Some(only) = &self.only {
-            let is_shared = |column: &Column| matches!(column, Column::Attr { level, .. } if SHARED.contains(level));
-            let named = only.iter().map(|field| field.column.clone());
-            return Ok(named.filter(|column| !is_shared(column)).collect());
+    /// Returns the fields to count for these rows, excluding the shared resource and scope attributes.
+    fn unshared_fields(
+        &self,
+        reader: &mut SourceReader<'_, '_>,
+        matching: &RowSet,
+    ) -> Result<Vec<Column>, StorageError> {
+        if let Some(tracked_fields) = &self.tracked_fields {
+            let is_shared =
+                |column: &Column| matches!(column, Column::Attr { level, .. } if SHARED_LEVELS.contains(level));
+            let columns = tracked_fields.iter().map(|field| field.column.clone());
+            return Ok(columns.filter(|column| !is_shared(column)).collect());
         }
         let attributes = match reader {
-            Reader::Block(rows) => rows.attributes(matching)?,
-            Reader::Head(_, rows) => rows.attributes(matching)?,
+            SourceReader::Block(rows) => rows.attribute_columns(matching)?,
+            SourceReader::Head(_, rows) => rows.attribute_columns(matching)?,
         };
         Ok(DifferencesQuery::fields().chain(attributes).collect())
     }
 
-    /// The ends of keys: when spans start, and whether they are selected.
-    fn ends(&self, query: &Query, source: &mut dyn RowSource, members: &Members<'_>) -> Result<Coded, StorageError> {
-        let selected = self.selection.narrow(source, query.tenant(), members.rows.clone())?;
-        let times = match &self.time {
-            None => Coded::nothing(members.len),
+    /// Computes the key suffix of each row: its time bucket, and whether it is in the selection.
+    fn key_suffixes(
+        &self,
+        query: &LeafQuery,
+        source: &mut dyn RowSource,
+        matched: &MatchedRows<'_>,
+    ) -> Result<CodedColumn, StorageError> {
+        let selected = self
+            .selection
+            .filter_candidates(source, query.tenant(), matched.rows.clone())?;
+        let times = match &self.time_key {
+            None => CodedColumn::without_values(matched.len),
             Some(key) => {
-                let loaded = source.load(&key.column, members.rows)?;
+                let loaded = source.load(&key.column, matched.rows)?;
                 let (column, loaded) = (&key.column, loaded.as_ref());
-                Coded::of_key(key, ColumnData { column, loaded }, members)
+                CodedColumn::from_key(key, ColumnWithValues { column, loaded }, matched)
             }
         };
-        let both = [times, Coded::of_set(&selected, members)];
-        let combined = Combined::new(&both, members.len);
-        Ok(Coded {
-            values: combined.keys(&both),
-            codes: combined.by_place,
+        let components = [times, CodedColumn::from_row_set(&selected, matched)];
+        let combined = CodeTuples::new(&components, matched.len);
+        Ok(CodedColumn {
+            values: combined.keys(&components),
+            codes: combined.row_tuples,
         })
     }
 }

@@ -1,211 +1,241 @@
-//! How many members of one source have each value of a field. It takes as long as the field has values there, however many spans lack it.
+//! Counts how many matched rows of one source have each value of a field. The cost is proportional to the number of
+//! values of the field in the source, no matter how many spans lack it.
 
-use super::super::coded::Coded;
-use super::super::columns::ColumnData;
-use super::super::members::Members;
-use crate::engine::numbers::{Offset, with_offsets};
-use crate::engine::rows::{Loaded, LoadedRows, Origins, RowSet};
-use common::query::{Column, DifferencesQuery, KeyList, KeyValue, present_keys};
+use super::super::coded::CodedColumn;
+use super::super::columns::ColumnWithValues;
+use super::super::matched_rows::MatchedRows;
+use crate::engine::compact_ints::{OffsetInt, with_offsets};
+use crate::engine::rows::{LoadedColumn, LoadedOrigins, LoadedRows, RowSet};
+use common::query::{Column, DifferencesQuery, GroupKeyValue, KeyList, present_keys};
 use common::value::find_path;
 use hashbrown::HashMap;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Spans with one value and one end of their key.
+/// The number of spans with one combination of value code and key suffix code.
 #[derive(Clone, Copy)]
-pub(super) struct Pair {
+pub(super) struct TallyEntry {
     pub(super) value: u32,
-    pub(super) end: u32,
+    pub(super) suffix: u32,
     pub(super) spans: u32,
 }
 
-/// The spans that have a value of a field.
-pub(super) struct Tally {
-    /// By code. Several codes may stand for the same value, and 0 for none
+/// The span counts of one field in one source, by value and key suffix.
+pub(super) struct FieldTally {
+    /// The values, indexed by code. Several codes may map to the same value, and code 0 may mean no value.
     pub(super) values: KeyList,
-    pub(super) pairs: Vec<Pair>,
+    pub(super) entries: Vec<TallyEntry>,
 }
 
-impl Tally {
-    /// Of a column. `ends` are those of the members' keys.
-    pub(super) fn of_column(column: &Column, loaded: Loaded, members: &Members<'_>, ends: &Coded) -> Self {
-        let width = ends.values.len();
+impl FieldTally {
+    /// Counts the values of a column. `suffixes` holds the key suffix of each matched row.
+    pub(super) fn from_column(
+        column: &Column,
+        loaded: LoadedColumn,
+        matched: &MatchedRows<'_>,
+        suffixes: &CodedColumn,
+    ) -> Self {
+        let suffix_count = suffixes.values.len();
         if matches!(loaded.rows, LoadedRows::Dense { .. }) {
-            return Self::of_values(column, &loaded, members, &ends.codes, width);
+            return Self::from_values(column, &loaded, matched, &suffixes.codes, suffix_count);
         }
-        // The values that count take the place of rows: of a span's events and links the first one.
+        // Treat the counted values as the rows. For events and links, only the first value of each span is counted.
         let count = loaded.values.len();
-        let (mut counted, mut their_ends) = (RowSet::empty(count as u32), Vec::with_capacity(count));
-        let mut last = None;
-        members.each_index(&loaded.rows, count, |place, value| {
-            if last.replace(place) != Some(place) {
+        let (mut counted, mut counted_suffixes) = (RowSet::empty(count as u32), Vec::with_capacity(count));
+        let mut last_position = None;
+        matched.for_each_index(&loaded.rows, count, |position, value| {
+            if last_position.replace(position) != Some(position) {
                 counted.insert(value as u32);
-                their_ends.push(ends.codes.get(place).copied().unwrap_or_default());
+                counted_suffixes.push(suffixes.codes.get(position).copied().unwrap_or_default());
             }
         });
         let rows = LoadedRows::Dense { start: 0 };
-        Self::of_values(
+        Self::from_values(
             column,
-            &Loaded { rows, ..loaded },
-            &Members::new(&counted),
-            &their_ends,
-            width,
+            &LoadedColumn { rows, ..loaded },
+            &MatchedRows::new(&counted),
+            &counted_suffixes,
+            suffix_count,
         )
     }
 
-    fn of_values(column: &Column, loaded: &Loaded, members: &Members<'_>, ends: &[u32], width: usize) -> Self {
+    fn from_values(
+        column: &Column,
+        loaded: &LoadedColumn,
+        matched: &MatchedRows<'_>,
+        suffixes: &[u32],
+        suffix_count: usize,
+    ) -> Self {
         let loaded = Some(loaded);
-        let Coded { codes, values } = distinct(Coded::of_values(ColumnData { column, loaded }, members));
-        let mut table = PairCounts::new(values.len(), width, codes.len());
-        table.add(codes.iter().zip(ends).map(|(value, end)| (*value, *end, 1)));
-        let mut pairs = table.into_pairs();
-        pairs.retain(|pair| pair.value != 0);
-        Self { values, pairs }
+        let CodedColumn { codes, values } =
+            dedup_codes(CodedColumn::from_values(ColumnWithValues { column, loaded }, matched));
+        let mut table = PairCounts::new(values.len(), suffix_count, codes.len());
+        table.add(codes.iter().zip(suffixes).map(|(value, suffix)| (*value, *suffix, 1)));
+        let mut entries = table.into_entries();
+        entries.retain(|entry| entry.value != 0);
+        Self { values, entries }
     }
 
-    /// Of each attribute of resources or scopes, by its key.
-    pub(super) fn of_origins(origins: &Origins, members: &Members<'_>, ends: &Coded) -> BTreeMap<Arc<str>, Self> {
-        let (mut numbers, base) = (vec![0; members.len], origins.numbers.base());
-        with_offsets!(origins.numbers, offsets => members.each(&origins.rows, offsets, |place, offset| {
-            if let Some(number) = numbers.get_mut(place) {
-                *number = base.wrapping_add(offset.wide()) as u32;
+    /// Counts every resource or scope attribute. Returns the tallies by attribute key.
+    pub(super) fn from_origins(
+        origins: &LoadedOrigins,
+        matched: &MatchedRows<'_>,
+        suffixes: &CodedColumn,
+    ) -> BTreeMap<Arc<str>, Self> {
+        let (mut origin_indexes, base) = (vec![0; matched.len], origins.indexes.base());
+        with_offsets!(origins.indexes, offsets => matched.for_each_value(&origins.rows, offsets, |position, offset| {
+            if let Some(origin_index) = origin_indexes.get_mut(position) {
+                *origin_index = base.wrapping_add(offset.to_u64()) as u32;
             }
         }));
-        let mut table = PairCounts::new(origins.attributes.len(), ends.values.len(), members.len);
-        table.add(numbers.iter().zip(&ends.codes).map(|(origin, end)| (*origin, *end, 1)));
-        let (mut all, mut text) = (BTreeMap::new(), String::new());
-        // As of all attributes, empty texts and zeros are values.
+        let mut table = PairCounts::new(origins.attributes.len(), suffixes.values.len(), matched.len);
+        table.add(
+            origin_indexes
+                .iter()
+                .zip(&suffixes.codes)
+                .map(|(origin, suffix)| (*origin, *suffix, 1)),
+        );
+        let (mut tallies, mut text) = (BTreeMap::new(), String::new());
+        // Use any attribute column: as for all attributes, empty strings and zeros count as values.
         let column = Column::span("");
-        for pairs in table.into_pairs().chunk_by(|a, b| a.value == b.value) {
-            let origin = pairs
+        for entries in table.into_entries().chunk_by(|a, b| a.value == b.value) {
+            let origin = entries
                 .first()
-                .and_then(|pair| origins.attributes.get(pair.value as usize));
+                .and_then(|entry| origins.attributes.get(entry.value as usize));
             let attributes = origin.map_or(&[][..], Vec::as_slice);
             present_keys(attributes, &mut |key| {
                 if let Some(value) = find_path(attributes, &key) {
-                    let tally: &mut Self = all.entry(key).or_insert_with(Self::new);
-                    tally.push(KeyValue::of(&column, value, &mut text), pairs);
+                    let tally: &mut Self = tallies.entry(key).or_insert_with(Self::new);
+                    tally.push(GroupKeyValue::from_value(&column, value, &mut text), entries);
                 }
             });
         }
-        all
+        tallies
     }
 
-    /// Without the pairs that have no spans.
-    pub(super) fn of(values: KeyList, mut pairs: Vec<Pair>) -> Self {
-        pairs.retain(|pair| pair.spans > 0);
-        Self { values, pairs }
+    /// Creates a tally from `entries`, dropping those without spans.
+    pub(super) fn from_entries(values: KeyList, mut entries: Vec<TallyEntry>) -> Self {
+        entries.retain(|entry| entry.spans > 0);
+        Self { values, entries }
     }
 
     fn new() -> Self {
         Self {
-            values: Coded::nothing(0).values,
-            pairs: Vec::new(),
+            values: CodedColumn::without_values(0).values,
+            entries: Vec::new(),
         }
     }
 
-    /// Adds spans that have this value.
-    fn push(&mut self, value: KeyValue<'_>, pairs: &[Pair]) {
+    /// Adds `entries` under a new code for `value`.
+    fn push(&mut self, value: GroupKeyValue<'_>, entries: &[TallyEntry]) {
         let code = self.values.len() as u32;
         self.values.push_with(|bytes| value.write(bytes));
-        self.pairs
-            .extend(pairs.iter().map(|pair| Pair { value: code, ..*pair }));
+        self.entries
+            .extend(entries.iter().map(|entry| TallyEntry { value: code, ..*entry }));
     }
 
-    /// The same, where all values but these are one, which stands for all others. Keys have `width` different ends.
-    pub(super) fn only(&self, told_apart: &[Vec<u8>], width: usize) -> Self {
+    /// Returns a tally in which all values except `tracked_values` are combined into one "other" value. `suffix_count`
+    /// is the number of distinct key suffixes.
+    pub(super) fn restrict_to(&self, tracked_values: &[Vec<u8>], suffix_count: usize) -> Self {
         let mut values = Self::new().values;
-        told_apart.iter().for_each(|value| values.push(value));
+        tracked_values.iter().for_each(|value| values.push(value));
         values.push_with(DifferencesQuery::write_other);
-        let other = told_apart.len() as u32 + 1;
-        let known: HashMap<&[u8], u32> = told_apart.iter().map(Vec::as_slice).zip(1..).collect();
-        let code = |pair: &Pair| {
-            known
-                .get(self.values.get(pair.value as usize))
+        let other = tracked_values.len() as u32 + 1;
+        let tracked_codes: HashMap<&[u8], u32> = tracked_values.iter().map(Vec::as_slice).zip(1..).collect();
+        let code = |entry: &TallyEntry| {
+            tracked_codes
+                .get(self.values.get(entry.value as usize))
                 .copied()
                 .unwrap_or(other)
         };
-        let mut table = PairCounts::new(values.len(), width, self.pairs.len());
-        table.add(self.pairs.iter().map(|pair| (code(pair), pair.end, pair.spans)));
-        let pairs = table.into_pairs();
-        Self { values, pairs }
+        let mut table = PairCounts::new(values.len(), suffix_count, self.entries.len());
+        table.add(
+            self.entries
+                .iter()
+                .map(|entry| (code(entry), entry.suffix, entry.spans)),
+        );
+        let entries = table.into_entries();
+        Self { values, entries }
     }
 }
 
-/// The same with one code for each value. A column of texts that mostly differ has a code for each row, and a group for each code would cost
-/// more than looking the value up.
-fn distinct(coded: Coded) -> Coded {
-    if coded.values.len() < FEW_VALUES {
+/// Re-encodes a column with one code per distinct value. A column of mostly distinct strings has one code per row, and
+/// a group for each code would cost more than looking the value up.
+fn dedup_codes(coded: CodedColumn) -> CodedColumn {
+    if coded.values.len() < MIN_CODES_TO_DEDUP {
         return coded;
     }
-    let (mut known, mut values) = (HashMap::new(), KeyList::default());
+    let (mut codes_by_value, mut values) = (HashMap::new(), KeyList::default());
     let mut code = |value| {
-        *known.entry(value).or_insert_with(|| {
+        *codes_by_value.entry(value).or_insert_with(|| {
             values.push(value);
             values.len() as u32 - 1
         })
     };
     let codes: Vec<u32> = coded.values.iter().map(&mut code).collect();
-    let code = |of: &u32| codes.get(*of as usize).copied().unwrap_or_default();
+    let code = |old_code: &u32| codes.get(*old_code as usize).copied().unwrap_or_default();
     let codes = coded.codes.iter().map(code).collect();
-    Coded { codes, values }
+    CodedColumn { codes, values }
 }
 
-/// With fewer values than this, it costs little if several codes stand for one value.
-const FEW_VALUES: usize = 1 << 10;
+/// Below this number of codes, duplicate codes for one value are too cheap to be worth removing.
+const MIN_CODES_TO_DEDUP: usize = 1 << 10;
 
-/// Up to this size, pairs are counted in a table, and otherwise in a map.
-const MAX_TABLE: usize = 1 << 16;
+/// Pairs are counted in an array of up to this many slots, and in a hash map otherwise.
+const MAX_TABLE_SLOTS: usize = 1 << 16;
 
-/// A larger table pays, too, where it has at most so many slots for each pair that is added: a map has to be sorted.
-const SLOTS_PER_PAIR: usize = 16;
+/// A larger array is still used if it has at most this many slots per added pair, because a hash map has to be sorted
+/// afterward.
+const MAX_SLOTS_PER_PAIR: usize = 16;
 
-/// Spans by the codes of a value and of an end.
+/// Span counts by pair of value code and suffix code.
 enum PairCounts {
-    Table { width: usize, spans: Vec<u32> },
+    Table { suffix_count: usize, spans: Vec<u32> },
     Map(HashMap<(u32, u32), u32>),
 }
 
 impl PairCounts {
-    /// For so many codes of each, where `coming` pairs will be added.
-    fn new(values: usize, width: usize, coming: usize) -> Self {
-        match values
-            .checked_mul(width)
-            .filter(|size| *size <= MAX_TABLE.max(SLOTS_PER_PAIR * coming))
+    /// Creates the counts for the given numbers of codes. `expected_pairs` is the number of pairs that will be added.
+    fn new(value_count: usize, suffix_count: usize, expected_pairs: usize) -> Self {
+        match value_count
+            .checked_mul(suffix_count)
+            .filter(|size| *size <= MAX_TABLE_SLOTS.max(MAX_SLOTS_PER_PAIR * expected_pairs))
         {
             Some(size) => Self::Table {
-                width,
+                suffix_count,
                 spans: vec![0; size],
             },
             None => Self::Map(HashMap::new()),
         }
     }
 
-    /// Adds a number of spans to each pair.
+    /// Adds `(value, suffix, span count)` triples.
     fn add(&mut self, pairs: impl Iterator<Item = (u32, u32, u32)>) {
         match self {
-            Self::Table { width, spans } => pairs.for_each(|(value, end, more)| {
-                if let Some(spans) = spans.get_mut(value as usize * *width + end as usize) {
-                    *spans += more;
+            Self::Table { suffix_count, spans } => pairs.for_each(|(value, suffix, count)| {
+                if let Some(spans) = spans.get_mut(value as usize * *suffix_count + suffix as usize) {
+                    *spans += count;
                 }
             }),
-            Self::Map(spans) => pairs.for_each(|(value, end, more)| *spans.entry((value, end)).or_default() += more),
+            Self::Map(spans) => {
+                pairs.for_each(|(value, suffix, count)| *spans.entry((value, suffix)).or_default() += count)
+            }
         }
     }
 
-    /// Those with spans, in the order of their values.
-    fn into_pairs(self) -> Vec<Pair> {
-        let pair = |((value, end), spans)| Pair { value, end, spans };
+    /// Returns the pairs that have spans, ordered by value code.
+    fn into_entries(self) -> Vec<TallyEntry> {
+        let entry = |((value, suffix), spans)| TallyEntry { value, suffix, spans };
         match self {
-            Self::Table { width, spans } => {
+            Self::Table { suffix_count, spans } => {
                 let used = spans.into_iter().enumerate().filter(|(_, spans)| *spans > 0);
-                let codes = |slot: usize| ((slot / width) as u32, (slot % width) as u32);
-                used.map(|(slot, spans)| pair((codes(slot), spans))).collect()
+                let codes = |slot: usize| ((slot / suffix_count) as u32, (slot % suffix_count) as u32);
+                used.map(|(slot, spans)| entry((codes(slot), spans))).collect()
             }
             Self::Map(spans) => {
-                let mut pairs: Vec<Pair> = spans.into_iter().map(pair).collect();
-                pairs.sort_unstable_by_key(|pair| pair.value);
-                pairs
+                let mut entries: Vec<TallyEntry> = spans.into_iter().map(entry).collect();
+                entries.sort_unstable_by_key(|entry| entry.value);
+                entries
             }
         }
     }

@@ -1,15 +1,17 @@
-//! Finds the calls of sources that have partners, a batch at a time. The sources whose calls are wanted are the *targets*.
+//! Finds the calls of sources that have partners, one batch at a time. The sources whose calls a batch computes are its
+//! *targets*.
 //!
-//! A batch numbers the traces that matter to its targets in the order of their hashes, and finds their fragments in the directories of the
-//! targets and their partners. The split traces are then loaded and joined in as many steps as the query's free memory requires. So memory
-//! depends neither on the time range nor on how many blocks a trace is spread over.
+//! A batch numbers the traces relevant to its targets in hash order, and finds their fragments in the directories of
+//! the targets and their partners. The split traces are then loaded and joined in as many steps as the query's free
+//! memory requires. Memory usage therefore depends neither on the time range nor on how many blocks a trace is spread
+//! over.
 
 use super::directory::{SortedHashes, TraceDirectory};
-use super::fragments::{Fragment, LoadedFragments};
+use super::fragments::{LoadedFragments, TraceFragment};
 use super::join::FragmentJoin;
-use super::partners::{SourceId, fitting_prefix};
-use super::values::Values;
-use super::{PURPOSE, RunningGraph, SourceCalls, local, map_in_parallel};
+use super::partners::{SourceId, fitting_prefix_len};
+use super::values::ValueInterner;
+use super::{MEMORY_PURPOSE, RunningGraphQuery, SourceCalls, local, map_in_parallel};
 use crate::engine::error::StorageError;
 use crate::engine::rows::RowSet;
 use common::contract::QueryContext;
@@ -18,66 +20,69 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// A step takes at most so many bytes, and a third of the query's free memory: other plans of the request may run at the same time.
+/// A step uses at most this many bytes, and at most a third of the query's free memory, because other plans of the
+/// request may run concurrently.
 const MAX_STEP_BYTES: usize = 192 << 20;
-const MEMORY_SHARE: usize = 3;
+const FREE_MEMORY_DIVISOR: usize = 3;
 
-/// The targets of a batch fill this share of a step. The rest is for the fragments in other partners.
+/// The targets of a batch fill this percentage of a step. The rest is left for the fragments in other partners.
 const TARGET_PERCENT: usize = 70;
 
-/// About what a trace of a target takes in the tables of a batch.
+/// Approximate size of one target trace in the tables of a batch, in bytes.
 const TRACE_BYTES: usize = 32;
 
-/// Adds the calls of these sources, which are ordered by time, to the total.
-pub(super) fn add_calls(graph: &Arc<RunningGraph>, mut sources: &[SourceId]) -> Result<(), StorageError> {
+/// Adds the calls of `sources`, which must be ordered by time, to the total.
+pub(super) fn add_calls(graph: &Arc<RunningGraphQuery>, mut sources: &[SourceId]) -> Result<(), StorageError> {
     while !sources.is_empty() {
         let rows = sources.iter().map(|source| match graph.partners.block(*source) {
             Some(block) => block.summary.rows as usize,
             None => graph.query.heads().map(|head| head.batch.rows.len()).sum(),
         });
-        let (targets, rest) = sources.split_at(fitting_prefix(rows, spans_per_step(graph) * TARGET_PERCENT / 100));
+        let (targets, rest) = sources.split_at(fitting_prefix_len(rows, spans_per_step(graph) * TARGET_PERCENT / 100));
         sources = rest;
         Arc::new(JoinBatch::plan(graph, targets)?).run()?;
     }
     Ok(())
 }
 
-fn spans_per_step(graph: &RunningGraph) -> usize {
+fn spans_per_step(graph: &RunningGraphQuery) -> usize {
     let context = &graph.query.context;
     let free = context.memory_limit().saturating_sub(context.memory_used());
-    (free / MEMORY_SHARE).min(MAX_STEP_BYTES) / LoadedFragments::bytes_per_span(&graph.what)
+    (free / FREE_MEMORY_DIVISOR).min(MAX_STEP_BYTES) / LoadedFragments::bytes_per_span(&graph.graph_query)
 }
 
 /// A target, or a partner of one.
 struct BatchSource {
     id: SourceId,
-    /// Of the batch's traces, ascending by trace
-    fragments: Vec<Fragment>,
-    /// Of a block that is a target, the rows whose calls count
-    counting: Option<RowSet>,
+    /// The source's fragments of the batch's traces, ordered by trace.
+    fragments: Vec<TraceFragment>,
+    /// For a target block, the rows whose calls are counted.
+    matching: Option<RowSet>,
 }
 
 struct JoinBatch {
-    graph: Arc<RunningGraph>,
-    /// The targets come first
+    graph: Arc<RunningGraphQuery>,
+    /// The targets, followed by their partners.
     sources: Vec<BatchSource>,
     target_count: usize,
-    /// The position of a hash is the number of its trace
+    /// The hashes of the batch's traces. The position of a hash is the number of its trace.
     traces: Arc<SortedHashes>,
-    /// By trace, how many spans have to be joined; 0 if the trace is complete within one block
+    /// For each trace, the number of spans to join, or 0 if the trace is complete within one block.
     split_spans: Vec<u32>,
-    /// False once a block could not be read
+    /// False once a block could not be read.
     is_complete: Arc<AtomicBool>,
-    /// Holds the reservation for the tables above
+    /// Holds the memory reservation for the tables above.
     _memory: QueryContext,
 }
 
 impl JoinBatch {
-    fn plan(graph: &Arc<RunningGraph>, targets: &[SourceId]) -> Result<Self, StorageError> {
+    fn plan(graph: &Arc<RunningGraphQuery>, targets: &[SourceId]) -> Result<Self, StorageError> {
         let memory = graph.query.context.scoped();
         let is_complete = Arc::new(AtomicBool::new(true));
         let shared = graph.clone();
-        let selections = map_in_parallel(&graph.query, targets.to_vec(), move |target| select(&shared, target))?;
+        let selections = map_in_parallel(&graph.query, targets.to_vec(), move |target| {
+            select_in_target(&shared, target)
+        })?;
 
         let mut hashes = Vec::new();
         let mut sources = Vec::new();
@@ -86,10 +91,10 @@ impl JoinBatch {
             is_complete.fetch_and(selection.is_some(), Ordering::Relaxed);
             let selection = selection.unwrap_or_default();
             if !selection.hashes.is_empty() {
-                partners.extend(graph.partners.of_source(*target));
+                partners.extend(graph.partners.partners_of(*target));
             }
             hashes.extend(selection.hashes);
-            sources.push((*target, selection.counting));
+            sources.push((*target, selection.matching));
         }
         partners.retain(|partner| !targets.contains(partner));
         partners.sort_unstable();
@@ -99,7 +104,7 @@ impl JoinBatch {
         hashes.sort();
         hashes.dedup();
         hashes.shrink_to_fit();
-        memory.reserve(hashes.len() * TRACE_BYTES, PURPOSE)?;
+        memory.reserve(hashes.len() * TRACE_BYTES, MEMORY_PURPOSE)?;
         let traces = Arc::new(SortedHashes::new(hashes));
 
         let sources = map_in_parallel(&graph.query, sources, {
@@ -107,15 +112,15 @@ impl JoinBatch {
             let traces = traces.clone();
             let memory = memory.clone();
             let is_complete = is_complete.clone();
-            move |(id, counting)| {
+            move |(id, matching)| {
                 let fragments = find_fragments(&graph, id, &traces)?;
                 is_complete.fetch_and(fragments.is_some(), Ordering::Relaxed);
                 let fragments = fragments.unwrap_or_default();
-                memory.reserve(fragments.capacity() * size_of::<Fragment>(), PURPOSE)?;
+                memory.reserve(fragments.capacity() * size_of::<TraceFragment>(), MEMORY_PURPOSE)?;
                 Ok(BatchSource {
                     id,
                     fragments,
-                    counting,
+                    matching,
                 })
             }
         })?;
@@ -142,7 +147,7 @@ impl JoinBatch {
         let mut first = 0;
         while first < self.split_spans.len() {
             let sizes = self.split_spans.iter().skip(first).map(|spans| *spans as usize);
-            let end = first + fitting_prefix(sizes, spans_per_step(graph));
+            let end = first + fitting_prefix_len(sizes, spans_per_step(graph));
             self.join(first..end, &calls)?;
             first = end;
         }
@@ -156,26 +161,26 @@ impl JoinBatch {
         Ok(())
     }
 
-    fn is_split(&self, fragment: &Fragment) -> bool {
+    fn is_split(&self, fragment: &TraceFragment) -> bool {
         let spans = self.split_spans.get(fragment.trace as usize);
         spans.is_some_and(|spans| *spans > 0)
     }
 
-    /// The calls of a target's traces that are not split.
+    /// Returns the calls of a target's traces that are not split.
     fn local_calls(&self, target: usize) -> Result<SourceCalls, StorageError> {
         let graph = &self.graph;
         let mut calls = graph.new_source_calls();
         if let Some(target) = self.sources.get(target)
             && let Some(block) = graph.partners.block(target.id)
-            && let Some(counting) = &target.counting
+            && let Some(matching) = &target.matching
         {
-            let mut local = RowSet::empty(counting.rows());
+            let mut local = RowSet::empty(matching.row_count());
             for fragment in target.fragments.iter().filter(|fragment| !self.is_split(fragment)) {
                 local.insert_range(fragment.spans.clone());
             }
-            local.intersect(counting);
+            local.intersect(matching);
             if !local.is_empty() {
-                calls.is_complete = graph.query.read_whole_block(block, |rows| {
+                calls.is_complete = graph.query.read_unrestricted_block(block, |rows| {
                     local::add_calls(graph, rows, &local, &mut calls)?;
                     Ok(true)
                 })?;
@@ -193,10 +198,13 @@ impl JoinBatch {
             return Ok(());
         }
         let memory = graph.query.context.scoped();
-        memory.reserve(spans * LoadedFragments::bytes_per_span(&graph.what), PURPOSE)?;
+        memory.reserve(
+            spans * LoadedFragments::bytes_per_span(&graph.graph_query),
+            MEMORY_PURPOSE,
+        )?;
 
         let traces = traces.start as u32..traces.end as u32;
-        let values = Arc::new(Mutex::new(Values::new()));
+        let values = Arc::new(Mutex::new(ValueInterner::new()));
         let with_versions = self.has_several_epochs();
         let sources = map_in_parallel(&graph.query, (0..self.sources.len()).collect(), {
             let batch = self.clone();
@@ -212,14 +220,15 @@ impl JoinBatch {
         let join = FragmentJoin {
             graph: graph.clone(),
             sources,
-            values: std::mem::replace(&mut *values.lock(), Values::new()),
+            values: std::mem::replace(&mut *values.lock(), ValueInterner::new()),
             targets: calls.clone(),
             with_versions,
         };
         join.run(traces)
     }
 
-    /// Within one epoch a span has one visible row. Under several epochs it may have one in each.
+    /// True if the sources span several epochs. A span has one visible row within an epoch, but it may have one in each
+    /// epoch.
     fn has_several_epochs(&self) -> bool {
         let graph = &self.graph;
         let mut epochs = Vec::new();
@@ -235,7 +244,7 @@ impl JoinBatch {
 
     fn load(&self, source: usize, traces: &Range<u32>, with_versions: bool) -> Result<LoadedFragments, StorageError> {
         let graph = &self.graph;
-        let mut loaded = LoadedFragments::new(&graph.what, with_versions);
+        let mut loaded = LoadedFragments::new(&graph.graph_query, with_versions);
         let is_target = source < self.target_count;
         let Some(source) = self.sources.get(source) else {
             return Ok(loaded);
@@ -248,62 +257,62 @@ impl JoinBatch {
             loaded.add_heads(&graph.query, trace_number, is_target)?;
             return Ok(loaded);
         };
-        let fragments = Fragment::within(&source.fragments, traces).iter();
-        let fragments: Vec<Fragment> = fragments.filter(|fragment| self.is_split(fragment)).cloned().collect();
+        let fragments = TraceFragment::within(&source.fragments, traces).iter();
+        let fragments: Vec<TraceFragment> = fragments.filter(|fragment| self.is_split(fragment)).cloned().collect();
         if fragments.is_empty() {
             return Ok(loaded);
         }
-        // A block without rows in the extent also gives `None`. The calls are then not cached, which is harmless.
+        // A block without rows in the extent also returns `None`. The calls are then not cached, which is harmless.
         let loaded = graph.query.read_block(block, |rows| {
-            loaded.add_block(rows, block.epoch(), &fragments, source.counting.as_ref())?;
+            loaded.add_block(rows, block.epoch(), &fragments, source.matching.as_ref())?;
             Ok(Some(loaded))
         })?;
         self.is_complete.fetch_and(loaded.is_some(), Ordering::Relaxed);
-        Ok(loaded.unwrap_or_else(|| LoadedFragments::new(&graph.what, with_versions)))
+        Ok(loaded.unwrap_or_else(|| LoadedFragments::new(&graph.graph_query, with_versions)))
     }
 }
 
-/// The part of a target that matters to the query.
+/// The part of a target that is relevant to the query.
 #[derive(Default)]
 struct TargetSelection {
-    /// `None` for the heads, and for a block without matching rows
-    counting: Option<RowSet>,
-    /// Of the traces that may have calls that count, ascending
+    /// The matching rows. `None` for the heads, and for a block without matching rows.
+    matching: Option<RowSet>,
+    /// The hashes of the traces that may have matching calls, in ascending order.
     hashes: Vec<u64>,
 }
 
-/// `None` if the target cannot be read.
-fn select(graph: &RunningGraph, target: SourceId) -> Result<Option<TargetSelection>, StorageError> {
+/// Applies the query's filter to a target. Returns `None` if the target cannot be read.
+fn select_in_target(graph: &RunningGraphQuery, target: SourceId) -> Result<Option<TargetSelection>, StorageError> {
     let query = &graph.query;
     let Some(block) = graph.partners.block(target) else {
-        for head in query.heads_within() {
-            query.count_rows(&query.head_rows(head)?);
+        for head in query.candidate_heads() {
+            query.record_rows_scanned(&query.head_rows(head)?);
         }
         return Ok(Some(TargetSelection {
-            counting: None,
+            matching: None,
             hashes: graph.heads.hashes().to_vec(),
         }));
     };
-    let counting = query.read_block(block, |rows| local::counting_rows(query, rows).map(Some))?;
-    let counting = match counting {
+    let matching = query.read_block(block, |rows| local::matching_rows(query, rows).map(Some))?;
+    let matching = match matching {
         None => return Ok(None),
         Some(None) => return Ok(Some(TargetSelection::default())),
-        Some(Some(counting)) => counting,
+        Some(Some(matching)) => matching,
     };
     Ok(
         TraceDirectory::from_block(query, block)?.map(|directory| TargetSelection {
-            hashes: directory.hashes_with(&counting),
-            counting: Some(counting),
+            hashes: directory.hashes_with(&matching),
+            matching: Some(matching),
         }),
     )
 }
 
-/// The fragments that a source has of these traces. `None` if it cannot be read.
+/// Returns a source's fragments of `traces`, or `None` if the source cannot be read.
 fn find_fragments(
-    graph: &RunningGraph,
+    graph: &RunningGraphQuery,
     source: SourceId,
     traces: &SortedHashes,
-) -> Result<Option<Vec<Fragment>>, StorageError> {
+) -> Result<Option<Vec<TraceFragment>>, StorageError> {
     if traces.len() == 0 {
         return Ok(Some(Vec::new()));
     }
@@ -313,7 +322,7 @@ fn find_fragments(
     };
     Ok(directory.map(|directory| {
         let fragments = directory.hashes().iter().enumerate().filter_map(|(entry, hash)| {
-            Some(Fragment {
+            Some(TraceFragment {
                 trace: traces.positions(*hash).next()? as u32,
                 spans: directory.rows(entry),
             })
@@ -322,9 +331,9 @@ fn find_fragments(
     }))
 }
 
-/// See [`JoinBatch::split_spans`]. Rows in heads are not ordered by trace, so their traces always count as split.
-fn count_split_spans(sources: &[BatchSource], traces: usize) -> Vec<u32> {
-    let mut totals = vec![(0u32, false); traces];
+/// Computes [`JoinBatch::split_spans`]. Rows in heads are not ordered by trace, so their traces always count as split.
+fn count_split_spans(sources: &[BatchSource], trace_count: usize) -> Vec<u32> {
+    let mut totals = vec![(0u32, false); trace_count];
     for source in sources {
         for fragment in &source.fragments {
             if let Some((spans, is_split)) = totals.get_mut(fragment.trace as usize) {

@@ -1,111 +1,116 @@
-//! Calls by group, and what they add to the states of their groups.
+//! Groups calls by key and adds them to the aggregate states of their groups.
 
-use super::spans::{Fact, Spans};
-use super::values::{NOTHING, UNKNOWN, Values};
-use crate::leaf::aggregate::accumulator::Accumulator;
-use crate::leaf::aggregate::grouping::Grouping;
+use super::spans::{GraphSpanList, SpanCallStats};
+use super::values::{MISSING_CODE, UNKNOWN_CALLER_CODE, ValueInterner};
+use crate::leaf::aggregate::accumulator::GroupAccumulator;
+use crate::leaf::aggregate::grouping::RowGrouping;
 use common::query::KeyList;
-use common::query::graph::{Call, CallFunction, Connection, GraphQuery, Measured, Side, waited};
+use common::query::graph::{
+    CallFunction, CallMeasurement, CallSide, ConnectionType, PairedCall, ServiceGraphQuery, message_wait_nanos,
+};
 use common::query::states::StateMut;
 use hashbrown::HashMap;
 
-/// The calls between some spans.
-pub(super) struct Calls<'s> {
-    what: &'s GraphQuery,
-    /// The values that the codes of the spans refer to
-    values: &'s Values,
-    /// By the numbers of the parts of their keys
+/// Collects the calls between a set of spans.
+pub(super) struct CallCollector<'s> {
+    graph_query: &'s ServiceGraphQuery,
+    /// The values that the codes in the spans refer to.
+    values: &'s ValueInterner,
+    /// Maps the codes of a key's components to the group number.
     groups: HashMap<Box<[u32]>, u32>,
     keys: KeyList,
-    calls: Vec<CountedCall>,
-    /// Those that stand for others, with their weights
-    weighted: Vec<(CountedCall, u32)>,
-    /// For reuse
-    key: Vec<u32>,
+    calls: Vec<GroupedCall>,
+    /// The calls that have a sampling weight above 1, with their weights.
+    weighted: Vec<(GroupedCall, u32)>,
+    /// Scratch buffer for the current key.
+    key_buffer: Vec<u32>,
 }
 
-struct CountedCall {
+struct GroupedCall {
     group: u32,
-    measured: Measured,
+    measurement: CallMeasurement,
 }
 
-impl<'s> Calls<'s> {
-    pub(super) fn new(what: &'s GraphQuery, values: &'s Values) -> Self {
+impl<'s> CallCollector<'s> {
+    pub(super) fn new(graph_query: &'s ServiceGraphQuery, values: &'s ValueInterner) -> Self {
         Self {
-            what,
+            graph_query,
             values,
             groups: HashMap::new(),
             keys: KeyList::default(),
             calls: Vec::new(),
             weighted: Vec::new(),
-            key: Vec::new(),
+            key_buffer: Vec::new(),
         }
     }
 
-    /// Adds a call, if it counts. `locate` gives the list and the number of the span at a place of the trace.
-    pub(super) fn add<'l>(&mut self, call: &Call, locate: impl Fn(u32) -> Option<(&'l Spans, usize)>) {
+    /// Adds a call if the span that represents it matches the query. `locate` maps a position in the trace to a span
+    /// list and an index into it.
+    pub(super) fn add<'l>(&mut self, call: &PairedCall, locate: impl Fn(u32) -> Option<(&'l GraphSpanList, usize)>) {
         let client = call.client.and_then(&locate);
         let server = call.server.and_then(&locate);
-        let fact = |span: Option<(&Spans, usize)>| span.and_then(|(spans, span)| spans.facts.get(span).copied());
-        let (of_client, of_server) = (fact(client), fact(server));
-        let Some(of_call) = of_server.or(of_client).filter(|fact| fact.counts) else {
+        let span_stats =
+            |span: Option<(&GraphSpanList, usize)>| span.and_then(|(spans, span)| spans.stats.get(span).copied());
+        let (client_stats, server_stats) = (span_stats(client), span_stats(server));
+        let Some(call_stats) = server_stats.or(client_stats).filter(|stats| stats.is_matching) else {
             return;
         };
-        let node = |span: Option<(&'l Spans, usize)>| span.and_then(|(spans, span)| spans.nodes.get(span));
+        let node = |span: Option<(&'l GraphSpanList, usize)>| span.and_then(|(spans, span)| spans.nodes.get(span));
         let names = match (node(client), node(server)) {
             (Some(client), Some(server)) => [client.service, server.service],
             (Some(client), None) => [client.service, client.peer],
-            (None, Some(server)) if server.peer == NOTHING => [UNKNOWN, server.service],
+            (None, Some(server)) if server.peer == MISSING_CODE => [UNKNOWN_CALLER_CODE, server.service],
             (None, Some(server)) => [server.peer, server.service],
             (None, None) => return,
         };
-        self.key.clear();
-        self.key.extend(names);
-        self.key.push(call.connection as u32);
-        for (number, by) in self.what.by.iter().enumerate() {
-            let span = match by.of {
-                Side::Client => client,
-                Side::Server => server,
-                Side::Call => server.or(client),
+        self.key_buffer.clear();
+        self.key_buffer.extend(names);
+        self.key_buffer.push(call.connection as u32);
+        for (key_index, by) in self.graph_query.by.iter().enumerate() {
+            let span = match by.side {
+                CallSide::Client => client,
+                CallSide::Server => server,
+                CallSide::Call => server.or(client),
             };
-            self.key
-                .push(span.map_or(NOTHING, |(spans, span)| spans.key(number, span)));
+            self.key_buffer
+                .push(span.map_or(MISSING_CODE, |(spans, span)| spans.key_code(key_index, span)));
         }
-        let group = self.group(call);
-        let server_time = of_call.duration;
-        let timed = of_client.filter(|_| call.is_timed);
-        let failed = |fact: Option<Fact>| fact.is_some_and(|fact| fact.failed);
-        let message = of_client
-            .zip(of_server)
-            .filter(|_| call.connection == Connection::Messaging);
-        let counted = CountedCall {
+        let group = self.get_or_insert_group(call);
+        let server_time = call_stats.duration;
+        let timed_client = client_stats.filter(|_| call.has_client_timing);
+        let failed = |stats: Option<SpanCallStats>| stats.is_some_and(|stats| stats.failed);
+        let message = client_stats
+            .zip(server_stats)
+            .filter(|_| call.connection == ConnectionType::Messaging);
+        let grouped = GroupedCall {
             group,
-            measured: Measured {
-                failed: failed(timed) || failed(of_server),
-                client_time: timed.map_or(server_time, |client| client.duration),
+            measurement: CallMeasurement {
+                failed: failed(timed_client) || failed(server_stats),
+                client_time: timed_client.map_or(server_time, |client| client.duration),
                 server_time,
-                wait: message.map(|(sender, consumer)| waited(sender.start, sender.duration, consumer.start)),
-                is_answered: of_server.is_some(),
+                wait: message
+                    .map(|(sender, consumer)| message_wait_nanos(sender.start, sender.duration, consumer.start)),
+                has_server_span: server_stats.is_some(),
             },
         };
-        match of_call.weight {
-            None => self.calls.push(counted),
-            Some(weight) => self.weighted.push((counted, weight.get())),
+        match call_stats.weight {
+            None => self.calls.push(grouped),
+            Some(weight) => self.weighted.push((grouped, weight.get())),
         }
     }
 
-    /// The number of the group with the key that was made last.
-    fn group(&mut self, call: &Call) -> u32 {
-        if let Some(group) = self.groups.get(self.key.as_slice()) {
+    /// Returns the number of the group whose key is in `key_buffer`, and inserts the group if it is new.
+    fn get_or_insert_group(&mut self, call: &PairedCall) -> u32 {
+        if let Some(group) = self.groups.get(self.key_buffer.as_slice()) {
             return *group;
         }
         let group = self.keys.len() as u32;
-        self.groups.insert(self.key.as_slice().into(), group);
+        self.groups.insert(self.key_buffer.as_slice().into(), group);
         let values = self.values;
         self.keys.push_with(|bytes| {
-            for (place, code) in self.key.iter().enumerate() {
-                match place {
-                    CONNECTION => call.connection.key().write(bytes),
+            for (component, code) in self.key_buffer.iter().enumerate() {
+                match component {
+                    CONNECTION_KEY_INDEX => call.connection.key().write(bytes),
                     _ => bytes.extend_from_slice(values.bytes(*code)),
                 }
             }
@@ -113,37 +118,43 @@ impl<'s> Calls<'s> {
         group
     }
 
-    /// Adds what the calls say to the states of their groups, and tells whether any had a weight.
-    pub(super) fn add_to(self, all: &mut Accumulator) -> bool {
+    /// Adds the calls to the states of their groups. Returns true if any call had a sampling weight.
+    pub(super) fn add_to(self, accumulator: &mut GroupAccumulator) -> bool {
         let has_weights = !self.weighted.is_empty();
         for (call, weight) in &self.weighted {
-            let place = all.place(self.keys.get(call.group as usize));
-            self.what
-                .add_call(all.groups_mut(), place, call.measured, u64::from(*weight));
+            let group_index = accumulator.get_or_insert_group(self.keys.get(call.group as usize));
+            self.graph_query.add_call(
+                accumulator.groups_mut(),
+                group_index,
+                call.measurement,
+                u64::from(*weight),
+            );
         }
-        all.added(self.weighted.len());
-        self.add_single_calls(all);
+        accumulator.record_added_spans(self.weighted.len());
+        self.add_unweighted_calls(accumulator);
         has_weights
     }
 
-    fn add_single_calls(self, all: &mut Accumulator) {
+    fn add_unweighted_calls(self, accumulator: &mut GroupAccumulator) {
         let mut counts = vec![0; self.keys.len()];
         for call in &self.calls {
             if let Some(count) = counts.get_mut(call.group as usize) {
                 *count += 1;
             }
         }
-        let grouping = Grouping {
-            by_place: None,
+        let grouping = RowGrouping {
+            row_groups: None,
             counts,
             keys: self.keys,
         };
-        let places = all.places(&grouping);
-        for (number, function) in self.what.functions.iter().enumerate() {
-            let mut states = all.states(number, &places);
+        let group_indexes = accumulator.get_or_insert_groups(&grouping);
+        for (function_index, function) in self.graph_query.functions.iter().enumerate() {
+            let mut states = accumulator.states(function_index, &group_indexes);
             let times = match function {
-                CallFunction::Times(side) => Some(list(&self.calls, places.len(), |call| Some(call.time(*side)))),
-                CallFunction::Waits => Some(list(&self.calls, places.len(), |call| call.wait)),
+                CallFunction::Times(side) => Some(times_by_group(&self.calls, group_indexes.len(), |call| {
+                    Some(call.time(*side))
+                })),
+                CallFunction::Waits => Some(times_by_group(&self.calls, group_indexes.len(), |call| call.wait)),
                 _ => None,
             };
             if let Some(times) = times {
@@ -154,7 +165,9 @@ impl<'s> Calls<'s> {
                 }
                 continue;
             }
-            let totals = totals(&self.calls, *function, &grouping.counts).into_iter().enumerate();
+            let totals = totals_by_group(&self.calls, *function, &grouping.counts)
+                .into_iter()
+                .enumerate();
             for ((group, total), calls) in totals.zip(&grouping.counts) {
                 match states.get(group) {
                     Some(StateMut::Count(count)) => count.add(total as u64),
@@ -163,45 +176,50 @@ impl<'s> Calls<'s> {
                 }
             }
         }
-        all.added(self.calls.len());
+        accumulator.record_added_spans(self.calls.len());
     }
 }
 
-/// What all calls add to a number or a sum, by group. There are many calls for each function: what it is is looked at once.
-fn totals(calls: &[CountedCall], function: CallFunction, counts: &[u64]) -> Vec<i128> {
-    let groups = counts.len();
+/// Returns each group's total for a count or sum function. The function is matched once, outside the loop over the many
+/// calls.
+fn totals_by_group(calls: &[GroupedCall], function: CallFunction, counts: &[u64]) -> Vec<i128> {
+    let group_count = counts.len();
     match function {
         CallFunction::Calls => counts.iter().map(|count| i128::from(*count)).collect(),
-        CallFunction::Failed => sum(calls, groups, |call| call.failed.into()),
-        CallFunction::Within { side, nanos } => {
-            sum(calls, groups, |call| (call.time(side).cast_unsigned() <= nanos).into())
-        }
-        CallFunction::Unanswered => sum(calls, groups, |call| (!call.is_answered).into()),
-        CallFunction::Time(side) => sum(calls, groups, |call| call.time(side).into()),
+        CallFunction::Failed => sum_by_group(calls, group_count, |call| call.failed.into()),
+        CallFunction::Within { side, nanos } => sum_by_group(calls, group_count, |call| {
+            (call.time(side).cast_unsigned() <= nanos).into()
+        }),
+        CallFunction::ClientOnly => sum_by_group(calls, group_count, |call| (!call.has_server_span).into()),
+        CallFunction::Time(side) => sum_by_group(calls, group_count, |call| call.time(side).into()),
         CallFunction::Times(_) | CallFunction::Waits => Vec::new(),
     }
 }
 
-/// The times of those calls that have one, by group.
-fn list(calls: &[CountedCall], groups: usize, time: impl Fn(&Measured) -> Option<i64>) -> Vec<Vec<i64>> {
-    let mut times = vec![Vec::new(); groups];
+/// Collects each group's durations, skipping calls that have none.
+fn times_by_group(
+    calls: &[GroupedCall],
+    group_count: usize,
+    time: impl Fn(&CallMeasurement) -> Option<i64>,
+) -> Vec<Vec<i64>> {
+    let mut times = vec![Vec::new(); group_count];
     for call in calls {
         if let Some(times) = times.get_mut(call.group as usize) {
-            times.extend(time(&call.measured));
+            times.extend(time(&call.measurement));
         }
     }
     times
 }
 
-fn sum(calls: &[CountedCall], groups: usize, number: impl Fn(&Measured) -> i128) -> Vec<i128> {
-    let mut totals = vec![0; groups];
+fn sum_by_group(calls: &[GroupedCall], group_count: usize, value: impl Fn(&CallMeasurement) -> i128) -> Vec<i128> {
+    let mut totals = vec![0; group_count];
     for call in calls {
         if let Some(total) = totals.get_mut(call.group as usize) {
-            *total += number(&call.measured);
+            *total += value(&call.measurement);
         }
     }
     totals
 }
 
-/// The place of the connection in a key.
-const CONNECTION: usize = 2;
+/// Index of the connection type among the components of a key.
+const CONNECTION_KEY_INDEX: usize = 2;

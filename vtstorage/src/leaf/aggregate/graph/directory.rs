@@ -1,38 +1,39 @@
-//! The traces of a source in the order of their hashes, and a table in which such lists are looked up quickly.
+//! Lists the traces of a source in hash order, and provides a table for looking up such lists quickly.
 //!
-//! Traces are identified by their 64-bit hash alone, as in the trace index. Parents are matched by span id, so two traces with the same
-//! hash do not produce calls between each other.
+//! Traces are identified by their 64-bit hash alone, as in the trace index. Parents are matched by span id, so two
+//! traces with the same hash do not produce calls between each other.
 
-use super::cache::{self, CachedValue};
+use super::cache::{self, CachedValueKind};
 use crate::engine::block::{BlockRows, StoredBlock};
 use crate::engine::error::StorageError;
 use crate::engine::rows::{RowSet, RowSource as _};
-use crate::leaf::query::Query;
+use crate::leaf::query::LeafQuery;
 use common::ids::TenantId;
 use common::time::UnixNanos;
 use std::num::NonZeroU64;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// One entry for each trace of a tenant in a source, whatever the extent, and including superseded rows.
+/// One entry for each of a tenant's traces in a source. It ignores the query's extent and includes superseded rows.
 #[derive(Default)]
 pub(super) struct TraceDirectory {
-    /// Ascending
+    /// The trace hashes, in ascending order.
     hashes: Vec<u64>,
-    /// The first row of each trace, and then the row after the last trace. For the heads only the differences have a meaning.
+    /// The first row of each trace, followed by the row after the last trace. For the heads, only the differences are
+    /// meaningful.
     row_offsets: Vec<u32>,
-    /// When the trace's fragment starts, if it contains a root span
+    /// The start time of each trace's fragment, if the fragment contains a root span.
     root_starts: Vec<Option<NonZeroU64>>,
 }
 
 impl TraceDirectory {
-    /// `None` if the block cannot be read.
-    pub(super) fn from_block(query: &Query, block: &StoredBlock) -> Result<Option<Arc<Self>>, StorageError> {
-        let key = cache::key(query, CachedValue::Directory, ());
+    /// Reads the directory of a block, or takes it from the cache. Returns `None` if the block cannot be read.
+    pub(super) fn from_block(query: &LeafQuery, block: &StoredBlock) -> Result<Option<Arc<Self>>, StorageError> {
+        let key = cache::key(query, CachedValueKind::Directory, ());
         if let Some(directory) = block.cached(key) {
             return Ok(Some(directory));
         }
-        query.read_whole_block(block, |rows| {
+        query.read_unrestricted_block(block, |rows| {
             let directory = Arc::new(Self::read(rows, query.tenant())?);
             block.cache(key, directory.clone(), directory.memory_bytes());
             Ok(Some(directory))
@@ -43,7 +44,7 @@ impl TraceDirectory {
         let tenant_rows = rows.tenant_rows(tenant);
         let traces = rows.traces(tenant)?;
         let starts = rows.trace_start_times(tenant)?;
-        let roots = rows.without_parent(&RowSet::of_range(rows.rows(), tenant_rows.clone()))?;
+        let roots = rows.root_rows(&RowSet::from_range(rows.row_count(), tenant_rows.clone()))?;
         let ends = traces.iter().map(|(_, rows)| rows.end);
         let mut directory = Self {
             hashes: traces.iter().map(|(trace, _)| trace.hash()).collect(),
@@ -58,8 +59,8 @@ impl TraceDirectory {
         Ok(directory)
     }
 
-    /// The traces of all heads together.
-    pub(super) fn from_heads(query: &Query) -> Self {
+    /// Builds one directory for all heads together.
+    pub(super) fn from_heads(query: &LeafQuery) -> Self {
         let rows = query.heads().flat_map(|head| &head.batch.rows);
         let mut spans: Vec<(u64, Option<NonZeroU64>)> = rows
             .map(|row| (row.hash, NonZeroU64::new(row.start).filter(|_| row.parent.is_zero())))
@@ -81,7 +82,7 @@ impl TraceDirectory {
         &self.hashes
     }
 
-    /// The rows of the trace with this index.
+    /// Returns the rows of the trace with this index.
     pub(super) fn rows(&self, trace: usize) -> Range<u32> {
         match self.row_offsets.get(trace..trace + 2) {
             Some([start, end]) => *start..*end,
@@ -89,13 +90,13 @@ impl TraceDirectory {
         }
     }
 
-    /// When the fragment of the trace with this index starts, if it contains a root span.
+    /// Returns the start time of the fragment of the trace with this index, if it contains a root span.
     pub(super) fn root_start(&self, trace: usize) -> Option<UnixNanos> {
         let start = self.root_starts.get(trace).copied().flatten()?;
         Some(UnixNanos(start.get()))
     }
 
-    /// The hashes of a block's traces that have one of these rows, ascending.
+    /// Returns the hashes of the block's traces that contain any of `rows`, in ascending order.
     pub(super) fn hashes_with(&self, rows: &RowSet) -> Vec<u64> {
         let traces = self.traces_with(rows).into_iter();
         traces.filter_map(|trace| self.hashes.get(trace).copied()).collect()
@@ -103,7 +104,7 @@ impl TraceDirectory {
 
     fn traces_with(&self, rows: &RowSet) -> Vec<usize> {
         let traces = 0..self.hashes.len();
-        traces.filter(|trace| rows.has_any(&self.rows(*trace))).collect()
+        traces.filter(|trace| rows.contains_any(&self.rows(*trace))).collect()
     }
 
     fn memory_bytes(&self) -> usize {
@@ -111,17 +112,17 @@ impl TraceDirectory {
     }
 }
 
-/// Sorted hashes with an index by their leading bits. Looking up the hashes of a directory reads memory in ascending order, which a hash
-/// map would not.
+/// Sorted hashes with an index by their leading bits. Looking up the hashes of a directory reads memory in ascending
+/// order, which a hash map would not.
 pub(super) struct SortedHashes {
     hashes: Vec<u64>,
-    /// The position of the first hash of each bucket, and then the number of hashes
+    /// The position of the first hash of each bucket, followed by the number of hashes.
     bucket_starts: Vec<u32>,
     shift: u32,
 }
 
 impl SortedHashes {
-    /// `hashes` are ascending, and may repeat.
+    /// `hashes` must be sorted and may contain duplicates.
     pub(super) fn new(hashes: Vec<u64>) -> Self {
         let buckets = hashes.len().max(2).next_power_of_two();
         let shift = u64::BITS - buckets.ilog2();
@@ -147,7 +148,7 @@ impl SortedHashes {
         self.hashes.len()
     }
 
-    /// The positions that hold `hash`.
+    /// Returns the positions that hold `hash`.
     #[inline]
     pub(super) fn positions(&self, hash: u64) -> Range<usize> {
         let bucket = (hash >> self.shift) as usize;

@@ -1,38 +1,43 @@
-//! How many messages spans name by their links: see [`common::query::graph::links_of_messages`].
+//! Counts the messages that each span refers to through its links. See [`common::query::graph::message_links`].
 
-use super::spans::{Spans, plain};
+use super::spans::{GraphSpanList, unbucketed_key};
 use crate::engine::error::StorageError;
 use crate::engine::rows::{LoadedRows, RowSource};
-use crate::leaf::aggregate::members::Members;
-use common::query::graph::{OPERATIONS, RECEIVE};
-use common::query::{Column, KeyValue};
+use crate::leaf::aggregate::matched_rows::MatchedRows;
+use common::query::graph::{MESSAGING_OPERATION_KEYS, RECEIVE_OPERATION};
+use common::query::{Column, GroupKeyValue};
 use common::span::SpanKind;
 
-/// Sets the numbers of all spans from number `first` on. `linking` has a row for each link to another span than its parent.
-pub(super) fn set(
-    spans: &mut Spans,
+/// Sets the message link counts of the spans from index `first` on. `link_rows` has one entry for each link to a span
+/// other than the parent.
+pub(super) fn set_link_counts(
+    spans: &mut GraphSpanList,
     first: usize,
     source: &mut dyn RowSource,
-    members: &Members<'_>,
-    linking: &[u32],
+    matched: &MatchedRows<'_>,
+    link_rows: &[u32],
 ) -> Result<(), StorageError> {
-    if linking.is_empty() {
+    if link_rows.is_empty() {
         return Ok(());
     }
-    let receive = spans.values.add(KeyValue::Text(RECEIVE));
+    let receive_code = spans.values.intern(GroupKeyValue::Text(RECEIVE_OPERATION));
     let mut operations = Vec::new();
-    for key in OPERATIONS {
-        operations.extend(spans.codes(source, members, &plain(Column::span(key)))?);
+    for key in MESSAGING_OPERATION_KEYS {
+        operations.extend(spans.load_codes(source, matched, &unbucketed_key(Column::span(key)))?);
     }
-    let receives = |place: usize| operations.iter().any(|codes| codes.get(place) == Some(&receive));
+    let is_receive = |position: usize| {
+        operations
+            .iter()
+            .any(|codes| codes.get(position) == Some(&receive_code))
+    };
     let nodes = spans.nodes.get_mut(first..).unwrap_or_default();
-    let (rows, counts): (Vec<u32>, Vec<usize>) = linking
+    let (rows, counts): (Vec<u32>, Vec<usize>) = link_rows
         .chunk_by(|a, b| a == b)
         .filter_map(|links| Some((*links.first()?, links.len())))
         .unzip();
-    members.each(&LoadedRows::Sparse(rows), &counts, |place, count| {
-        if let Some(node) = nodes.get_mut(place)
-            && (node.kind == SpanKind::CONSUMER || node.kind == SpanKind::CLIENT && receives(place))
+    matched.for_each_value(&LoadedRows::Sparse(rows), &counts, |position, count| {
+        if let Some(node) = nodes.get_mut(position)
+            && (node.kind == SpanKind::CONSUMER || node.kind == SpanKind::CLIENT && is_receive(position))
         {
             node.links = u16::try_from(*count).unwrap_or(u16::MAX);
         }

@@ -1,77 +1,81 @@
-//! The calls of traces that are complete within one block. A row knows the row of its parent there, so no span ids are read.
+//! Finds the calls of traces that are complete within one block. There each row stores the row of its parent, so no
+//! span ids are read.
 
-use super::calls::Calls;
-use super::spans::Spans;
-use super::{PURPOSE, RunningGraph, SourceCalls, TRACES_PER_TURN, shared_ids};
-use crate::engine::block::{BlockRows, Parents};
+use super::calls::CallCollector;
+use super::spans::GraphSpanList;
+use super::{MEMORY_PURPOSE, RunningGraphQuery, SourceCalls, TRACES_PER_YIELD, shared_ids};
+use crate::engine::block::{BlockParentIndex, BlockRows};
 use crate::engine::error::StorageError;
 use crate::engine::rows::{RowSet, RowSource as _};
-use crate::leaf::query::Query;
-use common::query::graph::{Pairing, Parent};
-use common::schedule::give_way;
+use crate::leaf::query::LeafQuery;
+use common::query::graph::{CallMatcher, ParentRef};
+use common::schedule::maybe_yield;
 use std::ops::Range;
 
-/// The rows of a block that match the filter and the time range; `None` if there are none.
-pub(super) fn counting_rows(query: &Query, rows: &mut BlockRows<'_>) -> Result<Option<RowSet>, StorageError> {
-    let counting = query.filter.select(rows, query.tenant(), &[query.range()])?;
-    let counting = counting.filter(|counting| !counting.is_empty());
-    if counting.is_some() {
-        query.count_block();
-        query.count_rows(rows);
+/// Returns the rows of a block that match the filter and the time range, or `None` if there are none.
+pub(super) fn matching_rows(query: &LeafQuery, rows: &mut BlockRows<'_>) -> Result<Option<RowSet>, StorageError> {
+    let matching = query.filter.select(rows, query.tenant(), &[query.start_time_bound()])?;
+    let matching = matching.filter(|matching| !matching.is_empty());
+    if matching.is_some() {
+        query.record_block_scanned();
+        query.record_rows_scanned(rows);
     }
-    Ok(counting)
+    Ok(matching)
 }
 
-/// Adds the calls that the `counting` rows stand for. Their traces have no spans in other sources.
+/// Adds the calls that the `matching` rows represent. Their traces must have no spans in other sources.
 pub(super) fn add_calls(
-    graph: &RunningGraph,
+    graph: &RunningGraphQuery,
     rows: &mut BlockRows<'_>,
-    counting: &RowSet,
-    found: &mut SourceCalls,
+    matching: &RowSet,
+    source_calls: &mut SourceCalls,
 ) -> Result<(), StorageError> {
-    let parents = rows.parent_places()?;
-    let traces = traces_with(&parents, counting);
-    let mut want = RowSet::empty(rows.rows());
-    traces.iter().for_each(|trace| want.insert_range(trace.clone()));
+    let parents = rows.parent_index()?;
+    let traces = traces_with(&parents, matching);
+    let mut rows_to_load = RowSet::empty(rows.row_count());
+    traces.iter().for_each(|trace| rows_to_load.insert_range(trace.clone()));
     let memory = graph.query.context.scoped();
-    memory.reserve(want.count() as usize * Spans::bytes_per_span(&graph.what), PURPOSE)?;
+    memory.reserve(
+        rows_to_load.count() as usize * GraphSpanList::bytes_per_span(&graph.graph_query),
+        MEMORY_PURPOSE,
+    )?;
 
-    let places = places_of(&parents, rows, &traces)?;
-    let mut spans = Spans::new(&graph.what);
-    let linking = rows.links_to_others()?;
-    spans.add(rows, &want, &places, &linking)?;
-    shared_ids::separate(&mut spans.nodes, rows, &traces)?;
-    spans.mark_counting(0, &want, counting);
+    let parent_refs = resolve_parents(&parents, rows, &traces)?;
+    let mut spans = GraphSpanList::new(&graph.graph_query);
+    let link_rows = rows.non_parent_link_rows()?;
+    spans.add(rows, &rows_to_load, &parent_refs, &link_rows)?;
+    shared_ids::separate_in_block(&mut spans.nodes, rows, &traces)?;
+    spans.mark_matching(0, &rows_to_load, matching);
 
-    let mut pairing = Pairing::default();
-    let mut calls = Calls::new(&graph.what, &spans.values);
+    let mut matcher = CallMatcher::default();
+    let mut calls = CallCollector::new(&graph.graph_query, &spans.values);
     let mut first = 0;
-    for (number, trace) in traces.iter().enumerate() {
-        if number % TRACES_PER_TURN == 0 {
-            give_way()?;
+    for (index, trace) in traces.iter().enumerate() {
+        if index % TRACES_PER_YIELD == 0 {
+            maybe_yield()?;
         }
         let nodes = spans.nodes.get(first..first + trace.len()).unwrap_or_default();
-        pairing.each_call(nodes, |call| {
-            calls.add(&call, |place| Some((&spans, first + place as usize)));
+        matcher.for_each_call(nodes, |call| {
+            calls.add(&call, |position| Some((&spans, first + position as usize)));
         });
         first += trace.len();
     }
-    found.has_weights |= calls.add_to(&mut found.groups);
+    source_calls.has_weights |= calls.add_to(&mut source_calls.groups);
     Ok(())
 }
 
-/// The rows of each trace that has a row that counts.
-fn traces_with(parents: &Parents, counting: &RowSet) -> Vec<Range<u32>> {
+/// Returns the row range of each trace that has a matching row.
+fn traces_with(parents: &BlockParentIndex, matching: &RowSet) -> Vec<Range<u32>> {
     let mut traces = Vec::new();
     let mut start = 0;
-    let mut counting = counting.iter();
-    let mut next = counting.next();
-    for end in parents.traces.iter() {
+    let mut matching = matching.iter();
+    let mut next = matching.next();
+    for end in parents.trace_ends.iter() {
         let end = end as u32;
         if next.is_some_and(|row| row < end) {
             traces.push(start..end);
             while next.is_some_and(|row| row < end) {
-                next = counting.next();
+                next = matching.next();
             }
         }
         if next.is_none() {
@@ -82,13 +86,17 @@ fn traces_with(parents: &Parents, counting: &RowSet) -> Vec<Range<u32>> {
     traces
 }
 
-/// Where the parents are of all spans of some traces.
-fn places_of(parents: &Parents, rows: &mut BlockRows<'_>, traces: &[Range<u32>]) -> Result<Vec<Parent>, StorageError> {
-    let outer = rows.with_outer_parents()?;
-    let place = |row: u32| match parents.places.get(row as usize) {
-        Some(place @ 1..) => Parent::At(place as u32 - 1),
-        _ if outer.as_ref().is_some_and(|outer| outer.rows().contains(row)) => Parent::Missing,
-        _ => Parent::None,
+/// Returns the parent reference of every span of `traces`.
+fn resolve_parents(
+    parents: &BlockParentIndex,
+    rows: &mut BlockRows<'_>,
+    traces: &[Range<u32>],
+) -> Result<Vec<ParentRef>, StorageError> {
+    let outer = rows.rows_with_external_parent()?;
+    let parent_ref = |row: u32| match parents.parent_offsets.get(row as usize) {
+        Some(offset @ 1..) => ParentRef::At(offset as u32 - 1),
+        _ if outer.as_ref().is_some_and(|outer| outer.rows().contains(row)) => ParentRef::Missing,
+        _ => ParentRef::None,
     };
-    Ok(traces.iter().cloned().flatten().map(place).collect())
+    Ok(traces.iter().cloned().flatten().map(parent_ref).collect())
 }

@@ -1,16 +1,17 @@
-//! The service graph of the stored spans.
+//! Computes the service graph of the stored spans.
 //!
-//! A call belongs to the source (a block, or all heads together) that holds the span that stands for it. The calls of a block therefore
-//! depend only on the block and on its *partners*, the sources that hold other *fragments* of its traces. They are cached under a key that
-//! names the partners, so a late span, a merge or an erasure invalidates only the blocks whose traces it touches.
+//! A call belongs to the source (a block, or all heads together) that holds the span that represents the call. The
+//! calls of a block therefore depend only on the block and on its *partners*, the sources that hold other *fragments*
+//! of its traces. They are cached under a key that covers the partners, so a late span, a merge or an erasure
+//! invalidates only the blocks whose traces it touches.
 //!
-//! | Module | Job |
+//! | Module | Purpose |
 //! |---|---|
 //! | `directory` | Lists the traces of a source by hash |
-//! | `neighbors`, `partners` | Find the partners of each source: among the blocks that are close in time, and then in the trace index |
+//! | `neighbors`, `partners` | Find the partners of each source: first among the blocks that are close in time, then in the trace index |
 //! | `local` | Finds the calls of traces that are complete within a block |
 //! | `batch`, `fragments`, `join` | Join the split traces of a few blocks at a time, within a memory budget |
-//! | `cache` | Keys of cached results |
+//! | `cache` | Builds the keys of cached results |
 //! | `spans`, `peers`, `links`, `shared_ids`, `values`, `calls` | Read the columns that calls depend on, and group the calls |
 
 mod batch;
@@ -30,101 +31,112 @@ mod spans;
 mod tests;
 mod values;
 
-use super::CachedBlocks;
-use super::accumulator::Accumulator;
-use crate::engine::block::{Caching, StoredBlock};
+use super::PageCacheAdmission;
+use super::accumulator::GroupAccumulator;
+use crate::engine::block::{CachePolicy, StoredBlock};
 use crate::engine::error::StorageError;
 use crate::leaf::fanout;
-use crate::leaf::query::Query;
-use cache::CacheKeys;
-use common::query::Groups;
-use common::query::graph::GraphQuery;
+use crate::leaf::query::LeafQuery;
+use cache::CallCacheKeys;
+use common::query::AggregateGroups;
+use common::query::graph::ServiceGraphQuery;
 use directory::TraceDirectory;
 use parking_lot::Mutex;
-use partners::{Partners, SourceId};
+use partners::{PartnerGraph, SourceId};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// Traces whose calls are found between pauses.
-const TRACES_PER_TURN: usize = 1 << 12;
+/// Number of traces processed between two yields to other queries.
+const TRACES_PER_YIELD: usize = 1 << 12;
 
-/// About how many bytes of columns are read, by the size of a small one.
-const COLUMNS: usize = 8;
+/// Approximate amount of column data read per row, as a multiple of one small column.
+const ESTIMATED_COLUMN_COUNT: usize = 8;
 
-/// Names the work in errors about memory.
-const PURPOSE: &str = "finding calls between services";
+/// Describes this work in memory limit errors.
+const MEMORY_PURPOSE: &str = "finding calls between services";
 
-/// The groups of the calls that match the plan, and how much memory was reserved for them.
-pub(in crate::leaf) fn service_graph(query: &Arc<Query>, what: &GraphQuery) -> Result<(Groups, usize), StorageError> {
-    let blocks = query.blocks_within()?;
+/// Groups the calls that match the plan. Returns the groups and the number of bytes reserved for them.
+pub(in crate::leaf) fn service_graph(
+    query: &Arc<LeafQuery>,
+    graph_query: &ServiceGraphQuery,
+) -> Result<(AggregateGroups, usize), StorageError> {
+    let blocks = query.candidate_blocks()?;
     let heads = Arc::new(TraceDirectory::from_heads(query));
-    let graph = Arc::new(RunningGraph {
+    let graph = Arc::new(RunningGraphQuery {
         query: query.clone(),
-        what: what.clone(),
-        keys: CacheKeys::new(query, what)?,
-        partners: Partners::find(query, &heads)?,
+        graph_query: graph_query.clone(),
+        cache_keys: CallCacheKeys::new(query, graph_query)?,
+        partners: PartnerGraph::find(query, &heads)?,
         heads,
         idle: Mutex::default(),
     });
 
-    let page_caching = CachedBlocks::new(&blocks, COLUMNS + what.by.len());
+    let cache_admission = PageCacheAdmission::new(&blocks, ESTIMATED_COLUMN_COUNT + graph_query.by.len());
     let shared = graph.clone();
-    let numbered = blocks.into_iter().enumerate().collect();
-    let pending = map_in_parallel(query, numbered, move |(number, block)| {
-        shared.add_without_join(&block, page_caching.caching(number))
+    let indexed_blocks = blocks.into_iter().enumerate().collect();
+    let pending = map_in_parallel(query, indexed_blocks, move |(index, block)| {
+        shared.add_without_join(&block, cache_admission.policy_for(index))
     })?;
     let mut pending: Vec<SourceId> = pending.into_iter().flatten().collect();
     // Blocks that are close in time share most of their partners.
     pending.sort_by_key(|source| graph.partners.block(*source).map(|block| block.summary.max_start));
-    if query.heads_within().next().is_some() {
+    if query.candidate_heads().next().is_some() {
         pending.push(SourceId::HEADS);
     }
     batch::add_calls(&graph, &pending)?;
 
-    let mut done = std::mem::take(&mut *graph.idle.lock()).into_iter();
-    let mut all = done.next().unwrap_or_else(|| graph.new_accumulator());
-    for other in done {
-        all.merge(other)?;
+    let mut accumulators = std::mem::take(&mut *graph.idle.lock()).into_iter();
+    let mut total = accumulators.next().unwrap_or_else(|| graph.new_accumulator());
+    for other in accumulators {
+        total.merge(other)?;
     }
-    all.account(&query.context)?;
-    Ok(all.into_groups())
+    total.update_reservation(&query.context)?;
+    Ok(total.into_groups())
 }
 
 /// The state that all threads of one query share.
-struct RunningGraph {
-    query: Arc<Query>,
-    what: GraphQuery,
-    keys: CacheKeys,
-    partners: Partners,
+struct RunningGraphQuery {
+    query: Arc<LeafQuery>,
+    graph_query: ServiceGraphQuery,
+    cache_keys: CallCacheKeys,
+    partners: PartnerGraph,
     heads: Arc<TraceDirectory>,
-    /// Partial totals that no thread is using
-    idle: Mutex<Vec<Accumulator>>,
+    /// Partial totals that no thread is using.
+    idle: Mutex<Vec<GroupAccumulator>>,
 }
 
 /// The calls that belong to one source.
 struct SourceCalls {
-    groups: Accumulator,
-    /// Some call stands for several
+    groups: GroupAccumulator,
+    /// True if any call has a sampling weight above 1.
     has_weights: bool,
-    /// False if a block that they depend on could not be read
+    /// False if a block that the calls depend on could not be read.
     is_complete: bool,
 }
 
-impl RunningGraph {
-    /// Adds the calls of a block if they are cached or if it has no partners. Otherwise returns the block, which needs a join.
-    fn add_without_join(&self, block: &StoredBlock, caching: Caching) -> Result<Option<SourceId>, StorageError> {
-        let key = self.keys.calls(&self.query, block, &self.partners);
-        if let Some(groups) = key.and_then(|key| block.cached::<Groups>(key)) {
-            self.add_to_total(Accumulator::of(Groups::clone(&groups), self.what.new_states()))?;
+impl RunningGraphQuery {
+    /// Adds the calls of a block if they are cached or if it has no partners. Otherwise returns the block, which needs
+    /// a join.
+    fn add_without_join(
+        &self,
+        block: &StoredBlock,
+        cache_policy: CachePolicy,
+    ) -> Result<Option<SourceId>, StorageError> {
+        let key = self.cache_keys.key_for_block(&self.query, block, &self.partners);
+        if let Some(groups) = key.and_then(|key| block.cached::<AggregateGroups>(key)) {
+            self.add_to_total(GroupAccumulator::with_groups(
+                AggregateGroups::clone(&groups),
+                self.graph_query.new_states(),
+            ))?;
             return Ok(None);
         }
-        if let Some(source) = self.partners.id_of(block) {
+        if let Some(source) = self.partners.source_id(block) {
             return Ok(Some(source));
         }
         let mut calls = self.new_source_calls();
-        calls.is_complete = self.query.read_block_with(block, caching, |rows| {
-            if let Some(counting) = local::counting_rows(&self.query, rows)? {
-                local::add_calls(self, rows, &counting, &mut calls)?;
+        calls.is_complete = self.query.read_block_with(block, cache_policy, |rows| {
+            if let Some(matching) = local::matching_rows(&self.query, rows)? {
+                local::add_calls(self, rows, &matching, &mut calls)?;
             }
             Ok(true)
         })?;
@@ -132,31 +144,32 @@ impl RunningGraph {
         Ok(None)
     }
 
-    /// Caches the calls of a block, or of the heads without one, and adds them to the total.
+    /// Adds the calls of a source to the total, and caches them if possible. `block` is `None` for the heads.
     fn finish_source(&self, block: Option<&StoredBlock>, calls: SourceCalls) -> Result<(), StorageError> {
-        self.query.context.thinned().set_if(calls.has_weights);
-        // Cached calls would not say that they are estimates, and a downsampled block is read quickly.
+        self.query.context.downsampled().set_if(calls.has_weights);
+        // Weighted calls are not cached: a cache hit would not be flagged as an estimate, and a downsampled block is
+        // fast to read.
         if calls.is_complete
             && !calls.has_weights
             && let Some(block) = block
-            && let Some(key) = self.keys.calls(&self.query, block, &self.partners)
+            && let Some(key) = self.cache_keys.key_for_block(&self.query, block, &self.partners)
         {
             cache::store_calls(block, key, calls.groups.groups());
         }
         self.add_to_total(calls.groups)
     }
 
-    fn add_to_total(&self, calls: Accumulator) -> Result<(), StorageError> {
+    fn add_to_total(&self, calls: GroupAccumulator) -> Result<(), StorageError> {
         let idle = self.idle.lock().pop();
         let mut total = idle.unwrap_or_else(|| self.new_accumulator());
         total.merge(calls)?;
-        total.account(&self.query.context)?;
+        total.update_reservation(&self.query.context)?;
         self.idle.lock().push(total);
         Ok(())
     }
 
-    fn new_accumulator(&self) -> Accumulator {
-        Accumulator::of(self.what.empty_groups(), self.what.new_states())
+    fn new_accumulator(&self) -> GroupAccumulator {
+        GroupAccumulator::with_groups(self.graph_query.empty_groups(), self.graph_query.new_states())
     }
 
     fn new_source_calls(&self) -> SourceCalls {
@@ -170,7 +183,7 @@ impl RunningGraph {
 
 /// Applies `work` to all items on the threads of the query's pool. The results are in the order of the items.
 fn map_in_parallel<I: Send + 'static, T: Send + 'static>(
-    query: &Query,
+    query: &LeafQuery,
     items: Vec<I>,
     work: impl Fn(I) -> Result<T, StorageError> + Send + Sync + 'static,
 ) -> Result<Vec<T>, StorageError> {
@@ -180,13 +193,13 @@ fn map_in_parallel<I: Send + 'static, T: Send + 'static>(
     let shared = results.clone();
     fanout::for_each(&query.pool, query.pool.threads(), count, move |_| {
         let next = queue.lock().next();
-        if let Some((number, item)) = next {
+        if let Some((index, item)) = next {
             let result = work(item)?;
-            shared.lock().push((number, result));
+            shared.lock().push((index, result));
         }
         Ok(ControlFlow::Continue(()))
     })?;
     let mut results = std::mem::take(&mut *results.lock());
-    results.sort_unstable_by_key(|(number, _)| *number);
+    results.sort_unstable_by_key(|(index, _)| *index);
     Ok(results.into_iter().map(|(_, result)| result).collect())
 }

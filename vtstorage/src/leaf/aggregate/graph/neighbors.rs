@@ -1,38 +1,40 @@
-//! Finds the other fragments of traces by comparing the directories of blocks that are close in time. This costs a few nanoseconds per
-//! trace and block, while a look-up in the trace index costs more than finding all calls of a trace.
+//! Finds the other fragments of traces by comparing the directories of blocks that are close in time. This costs a few
+//! nanoseconds per trace and block, while a lookup in the trace index costs more than finding all calls of a trace.
 //!
-//! Only *open* fragments are searched for: those with a span whose parent is not in the block, or with a superseded row. A span starts
-//! after its ancestors. So if the trace's root starts in the time window that was searched, all ancestors start in it too. All other open
-//! traces are *unresolved*, and the caller looks them up in the trace index.
+//! The search covers only *open* fragments: those with a span whose parent is not in the block, or with a superseded
+//! row. A span starts after its ancestors, so if the trace's root starts in the searched time window, all ancestors
+//! start in it too. All other open traces are *unresolved*, and the caller looks them up in the trace index.
 
-use super::cache::{self, CachedValue};
+use super::cache::{self, CachedValueKind};
 use super::directory::{SortedHashes, TraceDirectory};
-use super::{PURPOSE, map_in_parallel};
+use super::{MEMORY_PURPOSE, map_in_parallel};
 use crate::engine::block::{BlockId, StoredBlock};
 use crate::engine::error::StorageError;
 use crate::engine::rows::{RowSet, RowSource as _};
-use crate::leaf::query::Query;
+use crate::leaf::query::LeafQuery;
 use common::time::{TimeRange, UnixNanos};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// The search window of a source extends this far beyond its spans. It covers the duration of most traces, and clock skew.
-const MARGIN: Duration = Duration::from_secs(120);
+/// The search window of a source extends this far beyond its spans. It covers the duration of most traces, and clock
+/// skew.
+const SEARCH_MARGIN: Duration = Duration::from_secs(120);
 
-/// About what an open fragment takes in the lists and tables of a search.
+/// Approximate size of one open fragment in the lists and tables of a search, in bytes.
 pub(super) const OPEN_FRAGMENT_BYTES: usize = 64;
 
 /// The result of the search for one source.
 #[derive(Default)]
-pub(super) struct Neighbors {
-    /// The day and id of each block in the search window that has one of the open traces; this may include the source itself
+pub(super) struct SourceNeighbors {
+    /// The day and id of each block in the search window that contains one of the open traces. This may include the
+    /// source itself.
     pub(super) blocks: Vec<(u32, BlockId)>,
-    /// The hashes of the open traces that may have fragments elsewhere
+    /// The hashes of the open traces that may have fragments elsewhere.
     pub(super) unresolved: Vec<u64>,
 }
 
-impl Neighbors {
+impl SourceNeighbors {
     fn memory_bytes(&self) -> usize {
         size_of_val(self.blocks.as_slice()) + size_of_val(self.unresolved.as_slice())
     }
@@ -44,18 +46,18 @@ struct OpenFragments {
     hashes: Vec<u64>,
 }
 
-/// The blocks in the search windows of some sources.
-pub(super) struct Neighborhood {
-    query: Arc<Query>,
+/// Searches the blocks that lie in the search windows of a set of sources.
+pub(super) struct NeighborFinder {
+    query: Arc<LeafQuery>,
     blocks: Vec<Arc<StoredBlock>>,
     by_first_start: FingerprintSums,
     by_last_start: FingerprintSums,
 }
 
-impl Neighborhood {
-    /// For sources whose spans start within `distance` of the query's time range.
-    pub(super) fn new(query: &Arc<Query>, distance: Duration) -> Self {
-        let blocks = query.blocks_near(distance.saturating_add(MARGIN));
+impl NeighborFinder {
+    /// Creates a finder for sources whose spans start within `distance` of the query's time range.
+    pub(super) fn new(query: &Arc<LeafQuery>, distance: Duration) -> Self {
+        let blocks = query.blocks_near(distance.saturating_add(SEARCH_MARGIN));
         let fingerprints: Vec<u128> = blocks.iter().map(|block| cache::fingerprint(query, block)).collect();
         let first_starts = blocks.iter().map(|block| block.summary.min_start);
         let last_starts = blocks.iter().map(|block| block.summary.max_start);
@@ -67,9 +69,14 @@ impl Neighborhood {
         }
     }
 
-    /// The neighbors of each block. They are cached until a block appears in its search window, leaves it, or has a row superseded.
-    pub(super) fn neighbors_of_blocks(&self, blocks: &[Arc<StoredBlock>]) -> Result<Vec<Arc<Neighbors>>, StorageError> {
-        let cached: Vec<Option<Arc<Neighbors>>> = blocks.iter().map(|block| block.cached(self.key(block))).collect();
+    /// Returns the neighbors of each block. They are cached until a block enters or leaves the search window, or has a
+    /// row superseded.
+    pub(super) fn neighbors_of_blocks(
+        &self,
+        blocks: &[Arc<StoredBlock>],
+    ) -> Result<Vec<Arc<SourceNeighbors>>, StorageError> {
+        let cached: Vec<Option<Arc<SourceNeighbors>>> =
+            blocks.iter().map(|block| block.cached(self.cache_key(block))).collect();
         let uncached = blocks.iter().zip(&cached).filter(|(_, cached)| cached.is_none());
         let uncached: Vec<Arc<StoredBlock>> = uncached.map(|(block, _)| block.clone()).collect();
 
@@ -78,7 +85,10 @@ impl Neighborhood {
         let shared_memory = memory.clone();
         let open = map_in_parallel(&self.query, uncached.clone(), move |block| {
             let hashes = open_traces(&query, &block)?;
-            shared_memory.reserve(hashes.as_ref().map_or(0, Vec::len) * OPEN_FRAGMENT_BYTES, PURPOSE)?;
+            shared_memory.reserve(
+                hashes.as_ref().map_or(0, Vec::len) * OPEN_FRAGMENT_BYTES,
+                MEMORY_PURPOSE,
+            )?;
             Ok(hashes)
         })?;
         let all_readable = open.iter().all(Option::is_some);
@@ -91,7 +101,7 @@ impl Neighborhood {
         let mut found = uncached.iter().zip(found).map(|(block, neighbors)| {
             let neighbors = Arc::new(neighbors);
             if all_readable && is_complete {
-                block.cache(self.key(block), neighbors.clone(), neighbors.memory_bytes());
+                block.cache(self.cache_key(block), neighbors.clone(), neighbors.memory_bytes());
             }
             neighbors
         });
@@ -99,14 +109,15 @@ impl Neighborhood {
         Ok(all.collect())
     }
 
-    /// The neighbors of the heads, as far as their spans start within `starts`. All their traces count as open.
+    /// Returns the neighbors of the heads, for their spans that start within `starts`. All traces in the heads count as
+    /// open.
     pub(super) fn neighbors_of_heads(
         &self,
         heads: &TraceDirectory,
         starts: TimeRange,
-    ) -> Result<Neighbors, StorageError> {
+    ) -> Result<SourceNeighbors, StorageError> {
         let memory = self.query.context.scoped();
-        memory.reserve(heads.hashes().len() * OPEN_FRAGMENT_BYTES, PURPOSE)?;
+        memory.reserve(heads.hashes().len() * OPEN_FRAGMENT_BYTES, MEMORY_PURPOSE)?;
         let source = OpenFragments {
             window: search_window(starts),
             hashes: heads.hashes().to_vec(),
@@ -115,30 +126,32 @@ impl Neighborhood {
         Ok(found.pop().unwrap_or_default())
     }
 
-    /// Covers all blocks in the search window, which includes the block itself.
-    fn key(&self, block: &StoredBlock) -> u128 {
+    /// Returns the cache key of a block's neighbors. It covers all blocks in the search window, including the block
+    /// itself.
+    fn cache_key(&self, block: &StoredBlock) -> u128 {
         let window = search_window(start_range(block));
-        let begun = self.by_first_start.sum_while(|start| start <= window.end.0);
+        let started = self.by_first_start.sum_while(|start| start <= window.end.0);
         let ended = self.by_last_start.sum_while(|start| start < window.start.0);
-        cache::key(&self.query, CachedValue::Neighbors, begun.wrapping_sub(ended))
+        cache::key(&self.query, CachedValueKind::Neighbors, started.wrapping_sub(ended))
     }
 
-    /// Searches for all sources at once, so that each directory is scanned once. Also tells whether all blocks were readable.
+    /// Searches for all sources at once, so that each directory is scanned once. The returned flag is true if all
+    /// blocks were readable.
     fn search(
         &self,
         sources: Vec<OpenFragments>,
         heads: Option<&TraceDirectory>,
-    ) -> Result<(Vec<Neighbors>, bool), StorageError> {
-        let mut found: Vec<Neighbors> = sources.iter().map(|_| Neighbors::default()).collect();
+    ) -> Result<(Vec<SourceNeighbors>, bool), StorageError> {
+        let mut found: Vec<SourceNeighbors> = sources.iter().map(|_| SourceNeighbors::default()).collect();
         let mut windows = Vec::with_capacity(sources.len());
         let mut fragments = Vec::new();
-        for (number, (source, neighbors)) in sources.into_iter().zip(&mut found).enumerate() {
-            // A few look-ups in the index are cheaper than reading the directories of other blocks.
-            if source.hashes.len() <= self.query.index.traces_per_block() {
+        for (source_index, (source, neighbors)) in sources.into_iter().zip(&mut found).enumerate() {
+            // A few index lookups are cheaper than reading the directories of other blocks.
+            if source.hashes.len() <= self.query.index.lookups_per_block_scan() {
                 neighbors.unresolved = source.hashes;
                 windows.push(None);
             } else {
-                fragments.extend(source.hashes.iter().map(|hash| (*hash, number)));
+                fragments.extend(source.hashes.iter().map(|hash| (*hash, source_index)));
                 windows.push(Some(source.window));
             }
         }
@@ -178,12 +191,12 @@ impl Neighborhood {
 
 /// The open fragments of several sources.
 struct OpenFragmentTable {
-    /// The trace's hash and the source's number, ascending
+    /// Pairs of trace hash and source index, in ascending order.
     fragments: Vec<(u64, usize)>,
     index: SortedHashes,
-    /// By fragment, whether the trace's root was found in the search window
+    /// For each fragment, whether the trace's root was found in the search window.
     has_root: Vec<AtomicBool>,
-    /// By source; `None` if it has no fragments here
+    /// The search window of each source, or `None` if the source has no fragments in this table.
     windows: Vec<Option<TimeRange>>,
 }
 
@@ -205,7 +218,8 @@ impl OpenFragmentTable {
         windows.any(|window| window.overlaps(starts.start, starts.end))
     }
 
-    /// Records the roots in a directory whose spans start within `starts`. Returns for each source whether it shares a trace with it.
+    /// Records the roots found in `directory`, whose spans start within `starts`. Returns for each source whether it
+    /// shares a trace with the directory.
     fn probe(&self, directory: &TraceDirectory, starts: TimeRange) -> Vec<bool> {
         let mut shares_traces = vec![false; self.windows.len()];
         for (trace, hash) in directory.hashes().iter().enumerate() {
@@ -231,7 +245,7 @@ impl OpenFragmentTable {
     }
 }
 
-/// Prefix sums of the fingerprints of blocks, ordered by a time.
+/// Prefix sums of block fingerprints, ordered by a timestamp of each block.
 struct FingerprintSums(Vec<(u64, u128)>);
 
 impl FingerprintSums {
@@ -258,15 +272,19 @@ pub(super) fn start_range(block: &StoredBlock) -> TimeRange {
 }
 
 pub(super) fn search_window(starts: TimeRange) -> TimeRange {
-    TimeRange::new(starts.start.saturating_sub(MARGIN), starts.end.saturating_add(MARGIN))
+    TimeRange::new(
+        starts.start.saturating_sub(SEARCH_MARGIN),
+        starts.end.saturating_add(SEARCH_MARGIN),
+    )
 }
 
-/// The hashes of a block's open fragments in the query's extent, ascending. `None` if the block cannot be read.
-fn open_traces(query: &Query, block: &StoredBlock) -> Result<Option<Vec<u64>>, StorageError> {
-    let open_rows = query.read_whole_block(block, |rows| {
-        let superseded = rows.within().map(RowSet::others);
-        let mut open = superseded.unwrap_or_else(|| RowSet::empty(rows.rows()));
-        if let Some(outer) = rows.with_outer_parents()? {
+/// Returns the hashes of a block's open fragments in the query's extent, in ascending order, or `None` if the block
+/// cannot be read.
+fn open_traces(query: &LeafQuery, block: &StoredBlock) -> Result<Option<Vec<u64>>, StorageError> {
+    let open_rows = query.read_unrestricted_block(block, |rows| {
+        let superseded = rows.visible_rows().map(RowSet::complement);
+        let mut open = superseded.unwrap_or_else(|| RowSet::empty(rows.row_count()));
+        if let Some(outer) = rows.rows_with_external_parent()? {
             open.union(outer.rows());
         }
         Ok(Some(open))

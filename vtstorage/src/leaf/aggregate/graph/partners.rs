@@ -1,34 +1,37 @@
-//! Which sources share traces. The relation is symmetric: a fragment with a missing parent finds that parent's source, which could not
-//! know that one of its spans has a child elsewhere.
+//! Determines which sources share traces. The relation is made symmetric: a fragment with a missing parent finds the
+//! parent's source, which by itself cannot know that one of its spans has a child elsewhere.
 
-use super::PURPOSE;
+use super::MEMORY_PURPOSE;
 use super::directory::TraceDirectory;
-use super::neighbors::{Neighborhood, Neighbors, OPEN_FRAGMENT_BYTES, search_window, start_range};
+use super::neighbors::{NeighborFinder, OPEN_FRAGMENT_BYTES, SourceNeighbors, search_window, start_range};
 use crate::engine::block::{BlockId, StoredBlock};
 use crate::engine::error::StorageError;
-use crate::leaf::query::Query;
+use crate::leaf::query::LeafQuery;
 use common::contract::QueryContext;
-use common::schedule::give_way;
+use common::schedule::maybe_yield;
 use common::time::{TimeRange, UnixNanos};
 use hashbrown::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Spans that start this long before or after the time range may be the children of spans in it. Parents are found at any distance.
-const NEAR: Duration = Duration::from_secs(600);
+/// Spans that start up to this long before or after the time range are considered as children of spans in it. Parents
+/// are found at any distance.
+const CHILD_SEARCH_MARGIN: Duration = Duration::from_secs(600);
 
-/// A trace in more blocks than this, as of a loop that never ends its trace, would link each of them to all others. So its fragments are
-/// joined only with those that are close in time, and with the earliest one, which has the root.
+/// A trace in more blocks than this, such as that of an endless loop, would link each of these blocks to all others.
+/// Its fragments are therefore joined only with those that are close in time, and with the earliest one, which has the
+/// root.
 const MAX_BLOCKS_PER_TRACE: usize = 256;
 
-/// Traces that are looked up in the index at a time.
+/// Number of traces per index lookup.
 const TRACES_PER_LOOKUP: usize = 1 << 10;
 
-/// The most fragments that are searched for at a time, and the inverse of the share of the query's memory that they may take.
+/// Maximum number of fragments per search. They may also use at most `1 / MEMORY_LIMIT_DIVISOR` of the query's memory
+/// limit.
 const MAX_FRAGMENTS_PER_SEARCH: usize = 1 << 19;
-const MEMORY_SHARE: usize = 8;
+const MEMORY_LIMIT_DIVISOR: usize = 8;
 
-/// About what a source takes here, without its list of partners.
+/// Approximate size of one source entry in bytes, excluding its list of partners.
 const SOURCE_BYTES: usize = 96;
 
 /// Identifies a block, or all heads together, within one query.
@@ -40,22 +43,22 @@ impl SourceId {
 }
 
 struct LinkedSource {
-    /// `None` for the heads
+    /// `None` for the heads.
     block: Option<Arc<StoredBlock>>,
-    /// Ascending
+    /// In ascending order.
     partners: Vec<SourceId>,
 }
 
-/// The heads, and all blocks that have partners.
-pub(super) struct Partners {
+/// The partner relation between sources. It contains the heads and all blocks that have partners.
+pub(super) struct PartnerGraph {
     sources: Vec<LinkedSource>,
     ids: HashMap<(u32, BlockId), SourceId>,
     memory: QueryContext,
 }
 
-impl Partners {
+impl PartnerGraph {
     /// Finds the partners of all sources in the query's time range.
-    pub(super) fn find(query: &Arc<Query>, heads: &TraceDirectory) -> Result<Self, StorageError> {
+    pub(super) fn find(query: &Arc<LeafQuery>, heads: &TraceDirectory) -> Result<Self, StorageError> {
         let mut partners = Self {
             sources: vec![LinkedSource {
                 block: None,
@@ -64,59 +67,63 @@ impl Partners {
             ids: HashMap::new(),
             memory: query.context.scoped(),
         };
-        let mut blocks = query.blocks_near(NEAR);
+        let mut blocks = query.blocks_near(CHILD_SEARCH_MARGIN);
         blocks.sort_by_key(|block| block.summary.max_start);
-        let neighborhood = Neighborhood::new(query, distance_from_range(query.plan.range, &blocks));
+        let finder = NeighborFinder::new(query, distance_from_range(query.plan.range, &blocks));
 
-        let affordable = query.context.memory_limit() / MEMORY_SHARE / OPEN_FRAGMENT_BYTES;
-        let max_fragments = affordable.min(MAX_FRAGMENTS_PER_SEARCH);
+        let fragments_in_budget = query.context.memory_limit() / MEMORY_LIMIT_DIVISOR / OPEN_FRAGMENT_BYTES;
+        let max_fragments = fragments_in_budget.min(MAX_FRAGMENTS_PER_SEARCH);
         let mut rest = blocks.as_slice();
         while !rest.is_empty() {
-            give_way()?;
+            maybe_yield()?;
             let sizes = rest.iter().map(|block| block.summary.traces as usize);
-            let (chunk, later) = rest.split_at(fitting_prefix(sizes, max_fragments));
+            let (chunk, later) = rest.split_at(fitting_prefix_len(sizes, max_fragments));
             rest = later;
-            let neighbors = neighborhood.neighbors_of_blocks(chunk)?;
+            let neighbors = finder.neighbors_of_blocks(chunk)?;
             let found = chunk.iter().map(Some).zip(neighbors.iter().map(Arc::as_ref));
-            partners.add(query, heads, &found.collect::<Vec<_>>())?;
+            partners.link_neighbors(query, heads, &found.collect::<Vec<_>>())?;
         }
         let range = query.plan.range;
-        let near = TimeRange::new(range.start.saturating_sub(NEAR), range.end.saturating_add(NEAR));
+        let near = TimeRange::new(
+            range.start.saturating_sub(CHILD_SEARCH_MARGIN),
+            range.end.saturating_add(CHILD_SEARCH_MARGIN),
+        );
         if let Some(starts) = head_starts(query, near) {
-            let neighbors = neighborhood.neighbors_of_heads(heads, starts)?;
-            partners.add(query, heads, &[(None, &neighbors)])?;
+            let neighbors = finder.neighbors_of_heads(heads, starts)?;
+            partners.link_neighbors(query, heads, &[(None, &neighbors)])?;
         } else if query.heads().any(|head| head.min_start < range.start.0) {
             // Earlier spans that arrived late may be the parents of spans in the range.
-            let neighbors = Neighbors {
+            let neighbors = SourceNeighbors {
                 blocks: Vec::new(),
                 unresolved: heads.hashes().to_vec(),
             };
-            partners.add(query, heads, &[(None, &neighbors)])?;
+            partners.link_neighbors(query, heads, &[(None, &neighbors)])?;
         }
         Ok(partners)
     }
 
-    /// `None` if the block has no partners.
-    pub(super) fn id_of(&self, block: &StoredBlock) -> Option<SourceId> {
+    /// Returns the id of a block, or `None` if it has no partners.
+    pub(super) fn source_id(&self, block: &StoredBlock) -> Option<SourceId> {
         self.ids.get(&(block.day, block.id)).copied()
     }
 
-    /// `None` for the heads.
+    /// Returns the block of a source, or `None` for the heads.
     pub(super) fn block(&self, source: SourceId) -> Option<&StoredBlock> {
         self.sources.get(source.0 as usize)?.block.as_deref()
     }
 
-    pub(super) fn of_source(&self, source: SourceId) -> &[SourceId] {
+    pub(super) fn partners_of(&self, source: SourceId) -> &[SourceId] {
         let source = self.sources.get(source.0 as usize);
         source.map_or(&[], |source| &source.partners)
     }
 
-    /// Links sources to their neighbors, and to the other sources of their unresolved traces. The source `None` is the heads.
-    fn add(
+    /// Links sources to their neighbors, and to the other sources of their unresolved traces. A source of `None` means
+    /// the heads.
+    fn link_neighbors(
         &mut self,
-        query: &Query,
+        query: &LeafQuery,
         heads: &TraceDirectory,
-        found: &[(Option<&Arc<StoredBlock>>, &Neighbors)],
+        found: &[(Option<&Arc<StoredBlock>>, &SourceNeighbors)],
     ) -> Result<(), StorageError> {
         let mut unresolved = Vec::new();
         for (source, neighbors) in found {
@@ -128,11 +135,11 @@ impl Partners {
             unresolved.extend(neighbors.unresolved.iter().map(|hash| (*hash, *source)));
         }
         let memory = query.context.scoped();
-        memory.reserve(unresolved.len() * OPEN_FRAGMENT_BYTES, PURPOSE)?;
+        memory.reserve(unresolved.len() * OPEN_FRAGMENT_BYTES, MEMORY_PURPOSE)?;
         unresolved.sort_by_key(|(hash, _)| *hash);
         let traces: Vec<_> = unresolved.chunk_by(|a, b| a.0 == b.0).collect();
         for traces in traces.chunks(TRACES_PER_LOOKUP) {
-            give_way()?;
+            maybe_yield()?;
             let firsts = traces.iter().filter_map(|fragments| fragments.first());
             let hashes: Vec<u64> = firsts.map(|(hash, _)| *hash).collect();
             let indexed = query.index.blocks_of_traces(&query.view, query.tenant(), &hashes)?;
@@ -143,10 +150,11 @@ impl Partners {
         Ok(())
     }
 
-    /// Links the sources of a trace's unresolved `fragments` to all sources that hold the trace: `blocks`, and perhaps the heads.
+    /// Links the sources of a trace's unresolved `fragments` to all sources that hold the trace: `blocks`, and possibly
+    /// the heads.
     fn link_trace(
         &mut self,
-        query: &Query,
+        query: &LeafQuery,
         heads: &TraceDirectory,
         fragments: &[(u64, Option<&Arc<StoredBlock>>)],
         blocks: &[Arc<StoredBlock>],
@@ -191,7 +199,7 @@ impl Partners {
                 && let Err(position) = source.partners.binary_search(&to)
             {
                 source.partners.insert(position, to);
-                self.memory.reserve(size_of::<SourceId>(), PURPOSE)?;
+                self.memory.reserve(size_of::<SourceId>(), MEMORY_PURPOSE)?;
             }
         }
         Ok(())
@@ -201,10 +209,10 @@ impl Partners {
         let Some(block) = block else {
             return Ok(SourceId::HEADS);
         };
-        if let Some(id) = self.id_of(block) {
+        if let Some(id) = self.source_id(block) {
             return Ok(id);
         }
-        self.memory.reserve(SOURCE_BYTES, PURPOSE)?;
+        self.memory.reserve(SOURCE_BYTES, MEMORY_PURPOSE)?;
         let id = SourceId(self.sources.len() as u32);
         self.ids.insert((block.day, block.id), id);
         self.sources.push(LinkedSource {
@@ -215,33 +223,34 @@ impl Partners {
     }
 }
 
-/// How many leading items have a total size of at most `limit`. The first one always counts, so that the caller makes progress.
-pub(super) fn fitting_prefix(sizes: impl Iterator<Item = usize>, limit: usize) -> usize {
+/// Returns the number of leading items whose total size is at most `limit`. The first item is always included, so that
+/// the caller makes progress.
+pub(super) fn fitting_prefix_len(sizes: impl Iterator<Item = usize>, limit: usize) -> usize {
     let mut total = 0;
-    let fitting = sizes.enumerate().take_while(|(number, size)| {
+    let fitting = sizes.enumerate().take_while(|(index, size)| {
         total += size;
-        *number == 0 || total <= limit
+        *index == 0 || total <= limit
     });
     fitting.count()
 }
 
-/// How far from `range` the spans of these blocks start at most, and at least [`NEAR`].
+/// Returns the maximum distance between `range` and a span start in `blocks`, but at least [`CHILD_SEARCH_MARGIN`].
 fn distance_from_range(range: TimeRange, blocks: &[Arc<StoredBlock>]) -> Duration {
     let distances = blocks.iter().map(|block| {
         let before = range.start.0.saturating_sub(block.summary.min_start);
         let after = block.summary.max_start.saturating_sub(range.end.0);
         Duration::from_nanos(before.max(after))
     });
-    distances.fold(NEAR, Duration::max)
+    distances.fold(CHILD_SEARCH_MARGIN, Duration::max)
 }
 
-/// When the spans in heads start, limited to the time `near`. `None` if no head reaches into that time.
-fn head_starts(query: &Query, near: TimeRange) -> Option<TimeRange> {
+/// Returns the range of span start times in the heads, clamped to `bounds`, or `None` if no head overlaps `bounds`.
+fn head_starts(query: &LeafQuery, bounds: TimeRange) -> Option<TimeRange> {
     let starts = query
         .heads()
         .map(|head| (UnixNanos(head.min_start), UnixNanos(head.max_start)));
     let (first, last) = starts
-        .filter(|(first, last)| near.overlaps(*first, *last))
+        .filter(|(first, last)| bounds.overlaps(*first, *last))
         .reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))?;
-    Some(TimeRange::new(first.max(near.start), last.min(near.end)))
+    Some(TimeRange::new(first.max(bounds.start), last.min(bounds.end)))
 }

@@ -1,58 +1,61 @@
-//! Whom spans call, and who calls roots, as far as their attributes name them: see [`common::query::graph`]. What counts more is
-//! looked at later, and takes the place of what was there.
+//! Derives peers from span attributes: the callee of an outgoing span, and the caller of a root span. See
+//! [`common::query::graph`]. Attributes are applied in ascending priority, so later ones overwrite earlier ones.
 
-use super::spans::{Spans, plain};
+use super::spans::{GraphSpanList, unbucketed_key};
 use super::values::is_name;
 use crate::engine::error::StorageError;
 use crate::engine::rows::RowSource;
-use crate::leaf::aggregate::members::Members;
-use common::query::graph::{ADDRESS, DATABASE, NAMESPACE, Node, PEERS, PORT, Parent, SERVER};
-use common::query::{Column, KeyValue};
+use crate::leaf::aggregate::matched_rows::MatchedRows;
+use common::query::graph::{
+    DATABASE_KEYS, DB_NAMESPACE_KEY, GraphSpan, PEER_ADDRESS_KEY, PEER_PORT_KEY, PEER_SERVICE_KEYS, ParentRef,
+    SERVER_ADDRESS_KEY,
+};
+use common::query::{Column, GroupKeyValue};
 use common::span::SpanKind;
 use hashbrown::HashMap;
 
-/// Sets the peers of all spans from number `first` on.
-pub(super) fn set(
-    spans: &mut Spans,
+/// Sets the peers of the spans from index `first` on.
+pub(super) fn set_peers(
+    spans: &mut GraphSpanList,
     first: usize,
     source: &mut dyn RowSource,
-    members: &Members<'_>,
+    matched: &MatchedRows<'_>,
 ) -> Result<(), StorageError> {
-    for key in DATABASE.iter().rev() {
+    for key in DATABASE_KEYS.iter().rev() {
         for column in [Column::span(*key), Column::resource(*key)] {
-            let codes = spans.codes(source, members, &plain(column))?;
-            each_named(spans, first, codes, |node, name| {
-                if node.makes_calls() {
+            let codes = spans.load_codes(source, matched, &unbucketed_key(column))?;
+            for_each_named(spans, first, codes, |node, name| {
+                if node.is_outgoing() {
                     node.is_database = true;
                     node.peer = name;
-                } else if is_called_root(node) && *key != NAMESPACE {
+                } else if is_called_root(node) && *key != DB_NAMESPACE_KEY {
                     node.peer = name;
                 }
             });
         }
     }
-    let addresses = addresses(spans, source, members)?;
-    let servers = spans.codes(source, members, &plain(Column::span(SERVER)))?;
+    let addresses = address_codes(spans, source, matched)?;
+    let servers = spans.load_codes(source, matched, &unbucketed_key(Column::span(SERVER_ADDRESS_KEY)))?;
     if spans.names_by_address {
-        each_named(spans, first, servers.clone(), |node, name| {
+        for_each_named(spans, first, servers.clone(), |node, name| {
             if node.kind == SpanKind::CLIENT && !node.is_database {
-                node.is_by_address = true;
+                node.peer_is_address = true;
                 node.peer = name;
             }
         });
     }
     for codes in [addresses, servers] {
-        each_named(spans, first, codes, |node, name| {
+        for_each_named(spans, first, codes, |node, name| {
             if node.is_database {
                 node.peer = name;
             }
         });
     }
-    for key in PEERS.iter().rev() {
-        let peers = spans.codes(source, members, &plain(Column::span(*key)))?;
-        each_named(spans, first, peers, |node, name| {
-            if node.makes_calls() || is_called_root(node) {
-                node.is_by_address = false;
+    for key in PEER_SERVICE_KEYS.iter().rev() {
+        let peers = spans.load_codes(source, matched, &unbucketed_key(Column::span(*key)))?;
+        for_each_named(spans, first, peers, |node, name| {
+            if node.is_outgoing() || is_called_root(node) {
+                node.peer_is_address = false;
                 node.peer = name;
             }
         });
@@ -60,35 +63,41 @@ pub(super) fn set(
     Ok(())
 }
 
-fn is_called_root(node: &Node) -> bool {
-    node.takes_calls() && node.parent == Parent::None
+fn is_called_root(node: &GraphSpan) -> bool {
+    node.is_incoming() && node.parent == ParentRef::None
 }
 
-/// Calls `set` with each span that has a name.
-fn each_named(spans: &mut Spans, first: usize, codes: Option<Vec<u32>>, mut set: impl FnMut(&mut Node, u32)) {
+/// Calls `set` for each span whose code is a non-empty name.
+fn for_each_named(
+    spans: &mut GraphSpanList,
+    first: usize,
+    codes: Option<Vec<u32>>,
+    mut set: impl FnMut(&mut GraphSpan, u32),
+) {
     let nodes = spans.nodes.get_mut(first..).unwrap_or_default().iter_mut();
     let named = nodes.zip(codes.unwrap_or_default()).filter(|(_, code)| is_name(*code));
     named.for_each(|(node, name)| set(node, name));
 }
 
-/// Addresses with their ports, where there are any.
-fn addresses(
-    spans: &mut Spans,
+/// Returns the code of each span's address, with the port appended if there is one.
+fn address_codes(
+    spans: &mut GraphSpanList,
     source: &mut dyn RowSource,
-    members: &Members<'_>,
+    matched: &MatchedRows<'_>,
 ) -> Result<Option<Vec<u32>>, StorageError> {
-    let Some(mut addresses) = spans.codes(source, members, &plain(Column::span(ADDRESS)))? else {
+    let Some(mut addresses) = spans.load_codes(source, matched, &unbucketed_key(Column::span(PEER_ADDRESS_KEY)))?
+    else {
         return Ok(None);
     };
-    let Some(ports) = spans.codes(source, members, &plain(Column::span(PORT)))? else {
+    let Some(ports) = spans.load_codes(source, matched, &unbucketed_key(Column::span(PEER_PORT_KEY)))? else {
         return Ok(Some(addresses));
     };
-    let mut known: HashMap<(u32, u32), u32> = HashMap::new();
+    let mut combined_codes: HashMap<(u32, u32), u32> = HashMap::new();
     for (address, port) in addresses.iter_mut().zip(ports) {
         if is_name(*address) && is_name(port) {
-            *address = *known.entry((*address, port)).or_insert_with(|| {
+            *address = *combined_codes.entry((*address, port)).or_insert_with(|| {
                 let text = format!("{}:{}", spans.values.text(*address), spans.values.text(port));
-                spans.values.add(KeyValue::Text(&text))
+                spans.values.intern(GroupKeyValue::Text(&text))
             });
         }
     }

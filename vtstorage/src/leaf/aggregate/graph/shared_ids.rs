@@ -1,61 +1,65 @@
-//! Clients and servers with one span id, in traces that lie whole in a block. Rows know their parents by place, and ids take more room
-//! than anything else that is read here: only those of the few traces that may have such spans are.
+//! Handles client and server spans that share a span id, in traces that are complete within one block. Rows refer to
+//! their parents by position, and span ids are larger than any other column read here, so ids are read only for the few
+//! traces that may have such spans.
 //!
-//! Where the server's span names no parent and lies in another block than the client's, they are taken for two calls: no row tells that
-//! its trace goes on elsewhere.
+//! If the server span has no parent id and is in a different block than the client span, the two count as separate
+//! calls, because no row indicates that the trace continues elsewhere.
 
 use crate::engine::block::BlockRows;
 use crate::engine::error::StorageError;
-use crate::engine::rows::{Loaded, RowSet, RowSource as _, Values};
-use crate::leaf::aggregate::members::Members;
+use crate::engine::rows::{LoadedColumn, LoadedValues, RowSet, RowSource as _};
+use crate::leaf::aggregate::matched_rows::MatchedRows;
 use common::ids::SpanId;
-use common::query::graph::{Node, SharedIds, separate_sides};
+use common::query::graph::{GraphSpan, SharedIdDetector, separate_shared_ids};
 use common::query::{Column, SpanField};
 use std::ops::Range;
 
-/// Puts such spans below each other; `nodes` are the rows of the traces, one after the other.
-pub(super) fn separate(
-    nodes: &mut [Node],
+/// Makes each such server span a child of its client span. `nodes` holds the concatenated rows of `traces`.
+pub(super) fn separate_in_block(
+    nodes: &mut [GraphSpan],
     rows: &mut BlockRows<'_>,
     traces: &[Range<u32>],
 ) -> Result<(), StorageError> {
-    let (mut shared, mut found, mut first) = (SharedIds::default(), Vec::new(), 0);
-    let mut want = RowSet::empty(rows.rows());
+    let (mut detector, mut candidates, mut first) = (SharedIdDetector::default(), Vec::new(), 0);
+    let mut rows_to_load = RowSet::empty(rows.row_count());
     for trace in traces {
-        let places = first..first + trace.len();
-        first = places.end;
-        if nodes.get(places.clone()).is_some_and(|nodes| shared.may_be_in(nodes)) {
-            want.insert_range(trace.clone());
-            found.push(places);
+        let positions = first..first + trace.len();
+        first = positions.end;
+        if nodes
+            .get(positions.clone())
+            .is_some_and(|nodes| detector.may_have_shared_ids(nodes))
+        {
+            rows_to_load.insert_range(trace.clone());
+            candidates.push(positions);
         }
     }
-    if found.is_empty() {
+    if candidates.is_empty() {
         return Ok(());
     }
-    let ids = ids(rows, &want)?;
+    let ids = load_span_ids(rows, &rows_to_load)?;
     let mut first = 0;
-    for places in found {
-        let end = first + places.len();
-        if let (Some(nodes), Some(ids)) = (nodes.get_mut(places), ids.get(first..end)) {
-            separate_sides(nodes, ids);
+    for positions in candidates {
+        let end = first + positions.len();
+        if let (Some(nodes), Some(ids)) = (nodes.get_mut(positions), ids.get(first..end)) {
+            separate_shared_ids(nodes, ids);
         }
         first = end;
     }
     Ok(())
 }
 
-/// The ids of the wanted rows, one after the other.
-pub(super) fn ids(rows: &mut BlockRows<'_>, want: &RowSet) -> Result<Vec<SpanId>, StorageError> {
-    let members = Members::new(want);
-    let mut ids = vec![SpanId::default(); members.len];
-    if let Some(Loaded {
+/// Returns the span ids of `rows_to_load`, in row order.
+pub(super) fn load_span_ids(rows: &mut BlockRows<'_>, rows_to_load: &RowSet) -> Result<Vec<SpanId>, StorageError> {
+    let matched = MatchedRows::new(rows_to_load);
+    let mut ids = vec![SpanId::default(); matched.len];
+    if let Some(LoadedColumn {
         rows,
-        values: Values::SpanIds(found),
-    }) = rows.load(&Column::Field(SpanField::SpanId), want)?
+        values: LoadedValues::SpanIds(found),
+    }) = rows.load(&Column::Field(SpanField::SpanId), rows_to_load)?
     {
-        members.each(&rows, &found, |place, id| {
-            if let Some(known) = ids.get_mut(place) {
-                *known = *id;
+        matched.for_each_value(&rows, &found, |position, id| {
+            if let Some(slot) = ids.get_mut(position) {
+                *slot = *id;
             }
         });
     }

@@ -1,211 +1,220 @@
-//! Spans as far as calls and their statistics are concerned.
+//! Loads the span fields needed to find calls and compute their statistics.
 
-use super::values::Values;
+use super::values::ValueInterner;
 use super::{links, peers};
+use crate::engine::compact_ints::{OffsetInt as _, with_offsets};
 use crate::engine::error::StorageError;
-use crate::engine::numbers::{Offset as _, with_offsets};
-use crate::engine::rows::{Loaded, RowSet, RowSource, Values as Loads};
-use crate::leaf::aggregate::coded::Coded;
-use crate::leaf::aggregate::columns::ColumnData;
-use crate::leaf::aggregate::members::Members;
+use crate::engine::rows::{LoadedColumn, LoadedValues, RowSet, RowSource};
+use crate::leaf::aggregate::coded::CodedColumn;
+use crate::leaf::aggregate::columns::ColumnWithValues;
+use crate::leaf::aggregate::matched_rows::MatchedRows;
 use crate::leaf::weights;
-use common::query::graph::{GraphQuery, Node, Parent};
+use common::query::graph::{GraphSpan, ParentRef, ServiceGraphQuery};
 use common::query::{Column, GroupKey, SpanField};
 use common::span::{SpanKind, StatusCode};
 use common::time::UnixNanos;
 use common::value::AttrValue;
 use std::num::NonZeroU32;
 
-/// What is known of a span beyond its place among others.
+/// The fields of a span that call statistics need, apart from its position in the trace.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Fact {
-    /// In nanoseconds
+pub(super) struct SpanCallStats {
+    /// In nanoseconds.
     pub(super) duration: i64,
-    /// Known only where waits are asked for
+    /// Loaded only if the query requests wait times.
     pub(super) start: UnixNanos,
-    /// Where it stands for others, too
+    /// The sampling weight, if it is above 1.
     pub(super) weight: Option<NonZeroU32>,
     pub(super) failed: bool,
-    /// Its call counts: it matches the filter and lies in the time range
-    pub(super) counts: bool,
+    /// True if the span matches the filter and the time range, so that its call is counted.
+    pub(super) is_matching: bool,
 }
 
-/// Spans of one source or several, in the order in which they were added.
-pub(super) struct Spans {
-    pub(super) nodes: Vec<Node>,
-    pub(super) facts: Vec<Fact>,
-    pub(super) values: Values,
+/// Spans of one or more sources, in insertion order.
+pub(super) struct GraphSpanList {
+    pub(super) nodes: Vec<GraphSpan>,
+    pub(super) stats: Vec<SpanCallStats>,
+    pub(super) values: ValueInterner,
     pub(super) names_by_address: bool,
     has_waits: bool,
     by: Vec<GroupKey>,
-    /// By key, then by span, the number of its value
-    keys: Vec<Vec<u32>>,
+    /// Value codes, indexed by group key and then by span.
+    key_codes: Vec<Vec<u32>>,
 }
 
-impl Spans {
-    /// About what a span takes, including its share of calls.
-    pub(super) fn bytes_per_span(what: &GraphQuery) -> usize {
-        size_of::<Node>() + size_of::<Fact>() + size_of::<Parent>() + 16 + what.by.len() * size_of::<u32>()
+impl GraphSpanList {
+    /// Returns the approximate memory per span, including its share of the calls.
+    pub(super) fn bytes_per_span(graph_query: &ServiceGraphQuery) -> usize {
+        size_of::<GraphSpan>()
+            + size_of::<SpanCallStats>()
+            + size_of::<ParentRef>()
+            + 16
+            + graph_query.by.len() * size_of::<u32>()
     }
 
-    pub(super) fn new(what: &GraphQuery) -> Self {
-        let by: Vec<GroupKey> = what.by.iter().map(|by| by.key.clone()).collect();
+    pub(super) fn new(graph_query: &ServiceGraphQuery) -> Self {
+        let by: Vec<GroupKey> = graph_query.by.iter().map(|by| by.key.clone()).collect();
         Self {
             nodes: Vec::new(),
-            facts: Vec::new(),
-            values: Values::new(),
-            names_by_address: what.names_by_address(),
-            has_waits: what.has_waits(),
-            keys: vec![Vec::new(); by.len()],
+            stats: Vec::new(),
+            values: ValueInterner::new(),
+            names_by_address: graph_query.includes_address_peers(),
+            has_waits: graph_query.has_waits(),
+            key_codes: vec![Vec::new(); by.len()],
             by,
         }
     }
 
-    /// The value of a span for a key of the query.
-    pub(super) fn key(&self, number: usize, span: usize) -> u32 {
-        let codes = self.keys.get(number);
+    /// Returns the code of a span's value for one of the query's group keys.
+    pub(super) fn key_code(&self, key_index: usize, span: usize) -> u32 {
+        let codes = self.key_codes.get(key_index);
         codes.and_then(|codes| codes.get(span)).copied().unwrap_or_default()
     }
 
-    /// Adds the wanted rows; `parents` are theirs, one after the other. `linking` has a row for each link to another span than the parent.
+    /// Adds `rows_to_load`. `parents` holds their parents in row order. `link_rows` has one entry for each link to a
+    /// span other than the parent.
     pub(super) fn add(
         &mut self,
         source: &mut dyn RowSource,
-        want: &RowSet,
-        parents: &[Parent],
-        linking: &[u32],
+        rows_to_load: &RowSet,
+        parents: &[ParentRef],
+        link_rows: &[u32],
     ) -> Result<(), StorageError> {
-        let members = Members::new(want);
+        let matched = MatchedRows::new(rows_to_load);
         let first = self.nodes.len();
-        self.nodes.extend(parents.iter().map(|parent| Node {
+        self.nodes.extend(parents.iter().map(|parent| GraphSpan {
             parent: *parent,
-            ..Node::default()
+            ..GraphSpan::default()
         }));
-        self.facts.resize(self.nodes.len(), Fact::default());
-        let services = self.codes(source, &members, &service())?.unwrap_or_default();
+        self.stats.resize(self.nodes.len(), SpanCallStats::default());
+        let services = self.load_codes(source, &matched, &service_key())?.unwrap_or_default();
         let nodes = self.nodes.get_mut(first..).unwrap_or_default();
         nodes
             .iter_mut()
             .zip(services)
             .for_each(|(node, code)| node.service = code);
-        let kinds = source.load(&Column::Field(SpanField::Kind), want)?;
-        each_int(kinds.as_ref(), &members, |place, kind| {
-            if let Some(node) = nodes.get_mut(place) {
+        let kinds = source.load(&Column::Field(SpanField::Kind), rows_to_load)?;
+        for_each_int(kinds.as_ref(), &matched, |position, kind| {
+            if let Some(node) = nodes.get_mut(position) {
                 node.kind = SpanKind(kind as i32);
             }
         });
-        let facts = self.facts.get_mut(first..).unwrap_or_default();
-        set_facts(facts, source, &members, SpanField::StatusCode, |fact, status| {
-            fact.failed = status == i64::from(StatusCode::ERROR.0);
+        let stats = self.stats.get_mut(first..).unwrap_or_default();
+        load_stats_field(stats, source, &matched, SpanField::StatusCode, |entry, status| {
+            entry.failed = status == i64::from(StatusCode::ERROR.0);
         })?;
-        set_facts(facts, source, &members, SpanField::Duration, |fact, duration| {
-            fact.duration = duration;
+        load_stats_field(stats, source, &matched, SpanField::Duration, |entry, duration| {
+            entry.duration = duration;
         })?;
         if self.has_waits {
-            set_facts(facts, source, &members, SpanField::Start, |fact, start| {
-                fact.start = UnixNanos(start.cast_unsigned());
+            load_stats_field(stats, source, &matched, SpanField::Start, |entry, start| {
+                entry.start = UnixNanos(start.cast_unsigned());
             })?;
         }
-        for (row, weight) in weights::above_one(source, want)? {
-            if let Some(fact) = members.place(row).and_then(|place| facts.get_mut(place)) {
-                fact.weight = NonZeroU32::new(weight);
+        for (row, weight) in weights::weighted_rows(source, rows_to_load)? {
+            if let Some(entry) = matched.position(row).and_then(|position| stats.get_mut(position)) {
+                entry.weight = NonZeroU32::new(weight);
             }
         }
-        for number in 0..self.by.len() {
-            let Some(key) = self.by.get(number).cloned() else {
+        for key_index in 0..self.by.len() {
+            let Some(key) = self.by.get(key_index).cloned() else {
                 continue;
             };
-            let codes = self.codes(source, &members, &key)?;
-            if let Some(all) = self.keys.get_mut(number) {
-                all.extend(codes.unwrap_or_default());
-                all.resize(self.nodes.len(), 0);
+            let codes = self.load_codes(source, &matched, &key)?;
+            if let Some(key_codes) = self.key_codes.get_mut(key_index) {
+                key_codes.extend(codes.unwrap_or_default());
+                key_codes.resize(self.nodes.len(), 0);
             }
         }
-        links::set(self, first, source, &members, linking)?;
-        peers::set(self, first, source, &members)
+        links::set_link_counts(self, first, source, &matched, link_rows)?;
+        peers::set_peers(self, first, source, &matched)
     }
 
-    /// Marks the spans that count, from number `first` on. These are the `rows` of one source.
-    pub(super) fn mark_counting(&mut self, first: usize, rows: &RowSet, counting: &RowSet) {
-        for (row, fact) in rows.iter().zip(self.facts.iter_mut().skip(first)) {
-            fact.counts = counting.contains(row);
+    /// Flags the spans from index `first` on that are in `matching`. These spans correspond to the `rows` of one
+    /// source.
+    pub(super) fn mark_matching(&mut self, first: usize, rows: &RowSet, matching: &RowSet) {
+        for (row, entry) in rows.iter().zip(self.stats.iter_mut().skip(first)) {
+            entry.is_matching = matching.contains(row);
         }
     }
 
-    /// Switches to the numbers that [`Values::merge`] returned for [`Self::values`], so that spans of several sources can be compared.
+    /// Switches to the codes that [`ValueInterner::merge`] returned for [`Self::values`], so that spans of several
+    /// sources can be compared.
     pub(super) fn recode(&mut self, codes: &[u32]) {
         let recode = |code: &mut u32| *code = codes.get(*code as usize).copied().unwrap_or_default();
         for node in &mut self.nodes {
             recode(&mut node.service);
             recode(&mut node.peer);
         }
-        self.keys.iter_mut().flatten().for_each(recode);
-        self.values = Values::new();
+        self.key_codes.iter_mut().flatten().for_each(recode);
+        self.values = ValueInterner::new();
     }
 
-    /// The number of each row's value; `None` where the source has none.
-    pub(super) fn codes(
+    /// LoadedValues a column and returns the code of each row's value, or `None` if the source has no values for it.
+    pub(super) fn load_codes(
         &mut self,
         source: &mut dyn RowSource,
-        members: &Members<'_>,
+        matched: &MatchedRows<'_>,
         key: &GroupKey,
     ) -> Result<Option<Vec<u32>>, StorageError> {
-        let Some(loaded) = source.load(&key.column, members.rows)? else {
+        let Some(loaded) = source.load(&key.column, matched.rows)? else {
             return Ok(None);
         };
-        let data = ColumnData {
+        let data = ColumnWithValues {
             column: &key.column,
             loaded: Some(&loaded),
         };
-        let Coded { mut codes, values } = Coded::of_key(key, data, members);
-        let known: Vec<u32> = values.iter().map(|value| self.values.code(value)).collect();
+        let CodedColumn { mut codes, values } = CodedColumn::from_key(key, data, matched);
+        let interned: Vec<u32> = values.iter().map(|value| self.values.intern_bytes(value)).collect();
         for code in &mut codes {
-            *code = known.get(*code as usize).copied().unwrap_or_default();
+            *code = interned.get(*code as usize).copied().unwrap_or_default();
         }
         Ok(Some(codes))
     }
 }
 
-/// Calls `set` with the fact of each row and its number in a field.
-fn set_facts(
-    facts: &mut [Fact],
+/// LoadedValues an integer field, and calls `set` with each row's statistics and value.
+fn load_stats_field(
+    stats: &mut [SpanCallStats],
     source: &mut dyn RowSource,
-    members: &Members<'_>,
+    matched: &MatchedRows<'_>,
     field: SpanField,
-    set: impl Fn(&mut Fact, i64),
+    set: impl Fn(&mut SpanCallStats, i64),
 ) -> Result<(), StorageError> {
-    let numbers = source.load(&Column::Field(field), members.rows)?;
-    each_int(numbers.as_ref(), members, |place, number| {
-        if let Some(fact) = facts.get_mut(place) {
-            set(fact, number);
+    let numbers = source.load(&Column::Field(field), matched.rows)?;
+    for_each_int(numbers.as_ref(), matched, |position, number| {
+        if let Some(entry) = stats.get_mut(position) {
+            set(entry, number);
         }
     });
     Ok(())
 }
 
-fn service() -> GroupKey {
-    plain(Column::service())
+fn service_key() -> GroupKey {
+    unbucketed_key(Column::service())
 }
 
-/// A column as it is.
-pub(super) fn plain(column: Column) -> GroupKey {
+/// Returns a group key for a column without bucketing.
+pub(super) fn unbucketed_key(column: Column) -> GroupKey {
     GroupKey { column, bucket: None }
 }
 
-/// Calls `set` with each whole number of a column and the place of its row.
-pub(super) fn each_int(loaded: Option<&Loaded>, members: &Members<'_>, mut set: impl FnMut(usize, i64)) {
-    let Some(Loaded { rows, values }) = loaded else { return };
+/// Calls `set` with the position and value of each row of an integer column.
+pub(super) fn for_each_int(loaded: Option<&LoadedColumn>, matched: &MatchedRows<'_>, mut set: impl FnMut(usize, i64)) {
+    let Some(LoadedColumn { rows, values }) = loaded else {
+        return;
+    };
     match values {
-        Loads::Int(numbers) | Loads::UInt(numbers) => {
+        LoadedValues::Int(numbers) | LoadedValues::UInt(numbers) => {
             let base = numbers.base();
-            with_offsets!(numbers, offsets => members.each(rows, offsets, |place, offset| {
-                set(place, base.wrapping_add(offset.wide()).cast_signed());
+            with_offsets!(numbers, offsets => matched.for_each_value(rows, offsets, |position, offset| {
+                set(position, base.wrapping_add(offset.to_u64()).cast_signed());
             }));
         }
-        Loads::Const {
+        LoadedValues::Const {
             value: AttrValue::Int(number),
             count,
-        } => members.each_index(rows, *count, |place, _| set(place, *number)),
+        } => matched.for_each_index(rows, *count, |position, _| set(position, *number)),
         _ => {}
     }
 }

@@ -1,47 +1,52 @@
-//! Parts of keys by small numbers, the same for all sources that are looked at together.
+//! Interns group key values as small integer codes, which are shared by all sources that are processed together.
 
-use common::query::graph::USER;
-use common::query::{KeyList, KeyValue};
+use common::query::graph::UNKNOWN_CALLER;
+use common::query::{GroupKeyValue, KeyList};
 use hashbrown::HashMap;
 
-/// The number of nothing.
-pub(super) const NOTHING: u32 = 0;
-/// That of the empty text, which names nobody.
-const EMPTY: u32 = 1;
-/// That of a caller whom nobody names.
-pub(super) const UNKNOWN: u32 = 2;
+/// The code of a missing value.
+pub(super) const MISSING_CODE: u32 = 0;
+/// The code of the empty string, which is not a valid name.
+const EMPTY_STRING_CODE: u32 = 1;
+/// The code of the placeholder name for an unidentified caller.
+pub(super) const UNKNOWN_CALLER_CODE: u32 = 2;
 
-/// Whether a value names somebody.
+/// True if the value is neither missing nor empty.
 pub(super) fn is_name(code: u32) -> bool {
-    code != NOTHING && code != EMPTY
+    code != MISSING_CODE && code != EMPTY_STRING_CODE
 }
 
-pub(super) struct Values {
+/// Maps group key values to codes and back.
+pub(super) struct ValueInterner {
     codes: HashMap<Box<[u8]>, u32>,
     list: KeyList,
 }
 
-impl Values {
+impl ValueInterner {
     pub(super) fn new() -> Self {
         let mut values = Self {
             codes: HashMap::new(),
             list: KeyList::default(),
         };
-        for known in [KeyValue::Nothing, KeyValue::Text(""), KeyValue::Text(USER)] {
-            values.add(known);
+        for predefined in [
+            GroupKeyValue::Missing,
+            GroupKeyValue::Text(""),
+            GroupKeyValue::Text(UNKNOWN_CALLER),
+        ] {
+            values.intern(predefined);
         }
         values
     }
 
-    /// The number of a value.
-    pub(super) fn add(&mut self, value: KeyValue<'_>) -> u32 {
+    /// Returns the code of a value, and assigns one if the value is new.
+    pub(super) fn intern(&mut self, value: GroupKeyValue<'_>) -> u32 {
         let mut bytes = Vec::new();
         value.write(&mut bytes);
-        self.code(&bytes)
+        self.intern_bytes(&bytes)
     }
 
-    /// The number of a value by its bytes.
-    pub(super) fn code(&mut self, bytes: &[u8]) -> u32 {
+    /// Like `intern`, for an encoded value.
+    pub(super) fn intern_bytes(&mut self, bytes: &[u8]) -> u32 {
         if let Some(code) = self.codes.get(bytes) {
             return *code;
         }
@@ -51,9 +56,9 @@ impl Values {
         code
     }
 
-    /// Adds all values of `other`. Returns their numbers here, indexed by their numbers there.
+    /// Adds all values of `other`. Returns their new codes, indexed by their codes in `other`.
     pub(super) fn merge(&mut self, other: &Self) -> Vec<u32> {
-        other.list.iter().map(|bytes| self.code(bytes)).collect()
+        other.list.iter().map(|bytes| self.intern_bytes(bytes)).collect()
     }
 
     pub(super) fn bytes(&self, code: u32) -> &[u8] {
@@ -61,7 +66,7 @@ impl Values {
     }
 
     pub(super) fn text(&self, code: u32) -> String {
-        let value = KeyValue::read(self.bytes(code));
+        let value = GroupKeyValue::read(self.bytes(code));
         value.map_or_else(String::new, |(value, _)| value.text().into_owned())
     }
 }

@@ -6,34 +6,34 @@ use crate::engine::rows::{RowSet, RowSource};
 use crate::leaf::filter::RowFilter;
 use common::contract::QueryError;
 use common::query::eval::{CompiledFilter, matches};
-use common::query::{Expr, Filter};
+use common::query::{SpanExpr, SpanFilter};
 
-/// A filter, taken apart into what is asked of spans and what is asked of roots.
-pub(super) enum Condition {
+/// A filter, split into conditions on spans and conditions on the roots of their traces.
+pub(super) enum RootedCondition {
     Spans(RowFilter),
     Root(CompiledFilter),
-    All(Vec<Condition>),
-    Any(Vec<Condition>),
-    Not(Box<Condition>),
+    All(Vec<RootedCondition>),
+    Any(Vec<RootedCondition>),
+    Not(Box<RootedCondition>),
 }
 
-impl Condition {
-    /// `None` where it cannot be taken apart like that. Fails on a bad regular expression.
-    pub(super) fn new(filter: &Filter) -> Result<Option<Self>, QueryError> {
-        let each = |parts: &[Filter]| parts.iter().map(Self::new).collect::<Result<Option<Vec<_>>, _>>();
+impl RootedCondition {
+    /// Returns `None` if the filter cannot be split this way. Fails on an invalid regular expression.
+    pub(super) fn new(filter: &SpanFilter) -> Result<Option<Self>, QueryError> {
+        let compile_all = |parts: &[SpanFilter]| parts.iter().map(Self::new).collect::<Result<Option<Vec<_>>, _>>();
         Ok(match filter {
             _ if !filter.needs_trace() => Some(Self::Spans(RowFilter::compile(filter)?)),
-            Filter::And(parts) => each(parts)?.map(Self::All),
-            Filter::Or(parts) => each(parts)?.map(Self::Any),
-            Filter::Not(inner) => Self::new(inner)?.map(|inner| Self::Not(inner.into())),
-            Filter::Value(test) if matches!(test.0, Expr::Trace(field) if field.column_of_root().is_some()) => {
+            SpanFilter::And(parts) => compile_all(parts)?.map(Self::All),
+            SpanFilter::Or(parts) => compile_all(parts)?.map(Self::Any),
+            SpanFilter::Not(inner) => Self::new(inner)?.map(|inner| Self::Not(inner.into())),
+            SpanFilter::Value(test) if matches!(test.0, SpanExpr::Trace(field) if field.root_column().is_some()) => {
                 Some(Self::Root(filter.compile()?))
             }
             _ => None,
         })
     }
 
-    /// Those of `rows` that it holds for.
+    /// Returns the subset of `rows` that satisfies the condition.
     pub(super) fn narrow(
         &self,
         source: &mut dyn RowSource,
@@ -41,15 +41,17 @@ impl Condition {
         mut rows: RowSet,
     ) -> Result<RowSet, StorageError> {
         match self {
-            Self::Spans(filter) => filter.narrow(source, roots.tenant, rows),
+            Self::Spans(filter) => filter.filter_candidates(source, roots.tenant, rows),
             Self::Root(filter) => Ok(roots.rows_where(rows, |root| matches(filter, root))),
             Self::All(parts) => parts
                 .iter()
-                .try_fold(rows, |left, part| part.narrow(source, roots, left)),
-            Self::Any(parts) => parts.iter().try_fold(RowSet::empty(rows.rows()), |mut all, part| {
-                all.union(&part.narrow(source, roots, rows.clone())?);
-                Ok(all)
-            }),
+                .try_fold(rows, |remaining, part| part.narrow(source, roots, remaining)),
+            Self::Any(parts) => parts
+                .iter()
+                .try_fold(RowSet::empty(rows.row_count()), |mut matching, part| {
+                    matching.union(&part.narrow(source, roots, rows.clone())?);
+                    Ok(matching)
+                }),
             Self::Not(inner) => {
                 rows.subtract(&inner.narrow(source, roots, rows.clone())?);
                 Ok(rows)

@@ -1,208 +1,225 @@
-//! Groups of spans where nothing is asked of their traces but the name and the service of the root. No trace is judged for that:
-//! `roots` finds the root of each trace first, and then spans are filtered (`condition`) and grouped column by column, as those of any
-//! aggregation are.
+//! Groups spans when the only trace-level fields in the query are the name and service of the root span. No trace is
+//! evaluated as a whole. Instead, `roots` first finds the root of each trace, and then spans are filtered (`condition`)
+//! and grouped column by column, as in any other aggregation.
 
 mod condition;
 mod roots;
 
-use self::condition::Condition;
-use self::roots::{Roots, SourceRoots};
-use super::accumulator::Accumulator;
-use super::coded::Coded;
-use super::columns::{ColumnData, Columns};
-use super::grouping::Grouping;
-use super::members::Members;
-use super::prepared::Aggregation;
+use self::condition::RootedCondition;
+use self::roots::{SourceRoots, TraceRoots};
+use super::accumulator::GroupAccumulator;
+use super::coded::CodedColumn;
+use super::columns::{AggregateColumns, ColumnWithValues};
+use super::grouping::RowGrouping;
+use super::matched_rows::MatchedRows;
+use super::prepared::PreparedAggregation;
 use super::update::update;
 use crate::engine::block::StoredBlock;
 use crate::engine::error::StorageError;
 use crate::engine::rows::{RowSet, RowSource};
 use crate::leaf::filter::ColumnReuse;
-use crate::leaf::query::Query;
-use crate::leaf::rows::Source;
-use crate::leaf::{sources, weights};
+use crate::leaf::query::LeafQuery;
+use crate::leaf::rows::ScanSource;
+use crate::leaf::{scan, weights};
 use common::contract::QueryError;
 use common::ids::TraceId;
-use common::query::traces::{Choice, SpanFunction, SpanGroupsQuery, SpanKey, Stage};
+use common::query::traces::{SpanFunction, SpanGroupKey, SpanGroupsQuery, SpanSelector, SpanSetStage};
 use common::query::{
-    AggregateQuery, Column, Expr, Filter, Function, FunctionKind, GroupKey, Groups, SpanField, TraceField,
+    AggregateFunction, AggregateGroups, AggregateQuery, Column, FunctionKind, GroupKey, SpanExpr, SpanField,
+    SpanFilter, TraceField,
 };
 use common::value::AttrValue;
 use parking_lot::Mutex;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// Such a question made ready.
-pub(in crate::leaf) struct Rooted {
-    condition: Condition,
-    keys: Vec<Key>,
-    /// The functions alone
-    functions: Aggregation,
-    empty: Groups,
+/// A compiled aggregation whose only trace-level fields are those of the root span.
+pub(in crate::leaf) struct RootedAggregation {
+    condition: RootedCondition,
+    keys: Vec<RootedGroupKey>,
+    /// An aggregation that has only the functions, without group keys.
+    functions: PreparedAggregation,
+    empty_groups: AggregateGroups,
 }
 
-/// A part of the groups' keys.
-enum Key {
-    Nothing,
+/// A component of the group key.
+enum RootedGroupKey {
+    Missing,
     Column(GroupKey),
     Root(TraceField),
-    Holds(Condition),
+    Condition(RootedCondition),
 }
 
-impl Rooted {
-    /// `None` for questions that do not ask for the root, or for more of the trace. Fails on a bad regular expression.
-    pub(in crate::leaf) fn new(filter: &Filter, query: &SpanGroupsQuery) -> Result<Option<Self>, QueryError> {
-        let functions: Option<Vec<Function>> = query.functions.iter().map(function).collect();
-        let (Some(filter), Some(functions)) = (filter_of(filter, &query.stages), functions) else {
+impl RootedAggregation {
+    /// Returns `None` if the query uses no root field, or if it needs more of the trace than the root. Fails on an
+    /// invalid regular expression.
+    pub(in crate::leaf) fn new(filter: &SpanFilter, query: &SpanGroupsQuery) -> Result<Option<Self>, QueryError> {
+        let functions: Option<Vec<AggregateFunction>> = query.functions.iter().map(to_column_function).collect();
+        let (Some(filter), Some(functions)) = (combined_filter(filter, &query.stages), functions) else {
             return Ok(None);
         };
-        if !query.of_each.is_empty() || !(filter.needs_trace() || query.by.iter().any(|key| key.of.needs_trace())) {
+        if !query.per_field.is_empty() || !(filter.needs_trace() || query.by.iter().any(|key| key.expr.needs_trace())) {
             return Ok(None);
         }
-        let keys = query.by.iter().map(Key::new).collect::<Result<_, _>>()?;
-        let (Some(condition), Some(keys)) = (Condition::new(&filter)?, keys) else {
+        let keys = query.by.iter().map(RootedGroupKey::new).collect::<Result<_, _>>()?;
+        let (Some(condition), Some(keys)) = (RootedCondition::new(&filter)?, keys) else {
             return Ok(None);
         };
         let by = Vec::new();
         Ok(Some(Self {
             condition,
             keys,
-            functions: Aggregation::new(&AggregateQuery { by, functions })?,
-            empty: query.empty_groups(),
+            functions: PreparedAggregation::new(&AggregateQuery { by, functions })?,
+            empty_groups: query.empty_groups(),
         }))
     }
 
-    fn accumulator(&self) -> Accumulator {
-        Accumulator::of(self.empty.clone(), self.functions.query.new_states())
+    fn new_accumulator(&self) -> GroupAccumulator {
+        GroupAccumulator::with_groups(self.empty_groups.clone(), self.functions.query.new_states())
     }
 
     /// Adds the matching rows of a source.
-    fn add(
+    fn add_source(
         &self,
-        query: &Query,
+        query: &LeafQuery,
         source: &mut dyn RowSource,
-        roots: &Roots,
-        all: &mut Accumulator,
+        roots: &TraceRoots,
+        accumulator: &mut GroupAccumulator,
     ) -> Result<(), StorageError> {
-        let Some(candidates) = query.filter.select(source, query.tenant(), &[query.range()])? else {
+        let Some(candidates) = query
+            .filter
+            .select(source, query.tenant(), &[query.start_time_bound()])?
+        else {
             return Ok(());
         };
-        let roots = roots.in_source(source, query.tenant(), &candidates)?;
+        let roots = roots.for_source(source, query.tenant(), &candidates)?;
         let matching = self
             .condition
             .narrow(source, &roots, roots.rows_where(candidates, |_| true))?;
-        for (weight, rows) in weights::divide_for_groups(query, source, matching)? {
-            all.add_scaled(weight, |all| self.add_rows(source, &roots, &rows, all))?;
+        for (weight, rows) in weights::split_for_grouping(query, source, matching)? {
+            accumulator.add_scaled(weight, |accumulator| self.add_rows(source, &roots, &rows, accumulator))?;
         }
-        Ok(all.account(&query.context)?)
+        Ok(accumulator.update_reservation(&query.context)?)
     }
 
-    /// Adds each of the rows once.
+    /// Adds each row once, ignoring weights.
     fn add_rows(
         &self,
         source: &mut dyn RowSource,
         roots: &SourceRoots,
         rows: &RowSet,
-        all: &mut Accumulator,
+        accumulator: &mut GroupAccumulator,
     ) -> Result<(), StorageError> {
-        let members = Members::new(rows);
-        let keys = self.keys.iter().map(|key| key.coded(source, roots, &members));
-        let grouping = Grouping::of_keys(keys.collect::<Result<_, _>>()?, members.len);
-        let places = all.places(&grouping);
-        let what = &self.functions;
-        let mut columns = Columns::new(&what.columns, ColumnReuse::new(&what.columns), &members);
-        for (number, function) in what.functions.iter().enumerate() {
+        let matched = MatchedRows::new(rows);
+        let keys = self.keys.iter().map(|key| key.encode(source, roots, &matched));
+        let grouping = RowGrouping::from_keys(keys.collect::<Result<_, _>>()?, matched.len);
+        let group_indexes = accumulator.get_or_insert_groups(&grouping);
+        let aggregation = &self.functions;
+        let mut columns = AggregateColumns::new(&aggregation.columns, ColumnReuse::new(&aggregation.columns), &matched);
+        for (function_index, function) in aggregation.functions.iter().enumerate() {
             function
                 .columns
                 .iter()
                 .try_for_each(|column| columns.load(source, *column))?;
-            update(function, &columns, &grouping, None, &mut all.states(number, &places));
+            update(
+                function,
+                &columns,
+                &grouping,
+                None,
+                &mut accumulator.states(function_index, &group_indexes),
+            );
         }
-        all.added(members.len);
+        accumulator.record_added_spans(matched.len);
         Ok(())
     }
 }
 
-/// Groups the spans that `traces`, which may repeat, have in `counted`. Their roots are looked for in heads and in `root_blocks`.
-/// Gives the traces that are left to be judged, as several of their spans name no parent; and the groups of the others with the memory
-/// that is reserved for them.
-pub(in crate::leaf) fn group(
-    query: &Arc<Query>,
-    what: &Arc<Rooted>,
+/// Groups the spans of `traces` that are in `counted_sources`. `traces` may contain duplicates. Roots are searched for
+/// in the heads and in `root_blocks`.
+///
+/// Returns the traces that still need a full evaluation because several of their spans have no parent, and the groups
+/// of all other traces with the number of bytes reserved for them.
+pub(in crate::leaf) fn group_spans(
+    query: &Arc<LeafQuery>,
+    aggregation: &Arc<RootedAggregation>,
     traces: &[TraceId],
-    counted: Vec<Source>,
+    counted_sources: Vec<ScanSource>,
     root_blocks: Vec<Arc<StoredBlock>>,
-) -> Result<(Vec<TraceId>, (Groups, usize)), StorageError> {
-    let mut all = what.accumulator();
-    let roots = Roots::find(query, traces, root_blocks)?;
-    let idle: Arc<Mutex<Vec<Accumulator>>> = Arc::default();
-    let (what, known, done) = (what.clone(), roots.clone(), idle.clone());
-    sources::for_each(query, counted, move |query, reader| {
-        let so_far = idle.lock().pop();
-        let mut so_far = so_far.unwrap_or_else(|| what.accumulator());
-        let added = what.add(query, reader.source(), &known, &mut so_far);
-        // Also where the block is damaged: the query may go on without it.
-        idle.lock().push(so_far);
-        added.map(ControlFlow::Continue)
+) -> Result<(Vec<TraceId>, (AggregateGroups, usize)), StorageError> {
+    let mut total = aggregation.new_accumulator();
+    let roots = TraceRoots::find(query, traces, root_blocks)?;
+    let idle: Arc<Mutex<Vec<GroupAccumulator>>> = Arc::default();
+    let (aggregation, shared_roots, accumulators) = (aggregation.clone(), roots.clone(), idle.clone());
+    scan::for_each(query, counted_sources, move |query, reader| {
+        let accumulator = idle.lock().pop();
+        let mut accumulator = accumulator.unwrap_or_else(|| aggregation.new_accumulator());
+        let result = aggregation.add_source(query, reader.source(), &shared_roots, &mut accumulator);
+        // Put the accumulator back even if the block is corrupt, because the query may continue without that block.
+        idle.lock().push(accumulator);
+        result.map(ControlFlow::Continue)
     })?;
-    let done = std::mem::take(&mut *done.lock());
-    done.into_iter().try_for_each(|other| all.merge(other))?;
-    all.account(&query.context)?;
-    Ok((roots.uncertain(), all.into_groups()))
+    let accumulators = std::mem::take(&mut *accumulators.lock());
+    accumulators.into_iter().try_for_each(|other| total.merge(other))?;
+    total.update_reservation(&query.context)?;
+    Ok((roots.ambiguous_traces(), total.into_groups()))
 }
 
-/// What the spans meet that are left in the end; `None` where that depends on other spans of their set.
-fn filter_of(first: &Filter, stages: &[Stage]) -> Option<Filter> {
-    stages.iter().try_fold(first.clone(), |so_far, stage| match stage {
-        Stage::Choose(Choice::Spans(filter)) => Some(so_far.and(filter.clone())),
-        Stage::GroupBy { .. } | Stage::Merge => Some(so_far),
-        Stage::Choose(_) | Stage::Where { .. } => None,
+/// Returns one filter for the spans that remain after all stages, or `None` if that depends on other spans of their
+/// span set.
+fn combined_filter(first: &SpanFilter, stages: &[SpanSetStage]) -> Option<SpanFilter> {
+    stages.iter().try_fold(first.clone(), |combined, stage| match stage {
+        SpanSetStage::Select(SpanSelector::Spans(filter)) => Some(combined.and(filter.clone())),
+        SpanSetStage::GroupBy { .. } | SpanSetStage::Merge => Some(combined),
+        SpanSetStage::Select(_) | SpanSetStage::Where { .. } => None,
     })
 }
 
-/// The same function of columns. These read numbers out of texts, too: only counts and durations mean the same.
-fn function(SpanFunction { kind, of }: &SpanFunction) -> Option<Function> {
-    let columns = match (kind, of) {
+/// Converts a span function to the equivalent column aggregate. Column aggregates also parse numbers from strings, so
+/// only counts and functions of the duration are equivalent.
+fn to_column_function(SpanFunction { kind, input: argument }: &SpanFunction) -> Option<AggregateFunction> {
+    let columns = match (kind, argument) {
         (FunctionKind::Count, None) => Vec::new(),
-        (_, Some(Expr::Column(duration @ Column::Field(SpanField::Duration)))) => vec![duration.clone()],
+        (_, Some(SpanExpr::Column(duration @ Column::Field(SpanField::Duration)))) => vec![duration.clone()],
         _ => return None,
     };
-    Some(Function {
+    Some(AggregateFunction {
         kind: kind.clone(),
         columns,
         condition: None,
     })
 }
 
-impl Key {
-    fn new(SpanKey { of, bucket }: &SpanKey) -> Result<Option<Self>, QueryError> {
-        Ok(match (of, *bucket) {
-            (Expr::Column(column @ (Column::Field(_) | Column::Attr { .. })), bucket) => {
+impl RootedGroupKey {
+    fn new(SpanGroupKey { expr, bucket }: &SpanGroupKey) -> Result<Option<Self>, QueryError> {
+        Ok(match (expr, *bucket) {
+            (SpanExpr::Column(column @ (Column::Field(_) | Column::Attr { .. })), bucket) => {
                 let column = column.clone();
                 Some(Self::Column(GroupKey { column, bucket }))
             }
-            (Expr::Value(AttrValue::Empty), None) => Some(Self::Nothing),
-            (Expr::Trace(field), None) => field.column_of_root().map(|_| Self::Root(*field)),
-            (Expr::Holds(filter), None) => Condition::new(filter)?.map(Self::Holds),
+            (SpanExpr::Value(AttrValue::Empty), None) => Some(Self::Missing),
+            (SpanExpr::Trace(field), None) => field.root_column().map(|_| Self::Root(*field)),
+            (SpanExpr::Holds(filter), None) => RootedCondition::new(filter)?.map(Self::Condition),
             _ => None,
         })
     }
 
-    fn coded(
+    fn encode(
         &self,
         source: &mut dyn RowSource,
         roots: &SourceRoots,
-        members: &Members<'_>,
-    ) -> Result<Coded, StorageError> {
+        matched: &MatchedRows<'_>,
+    ) -> Result<CodedColumn, StorageError> {
         Ok(match self {
-            Self::Nothing => Coded::nothing(members.len),
+            Self::Missing => CodedColumn::without_values(matched.len),
             Self::Column(key) => {
-                let loaded = source.load(&key.column, members.rows)?;
+                let loaded = source.load(&key.column, matched.rows)?;
                 let (column, loaded) = (&key.column, loaded.as_ref());
-                Coded::of_key(key, ColumnData { column, loaded }, members)
+                CodedColumn::from_key(key, ColumnWithValues { column, loaded }, matched)
             }
-            Self::Root(field) => roots.coded(*field, members),
-            Self::Holds(condition) => Coded::of_set(&condition.narrow(source, roots, members.rows.clone())?, members),
+            Self::Root(field) => roots.encode_field(*field, matched),
+            Self::Condition(condition) => {
+                CodedColumn::from_row_set(&condition.narrow(source, roots, matched.rows.clone())?, matched)
+            }
         })
     }
 }

@@ -1,19 +1,19 @@
-//! The roots of many traces, wherever they lie. Nearly each trace has one span that names no parent, or none: then no other span of it
-//! need be looked at.
+//! Finds the root spans of many traces across sources. Nearly every trace has at most one span without a parent, so its
+//! other spans do not have to be read.
 
-use super::super::coded::Coded;
-use super::super::members::Members;
+use super::super::coded::CodedColumn;
+use super::super::matched_rows::MatchedRows;
 use crate::engine::block::StoredBlock;
 use crate::engine::error::StorageError;
 use crate::engine::rows::{LoadedColumns, RowSet, RowSource};
 use crate::leaf::filter::RowFilter;
-use crate::leaf::query::Query;
-use crate::leaf::sources;
+use crate::leaf::query::LeafQuery;
+use crate::leaf::scan;
 use common::contract::QueryContext;
 use common::ids::{TenantId, TraceId};
 use common::query::eval::ColumnValue;
-use common::query::{Cells, Column, Filter, KeyValue, SpanField, TraceField};
-use common::schedule::give_way;
+use common::query::{Column, ColumnAccess, GroupKeyValue, SpanField, SpanFilter, TraceField};
+use common::schedule::maybe_yield;
 use common::value::AttrValue;
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
@@ -22,30 +22,31 @@ use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 
-/// The number of the root of a trace that has none.
+/// The root index of a trace that has no root.
 const NO_ROOT: u32 = 0;
-/// What stands for that number where several spans name no parent: only the order of the whole trace tells which is the root.
-const UNCERTAIN: u32 = u32::MAX;
+/// The root index of a trace in which several spans have no parent. Only the span order of the whole trace determines
+/// which one is the root.
+const AMBIGUOUS_ROOT: u32 = u32::MAX;
 
-/// What a trace takes in a table that may be half empty.
+/// Memory per trace in a hash table that may be half empty.
 const BYTES_PER_TRACE: usize = 2 * size_of::<(TraceId, u32)>();
 
-/// Traces that are put into the table between pauses.
-const TRACES_PER_TURN: usize = 1 << 12;
+/// Number of traces inserted into the table between two yields to other queries.
+const TRACES_PER_YIELD: usize = 1 << 12;
 
-/// What is asked of a root. A trace without one has neither.
+/// The fields of a root span that queries can use. Both are `None` for a trace without a root.
 #[derive(Clone, Default)]
-pub(super) struct Root {
+pub(super) struct RootFields {
     name: Option<AttrValue>,
     service: Option<AttrValue>,
 }
 
-impl Cells for Root {
-    fn any_cell(&self, _: &Column, _: &mut dyn FnMut(&ColumnValue<'_>) -> bool) -> bool {
+impl ColumnAccess for RootFields {
+    fn any_value(&self, _: &Column, _: &mut dyn FnMut(&ColumnValue<'_>) -> bool) -> bool {
         false
     }
 
-    fn of_trace(&self, field: TraceField) -> Option<AttrValue> {
+    fn trace_field(&self, field: TraceField) -> Option<AttrValue> {
         match field {
             TraceField::RootName => self.name.clone(),
             TraceField::RootService => self.service.clone(),
@@ -54,46 +55,48 @@ impl Cells for Root {
     }
 }
 
-/// The roots of some traces. Their memory is reserved until this is dropped.
-pub(super) struct Roots {
-    /// The number of each trace's root
-    numbers: HashMap<TraceId, AtomicU32>,
-    /// By number. The traces of one source share those that are alike
-    all: RwLock<Vec<Root>>,
+/// The roots of a set of traces. Their memory stays reserved until this is dropped.
+pub(super) struct TraceRoots {
+    /// For each trace, the index of its root in `entries`.
+    root_indexes: HashMap<TraceId, AtomicU32>,
+    /// The roots. Traces in one source share an entry if their roots have equal fields.
+    entries: RwLock<Vec<RootFields>>,
     context: QueryContext,
-    reserved: AtomicUsize,
+    reserved_bytes: AtomicUsize,
 }
 
-impl Drop for Roots {
+impl Drop for TraceRoots {
     fn drop(&mut self) {
-        self.context.release(*self.reserved.get_mut());
+        self.context.release(*self.reserved_bytes.get_mut());
     }
 }
 
-impl Roots {
-    /// Finds those of `traces`, which may repeat, in heads and in `blocks`.
+impl TraceRoots {
+    /// Finds the roots of `traces` in the heads and in `blocks`. `traces` may contain duplicates.
     pub(super) fn find(
-        query: &Arc<Query>,
+        query: &Arc<LeafQuery>,
         traces: &[TraceId],
         blocks: Vec<Arc<StoredBlock>>,
     ) -> Result<Arc<Self>, StorageError> {
         let mut roots = Self {
-            numbers: HashMap::new(),
-            all: RwLock::new(vec![Root::default()]),
+            root_indexes: HashMap::new(),
+            entries: RwLock::new(vec![RootFields::default()]),
             context: query.context.clone(),
-            reserved: AtomicUsize::new(0),
+            reserved_bytes: AtomicUsize::new(0),
         };
         roots.reserve(traces.len() * BYTES_PER_TRACE)?;
-        roots.numbers.reserve(traces.len());
-        for some in traces.chunks(TRACES_PER_TURN) {
-            give_way()?;
-            roots.numbers.extend(some.iter().map(|trace| (*trace, NO_ROOT.into())));
+        roots.root_indexes.reserve(traces.len());
+        for chunk in traces.chunks(TRACES_PER_YIELD) {
+            maybe_yield()?;
+            roots
+                .root_indexes
+                .extend(chunk.iter().map(|trace| (*trace, NO_ROOT.into())));
         }
-        let (roots, without_parent) = (Arc::new(roots), RowFilter::compile(&Filter::without_parent())?);
+        let (roots, without_parent) = (Arc::new(roots), RowFilter::compile(&SpanFilter::without_parent())?);
         let shared = roots.clone();
-        sources::for_each(query, sources::heads_and(query, blocks), move |query, reader| {
+        scan::for_each(query, scan::heads_and_blocks(query, blocks), move |query, reader| {
             if let Some(rows) = without_parent.select(reader.source(), query.tenant(), &[])? {
-                shared.add(reader.source(), query.tenant(), &rows)?;
+                shared.add_source(reader.source(), query.tenant(), &rows)?;
             }
             Ok(ControlFlow::Continue(()))
         })?;
@@ -101,120 +104,132 @@ impl Roots {
     }
 
     fn reserve(&self, bytes: usize) -> Result<(), StorageError> {
-        self.reserved.fetch_add(bytes, Ordering::Relaxed);
+        self.reserved_bytes.fetch_add(bytes, Ordering::Relaxed);
         Ok(self.context.reserve(bytes, "looking for the roots of traces")?)
     }
 
-    /// Notes the rows of a source that name no parent.
-    fn add(&self, source: &mut dyn RowSource, tenant: TenantId, without_parent: &RowSet) -> Result<(), StorageError> {
-        let mut wanted = Vec::new();
-        for (trace, rows) in source.traces_of(tenant, without_parent)? {
-            if let Some(number) = self.numbers.get(&trace) {
-                wanted.extend(
+    /// Records the rows of a source that have no parent.
+    fn add_source(
+        &self,
+        source: &mut dyn RowSource,
+        tenant: TenantId,
+        without_parent: &RowSet,
+    ) -> Result<(), StorageError> {
+        let mut root_rows = Vec::new();
+        for (trace, rows) in source.trace_runs(tenant, without_parent)? {
+            if let Some(trace_root) = self.root_indexes.get(&trace) {
+                root_rows.extend(
                     rows.filter(|row| without_parent.contains(*row))
-                        .map(|row| (row, number)),
+                        .map(|row| (row, trace_root)),
                 );
             }
         }
-        if wanted.is_empty() {
+        if root_rows.is_empty() {
             return Ok(());
         }
         let columns = [Column::Field(SpanField::Name), Column::service()];
         let loaded = LoadedColumns::load(source, &columns, without_parent)?;
-        let mut known: HashMap<[Option<u64>; 2], u32> = HashMap::new();
-        for (row, of_trace) in wanted {
+        let mut indexes_by_codes: HashMap<[Option<u64>; 2], u32> = HashMap::new();
+        for (row, trace_root) in root_rows {
             let row = loaded.row(row);
-            let number = match known.entry([row.code(0), row.code(1)]) {
-                Entry::Occupied(known) => *known.get(),
-                Entry::Vacant(new) => {
+            let root_index = match indexes_by_codes.entry([row.code(0), row.code(1)]) {
+                Entry::Occupied(entry) => *entry.get(),
+                Entry::Vacant(entry) => {
                     let [name, service] = columns.each_ref().map(|column| row.first(column));
-                    *new.insert(self.push(Root { name, service })?)
+                    *entry.insert(self.push(RootFields { name, service })?)
                 }
             };
-            if of_trace.swap(number, Ordering::Relaxed) != NO_ROOT {
-                of_trace.store(UNCERTAIN, Ordering::Relaxed);
+            if trace_root.swap(root_index, Ordering::Relaxed) != NO_ROOT {
+                trace_root.store(AMBIGUOUS_ROOT, Ordering::Relaxed);
             }
         }
         Ok(())
     }
 
-    /// Gives a root its number.
-    fn push(&self, root: Root) -> Result<u32, StorageError> {
+    /// Stores a root and returns its index.
+    fn push(&self, root: RootFields) -> Result<u32, StorageError> {
         let values = root.name.iter().chain(&root.service);
-        self.reserve(size_of::<Root>() + values.map(AttrValue::memory_bytes).sum::<usize>())?;
-        let mut all = self.all.write();
-        all.push(root);
-        Ok(all.len() as u32 - 1)
+        self.reserve(size_of::<RootFields>() + values.map(AttrValue::memory_bytes).sum::<usize>())?;
+        let mut entries = self.entries.write();
+        entries.push(root);
+        Ok(entries.len() as u32 - 1)
     }
 
-    /// The traces in which several spans name no parent.
-    pub(super) fn uncertain(&self) -> Vec<TraceId> {
-        let numbers = self.numbers.iter();
-        let uncertain = numbers.filter(|(_, number)| number.load(Ordering::Relaxed) == UNCERTAIN);
-        uncertain.map(|(trace, _)| *trace).collect()
+    /// Returns the traces in which several spans have no parent.
+    pub(super) fn ambiguous_traces(&self) -> Vec<TraceId> {
+        let root_indexes = self.root_indexes.iter();
+        let ambiguous = root_indexes.filter(|(_, root_index)| root_index.load(Ordering::Relaxed) == AMBIGUOUS_ROOT);
+        ambiguous.map(|(trace, _)| *trace).collect()
     }
 
-    /// The roots of the traces that some rows belong to.
-    pub(super) fn in_source(
+    /// Returns the roots of the traces that `rows` belong to.
+    pub(super) fn for_source(
         &self,
         source: &mut dyn RowSource,
         tenant: TenantId,
         rows: &RowSet,
     ) -> Result<SourceRoots, StorageError> {
-        let traces = source.traces_of(tenant, rows)?;
-        let (mut roots, mut places, all) = (Vec::new(), HashMap::new(), self.all.read());
+        let traces = source.trace_runs(tenant, rows)?;
+        let (mut roots, mut local_indexes, entries) = (Vec::new(), HashMap::new(), self.entries.read());
         let mut runs = Vec::with_capacity(traces.len());
         for (trace, rows) in traces {
-            let number = self.numbers.get(&trace).map(|number| number.load(Ordering::Relaxed));
-            if let Some(number) = number.filter(|number| *number != UNCERTAIN) {
-                let place = places.entry(number).or_insert_with(|| {
-                    roots.push(all.get(number as usize).cloned().unwrap_or_default());
+            let root_index = self
+                .root_indexes
+                .get(&trace)
+                .map(|root_index| root_index.load(Ordering::Relaxed));
+            if let Some(root_index) = root_index.filter(|root_index| *root_index != AMBIGUOUS_ROOT) {
+                let local_index = local_indexes.entry(root_index).or_insert_with(|| {
+                    roots.push(entries.get(root_index as usize).cloned().unwrap_or_default());
                     roots.len() - 1
                 });
-                runs.push((rows, *place));
+                runs.push((rows, *local_index));
             }
         }
         Ok(SourceRoots { tenant, runs, roots })
     }
 }
 
-/// The roots of the rows of one source. Rows of traces that were not asked for, or whose root is uncertain, are not among them.
+/// The roots for the rows of one source. Rows are omitted if their trace was not requested or its root is ambiguous.
 pub(super) struct SourceRoots {
     pub(super) tenant: TenantId,
-    /// Rows, ascending, with the place of their root
+    /// Row ranges in ascending order, each with the index of its root in `roots`.
     runs: Vec<(Range<u32>, usize)>,
-    roots: Vec<Root>,
+    roots: Vec<RootFields>,
 }
 
 impl SourceRoots {
-    /// Those of `rows` for whose root something holds.
-    pub(super) fn rows_where(&self, mut rows: RowSet, holds: impl Fn(&Root) -> bool) -> RowSet {
-        let holds: Vec<bool> = self.roots.iter().map(holds).collect();
-        let mut found = RowSet::empty(rows.rows());
-        let runs = self.runs.iter().filter(|(_, root)| holds.get(*root) == Some(&true));
+    /// Returns the subset of `rows` whose root satisfies `predicate`.
+    pub(super) fn rows_where(&self, mut rows: RowSet, predicate: impl Fn(&RootFields) -> bool) -> RowSet {
+        let root_matches: Vec<bool> = self.roots.iter().map(predicate).collect();
+        let mut found = RowSet::empty(rows.row_count());
+        let runs = self
+            .runs
+            .iter()
+            .filter(|(_, root)| root_matches.get(*root) == Some(&true));
         runs.for_each(|(rows, _)| found.insert_range(rows.clone()));
         rows.intersect(&found);
         rows
     }
 
-    /// What the roots of members have.
-    pub(super) fn coded(&self, field: TraceField, members: &Members<'_>) -> Coded {
-        let (mut coded, mut text) = (Coded::nothing(members.len), String::new());
-        // As of all that is computed, empty texts are values.
+    /// Encodes a root field for each matched row.
+    pub(super) fn encode_field(&self, field: TraceField, matched: &MatchedRows<'_>) -> CodedColumn {
+        let (mut coded, mut text) = (CodedColumn::without_values(matched.len), String::new());
+        // Use any attribute column: as for all computed values, empty strings count as values.
         let column = Column::span("");
-        let mut known: HashMap<Vec<u8>, u32> = HashMap::new();
-        let code = |root: &Root| {
+        let mut codes_by_value: HashMap<Vec<u8>, u32> = HashMap::new();
+        let code = |root: &RootFields| {
             let mut bytes = Vec::new();
-            KeyValue::of(&column, &root.of_trace(field).unwrap_or_default(), &mut text).write(&mut bytes);
-            *known.entry(bytes).or_insert_with_key(|bytes| {
+            GroupKeyValue::from_value(&column, &root.trace_field(field).unwrap_or_default(), &mut text)
+                .write(&mut bytes);
+            *codes_by_value.entry(bytes).or_insert_with_key(|bytes| {
                 coded.values.push(bytes);
                 coded.values.len() as u32 - 1
             })
         };
         let codes: Vec<u32> = self.roots.iter().map(code).collect();
         for (rows, root) in &self.runs {
-            let places = coded.codes.get_mut(members.places(rows)).unwrap_or_default();
-            places.fill(codes.get(*root).copied().unwrap_or_default());
+            let row_codes = coded.codes.get_mut(matched.positions(rows)).unwrap_or_default();
+            row_codes.fill(codes.get(*root).copied().unwrap_or_default());
         }
         coded
     }

@@ -1,9 +1,9 @@
-//! What spans use: their bytes in blocks and in the index, and the CPU time of queries. It is about all that the store holds, whatever
-//! extent is asked for.
+//! Reports resource usage: the bytes that spans occupy in blocks and in the index, and the CPU time of queries. It
+//! covers everything in the store, regardless of the requested extent.
 //!
-//! Most questions are answered by the weights that are written down of each block (`recorded`). A block is read (`rows`) where spans
-//! are told apart by more than their resources, or by parts of an hour. Either is kept for the next time. `rewritten` says what some
-//! traces would take by themselves.
+//! Most queries are served from the usage record stored with each block (`recorded`). A block is read (`rows`) if spans
+//! are distinguished by more than their resources, or by intervals shorter than an hour. Both kinds of result are
+//! cached. `rewritten` estimates how much space a set of traces would need on its own.
 
 pub(in crate::leaf) mod cpu;
 mod recorded;
@@ -12,16 +12,16 @@ mod rows;
 #[cfg(test)]
 mod tests;
 
-use super::prepared::Aggregation;
-use crate::engine::block::{Caching, GroupWeights, StoredBlock, Weight};
+use super::prepared::PreparedAggregation;
+use crate::engine::block::{CachePolicy, GroupedUsage, SpanUsage, StoredBlock};
 use crate::engine::error::StorageError;
-use crate::engine::store::Meter;
+use crate::engine::store::UsageMeter;
 use crate::leaf::fanout;
-use crate::leaf::query::Query;
+use crate::leaf::query::LeafQuery;
 use common::contract::QueryError;
 use common::query::eval::CompiledFilter;
-use common::query::usage::{SpanUsage, UsageQuery, Used};
-use common::query::{AggregateQuery, Column, GroupKey, Groups, KeyValue};
+use common::query::usage::{SpanUsageQuery, UsageQuery, UsageTotals};
+use common::query::{AggregateGroups, AggregateQuery, Column, GroupKey, GroupKeyValue};
 use common::time::UnixNanos;
 use parking_lot::Mutex;
 use std::io::Write as _;
@@ -29,107 +29,114 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_128;
 
-/// The name of the part that is the index.
-const INDEX: &str = "(index)";
+/// The name under which the trace index appears in a breakdown by part.
+const INDEX_PART_NAME: &str = "(index)";
 
-const PURPOSE: &str = "counting usage";
+const MEMORY_PURPOSE: &str = "counting usage";
 
-/// The groups of the answer, and how much memory was reserved for them.
-pub(in crate::leaf) fn answer(query: &Arc<Query>, what: &UsageQuery) -> Result<(Groups, usize), StorageError> {
+/// Runs a usage query. Returns the groups and the number of bytes reserved for them.
+pub(in crate::leaf) fn compute_usage(
+    query: &Arc<LeafQuery>,
+    span_query: &UsageQuery,
+) -> Result<(AggregateGroups, usize), StorageError> {
     let no_meter = || QueryError::Invalid("this storage backend does not report usage".into());
     let meter = query.meter.as_ref().ok_or_else(no_meter)?;
-    let mut groups = what.empty_groups();
-    match what {
+    let mut groups = span_query.empty_groups();
+    match span_query {
         UsageQuery::Disk => {
-            for (key, used) in meter.disk()? {
-                used.add_to(&mut groups, &key.to_bytes());
+            for (key, totals) in meter.disk_usage()? {
+                totals.add_to(&mut groups, &key.to_bytes());
             }
         }
-        UsageQuery::Rewritten(traces) => rewritten::used(query, meter, traces)?.add_to(&mut groups, &[]),
-        UsageQuery::Spans(what) => {
-            let weighing = Arc::new(Weighing::new(query, what)?);
-            weighing.add_blocks(meter, &mut groups)?;
-            if !what.by_part {
-                weighing.add_heads(&mut groups)?;
-                cpu::add(query, what, meter, &mut groups);
+        UsageQuery::Rewritten(traces) => rewritten::rewritten_usage(query, meter, traces)?.add_to(&mut groups, &[]),
+        UsageQuery::Spans(span_query) => {
+            let prepared = Arc::new(PreparedUsageQuery::new(query, span_query)?);
+            prepared.add_blocks(meter, &mut groups)?;
+            if !span_query.by_part {
+                prepared.add_heads(&mut groups)?;
+                cpu::add_cpu_time(query, span_query, meter, &mut groups);
             }
         }
     }
     let bytes = groups.memory_bytes();
-    query.context.reserve(bytes, PURPOSE)?;
+    query.context.reserve(bytes, MEMORY_PURPOSE)?;
     Ok((groups, bytes))
 }
 
-/// A question about spans, made ready.
-struct Weighing {
-    query: Arc<Query>,
-    what: SpanUsage,
-    /// The columns of `what`
-    keys: Aggregation,
-    /// The plan's, for single spans
+/// A span usage query compiled for execution.
+struct PreparedUsageQuery {
+    query: Arc<LeafQuery>,
+    usage_query: SpanUsageQuery,
+    /// The grouping columns of `usage_query`.
+    keys: PreparedAggregation,
+    /// The plan's filter, compiled for individual spans.
     filter: CompiledFilter,
-    /// All that keys and filter read
+    /// All columns that the keys and the filter read.
     columns: Vec<Column>,
-    /// What is asked of every block, but for times
-    question: Vec<u8>,
+    /// The serialized query without its times. It is the common prefix of all blocks' cache keys.
+    cache_key_prefix: Vec<u8>,
 }
 
-/// The weights of all blocks so far, with the index among their bytes.
+/// The total usage of the blocks processed so far. The byte counts include the index.
 #[derive(Default)]
-struct Total {
-    weights: GroupWeights,
-    reserved: usize,
+struct UsageAccumulator {
+    usage: GroupedUsage,
+    reserved_bytes: usize,
 }
 
-impl Weighing {
-    fn new(query: &Arc<Query>, what: &SpanUsage) -> Result<Self, StorageError> {
-        let (plan, mut columns) = (&query.plan, what.by.clone());
-        plan.filter.each_column(&mut |column| columns.push(column.clone()));
-        let by = what.by.iter().cloned().map(|column| GroupKey { column, bucket: None });
-        let question = postcard::to_stdvec(&(plan.tenant, &plan.filter, what.by_part, &what.by));
+impl PreparedUsageQuery {
+    fn new(query: &Arc<LeafQuery>, usage_query: &SpanUsageQuery) -> Result<Self, StorageError> {
+        let (plan, mut columns) = (&query.plan, usage_query.by.clone());
+        plan.filter.for_each_column(&mut |column| columns.push(column.clone()));
+        let by = usage_query
+            .by
+            .iter()
+            .cloned()
+            .map(|column| GroupKey { column, bucket: None });
+        let cache_key_prefix = postcard::to_stdvec(&(plan.tenant, &plan.filter, usage_query.by_part, &usage_query.by));
         Ok(Self {
             query: query.clone(),
-            what: what.clone(),
-            keys: Aggregation::new(&AggregateQuery {
+            usage_query: usage_query.clone(),
+            keys: PreparedAggregation::new(&AggregateQuery {
                 by: by.collect(),
                 functions: Vec::new(),
             })?,
             filter: plan.filter.compile()?,
             columns,
-            question: question.map_err(|error| QueryError::Invalid(error.to_string()))?,
+            cache_key_prefix: cache_key_prefix.map_err(|error| QueryError::Invalid(error.to_string()))?,
         })
     }
 
-    fn add_blocks(self: &Arc<Self>, meter: &Meter, groups: &mut Groups) -> Result<(), StorageError> {
+    fn add_blocks(self: &Arc<Self>, meter: &UsageMeter, groups: &mut AggregateGroups) -> Result<(), StorageError> {
         let (query, blocks) = (&self.query, self.blocks(meter));
-        let total = Arc::new(Mutex::new(Total::default()));
-        let (weighing, shared) = (self.clone(), total.clone());
-        fanout::for_each(&query.pool, query.pool.threads(), blocks.len(), move |part| {
-            if let Some((block, per_trace)) = blocks.get(part) {
-                let found = weighing.of_block(block)?;
-                let more = shared.lock().add(&found, *per_trace);
-                weighing.query.context.reserve(more, PURPOSE)?;
+        let total = Arc::new(Mutex::new(UsageAccumulator::default()));
+        let (prepared, shared) = (self.clone(), total.clone());
+        fanout::for_each(&query.pool, query.pool.threads(), blocks.len(), move |block_index| {
+            if let Some((block, index_bytes_per_trace)) = blocks.get(block_index) {
+                let found = prepared.block_usage(block)?;
+                let additional = shared.lock().add(&found, *index_bytes_per_trace);
+                prepared.query.context.reserve(additional, MEMORY_PURPOSE)?;
             }
             Ok(ControlFlow::Continue(()))
         })?;
         let total = std::mem::take(&mut *total.lock());
-        for (key, Weight { spans, bytes, .. }) in total.weights.iter() {
+        for (key, SpanUsage { spans, bytes, .. }) in total.usage.iter() {
             let bytes = bytes.round() as u64;
-            Used {
+            UsageTotals {
                 spans,
                 bytes,
-                ..Used::default()
+                ..UsageTotals::default()
             }
             .add_to(groups, key);
         }
-        query.context.release(total.reserved);
+        query.context.release(total.reserved_bytes);
         Ok(())
     }
 
-    /// The tenant's blocks in the time range, each with what the index of its day takes for a trace.
-    fn blocks(&self, meter: &Meter) -> Vec<(Arc<StoredBlock>, f64)> {
+    /// Returns the tenant's blocks in the time range, each with the index bytes per trace of its partition.
+    fn blocks(&self, meter: &UsageMeter) -> Vec<(Arc<StoredBlock>, f64)> {
         let (query, mut found) = (&self.query, Vec::new());
-        let counts = |block: &&Arc<StoredBlock>| {
+        let is_relevant = |block: &&Arc<StoredBlock>| {
             let summary = &block.summary;
             query
                 .plan
@@ -137,86 +144,97 @@ impl Weighing {
                 .overlaps(UnixNanos(summary.min_start), UnixNanos(summary.max_start))
                 && summary.tenants.binary_search(&query.tenant()).is_ok()
         };
-        for day in query.view.partitions_within(query.plan.range) {
-            let per_trace = meter.index_per_trace(day);
-            found.extend(day.blocks.iter().filter(counts).map(|block| (block.clone(), per_trace)));
+        for partition in query.view.partitions_within(query.plan.range) {
+            let index_bytes_per_trace = meter.index_bytes_per_trace(partition);
+            found.extend(
+                partition
+                    .blocks
+                    .iter()
+                    .filter(is_relevant)
+                    .map(|block| (block.clone(), index_bytes_per_trace)),
+            );
         }
         found
     }
 
-    fn of_block(&self, block: &StoredBlock) -> Result<Arc<GroupWeights>, StorageError> {
-        block.weighed(self.question_of(block), || {
-            self.query.read_whole_block_with(block, Caching::Skip, |rows| {
-                let open = block.open()?;
-                let weights = open.weights()?;
-                match self.of_record(&open, &weights, rows)? {
-                    Some(found) => Ok(Some(found)),
-                    None => self.of_rows(&open.header, &weights, rows).map(Some),
-                }
-            })
+    fn block_usage(&self, block: &StoredBlock) -> Result<Arc<GroupedUsage>, StorageError> {
+        block.grouped_usage(self.cache_key(block), || {
+            self.query
+                .read_unrestricted_block_with(block, CachePolicy::NoFill, |rows| {
+                    let open = block.open()?;
+                    let record = open.usage()?;
+                    match self.usage_from_record(&open, &record, rows)? {
+                        Some(found) => Ok(Some(found)),
+                        None => self.usage_from_rows(&open.header, &record, rows).map(Some),
+                    }
+                })
         })
     }
 
-    /// A hash of all that the answer of a block depends on.
-    fn question_of(&self, block: &StoredBlock) -> u128 {
-        let (summary, range, what) = (&block.summary, self.query.plan.range, &self.what);
+    /// Returns a hash of all inputs that a block's result depends on.
+    fn cache_key(&self, block: &StoredBlock) -> u128 {
+        let (summary, range, usage_query) = (&block.summary, self.query.plan.range, &self.usage_query);
         let (first, last) = (range.start.0.max(summary.min_start), range.end.0.min(summary.max_start));
-        let bounds = what.bounds.get(what.passed(first).saturating_sub(1)..what.passed(last));
+        let bounds = usage_query
+            .bounds
+            .get(usage_query.interval_index(first).saturating_sub(1)..usage_query.interval_index(last));
         let current = self.query.view.current_rows_of_block(block).map(|rows| rows.count());
-        let mut asked = self.question.clone();
+        let mut key_bytes = self.cache_key_prefix.clone();
         // Writing to a Vec does not fail.
-        let _ = write!(asked, " {first} {last} {bounds:?} {current:?}");
-        xxh3_128(&asked)
+        let _ = write!(key_bytes, " {first} {last} {bounds:?} {current:?}");
+        xxh3_128(&key_bytes)
     }
 
-    /// Spans that are in no block yet are counted. Their bytes are the log's.
-    fn add_heads(&self, groups: &mut Groups) -> Result<(), StorageError> {
+    /// Counts the spans that are not in a block yet. Their bytes are attributed to the WAL.
+    fn add_heads(&self, groups: &mut AggregateGroups) -> Result<(), StorageError> {
         let (query, mut reserved) = (&self.query, 0);
         for head in query.heads() {
-            let Some((_, grouping)) = self.grouped(&mut query.whole_head(head)?)? else {
+            let Some((_, grouping)) = self.group_matching_rows(&mut query.unrestricted_head_rows(head)?)? else {
                 continue;
             };
-            let before = groups.own_bytes();
+            let before = groups.shallow_bytes();
             for (key, spans) in grouping.keys.iter().zip(grouping.counts.iter().copied()) {
                 if spans > 0 {
-                    Used {
+                    UsageTotals {
                         spans,
-                        spans_in_log: spans,
-                        ..Used::default()
+                        spans_in_wal: spans,
+                        ..UsageTotals::default()
                     }
                     .add_to(groups, key);
                 }
             }
-            let more = groups.own_bytes().saturating_sub(before);
-            reserved += more;
-            query.context.reserve(more, PURPOSE)?;
+            let additional = groups.shallow_bytes().saturating_sub(before);
+            reserved += additional;
+            query.context.reserve(additional, MEMORY_PURPOSE)?;
         }
         query.context.release(reserved);
         Ok(())
     }
 }
 
-impl Total {
-    /// Gives how much more memory it takes now.
-    fn add(&mut self, block: &GroupWeights, per_trace: f64) -> usize {
-        for (key, weight) in block.iter() {
-            let bytes = weight.bytes + weight.traces * per_trace;
-            self.weights.add(key, Weight { bytes, ..weight });
+impl UsageAccumulator {
+    /// Adds the usage of a block. Returns by how many bytes the accumulator has grown.
+    fn add(&mut self, block: &GroupedUsage, index_bytes_per_trace: f64) -> usize {
+        for (key, usage) in block.iter() {
+            let bytes = usage.bytes + usage.traces * index_bytes_per_trace;
+            self.usage.add(key, SpanUsage { bytes, ..usage });
         }
-        let before = std::mem::replace(&mut self.reserved, self.weights.size());
-        self.reserved.saturating_sub(before)
+        let before = std::mem::replace(&mut self.reserved_bytes, self.usage.memory_bytes());
+        self.reserved_bytes.saturating_sub(before)
     }
 }
 
-/// Adds to a part of a group, by the part's level and name.
-fn add_part(all: &mut GroupWeights, (level, name): (Option<&str>, &str), group: &[u8], bytes: f64, traces: f64) {
+/// Adds usage to one part of a group. The part is identified by its level and name.
+fn add_part(usage: &mut GroupedUsage, (level, name): (Option<&str>, &str), group: &[u8], bytes: f64, traces: f64) {
     let mut key = Vec::with_capacity(16 + name.len() + group.len());
-    level.map_or(KeyValue::Nothing, KeyValue::Text).write(&mut key);
-    KeyValue::Text(name).write(&mut key);
+    level
+        .map_or(GroupKeyValue::Missing, GroupKeyValue::Text)
+        .write(&mut key);
+    GroupKeyValue::Text(name).write(&mut key);
     key.extend_from_slice(group);
-    all.add(
+    usage.add(
         &key,
-        Weight {
+        SpanUsage {
             spans: 0,
             bytes,
             traces,

@@ -1,69 +1,78 @@
-//! What some traces would take as blocks of their own, which their share of today's blocks does not tell: a resource or a stack trace
-//! that a thousand spans pay for together is stored whole for the one that is left, and so is a name in the index.
+//! Estimates how much space a set of traces would need in blocks of their own. Their share of the current blocks does
+//! not predict this: a resource or a stack trace whose cost a thousand spans share is stored in full for the one span
+//! that remains, and so is a name in the index.
 
-use crate::engine::block::{BlockId, BlockRows, Caching, StoredBlock};
+use crate::engine::block::{BlockId, BlockRows, CachePolicy, StoredBlock};
 use crate::engine::error::StorageError;
 use crate::engine::rows::{RowSet, RowSource as _};
-use crate::engine::store::Meter;
-use crate::leaf::query::Query;
+use crate::engine::store::UsageMeter;
+use crate::leaf::query::LeafQuery;
 use common::ids::{TenantId, TraceId};
-use common::query::usage::Used;
-use common::schedule::give_way;
+use common::query::usage::UsageTotals;
+use common::schedule::maybe_yield;
 use hashbrown::HashSet;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Rows that are read at a time.
-const ROWS: usize = 1_024;
+/// Number of rows read, or traces looked up, at a time.
+const CHUNK_SIZE: usize = 1_024;
 
-/// Spans that are only in the log do not count.
-pub(super) fn used(query: &Query, meter: &Meter, traces: &[(TenantId, TraceId)]) -> Result<Used, StorageError> {
-    let (wanted, mut write) = (traces.iter().copied().collect(), meter.dry_write(&query.context));
-    for ((_, tenant), block) in places(query, traces)? {
-        query.read_whole_block_with(&block, Caching::Skip, |rows| {
-            let kept = rows_of(query, (&block, tenant), rows, &wanted)?;
-            for some in kept.iter().collect::<Vec<u32>>().chunks(ROWS) {
-                give_way()?;
-                let mut portion = RowSet::empty(kept.rows());
-                some.iter().for_each(|row| portion.insert(*row));
-                write.add(rows.read_rows(&portion.ranges())?)?;
+/// Returns the usage of `traces` after a rewrite. Spans that are only in the WAL are not counted.
+pub(super) fn rewritten_usage(
+    query: &LeafQuery,
+    meter: &UsageMeter,
+    traces: &[(TenantId, TraceId)],
+) -> Result<UsageTotals, StorageError> {
+    let (selected_traces, mut dry_run) = (traces.iter().copied().collect(), meter.dry_run_writer(&query.context));
+    for ((_, tenant), block) in find_blocks(query, traces)? {
+        query.read_unrestricted_block_with(&block, CachePolicy::NoFill, |rows| {
+            let kept = selected_rows(query, (&block, tenant), rows, &selected_traces)?;
+            for chunk in kept.iter().collect::<Vec<u32>>().chunks(CHUNK_SIZE) {
+                maybe_yield()?;
+                let mut chunk_rows = RowSet::empty(kept.row_count());
+                chunk.iter().for_each(|row| chunk_rows.insert(*row));
+                dry_run.add(rows.read_rows(&chunk_rows.ranges())?)?;
             }
             Ok(())
         })?;
     }
-    write.finish()
+    dry_run.finish()
 }
 
-/// The blocks that may have some of the traces, once for each tenant.
-type Places = BTreeMap<(BlockId, TenantId), Arc<StoredBlock>>;
+/// The blocks that may contain any of the traces, with one entry per tenant.
+type BlocksByTenant = BTreeMap<(BlockId, TenantId), Arc<StoredBlock>>;
 
-fn places(query: &Query, traces: &[(TenantId, TraceId)]) -> Result<Places, StorageError> {
-    let (mut hashes, mut places) = (BTreeMap::<TenantId, Vec<u64>>::new(), Places::new());
+fn find_blocks(query: &LeafQuery, traces: &[(TenantId, TraceId)]) -> Result<BlocksByTenant, StorageError> {
+    let (mut hashes, mut found) = (BTreeMap::<TenantId, Vec<u64>>::new(), BlocksByTenant::new());
     for (tenant, trace) in traces {
         hashes.entry(*tenant).or_default().push(trace.hash());
     }
-    let view = query.view.of_days(query.plan.range);
+    let view = query.view.blocks_in_range(query.plan.range);
     for (tenant, hashes) in hashes {
-        for some in hashes.chunks(ROWS) {
-            give_way()?;
-            let blocks = query.index.blocks_of_traces(&view, tenant, some)?.into_iter().flatten();
-            places.extend(blocks.map(|block| ((block.id, tenant), block)));
+        for chunk in hashes.chunks(CHUNK_SIZE) {
+            maybe_yield()?;
+            let blocks = query
+                .index
+                .blocks_of_traces(&view, tenant, chunk)?
+                .into_iter()
+                .flatten();
+            found.extend(blocks.map(|block| ((block.id, tenant), block)));
         }
     }
-    Ok(places)
+    Ok(found)
 }
 
-/// A tenant's rows that are of the wanted traces, and not superseded.
-fn rows_of(
-    query: &Query,
+/// Returns a tenant's rows that belong to the selected traces and are not superseded.
+fn selected_rows(
+    query: &LeafQuery,
     (block, tenant): (&StoredBlock, TenantId),
     rows: &mut BlockRows<'_>,
-    wanted: &HashSet<(TenantId, TraceId)>,
+    selected_traces: &HashSet<(TenantId, TraceId)>,
 ) -> Result<RowSet, StorageError> {
-    let all = RowSet::of_range(block.summary.rows, rows.tenant_rows(tenant));
+    let tenant_rows = RowSet::from_range(block.summary.rows, rows.tenant_rows(tenant));
     let mut kept = RowSet::empty(block.summary.rows);
-    for (trace, run) in rows.traces_of(tenant, &all)? {
-        if wanted.contains(&(tenant, trace)) {
+    for (trace, run) in rows.trace_runs(tenant, &tenant_rows)? {
+        if selected_traces.contains(&(tenant, trace)) {
             kept.insert_range(run);
         }
     }

@@ -1,16 +1,19 @@
-//! Conditions on the roots of traces, which are not judged trace by trace, against the reference, where they are.
+//! Compares the fast paths for conditions on trace roots with the reference implementation, which evaluates every trace
+//! in full.
 
-use super::{counted, counted_spans};
+use super::{count_function, span_function};
 use crate::leaf::aggregate::tests::{self as aggregates, groups};
 use crate::leaf::testing::{NOON, filter, single_column, spans};
-use crate::leaf::tests::{Spread, answer, comparable, distinct, plan, ranges, spreads, view};
+use crate::leaf::tests::{SpanLayout, comparable, distinct, layouts, plan, ranges, run_plan, view};
 use common::contract::{QueryContext, QueryError};
 use common::ids::{SpanId, TraceId};
 use common::memory;
-use common::query::traces::{Choice, Keep, Relation, SpanGroupsQuery, SpanKey, Stage, SummariesQuery};
+use common::query::traces::{
+    RelationMode, SpanGroupKey, SpanGroupsQuery, SpanRelation, SpanSelector, SpanSetStage, SummariesQuery,
+};
 use common::query::{
-    Answer, Column, Comparison, Expr, Filter, FunctionKind, Order, Plan, Predicate, Shape, SpanField, TextMatch,
-    TraceField,
+    Column, CompareOp, FunctionKind, Predicate, QueryPlan, QueryResult, QueryShape, SpanExpr, SpanField, SpanFilter,
+    TextMatch, TraceField, TraceOrder,
 };
 use common::span::Span;
 use common::time::{TimeRange, UnixNanos};
@@ -19,7 +22,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use std::time::Duration;
 
-/// Traces without a root, with one, and with several spans that name no parent.
+/// Generates traces with no root, with one root, and with several spans that have no parent.
 pub(super) fn rooted_spans() -> impl Strategy<Value = Vec<Span>> {
     (spans(60), vec((1..20u8, 0..4u8), 60)).prop_map(|(mut spans, changes)| {
         for (span, (trace, parent)) in spans.iter_mut().zip(changes) {
@@ -30,116 +33,119 @@ pub(super) fn rooted_spans() -> impl Strategy<Value = Vec<Span>> {
     })
 }
 
-fn of_root() -> impl Strategy<Value = Expr> {
-    select(vec![TraceField::RootName, TraceField::RootService]).prop_map(Expr::Trace)
+fn root_field() -> impl Strategy<Value = SpanExpr> {
+    select(vec![TraceField::RootName, TraceField::RootService]).prop_map(SpanExpr::Trace)
 }
 
-pub(super) fn condition() -> BoxedStrategy<Filter> {
-    let how = select(vec![
-        Comparison::Equal,
-        Comparison::Equal,
-        Comparison::NotEqual,
-        Comparison::Less,
+pub(super) fn condition() -> BoxedStrategy<SpanFilter> {
+    let operator = select(vec![
+        CompareOp::Equal,
+        CompareOp::Equal,
+        CompareOp::NotEqual,
+        CompareOp::Less,
     ]);
     let predicate = prop_oneof![
-        4 => (how, select(vec!["", "a", "shop", "none"])).prop_map(|(how, text)| Predicate::Compare(how, text.into())),
-        1 => Just(Predicate::Compare(Comparison::AtLeast, 0i64.into())),
+        4 => (operator, select(vec!["", "a", "shop", "none"])).prop_map(|(operator, text)| Predicate::Compare(operator, text.into())),
+        1 => Just(Predicate::Compare(CompareOp::AtLeast, 0i64.into())),
         1 => Just(Predicate::Exists),
         1 => Just(Predicate::Like(TextMatch::Regex("^a.*$".into()))),
         1 => Just(Predicate::Unlike(TextMatch::In(vec!["a".into(), "ab".into()]))),
     ];
-    let test = (of_root(), predicate).prop_map(|(of, predicate)| Filter::value(of, predicate));
-    let simple = prop_oneof![6 => test, 2 => filter(), 1 => Just(Filter::All), 1 => Just(Filter::without_parent())];
+    let test = (root_field(), predicate).prop_map(|(expr, predicate)| SpanFilter::value(expr, predicate));
+    let simple =
+        prop_oneof![6 => test, 2 => filter(), 1 => Just(SpanFilter::All), 1 => Just(SpanFilter::without_parent())];
     let combined = simple.prop_recursive(2, 6, 2, |inner| {
         prop_oneof![
-            vec(inner.clone(), 2).prop_map(Filter::And),
-            vec(inner.clone(), 2).prop_map(Filter::Or),
+            vec(inner.clone(), 2).prop_map(SpanFilter::And),
+            vec(inner.clone(), 2).prop_map(SpanFilter::Or),
             inner.prop_map(|inner| !inner),
         ]
     });
     combined.boxed()
 }
 
-pub(super) fn stage() -> impl Strategy<Value = Stage> {
-    let sides = || (condition(), condition()).prop_map(|(a, b)| Box::new((Choice::Spans(a), Choice::Spans(b))));
-    let keep = select(vec![Keep::Related, Keep::Unrelated, Keep::Both]);
-    let how = Relation::Descendant;
-    let choice = prop_oneof![
-        3 => condition().prop_map(Choice::Spans),
-        1 => sides().prop_map(Choice::Both),
-        1 => sides().prop_map(Choice::Either),
-        1 => (keep, sides()).prop_map(move |(keep, sides)| Choice::Related { how, keep, sides }),
+pub(super) fn stage() -> impl Strategy<Value = SpanSetStage> {
+    let sides =
+        || (condition(), condition()).prop_map(|(a, b)| Box::new((SpanSelector::Spans(a), SpanSelector::Spans(b))));
+    let mode = select(vec![RelationMode::Related, RelationMode::Unrelated, RelationMode::Both]);
+    let relation = SpanRelation::Descendant;
+    let selector = prop_oneof![
+        3 => condition().prop_map(SpanSelector::Spans),
+        1 => sides().prop_map(SpanSelector::Both),
+        1 => sides().prop_map(SpanSelector::Either),
+        1 => (mode, sides()).prop_map(move |(mode, sides)| SpanSelector::Related { relation, mode, sides }),
     ];
-    choice.prop_map(Stage::Choose)
+    selector.prop_map(SpanSetStage::Select)
 }
 
-pub(super) fn key() -> impl Strategy<Value = SpanKey> {
-    let holds = condition().prop_map(|condition| Expr::Holds(condition.into()));
-    let of = prop_oneof![2 => of_root(), 1 => single_column().prop_map(Expr::Column), 1 => holds];
-    of.prop_map(|of| SpanKey { of, bucket: None })
+pub(super) fn key() -> impl Strategy<Value = SpanGroupKey> {
+    let condition_expr = condition().prop_map(|condition| SpanExpr::Holds(condition.into()));
+    let expr = prop_oneof![2 => root_field(), 1 => single_column().prop_map(SpanExpr::Column), 1 => condition_expr];
+    expr.prop_map(|expr| SpanGroupKey { expr, bucket: None })
 }
 
-pub(super) fn grouped(stages: Vec<Stage>, by: Vec<SpanKey>) -> Shape {
+pub(super) fn grouped(stages: Vec<SpanSetStage>, by: Vec<SpanGroupKey>) -> QueryShape {
     let duration = || Some(Column::Field(SpanField::Duration));
     let functions = vec![
-        counted_spans(),
-        counted(FunctionKind::Sum, duration()),
-        counted(FunctionKind::Min, duration()),
-        counted(FunctionKind::Quantile { at: vec![0.5] }, duration()),
+        count_function(),
+        span_function(FunctionKind::Sum, duration()),
+        span_function(FunctionKind::Min, duration()),
+        span_function(FunctionKind::Quantile { at: vec![0.5] }, duration()),
     ];
-    Shape::SpanGroups(SpanGroupsQuery {
+    QueryShape::SpanGroups(SpanGroupsQuery {
         stages,
         by,
         functions,
-        of_each: Vec::new(),
+        per_field: Vec::new(),
     })
 }
 
-pub(super) fn text(answer: Answer) -> String {
-    match answer {
-        Answer::Groups { .. } => format!("{:?}", aggregates::comparable(groups(answer))),
-        answer => comparable(answer),
+pub(super) fn canonical_string(result: QueryResult) -> String {
+    match result {
+        QueryResult::Groups { .. } => format!("{:?}", aggregates::comparable(groups(result))),
+        result => comparable(result),
     }
 }
 
-pub(super) fn expected(plan: &Plan, spans: &[Span]) -> String {
-    text(memory::answer(plan, spans, &QueryContext::unlimited()).unwrap())
+pub(super) fn expected(plan: &QueryPlan, spans: &[Span]) -> String {
+    canonical_string(memory::evaluate_plan(plan, spans, &QueryContext::unlimited()).unwrap())
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(common::effort::effort(64, 512)))]
 
     #[test]
-    fn traces_are_found_by_their_roots_wherever_these_lie(
-        spans in rooted_spans(), spread in spreads(), order in select(vec![Order::Newest, Order::Slowest]),
+    fn search_by_root_matches_the_reference_for_any_span_layout(
+        spans in rooted_spans(), spread in layouts(), order in select(vec![TraceOrder::Newest, TraceOrder::Slowest]),
         queries in vec((condition(), vec(stage(), 0..2), 1..4usize, ranges()), 4),
     ) {
         let view = view(&spans, spread);
         for (filter, stages, limit, range) in queries {
             let query = SummariesQuery { stages, ..SummariesQuery::new(limit, order, 3, Vec::new()) };
-            let plan = plan(Shape::Summaries(query), filter, range);
-            let found = answer(&plan, &view, QueryContext::unlimited()).unwrap();
-            prop_assert_eq!(text(found), expected(&plan, &spans), "{:?}", plan);
+            let plan = plan(QueryShape::Summaries(query), filter, range);
+            let found = run_plan(&plan, &view, QueryContext::unlimited()).unwrap();
+            prop_assert_eq!(canonical_string(found), expected(&plan, &spans), "{:?}", plan);
         }
     }
 
     #[test]
-    fn spans_are_grouped_by_their_roots_wherever_these_lie(
-        spans in rooted_spans(), spread in spreads(),
+    fn grouping_by_root_matches_the_reference_for_any_span_layout(
+        spans in rooted_spans(), spread in layouts(),
         queries in vec((condition(), vec(stage(), 0..2), vec(key(), 0..3), ranges()), 4),
     ) {
         let view = view(&spans, spread);
         for (filter, stages, by, range) in queries {
             let plan = plan(grouped(stages, by), filter, range);
             let context = QueryContext::unlimited();
-            let found = answer(&plan, &view, context.clone()).unwrap();
-            prop_assert_eq!(text(found), expected(&plan, &spans), "{:?}", plan);
+            let found = run_plan(&plan, &view, context.clone()).unwrap();
+            prop_assert_eq!(canonical_string(found), expected(&plan, &spans), "{:?}", plan);
             prop_assert_eq!(context.memory_used(), 0);
         }
     }
 }
 
-/// A trace for each nanosecond, with a root that begins long before its other span. The older they are, the rarer their roots.
+/// Returns one trace per nanosecond, each with a root that starts long before its other span. Older traces have rarer
+/// root names.
 fn many_traces() -> Vec<Span> {
     let trace = |number: u64| {
         let name = match number {
@@ -156,7 +162,7 @@ fn many_traces() -> Vec<Span> {
             ..Span::default()
         };
         let other = Span {
-            // Some have a second span without a parent, which is not their root.
+            // Some traces have a second span without a parent, which is not their root.
             parent_span_id: (!number.is_multiple_of(7)).then_some(SpanId([1; 8])),
             ..span(2, if number.is_multiple_of(2) { "rare" } else { "old" }, NOON)
         };
@@ -165,27 +171,27 @@ fn many_traces() -> Vec<Span> {
     (0..600).flat_map(trace).collect()
 }
 
-pub(super) fn root_is(name: &str) -> Filter {
-    Filter::compare(
-        Expr::Trace(TraceField::RootName),
-        Comparison::Equal,
-        Expr::Value(name.into()),
+pub(super) fn root_is(name: &str) -> SpanFilter {
+    SpanFilter::compare(
+        SpanExpr::Trace(TraceField::RootName),
+        CompareOp::Equal,
+        SpanExpr::Value(name.into()),
     )
 }
 
-/// The spans of each trace lie apart.
-const APART: Spread = Spread {
+/// Spreads the spans of each trace over different sources.
+const SCATTERED: SpanLayout = SpanLayout {
     heads: 1,
     blocks: 4,
-    runs: false,
+    consecutive: false,
     max_columns: 1_024,
 };
 
 #[test]
 fn traces_with_rare_roots_are_found_behind_many_others() {
     let spans = many_traces();
-    let view = view(&spans, APART);
-    let is_old = || Filter::text_equals(Column::Field(SpanField::Name), "old");
+    let view = view(&spans, SCATTERED);
+    let is_old = || SpanFilter::text_equals(Column::Field(SpanField::Name), "old");
     let without_roots = TimeRange::new(UnixNanos(NOON), UnixNanos(2 * NOON));
     for (filter, count) in [
         (root_is("usual"), 5),
@@ -193,43 +199,49 @@ fn traces_with_rare_roots_are_found_behind_many_others() {
         (root_is("rare"), 3),
         (root_is("none"), 0),
         (root_is("old").and(is_old()), 5),
-        (Filter::Or(vec![root_is("rare"), root_is("none").and(is_old())]), 3),
+        (SpanFilter::Or(vec![root_is("rare"), root_is("none").and(is_old())]), 3),
     ] {
-        for (order, range) in [(Order::Newest, without_roots), (Order::Slowest, TimeRange::ALL)] {
+        for (order, range) in [
+            (TraceOrder::Newest, without_roots),
+            (TraceOrder::Slowest, TimeRange::ALL),
+        ] {
             let query = SummariesQuery::new(5, order, 3, Vec::new());
-            let plan = plan(Shape::Summaries(query), filter.clone(), range);
+            let plan = plan(QueryShape::Summaries(query), filter.clone(), range);
             let context = QueryContext::unlimited();
-            let found = answer(&plan, &view, context.clone()).unwrap();
+            let found = run_plan(&plan, &view, context.clone()).unwrap();
             assert!(
-                matches!(&found, Answer::Summaries { found, .. } if found.len() == count),
+                matches!(&found, QueryResult::Summaries { found, .. } if found.len() == count),
                 "{plan:?}"
             );
-            assert_eq!(text(found), expected(&plan, &spans), "{plan:?}");
+            assert_eq!(canonical_string(found), expected(&plan, &spans), "{plan:?}");
             assert_eq!(context.memory_used(), 0);
         }
     }
 }
 
 #[test]
-fn roots_keep_to_the_memory() {
+fn root_lookup_respects_the_memory_limit() {
     let spans = many_traces();
-    let by = vec![SpanKey {
-        of: Expr::Trace(TraceField::RootName),
+    let by = vec![SpanGroupKey {
+        expr: SpanExpr::Trace(TraceField::RootName),
         bucket: None,
     }];
-    let plan = plan(grouped(Vec::new(), by), Filter::All, TimeRange::ALL);
-    let ask = |bytes| {
-        answer(
+    let plan = plan(grouped(Vec::new(), by), SpanFilter::All, TimeRange::ALL);
+    let run_with_limit = |bytes| {
+        run_plan(
             &plan,
-            &view(&spans, APART),
+            &view(&spans, SCATTERED),
             QueryContext::new(Duration::from_secs(60), bytes),
         )
     };
-    assert_eq!(text(ask(1 << 20).unwrap()), expected(&plan, &spans));
+    assert_eq!(
+        canonical_string(run_with_limit(1 << 20).unwrap()),
+        expected(&plan, &spans)
+    );
     // The smallest slice, a head and a block, has 480 traces.
-    let refused = ask(30_000);
+    let result = run_with_limit(30_000);
     assert!(
-        matches!(&refused, Err(QueryError::OverBudget { what, .. }) if what.contains("roots")),
-        "{refused:?}"
+        matches!(&result, Err(QueryError::OverBudget { what, .. }) if what.contains("roots")),
+        "{result:?}"
     );
 }

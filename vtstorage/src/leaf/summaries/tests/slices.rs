@@ -1,18 +1,24 @@
-//! Queries on whole traces work in slices and within a window: memory does not grow with the range, nor cost with the retention.
+//! Tests that whole-trace queries run in slices and within a window, so that memory does not grow with the time range
+//! and cost does not grow with the retention.
 
-use super::super::SpanGroups;
-use super::super::slices::Slice;
+use super::super::PreparedSpanGroups;
+use super::super::slices::SourceSlice;
 use super::super::window::SMALL_STORE_BLOCKS;
-use super::roots::{self, expected, grouped, root_is, text};
+use super::roots::{self, canonical_string, expected, grouped, root_is};
 use crate::engine::block::{MemoryChunks, StoredBlock};
-use crate::engine::store::{Catalogue, View};
+use crate::engine::store::{PartitionCatalog, StoreView};
 use crate::leaf::execute;
 use crate::leaf::testing::{NOON, TENANT, batch, blocks, filter};
-use crate::leaf::tests::{POOL, plan, query, ranges, spreads, view};
+use crate::leaf::tests::{POOL, layouts, plan, query, ranges, view};
 use common::contract::{QueryContext, QueryError};
 use common::ids::{SpanId, TraceId};
-use common::query::traces::{Choice, Keep, Relation, SpanGroupsQuery, SpanKey, Stage, SummariesQuery};
-use common::query::{Answer, Column, Comparison, Expr, Filter, Order, Plan, ScanStats, Shape, SpanField, TraceField};
+use common::query::traces::{
+    RelationMode, SpanGroupKey, SpanGroupsQuery, SpanRelation, SpanSelector, SpanSetStage, SummariesQuery,
+};
+use common::query::{
+    Column, CompareOp, QueryPlan, QueryResult, QueryShape, ScanStats, SpanExpr, SpanField, SpanFilter, TraceField,
+    TraceOrder,
+};
 use common::span::Span;
 use common::time::{TimeRange, UnixNanos};
 use futures::StreamExt as _;
@@ -29,25 +35,25 @@ const HOUR: u64 = 3_600_000_000_000;
 /// Longer than any trace of [`hourly_traces`].
 const MAX_TRACE_DURATION: Duration = Duration::from_secs(8 * 3_600);
 
-/// The groups of a plan if each block is a slice of its own.
-fn groups_block_by_block(plan: &Plan, view: &View) -> Answer {
-    let Shape::SpanGroups(shape) = &plan.shape else {
+/// Runs a span groups plan with one slice per block.
+fn groups_block_by_block(plan: &QueryPlan, view: &StoreView) -> QueryResult {
+    let QueryShape::SpanGroups(shape) = &plan.shape else {
         panic!("{plan:?}")
     };
-    let prepared = SpanGroups::new(plan, shape).unwrap();
+    let prepared = PreparedSpanGroups::new(plan, shape).unwrap();
     let context = QueryContext::unlimited();
     let query = Arc::new(query(plan, view, context.clone()).unwrap());
     let (sender, receiver) = mpsc::channel();
-    POOL.run(TENANT, &context, move || {
-        let slices = Slice::cut(&query, 0).unwrap();
+    POOL.spawn(TENANT, &context, move || {
+        let slices = SourceSlice::split_sources(&query, 0).unwrap();
         sender.send(prepared.group_slices(&query, &slices)).unwrap();
     });
     let (groups, _) = receiver.recv().unwrap().unwrap();
-    let mut answer = Answer::empty_for(plan);
+    let mut result = QueryResult::empty_for(plan);
     let stats = ScanStats::default();
-    answer.merge(Answer::Groups { groups, stats });
-    answer.finish(plan);
-    answer
+    result.merge(QueryResult::Groups { groups, stats });
+    result.finish(plan);
+    result
 }
 
 proptest! {
@@ -55,13 +61,13 @@ proptest! {
 
     #[test]
     fn each_span_counts_in_exactly_one_slice(
-        spans in roots::rooted_spans(), spread in spreads(), filter in prop_oneof![roots::condition(), filter()],
+        spans in roots::rooted_spans(), spread in layouts(), filter in prop_oneof![roots::condition(), filter()],
         stages in vec(prop_oneof![roots::stage(), super::stage()], 0..2), by in vec(roots::key(), 0..3),
         range in ranges(),
     ) {
         let plan = plan(grouped(stages, by), filter, range);
         let found = groups_block_by_block(&plan, &view(&spans, spread));
-        prop_assert_eq!(text(found), expected(&plan, &spans), "{:?}", plan);
+        prop_assert_eq!(canonical_string(found), expected(&plan, &spans), "{:?}", plan);
     }
 }
 
@@ -77,8 +83,8 @@ fn span(trace: u64, id: u8, name: &str, start: u64) -> Span {
     }
 }
 
-/// Traces that begin in each of 60 hours, each a chain of three spans in three different hours. The first trace of each hour lasts
-/// seven hours and ends in a span named `slow`; the others last two.
+/// Returns traces that start in each of 60 hours. Each is a chain of three spans in three different hours. The first
+/// trace of each hour lasts seven hours and ends in a span named `slow`. The others last two hours.
 fn hourly_traces(per_hour: u64) -> Vec<Span> {
     let trace = |number: u64| {
         let start = NOON + number / per_hour * HOUR + number % per_hour;
@@ -97,8 +103,8 @@ fn hourly_traces(per_hour: u64) -> Vec<Span> {
     (0..60 * per_hour).flat_map(trace).collect()
 }
 
-/// A block for each hour. Those outside of `readable` fail the query that opens them.
-fn hourly_view(spans: &[Span], readable: RangeInclusive<u64>) -> View {
+/// Returns a view with one block per hour. Opening a block outside `readable` fails the query.
+fn hourly_view(spans: &[Span], readable: RangeInclusive<u64>) -> StoreView {
     let mut hours: BTreeMap<u64, Vec<Span>> = BTreeMap::new();
     for span in spans {
         hours
@@ -113,89 +119,102 @@ fn hourly_view(spans: &[Span], readable: RangeInclusive<u64>) -> View {
             if readable.contains(&hour) {
                 stored.push(block);
             } else {
-                let nothing = Arc::new(MemoryChunks::new(Vec::new()));
+                let no_chunks = Arc::new(MemoryChunks::new(Vec::new()));
                 let summary = block.summary.clone();
-                stored.push(Arc::new(StoredBlock::summarized(block.id, block.day, summary, nothing)));
+                stored.push(Arc::new(StoredBlock::from_summary(
+                    block.id, block.day, summary, no_chunks,
+                )));
             }
         }
     }
     assert!(stored.len() > SMALL_STORE_BLOCKS);
-    View::of_parts(Vec::new(), stored, Catalogue::new(1_000).into())
+    StoreView::from_parts(Vec::new(), stored, PartitionCatalog::new(1_000).into())
 }
 
 fn run(
-    plan: &Plan,
-    view: &View,
+    plan: &QueryPlan,
+    view: &StoreView,
     context: &QueryContext,
     max_trace_duration: Option<Duration>,
-) -> Result<Answer, QueryError> {
+) -> Result<QueryResult, QueryError> {
     let mut query = query(plan, view, context.clone())?;
     query.max_trace_duration = max_trace_duration;
-    let mut whole = Answer::empty_for(plan);
-    for part in block_on(execute::answers(query)?.collect::<Vec<_>>()) {
-        whole.merge(part?);
+    let mut result = QueryResult::empty_for(plan);
+    for part in block_on(execute::start_local(query)?.collect::<Vec<_>>()) {
+        result.merge(part?);
     }
-    whole.finish(plan);
-    Ok(whole)
+    result.finish(plan);
+    Ok(result)
 }
 
 fn hours(first: u64, last: u64) -> TimeRange {
     TimeRange::new(UnixNanos(NOON + first * HOUR), UnixNanos(NOON + last * HOUR + HOUR / 2))
 }
 
-fn named(name: &str) -> Filter {
-    Filter::text_equals(Column::Field(SpanField::Name), name)
+fn named(name: &str) -> SpanFilter {
+    SpanFilter::text_equals(Column::Field(SpanField::Name), name)
 }
 
-fn descendants(ancestor: &str, descendant: &str) -> Vec<Stage> {
-    vec![Stage::Choose(Choice::Related {
-        how: Relation::Descendant,
-        keep: Keep::Related,
-        sides: Box::new((Choice::Spans(named(ancestor)), Choice::Spans(named(descendant)))),
+fn descendants(ancestor: &str, descendant: &str) -> Vec<SpanSetStage> {
+    vec![SpanSetStage::Select(SpanSelector::Related {
+        relation: SpanRelation::Descendant,
+        mode: RelationMode::Related,
+        sides: Box::new((
+            SpanSelector::Spans(named(ancestor)),
+            SpanSelector::Spans(named(descendant)),
+        )),
     })]
 }
 
-fn longer_than(hours: u64) -> Filter {
-    let limit = Expr::Value((hours * HOUR).cast_signed().into());
-    Filter::compare(Expr::Trace(TraceField::Duration), Comparison::Greater, limit)
+fn longer_than(hours: u64) -> SpanFilter {
+    let limit = SpanExpr::Value((hours * HOUR).cast_signed().into());
+    SpanFilter::compare(SpanExpr::Trace(TraceField::Duration), CompareOp::Greater, limit)
 }
 
-fn search(stages: Vec<Stage>, order: Order) -> Shape {
-    Shape::Summaries(SummariesQuery {
+fn search(stages: Vec<SpanSetStage>, order: TraceOrder) -> QueryShape {
+    QueryShape::Summaries(SummariesQuery {
         stages,
         ..SummariesQuery::new(20, order, 3, Vec::new())
     })
 }
 
-fn count(stages: Vec<Stage>, by: Vec<SpanKey>) -> Shape {
-    Shape::SpanGroups(SpanGroupsQuery {
+fn count(stages: Vec<SpanSetStage>, by: Vec<SpanGroupKey>) -> QueryShape {
+    QueryShape::SpanGroups(SpanGroupsQuery {
         stages,
         by,
-        functions: vec![super::counted_spans()],
-        of_each: Vec::new(),
+        functions: vec![super::count_function()],
+        per_field: Vec::new(),
     })
 }
 
-/// Searches that find some traces or none, and groups by roots and by structure.
-fn plans(range: TimeRange) -> Vec<Plan> {
+/// Returns searches with and without results, and groupings by root and by structure.
+fn plans(range: TimeRange) -> Vec<QueryPlan> {
     let by_root = || {
-        vec![SpanKey {
-            of: Expr::Trace(TraceField::RootName),
+        vec![SpanGroupKey {
+            expr: SpanExpr::Trace(TraceField::RootName),
             bucket: None,
         }]
     };
     vec![
-        plan(search(Vec::new(), Order::Newest), longer_than(6), range),
-        plan(search(Vec::new(), Order::Slowest), longer_than(6), range),
-        plan(search(Vec::new(), Order::Newest), root_is("checkout"), range),
+        plan(search(Vec::new(), TraceOrder::Newest), longer_than(6), range),
+        plan(search(Vec::new(), TraceOrder::Slowest), longer_than(6), range),
+        plan(search(Vec::new(), TraceOrder::Newest), root_is("checkout"), range),
         plan(
-            search(descendants("checkout", "slow"), Order::Newest),
-            Filter::All,
+            search(descendants("checkout", "slow"), TraceOrder::Newest),
+            SpanFilter::All,
             range,
         ),
-        plan(search(descendants("fast", "call"), Order::Newest), Filter::All, range),
-        plan(count(Vec::new(), by_root()), Filter::All, range),
-        plan(count(descendants("checkout", "fast"), by_root()), Filter::All, range),
+        plan(
+            search(descendants("fast", "call"), TraceOrder::Newest),
+            SpanFilter::All,
+            range,
+        ),
+        plan(count(Vec::new(), by_root()), SpanFilter::All, range),
+        plan(
+            count(descendants("checkout", "fast"), by_root()),
+            SpanFilter::All,
+            range,
+        ),
     ]
 }
 
@@ -207,7 +226,7 @@ fn memory_does_not_grow_with_the_range() {
     for plan in plans(TimeRange::ALL) {
         let context = QueryContext::new(Duration::from_secs(600), 640 << 10);
         let found = run(&plan, &view, &context, Some(MAX_TRACE_DURATION)).unwrap();
-        assert_eq!(text(found), expected(&plan, &spans), "{plan:?}");
+        assert_eq!(canonical_string(found), expected(&plan, &spans), "{plan:?}");
         assert_eq!(context.memory_used(), 0, "{plan:?}");
     }
 }
@@ -221,9 +240,9 @@ fn blocks_outside_the_window_are_not_opened() {
         // Hour 36 begins at midnight.
         for plan in plans(hours(35, 37)) {
             let found = run(&plan, &view, &QueryContext::unlimited(), Some(MAX_TRACE_DURATION)).unwrap();
-            assert_eq!(text(found), expected(&plan, &spans), "{plan:?}");
+            assert_eq!(canonical_string(found), expected(&plan, &spans), "{plan:?}");
         }
-        let plan = plan(search(Vec::new(), Order::Newest), longer_than(6), hours(35, 37));
+        let plan = plan(search(Vec::new(), TraceOrder::Newest), longer_than(6), hours(35, 37));
         assert!(run(&plan, &view, &QueryContext::unlimited(), None).is_err());
     }
 }
@@ -233,14 +252,14 @@ fn a_found_trace_is_summarized_with_a_parent_outside_the_window() {
     let mut spans = hourly_traces(1);
     spans.push(span(1_000, 1, "order", NOON));
     spans.push(span(1_000, 2, "refund", NOON + 50 * HOUR));
-    let plan = plan(search(Vec::new(), Order::Newest), named("refund"), hours(50, 50));
+    let plan = plan(search(Vec::new(), TraceOrder::Newest), named("refund"), hours(50, 50));
     let view = hourly_view(&spans, 0..=u64::MAX);
     let found = run(&plan, &view, &QueryContext::unlimited(), Some(MAX_TRACE_DURATION)).unwrap();
     assert!(
-        matches!(&found, Answer::Summaries { found, .. } if found.len() == 1 && found[0].root.is_some()),
+        matches!(&found, QueryResult::Summaries { found, .. } if found.len() == 1 && found[0].root.is_some()),
         "{found:?}"
     );
-    assert_eq!(text(found), expected(&plan, &spans));
+    assert_eq!(canonical_string(found), expected(&plan, &spans));
 }
 
 #[test]
@@ -249,12 +268,16 @@ fn split_traces_are_ruled_out_without_being_loaded() {
     let view = hourly_view(&spans, 0..=u64::MAX);
     let range = hours(35, 37);
     for plan in [
-        plan(search(Vec::new(), Order::Newest), longer_than(8), range),
-        plan(search(descendants("absent", "call"), Order::Newest), Filter::All, range),
+        plan(search(Vec::new(), TraceOrder::Newest), longer_than(8), range),
+        plan(
+            search(descendants("absent", "call"), TraceOrder::Newest),
+            SpanFilter::All,
+            range,
+        ),
     ] {
-        let answer = run(&plan, &view, &QueryContext::unlimited(), Some(MAX_TRACE_DURATION)).unwrap();
-        let Answer::Summaries { found, stats } = answer else {
-            panic!("{answer:?}")
+        let result = run(&plan, &view, &QueryContext::unlimited(), Some(MAX_TRACE_DURATION)).unwrap();
+        let QueryResult::Summaries { found, stats } = result else {
+            panic!("{result:?}")
         };
         assert!(found.is_empty());
         // The three blocks of the range are searched for candidates. Loading traces would count more.
@@ -268,11 +291,11 @@ fn a_query_that_exceeds_its_memory_releases_what_it_reserved() {
     let view = hourly_view(&spans, 0..=u64::MAX);
     let plan = plan(
         count(descendants("checkout", "fast"), Vec::new()),
-        Filter::All,
+        SpanFilter::All,
         TimeRange::ALL,
     );
     let context = QueryContext::new(Duration::from_secs(600), 1_000);
-    let refused = run(&plan, &view, &context, Some(MAX_TRACE_DURATION));
-    assert!(matches!(refused, Err(QueryError::OverBudget { .. })), "{refused:?}");
+    let result = run(&plan, &view, &context, Some(MAX_TRACE_DURATION));
+    assert!(matches!(result, Err(QueryError::OverBudget { .. })), "{result:?}");
     assert_eq!(context.memory_used(), 0);
 }

@@ -1,50 +1,50 @@
-//! Sorting of all rows.
+//! Sorting without a limit.
 
 use super::super::super::row_store::RowStore;
-use super::super::super::{Account, ExecError, Flow, Out, Pipe, Rows};
-use super::Place;
-use super::key::{KeyPart, Order};
+use super::super::super::{ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
+use super::SortOutputOptions;
+use super::key::{RowSortSpec, SortKeyPart};
 
-/// Holds all rows until the end.
-pub(super) struct FullSort {
-    order: Order,
-    place: Place,
-    /// The parts of all keys, one after the other
-    parts: Vec<KeyPart>,
+/// Buffers all rows until the end of the input.
+pub(super) struct FullSortExec {
+    order: RowSortSpec,
+    output: SortOutputOptions,
+    /// The sort keys of all rows, concatenated.
+    key_parts: Vec<SortKeyPart>,
     store: RowStore,
-    account: Account,
+    memory: MemoryReservation,
 }
 
-impl FullSort {
-    pub(super) fn new(order: Order, place: Place, account: Account) -> Self {
+impl FullSortExec {
+    pub(super) fn new(order: RowSortSpec, output: SortOutputOptions, memory: MemoryReservation) -> Self {
         Self {
             order,
-            place,
-            parts: Vec::new(),
+            output,
+            key_parts: Vec::new(),
             store: RowStore::default(),
-            account,
+            memory,
         }
     }
 }
 
-impl Pipe for FullSort {
-    fn push(&mut self, rows: Rows, _: &mut Out<'_>) -> Result<Flow, ExecError> {
-        let row_bytes = size_of::<usize>() + self.order.width() * size_of::<KeyPart>();
-        self.account.grow(rows.len() * row_bytes)?;
+impl PipeExec for FullSortExec {
+    fn push(&mut self, rows: RowBlock, _: &mut RowBlockSink<'_>) -> Result<RowDemand, ExecError> {
+        let row_bytes = size_of::<usize>() + self.order.width() * size_of::<SortKeyPart>();
+        self.memory.grow(rows.len() * row_bytes)?;
         let keys = self.order.keys(&rows);
-        (0..rows.len()).for_each(|row| keys.write(row, &mut self.parts));
-        self.store.append(rows, &mut self.account)?;
-        Ok(Flow::More)
+        (0..rows.len()).for_each(|row| keys.write(row, &mut self.key_parts));
+        self.store.append(rows, &mut self.memory)?;
+        Ok(RowDemand::More)
     }
 
-    fn finish(&mut self, out: &mut Out<'_>) -> Result<(), ExecError> {
-        let (parts, width) = (std::mem::take(&mut self.parts), self.order.width());
+    fn finish(&mut self, out: &mut RowBlockSink<'_>) -> Result<(), ExecError> {
+        let (parts, width) = (std::mem::take(&mut self.key_parts), self.order.width());
         let key = |row: &usize| parts.get(row * width..(row + 1) * width);
         let mut order: Vec<usize> = (0..self.store.len()).collect();
         order.sort_by(|a, b| key(a).cmp(&key(b)));
         drop(parts);
-        let order = order.get(self.place.offset..).unwrap_or(&[]);
+        let order = order.get(self.output.offset..).unwrap_or(&[]);
         let store = std::mem::take(&mut self.store);
-        store.emit(order, |rows, first| self.place.set_rank(rows, first, &[]), out)
+        store.emit(order, |rows, first| self.output.set_rank(rows, first, &[]), out)
     }
 }

@@ -1,28 +1,28 @@
-//! What rows are compared by.
+//! Sort keys of rows.
 
 use std::cmp::Ordering;
 
 use super::super::super::super::ast::pipes::SortField;
-use super::super::super::groups::Values;
+use super::super::super::groups::ColumnSlice;
 use super::super::super::rows::RowColumn;
-use super::super::super::{Rows, Text, json};
+use super::super::super::{ArcStr, RowBlock, json};
 use common::query::natural_order::OrderKey;
 
-/// The fields of an order; none for all fields of a row.
-pub(super) struct Order {
+/// The sort fields and their directions. With no fields, whole rows are compared.
+pub(super) struct RowSortSpec {
     names: Vec<String>,
     descending: Vec<bool>,
 }
 
-/// A value of a row that it is compared by.
+/// One component of a row's sort key.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct KeyPart {
+pub(super) struct SortKeyPart {
     key: OrderKey,
     descending: bool,
 }
 
-impl Ord for KeyPart {
-    /// The direction of both is the same: they are of one field.
+impl Ord for SortKeyPart {
+    /// Both parts come from the same field, so they have the same direction.
     fn cmp(&self, other: &Self) -> Ordering {
         if self.descending {
             other.key.cmp(&self.key)
@@ -32,13 +32,13 @@ impl Ord for KeyPart {
     }
 }
 
-impl PartialOrd for KeyPart {
+impl PartialOrd for SortKeyPart {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl Order {
+impl RowSortSpec {
     /// `descending` reverses the whole order.
     pub(super) fn new(by: &[SortField], descending: bool) -> Self {
         if by.is_empty() {
@@ -53,56 +53,56 @@ impl Order {
         }
     }
 
-    /// How many parts the key of a row has.
+    /// Number of parts in a row's sort key.
     pub(super) fn width(&self) -> usize {
         self.descending.len()
     }
 
-    /// The keys of a block's rows.
-    pub(super) fn keys<'r>(&'r self, rows: &'r Rows) -> Keys<'r> {
-        let mut all = Vec::new();
+    /// Selects the columns of a block that form the sort keys.
+    pub(super) fn keys<'r>(&'r self, rows: &'r RowBlock) -> SortKeyColumns<'r> {
+        let mut all_columns = Vec::new();
         if self.names.is_empty() {
-            all.extend(&rows.columns);
-            all.sort_unstable_by(|a: &&RowColumn, b| a.name.cmp(&b.name));
+            all_columns.extend(&rows.columns);
+            all_columns.sort_unstable_by(|a: &&RowColumn, b| a.name.cmp(&b.name));
         }
-        Keys {
+        SortKeyColumns {
             order: self,
-            columns: Values::of_all(rows, &self.names),
-            all,
+            columns: ColumnSlice::for_fields(rows, &self.names),
+            all_columns,
         }
     }
 }
 
-/// The columns of a block that make keys.
-pub(super) struct Keys<'r> {
-    order: &'r Order,
-    columns: Vec<Values<'r>>,
-    all: Vec<&'r RowColumn>,
+/// The columns of a block from which sort keys are built.
+pub(super) struct SortKeyColumns<'r> {
+    order: &'r RowSortSpec,
+    columns: Vec<ColumnSlice<'r>>,
+    all_columns: Vec<&'r RowColumn>,
 }
 
-impl Keys<'_> {
+impl SortKeyColumns<'_> {
     /// Appends the key of a row.
-    pub(super) fn write(&self, row: usize, parts: &mut Vec<KeyPart>) {
+    pub(super) fn write(&self, row: usize, parts: &mut Vec<SortKeyPart>) {
         if self.columns.is_empty() {
             let descending = self.order.descending.first().copied().unwrap_or(false);
             let key = OrderKey::Text(self.whole_row(row));
-            parts.push(KeyPart { key, descending });
+            parts.push(SortKeyPart { key, descending });
             return;
         }
         for (column, descending) in self.columns.iter().zip(&self.order.descending) {
-            parts.push(KeyPart {
+            parts.push(SortKeyPart {
                 key: column.value(row).map_or(OrderKey::Empty, OrderKey::new),
                 descending: *descending,
             });
         }
     }
 
-    /// The row as one text, its fields in the order of their names.
-    fn whole_row(&self, row: usize) -> Text {
-        let fields = self.all.iter().filter_map(|column| {
+    /// Serializes the row as one JSON string, with its fields sorted by name.
+    fn whole_row(&self, row: usize) -> ArcStr {
+        let fields = self.all_columns.iter().filter_map(|column| {
             let value = column.values.get(row)?;
             Some((&*column.name, &**value))
         });
-        json::object(fields).into()
+        json::encode_object(fields).into()
     }
 }

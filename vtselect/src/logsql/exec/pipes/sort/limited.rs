@@ -1,144 +1,161 @@
-//! The first rows of an order, of each partition.
+//! Sorting with a limit: a top-K heap per partition.
 
 use std::collections::BinaryHeap;
 
-use super::super::super::groups::{Groups, Values};
+use super::super::super::groups::{ColumnSlice, GroupKeyTable};
 use super::super::super::row_store::RowStore;
-use super::super::super::{Account, ExecError, Flow, Out, Pipe, Rows};
-use super::Place;
-use super::key::{KeyPart, Order};
+use super::super::super::{ExecError, MemoryReservation, PipeExec, RowBlock, RowBlockSink, RowDemand};
+use super::SortOutputOptions;
+use super::key::{RowSortSpec, SortKeyPart};
 
-/// Holds the first `offset + limit` rows of each partition.
-pub(super) struct LimitedSort {
-    order: Order,
-    place: Place,
+/// Buffers the first `offset + limit` rows of each partition.
+pub(super) struct LimitedSortExec {
+    order: RowSortSpec,
+    output: SortOutputOptions,
     partition_by: Vec<String>,
-    partitions: Groups,
-    held: TopRows,
+    partitions: GroupKeyTable,
+    top_rows: PartitionedTopRows,
 }
 
-/// The rows that may be in the result.
-struct TopRows {
-    /// How many of each partition
-    most: usize,
-    heaps: Vec<BinaryHeap<Entry>>,
+/// The rows that can still be in the result.
+struct PartitionedTopRows {
+    /// Maximum number of rows per partition.
+    max_rows: usize,
+    heaps: Vec<BinaryHeap<SortHeapEntry>>,
     store: RowStore,
-    arrived: u64,
-    account: Account,
+    next_sequence: u64,
+    memory: MemoryReservation,
 }
 
-/// A row that is held. The greatest one is the first to go.
+/// A buffered row. The greatest entry is evicted first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Entry {
-    key: Box<[KeyPart]>,
-    arrived: u64,
+struct SortHeapEntry {
+    key: Box<[SortKeyPart]>,
+    sequence: u64,
     slot: usize,
 }
 
-/// A row of a block, and the places of the block's columns in the store.
-struct Candidate<'r> {
-    rows: &'r Rows,
-    places: &'r [usize],
+/// A row of an input block, with the indexes of the block's columns in the row store.
+struct SortCandidate<'r> {
+    rows: &'r RowBlock,
+    column_indexes: &'r [usize],
     row: usize,
 }
 
-impl LimitedSort {
-    pub(super) fn new(order: Order, place: Place, limit: usize, partition_by: &[String], account: Account) -> Self {
+impl LimitedSortExec {
+    pub(super) fn new(
+        order: RowSortSpec,
+        output: SortOutputOptions,
+        limit: usize,
+        partition_by: &[String],
+        memory: MemoryReservation,
+    ) -> Self {
         Self {
             order,
             partition_by: partition_by.to_vec(),
-            partitions: Groups::new(partition_by.len()),
-            held: TopRows {
-                most: place.offset.saturating_add(limit),
+            partitions: GroupKeyTable::new(partition_by.len()),
+            top_rows: PartitionedTopRows {
+                max_rows: output.offset.saturating_add(limit),
                 heaps: Vec::new(),
                 store: RowStore::default(),
-                arrived: 0,
-                account,
+                next_sequence: 0,
+                memory,
             },
-            place,
+            output,
         }
     }
 
-    /// The rows that are passed on, partition by partition, and where each partition starts.
-    fn result(&mut self) -> (Vec<usize>, Vec<usize>) {
+    /// Returns the output rows, partition by partition, and the start position of each partition.
+    fn take_sorted(&mut self) -> (Vec<usize>, Vec<usize>) {
         let mut slots = Vec::new();
         let mut starts = Vec::new();
         for partition in self.partitions.in_partition_order() {
-            let heap = self.held.heaps.get_mut(partition).map(std::mem::take);
+            let heap = self.top_rows.heaps.get_mut(partition).map(std::mem::take);
             let entries = heap.unwrap_or_default().into_sorted_vec();
             starts.push(slots.len());
-            slots.extend(entries.into_iter().skip(self.place.offset).map(|entry| entry.slot));
+            slots.extend(entries.into_iter().skip(self.output.offset).map(|entry| entry.slot));
         }
         (slots, starts)
     }
 }
 
-impl TopRows {
+impl PartitionedTopRows {
     fn add_partition(&mut self, bytes: usize) -> Result<(), ExecError> {
         self.heaps.push(BinaryHeap::new());
-        self.account.grow(bytes + size_of::<BinaryHeap<Entry>>())
+        self.memory.grow(bytes + size_of::<BinaryHeap<SortHeapEntry>>())
     }
 
-    /// Holds the row, if it is among the first of its partition; that takes its key.
-    fn offer(&mut self, partition: usize, key: &mut Vec<KeyPart>, candidate: &Candidate<'_>) -> Result<(), ExecError> {
+    /// Buffers the row if it is among the first rows of its partition. In that case `key` is drained.
+    fn offer(
+        &mut self,
+        partition: usize,
+        key: &mut Vec<SortKeyPart>,
+        candidate: &SortCandidate<'_>,
+    ) -> Result<(), ExecError> {
         let Some(heap) = self.heaps.get_mut(partition) else {
             return Ok(());
         };
-        let old = if heap.len() < self.most {
-            self.account
-                .grow(size_of::<Entry>() + key.len() * size_of::<KeyPart>())?;
+        let evicted_slot = if heap.len() < self.max_rows {
+            self.memory
+                .grow(size_of::<SortHeapEntry>() + key.len() * size_of::<SortKeyPart>())?;
             None
         } else {
-            // A row that arrived later is behind its equals.
+            // On a tie, the earlier row wins.
             match heap.peek() {
                 Some(worst) if **key < *worst.key => heap.pop().map(|worst| worst.slot),
                 _ => return Ok(()),
             }
         };
-        let Candidate { rows, places, row } = candidate;
-        heap.push(Entry {
+        let SortCandidate {
+            rows,
+            column_indexes,
+            row,
+        } = candidate;
+        heap.push(SortHeapEntry {
             key: key.drain(..).collect(),
-            arrived: self.arrived,
-            slot: self.store.put(old, rows, *row, places, &mut self.account)?,
+            sequence: self.next_sequence,
+            slot: self
+                .store
+                .put(evicted_slot, rows, *row, column_indexes, &mut self.memory)?,
         });
-        self.arrived += 1;
+        self.next_sequence += 1;
         Ok(())
     }
 }
 
-impl Pipe for LimitedSort {
-    fn push(&mut self, rows: Rows, _: &mut Out<'_>) -> Result<Flow, ExecError> {
+impl PipeExec for LimitedSortExec {
+    fn push(&mut self, rows: RowBlock, _: &mut RowBlockSink<'_>) -> Result<RowDemand, ExecError> {
         let Self {
             order,
-            held,
+            top_rows,
             partitions,
             ..
         } = self;
-        let columns = Values::of_all(&rows, &self.partition_by);
-        let places = held.store.places(&rows);
+        let columns = ColumnSlice::for_fields(&rows, &self.partition_by);
+        let column_indexes = top_rows.store.map_columns(&rows);
         let keys = order.keys(&rows);
         let mut key = Vec::with_capacity(order.width());
         for row in 0..rows.len() {
             let (partition, bytes) = partitions.add(&columns, row);
-            if partition == held.heaps.len() {
-                held.add_partition(bytes)?;
+            if partition == top_rows.heaps.len() {
+                top_rows.add_partition(bytes)?;
             }
             key.clear();
             keys.write(row, &mut key);
-            let candidate = Candidate {
+            let candidate = SortCandidate {
                 rows: &rows,
-                places: &places,
+                column_indexes: &column_indexes,
                 row,
             };
-            held.offer(partition, &mut key, &candidate)?;
+            top_rows.offer(partition, &mut key, &candidate)?;
         }
-        Ok(Flow::More)
+        Ok(RowDemand::More)
     }
 
-    fn finish(&mut self, out: &mut Out<'_>) -> Result<(), ExecError> {
-        let (slots, starts) = self.result();
-        let store = std::mem::take(&mut self.held.store);
-        let set_rank = |rows: &mut Rows, first: usize| self.place.set_rank(rows, first, &starts);
+    fn finish(&mut self, out: &mut RowBlockSink<'_>) -> Result<(), ExecError> {
+        let (slots, starts) = self.take_sorted();
+        let store = std::mem::take(&mut self.top_rows.store);
+        let set_rank = |rows: &mut RowBlock, first: usize| self.output.set_rank(rows, first, &starts);
         store.emit(&slots, set_rank, out)
     }
 }

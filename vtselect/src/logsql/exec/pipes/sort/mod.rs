@@ -1,60 +1,62 @@
-//! `sort`, `first`, `last`: rows in the order of some fields.
+//! `sort`, `first`, `last`: sort rows by the given fields.
 //!
-//! With a limit only the rows that may be in the result are held ([`limited`]), without one all are ([`full`]). Rows
-//! that compare as equal stay in the order they arrived in.
+//! With a limit, only the rows that can still be in the result are buffered ([`limited`]). Without one, all rows are
+//! ([`full`]). The sort is stable.
 
 mod full;
 mod key;
 mod limited;
 
 use super::super::super::ast::pipes;
-use super::super::{Account, Pipe, Rows, Text};
-use full::FullSort;
-use key::Order;
-use limited::LimitedSort;
+use super::super::{ArcStr, MemoryReservation, PipeExec, RowBlock};
+use full::FullSortExec;
+use key::RowSortSpec;
+use limited::LimitedSortExec;
 
-/// Makes a `sort` ready.
-pub(super) fn new(shape: &pipes::Sort, account: Account) -> Box<dyn Pipe> {
-    let order = Order::new(&shape.by, shape.descending);
-    let place = Place {
-        offset: size(shape.offset),
-        rank: shape.rank.clone(),
+/// Builds the executor for a `sort`.
+pub(super) fn new(args: &pipes::SortPipe, memory: MemoryReservation) -> Box<dyn PipeExec> {
+    let order = RowSortSpec::new(&args.by, args.descending);
+    let output = SortOutputOptions {
+        offset: saturating_usize(args.offset),
+        rank: args.rank.clone(),
     };
-    if shape.limit == 0 {
-        Box::new(FullSort::new(order, place, account))
+    if args.limit == 0 {
+        Box::new(FullSortExec::new(order, output, memory))
     } else {
-        Box::new(LimitedSort::new(
+        Box::new(LimitedSortExec::new(
             order,
-            place,
-            size(shape.limit),
-            &shape.partition_by,
-            account,
+            output,
+            saturating_usize(args.limit),
+            &args.partition_by,
+            memory,
         ))
     }
 }
 
-fn size(rows: u64) -> usize {
+fn saturating_usize(rows: u64) -> usize {
     usize::try_from(rows).unwrap_or(usize::MAX)
 }
 
-/// Which of the ordered rows are passed on, and the field that gets the place of each.
-struct Place {
+/// Output options of a sort: the number of sorted rows to skip, and the field that receives each row's rank.
+struct SortOutputOptions {
     offset: usize,
     rank: Option<String>,
 }
 
-impl Place {
-    /// Sets the rank of rows, the first of which is at this place, counted from 0 after the offset. The rank starts
-    /// again at each of the given places.
-    fn set_rank(&self, rows: &mut Rows, first: usize, starts: &[usize]) {
+impl SortOutputOptions {
+    /// Sets the rank field of a block whose first row has the position `first`, counted from 0 after the offset. The
+    /// rank restarts at each position in `partition_starts`.
+    fn set_rank(&self, rows: &mut RowBlock, first: usize, partition_starts: &[usize]) {
         let Some(rank) = &self.rank else {
             return;
         };
-        let rank_of = |place: usize| {
-            let start = starts.partition_point(|start| *start <= place).checked_sub(1);
-            let start = start.and_then(|i| starts.get(i)).copied().unwrap_or(0);
-            Text::from((self.offset.saturating_add(place - start).saturating_add(1)).to_string())
+        let rank_at = |position: usize| {
+            let start = partition_starts
+                .partition_point(|start| *start <= position)
+                .checked_sub(1);
+            let start = start.and_then(|i| partition_starts.get(i)).copied().unwrap_or(0);
+            ArcStr::from((self.offset.saturating_add(position - start).saturating_add(1)).to_string())
         };
-        rows.set(rank, (first..first + rows.len()).map(rank_of).collect());
+        rows.set(rank, (first..first + rows.len()).map(rank_at).collect());
     }
 }

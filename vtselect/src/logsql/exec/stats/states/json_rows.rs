@@ -1,32 +1,32 @@
-//! Rows as JSON texts, in the order they came or in an order of their own.
+//! The state of `json_values`: JSON-encoded rows, in input order or sorted.
 
 use std::cmp::Ordering;
 
 use common::query::natural_order::OrderKey;
 
-use super::super::Text;
+use super::super::ArcStr;
 
-/// A row and the values it is ordered by.
+/// A JSON-encoded row with its sort keys.
 #[derive(Debug, Clone, PartialEq)]
 pub struct JsonRow {
-    /// As many as the state has directions.
+    /// One key per sort direction of the state.
     pub keys: Vec<OrderKey>,
     /// The row as a JSON object.
-    pub json: Text,
+    pub json: ArcStr,
 }
 
-/// Rows, at most `limit` of them unless that is 0: the first that come, or the first in order.
+/// Collects the first `limit` rows, in input order or in sort order. A limit of 0 means unlimited.
 #[derive(Debug, Clone, PartialEq)]
-pub struct JsonRows {
+pub struct JsonRowsState {
     limit: u64,
-    /// For each key, true when the greatest value is first.
+    /// For each sort key, true if it is sorted in descending order.
     descending: Vec<bool>,
     rows: Vec<JsonRow>,
     bytes: usize,
 }
 
-impl JsonRows {
-    /// No rows yet. Without directions the order is that of arrival.
+impl JsonRowsState {
+    /// Creates an empty state. If `descending` is empty, rows stay in input order.
     pub fn new(descending: Vec<bool>, limit: u64) -> Self {
         Self {
             limit,
@@ -41,27 +41,27 @@ impl JsonRows {
         if self.is_full() {
             return;
         }
-        self.bytes += bytes_of(&row);
+        self.bytes += row_bytes(&row);
         self.rows.push(row);
-        // Twice as many as needed, so that sorting is rare.
-        let most = self.limit.saturating_mul(2).max(64);
-        if self.limit > 0 && self.rows.len() as u64 > most {
+        // Buffer twice the limit, so that sorting is rare.
+        let prune_threshold = self.limit.saturating_mul(2).max(64);
+        if self.limit > 0 && self.rows.len() as u64 > prune_threshold {
             self.prune();
         }
     }
 
-    /// No further row would be kept.
+    /// True if no further row would be kept.
     pub fn is_full(&self) -> bool {
         self.limit > 0 && self.descending.is_empty() && self.rows.len() as u64 >= self.limit
     }
 
-    /// The rows in order.
-    pub fn finish(mut self) -> Vec<Text> {
+    /// Returns the rows in order.
+    pub fn finish(mut self) -> Vec<ArcStr> {
         self.prune();
         self.rows.into_iter().map(|row| row.json).collect()
     }
 
-    /// Sorts, and drops what is beyond the limit.
+    /// Sorts the rows and drops those beyond the limit.
     fn prune(&mut self) {
         let descending = &self.descending;
         if !descending.is_empty() {
@@ -70,10 +70,10 @@ impl JsonRows {
         if let Ok(limit @ 1..) = usize::try_from(self.limit) {
             self.rows.truncate(limit);
         }
-        self.bytes = self.rows.iter().map(bytes_of).sum();
+        self.bytes = self.rows.iter().map(row_bytes).sum();
     }
 
-    /// About how much memory the state holds beyond its own size.
+    /// Approximate heap memory usage in bytes.
     pub(super) fn memory_bytes(&self) -> usize {
         self.bytes
     }
@@ -85,6 +85,6 @@ fn compare(descending: &[bool], a: &JsonRow, b: &JsonRow) -> Ordering {
     orders.fold(Ordering::Equal, Ordering::then)
 }
 
-fn bytes_of(row: &JsonRow) -> usize {
+fn row_bytes(row: &JsonRow) -> usize {
     size_of::<JsonRow>() + row.json.len() + row.keys.len() * size_of::<OrderKey>()
 }

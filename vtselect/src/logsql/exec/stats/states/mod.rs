@@ -1,71 +1,71 @@
-//! What a function knows about the rows it has seen. Some of these states storage nodes compute, too, and send
-//! ([`common::query::states`]); the others are needed only where there are rows.
+//! Aggregation states of the stats functions. Some states are also computed and sent by storage nodes
+//! ([`common::query::states`]). The others are only used when aggregating rows here.
 
 mod histogram;
 mod json_rows;
 mod row;
 mod stddev;
-mod texts;
+mod uniq_values;
 mod values;
 
 use common::query::states;
 
-pub(super) use histogram::Histogram;
-pub(super) use json_rows::{JsonRow, JsonRows};
-pub(super) use row::Row;
-pub(super) use stddev::Stddev;
-pub(super) use texts::Texts;
-pub(super) use values::Values;
+pub(super) use histogram::LogHistogramState;
+pub(super) use json_rows::{JsonRow, JsonRowsState};
+pub(super) use row::PickedRowState;
+pub(super) use stddev::StddevState;
+pub(super) use uniq_values::UniqValuesState;
+pub(super) use values::ValueListState;
 
-/// A kind of state as a member of [`State`].
-pub(super) trait Kind: Sized {
+/// Converts between a concrete state type and the [`State`] enum.
+pub(super) trait StatsStateVariant: Sized {
     fn into_state(self) -> State;
-    /// The state, if it is of this kind.
-    fn of(state: State) -> Option<Self>;
-    /// The state, if it is of this kind.
-    fn of_mut(state: &mut State) -> Option<&mut Self>;
+    /// Returns the concrete state, if `state` is of this type.
+    fn from_state(state: State) -> Option<Self>;
+    /// Returns a mutable reference to the concrete state, if `state` is of this type.
+    fn from_state_mut(state: &mut State) -> Option<&mut Self>;
 }
 
-impl<T: states::Kind> Kind for T {
+impl<T: states::StateVariant> StatsStateVariant for T {
     fn into_state(self) -> State {
         State::Stored(self.into())
     }
 
-    fn of(state: State) -> Option<Self> {
+    fn from_state(state: State) -> Option<Self> {
         match state {
-            State::Stored(state) => T::of(state),
+            State::Stored(state) => T::from_state(state),
             _ => None,
         }
     }
 
-    fn of_mut(state: &mut State) -> Option<&mut Self> {
+    fn from_state_mut(state: &mut State) -> Option<&mut Self> {
         match state {
-            State::Stored(state) => T::of_mut(state),
+            State::Stored(state) => T::from_state_mut(state),
             _ => None,
         }
     }
 }
 
-/// A state that storage has computed.
+/// Wraps a state that was computed by storage.
 impl From<states::State> for State {
     fn from(state: states::State) -> Self {
         Self::Stored(state)
     }
 }
 
-/// Makes the enum of states from the kinds that only rows have.
+/// Generates the state enum from the list of state types that storage does not compute.
 macro_rules! states {
     ($($kind:ident)+) => {
-        /// The state of any function.
+        /// The aggregation state of any stats function.
         #[derive(Debug, Clone)]
         pub enum State {
-            /// Of a kind that storage has, too
+            /// A state type that storage also computes.
             Stored(states::State),
             $($kind($kind),)+
         }
 
         impl State {
-            /// About how much memory the state holds.
+            /// Approximate memory usage in bytes.
             pub fn memory_bytes(&self) -> usize {
                 match self {
                     Self::Stored(state) => state.memory_bytes(),
@@ -75,19 +75,19 @@ macro_rules! states {
         }
 
         $(
-            impl Kind for $kind {
+            impl StatsStateVariant for $kind {
                 fn into_state(self) -> State {
                     State::$kind(self)
                 }
 
-                fn of(state: State) -> Option<Self> {
+                fn from_state(state: State) -> Option<Self> {
                     match state {
                         State::$kind(state) => Some(state),
                         _ => None,
                     }
                 }
 
-                fn of_mut(state: &mut State) -> Option<&mut Self> {
+                fn from_state_mut(state: &mut State) -> Option<&mut Self> {
                     match state {
                         State::$kind(state) => Some(state),
                         _ => None,
@@ -98,4 +98,4 @@ macro_rules! states {
     };
 }
 
-states! { Histogram JsonRows Row Stddev Texts Values }
+states! { JsonRowsState LogHistogramState PickedRowState StddevState UniqValuesState ValueListState }

@@ -1,46 +1,48 @@
-//! One row of a group: any, or the one with the least or the greatest value of a field.
+//! State that selects one row of a group: an arbitrary row, or the one with the minimum or maximum value of a field.
 
 use common::query::natural_order::OrderKey;
-use common::query::states::Pick;
+use common::query::states::PickStrategy;
 
-use super::super::Text;
+use super::super::ArcStr;
 
-/// The row taken so far: the fields that were asked for, without empty ones.
+/// Holds the requested non-empty fields of the row selected so far.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Row {
-    pick: Pick,
-    best: Option<Best>,
+pub struct PickedRowState {
+    pick: PickStrategy,
+    best: Option<BestRowSoFar>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-struct Best {
+struct BestRowSoFar {
     key: OrderKey,
-    value: Text,
-    fields: Vec<(Text, Text)>,
+    value: ArcStr,
+    fields: Vec<(ArcStr, ArcStr)>,
 }
 
-impl Row {
-    /// No row yet.
-    pub fn new(pick: Pick) -> Self {
+impl PickedRowState {
+    /// Creates an empty state.
+    pub fn new(pick: PickStrategy) -> Self {
         Self { pick, best: None }
     }
 
-    /// True when no other row would be taken.
-    pub fn is_decided(&self) -> bool {
-        self.pick == Pick::Any && self.best.is_some()
+    /// True if no later row can replace the selected one.
+    pub fn is_final(&self) -> bool {
+        self.pick == PickStrategy::Any && self.best.is_some()
     }
 
-    /// Offers a row by the value that decides; a row where it is empty is not taken, and for [`Pick::Any`] it has no
-    /// meaning. `fields` gives the fields if the row is taken.
-    pub fn update(&mut self, value: &Text, fields: impl FnOnce() -> Vec<(Text, Text)>) {
+    /// Offers a row whose selecting field is `value`. Rows with an empty value are skipped, except with
+    /// [`PickStrategy::Any`], which ignores the value. `fields` is called only if the row is selected.
+    pub fn update(&mut self, value: &ArcStr, fields: impl FnOnce() -> Vec<(ArcStr, ArcStr)>) {
         let key = match self.pick {
-            Pick::Any if self.best.is_some() => return,
-            Pick::Any => OrderKey::Empty,
-            Pick::By(_) if value.is_empty() || self.best.as_ref().is_some_and(|best| best.value == *value) => return,
-            Pick::By(_) => OrderKey::new(value),
+            PickStrategy::Any if self.best.is_some() => return,
+            PickStrategy::Any => OrderKey::Empty,
+            PickStrategy::By(_) if value.is_empty() || self.best.as_ref().is_some_and(|best| best.value == *value) => {
+                return;
+            }
+            PickStrategy::By(_) => OrderKey::new(value),
         };
         if self.is_better(&key) {
-            self.best = Some(Best {
+            self.best = Some(BestRowSoFar {
                 key,
                 value: value.clone(),
                 fields: fields(),
@@ -48,8 +50,8 @@ impl Row {
         }
     }
 
-    /// The fields of the row; none when there was no row.
-    pub fn fields(&self) -> &[(Text, Text)] {
+    /// Returns the fields of the selected row, or none if no row was selected.
+    pub fn fields(&self) -> &[(ArcStr, ArcStr)] {
         self.best.as_ref().map_or(&[], |best| &best.fields)
     }
 
@@ -57,10 +59,10 @@ impl Row {
         self.pick.prefers(key, self.best.as_ref().map(|best| &best.key))
     }
 
-    /// About how much memory the state holds beyond its own size.
+    /// Approximate heap memory usage in bytes.
     pub(super) fn memory_bytes(&self) -> usize {
-        let pair = |(name, value): &(Text, Text)| name.len() + value.len() + 2 * (size_of::<Text>() + 16);
+        let pair = |(name, value): &(ArcStr, ArcStr)| name.len() + value.len() + 2 * (size_of::<ArcStr>() + 16);
         let fields = self.best.as_ref().map_or(0, |best| best.fields.iter().map(pair).sum());
-        fields + size_of::<Best>()
+        fields + size_of::<BestRowSoFar>()
     }
 }

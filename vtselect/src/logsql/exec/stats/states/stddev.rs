@@ -1,36 +1,37 @@
-//! Standard deviation, by the running method of Welford.
+//! Standard deviation, computed with Welford's online algorithm.
 
-/// Mean and squared differences from it.
+/// The running mean and the sum of squared deviations from it.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
-pub struct Stddev {
-    values: u64,
+pub struct StddevState {
+    count: u64,
     mean: f64,
-    squares: f64,
+    squared_deviations: f64,
 }
 
-impl Stddev {
-    /// Adds a number so many times; what is not a number does not count.
+impl StddevState {
+    /// Adds a value `times` times. NaN is ignored.
     pub fn update_f64_times(&mut self, value: f64, times: u64) {
         if value.is_nan() {
             return;
         }
-        self.values += times;
+        self.count += times;
         let delta = value - self.mean;
-        // In this order the first value is the mean exactly, so that rounding cannot make the squares negative.
-        self.mean += delta / (self.values as f64 / times as f64);
-        self.squares += delta * (value - self.mean) * times as f64;
+        // This order of operations makes the mean exactly equal to the first value, so rounding cannot make the sum of
+        // squares negative.
+        self.mean += delta / (self.count as f64 / times as f64);
+        self.squared_deviations += delta * (value - self.mean) * times as f64;
     }
 
-    /// The standard deviation of the values as the whole population; not a number when there was no value.
+    /// Returns the population standard deviation, or NaN if there were no values.
     pub fn stddev(&self) -> f64 {
-        if self.values == 0 {
+        if self.count == 0 {
             f64::NAN
         } else {
-            (self.squares / self.values as f64).sqrt()
+            (self.squared_deviations / self.count as f64).sqrt()
         }
     }
 
-    /// About how much memory the state holds beyond its own size.
+    /// Approximate heap memory usage in bytes.
     pub(super) fn memory_bytes(&self) -> usize {
         0
     }

@@ -1,17 +1,17 @@
-//! All values, in the order they came.
+//! The state of `values`: all values in input order.
 
-use super::super::Text;
+use super::super::ArcStr;
 
-/// Values, at most `limit` of them unless that is 0.
+/// Collects up to `limit` values. A limit of 0 means unlimited.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Values {
+pub struct ValueListState {
     limit: u64,
-    values: Vec<Text>,
+    values: Vec<ArcStr>,
     text_bytes: usize,
 }
 
-impl Values {
-    /// No values yet.
+impl ValueListState {
+    /// Creates an empty state.
     pub fn new(limit: u64) -> Self {
         Self {
             limit,
@@ -20,26 +20,26 @@ impl Values {
         }
     }
 
-    /// Adds a value, also an empty one.
-    pub fn update_text(&mut self, value: Text) {
+    /// Adds a value, even if it is empty.
+    pub fn update_text(&mut self, value: ArcStr) {
         if !self.is_full() {
             self.text_bytes += value.len();
             self.values.push(value);
         }
     }
 
-    /// More values would not be kept.
+    /// True if no further value would be kept.
     pub fn is_full(&self) -> bool {
         self.limit > 0 && self.values.len() as u64 >= self.limit
     }
 
-    /// The values.
-    pub fn get(&self) -> &[Text] {
+    /// Returns the collected values.
+    pub fn get(&self) -> &[ArcStr] {
         &self.values
     }
 
-    /// About how much memory the state holds beyond its own size.
+    /// Approximate heap memory usage in bytes.
     pub(super) fn memory_bytes(&self) -> usize {
-        self.values.capacity() * (size_of::<Text>() + 16) + self.text_bytes
+        self.values.capacity() * (size_of::<ArcStr>() + 16) + self.text_bytes
     }
 }

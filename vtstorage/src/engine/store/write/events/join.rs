@@ -1,43 +1,46 @@
-//! Adds events that wait to their spans, as far as these are stored.
+//! Adds pending events to those of their spans that are already stored.
 
 use crate::engine::error::StorageError;
-use crate::engine::store::control::waiting_events::Carrier;
+use crate::engine::store::control::pending_events::PendingEventEntry;
+use crate::engine::store::dedup::{FoundRecords, RecordLookup};
 use crate::engine::store::inner::StoreInner;
-use crate::engine::store::memory::heads::Settled;
-use crate::engine::store::memory::recent::{SpanKey, Starts};
+use crate::engine::store::memory::heads::DedupOutcome;
+use crate::engine::store::memory::recent::{CandidateStarts, SpanKey};
 use crate::engine::store::memory::view::HeadBatch;
-use crate::engine::store::repeats::{Found, Search};
-use common::erasure::Doors;
+use common::erasure::TombstoneSet;
 use common::ids::{Epoch, SpanId, TenantId, TraceId};
 use common::otlp::encode::protobuf;
-use common::span::carried::add_events;
-use common::span::{Event, Span, SpanKind};
+use common::span::detached_events::add_events;
+use common::span::{Span, SpanEvent, SpanKind};
 use common::value::Attribute;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// So many carriers are joined together, and so many of their bytes: they and their spans are in memory meanwhile.
-const AT_A_TIME: (usize, u64) = (1_024, 8 << 20);
+/// Maximum number of pending entries joined at a time, and their maximum total size in bytes. The entries and their
+/// spans are held in memory during the join.
+const JOIN_BATCH_LIMITS: (usize, u64) = (1_024, 8 << 20);
 
-/// Events beyond so many bytes are not added to a span. Else requests could make one grow without end.
+/// Events are not added to a span if its events would then exceed this size. Otherwise, requests could grow a span
+/// without bound.
 const MAX_EVENT_BYTES: usize = 64 << 20;
 
-type Ids = (TraceId, SpanId);
+type TraceAndSpanId = (TraceId, SpanId);
 
-/// What became of spans whose events were to be added.
+/// The result of a join, for the spans that had pending events.
 #[derive(Default)]
-struct Outcome {
-    joined: BTreeSet<Ids>,
-    too_large: BTreeSet<Ids>,
+struct EventJoinOutcome {
+    joined: BTreeSet<TraceAndSpanId>,
+    too_large: BTreeSet<TraceAndSpanId>,
 }
 
 impl StoreInner {
-    /// Events stay where this fails: what has come is stored, and its sender must not be told otherwise.
-    pub(super) fn join_events(&self, mut carriers: Vec<Carrier>, doors: &Doors) {
-        carriers.sort_by_key(|carrier| (carrier.tenant, carrier.trace, carrier.span, carrier.number));
-        for mut rest in carriers.chunk_by(|a, b| a.tenant == b.tenant) {
+    /// Joins pending events with their spans. On failure the events stay pending and no error is returned: the request
+    /// is already stored, so its sender must not see a failure.
+    pub(super) fn join_events(&self, mut entries: Vec<PendingEventEntry>, tombstones: &TombstoneSet) {
+        entries.sort_by_key(|entry| (entry.tenant, entry.trace, entry.span, entry.number));
+        for mut rest in entries.chunk_by(|a, b| a.tenant == b.tenant) {
             while let Some(first) = rest.first() {
-                let (some, others) = rest.split_at(how_many(rest));
-                if let Err(error) = self.join_some(first.tenant, some, doors) {
+                let (chunk, others) = rest.split_at(next_batch_len(rest));
+                if let Err(error) = self.join_event_batch(first.tenant, chunk, tombstones) {
                     tracing::warn!(%error, "cannot add gen_ai.* events to their spans; the next start tries again");
                     return;
                 }
@@ -46,122 +49,138 @@ impl StoreInner {
         }
     }
 
-    fn join_some(&self, tenant: TenantId, carriers: &[Carrier], doors: &Doors) -> Result<(), StorageError> {
-        let mut outcome = Outcome::default();
-        let mut events: BTreeMap<Ids, Vec<Vec<Event>>> = BTreeMap::new();
-        // Most events come before their span. That is found out while batches go on entering.
-        let places = self.places_of(tenant, carriers)?;
-        let is_stored = |carrier: &&Carrier| places.values().any(|spans| spans.contains_key(&carrier.key()));
-        for listed in carriers.iter().filter(is_stored) {
-            let arrivals = events.entry((listed.trace, listed.span)).or_default();
-            arrivals.extend(self.read_carrier(listed)?.map(|carrier| carrier.events));
+    fn join_event_batch(
+        &self,
+        tenant: TenantId,
+        entries: &[PendingEventEntry],
+        tombstones: &TombstoneSet,
+    ) -> Result<(), StorageError> {
+        let mut outcome = EventJoinOutcome::default();
+        let mut events: BTreeMap<TraceAndSpanId, Vec<Vec<SpanEvent>>> = BTreeMap::new();
+        // Most events arrive before their span. Check for that first, without blocking appends.
+        let locations = self.locate_spans(tenant, entries)?;
+        let is_stored = |entry: &&PendingEventEntry| locations.values().any(|spans| spans.contains_key(&entry.key()));
+        for entry in entries.iter().filter(is_stored) {
+            let arrivals = events.entry((entry.trace, entry.span)).or_default();
+            arrivals.extend(self.read_pending_events(entry)?.map(|detached| detached.events));
         }
-        // A span that is being moved lies under two epochs, and either may be the one that stays.
-        for (epoch, starts) in &places {
+        // A span that is being moved is stored under two epochs, and either may be the one that remains.
+        for (epoch, starts) in &locations {
             let appended = self.heads.amend(|| {
                 let traces = events.keys().map(|(trace, _)| *trace);
                 let found = self.stored_spans(tenant, Some(*epoch), starts, traces)?;
-                let (spans, settled) = with_events(found, &events, &mut outcome);
-                self.log_amended((tenant, *epoch), &spans, settled, doors)
+                let (spans, dedup_outcome) = attach_events(found, &events, &mut outcome);
+                self.log_amended((tenant, *epoch), &spans, dedup_outcome, tombstones)
             })?;
             if appended.sealed {
                 self.flushes.signal.raise();
             }
         }
-        let of = |spans: &BTreeSet<Ids>| -> Vec<Carrier> {
-            let own = carriers.iter().filter(|of| spans.contains(&(of.trace, of.span)));
-            own.copied().collect()
+        let entries_for = |spans: &BTreeSet<TraceAndSpanId>| -> Vec<PendingEventEntry> {
+            let matching = entries
+                .iter()
+                .filter(|entry| spans.contains(&(entry.trace, entry.span)));
+            matching.copied().collect()
         };
         let counters = &self.counters;
-        counters.joined_events.add(self.forget_events(&of(&outcome.joined))?);
+        counters
+            .joined_events
+            .add(self.remove_pending_events(&entries_for(&outcome.joined))?);
         counters
             .dropped_events
-            .add(self.forget_events(&of(&outcome.too_large))?);
+            .add(self.remove_pending_events(&entries_for(&outcome.too_large))?);
         Ok(())
     }
 
-    /// Under which epochs the spans of carriers are stored, and when they start.
-    fn places_of(
+    /// Returns the epochs under which the spans of `entries` are stored, with their start times.
+    fn locate_spans(
         &self,
         tenant: TenantId,
-        carriers: &[Carrier],
-    ) -> Result<BTreeMap<Epoch, BTreeMap<SpanKey, Starts>>, StorageError> {
-        let around = carriers.iter().map(|of| (of.key(), Starts::around(of.time))).collect();
-        let found = self.stored_spans(tenant, None, &around, carriers.iter().map(|of| of.trace))?;
-        let mut places: BTreeMap<Epoch, BTreeMap<SpanKey, Starts>> = BTreeMap::new();
+        entries: &[PendingEventEntry],
+    ) -> Result<BTreeMap<Epoch, BTreeMap<SpanKey, CandidateStarts>>, StorageError> {
+        let start_windows = entries
+            .iter()
+            .map(|entry| (entry.key(), CandidateStarts::around(entry.time)))
+            .collect();
+        let found = self.stored_spans(tenant, None, &start_windows, entries.iter().map(|entry| entry.trace))?;
+        let mut locations: BTreeMap<Epoch, BTreeMap<SpanKey, CandidateStarts>> = BTreeMap::new();
         for (span, epoch) in found.records.iter().zip(found.epochs) {
-            let starts = places.entry(epoch).or_default();
+            let starts = locations.entry(epoch).or_default();
             let key = (span.trace_id.hash(), span.span_id);
             starts.entry(key).or_default().insert(span.start.0);
         }
-        Ok(places)
+        Ok(locations)
     }
 
     fn stored_spans(
         &self,
         tenant: TenantId,
         epoch: Option<Epoch>,
-        starts: &BTreeMap<SpanKey, Starts>,
+        starts: &BTreeMap<SpanKey, CandidateStarts>,
         traces: impl Iterator<Item = TraceId>,
-    ) -> Result<Found, StorageError> {
+    ) -> Result<FoundRecords, StorageError> {
         let (view, wanted) = (self.heads.view(), Vec::from_iter(starts));
-        Search::new(self, &view, tenant, epoch, &wanted).stored(traces)
+        RecordLookup::new(self, &view, tenant, epoch, &wanted).find_stored(traces)
     }
 
-    /// Logs the spans that stand for the rows which `settled` supersedes.
+    /// Logs the spans that replace the rows superseded by `dedup_outcome`.
     fn log_amended(
         &self,
         (tenant, epoch): (TenantId, Epoch),
         spans: &[Span],
-        mut settled: Settled,
-        doors: &Doors,
-    ) -> Result<Settled, StorageError> {
+        mut dedup_outcome: DedupOutcome,
+        tombstones: &TombstoneSet,
+    ) -> Result<DedupOutcome, StorageError> {
         if !spans.is_empty() {
             let mut joined = HeadBatch::new(self.decode(tenant, epoch, protobuf(spans))?);
-            settled.wal_bytes = self.put_joined(&mut joined, doors, (self.environment.now)())?;
-            settled.joined.push(joined);
+            dedup_outcome.wal_bytes = self.log_merged_spans(&mut joined, tombstones, (self.environment.now)())?;
+            dedup_outcome.joined.push(joined);
         }
-        Ok(settled)
+        Ok(dedup_outcome)
     }
 }
 
-/// How many of the first carriers are joined together: at least one.
-fn how_many(carriers: &[Carrier]) -> usize {
-    let ((most, most_bytes), mut bytes) = (AT_A_TIME, 0);
-    let fits = |carrier: &&Carrier| {
-        let has_room = bytes < most_bytes;
-        bytes += carrier.bytes;
-        has_room
+/// Returns how many leading entries to join in one batch: at least one.
+fn next_batch_len(entries: &[PendingEventEntry]) -> usize {
+    let ((max_entries, max_bytes), mut bytes) = (JOIN_BATCH_LIMITS, 0);
+    let fits = |entry: &&PendingEventEntry| {
+        let is_below_limit = bytes < max_bytes;
+        bytes += entry.bytes;
+        is_below_limit
     };
-    carriers.iter().take(most).take_while(fits).count()
+    entries.iter().take(max_entries).take_while(fits).count()
 }
 
-/// The spans that get events, with them, and the rows that they supersede.
-fn with_events(found: Found, events: &BTreeMap<Ids, Vec<Vec<Event>>>, outcome: &mut Outcome) -> (Vec<Span>, Settled) {
+/// Adds the events to their spans. Returns the spans that changed and the rows that they supersede.
+fn attach_events(
+    found: FoundRecords,
+    events: &BTreeMap<TraceAndSpanId, Vec<Vec<SpanEvent>>>,
+    outcome: &mut EventJoinOutcome,
+) -> (Vec<Span>, DedupOutcome) {
     let ids = |span: &Span| (span.trace_id, span.span_id);
     let mut records: Vec<_> = found.records.into_iter().zip(found.rows).collect();
-    // Where a client's and a server's span share an id, it is the client that has called a model.
+    // If a client span and a server span share an id, the events belong to the client span, which called the model.
     records.sort_by_key(|(span, _)| (ids(span), span.kind != SpanKind::CLIENT, span.start));
     records.dedup_by_key(|(span, _)| ids(span));
-    let (mut spans, mut settled) = (Vec::new(), Settled::default());
+    let (mut spans, mut dedup_outcome) = (Vec::new(), DedupOutcome::default());
     for (mut span, row) in records {
         let Some(arrivals) = events.get(&ids(&span)) else {
             continue;
         };
-        let has_more = add_events(&mut span, arrivals.iter().cloned());
-        if has_more && span.events.iter().map(memory_bytes).sum::<usize>() > MAX_EVENT_BYTES {
+        let has_new_events = add_events(&mut span, arrivals.iter().cloned());
+        if has_new_events && span.events.iter().map(memory_bytes).sum::<usize>() > MAX_EVENT_BYTES {
             outcome.too_large.insert(ids(&span));
             continue;
         }
         outcome.joined.insert(ids(&span));
-        if has_more {
+        if has_new_events {
             spans.push(span);
-            settled.superseded.push(row);
+            dedup_outcome.superseded.push(row);
         }
     }
-    (spans, settled)
+    (spans, dedup_outcome)
 }
 
-fn memory_bytes(event: &Event) -> usize {
-    size_of::<Event>() + event.name.len() + event.attributes.iter().map(Attribute::memory_bytes).sum::<usize>()
+fn memory_bytes(event: &SpanEvent) -> usize {
+    size_of::<SpanEvent>() + event.name.len() + event.attributes.iter().map(Attribute::memory_bytes).sum::<usize>()
 }

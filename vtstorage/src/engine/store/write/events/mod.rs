@@ -1,57 +1,67 @@
-//! Events that come apart from their spans (`common::span::carried`). Their carriers enter no head: they are written down (`keep`),
-//! and wait. Whoever brings the second of the two, events or span, has them joined (`join`): the span with its events supersedes the
-//! one without.
+//! Detached events: events that arrive separately from their spans (`common::span::detached_events`). They never enter
+//! a head. They are persisted (`pending`) and wait for their span. Whichever arrives second, the events or the span,
+//! triggers the join (`join`): the span with the events supersedes the span without them.
 //!
-//! Events are on the list before their span is looked for, and a span is in a head before the list is asked. So of two that come at
-//! once, at least one finds the other. Both may: an event that a span has is not added again. For the same reason a stop at any step
-//! does no harm. Events are deleted only when the joined span is logged, and the next start joins all that it finds.
+//! Events are added to the pending index before their span is looked up, and a span enters a head before the index is
+//! checked. So if both arrive concurrently, at least one finds the other. If both do, that is harmless, because an
+//! event that the span already has is not added again. For the same reason, a crash at any step is harmless: events are
+//! deleted only after the joined span is logged, and the next startup joins all events that it finds.
 
 mod join;
-mod keep;
+mod pending;
 
-use super::sift::Sifted;
+use super::filter::RowEdits;
 use crate::engine::batch::{SpanBatch, SpanReader};
 use crate::engine::error::StorageError;
 use crate::engine::store::inner::StoreInner;
-use common::erasure::Doors;
+use common::erasure::TombstoneSet;
 use common::ids::{SpanId, TraceId};
 use common::span::Span;
-use common::span::carried::CARRIER;
+use common::span::detached_events::DETACHED_EVENT_KIND;
 use std::collections::BTreeMap;
 
 impl StoreInner {
-    /// Takes the events of a batch's carriers, and gives its spans. `None` where it has no carriers.
-    pub(super) fn take_events(&self, batch: &SpanBatch, doors: &Doors) -> Result<Option<SpanBatch>, StorageError> {
-        let rows = (0..).zip(&batch.rows).filter(|(_, row)| row.kind == CARRIER.0);
+    /// Extracts and stores the detached events of a batch, and returns the remaining spans. Returns `None` if the batch
+    /// has no detached events.
+    pub(super) fn extract_detached_events(
+        &self,
+        batch: &SpanBatch,
+        tombstones: &TombstoneSet,
+    ) -> Result<Option<SpanBatch>, StorageError> {
+        let rows = (0..)
+            .zip(&batch.rows)
+            .filter(|(_, row)| row.kind == DETACHED_EVENT_KIND.0);
         let rows: Vec<_> = rows.map(|(row, _)| (row, None)).collect();
         if rows.is_empty() {
             return Ok(None);
         }
         let (mut reader, mut by_span) = (SpanReader::new(batch), BTreeMap::<(TraceId, SpanId), Span>::new());
         for (row, _) in &rows {
-            let carrier = reader.span(*row)?;
-            // Nothing else of it is ever used, so nothing else is kept.
+            let detached = reader.span(*row)?;
+            // The other fields are never used, so they are not stored.
             let bare = || Span {
-                trace_id: carrier.trace_id,
-                span_id: carrier.span_id,
-                kind: CARRIER,
-                start: carrier.start,
+                trace_id: detached.trace_id,
+                span_id: detached.span_id,
+                kind: DETACHED_EVENT_KIND,
+                start: detached.start,
                 ..Span::default()
             };
-            let all = by_span.entry((carrier.trace_id, carrier.span_id)).or_insert_with(bare);
-            all.events.extend(carrier.events);
+            let combined = by_span
+                .entry((detached.trace_id, detached.span_id))
+                .or_insert_with(bare);
+            combined.events.extend(detached.events);
         }
-        let kept = self.keep_events(batch.tenant, by_span.values())?;
-        self.join_events(kept, doors);
-        // After that: events whose span is here need no room.
+        let pending = self.store_pending_events(batch.tenant, by_span.values())?;
+        self.join_events(pending, tombstones);
+        // Only after the join: events whose span is already stored do not count against the limit.
         self.drop_excess_events()?;
-        let spans = Sifted { rows }.rest(batch)?;
+        let spans = RowEdits { rows }.apply_to(batch)?;
         self.decode(batch.tenant, batch.epoch, spans).map(Some)
     }
 
-    /// Adds to the spans of a batch, which is in a head, the events that wait for them.
-    pub(super) fn join_events_of(&self, batch: &SpanBatch, doors: &Doors) {
+    /// Adds pending events to the spans of a batch that is already in a head.
+    pub(super) fn join_events_for_batch(&self, batch: &SpanBatch, tombstones: &TombstoneSet) {
         let spans = batch.rows.iter().map(|row| (row.hash, row.span_id));
-        self.join_events(self.waiting_events.of_spans(batch.tenant, spans), doors);
+        self.join_events(self.pending_events.for_spans(batch.tenant, spans), tombstones);
     }
 }

@@ -1,21 +1,21 @@
-//! Traces that are split over blocks: exact results, and how much is read and reserved for them.
+//! Tests for traces that are split over blocks: results are exact, and reads and memory usage are bounded.
 
 use crate::engine::batch::SpanBatch;
 use crate::engine::block::StoredBlock;
 use crate::engine::error::StorageError;
-use crate::engine::rows::Revision;
-use crate::engine::store::{Catalogue, HeadBatch, View};
+use crate::engine::rows::DedupRevision;
+use crate::engine::store::{HeadBatch, PartitionCatalog, StoreView};
 use crate::leaf::aggregate::tests::{comparable, groups};
 use crate::leaf::execute;
-use crate::leaf::query::{Damage, Query, TraceIndex};
+use crate::leaf::query::{CorruptionFlag, LeafQuery, TraceIndex};
 use crate::leaf::testing::{NOON, batch, blocks};
 use crate::leaf::tests::{POOL, plan};
 use common::cluster::{Extent, ExtentRange, Slot, SlotSet};
 use common::contract::QueryContext;
 use common::ids::{Epoch, SpanId, TenantId, TraceId};
 use common::memory;
-use common::query::graph::{CallFunction, GraphQuery, PEERS};
-use common::query::{Answer, Filter, Plan, Shape};
+use common::query::graph::{CallFunction, PEER_SERVICE_KEYS, ServiceGraphQuery};
+use common::query::{QueryPlan, QueryResult, QueryShape, SpanFilter};
 use common::span::{Resource, Span, SpanKind, StatusCode};
 use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
 use common::value::Attribute;
@@ -34,13 +34,13 @@ const SLOTS: u16 = 4;
 
 /// Blocks and heads in memory, with the spans that queries should see in them.
 #[derive(Default)]
-struct Store {
+struct FakeStore {
     blocks: Vec<(Arc<StoredBlock>, Vec<Span>)>,
     head: Vec<Span>,
     next_block: u64,
 }
 
-/// An exact index that counts its look-ups.
+/// An exact index that counts its lookups.
 #[derive(Default)]
 struct CountingIndex {
     blocks: HashMap<u64, Vec<Arc<StoredBlock>>>,
@@ -50,7 +50,7 @@ struct CountingIndex {
 impl TraceIndex for CountingIndex {
     fn blocks_of_traces(
         &self,
-        _: &View,
+        _: &StoreView,
         _: TenantId,
         hashes: &[u64],
     ) -> Result<Vec<Vec<Arc<StoredBlock>>>, StorageError> {
@@ -59,18 +59,18 @@ impl TraceIndex for CountingIndex {
         Ok(hashes.iter().map(blocks).collect())
     }
 
-    fn traces_per_block(&self) -> usize {
+    fn lookups_per_block_scan(&self) -> usize {
         1
     }
 }
 
 #[derive(PartialEq, Eq, Debug)]
-struct Cost {
+struct QueryCost {
     blocks_scanned: u64,
     index_lookups: usize,
 }
 
-impl Store {
+impl FakeStore {
     /// Stores spans of one day as a block.
     fn flush(&mut self, spans: Vec<Span>) {
         self.flush_under(Epoch(0), spans);
@@ -87,8 +87,9 @@ impl Store {
         self.blocks.push((blocks.remove(0), spans));
     }
 
-    /// One block for each 6 s of traffic. The three services of a trace deliver their spans to three consecutive blocks.
-    fn with_late_parts(block_count: u64, traces_per_block: u64) -> Self {
+    /// Creates one block for each 6 s of traffic. The three services of a trace deliver their spans to three
+    /// consecutive blocks.
+    fn with_split_traces(block_count: u64, traces_per_block: u64) -> Self {
         let mut arrivals = vec![Vec::new(); block_count as usize];
         for number in 0..(block_count - 2) * traces_per_block {
             let block = number / traces_per_block;
@@ -101,29 +102,33 @@ impl Store {
         store
     }
 
-    fn check(&self, range: TimeRange) -> Cost {
+    fn check(&self, range: TimeRange) -> QueryCost {
         self.check_with(range, QueryContext::unlimited(), None)
     }
 
-    /// Asserts that the graph is the one that the reference implementation finds.
-    fn check_with(&self, range: TimeRange, context: QueryContext, slots: Option<SlotSet>) -> Cost {
-        let plan = plan(Shape::ServiceGraph(GraphQuery::summary()), Filter::All, range);
+    /// Asserts that the graph equals that of the reference implementation, and returns the cost of the query.
+    fn check_with(&self, range: TimeRange, context: QueryContext, slots: Option<SlotSet>) -> QueryCost {
+        let plan = plan(
+            QueryShape::ServiceGraph(ServiceGraphQuery::summary()),
+            SpanFilter::All,
+            range,
+        );
         let stored = self.blocks.iter().flat_map(|(_, spans)| spans).chain(&self.head);
-        let is_asked = |span: &&Span| {
-            let slot = Slot::of(span.trace_id, SLOTS);
+        let is_requested = |span: &&Span| {
+            let slot = Slot::for_trace(span.trace_id, SLOTS);
             slots.as_ref().is_none_or(|slots| slots.contains(slot))
         };
-        let spans = common::span::repeats::each_once(stored.filter(is_asked).cloned().collect());
-        let expected = groups(memory::answer(&plan, &spans, &QueryContext::unlimited()).unwrap());
+        let spans = common::span::dedup::deduplicate(stored.filter(is_requested).cloned().collect());
+        let expected = groups(memory::evaluate_plan(&plan, &spans, &QueryContext::unlimited()).unwrap());
         assert!(!expected.is_empty());
 
         let index = Arc::new(self.index());
-        let answer = self.answer(&plan, context, slots, index.clone());
-        let Answer::Groups { groups, stats } = answer else {
-            panic!("{answer:?}")
+        let result = self.run_query(&plan, context, slots, index.clone());
+        let QueryResult::Groups { groups, stats } = result else {
+            panic!("{result:?}")
         };
         assert_eq!(comparable(groups), comparable(expected));
-        Cost {
+        QueryCost {
             blocks_scanned: stats.blocks_scanned,
             index_lookups: index.lookups.load(Ordering::Relaxed),
         }
@@ -142,26 +147,33 @@ impl Store {
         index
     }
 
-    fn answer(&self, plan: &Plan, context: QueryContext, slots: Option<SlotSet>, index: Arc<CountingIndex>) -> Answer {
+    fn run_query(
+        &self,
+        plan: &QueryPlan,
+        context: QueryContext,
+        slots: Option<SlotSet>,
+        index: Arc<CountingIndex>,
+    ) -> QueryResult {
         let heads = vec![HeadBatch::new(batch(&self.head, 1_024))];
         let blocks = self.blocks.iter().map(|(block, _)| block.clone()).collect();
-        let view = View::of_parts(heads, blocks, Catalogue::new(0).into());
-        let mut query = Query::new(plan.clone(), context, view, index, POOL.clone()).unwrap();
+        let view = StoreView::from_parts(heads, blocks, PartitionCatalog::new(0).into());
+        let mut query = LeafQuery::new(plan.clone(), context, view, index, POOL.clone()).unwrap();
         if let Some(slots) = slots {
             let epochs = (Epoch(0), Epoch(1));
             let ranges = vec![ExtentRange { epochs, slots }];
-            query = query.restrict(Extent { slots: SLOTS, ranges }, Damage::default());
+            query = query.restrict(Extent { slots: SLOTS, ranges }, CorruptionFlag::default());
         }
-        let mut whole = Answer::empty_for(plan);
-        for part in block_on(execute::answers(query).unwrap().collect::<Vec<_>>()) {
-            whole.merge(part.unwrap());
+        let mut result = QueryResult::empty_for(plan);
+        for part in block_on(execute::start_local(query).unwrap().collect::<Vec<_>>()) {
+            result.merge(part.unwrap());
         }
-        whole.finish(plan);
-        whole
+        result.finish(plan);
+        result
     }
 }
 
-/// The spans of three services that call each other in a chain, by service. Each span starts `gap` nanoseconds after its parent.
+/// Returns the spans of three services that call each other in a chain, grouped by service. Each span starts `gap`
+/// nanoseconds after its parent.
 fn trace(number: u64, start: u64, gap: u64) -> [Vec<Span>; 3] {
     let span = |depth: u64, service: &str, kind: SpanKind| Span {
         trace_id: TraceId(u128::from(number + 1).to_be_bytes()),
@@ -170,8 +182,10 @@ fn trace(number: u64, start: u64, gap: u64) -> [Vec<Span>; 3] {
         kind,
         start: UnixNanos(start + depth * gap),
         end: UnixNanos(start + depth * gap + 100 + number % 7),
-        // A client span whose child is overlooked becomes a call to this peer.
-        attributes: Vec::from_iter((kind == SpanKind::CLIENT).then(|| Attribute::new(PEERS[0], "unanswered"))),
+        // If the query misses the child of a client span, it reports a call to this peer.
+        attributes: Vec::from_iter(
+            (kind == SpanKind::CLIENT).then(|| Attribute::new(PEER_SERVICE_KEYS[0], "unanswered")),
+        ),
         resource: Arc::new(Resource {
             attributes: vec![Attribute::new("service.name", service)],
             ..Resource::default()
@@ -185,12 +199,12 @@ fn trace(number: u64, start: u64, gap: u64) -> [Vec<Span>; 3] {
     ]
 }
 
-/// The spans of several such traces, by service.
+/// Returns the spans of several such traces, grouped by service.
 fn traces(numbers: Range<u64>, start: u64, gap: u64) -> [Vec<Span>; 3] {
     let mut services = [const { Vec::new() }; 3];
     for number in numbers {
-        for (all, part) in services.iter_mut().zip(trace(number, start, gap)) {
-            all.extend(part);
+        for (spans, part) in services.iter_mut().zip(trace(number, start, gap)) {
+            spans.extend(part);
         }
     }
     services
@@ -202,8 +216,8 @@ fn between(start: u64, end: u64) -> TimeRange {
 
 #[test]
 fn split_traces_are_joined_once_and_without_the_index() {
-    let store = Store::with_late_parts(8, 20);
-    let cost = |blocks_scanned| Cost {
+    let store = FakeStore::with_split_traces(8, 20);
+    let cost = |blocks_scanned| QueryCost {
         blocks_scanned,
         index_lookups: 0,
     };
@@ -215,23 +229,23 @@ fn split_traces_are_joined_once_and_without_the_index() {
 
 #[test]
 fn memory_does_not_grow_with_the_range() {
-    // The ids alone of the 11,400 spans take more than the limit.
-    let store = Store::with_late_parts(40, 60);
+    // The ids of the 11,400 spans alone exceed the limit.
+    let store = FakeStore::with_split_traces(40, 60);
     let context = QueryContext::new(Duration::from_secs(60), 160 << 10);
-    let counts = GraphQuery {
+    let counts = ServiceGraphQuery {
         by: Vec::new(),
         functions: vec![CallFunction::Calls],
     };
-    let plan = plan(Shape::ServiceGraph(counts), Filter::All, TimeRange::ALL);
-    let found = groups(store.answer(&plan, context.clone(), None, Arc::new(store.index())));
+    let plan = plan(QueryShape::ServiceGraph(counts), SpanFilter::All, TimeRange::ALL);
+    let found = groups(store.run_query(&plan, context.clone(), None, Arc::new(store.index())));
     let calls: Vec<_> = comparable(found).into_iter().map(|(_, states)| states).collect();
     assert_eq!(calls, vec![vec![(38 * 60).to_string()]; 3]);
     assert_eq!(context.memory_used(), 0);
 }
 
 #[test]
-fn a_late_part_invalidates_only_the_blocks_of_its_traces() {
-    let mut store = Store::with_late_parts(8, 20);
+fn a_late_fragment_invalidates_only_the_blocks_of_its_traces() {
+    let mut store = FakeStore::with_split_traces(8, 20);
     let [shop, cart, stock] = traces(1_000..1_005, NOON + SECOND, 1);
     store.flush([shop, stock].concat());
     store.check(TimeRange::ALL);
@@ -243,30 +257,30 @@ fn a_late_part_invalidates_only_the_blocks_of_its_traces() {
     assert_eq!(store.check(TimeRange::ALL).blocks_scanned, 2);
     assert_eq!(store.check(TimeRange::ALL).blocks_scanned, 0);
 
-    // As an erasure of these spans would
+    // Simulates an erasure of these spans.
     store.blocks.pop();
     store.check(TimeRange::ALL);
 }
 
 #[test]
 fn a_merge_leaves_the_calls_unchanged() {
-    let mut store = Store::with_late_parts(8, 20);
+    let mut store = FakeStore::with_split_traces(8, 20);
     store.check(TimeRange::ALL);
     let merged: Vec<Span> = store.blocks.drain(..2).flat_map(|(_, spans)| spans).collect();
     store.flush(merged);
-    // The merged block, and the two that share traces with it
+    // Only the merged block and the two blocks that share traces with it are scanned.
     assert_eq!(store.check(TimeRange::ALL).blocks_scanned, 3);
 }
 
 #[test]
 fn superseded_rows_invalidate_the_calls_of_their_children() {
-    let mut store = Store::default();
+    let mut store = FakeStore::default();
     traces(0..5, NOON, 1).into_iter().for_each(|spans| store.flush(spans));
     store.check(TimeRange::ALL);
 
     // Rows are ordered by trace and start, so this hides the client span of each trace in the first block.
     let (shop, spans) = &mut store.blocks[0];
-    shop.superseded.add(Revision::FIRST, [1, 3, 5, 7, 9]);
+    shop.superseded.add(DedupRevision::FIRST, [1, 3, 5, 7, 9]);
     let mut clients: Vec<Span> = spans.extract_if(.., |span| span.kind == SpanKind::CLIENT).collect();
     store.check(TimeRange::ALL);
 
@@ -280,7 +294,7 @@ fn superseded_rows_invalidate_the_calls_of_their_children() {
 #[test]
 fn calls_cross_midnight_and_gaps_of_hours() {
     for (gap, uses_index) in [(SECOND, false), (3 * HOUR, true)] {
-        let mut store = Store::default();
+        let mut store = FakeStore::default();
         let start = MIDNIGHT - gap - gap / 2;
         traces(0..5, start, gap)
             .into_iter()
@@ -292,8 +306,8 @@ fn calls_cross_midnight_and_gaps_of_hours() {
 }
 
 #[test]
-fn a_child_shortly_after_the_range_answers_its_client() {
-    let mut store = Store::default();
+fn a_child_shortly_after_the_range_is_paired_with_its_client() {
+    let mut store = FakeStore::default();
     let gap = 300 * SECOND;
     traces(0..5, NOON, gap).into_iter().for_each(|spans| store.flush(spans));
     store.check(between(NOON, NOON + gap));
@@ -301,7 +315,7 @@ fn a_child_shortly_after_the_range_answers_its_client() {
 
 #[test]
 fn cached_calls_belong_to_one_extent() {
-    let store = Store::with_late_parts(6, 40);
+    let store = FakeStore::with_split_traces(6, 40);
     for slots in [0..2, 2..4, 0..4] {
         let slots = slots.map(Slot).collect();
         store.check_with(TimeRange::ALL, QueryContext::unlimited(), Some(slots));
@@ -310,7 +324,7 @@ fn cached_calls_belong_to_one_extent() {
 
 #[test]
 fn a_span_stored_under_two_epochs_is_one_call() {
-    let mut store = Store::default();
+    let mut store = FakeStore::default();
     let [shop, cart, stock] = traces(0..5, NOON, 1);
     store.flush_under(Epoch(1), [cart.clone(), stock].concat());
     store.flush_under(Epoch(0), [shop, cart].concat());
@@ -320,7 +334,7 @@ fn a_span_stored_under_two_epochs_is_one_call() {
 
 #[test]
 fn a_late_parent_in_the_heads_is_found_long_before_the_range() {
-    let mut store = Store::default();
+    let mut store = FakeStore::default();
     let gap = HOUR;
     let [shop, cart, stock] = traces(0..100, NOON, gap);
     let (clients, roots) = shop.into_iter().partition(|span| span.kind == SpanKind::CLIENT);
@@ -350,7 +364,7 @@ fn a_trace_that_never_ends_does_not_link_all_of_its_blocks() {
         };
         vec![client, server]
     };
-    let mut store = Store::default();
+    let mut store = FakeStore::default();
     let [mut first, ..] = trace(0, NOON, 1);
     first.truncate(1);
     store.flush(first);

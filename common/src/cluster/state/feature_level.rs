@@ -1,0 +1,43 @@
+//! Feature levels: the commands that all members of a cluster support. During a rolling upgrade, members run two
+//! different releases, and a node's Raft state machine halts on a command that it cannot decode. A new command is
+//! therefore only proposed once no member runs a release that lacks it.
+
+use serde::{Deserialize, Serialize};
+
+/// A set of commands and their semantics. Each level includes all earlier ones. A release that adds a command or
+/// changes the semantics of one adds a level.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct FeatureLevel(pub u32);
+
+impl FeatureLevel {
+    /// The level of the first release, which has no notion of levels.
+    pub const FIRST: Self = Self(1);
+    /// Stale markers record the nodes that store hints.
+    pub const HINT_HOLDERS: Self = Self(2);
+    /// The placement records the loss of spans that were only stored as hints.
+    pub const LOST_HINTS: Self = Self(3);
+    /// Changes that shorten retention or delete data need an operator's confirmation, and nodes report their disk
+    /// usage.
+    pub const GUARDED: Self = Self(4);
+    /// Expired partitions stay in the trash for a while.
+    pub const TRASH: Self = Self(5);
+    /// Spans can be erased, and nodes attach detached events to their spans.
+    pub const ERASURE: Self = Self(6);
+    /// Tenants can have their own retention and quota.
+    pub const TENANTS: Self = Self(7);
+    /// Partitions can be made read-only and downsampled by retention rules.
+    pub const DOWNSAMPLING: Self = Self(8);
+    /// Partitions can be moved to object storage.
+    pub const TIERING: Self = Self(9);
+    /// Recovery: bucket ownership, cluster-wide lifecycle settings.
+    pub const RECOVERY: Self = Self(10);
+    /// The highest level that this binary supports.
+    pub const NEWEST: Self = Self::RECOVERY;
+}
+
+impl Default for FeatureLevel {
+    fn default() -> Self {
+        Self::FIRST
+    }
+}

@@ -1,0 +1,52 @@
+//! Middleware that checks the admin token. It runs just before the handler, so an unknown route returns 404 with or
+//! without the token.
+
+use super::path::OriginalRequestUri;
+use crate::access::{AdminRequestGuard, RoutePermissions};
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::http::StatusCode;
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse as _, Response};
+use std::sync::Arc;
+
+#[derive(Clone)]
+struct AdminGuardState {
+    permissions: Arc<RoutePermissions>,
+    admin_guard: Option<Arc<AdminRequestGuard>>,
+}
+
+/// Wraps `routes` so that admin requests that change something must pass `admin_guard`. Without a guard, all of them
+/// are rejected.
+pub fn guard_admin_requests(
+    routes: Router,
+    permissions: RoutePermissions,
+    admin_guard: Option<Arc<AdminRequestGuard>>,
+) -> Router {
+    let permissions = Arc::new(permissions);
+    routes.route_layer(from_fn_with_state(
+        AdminGuardState {
+            permissions,
+            admin_guard,
+        },
+        check_admin_request,
+    ))
+}
+
+async fn check_admin_request(State(state): State<AdminGuardState>, request: Request, next: Next) -> Response {
+    let requirement = state.permissions.for_path(request.uri().path());
+    if !requirement.is_admin_mutation(request.method()) {
+        return next.run(request).await;
+    }
+    let Some(admin_guard) = state.admin_guard else {
+        return (StatusCode::FORBIDDEN, "this component does not accept admin requests\n").into_response();
+    };
+    // The path prefix has been stripped from the URI used for routing, but the client signed the original one.
+    let original = request.extensions().get::<OriginalRequestUri>();
+    let original = original.map_or(request.uri(), |original| &original.0);
+    let path = original.path_and_query().map_or_else(String::new, ToString::to_string);
+    match admin_guard.admit(requirement, &path, request).await {
+        Ok(request) => next.run(request).await,
+        Err(rejection) => *rejection,
+    }
+}

@@ -1,0 +1,96 @@
+//! A prefilter that finds the candidate positions at which a built-in rule may match. It usually scans a whole request,
+//! including its protobuf framing and ids, because one pass is several times faster than scanning each string. A
+//! candidate may be a false positive, but every match contains a candidate.
+
+use super::builtin::{BuiltinRule, card};
+use regex::bytes::Regex;
+
+/// Searches for the candidate positions of a set of built-in rules.
+pub(super) struct MaskPrefilter {
+    at_sign: bool,
+    digits: bool,
+    literals: Option<Regex>,
+}
+
+impl MaskPrefilter {
+    pub(super) fn new(builtins: &[BuiltinRule]) -> Result<Self, regex::Error> {
+        let literals = builtins.iter().flat_map(|builtin| builtin.prefilter_literals());
+        let literals: Vec<String> = literals.map(|literal| regex::escape(literal)).collect();
+        Ok(Self {
+            at_sign: builtins.contains(&BuiltinRule::Email) || builtins.contains(&BuiltinRule::UrlPassword),
+            digits: builtins.contains(&BuiltinRule::CardNumber),
+            literals: (!literals.is_empty())
+                .then(|| Regex::new(&literals.join("|")))
+                .transpose()?,
+        })
+    }
+
+    pub(super) fn search<'a>(&'a self, bytes: &'a [u8]) -> PrefilterScan<'a> {
+        let next = SEARCHES.map(|search| search(self, bytes, 0).unwrap_or(NO_CANDIDATE));
+        PrefilterScan {
+            prefilter: self,
+            bytes,
+            next,
+            first: next.into_iter().min().unwrap_or(NO_CANDIDATE),
+        }
+    }
+
+    fn next_at_sign(&self, bytes: &[u8], from: usize) -> Option<usize> {
+        let rest = bytes.get(from..).filter(|_| self.at_sign)?;
+        // In protobuf, an `@` (0x40) is often the length of a 64-byte string. It then follows a tag byte, which is not
+        // a printable character.
+        let follows_text = |offset: &usize| offset.checked_sub(1).and_then(|before| bytes.get(before)) > Some(&b' ');
+        memchr::memchr_iter(b'@', rest)
+            .map(|offset| from + offset)
+            .find(follows_text)
+    }
+
+    fn next_digits(&self, bytes: &[u8], from: usize) -> Option<usize> {
+        self.digits.then(|| card::next_candidate(bytes, from))?
+    }
+
+    fn next_literal(&self, bytes: &[u8], from: usize) -> Option<usize> {
+        Some(from + self.literals.as_ref()?.find(bytes.get(from..)?)?.start())
+    }
+}
+
+/// Returns the first candidate of one kind at or after an offset.
+type CandidateSearchFn = fn(&MaskPrefilter, &[u8], usize) -> Option<usize>;
+
+const SEARCHES: [CandidateSearchFn; 3] = [
+    MaskPrefilter::next_at_sign,
+    MaskPrefilter::next_digits,
+    MaskPrefilter::next_literal,
+];
+const NO_CANDIDATE: usize = usize::MAX;
+
+/// The candidate positions in a buffer, which is scanned lazily as its parts are checked.
+pub(super) struct PrefilterScan<'a> {
+    prefilter: &'a MaskPrefilter,
+    bytes: &'a [u8],
+    /// Offset of the next candidate for each of [`SEARCHES`].
+    next: [usize; 3],
+    first: usize,
+}
+
+impl PrefilterScan<'_> {
+    /// True if `part`, a subslice of the buffer, contains a candidate. A part must not start before any part that was
+    /// checked earlier.
+    #[inline]
+    pub(super) fn has_candidate_in(&mut self, part: &[u8]) -> bool {
+        let start = part.as_ptr().addr().saturating_sub(self.bytes.as_ptr().addr());
+        if self.first < start {
+            self.advance(start);
+        }
+        self.first < start + part.len()
+    }
+
+    fn advance(&mut self, to: usize) {
+        for (next, search) in self.next.iter_mut().zip(SEARCHES) {
+            if *next < to {
+                *next = search(self.prefilter, self.bytes, to).unwrap_or(NO_CANDIDATE);
+            }
+        }
+        self.first = self.next.into_iter().min().unwrap_or(NO_CANDIDATE);
+    }
+}

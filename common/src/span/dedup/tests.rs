@@ -1,0 +1,223 @@
+//! Tests of duplicate detection and record merging.
+
+use super::*;
+use crate::ids::{SpanId, TraceId};
+use crate::span::{Resource, SERVICE_NAME, SpanEvent};
+use proptest::prelude::*;
+
+const START: u64 = 1_000;
+
+fn record(name: &str, duration: u64, attributes: &[(&str, &str)]) -> Span {
+    Span {
+        trace_id: TraceId([1; 16]),
+        span_id: SpanId([2; 8]),
+        name: name.into(),
+        kind: SpanKind::SERVER,
+        start: UnixNanos(START),
+        end: UnixNanos(START + duration),
+        attributes: attributes
+            .iter()
+            .map(|(key, text)| Attribute::new(*key, *text))
+            .collect(),
+        resource: service("shop"),
+        ..Span::default()
+    }
+}
+
+fn service(name: &str) -> Arc<Resource> {
+    Arc::new(Resource {
+        attributes: vec![Attribute::new(SERVICE_NAME, name)],
+        ..Resource::default()
+    })
+}
+
+fn event(time: u64, name: &str) -> SpanEvent {
+    SpanEvent {
+        time: UnixNanos(time),
+        name: name.into(),
+        ..SpanEvent::default()
+    }
+}
+
+/// Builds the record that a receiver produces from input without a start, a name or a kind.
+fn without_start(arrived: u64, duration: u64) -> Span {
+    let mut part = record("", 0, &[("status", "200")]);
+    part.attributes.push(Attribute::new(MISSING_START_KEY, true));
+    Span {
+        kind: SpanKind::UNSPECIFIED,
+        start: UnixNanos(arrived),
+        end: UnixNanos(arrived + duration),
+        resource: service("unknown"),
+        ..part
+    }
+}
+
+/// Asserts that the records merge into `expected` in both orders.
+#[track_caller]
+fn assert_merged(a: &Span, b: &Span, expected: &Span) {
+    for records in [vec![a.clone(), b.clone()], vec![b.clone(), a.clone()]] {
+        assert_eq!(deduplicate(records), std::slice::from_ref(expected));
+    }
+}
+
+#[test]
+fn the_finished_record_replaces_the_started_one() {
+    let started = record("GET", 0, &[("state", "running")]);
+    let finished = Span {
+        status_code: StatusCode::ERROR,
+        status_message: "late".into(),
+        ..record("GET /cart", 95, &[("state", "done"), ("rows", "7")])
+    };
+    assert_merged(&started, &finished, &finished);
+    assert_eq!(
+        merge_records(&[started, finished], &[0, 1]),
+        Some(MergedSpan::Record(1))
+    );
+}
+
+#[test]
+fn the_last_update_of_a_running_span_wins() {
+    let last = record("job", 60, &[("rows", "9")]);
+    assert_merged(&record("job", 30, &[("rows", "4")]), &last, &last);
+}
+
+#[test]
+fn two_partial_records_are_merged() {
+    let first = Span {
+        parent_span_id: Some(SpanId([3; 8])),
+        events: vec![event(START + 60, "flush")],
+        ..record("get", 0, &[("path", "/slow")])
+    };
+    let second = Span {
+        kind: SpanKind::UNSPECIFIED,
+        events: vec![event(START + 90, "retry")],
+        resource: Arc::default(),
+        ..record("", 95, &[("status", "200")])
+    };
+    let whole = Span {
+        parent_span_id: first.parent_span_id,
+        events: vec![event(START + 60, "flush"), event(START + 90, "retry")],
+        ..record("get", 95, &[("status", "200"), ("path", "/slow")])
+    };
+    assert_merged(&first, &second, &whole);
+    assert_merged(&whole, &first, &whole);
+    assert_merged(&whole, &second, &whole);
+}
+
+#[test]
+fn a_partial_record_without_a_start_provides_the_end() {
+    let first = record("get", 0, &[("path", "/slow")]);
+    let whole = record("get", 95, &[("path", "/slow"), ("status", "200")]);
+    assert_merged(&first, &without_start(9_000, 95), &whole);
+
+    let events = vec![event(START + 95, FINISH_EVENT)];
+    let second = Span {
+        events: events.clone(),
+        ..without_start(START + 95, 0)
+    };
+    assert_merged(&first, &second, &Span { events, ..whole });
+}
+
+#[test]
+fn an_error_status_in_any_record_is_kept() {
+    let failed = |span| Span {
+        status_code: StatusCode::ERROR,
+        status_message: "refused".into(),
+        ..span
+    };
+    let finished = record("get", 95, &[]);
+    assert_merged(&failed(record("get", 0, &[])), &finished, &failed(finished.clone()));
+}
+
+#[test]
+fn spans_that_only_share_an_id_are_not_merged() {
+    let one = record("get", 5, &[]);
+    let client = |span| Span {
+        kind: SpanKind::CLIENT,
+        ..span
+    };
+    let later = |span| Span {
+        start: UnixNanos(START + 1),
+        ..span
+    };
+    for (a, b) in [
+        (one.clone(), client(one.clone())),
+        (one.clone(), client(record("get", 0, &[]))),
+        (one.clone(), record("put", 5, &[])),
+        (one.clone(), later(one.clone())),
+        (one, later(record("get", 0, &[]))),
+        (record("get", 0, &[]), record("put", 0, &[])),
+    ] {
+        let records = vec![a, b];
+        assert_eq!(deduplicate(records.clone()), records);
+    }
+}
+
+#[test]
+fn a_partial_record_merges_with_the_span_of_the_same_kind() {
+    let client = Span {
+        kind: SpanKind::CLIENT,
+        ..record("get", 9, &[])
+    };
+    let part = Span {
+        kind: SpanKind::CLIENT,
+        ..without_start(9_000, 0)
+    };
+    let records = [record("get", 5, &[]), client, part];
+    assert_eq!(find_duplicates(&records, DedupMode::WithPartialRecords), [[1, 2]]);
+    assert!(find_duplicates(&records, DedupMode::Identical).is_empty());
+}
+
+#[test]
+fn many_records_with_one_id_are_not_compared_pairwise() {
+    let records: Vec<Span> = (0..30_000).map(|name| record(&name.to_string(), 0, &[])).collect();
+    assert!(find_duplicates(&records, DedupMode::WithPartialRecords).is_empty());
+}
+
+/// Generates the records of one span, each twice and in any order, as sent by an SDK that reports running spans or by a
+/// Zipkin client.
+fn records() -> impl Strategy<Value = Vec<Span>> {
+    let reports = vec![
+        record("GET", 0, &[("path", "/a")]),
+        record("GET /a", 40, &[("path", "/a"), ("rows", "1")]),
+        record("GET /a", 95, &[("path", "/a"), ("rows", "7")]),
+    ];
+    let parts = vec![
+        record("get", 0, &[("path", "/a")]),
+        record("", 95, &[("bytes", "2")]),
+        without_start(9_000, 0),
+    ];
+    let twice = |records: Vec<Span>| Just([records.clone(), records].concat()).prop_shuffle();
+    prop_oneof![twice(reports), twice(parts)]
+}
+
+fn sorted(mut spans: Vec<Span>) -> Vec<Span> {
+    for span in &mut spans {
+        span.attributes.sort_by(|a, b| a.key.cmp(&b.key));
+    }
+    spans
+}
+
+#[test]
+fn conflicting_records_resolve_the_same_way_in_any_order() {
+    let [one, another] = ["one", "another"].map(|collector| record("get", 95, &[("by", collector)]));
+    let kept = deduplicate(vec![one.clone(), another.clone()]);
+    assert_merged(&one, &another, &kept[0]);
+}
+
+proptest! {
+    #[test]
+    fn the_order_of_records_does_not_matter(mut records in records()) {
+        let whole = sorted(deduplicate(records.clone()));
+        prop_assert_eq!(whole.len(), 1);
+        records.sort_by_key(|record| record.end);
+        prop_assert_eq!(sorted(deduplicate(records)), whole);
+    }
+
+    /// Merges incrementally, as a store does.
+    #[test]
+    fn records_can_be_merged_incrementally(records in records()) {
+        let stored = records.iter().fold(Vec::new(), |stored, next| deduplicate([stored, vec![next.clone()]].concat()));
+        prop_assert_eq!(sorted(stored), sorted(deduplicate(records)));
+    }
+}

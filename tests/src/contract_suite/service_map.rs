@@ -1,0 +1,161 @@
+//! The data behind the service map: failures, peer addresses and message wait times.
+
+use super::harness::StoreHarness;
+use super::spans::{SECOND, attr, noon, service, span, span_id};
+use common::ids::TenantId;
+use common::span::{Span, SpanKind, SpanLink, StatusCode};
+use common::time::UnixNanos;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// Creates a span that lasts one second. Span number 1 is the root.
+fn service_span(name: &str, kind: SpanKind, trace: u128, [number, parent]: [u64; 2]) -> Span {
+    Span {
+        kind,
+        resource: service(name),
+        parent_span_id: (parent > 0).then(|| span_id(parent)),
+        end: UnixNanos(noon() + SECOND),
+        ..span(trace, number, noon())
+    }
+}
+
+fn failed(span: Span) -> Span {
+    Span {
+        status_code: StatusCode::ERROR,
+        ..span
+    }
+}
+
+/// Creates a client span of the service `shop`.
+fn client(address: &str, trace: u128, ids: [u64; 2]) -> Span {
+    Span {
+        attributes: vec![attr("server.address", address)],
+        ..service_span("shop", SpanKind::CLIENT, trace, ids)
+    }
+}
+
+/// Stores the spans in two requests and returns the edges, keyed by `client>server`.
+async fn write_and_query_edges(harness: &StoreHarness, spans: &[Span]) -> BTreeMap<String, Value> {
+    for half in spans.chunks(spans.len() / 2 + 1) {
+        harness.write_as(TenantId::default(), half).await;
+    }
+    let end = noon() / SECOND + 60;
+    let path = format!("/select/logsql/calls?query=*&start={}&end={end}", end - 3600);
+    let response = harness.get(&path).await;
+    let with_key = |edge: &Value| {
+        (
+            format!("{}>{}", edge["client"], edge["server"]).replace('"', ""),
+            edge.clone(),
+        )
+    };
+    response["calls"].as_array().unwrap().iter().map(with_key).collect()
+}
+
+/// Returns the numbers of calls and failures of an edge.
+fn call_counts(edge: &Value) -> [u64; 2] {
+    ["calls", "failed"].map(|name| edge[name].as_u64().unwrap())
+}
+
+/// A failed request does not count as a failure of every call that it made.
+pub async fn failures_are_counted_per_call(harness: &StoreHarness) {
+    let spans = [
+        failed(service_span("shop", SpanKind::SERVER, 1, [1, 0])),
+        service_span("cart", SpanKind::SERVER, 1, [2, 1]),
+        failed(service_span("bank", SpanKind::SERVER, 1, [3, 1])),
+        failed(service_span("shop", SpanKind::CLIENT, 1, [4, 1])),
+        service_span("late", SpanKind::SERVER, 1, [5, 4]),
+    ];
+    let map = write_and_query_edges(harness, &spans).await;
+    let found = ["shop>cart", "shop>bank", "shop>late"].map(|edge| call_counts(&map[edge]));
+    assert_eq!(found, [[1, 0], [1, 1], [1, 1]]);
+}
+
+pub async fn uninstrumented_peers_are_named_by_address(harness: &StoreHarness) {
+    let mut database = client("search", 1, [20, 1]);
+    database.attributes.push(attr("db.system", "elasticsearch"));
+    let mut spans = vec![
+        service_span("shop", SpanKind::SERVER, 1, [1, 0]),
+        // One call with two attempts.
+        client("fraud", 1, [2, 1]),
+        failed(client("fraud", 1, [3, 2])),
+        client("fraud", 1, [4, 2]),
+        // A service that responds to one of two calls.
+        client("cart.svc", 1, [5, 1]),
+        service_span("cart", SpanKind::SERVER, 1, [6, 5]),
+        failed(client("cart.svc", 1, [7, 1])),
+        // Two services behind one address.
+        client("proxy", 1, [8, 1]),
+        service_span("mail", SpanKind::SERVER, 1, [9, 8]),
+        client("proxy", 1, [10, 1]),
+        service_span("stock", SpanKind::SERVER, 1, [11, 10]),
+        failed(client("proxy", 1, [12, 1])),
+        database,
+        client("search", 1, [21, 20]),
+    ];
+    spans.extend((100..160).map(|number| Span {
+        resource: service("crawler"),
+        ..client(&format!("site-{number}"), 2, [number, 0])
+    }));
+    let (shop_edges, others): (BTreeMap<_, _>, BTreeMap<_, _>) =
+        (write_and_query_edges(harness, &spans).await.into_iter()).partition(|(key, _)| key.starts_with("shop>"));
+    let found: Vec<_> = shop_edges
+        .iter()
+        .map(|(key, edge)| (&key[5..], call_counts(edge)))
+        .collect();
+    let expected = [
+        ("cart", [2, 1]),
+        ("fraud", [2, 1]),
+        ("mail", [1, 0]),
+        ("proxy", [1, 1]),
+        ("search", [1, 0]),
+        ("stock", [1, 0]),
+    ];
+    assert_eq!(found, expected);
+    assert_eq!(shop_edges["shop>search"]["connection"], "database");
+    assert_eq!(
+        shop_edges["shop>cart"]["unanswered"],
+        json!({"calls": 1, "address": "cart.svc"})
+    );
+    // 50 addresses, one edge for all remaining addresses, and the edge from the user to the shop.
+    assert_eq!((others.len(), call_counts(&others["crawler>*"])), (52, [10, 0]));
+
+    let series = "count(increase(traces_service_graph_request_total{virtual_node='server'}[1h]))";
+    let series: String = url::form_urlencoded::byte_serialize(series.as_bytes()).collect();
+    let path = format!(
+        "/select/prometheus/api/v1/query?time={}&query={series}",
+        noon() / SECOND + 60
+    );
+    assert_eq!(
+        harness.get(&path).await["data"]["result"],
+        json!([]),
+        "addresses are no series"
+    );
+}
+
+/// The wait time runs from the end of the producer to the start of the consumer, whether that is its child or links to
+/// it.
+pub async fn message_wait_time_is_reported(harness: &StoreHarness) {
+    let after = |seconds: u64, span: Span| Span {
+        start: UnixNanos(noon() + seconds * SECOND),
+        end: UnixNanos(noon() + (seconds + 1) * SECOND),
+        ..span
+    };
+    let producer = service_span("shop", SpanKind::PRODUCER, 1, [2, 1]);
+    let mut linked = after(31, service_span("linked", SpanKind::CONSUMER, 2, [1, 0]));
+    linked.links.push(SpanLink {
+        trace_id: producer.trace_id,
+        span_id: producer.span_id,
+        ..SpanLink::default()
+    });
+    let spans = [
+        service_span("shop", SpanKind::SERVER, 1, [1, 0]),
+        producer,
+        after(5, service_span("direct", SpanKind::SERVER, 1, [3, 1])),
+        after(21, service_span("child", SpanKind::CONSUMER, 1, [4, 2])),
+        service_span("eager", SpanKind::CONSUMER, 1, [5, 2]),
+        linked,
+    ];
+    let map = write_and_query_edges(harness, &spans).await;
+    let waits = ["shop>child", "shop>linked", "shop>eager", "shop>direct"].map(|edge| map[edge]["wait_p95"].as_f64());
+    assert_eq!(waits, [Some(20e9), Some(30e9), Some(0.0), None]);
+}

@@ -1,0 +1,157 @@
+//! Full partitions move to the bucket, and retention rules that are set later downsample them there.
+
+mod long {
+    use super::super::*;
+    use common::cluster::TieringReport;
+    use common::date::Date;
+    use std::path::PathBuf;
+    use tests::backup::copy_snapshots;
+    use tests::vtctl::{vtctl, vtctl_json};
+    use vtstorage::engine::store::Failpoint;
+
+    fn flags(bucket: &Path) -> [String; 3] {
+        let url = format!("--bucket.url=file://{}", bucket.display());
+        [url, "--bucket.after=2d".into(), "--bucket.localCopyPeriod=0s".into()]
+    }
+
+    fn tiering_report(cluster: &Cluster) -> TieringReport {
+        let reports = cluster.storage.iter().filter_map(report);
+        let newest = reports.max_by_key(|report| report.version);
+        newest.and_then(|report| report.tiering).unwrap_or_default()
+    }
+
+    /// Returns the span objects of a partition in the cluster's own folder.
+    fn objects(cluster: &Cluster, bucket: &Path, day: u32) -> Vec<PathBuf> {
+        let folder = tiering_report(cluster).folder.unwrap_or_default();
+        let entries = std::fs::read_dir(bucket.join(folder).join(Date(day).to_string()));
+        let paths = entries.into_iter().flatten().flatten().map(|entry| entry.path());
+        paths
+            .filter(|path| path.extension() == Some("spans".as_ref()))
+            .collect()
+    }
+
+    fn wait_for_single_variant(cluster: &Cluster, bucket: &Path, day: u32) {
+        cluster.wait("the bucket has one edition and nothing else", || {
+            let objects = objects(cluster, bucket, day).into_iter();
+            let stored: u64 = objects.filter_map(|path| Some(path.metadata().ok()?.len())).sum();
+            (tiering_report(cluster).days.get(&day)).is_some_and(|size| (size.bytes, size.hidden_bytes) == (stored, 0))
+        });
+    }
+
+    /// Starts a cluster and waits until its partitions are evicted from disk, although the replicas of the first
+    /// partition have diverged.
+    fn start_tiered_cluster(
+        layout: &mut ClusterLayout,
+        bucket: &Path,
+        extra_flags: &[String],
+    ) -> (Cluster, DownsamplingFixture) {
+        let (mut cluster, fixture) = start_cluster_with_spans(layout);
+        store_on_one_replica(&cluster, &fixture);
+        layout.storage_flags.extend(flags(bucket));
+        for node in 0..cluster.storage.len() {
+            assert!(cluster.storage[node].stop().success());
+            cluster.storage[node].start_again_with_flags(&[&flags(bucket)[..], extra_flags].concat());
+            cluster.wait_in_sync();
+        }
+        cluster.wait("the days have moved", || {
+            fixture.check(&cluster);
+            tiering_report(&cluster).on_disks_from > fixture.first_day + 2
+        });
+        (cluster, fixture)
+    }
+
+    /// Waits for the first node to crash, and restarts it without its failpoint.
+    fn restart_first_crashed_node(cluster: &mut Cluster, fixture: &DownsamplingFixture) {
+        let crashed = || cluster.storage.iter().position(Server::has_exited);
+        cluster.wait("a node stops", || {
+            // Every complete response in the meantime must be correct.
+            fixture.check(cluster);
+            crashed().is_some()
+        });
+        let node = crashed().unwrap();
+        cluster.storage[node].wait();
+        cluster.storage[node].start_again_without_flag("--debug.failpoint");
+    }
+
+    #[test]
+    fn downsampling_survives_leader_crashes_and_undo_restores_all_but_erased_traces() {
+        let (_turn, folder, bucket) = (
+            under_load::acquire_cluster_permit(),
+            tempfile::tempdir().unwrap(),
+            tempfile::tempdir().unwrap(),
+        );
+        let failpoint_flag = format!("--debug.failpoint={}:2", Failpoint::ColdVariantWritten.name());
+        let (mut cluster, mut fixture) =
+            start_tiered_cluster(&mut layout(folder.path()), bucket.path(), &[failpoint_flag]);
+        let (first, second) = (fixture.first_day, fixture.first_day + 1);
+        send_admin_request(&cluster, &set_rules_request());
+        // Each partition has several runs. The leader crashes after the second run, and the other nodes are killed
+        // wherever they are at that point.
+        restart_first_crashed_node(&mut cluster, &fixture);
+        for node in 0..cluster.storage.len() {
+            cluster.storage[node].kill();
+            cluster.storage[node].start_again_without_flag("--debug.failpoint");
+        }
+        fixture.wait_for(&cluster, &[first, second]);
+
+        let downsampled = fixture.expected(&[first, second]);
+        fixture.erased_trace =
+            (0..TRACES).find(|trace| fixture.day_of(*trace) == first && !downsampled.contains_key(trace));
+        let (filter, addr) = (trace_id(fixture.erased_trace.unwrap()), cluster.select[0].http_addr());
+        cluster.wait_in_sync();
+        let command = format!("erase traces --logsql trace_id:={filter} --addr {addr} --count 1 --yes");
+        vtctl_json(&command.split(' ').collect::<Vec<_>>());
+        send_admin_request(&cluster, &DownsamplingRequest::Undo { day: first });
+        send_admin_request(&cluster, &DownsamplingRequest::Confirm { day: second });
+        for day in [first, second] {
+            wait_for_single_variant(&cluster, bucket.path(), day);
+        }
+        fixture.wait_for(&cluster, &[second]);
+    }
+
+    #[test]
+    fn a_restored_cluster_leaves_the_original_intact_and_a_lost_object_can_be_discarded() {
+        let (_turn, folder, bucket) = (
+            under_load::acquire_cluster_permit(),
+            tempfile::tempdir().unwrap(),
+            tempfile::tempdir().unwrap(),
+        );
+        let (mut layout, bucket) = (layout(folder.path()), bucket.path());
+        let (cluster, fixture) = start_tiered_cluster(&mut layout, bucket, &[]);
+        let addr = cluster.storage[0].http_addr().to_string();
+        vtctl_json(&["snapshot", "create", "monday", "--addr", &addr]);
+        let restore_from = copy_snapshots(&cluster, "monday", folder.path());
+        let before = objects(&cluster, bucket, fixture.first_day);
+
+        let restored = ClusterLayout { restore_from, ..layout }.start();
+        fixture.wait_for(&restored, &[]);
+        let other = restored.storage[0].http_addr().to_string();
+        for change in ["retention=1d", "bin=empty"] {
+            vtctl_json(&["settings", change, "--yes", "--addr", &other]);
+        }
+        restored.wait("its days are gone", || {
+            let report = tiering_report(&restored);
+            report.days.is_empty() && report.folder.is_some() && report.folder != tiering_report(&cluster).folder
+        });
+        drop(restored);
+        assert!(!before.is_empty() && before.iter().all(|path| path.exists()));
+        fixture.wait_for(&cluster, &[]);
+
+        let (date, spans) = (
+            Date(fixture.first_day).to_string(),
+            tiering_report(&cluster).days[&fixture.first_day].spans,
+        );
+        std::fs::remove_file(&before[0]).unwrap();
+        let preview = vtctl(&["repair", "bucket", &date, "--addr", &addr], &[]);
+        let output = [preview.stdout, preview.stderr].concat();
+        assert!(output.contains(&format!(" of the {spans} spans of {date}")), "{output}");
+        vtctl_json(&["repair", "bucket", &date, "--addr", &addr, "--yes"]);
+        let remaining_spans = || tiering_report(&cluster).days[&fixture.first_day].spans;
+        cluster.wait("the object is given up", || remaining_spans() < spans);
+        assert!(
+            remaining_spans() > 0 && output.contains(&format!("{} of the", spans - remaining_spans())),
+            "{output}"
+        );
+        cluster.wait("answers are complete", || query_visible_traces(&cluster).is_some());
+    }
+}

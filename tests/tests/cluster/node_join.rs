@@ -1,0 +1,49 @@
+//! A node joins under load. Its share of the spans is transferred to it during ingestion and count queries, and in the
+//! end all nodes hold about the same amount.
+
+use super::under_load;
+use tests::cluster::ClusterLayout;
+
+/// Returns a layout in which old epochs are sealed quickly and transfers are not throttled, so that tests do not wait
+/// long.
+pub fn fast_rebalancing_layout() -> ClusterLayout {
+    let flags = [
+        "--cluster.epochGrace=1s",
+        "--cluster.transferSlots=256",
+        "--cluster.balanceShare=0",
+        "--cluster.restoreShare=0",
+    ];
+    ClusterLayout {
+        storage_flags: flags.map(str::to_owned).into(),
+        ..ClusterLayout::default()
+    }
+}
+
+/// True if each node holds about the same number of spans.
+pub fn is_balanced(spans: &[u64]) -> bool {
+    let mean = spans.iter().sum::<u64>() as f64 / spans.len() as f64;
+    spans.iter().all(|spans| (*spans as f64 / mean - 1.0).abs() < 0.15)
+}
+
+#[test]
+fn a_fourth_node_takes_its_share() {
+    let _turn = under_load::acquire_cluster_permit();
+    let layout = fast_rebalancing_layout();
+    let mut cluster = layout.clone().start();
+    let before = under_load::load(30);
+    under_load::preload(&cluster, &before, 600);
+    let load = under_load::load(31);
+    under_load::run(&mut cluster, &load, |cluster| {
+        load.expect_rebalancing();
+        cluster.join(&layout);
+        cluster.wait_in_sync();
+        load.wait_for_more(100);
+        cluster.wait_until_rebalanced();
+    });
+    for load in [&before, &load] {
+        load.check(&cluster.select[0]);
+    }
+    cluster.wait_for_equal_digests();
+    let spans = cluster.span_counts();
+    assert!(is_balanced(&spans), "{spans:?}");
+}

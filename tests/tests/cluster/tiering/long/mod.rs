@@ -1,0 +1,8 @@
+//! Tiering tests that need many process starts.
+
+mod disaster_recovery;
+mod in_cluster;
+mod killed;
+mod lost_replicas;
+mod rules_during_move;
+mod standalone;

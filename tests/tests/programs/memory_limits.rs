@@ -1,0 +1,134 @@
+//! Many concurrent heavy queries in a 1 GiB container on a host with many CPUs. They queue or are rejected, and no
+//! process is OOM-killed. `VT_TEST_CPUS` sets the number of CPUs that the processes assume.
+
+use super::bad_input::{PROTOBUF, span};
+use prost::Message;
+use std::ops::Range;
+use std::sync::Barrier;
+use std::thread;
+use std::time::{Duration, Instant};
+use tests::cgroup::MemoryCgroup;
+use tests::load::{attribute, request_for_service};
+use tests::process::{Client, Server, ServerBinary, ServerOptions, TEST_TIMEOUT};
+
+const GIB: u64 = 1 << 30;
+const QUERIES: usize = 40;
+/// Each query holds the strings of all spans, and copies of them. With this many spans a single query fits in memory,
+/// but forty need several GiB.
+const FITTING_SPANS: u64 = 10_000;
+/// With this many spans (200 MB), not even a single query fits.
+const TOTAL_SPANS: u64 = 50_000;
+const STRING_LEN: usize = 4_000;
+/// A long timeout, so that the speed of the machine does not matter.
+const LONG_QUERY_TIMEOUT: &str = "--search.maxQueryDuration=5m";
+
+/// Returns a thread count flag that makes a process assume many CPUs.
+fn threads_flag(flag: &str) -> String {
+    let cpus = std::env::var("VT_TEST_CPUS").unwrap_or_else(|_| "16".to_owned());
+    format!("--{flag}={cpus}")
+}
+
+/// Sends spans with long strings that differ in their first bytes.
+fn send_spans(client: &Client, ids: Range<u64>) {
+    const SPANS_PER_REQUEST: u64 = 1_000;
+    for first in ids.step_by(SPANS_PER_REQUEST as usize) {
+        let spans = (first..first + SPANS_PER_REQUEST).map(|id| {
+            let mut span = span(id + 1);
+            let text = format!("{id:08}{}", "x".repeat(STRING_LEN));
+            let text = opentelemetry_proto::tonic::common::v1::any_value::Value::StringValue(text);
+            span.attributes.push(attribute("text", text));
+            span
+        });
+        let body = request_for_service("heavy", spans.collect()).encode_to_vec();
+        let deadline = Instant::now() + TEST_TIMEOUT;
+        loop {
+            match client.post("/v1/traces", PROTOBUF, &body) {
+                (200, _) => break,
+                // Retry as real senders do: on a busy machine, blocks are written more slowly than this test sends.
+                (429 | 503, _) if Instant::now() < deadline => thread::sleep(Duration::from_millis(200)),
+                (status, response) => panic!("{status}: {response}"),
+            }
+        }
+    }
+}
+
+/// Runs concurrent queries that group the spans by their `distinct_values` different strings. Returns the number that
+/// succeeded. The others must fail with a reason.
+fn run_concurrent_queries(client: &Client, queries: usize, distinct_values: u64) -> usize {
+    let barrier = Barrier::new(queries);
+    let run_query = || {
+        barrier.wait();
+        let (status, body) =
+            client.get("/select/logsql/query?query=*|stats+by+(%22span_attr:text%22)+count()+n|stats+count()+texts");
+        let has_reason = ["memory", "time limit"].iter().any(|reason| body.contains(reason));
+        match status {
+            200 => assert_eq!(body, format!("{{\"texts\":\"{distinct_values}\"}}\n")),
+            _ => assert!(has_reason, "{status}: {body}"),
+        }
+        status
+    };
+    let statuses: Vec<u16> = thread::scope(|scope| {
+        let handles: Vec<_> = (0..queries).map(|_| scope.spawn(run_query)).collect();
+        handles
+            .into_iter()
+            .map(|handle| handle.join().expect("an answer"))
+            .collect()
+    });
+    println!("statuses with {distinct_values} texts: {statuses:?}");
+    statuses.into_iter().filter(|status| *status == 200).count()
+}
+
+/// First runs queries that fit in memory individually, then queries that do not.
+fn run_heavy_queries(insert: &Client, select: &Client) {
+    send_spans(insert, 0..FITTING_SPANS);
+    let succeeded = run_concurrent_queries(select, QUERIES, FITTING_SPANS);
+    assert!(succeeded > QUERIES / 2, "{succeeded} of {QUERIES} were answered");
+    send_spans(insert, FITTING_SPANS..TOTAL_SPANS);
+    run_concurrent_queries(select, tests::effort(8, QUERIES), TOTAL_SPANS);
+}
+
+/// Asserts that no process was killed and that the next query succeeds.
+fn assert_healthy(client: &Client, groups: &[&MemoryCgroup], servers: &[&Server]) {
+    for (group, server) in groups.iter().zip(servers) {
+        assert_eq!(group.oom_kills(), 0, "{}", server.log());
+        assert_eq!(server.get("/health").0, 200);
+    }
+    let count = client.get("/select/logsql/query?query=*|stats+count()+n");
+    assert_eq!(count, (200, format!("{{\"n\":\"{TOTAL_SPANS}\"}}\n")));
+}
+
+#[test]
+fn a_single_node_completes_most_heavy_queries() {
+    let Some(group) = MemoryCgroup::new(GIB) else { return };
+    let server = ServerOptions::default()
+        .prefix(group.command_prefix())
+        .flag(threads_flag("storage.queryThreads"))
+        .flag(LONG_QUERY_TIMEOUT)
+        .start();
+    run_heavy_queries(&server, &server);
+    assert_healthy(&server, &[&group], &[&server]);
+}
+
+#[test]
+fn storage_and_select_nodes_complete_most_heavy_queries() {
+    let (Some(storage_group), Some(select_group)) = (MemoryCgroup::new(GIB), MemoryCgroup::new(GIB)) else {
+        return;
+    };
+    let storage = ServerOptions::for_binary(ServerBinary::Storage)
+        .prefix(storage_group.command_prefix())
+        .flag("--replicationFactor=1")
+        .flag(threads_flag("storage.queryThreads"))
+        .start();
+    let storage_flag = format!("--storageNode={}", storage.http_addr());
+    let insert = ServerOptions::for_binary(ServerBinary::Insert)
+        .flag(&storage_flag)
+        .start();
+    let select = ServerOptions::for_binary(ServerBinary::Select)
+        .prefix(select_group.command_prefix())
+        .flag(&storage_flag)
+        .flag(threads_flag("search.queryThreads"))
+        .flag(LONG_QUERY_TIMEOUT)
+        .start();
+    run_heavy_queries(&insert, &select);
+    assert_healthy(&select, &[&storage_group, &select_group], &[&storage, &select]);
+}

@@ -1,0 +1,342 @@
+//! Translates a command to the request that it needs: a read, or an admin request with its confirmation. Does no I/O.
+
+use super::bucket::BucketAction;
+use super::commands::{CliCommand, QueryAction, SnapshotAction, TransferAction};
+use super::downsampling::DownsamplingArguments;
+use super::erase::EraseArguments;
+use super::export::ExportArguments;
+use super::mask::MaskAction;
+use super::routing::NodeApi;
+use super::snapshots::SnapshotOperation;
+use super::usage::UsageArguments;
+use clap_complete::Shell;
+use common::ids::TenantId;
+use serde_json::{Value, json};
+
+/// The work that a command has to do.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum CliRequest {
+    /// `GET` of a JSON endpoint.
+    GetJson(&'static str),
+    /// `GET` of any path. The response is printed unchanged.
+    Get(String),
+    /// `POST` of the standard input to any path.
+    Post(String),
+    Admin(AdminPost),
+    /// Sent to all members.
+    Snapshots {
+        action: SnapshotOperation,
+        /// Printed instead of running the action, unless `--yes` is given.
+        warning: Option<String>,
+    },
+    /// Sent to a storage node or a vtsingle. May take minutes.
+    Bucket(BucketAction),
+    /// Changes nothing, and at most reads spans.
+    Mask(MaskAction),
+    /// Several requests to a vtselect or a vtsingle.
+    Erase(Box<EraseArguments>),
+    /// Several requests to a vtselect or a vtsingle.
+    Export(ExportArguments),
+    /// Several requests to a vtselect or a vtsingle.
+    Downsampling(DownsamplingArguments),
+    /// Sent to a vtselect or a vtsingle.
+    Usage(Box<UsageArguments>),
+    /// Contacts no node.
+    Completions(Shell),
+}
+
+impl CliRequest {
+    /// Returns the API that serves the request. `None` if it needs no node, or must go to exactly the node that
+    /// `--addr` names.
+    pub(crate) fn api(&self) -> Option<NodeApi> {
+        match self {
+            Self::GetJson(path) | Self::Admin(AdminPost { path, .. }) if path.starts_with("/internal/queries") => {
+                Some(NodeApi::RunningQueries)
+            }
+            Self::GetJson(_) | Self::Admin(_) | Self::Snapshots { .. } | Self::Bucket(_) => Some(NodeApi::Storage),
+            Self::Mask(MaskAction::Try { .. })
+            | Self::Erase(_)
+            | Self::Export(_)
+            | Self::Downsampling(_)
+            | Self::Usage(_) => Some(NodeApi::Select),
+            Self::Mask(MaskAction::Text { .. }) | Self::Get(_) | Self::Post(_) | Self::Completions(_) => None,
+        }
+    }
+}
+
+/// An admin request: a `POST` of a JSON body to a path.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct AdminPost {
+    pub(crate) path: &'static str,
+    pub(crate) body: String,
+    /// Set if the change is hard to undo. The request is then applied only with `--yes`.
+    pub(crate) confirmation: Option<ConfirmationPrompt>,
+}
+
+/// How to describe the effect of an admin request that needs confirmation.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct ConfirmationPrompt {
+    /// Body of the dry run, sent to the request's path. The response has the description in its `effect` field.
+    pub(crate) dry_run_body: String,
+    /// Generic description, for nodes of an earlier release that have no dry run. `None` if a generic description is
+    /// not enough for the user to decide.
+    pub(crate) fallback_text: Option<String>,
+}
+
+impl ConfirmationPrompt {
+    /// Creates the prompt for an admin request with this body.
+    fn for_body(body: &Value, fallback_text: Option<String>) -> Self {
+        let mut dry_run_body = body.clone();
+        dry_run_body["dry_run"] = json!(true);
+        Self {
+            dry_run_body: dry_run_body.to_string(),
+            fallback_text,
+        }
+    }
+}
+
+/// Translates a command to its request. `default_name` is used for a new snapshot without a name. `tenant` is the id of
+/// the command's tenant.
+pub(crate) fn to_request(command: &CliCommand, tenant: Option<TenantId>, default_name: &str) -> CliRequest {
+    match command {
+        CliCommand::Status => CliRequest::GetJson("/cluster/status"),
+        CliCommand::Members => CliRequest::GetJson("/cluster/members"),
+        CliCommand::Slots => CliRequest::GetJson("/cluster/slots"),
+        CliCommand::Raft => CliRequest::GetJson("/cluster/raft"),
+        CliCommand::Settings { change: None } => CliRequest::GetJson("/cluster/settings"),
+        CliCommand::Settings { change: Some(body) } => needing_confirmation("/cluster/settings", body, None),
+        CliCommand::Tenants { changes, .. } => match tenant {
+            None => CliRequest::GetJson("/cluster/tenants"),
+            Some(id) => {
+                let tenant = ("tenant".to_owned(), id.to_string());
+                needing_confirmation(
+                    "/cluster/tenants",
+                    &changes.iter().cloned().chain([tenant]).collect(),
+                    None,
+                )
+            }
+        },
+        CliCommand::Transfers { action } => match action {
+            None => CliRequest::GetJson("/cluster/transfers"),
+            Some(TransferAction::Pause) => immediate("/cluster/transfers/pause", String::new()),
+            Some(TransferAction::Resume) => immediate("/cluster/transfers/resume", String::new()),
+        },
+        CliCommand::CancelDrain { node } => immediate("/cluster/join", json!({ "node": node }).to_string()),
+        CliCommand::Drain { node } => drain(node),
+        CliCommand::Remove { node } => remove(node),
+        CliCommand::Repair { node } => repair(node),
+        CliCommand::Bucket { action: None } => CliRequest::GetJson("/cluster/bucket"),
+        CliCommand::Bucket { action: Some(action) } => CliRequest::Bucket(action.clone()),
+        CliCommand::UnsafeForceRecovery => needing_confirmation("/cluster/repair", &json!({ "majority": true }), None),
+        CliCommand::DiscardLostSpans => discard_lost_spans(),
+        CliCommand::DiscardTrash => needing_confirmation("/cluster/settings", &json!({ "bin": "empty" }), None),
+        CliCommand::Reopen { day, until } => {
+            let body = json!({
+                "from": day.map(|day| day.to_string()),
+                "until": until.map(|day| day.to_string()),
+            });
+            needing_confirmation("/cluster/reopen", &body, None)
+        }
+        CliCommand::Queries { action } => match action {
+            None => CliRequest::GetJson("/internal/queries"),
+            Some(QueryAction::End { id }) => immediate("/internal/queries/end", json!({ "id": id }).to_string()),
+        },
+        CliCommand::Snapshot { action } => snapshot(action, default_name),
+        CliCommand::Erase(arguments) => CliRequest::Erase(arguments.clone()),
+        CliCommand::Export(arguments) => CliRequest::Export(arguments.clone()),
+        CliCommand::Downsampling(arguments) => CliRequest::Downsampling(arguments.clone()),
+        CliCommand::Usage(arguments) => CliRequest::Usage(arguments.clone()),
+        CliCommand::Mask { action } => CliRequest::Mask(action.clone()),
+        CliCommand::Get { path } => CliRequest::Get(path.clone()),
+        CliCommand::Post { path } => CliRequest::Post(path.clone()),
+        CliCommand::Completions { shell } => CliRequest::Completions(*shell),
+    }
+}
+
+fn immediate(path: &'static str, body: String) -> CliRequest {
+    let confirmation = None;
+    CliRequest::Admin(AdminPost {
+        path,
+        body,
+        confirmation,
+    })
+}
+
+fn needing_confirmation(path: &'static str, body: &Value, fallback_text: Option<String>) -> CliRequest {
+    CliRequest::Admin(AdminPost {
+        path,
+        body: body.to_string(),
+        confirmation: Some(ConfirmationPrompt::for_body(body, fallback_text)),
+    })
+}
+
+fn drain(node: &str) -> CliRequest {
+    let fallback_text = format!(
+        "Node {node} will receive no new spans. All its spans will move to the other nodes, which need enough disk \
+         space for them. Then the node leaves the cluster. `vtctl cancel-drain {node}` stops this."
+    );
+    needing_confirmation("/cluster/drain", &json!({ "node": node }), Some(fallback_text))
+}
+
+fn remove(node: &str) -> CliRequest {
+    let fallback_text = format!(
+        "Node {node} will be removed from the cluster permanently. If it still holds spans, it is drained first. Writes that \
+         it stores for other nodes are lost."
+    );
+    needing_confirmation("/cluster/remove", &json!({ "node": node }), Some(fallback_text))
+}
+
+fn discard_lost_spans() -> CliRequest {
+    let fallback_text =
+        "Spans of which all replicas are lost will be discarded. Results without them will count as complete.";
+    needing_confirmation(
+        "/cluster/repair",
+        &json!({ "accept_loss": true }),
+        Some(fallback_text.to_owned()),
+    )
+}
+
+fn repair(node: &str) -> CliRequest {
+    let fallback_text = format!(
+        "The cluster will no longer wait for node {node}: the other nodes will create new replicas of its spans now, \
+         without waiting for --cluster.repairAfter."
+    );
+    needing_confirmation("/cluster/repair", &json!({ "node": node }), Some(fallback_text))
+}
+
+fn snapshot(action: &SnapshotAction, default_name: &str) -> CliRequest {
+    let (snapshot_action, warning) = match action {
+        SnapshotAction::Create { name } => (
+            SnapshotOperation::Create(name.as_deref().unwrap_or(default_name).to_owned()),
+            None,
+        ),
+        SnapshotAction::List => (SnapshotOperation::List, None),
+        SnapshotAction::Delete { name } => {
+            let warning = format!(
+                "Snapshot {name} will be deleted on all storage nodes. Copy it elsewhere first if you need it as a backup."
+            );
+            (SnapshotOperation::Delete(name.clone()), Some(warning))
+        }
+    };
+    CliRequest::Snapshots {
+        action: snapshot_action,
+        warning,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::tests::parse_line;
+
+    fn request_for(line: &str) -> CliRequest {
+        to_request(&parse_line(line).unwrap().command, None, "now")
+    }
+
+    fn admin_post_for(line: &str) -> AdminPost {
+        match request_for(line) {
+            CliRequest::Admin(post) => post,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn plain_requests_need_no_confirmation() {
+        for word in ["status", "members", "slots", "settings", "transfers", "raft"] {
+            assert!(matches!(request_for(word), CliRequest::GetJson(path) if path == format!("/cluster/{word}")));
+        }
+        assert_eq!(request_for("queries"), CliRequest::GetJson("/internal/queries"));
+        assert_eq!(request_for("get /metrics"), CliRequest::Get("/metrics".to_owned()));
+        assert_eq!(
+            request_for("post /v1/traces"),
+            CliRequest::Post("/v1/traces".to_owned())
+        );
+    }
+
+    #[test]
+    fn irreversible_commands_need_confirmation() {
+        for (line, path, body) in [
+            ("drain a\"b", "/cluster/drain", r#"{"node":"a\"b"}"#),
+            ("remove n1:1", "/cluster/remove", r#"{"node":"n1:1"}"#),
+            ("repair n1:1", "/cluster/repair", r#"{"node":"n1:1"}"#),
+            ("discard-lost-spans", "/cluster/repair", r#"{"accept_loss":true}"#),
+            ("unsafe-force-recovery", "/cluster/repair", r#"{"majority":true}"#),
+            ("discard-trash", "/cluster/settings", r#"{"bin":"empty"}"#),
+            (
+                "reopen 2026-12-01",
+                "/cluster/reopen",
+                r#"{"from":"2026-12-01","until":null}"#,
+            ),
+            (
+                "settings replication_factor=3",
+                "/cluster/settings",
+                r#"{"replication_factor":3}"#,
+            ),
+            ("settings retention=3d", "/cluster/settings", r#"{"retention":"3d"}"#),
+        ] {
+            let post = admin_post_for(line);
+            assert_eq!((post.path, post.body.as_str()), (path, body));
+            assert!(post.confirmation.is_some(), "{line}");
+        }
+    }
+
+    #[test]
+    fn other_admin_requests_are_sent_immediately() {
+        for (line, path, body) in [
+            ("cancel-drain n1:1", "/cluster/join", r#"{"node":"n1:1"}"#),
+            ("transfers pause", "/cluster/transfers/pause", ""),
+            ("transfers resume", "/cluster/transfers/resume", ""),
+            ("queries end 7", "/internal/queries/end", r#"{"id":7}"#),
+        ] {
+            let (body, confirmation) = (body.to_owned(), None);
+            assert_eq!(
+                admin_post_for(line),
+                AdminPost {
+                    path,
+                    body,
+                    confirmation
+                }
+            );
+        }
+    }
+
+    /// Only the node can validate a setting. Nodes of the first release reject `dry_run` itself, and apply nothing.
+    #[test]
+    fn settings_are_previewed_by_a_dry_run_without_fallback() {
+        for (line, body) in [
+            (
+                "settings replication_factor=17",
+                r#"{"dry_run":true,"replication_factor":17}"#,
+            ),
+            (
+                "settings kept_from=2030-01-01",
+                r#"{"dry_run":true,"kept_from":"2030-01-01"}"#,
+            ),
+        ] {
+            let (dry_run_body, fallback_text) = (body.to_owned(), None);
+            assert_eq!(
+                admin_post_for(line).confirmation,
+                Some(ConfirmationPrompt {
+                    dry_run_body,
+                    fallback_text
+                })
+            );
+        }
+    }
+
+    #[test]
+    fn snapshots_get_a_default_name_and_deletion_needs_confirmation() {
+        let parse = |line| match request_for(line) {
+            CliRequest::Snapshots { action, warning } => (action, warning.is_some()),
+            other => panic!("{other:?}"),
+        };
+        let create = |name: &str| SnapshotOperation::Create(name.to_owned());
+        assert_eq!(parse("snapshot create"), (create("now"), false));
+        assert_eq!(parse("snapshot create monday"), (create("monday"), false));
+        assert_eq!(parse("snapshot list"), (SnapshotOperation::List, false));
+        assert_eq!(
+            parse("snapshot delete monday"),
+            (SnapshotOperation::Delete("monday".to_owned()), true)
+        );
+    }
+}

@@ -1,0 +1,258 @@
+//! `vtctl downsampling`: shows the retention rules and the state of each partition, tries a rules file on stored spans,
+//! and sends admin requests.
+
+mod responses;
+
+use super::connection::NodeHttpClient;
+use super::output_help;
+use super::requests::{self, NodeRequestError};
+use clap::{Args, Subcommand};
+use common::date::Date;
+use hyper::Method;
+use responses::{DownsamplingOverviewReply, RulesTrialReply};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use std::fmt::Display;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+use std::time::Duration;
+
+const BASE_PATH: &str = "/select/retention";
+/// A trial runs many queries.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1_800);
+
+#[derive(Args, Clone, PartialEq, Eq, Debug)]
+pub(crate) struct DownsamplingArguments {
+    #[command(subcommand)]
+    action: Option<DownsamplingSubcommand>,
+}
+
+#[derive(Subcommand, Clone, PartialEq, Eq, Debug)]
+enum DownsamplingSubcommand {
+    /// List the partitions with their state, size and cost. This is the default
+    #[command(after_long_help = output_help::DOWNSAMPLING)]
+    Show,
+    /// Print the current rules file, for editing
+    Rules,
+    /// Show what a rules file would keep and delete in one stored partition. Changes nothing
+    #[command(after_long_help = output_help::DOWNSAMPLING_TRY)]
+    Try {
+        /// Rules file in TOML. See docs/data/downsampling.md
+        file: PathBuf,
+        /// Partition to try the rules on, such as 2026-12-20. Default: the newest past day that is not downsampled
+        #[arg(long, value_name = "DAY")]
+        day: Option<Date>,
+    },
+    /// Try a rules file, then use it to downsample partitions from now on. Needs --yes
+    #[command(after_long_help = output_help::DOWNSAMPLING_TRY)]
+    Set {
+        /// Rules file in TOML. See docs/data/downsampling.md
+        file: PathBuf,
+        /// Partition to try the rules on
+        #[arg(long, value_name = "DAY")]
+        day: Option<Date>,
+        /// With --yes: set the rules without trying them first, and so without any warnings
+        #[arg(long)]
+        force: bool,
+    },
+    /// Stop downsampling further partitions. Needs --yes
+    Off,
+    /// Restore the full copy of a partition that was downsampled within the last --retention.binPeriod
+    Undo {
+        /// Partition such as 2026-12-20, or `all`
+        day: DayOrAll,
+    },
+    /// Downsample a partition again after `undo`, with the current rules. Needs --yes
+    Redo {
+        /// Partition such as 2026-12-20, or `all`
+        day: DayOrAll,
+    },
+    /// Delete the full copy of a downsampled partition now, to free disk space. This cannot be undone. Needs --yes
+    Confirm {
+        /// Partition such as 2026-12-20
+        day: Date,
+    },
+}
+
+/// One partition, or with `None` all partitions to which the request applies.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+struct DayOrAll(Option<Date>);
+
+impl FromStr for DayOrAll {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text {
+            "all" => Ok(Self(None)),
+            day => (day.parse().map(|day| Self(Some(day)))).map_err(|error| format!("{error}, or all")),
+        }
+    }
+}
+
+impl DayOrAll {
+    fn body(self) -> Value {
+        json!({ "day": self.0.map_or_else(|| "all".to_owned(), |day| day.to_string()) })
+    }
+}
+
+/// Error of `vtctl downsampling`.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum DownsamplingCommandError {
+    #[error(transparent)]
+    Request(#[from] NodeRequestError),
+    #[error("{0}. This command needs a running vtselect or vtsingle of a release that supports downsampling")]
+    WrongNode(NodeRequestError),
+    #[error("{0}\nNothing was changed. Run again with {1}.")]
+    NotConfirmed(String, &'static str),
+    #[error("no retention rules are set")]
+    NoRules,
+    #[error("{}: {}", .0.display(), .1)]
+    File(PathBuf, String),
+    #[error("unexpected response: {0}")]
+    InvalidResponse(#[from] serde_json::Error),
+    #[error("{0}")]
+    Io(#[from] io::Error),
+}
+
+#[derive(Deserialize)]
+struct DownsamplingEffectReply {
+    effect: String,
+}
+
+/// Runs one `vtctl downsampling` command.
+pub(crate) struct DownsamplingCommand<'a, W> {
+    pub(crate) client: &'a NodeHttpClient,
+    pub(crate) addrs: &'a [String],
+    pub(crate) yes: bool,
+    pub(crate) json: bool,
+    pub(crate) out: &'a mut W,
+}
+
+impl<W: Write> DownsamplingCommand<'_, W> {
+    pub(crate) async fn run(mut self, arguments: &DownsamplingArguments) -> Result<(), DownsamplingCommandError> {
+        match arguments.action.as_ref().unwrap_or(&DownsamplingSubcommand::Show) {
+            DownsamplingSubcommand::Show => {
+                let response = self.call(Method::GET, "", "").await?;
+                self.print::<DownsamplingOverviewReply>(&response).map(drop)
+            }
+            DownsamplingSubcommand::Rules => {
+                let overview: DownsamplingOverviewReply = serde_json::from_str(&self.call(Method::GET, "", "").await?)?;
+                let text = overview.rules.ok_or(DownsamplingCommandError::NoRules)?.text;
+                match self.json {
+                    true => Ok(writeln!(self.out, "{}", json!({ "rules": text }))?),
+                    false => Ok(write!(self.out, "{text}")?),
+                }
+            }
+            DownsamplingSubcommand::Try { file, day } => {
+                let response = self.run_trial(file, &read_rules_file(file)?, *day).await?;
+                self.print::<RulesTrialReply>(&response).map(drop)
+            }
+            DownsamplingSubcommand::Set { file, day, force } => self.set(file, *day, *force).await,
+            DownsamplingSubcommand::Off => self.send_admin_request("/off", json!({}), self.yes).await,
+            // Needs no confirmation: it deletes nothing, and the undo period may be about to end.
+            DownsamplingSubcommand::Undo { day } => self.send_admin_request("/undo", day.body(), true).await,
+            DownsamplingSubcommand::Redo { day } => self.send_admin_request("/redo", day.body(), self.yes).await,
+            DownsamplingSubcommand::Confirm { day } => {
+                self.send_admin_request("/confirm", DayOrAll(Some(*day)).body(), self.yes)
+                    .await
+            }
+        }
+    }
+
+    /// Sends to the first reachable node. A request that may have been applied is not retried on another node.
+    async fn call(&self, method: Method, path: &str, body: &str) -> Result<String, DownsamplingCommandError> {
+        let (is_read_only, mut last_error) = (matches!(path, "" | "/try"), NodeRequestError::NoAddress);
+        for addr in self.addrs {
+            match requests::send(
+                self.client,
+                addr,
+                method.clone(),
+                &format!("{BASE_PATH}{path}"),
+                body,
+                REQUEST_TIMEOUT,
+            )
+            .await
+            {
+                Err(error @ NodeRequestError::Unreachable { .. }) => last_error = error,
+                Err(error @ NodeRequestError::NoResponse { .. }) if !is_read_only => {
+                    return Err(NodeRequestError::OutcomeUnknown(error.into()).into());
+                }
+                Err(error @ NodeRequestError::Rejected { status: 404, .. }) => {
+                    return Err(DownsamplingCommandError::WrongNode(error));
+                }
+                response => return Ok(response?),
+            }
+        }
+        Err(DownsamplingCommandError::WrongNode(last_error))
+    }
+
+    fn print<T: DeserializeOwned + Display>(&mut self, response: &str) -> Result<T, DownsamplingCommandError> {
+        let parsed: T = serde_json::from_str(response)?;
+        match self.json {
+            true => writeln!(self.out, "{response}")?,
+            false => write!(self.out, "{parsed}")?,
+        }
+        Ok(parsed)
+    }
+
+    async fn run_trial(&self, file: &Path, rules: &str, day: Option<Date>) -> Result<String, DownsamplingCommandError> {
+        let body = json!({ "rules": rules, "day": day.map(|day| day.to_string()) });
+        let response = self.call(Method::POST, "/try", &body.to_string()).await;
+        response.map_err(|error| error.in_file(file))
+    }
+
+    async fn set(&mut self, file: &Path, day: Option<Date>, force: bool) -> Result<(), DownsamplingCommandError> {
+        let (rules, mut has_warnings) = (read_rules_file(file)?, false);
+        if !(force && self.yes) {
+            let response = self.run_trial(file, &rules, day).await?;
+            has_warnings = !self.print::<RulesTrialReply>(&response)?.warnings.is_empty();
+        }
+        // `force` keeps the node from trying the rules a second time.
+        let body = json!({ "rules": rules, "force": true });
+        let result = self.send_admin_request("/set", body, self.yes && !has_warnings).await;
+        result.map_err(|error| match error {
+            DownsamplingCommandError::NotConfirmed(effect, _) if has_warnings => {
+                DownsamplingCommandError::NotConfirmed(
+                    effect,
+                    "--yes after you have fixed the warnings, or with --yes --force to ignore them",
+                )
+            }
+            other => other.in_file(file),
+        })
+    }
+
+    /// Sends an admin request. It is a dry run unless `is_confirmed` is true.
+    async fn send_admin_request(
+        &mut self,
+        path: &str,
+        mut body: Value,
+        is_confirmed: bool,
+    ) -> Result<(), DownsamplingCommandError> {
+        body["dry_run"] = json!(!is_confirmed);
+        let response = self.call(Method::POST, path, &body.to_string()).await?;
+        let DownsamplingEffectReply { effect } = serde_json::from_str(&response)?;
+        match (is_confirmed, self.json) {
+            (false, _) => Err(DownsamplingCommandError::NotConfirmed(effect, "--yes")),
+            (true, true) => Ok(writeln!(self.out, "{response}")?),
+            (true, false) => Ok(writeln!(self.out, "{effect}")?),
+        }
+    }
+}
+
+impl DownsamplingCommandError {
+    /// Attributes a 400 response to the rules file, which is usually its cause.
+    fn in_file(self, file: &Path) -> Self {
+        match self {
+            Self::Request(NodeRequestError::Rejected {
+                status: 400, message, ..
+            }) if !message.contains("HTTPS") => Self::File(file.to_owned(), message),
+            other => other,
+        }
+    }
+}
+
+fn read_rules_file(file: &Path) -> Result<String, DownsamplingCommandError> {
+    common::text::read(file).map_err(|error| DownsamplingCommandError::File(file.to_owned(), error.to_string()))
+}

@@ -1,0 +1,233 @@
+//! Sends one request to one of several nodes, with failover.
+
+use super::connection::NodeHttpClient;
+use hyper::Method;
+use hyper::body::Bytes;
+use std::fmt::Write as _;
+use std::time::Duration;
+
+/// Timeout of requests that a node serves from memory or commits through Raft.
+pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Maximum number of characters of a node's error message that are shown.
+const MAX_ERROR_CHARS: usize = 500;
+
+/// Error of a request that no node served. If several nodes were tried, this is the error of the last one.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum NodeRequestError {
+    #[error("no address was given")]
+    NoAddress,
+    #[error("{addr}: status {status}: {message}{}", advice(*status, message))]
+    Rejected { addr: String, status: u16, message: String },
+    #[error("{addr}: {error}")]
+    Unreachable { addr: String, error: String },
+    /// The node did not respond, but may have received the request.
+    #[error("{addr}: {error}")]
+    NoResponse { addr: String, error: String },
+    #[error("{0}. The change may or may not have been applied")]
+    OutcomeUnknown(Box<NodeRequestError>),
+}
+
+fn advice(status: u16, message: &str) -> &'static str {
+    match status {
+        400 if message.contains("unknown field `dry_run`") => {
+            " (the node runs an earlier release that cannot preview this change. Use --yes to apply it)"
+        }
+        400 if message.contains("HTTPS") => " (use --tlsCAFile, or --tls if the system trusts the node's certificate)",
+        401 if message.contains("admin token") || message.contains("operator's token") => "",
+        401 => " (pass credentials: --bearerTokenFile, or --username and --passwordFile)",
+        403 if !message.contains("administer") => "",
+        403 => " (the user needs the \"admin\" permission)",
+        404 if message.contains("/cluster/") => {
+            " (this command needs a vtstorage, default port 10491, of a release that supports it. Commands for members, slots, \
+             Raft and repair need a cluster and are not available on a vtsingle)"
+        }
+        _ => "",
+    }
+}
+
+/// Whether a request changes the cluster.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum RequestEffect {
+    ReadOnly,
+    Mutating,
+}
+
+/// Returns the body of the first successful response to `GET path`.
+pub(crate) async fn get(client: &NodeHttpClient, addrs: &[String], path: &str) -> Result<String, NodeRequestError> {
+    send_with_failover(
+        client,
+        addrs,
+        Method::GET,
+        path,
+        "",
+        RequestEffect::ReadOnly,
+        DEFAULT_TIMEOUT,
+    )
+    .await
+}
+
+/// Like [`get`], but posts an admin request that is a dry run.
+pub(crate) async fn post_dry_run(
+    client: &NodeHttpClient,
+    addrs: &[String],
+    path: &str,
+    body: &str,
+) -> Result<String, NodeRequestError> {
+    send_with_failover(
+        client,
+        addrs,
+        Method::POST,
+        path,
+        body,
+        RequestEffect::ReadOnly,
+        DEFAULT_TIMEOUT,
+    )
+    .await
+}
+
+/// Returns the body of the first successful response to `POST path`. If a node may have applied the request, no further
+/// node is tried: the request may mean something else to another node, and must not be applied twice.
+pub(crate) async fn post(
+    client: &NodeHttpClient,
+    addrs: &[String],
+    path: &str,
+    body: &str,
+) -> Result<String, NodeRequestError> {
+    send_with_failover(
+        client,
+        addrs,
+        Method::POST,
+        path,
+        body,
+        RequestEffect::Mutating,
+        DEFAULT_TIMEOUT,
+    )
+    .await
+}
+
+/// Like [`post`], or like [`post_dry_run`] for a dry run, but with a custom timeout for slow requests.
+pub(crate) async fn post_with_timeout(
+    client: &NodeHttpClient,
+    addrs: &[String],
+    (path, body): (&str, &str),
+    is_dry_run: bool,
+    timeout: Duration,
+) -> Result<String, NodeRequestError> {
+    let effect = if is_dry_run {
+        RequestEffect::ReadOnly
+    } else {
+        RequestEffect::Mutating
+    };
+    send_with_failover(client, addrs, Method::POST, path, body, effect, timeout).await
+}
+
+/// Tries the nodes in order. A rejection (4xx) by one node is final.
+async fn send_with_failover(
+    client: &NodeHttpClient,
+    addrs: &[String],
+    method: Method,
+    path: &str,
+    body: &str,
+    effect: RequestEffect,
+    timeout: Duration,
+) -> Result<String, NodeRequestError> {
+    let mut last_error = NodeRequestError::NoAddress;
+    for addr in addrs {
+        match send(client, addr, method.clone(), path, body, timeout).await {
+            Ok(body) => return Ok(body),
+            // `--addr` may also list another component. Its 404 must not hide the error of the right one.
+            Err(NodeRequestError::Rejected {
+                status: 404, message, ..
+            }) if message.starts_with("unsupported path")
+                && matches!(last_error, NodeRequestError::Rejected { .. }) => {}
+            Err(error @ NodeRequestError::Rejected { status: 400..500, .. }) => return Err(error),
+            Err(error @ NodeRequestError::NoResponse { .. }) if effect == RequestEffect::Mutating => {
+                return Err(NodeRequestError::OutcomeUnknown(Box::new(error)));
+            }
+            Err(error) => last_error = error,
+        }
+    }
+    Err(last_error)
+}
+
+/// Sends a request to one node, and returns the body of a successful response as a string.
+pub(crate) async fn send(
+    client: &NodeHttpClient,
+    addr: &str,
+    method: Method,
+    path: &str,
+    body: &str,
+    timeout: Duration,
+) -> Result<String, NodeRequestError> {
+    let body = send_for_bytes(client, addr, method, path, body, timeout).await?;
+    Ok(String::from_utf8_lossy(&body).into_owned())
+}
+
+/// Sends a request to one node, and returns the body of a successful response.
+pub(crate) async fn send_for_bytes(
+    client: &NodeHttpClient,
+    addr: &str,
+    method: Method,
+    path: &str,
+    body: &str,
+    timeout: Duration,
+) -> Result<Bytes, NodeRequestError> {
+    let response = client.call(addr, method, path, body, timeout).await;
+    let response = response.map_err(|failure| {
+        let (addr, error) = (addr.to_owned(), format_error_chain(failure.error.as_ref()));
+        match failure.was_sent {
+            true => NodeRequestError::NoResponse { addr, error },
+            false => NodeRequestError::Unreachable { addr, error },
+        }
+    })?;
+    match response.status {
+        // Includes responses without a body, such as the 204 of /ping.
+        200..=299 => Ok(response.body),
+        status => {
+            let response_text = String::from_utf8_lossy(&response.body);
+            let mut message: String = error_message(&response_text).chars().take(MAX_ERROR_CHARS).collect();
+            if let Some(hint) = response.hint {
+                message = format!("{message}. {hint}");
+            }
+            let addr = addr.to_owned();
+            Err(NodeRequestError::Rejected { addr, status, message })
+        }
+    }
+}
+
+/// Percent-encodes the value of a URL parameter.
+pub(crate) fn percent_encode(text: &str) -> String {
+    text.bytes().fold(String::new(), |mut out, byte| {
+        let _ = match byte.is_ascii_alphanumeric() {
+            true => write!(out, "{}", char::from(byte)),
+            false => write!(out, "%{byte:02X}"),
+        };
+        out
+    })
+}
+
+/// Extracts the error message from a JSON response. Falls back to the whole body.
+fn error_message(body: &str) -> String {
+    #[derive(serde::Deserialize)]
+    struct NodeErrorBody {
+        #[serde(alias = "message")]
+        error: String,
+    }
+    let parsed = serde_json::from_str::<NodeErrorBody>(body);
+    parsed.map_or_else(|_| body.trim().to_owned(), |parsed| parsed.error)
+}
+
+/// Formats an error and its sources, omitting repeated messages.
+fn format_error_chain(error: &(dyn std::error::Error + 'static)) -> String {
+    let mut text = error.to_string();
+    let mut source = error.source();
+    while let Some(error) = source {
+        let cause = error.to_string();
+        if !text.contains(&cause) {
+            text = format!("{text}: {cause}");
+        }
+        source = error.source();
+    }
+    text
+}

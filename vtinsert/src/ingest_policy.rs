@@ -1,0 +1,176 @@
+//! Decides which spans of a tenant are currently accepted, based on its retention and quota, and builds the
+//! corresponding warnings for clients. Pure logic without I/O.
+
+use crate::config::RetentionWindow;
+use common::cluster::TenantRetention;
+use common::config::ByteSize;
+use common::date::Date;
+use common::time::{NANOS_PER_DAY, TimeRange, UnixNanos};
+use common::today::CurrentTimeBounds;
+use std::time::Duration;
+
+/// The retention and quota limits that apply to one request.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct IngestPolicy {
+    /// Range of accepted span start times.
+    pub(crate) start_range: TimeRange,
+    /// The tenant's own retention and quota state, if it has any.
+    tenant_retention: Option<TenantRetention>,
+    /// True if the retention would allow earlier spans, but their partitions are read-only.
+    pub(crate) is_limited_by_read_only: bool,
+}
+
+impl IngestPolicy {
+    /// `window` is the default retention, and `first_day` is the first day visible to tenants without their own
+    /// `tenant_retention`.
+    pub fn new(
+        window: RetentionWindow,
+        now: CurrentTimeBounds,
+        first_day: u32,
+        tenant_retention: Option<&TenantRetention>,
+    ) -> Self {
+        let midnight = |day: u32| UnixNanos(u64::from(day) * NANOS_PER_DAY);
+        let mut start_range = window.around(now);
+        if let Some(days) = tenant_retention.and_then(|tenant_retention| tenant_retention.policy.retention_days) {
+            start_range.start = midnight(now.earliest.day().saturating_sub(days));
+        }
+        // Age is not the only limit: partitions deleted because of disk pressure or a quota are gone too, and spans
+        // written to them would be invisible.
+        let first_day = tenant_retention.map_or(first_day, |tenant_retention| tenant_retention.first_day);
+        if first_day <= now.earliest.day() {
+            start_range.start = start_range.start.max(midnight(first_day));
+        }
+        Self {
+            start_range,
+            tenant_retention: tenant_retention.cloned(),
+            is_limited_by_read_only: false,
+        }
+    }
+
+    /// Restricts the range because all partitions before `day` are read-only.
+    #[must_use]
+    pub fn with_read_only_before(mut self, day: u32) -> Self {
+        let midnight = UnixNanos(u64::from(day) * NANOS_PER_DAY);
+        self.is_limited_by_read_only = midnight > self.start_range.start;
+        self.start_range.start = self.start_range.start.max(midnight);
+        self
+    }
+
+    /// Returns the policy to use while the retention is unknown: no span is rejected as too old.
+    pub fn without_retention(future: Duration, now: CurrentTimeBounds) -> Self {
+        let past = Duration::MAX;
+        Self::new(RetentionWindow { past, future }, now, 0, None)
+    }
+
+    /// Returns the quota if it is exhausted, in which case no spans are accepted.
+    pub(crate) fn exhausted_quota(&self) -> Option<ByteSize> {
+        let tenant_retention = self
+            .tenant_retention
+            .as_ref()
+            .filter(|tenant_retention| tenant_retention.verdict.is_full)?;
+        tenant_retention.policy.max_bytes.map(ByteSize::new)
+    }
+
+    /// Returns a warning if spans are accepted only because the quota evicts older partitions.
+    pub(crate) fn quota_eviction_warning(&self) -> Option<String> {
+        let tenant_retention = self
+            .tenant_retention
+            .as_ref()
+            .filter(|tenant_retention| tenant_retention.is_limited_by_quota())?;
+        Some(format!(
+            "this tenant has reached its quota (max_bytes={}), so its oldest partitions are deleted: spans from {} on are kept",
+            ByteSize::new(tenant_retention.policy.max_bytes?),
+            Date(tenant_retention.first_day)
+        ))
+    }
+
+    /// Returns an explanation for spans rejected as too old, if the default retention is not the cause.
+    pub(crate) fn too_old_warning(&self) -> Option<String> {
+        if self.is_limited_by_read_only {
+            let first = Date(self.start_range.start.day());
+            return Some(format!(
+                "partitions before {first} are read-only because of retention rules or tiered storage; `vtctl reopen` \
+                 makes them writable again unless they are downsampled or in the bucket"
+            ));
+        }
+        self.quota_eviction_warning().or_else(|| {
+            Some(format!(
+                "this tenant has its own retention of {}d: spans from {} on are kept",
+                self.tenant_retention.as_ref()?.policy.retention_days?,
+                Date(self.start_range.start.day())
+            ))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use common::cluster::{QuotaVerdict, TenantPolicy};
+
+    const TODAY: u32 = 20_807;
+
+    /// Returns the policy at noon, with a default retention of one week.
+    fn policy(tenant_retention: Option<&TenantRetention>) -> IngestPolicy {
+        let window = RetentionWindow {
+            past: Duration::from_secs(7 * 86_400),
+            future: Duration::ZERO,
+        };
+        let noon = UnixNanos(u64::from(TODAY) * NANOS_PER_DAY + NANOS_PER_DAY / 2);
+        IngestPolicy::new(
+            window,
+            CurrentTimeBounds::new(noon, Some(TODAY)),
+            TODAY - 8,
+            tenant_retention,
+        )
+    }
+
+    fn hours_before_today(policy: &IngestPolicy) -> u64 {
+        (u64::from(TODAY) * NANOS_PER_DAY - policy.start_range.start.0) / 3_600_000_000_000
+    }
+
+    #[test]
+    fn accepted_range_follows_the_tenant_retention() {
+        assert_eq!(hours_before_today(&policy(None)), 7 * 24 - 12);
+        assert_eq!(policy(None).too_old_warning(), None);
+        for days in [1, 90] {
+            let policy = policy(Some(&TenantRetention {
+                policy: TenantPolicy {
+                    retention_days: Some(days),
+                    ..TenantPolicy::default()
+                },
+                first_day: TODAY - days,
+                ..TenantRetention::default()
+            }));
+            assert_eq!(hours_before_today(&policy), u64::from(days) * 24);
+            assert!(
+                policy
+                    .too_old_warning()
+                    .unwrap()
+                    .contains(&Date(TODAY - days).to_string())
+            );
+            assert_eq!(
+                (policy.quota_eviction_warning(), policy.exhausted_quota()),
+                (None, None)
+            );
+        }
+    }
+
+    #[test]
+    fn spans_for_partitions_evicted_by_the_quota_are_rejected() {
+        let policy = policy(Some(&TenantRetention {
+            policy: TenantPolicy {
+                max_bytes: Some(1 << 30),
+                ..TenantPolicy::default()
+            },
+            verdict: QuotaVerdict {
+                first_day: TODAY - 2,
+                is_full: false,
+            },
+            first_day: TODAY - 2,
+            ..TenantRetention::default()
+        }));
+        assert_eq!(hours_before_today(&policy), 48);
+        assert!(policy.quota_eviction_warning().unwrap().contains("max_bytes=1GiB"));
+    }
+}

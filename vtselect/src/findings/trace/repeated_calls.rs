@@ -1,0 +1,155 @@
+//! Groups repeated calls: sibling spans of the same operation, or of operations that differ only in numbers, such as
+//! `shard 7` and `shard 8`.
+
+use super::outline::{OutlineSpan, TraceOutline};
+use super::tree::OutlineTree;
+use hashbrown::HashMap;
+use std::sync::Arc;
+
+/// Minimum number of siblings that form a group.
+const MIN_GROUP_SIZE: usize = 5;
+/// Replaces a number in a name.
+const NUMBER_PLACEHOLDER: &str = "<N>";
+
+/// A group of repeated calls. Times are in nanoseconds.
+#[derive(Clone, Debug)]
+pub struct RepeatedCallGroup {
+    /// Span indexes, sorted by start time
+    pub members: Vec<usize>,
+    /// If the members' services or names differ, numbers in them are replaced by `<N>`
+    pub service: Arc<str>,
+    pub name: Arc<str>,
+    /// True if all members have the same operation
+    pub is_exact: bool,
+    pub total: i64,
+    pub shortest: i64,
+    pub longest: i64,
+    pub failed: usize,
+    /// True if each call waited for the previous one
+    pub is_sequential: bool,
+}
+
+impl RepeatedCallGroup {
+    fn new(outline: &TraceOutline, members: Vec<usize>) -> Self {
+        let spans = || members.iter().map(|member| &outline.spans[*member]);
+        let first = &outline.spans[members[0]];
+        let same_service = spans().all(|span| span.service == first.service);
+        let same_name = spans().all(|span| span.name == first.name);
+        let label = |text: &Arc<str>, is_same: bool| {
+            if is_same {
+                text.clone()
+            } else {
+                replace_numbers(text).into()
+            }
+        };
+        let (mut end, mut overlapping) = (0, 0);
+        for span in spans() {
+            // Clock skew and batching can make a few calls overlap slightly.
+            overlapping += usize::from(span.start < end - span.duration / 10);
+            end = end.max(span.end());
+        }
+        Self {
+            service: label(outline.service(members[0]), same_service),
+            name: label(outline.name(members[0]), same_name),
+            is_exact: same_service && same_name,
+            total: spans().fold(0, |total: i64, span| total.saturating_add(span.duration)),
+            shortest: spans().map(|span| span.duration).min().unwrap_or_default(),
+            longest: spans().map(|span| span.duration).max().unwrap_or_default(),
+            failed: spans().filter(|span| span.is_failed()).count(),
+            is_sequential: overlapping * 10 <= members.len(),
+            members,
+        }
+    }
+
+    /// True if a span of another trace with this service and name would belong to the group.
+    pub(super) fn matches(&self, service: &str, name: &str) -> bool {
+        let fits = |label: &str, text: &str| label == text || !self.is_exact && label == replace_numbers(text);
+        fits(&self.service, service) && fits(&self.name, name)
+    }
+}
+
+/// Returns all groups of repeated calls in a trace.
+pub(super) fn find_groups(outline: &TraceOutline, tree: &OutlineTree) -> Vec<RepeatedCallGroup> {
+    let sibling_lists = (0..outline.spans.len()).map(|span| tree.children(span));
+    let (mut services, mut names) = (NamePatternCodes::default(), NamePatternCodes::default());
+    let mut found = Vec::new();
+    for siblings in sibling_lists
+        .chain([&tree.roots[..]])
+        .filter(|spans| spans.len() >= MIN_GROUP_SIZE)
+    {
+        // Group exact matches first, so that six calls of `/v1/price` keep their name even if there is also one of
+        // `/v2/price`.
+        let (equal, rest) = groups_by(outline, siblings, OutlineSpan::operation);
+        let (similar, _) = groups_by(outline, &rest, |span| {
+            let service = services.code(&outline.strings.services, span.service);
+            (service, names.code(&outline.strings.names, span.name))
+        });
+        let groups = equal.into_iter().chain(similar);
+        found.extend(groups.map(|members| RepeatedCallGroup::new(outline, members)));
+    }
+    found
+}
+
+/// Returns the groups of enough spans with the same key, and the remaining spans. Each list is sorted by start time.
+fn groups_by(
+    outline: &TraceOutline,
+    spans: &[usize],
+    mut key: impl FnMut(&OutlineSpan) -> (u32, u32),
+) -> (Vec<Vec<usize>>, Vec<usize>) {
+    let mut keyed: Vec<_> = spans.iter().map(|span| (key(&outline.spans[*span]), *span)).collect();
+    keyed.sort_unstable();
+    let (mut groups, mut rest) = (Vec::new(), Vec::new());
+    for same in keyed.chunk_by(|a, b| a.0 == b.0) {
+        let members = same.iter().map(|(_, span)| *span);
+        if same.len() >= MIN_GROUP_SIZE {
+            groups.push(members.collect());
+        } else {
+            rest.extend(members);
+        }
+    }
+    (groups, rest)
+}
+
+/// Assigns the same code to strings with the same pattern. Each string is processed only once.
+#[derive(Default)]
+struct NamePatternCodes {
+    by_code: HashMap<u32, u32>,
+    by_pattern: HashMap<String, u32>,
+}
+
+impl NamePatternCodes {
+    fn code(&mut self, strings: &[Arc<str>], code: u32) -> u32 {
+        let first_with_pattern = || {
+            *self
+                .by_pattern
+                .entry(replace_numbers(&strings[code as usize]))
+                .or_insert(code)
+        };
+        *self.by_code.entry(code).or_insert_with(first_with_pattern)
+    }
+}
+
+/// Replaces the numbers in a string with a placeholder. A hexadecimal number must be a separate word and contain a
+/// digit, so that ordinary words are kept.
+fn replace_numbers(text: &str) -> String {
+    let mut out = String::with_capacity(text.len());
+    for piece in text.split_inclusive(|letter: char| !letter.is_alphanumeric()) {
+        let word = piece.trim_end_matches(|letter: char| !letter.is_alphanumeric());
+        let has_digit = word.bytes().any(|letter| letter.is_ascii_digit());
+        if has_digit && word.len() >= 4 && word.bytes().all(|letter| letter.is_ascii_hexdigit()) {
+            out.push_str(NUMBER_PLACEHOLDER);
+            out.push_str(&piece[word.len()..]);
+            continue;
+        }
+        let mut in_number = false;
+        for letter in piece.chars() {
+            match (letter.is_ascii_digit(), in_number) {
+                (true, true) => {}
+                (true, false) => out.push_str(NUMBER_PLACEHOLDER),
+                (false, _) => out.push(letter),
+            }
+            in_number = letter.is_ascii_digit();
+        }
+    }
+    out
+}

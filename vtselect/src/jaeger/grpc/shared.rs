@@ -1,0 +1,340 @@
+//! Code shared by the three gRPC APIs: translates search parameters to query plans and traces to response messages.
+
+use super::super::envelope::JaegerApiError;
+use super::super::expression::{LEVELS, OPERATORS};
+use super::super::handlers::{JaegerApiCall, find_dependencies, find_operations, find_services};
+use super::super::search::{DEFAULT_LIMIT, JaegerSearchConditions};
+use super::super::service::display_name;
+use super::super::{JaegerApi, adjust};
+use super::message::expression::Call as FilterExpression;
+use super::message::storage::{
+    Dependency, FilterCapabilities, GetCapabilitiesResponse, Operation, SearchCapabilities, ServiceSummary, Time,
+    TracesData,
+};
+use crate::http::with_estimated_header;
+use common::contract::QueryContext;
+use common::ids::TraceId;
+use common::otlp::encode::{group_by_origin, protobuf};
+use common::query::traces::{SpanCounts, SummariesQuery, TraceSummary};
+use common::query::{QueryPlan, QueryResult, QueryShape, TraceOrder};
+use common::span::{Span, SpanKind, Trace};
+use common::time::{TimeRange, UnixNanos};
+use futures::StreamExt as _;
+use futures::stream::{self, BoxStream};
+use prost::Message as _;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use tonic::metadata::MetadataMap;
+use tonic::{Extensions, Response, Status};
+
+/// A stream of gRPC response messages.
+pub(super) type GrpcResponseStream<T> = BoxStream<'static, Result<T, Status>>;
+
+/// Maximum size of a response message. Clients usually accept at most 4 MiB.
+const MAX_MESSAGE_BYTES: usize = 3 << 20;
+
+/// Search parameters common to all three gRPC APIs.
+#[derive(Default)]
+pub(super) struct JaegerGrpcSearch<'q> {
+    pub(super) service: &'q str,
+    pub(super) operation: &'q str,
+    pub(super) attributes: BTreeMap<String, String>,
+    pub(super) start: Option<Time>,
+    pub(super) end: Option<Time>,
+    pub(super) min_duration: Option<Time>,
+    pub(super) max_duration: Option<Time>,
+    pub(super) depth: i32,
+    pub(super) filter: Option<&'q FilterExpression>,
+}
+
+impl JaegerGrpcSearch<'_> {
+    /// Builds the query plan. `shape` is called with the maximum number of traces.
+    pub(super) fn into_plan(
+        self,
+        api: &JaegerApi,
+        call: &JaegerApiCall,
+        shape: impl FnOnce(usize) -> QueryShape,
+    ) -> Result<QueryPlan, Status> {
+        let non_empty = |text| Some(text).filter(|text: &&str| !text.is_empty());
+        let duration = |time: Option<Time>| time.map_or(0, |time| i64::try_from(time.to_nanos().0).unwrap_or(i64::MAX));
+        let conditions = JaegerSearchConditions {
+            service: non_empty(self.service),
+            operation: non_empty(self.operation),
+            min_duration: duration(self.min_duration),
+            max_duration: duration(self.max_duration),
+            tags: self.attributes,
+        };
+        if conditions.has_swapped_durations() {
+            return Err(Status::invalid_argument("duration_max is less than duration_min"));
+        }
+        let limit = match usize::try_from(self.depth) {
+            Ok(0) | Err(_) => DEFAULT_LIMIT.min(api.max_traces),
+            Ok(depth) if depth <= api.max_traces => depth,
+            Ok(depth) => {
+                let message = format!("search_depth {depth} exceeds --search.maxTraces={}", api.max_traces);
+                return Err(Status::invalid_argument(message));
+            }
+        };
+        Ok(QueryPlan {
+            tenant: call.tenant()?,
+            range: time_range(self.start, self.end)?,
+            filter: conditions.to_filter_with_expression(self.filter)?,
+            shape: shape(limit),
+        })
+    }
+}
+
+pub(super) fn search_shape(limit: usize) -> QueryShape {
+    QueryShape::Search {
+        limit,
+        order: TraceOrder::Newest,
+    }
+}
+
+pub(super) fn summaries_shape(limit: usize) -> QueryShape {
+    QueryShape::Summaries(SummariesQuery::new(limit, TraceOrder::Newest, 0, Vec::new()))
+}
+
+/// Returns the half-open range `[start, end)`. A missing bound is unlimited.
+fn time_range(start: Option<Time>, end: Option<Time>) -> Result<TimeRange, Status> {
+    let start = start.map_or(TimeRange::ALL.start, |time| time.to_nanos());
+    let end = end.map_or(TimeRange::ALL.end, |time| {
+        UnixNanos(time.to_nanos().0.saturating_sub(1))
+    });
+    match start <= end {
+        true => Ok(TimeRange::new(start, end)),
+        false => Err(Status::invalid_argument(
+            "the end of the time range must be after its start",
+        )),
+    }
+}
+
+impl Time {
+    /// Converts a Unix timestamp or a duration to nanoseconds. Negative values become 0.
+    fn to_nanos(self) -> UnixNanos {
+        let total = i128::from(self.seconds) * 1_000_000_000 + i128::from(self.nanos);
+        UnixNanos(u64::try_from(total.max(0)).unwrap_or(u64::MAX))
+    }
+
+    pub(super) fn from_nanos(nanos: u64) -> Self {
+        Self {
+            seconds: i64::try_from(nanos / 1_000_000_000).unwrap_or(i64::MAX),
+            nanos: i32::try_from(nanos % 1_000_000_000).unwrap_or_default(),
+        }
+    }
+}
+
+/// Runs `plan` and returns its traces, with Jaeger's adjustments unless `raw` is true.
+pub(super) async fn fetch_traces(
+    api: &JaegerApi,
+    call: &JaegerApiCall,
+    plan: QueryPlan,
+    raw: bool,
+) -> Result<Vec<Trace>, Status> {
+    let (tenant, max_skew) = (plan.tenant, api.max_clock_skew);
+    let output = call.run_query(api, plan).await?;
+    let QueryResult::Traces { found, .. } = output.result else {
+        return Ok(Vec::new());
+    };
+    if found.is_empty() {
+        output.partial.check_not_found().map_err(JaegerApiError::from)?;
+    }
+    let mut traces: Vec<Trace> = found.into_iter().map(|found| found.trace).collect();
+    if let Some(warning) = output.partial.warning() {
+        adjust::add_incomplete_warning(&mut traces, &warning);
+    }
+    if raw {
+        return Ok(traces);
+    }
+    let adjust_traces = move || {
+        for trace in &mut traces {
+            adjust::apply_all(&mut trace.spans, max_skew);
+        }
+        traces
+    };
+    let pool = api.runner.pool();
+    let adjusted = pool.execute(tenant, &QueryContext::unlimited(), adjust_traces).await;
+    adjusted.map_err(|error| JaegerApiError::from(error).into())
+}
+
+/// Streams the traces in order, each split into as many messages as needed. A trace is encoded only when the client
+/// reads it.
+pub(super) fn stream_traces<T: Send + 'static>(
+    traces: Vec<Trace>,
+    write: impl Fn(&[Span]) -> T + Clone + Send + 'static,
+    size: impl Fn(&T) -> usize + Clone + Send + 'static,
+) -> GrpcResponseStream<T> {
+    let encode_trace = move |trace: Trace| {
+        let mut out = Vec::new();
+        split_into_messages(&trace.spans, &write, &size, &mut out);
+        stream::iter(out.into_iter().map(Ok))
+    };
+    stream::iter(traces).flat_map(encode_trace).boxed()
+}
+
+/// Streams `items` in as many messages as needed. The stream is empty if there are no items.
+pub(super) fn stream_items<I, T: Send + 'static>(
+    items: &[I],
+    write: impl Fn(&[I]) -> T,
+    size: impl Fn(&T) -> usize,
+) -> GrpcResponseStream<T> {
+    let mut out = Vec::new();
+    if !items.is_empty() {
+        split_into_messages(items, &write, &size, &mut out);
+    }
+    stream::iter(out.into_iter().map(Ok)).boxed()
+}
+
+/// Encodes `items` as messages within `MAX_MESSAGE_BYTES`, halving them recursively while they do not fit.
+fn split_into_messages<I, T>(items: &[I], write: &impl Fn(&[I]) -> T, size: &impl Fn(&T) -> usize, out: &mut Vec<T>) {
+    let message = write(items);
+    if size(&message) <= MAX_MESSAGE_BYTES || items.len() <= 1 {
+        out.push(message);
+        return;
+    }
+    drop(message);
+    let (first, second) = items.split_at(items.len() / 2);
+    split_into_messages(first, write, size, out);
+    split_into_messages(second, write, size, out);
+}
+
+/// Streams the traces as OTLP.
+pub(super) fn stream_otlp(traces: Vec<Trace>) -> GrpcResponseStream<TracesData> {
+    stream_traces(traces, traces_data, |message| message.encoded_len())
+}
+
+fn traces_data(spans: &[Span]) -> TracesData {
+    let encoded = protobuf(group_by_origin(spans));
+    // `TracesData` has the same wire format, so decoding only splits the message into its parts.
+    TracesData::decode(encoded.as_slice()).unwrap_or_default()
+}
+
+pub(super) async fn fetch_services(api: &JaegerApi, call: &JaegerApiCall) -> Result<Vec<String>, Status> {
+    let (services, _) = find_services(api, call).await?;
+    Ok(services.into_iter().collect())
+}
+
+/// Returns the operations of a service, filtered by span kind if `kind` is not empty. Operations without a kind have an
+/// empty string as their kind; only the v3 HTTP API substitutes another kind.
+pub(super) async fn fetch_operations(
+    api: &JaegerApi,
+    call: &JaegerApiCall,
+    service: &str,
+    kind: &str,
+) -> Result<Vec<Operation>, Status> {
+    let kind = match SpanKind::from_name(&kind.to_ascii_lowercase()) {
+        None => return Ok(Vec::new()),
+        parsed => parsed.filter(|_| !kind.is_empty()),
+    };
+    let (found, _) = find_operations(api, call, service, kind).await?;
+    // Deduplicate, because all kinds without a name map to the same empty string.
+    let operations: BTreeSet<_> = found
+        .iter()
+        .map(|operation| (&*operation.name, operation.kind.name()))
+        .collect();
+    let operation = |(name, kind): (&str, &str)| Operation {
+        name: name.to_owned(),
+        span_kind: kind.to_owned(),
+    };
+    Ok(operations.into_iter().map(operation).collect())
+}
+
+/// Returns the calls between services. Only the response metadata can indicate that they are estimates. Both times are
+/// required, as in Jaeger.
+pub(super) async fn fetch_dependencies(
+    api: &JaegerApi,
+    call: &JaegerApiCall,
+    start: Option<Time>,
+    end: Option<Time>,
+) -> Result<Response<Vec<Dependency>>, Status> {
+    if start.is_none() || end.is_none() {
+        return Err(Status::invalid_argument("start_time and end_time are required"));
+    }
+    let (found, headers) = with_estimated_header(find_dependencies(api, call, time_range(start, end)?)).await;
+    let (edges, _) = found?;
+    let dependency = |((parent, child), call_count)| Dependency {
+        parent,
+        child,
+        call_count,
+        source: String::new(),
+    };
+    let edges = edges.into_iter().map(dependency).collect();
+    Ok(Response::from_parts(
+        MetadataMap::from_headers(headers),
+        edges,
+        Extensions::new(),
+    ))
+}
+
+/// Returns the summaries of the traces that a search finds, without their spans.
+pub(super) async fn fetch_summaries(
+    api: &JaegerApi,
+    call: &JaegerApiCall,
+    plan: QueryPlan,
+) -> Result<Vec<TraceSummary>, Status> {
+    let output = call.run_query(api, plan).await?;
+    match output.result {
+        QueryResult::Summaries { found, .. } if !found.is_empty() => Ok(found),
+        _ => {
+            output.partial.check_not_found().map_err(JaegerApiError::from)?;
+            Ok(Vec::new())
+        }
+    }
+}
+
+/// Returns the span counts of a summary by service display name.
+pub(super) fn service_summaries(summary: &TraceSummary) -> Vec<ServiceSummary> {
+    let mut services: BTreeMap<String, SpanCounts> = BTreeMap::new();
+    for (name, counts) in &summary.services {
+        let totals = services.entry(display_name(&**name).into_owned()).or_default();
+        totals.spans += counts.spans;
+        totals.errors += counts.errors;
+    }
+    let service = |(name, counts): (String, SpanCounts)| ServiceSummary {
+        name,
+        span_count: saturating_i32(counts.spans),
+        error_span_count: saturating_i32(counts.errors),
+    };
+    services.into_iter().map(service).collect()
+}
+
+/// Returns the service and operation name of the root span.
+pub(super) fn root_service_and_operation(summary: &TraceSummary) -> (String, String) {
+    let root = summary.root.as_ref();
+    root.map(|root| (display_name(&*root.service).into_owned(), root.name.to_string()))
+        .unwrap_or_default()
+}
+
+pub(super) fn saturating_i32(spans: u64) -> i32 {
+    i32::try_from(spans).unwrap_or(i32::MAX)
+}
+
+/// Returns the search capabilities common to gRPC and HTTP.
+pub(crate) fn capabilities() -> GetCapabilitiesResponse {
+    let search = SearchCapabilities {
+        without_service_name: true,
+        same_span_conjunction: true,
+        filter: Some(FilterCapabilities {
+            levels: LEVELS.map(str::to_owned).into(),
+            operators: OPERATORS.map(str::to_owned).into(),
+        }),
+    };
+    GetCapabilitiesResponse { search: Some(search) }
+}
+
+/// Parses a 16-byte trace id, or an 8-byte id as its lower half.
+pub(super) fn trace_id_from_bytes(bytes: &[u8]) -> Result<TraceId, Status> {
+    let mut id = [0; 16];
+    match (bytes.len(), id.split_at_mut(8)) {
+        (8, (_, end)) => end.copy_from_slice(bytes),
+        (16, _) => id.copy_from_slice(bytes),
+        (other, _) => {
+            let message = format!("a trace id must be 16 bytes, got {other}");
+            return Err(Status::invalid_argument(message));
+        }
+    }
+    Ok(TraceId(id))
+}
+
+/// The API state shared by all gRPC services.
+pub(super) type SharedJaegerApi = Arc<JaegerApi>;

@@ -1,0 +1,39 @@
+//! Responses of the v3 API. Results have no envelope, and errors use the gRPC gateway format:
+//! `{"error":{"httpCode":404,"message":"…"}}`.
+
+use super::super::envelope::{JaegerApiError, JsonResponseBody, json_response};
+use crate::http::json;
+use crate::query::{ApiErrorFormat, QueryApiError};
+use axum::response::Response;
+use serde::Serialize;
+
+/// Error of the Jaeger v3 HTTP API.
+pub(super) type JaegerV3Error = QueryApiError<GatewayErrorFormat>;
+
+/// Formats errors like the gRPC gateway.
+#[derive(Debug)]
+pub(super) struct GatewayErrorFormat;
+
+impl ApiErrorFormat for GatewayErrorFormat {
+    fn body(error: &JaegerV3Error) -> Vec<u8> {
+        let mut out = b"{\"error\":{\"httpCode\":".to_vec();
+        json::unsigned(&mut out, u64::from(error.status.as_u16()));
+        out.extend_from_slice(b",\"message\":");
+        json::string(&mut out, &error.message);
+        out.extend_from_slice(b"}}\n");
+        out
+    }
+}
+
+impl From<JaegerApiError> for JaegerV3Error {
+    fn from(error: JaegerApiError) -> Self {
+        error.into_format()
+    }
+}
+
+/// Builds a response with status 200. `partial` is true if some data could not be read.
+pub(super) fn success(body: &impl Serialize, partial: bool) -> Result<Response, JaegerV3Error> {
+    let body = serde_json::to_vec(body).map_err(|error| JaegerV3Error::internal(error.to_string()))?;
+    let body = vec![body.into()];
+    Ok(json_response(JsonResponseBody { body, partial }))
+}

@@ -1,0 +1,86 @@
+//! Runs a request's query in the shared query thread pool and builds the response.
+
+use axum::http::HeaderValue;
+use axum::http::header::CONTENT_TYPE;
+use axum::response::{IntoResponse, Response};
+use common::contract::CancelOnDrop;
+use std::time::Instant;
+use tokio::runtime::Handle;
+
+use super::super::ast::LogsqlQuery;
+use super::super::exec::ExecError;
+use super::super::run::{LogsqlEngine, LogsqlRequestContext};
+use super::LogsqlApi;
+use super::arguments::LogsqlRequest;
+use super::error::LogsqlApiError;
+use crate::http::mark_partial;
+
+/// A query that has been admitted and may run.
+pub(super) struct AdmittedQuery {
+    pub(super) engine: LogsqlEngine,
+    pub(super) query: LogsqlQuery,
+    /// Cancels the query if the response is dropped before it is complete.
+    pub(super) guard: CancelOnDrop,
+}
+
+impl LogsqlApi {
+    /// Waits for a concurrency slot. The caller must keep the second engine while it waits for the result. Otherwise
+    /// the session would end on the worker thread and cancel the query, and the caller might see the cancellation
+    /// before the task's own error.
+    pub(super) async fn admit(
+        &self,
+        request: &LogsqlRequest,
+        rate_seconds: Option<f64>,
+    ) -> Result<(AdmittedQuery, LogsqlEngine), LogsqlApiError> {
+        let session = self
+            .runner
+            .begin(request.args.tenant, request.timeout, request.query_request()?)
+            .await?;
+        let guard = session.cancel_guard();
+        let context = LogsqlRequestContext {
+            tenant: request.args.tenant,
+            now: request.eval_time.saturating_sub(1),
+            rate_seconds,
+        };
+        let engine = LogsqlEngine::new(session, Handle::current(), context);
+        let (query, retained_engine) = (request.query.clone(), engine.clone());
+        Ok((AdmittedQuery { engine, query, guard }, retained_engine))
+    }
+
+    /// Runs `work` and responds with the JSON that it returns. With `explain=1`, responds with the execution report
+    /// instead.
+    pub(super) async fn execute_json(
+        &self,
+        request: &LogsqlRequest,
+        rate_seconds: Option<f64>,
+        work: impl FnOnce(&LogsqlEngine, &LogsqlQuery) -> Result<String, ExecError> + Send + 'static,
+    ) -> Result<Response, LogsqlApiError> {
+        let started_at = Instant::now();
+        let (AdmittedQuery { engine, query, guard }, _session) = self.admit(request, rate_seconds).await?;
+        let explain = request.args.is_enabled("explain");
+        let limits = engine.limits().clone();
+        let result = self.runner.pool().execute(request.args.tenant, &limits, move || {
+            let result = work(&engine, &query)?;
+            engine.mark_completed();
+            Ok::<_, ExecError>(match explain {
+                true => engine.report().to_json(&query.to_string(), started_at.elapsed()),
+                false => result,
+            })
+        });
+        let result = tokio::select! {
+            biased;
+            result = result => result?,
+            // Respond at once, without waiting for the worker to notice the cancellation or timeout.
+            error = limits.ended() => Err(error.into()),
+        };
+        drop(guard);
+        result
+            .map(|body| mark_partial(json_response(body), limits.is_partial()))
+            .map_err(|error| LogsqlApiError::execution_failed(&request.query.to_string(), &error))
+    }
+}
+
+/// Builds a JSON response with status 200.
+pub(super) fn json_response(body: String) -> Response {
+    ([(CONTENT_TYPE, HeaderValue::from_static("application/json"))], body).into_response()
+}

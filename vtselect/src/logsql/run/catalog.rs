@@ -1,0 +1,130 @@
+//! Executes `field_names` and `facets` over all fields. Storage counts the columns that spans have, and the values of
+//! each column, so no whole span has to be read.
+
+use common::query::states::State;
+use common::query::{
+    AggregateFunction, AggregateQuery, Column, FunctionKind, GroupKey, QueryPlan, QueryResult, QueryShape,
+};
+use std::collections::BTreeMap;
+
+use super::super::ast::pipes::{FacetsPipe, NamedResultPipe};
+use super::super::exec::pipes::{CountedTuples, FacetsBuilder};
+use super::super::exec::{ArcStr, ExecContext, ExecError, RowBlock, RowBlockSink, RowDemand};
+use super::super::fields::{MESSAGE, STREAM, STREAM_ID, StreamNameCache, TIME, column_name};
+use super::super::plan::{AggregatePushdown, start_time_column};
+use super::LogsqlEngine;
+use super::engine::PlanAnnotations;
+
+/// Maximum number of functions in one aggregate query.
+const MAX_FUNCTIONS_PER_QUERY: usize = 256;
+
+impl LogsqlEngine {
+    /// Emits the name of every field with the number of spans that have a value for it.
+    pub(super) fn field_names(
+        &self,
+        plan: QueryPlan,
+        pipe: &NamedResultPipe,
+        push: &mut RowBlockSink<'_>,
+    ) -> Result<(), ExecError> {
+        let columns = self.count_columns(&plan)?;
+        let named = columns.iter().map(|(column, hits)| (column_name(column).into(), *hits));
+        let mut hits: BTreeMap<ArcStr, u64> = named.collect();
+        // Every span has these fields, just as it has a trace id.
+        let spans = hits.get("trace_id").copied().unwrap_or_default();
+        if spans > 0 {
+            hits.extend([TIME, STREAM, STREAM_ID, MESSAGE].map(|name| (name.into(), spans)));
+        }
+        let mut rows = RowBlock::new(hits.len());
+        rows.set(&pipe.result, hits.keys().cloned().collect());
+        rows.set(
+            pipe.hits_field(),
+            hits.values().map(|hits| hits.to_string().into()).collect(),
+        );
+        push(rows).map(drop)
+    }
+
+    /// Emits the most frequent values of every field that does not have too many distinct values.
+    pub(super) fn facets(
+        &self,
+        plan: QueryPlan,
+        pipe: &FacetsPipe,
+        context: &ExecContext,
+        push: &mut RowBlockSink<'_>,
+    ) -> Result<(), ExecError> {
+        let columns: Vec<Column> = self.count_columns(&plan)?.into_keys().collect();
+        let max_values = pipe.max_values_per_field;
+        let count_distinct = |column: &Column| AggregateFunction {
+            kind: FunctionKind::CountUniq {
+                limit: max_values.saturating_add(1),
+            },
+            columns: vec![column.clone()],
+            condition: None,
+        };
+        let states = self.aggregate_columns(&plan, &columns, count_distinct)?;
+        let is_within_limit =
+            |state: &State| matches!(state, State::Uniq(uniq) if (1..=max_values).contains(&uniq.count()));
+        let counted = columns.iter().zip(states).filter(|(_, state)| is_within_limit(state));
+        let mut fields: Vec<String> = counted.map(|(column, _)| column_name(column)).collect();
+        let start = column_name(&start_time_column());
+        if fields.contains(&start) {
+            fields.push(TIME.to_owned());
+        }
+        fields.extend([STREAM, STREAM_ID, MESSAGE].map(str::to_owned));
+        fields.sort_unstable();
+        let mut facets = FacetsBuilder::new(pipe, context);
+        for field in fields {
+            let Some(grouping) = AggregatePushdown::count_by(std::slice::from_ref(&field)) else {
+                continue;
+            };
+            let plan = QueryPlan {
+                shape: QueryShape::Aggregate(grouping.query.clone()),
+                ..plan.clone()
+            };
+            let (groups, _account) = self.fetch_groups(plan, PlanAnnotations::default())?;
+            let mut streams = StreamNameCache::new(self.tenant());
+            let mut counted = grouping.with_counts(groups, &mut streams);
+            facets.add(&counted.all_rows(), counted.counts())?;
+        }
+        push(facets.into_rows()).map(drop)
+    }
+
+    /// Returns the columns that the matching spans have, each with its number of spans.
+    fn count_columns(&self, plan: &QueryPlan) -> Result<BTreeMap<Column, u64>, ExecError> {
+        let plan = QueryPlan {
+            shape: QueryShape::Columns,
+            ..plan.clone()
+        };
+        let mut merged = QueryResult::empty_for(&plan);
+        self.for_each_part(plan, PlanAnnotations::default(), &mut |part| {
+            merged.merge(part);
+            Ok(RowDemand::More)
+        })?;
+        match merged {
+            QueryResult::Columns { spans, .. } => Ok(spans),
+            _ => Ok(BTreeMap::new()),
+        }
+    }
+
+    /// Computes one function per column over all matching spans, and returns the states.
+    fn aggregate_columns(
+        &self,
+        plan: &QueryPlan,
+        columns: &[Column],
+        function: impl Fn(&Column) -> AggregateFunction,
+    ) -> Result<Vec<State>, ExecError> {
+        let mut states = Vec::with_capacity(columns.len());
+        for columns in columns.chunks(MAX_FUNCTIONS_PER_QUERY) {
+            let query = AggregateQuery {
+                by: Vec::<GroupKey>::new(),
+                functions: columns.iter().map(&function).collect(),
+            };
+            let plan = QueryPlan {
+                shape: QueryShape::Aggregate(query),
+                ..plan.clone()
+            };
+            let (groups, _account) = self.fetch_groups(plan, PlanAnnotations::default())?;
+            states.extend(groups.group_states(0));
+        }
+        Ok(states)
+    }
+}

@@ -1,0 +1,220 @@
+//! The `series`, `labels` and `label/…/values` endpoints, which query editors use for autocompletion.
+
+use super::super::PrometheusApi;
+use super::super::error::PromApiError;
+use super::super::label::{AttributeLabels, SeriesLabels, builtin_labels};
+use super::super::metric::{
+    BUCKET_LABEL, DurationHistogramSpec, MetricValueKind, NAME_LABEL, SPAN_METRICS, SpanMetricDef, SpanMetricFamily,
+    advertised_metrics,
+};
+use super::super::parser::parse_query;
+use super::super::request::PromApiRequest;
+use super::super::response::{self, success, write_array};
+use super::super::selection::{KeptLabels, MetricSelection, SelectionWindowFunction};
+use super::super::selector::{MatchedMetric, resolve_match_param};
+use super::super::series::label_value;
+use super::super::session::PromqlSession;
+use super::super::usage::USAGE_METRICS;
+use crate::http::json;
+use crate::query::windows::SlidingWindows;
+use axum::extract::{Path, State};
+use axum::response::Response;
+use common::time::UnixNanos;
+use promql_parser::parser::Expr;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// Length of the time range if a request has no `start`: one hour.
+const DEFAULT_RANGE_NANOS: u64 = 3_600_000_000_000;
+
+/// Resolves the `match[]` parameters to metrics and their matchers.
+fn parse_match_params(request: &PromApiRequest) -> Result<Vec<MatchedMetric>, PromApiError> {
+    let mut found = Vec::new();
+    for text in request.params.all("match[]") {
+        let Expr::VectorSelector(selector) = parse_query(text)? else {
+            return Err(PromApiError::bad_request(format!(
+                "match[]: expected a selector, got {text:?}"
+            )));
+        };
+        found.extend(resolve_match_param(&selector)?);
+    }
+    Ok(found)
+}
+
+/// Returns the time range of a request as a single window.
+fn request_window(request: &PromApiRequest) -> Result<SlidingWindows, PromApiError> {
+    let end = request.time("end")?.unwrap_or_else(UnixNanos::now);
+    let start = request
+        .time("start")?
+        .unwrap_or(UnixNanos(end.0.saturating_sub(DEFAULT_RANGE_NANOS)));
+    Ok(SlidingWindows::single(end, end.0.saturating_sub(start.0)))
+}
+
+fn latest_selection((metric, matchers): MatchedMetric, labels: KeptLabels, windows: SlidingWindows) -> MetricSelection {
+    let scale = SelectionWindowFunction::Instant;
+    MetricSelection {
+        metric,
+        matchers,
+        label_set: labels,
+        windows,
+        window_function: scale,
+        has_gaps: false,
+    }
+}
+
+/// Lists the series that match the `match[]` parameters, of which there must be at least one.
+pub(in super::super) async fn series(
+    State(api): State<Arc<PrometheusApi>>,
+    request: PromApiRequest,
+) -> Result<Response, PromApiError> {
+    if !request.params.has("match[]") {
+        return Err(PromApiError::bad_request("no match[] parameter provided"));
+    }
+    let (matched, windows, limit) = (
+        parse_match_params(&request)?,
+        request_window(&request)?,
+        request.limit()?,
+    );
+    let mut session = PromqlSession::begin(&api, &request).await?;
+    // Several parameters may match the same series.
+    let mut found: BTreeSet<SeriesLabels> = BTreeSet::new();
+    for matched in matched {
+        let series = session
+            .select(latest_selection(matched, KeptLabels::builtin(), windows))
+            .await?;
+        found.extend(series.into_iter().map(|series| series.labels));
+    }
+    let partial = session.finish();
+    Ok(success(partial, |out| {
+        write_array(out, found.iter().take(limit), response::write_labels);
+    }))
+}
+
+/// Lists the label names of the matched metrics, or of all metrics: their built-in labels, and those derived from the
+/// attributes of their spans.
+pub(in super::super) async fn labels(
+    State(api): State<Arc<PrometheusApi>>,
+    request: PromApiRequest,
+) -> Result<Response, PromApiError> {
+    let (mut matched, windows, limit) = (
+        parse_match_params(&request)?,
+        request_window(&request)?,
+        request.limit()?,
+    );
+    if !request.params.has("match[]") {
+        matched.extend(SPAN_METRICS.iter().map(|metric| (metric, vec![Vec::new()])));
+    }
+    let mut session = PromqlSession::begin(&api, &request).await?;
+    let mut names = BTreeSet::new();
+    // Metrics of one family have the same spans, so look up their attributes only once.
+    let mut cache: Vec<(MatchedMetric, Option<AttributeLabels>)> = Vec::new();
+    for (metric, matchers) in matched {
+        let is_same_lookup = |(other, _): &&(MatchedMetric, _)| other.0.family == metric.family && other.1 == matchers;
+        let attributes = match cache.iter().find(is_same_lookup) {
+            Some((_, attributes)) => attributes.clone(),
+            None => {
+                let key = (metric, matchers);
+                let selection = latest_selection(key.clone(), KeptLabels::Only(BTreeSet::new()), windows);
+                let attributes = session.selection_attributes(selection).await?;
+                cache.push((key, attributes.clone()));
+                attributes
+            }
+        };
+        names.extend(attributes.iter().flat_map(|attributes| label_names(metric, attributes)));
+    }
+    let partial = session.finish();
+    Ok(string_list_response(partial, names, limit))
+}
+
+fn label_names(metric: &SpanMetricDef, attributes: &AttributeLabels) -> Vec<String> {
+    let builtin = builtin_labels(metric.family).iter().map(|label| (*label).to_owned());
+    let mut labels: Vec<String> = builtin.chain([NAME_LABEL.to_owned()]).collect();
+    if metric.buckets().is_some() {
+        labels.push(BUCKET_LABEL.to_owned());
+    }
+    labels.extend(attributes.labels(metric.family));
+    labels
+}
+
+/// Lists the values of a label in the matched metrics or, without `match[]`, in the metrics that have the label.
+pub(in super::super) async fn label_values(
+    State(api): State<Arc<PrometheusApi>>,
+    Path(name): Path<String>,
+    request: PromApiRequest,
+) -> Result<Response, PromApiError> {
+    let (mut matched, windows, limit) = (
+        parse_match_params(&request)?,
+        request_window(&request)?,
+        request.limit()?,
+    );
+    if name == NAME_LABEL {
+        let all = advertised_metrics().chain(USAGE_METRICS);
+        let all = all.filter(|_| !request.params.has("match[]"));
+        let names = matched.iter().map(|(metric, _)| *metric).chain(all);
+        return Ok(string_list_response(
+            false,
+            names.map(|metric| metric.name.to_owned()).collect(),
+            limit,
+        ));
+    }
+    if name == BUCKET_LABEL && !request.params.has("match[]") {
+        let bounds = advertised_metrics()
+            .filter_map(SpanMetricDef::buckets)
+            .flat_map(DurationHistogramSpec::upper_bounds);
+        return Ok(string_list_response(false, bounds.map(str::to_owned).collect(), limit));
+    }
+    if !request.params.has("match[]") {
+        // One metric per family is enough to find all values.
+        let has_builtin = |family: SpanMetricFamily| builtin_labels(family).contains(&name.as_str());
+        let is_representative =
+            |metric: &&SpanMetricDef| metric.value_kind == MetricValueKind::Count && metric.name.ends_with("_total");
+        let all = SPAN_METRICS.iter().filter(is_representative);
+        let with_builtin: Vec<&SpanMetricDef> = all.clone().filter(|metric| has_builtin(metric.family)).collect();
+        let metrics = if with_builtin.is_empty() {
+            all.collect()
+        } else {
+            with_builtin
+        };
+        matched.extend(metrics.into_iter().map(|metric| (metric, vec![Vec::new()])));
+    }
+    let mut session = PromqlSession::begin(&api, &request).await?;
+    let mut values = BTreeSet::new();
+    for (metric, matchers) in dedup_metrics(matched, &name) {
+        let keep = KeptLabels::Only([name.clone()].into());
+        let found = session
+            .select(latest_selection((metric, matchers), keep, windows))
+            .await?;
+        values.extend(found.iter().map(|series| label_value(&series.labels, &name).to_owned()));
+    }
+    values.remove("");
+    let partial = session.finish();
+    Ok(string_list_response(partial, values, limit))
+}
+
+/// Drops metrics that have the same values of `label` as an earlier one. These are metrics of the same family with the
+/// same matchers, except for failure counts and for requests that involve the `le` label.
+fn dedup_metrics(matched: Vec<MatchedMetric>, label: &str) -> Vec<MatchedMetric> {
+    let involves_buckets = |(_, conditions): &MatchedMetric| {
+        let mut labels = conditions.iter().flatten().map(|matcher| matcher.name.as_str());
+        label == BUCKET_LABEL || labels.any(|label| label == BUCKET_LABEL)
+    };
+    let mut found: Vec<MatchedMetric> = Vec::new();
+    for matched in matched {
+        let is_duplicate = |earlier: &MatchedMetric| {
+            let both_cover_all_spans = [earlier, &matched]
+                .iter()
+                .all(|(metric, _)| metric.value_kind != MetricValueKind::Failures);
+            both_cover_all_spans && earlier.0.family == matched.0.family && earlier.1 == matched.1
+        };
+        if involves_buckets(&matched) || !found.iter().any(is_duplicate) {
+            found.push(matched);
+        }
+    }
+    found
+}
+
+fn string_list_response(partial: bool, strings: BTreeSet<String>, limit: usize) -> Response {
+    success(partial, |out| {
+        write_array(out, strings.iter().take(limit), |out, text| json::string(out, text))
+    })
+}

@@ -1,0 +1,355 @@
+//! Computes the remote write intervals in order, each after the configured delay.
+
+use super::config::RemoteWriteConfig;
+use super::exemplars;
+use super::gauges::ActiveGauges;
+use super::lease::RemoteWriteLeaseClient;
+use super::message::{PromExemplar, PromTimeSeries, build_time_series, encode_requests};
+use super::queue::{RemoteWriteQueue, write_atomically};
+use super::rules::{RemoteWriteRule, RemoteWriteRules};
+use super::totals::{CounterTotals, first_interval_start};
+use crate::prometheus::PrometheusApi;
+use crate::prometheus::error::PromApiError;
+use crate::prometheus::eval::PromqlValue;
+use crate::prometheus::exemplars::find_exemplars;
+use crate::prometheus::label::SeriesLabels;
+use crate::prometheus::lower::{EvalSteps, lower};
+use crate::prometheus::parser::parse_query;
+use crate::prometheus::program::PromqlProgram;
+use crate::prometheus::session::PromqlSession;
+use crate::query::{QueryRequest, ResultKind};
+use common::reload::HotReloaded;
+use common::running::QueryCaller;
+use common::time::UnixNanos;
+use metrics::counter;
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Delay before a retry after a failure.
+const RETRY_DELAY: Duration = Duration::from_secs(10);
+
+/// If the writer is further behind than this, it skips to the latest interval instead of backfilling.
+const MAX_BACKFILL_MILLIS: i64 = 86_400_000;
+
+/// The file that stores the end of the last written interval, in milliseconds. In a cluster, the position in the lease
+/// takes precedence.
+const POSITION_FILE: &str = "until";
+
+/// Evaluates the rules for each interval and queues the samples.
+pub(super) struct RemoteWriteProducer {
+    interval: Duration,
+    delay: Duration,
+    /// The rules as they are currently in the file.
+    latest_rules: HotReloaded<RemoteWriteRules>,
+    /// The rules that `totals` were computed with.
+    rules: Arc<RemoteWriteRules>,
+    api: Arc<PrometheusApi>,
+    queue: Arc<RemoteWriteQueue>,
+    /// The end of the last written interval, in milliseconds.
+    written_until: Option<i64>,
+    totals: CounterTotals,
+    /// The gauge series of the last written interval.
+    gauges: ActiveGauges,
+}
+
+impl RemoteWriteProducer {
+    /// Creates a writer that resumes at the position of the previous process.
+    ///
+    /// # Errors
+    /// Fails if the interval is shorter than a second, or if the position file cannot be read.
+    pub(super) fn new(
+        config: &RemoteWriteConfig,
+        rules: impl Into<HotReloaded<RemoteWriteRules>>,
+        api: Arc<PrometheusApi>,
+        queue: Arc<RemoteWriteQueue>,
+    ) -> Result<Self, String> {
+        let latest_rules = rules.into();
+        Ok(Self {
+            interval: check_interval(config)?,
+            delay: config.remote_write_delay.into(),
+            rules: latest_rules.load_full(),
+            latest_rules,
+            api,
+            written_until: read_position(queue.directory())?,
+            queue,
+            totals: CounterTotals::default(),
+            gauges: ActiveGauges::default(),
+        })
+    }
+
+    /// Writes intervals until the process exits.
+    pub(super) async fn run_standalone(mut self) {
+        loop {
+            self.write_next().await;
+        }
+    }
+
+    /// Writes intervals whenever this node holds the lease. An interval only counts as written once it is sent. Until
+    /// then, another node can recompute it from the spans.
+    pub(super) async fn run_with_lease(mut self, client: RemoteWriteLeaseClient) {
+        loop {
+            let lease = client.acquire().await;
+            tracing::info!("this node acquired the remote write lease and now writes span metrics");
+            self.written_until = lease.written_until();
+            self.totals = CounterTotals::default();
+            let writing = async {
+                loop {
+                    let end = self.write_next().await;
+                    self.queue.wait_until_empty().await;
+                    lease.commit_progress(end).await;
+                }
+            };
+            tokio::select! {
+                () = lease.renew_until_lost() => {}
+                () = writing => {}
+            }
+            tracing::warn!(
+                "this node lost the remote write lease and stops writing span metrics; another node may take over"
+            );
+            if let Err(error) = self.queue.clear() {
+                tracing::error!(%error, "cannot delete queued samples that another node now writes");
+            }
+        }
+    }
+
+    /// Writes the next interval once its delay has passed, and returns its end.
+    async fn write_next(&mut self) -> i64 {
+        loop {
+            let end = self.next_end(UnixNanos::now());
+            let due = UnixNanos::from_millis(end.cast_unsigned()).saturating_add(self.delay);
+            tokio::time::sleep(Duration::from_nanos(due.0.saturating_sub(UnixNanos::now().0))).await;
+            match self.write(end).await {
+                Ok(()) => return end,
+                Err(error) => {
+                    counter!("vt_remote_write_errors_total").increment(1);
+                    tracing::warn!(%error, "cannot compute span metrics for remote write; retrying");
+                }
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+    }
+
+    /// Returns the end of the next interval to write, in milliseconds. It is a multiple of the interval, so that all
+    /// processes write the same intervals.
+    pub(super) fn next_end(&self, now: UnixNanos) -> i64 {
+        let interval = self.interval_millis();
+        let now = i64::try_from(now.0 / 1_000_000).unwrap_or(i64::MAX);
+        let latest = now - now % interval;
+        match self.written_until {
+            Some(until) if now - until < MAX_BACKFILL_MILLIS => until - until % interval + interval,
+            _ => latest,
+        }
+    }
+
+    fn interval_millis(&self) -> i64 {
+        i64::try_from(self.interval.as_secs()).unwrap_or(i64::MAX / 1_000) * 1_000
+    }
+
+    /// Switches to the latest rules. Changed rules may define other counters, so the totals are then recomputed.
+    fn refresh_rules(&mut self) {
+        let rules = self.latest_rules.load_full();
+        if !Arc::ptr_eq(&rules, &self.rules) {
+            self.rules = rules;
+            self.totals = CounterTotals::default();
+        }
+    }
+
+    /// Computes the interval that ends at `end` and queues its requests.
+    pub(super) async fn write(&mut self, end: i64) -> Result<(), String> {
+        let interval = self.interval_millis();
+        self.refresh_rules();
+        if self.totals.until != Some(end - interval) {
+            self.gauges = self.gauges_at(end - interval).await?;
+            self.totals = self
+                .totals_at(end - interval, first_interval_start(end, interval))
+                .await?;
+        }
+        let (mut all_series, mut totals, mut gauges) = (Vec::new(), self.totals.clone(), ActiveGauges::default());
+        for rule in &self.rules.rules {
+            let (values, _) = self.evaluate_rule(rule, end, self.interval).await?;
+            let mut exemplars = self.fetch_exemplars(rule, end, &values).await;
+            let samples = match rule.counter {
+                true => totals.add(&rule.name, values, (end, interval)),
+                false => gauges.add(&rule.name, values, end),
+            };
+            all_series.extend(samples.into_iter().map(|(labels, samples)| PromTimeSeries {
+                exemplars: exemplars.remove(&labels).into_iter().collect(),
+                ..build_time_series(&rule.name, &labels, &self.rules.labels, samples)
+            }));
+        }
+        let ended = self.gauges.stale_markers(&gauges, end);
+        all_series
+            .extend(ended.map(|(name, labels, marker)| build_time_series(name, labels, &self.rules.labels, marker)));
+        totals.until = Some(end);
+        let requests = encode_requests(&all_series).map_err(|error| error.to_string())?;
+        let persisted = self.persist(end, &requests);
+        persisted.map_err(|error| format!("{}: {error}", self.queue.directory().display()))?;
+        counter!("vt_remote_write_samples_total").increment(all_series.len() as u64);
+        (self.totals, self.gauges, self.written_until) = (totals, gauges, Some(end));
+        Ok(())
+    }
+
+    /// Queues the requests, then stores the position. After a crash in between, the interval is computed again and
+    /// replaces its own requests.
+    fn persist(&self, end: i64, requests: &[Vec<u8>]) -> io::Result<()> {
+        self.queue.add(end, requests)?;
+        write_atomically(&self.queue.directory().join(POSITION_FILE), end.to_string().as_bytes())
+    }
+
+    /// Recomputes all counters as of `time`, from the spans since `begin`.
+    async fn totals_at(&self, time: i64, begin: i64) -> Result<CounterTotals, String> {
+        let mut counters = Vec::new();
+        for rule in self.rules.rules.iter().filter(|rule| rule.counter && time > begin) {
+            counters.push((rule.name.clone(), self.exact_total(rule, begin, time).await?));
+        }
+        Ok(CounterTotals::restore(time, counters, self.written_until == Some(time)))
+    }
+
+    /// Sums a rule over the intervals from `begin` to `end`. An estimate is not good enough where the intervals were
+    /// counted exactly, because Prometheus treats a decrease as a counter reset. A range with too many spans for an
+    /// exact result is therefore split in half.
+    async fn exact_total(
+        &self,
+        rule: &RemoteWriteRule,
+        begin: i64,
+        end: i64,
+    ) -> Result<Vec<(SeriesLabels, f64)>, String> {
+        let (mut totals, mut ranges) = (BTreeMap::new(), vec![(begin, end)]);
+        while let Some((begin, end)) = ranges.pop() {
+            let (values, is_estimated) = self
+                .evaluate_rule(rule, end, Duration::from_millis(end.abs_diff(begin)))
+                .await?;
+            let half = (end - begin) / self.interval_millis() / 2 * self.interval_millis();
+            if is_estimated && half > 0 {
+                ranges.extend([(begin, begin + half), (begin + half, end)]);
+                continue;
+            }
+            for (labels, increase) in values {
+                *totals.entry(labels).or_default() += increase;
+            }
+        }
+        Ok(totals.into_iter().collect())
+    }
+
+    /// Recomputes the gauge series of the interval that ends at `end`, if that interval was written.
+    async fn gauges_at(&self, end: i64) -> Result<ActiveGauges, String> {
+        let mut gauges = ActiveGauges::default();
+        let was_written = self.written_until == Some(end);
+        for rule in self.rules.rules.iter().filter(|rule| !rule.counter && was_written) {
+            gauges.add(&rule.name, self.evaluate_rule(rule, end, self.interval).await?.0, end);
+        }
+        Ok(gauges)
+    }
+
+    /// Returns the exemplars for a rule's series, if it has them enabled. If the lookup fails, the samples are written
+    /// without them.
+    async fn fetch_exemplars(
+        &self,
+        rule: &RemoteWriteRule,
+        end: i64,
+        values: &[(SeriesLabels, f64)],
+    ) -> BTreeMap<SeriesLabels, PromExemplar> {
+        if !rule.exemplars || values.is_empty() {
+            return BTreeMap::new();
+        }
+        let exemplars = async {
+            let (mut session, mut program, _) = self.begin_query(rule, end, self.interval).await?;
+            let selection = program.selections.pop().ok_or_else(PromApiError::unexpected)?;
+            let unit = selection.histogram_spec().map_or(1e9, |unit| unit.unit_nanos);
+            let window = (selection.windows.first_end, selection.windows.width);
+            let spans = find_exemplars(&mut session, selection, window, 1).await?;
+            session.finish();
+            Ok(exemplars::by_series(
+                values.iter().map(|(labels, _)| labels),
+                spans,
+                unit,
+            ))
+        };
+        exemplars.await.unwrap_or_else(|error: PromApiError| {
+            counter!("vt_remote_write_errors_total").increment(1);
+            tracing::warn!(%error, series = rule.name, "writing an interval without exemplars");
+            BTreeMap::new()
+        })
+    }
+
+    /// Begins the query of a rule for the interval that ends at `end`.
+    async fn begin_query(
+        &self,
+        rule: &RemoteWriteRule,
+        end: i64,
+        interval: Duration,
+    ) -> Result<(PromqlSession, PromqlProgram, EvalSteps), PromApiError> {
+        let steps = EvalSteps {
+            first: UnixNanos::from_millis(end.cast_unsigned()),
+            step: 1,
+            count: 1,
+            lookback: interval,
+        };
+        let text = rule.query(interval);
+        let program = lower(&parse_query(&text)?, steps)?;
+        let request = QueryRequest {
+            caller: QueryCaller::default(),
+            text,
+            kind: ResultKind::Numbers,
+            // Written samples cannot be corrected later, so never accept a partial result.
+            allow_partial: Some(false),
+        };
+        Ok((
+            PromqlSession::new(&self.api, self.rules.tenant, None, request).await?,
+            program,
+            steps,
+        ))
+    }
+
+    /// Returns the values of a rule for the interval that ends at `end`, and whether they are estimated.
+    async fn evaluate_rule(
+        &self,
+        rule: &RemoteWriteRule,
+        end: i64,
+        interval: Duration,
+    ) -> Result<(Vec<(SeriesLabels, f64)>, bool), String> {
+        let rule_error = |error: &dyn std::fmt::Display| format!("{}: {error}", rule.name);
+        let evaluation = async {
+            let (mut session, program, steps) = self.begin_query(rule, end, interval).await?;
+            let value = session.run_program(program, steps).await?;
+            let is_estimated = session.is_estimated();
+            session.finish();
+            Ok::<_, PromApiError>((value, is_estimated))
+        };
+        let (value, is_estimated) = evaluation.await.map_err(|error| rule_error(&error))?;
+        let series = match value {
+            PromqlValue::Vector(series) => series,
+            PromqlValue::Scalar(_) => return Err(rule_error(&"a rule must return an instant vector, not a scalar")),
+        };
+        let values = series
+            .into_iter()
+            .filter_map(|series| Some((series.labels.clone(), series.get(0)?)));
+        Ok((values.collect(), is_estimated))
+    }
+}
+
+/// Returns the configured time between two samples.
+///
+/// # Errors
+/// Fails if it is shorter than a second.
+pub(super) fn check_interval(config: &RemoteWriteConfig) -> Result<Duration, String> {
+    let interval: Duration = config.remote_write_interval.into();
+    match interval >= Duration::from_secs(1) {
+        true => Ok(interval),
+        false => Err("--remoteWrite.interval must be at least 1s".to_owned()),
+    }
+}
+
+/// Reads the position of the previous process. Returns `None` if there was none.
+fn read_position(directory: &Path) -> Result<Option<i64>, String> {
+    let path = directory.join(POSITION_FILE);
+    let with_path = |error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
+    match std::fs::read_to_string(&path) {
+        Ok(text) => text.trim().parse().map(Some).map_err(|error| with_path(&error)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(with_path(&error)),
+    }
+}

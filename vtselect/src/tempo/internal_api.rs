@@ -1,0 +1,77 @@
+//! TraceQL search for other modules, which need the matching traces rather than a Tempo response.
+
+use super::error::TempoApiError;
+use super::links;
+use super::plan::TraceQlSearch;
+use super::request::parse_traceql;
+use super::session::TempoSession;
+use super::traceql::ast::TraceQlQuery;
+use crate::query::{PlainTextFormat, QueryApiError, QuerySession};
+use common::ids::TenantId;
+use common::query::traces::{SpanSetStage, SummariesQuery, TraceSummary};
+use common::query::{QueryPlan, QueryResult, QueryShape, SpanFilter};
+use common::tenancy::OtherTenants;
+use common::time::TimeRange;
+use std::sync::Arc;
+
+/// Compiles a TraceQL search that a store can evaluate on its own into a span filter and stages.
+pub(crate) fn compile_search(text: &str) -> Result<(SpanFilter, Vec<SpanSetStage>), QueryApiError<PlainTextFormat>> {
+    let search = parse_traceql(text).and_then(|query| Ok(TraceQlSearch::new(&query)?));
+    let search = search.map_err(TempoApiError::into_format::<PlainTextFormat>)?;
+    Ok((search.filter, search.stages))
+}
+
+/// Compiles `text` to a span filter. Fails if it has trace-level conditions.
+pub(crate) fn compile_span_filter(text: &str) -> Result<SpanFilter, QueryApiError<PlainTextFormat>> {
+    match compile_search(text)? {
+        (filter, stages) if stages.is_empty() => Ok(filter),
+        _ => Err(QueryApiError::bad_request(
+            "expected one span-level condition, such as { status = error }, and no trace-level conditions",
+        )),
+    }
+}
+
+/// Returns the traces that match the TraceQL query `text`. `options` sets the limit and what to return for each trace.
+/// Its stages are replaced by those of the query.
+pub(crate) async fn find_traces(
+    session: QuerySession,
+    (tenant, range): (TenantId, TimeRange),
+    text: &str,
+    options: SummariesQuery,
+) -> Result<Vec<TraceSummary>, QueryApiError<PlainTextFormat>> {
+    let (session, query) = (
+        Arc::new(session),
+        parse_traceql(text).map_err(TempoApiError::into_format)?,
+    );
+    let traces = find_trace_summaries(session.clone(), (tenant, range), query, options).await?;
+    session.mark_completed();
+    Ok(traces)
+}
+
+/// Like `find_traces`, for a query that is already parsed. Does not complete the session, so the request can run more
+/// queries.
+pub(crate) async fn find_trace_summaries(
+    session: Arc<QuerySession>,
+    (tenant, range): (TenantId, TimeRange),
+    query: TraceQlQuery,
+    options: SummariesQuery,
+) -> Result<Vec<TraceSummary>, QueryApiError<PlainTextFormat>> {
+    let tempo_session = TempoSession::new(session, OtherTenants::default());
+    let run_search = async {
+        let search = TraceQlSearch::new(&links::resolve_links(&tempo_session, tenant, range, query).await?)?;
+        let plan = QueryPlan {
+            tenant,
+            range,
+            filter: search.filter,
+            shape: QueryShape::Summaries(SummariesQuery {
+                stages: search.stages,
+                ..options
+            }),
+        };
+        match tempo_session.run_plan(plan).await? {
+            QueryResult::Summaries { found, .. } => Ok(found),
+            _ => Err(TempoApiError::unexpected()),
+        }
+    };
+    run_search.await.map_err(TempoApiError::into_format)
+}

@@ -1,0 +1,86 @@
+//! TraceQL metrics for other modules, which need the series rather than a Tempo response.
+
+use super::super::error::TempoApiError;
+use super::super::links;
+use super::super::session::TempoSession;
+use super::super::traceql::ast::{FieldExpr, TraceQlBody, TraceQlQuery};
+use super::MetricsIntervals;
+use super::evaluate::{MetricsQueryResult, evaluate_request};
+use super::request::{TempoMetricsRequest, is_hint_enabled, max_attributes_from_hints};
+use super::series::{NAME_LABEL, SeriesLabelValue, TraceQlSeries};
+use super::span_selection::MetricsSpanSelection;
+use crate::query::{PlainTextFormat, QueryApiError, QuerySession};
+use common::ids::TenantId;
+use common::query::SpanFilter;
+use common::tenancy::OtherTenants;
+use common::value::AttrValue;
+use std::sync::Arc;
+
+/// The result of a metrics query.
+pub(crate) struct MetricsSeriesSet {
+    pub(crate) series: Vec<LabeledSeries>,
+    /// True if the series with the smallest values were dropped.
+    pub(crate) is_truncated: bool,
+}
+
+/// One series of a metrics query.
+pub(crate) struct LabeledSeries {
+    /// The labels that distinguish this series from the others.
+    pub(crate) labels: Vec<(Arc<str>, AttrValue)>,
+    /// One value per interval, or NaN if there is none.
+    pub(crate) values: Vec<f64>,
+}
+
+/// Runs a metrics query and returns at most `max_series` series.
+pub(crate) async fn query_series(
+    session: Arc<QuerySession>,
+    tenant: TenantId,
+    query: TraceQlQuery,
+    intervals: MetricsIntervals,
+    max_series: usize,
+) -> Result<MetricsSeriesSet, QueryApiError<PlainTextFormat>> {
+    let tempo_session = TempoSession::new(session, OtherTenants::default());
+    let run_query = async {
+        let query = links::resolve_links(&tempo_session, tenant, intervals.range(), query).await?;
+        let TraceQlBody::Metrics(metrics) = query.body else {
+            return Err(TempoApiError::bad_request(
+                "expected a metrics function, such as rate()",
+            ));
+        };
+        let request = TempoMetricsRequest {
+            metrics,
+            intervals,
+            max_series,
+            max_exemplars: 0,
+            max_attributes: max_attributes_from_hints(&query.hints)?,
+            extrapolates: is_hint_enabled(&query.hints, "extrapolate")?,
+        };
+        let build_response = |result: MetricsQueryResult| {
+            Ok(MetricsSeriesSet {
+                is_truncated: result.is_truncated,
+                series: result.series.into_iter().map(to_labeled_series).collect(),
+            })
+        };
+        evaluate_request(&tempo_session, tenant, request, build_response).await
+    };
+    run_query.await.map_err(TempoApiError::into_format)
+}
+
+fn to_labeled_series(series: TraceQlSeries) -> LabeledSeries {
+    let value = |value| match value {
+        SeriesLabelValue::Str(text) => AttrValue::Str(text),
+        SeriesLabelValue::Int(number) => number.into(),
+        SeriesLabelValue::Double(number) => number.into(),
+        SeriesLabelValue::Bool(value) => value.into(),
+    };
+    let labels = series.labels.into_iter().filter(|(name, _)| &**name != NAME_LABEL);
+    LabeledSeries {
+        labels: labels.map(|(name, label)| (name, value(label))).collect(),
+        values: series.values,
+    }
+}
+
+/// Compiles a condition to the filter that metrics queries would use for it. The filter may need the whole trace.
+pub(crate) fn compile_metrics_filter(field: &FieldExpr) -> Result<SpanFilter, QueryApiError<PlainTextFormat>> {
+    MetricsSpanSelection::compile_condition(field).map_err(|error| TempoApiError::from(error).into_format())
+}

@@ -1,0 +1,134 @@
+//! A compact JSON format of a trace for LLMs. Attributes are plain object members, and nothing is repeated.
+
+use common::otlp::encode::group_by_origin;
+use common::span::{SERVICE_NAME, Span, SpanEvent, SpanKind, SpanLink, StatusCode};
+use common::value::Attribute;
+use serde_json::{Map, Value, json};
+use std::sync::Arc;
+
+const NANOS_PER_MILLI: f64 = 1e6;
+
+/// Returns the `trace` member of the response.
+pub(in super::super) fn to_llm_json(spans: &[Span]) -> Value {
+    let Some(first) = spans.first() else {
+        return json!({});
+    };
+    let all = group_by_origin(spans);
+    let services = all.chunk_by(|a, b| Arc::ptr_eq(&a.resource, &b.resource) || a.resource == b.resource);
+    json!({
+        "traceId": first.trace_id.to_string(),
+        "services": services.map(service_json).collect::<Vec<_>>(),
+    })
+}
+
+fn service_json(spans: &[&Span]) -> Value {
+    let mut service = Map::new();
+    if let Some(first) = spans.first() {
+        service.insert("serviceName".to_owned(), first.service_name().into());
+        let others = first.resource.attributes.iter();
+        let others: Map<String, Value> = others
+            .filter(|attribute| *attribute.key != *SERVICE_NAME)
+            .map(attribute_member)
+            .collect();
+        insert_non_empty(&mut service, "resource", others.into());
+    }
+    let scopes = spans.chunk_by(|a, b| Arc::ptr_eq(&a.scope, &b.scope) || a.scope == b.scope);
+    service.insert("scopes".to_owned(), scopes.map(scope_json).collect());
+    service.into()
+}
+
+fn scope_json(spans: &[&Span]) -> Value {
+    let mut scope = Map::new();
+    if let Some(first) = spans.first() {
+        insert_non_empty(&mut scope, "name", (*first.scope.name).into());
+        insert_non_empty(&mut scope, "version", (*first.scope.version).into());
+        insert_non_empty(&mut scope, "attributes", attributes_json(&first.scope.attributes));
+    }
+    scope.insert("spans".to_owned(), spans.iter().map(|span| span_json(span)).collect());
+    scope.into()
+}
+
+fn span_json(span: &Span) -> Value {
+    let duration = span.duration_nanos() as f64 / NANOS_PER_MILLI;
+    let mut members = Map::new();
+    members.insert("spanId".to_owned(), span.span_id.to_string().into());
+    members.insert("name".to_owned(), (*span.name).into());
+    if let Some(parent) = span.parent_span_id {
+        members.insert("parentSpanId".to_owned(), parent.to_string().into());
+    }
+    members.insert("kind".to_owned(), otlp_kind_name(span.kind).into());
+    members.insert("startTimeUnixNano".to_owned(), span.start.0.to_string().into());
+    members.insert("endTimeUnixNano".to_owned(), span.end.0.to_string().into());
+    members.insert("durationMs".to_owned(), compact_number(duration));
+    insert_non_empty(&mut members, "attributes", attributes_json(&span.attributes));
+    insert_non_empty(&mut members, "events", span.events.iter().map(event_json).collect());
+    insert_non_empty(&mut members, "links", span.links.iter().map(link_json).collect());
+    let status = json!({"code": otlp_status_name(span.status_code), "message": &*span.status_message});
+    members.insert("status".to_owned(), status);
+    members.into()
+}
+
+fn event_json(event: &SpanEvent) -> Value {
+    let mut members = Map::new();
+    members.insert("name".to_owned(), (*event.name).into());
+    members.insert("timeUnixNano".to_owned(), event.time.0.to_string().into());
+    insert_non_empty(&mut members, "attributes", attributes_json(&event.attributes));
+    members.into()
+}
+
+fn link_json(link: &SpanLink) -> Value {
+    let mut members = Map::new();
+    members.insert("traceId".to_owned(), link.trace_id.to_string().into());
+    members.insert("spanId".to_owned(), link.span_id.to_string().into());
+    insert_non_empty(&mut members, "attributes", attributes_json(&link.attributes));
+    members.into()
+}
+
+/// Inserts a member unless its value is empty.
+fn insert_non_empty(members: &mut Map<String, Value>, name: &str, value: Value) {
+    let is_empty = match &value {
+        Value::String(text) => text.is_empty(),
+        Value::Array(items) => items.is_empty(),
+        Value::Object(members) => members.is_empty(),
+        _ => false,
+    };
+    if !is_empty {
+        members.insert(name.to_owned(), value);
+    }
+}
+
+fn attributes_json(attributes: &[Attribute]) -> Value {
+    attributes.iter().map(attribute_member).collect::<Map<_, _>>().into()
+}
+
+fn attribute_member(attribute: &Attribute) -> (String, Value) {
+    (attribute.key.to_string(), attribute.value.to_json())
+}
+
+fn compact_number(number: f64) -> Value {
+    match number.fract() == 0.0 {
+        true => Value::from(number as u64),
+        false => Value::from(number),
+    }
+}
+
+/// Returns the OTLP name of a span kind.
+pub(super) fn otlp_kind_name(kind: SpanKind) -> &'static str {
+    match kind {
+        SpanKind::INTERNAL => "SPAN_KIND_INTERNAL",
+        SpanKind::SERVER => "SPAN_KIND_SERVER",
+        SpanKind::CLIENT => "SPAN_KIND_CLIENT",
+        SpanKind::PRODUCER => "SPAN_KIND_PRODUCER",
+        SpanKind::CONSUMER => "SPAN_KIND_CONSUMER",
+        _ => "SPAN_KIND_UNSPECIFIED",
+    }
+}
+
+/// Returns the OTLP name of a status code.
+pub(super) fn otlp_status_name(status: StatusCode) -> &'static str {
+    match status {
+        StatusCode::OK => "STATUS_CODE_OK",
+        StatusCode::ERROR => "STATUS_CODE_ERROR",
+        _ => "STATUS_CODE_UNSET",
+    }
+}

@@ -1,0 +1,72 @@
+//! Suggests the query that an invalid one was probably meant to be. People and LLMs often write TraceQL like PromQL or
+//! SQL: with `[5m]`, `where`, `by (…)` before the function, `count()`, single quotes, and unscoped names. A suggestion
+//! always parses. If any word is not understood there is no suggestion, because dropping the word would change the
+//! meaning of the query.
+
+mod conditions;
+mod lenient_lexer;
+mod rebuild;
+#[cfg(test)]
+mod tests;
+
+use super::ast::TraceQlBody;
+use super::parse;
+use lenient_lexer::{LenientToken, LenientTokenKind, tokenize};
+
+pub use conditions::suggest_attribute_name;
+
+/// Longer queries get no suggestion, because they are machine-generated.
+const MAX_INPUT_BYTES: usize = 4_000;
+
+/// Suggests a search or a metrics query, whichever `text` resembles.
+pub fn suggest_query(text: &str) -> Option<String> {
+    let tokens = Some(text)
+        .filter(|text| text.len() <= MAX_INPUT_BYTES)
+        .and_then(tokenize)?;
+    let parses = |suggestion: &String| suggestion != text && parse(suggestion).is_ok();
+    let fixed = fix_in_place(text, &tokens).filter(parses);
+    fixed.or_else(|| rebuild::rebuild_query(text, &tokens, false).filter(parses))
+}
+
+/// Suggests a metrics query. If `text` is a search, the suggestion counts its spans.
+pub fn suggest_metrics_query(text: &str) -> Option<String> {
+    let tokens = Some(text)
+        .filter(|text| text.len() <= MAX_INPUT_BYTES)
+        .and_then(tokenize)?;
+    let is_metrics = |suggestion: &String| {
+        suggestion != text && parse(suggestion).is_ok_and(|query| matches!(query.body, TraceQlBody::Metrics(_)))
+    };
+    let fixed = fix_in_place(text, &tokens);
+    let counted = fixed.as_ref().map(|text| format!("{text} | count_over_time()"));
+    let candidates = [rebuild::rebuild_query(text, &tokens, true), fixed, counted];
+    candidates.into_iter().flatten().find(is_metrics)
+}
+
+/// Returns `text` with its filters corrected and its range selectors removed.
+fn fix_in_place(text: &str, mut tokens: &[LenientToken]) -> Option<String> {
+    let (mut out, mut copied) = (String::new(), 0);
+    while let Some((first, rest)) = tokens.split_first() {
+        tokens = rest;
+        if first.is("{") {
+            let (inside, rest) = lenient_lexer::split_at_closing_brace(rest);
+            out.push_str(text.get(copied..first.byte_range.start)?);
+            out.push_str(&wrap_in_braces(&conditions::fix_conditions(text, inside)?));
+            copied = tokens
+                .get(inside.len())
+                .map_or(text.len(), |brace| brace.byte_range.end);
+            tokens = rest;
+        } else if first.kind == LenientTokenKind::Range {
+            out.push_str(text.get(copied..first.byte_range.start)?);
+            copied = first.byte_range.end;
+        }
+    }
+    out.push_str(text.get(copied..)?);
+    Some(out.trim().to_owned())
+}
+
+fn wrap_in_braces(conditions: &str) -> String {
+    match conditions {
+        "" => "{ }".to_owned(),
+        conditions => format!("{{ {conditions} }}"),
+    }
+}

@@ -1,0 +1,71 @@
+//! Tests of the exact suggestions for invalid queries.
+
+use super::*;
+use proptest::prelude::*;
+
+/// One case per line: the input, ` => `, and the expected suggestion.
+const SUGGESTION_CASES: &str = r#"
+{ status = error } | rate()[5m] => { status = error } | rate()
+{ status = error }[5m] | count_over_time() by (name) => { status = error } | count_over_time() by (name)
+{ } | where duration > 1s => { duration > 1s }
+{ .a = 1 || .a = 2 } | rate() where name = 'x' => { (.a = 1 || .a = 2) && name = "x" } | rate()
+{ } by (service) | rate() => { } | rate() by (resource.service.name)
+{ } | count() by (name) => { } | count_over_time() by (name)
+{ } | count() group by http.route, kind => { } | count_over_time() by (.http.route, kind)
+{ } | avg(duration) by (name) => { } | avg_over_time(duration) by (name)
+{ } | duration => { } | quantile_over_time(duration, 0.5, 0.95)
+{ } | p99(duration) => { } | quantile_over_time(duration, 0.99)
+{ } | quantile_over_time(0.9, duration) => { } | quantile_over_time(duration, 0.9)
+topk(3, sum by (span_name) (rate({ }[1m]))) => { } | rate() by (name) | topk(3)
+sum(rate(traces_spanmetrics_calls_total{service="a",status_code="STATUS_CODE_ERROR"}[5m])) => { resource.service.name = "a" && status = error } | rate()
+histogram_quantile(0.95, sum by (le, service) (rate(traces_spanmetrics_latency_bucket[5m]))) => { } | quantile_over_time(duration, 0.95) by (resource.service.name)
+{ name = 'it\'s "x"' } >> { status == "ERROR" } => { name = "it's \"x\"" } >> { status = error }
+status = error and duration > 500 ms => { status = error && duration > 500ms }
+{ http.method = GET, http.status_code <> 200, duration > "1s" => { .http.method = "GET" && .http.status_code != 200 && duration > 1s }
+{ .code in [500, 503] and not name like '%a.b%' } => { (.code = 500 || .code = 503) && !(name =~ ".*a\\.b.*") }
+{ span."a key" is not null && name =~ "\d+" } => { span."a key" != nil && name =~ "\\d+" }
+{ error = true, span_kind = 'SPAN_KIND_SERVER' } => { status = error && kind = server }
+"#;
+
+#[test]
+fn syntax_of_other_languages_is_translated() {
+    for (text, suggestion) in SUGGESTION_CASES.lines().filter_map(|line| line.split_once(" => ")) {
+        assert!(parse(text).is_err(), "{text}");
+        assert_eq!(suggest_query(text).as_deref(), Some(suggestion), "{text}");
+    }
+}
+
+#[test]
+fn no_suggestion_drops_part_of_the_query() {
+    for text in [
+        "",
+        "hello",
+        "rate(node_cpu_seconds_total[5m])",
+        "rate({ .a = 1 }[5m]) / rate({ }[5m])",
+        "{ } | rate() offset 1h",
+        "{ } | sort by (duration)",
+        "{ name = 'open }",
+    ] {
+        assert_eq!(suggest_query(text), None, "{text}");
+    }
+}
+
+#[test]
+fn searches_are_turned_into_metrics_queries() {
+    for (text, suggestion) in [
+        ("{ status = error }", "{ status = error } | count_over_time()"),
+        ("{ } | by(name) | rate()", "{ } | rate() by (name)"),
+        ("{ .a = 'x' } > { }", "{ .a = \"x\" } > { } | count_over_time()"),
+    ] {
+        assert_eq!(suggest_metrics_query(text).as_deref(), Some(suggestion), "{text}");
+    }
+}
+
+proptest! {
+    #[test]
+    fn every_suggestion_parses(text in r#"([{}()\[\]|,'"=!é.]| |by|in|where|not|is|topk|rate|p95|name|duration|5m|1){0,16}"#) {
+        for suggestion in suggest_query(&text).into_iter().chain(suggest_metrics_query(&text)) {
+            prop_assert!(parse(&suggestion).is_ok(), "{suggestion}");
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! The request data that every endpoint extracts, and a helper for querying the rows of given traces.
+
+use super::UiApi;
+use super::error::UiApiError;
+use crate::findings::trace::TraceReader;
+use crate::http::{UrlParams, mark_partial};
+use crate::query::{QueryRequest, QuerySession, ResultKind};
+use axum::extract::FromRequestParts;
+use axum::http::header::CONTENT_TYPE;
+use axum::http::request::Parts;
+use axum::response::{IntoResponse as _, Response};
+use common::ids::{TenantId, TraceId};
+use common::query::{
+    Column, Predicate, QueryPlan, QueryResult, QueryShape, ResultRowBatch, RowOrder, RowProjection, RowsQuery,
+    SpanField, SpanFilter, TextMatch,
+};
+use common::running::QueryCaller;
+use common::tenancy::tenant_from_headers;
+use common::time::TimeRange;
+use std::str::FromStr;
+use std::sync::Arc;
+
+/// The parameters and tenant of a request.
+#[derive(Debug)]
+pub(super) struct UiRequest {
+    pub(super) params: UrlParams,
+    pub(super) tenant: TenantId,
+    caller: QueryCaller,
+    /// Path and query string
+    uri: String,
+}
+
+impl UiRequest {
+    /// Returns the distinct ids of a repeatable parameter. There must be at least one, and at most `max_count`.
+    pub(super) fn ids<I: FromStr<Err: std::fmt::Display> + PartialEq>(
+        &self,
+        name: &str,
+        max_count: usize,
+    ) -> Result<Vec<I>, UiApiError> {
+        let mut ids = Vec::new();
+        for text in self.params.all(name) {
+            let id = text
+                .parse::<I>()
+                .map_err(|error| UiApiError::bad_request(format!("{name}: {error}")))?;
+            if !ids.contains(&id) {
+                ids.push(id);
+            }
+        }
+        match ids.len() {
+            0 => Err(UiApiError::bad_request(format!("{name} is missing"))),
+            count if count > max_count => {
+                let message = format!("{name}: got {count} values, but the limit is {max_count} per request");
+                Err(UiApiError::bad_request(message))
+            }
+            _ => Ok(ids),
+        }
+    }
+
+    fn query_request(&self) -> Result<QueryRequest, UiApiError> {
+        QueryRequest::new(&self.caller, &self.uri, ResultKind::Traces, &self.params)
+    }
+
+    pub(super) async fn begin_session(&self, api: &UiApi) -> Result<QuerySession, UiApiError> {
+        Ok(api.runner.begin(self.tenant, None, self.query_request()?).await?)
+    }
+
+    pub(super) fn reader<'a>(&self, session: &'a QuerySession) -> TraceReader<'a> {
+        TraceReader {
+            session,
+            tenant: self.tenant,
+        }
+    }
+
+    /// Begins a session that requires complete results, even if the client allows partial ones.
+    pub(super) async fn begin_strict_session(&self, api: &UiApi) -> Result<QuerySession, UiApiError> {
+        let request = QueryRequest {
+            allow_partial: Some(false),
+            ..self.query_request()?
+        };
+        Ok(api.runner.begin(self.tenant, None, request).await?)
+    }
+
+    /// Responds with the `projection` of all spans of these traces that match `filter`. `write` serializes the rows as
+    /// JSON, and is told whether the result is partial.
+    pub(super) async fn respond_with_rows(
+        &self,
+        api: &UiApi,
+        traces: &[TraceId],
+        filter: SpanFilter,
+        projection: RowProjection,
+        write: impl FnOnce(Vec<ResultRowBatch>, bool) -> Result<Vec<u8>, UiApiError> + Send + 'static,
+    ) -> Result<Response, UiApiError> {
+        let plan = QueryPlan {
+            tenant: self.tenant,
+            range: TimeRange::ALL,
+            filter: id_filter(SpanField::TraceId, traces).and(filter),
+            shape: QueryShape::Rows(RowsQuery {
+                projection,
+                order: RowOrder::Any,
+                limit: None,
+            }),
+        };
+        let session = self.begin_session(api).await?;
+        let QueryResult::Rows { parts, .. } = session.execute(plan).await? else {
+            return Err(UiApiError::unexpected());
+        };
+        let partial = session.is_partial();
+        let body = session.run_on_pool(move |_| write(parts, partial)).await?;
+        session.mark_completed();
+        Ok(json_response(body, partial))
+    }
+}
+
+/// Matches spans with one of these ids.
+pub(super) fn id_filter(field: SpanField, ids: &[impl ToString]) -> SpanFilter {
+    let ids: Vec<Arc<str>> = ids.iter().map(|id| id.to_string().into()).collect();
+    SpanFilter::Test(Column::Field(field), Predicate::Text(TextMatch::In(ids)))
+}
+
+/// Builds a JSON response with status 200.
+pub(super) fn json_response(body: Vec<u8>, partial: bool) -> Response {
+    mark_partial(([(CONTENT_TYPE, "application/json")], body).into_response(), partial)
+}
+
+impl<S: Send + Sync> FromRequestParts<S> for UiRequest {
+    type Rejection = UiApiError;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, UiApiError> {
+        Ok(Self {
+            params: UrlParams::parse(parts.uri.query()),
+            tenant: tenant_from_headers(&parts.headers).map_err(|error| UiApiError::bad_request(error.to_string()))?,
+            caller: QueryCaller::from_extensions(&parts.extensions),
+            uri: parts.uri.to_string(),
+        })
+    }
+}

@@ -1,0 +1,71 @@
+//! Engine methods for cold partitions, which are in object storage.
+
+use super::Engine;
+use crate::engine::error::StorageError;
+use crate::engine::store::control::background::blocking;
+use crate::engine::store::control::tiering::LocalTieringStatus;
+use common::cluster::{TieringReport, TieringState};
+use common::ids::TenantId;
+use common::time::UnixNanos;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+impl Engine {
+    /// Returns the most recently applied tiering metadata.
+    pub fn cold_partitions(&self) -> Arc<TieringState> {
+        self.inner.tiering.cold_partitions()
+    }
+
+    /// Applies new tiering metadata. Partitions that no longer belong on disk are excluded from new views, and deleted
+    /// soon.
+    pub fn follow_tiering(&self, days: Arc<TieringState>) {
+        *self.inner.tiering.cold_partitions.lock() = days;
+    }
+
+    /// Persists the cold partitions of a standalone store. Pass `None` once a cluster has imported them.
+    pub(crate) async fn set_standalone_cold_partitions(
+        &self,
+        days: Option<Arc<TieringState>>,
+    ) -> Result<(), StorageError> {
+        let inner = self.inner.clone();
+        blocking(move || inner.write_standalone_cold_partitions(days.as_deref())).await
+    }
+
+    /// Reads or updates this node's tiering status.
+    pub(crate) fn with_tiering_status<T>(&self, f: impl FnOnce(&mut LocalTieringStatus) -> T) -> T {
+        f(&mut self.inner.tiering.local_status.lock())
+    }
+
+    /// True if partitions are in object storage, or will move there.
+    pub(crate) fn uses_tiering(&self) -> bool {
+        self.inner.tiering.is_in_use()
+    }
+
+    /// Returns this node's tiering report, or `None` without object storage.
+    pub fn tiering_report(&self) -> Option<TieringReport> {
+        self.with_tiering_status(|status| status.report.clone())
+    }
+
+    /// True if this node has verified that no data of an erasure request remains in object storage, or in its caches of
+    /// it.
+    pub(crate) fn is_erased_from_object_storage(&self, erasure_number: u64) -> bool {
+        self.cold_partitions().folder.is_none()
+            || self.with_tiering_status(|status| status.erased_through >= erasure_number)
+    }
+
+    /// True if a tenant's spans of this day are visible or in its trash.
+    pub(crate) fn retains_tenant_day(&self, tenant: TenantId, day: u32) -> bool {
+        day >= self.inner.retention_floor.stored_from().for_tenant(tenant)
+    }
+
+    /// Returns the days before `before` that have spans on disk.
+    pub(crate) fn days_before(&self, before: u32) -> BTreeSet<u32> {
+        let view = self.stored_view();
+        let early = view.batches().filter(|head| UnixNanos(head.min_start).day() < before);
+        let in_heads = early
+            .flat_map(|head| &head.batch.rows)
+            .map(|row| UnixNanos(row.start).day());
+        let days = view.partitions().map(|partition| partition.day).chain(in_heads);
+        days.filter(|day| *day < before).collect()
+    }
+}

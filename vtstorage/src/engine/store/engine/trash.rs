@@ -1,0 +1,90 @@
+//! Engine methods for the trash: partitions that are hidden from queries, but not deleted yet.
+
+use super::Engine;
+use crate::engine::error::StorageError;
+use crate::engine::store::control::background::blocking;
+use crate::engine::store::control::standalone_trash::StandaloneTrash;
+use crate::engine::store::memory::view::StoreView;
+use crate::engine::store::policy::variants::VariantSelector;
+use common::cluster::{TrashBatch, TrashState, TrashStats};
+use common::config::Period;
+use std::ops::Range;
+
+impl Engine {
+    /// Like [`Self::view`], but includes the trash. For callers that copy, compare or drop stored data: trashed
+    /// partitions must be on the right nodes when they are restored.
+    pub fn stored_view(&self) -> StoreView {
+        self.stored_view_for(VariantSelector::Replicated)
+    }
+
+    pub(super) fn stored_view_for(&self, selector: VariantSelector) -> StoreView {
+        let mut view = self.inner.view_for(selector);
+        view.retain_from_per_tenant(self.inner.retention_floor.stored_from());
+        view
+    }
+
+    /// Returns the current contents of the trash.
+    pub fn trash(&self) -> TrashState {
+        self.inner.retention_floor.trash()
+    }
+
+    /// This node's flag for the trash period. In a cluster, the longest value among the members applies.
+    pub fn trash_period(&self) -> Period {
+        self.inner.config.retention_bin_period
+    }
+
+    /// Returns statistics of the local data in a trash batch, or `None` if it has no spans here.
+    pub fn trash_batch_stats(&self, batch: &TrashBatch) -> Option<TrashStats> {
+        self.inner.trash_batch_stats(batch)
+    }
+
+    /// Returns when a batch leaves the trash, in seconds since 1970.
+    pub fn trash_deadline(&self, batch: &TrashBatch) -> u64 {
+        self.inner.trash_deadline(batch)
+    }
+
+    /// Counts the spans of these days, visible or not, for tenants with the default retention.
+    pub fn count_spans(&self, days: &Range<u32>) -> u64 {
+        self.inner.spans_by_day(days).values().sum()
+    }
+
+    /// Returns the first day within the retention period of a standalone store.
+    pub fn first_day_by_age(&self) -> u32 {
+        self.inner.window_for_retention(self.inner.retention.period()).first_day
+    }
+
+    /// Returns the day before which this cluster node needs the space of trashed partitions; 0 if it needs none.
+    pub fn trash_needed_before(&self) -> u32 {
+        self.inner.retention_floor.trash_needed_before()
+    }
+
+    /// Deletes the trashed partitions of a standalone store before the day `before`, on an operator's request.
+    ///
+    /// # Errors
+    /// On a disk error.
+    pub async fn empty_trash(&self, before: u32) -> Result<(), StorageError> {
+        self.update_trash(move |standalone| standalone.update_all_trash(|trash| trash.empty_before(before)))
+            .await
+    }
+
+    /// Restores the partitions from `day` on that a disk usage limit moved to the trash of a standalone store, on an
+    /// operator's request.
+    ///
+    /// # Errors
+    /// On a disk error.
+    pub async fn restore_evicted_from(&self, day: u32) -> Result<(), StorageError> {
+        self.update_trash(move |standalone| {
+            standalone.record.first_day_with_space = standalone.record.first_day_with_space.min(day)
+        })
+        .await
+    }
+
+    async fn update_trash(
+        &self,
+        change: impl FnOnce(&mut StandaloneTrash) + Send + 'static,
+    ) -> Result<(), StorageError> {
+        let inner = self.inner.clone();
+        blocking(move || inner.update_trash(change)).await?;
+        self.maintain().await
+    }
+}

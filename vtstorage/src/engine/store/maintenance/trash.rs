@@ -1,0 +1,192 @@
+//! The trash: partitions that are hidden, but not deleted yet ([`common::cluster::TrashState`]). A standalone store
+//! manages its own trash, and every store reports what it has in it. `retention` deletes the partitions that have left
+//! it.
+
+use crate::engine::error::StorageError;
+use crate::engine::store::control::standalone_tenants;
+use crate::engine::store::control::standalone_trash::StandaloneTrash;
+use crate::engine::store::disk::{families, keys};
+use crate::engine::store::inner::StoreInner;
+use crate::engine::store::policy::variants::VariantSelector;
+use common::cluster::{CountdownTick, DefaultRetention, TenantOverrides, TrashBatch, TrashStats};
+use common::ids::TenantId;
+use common::time::UnixNanos;
+use rocksdb::WriteBatch;
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+impl StoreInner {
+    /// Loads the persisted trash. Must be called after the retention is known, and before any query.
+    pub(crate) fn load_trash(&self) -> Result<(), StorageError> {
+        let meta = self.rocks.family(families::META)?;
+        let stored = self.rocks.db().get_cf(&meta, keys::TRASH)?;
+        let tenants = self.rocks.db().get_cf(&meta, keys::TENANTS)?;
+        let tenants = tenants.as_deref().map(standalone_tenants::from_bytes).transpose()?;
+        let mut standalone = self.standalone_trash.lock();
+        *standalone = StandaloneTrash::restore(
+            stored.as_deref(),
+            tenants.unwrap_or_default(),
+            (self.environment.uptime)(),
+        );
+        // Nothing is persisted yet, because the store may turn out to belong to a cluster.
+        self.refresh_trash(&mut standalone);
+        Ok(())
+    }
+
+    /// Applies `change` to the trash of a standalone store, and updates it for the current retention and time.
+    pub(crate) fn update_trash(&self, change: impl FnOnce(&mut StandaloneTrash)) -> Result<(), StorageError> {
+        if self.retention_floor.is_cluster_managed() {
+            return Ok(());
+        }
+        let mut standalone = self.standalone_trash.lock();
+        change(&mut standalone);
+        self.refresh_trash(&mut standalone);
+        let uptime = (self.environment.uptime)();
+        if standalone.needs_persisting(uptime) {
+            let record = serde_json::json!(standalone.record).to_string();
+            let mut batch = WriteBatch::default();
+            batch.put_cf(&self.rocks.family(families::META)?, keys::TRASH, record);
+            self.put_tenants(&mut batch, &standalone.tenants)?;
+            match self.rocks.write(batch) {
+                Ok(()) => standalone.mark_persisted(uptime),
+                // Emptying the trash frees space. The next round persists the change.
+                Err(StorageError::DiskFull(_)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    /// Changes the per-tenant retention periods or quotas of a standalone store.
+    pub(crate) fn update_standalone_tenants(
+        &self,
+        change: impl FnOnce(&mut TenantOverrides, &DefaultRetention) -> Result<(), String>,
+    ) -> Result<(), StorageError> {
+        let mut standalone = self.standalone_trash.lock();
+        let (mut tenants, mut batch) = (standalone.tenants.clone(), WriteBatch::default());
+        change(&mut tenants, &standalone.default_retention(self.reference_day.today()))
+            .map_err(StorageError::Config)?;
+        // Persisted first: after a crash, the store must neither expect data that is deleted now, nor forget a longer
+        // retention.
+        self.put_tenants(&mut batch, &tenants)?;
+        self.rocks.write(batch)?;
+        standalone.tenants = tenants;
+        self.refresh_trash(&mut standalone);
+        Ok(())
+    }
+
+    fn put_tenants(&self, batch: &mut WriteBatch, tenants: &TenantOverrides) -> Result<(), StorageError> {
+        let meta = self.rocks.family(families::META)?;
+        match tenants.is_empty() {
+            true => batch.delete_cf(&meta, keys::TENANTS),
+            false => batch.put_cf(&meta, keys::TENANTS, standalone_tenants::to_json(tenants)),
+        }
+        Ok(())
+    }
+
+    fn refresh_trash(&self, standalone: &mut StandaloneTrash) {
+        let first_day_by_age = self.window_for_retention(self.retention.period()).first_day;
+        standalone.apply_retention(first_day_by_age, self.oldest_day_anywhere(), self.reference_day.today());
+        let period = self.config.retention_bin_period.as_duration();
+        standalone.age((self.environment.uptime)(), period, (self.environment.now)());
+        self.retention_floor.set_standalone(
+            standalone.record.first_day,
+            standalone.record.trash.clone(),
+            standalone.tenants.clone().into(),
+        );
+    }
+
+    /// Counts the spans of each non-empty day in the range, visible or not, for tenants with the default retention. For
+    /// partitions that are only in object storage, it counts the spans of all tenants and nodes.
+    pub(crate) fn spans_by_day(&self, days: &Range<u32>) -> BTreeMap<u32, u64> {
+        let (overrides, mut by_day) = (self.retention_floor.tenants(), BTreeMap::new());
+        for ((_, day), spans) in self.spans_by_tenant_and_day(days, |tenant| overrides.retention_days(tenant).is_none())
+        {
+            *by_day.entry(day).or_default() += spans;
+        }
+        let cold = self.tiering.cold_partitions();
+        let only_cold = cold.days.range(..cold.on_disks_from);
+        for (day, partition) in only_cold.filter(|(day, _)| days.contains(day)) {
+            by_day.insert(*day, partition.spans());
+        }
+        by_day
+    }
+
+    /// Counts the spans by day for each tenant that `include` selects. A block's superseded rows are divided
+    /// proportionally among its tenants.
+    pub(crate) fn spans_by_tenant_and_day(
+        &self,
+        days: &Range<u32>,
+        include: impl Fn(TenantId) -> bool,
+    ) -> BTreeMap<(TenantId, u32), u64> {
+        let (view, mut spans) = (self.view_for(VariantSelector::MostComplete), BTreeMap::new());
+        let within = view.partitions().filter(|partition| days.contains(&partition.day));
+        for block in within.flat_map(|partition| &partition.blocks) {
+            let (summary, superseded) = (&block.summary, block.superseded.len() as u64);
+            let tenants = summary.tenants.iter().zip(&summary.tenant_rows);
+            for (tenant, rows) in tenants.filter(|(tenant, _)| include(**tenant)) {
+                let rows = u64::from(*rows);
+                let current = rows.saturating_sub(superseded * rows / u64::from(summary.rows));
+                *spans.entry((*tenant, block.day)).or_default() += current;
+            }
+        }
+        let heads = view.batches().filter(|head| include(head.batch.tenant));
+        for head in heads.filter(|head| UnixNanos(head.min_start).day() < days.end) {
+            let current = view.current_rows_of_head(head);
+            for (row_index, row) in (0..).zip(&head.batch.rows) {
+                let day = UnixNanos(row.start).day();
+                if days.contains(&day) && current.as_ref().is_none_or(|current| current.contains(row_index)) {
+                    *spans.entry((head.batch.tenant, day)).or_default() += 1;
+                }
+            }
+        }
+        spans.retain(|_, spans| *spans > 0);
+        spans
+    }
+
+    /// Returns the file size of these partitions.
+    pub(super) fn partition_bytes(&self, days: &Range<u32>) -> u64 {
+        let partitions = self.heads.partitions();
+        let within = partitions.values().filter(|view| days.contains(&view.day));
+        let families = within.flat_map(|view| [&view.partition.chunks, &view.partition.index]);
+        families.map(|name| self.rocks.family_size(name)).sum()
+    }
+
+    /// Estimates the size of `spans` spans in these partitions. That is their whole file size, unless tenants with
+    /// their own retention have a share of it.
+    fn estimate_bytes(&self, days: &Range<u32>, spans: u64) -> u64 {
+        let total_spans: u64 = self.spans_by_tenant_and_day(days, |_| true).values().sum();
+        let share =
+            u128::from(self.partition_bytes(days)) * u128::from(spans) / u128::from(total_spans.max(spans).max(1));
+        u64::try_from(share).unwrap_or(u64::MAX)
+    }
+
+    /// Returns when a batch leaves the trash, in seconds since 1970.
+    pub(crate) fn trash_deadline(&self, batch: &TrashBatch) -> u64 {
+        let period = self.config.retention_bin_period.as_duration();
+        let CountdownTick { period, clock, .. } = CountdownTick::new(0, period, (self.environment.now)());
+        // The trash of a cluster does not age while there is no leader.
+        batch
+            .countdown
+            .map_or(clock.saturating_add(period), |expiry| expiry.until.max(clock))
+    }
+
+    /// Returns statistics of the local data in a trash batch, or `None` if it has no spans here.
+    pub(crate) fn trash_batch_stats(&self, batch: &TrashBatch) -> Option<TrashStats> {
+        let spans = self.spans_by_day(&batch.days);
+        Some(TrashStats {
+            first_day: *spans.first_key_value()?.0,
+            last_day: *spans.last_key_value()?.0,
+            spans: spans.values().sum(),
+            bytes: self.estimate_bytes(&batch.days, spans.values().sum()),
+            until: self.trash_deadline(batch),
+        })
+    }
+
+    /// Returns statistics of the local data in the whole trash.
+    pub(crate) fn trash_stats(&self) -> Option<TrashStats> {
+        let trash = self.retention_floor.trash();
+        let stats = trash.batches().iter().filter_map(|batch| self.trash_batch_stats(batch));
+        stats.reduce(TrashStats::merge)
+    }
+}

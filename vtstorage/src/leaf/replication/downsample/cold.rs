@@ -1,0 +1,140 @@
+//! Selects the spans to retain from blocks in object storage, by the same logic as for local blocks. The caller
+//! determines which traces cross midnight, and stores the retained spans.
+
+use super::rules::{TenantTraceSet, collect_matched_traces, rule_query_context, rule_search_plan};
+use super::selector::{ROWS_PER_WRITE, encode_with_weight, sampling_weight};
+use crate::engine::batch::{DecodeLimits, SpanBatch};
+use crate::engine::block::{Block, BlockRows, CachePolicy};
+use crate::engine::error::StorageError;
+use crate::engine::rows::{RowSet, RowSource as _};
+use crate::leaf::query::LeafQuery;
+use crate::leaf::replication::export::chunk_ranges;
+use crate::leaf::{ColdPartitions, Leaf};
+use common::cluster::{DailyUsage, RetentionRules};
+use common::contract::{QueryContext, QueryError};
+use common::ids::{Epoch, TenantId, TraceId};
+use common::query::QueryPlan;
+use futures::future::BoxFuture;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+/// Loads the blocks that a search runs over. No local partition is read.
+type ColdBlockLoader<'a> =
+    dyn Fn(QueryPlan, QueryContext) -> BoxFuture<'static, Result<ColdPartitions, QueryError>> + Sync + 'a;
+
+impl Leaf<'_> {
+    /// Returns the traces that any rule matches in a cold partition. `tenants` gives each tenant's usage in that
+    /// partition.
+    pub(crate) async fn match_rules_in_cold_partition(
+        self,
+        rules: &RetentionRules,
+        day: u32,
+        tenants: &BTreeMap<TenantId, DailyUsage>,
+        load_blocks: &ColdBlockLoader<'_>,
+    ) -> Result<TenantTraceSet, QueryError> {
+        let mut found = TenantTraceSet::new();
+        for rule in &rules.keep {
+            for (&tenant, usage) in tenants {
+                if !rule.applies_to(tenant) {
+                    continue;
+                }
+                let rule_error = |error: &dyn std::fmt::Display| {
+                    QueryError::Storage(format!(
+                        "cannot evaluate rule {:?} for tenant {tenant}: {error}",
+                        rule.name
+                    ))
+                };
+                let search =
+                    rule_search_plan(rule, day, usage.spans as usize + 1).map_err(|error| rule_error(&error))?;
+                let result = self
+                    .run_cold_rule_search(QueryPlan { tenant, ..search }, load_blocks, &mut found)
+                    .await;
+                result.map_err(|error| rule_error(&error))?;
+            }
+        }
+        Ok(found)
+    }
+
+    async fn run_cold_rule_search(
+        self,
+        plan: QueryPlan,
+        load_blocks: &ColdBlockLoader<'_>,
+        matched: &mut TenantTraceSet,
+    ) -> Result<(), QueryError> {
+        let context = rule_query_context();
+        let _cancel_guard = context.cancel_on_drop();
+        let cold = load_blocks(plan.clone(), context.clone()).await?;
+        let (index, pool) = (Arc::new(self.0.block_finder()), self.0.query_pool().clone());
+        // Bypasses the usual query preparation, which would hide a partition in the trash. The rules would then match
+        // nothing, and even its error traces would be dropped.
+        let mut query = LeafQuery::new(plan, context.clone(), self.0.stored_view(), index, pool)?;
+        cold.add_to(&mut query);
+        collect_matched_traces(query, matched).await
+    }
+}
+
+/// Returns all traces of a block.
+pub(crate) fn traces_in_block(block: &Block) -> Result<Vec<(TenantId, TraceId)>, StorageError> {
+    let (mut rows, mut all) = (block.rows(CachePolicy::NoFill), Vec::new());
+    for tenant in block.header.tenants.iter().map(|entry| TenantId(entry.tenant)) {
+        let traces = trace_row_ranges(&mut rows, tenant)?.into_iter();
+        all.extend(traces.map(|(trace, _)| (tenant, trace)));
+    }
+    Ok(all)
+}
+
+/// Returns the rows of a block that belong in the downsampled variant, with their weights set. Traces in
+/// `always_retained` are kept unchanged.
+pub(crate) fn downsample_block(
+    block: &Block,
+    always_retained: &TenantTraceSet,
+    one_in: u32,
+    epoch: Epoch,
+) -> Result<Vec<SpanBatch>, StorageError> {
+    let (mut rows, mut batches) = (block.rows(CachePolicy::NoFill), Vec::new());
+    for tenant in block.header.tenants.iter().map(|entry| TenantId(entry.tenant)) {
+        let (mut by_weight, row_count) = (BTreeMap::new(), rows.row_count());
+        for (trace, run) in trace_row_ranges(&mut rows, tenant)? {
+            if let Some(weight) = sampling_weight(&trace, always_retained.contains(&(tenant, trace)), one_in) {
+                let kept = by_weight.entry(weight).or_insert_with(|| RowSet::empty(row_count));
+                run.for_each(|row| kept.insert(row));
+            }
+        }
+        for (weight, kept) in by_weight {
+            for ranges in chunk_ranges(&kept.ranges(), ROWS_PER_WRITE) {
+                batches.push(with_weight(rows.read_rows(&ranges)?, weight, epoch)?);
+            }
+        }
+    }
+    Ok(batches)
+}
+
+fn trace_row_ranges(rows: &mut BlockRows<'_>, tenant: TenantId) -> Result<Vec<(TraceId, Range<u32>)>, StorageError> {
+    let tenant_rows = rows.tenant_rows(tenant);
+    let traces = rows.trace_runs(tenant, &RowSet::from_range(rows.row_count(), tenant_rows.clone()))?;
+    // A row that was never evaluated would be lost when the full variant is deleted.
+    match traces.iter().map(|(_, run)| run.len()).sum::<usize>() == tenant_rows.len() {
+        true => Ok(traces),
+        false => Err(StorageError::corrupt("block", "a span has no trace")),
+    }
+}
+
+fn with_weight(batch: SpanBatch, weight: u32, epoch: Epoch) -> Result<SpanBatch, StorageError> {
+    if weight == 1 {
+        return Ok(batch);
+    }
+    let weighted_batch = SpanBatch::decode(
+        batch.tenant,
+        epoch,
+        encode_with_weight(&batch, weight)?,
+        DecodeLimits::default(),
+    )?;
+    match weighted_batch.rows.len() == batch.rows.len() {
+        true => Ok(weighted_batch),
+        false => Err(StorageError::corrupt(
+            "downsampled copy",
+            "a span was lost while its sampling weight was set",
+        )),
+    }
+}

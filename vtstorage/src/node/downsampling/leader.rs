@@ -1,0 +1,156 @@
+//! Leader task that starts the downsampling of partitions and counts down their undo period. As for the trash, time is
+//! measured by the leader's own uptime.
+
+use super::metadata_store::DownsamplingSnapshot;
+use super::{DownsamplingService, POLL_INTERVAL};
+use common::cluster::{DownsamplingAttempt, DownsamplingChange, DownsamplingStage, DownsamplingState};
+use common::date::Date;
+use common::time::UnixNanos;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// Interval at which the countdown is committed, in seconds. A leader change loses at most this much progress, which
+/// only extends the undo period.
+const COUNTDOWN_INTERVAL_SECS: u64 = 300;
+/// Initial and maximum backoff after replicas disagreed; it doubles each time. A first mismatch is not a fault: the
+/// replicas resolve it by fetching from each other.
+const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3_600));
+
+/// State that a node keeps for as long as it is the leader.
+#[derive(Default)]
+struct DownsamplingLeaderState {
+    /// The partitions whose countdown is running, and a time since which no countdown step has been committed for them.
+    countdown: Option<(Instant, Vec<u32>)>,
+    mismatch_since: Option<Instant>,
+    backoff: Duration,
+}
+
+/// Returns the partitions whose downsampling can be undone, each with its remaining seconds.
+fn undoable_partitions(downsampling: &DownsamplingState) -> impl Iterator<Item = (u32, u64)> + '_ {
+    downsampling.days.iter().filter_map(|(day, record)| match record.stage {
+        DownsamplingStage::Undoable { left_seconds, .. } => Some((*day, left_seconds)),
+        _ => None,
+    })
+}
+
+/// Returns the partitions whose undo period has ended.
+pub(super) fn partitions_to_finalize(snapshot: &DownsamplingSnapshot) -> impl Iterator<Item = u32> + '_ {
+    let expired = undoable_partitions(&snapshot.downsampling)
+        .filter(|(day, remaining)| *remaining == 0 && *day >= snapshot.context.first_day);
+    expired.map(|(day, _)| day)
+}
+
+impl DownsamplingService {
+    pub(super) async fn run_leader(&self) {
+        let mut leader = DownsamplingLeaderState::default();
+        loop {
+            sleep(POLL_INTERVAL).await;
+            let downsampling = self.metadata.downsampling_state();
+            let is_in_use = downsampling.rules.is_some() || downsampling.closed_before() > 0;
+            let snapshot = (is_in_use && self.metadata.is_leader()).then(|| self.metadata.try_snapshot());
+            let Some(snapshot) = snapshot.flatten() else {
+                leader = DownsamplingLeaderState::default();
+                continue;
+            };
+            let changes = [
+                leader.advance_countdown(&snapshot.downsampling),
+                leader.abort_mismatched_attempt(&snapshot.downsampling),
+            ];
+            for change in changes.into_iter().chain(self.next_changes(&snapshot)).flatten() {
+                match self.metadata.commit(change.clone()).await {
+                    Ok(()) => log_change(&change),
+                    Err(error) => {
+                        tracing::debug!(why = %error, ?change, "cannot advance the downsampling of a partition yet")
+                    }
+                }
+            }
+        }
+    }
+
+    pub(super) fn next_changes(&self, snapshot: &DownsamplingSnapshot) -> [Option<DownsamplingChange>; 2] {
+        let (downsampling, context) = (&snapshot.downsampling, &snapshot.context);
+        // The clock must confirm this too: a new cluster without recent spans starts with an earlier reference day.
+        if let Some(first_open) = downsampling.to_reopen(self.engine.now().latest.day()) {
+            // A running move skips the empty partitions after its own. If they became writable now, queries would miss
+            // their spans and the disks would release them. When the move has ended, tiering is rewound first.
+            let may_reopen = self
+                .metadata
+                .end_of_running_move(snapshot)
+                .is_none_or(|end| end <= first_open);
+            return [may_reopen.then_some(DownsamplingChange::Reopen), None];
+        }
+        let finish = partitions_to_finalize(snapshot).find(|day| self.metadata.may_finalize(snapshot, *day));
+        // A formerly standalone store may have downsampled partitions that its cluster has not imported yet.
+        let is_imported = snapshot.version == 0 || self.engine.standalone_downsampling().is_none();
+        let may_begin =
+            downsampling.current_attempt.is_none() && is_imported && self.metadata.trash_period().blocker.is_none();
+        let begin = downsampling
+            .due_day(context)
+            .filter(|day| may_begin && self.metadata.check_replicas_healthy(snapshot, *day).is_ok());
+        [
+            finish.map(|day| DownsamplingChange::Finish { day }),
+            begin.map(|day| DownsamplingChange::Begin { day }),
+        ]
+    }
+}
+
+impl DownsamplingLeaderState {
+    fn advance_countdown(&mut self, downsampling: &DownsamplingState) -> Option<DownsamplingChange> {
+        let running = || undoable_partitions(downsampling).filter(|(_, remaining)| *remaining > 0);
+        let days: Vec<u32> = running().map(|(day, _)| day).collect();
+        // Elapsed time must not count for a partition that was downsampled since.
+        let (since, _) = match self.countdown.take() {
+            Some((since, known)) if days.iter().all(|day| known.contains(day)) => self.countdown.insert((since, days)),
+            _ => self.countdown.insert((Instant::now(), days)),
+        };
+        let (min_remaining, elapsed) = (
+            running().map(|(_, remaining)| remaining).min()?,
+            since.elapsed().as_secs(),
+        );
+        (elapsed >= min_remaining.min(COUNTDOWN_INTERVAL_SECS)).then(|| {
+            // Reset regardless of the outcome: a command that seems to fail may still be applied, and time must never
+            // count twice.
+            *since = Instant::now();
+            let clock = Duration::from_nanos(UnixNanos::now().0).as_secs();
+            DownsamplingChange::Age { elapsed, clock }
+        })
+    }
+
+    fn abort_mismatched_attempt(&mut self, downsampling: &DownsamplingState) -> Option<DownsamplingChange> {
+        if downsampling.differing_slots.is_empty() {
+            self.backoff = Duration::ZERO;
+        }
+        // Wait until all replicas have reported, so that all differing slots are known.
+        let has_failed = |current: &&DownsamplingAttempt| current.differs.is_some() && current.awaited.is_empty();
+        let Some(current) = downsampling.current_attempt.as_ref().filter(has_failed) else {
+            self.mismatch_since = None;
+            return None;
+        };
+        let backoff = self.backoff.max(BACKOFF_RANGE.0);
+        if self.mismatch_since.get_or_insert_with(Instant::now).elapsed() < backoff {
+            return None;
+        }
+        tracing::warn!(
+            day = %Date(current.day), why = current.differs,
+            "the replicas would downsample a partition differently: they will fetch missing spans from each other and retry"
+        );
+        (self.backoff, self.mismatch_since) = ((2 * backoff).min(BACKOFF_RANGE.1), None);
+        let attempt = current.attempt;
+        Some(DownsamplingChange::Abort { attempt })
+    }
+}
+
+fn log_change(change: &DownsamplingChange) {
+    match change {
+        DownsamplingChange::Reopen => {
+            tracing::warn!("partitions were made read-only by a clock that was ahead: they accept spans again")
+        }
+        DownsamplingChange::Finish { day } => {
+            tracing::info!(
+                day = %Date(*day),
+                "the downsampling of a partition is final: spans that were not retained are deleted"
+            );
+        }
+        _ => {}
+    }
+}

@@ -1,0 +1,191 @@
+//! Creates the downsampled variants that the cluster is waiting for, and deletes variants that can never become visible
+//! again. One task does both, each time based on the latest state, so it never deletes a variant that it has reported
+//! as created. A failure never stops the node.
+
+use super::metadata_store::DownsamplingSnapshot;
+use super::{DownsamplingService, POLL_INTERVAL};
+use crate::engine::store::Failpoint;
+use crate::leaf::{DownsampleRequest, Leaf};
+use common::cluster::{
+    AttemptReport, CountdownTick, DownsamplingAttempt, DownsamplingChange, DownsamplingState, RetentionRules,
+};
+use common::contract::WriteError;
+use common::date::Date;
+use common::time::UnixNanos;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// Initial and maximum backoff after a failure. It doubles each time.
+const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(600));
+
+/// Number of spans that are evaluated together. See [`DownsampleRequest::spans_per_pass`].
+const SPANS_PER_PASS: u64 = 4 << 20;
+
+/// State that the worker keeps between steps. It guards against one hazard: a node's report of its variant may be
+/// committed even though it seemed to fail. The variant then becomes visible, and must not be in the middle of being
+/// rebuilt.
+#[derive(Default)]
+pub(super) struct DownsamplingWorkerState {
+    /// The report of the variant that this node has created, while the cluster is still waiting for it.
+    report: Option<AttemptReport>,
+    /// True once it is certain that no earlier process has reported on a running attempt.
+    is_sole_reporter: bool,
+}
+
+impl DownsamplingService {
+    pub(super) async fn run_worker(&self) {
+        let mut backoff = BACKOFF_RANGE.0;
+        loop {
+            sleep(POLL_INTERVAL).await;
+            let before = self.metadata.downsampling_state();
+            let outcome = self.run_worker_step().await;
+            *self.worker_error.lock() = outcome.as_ref().err().map(ToString::to_string);
+            let Err(error) = outcome else {
+                backoff = BACKOFF_RANGE.0;
+                continue;
+            };
+            tracing::warn!(why = %error, "cannot create or delete a full or downsampled copy of a partition; retrying");
+            // A state change ends the backoff: new rules are tried immediately, and a request that frees space is
+            // applied.
+            let started_at = Instant::now();
+            while started_at.elapsed() < backoff && self.metadata.downsampling_state() == before {
+                sleep(POLL_INTERVAL).await;
+            }
+            backoff = (backoff * 2).min(BACKOFF_RANGE.1);
+        }
+    }
+
+    pub(super) async fn run_worker_step(&self) -> Result<(), WriteError> {
+        self.metadata.import_standalone_state().await?;
+        // Delete first, because that frees space. Neither operation blocks the other.
+        let deleted = self.delete_obsolete_variants().await;
+        if self
+            .attempt_awaiting_this_node(&self.metadata.downsampling_state())
+            .is_some()
+        {
+            self.build_and_report_variant().await?;
+        } else {
+            self.worker.lock().report = None;
+        }
+        deleted
+    }
+
+    async fn delete_obsolete_variants(&self) -> Result<(), WriteError> {
+        let Some(obsolete) = self.engine.obsolete_blocks() else {
+            return Ok(());
+        };
+        // The blocks must be listed before the latest state is read: see `Engine::delete_obsolete`.
+        self.metadata.latest_snapshot().await?;
+        Ok(self.engine.delete_obsolete(obsolete).await?)
+    }
+
+    fn attempt_awaiting_this_node<'k>(&self, downsampling: &'k DownsamplingState) -> Option<&'k DownsamplingAttempt> {
+        (downsampling.current_attempt.as_ref()).filter(|current| current.awaited.contains(&self.metadata.node_id()))
+    }
+
+    /// Creates the awaited variant, unless that is already done, and reports it.
+    async fn build_and_report_variant(&self) -> Result<(), WriteError> {
+        let snapshot = self.metadata.latest_snapshot().await?;
+        let (Some(current), Some(rules)) = (
+            self.attempt_awaiting_this_node(&snapshot.downsampling),
+            &snapshot.downsampling.rules,
+        ) else {
+            return Ok(());
+        };
+        if self.abort_inherited_attempt(current).await? {
+            return Ok(());
+        }
+        let cached = self.worker.lock().report.clone();
+        let report = match cached.filter(|report| report.attempt == current.attempt) {
+            Some(report) => report,
+            None => match self.build_variant(&snapshot, current, rules).await {
+                Err(_) if !self.is_running(current) => return Ok(()),
+                report => report.map_err(|error| WriteError::Unavailable(format!("{}: {error}", Date(current.day))))?,
+            },
+        };
+        self.worker.lock().report = Some(report.clone());
+        // The period in the last report becomes the undo period, so it must be the cluster's. This step is repeated
+        // until that period is known.
+        if self.metadata.trash_period().blocker.is_some() {
+            return Ok(());
+        }
+        let time = self.undo_countdown();
+        match self
+            .metadata
+            .commit(DownsamplingChange::Report(AttemptReport { time, ..report }))
+            .await
+        {
+            // The attempt was aborted.
+            Err(WriteError::Invalid(_)) => Ok(()),
+            result => result.and_then(|()| Ok(self.engine.hit_failpoint(Failpoint::VariantReported)?)),
+        }
+    }
+
+    /// Aborts an attempt that an earlier process may have reported on. Returns true if it did: the variant is then
+    /// either visible already or never will be.
+    async fn abort_inherited_attempt(&self, current: &DownsamplingAttempt) -> Result<bool, WriteError> {
+        if self.worker.lock().is_sole_reporter {
+            return Ok(false);
+        }
+        let stored = self.engine.variant_sizes_by_day().remove(&current.day);
+        let is_inherited = stored.is_some_and(|variants| variants.downsampled.spans > 0);
+        if is_inherited {
+            let attempt = current.attempt;
+            self.metadata.commit(DownsamplingChange::Abort { attempt }).await?;
+            // This node must not continue with a state that still contains the attempt.
+            self.metadata.latest_snapshot().await?;
+        }
+        self.worker.lock().is_sole_reporter = true;
+        Ok(is_inherited)
+    }
+
+    fn is_running(&self, current: &DownsamplingAttempt) -> bool {
+        (self.metadata.downsampling_state().current_attempt.as_ref())
+            .is_some_and(|latest| latest.attempt == current.attempt)
+    }
+
+    fn undo_countdown(&self) -> CountdownTick {
+        CountdownTick::new(0, self.metadata.trash_period().value, UnixNanos::now())
+    }
+
+    async fn build_variant(
+        &self,
+        snapshot: &DownsamplingSnapshot,
+        current: &DownsamplingAttempt,
+        rules: &RetentionRules,
+    ) -> Result<AttemptReport, WriteError> {
+        let (day, started_at) = (current.day, Instant::now());
+        let request = DownsampleRequest {
+            day,
+            rules,
+            extent: self.metadata.drained_owned_extent(snapshot).await?,
+            spans_per_pass: SPANS_PER_PASS,
+            should_continue: &|| self.is_running(current),
+        };
+        // Include the adjacent days, which show which traces cross midnight.
+        let around = day.saturating_sub(1)..=day + 1;
+        self.sync_from_replicas(around, &snapshot.downsampling.differing_slots)
+            .await?;
+        let tallies = Leaf(&self.engine).build_downsampled_variant(&request).await;
+        if matches!(tallies, Err(WriteError::ReadOnly { .. })) && self.is_running(current) {
+            // A partial variant must not keep the disk full until the next attempt.
+            self.engine.clear_downsampled_variant(day).await?;
+        }
+        let tallies = tallies?;
+        let spans: u64 = tallies.values().map(|tally| tally.before).sum();
+        if spans > 0 {
+            let kept: u64 = tallies.values().map(|tally| tally.after).sum();
+            tracing::info!(
+                day = %Date(day), spans, kept, took = ?started_at.elapsed(),
+                "created the downsampled copy of a partition"
+            );
+        }
+        Ok(AttemptReport {
+            node: self.metadata.node_id(),
+            attempt: current.attempt,
+            tallies,
+            next_day: self.engine.next_day_after(day),
+            time: self.undo_countdown(),
+        })
+    }
+}

@@ -1,0 +1,91 @@
+//! The manifest that describes a snapshot.
+
+use super::{MANIFEST_FILE, SnapshotName};
+use serde::{Deserialize, Serialize};
+use std::fs::File;
+use std::io::{self, Write};
+use std::path::Path;
+
+const FORMAT_VERSION: u32 = 1;
+
+/// The content of `snapshot.json`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SnapshotManifest {
+    format: u32,
+    pub name: String,
+    /// Creation time, in milliseconds since 1970.
+    pub made_unix_ms: u64,
+    /// The cluster that the node was a member of.
+    pub cluster: Option<String>,
+    pub node: Option<String>,
+    /// Version of the cluster state. The snapshots of a backup are consistent if they all have the same version.
+    pub version: Option<u64>,
+    /// Shared by all snapshots of one backup. It also certifies that the node kept its delivered hints from before the
+    /// first of these snapshots until this one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup_id: Option<String>,
+}
+
+impl SnapshotManifest {
+    pub(super) fn new(name: &SnapshotName, made_unix_ms: u64) -> Self {
+        Self {
+            format: FORMAT_VERSION,
+            name: name.to_string(),
+            made_unix_ms,
+            cluster: None,
+            node: None,
+            version: None,
+            backup_id: None,
+        }
+    }
+
+    /// Reads the manifest of the snapshot in `directory`.
+    pub(super) fn read(directory: &Path) -> io::Result<Self> {
+        let manifest: Self = serde_json::from_slice(&std::fs::read(directory.join(MANIFEST_FILE))?)?;
+        match manifest.format {
+            FORMAT_VERSION => Ok(manifest),
+            other => Err(io::Error::other(format!(
+                "the snapshot has format version {other}, but this binary supports version {FORMAT_VERSION}"
+            ))),
+        }
+    }
+
+    /// Writes the manifest. It is durable when this returns.
+    pub(super) fn write(&self, directory: &Path) -> io::Result<()> {
+        let mut file = File::create(directory.join(MANIFEST_FILE))?;
+        file.write_all(&serde_json::to_vec(self)?)?;
+        file.sync_all()?;
+        File::open(directory)?.sync_all()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn manifest_format_matches_earlier_releases() {
+        let standalone = SnapshotManifest::new(&"monday".parse().unwrap(), 1_700_000_000_000);
+        let member = SnapshotManifest {
+            cluster: Some("07".into()),
+            node: Some("05".into()),
+            version: Some(9),
+            ..standalone.clone()
+        };
+        let with_id = SnapshotManifest {
+            backup_id: Some("c0ffee".into()),
+            ..member.clone()
+        };
+        for (name, manifest) in [
+            ("snapshot", standalone),
+            ("snapshot of a member", member),
+            ("snapshot with a backup id", with_id),
+        ] {
+            let directory = tempfile::tempdir().unwrap();
+            manifest.write(directory.path()).unwrap();
+            let text = std::fs::read_to_string(directory.path().join(MANIFEST_FILE)).unwrap();
+            crate::golden::assert_text_matches("metadata.txt", name, &text);
+            assert_eq!(SnapshotManifest::read(directory.path()).unwrap(), manifest);
+        }
+    }
+}

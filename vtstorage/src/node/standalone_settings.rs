@@ -1,0 +1,349 @@
+//! `/cluster/settings` for a standalone store, in the same format as in a cluster: the retention, flag changes that
+//! would delete data and need confirmation, and the contents of the trash.
+
+use super::admin_api::error_response;
+use super::effect::{RetentionOverview, describe_retention_change, join_sentences};
+use super::lifecycle;
+use super::pending_changes::{PendingChangeInfo, PendingChangeReporter, unset_retention_entry};
+use super::settings::{LIMIT_NOT_PENDING, invalid_kept_from_message, parse_day, parse_retention_seconds};
+use super::tenants::TenantPolicyService;
+use super::trash::{self, TrashAction};
+use crate::engine::error::StorageError;
+use crate::engine::store::{Engine, UNLIMITED_RETENTION};
+use axum::extract::State;
+use axum::extract::rejection::JsonRejection;
+use axum::http::StatusCode;
+use axum::middleware::from_fn;
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use axum::{Json, Router};
+use common::audit::AuditContext;
+use common::cluster::{DiskLimit, PendingChange};
+use common::config::ByteSize;
+use common::date::Date;
+use common::http::count_requests;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// Interval between two checks for changes that need confirmation.
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The settings API of a standalone store.
+#[derive(Clone)]
+pub struct StandaloneSettingsApi {
+    engine: Arc<Engine>,
+    /// The `--addr` flag to append to suggested `vtctl` commands, with a leading space.
+    addr_flag: String,
+}
+
+impl StandaloneSettingsApi {
+    /// Creates the API for the process that listens on `addr`.
+    pub fn new(engine: Arc<Engine>, addr: Option<SocketAddr>) -> Self {
+        let addr = addr.map(|addr| match addr.ip().is_unspecified() {
+            true => SocketAddr::from((Ipv4Addr::LOCALHOST, addr.port())),
+            false => addr,
+        });
+        Self {
+            engine,
+            addr_flag: addr.map_or_else(String::new, |addr| format!(" --addr {addr}")),
+        }
+    }
+
+    /// Returns the service for per-tenant retentions and quotas of the same store.
+    pub fn tenants(&self) -> TenantPolicyService {
+        TenantPolicyService::standalone(self.engine.clone(), self.addr_flag.clone())
+    }
+
+    /// Returns the route for `/cluster/settings`.
+    pub fn router(&self) -> Router {
+        Router::new()
+            .route("/cluster/settings", get(get_settings).post(change_settings))
+            .layer(from_fn(count_requests))
+            .with_state(self.clone())
+    }
+
+    /// Reports changes that need confirmation in the log and metrics, until the future is dropped.
+    pub async fn report_pending_changes(self) {
+        let mut reporter = PendingChangeReporter::default();
+        loop {
+            reporter.report(&pending_changes(&self));
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+fn settings_json(api: &StandaloneSettingsApi) -> Value {
+    let engine = &api.engine;
+    let mut trash = trash::describe_standalone_trash(engine);
+    trash.iter_mut().for_each(|batch| batch.undo.push_str(&api.addr_flag));
+    let mut body = json!({
+        "retention_seconds": engine.retention().current,
+        "trash_period_seconds": engine.trash_period().as_duration().as_secs(),
+        "today": engine.today().map(|day| Date(day).to_string()),
+        "kept_from": Date(engine.first_day_kept()).to_string(),
+        "waiting": pending_changes(api),
+        "bin": trash,
+    });
+    lifecycle::add_read_only_status(&mut body, &engine.downsampling(), engine.today());
+    body
+}
+
+fn pending_changes(api: &StandaloneSettingsApi) -> Vec<PendingChangeInfo> {
+    let engine = &*api.engine;
+    let retention = engine.retention();
+    let shorter = retention.pending.map(|seconds| PendingChangeInfo {
+        effect: describe_retention(engine, seconds),
+        ..PendingChangeInfo::from_change(PendingChange::Retention { seconds })
+    });
+    let limit = engine
+        .pending_limit_report()
+        .filter(|pending| !pending.is_accepted)
+        .map(|pending| {
+            let (limit, first_day_kept) = (pending.limit, pending.first_day_kept);
+            PendingChangeInfo {
+                effect: RetentionOverview::for_standalone(engine).describe_disk_limit(first_day_kept),
+                ..PendingChangeInfo::from_change(PendingChange::DiskLimit { limit, first_day_kept })
+            }
+        });
+    let unset_retention = (retention.current == UNLIMITED_RETENTION).then(unset_retention_entry);
+    let mut items: Vec<PendingChangeInfo> = unset_retention.into_iter().chain(shorter).chain(limit).collect();
+    items.iter_mut().for_each(|item| item.accept.push_str(&api.addr_flag));
+    items
+}
+
+/// Describes the effect of changing the retention to `seconds`.
+fn describe_retention(engine: &Engine, seconds: u64) -> String {
+    let current = engine.retention().current;
+    let period = match current == seconds {
+        true => "The retention does not change.".to_owned(),
+        false => describe_retention_change(current, seconds),
+    };
+    let overview = RetentionOverview::for_standalone(engine);
+    let days = overview.describe_first_day_change(engine.first_day_kept_for(seconds));
+    join_sentences([Some(period), days, overview.describe_exempt_tenants()])
+}
+
+async fn get_settings(State(api): State<StandaloneSettingsApi>) -> Response {
+    Json(settings_json(&api)).into_response()
+}
+
+/// The body of `POST /cluster/settings`. As in a cluster, it changes one setting at a time.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+struct StandaloneSettingsRequest {
+    retention: Option<String>,
+    kept_from: Option<String>,
+    bin: Option<TrashAction>,
+    max_disk_usage_percent: Option<u8>,
+    max_disk_space_usage_bytes: Option<ByteSize>,
+    /// Only describe the effect.
+    dry_run: bool,
+}
+
+/// A validated settings request.
+#[derive(Clone, Copy)]
+enum SettingsAction {
+    SetRetention { seconds: u64 },
+    RestoreFrom(u32),
+    EmptyTrash { before: u32 },
+    ConfirmDiskLimit(DiskLimit),
+}
+
+impl StandaloneSettingsRequest {
+    fn to_action(&self, engine: &Engine) -> Result<SettingsAction, String> {
+        let (first_day, before) = (engine.first_day_kept(), engine.first_day_visible_to_all());
+        let set_retention =
+            |retention| parse_retention_seconds(retention).map(|seconds| SettingsAction::SetRetention { seconds });
+        let restore_from = |from| match parse_day(from)? {
+            day if day > first_day => Err(invalid_kept_from_message(day, first_day)),
+            day => Ok(SettingsAction::RestoreFrom(day)),
+        };
+        let mut actions = [
+            self.retention.as_deref().map(set_retention),
+            self.kept_from.as_deref().map(restore_from),
+            self.bin
+                .map(|TrashAction::Empty| Ok(SettingsAction::EmptyTrash { before })),
+            self.max_disk_usage_percent
+                .map(|percent| Ok(SettingsAction::ConfirmDiskLimit(DiskLimit::Percent(percent)))),
+            self.max_disk_space_usage_bytes
+                .map(|bytes| Ok(SettingsAction::ConfirmDiskLimit(DiskLimit::Bytes(bytes.bytes())))),
+        ]
+        .into_iter()
+        .flatten();
+        match (actions.next(), actions.next()) {
+            (Some(action), None) => action,
+            _ => Err(
+                "specify one of retention, kept_from, bin, max_disk_usage_percent and max_disk_space_usage_bytes"
+                    .into(),
+            ),
+        }
+    }
+}
+
+impl SettingsAction {
+    /// Describes the effect of the action, or returns why it is invalid.
+    fn describe(self, engine: &Engine) -> Result<String, &'static str> {
+        let overview = RetentionOverview::for_standalone(engine);
+        Ok(match self {
+            Self::SetRetention { seconds } => describe_retention(engine, seconds),
+            Self::RestoreFrom(day) => {
+                let first_day = day.max(engine.first_day_by_age());
+                let unchanged =
+                    || "Nothing changes: no such partition was moved to the trash by a disk limit.".to_owned();
+                let default_effect = overview.describe_first_day_change(first_day.min(overview.first_day));
+                let effect = join_sentences([default_effect, overview.describe_tenant_restore(day)]);
+                if effect.is_empty() { unchanged() } else { effect }
+            }
+            Self::EmptyTrash { before } => overview.describe_empty_trash(before),
+            Self::ConfirmDiskLimit(limit) => {
+                let pending = engine.pending_limit_report().filter(|pending| pending.limit == limit);
+                overview.describe_disk_limit(pending.ok_or(LIMIT_NOT_PENDING)?.first_day_kept)
+            }
+        })
+    }
+
+    async fn execute(self, engine: &Engine) -> Result<(), StorageError> {
+        match self {
+            Self::SetRetention { seconds } => engine.set_retention(seconds).await,
+            Self::RestoreFrom(day) => engine.restore_evicted_from(day).await,
+            Self::EmptyTrash { before } => engine.empty_trash(before).await,
+            Self::ConfirmDiskLimit(_) => {
+                engine.confirm_limits().await?;
+                engine.maintain().await
+            }
+        }
+    }
+}
+
+async fn change_settings(
+    State(api): State<StandaloneSettingsApi>,
+    audit: AuditContext,
+    request: Result<Json<StandaloneSettingsRequest>, JsonRejection>,
+) -> Response {
+    let engine = &*api.engine;
+    let (request, action) = match request {
+        Ok(Json(request)) => match request.to_action(engine) {
+            Ok(action) => (request, action),
+            Err(error) => return error_response(StatusCode::BAD_REQUEST, error),
+        },
+        Err(error) => {
+            let message = format!(
+                "{}. vtsingle has no other settings: the others apply only to a cluster",
+                error.body_text()
+            );
+            return error_response(StatusCode::BAD_REQUEST, message);
+        }
+    };
+    let effect = match action.describe(engine) {
+        Ok(effect) => effect,
+        Err(error) => return error_response(StatusCode::BAD_REQUEST, error),
+    };
+    if request.dry_run {
+        audit.mark_read_only();
+        return Json(json!({ "settings": settings_json(&api), "effect": effect })).into_response();
+    }
+    audit.add_detail("effect", &effect);
+    tracing::warn!("an operator is changing the settings. {effect}");
+    match action.execute(engine).await {
+        Ok(()) => Json(settings_json(&api)).into_response(),
+        Err(error) => error_response(StatusCode::SERVICE_UNAVAILABLE, error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::engine::store::testing::{TODAY, config, environment, message, spans, write};
+    use common::time::{NANOS_PER_DAY, UnixNanos};
+
+    const DAY: u64 = 86_400;
+
+    fn settings_api(engine: &Arc<Engine>) -> StandaloneSettingsApi {
+        StandaloneSettingsApi::new(engine.clone(), Some(SocketAddr::from(([0; 4], 10_428))))
+    }
+
+    async fn post_settings(engine: &Arc<Engine>, body: &str) -> (StatusCode, Value) {
+        let change = serde_json::from_str(body).unwrap();
+        let response =
+            super::change_settings(State(settings_api(engine)), AuditContext::default(), Ok(Json(change))).await;
+        let status = response.status();
+        let bytes = axum::body::to_bytes(response.into_body(), 1 << 20).await.unwrap();
+        (status, serde_json::from_slice(&bytes).unwrap())
+    }
+
+    #[tokio::test]
+    async fn shorter_retention_flag_is_pending_until_confirmed() {
+        let dir = tempfile::tempdir().unwrap();
+        let open = |flag: &str| Engine::open_with_environment(config(dir.path(), &[flag]), environment()).unwrap();
+        let engine = open("--retentionPeriod=30d");
+        let old = spans(0, 10, 2).map(|mut span| {
+            span.start = UnixNanos(span.start.0 - 20 * NANOS_PER_DAY);
+            span
+        });
+        write(&engine, message("shop", old)).await.unwrap();
+        engine.force_flush().await.unwrap();
+        drop(engine);
+        let engine = open("--retentionPeriod=3d");
+        let pending = pending_changes(&settings_api(&engine));
+        assert_eq!(pending.len(), 1);
+        assert_eq!(
+            pending[0].accept,
+            "vtctl settings retention=3d --yes --addr 127.0.0.1:10428"
+        );
+        let deleted = format!("Spans that started before {} will be deleted: 10 of", Date(TODAY - 3));
+        assert!(pending[0].effect.contains(&deleted), "{pending:?}");
+        let (status, response) = post_settings(&engine, r#"{"retention":"3d","dry_run":true}"#).await;
+        assert_eq!(
+            (status, &response["effect"]),
+            (StatusCode::OK, &json!(pending[0].effect))
+        );
+        assert_eq!(engine.retention().current, 30 * DAY);
+        let (status, response) = post_settings(&engine, r#"{"retention":"3d"}"#).await;
+        assert_eq!((status, &response["waiting"]), (StatusCode::OK, &json!([])));
+        assert_eq!(
+            (engine.retention().current, engine.view().blocks().count()),
+            (3 * DAY, 0)
+        );
+        let trash_batch = &response["bin"][0];
+        assert_eq!(trash_batch["first_day"], Date(TODAY - 20).to_string());
+        assert_eq!(
+            trash_batch["until"],
+            format!("{}T00:00:00Z", Date(TODAY + 1)),
+            "12 hours after noon"
+        );
+        assert_eq!(
+            trash_batch["undo"],
+            "vtctl settings retention=20d --yes --addr 127.0.0.1:10428"
+        );
+        let (_, response) = post_settings(&engine, r#"{"retention":"20d","dry_run":true}"#).await;
+        assert!(
+            response["effect"]
+                .to_string()
+                .contains("Spans in the trash will be restored: 10."),
+            "{response}"
+        );
+        let (_, response) = post_settings(&engine, r#"{"bin":"empty"}"#).await;
+        assert_eq!((&response["bin"], engine.stats().partitions), (&json!([]), 0));
+    }
+
+    #[tokio::test]
+    async fn invalid_and_cluster_only_settings_are_rejected() {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = Engine::open_with_environment(config(dir.path(), &[]), environment()).unwrap();
+        for wrong in [
+            "{}",
+            r#"{"retention":"5h"}"#,
+            r#"{"kept_from":"2100-01-01"}"#,
+            r#"{"max_disk_usage_percent":90}"#,
+            r#"{"retention":"3d","max_disk_usage_percent":90}"#,
+        ] {
+            let (status, response) = post_settings(&engine, wrong).await;
+            assert_eq!(status, StatusCode::BAD_REQUEST, "{wrong}: {response}");
+        }
+        assert!(serde_json::from_str::<StandaloneSettingsRequest>(r#"{"replication_factor":2}"#).is_err());
+    }
+}

@@ -1,0 +1,314 @@
+//! `/cluster/tenants`: lists and changes the retentions and quotas of individual tenants.
+
+use super::effect::TenantPolicyEffect;
+use super::listing::tenants_json;
+use super::service::{TenantPolicyError, TenantPolicyService, TenantRetentionSnapshot};
+use super::usage::TenantUsageEstimate;
+use crate::cluster::ProposeError;
+use crate::node::admin_api::{error_response, not_applied_response};
+use axum::extract::State;
+use axum::extract::rejection::JsonRejection;
+use axum::http::StatusCode;
+use axum::middleware::from_fn;
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use axum::{Json, Router};
+use common::audit::AuditContext;
+use common::cluster::{QuotaAction, TenantChange, TenantPolicy};
+use common::config::{ByteSize, Period};
+use common::http::count_requests;
+use common::ids::TenantId;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+const SECONDS_PER_DAY: u64 = 86_400;
+/// Maximum time that a request waits for nodes to finish deleting partitions that it would make visible again.
+const DELETION_WAIT_TIMEOUT: Duration = Duration::from_secs(3);
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+
+impl TenantPolicyService {
+    /// Returns the route for `/cluster/tenants`.
+    pub fn router(&self) -> Router {
+        Router::new()
+            .route("/cluster/tenants", get(handle_list).post(handle_change))
+            .layer(from_fn(count_requests))
+            .with_state(self.clone())
+    }
+
+    async fn list_tenants(&self) -> Result<Value, TenantPolicyError> {
+        let snapshot = self.snapshot()?;
+        let tenants = snapshot.overrides.iter().map(|(tenant, _)| tenant).collect();
+        Ok(tenants_json(self, &snapshot, &self.collect_usage(tenants).await?))
+    }
+}
+
+/// The body of `POST /cluster/tenants`. Omitted settings stay unchanged.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct TenantPolicyRequest {
+    tenant: String,
+    /// Whole days, or `default`.
+    retention: Option<String>,
+    /// A size, or `none`.
+    max_bytes: Option<String>,
+    at_limit: Option<QuotaAction>,
+    /// Only describe the effect.
+    #[serde(default)]
+    dry_run: bool,
+}
+
+impl TenantPolicyRequest {
+    fn tenant(&self) -> Result<TenantId, String> {
+        let tenant = self.tenant.parse::<TenantId>();
+        tenant.map_err(|error| format!("tenant: {error}. Tenant names from --tenant.config are not supported here"))
+    }
+
+    /// Applies the request to the current policy and returns the result.
+    fn apply_to(&self, current: TenantPolicy) -> Result<TenantPolicy, String> {
+        if self.retention.is_none() && self.max_bytes.is_none() && self.at_limit.is_none() {
+            return Err("specify at least one of retention, max_bytes and at_limit".to_owned());
+        }
+        let retention_days = self
+            .retention
+            .as_deref()
+            .map_or(Ok(current.retention_days), parse_retention_days)?;
+        let max_bytes = self
+            .max_bytes
+            .as_deref()
+            .map_or(Ok(current.max_bytes), parse_max_bytes)?;
+        let at_limit = match (max_bytes, self.at_limit) {
+            (None, Some(_)) => return Err("at_limit applies only to a quota: specify max_bytes too".to_owned()),
+            // A later quota deletes nothing unless that is requested explicitly.
+            (None, None) => QuotaAction::default(),
+            (Some(_), at_limit) => at_limit.unwrap_or(current.at_limit),
+        };
+        Ok(TenantPolicy {
+            retention_days,
+            max_bytes,
+            at_limit,
+        })
+    }
+}
+
+fn parse_retention_days(text: &str) -> Result<Option<u32>, String> {
+    if text == "default" {
+        return Ok(None);
+    }
+    let invalid =
+        |error: &str| format!("retention: {error}. Specify days, such as 30d, or `default` for the default retention");
+    // Elsewhere a bare number means months, but here the user may mean days.
+    if text.trim().parse::<f64>().is_ok() {
+        return Err(invalid("the number has no unit"));
+    }
+    let period = Period::parse_months(text).map_err(|error| invalid(&error.to_string()))?;
+    let seconds = period.as_duration().as_secs();
+    match u32::try_from(seconds / SECONDS_PER_DAY) {
+        Ok(days) if days > 0 && seconds.is_multiple_of(SECONDS_PER_DAY) => Ok(Some(days)),
+        _ => Err(invalid("it must be one or more whole days")),
+    }
+}
+
+fn parse_max_bytes(text: &str) -> Result<Option<u64>, String> {
+    match text {
+        "none" => Ok(None),
+        size => match size.parse::<ByteSize>() {
+            Ok(size) => Ok(Some(size.bytes())),
+            Err(error) => Err(format!("max_bytes: {error}. `none` removes the quota")),
+        },
+    }
+}
+
+/// The changes that a request results in, and their effect.
+struct TenantChangePlan {
+    changes: Vec<TenantChange>,
+    effect: String,
+    /// True if the request would expose partitions that have left the trash, but of which some nodes still have spans.
+    is_too_early: bool,
+}
+
+/// Plans the policy change together with the consequences of its quota, so that the described effect holds when the
+/// request returns.
+fn plan_changes(
+    service: &TenantPolicyService,
+    snapshot: &TenantRetentionSnapshot,
+    usage: &TenantUsageEstimate,
+    request: &TenantPolicyRequest,
+) -> Result<TenantChangePlan, String> {
+    let (tenant, defaults) = (request.tenant()?, &snapshot.defaults);
+    let (before, usage_by_day) = (
+        snapshot.overrides.get_or_default(tenant, defaults),
+        usage.for_tenant(tenant),
+    );
+    let (policy, today) = (request.apply_to(before.policy)?, defaults.today.unwrap_or_default());
+    let (mut overrides, set_policy) = (snapshot.overrides.clone(), TenantChange::Set { tenant, policy });
+    overrides.apply(&set_policy, defaults)?;
+    let mut changes = vec![set_policy];
+    let before_quota = overrides.get_or_default(tenant, defaults);
+    let verdict = before_quota.evaluate_quota(usage_by_day, today);
+    if verdict != before_quota.verdict {
+        let quota_change = TenantChange::RecordVerdict {
+            tenant,
+            policy,
+            verdict,
+        };
+        overrides.apply(&quota_change, defaults)?;
+        changes.push(quota_change);
+    }
+    let visible_again = before_quota.first_day..before.first_stored_day();
+    let is_too_early = usage_by_day.keys().any(|day| visible_again.contains(day));
+    let outcome = TenantPolicyEffect {
+        tenant,
+        before: &before,
+        after: &overrides.get_or_default(tenant, defaults),
+        usage_by_day,
+        today,
+        default_retention: Period::from_secs(snapshot.retention_seconds),
+        trash_period: service.trash_period(),
+        addr_flag: &service.addr_flag,
+    };
+    let replica_note = service.cluster.as_ref().map(|_| "Sizes are per replica.".to_owned());
+    let sentences = [Some(outcome.describe()), replica_note, usage.caveat.clone()];
+    let effect = sentences.into_iter().flatten().collect::<Vec<_>>().join(" ");
+    Ok(TenantChangePlan {
+        changes,
+        effect,
+        is_too_early,
+    })
+}
+
+/// The reason why a request was not applied.
+enum TenantRequestError {
+    Invalid(String),
+    DeletionInProgress,
+    Failed(TenantPolicyError),
+}
+
+impl From<TenantPolicyError> for TenantRequestError {
+    fn from(error: TenantPolicyError) -> Self {
+        Self::Failed(error)
+    }
+}
+
+async fn execute(
+    service: &TenantPolicyService,
+    request: &TenantPolicyRequest,
+    audit: &AuditContext,
+) -> Result<Value, TenantRequestError> {
+    let tenant = request.tenant().map_err(TenantRequestError::Invalid)?;
+    let deadline = Instant::now() + DELETION_WAIT_TIMEOUT;
+    // Wait for running deletions. Otherwise some nodes would keep spans that others have deleted, and results would
+    // depend on which node is queried.
+    let TenantChangePlan { changes, effect, .. } = loop {
+        let usage = service.collect_usage(vec![tenant]).await?;
+        let planned = plan_changes(service, &service.latest_snapshot().await?, &usage, request)
+            .map_err(TenantRequestError::Invalid)?;
+        match planned.is_too_early && !request.dry_run {
+            false => break planned,
+            true if Instant::now() < deadline => sleep(RETRY_INTERVAL).await,
+            true => return Err(TenantRequestError::DeletionInProgress),
+        }
+    };
+    if request.dry_run {
+        audit.mark_read_only();
+        return Ok(json!({ "effect": effect }));
+    }
+    audit.add_detail("tenant", tenant.to_string());
+    audit.add_detail("effect", &effect);
+    for change in changes {
+        service.commit(change).await?;
+    }
+    tracing::warn!("an operator changed a tenant's retention or quota. {effect}");
+    Ok(service.list_tenants().await?)
+}
+
+async fn handle_list(State(service): State<TenantPolicyService>) -> Response {
+    match service.list_tenants().await {
+        Ok(listing) => Json(listing).into_response(),
+        Err(error) => error_response(StatusCode::SERVICE_UNAVAILABLE, error),
+    }
+}
+
+async fn handle_change(
+    State(service): State<TenantPolicyService>,
+    audit: AuditContext,
+    request: Result<Json<TenantPolicyRequest>, JsonRejection>,
+) -> Response {
+    let request = match request {
+        Ok(Json(request)) => request,
+        Err(error) => return error_response(StatusCode::BAD_REQUEST, error.body_text()),
+    };
+    match execute(&service, &request, &audit).await {
+        Ok(body) => Json(body).into_response(),
+        Err(TenantRequestError::DeletionInProgress) => error_response(
+            StatusCode::CONFLICT,
+            "partitions of this tenant have left the trash and are being deleted, and this request would make part of \
+             them visible again. Nothing was changed: retry when the deletion has finished. The command under `bin` \
+             in `vtctl tenants` restores the partitions that are still in the trash",
+        ),
+        Err(TenantRequestError::Invalid(error)) => error_response(StatusCode::BAD_REQUEST, error),
+        Err(TenantRequestError::Failed(TenantPolicyError::Cluster(ProposeError::Rejected(error)))) => {
+            error_response(StatusCode::BAD_REQUEST, error)
+        }
+        Err(TenantRequestError::Failed(TenantPolicyError::Cluster(error))) => {
+            not_applied_response(error, "`vtctl tenants` shows the current settings")
+        }
+        Err(TenantRequestError::Failed(error)) => error_response(StatusCode::SERVICE_UNAVAILABLE, error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CURRENT: TenantPolicy = TenantPolicy {
+        retention_days: Some(30),
+        max_bytes: Some(1_000),
+        at_limit: QuotaAction::DropOldestDay,
+    };
+
+    fn policy(fields: &str) -> Result<TenantPolicy, String> {
+        let request = serde_json::from_str::<TenantPolicyRequest>(&format!(r#"{{"tenant":"5"{fields}}}"#));
+        request.map_err(|error| error.to_string())?.apply_to(CURRENT)
+    }
+
+    #[test]
+    fn omitted_settings_stay_unchanged() {
+        let retention_days = Some(14);
+        assert_eq!(
+            policy(r#","retention":"2w""#),
+            Ok(TenantPolicy {
+                retention_days,
+                ..CURRENT
+            })
+        );
+        let max_bytes = Some(2_048);
+        assert_eq!(
+            policy(r#","max_bytes":"2KiB""#),
+            Ok(TenantPolicy { max_bytes, ..CURRENT })
+        );
+        assert_eq!(
+            policy(r#","retention":"default","max_bytes":"none""#),
+            Ok(TenantPolicy::default())
+        );
+    }
+
+    #[test]
+    fn invalid_requests_are_rejected_with_a_reason() {
+        for (fields, part) in [
+            ("", "at least one"),
+            (r#","retention":"7""#, "has no unit"),
+            (r#","retention":"36h""#, "whole days"),
+            (r#","retention":"0d""#, "whole days"),
+            (r#","retention":"none""#, "`default`"),
+            (r#","max_bytes":"much""#, "`none` removes"),
+            (r#","max_bytes":"none","at_limit":"refuse""#, "specify max_bytes"),
+            (r#","at_limit":"drop""#, "drop_oldest_day"),
+            (r#","days":3"#, "unknown field"),
+        ] {
+            let error = policy(fields).unwrap_err();
+            assert!(error.contains(part), "{fields}: {error}");
+        }
+    }
+}

@@ -1,0 +1,214 @@
+//! Leader tasks for tiering: moves partitions when they are old enough, releases their local copies later, and removes
+//! them when their retention ends. Periods are measured by the leader's own uptime. A new leader restarts them, so a
+//! leader change can only delay an action.
+
+use super::adopt::PredecessorListings;
+use super::downsample::DownsamplingFailures;
+use super::gc::ObjectGcState;
+use super::lease::{LeaseStatus, LeaseWatch};
+use super::metadata_store::TieringSnapshot;
+use super::{TieringError, TieringLoopState, TieringService};
+use crate::engine::store::Failpoint;
+use crate::object_storage::BucketStore;
+use common::cluster::{FeatureLevel, TieringChange, TieringFolder, TieringState};
+use common::date::Date;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Maximum backoff after a failed move. Each attempt uploads the whole partition again.
+const MAX_MOVE_BACKOFF: Duration = Duration::from_secs(3_600);
+/// Maximum time until a marker that is ahead of the state is detected.
+const FOLDER_CHECK_INTERVAL: Duration = Duration::from_secs(60);
+
+/// State that a node keeps for as long as it is the leader.
+#[derive(Default)]
+pub(super) struct TieringLeaderState {
+    /// The folder and generation that were last verified, and when.
+    verified_folder: Option<(Option<TieringFolder>, u64, Instant)>,
+    /// For each boundary day, the time since which earlier partitions are read from object storage.
+    cold_read_since: BTreeMap<u32, Instant>,
+    /// The generation of the last failed move, and when the failure was first seen.
+    last_failed_move: Option<(u64, Instant)>,
+    lease_watch: Option<LeaseWatch>,
+    predecessors: PredecessorListings,
+    downsampling_failures: DownsamplingFailures,
+}
+
+impl TieringService {
+    pub(super) async fn run_leader_round(
+        &self,
+        bucket: &BucketStore,
+        loop_state: &mut TieringLoopState,
+    ) -> Result<(), TieringError> {
+        let snapshot = self
+            .metadata
+            .try_snapshot()
+            .await?
+            .filter(|snapshot| snapshot.context.today > 0);
+        let is_upgraded = self
+            .metadata
+            .cluster_state()
+            .is_none_or(|state| state.level >= FeatureLevel::RECOVERY);
+        let Some(mut snapshot) = snapshot.filter(|snapshot| is_upgraded && self.is_coordinator(snapshot)) else {
+            self.lease.set_status(LeaseStatus::NotHeld);
+            loop_state.leader = TieringLeaderState::default();
+            *self.downsampling_error.lock() = None;
+            return Ok(());
+        };
+        if loop_state.leader.verified_folder.is_none() {
+            // A previous leader may have left garbage anywhere.
+            loop_state.gc = ObjectGcState::default();
+        }
+        if !loop_state.leader.is_folder_verified(&snapshot.tiering) || self.lease.status() != LeaseStatus::Held {
+            let Some(verified) = self.ensure_folder(bucket, &mut loop_state.leader.lease_watch).await? else {
+                return Ok(());
+            };
+            snapshot = verified;
+            loop_state.leader.verified_folder = Some((
+                snapshot.tiering.folder.clone(),
+                snapshot.tiering.generation,
+                Instant::now(),
+            ));
+        }
+        let result = self.run_leader_tasks(bucket, &snapshot, loop_state).await;
+        if let (Err(_), Some((folder, ..))) = (&result, &mut loop_state.leader.verified_folder) {
+            // The folder may be the cause of the failure, so verify it again.
+            *folder = None;
+        }
+        result
+    }
+
+    async fn run_leader_tasks(
+        &self,
+        bucket: &BucketStore,
+        snapshot: &TieringSnapshot,
+        loop_state: &mut TieringLoopState,
+    ) -> Result<(), TieringError> {
+        let TieringLoopState {
+            leader, inventory, gc, ..
+        } = loop_state;
+        if snapshot.tiering.rewind_target(snapshot.context.today).is_some() {
+            return self.metadata.commit(TieringChange::Rewind).await;
+        }
+        let tracking_result = self
+            .track_predecessors(bucket, snapshot, &mut leader.predecessors)
+            .await;
+        let snapshot = &self.metadata.snapshot().await?;
+        let rewrite_result = self
+            .rewrite_if_due(bucket, snapshot, &leader.predecessors, inventory, gc)
+            .await;
+        let release_result = self.release_local_copies(bucket, snapshot, leader, gc).await;
+        let move_result = self.begin_move(bucket, leader).await;
+        // Runs last, because it frees no local disk space.
+        let downsample_result = self
+            .downsample_if_due(bucket, &mut leader.downsampling_failures, gc)
+            .await;
+        rewrite_result
+            .and(move_result)
+            .and(release_result)
+            .and(tracking_result)
+            .and(downsample_result)
+    }
+
+    async fn begin_move(&self, bucket: &BucketStore, leader: &mut TieringLeaderState) -> Result<(), TieringError> {
+        let Some(snapshot) = self.metadata.try_snapshot().await? else {
+            return Ok(());
+        };
+        let (day, due_before) = (
+            snapshot.tiering.next_day(snapshot.context.first_day),
+            self.due_before(&snapshot),
+        );
+        if day >= due_before || snapshot.tiering.job.is_some() || snapshot.context.holders.is_err() {
+            return Ok(());
+        }
+        if day >= snapshot.context.final_before || leader.is_backing_off(&snapshot) {
+            return Ok(());
+        }
+        let folder = self.verify_write_access(bucket).await?;
+        let job = folder.next_job();
+        let begin = TieringChange::BeginUpload {
+            generation: job.generation,
+            token: job.token,
+            day,
+            due_before,
+            parts: folder.snapshot.upload_assignments(),
+        };
+        self.metadata.commit(begin).await?;
+        self.lease.record_job(bucket, &folder.name, job).await
+    }
+
+    /// Releases the local copies of partitions that have been read from object storage for long enough.
+    async fn release_local_copies(
+        &self,
+        bucket: &BucketStore,
+        snapshot: &TieringSnapshot,
+        leader: &mut TieringLeaderState,
+        gc: &mut ObjectGcState,
+    ) -> Result<(), TieringError> {
+        let (since, on_disks_from) = (&mut leader.cold_read_since, snapshot.tiering.on_disks_from);
+        // Local disks keep the newest moved partition even if queries read it from object storage, as they do after an
+        // adoption or a loss of replicas: downsampling the next partition needs it to recognize traces that cross
+        // midnight.
+        let releasable = snapshot
+            .tiering
+            .read_before
+            .min(snapshot.tiering.moved_before.saturating_sub(1));
+        since.entry(releasable).or_insert_with(Instant::now);
+        since.retain(|before, _| *before > on_disks_from && *before <= releasable);
+        let period = self.schedule().confirmed().map(|schedule| schedule.local_copy_period);
+        let is_due = |(_, started_at): &(&u32, &Instant)| period.is_some_and(|period| started_at.elapsed() >= period);
+        let Some(before) = since.iter().rfind(is_due).map(|(before, _)| *before) else {
+            return Ok(());
+        };
+        // Verify once more that every object still exists, and that the bucket has the record by which the partition
+        // can be found without this cluster.
+        let folder = self.verify_write_access(bucket).await?;
+        for day in folder
+            .snapshot
+            .tiering
+            .days
+            .range(on_disks_from..before)
+            .map(|(day, _)| *day)
+        {
+            let reconcile = Box::pin(gc.reconcile_own_partition(bucket, &folder, day));
+            match self.run_while_owner(bucket, reconcile).await {
+                Err(error) if error.is_data_loss() && folder.snapshot.tiering.is_on_disks(day) => {
+                    tracing::warn!(day = %Date(day), why = %error, "moving a partition to the bucket again");
+                    let reason = error.to_string();
+                    return self.metadata.commit(TieringChange::UploadAgain { day, reason }).await;
+                }
+                result => result?,
+            }
+        }
+        self.metadata.commit(TieringChange::Release { before }).await?;
+        tracing::info!(before = %Date(before), "releasing the local copies of partitions that are in the bucket");
+        Ok(self.engine.hit_failpoint(Failpoint::TieringDiskReleased)?)
+    }
+}
+
+impl TieringLeaderState {
+    /// True if the folder was verified recently and no job has started since.
+    fn is_folder_verified(&self, tiering: &TieringState) -> bool {
+        self.verified_folder
+            .as_ref()
+            .is_some_and(|(folder, generation, verified_at)| {
+                folder.is_some()
+                    && (folder, *generation) == (&tiering.folder, tiering.generation)
+                    && verified_at.elapsed() < FOLDER_CHECK_INTERVAL
+            })
+    }
+
+    /// True if it is too early to retry after failed moves.
+    fn is_backing_off(&mut self, snapshot: &TieringSnapshot) -> bool {
+        let Some((count, _)) = &snapshot.tiering.failures else {
+            return false;
+        };
+        let generation = snapshot.tiering.generation;
+        let known = self.last_failed_move.filter(|(failed, _)| *failed == generation);
+        let (_, since) = *self
+            .last_failed_move
+            .insert(known.unwrap_or((generation, Instant::now())));
+        since.elapsed() < Duration::from_secs(1 << (*count).min(12)).min(MAX_MOVE_BACKOFF)
+    }
+}

@@ -1,0 +1,132 @@
+//! Retries requests after transient errors. Each attempt includes three quick retries by the HTTP client.
+
+use super::BucketClient;
+use crate::object_storage::error::BucketError;
+use parking_lot::Mutex;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+
+const INITIAL_BACKOFF: Duration = Duration::from_millis(200);
+const MAX_BACKOFF: Duration = Duration::from_secs(4);
+
+/// A transfer is reported as failing once one of its requests has been retried for this long.
+const REPORT_AFTER: Duration = Duration::from_secs(3);
+
+/// How long a client retries a request.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::object_storage) enum BucketRetryPolicy {
+    /// A single attempt, for health checks.
+    None,
+    /// Retries for `--bucket.timeout`, or for the given duration if that is shorter.
+    Query(Duration),
+    /// Retries for `--bucket.retryPeriod`, because a failed request restarts the whole transfer (an upload, rewrite or
+    /// deletion).
+    Transfer,
+}
+
+/// Recent request failures, shared by all clones of a client.
+#[derive(Default)]
+pub(super) struct BucketHealth {
+    /// Start time and latest error of the current series of failures. Any successful request or "not found" response
+    /// ends the series.
+    failing: Mutex<Option<(Instant, BucketError)>>,
+    /// The latest error of a transfer that is still retrying. Other requests may succeed in the meantime.
+    retrying: Mutex<Option<BucketError>>,
+}
+
+impl BucketHealth {
+    pub(super) fn record<T>(&self, outcome: &Result<T, BucketError>) {
+        let mut failing = self.failing.lock();
+        *failing = match outcome {
+            Err(error @ BucketError::Request { .. }) => {
+                let since = failing.as_ref().map_or_else(Instant::now, |(since, _)| *since);
+                Some((since, error.clone()))
+            }
+            _ => None,
+        };
+    }
+
+    fn failing_for(&self) -> Duration {
+        let failing = self.failing.lock();
+        failing.as_ref().map_or(Duration::ZERO, |(since, _)| since.elapsed())
+    }
+}
+
+/// Guard that clears the reported error of a retrying transfer when it is dropped.
+struct RetryReportGuard<'h>(&'h BucketHealth);
+
+impl Drop for RetryReportGuard<'_> {
+    fn drop(&mut self) {
+        *self.0.retrying.lock() = None;
+    }
+}
+
+impl BucketClient {
+    /// Returns a clone of this client with another retry policy.
+    pub(in crate::object_storage) fn with_retries(&self, retries: BucketRetryPolicy) -> Self {
+        Self {
+            retries,
+            ..self.clone()
+        }
+    }
+
+    /// The error of the latest request, if it failed.
+    pub(in crate::object_storage) fn last_error(&self) -> Option<BucketError> {
+        self.health.failing.lock().as_ref().map(|(_, error)| error.clone())
+    }
+
+    /// Returns the error of a transfer that has been retrying for several seconds.
+    pub(in crate::object_storage) fn retrying_error(&self) -> Option<BucketError> {
+        self.health.retrying.lock().clone()
+    }
+
+    /// Retries `attempt` according to the client's policy. The attempt must be idempotent.
+    pub(super) async fn retry<T, F>(&self, attempt: impl Fn() -> F) -> Result<T, BucketError>
+    where
+        F: Future<Output = Result<T, BucketError>>,
+    {
+        let started = Instant::now();
+        let mut backoff = INITIAL_BACKOFF;
+        let mut report = None;
+        let mut outcome = attempt().await;
+        loop {
+            let error = match outcome {
+                Err(error) if error.is_transient() => error,
+                outcome => return outcome,
+            };
+            let time_left = self.time_left(started.elapsed());
+            if time_left <= backoff {
+                return Err(error);
+            }
+            let is_transfer = matches!(self.retries, BucketRetryPolicy::Transfer);
+            if is_transfer && started.elapsed() >= REPORT_AFTER {
+                *self.health.retrying.lock() = Some(error.clone());
+                report.get_or_insert_with(|| {
+                    tracing::warn!(%error, "a request to the bucket keeps failing; retrying for --bucket.retryPeriod");
+                    RetryReportGuard(&self.health)
+                });
+            }
+            sleep(backoff).await;
+            outcome = if is_transfer {
+                // Never canceled: a write must not reach the bucket after its caller has cleaned up.
+                attempt().await
+            } else {
+                timeout(time_left - backoff, attempt()).await.unwrap_or(Err(error))
+            };
+            backoff = (backoff * 2).min(MAX_BACKOFF);
+        }
+    }
+
+    fn time_left(&self, elapsed: Duration) -> Duration {
+        match self.retries {
+            BucketRetryPolicy::None => Duration::ZERO,
+            BucketRetryPolicy::Transfer => self.retry_period.saturating_sub(elapsed),
+            // During an outage, only the first queries wait. Later ones would only hold concurrency slots that other
+            // queries could use.
+            BucketRetryPolicy::Query(limit) => {
+                let waited = elapsed.max(self.health.failing_for());
+                limit.min(self.timeout).saturating_sub(waited)
+            }
+        }
+    }
+}

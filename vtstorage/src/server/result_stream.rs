@@ -1,0 +1,101 @@
+//! Encodes query results as a stream of response frames.
+
+use common::cluster::{NodeResponsePart, NodeResponseStream};
+use common::contract::{CostMeter, DownsampledFlag, PartialResultFlag, QueryError};
+use common::query::{QueryResult, ResultRowBatch};
+use common::rpc::proto::AnswerFrame;
+use common::rpc::{result_frames, status};
+use common::wire::WireSchema;
+use futures::stream::{self, BoxStream, StreamExt as _};
+use std::pin::Pin;
+use std::time::Duration;
+use tokio::sync::oneshot;
+use tonic::Status;
+
+/// Number of parts that are encoded ahead while one is being sent.
+const ENCODE_AHEAD_PARTS: usize = 2;
+
+/// Parts with at least this many spans, rows or groups are encoded on a blocking thread.
+const BLOCKING_ENCODE_THRESHOLD: usize = 512;
+
+pub(super) type QueryFrameStream = BoxStream<'static, Result<AnswerFrame, Status>>;
+
+/// Encodes a query result in the wire schema of the request, up to its end or its first error. The end frame reports
+/// whether `downsampled` is set, the `cost`, and why the result is `partial`. `guards` is dropped together with the
+/// stream.
+pub(super) fn frames(
+    parts: NodeResponseStream,
+    schema: WireSchema,
+    (downsampled, cost, partial): (DownsampledFlag, CostMeter, PartialResultFlag),
+    guards: impl Send + 'static,
+) -> QueryFrameStream {
+    let encoded = parts.map(move |part| encode(part, schema)).buffered(ENCODE_AHEAD_PARTS);
+    let frames = encoded.flat_map(|frames| match frames {
+        Ok(frames) => stream::iter(frames).map(Ok).left_stream(),
+        Err(error) => stream::iter([Err(status::from_query_error(&error))]).right_stream(),
+    });
+    let frames = frames.map(move |mut frame| {
+        let _ = &guards;
+        if let Ok(AnswerFrame { end: Some(end), .. }) = &mut frame {
+            let cost = cost.read();
+            end.thinned = downsampled.is_set();
+            end.partial_cause = partial.recorded_causes();
+            (end.bucket_requests, end.bucket_price) = (cost.requests, cost.price);
+        }
+        frame
+    });
+    frames.boxed()
+}
+
+/// How long the response headers wait for the first frame, so that a short result is sent in one piece. The caller
+/// treats the headers as a sign that this node is alive.
+const FIRST_FRAME_WAIT: Duration = Duration::from_millis(50);
+
+/// Waits briefly for the first frame, then returns the unchanged stream.
+pub(super) async fn wait_for_first_frame(frames: QueryFrameStream) -> QueryFrameStream {
+    let mut frames = frames.peekable();
+    // Peeking is cancel-safe, so a timeout loses no frame.
+    let _ = tokio::time::timeout(FIRST_FRAME_WAIT, Pin::new(&mut frames).peek()).await;
+    frames.boxed()
+}
+
+async fn encode(
+    part: Result<NodeResponsePart, QueryError>,
+    schema: WireSchema,
+) -> Result<Vec<AnswerFrame>, QueryError> {
+    let part = part?;
+    if is_small(&part) {
+        return result_frames::frames(part, schema);
+    }
+    let (sender, encoded) = oneshot::channel();
+    // Freeing a large part is slow, so it also happens on this thread. Nothing waits for that, and the receiver may be
+    // gone.
+    tokio::task::spawn_blocking(move || drop(sender.send(result_frames::frames(part, schema))));
+    let encode_error = |_| QueryError::Storage("cannot encode part of the response".to_owned());
+    encoded.await.map_err(encode_error)?
+}
+
+fn is_small(part: &NodeResponsePart) -> bool {
+    match part {
+        NodeResponsePart::Part(result) => item_count(result) < BLOCKING_ENCODE_THRESHOLD,
+        NodeResponsePart::Encoded(part) => !result_frames::is_slow_to_frame(part.len()),
+        NodeResponsePart::End { .. } => true,
+    }
+}
+
+fn item_count(result: &QueryResult) -> usize {
+    match result {
+        QueryResult::Traces { found, .. } => found.iter().map(|found| found.trace.spans.len()).sum(),
+        QueryResult::Services(names) => names.len(),
+        QueryResult::Operations(operations) => operations.len(),
+        QueryResult::AttributeNames(names) => names.len(),
+        QueryResult::Calls { edges, .. } => edges.len(),
+        QueryResult::Rows { parts, .. } => parts.iter().map(ResultRowBatch::len).sum(),
+        QueryResult::Groups { groups, .. } => groups.len(),
+        QueryResult::Columns { spans, .. } => spans.len(),
+        QueryResult::Summaries { found, .. } => {
+            let sets = found.iter().flat_map(|found| &found.sets);
+            found.len() + sets.map(|set| set.spans.len()).sum::<usize>()
+        }
+    }
+}

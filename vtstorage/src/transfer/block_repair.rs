@@ -1,0 +1,351 @@
+//! Repairs corrupt data in this node's store. For the partitions and epochs of the corrupt blocks, it fetches all spans
+//! that another replica has and this node lacks.
+//!
+//! Two conditions make the result complete and free of duplicates. The epochs are sealed before the repair starts, if
+//! necessary by starting a new epoch. And neither this node nor the source is stale, so no hint can deliver a span of
+//! these epochs later. Until the repair is done, this node reports that it lacks spans of the partition, and queries
+//! read other replicas.
+
+use super::anti_entropy::AntiEntropySync;
+use super::attempt::{SOURCE_IDLE_TIMEOUT, TransferError};
+use super::context::{POLL_INTERVAL, TransferContext};
+use crate::engine::store::{CorruptPart, Engine};
+use common::cluster::{
+    ClusterCommand, ClusterState, Extent, ExtentRange, MemberState, NodeId, PullScope, ReadPlan, Slot, SlotSet,
+    SpanPullRequest, plan_repair,
+};
+use common::contract::WriteError;
+use common::date::Date;
+use common::ids::Epoch;
+use futures::StreamExt as _;
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+
+/// Initial and maximum backoff after a failed attempt. It doubles each time.
+pub(super) const REPAIR_BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
+/// Interval between log messages about corruption that cannot be repaired.
+const UNREPAIRABLE_LOG_INTERVAL: Duration = Duration::from_secs(3_600);
+
+/// The partitions with corrupt data that no other node can supply, as of the last check. Waiting for their repair is
+/// pointless.
+#[derive(Clone, Debug, Default)]
+pub struct UnrepairablePartitions(Arc<Mutex<BTreeSet<u32>>>);
+
+impl UnrepairablePartitions {
+    pub fn contains(&self, day: u32) -> bool {
+        self.0.lock().contains(&day)
+    }
+
+    fn record(&self, day: u32, outcome: &Result<BlockRepairOutcome, TransferError>) {
+        let mut days = self.0.lock();
+        match outcome {
+            Ok(BlockRepairOutcome::NoReplica) => days.insert(day),
+            Ok(BlockRepairOutcome::Repaired { .. } | BlockRepairOutcome::Waiting) => days.remove(&day),
+            // The attempt will be retried, so the partition's status does not change.
+            Err(_) => false,
+        };
+    }
+}
+
+/// Background task that repairs corrupt blocks and indexes from other replicas.
+pub(super) struct BlockRepair {
+    context: Arc<TransferContext>,
+    engine: Arc<Engine>,
+    /// Partitions that were emptied in order to be fetched in full.
+    emptied: BTreeSet<u32>,
+    /// By day: the corrupt parts whose epoch is unknown, and the last epoch that they can belong to.
+    unknown_epochs: BTreeMap<u32, (BTreeSet<CorruptPart>, Epoch)>,
+    /// By day: the parts that remain corrupt after everything that other replicas have was fetched.
+    partly_repaired: BTreeMap<u32, Vec<CorruptPart>>,
+    unrepairable: UnrepairablePartitions,
+    /// Replicas that could not supply the requested data, and whether their own data is corrupt.
+    failed_sources: BTreeMap<NodeId, bool>,
+    last_warned_at: Option<Instant>,
+}
+
+/// Result of one repair step for a partition.
+enum BlockRepairOutcome {
+    Repaired {
+        spans: u64,
+    },
+    /// Too early: the epochs are not sealed yet, or this node or the other replicas are down or out of sync.
+    Waiting,
+    /// No other node has the data, or will have it again.
+    NoReplica,
+}
+
+impl BlockRepair {
+    pub(super) fn new(
+        context: Arc<TransferContext>,
+        engine: Arc<Engine>,
+        unrepairable: UnrepairablePartitions,
+    ) -> Self {
+        Self {
+            context,
+            engine,
+            emptied: BTreeSet::new(),
+            unknown_epochs: BTreeMap::new(),
+            partly_repaired: BTreeMap::new(),
+            unrepairable,
+            failed_sources: BTreeMap::new(),
+            last_warned_at: None,
+        }
+    }
+
+    /// Checks for corruption in an endless loop, and repairs it.
+    pub(super) async fn run(mut self) {
+        let mut backoff = REPAIR_BACKOFF.0;
+        loop {
+            sleep(POLL_INTERVAL).await;
+            let mut failed = false;
+            for (day, parts) in group_by_day(self.engine.corrupt_parts()) {
+                let outcome = self.repair_partition(day, parts).await;
+                self.unrepairable.record(day, &outcome);
+                match outcome {
+                    Ok(BlockRepairOutcome::Waiting) => {}
+                    Ok(BlockRepairOutcome::Repaired { spans }) => {
+                        tracing::info!(day = %Date(day), spans, "repaired the damaged data of a partition");
+                    }
+                    Ok(BlockRepairOutcome::NoReplica) => self.warn_unrepairable(day),
+                    Err(error) => {
+                        failed = true;
+                        self.context.metrics.repair_failures.increment(1);
+                        tracing::warn!(day = %Date(day), why = %error, "cannot repair the damaged data of a partition yet");
+                    }
+                }
+            }
+            if failed {
+                sleep(backoff).await;
+            }
+            backoff = if failed {
+                (backoff * 2).min(REPAIR_BACKOFF.1)
+            } else {
+                REPAIR_BACKOFF.0
+            };
+        }
+    }
+
+    fn warn_unrepairable(&mut self, day: u32) {
+        // A replica that failed once may succeed later.
+        self.failed_sources.clear();
+        if self
+            .last_warned_at
+            .is_none_or(|warned_at| warned_at.elapsed() >= UNREPAIRABLE_LOG_INTERVAL)
+        {
+            self.last_warned_at = Some(Instant::now());
+            tracing::warn!(day = %Date(day), "cannot repair damaged data: no other node has a readable replica");
+        }
+    }
+
+    async fn repair_partition(
+        &mut self,
+        day: u32,
+        parts: Vec<CorruptPart>,
+    ) -> Result<BlockRepairOutcome, TransferError> {
+        let state = self.context.cluster.newest_state().await?;
+        let id = self.context.cluster.id();
+        if state.member(id).is_none() || !self.context.cluster.is_up_to_date_member() {
+            return Ok(BlockRepairOutcome::Waiting);
+        }
+        if let Some(downsampling) = state
+            .downsampling
+            .current_attempt
+            .as_ref()
+            .filter(|downsampling| downsampling.day == day)
+        {
+            self.context.abort_downsampling(downsampling).await?;
+            return Ok(BlockRepairOutcome::Waiting);
+        }
+        let unknown: BTreeSet<CorruptPart> = parts.iter().filter(|part| part.epoch.is_none()).cloned().collect();
+        let found = self
+            .unknown_epochs
+            .entry(day)
+            .or_insert_with(|| (unknown.clone(), state.epoch));
+        if found.0 != unknown {
+            *found = (unknown.clone(), state.epoch);
+        }
+        let epochs = affected_epochs(&parts, found.1);
+        let plans = epochs.iter().map(|epochs| self.plan(&state, *epochs));
+        let plans: Vec<ReadPlan> = plans.collect();
+        let is_fully_available = plans.iter().all(|plan| plan.missing.is_empty());
+        if !is_fully_available {
+            // Unreachable replicas are tried again. Meanwhile, this node must not count as finished with the repair.
+            self.failed_sources.retain(|_, is_corrupt| *is_corrupt);
+            let recovered_state = without_stale_markers(&state);
+            let will_be_available = epochs
+                .iter()
+                .all(|epochs| self.plan(&recovered_state, *epochs).missing.is_empty());
+            if will_be_available || !self.can_repair_partly(day, &parts, &plans) {
+                return Ok(if will_be_available {
+                    BlockRepairOutcome::Waiting
+                } else {
+                    BlockRepairOutcome::NoReplica
+                });
+            }
+        }
+        let last = epochs.iter().map(|epochs| epochs.1).max().unwrap_or_default();
+        if last > state.sealed {
+            if last >= state.epoch {
+                let epoch = state.epoch;
+                self.context
+                    .cluster
+                    .propose(ClusterCommand::NextEpoch { epoch })
+                    .await?;
+            }
+            return Ok(BlockRepairOutcome::Waiting);
+        }
+        if parts.iter().any(|part| part.block.is_none()) && !self.emptied.contains(&day) {
+            // Check the sources first: most of the partition is still readable, and may be the only remaining replica.
+            self.check_sources(day, &plans, state.version).await?;
+            self.empty_partition(day, unknown).await?;
+            return Ok(BlockRepairOutcome::Waiting);
+        }
+        let is_repaired = |part: &CorruptPart| is_fully_repairable(part, &epochs, &plans);
+        let (repaired, remaining): (Vec<CorruptPart>, Vec<CorruptPart>) = parts.into_iter().partition(is_repaired);
+        let spans = self.fetch_all(day, plans, state.version).await?;
+        self.context.replicas.sync().await?;
+        self.engine.mark_repaired(repaired).await?;
+        if !is_fully_available {
+            self.partly_repaired.insert(day, remaining);
+            return Ok(BlockRepairOutcome::NoReplica);
+        }
+        self.partly_repaired.remove(&day);
+        self.emptied.remove(&day);
+        self.unknown_epochs.remove(&day);
+        self.failed_sources.clear();
+        Ok(BlockRepairOutcome::Repaired { spans })
+    }
+
+    /// Empties a partition whose index is corrupt, including its readable data. `unknown` are the corrupt parts whose
+    /// epoch is unknown.
+    async fn empty_partition(&mut self, day: u32, unknown: BTreeSet<CorruptPart>) -> Result<(), TransferError> {
+        tracing::warn!(day = %Date(day), "the index of a partition is damaged: fetching the whole partition again");
+        self.emptied.insert(day);
+        self.engine.drop_partition_for_repair(day).await?;
+        // Spans written under the current epoch are gone too.
+        let epoch = self.context.cluster.newest_state().await?.epoch;
+        self.unknown_epochs.insert(day, (unknown, epoch));
+        Ok(())
+    }
+
+    /// True if other nodes have part of the corrupt data, and it has not been fetched yet. Used when no node has all of
+    /// it, so that an operator who discards the rest loses only that.
+    fn can_repair_partly(&self, day: u32, parts: &[CorruptPart], plans: &[ReadPlan]) -> bool {
+        let is_fetched = self
+            .partly_repaired
+            .get(&day)
+            .is_some_and(|remaining| remaining == parts);
+        // The readable data of a partition with a corrupt index may be the only replica, so it is not discarded.
+        let are_blocks = parts.iter().all(|part| part.block.is_some());
+        !is_fetched && are_blocks && plans.iter().any(|plan| !plan.nodes.is_empty())
+    }
+
+    /// Fails unless each source replica can read all the data of the partition that it is to supply.
+    async fn check_sources(&mut self, day: u32, plans: &[ReadPlan], version: u64) -> Result<(), TransferError> {
+        let sources: Vec<(NodeId, Extent)> = plans.iter().flat_map(|plan| plan.nodes.clone()).collect();
+        for (from, extent) in sources {
+            let result = self.check_source(from, day, extent, version).await;
+            result.inspect_err(|error| self.record_source_failure(from, error))?;
+        }
+        Ok(())
+    }
+
+    async fn check_source(&self, from: NodeId, day: u32, extent: Extent, version: u64) -> Result<(), TransferError> {
+        let source = (self.context.find_peer)(from).ok_or(TransferError::Other("the source node is unknown"))?;
+        let part = PullScope::Day(day);
+        let pull = SpanPullRequest {
+            extent,
+            scope: part,
+            version,
+        };
+        let mut pulls = source.pull(pull).await.map_err(TransferError::Source)?;
+        // A replica that cannot read some of the data reports that in its first message.
+        let first = timeout(SOURCE_IDLE_TIMEOUT, pulls.next()).await;
+        let first = first.map_err(|_| TransferError::Other("the source node is not responding"))?;
+        let item = first.ok_or(TransferError::Other("the source node ended the stream early"))?;
+        item.map(drop).map_err(TransferError::Source)
+    }
+
+    /// Records a failed source, so that another replica is tried next if there is one.
+    fn record_source_failure(&mut self, from: NodeId, error: &TransferError) {
+        if let TransferError::Source(error) = error {
+            let is_corrupt = matches!(error, WriteError::Storage(_));
+            self.failed_sources.insert(from, is_corrupt);
+        }
+    }
+
+    fn plan(&self, state: &ClusterState, epochs: (Epoch, Epoch)) -> ReadPlan {
+        let is_declared_lost = |node| {
+            state
+                .member(node)
+                .is_some_and(|member| member.state == MemberState::Down)
+        };
+        plan_repair(state, self.context.cluster.id(), epochs, |node| {
+            !self.failed_sources.contains_key(&node) && !is_declared_lost(node)
+        })
+    }
+
+    /// Fetches a partition from the planned replicas. Returns the number of spans that were missing.
+    async fn fetch_all(&mut self, day: u32, plans: Vec<ReadPlan>, version: u64) -> Result<u64, TransferError> {
+        let (sync, mut spans) = (AntiEntropySync::new(self.context.clone(), self.engine.clone()), 0);
+        for (from, extent) in plans.into_iter().flat_map(|plan| plan.nodes) {
+            let fetched = sync.fetch_day(from, day, &extent, version).await;
+            spans += fetched.inspect_err(|error| self.record_source_failure(from, error))?;
+        }
+        Ok(spans)
+    }
+}
+
+/// Returns the state as it will be once all stale replicas have caught up.
+fn without_stale_markers(state: &ClusterState) -> ClusterState {
+    let mut state = state.clone();
+    state.members.values_mut().for_each(|member| member.stale_marker = None);
+    state
+}
+
+/// Groups the corrupt parts by day. Omits WAL losses, which belong to no partition and are repaired separately.
+fn group_by_day(corrupt_parts: Vec<CorruptPart>) -> BTreeMap<u32, Vec<CorruptPart>> {
+    let mut days: BTreeMap<u32, Vec<CorruptPart>> = BTreeMap::new();
+    for part in corrupt_parts.into_iter().filter(|part| part.received_between.is_none()) {
+        days.entry(part.day).or_default().push(part);
+    }
+    days
+}
+
+/// Returns the epoch ranges of the corrupt parts, or all epochs up to `last` if the epoch of any part is unknown.
+fn affected_epochs(parts: &[CorruptPart], last: Epoch) -> Vec<(Epoch, Epoch)> {
+    let known: Option<BTreeSet<u32>> = parts.iter().map(|part| part.epoch).collect();
+    match known {
+        Some(epochs) => epochs.into_iter().map(|epoch| (Epoch(epoch), Epoch(epoch))).collect(),
+        None => vec![(Epoch(0), last)],
+    }
+}
+
+/// True if other replicas have all the data of a corrupt part, according to the read plans for `epochs`.
+fn is_fully_repairable(part: &CorruptPart, epochs: &[(Epoch, Epoch)], plans: &[ReadPlan]) -> bool {
+    let may_belong_to =
+        |(first, last): (Epoch, Epoch)| part.epoch.is_none_or(|epoch| (first.0..=last.0).contains(&epoch));
+    let mut planned = epochs.iter().zip(plans);
+    planned.all(|(epochs, plan)| plan.missing.is_empty() || !may_belong_to(*epochs))
+}
+
+pub(super) fn extent_portion(extent: &Extent, portion: u16, portions: u16) -> Extent {
+    let part = (0..extent.slots)
+        .map(Slot)
+        .filter(|slot| slot.0 % portions.max(1) == portion);
+    let part: SlotSet = part.collect();
+    let range = |range: &ExtentRange| ExtentRange {
+        epochs: range.epochs,
+        slots: range.slots.intersection(&part),
+    };
+    Extent {
+        slots: extent.slots,
+        ranges: extent.ranges.iter().map(range).collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,130 @@
+//! Adaptive rate limit for transfers. It starts in proportion to the client write rate, so that transfers use little of
+//! the nodes' capacity. It then grows exponentially, so that transfers finish regardless of the amount of data.
+
+use crate::hints::ByteRateLimiter;
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Counts the uncompressed bytes of spans that clients have written to a node.
+#[derive(Debug, Default)]
+pub struct ClientWriteCounter(AtomicU64);
+
+impl ClientWriteCounter {
+    pub(crate) fn add(&self, bytes: u64) {
+        self.0.fetch_add(bytes, Ordering::Relaxed);
+    }
+}
+
+/// Minimum transfer rate of the whole cluster, in bytes per second.
+const MIN_CLUSTER_RATE: f64 = (256 << 10) as f64;
+/// A node whose clients write fewer bytes per second than this counts as idle, and transfers to it are not throttled.
+const IDLE_WRITE_RATE: f64 = (16 << 10) as f64;
+/// Period after which the rate limit doubles.
+const DOUBLING_PERIOD: Duration = Duration::from_secs(600);
+/// After this long without transfers, the next one starts at the initial rate again.
+const RESET_AFTER: Duration = Duration::from_secs(60);
+/// Window over which the client write rate is measured.
+const WRITE_RATE_WINDOW: Duration = Duration::from_secs(5);
+
+/// Throttles the transfers to one node.
+#[derive(Debug)]
+pub(super) struct TransferThrottle {
+    /// Bytes that the cluster transfers per byte that clients write. 0 means no limit.
+    share: f64,
+    written: Arc<ClientWriteCounter>,
+    rate_limiter: ByteRateLimiter,
+    state: Mutex<Option<TransferThrottleState>>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct TransferThrottleState {
+    /// When the transfers started, and when the last message arrived.
+    started_at: Instant,
+    last_message_at: Instant,
+    /// When the client write counter was last sampled, its value then, and the resulting write rate once it is known.
+    sampled_at: Instant,
+    written: u64,
+    per_second: Option<f64>,
+}
+
+impl TransferThrottle {
+    pub(super) fn new(share: f64, written: Arc<ClientWriteCounter>) -> Self {
+        Self {
+            share,
+            written,
+            rate_limiter: ByteRateLimiter::new(0),
+            state: Mutex::default(),
+        }
+    }
+
+    /// Waits until a message of `bytes` uncompressed bytes may be fetched. The cluster has `nodes` nodes and
+    /// `transfers` running transfers.
+    pub(super) async fn wait(&self, bytes: usize, nodes: usize, transfers: usize) {
+        if self.share > 0.0 {
+            let written = self.written.0.load(Ordering::Relaxed);
+            let rate = self.rate(Instant::now(), written, nodes, transfers);
+            self.rate_limiter.wait_at_rate(bytes, rate).await;
+        }
+    }
+
+    /// Returns the rate limit in bytes per second. Assumes that all nodes receive the same write load.
+    fn rate(&self, now: Instant, written: u64, nodes: usize, transfers: usize) -> f64 {
+        let mut state = self.state.lock();
+        let before = state.filter(|state| now - state.last_message_at < RESET_AFTER);
+        let mut next = before.unwrap_or(TransferThrottleState {
+            started_at: now,
+            last_message_at: now,
+            sampled_at: now,
+            written,
+            per_second: None,
+        });
+        let elapsed = now - next.sampled_at;
+        if elapsed >= WRITE_RATE_WINDOW {
+            next.per_second = Some(written.saturating_sub(next.written) as f64 / elapsed.as_secs_f64());
+            (next.sampled_at, next.written) = (now, written);
+        }
+        next.last_message_at = now;
+        *state = Some(next);
+        let per_second = next.per_second.unwrap_or(IDLE_WRITE_RATE);
+        if per_second < IDLE_WRITE_RATE {
+            return f64::INFINITY;
+        }
+        let cluster_rate = (per_second * nodes as f64 * self.share).max(MIN_CLUSTER_RATE);
+        let doublings = (now - next.started_at).as_secs_f64() / DOUBLING_PERIOD.as_secs_f64();
+        cluster_rate / transfers.max(1) as f64 * doublings.exp2()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rate_starts_as_a_share_of_client_writes_and_grows() {
+        let throttle = TransferThrottle::new(0.1, Arc::default());
+        let start = Instant::now();
+        let mib = |seconds: u64, written: u64, transfers| {
+            let now = start + Duration::from_secs(seconds);
+            throttle.rate(now, written << 20, 4, transfers) / (1 << 20) as f64
+        };
+        assert_eq!(mib(0, 1_000, 1), 0.25, "nothing is known yet");
+        assert_eq!(mib(10, 1_200, 1).round(), 8.0, "a tenth of what four nodes get");
+        assert_eq!(mib(10, 1_200, 2).round(), 4.0);
+        let mut written = 1_200;
+        for second in (20..=1_800).step_by(10) {
+            written += 200;
+            mib(second, written, 1);
+        }
+        assert_eq!(mib(1_800, written, 1).round(), 64.0, "after half an hour");
+        assert_eq!(mib(1_900, written, 1), 0.25, "after a rest");
+        assert_eq!(mib(1_910, written, 1), f64::INFINITY, "nobody writes");
+        assert_eq!(
+            mib(1_920, 0, 1),
+            f64::INFINITY,
+            "another move looked later and asks first"
+        );
+    }
+}
